@@ -320,9 +320,6 @@ func (a *Agent) Run(ctx context.Context) error {
 	for _, p := range a.guests.protection.Parts() {
 		parts = append(parts, part{p.Name, p.Run})
 	}
-	if s := a.newSilentGuests(); s != nil {
-		parts = append(parts, part{"silent guests", s.Run})
-	}
 	if a.keys.store != nil {
 		parts = append(parts, part{"keys", a.keys.share})
 	}

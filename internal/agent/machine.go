@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"ftagent/internal/base/statefile"
+	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/host"
 	"ftagent/internal/host/lease"
@@ -16,7 +17,8 @@ import (
 
 // simulatedHost is a hypervisor in memory that simulates the connections between its QEMUs, too.
 type simulatedHost interface {
-	host.Kernel
+	protect.Kernel
+	prerelay.Kernel
 	Libvirt() protect.Hypervisor
 	Relay() relay.Control
 }
@@ -26,25 +28,27 @@ type simulatedHost interface {
 func (a *Agent) describeMachine(o *host.Options) (err error) {
 	data := statefile.Dir(a.cfg.Cluster.DataDir)
 	o.Settings, o.Files = a.hostSettings(), host.Files{Data: data, Run: data, BootID: a.o.BootID}
+	older := prerelay.Options{Peers: olderPeers{&prerelay.Hung{Ask: a.peers.Hung}, a}, Kernel: kernel{}, Files: data}
 	switch hv := a.o.Hypervisor.(type) {
 	case *virt.Client:
 		if err := a.describeRealMachine(o, hv); err != nil {
 			return err
 		}
 	case simulatedHost:
-		o.Libvirt, o.Relay, o.Kernel = hv.Libvirt(), hv.Relay(), hv
+		o.Libvirt, o.Relay, o.Kernel, older.Kernel = hv.Libvirt(), hv.Relay(), hv, hv
 	default:
 		return nil
 	}
 	if o.Settings.Address, err = a.secondariesAddress(); err == nil && o.Files.BootID == "" {
 		o.Files.BootID, err = lease.BootID()
 	}
+	older.BootID = o.Files.BootID
+	o.ExtendMirror = older.Extend
 	return err
 }
 
 func (a *Agent) describeRealMachine(o *host.Options, hv *virt.Client) error {
 	o.Libvirt, o.NoLibvirt, o.Relay, o.Kernel = protectLibvirt{hv}, virt.ErrNoSocket, relay.NewClient(relay.Dir(a.cfg.API.Socket)), kernel{}
-	o.Events = host.Events{Starts: hv.Subscribe(), Ends: hv.Subscribe(), Edits: hv.Edits()}
 	o.Settings.MakeBridge = o.Settings.Bridge == ft.COLOBridge // any other belongs to the user
 	o.Files.Run, o.Files.Stamp = statefile.Dir(filepath.Dir(a.cfg.API.Socket)), hv.FileStamp
 	if a.cfg.Failover.Watchdog != "" {
@@ -68,6 +72,7 @@ func (a *Agent) hostSettings() host.Settings {
 			Tolerance: f.Tolerance(), FenceAfter: f.FenceAfter, HoldWrites: lease.WritesWait(f.FenceAfter, f.Watchdog != ""),
 		},
 		Bridge: c.Bridge, PortFirst: c.Ports.First, PortLast: c.Ports.Last, VerifyBandwidth: int64(a.cfg.Verify.Bandwidth) << 20,
+		ResetAfter: a.cfg.Protect.ResetAfter,
 	}
 }
 

@@ -2,12 +2,10 @@ package agent
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/host/protect"
 	"ftagent/internal/leader"
 )
 
@@ -32,14 +30,10 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, meta *ft.Pai
 		return input("no guest %q on %s", domain, b.Host)
 	}
 	defer b.reportSoon.kick()
-	g := guests[i]
-	switch {
-	case leader.Overtaken(meta, g.Pair):
+	if leader.Overtaken(meta, guests[i].Pair) {
 		return nil
-	case b.protection.Protects():
-		return b.protection.ReplacePair(ctx, g, meta)
 	}
-	return protect.Store(ctx, b.hypervisor, g.UUID, meta)
+	return b.protection.ReplacePair(ctx, guests[i], meta)
 }
 
 // SetGuestGroup writes the metadata of a guest of this host, for the leader.
@@ -50,16 +44,7 @@ func (b *guestAPI) SetGuestGroup(ctx context.Context, peer ft.HostID, uuid strin
 	return b.setGuestGroup(ctx, uuid, m)
 }
 
-// groupWriter is a hypervisor that can store a group's metadata with a guest.
-type groupWriter interface {
-	SetGroup(ctx context.Context, uuid string, m *ft.GroupMark) error
-}
-
 func (b *guestAPI) setGuestGroup(ctx context.Context, uuid string, m *ft.GroupMark) error {
-	h, can := b.hypervisor.(groupWriter)
-	if !can { // such as one from tests with agents of several versions
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the hypervisor of %s stores no metadata of groups", b.Host)}
-	}
 	defer b.reportSoon.kick()
-	return h.SetGroup(ctx, uuid, m)
+	return b.protection.ReplaceGroup(ctx, uuid, m)
 }

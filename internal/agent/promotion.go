@@ -9,7 +9,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/promote"
-	"ftagent/internal/host/protect"
 )
 
 // This file is only about replicated pairs. For mirrored guests and COLO pairs, see secondaries.go.
@@ -104,7 +103,7 @@ func (b *guestAPI) promoted(ctx context.Context, uuid string) {
 	if err == nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
 		meta := *g.Pair
 		meta.Role = ft.RolePrimary
-		err = protect.Store(ctx, b.hypervisor, uuid, &meta)
+		err = b.protection.ReplacePair(ctx, g, &meta)
 	}
 	if err != nil {
 		b.log.Error().Err(err).Str("guest", uuid).Msg("it is promoted, but its metadata do not say so yet")

@@ -4,11 +4,13 @@ import (
 	"context"
 	"time"
 
+	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/machine/virt"
 	"ftagent/internal/machine/watchdog"
 )
 
@@ -19,13 +21,16 @@ type Watchdog = lease.Device
 func (a *Agent) buildProtection() (err error) {
 	o := host.Options{
 		Name: a.Host, Log: a.log, Local: localHost{a}, Leader: leaderLink{a, a.terms},
-		Peers: hostPeers{peers: a.peers, hung: &hung{ask: a.peers.Hung}, a: a},
+		Peers: hostPeers{a.peers, a}, Metadata: a.o.Hypervisor,
 	}
 	if err := a.describeMachine(&o); err != nil {
 		return err
 	}
 	if a.guests.protection, err = host.New(time.Now(), o); err != nil {
 		return err
+	}
+	if libvirt, is := a.o.Hypervisor.(*virt.Client); is {
+		libvirt.OnEvent(a.guests.protection.Workers().Changed)
 	}
 	a.relay, a.secondariesAt = o.Relay, o.Settings.Address
 	a.keys.relay, a.keys.replicas = o.Relay, a.guests.protection
@@ -83,11 +88,8 @@ func (a leaderLink) Ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAns
 // hostPeers implements host.Peers.
 type hostPeers struct {
 	*peers
-	*hung
 	a *Agent
 }
-
-func (p hostPeers) Upgraded(peer ft.HostID) bool { return p.a.upgraded(peer) }
 
 func (p hostPeers) Silent(ctx context.Context, at ft.HostID) bool { return p.a.silent(ctx, at) }
 
@@ -99,3 +101,11 @@ func (p hostPeers) Promise(ctx context.Context, at ft.HostID) (ft.Tolerance, err
 	promise, err := p.To(at).Promise(ctx, wire.PromiseRequest{By: p.host})
 	return promise.Tolerance, err
 }
+
+// olderPeers implements prerelay.Peers.
+type olderPeers struct {
+	*prerelay.Hung
+	a *Agent
+}
+
+func (p olderPeers) Upgraded(peer ft.HostID) bool { return p.a.upgraded(peer) }

@@ -2,21 +2,25 @@ package host
 
 import (
 	"context"
+	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/colo"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/note"
+	"ftagent/internal/host/worker"
 )
 
-// buildDrivers builds a driver for each kind of protection.
+// buildDrivers builds a driver for each kind of protection, and gives the workers their routines.
 func (h *Host) buildDrivers() {
-	h.drivers[ft.MechanismMirror] = tapped(h, h.buildMirror())
+	m := h.o.ExtendMirror(h.buildMirror())
+	h.drivers[ft.MechanismMirror] = tapped[protect.Driver](h, m)
 	h.drivers[ft.MechanismCOLO] = tapped(h, h.buildCOLO())
+	h.workers.Add(tapped(h, slices.Concat([]worker.Routine{h.engine.Watch()}, m.Routines(), h.silentGuests()))...)
 }
 
-func (h *Host) buildMirror() protect.Driver {
+func (h *Host) buildMirror() *mirror.Driver {
 	o, notes := h.o, h.openNotes()
 	var relayName func() (string, error)
 	if o.TLS.Agent != nil {
@@ -26,23 +30,15 @@ func (h *Host) buildMirror() protect.Driver {
 		h.replicas = mirror.NewReplicas(h.secondaries, tapped(h, mirror.ReplicaOptions{
 			Relay: o.Relay, RelayName: relayName, Identity: o.TLS.Identity, Agent: o.TLS.Agent, Certificates: o.TLS.Certificates,
 			Notes: notes, Medium: o.Peers.Medium, Lacks: o.Local.Lacks, Wanted: h.LeaseToPromote, ClaimArrival: h.leases.ClaimArrival,
+			OnChange: o.Leader.ReportSoon,
 		}))
-		h.addPart("replicas", func(ctx context.Context) error { return h.replicas.Run(ctx, o.Leader.ReportSoon) })
 	}
 	h.buildProofs()
 	d := mirror.New(h.engine, tapped(h, mirror.Options{
 		Relay: o.Relay, RelayName: relayName, Identity: o.TLS.Identity, Agent: o.TLS.Agent, Replicas: h.replicas, EndNotes: notes,
-		Lease: h.leaseOf, WhyReleased: h.latches.Why, StorePin: h.latches.StorePin, Ask: o.Leader.Ask, MayLeave: o.Local.MayLeave,
-		Receive: o.Peers.ReceiveGuest, Replica: o.Peers.Guest, StoreTPM: o.Peers.StoreTPM, SendReopen: o.Peers.ReopenReplica,
-		Sums: o.Peers.ImageSums, Hangs: o.Peers.Hangs, KernelSilent: o.Peers.KernelSilent, Upgraded: o.Peers.Upgraded,
-		Unreachable: o.Kernel.Unreachable, Connections: o.Kernel.Connections, Unanswered: o.Kernel.Unanswered,
-		Links: replicaLinks{files: o.Files.Data, boot: o.Files.BootID},
+		Latches: h.latches, MayLeave: o.Local.MayLeave,
 	}))
-	h.addPart("TPMs", d.KeepTPMs)
 	h.addPart("relay's records", d.KeepRelay)
-	if notes != nil {
-		h.addPart("notes", func(ctx context.Context) error { return d.KeepNotes(ctx, o.Events.Ends) })
-	}
 	return d
 }
 

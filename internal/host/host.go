@@ -12,19 +12,20 @@ import (
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
 )
 
 // Host looks after the protected guests of one host, and answers the requests of the leader and of other hosts about them.
 //
 // It waits and reads the time only through package clock.
 type Host struct {
-	o     Options
-	parts []Part
+	o       Options
+	parts   []Part
+	workers *worker.Pool
 
 	// These are nil if the host can have no protected guests.
 	drivers     protect.Drivers
 	engine      *protect.Engine
-	watch       *protect.Watch
 	latches     *latch.Latches
 	promises    *latch.Promises
 	leases      *lease.Keeper
@@ -46,18 +47,23 @@ type Part struct {
 
 // New assembles a host whose agent starts now, and reads what the last agent has left. It starts nothing.
 func New(now time.Time, o Options) (*Host, error) {
-	h := &Host{o: o}
+	h := &Host{o: o, workers: worker.NewPool(o.Libvirt)}
 	if !h.Protects() {
 		return h, nil
 	}
 	h.drivers = protect.Drivers{}
 	h.promises = latch.OpenPromises(now, o.Settings.Tolerance, o.Files.Data, h.log("latch"))
-	for _, build := range []func() error{h.buildLeases, h.buildSecondaries, h.buildEngine} {
+	for _, build := range []func() error{h.buildLeases, h.buildSecondaries} {
 		if err := build(); err != nil {
 			return nil, err
 		}
 	}
+	h.engine = new(tapped(h, protect.Engine{
+		Host: o.Name, Settings: o.Settings.Settings, Drivers: h.drivers, Workers: h.workers, Leases: h.leases,
+		Hypervisor: o.Libvirt, Kernel: o.Kernel, Peers: o.Peers, Leader: o.Leader, Log: h.log("protect"),
+	}))
 	h.buildDrivers()
+	h.addPart("workers", h.workers.Run)
 	h.switchovers = newSwitchovers(h.switchOver, h.switchoverEnded)
 	h.addPart("switchovers", h.switchovers.Run)
 	return h, nil
@@ -68,6 +74,9 @@ func (h *Host) Parts() []Part { return h.parts }
 
 // Protects reports whether this host can have protected guests.
 func (h *Host) Protects() bool { return h.o.Libvirt != nil }
+
+// Workers returns the owners of the guests. libvirt's events go to their method Changed.
+func (h *Host) Workers() *worker.Pool { return h.workers }
 
 // Leases returns the keeper of the leases; nil unless the host Protects.
 func (h *Host) Leases() *lease.Keeper { return h.leases }
@@ -80,7 +89,7 @@ func (h *Host) WithHealth(g ft.Guest) ft.Guest {
 	if !h.Protects() {
 		return g
 	}
-	if g = h.leases.Shown(g); g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
+	if g = h.leases.Shown(h.workers.WithCrash(g)); g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
 		if d, ok := h.drivers[g.Pair.Mechanism].(protect.Replicator); ok {
 			return d.WithReadiness(g)
 		}
@@ -97,43 +106,12 @@ func (h *Host) buildSecondaries() (err error) {
 	h.kept = openKeptImages(o, log)
 	h.addPart("kept images", h.kept.Run)
 	h.secondaries, err = protect.NewSecondaries(tapped(h, protect.SecondariesOptions{
-		Drivers: h.drivers, Host: o.Name, Hypervisor: o.Libvirt, Record: h.record, Room: o.Local.KeepRoom, Log: log,
+		Drivers: h.drivers, Workers: h.workers, Host: o.Name, Hypervisor: o.Libvirt, Record: h.record, Room: o.Local.KeepRoom, Log: log,
 		Address: s.Address, Bridge: s.Bridge, CanListen: o.Kernel.CanListen, PortFirst: s.PortFirst, PortLast: s.PortLast,
 		PromotionRecords: protect.PromotionRecords{Files: o.Files.Data}, Promised: h.promises.Longest,
 		Kept: func(image string) { h.kept.set(image, true) },
 	}))
 	return err
-}
-
-// buildEngine builds what watches the halves of this host, and what carries out the orders for its primaries.
-func (h *Host) buildEngine() (err error) {
-	o, log := h.o, h.log("protect")
-	h.watch, err = protect.NewWatch(tapped(h, protect.WatchOptions{
-		Drivers: h.drivers, Hypervisor: o.Libvirt, Edits: o.Events.Edits, Settings: o.Settings.Settings, Log: log,
-		PeerHealthy: h.peerHealthy, Silent: o.Peers.Silent, Kill: o.Kernel.KillConnections, OnChange: o.Leader.ReportSoon,
-		ReleaseSecondary: func(ctx context.Context, uuid string, m ft.PairMark) error {
-			return h.leases.Confirm(ctx, uuid, m, true)
-		},
-	}))
-	if err != nil {
-		return err
-	}
-	h.addPart("protect", h.watch.Run)
-	h.engine, err = protect.NewEngine(tapped(h, protect.EngineOptions{
-		Drivers: h.drivers, Host: o.Name, Hypervisor: o.Libvirt, Peers: o.Peers, Settings: o.Settings.Settings, Term: o.Leader.Highest, Log: log,
-		Hold: h.watch.Hold, Lost: h.watch.Lost, Claim: h.leases.Claim, ReleaseSecondary: h.leases.ConfirmForOrder,
-		Silent: o.Peers.Silent, Kill: o.Kernel.KillConnections,
-	}))
-	return err
-}
-
-// peerHealthy reports whether the agent of another host says that its half of a pair is protected.
-func (h *Host) peerHealthy(ctx context.Context, at ft.HostID, uuid string) bool {
-	if at == "" {
-		return false
-	}
-	g, err := h.o.Peers.Guest(ctx, at, uuid)
-	return err == nil && g.Health != nil && g.Health.Protection == ft.ProtectionProtected
 }
 
 func (h *Host) addPart(name string, run func(context.Context) error) {
@@ -154,7 +132,7 @@ func tapped[T any](h *Host, v T) T {
 
 // able returns the driver with the ability T for a guest. It does not ask libvirt, which may be waiting for that guest's QEMU.
 func able[T any](h *Host, uuid string) (T, error) {
-	return protect.Able[T](h.drivers, h.watch.Metadata(uuid))
+	return protect.Able[T](h.drivers, h.workers.Guest(uuid).Pair)
 }
 
 // noProtection is the answer of a host whose hypervisor can have no protected guests.

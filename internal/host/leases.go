@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/host/latch"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 )
 
 // buildLeases builds what decides whether a primary may write, and whether it may run.
@@ -23,15 +24,13 @@ func (h *Host) buildLeases() error {
 		Resign: o.Peers.OutdateSecondary, Beat: o.Peers.Beat, Promise: o.Peers.Promise,
 	}))
 	h.leases = lease.NewKeeper(tapped(h, lease.Options{
-		Name: o.Name, Host: leaseHost{h}, NoLibvirt: o.NoLibvirt, Latches: h.latches, FenceAfter: o.Settings.FenceAfter, Log: h.log("lease"),
+		Name: o.Name, Host: leaseHost{h}, Workers: h.workers, NoLibvirt: o.NoLibvirt, Latches: h.latches, FenceAfter: o.Settings.FenceAfter, Log: h.log("lease"),
 		Notes: o.Files.Run, LastContact: o.Files.LastContact, Boot: boot, ShutsDown: o.Local.ShutsDown,
 		Ask: o.Leader.Ask, Report: o.Leader.ReportSoon, Peer: o.Peers.Guest,
 	}))
 	h.addPart("latch", h.latches.Run)
 	h.addPart("lease", h.leases.Run)
-	if o.Events.Starts != nil {
-		h.addPart("starts", func(ctx context.Context) error { return h.leases.WatchStarts(ctx, o.Events.Starts) })
-	}
+	h.workers.OnEvent(h.leases.NoticeStarts)
 	return nil
 }
 
@@ -55,8 +54,13 @@ func (h *Host) Promise(context.Context, ft.HostID, wire.PromiseRequest) (wire.Pr
 // leaseHost implements lease.Host.
 type leaseHost struct{ *Host }
 
-func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) { return h.o.Libvirt.Guests(ctx) }
-func (h leaseHost) Start(ctx context.Context, uuid string) error   { return h.o.Libvirt.Start(ctx, uuid) }
+func (h leaseHost) List(ctx context.Context) (worker.Listing, error) { return h.workers.List(ctx) }
+
+func (h leaseHost) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
+	return h.workers.Read(ctx, uuid)
+}
+
+func (h leaseHost) Start(ctx context.Context, uuid string) error { return h.o.Libvirt.Start(ctx, uuid) }
 
 func (h leaseHost) StartPaused(ctx context.Context, uuid string) error {
 	return h.o.Libvirt.StartWaiting(ctx, uuid)
@@ -79,15 +83,14 @@ func (h leaseHost) Answers(ctx context.Context, uuid string) bool { return h.eng
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 	return protect.Retire(ctx, h.o.Libvirt, uuid)
 }
-func (h leaseHost) Hold(uuid string) func()              { return h.watch.Hold(uuid) }
-func (h leaseHost) Outdated(uuid string, generation int) { h.watch.Outdate(uuid, generation) }
 
-func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.watch.Health(uuid) }
+func (h leaseHost) Outdated(uuid string, generation int) { h.engine.Outdate(uuid, generation) }
+
+func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.engine.Health(uuid) }
 
 func (h leaseHost) Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error {
-	_, err := protect.Apply(ctx, h.o.Libvirt, uuid, meta, e)
-	return err
+	return h.workers.Do(ctx, uuid, worker.Lease, func(ctx context.Context) error {
+		_, err := h.store().Update(ctx, uuid, meta, e)
+		return err
+	})
 }
-
-// leaseOf returns the lease for a job on a primary.
-func (h *Host) leaseOf(uuid string) protect.Lease { return protect.LeaseOf(h.leases, uuid) }

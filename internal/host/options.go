@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	"crypto/tls"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -10,7 +11,10 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/lease"
+	"ftagent/internal/host/metadata"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/relay"
 )
 
@@ -18,22 +22,31 @@ import (
 type Options struct {
 	Name     ft.HostID
 	Settings Settings
-	// Libvirt is nil on a host that can have no protected guests. That needs only its Name and the Leader, and refuses each request.
+	// Libvirt is nil on a host that can have no protected guests. That needs only its Name, Metadata and the Leader.
 	Libvirt protect.Hypervisor
+	// Metadata is Libvirt, or on such a host whatever keeps the metadata of replicated pairs and of groups.
+	Metadata metadata.Libvirt
 	// NoLibvirt is the error with which Libvirt says that no libvirt is installed. It may be nil.
 	NoLibvirt error
-	Events    Events
 	Relay     relay.Control
-	Kernel    Kernel
+	Kernel    protect.Kernel
 	Files     Files
 	TLS       TLS
 	Local     Local
 	Peers     Peers
 	Leader    Leader
-	// Tap gets a pointer to the options of each part, to each driver and to each lease to promote, before these are used. So a simulator
-	// can watch or break what passes between the parts. It may be nil.
+	// ExtendMirror adds to the driver of mirrored guests what those of released versions need.
+	ExtendMirror func(*mirror.Driver) Mirror
+	// Tap gets a pointer to the options of each part, to each driver, to the routines and to each lease to promote, before these are used.
+	// So a simulator can watch or break what passes between the parts. It may be nil.
 	Tap func(any)
 	Log zerolog.Logger
+}
+
+// Mirror is a driver of mirrored guests.
+type Mirror interface {
+	protect.Driver
+	Routines() []worker.Routine
 }
 
 // Settings come from the operator's configuration.
@@ -47,27 +60,8 @@ type Settings struct {
 	MakeBridge bool
 	// VerifyBandwidth is in bytes per second.
 	VerifyBandwidth int64
-}
-
-// Events are libvirt's, with a channel for each reader. Without one, its reader finds a change only by polling.
-type Events struct {
-	Starts, Ends <-chan struct{}
-	// Edits receives the UUID of a guest whose devices or definition have changed.
-	Edits <-chan string
-}
-
-// Kernel is the host's network stack.
-type Kernel interface {
-	// KillConnections ends the connections of this host's QEMUs to ports of an address.
-	KillConnections(address string, ports ...int) error
-	// Connections returns the TCP connections to a port of an address or, without an address, those to a port of this host.
-	Connections(address string, port int) ([]uint64, error)
-	// Unanswered reports whether what this host sends to a port no longer arrives.
-	Unanswered(address string, port int) (bool, error)
-	// Unreachable reports whether a new connection to a port gets no answer.
-	Unreachable(ctx context.Context, address string, port int) bool
-	// CanListen reports whether a port of this host is free.
-	CanListen(ctx context.Context, address string, port int) bool
+	// ResetAfter is how long a guest agent may be silent before its guest is reset; 0: for ever.
+	ResetAfter time.Duration
 }
 
 // Files is where an agent leaves its state for the next one.
@@ -110,34 +104,16 @@ type Peers interface {
 	protect.Peers
 	Beat(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 	Promise(ctx context.Context, at ft.HostID) (ft.Tolerance, error)
-	ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error
-	ReceiveGuest(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
-	StoreTPM(ctx context.Context, at ft.HostID, s wire.TPMState) error
 	Medium(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
-	ImageSums(ctx context.Context, at ft.HostID, r wire.DigestRequest) ([]byte, error)
-	ReplicaSums(ctx context.Context, at ft.HostID, r wire.SumsRequest) ([]byte, error)
-
-	// Guest returns a guest of another host, with its health.
-	Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
-	// Hangs reports whether the process of a guest there has stopped answering.
-	Hangs(ctx context.Context, at ft.HostID, uuid string) (bool, error)
-	// KernelSilent reports whether a connection to a host gets no answer. Silent also wants gossip to have lost it.
-	KernelSilent(ctx context.Context, at ft.HostID) (bool, error)
-	Silent(ctx context.Context, at ft.HostID) bool
-	// Upgraded reports whether this host, a peer and all voters know the relay.
-	Upgraded(peer ft.HostID) bool
 }
 
 // Leader is the cluster's leader, as this host knows it.
 type Leader interface {
-	// Ask sends a request to it. AskThroughOthers is for when the path to it has failed with that to a replica.
-	Ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error)
+	protect.Leader
+	// AskThroughOthers is Ask for when the path to the leader has failed with that to a replica.
 	AskThroughOthers(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error)
-	// ReportSoon makes this host report to it. It does not block.
-	ReportSoon()
 	// OnlyLeader refuses a peer that does not lead, and says what only the leader does.
 	OnlyLeader(peer ft.HostID, does string) error
 	// Admit refuses a term below the Highest that this host has seen.
 	Admit(t ft.Term) error
-	Highest() ft.Term
 }

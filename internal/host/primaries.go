@@ -17,7 +17,7 @@ func (h *Host) Execute(ctx context.Context, o ft.Order, resumed bool, tell func(
 		if err := h.checkStillPaired(ctx, o); err != nil {
 			return err
 		}
-		return h.engine.Execute(ctx, h.leaseOf(o.GuestUUID()), o, resumed || again, tell, stopped)
+		return h.engine.Execute(ctx, h.engine.Lease(o.GuestUUID()), o, resumed || again, tell, stopped)
 	})
 }
 
@@ -49,20 +49,6 @@ func (h *Host) ReadSpec(ctx context.Context, uuid string, kind ft.Mechanism) (ft
 		return g, err
 	}
 	return h.drivers.ReadOwned(ctx, h.o.Libvirt, g, kind)
-}
-
-// ReplacePair gives a guest the metadata that the leader has sent; nil ends its pair. The host must be one that Protects.
-func (h *Host) ReplacePair(ctx context.Context, g ft.Guest, meta *ft.PairMark) error {
-	switch {
-	case meta == nil && isProtectedPrimary(g):
-		return h.engine.End(ctx, h.leaseOf(g.UUID), g)
-	case g.Pair == nil:
-		h.watch.NewPair(g.UUID)
-		if err := h.latches.NewPair(g.UUID); err != nil {
-			return err
-		}
-	}
-	return protect.Store(ctx, h.o.Libvirt, g.UUID, meta)
 }
 
 // PausePrimary pauses a primary of this host for a drill, or switches it over, for the leader. A member of a group is
@@ -124,7 +110,7 @@ func (h *Host) SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendR
 	defer h.o.Leader.ReportSoon()
 	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), suspendTimeout)
 	defer cancel()
-	return d.Suspend(ctx, h.leaseOf(r.UUID), r.SecondaryRef, r.Suspension)
+	return d.Suspend(ctx, h.engine.Lease(r.UUID), r.SecondaryRef, r.Suspension)
 }
 
 // Medium answers the host of a guest's replica about one of the guest's read-only images.
@@ -144,5 +130,5 @@ func (h *Host) Hung(context.Context) ([]string, error) {
 	if !h.Protects() {
 		return []string{}, nil
 	}
-	return h.watch.Hung()
+	return h.engine.Hung()
 }

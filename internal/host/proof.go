@@ -21,7 +21,7 @@ func (h *Host) buildProofs() {
 	o, log := h.o, h.log("proof")
 	if r, can := o.Relay.(proof.Relay); can {
 		h.proofs.verifier = proof.NewVerifier(tapped(h, proof.VerifierOptions{
-			Engine: h.engine, Relay: r, Bandwidth: o.Settings.VerifyBandwidth, Sums: o.Peers.ReplicaSums, Changed: o.Leader.ReportSoon, Log: log,
+			Engine: h.engine, Relay: r, Bandwidth: o.Settings.VerifyBandwidth, Changed: o.Leader.ReportSoon, Log: log,
 		}))
 		h.addPart("verifications", h.proofs.verifier.Run)
 	}

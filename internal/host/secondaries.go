@@ -149,7 +149,7 @@ func (h *Host) unblock(ctx context.Context, r wire.SecondaryRef) {
 		return
 	}
 	if d, err := able[protect.Unblocker](h, r.UUID); err == nil {
-		d.Unblock(r, h.watch.Metadata(r.UUID), h.o.Kernel.KillConnections)
+		d.Unblock(r, h.workers.Guest(r.UUID).Pair, h.o.Kernel.KillConnections)
 	}
 }
 
@@ -166,7 +166,7 @@ func (h *Host) confirmFailover(ctx context.Context, r wire.SecondaryRef) (protec
 	if h.Protects() {
 		until = h.leases.Until()
 	}
-	a, err := h.AskAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: h.o.Name, Generation: r.Generation})
+	a, err := h.askAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: h.o.Name, Generation: r.Generation})
 	switch {
 	case err != nil:
 		return protect.Lease{}, a.Record, fmt.Errorf("no lease to promote %s on %s: %w", r.Pair, h.o.Name, err)
@@ -178,12 +178,12 @@ func (h *Host) confirmFailover(ctx context.Context, r wire.SecondaryRef) (protec
 
 // record asks the leader what the ledger says about the pair of a secondary here.
 func (h *Host) record(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord, error) {
-	a, err := h.AskAbout(ctx, s)
+	a, err := h.askAbout(ctx, s)
 	return a.Record, err
 }
 
-// AskAbout asks the leader about a half of this host that does not serve.
-func (h *Host) AskAbout(ctx context.Context, s ft.LeaseHolder) (wire.LeaseAnswer, error) {
+// askAbout asks the leader about a half of this host that does not serve.
+func (h *Host) askAbout(ctx context.Context, s ft.LeaseHolder) (wire.LeaseAnswer, error) {
 	quick, cancel := clock.WithTimeout(ctx, lease.CallTimeout)
 	defer cancel()
 	return h.o.Leader.Ask(quick, wire.LeaseRequest{Half: s, Down: true})

@@ -107,13 +107,12 @@ func (h *Host) switchOver(ctx context.Context, r wire.SecondaryRef) error {
 	if r.To == "" {
 		return h.drill(ctx, r.UUID)
 	}
-	return h.leases.RunSwitchover(ctx, r.UUID, func(ctx context.Context) error {
-		d, err := able[protect.Switcher](h, r.UUID)
-		if err != nil {
-			return err
-		}
-		return d.Switch(ctx, h.leaseOf(r.UUID), r)
-	})
+	d, err := able[protect.Switcher](h, r.UUID)
+	if err != nil {
+		return err
+	}
+	h.leases.BeginSwitchover(r.UUID)
+	return d.Switch(ctx, h.engine.Lease(r.UUID), r)
 }
 
 // drill pauses a primary, so that its secondary can take over.

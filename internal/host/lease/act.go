@@ -3,21 +3,20 @@ package lease
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/latch"
+	"ftagent/internal/host/worker"
 )
 
 // outcome is what the rest of a check has to know about one guest.
 type outcome uint8
 
 const (
-	kept      outcome = iota
-	notPaused         // it must be paused, and may be running
-	mayStart          // nothing is known against starting it
+	kept     outcome = iota
+	mayStart         // nothing is known against starting it
 )
 
 // keep does what the lease of a primary calls for.
@@ -36,9 +35,8 @@ func (k *Keeper) keep(ctx context.Context, g ft.Guest, action Action) outcome {
 	case ActionOutdate:
 		k.outdate(ctx, g)
 	case ActionPause:
-		if !k.pause(ctx, g) {
-			return notPaused
-		}
+		paused := k.pause(ctx, g)
+		k.with(g.UUID, func(p *primary) { p.notPaused = !paused })
 	case ActionNone:
 	}
 	return kept
@@ -59,14 +57,14 @@ func (k *Keeper) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer
 func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome {
 	var before, after int
 	var paused, pausing, guarded bool
-	k.with(g.UUID, func(p *primary) { before, pausing = p.Drills(), p.pausing > 0 })
+	k.with(g.UUID, func(p *primary) { before, pausing = p.pausesBegun, p.pausing > 0 })
 	if pausing {
 		return kept
 	}
 	q := k.request(g.UUID, *g.Pair, action)
 	a, err := k.ask(ctx, q)
 	k.observed(ctx, g.UUID, func(p *primary, o Observation) {
-		after, paused = p.Drills(), p.Paused()
+		after, paused = p.pausesBegun, p.Paused()
 		guarded = p.leftToGuard(o, after != before, err == nil && a.May == ft.LeaseWait)
 	})
 	switch {
@@ -103,25 +101,22 @@ func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome 
 // something has resumed the guest.
 func (k *Keeper) pause(ctx context.Context, g ft.Guest) bool {
 	var first bool
-	var running *job
-	k.with(g.UUID, func(p *primary) { first, running = p.Expire(), p.job })
+	k.with(g.UUID, func(p *primary) { first = p.Expire() })
 	if first {
 		k.o.Log.Warn().Str("guest", g.Name).Msg("no leader with a majority answers, or a failover is running: the guest is paused, because it may be started elsewhere")
 	}
-	k.hold(g.UUID)
-	if running != nil { // it would resume the guest
-		running.interrupt(ctx)
+	if k.o.Workers.Interrupt(g.UUID, worker.Pause) { // that work may resume the guest until it has ended
+		if !lockStep(g) { // whose pause changes the graph on which the order works
+			k.stop(ctx, g.UUID, first)
+		}
+		k.interrupt(ctx, g.UUID)
 	}
 	return k.stop(ctx, g.UUID, first)
 }
 
-// hold keeps the watch from resuming a guest.
-func (k *Keeper) hold(uuid string) {
-	k.with(uuid, func(p *primary) {
-		if p.unhold == nil {
-			p.unhold = k.o.Host.Hold(uuid)
-		}
-	})
+// interrupt cancels the order or the switchover of a guest, and gives it some time to end.
+func (k *Keeper) interrupt(ctx context.Context, uuid string) {
+	_ = k.o.Workers.Do(ctx, uuid, worker.Pause, func(context.Context) error { return nil }) // its caller goes on in any case
 }
 
 // stop pauses a guest whose lease says so, and reports whether it is paused.
@@ -132,8 +127,8 @@ func (k *Keeper) stop(ctx context.Context, uuid string, first bool) bool {
 	var name string
 	k.with(uuid, func(p *primary) { asleep, owners, name = p.asleep(), p.ownersPause(), p.listed.Name })
 	if owners && !asleep { // its owner may have resumed it since, which only an answer of libvirt shows
-		guests, err := k.o.Host.Guests(quick)
-		owners = err != nil || slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.UUID == uuid && g.State == ft.GuestPaused })
+		g, err := k.o.Host.Guest(quick, uuid)
+		owners = err != nil || g.State == ft.GuestPaused
 	}
 	k.with(uuid, func(p *primary) { p.own, p.stands = p.own || !owners && !asleep, p.stands && !first }) // before the pause, for the next agent
 	var err error
@@ -179,10 +174,9 @@ func (k *Keeper) unpause(ctx context.Context, uuid string) error {
 // the given number of drills. A paused guest must be resumed first.
 func (k *Keeper) grant(g ft.Guest, q wire.LeaseRequest, record ft.ServeRecord, pausesBegun int) (taken bool) {
 	k.with(g.UUID, func(p *primary) {
-		if taken = p.Drills() == pausesBegun; taken {
+		if taken = p.pausesBegun == pausesBegun; taken {
 			p.Grant(q, record)
 			k.ledgerSays(g.UUID, record)
-			p.endHold()
 		}
 	})
 	return taken
@@ -252,7 +246,6 @@ func (k *Keeper) destroy(ctx context.Context, g ft.Guest) {
 	log.Warn().Int("generation", g.Pair.Replication.Generation).Msg("the pair was failed over: its old primary is stopped")
 	k.with(g.UUID, func(p *primary) {
 		p.Lease = Lease{}
-		p.endHold()
 		k.forget(g.UUID, p)
 	})
 	k.o.Report()
@@ -260,10 +253,8 @@ func (k *Keeper) destroy(ctx context.Context, g ft.Guest) {
 
 // unchanged reports whether a guest still has the role with which it was listed. If libvirt does not tell, the next check does.
 func (k *Keeper) unchanged(ctx context.Context, listed ft.Guest) bool {
-	guests, _ := k.o.Host.Guests(ctx)
-	return slices.ContainsFunc(guests, func(now ft.Guest) bool {
-		return now.UUID == listed.UUID && now.Pair != nil && now.Pair.Role == listed.Pair.Role
-	})
+	now, err := k.o.Host.Guest(ctx, listed.UUID)
+	return err == nil && now.Pair != nil && now.Pair.Role == listed.Pair.Role
 }
 
 // destroyIfRevoked destroys a guest if it serves on another host. It changes nothing in the ledger.

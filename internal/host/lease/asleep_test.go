@@ -33,14 +33,14 @@ func TestASuspendedGuestIsNeitherPausedNorResumed(t *testing.T) {
 			},
 		})
 		k.contact = time.Time{}
-		k.check(t.Context())
+		k.checkAndWait(t.Context())
 		want := 0
 		if wakes {
 			h.guest.State, h.guest.Stopped, want = ft.GuestRunning, ft.StopNone, 1
 		}
-		k.check(t.Context())
+		k.checkAndWait(t.Context())
 		k.Renew(time.Now())
-		k.check(t.Context())
+		k.checkAndWait(t.Context())
 		if h.pauses != want || h.resumes != want || k.Paused("u-1") {
 			t.Errorf("wakes %v: paused %d times, resumed %d times, want %d; paused: %v", wakes, h.pauses, h.resumes, want, k.Paused("u-1"))
 		}

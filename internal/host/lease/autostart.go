@@ -6,23 +6,27 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
 )
 
 // autostart starts the primaries that are due after a boot, one after the other, when the leader says that it is their turn.
-func (k *Keeper) autostart(ctx context.Context, guests []ft.Guest, outcomes []outcome) {
-	k.NoteRunning(guests)
-	if err := k.o.Boot.observe(guests); err != nil {
+func (k *Keeper) autostart(ctx context.Context, all worker.Listing, startable map[string]bool, deadline time.Time) {
+	k.NoteRunning(all.Guests)
+	if err := k.o.Boot.observe(all.Guests, len(all.Withheld) == 0); err != nil {
 		k.o.Log.Warn().Err(err).Msg("it could not be stored which guests were started since this host booted: they may be started again")
 	}
-	for i, g := range guests {
-		if outcomes[i] != mayStart || !k.o.Boot.due(g) || k.shutsDown() {
+	for _, g := range all.Guests {
+		if !startable[g.UUID] || !k.o.Boot.due(g) || k.shutsDown() {
 			continue
 		}
 		if notYet := k.notYet(g); notYet != "" {
 			k.o.Log.Debug().Str("guest", g.Name).Str("why", notYet).Msg("this host has booted, and the guest waits for its turn")
 			continue
 		}
-		k.start(ctx, g)
+		delete(startable, g.UUID)
+		if !k.startTask(ctx, g.UUID, func(ctx context.Context) outcome { k.start(ctx, g); return kept }).Await(ctx, deadline) {
+			return // the next check goes on with the others
+		}
 	}
 }
 

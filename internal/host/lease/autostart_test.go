@@ -43,7 +43,6 @@ func (h *booted) Destroy(context.Context, string) error {
 }
 
 func (h *booted) Health(string) (ft.ReplicationHealth, bool) { return ft.ReplicationHealth{}, false }
-func (h *booted) Hold(string) func()                         { return func() {} }
 func (h *booted) Outdated(string, int)                       {}
 
 func openBoot(t *testing.T, dir string) *Boot {
@@ -111,7 +110,7 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 				})
 				k.Renew(time.Now())
 				for range 3 {
-					k.check(t.Context())
+					k.checkAndWait(t.Context())
 				}
 			}
 			look()
@@ -160,7 +159,7 @@ func TestASecondaryInTheMakingIsOutdatedAfterABoot(t *testing.T) {
 		},
 	})
 	k.Renew(time.Now())
-	k.check(t.Context())
+	k.checkAndWait(t.Context())
 	const all = 102 // generation 2, and all that a move may have used
 	if h.starts != 1 || outdated != all || h.guest.Pair.Replication.Generation != all {
 		t.Errorf("started %d times; up to generation %d is outdated, its metadata say %d: want %d", h.starts, outdated, h.guest.Pair.Replication.Generation, all)
@@ -194,8 +193,8 @@ func TestAGuestWhoseMetadataAreRestoredAfterABootIsStarted(t *testing.T) {
 			see := func(s ft.GuestState) {
 				h.guest.State = s
 				k.Renew(time.Now())
-				k.check(t.Context())
-				k.check(t.Context())
+				k.checkAndWait(t.Context())
+				k.checkAndWait(t.Context())
 			}
 			if see(ft.GuestShutOff); tt.ran {
 				see(ft.GuestRunning)

@@ -104,8 +104,8 @@ func (b *Boot) noteRunning(guests []ft.Guest, shutsDown bool) error {
 	return b.write(ranFile, running)
 }
 
-// observe brings the files up to date. The boot is done when no guest is due.
-func (b *Boot) observe(guests []ft.Guest) (err error) {
+// observe brings the files up to date. The boot is done when the list is complete, and no guest is due.
+func (b *Boot) observe(guests []ft.Guest, complete bool) (err error) {
 	if b == nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (b *Boot) observe(guests []ft.Guest) (err error) {
 		b.unclaimed = unclaimed
 		err = b.write(unclaimedFile, unclaimed)
 	}
-	if b.done || slices.ContainsFunc(guests, b.waits) {
+	if b.done || !complete || slices.ContainsFunc(guests, b.waits) {
 		return err
 	}
 	b.done, b.ran = true, nil

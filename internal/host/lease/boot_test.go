@@ -25,8 +25,8 @@ func bootWith(t *testing.T, h *booted, dir, id string, shutsDown *bool, notYet *
 	})
 	return func() {
 		k.Renew(time.Now())
-		k.check(t.Context())
-		k.check(t.Context())
+		k.checkAndWait(t.Context())
+		k.checkAndWait(t.Context())
 	}
 }
 

@@ -53,9 +53,10 @@ func (l *Lease) leftToGuard(o Observation, pausedSince, wait bool) bool {
 // guard pauses and resumes a latched guest until ctx ends.
 func (k *Keeper) guard(ctx context.Context, uuid string) {
 	var pausedAt time.Time
-	var freed chan struct{}
-	k.with(uuid, func(p *primary) { freed = p.freed })
+	var freed *clock.Signal
+	k.with(uuid, func(p *primary) { freed = &p.freed })
 	for ctx.Err() == nil {
+		k.holdBack(ctx, uuid)
 		d, wait := k.duty(ctx, uuid)
 		if d == dutyPause && !k.Paused(uuid) { // perhaps only this agent was held up
 			quick, cancel := clock.WithTimeout(ctx, lastTryTimeout)
@@ -72,7 +73,7 @@ func (k *Keeper) guard(ctx context.Context, uuid string) {
 			k.renew(ctx, uuid)
 			pausedAt = time.Time{}
 		}
-		_, _ = clock.Receive(ctx, wait, freed) // the loop checks ctx
+		freed.Wait(ctx, wait)
 	}
 }
 
@@ -100,7 +101,6 @@ func (k *Keeper) suspend(ctx context.Context, uuid string, level zerolog.Level, 
 	if first {
 		k.o.Log.WithLevel(level).Str("guest", name).Msg(why)
 	}
-	k.hold(uuid)
 	k.stop(ctx, uuid, first)
 }
 
@@ -113,7 +113,6 @@ func (k *Keeper) renew(ctx context.Context, uuid string) {
 		name, overtaken = p.listed.Name, p.state >= Expired
 		if err == nil && p.state == Lapsed {
 			p.apply(renewed)
-			p.endHold()
 		}
 	})
 	switch {
@@ -136,7 +135,7 @@ func (k *Keeper) beatsDue(ctx context.Context) (due time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, uuid := range k.o.Latches.Guests() { // libvirt may not have listed it yet
-		if p := k.primaries[uuid]; k.newest.at.IsZero() && (p == nil || !p.stands) {
+		if p := k.primaries[uuid]; k.newest.missed(uuid) && (p == nil || !p.stands) {
 			due = earliest(due, k.o.Latches.Status(uuid).Until)
 		}
 	}

@@ -62,7 +62,12 @@ func (h *relayed) start() {
 	ctx, cancel := context.WithCancel(h.t.Context())
 	var parts sync.WaitGroup
 	parts.Go(func() { _ = k.Run(ctx) })
-	parts.Go(func() { _ = k.WatchStarts(ctx, h.events) })
+	parts.Go(func() {
+		for err := error(nil); err == nil; _, err = clock.Receive(ctx, time.Hour, h.events) {
+			all, _ := k.o.Host.List(ctx) // it may hang
+			k.NoticeStarts(ctx, all)
+		}
+	})
 	parts.Go(func() { _ = dog.Run(ctx) })
 	h.k, h.stop = k, func() { cancel(); parts.Wait() }
 }

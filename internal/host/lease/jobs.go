@@ -8,38 +8,8 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
 )
-
-// job is an order or a switchover that works on a guest.
-type job struct {
-	cancel     context.CancelFunc
-	done       chan struct{}
-	switchover bool
-}
-
-// interrupt cancels the job, and gives it some time to let go of the guest.
-func (j *job) interrupt(ctx context.Context) {
-	j.cancel()
-	ctx, cancel := clock.WithTimeout(ctx, interruptTimeout)
-	defer cancel()
-	for {
-		if _, err := clock.Receive(ctx, 10*time.Millisecond, j.done); err != nil {
-			return
-		}
-	}
-}
-
-// run runs work as the job of a guest, and reports whether it was interrupted.
-func (k *Keeper) run(ctx context.Context, uuid string, switchover bool, work func(context.Context) error) (interrupted bool, err error) {
-	inner, cancel := clock.WithCancel(ctx)
-	defer cancel()
-	j := &job{cancel: cancel, done: make(chan struct{}), switchover: switchover}
-	k.with(uuid, func(p *primary) { p.job = j })
-	err = work(inner)
-	k.with(uuid, func(p *primary) { p.job = nil })
-	close(j.done)
-	return inner.Err() != nil && ctx.Err() == nil, err
-}
 
 // RunOrder runs an order while its guest may run. If the lease expires, the order is interrupted, and run again when the
 // guest is resumed.
@@ -48,7 +18,7 @@ func (k *Keeper) RunOrder(ctx context.Context, uuid string, order func(ctx conte
 		if err := k.awaitRun(ctx, uuid); err != nil {
 			return err
 		}
-		if interrupted, err := k.run(ctx, uuid, false, func(ctx context.Context) error { return order(ctx, again) }); !interrupted {
+		if err := order(ctx, again); !errors.Is(err, worker.ErrInterrupted) {
 			return err
 		}
 	}
@@ -76,8 +46,8 @@ func (k *Keeper) mayRun(now time.Time, uuid string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.primaries[uuid]
-	if p == nil || k.newest.at.IsZero() {
-		return !k.newest.at.IsZero()
+	if p == nil || k.newest.missed(uuid) {
+		return !k.newest.missed(uuid)
 	}
 	if p.listed.State.Active() && p.basis(k.observation(now, uuid, p)) == onNothing {
 		return false
@@ -85,31 +55,24 @@ func (k *Keeper) mayRun(now time.Time, uuid string) bool {
 	return p.State() == Pending || p.State() == Held
 }
 
-// RunSwitchover runs a switchover that the leader has ordered. It is interrupted if the lease expires.
-func (k *Keeper) RunSwitchover(ctx context.Context, uuid string, switchover func(context.Context) error) error {
-	k.with(uuid, k.acquire) // an earlier agent may have left the guest paused in the middle of it
-	_, err := k.run(ctx, uuid, true, switchover)
-	return err
-}
+// BeginSwitchover notes that the leader has ordered a switchover. An earlier agent may have left the guest paused in the middle of it.
+func (k *Keeper) BeginSwitchover(uuid string) { k.with(uuid, k.acquire) }
 
 // acquire notes that a guest holds its lease because of a switchover that the leader has ordered; mu is held.
 func (k *Keeper) acquire(p *primary) {
 	p.Switchover()
 	k.lent = k.contact
-	p.endHold()
 }
 
 // ExpireIfPaused makes sure that a primary that a failed switchover has left paused is resumed only by the leader's answer.
 func (k *Keeper) ExpireIfPaused(ctx context.Context, uuid string) {
-	guests, _ := k.guests(ctx) // if libvirt does not answer, the next checks find it
-	for _, g := range guests {
-		if g.UUID != uuid || !Needed(g) {
-			continue
-		}
-		if h, known := k.o.Host.Health(uuid); known && h.Shown(g).State == ft.GuestPaused {
-			k.with(uuid, func(p *primary) { p.listed = g }) // its owner may have paused it since the last check
-			k.pause(ctx, g)
-		}
+	g, err := k.o.Host.Guest(ctx, uuid)
+	if err != nil || !Needed(g) { // if libvirt does not answer, the next checks find it
+		return
+	}
+	if h, known := k.o.Host.Health(uuid); known && h.Shown(g).State == ft.GuestPaused {
+		k.with(uuid, func(p *primary) { p.listed = g }) // its owner may have paused it since the last check
+		k.pause(ctx, g)
 	}
 }
 

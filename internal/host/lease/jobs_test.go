@@ -22,11 +22,11 @@ func TestARefusedSwitchoverUndoesNoSuspend(t *testing.T) {
 	k := newKeeper(Options{Host: h, Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 		return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 	}})
-	k.check(t.Context())
+	k.checkAndWait(t.Context())
 	h.guest.State, h.suspended = ft.GuestPaused, true
 	k.ExpireIfPaused(t.Context(), "u-1")
 	for range 3 {
-		k.check(t.Context())
+		k.checkAndWait(t.Context())
 	}
 	if h.guest.State != ft.GuestPaused || k.Paused("u-1") {
 		t.Errorf("it is %v, with lease %v: want it paused by its owner alone", h.guest.State, k.State("u-1"))

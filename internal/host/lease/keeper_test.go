@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/worker"
 )
 
 var errNoLibvirt = errors.New("no libvirt")
@@ -22,10 +23,37 @@ var errNoLibvirt = errors.New("no libvirt")
 func newKeeper(o Options) *Keeper {
 	o.Name, o.FenceAfter = cmp.Or(o.Name, "host-a"), cmp.Or(o.FenceAfter, 10*time.Second)
 	o.Report, o.NoLibvirt, o.Log = func() {}, errNoLibvirt, zerolog.Nop()
+	if h, is := o.Host.(fakeHost); is {
+		o.Host = listing{h}
+	}
+	o.Workers = worker.NewPool(nil)
 	k := NewKeeper(o)
 	k.contact = time.Now()
 	return k
 }
+
+// fakeHost has one guest at most.
+type fakeHost interface {
+	Host
+	Guests(context.Context) ([]ft.Guest, error)
+}
+
+type listing struct{ fakeHost }
+
+func (h listing) List(ctx context.Context) (worker.Listing, error) {
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	at := time.Now()
+	all, err := h.Guests(ctx)
+	return worker.Listing{At: at, Guests: all}, err
+}
+
+func (h listing) Guest(ctx context.Context, _ string) (ft.Guest, error) {
+	all, err := h.List(ctx)
+	return append(all.Guests, ft.Guest{})[0], err
+}
+
+func (k *Keeper) checkAndWait(ctx context.Context) { k.check(ctx, time.Now().Add(time.Minute)) }
 
 func expire(k *Keeper) { k.with("u-1", func(p *primary) { p.Expire() }) }
 
@@ -74,7 +102,7 @@ func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 			},
 		})
 		for range 4 { // a mirrored guest that is paused for a moment is left alone
-			k.check(t.Context())
+			k.checkAndWait(t.Context())
 		}
 		if h.guest.State != want {
 			t.Errorf("with a replica on %q it is %v, want %v", peer, h.guest.State, want)
@@ -106,7 +134,7 @@ func TestAPausedGuestThatAnAgentFinds(t *testing.T) {
 			},
 		})
 		for range 5 {
-			k.check(t.Context())
+			k.checkAndWait(t.Context())
 		}
 		state, protection := ft.GuestRunning, ft.ProtectionUnprotected
 		if suspended {
@@ -152,12 +180,12 @@ func TestALostAnswerToAPausedGuest(t *testing.T) {
 		})
 		k.with("u-1", k.acquire)
 		expire(k)
-		k.check(t.Context())
+		k.checkAndWait(t.Context())
 		if h.guest.State != ft.GuestPaused {
 			t.Fatalf("%v: the guest goes on without an answer", answer)
 		}
 		h.well = true
-		k.check(t.Context())
+		k.checkAndWait(t.Context())
 		if h.guest.State != ft.GuestRunning || h.guest.Pair.Replication.State != want {
 			t.Errorf("%v: it is %v, %v; want it to run, %v", answer, h.guest.State, h.guest.Pair.Replication.State, want)
 		}
@@ -237,11 +265,11 @@ func TestALateDrillLeavesNoGuestPaused(t *testing.T) {
 	k := newKeeper(Options{Host: h, Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 		return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 	}})
-	h.meanwhile = func() { k.check(t.Context()) }
+	h.meanwhile = func() { k.checkAndWait(t.Context()) }
 	if err := k.PauseForDrill(t.Context(), h.guest); err != nil {
 		t.Fatal(err)
 	}
-	k.check(t.Context())
+	k.checkAndWait(t.Context())
 	if h.guest.State != ft.GuestRunning {
 		t.Errorf("it is %v, and the lease has expired: %v", h.guest.State, k.Paused("u-1"))
 	}
@@ -267,7 +295,7 @@ func TestAFormerPrimaryThatIsStartedIsDestroyed(t *testing.T) {
 		h.guest = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &meta}
 		newKeeper(Options{Host: h, Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 			return wire.LeaseAnswer{May: ft.LeaseRevoked}, nil
-		}}).check(t.Context())
+		}}).checkAndWait(t.Context())
 		if h.guest.State != ft.GuestShutOff {
 			t.Errorf("%v: it is %v beside the guest that has taken over", kind, h.guest.State)
 		}
@@ -294,7 +322,7 @@ func TestAGuestWhoseMetadataDoNotNameItsReplica(t *testing.T) {
 			},
 		})
 		k.contact = time.Now().Add(-silence)
-		k.check(t.Context())
+		k.checkAndWait(t.Context())
 		if paused := h.guest.State == ft.GuestPaused; paused != (silence > 0) {
 			t.Errorf("no leader for %v: it is %v", silence, h.guest.State)
 		}
@@ -387,7 +415,7 @@ func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 					return wire.LeaseAnswer{May: tt.may}, nil
 				},
 			})
-			k.check(t.Context())
+			k.checkAndWait(t.Context())
 			if h.guest.State != tt.want {
 				t.Errorf("it is %v, want %v", h.guest.State, tt.want)
 			}
@@ -473,7 +501,7 @@ func TestAPrimaryThatHasBecomeTheReplicaIsNotEnded(t *testing.T) {
 			return wire.LeaseAnswer{May: ft.LeaseRevoked}, nil
 		},
 	})
-	if k.check(t.Context()); h.guest.Pair.Role != ft.RoleSecondary || h.guest.Pair.Replication.Outdated {
+	if k.checkAndWait(t.Context()); h.guest.Pair.Role != ft.RoleSecondary || h.guest.Pair.Replication.Outdated {
 		t.Errorf("%v, %+v: want a replica that is in sync", h.guest.Pair.Role, h.guest.Pair.Replication)
 	}
 }

@@ -38,7 +38,7 @@ type Lease struct {
 	unsure       int // for how many more checks libvirt's pause may be that of the last claim
 	pausedChecks int // how often the guest was checked in state Unknown
 	sentChecks   int // in how many checks in a row an abandoned switchover has kept it paused
-	pausesBegun  int
+	pausesBegun  int // by drills and lapses. The answer to a request from before one must not resume the guest
 }
 
 // State is the state of a Lease.
@@ -181,9 +181,6 @@ func (l *Lease) Switchover() { l.apply(switchover) }
 
 // BeginPause notes that a drill or a lapse is about to pause the guest.
 func (l *Lease) BeginPause() { l.pausesBegun++ }
-
-// Drills counts the drills. The answer to a request from before a drill must not resume the guest.
-func (l *Lease) Drills() int { return l.pausesBegun }
 
 // SuspectReplica notes that the replica must be released before the guest is resumed, however healthy it looks.
 func (l *Lease) SuspectReplica() { l.suspect = true }

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -47,9 +48,15 @@ type hostState struct {
 // checkResult is the result of the last check that could list a host's guests.
 type checkResult struct {
 	at         time.Time // when it began
+	withheld   []string  // the guests that libvirt has not described
 	primaries  bool      // some ran or were paused
 	needLeader bool      // one of them needs the leader's lease
-	notPaused  bool      // one of them must be paused, and is not
+	notPaused  bool      // one of them must be paused if no leader hears this host, and is not
+}
+
+// missed reports whether a guest may exist that the check has not seen.
+func (r checkResult) missed(uuid string) bool {
+	return r.at.IsZero() || slices.Contains(r.withheld, uuid)
 }
 
 // armsAtOnce reports whether an agent that starts arms the watchdog, even if there are no guests: an agent that crashed may

@@ -2,11 +2,10 @@ package lease
 
 import (
 	"context"
+	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 )
 
@@ -14,32 +13,27 @@ import (
 // is then a restarted guest like any other: its replica is outdated, the leader grants the lease, and the guest is resumed. So a
 // start that fails leaves the replica current, and an agent that ends half-way is continued by the next one.
 
-// restart is the start of one process, which runs beside the checks: it may take long, and they must go on.
-type restart struct {
-	uuid string
-	done atomic.Bool
-	wait func()
+// restarts reports whether the process of a crashed guest is being started.
+func (k *Keeper) restarts() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(k.tasks)), func(t *task) bool { return t.restart })
 }
 
-// restarts reports whether a guest's process is being started. Nothing that libvirt has said about it counts meanwhile.
-func (k *Keeper) restarts(uuid string) bool { return k.restart != nil && k.restart.uuid == uuid }
-
 // beginRestart starts the guest with the highest priority of those that the leader has just asked for, unless one is being started.
-func (k *Keeper) beginRestart(ctx context.Context, guests []ft.Guest, outcomes []outcome) {
-	if k.restart != nil || k.shutsDown() {
+func (k *Keeper) beginRestart(ctx context.Context, guests []ft.Guest, startable map[string]bool) {
+	if k.restarts() || k.shutsDown() {
 		return
 	}
 	var wanted []ft.Guest
 	orders := ft.StartOrders{}
-	for i, g := range guests {
-		if outcomes[i] != mayStart || !restartable(g) {
+	for _, g := range guests {
+		if !startable[g.UUID] || !restartable(g) {
 			continue
 		}
 		k.with(g.UUID, func(p *primary) {
 			if p.told.Record.Failing() { // only its promotion starts the target's half, and records that
 				return
 			}
-			if c := p.told.Record.Guest.Crashes; c.Remedy == ft.RemedyRestart && !c.At.Equal(p.restartedFor) && p.job == nil {
+			if c := p.told.Record.Guest.Crashes; c.Remedy == ft.RemedyRestart && !c.At.Equal(p.restartedFor) && !k.busy(g.UUID) {
 				wanted, orders[g.UUID] = append(wanted, g), p.told.Record.Start
 			}
 		})
@@ -52,15 +46,14 @@ func (k *Keeper) beginRestart(ctx context.Context, guests []ft.Guest, outcomes [
 		p.restartedFor, p.own, p.stands = p.told.Record.Guest.Crashes.At, true, true
 		p.Expire()
 	})
-	r := &restart{uuid: g.UUID}
-	k.restart, r.wait = r, clock.Go(ctx, func(ctx context.Context) {
-		defer r.done.Store(true)
+	k.startTask(ctx, g.UUID, func(ctx context.Context) outcome {
 		if err := k.o.Host.StartPaused(ctx, g.UUID); err != nil {
 			k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the guest has crashed, and could not be restarted")
-			return
+			return kept
 		}
 		k.o.Log.Warn().Str("guest", g.Name).Msg("the guest has crashed, and is restarted")
-	})
+		return kept
+	}).restart = true
 }
 
 // restartable reports whether this host knows nothing against the leader's note, which may be older: that the guest's owner has
@@ -69,17 +62,9 @@ func restartable(g ft.Guest) bool {
 	return Needed(g) && (g.Stopped == ft.StopCrashed || g.StopUnknown) && g.Pair.State() != ft.Diskless
 }
 
-// endRestart forgets a start that has ended, or with abort one that has not. It is called before libvirt is asked for the guests.
-func (k *Keeper) endRestart(ctx context.Context, abort bool) {
-	if r := k.restart; r != nil && (abort || r.done.Load()) {
-		r.wait()
-		k.restart, k.eagerUntil = nil, clock.Now(ctx).Add(eagerFor)
-	}
-}
-
 // pace returns the time between two checks. A restarted guest needs several before it runs.
 func (k *Keeper) pace(now time.Time) time.Duration {
-	if k.restart != nil || now.Before(k.eagerUntil) {
+	if k.restarts() || now.Before(k.eagerUntil) {
 		return eagerEvery
 	}
 	return CheckEvery

@@ -28,8 +28,10 @@ func TestNoRestartDuringAFailover(t *testing.T) {
 			return wire.LeaseAnswer{May: ft.LeaseGranted, Record: record}, nil
 		}})
 		for range 3 {
-			k.check(t.Context())
-			k.endRestart(t.Context(), true)
+			k.checkAndWait(t.Context())
+			for _, task := range k.tasks {
+				task.Stop()
+			}
 		}
 		if h.starts != want {
 			t.Errorf("failover %v: %d starts, want %d", phase, h.starts, want)

@@ -78,9 +78,8 @@ func (k *Keeper) skipUnseen(ctx context.Context, g ft.Guest) (ft.Guest, error) {
 	if !(Observation{Guest: g}).syncing() {
 		return g, nil
 	}
-	var running *job
-	if k.with(g.UUID, func(p *primary) { running = p.job }); running != nil {
-		running.interrupt(ctx)
+	if k.busy(g.UUID) {
+		k.interrupt(ctx, g.UUID)
 		return g, errors.New("an order still works on it")
 	}
 	meta, err := g.Pair.Apply(ft.Reboot{})
@@ -96,7 +95,7 @@ func (k *Keeper) outdated(uuid string, generation int) {
 	k.with(uuid, func(p *primary) {
 		p.outdated, p.ended = max(p.outdated, generation), 0
 		p.Deny()
-		wake(p.freed)
+		p.freed.Raise()
 		k.o.Host.Outdated(uuid, generation)
 	})
 	k.o.Report()
@@ -182,5 +181,5 @@ func (k *Keeper) pausedByAgent(uuid string) bool {
 	if p := k.primaries[uuid]; p != nil {
 		return p.own
 	}
-	return k.newest.at.IsZero() && k.readNote(uuid).Paused
+	return k.newest.missed(uuid) && k.readNote(uuid).Paused
 }

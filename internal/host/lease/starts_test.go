@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
 )
 
 // becomes changes the guest's state as libvirt does: with an event. No time passes.
 func (h *relayed) becomes(state ft.GuestState, stop ft.Stop) {
 	h.do(func() { h.guest.State, h.guest.Stopped = state, stop })
-	wake(h.events)
+	h.events <- struct{}{}
 	synctest.Wait()
 }
 
@@ -106,7 +107,9 @@ func TestAGuestIsRestartedDuringAnOrder(t *testing.T) {
 				runs := make(chan struct{}, 2)
 				order := func() {
 					go func() {
-						_ = h.k.RunOrder(t.Context(), "u-1", func(ctx context.Context, _ bool) error { runs <- struct{}{}; <-ctx.Done(); return nil })
+						_ = h.k.RunOrder(t.Context(), "u-1", func(ctx context.Context, _ bool) error {
+							return h.k.o.Workers.Do(ctx, "u-1", worker.Order, func(ctx context.Context) error { runs <- struct{}{}; <-ctx.Done(); return ctx.Err() })
+						})
 					}()
 					synctest.Wait()
 					h.do(func() {

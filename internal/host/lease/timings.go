@@ -31,8 +31,6 @@ const (
 	lateWithin     = 35 * time.Second
 	// resumeTimeout limits releasing the secondary of a paused guest, and resuming it.
 	resumeTimeout = 10 * time.Second
-	// interruptTimeout is how long an order may take to let go of a guest that must be paused.
-	interruptTimeout = 4 * time.Second
 	// orderWaits is how long an order waits for the lease of its guest while a leader hears this host.
 	orderWaits = time.Minute
 	// writesMargin is how much longer than failover.fence_after the writes of a mirrored guest wait for its replica. By

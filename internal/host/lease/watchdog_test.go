@@ -80,12 +80,12 @@ func TestWhenTheWatchdogIsPetted(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h, k, d, dev := watchdogOf(tt.refuses)
 				if tt.busy {
-					k.o.Host = &busyQEMU{*h}
+					k.o.Host = listing{&busyQEMU{*h}}
 				}
 				var last time.Duration
 				for s := range 60 {
 					before := dev.pets
-					k.check(t.Context())
+					k.checkAndWait(t.Context())
 					d.tend(t.Context())
 					if dev.pets > before {
 						last = time.Duration(s) * time.Second
@@ -114,7 +114,7 @@ func TestTheLeaderIsToldBeforeTheWatchdogIsDisarmed(t *testing.T) {
 		turn := func(want time.Duration, closed bool) {
 			t.Helper()
 			time.Sleep(time.Second)
-			k.check(t.Context())
+			k.checkAndWait(t.Context())
 			d.tend(t.Context())
 			if got := d.ResetAfter(); got != want || dev.closed != closed {
 				t.Errorf("it is said to reset after %v, closed %v; want %v, %v", got, dev.closed, want, closed)
@@ -155,14 +155,14 @@ func TestTheWatchdogWhenLibvirtHangs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h, k, d, dev := watchdogOf(false)
-				k.o.Host = &hungLibvirt{*h, tt.err}
+				k.o.Host = listing{&hungLibvirt{*h, tt.err}}
 				d.arm()
 				for s := range 60 {
 					time.Sleep(time.Second)
 					if s < 30 {
 						k.Renew(time.Now())
 					}
-					k.check(t.Context())
+					k.checkAndWait(t.Context())
 					d.tend(t.Context())
 				}
 				if dev.closed != tt.closed || dev.pets != tt.pets {

@@ -13,7 +13,7 @@ func is[T any](d protect.Driver) bool { _, ok := d.(T); return ok }
 
 // The leader sends a request by the kind's traits, and the host finds its driver by the ability.
 func TestTraitsAgreeWithAbilities(t *testing.T) {
-	drivers := protecttest.Bare(mirror.Options{})
+	drivers := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"]).Engine(t, "p").Drivers
 	for kind := range ft.MechanismUnknown {
 		d := drivers[kind]
 		if kind.OneGuest() != (d != nil) {
@@ -31,8 +31,8 @@ func TestTraitsAgreeWithAbilities(t *testing.T) {
 
 func TestAblePrefersTheDriverOfThePair(t *testing.T) {
 	const third = ft.MechanismUnknown
-	drivers := protecttest.Bare(mirror.Options{})
-	drivers[third] = mirror.New(nil, mirror.Options{})
+	drivers := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"]).Engine(t, "p").Drivers
+	drivers[third] = new(mirror.Driver)
 	for name, tt := range map[string]struct {
 		m    *ft.PairMark
 		want ft.Mechanism

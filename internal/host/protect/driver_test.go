@@ -8,11 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -58,7 +56,11 @@ func TestARefusedTransitionWritesNothing(t *testing.T) {
 	inEachKind(t, func(t *testing.T, w *protecttest.World, _ ft.Mechanism) {
 		p := w.Hosts["p"]
 		before := p.Metadata()
-		_, err := protect.Apply(t.Context(), p, protecttest.GuestUUID, *before, ft.GoStandalone{}, ft.MarkInSync{})
+		e := w.Engine(t, "p")
+		err := e.Workers.Do(t.Context(), protecttest.GuestUUID, worker.Command, func(ctx context.Context) error {
+			_, err := e.Store().Update(ctx, protecttest.GuestUUID, *before, ft.GoStandalone{}, ft.MarkInSync{})
+			return err
+		})
 		if !errors.Is(err, ft.ErrTransition) || p.Metadata() != before {
 			t.Errorf("got %v, and %+v: want a refusal, and the metadata as they were", err, p.Metadata().Replication)
 		}
@@ -68,15 +70,11 @@ func TestARefusedTransitionWritesNothing(t *testing.T) {
 // The watch may miss the moment at which the guest is in no pair.
 func TestAGuestThatChangesItsKindGetsAnotherProbe(t *testing.T) {
 	inEachKind(t, func(t *testing.T, w *protecttest.World, other ft.Mechanism) {
-		watch, err := protect.NewWatch(protect.WatchOptions{
-			Hypervisor: w.Hosts["p"], Drivers: protecttest.Bare(mirror.Options{Relay: w.Hosts["p"].Relay()}), Log: zerolog.Nop(),
-			Settings:         protect.Settings{CheckpointDelay: time.Hour, HangAfter: time.Hour},
-			PeerHealthy:      func(context.Context, ft.HostID, string) bool { return true },
-			ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return errors.New("no leader") },
+		watch := w.Engine(t, "p").Watching(protecttest.Watch{
+			Settings:    protect.Settings{CheckpointDelay: time.Hour, HangAfter: time.Hour},
+			PeerHealthy: true,
+			Release:     func(ft.PairMark) error { return errors.New("no leader") },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _ = watch.Run(ctx) }()  // it ends with ctx

@@ -2,16 +2,12 @@ package protect
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
 )
 
 // Settings come from the operator's configuration.
@@ -35,76 +31,22 @@ type Settings struct {
 // leader then still has time to confirm that.
 func (s Settings) LeaveAfter() time.Duration { return max(s.FenceAfter-3*time.Second, s.FenceAfter/2) }
 
-// EngineOptions configure an Engine. Those without a described default are required, except for Log.
-type EngineOptions struct {
+// Engine watches the halves of a host, and executes the orders for its primaries, through their drivers. All fields are required.
+type Engine struct {
 	Host       ft.HostID
-	Hypervisor Hypervisor
-	Peers      Peers
 	Settings   Settings
 	Drivers    Drivers
-	// Hold keeps the watch away from a guest while an order works on it.
-	Hold func(uuid string) (release func())
-	// Claim notes that a job is about to have a guest paused (lease.Keeper.Claim). Nil: nobody resumes a guest that a job leaves paused.
-	Claim func(ctx context.Context, uuid string) (end func(resumed bool))
-	// ReleaseSecondary asks the leader to confirm that a primary may leave its secondary. Until then that
-	// secondary may be promoted at any time. With standalone, the ledger outdates it.
-	ReleaseSecondary func(ctx context.Context, uuid string, m ft.PairMark, standalone bool) error
-	// Lost returns why a primary must leave its secondary (Watch.Lost), or an empty string. Nil: it never must.
-	Lost func(uuid string) string
-	// Silent reports whether a host answers nobody. Nil means that no host is ever silent.
-	Silent func(ctx context.Context, at ft.HostID) bool
-	// Kill ends connections from this host's QEMUs to ports of an address, without asking QEMU (sockdiag.Kill). Nil: that is not possible.
-	Kill func(address string, ports ...int) error
-	// Term returns the highest term that this host has seen. Requests to peers carry it.
-	Term func() ft.Term
-	Log  zerolog.Logger
+	Workers    *worker.Pool
+	Leases     Leases
+	Hypervisor Hypervisor
+	Kernel     Kernel
+	Peers      Peers
+	Leader     Leader
+	Log        zerolog.Logger
 }
 
-// Engine executes orders for protected guests on the primary's host, through their drivers.
-type Engine struct {
-	EngineOptions
-	guestLocks
-	// Still is locked by work that relies on a pause of its own. ResumePrimary and RestorePrimary wait for it.
-	Still guestLocks
-
-	mu      sync.Mutex
-	targets map[string]Target    // by UUID: see setTarget
-	stops   map[string]stopsSent // by UUID
-}
-
-// NewEngine checks the options.
-func NewEngine(o EngineOptions) (*Engine, error) {
-	err := required("engine", map[string]bool{
-		"Host": o.Host != "", "Hypervisor": o.Hypervisor != nil, "Drivers": o.Drivers != nil, "Peers": o.Peers != nil, "Hold": o.Hold != nil,
-		"ReleaseSecondary": o.ReleaseSecondary != nil, "Term": o.Term != nil,
-		"Settings": o.Settings.CheckpointDelay > 0 && o.Settings.CompareTimeout > 0,
-	})
-	if err != nil {
-		return nil, err
-	}
-	if o.Claim == nil {
-		o.Claim = func(context.Context, string) func(bool) { return func(bool) {} }
-	}
-	if o.Lost == nil {
-		o.Lost = func(string) string { return "" }
-	}
-	if o.Silent == nil {
-		o.Silent = func(context.Context, ft.HostID) bool { return false }
-	}
-	if o.Kill == nil {
-		o.Kill = func(string, ...int) error { return nil }
-	}
-	return &Engine{EngineOptions: o, targets: map[string]Target{}, stops: map[string]stopsSent{}}, nil
-}
-
-// required returns an error that names all options that are not set.
-func required(what string, set map[string]bool) error {
-	missing := slices.DeleteFunc(slices.Sorted(maps.Keys(set)), func(name string) bool { return set[name] })
-	if len(missing) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%s options: missing %s", what, strings.Join(missing, ", "))
-}
+// Lease returns the lease of a primary.
+func (e *Engine) Lease(uuid string) Lease { return LeaseOf(e.Leases, uuid) }
 
 const (
 	// BuildWithin limits how long a host may take to make a secondary: QEMU starts slowly with a lot of memory in huge
@@ -130,23 +72,36 @@ const (
 	LookAgain = 200 * time.Millisecond
 )
 
-// Execute carries out an order under its guest's lease. The other arguments are those of livemigrate.Mechanism.
+// Execute carries out an order under its guest's lease. After worker.ErrInterrupted it must be resumed. The other arguments are those of
+// livemigrate.Mechanism.
 func (e *Engine) Execute(ctx context.Context, lease Lease, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
 	if lease.missing() {
 		return errNoLease
 	}
-	uuid := o.GuestUUID()
-	if err := e.Lock(ctx, uuid); err != nil {
-		return err
-	}
-	defer e.Unlock(uuid)
-	release := sync.OnceFunc(e.Hold(uuid))
-	defer release()
 	t := &Job{
-		Engine: e, Order: o, Report: tell, Cancelled: stopped, ReleaseWatch: release, Resumed: resumed,
-		mustPause: func() bool { return ctx.Err() != nil && lease.State(ctx).Paused() }, // whoever pauses the guest interrupts the order first
-		Log:       e.Log.With().Str("order", o.ID).Str("guest", o.Move.Domain).Str("from", string(o.Move.From)).Str("to", string(o.Move.To)).Logger(),
+		Engine: e, Order: o, Report: tell, Resumed: resumed,
+		Log: e.Log.With().Str("order", o.ID).Str("guest", o.Move.Domain).Str("from", string(o.Move.From)).Str("to", string(o.Move.To)).Logger(),
 	}
+	err := e.Workers.Do(ctx, o.GuestUUID(), worker.Order, func(turn context.Context) error {
+		t.mustPause = func() bool { return turn.Err() != nil && lease.State(turn).Paused() } // whoever pauses the guest interrupts the order first
+		t.Cancelled = func() *ft.Refusal {
+			if by := e.Workers.Aborted(turn, o.GuestUUID()); by != 0 {
+				return Refuse(ft.RefusedBlocked, "it has given way to %v of %s", by, o.Move.Pair)
+			}
+			return stopped()
+		}
+		if err := t.execute(turn); turn.Err() == nil || ctx.Err() != nil {
+			return err
+		}
+		return worker.ErrInterrupted
+	})
+	if t.Afterwards != nil {
+		t.Afterwards(ctx)
+	}
+	return err
+}
+
+func (t *Job) execute(ctx context.Context) error {
 	if err := t.Reload(ctx); err != nil {
 		return err
 	}
@@ -154,11 +109,11 @@ func (e *Engine) Execute(ctx context.Context, lease Lease, o ft.Order, resumed b
 		if t.Session != nil {
 			t.Session.Close()
 		}
-		if ctx.Err() == nil {
-			e.setTarget(uuid, nil)
+		if ctx.Err() == nil { // if the order is only interrupted, QEMU goes on writing to its target
+			t.SetTarget(Target{})
 		}
 	}()
-	d, err := e.Drivers.For(t.Metadata.Mechanism)
+	d, err := t.Drivers.For(t.Metadata.Mechanism)
 	if err != nil {
 		return err
 	}

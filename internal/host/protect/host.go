@@ -2,11 +2,14 @@ package protect
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/metadata"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -43,12 +46,13 @@ type Definition interface {
 
 // Hypervisor is the part of this host's libvirt that the drivers need.
 type Hypervisor interface {
-	MetadataStore
+	worker.Libvirt
+	metadata.Libvirt
+	metadata.Rounder
 	Snapshotter
 	Adapter
-	// Guest fails with an error that IsNoGuest recognises if there is no such guest.
-	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	Guests(ctx context.Context) ([]ft.Guest, error)
+	// IsNoGuest recognises the error of a call about a guest that does not exist.
 	IsNoGuest(err error) bool
 
 	OpenSession(ctx context.Context, uuid string) (Session, error)
@@ -128,6 +132,14 @@ type Hypervisor interface {
 // Refuse returns a refusal with one of the codes of package ft.
 func Refuse(code, format string, a ...any) *ft.Refusal {
 	return &ft.Refusal{Code: code, Detail: fmt.Sprintf(format, a...)}
+}
+
+// RefuseIfBusy turns the error of a command that has not got its turn into a refusal.
+func RefuseIfBusy(guest string, err error) error {
+	if errors.Is(err, worker.ErrBusy) {
+		return Refuse(ft.RefusedBusy, "%s: %v: try again when that has ended", guest, err)
+	}
+	return err
 }
 
 // Snapshotter is the part of libvirt that knows a guest's snapshots and backups.

@@ -7,7 +7,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/sim/protecttest"
 )
 
@@ -18,13 +17,13 @@ func TestReadSaysWhatProtectWouldDo(t *testing.T) {
 	d.NICs[1].VHost = true
 	w := protecttest.NewWorld(t, d)
 	p := w.Hosts["p"]
-	g, err := protecttest.Bare(mirror.Options{}).Read(t.Context(), p, protecttest.GuestUUID, ft.MechanismCOLO)
+	g, err := w.Engine(t, "p").Drivers.Read(t.Context(), p, protecttest.GuestUUID, ft.MechanismCOLO)
 	if err != nil || len(g.Disks) != 3 || len(g.NICs) != 2 || !g.Restart || !strings.Contains(g.Why, "hostnet1") {
 		t.Errorf("%+v, %v: want a guest that must be restarted for hostnet1", g, err)
 	}
 	protecttest.WantGenerations(t, w.Primary(), 0, 0)
 	w.Primary().Version = [3]int{10, 0, 4}
-	_, err = protecttest.Bare(mirror.Options{}).Read(t.Context(), p, protecttest.GuestUUID, ft.MechanismCOLO)
+	_, err = w.Engine(t, "p").Drivers.Read(t.Context(), p, protecttest.GuestUUID, ft.MechanismCOLO)
 	protecttest.WantCode(t, err, ft.RefusedVersion)
 }
 
@@ -35,9 +34,9 @@ func TestQEMUWithoutCOLO(t *testing.T) {
 	if is, err := protect.Ask(t.Context(), w.Primary()); err != nil || !is.Running {
 		t.Errorf("its state: %+v, %v", is, err)
 	}
-	if _, err := protecttest.Bare(mirror.Options{}).Read(t.Context(), w.Hosts["p"], protecttest.GuestUUID, ft.MechanismMirror); err != nil {
+	if _, err := w.Engine(t, "p").Drivers.Read(t.Context(), w.Hosts["p"], protecttest.GuestUUID, ft.MechanismMirror); err != nil {
 		t.Errorf("to mirror it: %v", err)
 	}
-	_, err := protecttest.Bare(mirror.Options{}).Read(t.Context(), w.Hosts["p"], protecttest.GuestUUID, ft.MechanismCOLO)
+	_, err := w.Engine(t, "p").Drivers.Read(t.Context(), w.Hosts["p"], protecttest.GuestUUID, ft.MechanismCOLO)
 	protecttest.WantCode(t, err, ft.RefusedMechanism)
 }

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -25,13 +26,12 @@ func (o *Target) Protects() bool { return o != nil && !o.Left }
 // Job is one order in progress.
 type Job struct {
 	*Engine
-	Order        ft.Order
-	Report       func(ft.OrderStatus)
-	Cancelled    func() *ft.Refusal
-	ReleaseWatch func() // lets the watch act on the guest again
-	mustPause    func() bool
-	Status       ft.OrderStatus
-	Log          zerolog.Logger
+	Order     ft.Order
+	Report    func(ft.OrderStatus)
+	Cancelled func() *ft.Refusal
+	mustPause func() bool
+	Status    ft.OrderStatus
+	Log       zerolog.Logger
 
 	Session *jobSession
 	p       *Primary
@@ -43,6 +43,10 @@ type Job struct {
 	Resumed bool
 	// Stored is what the metadata said when they were read; nil: the guest had none.
 	Stored *ft.Replication
+	// expected has the metadata that libvirt has, and those of each write since whose outcome is unknown.
+	expected []*ft.PairMark
+	// Afterwards is the rest of an order, which concerns only other hosts. The guest is free for other work meanwhile. It may be nil.
+	Afterwards func(context.Context)
 }
 
 // Stage reports how far the order is.
@@ -79,7 +83,7 @@ func (t *Job) Reload(ctx context.Context) (err error) {
 	if g.Pair != nil {
 		t.Metadata = *g.Pair
 	}
-	t.Stored = t.Metadata.Replication
+	t.Stored, t.expected = t.Metadata.Replication, []*ft.PairMark{g.Pair}
 	t.Metadata, err = t.Metadata.Apply(ft.Reconfigure(t.withDevices))
 	return err
 }
@@ -112,4 +116,4 @@ func (t *Job) Link(generation int, place wire.Endpoint) Link {
 func (t *Job) NextHost() ft.HostID { return cmp.Or(t.Metadata.Replication.Next, t.Order.Move.To) }
 
 // SetTarget records the secondary that the order is making, so that a pause does not wait for it.
-func (t *Job) SetTarget(to Target) { t.setTarget(t.Order.GuestUUID(), &to) }
+func (t *Job) SetTarget(to Target) { worker.Remember(t.Workers, t.Order.GuestUUID(), to) }

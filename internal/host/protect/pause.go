@@ -7,20 +7,9 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
-
-// setTarget records the secondary that an order is making, until the order has ended. If the order is only interrupted, QEMU goes on
-// writing to that secondary, and the record stays.
-func (e *Engine) setTarget(uuid string, to *Target) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if to == nil {
-		delete(e.targets, uuid)
-		return
-	}
-	e.targets[uuid] = *to
-}
 
 // PausePrimary pauses a primary, also if its QEMU is waiting for a silent host. Whoever resumes it must know that no other half serves.
 // Calling it again is harmless.
@@ -116,7 +105,7 @@ func (e *Engine) Stop(ctx context.Context, uuid string, m Session) (pending bool
 			return false, nil
 		}
 		if !qmp.Answered(err) && !errors.Is(err, errQueued) {
-			e.noteStop(uuid, func(s *stopsSent) { s.toIdle = began })
+			worker.Change(e.Workers, uuid, func(s *stopsSent) { s.toIdle = began })
 		}
 		if e.stopping(ctx, uuid) {
 			return true, m.SetLinks(ctx, false)
@@ -150,12 +139,12 @@ var errQueued = errors.New("libvirt has not answered the last request to pause t
 // suspend has libvirt pause a guest, unless libvirt may still have such a request.
 func (e *Engine) suspend(ctx context.Context, uuid string, m Session) error {
 	began := clock.Now(ctx)
-	if last := e.stopsOf(uuid).suspend; !last.IsZero() && began.Sub(last) < queuedFor {
+	if last := worker.Recall[stopsSent](e.Workers, uuid).suspend; !last.IsZero() && began.Sub(last) < queuedFor {
 		return errQueued
 	}
 	err := soon(ctx, m.Suspend)
 	if !qmp.Answered(err) {
-		e.noteStop(uuid, func(s *stopsSent) { s.suspend = began })
+		worker.Change(e.Workers, uuid, func(s *stopsSent) { s.suspend = began })
 	}
 	return err
 }
@@ -167,26 +156,12 @@ func soon(ctx context.Context, call func(context.Context) error) error {
 	return call(ctx)
 }
 
-func (e *Engine) stopsOf(uuid string) stopsSent {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.stops[uuid]
-}
-
-func (e *Engine) noteStop(uuid string, change func(*stopsSent)) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	s := e.stops[uuid]
-	change(&s)
-	e.stops[uuid] = s
-}
-
 // stopping reports whether QEMU is still carrying out the command that Stop sent. It pauses the guest's processors before it
 // waits for anything, but sends the event STOP before that only in some versions, and not with I/O threads. So we conclude
 // it: QEMU had just answered, and has been busy since we sent the command. If libvirt could not pass the command on, QEMU
 // is not busy. libvirt counts in whole milliseconds, so by its count QEMU may have begun before the command was sent.
 func (e *Engine) stopping(ctx context.Context, uuid string) bool {
-	began := e.stopsOf(uuid).toIdle
+	began := worker.Recall[stopsSent](e.Workers, uuid).toIdle
 	if began.IsZero() {
 		return false
 	}
@@ -225,10 +200,14 @@ type ownPause struct{ Session }
 func (ownPause) Suspended(context.Context) (bool, error) { return false, nil }
 
 func (e *Engine) resume(ctx context.Context, uuid string, as func(Session) Session) error {
-	if err := e.Still.Lock(ctx, uuid); err != nil {
-		return err
+	kind := worker.Lease
+	if m := e.Workers.Guest(uuid).Pair; m != nil && m.Replication != nil && m.Replication.Latched {
+		kind = worker.Resume
 	}
-	defer e.Still.Unlock(uuid)
+	return e.Workers.Do(ctx, uuid, kind, func(ctx context.Context) error { return e.resumeNow(ctx, uuid, as) })
+}
+
+func (e *Engine) resumeNow(ctx context.Context, uuid string, as func(Session) Session) error {
 	g, s, err := e.openUnblocked(ctx, uuid)
 	if err != nil {
 		return err
@@ -244,13 +223,11 @@ func (e *Engine) resume(ctx context.Context, uuid string, as func(Session) Sessi
 	newest, err := d.Resume(ctx, g, as(s))
 	if err == nil && newest > g.Pair.Replication.Generation {
 		// It was paused in the middle of a move. The new secondary may have protected the guest, and is outdated now.
-		_, err = Apply(ctx, e.Hypervisor, uuid, *g.Pair, ft.SkipGenerations{UpTo: newest})
+		_, err = e.Store().Update(ctx, uuid, *g.Pair, ft.SkipGenerations{UpTo: newest})
 	}
 	if err == nil {
-		e.setTarget(uuid, nil)
-		e.mu.Lock()
-		delete(e.stops, uuid)
-		e.mu.Unlock()
+		worker.Remember(e.Workers, uuid, Target{})
+		worker.Remember(e.Workers, uuid, stopsSent{})
 	}
 	return err
 }
@@ -264,7 +241,7 @@ func (e *Engine) openUnblocked(ctx context.Context, uuid string) (g ft.Guest, s 
 		return g, nil, err
 	}
 	for _, to := range e.connectedTo(g) {
-		if to.Host != "" && e.Silent(ctx, to.Host) {
+		if to.Host != "" && e.Peers.Silent(ctx, to.Host) {
 			e.KillConnections(g.Name, to.Host, to.Link)
 		}
 	}
@@ -281,12 +258,7 @@ func (e *Engine) connectedTo(g ft.Guest) (all []Target) {
 		}
 		all = append(all, Target{Host: m.Peer.Host, Link: Link{Address: m.Peer.Address, Ports: m.Ports}})
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if next, ok := e.targets[g.UUID]; ok {
-		all = append(all, next)
-	}
-	return all
+	return append(all, worker.Recall[Target](e.Workers, g.UUID))
 }
 
 // KillConnections ends the connections to a secondary without asking QEMU. If that is not possible, QEMU is asked to yank them
@@ -296,7 +268,7 @@ func (e *Engine) KillConnections(guest string, at ft.HostID, l Link) {
 	if address == "" {
 		return
 	}
-	if err := e.Kill(address, ports...); err != nil {
+	if err := e.Kernel.KillConnections(address, ports...); err != nil {
 		e.Log.Warn().Err(err).Str("guest", guest).Str("host", string(at)).Msg("connections could not be killed: QEMU may wait for a silent host until TCP gives up")
 	}
 }

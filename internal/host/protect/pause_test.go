@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/protecttest"
 )
 
@@ -113,15 +114,20 @@ func TestAResumeWaitsForWorkThatReliesOnAPause(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := w.Engine(t, "p")
-		if err := e.PausePrimary(t.Context(), protecttest.GuestUUID); err != nil || !e.Still.TryLock(protecttest.GuestUUID) {
+		if err := e.PausePrimary(t.Context(), protecttest.GuestUUID); err != nil {
 			t.Fatal(err)
 		}
+		if _, err := e.Workers.List(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		release := protecttest.Occupy(t, e.Workers, worker.Trim)
 		soon, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := e.ResumePrimary(soon, protecttest.GuestUUID); err == nil || w.Primary().Run == "running" {
 			t.Errorf("got %v, and the guest is %s: want it to stay paused", err, w.Primary().Run)
 		}
-		e.Still.Unlock(protecttest.GuestUUID)
+		release()
+		protecttest.Occupy(t, e.Workers, worker.Order) // which may take hours
 		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || w.Primary().Run != "running" {
 			t.Errorf("afterwards: got %v, and the guest is %s", err, w.Primary().Run)
 		}

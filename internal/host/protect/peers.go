@@ -10,17 +10,10 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// Peers sends requests about secondaries to the agents of other hosts.
-type Peers interface {
-	BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
-	DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
-	OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
-}
-
 // Ref identifies a secondary to its host.
 func (t *Job) Ref(generation int) wire.SecondaryRef {
 	return wire.SecondaryRef{
-		Term: t.Term(), By: t.Host, Order: t.Order.ID, Pair: t.Metadata.Name, UUID: t.Order.GuestUUID(), Generation: generation,
+		Term: t.Leader.Highest(), By: t.Host, Order: t.Order.ID, Pair: t.Metadata.Name, UUID: t.Order.GuestUUID(), Generation: generation,
 	}
 }
 
@@ -57,7 +50,7 @@ func (t *Job) CreateSecondary(ctx context.Context, at ft.HostID, protected bool,
 // StillBusy reports whether a host that has not answered a request in time may still be busy with it.
 func (t *Job) StillBusy(ctx context.Context, at ft.HostID, err error) bool {
 	f := new(ft.Fault)
-	return errors.As(err, &f) && !f.NotApplied && !t.Silent(ctx, at)
+	return errors.As(err, &f) && !f.NotApplied && !t.Peers.Silent(ctx, at)
 }
 
 // DescribeSecondary describes the secondary of a generation to the host that makes it or already has it.
@@ -68,7 +61,7 @@ func (t *Job) DescribeSecondary(ctx context.Context, generation int, state ft.Pr
 	}
 	b.Order, b.Mark = t.Order, t.Metadata.NewReplica(t.Host, generation, state == ft.ProtectionProtected)
 	// The order was accepted when it began. A new leader since then must not leave the guest unprotected.
-	b.Order.Term = max(b.Order.Term, t.Term())
+	b.Order.Term = max(b.Order.Term, t.Leader.Highest())
 	return b, err
 }
 
@@ -131,7 +124,7 @@ func (t *Job) DropSecondary(ctx context.Context, at ft.HostID, generation int) {
 
 // CheckReachable fails for a host that is known to be lost, because waiting for it would delay the next steps.
 func (t *Job) CheckReachable(ctx context.Context, at ft.HostID) error {
-	if t.Silent(ctx, at) {
+	if t.Peers.Silent(ctx, at) {
 		return fmt.Errorf("%s is silent", at)
 	}
 	return nil

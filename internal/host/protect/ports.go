@@ -11,7 +11,7 @@ import (
 
 // Place returns free ports of this host, for a guest with this number of network interfaces.
 func (h *Secondaries) Place(ctx context.Context, nics int) (wire.Endpoint, error) {
-	guests, err := h.Hypervisor.Guests(ctx)
+	guests, _, err := h.Hypervisor.Inventory(ctx) // a secondary that is withheld listens on its ports
 	if err != nil {
 		return wire.Endpoint{}, err
 	}

@@ -7,14 +7,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
-// Probe is the part of the watch that knows one kind of pair. It watches one half. Except for Run and Forget, its methods are called
-// by one goroutine.
+// Probe is the part of the watch that knows one kind of pair. It watches one half. Except for Forget, its methods are called by one
+// goroutine.
 type Probe interface {
-	// Run does background work until ctx ends. Forget follows if the half is gone, but not if only the agent ends.
-	Run(ctx context.Context)
+	// Forget is called when the half is gone, but not if only the agent ends.
 	Forget()
 
 	// Observing.
@@ -41,11 +41,11 @@ type Probe interface {
 	// asked first.
 	MustLeave(now time.Time) (why string, certain bool)
 
-	// Acting, while no order works on the guest.
+	// Acting, unless the lease has the guest paused.
 
-	// Reconcile is called after each Poll that gives no reason to leave.
+	// Reconcile is called after each Poll that gives no reason to leave. It takes a turn for what it changes.
 	Reconcile(ctx context.Context, s Session)
-	// Leave makes a primary run standalone, once the ledger has outdated the secondary of this link.
+	// Leave makes a primary run standalone, once the ledger has outdated the secondary of this link. It is called in a turn.
 	Leave(ctx context.Context, s Session, l Link, why string) (Departure, error)
 }
 
@@ -57,24 +57,33 @@ type Departure struct {
 
 // Half is what the watch gives a probe.
 type Half struct {
-	UUID       string
-	Hypervisor Hypervisor
-	Settings   Settings
-	Begun      time.Time   // when the watch has found the half
-	Found      ft.PairMark // its metadata then
-	// Metadata returns the half's metadata as they were read last, or nil if it is gone. Reload reads them again, and reports whether
-	// they still name the same secondary.
-	Metadata func() *ft.PairMark
-	Reload   func(ctx context.Context) (m ft.PairMark, same bool, err error)
-	// Held reports whether an order or the lease keeper works on the guest.
-	Held func() bool
-	// Edited receives true when the devices or the definition of a primary have changed. Some changes are missed.
-	Edited <-chan bool
-	// Silent reports whether a host answers nobody.
-	Silent func(ctx context.Context, at ft.HostID) bool
-	// Kill is as for the Engine.
-	Kill func(address string, ports ...int) error
-	Log  zerolog.Logger
+	*Engine
+	UUID  string
+	Begun time.Time   // when the watch has found the half
+	Found ft.PairMark // its metadata then
+	Log   zerolog.Logger
+}
+
+// Metadata returns the half's metadata as they were read last, or nil if it is gone or needs another probe.
+func (h Half) Metadata() *ft.PairMark { return h.metadataOf(h.Workers.Guest(h.UUID)) }
+
+// Reload is Metadata after reading them again.
+func (h Half) Reload(ctx context.Context) (*ft.PairMark, error) {
+	g, err := h.Workers.Read(ctx, h.UUID)
+	return h.metadataOf(g), err
+}
+
+func (h Half) metadataOf(g ft.Guest) *ft.PairMark {
+	m := g.Pair
+	if m == nil || m.Replication == nil || !g.State.Active() || m.Mechanism != h.Found.Mechanism || m.AwaitsRelay() != h.Found.AwaitsRelay() {
+		return nil
+	}
+	return m
+}
+
+// Held reports whether the lease has the guest paused, or work has it that decides about its secondary.
+func (h Half) Held() bool {
+	return h.Leases.State(h.UUID).Paused() || h.Workers.Has(h.UUID, worker.Order, worker.Switchover, worker.Command)
 }
 
 // OutdatedReason is why a primary leaves its secondary after Probe.Outdated.

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/worker"
 )
 
 // Stage is how far this host has got with starting a mirrored guest from its replica. It either starts the guest or withdraws from
@@ -124,7 +125,7 @@ func isPromoted(r wire.SecondaryRef, g ft.Guest) bool {
 
 // onTarget locks the half that a failover promotes, and does work on it. It refuses if there is none.
 func (h *Secondaries) onTarget(ctx context.Context, r wire.SecondaryRef, work func(context.Context, ft.Guest, Stage) error) error {
-	return h.Locked(ctx, r.UUID, func(ctx context.Context) error {
+	return h.complete(ctx, r.UUID, worker.Promotion, func(ctx context.Context) error {
 		stage, err := h.StageOf(r)
 		if err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/worker"
 )
 
 // SecondariesOptions configure Secondaries. Those without a described default are required, except for Log.
@@ -22,6 +23,7 @@ type SecondariesOptions struct {
 	Address    string // IP address on which this host's secondaries listen
 	Bridge     string // the isolated bridge
 	Drivers    Drivers
+	Workers    *worker.Pool
 	// PortFirst to PortLast is the range of ports for secondaries.
 	PortFirst, PortLast int
 	// CanListen reports whether a port is free.
@@ -43,7 +45,6 @@ type SecondariesOptions struct {
 // restart of the agent: libvirt's metadata and QEMU show how far it got.
 type Secondaries struct {
 	SecondariesOptions
-	guestLocks
 	used usedPorts
 }
 
@@ -54,8 +55,8 @@ const SecondaryTimeout = 3 * time.Minute
 // NewSecondaries checks the options and starts nothing.
 func NewSecondaries(o SecondariesOptions) (*Secondaries, error) {
 	var errs []error
-	if o.Host == "" || o.Hypervisor == nil || o.Drivers == nil {
-		errs = append(errs, errors.New("host, hypervisor and drivers are needed"))
+	if o.Host == "" || o.Hypervisor == nil || o.Drivers == nil || o.Workers == nil {
+		errs = append(errs, errors.New("host, hypervisor, drivers and workers are needed"))
 	}
 	if net.ParseIP(o.Address) == nil {
 		errs = append(errs, fmt.Errorf("address: %q is not an IP address: set replication.address", o.Address))
@@ -73,16 +74,31 @@ func NewSecondaries(o SecondariesOptions) (*Secondaries, error) {
 	return &Secondaries{SecondariesOptions: o}, nil
 }
 
-// Locked waits until nobody else works on a guest, and then does the work. The work is completed, within SecondaryTimeout,
-// even if ctx ends.
+// Locked does work on a secondary in a turn of its worker. The work is completed, within SecondaryTimeout, even if ctx ends.
 func (h *Secondaries) Locked(ctx context.Context, uuid string, work func(context.Context) error) error {
-	if err := h.Lock(ctx, uuid); err != nil {
+	if g, is := h.Serving(ctx, uuid); is {
+		_, err := SecondaryMetadata(h.Host, g.Pair.Name, g)
 		return err
 	}
-	defer h.Unlock(uuid)
-	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), SecondaryTimeout)
-	defer cancel()
-	return work(ctx)
+	return h.complete(ctx, uuid, worker.Replica, work)
+}
+
+func (h *Secondaries) complete(ctx context.Context, uuid string, kind worker.Kind, work func(context.Context) error) error {
+	return h.Workers.Do(ctx, uuid, kind, func(ctx context.Context) error {
+		ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), SecondaryTimeout)
+		defer cancel()
+		return work(ctx)
+	})
+}
+
+// Serving returns a primary on which an order works. A late request that takes it for a secondary must not wait for a turn: the order can
+// take hours, or wait for the host that asks.
+func (h *Secondaries) Serving(ctx context.Context, uuid string) (g ft.Guest, is bool) {
+	if !h.Workers.Has(uuid, worker.Order) || h.Workers.Has(uuid, worker.Replica, worker.Promotion) {
+		return g, false
+	}
+	g, err := h.Hypervisor.Guest(ctx, uuid)
+	return g, err == nil && g.Pair != nil && g.Pair.Role == ft.RolePrimary
 }
 
 // Inspect returns a guest, whether it exists, and the state of its QEMU if it runs.

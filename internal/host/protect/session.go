@@ -15,7 +15,7 @@ import (
 type jobSession struct {
 	Session
 	mustPause func() bool // reports whether the guest must stay paused
-	// claim is EngineOptions.Claim for this guest. It is nil in lock-step, where libvirt cannot tell a pause from a checkpoint.
+	// claim is Leases.Claim for this guest. It is nil in lock-step, where libvirt cannot tell a pause from a checkpoint.
 	claim    func(context.Context) (end func(resumed bool))
 	endClaim func(resumed bool) // nil: the job has not had the guest paused
 	late     bool               // libvirt may yet carry out a pause that it has not answered
@@ -102,7 +102,7 @@ func (t *Job) Reconnect(ctx context.Context) error {
 	if t.Session == nil {
 		t.Session = &jobSession{mustPause: t.mustPause}
 		if !t.Metadata.Mechanism.Has(ft.LockStep) {
-			t.Session.claim = func(ctx context.Context) func(bool) { return t.Claim(ctx, t.Order.GuestUUID()) }
+			t.Session.claim = func(ctx context.Context) func(bool) { return t.Leases.Claim(ctx, t.Order.GuestUUID()) }
 		}
 		t.p = NewPrimary(t.Session)
 	} else {

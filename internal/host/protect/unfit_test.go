@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -36,7 +35,7 @@ func (d unfitDefinition) Guest() ft.GuestSpec {
 func TestAnUnfitGuestIsRefusedWithTheReason(t *testing.T) {
 	for why, unfit := range map[string]ft.Unfit{"SR-IOV": {Mirror: "SR-IOV"}, "<varstore>": {Any: "<varstore>"}} {
 		w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
-		_, err := protecttest.Bare(mirror.Options{}).Read(t.Context(), unfitHost{w.Hosts["p"], unfit}, protecttest.GuestUUID, ft.MechanismMirror)
+		_, err := w.Engine(t, "p").Drivers.Read(t.Context(), unfitHost{w.Hosts["p"], unfit}, protecttest.GuestUUID, ft.MechanismMirror)
 		if err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("got %v, want a refusal because of %s", err, why)
 		}

@@ -4,10 +4,15 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
 )
 
 // End ends the pair of a primary without an order, when a user removes its metadata.
 func (e *Engine) End(ctx context.Context, lease Lease, g ft.Guest) error {
+	return e.Workers.Do(ctx, g.UUID, worker.Command, func(ctx context.Context) error { return e.end(ctx, lease, g) })
+}
+
+func (e *Engine) end(ctx context.Context, lease Lease, g ft.Guest) error {
 	if !g.State.Active() {
 		return e.Unprotect(ctx, g.UUID, *g.Pair)
 	}
@@ -31,5 +36,5 @@ func (e *Engine) Unprotect(ctx context.Context, uuid string, m ft.PairMark) erro
 			return err
 		}
 	}
-	return Store(ctx, hv, uuid, nil)
+	return e.Store().Replace(ctx, uuid, nil, &m)
 }

@@ -8,34 +8,21 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/protecttest"
 )
 
 // rescueWorld returns a pair under a watch, some time after its checkpoints have stopped.
-func rescueWorld(t *testing.T, change func(*protect.Watch, *protect.WatchOptions)) *protecttest.World {
+func rescueWorld(t *testing.T, change func(*protecttest.Agent, *protecttest.Watch)) *protecttest.World {
 	t.Helper()
 	w := protecttest.Protected(t)
-	o := protect.WatchOptions{
-		Drivers:    protecttest.Bare(mirror.Options{}),
-		Hypervisor: w.Hosts["p"], Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
-		PeerHealthy:      func(context.Context, ft.HostID, string) bool { return false },
-		ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
-	}
-	if change != nil {
-		change(nil, &o)
-	}
-	watch, err := protect.NewWatch(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	watch, o := w.Engine(t, "p"), protecttest.Watch{Hypervisor: w.Hosts["p"]}
 	if change != nil {
 		change(watch, &o)
 	}
+	watch.Watching(o)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- watch.Run(ctx) }()
@@ -79,19 +66,17 @@ func TestAPrimaryWhoseSecondaryHangsGoesOnAlone(t *testing.T) {
 func TestAPrimaryThatWasResetGoesOnAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked []string
-		var seen *protect.Watch
-		w := rescueWorld(t, func(watch *protect.Watch, o *protect.WatchOptions) {
+		var seen *protecttest.Agent
+		w := rescueWorld(t, func(watch *protecttest.Agent, o *protecttest.Watch) {
 			seen = watch
-			o.PeerHealthy = func(context.Context, ft.HostID, string) bool { return true }
-			o.ReleaseSecondary = func(_ context.Context, uuid string, _ ft.PairMark) error { asked = append(asked, uuid); return nil }
-			if watch == nil {
-				h := o.Hypervisor.(*protecttest.Host)
-				time.AfterFunc(3*time.Second, func() {
-					h.World.Lock()
-					defer h.World.Unlock()
-					h.QEMU().Emit("RESET", `{"guest":true,"reason":"guest-reset"}`)
-				})
-			}
+			o.PeerHealthy = true
+			o.Release = func(m ft.PairMark) error { asked = append(asked, m.Name); return nil }
+			h := o.Hypervisor.(*protecttest.Host)
+			time.AfterFunc(3*time.Second, func() {
+				h.World.Lock()
+				defer h.World.Unlock()
+				h.QEMU().Emit("RESET", `{"guest":true,"reason":"guest-reset"}`)
+			})
 		})
 		p := w.Hosts["p"].Dom()
 		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Metadata().Replication.State != ft.ProtectionUnprotected || len(asked) != 1 {
@@ -104,23 +89,22 @@ func TestAPrimaryThatWasResetGoesOnAlone(t *testing.T) {
 }
 
 func TestAPrimaryIsNotTornFromItsSecondary(t *testing.T) {
-	for name, change := range map[string]func(*protect.Watch, *protect.WatchOptions){
-		"the other host vouches for it": func(_ *protect.Watch, o *protect.WatchOptions) {
-			o.PeerHealthy = func(_ context.Context, at ft.HostID, _ string) bool { return at == "x" }
+	for name, change := range map[string]func(*testing.T, *protecttest.Agent, *protecttest.Watch){
+		"the other host vouches for it": func(_ *testing.T, _ *protecttest.Agent, o *protecttest.Watch) { o.PeerHealthy = true },
+		"the leader does not say that it may": func(_ *testing.T, _ *protecttest.Agent, o *protecttest.Watch) {
+			o.Release = func(ft.PairMark) error { return errors.New("no leader") }
 		},
-		"the leader does not say that it may": func(_ *protect.Watch, o *protect.WatchOptions) {
-			o.ReleaseSecondary = func(context.Context, string, ft.PairMark) error { return errors.New("no leader") }
-		},
-		"an order has it": func(w *protect.Watch, _ *protect.WatchOptions) {
-			if w != nil {
-				w.Hold(protecttest.GuestUUID)
-			}
+		"an order has it": func(t *testing.T, a *protecttest.Agent, _ *protecttest.Watch) {
+			protecttest.Occupy(t, a.Workers, worker.Order)
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var watch *protect.Watch
-			w := rescueWorld(t, func(w *protect.Watch, o *protect.WatchOptions) { watch = w; change(w, o) })
-			if lost := watch.Lost(protecttest.GuestUUID); (lost != "") != (name != "the other host vouches for it") {
+			heard := make(chan protect.Lost, 1)
+			w := rescueWorld(t, func(a *protecttest.Agent, o *protecttest.Watch) {
+				change(t, a, o)
+				time.AfterFunc(19*time.Second, func() { heard <- worker.Recall[protect.Lost](a.Workers, protecttest.GuestUUID) })
+			})
+			if lost := <-heard; (lost != "") != (name != "the other host vouches for it") {
 				t.Errorf("%s: an order hears %q", name, lost)
 			}
 			if q := w.Primary(); q.Mode != "primary" {
@@ -136,19 +120,14 @@ func TestAMoveIsOneWhileAnOrderHasTheGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.Protected(t)
 		w.Hosts["p"].Metadata().Replication.State = ft.ProtectionMoving
-		watch, err := protect.NewWatch(protect.WatchOptions{
-			Drivers:    protecttest.Bare(mirror.Options{}),
-			Hypervisor: w.Hosts["p"], Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
-			PeerHealthy:      func(context.Context, ft.HostID, string) bool { return false },
-			ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return errors.New("no") }, Log: zerolog.Nop(),
+		watch := w.Engine(t, "p").Watching(protecttest.Watch{
+			Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
+			Release:  func(ft.PairMark) error { return errors.New("no") },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- watch.Run(ctx) }()
-		release := watch.Hold(protecttest.GuestUUID)
+		release := protecttest.Occupy(t, watch.Workers, worker.Order)
 		for _, want := range []ft.Protection{ft.ProtectionMoving, ft.ProtectionProtected} {
 			time.Sleep(2 * time.Second)
 			w.Lock()
@@ -172,22 +151,18 @@ func TestANewSecondaryIsNotTakenForTheOldOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.Protected(t)
 		p := w.Hosts["p"]
-		watch, err := protect.NewWatch(protect.WatchOptions{
-			Drivers:    protecttest.Bare(mirror.Options{}),
-			Hypervisor: p, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
-			PeerHealthy: func(context.Context, ft.HostID, string) bool { return true },
-			ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark) error {
+		watch := w.Engine(t, "p").Watching(protecttest.Watch{
+			Settings:    protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
+			PeerHealthy: true,
+			Release: func(m ft.PairMark) error {
 				t.Errorf("it is to leave generation %d, of which nothing was heard", m.Replication.Generation)
 				return nil
-			}, Log: zerolog.Nop(),
+			},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- watch.Run(ctx) }()
-		release := watch.Hold(protecttest.GuestUUID)
+		release := protecttest.Occupy(t, watch.Workers, worker.Order)
 		time.Sleep(2500 * time.Millisecond)
 		broken := func() {
 			w.Lock()
@@ -210,4 +185,22 @@ func TestANewSecondaryIsNotTakenForTheOldOne(t *testing.T) {
 		cancel()
 		<-done
 	})
+}
+
+// A guest is protected again right after the end of its pair, before the watch has seen that end. The ledger counts the new
+// pair's secondaries from the beginning, and has ruled out those of the old one.
+func TestANewPairIsNotTakenForTheOldOne(t *testing.T) {
+	for _, anew := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := rescueWorld(t, func(a *protecttest.Agent, o *protecttest.Watch) {
+				o.PeerHealthy = true
+				if a.Outdate(protecttest.GuestUUID, 4); anew {
+					a.NewPair(protecttest.GuestUUID)
+				}
+			})
+			if left := w.Primary().Mode == "none"; left == anew {
+				t.Errorf("a new pair: %v; the guest has left its secondary: %v", anew, left)
+			}
+		})
+	}
 }

@@ -57,15 +57,15 @@ var errEnded = notConnected("the libvirt client has closed the connection")
 type Client struct {
 	o       Options
 	driver  driver
-	changes <-chan struct{}
-	edits   chan string
+	changes chan struct{}
 
 	mu       sync.Mutex
-	readers  []chan struct{} // see Subscribe
-	main     *conn           // nil: not connected
-	why      error           // why main is nil; nil: the first attempt is still running
-	idle     []*conn         // left by visits for later ones, for as long as main is the same
-	known    chan struct{}   // closed when main or why is first known
+	listener func(edited string) // see OnEvent
+	events   uint64              // how many were heard
+	main     *conn               // nil: not connected
+	why      error               // why main is nil; nil: the first attempt is still running
+	idle     []*conn             // left by visits for later ones, for as long as main is the same
+	known    chan struct{}       // closed when main or why is first known
 	outgoing map[string]int
 	cache    map[string]*cached    // by uuid, see guests.go
 	sources  map[string]*xmlSource // by uuid, see document.go
@@ -112,7 +112,7 @@ func New(o Options) (*Client, error) {
 	}
 	c := &Client{
 		o:        o,
-		edits:    make(chan string, editsKept),
+		changes:  make(chan struct{}, 1),
 		known:    make(chan struct{}),
 		outgoing: map[string]int{},
 		cache:    map[string]*cached{},
@@ -126,7 +126,6 @@ func New(o Options) (*Client, error) {
 		visiting:    make(chan struct{}, 1),
 		statShared:  make(chan struct{}, 1),
 	}
-	c.changes = c.Subscribe()
 	var err error
 	c.driver, err = makers[o.Driver](c)
 	return c, err
@@ -137,41 +136,26 @@ func New(o Options) (*Client, error) {
 // closed.
 func (c *Client) Changes() <-chan struct{} { return c.changes }
 
-// Subscribe returns a channel like Changes for one more reader. No reader waits for another.
-func (c *Client) Subscribe() <-chan struct{} {
+// OnEvent has heard called for each change as well. edited is the UUID of a guest that was defined, or has got or lost a device, and
+// otherwise empty. The listener must not block, and must poll as well: libvirt 9.0 has no event for virsh attach-disk --config.
+func (c *Client) OnEvent(heard func(edited string)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	reader := make(chan struct{}, 1)
-	c.readers = append(c.readers, reader)
-	return reader
+	c.listener = heard
 }
-
-// editsKept is how many Edits wait for their reader.
-const editsKept = 256
-
-// Edits receives the UUID of each guest that was defined, or has got or lost a device. It is for one reader, which must poll as well: it
-// misses what happens without a connection or while it is too slow, and libvirt 9.0 has no event for virsh attach-disk --config.
-func (c *Client) Edits() <-chan string { return c.edits }
 
 // heard passes an event on.
 func (c *Client) heard(edited string) {
-	if c.changed(); edited == "" {
-		return
+	c.mu.Lock()
+	listener := c.listener
+	c.events++
+	c.mu.Unlock()
+	if listener != nil {
+		listener(edited)
 	}
 	select {
-	case c.edits <- edited:
-	default:
-	}
-}
-
-func (c *Client) changed() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, reader := range c.readers {
-		select {
-		case reader <- struct{}{}:
-		default: // one is waiting already
-		}
+	case c.changes <- struct{}{}:
+	default: // one is waiting already
 	}
 }
 
@@ -282,7 +266,7 @@ func (c *Client) setMain(k *conn, why error) bool {
 		k.fail(errEnded)
 	}
 	if news {
-		c.changed()
+		c.heard("")
 	}
 	return news
 }

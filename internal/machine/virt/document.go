@@ -38,13 +38,14 @@ type xmlSource struct {
 	last  document  // the last answer, also if it came too late for its caller
 }
 
-// document returns the XML of a guest. If a job withholds that, it returns the last one with the present metadata.
-func (c *Client) document(ctx context.Context, k *conn, dom libvirt.Domain) (document, error) {
+// document returns the XML of a guest. If a job withholds that, it returns the last one with the present metadata. If there is
+// none, it waits for up to first.
+func (c *Client) document(ctx context.Context, k *conn, dom libvirt.Domain, first time.Duration) (document, error) {
 	s := c.sourceOf(formatUUID(dom.UUID), k.reader)
 	last, since := s.state()
 	within := xmlWithin
 	if last.xml == "" {
-		within = c.o.CallTimeout
+		within = first
 	}
 	if since.IsZero() || time.Since(since) < within {
 		quick, cancel := context.WithTimeout(ctx, within)

@@ -48,8 +48,15 @@ type cached struct {
 	sizes   map[string]uint64 // bytes, by target; if the query failed, the old value or none
 	sizedAt time.Time         // of the last attempt
 
+	readAt time.Time // when Inventory last asked for the XML
+	events uint64    // Client.events before that
+
 	points   *ft.RestorePoints
 	pointsAt time.Time // zero: libvirt has not been asked since the XML or the state changed
+}
+
+func (f *cached) protected() bool {
+	return f.dom.mark.pair != nil && f.dom.mark.pair.Replication != nil
 }
 
 // seen is a domain as returned by a list or a lookup.
@@ -67,15 +74,36 @@ func (s seen) uuid() string { return formatUUID(s.dom.UUID) }
 // One virConnectGetAllDomainStats(VIR_DOMAIN_STATS_STATE) lists them with their states. One virDomainGetXMLDesc for
 // each, pipelined, returns the rest. Neither waits long for a guest that was listed before: see document.
 func (c *Client) Guests(ctx context.Context) ([]ft.Guest, error) {
-	k, err := c.conn(ctx)
+	k, all, err := c.list(ctx)
 	if err != nil {
 		return nil, err
+	}
+	guests, err := c.describe(ctx, k, all, func(*cached) bool { return true })
+	if err == nil {
+		err = c.addRestorePoints(ctx, k, all, guests)
+	}
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(guests, byName)
+	return guests, nil
+}
+
+func byName(a, b ft.Guest) int {
+	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.UUID, b.UUID))
+}
+
+// list returns the domains with their states, and forgets those that are gone.
+func (c *Client) list(ctx context.Context) (*conn, []seen, error) {
+	k, err := c.conn(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
 	records, err := call(ctx, k, "list guests", func(lv link) ([]libvirt.DomainStatsRecord, error) {
 		return lv.ConnectGetAllDomainStats(nil, uint32(libvirt.DomainStatsState), 0)
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	all := make([]seen, len(records))
 	here := map[string]bool{}
@@ -84,22 +112,12 @@ func (c *Client) Guests(ctx context.Context) ([]ft.Guest, error) {
 		all[i] = seen{dom: r.Dom, state: int32(p.number(libvirt.DomainStatsStateState)), reason: int32(p.number(libvirt.DomainStatsStateReason))}
 		here[all[i].uuid()] = true
 	}
-	guests, err := c.describe(ctx, k, all)
-	if err == nil {
-		err = c.addRestorePoints(ctx, k, all, guests)
-	}
-	if err != nil {
-		return nil, err
-	}
 	c.mu.Lock()
 	maps.DeleteFunc(c.cache, func(uuid string, _ *cached) bool { return !here[uuid] })
 	maps.DeleteFunc(c.sources, func(uuid string, _ *xmlSource) bool { return !here[uuid] })
 	maps.DeleteFunc(c.idleAt, func(uuid string, _ time.Time) bool { return !here[uuid] })
 	c.mu.Unlock()
-	slices.SortFunc(guests, func(a, b ft.Guest) int {
-		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.UUID, b.UUID))
-	})
-	return guests, nil
+	return k, all, nil
 }
 
 // Guest returns one guest, or ErrNoGuest (virDomainLookupByUUID, virDomainGetState, virDomainGetXMLDesc).
@@ -120,7 +138,7 @@ func (c *Client) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 	if err != nil {
 		return ft.Guest{}, err
 	}
-	guests, err := c.describe(ctx, k, []seen{s})
+	guests, err := c.describe(ctx, k, []seen{s}, func(f *cached) bool { return !f.protected() || f.sizes == nil }) // it may be paused in a switchover
 	if err != nil {
 		return ft.Guest{}, err
 	}
@@ -140,10 +158,11 @@ func lookup(ctx context.Context, k *conn, uuid string) (libvirt.Domain, error) {
 	})
 }
 
-// describe returns the guests for these domains, without those that have gone meanwhile.
-func (c *Client) describe(ctx context.Context, k *conn, all []seen) ([]ft.Guest, error) {
+// describe returns the guests for these domains, without those that have gone meanwhile. It measures the disks of those for which
+// sized, which is called under mu, reports true.
+func (c *Client) describe(ctx context.Context, k *conn, all []seen, sized func(*cached) bool) ([]ft.Guest, error) {
 	found, err := pipeline(all, func(s seen) (*cached, error) {
-		doc, err := c.document(ctx, k, s.dom)
+		doc, err := c.document(ctx, k, s.dom, c.o.CallTimeout)
 		if errors.Is(err, ErrNoGuest) {
 			return nil, nil
 		}
@@ -155,7 +174,7 @@ func (c *Client) describe(ctx context.Context, k *conn, all []seen) ([]ft.Guest,
 	if err != nil {
 		return nil, err
 	}
-	c.measure(ctx, all, found)
+	c.measure(ctx, all, found, sized)
 	guests := make([]ft.Guest, 0, len(all))
 	for i, f := range found {
 		if f != nil {
@@ -199,7 +218,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 		Demand: ft.Resources{CPU: d.cpu, MemoryMiB: d.memoryMiB, NICMbps: d.nicMbps},
 		Pair:   d.mark.pair, Group: d.group, Sources: d.sources,
 	}
-	half := d.mark.pair != nil && d.mark.pair.Replication != nil
+	half := f.protected()
 	if half {
 		g.Uplinks, g.Loaded, g.Adapted = d.uplinks, d.loaded, f.needs.notes
 	}

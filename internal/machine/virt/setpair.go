@@ -3,6 +3,7 @@ package virt
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"ftagent/internal/ft"
 
@@ -72,4 +73,17 @@ type replaced struct {
 // losesReplication reports whether the new metadata would lose where the other half of a protected guest is.
 func losesReplication(old, p *ft.PairMark) bool {
 	return old != nil && old.Replication != nil && old.Replication.State != ft.ProtectionUnprotected && (p == nil || p.Replication == nil)
+}
+
+// AsStored returns metadata as they are read after SetPair, which does not keep all details. Those that it would refuse stay as they are.
+func (*Client) AsStored(p ft.PairMark) ft.PairMark {
+	element, err := formatMark(p, newerXML{})
+	if err != nil {
+		return p
+	}
+	m, err := parseMark(strings.Replace(element, "<pair", `<pair xmlns="`+markSpace+`"`, 1))
+	if err != nil {
+		return p
+	}
+	return *m.pair
 }

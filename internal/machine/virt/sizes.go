@@ -18,7 +18,7 @@ const sizesAgain = 5 * time.Second
 
 // measure queries outdated disk sizes, pools and file systems (virConnectGetAllDomainStats with VIR_DOMAIN_STATS_BLOCK and NOWAIT, on
 // a visit, because this asks each QEMU). Values that cannot be queried now stay as they were.
-func (c *Client) measure(ctx context.Context, all []seen, found []*cached) {
+func (c *Client) measure(ctx context.Context, all []seen, found []*cached, sized func(*cached) bool) {
 	type job struct {
 		s seen
 		f *cached
@@ -27,7 +27,7 @@ func (c *Client) measure(ctx context.Context, all []seen, found []*cached) {
 	now := time.Now()
 	c.mu.Lock()
 	for i, f := range found {
-		if f != nil && len(f.dom.disks) > 0 && (f.sizedAt.IsZero() || now.Sub(f.sizedAt) > sizesFor) {
+		if f != nil && sized(f) && len(f.dom.disks) > 0 && (f.sizedAt.IsZero() || now.Sub(f.sizedAt) > sizesFor) {
 			f.sizedAt = now
 			due = append(due, job{all[i], f})
 		}

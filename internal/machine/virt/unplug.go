@@ -52,7 +52,7 @@ func (m *Monitor) SetLinks(ctx context.Context, up bool) error {
 	}
 	if k, err := m.c.conn(ctx); err == nil {
 		// The devices of an earlier process may be another guest's by now.
-		if doc, err := m.c.document(ctx, k, m.dom); err == nil && doc.id == m.dom.ID {
+		if doc, err := m.c.document(ctx, k, m.dom, m.c.o.CallTimeout); err == nil && doc.id == m.dom.ID {
 			return eachInterface(doc.xml, set)
 		}
 	}

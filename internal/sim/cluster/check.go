@@ -42,6 +42,7 @@ const (
 	checkPlan     Check = "10 same snapshot, same plan"
 	checkLive     Check = "the run ends"
 	checkSpins    Check = "nothing loops without waiting"
+	checkOwned    Check = "only its worker changes a guest"
 	checkLedger   Check = "the ledger says the same everywhere"
 	checkRaft     Check = "the model of raft"
 )

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/statefile"
+	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -276,6 +277,11 @@ func (m maker) DropSecondary(ctx context.Context, at ft.HostID, r wire.Secondary
 
 func (maker) Silent(context.Context, ft.HostID) bool { return false }
 
+// unasked lets an order do anything.
+type unasked struct{ protect.Leases }
+
+func (unasked) ConfirmForOrder(context.Context, string, ft.PairMark, bool) error { return nil }
+
 // firstDriver returns the mirror's driver of a host that has no agent yet, and asks no leader. Its engine has the other driver, too.
 func (h *host) firstDriver() (d *mirror.Driver) {
 	a := &agent{host: h}
@@ -284,13 +290,11 @@ func (h *host) firstDriver() (d *mirror.Driver) {
 	o.Peers, o.Files.Data, o.Files.Run, o.Files.Stamp = maker{peers{a}}, new(statefile.Memory), new(statefile.Memory), nil
 	o.Tap = func(v any) {
 		switch o := v.(type) {
-		case *protect.EngineOptions:
-			o.ReleaseSecondary, o.Claim = func(context.Context, string, ft.PairMark, bool) error { return nil }, nil
-		case *mirror.Options:
-			*o = mirror.Options{Relay: o.Relay, Replicas: o.Replicas}
+		case *protect.Engine:
+			o.Leases = unasked{o.Leases}
 		case *protect.Driver:
-			if m, is := (*o).(*mirror.Driver); is {
-				d = m
+			if m, is := (*o).(*prerelay.Driver); is {
+				d = m.Driver
 			}
 		}
 	}

@@ -146,8 +146,9 @@ func (d *domain) become(h *host, st ft.GuestState) {
 func (h *host) libvirtChanged() {
 	if h.agent != nil && !h.frozen {
 		h.agent.kick()
-		h.agent.onEnd.wake()
-		h.agent.onStart.wake()
+		if h.s.o.Mutants.Without != PauseAtStart {
+			h.agent.product.Workers().Changed("")
+		}
 	}
 }
 

@@ -2,10 +2,14 @@ package cluster
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/lease"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/raftsim"
 )
 
@@ -84,41 +88,65 @@ func (a *agent) confirm(release bool, ask func() error) error {
 	return err
 }
 
+// leases tells the checks what the work on a primary asks of the keeper.
+type leases struct {
+	protect.Leases
+	a *agent
+}
+
+func (l leases) Confirm(ctx context.Context, uuid string, m ft.PairMark, release bool) error {
+	return l.a.confirm(release, func() error { return l.Leases.Confirm(ctx, uuid, m, release) })
+}
+
+func (l leases) ConfirmForOrder(ctx context.Context, uuid string, m ft.PairMark, release bool) error {
+	return l.a.confirm(release, func() error { return l.Leases.ConfirmForOrder(ctx, uuid, m, release) })
+}
+
+func (l leases) Claim(ctx context.Context, uuid string) func(bool) {
+	return l.a.claimed(uuid, l.Leases.Claim(ctx, uuid))
+}
+
 // leaseHost tells the checks what the keeper does.
 type leaseHost struct {
 	lease.Host
 	a *agent
 }
 
-func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) {
-	all, err := h.Host.Guests(ctx)
-	return h.a.s.o.Mutants.Without.leased(all), err
+func (h leaseHost) List(ctx context.Context) (worker.Listing, error) {
+	all, err := h.Host.List(ctx)
+	all.Guests = h.a.s.o.Mutants.Without.leased(slices.Clone(all.Guests))
+	return all, err
 }
 
 func (h leaseHost) Pause(ctx context.Context, uuid string) error {
-	if x := h.a.half(uuid); x != nil {
-		x.pausedAt = h.a.s.now
+	a, x := h.a, h.a.half(uuid)
+	if !a.pausing[uuid] {
+		a.pausing[uuid] = true
+		a.s.fig.count("(primaries paused)")
+		if x != nil && x.qemu() != nil && x.qemu().Run == "running" && a.s.now > a.mustPause[uuid]+interruptFor && a.drills[uuid] == 0 {
+			a.s.checkPause(a, x)
+		}
 	}
-	return h.Host.Pause(ctx, uuid)
+	if x != nil {
+		x.pausedAt = a.s.now
+	}
+	return h.Host.Pause(asGuard(ctx), uuid)
 }
 
-// Hold is called once when a pause begins.
-func (h leaseHost) Hold(uuid string) (release func()) {
-	a := h.a
-	a.s.fig.count("(primaries paused)")
-	if x := a.half(uuid); x != nil && x.qemu() != nil && x.qemu().Run == "running" && a.s.now > a.mustPause[uuid] && a.drills[uuid] == 0 {
-		a.s.checkPause(a, x)
-	}
-	return h.Host.Hold(uuid)
-}
+// interruptFor is how long a pause may follow its reason, because an order ends first.
+const interruptFor = 100 * time.Millisecond
 
 func (h leaseHost) Resume(ctx context.Context, uuid string) error {
-	err := h.Host.Resume(ctx, uuid)
+	err := h.Host.Resume(asGuard(ctx), uuid)
 	if x := h.a.half(uuid); err == nil && x != nil {
 		h.a.s.fig.count("(paused primaries that were resumed)")
 		x.revive()
 	}
 	return err
+}
+
+func (h leaseHost) Restore(ctx context.Context, uuid string) error {
+	return h.Host.Restore(asGuard(ctx), uuid)
 }
 
 func (h leaseHost) Start(ctx context.Context, uuid string) error {

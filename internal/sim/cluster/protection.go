@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"context"
+	"maps"
 	"strconv"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	product "ftagent/internal/host"
@@ -21,9 +23,9 @@ import (
 type protection struct {
 	accepted []ft.Guest // in the last report that a leader has accepted
 
-	product        *product.Host
-	watchdog       *lease.Watchdog // nil: the host has none
-	onStart, onEnd listener
+	product    *product.Host
+	watchdog   *lease.Watchdog // nil: the host has none
+	endRecords func()          // ends the part that notes the ends of guests, in order; nil: it has not begun
 	verifications
 
 	replacements map[string]*replacement // by UUID, as is the following
@@ -32,6 +34,7 @@ type protection struct {
 	// For the checks and the faults.
 	began     time.Duration
 	mustPause map[string]time.Duration // until when the leader, and not the clock, is the reason for a pause
+	pausing   map[string]bool          // the keeper has begun a pause, which is not over
 	drills    map[string]int           // the leader's requests for a pause that are under way
 	ends      bool                     // it is being stopped in an orderly way
 	calls     int                      // calls of libvirt that have not returned
@@ -41,21 +44,24 @@ type protection struct {
 func (a *agent) startProtection() {
 	s := a.s
 	a.began, a.mustPause, a.drills = s.now, map[string]time.Duration{}, map[string]int{}
+	a.pausing = map[string]bool{}
 	a.replacements, a.building = map[string]*replacement{}, map[string]*carried{}
 	if !s.shape.protects {
 		a.assemble(product.Options{Name: a.name, Leader: leaderLink{a}})
 		return
 	}
 	a.drawTolerance()
-	a.onStart.events, a.onEnd.events = make(chan struct{}, 1), make(chan struct{}, 1)
 	a.assemble(s.o.Mutants.Without.hostOptions(a.hostOptions()))
 	for _, p := range a.product.Parts() {
 		switch p.Name {
-		case "TPMs", "kept images", "replicas": // no simulated host has a TPM or a snapshot, or lacks what a guest needs
-		case "starts":
-			a.start(0, p.Name, a.onStart.running(p.Run))
-		case "notes":
-			a.start(0, p.Name, a.onEnd.running(p.Run))
+		case "kept images": // no simulated guest has a snapshot
+		case "workers":
+			a.start(0, p.Name, p.Run)
+		case "relay's records":
+			a.start(0, p.Name, func(ctx context.Context) error {
+				a.endRecords = clock.Go(ctx, func(ctx context.Context) { _ = p.Run(ctx) }) // it ends only with ctx
+				return nil
+			})
 		case "verifications":
 			if s.shape.settings.Verify.Every > 0 {
 				a.start(0, p.Name, p.Run)
@@ -78,8 +84,9 @@ func (a *agent) hostOptions() product.Options {
 	settings.Tolerance = a.tolerance
 	return product.Options{
 		Name: a.name, Libvirt: libvirt{a.kvm, a}, Relay: a.kvm.Relay(), Kernel: kernel{a.kvm, a}, Local: local{a}, Peers: peers{a}, Leader: leaderLink{a},
-		Settings: product.Settings{Settings: settings, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: 49399, VerifyBandwidth: 1 << 20},
-		Events:   product.Events{Starts: a.onStart.events, Ends: a.onEnd.events},
+		Settings:     product.Settings{Settings: settings, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: 49399, VerifyBandwidth: 1 << 20},
+		Metadata:     libvirt{a.kvm, a},
+		ExtendMirror: prerelay.Options{Peers: peers{a}, Kernel: a.kvm, Files: a.disk, BootID: strconv.Itoa(a.boots)}.Extend,
 		Files: product.Files{
 			Data: a.disk, Run: a.tmpfs, BootID: strconv.Itoa(a.boots), Stamp: a.kvm.Stamp,
 			LastContact: lease.LastContact{Store: a.tmpfs, Uptime: func() time.Duration { return a.rate.Own(a.s.now) }},
@@ -95,32 +102,7 @@ func (a *agent) assemble(o product.Options) {
 	}
 }
 
-// listener is a part of a host that waits for libvirt's events.
-type listener struct {
-	events chan struct{}
-	thread *vtime.Thread // nil: it has not begun
-	stop   func()        // ends it in order
-}
-
-func (l *listener) running(run func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error {
-		l.stop = clock.Go(ctx, func(ctx context.Context) {
-			l.thread = vtime.ThreadOf(ctx)
-			_ = run(ctx) // it ends only with ctx
-		})
-		return nil
-	}
-}
-
-// wake tells it about an event.
-func (l *listener) wake() {
-	if l.thread != nil && len(l.events) == 0 {
-		l.events <- struct{}{}
-		l.thread.Wake()
-	}
-}
-
-// kernel implements host.Kernel.
+// kernel implements protect.Kernel.
 type kernel struct {
 	*qemusim.Host
 	a *agent
@@ -183,6 +165,7 @@ func (a *agent) start(d time.Duration, what string, run func(context.Context) er
 func (a *agent) able() {
 	a.noteAble()
 	a.noteWishes()
+	maps.DeleteFunc(a.pausing, func(uuid string, _ bool) bool { return !a.product.Leases().Paused(uuid) })
 	a.after(lease.CheckEvery, "able", a.able)
 }
 

@@ -211,7 +211,10 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	if qemusim.Changes(command) {
 		takes = m.h.answers
 	}
-	if err := takes(ctx); err != nil {
+	if qemusim.Changes(command) && !qmp.IsStop(command) { // anybody may pause
+		m.h.checkOwner(ctx, q.UUID(), command)
+	}
+	if err := cmp.Or(takes(ctx), m.h.kvm.AnswersAbout(ctx, q.UUID())); err != nil {
 		return err
 	}
 	if m.cut {

@@ -69,8 +69,6 @@ func (g Safeguard) hostOptions(o product.Options) product.Options {
 	switch g {
 	case "":
 		return o
-	case PauseAtStart:
-		o.Events.Starts = nil
 	case NoteHasTimes:
 		o.Files.Stamp = func(context.Context, string) (ft.FileStamp, error) { return ft.FileStamp{Inode: 1}, nil }
 	case PromiseIsKept:

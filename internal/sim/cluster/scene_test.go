@@ -36,6 +36,7 @@ import (
 //	at 20s kill-relay h000            or: start-relay
 //	at 30s crash h001                 or: boot, hang, wake, stop, restart and stall (its agent), freeze and thaw (its libvirt)
 //	at 40s kill web h000              the guest's QEMU; or: late (its monitor, for 9 s)
+//	at 40s calls-hang web h000        libvirt never again answers a call about that guest
 //	at 45s failover web               by an operator; or: failover web force; drill web; switch web; backup web (for 20 s)
 //	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
 //	at 45s virsh web suspend h000     by its owner (virshVerbs); without command and host, the seed chooses them
@@ -292,6 +293,8 @@ func (s *Sim) act(f []string) string {
 	case f[0] == "kill" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
 		s.others(g, at[0])
 		at[0].half(g.uuid).kill()
+	case f[0] == "calls-hang" && g != nil && len(at) == 1:
+		at[0].kvm.Hung = func(uuid string) bool { return uuid == g.uuid }
 	case f[0] == "late" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
 		s.delayFor(at[0].half(g.uuid), 9*time.Second)
 	case (f[0] == "disk-fails" || f[0] == "disk-hangs") && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:

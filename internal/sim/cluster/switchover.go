@@ -4,18 +4,18 @@ import (
 	"context"
 	"errors"
 
+	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
 )
 
 const checkMemory Check = "12 a guest never continues from memory that has continued elsewhere"
 
 // switcher is the driver of mirrored guests, which tells the checks and the faults about its switchovers.
 type switcher struct {
-	*mirror.Driver
+	*prerelay.Driver
 	a *agent
 }
 

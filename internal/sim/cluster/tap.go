@@ -2,14 +2,16 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/host/latch"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/proof"
+	"ftagent/internal/host/worker"
 )
 
 // tap lets the checks see what passes between the parts of a host, and a mutant break it (host.Options.Tap).
@@ -22,17 +24,10 @@ func (a *agent) tap(v any) {
 		o.Host, o.FenceAfter = leaseHost{o.Host, a}, b.fenceAfter(o.FenceAfter)
 	case *protect.SecondariesOptions:
 		o.Hypervisor = forgetful{libvirt{a.kvm, a}}
-	case *protect.WatchOptions:
-		release := o.ReleaseSecondary
-		o.ReleaseSecondary = func(ctx context.Context, uuid string, m ft.PairMark) error {
-			return a.confirm(true, func() error { return release(ctx, uuid, m) })
-		}
-	case *protect.EngineOptions:
-		release, claim := o.ReleaseSecondary, o.Claim
-		o.ReleaseSecondary = func(ctx context.Context, uuid string, m ft.PairMark, standalone bool) error {
-			return a.confirm(standalone, func() error { return release(ctx, uuid, m, standalone) })
-		}
-		o.Claim = func(ctx context.Context, uuid string) func(bool) { return a.claimed(uuid, claim(ctx, uuid)) }
+	case *protect.Engine:
+		o.Leases = leases{o.Leases, a}
+	case *[]worker.Routine: // no simulated host lacks what a guest needs
+		*o = slices.DeleteFunc(*o, func(r worker.Routine) bool { return r.Name == "readiness" })
 	case *mirror.ReplicaOptions:
 		claim := o.ClaimArrival
 		o.ClaimArrival = func(ctx context.Context, uuid string) func(bool) {
@@ -47,7 +42,7 @@ func (a *agent) tap(v any) {
 			a.after(0, "verification", a.checkVerification)
 		}
 	case *protect.Driver:
-		if d, is := (*o).(*mirror.Driver); is {
+		if d, is := (*o).(*prerelay.Driver); is {
 			*o = switcher{d, a}
 		}
 	case *protect.Lease:

@@ -69,8 +69,8 @@ func (h *host) quit(then func()) {
 	a := h.agent
 	a.ends = true
 	a.start(0, "says goodbye", func(ctx context.Context) error {
-		if a.onEnd.stop != nil {
-			a.onEnd.stop()
+		if a.endRecords != nil {
+			a.endRecords()
 		}
 		a.watchdog.Shutdown(ctx)
 		a.after(0, "agent ends", func() {

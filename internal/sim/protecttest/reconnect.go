@@ -5,12 +5,11 @@ import (
 	"errors"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/host/protect/mirror"
 )
 
 // Reconnect does what the latch of a host does soon after its relay was disconnected from a replica: it has the exports reopened and
 // connects again, or releases a replica that has resigned. It returns the answer of the replica's host.
-func Reconnect(ctx context.Context, d *mirror.Driver) error {
+func Reconnect(ctx context.Context, d *Agent) error {
 	r := d.Relay
 	guests, err := r.Guests(ctx)
 	for _, g := range guests {

@@ -2,19 +2,17 @@ package protecttest
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
-	"github.com/rs/zerolog"
-
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/colo"
 	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -44,7 +42,7 @@ func InEachShape(t *testing.T, test func(*testing.T, qemusim.Definition)) {
 type World struct {
 	*qemusim.World
 	Hosts map[ft.HostID]*Host
-	Mu    sync.Mutex // for Cut, Asked and Lost
+	Mu    sync.Mutex // for Cut and Asked
 	Cut   map[ft.HostID]bool
 	First ft.HostID // this host's agent is of the released version
 	Asked []string  // requests to peers and to the leader, abbreviated
@@ -58,7 +56,6 @@ type World struct {
 	Over int // the leader said that no secondary up to this generation may be started
 	// Diskless says that the leader has recorded that the guest's own disk has failed.
 	Diskless bool
-	Lost     string // what the watch reports about the primary's secondary
 	// Silent hosts answer nobody; Severed lists hosts whose connections were killed.
 	Silent  map[ft.HostID]bool
 	Severed []string
@@ -73,12 +70,9 @@ type Host struct {
 	COLO        *colo.Driver
 	// Claimed says that the guest's pause is the agent's. It stays set if the work has ended without resuming the guest.
 	Claimed bool
-}
 
-// claim stands for the lease keeper.
-func (h *Host) claim(context.Context, string) (end func(resumed bool)) {
-	h.Claimed = true
-	return func(resumed bool) { h.Claimed = !resumed }
+	newest *Agent
+	disk   statefile.Memory
 }
 
 // Keep does what the lease keeper does with a primary that some work has left paused.
@@ -97,8 +91,6 @@ func (h *Host) OpenSession(ctx context.Context, uuid string) (protect.Session, e
 	}
 	return s, nil
 }
-
-func (h *Host) relayName() (string, error) { return "CN=agent " + string(h.Name), nil }
 
 // ReadSpec reads a simulated definition.
 func (h *Host) ReadSpec(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
@@ -122,6 +114,21 @@ func (h *Host) Described(t *testing.T) ft.Guest {
 // Metadata returns the guest's metadata on this host.
 func (h *Host) Metadata() *ft.PairMark { return h.Dom().Metadata() }
 
+// Apply changes the guest's metadata behind the agent's back.
+func (h *Host) Apply(t *testing.T, events ...ft.ReplicationEvent) {
+	t.Helper()
+	m, err := h.Metadata().Apply(events...)
+	if err == nil {
+		err = h.SetPair(t.Context(), GuestUUID, &m)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Lose tells the order of the newest agent that the watch finds the guest's secondary lost.
+func (h *Host) Lose(why string) { worker.Remember(h.newest.Workers, GuestUUID, protect.Lost(why)) }
+
 // Sound returns a world that fails the test if a guest could lose data.
 func Sound(t *testing.T) *qemusim.World {
 	t.Helper()
@@ -139,23 +146,8 @@ func NewWorld(t *testing.T, d qemusim.Definition) *World {
 	}
 	for i, name := range []ft.HostID{"p", "x", "y"} {
 		h := &Host{World: w, Host: w.Host(name, fmt.Sprintf("10.0.0.%d", i+1))}
-		drivers := protect.Drivers{}
-		secondaries, err := protect.NewSecondaries(protect.SecondariesOptions{
-			Drivers: drivers,
-			Host:    name, Hypervisor: h, Address: h.Address, Bridge: "br-colo", PortFirst: 49300, PortLast: 49399,
-			CanListen: h.CanListen, Log: zerolog.Nop(),
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		h.Secondaries = mirror.NewReplicas(secondaries, mirror.ReplicaOptions{
-			Wanted:   func(context.Context, wire.SecondaryRef) (protect.Lease, error) { return Lease(), nil },
-			Identity: func() (string, error) { return "CN=" + string(name), nil },
-			Relay:    h.Relay(), RelayName: h.relayName, ClaimArrival: h.claim,
-		})
-		h.COLO = colo.New(secondaries, nil)
-		drivers[ft.MechanismMirror], drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: h.Secondaries}), h.COLO
 		w.Hosts[name] = h
+		h.RestartAgent(t)
 	}
 	w.Hosts["p"].Run(d)
 	return w
@@ -163,157 +155,6 @@ func NewWorld(t *testing.T, d qemusim.Definition) *World {
 
 // Primary is the QEMU of the guest on p.
 func (w *World) Primary() *qemusim.QEMU { return w.Hosts["p"].QEMU() }
-
-func (w *World) reach(at ft.HostID, what string, generation int) (*mirror.Replicas, error) {
-	w.Mu.Lock()
-	defer w.Mu.Unlock()
-	w.Asked = append(w.Asked, fmt.Sprintf("%s %s %d", what, at, generation))
-	if w.Cut[at] {
-		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to " + string(at), NotApplied: true}
-	}
-	return w.Hosts[at].Secondaries, nil
-}
-
-// BuildSecondary implements protect.Peers, with the faults that the test has set.
-func (w *World) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
-	h, err := w.reach(at, "build", b.Mark.Replication.Generation)
-	if err != nil {
-		return wire.Endpoint{}, err
-	}
-	if b, err = sent(b); err != nil {
-		return wire.Endpoint{}, err
-	}
-	if w.Told != nil && b.Mark.Replication.State == ft.ProtectionProtected {
-		if err := w.Told(); err != nil {
-			return wire.Endpoint{}, err
-		}
-	}
-	if w.First == at && b.Sizes != nil {
-		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`, Field: "sizes"}
-	}
-	place, err := h.Build(ctx, b)
-	if w.Late > 0 && err == nil {
-		w.Late--
-		time.Sleep(10 * time.Second)
-		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
-	}
-	return place, err
-}
-
-// sent returns a request as another agent would decode it.
-func sent[T any](request T) (as T, err error) {
-	b, err := json.Marshal(request)
-	if err == nil {
-		err = json.Unmarshal(b, &as)
-	}
-	return as, err
-}
-
-// DropSecondary implements protect.Peers.
-func (w *World) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	h, err := w.reach(at, "drop", r.Generation)
-	if err != nil {
-		return err
-	}
-	return h.Drop(ctx, r)
-}
-
-// OutdateSecondary implements protect.Peers.
-func (w *World) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	h, err := w.reach(at, "fence", r.Generation)
-	if err != nil {
-		return err
-	}
-	return h.Outdate(ctx, r)
-}
-
-// Engine returns a new engine of a host, as part of its mirror driver. It has the COLO driver, too.
-func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
-	t.Helper()
-	e, err := protect.NewEngine(protect.EngineOptions{
-		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w,
-		Hold: func(string) func() { return func() {} }, Claim: w.Hosts[at].claim,
-		ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark, standalone bool) error {
-			w.Mu.Lock()
-			defer w.Mu.Unlock()
-			if w.Asked = append(w.Asked, "free"); standalone {
-				w.Asked[len(w.Asked)-1] = "free alone"
-			}
-			if standalone && w.Freed == nil {
-				w.Over = max(w.Over, m.Replication.Generation)
-			}
-			return w.Freed
-		},
-		Lost: func(string) string {
-			w.Mu.Lock()
-			defer w.Mu.Unlock()
-			return w.Lost
-		},
-		Silent:   func(_ context.Context, at ft.HostID) bool { return w.Silent[at] },
-		Kill:     w.kill,
-		Term:     func() ft.Term { return 3 },
-		Settings: protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}, Log: zerolog.Nop(),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var d *mirror.Driver
-	d = mirror.New(e, mirror.Options{
-		Identity: func() (string, error) { return "CN=" + string(at), nil },
-		Replicas: w.Hosts[at].Secondaries,
-		Relay:    w.Hosts[at].Relay(), RelayName: w.Hosts[at].relayName,
-		Lease: func(string) protect.Lease { return Lease() }, Ask: w.recordDiskless,
-		Receive: func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
-			h, err := w.reach(at, "receive", a.Generation)
-			if err != nil {
-				return wire.SwitchoverTarget{}, err
-			}
-			if a, err = sent(a); err != nil {
-				return wire.SwitchoverTarget{}, err
-			}
-			w.Keep(t, at) // since the last request
-			there, err := h.Receive(ctx, a)
-			if a.Back == nil || err != nil { // otherwise the switchover ends before the latch looks
-				if ctx := context.WithoutCancel(ctx); Reconnect(ctx, d) != nil {
-					_ = Reconnect(ctx, d) // a test may have failed one command
-				}
-			}
-			if w.Slow != nil && w.Slow(a) {
-				time.Sleep(10 * time.Second)
-				return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
-			}
-			return there, err
-		},
-		Unreachable: w.Hosts[at].Unreachable,
-		SendReopen: func(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
-			h, err := w.reach(at, "reopen", r.Generation)
-			if err != nil {
-				return err
-			}
-			return h.Reopen(ctx, r)
-		},
-		StoreTPM: func(ctx context.Context, at ft.HostID, s wire.TPMState) error {
-			h, err := w.reach(at, "tpm", s.Generation)
-			if err != nil {
-				return err
-			}
-			if s, err = sent(s); err != nil {
-				return err
-			}
-			return h.StoreTPM(ctx, s)
-		},
-	})
-	e.Drivers[ft.MechanismMirror] = d
-	return d
-}
-
-// recordDiskless is the leader's answer to a guest whose own disk has failed.
-func (w *World) recordDiskless(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-	w.Mu.Lock()
-	defer w.Mu.Unlock()
-	w.Diskless = w.Diskless || w.Freed == nil && q.Half.Diskless && q.Half.Generation > w.Over
-	return wire.LeaseAnswer{May: ft.LeaseGranted, Record: ft.ServeRecord{Diskless: w.Diskless}}, w.Freed
-}
 
 // kill lets p's QEMU continue if it was waiting for the killed connections.
 func (w *World) kill(address string, ports ...int) error {
@@ -337,9 +178,4 @@ func (w *World) Execute(ctx context.Context, t *testing.T, o ft.Order, resumed b
 	var last ft.OrderStatus
 	err := w.Engine(t, o.Pair.Primary.Host).Execute(ctx, Lease(), o, resumed, func(s ft.OrderStatus) { last = s }, func() *ft.Refusal { return nil })
 	return last, err
-}
-
-// Bare returns drivers that are built on no engine and no secondaries: enough to read guests and to watch them.
-func Bare(o mirror.Options) protect.Drivers {
-	return protect.Drivers{ft.MechanismMirror: mirror.New(nil, o), ft.MechanismCOLO: colo.New(nil, nil)}
 }

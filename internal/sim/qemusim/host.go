@@ -38,6 +38,8 @@ type Host struct {
 	// Answers is called before each call, while the world is unlocked. It returns an error if libvirt does not answer.
 	// It may be nil.
 	Answers func(ctx context.Context) error
+	// Hung reports whether the calls about a guest get no answer, however long their callers wait. It may be nil.
+	Hung func(uuid string) bool
 
 	// Halted means that the host hangs: its guests do not write, and its relay sends nothing.
 	Halted bool

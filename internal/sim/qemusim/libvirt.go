@@ -1,11 +1,13 @@
 package qemusim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -30,9 +32,17 @@ func (h *Host) answers(ctx context.Context) error {
 	return h.Answers(ctx)
 }
 
+// AnswersAbout waits while a guest is Hung. It fails only when ctx ends.
+func (h *Host) AnswersAbout(ctx context.Context, uuid string) (err error) {
+	for err == nil && h.Hung != nil && h.Hung(uuid) {
+		err = clock.Sleep(ctx, time.Second)
+	}
+	return err
+}
+
 // on runs do on a guest, with the world locked.
 func (h *Host) on(ctx context.Context, uuid string, do func(*Domain) error) error {
-	if err := h.answers(ctx); err != nil {
+	if err := cmp.Or(h.answers(ctx), h.AnswersAbout(ctx, uuid)); err != nil {
 		return err
 	}
 	h.w.mu.Lock()
@@ -62,6 +72,22 @@ func (h *Host) Guests(ctx context.Context) (all []ft.Guest, err error) {
 	}
 	return all, nil
 }
+
+// Inventory returns all guests, except those that are Hung.
+func (h *Host) Inventory(ctx context.Context) (guests []ft.Guest, withheld []string, err error) {
+	all, err := h.Guests(ctx)
+	for _, g := range all {
+		if h.Hung != nil && h.Hung(g.UUID) {
+			withheld = append(withheld, g.UUID)
+		} else {
+			guests = append(guests, g)
+		}
+	}
+	return guests, withheld, err
+}
+
+// AsStored returns metadata as they are: SetPair keeps everything.
+func (*Host) AsStored(p ft.PairMark) ft.PairMark { return p }
 
 // SetPair writes a guest's metadata.
 func (h *Host) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error {

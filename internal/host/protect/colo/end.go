@@ -15,7 +15,7 @@ func (t *job) endPair(ctx context.Context) error {
 	}
 	t.Stage(ft.StageCleaning, "the pair is ended")
 	if isPrimaryInCOLO(f.State) {
-		if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, false); err != nil {
+		if err := t.Leases.ConfirmForOrder(ctx, t.Order.GuestUUID(), t.Metadata, false); err != nil {
 			return err
 		}
 		if err := t.leave(ctx, t.linkOf(f.Old)); err != nil {

@@ -6,6 +6,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 )
 
 // Clients hear a secondary from the moment when it joins the guest's network, but only a primary is paused when its lease
@@ -14,10 +15,10 @@ import (
 
 // Finish completes the promotion of a COLO secondary that has left the isolated bridge. It leaves any other guest as it is.
 func (d *Driver) Finish(ctx context.Context, uuid string) error {
-	if !d.TryLock(uuid) { // its promotion may still be under way
-		return nil
-	}
-	defer d.Unlock(uuid)
+	return d.Workers.Try(ctx, uuid, worker.Promotion, func(ctx context.Context) error { return d.finish(ctx, uuid) }) // it may still be under way
+}
+
+func (d *Driver) finish(ctx context.Context, uuid string) error {
 	g, err := d.Hypervisor.Guest(ctx, uuid)
 	if err != nil || !isSecondary(g.Pair) || g.Pair.Replication == nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 )
 
 // leaveLostSecondary checks the old secondary while the next one is made. A lost one blocks the guest, and a resync can take
@@ -15,14 +16,14 @@ func (t *job) leaveLostSecondary(ctx context.Context, next ft.HostID, old *prote
 	if !old.Protects() {
 		return false
 	}
-	why := t.Lost(t.Order.GuestUUID())
+	why := string(worker.Recall[protect.Lost](t.Workers, t.Order.GuestUUID()))
 	return why != "" && t.goStandalone(ctx, next, old, why)
 }
 
 // goStandalone makes the primary leave an old secondary for good.
 func (t *job) goStandalone(ctx context.Context, next ft.HostID, old *protect.Target, why string) bool {
 	log := t.Log.With().Str("why", why).Str("old", string(old.Host)).Int("old_generation", old.Generation).Logger()
-	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
+	if err := t.Leases.ConfirmForOrder(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
 		log.Warn().Err(err).Msg("the old secondary is lost, and may have been promoted: the guest waits for the leader")
 		return false
 	}

@@ -100,10 +100,12 @@ func TestOldSecondaryLostWhileTheNextIsMade(t *testing.T) {
 			w.Cut["x"] = true
 			standalone := false
 			q.Silent = func(what string) bool { return what == "nbd2" } // the resync never ends
+			lost := false
 			q.Before = func(command string) {
 				switch {
-				case command == "query-jobs" && len(q.Jobs) > 0 && w.Lost == "":
-					w.Lost = "no checkpoint for 9s"
+				case command == "query-jobs" && len(q.Jobs) > 0 && !lost:
+					lost = true
+					w.Hosts["p"].Lose("no checkpoint for 9s")
 				case command == "query-jobs" && q.Mode == "none" && !standalone && !slices.Contains(q.Nodes(), "nbd1"):
 					standalone = true
 					if all := protecttest.WritesTo(q, 0); q.Run != "running" || len(all) != 1 {

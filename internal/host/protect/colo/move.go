@@ -141,7 +141,7 @@ func (t *job) awaitDisks(ctx context.Context, next *protect.Target, old *protect
 	if err == nil {
 		err = t.awaitResync(ctx, next, old)
 	}
-	if ctx.Err() == nil && (silent() || !qmp.Answered(err) && t.Silent(ctx, next.Host)) {
+	if ctx.Err() == nil && (silent() || !qmp.Answered(err) && t.Peers.Silent(ctx, next.Host)) {
 		return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", next.Host)
 	}
 	return err
@@ -194,7 +194,7 @@ func (t *job) beforeReplacing(ctx context.Context, old *protect.Target) error {
 	if !old.Protects() {
 		return nil
 	}
-	return t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, false)
+	return t.Leases.ConfirmForOrder(ctx, t.Order.GuestUUID(), t.Metadata, false)
 }
 
 // errRestarted is the reason when a primary turns out to have been seeded on its old host.

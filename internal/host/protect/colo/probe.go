@@ -29,9 +29,8 @@ const finishWithin = 8 * time.Second
 // late returns the age at which a checkpoint is overdue.
 func (w *probe) late() time.Duration { return w.Settings.CheckpointDelay + w.Settings.HangAfter }
 
-// COLO needs no background work, and stores nothing about a half.
-func (*probe) Run(context.Context) {}
-func (*probe) Forget()             {}
+// Forget has nothing to do: COLO stores nothing about a half.
+func (*probe) Forget() {}
 
 // Opened makes sure that no checkpoint counts as overdue because it was missed.
 func (w *probe) Opened(now time.Time) { w.v.checkpoint = now }
@@ -60,7 +59,7 @@ func (w *probe) Offline(ctx context.Context) {
 		return
 	}
 	peer := m.Replication.Peer.Host
-	w.v.Silence(clock.Now(ctx), peer != "" && m.Role == ft.RoleSecondary && w.Silent(ctx, peer))
+	w.v.Silence(clock.Now(ctx), peer != "" && m.Role == ft.RoleSecondary && w.Peers.Silent(ctx, peer))
 	w.unblock(ctx, m)
 }
 

@@ -123,7 +123,7 @@ func (t *job) reseed(ctx context.Context, next protect.Target, why error) error 
 			next = protect.Target{Host: next.Host, Generation: next.Generation + 1}
 		}
 		elsewhere := oldHost != "" && oldHost != next.Host
-		if elsewhere && (try > 1 || t.Silent(ctx, next.Host)) && !t.Silent(ctx, oldHost) {
+		if elsewhere && (try > 1 || t.Peers.Silent(ctx, next.Host)) && !t.Peers.Silent(ctx, oldHost) {
 			next.Host = oldHost
 			if err := t.OutdateSecondary(ctx, oldHost, oldGeneration); err != nil {
 				t.Log.Warn().Err(err).Msg("the old secondary is not outdated on its host")

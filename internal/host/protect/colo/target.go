@@ -20,7 +20,7 @@ func (t *job) watchTarget(ctx context.Context, next protect.Target) (silent func
 	var is atomic.Bool
 	stop = clock.Go(ctx, func(ctx context.Context) {
 		for clock.Sleep(ctx, targetEvery) == nil {
-			if t.Silent(ctx, next.Host) {
+			if t.Peers.Silent(ctx, next.Host) {
 				t.Log.Warn().Str("host", string(next.Host)).Msg("the new secondary's host is silent: its connections are killed")
 				is.Store(true)
 				t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
@@ -34,7 +34,7 @@ func (t *job) watchTarget(ctx context.Context, next protect.Target) (silent func
 // checkTarget refuses if the new secondary's host is silent. It also kills the connections, because the guest's writes
 // wait for them.
 func (t *job) checkTarget(ctx context.Context, next protect.Target) error {
-	if !t.Silent(ctx, next.Host) {
+	if !t.Peers.Silent(ctx, next.Host) {
 		return nil
 	}
 	t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)

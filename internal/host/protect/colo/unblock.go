@@ -28,10 +28,10 @@ func (w *probe) unblock(ctx context.Context, m *ft.PairMark) {
 	case !w.v.Last.Hangs:
 	case !w.v.SilentSince.IsZero() && w.v.mode != qmp.COLOSecondary:
 		// The primary's host was lost in a checkpoint before lock-step was seen here, so no leader asks for a promotion.
-		w.Log.Warn().Err(w.Kill("", c.Ports.All()...)).Msg("the secondary's QEMU does not answer, and its primary's host is silent: killing their connections")
+		w.Log.Warn().Err(w.Kernel.KillConnections("", c.Ports.All()...)).Msg("the secondary's QEMU does not answer, and its primary's host is silent: killing their connections")
 	case m.State().HasReplica() && c.Peer.Address != "" && w.stuck(ctx):
 		// A stop in a checkpoint flushes the disks, which the secondary answers only after the checkpoint, which waits for the stop.
-		w.Log.Warn().Err(w.Kill(c.Peer.Address, c.Ports.All()...)).Msg("the primary's QEMU does not answer: killing the connections to its secondary")
+		w.Log.Warn().Err(w.Kernel.KillConnections(c.Peer.Address, c.Ports.All()...)).Msg("the primary's QEMU does not answer: killing the connections to its secondary")
 	}
 }
 

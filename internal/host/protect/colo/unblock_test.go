@@ -3,6 +3,7 @@ package colo
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -61,16 +63,12 @@ func TestASecondaryThatWaitsUnseenIsFreed(t *testing.T) {
 		"only libvirt hangs":         {qmp.COLONone, time.Minute, false, false},
 	} {
 		m := ft.PairMark{Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Peer: ft.Peer{Host: "p"}}}
-		killed := false
-		p := &probe{Half: protect.Half{
-			Metadata: func() *ft.PairMark { return &m },
-			Silent:   func(context.Context, ft.HostID) bool { return tt.silent },
-			Kill:     func(string, ...int) error { killed = true; return nil },
-		}}
+		h := &around{mark: m, silent: tt.silent}
+		p := h.probe(t)
 		p.v.Poll(time.Now().Add(-tt.ago), State{Mode: tt.mode})
 		p.Verdict(time.Now())
-		if p.Offline(t.Context()); killed != tt.want {
-			t.Errorf("%s: connections killed: %v", name, killed)
+		if p.Offline(t.Context()); (len(h.killed) > 0) != tt.want {
+			t.Errorf("%s: connections killed: %v", name, h.killed)
 		}
 	}
 }
@@ -97,16 +95,49 @@ func TestAPrimaryThatWaitsForItsSecondaryIsFreed(t *testing.T) {
 		"the ports may be another guest's": {ft.ProtectionUnprotected, occupied{busy: time.Minute}, ""},
 	} {
 		m := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{State: tt.state, Peer: ft.Peer{Host: "x", Address: "10.0.0.2"}}}
-		got := ""
-		p := &probe{Half: protect.Half{
-			Hypervisor: tt.qemu, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
-			Metadata: func() *ft.PairMark { return &m },
-			Kill:     func(address string, _ ...int) error { got = address; return nil },
-		}}
+		h := &around{mark: m, occupied: tt.qemu}
+		p := h.probe(t)
 		p.v.Poll(time.Now().Add(-time.Minute), State{Mode: qmp.COLOPrimary})
 		p.Verdict(time.Now())
-		if p.Offline(t.Context()); got != tt.want {
-			t.Errorf("%s: connections to %q killed, want %q", name, got, tt.want)
+		if p.Offline(t.Context()); strings.Join(h.killed, " ") != tt.want {
+			t.Errorf("%s: connections to %q killed, want %q", name, h.killed, tt.want)
 		}
 	}
+}
+
+// around is the libvirt and the kernel of a probe.
+type around struct {
+	occupied
+	protect.Kernel
+	mark   ft.PairMark
+	silent bool // the other host
+	killed []string
+}
+
+func (h *around) Guest(context.Context, string) (ft.Guest, error) {
+	return ft.Guest{State: ft.GuestRunning, Pair: &h.mark}, nil
+}
+
+func (h *around) KillConnections(address string, _ ...int) error {
+	h.killed = append(h.killed, address)
+	return nil
+}
+
+type silentPeers struct {
+	protect.Peers
+	silent bool
+}
+
+func (p silentPeers) Silent(context.Context, ft.HostID) bool { return p.silent }
+
+func (h *around) probe(t *testing.T) *probe {
+	t.Helper()
+	p := &probe{Half: protect.Half{Found: h.mark, Engine: &protect.Engine{
+		Hypervisor: h, Kernel: h, Peers: silentPeers{silent: h.silent}, Workers: worker.NewPool(h),
+		Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
+	}}}
+	if _, err := p.Reload(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return p
 }

@@ -97,10 +97,7 @@ func (t *job) restart(ctx context.Context, g ft.GuestSpec) error {
 	// Not ctx: a guest that was shut down must be started again, even if the agent is told to stop.
 	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.SecondaryTimeout)
 	defer cancel()
-	err = hv.Define(ctx, doc)
-	if err == nil {
-		err = t.Apply(ctx)
-	}
+	err = t.Redefine(ctx, doc)
 	if err == nil {
 		err = hv.Start(ctx, g.UUID)
 	}

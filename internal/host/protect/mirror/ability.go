@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/worker"
 )
 
 // The parts of the driver's abilities that belong to the replica's host. Requests reach only a host that has Replicas.
@@ -39,9 +40,9 @@ func (e *Driver) WithReadiness(g ft.Guest) ft.Guest {
 	if e.Replicas == nil {
 		return g
 	}
-	g.Unready, g.Reopen = e.Replicas.Unready(g.UUID), e.Replicas.wantsReopening(g.UUID)
-	if drives, known := e.Replicas.Loaded(g.UUID); known {
-		g.Loaded = drives
+	c := worker.Recall[lastCheck](e.Replicas.Workers, g.UUID)
+	if g.Unready, g.Reopen, g.Adapted, g.Holds = c.unready, c.reopen, c.adapted, c.holds; c.loaded != nil {
+		g.Loaded = c.loaded
 	}
-	return e.Replicas.withAdaptations(g)
+	return g
 }

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 )
 
 // A waiting replica does without what its host's guests may need, such as the fixed port of the guest's console. Its process is restarted with
@@ -51,16 +52,6 @@ func (h *Replicas) lacksPart(ctx context.Context, g ft.Guest, def protect.Defini
 		return "", err
 	}
 	holds := h.holds(ctx, g)
-	h.ready.change(g.UUID, func(c *lastCheck) { c.adapted, c.holds = a.Notes, holds })
+	worker.Change(h.Workers, g.UUID, func(c *lastCheck) { c.adapted, c.holds = a.Notes, holds })
 	return a.Lacks, nil
-}
-
-// withAdaptations adds to a replica what lacksPart has noted.
-func (h *Replicas) withAdaptations(g ft.Guest) ft.Guest {
-	h.ready.mu.Lock()
-	defer h.ready.mu.Unlock()
-	if isReplica(g) {
-		g.Adapted, g.Holds = h.ready.all[g.UUID].adapted, h.ready.all[g.UUID].holds
-	}
-	return g
 }

@@ -21,7 +21,7 @@ import (
 // It becomes the primary before it runs. If it is not resumed here, the lease keeper does that as for any primary whose lease has expired,
 // and the old host learns that its memory is of no use any more.
 func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
-	lease, err := h.wanted(ctx, a)
+	lease, err := h.Wanted(ctx, a.SecondaryRef)
 	if err != nil {
 		return false, err
 	}
@@ -34,13 +34,14 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 	err = h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) (err error) {
 		q := protect.On(m)
 		if replicated, err = h.replicateBack(ctx, q, a, def.Guest(), runs); err != nil {
-			return h.turnAway(ctx, q, a, g, err)
+			return h.turnAway(ctx, q, a, g, *g.Pair, err)
 		}
-		if err := h.makePrimary(ctx, a, g, def, replicated); err != nil {
+		primary, err := h.makePrimary(ctx, a, g, def, replicated)
+		if err != nil {
 			return err
 		}
 		if err := q.Cont(ctx); qmp.Refused(err) {
-			return h.turnAway(ctx, q, a, g, err)
+			return h.turnAway(ctx, q, a, g, primary, err)
 		} else if err != nil {
 			return undecided(err)
 		}
@@ -48,14 +49,6 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		return announceGuest(ctx, q)
 	})
 	return err == nil && !replicated, err
-}
-
-// wanted asks the leader whether the switchover is still under way, and for the lease to resume the guest.
-func (h *Replicas) wanted(ctx context.Context, a wire.SwitchoverRequest) (protect.Lease, error) {
-	if h.Wanted == nil {
-		return protect.Lease{}, nil
-	}
-	return h.Wanted(ctx, a.SecondaryRef)
 }
 
 // replicateBack takes the images from the old host's relay, and latches the disks that the guest has left in this host's. They need no
@@ -121,7 +114,7 @@ func hasRun(ctx context.Context, q protect.QEMU) (bool, error) {
 }
 
 // makePrimary gives a guest that has arrived its own definition, and the metadata of a primary.
-func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, def protect.Definition, replicated bool) error {
+func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, def protect.Definition, replicated bool) (ft.PairMark, error) {
 	arrive := ft.Arrive{As: ft.Unprotected, Peer: ft.Peer{Host: a.By, Address: a.Back.Address}, Ports: a.Back.Ports}
 	if replicated {
 		arrive.As = ft.Protected
@@ -130,25 +123,25 @@ func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g 
 	}
 	home, err := h.Bootable(ctx, a.UUID, *a.Home)
 	if err != nil {
-		return err
+		return *g.Pair, err
 	}
 	home.Autostart = false // the agent starts it with its host: see ../autostart.go
 	if err := h.Hypervisor.RestoreDefinition(ctx, a.UUID, home); err != nil {
-		return err
+		return *g.Pair, err
 	}
-	return h.Apply(ctx, g, arrive, ft.Reconfigure(func(m *ft.Replication) {
+	return h.Store().Update(ctx, g.UUID, *g.Pair, arrive, ft.Reconfigure(func(m *ft.Replication) {
 		m.Autostart, m.Images, m.Latched = a.Home.Autostart, protect.DigestsOf(def.Guest().Disks), true
 	}))
 }
 
-// turnAway makes a guest the replica g again. That discards its memory, so it may continue on its old host. It leaves one alone that may
-// have run here, because clients may have heard it.
-func (h *Replicas) turnAway(ctx context.Context, q protect.QEMU, a wire.SwitchoverRequest, g ft.Guest, why error) error {
+// turnAway makes a guest with the metadata is the replica g again. That discards its memory, so it may continue on its old host. It leaves
+// one alone that may have run here, because clients may have heard it.
+func (h *Replicas) turnAway(ctx context.Context, q protect.QEMU, a wire.SwitchoverRequest, g ft.Guest, is ft.PairMark, why error) error {
 	ran, err := hasRun(ctx, q)
 	if ran || !qmp.Answered(err) { // a QEMU that refuses to say so has just refused to run, too
 		return undecided(why, err)
 	}
-	if err = h.Apply(ctx, g, ft.TurnAway{Was: *g.Pair.Replication}); err == nil {
+	if _, err = h.Store().Update(ctx, g.UUID, is, ft.TurnAway{Was: *g.Pair.Replication}); err == nil {
 		err = h.redefineAsReplica(ctx, g)
 	}
 	if err == nil {

@@ -43,7 +43,7 @@ func describeRelay(name func() (string, error)) (r *wire.Relay, err error) {
 }
 
 // attach makes the relay offer all disks of a guest, and puts it under those that do not have it yet. A guest whose record the relay
-// has lost is refused: see job.record.
+// has lost is refused: see Job.record.
 func attach(ctx context.Context, r relay.Control, q protect.QEMU, who relay.Attachment, guest ft.GuestSpec) (relay.Guest, error) {
 	disks, err := datapath.WithVariables(ctx, q, guest.Disks)
 	if err != nil {
@@ -57,7 +57,7 @@ func attach(ctx context.Context, r relay.Control, q protect.QEMU, who relay.Atta
 }
 
 // who describes the guest of a job to the relay.
-func (t *job) who(uuid string) relay.Attachment {
+func (t *Job) who(uuid string) relay.Attachment {
 	return relay.Attachment{UUID: uuid, Pair: t.Metadata.Name, Tolerance: t.Settings.Tolerance}
 }
 

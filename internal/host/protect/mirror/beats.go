@@ -1,14 +1,15 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
-	"sync"
 	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 )
@@ -34,11 +35,8 @@ type Beats struct {
 	Tolerance ft.Tolerance
 }
 
-// lastBeats has the last beat of each replica, by UUID.
-type lastBeats struct {
-	mu  sync.Mutex
-	all map[string]lastBeat
-}
+// lastBeats has the last beat of each replica.
+type lastBeats struct{ workers *worker.Pool }
 
 type lastBeat struct {
 	last   time.Time // no beat that this agent has looked for is newer
@@ -49,28 +47,17 @@ type lastBeat struct {
 
 // change returns the last beat of a replica after a change. Nothing is known about the time before the first call.
 func (p *lastBeats) change(now time.Time, uuid string, change func(*lastBeat)) lastBeat {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	is, known := p.all[uuid]
-	if !known {
-		is.last = now
-	}
-	if change(&is); p.all == nil {
-		p.all = map[string]lastBeat{}
-	}
-	p.all[uuid] = is
-	return is
+	return worker.Change(p.workers, uuid, func(is *lastBeat) {
+		if is.last.IsZero() {
+			is.last = now
+		}
+		change(is)
+	})
 }
 
 // missed notes that a beat may have come unnoticed, because the process that would show it has ended.
 func (p *lastBeats) missed(now time.Time, uuid string) {
 	p.change(now, uuid, func(is *lastBeat) { is.last = now })
-}
-
-func (p *lastBeats) forget(uuid string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.all, uuid)
 }
 
 // Beats looks for new beats in the QEMU of a replica. If that fails, it returns what was known before.
@@ -92,12 +79,15 @@ func (h *Replicas) lookForBeats(ctx context.Context, uuid string, m protect.Moni
 	return Beats{Since: now.Sub(p.last), Seen: p.seen, Tolerance: h.tolerance(now)}, takes, err
 }
 
-// Beat answers a beat from the agent of a guest's host. It does not wait for the guest's lock, which is held while the replica's process
-// is restarted. RefusedOutdated means that the replica has resigned.
-func (h *Replicas) Beat(ctx context.Context, r wire.SecondaryRef) error {
-	g, err := h.replicaOf(ctx, r)
-	if err != nil {
-		return err
+// Beat answers a beat from the agent of a guest's host. It waits for no turn, and asks libvirt only if the inventory does not show the
+// replica in sync. A description that is out of date does no harm: a takeover waits out each beat that was answered before its seal.
+// RefusedOutdated means that the replica has resigned.
+func (h *Replicas) Beat(ctx context.Context, r wire.SecondaryRef) (err error) {
+	g := h.Workers.Guest(r.UUID)
+	if !inSync(g) || h.checkIsReplica(r, g) != nil {
+		if g, err = h.replicaOf(ctx, r); err != nil {
+			return err
+		}
 	}
 	if g.Pair.State().Outdated() {
 		return h.confirmOutdated(ctx, r)
@@ -117,15 +107,14 @@ func (h *Replicas) Beat(ctx context.Context, r wire.SecondaryRef) error {
 
 // confirmOutdated refuses a beat for an outdated replica, with RefusedOutdated only if that will outlast a power cut.
 func (h *Replicas) confirmOutdated(ctx context.Context, r wire.SecondaryRef) error {
-	if !h.TryLock(r.UUID) {
-		return protect.Refuse(ft.RefusedBusy, "%s is working on the outdated replica of %s", h.Host, r.Pair)
-	}
-	defer h.Unlock(r.UUID)
-	g, err := h.replicaOf(ctx, r)
-	if err != nil {
-		return err
-	}
-	return h.resign(ctx, g, "it lacks writes")
+	err := h.Workers.Try(ctx, r.UUID, worker.Replica, func(ctx context.Context) error {
+		g, err := h.replicaOf(ctx, r)
+		if err != nil {
+			return err
+		}
+		return h.resign(ctx, g, "it lacks writes")
+	})
+	return cmp.Or(err, error(protect.Refuse(ft.RefusedBusy, "%s is working on the outdated replica of %s", h.Host, r.Pair)))
 }
 
 // resign makes a locked replica resign, and returns the refusal that says so.
@@ -145,14 +134,18 @@ func (h *Replicas) replicaOf(ctx context.Context, r wire.SecondaryRef) (ft.Guest
 		}
 		return g, err
 	}
+	return g, h.checkIsReplica(r, g)
+}
+
+func (h *Replicas) checkIsReplica(r wire.SecondaryRef, g ft.Guest) error {
 	have, err := protect.SecondaryMetadata(h.Host, r.Pair, g)
 	if err != nil {
-		return g, err
+		return err
 	}
 	if !isReplica(g) || g.Pair.WasPrimary() || have.Generation != r.Generation || have.Peer.Host != r.By {
-		return g, protect.Refuse(ft.RefusedNotSecondary, "%s has no replica of generation %d of %s on %s", h.Host, r.Generation, r.Pair, r.By)
+		return protect.Refuse(ft.RefusedNotSecondary, "%s has no replica of generation %d of %s on %s", h.Host, r.Generation, r.Pair, r.By)
 	}
-	return g, nil
+	return nil
 }
 
 // exportBeats lets a relay write its beats.

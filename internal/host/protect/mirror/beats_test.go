@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -29,17 +30,6 @@ func latchedOnX(t *testing.T) (*protecttest.World, *protecttest.Host) {
 	w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
 	mustOrder(t, w, "", "x")
 	return w, w.Hosts["x"]
-}
-
-// restartAgent gives a host an agent that knows only what is stored.
-func restartAgent(t *testing.T, h *protecttest.Host) {
-	t.Helper()
-	s, err := protect.NewSecondaries(h.Secondaries.SecondariesOptions)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.Secondaries = mirror.NewReplicas(s, h.Secondaries.ReplicaOptions)
-	s.Drivers[ft.MechanismMirror] = mirror.New(nil, mirror.Options{Replicas: h.Secondaries})
 }
 
 // refusalCode returns the code of a refusal; empty for any other result.
@@ -94,7 +84,7 @@ func TestATakeoverWaitsForTheLease(t *testing.T) {
 			w.Hosts["x"].End(protecttest.GuestUUID)
 		}},
 		{name: "its agent was restarted", want: ft.DefaultTolerance.TakeOver(), beat: func(t *testing.T, w *protecttest.World) {
-			restartAgent(t, w.Hosts["x"])
+			w.Hosts["x"].RestartAgent(t)
 		}},
 		{name: "its agent was stopped before the start", want: time.Second + ft.DefaultTolerance.TakeOver(), beat: func(t *testing.T, w *protecttest.World) {
 			x := w.Hosts["x"]
@@ -110,7 +100,7 @@ func TestATakeoverWaitsForTheLease(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			x.Answers = nil
-			restartAgent(t, x)
+			x.RestartAgent(t)
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -161,7 +151,7 @@ func TestASealedReplicaAnswersNoBeat(t *testing.T) {
 		if err := x.Secondaries.Promote(t.Context(), fromLeader, protecttest.Lease()); err == nil {
 			t.Fatal("the promotion was not interrupted")
 		}
-		restartAgent(t, x)
+		x.RestartAgent(t)
 		for name, err := range map[string]error{
 			"beat":    x.Secondaries.Beat(t.Context(), fromPrimary),
 			"reopen":  protecttest.Reconnect(t.Context(), w.Engine(t, "p")),
@@ -201,7 +191,7 @@ func TestSealingAndResigningExcludeEachOther(t *testing.T) {
 			if err := x.Define(t.Context(), doc); err != nil || x.Metadata().State() != ft.ReplicaInSync {
 				t.Fatalf("%v, %v: want a replica that seems in sync", err, x.Metadata().State())
 			}
-			restartAgent(t, x)
+			x.RestartAgent(t)
 		}
 	}
 	for _, then := range []string{"it runs", "its definition was not synced", "it is gone"} {
@@ -262,7 +252,7 @@ func TestSealingAndResigningExcludeEachOther(t *testing.T) {
 func TestWhoGetsALease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, x := latchedOnX(t)
-		x.Secondaries.TryLock(protecttest.GuestUUID)
+		protecttest.Occupy(t, x.Secondaries.Workers, worker.Replica)
 		for name, change := range map[string]func(*wire.SecondaryRef){
 			"another host":       func(r *wire.SecondaryRef) { r.By = "y" },
 			"another generation": func(r *wire.SecondaryRef) { r.Generation = 2 },
@@ -291,7 +281,7 @@ func TestReopen(t *testing.T) {
 			q.Before = protecttest.Breaking(q, n, false, nil, &i, &name)
 			_ = w.Engine(t, "p").Reopen(t.Context(), protecttest.GuestUUID, 1) // the next one must mend what this has left
 			more, q.Before, q.Fail = i > n, nil, map[string]string{}
-			restartAgent(t, x)
+			x.RestartAgent(t)
 			if err := protecttest.Reconnect(t.Context(), w.Engine(t, "p")); err != nil || x.QEMU() != q {
 				t.Fatalf("after %s has failed: %v; the same process: %v", name, err, x.QEMU() == q)
 			}

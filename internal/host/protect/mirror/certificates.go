@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -87,7 +88,7 @@ func (h *Replicas) WithEarlierCertificates(ctx context.Context) (names []string,
 // it is told.
 func (h *Replicas) tendCertificates(ctx context.Context, g ft.Guest, m protect.Monitor) error {
 	tell := false
-	defer func() { h.ready.change(g.UUID, func(c *lastCheck) { c.reopen = tell }) }()
+	defer func() { worker.Change(h.Workers, g.UUID, func(c *lastCheck) { c.reopen = tell }) }()
 	q, certificates := protect.On(m), h.certificates()
 	if certificates == "" {
 		return nil
@@ -137,16 +138,9 @@ func (h *Replicas) serveAgain(ctx context.Context, g ft.Guest, m protect.Monitor
 	return h.offer(ctx, m, o, def.Guest().Disks)
 }
 
-// wantsReopening reports whether the host of a replica's guest is to have it reopened.
-func (h *Replicas) wantsReopening(uuid string) bool {
-	h.ready.mu.Lock()
-	defer h.ready.mu.Unlock()
-	return h.ready.all[uuid].reopen
-}
-
 // reopenForCertificates has the replica of a locked guest load its host's certificates, unless that would end other work or delay a
 // recovery. The guest's writes wait until the latch has connected the relay again.
-func (t *job) reopenForCertificates(ctx context.Context) error {
+func (t *Job) reopenForCertificates(ctx context.Context) error {
 	m := t.Metadata.Replication
 	g, err := lookUp(ctx, t.d.Relay, t.Order.GuestUUID())
 	r, there := g.Replica(m.Generation)
@@ -156,7 +150,7 @@ func (t *job) reopenForCertificates(ctx context.Context) error {
 	if verified, err := datapath.HasCheck(ctx, t.p.QEMU); err != nil || verified {
 		return err
 	}
-	ctx, cancel := clock.WithTimeout(ctx, restartWithin)
+	ctx, cancel := clock.WithTimeout(ctx, RestartWithin)
 	defer cancel()
 	return t.d.Reopen(ctx, g.UUID, m.Generation)
 }

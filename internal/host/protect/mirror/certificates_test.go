@@ -29,7 +29,7 @@ func TestAReplicaLoadsNewCertificates(t *testing.T) {
 		}},
 		{name: "its guest is off", loads: true, before: func(_ *testing.T, w *protecttest.World) { w.Hosts["p"].End(protecttest.GuestUUID) }},
 		{name: "it is outdated", loads: true, before: func(t *testing.T, w *protecttest.World) {
-			if err := w.Hosts["x"].Secondaries.Resign(t.Context(), w.Hosts["x"].Described(t)); err != nil {
+			if err := w.Hosts["x"].Secondaries.Outdate(t.Context(), protecttest.Request(1)); err != nil {
 				t.Fatal(err)
 			}
 		}},

@@ -55,7 +55,7 @@ func (t *replacement) compare(ctx context.Context) {
 
 func (t *replacement) differ(ctx context.Context) (int64, error) {
 	e := t.d
-	if e.Agent == nil || e.Sums == nil || e.Replicas == nil {
+	if e.Agent == nil || e.Replicas == nil {
 		return 0, errors.New("this host cannot read its disks")
 	}
 	if clash, err := threadsClash(ctx, t.p.QEMU); err != nil || clash {
@@ -76,7 +76,7 @@ func (t *replacement) differ(ctx context.Context) (int64, error) {
 	return t.p.Compare(ctx, t.Definition.Guest().Disks, t.generation, Comparison{
 		Here: Exports{Address: here.Address, TLS: e.Agent, Name: string(e.Host)}, Port: here.Ports.NBD, Peers: []string{me}, Part: comparePart,
 		There: func(ctx context.Context, disk int, offset, length int64) ([]byte, error) {
-			return e.Sums(ctx, t.host, wire.DigestRequest{SecondaryRef: t.Ref(t.generation), Disk: disk, Offset: offset, Length: length})
+			return e.Peers.ImageSums(ctx, t.host, wire.DigestRequest{SecondaryRef: t.Ref(t.generation), Disk: disk, Offset: offset, Length: length})
 		},
 		Tell: func(p ft.Progress) error {
 			pass.Report(clock.Now(ctx), p, "the disk is compared with that of "+string(t.host))

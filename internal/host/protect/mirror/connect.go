@@ -12,7 +12,7 @@ import (
 // How a job puts the relay under the disks of its guest, and takes it out again.
 
 // checkCanConnect refuses a guest whose graph would have to change while libvirt works on its disks.
-func (t *job) checkCanConnect(ctx context.Context) error {
+func (t *Job) checkCanConnect(ctx context.Context) error {
 	all, err := datapath.Observe(ctx, t.p.QEMU, t.Definition.Guest().Disks)
 	if err != nil || datapath.All(all, datapath.Relayed) {
 		return err
@@ -22,12 +22,12 @@ func (t *job) checkCanConnect(ctx context.Context) error {
 
 // connect puts the relay under all disks of the guest, from whatever graph it has, and returns them with the firmware's variables. It
 // ends all resyncs. What is known about the changes since the last replica stays known.
-func (t *job) connect(ctx context.Context) (g relay.Guest, disks []ft.DiskSpec, err error) {
+func (t *Job) connect(ctx context.Context) (g relay.Guest, disks []ft.DiskSpec, err error) {
 	if err := t.checkCanConnect(ctx); err != nil {
 		return g, nil, err
 	}
 	t.writeBack(ctx, datapath.Relayed)
-	if err := t.removeQuorums(ctx); err != nil {
+	if err := t.d.Quorums.Remove(ctx, t); err != nil {
 		return g, nil, err
 	}
 	if !t.Metadata.Replication.Latched {
@@ -49,7 +49,7 @@ func (t *job) connect(ctx context.Context) (g relay.Guest, disks []ft.DiskSpec, 
 
 // dropDetached ends all resyncs, and closes the disks that were detached, which libvirt could not do below our nodes. The relay forgets
 // them, also those whose names other disks have now. It returns the disks that the guest has, with the firmware's variables.
-func (t *job) dropDetached(ctx context.Context) ([]ft.DiskSpec, error) {
+func (t *Job) dropDetached(ctx context.Context) ([]ft.DiskSpec, error) {
 	q := t.p.QEMU
 	disks, err := datapath.WithVariables(ctx, q, t.Definition.Guest().Disks)
 	if err == nil {
@@ -80,9 +80,9 @@ func (t *job) dropDetached(ctx context.Context) ([]ft.DiskSpec, error) {
 }
 
 // disconnect puts the disks of a standalone guest back where libvirt expects them.
-func (t *job) disconnect(ctx context.Context) error {
+func (t *Job) disconnect(ctx context.Context) error {
 	t.writeBack(ctx, datapath.Plain)
-	if err := t.removeQuorums(ctx); err != nil {
+	if err := t.d.Quorums.Remove(ctx, t); err != nil {
 		return err
 	}
 	return t.Retry(ctx, func() error {
@@ -105,7 +105,7 @@ func (t *job) disconnect(ctx context.Context) error {
 }
 
 // plain returns the guest's disks with the firmware's variables, and whether all are where libvirt expects them.
-func (t *job) plain(ctx context.Context) ([]ft.DiskSpec, bool, error) {
+func (t *Job) plain(ctx context.Context) ([]ft.DiskSpec, bool, error) {
 	disks, err := datapath.WithVariables(ctx, t.p.QEMU, t.Definition.Guest().Disks)
 	if err != nil {
 		return nil, false, err

@@ -9,12 +9,13 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 )
 
 // create makes a replica. A request that declares one in sync only updates the existing one, and never makes a new one.
 func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.Endpoint, err error) {
 	uuid, g := c.Definition.Guest().UUID, c.Existing
-	defer h.ready.again(uuid)
+	defer h.Workers.Hurry(uuid, readinessRoutine)
 	if c.Found == protect.FindSame {
 		if err := h.checkOpen(ctx, g); err != nil {
 			return place, err
@@ -87,7 +88,6 @@ func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImag
 	if err := h.begin(g.UUID, m.Peer.Host); err != nil {
 		return place, err
 	}
-	h.postponed.Delete(g.UUID)
 	made, defined, err := h.Claim(ctx, images, func(ctx context.Context) error {
 		was, _ := hv.DomainXML(ctx, g.UUID) // without a definition there are no old media
 		err := h.Define(ctx, c, &m)
@@ -108,7 +108,7 @@ func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImag
 	if err == nil {
 		place, err = h.open(ctx, g.UUID, b, m, kept)
 		place = kept.in(place)
-		h.begun.Store(g.UUID, beginning{m.Generation, kept})
+		worker.Change(h.Workers, g.UUID, func(is *history) { is.begun, is.images = m.Generation, kept })
 	}
 	switch {
 	case len(made) == 0 && len(ours) > 0 && protect.Unanswered(err):
@@ -197,15 +197,9 @@ func (f reusedImages) in(p wire.Endpoint) wire.Endpoint {
 	return p
 }
 
-// beginning is what the replica of a generation began with.
-type beginning struct {
-	generation int
-	images     reusedImages
-}
-
 func (h *Replicas) began(uuid string, generation int) reusedImages {
-	if b, ok := h.begun.Load(uuid); ok && b.(beginning).generation == generation {
-		return b.(beginning).images
+	if is := worker.Recall[history](h.Workers, uuid); is.begun == generation {
+		return is.images
 	}
 	return reusedImages{}
 }
@@ -293,6 +287,16 @@ func (h *Replicas) markInSync(ctx context.Context, b wire.CreateSecondary, uuid 
 
 // postpone ends an attempt to make a replica from old images, and leaves it outdated, with the images, for the next attempt.
 func (h *Replicas) postpone(ctx context.Context, uuid string, generation int) error {
-	h.postponed.Store(uuid, generation)
+	worker.Change(h.Workers, uuid, func(is *history) { is.postponed = generation })
 	return h.endAndOutdate(ctx, uuid, h.Hypervisor.Destroy)
+}
+
+// takePostponed reports, once, whether the attempt at a generation was postponed.
+func (h *Replicas) takePostponed(uuid string, generation int) (was bool) {
+	worker.Change(h.Workers, uuid, func(is *history) {
+		if was = generation > 0 && is.postponed == generation; was {
+			is.postponed = 0
+		}
+	})
+	return was
 }

@@ -4,89 +4,84 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 )
 
-// definitionSync is the part of a probe that keeps a replica ready to take over, in the background.
-type definitionSync struct {
-	protect.Half
-	d *Driver
-
-	mu     sync.Mutex // for what run finds out
-	behind string     // why the replica could not be brought up to date
-	// refusal is why the replica's host has outdated the replica of generation refusalOf, which the guest must leave.
-	refusal   string
-	refusalOf int
+// updates is what the attempts to update a guest's replica have shown.
+type updates struct {
+	generation int    // of that replica
+	failed     int    // attempts in a row
+	behind     string // why it could not be brought up to date
+	refusal    string // why its host has outdated it, so that the guest must leave it
 }
 
-// shortfall is what is wrong with a replica that gets each write.
-type shortfall struct {
-	useless string // why it must not take over: the guest leaves it, and gets another
-	behind  string // what a takeover would lack
+// Shortfall is what is wrong with a replica that gets each write.
+type Shortfall struct {
+	Useless string // why it must not take over: the guest leaves it, and gets another
+	Behind  string // what a takeover would lack
 }
 
-// restartWithin limits the restart of a replica's process. The guest's writes wait longer than that. If they have waited
+// RestartWithin limits the restart of a replica's process. The guest's writes wait longer than that. If they have waited
 // before, there is less time.
-const restartWithin = 8 * time.Second
+const RestartWithin = 8 * time.Second
 
-// update tells the replica's host what has changed in the guest's definition.
-func (w *definitionSync) update(ctx context.Context) error {
-	return w.d.Update(ctx, w.d.Lease(w.UUID), w.UUID)
+// followDefinition is the routine that keeps a replica ready to take over.
+func (e *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration {
+	if clock.Sleep(ctx, protect.LookAgain) != nil { // libvirt tells of a device before it has changed the persistent definition, too
+		return 0
+	}
+	err := e.Update(ctx, e.Lease(g.UUID), g.UUID)
+	if ctx.Err() != nil || err != nil && worker.Postponed(err) == nil {
+		return protect.WatchEvery
+	}
+	if err != nil {
+		e.Log.Warn().Err(err).Str("guest", g.Name).Msg("the replica could not be updated with the guest's definition")
+	}
+	e.NoteRefusal(g.UUID, g.Pair.Replication.Generation, err)
+	e.changeUpdates(g.UUID, g.Pair.Replication.Generation, func(u *updates) {
+		if u.failed++; err == nil {
+			u.failed, u.behind = 0, ""
+		} else if errors.As(err, new(*ft.Refusal)) || u.failed >= lagsAfter {
+			u.behind = err.Error()
+		}
+	})
+	if err := e.Rotate(ctx, g.UUID); err != nil {
+		e.Log.Debug().Err(err).Str("guest", g.Name).Msg("the bitmaps could not be rotated: trying again")
+	}
+	return updateEvery
 }
 
-// run keeps the replica up to date by calls of update, until ctx ends.
-func (w *definitionSync) run(ctx context.Context, update func(context.Context) error) {
-	for failed := 0; w.d.Engine != nil && w.await(ctx) == nil; {
-		meta := w.Metadata()
-		if isReplica(ft.Guest{Pair: meta}) {
-			w.calm(ctx)
+func (e *Driver) changeUpdates(uuid string, generation int, change func(*updates)) {
+	worker.Change(e.Workers, uuid, func(u *updates) {
+		if u.generation != generation {
+			*u = updates{generation: generation}
 		}
-		if !hasReplica(meta) {
-			continue
-		}
-		err := update(ctx)
-		if failed++; err == nil {
-			failed = 0
-		} else {
-			w.Log.Warn().Err(err).Msg("the replica could not be updated with the guest's definition")
-			w.refused(err)
-		}
-		w.mu.Lock()
-		if no := new(ft.Refusal); err == nil {
-			w.behind = ""
-		} else if errors.As(err, &no) || failed >= lagsAfter {
-			w.behind = err.Error()
-		}
-		w.mu.Unlock()
+		change(u)
+	})
+}
+
+// NoteRefusal takes an answer of a replica's host. If that has outdated the replica, the guest leaves it and asks for a resync.
+func (e *Driver) NoteRefusal(uuid string, generation int, answer error) {
+	if no, is := errors.AsType[*ft.Refusal](answer); is && no.Code == ft.RefusedOutdated {
+		e.changeUpdates(uuid, generation, func(u *updates) { u.refusal = no.Detail })
 	}
 }
 
-// await waits until the next update is due. libvirt tells of a device before it has changed the persistent definition, too.
-func (w *definitionSync) await(ctx context.Context) error {
-	edited, err := clock.Receive(ctx, updateEvery, w.Edited)
-	if edited {
-		return clock.Sleep(ctx, protect.LookAgain)
-	}
-	return err
-}
+// ForgetUpdates is called when a guest's process or pair has ended.
+func (e *Driver) ForgetUpdates(uuid string) { worker.Remember(e.Workers, uuid, updates{}) }
 
-// shortfallOf returns what is wrong with the replica of a guest, by its description and the last update.
-func (w *definitionSync) shortfallOf(g ft.Guest) shortfall {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if r, is := w.d.resigned.LoadAndDelete(w.UUID); is {
-		w.refusalOf, w.refusal = r.(resignation).generation, r.(resignation).why
+// ShortfallOf returns what is wrong with the replica of a guest, by its description and the last update.
+func (e *Driver) ShortfallOf(g ft.Guest) Shortfall {
+	u := worker.Recall[updates](e.Workers, g.UUID)
+	if u.generation != g.Pair.Replication.Generation {
+		u = updates{}
 	}
-	s := shortfall{useless: staleSources(g), behind: lags(unsyncedDisks(g), w.behind)}
-	if w.refusalOf == g.Pair.Replication.Generation {
-		s.useless = cmp.Or(s.useless, w.refusal)
-	}
-	return s
+	return Shortfall{Useless: cmp.Or(staleSources(g), u.refusal), Behind: lags(unsyncedDisks(g), u.behind)}
 }
 
 // lags returns what a takeover would lack, or an empty string. lacks are the disks that are not copied, and behind is why the last
@@ -101,26 +96,4 @@ func lags(lacks []string, behind string) string {
 		return "its replica would start with an older definition: " + behind
 	}
 	return ""
-}
-
-// refused notes that the replica's host has outdated the replica.
-func (w *definitionSync) refused(err error) {
-	no, is := errors.AsType[*ft.Refusal](err)
-	if meta := w.Metadata(); is && no.Code == ft.RefusedOutdated && meta != nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.refusal, w.refusalOf = no.Detail, meta.Replication.Generation
-	}
-}
-
-// calm has the process of a replica looked after: see Replicas.UndoResume. It asks no other host: the half may just have become the primary.
-func (w *definitionSync) calm(ctx context.Context) {
-	if w.d.Replicas == nil {
-		return
-	}
-	ctx, cancel := clock.WithTimeout(ctx, restartWithin)
-	defer cancel()
-	if err := w.d.Replicas.UndoResume(ctx, w.UUID); err != nil {
-		w.Log.Debug().Err(err).Msg("the process of a replica could not be checked: trying again")
-	}
 }

@@ -8,30 +8,29 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/relay"
 )
 
 // A guest whose own disk fails goes on from its replica, and the leader then switches it there. DESIGN.md has the steps.
 
 // GoDiskless makes a guest go on from its replica if one of its disks has failed, or finishes that. why names a disk that is known to have
-// failed; empty: QEMU is asked whether one has paused the guest. A guest without a replica in sync is left as it is.
+// failed; empty: QEMU is asked whether one has paused the guest. A guest without a replica in sync is left as it is. A move of its
+// replica is rolled back first.
 func (e *Driver) GoDiskless(ctx context.Context, lease protect.Lease, uuid, why string) error {
-	soon, cancel := clock.WithTimeout(ctx, protect.AskWithin)
-	defer cancel()
-	if err := e.Lock(soon, uuid); err != nil {
-		return fmt.Errorf("other work has the guest: %w", err)
-	}
-	defer e.Unlock(uuid)
+	return e.Workers.Do(ctx, uuid, worker.FailedDisk, func(ctx context.Context) error { return e.goDiskless(ctx, lease, uuid, why) })
+}
+
+func (e *Driver) goDiskless(ctx context.Context, lease protect.Lease, uuid, why string) error {
 	g, err := e.Hypervisor.Guest(ctx, uuid)
 	if err != nil || !isLatchedPrimary(g.Pair) {
 		return err
 	}
-	t, err := e.open(ctx, lease, e.refOf(g))
+	t, err := e.Open(ctx, lease, e.RefOf(g))
 	if err != nil {
 		return err
 	}
@@ -43,7 +42,7 @@ func (e *Driver) GoDiskless(ctx context.Context, lease protect.Lease, uuid, why 
 }
 
 // relyOnReplica makes sure that the replica of a guest with a failed disk is never outdated or released.
-func (t *job) relyOnReplica(ctx context.Context, why string) error {
+func (t *Job) relyOnReplica(ctx context.Context, why string) error {
 	uuid, generation := t.Order.GuestUUID(), t.Metadata.Replication.Generation
 	if !hasReplica(&t.Metadata) || len(t.newDisks()) > 0 {
 		return nil
@@ -60,7 +59,7 @@ func (t *job) relyOnReplica(ctx context.Context, why string) error {
 	if _, err := r.PinReplica(len(g.Replicas) - 1); err != nil { // the ledger cannot take it back
 		return err
 	}
-	a, err := t.d.Ask(ctx, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: t.Metadata.Name, UUID: uuid, Host: t.Host, Generation: generation, Diskless: true}})
+	a, err := t.Leader.Ask(ctx, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: t.Metadata.Name, UUID: uuid, Host: t.Host, Generation: generation, Diskless: true}})
 	switch {
 	case err != nil:
 		return fmt.Errorf("no leader has recorded it: %w", err)
@@ -71,7 +70,7 @@ func (t *job) relyOnReplica(ctx context.Context, why string) error {
 }
 
 // leaveImages takes a guest off its own images, if the relay relies on its replica, and lets it go on.
-func (t *job) leaveImages(ctx context.Context, why string) error {
+func (t *Job) leaveImages(ctx context.Context, why string) error {
 	g, err := lookUp(ctx, t.d.Relay, t.Order.GuestUUID())
 	if err != nil || t.handedOver() || !slices.ContainsFunc(g.Replicas, func(r relay.Replica) bool { return r.Sole }) {
 		return err
@@ -80,7 +79,7 @@ func (t *job) leaveImages(ctx context.Context, why string) error {
 	if err == nil && t.Metadata.State() != ft.Diskless {
 		why = cmp.Or(why, faultOf(all), "it is not known which")
 		t.Log.Error().Str("why", why).Msg("a disk has failed: the guest goes on from its replica alone")
-		if err = t.d.StorePin(g.UUID, t.Metadata.Replication.Generation); err == nil {
+		if err = t.d.Latches.StorePin(g.UUID, t.Metadata.Replication.Generation); err == nil {
 			err = t.Apply(ctx, ft.LoseDisks{Why: why})
 		}
 	}
@@ -103,7 +102,7 @@ func (t *job) leaveImages(ctx context.Context, why string) error {
 }
 
 // allDisks returns the guest's disks with the variables of its firmware, and how QEMU has them.
-func (t *job) allDisks(ctx context.Context) (disks []ft.DiskSpec, all []datapath.Disk, err error) {
+func (t *Job) allDisks(ctx context.Context) (disks []ft.DiskSpec, all []datapath.Disk, err error) {
 	if disks, err = datapath.WithVariables(ctx, t.p.QEMU, t.Definition.Guest().Disks); err == nil {
 		all, err = datapath.Observe(ctx, t.p.QEMU, disks)
 	}
@@ -121,7 +120,7 @@ func faultOf(all []datapath.Disk) string {
 }
 
 // checkOwnDisks refuses work that would take a guest's replica away when that has its only current data.
-func (t *job) checkOwnDisks() error {
+func (t *Job) checkOwnDisks() error {
 	if t.Metadata.State() != ft.Diskless {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -161,5 +162,24 @@ func TestADisklessGuestIsTakenBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantArrived(t, w, "the second time")
+	})
+}
+
+// The copy may take hours, and cannot end without the disk.
+func TestAMoveGivesWayToAFailedDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withReplica(t, protecttest.MirrorShapes["one disk"])
+		e := w.Engine(t, "p")
+		defer clock.Go(t.Context(), func(ctx context.Context) { _ = e.Run(ctx) })()
+		w.Late = 100 // the new host keeps the order waiting
+		time.AfterFunc(5*time.Second, func() { failDisks(w) })
+		err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+		protecttest.WantCode(t, err, ft.RefusedBlocked)
+		time.Sleep(2 * time.Second)
+		w.Lock()
+		defer w.Unlock()
+		if m := w.Hosts["p"].Metadata(); m.State() != ft.Diskless || m.Replication.Peer.Host != "x" || w.Primary().Run != "running" || w.Hosts["y"].Dom() != nil {
+			t.Errorf("the guest is %s with %+v: want it to run on its replica on x, and none on y", w.Primary().Run, m.Replication)
+		}
 	})
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -14,6 +12,7 @@ import (
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/protect/mirror/note"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/relay"
 )
 
@@ -22,37 +21,6 @@ import (
 
 // heardWithin is how long before the end of a process the probe must have heard it.
 const heardWithin = 5 * time.Second
-
-// KeepNotes notes the guests that end, watches their images, and uses the notes of those that start, until ctx ends. changes wakes it at
-// libvirt's events.
-func (e *Driver) KeepNotes(ctx context.Context, changes <-chan struct{}) error {
-	defer clock.Go(ctx, e.watchOffline)()
-	meeting, met := map[string]func(){}, new(sync.Map) // by UUID: what waits for the work, and whether that has ended
-	for err := error(nil); err == nil; _, err = clock.Receive(ctx, recordsEvery, changes) {
-		e.noteEnds(ctx)
-		for uuid, wait := range meeting {
-			if _, ended := met.LoadAndDelete(uuid); ended {
-				wait()
-				delete(meeting, uuid)
-			}
-		}
-		for _, uuid := range e.started(ctx) {
-			if meeting[uuid] == nil {
-				meeting[uuid] = clock.Go(ctx, func(ctx context.Context) {
-					defer met.Store(uuid, true)
-					e.useShutdownNote(ctx, uuid)
-				})
-			}
-		}
-	}
-	last, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.AskWithin)
-	defer cancel()
-	e.noteEnds(last) // the host shuts its guests down right before the agent
-	for _, uuid := range slices.Sorted(maps.Keys(meeting)) {
-		meeting[uuid]()
-	}
-	return nil
-}
 
 // noteEnds notes each guest that has ended in order, once. It needs no libvirt.
 func (e *Driver) noteEnds(ctx context.Context) {
@@ -77,6 +45,7 @@ func (e *Driver) noteEnds(ctx context.Context) {
 			continue
 		}
 		e.Log.Info().Str("guest", g.Pair).Int("generation", n.Generation).Msg("the guest has ended in order, and its images are noted")
+		e.Workers.Hurry(g.UUID, noteRoutine) // it may have been started again
 	}
 }
 
@@ -105,39 +74,37 @@ func noteOf(ctx context.Context, notes *note.Store, end relay.Ending, t processF
 	return n, err
 }
 
-// started returns the guests that have a note and run. It drops the notes of those that are gone.
-func (e *Driver) started(ctx context.Context) (running []string) {
-	noted := e.EndNotes.All(ft.RolePrimary)
-	if len(noted) == 0 {
-		return nil
-	}
-	guests, err := e.Hypervisor.Guests(ctx)
-	if err != nil { // the watch reports it
-		return nil
-	}
-	for _, uuid := range noted {
-		switch i := slices.IndexFunc(guests, func(g ft.Guest) bool { return g.UUID == uuid }); {
-		case i < 0 || !isLatchedPrimary(guests[i].Pair):
-			_ = e.EndNotes.Drop(uuid) // the next agent tries again
-		case guests[i].State.Active():
-			running = append(running, uuid)
-		}
-	}
-	return running
-}
-
-// useShutdownNote uses the note of a guest that libvirt shows as running.
-func (e *Driver) useShutdownNote(ctx context.Context, uuid string) {
-	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
-	defer cancel()
-	if e.Lock(ctx, uuid) != nil {
+// dropLostNotes drops the notes of guests that are gone, or no longer mirrored from here.
+func (e *Driver) dropLostNotes() {
+	all := e.Workers.Newest()
+	if e.EndNotes == nil || all.At.IsZero() {
 		return
 	}
-	defer e.Unlock(uuid)
-	if s, err := e.Hypervisor.OpenSession(ctx, uuid); err == nil { // otherwise it is tried again
-		defer s.Close()
-		e.useNote(ctx, protect.On(s), uuid)
+	for _, uuid := range e.EndNotes.All(ft.RolePrimary) {
+		if !slices.Contains(all.Withheld, uuid) && !isLatchedPrimary(e.Workers.Guest(uuid).Pair) {
+			_ = e.EndNotes.Drop(uuid) // the next agent tries again
+		}
 	}
+}
+
+func (e *Driver) runsWithNote(g ft.Guest) bool {
+	_, noted := e.EndNotes.Get(g.UUID, ft.RolePrimary)
+	return noted && g.State.Active() && isLatchedPrimary(g.Pair)
+}
+
+// useShutdownNote is the routine that uses the note of a guest that libvirt shows as running.
+func (e *Driver) useShutdownNote(ctx context.Context, g ft.Guest) time.Duration {
+	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+	defer cancel()
+	_ = e.Workers.Do(ctx, g.UUID, worker.ShutdownNote, func(ctx context.Context) error { // it is tried again
+		s, err := e.Hypervisor.OpenSession(ctx, g.UUID)
+		if err == nil {
+			defer s.Close()
+			e.useNote(ctx, protect.On(s), g.UUID)
+		}
+		return err
+	})
+	return 0
 }
 
 // useNote turns the note of a locked guest into the changes of its generation, if it has one that fits. The note is used up once a QEMU

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/protect/mirror/note"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 )
@@ -41,7 +42,7 @@ func TestWhenAnEndGetsNoNote(t *testing.T) {
 		"cache=unsafe":                   on("vda", datapath.Layout{Files: []string{"image"}, Unsafe: true}),
 		"a disk that the relay has not":  on("vdb", datapath.Layout{Files: []string{"image"}}),
 	} {
-		var w processTable
+		w := processTable{worker.NewPool(nil)}
 		w.change("g", func(t *processFacts) { t.process, t.heard = 1, end.Alive.Add(-time.Second) })
 		on("vda", datapath.Layout{Files: []string{"image"}})(&w)
 		happens(&w)

@@ -14,7 +14,7 @@ import (
 // health is what a probe knows about one half of a mirrored guest. It only judges.
 type health struct {
 	protect.Health
-	shortfall
+	Shortfall
 
 	// Of a guest.
 	relayed   *relay.Guest // as the relay has last described it; zero: it does not know this process; nil: it has not answered yet
@@ -28,8 +28,8 @@ type health struct {
 // That is so whatever the tolerance is: its writes wait meanwhile.
 const overdueAfter = 2 * time.Second
 
-// noReplica is the generation of a guest that never had a replica.
-const noReplica = -1
+// NoReplica is the generation of a guest that never had a replica.
+const NoReplica = -1
 
 // Judge returns the current verdict.
 func (v *health) Judge(now time.Time) ft.ReplicationHealth {
@@ -49,7 +49,7 @@ func (v *health) Judge(now time.Time) ft.ReplicationHealth {
 
 func (v *health) judgeGuest(now time.Time, h *ft.ReplicationHealth) {
 	down := !v.relayDown.IsZero() && now.Sub(v.relayDown) >= overdueAfter
-	h.Generation, h.RelayDown = cmp.Or(v.Generation, noReplica), down
+	h.Generation, h.RelayDown = cmp.Or(v.Generation, NoReplica), down
 	if v.relayed != nil {
 		h.Joined = newestLatched(*v.relayed)
 	}
@@ -75,8 +75,8 @@ func (v *health) judgeGuest(now time.Time, h *ft.ReplicationHealth) {
 		h.Reason = fmt.Sprintf("its own disk has failed: it runs on its replica on %s alone", r.Host)
 	case v.State == ft.Replacing:
 		h.Protection = ft.ProtectionMoving
-	case v.behind != "":
-		h.Reason = v.behind
+	case v.Behind != "":
+		h.Reason = v.Behind
 	default:
 		h.Protection = ft.ProtectionProtected
 	}
@@ -119,9 +119,9 @@ func (v *health) MustLeave() string {
 	case !v.State.HasReplica():
 		return "an order that failed or was stopped has ended it"
 	case v.outdated == v.Generation:
-		return cmp.Or(v.useless, protect.OutdatedReason)
+		return cmp.Or(v.Useless, protect.OutdatedReason)
 	}
-	return v.useless
+	return v.Useless
 }
 
 // SetMetadata takes the state from the metadata, and forgets what was known of another replica, or in another role.

@@ -41,8 +41,8 @@ func TestAGuestIsJudgedByItsRelay(t *testing.T) {
 		"outdated by the ledger":   {health{relayed: well, outdated: 2}, ft.Protected, ft.ProtectionDegraded, "outdated", true},
 		"an older one is outdated": {health{relayed: well, outdated: 1}, ft.Protected, ft.ProtectionProtected, "", false},
 		"an order has ended it":    {health{relayed: well}, ft.Unprotected, ft.ProtectionDegraded, "an order", true},
-		"useless":                  {health{relayed: well, shortfall: shortfall{useless: "other images"}}, ft.Protected, ft.ProtectionDegraded, "other images", true},
-		"lacks a new disk":         {health{relayed: well, shortfall: shortfall{behind: "vdb"}}, ft.Protected, ft.ProtectionDegraded, "vdb", false},
+		"useless":                  {health{relayed: well, Shortfall: Shortfall{Useless: "other images"}}, ft.Protected, ft.ProtectionDegraded, "other images", true},
+		"lacks a new disk":         {health{relayed: well, Shortfall: Shortfall{Behind: "vdb"}}, ft.Protected, ft.ProtectionDegraded, "vdb", false},
 	} {
 		v := tt.health
 		v.Health = protect.Health{Role: ft.RolePrimary, State: tt.state, Generation: 2, Answered: now, QEMU: protect.State{Run: "running", Running: true}}

@@ -43,17 +43,11 @@ func (h *Replicas) listImages(ctx context.Context, uuid string) error {
 }
 
 // listImages makes a primary's metadata list the images that QEMU replicates now. A snapshot gives a disk another one.
-func (t *job) listImages(ctx context.Context) error {
+func (t *Job) listImages(ctx context.Context) error {
 	m, disks := t.Metadata.Replication, t.Definition.Guest().Disks
 	images := protect.DigestsOf(disks[:min(m.Copied(), len(disks))])
 	if len(t.detached) > 0 || slices.Equal(images, m.Images) {
 		return nil
 	}
-	defer t.Hold(t.Order.GuestUUID())()
-	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
-	if err != nil || !hasReplica(g.Pair) { // it has left its replica meanwhile
-		return err
-	}
-	t.Metadata, err = protect.Apply(ctx, t.Hypervisor, g.UUID, t.Metadata, ft.Reconfigure(func(m *ft.Replication) { m.Images = images }))
-	return err
+	return t.Write(ctx, ft.Reconfigure(func(m *ft.Replication) { m.Images = images }))
 }

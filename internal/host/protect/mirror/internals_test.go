@@ -3,16 +3,12 @@ package mirror
 // What the external tests need of this package.
 
 const (
-	TroubleAfter = troubleAfter
-	MediumPart   = mediumPart
-	TpmEvery     = tpmEvery
-	UpdateEvery  = updateEvery
+	MediumPart  = mediumPart
+	TpmEvery    = tpmEvery
+	UpdateEvery = updateEvery
 )
 
-type StoredLinks = storedLinks
-
 var (
-	ErrNewerCopy = errNewerCopy
-	InSync       = inSync
-	MediaNotes   = mediaNotes
+	InSync     = inSync
+	MediaNotes = mediaNotes
 )

@@ -10,8 +10,8 @@ import (
 	"ftagent/internal/host/protect"
 )
 
-// job is an order, or another operation, on a mirrored guest of this host.
-type job struct {
+// Job is an order, or another operation, on a mirrored guest of this host.
+type Job struct {
 	*protect.Job
 	d *Driver
 	p *Primary
@@ -22,8 +22,8 @@ type job struct {
 }
 
 // newJob adds the order of the disks to a job's metadata, and how many of them the replica has.
-func (e *Driver) newJob(j *protect.Job) (t *job, err error) {
-	t = &job{Job: j, d: e, p: NewPrimary(j.Session)}
+func (e *Driver) newJob(j *protect.Job) (t *Job, err error) {
+	t = &Job{Job: j, d: e, p: NewPrimary(j.Session)}
 	t.Metadata, err = t.Metadata.Apply(ft.Reconfigure(func(m *ft.Replication) {
 		m.Order = t.targets()
 		if c := j.Stored; c != nil && c.Generation > 0 {
@@ -38,7 +38,7 @@ func (e *Driver) newJob(j *protect.Job) (t *job, err error) {
 }
 
 // targets names the guest's present disks, in the order that a new replica gives them.
-func (t *job) targets() (all []string) {
+func (t *Job) targets() (all []string) {
 	for _, k := range t.Definition.Guest().Disks {
 		all = append(all, k.Target)
 	}
@@ -46,13 +46,13 @@ func (t *job) targets() (all []string) {
 }
 
 // withAllDisks makes metadata describe a new replica.
-func (t *job) withAllDisks(m *ft.Replication) {
+func (t *Job) withAllDisks(m *ft.Replication) {
 	m.Order, m.Latched = t.targets(), true
 	m.SetCopied(len(m.Order))
 }
 
-// open opens a mirrored guest of this host.
-func (e *Driver) open(ctx context.Context, lease protect.Lease, r wire.SecondaryRef) (*job, error) {
+// Open opens a mirrored guest of this host.
+func (e *Driver) Open(ctx context.Context, lease protect.Lease, r wire.SecondaryRef) (*Job, error) {
 	j, err := e.NewJob(ctx, lease, ft.Order{
 		ID: "switch", Term: r.Term, Level: ft.LevelHost, Move: ft.Move{Kind: ft.KindMove, Pair: r.Pair, From: e.Host, To: r.To},
 		Pair: ft.Pair{Name: r.Pair, Mechanism: ft.MechanismMirror, Primary: &ft.Half{Host: e.Host, UUID: r.UUID}},
@@ -71,8 +71,8 @@ func (e *Driver) open(ctx context.Context, lease protect.Lease, r wire.Secondary
 	return t, nil
 }
 
-// describe describes the replica of a generation to the host that makes it or already has it.
-func (t *job) describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
+// Describe describes the replica of a generation to the host that makes it or already has it.
+func (t *Job) Describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
 	b, err := t.DescribeSecondary(ctx, generation, state)
 	if err != nil {
 		return b, err
@@ -92,20 +92,6 @@ func (t *job) describe(ctx context.Context, generation int, state ft.Protection)
 		b.Peer, err = t.d.Identity()
 	}
 	return b, err
-}
-
-// reconfigure changes settings in the metadata, for a job that does not keep the watch away. It changes nothing if the guest has left
-// its replica meanwhile.
-func (t *job) reconfigure(ctx context.Context, change ft.Reconfigure) error {
-	defer t.Hold(t.Order.GuestUUID())()
-	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
-	if err != nil {
-		return err
-	}
-	if !hasReplica(g.Pair) {
-		return errLeft
-	}
-	return t.Apply(ctx, change)
 }
 
 // errLeft says that a guest has left the replica that a job was looking after.

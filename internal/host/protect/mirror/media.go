@@ -153,10 +153,7 @@ func (m mediaOf) get(ctx context.Context, k ft.Medium) (here string, err error) 
 		return here, nil
 	}
 	hv, r := m.h.Hypervisor, wire.MediumRequest{By: m.h.Host, UUID: m.uuid, Path: path}
-	var theirs wire.MediumPart
-	if m.h.Medium != nil {
-		theirs, err = m.h.Medium(ctx, m.from, r)
-	}
+	theirs, err := m.h.Medium(ctx, m.from, r)
 	var state ft.FileState
 	switch {
 	case err != nil:

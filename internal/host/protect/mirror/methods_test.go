@@ -9,12 +9,12 @@ import (
 
 // Methods for the external tests.
 
-func (h *Replicas) Check(ctx context.Context, uuid string) { h.check(ctx, uuid) }
+func (h *Replicas) Check(ctx context.Context, uuid string) { h.check(ctx, ft.Guest{UUID: uuid}) }
 
-func (h *Replicas) Restart(ctx context.Context, g ft.Guest, ownNames bool) (wire.Endpoint, error) {
-	return h.restart(ctx, g, client{knows: ownNames})
-}
-
-func (p *Primary) Replicas(ctx context.Context, disks int) (current, others []int, err error) {
-	return p.replicas(ctx, disks)
+func (h *Replicas) Restart(ctx context.Context, g ft.Guest, ownNames bool) (at wire.Endpoint, err error) {
+	err = h.Locked(ctx, g.UUID, func(ctx context.Context) (err error) {
+		at, err = h.restart(ctx, g, client{knows: ownNames})
+		return err
+	})
+	return at, err
 }

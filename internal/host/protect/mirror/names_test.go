@@ -26,7 +26,7 @@ func TestNobodyWritesToAnotherGuestsReplica(t *testing.T) {
 		if err := x.Secondaries.Drop(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: first.Generation}); err != nil {
 			t.Fatal(err)
 		}
-		x.Secondaries.Secondaries, _ = protect.NewSecondaries(x.Secondaries.SecondariesOptions) // its agent was restarted, with the same options
+		x.RestartAgent(t)
 		d := qemusim.Ordinary("u-2", "db", 3, 1)
 		d.UEFI = true
 		w.Hosts["y"].Run(d)
@@ -63,7 +63,7 @@ func TestAReplicaForAnOlderPrimary(t *testing.T) {
 				w := protecttest.NewWorld(t, tt.d)
 				w.Shared = map[string]bool{lunImage: true}
 				x, e := w.Hosts["x"], w.Engine(t, "p")
-				older := &olderPrimary{Peers: w, named: tt.named}
+				older := &olderPrimary{Peers: e.Peers, named: tt.named}
 				e.Peers = older
 				never := func() *ft.Refusal { return nil }
 				_ = e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, never) // for its request

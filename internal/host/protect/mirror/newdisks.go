@@ -17,7 +17,7 @@ import (
 // the order of the replica's disks, and how many of them are in sync.
 
 // newDisks returns the disks that were attached after the guest's replica was made, and that the metadata do not count yet.
-func (t *job) newDisks() []ft.DiskSpec {
+func (t *Job) newDisks() []ft.DiskSpec {
 	all := t.Definition.Guest().Disks
 	missing := t.Metadata.Replication.NotCopied(t.targets())
 	return slices.DeleteFunc(slices.Clone(all), func(k ft.DiskSpec) bool { return !slices.Contains(missing, k.Target) })
@@ -39,7 +39,7 @@ func notInSync(disks []string) string {
 }
 
 // syncNewDisks takes the next step in the resync of the new disks. The relay and QEMU's jobs say which one that is.
-func (t *job) syncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
+func (t *Job) syncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
 	r, err := t.replica(ctx)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func notLatched(r relay.Replica, disks []ft.DiskSpec) []ft.DiskSpec {
 }
 
 // replica returns the replica that the metadata name, as the relay has it.
-func (t *job) replica(ctx context.Context) (relay.Replica, error) {
+func (t *Job) replica(ctx context.Context) (relay.Replica, error) {
 	g, err := lookUp(ctx, t.d.Relay, t.Order.GuestUUID())
 	r, there := g.Replica(t.Metadata.Replication.Generation)
 	if err == nil && !there {
@@ -78,12 +78,12 @@ func (t *job) replica(ctx context.Context) (relay.Replica, error) {
 }
 
 // resyncNewDisks gives the replica the new disks, and begins to copy them.
-func (t *job) resyncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
-	if err := t.reconfigure(ctx, func(*ft.Replication) {}); err != nil { // the order of the disks
+func (t *Job) resyncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
+	if err := t.Apply(ctx); err != nil { // the order of the disks
 		return err
 	}
-	t.d.setLastSent(t.Order.GuestUUID(), "")
-	if err := t.sendDefinition(ctx); err != nil {
+	t.d.SendAgain(t.Order.GuestUUID())
+	if err := t.SendDefinition(ctx); err != nil {
 		return err
 	}
 	r, err := t.replica(ctx)
@@ -109,7 +109,7 @@ func (t *job) resyncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
 }
 
 // awaitReconnected waits until the relay is connected to a replica whose exports may just have been closed. Package latch sees to that.
-func (t *job) awaitReconnected(ctx context.Context) error {
+func (t *Job) awaitReconnected(ctx context.Context) error {
 	for began := clock.Now(ctx); ; {
 		if err := clock.Sleep(ctx, relay.BeatEvery); err != nil { // first, so that the relay has noticed
 			return err
@@ -126,7 +126,7 @@ func (t *job) awaitReconnected(ctx context.Context) error {
 
 // latchNewDisks latches the new disks, which are in sync. The guest's metadata count them before the replica's do: a takeover must
 // never start with a disk that is not written to.
-func (t *job) latchNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
+func (t *Job) latchNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
 	generation := t.Metadata.Replication.Generation
 	if err := datapath.Track(ctx, t.p.QEMU, disks, generation); err != nil {
 		return err
@@ -137,16 +137,16 @@ func (t *job) latchNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
 	if err := datapath.EndResync(ctx, t.p.QEMU, generation); err != nil {
 		return err
 	}
-	if err := t.reconfigure(ctx, t.withAllDisks); err != nil {
+	if err := t.Apply(ctx, ft.Reconfigure(t.withAllDisks)); err != nil {
 		return err
 	}
 	t.Log.Info().Msg("the guest's replica has all its disks again")
-	return t.sendDefinition(ctx)
+	return t.SendDefinition(ctx)
 }
 
 // bypassed names a disk that the replica counts, but whose writes do not reach it; empty: there is none. If the guest was not restarted,
 // that disk was detached, and another one attached under the same name.
-func (t *job) bypassed(disks []datapath.Disk) string {
+func (t *Job) bypassed(disks []datapath.Disk) string {
 	for _, d := range disks {
 		counted := len(t.Metadata.Replication.NotCopied([]string{d.Name})) == 0
 		if counted && d.State != datapath.Relayed && d.State != datapath.Quorum {
@@ -156,8 +156,8 @@ func (t *job) bypassed(disks []datapath.Disk) string {
 	return ""
 }
 
-// checkSameDisks refuses a replica that is bypassed.
-func (t *job) checkSameDisks(ctx context.Context) error {
+// CheckSameDisks refuses a replica that is bypassed.
+func (t *Job) CheckSameDisks(ctx context.Context) error {
 	disks, err := datapath.Observe(ctx, t.p.QEMU, t.Definition.Guest().Disks)
 	if disk := t.bypassed(disks); disk != "" {
 		return protect.Refuse(ft.RefusedOutdated, "its disk %s was detached and attached again, and its replica has the old one", disk)
@@ -166,10 +166,10 @@ func (t *job) checkSameDisks(ctx context.Context) error {
 }
 
 // writesToReplica reports whether the guest's process is the one whose replica the metadata name.
-func (t *job) writesToReplica(ctx context.Context) (bool, error) {
+func (t *Job) writesToReplica(ctx context.Context) (bool, error) {
 	m := t.Metadata.Replication
 	if !m.Latched {
-		current, _, err := t.p.replicas(ctx, m.Copied())
+		current, err := t.d.Quorums.Written(ctx, t)
 		return slices.Contains(current, m.Generation), err
 	}
 	g, err := lookUp(ctx, t.d.Relay, t.Order.GuestUUID())

@@ -2,30 +2,25 @@ package mirror
 
 import (
 	"context"
+	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/note"
+	"ftagent/internal/host/worker"
 )
 
 // No write reaches the replica while its guest is off. So the guest's host keeps comparing the images with their note, and has the
 // replica outdated when somebody has changed one. That takes evidence: if an image is lost, the replica is all that is left.
 
-// watchOffline watches the images of the guests that are off, until ctx ends.
-func (e *Driver) watchOffline(ctx context.Context) {
-	for clock.Sleep(ctx, recordsEvery) == nil {
-		guests, _ := e.Hypervisor.Guests(ctx) // the watch reports an error
-		for _, g := range guests {
-			if !isOff(g) {
-				continue
-			}
-			if err := e.checkOffline(ctx, g); err != nil && ctx.Err() == nil {
-				e.Log.Warn().Err(err).Str("guest", g.Name).Msg("the guest is off and its note does not fit, but its replica is not outdated yet: trying again")
-			}
-		}
+// watchOffline is the routine that watches the images of a guest that is off.
+func (e *Driver) watchOffline(ctx context.Context, g ft.Guest) time.Duration {
+	if err := e.checkOffline(ctx, g); err != nil && ctx.Err() == nil {
+		e.Log.Warn().Err(err).Str("guest", g.Name).Msg("the guest is off and its note does not fit, but its replica is not outdated yet: trying again")
 	}
+	return recordsEvery
 }
 
 // isOff reports whether a guest's images are watched. Those of one that has crashed are not: a restart that fails may write to them,
@@ -45,17 +40,18 @@ func (e *Driver) checkOffline(ctx context.Context, g ft.Guest) error {
 		return e.EndNotes.Drop(g.UUID)
 	}
 	file := e.EndNotes.Changed(ctx, n, e.definedImages(ctx, g.UUID))
-	if file == "" || !e.TryLock(g.UUID) {
+	if file == "" {
 		return nil
 	}
-	defer e.Unlock(g.UUID)
 	ctx, cancel := clock.WithTimeout(ctx, protect.DropWithin)
 	defer cancel()
-	g, err := e.Hypervisor.Guest(ctx, g.UUID)
-	if err != nil || !isOff(g) { // then its own QEMU may have written
-		return err
-	}
-	return e.outdateChanged(ctx, g, n.Generation, file)
+	return worker.Postponed(e.Workers.Do(ctx, g.UUID, worker.LostReplica, func(ctx context.Context) error {
+		g, err := e.Hypervisor.Guest(ctx, g.UUID)
+		if err != nil || !isOff(g) { // then its own QEMU may have written
+			return err
+		}
+		return e.outdateChanged(ctx, g, n.Generation, file)
+	}))
 }
 
 // definedImages returns the images with which a guest would start; none if that is not known.
@@ -95,7 +91,7 @@ func (e *Driver) noteFound(ctx context.Context, g ft.Guest) {
 func (e *Driver) outdateChanged(ctx context.Context, g ft.Guest, generation int, file string) error {
 	upTo, err := g.Pair.Apply(ft.Reboot{}, ft.SkipGenerations{UpTo: generation})
 	if err == nil {
-		err = e.ReleaseSecondary(ctx, g.UUID, upTo, true)
+		err = e.Leases.ConfirmForOrder(ctx, g.UUID, upTo, true)
 	}
 	if err != nil {
 		return err
@@ -105,10 +101,10 @@ func (e *Driver) outdateChanged(ctx context.Context, g ft.Guest, generation int,
 		s = *m.Suspended
 	}
 	s.Why = file + " was changed while it was off"
-	if _, err := protect.Apply(ctx, e.Hypervisor, g.UUID, *g.Pair, ft.Reboot{}, ft.SetSuspension{Suspension: s}); err != nil {
+	if _, err := e.Store().Update(ctx, g.UUID, *g.Pair, ft.Reboot{}, ft.SetSuspension{Suspension: s}); err != nil {
 		return err
 	}
-	r := wire.SecondaryRef{Term: e.Term(), By: e.Host, Pair: g.Pair.Name, UUID: g.UUID, Generation: generation}
+	r := wire.SecondaryRef{Term: e.Leader.Highest(), By: e.Host, Pair: g.Pair.Name, UUID: g.UUID, Generation: generation}
 	untold := e.Peers.OutdateSecondary(ctx, m.Peer.Host, r) // the ledger says it already
 	e.Log.Warn().Str("guest", g.Name).Str("file", file).AnErr("replica_not_told", untold).Msg("an image was changed while its guest is off: the replica is outdated")
 	return e.EndNotes.Drop(g.UUID)

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/note"
 	"ftagent/internal/sim/protecttest"
 )
@@ -38,9 +39,8 @@ func newOffGuest(t *testing.T, crashed bool) *offGuest {
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
-	d := g.Engine(t, "p")
-	d.EndNotes = notes
-	t.Cleanup(clock.Go(t.Context(), func(ctx context.Context) { _ = d.KeepNotes(ctx, nil) }))
+	d := g.Engine(t, "p", func(o *mirror.Options) { o.EndNotes = notes })
+	t.Cleanup(clock.Go(t.Context(), func(ctx context.Context) { _ = d.Run(ctx) }))
 	g.after(func() {})
 	return g
 }

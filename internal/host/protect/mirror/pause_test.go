@@ -99,14 +99,11 @@ func TestNobodyKeepsAskingABlockedMonitor(t *testing.T) {
 		h := &writing{Host: w.Hosts["p"], stopped: time.Now().Add(-2 * time.Second), ends: time.Now().Add(time.Hour), hangs: true}
 		e := w.Engine(t, "p")
 		e.Hypervisor = h
-		watch, err := protect.NewWatch(protect.WatchOptions{
-			Hypervisor: h, Drivers: e.Drivers, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
-			PeerHealthy:      func(context.Context, ft.HostID, string) bool { return true },
-			ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil },
+		watch := e.Watching(protecttest.Watch{
+			Hypervisor: h, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
+			PeerHealthy: true,
+			Release:     func(ft.PairMark) error { return nil },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_ = e.PausePrimary(ctx, protecttest.GuestUUID) // it cannot succeed

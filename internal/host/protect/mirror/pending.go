@@ -15,7 +15,7 @@ import (
 // mirrors them. So the pair is degraded, a switchover is refused, and a takeover starts the guest with the images that it ran with.
 
 // checkNextStart refuses a guest whose next start would give it local images that it does not run with.
-func (t *job) checkNextStart(ctx context.Context) error {
+func (t *Job) checkNextStart(ctx context.Context) error {
 	hv, uuid := t.Hypervisor, t.Order.GuestUUID()
 	home, err := hv.Home(ctx, uuid)
 	if err != nil {
@@ -56,7 +56,7 @@ func (t *job) checkNextStart(ctx context.Context) error {
 }
 
 // runsWith reports whether the guest had a disk with this image when the order began.
-func (t *job) runsWith(k ft.DiskSpec) bool {
+func (t *Job) runsWith(k ft.DiskSpec) bool {
 	g := t.Definition.Guest()
 	if i := diskNamed(g.Disks, k.Target); i >= 0 {
 		return g.Disks[i].Image == k.Image

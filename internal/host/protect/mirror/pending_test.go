@@ -89,8 +89,8 @@ func TestAReplicaReportsTheMediaOfItsDefinition(t *testing.T) {
 			r.p.Dom().Live.Media, r.p.Dom().Config.Media = media, media
 			r.update()
 			r.unready()
-			if got, known := r.x.Secondaries.Loaded(protecttest.GuestUUID); !known || strings.Join(got, " ") != step.want {
-				r.t.Errorf("with %s: loaded %q, known %v; want %q", step.path, got, known, step.want)
+			if got := r.x.World.Engine(r.t, "x").WithReadiness(ft.Guest{UUID: protecttest.GuestUUID}).Loaded; got == nil || strings.Join(got, " ") != step.want {
+				r.t.Errorf("with %s: loaded %q, known %v; want %q", step.path, got, got != nil, step.want)
 			}
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 )
@@ -18,7 +19,8 @@ import (
 // probe watches one half of a mirrored guest. No write depends on it: the relay holds them, and package latch releases a lost
 // replica. The probe says how the half stands, and makes the metadata follow.
 type probe struct {
-	*definitionSync
+	protect.Half
+	d *Driver
 	v health
 
 	failed  string // which of the guest's own disks has failed a request, and how, until Reconcile has dealt with that
@@ -30,27 +32,14 @@ type probe struct {
 
 // NewProbe returns the probe of a guest or a replica.
 func (e *Driver) NewProbe(h protect.Half) protect.Probe {
-	u, begun := &definitionSync{Half: h, d: e}, protect.Health{Begun: h.Begun}
-	if h.Found.AwaitsRelay() {
-		return &releasedProbe{definitionSync: u, v: releasedHealth{Health: begun}}
-	}
-	return &probe{definitionSync: u, v: health{Health: begun}}
-}
-
-func (w *probe) Run(ctx context.Context) {
-	w.run(ctx, func(ctx context.Context) error {
-		err := w.update(ctx)
-		if err := w.d.Rotate(ctx, w.UUID); err != nil {
-			w.Log.Debug().Err(err).Msg("the bitmaps could not be rotated: trying again")
-		}
-		return err
-	})
+	return &probe{Half: h, d: e, v: health{Health: protect.Health{Begun: h.Begun}}}
 }
 
 func (w *probe) Opened(time.Time) { w.d.processes.opened(w.UUID) }
 
-// Forget and Replaced have nothing to do: the relay remembers what a missed event could have said.
-func (*probe) Forget()            {}
+func (w *probe) Forget() { w.d.ForgetUpdates(w.UUID) }
+
+// Replaced has nothing to do: the relay remembers what a missed event could have said.
 func (*probe) Replaced(time.Time) {}
 
 func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
@@ -70,11 +59,11 @@ func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urge
 func (w *probe) Reconcile(ctx context.Context, s protect.Session) {
 	r, latched := w.v.replica()
 	switch failed := w.failed != "" || w.v.QEMU.Run == qmp.RunIOError; {
-	case w.d.Engine == nil || w.v.Role != ft.RolePrimary:
+	case w.v.Role != ft.RolePrimary || w.Workers.Has(w.UUID, worker.Switchover):
 	case w.v.relayed == nil: // it is not known yet whether there is a replica
 	case latched && (failed || r.Sole && !w.rescued):
 		w.warn(w.rescue(ctx, r), "a disk has failed, and the guest cannot go on from its replica yet: trying again")
-	case !r.Sole:
+	case !r.Sole && !w.Held():
 		w.failed = ""
 		w.warn(w.tendTrims(ctx, s), "blocks that the guest has discarded may stay allocated")
 	}
@@ -114,7 +103,7 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 		w.v.beats.note(clock.Now(ctx), beats)
 		w.d.Replicas.keepNote(ask, w.UUID, beats)
 		if st.Running {
-			w.calm(ctx)
+			w.d.Replicas.TendProcess(ctx, w.UUID)
 		}
 	}
 	if w.Offline(ctx); w.v.relayDown.IsZero() {
@@ -134,7 +123,7 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 // Offline looks at the other half, which needs no answer from this one's QEMU.
 func (w *probe) Offline(ctx context.Context) {
 	switch meta := w.Metadata(); {
-	case meta == nil || w.d.Relay == nil && meta.Role == ft.RolePrimary:
+	case meta == nil:
 	case meta.Role == ft.RolePrimary:
 		w.v.beats = beatsHeard{}
 		w.askRelay(ctx, *meta)
@@ -157,7 +146,7 @@ func (w *probe) askRelay(ctx context.Context, meta ft.PairMark) {
 	}
 	named, _ := g.Replica(meta.Replication.Generation)
 	if named.Latched != meta.State().HasReplica() || newestLatched(g) > meta.Replication.Generation { // an order may just have written them
-		if _, _, err := w.Reload(ctx); err != nil {
+		if _, err := w.Reload(ctx); err != nil {
 			return
 		}
 	}
@@ -166,10 +155,10 @@ func (w *probe) askRelay(ctx context.Context, meta ft.PairMark) {
 
 // askKernel finds out whether the host of a guest whose beats are missing is still there.
 func (w *probe) askKernel(ctx context.Context, at ft.HostID) {
-	if w.d.KernelSilent == nil || !w.v.beats.mustAsk(clock.Now(ctx)) {
+	if !w.v.beats.mustAsk(clock.Now(ctx)) {
 		return
 	}
-	if silent, err := w.d.KernelSilent(ctx, at); err == nil {
+	if silent, err := w.Peers.KernelSilent(ctx, at); err == nil {
 		w.v.beats.asked(clock.Now(ctx), silent)
 	}
 }
@@ -177,8 +166,8 @@ func (w *probe) askKernel(ctx context.Context, at ft.HostID) {
 func (w *probe) Described(g ft.Guest) {
 	w.v.SetMetadata(*g.Pair)
 	w.disks = g.DiskChanges(w.disks)
-	w.v.shortfall = w.shortfallOf(g)
-	w.v.LeftBecause = cmp.Or(w.v.LeftBecause, w.d.WhyReleased(w.UUID, w.v.Generation))
+	w.v.Shortfall = w.d.ShortfallOf(g)
+	w.v.LeftBecause = cmp.Or(w.v.LeftBecause, w.d.Latches.Why(w.UUID, w.v.Generation))
 }
 
 func (w *probe) Outdated() { w.v.outdated = w.v.Generation }
@@ -201,5 +190,5 @@ func (w *probe) Leave(ctx context.Context, _ protect.Session, l protect.Link, wh
 		}
 	}
 	w.v.LeftBecause = why
-	return protect.Departure{Newest: l.Generation, Resync: w.v.useless != ""}, nil
+	return protect.Departure{Newest: l.Generation, Resync: w.v.Useless != ""}, nil
 }

@@ -18,15 +18,11 @@ import (
 )
 
 // watched starts a watch on the guest's host, until the test ends.
-func (r replicated) watched(edits <-chan string) (_ *protect.Watch, stop func()) {
-	watch, err := protect.NewWatch(protect.WatchOptions{
-		Drivers: r.e.Drivers, Hypervisor: r.p, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second}, Edits: edits,
-		PeerHealthy:      func(context.Context, ft.HostID, string) bool { return false },
-		ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return errors.New("no leader") },
+func (r replicated) watched() (_ *protecttest.Agent, stop func()) {
+	watch := r.e.Watching(protecttest.Watch{
+		Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
+		Release:  func(ft.PairMark) error { return errors.New("no leader") },
 	})
-	if err != nil {
-		r.t.Fatal(err)
-	}
 	stop = clock.Go(r.t.Context(), func(ctx context.Context) { _ = watch.Run(ctx) })
 	r.t.Cleanup(stop)
 	return watch, stop
@@ -62,7 +58,7 @@ func TestTheProbeFindsChangedDisks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onReplicated(t, qemusim.Ordinary(uuid, "web", 2, 1), nil, func(r replicated) {
 				tt.change(r)
-				watch, _ := r.watched(nil)
+				watch, _ := r.watched()
 				time.Sleep(3 * protect.WatchEvery)
 				h, _ := watch.Health(uuid)
 				if diff := cmp.Diff(tt.want, h.Disks); diff != "" {
@@ -76,11 +72,11 @@ func TestTheProbeFindsChangedDisks(t *testing.T) {
 // virsh detach-disk --live. The leader names no disk here, so the replica's host must have been told.
 func TestTheReplicaIsToldOfADetachedDiskAtOnce(t *testing.T) {
 	onReplicated(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 2, 1), nil, func(r replicated) {
-		edits, persistent := make(chan string, 1), slices.Clone(r.p.Dom().Config.Disks)
+		persistent := slices.Clone(r.p.Dom().Config.Disks)
 		r.p.Detach(protecttest.GuestUUID, "sdb")
 		r.p.Dom().Config.Disks = persistent
-		edits <- protecttest.GuestUUID
-		_, stop := r.watched(edits)
+		r.e.Workers.Changed(protecttest.GuestUUID)
+		_, stop := r.watched()
 		time.Sleep(time.Second)
 		stop() // the agent ends with its host
 		synctest.Wait()

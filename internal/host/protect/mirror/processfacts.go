@@ -4,12 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 )
@@ -31,30 +31,20 @@ type processFacts struct {
 // by hand: see docs/limits.md.
 const lookEvery = 5 * time.Second
 
-// processTable has the facts of each guest's process, by UUID.
-type processTable struct {
-	mu  sync.Mutex
-	all map[string]processFacts
-}
+// processTable has the facts of each guest's process.
+type processTable struct{ workers *worker.Pool }
 
 func (w *processTable) of(uuid string) processFacts {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.all[uuid]
+	return worker.Recall[processFacts](w.workers, uuid)
 }
 
 // change changes facts that exist, or that the change gives a process.
 func (w *processTable) change(uuid string, change func(*processFacts)) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.all == nil {
-		w.all = map[string]processFacts{}
-	}
-	t := w.all[uuid]
-	change(&t)
-	if w.all[uuid] = t; t.process == 0 {
-		delete(w.all, uuid)
-	}
+	worker.Change(w.workers, uuid, func(t *processFacts) {
+		if change(t); t.process == 0 {
+			*t = processFacts{}
+		}
+	})
 }
 
 func (w *processTable) forget(uuid string) {

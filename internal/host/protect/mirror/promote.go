@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -52,10 +53,11 @@ func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 
 // takeOver boots the guest from a replica's disks, with its owner's definition. It can be called again if it is interrupted.
 // All that takes time is done before the wait for the end of the lease, which counts from the last beat.
-func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, granted protect.Lease) (err error) {
+func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (err error) {
 	began := clock.Now(ctx)
 	home, images := wire.OriginalDomain{Autostart: g.Pair.Replication.Autostart}, g.Pair.Replication.Images
 	leased := true // if an earlier attempt was interrupted after the seal
+	define := func() error { return nil }
 	if !g.Pair.WasPrimary() {
 		if err := h.invalidateIfLost(ctx, g); err != nil { // it needs the exports
 			return err
@@ -63,8 +65,11 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 		if leased, err = h.seal(ctx, r, g); err != nil {
 			return err
 		}
-		if home, images, err = h.restoreDefinition(ctx, g, r.Without); err != nil {
+		if home, images, err = h.endForTakeOver(ctx, g, r.Without); err != nil {
 			return err
+		}
+		define = func() error { // persistent, and without libvirt's autostart
+			return h.Hypervisor.RestoreDefinition(ctx, g.UUID, wire.OriginalDomain{Definition: home.Definition})
 		}
 	}
 	stage, err := h.prepare(r, g)
@@ -75,12 +80,15 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	if r.Outdated > 0 {
 		promote = ft.PromoteOutdated{Generation: r.Generation}
 	}
-	err = h.Apply(ctx, g, promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart, m.Images = home.Autostart, images }))
+	primary, err := g.Pair.Apply(promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart, m.Images = home.Autostart, images }))
+	if err == nil {
+		err = h.Store().Redefine(ctx, g.UUID, define, &primary, g.Pair)
+	}
 	if err == nil && leased {
 		err = h.awaitLeaseEnd(ctx, r)
 	}
 	if err == nil {
-		err = h.boot(ctx, r, granted, stage)
+		err = h.boot(ctx, r, stage)
 	}
 	if err == nil && home.Transient {
 		if err = h.SetStage(r, protect.StageTransient); err == nil {
@@ -103,23 +111,22 @@ func (h *Replicas) prepare(r wire.SecondaryRef, g ft.Guest) (protect.Stage, erro
 // boot starts the guest. From then on this host cannot withdraw, unless libvirt answers that the start has failed.
 //
 // It asks the leader again, because an operator may have given this host up during the wait, and a released leader asks for no withdrawal.
-func (h *Replicas) boot(ctx context.Context, r wire.SecondaryRef, granted protect.Lease, before protect.Stage) error {
-	_, err := h.StartAdapted(ctx, r.UUID, ft.UseBoot, func() error { return h.start(ctx, r, granted, before) })
+func (h *Replicas) boot(ctx context.Context, r wire.SecondaryRef, before protect.Stage) error {
+	_, err := h.StartAdapted(ctx, r.UUID, ft.UseBoot, func() error { return h.start(ctx, r, before) })
 	return err
 }
 
 // start is one attempt of boot.
-func (h *Replicas) start(ctx context.Context, r wire.SecondaryRef, granted protect.Lease, before protect.Stage) (err error) {
-	if h.Wanted != nil {
-		if granted, err = h.Wanted(ctx, r); err != nil {
-			return err
-		}
-	}
-	switch g, err := h.Hypervisor.Guest(ctx, r.UUID); {
-	case err != nil:
+func (h *Replicas) start(ctx context.Context, r wire.SecondaryRef, before protect.Stage) error {
+	granted, err := h.Wanted(ctx, r)
+	if err != nil {
 		return err
-	case g.Pair != nil && g.Pair.State() == ft.FormerPrimary: // by a slow clock the confirmation may still be valid
-		return protect.Refuse(ft.RefusedOutdated, "the failover of %s to %s was given up meanwhile", g.Name, h.Host)
+	}
+	if _, err := h.Hypervisor.Guest(ctx, r.UUID); err != nil { // while libvirt is down, this host can still withdraw
+		return err
+	}
+	if h.Workers.Has(r.UUID, worker.Lease) { // the keeper waits to retire it, although the confirmation is still valid by a slow clock
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("the failover of %s to %s may have been given up", r.Pair, h.Host), Hint: "ask again"}
 	}
 	if err := h.SetStage(r, protect.StageStarted); err != nil {
 		return err
@@ -134,9 +141,8 @@ func (h *Replicas) start(ctx context.Context, r wire.SecondaryRef, granted prote
 	return errors.Join(failed, h.SetStage(r, before))
 }
 
-// restoreDefinition ends the process of a replica, and defines the guest in its place: persistent, and without libvirt's autostart. It
-// returns the owner's definition without some disks, and Replication.Images for the guest.
-func (h *Replicas) restoreDefinition(ctx context.Context, g ft.Guest, without []string) (home wire.OriginalDomain, images []string, err error) {
+// endForTakeOver ends the process of a replica. It returns the owner's definition without some disks, and Replication.Images for the guest.
+func (h *Replicas) endForTakeOver(ctx context.Context, g ft.Guest, without []string) (home wire.OriginalDomain, images []string, err error) {
 	hv := h.Hypervisor
 	if err := h.redefineAsReplica(ctx, g); err != nil {
 		return home, nil, err
@@ -172,7 +178,7 @@ func (h *Replicas) restoreDefinition(ctx context.Context, g ft.Guest, without []
 		}
 	}
 	replicated := slices.DeleteFunc(slices.Clone(runs.Guest().Disks), func(k ft.DiskSpec) bool { return !protect.IsCopied(*g.Pair.Replication, k) })
-	return home, protect.DigestsOf(replicated), hv.RestoreDefinition(ctx, g.UUID, wire.OriginalDomain{Definition: home.Definition})
+	return home, protect.DigestsOf(replicated), nil
 }
 
 // storedHome returns what the definition of a replica says that it becomes, with the replica's own images.

@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -28,69 +27,21 @@ const (
 	readyWithin = 20 * time.Second
 )
 
-// readiness has the results of the checks, by UUID.
-type readiness struct {
-	mu  sync.Mutex
-	all map[string]lastCheck
-}
-
+// lastCheck is what the checks of a replica have found.
 type lastCheck struct {
 	unready string
-	loaded  []string  // see Loaded; nil: not known
-	reopen  bool      // see tendCertificates
-	adapted []string  // see lacksPart
-	holds   bool      // the same
-	failed  int       // how many checks in a row came to no result
-	next    time.Time // zero: at once
-}
-
-func (r *readiness) change(uuid string, change func(*lastCheck)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.all == nil {
-		r.all = map[string]lastCheck{}
-	}
-	c := r.all[uuid]
-	change(&c)
-	r.all[uuid] = c
-}
-
-// again has a replica checked soon.
-func (r *readiness) again(uuid string) { r.change(uuid, func(c *lastCheck) { c.next = time.Time{} }) }
-
-// only forgets all but these replicas.
-func (r *readiness) only(uuids []string) {
-	r.mu.Lock()
-	maps.DeleteFunc(r.all, func(uuid string, c lastCheck) bool { return !c.next.IsZero() && !slices.Contains(uuids, uuid) })
-	r.mu.Unlock()
-	for _, uuid := range uuids {
-		r.change(uuid, func(*lastCheck) {})
-	}
-}
-
-func (r *readiness) due(now time.Time) []string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.all)), func(uuid string) bool { return r.all[uuid].next.After(now) })
+	loaded  []string // the drives that have a medium in its definition, which its process may lack; nil: not known
+	reopen  bool     // see tendCertificates
+	adapted []string // see lacksPart
+	holds   bool     // the same
+	failed  int      // how many checks in a row came to no result
 }
 
 // Unready returns why this host could not start a guest from its replica at the last check; empty if it could, or has none.
 func (h *Replicas) Unready(uuid string) string {
-	h.ready.mu.Lock()
-	defer h.ready.mu.Unlock()
-	return h.ready.all[uuid].unready
+	return worker.Recall[lastCheck](h.Workers, uuid).unready
 }
 
-// Loaded returns the drives that had a medium in the definition of a replica at the last check. Its process still has the media
-// that it was started with.
-func (h *Replicas) Loaded(uuid string) (drives []string, known bool) {
-	h.ready.mu.Lock()
-	defer h.ready.mu.Unlock()
-	drives = h.ready.all[uuid].loaded
-	return drives, drives != nil
-}
-
-// noteLoaded keeps the answer of Loaded.
 func (h *Replicas) noteLoaded(uuid string, media []ft.Medium) {
 	drives := []string{}
 	for _, m := range media {
@@ -98,60 +49,39 @@ func (h *Replicas) noteLoaded(uuid string, media []ft.Medium) {
 			drives = append(drives, m.Target)
 		}
 	}
-	h.ready.change(uuid, func(c *lastCheck) { c.loaded = drives })
+	worker.Change(h.Workers, uuid, func(c *lastCheck) { c.loaded = drives })
 }
 
-// Run checks the replicas of this host until ctx ends. It calls changed when a result has.
-func (h *Replicas) Run(ctx context.Context, changed func()) error {
-	for listed := (time.Time{}); clock.Sleep(ctx, protect.WatchEvery) == nil; {
-		if clock.Now(ctx).Sub(listed) >= readyEvery && h.list(ctx) == nil {
-			listed = clock.Now(ctx)
-		}
-		for _, uuid := range h.ready.due(clock.Now(ctx)) {
-			was := h.Unready(uuid)
-			if h.check(ctx, uuid); h.Unready(uuid) != was {
-				h.Log.Info().Str("uuid", uuid).Str("unready", h.Unready(uuid)).Msg("the readiness of a replica has changed")
-				changed()
-			}
-		}
+// check is the routine that checks a replica. An error may pass, such as when libvirtd restarts.
+func (h *Replicas) check(ctx context.Context, g ft.Guest) time.Duration {
+	if h.Workers.Has(g.UUID, worker.Replica, worker.Promotion, worker.Switchover) { // it would find the replica half made
+		return protect.WatchEvery
 	}
-	return nil
-}
-
-func (h *Replicas) list(ctx context.Context) error {
-	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	soon, cancel := clock.WithTimeout(ctx, readyWithin)
 	defer cancel()
-	guests, err := h.Hypervisor.Guests(ctx)
-	if err != nil {
-		return err
+	was := h.Unready(g.UUID)
+	why, err := h.unready(soon, g.UUID)
+	if ctx.Err() != nil {
+		return 0
 	}
-	var uuids []string
-	for _, g := range guests {
-		if isReplica(g) {
-			uuids = append(uuids, g.UUID)
-		}
-	}
-	h.ready.only(uuids)
-	return nil
-}
-
-// check checks one replica, and notes the result. An error may pass, such as when libvirtd restarts.
-func (h *Replicas) check(ctx context.Context, uuid string) {
-	ctx, cancel := clock.WithTimeout(ctx, readyWithin)
-	defer cancel()
-	h.ready.change(uuid, func(c *lastCheck) { c.next = clock.Now(ctx).Add(readyEvery) })
-	why, err := h.unready(ctx, uuid)
-	h.ready.change(uuid, func(c *lastCheck) {
+	is := worker.Change(h.Workers, g.UUID, func(c *lastCheck) {
 		if c.failed++; err == nil {
 			c.unready, c.failed = why, 0
 		} else if c.failed >= lagsAfter {
 			c.unready = "it cannot be checked: " + err.Error()
 		}
-		if (err != nil || why != "") && !c.next.IsZero() {
-			c.next = clock.Now(ctx).Add(unreadyEvery)
-		}
 	})
+	if is.unready != was {
+		h.Log.Info().Str("guest", g.Name).Str("unready", is.unready).Msg("the readiness of a replica has changed")
+		h.OnChange()
+	}
+	if err != nil || why != "" {
+		return unreadyEvery
+	}
+	return readyEvery
 }
+
+func (h *Replicas) forgetChecks(uuid string) { worker.Remember(h.Workers, uuid, lastCheck{}) }
 
 // unready returns why a guest could not start from its replica now. It holds the replica only to change it, because a takeover
 // must not wait for a check.
@@ -193,7 +123,7 @@ func (h *Replicas) lacks(ctx context.Context, g ft.Guest) (string, error) {
 		return "", err
 	}
 	if stored.Autostart { // somebody has typed virsh autostart
-		if err := hv.SetAutostart(ctx, g.UUID, false); err != nil {
+		if err := h.Locked(ctx, g.UUID, func(ctx context.Context) error { return hv.SetAutostart(ctx, g.UUID, false) }); err != nil {
 			return "", err
 		}
 	}
@@ -226,7 +156,7 @@ func (h *Replicas) lacks(ctx context.Context, g ft.Guest) (string, error) {
 		return why, err
 	}
 	home, err2 := h.storedHome(ctx, g, def)
-	if err = errors.Join(err, err2); err != nil || h.Lacks == nil {
+	if err = errors.Join(err, err2); err != nil {
 		return "", err
 	}
 	return h.Lacks(ctx, g, home.Definition)

@@ -27,6 +27,10 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 	if there.Relay, err = describeRelay(h.RelayName); err != nil {
 		return there, err
 	}
+	if g, is := h.Serving(ctx, a.UUID); is && isPrimaryOf(g, a.Pair) && g.Pair.Replication.Generation == a.Generation {
+		there.Runs, there.Outdated = true, g.Pair.State().Standalone()
+		return there, nil
+	}
 	err = h.Locked(ctx, a.UUID, func(ctx context.Context) error {
 		g, st, found, err := h.Inspect(ctx, a.UUID)
 		if err != nil {
@@ -160,7 +164,7 @@ func (h *Replicas) changeMemoryPort(ctx context.Context, a wire.SwitchoverReques
 	if err != nil {
 		return g, err
 	}
-	meta, err := protect.Apply(ctx, h.Hypervisor, g.UUID, *g.Pair, ft.Reconfigure(func(m *ft.Replication) { m.Ports.Migrate = free.Ports.Migrate }))
+	meta, err := h.Store().Update(ctx, g.UUID, *g.Pair, ft.Reconfigure(func(m *ft.Replication) { m.Ports.Migrate = free.Ports.Migrate }))
 	if g.Pair = &meta; err == nil {
 		err = h.prepareProcess(ctx, a, g, false)
 	}

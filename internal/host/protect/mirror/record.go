@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/relay"
 )
 
@@ -26,7 +27,7 @@ const recordsEvery = 2 * time.Second
 //
 // If the relay has lost it, the guest's writes wait, and nobody knows which replicas were latched. So the ledger outdates all that may
 // exist, and the relay gets a record without replicas.
-func (t *job) record(ctx context.Context) (relay.Guest, error) {
+func (t *Job) record(ctx context.Context) (relay.Guest, error) {
 	uuid := t.Order.GuestUUID()
 	g, err := lookUp(ctx, t.d.Relay, uuid)
 	if err != nil || g.UUID != "" {
@@ -41,7 +42,7 @@ func (t *job) record(ctx context.Context) (relay.Guest, error) {
 		return g, err
 	}
 	t.Log.Error().Msg("the relay has lost its record of the guest: the guest continues standalone")
-	if err := t.outdateUpTo(ctx, t.unseen(), ft.GoStandalone{Resync: t.Metadata.State().HasReplica()}); err != nil {
+	if err := t.OutdateUpTo(ctx, t.unseen(), ft.GoStandalone{Resync: t.Metadata.State().HasReplica()}); err != nil {
 		return g, fmt.Errorf("the relay has lost its record of %s, whose writes wait until its replica is outdated: %w", t.Metadata.Name, err)
 	}
 	a.UUID, a.Pair = uuid, t.Metadata.Name
@@ -49,58 +50,67 @@ func (t *job) record(ctx context.Context) (relay.Guest, error) {
 		return g, err
 	}
 	if g.Released = t.Metadata.Replication.Generation; g.Released > 0 {
-		err = t.release(ctx, g.Released)
+		err = t.Release(ctx, g.Released)
 	}
 	return g, err
 }
 
-// KeepRelay makes the relay forget guests that have ended, and repairs the records that it has lost, until ctx ends.
+// KeepRelay notes the guests that have ended, and makes the relay forget them, until ctx ends. It needs no answer about a guest from libvirt.
 func (e *Driver) KeepRelay(ctx context.Context) error {
-	for clock.Sleep(ctx, recordsEvery) == nil {
-		if err := e.keepRecords(ctx); err != nil && !errors.Is(err, relay.ErrDown) && ctx.Err() == nil { // the probe reports that
-			e.Log.Warn().Err(err).Msg("the relay's records do not match the guests: trying again")
+	for due := clock.Now(ctx).Add(recordsEvery); ctx.Err() == nil; e.events.Wait(ctx, due.Sub(clock.Now(ctx))) {
+		if e.noteEnds(ctx); !clock.Now(ctx).Before(due) {
+			e.dropLostNotes()
+			e.sweepRecords(ctx)
+			due = clock.Now(ctx).Add(recordsEvery)
 		}
 	}
+	last, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.AskWithin)
+	defer cancel()
+	e.noteEnds(last) // the host shuts its guests down right before the agent
 	return nil
 }
 
-func (e *Driver) keepRecords(ctx context.Context) error {
+func (e *Driver) sweepRecords(ctx context.Context) {
 	records, err := e.Relay.Guests(ctx)
-	if err != nil {
-		return err
+	if err != nil { // the probe reports it
+		e.records.Store(nil)
+		return
 	}
-	var errs []error
+	e.records.Store(&records)
 	for _, r := range records {
-		if r.Ended {
-			errs = append(errs, e.detachEnded(ctx, r.UUID))
+		if !r.Ended {
+			continue
+		}
+		// An order or a switchover may be attaching its next process.
+		if err := e.Workers.Try(ctx, r.UUID, worker.Upkeep, func(ctx context.Context) error { return e.detachEnded(ctx, r.UUID) }); err != nil {
+			e.Log.Warn().Err(err).Str("guest", r.Pair).Msg("the relay still has a process that has ended: trying again")
 		}
 	}
-	guests, _ := e.Hypervisor.Guests(ctx) // the watch reports an error
-	for _, g := range guests {
-		known := slices.ContainsFunc(records, func(r relay.Guest) bool { return r.UUID == g.UUID })
-		if !known && g.State.Active() && isLatchedPrimary(g.Pair) {
-			errs = append(errs, e.repair(ctx, g))
-		}
+}
+
+// lacksRecord reports whether the relay does not know a guest that may use it. Most were just restarted, and do not.
+func (e *Driver) lacksRecord(g ft.Guest) bool {
+	records := e.records.Load()
+	if records == nil || !g.State.Active() || !isLatchedPrimary(g.Pair) {
+		return false
 	}
-	return errors.Join(errs...)
+	return !slices.ContainsFunc(*records, func(r relay.Guest) bool { return r.UUID == g.UUID })
+}
+
+// repairRecord is the routine that calls Job.record for a guest on which no order works.
+func (e *Driver) repairRecord(ctx context.Context, g ft.Guest) time.Duration {
+	err := e.Workers.Try(ctx, g.UUID, worker.LostReplica, func(ctx context.Context) error { return e.repair(ctx, g) })
+	if err != nil && !errors.Is(err, relay.ErrDown) && ctx.Err() == nil {
+		e.Log.Warn().Err(err).Str("guest", g.Name).Msg("the relay may have lost its record of the guest: trying again")
+	}
+	return recordsEvery
 }
 
 func isLatchedPrimary(m *ft.PairMark) bool {
 	return m != nil && m.Role == ft.RolePrimary && m.Replication != nil && m.Replication.Latched
 }
 
-// detachEnded detaches a guest whose process has ended, unless an order or a switchover may be attaching its next one.
 func (e *Driver) detachEnded(ctx context.Context, uuid string) error {
-	if !e.TryLock(uuid) {
-		return nil
-	}
-	defer e.Unlock(uuid)
-	if h := e.Replicas; h != nil {
-		if !h.TryLock(uuid) {
-			return nil
-		}
-		defer h.Unlock(uuid)
-	}
 	if g, err := lookUp(ctx, e.Relay, uuid); err != nil || g.UUID != "" {
 		return err
 	}
@@ -109,19 +119,16 @@ func (e *Driver) detachEnded(ctx context.Context, uuid string) error {
 	return e.Relay.Detach(ctx, uuid)
 }
 
-// repair is job.record for a guest on which no order works. Most that the relay does not know were just restarted, and do not use it.
 func (e *Driver) repair(ctx context.Context, g ft.Guest) error {
-	if !e.TryLock(g.UUID) {
-		return nil
-	}
-	defer e.Unlock(g.UUID)
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
+	if r, err := lookUp(ctx, e.Relay, g.UUID); err != nil || r.UUID != "" {
+		return err
+	}
 	if uses, err := e.usesRelay(ctx, g.UUID); err != nil || !uses {
 		return err
 	}
-	defer e.Hold(g.UUID)()
-	t, err := e.open(ctx, e.Lease(g.UUID), e.refOf(g))
+	t, err := e.Open(ctx, e.Lease(g.UUID), e.RefOf(g))
 	if err != nil {
 		return err
 	}
@@ -156,21 +163,13 @@ func (e *Driver) Reopen(ctx context.Context, uuid string, generation int) error 
 	if err != nil {
 		return err
 	}
-	q := wire.ReopenRequest{SecondaryRef: wire.SecondaryRef{Term: e.Term(), By: e.Host, Pair: g.Pair, UUID: uuid, Generation: generation}, Relay: *ours}
+	q := wire.ReopenRequest{SecondaryRef: wire.SecondaryRef{Term: e.Leader.Highest(), By: e.Host, Pair: g.Pair, UUID: uuid, Generation: generation}, Relay: *ours}
 	if e.Identity != nil {
 		if q.Peer, err = e.Identity(); err != nil {
 			return err
 		}
 	}
-	err = e.SendReopen(ctx, ft.HostID(r.Host), q)
-	if no, is := errors.AsType[*ft.Refusal](err); is && no.Code == ft.RefusedOutdated {
-		e.resigned.Store(uuid, resignation{generation, no.Detail})
-	}
+	err = e.Peers.ReopenReplica(ctx, ft.HostID(r.Host), q)
+	e.NoteRefusal(uuid, generation, err)
 	return err
-}
-
-// resignation is why the host of a replica has outdated it. That host is there, so the probe asks for a resync.
-type resignation struct {
-	generation int
-	why        string
 }

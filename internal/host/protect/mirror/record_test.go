@@ -18,7 +18,7 @@ func keepRelay(t *testing.T, w *protecttest.World) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if err := w.Engine(t, "p").KeepRelay(ctx); err != nil {
+	if err := w.Engine(t, "p").Run(ctx); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // replace carries out an order: it makes, moves or removes the replica, from whatever state the guest is in.
-func (t *job) replace(ctx context.Context) error {
+func (t *Job) replace(ctx context.Context) error {
 	t.d.noteEnds(ctx)
 	t.d.useNote(ctx, t.p.QEMU, t.Order.GuestUUID())
 	if err := t.p.endCompare(ctx); err != nil {
@@ -49,7 +49,7 @@ func (t *job) replace(ctx context.Context) error {
 }
 
 // observe collects the facts.
-func (t *job) observe(ctx context.Context) (f replaceFacts, err error) {
+func (t *Job) observe(ctx context.Context) (f replaceFacts, err error) {
 	g, err := t.record(ctx)
 	if err != nil {
 		return f, err
@@ -61,7 +61,7 @@ func (t *job) observe(ctx context.Context) (f replaceFacts, err error) {
 		Suspended: m.Suspended != nil && !m.Suspended.Over(clock.Now(ctx)),
 	}
 	if f.Protected && !m.Latched {
-		current, _, err := t.p.replicas(ctx, m.Copied())
+		current, err := t.d.Quorums.Written(ctx, t)
 		if f.AwaitsRelay = len(current) > 0; err != nil {
 			return f, err
 		}
@@ -75,7 +75,7 @@ func (t *job) observe(ctx context.Context) (f replaceFacts, err error) {
 
 // isWhole reports whether a replica gets the writes to all disks that it must have. The one in the metadata may lack new disks, and a
 // newer one may not.
-func (t *job) isWhole(g relay.Guest, r relay.Replica, disks []datapath.Disk) bool {
+func (t *Job) isWhole(g relay.Guest, r relay.Replica, disks []datapath.Disk) bool {
 	if r.Generation == t.Metadata.Replication.Generation {
 		return t.bypassed(disks) == ""
 	}
@@ -83,7 +83,7 @@ func (t *job) isWhole(g relay.Guest, r relay.Replica, disks []datapath.Disk) boo
 }
 
 // protect takes one of the steps after which the guest has its replica where the order wants it.
-func (t *job) protect(ctx context.Context, step replaceStep, f replaceFacts) error {
+func (t *Job) protect(ctx context.Context, step replaceStep, f replaceFacts) error {
 	if err := t.TakeAutostart(ctx); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (t *job) protect(ctx context.Context, step replaceStep, f replaceFacts) err
 		t.DropSecondary(ctx, t.Order.Move.From, f.Generation-1)
 		return datapath.Forget(ctx, t.p.QEMU, f.Generation)
 	}
-	r := &replacement{job: t, host: f.To, old: f.find(f.protects)}
+	r := &replacement{Job: t, host: f.To, old: f.find(f.protects)}
 	if r.old == nil {
 		if err := r.outdateLost(ctx); err != nil {
 			return err
@@ -105,7 +105,7 @@ func (t *job) protect(ctx context.Context, step replaceStep, f replaceFacts) err
 }
 
 // unseen returns the newest generation that a replica of the guest may have, if the relay does not say.
-func (t *job) unseen() int {
+func (t *Job) unseen() int {
 	if m := t.Metadata.Replication; m.Next != "" {
 		return m.Generation + ft.UnseenGenerations
 	}
@@ -114,22 +114,22 @@ func (t *job) unseen() int {
 
 // outdateUnseen outdates the replica that an order was making when the guest's QEMU ended. It may have been declared in sync, and
 // lacks what the guest has written since.
-func (t *job) outdateUnseen(ctx context.Context) error {
+func (t *Job) outdateUnseen(ctx context.Context) error {
 	at, generation := t.Metadata.Replication.Next, t.unseen()
-	if err := t.outdateUpTo(ctx, generation, ft.AbortSync{}); err != nil {
+	if err := t.OutdateUpTo(ctx, generation, ft.AbortSync{}); err != nil {
 		return err
 	}
 	t.DropSecondary(ctx, at, generation)
 	return nil
 }
 
-// outdateUpTo has the ledger outdate all replicas up to a generation, or up to that in the metadata. Then it records that the guest is
+// OutdateUpTo has the ledger outdate all replicas up to a generation, or up to that in the metadata. Then it records that the guest is
 // standalone, and the events. Afterwards these replicas may be released.
-func (t *job) outdateUpTo(ctx context.Context, generation int, events ...ft.ReplicationEvent) error {
+func (t *Job) OutdateUpTo(ctx context.Context, generation int, events ...ft.ReplicationEvent) error {
 	events = slices.Insert(events, 0, ft.ReplicationEvent(ft.GoStandalone{Generation: generation}))
 	meta, err := t.Metadata.Apply(events...)
 	if err == nil && meta.Replication.Generation > 0 {
-		err = t.ReleaseSecondary(ctx, t.Order.GuestUUID(), meta, true)
+		err = t.Leases.ConfirmForOrder(ctx, t.Order.GuestUUID(), meta, true)
 	}
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (t *job) outdateUpTo(ctx context.Context, generation int, events ...ft.Repl
 }
 
 // discard ends a replica that the guest does not count on. On the host that the metadata name, a resync may begin with its images.
-func (t *job) discard(ctx context.Context, r joined) error {
+func (t *Job) discard(ctx context.Context, r joined) error {
 	if err := t.leave(ctx, r.Generation); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (t *job) discard(ctx context.Context, r joined) error {
 }
 
 // leave takes a replica out of the relay, if it is there. One that is latched is outdated first.
-func (t *job) leave(ctx context.Context, generation int) error {
+func (t *Job) leave(ctx context.Context, generation int) error {
 	g, err := t.record(ctx)
 	r, there := g.Replica(generation)
 	if err == nil && r.Latched {
@@ -158,12 +158,12 @@ func (t *job) leave(ctx context.Context, generation int) error {
 	if err != nil || !there {
 		return err
 	}
-	return t.release(ctx, generation)
+	return t.Release(ctx, generation)
 }
 
 // outdate makes sure that a latched replica is never promoted. The host of a newer one than in the metadata is asked to resign it. If
 // that host does not answer, the ledger outdates it, and with it all older ones.
-func (t *job) outdate(ctx context.Context, r relay.Replica) error {
+func (t *Job) outdate(ctx context.Context, r relay.Replica) error {
 	m := t.Metadata.Replication
 	if r.Generation < m.Generation && t.Metadata.State().HasReplica() {
 		return nil // the ledger has outdated it before the metadata named the next one
@@ -175,19 +175,19 @@ func (t *job) outdate(ctx context.Context, r relay.Replica) error {
 			return nil
 		}
 	}
-	if err := t.outdateUpTo(ctx, r.Generation); err != nil {
+	if err := t.OutdateUpTo(ctx, r.Generation); err != nil {
 		return fmt.Errorf("the guest keeps writing to the replica on %s, because that could not be outdated: %w", r.Host, err)
 	}
 	return nil
 }
 
-// release makes the relay forget a replica. One that is latched has been outdated.
-func (t *job) release(ctx context.Context, generation int) error {
+// Release makes the relay forget a replica. One that is latched has been outdated.
+func (t *Job) Release(ctx context.Context, generation int) error {
 	return patiently(ctx, func() error { return t.d.Relay.Release(ctx, t.Order.GuestUUID(), generation) })
 }
 
 // tellOutdated tells the host of a replica what the ledger says already. So it does not matter if the host is lost.
-func (t *job) tellOutdated(ctx context.Context, at ft.HostID, generation int) {
+func (t *Job) tellOutdated(ctx context.Context, at ft.HostID, generation int) {
 	if err := t.OutdateSecondary(ctx, at, generation); err != nil {
 		t.Log.Warn().Err(err).Str("host", string(at)).Msg("the replica is outdated in the ledger, but its host could not be told")
 	}

@@ -10,12 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -305,10 +303,9 @@ func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 			defer w.Unlock()
 			return w.Primary().Run
 		}
-		watch, err := protect.NewWatch(protect.WatchOptions{
-			Drivers:    protecttest.Bare(mirror.Options{Connections: func(string, int) ([]uint64, error) { return []uint64{1}, nil }}),
-			Hypervisor: w.Hosts["p"], Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, HoldWrites: 30 * time.Second},
-			ReleaseSecondary: func(context.Context, string, ft.PairMark) error {
+		watch := w.Engine(t, "p").Watching(protecttest.Watch{
+			Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, HoldWrites: 30 * time.Second},
+			Release: func(ft.PairMark) error {
 				if asked++; run() != "paused" {
 					t.Errorf("question %d to the leader: the guest is %s", asked, run())
 				}
@@ -317,11 +314,8 @@ func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 				}
 				return nil
 			},
-			PeerHealthy: func(context.Context, ft.HostID, string) bool { return true }, Log: zerolog.Nop(),
+			PeerHealthy: true,
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- watch.Run(ctx) }()
@@ -344,13 +338,13 @@ func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 
 // asksToFence is called before a request to fence a replica.
 type asksToFence struct {
-	*protecttest.World
+	protect.Peers
 	before func(at ft.HostID)
 }
 
 func (w asksToFence) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	w.before(at)
-	return w.World.OutdateSecondary(ctx, at, r)
+	return w.Peers.OutdateSecondary(ctx, at, r)
 }
 
 // Once the new replica protects the guest, the watch looks after it, even if the old host does not answer for long.
@@ -360,16 +354,16 @@ func TestTheWatchContinuesWhileAnOldReplicaIsRemoved(t *testing.T) {
 		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
-		e, held, asked := w.Engine(t, "p"), 0, false
-		e.Hold = func(string) func() { held++; return func() { held-- } }
-		e.Peers = asksToFence{w, func(at ft.HostID) {
-			if asked = true; at != "x" || held > 0 || w.Hosts["p"].Metadata().Replication.Peer.Host != "y" {
-				t.Errorf("%s is asked, held %d times, with %+v", at, held, w.Hosts["p"].Metadata().Replication)
+		e, asked := w.Engine(t, "p"), false
+		held := func() bool { return e.Workers.Has(protecttest.GuestUUID, worker.Order) }
+		e.Peers = asksToFence{e.Peers, func(at ft.HostID) {
+			if asked = true; at != "x" || held() || w.Hosts["p"].Metadata().Replication.Peer.Host != "y" {
+				t.Errorf("%s is asked, held: %v, with %+v", at, held(), w.Hosts["p"].Metadata().Replication)
 			}
 		}}
 		err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
-		if err != nil || !asked || held != 0 {
-			t.Errorf("%v, asked %v, held %d times", err, asked, held)
+		if err != nil || !asked || held() {
+			t.Errorf("%v, asked %v, held: %v", err, asked, held())
 		}
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"slices"
-	"sync"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
@@ -14,23 +13,22 @@ import (
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/protect/mirror/note"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 )
 
 // The replica of a mirrored guest, on its own host: see DESIGN.md.
 
-// ReplicaOptions configure Replicas. All may be zero.
+// ReplicaOptions configure Replicas. They are required, unless they say what nil means.
 type ReplicaOptions struct {
 	// Wanted asks the leader whether a switchover or failover to this host is still under way, and returns the lease to serve the guest.
-	// Nil: no guest is resumed here.
 	Wanted func(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error)
-	// ClaimArrival notes that the pause of a guest that arrives is the agent's. Nil: nobody resumes one that is left paused.
+	// ClaimArrival notes that the pause of a guest that arrives is the agent's.
 	ClaimArrival func(ctx context.Context, uuid string) (end func(resumed bool))
-	// Medium asks the host of a mirrored guest about one of its read-only images. Nil: none is copied.
+	// Medium asks the host of a mirrored guest about one of its read-only images.
 	Medium func(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
-	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
-	// nothing.
+	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory.
 	Lacks func(ctx context.Context, replica ft.Guest, doc string) (string, error)
 	// Identity is the same as for the Driver.
 	Identity func() (string, error)
@@ -44,28 +42,31 @@ type ReplicaOptions struct {
 	Agent *tls.Config
 	// Notes is the Driver's EndNotes.
 	Notes *note.Store
+	// OnChange is called when the readiness of a replica has changed.
+	OnChange func()
 }
 
 // Replicas keeps the replicas on this host.
 type Replicas struct {
 	*protect.Secondaries
 	ReplicaOptions
-	ready     readiness
 	lastBeats lastBeats
-	// ended has the guests whose process this agent has flushed and ended in order, until their images are exported again.
-	ended sync.Map
-	// begun has, for each guest, what its newest replica began with: a primary that missed the answer asks again.
-	begun sync.Map
-	// postponed has, for each guest, the generation that was not made from old images only because libvirt did not answer.
-	postponed sync.Map
+}
+
+// history is what this agent has done with a replica.
+type history struct {
+	// ended says that it has flushed and ended the process in order, and has not exported the images since.
+	ended bool
+	// begun is the newest generation that it has made, and images are what that began with: a primary that missed the answer asks again.
+	begun  int
+	images reusedImages
+	// postponed is the generation that was not made from old images only because libvirt did not answer.
+	postponed int
 }
 
 // NewReplicas returns the replicas among a host's secondaries. It starts nothing.
 func NewReplicas(s *protect.Secondaries, o ReplicaOptions) *Replicas {
-	if o.ClaimArrival == nil {
-		o.ClaimArrival = func(context.Context, string) func(bool) { return func(bool) {} }
-	}
-	return &Replicas{Secondaries: s, ReplicaOptions: o}
+	return &Replicas{Secondaries: s, ReplicaOptions: o, lastBeats: lastBeats{s.Workers}}
 }
 
 // Secondary controls the QEMU of a replica.
@@ -232,8 +233,8 @@ func (h *Replicas) offering(uuid string, p ft.Ports, by client, others ...string
 
 // offer exports the images of a replica's process.
 func (h *Replicas) offer(ctx context.Context, m protect.Monitor, o Offering, disks []ft.DiskSpec) error {
-	h.ended.Delete(o.UUID)
-	h.ready.change(o.UUID, func(c *lastCheck) { c.reopen = false })
+	worker.Change(h.Workers, o.UUID, func(is *history) { is.ended = false })
+	worker.Change(h.Workers, o.UUID, func(c *lastCheck) { c.reopen = false })
 	if err := NewSecondary(m).Offer(ctx, o, disks); err != nil {
 		return err
 	}
@@ -242,8 +243,8 @@ func (h *Replicas) offer(ctx context.Context, m protect.Monitor, o Offering, dis
 
 // begin forgets what is known of earlier replicas, before a locked half becomes the replica of a primary on that host.
 func (h *Replicas) begin(uuid string, primary ft.HostID) error {
-	h.ended.Delete(uuid)
-	h.lastBeats.forget(uuid)
+	worker.Remember(h.Workers, uuid, history{})
+	worker.Remember(h.Workers, uuid, lastBeat{})
 	if h.Notes != nil {
 		if err := h.Notes.Drop(uuid); err != nil {
 			return err
@@ -286,7 +287,7 @@ func (h *Replicas) quit(ctx context.Context, g ft.Guest) error {
 		h.Log.Warn().Err(unflushed).Str("guest", g.Name).Msg("the replica's images could not be flushed: it is outdated, and needs a resync")
 		return h.resign(ctx, g, "its QEMU could not flush its images")
 	}
-	h.ended.Store(g.UUID, true)
+	worker.Change(h.Workers, g.UUID, func(is *history) { is.ended = true })
 	return nil
 }
 

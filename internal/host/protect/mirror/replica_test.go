@@ -23,7 +23,7 @@ const seedImage = "/images/seed.iso"
 type replicated struct {
 	*protecttest.World
 	t    *testing.T
-	e    *mirror.Driver
+	e    *protecttest.Agent
 	p, x *protecttest.Host
 }
 
@@ -337,7 +337,7 @@ func TestADiskThatIsAttachedAgainIsNotTheReplicas(t *testing.T) {
 
 func TestReplicasAreCheckedTwiceAMinute(t *testing.T) {
 	onReplicated(t, protecttest.MirrorShapes["one disk"], nil, func(r replicated) {
-		lacks := make(chan string, 1)
+		agent, lacks := r.x.RestartAgent(r.t), make(chan string, 1)
 		r.x.Secondaries.Lacks = func(context.Context, ft.Guest, string) (string, error) {
 			select {
 			case why := <-lacks:
@@ -350,7 +350,8 @@ func TestReplicasAreCheckedTwiceAMinute(t *testing.T) {
 		ctx, cancel := context.WithTimeout(r.t.Context(), time.Hour)
 		defer cancel()
 		changed := make(chan struct{})
-		go func() { _ = r.x.Secondaries.Run(ctx, func() { changed <- struct{}{} }) }()
+		r.x.Secondaries.OnChange = func() { changed <- struct{}{} }
+		go func() { _ = agent.Run(ctx) }()
 		<-time.After(10 * time.Second)
 		lacks <- "there is no bridge br0"
 		for _, want := range []string{"there is no bridge br0", ""} {

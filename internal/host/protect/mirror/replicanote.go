@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/protect/mirror/note"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/relay"
 )
 
@@ -34,11 +35,14 @@ func (h *Replicas) keepNote(ctx context.Context, uuid string, b Beats) {
 	switch {
 	case noted && b.Since < missedAfter && b.Seen:
 		_ = h.Notes.Drop(uuid) // one that is left does not fit
-	case !noted && b.Since >= h.tolerance(clock.Now(ctx)).TakeOver()+noteAfter && h.TryLock(uuid):
-		defer h.Unlock(uuid)
-		if g, err := h.Hypervisor.Guest(ctx, uuid); err == nil && isReplica(g) && g.Pair.State().Synced() {
-			h.noteOf(ctx, g)
-		}
+	case !noted && b.Since >= h.tolerance(clock.Now(ctx)).TakeOver()+noteAfter:
+		_ = h.Workers.Try(ctx, uuid, worker.Upkeep, func(ctx context.Context) error { // it is tried again
+			g, err := h.Hypervisor.Guest(ctx, uuid)
+			if err == nil && isReplica(g) && g.Pair.State().Synced() {
+				h.noteOf(ctx, g)
+			}
+			return err
+		})
 	}
 }
 
@@ -118,12 +122,14 @@ func (e *Driver) PrepareShutdown(ctx context.Context) error {
 	if err := e.EndNotes.ShutDown(); err != nil || e.Replicas == nil {
 		return err
 	}
-	guests, err := e.Hypervisor.Guests(ctx)
+	guests, _, err := e.Hypervisor.Inventory(ctx)
 	errs := make([]error, len(guests))
 	var all []func(context.Context)
 	for i, g := range guests {
 		if isReplica(g) && g.State.Active() && g.Pair.Replication.Latched {
-			all = append(all, func(ctx context.Context) { errs[i] = e.Replicas.rest(ctx, g.UUID) })
+			all = append(all, func(ctx context.Context) {
+				errs[i] = e.Replicas.Workers.Do(ctx, g.UUID, worker.Replica, func(ctx context.Context) error { return e.Replicas.rest(ctx, g.UUID) })
+			})
 		}
 	}
 	clock.All(ctx, all)
@@ -132,10 +138,6 @@ func (e *Driver) PrepareShutdown(ctx context.Context) error {
 
 // rest ends the process of a replica in order, unless its guest still uses it.
 func (h *Replicas) rest(ctx context.Context, uuid string) error {
-	if err := h.Lock(ctx, uuid); err != nil {
-		return err
-	}
-	defer h.Unlock(uuid)
 	g, err := h.Hypervisor.Guest(ctx, uuid)
 	if err != nil || !isReplica(g) || !g.Pair.State().Synced() {
 		return err

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -25,24 +26,25 @@ func (e *Driver) Rotate(ctx context.Context, uuid string) error {
 	}
 	defer s.Close()
 	q := protect.On(s)
-	older, generation, err := e.beginRotation(ctx, q, uuid)
+	var older []qmp.Bitmap
+	var generation int
+	err = e.Workers.Do(ctx, uuid, worker.Upkeep, func(ctx context.Context) (err error) {
+		older, generation, err = e.beginRotation(ctx, q, uuid)
+		return err
+	})
 	if err != nil || len(older) == 0 {
 		return err
 	}
-	if err := e.Relay.Flush(ctx, uuid, generation); err != nil { // it may take long, so the guest is not locked
+	if err := e.Relay.Flush(ctx, uuid, generation); err != nil { // it may take long, so it has no turn
 		return err
 	}
 	if failed, err := datapath.HasFailed(ctx, q); err != nil || failed || e.processes.of(uuid).failed {
 		return err
 	}
-	return datapath.EndRotation(ctx, q, older)
+	return e.Workers.Do(ctx, uuid, worker.Upkeep, func(ctx context.Context) error { return datapath.EndRotation(ctx, q, older) })
 }
 
 func (e *Driver) beginRotation(ctx context.Context, q protect.QEMU, uuid string) (older []qmp.Bitmap, generation int, err error) {
-	if !e.TryLock(uuid) {
-		return nil, 0, nil
-	}
-	defer e.Unlock(uuid)
 	g, err := lookUp(ctx, e.Relay, uuid)
 	if t := e.processes.of(uuid); err != nil || len(g.Replicas) != 1 || t.process != g.Process || t.failed {
 		return nil, 0, err

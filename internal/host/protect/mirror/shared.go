@@ -20,7 +20,7 @@ import (
 
 // sourcesDigest returns the Replication.Sources of a replica whose definition was just taken from the running guest. It is
 // empty if they have changed since the order began: then the watch finds the replica outdated, and it is made again.
-func (t *job) sourcesDigest(ctx context.Context) (string, error) {
+func (t *Job) sourcesDigest(ctx context.Context) (string, error) {
 	if len(t.Metadata.Replication.Shared) == 0 {
 		return "", nil
 	}

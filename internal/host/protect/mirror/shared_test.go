@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -249,19 +247,12 @@ func watchAWhile(t *testing.T, w *protecttest.World) {
 	watchAWhileWith(t, w, w.Engine(t, "p"))
 }
 
-func watchAWhileWith(t *testing.T, w *protecttest.World, e *mirror.Driver) {
+func watchAWhileWith(t *testing.T, w *protecttest.World, e *protecttest.Agent) {
 	t.Helper()
-	p := w.Hosts["p"]
-	e.Connections = p.Connections
-	watch, err := protect.NewWatch(protect.WatchOptions{
-		Drivers:    e.Drivers,
-		Hypervisor: p, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
-		PeerHealthy:      func(context.Context, ft.HostID, string) bool { return false },
-		ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
+	watch := e.Watching(protecttest.Watch{
+		Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
+		Release:  func(ft.PairMark) error { return nil },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), mirror.UpdateEvery+5*time.Second)
 	defer cancel()
 	if err := watch.Run(ctx); err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
@@ -138,7 +137,7 @@ func TestReadOwned(t *testing.T) {
 			p.Dom().Snapshots, p.Dom().Checkpoints = []string{"old"}, []string{"monday"}
 		})
 		w.Primary().BeginBackup(false)
-		got, err := protecttest.Bare(mirror.Options{}).ReadOwned(t.Context(), w.Hosts["p"], d.Guest(), ft.MechanismMirror)
+		got, err := w.Engine(t, "p").Drivers.ReadOwned(t.Context(), w.Hosts["p"], d.Guest(), ft.MechanismMirror)
 		if diff := cmp.Diff(got.RestorePoints, ft.NewRestorePoints([]string{"old"}, []string{"monday"})); err != nil || diff != "" {
 			t.Errorf("%v, -got +want:\n%s", err, diff)
 		}

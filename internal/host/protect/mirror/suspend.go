@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/relay"
 )
 
@@ -19,14 +20,12 @@ import (
 // Suspend suspends the mirroring of a guest of this host, extends that, or ends it if the suspension is over. The leader
 // then makes a new replica. A refusal means that nothing has changed.
 func (e *Driver) Suspend(ctx context.Context, lease protect.Lease, r wire.SecondaryRef, s ft.Suspension) error {
-	soon, cancel := clock.WithTimeout(ctx, protect.WatchEvery) // the sync of its definition has the guest for moments
-	defer cancel()
-	if e.Lock(soon, r.UUID) != nil {
-		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being made or moved: try again when that has ended", r.Pair)
-	}
-	defer e.Unlock(r.UUID)
-	defer e.Hold(r.UUID)()
-	t, err := e.open(ctx, lease, r)
+	err := e.Workers.Do(ctx, r.UUID, worker.Command, func(ctx context.Context) error { return e.suspend(ctx, lease, r, s) })
+	return protect.RefuseIfBusy(r.Pair, err)
+}
+
+func (e *Driver) suspend(ctx context.Context, lease protect.Lease, r wire.SecondaryRef, s ft.Suspension) error {
+	t, err := e.Open(ctx, lease, r)
 	if err != nil {
 		return err
 	}
@@ -52,7 +51,7 @@ func (e *Driver) Suspend(ctx context.Context, lease protect.Lease, r wire.Second
 	return t.suspend(ctx, s)
 }
 
-func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
+func (t *Job) suspend(ctx context.Context, s ft.Suspension) error {
 	if err := t.p.CheckNoJob(ctx); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -151,10 +152,8 @@ func TestNoSuspensionInTheMiddle(t *testing.T) {
 		delete(q.Jobs, "backup-vda-libvirt-1")
 		refused(err, "backup-vda-libvirt-1")
 		e := w.Engine(t, "p")
-		if !e.TryLock(protecttest.GuestUUID) {
-			t.Fatal("nothing works on the guest")
-		}
-		refused(e.Suspend(t.Context(), protecttest.Lease(), wire.SecondaryRef{Pair: "web", UUID: protecttest.GuestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
+		protecttest.Occupy(t, e.Workers, worker.Order)
+		refused(e.Suspend(t.Context(), protecttest.Lease(), wire.SecondaryRef{Pair: "web", UUID: protecttest.GuestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "a resync or move of its replica")
 		w.Freed = errors.New("no leader")
 		if err := suspendFor(t.Context(), t, w, time.Hour); !errors.Is(err, w.Freed) || !slices.Equal(written(q, 1), []int{1}) {
 			t.Errorf("%v, replicas %v: want the replica kept until the leader says that nobody starts it", err, written(q, 1))

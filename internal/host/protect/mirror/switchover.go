@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -26,21 +27,20 @@ const (
 
 // Switch moves a mirrored guest of this host to the host of its replica. A refusal means that it still serves here as
 // before. After any other error, call Switch again: it finds out how far it got.
-func (e *Driver) Switch(ctx context.Context, lease protect.Lease, r wire.SecondaryRef) (err error) {
+func (e *Driver) Switch(ctx context.Context, lease protect.Lease, r wire.SecondaryRef) error {
 	if e.Replicas == nil {
 		return protect.Refuse(ft.RefusedMechanism, "%s can have no replica of a guest's disks: see replication.address", e.Host)
 	}
-	if err := e.Lock(ctx, r.UUID); err != nil {
-		return err
-	}
-	defer e.Unlock(r.UUID)
-	defer e.Hold(r.UUID)()
-	e.setLastSent(r.UUID, "") // so that Update asks about the replica if this fails
+	return e.Workers.Do(ctx, r.UUID, worker.Switchover, func(ctx context.Context) error { return e.switchOver(ctx, lease, r) })
+}
+
+func (e *Driver) switchOver(ctx context.Context, lease protect.Lease, r wire.SecondaryRef) (err error) {
+	e.SendAgain(r.UUID) // so that Update asks about the replica if this fails
 	if g, err := e.Hypervisor.Guest(ctx, r.UUID); err == nil && !g.State.Active() || err != nil && e.Hypervisor.IsNoGuest(err) {
 		return refuseIfPeerReplaced(e.abortStopped(ctx, r, g))
 	}
 	defer func() { err = e.refuseIfHeld(ctx, r, err) }()
-	t, err := e.open(ctx, lease, r)
+	t, err := e.Open(ctx, lease, r)
 	if err != nil {
 		return err
 	}
@@ -48,12 +48,12 @@ func (e *Driver) Switch(ctx context.Context, lease protect.Lease, r wire.Seconda
 	if err := datapath.EndCheck(ctx, t.p.QEMU); err != nil { // a verification gives way
 		return err
 	}
-	return refuseIfPeerReplaced((&switchover{job: t}).run(ctx))
+	return refuseIfPeerReplaced((&switchover{Job: t}).run(ctx))
 }
 
 // switchover is one attempt at a switchover.
 type switchover struct {
-	*job
+	*Job
 	request wire.SwitchoverRequest
 	disks   []ft.DiskSpec // with the variables of the firmware
 	back    wire.Endpoint // where this host exports the disks that the guest leaves
@@ -102,7 +102,7 @@ func (t *switchover) run(ctx context.Context) (err error) {
 	}
 }
 
-func (t *job) handedOver() bool { return t.Metadata.Role == ft.RoleSecondary }
+func (t *Job) handedOver() bool { return t.Metadata.Role == ft.RoleSecondary }
 
 // offering is how this host exports the disks that the guest leaves.
 func (t *switchover) offering() Offering {
@@ -162,7 +162,7 @@ func (t *switchover) prepare(ctx context.Context) error {
 	interrupted := qmp.Sending(st.Migrate)
 	if interrupted {
 		err = t.p.StopSending(ctx)
-	} else if !t.request.Sent && t.d.MayLeave != nil {
+	} else if !t.request.Sent {
 		err = t.d.MayLeave(ctx, t.Order.GuestUUID(), t.Order.Move.To)
 	}
 	if err != nil || t.request.Sent || t.handedOver() {
@@ -179,7 +179,7 @@ func (t *switchover) prepare(ctx context.Context) error {
 	if t.request.Attach, err = t.attachable(t.Order.Move.To); err != nil {
 		return err
 	}
-	return t.sendDefinition(ctx) // a medium or a device may have changed a moment ago
+	return t.SendDefinition(ctx) // a medium or a device may have changed a moment ago
 }
 
 // checkDisks refuses a guest whose replica has other disks than it has.
@@ -303,13 +303,12 @@ func (t *switchover) handOver(ctx context.Context) error {
 	began, disks := clock.Now(ctx), t.Definition.Guest().Disks
 	if !t.handedOver() {
 		handOver := ft.HandOver{Peer: ft.Peer{Host: t.Order.Move.To, Address: t.target.Address}, Ports: t.back.Ports, Outdated: t.request.Unlike}
-		meta, err := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, handOver, ft.Reconfigure(func(m *ft.Replication) {
+		err := t.Write(ctx, handOver, ft.Reconfigure(func(m *ft.Replication) {
 			m.Machine, m.Images = t.Definition.Machine(), protect.DigestsOf(disks)
 		}))
 		if err != nil {
 			return err
 		}
-		t.Metadata = meta
 	}
 	if err := t.exportDisks(ctx); err != nil {
 		return t.takeBack(ctx, err)
@@ -367,7 +366,7 @@ func (t *switchover) resumeOnTarget(ctx context.Context) error {
 
 // attachable returns the guest's disks on shared storage. The replica's process is restarted with them, because a migration needs the
 // same devices on both sides: SATA cannot attach them, and the boot order would be lost. A guest without other disks is refused.
-func (t *job) attachable(to ft.HostID) ([]string, error) {
+func (t *Job) attachable(to ft.HostID) ([]string, error) {
 	if m := t.Metadata.Replication; len(m.Shared) > 0 && m.Copied() == 0 {
 		guest := t.Definition.Guest().Name
 		return nil, protect.Refuse(ft.RefusedMechanism, "%s cannot be switched: all its disks are on shared storage: type ftctl unprotect %[1]s, then on %s "+
@@ -377,7 +376,7 @@ func (t *job) attachable(to ft.HostID) ([]string, error) {
 }
 
 // checkNotPaused refuses to switch a guest that its owner has paused: it would run on the other host.
-func (t *job) checkNotPaused(ctx context.Context) error {
+func (t *Job) checkNotPaused(ctx context.Context) error {
 	if is, err := t.Session.Suspended(ctx); err != nil || !is {
 		return err
 	}
@@ -386,7 +385,7 @@ func (t *job) checkNotPaused(ctx context.Context) error {
 
 // checkIdle refuses a switchover that would break a job of the guest's owner: QEMU has one NBD server, which a pull backup uses, and
 // cannot hand over a disk with a block job.
-func (t *job) checkIdle(ctx context.Context) error {
+func (t *Job) checkIdle(ctx context.Context) error {
 	name, err := protect.OwnersJob(ctx, t.Hypervisor, t.p.Primary, t.Order.GuestUUID())
 	if name == "" {
 		return err
@@ -396,6 +395,6 @@ func (t *job) checkIdle(ctx context.Context) error {
 
 // receive sends a request of a switchover to the other host, in the newest term: the switchover outlasts a change of the leader.
 func (e *Driver) receive(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
-	a.Term = max(a.Term, e.Term())
-	return e.Receive(ctx, at, a)
+	a.Term = max(a.Term, e.Leader.Highest())
+	return e.Peers.ReceiveGuest(ctx, at, a)
 }

@@ -10,13 +10,12 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/sim/protecttest"
 )
 
 // switching returns a world with a guest on p and its replica on x, the engine of p, and the request to switch over.
-func switching(t *testing.T) (*protecttest.World, *mirror.Driver, wire.SecondaryRef) {
+func switching(t *testing.T) (*protecttest.World, *protecttest.Agent, wire.SecondaryRef) {
 	t.Helper()
 	w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
 	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {

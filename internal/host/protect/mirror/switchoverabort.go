@@ -80,7 +80,7 @@ func (t *switchover) takeBack(ctx context.Context, why error) error {
 		t.Log.Error().Err(err).Msg("the guest comes back without its replica")
 		return asRefusal(why)
 	}
-	if _, err := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, back); err != nil {
+	if err := t.Write(ctx, back); err != nil {
 		return undecided(why, err)
 	}
 	if err := t.resumeHere(ctx); err != nil {
@@ -104,8 +104,7 @@ func (t *switchover) comeBackAlone(ctx context.Context, back ft.TakeBack) error 
 	if !byOwner {
 		defer t.d.Replicas.ClaimArrival(ctx, t.request.UUID)(false)
 	}
-	_, err = protect.Apply(ctx, t.Hypervisor, t.request.UUID, t.Metadata, back)
-	return err
+	return t.Write(ctx, back)
 }
 
 // reattach gives the guest its disks back, and reports whether its writes wait for the replica as before.
@@ -127,7 +126,7 @@ func (t *switchover) reattach(ctx context.Context) (latched bool, err error) {
 
 // resumeHere makes a guest the one that serves again after its memory was sent. QEMU gives it its disks back only when it is
 // resumed. So a guest that its owner has paused meanwhile runs for a moment.
-func (t *job) resumeHere(ctx context.Context) error {
+func (t *Job) resumeHere(ctx context.Context) error {
 	suspended, err := t.Session.Suspended(ctx)
 	if err == nil {
 		err = t.p.QEMU.Cont(ctx)

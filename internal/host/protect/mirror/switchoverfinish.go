@@ -21,7 +21,7 @@ import (
 
 // FinishSwitchover finishes a switchover on the host that the guest has left. The guest must have continued on the other one.
 func (h *Replicas) FinishSwitchover(ctx context.Context, uuid string) error {
-	defer h.ready.again(uuid)
+	defer h.Workers.Hurry(uuid, readinessRoutine)
 	return h.Locked(ctx, uuid, func(ctx context.Context) error {
 		g, err := h.Hypervisor.Guest(ctx, uuid)
 		if err != nil {

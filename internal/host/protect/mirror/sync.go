@@ -17,7 +17,7 @@ import (
 // replacement gives a guest a new replica. That is latched beside the old one, which is released only when the ledger has outdated it.
 // DESIGN.md has the order.
 type replacement struct {
-	*job
+	*Job
 	host       ft.HostID
 	generation int
 	latched    bool    // it was, or may have been
@@ -33,14 +33,14 @@ type replacement struct {
 // outdateLost outdates the replica that the metadata name, and that the guest no longer writes to. Its images stay if the new replica
 // can begin with them.
 func (t *replacement) outdateLost(ctx context.Context) error {
-	if err := t.leaveReleased(ctx); err != nil {
+	if err := t.d.Quorums.Leave(ctx, t.Job); err != nil {
 		return err
 	}
 	m := t.Metadata.Replication
 	if m.Generation == 0 || m.Peer.Host == "" {
 		return nil
 	}
-	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
+	if err := t.Leases.ConfirmForOrder(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
 		return err
 	}
 	t.tellOutdated(ctx, m.Peer.Host, m.Generation)
@@ -61,7 +61,7 @@ func (t *replacement) outdateLost(ctx context.Context) error {
 // that replica would be lost with it: it is the guest's last resort, and spares the next resync most of its work.
 func (t *replacement) checkWayBack(ctx context.Context) error {
 	m := t.Metadata.Replication
-	if m.Peer.Host != t.host || m.Peer.Address == "" || t.d.Unreachable == nil || !t.d.Unreachable(ctx, m.Peer.Address, m.Ports.NBD) {
+	if m.Peer.Host != t.host || m.Peer.Address == "" || !t.Kernel.Unreachable(ctx, m.Peer.Address, m.Ports.NBD) {
 		return nil
 	}
 	return protect.Refuse(ft.RefusedUnreachable, "%s does not reach %s at %s: mend the replication network or, if that address is no longer its own, "+
@@ -135,7 +135,7 @@ func (t *replacement) resync(ctx context.Context) error {
 		err = t.awaitResync(ctx, disks)
 	}
 	if err == nil {
-		err = t.sendTPM(ctx, t.host, t.generation)
+		err = t.SendTPM(ctx, t.host, t.generation)
 	}
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (t *replacement) resync(ctx context.Context) error {
 
 // create asks the new host for the replica.
 func (t *replacement) create(ctx context.Context) (wire.Endpoint, error) {
-	b, err := t.describe(ctx, t.generation, ft.ProtectionSeeding)
+	b, err := t.Describe(ctx, t.generation, ft.ProtectionSeeding)
 	if err != nil {
 		return wire.Endpoint{}, err
 	}
@@ -185,7 +185,7 @@ func (t *replacement) awaitResync(ctx context.Context, disks []ft.DiskSpec) erro
 			return why
 		case complete:
 			return nil
-		case t.Silent(ctx, t.host):
+		case t.Peers.Silent(ctx, t.host):
 			return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", t.host)
 		case stall.Stalled(clock.Now(ctx), sent.Fraction()):
 			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", t.host, stall.After)
@@ -250,7 +250,7 @@ func (t *replacement) commit(ctx context.Context) error {
 	}
 	if err == nil && t.Metadata.State().HasReplica() {
 		// Once the leader has confirmed this, nobody starts the old replica any more, wherever its host is.
-		err = t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true)
+		err = t.Leases.ConfirmForOrder(ctx, t.Order.GuestUUID(), t.Metadata, true)
 	}
 	if err != nil {
 		return t.rollBack(ctx, err)
@@ -260,19 +260,20 @@ func (t *replacement) commit(ctx context.Context) error {
 		return err
 	}
 	if t.old != nil {
-		if err := t.release(ctx, t.old.Generation); err != nil {
+		if err := t.Release(ctx, t.old.Generation); err != nil {
 			return err
 		}
-		t.ReleaseWatch() // the old host may take long to answer, and the new replica may be lost meanwhile
-		t.tellOutdated(ctx, t.old.Host, t.old.Generation)
-		t.DropSecondary(ctx, t.old.Host, t.old.Generation)
+		t.Afterwards = func(ctx context.Context) { // the old host may take long to answer, and the new replica may be lost meanwhile
+			t.tellOutdated(ctx, t.old.Host, t.old.Generation)
+			t.DropSecondary(ctx, t.old.Host, t.old.Generation)
+		}
 	}
 	return t.Retry(ctx, func() error { return datapath.Forget(ctx, t.p.QEMU, t.generation) })
 }
 
 // declareInSync tells the host of the new replica that it is in sync. The host refuses if it no longer has it, or has resigned it.
 func (t *replacement) declareInSync(ctx context.Context) (wire.Endpoint, error) {
-	b, err := t.describe(ctx, t.generation, ft.ProtectionProtected)
+	b, err := t.Describe(ctx, t.generation, ft.ProtectionProtected)
 	if err != nil {
 		return wire.Endpoint{}, err
 	}

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 )
 
 // The keys of a guest's TPM are in a file, which QEMU does not copy with the disks. The guest's host sends the file to
@@ -23,20 +24,17 @@ const (
 	tpmWithin = 10 * time.Second
 )
 
-// sendTPM sends the state of the guest's TPM to the host of a replica.
-func (t *job) sendTPM(ctx context.Context, at ft.HostID, generation int) error {
+// SendTPM sends the state of the guest's TPM to the host of a replica.
+func (t *Job) SendTPM(ctx context.Context, at ft.HostID, generation int) error {
 	version := t.Metadata.Replication.TPM
 	if version == "" {
 		return nil
-	}
-	if t.d.StoreTPM == nil {
-		return protect.Refuse(ft.RefusedMechanism, "%s has a TPM, whose state cannot be sent", t.Metadata.Name)
 	}
 	ctx, cancel := clock.WithTimeout(ctx, tpmWithin)
 	defer cancel()
 	state, _, err := t.Hypervisor.ReadTPM(ctx, t.Order.GuestUUID(), version, "")
 	if err == nil {
-		err = t.d.StoreTPM(ctx, at, wire.TPMState{SecondaryRef: t.Ref(generation), State: state})
+		err = t.Peers.StoreTPM(ctx, at, wire.TPMState{SecondaryRef: t.Ref(generation), State: state})
 	}
 	if err != nil {
 		return fmt.Errorf("the state of the guest's TPM: %w", err)
@@ -53,30 +51,18 @@ type sentTPM struct {
 	failed     bool
 }
 
-// KeepTPMs sends the state of the TPM of each mirrored guest to the host of its replica whenever it has changed, until ctx
-// ends.
-func (e *Driver) KeepTPMs(ctx context.Context) error {
-	sent := map[string]sentTPM{}
-	for clock.Sleep(ctx, tpmEvery) == nil {
-		guests, err := e.Hypervisor.Guests(ctx)
-		if err != nil {
-			continue // the watch reports it
-		}
-		for _, g := range guests {
-			m := g.Pair
-			if !m.State().HasReplica() || m.Replication.TPM == "" || m.Replication.Peer.Host == "" || !g.State.Active() {
-				delete(sent, g.UUID)
-				continue
-			}
-			was := sent[g.UUID]
-			is, err := e.keepTPM(ctx, g, was)
-			if is.failed = err != nil; is.failed && !was.failed {
-				e.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(m.Replication.Peer.Host)).Msg("the state of the guest's TPM is not sent to its replica: tried again")
-			}
-			sent[g.UUID] = is
-		}
+// followTPM is the routine that sends the state of a guest's TPM to the host of its replica whenever it has changed.
+func (e *Driver) followTPM(ctx context.Context, g ft.Guest) time.Duration {
+	was := worker.Recall[sentTPM](e.Workers, g.UUID)
+	is, err := e.keepTPM(ctx, g, was)
+	if ctx.Err() != nil {
+		return 0
 	}
-	return nil
+	if is.failed = err != nil; is.failed && !was.failed {
+		e.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(g.Pair.Replication.Peer.Host)).Msg("the state of the guest's TPM is not sent to its replica: tried again")
+	}
+	worker.Remember(e.Workers, g.UUID, is)
+	return tpmEvery
 }
 
 // keepTPM sends the state of a guest's TPM if the host of its replica does not have it. It returns what that has now.
@@ -95,8 +81,8 @@ func (e *Driver) keepTPM(ctx context.Context, g ft.Guest, was sentTPM) (sentTPM,
 	if was.at != "" && was.sum == is.sum {
 		return is, nil
 	}
-	err = e.StoreTPM(ctx, is.at, wire.TPMState{
-		SecondaryRef: wire.SecondaryRef{Term: e.Term(), By: e.Host, Pair: g.Pair.Name, UUID: g.UUID, Generation: m.Generation}, State: state,
+	err = e.Peers.StoreTPM(ctx, is.at, wire.TPMState{
+		SecondaryRef: wire.SecondaryRef{Term: e.Leader.Highest(), By: e.Host, Pair: g.Pair.Name, UUID: g.UUID, Generation: m.Generation}, State: state,
 	})
 	if err != nil {
 		return was, err

@@ -34,11 +34,11 @@ func withTPM(t *testing.T, state string) *protecttest.World {
 	return w
 }
 
-// run runs KeepTPMs of a host until the test has ended.
+// run runs the agent of a host until the test has ended.
 func keepTPMs(t *testing.T, w *protecttest.World, at ft.HostID) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- w.Engine(t, at).KeepTPMs(ctx) }()
+	go func() { done <- w.Engine(t, at).Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {

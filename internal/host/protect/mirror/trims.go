@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/trim"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 	"ftagent/internal/relay/nbd"
@@ -48,8 +49,18 @@ func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 		}
 		t.of, t.disks = attached.Attachment, disks
 	}
-	if !t.tidy && len(t.disks) > 0 {
-		if err := w.withJob(ask, func(j *job) error { return t.tidyUp(ask, j) }); err != nil {
+	if len(t.disks) == 0 {
+		return nil
+	}
+	return w.Workers.Try(ctx, w.UUID, worker.Trim, func(ctx context.Context) error { return w.trim(ctx, s) })
+}
+
+func (w *probe) trim(ctx context.Context, s protect.Session) error {
+	t := &w.trims
+	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	if !t.tidy {
+		if err := w.withJob(ask, func(j *Job) error { return t.tidyUp(ask, j) }); err != nil {
 			return err
 		}
 	}
@@ -64,7 +75,7 @@ func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 	}
 	ctx, cancel = clock.WithTimeout(ctx, replayWithin)
 	defer cancel()
-	return w.withJob(ctx, func(j *job) error { return t.replay(ctx, j, i) })
+	return w.withJob(ctx, func(j *Job) error { return t.replay(ctx, j, i) })
 }
 
 // trimmable returns the disks whose owner lets the guest trim them. The process that has taken over in a switchover allows it for more.
@@ -93,14 +104,13 @@ func (w *probe) trimmable(ctx context.Context, q protect.QEMU) (all []*trim.Disk
 	return all, nil
 }
 
-// withJob opens the guest for some work, unless other work has it.
-func (w *probe) withJob(ctx context.Context, do func(*job) error) error {
+// withJob opens the guest for some work.
+func (w *probe) withJob(ctx context.Context, do func(*Job) error) error {
 	meta := w.Metadata()
-	if meta == nil || !w.d.TryLock(w.UUID) {
+	if meta == nil {
 		return nil
 	}
-	defer w.d.Unlock(w.UUID)
-	t, err := w.d.open(ctx, w.d.Lease(w.UUID), w.d.refOf(ft.Guest{UUID: w.UUID, Pair: meta}))
+	t, err := w.d.Open(ctx, w.d.Lease(w.UUID), w.d.RefOf(ft.Guest{UUID: w.UUID, Pair: meta}))
 	if err != nil {
 		return err
 	}
@@ -110,7 +120,7 @@ func (w *probe) withJob(ctx context.Context, do func(*job) error) error {
 
 // tidyUp stops the NBD server of a replay that has failed, or whose agent has died. It would keep the bitmaps busy, and a pull backup from
 // starting. Opening the job has stopped one that has exports.
-func (t *trims) tidyUp(ctx context.Context, j *job) error {
+func (t *trims) tidyUp(ctx context.Context, j *Job) error {
 	if name, err := protect.OwnersJob(ctx, j.Hypervisor, j.p.Primary, j.Order.GuestUUID()); err != nil || name != "" {
 		return err
 	}
@@ -123,16 +133,12 @@ func (t *trims) tidyUp(ctx context.Context, j *job) error {
 }
 
 // replay frees the next part of one disk, unless a job of the guest's owner runs. That may pause and resume the guest, too.
-func (t *trims) replay(ctx context.Context, j *job, disk int) error {
+func (t *trims) replay(ctx context.Context, j *Job, disk int) error {
 	if name, err := protect.OwnersJob(ctx, j.Hypervisor, j.p.Primary, j.Order.GuestUUID()); err != nil || name != "" {
 		return err
 	}
-	if !j.Still.TryLock(j.Order.GuestUUID()) {
-		return nil
-	}
-	defer j.Still.Unlock(j.Order.GuestUUID())
 	d := t.disks[disk]
-	pause, err := d.Replay(ctx, j.p.QEMU, &ownServer{job: j})
+	pause, err := d.Replay(ctx, j.p.QEMU, &ownServer{Job: j})
 	t.next, t.tidy = clock.Now(ctx).Add(restFactor*pause.For), err == nil
 	if pause.For > 0 {
 		j.Log.Debug().Str("disk", d.Spec.Target).Uint64("bytes", pause.Bytes).Dur("paused_ms", pause.For).Msg("discarded blocks were freed")
@@ -149,7 +155,7 @@ func (t *trims) replay(ctx context.Context, j *job, disk int) error {
 
 // ownServer is the NBD server of a guest's QEMU, for this host's agent (trim.Server).
 type ownServer struct {
-	*job
+	*Job
 	port int
 }
 

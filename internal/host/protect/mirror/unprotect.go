@@ -8,7 +8,7 @@ import (
 )
 
 // unprotect ends the pair. Its guest continues as an ordinary one.
-func (t *job) unprotect(ctx context.Context) error {
+func (t *Job) unprotect(ctx context.Context) error {
 	t.Stage(ft.StageCleaning, "the pair is ended")
 	if err := t.leaveAll(ctx); err != nil {
 		return err
@@ -31,8 +31,8 @@ func (t *job) unprotect(ctx context.Context) error {
 }
 
 // leaveAll makes the guest run standalone, after the ledger has outdated the replicas that it writes to.
-func (t *job) leaveAll(ctx context.Context) error {
-	if err := t.leaveReleased(ctx); err != nil {
+func (t *Job) leaveAll(ctx context.Context) error {
+	if err := t.d.Quorums.Leave(ctx, t); err != nil {
 		return err
 	}
 	g, err := t.record(ctx)
@@ -46,13 +46,13 @@ func (t *job) leaveAll(ctx context.Context) error {
 		}
 	}
 	if latched > 0 {
-		err = t.outdateUpTo(ctx, latched)
+		err = t.OutdateUpTo(ctx, latched)
 	} else {
 		err = t.Apply(ctx, ft.GoStandalone{})
 	}
 	for _, r := range g.Replicas {
 		if err == nil {
-			err = t.release(ctx, r.Generation)
+			err = t.Release(ctx, r.Generation)
 		}
 	}
 	return err

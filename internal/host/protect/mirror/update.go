@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 )
 
 // A mirrored guest gets disks, memory, CPUs and interfaces while it runs, and its replica follows. For other devices the replica's
@@ -28,23 +29,20 @@ func hasReplica(m *ft.PairMark) bool {
 }
 
 // Update tells the host of a guest's replica what has changed in the guest's definition, and takes the next step in the resync of new
-// disks. It does nothing while an order works on the guest. For a replica it is Replicas.UndoResume.
+// disks.
 func (e *Driver) Update(ctx context.Context, lease protect.Lease, uuid string) error {
-	if !e.TryLock(uuid) {
-		return nil
-	}
-	defer e.Unlock(uuid)
+	return e.Workers.Do(ctx, uuid, worker.Upkeep, func(ctx context.Context) error { return e.update(ctx, lease, uuid) })
+}
+
+func (e *Driver) update(ctx context.Context, lease protect.Lease, uuid string) error {
 	g, err := e.Hypervisor.Guest(ctx, uuid)
-	if err == nil && isReplica(g) && e.Replicas != nil {
-		return e.Replicas.UndoResume(ctx, uuid)
-	}
 	if err != nil || !hasReplica(g.Pair) {
 		return err
 	}
 	if err := protect.CheckMonitor(ctx, e.Hypervisor, uuid); err != nil {
 		return err
 	}
-	t, err := e.open(ctx, lease, e.refOf(g))
+	t, err := e.Open(ctx, lease, e.RefOf(g))
 	if err != nil {
 		return err
 	}
@@ -52,31 +50,29 @@ func (e *Driver) Update(ctx context.Context, lease protect.Lease, uuid string) e
 	return t.update(ctx, g)
 }
 
-// refOf names the replica of a guest of this host.
-func (e *Driver) refOf(g ft.Guest) wire.SecondaryRef {
+// RefOf names the replica of a guest of this host.
+func (e *Driver) RefOf(g ft.Guest) wire.SecondaryRef {
 	m := g.Pair.Replication
-	return wire.SecondaryRef{Term: e.Term(), Pair: g.Pair.Name, UUID: g.UUID, Generation: m.Generation, To: m.Peer.Host}
+	return wire.SecondaryRef{Term: e.Leader.Highest(), Pair: g.Pair.Name, UUID: g.UUID, Generation: m.Generation, To: m.Peer.Host}
 }
 
-func (t *job) update(ctx context.Context, g ft.Guest) error {
+func (t *Job) update(ctx context.Context, g ft.Guest) error {
 	if writes, err := t.writesToReplica(ctx); err != nil || !writes {
 		return err // the guest was restarted, or has just left it, and the probe says so
 	}
-	if err := t.checkSameDisks(ctx); err != nil {
+	if err := t.CheckSameDisks(ctx); err != nil {
 		return err
 	}
 	if err := t.listImages(ctx); err != nil {
 		return err
 	}
-	if t.d.Replica != nil {
-		r, err := t.d.Replica(ctx, t.Order.Move.To, g.UUID)
-		if err == nil && (r.Unready != "" || r.Holds || !inSync(r)) {
-			t.d.setLastSent(g.UUID, "") // its host mends it with the guest's definition, or refuses that
-		}
-		if err == nil && r.Reopen && inSync(r) {
-			if err := t.reopenForCertificates(ctx); err != nil {
-				t.Log.Warn().Err(err).Msg("the replica has not loaded its host's new certificates: trying again")
-			}
+	r, err := t.Peers.Guest(ctx, t.Order.Move.To, g.UUID)
+	if err == nil && (r.Unready != "" || r.Holds || !inSync(r)) {
+		t.d.SendAgain(g.UUID) // its host mends it with the guest's definition, or refuses that
+	}
+	if err == nil && r.Reopen && inSync(r) {
+		if err := t.reopenForCertificates(ctx); err != nil {
+			t.Log.Warn().Err(err).Msg("the replica has not loaded its host's new certificates: trying again")
 		}
 	}
 	if err := t.followDetach(ctx); err != nil {
@@ -91,14 +87,14 @@ func (t *job) update(ctx context.Context, g ft.Guest) error {
 	default:
 		return t.syncNewDisks(ctx, disks)
 	}
-	if err := t.sendDefinition(ctx); err != nil {
+	if err := t.SendDefinition(ctx); err != nil {
 		return err
 	}
 	return t.checkNextStart(ctx)
 }
 
 // followDetach closes the disks that were detached, if the relay still has one. That ends a verification.
-func (t *job) followDetach(ctx context.Context) error {
+func (t *Job) followDetach(ctx context.Context) error {
 	if len(t.detached) == 0 || !t.Metadata.Replication.Latched {
 		return nil
 	}
@@ -109,10 +105,10 @@ func (t *job) followDetach(ctx context.Context) error {
 	return err
 }
 
-// sendDefinition sends the guest's definition to the host of its replica, if it has changed since that was last done.
-func (t *job) sendDefinition(ctx context.Context) error {
+// SendDefinition sends the guest's definition to the host of its replica, if it has changed since that was last done.
+func (t *Job) SendDefinition(ctx context.Context) error {
 	m := t.Metadata.Replication
-	b, err := t.describe(ctx, m.Generation, ft.ProtectionProtected)
+	b, err := t.Describe(ctx, m.Generation, ft.ProtectionProtected)
 	if err != nil {
 		return err
 	}
@@ -120,28 +116,21 @@ func (t *job) sendDefinition(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	told := fmt.Sprint(m.Generation, m.Peer.Host, m.Copied(), b.Mark.Replication.Machine, *b.Home, media)
-	if t.d.lastSent(t.Order.GuestUUID()) == told {
+	told := sentDefinition(fmt.Sprint(m.Generation, m.Peer.Host, m.Copied(), b.Mark.Replication.Machine, *b.Home, media))
+	if worker.Recall[sentDefinition](t.Workers, t.Order.GuestUUID()) == told {
 		return nil
 	}
-	soon, cancel := clock.WithTimeout(ctx, restartWithin)
+	soon, cancel := clock.WithTimeout(ctx, RestartWithin)
 	defer cancel()
 	if _, err := t.Peers.BuildSecondary(soon, m.Peer.Host, b); err != nil {
 		return fmt.Errorf("%s: %w", m.Peer.Host, err)
 	}
-	t.d.setLastSent(t.Order.GuestUUID(), told)
+	worker.Remember(t.Workers, t.Order.GuestUUID(), told)
 	return nil
 }
 
-// lastSent and setLastSent remember what the host of a guest's replica was last told about the guest's definition.
-func (e *Driver) lastSent(uuid string) string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.sent[uuid]
-}
+// sentDefinition is what the host of a guest's replica was last told about the guest's definition.
+type sentDefinition string
 
-func (e *Driver) setLastSent(uuid, what string) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.sent[uuid] = what
-}
+// SendAgain makes the next update send the guest's definition, even if that has not changed.
+func (e *Driver) SendAgain(uuid string) { worker.Remember(e.Workers, uuid, sentDefinition("")) }

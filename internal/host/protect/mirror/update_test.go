@@ -10,13 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -43,24 +42,13 @@ func update(ctx context.Context, t *testing.T, w *protecttest.World, times int) 
 }
 
 // healthAfterUpdates lets the guest's host keep its replica up to date for a while, and returns the last health.
-func healthAfterUpdates(t *testing.T, w *protecttest.World, e *mirror.Driver) ft.ReplicationHealth {
+func healthAfterUpdates(t *testing.T, w *protecttest.World, e *protecttest.Agent) ft.ReplicationHealth {
 	t.Helper()
-	p := w.Hosts["p"]
-	o := protect.WatchOptions{
-		Drivers:    protecttest.Bare(mirror.Options{Relay: p.Relay()}),
-		Hypervisor: p, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
-		PeerHealthy: func(context.Context, ft.HostID, string) bool { return false },
-		ReleaseSecondary: func(context.Context, string, ft.PairMark) error {
-			return errors.New("nobody leaves a replica that is well")
-		}, Log: zerolog.Nop(),
+	if e == nil { // then it only watches
+		e = w.Engine(t, "p")
+		protecttest.Occupy(t, e.Workers, worker.Command)
 	}
-	if e != nil {
-		o.Drivers = e.Drivers
-	}
-	watch, err := protect.NewWatch(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	watch := e.Watching(protecttest.Watch{Release: func(ft.PairMark) error { return errors.New("nobody leaves a replica that is well") }})
 	ctx, cancel := context.WithTimeout(t.Context(), 4*mirror.UpdateEvery+5*time.Second)
 	defer cancel()
 	done := make(chan error)

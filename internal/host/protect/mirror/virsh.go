@@ -4,9 +4,12 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -25,10 +28,24 @@ import (
 
 // UndoResume undoes what virsh resume has done to the process of a replica. It does nothing while something else works on the replica.
 func (h *Replicas) UndoResume(ctx context.Context, uuid string) error {
-	if !h.TryLock(uuid) {
-		return nil
+	return h.Workers.Try(ctx, uuid, worker.Upkeep, func(ctx context.Context) error { return h.undoResume(ctx, uuid) })
+}
+
+// TendProcess is UndoResume for a caller that comes again.
+func (h *Replicas) TendProcess(ctx context.Context, uuid string) {
+	ctx, cancel := clock.WithTimeout(ctx, RestartWithin)
+	defer cancel()
+	if err := h.UndoResume(ctx, uuid); err != nil {
+		h.Log.Debug().Err(err).Str("uuid", uuid).Msg("the process of a replica could not be checked: trying again")
 	}
-	defer h.Unlock(uuid)
+}
+
+func (h *Replicas) tendProcess(ctx context.Context, g ft.Guest) time.Duration {
+	h.TendProcess(ctx, g.UUID)
+	return updateEvery
+}
+
+func (h *Replicas) undoResume(ctx context.Context, uuid string) error {
 	hv := h.Hypervisor
 	g, err := hv.Guest(ctx, uuid)
 	if err != nil || !isReplica(g) || !g.State.Active() {
@@ -81,7 +98,7 @@ func disksDetached(ctx context.Context, q protect.QEMU) (bool, error) {
 
 // whyUntrusted returns why the images of a replica may not be like the guest's disks, or an empty string.
 func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, err error) {
-	_, inOrder := h.ended.Load(g.UUID)
+	inOrder := worker.Recall[history](h.Workers, g.UUID).ended
 	if inOrder && !g.State.Active() {
 		return "", nil
 	}

@@ -60,14 +60,14 @@ func TestAReplicaIsCalmed(t *testing.T) {
 		w := withReplica(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
 		q, o := w.Primary(), w.Hosts["x"].QEMU()
 		o.Resume()
-		if err := w.Engine(t, "x").Update(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil || o.Plugged || o.Ended() {
+		if err := w.Hosts["x"].Secondaries.UndoResume(t.Context(), protecttest.GuestUUID); err != nil || o.Plugged || o.Ended() {
 			t.Errorf("the waiting process: %v; interfaces up: %v, ended: %v", err, o.Plugged, o.Ended())
 		}
-		if err := errors.Join(switchOver(t.Context(), t, w, "p", "x"), w.Engine(t, "p").Update(t.Context(), protecttest.Lease(), protecttest.GuestUUID)); err != nil || q.Ended() {
+		if err := errors.Join(switchOver(t.Context(), t, w, "p", "x"), w.Hosts["p"].Secondaries.UndoResume(t.Context(), protecttest.GuestUUID)); err != nil || q.Ended() {
 			t.Fatalf("the process that the guest has left: %v; ended: %v", err, q.Ended())
 		}
 		q.Resume()
-		if err := w.Engine(t, "p").Update(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil || !q.Ended() || o.Run != "running" {
+		if err := w.Hosts["p"].Secondaries.UndoResume(t.Context(), protecttest.GuestUUID); err != nil || !q.Ended() || o.Run != "running" {
 			t.Errorf("after it was resumed: %v; ended: %v; the guest is %s", err, q.Ended(), o.Run)
 		}
 	})

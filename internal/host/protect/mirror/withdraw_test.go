@@ -121,7 +121,7 @@ func TestStartingAndWithdrawingExcludeEachOther(t *testing.T) {
 				x := newTarget(t, tt.transient)
 				tt.before(x)
 				for range 2 {
-					restartAgent(t, x.Host)
+					x.RestartAgent(t)
 					if err := x.Secondaries.Withdraw(t.Context(), fromLeader); refusalCode(err) != tt.want || tt.want == "" && err != nil {
 						t.Fatalf("withdraw: %v, want the refusal %q", err, tt.want)
 					}
@@ -135,7 +135,7 @@ func TestStartingAndWithdrawingExcludeEachOther(t *testing.T) {
 						t.Errorf("the half is %v, and would ask for a lease", x.Metadata().State())
 					}
 					x.powerCut()
-					restartAgent(t, x.Host)
+					x.RestartAgent(t)
 				}
 				if err, want := x.promote(), cmp.Or(tt.want, ft.RefusedWithdrawn); refusalCode(err) != want {
 					t.Errorf("promote: %v, want the refusal %q", err, want)
@@ -150,9 +150,7 @@ func TestAHostThatHasStartedAGuestEndsNoFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newTarget(t, false)
 		x.ranAndEnded()
-		if err := x.Secondaries.Apply(t.Context(), x.Described(t), ft.Retire{}); err != nil {
-			t.Fatal(err)
-		}
+		x.Apply(t, ft.Retire{})
 		if err := x.promote(); refusalCode(err) != ft.RefusedStarted {
 			t.Errorf("%v, want to hear that it may have the last writes", err)
 		}

@@ -13,7 +13,6 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/relay"
 	"ftagent/internal/sim/protecttest"
@@ -135,11 +134,13 @@ func loseCopy(t *testing.T, w *protecttest.World) {
 	m := *p.Metadata().Replication
 	if m.Latched {
 		releaseLost(t, w, m.Generation)
-	} else if _, err := mirror.NewPrimary(w.Primary()).Standalone(t.Context(), protect.LinkOf(protecttest.GuestUUID, m)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := protect.Apply(t.Context(), p, protecttest.GuestUUID, *p.Metadata(), ft.GoStandalone{}); err != nil {
-		t.Fatal(err)
+		p.Apply(t, ft.GoStandalone{})
+	} else { // its resume takes the replica out of the quorums
+		e := w.Engine(t, "p")
+		p.Apply(t, ft.GoStandalone{})
+		if err := errors.Join(e.PausePrimary(t.Context(), protecttest.GuestUUID), e.ResumePrimary(t.Context(), protecttest.GuestUUID)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	w.Over = max(w.Over, m.Generation)
 	w.Primary().Said = nil

@@ -30,14 +30,14 @@ const (
 )
 
 // writeBack prepares the guest's disks for a flush in QEMU's main loop, except those in a state. If it fails, that flush only takes longer.
-func (t *job) writeBack(ctx context.Context, except datapath.State) {
+func (t *Job) writeBack(ctx context.Context, except datapath.State) {
 	disks, err := datapath.Cached(ctx, t.p.QEMU, t.Definition.Guest().Disks)
 	disks = slices.DeleteFunc(disks, func(d datapath.CachedDisk) bool { return d.State == except })
 	if err != nil || len(disks) == 0 || t.d.Replicas == nil { // the caller asks QEMU, too
 		return
 	}
 	began := clock.Now(ctx)
-	if err := t.p.WriteBack(ctx, disks, &ownServer{job: t}); err != nil {
+	if err := t.p.WriteBack(ctx, disks, &ownServer{Job: t}); err != nil {
 		t.Log.Info().Err(err).Msg("the guest's images cannot be written back: it may stand still while QEMU flushes them")
 		return
 	}

@@ -42,7 +42,7 @@ type BooterOptions struct {
 // Booter boots throw-away guests from the replicas on this host, one at a time.
 type Booter struct {
 	o BooterOptions
-	worker
+	runner
 
 	mu     sync.Mutex
 	newest wire.TestBoot
@@ -53,7 +53,7 @@ type Booter struct {
 // NewBooter starts nothing.
 func NewBooter(o BooterOptions) *Booter {
 	b := &Booter{o: o}
-	b.worker = worker{guests: b.replicas, sweep: b.sweepGuest, next: make(chan work, 1), log: o.Log}
+	b.runner = runner{guests: b.replicas, sweep: b.sweepGuest, next: make(chan work, 1), log: o.Log}
 	return b
 }
 

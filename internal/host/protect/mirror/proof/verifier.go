@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 )
@@ -30,8 +31,6 @@ type VerifierOptions struct {
 	Engine    *protect.Engine
 	Relay     Relay
 	Bandwidth int64 // bytes per second
-	// Sums asks the host of a replica for digests.
-	Sums func(ctx context.Context, at ft.HostID, r wire.SumsRequest) ([]byte, error)
 	// Changed is called when a verification has begun, has found its first difference, or has ended.
 	Changed func()
 	Log     zerolog.Logger
@@ -40,7 +39,7 @@ type VerifierOptions struct {
 // Verifier verifies the mirrored guests of this host, one at a time.
 type Verifier struct {
 	o VerifierOptions
-	worker
+	runner
 
 	mu      sync.Mutex
 	newest  map[string]ft.Verification // by UUID
@@ -51,7 +50,7 @@ type Verifier struct {
 // NewVerifier starts nothing.
 func NewVerifier(o VerifierOptions) *Verifier {
 	v := &Verifier{o: o, newest: map[string]ft.Verification{}}
-	v.worker = worker{guests: v.attached, sweep: v.sweepGuest, next: make(chan work, 1), log: o.Log}
+	v.runner = runner{guests: v.attached, sweep: v.sweepGuest, next: make(chan work, 1), log: o.Log}
 	return v
 }
 
@@ -142,8 +141,8 @@ func (v *Verifier) verify(ctx context.Context, r wire.SecondaryRef) error {
 	c := &Comparison{QEMU: protect.On(s), Relay: v.o.Relay, Generation: r.Generation, Bandwidth: v.o.Bandwidth}
 	c.Tell = func(is ft.Verification) { v.note(r.UUID, is) }
 	c.Sums = func(ctx context.Context, at ft.HostID, export string, offset, length int64) ([]byte, error) {
-		r.By, r.Term = e.Host, e.Term()
-		return v.o.Sums(ctx, at, wire.SumsRequest{SecondaryRef: r, Export: export, Offset: offset, Length: length})
+		r.By, r.Term = e.Host, e.Leader.Highest()
+		return e.Peers.ReplicaSums(ctx, at, wire.SumsRequest{SecondaryRef: r, Export: export, Offset: offset, Length: length})
 	}
 	if err := v.locked(ctx, r.UUID, func(ctx context.Context) error { return v.start(ctx, r.UUID, c) }); err != nil {
 		return err
@@ -190,23 +189,20 @@ func (v *Verifier) start(ctx context.Context, uuid string, c *Comparison) error 
 	return c.Start(ctx, uuid, disks)
 }
 
-// lockWithin is how long a verification waits for other work on its guest. An order may take hours.
-const lockWithin = 5 * time.Second
-
 // locked changes the graph of a guest, while nothing else does.
 func (v *Verifier) locked(ctx context.Context, uuid string, change func(context.Context) error) error {
-	soon, cancel := clock.WithTimeout(ctx, lockWithin)
-	defer cancel()
-	if v.o.Engine.Lock(soon, uuid) != nil {
+	err := v.o.Engine.Workers.Do(ctx, uuid, worker.Verification, func(ctx context.Context) error {
+		if err := protect.CheckMonitor(ctx, v.o.Engine.Hypervisor, uuid); err != nil {
+			return err
+		}
+		ctx, cancel := clock.WithTimeout(ctx, sweepWithin)
+		defer cancel()
+		return change(ctx)
+	})
+	if errors.Is(err, worker.ErrBusy) {
 		return datapath.ErrCheckEnded
 	}
-	defer v.o.Engine.Unlock(uuid)
-	if err := protect.CheckMonitor(ctx, v.o.Engine.Hypervisor, uuid); err != nil {
-		return err
-	}
-	ctx, cancel = clock.WithTimeout(ctx, sweepWithin)
-	defer cancel()
-	return change(ctx)
+	return err
 }
 
 // attached returns the guests that use the relay.

@@ -1,0 +1,50 @@
+package prerelay
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// hungFor is how long another host's answer about the processes of its guests is reused.
+const hungFor = time.Second
+
+// Hung knows which replicas' QEMU processes do not answer. All guests that have a replica on the same host share one request
+// to that host.
+type Hung struct {
+	Ask func(ctx context.Context, at ft.HostID) ([]string, error)
+
+	mu    sync.Mutex
+	hosts map[ft.HostID]*hungHost
+}
+
+type hungHost struct {
+	mu     sync.Mutex // held while the host is asked
+	at     time.Time
+	guests []string
+	err    error
+}
+
+// Hangs reports whether the QEMU process of a guest's replica on a host does not answer.
+func (h *Hung) Hangs(ctx context.Context, at ft.HostID, uuid string) (bool, error) {
+	h.mu.Lock()
+	host := h.hosts[at]
+	if host == nil {
+		if h.hosts == nil {
+			h.hosts = map[ft.HostID]*hungHost{}
+		}
+		host = &hungHost{}
+		h.hosts[at] = host
+	}
+	h.mu.Unlock()
+	host.mu.Lock()
+	defer host.mu.Unlock()
+	if host.at.IsZero() || time.Since(host.at) >= hungFor {
+		host.guests, host.err = h.Ask(ctx, at)
+		host.at = time.Now()
+	}
+	return slices.Contains(host.guests, uuid), host.err
+}

@@ -1,0 +1,234 @@
+package prerelay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
+	"ftagent/internal/machine/qmp"
+)
+
+// probe watches one half of a guest that a released version has protected, until it has got its relay. That guest's QEMU
+// acknowledges a write that the replica has failed, so the probe must notice each such write.
+type probe struct {
+	protect.Half
+	d      *Driver
+	v      health
+	paused bool // by this probe, until nobody can start a replica that lacks a write
+}
+
+func (w *probe) frozen() bool { return worker.Recall[handshake](w.Workers, w.UUID).frozen }
+
+// late returns how long the guest's writes may wait for its replica.
+func (w *probe) late() time.Duration { return w.Settings.LeaveAfter() }
+
+// Forget deletes what is stored about the guest's connections.
+func (w *probe) Forget() {
+	w.d.ForgetUpdates(w.UUID)
+	_ = w.d.links.Keep(w.UUID, "") // what is left over does no harm
+}
+
+func (w *probe) Opened(now time.Time) { w.v.EventsMissed(now, w.late()) }
+
+// Event pauses a guest whose replica lacks a write, until nobody can start the replica any more.
+func (w *probe) Event(ctx context.Context, s protect.Session, e qmp.Event) (urgent bool) {
+	if w.v.Event(clock.Now(ctx), e); !w.v.Lacks(e) {
+		return false
+	}
+	if w.paused || !w.v.QEMU.Running || w.Held() || w.frozen() {
+		return true
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	w.paused = true // also if the answer is lost
+	if err := qmp.On(s).Stop(ctx); err != nil {
+		w.Log.Warn().Err(err).Msg("the replica lacks a write, and the guest could not be paused")
+	}
+	return true
+}
+
+func (w *probe) Poll(ctx context.Context, s protect.Session) error {
+	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	o, err := w.observe(ask, s)
+	cancel()
+	if err != nil || w.frozen() {
+		return err
+	}
+	w.v.Poll(clock.Now(ctx), o)
+	if o.Running && w.v.Role == ft.RoleSecondary && w.d.Replicas != nil {
+		w.d.Replicas.TendProcess(ctx, w.UUID)
+	}
+	w.listen(ctx)
+	if !w.Held() {
+		w.renew(ctx, func(ctx context.Context) error { return w.d.Renew(ctx, w.Lease(w.UUID), w.UUID) })
+	}
+	return nil
+}
+
+func (w *probe) Offline(ctx context.Context) {
+	w.v.EventsMissed(clock.Now(ctx), w.late())
+	w.listen(ctx)
+}
+
+func (w *probe) Described(g ft.Guest) {
+	w.v.SetMetadata(*g.Pair)
+	w.v.Shortfall = w.d.ShortfallOf(g)
+}
+
+func (w *probe) Outdated() { w.v.bad = cmp.Or(w.v.bad, protect.OutdatedReason) }
+
+func (w *probe) Replaced(time.Time) { w.v.bad = "" }
+
+func (w *probe) Verdict(now time.Time) ft.ReplicationHealth { return w.v.Judge(now, w.late()) }
+
+// MustLeave is always certain: the replica's host cannot know whether a write has missed it.
+func (w *probe) MustLeave(now time.Time) (why string, certain bool) {
+	why = w.v.Lost(now, w.late())
+	h := worker.Change(w.Workers, w.UUID, func(h *handshake) {
+		if h.sound = (time.Time{}); why == "" && w.v.writesToReplica() && w.v.waits.IsZero() {
+			h.sound = w.v.Answered
+		}
+	})
+	if h.frozen {
+		return "", true
+	}
+	return why, true
+}
+
+// Reconcile resumes a guest that Event has paused.
+func (w *probe) Reconcile(ctx context.Context, s protect.Session) {
+	if !w.paused {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+	defer cancel()
+	err := w.Workers.Try(ctx, w.UUID, worker.LostReplica, func(ctx context.Context) error {
+		err := protect.On(s).Resume(ctx)
+		w.paused = err != nil
+		return err
+	})
+	if err != nil {
+		w.Log.Error().Err(err).Msg("the guest could not be resumed: tried again")
+	}
+}
+
+func (w *probe) Leave(ctx context.Context, s protect.Session, l protect.Link, why string) (protect.Departure, error) {
+	newest, err := newPrimary(s).Standalone(ctx, l)
+	if err != nil {
+		return protect.Departure{}, err
+	}
+	w.Reconcile(ctx, s)
+	w.v.bad, w.v.LeftBecause = "", why
+	return protect.Departure{Newest: newest, Resync: w.v.Useless != ""}, nil
+}
+
+// observe queries QEMU, and compares the replicas that the guest writes to with its metadata.
+func (w *probe) observe(ctx context.Context, m protect.Monitor) (o observation, err error) {
+	o.State, err = protect.Ask(ctx, m)
+	meta := w.Metadata()
+	if err != nil || meta == nil {
+		return o, err
+	}
+	if meta.Role != ft.RolePrimary {
+		if meta.State().CanTakeOver() && !o.Running {
+			o.Replicates = ft.RoleSecondary
+		}
+		return o, nil
+	}
+	current, _, err := newPrimary(m).replicas(ctx, meta.Replication.Copied())
+	if err != nil {
+		return o, err
+	}
+	o.Joined = slices.Max(append(current, 0))
+	if len(current) > 0 && o.Joined != meta.Replication.Generation { // an order has just given it another one, or was stopped
+		if meta, err = w.reloadAndAdopt(ctx, m); err != nil || meta == nil {
+			return o, err
+		}
+	}
+	if o.Generation = meta.Replication.Generation; slices.Contains(current, o.Generation) {
+		o.Replicates = ft.RolePrimary
+	} else if o.Generation == 0 {
+		o.Generation = mirror.NoReplica
+	}
+	return o, nil
+}
+
+// reloadAndAdopt returns the present metadata. Unless an order still works on the guest, they name its newest replica.
+func (w *probe) reloadAndAdopt(ctx context.Context, m protect.Monitor) (*ft.PairMark, error) {
+	meta, err := w.Reload(ctx)
+	if err != nil || meta == nil || w.Held() {
+		return meta, err
+	}
+	newest := *meta
+	err = w.Workers.Try(ctx, w.UUID, worker.LostReplica, func(ctx context.Context) (err error) {
+		newest, err = adopt(ctx, w.Store(), m, w.UUID, newest)
+		return err
+	})
+	return &newest, err
+}
+
+// listen checks whether the other half's host is silent, and whether the two halves are connected.
+func (w *probe) listen(ctx context.Context) {
+	meta, v := w.Metadata(), &w.v
+	if meta == nil {
+		return
+	}
+	m := meta.Replication
+	v.Silence(clock.Now(ctx), m.Peer.Host != "" && w.Peers.Silent(ctx, m.Peer.Host))
+	if s := meta.State(); !s.HasReplica() && !s.Synced() || m.Ports.NBD == 0 {
+		v.NoReplica()
+		return
+	}
+	known := true
+	if meta.Role == ft.RolePrimary {
+		soon, cancel := clock.WithTimeout(ctx, protect.VouchWithin)
+		hung, err := w.d.o.Peers.Hangs(soon, m.Peer.Host, w.UUID)
+		cancel()
+		if known = err == nil; known {
+			v.Hung(clock.Now(ctx), hung)
+		}
+	}
+	address := m.Peer.Address
+	if meta.Role == ft.RoleSecondary {
+		address = ""
+	}
+	all, err := w.d.o.Kernel.Connections(address, m.Ports.NBD)
+	v.Closed(clock.Now(ctx), err == nil && len(all) == 0)
+	if meta.Role == ft.RolePrimary {
+		cut, err := w.d.o.Kernel.Unanswered(address, m.Ports.NBD)
+		v.Cut(clock.Now(ctx), err == nil && cut)
+	}
+	v.Waits(clock.Now(ctx), known && err == nil)
+	if meta.State() == ft.Protected {
+		w.checkConnections(v, all)
+	}
+}
+
+// renew has the replica's process restarted if the guest is not connected to it any more, before the guest has to continue without it.
+func (w *probe) renew(ctx context.Context, restart func(context.Context) error) {
+	v := &w.v
+	if !v.NeedsRestart(clock.Now(ctx)) {
+		return
+	}
+	limit := mirror.RestartWithin
+	if late := w.late(); late > 0 {
+		limit = min(limit, late-v.waited(clock.Now(ctx)))
+	}
+	soon, cancel := clock.WithTimeout(ctx, limit)
+	defer cancel()
+	if err := restart(soon); err != nil {
+		w.d.NoteRefusal(w.UUID, v.Generation, err)
+		w.Log.Warn().Err(err).Msg("the process of the guest's replica could not be restarted")
+		// Without a verdict it is asked again: the process may have been just ending.
+		_, v.restartAsked = errors.AsType[*ft.Refusal](err)
+		return
+	}
+	v.Restarted(clock.Now(ctx))
+}

@@ -1,0 +1,175 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
+)
+
+// Each second the keeper judges all primaries from one listing. What it then does about a guest is a task, which may outlast the check. So
+// a guest whose libvirt calls hang holds up no other.
+
+// task is what a check has begun for one guest. Nothing that libvirt has said about the guest before its end counts.
+type task struct {
+	*clock.Task
+	restart bool    // it starts the process of a guest that has crashed
+	outcome outcome // once it has ended
+}
+
+// Run checks the guests until ctx ends. It pauses no guest when it ends.
+func (k *Keeper) Run(ctx context.Context) error {
+	k.begin(ctx)
+	for ctx.Err() == nil {
+		began := clock.Now(ctx)
+		k.check(ctx, began.Add(CheckEvery))
+		k.due.Wait(ctx, max(time.Millisecond, began.Add(k.pace(began)).Sub(clock.Now(ctx))))
+	}
+	for _, uuid := range slices.Sorted(maps.Keys(k.tasks)) {
+		k.tasks[uuid].Stop()
+	}
+	k.endGuards(nil)
+	return nil
+}
+
+// check does what each guest of this host needs now. It waits for that until a deadline.
+func (k *Keeper) check(ctx context.Context, deadline time.Time) {
+	startable := map[string]bool{}
+	k.reap(ctx, startable)
+	all, err := k.o.Host.List(ctx)
+	if err != nil { // if libvirt does not answer, it cannot pause a guest either
+		k.mu.Lock()
+		k.noLibvirt = errors.Is(err, k.o.NoLibvirt)
+		k.mu.Unlock()
+		return
+	}
+	k.prepare(ctx, all.Guests)
+	leased := map[string]bool{}
+	for _, uuid := range slices.Concat(all.Withheld, slices.Collect(maps.Keys(k.tasks))) {
+		leased[uuid] = true
+	}
+	var begun []*task
+	for _, g := range all.Guests {
+		switch {
+		case leased[g.UUID]:
+		case Needed(g) || k.unnamedReplica(ctx, g):
+			leased[g.UUID] = true
+			action := k.next(ctx, g, all.At)
+			startable[g.UUID] = startable[g.UUID] && action == ActionCheck && !g.State.Active() // the leader has answered after the last check
+			if action != ActionNone && !startable[g.UUID] {
+				begun = append(begun, k.startTask(ctx, g.UUID, func(ctx context.Context) outcome { return k.keep(ctx, g, action) }))
+			}
+		case stray(g):
+			begun = append(begun, k.startTask(ctx, g.UUID, func(ctx context.Context) outcome { k.destroyIfRevoked(ctx, g); return kept }))
+		default:
+			startable[g.UUID] = true
+		}
+	}
+	k.endGuards(leased)
+	for _, t := range begun {
+		t.Await(ctx, deadline)
+	}
+	k.reap(ctx, startable)
+	k.finish(clock.Now(ctx), all, leased)
+	k.autostart(ctx, all, startable, deadline)
+	k.beginRestart(ctx, all.Guests, startable)
+	if len(leased) > 0 && k.silence(ctx) > renewEvery {
+		k.o.Report()
+	}
+}
+
+func (k *Keeper) startTask(ctx context.Context, uuid string, work func(context.Context) outcome) *task {
+	t := new(task)
+	k.tasks[uuid], t.Task = t, clock.Start(ctx, func(ctx context.Context) { t.outcome = work(ctx) })
+	return t
+}
+
+// reap forgets the tasks that have ended, and notes the guests that they have found startable.
+func (k *Keeper) reap(ctx context.Context, startable map[string]bool) {
+	for uuid, t := range k.tasks {
+		if t.Ended().IsZero() {
+			continue
+		}
+		t.Stop()
+		delete(k.tasks, uuid)
+		if startable[uuid] = t.outcome == mayStart; t.restart {
+			k.eagerUntil = clock.Now(ctx).Add(eagerFor)
+		}
+	}
+}
+
+// prepare reads what else a check must know about the guests that libvirt has just listed.
+func (k *Keeper) prepare(ctx context.Context, guests []ft.Guest) {
+	for _, g := range guests {
+		if k.newest.missed(g.UUID) { // only this goroutine writes it
+			k.with(g.UUID, func(*primary) {}) // an earlier agent may have left a note
+		}
+	}
+	if slices.ContainsFunc(guests, latched) {
+		k.o.Latches.Look(ctx) // or a replica that was latched a moment ago would be missing
+	}
+}
+
+// next takes a description of a primary that was asked for at a time, gives it a guard if it needs one, and returns what to do about it.
+func (k *Keeper) next(ctx context.Context, g ft.Guest, asked time.Time) (action Action) {
+	if latched(g) && !g.State.Active() {
+		k.o.Latches.Ended(g.UUID)
+	}
+	k.with(g.UUID, func(p *primary) {
+		if !asked.Before(p.startedAt) { // an older one would take the pause of the new process for its owner's
+			p.listed = g
+		}
+		action = p.Next(k.observation(clock.Now(ctx), g.UUID, p))
+		p.guarded, p.notPaused = p.guarded || latched(g), p.notPaused && action == ActionPause
+	})
+	if latched(g) && k.guards[g.UUID] == nil {
+		k.guards[g.UUID] = clock.Start(ctx, func(ctx context.Context) { k.guard(ctx, g.UUID) })
+	}
+	return action
+}
+
+// endGuards ends the guards of all guests but these.
+func (k *Keeper) endGuards(leased map[string]bool) {
+	for _, uuid := range slices.Sorted(maps.Keys(k.guards)) {
+		if !leased[uuid] {
+			k.guards[uuid].Stop()
+			delete(k.guards, uuid)
+			k.with(uuid, func(p *primary) { p.guarded = false })
+		}
+	}
+}
+
+// unnamedReplica reports whether a guest needs a lease although its metadata name no replica. Normally they are written
+// in a moment, so one that is not latched is left alone while a leader hears this host.
+func (k *Keeper) unnamedReplica(ctx context.Context, g ft.Guest) bool {
+	if latched(g) {
+		return len(k.o.Latches.Status(g.UUID).Latched) > 0 || g.State.Active() && k.Paused(g.UUID)
+	}
+	h, known := k.o.Host.Health(g.UUID)
+	return known && joined(g, h) && (k.silence(ctx) >= k.o.FenceAfter || k.Paused(g.UUID))
+}
+
+// finish stores the result of a check, and forgets the guests that need no lease any more. Of a guest that is withheld it assumes the worst.
+func (k *Keeper) finish(now time.Time, all worker.Listing, leased map[string]bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	unknown := len(all.Withheld) > 0
+	r := checkResult{at: all.At, withheld: all.Withheld, primaries: unknown || k.restarts(), needLeader: unknown, notPaused: unknown}
+	for _, uuid := range slices.Sorted(maps.Keys(k.primaries)) {
+		switch p := k.primaries[uuid]; {
+		case !leased[uuid]:
+			p.own = p.inFlux(all.At) // a replica may be about to become the primary
+			k.forget(uuid, p)
+		case p.listed.State.Active():
+			needs := p.needsLeader(k.observation(now, uuid, p))
+			r.primaries, r.needLeader = true, r.needLeader || needs
+			r.notPaused = r.notPaused || p.notPaused || needs && !(p.Paused() && p.stands)
+		}
+	}
+	k.newest = r
+}

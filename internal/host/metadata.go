@@ -1,0 +1,42 @@
+package host
+
+import (
+	"context"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/host/metadata"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
+)
+
+func (h *Host) store() metadata.Store {
+	return metadata.Store{Libvirt: h.o.Metadata, Workers: h.workers}
+}
+
+// ReplacePair gives a guest the metadata that the leader has sent, unless its own have changed since it was described. Nil ends its pair.
+func (h *Host) ReplacePair(ctx context.Context, g ft.Guest, meta *ft.PairMark) error {
+	kind := worker.Command
+	if g.Pair == nil && meta != nil { // without them it has no lease
+		kind = worker.Lease
+	}
+	return protect.RefuseIfBusy(g.Name, h.workers.Do(ctx, g.UUID, kind, func(ctx context.Context) error { return h.replacePair(ctx, g, meta) }))
+}
+
+func (h *Host) replacePair(ctx context.Context, g ft.Guest, meta *ft.PairMark) error {
+	switch {
+	case !h.Protects():
+	case meta == nil && isProtectedPrimary(g):
+		return h.engine.End(ctx, h.engine.Lease(g.UUID), g)
+	case g.Pair == nil:
+		h.engine.NewPair(g.UUID)
+		if err := h.latches.NewPair(g.UUID); err != nil {
+			return err
+		}
+	}
+	return h.store().Replace(ctx, g.UUID, meta, g.Pair)
+}
+
+// ReplaceGroup gives a guest the metadata of a group that the leader has sent. Nil removes them.
+func (h *Host) ReplaceGroup(ctx context.Context, uuid string, m *ft.GroupMark) error {
+	return h.store().SetGroup(ctx, uuid, m)
+}

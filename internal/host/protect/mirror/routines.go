@@ -1,0 +1,41 @@
+package mirror
+
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
+)
+
+// The routines that are hurried by name.
+const (
+	readinessRoutine = "readiness"
+	noteRoutine      = "shutdown note"
+)
+
+// Routines returns what the worker of a mirrored guest or of a replica does by itself, beside watching it.
+func (e *Driver) Routines() []worker.Routine {
+	all := []worker.Routine{
+		{Name: "definition", Wanted: runsProtected, Do: e.followDefinition, Delay: updateEvery, AfterEdits: true},
+		{Name: "TPM", Wanted: hasTPM, Do: e.followTPM, Delay: tpmEvery, End: func(uuid string) { worker.Remember(e.Workers, uuid, sentTPM{}) }},
+		{Name: "relay's record", Wanted: e.lacksRecord, Do: e.repairRecord},
+	}
+	if e.EndNotes != nil {
+		all = append(all,
+			worker.Routine{Name: noteRoutine, Wanted: e.runsWithNote, Do: e.useShutdownNote},
+			worker.Routine{Name: "offline images", Wanted: isOff, Do: e.watchOffline, Delay: recordsEvery / 2})
+	}
+	if h := e.Replicas; h != nil {
+		all = append(all,
+			worker.Routine{Name: "replica's process", Wanted: runsAsReplica, Do: h.tendProcess, Delay: updateEvery},
+			worker.Routine{Name: readinessRoutine, Wanted: isReplica, Do: h.check, Costly: true, End: h.forgetChecks})
+	}
+	return all
+}
+
+func runsProtected(g ft.Guest) bool { return g.State.Active() && hasReplica(g.Pair) }
+
+func runsAsReplica(g ft.Guest) bool { return g.State.Active() && isReplica(g) }
+
+func hasTPM(g ft.Guest) bool {
+	m := g.Pair.Replication
+	return g.State.Active() && g.Pair.State().HasReplica() && m.TPM != "" && m.Peer.Host != ""
+}

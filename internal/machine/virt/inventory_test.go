@@ -1,0 +1,63 @@
+package virt
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// An agent starts while a job withholds the XML of one guest. It must look after the others all the same.
+func TestTheInventoryWaitsForNoGuest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := hosting()
+		waits := withJob(d)
+		c := start(t, d)
+		for _, want := range []time.Duration{xmlWithin, 0} {
+			began := time.Now()
+			guests, withheld, err := c.Inventory(t.Context())
+			if err != nil || len(guests) != 2 || len(withheld) != 1 || time.Since(began) != want {
+				t.Errorf("got %d guests, %v withheld and %v after %v, want 2 and one after %v", len(guests), withheld, err, time.Since(began), want)
+			}
+		}
+		if n := waits.Load(); n != 1 {
+			t.Errorf("%d calls wait in libvirt, want 1", n)
+		}
+	})
+}
+
+func TestTheInventoryReadsOrdinaryGuestsAfterEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := hosting()
+		reads, xml := new(atomic.Int32), d.answers[procGetXML]
+		d.set(procGetXML, func(args []byte) reply {
+			r := xml(args)
+			if r.code == 0 { // one guest has just gone
+				reads.Add(1)
+			}
+			return r
+		})
+		c := start(t, d)
+		synctest.Wait()
+		for i, step := range []struct {
+			before func()
+			want   int32
+		}{{func() {}, 3}, {func() {}, 0}, {func() { c.heard("") }, 3}, {func() { time.Sleep(ordinaryFor) }, 3}} {
+			step.before()
+			guests, _, err := c.Inventory(t.Context())
+			if got := reads.Swap(0); err != nil || len(guests) != 3 || got != step.want {
+				t.Errorf("step %d: got %d guests and %v with %d reads, want 3 with %d", i, len(guests), err, got, step.want)
+			}
+		}
+	})
+}
+
+func TestMetadataAsStored(t *testing.T) {
+	m := ft.PairSettings{Mechanism: ft.MechanismMirror}.Primary("web", 0)
+	m.Replication.Latched = true // which belongs to a generation
+	if got := new(Client).AsStored(m); got.Name != "web" || got.Replication.Latched {
+		t.Errorf("got %+v with %+v", got, got.Replication)
+	}
+}

@@ -1,0 +1,41 @@
+package cluster
+
+import (
+	"context"
+
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/vtime"
+)
+
+// guardKey marks the context of the lease's pause and resume, which wait for no turn.
+type guardKey struct{}
+
+func asGuard(ctx context.Context) context.Context { return context.WithValue(ctx, guardKey{}, true) }
+
+// checkOwner checks that an agent changes a guest's definition or its QEMU only in a turn of the guest's worker.
+func (h *host) checkOwner(ctx context.Context, uuid, what string) {
+	if vtime.ThreadOf(ctx) != nil && ctx.Value(guardKey{}) == nil && !h.agent.product.Workers().Owns(ctx, uuid) {
+		h.s.fail(checkOwned, "%s: %s of %s", h.name, what, uuid)
+	}
+}
+
+// Define creates or replaces a definition.
+func (l libvirt) Define(ctx context.Context, doc string) error {
+	if d, err := qemusim.Read(doc); err == nil {
+		l.a.checkOwner(ctx, d.Guest().UUID, "define")
+	}
+	return l.Host.Define(ctx, doc)
+}
+
+// RestoreDefinition gives a guest its owner's definition.
+func (l libvirt) RestoreDefinition(ctx context.Context, uuid string, home wire.OriginalDomain) error {
+	l.a.checkOwner(ctx, uuid, "redefine")
+	return l.Host.RestoreDefinition(ctx, uuid, home)
+}
+
+// Undefine removes a definition.
+func (l libvirt) Undefine(ctx context.Context, uuid string) error {
+	l.a.checkOwner(ctx, uuid, "undefine")
+	return l.Host.Undefine(ctx, uuid)
+}

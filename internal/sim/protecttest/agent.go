@@ -1,0 +1,125 @@
+package protecttest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/compat/prerelay"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/colo"
+	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/worker"
+)
+
+// Agent is a host as host.New assembles it. The World stands in for its lease keeper, the leader and the other hosts.
+type Agent struct {
+	*mirror.Driver
+
+	// The answers that it gets, which a test may replace.
+	Term     func() ft.Term
+	Receive  func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
+	Replica  func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
+	Upgraded bool
+	watch    Watch
+
+	on      *Host
+	libvirt struct{ protect.Hypervisor }
+}
+
+// Watch is what a test changes about the surroundings of an agent that runs. All fields may be zero.
+type Watch struct {
+	Hypervisor protect.Hypervisor
+	Settings   protect.Settings
+	// PeerHealthy says that the host of the secondary calls that protected.
+	PeerHealthy bool
+	// Release is the leader's answer when the watch finds a secondary lost.
+	Release    func(ft.PairMark) error
+	Silent     func() bool
+	Unanswered func(address string, port int) (bool, error)
+}
+
+var errNoAnswer = errors.New("this world does not answer that")
+
+// RestartAgent gives a host the Secondaries of a new agent, which it returns.
+func (h *Host) RestartAgent(t *testing.T) *Agent {
+	t.Helper()
+	h.Secondaries = nil
+	a := h.World.Engine(t, h.Name)
+	h.Secondaries, h.COLO = a.Replicas, a.Drivers[ft.MechanismCOLO].(*colo.Driver)
+	return a
+}
+
+// Engine returns a new agent for the primaries of a host. It keeps the host's Secondaries.
+func (w *World) Engine(t *testing.T, at ft.HostID, change ...func(*mirror.Options)) *Agent {
+	t.Helper()
+	h := w.Hosts[at]
+	a := &Agent{on: h, Term: func() ft.Term { return 3 }}
+	around := surroundings{World: w, a: a}
+	a.libvirt.Hypervisor = h
+	a.Replica = func(context.Context, ft.HostID, string) (ft.Guest, error) { return ft.Guest{}, errNoAnswer }
+	a.Receive = func(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+		return w.receive(ctx, t, a, at, r)
+	}
+	_, err := host.New(time.Now(), host.Options{
+		Name: at, Libvirt: &a.libvirt, Metadata: h, Relay: h.Relay(), Kernel: around, Local: around, Peers: around, Leader: around,
+		Settings: host.Settings{
+			Settings: protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second},
+			Address:  h.Address, Bridge: "br-colo", PortFirst: 49300, PortLast: 49399,
+		},
+		Files: host.Files{Data: &h.disk, Run: &h.disk, BootID: "1"},
+		TLS:   host.TLS{Identity: func() (string, error) { return "CN=" + string(at), nil }},
+		ExtendMirror: func(d *mirror.Driver) host.Mirror {
+			a.Driver = d
+			for _, c := range change {
+				c(&d.Options)
+			}
+			return prerelay.Options{Peers: around, Kernel: around, Files: &h.disk, BootID: "1"}.Extend(d)
+		},
+		Tap: around.tap, Log: zerolog.Nop(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	h.newest = a
+	return a
+}
+
+// Watching changes the agent's surroundings before Run.
+func (a *Agent) Watching(o Watch) *Agent {
+	a.watch, a.Settings = o, cmp.Or(o.Settings, a.Settings)
+	if o.Hypervisor != nil {
+		a.libvirt.Hypervisor = o.Hypervisor
+	}
+	return a
+}
+
+// Run runs the workers until ctx ends.
+func (a *Agent) Run(ctx context.Context) error {
+	defer clock.Go(ctx, func(ctx context.Context) { _ = a.KeepRelay(ctx) })() // it ends only with ctx
+	return a.Workers.Run(ctx)
+}
+
+// Occupy has work of a kind keep the guest until release is called.
+func Occupy(t *testing.T, workers *worker.Pool, kind worker.Kind) (release func()) {
+	t.Helper()
+	begun, released := make(chan struct{}), make(chan struct{})
+	stop := clock.Go(t.Context(), func(ctx context.Context) {
+		_ = workers.Do(ctx, GuestUUID, kind, func(context.Context) error { close(begun); <-released; return nil })
+	})
+	<-begun
+	release = sync.OnceFunc(func() { close(released); stop() })
+	t.Cleanup(release)
+	return release
+}

@@ -1,0 +1,120 @@
+package protecttest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect/mirror"
+)
+
+func (w *World) reach(at ft.HostID, what string, generation int) (*mirror.Replicas, error) {
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	w.Asked = append(w.Asked, fmt.Sprintf("%s %s %d", what, at, generation))
+	if w.Cut[at] {
+		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to " + string(at), NotApplied: true}
+	}
+	return w.Hosts[at].Secondaries, nil
+}
+
+// BuildSecondary implements protect.Peers, with the faults that the test has set.
+func (w *World) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
+	h, err := w.reach(at, "build", b.Mark.Replication.Generation)
+	if err != nil {
+		return wire.Endpoint{}, err
+	}
+	if b, err = sent(b); err != nil {
+		return wire.Endpoint{}, err
+	}
+	if w.Told != nil && b.Mark.Replication.State == ft.ProtectionProtected {
+		if err := w.Told(); err != nil {
+			return wire.Endpoint{}, err
+		}
+	}
+	if w.First == at && b.Sizes != nil {
+		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`, Field: "sizes"}
+	}
+	place, err := h.Build(ctx, b)
+	if w.Late > 0 && err == nil {
+		w.Late--
+		time.Sleep(10 * time.Second)
+		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+	}
+	return place, err
+}
+
+// sent returns a request as another agent would decode it.
+func sent[T any](request T) (as T, err error) {
+	b, err := json.Marshal(request)
+	if err == nil {
+		err = json.Unmarshal(b, &as)
+	}
+	return as, err
+}
+
+// DropSecondary implements protect.Peers.
+func (w *World) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	h, err := w.reach(at, "drop", r.Generation)
+	if err != nil {
+		return err
+	}
+	return h.Drop(ctx, r)
+}
+
+// OutdateSecondary implements protect.Peers.
+func (w *World) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	h, err := w.reach(at, "fence", r.Generation)
+	if err != nil {
+		return err
+	}
+	return h.Outdate(ctx, r)
+}
+
+// ReopenReplica implements protect.Peers.
+func (w *World) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
+	h, err := w.reach(at, "reopen", r.Generation)
+	if err != nil {
+		return err
+	}
+	return h.Reopen(ctx, r)
+}
+
+// StoreTPM implements protect.Peers.
+func (w *World) StoreTPM(ctx context.Context, at ft.HostID, s wire.TPMState) error {
+	h, err := w.reach(at, "tpm", s.Generation)
+	if err != nil {
+		return err
+	}
+	if s, err = sent(s); err != nil {
+		return err
+	}
+	return h.StoreTPM(ctx, s)
+}
+
+func (w *World) receive(ctx context.Context, t *testing.T, from *Agent, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+	t.Helper()
+	h, err := w.reach(at, "receive", a.Generation)
+	if err != nil {
+		return wire.SwitchoverTarget{}, err
+	}
+	if a, err = sent(a); err != nil {
+		return wire.SwitchoverTarget{}, err
+	}
+	w.Keep(t, at) // since the last request
+	there, err := h.Receive(ctx, a)
+	if a.Back == nil || err != nil { // otherwise the switchover ends before the latch looks
+		if ctx := context.WithoutCancel(ctx); Reconnect(ctx, from) != nil {
+			_ = Reconnect(ctx, from) // a test may have failed one command
+		}
+	}
+	if w.Slow != nil && w.Slow(a) {
+		time.Sleep(10 * time.Second)
+		return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+	}
+	return there, err
+}

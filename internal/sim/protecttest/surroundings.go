@@ -1,0 +1,129 @@
+package protecttest
+
+import (
+	"cmp"
+	"context"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host"
+	"ftagent/internal/host/lease"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror"
+)
+
+// surroundings are the kernel, the peers, the leader and the lease keeper of an Agent.
+type surroundings struct {
+	*World
+	a *Agent
+	unasked
+}
+
+// unasked has the methods that no part of an Agent calls.
+type unasked struct {
+	host.Peers
+	host.Leader
+	host.Local
+}
+
+// tap puts the world in the place of the lease keeper (host.Options.Tap).
+func (s surroundings) tap(v any) {
+	h := s.a.on
+	relayName := func() (string, error) { return "CN=agent " + string(h.Name), nil }
+	switch o := v.(type) {
+	case *protect.Engine:
+		o.Leases = s
+	case *mirror.ReplicaOptions:
+		o.RelayName, o.ClaimArrival = relayName, s.Claim
+		o.Wanted = func(context.Context, wire.SecondaryRef) (protect.Lease, error) { return Lease(), nil }
+	case *mirror.Options:
+		o.RelayName, o.Replicas = relayName, cmp.Or(h.Secondaries, o.Replicas)
+	}
+}
+
+func (s surroundings) KillConnections(address string, ports ...int) error {
+	return s.kill(address, ports...)
+}
+
+func (s surroundings) Unreachable(ctx context.Context, address string, port int) bool {
+	return s.a.on.Unreachable(ctx, address, port)
+}
+
+func (s surroundings) CanListen(ctx context.Context, address string, port int) bool {
+	return s.a.on.CanListen(ctx, address, port)
+}
+
+func (s surroundings) Connections(address string, port int) ([]uint64, error) {
+	return s.a.on.Connections(address, port)
+}
+
+func (s surroundings) Unanswered(address string, port int) (bool, error) {
+	if s.a.watch.Unanswered == nil {
+		return false, nil
+	}
+	return s.a.watch.Unanswered(address, port)
+}
+
+func (surroundings) KeepRoom(context.Context, ft.Order) error                { return nil }
+func (surroundings) Lacks(context.Context, ft.Guest, string) (string, error) { return "", nil }
+func (surroundings) MayLeave(context.Context, string, ft.HostID) error       { return nil }
+func (surroundings) Hangs(context.Context, ft.HostID, string) (bool, error)  { return false, nil }
+func (surroundings) KernelSilent(context.Context, ft.HostID) (bool, error)   { return false, errNoAnswer }
+func (s surroundings) Upgraded(ft.HostID) bool                               { return s.a.Upgraded }
+func (s surroundings) Highest() ft.Term                                      { return s.a.Term() }
+func (surroundings) ReportSoon()                                             {}
+func (surroundings) State(string) lease.State                                { return lease.Held }
+
+func (surroundings) Medium(context.Context, ft.HostID, wire.MediumRequest) (wire.MediumPart, error) {
+	return wire.MediumPart{}, nil
+}
+
+func (s surroundings) Silent(_ context.Context, at ft.HostID) bool {
+	return s.World.Silent[at] || s.a.watch.Silent != nil && s.a.watch.Silent()
+}
+
+func (s surroundings) ReceiveGuest(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+	return s.a.Receive(ctx, at, r)
+}
+
+func (s surroundings) Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error) {
+	if !s.a.watch.PeerHealthy {
+		return s.a.Replica(ctx, at, uuid)
+	}
+	g, err := s.Hosts[at].Guest(ctx, uuid)
+	g.Health = &ft.ReplicationHealth{Protection: ft.ProtectionProtected}
+	return g, err
+}
+
+// Ask is the leader's answer to a guest whose own disk has failed.
+func (s surroundings) Ask(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	s.Diskless = s.Diskless || s.Freed == nil && q.Half.Diskless && q.Half.Generation > s.Over
+	return wire.LeaseAnswer{May: ft.LeaseGranted, Record: ft.ServeRecord{Diskless: s.Diskless}}, s.Freed
+}
+
+func (s surroundings) Claim(context.Context, string) (end func(resumed bool)) {
+	h := s.a.on
+	h.Claimed = true
+	return func(resumed bool) { h.Claimed = !resumed }
+}
+
+func (s surroundings) Confirm(ctx context.Context, uuid string, m ft.PairMark, release bool) error {
+	if s.a.watch.Release != nil {
+		return s.a.watch.Release(m)
+	}
+	return s.ConfirmForOrder(ctx, uuid, m, release)
+}
+
+func (s surroundings) ConfirmForOrder(_ context.Context, _ string, m ft.PairMark, release bool) error {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	if s.Asked = append(s.Asked, "free"); release {
+		s.Asked[len(s.Asked)-1] = "free alone"
+	}
+	if release && s.Freed == nil {
+		s.Over = max(s.Over, m.Replication.Generation)
+	}
+	return s.Freed
+}
