@@ -98,6 +98,9 @@ func tell(t *testing.T) {
 	}
 	for _, c := range [][]string{{"status"}, {"plan", "show"}, {"events"}} {
 		out, errs, _ := ftctl(t, "host-a", c...)
+		if out == "" { // it may be cut off
+			out, errs, _ = ftctl(t, "host-b", c...)
+		}
 		t.Logf("ftctl %s\n%s%s", c, out, errs)
 	}
 	for _, h := range hosts {

@@ -52,8 +52,9 @@ type Client struct {
 	where func() (string, error)
 	// resend means that a request may be sent twice: if a kept connection brings no answer, because its host was
 	// restarted meanwhile, the request is sent again on a new one.
-	resend bool
-	http   *http.Client
+	resend  bool
+	expects bool // see bothWays
+	http    *http.Client
 }
 
 // NewClient checks the options. It connects at the first call.
@@ -82,10 +83,11 @@ func newClient(o Options, where func() (string, error)) *Client {
 	c.http = &http.Client{
 		// The dialer does the TLS itself, so net/http sees plain connections.
 		Transport: &http.Transport{
-			DialContext:         c.dial,
-			DisableCompression:  true,
-			MaxIdleConnsPerHost: 4, // an agent gets only few calls at the same time
-			IdleConnTimeout:     idleConn,
+			DialContext:           c.dial,
+			DisableCompression:    true,
+			MaxIdleConnsPerHost:   4, // an agent gets only few calls at the same time
+			IdleConnTimeout:       idleConn,
+			ExpectContinueTimeout: 2 * o.Timeout, // so never: see bothWays
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -96,6 +98,15 @@ func newClient(o Options, where func() (string, error)) *Client {
 func (c *Client) Because(reason string) *Client {
 	with := *c
 	with.o.Reason = reason
+	return &with
+}
+
+// bothWays returns a client with the same connections, which sends a request only after the server has answered its header. A kept
+// connection would deliver it although no answer can come back. A host that has thus given up a replica would never learn that, and its
+// guest could neither write nor be failed over.
+func (c *Client) bothWays() *Client {
+	with := *c
+	with.expects = true
 	return &with
 }
 
@@ -173,6 +184,9 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (*http.R
 	if c.o.Self != "" {
 		req.Header.Set(headerHost, string(c.o.Self))
 		tellCluster(req.Header, c.o.Cluster)
+	}
+	if c.expects {
+		req.Header.Set("Expect", "100-continue")
 	}
 	if c.resend {
 		req.Header["Idempotency-Key"] = nil // this header is not sent: net/http only checks that it is set

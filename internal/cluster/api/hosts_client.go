@@ -76,12 +76,15 @@ func (c *Client) SetGuestGroup(ctx context.Context, uuid string, metadata *ft.Gr
 
 // MayServe asks the leader for a primary's lease.
 func (c *Client) MayServe(ctx context.Context, a wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	if a.Standalone {
+		c = c.bothWays()
+	}
 	return post[wire.LeaseAnswer](ctx, c, "/v1/colo/may", a)
 }
 
 // PassOnLease asks the leader about a lost replica through this host, or this leader for another host.
 func (c *Client) PassOnLease(ctx context.Context, r wire.PassedLease) (wire.LeaseAnswer, error) {
-	return post[wire.LeaseAnswer](ctx, c, "/v1/leases/pass-on", r)
+	return post[wire.LeaseAnswer](ctx, c.bothWays(), "/v1/leases/pass-on", r)
 }
 
 // CheckArrival asks a destination for objections to a reservation.
@@ -117,7 +120,7 @@ func (c *Client) DropSecondary(ctx context.Context, r wire.SecondaryRef) error {
 
 // OutdateSecondary outdates a secondary: its host will never promote it.
 func (c *Client) OutdateSecondary(ctx context.Context, r wire.SecondaryRef) error {
-	return c.call(ctx, http.MethodPost, "/v1/colo/fence", r, nil)
+	return c.bothWays().call(ctx, http.MethodPost, "/v1/colo/fence", r, nil)
 }
 
 // Beat asks the host of a replica for the lease that a beat of the relay grants. ft.RefusedOutdated means that the replica has resigned.
