@@ -103,7 +103,7 @@ func (h protectLibvirt) OpenSession(ctx context.Context, uuid string) (protect.S
 	if err != nil {
 		return nil, err
 	}
-	return m, nil
+	return &session{Monitor: m, libvirt: h.Client, uuid: uuid}, nil
 }
 
 func (h protectLibvirt) ReadSpec(doc string) (protect.Definition, error) {

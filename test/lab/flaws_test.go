@@ -5,6 +5,7 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -131,4 +132,28 @@ func TestAFlawInThePauseOfASwitchover(t *testing.T) {
 	if err := <-lost; err != nil {
 		fatalf(t, "%v", err)
 	}
+}
+
+// Somebody is connected to the replica's port and says nothing, as a port scanner does, or a relay whose host has died in its handshake.
+//
+//test:long
+//test:long-debian13
+func TestASilentConnectionToAReplica(t *testing.T) {
+	withSettings(t, "FTLAB_FAILOVER=auto")
+	g := protectedOn(t, "host-b", "host-a", "host-c")
+	connect := func() { // again and again, because QEMU ends each after 10 s
+		port := regexp.MustCompile(`nbd=.(\d+)`).FindStringSubmatch(lab(t, "virsh", string(g.replica), "dumpxml", upgradedName))[1]
+		script := fmt.Sprintf(`for i in 1 2 3; do exec {fd}<>/dev/tcp/%s/%s; sleep 8; done >/dev/null 2>&1 &`, hostAddress(t, g.replica), port)
+		lab(t, "exec", string(g.at), "bash", "-c", script)
+	}
+	connect()
+	g.ftctl(t, "switch", upgradedName, "--yes")
+	g.host, g.replica = g.replica, g.host
+	g.copied(t, upgradedName, g.replica)
+	g.write(t, g.host)
+
+	connect()
+	defer lab(t, "hostup", string(g.host))
+	lab(t, "crash", string(g.host))
+	g.startsOnReplica(t, time.Now())
 }

@@ -2,6 +2,7 @@ package qmp
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 )
 
@@ -77,7 +78,20 @@ func (c Client) NBDServerStart(ctx context.Context, s NBDServer) error {
 	return c.run(ctx, "nbd-server-start", args)
 }
 
-// NBDServerStop stops the NBD server and ends its exports.
+// NBDServerChange is for a Monitor that follows the NBD server. It returns the TCP port on which a command starts that, or 0, and whether
+// the command stops it.
+func NBDServerChange(command string, args any) (port int, stops bool) {
+	if command == "nbd-server-start" {
+		for _, key := range []string{"addr", "data", "port"} {
+			o, _ := args.(object)
+			args = o[key]
+		}
+		port, _ = strconv.Atoi(fmt.Sprint(args))
+	}
+	return port, command == "nbd-server-stop"
+}
+
+// NBDServerStop stops the NBD server and ends its exports. QEMU hangs for ever if a connection is in its handshake.
 func (c Client) NBDServerStop(ctx context.Context) error { return c.run(ctx, "nbd-server-stop", nil) }
 
 // Export is a block node that the NBD server offers. QueryBlockExports reports only ID and Node.

@@ -122,11 +122,8 @@ func (s *Secondary) flush(ctx context.Context, disks []ft.DiskSpec) error {
 	if relayed, err := takesBeats(ctx, s.q); err != nil || !relayed {
 		return err
 	}
-	if err := qmp.IgnoreRefusal(s.q.NBDServerStop(ctx)); err != nil {
+	if err := s.endExports(ctx); err != nil {
 		return err
-	}
-	if open, err := isExporting(ctx, s.q); err != nil || open {
-		return cmp.Or(err, errors.New("QEMU has not closed the exports"))
 	}
 	if err := datapath.Thaw(ctx, s.q); err != nil { // a test boot's view lets nobody else write to the images
 		return err
@@ -136,6 +133,23 @@ func (s *Secondary) flush(ctx context.Context, disks []ft.DiskSpec) error {
 		return err
 	}
 	return datapath.FlushImages(ctx, s.q, disks)
+}
+
+// endExports returns when the exports and their requests have ended. It leaves the server running, because the relay may be connecting.
+func (s *Secondary) endExports(ctx context.Context) error {
+	all, err := s.q.QueryBlockExports(ctx)
+	for _, e := range all {
+		if err == nil {
+			err = qmp.IgnoreRefusal(s.q.BlockExportDel(ctx, e.ID)) // it may be ending already
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return qmp.Until(ctx, "end of the exports", func(ctx context.Context) (bool, error) {
+		left, err := s.q.QueryBlockExports(ctx)
+		return len(left) == 0, err
+	})
 }
 
 // exports exports the image of each disk as writable, and last the node for the beats. The firmware's variables are the last disk.

@@ -371,7 +371,7 @@ func TestReplicasAreCheckedTwiceAMinute(t *testing.T) {
 
 // QEMU ends in order also if its last flush fails, and the next process knows nothing of the writes that are lost.
 func TestAReplicaIsRestartedOnlyAfterAFlush(t *testing.T) {
-	for _, refused := range []string{"", "nbd-server-stop", "blockdev-add", "blockdev-reopen"} {
+	for _, refused := range []string{"", "block-export-del", "blockdev-add", "blockdev-reopen"} {
 		onReplicated(t, protecttest.MirrorShapes["by vhost, several disks"], nil, func(r replicated) {
 			q := r.x.QEMU()
 			q.Said, q.Fail[refused] = nil, "Input/output error"
@@ -383,7 +383,7 @@ func TestAReplicaIsRestartedOnlyAfterAFlush(t *testing.T) {
 				r.t.Errorf("%s fails: %v, it can take over: %v", refused, err, trusted)
 			case refused == "" && (err != nil || !trusted):
 				r.t.Errorf("%v, it can take over: %v", err, trusted)
-			case refused == "" && (!strings.HasPrefix(said, "nbd-server-stop") || strings.Count(said, "blockdev-reopen") < 2):
+			case refused == "" && (!strings.HasPrefix(said, "block-export-del") || strings.Count(said, "blockdev-reopen") < 2):
 				r.t.Errorf("want the exports closed, and then each image flushed: %s", said)
 			}
 		})
