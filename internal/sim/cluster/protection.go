@@ -55,8 +55,6 @@ func (a *agent) startProtection() {
 	for _, p := range a.product.Parts() {
 		switch p.Name {
 		case "kept images": // no simulated guest has a snapshot
-		case "workers":
-			a.start(0, p.Name, p.Run)
 		case "relay's records":
 			a.start(0, p.Name, func(ctx context.Context) error {
 				a.endRecords = clock.Go(ctx, func(ctx context.Context) { _ = p.Run(ctx) }) // it ends only with ctx
