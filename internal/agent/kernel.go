@@ -28,7 +28,7 @@ func (a *Agent) kernelSilent(ctx context.Context, at ft.HostID) (bool, error) {
 	return getsNoAnswer(ctx, a.dialer(), addr)
 }
 
-// kernel implements host.Kernel with this machine's.
+// kernel implements protect.Kernel and prerelay.Kernel with this machine's.
 type kernel struct{}
 
 func (kernel) KillConnections(address string, ports ...int) error {

@@ -28,6 +28,7 @@ var forbidden = []struct{ from, to, why string }{
 	{"host/latch relay/...", "machine/... host/protect/...", "a held write can block libvirt and QEMU"},
 	{"host/protect host/protect/colo", "host/protect/mirror/...", "only a driver knows its kind of protection"},
 	{"host/protect host/protect/mirror/...", "host/protect/colo", "only a driver knows its kind of protection"},
+	{"host/worker host/metadata", "host/protect/... host/lease host/latch machine/... relay/...", "the owner of a guest knows no kind of protection"},
 	{"cmd/...", "sim/...", "the simulators are not shipped"},
 }
 
