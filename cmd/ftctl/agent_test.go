@@ -21,7 +21,7 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/monitor/roster"
+	"ftagent/internal/leader"
 	"ftagent/internal/planner"
 )
 
@@ -186,8 +186,7 @@ func (a *agent) Status(context.Context) (ft.Status, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := fdmatrix.Status(a.snapshot)
-	leader := ft.HostID("host-a")
-	s.Leader, s.Term, s.ViewAgeS = &leader, 4, 1.2
+	s.Leader, s.Term, s.ViewAgeS = new(ft.HostID("host-a")), 4, 1.2
 	if a.hold != "" {
 		s.Settled, s.Unsettled = false, a.hold
 		s.Alarms = []ft.Alarm{{Code: ft.AlarmSilent, Host: "host-c", Text: "it is alive but has not reported"}}
@@ -204,7 +203,7 @@ func (a *agent) Status(context.Context) (ft.Status, error) {
 			v.Hosts = append(v.Hosts, ft.HostView{Host: ft.HostID(where), Known: true, Guests: []ft.Guest{{Name: name, UUID: "uuid-" + name, State: ft.GuestRunning}}})
 		}
 	}
-	roster.Fill(&s, roster.Facts{View: &v})
+	leader.Publish(&s, time.Time{}, leader.State{}, &v)
 	return s, nil
 }
 

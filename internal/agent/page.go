@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/membership"
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control"
@@ -98,7 +99,7 @@ func (s pageSource) Status(ctx context.Context) (ft.Status, error) {
 		return ft.Status{}, err
 	}
 	is, err := from.Status(ctx)
-	is.CountHalves()
+	peer.Complete(&is)
 	return is, err
 }
 

@@ -176,7 +176,6 @@ func tallyOf(s *ft.Status) (n tally) {
 
 // of evaluates a status.
 func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
-	roster.Complete(&s)
 	c, n := s.Summary, tallyOf(&s)
 	v := checkOK
 	var why []string

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
@@ -64,6 +65,9 @@ func (a *app) doctor(ctx context.Context, _ []string) error {
 	r, err := c.Checkups(ctx)
 	if err != nil {
 		return a.withoutAgent(ctx, err)
+	}
+	if r.Status != nil {
+		peer.Complete(r.Status)
 	}
 	v := ui.DoctorAnswer{Version: 1, By: r.By, Hosts: []ft.HostID{}, Findings: doctor.Examine(r)}
 	for _, h := range r.Hosts {

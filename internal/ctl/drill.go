@@ -9,7 +9,6 @@ import (
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -29,10 +28,11 @@ changed.
 A new secondary needs room, another fault domain, and must break no placement rule.
 Nothing else is moved to make room. Dead hosts count as failed. Times assume syncs at
 --bandwidth, as many at once as policy.limits allow. With --snapshot, takeover times and
-guests in no pair are unknown, and so are promotion programs.
+guests in no pair are unknown, and so are promotion programs, and why a guest is off.
 
 Guests in no pair, and replicated pairs without a promotion program, are shown but do not
 change the exit code or n_plus_one: an application may promote its secondary by itself.
+Neither do guests that are off or paused on purpose, which are shown as inactive.
 
 --all tries each fault domain of a level on its own, and says which loss would be worst,
 and whether the cluster survives any of them with all pairs protected again (N+1). It gives up
@@ -102,28 +102,17 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	if err != nil {
 		return err
 	}
-	o := planner.DrillOptions{BandwidthMiBs: int64(speed), Key: key}
+	o := planner.DrillOptions{BandwidthMiBs: int64(speed), Key: key, Status: &is}
 	if !d.all {
 		v, err := planner.Drill(s, args, o)
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		v.Outage, v.Starts = new(is.OutageOf(v.Hosts)), is.StartsAfterLossOf(v.Hosts)
 		return d.answer(v, !v.OK(), func(p *ui.Page) { p.Drill(&v, is.Failover) })
 	}
 	v, err := planner.DrillAll(s, level, o)
 	if err != nil {
 		return err
-	}
-	planner.AddOutages(v.Drills, &is)
-	var stranding []string
-	for i := range v.Drills {
-		if v.Drills[i].Stranded() > 0 {
-			stranding = append(stranding, v.Drills[i].Domains[0])
-		}
-	}
-	if len(stranding) > 0 {
-		v.NPlusOne, v.Why = false, append(v.Why, "guests stay down, for lack of a replica in sync or of a majority of voters, with the loss of "+phrase.SomeOf(stranding))
 	}
 	return d.answer(v, !v.NPlusOne, func(p *ui.Page) { p.Survey(&v) })
 }

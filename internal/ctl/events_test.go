@@ -9,10 +9,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/monitor/roster"
 )
 
 var noLeader = &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known; retry"}
@@ -90,12 +90,12 @@ func TestVerdicts(t *testing.T) {
 	guest := func(state ft.Service) func(*ft.Status) {
 		return func(s *ft.Status) {
 			set(s, 1, ft.PairUnprotected)
-			roster.Complete(s)
+			peer.Complete(s)
 			s.Guests[0].State, s.Guests[0].Name = state, "web"
 		}
 	}
 	bare := func(warn bool) func(*ft.Status) {
-		return func(s *ft.Status) { roster.Complete(s); s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn }
+		return func(s *ft.Status) { peer.Complete(s); s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn }
 	}
 	strict := thresholds{critical: -1, age: 60}
 	for _, tt := range []struct {
@@ -133,12 +133,14 @@ func TestVerdicts(t *testing.T) {
 	} {
 		s := fine()
 		tt.change(&s)
+		peer.Complete(&s)
 		if got, text := tt.limits.of(s, false); got != tt.want || text != tt.text {
 			t.Errorf("%s: %v %q, want %v %q", tt.name, got, text, tt.want, tt.text)
 		}
 	}
 	s := fine()
 	s.Leader = nil
+	peer.Complete(&s)
 	if got, _ := strict.of(s, true); got != checkOK {
 		t.Errorf("a file has no leader: %v, want OK", got)
 	}

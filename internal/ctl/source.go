@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ctl/workflow"
@@ -14,7 +15,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/monitor/roster"
 )
 
 // Cluster is the part of an agent's API that the commands need. Errors that a host returns are *ft.Fault.
@@ -57,7 +57,7 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 		}
 		is := fdmatrix.Status(s)
 		is.WorstLoss = is.WorstOutage()
-		roster.Complete(&is)
+		peer.Complete(&is)
 		a.learn(&is)
 		return is, nil
 	}
@@ -66,9 +66,8 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 		return ft.Status{}, err
 	}
 	s, err := c.Status(ctx)
-	s.CountHalves() // an older leader does not
 	s.WorstLoss = s.WorstOutage()
-	if roster.Complete(&s); err == nil {
+	if peer.Complete(&s); err == nil {
 		a.learn(&s)
 	}
 	return s, err

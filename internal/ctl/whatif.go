@@ -70,6 +70,15 @@ func (a *app) whatIfCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		is, err := a.status(ctx)
+		if err != nil {
+			return err
+		}
+		for _, p := range is.Pairs {
+			if p.Stopped.Rests() {
+				o.Inactive = append(o.Inactive, p)
+			}
+		}
 		v, err := planner.Suppose(s, o)
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")

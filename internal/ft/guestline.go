@@ -2,8 +2,8 @@ package ft
 
 import "time"
 
-// GuestLine is one guest as people see it: in `ftctl guests`, on the page and in the metrics. A pair is one guest. Package roster
-// makes it. Newer agents may send other words.
+// GuestLine is one guest as people see it: in `ftctl guests`, on the page and in the metrics. A pair is one guest. It is what the
+// leader has assessed. Newer agents may send other words.
 type GuestLine struct {
 	Name string `json:"name"`           // its name in libvirt; of a replicated pair, that of the primary
 	UUID string `json:"uuid,omitempty"` // its UUID in libvirt; left out: not known

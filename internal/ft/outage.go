@@ -86,6 +86,28 @@ func btoi(b bool) int {
 	return 0
 }
 
+// IfLost returns what becomes of the guest of a pair if some hosts are lost, among them its own. hosts is HostsByName.
+func (s *Status) IfLost(hosts map[HostID]*HostStatus, p *PairLine, lost func(HostID) bool) IfLost {
+	gone := func(h HostID) bool { return lost(h) || hosts[h] != nil && hosts[h].State == StateDead }
+	is := IfLost{Fate: p.Fate(p.Primary != nil && p.Secondary != nil && !gone(p.Secondary.Host))}
+	f := s.Failover
+	if f == nil || is.Fate == FateLost || is.Fate == FateManual {
+		return is
+	}
+	left := len(slices.DeleteFunc(slices.Clone(f.Voters), gone))
+	if 2*left <= len(f.Voters) && slices.ContainsFunc(f.Voters, lost) {
+		return IfLost{Fate: FateNoQuorum}
+	}
+	is.Confirm, is.AfterS = f.Mode != "auto" || p.Confirm, f.LostAfterS
+	switch h := hosts[p.Primary.Host]; {
+	case is.Fate == FatePromoted:
+		is.Confirm = is.Confirm || !f.Fence
+	case is.Fate == FateRestarts && h != nil:
+		is.AfterS = cmp.Or(p.StartsAfterS, f.byClock(h.StartsAfterS))
+	}
+	return is
+}
+
 // OutageOf returns what the loss of some hosts would do, in addition to the hosts that are dead
 // already.
 func (s *Status) OutageOf(hosts []HostID) Outage {
@@ -133,7 +155,7 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 	mirrored := 0 // guests that their hosts pause if there is no leader
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
-		if p.Primary == nil || dead[p.Primary.Host] {
+		if p.Primary == nil || dead[p.Primary.Host] || p.Stopped.Rests() {
 			continue
 		}
 		at, lost := in[p.Primary.Host]

@@ -121,7 +121,7 @@ func (s *Status) StartsAfterLossOf(hosts []HostID) (starts []GuestStart) {
 	orders, to, ordered := StartOrders{}, map[string]HostID{}, false
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
-		if p.Primary == nil || p.Protection == nil || !p.dependsOnReplica() {
+		if p.Primary == nil || p.Protection == nil || !p.dependsOnReplica() || p.Stopped.Rests() {
 			continue
 		}
 		if slices.Contains(hosts, p.Primary.Host) && !slices.Contains(hosts, p.Secondary.Host) {

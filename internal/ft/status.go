@@ -132,6 +132,33 @@ func (s *Status) KnownDomains() []Domain {
 	return KnownDomains(hosts, s.Level)
 }
 
+// DomainsByHost is KnownDomains by the names of the hosts.
+func (s *Status) DomainsByHost() map[HostID]Domain {
+	all := make(map[HostID]Domain, len(s.Hosts))
+	for i, d := range s.KnownDomains() {
+		all[s.Hosts[i].Name] = d
+	}
+	return all
+}
+
+// HostsByName returns an index of the hosts.
+func (s *Status) HostsByName() map[HostID]*HostStatus {
+	all := make(map[HostID]*HostStatus, len(s.Hosts))
+	for i := range s.Hosts {
+		all[s.Hosts[i].Name] = &s.Hosts[i]
+	}
+	return all
+}
+
+// PairsByName returns an index of the pairs.
+func (s *Status) PairsByName() map[string]*PairLine {
+	all := make(map[string]*PairLine, len(s.Pairs))
+	for i := range s.Pairs {
+		all[s.Pairs[i].Name] = &s.Pairs[i]
+	}
+	return all
+}
+
 // Shown returns the matrix for people. It leaves out a domain if all hosts there lack a label, so that it is not known
 // in which domain they are, unless pairs are counted there.
 func (s *Status) Shown() (domains []Domain, cells [][]int) {
@@ -189,9 +216,8 @@ type HostStatus struct {
 
 // CountHalves sets the number of primaries and secondaries on each host.
 func (s *Status) CountHalves() {
-	at := make(map[HostID]*HostStatus, len(s.Hosts))
+	at := s.HostsByName()
 	for i := range s.Hosts {
-		at[s.Hosts[i].Name] = &s.Hosts[i]
 		s.Hosts[i].Primaries, s.Hosts[i].Secondaries = 0, 0
 	}
 	for i := range s.Pairs {

@@ -85,12 +85,12 @@ func (d *decision) triesReplica(w ft.ServeRecord, guest *reportedHalf, repeated 
 	if repeated {
 		return guest.stored().HasReplica() && !w.Outdated(guest.generation()) && !onSharedStorage(&guest.guest)
 	}
-	return d.crowds(w, guest) && d.evidence(w.Pair).replicaCanStart()
+	return d.crowds(w, guest) && d.assess(w.Pair).replicaCanStart()
 }
 
 // stays reports whether the leader leaves a crashed guest where it is, although an operator could fail it over.
-func (j *evidence) stays() bool {
-	return j.crashed() && (j.record.Guest.Crashes.Remedy != ft.RemedyFailover || !j.replicaCanStart())
+func (a *Assessment) stays() bool {
+	return a.crashed() && (a.record.Guest.Crashes.Remedy != ft.RemedyFailover || !a.replicaCanStart())
 }
 
 // crowds reports whether a guest would take memory on its host that one with a higher priority has, or needs for its own restart.
@@ -113,21 +113,21 @@ func (d *decision) crowds(w ft.ServeRecord, guest *reportedHalf) bool {
 }
 
 // replicaCanStart reports whether a failover of a crashed guest would lose nothing, and needs no operator.
-func (j *evidence) replicaCanStart() bool {
-	return j.crashed() && j.secondary.ready() && hasTold(j.secondary.host) && j.bypassed() == ""
+func (a *Assessment) replicaCanStart() bool {
+	return a.crashed() && a.secondary.ready() && hasTold(a.secondary.host) && a.bypassed() == ""
 }
 
 // crashed reports whether a guest is down after a crash on a host that says so, and has a replica with all its writes. Its host
 // starts no new process that may write before the ledger has outdated that replica, which excludes a failover. The owner's virsh
 // start does not ask first, so a guest with disks on shared storage stays where it is.
-func (j *evidence) crashed() bool {
-	if j.primary == nil || j.primaryActive() || !tells(j.primary.host) {
+func (a *Assessment) crashed() bool {
+	if a.primary == nil || a.primaryActive() || !tells(a.primary.host) {
 		return false
 	}
-	if !j.latched() || j.record.Diskless {
+	if !a.latched() || a.record.Diskless {
 		return false
 	}
-	sec := j.secondary
-	stop, _ := j.stop()
-	return stop == ft.StopCrashed && sec.guest.State.Active() && sec.state(j.record).CanTakeOver() && !onSharedStorage(&sec.guest)
+	sec := a.secondary
+	stop, _ := a.stop()
+	return stop == ft.StopCrashed && sec.guest.State.Active() && sec.state(a.record).CanTakeOver() && !onSharedStorage(&sec.guest)
 }

@@ -27,8 +27,8 @@ func (d *decision) moveDiskless() {
 		if last := w.Failover; last != nil && last.End() == ft.EndVoid && d.ago(last.Ended) < switchAgain {
 			continue
 		}
-		if j := d.evidence(w.Pair); j.canSwitch() {
-			f := j.failover()
+		if a := d.assess(w.Pair); a.canSwitch() {
+			f := a.failover()
 			f.Planned, f.Switch = true, true
 			d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, Stamped: ft.Stamped{Reason: fmt.Sprintf("its disk on %s has failed", f.From)}})
 		}
@@ -36,11 +36,11 @@ func (d *decision) moveDiskless() {
 }
 
 // canSwitch reports whether the guest still has the process that writes to its replica, and both hosts are heard.
-func (j *evidence) canSwitch() bool {
-	if !j.primaryActive() || j.secondary == nil {
+func (a *Assessment) canSwitch() bool {
+	if !a.primaryActive() || a.secondary == nil {
 		return false
 	}
-	return hasTold(j.primary.host) && j.primary.generation() == j.secondary.generation() && j.secondary.getsBeats()
+	return hasTold(a.primary.host) && a.primary.generation() == a.secondary.generation() && a.secondary.getsBeats()
 }
 
 // OnlyReplica returns the host whose replica has the only current data of a guest, or "". Ending the pair would delete them.
@@ -48,7 +48,7 @@ func OnlyReplica(v *ft.View, w ft.ServeRecord) ft.HostID {
 	if !w.Diskless {
 		return ""
 	}
-	for _, s := range halvesOf(v, w.Pair) {
+	for _, s := range (&decision{view: v}).halves(w.Pair) {
 		if s.host.Host != w.Host && s.host.State != ft.StateDead && s.stored().Synced() && s.metadata().Peer.Host == w.Host {
 			return s.host.Host
 		}

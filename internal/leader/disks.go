@@ -40,21 +40,21 @@ func (s reportedHalf) tellsDisks() bool {
 }
 
 // disks returns what the changes of the guest's disks mean for the target.
-func (j *evidence) disks() (is ft.DiskChanges, needed []string) {
-	return diskChanges(j.record.Guest.Disks, j.primary, j.secondaries).For(j.secondary.metadata())
+func (a *Assessment) disks() (is ft.DiskChanges, needed []string) {
+	return diskChanges(a.record.Guest.Disks, a.primary, a.halves).For(a.secondary.metadata())
 }
 
 // without returns the disks that the guest must not start with on the target.
-func (j *evidence) without() []string {
-	c, _ := j.disks()
+func (a *Assessment) without() []string {
+	c, _ := a.disks()
 	return ft.AllDisks(c.Detached, c.Added)
 }
 
 // otherDisks returns why the guest may be broken after a failover, or "". A volume group may span a new disk, for example.
-func (j *evidence) otherDisks() (why string) {
-	c, needed := j.disks()
+func (a *Assessment) otherDisks() (why string) {
+	c, needed := a.disks()
 	if len(needed) > 0 {
-		why = fmt.Sprintf("its replica on %s lacks the new %s, which the guest may have written to, and a failover starts it without", j.secondary.host.Host, ft.NameDisks(needed))
+		why = fmt.Sprintf("its replica on %s lacks the new %s, which the guest may have written to, and a failover starts it without", a.secondary.host.Host, ft.NameDisks(needed))
 	}
 	if c.Moved {
 		why = joined(why, "a disk on shared storage was detached or has another image, and a failover starts the guest with the old one")

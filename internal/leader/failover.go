@@ -66,12 +66,12 @@ func (d *decision) failovers() {
 	lost := d.lostPrimaries()
 	d.noteGone(lost)
 	for _, c := range d.view.Protected {
-		if j := d.evidence(c.Pair); !j.record.Failing() {
-			d.probe(j, asked)
-			d.noteUnwatched(j)
-			p := j.judge()
-			d.noteWaiting(j, p)
-			d.offer(p, j.record)
+		if a := d.assess(c.Pair); !a.record.Failing() {
+			d.probe(a, asked)
+			d.noteUnwatched(a)
+			p := a.verdict()
+			d.noteWaiting(a, p)
+			d.offer(p, a.record)
 		}
 	}
 	for _, record := range d.state.Ledger.Records {
@@ -80,8 +80,8 @@ func (d *decision) failovers() {
 		}
 	}
 	for _, p := range lost {
-		if record := d.state.Ledger.ServeRecord(p.Name); !record.Failing() {
-			d.offer(judgeReplicated(d.now, d.state, d.view, p), record)
+		if a := d.assess(p.Name); !a.record.Failing() {
+			d.offer(a.verdict(), a.record)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (d *decision) noteGone(replicated []*ft.Pair) {
 	gone := map[string]time.Time{}
 	note := func(pair string) { gone[pair] = cmp.Or(d.state.Gone[pair], d.now) }
 	for _, c := range d.view.Protected {
-		if j := d.evidence(c.Pair); hasTold(d.view.Host(j.primaryHost)) && !j.primaryActive() {
+		if a := d.assess(c.Pair); hasTold(d.view.Host(a.primaryHost)) && !a.primaryActive() {
 			note(c.Pair)
 		}
 	}

@@ -68,9 +68,9 @@ func (s Settings) LatchedStartsAfter(c *ft.PairView, t ft.Tolerance) time.Durati
 }
 
 // tooEarly returns why a lost host has not been silent for long enough, and how long that still applies.
-func (j *evidence) tooEarly() (unsafe, insist string, wait time.Duration) {
-	silence, paused, lost := j.silence(), j.s.pausedAfter(j.v, j.primaryHost), j.s.lostAfter(j.v, j.primaryHost)
-	heard := fmt.Sprintf("%s was last heard %v ago", j.primaryHost, silence.Round(time.Second))
+func (a *Assessment) tooEarly() (unsafe, insist string, wait time.Duration) {
+	silence, paused, lost := a.silence(), a.s.pausedAfter(a.v, a.primaryHost), a.s.lostAfter(a.v, a.primaryHost)
+	heard := fmt.Sprintf("%s was last heard %v ago", a.primaryHost, silence.Round(time.Second))
 	switch {
 	case silence < paused:
 		left := (paused - silence + time.Second - 1).Truncate(time.Second)

@@ -1,12 +1,14 @@
 package leader
 
 import (
+	"iter"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 )
 
-// reportedHalf is a guest of a pair, on a host that reports it.
+// reportedHalf is a libvirt domain as its host has last reported it, usually a half of a pair. The zero value is none.
 type reportedHalf struct {
 	host  *ft.HostView
 	guest ft.Guest
@@ -23,12 +25,23 @@ func (s reportedHalf) stored() ft.ReplicationState { return s.guest.Pair.State()
 // has reports whether the kind of its pair has a trait.
 func (s reportedHalf) has(t ft.Trait) bool { return s.guest.Pair.Mechanism.Has(t) }
 
-// metadata returns what its metadata say about replication, which is nothing if a person wrote them.
+// seen reports whether there is such a domain.
+func (s reportedHalf) seen() bool { return s.host != nil }
+
+// metadata returns what its metadata say about replication, which is nothing if it has none, or a person wrote them.
 func (s reportedHalf) metadata() ft.Replication {
-	if r := s.guest.Pair.Replication; r != nil {
-		return *r
+	if m := s.guest.Pair; m != nil && m.Replication != nil {
+		return *m.Replication
 	}
 	return ft.Replication{}
+}
+
+// health returns what its QEMU has said, which may be nothing.
+func (s reportedHalf) health() ft.ReplicationHealth {
+	if s.guest.Health == nil {
+		return ft.ReplicationHealth{}
+	}
+	return *s.guest.Health
 }
 
 func (s reportedHalf) generation() int { return generationOf(&s.guest) }
@@ -50,54 +63,75 @@ func (s reportedHalf) started() bool {
 }
 
 // apart returns how long a replica has been disconnected from its guest, as far as its host knows.
-func (s reportedHalf) apart() time.Duration {
-	if s.guest.Health == nil {
-		return 0
-	}
-	return s.guest.Health.Apart
-}
+func (s reportedHalf) apart() time.Duration { return s.health().Apart }
 
 // inSyncWith reports whether a primary says that it writes to a replica on a host, which is in sync.
 func (s reportedHalf) inSyncWith(at ft.HostID) bool {
-	h := s.guest.Health
-	return s.stored() == ft.Protected && s.metadata().Peer.Host == at && h != nil && h.Mode == "primary"
+	return s.stored() == ft.Protected && s.metadata().Peer.Host == at && s.health().Mode == "primary"
 }
 
 // ofOneGuest reports whether a guest is half of a COLO or mirrored pair, whose halves are the same
 // guest.
 func ofOneGuest(g ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.OneGuest() }
 
-// halvesOf returns the halves of a COLO or mirrored pair, as reported by the hosts.
-func halvesOf(v *ft.View, pair string) (all []reportedHalf) {
-	for i := range v.Hosts {
-		for _, g := range v.Hosts[i].Guests {
-			if ofOneGuest(g) && g.Pair.Name == pair {
-				all = append(all, reportedHalf{&v.Hosts[i], g})
+func (s reportedHalf) crashed() bool { return s.guest.Stopped == ft.StopCrashed }
+
+// weight says which of several domains of one guest counts: one that runs, and first of all on a host that is alive. A crash
+// tells the guest from its old definitions.
+func (s reportedHalf) weight() int {
+	if !s.seen() {
+		return -1
+	}
+	return 4*one(s.started()) + 2*one(s.alive()) + one(s.crashed() && !s.started())
+}
+
+// heavier returns the one of two domains that counts, and the first of equals.
+func heavier(a, b reportedHalf) reportedHalf {
+	if b.weight() > a.weight() {
+		return b
+	}
+	return a
+}
+
+// find returns the domain that a half names, if it is among some.
+func find(all []reportedHalf, h ft.Half) reportedHalf {
+	if i := slices.IndexFunc(all, func(s reportedHalf) bool { return s.host.Host == h.Host && s.guest.UUID == h.UUID }); i >= 0 {
+		return all[i]
+	}
+	return reportedHalf{}
+}
+
+// allDomains yields all domains of all hosts.
+func allDomains(v *ft.View) iter.Seq[reportedHalf] {
+	return func(yield func(reportedHalf) bool) {
+		for i := range v.Hosts {
+			for _, g := range v.Hosts[i].Guests {
+				if !yield(reportedHalf{&v.Hosts[i], g}) {
+					return
+				}
 			}
 		}
 	}
-	return all
 }
 
-// halves is halvesOf with an index, for use on many pairs: it goes through the guests only once.
-func (d *decision) halves(pair string) []reportedHalf {
+// marked returns the domains that have the metadata of a pair. A decision goes through the guests only once for all pairs.
+func (d *decision) marked(pair string) []reportedHalf {
 	if d.halvesOf == nil {
 		d.halvesOf = map[string][]reportedHalf{}
-		for i := range d.view.Hosts {
-			for _, g := range d.view.Hosts[i].Guests {
-				if ofOneGuest(g) {
-					d.halvesOf[g.Pair.Name] = append(d.halvesOf[g.Pair.Name], reportedHalf{&d.view.Hosts[i], g})
-				}
+		for s := range allDomains(d.view) {
+			if m := s.guest.Pair; m != nil {
+				d.halvesOf[m.Name] = append(d.halvesOf[m.Name], s)
 			}
 		}
 	}
 	return d.halvesOf[pair]
 }
 
-// evidence returns what is known about a pair in this Step.
-func (d *decision) evidence(pair string) *evidence {
-	return gather(d.now, d.state, d.view, pair, d.halves(pair))
+// halves returns those of them that are halves of a mirrored guest or a COLO pair.
+func (d *decision) halves(pair string) []reportedHalf {
+	all := d.marked(pair)
+	if allOneGuest(all) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(s reportedHalf) bool { return !ofOneGuest(s.guest) })
 }
-
-// judge is Judge for a mirrored guest or a COLO pair, with the data of this Step.
-func (d *decision) judge(pair string) Verdict { return d.evidence(pair).judge() }

@@ -19,131 +19,126 @@ import (
 const outlivedMax = 5 * time.Second
 
 // tolerance returns how long a half tolerates a silence of the other one.
-func (s reportedHalf) tolerance() ft.Tolerance {
-	if s.guest.Health == nil {
-		return ft.DefaultTolerance
-	}
-	return s.guest.Health.Tolerance
-}
+func (s reportedHalf) tolerance() ft.Tolerance { return s.health().Tolerance }
 
 // latched reports whether the half that would take over is a latched replica.
-func (j *evidence) latched() bool { return j.secondary != nil && j.secondary.metadata().Latched }
+func (a *Assessment) latched() bool { return a.secondary != nil && a.secondary.metadata().Latched }
 
 // off reports whether the primary's host was switched off, and not seen since.
-func (j *evidence) off() bool {
-	if hv := j.v.Host(j.primaryHost); hv != nil {
+func (a *Assessment) off() bool {
+	if hv := a.v.Host(a.primaryHost); hv != nil {
 		return hv.Off
 	}
-	return j.s.Ledger.Controls.Fence(j.primaryHost) != nil
+	return a.s.Ledger.Controls.Fence(a.primaryHost) != nil
 }
 
 // judgeLatched completes the verdict on a latched guest whose host does not answer membership, or this leader's probe, or
 // that is stranded.
-func (j *evidence) judgeLatched(p Verdict) Verdict {
+func (a *Assessment) judgeLatched(p Verdict) Verdict {
 	p.Alive, p.Lost = false, true
-	p.Unsafe = cmp.Or(j.notNow(), j.tooSoon())
-	switch why := j.notSilent(); {
-	case j.s.Ledger.Controls.Forgot(j.primaryHost), j.v.Host(j.primaryHost) == nil && !j.kernelAnswers():
+	p.Unsafe = cmp.Or(a.notNow(), a.tooSoon())
+	switch why := a.notSilent(); {
+	case a.s.Ledger.Controls.Forgot(a.primaryHost), a.v.Host(a.primaryHost) == nil && !a.kernelAnswers():
 		p.Insist = why // its address may be unknown, or another machine's by now
 	default:
 		p.Unsafe = cmp.Or(p.Unsafe, why)
 	}
-	if j.requiresWatchdog() {
-		p.Look = j.uncertain()
+	if a.requiresWatchdog() {
+		p.Look = a.uncertain()
 		p.Confirm = p.Look != ""
 	}
-	for _, why := range []string{p.Changes, j.bypassed(), j.onShared(), j.left()} {
+	for _, why := range []string{p.Changes, a.bypassed(), a.onShared(), a.left()} {
 		p.Insist = joined(p.Insist, why)
 	}
-	if wait := j.s.switchingOff(j.now, j.primaryHost); wait > 0 && (p.Confirm || j.onShared() != "") {
-		p.Wait, p.Insist = wait, beingSwitchedOff(j.primaryHost)
+	if wait := a.s.switchingOff(a.now, a.primaryHost); wait > 0 && (p.Confirm || a.onShared() != "") {
+		p.Wait, p.Insist = wait, beingSwitchedOff(a.primaryHost)
 	}
 	return p
 }
 
 // tooSoon returns why the guest has not been missed for long enough, or "".
-func (j *evidence) tooSoon() string {
-	sec, hv := j.secondary, j.v.Host(j.primaryHost)
-	stopped, grace, least := !sec.guest.State.Active(), j.s.Settings.Failover.promoteAfter(), sec.tolerance().Verdict()
+func (a *Assessment) tooSoon() string {
+	sec, hv := a.secondary, a.v.Host(a.primaryHost)
+	stopped, grace, least := !sec.guest.State.Active(), a.s.Settings.Failover.promoteAfter(), sec.tolerance().Verdict()
 	switch {
-	case j.off():
-	case j.primaryHost == "":
+	case a.off():
+	case a.primaryHost == "":
 		return "it is not known on which host its primary runs"
 	case (stopped || onSharedStorage(&sec.guest)) && hv != nil && hv.State != ft.StateDead:
-		return fmt.Sprintf("%s does not answer, but is not dead yet", j.primaryHost)
-	case stopped && j.silence() < grace: // after a power cut of all hosts, some boot later than others
-		return fmt.Sprintf("the process of its replica on %s has ended, and %s may be booting: it has failover.promote_after (%v) to come back", sec.host.Host, j.primaryHost, grace)
+		return fmt.Sprintf("%s does not answer, but is not dead yet", a.primaryHost)
+	case stopped && a.silence() < grace: // after a power cut of all hosts, some boot later than others
+		return fmt.Sprintf("the process of its replica on %s has ended, and %s may be booting: it has failover.promote_after (%v) to come back", sec.host.Host, a.primaryHost, grace)
 	case !stopped && sec.apart() < least:
 		return fmt.Sprintf("its replica on %s has heard from it less than %v ago", sec.host.Host, least)
-	case j.now.Sub(j.lastReport()) < least:
-		return fmt.Sprintf("%s has reported less than %v ago", j.primaryHost, least)
+	case a.now.Sub(a.lastReport()) < least:
+		return fmt.Sprintf("%s has reported less than %v ago", a.primaryHost, least)
 	}
 	return ""
 }
 
 // notSilent returns why the kernel of the guest's host may still run, or "".
-func (j *evidence) notSilent() string {
+func (a *Assessment) notSilent() string {
 	const answers = "the kernel of %[1]s still answers %[2]s, so the guest may only be slow: repair %[1]s, or switch it off (ftctl fence %[1]s)"
-	switch sec := j.secondary; {
-	case j.off(), j.stranded():
-	case j.kernelAnswers():
-		return fmt.Sprintf(answers, j.primaryHost, "the leader")
-	case !j.kernelSilent():
-		return fmt.Sprintf("the leader has not found out whether the kernel of %s answers", j.primaryHost)
+	switch sec := a.secondary; {
+	case a.off(), a.stranded():
+	case a.kernelAnswers():
+		return fmt.Sprintf(answers, a.primaryHost, "the leader")
+	case !a.kernelSilent():
+		return fmt.Sprintf("the leader has not found out whether the kernel of %s answers", a.primaryHost)
 	case sec.guest.State.Active() && !sec.guest.Health.PeerSilent:
-		return fmt.Sprintf(answers, j.primaryHost, sec.host.Host)
+		return fmt.Sprintf(answers, a.primaryHost, sec.host.Host)
 	}
 	return ""
 }
 
 // requiresWatchdog reports whether the guest may start elsewhere by itself only after a watchdog or a fence device has stopped its host.
-func (j *evidence) requiresWatchdog() bool {
-	return j.s.Settings.Failover.RequireWatchdog || j.secondary.metadata().RequireWatchdog
+func (a *Assessment) requiresWatchdog() bool {
+	return a.s.Settings.Failover.RequireWatchdog || a.secondary.metadata().RequireWatchdog
 }
 
 // quiet returns how long after the last beat the target of a failover must wait, beside what it has promised; 0: as long as usual. That is
 // for the watchdog of the guest's host, and for a promise that the target no longer knows, because it has a released agent again.
 func (d *decision) quiet(f ft.Failover) (wait time.Duration) {
-	j := d.evidence(f.Pair)
-	j.primaryHost = f.From
-	if f.Kind() != ft.FailoverAfterLoss || !j.latched() || j.off() {
+	a := *d.assess(f.Pair)
+	a.primaryHost = f.From
+	if f.Kind() != ft.FailoverAfterLoss || !a.latched() || a.off() {
 		return 0
 	}
-	if j.requiresWatchdog() {
+	if a.requiresWatchdog() {
 		wait = d.state.Settings.Failover.Quiet
 	}
-	if j.primary == nil || j.primary.tolerance().Extra() <= j.secondary.tolerance().Extra() {
+	if a.primary == nil || a.primary.tolerance().Extra() <= a.secondary.tolerance().Extra() {
 		return wait
 	}
-	return max(wait, ft.DefaultTolerance.TakeOver()) + j.primary.tolerance().Extra() - j.secondary.tolerance().Extra()
+	return max(wait, ft.DefaultTolerance.TakeOver()) + a.primary.tolerance().Extra() - a.secondary.tolerance().Extra()
 }
 
 // bypassed returns why the guest may have been restarted without its replica, or "". A new process has no latch, and only its host's
 // agent would have told the ledger.
-func (j *evidence) bypassed() string {
-	sec := j.secondary
+func (a *Assessment) bypassed() string {
+	sec := a.secondary
 	switch {
 	case sec.metadata().Copied() == 0:
 		return ""
-	case j.record.Count == 0 && !sec.guest.State.Active():
+	case a.record.Count == 0 && !sec.guest.State.Active():
 		return noRecord(sec.host.Host)
-	case j.outlived():
+	case a.outlived():
 		return fmt.Sprintf("%s was up for a while without its agent, and its replica on %s heard nothing: if the guest was restarted then, what it has written since would be lost",
-			j.primaryHost, sec.host.Host)
-	case j.record.Guest.Unwatched:
+			a.primaryHost, sec.host.Host)
+	case a.record.Guest.Unwatched:
 		return fmt.Sprintf("since its replica on %s last heard from it, %s was up without its agent, or the ledger was recovered: what the guest may have written alone would be lost",
-			sec.host.Host, j.primaryHost)
+			sec.host.Host, a.primaryHost)
 	}
 	return ""
 }
 
 // outlived reports whether the guest's host was up for more than outlivedMax after the last sign that the guest had no new process:
 // a beat, or a report. Of the time before it led, this leader knows only what the replica's host and the ledger say.
-func (j *evidence) outlived() bool {
-	sec, watched, up := j.secondary, j.lastReport(), j.s.Probes[j.primaryHost].answered
+func (a *Assessment) outlived() bool {
+	sec, watched, up := a.secondary, a.lastReport(), a.s.Probes[a.primaryHost].answered
 	var beat time.Time
 	if sec.guest.State.Active() {
-		h, missed := sec.guest.Health, j.now.Add(-sec.host.Age-sec.apart())
+		h, missed := sec.guest.Health, a.now.Add(-sec.host.Age-sec.apart())
 		if !h.NoBeatSeen {
 			beat = missed
 		}
@@ -152,38 +147,34 @@ func (j *evidence) outlived() bool {
 		}
 	}
 	if beat.IsZero() && watched.IsZero() {
-		watched = j.s.Leads
+		watched = a.s.Leads
 	}
-	if watched.After(beat) && j.reportedAlone() {
+	if watched.After(beat) && a.reportedAlone() {
 		return true
 	}
-	return up.Sub(later(beat, watched)) > outlivedMax && !j.stranded() // then its agent has watched
+	return up.Sub(later(beat, watched)) > outlivedMax && !a.stranded() // then its agent has watched
 }
 
 // reportedAlone reports whether the guest ran without a replica when its host last reported.
-func (j *evidence) reportedAlone() bool {
-	if !j.primaryActive() {
-		return false
-	}
-	h := j.primary.guest.Health
-	return h != nil && h.Mode == "none"
+func (a *Assessment) reportedAlone() bool {
+	return a.primaryActive() && a.primary.health().Mode == "none"
 }
 
 // noteUnwatched records in the ledger that a guest's host has outlived its beats, because neither this leader nor the replica's host
 // remembers that after a restart. A beat shows that the guest still has its latch.
-func (d *decision) noteUnwatched(j *evidence) {
-	if !j.latched() || j.record.UUID != j.secondary.guest.UUID {
+func (d *decision) noteUnwatched(a *Assessment) {
+	if !a.latched() || a.record.UUID != a.secondary.guest.UUID {
 		return
 	}
-	sec, note := j.secondary, j.record.Guest
+	sec, note := a.secondary, a.record.Guest
 	switch {
 	case sec.getsBeats():
 		note.Unwatched = false
-	case j.lost() && !j.holds() && j.outlived():
+	case a.lost() && !a.holds() && a.outlived():
 		note.Unwatched = true
 	}
-	if note.Unwatched != j.record.Guest.Unwatched {
-		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: j.pair, UUID: j.record.UUID, Note: note}}})
+	if note.Unwatched != a.record.Guest.Unwatched {
+		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: a.pair, UUID: a.record.UUID, Note: note}}})
 	}
 }
 
@@ -222,11 +213,9 @@ func (s reportedHalf) getsBeats() bool {
 
 // BeatsFrom returns a guest on a host whose replica still gets its beats, or "". Such a host is up, whatever membership says.
 func BeatsFrom(v *ft.View, h ft.HostID) (pair string) {
-	for i := range v.Hosts {
-		for _, g := range v.Hosts[i].Guests {
-			if s := (reportedHalf{&v.Hosts[i], g}); ofOneGuest(g) && s.getsBeats() && s.metadata().Peer.Host == h {
-				return g.Pair.Name
-			}
+	for s := range allDomains(v) {
+		if ofOneGuest(s.guest) && s.getsBeats() && s.metadata().Peer.Host == h {
+			return s.guest.Pair.Name
 		}
 	}
 	return ""

@@ -14,51 +14,50 @@ import (
 // The ledger refuses a failover to an outdated generation, and voters with older agents must decide alike. So the failover has a
 // new generation, which outdates everything else that is left of the guest.
 func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.OutdatedReplica, ft.Failover) {
-	halves := halvesOf(v, pair)
-	j := gather(now, s, v, pair, halves)
-	if j.secondary != nil && j.secondary.host.State != ft.StateDead {
+	a := *(&decision{now: now, state: s, view: v}).assess(pair) // a copy, which gets another target
+	if a.secondary != nil && a.secondary.host.State != ft.StateDead {
 		return nil, ft.Failover{}
 	}
-	if j.secondary = j.newestOutdated(halves); j.secondary == nil {
+	if a.secondary = a.newestOutdated(); a.secondary == nil {
 		return nil, ft.Failover{}
 	}
-	f := j.failover()
-	f.Outdated, f.Generation = f.Generation, max(j.record.Generation, j.record.Served, j.record.Guest.Generation)
-	for _, h := range halves {
+	f := a.failover()
+	f.Outdated, f.Generation = f.Generation, max(a.record.Generation, a.record.Served, a.record.Guest.Generation)
+	for _, h := range a.halves {
 		f.Generation = max(f.Generation, h.generation())
 	}
 	f.Generation += ft.UnseenGenerations // hosts that are not heard may have made more
-	is := &ft.OutdatedReplica{Host: f.To, Since: j.lacksSince(j.record.OutdatedAt(f.Outdated))}
-	is.Loses = j.loses(is.Since)
-	is.Unsafe = cmp.Or(j.serving(), j.notNow())
-	if is.Unsafe == "" && j.lost() {
-		is.Unsafe, is.Insist, _ = j.tooEarly()
+	is := &ft.OutdatedReplica{Host: f.To, Since: a.lacksSince(a.record.OutdatedAt(f.Outdated))}
+	is.Loses = a.loses(is.Since)
+	is.Unsafe = cmp.Or(a.serving(), a.notNow())
+	if is.Unsafe == "" && a.lost() {
+		is.Unsafe, is.Insist, _ = a.tooEarly()
 	}
-	is.Passes = is.Unsafe != "" && j.passes()
-	is.Insist = cmp.Or(j.mayRunStandalone(), is.Insist)
+	is.Passes = is.Unsafe != "" && a.passes()
+	is.Insist = cmp.Or(a.mayRunStandalone(), is.Insist)
 	return is, f
 }
 
 // newestOutdated returns the outdated replica that lacks the fewest writes, or nil.
-func (j *evidence) newestOutdated(halves []reportedHalf) (best *reportedHalf) {
-	for i, s := range halves {
-		if !j.isLastResort(s) {
+func (a *Assessment) newestOutdated() (best *reportedHalf) {
+	for i, s := range a.halves {
+		if !a.isLastResort(s) {
 			continue
 		}
 		if best == nil || cmp.Or(cmp.Compare(s.generation(), best.generation()), cmp.Compare(one(s.ready()), one(best.ready()))) > 0 {
-			best = &halves[i]
+			best = &a.halves[i]
 		}
 	}
 	return best
 }
 
 // isLastResort reports whether an operator could start the guest from the disks of a half.
-func (j *evidence) isLastResort(s reportedHalf) bool {
-	state := s.state(j.record)
+func (a *Assessment) isLastResort(s reportedHalf) bool {
+	state := s.state(a.record)
 	switch {
 	case !s.has(ft.DiskReplica) || !state.WasInSync() || s.generation() == 0:
 		return false
-	case !hasTold(s.host) || s.host.Host == j.primaryHost || j.ofAnotherGuest(s):
+	case !hasTold(s.host) || s.host.Host == a.primaryHost || a.ofAnotherGuest(s):
 		return false
 	}
 	// A process in which the guest itself may have run must be destroyed first.
@@ -67,14 +66,14 @@ func (j *evidence) isLastResort(s reportedHalf) bool {
 
 // lacksSince returns the earliest time from which the replica is known to lack all writes, given when the ledger outdated it; zero: not
 // known. After ftctl standalone the ledger hears of that only when there is a leader again, and the two hosts know better.
-func (j *evidence) lacksSince(outdated time.Time) time.Time {
+func (a *Assessment) lacksSince(outdated time.Time) time.Time {
 	earlier := func(s *reportedHalf, ago time.Duration) {
-		if at := j.now.Add(-s.host.Age - ago).Truncate(time.Second); ago > 0 && at.Before(outdated.Add(-standaloneSlack)) {
+		if at := a.now.Add(-s.host.Age - ago).Truncate(time.Second); ago > 0 && at.Before(outdated.Add(-standaloneSlack)) {
 			outdated = at
 		}
 	}
-	earlier(j.secondary, j.secondary.apart())
-	if p := j.primary; p != nil && p.guest.Health != nil && p.guest.Health.Protection == ft.ProtectionUnprotected {
+	earlier(a.secondary, a.secondary.apart())
+	if p := a.primary; p != nil && p.guest.Health != nil && p.guest.Health.Protection == ft.ProtectionUnprotected {
 		earlier(p, p.guest.Health.For)
 	}
 	return outdated
@@ -85,26 +84,26 @@ func (j *evidence) lacksSince(outdated time.Time) time.Time {
 const standaloneSlack = 10 * time.Second
 
 // loses says what is lost if the guest starts from an outdated replica.
-func (j *evidence) loses(since time.Time) string {
-	at := j.secondary.host.Host
+func (a *Assessment) loses(since time.Time) string {
+	at := a.secondary.host.Host
 	text := fmt.Sprintf("the replica on %s is outdated, and it is not known since when it lacks writes", at)
 	if !since.IsZero() {
-		text = fmt.Sprintf("the replica on %s is outdated: it lacks at least all writes since %s, %v ago", at, j.date(since), j.now.Sub(since).Abs().Round(time.Second))
+		text = fmt.Sprintf("the replica on %s is outdated: it lacks at least all writes since %s, %v ago", at, a.date(since), a.now.Sub(since).Abs().Round(time.Second))
 	}
-	if onSharedStorage(&j.secondary.guest) {
+	if onSharedStorage(&a.secondary.guest) {
 		text += "; it opens the guest's disks on shared storage where they were then"
 	}
-	if j.lost() {
-		text += fmt.Sprintf("; if %s comes back, the newer disks there are overwritten when it gets the next replica", j.primaryHost)
+	if a.lost() {
+		text += fmt.Sprintf("; if %s comes back, the newer disks there are overwritten when it gets the next replica", a.primaryHost)
 	}
 	return text
 }
 
 // mayRunStandalone returns why a guest without a current replica may still run on its lost host, or "". Neither its agent nor a
 // watchdog stops such a guest, nor a latched one whose replica was lost with it, so no waiting helps.
-func (j *evidence) mayRunStandalone() string {
-	if !j.lost() || j.off() || j.s.Ledger.Controls.Forgot(j.primaryHost) {
+func (a *Assessment) mayRunStandalone() string {
+	if !a.lost() || a.off() || a.s.Ledger.Controls.Forgot(a.primaryHost) {
 		return ""
 	}
-	return fmt.Sprintf("nobody knows that %s is off, and nothing pauses a guest that has no current replica: use ftctl fence %s, or check the machine's power", j.primaryHost, j.primaryHost)
+	return fmt.Sprintf("nobody knows that %s is off, and nothing pauses a guest that has no current replica: use ftctl fence %s, or check the machine's power", a.primaryHost, a.primaryHost)
 }

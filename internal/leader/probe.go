@@ -47,9 +47,9 @@ func later(a, b time.Time) time.Time {
 }
 
 // probe asks for a probe of a latched guest's host if its replica misses the beats. asked is when hosts were last probed.
-func (d *decision) probe(j *evidence, asked map[ft.HostID]time.Time) {
-	h := j.primaryHost
-	if _, done := d.state.Probing[h]; done || !j.wantsProbe() {
+func (d *decision) probe(a *Assessment, asked map[ft.HostID]time.Time) {
+	h := a.primaryHost
+	if _, done := d.state.Probing[h]; done || !a.wantsProbe() {
 		return
 	}
 	if d.state.Probing[h] = asked[h]; d.now.Sub(asked[h]) >= probeEvery {
@@ -59,23 +59,23 @@ func (d *decision) probe(j *evidence, asked map[ft.HostID]time.Time) {
 }
 
 // wantsProbe reports whether the host of a latched guest may be lost. A guest that is shut off sends no beats either.
-func (j *evidence) wantsProbe() bool {
-	if !j.latched() || j.primaryHost == "" || j.off() {
+func (a *Assessment) wantsProbe() bool {
+	if !a.latched() || a.primaryHost == "" || a.off() {
 		return false
 	}
-	sec, told := j.secondary, hasTold(j.v.Host(j.primaryHost))
+	sec, told := a.secondary, hasTold(a.v.Host(a.primaryHost))
 	if !sec.guest.State.Active() {
 		return !told
 	}
-	return sec.apart() > 0 && (sec.apart() < sec.probeEarly() || sec.guest.Health.PeerSilent || !told || j.holds())
+	return sec.apart() > 0 && (sec.apart() < sec.probeEarly() || sec.guest.Health.PeerSilent || !told || a.holds())
 }
 
 // missesHost reports whether a host that membership still takes for alive has not been heard since a probe without an answer. A plan
 // could give it the next replica of the guest that has just left it.
 func (d *decision) missesHost() bool {
 	for h := range d.state.Probes {
-		j := evidence{now: d.now, s: d.state, v: d.view, primaryHost: h}
-		if hasTold(d.view.Host(h)) && d.state.Probes[h].silent.After(j.lastHeard()) {
+		a := Assessment{now: d.now, s: &d.state, v: d.view, primaryHost: h}
+		if hasTold(d.view.Host(h)) && d.state.Probes[h].silent.After(a.lastHeard()) {
 			return true
 		}
 	}
@@ -83,26 +83,26 @@ func (d *decision) missesHost() bool {
 }
 
 // lastHeard returns when the primary's host last reported, or answered a probe; zero: never.
-func (j *evidence) lastHeard() time.Time {
-	return later(j.s.Probes[j.primaryHost].answered, j.lastReport())
+func (a *Assessment) lastHeard() time.Time {
+	return later(a.s.Probes[a.primaryHost].answered, a.lastReport())
 }
 
 // lastReport returns when this leader last heard the primary's agent; zero: never.
-func (j *evidence) lastReport() time.Time {
-	if hv := j.v.Host(j.primaryHost); hv != nil && hv.Stamp != (ft.Stamp{}) {
-		return j.now.Add(-hv.Age)
+func (a *Assessment) lastReport() time.Time {
+	if hv := a.v.Host(a.primaryHost); hv != nil && hv.Stamp != (ft.Stamp{}) {
+		return a.now.Add(-hv.Age)
 	}
 	return time.Time{}
 }
 
 // kernelSilent reports whether the newest that this leader knows of the primary's host is a recent probe without an answer.
-func (j *evidence) kernelSilent() bool {
-	p := j.s.Probes[j.primaryHost]
-	return p.silent.After(j.lastHeard()) && j.now.Sub(p.silent) <= probeCounts
+func (a *Assessment) kernelSilent() bool {
+	p := a.s.Probes[a.primaryHost]
+	return p.silent.After(a.lastHeard()) && a.now.Sub(p.silent) <= probeCounts
 }
 
 // kernelAnswers reports whether the newest probe of the primary's host was answered.
-func (j *evidence) kernelAnswers() bool {
-	p := j.s.Probes[j.primaryHost]
+func (a *Assessment) kernelAnswers() bool {
+	p := a.s.Probes[a.primaryHost]
 	return p.answered.After(p.silent)
 }

@@ -2,40 +2,64 @@ package leader
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
 )
 
-// RecoveryStatuses returns a function that says how the guest of a pair comes back if it is down. It tells people what Step and Judge
-// decide, and decides nothing.
-func RecoveryStatuses(now time.Time, s State, v *ft.View) func(pair string) ft.RecoveryStatus {
-	return (&decision{now: now, state: s, view: v}).comeback
+// findRecovery says how a guest that is down comes back.
+func (c *account) findRecovery() {
+	g := &c.g
+	ended := c.own.seen() && c.stateOf(g.Host) == ft.StateAlive && !c.a.record.Failing()
+	switch {
+	case g.Recovery != "":
+	case ended && c.x.Crashes.Remedy != ft.RemedyNone && !c.x.Crashes.NeedsOperator():
+		g.Recovery = ft.RecoveryAutomatic
+	case ended && (c.p.Mechanism.Has(ft.DiskReplica) || c.p.Secondary == nil):
+		g.Recovery, g.Help = ft.RecoveryRepair, virshStart(c.own)
+	case c.status.Leader != nil && !c.a.record.Failing() && c.p.Fate(c.hasSecondary()) == ft.FateManual:
+		g.Recovery = ft.RecoveryManual
+	case c.a.placed != nil:
+		g.RecoveryStatus = c.d.recovery(c.a)
+	case !c.hasSecondary(): // without a view there is no verdict
+		g.Recovery = ft.RecoveryNone
+	default:
+		g.Recovery = ft.RecoveryCheck
+	}
 }
 
-func (d *decision) comeback(pair string) ft.RecoveryStatus {
-	j := d.evidence(pair)
-	if j.record.Failing() {
-		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: "it is being started on " + string(j.record.Failover.To)}
+// hasSecondary reports whether the guest has one on a host that is not dead.
+func (c *account) hasSecondary() bool {
+	return c.g.Replica != "" && c.stateOf(c.g.Replica) != ft.StateDead
+}
+
+// recovery says how a failover brings back a guest that is down. It puts the verdict in other words, and decides nothing.
+func (d *decision) recovery(a *Assessment) ft.RecoveryStatus {
+	if w := a.record; w.Failing() {
+		if why := d.state.Trouble(w); why != "" {
+			return ft.RecoveryStatus{Recovery: ft.RecoveryBlocked, Detail: fmt.Sprintf("it does not start on %s yet: %s", w.Failover.To, why)}
+		}
+		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: "it is being started on " + string(w.Failover.To)}
 	}
-	var p Verdict
-	if is := ft.PairByName(d.view.Snapshot.Pairs, pair); is != nil && !is.Mechanism.OneGuest() {
-		p = judgeReplicated(d.now, d.state, d.view, is)
-	} else {
-		p = j.judge()
-	}
+	p := a.verdict()
 	if p.Failover.To != "" && stateOf(d.view, p.Failover.To) != ft.StateDead {
-		return d.failoverRecovery(j, p)
+		return d.failoverRecovery(a, p)
 	}
-	if old := j.newestOutdated(d.halves(pair)); old != nil {
+	if old := a.newestOutdated(); old != nil {
 		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, Detail: "that replica is on " + string(old.host.Host)}
 	}
 	return ft.RecoveryStatus{Recovery: ft.RecoveryNone, Detail: p.Unsafe}
 }
 
-// failoverRecovery is comeback for a pair with a half that could take over.
-func (d *decision) failoverRecovery(j *evidence, p Verdict) ft.RecoveryStatus {
-	mode, wait := d.state.Settings.Failover.Mode, j.waitLeft(p)
+// Trouble returns why the guest of a failover that is under way does not run yet; empty: nothing has failed.
+func (s State) Trouble(w ft.ServeRecord) string {
+	return cmp.Or(s.Attempt(w).Waits, s.Replies.LastError(w))
+}
+
+// failoverRecovery is recovery for a pair with a half that could take over.
+func (d *decision) failoverRecovery(a *Assessment, p Verdict) ft.RecoveryStatus {
+	mode, wait := d.state.Settings.Failover.Mode, a.waitLeft(p)
 	byItself := mode == FailoverAuto && !p.Confirm && d.paused() == ""
 	is := ft.RecoveryStatus{Recovery: ft.RecoveryConfirm, Detail: cmp.Or(p.Unsafe, p.Insist)}
 	switch {
@@ -59,20 +83,20 @@ func (d *decision) failoverRecovery(j *evidence, p Verdict) ft.RecoveryStatus {
 }
 
 // waitLeft returns how long a verdict will still be against a failover if nothing but time passes; 0 or less: time does not help.
-func (j *evidence) waitLeft(p Verdict) time.Duration {
-	if p.Unsafe == "" || j.secondary == nil || j.notNow() != "" {
+func (a *Assessment) waitLeft(p Verdict) time.Duration {
+	if p.Unsafe == "" || a.replicated() || a.notNow() != "" {
 		return p.Wait
 	}
-	hv := j.v.Host(j.primaryHost)
-	switch since, gone := j.s.Gone[j.pair]; {
-	case gone && j.shutOff() == "":
-		return goneFor - j.now.Sub(since)
-	case !j.lost() || j.off():
+	hv := a.v.Host(a.primaryHost)
+	switch since, gone := a.s.Gone[a.pair]; {
+	case gone && a.shutOff() == "":
+		return goneFor - a.now.Sub(since)
+	case !a.lost() || a.off():
 		return 0
-	case j.latched() && j.secondary.guest.State.Active():
-		return j.secondary.tolerance().Verdict() - j.secondary.apart()
-	case !j.latched() && hv != nil && hv.Left:
-		return goodbye - j.silence()
+	case a.latched() && a.secondary.guest.State.Active():
+		return a.secondary.tolerance().Verdict() - a.secondary.apart()
+	case !a.latched() && hv != nil && hv.Left:
+		return goodbye - a.silence()
 	}
-	return j.s.lostAfter(j.v, j.primaryHost) - j.silence()
+	return a.s.lostAfter(a.v, a.primaryHost) - a.silence()
 }

@@ -61,8 +61,8 @@ func lastPrimary(s State, p *ft.Pair) ft.HostID {
 // judgeReplicated is Judge for a replicated pair. Both halves are running guests, and nothing pauses a
 // primary that is not heard, so it must be known to be off. If that is not known, an operator can
 // confirm having checked.
-func judgeReplicated(now time.Time, s State, v *ft.View, p *ft.Pair) (is Verdict) {
-	record, from := s.Ledger.ServeRecord(p.Name), lastPrimary(s, p)
+func (a *Assessment) judgeReplicated() (is Verdict) {
+	s, v, p, record, from := *a.s, a.v, a.placed, a.record, a.primaryHost
 	at := v.Host(from)
 	is.Alive = p.Primary != nil && at != nil && at.State == ft.StateAlive
 	if p.Secondary == nil {
@@ -73,7 +73,7 @@ func judgeReplicated(now time.Time, s State, v *ft.View, p *ft.Pair) (is Verdict
 		Pair: p.Name, Domain: p.Secondary.Domain, UUID: p.Secondary.UUID, From: from, To: p.Secondary.Host,
 		Generation: record.Generation + 1, Count: record.Count, Replicated: true,
 	}
-	is.Unsafe = cmp.Or(standbyNotNow(s, v, p, record), stillServes(now, s, p, at))
+	is.Unsafe = cmp.Or(standbyNotNow(s, v, p, record), stillServes(a.now, s, p, at))
 	is.Insist = cmp.Or(failedBefore(record), notOff(s, from, at))
 	return is
 }

@@ -21,6 +21,7 @@ type Settings struct {
 	Reprotect      Reprotection
 	Start          StartSettings
 	Verify         Verify
+	Ignore         []string // the guests that need no protection
 }
 
 // Auto is the automatic mode ([auto] in ftagent.toml).

@@ -5,11 +5,11 @@ import "ftagent/internal/ft"
 // onShared returns why a guest with disks on shared storage must not be started elsewhere yet, or "". A
 // second guest would destroy these disks, so clocks are not enough: the host must be off. A watchdog does
 // not ensure that, since it does not reset a host that has paused its guests.
-func (j *evidence) onShared() string {
-	if !onSharedStorage(&j.secondary.guest) || !j.lost() {
+func (a *Assessment) onShared() string {
+	if !onSharedStorage(&a.secondary.guest) || !a.lost() {
 		return ""
 	}
-	return notOff(j.s, j.primaryHost, j.v.Host(j.primaryHost))
+	return notOff(*a.s, a.primaryHost, a.v.Host(a.primaryHost))
 }
 
 // onSharedStorage reports whether a half of a pair has disks that are not copied.

@@ -165,19 +165,19 @@ func (q *queue) yields(s starter, waited time.Duration) string {
 
 // stageOf returns how far a guest is, and how it starts if it is due.
 func (d *decision) stageOf(pair string) (stage, starter) {
-	j := d.evidence(pair)
-	w, note := j.record, j.record.Guest
+	a := d.assess(pair)
+	w, note := a.record, a.record.Guest
 	if f := w.Failover; w.Failing() && !f.Kind().Planned() && note.Settings.Mechanism.Has(ft.DiskReplica) {
 		return stageDue, starter{pair, f.To, f.By != ""}
 	}
-	if j.missing() {
+	if a.replicated() || a.missing() {
 		if note.Protected() && (note.Settings.Autostart || !note.Stopped.Wanted()) {
 			return stageExpected, starter{}
 		}
 		return stageOff, starter{}
 	}
-	g := &j.primary.guest
-	noted := note.Host == j.primaryHost && note.Stopped == ft.StopNone
+	g := &a.primary.guest
+	noted := note.Host == a.primaryHost && note.Stopped == ft.StopNone
 	switch {
 	case g.Due:
 		return stageDue, starter{pair: pair}
@@ -192,9 +192,9 @@ func (d *decision) stageOf(pair string) (stage, starter) {
 }
 
 // missing reports whether nothing recent is known of a guest from its own host, which may be lost.
-func (j *evidence) missing() bool {
-	if j.primary == nil || !tells(j.primary.host) || j.kernelSilent() {
+func (a *Assessment) missing() bool {
+	if a.primary == nil || !tells(a.primary.host) || a.kernelSilent() {
 		return true
 	}
-	return j.latched() && j.secondary.apart() > j.primary.host.Age && j.primaryActive() && j.primary.inSyncWith(j.secondary.host.Host)
+	return a.latched() && a.secondary.apart() > a.primary.host.Age && a.primaryActive() && a.primary.inSyncWith(a.secondary.host.Host)
 }

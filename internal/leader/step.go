@@ -188,7 +188,7 @@ type HalfRequest struct {
 	Request wire.SecondaryRef
 }
 
-// decision is the state of one call of Step.
+// decision is the state of one call of Step, or of a function that only asks what Step would find.
 type decision struct {
 	now      time.Time
 	run      *ft.Run // the running run, or nil
@@ -202,6 +202,7 @@ type decision struct {
 	groups   *fdmatrix.Groups
 	closed   map[int]ft.MovePhase
 	halvesOf map[string][]reportedHalf
+	assessed map[string]*Assessment
 	// unfinished are the pairs with a move that has not ended; see inRun.
 	unfinished map[string]bool
 	// unprotectedMS is how long the move being closed left its pair unprotected.

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -9,17 +10,23 @@ import (
 
 // stop returns why the guest did not run when its host was last heard, by this leader or an earlier one, and since when if that
 // is known.
-func (j *evidence) stop() (ft.Stop, time.Time) {
-	note := j.record.Guest
-	if note.Host != j.primaryHost {
-		note = ft.GuestNote{}
+func (a *Assessment) stop() (ft.Stop, time.Time) { return a.stopOf(a.own(), a.primaryHost) }
+
+// own returns the primary; the zero value if no host reports one.
+func (a *Assessment) own() reportedHalf { return *cmp.Or(a.primary, &reportedHalf{}) }
+
+// stopOf is stop for the guest's domain on a host, which may have lost its metadata, or not be reported.
+func (a *Assessment) stopOf(own reportedHalf, at ft.HostID) (ft.Stop, time.Time) {
+	note := a.record.Guest
+	if note.Host != at {
+		note = ft.GuestNote{Host: note.Host} // it has run since
 	}
-	if j.primary == nil {
+	if !own.seen() {
 		return note.Stopped, note.Since
 	}
-	stop := note.StopOf(j.primary.guest)
-	if !j.fromDisks() { // an older agent does not say whether the primary has crashed, after which its secondary must take over
-		stop = j.primary.guest.Stopped
+	stop := note.StopOf(own.guest)
+	if a.secondary != nil && !a.fromDisks() && !own.guest.StopUnknown {
+		stop = own.guest.Stopped // a secondary that runs must take over, unless the host says that the end was wanted
 	}
 	if stop != note.Stopped {
 		return stop, time.Time{}
@@ -28,17 +35,17 @@ func (j *evidence) stop() (ft.Stop, time.Time) {
 }
 
 // stopped returns what a failover would change for a guest that was stopped on purpose, or "". Only an operator may do that.
-func (j *evidence) stopped() string {
-	stop, since := j.stop()
-	if !stop.Wanted() || j.deleted() {
+func (a *Assessment) stopped() string {
+	stop, since := a.stop()
+	if !stop.Wanted() || a.deleted() {
 		return ""
 	}
-	text := fmt.Sprintf("the guest was %s on %s", stop, j.primaryHost)
+	text := fmt.Sprintf("the guest was %s on %s", stop, a.primaryHost)
 	if !since.IsZero() {
-		text += " at " + j.date(since)
+		text += " at " + a.date(since)
 	}
 	switch {
-	case !j.fromDisks():
+	case !a.fromDisks():
 		return text + ", and a failover makes it run"
 	case stop == ft.StopShutOff, stop == ft.StopDestroyed, stop == ft.StopFoundOff:
 		return text + ", and a failover starts it"
@@ -47,6 +54,6 @@ func (j *evidence) stopped() string {
 }
 
 // date formats a time of the ledger in the leader's time zone.
-func (j *evidence) date(at time.Time) string {
-	return at.In(j.now.Location()).Format("15:04:05 (2 Jan)")
+func (a *Assessment) date(at time.Time) string {
+	return at.In(a.now.Location()).Format("15:04:05 (2 Jan)")
 }

@@ -162,8 +162,8 @@ func (d *decision) atStake(which func(ft.HostID) bool) []lostHost {
 		return nil
 	}
 	for _, c := range d.view.Protected {
-		j := d.evidence(c.Pair)
-		if h := of(j.primaryHost); h != nil && j.secondary != nil && !j.bound() && cmp.Or(j.notNow(), j.behind(), j.stopped()) == "" {
+		a := d.assess(c.Pair)
+		if h := of(a.primaryHost); h != nil && a.secondary != nil && !a.bound() && cmp.Or(a.notNow(), a.behind(), a.stopped()) == "" {
 			h.guests = append(h.guests, c.Pair)
 		}
 	}

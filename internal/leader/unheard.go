@@ -64,18 +64,18 @@ func (in Inputs) unasked(hosts []ft.HostView, reports map[ft.HostID]Received) st
 // stranded reports whether a latched guest waits for ever on a host that is up: its agent says so by gossip, and has reached neither the
 // replica's host nor this leader for long. A host that is only busy says nothing. Any request that gets through spares the guest a
 // reboot, so this waits for many attempts, and a new leader for some of its own.
-func (j *evidence) stranded() bool {
-	hv, sec := j.v.Host(j.primaryHost), j.secondary
-	if hv == nil || !hv.Held || hv.State != ft.StateAlive || j.v.Unasked != "" {
+func (a *Assessment) stranded() bool {
+	hv, sec := a.v.Host(a.primaryHost), a.secondary
+	if hv == nil || !hv.Held || hv.State != ft.StateAlive || a.v.Unasked != "" {
 		return false
 	}
 	after := sec.probeEarly() - time.Second // the replica's host still reports often
-	return sec.apart() >= after && j.now.Sub(j.lastReport()) >= after && j.silence() >= sec.tolerance().TakeOver()
+	return sec.apart() >= after && a.now.Sub(a.lastReport()) >= after && a.silence() >= sec.tolerance().TakeOver()
 }
 
 // holds reports whether the agent of the primary's host has lately said that it waits for a leader.
-func (j *evidence) holds() bool {
-	hv := j.v.Host(j.primaryHost)
+func (a *Assessment) holds() bool {
+	hv := a.v.Host(a.primaryHost)
 	return hv != nil && hv.Held && hv.State != ft.StateDead
 }
 

@@ -54,54 +54,55 @@ type Verdict struct {
 // report or from when it began to lead, whichever is later. So the leader starts counting later, and
 // counts for longer.
 func Judge(now time.Time, s State, v *ft.View, pair string) Verdict {
-	if p := ft.PairByName(v.Snapshot.Pairs, pair); p != nil && !p.Mechanism.OneGuest() {
-		is := judgeReplicated(now, s, v, p)
-		hv := v.Host(is.Failover.From)
-		is.Passes = is.Unsafe != "" && is.Failover.To != "" && hv != nil && hv.State == ft.StateSuspect
-		return is
-	}
-	j := gather(now, s, v, pair, halvesOf(v, pair))
-	is := j.judge()
-	is.Passes = is.Unsafe != "" && j.passes()
+	a := (&decision{now: now, state: s, view: v}).assess(pair)
+	is := a.verdict()
+	is.Passes = is.Unsafe != "" && a.passes()
 	return is
 }
 
 // passes reports whether only time is missing for a failover: the primary's host has fallen silent, and nothing else is in the way.
-func (j *evidence) passes() bool {
-	hv := j.v.Host(j.primaryHost)
-	silent := hv != nil && hv.State != ft.StateAlive || j.kernelSilent()
-	return silent && !j.kernelAnswers() && j.secondary != nil && j.hindrance() == ""
+func (a *Assessment) passes() bool {
+	hv := a.v.Host(a.primaryHost)
+	if a.replicated() {
+		return a.secondary != nil && hv != nil && hv.State == ft.StateSuspect
+	}
+	silent := hv != nil && hv.State != ft.StateAlive || a.kernelSilent()
+	return silent && !a.kernelAnswers() && a.secondary != nil && a.hindrance() == ""
 }
 
-func (j *evidence) judge() (p Verdict) {
-	p.Alive = j.primaryActive() && j.primary.alive()
-	if j.secondary == nil {
-		p.Failover.From, p.Unsafe = j.primaryHost, j.noTarget()
+// verdict says whether the guest can be failed over now.
+func (a *Assessment) verdict() (p Verdict) {
+	if a.replicated() {
+		return a.judgeReplicated()
+	}
+	p.Alive = a.primaryActive() && a.primary.alive()
+	if a.secondary == nil {
+		p.Failover.From, p.Unsafe = a.primaryHost, a.noTarget()
 		return p
 	}
-	p.Failover, p.Changes = j.failover(), joined(j.stopped(), j.otherDisks())
-	if j.latched() && (j.lost() || j.kernelSilent() || j.stranded()) {
-		return j.judgeLatched(p)
+	p.Failover, p.Changes = a.failover(), joined(a.stopped(), a.otherDisks())
+	if a.latched() && (a.lost() || a.kernelSilent() || a.stranded()) {
+		return a.judgeLatched(p)
 	}
-	p.Unsafe, p.Stays = cmp.Or(j.notNow(), j.serving()), j.stays()
-	byClock := !j.bound() && j.lost() // only the time that has passed says that the primary is paused
+	p.Unsafe, p.Stays = cmp.Or(a.notNow(), a.serving()), a.stays()
+	byClock := !a.bound() && a.lost() // only the time that has passed says that the primary is paused
 	if p.Unsafe == "" && byClock {
-		p.Unsafe, p.Insist, p.Wait = j.tooEarly()
+		p.Unsafe, p.Insist, p.Wait = a.tooEarly()
 	}
-	if p.Deleted = j.deleted(); p.Deleted {
-		p.Insist, p.Look = "it "+j.deletedText(), j.v.Snapshot.Called(j.pair)+" "+j.deletedText()
+	if p.Deleted = a.deleted(); p.Deleted {
+		p.Insist, p.Look = "it "+a.deletedText(), a.v.Snapshot.Called(a.pair)+" "+a.deletedText()
 	}
-	if wait := j.s.switchingOff(j.now, j.primaryHost); p.Unsafe == "" && p.Insist == "" && !j.bound() && wait > 0 {
-		p.Wait, p.Insist = wait, beingSwitchedOff(j.primaryHost)
+	if wait := a.s.switchingOff(a.now, a.primaryHost); p.Unsafe == "" && p.Insist == "" && !a.bound() && wait > 0 {
+		p.Wait, p.Insist = wait, beingSwitchedOff(a.primaryHost)
 	}
 	if byClock {
-		p.Look = j.uncertain()
-		p.Confirm = p.Look != "" && j.fromDisks()
+		p.Look = a.uncertain()
+		p.Confirm = p.Look != "" && a.fromDisks()
 	}
-	if p.Insist == "" && !j.bound() {
-		p.Insist = joined(j.behind(), j.onShared())
+	if p.Insist == "" && !a.bound() {
+		p.Insist = joined(a.behind(), a.onShared())
 	}
-	p.Insist = joined(joined(p.Changes, p.Insist), j.unknown())
+	p.Insist = joined(joined(p.Changes, p.Insist), a.unknown())
 	return p
 }
 
@@ -110,46 +111,48 @@ func beingSwitchedOff(h ft.HostID) string {
 }
 
 // noTarget says why no half can take over.
-func (j *evidence) noTarget() string {
-	if j.record.Diskless {
-		return "its own disk has failed, and it has no current replica: " + j.whyNone()
+func (a *Assessment) noTarget() string {
+	if a.record.Diskless {
+		return "its own disk has failed, and it has no current replica: " + a.whyNone()
 	}
-	if h := j.primary; h != nil && !j.primaryActive() && h.has(ft.DiskReplica) && h.alive() {
-		return shutOffOn(j.primaryHost)
+	if h := a.primary; h != nil && !a.primaryActive() && h.has(ft.DiskReplica) && h.alive() {
+		return shutOffOn(a.primaryHost)
 	}
-	if pair := ft.PairByName(j.v.Snapshot.Pairs, j.pair); pair != nil && pair.Mechanism.Has(ft.DiskReplica) {
-		return "it has no current replica: " + j.whyNone()
+	if a.placed != nil && a.placed.Mechanism.Has(ft.DiskReplica) {
+		return "it has no current replica: " + a.whyNone()
 	}
-	return "it has no secondary that is in sync: " + j.whyNone()
+	return "it has no secondary that is in sync: " + a.whyNone()
 }
 
-func (j *evidence) whyNone() string {
-	for _, o := range j.secondaries {
+func (a *Assessment) whyNone() string {
+	for _, o := range a.Replicas {
 		switch {
 		case o.stored().Outdated():
 			return fmt.Sprintf("that on %s is outdated", o.host.Host)
-		case j.record.Outdated(o.generation()):
+		case a.record.Outdated(o.generation()):
 			return fmt.Sprintf("that on %s is outdated, because the primary continued standalone", o.host.Host)
-		case j.leftOver(o):
-			return fmt.Sprintf("that on %s is left from before the guest ran on %s", o.host.Host, j.record.Host)
+		case a.leftOver(o.reportedHalf):
+			return fmt.Sprintf("that on %s is left from before the guest ran on %s", o.host.Host, a.record.Host)
 		case o.guest.State == ft.GuestIncoming:
 			return fmt.Sprintf("that on %s still waits for it", o.host.Host)
 		case o.has(ft.DiskReplica) && o.stored() == ft.ReplicaSyncing:
 			return fmt.Sprintf("that on %s is not complete", o.host.Host)
 		case !o.guest.State.Active():
 			return fmt.Sprintf("that on %s has stopped since then, and may lack writes", o.host.Host)
+		case o.State == ft.ReplicaUnconfirmed:
+			return fmt.Sprintf("%s does not confirm that the one there gets the guest's writes", o.host.Host)
 		}
 	}
 	return "none is seen"
 }
 
 // deletedText says what is left of a guest that was deleted.
-func (j *evidence) deletedText() string {
-	sec, until := j.secondary, "the replica's process ended"
+func (a *Assessment) deletedText() string {
+	sec, until := a.secondary, "the replica's process ended"
 	if sec.guest.State.Active() {
 		until = fmt.Sprintf("%v ago", sec.apart().Round(time.Second))
 	}
-	return fmt.Sprintf("was deleted on %s; its replica on %s has everything that it wrote until %s", j.primaryHost, sec.host.Host, until)
+	return fmt.Sprintf("was deleted on %s; its replica on %s has everything that it wrote until %s", a.primaryHost, sec.host.Host, until)
 }
 
 // joined lists two reasons, either of which may be empty.
@@ -161,80 +164,80 @@ func joined(a, b string) string {
 }
 
 // failover returns the failover to the secondary.
-func (j *evidence) failover() ft.Failover {
-	sec := j.secondary
+func (a *Assessment) failover() ft.Failover {
+	sec := a.secondary
 	return ft.Failover{
-		Pair: j.pair, Domain: sec.guest.Name, UUID: sec.guest.UUID, From: j.primaryHost, To: sec.host.Host,
-		Generation: sec.generation(), Count: j.record.Count, Shared: onSharedStorage(&sec.guest),
-		Copied: j.fromDisks() && sec.metadata().Copied() > 0, Without: j.without(),
+		Pair: a.pair, Domain: sec.guest.Name, UUID: sec.guest.UUID, From: a.primaryHost, To: sec.host.Host,
+		Generation: sec.generation(), Count: a.record.Count, Shared: onSharedStorage(&sec.guest),
+		Copied: a.fromDisks() && sec.metadata().Copied() > 0, Without: a.without(),
 	}
 }
 
 // left returns why the guest may still run, or was meant to stop, although its host is lost. An agent that was stopped lets its
 // guests run. But a host also stops its agent when it is shut down, and may never come back: a person can look.
-func (j *evidence) left() string {
-	if hv := j.v.Host(j.primaryHost); hv != nil && hv.Left && !hv.Off {
-		return fmt.Sprintf("the agent of %s was stopped before it was lost: the host may have been shut down, or the guest still runs there", j.primaryHost)
+func (a *Assessment) left() string {
+	if hv := a.v.Host(a.primaryHost); hv != nil && hv.Left && !hv.Off {
+		return fmt.Sprintf("the agent of %s was stopped before it was lost: the host may have been shut down, or the guest still runs there", a.primaryHost)
 	}
 	return ""
 }
 
 // unknown is left, also for a host that membership does not know. It forgets one whose agent was stopped after a day.
-func (j *evidence) unknown() string {
-	if why := j.left(); why != "" {
+func (a *Assessment) unknown() string {
+	if why := a.left(); why != "" {
 		return why
 	}
-	known := &j.s.Ledger.Controls
-	if j.primaryHost == "" || j.v.Host(j.primaryHost) != nil || known.Forgot(j.primaryHost) || known.Fence(j.primaryHost) != nil {
+	known := &a.s.Ledger.Controls
+	if a.primaryHost == "" || a.v.Host(a.primaryHost) != nil || known.Forgot(a.primaryHost) || known.Fence(a.primaryHost) != nil {
 		return ""
 	}
-	return fmt.Sprintf("%s has not been heard for a day, or since the other agents started: its agent may only have been stopped, and the guest may still run there", j.primaryHost)
+	return fmt.Sprintf("%s has not been heard for a day, or since the other agents started: its agent may only have been stopped, and the guest may still run there", a.primaryHost)
 }
 
 // behind returns why the secondary may lack some of the guest's data, or "". A replica that is being
 // replaced is still written until nobody can start it any more. But if the connection broke before the
 // primary was lost, the primary may have continued standalone, with a dead agent.
-func (j *evidence) behind() string {
-	if !j.fromDisks() {
-		return j.newer()
+func (a *Assessment) behind() string {
+	if !a.fromDisks() {
+		return a.newer()
 	}
-	if j.latched() && j.lost() || j.crashed() {
-		return j.bypassed()
+	if a.latched() && a.lost() || a.crashed() {
+		return a.bypassed()
 	}
-	if !j.secondary.guest.State.Active() {
-		return j.unwatched()
+	if !a.secondary.guest.State.Active() {
+		return a.unwatched()
 	}
-	if stop, _ := j.stop(); stop.Wanted() && stop != ft.StopPaused && stop != ft.StopSuspended {
+	if stop, _ := a.stop(); stop.Wanted() && stop != ft.StopPaused && stop != ft.StopSuspended {
 		return "" // the connection ended with the guest
 	}
-	apart := j.secondary.apart()
-	silence, heard := j.knownSilence()
-	if j.secondary.metadata().Copied() == 0 || apart <= silence+j.s.Settings.Failover.fenceAfter() {
+	apart := a.secondary.apart()
+	silence, heard := a.knownSilence()
+	if a.secondary.metadata().Copied() == 0 || apart <= silence+a.s.Settings.Failover.fenceAfter() {
 		return ""
 	}
-	last := "it is not known when " + string(j.primaryHost) + " was last heard"
+	last := "it is not known when " + string(a.primaryHost) + " was last heard"
 	if heard {
-		last = fmt.Sprintf("%s was last heard %v ago", j.primaryHost, silence.Round(time.Second))
+		last = fmt.Sprintf("%s was last heard %v ago", a.primaryHost, silence.Round(time.Second))
 	}
 	return fmt.Sprintf("the replica on %s was disconnected %v ago, and %s: everything written in between would be lost",
-		j.secondary.host.Host, apart.Round(time.Second), last)
+		a.secondary.host.Host, apart.Round(time.Second), last)
 }
 
 // unwatched returns why a replica whose process has ended may lack writes, or "". A guest whose agent is dead continues without
 // its replica after a while, and does not tell the ledger. Only a watchdog prevents that.
-func (j *evidence) unwatched() string {
-	sec, hv := j.secondary, j.v.Host(j.primaryHost)
+func (a *Assessment) unwatched() string {
+	sec, hv := a.secondary, a.v.Host(a.primaryHost)
 	at := sec.host.Host
-	if j.record.Count == 0 {
+	if a.record.Count == 0 {
 		return noRecord(at)
 	}
-	if j.neverLeft() {
+	if a.neverLeft() {
 		return ""
 	}
-	if j.primary != nil && j.primary.generation() == sec.generation() && hv.ResetAfter > 0 && j.primary.inSyncWith(at) {
+	if a.primary != nil && a.primary.generation() == sec.generation() && hv.ResetAfter > 0 && a.primary.inSyncWith(at) {
 		return ""
 	}
-	return fmt.Sprintf("the process of the replica on %s has ended, as in a reboot: the replica has all that the guest has flushed, unless the guest ran on while the agent of %s did not", at, j.primaryHost)
+	return fmt.Sprintf("the process of the replica on %s has ended, as in a reboot: the replica has all that the guest has flushed, unless the guest ran on while the agent of %s did not", at, a.primaryHost)
 }
 
 func noRecord(at ft.HostID) string {
@@ -242,26 +245,25 @@ func noRecord(at ft.HostID) string {
 }
 
 // notNow returns what prevents a failover on the side of the leader or the secondary.
-func (j *evidence) notNow() string {
-	sec := j.secondary
-	if why := j.hindrance(); why != "" {
+func (a *Assessment) notNow() string {
+	sec := a.secondary
+	if why := a.hindrance(); why != "" {
 		return why
 	}
 	if sec.guest.Health == nil || !sec.guest.State.Active() || sec.stored().Outdated() { // nothing that the guest writes can arrive there
 		return ""
 	}
-	return j.stillConnected()
+	return a.stillConnected()
 }
 
 // hindrance returns the part of notNow that the loss of the primary's host does not end.
-func (j *evidence) hindrance() string {
-	sec := j.secondary
-	pair := ft.PairByName(j.v.Snapshot.Pairs, j.pair)
+func (a *Assessment) hindrance() string {
+	sec, pair := a.secondary, a.placed
 	switch {
-	case !j.v.Quorum:
+	case !a.v.Quorum:
 		return "the leader has no quorum"
-	case j.record.Failing():
-		return fmt.Sprintf("a failover of it to %s is under way", j.record.Failover.To)
+	case a.record.Failing():
+		return fmt.Sprintf("a failover of it to %s is under way", a.record.Failover.To)
 	case pair == nil:
 		return "it is not a pair"
 	case pair.Conflict != "":
@@ -269,25 +271,25 @@ func (j *evidence) hindrance() string {
 	case sec.host.State != ft.StateAlive || !sec.host.Fresh:
 		return fmt.Sprintf("%s, where its secondary is, is not heard", sec.host.Host)
 	}
-	if at := j.elsewhere(); at != "" {
+	if at := a.elsewhere(); at != "" {
 		return fmt.Sprintf("it runs on %s", at)
 	}
 	return ""
 }
 
 // stillConnected returns why the secondary, by its own host's account, may still hear from the primary, or "".
-func (j *evidence) stillConnected() string {
-	sec := j.secondary
+func (a *Assessment) stillConnected() string {
+	sec := a.secondary
 	switch sec.guest.Health.Protection {
 	case ft.ProtectionProtected, ft.ProtectionMoving:
-		if j.fromDisks() && j.onlyReplicas() {
+		if a.fromDisks() && a.onlyReplicas() {
 			return "" // the connection is left from the switchover
 		}
-		if j.fromDisks() && j.primaryActive() && j.primary.alive() {
-			return fmt.Sprintf("it runs on %s, and its replica on %s is still connected to it", j.primaryHost, sec.host.Host)
+		if a.fromDisks() && a.primaryActive() && a.primary.alive() {
+			return fmt.Sprintf("it runs on %s, and its replica on %s is still connected to it", a.primaryHost, sec.host.Host)
 		}
-		if j.fromDisks() { // if its host was reset, the connection may look alive for hours
-			return cmp.Or(j.shutOff(), fmt.Sprintf("its replica on %s is still connected to it, as far as is known: try again in some seconds", sec.host.Host))
+		if a.fromDisks() { // if its host was reset, the connection may look alive for hours
+			return cmp.Or(a.shutOff(), fmt.Sprintf("its replica on %s is still connected to it, as far as is known: try again in some seconds", sec.host.Host))
 		}
 		return fmt.Sprintf("its secondary on %s still makes checkpoints: its primary runs", sec.host.Host)
 	case ft.ProtectionSeeding, ft.ProtectionUnknown:
@@ -299,65 +301,65 @@ func (j *evidence) stillConnected() string {
 
 // elsewhere returns a host that is not dead and reports the guest as active, although not as the pair's primary, or "". A
 // primary that is paused and was replaced by a failover never continues.
-func (j *evidence) elsewhere() ft.HostID {
-	if j.primaryActive() && j.primary.alive() && !j.kernelSilent() {
+func (a *Assessment) elsewhere() ft.HostID {
+	if a.primaryActive() && a.primary.alive() && !a.kernelSilent() {
 		return "" // no need to search the cluster: see serving
 	}
-	return activeOn(j.v, j.secondary.guest.UUID, func(s reportedHalf) bool {
-		return j.primary != nil && s.host == j.primary.host || isPausedPrimary(&s.guest) && j.record.Stale(s.host.Host, s.generation())
+	return activeOn(a.v, a.secondary.guest.UUID, func(s reportedHalf) bool {
+		return a.primary != nil && s.host == a.primary.host || isPausedPrimary(&s.guest) && a.record.Stale(s.host.Host, s.generation())
 	})
 }
 
 // serving returns why the primary may still be serving.
-func (j *evidence) serving() string {
-	hv := j.v.Host(j.primaryHost)
-	silence, _ := j.knownSilence()
+func (a *Assessment) serving() string {
+	hv := a.v.Host(a.primaryHost)
+	silence, _ := a.knownSilence()
 	switch {
-	case hv == nil && j.primaryHost == "":
+	case hv == nil && a.primaryHost == "":
 		return "it is not known on which host its primary runs"
 	case hv == nil: // see unknown
 		return ""
 	case hv.Left && (hv.State != ft.StateDead || silence <= goodbye): // see unknown
-		return fmt.Sprintf("the agent of %s was stopped, and its guests may still run", j.primaryHost)
+		return fmt.Sprintf("the agent of %s was stopped, and its guests may still run", a.primaryHost)
 	case hv.State == ft.StateSuspect:
-		return fmt.Sprintf("%s does not answer, but is not dead yet", j.primaryHost)
-	case hv.State == ft.StateDead, j.crashed():
+		return fmt.Sprintf("%s does not answer, but is not dead yet", a.primaryHost)
+	case hv.State == ft.StateDead, a.crashed():
 		return ""
-	case j.primaryActive() && j.primary.guest.State == ft.GuestPaused:
-		return fmt.Sprintf("its primary is paused on %s, which is alive and will ask to continue", j.primaryHost)
-	case j.primaryActive():
-		return fmt.Sprintf("its primary runs on %s", j.primaryHost)
-	case j.deleted():
-		if at := ServedElsewhere(j.v, ft.LeaseHolder{Host: j.secondary.host.Host, UUID: j.secondary.guest.UUID}); at != "" {
+	case a.primaryActive() && a.primary.guest.State == ft.GuestPaused:
+		return fmt.Sprintf("its primary is paused on %s, which is alive and will ask to continue", a.primaryHost)
+	case a.primaryActive():
+		return fmt.Sprintf("its primary runs on %s", a.primaryHost)
+	case a.deleted():
+		if at := ServedElsewhere(a.v, ft.LeaseHolder{Host: a.secondary.host.Host, UUID: a.secondary.guest.UUID}); at != "" {
 			return fmt.Sprintf("it runs on %s", at)
 		}
-	case j.shutOff() != "":
-		return j.shutOff()
+	case a.shutOff() != "":
+		return a.shutOff()
 	case !hv.Known || !hv.Fresh:
-		return fmt.Sprintf("%s is alive, but has not reported its guests", j.primaryHost)
+		return fmt.Sprintf("%s is alive, but has not reported its guests", a.primaryHost)
 	}
-	if since, ok := j.s.Gone[j.pair]; !ok || j.now.Sub(since) < goneFor {
-		return fmt.Sprintf("its primary has just disappeared from %s: try again in some seconds", j.primaryHost)
+	if since, ok := a.s.Gone[a.pair]; !ok || a.now.Sub(since) < goneFor {
+		return fmt.Sprintf("its primary has just disappeared from %s: try again in some seconds", a.primaryHost)
 	}
 	return ""
 }
 
 // deleted reports whether a mirrored guest does not exist any more on its host, which is alive.
-func (j *evidence) deleted() bool {
-	hv := j.v.Host(j.primaryHost)
-	return j.fromDisks() && tells(hv) && hv.Guest(j.secondary.guest.UUID) == nil
+func (a *Assessment) deleted() bool {
+	hv := a.v.Host(a.primaryHost)
+	return a.fromDisks() && tells(hv) && hv.Guest(a.secondary.guest.UUID) == nil
 }
 
 // shutOff returns that a mirrored guest is shut off on its host, which is alive, or "".
-func (j *evidence) shutOff() string {
-	hv := j.v.Host(j.primaryHost)
-	if !j.fromDisks() || j.lost() || !hv.Known || j.hasReplica(hv) {
+func (a *Assessment) shutOff() string {
+	hv := a.v.Host(a.primaryHost)
+	if !a.fromDisks() || a.lost() || !hv.Known || a.hasReplica(hv) {
 		return ""
 	}
-	if g := hv.Guest(j.secondary.guest.UUID); g == nil || g.State.Active() || j.record.Diskless || j.crashed() {
+	if g := hv.Guest(a.secondary.guest.UUID); g == nil || g.State.Active() || a.record.Diskless || a.crashed() {
 		return ""
 	}
-	return shutOffOn(j.primaryHost)
+	return shutOffOn(a.primaryHost)
 }
 
 // shutOffOn says that a mirrored guest needs no failover.
@@ -367,37 +369,36 @@ func shutOffOn(h ft.HostID) string {
 
 // hasReplica reports whether a host has a replica of the guest instead of the guest itself. Both halves of a
 // mirrored pair are replicas if the host was lost while the guest was moving from one to the other.
-func (j *evidence) hasReplica(hv *ft.HostView) bool {
-	g := hv.Guest(j.secondary.guest.UUID)
+func (a *Assessment) hasReplica(hv *ft.HostView) bool {
+	g := hv.Guest(a.secondary.guest.UUID)
 	return g != nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary
 }
 
 // onlyReplicas reports whether a switchover has left a replica on both hosts, and the guest runs on neither.
-func (j *evidence) onlyReplicas() bool {
-	hv := j.v.Host(j.primaryHost)
-	if !tells(hv) || !j.hasReplica(hv) {
+func (a *Assessment) onlyReplicas() bool {
+	hv := a.v.Host(a.primaryHost)
+	if !tells(hv) || !a.hasReplica(hv) {
 		return false
 	}
-	g := hv.Guest(j.secondary.guest.UUID)
+	g := hv.Guest(a.secondary.guest.UUID)
 	return !g.State.Active() || g.Health != nil && g.Health.Mode == "secondary"
 }
 
 // neverLeft reports whether the half that would take over has the guest's own disks, which it has handed over to a target that
 // says that it is still the replica. So they have every write, whether or not that replica has resigned.
-func (j *evidence) neverLeft() bool {
-	own := j.secondary
-	return j.primary == nil && j.record.Host == own.host.Host && slices.ContainsFunc(j.secondaries, func(o reportedHalf) bool {
-		resumed := o.guest.Health != nil && o.guest.Health.Runs
-		return o.host.Host == j.primaryHost && tells(o.host) && o.generation() == own.generation() && o.stored().Synced() && !resumed
+func (a *Assessment) neverLeft() bool {
+	own := a.secondary
+	return a.primary == nil && a.record.Host == own.host.Host && slices.ContainsFunc(a.Replicas, func(o Replica) bool {
+		return o.host.Host == a.primaryHost && tells(o.host) && o.generation() == own.generation() && o.stored().Synced() && !o.health().Runs
 	})
 }
 
 // newer returns a warning if another secondary was being made. The guest may then have left the one
 // that would take over, and continued standalone since.
-func (j *evidence) newer() string {
-	for _, o := range j.secondaries {
-		if o.generation() > j.secondary.generation() && !o.stored().Outdated() {
-			return fmt.Sprintf("its secondary was being moved to %s: what the guest did since it left the one on %s would be lost, and its connections", o.host.Host, j.secondary.host.Host)
+func (a *Assessment) newer() string {
+	for _, o := range a.Replicas {
+		if o.generation() > a.secondary.generation() && !o.stored().Outdated() {
+			return fmt.Sprintf("its secondary was being moved to %s: what the guest did since it left the one on %s would be lost, and its connections", o.host.Host, a.secondary.host.Host)
 		}
 	}
 	return ""

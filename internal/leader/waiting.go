@@ -25,7 +25,7 @@ func (d *decision) waits() {
 		var starts, asks []string // who starts after the wait, and who can then be started by an operator
 		auto := d.state.Settings.Failover.Mode == FailoverAuto
 		for _, pair := range h.guests {
-			switch p := d.judge(pair); {
+			switch p := d.assess(pair).verdict(); {
 			case p.Lost && p.Unsafe != "": // see noteWaiting
 			case p.Unsafe == "" && p.Wait == 0:
 				if auto && p.Confirm {
@@ -56,12 +56,12 @@ func (d *decision) waits() {
 }
 
 // noteWaiting records why a latched guest that may be down is not failed over, once for each dead host.
-func (d *decision) noteWaiting(j *evidence, p Verdict) {
-	h := j.primaryHost
+func (d *decision) noteWaiting(a *Assessment, p Verdict) {
+	h := a.primaryHost
 	down := p.Lost && p.Unsafe != "" && p.Changes == "" && stateOf(d.view, h) == ft.StateDead
 	told := slices.ContainsFunc(d.state.Waiting, func(w Waiting) bool { return w.Host == h })
-	if down && !told && j.notNow() == "" {
-		d.state.Waiting = append(d.state.Waiting, Waiting{h, fmt.Sprintf("%s is lost, and %s is not failed over: %s", h, j.v.Snapshot.Called(j.pair), p.Unsafe)})
+	if down && !told && a.notNow() == "" {
+		d.state.Waiting = append(d.state.Waiting, Waiting{h, fmt.Sprintf("%s is lost, and %s is not failed over: %s", h, a.v.Snapshot.Called(a.pair), p.Unsafe)})
 	}
 }
 
@@ -117,14 +117,14 @@ func (d *decision) clockWay(h ft.HostID) string {
 
 // uncertain returns what a person should check before another half serves. It returns "" if the
 // primary's host was switched off or its watchdog has reset it.
-func (j *evidence) uncertain() string {
-	if hv := j.v.Host(j.primaryHost); hv != nil && (hv.Off || hv.ResetAfter > 0) {
+func (a *Assessment) uncertain() string {
+	if hv := a.v.Host(a.primaryHost); hv != nil && (hv.Off || hv.ResetAfter > 0) {
 		return ""
 	}
 	text := fmt.Sprintf("First check whether %s has power, and whether %s answers its clients: if the agent is dead, the guest may still run. If %s has a fence device, use ftctl fence %s to be certain",
-		j.primaryHost, j.v.Snapshot.Called(j.pair), j.primaryHost, j.primaryHost)
-	if j.fromDisks() && j.s.Settings.Failover.Mode == FailoverAuto {
-		text += ": the leader then starts " + j.v.Snapshot.Called(j.pair)
+		a.primaryHost, a.v.Snapshot.Called(a.pair), a.primaryHost, a.primaryHost)
+	if a.fromDisks() && a.s.Settings.Failover.Mode == FailoverAuto {
+		text += ": the leader then starts " + a.v.Snapshot.Called(a.pair)
 	}
 	return text
 }

@@ -23,6 +23,8 @@ type DrillOptions struct {
 	BandwidthMiBs int64
 	// Key makes DrillAll use the domains of this label, such as power, instead of a level.
 	Key string
+	// Status has the leader's assessment of the guests; nil: only the places of their halves count, and the result has no Outage.
+	Status *ft.Status
 	// brief makes DrillAll stop after the first loss that the cluster does not survive: the survey says no more than that.
 	brief bool
 	// looksMax replaces surveyLooksMax in tests.
@@ -37,12 +39,13 @@ const (
 	LossPrimary   Loss = iota // the secondary takes over
 	LossSecondary             // the primary runs on, unprotected
 	LossBoth                  // the service is down
-	LossOnly                  // the service is down: the pair had no secondary
+	LossOnly                  // the service is down: the pair had no secondary that could take over
 	LossUnclear               // the pair was in conflict, or its primary was not seen
+	LossInactive              // nothing: its guest is off or paused on purpose, and is not failed over
 )
 
 func (l Loss) String() string {
-	return [...]string{"primary", "secondary", "both", "only-half", "unclear"}[l]
+	return [...]string{"primary", "secondary", "both", "only-half", "unclear", "inactive"}[l]
 }
 
 // MarshalText returns the same text as String.
@@ -112,18 +115,12 @@ func (d *DrillResult) OK() bool {
 	return len(d.Unsure)+len(d.Groups) == 0 && d.Summary.Lost+d.Summary.NotProtected+d.Summary.Unclear+d.Stranded() == 0
 }
 
-// Stranded returns how many more pairs stay down than the places of their halves show, as far as Outage tells: their secondaries
-// could not take over, or no majority of voters is left.
+// Stranded returns how many guests stay down or stand still only because no majority of voters is left.
 func (d *DrillResult) Stranded() int {
-	o := d.Outage
-	if o == nil {
-		return 0
+	if o := d.Outage; o != nil && o.NoQuorum {
+		return o.StartAgain + o.Continue + o.Promote + o.Paused
 	}
-	n := max(0, o.Down-d.Summary.Lost)
-	if o.NoQuorum {
-		n += o.StartAgain + o.Continue + o.Promote + o.Paused
-	}
-	return n
+	return 0
 }
 
 // DrillSummary counts pairs.
@@ -139,12 +136,14 @@ type DrillSummary struct {
 	ProtectedAgain  int     `json:"protected_again"`   // pairs that run on and have a place for a new secondary
 	NotProtected    int     `json:"not_protected"`     // pairs that run on and have none
 	ProtectedAgainS float64 `json:"protected_again_s"` // seconds until the last new secondary is there
+	// Pairs with a half there whose guests are off or paused on purpose; left out: none.
+	Inactive int `json:"inactive,omitempty"`
 }
 
 // DrillPair is what becomes of a pair.
 type DrillPair struct {
 	Pair string `json:"pair"` // the pair's name
-	// `primary`, `secondary`, `both`, `only-half` (it had one alone) or `unclear`.
+	// `primary`, `secondary`, `both`, `only-half` (it had no other that could take over), `unclear`, or `inactive` (it is off or paused on purpose).
 	Loses Loss `json:"loses"`
 	// RunsOn is where the guest runs afterwards; empty: nowhere, or that is unclear.
 	RunsOn          ft.HostID `json:"runs_on,omitempty"`
@@ -183,6 +182,9 @@ func Drill(s ft.Snapshot, selectors []string, o DrillOptions) (DrillResult, erro
 	out := d.run(selectors, hosts)
 	slices.Sort(unsure)
 	out.Unsure = slices.DeleteFunc(slices.Compact(unsure), func(h ft.HostID) bool { return slices.Contains(out.Hosts, h) })
+	if o.Status != nil {
+		out.Outage, out.Starts = new(o.Status.OutageOf(out.Hosts)), o.Status.StartsAfterLossOf(out.Hosts)
+	}
 	return out, nil
 }
 
@@ -230,12 +232,13 @@ func (d *drill) doubtful(by string, all bool) []int {
 type drill struct {
 	c          *scene
 	bandwidth  int64
-	at         [][]int          // per host: the pairs with a half on it
-	members    [][]int          // per group: the hosts of its members; -1: one does not run
-	groupsAt   map[int][]int    // per host: the groups with a member on it
-	dead       []int            // the hosts that are down before any drill
-	unlabelled map[string][]int // what doubtful has found
-	size       []float64        // per pair: the largest share of all hosts' capacity that it needs of a resource
+	assessed   map[string]*ft.PairLine // what the leader says of the pairs
+	at         [][]int                 // per host: the pairs with a half on it
+	members    [][]int                 // per group: the hosts of its members; -1: one does not run
+	groupsAt   map[int][]int           // per host: the groups with a member on it
+	dead       []int                   // the hosts that are down before any drill
+	unlabelled map[string][]int        // what doubtful has found
+	size       []float64               // per pair: the largest share of all hosts' capacity that it needs of a resource
 }
 
 func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
@@ -244,7 +247,7 @@ func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
 	}
 	t := fdmatrix.Build(s.Natural())
 	d := &drill{c: newScene(t), bandwidth: cmp.Or(o.BandwidthMiBs, s.Policy.BandwidthMiB, DefaultBandwidthMiBs), at: make([][]int, len(t.Snapshot.Hosts)), size: make([]float64, len(t.Rows))}
-	d.groupsAt, d.unlabelled = map[int][]int{}, map[string][]int{}
+	d.groupsAt, d.unlabelled, d.assessed = map[int][]int{}, map[string][]int{}, cmp.Or(o.Status, &ft.Status{}).PairsByName()
 	for h, down := range d.c.down {
 		if down {
 			d.dead = append(d.dead, h)
@@ -361,7 +364,15 @@ func (d *drill) strike(p int) Loss {
 	lives := func(h int) bool { return h >= 0 && !c.down[h] }
 	prim, sec := c.prim[p], c.sec[p]
 	c.sec[p] = -1
+	g := d.assessed[c.t.Snapshot.Pairs[p].Name]
+	died := g != nil && g.Stopped == ft.ServiceDown && g.Lost == ft.LostPrimary // so its host no longer says how it is protected
+	if g != nil && !died && g.Fate(true) == ft.FateLost && lives(sec) {
+		sec = -1
+	}
 	switch {
+	case g != nil && g.Stopped.Rests():
+		c.prim[p] = -1
+		return LossInactive
 	case c.t.Rows[p].Placed == ft.PairConflict || prim < 0:
 		c.prim[p] = -1
 		return LossUnclear
@@ -392,6 +403,8 @@ func (s *DrillSummary) count(l Loss) {
 		s.LostUnprotected++
 	case LossUnclear:
 		s.Unclear++
+	case LossInactive:
+		s.Inactive++
 	}
 }
 

@@ -107,6 +107,9 @@ func DrillAll(s ft.Snapshot, level ft.Level, o DrillOptions) (Survey, error) {
 	if len(out.By) > 1 {
 		noun = "fault domain"
 	}
+	if o.Status != nil {
+		addOutages(out.Drills, o.Status)
+	}
 	out.Why = whyNotNPlusOne(out.Drills, noun, unlabelled)
 	out.NPlusOne = len(out.Why) == 0
 	return out, nil
@@ -150,7 +153,7 @@ func (d *drill) lacks(h int, by string) string {
 
 // worse compares two drills. Of equals, the one that is listed first for people counts as worse.
 func worse(x, y *DrillResult) bool {
-	harmed := func(s *DrillSummary) int { return s.Pairs - s.Unharmed }
+	harmed := func(s *DrillSummary) int { return s.Pairs - s.Unharmed - s.Inactive }
 	a, b := &x.Summary, &y.Summary
 	return cmp.Or(cmp.Compare(len(x.Groups), len(y.Groups)), cmp.Compare(a.Lost, b.Lost), cmp.Compare(a.NotProtected, b.NotProtected), cmp.Compare(a.Unclear, b.Unclear),
 		cmp.Compare(a.ProtectedAgainS, b.ProtectedAgainS), cmp.Compare(harmed(a), harmed(b)), text.CompareNatural(y.Domains[0], x.Domains[0])) > 0
@@ -158,7 +161,7 @@ func worse(x, y *DrillResult) bool {
 
 // whyNotNPlusOne says why the cluster is not N+1, with one sentence per kind of problem.
 func whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]string) []string {
-	var lost, alone, open, unclear []string
+	var lost, alone, open, unclear, stranding []string
 	pairs := func(keep func(*DrillPair) bool) []string {
 		var out []string
 		for i := range drills {
@@ -175,6 +178,9 @@ func whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]s
 	alone = pairs(func(p *DrillPair) bool { return p.Loses == LossOnly })
 	unclear = pairs(func(p *DrillPair) bool { return p.Loses == LossUnclear })
 	for i := range drills {
+		if drills[i].Stranded() > 0 {
+			stranding = append(stranding, drills[i].Domains[0])
+		}
 		if drills[i].Summary.NotProtected > 0 {
 			open = append(open, drills[i].Domains[0])
 		}
@@ -195,13 +201,16 @@ func whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]s
 		out = append(out, fmt.Sprintf("the loss of one %s can end %s: both halves fail (%s)", noun, many, someOf(lost)))
 	}
 	if n := len(alone); n > 0 {
-		out = append(out, fmt.Sprintf("%s without a secondary: %s", isOr(n, "pair"), someOf(alone)))
+		out = append(out, fmt.Sprintf("%s without a secondary that could take over: %s", isOr(n, "pair"), someOf(alone)))
 	}
 	if n := len(open); n > 0 {
 		out = append(out, fmt.Sprintf("not all that survives can be protected again after the loss of %s", someOf(open)))
 	}
 	if n := len(unclear); n > 0 {
 		out = append(out, fmt.Sprintf("it is unclear what %s would lose: %s", counted(n, "pair"), someOf(unclear)))
+	}
+	if len(stranding) > 0 {
+		out = append(out, "guests stay down, for lack of a majority of voters, with the loss of "+someOf(stranding))
 	}
 	var groups []string
 	for i := range drills {
@@ -232,8 +241,8 @@ func isOr(n int, noun string) string {
 	return counted(n, noun) + " are"
 }
 
-// AddOutages adds to many drills what becomes of the guests, without going through all pairs for each.
-func AddOutages(drills []DrillResult, s *ft.Status) {
+// addOutages adds to many drills what becomes of the guests, without going through all pairs for each.
+func addOutages(drills []DrillResult, s *ft.Status) {
 	serving := map[ft.HostID][]ft.PairLine{}
 	for _, p := range s.Pairs {
 		if p.Primary != nil && p.Protection != nil {

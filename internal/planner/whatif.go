@@ -16,6 +16,8 @@ type WhatIfOptions struct {
 	Add    []NewPairs // guests to add, each with a secondary
 	// FailAny is a level or another label: any one of its domains may fail. Empty: those of the policy.
 	FailAny string
+	// Inactive are the pairs whose guests are off or paused on purpose. As in a drill, they lose nothing.
+	Inactive []ft.PairLine
 }
 
 // NewHosts are some hosts of a size, in one place.
@@ -141,7 +143,7 @@ func suppose(s ft.Snapshot, o WhatIfOptions, brief bool) (ft.Snapshot, WhatIf, e
 		return s, out, nil
 	}
 	level, err := ft.ParseLevel(o.FailAny)
-	how := DrillOptions{brief: brief}
+	how := DrillOptions{brief: brief, Status: &ft.Status{Pairs: o.Inactive}}
 	if err != nil {
 		level, how.Key = ft.LevelUnset, o.FailAny
 	}

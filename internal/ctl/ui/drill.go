@@ -36,7 +36,7 @@ func (p *Page) Drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 	if s.Lost > 0 {
 		text := "both halves fail"
 		if s.LostUnprotected == s.Lost {
-			text = "no secondary"
+			text = "no secondary that could take over"
 		} else if s.LostUnprotected > 0 {
 			text += fmt.Sprintf(", or the only one (%d)", s.LostUnprotected)
 		}
@@ -109,6 +109,8 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 			return 0
 		case d.Loses == planner.LossUnclear:
 			return 1
+		case d.Loses == planner.LossInactive:
+			return 4
 		case d.NewSecondary == "":
 			return 2
 		}
@@ -127,6 +129,8 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 			g.row(p.called(d.Pair), p.paint(styleWarn, d.Loses.String()), "?", "-", "-", "")
 		case 2:
 			g.row(p.called(d.Pair), d.Loses.String(), string(d.RunsOn), p.paint(styleBad, "none"), "-", d.Why)
+		case 4:
+			g.row(p.called(d.Pair), d.Loses.String(), "-", "-", "-", "it is off or paused")
 		default:
 			g.row(p.called(d.Pair), d.Loses.String(), string(d.RunsOn), string(d.NewSecondary), seconds(d.ProtectedAfterS), "")
 		}

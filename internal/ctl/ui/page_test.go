@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/ft"
 )
 
@@ -15,6 +16,7 @@ func TestStatusDuringAnUpgrade(t *testing.T) {
 	s := cluster(2, 2)
 	s.Pairs = []ft.PairLine{{Name: "web", Protection: &ft.PairProtection{AwaitsRelay: &ft.RelayWait{Hosts: []ft.HostID{"host-b"}}}}}
 	p := &Page{}
+	peer.Complete(&s)
 	p.Status(s, "")
 	if want := "UPGRADE  web waits for the relay until ftagent is upgraded on host-b;"; !strings.Contains(p.String(), want) {
 		t.Errorf("got\n%s\nwant %q", p, want)
@@ -45,6 +47,7 @@ PAIR   PRIMARY   SECONDARY   STATUS     WHY
 db     -         -           conflict   two primaries
 `
 	p := &Page{}
+	peer.Complete(&s)
 	p.Status(s, "")
 	if diff := cmp.Diff(want, p.String()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -55,7 +58,9 @@ db     -         -           conflict   two primaries
 func TestColorsKeepTheColumns(t *testing.T) {
 	plain, colored := &Page{}, &Page{color: true}
 	for _, p := range []*Page{plain, colored} {
-		p.Status(cluster(3, 2), "")
+		s := cluster(3, 2)
+		peer.Complete(&s)
+		p.Status(s, "")
 		p.PlanText(twoMoves, nil)
 		p.Hosts([]ft.HostStatus{{Host: ft.Host{Name: "host-a", State: ft.StateDead, Cordoned: true}}}, nil)
 	}

@@ -13,7 +13,6 @@ import (
 
 // Status prints the whole status. from is the name of the snapshot file; empty for a cluster.
 func (p *Page) Status(s ft.Status, from string) {
-	roster.Complete(&s)
 	incidents := roster.Incidents(&s)
 	p.guestCount(s.GuestCount)
 	p.incidents(incidents)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/monitor/roster"
@@ -24,7 +25,7 @@ func Lookup(s ft.Status, name string) (*ft.PairLine, error) {
 	if p := PairOf(s, name); p != nil && !p.Mechanism.OneGuest() { // an operator has chosen this name
 		return p, nil
 	}
-	roster.Complete(&s)
+	peer.Complete(&s)
 	found := roster.Find(&s, name)
 	var pairs []string
 	for _, g := range found {
@@ -76,7 +77,7 @@ func PairNames(s ft.Status) (names []string) {
 
 // GuestNames returns the names of all guests that the status knows.
 func GuestNames(s ft.Status) (names []string) {
-	roster.Complete(&s)
+	peer.Complete(&s)
 	for i := range s.Guests {
 		names = append(names, s.Guests[i].Name)
 	}

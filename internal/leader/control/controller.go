@@ -200,6 +200,7 @@ func (l *Controller) settings() leader.Settings {
 	modes := map[string]leader.FailoverMode{"off": leader.FailoverOff, "auto": leader.FailoverAuto}
 	return leader.Settings{
 		MaxUnprotected: l.cfg.Replication.MaxUnprotectedPairs,
+		Ignore:         l.cfg.Protect.Ignore,
 		Reprotect:      leader.Reprotection{Always: l.cfg.Protect.Restore, RebuildAfter: l.cfg.Protect.RebuildAfter},
 		Start:          leader.StartSettings{Delay: l.cfg.Protect.AfterDelay, Timeout: l.cfg.Protect.AfterTimeout},
 		Failover: leader.FailoverSettings{

@@ -131,6 +131,15 @@ func (c *Core) Newest() leader.State {
 	return c.newest
 }
 
+// stateWith returns the state from which guests are assessed between two steps.
+func (c *Core) stateWith(committed ledger.Ledger) leader.State {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.newest
+	s.Ledger, s.Settings, s.Replies = committed, c.o.Settings, c.replies
+	return s
+}
+
 // Take stores a host's report if it is the newest one. A nil error renews the leases of that host: none of its primaries is
 // failed over for a while.
 func (c *Core) Take(r ft.Report) error {

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,25 +61,17 @@ func (c *Core) Judge(pair string) (j Judgement, err error) {
 	if ft.PairByName(v.Snapshot.Pairs, pair) == nil {
 		return j, noPair(v, pair)
 	}
-	state := c.Newest()
-	state.Ledger, state.Settings = c.o.Raft.Ledger(), c.o.Settings
+	state := c.stateWith(c.o.Raft.Ledger())
 	p, record := leader.Judge(c.o.Now(), state, v, pair), state.Ledger.ServeRecord(pair)
 	j.Verdict, j.Status = p, wire.FailoverView{
 		Pair: pair, Mode: c.o.FailoverMode, Record: record,
-		To: p.Failover.To, Unsafe: p.Unsafe, Passes: p.Passes, Insist: p.Insist, Look: p.Look, Changes: p.Changes, Alive: p.Alive, Trouble: c.trouble(record),
+		To: p.Failover.To, Unsafe: p.Unsafe, Passes: p.Passes, Insist: p.Insist, Look: p.Look, Changes: p.Changes, Alive: p.Alive, Trouble: state.Trouble(record),
 	}
 	if protected := v.ProtectedPair(pair); protected != nil {
 		j.Status.Protection = &protected.Protection
 		j.Status.Outdated, j.outdated = leader.JudgeOutdated(c.o.Now(), state, v, pair)
 	}
 	return j, nil
-}
-
-// trouble returns why the guest of a failover that is under way does not run yet; empty: nothing has failed.
-func (c *Core) trouble(w ft.ServeRecord) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return cmp.Or(c.newest.Attempt(w).Waits, c.replies.LastError(w))
 }
 
 // BeginFailover writes an operator's failover to the ledger. An unsafe one is refused, even if the operator insists.

@@ -11,8 +11,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/gossip"
 	"ftagent/internal/leader"
-	"ftagent/internal/monitor/roster"
 )
 
 // API answers what only the leader can answer.
@@ -43,25 +43,18 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 	s.Settled, s.Unsettled = v.Unsettled == "", v.Unsettled
 	s.Auto, s.Failover = &ft.AutoStatus{Mode: l.cfg.Policy.Mode, Held: l.Newest().Auto.Held}, l.failoverTerms(len(v.Hosts))
 	s.Alarms = append(s.Alarms, v.Alarms...)
-	settings := l.settings()
+	state := l.stateWith(ledger)
 	for i := range s.Hosts {
 		if hv := v.Host(s.Hosts[i].Name); hv != nil {
 			s.Hosts[i].Detail, s.Hosts[i].Driver, s.Hosts[i].Metrics = hv.Detail, hv.Driver, hv.Metrics
 		}
-		if after := settings.StartsAfter(&v, s.Hosts[i].Name); after > settings.Failover.PromoteAfter {
+		if after := state.Settings.StartsAfter(&v, s.Hosts[i].Name); after > state.Settings.Failover.PromoteAfter {
 			s.Hosts[i].StartsAfterS = after.Seconds()
 		}
 	}
 	s.CountOthers(&v)
-	newest := l.Newest()
-	s.Brake = newest.Braking(time.Now())
-	for i := range s.Pairs {
-		if c := v.ProtectedPair(s.Pairs[i].Name); c != nil {
-			s.Pairs[i].Protection = new(newest.Explain(c.Pair, c.Protection))
-		}
-	}
-	takeovers(s.Pairs, &v, settings)
-	s.Alarms = append(append(s.Alarms, l.failoverAlarms(&v.Snapshot)...), l.olderVoters()...)
+	s.Brake = state.Braking(time.Now())
+	s.Alarms = append(append(s.Alarms, failoverAlarms(state, &v.Snapshot)...), l.olderVoters()...)
 	s.Alarms = append(s.Alarms, l.hurtVoters()...)
 	s.Alarms = append(s.Alarms, orphaned(ledger.Run, &v)...)
 	if run := ledger.Run; run != nil {
@@ -69,24 +62,17 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 		s.Run = &sum
 	}
 	s.Controls = inForce(ledger.Controls, time.Now())
-	roster.Fill(&s, roster.Facts{
-		View: &v, Records: ledger.Records, Record: ledger.Record, Run: ledger.Run, RecoveryStatus: l.comebacks(&v, ledger),
-		Warn: l.cfg.Protect.WarnUnprotected, Ignore: l.cfg.Protect.Ignore,
-	})
+	leader.Publish(&s, time.Now(), state, &v)
+	s.GuestCount.Warn = l.cfg.Protect.WarnUnprotected
 	return s
 }
 
-// comebacks returns a function that says how the guest of a pair comes back if it is down.
-func (c *Core) comebacks(v *ft.View, ledger ledger.Ledger) func(pair string) ft.RecoveryStatus {
-	state := c.Newest()
-	state.Ledger, state.Settings = ledger, c.o.Settings
-	of := leader.RecoveryStatuses(c.o.Now(), state, v)
-	return func(pair string) ft.RecoveryStatus {
-		is, record := of(pair), ledger.ServeRecord(pair)
-		if why := c.trouble(record); why != "" && record.Failing() {
-			is.Recovery, is.Detail = ft.RecoveryBlocked, fmt.Sprintf("it does not start on %s yet: %s", record.Failover.To, why)
-		}
-		return is
+// failoverTerms returns the conditions under which this leader fails over when one of n hosts is lost.
+func (l *Controller) failoverTerms(n int) *ft.FailoverTerms {
+	f := l.cfg.Failover
+	return &ft.FailoverTerms{
+		Mode: f.Mode, LostAfterS: gossip.LostAfter(n, f.Tolerance()).Seconds(), PromoteAfterS: f.PromoteAfter.Seconds(), Voters: l.VoterHosts(),
+		Fence: f.Mode == "auto" && l.fencesItself() != nil, RequireWatchdog: f.RequireWatchdog,
 	}
 }
 
@@ -166,19 +152,17 @@ func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error 
 }
 
 // failoverAlarms returns alarms for pairs that can be failed over, or whose failover does not succeed, and for a split brain.
-func (c *Core) failoverAlarms(s *ft.Snapshot) []ft.Alarm {
+func failoverAlarms(state leader.State, s *ft.Snapshot) []ft.Alarm {
 	var out []ft.Alarm
-	for _, w := range c.o.Raft.Ledger().Records {
+	for _, w := range state.Ledger.Records {
 		f := w.Failover
-		if why := c.Newest().Attempt(w).Waits; why != "" {
+		if why := state.Attempt(w).Waits; why != "" {
 			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.To, Pair: w.Pair, Text: why})
-		} else if why := c.trouble(w); why != "" {
+		} else if why := state.Trouble(w); why != "" {
 			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: w.Pair, Text: fmt.Sprintf("%s does not start on %s: %s; repair the cause there, and the leader starts it", s.Called(w.Pair), f.To, why)})
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, p := range c.newest.Offers {
+	for _, p := range state.Offers {
 		f, guest := p.Failover, s.Called(p.Failover.Pair)
 		says := fmt.Sprintf("%s is lost with the primary of %s", f.From, guest)
 		if p.Ended {
@@ -193,8 +177,8 @@ func (c *Core) failoverAlarms(s *ft.Snapshot) []ft.Alarm {
 		}
 		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: f.Pair, Text: says})
 	}
-	out = append(out, c.newest.Alarms...)
-	for _, w := range c.newest.Waiting {
+	out = append(out, state.Alarms...)
+	for _, w := range state.Waiting {
 		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: w.Host, Text: w.Text})
 	}
 	return out

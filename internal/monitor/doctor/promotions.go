@@ -30,8 +30,7 @@ func unpromoted(r *round) []Finding {
 	if r.Status == nil {
 		return nil
 	}
-	s := *r.Status
-	roster.Complete(&s)
+	s := r.Status
 	var names []string
 	for i := range s.Guests {
 		if s.Guests[i].IfLost.Fate == ft.FateManual {

@@ -30,15 +30,16 @@ func full(context.Context) Sample {
 				Hosts: []ft.HostStatus{{Host: ft.Host{Name: "h1", Labels: ft.Labels{Rack: "r1"}, Free: ft.Resources{CPU: 1, MemoryMiB: 2, DiskGiB: 3, NICMbps: 4}}, FaultDomain: "r1"}},
 				Pairs: []ft.PairLine{
 					{Name: "a\"b\n\xff", Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionSeeding, Verified: &ft.Verification{Began: time.Unix(2e9, 0), Ended: time.Unix(3e9, 0), DifferentBytes: 512}}},
+					{Name: "p", Mechanism: ft.MechanismCOLO, Primary: &ft.HalfStatus{}, Secondary: &ft.HalfStatus{}, Protection: &ft.PairProtection{}},
 					{Name: "gone", Lost: ft.LostBoth},
 					{Name: "backup", Status: ft.PairUnprotected, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}},
 				},
-				Guests: []ft.GuestLine{{Name: "a\"b\n\xff", State: ft.ServiceDown}, {Name: "twice"}, {Name: "twice"}}, GuestCount: &ft.GuestCount{Guests: 3, Down: 1},
+				Guests: []ft.GuestLine{{Name: "a\"b\n\xff", State: ft.ServiceDown}, {Name: "twice"}, {Name: "twice", Pair: "p", LagS: 1}}, GuestCount: &ft.GuestCount{Guests: 3, Down: 1},
 				Alarms: []ft.Alarm{{Code: ft.AlarmRule}},
 				Groups: []ft.GroupLine{{Name: "db", Running: 2, Status: ft.PairNonCompliant}},
 			},
 			Exposures: []ft.PairExposure{{Pair: "p", UnprotectedS: 2, MovesUnprotectedMS: 500}},
-			Lags:      map[string]time.Duration{"p": time.Second}, NPlusOne: map[string]bool{"rack=r1": true},
+			NPlusOne:  map[string]bool{"rack=r1": true},
 		},
 	}
 }
@@ -132,7 +133,7 @@ func TestSeriesGrowOnlyWithTheCluster(t *testing.T) {
 			t.Errorf("after 20 hours (-before +after):\n%s", d)
 		}
 		now.Cluster.Status.Pairs = nil
-		now.Cluster.Exposures, now.Cluster.Lags = nil, nil
+		now.Cluster.Exposures = nil
 		time.Sleep(time.Hour)
 		for _, name := range series() {
 			if strings.HasPrefix(name, "ftagent_pair_") {

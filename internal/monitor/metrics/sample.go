@@ -39,8 +39,6 @@ type Cluster struct {
 	Status ft.Status
 	// Exposures are those of the pairs in Status, up to now.
 	Exposures []ft.PairExposure
-	// Lags are how far the secondaries of COLO and mirrored pairs are behind, by pair.
-	Lags map[string]time.Duration
 	// Held says that no move of the running plan may start at present.
 	Held bool
 	// NPlusOne says, for each fault domain such as rack=fd2, whether the cluster can afford to lose it.

@@ -224,12 +224,8 @@ var table = []metric{
 	},
 	{
 		name: "ftagent_pair_copy_lag_seconds", labels: []string{"pair"},
-		help: "How far the secondary is behind: time since the last checkpoint of a COLO pair, or since a mirrored guest's replica was cut off; 0: up to date.",
-		ofCluster: func(c *Cluster, put put) {
-			for name, lag := range c.Lags {
-				put(lag.Seconds(), name)
-			}
-		},
+		help:      "How far the secondary is behind: time since the last checkpoint of a COLO pair, or since a mirrored guest's replica was cut off; 0: up to date.",
+		ofCluster: lags,
 	},
 	{
 		name: "ftagent_group_status", labels: []string{"group", "status"},
@@ -334,6 +330,19 @@ func waiting(g relay.Guest) (seconds float64) {
 		seconds = max(seconds, r.Waiting.Seconds())
 	}
 	return seconds
+}
+
+// lags provides a value for each pair that has both halves, if it is known. A COLO pair has none before its first checkpoint.
+func lags(c *Cluster, put put) {
+	pairs := c.Status.PairsByName()
+	for i := range c.Status.Guests {
+		g := &c.Status.Guests[i]
+		switch p := pairs[g.Pair]; {
+		case p == nil || p.Protection == nil || p.Primary == nil || p.Secondary == nil:
+		case g.LagS > 0, p.Mechanism.Has(ft.DiskReplica) && p.Protection.State != ft.ProtectionUnknown:
+			put(g.LagS, p.Name)
+		}
+	}
 }
 
 // ofVerified provides a value for each pair that has been verified.

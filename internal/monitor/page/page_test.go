@@ -16,9 +16,11 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
 	"ftagent/internal/monitor/roster"
 	"ftagent/internal/planner"
 )
@@ -51,6 +53,7 @@ func (m made) Status(context.Context) (ft.Status, error) {
 	if m.bare != nil {
 		m.fill(&s)
 	}
+	peer.Complete(&s)
 	return s, nil
 }
 
@@ -70,12 +73,14 @@ func (m made) fill(s *ft.Status) {
 			p.Protection = &ft.PairProtection{State: ft.ProtectionSeeding, Reason: "its replica is not in sync yet"}
 		}
 	}
-	roster.Fill(s, roster.Facts{View: &ft.View{Hosts: m.bare}, RecoveryStatus: func(pair string) ft.RecoveryStatus {
-		if pair == "mail" {
-			return ft.RecoveryStatus{Recovery: ft.RecoveryNone}
+	leader.Publish(s, today, leader.State{}, &ft.View{Hosts: m.bare})
+	for i := range s.Guests {
+		if g := &s.Guests[i]; g.Recovery == ft.RecoveryCheck && g.Pair == "mail" {
+			g.Recovery, g.Help = ft.RecoveryNone, ft.Command{}
+		} else if g.Recovery == ft.RecoveryCheck {
+			g.Recovery = ft.RecoveryConfirm
 		}
-		return ft.RecoveryStatus{Recovery: ft.RecoveryConfirm}
-	}})
+	}
 	for _, g := range roster.Find(s, "mail") {
 		g.Sync = &ft.GuestSync{Percent: 41, LeftS: 190}
 	}

@@ -83,7 +83,6 @@ func look(ctx context.Context, o Options, q query) *view {
 		return v
 	}
 	s := &v.S
-	roster.Complete(s)
 	v.Leader, v.Numbers, v.Title = *cmp.Or(s.Leader, new(ft.HostID)), roster.Numbers(s.GuestCount), title(s.GuestCount)
 	for i := range s.Guests {
 		_, seen := v.twice[s.Guests[i].Name]

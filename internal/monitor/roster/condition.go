@@ -45,7 +45,7 @@ func alarmKey(a ft.Alarm) string {
 
 // ofHosts returns a condition for each dead host. That of the first in a dead fault domain speaks for all.
 func ofHosts(s *ft.Status, incidents []Incident) (all []ft.Condition) {
-	hosts := hostsOf(s)
+	hosts := s.HostsByName()
 	for _, in := range incidents {
 		for i, h := range in.Hosts {
 			c := ft.Condition{Key: hostKey(h), Kind: ft.ConditionHost, Severity: ft.SeverityCritical, Host: h, Text: in.String()}
@@ -61,7 +61,7 @@ func ofHosts(s *ft.Status, incidents []Incident) (all []ft.Condition) {
 }
 
 func ofGuests(s *ft.Status, incidents []Incident) (all []ft.Condition) {
-	pairs, causes := pairsOf(s), map[ft.HostID]string{}
+	pairs, causes := s.PairsByName(), map[ft.HostID]string{}
 	for _, in := range incidents {
 		for _, h := range in.Hosts {
 			causes[h] = in.key

@@ -66,7 +66,7 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 }
 
 // PairOf returns the pair of a guest, or nil.
-func PairOf(s *ft.Status, g *ft.GuestLine) *ft.PairLine { return pairsOf(s)[g.Pair] }
+func PairOf(s *ft.Status, g *ft.GuestLine) *ft.PairLine { return s.PairsByName()[g.Pair] }
 
 // AlarmsOf returns the alarms about a guest that its details do not say.
 func AlarmsOf(s *ft.Status, g *ft.GuestLine) []ft.Alarm {
@@ -76,7 +76,7 @@ func AlarmsOf(s *ft.Status, g *ft.GuestLine) []ft.Alarm {
 
 // placeOf returns a host with its fault domain, and its state unless it is alive.
 func placeOf(s *ft.Status, host ft.HostID) string {
-	h := hostsOf(s)[host]
+	h := s.HostsByName()[host]
 	if h == nil {
 		return string(host)
 	}
@@ -96,7 +96,7 @@ func losses(s *ft.Status, g *ft.GuestLine) []Detail {
 		return nil
 	}
 	all := []Detail{{"if its host dies", Fate(g.IfLost, g.Replica)}}
-	domains := domainsOf(s)
+	domains := s.DomainsByHost()
 	var hosts []ft.HostID
 	for h, d := range domains {
 		if d != "" && d == domains[g.Host] {
@@ -132,7 +132,7 @@ func verified(g *ft.GuestLine, p *ft.PairLine) string {
 	if never := VerifiedOn(g); never == "" || !verifiable(g, p) {
 		return never
 	}
-	return fmt.Sprintf("never; %s compares the replica with the disks", command("ftctl verify", g.Name, ""))
+	return fmt.Sprintf("never; %s compares the replica with the disks", Command("ftctl verify", g.Name, ""))
 }
 
 // verifiable reports whether nothing in a status says that ftctl verify would refuse a mirrored guest.

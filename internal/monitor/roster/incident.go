@@ -57,7 +57,7 @@ func (in Incident) String() string {
 
 // Incidents returns the incidents of a status, the critical ones first.
 func Incidents(s *ft.Status) []Incident {
-	all, pairs, count := deadHosts(s), pairsOf(s), cmp.Or(s.GuestCount, &ft.GuestCount{})
+	all, pairs, count := deadHosts(s), s.PairsByName(), cmp.Or(s.GuestCount, &ft.GuestCount{})
 	for _, a := range s.Alarms {
 		if a.Code == ft.AlarmRelay {
 			all = append(all, Incident{Text: fmt.Sprintf("the relay on %s does not answer, so writes wait", a.Host), Hosts: []ft.HostID{a.Host}, key: alarmKey(a)})
@@ -90,7 +90,7 @@ func Incidents(s *ft.Status) []Incident {
 			all[n].Note = cmp.Or(all[n].Note, a.Text)
 		}
 	}
-	domains := domainsOf(s)
+	domains := s.DomainsByHost()
 	for i := range all {
 		all[i].advise(s.Level, domains)
 		all[i].addUnheard(count)
@@ -125,17 +125,9 @@ func aboutLostHost(a ft.Alarm) bool {
 	return a.Pair == "" && (a.Code == ft.AlarmFailover || a.Code == ft.AlarmSilent)
 }
 
-func domainsOf(s *ft.Status) map[ft.HostID]ft.Domain {
-	all := make(map[ft.HostID]ft.Domain, len(s.Hosts))
-	for i, d := range s.KnownDomains() {
-		all[s.Hosts[i].Name] = d
-	}
-	return all
-}
-
 // deadHosts returns an incident without guests for each dead host, or one for a fault domain whose hosts are all dead.
 func deadHosts(s *ft.Status) (all []Incident) {
-	domains, lives, at := domainsOf(s), map[ft.Domain]bool{"": true}, map[ft.Domain]int{}
+	domains, lives, at := s.DomainsByHost(), map[ft.Domain]bool{"": true}, map[ft.Domain]int{}
 	var dead []ft.HostID
 	for i := range s.Hosts {
 		if h := &s.Hosts[i]; h.State == ft.StateDead {
@@ -245,4 +237,26 @@ func covered(s *ft.Status, incidents []Incident) map[ft.Alarm]string {
 func OtherAlarms(s *ft.Status, incidents []Incident) []ft.Alarm {
 	by := covered(s, incidents)
 	return slices.DeleteFunc(slices.Clone(s.Alarms), func(a ft.Alarm) bool { return by[a] != "" })
+}
+
+// Steps returns what helps those of some guests that are degraded and in no incident. Guests that the same helps are one part.
+func Steps(all []ft.GuestLine, incidents []Incident) (parts []Part) {
+	said := PairsIn(incidents)
+	type step struct {
+		outlook string
+		help    ft.Command
+	}
+	at := map[step]int{}
+	for i := range all {
+		g := &all[i]
+		if WordOf(g) != Degraded || g.Pair != "" && said[g.Pair] {
+			continue
+		}
+		is := step{Outlook(g.RecoveryStatus, 1), g.Help}
+		if _, begun := at[is]; !begun {
+			at[is], parts = len(parts), append(parts, Part{What: string(Degraded), Outlook: is.outlook, Help: is.help})
+		}
+		parts[at[is]].Guests = append(parts[at[is]].Guests, g)
+	}
+	return parts
 }

@@ -1,7 +1,6 @@
 package roster
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -9,28 +8,6 @@ import (
 
 	"ftagent/internal/ft"
 )
-
-// ifLost returns what becomes of the guest of a pair if some hosts are lost, among them its own.
-func ifLost(s *ft.Status, hosts map[ft.HostID]*ft.HostStatus, p *ft.PairLine, lost func(ft.HostID) bool) ft.IfLost {
-	gone := func(h ft.HostID) bool { return lost(h) || hosts[h] != nil && hosts[h].State == ft.StateDead }
-	is := ft.IfLost{Fate: p.Fate(p.Primary != nil && p.Secondary != nil && !gone(p.Secondary.Host))}
-	f := s.Failover
-	if f == nil || is.Fate == ft.FateLost || is.Fate == ft.FateManual {
-		return is
-	}
-	left := len(slices.DeleteFunc(slices.Clone(f.Voters), gone))
-	if 2*left <= len(f.Voters) && slices.ContainsFunc(f.Voters, lost) {
-		return ft.IfLost{Fate: ft.FateNoQuorum}
-	}
-	is.Confirm, is.AfterS = f.Mode != "auto" || p.Confirm, f.LostAfterS
-	switch h := hosts[p.Primary.Host]; {
-	case is.Fate == ft.FatePromoted:
-		is.Confirm = is.Confirm || !f.Fence
-	case is.Fate == ft.FateRestarts && h != nil:
-		is.AfterS = cmp.Or(p.StartsAfterS, max(f.LostAfterS, f.PromoteAfterS, h.StartsAfterS))
-	}
-	return is
-}
 
 // Fated are the guests to which a loss does the same.
 type Fated struct {
@@ -44,7 +21,7 @@ func Loss(s *ft.Status, hosts []ft.HostID) (all []Fated) {
 	for _, h := range hosts {
 		lost[h] = true
 	}
-	byName, pairs, survives := hostsOf(s), pairsOf(s), survivors(s, lost)
+	byName, pairs, survives := s.HostsByName(), s.PairsByName(), survivors(s, lost)
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		if !lost[g.Host] || g.State != ft.ServiceRunning {
@@ -52,7 +29,7 @@ func Loss(s *ft.Status, hosts []ft.HostID) (all []Fated) {
 		}
 		is := ft.IfLost{Fate: ft.FateLost}
 		if p := pairs[g.Pair]; p != nil {
-			is = ifLost(s, byName, p, func(h ft.HostID) bool { return lost[h] })
+			is = s.IfLost(byName, p, func(h ft.HostID) bool { return lost[h] })
 		} else if survives[g.Group] {
 			is.Fate = ft.FateGroup
 		}

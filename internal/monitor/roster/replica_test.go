@@ -45,7 +45,8 @@ func TestAResyncShowsPercentAndTimeLeft(t *testing.T) {
 		v.Host("b").Orders = []ft.OrderStatus{{
 			ID: ft.OrderID(run, 1, 0), Stage: tt.stage, MirrorFraction: 0.25, Progress: ft.Progress{RemainingBytes: 415 << 20, BytesPerSecond: tt.rate},
 		}}
-		roster.Fill(&s, roster.Facts{View: &v, Run: run, Records: w.state.Ledger.Records, RecoveryStatus: leader.RecoveryStatuses(now, w.state, &v)})
+		w.state.Ledger.Run = run
+		leader.Publish(&s, now, w.state, &v)
 		if is, why := roster.Protection(&s.Guests[0]), labelled(&s, "why"); is != "syncing 25 %" || why != tt.want {
 			t.Errorf("%s: got %q and %q, want syncing 25 %% and %q", tt.name, is, why, tt.want)
 		}

@@ -52,7 +52,9 @@ func TestAReplicatedPair(t *testing.T) {
 			primary, standby := w.plain("db-p", "b"), w.plain("db-s", "d")
 			primary.Pair = &ft.PairMark{Name: "db", Role: ft.RolePrimary, Mechanism: ft.MechanismReplicated}
 			standby.Pair = &ft.PairMark{Name: "db", Role: ft.RoleSecondary, Mechanism: ft.MechanismReplicated}
-			w.program = tt.program
+			if tt.program {
+				standby.Promotion = "promote"
+			}
 			tt.change(w, standby)
 			g := &w.status().Guests[0]
 			got := strings.TrimSpace(fmt.Sprintln(g.State, g.Protection, roster.AtRisk(g), roster.Typed(g.Help)))

@@ -1,5 +1,5 @@
-// Package roster says how each guest of the cluster is doing. The commands, the page, the metrics and the notifications all
-// show what it says. It is pure.
+// Package roster counts and groups the guests of a status, and puts them into words, for the commands, the page, the metrics and the
+// notifications. It sees no report: the leader has assessed each guest. It is pure.
 package roster
 
 import (
@@ -10,76 +10,27 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Facts are what a leader knows beyond the pairs and hosts of its status.
-type Facts struct {
-	View    *ft.View
-	Records []ft.ServeRecord
-	Record  ft.Record
-	Run     *ft.Run
-	// RecoveryStatus says how the guest of a pair comes back if it is down; nil: it is guessed from where its halves are.
-	RecoveryStatus func(pair string) ft.RecoveryStatus
-	// Warn and Ignore are protect.warn_unprotected and protect.ignore.
-	Warn   bool
-	Ignore []string
-}
-
-// Fill adds the guests to a leader's status, and makes its pairs and alarms agree with them.
-func Fill(s *ft.Status, f Facts) {
-	b := newBuilder(s, f)
-	s.Guests = make([]ft.GuestLine, 0, len(s.Pairs))
-	for i := range s.Pairs {
-		s.Guests = append(s.Guests, b.ofPair(&s.Pairs[i]))
-	}
-	s.Guests = append(s.Guests, b.members()...)
-	s.Guests = append(s.Guests, b.others()...)
-	named := make(map[string]int, len(s.Guests))
+// Fill lists and counts the guests in a status, the worst first, and adds the commands that need a guest's name.
+func Fill(s *ft.Status, guests []ft.GuestLine, unheard []ft.UnheardHost) {
+	s.Guests, s.GuestCount = guests, &ft.GuestCount{Guests: len(guests), Unheard: unheard}
+	pairs, named := s.PairsByName(), make(map[string]int, len(s.Guests))
 	for i := range s.Guests {
 		named[s.Guests[i].Name]++
 	}
-	s.GuestCount = &ft.GuestCount{Guests: len(s.Guests), Warn: f.Warn}
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		if g.Help == (ft.Command{}) {
-			g.Help = b.help(g, named[g.Name] == 1)
-		}
-		if g.State.Rests() && g.Protection != ft.ProtectionLevelNone {
-			g.Protection = ft.ProtectionLevelInactive
+			g.Help = help(g, pairs[g.Pair], named[g.Name] == 1)
 		}
 		*counter(s.GuestCount, WordOf(g))++
 	}
-	b.countUnheard(s.GuestCount)
+	for _, u := range unheard {
+		*counter(s.GuestCount, Word(u.State)) += u.Guests
+		s.GuestCount.Guests += u.Guests
+	}
 	slices.SortFunc(s.Guests, func(a, b ft.GuestLine) int {
 		return cmp.Or(cmp.Compare(rank(&a), rank(&b)), text.CompareNatural(a.Name, b.Name), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Pair, b.Pair))
 	})
-	s.Alarms = append(s.Alarms, b.relayAlarms()...)
-}
-
-// Complete adds the guests to a status that lacks them, because it is of a snapshot or of a released leader. These know only
-// the guests in pairs and groups, and at most the number of the others.
-func Complete(s *ft.Status) {
-	if s.GuestCount != nil {
-		return
-	}
-	s.Pairs = slices.Clone(s.Pairs)
-	Fill(s, Facts{View: &ft.View{}})
-	n := s.GuestCount
-	n.Partial = "a snapshot has only the guests in pairs and groups"
-	if s.Leader != nil {
-		n.Partial = "the leader, " + string(*s.Leader) + ", has an older ftagent, which names only the guests in pairs and groups"
-	}
-	others := 0
-	for i := range s.Hosts {
-		if h := &s.Hosts[i]; h.Others != nil {
-			others += *h.Others
-		}
-	}
-	for i := range s.Guests {
-		if g := &s.Guests[i]; g.Group != "" && g.State == ft.ServiceRunning {
-			others-- // they are in no pair, too
-		}
-	}
-	n.Unprotected += max(0, others)
-	n.Guests += max(0, others)
 }
 
 // Word is the state of a guest that does not run, and the protection of one that does.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
@@ -25,8 +26,7 @@ type world struct {
 	state   leader.State
 	voters  []ft.HostID
 	unheard []ft.HostID // the leader has only what they have told all hosts
-	program bool        // the hosts have a promotion program
-	facts   roster.Facts
+	warn    bool
 }
 
 func newWorld() *world {
@@ -48,7 +48,7 @@ func (w *world) mirror(name string, at, to ft.HostID) (own, replica *ft.Guest) {
 		g.Pair = &ft.PairMark{Name: ft.PairName(name), Role: role, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: peer},
 		}}
-		g.Health = &ft.ReplicationHealth{Mode: role.String(), Protection: ft.ProtectionProtected}
+		g.Health = &ft.ReplicationHealth{Mode: role.String(), Protection: ft.ProtectionProtected, For: time.Minute}
 		return g
 	}
 	w.state.Ledger.Records = append(w.state.Ledger.Records, ft.ServeRecord{Pair: ft.PairName(name), UUID: "uuid-" + name, Host: at, Count: 1})
@@ -63,7 +63,7 @@ func (w *world) kill(hosts ...ft.HostID) {
 	}
 	for _, all := range w.guests {
 		for _, g := range all {
-			if g.IsReplica() && slices.Contains(hosts, g.Pair.Replication.Peer.Host) {
+			if g.IsReplica() && g.Health != nil && slices.Contains(hosts, g.Pair.Replication.Peer.Host) {
 				g.Health.Protection, g.Health.Apart = ft.ProtectionDegraded, w.silent
 			}
 		}
@@ -97,8 +97,6 @@ func (w *world) released() (ft.Status, ft.View) {
 	for i := range s.Pairs {
 		if p := &s.Pairs[i]; p.Mechanism.OneGuest() {
 			p.Protection = &v.ProtectedPair(p.Name).Protection
-		} else {
-			p.Promotes = w.program
 		}
 	}
 	return s, v
@@ -106,9 +104,8 @@ func (w *world) released() (ft.Status, ft.View) {
 
 func (w *world) status() *ft.Status {
 	s, v := w.released()
-	f := w.facts
-	f.View, f.Records, f.RecoveryStatus = &v, w.state.Ledger.Records, leader.RecoveryStatuses(now, w.state, &v)
-	roster.Fill(&s, f)
+	leader.Publish(&s, now, w.state, &v)
+	s.GuestCount.Warn = w.warn
 	return &s
 }
 
@@ -125,21 +122,22 @@ func standalone(own, replica *ft.Guest) {
 	replica.Pair.Replication.Outdated, replica.State, replica.Health = true, ft.GuestShutOff, nil
 }
 
-// In each row, web runs on b and has its replica on d, until something happens.
-func TestAProtectedGuest(t *testing.T) {
-	type change func(w *world, own, replica *ft.Guest)
+// situation is what happens to web, which runs on b and has its replica on d.
+type situation struct {
+	name   string
+	change func(w *world, own, replica *ft.Guest)
+	want   string // state, protection, recovery, fate and command
+	why    string
+	keys   string // of the conditions that nothing else is the cause of; ! marks a critical one
+}
+
+func situations() []situation {
 	latch := func(halves ...*ft.Guest) {
 		for _, g := range halves {
 			g.Pair.Replication.Latched = true
 		}
 	}
-	tests := []struct {
-		name   string
-		change change
-		want   string // state, protection, recovery, fate and command
-		why    string
-		keys   string // of the conditions that nothing else is the cause of; ! marks a critical one
-	}{
+	return []situation{
 		{name: "all is well", change: func(*world, *ft.Guest, *ft.Guest) {}, want: "running protected restarts"},
 		{
 			name: "its host is dead", change: func(w *world, _, _ *ft.Guest) { w.kill("b") },
@@ -265,11 +263,22 @@ func TestAProtectedGuest(t *testing.T) {
 			want: "running degraded lost", why: "d could not start the guest: no bridge br0", keys: "pair/web/degraded",
 		},
 		{
+			name: "its replica is of the host that it has left", change: func(_ *world, _, replica *ft.Guest) { replica.Pair.Replication.Peer.Host = "f" },
+			want: "running degraded lost", why: "that on d is left from before the guest ran on b", keys: "pair/web/degraded",
+		},
+		{
+			name: "its replica's QEMU does not receive", change: func(_ *world, _, replica *ft.Guest) { replica.Health.Mode = "none" },
+			want: "running degraded lost", why: "d does not confirm", keys: "pair/web/degraded",
+		},
+		{
 			name: "its host is the only voter", change: func(w *world, _, _ *ft.Guest) { w.voters = []ft.HostID{"b"} },
 			want: "running degraded no-quorum ftctl doctor", why: "without b the voters would be no majority", keys: "pair/web/degraded",
 		},
 	}
-	for _, tt := range tests {
+}
+
+func TestAProtectedGuest(t *testing.T) {
+	for _, tt := range situations() {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld()
 			own, replica := w.mirror("web", "b", "d")
@@ -326,7 +335,7 @@ func rack() *world {
 	w.plain("scratch", "f")
 	stopped(w.plain("template", "f"), "")
 	stopped(w.plain("build", "e"), "") // an old definition
-	w.facts.Ignore = []string{"scratch"}
+	w.state.Settings.Ignore = []string{"scratch"}
 	return w
 }
 
@@ -354,11 +363,11 @@ func TestGuestsWithoutProtectionAreAWarningIfWanted(t *testing.T) {
 	if got := causes(w.status()); got != "" {
 		t.Errorf("by default: %s", got)
 	}
-	w.facts.Warn = true
+	w.warn = true
 	if got := roster.Conditions(w.status(), now); !slices.ContainsFunc(got, func(c ft.Condition) bool { return c.Text == "2 guests run without protection: build, it's" }) {
 		t.Errorf("got %+v", got)
 	}
-	w.facts.Ignore = []string{"scratch", "build", "it's"}
+	w.state.Settings.Ignore = []string{"scratch", "build", "it's"}
 	if got := causes(w.status()); got != "" {
 		t.Errorf("although all are named: %s", got)
 	}
@@ -386,7 +395,7 @@ func TestAReleasedLeader(t *testing.T) {
 	w := rack()
 	w.kill("a")
 	s, _ := w.released()
-	roster.Complete(&s)
+	peer.Complete(&s)
 	n, g := s.GuestCount, &s.Guests[0]
 	if n.Down != 1 || n.Unprotected != 2 || n.Guests != 6 || !strings.Contains(n.Partial, "older ftagent") {
 		t.Errorf("got %+v", n)
@@ -425,7 +434,7 @@ func TestFind(t *testing.T) {
 func TestTroubleOfASuspendedPair(t *testing.T) {
 	for status, want := range map[ft.PairStatus]int{ft.PairUnprotected: 0, ft.PairConflict: 1, ft.PairUnknown: 1} {
 		s := ft.Status{Pairs: []ft.PairLine{{Name: "web", Status: status, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}}}}
-		roster.Complete(&s)
+		peer.Complete(&s)
 		if got := roster.Conditions(&s, now); len(got) != want {
 			t.Errorf("%v: %+v, want %d conditions", status, got, want)
 		}

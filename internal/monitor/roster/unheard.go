@@ -10,22 +10,6 @@ import (
 
 // The ledger has only the guests in pairs. Of the others on a host that has not reported to it, a leader knows at most the number.
 
-// countUnheard adds those guests to a count.
-func (b *builder) countUnheard(n *ft.GuestCount) {
-	for i := range b.View.Hosts {
-		h := &b.View.Hosts[i]
-		if h.Known {
-			continue
-		}
-		u := ft.UnheardHost{Host: h.Host, State: ft.ServiceUnknown, Guests: h.Ordinary}
-		if b.stateOf(h.Host) == ft.StateDead {
-			u.State = ft.ServiceDown
-		}
-		*counter(n, Word(u.State)) += u.Guests
-		n.Guests, n.Unheard = n.Guests+u.Guests, append(n.Unheard, u)
-	}
-}
-
 // Incomplete says why the list of guests may lack some; empty: it has all.
 func Incomplete(n *ft.GuestCount) string {
 	if len(n.Unheard) == 0 {

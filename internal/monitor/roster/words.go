@@ -10,21 +10,21 @@ import (
 )
 
 // help returns the one command that helps a guest, if its state or protection tells. unique says that no other has its name.
-func (b *builder) help(g *ft.GuestLine, unique bool) ft.Command {
-	name, p := g.Name, b.pairs[g.Pair]
+func help(g *ft.GuestLine, p *ft.PairLine, unique bool) ft.Command {
+	name := g.Name
 	if p != nil && unique {
 		name = p.Called()
 	} else if p != nil {
 		name = p.Name
 	}
 	if flags, can := failoverFlags(g.Recovery); can {
-		return ft.Command{Line: command("ftctl failover", name, flags)}
+		return ft.Command{Line: Command("ftctl failover", name, flags)}
 	}
 	switch w := WordOf(g); {
 	case w == Unprotected && unique: // otherwise it must be renamed first
-		return ft.Command{Line: command("ftctl protect", name, "")}
+		return ft.Command{Line: Command("ftctl protect", name, "")}
 	case w == Degraded && p != nil && lacksReplica(p) && g.Recovery == "":
-		return ft.Command{Line: command("ftctl protect", name, "")}
+		return ft.Command{Line: Command("ftctl protect", name, "")}
 	}
 	return ft.Command{}
 }
@@ -47,25 +47,12 @@ func failoverFlags(r ft.Recovery) (flags string, can bool) {
 	}
 }
 
-// command returns a command line with one argument, which stays an argument whatever it looks like.
-func command(program, name, flags string) string {
+// Command returns a command line with one argument, which stays an argument whatever it looks like.
+func Command(program, name, flags string) string {
 	if strings.HasPrefix(name, "-") {
 		return program + flags + " -- " + text.Shell(name)
 	}
 	return program + " " + text.Shell(name) + flags
-}
-
-func virsh(verb string, g *ft.GuestLine) ft.Command {
-	return ft.Command{Line: command("virsh "+verb, g.Name, ""), On: g.Host}
-}
-
-// start returns the command that starts a guest again. With on_crash=preserve its process is still there, and must end first.
-func start(g *ft.GuestLine, d seen) ft.Command {
-	c := virsh("start", g)
-	if d.crashed() && d.State.Active() {
-		c.Line = virsh("destroy", g).Line + " && " + c.Line
-	}
-	return c
 }
 
 // Typed returns a command for a sentence, with the host on which to type it; empty if there is none.

@@ -1,19 +1,19 @@
-package roster
+package leader
 
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/monitor/roster"
 )
 
 // doctor is the command for a fault in how hosts are set up.
 const doctor = "ftctl doctor"
 
-// findRemedy gives a degraded guest the command that helps, or says what ftagent waits for. help adds the commands with its name.
-func (c *pairGuest) findRemedy() {
+// findRemedy gives a degraded guest the command that helps, or says what ftagent waits for. roster.Fill adds the commands with its name.
+func (c *account) findRemedy() {
 	g, p := &c.g, c.p
 	switch {
 	case g.Recovery != "" || g.Detail != "":
@@ -24,8 +24,8 @@ func (c *pairGuest) findRemedy() {
 	case !p.Mechanism.OneGuest() && (p.Status == ft.PairUnprotected || g.Cause != ""):
 		c.replaceStandby()
 	case c.standbyIsPaused():
-		g.Help = virsh("resume", c.replica.line())
-	case p.Status == ft.PairUnprotected: // see help
+		g.Help = virsh("resume", c.replica)
+	case p.Status == ft.PairUnprotected: // ftctl protect
 	case g.Cause != "":
 		g.Detail = "ftagent is about to outdate the lost one"
 	case c.stateOf(g.Replica) == ft.StateSuspect:
@@ -44,12 +44,15 @@ func (c *pairGuest) findRemedy() {
 }
 
 // replaceStandby says how a replicated pair gets a secondary again. Only its owner can make one.
-func (c *pairGuest) replaceStandby() {
+func (c *account) replaceStandby() {
 	g := &c.g
-	standby := heaviest(slices.DeleteFunc(slices.Clone(c.byPair[g.Pair]), func(d seen) bool { return d.Pair.Role != ft.RoleSecondary }))
+	var standby reportedHalf
+	for _, r := range c.a.Replicas {
+		standby = heavier(standby, r.reportedHalf)
+	}
 	set := fmt.Sprintf("ftctl pair set %s --primary %s --secondary HOST/GUEST", text.Shell(g.Pair), text.Shell(string(g.Host)+"/"+g.Name))
 	at := g.Replica
-	if standby.Guest != nil {
+	if standby.seen() {
 		at = standby.host.Host
 	}
 	switch {
@@ -58,35 +61,23 @@ func (c *pairGuest) replaceStandby() {
 	case c.stateOf(at) == ft.StateDead:
 		g.Cause = cmp.Or(g.Cause, at)
 		g.Detail = fmt.Sprintf("ftagent makes no standby, and waits for %s; if that is gone for good: %s, then ftctl pair set with a new standby",
-			at, command("ftctl forget", string(at), ""))
-	case standby.Guest != nil && standby.State.Active(): // its owner has paused it
-		g.Help = virsh("resume", standby.line())
-	case standby.Guest != nil:
-		g.Help = virsh("start", standby.line())
+			at, roster.Command("ftctl forget", string(at), ""))
+	case standby.seen() && standby.guest.State.Active(): // its owner has paused it
+		g.Help = virsh("resume", standby)
+	case standby.seen():
+		g.Help = virsh("start", standby)
 	}
 }
 
-// line returns what a command needs to know of a domain.
-func (d seen) line() *ft.GuestLine { return &ft.GuestLine{Name: d.Name, Host: d.host.Host} }
+func virsh(verb string, d reportedHalf) ft.Command {
+	return ft.Command{Line: roster.Command("virsh "+verb, d.guest.Name, ""), On: d.host.Host}
+}
 
-// Steps returns what helps those of some guests that are degraded and in no incident. Guests that the same helps are one part.
-func Steps(all []ft.GuestLine, incidents []Incident) (parts []Part) {
-	said := PairsIn(incidents)
-	type step struct {
-		outlook string
-		help    ft.Command
+// virshStart returns the command that starts a guest again. With on_crash=preserve its process is still there, and must end first.
+func virshStart(d reportedHalf) ft.Command {
+	c := virsh("start", d)
+	if d.crashed() && d.guest.State.Active() {
+		c.Line = virsh("destroy", d).Line + " && " + c.Line
 	}
-	at := map[step]int{}
-	for i := range all {
-		g := &all[i]
-		if WordOf(g) != Degraded || g.Pair != "" && said[g.Pair] {
-			continue
-		}
-		is := step{Outlook(g.RecoveryStatus, 1), g.Help}
-		if _, begun := at[is]; !begun {
-			at[is], parts = len(parts), append(parts, Part{What: string(Degraded), Outlook: is.outlook, Help: is.help})
-		}
-		parts[at[is]].Guests = append(parts[at[is]].Guests, g)
-	}
-	return parts
+	return c
 }

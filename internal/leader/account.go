@@ -1,0 +1,115 @@
+package leader
+
+import (
+	"cmp"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// account is an assessment while it is put into the lines of a status.
+type account struct {
+	*publisher
+	a       *Assessment
+	g       ft.GuestLine
+	p       *ft.PairLine
+	x       ft.PairProtection // empty for a replicated pair, and in a snapshot
+	own     reportedHalf      // the domain that serves or should
+	replica reportedHalf      // the one that the pair shows
+}
+
+// ofPair completes the line of a pair, and returns that of its guest.
+func (b *publisher) ofPair(p *ft.PairLine) ft.GuestLine {
+	c := &account{publisher: b, a: b.d.assess(p.Name), p: p}
+	c.g = ft.GuestLine{Name: p.Name, Pair: p.Name, Kind: p.Mechanism.String(), State: ft.ServiceRunning, Protection: ft.ProtectionLevelDegraded}
+	c.locate()
+	c.noteReplication()
+	c.findState()
+	switch c.g.State {
+	case ft.ServiceRunning:
+		if c.findProtection(); c.g.Protection == ft.ProtectionLevelDegraded {
+			c.findRemedy()
+		}
+	case ft.ServiceDown:
+		c.findRecovery()
+	case ft.ServiceOff:
+		c.findOutdating()
+	case ft.ServicePaused, ft.ServiceUnknown:
+	}
+	c.correctPair()
+	return c.g
+}
+
+// locate finds the guest's name and hosts. A pair has a primary only while that has a process.
+func (c *account) locate() {
+	g, p, a := &c.g, c.p, c.a
+	if h := p.Secondary; h != nil {
+		g.Replica, c.replica, c.listed[h.UUID] = h.Host, find(a.halves, h.Half), true
+		if p.Mechanism.OneGuest() {
+			g.Name, g.UUID = h.Domain, h.UUID
+		}
+	}
+	if view := c.views[p.Name]; view != nil {
+		g.UUID = view.UUID
+	}
+	if h := p.Primary; h != nil {
+		g.Name, g.UUID, g.Host, c.own = h.Domain, h.UUID, h.Host, find(a.halves, h.Half)
+	} else if c.own = heavier(a.own(), c.unmarked()); c.own.seen() {
+		g.Name, g.UUID, g.Host = c.own.guest.Name, c.own.guest.UUID, c.own.host.Host
+	} else {
+		g.Host = cmp.Or(a.primaryHost, a.record.Host, a.record.Guest.Host, c.replica.metadata().Peer.Host)
+		if g.Host != "" && c.hosts[g.Host] == nil { // it was forgotten, or this leader has never heard of it
+			c.hosts[g.Host] = &ft.HostStatus{Host: ft.Host{Name: g.Host, State: ft.StateDead}}
+		}
+	}
+	c.listed[g.UUID] = true
+}
+
+// unmarked returns the guest's domain if that has lost its metadata. One that is off on another host is an old definition.
+func (c *account) unmarked() (own reportedHalf) {
+	for _, d := range c.byUUID[c.g.UUID] {
+		if d.guest.Pair == nil && (d.started() || d.host.Host == c.a.record.Host) {
+			own = heavier(own, d)
+		}
+	}
+	return own
+}
+
+// noteReplication says how the secondary keeps up, and on which terms it would take over.
+func (c *account) noteReplication() {
+	p, s, h := c.p, c.a.s, c.own.health()
+	if view := c.views[p.Name]; view != nil {
+		p.Protection = new(s.Explain(p.Name, view.Protection))
+		if x := p.Protection; x.State == ft.ProtectionProtected && c.lacksTarget() {
+			x.State, x.Reason, x.Unready, x.Since = ft.ProtectionDegraded, c.a.noTarget(), c.a.noTarget(), time.Time{}
+		}
+		if p.Mechanism.Has(ft.DiskReplica) && p.Primary != nil {
+			p.Confirm = s.Settings.NeedsOperator(c.own.host, view)
+			p.StartsAfterS = s.Settings.LatchedStartsAfter(view, c.replica.tolerance()).Seconds()
+		}
+	} else if c.a.replicated() {
+		p.Promotes = c.replica.guest.Promotion != "" && c.replica.guest.PromotionError == ""
+	}
+	c.x = *cmp.Or(p.Protection, &c.x)
+	c.g.Verified, c.g.LagS = p.Verified(), max(h.Apart, h.Checkpoint).Round(time.Millisecond).Seconds()
+}
+
+// correctPair makes the pair say what its guest says. The matrix, from which it was made, knows only where halves run.
+func (c *account) correctPair() {
+	g, p := &c.g, c.p
+	if g.State == ft.ServiceDown || g.State.Rests() {
+		p.Stopped = g.State
+	}
+	if p.Protection == nil {
+		return
+	}
+	if p.Primary == nil || p.Status == ft.PairUnprotected && g.Protection == ft.ProtectionLevelSyncing {
+		p.Reason, p.Short = g.Reason, nil
+	}
+	silent := g.State != ft.ServiceRunning && c.stateOf(g.Host) != ft.StateAlive
+	if p.Status == ft.PairCompliant && silent {
+		p.Status = ft.PairUnknown
+		c.status.Summary.Compliant--
+		c.status.Summary.Unknown++
+	}
+}

@@ -1,0 +1,195 @@
+package leader
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// Assessment is what the leader makes of one protected guest at one moment. Step acts on its verdict, and Publish tells people of it.
+type Assessment struct {
+	now    time.Time
+	s      *State
+	v      *ft.View
+	record ft.ServeRecord
+	pair   string
+	placed *ft.Pair       // nil: the view has no such pair
+	halves []reportedHalf // every domain that has the pair's metadata
+
+	primary     *reportedHalf // the primary that is not superseded, as last reported
+	primaryHost ft.HostID
+	Replicas    []Replica
+	secondary   *reportedHalf // the best of the replicas that can take over
+}
+
+// Replica is a secondary that some host reports, whether or not it is of use.
+type Replica struct {
+	reportedHalf
+	State ft.ReplicationState // Unknown in a replicated pair, of which only its application knows that
+}
+
+// assess returns the assessment of a pair's guest, which is made once for each decision. It must not be changed.
+func (d *decision) assess(pair string) *Assessment {
+	if a := d.assessed[pair]; a != nil {
+		return a
+	}
+	a := &Assessment{now: d.now, s: &d.state, v: d.view, record: d.state.Ledger.ServeRecord(pair), pair: pair, placed: d.pairNow(pair)}
+	if a.replicated() {
+		a.findGuests(d.marked(pair))
+	} else {
+		a.findHalves(d.halves(pair))
+	}
+	if d.assessed == nil {
+		d.assessed = map[string]*Assessment{}
+	}
+	d.assessed[pair] = a
+	return a
+}
+
+// replicated reports whether the pair is two guests, which replicate by themselves.
+func (a *Assessment) replicated() bool { return a.placed != nil && !a.placed.Mechanism.OneGuest() }
+
+// findHalves finds the primary of a mirrored guest or a COLO pair, its replicas, and the target of a failover.
+func (a *Assessment) findHalves(halves []reportedHalf) {
+	a.halves = halves
+	for i, h := range halves {
+		switch state := h.state(a.record); {
+		case h.guest.Pair.Role == ft.RoleSecondary:
+			a.Replicas = append(a.Replicas, Replica{h, state})
+		case h.guest.Pair.Role == ft.RolePrimary && state != ft.Superseded:
+			if a.primary == nil || likelierPrimary(h, *a.primary) {
+				a.primary = &halves[i]
+			}
+		}
+	}
+	for i, r := range a.Replicas {
+		h := &a.Replicas[i].reportedHalf
+		if r.State.CanTakeOver() && !a.leftOver(*h) && !a.ofAnotherGuest(*h) && (a.secondary == nil || a.betterTarget(*h, *a.secondary)) {
+			a.secondary = h
+		}
+	}
+	switch {
+	case a.primary != nil:
+		a.primaryHost = a.primary.host.Host
+	case a.secondary != nil:
+		a.primaryHost = a.secondary.metadata().Peer.Host
+	default:
+		a.primaryHost = a.record.Host
+	}
+}
+
+// findGuests is findHalves for a replicated pair.
+func (a *Assessment) findGuests(halves []reportedHalf) {
+	a.halves, a.primaryHost = halves, lastPrimary(*a.s, a.placed)
+	for i, h := range halves {
+		if h.guest.Pair.Role == ft.RoleSecondary {
+			a.Replicas = append(a.Replicas, Replica{reportedHalf: h})
+		} else if isPrimary(&h.guest) && (a.primary == nil || h.weight() > a.primary.weight()) {
+			a.primary = &halves[i]
+		}
+		if at := a.placed.Secondary; at != nil && *halfOf(h) == *at {
+			a.secondary = &halves[i]
+		}
+	}
+}
+
+// leftOver reports whether a replica belongs to a host that the guest has left, as after a failover in the middle of a move. Its
+// generation may be above the ledger's, but it gets no writes. The ledger lags behind a switchover, and behind a primary that has yet to ask.
+func (a *Assessment) leftOver(s reportedHalf) bool {
+	of := s.metadata().Peer.Host
+	switch {
+	case !s.has(ft.DiskReplica), a.record.Host == "", a.record.Host == of:
+		return false
+	case a.record.Failing(), a.record.Host == s.host.Host:
+		return false
+	}
+	return a.primary == nil || a.primary.host.Host != of
+}
+
+// ofAnotherGuest reports whether a half is left of an earlier guest that had the pair's name.
+func (a *Assessment) ofAnotherGuest(s reportedHalf) bool {
+	own := a.record.UUID
+	if a.primary != nil {
+		own = a.primary.guest.UUID
+	}
+	return own != "" && own != s.guest.UUID
+}
+
+// likelierPrimary prefers a primary that is active, and then the report of a host that is alive to the last one of a lost host.
+func likelierPrimary(a, b reportedHalf) bool {
+	return cmp.Or(cmp.Compare(one(!a.guest.State.Active()), one(!b.guest.State.Active())), cmp.Compare(a.host.State, b.host.State)) < 0
+}
+
+// betterTarget reports whether a secondary has more of the guest's state than another one. After a failover in the middle of a
+// move, a replica with a higher generation may be left that was not written to since. Of two that have the same, one that is ready
+// comes first, and then the guest's own disks.
+func (a *Assessment) betterTarget(x, y reportedHalf) bool {
+	if x.has(ft.DiskReplica) && x.alive() && y.alive() {
+		runs := x.guest.State.Active()
+		if runs != y.guest.State.Active() {
+			return runs // of the other, nobody knows since when it was not written to
+		}
+		if later := y.apart() - x.apart(); later.Abs() > a.s.Settings.Failover.fenceAfter() {
+			return later > 0
+		}
+		if x.ready() != y.ready() {
+			return x.ready()
+		}
+	}
+	own := cmp.Compare(one(x.host.Host == a.record.Host), one(y.host.Host == a.record.Host))
+	return cmp.Or(cmp.Compare(x.generation(), y.generation()), cmp.Compare(y.host.State, x.host.State), own) > 0
+}
+
+// primaryActive reports whether the primary had a process when its host last reported.
+func (a *Assessment) primaryActive() bool { return a.primary != nil && a.primary.guest.State.Active() }
+
+// fromDisks reports whether a failover would boot the guest from a replica of its disks.
+func (a *Assessment) fromDisks() bool { return a.secondary.has(ft.DiskReplica) }
+
+// bound reports whether the primary is bound to this secondary.
+func (a *Assessment) bound() bool {
+	return a.record.Bound == a.secondary.generation() && a.record.Host == a.primaryHost && a.record.Bound > 0
+}
+
+// lost reports whether the primary's host is lost. Then only time can tell that its guest is paused.
+func (a *Assessment) lost() bool {
+	hv := a.v.Host(a.primaryHost)
+	return hv == nil || hv.State != ft.StateAlive
+}
+
+// silence returns how long this leader has not heard the primary's host.
+func (a *Assessment) silence() time.Duration { return a.s.SilenceOf(a.now, a.v, a.primaryHost) }
+
+// SilenceOf returns how long this leader has had a quorum and not heard a host. For a host that was
+// switched off, it returns the maximum duration.
+func (s State) SilenceOf(now time.Time, v *ft.View, h ft.HostID) time.Duration {
+	if s.Leads.IsZero() {
+		return 0
+	}
+	since := s.Leads
+	if hv := v.Host(h); hv != nil && hv.Off {
+		return math.MaxInt64 // it can never be heard
+	}
+	if hv := v.Host(h); hv != nil && hv.Stamp != (ft.Stamp{}) {
+		if heard := now.Add(-hv.Age); heard.After(since) {
+			since = heard
+		}
+	}
+	return now.Sub(since)
+}
+
+// knownSilence returns how long the primary's host has certainly been silent, and whether this leader has ever heard it. One that
+// it has not heard since it leads may have reported to an earlier leader until then. Of one that the membership has forgotten,
+// nothing is known.
+func (a *Assessment) knownSilence() (silence time.Duration, heard bool) {
+	hv := a.v.Host(a.primaryHost)
+	switch {
+	case hv != nil && hv.Stamp != (ft.Stamp{}):
+		return hv.Age, true
+	case hv == nil || a.s.Leads.IsZero():
+		return 0, false
+	}
+	return a.now.Sub(a.s.Leads), false
+}

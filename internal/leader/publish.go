@@ -1,0 +1,96 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/monitor/roster"
+)
+
+// Publish adds the assessments of all guests to a status of the view, and makes its pairs and alarms agree with them. What the view
+// lacks is taken from the status, so an empty view gives what can be said without reports.
+func Publish(status *ft.Status, now time.Time, s State, v *ft.View) {
+	b := newPublisher(status, &decision{now: now, state: s, view: v})
+	guests := make([]ft.GuestLine, len(status.Pairs))
+	for i := range status.Pairs {
+		guests[i] = b.ofPair(&status.Pairs[i])
+	}
+	guests = append(guests, b.members()...)
+	guests = append(guests, b.others()...)
+	for i := range guests {
+		if g := &guests[i]; g.State.Rests() && g.Protection != ft.ProtectionLevelNone {
+			g.Protection = ft.ProtectionLevelInactive
+		}
+	}
+	roster.Fill(status, guests, b.unheard())
+	status.Alarms = append(status.Alarms, b.relayAlarms()...)
+}
+
+// publisher has the indexes with which the time for a status is linear in the number of guests.
+type publisher struct {
+	d       *decision
+	status  *ft.Status
+	hosts   map[ft.HostID]*ft.HostStatus
+	domains map[ft.HostID]ft.Domain
+	views   map[string]*ft.PairView
+	byUUID  map[string][]reportedHalf
+	orders  map[string]*ft.OrderStatus // by pair, of the moves that are under way
+	listed  map[string]bool            // the UUIDs that a pair or a group stands for
+	stalled map[ft.HostID][]string     // the guests whose relay does not answer
+}
+
+func newPublisher(s *ft.Status, d *decision) *publisher {
+	b := &publisher{
+		d: d, status: s, hosts: s.HostsByName(), domains: s.DomainsByHost(), views: map[string]*ft.PairView{}, byUUID: map[string][]reportedHalf{},
+		orders: map[string]*ft.OrderStatus{}, listed: map[string]bool{}, stalled: map[ft.HostID][]string{},
+	}
+	for i := range d.view.Protected {
+		b.views[d.view.Protected[i].Pair] = &d.view.Protected[i]
+	}
+	for h := range allDomains(d.view) {
+		b.byUUID[h.guest.UUID] = append(b.byUUID[h.guest.UUID], h)
+	}
+	if run := d.state.Ledger.Run; run != nil && run.Outcome == ft.RunRunning {
+		for i, m := range run.Plan.Moves {
+			if run.Moves[i].Phase != ft.MoveIntent {
+				continue
+			}
+			if h := d.view.Host(run.ExecutingHost(m)); h != nil {
+				b.orders[m.Pair] = h.Order(ft.OrderID(run, m.ID, run.Moves[i].Attempt))
+			}
+		}
+	}
+	return b
+}
+
+// stateOf returns the state of a host.
+func (b *publisher) stateOf(h ft.HostID) ft.HostState {
+	return cmp.Or(b.hosts[h], &ft.HostStatus{}).State
+}
+
+// away marks a guest whose host is not alive as down or unknown, and reports whether it has.
+func (b *publisher) away(g *ft.GuestLine) bool {
+	switch b.stateOf(g.Host) {
+	case ft.StateDead:
+		g.State, g.Cause, g.Reason = ft.ServiceDown, g.Host, fmt.Sprintf("its host, %s, is dead", g.Host)
+	case ft.StateSuspect:
+		g.State, g.Reason = ft.ServiceUnknown, fmt.Sprintf("its host, %s, is suspect", g.Host)
+	case ft.StateAlive:
+		return false
+	}
+	return true
+}
+
+// relayAlarms returns one alarm for each host whose relay keeps guests waiting.
+func (b *publisher) relayAlarms() (all []ft.Alarm) {
+	for _, h := range slices.Sorted(maps.Keys(b.stalled)) {
+		all = append(all, ft.Alarm{Code: ft.AlarmRelay, Host: h, Text: fmt.Sprintf(
+			"the relay on %s does not answer, so the writes of %s wait: %s", h, phrase.SomeOf(b.stalled[h]), restartRelay)})
+	}
+	return all
+}

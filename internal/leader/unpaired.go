@@ -1,0 +1,123 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/monitor/roster"
+)
+
+// stays marks a guest that is in no pair as away does, and reports whether it has. Nothing starts it elsewhere.
+func (b *publisher) stays(g *ft.GuestLine) bool {
+	away := b.away(g)
+	if g.State == ft.ServiceDown {
+		g.Recovery = ft.RecoveryNone
+	}
+	return away
+}
+
+// markCrashed marks a guest that is in no pair as down after a crash.
+func markCrashed(g *ft.GuestLine, d reportedHalf) {
+	g.State, g.Reason = ft.ServiceDown, fmt.Sprintf("it has crashed on %s", g.Host)
+	g.Recovery, g.Help = ft.RecoveryRepair, virshStart(d)
+}
+
+// members returns the guests of groups that are in no pair. Their protection is that of their group.
+func (b *publisher) members() (all []ft.GuestLine) {
+	for i := range b.status.Groups {
+		group := &b.status.Groups[i]
+		for _, m := range group.Members {
+			if m.Pair != "" {
+				continue
+			}
+			g := ft.GuestLine{Name: m.Domain, UUID: m.UUID, Host: m.Host, Kind: kindGroup, Group: group.Name, State: ft.ServiceRunning, Protection: ft.ProtectionLevelProtected}
+			switch d := find(b.byUUID[m.UUID], m.Half); {
+			case m.Host == "":
+				g.State, g.Reason = ft.ServiceUnknown, m.Why
+			case b.stays(&g):
+			case d.crashed():
+				markCrashed(&g, d)
+			case d.guest.State == ft.GuestPaused:
+				g.State = ft.ServicePaused
+			case !m.Runs:
+				g.State, g.Reason = ft.ServiceOff, m.Why
+			case group.Running > group.Keep:
+				g.IfLost.Fate = ft.FateGroup
+			default:
+				g.IfLost.Fate = ft.FateLost
+			}
+			coverMember(&g, group)
+			b.listed[m.UUID], all = true, append(all, g)
+		}
+	}
+	return all
+}
+
+// coverMember lowers the protection of a member if it does not run, or its group is in trouble.
+func coverMember(g *ft.GuestLine, group *ft.GroupLine) {
+	if g.State != ft.ServiceRunning || group.Status != ft.PairCompliant {
+		g.Protection = ft.ProtectionLevelDegraded
+	}
+	if roster.WordOf(g) != roster.Degraded {
+		return
+	}
+	g.Reason = fmt.Sprintf("group %s is %v: %s", group.Name, group.Status, group.Reason)
+	switch {
+	case group.Running < len(group.Members):
+		g.Detail = "start the members that do not run: ftagent starts none"
+	case group.Status == ft.PairNonCompliant:
+		g.Help.Line = "ftctl rebalance"
+	default:
+		g.Help.Line = doctor
+	}
+}
+
+const kindGroup = "group"
+
+// others returns the guests that no pair or group stands for. A guest may be defined on several hosts, and is listed once unless it
+// runs on several.
+func (b *publisher) others() (all []ft.GuestLine) {
+	ignore := map[string]bool{}
+	for _, name := range b.d.state.Settings.Ignore {
+		ignore[name] = true
+	}
+	for uuid, domains := range b.byUUID { // roster.Fill sorts them
+		if b.listed[uuid] {
+			continue
+		}
+		domains = slices.DeleteFunc(slices.Clone(domains), func(d reportedHalf) bool { return d.guest.IsReplica() })
+		slices.SortStableFunc(domains, func(x, y reportedHalf) int { return y.weight() - x.weight() })
+		for i, d := range domains {
+			if i > 0 && (!d.started() || d.weight() < domains[0].weight()) {
+				break
+			}
+			g := ft.GuestLine{Name: d.guest.Name, UUID: uuid, Host: d.host.Host, State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone, Ignored: ignore[d.guest.Name]}
+			switch {
+			case !d.guest.State.Active() && !d.crashed():
+				g.State = ft.ServiceOff
+			case b.stays(&g):
+			case d.crashed():
+				markCrashed(&g, d)
+			case d.guest.State == ft.GuestPaused:
+				g.State = ft.ServicePaused
+			default:
+				g.IfLost.Fate = ft.FateLost
+			}
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
+// unheard returns the hosts whose guests in no pair this leader can only count, because they have not reported to it.
+func (b *publisher) unheard() (all []ft.UnheardHost) {
+	for _, h := range b.d.view.Hosts {
+		if !h.Known {
+			g := ft.GuestLine{Host: h.Host, State: ft.ServiceUnknown}
+			b.away(&g)
+			all = append(all, ft.UnheardHost{Host: h.Host, State: g.State, Guests: h.Ordinary})
+		}
+	}
+	return all
+}
