@@ -43,7 +43,7 @@ func rivals(plans []outcome) []outcome {
 }
 
 // walk repeatedly takes back a part of the search's plan and continues from there in another way (see
-// attempt), as long as that is worthwhile. Finally it straightens the plans that it found.
+// attempt), as long as that is worthwhile.
 func (s *search) walk(ways []variant, least int) []outcome {
 	best := s.plan(&outcome{left: math.MaxInt})
 	bound := s.w.spanBound(best.moves)
@@ -68,14 +68,6 @@ func (s *search) walk(ways []variant, least int) []outcome {
 			best, idle = at, -1
 		}
 		pool = rivals(append(pool, at))
-	}
-	for i, o := range pool {
-		if o.left <= s.least { // not earlier: continuing from a straightened plan finds less
-			s.undo(0)
-			s.replay(o.moves)
-			s.straighten()
-			pool[i] = s.plan(&outcome{left: math.MaxInt})
-		}
 	}
 	return pool
 }

@@ -195,3 +195,16 @@ func TestReworkManyDetours(t *testing.T) {
 		t.Errorf("%d moves leave %d, want at most 150 and none", len(w.hops), left)
 	}
 }
+
+// Guests of many sizes on full hosts need detours, and rework keeps them few.
+func TestReworkOfMixedSizes(t *testing.T) {
+	moves := 0
+	for _, seed := range []uint64{6, 7} {
+		w := newWorld(fdmatrix.Build(clusterOf(mixed, 12, 4, 0.01, false, seed)), Options{})
+		w.optimal(levelLoad)
+		moves += len(w.hops)
+	}
+	if moves > 148 {
+		t.Errorf("%d moves, want at most 148", moves)
+	}
+}

@@ -2,12 +2,11 @@ package planner
 
 import "slices"
 
-// shortened returns a plan that is straightened and has no unnecessary moves.
+// shortened returns a plan that has no unnecessary moves.
 func (m *model) shortened(plan []step) []step {
 	s := newSearch(m, 0, 0)
 	defer s.undo(0)
 	s.replay(plan)
-	s.straighten()
 	s.shorten()
 	return slices.Clone(s.moves)
 }
