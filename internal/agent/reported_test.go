@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/sim/memnet"
 )
 
 func TestTheStatusHasAnAlarmForAGuestThatRunsTwice(t *testing.T) {
@@ -54,7 +55,8 @@ func TestACheckupNamesWhatIsAgainstProtection(t *testing.T) {
 // Only the periodic check of the replica's host can notice virsh undefine: the guest's writes still arrive.
 func TestAnUnreadyReplicaIsReportedAndMended(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
-		time.Sleep(30 * time.Second) // until host-f has sent its definition once, which would mend it unnoticed
+		time.Sleep(30 * time.Second)                // until host-f has sent its definition once, which would mend it unnoticed
+		c.flaw("f", "b", memnet.Link{NoData: true}) // and so could its next update
 		if err := c.nodes["b"].Libvirt().Undefine(t.Context(), uuidOf("web")); err != nil {
 			t.Fatal(err)
 		}
@@ -65,6 +67,7 @@ func TestAnUnreadyReplicaIsReportedAndMended(t *testing.T) {
 			}
 			return err
 		})
+		c.flaw("f", "b", memnet.Link{})
 		c.within(time.Minute, "web is protected again", func() error { return c.protection("a", ft.ProtectionProtected) })
 	})
 }

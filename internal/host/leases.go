@@ -88,9 +88,6 @@ func (h leaseHost) Outdated(uuid string, generation int) { h.engine.Outdate(uuid
 
 func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.engine.Health(uuid) }
 
-func (h leaseHost) Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error {
-	return h.workers.Do(ctx, uuid, worker.Lease, func(ctx context.Context) error {
-		_, err := h.store().Update(ctx, uuid, meta, e)
-		return err
-	})
+func (h leaseHost) Write(ctx context.Context, g ft.Guest, e ft.ReplicationEvent) error {
+	return h.workers.Do(ctx, g.UUID, worker.Lease, func(ctx context.Context) error { return h.store().UpdateEnded(ctx, g, e) })
 }

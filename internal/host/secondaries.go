@@ -148,8 +148,9 @@ func (h *Host) unblock(ctx context.Context, r wire.SecondaryRef) {
 	if clock.Sleep(ctx, protect.UnblockAfter) != nil {
 		return
 	}
-	if d, err := able[protect.Unblocker](h, r.UUID); err == nil {
-		d.Unblock(r, h.workers.Guest(r.UUID).Pair, h.o.Kernel.KillConnections)
+	m := h.workers.Guest(r.UUID).Pair
+	if d, err := protect.Able[protect.Unblocker](h.drivers, m); err == nil && m != nil && m.Replication != nil {
+		d.Unblock(r, m, h.o.Kernel.KillConnections)
 	}
 }
 

@@ -199,7 +199,7 @@ func (k *Keeper) resume(ctx context.Context, g ft.Guest) error {
 		if err := k.outdateReplica(ctx, g); err != nil {
 			return fmt.Errorf("its replica could still be started: %w", err)
 		}
-		if err := k.o.Host.Write(ctx, g.UUID, *g.Pair, ft.GoStandalone{}); err != nil {
+		if err := k.o.Host.Write(ctx, g, ft.GoStandalone{}); err != nil {
 			k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the metadata still say that the pair is protected")
 		}
 	}
@@ -239,7 +239,7 @@ func (k *Keeper) destroy(ctx context.Context, g ft.Guest) {
 		log.Error().Err(err).Msg("an old primary could not be stopped after a failover: trying again")
 		return
 	}
-	if err := k.o.Host.Write(ctx, g.UUID, *g.Pair, ft.Retire{}); err != nil {
+	if err := k.o.Host.Write(ctx, g, ft.Retire{}); err != nil {
 		log.Error().Err(err).Msg("the metadata still say that it is the primary: trying again")
 		return
 	}

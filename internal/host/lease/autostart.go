@@ -12,7 +12,7 @@ import (
 // autostart starts the primaries that are due after a boot, one after the other, when the leader says that it is their turn.
 func (k *Keeper) autostart(ctx context.Context, all worker.Listing, startable map[string]bool, deadline time.Time) {
 	k.NoteRunning(all.Guests)
-	if err := k.o.Boot.observe(all.Guests, len(all.Withheld) == 0); err != nil {
+	if err := k.o.Boot.observe(all.Guests, all.Withheld); err != nil {
 		k.o.Log.Warn().Err(err).Msg("it could not be stored which guests were started since this host booted: they may be started again")
 	}
 	for _, g := range all.Guests {
@@ -60,7 +60,7 @@ func (k *Keeper) start(ctx context.Context, g ft.Guest) {
 		log.Warn().Err(err).Msg("this host has booted: the guest is started as soon as the leader allows it")
 		return
 	}
-	err := k.o.Host.Write(ctx, g.UUID, *g.Pair, ft.Reboot{})
+	err := k.o.Host.Write(ctx, g, ft.Reboot{})
 	if err == nil {
 		err = k.o.Host.Start(ctx, g.UUID)
 	}

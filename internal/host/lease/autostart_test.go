@@ -23,8 +23,8 @@ type booted struct {
 
 func (h *booted) Guests(context.Context) ([]ft.Guest, error) { return []ft.Guest{h.guest}, nil }
 
-func (h *booted) Write(_ context.Context, _ string, meta ft.PairMark, e ft.ReplicationEvent) error {
-	meta, err := meta.Apply(e)
+func (h *booted) Write(_ context.Context, g ft.Guest, e ft.ReplicationEvent) error {
+	meta, err := g.Pair.Apply(e)
 	h.guest.Pair = &meta
 	return err
 }

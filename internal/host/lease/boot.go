@@ -104,14 +104,14 @@ func (b *Boot) noteRunning(guests []ft.Guest, shutsDown bool) error {
 	return b.write(ranFile, running)
 }
 
-// observe brings the files up to date. The boot is done when the list is complete, and no guest is due.
-func (b *Boot) observe(guests []ft.Guest, complete bool) (err error) {
+// observe brings the files up to date. The boot is done when no guest is due or withheld.
+func (b *Boot) observe(guests []ft.Guest, withheld []string) (err error) {
 	if b == nil {
 		return nil
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var unclaimed []string
+	unclaimed := slices.DeleteFunc(slices.Clone(b.unclaimed), func(uuid string) bool { return !slices.Contains(withheld, uuid) })
 	for _, g := range guests {
 		if g.State.Active() && !b.done {
 			b.started[g.UUID] = true
@@ -124,7 +124,7 @@ func (b *Boot) observe(guests []ft.Guest, complete bool) (err error) {
 		b.unclaimed = unclaimed
 		err = b.write(unclaimedFile, unclaimed)
 	}
-	if b.done || !complete || slices.ContainsFunc(guests, b.waits) {
+	if b.done || len(withheld) > 0 || slices.ContainsFunc(guests, b.waits) {
 		return err
 	}
 	b.done, b.ran = true, nil

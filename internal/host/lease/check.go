@@ -154,11 +154,15 @@ func (k *Keeper) unnamedReplica(ctx context.Context, g ft.Guest) bool {
 	return known && joined(g, h) && (k.silence(ctx) >= k.o.FenceAfter || k.Paused(g.UUID))
 }
 
-// finish stores the result of a check, and forgets the guests that need no lease any more. Of a guest that is withheld it assumes the worst.
+// finish stores the result of a check, and forgets the guests that need no lease any more. A guest that is withheld counts as
+// running, unless a complete listing has shown all that can have got a lease.
 func (k *Keeper) finish(now time.Time, all worker.Listing, leased map[string]bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	unknown := len(all.Withheld) > 0
+	if len(all.Withheld) == 0 {
+		k.listedAll = all.At
+	}
+	unknown := len(all.Withheld) > 0 && !k.listedAll.After(k.lent.Add(k.o.FenceAfter))
 	r := checkResult{at: all.At, withheld: all.Withheld, primaries: unknown || k.restarts(), needLeader: unknown, notPaused: unknown}
 	for _, uuid := range slices.Sorted(maps.Keys(k.primaries)) {
 		switch p := k.primaries[uuid]; {

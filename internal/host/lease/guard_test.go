@@ -139,8 +139,8 @@ func (h *relayed) Destroy(ctx context.Context, uuid string) (err error) {
 	return err
 }
 
-func (h *relayed) Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) (err error) {
-	h.do(func() { err = h.booted.Write(ctx, uuid, meta, e) })
+func (h *relayed) Write(ctx context.Context, g ft.Guest, e ft.ReplicationEvent) (err error) {
+	h.do(func() { err = h.booted.Write(ctx, g, e) })
 	return err
 }
 

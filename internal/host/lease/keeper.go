@@ -22,7 +22,7 @@ type Host interface {
 	List(ctx context.Context) (worker.Listing, error)
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	// Write applies an event to the metadata of a guest, and stores the result, in a turn of its worker.
-	Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error
+	Write(ctx context.Context, g ft.Guest, e ft.ReplicationEvent) error
 	Start(ctx context.Context, uuid string) error
 	// StartPaused starts the process of a guest, which does not run until Resume.
 	StartPaused(ctx context.Context, uuid string) error
@@ -104,6 +104,7 @@ type Keeper struct {
 	// Only Run uses these.
 	tasks      map[string]*task       // by UUID
 	guards     map[string]*clock.Task // the same
+	listedAll  time.Time              // when the last listing began from which no guest was withheld
 	eagerUntil time.Time              // until when checks follow each other quickly
 }
 

@@ -191,7 +191,7 @@ func (l *Lease) MustRelease(g ft.Guest) bool {
 	if g.Pair.Replication.Latched {
 		return false
 	}
-	if lockStep(g) || l.suspect || g.Health == nil {
+	if lockStep(g) || l.suspect || l.claim.open() || g.Health == nil { // work that has paused it may be half-way
 		return true
 	}
 	return g.Health.Protection != ft.ProtectionProtected || g.Pair.State().Standalone()

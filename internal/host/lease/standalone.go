@@ -84,7 +84,7 @@ func (k *Keeper) skipUnseen(ctx context.Context, g ft.Guest) (ft.Guest, error) {
 	}
 	meta, err := g.Pair.Apply(ft.Reboot{})
 	if err == nil {
-		err = k.o.Host.Write(ctx, g.UUID, *g.Pair, ft.Reboot{})
+		err = k.o.Host.Write(ctx, g, ft.Reboot{})
 	}
 	g.Pair = &meta
 	return g, err

@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/worker"
 )
 
 // stubborn is a host whose mirrored guest may refuse to be paused.
@@ -170,5 +171,19 @@ func TestTheWatchdogWhenLibvirtHangs(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// Only a guest that may have got a lease is a reason to reset a host that no leader hears.
+func TestAWithheldGuestAndTheWatchdog(t *testing.T) {
+	for _, seenAll := range []bool{false, true} {
+		k := newKeeper(Options{})
+		if seenAll {
+			k.finish(time.Now(), worker.Listing{At: time.Now()}, nil)
+		}
+		k.finish(time.Now(), worker.Listing{At: time.Now(), Withheld: []string{"u-1"}}, nil)
+		if got := k.hostState(t.Context()).leaderless; got != seenAll {
+			t.Errorf("an earlier listing was complete: %v; the host needs no leader: %v", seenAll, got)
+		}
 	}
 }

@@ -52,6 +52,24 @@ func (s Store) Update(ctx context.Context, uuid string, was ft.PairMark, events 
 	return next, nil
 }
 
+// UpdateEnded is Update for a guest whose process may have ended since it was described.
+func (s Store) UpdateEnded(ctx context.Context, g ft.Guest, events ...ft.ReplicationEvent) error {
+	next, err := g.Pair.Apply(events...)
+	if err != nil {
+		return err
+	}
+	return s.Replace(ctx, g.UUID, &next, s.AfterEnd(ctx, g))
+}
+
+// AfterEnd returns the metadata to expect of such a guest. Those of a process count while it lives. When it ends, libvirt shows those of
+// the definition, which virsh define may have replaced long before.
+func (s Store) AfterEnd(ctx context.Context, g ft.Guest) *ft.PairMark {
+	if now, err := s.Libvirt.Guest(ctx, g.UUID); err == nil && g.State.Active() && !now.State.Active() {
+		return now.Pair
+	}
+	return g.Pair
+}
+
 // Replace stores next, if the guest has that already or one of the expected metadata. Nil stands for none. A caller expects several after
 // a write whose outcome it does not know.
 func (s Store) Replace(ctx context.Context, uuid string, next *ft.PairMark, expected ...*ft.PairMark) error {

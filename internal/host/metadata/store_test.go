@@ -15,7 +15,7 @@ import (
 type libvirt struct{ pair *ft.PairMark }
 
 func (l *libvirt) Guest(context.Context, string) (ft.Guest, error) {
-	return ft.Guest{Pair: l.pair}, nil
+	return ft.Guest{State: ft.GuestShutOff, Pair: l.pair}, nil
 }
 
 func (l *libvirt) SetPair(_ context.Context, _ string, p *ft.PairMark) error {
@@ -59,6 +59,20 @@ func TestAWriteNeedsWhatItWasBasedOn(t *testing.T) {
 		})
 		if written := l.pair == next; !errors.Is(err, tt.want) || written != (err == nil) || defined != written {
 			t.Errorf("%s: got %v, defined: %v, written: %v; want %v", tt.name, err, defined, written, tt.want)
+		}
+	}
+}
+
+// The owner has replaced the definition of a primary that is then destroyed. It must not be left as an ordinary guest.
+func TestTheMetadataOfAProcessOutliveIt(t *testing.T) {
+	for was, want := range map[ft.GuestState]error{ft.GuestRunning: nil, ft.GuestShutOff: ErrChanged} {
+		l := new(libvirt)
+		s := Store{Libvirt: l, Workers: worker.NewPool(nil)}
+		err := s.Workers.Do(t.Context(), "u", worker.Lease, func(ctx context.Context) error {
+			return s.UpdateEnded(ctx, ft.Guest{UUID: "u", State: was, Pair: mark("web")}, ft.Retire{})
+		})
+		if !errors.Is(err, want) || (l.pair.State() == ft.FormerPrimary) != (want == nil) {
+			t.Errorf("it was %v: got %v and %+v, want %v", was, err, l.pair, want)
 		}
 	}
 }

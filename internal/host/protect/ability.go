@@ -53,7 +53,7 @@ type Replicator interface {
 
 // Unblocker is the ability of kinds whose secondary can hang on the connections of a lost primary.
 type Unblocker interface {
-	// Unblock is called when a promotion has taken UnblockAfter. m are the metadata that the watch has last seen; nil: none.
+	// Unblock is called when a promotion has taken UnblockAfter. m are the metadata that libvirt has last shown; nil: none.
 	Unblock(r wire.SecondaryRef, m *ft.PairMark, kill func(address string, ports ...int) error)
 }
 

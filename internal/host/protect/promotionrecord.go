@@ -76,7 +76,7 @@ func (h *Secondaries) Resign(ctx context.Context, g ft.Guest) error {
 	if m.Outdated {
 		return nil
 	}
-	return h.Apply(ctx, g, ft.Outdate{})
+	return h.Store().UpdateEnded(ctx, g, ft.Outdate{})
 }
 
 // ForgetPromotionRecord is called before a locked half becomes the replica of a primary on that host. Generations begin again with each pair.

@@ -32,6 +32,9 @@ func (c *Client) Inventory(ctx context.Context) (guests []ft.Guest, withheld []s
 	}
 	answers, err := pipeline(unread, func(s seen) (a answer, _ error) {
 		a.cached, a.err = c.read(ctx, k, s)
+		if k.over() || k.reader.over() { // that says nothing about this guest
+			return a, a.err
+		}
 		return a, context.Cause(ctx)
 	})
 	if err != nil {

@@ -89,7 +89,7 @@ func (h *Replicas) Beat(ctx context.Context, r wire.SecondaryRef) (err error) {
 			return err
 		}
 	}
-	if g.Pair.State().Outdated() {
+	if f, _ := h.PromotionRecordOf(g); g.Pair.State().Outdated() || f.Generation > 0 && !f.Sealed { // an error comes again below
 		return h.confirmOutdated(ctx, r)
 	}
 	now := clock.Now(ctx)
@@ -178,7 +178,7 @@ func (h *Replicas) seal(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (g
 	counted := false
 	if err == nil && g.State.Active() {
 		err = h.WithMonitor(ctx, g.UUID, func(m protect.Monitor) (err error) {
-			if err = qmp.IgnoreRefusal(qmp.On(m).NBDServerStop(ctx)); err == nil {
+			if err = NewSecondary(m).endExports(ctx); err == nil {
 				_, counted, err = h.lookForBeats(ctx, g.UUID, m)
 			}
 			return err

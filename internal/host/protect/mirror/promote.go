@@ -82,7 +82,7 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	}
 	primary, err := g.Pair.Apply(promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart, m.Images = home.Autostart, images }))
 	if err == nil {
-		err = h.Store().Redefine(ctx, g.UUID, define, &primary, g.Pair)
+		err = h.Store().Redefine(ctx, g.UUID, define, &primary, h.Store().AfterEnd(ctx, g))
 	}
 	if err == nil && leased {
 		err = h.awaitLeaseEnd(ctx, r)

@@ -139,8 +139,8 @@ func (s *Secondary) flush(ctx context.Context, disks []ft.DiskSpec) error {
 func (s *Secondary) endExports(ctx context.Context) error {
 	all, err := s.q.QueryBlockExports(ctx)
 	for _, e := range all {
-		if err := s.q.BlockExportDel(ctx, e.ID); err != nil && !qmp.RefusedWith(err, "already shutting down") {
-return err
+		if err := s.q.BlockExportDel(ctx, e.ID); err != nil && !qmp.RefusedWith(err, "already shutting down") && !qmp.RefusedWith(err, "is not found") {
+			return err
 		}
 	}
 	if err != nil {
