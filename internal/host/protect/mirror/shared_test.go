@@ -149,15 +149,6 @@ func wantShared(t *testing.T, w *protecttest.World, at ft.HostID, local int) {
 	}
 }
 
-func mustSession(t *testing.T, h *protecttest.Host) protect.Session {
-	t.Helper()
-	s, err := h.OpenSession(t.Context(), protecttest.GuestUUID)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
 // Storage counts as shared only if the other host sees the same file. Otherwise the guest stays as it was.
 func TestStorageThatIsNotShared(t *testing.T) {
 	for name, tt := range map[string]struct {
