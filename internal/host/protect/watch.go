@@ -96,9 +96,16 @@ func (e *Engine) follow(ctx context.Context, g ft.Guest) time.Duration {
 	return 0
 }
 
+// forget ends the watch of a half. A primary that only gets another probe keeps what the ledger has said.
 func (e *Engine) forget(uuid string) {
-	var was watched
-	if worker.Change(e.Workers, uuid, func(is *watched) { was, *is = *is, watched{} }); was.by != nil {
-		was.by.probe.Forget()
+	g := e.Workers.Guest(uuid)
+	var by *observer
+	worker.Change(e.Workers, uuid, func(is *watched) {
+		if by, is.by, is.health = is.by, nil, (ft.ReplicationHealth{}); !g.State.Active() || g.Pair == nil || g.Pair.Role != ft.RolePrimary {
+			is.outdated = 0
+		}
+	})
+	if by != nil {
+		by.probe.Forget()
 	}
 }
