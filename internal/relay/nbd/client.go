@@ -48,7 +48,8 @@ func Open(socket net.Conn, name string, config *tls.Config) (*Conn, error) {
 	return open(socket, name, config, nil)
 }
 
-func open(socket net.Conn, name string, config *tls.Config, more negotiation) (*Conn, error) {
+func open(conn net.Conn, name string, config *tls.Config, more negotiation) (*Conn, error) {
+	socket := newSocket(conn)
 	b, err := readBytes(socket, 18)
 	if err != nil {
 		return nil, err
@@ -59,7 +60,7 @@ func open(socket net.Conn, name string, config *tls.Config, more negotiation) (*
 	if err := send(socket, be.AppendUint32(nil, fixedNewstyle)); err != nil {
 		return nil, err
 	}
-	stream := socket
+	var stream net.Conn = socket
 	if config != nil {
 		if _, err := ask(socket, optStartTLS, nil); err != nil {
 			return nil, fmt.Errorf("start TLS: %w", err)

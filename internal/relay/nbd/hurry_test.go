@@ -27,7 +27,7 @@ func TestHurryLeavesNoReplyUnacknowledged(t *testing.T) {
 	defer far.Close()
 	raw, err := far.(*net.TCPConn).SyscallConn()
 	must(err)
-	c, s := newConn(near, near, disk), newConn(far, far, disk)
+	c, s := newConn(newSocket(near), near, disk), newConn(newSocket(far), far, disk)
 	const rounds = 100
 	late := 0
 	for range rounds {

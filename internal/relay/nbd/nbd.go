@@ -12,8 +12,6 @@ import (
 	"io"
 	"net"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 var be = binary.BigEndian
@@ -95,14 +93,14 @@ const (
 // a buffer until Send.
 type Conn struct {
 	Export
-	socket net.Conn // below TLS
+	socket *socket
 	r      *bufio.Reader
 	w      *bufio.Writer
 	in     [requestBytes]byte
 	out    [requestBytes]byte
 }
 
-func newConn(socket, stream net.Conn, e Export) *Conn {
+func newConn(socket *socket, stream net.Conn, e Export) *Conn {
 	return &Conn{Export: e, socket: socket, r: bufio.NewReaderSize(stream, bufferBytes), w: bufio.NewWriterSize(stream, bufferBytes)}
 }
 
@@ -141,17 +139,20 @@ func (c *Conn) ReadData(p []byte) error {
 }
 
 // WriteRequest writes a request, with the data of a Write.
-func (c *Conn) WriteRequest(r Request, data []byte) error {
-	b := be.AppendUint32(c.out[:0], requestMagic)
-	b = be.AppendUint16(be.AppendUint16(b, r.Flags), uint16(r.Command))
-	b = be.AppendUint64(be.AppendUint64(b, r.Handle), r.Offset)
-	return c.write(be.AppendUint32(b, r.Length), data)
-}
+func (c *Conn) WriteRequest(r Request, data []byte) error { return c.write(r.append(c.out[:0]), data) }
 
 // WriteReply writes a reply, with the data for a Read.
-func (c *Conn) WriteReply(r Reply, data []byte) error {
-	b := be.AppendUint32(be.AppendUint32(c.out[:0], replyMagic), uint32(r.Error))
-	return c.write(be.AppendUint64(b, r.Handle), data)
+func (c *Conn) WriteReply(r Reply, data []byte) error { return c.write(r.append(c.out[:0]), data) }
+
+func (r Request) append(b []byte) []byte {
+	b = be.AppendUint32(b, requestMagic)
+	b = be.AppendUint16(be.AppendUint16(b, r.Flags), uint16(r.Command))
+	b = be.AppendUint64(be.AppendUint64(b, r.Handle), r.Offset)
+	return be.AppendUint32(b, r.Length)
+}
+
+func (r Reply) append(b []byte) []byte {
+	return be.AppendUint64(be.AppendUint32(be.AppendUint32(b, replyMagic), uint32(r.Error)), r.Handle)
 }
 
 func (c *Conn) write(header, data []byte) error {
@@ -164,19 +165,6 @@ func (c *Conn) write(header, data []byte) error {
 
 // Send sends what was written.
 func (c *Conn) Send() error { return c.w.Flush() }
-
-// Hurry acknowledges the TCP segments that have arrived, unless more can be read at once. Call it before waiting for another reply: a
-// server that uses Nagle's algorithm, as QEMU 7.2 does, keeps that back until then, and the kernel would take 40 ms.
-func (c *Conn) Hurry() {
-	tcp, ok := c.socket.(*net.TCPConn)
-	if !ok || c.r.Buffered() > 0 {
-		return
-	}
-	if raw, err := tcp.SyscallConn(); err == nil {
-		// Without it the connection is only slower.
-		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) })
-	}
-}
 
 // Close ends the connection at once, and with it all calls that wait. It says nothing to the other end, which may not be listening.
 func (c *Conn) Close() {

@@ -20,7 +20,8 @@ const preferredLength = 4096
 
 // Accept makes the handshake, and returns the name of the export that the client has chosen. Nobody can list the names. The caller limits
 // the time, and closes the socket after an error.
-func (s Server) Accept(socket net.Conn) (*Conn, string, error) {
+func (s Server) Accept(conn net.Conn) (*Conn, string, error) {
+	socket := newSocket(conn)
 	flags, err := greet(socket)
 	if err != nil {
 		return nil, "", err

@@ -54,6 +54,17 @@ func (b *budget) take(ctx context.Context, a *account, bytes int) error {
 	return nil
 }
 
+// tryTake is take if there is room now.
+func (b *budget) tryTake(a *account, bytes int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	fits := b.fits(a, bytes)
+	if fits {
+		b.book(a, 1, bytes)
+	}
+	return fits
+}
+
 // give returns what take has taken.
 func (b *budget) give(a *account, bytes int) {
 	b.mu.Lock()

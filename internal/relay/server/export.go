@@ -31,17 +31,17 @@ func (e *export) isDisk() bool { return e.to == nil && e.check == nil }
 
 // session is one connection of QEMU. It counts only while it is that of its export.
 type session struct {
-	conn *nbd.Conn
-	end  context.CancelFunc
-	// replies has room for all requests of the account. hangUp closes it.
-	replies chan *request
+	conn    *nbd.Conn
+	end     context.CancelFunc
+	replies *nbd.Outbox // each counts in the account until it is sent
+	mail    mail        // of the goroutine that reads
 }
 
 // serve reads requests until the connection ends, or another one replaces it.
 func (e *export) serve(ctx context.Context, conn *nbd.Conn) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	g, s := e.guest, &session{conn: conn, end: end, replies: make(chan *request, maxRequests)}
+	g, s := e.guest, &session{conn: conn, end: end, replies: nbd.NewOutbox(conn)}
 	g.mu.Lock()
 	if e.closed {
 		g.mu.Unlock()
@@ -52,7 +52,11 @@ func (e *export) serve(ctx context.Context, conn *nbd.Conn) {
 		e.parted, e.missed = time.Time{}, nil
 	}
 	g.mu.Unlock()
-	g.server.work.Go(func() { e.sendReplies(s) })
+	g.server.work.Go(func() {
+		if s.replies.Run() != nil { // QEMU sends again what was not answered
+			s.close()
+		}
+	})
 
 	err := e.receive(ctx, s)
 	if ctx.Err() == nil && !errors.Is(err, io.EOF) && !errors.Is(err, errParted) {
@@ -74,8 +78,10 @@ var errParted = errors.New("disconnected")
 func (e *export) receive(ctx context.Context, s *session) error {
 	g := e.guest
 	done := func(q *request) { e.answer(s, q) }
+	s.conn.BeforeRead(s.mail.push)
+	defer s.mail.push()
 	for {
-		q, err := e.next(ctx, s.conn)
+		q, err := e.next(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -87,13 +93,13 @@ func (e *export) receive(ctx context.Context, s *session) error {
 		} else {
 			q.refuse(nbd.ESHUTDOWN)
 		}
-		g.mu.Unlock()
+		g.mu.unlockInto(&s.mail)
 	}
 }
 
 // next reads a request, as soon as there is memory for it. A write that cannot be right ends the connection: none gets an error.
-func (e *export) next(ctx context.Context, conn *nbd.Conn) (*request, error) {
-	r, err := conn.ReadRequest()
+func (e *export) next(ctx context.Context, s *session) (*request, error) {
+	r, err := s.conn.ReadRequest()
 	switch {
 	case err != nil:
 		return nil, err
@@ -101,16 +107,24 @@ func (e *export) next(ctx context.Context, conn *nbd.Conn) (*request, error) {
 		return nil, errParted
 	case r.Command == nbd.Flush:
 		r.Offset, r.Length, r.Flags = 0, 0, 0
-	case !r.Within(conn.Size):
+	case !r.Within(s.conn.Size):
 		return nil, fmt.Errorf("%w: request beyond the end of the disk", nbd.ErrProtocol)
 	}
 	q, budget := &request{Request: r, began: time.Now()}, e.guest.server.budget
-	if err := budget.take(ctx, &e.account, q.bytes()); err != nil {
-		return nil, err
+	if !budget.tryTake(&e.account, q.bytes()) {
+		s.mail.push()
+		if err := budget.take(ctx, &e.account, q.bytes()); err != nil {
+			return nil, err
+		}
 	}
-	q.data = make([]byte, q.bytes())
+	if r.Command == nbd.Write && e.check == nil { // a check may go on with a request that it has answered
+		q.buffer = e.guest.server.buffers.get(q.bytes())
+		q.data = q.buffer.bytes[:q.bytes()]
+	} else {
+		q.data = make([]byte, q.bytes())
+	}
 	if r.Command == nbd.Write {
-		err = conn.ReadData(q.data)
+		err = s.conn.ReadData(q.data)
 	}
 	if err != nil {
 		budget.give(&e.account, q.bytes())
@@ -149,8 +163,12 @@ func (e *export) submit(q *request) {
 
 // answer replies to a request that is done, if its connection is still there.
 func (e *export) answer(s *session, q *request) {
-	if e.session != s {
+	free := func() {
+		q.buffer.release()
 		e.guest.server.budget.give(&e.account, q.bytes())
+	}
+	if e.session != s {
+		free()
 		return
 	}
 	c := &e.guest.counters
@@ -163,36 +181,25 @@ func (e *export) answer(s *session, q *request) {
 	} else if e.to != nil && q.errno == 0 {
 		c.ResyncBytes += uint64(q.bytes())
 	}
-	s.replies <- q
-}
-
-// sendReplies ends when the session does.
-func (e *export) sendReplies(s *session) {
-	for q := range s.replies {
-		var data []byte
-		if q.Command == nbd.Read && q.errno == 0 {
-			data = q.data
-		}
-		err := s.conn.WriteReply(nbd.Reply{Handle: q.Handle, Error: q.errno}, data)
-		if err == nil && len(s.replies) == 0 {
-			err = s.conn.Send()
-		}
-		if err != nil {
-			s.end()
-			s.conn.Close()
-		}
-		e.guest.server.budget.give(&e.account, q.bytes())
+	var data []byte
+	if q.Command == nbd.Read && q.errno == 0 {
+		data = q.data
 	}
+	s.replies.PostReply(nbd.Reply{Handle: q.Handle, Error: q.errno}, data, free)
+	e.guest.mu.posted.add(s.replies)
 }
 
 // hangUp ends the session. Its requests stay on their way to the replicas, ahead of those that QEMU sends again.
 func (e *export) hangUp() {
 	if s := e.session; s != nil {
 		e.session = nil
-		s.end()
-		s.conn.Close()
-		close(s.replies)
+		s.close()
 	}
+}
+
+func (s *session) close() {
+	s.end()
+	s.replies.Close()
 }
 
 // close ends the export for good.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -21,7 +20,7 @@ type guest struct {
 	log    zerolog.Logger
 
 	// mu guards the rest, and all that belongs to the guest's exports, links and requests.
-	mu sync.Mutex
+	mu postingLock
 	record
 	exports  map[string]*export    // by disk
 	links    []*link               // one for each disk whose writes wait for a replica, and one for each replica that gets beats

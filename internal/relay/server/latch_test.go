@@ -104,6 +104,7 @@ func TestOnlyReconnectSendsTheHeldWrites(t *testing.T) {
 func TestAFailedReplicaStaysFailed(t *testing.T) {
 	r := newRig(t)
 	p := r.latch(1)
+	r.acknowledged(write(r.open("vda"), 1))
 	p.Hook(failing("a", nbd.EIO))
 	begin(r.open("vda").Flush)
 	r.until("failed", func() bool { return r.replica(1).Failed != "" })

@@ -31,25 +31,18 @@ type entry struct {
 	covers backlog
 	stores batch // the same, for the window
 	sent   time.Time
+	rides  *entry // the flush in flight that answers this one, too, which is not sent
 }
 
 // connection is a link's connection to the replica. It counts only while it is that of its link.
 type connection struct {
 	*nbd.Conn
-	outbox  chan parcel       // hold closes it
+	outbox  *nbd.Outbox
 	pending map[uint64]*entry // by handle
 	handle  uint64            // the next one
 	window  window
+	ahead   ahead
 }
-
-// parcel is an entry whose parts have the handles from first on.
-type parcel struct {
-	*entry
-	first uint64
-}
-
-// outboxLength is enough for both exports of a link. If it is full, entries wait in the queue for the next reply.
-const outboxLength = 2 * maxRequests
 
 func newLink(g *guest, r relay.Replica, disk string) *link {
 	l := &link{guest: g, generation: r.Generation, disk: disk, unflushed: backlog{unknown: true}}
@@ -80,13 +73,12 @@ func (l *link) hold() {
 	if c := l.conn; c != nil {
 		l.conn = nil
 		l.guest.losses[l.generation]++
-		c.Close()
-		close(c.outbox)
+		c.outbox.Close()
 	}
 	r, _ := l.guest.replica(l.generation)
 	l.letGo(func(e *entry) bool { return !e.changes() && !r.Sole || e.began.IsZero() })
 	for _, e := range l.queue {
-		e.open = 0
+		e.open, e.rides = 0, nil
 	}
 }
 
@@ -105,42 +97,34 @@ func (l *link) letGo(which func(*entry) bool) {
 
 // connect gives a link that is held a connection.
 func (l *link) connect(conn *nbd.Conn) {
-	c := &connection{Conn: conn, outbox: make(chan parcel, outboxLength), pending: map[uint64]*entry{}, window: newWindow()}
+	c := &connection{Conn: conn, outbox: nbd.NewOutbox(conn), pending: map[uint64]*entry{}, window: newWindow()}
 	l.conn = c
-	l.guest.server.work.Go(func() { l.fail(c, c.send()) })
+	l.guest.server.work.Go(func() { l.fail(c, c.outbox.Run()) })
 	l.guest.server.work.Go(func() { l.fail(c, l.receive(c)) })
 	l.advance()
 }
 
-// add makes a request wait for this link.
+// add makes a request wait for this link, unless it is a flush of the guest with nothing to flush.
 func (l *link) add(q *request, parts []span) {
+	e := &entry{request: q, parts: parts}
+	if c := l.conn; c != nil && q.isGuestsFlush() {
+		c.ahead.rhythm.flush()
+		if inFlight, spared := c.spare(); spared && inFlight == nil {
+			return
+		} else if spared {
+			e.rides = inFlight
+		}
+	}
 	q.waits++
-	l.queue = append(l.queue, &entry{request: q, parts: parts})
+	l.queue = append(l.queue, e)
 	l.advance()
 }
 
 // advance sends each entry that is ready.
 func (l *link) advance() {
-	c := l.conn
 	for i, e := range l.queue {
-		if c == nil || len(c.outbox) == outboxLength {
-			return
-		}
-		if e.open > 0 || !l.ready(i) {
-			continue
-		}
-		if l.disk != relay.BeatsDisk {
-			c.window.send(e, time.Now())
-		}
-		if e.Command == nbd.Flush {
-			e.covers.merge(l.unflushed)
-			l.unflushed = backlog{}
-		}
-		c.outbox <- parcel{entry: e, first: c.handle}
-		e.open = len(e.parts)
-		for range e.parts {
-			c.pending[c.handle] = e
-			c.handle++
+		if l.conn != nil && e.open == 0 && e.rides == nil && l.ready(i) {
+			l.send(e)
 		}
 	}
 }
@@ -156,24 +140,36 @@ func (l *link) ready(i int) bool {
 	return room && !slices.ContainsFunc(l.queue[:i], overlaps)
 }
 
-func (c *connection) send() error {
-	for p := range c.outbox {
-		for i, s := range p.parts {
-			if err := c.WriteRequest(p.part(s, p.first+uint64(i))); err != nil {
-				return err
-			}
-		}
-		if len(c.outbox) > 0 {
-			continue
-		}
-		if err := c.Send(); err != nil {
-			return err
-		}
+func (l *link) send(e *entry) {
+	c := l.conn
+	if l.disk != relay.BeatsDisk {
+		c.window.send(e, time.Now())
 	}
-	return nil
+	if e.Command == nbd.Flush {
+		e.covers.merge(l.unflushed)
+		l.unflushed = backlog{}
+		c.ahead.covered, c.ahead.newest = true, e
+	}
+	e.open = len(e.parts)
+	for _, s := range e.parts {
+		r, data := e.part(s, c.handle)
+		e.buffer.retain()
+		c.outbox.PostRequest(r, data, e.buffer.release)
+		c.pending[c.handle] = e
+		c.handle++
+	}
+	l.guest.mu.posted.add(c.outbox)
 }
 
 func (l *link) receive(c *connection) error {
+	var m mail
+	defer m.push()
+	due := false
+	c.BeforeRead(func() {
+		if m.push(); due {
+			c.Hurry()
+		}
+	})
 	for {
 		reply, err := c.ReadReply()
 		if err != nil {
@@ -192,21 +188,18 @@ func (l *link) receive(c *connection) error {
 				return err
 			}
 		}
-		if l.confirm(c, reply) {
-			c.Hurry()
-		}
+		l.guest.mu.Lock()
+		due = l.conn == c && l.confirm(reply)
+		l.guest.mu.unlockInto(&m)
 	}
 }
 
-// confirm notes a reply, and reports whether more are due.
-func (l *link) confirm(c *connection, reply nbd.Reply) bool {
-	l.guest.mu.Lock()
-	defer l.guest.mu.Unlock()
-	if l.conn != c {
-		return false
-	}
+// confirm notes a reply, and reports whether more are due for the requests that were sent before it came.
+func (l *link) confirm(reply nbd.Reply) (due bool) {
+	c := l.conn
 	e, now := c.pending[reply.Handle], time.Now()
 	delete(c.pending, reply.Handle)
+	due = len(c.pending) > 0
 	if !c.owesOlder(reply.Handle) {
 		l.moved = now
 	}
@@ -216,14 +209,19 @@ func (l *link) confirm(c *connection, reply nbd.Reply) bool {
 			Msg("the replica cannot read a part of its disk")
 	}
 	if e.open--; e.open == 0 {
-		l.queue = slices.DeleteFunc(l.queue, func(other *entry) bool { return other == e })
+		l.queue = slices.DeleteFunc(l.queue, func(other *entry) bool {
+			if other.rides == e {
+				other.leave()
+			}
+			return other == e || other.rides == e
+		})
 		if l.disk != relay.BeatsDisk {
 			l.account(e, now)
 		}
 		e.leave()
 		l.advance()
 	}
-	return len(c.pending) > 0
+	return due
 }
 
 // owesOlder reports whether a request that was sent before this one is in flight.
@@ -236,12 +234,13 @@ func (c *connection) owesOlder(handle uint64) bool {
 	return false
 }
 
-// account notes what an entry that was confirmed leaves unflushed, and flushes the replica if that is a whole batch.
+// account notes what an entry that was confirmed leaves unflushed, and flushes the replica if that is a whole batch, or if the guest is
+// about to ask for it.
 func (l *link) account(e *entry, now time.Time) {
 	if e.writes() {
 		l.unflushed.add(e.parts...)
 	}
-	if l.conn.window.confirm(e, now); l.conn.window.due() {
+	if l.conn.window.confirm(e, now); l.anticipate(e) || l.conn.window.due() {
 		q := &request{Request: nbd.Request{Command: nbd.Flush}, done: func(*request) {}}
 		l.add(q, q.whole())
 	}

@@ -9,8 +9,9 @@ import (
 // request is a request of QEMU, or one of the relay's own, on its way to the replicas.
 type request struct {
 	nbd.Request
-	data  []byte
-	began time.Time // zero: it may take any time
+	data   []byte
+	buffer *buffer   // has the data, which are then valid only until the request is done; nil: they stay valid
+	began  time.Time // zero: it may take any time
 	// waits counts the links that have neither confirmed it nor let go of it. At 0 it is done.
 	waits int
 	// errno is set if a link has let go of it. For a guest's write that is no error: the replica was released or given up.

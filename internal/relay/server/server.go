@@ -48,10 +48,12 @@ type Options struct {
 	Log zerolog.Logger
 }
 
-// Server is the relay of a host. The order of locks is Server.mu, guest.mu, budget.mu. None is held while waiting for a connection.
+// Server is the relay of a host. The order of locks is Server.mu, guest.mu, that of an outbox, budget.mu. None is held while waiting
+// for a connection.
 type Server struct {
 	o        Options
 	budget   *budget
+	buffers  buffers
 	work     sync.WaitGroup // all goroutines
 	ready    chan struct{}
 	lastTick atomic.Int64 // by sinceBoot
