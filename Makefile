@@ -205,10 +205,10 @@ bench: build ## measure the figures of docs/benchmarks.md (root, some minutes)
 	@test/lab/setup
 	$(GO) test -tags lab -count=1 -timeout 30m -run '^$$' -bench . -benchtime 1x ./test/lab
 
-bench-mirror: ## run fio on a plain disk, a mirrored one and a block copy: the tables of docs/benchmarks.md (fio, gcc; some minutes)
+bench-mirror: ## run fio on a plain disk, a mirrored one and a block copy: the tables of docs/benchmarks.md; RUN=regexp selects some (root, fio, gcc; 8 minutes)
 	@test/lab/setup
 	@command -v fio >/dev/null || { echo 'make bench-mirror: fio is missing: apt-get install fio' >&2; exit 1; }
-	$(GO) test -tags lab -count=1 -run '^$$' -bench 'Fio|FirstCopy' -benchtime 1x ./test/mirror
+	$(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' -bench '$(or $(RUN),Fio|FirstCopy)' -benchtime 1x ./test/mirror
 
 # The lab tests wait for guests half of the time. What has no timers runs beside them at the lowest priority, where it can
 # stand still for seconds, and its output comes last. Tests with timers must not: they run before the lab tests.

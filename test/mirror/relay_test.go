@@ -4,11 +4,14 @@ package mirror
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -39,7 +42,13 @@ func runRelay(folder string) error {
 	if err != nil {
 		return err
 	}
-	s, err := server.New(server.Options{Dir: folder, QEMU: ln, Log: zerolog.Nop()})
+	trust := func() (*tls.Config, error) {
+		authority, err := os.ReadFile(filepath.Join(folder, "ca-cert.pem"))
+		client := &tls.Config{RootCAs: x509.NewCertPool()}
+		client.RootCAs.AppendCertsFromPEM(authority)
+		return client, err
+	}
+	s, err := server.New(server.Options{Dir: folder, TLS: trust, QEMU: ln, Log: zerolog.Nop()})
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,207 @@
+//go:build lab
+
+package mirror
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ftagent/internal/cluster/api/apitest"
+	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/machine/qmp"
+	"ftagent/internal/relay"
+)
+
+// bench makes the disks that the benchmarks compare. Its guests share one relay, and all connections between hosts have TLS.
+type bench struct {
+	*pair
+	// latency is what each disk takes for a write or a flush, with a cable between the hosts; 0: no time, and loopback.
+	latency time.Duration
+	cables  int
+	tools   string // the folder of what gcc has built
+}
+
+// roundTrip is what a cable adds, in milliseconds.
+const roundTrip = "0.2"
+
+func newBench(b *testing.B, latency time.Duration) *bench {
+	b.Helper()
+	if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil { // make gives it a network of its own
+		b.Fatalf("ip: %v: %s", err, out)
+	}
+	p := &bench{pair: newPair(b), latency: latency, tools: b.TempDir()}
+	p.certificates()
+	p.run("gcc", "-shared", "-fPIC", "-o", filepath.Join(p.tools, "plain_reads.so"), "testdata/plain_reads.c", "-ldl")
+	if slow := filepath.Join(p.tools, "slow_disk.so"); latency > 0 {
+		p.run("gcc", "-O2", "-o", filepath.Join(p.tools, "cable"), "../lab/lib/cable.c")
+		p.run("gcc", "-shared", "-fPIC", fmt.Sprintf("-DNANOSECONDS=%d", latency), "-o", slow, "testdata/slow_disk.c")
+		b.Setenv("LD_PRELOAD", slow)
+	}
+	return p
+}
+
+// full makes an image without holes.
+func (p *pair) full() string {
+	f, err := os.CreateTemp(p.folder, "image")
+	p.must(err)
+	defer f.Close()
+	_, err = f.Write(bytes.Repeat([]byte{1}, diskBytes))
+	p.must(err)
+	return f.Name()
+}
+
+// plain, mirrored and blockCopied return the URI of a disk in a QEMU of its own.
+func (p *bench) plain() string {
+	p.boot(p.full())
+	p.must(p.here.serve(p.Context(), libvirts))
+	return p.here.uri()
+}
+
+func (p *bench) mirrored() string {
+	p.boot(p.full())
+	a, err := datapath.Describe(p.Context(), p.q, p.disks)
+	p.must(err)
+	p.must(datapath.Insert(p.Context(), p.q, p.latched(a), p.disks))
+	p.must(datapath.Track(p.Context(), p.q, p.disks, p.away.Generation))
+	p.must(p.here.serve(p.Context(), datapath.Top(disk.Target)))
+	return p.here.uri()
+}
+
+// latched attaches a new guest with a full image, and gives it a replica that is equal.
+func (p *bench) latched(a relay.Attachment) relay.Guest {
+	a.UUID = rand.Text()
+	g, err := p.relay.Attach(p.Context(), a)
+	p.must(err)
+	p.remote(p.full(), nagle)
+	p.must(p.relay.Join(p.Context(), a.UUID, p.away.Target))
+	p.must(p.relay.Latch(p.Context(), a.UUID, p.away.Generation))
+	return g
+}
+
+// blockCopied has the job that libvirt starts for "blockcopy --synchronous-writes". That never flushes its target, so a
+// blklogwrites node above it sends each flush there, on a second connection.
+func (p *bench) blockCopied() string {
+	p.boot(p.full())
+	p.remote(p.full(), noDelay)
+	p.do(p.here, "object-add", object{"qom-type": "tls-creds-x509", "id": "tls", "dir": p.folder, "endpoint": "client"})
+	server := object{"type": "inet", "host": p.away.Address, "port": fmt.Sprint(p.away.Port)}
+	target := func(name string) object {
+		return object{"driver": "nbd", "node-name": name, "export": "image", "server": server, "tls-creds": "tls", "tls-hostname": p.away.Host}
+	}
+	p.do(p.here, "blockdev-add", target("copy"))
+	p.do(p.here, "blockdev-mirror", object{
+		"job-id": "copy", "device": libvirts, "target": "copy", "sync": "none", "copy-mode": "write-blocking", "filter-node-name": "split",
+	})
+	p.until("the job is ready", func() bool {
+		var jobs []struct{ Ready bool }
+		p.must(p.here.QMP(p.Context(), "query-block-jobs", nil, &jobs))
+		return len(jobs) == 1 && jobs[0].Ready
+	})
+	refuse := func(request string) object {
+		return object{"event": "none", "iotype": request, "errno": int(syscall.EIO)}
+	}
+	log := object{"driver": "quorum", "vote-threshold": 1, "read-pattern": "fifo", "children": []object{
+		{"driver": "null-co", "size": diskBytes, "read-zeroes": true},
+		{"driver": "blkdebug", "image": target("line"), "inject-error": []object{refuse("write"), refuse("write-zeroes")}},
+	}}
+	p.do(p.here, "blockdev-add", object{
+		"driver": "blklogwrites", "node-name": "tap", "file": "split", "log": log, "log-super-update-interval": 1 << 62, "cache": object{"no-flush": true},
+	})
+	p.must(p.here.serve(p.Context(), "tap"))
+	return p.here.uri()
+}
+
+// hop returns the URIs of an image that is reached directly, and of one that is reached through the relay.
+func (p *bench) hop() (direct, relayed string) {
+	g := p.latched(relay.Attachment{Process: os.Getpid(), Disks: map[string]uint64{disk.Target: diskBytes}})
+	p.remote(p.full(), noDelay)
+	return p.remoteURI(), fmt.Sprintf("nbd://%s:%d/%s", g.Address, g.Port, g.Export(disk.Target))
+}
+
+// The values of TCP_NODELAY. A replica has what QEMU gives it, but Nagle's algorithm would be unfair to the others.
+const nagle, noDelay = 0, 1
+
+// remote starts the next replica, whose exports require TLS.
+func (p *bench) remote(image string, tcp int) {
+	p.startReplica(image)
+	q, c, ctx := p.away.qemu, qmp.On(p.away), p.Context()
+	p.must(c.NBDServerStop(ctx))
+	ln := p.listen()
+	defer ln.Close()
+	at := ln.Addr().(*net.TCPAddr)
+	p.away.Host, p.away.TLS, p.away.Address, p.away.Port = "localhost", true, at.IP.String(), at.Port
+	raw, err := ln.SyscallConn()
+	p.must(err)
+	p.must(raw.Control(func(fd uintptr) {
+		p.must(syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_NODELAY, tcp))
+		_, _, err = q.conn.(*net.UnixConn).WriteMsgUnix([]byte(" "), syscall.UnixRights(int(fd)), nil)
+	}))
+	p.must(err)
+	p.do(q, "getfd", object{"fdname": "port"})
+	p.do(q, "object-add", object{"qom-type": "tls-creds-x509", "id": "tls", "dir": p.folder, "endpoint": "server", "verify-peer": false})
+	p.do(q, "nbd-server-start", object{"addr": object{"type": "fd", "data": object{"str": "port"}}, "tls-creds": "tls"})
+	p.must(c.BlockExportAdd(ctx, qmp.Export{ID: "image", Node: "gate", Name: p.away.Exports[disk.Target], Writable: true}))
+	p.must(c.BlockExportAdd(ctx, qmp.Export{ID: "beats", Node: "beats", Name: p.away.Beats, Writable: true}))
+}
+
+// remoteURI is for libnbd, without a cable.
+func (p *bench) remoteURI() string {
+	return fmt.Sprintf("nbds://localhost:%d/image?tls-certificates=%s", p.away.Port, p.folder)
+}
+
+// listen opens a port on loopback, or in a new network namespace at the far end of a cable.
+func (p *bench) listen() (ln *net.TCPListener) {
+	if p.latency == 0 {
+		ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		p.must(err)
+		return ln
+	}
+	p.cables++
+	near, network := fmt.Sprint("ftbench", p.cables), fmt.Sprintf("198.18.%d.", p.cables)
+	home, err := os.Open("/proc/thread-self/ns/net")
+	p.must(err)
+	defer home.Close()
+	lay := exec.Command("sh", "-ec", `./cable "$0" far "$1" 3<&-; ip link set "$0" netns /proc/self/fd/3; ip address add "$2" dev far; ip link set far up`,
+		near, roundTrip, network+"2/24")
+	lay.Dir, lay.Stderr, lay.ExtraFiles = p.tools, os.Stderr, []*os.File{home}
+	p.must(<-begin(func() (err error) {
+		runtime.LockOSThread()
+		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+			return err
+		}
+		defer runtime.UnlockOSThread() // the QEMUs that this thread has started would end with it
+		if err = lay.Run(); err == nil {
+			ln, err = net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(network + "2")})
+		}
+		return errors.Join(err, unix.Setns(int(home.Fd()), unix.CLONE_NEWNET))
+	}))
+	p.Cleanup(func() { p.must(exec.Command("ip", "link", "delete", near).Run()) })
+	p.run("ip", "address", "add", network+"1/24", "dev", near)
+	p.run("ip", "link", "set", near, "up")
+	return ln
+}
+
+// certificates puts into the pair's folder what QEMU, libnbd and the relay need for TLS.
+func (p *pair) certificates() {
+	ca, err := apitest.NewCA(p.TempDir())
+	p.must(err)
+	cert, key, err := ca.Issue("localhost", apitest.Cert{})
+	p.must(err)
+	for name, file := range map[string]string{
+		"ca-cert.pem": ca.File(), "server-cert.pem": cert, "server-key.pem": key, "dh-params.pem": "../../internal/ctl/setup/dh-params.pem",
+	} {
+		p.run("cp", file, filepath.Join(p.folder, name))
+	}
+}
