@@ -261,7 +261,7 @@ func (a *Agent) buildMoves() error {
 	a.destination, err = livemigrate.NewDestination(livemigrate.DestinationOptions{
 		Host: a.Host, Observer: a.info, Directory: a, Terms: a.terms, Cordoned: func() bool { return a.place.get().cordoned },
 		Reservation: wire.Reservation{DestURI: c.MigrationURI(), MigrateURI: c.MigrateURI()},
-		Dir:         c.Cluster.DataDir, Log: a.component("livemigrate"),
+		Dir:         c.Cluster.DataDir, Log: a.component("livemigrate"), DiskOvercommit: c.Host.DiskOvercommit,
 	})
 	return err
 }

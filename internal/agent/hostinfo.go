@@ -31,7 +31,7 @@ func (a *Agent) newHostInfo() (*hostInfo, error) {
 	}
 	o := hostinfo.Options{
 		Hypervisor: a.o.Hypervisor, FS: root, CPUOvercommit: c.CPUOvercommit, MemoryOvercommit: c.MemoryOvercommit,
-		MemoryReserve: c.MemoryReserve, NIC: c.NIC, Log: a.component("hostinfo"),
+		DiskOvercommit: c.DiskOvercommit, MemoryReserve: c.MemoryReserve, NIC: c.NIC, Log: a.component("hostinfo"),
 		Override: hostinfo.Override{CPU: c.Capacity.CPU},
 	}
 	if m := c.Capacity.Memory; m != nil {

@@ -69,7 +69,7 @@ func (a *Agent) sample(ctx context.Context) metrics.Sample {
 	if last := a.health.last.Load(); last != nil {
 		s.LibvirtUp = last.Availability.Hypervisor == ""
 		if last.GuestsKnown {
-			s.Guests = active(last.Guests)
+			s.Guests, s.Pools, s.Domains = active(last.Guests), last.Pools, last.Guests
 		}
 	}
 	if a.Voter.ServerID() != "" {

@@ -186,6 +186,6 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		HighestTerm: highest, Cordoned: at.cordoned, ShutsDown: r.ShutsDown(), Version: r.version,
 		Driver: r.hypervisor.Driver(), HugeApart: true, Metrics: r.metrics,
 		Full: r.full(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: seen.Unable,
-		KeptImages: r.guests.protection.KeptImages(),
+		KeptImages: r.guests.protection.KeptImages(), Filling: seen.Filling(), Pools: seen.Pools,
 	}, nil
 }

@@ -52,6 +52,7 @@ type Host struct {
 	NIC              string    // empty: the interface of the default route
 	CPUOvercommit    float64
 	MemoryOvercommit float64
+	DiskOvercommit   float64 // 0: no limit
 	MemoryReserve    ft.MiB
 	Cordoned         bool
 	Labels           ft.Labels

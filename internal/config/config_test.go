@@ -82,6 +82,7 @@ func TestPackagedExamples(t *testing.T) {
 	memory, disk, nic, cpu, two := ft.MiB(80<<10), ft.MiB(400<<10), Mbps(4000), int64(40), 2
 	want := Default()
 	want.Host.Name, want.Host.NIC = "host-a", "eth0"
+	want.Host.DiskOvercommit = 2
 	want.Host.Labels = ft.Labels{Datacenter: "dc1", Pod: "p1", Rack: "r1", Chassis: "c1"}
 	want.Host.Capacity = Capacity{CPU: &cpu, Memory: &memory, Disk: &disk, NIC: &nic}
 	want.Cluster.Join = []string{"10.0.0.11:7946", "10.0.0.12:7946"}

@@ -30,6 +30,13 @@ func (c *Config) keys() []key {
 		v.show = func() string { return "" } // default: QEMU's own
 		return v
 	}
+	unlimited := func(p *float64) value {
+		v := number(p, 1, overcommit)
+		if *p == 0 {
+			v.show = func() string { return "" }
+		}
+		return v
+	}
 	limit := func(p *int) value { return integer(p, 1, inFlightMax) }
 	label := func(p *string) value { return str(p, "name", ft.CheckName) }
 	total := func(m *ft.MiB) value { return size(m, 0, sizeMax) }
@@ -40,6 +47,7 @@ func (c *Config) keys() []key {
 		{"host.cpu_overcommit", "vCPUs that guests may have for each CPU thread", number(&c.Host.CPUOvercommit, 0.1, overcommit)},
 		{"host.memory_overcommit", "guest memory that may be assigned, relative to the machine's; 1.0 means no overcommit", number(&c.Host.MemoryOvercommit, 1, overcommit)},
 		{"host.memory_reserve", "memory reserved for the host itself", size(&c.Host.MemoryReserve, 0, sizeMax)},
+		{"host.disk_overcommit", "size that thin disks may have, relative to the storage; 1.0 means no overcommit; default: any, while their data fit with a reserve", unlimited(&c.Host.DiskOvercommit)},
 		{"host.cordoned", "no secondary is moved to this host", boolean(&c.Host.Cordoned)},
 		{"host.labels.datacenter", "the data centre of this host", label(&c.Host.Labels.Datacenter)},
 		{"host.labels.pod", "its pod", label(&c.Host.Labels.Pod)},

@@ -79,11 +79,15 @@ type Guest struct {
 	UUID  string     `json:"uuid"`
 	Name  string     `json:"name"`
 	State GuestState `json:"state"`
-	// Demand is the number of vCPUs, the maximum memory, the capacity of its disks that are not shared,
+	// Demand is the number of vCPUs, the maximum memory, the room for its disks that are not shared,
 	// and the inbound or outbound average of its interfaces, whichever is larger.
 	Demand Resources `json:"demand"`
-	// CopyGiB is the storage that must be copied to move it: disks that are not shared.
+	// CopyGiB is the storage that must be copied to move it: the data of disks that are not shared.
 	CopyGiB int64 `json:"copy_gib,omitempty"`
+	// SizeGiB is the full size of these disks; left out: they are not thin.
+	SizeGiB int64 `json:"size_gib,omitempty"`
+	// Thin are those of them that can grow. Only its own host uses them.
+	Thin []ThinDisk `json:"-"`
 	// Pair is nil for a guest that is not in a pair. ftagent never touches such a guest.
 	Pair *PairMark `json:"pair,omitempty"`
 	// PairError says what is wrong with malformed metadata in our namespace.

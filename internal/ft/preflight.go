@@ -78,6 +78,8 @@ type DiskNeed struct {
 	Pool   string `json:"pool,omitempty"` // pool of its volume
 	Copy   bool   `json:"copy,omitempty"` // it is not shared, so a move copies it
 	GiB    int64  `json:"gib,omitempty"`
+	// ReserveGiB is the room that the copy of a thin disk needs beyond GiB, to grow in.
+	ReserveGiB int64 `json:"reserve_gib,omitempty"`
 	// Inode is set for a file on NFS or the like that nobody has declared shared. It is not copied to a host that has the same one.
 	Inode uint64 `json:"inode,omitempty"`
 	// Optional says that the guest can move without this medium if the destination lacks it.

@@ -60,6 +60,10 @@ type Report struct {
 	HugeApart bool `json:"huge_apart,omitempty"`
 	// Full says that the disk with the agent's data directory is full; empty: it has space.
 	Full string `json:"full,omitempty"`
+	// Filling describes the storage pools that thin disks are about to fill.
+	Filling []string `json:"filling,omitempty"`
+	// Pools are those with thin disks. Only the host itself uses them.
+	Pools []PoolUse `json:"-"`
 	// KeptImages are the images of removed replicas that were not deleted, because they have snapshots or were not mirrored.
 	KeptImages []string `json:"kept_images,omitempty"`
 	// ResetAfter is the longest time until the host's watchdog resets it, counted from the last report

@@ -397,6 +397,8 @@ const (
 	AlarmCluster    = "cluster"    // a leader of another cluster was heard
 	AlarmVersion    = "version"    // a voter has an old agent, so that the ledger cannot use newer entries
 	AlarmFailover   = "failover"   // a pair can be failed over, or is being failed over
+	// AlarmPool reports a storage pool that thin disks are about to fill.
+	AlarmPool = "pool"
 	// AlarmLink reports a protected guest on a bridge or interface that has no link.
 	AlarmLink = "link"
 	// AlarmRelay reports a host whose relay does not answer, so that the writes of its mirrored guests wait.

@@ -97,6 +97,7 @@ func (c pairMaker) settings(all []reportedHalf) ft.Pair {
 func (c pairMaker) place(p *ft.Pair, primary, secondary *reportedHalf) {
 	if primary != nil {
 		p.Primary, p.Demand, p.SeparateBy = halfOf(*primary), primary.guest.Demand, primary.guest.Pair.SeparateBy
+		p.CopyGiB = max(primary.guest.CopyGiB, primary.metadata().DiskGiB)
 	}
 	if p.Mechanism.Has(ft.LockStep) {
 		p.Demand, p.CacheMiB = p.Demand.OfSecondary(), p.Demand.MemoryMiB

@@ -99,6 +99,7 @@ func BuildView(in Inputs) ft.View {
 	if slices.ContainsFunc(in.Reports, func(r Received) bool { return !r.Report.HugeApart }) {
 		countAsBefore(&v.Snapshot)
 	}
+	countImages(&v)
 	v.Snapshot.Groups, alarms = groupsOf(v.Hosts)
 	v.Alarms = append(v.Alarms, alarms...)
 	v.Snapshot.Rules, alarms = rulesOf(in.Rules, pairs)
@@ -121,6 +122,9 @@ func (in Inputs) hostAlarms(h ft.Host, hv ft.HostView, r Received) (alarms []ft.
 	}
 	if r.Report.Full != "" {
 		add(ft.AlarmDisk, r.Report.Full)
+	}
+	if pools := r.Report.Filling; len(pools) > 0 {
+		add(ft.AlarmPool, fmt.Sprintf("%s runs out of storage: %s; make room there", h.Name, strings.Join(pools, ", ")))
 	}
 	// If a host's libvirt does not answer, the host itself is still heard. It is of no more use than a dead one, and must not
 	// delay the others.

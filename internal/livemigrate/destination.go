@@ -20,7 +20,7 @@ type Observer interface {
 	Offer(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, error)
 }
 
-// DestinationOptions configure a Destination. All are required except Cordoned and Log.
+// DestinationOptions configure a Destination. All are required except Cordoned, DiskOvercommit and Log.
 type DestinationOptions struct {
 	Host        ft.HostID
 	Observer    Observer
@@ -31,6 +31,8 @@ type DestinationOptions struct {
 	Log         zerolog.Logger
 	// Cordoned reports whether the operator wants no guests here. Nil means no.
 	Cordoned func() bool
+	// DiskOvercommit is this host's: see ft.Guest.Overcommitted.
+	DiskOvercommit float64
 }
 
 // answerWithin limits the wait for libvirt when room is reserved. If libvirt hung before a migration started, the
@@ -64,6 +66,7 @@ func NewDestination(o DestinationOptions) (*Destination, error) {
 // the same reservation.
 func (d *Destination) Reserve(ctx context.Context, r wire.ReservationRequest) (wire.Reservation, error) {
 	o := r.Order
+	r.Guest = r.Guest.Overcommitted(d.o.DiskOvercommit)
 	if err := d.o.Terms.Admit(o.Term); err != nil {
 		return wire.Reservation{}, err
 	}

@@ -53,6 +53,7 @@ func (e replicated) carryOut(ctx context.Context, o ft.Order) {
 	defer e.release(context.WithoutCancel(ctx), o)
 	m := migrationOptions(g).Apply(e.o.Migration)
 	m.UUID, m.DestURI, m.MigrateURI = uuid, r.DestURI, r.MigrateURI
+	g = g.CountedAs(ft.MechanismReplicated)
 	g.CopyGiB += notShared(needs.Disks, r.Shared)
 	m.CopyStorage, m.Shared, m.InQEMU = g.CopyGiB > 0, r.Shared, o.Move.ForProtection()
 	err = e.begin(o, func(r *Record) {

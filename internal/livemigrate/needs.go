@@ -266,7 +266,7 @@ func (c *checks) room(n ft.GuestNeeds, has ft.HostOffer) {
 	into := map[string]int64{}
 	for _, d := range n.Disks {
 		if d.Copy && d.Path != "" && !has.Paths[d.Path] {
-			into[path.Dir(d.Path)] += d.GiB
+			into[path.Dir(d.Path)] += d.GiB + d.ReserveGiB
 		}
 	}
 	for _, p := range has.Pools { // in a fixed order, unlike the map

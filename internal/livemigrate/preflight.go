@@ -93,6 +93,10 @@ func (e *Executor) needs(ctx context.Context, o ft.Order, g ft.Guest) (*ft.Guest
 		n.Disks = slices.DeleteFunc(n.Disks, copiedElsewhere)
 		for i, d := range n.Disks { // no copy is made on NFS or the like
 			n.Disks[i].Copy = d.Copy && d.Inode == 0
+			if at := slices.IndexFunc(g.Thin, func(k ft.ThinDisk) bool { return k.Target == d.Target }); at >= 0 {
+				data := g.Thin[at].Data.WholeGiB()
+				n.Disks[i].GiB, n.Disks[i].ReserveGiB = data, g.Thin[at].Room().WholeGiB()-data
+			}
 		}
 		n.Reads = slices.DeleteFunc(n.Reads, func(d ft.DiskNeed) bool { return d.Medium() && e.comesAlong(ctx, d.Path) })
 		for i, d := range n.Reads { // a takeover starts the guest with an empty drive
@@ -133,6 +137,7 @@ func (d *Destination) Checks(ctx context.Context, r wire.ReservationRequest) []f
 		return c.list
 	}
 	c.verdict(Clash(r, guests), "name", "no guest here has the same name or UUID")
+	r.Guest = r.Guest.Overcommitted(d.o.DiskOvercommit)
 	d.mu.Lock()
 	short := d.reservations.Short(time.Now(), r, free, guests)
 	d.mu.Unlock()

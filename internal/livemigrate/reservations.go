@@ -1,6 +1,7 @@
 package livemigrate
 
 import (
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -8,7 +9,7 @@ import (
 )
 
 // holdFor is how long a reservation lasts if its guest does not arrive. Once the guest is arriving, libvirt counts it, and
-// the reservation only says where the guest came from.
+// the reservation only says where the guest came from, and how large its thin disks will be.
 const holdFor = time.Minute
 
 // Reservations holds the reservations on a destination. The zero value is empty. It is not safe for concurrent use.
@@ -56,7 +57,7 @@ func (b *Reservations) Keep(now time.Time, o ft.Order) bool {
 
 // Again reserves room for the secondary of an order whose reservation has ended, or refuses.
 func (b *Reservations) Again(now time.Time, o ft.Order, free ft.Resources, guests []ft.Guest) error {
-	if short := o.Pair.Demand.Short(b.left(now, o.ID, free, guests)); short != "" {
+	if short := o.Pair.Demand.Short(b.left(now, o, free, guests)); short != "" {
 		return refuse(ft.RefusedRoom, "%s does not have enough room for %s any more: %s", o.Move.To, o.Move.Pair, short)
 	}
 	b.hold(o.ID, hold{Source: o.ExecutingHost(), UUID: o.GuestUUID(), Demand: o.Pair.Demand, Until: now.Add(holdFor)})
@@ -65,7 +66,7 @@ func (b *Reservations) Again(now time.Time, o ft.Order, free ft.Resources, guest
 
 // Takes returns what the guest of a request will use on its destination.
 func Takes(r wire.ReservationRequest) ft.Resources {
-	d := r.Guest.Demand
+	d := r.Guest.CountedAs(r.Order.Pair.Mechanism).Demand
 	d.HugeMiB = inHugePages(r)
 	if r.Order.Pair.Mechanism.Has(ft.LockStep) {
 		return d.OfSecondary()
@@ -100,20 +101,29 @@ func Clash(r wire.ReservationRequest, guests []ft.Guest) error {
 
 // Short refuses a guest if there is not enough room for it beside the existing reservations.
 func (b *Reservations) Short(now time.Time, r wire.ReservationRequest, free ft.Resources, guests []ft.Guest) error {
-	if short := Takes(r).Short(b.left(now, r.Order.ID, free, guests)); short != "" {
+	if short := Takes(r).Short(b.left(now, r.Order, free, guests)); short != "" {
 		return refuse(ft.RefusedRoom, "%s does not have enough room for %s: %s", r.Order.Move.To, r.Guest.Name, short)
 	}
 	return nil
 }
 
 // left returns what the reservations of other orders leave of the free room. It forgets those whose guest did not arrive.
-func (b *Reservations) left(now time.Time, order string, free ft.Resources, guests []ft.Guest) ft.Resources {
+// The old images of the order's guest count as free, because they are used again or deleted.
+func (b *Reservations) left(now time.Time, o ft.Order, free ft.Resources, guests []ft.Guest) ft.Resources {
+	for _, g := range guests {
+		if leftBehind(o, g) {
+			free.DiskGiB += g.Demand.DiskGiB
+		}
+	}
 	for id, h := range b.held {
-		switch {
-		case active(guests, h.UUID):
+		switch at := slices.IndexFunc(guests, func(g ft.Guest) bool { return g.UUID == h.UUID && g.State.Active() }); {
+		case at >= 0:
+			if !leftBehind(o, guests[at]) {
+				free.DiskGiB -= guests[at].LacksGiB(h.Demand)
+			}
 		case now.After(h.Until):
 			delete(b.held, id)
-		case id != order:
+		case id != o.ID:
 			free = free.Sub(h.Demand)
 		}
 	}
@@ -141,15 +151,6 @@ func (b *Reservations) Release(source ft.HostID, orderID string) bool {
 func (b *Reservations) CameFrom(source ft.HostID, uuid string) bool {
 	for _, h := range b.held {
 		if h.Source == source && h.UUID == uuid {
-			return true
-		}
-	}
-	return false
-}
-
-func active(guests []ft.Guest, uuid string) bool {
-	for _, g := range guests {
-		if g.UUID == uuid && g.State.Active() {
 			return true
 		}
 	}

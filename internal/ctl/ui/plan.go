@@ -281,7 +281,7 @@ func PlanEstimate(plan ft.Plan, pairs []ft.Pair, last ft.Run, limit int64) strin
 }
 
 // Estimate says how long it takes to copy total MiB, of which serial are copied one after the other; empty if there are none.
-// Disks count with their full size, rounded up to GiB.
+// Disks count with their data, rounded up to GiB.
 func Estimate(total, serial int64, last ft.Run, limit int64, key string) string {
 	if total == 0 {
 		return ""

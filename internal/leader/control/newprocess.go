@@ -90,7 +90,7 @@ func (l *Controller) planNewProcess(ctx context.Context, v *ft.View, r wire.Plan
 	if wish.Host == "" || v.Host(wish.Host) == nil {
 		return ft.Plan{}, noHost(v, wish.Host)
 	}
-	guest := asPair(newPairNames(v).of(g), host, g, wish.Separation, wish.SeparateBy)
+	guest := asPair(newPairNames(v).of(g), host, g.CountedAs(ft.MechanismCOLO), wish.Separation, wish.SeparateBy)
 	if wish.Kind.OneGuest() {
 		guest.Mechanism = wish.Kind
 	}

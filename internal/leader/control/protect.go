@@ -54,7 +54,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if r.RequireWatchdog && !r.Kind.Has(ft.DiskReplica) {
 		return wire.Protecting{}, input("--require-watchdog is for mirrored guests")
 	}
-	pair := asPair(newPairNames(&v).of(g), host, g, r.Separation, r.SeparateBy)
+	pair := asPair(newPairNames(&v).of(g), host, g.CountedAs(r.Kind), r.Separation, r.SeparateBy)
 	if pair.Mechanism = r.Kind; c != nil {
 		pair.Name = c.Pair
 	}

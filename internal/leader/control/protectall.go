@@ -85,6 +85,7 @@ func (x *unpaired) host(h int) {
 		if g.Pair != nil || !wanted(g.Name) || !g.State.Active() && len(x.named[g.Name]) > 0 { // an old definition that was left behind
 			continue
 		}
+		g = g.CountedAs(x.r.Kind)
 		p := wire.Protectable{Guest: g.Name, Kind: x.r.Kind, MemoryMiB: g.Demand.MemoryMiB, DiskGiB: g.CopyGiB}
 		if p.Why, p.Remedy = x.whyNot(host, &g); !g.State.Active() {
 			p.State = wire.ProspectOff

@@ -41,6 +41,7 @@ type Options struct {
 	// machine. 1 means no overcommit.
 	CPUOvercommit    float64
 	MemoryOvercommit float64
+	DiskOvercommit   float64        // see ft.Guest.Overcommitted
 	MemoryReserve    ft.MiB         // kept for the host itself
 	NIC              string         // interface; empty: that of the default route
 	Log              zerolog.Logger // with its component set
@@ -53,6 +54,7 @@ type Observer struct {
 	guests      []ft.Guest
 	guestsKnown bool
 	meter       meter
+	growth      growth
 	noted       map[string]string // by subject, so that a note is logged only when it changes
 }
 
@@ -66,6 +68,17 @@ type Observation struct {
 	// Detail says what is wrong with the hypervisor; empty if it answers.
 	Detail string
 	Unable ft.Unable // as last known
+	Pools  []ft.PoolUse
+}
+
+// Filling returns the warnings of the pools.
+func (o Observation) Filling() (all []string) {
+	for _, p := range o.Pools {
+		if p.Fills != "" {
+			all = append(all, p.Fills)
+		}
+	}
+	return all
 }
 
 // New makes an Observer. It reads nothing yet.
@@ -109,6 +122,7 @@ func (h *Observer) Observe(ctx context.Context) (Observation, error) {
 	ob.Capacity.CPU, ob.Free.CPU = h.cpu(held.CPU)
 	h.memory(held, &ob.Capacity, &ob.Free)
 	ob.Capacity.DiskGiB, ob.Free.DiskGiB = h.disk(held.DiskGiB)
+	ob.Pools = h.growth.see(time.Now(), h.facts.Pools, h.guests)
 	ob.Capacity.NICMbps, ob.Free.NICMbps = h.nic(time.Now(), held.NICMbps)
 	if !h.guestsKnown {
 		ob.Free = ft.Resources{} // it is not known what runs here
@@ -126,6 +140,9 @@ func (h *Observer) ask(ctx context.Context) (detail string) {
 	slices.SortFunc(guests, func(a, b ft.Guest) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.UUID, b.UUID))
 	})
+	for i, g := range guests {
+		guests[i] = g.Overcommitted(h.o.DiskOvercommit)
+	}
 	h.guests, h.guestsKnown = guests, true
 	facts, err := h.o.Hypervisor.Facts(ctx)
 	if err != nil {

@@ -76,8 +76,8 @@ func (h *Observer) available() (mib int64, err error) {
 	return parseAvailable(b)
 }
 
-// disk returns the space of the file systems with active pools, each counted once. The guests' disks may still grow to
-// their promised size. So the demands of the active guests count, even if the pool has not allocated them yet. Pools that
+// disk returns the space of the file systems with active pools, each counted once. The demands of the active guests
+// count, even if the pool has not allocated them yet, such as the reserves of thin disks. Pools that
 // are not known (nil) limit nothing.
 func (h *Observer) disk(held int64) (capacity, free int64) {
 	if c := h.o.Override.DiskGiB; c != nil {
@@ -97,6 +97,11 @@ func (h *Observer) disk(held int64) (capacity, free int64) {
 		}
 		capacity += max(0, p.CapacityGiB-before.CapacityGiB)
 		free += max(0, p.FreeGiB-before.FreeGiB)
+	}
+	for _, g := range h.guests {
+		if g.State.Active() {
+			free -= g.ReserveGiB()
+		}
 	}
 	return capacity, min(free, capacity-held)
 }

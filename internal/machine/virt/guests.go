@@ -30,8 +30,8 @@ const (
 	statePMSuspended = libvirt.DomainPmsuspended
 )
 
-// sizesFor is how long the sizes of a guest's disks, and which pools are shared, are cached. They rarely change, and no
-// event reports it.
+// sizesFor is how long the sizes of a guest's disks, and which pools are shared, are cached. No event reports
+// a change.
 const sizesFor = time.Minute
 
 // pipelined is how many calls are sent at the same time on one connection. libvirtd handles five per client
@@ -45,8 +45,8 @@ type cached struct {
 	state   int32 // from libvirt; if it changes, the sizes are queried again
 	dom     domain
 	needs   hostNeeds
-	sizes   map[string]uint64 // bytes, by target; if the query failed, the old value or none
-	sizedAt time.Time         // of the last attempt
+	sizes   map[string]diskSize // by target; if the query failed, the old value or none
+	sizedAt time.Time           // of the last attempt
 
 	readAt time.Time // when Inventory last asked for the XML
 	events uint64    // Client.events before that
@@ -244,18 +244,13 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	if more := d.mark.newer.String(); more != "" {
 		g.PairNote = "its pair metadata have what this version of ftagent does not know, and ignores: " + more
 	}
-	var local uint64
 	for _, k := range d.disks {
 		if p := d.mark.pair; p != nil && p.Mechanism.Has(ft.DiskReplica) {
 			g.Disks = append(g.Disks, k.target)
 		}
-		if !pools.disk(k) && !c.wasOnClusterFS(pools.fileOf(k)) {
-			local = addSat(local, sizes[k.target])
-		}
 	}
-	g.CopyGiB = clamp(ceilDiv(local, 1<<30))
-	g.Demand.DiskGiB = g.CopyGiB // a shared disk takes no room on the next host
-	if half {                    // libvirt does not know its disk
+	c.countDisks(&g, d.disks, sizes, pools)
+	if half { // libvirt does not know its disk
 		g.Demand.DiskGiB += d.mark.pair.Replication.DiskGiB
 		g.CopyGiB += d.mark.pair.Replication.DiskGiB
 	}

@@ -9,7 +9,6 @@ import (
 
 	"ftagent/internal/ft"
 
-	"github.com/digitalocean/go-libvirt"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -250,15 +249,4 @@ func TestGuest(t *testing.T) {
 			t.Errorf("no uuid: %v", err)
 		}
 	})
-}
-
-func TestBlockSizes(t *testing.T) {
-	ps := params{
-		{Field: "block.count", Value: *libvirt.NewTypedParamValueUint(4000000000)},
-		textParam("block.0.name", "vda"), numberParam("block.0.capacity", 10),
-		textParam("block.1.name", "vdb"), // it is busy: there is no other data
-	}
-	if diff := cmp.Diff(map[string]uint64{"vda": 10}, blockSizes(ps)); diff != "" {
-		t.Errorf("-want +got:\n%s", diff)
-	}
 }

@@ -124,6 +124,8 @@ func statsParams(s lib.DomainStats) (ps params) {
 		prefix := fmt.Sprintf("%s%d", libvirt.DomainStatsBlockPrefix, i)
 		ps = append(ps,
 			textParam(prefix+libvirt.DomainStatsBlockSuffixName, b.Name),
+			numberParam(prefix+libvirt.DomainStatsBlockSuffixAllocation, b.Allocation),
+			numberParam(prefix+libvirt.DomainStatsBlockSuffixPhysical, b.Physical),
 			numberParam(prefix+libvirt.DomainStatsBlockSuffixCapacity, b.Capacity))
 	}
 	return ps

@@ -33,7 +33,7 @@ func (c *Client) Needs(ctx context.Context, uuid string) (ft.GuestNeeds, error) 
 	for _, d := range known.dom.disks {
 		need := ft.DiskNeed{Target: d.target, Path: pools.fileOf(d), Pool: d.pool}
 		if !d.network {
-			need.GiB = clamp(ceilDiv(known.sizes[d.target], 1<<30))
+			need.GiB = clamp(ceilDiv(known.sizes[d.target].size, 1<<30))
 			need.Copy = !pools.disk(d)
 		}
 		if need.Copy && c.onClusterFS(ctx, need.Path) {

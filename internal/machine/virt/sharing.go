@@ -52,6 +52,16 @@ func (s sharing) fileOf(d disk) string {
 	return d.path
 }
 
+// poolOf returns the pool whose directory is the nearest above a file; empty if there is none.
+func (s sharing) poolOf(file string) (pool string) {
+	for name, dir := range s.targets {
+		if len(dir) > len(s.targets[pool]) && (sharing{paths: []string{dir}}).path(file) {
+			pool = name
+		}
+	}
+	return pool
+}
+
 func (s sharing) disk(d disk) bool {
 	return d.network || d.shareable || s.pools[d.pool] || s.path(d.path)
 }

@@ -2,7 +2,6 @@ package virt
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -70,14 +69,22 @@ func (c *Client) measure(ctx context.Context, all []seen, found []*cached, sized
 
 func (c *Client) measureGuest(ctx context.Context, k *conn, s seen, f *cached) error {
 	records, err := call(ctx, k, "disk sizes of guest "+s.dom.Name, func(lv link) ([]libvirt.DomainStatsRecord, error) {
-		return lv.ConnectGetAllDomainStats([]libvirt.Domain{s.dom}, uint32(libvirt.DomainStatsBlock), uint32(libvirt.ConnectGetAllDomainsStatsNowait))
+		return lv.ConnectGetAllDomainStats([]libvirt.Domain{s.dom}, uint32(libvirt.DomainStatsBlock), uint32(libvirt.ConnectGetAllDomainsStatsNowait|libvirt.ConnectGetAllDomainsStatsBacking))
 	})
 	if err != nil || len(records) != 1 {
 		return err // no records: the guest has gone
 	}
+	sizes := blockSizes(records[0].Params, s.active())
+	c.mu.Lock()
+	pools := c.pools
+	c.mu.Unlock()
+	for _, d := range f.dom.disks {
+		if is, ok := sizes[d.target]; ok && is.data == is.size && !pools.disk(d) {
+			sizes[d.target] = diskSize{is.size, c.allocated(ctx, pools.fileOf(d), is.size)}
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	sizes := blockSizes(records[0].Params)
 	for target, old := range f.sizes {
 		if _, ok := sizes[target]; !ok {
 			sizes[target] = old
@@ -98,17 +105,4 @@ func (f *cached) measured() bool {
 		}
 	}
 	return true
-}
-
-// blockSizes returns the capacity of each disk by its target. Disks are missing if the statistics lack them, as for a
-// guest that is busy.
-func blockSizes(ps params) map[string]uint64 {
-	sizes := map[string]uint64{}
-	for i := range min(ps.number(libvirt.DomainStatsBlockCount), uint64(len(ps))) {
-		prefix := fmt.Sprintf("%s%d", libvirt.DomainStatsBlockPrefix, i)
-		if n := ps.number(prefix + libvirt.DomainStatsBlockSuffixCapacity); n > 0 {
-			sizes[ps.text(prefix+libvirt.DomainStatsBlockSuffixName)] = n
-		}
-	}
-	return sizes
 }

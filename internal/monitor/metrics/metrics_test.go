@@ -18,7 +18,9 @@ import (
 // full returns a sample for which every metric has a value.
 func full(context.Context) Sample {
 	return Sample{
-		Version: "1.2", Leads: true, Term: 3, Voter: &Voter{true, 2}, LibvirtUp: true, Guests: map[ft.Role]int{},
+		Version: "1.2", Leads: true, Term: 3, Voter: &Voter{true, 2}, LibvirtUp: true,
+		Pools: []ft.PoolUse{{Pool: ft.Pool{Name: "default"}}}, Domains: []ft.Guest{{Name: "db", Thin: []ft.ThinDisk{{Target: "vda"}}}},
+		Guests:       map[ft.Role]int{},
 		Certificates: map[string]time.Time{"host": time.Unix(1e9, 0)},
 		Relay: &Relay{Up: true, Guests: []relay.Guest{
 			{Attachment: relay.Attachment{Pair: "p"}, Counters: relay.Counters{Writes: 4, Bytes: 512, Latency: time.Millisecond, Held: 3 * time.Second}},

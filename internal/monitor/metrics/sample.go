@@ -16,6 +16,9 @@ type Sample struct {
 	LibvirtUp bool
 	// Guests is the number of active guests here, by their role in a pair; nil: not known.
 	Guests map[ft.Role]int
+	// Pools are the storage pools here that have thin disks, and Domains the guests and replicas.
+	Pools   []ft.PoolUse
+	Domains []ft.Guest
 	// Certificates are the expiry times of the certificates that it presents and trusts.
 	Certificates map[string]time.Time
 	Relay        *Relay   // nil: this host can have no protected guests

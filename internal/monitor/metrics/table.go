@@ -96,6 +96,18 @@ var table = []metric{
 			}
 		},
 	},
+	ofPool("free_bytes", "Free space of a storage pool of this host that has thin disks.", func(p ft.PoolUse) float64 { return float64(p.FreeGiB << 30) }),
+	ofPool("filling", "1 while thin disks are about to fill that pool.", func(p ft.PoolUse) float64 { return one(p.Fills != "") }),
+	{
+		name: "ftagent_thin_disk_allocated_bytes", labels: []string{"guest", "disk", "pool"}, help: "Data in a thin disk of a guest or replica on this host.",
+		ofAgent: func(s *Sample, put put) {
+			for _, g := range s.Domains {
+				for _, d := range g.Thin {
+					put(float64(d.Data<<20), g.Name, d.Target, d.Pool)
+				}
+			}
+		},
+	},
 	{
 		name: "ftagent_relay_up", help: "1 while this host's relay answers. While it is down, the writes of mirrored guests wait.",
 		ofAgent: func(s *Sample, put put) {
@@ -395,6 +407,14 @@ func room(name, help string, of func(*ft.HostStatus) float64) metric {
 		}
 		for _, d := range slices.Sorted(maps.Keys(sum)) {
 			put(sum[d], c.Status.Level.String()+"="+string(d))
+		}
+	}}
+}
+
+func ofPool(name, help string, value func(ft.PoolUse) float64) metric {
+	return metric{name: "ftagent_pool_" + name, labels: []string{"pool"}, help: help, ofAgent: func(s *Sample, put put) {
+		for _, p := range s.Pools {
+			put(value(p), p.Name)
 		}
 	}}
 }

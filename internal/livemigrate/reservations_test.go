@@ -1,0 +1,43 @@
+package livemigrate
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+func TestRoomForThinReplicas(t *testing.T) {
+	request := func(name string, kind ft.Mechanism) wire.ReservationRequest {
+		return wire.ReservationRequest{
+			Order: ft.Order{ID: name, Move: ft.Move{Pair: name}, Pair: ft.Pair{Mechanism: kind, Primary: &ft.Half{UUID: name}}},
+			Guest: ft.Guest{UUID: name, Name: name, Demand: ft.Resources{DiskGiB: 60}, CopyGiB: 50, SizeGiB: 500},
+		}
+	}
+	replica := func(name string, state ft.GuestState, gib int64) []ft.Guest {
+		mark := &ft.PairMark{Name: name, Role: ft.RoleSecondary, Replication: &ft.Replication{}}
+		return []ft.Guest{{UUID: name, Name: name, State: state, Demand: ft.Resources{DiskGiB: gib}, Pair: mark}}
+	}
+	for _, tt := range []struct {
+		name   string
+		kind   ft.Mechanism
+		free   int64
+		guests []ft.Guest
+		want   bool
+	}{
+		{"its data fit", ft.MechanismMirror, 60, nil, true},
+		{"a migration may fill the holes", ft.MechanismReplicated, 499, nil, false},
+		{"another copy has just begun", ft.MechanismMirror, 114, replica("web", ft.GuestIncoming, 5), false},
+		{"both fit", ft.MechanismMirror, 115, replica("web", ft.GuestIncoming, 5), true},
+		{"its old images are here", ft.MechanismMirror, 2, replica("db", ft.GuestShutOff, 58), true},
+		{"those of another guest", ft.MechanismMirror, 2, replica("web", ft.GuestShutOff, 58), false},
+	} {
+		var b Reservations
+		now := time.Unix(0, 0)
+		b.Grant(now, request("web", ft.MechanismMirror), ft.Resources{DiskGiB: 60}, nil)
+		if err := b.Grant(now.Add(time.Hour), request("db", tt.kind), ft.Resources{DiskGiB: tt.free}, tt.guests); (err == nil) != tt.want {
+			t.Errorf("%s: got %v, want it granted: %v", tt.name, err, tt.want)
+		}
+	}
+}

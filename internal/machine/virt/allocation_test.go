@@ -1,0 +1,47 @@
+package virt
+
+import (
+	"maps"
+	"testing"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/ft"
+)
+
+func TestBlockSizes(t *testing.T) {
+	ps := params{
+		{Field: "block.count", Value: *libvirt.NewTypedParamValueUint(4000000000)},
+		textParam("block.0.name", "vda"), numberParam("block.0.capacity", 10),
+		textParam("block.1.name", "vdb"), // it is busy: there is no other data
+		textParam("block.2.name", "vdc"), numberParam("block.2.capacity", 100), numberParam("block.2.physical", 5), numberParam("block.2.allocation", 90),
+		textParam("block.3.name", "vdc"), numberParam("block.3.capacity", 50), numberParam("block.3.physical", 20), numberParam("block.3.allocation", 30),
+	}
+	for active, data := range map[bool]uint64{true: 25, false: 100} {
+		if got, want := blockSizes(ps, active), (map[string]diskSize{"vda": {10, 10}, "vdc": {100, data}}); !maps.Equal(got, want) {
+			t.Errorf("active %v: got %v, want %v", active, got, want)
+		}
+	}
+}
+
+func TestThinDisksCountWithTheirData(t *testing.T) {
+	for _, tt := range []struct {
+		name         string
+		pair         *ft.PairMark
+		data         uint64
+		copied, room int64
+	}{
+		{"empty", nil, 0, 1, 5},
+		{"mirrored", &ft.PairMark{Mechanism: ft.MechanismMirror}, 100, 100, 120},
+		{"nearly full", nil, 490, 490, 500},
+		{"COLO", &ft.PairMark{Mechanism: ft.MechanismCOLO}, 100, 500, 500},
+		{"replicated", &ft.PairMark{}, 100, 500, 500},
+	} {
+		g := ft.Guest{Pair: tt.pair}
+		pools := sharing{targets: map[string]string{"all": "/srv", "fast": "/srv/fast", "rbd": ""}}
+		new(Client).countDisks(&g, []disk{{target: "vda", path: "/srv/fast/a"}}, map[string]diskSize{"vda": {500 << 30, tt.data << 30}}, pools)
+		if g.CopyGiB != tt.copied || g.Demand.DiskGiB != tt.room || g.SizeGiB != 500 || g.Thin[0].Pool != "fast" {
+			t.Errorf("%s: got %+v, want %d GiB to copy and room for %d", tt.name, g, tt.copied, tt.room)
+		}
+	}
+}
