@@ -72,7 +72,7 @@ func (a *Agent) hostSettings() host.Settings {
 			Tolerance: f.Tolerance(), FenceAfter: f.FenceAfter, HoldWrites: lease.WritesWait(f.FenceAfter, f.Watchdog != ""),
 		},
 		Bridge: c.Bridge, PortFirst: c.Ports.First, PortLast: c.Ports.Last, VerifyBandwidth: int64(a.cfg.Verify.Bandwidth) << 20,
-		ResetAfter: a.cfg.Protect.ResetAfter,
+		ResetAfter: a.cfg.Protect.ResetAfter, ResyncBandwidth: int64(c.ResyncBandwidth) << 20,
 	}
 }
 

@@ -118,6 +118,7 @@ func (c *Config) keys() []key {
 		{"verify.bandwidth", "how fast a verification reads the disks of a guest of this host, and its replica", amount(&c.Verify.Bandwidth, "50MiB/s", 4, 1<<20, ParseMiBps, MiBps.String)},
 
 		{"replication.address", "this host's address in the network that carries writes to replicas, resyncs, the memory of switchovers, and COLO; default: that of libvirt.migrate_uri or of the API", str(&c.Replication.Address, "IP address", checkIP)},
+		{"replication.resync_bandwidth", "speed limit for all resyncs and verifications of mirrored guests to and from this host together, such as 200MiB/s; with or without it, they slow down when a guest of this host does", amount(&c.Replication.ResyncBandwidth, "200MiB/s", 0, 1<<20, ParseMiBps, MiBps.String)},
 
 		{"colo.mode", "while a move copies memory, the guest runs unprotected (available) or is paused (strict)", choice(&c.Replication.Mode, "available", "strict")},
 		{"colo.checkpoint_delay", "maximum time between two checkpoints", duration(&c.Replication.CheckpointDelay, 100*time.Millisecond, time.Minute)},

@@ -24,7 +24,8 @@ type Replication struct {
 	Ports               Ports
 	Address             string // replication.address, an IP address; empty: see ReplicationAddress
 	COLOAddress         string // its earlier name
-	Bandwidth           MiBps  // 0: no limit
+	Bandwidth           MiBps  // of one copy; 0: no limit
+	ResyncBandwidth     MiBps  // of all that this host takes part in; 0: no limit
 }
 
 // Protect is [protect].

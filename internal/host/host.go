@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/budget"
 	"ftagent/internal/host/latch"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
@@ -61,6 +62,7 @@ func New(now time.Time, o Options) (*Host, error) {
 	h.engine = new(tapped(h, protect.Engine{
 		Host: o.Name, Settings: o.Settings.Settings, Drivers: h.drivers, Workers: h.workers, Leases: h.leases,
 		Hypervisor: o.Libvirt, Kernel: o.Kernel, Peers: o.Peers, Leader: o.Leader, Log: h.log("protect"),
+		Budget: budget.New(o.Settings.ResyncBandwidth, h.guestsWaits),
 	}))
 	h.buildDrivers()
 	h.addPart("workers", h.workers.Run)

@@ -58,8 +58,8 @@ type Settings struct {
 	// Bridge is the isolated bridge of COLO secondaries. MakeBridge says that the agent makes it, and not the operator.
 	Bridge     string
 	MakeBridge bool
-	// VerifyBandwidth is in bytes per second.
-	VerifyBandwidth int64
+	// VerifyBandwidth limits one verification, and ResyncBandwidth the host's budget, if it is not 0. Both are in bytes per second.
+	VerifyBandwidth, ResyncBandwidth int64
 	// ResetAfter is how long a guest agent may be silent before its guest is reset; 0: for ever.
 	ResetAfter time.Duration
 }

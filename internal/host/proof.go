@@ -21,7 +21,8 @@ func (h *Host) buildProofs() {
 	o, log := h.o, h.log("proof")
 	if r, can := o.Relay.(proof.Relay); can {
 		h.proofs.verifier = proof.NewVerifier(tapped(h, proof.VerifierOptions{
-			Engine: h.engine, Relay: r, Bandwidth: o.Settings.VerifyBandwidth, Changed: o.Leader.ReportSoon, Log: log,
+			Engine: h.engine, Relay: r, Replicas: h.replicas, Files: o.Files.Run,
+			Bandwidth: o.Settings.VerifyBandwidth, Changed: o.Leader.ReportSoon, Log: log,
 		}))
 		h.addPart("verifications", h.proofs.verifier.Run)
 	}
@@ -98,7 +99,15 @@ func (h *Host) ReplicaSums(ctx context.Context, peer ft.HostID, r wire.SumsReque
 		return d, h.noProofs()
 	}
 	if err = h.checkPrimaryOn(ctx, peer, r.UUID); err == nil {
-		d.Sums, err = proof.Sums(ctx, h.replicas, r)
+		d.Sums, err = h.replicas.SumsInSync(ctx, r)
 	}
 	return d, err
+}
+
+// ReplicaMap returns where a replica on this host has data, at the request of the guest's host.
+func (h *Host) ReplicaMap(ctx context.Context, _ ft.HostID, r wire.MapRequest) (wire.DataMap, error) {
+	if h.proofs.booter == nil {
+		return wire.DataMap{}, h.noProofs()
+	}
+	return h.replicas.Map(ctx, r)
 }

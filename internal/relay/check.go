@@ -51,6 +51,8 @@ type CheckState struct {
 	Unsettled bool `json:"unsettled,omitempty"`
 	// Busy says that repairs may follow, also in what is Done.
 	Busy bool `json:"busy,omitempty"`
+	// Repaired is the part of Done in which none can follow. A released relay leaves it out.
+	Repaired map[string]uint64 `json:"repaired,omitempty"`
 }
 
 const (

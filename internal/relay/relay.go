@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/ft"
 )
 
@@ -93,11 +94,8 @@ type Ending struct {
 	Lacks      map[string][]Span `json:"lacks"`
 }
 
-// Span is a part of a disk, in bytes.
-type Span struct {
-	Offset uint64 `json:"offset"`
-	Length uint64 `json:"length"`
-}
+// Span is a part of a disk.
+type Span = extent.Extent
 
 // Export names the export to which QEMU sends the guest's writes to a disk. It never fails one.
 func (g Guest) Export(disk string) string { return g.Secret + "/" + disk }

@@ -12,6 +12,19 @@ import (
 // BeatsDisk stands for the export of the beats where a disk is asked for.
 const BeatsDisk = ""
 
+// The reasons for giving a resync up that say nothing against what the replica has confirmed. Released relays have the same words.
+const (
+	ConnectionLost = "the connection was lost"
+	RelayRestarted = "the relay was restarted"
+	NoBeat         = "the replica answers no beat"
+	TooSlow        = "the replica is too slow"
+)
+
+// Interrupted reports whether a resync was given up, but can go on where it was after Extend.
+func (r Replica) Interrupted() bool {
+	return slices.Contains([]string{ConnectionLost, RelayRestarted, NoBeat, TooSlow}, r.GivenUp)
+}
+
 // Joined returns a new replica. All its disks are syncing.
 func Joined(t Target) Replica {
 	t.Exports = maps.Clone(t.Exports)
@@ -118,12 +131,12 @@ func (r Replica) Fail(disk, why string) Replica {
 // Disconnect notes that the connection for a disk was lost.
 func (r Replica) Disconnect(disk string) Replica {
 	r.Disconnected = r.Disconnected || r.dependsOn(disk)
-	return r.GiveUp("the connection was lost")
+	return r.GiveUp(ConnectionLost)
 }
 
 // Restart notes that the relay has started, without connections, and without knowing what the guest has written during a resync.
 func (r Replica) Restart() Replica {
-	return r.GiveUp("the relay was restarted").Disconnect(BeatsDisk)
+	return r.GiveUp(RelayRestarted).Disconnect(BeatsDisk)
 }
 
 // GiveUp lets writes go on without the disks that are syncing. It never touches a latched disk.

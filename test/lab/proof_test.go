@@ -65,12 +65,21 @@ func newProven(t *testing.T) *proven {
 // start starts a guest with these elements, and protects it.
 func (p *proven) start(t *testing.T, name, elements string) {
 	t.Helper()
+	p.define(t, name, elements)
+	p.ftctl(t, p.protection(name)...)
+	p.copied(t, name, p.replica)
+}
+
+func (p *proven) protection(name string) []string {
+	return []string{"protect", name, "--kind", "mirror", "--to", string(p.replica), "--yes"}
+}
+
+// define starts a guest, and returns when it can be protected.
+func (p *proven) define(t *testing.T, name, elements string) {
+	t.Helper()
 	definition := `<domain type="qemu"><name>` + name + `</name><memory unit="MiB">32</memory><features><acpi/></features>` + elements + `</domain>`
 	lab(t, "exec", string(p.host), "sh", "-ec", `virsh -q pool-refresh default; echo "$1" >/run/$0.xml; virsh -q define /run/$0.xml; virsh -q start $0`, name, definition)
-	protect := []string{"protect", name, "--kind", "mirror", "--to", string(p.replica), "--yes"}
-	eventually(t, time.Minute, "the leader sees "+name, func() error { return typed(append(protect, "--dry-run")...) })
-	p.ftctl(t, protect...)
-	p.copied(t, name, p.replica)
+	eventually(t, time.Minute, "the leader sees "+name, func() error { return typed(append(p.protection(name), "--dry-run")...) })
 }
 
 // inBackground starts ftctl. wait returns its output and its exit code.
@@ -254,7 +263,9 @@ func (p *proven) losesItsAgents(t *testing.T) {
 	p.hasJob(t, p.replica, false)
 	p.hasJob(t, p.host, false)
 	ends(t, booting, "")
-	ends(t, verifying, "")
+	if out, code := verifying(); code != 0 {
+		t.Errorf("the next agent has not completed the verification: exit %d\n%s", code, out)
+	}
 	p.copied(t, upgradedName, p.replica)
 }
 

@@ -51,7 +51,7 @@ func TestAnUnreadableSectorOfAnOldImage(t *testing.T) {
 	if different, err := p.compare(func() {}); err != nil || different == 0 || different > 2<<20 {
 		t.Fatalf("%d bytes differ: %v", different, err)
 	}
-	p.must(p.replicate(t.Context(), p.away.Target, p.away.Generation))
+	p.must(p.replicate(t.Context(), p.away.Target, 0))
 	p.equal(p.here.image, p.away.image)
 }
 

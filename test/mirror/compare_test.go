@@ -7,7 +7,9 @@ import (
 	"os"
 	"testing"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 )
@@ -37,7 +39,7 @@ func TestAnOldImage(t *testing.T) {
 	if err != nil || different < 20*64<<10 || different > guestBytes/4 {
 		t.Fatalf("%d bytes differ: %v", different, err)
 	}
-	p.must(p.join(ctx, p.away.Target, datapath.Resync{Since: p.away.Generation}))
+	p.must(p.join(ctx, p.away.Target, datapath.Resync{}))
 	if sent, _, err := datapath.ResyncProgress(ctx, p.q, p.disks, p.away.Generation); err != nil || sent.TotalBytes > guestBytes/4 {
 		t.Errorf("%d bytes are to be sent: %v", sent.TotalBytes, err)
 	}
@@ -46,16 +48,31 @@ func TestAnOldImage(t *testing.T) {
 	p.equal(p.here.image, old)
 }
 
-// compare compares the disk with the replica's image, and calls a function before each part.
-func (p *pair) compare(between func()) (different int64, err error) {
+// compare compares the disk with the replica's image, and calls a function after each part.
+func (p *pair) compare(between func()) (different uint64, err error) {
+	p.must(datapath.BeginComparison(p.Context(), p.q, p.disks, p.away.Generation))
+	return p.compareOn(func(uint64) error { between(); return nil })
+}
+
+// compareOn goes on with a comparison.
+func (p *pair) compareOn(tell func(read uint64) error) (different uint64, err error) {
+	open, err := datapath.Uncompared(p.Context(), p.q, p.disks, p.away.Generation)
+	p.must(err)
+	here := p.ownExports()
+	return mirror.NewPrimary(p.here).Compare(p.Context(), open, mirror.Comparison{
+		Here: here, Part: 1 << 20,
+		Map: func(ctx context.Context, d datapath.Disk, from uint64) (wire.DataMap, error) {
+			return here.Map(ctx, p.away.Port, p.away.Exports[d.Name], from, d.Bytes)
+		},
+		Sums: func(ctx context.Context, disk string, blocks extent.Set) ([]byte, error) {
+			return here.Sums(ctx, p.away.Port, p.away.Exports[disk], blocks)
+		},
+		Tell: func(_ ft.Progress, read uint64) error { return tell(read) },
+	})
+}
+
+func (p *pair) ownExports() mirror.OwnExports {
 	port, err := freePort(p.Context())
 	p.must(err)
-	here := mirror.Exports{Address: p.away.Address}
-	return mirror.NewPrimary(p.here).Compare(p.Context(), p.disks, p.away.Generation, mirror.Comparison{
-		Here: here, Port: port, Part: guestBytes / 4,
-		There: func(ctx context.Context, _ int, offset, length int64) ([]byte, error) {
-			return here.Sums(ctx, p.away.Port, p.away.Exports[disk.Target], offset, length)
-		},
-		Tell: func(ft.Progress) error { between(); return nil },
-	})
+	return mirror.OwnExports{Exports: mirror.Exports{Address: p.away.Address}, Port: port}
 }

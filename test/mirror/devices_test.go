@@ -75,7 +75,7 @@ func (p *pair) thereAndBack(between func()) {
 		func() { p.must(datapath.EndResync(ctx, p.q, 0)); p.release() },
 		func() { p.startReplica(p.away.image); join(datapath.Resync{}) },
 		latch, lose,
-		func() { p.startReplica(p.away.image); join(datapath.Resync{Since: p.away.Generation - 1}) },
+		func() { p.startReplica(p.away.image); p.must(p.catchUp(ctx, p.away.Target, p.away.Generation-1, 0)) },
 		latch, lose,
 		func() { p.must(datapath.Remove(ctx, p.q, p.disks)); p.isPlain(libvirts) },
 	} {

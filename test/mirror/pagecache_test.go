@@ -62,7 +62,7 @@ func failedWriteback(p *pair, start cacheMode, flushed bool) {
 	catchUp := func() error {
 		_, err := p.compare(func() {})
 		p.must(err)
-		return p.replicate(ctx, p.away.Target, p.away.Generation)
+		return p.replicate(ctx, p.away.Target, 0)
 	}
 	if catchUp() != nil { // the kernel has told of the lost writes, and the leader orders the next attempt
 		p.release()

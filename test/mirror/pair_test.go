@@ -179,7 +179,7 @@ func (p *pair) inSync() {
 	p.equal(p.here.image, p.away.image)
 }
 
-// protect makes a replica of the next generation from an image. since is as in datapath.Resync.
+// protect makes a replica of the next generation from an image. since is the generation whose changes it gets; 0: it gets everything.
 func (p *pair) protect(image string, since int) {
 	p.Helper()
 	p.startReplica(image)
@@ -238,10 +238,18 @@ func (c *controller) insert(ctx context.Context) error {
 }
 
 func (c *controller) replicate(ctx context.Context, to relay.Target, since int) error {
-	if err := c.join(ctx, to, datapath.Resync{Since: since}); err != nil {
+	if err := c.catchUp(ctx, to, since, 0); err != nil {
 		return err
 	}
 	return c.latch(ctx, to.Generation)
+}
+
+// catchUp is join for a replica that lacks only the changes of an earlier generation.
+func (c *controller) catchUp(ctx context.Context, to relay.Target, since int, bandwidth int64) error {
+	if err := datapath.BeginCatchUp(ctx, c.q, c.disks, to.Generation, since); err != nil {
+		return err
+	}
+	return c.join(ctx, to, datapath.Resync{Bandwidth: bandwidth})
 }
 
 // join begins a resync.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
@@ -144,7 +145,7 @@ func TestAnOldImageIsResized(t *testing.T) {
 			s, o := mirror.NewSecondary(p.here), mirror.Offering{Names: protect.Names{UUID: uuid, Known: true}, Address: "127.0.0.1", Port: port, Beats: true}
 			p.must(s.Resize(ctx, o, []ft.DiskSpec{disk}, []uint64{size}))
 			p.must(s.Offer(ctx, o, []ft.DiskSpec{disk}))
-			sums, err := mirror.Exports{Address: o.Address}.Sums(ctx, port, protect.OwnName(uuid, protect.ExportOf(0)), 0, 1<<30)
+			sums, err := mirror.Exports{Address: o.Address}.Sums(ctx, port, protect.OwnName(uuid, protect.ExportOf(0)), extent.Between(0, 1<<30))
 			run, _ := p.q.QueryStatus(ctx)
 			if err != nil || uint64(len(sums)/16) != size>>16 || run.State != qmp.RunInMigrate {
 				t.Errorf("the export has %d blocks, and QEMU is %s: %v", len(sums)/16, run.State, err)

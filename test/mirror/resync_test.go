@@ -63,7 +63,7 @@ func (p *pair) catchesUp(since int) {
 		p.Fatalf("%d bytes have changed, known: %v, %v", changed, known, err)
 	}
 	p.startReplica(p.away.image)
-	p.must(p.join(p.Context(), p.away.Target, datapath.Resync{Since: since}))
+	p.must(p.catchUp(p.Context(), p.away.Target, since, 0))
 	p.until("all is sent", func() bool {
 		sent, complete, err := datapath.ResyncProgress(p.Context(), p.q, p.disks, p.away.Generation)
 		if err != nil || complete && sent.TotalBytes > diskBytes/4 {
@@ -95,7 +95,7 @@ func TestAResyncFails(t *testing.T) {
 				p.writes(2000)
 				p.writer.span.Store(64)
 				p.startReplica(p.away.image)
-				p.must(p.join(p.Context(), p.away.Target, datapath.Resync{Since: since, Bandwidth: int64(16-14*since) << 20}))
+				p.must(p.catchUp(p.Context(), p.away.Target, since, int64(16-14*since)<<20))
 				f.cause(p)
 				p.writes(200) // before anybody has cleaned up
 				if err := p.latch(p.Context(), p.away.Generation); err == nil || errors.Is(err, context.DeadlineExceeded) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
@@ -116,7 +117,7 @@ func TestBeatsDuringAVerificationOfASlowDisk(t *testing.T) {
 		})
 		p.keeps(begin(func() (err error) {
 			for more := true; more && err == nil; more = len(flushed)+len(zeroed) < 2 {
-				_, err = mirror.Exports{Address: p.away.Address}.Sums(ctx, p.away.Port, p.away.Exports[disk.Target], 16<<20, 8<<20)
+				_, err = mirror.Exports{Address: p.away.Address}.Sums(ctx, p.away.Port, p.away.Exports[disk.Target], extent.Between(16<<20, 24<<20))
 			}
 			return errors.Join(err, <-flushed, <-zeroed)
 		}))

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 )
@@ -88,7 +89,7 @@ func TestDigestsReadOnlyWhatIsAllocated(t *testing.T) {
 			}
 			p.startReplica(image)
 			before := p.away.bytesRead(p)
-			got, err := mirror.Exports{Address: p.away.Address}.Sums(t.Context(), p.away.Port, p.away.Exports[disk.Target], 0, size)
+			got, err := mirror.Exports{Address: p.away.Address}.Sums(t.Context(), p.away.Port, p.away.Exports[disk.Target], extent.Between(0, size))
 			if err != nil || !bytes.Equal(got, want) {
 				t.Errorf("the digests are wrong: %v", err)
 			}
@@ -99,7 +100,7 @@ func TestDigestsReadOnlyWhatIsAllocated(t *testing.T) {
 				return
 			}
 			before = p.away.bytesRead(p)
-			got, err = mirror.Exports{Address: p.away.Address, Dense: true}.Sums(t.Context(), p.away.Port, p.away.Exports[disk.Target], 0, size)
+			got, err = mirror.Exports{Address: p.away.Address, Dense: true}.Sums(t.Context(), p.away.Port, p.away.Exports[disk.Target], extent.Between(0, size))
 			if read := p.away.bytesRead(p) - before; err != nil || !bytes.Equal(got, want) || read < size {
 				t.Errorf("without looking for holes, QEMU has read %d bytes, and the digests are right: %v, %v", read, bytes.Equal(got, want), err)
 			}

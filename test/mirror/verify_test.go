@@ -6,11 +6,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"os"
 	"sync"
 	"testing"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/protect/mirror/proof"
@@ -21,8 +24,9 @@ func (p *pair) comparison(bandwidth int64, is *ft.Verification) *proof.Compariso
 	p.Helper()
 	c := &proof.Comparison{
 		QEMU: p.q, Relay: p.relay.Control.(proof.Relay), Generation: p.away.Generation, Bandwidth: bandwidth,
-		Sums: func(ctx context.Context, _ ft.HostID, export string, offset, length int64) ([]byte, error) {
-			return mirror.Exports{Address: p.away.Address}.Sums(ctx, p.away.Port, export, offset, length)
+		Reached: map[string]uint64{}, Limit: func(context.Context, uint64) int64 { return 0 }, Data: p.dataOfBoth,
+		Sums: func(ctx context.Context, export string, blocks extent.Set) ([]byte, error) {
+			return mirror.Exports{Address: p.away.Address}.Sums(ctx, p.away.Port, export, blocks)
 		},
 		Tell: func(now ft.Verification) { *is = now },
 	}
@@ -30,10 +34,25 @@ func (p *pair) comparison(bandwidth int64, is *ft.Verification) *proof.Compariso
 	return c
 }
 
+func (p *pair) dataOfBoth(ctx context.Context, disk, export string, from uint64) (wire.DataMap, error) {
+	if has, _ := p.q.HasThreads(ctx); has {
+		return wire.DataMap{}, errors.New("QEMU 7.2 could crash")
+	}
+	own := p.ownExports()
+	theirs, err := own.Map(ctx, p.away.Port, export, from, math.MaxUint64)
+	p.must(err)
+	ours, err := mirror.NewPrimary(p.here).Map(ctx, own, disk, from, theirs.End)
+	ours.Data = ours.Data.Union(theirs.Data.Before(ours.End))
+	return ours, err // the writer may have QEMU's only NBD server
+}
+
 // verify carries a whole verification out.
 func (p *pair) verify() (is ft.Verification) {
 	p.Helper()
-	p.must(p.comparison(1<<30, &is).Await(p.Context()))
+	c := p.comparison(1<<30, &is)
+	for p.must(c.Await(p.Context())); !c.Complete(); p.must(c.Await(p.Context())) {
+		p.must(c.Start(p.Context(), uuid, p.disks))
+	}
 	p.must(datapath.EndCheck(p.Context(), p.q))
 	return is
 }
@@ -137,11 +156,11 @@ func TestAVerificationOutlastsMissingDigests(t *testing.T) {
 	var is ft.Verification
 	c := p.comparison(1<<30, &is)
 	sums, asked := c.Sums, 0
-	c.Sums = func(ctx context.Context, at ft.HostID, export string, offset, length int64) ([]byte, error) {
+	c.Sums = func(ctx context.Context, export string, blocks extent.Set) ([]byte, error) {
 		if asked++; asked <= 2 {
 			return nil, errors.New("no answer")
 		}
-		return sums(ctx, at, export, offset, length)
+		return sums(ctx, export, blocks)
 	}
 	if err := c.Await(t.Context()); err != nil || is.DifferentBytes != sectorBytes {
 		t.Errorf("%+v, %v: want one sector", is, err)

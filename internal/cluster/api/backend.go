@@ -159,6 +159,8 @@ type FromHost interface {
 	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error
 	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
 	ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error)
+	ReplicaMap(ctx context.Context, peer ft.HostID, r wire.MapRequest) (wire.DataMap, error)
+	BudgetShare(ctx context.Context, peer ft.HostID, r wire.ShareRequest) (wire.Share, error)
 	ReplicaSums(ctx context.Context, peer ft.HostID, r wire.SumsRequest) (wire.Digests, error)
 
 	// TakeProbe opens a port for a moment.

@@ -318,6 +318,14 @@ func (b *backend) BootReplica(_ context.Context, peer ft.HostID, r wire.TestBoot
 	return wire.TestBoot{Pair: "web"}, b.got("boot replica", peer, r)
 }
 
+func (b *backend) ReplicaMap(_ context.Context, peer ft.HostID, r wire.MapRequest) (wire.DataMap, error) {
+	return wire.DataMap{End: 1}, b.got("replica map", peer, r)
+}
+
+func (b *backend) BudgetShare(_ context.Context, peer ft.HostID, r wire.ShareRequest) (wire.Share, error) {
+	return wire.Share{Limit: 1}, b.got("share", peer, r)
+}
+
 func (b *backend) ReplicaSums(_ context.Context, peer ft.HostID, r wire.SumsRequest) (wire.Digests, error) {
 	return wire.Digests{Sums: []byte{1}}, b.got("replica sums", peer, r)
 }

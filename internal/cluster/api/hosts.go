@@ -79,6 +79,8 @@ func hostRoutes(b FromHost) map[string]action {
 		"POST /v1/colo/sums":           sentBy(digests, func(q wire.DigestRequest) ft.HostID { return q.By }),
 		"POST /v1/replicas/release":    sentBy(noAnswer(b.ReleaseReplica), refBy),
 		"POST /v1/replicas/sums":       sentBy(b.ReplicaSums, func(q wire.SumsRequest) ft.HostID { return q.By }),
+		"POST /v1/replicas/map":        sentBy(b.ReplicaMap, func(q wire.MapRequest) ft.HostID { return q.By }),
+		"POST /v1/replicas/share":      sentBy(b.BudgetShare, func(q wire.ShareRequest) ft.HostID { return q.By }),
 		"POST /v1/visits":              sentBy(b.TakeProbe, func(q wire.ProbeRequest) ft.HostID { return q.From }),
 
 		"DELETE /v1/reservations/{id...}": hostOnly(func(r *http.Request) (any, error) {

@@ -162,6 +162,16 @@ func (c *Client) Medium(ctx context.Context, r wire.MediumRequest) (wire.MediumP
 	return post[wire.MediumPart](ctx, c, "/v1/colo/medium", r)
 }
 
+// ReplicaMap returns where a replica has data.
+func (c *Client) ReplicaMap(ctx context.Context, r wire.MapRequest) (wire.DataMap, error) {
+	return post[wire.DataMap](ctx, c, "/v1/replicas/map", r)
+}
+
+// BudgetShare returns how fast the host of a replica lets its resync or verification go.
+func (c *Client) BudgetShare(ctx context.Context, r wire.ShareRequest) (wire.Share, error) {
+	return post[wire.Share](ctx, c, "/v1/replicas/share", r)
+}
+
 // ImageSums returns a digest of each block in a part of an old image.
 func (c *Client) ImageSums(ctx context.Context, r wire.DigestRequest) ([]byte, error) {
 	var d wire.Digests

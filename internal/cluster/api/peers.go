@@ -127,6 +127,16 @@ func (p *Peers) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRe
 	return p.To(at).ReopenReplica(ctx, r)
 }
 
+// ReplicaMap returns where a replica has data.
+func (p *Peers) ReplicaMap(ctx context.Context, at ft.HostID, r wire.MapRequest) (wire.DataMap, error) {
+	return p.To(at).ReplicaMap(ctx, r)
+}
+
+// BudgetShare returns how fast the host of a replica lets its resync or verification go.
+func (p *Peers) BudgetShare(ctx context.Context, at ft.HostID, r wire.ShareRequest) (wire.Share, error) {
+	return p.To(at).BudgetShare(ctx, r)
+}
+
 // PromoteSecondary makes a secondary of a host the serving guest.
 func (p *Peers) PromoteSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	return p.To(at).PromoteSecondary(ctx, r)

@@ -92,6 +92,8 @@ var callers = map[string]any{
 	"POST /v1/replicas/verify":        (*Client).VerifyGuest,
 	"POST /v1/replicas/testboot":      (*Client).BootReplica,
 	"POST /v1/replicas/withdraw":      (*Client).WithdrawSecondary,
+	"POST /v1/replicas/map":           (*Client).ReplicaMap,
+	"POST /v1/replicas/share":         (*Client).BudgetShare,
 	"POST /v1/replicas/sums":          (*Client).ReplicaSums,
 	"POST /v1/visits":                 (*Client).Probe,
 	"POST /v1/voters":                 (*Client).ChangeVoters,

@@ -199,6 +199,18 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
+			name: "replica map", hosts: true, want: call{"replica map", "host-b", wire.MapRequest{SecondaryRef: secondaryRef}}, gives: wire.DataMap{End: 1},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.ReplicaMap(ctx, wire.MapRequest{SecondaryRef: secondaryRef})
+			},
+		},
+		{
+			name: "share", hosts: true, want: call{"share", "host-b", wire.ShareRequest{By: "host-b"}}, gives: wire.Share{Limit: 1},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.BudgetShare(ctx, wire.ShareRequest{By: "host-b"})
+			},
+		},
+		{
 			name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", wire.SuspendReplication{SecondaryRef: secondaryRef}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return none{}, c.SuspendGuest(ctx, wire.SuspendReplication{SecondaryRef: secondaryRef})
@@ -378,9 +390,9 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
-			name: "sums", hosts: true, want: call{"sums", "host-b", wire.DigestRequest{SecondaryRef: secondaryRef, Length: 1}}, gives: []byte("sums"),
+			name: "sums", hosts: true, want: call{"sums", "host-b", wire.DigestRequest{SecondaryRef: secondaryRef, Disk: 1}}, gives: []byte("sums"),
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ImageSums(ctx, wire.DigestRequest{SecondaryRef: secondaryRef, Length: 1})
+				return c.ImageSums(ctx, wire.DigestRequest{SecondaryRef: secondaryRef, Disk: 1})
 			},
 		},
 		{

@@ -67,8 +67,7 @@ type TestBoot struct {
 type SumsRequest struct {
 	SecondaryRef
 	Export string `json:"export"`
-	Offset int64  `json:"offset"` // bytes
-	Length int64  `json:"length"`
+	Blocks
 }
 
 // TestGuest describes the throw-away guest of a test boot to its own host's libvirt.

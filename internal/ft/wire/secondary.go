@@ -67,9 +67,8 @@ type Endpoint struct {
 // guest's disk.
 type DigestRequest struct {
 	SecondaryRef
-	Disk   int   `json:"disk"`   // in the order of the guest's definition, from 0
-	Offset int64 `json:"offset"` // bytes
-	Length int64 `json:"length"`
+	Disk int `json:"disk"` // in the order of the guest's definition, from 0
+	Blocks
 }
 
 // Digests is the answer to DigestRequest.

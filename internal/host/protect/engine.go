@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/budget"
 	"ftagent/internal/host/worker"
 )
 
@@ -38,6 +39,7 @@ type Engine struct {
 	Drivers    Drivers
 	Workers    *worker.Pool
 	Leases     Leases
+	Budget     *budget.Budget
 	Hypervisor Hypervisor
 	Kernel     Kernel
 	Peers      Peers

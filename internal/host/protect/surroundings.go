@@ -17,6 +17,8 @@ type Peers interface {
 	StoreTPM(ctx context.Context, at ft.HostID, s wire.TPMState) error
 	ImageSums(ctx context.Context, at ft.HostID, r wire.DigestRequest) ([]byte, error)
 	ReplicaSums(ctx context.Context, at ft.HostID, r wire.SumsRequest) ([]byte, error)
+	ReplicaMap(ctx context.Context, at ft.HostID, r wire.MapRequest) (wire.DataMap, error)
+	BudgetShare(ctx context.Context, at ft.HostID, r wire.ShareRequest) (wire.Share, error)
 
 	// Guest returns a guest of another host, with its health.
 	Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)

@@ -26,12 +26,6 @@ func (j Copy) CopyBeforeWrite(filter string) Action {
 	return Action{"blockdev-backup", args}
 }
 
-// InOrder is Backup for a whole node, with one request at a time.
-func (j Copy) InOrder() Action {
-	j.Requests = 1
-	return j.Backup("")
-}
-
 // CreateFile starts a job that makes an empty sparse file, also in place of an existing one.
 func (c Client) CreateFile(ctx context.Context, job, file string, bytes uint64) error {
 	return c.run(ctx, "blockdev-create", object{"job-id": job, "options": object{"driver": "file", "filename": file, "size": bytes}})

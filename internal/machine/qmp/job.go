@@ -82,6 +82,16 @@ func (j Copy) Backup(bitmap string) Action {
 	return Action{"blockdev-backup", args}
 }
 
+// Resumable is Backup for a job that, however it ends, leaves exactly those blocks in the bitmap that it has not copied. With whole it
+// copies the whole node, whatever the bitmap has.
+func (j Copy) Resumable(bitmap string, whole bool) Action {
+	a := j.Backup(bitmap)
+	if a.args["bitmap-mode"] = "always"; whole {
+		a.args["sync"] = "full"
+	}
+	return a
+}
+
 // BlockJobCancel begins to end a job. Without force, a mirror job that is ready leaves its target in sync.
 func (c Client) BlockJobCancel(ctx context.Context, id string, force bool) error {
 	return c.run(ctx, "block-job-cancel", object{"device": id, "force": force})

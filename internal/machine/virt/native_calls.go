@@ -123,6 +123,9 @@ func statsParams(s lib.DomainStats) (ps params) {
 	for i, b := range s.Block {
 		prefix := fmt.Sprintf("%s%d", libvirt.DomainStatsBlockPrefix, i)
 		ps = append(ps,
+			numberParam(prefix+libvirt.DomainStatsBlockSuffixRdReqs, b.RdReqs), numberParam(prefix+libvirt.DomainStatsBlockSuffixRdTimes, b.RdTimes),
+			numberParam(prefix+libvirt.DomainStatsBlockSuffixWrReqs, b.WrReqs), numberParam(prefix+libvirt.DomainStatsBlockSuffixWrTimes, b.WrTimes),
+			numberParam(prefix+libvirt.DomainStatsBlockSuffixFlReqs, b.FlReqs), numberParam(prefix+libvirt.DomainStatsBlockSuffixFlTimes, b.FlTimes),
 			textParam(prefix+libvirt.DomainStatsBlockSuffixName, b.Name),
 			numberParam(prefix+libvirt.DomainStatsBlockSuffixAllocation, b.Allocation),
 			numberParam(prefix+libvirt.DomainStatsBlockSuffixPhysical, b.Physical),

@@ -166,3 +166,10 @@ func (c *Conn) transfer(command Command, p []byte, offset int64) (int, error) {
 	}
 	return len(p), nil
 }
+
+// Leave tells the server that no request follows, and waits until it hangs up. Otherwise QEMU logs an error. Call Close afterwards.
+func (c *Conn) Leave() {
+	if c.Do(Request{Command: Disconnect}, nil) == nil {
+		_, _ = c.r.ReadByte() // it sends none
+	}
+}

@@ -24,6 +24,7 @@ const blockStatus Command = 7
 
 const (
 	chunkStatus = 5
+	readsZeroes = 1 << 1
 	// statusBytes is how much is asked about at once, and maxStatusBytes the longest answer: QEMU's has up to 1 MiB.
 	statusBytes    = 1 << 30
 	maxStatusBytes = 4 << 20
@@ -53,12 +54,8 @@ func (m *Map) Size() uint64 { return m.c.Size }
 // Close is Conn.Close.
 func (m *Map) Close() { m.c.Close() }
 
-// Leave tells the server that no request follows, and waits until it hangs up. Otherwise QEMU logs an error. Call Close afterwards.
-func (m *Map) Leave() {
-	if m.c.Do(Request{Command: Disconnect}, nil) == nil {
-		_, _ = m.c.r.ReadByte() // it sends none
-	}
-}
+// Leave is Conn.Leave.
+func (m *Map) Leave() { m.c.Leave() }
 
 // Flush makes durable what anybody has written to the export. After an error, close the Map.
 func (m *Map) Flush() error {
@@ -67,7 +64,12 @@ func (m *Map) Flush() error {
 }
 
 // Where returns the parts of a range in which the flag is set, or is not, in order. After an error, close the Map.
-func (m *Map) Where(in Range, set bool) (all []Range, err error) {
+func (m *Map) Where(in Range, set bool) ([]Range, error) { return m.where(in, 1, set) }
+
+// Data is Where for the parts that are not known to read as zeroes, which a hole need not. The context is Holes.
+func (m *Map) Data(in Range) ([]Range, error) { return m.where(in, readsZeroes, false) }
+
+func (m *Map) where(in Range, flag uint32, set bool) (all []Range, err error) {
 	for at := in.From; at < in.To; {
 		b, err := m.do(Request{Command: blockStatus, Offset: at, Length: uint32(min(in.To-at, statusBytes))})
 		if err != nil {
@@ -79,7 +81,7 @@ func (m *Map) Where(in Range, set bool) (all []Range, err error) {
 		for b = b[4:]; len(b) > 0 && at < in.To; b = b[8:] { // after the number of the context: a length and flags
 			end := min(at+uint64(be.Uint32(b)), in.To)
 			switch last := len(all) - 1; {
-			case be.Uint32(b[4:])&1 != 0 != set:
+			case be.Uint32(b[4:])&flag != 0 != set:
 			case last >= 0 && all[last].To == at:
 				all[last].To = end
 			default:

@@ -43,6 +43,9 @@ func DialReader(ctx context.Context, address, name string, config *tls.Config) (
 // Close is Conn.Close.
 func (r *Reader) Close() { r.c.Close() }
 
+// Leave is Conn.Leave.
+func (r *Reader) Leave() { r.c.Leave() }
+
 // Read fills p from an offset. After an error, close the Reader.
 func (r *Reader) Read(p []byte, offset uint64) error {
 	if err := r.c.WriteRequest(Request{Command: Read, Offset: offset, Length: uint32(len(p))}, nil); err != nil {

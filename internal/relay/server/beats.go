@@ -52,9 +52,9 @@ func (g *guest) tick(elapsed time.Duration) {
 		lost := silent || !r.GetsBeats() || g.waiting(r.Generation, r.Holds) >= g.Tolerance.Stall()
 		held = held || lost && g.owes(r)
 		if syncing := r.GivenUp == "" && len(r.Syncing) > 0; syncing && silent {
-			g.giveUp(r.Generation, "the replica answers no beat")
+			g.giveUp(r.Generation, relay.NoBeat)
 		} else if syncing && g.waiting(r.Generation, r.Resyncs) >= g.Tolerance.Stall() {
-			g.giveUp(r.Generation, "the replica is too slow")
+			g.giveUp(r.Generation, relay.TooSlow)
 		}
 		if l := g.link(r.Generation, relay.BeatsDisk); l != nil && len(l.queue) == 0 && !g.ended {
 			l.add(g.newBeat(r.Generation, func(*request) {}))

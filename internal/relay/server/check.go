@@ -18,8 +18,6 @@ type check struct {
 	disks map[string]*checkedDisk // nil: it has ended
 	state relay.CheckState
 	due   time.Time // when the bandwidth allows the next request
-	// comparing counts the requests of the job that are still being compared. The job may have got the answer.
-	comparing int
 
 	ended context.Context // its cause says why
 	end   context.CancelCauseFunc
@@ -34,6 +32,8 @@ type checkedDisk struct {
 	sums    map[uint64][relay.SumBytes]byte // of the replica's blocks that were not compared yet, by offset
 	// repaired are the repairs since the last step, and unsettled those before it that are not counted yet.
 	repaired, unsettled []span
+	// comparing counts the requests of the job that are still being compared. The job may have got the answer.
+	comparing int
 }
 
 // BeginCheck implements relay.Checker.
@@ -99,7 +99,7 @@ func (s *Server) onGuest(uuid string, do func(*guest) error) error {
 
 func newCheck(g *guest, of relay.Check) *check {
 	c := &check{Check: of, guest: g, disks: map[string]*checkedDisk{}, fed: make(chan struct{})}
-	c.state.Done = map[string]uint64{}
+	c.state.Done, c.state.Repaired = map[string]uint64{}, map[string]uint64{}
 	c.ended, c.end = context.WithCancelCause(context.Background())
 	for disk := range g.Disks {
 		c.disks[disk] = &checkedDisk{export: &export{guest: g, disk: disk, check: c}, written: sectors{}, sums: map[uint64][relay.SumBytes]byte{}}
@@ -127,16 +127,17 @@ func (c *check) step(s relay.CheckStep) relay.CheckState {
 		close(c.fed)
 		c.fed = make(chan struct{})
 	}
-	c.state.Unsettled, c.state.Busy = false, c.comparing > 0
+	c.state.Unsettled, c.state.Busy = false, false
 	for name, d := range c.disks {
 		if s.Drained {
 			c.settle(name, d)
 		}
 		d.unsettled, d.repaired = append(d.unsettled, d.repaired...), nil
 		c.state.Unsettled = c.state.Unsettled || len(d.unsettled) > 0
+		c.state.Busy = c.state.Busy || d.comparing > 0
 	}
 	state := c.state
-	state.Done = maps.Clone(state.Done)
+	state.Done, state.Repaired = maps.Clone(state.Done), maps.Clone(state.Repaired)
 	return state
 }
 

@@ -58,7 +58,7 @@ func (c *checked) compare(first byte) <-chan error {
 func TestAnEqualReplicaIsNotRead(t *testing.T) {
 	c := newChecked(t, 1)
 	c.acknowledged(c.compare(1))
-	if got := c.settled(); got.Done["vda"] != diskBytes || got.Sent != 0 || got.Different != 0 {
+	if got := c.settled(); got.Done["vda"] != diskBytes || got.Repaired["vda"] != diskBytes || got.Sent != 0 || got.Different != 0 {
 		t.Errorf("got %+v, want the whole disk, and nothing sent", got)
 	}
 	if got := c.state().Counters.Writes; got != 1 {

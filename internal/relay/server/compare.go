@@ -38,7 +38,7 @@ func (c *check) take(disk string, q *request) {
 		wait := max(time.Until(c.due), 0)
 		c.due = time.Now().Add(wait + time.Duration(cost/float64(c.Bandwidth)*float64(time.Second)))
 		p := &comparison{check: c, checkedDisk: c.disks[disk], disk: disk, request: q}
-		c.comparing++
+		p.comparing++
 		c.guest.server.work.Go(func() { p.run(wait) })
 	}
 }
@@ -85,6 +85,9 @@ func (p *comparison) answer() {
 		return
 	}
 	p.state.Done[p.disk] += uint64(q.Length)
+	if p.comparing == 0 {
+		p.state.Repaired[p.disk] = p.state.Done[p.disk]
+	}
 	p.state.Read += uint64(q.bytes())
 	q.done(q)
 }

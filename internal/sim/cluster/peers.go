@@ -112,6 +112,16 @@ func (peers) ImageSums(context.Context, ft.HostID, wire.DigestRequest) ([]byte, 
 	return nil, errNotSimulated
 }
 
+func (peers) ReplicaMap(context.Context, ft.HostID, wire.MapRequest) (wire.DataMap, error) {
+	return wire.DataMap{}, errNotSimulated
+}
+
+func (p peers) BudgetShare(ctx context.Context, at ft.HostID, r wire.ShareRequest) (wire.Share, error) {
+	return request(ctx, p.a, at, "share", callTimeout, served("share", func(ctx context.Context, b *agent) (wire.Share, error) {
+		return b.product.BudgetShare(ctx, p.a.name, r)
+	}))
+}
+
 func (peers) StoreTPM(context.Context, ft.HostID, wire.TPMState) error { return errNotSimulated }
 
 func (peers) Medium(context.Context, ft.HostID, wire.MediumRequest) (wire.MediumPart, error) {

@@ -3,6 +3,7 @@ package protecttest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -16,10 +17,17 @@ func (w *World) reach(at ft.HostID, what string, generation int) (*mirror.Replic
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
 	w.Asked = append(w.Asked, fmt.Sprintf("%s %s %d", what, at, generation))
-	if w.Cut[at] {
-		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to " + string(at), NotApplied: true}
+	if err := w.route(at); err != nil {
+		return nil, err
 	}
 	return w.Hosts[at].Secondaries, nil
+}
+
+func (w *World) route(at ft.HostID) error {
+	if w.Cut[at] {
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to " + string(at), NotApplied: true}
+	}
+	return nil
 }
 
 // BuildSecondary implements protect.Peers, with the faults that the test has set.
@@ -82,6 +90,18 @@ func (w *World) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRe
 		return err
 	}
 	return h.Reopen(ctx, r)
+}
+
+// ReplicaMap implements protect.Peers.
+func (*World) ReplicaMap(context.Context, ft.HostID, wire.MapRequest) (wire.DataMap, error) {
+	return wire.DataMap{}, errors.New("simulated images have no blocks")
+}
+
+// BudgetShare implements protect.Peers.
+func (w *World) BudgetShare(_ context.Context, at ft.HostID, _ wire.ShareRequest) (wire.Share, error) {
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	return wire.Share{}, w.route(at)
 }
 
 // StoreTPM implements protect.Peers.

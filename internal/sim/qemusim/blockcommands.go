@@ -50,6 +50,12 @@ func (q *QEMU) ofBlocks(command string, in map[string]any) (out any, no string, 
 		name, no = str(in, "target"), q.merge(in)
 	case "transaction":
 		name, no = q.transact(in)
+	case "block-job-set-speed":
+		if j := q.Jobs[str(in, "device")]; j != nil {
+			j.Speed = int64(in["speed"].(float64))
+			return nil, "", true
+		}
+		no = fmt.Sprintf("Block job '%s' not found", str(in, "device"))
 	case "block-job-cancel", "job-dismiss":
 		name, no = q.endJob(command, in)
 	case "nbd-server-start", "nbd-server-stop", "block-export-add", "block-export-del", "nbd-server-add":

@@ -14,8 +14,9 @@ type Job struct {
 	of            string // the node that it copies
 	source        string // of a backup: the node whose changes are sent
 	bitmap        string
-	paused        bool // the guest has been paused since the job began
-	pauses        bool // an error pauses it
+	rest          string // the bitmap that keeps what it has not sent
+	paused        bool   // the guest has been paused since the job began
+	pauses        bool   // an error pauses it
 	begun, takes  time.Duration
 	resync        *resync // nil: it sends none through the relay
 	checks        bool    // it sends the disk to a check of the relay
@@ -54,6 +55,17 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	j := &Job{Speed: int64(speed), target: target, of: str(in, "device"), begun: q.w.now(), pauses: str(in, "on-target-error") == "stop"}
 	if command == "blockdev-backup" {
 		j.source, j.bitmap, j.paused = device, str(in, "bitmap"), q.Run != "running"
+		if str(in, "bitmap-mode") == "always" {
+			j.rest = j.bitmap
+		}
+		if str(in, "sync") == "full" {
+			j.bitmap = ""
+		}
+		if n := q.nodes[j.of]; j.rest != "" && j.bitmap == "" {
+			n.bitmaps[j.rest], n.origins[j.rest] = int64(n.bytes), anywhere
+		} else if j.rest != "" { // however little it has, its origin must not be lost
+			n.bitmaps[j.rest] = max(n.bitmaps[j.rest], 1)
+		}
 	} else if q.w.Time != nil {
 		j.takes = q.w.Time.CopyDisk(q)
 	}

@@ -107,9 +107,9 @@ func (r *Relay) tend(g *attached, l *link) {
 	}
 	switch {
 	case now-l.beat >= g.Tolerance.Silence():
-		l.Replica = l.GiveUp("it has answered no beat")
+		l.Replica = l.GiveUp(relay.NoBeat)
 	case l.waiting != nil && now-*l.waiting >= g.Tolerance.Stall() && !r.takes(l):
-		l.Replica = l.GiveUp("it has not confirmed a write")
+		l.Replica = l.GiveUp(relay.TooSlow)
 	}
 }
 

@@ -293,7 +293,9 @@ func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int)
 	case past < j.takes:
 		return "running", int(1000 * past / j.takes)
 	}
-	j.Status = "concluded"
+	if j.Status = "concluded"; j.rest != "" {
+		q.nodes[j.of].bitmaps[j.rest] = 0
+	}
 	o := s.link.remote
 	theirs := o.host.domains[o.uuid].data
 	o.host.touch(o.uuid, s.disk)

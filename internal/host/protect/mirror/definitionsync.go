@@ -8,16 +8,18 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/budget"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/worker"
 )
 
 // updates is what the attempts to update a guest's replica have shown.
 type updates struct {
-	generation int    // of that replica
-	failed     int    // attempts in a row
-	behind     string // why it could not be brought up to date
-	refusal    string // why its host has outdated it, so that the guest must leave it
+	generation int               // of that replica
+	failed     int               // attempts in a row
+	behind     string            // why it could not be brought up to date
+	refusal    string            // why its host has outdated it, so that the guest must leave it
+	throttle   *protect.Throttle // of the resync of new disks; used only in a turn
 }
 
 // Shortfall is what is wrong with a replica that gets each write.
@@ -52,6 +54,9 @@ func (e *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 	})
 	if err := e.Rotate(ctx, g.UUID); err != nil {
 		e.Log.Debug().Err(err).Str("guest", g.Name).Msg("the bitmaps could not be rotated: trying again")
+	}
+	if err == nil && len(unsyncedDisks(g)) > 0 {
+		return budget.Every
 	}
 	return updateEvery
 }

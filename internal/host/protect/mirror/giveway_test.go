@@ -11,23 +11,24 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/budget"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/relay"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
 
-// slowedRelay counts a resync of 128 MiB/s, and writes of the guest that are slow for two seconds.
-type slowedRelay struct {
+// countingRelay counts a resync of 128 MiB/s.
+type countingRelay struct {
 	relay.Control
 	began time.Time
 }
 
-func (r slowedRelay) Guests(ctx context.Context) ([]relay.Guest, error) {
+func (r countingRelay) Guests(ctx context.Context) ([]relay.Guest, error) {
 	all, err := r.Control.Guests(ctx)
 	past := time.Since(r.began)
 	for i := range all {
-		all[i].Counters = relay.Counters{ResyncBytes: uint64(past.Seconds() * (128 << 20)), Writes: uint64(10 * past.Seconds()), Latency: min(past, 2*time.Second)}
+		all[i].Counters = relay.Counters{ResyncBytes: uint64(past.Seconds() * (128 << 20))}
 	}
 	return all, err
 }
@@ -64,7 +65,7 @@ func (s speedsSession) QMP(ctx context.Context, command string, args, reply any)
 	return err
 }
 
-// The relay's counters set the limits of QEMU's jobs, once a second. A disk that is complete leaves its share to the others.
+// Another guest of the host is slow for a second, and QEMU's jobs get a limit. A disk that is complete leaves its share to the others.
 func TestTheJobsOfAResyncGiveWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 2, 1))
@@ -81,11 +82,15 @@ func TestTheJobsOfAResyncGiveWay(t *testing.T) {
 		}
 		e := w.Engine(t, "p")
 		host := &speedsHost{Hypervisor: e.Hypervisor}
-		e.Hypervisor, e.Relay = host, slowedRelay{e.Relay, began}
+		e.Hypervisor, e.Relay = host, countingRelay{e.Relay, began}
+		e.Budget = budget.New(0, func(context.Context) map[string]budget.Waits {
+			past := time.Since(began)
+			return map[string]budget.Waits{"other": {Requests: uint64(10 * past.Seconds()), Time: min(past, time.Second)}}
+		})
 		if err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err != nil {
 			t.Fatal(err)
 		}
-		want := []string{"resync1.vda 32 MiB/s", "resync1.sdb 32 MiB/s", "resync1.sdb 96 MiB/s", "resync1.sdb 144 MiB/s"}
+		want := []string{"resync1.vda 32 MiB/s", "resync1.sdb 32 MiB/s", "resync1.vda 48 MiB/s", "resync1.sdb 48 MiB/s", "resync1.sdb 144 MiB/s", "resync1.sdb 216 MiB/s"}
 		if diff := cmp.Diff(host.got, want); diff != "" {
 			t.Errorf("(-got +want):\n%s", diff)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/machine/qmp"
 )
 
 // foreignImage returns an image that a replica's process has, or would get if it were started now, and that is not the replica's.
@@ -50,4 +51,13 @@ func (t *Job) listImages(ctx context.Context) error {
 		return nil
 	}
 	return t.Write(ctx, ft.Reconfigure(func(m *ft.Replication) { m.Images = images }))
+}
+
+// checkNoBacking refuses images that are only complete together with others.
+func checkNoBacking(ctx context.Context, q protect.QEMU) error {
+	all, err := q.QueryBlock(ctx)
+	if slices.ContainsFunc(all, func(b qmp.BlockDevice) bool { return b.Inserted != nil && b.Inserted.BackingDepth > 0 }) {
+		return protect.Refuse(ft.RefusedDisk, "an image has a backing file")
+	}
+	return err
 }

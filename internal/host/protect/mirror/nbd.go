@@ -9,7 +9,11 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"time"
 
+	"ftagent/internal/base/clock"
+	"ftagent/internal/base/extent"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/relay"
 	"ftagent/internal/relay/nbd"
 )
@@ -46,9 +50,9 @@ func (e Exports) open(ctx context.Context, port int, export string) (*nbd.Conn, 
 	return conn, nil
 }
 
-// Sums returns a digest of each block in a part of an export. The part begins with a block, and may go beyond the end. Blocks at and near
+// Sums returns a digest of each block in some parts of an export. Each begins with a block, and may go beyond the end. Blocks at and near
 // a sector that cannot be read get a digest that no data have, so they differ.
-func (e Exports) Sums(ctx context.Context, port int, export string, offset, length int64) ([]byte, error) {
+func (e Exports) Sums(ctx context.Context, port int, export string, parts extent.Set) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if !e.Dense {
@@ -57,16 +61,18 @@ func (e Exports) Sums(ctx context.Context, port int, export string, offset, leng
 			return nil, err
 		}
 		context.AfterFunc(ctx, r.Close)
-		sums, err := digests(offset, min(int64(r.Size), offset+length), func(p []byte, at int64) (bool, error) { return true, r.Read(p, uint64(at)) })
-		if r.Close(); err == nil { // QEMU hangs up on a Reader at a bad sector
+		sums, err := digests(parts.Before(r.Size), func(p []byte, at int64) (bool, error) { return true, r.Read(p, uint64(at)) })
+		if err == nil {
+			r.Leave()
 			return sums, nil
 		}
+		r.Close() // QEMU hangs up on a Reader at a bad sector
 	}
 	conn, err := e.open(ctx, port, export)
 	if err != nil {
 		return nil, err
 	}
-	sums, err := digests(offset, min(int64(conn.Size), offset+length), func(p []byte, at int64) (bool, error) {
+	sums, err := digests(parts.Before(conn.Size), func(p []byte, at int64) (bool, error) {
 		_, err := conn.ReadAt(p, at)
 		if errno, answered := errors.AsType[nbd.Errno](err); answered && errno != nbd.ESHUTDOWN {
 			return false, nil //nolint:nilerr // the block is unreadable, and so differs
@@ -76,16 +82,17 @@ func (e Exports) Sums(ctx context.Context, port int, export string, offset, leng
 	if err != nil {
 		return nil, fmt.Errorf("export %s of this host: %w", export, err)
 	}
+	conn.Leave()
 	return sums, nil
 }
 
-// digests reads from offset to end, and returns the digest of each block.
-func digests(offset, end int64, read func(p []byte, at int64) (readable bool, err error)) (sums []byte, err error) {
+// digests reads some parts, and returns the digest of each block.
+func digests(parts extent.Set, read func(p []byte, at int64) (readable bool, err error)) (sums []byte, err error) {
 	data, zeroes := make([]byte, readBytes), make([]byte, relay.BlockBytes)
 	ofZeroes := relay.Sum(zeroes)
-	for ; offset < end; offset += readBytes {
-		part := data[:min(readBytes, end-offset)]
-		readable, err := read(part, offset)
+	for e := range parts.Blocks(readBytes) {
+		part := data[:e.Length]
+		readable, err := read(part, int64(e.Offset))
 		if err != nil {
 			return nil, err
 		}
@@ -100,4 +107,44 @@ func digests(offset, end int64, read func(p []byte, at int64) (readable bool, er
 		}
 	}
 	return sums, nil
+}
+
+// A map is made in steps of mapStep, until it has mapExtents or has taken mapWithin.
+const (
+	mapStep    = 1 << 30
+	mapExtents = 4096
+	mapWithin  = time.Second
+)
+
+// Map returns the blocks of an export that have data, from one on. It ends at the offset to, or before.
+func (e Exports) Map(ctx context.Context, port int, export string, from, to uint64) (wire.DataMap, error) {
+	m, err := nbd.DialMap(ctx, net.JoinHostPort(e.Address, strconv.Itoa(port)), export, e.config(), nbd.Holes)
+	if err != nil {
+		return wire.DataMap{}, err
+	}
+	defer m.Close()
+	defer context.AfterFunc(ctx, m.Close)()
+	found := wire.DataMap{End: from}
+	if to = min(to, m.Size()); e.Dense {
+		found = AllData(from, to)
+	}
+	for began := clock.Now(ctx); found.End < to && len(found.Data) < mapExtents && clock.Now(ctx).Sub(began) < mapWithin; {
+		step := nbd.Range{From: found.End, To: min(to, found.End+mapStep)}
+		all, err := m.Data(step)
+		if err != nil {
+			return wire.DataMap{}, err
+		}
+		for _, r := range all {
+			const block = relay.BlockBytes
+			found.Data = found.Data.Append(r.From/block*block, min(step.To, (r.To+block-1)/block*block))
+		}
+		found.End = step.To
+	}
+	m.Leave()
+	return found, nil
+}
+
+// AllData is the map of a disk whose holes are not known.
+func AllData(from, to uint64) wire.DataMap {
+	return wire.DataMap{Data: extent.Between(from, to), End: to}
 }

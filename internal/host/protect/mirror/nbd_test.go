@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/relay/nbd/nbdtest"
 )
 
@@ -22,7 +23,7 @@ func TestSumsEndWithTheExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, last := sha256.Sum256(s.Bytes("disk")[compareBlock:][:compareBlock]), sha256.Sum256(make([]byte, 512))
-	got, err := e.Sums(t.Context(), s.Address.Port, "disk", compareBlock, 1<<30)
+	got, err := e.Sums(t.Context(), s.Address.Port, "disk", extent.Between(compareBlock, 1<<30))
 	if want := slices.Concat(second[:sumBytes], last[:sumBytes]); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("got %x, %v, want %x", got, err, want)
 	}

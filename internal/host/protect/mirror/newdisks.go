@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -60,7 +61,33 @@ func (t *Job) syncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
 	case complete:
 		return t.latchNewDisks(ctx, disks)
 	}
-	return nil
+	return datapath.SetBandwidth(ctx, t.p.QEMU, disks, t.paceNewDisks(ctx, r))
+}
+
+// paceNewDisks describes their resync, with its share of the budgets.
+func (t *Job) paceNewDisks(ctx context.Context, r relay.Replica) datapath.Resync {
+	uuid := t.Order.GuestUUID()
+	var throttle *protect.Throttle
+	t.d.changeUpdates(uuid, r.Generation, func(u *updates) {
+		u.throttle = cmp.Or(u.throttle, t.Throttle(uuid, ft.HostID(r.Host), t.Settings.Bandwidth))
+		throttle = u.throttle
+	})
+	g, _ := lookUp(ctx, t.d.Relay, uuid) // without the relay, nothing is sent
+	return datapath.Resync{Generation: r.Generation, Bandwidth: throttle.Limit(ctx, g.Counters.ResyncBytes)}
+}
+
+// planNewDisks leaves out the holes of those whose resync has not begun. It begins anew if the replica has failed a request.
+func (t *Job) planNewDisks(ctx context.Context, r relay.Replica, disks []ft.DiskSpec) (err error) {
+	if r.GivenUp == "" || r.Interrupted() {
+		disks, err = datapath.Unbegun(ctx, t.p.QEMU, disks, r.Generation)
+	}
+	if err == nil {
+		err = datapath.ForgetResync(ctx, t.p.QEMU, disks, r.Generation)
+	}
+	if err != nil {
+		return err
+	}
+	return remoteImages{Job: t, host: ft.HostID(r.Host), generation: r.Generation, order: t.Metadata.Replication.Order}.skipHoles(ctx, disks)
 }
 
 func notLatched(r relay.Replica, disks []ft.DiskSpec) []ft.DiskSpec {
@@ -100,12 +127,17 @@ func (t *Job) resyncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
 	if err != nil {
 		return err
 	}
+	if now, there := g.Replica(r.Generation); there {
+		r = now
+	}
+	if err := t.planNewDisks(ctx, r, notLatched(r, disks)); err != nil {
+		return err
+	}
 	if err := t.d.Relay.Extend(ctx, g.UUID, r.Generation, exportsOf(g, t.Metadata.Replication.Order)); err != nil {
 		return err
 	}
-	r, _ = g.Replica(r.Generation)
 	t.Log.Info().Strs("disks", t.Metadata.Replication.NotCopied(t.targets())).Msg("disks that were attached to the guest are copied")
-	return datapath.StartResync(ctx, t.p.QEMU, g, notLatched(r, disks), datapath.Resync{Generation: r.Generation, Bandwidth: t.Settings.Bandwidth})
+	return datapath.StartResync(ctx, t.p.QEMU, g, notLatched(r, disks), t.paceNewDisks(ctx, r))
 }
 
 // awaitReconnected waits until the relay is connected to a replica whose exports may just have been closed. Package latch sees to that.
@@ -134,7 +166,7 @@ func (t *Job) latchNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
 	if err := t.d.Relay.Latch(ctx, t.Order.GuestUUID(), generation); err != nil {
 		return err
 	}
-	if err := datapath.EndResync(ctx, t.p.QEMU, generation); err != nil {
+	if err := t.dropResync(ctx, generation); err != nil {
 		return err
 	}
 	if err := t.Apply(ctx, ft.Reconfigure(t.withAllDisks)); err != nil {

@@ -39,7 +39,7 @@ func (t *Job) replace(ctx context.Context) error {
 			return protect.Refuse(ft.RefusedBlocked, "%v", t.Metadata.Replication.Suspended)
 		case stepRefuseVersion:
 			return t.awaitsRelay("its replica cannot be moved")
-		case stepCleanUp, stepCommit, stepSync:
+		case stepCleanUp, stepCommit, stepResume, stepSync:
 			return t.protect(ctx, step, f)
 		}
 		if err != nil {
@@ -68,7 +68,8 @@ func (t *Job) observe(ctx context.Context) (f replaceFacts, err error) {
 	}
 	disks, err := datapath.Observe(ctx, t.p.QEMU, t.Definition.Guest().Disks)
 	for _, r := range g.Replicas {
-		f.Replicas = append(f.Replicas, joined{r.Generation, ft.HostID(r.Host), r.Latched && t.isWhole(g, r, disks)})
+		whole, syncing := t.isWhole(g, r, disks), !r.Latched && (r.GivenUp == "" || r.Interrupted())
+		f.Replicas = append(f.Replicas, joined{Generation: r.Generation, Host: ft.HostID(r.Host), Latched: r.Latched && whole, Syncing: syncing && whole})
 	}
 	return f, err
 }
@@ -92,6 +93,10 @@ func (t *Job) protect(ctx context.Context, step replaceStep, f replaceFacts) err
 		return datapath.Forget(ctx, t.p.QEMU, f.Generation)
 	}
 	r := &replacement{Job: t, host: f.To, old: f.find(f.protects)}
+	if step == stepResume {
+		r.generation = f.find(f.unfinished).Generation
+		return r.resume(ctx)
+	}
 	if r.old == nil {
 		if err := r.outdateLost(ctx); err != nil {
 			return err
@@ -145,7 +150,7 @@ func (t *Job) discard(ctx context.Context, r joined) error {
 	if r.Host != t.Metadata.Replication.Peer.Host {
 		t.DropSecondary(ctx, r.Host, r.Generation)
 	}
-	return datapath.EndResync(ctx, t.p.QEMU, r.Generation)
+	return t.dropResync(ctx, r.Generation)
 }
 
 // leave takes a replica out of the relay, if it is there. One that is latched is outdated first.

@@ -29,6 +29,8 @@ type joined struct {
 	Host       ft.HostID
 	// Latched says that it was in sync when the relay last knew, and gets each write to the disks that it was made for.
 	Latched bool
+	// Syncing says that its resync is under way or was only interrupted, and that it has all disks.
+	Syncing bool
 }
 
 // replaceStep is a step of an order. DESIGN.md describes them.
@@ -44,6 +46,7 @@ const (
 	stepRefuseVersion   replaceStep = "refuse: version"
 	stepCleanUp         replaceStep = "clean up"
 	stepCommit          replaceStep = "commit"
+	stepResume          replaceStep = "resume"
 	stepSync            replaceStep = "sync"
 )
 
@@ -62,6 +65,8 @@ func nextReplaceStep(f replaceFacts) replaceStep {
 		return stepDiscard
 	case f.find(f.uncommitted) != nil:
 		return stepCommit
+	case f.find(f.unfinished) != nil:
+		return stepResume
 	case f.find(f.protects) != nil && f.find(f.protects).Host == f.To:
 		return stepCleanUp
 	}
@@ -81,10 +86,16 @@ func (f replaceFacts) protects(r joined) bool {
 	return f.Protected && r.Latched && r.Generation == f.Generation
 }
 
-// uncommitted reports whether a replica is the one that the order wants, although the metadata do not name it yet. Its host may have
-// been told that it is in sync.
-func (f replaceFacts) uncommitted(r joined) bool {
-	return r.Latched && r.Generation > f.Generation && r.Host == f.Next && r.Host == f.To
+// wanted reports whether a replica is the one that the order wants, although the metadata do not name it yet.
+func (f replaceFacts) wanted(r joined) bool {
+	return r.Generation > f.Generation && r.Host == f.Next && r.Host == f.To
 }
 
-func (f replaceFacts) unwanted(r joined) bool { return !f.protects(r) && !f.uncommitted(r) }
+// uncommitted reports whether its host may have been told that it is in sync.
+func (f replaceFacts) uncommitted(r joined) bool { return f.wanted(r) && r.Latched }
+
+func (f replaceFacts) unfinished(r joined) bool { return f.wanted(r) && r.Syncing }
+
+func (f replaceFacts) unwanted(r joined) bool {
+	return !f.protects(r) && !f.uncommitted(r) && !f.unfinished(r)
+}

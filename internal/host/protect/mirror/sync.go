@@ -26,6 +26,8 @@ type replacement struct {
 	since int
 	// reuses says that the new replica has begun with the images of the outdated one.
 	reuses bool
+	// resumed says that its resync was under way when this job began.
+	resumed bool
 	// sources is the Replication.Sources of the new replica; empty: an earlier agent made it.
 	sources string
 }
@@ -79,6 +81,20 @@ func (t *replacement) sync(ctx context.Context) error {
 	return t.commit(ctx)
 }
 
+// resume goes on with the resync of an order that was interrupted, and commits its replica.
+func (t *replacement) resume(ctx context.Context) error {
+	t.Log.Info().Int("generation", t.generation).Msg("the resync goes on where it was")
+	t.resumed, t.reuses = true, t.old == nil && t.host == t.Metadata.Replication.Peer.Host
+	disks, err := datapath.WithVariables(ctx, t.p.QEMU, t.Definition.Guest().Disks)
+	if err != nil {
+		return err
+	}
+	if err := t.fill(ctx, disks); err != nil {
+		return t.rollBack(ctx, err)
+	}
+	return t.commit(ctx)
+}
+
 // begin chooses a generation that the relay has never had, and makes the metadata name the new host.
 func (t *replacement) begin(ctx context.Context) error {
 	g, err := t.record(ctx)
@@ -118,29 +134,13 @@ func (t *replacement) resync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t.since = place.Since; place.Old {
-		t.compare(ctx)
-	}
-	if why := t.Cancelled(); why != nil {
-		return why
+	if err := t.plan(ctx, place); err != nil {
+		return err
 	}
 	if err := t.d.Relay.Join(ctx, g.UUID, targetOf(g, t.host, t.generation, place, t.targets(), t.d.RelayName != nil)); err != nil {
 		return protect.Refuse(ft.RefusedUnreachable, "the relay on %s cannot use the replica on %s: %v", t.Host, t.host, err)
 	}
-	if t.since > 0 {
-		t.Log.Info().Int("since", t.since).Msg("the old replica gets what has changed since")
-	}
-	err = datapath.StartResync(ctx, t.p.QEMU, g, disks, datapath.Resync{Generation: t.generation, Since: t.since, Bandwidth: t.Settings.Bandwidth})
-	if err == nil {
-		err = t.awaitResync(ctx, disks)
-	}
-	if err == nil {
-		err = t.SendTPM(ctx, t.host, t.generation)
-	}
-	if err != nil {
-		return err
-	}
-	return t.latch(ctx, disks)
+	return t.fill(ctx, disks)
 }
 
 // create asks the new host for the replica.
@@ -166,53 +166,30 @@ func (t *replacement) create(ctx context.Context) (wire.Endpoint, error) {
 	})
 }
 
-// awaitResync waits until the disks are sent.
-func (t *replacement) awaitResync(ctx context.Context, disks []ft.DiskSpec) error {
-	pass, pace := t.BeginPass(protect.Copied), newPace(t.Settings.Bandwidth)
-	for stall := (protect.Stall{After: protect.StallAfter}); ; {
-		var sent ft.Progress
-		complete := false
-		err := t.Retry(ctx, func() (err error) { // the resync continues without us
-			sent, complete, err = datapath.ResyncProgress(ctx, t.p.QEMU, disks, t.generation)
-			return err
-		})
-		if err = cmp.Or(t.checkReplicas(ctx), err); err != nil { // the relay knows why a job has failed
-			return err
-		}
-		pass.Report(clock.Now(ctx), sent, "the disk is copied to "+string(t.host))
-		switch why := t.Cancelled(); {
-		case why != nil:
-			return why
-		case complete:
-			return nil
-		case t.Peers.Silent(ctx, t.host):
-			return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", t.host)
-		case stall.Stalled(clock.Now(ctx), sent.Fraction()):
-			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", t.host, stall.After)
-		}
-		t.giveWay(ctx, &pace, disks)
-		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
-			return err
-		}
+// newReplica returns the new replica as the relay has it. If the old one was lost and released meanwhile, it makes the metadata follow,
+// because the probe does not while an order works.
+func (t *replacement) newReplica(ctx context.Context) (relay.Guest, relay.Replica, error) {
+	g, err := t.record(ctx)
+	r, there := g.Replica(t.generation)
+	switch {
+	case err != nil:
+	case !there:
+		err = protect.Refuse(ft.RefusedUnreachable, "the new replica on %s was lost", t.host)
+	case t.Metadata.State() != ft.Syncing && !t.protectedIn(g):
+		err = t.Apply(ctx, ft.StartSync{On: t.host})
 	}
+	return g, r, err
 }
 
-// checkReplicas refuses a new replica that may lack a write. If the old one was lost and released meanwhile, it makes the metadata
-// follow, because the probe does not while an order works.
+// checkReplicas refuses a new replica that may lack a write.
 func (t *replacement) checkReplicas(ctx context.Context) error {
-	g, err := t.record(ctx)
-	if err != nil {
-		return err
-	}
-	r, there := g.Replica(t.generation)
-	if !there {
-		return protect.Refuse(ft.RefusedUnreachable, "the new replica on %s was lost", t.host)
-	}
+	_, r, err := t.newReplica(ctx)
+	return cmp.Or(err, missedWrite(r))
+}
+
+func missedWrite(r relay.Replica) error {
 	if why := cmp.Or(r.GivenUp, r.Failed); why != "" {
-		return protect.Refuse(ft.RefusedMigration, "the new replica on %s has missed a write: %s", t.host, why)
-	}
-	if t.Metadata.State() != ft.Syncing && !t.protectedIn(g) {
-		return t.Apply(ctx, ft.StartSync{On: t.host})
+		return protect.Refuse(ft.RefusedMigration, "the new replica on %s has missed a write: %s", r.Host, why)
 	}
 	return nil
 }
@@ -221,24 +198,6 @@ func (t *replacement) checkReplicas(ctx context.Context) error {
 func (t *replacement) protectedIn(g relay.Guest) bool {
 	_, there := g.Replica(t.Metadata.Replication.Generation)
 	return there && t.Metadata.State().HasReplica()
-}
-
-// latch ends a resync that is complete. Changes are recorded before the replica is flushed, so that no write falls between the two.
-func (t *replacement) latch(ctx context.Context, disks []ft.DiskSpec) error {
-	err := t.Retry(ctx, func() error {
-		if err := datapath.EndResync(ctx, t.p.QEMU, t.generation); err != nil {
-			return err
-		}
-		if err := datapath.Forget(ctx, t.p.QEMU, t.Metadata.Replication.Generation); err != nil { // what a comparison has found
-			return err
-		}
-		return datapath.Track(ctx, t.p.QEMU, disks, t.generation)
-	})
-	if err != nil {
-		return err
-	}
-	t.latched = true
-	return patiently(ctx, func() error { return t.d.Relay.Latch(ctx, t.Order.GuestUUID(), t.generation) })
 }
 
 // commit makes a latched replica the one that protects, and removes the old one.
@@ -330,5 +289,5 @@ func (t *replacement) abort(ctx context.Context) error {
 	} else {
 		t.DropSecondary(ctx, t.host, t.generation)
 	}
-	return errors.Join(err, t.Retry(ctx, func() error { return datapath.EndResync(ctx, t.p.QEMU, t.generation) }))
+	return errors.Join(err, t.Retry(ctx, func() error { return t.dropResync(ctx, t.generation) }))
 }

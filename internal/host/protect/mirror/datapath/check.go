@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/machine/qmp"
@@ -19,10 +20,10 @@ const checking = 999999
 // ErrCheckEnded means that somebody has called EndCheck or EndResync.
 var ErrCheckEnded = errors.New("it has given way to other work on the guest's disks")
 
-// StartCheck starts to send Relayed disks to a check that the relay has begun. If it fails, EndCheck removes what it has left.
+// StartCheck starts to send some blocks of Relayed disks, in order, to a check that the relay has begun. If it fails, EndCheck removes what it has left.
 //
 // The jobs read libvirt's nodes, not the feet. A foot can be turned to a placeholder, whose zeroes the relay would write to the replica.
-func StartCheck(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.DiskSpec, id string) error {
+func StartCheck(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.DiskSpec, blocks map[string]extent.Set, id string) error {
 	if err := EndCheck(ctx, q); err != nil {
 		return err
 	}
@@ -32,8 +33,18 @@ func StartCheck(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.
 			return fmt.Errorf("it cannot be checked in the state %q", d.State)
 		}
 		r := Resync{Generation: checking}
-		jobs = append(jobs, qmp.Copy{Job: r.id(job, d), Source: r.id(view, d), Target: r.id(target, d)}.InOrder())
-		return r.addEnds(ctx, q, d, d.Image, qmp.NBD{Host: to.Address, Port: to.Port, Export: to.CheckExport(d.Name, id), Verbatim: true})
+		err := r.addEnds(ctx, q, d, d.Image, qmp.NBD{Host: to.Address, Port: to.Port, Export: to.CheckExport(d.Name, id), Verbatim: true})
+		j := qmp.Copy{Job: r.id(job, d), Source: r.id(view, d), Target: r.id(target, d), Requests: 1}
+		if err != nil || blocks[d.Name].Bytes() == d.Bytes {
+			jobs = append(jobs, j.Backup(""))
+			return err
+		}
+		jobs = append(jobs, j.Backup(send))
+		some := qmp.Bitmap{Node: j.Source, Name: send}
+		if err := q.Do(ctx, some.AddDisabled(relay.BlockBytes)); err != nil {
+			return err
+		}
+		return mark(ctx, q, some, d.Bytes, blocks[d.Name]...)
 	})
 	if err != nil {
 		return err
@@ -59,6 +70,11 @@ func CheckComplete(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (co
 		complete = complete && j.Status == qmp.JobConcluded
 	}
 	return complete, nil
+}
+
+// LimitCheck is SetBandwidth for a check.
+func LimitCheck(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, bandwidth int64) error {
+	return SetBandwidth(ctx, q, disks, Resync{Generation: checking, Bandwidth: bandwidth})
 }
 
 // Drain returns when the writes have ended that the guest has begun. The guest's next ones wait meanwhile.

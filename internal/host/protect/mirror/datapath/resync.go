@@ -20,7 +20,7 @@ const (
 	target = "target" // the job's connection to the relay
 )
 
-// send is the bitmap, on a view, of what an incremental resync sends.
+// send is the bitmap, on a view, of what its job has yet to send.
 const send = "send"
 
 // inFlight is how many requests a job has on their way. Whoever pauses the guest or drains its disks waits until the replica has them.
@@ -33,13 +33,11 @@ func resyncID(prefix string, generation int, disk string) string {
 // Resync describes the resync of a replica that has joined the relay.
 type Resync struct {
 	Generation int
-	// Since is the generation whose Changes are sent. If it is 0, or a disk has no such bitmap, that disk is sent in full.
-	Since     int
-	Bandwidth int64 // bytes per second, for all disks together; 0: no limit
+	Bandwidth  int64 // bytes per second, for all disks together; 0: no limit
 }
 
-// StartResync starts to send Relayed disks to a replica, in one pass. It ends an earlier resync of that generation first. If it
-// fails, EndResync removes what it has left.
+// StartResync starts to send the backlog of Relayed disks to a replica, in one pass. It ends the earlier jobs of that generation first.
+// If it fails, EndResync removes what it has left.
 func StartResync(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.DiskSpec, r Resync) error {
 	if err := EndResync(ctx, q, r.Generation); err != nil {
 		return err
@@ -59,10 +57,10 @@ func StartResync(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft
 	var actions []qmp.Action
 	for _, d := range all {
 		j := qmp.Copy{Job: r.id(job, d), Source: r.id(view, d), Target: r.id(target, d), Speed: r.share(d, all), Requests: inFlight}
-		if changes := known.versions(Changes(d.Name, r.Since)); len(changes) > 0 {
-			actions = append(append(actions, unite(qmp.Bitmap{Node: j.Source, Name: send}, changes)...), j.Backup(send))
-		} else {
+		if d.Name == Variables {
 			actions = append(actions, j.Backup(""))
+		} else {
+			actions = append(actions, known.takeBacklog(j, d.Name, r.Generation)...)
 		}
 	}
 	// A write that the relay has confirmed before the replica joined may still be on its way to the image. A transaction waits for it.
@@ -94,16 +92,13 @@ func (r Resync) addEnds(ctx context.Context, q protect.QEMU, d Disk, from string
 	return q.BlockdevReopen(ctx, qmp.Raw{Name: r.id(lens, d), Of: from})
 }
 
-// share divides the bandwidth among the disks by their sizes: then they are complete at about the same time.
+// share divides the bandwidth equally among the disks. Their sizes say nothing about what they have to send.
 func (r Resync) share(d Disk, all []Disk) int64 {
 	if r.Bandwidth <= 0 || d.Name == Variables {
 		return 0
 	}
-	total := 0.0
-	for _, other := range all {
-		total += float64(other.Bytes)
-	}
-	return max(int64(float64(r.Bandwidth)*(float64(d.Bytes)/max(total, 1))), 1) // 0 would be no limit
+	disks := len(slices.DeleteFunc(slices.Clone(all), func(other Disk) bool { return other.Name == Variables }))
+	return max(r.Bandwidth/int64(disks), 1) // 0 would be no limit
 }
 
 // SetBandwidth gives a resync that runs its Bandwidth anew. It goes to the disks that are not complete.
@@ -170,6 +165,9 @@ func EndResync(ctx context.Context, q protect.QEMU, generation int) error {
 		}
 		_, disk, _ := strings.Cut(n.Name, ".")
 		if err := endJob(ctx, q, resyncID(job, of, disk)); err != nil {
+			return err
+		}
+		if err := returnBacklog(ctx, q, disk, of); err != nil {
 			return err
 		}
 		if err := deleteNodes(ctx, q, g, resyncID(view, of, disk), resyncID(lens, of, disk), n.Name); err != nil {

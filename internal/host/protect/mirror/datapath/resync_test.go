@@ -2,9 +2,9 @@ package datapath
 
 import "testing"
 
-func TestTheBandwidthIsDividedBySize(t *testing.T) {
+func TestTheBandwidthIsDividedAmongTheDisks(t *testing.T) {
 	all := []Disk{{Name: "vda", Bytes: 3 << 40}, {Name: "vdb", Bytes: 1<<40 - 1024}, {Name: "vdc", Bytes: 512}, {Name: Variables, Bytes: 512}}
-	for n, want := range []int64{3000, 999, 1, 0} {
+	for n, want := range []int64{1333, 1333, 1333, 0} {
 		if got := (Resync{Bandwidth: 4000}).share(all[n], all); got != want {
 			t.Errorf("%s gets %d, want %d", all[n].Name, got, want)
 		}

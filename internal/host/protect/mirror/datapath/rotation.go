@@ -47,7 +47,7 @@ func BeginRotation(ctx context.Context, q protect.QEMU, disks []string, generati
 			older = append(older, versions[:len(versions)-1]...)
 		case len(versions) == 1 && all[versions[0]] > 0:
 			version, _ := versionOf(versions[0].Name, first.Name)
-			if err := q.Do(ctx, qmp.Bitmap{Node: first.Node, Name: first.Name + "-" + strconv.Itoa(version+1)}.Add()); err != nil {
+			if err := q.Do(ctx, inVersion(first, version+1).Add()); err != nil {
 				return nil, err
 			}
 			older = append(older, versions[0])
@@ -58,12 +58,7 @@ func BeginRotation(ctx context.Context, q protect.QEMU, disks []string, generati
 
 // EndRotation removes the older versions. The replica was flushed after BeginRotation, and no write has failed on the guest's own disks.
 func EndRotation(ctx context.Context, q protect.QEMU, older []qmp.Bitmap) error {
-	for _, b := range older {
-		if err := q.Do(ctx, b.Remove()); err != nil {
-			return err
-		}
-	}
-	return nil
+	return removeBitmaps(ctx, q, older)
 }
 
 // HasFailed reports whether a request to a guest's own disk has ever failed, or has paused the guest. The replica may have a write

@@ -6,11 +6,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/base/extent"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/relay"
@@ -27,46 +30,78 @@ const (
 	sumsTries = 10
 )
 
-// Comparison is one check of a relay, with its jobs in the guest's QEMU. All exported fields are required. When it has ended, the caller
-// calls EndCheck of the relay, and then that of datapath.
+// Comparison verifies a guest's disks, in one check of the relay after another. Each covers a stretch, and has its jobs in the guest's QEMU.
+// All exported fields are required. After each check the caller calls EndCheck of the relay, and then that of datapath, or else Start.
 type Comparison struct {
 	QEMU       protect.QEMU
 	Relay      Relay
 	Generation int
 	Bandwidth  int64 // bytes per second
-	// Sums returns the digests of a part of one of the replica's exports.
-	Sums func(ctx context.Context, at ft.HostID, export string, offset, length int64) ([]byte, error)
+	// Limit is protect.Throttle.Limit.
+	Limit func(ctx context.Context, read uint64) int64
+	// Data returns where a disk or its export on the replica has data, from an offset on. If it fails, holes are compared, too.
+	Data func(ctx context.Context, disk, export string, from uint64) (wire.DataMap, error)
+	// Sums returns the digests of some blocks of one of the replica's exports.
+	Sums func(ctx context.Context, export string, blocks extent.Set) ([]byte, error)
 	// Tell is called with the figures whenever they may have changed.
 	Tell func(ft.Verification)
+	// Reached has the offset up to which each disk is verified. The checks advance it.
+	Reached map[string]uint64
 
+	figures ft.Verification
+	check
+}
+
+// check is the present one.
+type check struct {
 	id      string
 	guest   relay.Guest
 	replica relay.Replica
 	disks   []ft.DiskSpec
+	blocks  map[string]extent.Set // what it compares of each
+	ends    map[string]uint64     // where their stretches end
 	state   relay.CheckState
-	fed     map[string]uint64 // up to where the relay was given the digests of each disk
-	sums    uint64            // their size
+	limit   int64
+	fed     map[string]uint64 // for how many bytes of the blocks the relay was given digests
 	failed  int               // requests for them, in a row
 }
 
-// Start starts to compare all disks of a guest. Nothing else changes its graph meanwhile.
+// Start starts the next check. Nothing else changes the guest's graph meanwhile.
 func (c *Comparison) Start(ctx context.Context, uuid string, disks []ft.DiskSpec) error {
-	all, err := c.Relay.Guests(ctx)
-	i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == uuid })
-	if i < 0 {
-		return cmp.Or(err, relay.ErrNoGuest)
+	g, err := lookUp(ctx, c.Relay, uuid)
+	if err != nil {
+		return err
 	}
-	c.id, c.guest, c.disks, c.fed = "check"+rand.Text(), all[i], disks, map[string]uint64{}
-	if c.replica, _ = c.guest.Replica(c.Generation); len(disks) != len(c.guest.Disks) {
+	c.check = check{id: "check" + rand.Text(), guest: g, fed: map[string]uint64{}}
+	if c.replica, _ = g.Replica(c.Generation); len(disks) != len(g.Disks) {
 		return errors.New("a disk was attached or detached just now")
 	}
+	c.chooseStretch(ctx, disks)
 	if err := c.Relay.BeginCheck(ctx, uuid, relay.Check{ID: c.id, Generation: c.Generation, Bandwidth: c.Bandwidth}); err != nil {
 		return err
 	}
-	return datapath.StartCheck(ctx, c.QEMU, c.guest, disks, c.id)
+	return datapath.StartCheck(ctx, c.QEMU, g, c.disks, c.blocks, c.id)
 }
 
-// Await returns when everything was compared, and each difference repaired and counted.
+func lookUp(ctx context.Context, r Relay, uuid string) (relay.Guest, error) {
+	all, err := r.Guests(ctx)
+	if i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == uuid && !g.Ended }); i >= 0 {
+		return all[i], nil
+	}
+	return relay.Guest{}, cmp.Or(err, relay.ErrNoGuest)
+}
+
+// Complete reports, after Await, whether that check was the last.
+func (c *Comparison) Complete() bool {
+	for disk, bytes := range c.guest.Disks {
+		if c.Reached[disk] < bytes {
+			return false
+		}
+	}
+	return true
+}
+
+// Await returns when the stretch was compared, and each difference repaired and counted.
 func (c *Comparison) Await(ctx context.Context) error {
 	var looked time.Time
 	for {
@@ -75,8 +110,12 @@ func (c *Comparison) Await(ctx context.Context) error {
 			return c.explain(ctx, err)
 		}
 		if c.compared() || clock.Now(ctx).Sub(looked) >= lookEvery {
-			if complete, err := c.look(ctx); complete || err != nil {
+			if complete, err := c.look(ctx); err != nil {
 				return c.explain(ctx, err)
+			} else if complete {
+				maps.Copy(c.Reached, c.ends)
+				c.tell()
+				return nil
 			}
 			looked = clock.Now(ctx)
 		}
@@ -91,26 +130,34 @@ func (c *Comparison) Await(ctx context.Context) error {
 
 // feed gives the relay the next digests of the disk that needs them first, and reports whether there was one.
 func (c *Comparison) feed(ctx context.Context) (bool, error) {
-	var next relay.CheckStep
-	lead := uint64(sumsAhead)
+	disk, from, lead := "", uint64(0), uint64(sumsAhead)
 	for _, k := range c.disks {
 		done := c.state.Done[k.Target]
-		if from := max(c.fed[k.Target], done); from < c.guest.Disks[k.Target] && from-done < lead {
-			next.Disk, next.Offset, lead = k.Target, from, from-done
+		if fed := max(c.fed[k.Target], done); fed < c.blocks[k.Target].Bytes() && fed-done < lead {
+			disk, from, lead = k.Target, fed, fed-done
 		}
 	}
-	if next.Disk == "" {
-		return false, c.step(ctx, next)
+	if disk == "" {
+		return false, c.step(ctx, relay.CheckStep{})
 	}
-	var err error
-	next.Sums, err = c.Sums(ctx, ft.HostID(c.replica.Host), c.replica.Exports[next.Disk], int64(next.Offset), sumsPart)
-	if err == nil {
-		c.fed[next.Disk], c.failed = next.Offset+sumsPart, 0
-		c.sums += uint64(len(next.Sums))
-	} else if c.failed++; c.failed == sumsTries || clock.Sleep(ctx, lookEvery) != nil {
-		return false, fmt.Errorf("the replica on %s cannot be read: %w", c.replica.Host, err)
+	part := c.blocks[disk].Slice(from, sumsPart)
+	sums, err := c.Sums(ctx, c.replica.Exports[disk], part)
+	if err != nil {
+		if c.failed++; c.failed == sumsTries || clock.Sleep(ctx, lookEvery) != nil {
+			return false, fmt.Errorf("the replica on %s cannot be read: %w", c.replica.Host, err)
+		}
+		return true, c.step(ctx, relay.CheckStep{})
 	}
-	return true, c.step(ctx, next)
+	c.fed[disk], c.failed = from+sumsPart, 0
+	c.figures.SentBytes += uint64(len(sums))
+	for _, e := range part {
+		n := min(len(sums), int((e.Length+relay.BlockBytes-1)/relay.BlockBytes*relay.SumBytes))
+		if err := c.step(ctx, relay.CheckStep{Disk: disk, Offset: e.Offset, Sums: sums[:n]}); err != nil {
+			return false, err
+		}
+		sums = sums[n:]
+	}
+	return true, nil
 }
 
 // look settles the repairs so far, and reports whether these are all.
@@ -119,10 +166,17 @@ func (c *Comparison) look(ctx context.Context) (complete bool, err error) {
 	if err == nil {
 		err = c.step(ctx, relay.CheckStep{})
 	}
+	repaired := c.state.Repaired
 	if err == nil && c.state.Unsettled {
 		if err = datapath.Drain(ctx, c.QEMU); err == nil {
 			err = c.step(ctx, relay.CheckStep{Drained: true})
 		}
+	}
+	if err == nil && !complete {
+		for disk, bytes := range repaired {
+			c.Reached[disk] = c.offsetAfter(disk, bytes)
+		}
+		err = c.giveWay(ctx)
 	}
 	if err == nil && complete && !c.compared() { // QEMU may not call a job failed that was cancelled
 		err = datapath.ErrCheckEnded
@@ -130,9 +184,23 @@ func (c *Comparison) look(ctx context.Context) (complete bool, err error) {
 	return complete && !c.state.Busy && !c.state.Unsettled, err
 }
 
-// compared reports whether the relay has seen all of each disk.
+// giveWay gives the jobs their share of the budgets.
+func (c *Comparison) giveWay(ctx context.Context) error {
+	was := c.limit
+	if c.limit = c.Limit(ctx, c.figures.ReadBytes); was == 0 && c.limit == 0 {
+		return nil
+	}
+	return datapath.LimitCheck(ctx, c.QEMU, c.disks, c.limit)
+}
+
+// offsetAfter returns how far a disk is when so many bytes of its blocks are done.
+func (c *Comparison) offsetAfter(disk string, bytes uint64) uint64 {
+	return max(c.Reached[disk], c.blocks[disk].Slice(0, bytes).End())
+}
+
+// compared reports whether the relay has seen all blocks.
 func (c *Comparison) compared() bool {
-	return !slices.ContainsFunc(c.disks, func(k ft.DiskSpec) bool { return c.state.Done[k.Target] < c.guest.Disks[k.Target] })
+	return !slices.ContainsFunc(c.disks, func(k ft.DiskSpec) bool { return c.state.Done[k.Target] < c.blocks[k.Target].Bytes() })
 }
 
 func (c *Comparison) step(ctx context.Context, s relay.CheckStep) error {
@@ -141,14 +209,22 @@ func (c *Comparison) step(ctx context.Context, s relay.CheckStep) error {
 	if err != nil {
 		return err
 	}
+	c.figures.ReadBytes += state.Read - c.state.Read
+	c.figures.SentBytes += state.Sent - c.state.Sent
+	c.figures.DifferentBytes += state.Different - c.state.Different
 	c.state = state
-	is := ft.Verification{Replica: ft.HostID(c.replica.Host), ReadBytes: state.Read, SentBytes: state.Sent + c.sums, DifferentBytes: state.Different}
+	c.tell()
+	return nil
+}
+
+func (c *Comparison) tell() {
+	is := c.figures
+	is.Replica = ft.HostID(c.replica.Host)
 	for disk, bytes := range c.guest.Disks {
 		is.TotalBytes += bytes
-		is.DoneBytes += state.Done[disk]
+		is.DoneBytes += min(bytes, c.offsetAfter(disk, c.state.Done[disk]))
 	}
 	c.Tell(is)
-	return nil
 }
 
 // explain returns the first cause of an error, if it has one. The replica and the job fail, too, when the check has ended.

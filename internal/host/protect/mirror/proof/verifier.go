@@ -11,12 +11,13 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/worker"
-	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 )
 
@@ -26,11 +27,13 @@ type Relay interface {
 	Guests(ctx context.Context) ([]relay.Guest, error)
 }
 
-// VerifierOptions configure a Verifier. All are required.
+// VerifierOptions configure a Verifier. All but Replicas are required.
 type VerifierOptions struct {
 	Engine    *protect.Engine
 	Relay     Relay
-	Bandwidth int64 // bytes per second
+	Replicas  *mirror.Replicas
+	Files     statefile.Store // for the next agent; it need not outlive a boot
+	Bandwidth int64           // bytes per second
 	// Changed is called when a verification has begun, has found its first difference, or has ended.
 	Changed func()
 	Log     zerolog.Logger
@@ -47,10 +50,22 @@ type Verifier struct {
 	stop    context.CancelCauseFunc
 }
 
-// NewVerifier starts nothing.
+// unfinished is the verification that runs, for the next agent.
+type unfinished struct {
+	Ref     wire.SecondaryRef `json:"ref"`
+	Figures ft.Verification   `json:"figures"`
+	Took    time.Duration     `json:"took"`
+}
+
+const unfinishedFile = "verifications/running.json"
+
+// NewVerifier starts nothing. Run goes on with the verification of the last agent.
 func NewVerifier(o VerifierOptions) *Verifier {
 	v := &Verifier{o: o, newest: map[string]ft.Verification{}}
 	v.runner = runner{guests: v.attached, sweep: v.sweepGuest, next: make(chan work, 1), log: o.Log}
+	if last, _ := statefile.Load[unfinished](o.Files, unfinishedFile); last.Ref.UUID != "" { // otherwise the leader asks again
+		v.begin(last)
+	}
 	return v
 }
 
@@ -74,27 +89,42 @@ func (v *Verifier) Verify(o wire.VerifyOrder) (ft.Verification, error) {
 	last := v.newest[o.UUID]
 	switch {
 	case o.Stop && last.Running():
-		v.stop(errors.New("an operator has stopped it"))
+		v.stop(errStopped)
 		return last, nil
 	case o.Stop || last.Running() || last.Began.Equal(o.Began):
 		return last, nil
 	case v.running.UUID != "":
 		return last, protect.Refuse(ft.RefusedBusy, "%s verifies %s", v.o.Engine.Host, v.running.Pair)
 	}
-	cancel, stop := context.WithCancelCause(context.Background())
-	v.running, v.stop, v.newest[o.UUID] = o.SecondaryRef, stop, ft.Verification{Began: o.Began, Generation: o.Generation}
-	var took time.Duration
-	v.next <- work{
-		uuid: o.UUID, cancel: cancel,
-		do: func(ctx context.Context) error {
-			began := clock.Now(ctx)
-			defer func() { took = clock.Now(ctx).Sub(began) }()
-			return v.explain(ctx, o.UUID, v.verify(ctx, o.SecondaryRef))
-		},
-		ended: func(err error) { v.ended(o.SecondaryRef, took, err) },
-	}
+	v.begin(unfinished{Ref: o.SecondaryRef, Figures: ft.Verification{Began: o.Began, Generation: o.Generation}})
 	v.o.Changed()
 	return v.newest[o.UUID], nil
+}
+
+var errStopped = errors.New("an operator has stopped it")
+
+// begin hands a verification to the runner. What it does is added to the figures that it has.
+func (v *Verifier) begin(u unfinished) {
+	cancel, stop := context.WithCancelCause(context.Background())
+	r, before := u.Ref, u.Figures
+	v.running, v.stop, v.newest[r.UUID] = r, stop, before
+	do := func(ctx context.Context) error {
+		began := clock.Now(ctx).Add(-u.Took)
+		defer func() { u.Took = clock.Now(ctx).Sub(began) }()
+		v.save(unfinishedFile, u)
+		return v.explain(ctx, r.UUID, v.verify(ctx, r, v.o.Bandwidth, func(is ft.Verification) {
+			is.Began, is.Generation = before.Began, before.Generation
+			is.ReadBytes += before.ReadBytes
+			is.SentBytes += before.SentBytes
+			is.DifferentBytes += before.DifferentBytes
+			if took := clock.Now(ctx).Sub(began); took >= u.Took+lookEvery || is.DifferentBytes > u.Figures.DifferentBytes {
+				u.Figures, u.Took = is, took
+				v.save(unfinishedFile, u)
+			}
+			v.note(r.UUID, is)
+		}))
+	}
+	v.next <- work{uuid: r.UUID, cancel: cancel, do: do, ended: func(err error) { v.ended(r, u.Took, err) }}
 }
 
 // GiveWay ends the verification that runs. to is what needs its guest.
@@ -107,12 +137,19 @@ func (v *Verifier) GiveWay(to string) {
 }
 
 func (v *Verifier) ended(r wire.SecondaryRef, took time.Duration, err error) {
+	if errors.Is(err, errAgentStops) { // the next one goes on
+		return
+	}
 	defer v.o.Changed()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	is := v.newest[r.UUID]
 	if is.Ended = is.Began.Add(took.Truncate(time.Millisecond)); err != nil {
 		is.Error = err.Error()
+	}
+	_ = v.o.Files.Remove(unfinishedFile)             // at worst the next agent verifies the guest again
+	if errors.Is(err, errStopped) || is.Differed() { // the next result ends an alarm, so it must be about the whole disks
+		_ = v.o.Files.Remove(bookmarkFile(r.UUID)) // at worst it expires
 	}
 	v.stop(nil)
 	v.newest[r.UUID], v.running = is, wire.SecondaryRef{}
@@ -125,29 +162,9 @@ func (v *Verifier) note(uuid string, is ft.Verification) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	was := v.newest[uuid]
-	is.Began, is.Generation = was.Began, was.Generation
 	if v.newest[uuid] = is; is.Differed() != was.Differed() {
 		v.o.Changed()
 	}
-}
-
-func (v *Verifier) verify(ctx context.Context, r wire.SecondaryRef) error {
-	e := v.o.Engine
-	s, err := e.Hypervisor.OpenSession(ctx, r.UUID)
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	c := &Comparison{QEMU: protect.On(s), Relay: v.o.Relay, Generation: r.Generation, Bandwidth: v.o.Bandwidth}
-	c.Tell = func(is ft.Verification) { v.note(r.UUID, is) }
-	c.Sums = func(ctx context.Context, at ft.HostID, export string, offset, length int64) ([]byte, error) {
-		r.By, r.Term = e.Host, e.Leader.Highest()
-		return e.Peers.ReplicaSums(ctx, at, wire.SumsRequest{SecondaryRef: r, Export: export, Offset: offset, Length: length})
-	}
-	if err := v.locked(ctx, r.UUID, func(ctx context.Context) error { return v.start(ctx, r.UUID, c) }); err != nil {
-		return err
-	}
-	return c.Await(ctx)
 }
 
 // endsWithin is how long the relay may take to notice that a guest's process has ended.
@@ -162,31 +179,6 @@ func (v *Verifier) explain(ctx context.Context, uuid string, err error) error {
 		return errors.New("the guest was stopped, or has left its host")
 	}
 	return err
-}
-
-// start starts the comparison of a locked guest.
-func (v *Verifier) start(ctx context.Context, uuid string, c *Comparison) error {
-	hv := v.o.Engine.Hypervisor
-	st, err := protect.Ask(ctx, c.QEMU.Monitor)
-	if err != nil {
-		return err
-	}
-	if qmp.Sending(st.Migrate) || st.Run == qmp.RunPostMigrate {
-		return errors.New("the guest is being switched over")
-	}
-	doc, err := hv.RunningXML(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	def, err := hv.ReadSpec(doc)
-	if err != nil {
-		return err
-	}
-	disks, err := datapath.WithVariables(ctx, c.QEMU, def.Guest().Disks)
-	if err != nil {
-		return err
-	}
-	return c.Start(ctx, uuid, disks)
 }
 
 // locked changes the graph of a guest, while nothing else does.

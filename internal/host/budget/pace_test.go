@@ -1,11 +1,9 @@
-package mirror
+package budget
 
 import (
 	"slices"
 	"testing"
 	"time"
-
-	"ftagent/internal/relay"
 )
 
 // A link takes 128 MiB/s. Each case says how long the guest's writes take at a rate, and wants the limit after each second, in MiB/s.
@@ -43,21 +41,20 @@ func TestAResyncGivesWay(t *testing.T) {
 		},
 	}
 	for _, tt := range tests {
-		p, now := newPace(tt.most<<20), time.Unix(1, 0)
-		var c relay.Counters
+		p := newPace(tt.most << 20)
+		var w Waits
 		var got []int64
-		p.step(now, c)
+		p.step(0, map[string]Waits{"db": w})
 		for second := range tt.want {
 			rate := int64(128)
 			if p.limit > 0 {
 				rate = min(rate, p.limit>>20)
 			}
 			if latency := tt.latency(second, rate); latency > 0 {
-				c.Writes, c.Latency = c.Writes+10, c.Latency+10*latency
+				w = Waits{w.Requests + 10, w.Time + 10*latency}
 			}
-			c.ResyncBytes += uint64(rate << 20)
-			now = now.Add(time.Second)
-			p.step(now, c)
+			n := time.Duration(second + 1) // a guest that has always been slow, and a busy one that hides nobody
+			p.step(rate<<20, map[string]Waits{"db": w, "archive": {uint64(n), n * 90 * ms}, "cache": {uint64(n) * 5000, n * ms}})
 			got = append(got, p.limit>>20)
 		}
 		if !slices.Equal(got, tt.want) {

@@ -1,0 +1,35 @@
+package budget
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Each step says how fast the work for each guest could go, and wants their rates after ten seconds.
+func TestAllWorkSharesOneBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		type rates = map[string]int64
+		b, got := New(120, func(context.Context) map[string]Waits { return nil }), rates{}
+		for _, step := range []struct{ could, want rates }{
+			{could: rates{"a": 500}, want: rates{"a": 120}},
+			{could: rates{"a": 500, "b": 500, "c": 500}, want: rates{"a": 40, "b": 40, "c": 40}},
+			{could: rates{"a": 500, "b": 500, "c": 10}, want: rates{"a": 55, "b": 55, "c": 10}},
+			{could: rates{"c": 500}, want: rates{"c": 120}},
+		} {
+			maps.DeleteFunc(got, func(guest string, _ int64) bool { return step.could[guest] == 0 })
+			for range 10 {
+				for _, guest := range slices.Sorted(maps.Keys(step.could)) {
+					got[guest] = min(step.could[guest], b.Share(t.Context(), guest, got[guest]))
+				}
+				time.Sleep(Every)
+			}
+			if !maps.Equal(got, step.want) {
+				t.Errorf("with %v: got %v, want %v", step.could, got, step.want)
+			}
+		}
+	})
+}

@@ -1,0 +1,93 @@
+package mirror
+
+import (
+	"context"
+	"io/fs"
+	"math"
+	"os"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect"
+)
+
+// How the host of a replica reads it for the host of its guest.
+
+// maxDigested is the most that one request may have read.
+const maxDigested = 64 << 20
+
+// Map returns where an image of a replica has data.
+func (h *Replicas) Map(ctx context.Context, r wire.MapRequest) (m wire.DataMap, err error) {
+	g, err := h.replicaOf(ctx, r.SecondaryRef)
+	if err != nil {
+		return m, err
+	}
+	err = h.read(ctx, g, r.Export, func(e Exports) (err error) {
+		e.Dense = e.Dense && !r.Idle
+		m, err = e.Map(ctx, g.Pair.Replication.Ports.NBD, r.Export, r.Offset, math.MaxUint64)
+		return err
+	})
+	return m, err
+}
+
+// Sums returns digests of a replica that is being compared.
+func (h *Replicas) Sums(ctx context.Context, r wire.DigestRequest) ([]byte, error) {
+	g, err := h.replicaOf(ctx, r.SecondaryRef)
+	if err != nil {
+		return nil, err
+	}
+	if g.Pair.State().Synced() || h.Agent == nil {
+		return nil, protect.Refuse(ft.RefusedNotHere, "%s has no old images for generation %d of %s", h.Host, r.Generation, r.Pair)
+	}
+	return h.sums(ctx, g, protect.OwnName(r.UUID, protect.ExportOf(r.Disk)), r.Blocks)
+}
+
+// SumsInSync returns digests of a replica that is being verified.
+func (h *Replicas) SumsInSync(ctx context.Context, r wire.SumsRequest) ([]byte, error) {
+	g, err := h.InSync(ctx, r.SecondaryRef)
+	if err != nil {
+		return nil, err
+	}
+	return h.sums(ctx, g, r.Export, r.Blocks)
+}
+
+func (h *Replicas) sums(ctx context.Context, g ft.Guest, export string, b wire.Blocks) (sums []byte, err error) {
+	parts := b.Set(maxDigested)
+	if len(parts) == 0 {
+		return nil, protect.Refuse(ft.RefusedNotHere, "the replica of %s on %s has no such part of a disk", g.Name, h.Host)
+	}
+	err = h.read(ctx, g, export, func(e Exports) (err error) {
+		sums, err = e.Sums(ctx, g.Pair.Replication.Ports.NBD, export, parts)
+		return err
+	})
+	return sums, err
+}
+
+// read reads an export of a replica. Whenever that was opened, only the guest's relay may connect at first.
+func (h *Replicas) read(ctx context.Context, g ft.Guest, export string, read func(Exports) error) error {
+	if !strings.HasPrefix(export, protect.OwnName(g.UUID, "")) {
+		return protect.Refuse(ft.RefusedNotHere, "the replica of %s on %s has no such disk", g.Name, h.Host)
+	}
+	e := Exports{Address: h.Address, TLS: h.Agent, Name: string(h.Host), Dense: holesAreSlow(os.DirFS("/"))}
+	if err := read(e); err == nil || h.Agent == nil {
+		return err
+	}
+	err := h.Locked(ctx, g.UUID, func(ctx context.Context) error {
+		return h.WithMonitor(ctx, g.UUID, func(m protect.Monitor) error {
+			_, err := AdmitReader(ctx, protect.On(m), func() (string, error) { return NameIn(h.Agent) })
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return read(e)
+}
+
+// holesAreSlow reports whether looking for a hole in a file that is being written can take seconds on this host, in which QEMU would
+// answer no beat. By default ZFS waits for its next transaction group then.
+func holesAreSlow(root fs.FS) bool {
+	waits, _ := fs.ReadFile(root, "sys/module/zfs/parameters/zfs_dmu_offset_next_sync") // without ZFS there is no such file
+	return strings.TrimSpace(string(waits)) == "1"
+}

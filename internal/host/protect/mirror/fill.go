@@ -1,0 +1,179 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/budget"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/relay"
+)
+
+// filling brings a replica that has joined the relay in sync. How far it is stands in QEMU, so each step may be repeated.
+type filling struct {
+	*replacement
+	disks []ft.DiskSpec // with the firmware's variables
+	began time.Time
+
+	comparing, copying *protect.Pass
+	compared, sent     uint64 // bytes
+	before             uint64 // the part of sent that earlier jobs have done
+}
+
+func (t *replacement) images() remoteImages {
+	return remoteImages{Job: t.Job, host: t.host, generation: t.generation, order: t.targets()}
+}
+
+// plan notes in QEMU what a new replica lacks, or that it has to be compared. It has not joined the relay yet.
+func (t *replacement) plan(ctx context.Context, place wire.Endpoint) error {
+	q, disks := t.p.QEMU, t.Definition.Guest().Disks
+	err := t.Retry(ctx, func() error {
+		if err := datapath.ForgetResync(ctx, q, disks, t.generation); err != nil {
+			return err
+		}
+		switch images := t.images(); {
+		case place.Old && t.d.Agent != nil:
+			return datapath.BeginComparison(ctx, q, disks, t.generation)
+		case place.Since > 0:
+			t.Log.Info().Int("since", place.Since).Msg("the old replica gets what has changed since")
+			return datapath.BeginCatchUp(ctx, q, disks, t.generation, place.Since)
+		default:
+			images.idle = true
+			return images.skipHoles(ctx, disks)
+		}
+	})
+	return cmp.Or(err, t.checkCancelled())
+}
+
+// maxFruitless is how often in a row a resync may be interrupted without having got any further. Each time the guest's writes may wait.
+const maxFruitless = 3
+
+// fill latches the replica once it is in sync. It outlasts cuts, and restarts of the relay, of libvirt and of the other agent.
+func (t *replacement) fill(ctx context.Context, disks []ft.DiskSpec) error {
+	f := &filling{replacement: t, disks: disks, began: clock.Now(ctx)}
+	for fruitless := 1; ; fruitless++ {
+		done := f.compared + f.sent
+		err := f.advance(ctx)
+		if f.compared+f.sent > done {
+			fruitless = 0
+		}
+		if err == nil || fruitless == maxFruitless || !f.canGoOn(ctx, err) {
+			return err
+		}
+		t.Log.Warn().Err(err).Msg("the resync is interrupted, and will go on where it was")
+		if err := f.awaitReplica(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// advance does all that is left.
+func (t *filling) advance(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{t.checkReplicas, t.compare, t.send} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	if err := t.checkAnswers(ctx, t.host); err != nil { // a commit that its agent misses would cost the replica
+		return err
+	}
+	if err := t.SendTPM(ctx, t.host, t.generation); err != nil {
+		return err
+	}
+	return t.latch(ctx)
+}
+
+func (t *filling) compare(ctx context.Context) error {
+	images, throttle := t.images(), t.Throttle(t.Order.GuestUUID(), t.host, 0)
+	before := t.compared
+	return images.compare(ctx, t.disks, Comparison{Sums: images.sums, Tell: func(p ft.Progress, read uint64) error {
+		t.comparing, t.compared = cmp.Or(t.comparing, t.BeginPass(protect.Compared)), before+read
+		t.comparing.Report(clock.Now(ctx), p, "the disk is compared with that of "+string(t.host))
+		if err := cmp.Or(t.checkCancelled(), t.checkReplicas(ctx)); err != nil {
+			return err
+		}
+		return throttle.Wait(ctx, read)
+	}})
+}
+
+// send returns when the backlog is sent. It keeps the jobs of an earlier agent.
+func (t *filling) send(ctx context.Context) error {
+	g, _, err := t.newReplica(ctx)
+	if err != nil {
+		return err
+	}
+	throttle := t.Throttle(g.UUID, t.host, t.Settings.Bandwidth)
+	r := datapath.Resync{Generation: t.generation, Bandwidth: throttle.Limit(ctx, g.Counters.ResyncBytes)}
+	if _, _, err = datapath.ResyncProgress(ctx, t.p.QEMU, t.disks, t.generation); err == nil {
+		err = datapath.SetBandwidth(ctx, t.p.QEMU, t.disks, r)
+	} else if !protect.OutcomeUnknown(err) {
+		t.before, err = t.sent, datapath.StartResync(ctx, t.p.QEMU, g, t.disks, r)
+	}
+	if err != nil {
+		return err
+	}
+	t.copying = cmp.Or(t.copying, t.BeginPass(protect.Copied))
+	for stall, limited := (protect.Stall{After: protect.StallAfter}), clock.Now(ctx); ; {
+		g, complete, err := t.look(ctx)
+		switch now := clock.Now(ctx); {
+		case err != nil || complete:
+			return err
+		case stall.Stalled(now, float64(t.sent)):
+			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", t.host, stall.After)
+		case now.Sub(limited) >= budget.Every:
+			was := r.Bandwidth
+			if limited, r.Bandwidth = now, throttle.Limit(ctx, g.Counters.ResyncBytes); was > 0 || r.Bandwidth > 0 {
+				err := datapath.SetBandwidth(ctx, t.p.QEMU, t.disks, r) // if that fails, the resync goes on as it is
+				t.Log.Debug().Err(err).Int64("bytes_per_s", r.Bandwidth).Msg("the resync has a limit")
+			}
+		}
+		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
+			return err
+		}
+	}
+}
+
+// look reports how far the jobs are.
+func (t *filling) look(ctx context.Context) (g relay.Guest, complete bool, err error) {
+	var p ft.Progress
+	failed := t.Retry(ctx, func() (err error) { // the jobs continue without us
+		p, complete, err = datapath.ResyncProgress(ctx, t.p.QEMU, t.disks, t.generation)
+		return err
+	})
+	g, r, err := t.newReplica(ctx)
+	if err = cmp.Or(err, missedWrite(r), failed); err != nil { // the relay knows why a job has failed
+		return g, false, err
+	}
+	p.DoneBytes, p.TotalBytes = p.DoneBytes+t.before, p.TotalBytes+t.before
+	t.sent = p.DoneBytes
+	t.copying.Report(clock.Now(ctx), p, "the disk is copied to "+string(t.host))
+	return g, complete, t.checkCancelled()
+}
+
+// latch ends a resync that is complete. Changes are recorded before the replica is flushed, so that no write falls between the two.
+func (t *filling) latch(ctx context.Context) error {
+	err := t.Retry(ctx, func() error {
+		if err := datapath.EndResync(ctx, t.p.QEMU, t.generation); err != nil {
+			return err
+		}
+		return datapath.Track(ctx, t.p.QEMU, t.disks, t.generation)
+	})
+	if err != nil {
+		return err
+	}
+	t.latched = true
+	return patiently(ctx, func() error { return t.d.Relay.Latch(ctx, t.Order.GuestUUID(), t.generation) })
+}
+
+// dropResync removes all that QEMU has of a resync.
+func (t *Job) dropResync(ctx context.Context, generation int) error {
+	if err := datapath.EndResync(ctx, t.p.QEMU, generation); err != nil {
+		return err
+	}
+	return datapath.ForgetResync(ctx, t.p.QEMU, t.Definition.Guest().Disks, generation)
+}

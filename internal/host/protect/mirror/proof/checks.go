@@ -1,0 +1,80 @@
+package proof
+
+import (
+	"context"
+	"errors"
+
+	"ftagent/internal/base/extent"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/machine/qmp"
+)
+
+// newComparison connects a Comparison to this host, and to that of the replica.
+func (v *Verifier) newComparison(r wire.SecondaryRef, at ft.HostID) *Comparison {
+	e := v.o.Engine
+	r.By, r.Term = e.Host, e.Leader.Highest()
+	c := &Comparison{Relay: v.o.Relay, Generation: r.Generation, Limit: e.Throttle(r.UUID, at, 0).Limit}
+	c.Sums = func(ctx context.Context, export string, blocks extent.Set) ([]byte, error) {
+		return e.Peers.ReplicaSums(ctx, at, wire.SumsRequest{SecondaryRef: r, Export: export, Blocks: wire.BlocksOf(blocks)})
+	}
+	c.Data = func(ctx context.Context, disk, export string, from uint64) (ours wire.DataMap, err error) {
+		theirs, err := e.Peers.ReplicaMap(ctx, at, wire.MapRequest{SecondaryRef: r, Export: export, Offset: from})
+		if err != nil {
+			return ours, err
+		}
+		p := mirror.NewPrimary(c.QEMU.Monitor)
+		own, err := v.o.Replicas.OwnExports(ctx, p)
+		if err == nil {
+			ours, err = p.Map(ctx, own, disk, from, theirs.End)
+		}
+		ours.Data = ours.Data.Union(theirs.Data.Before(ours.End))
+		return ours, err
+	}
+	return c
+}
+
+// checkAll carries out the checks that are left, in one session with the guest's QEMU.
+func (v *Verifier) checkAll(ctx context.Context, uuid string, c *Comparison) error {
+	s, err := v.o.Engine.Hypervisor.OpenSession(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	for c.QEMU = protect.On(s); ; {
+		if err := v.locked(ctx, uuid, func(ctx context.Context) error { return v.start(ctx, uuid, c) }); err != nil {
+			return err
+		}
+		if err := c.Await(ctx); err != nil || c.Complete() {
+			return err
+		}
+	}
+}
+
+// start starts the next check of a locked guest.
+func (v *Verifier) start(ctx context.Context, uuid string, c *Comparison) error {
+	hv := v.o.Engine.Hypervisor
+	st, err := protect.Ask(ctx, c.QEMU.Monitor)
+	if err != nil {
+		return err
+	}
+	if qmp.Sending(st.Migrate) || st.Run == qmp.RunPostMigrate {
+		return errors.New("the guest is being switched over")
+	}
+	doc, err := hv.RunningXML(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	def, err := hv.ReadSpec(doc)
+	if err != nil {
+		return err
+	}
+	disks, err := datapath.WithVariables(ctx, c.QEMU, def.Guest().Disks)
+	if err != nil {
+		return err
+	}
+	return c.Start(ctx, uuid, disks)
+}
