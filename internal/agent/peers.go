@@ -79,6 +79,14 @@ func (p *peers) Withdraw(ctx context.Context, at ft.HostID, r wire.SecondaryRef)
 	return p.To(at).WithdrawSecondary(ctx, r)
 }
 
+// Drop tells a host to remove a replica.
+func (p *peers) Drop(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	if at == p.host {
+		return p.guests.protection.DropSecondary(ctx, at, r)
+	}
+	return p.DropSecondary(ctx, at, r)
+}
+
 // Pause tells a host to pause its primary for a drill, or to switch it over.
 func (p *peers) Pause(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	if at == p.host {

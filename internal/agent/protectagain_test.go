@@ -108,15 +108,15 @@ func TestAPairThatIsBeingEndedIsNotProtected(t *testing.T) {
 			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismCOLO})
 			return err
 		}
-		c.kill(home)
-		if err := ask.UnsetPair(t.Context(), "web"); err == nil {
-			t.Fatal("the pair was ended without the agent of its guest")
-		}
+		home.Freeze(true)
+		ended := make(chan error, 1)
+		go func() { ended <- ask.UnsetPair(t.Context(), "web") }()
+		time.Sleep(500 * time.Millisecond)
 		wantFault(t, "protect", protect(), ft.FaultRefused, "is being ended")
-		c.isolate(home, false)
-		c.run(home)
-		c.settled("a", 6)
-		c.within(time.Minute, "the pair is ended", func() error { return ask.UnsetPair(t.Context(), "web") })
+		home.Freeze(false)
+		if err := <-ended; err != nil {
+			t.Fatal(err)
+		}
 		c.within(time.Minute, "web can be protected", protect)
 	})
 }

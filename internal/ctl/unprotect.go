@@ -17,8 +17,8 @@ import (
 
 const unprotectLong = `Deletes the secondary and its disks. The guest keeps running as an ordinary guest, and
 libvirt starts it with its host again if it did before. If it is not protected, nothing
-happens. It waits for a backup that runs. Images that have snapshots, because the guest
-ran there before, are kept.
+happens. It aborts the guest's resync, and waits for a backup that runs. Images that have
+snapshots, because the guest ran there before, are kept.
 
 --all does this for every mirrored guest and COLO pair: in the cluster, or of the guests
 that run on a host or in a fault domain such as rack=fd2. It lists them and asks first.
@@ -69,18 +69,22 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 	if err != nil {
 		return err
 	}
-	request := applying(cl, plan)
-	if len(plan.Moves) == 0 {
-		request = func(ctx context.Context) error { return cl.UnsetPair(ctx, p.Name) }
+	deletes := len(plan.Moves) > 0
+	if deletes {
+		err = a.tryOut(ctx, applying(cl, plan))
 	}
-	if err := a.tryOut(ctx, request); err != nil {
+	if !deletes || workflow.EndsBesidePlan(*p, err) {
+		plan.Moves = []ft.Move{}
+		err = a.tryOut(ctx, func(ctx context.Context) error { return cl.UnsetPair(ctx, p.Name) })
+	}
+	if err != nil {
 		return err
 	}
 	r.NoteUnprotect(ctx, s, *p)
 	if a.dry {
 		return a.would(plan, "this would delete %s; the guest would keep running", workflow.Deleted(*p))
 	}
-	if len(plan.Moves) > 0 || ui.Terminal(a.Stdin) { // a script may end a pair that protects nothing
+	if deletes || ui.Terminal(a.Stdin) { // a script may end a pair that protects nothing
 		if err := a.ask(ctx, notChanged, "Delete %s?", workflow.Deleted(*p)); err != nil {
 			return err
 		}

@@ -43,6 +43,10 @@ type GuestNote struct {
 	Began int `json:"began,omitempty"`
 	// The generation at which the pair was ended. The guest is to be protected only if `generation` is higher.
 	Ended int `json:"ended,omitempty"`
+	// Rises whenever an operator ends the pair, or an end is taken back. A note with a lower number does not change `ended`.
+	EndCount int `json:"end_count,omitempty"`
+	// The pair was ended while the guest's host was lost. That holds although the guest still has its metadata.
+	EndedAway bool `json:"ended_away,omitempty"`
 	// Its metadata were written again, and it has had no secondary since. The leader makes one in any mode.
 	Restored bool `json:"restored,omitempty"`
 	// The guest may have written without its replica, unknown to the ledger: its host was up without its agent and without beats, or the
@@ -61,6 +65,18 @@ func (n GuestNote) Protected() bool { return n.Generation > n.Ended }
 
 // Over reports whether the pair was ended, and has not begun again.
 func (n GuestNote) Over() bool { return n.Ended > n.Began && !n.Protected() }
+
+// EndedAt returns the note after an operator has ended the pair. It prevails over one that takes an earlier end back at the same moment.
+func (n GuestNote) EndedAt(generation int, away bool) GuestNote {
+	n.Ended, n.EndedAway, n.EndCount = max(n.Ended, n.Generation, generation), away, n.EndCount+2
+	return n
+}
+
+// Continued returns the note of a pair whose end has not come about.
+func (n GuestNote) Continued() GuestNote {
+	n.Ended, n.EndedAway, n.EndCount = 0, false, n.EndCount+1
+	return n
+}
 
 // PairSettings is the part of a guest's metadata that its owner has chosen.
 type PairSettings struct {

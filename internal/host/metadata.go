@@ -18,6 +18,8 @@ func (h *Host) ReplacePair(ctx context.Context, g ft.Guest, meta *ft.PairMark) e
 	kind := worker.Command
 	if g.Pair == nil && meta != nil { // without them it has no lease
 		kind = worker.Lease
+	} else if meta == nil && isProtectedPrimary(g) {
+		kind = worker.Unprotect
 	}
 	return protect.RefuseIfBusy(g.Name, h.workers.Do(ctx, g.UUID, kind, func(ctx context.Context) error { return h.replacePair(ctx, g, meta) }))
 }

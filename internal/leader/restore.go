@@ -65,6 +65,8 @@ func lostMetadataReason(w ft.ServeRecord, s *reportedHalf) string {
 
 // noteGuests keeps the ledger's notes up to date, and restores the metadata that they describe.
 func (d *decision) noteGuests() {
+	endings := d.state.Endings
+	d.state.Endings = map[string]Ending{}
 	if !d.view.Quorum {
 		return
 	}
@@ -85,6 +87,9 @@ func (d *decision) noteGuests() {
 		}
 		newest, lost := d.lostMetadata(w, guest)
 		note := d.noteOf(w, guest, lost)
+		if d.outlivesEnd(w, guest, endings) {
+			note = note.Continued()
+		}
 		if w.UUID == guest.guest.UUID && !reflect.DeepEqual(note, w.Guest) && len(changes) < observeMax {
 			changes = append(changes, ft.NoteChange{Pair: w.Pair, UUID: w.UUID, Note: note})
 		}

@@ -49,6 +49,8 @@ func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 			d.result(m, ft.MoveFailed, codeHostDown, fmt.Sprintf("%s, which was to carry it out, died", carrier.Host))
 		}
 		return
+	case st == nil && alive && here && m.Auto && carrier.Guest(pair.Primary.UUID).Pair == nil: // the order would begin the pair again
+		d.result(m, ft.MoveFailed, ft.RefusedNotHere, fmt.Sprintf("%s has no metadata of ftagent any more", pair.Primary.Domain))
 	case st == nil && alive && here && !d.neverLeft(m, carrier, id):
 		d.order(m, r, pair, id)
 	case st == nil && alive && !here && d.saidAfter(carrier, id):

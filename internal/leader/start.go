@@ -22,6 +22,10 @@ func (d *decision) start(m ft.Move, r ft.MoveRun) {
 	if d.state.Held != "" || d.rests(r) || !d.withinLimits(m) {
 		return
 	}
+	if m.Auto && d.state.Ledger.ServeRecord(m.Pair).Guest.Over() {
+		d.forbidden(m, r, ft.RefusedNotHere, "its protection was ended")
+		return
+	}
 	if w := d.state.Ledger.ServeRecord(m.Pair); w.Failing() && w.Failover.Switch {
 		return // the order would keep the switchover from its guest, and wait for its end to leave a replica
 	}

@@ -81,6 +81,10 @@ type State struct {
 	Repairs map[string]RepairState
 	// Restoring is when this leader last asked for a guest's metadata to be written again, by pair.
 	Restoring map[string]time.Time
+	// Endings are the guests that still have their metadata after the end of their pairs, by pair.
+	Endings map[string]Ending
+	// Dropping is when this leader last asked for a partial replica to be removed, by pair.
+	Dropping map[string]time.Time
 	// Verifying is when this leader last asked for a verification of the schedule, by pair.
 	Verifying map[string]time.Time
 	// SplitBrain is since when a guest has been reported as running on several hosts, by UUID. Alarms are those that follow.
@@ -125,6 +129,7 @@ type Action struct {
 	Pause    *HalfRequest  // ask a host to pause its primary for a drill, or to switch it over
 	Restore  *Restore      // ask a host to write a guest's metadata again; its replicas are outdated
 	Verify   *VerifyAction // ask a host to verify a guest's replica
+	Drop     *HalfRequest  // ask a host to remove a partial replica
 	Probe    ft.HostID     // find out whether the kernel of this host answers
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
 	SwitchOff *SwitchOff
@@ -178,6 +183,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.empty()
 	d.reprotect()
 	d.verify()
+	d.dropPartial()
 	d.observe()
 	return d.state, d.actions
 }
@@ -334,6 +340,9 @@ func (d *decision) result(m ft.Move, phase ft.MovePhase, code, detail string) {
 	d.closed[m.ID] = phase
 	if m.Kind == ft.KindProtect && (phase == ft.MoveFailed || phase == ft.MoveSkipped) {
 		d.noteFailure(m, phase, code, detail)
+	}
+	if m.Kind == ft.KindUnprotect && phase == ft.MoveFailed {
+		d.unprotectFailed(m.Pair)
 	}
 	delete(d.state.Blocked, m.ID)
 	delete(d.state.Away, m.ID)

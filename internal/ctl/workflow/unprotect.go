@@ -19,10 +19,15 @@ func (r *Runner) Unprotect(ctx context.Context, p ft.PairLine, plan ft.Plan) err
 	if len(plan.Moves) > 0 {
 		return r.start(ctx, plan)
 	}
-	if err := r.Cluster.UnsetPair(ctx, p.Name); err != nil { // there is no secondary, only metadata
+	if err := r.Cluster.UnsetPair(ctx, p.Name); err != nil {
 		return err
 	}
 	return r.Report.Result(Unprotected(p.Name), p.Called()+" is not protected any more; it keeps running")
+}
+
+// EndsBesidePlan reports whether a pair is ended by UnsetPair, after this answer to its own plan: another plan runs, and may copy for hours.
+func EndsBesidePlan(p ft.PairLine, answer error) bool {
+	return ft.CauseOf(answer) == ft.CauseInPlan && p.Mechanism.Has(ft.DiskReplica)
 }
 
 // Unprotected is what programs get if a guest is in no pair, and no plan was needed for that.
@@ -116,12 +121,15 @@ func (r *Runner) unprotectSilently(ctx context.Context, p ft.PairLine) error {
 		if err == nil && len(plan.Moves) > 0 {
 			err = r.Cluster.Apply(ctx, plan.ID, wire.ApplyRequest{By: r.By})
 		}
+		if EndsBesidePlan(p, err) {
+			return ft.Plan{}, nil
+		}
 		return plan, err
 	})
 	if err != nil {
 		return err
 	}
-	if len(plan.Moves) == 0 { // there is no secondary, only metadata
+	if len(plan.Moves) == 0 {
 		return r.Cluster.UnsetPair(ctx, p.Name)
 	}
 	v, err := r.Follow(ctx, plan.ID, silent{})

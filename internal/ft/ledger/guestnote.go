@@ -15,7 +15,13 @@ func (l *Ledger) noteGuests(e Entry) {
 	for _, c := range e.Notes {
 		if i, ok := ft.ServeRecordIndex(l.Records, c.Pair); ok && l.Records[i].UUID == c.UUID {
 			was := l.Records[i].Guest
-			c.Note.Began, c.Note.Ended = max(c.Note.Began, was.Began), max(c.Note.Ended, was.Ended)
+			c.Note.Began = max(c.Note.Began, was.Began)
+			switch n := &c.Note; {
+			case n.EndCount == was.EndCount, n.EndCount == 0: // a released leader does not count
+				n.Ended, n.EndedAway, n.EndCount = max(n.Ended, was.Ended), was.EndedAway, was.EndCount
+			case n.EndCount < was.EndCount:
+				n.Ended, n.EndedAway, n.EndCount = was.Ended, was.EndedAway, was.EndCount
+			}
 			l.Records[i].Guest = c.Note
 		}
 	}

@@ -80,6 +80,9 @@ func (e *Engine) Execute(ctx context.Context, lease Lease, o ft.Order, resumed b
 	if lease.missing() {
 		return errNoLease
 	}
+	if o.Move.To != "" && e.Workers.Has(o.GuestUUID(), worker.Unprotect) { // afterwards it would begin the pair again
+		return beingEnded(o)
+	}
 	t := &Job{
 		Engine: e, Order: o, Report: tell, Resumed: resumed,
 		Log: e.Log.With().Str("order", o.ID).Str("guest", o.Move.Domain).Str("from", string(o.Move.From)).Str("to", string(o.Move.To)).Logger(),
@@ -87,7 +90,9 @@ func (e *Engine) Execute(ctx context.Context, lease Lease, o ft.Order, resumed b
 	err := e.Workers.Do(ctx, o.GuestUUID(), worker.Order, func(turn context.Context) error {
 		t.mustPause = func() bool { return turn.Err() != nil && lease.State(turn).Paused() } // whoever pauses the guest interrupts the order first
 		t.Cancelled = func() *ft.Refusal {
-			if by := e.Workers.Aborted(turn, o.GuestUUID()); by != 0 {
+			if by := e.Workers.Aborted(turn, o.GuestUUID()); by == worker.Unprotect {
+				return beingEnded(o)
+			} else if by != 0 {
 				return Refuse(ft.RefusedBlocked, "it has given way to %v of %s", by, o.Move.Pair)
 			}
 			return stopped()

@@ -83,7 +83,7 @@ func (h Half) metadataOf(g ft.Guest) *ft.PairMark {
 
 // Held reports whether the lease has the guest paused, or work has it that decides about its secondary.
 func (h Half) Held() bool {
-	return h.Leases.State(h.UUID).Paused() || h.Workers.Has(h.UUID, worker.Order, worker.Switchover, worker.Command)
+	return h.Leases.State(h.UUID).Paused() || h.Workers.Has(h.UUID, worker.Order, worker.Switchover, worker.Command, worker.Unprotect)
 }
 
 // OutdatedReason is why a primary leaves its secondary after Probe.Outdated.

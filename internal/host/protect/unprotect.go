@@ -9,7 +9,7 @@ import (
 
 // End ends the pair of a primary without an order, when a user removes its metadata.
 func (e *Engine) End(ctx context.Context, lease Lease, g ft.Guest) error {
-	return e.Workers.Do(ctx, g.UUID, worker.Command, func(ctx context.Context) error { return e.end(ctx, lease, g) })
+	return e.Workers.Do(ctx, g.UUID, worker.Unprotect, func(ctx context.Context) error { return e.end(ctx, lease, g) })
 }
 
 func (e *Engine) end(ctx context.Context, lease Lease, g ft.Guest) error {
@@ -37,4 +37,9 @@ func (e *Engine) Unprotect(ctx context.Context, uuid string, m ft.PairMark) erro
 		}
 	}
 	return e.Store().Replace(ctx, uuid, nil, &m)
+}
+
+// beingEnded is the refusal of an order that gives way to End. The leader repeats it if the pair goes on after all.
+func beingEnded(o ft.Order) *ft.Refusal {
+	return Refuse(ft.RefusedBusy, "the protection of %s is being ended", o.Move.Domain)
 }

@@ -32,6 +32,7 @@ type Agents interface {
 	Promote(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 	Withdraw(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 	Pause(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
+	Drop(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 	SetPair(ctx context.Context, at ft.HostID, domain string, m *ft.PairMark) error
 }
 

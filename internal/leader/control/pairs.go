@@ -15,9 +15,6 @@ import (
 // metadataTimeout limits writing one guest's metadata.
 const metadataTimeout = 5 * time.Second
 
-// unsetTimeout limits removing the metadata of a half. For a protected guest, this also ends the secondary.
-const unsetTimeout = 30 * time.Second
-
 func input(format string, a ...any) error {
 	return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf(format, a...)}
 }
@@ -178,8 +175,8 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 			}
 		}
 	}
-	record := l.Voter.Ledger().Record
-	_, recorded := record.Status(name)
+	before := l.Voter.Ledger()
+	_, recorded := before.Record.Status(name)
 	if len(halves) == 0 && !over && !recorded {
 		return noPair(&v, name)
 	}
@@ -193,6 +190,7 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 			continue // it was removed with its primary
 		}
 		if err != nil && i == 0 && v.ProtectedPair(name) != nil { // its secondary would become a second guest
+			l.continueProtection(ctx, before.Request(name))
 			return err
 		}
 		errs = append(errs, err)

@@ -34,7 +34,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	case l.hasEnded(c.Pair): // a new secondary might get the generation of a lost one
 		return wire.Protecting{}, &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("the protection of %s is being ended, and its host has yet to report that", r.Guest),
-			Hint: "try again; if ftctl unprotect " + text.Shell(r.Guest) + " has failed, repeat that first",
+			Hint: "try again in a minute; if its host was away then, repeat ftctl unprotect " + text.Shell(r.Guest) + " first",
 		}
 	case r.Start != (wire.StartWish{}):
 		return l.reorder(ctx, &v, c.Pair, r)
@@ -155,12 +155,23 @@ func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string)
 	if _, err := l.withdrawRequests(ctx, "its protection was ended", func(of string) bool { return of == pair }); err != nil {
 		return err
 	}
-	note := w.Guest
-	note.Ended = max(note.Generation, newestGeneration(v, w.UUID))
+	home := v.Host(w.Host)
+	note := w.Guest.EndedAt(newestGeneration(v, w.UUID), home == nil || home.State == ft.StateDead)
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
 		return unwritten(err, pair+" is no longer to be protected")
 	}
 	return nil
+}
+
+// continueProtection undoes endProtection for an operator who is about to be told that it has failed. asked is the pair's request
+// before the end.
+func (l *Controller) continueProtection(ctx context.Context, asked ft.ReplicaRequest) {
+	w := l.record(asked.Pair)
+	e := ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: w.Pair, UUID: w.UUID, Note: w.Guest.Continued()}}}
+	if asked.Restart = false; asked.Open() {
+		e.By, e.Wishes = asked.By, []ft.ReplicaWish{asked.ReplicaWish}
+	}
+	_ = l.Write(ctx, e) // if this fails, leader.Step takes the end back later
 }
 
 // newestGeneration returns the highest generation in the metadata of a guest on any host.
@@ -180,8 +191,12 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		if p.Name != pair {
 			continue
 		}
-		if p.Conflict != "" || p.Primary == nil {
-			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the primary of %s is unknown, or its pair is in conflict: %s", name, p.Conflict), Hint: "see ftctl status"}
+		if p.Conflict == "" && p.Primary == nil {
+			why := fmt.Sprintf("only a running guest can be protected, and %s is not seen to run: %s", name, v.ProtectedPair(pair).Protection.Reason)
+			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "see ftctl status " + word}
+		}
+		if p.Conflict != "" {
+			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is in conflict: %s", name, p.Conflict), Hint: "see ftctl status"}
 		}
 		is := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {

@@ -94,6 +94,8 @@ func (c *Core) execute(ctx context.Context, actions []leader.Action) bool {
 			c.o.Go(ctx, func(ctx context.Context) { c.probe(ctx, a.Probe) })
 		case a.Verify != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.verify(ctx, *a.Verify) })
+		case a.Drop != nil:
+			c.o.Go(ctx, func(ctx context.Context) { c.drop(ctx, *a.Drop) })
 		case a.Restore != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.restore(ctx, *a.Restore) })
 		}
@@ -214,6 +216,15 @@ func (c *Core) abort(ctx context.Context, a leader.Abort) {
 	c.o.Wake()
 }
 
+// drop has a host remove a partial replica. Its report shows whether that has worked.
+func (c *Core) drop(ctx context.Context, h leader.HalfRequest) {
+	ctx, cancel := clock.WithTimeout(ctx, leader.UnsetTimeout)
+	defer cancel()
+	if err := c.o.Agents.Drop(ctx, h.At, h.Request); err != nil {
+		c.log.Warn().Err(err).Str("pair", h.Request.Pair).Str("host", string(h.At)).Msg("a partial replica is not removed: trying again later")
+	}
+}
+
 // restore writes the metadata of a guest that has lost them. Its host's report shows whether that has worked.
 func (c *Core) restore(ctx context.Context, m leader.Restore) {
 	err := c.setPair(ctx, m.Guest, &m.Metadata)
@@ -227,7 +238,7 @@ func (c *Core) setPair(ctx context.Context, half ft.Half, m *ft.PairMark) error 
 	}
 	limit := metadataTimeout
 	if m == nil {
-		limit = unsetTimeout
+		limit = leader.UnsetTimeout
 	}
 	ctx, cancel := clock.WithTimeout(ctx, limit)
 	defer cancel()

@@ -256,7 +256,7 @@ func (s *Sim) hopeless(g *guest) bool { return !s.couldServe(g) && s.whyLost(g) 
 func (s *Sim) whyLost(g *guest) limit {
 	all := s.halves(g)
 	switch {
-	case slices.ContainsFunc(all, func(x *half) bool { return !x.at.up }):
+	case slices.ContainsFunc(all, func(x *half) bool { return !x.at.up || x.pausedByDisk() }):
 		return limitOneReplica
 	case !slices.ContainsFunc(all, (*half).mirrored):
 		return limitNotRestarted
@@ -266,13 +266,16 @@ func (s *Sim) whyLost(g *guest) limit {
 	return ""
 }
 
+// pausedByDisk reports whether a guest waits for somebody to repair its own disk, as it would without protection.
+func (x *half) pausedByDisk() bool { return x.qemu() != nil && x.qemu().Run == "io-error" }
+
 // couldServe reports whether a half of a pair could continue the guest.
 func (s *Sim) couldServe(g *guest) bool {
 	w := s.truth.ledger.ServeRecord(g.protected.pair)
 	for _, x := range s.halves(g) {
 		c := x.metadata().Replication
 		switch {
-		case x.stale(), w.Diskless && x.metadata().Role == ft.RolePrimary:
+		case x.stale(), x.pausedByDisk(), w.Diskless && x.metadata().Role == ft.RolePrimary:
 		case x.mirrored() && x.at.up && x.at.agent != nil && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
 			return true // somebody can start it
 		case !x.at.up || x.at.agent == nil:

@@ -146,7 +146,7 @@ func (s *Sim) kvmChanged(k *qemusim.Host) {
 		}
 		st := ft.GuestShutOff
 		if q := dom.QEMU; q != nil {
-			st = map[string]ft.GuestState{"inmigrate": ft.GuestIncoming, "paused": ft.GuestPaused, "postmigrate": ft.GuestPaused}[q.Run]
+			st = map[string]ft.GuestState{"inmigrate": ft.GuestIncoming, "paused": ft.GuestPaused, "postmigrate": ft.GuestPaused, "io-error": ft.GuestPaused}[q.Run]
 			switch {
 			case q.Run == "running":
 				st = ft.GuestRunning

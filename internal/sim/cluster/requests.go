@@ -102,6 +102,11 @@ func (l agents) Pause(ctx context.Context, at ft.HostID, r wire.SecondaryRef) er
 	})
 }
 
+func (l agents) Drop(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	l.a.s.fig.count("(partial replicas removed)")
+	return peers{l.a}.DropSecondary(ctx, at, r)
+}
+
 // SetPair restores the metadata of a guest that has lost them.
 func (l agents) SetPair(ctx context.Context, at ft.HostID, domain string, m *ft.PairMark) error {
 	uuid := l.a.s.named(domain).uuid

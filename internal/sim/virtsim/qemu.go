@@ -16,7 +16,7 @@ import (
 // wallClock makes QEMUs run on the clock of package time, which is a fake one in a synctest bubble.
 type wallClock struct {
 	began time.Time
-	speed ft.MiB
+	*Cluster
 }
 
 func (c wallClock) Now() time.Duration { return time.Since(c.began) }
@@ -26,7 +26,14 @@ func (wallClock) After(_ *qemusim.QEMU, d time.Duration, _ string, do func()) { 
 // CopyDisk takes as long as a migration of the guest.
 func (c wallClock) CopyDisk(q *qemusim.QEMU) time.Duration {
 	memory := q.Host().Domain(q.UUID()).Definition().Demand.MemoryMiB
-	return time.Duration(memory) * time.Second / time.Duration(c.speed)
+	return c.slower + time.Duration(memory)*time.Second/time.Duration(c.speed)
+}
+
+// SlowCopies makes the copies that begin from now on take longer.
+func (c *Cluster) SlowCopies(by time.Duration) {
+	c.world.Lock()
+	defer c.world.Unlock()
+	c.slower = by
 }
 
 // CopyMemory takes a fraction of that, because the guest is unprotected meanwhile.

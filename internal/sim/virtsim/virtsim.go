@@ -31,15 +31,16 @@ type Cluster struct {
 	hosts map[ft.HostID]*Host
 	// speed is how much memory a migration copies per second.
 	speed    ft.MiB
-	versions ft.Versions // of guests and hosts that were given none
-	moves    []string    // "guest from -> to", in the order of their switch-overs
+	slower   time.Duration // see SlowCopies
+	versions ft.Versions   // of guests and hosts that were given none
+	moves    []string      // "guest from -> to", in the order of their switch-overs
 }
 
 // NewCluster makes a cluster whose migrations copy this much memory per second.
 func NewCluster(speed ft.MiB) *Cluster {
 	c := &Cluster{hosts: map[ft.HostID]*Host{}, speed: max(1, speed), versions: ft.Versions{Libvirt: 9000000, QEMU: 7002000}}
 	c.world = &qemusim.World{
-		Time:    wallClock{began: time.Now(), speed: c.speed},
+		Time:    wallClock{began: time.Now(), Cluster: c},
 		Reaches: func(a, b ft.HostID) bool { return !c.hosts[a].unlinked && !c.hosts[b].unlinked },
 		Changed: func(h *qemusim.Host) { c.hosts[h.Name].changed() },
 	}
