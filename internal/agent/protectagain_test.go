@@ -102,18 +102,18 @@ func TestAnOldReplicaComesBackToAnOrdinaryGuest(t *testing.T) {
 
 // The ledger has the end of a pair, and its guest keeps its metadata. It gets no new secondary, whose generation may have been used.
 func TestAPairThatIsBeingEndedIsNotProtected(t *testing.T) {
-	withWebAnd(t, byHand, func(t *testing.T, c *cluster) {
+	withWebAs(t, ft.MechanismMirror, byHand, func(t *testing.T, c *cluster) {
 		ask, home := c.nodes["a"].client, c.nodes["f"]
 		protect := func() error {
-			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismCOLO})
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror})
 			return err
 		}
-		home.Freeze(true)
+		home.StopRelay(true)
 		ended := make(chan error, 1)
 		go func() { ended <- ask.UnsetPair(t.Context(), "web") }()
 		time.Sleep(500 * time.Millisecond)
 		wantFault(t, "protect", protect(), ft.FaultRefused, "is being ended")
-		home.Freeze(false)
+		home.StartRelay()
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}

@@ -269,6 +269,8 @@ type ReplicationHealth struct {
 	Runs bool `json:"runs,omitempty"`
 	// RelayDown says that the relay on the guest's host does not answer, so that its writes wait, with or without a replica.
 	RelayDown bool `json:"relay_down,omitempty"`
+	// Tracked says, of a mirrored guest without a replica, that its host knows which blocks the old images lack.
+	Tracked bool `json:"tracked,omitempty"`
 	// Hangs says that the half's QEMU does not answer its monitor. Only the host itself uses it.
 	Hangs bool `json:"-"`
 	// Sent says that it is paused because its memory was sent in a switchover. Only its own host needs to know.

@@ -102,6 +102,8 @@ type MoveRun struct {
 	Term   Term   `json:"term"`
 	Code   string `json:"code,omitempty"`   // why it was not made, for programs: the code of a refusal
 	Detail string `json:"detail,omitempty"` // why it was not made, in a sentence
+	// The latest attempt sends only the blocks that old images are known to lack, so `policy.limits` have not held it back.
+	CatchUp bool `json:"catch_up,omitempty"`
 	// How long it left a COLO pair unprotected, in milliseconds.
 	UnprotectedMS int64     `json:"unprotected_ms,omitempty"`
 	Started       time.Time `json:"started,omitzero"` // when the latest attempt began, by the leader's clock

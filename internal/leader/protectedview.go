@@ -114,7 +114,7 @@ func (c pairMaker) place(p *ft.Pair, primary, secondary *reportedHalf) {
 			primary.guest.Name, primary.host.Host, secondary.guest.Name, secondary.host.Host, p.Mechanism)
 	}
 	if primary != nil && p.Secondary == nil && p.Mechanism.Has(ft.DiskReplica) {
-		p.Former = primary.metadata().Peer.Host
+		p.Former = c.former(p, primary)
 	}
 }
 

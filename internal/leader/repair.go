@@ -36,6 +36,7 @@ type RepairState struct {
 	Met       time.Time // since when it is protected; zero: it is not
 
 	Failures int
+	Failing  time.Time   // since when
 	Failure  string      // the last one
 	NoHost   string      // why no host can take the secondary; empty: one could
 	Next     time.Time   // when to plan again
@@ -63,7 +64,7 @@ func (d *decision) repair(c *ft.PairView) (RepairState, bool) {
 	if r.Open() && !w.Asked.Equal(r.At) {
 		w = d.heed(r, w)
 	}
-	if w.AwaySince = cmp.Or(w.AwaySince, d.now); d.awaited(c.Pair) == "" {
+	if w.AwaySince = cmp.Or(w.AwaySince, d.now); d.formerAway(c.Pair) == "" {
 		w.AwaySince = time.Time{}
 	}
 	// A host that was away gets another chance: that may have been the cause, or have mended it.
@@ -96,12 +97,17 @@ func (d *decision) noteFailure(m ft.Move, phase ft.MovePhase, code, detail strin
 	if phase == ft.MoveSkipped && code != codeCancelled {
 		code = ft.RefusedBusy // its host was never asked
 	}
-	d.state.Repairs[m.Pair] = d.state.Repairs[m.Pair].failed(d.now, m.To, code, fmt.Sprintf("it got no secondary on %s: %s", m.To, cmp.Or(detail, code)))
+	was, p := d.state.Repairs[m.Pair], d.pairNow(m.Pair)
+	w := was.failed(d.now, m.To, code, fmt.Sprintf("it got no secondary on %s: %s", m.To, cmp.Or(detail, code)))
+	if p != nil && m.To == p.Former && d.worthWaiting(p) && !remedyOf(code).lasts() && d.ago(w.Failing) < d.state.Settings.Reprotect.RebuildAfter {
+		w.Avoid = was.Avoid // it gets as much time as if it were away
+	}
+	d.state.Repairs[m.Pair] = w
 }
 
 // failed returns the state after a failure on a host.
 func (w RepairState) failed(now time.Time, at ft.HostID, code, text string) RepairState {
-	w.Failures++
+	w.Failures, w.Failing = w.Failures+1, cmp.Or(w.Failing, now)
 	w.Met, w.Failure, w.NoHost, w.Next = time.Time{}, text, "", now.Add(tripled(repairFirst, w.Failures, repairMax))
 	helps := remedyOf(code)
 	switch {

@@ -76,12 +76,14 @@ func (d *decision) wanted(c *ft.PairView) bool {
 		return true
 	}
 	former := d.pairNow(c.Pair).Former
-	there := func(s reportedHalf) bool { return s.host.Host == former && tells(s.host) && s.guest.IsReplica() }
+	there := func(s reportedHalf) bool {
+		return s.host.Host == former && tells(s.host) && s.guest.IsReplica() && s.stored() != ft.FormerPrimary
+	}
 	return slices.ContainsFunc(d.halves(c.Pair), there) && closed(hostByName(d.view, former), former) == ""
 }
 
-// awaited returns the host of a guest's replica if it is away or shuts down, and may come back, or "".
-func (d *decision) awaited(pair string) ft.HostID {
+// formerAway returns the host of a guest's old images if it is away or shuts down, and may come back, or "".
+func (d *decision) formerAway(pair string) ft.HostID {
 	former := d.pairNow(pair).Former
 	if former == "" || !d.state.Settings.Reprotect.Always || d.forgot(former) {
 		return ""
@@ -98,7 +100,7 @@ func (d *decision) waitsFor(pair string, w RepairState, held string) (string, ti
 	switch {
 	case d.inRun(pair):
 		return cmp.Or(held, "it gets a secondary in plan "+d.run.Plan.ID), time.Time{}
-	case !w.AwaySince.IsZero() && d.now.Before(rebuild) && !d.openRequest(pair).Open():
+	case d.awaited(pair) != "" && d.now.Before(rebuild) && !d.openRequest(pair).Open():
 		return fmt.Sprintf("it waits for %s until %s, and then gets a replica on another host", d.awaited(pair), d.clock(rebuild)), rebuild
 	case held != "":
 		return held, time.Time{}
@@ -124,6 +126,8 @@ func (d *decision) reprotectionHeld(asked bool) string {
 		return later + d.state.Braking(d.now)
 	case !asked && d.missesHost():
 		return later + "a host does not answer, and is not known to be lost yet"
+	case d.run != nil && d.run.Cancel != nil && !d.run.Cancel.Abort:
+		return later + "plan " + d.run.Plan.ID + " must end first; ftctl cancel --abort-running ends it"
 	case d.run != nil && (d.run.Cancel != nil || slices.ContainsFunc(d.view.Hosts, older)):
 		return later + "plan " + d.run.Plan.ID + " must end first"
 	}

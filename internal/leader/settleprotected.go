@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"time"
 
 	"ftagent/internal/ft"
 )
@@ -15,7 +16,7 @@ func (d *decision) carrier(m ft.Move) ft.HostID { return d.run.ExecutingHost(m) 
 func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 	carrier := d.view.Host(d.carrier(m))
 	if carrier == nil {
-		if d.away(m) || d.forgot(d.carrier(m)) {
+		if d.carrierLost(m, r) || d.forgot(d.carrier(m)) {
 			d.result(m, ft.MoveFailed, codeHostDown, fmt.Sprintf("%s, which was to carry it out, is gone", d.carrier(m)))
 		}
 		return
@@ -38,14 +39,14 @@ func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 		d.result(m, ft.MoveFailed, codeHostDown, fmt.Sprintf("%s was failed over from %s meanwhile", m.Pair, carrier.Host))
 	case st != nil && (st.Phase == ft.OrderChecking || st.Phase == ft.OrderMigrating):
 		d.abort(m, carrier, id)
-		if carrier.State == ft.StateDead && d.away(m) {
+		if carrier.State == ft.StateDead && d.carrierLost(m, r) {
 			d.result(m, ft.MoveFailed, codeHostDown, fmt.Sprintf("%s, which carried it out, died", carrier.Host))
 		}
 		if carrier.State == ft.StateDead {
 			return
 		}
 	case carrier.State == ft.StateDead:
-		if d.away(m) {
+		if d.carrierLost(m, r) {
 			d.result(m, ft.MoveFailed, codeHostDown, fmt.Sprintf("%s, which was to carry it out, died", carrier.Host))
 		}
 		return
@@ -60,6 +61,20 @@ func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 		return
 	}
 	delete(d.state.Away, m.ID)
+}
+
+// carrierAwayMax is the longest wait for the silent host of a copy. Its move keeps its place meanwhile.
+const carrierAwayMax = 10 * time.Minute
+
+// carrierLost reports whether the silent carrier of a move is given up. The copy of a mirrored guest goes on after a cut or a restart of
+// the agent, so its host may be silent for as long as the copy had taken.
+func (d *decision) carrierLost(m ft.Move, r ft.MoveRun) bool {
+	if !d.away(m) {
+		return false
+	}
+	at, since := d.carrier(m), d.state.Away[m.ID]
+	over := orDead(d.view.Host(at), at).Off || d.forgot(at) || d.overtaken(m) || d.run.Cancel != nil
+	return over || !d.pairOfRun(m.Pair).Mechanism.Has(ft.DiskReplica) || d.now.Sub(since) >= min(since.Sub(r.Started), carrierAwayMax)
 }
 
 // done closes such a move, with the time for which it left the pair unprotected.

@@ -9,6 +9,10 @@ import (
 
 // start writes the intent of a waiting move if nothing prevents it.
 func (d *decision) start(m ft.Move, r ft.MoveRun) {
+	if why := d.obsolete(m); why != "" {
+		d.forbidden(m, r, ft.RefusedNotHere, why)
+		return
+	}
 	for _, a := range m.After {
 		switch p := d.phase(a); p {
 		case ft.MoveFailed, ft.MoveSkipped:
@@ -51,15 +55,19 @@ func (d *decision) start(m ft.Move, r ft.MoveRun) {
 	delete(d.state.Blocked, m.ID)
 	delete(d.state.Retry, m.ID)
 	d.open = append(d.open, m)
-	d.ofRun(ledger.Entry{Kind: ledger.EntryIntent, Move: m.ID, Attempt: r.Attempt + 1})
+	catchUp := d.catchesUp(m)
+	if catchUp {
+		d.catchUps[m.ID] = d.now
+	}
+	d.ofRun(ledger.Entry{Kind: ledger.EntryIntent, Move: m.ID, Attempt: r.Attempt + 1, CatchUp: catchUp})
 }
 
 // wait leaves a move waiting for room. It gives the move up if nothing that is under way could make
-// room.
+// room. A guest without a secondary was planned without that room, and another host may have some.
 func (d *decision) wait(m ft.Move, r ft.MoveRun, short string) {
 	since, ok := d.state.Blocked[m.ID]
 	switch {
-	case len(d.open) > 0, d.resting && r.Attempt == 0:
+	case !m.Auto && (len(d.open) > 0 || d.resting && r.Attempt == 0):
 		delete(d.state.Blocked, m.ID)
 	case !ok:
 		d.state.Blocked[m.ID] = d.now
@@ -69,6 +77,9 @@ func (d *decision) wait(m ft.Move, r ft.MoveRun, short string) {
 }
 
 func (d *decision) withinLimits(m ft.Move) bool {
+	if d.catchesUp(m) {
+		return d.hasPlace(m)
+	}
 	lim, level := d.view.Snapshot.Policy.Limits, d.view.Snapshot.Policy.Separation
 	if len(d.open) >= lim.Cluster {
 		return false // checked first, without any look-up, because most moves of a long plan wait here

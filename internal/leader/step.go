@@ -209,6 +209,8 @@ type decision struct {
 	closed   map[int]ft.MovePhase
 	halvesOf map[string][]reportedHalf
 	assessed map[string]*Assessment
+	// catchUps says when those of the open moves began that are catch-ups, by move ID.
+	catchUps map[int]time.Time
 	// unfinished are the pairs with a move that has not ended; see inRun.
 	unfinished map[string]bool
 	// unprotectedMS is how long the move being closed left its pair unprotected.
@@ -299,23 +301,24 @@ func (d *decision) paused() string {
 // advance processes each move of the running plan.
 func (d *decision) advance() {
 	run := d.run
+	d.catchUps = map[int]time.Time{}
 	for i := range run.Moves {
 		if run.Moves[i].Phase == ft.MoveIntent {
 			d.settle(run.Plan.Moves[i], run.Moves[i])
 			if _, closed := d.closed[run.Moves[i].Move]; !closed {
 				d.open = append(d.open, run.Plan.Moves[i])
 			}
+			if r := run.Moves[i]; r.CatchUp {
+				d.catchUps[r.Move] = r.Started
+			}
 		}
 		d.resting = d.resting || run.Moves[i].Phase == ft.MoveWaiting && run.Moves[i].Attempt > 0
 	}
 	if run.Cancel != nil {
 		d.cancel()
-	}
-	for _, auto := range []bool{true, false} { // a guest without a secondary goes first
-		for i := range run.Moves {
-			if run.Moves[i].Phase == ft.MoveWaiting && run.Cancel == nil && run.Plan.Moves[i].Auto == auto {
-				d.start(run.Plan.Moves[i], run.Moves[i])
-			}
+	} else {
+		for _, i := range d.waiting() {
+			d.start(run.Plan.Moves[i], run.Moves[i])
 		}
 	}
 	d.end()

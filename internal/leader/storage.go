@@ -18,6 +18,8 @@ func countImages(v *ft.View) {
 			g := &v.Hosts[i].Guests[n]
 			switch p := pairs[g.UUID]; {
 			case p == nil || !g.IsReplica():
+			case p.Former == h.Name && p.Suspended == "" && g.State.Active() && g.Pair.State().Synced(): // its process makes way, too
+				h.Free = h.Free.Add(g.Demand)
 			case p.Secondary == nil:
 				h.Free.DiskGiB += g.Demand.DiskGiB
 			default:

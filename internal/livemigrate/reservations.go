@@ -111,7 +111,11 @@ func (b *Reservations) Short(now time.Time, r wire.ReservationRequest, free ft.R
 // The old images of the order's guest count as free, because they are used again or deleted.
 func (b *Reservations) left(now time.Time, o ft.Order, free ft.Resources, guests []ft.Guest) ft.Resources {
 	for _, g := range guests {
-		if leftBehind(o, g) {
+		switch {
+		case !leftBehind(o, g):
+		case g.State.Active() && g.Pair.Mechanism.Has(ft.DiskReplica): // its process makes way, too
+			free = free.Add(g.Demand)
+		default:
 			free.DiskGiB += g.Demand.DiskGiB
 		}
 	}

@@ -41,3 +41,12 @@ func TestRoomForThinReplicas(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOutdatedReplicaLeavesItsMemoryToTheNext(t *testing.T) {
+	g := ft.Guest{UUID: "db", Name: "db", State: ft.GuestPaused, Demand: ft.Resources{MemoryMiB: 4096}}
+	r := wire.ReservationRequest{Guest: g, Order: ft.Order{Move: ft.Move{Pair: "db"}, Pair: ft.Pair{Mechanism: ft.MechanismMirror, Primary: &ft.Half{UUID: "db"}}}}
+	g.Pair = &ft.PairMark{Name: "db", Mechanism: ft.MechanismMirror, Role: ft.RoleSecondary, Replication: &ft.Replication{}}
+	if err := new(Reservations).Grant(time.Unix(0, 0), r, ft.Resources{}, []ft.Guest{g}); err != nil {
+		t.Error(err)
+	}
+}

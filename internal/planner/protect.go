@@ -66,8 +66,14 @@ func (w *world) protect(o ProtectOptions) *protection {
 		sure[h], later[h] = amountsOf(w.s.Hosts[h].Free.Sub(in[h])), amountsOf(w.free[h])
 	}
 	x.sure, x.later = w.sceneWith(sure), w.sceneWith(later)
+	returns := map[int]int{} // 1 if it can have its old images: no other pair must take the room there first
+	for _, p := range pairs {
+		if x.former(p) >= 0 {
+			returns[p] = 1
+		}
+	}
 	slices.SortFunc(pairs, func(p, q int) int {
-		return cmp.Or(w.byPriority(p, q), cmp.Compare(w.data(q), w.data(p)), cmp.Compare(p, q))
+		return cmp.Or(w.byPriority(p, q), cmp.Compare(returns[q], returns[p]), cmp.Compare(w.data(q), w.data(p)), cmp.Compare(p, q))
 	})
 	for more := true; more; { // a pair that a rule kept off every host may find one after another pair did
 		assigned := len(x.slots)

@@ -69,6 +69,7 @@ type Entry struct {
 	Of      string           `json:"of,omitempty"` // name of the run that an intent, result, cancel or end belongs to
 	Move    int              `json:"move,omitempty"`
 	Attempt int              `json:"attempt,omitempty"`
+	CatchUp bool             `json:"catch_up,omitempty"` // of an intent; released voters ignore it
 	Phase   ft.MovePhase     `json:"phase,omitempty"`
 	Code    string           `json:"code,omitempty"`
 	Detail  string           `json:"detail,omitempty"`

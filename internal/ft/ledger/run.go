@@ -72,6 +72,7 @@ func advanceMove(m *ft.MoveRun, e Entry) error {
 	switch {
 	case e.Kind == EntryIntent && m.Phase == ft.MoveWaiting && e.Attempt == m.Attempt+1:
 		m.Phase, m.Attempt, m.Term, m.Started, m.Ended = ft.MoveIntent, e.Attempt, e.Term, e.At, time.Time{}
+		m.CatchUp = e.CatchUp
 	case e.Kind == EntryIntent && m.Phase == ft.MoveIntent && e.Attempt == m.Attempt && e.Term > m.Term:
 		m.Term = e.Term // a new leader takes over an open intent: same attempt, higher term
 	case e.Kind == EntryResult && m.Phase == ft.MoveIntent && e.Phase != ft.MoveSkipped && (e.Phase.Ended() || e.Phase == ft.MoveWaiting),

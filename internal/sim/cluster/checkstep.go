@@ -25,7 +25,7 @@ func (s *Sim) checkLimitsNow(run *ft.Run) {
 	lim := s.policy.Limits
 	total, out, in := 0, map[ft.HostID]int{}, map[ft.HostID]int{}
 	for i, m := range run.Moves {
-		if m.Phase == ft.MoveIntent {
+		if m.Phase == ft.MoveIntent && !m.CatchUp {
 			total++
 			p := run.Plan.Moves[i]
 			from := p.From

@@ -23,6 +23,8 @@ type probe struct {
 	d *Driver
 	v health
 
+	tracking tracking
+
 	failed  string // which of the guest's own disks has failed a request, and how, until Reconcile has dealt with that
 	rescued bool   // the last Driver.GoDiskless has succeeded, with a replica that is sole
 	warned  string // the last error of Reconcile
@@ -109,6 +111,7 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 	if w.Offline(ctx); w.v.relayDown.IsZero() {
 		w.d.processes.poll(ctx, protect.On(s), w.v.relayed)
 		w.lookAtDisks(ctx, protect.On(s))
+		w.lookAtTracking(ctx, protect.On(s))
 		return nil
 	}
 	again, cancel := clock.WithTimeout(ctx, protect.AskWithin) // the relay has taken its time
@@ -174,6 +177,7 @@ func (w *probe) Outdated() { w.v.outdated = w.v.Generation }
 
 func (w *probe) Verdict(now time.Time) ft.ReplicationHealth {
 	h := w.v.Judge(now)
+	h.Tracked = w.tracking.known
 	h.Disks = w.disks
 	return h
 }

@@ -1,0 +1,81 @@
+package leader
+
+import (
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// A catch-up is a resync that sends only the blocks that old images are known to lack. It usually takes seconds, and a copy may take
+// hours. So catch-ups start first, and have places of their own, beside those of policy.limits.
+
+const (
+	// catchUpsAtOnce is how many places a host has, for those to it and from it together.
+	catchUpsAtOnce = 4
+	// catchUpHolds is how long one keeps its place. If it has more to send, it goes on without one.
+	catchUpHolds = 10 * time.Second
+)
+
+// catchesUp reports whether a move would be a catch-up if it started now. A guest with only shared disks has nothing to send to any host.
+func (d *decision) catchesUp(m ft.Move) bool {
+	if m.Kind != ft.KindProtect {
+		return false
+	}
+	p := d.pairNow(m.Pair)
+	if p == nil || !p.Mechanism.Has(ft.DiskReplica) || p.Primary == nil {
+		return false
+	}
+	if m.To == p.Former && find(d.halves(m.Pair), *p.Primary).health().Tracked {
+		return slices.ContainsFunc(d.halves(m.Pair), func(s reportedHalf) bool { return s.host.Host == m.To })
+	}
+	c := d.view.ProtectedPair(m.Pair)
+	return c != nil && c.Protection.Shared
+}
+
+// hasPlace reports whether both hosts of a catch-up have a place for it.
+func (d *decision) hasPlace(m ft.Move) bool {
+	taken := map[ft.HostID]int{}
+	for _, o := range d.open {
+		if began, is := d.catchUps[o.ID]; is && d.ago(began) < catchUpHolds {
+			taken[o.To]++
+			taken[d.carrier(o)]++
+		}
+	}
+	return max(taken[m.To], taken[d.carrier(m)]) < catchUpsAtOnce
+}
+
+// waiting returns the indices of the moves that wait, in the order in which they may start: catch-ups, other guests without a
+// secondary, and the rest.
+func (d *decision) waiting() []int {
+	var catchUps, repairs, rest []int
+	for i, m := range d.run.Plan.Moves {
+		switch {
+		case d.run.Moves[i].Phase != ft.MoveWaiting:
+		case d.catchesUp(m):
+			catchUps = append(catchUps, i)
+		case m.Auto:
+			repairs = append(repairs, i)
+		default:
+			rest = append(rest, i)
+		}
+	}
+	return slices.Concat(catchUps, repairs, rest)
+}
+
+// obsolete returns why a waiting move of a mirrored guest only keeps it from a better one, or "". A guest has one move at a time, and
+// this one may wait for hours.
+func (d *decision) obsolete(m ft.Move) string {
+	w := d.state.Repairs[m.Pair]
+	if !w.Lacks {
+		return ""
+	}
+	switch p := d.pairNow(m.Pair); {
+	case p == nil || p.Secondary != nil || !p.Mechanism.Has(ft.DiskReplica):
+	case m.From != "" && m.To != "":
+		return m.Domain + " has lost the replica that was to be moved"
+	case m.Auto && m.To != p.Former && !w.AwaySince.IsZero() && stateOf(d.view, p.Former) == ft.StateAlive && d.formerAway(m.Pair) == "":
+		return string(p.Former) + " is back, which has its old images"
+	}
+	return ""
+}
