@@ -101,6 +101,7 @@ func (m *Map) do(r Request) (status []byte, err error) {
 	if err := m.c.Send(); err != nil {
 		return nil, err
 	}
+	m.c.Hurry() // under TLS, QEMU sends a reply in pieces
 	if magic, err := m.c.r.Peek(4); err != nil || be.Uint32(magic) != chunkMagic {
 		return nil, (&Reader{c: m.c}).simple(nil)
 	}

@@ -54,6 +54,7 @@ func (r *Reader) Read(p []byte, offset uint64) error {
 	if err := r.c.Send(); err != nil {
 		return err
 	}
+	r.c.Hurry() // under TLS, QEMU sends even one chunk in pieces
 	if magic, err := r.c.r.Peek(4); err != nil || be.Uint32(magic) != chunkMagic {
 		return r.simple(p)
 	}

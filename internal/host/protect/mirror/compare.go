@@ -71,29 +71,32 @@ type scan struct {
 //
 // The first block is always sent. QEMU skips the flush of an image that it has not written to, and only that flush stores what an earlier
 // process has left in a cache, or shows that it was lost.
-func (s *scan) run(ctx context.Context) error {
+func (s *scan) run(ctx context.Context) (err error) {
 	if err := s.openMarks(ctx); err != nil {
 		return err
 	}
 	if err := s.marks.Do(nbd.Request{Command: nbd.WriteZeroes, Length: uint32(min(relay.BlockBytes, s.disk.Bytes))}, nil); err != nil {
 		return err
 	}
+	var ours, theirs wire.DataMap
 	for at := s.disk.Offset; at < s.disk.Bytes; {
-		theirs, err := s.Map(ctx, s.disk.Disk, at)
-		if err != nil {
-			return err
+		if theirs.End <= at {
+			theirs, err = s.Map(ctx, s.disk.Disk, at)
 		}
-		ours, err := s.Here.Map(ctx, s.Here.Port, compared, at, theirs.End)
-		if err != nil || ours.End <= at {
+		if ours.End <= at && err == nil {
+			ours, err = s.Here.Map(ctx, s.Here.Port, compared, at, s.disk.Bytes)
+		}
+		end, done := min(ours.End, theirs.End), extent.Between(0, at)
+		if err != nil || end <= at {
 			return cmp.Or(err, errors.New("the other image is smaller"))
 		}
-		if err := s.stretch(ctx, ours.Data, theirs.Data.Before(ours.End)); err != nil {
+		if err := s.stretch(ctx, ours.Data.Before(end).Without(done), theirs.Data.Before(end).Without(done)); err != nil {
 			return err
 		}
-		if err := s.reach(ctx, ours.End, 0); err != nil {
+		if err := s.reach(ctx, end, 0); err != nil {
 			return err
 		}
-		at = ours.End
+		at = end
 	}
 	s.marks.Leave()
 	return s.disk.Advance(ctx, s.q, s.disk.Bytes, marksBitmap())

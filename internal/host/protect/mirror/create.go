@@ -140,7 +140,7 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 	}
 	g := def.Guest()
 	others := clientOf(b).direct(m)
-	if kept.old {
+	if h.Agent != nil && m.State == ft.ProtectionSeeding { // it reads the images for the resync
 		me, err := NameIn(h.Agent)
 		if err != nil {
 			return place, err
