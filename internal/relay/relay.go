@@ -77,6 +77,8 @@ type Guest struct {
 	Address string `json:"address"`
 	Port    int    `json:"port"`
 	Ended   bool   `json:"ended,omitempty"` // its process
+	// Crashed says that it has ended without closing any of its disks.
+	Crashed bool `json:"crashed,omitempty"`
 	// Ending is set if the process has ended in order, and the relay knows all that its last replica may lack.
 	Ending *Ending `json:"ending,omitempty"`
 	// Released is the newest generation for which Release was called.

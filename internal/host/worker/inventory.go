@@ -65,21 +65,7 @@ func (p *Pool) Read(ctx context.Context, uuid string) (ft.Guest, error) {
 // describe takes a description unless it has a newer one, and returns it with what libvirt has forgotten.
 func (w *worker) describe(asked time.Time, g ft.Guest) ft.Guest {
 	if g = w.withCrash(g); !asked.Before(w.describedAt) {
-		w.guest, w.describedAt = g, asked
-	}
-	return g
-}
-
-// WithCrash adds to a guest that it has crashed, if libvirt has forgotten that in a restart.
-func (p *Pool) WithCrash(g ft.Guest) ft.Guest {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.of(g.UUID).withCrash(g)
-}
-
-func (w *worker) withCrash(g ft.Guest) ft.Guest {
-	if g.StopUnknown && w.guest.Stopped == ft.StopCrashed {
-		g.Stopped, g.StopUnknown = ft.StopCrashed, false
+		w.guest, w.describedAt, w.end = g, asked, w.end.after(g)
 	}
 	return g
 }

@@ -36,6 +36,7 @@ type Pool struct {
 type worker struct {
 	guest       ft.Guest  // as libvirt has last described it; zero: it has not, or the guest is gone
 	describedAt time.Time // when libvirt was asked for that
+	end         ending
 
 	queue  []*turn // those that have begun and those that wait, in the order of their arrival
 	runs   []run   // for each of the pool's routines

@@ -110,6 +110,30 @@ func TestACrashOutlastsARestartOfLibvirt(t *testing.T) {
 	}
 }
 
+func TestACrashThatLibvirtHasNeverTold(t *testing.T) {
+	runs, forgotten := ft.Guest{UUID: "u", State: ft.GuestRunning}, ft.Guest{UUID: "u", Stopped: ft.StopShutOff, StopUnknown: true}
+	for name, tt := range map[string]struct {
+		history []ft.Guest
+		want    ft.Stop
+	}{
+		"libvirt is still away":         {[]ft.Guest{runs}, ft.StopCrashed},
+		"it is back":                    {[]ft.Guest{runs, forgotten}, ft.StopCrashed},
+		"it has killed the guest":       {[]ft.Guest{runs, {UUID: "u", Stopped: ft.StopDestroyed}, forgotten}, ft.StopShutOff},
+		"the agent has not seen it run": {[]ft.Guest{forgotten}, ft.StopShutOff},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p, l := running(t)
+			for _, g := range tt.history {
+				l.shows(&Listing{Guests: []ft.Guest{g}}, 2*time.Second)
+			}
+			p.Crashed("u")
+			if got := p.WithCrash(forgotten).Stopped; got != tt.want {
+				t.Errorf("%s: got %v, want %v", name, got, tt.want)
+			}
+		})
+	}
+}
+
 func TestARoutineGetsNoDescriptionFromBeforeItsLastEnd(t *testing.T) {
 	ended := time.Unix(100, 0)
 	for at, want := range map[time.Time]step{ended.Add(-time.Millisecond): stepNone, ended.Add(time.Millisecond): stepBegin} {

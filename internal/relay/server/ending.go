@@ -134,6 +134,17 @@ func (g *guest) part(e *export) {
 	})
 }
 
+// crashed reports whether the process has ended, and all its connections have broken off.
+func (g *guest) crashed() (broken bool) {
+	for _, e := range g.exports {
+		if !g.ended || e.session != nil || !e.parted.IsZero() {
+			return false
+		}
+		broken = broken || e.used
+	}
+	return broken
+}
+
 // ending returns the guest's Ending, or nil.
 func (g *guest) ending() *relay.Ending {
 	r, latched := g.newestLatched()

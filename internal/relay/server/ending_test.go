@@ -149,7 +149,7 @@ func TestWhatAReplicaLacksAtTheEnd(t *testing.T) {
 			l.must(qemu.Process.Kill())
 			_ = qemu.Wait() // it was killed
 			dead := time.Now()
-			l.until("ended", func() bool { return l.state().Ended })
+			l.until("ended", func() bool { return l.state().Ended && l.state().Crashed == (tt.name == "unknown after a kill") })
 
 			got := l.state().Ending
 			if (got == nil) != (tt.want == nil) {

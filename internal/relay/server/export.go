@@ -19,6 +19,7 @@ type export struct {
 	// account outlasts a connection, as its requests do.
 	account account
 	session *session // nil: QEMU is not connected
+	used    bool     // it has been
 	closed  bool
 	// parted is when QEMU has ended its connection in order; zero: it has not, or has made another.
 	parted time.Time
@@ -48,7 +49,7 @@ func (e *export) serve(ctx context.Context, conn *nbd.Conn) {
 		return
 	}
 	e.hangUp()
-	if e.session = s; !e.parted.IsZero() { // the guest may have written without the relay meanwhile
+	if e.session, e.used = s, true; !e.parted.IsZero() { // the guest may have written without the relay meanwhile
 		e.parted, e.missed = time.Time{}, nil
 	}
 	g.mu.Unlock()

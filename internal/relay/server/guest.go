@@ -201,7 +201,7 @@ func (g *guest) stop(orderly bool) {
 func (g *guest) describe() relay.Guest {
 	at, now := g.server.address, sinceBoot()
 	d := relay.Guest{Attachment: g.Attachment, Address: at.IP.String(), Port: at.Port, Ended: g.ended, Released: g.Released, Counters: g.counters}
-	d.Ending = g.ending()
+	d.Ending, d.Crashed = g.ending(), g.crashed()
 	for _, r := range g.Replicas {
 		sent, ok := g.answered[r.Generation]
 		if !ok {

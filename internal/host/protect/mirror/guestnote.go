@@ -31,6 +31,9 @@ func (e *Driver) noteEnds(ctx context.Context) {
 	defer e.noting.Unlock()
 	records, _ := e.Relay.Guests(ctx) // the probe reports an error
 	for _, g := range records {
+		if g.Crashed {
+			e.Workers.Crashed(g.UUID)
+		}
 		t := e.processes.of(g.UUID)
 		if g.Ending == nil || t.process != g.Process {
 			continue
