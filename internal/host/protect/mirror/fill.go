@@ -118,13 +118,14 @@ func (t *filling) send(ctx context.Context) error {
 		return err
 	}
 	t.copying = cmp.Or(t.copying, t.BeginPass(protect.Copied))
-	for stall, limited := (protect.Stall{After: protect.StallAfter}), clock.Now(ctx); ; {
+	for stall, limited := (protect.Stall{}), clock.Now(ctx); ; {
 		g, complete, err := t.look(ctx)
-		switch now := clock.Now(ctx); {
+		now := clock.Now(ctx)
+		switch stall.After = t.stallsAfter(now, r.Bandwidth); {
 		case err != nil || complete:
 			return err
 		case stall.Stalled(now, float64(t.sent)):
-			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", t.host, stall.After)
+			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", t.host, stall.After.Round(time.Second))
 		case now.Sub(limited) >= budget.Every:
 			was := r.Bandwidth
 			if limited, r.Bandwidth = now, throttle.Limit(ctx, g.Counters.ResyncBytes); was > 0 || r.Bandwidth > 0 {
@@ -136,6 +137,15 @@ func (t *filling) send(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// stallsAfter returns how long the jobs may make no progress. Each sends a MiB at once, and then sleeps for as long as its limit says.
+func (t *filling) stallsAfter(now time.Time, bandwidth int64) time.Duration {
+	after := min(mostPatience, max(protect.StallAfter, now.Sub(t.began)/2))
+	if bandwidth > 0 {
+		after += time.Duration(int64(len(t.disks))<<20/bandwidth) * time.Second
+	}
+	return after
 }
 
 // look reports how far the jobs are.
