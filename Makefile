@@ -24,7 +24,7 @@ endif
 # $(call marked,KIND,DIR) is a regular expression for the tests that have the line //test:KIND above them.
 marked = $(shell test/marked $1 $2)
 
-.PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos soak kills kills-qemu help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-real lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
+.PHONY: lvm-test takeover unraced race-real race-virtual page-test scale mixed chaos soak kills kills-qemu help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-real lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -175,6 +175,9 @@ chaos: build ## cause random faults while guests move: make chaos [MINUTES=10] [
 soak: build ## let random events happen to four mirrored guests, and check their writes: make soak [MINUTES=10] [SEED=1] [EVENTS=regexp] (root)
 	@test/lab/setup
 	FTLAB_SOAK_MINUTES=$(MINUTES) FTLAB_SOAK_SEED=$(SEED) FTLAB_SOAK_EVENTS='$(EVENTS)' $(GO) test -tags lab -v -count=1 -timeout $$(($(MINUTES) + 30))m -run '^TestSoak$$' ./test/lab
+
+lvm-test: build ## list, create and remove thin volumes with real LVM, in an emulated machine
+	test/lvm/run
 
 lab-real: build ## take a Debian guest with PostgreSQL through its life: make lab-real [SYSTEM=debian13] [DISK=own,20] [DELAY=1] [STEPS=regexp] (root, 20 minutes)
 	@test/lab/setup

@@ -34,6 +34,10 @@ contents:
   - {src: systemd/ftagent-install.path, dst: /usr/lib/systemd/system/ftagent-install.path, packager: rpm}
   - {src: systemd/ftagent-relay.service, dst: /lib/systemd/system/ftagent-relay.service, packager: deb}
   - {src: systemd/ftagent-relay.service, dst: /usr/lib/systemd/system/ftagent-relay.service, packager: rpm}
+  - {src: systemd/ftagent-volumes.socket, dst: /lib/systemd/system/ftagent-volumes.socket, packager: deb}
+  - {src: systemd/ftagent-volumes.socket, dst: /usr/lib/systemd/system/ftagent-volumes.socket, packager: rpm}
+  - {src: systemd/ftagent-volumes@.service, dst: /lib/systemd/system/ftagent-volumes@.service, packager: deb}
+  - {src: systemd/ftagent-volumes@.service, dst: /usr/lib/systemd/system/ftagent-volumes@.service, packager: rpm}
   - {src: systemd/ftagent-relay.socket, dst: /lib/systemd/system/ftagent-relay.socket, packager: deb}
   - {src: systemd/ftagent-relay.socket, dst: /usr/lib/systemd/system/ftagent-relay.socket, packager: rpm}
   - {src: systemd/ftagent-shutdown.service, dst: /lib/systemd/system/ftagent-shutdown.service, packager: deb}

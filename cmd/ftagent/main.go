@@ -22,6 +22,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/help"
+	"ftagent/internal/machine/lvm"
 	"ftagent/internal/machine/virt"
 )
 
@@ -87,7 +88,7 @@ func command(stdout, stderr io.Writer) *cobra.Command {
 	for _, c := range []*cobra.Command{runCmd, validateCmd} {
 		c.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the configuration `file`")
 	}
-	root.AddCommand(endsInOrder(runCmd), validateCmd, endsInOrder(relayCommand(stderr)), recoverCommand(stdout), endsInOrder(shutdownCommand()), &cobra.Command{
+	root.AddCommand(endsInOrder(runCmd), validateCmd, endsInOrder(relayCommand(stderr)), recoverCommand(stdout), volumesCommand(), endsInOrder(shutdownCommand()), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			fmt.Fprintf(stdout, "ftagent %s\n", root.Version)
@@ -236,7 +237,7 @@ func hypervisorOf(c *config.Config, log zerolog.Logger) (agent.Hypervisor, error
 	}
 	return virt.New(virt.Options{
 		Driver: c.Libvirt.Driver, Socket: c.Libvirt.Socket, CallTimeout: c.Libvirt.Timeout, SharedPaths: c.Libvirt.SharedPaths,
-		Log: log.With().Str("component", "virt").Logger(),
+		VolumesSocket: lvm.Socket, Log: log.With().Str("component", "virt").Logger(),
 	})
 }
 

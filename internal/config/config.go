@@ -213,7 +213,7 @@ func defaults() *Config {
 		Protect:   Protect{Kind: "colo", TLS: true, Restore: true, RebuildAfter: 10 * time.Minute, OnShutdown: "stop", AfterDelay: 30 * time.Second, AfterTimeout: 3 * time.Minute},
 		Replication: Replication{
 			Mode: "available", CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second,
-			Bridge: ft.COLOBridge, MaxUnprotectedPairs: 1, Ports: Ports{49300, 49399},
+			Bridge: ft.COLOBridge, MaxUnprotectedPairs: 1, Ports: Ports{49300, 51299},
 		},
 		Failover:  Failover{Mode: "confirm", FenceAfter: ft.DefaultFenceAfter, PromoteAfter: ft.DefaultPromoteAfter, TolerateSilence: ft.DefaultTolerance.Silence()},
 		Verify:    Verify{Bandwidth: 50},

@@ -151,6 +151,10 @@ type Ports struct {
 	More []int `json:"more,omitempty"`
 }
 
+// PreferredPorts is how many ports at the start of colo.ports are used up before other hosts must connect to the rest. The released
+// versions had no more by default, so a firewall may open only these.
+const PreferredPorts = 100
+
 // All returns all ports.
 func (p Ports) All() []int {
 	return append([]int{p.Migrate, p.Mirror, p.Compare, p.NBD}, p.More...)

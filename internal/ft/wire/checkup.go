@@ -123,10 +123,11 @@ type FileFact struct {
 // Probe is one host's test of its connections to another host.
 type Probe struct {
 	To        ft.HostID    `json:"to"`
-	Agent     string       `json:"agent,omitempty"`   // why its agent does not answer; empty: it does
-	Libvirt   *Reach       `json:"libvirt,omitempty"` // nil: not tried
-	Memory    *Reach       `json:"memory,omitempty"`  // nil: not tried
-	Secondary *Reach       `json:"colo,omitempty"`    // a port of [colo]; nil: not tried
+	Agent     string       `json:"agent,omitempty"`        // why its agent does not answer; empty: it does
+	Libvirt   *Reach       `json:"libvirt,omitempty"`      // nil: not tried
+	Memory    *Reach       `json:"memory,omitempty"`       // nil: not tried
+	Secondary *Reach       `json:"colo,omitempty"`         // a port of [colo]; nil: not tried
+	Further   *Reach       `json:"colo_further,omitempty"` // one beyond the first 100 of them; nil: not tried
 	Guests    []GuestProbe `json:"guests,omitempty"`
 }
 
@@ -172,8 +173,10 @@ type ProbeAnswer struct {
 	// Memory is one of the migration ports; nil if there is no network to test.
 	Memory *ProbePort `json:"memory_door,omitempty"`
 	// Secondary is a port of [colo]; nil if not requested.
-	Secondary *ProbePort   `json:"colo_door,omitempty"`
-	Guests    []GuestProbe `json:"guests,omitempty"`
+	Secondary *ProbePort `json:"colo_door,omitempty"`
+	// Further is one beyond the first ft.PreferredPorts of them; nil if there is none.
+	Further *ProbePort   `json:"colo_further_door,omitempty"`
+	Guests  []GuestProbe `json:"guests,omitempty"`
 }
 
 // ProbePort is an address on which a host listens until somebody connects or a few seconds pass. It

@@ -26,6 +26,8 @@ type CreateSecondary struct {
 	// Restarted says that the guest's QEMU has ended since that replica. Its images are reused like that only if they are as their
 	// host has noted them.
 	Restarted bool `json:"restarted,omitempty"`
+	// Thin names the disks that are thin volumes of LVM, such as vda. An older agent makes thick ones.
+	Thin []string `json:"thin,omitempty"`
 	// Shared are the guest's disks that are not copied. The host must see the same ones.
 	Shared []ft.SharedDisk `json:"shared,omitempty"`
 	// Named says that the primary's QEMU asks for the disks by names that have the guest's UUID. Otherwise

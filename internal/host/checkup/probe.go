@@ -80,6 +80,9 @@ func (b *Collector) probeHost(ctx context.Context, v *wire.Probe, ask wire.Probe
 	if is.Secondary != nil {
 		all.Go(func() { v.Secondary = tryPort(ctx, *is.Secondary) })
 	}
+	if is.Further != nil {
+		all.Go(func() { v.Further = tryPort(ctx, *is.Further) })
+	}
 	all.Wait()
 }
 
@@ -135,7 +138,7 @@ func (b *Collector) TakeProbe(ctx context.Context, _ ft.HostID, r wire.ProbeRequ
 	if b.Ports != nil { // last, because the ports stay open only for a moment
 		is.Memory = b.Ports.open(b.Ports.memory)
 		if r.Secondary {
-			is.Secondary = b.Ports.open(b.Ports.secondary)
+			is.Secondary, is.Further = b.Ports.openSecondary()
 		}
 	}
 	return is, nil

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
 
@@ -20,7 +21,7 @@ const (
 	// probePortOpen is how long a port waits for a connection.
 	probePortOpen = 5 * time.Second
 	// probePortsMax limits how many ports are open at the same time: QEMU needs them too.
-	probePortsMax = 16
+	probePortsMax = 32
 )
 
 // Ports opens ports from QEMU's ranges for a moment, so that another host can check whether QEMU's connections
@@ -91,6 +92,17 @@ func (d *Ports) open(at PortRange) *wire.ProbePort {
 	}
 	d.free <- struct{}{}
 	return &wire.ProbePort{Address: at.Host, Error: fmt.Sprintf("none of the ports %d to %d can be opened there", at.First, at.Last)}
+}
+
+// openSecondary opens one of the ports that secondaries get first, and if it can, one of the rest.
+func (d *Ports) openSecondary() (preferred, further *wire.ProbePort) {
+	first, rest := d.secondary, d.secondary
+	rest.First += ft.PreferredPorts
+	first.Last = min(first.Last, rest.First-1)
+	if preferred, further = d.open(first), d.open(rest); further.Error != "" {
+		return preferred, nil
+	}
+	return preferred, further
 }
 
 // Run serves the ports until ctx ends, and then closes them.

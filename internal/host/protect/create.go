@@ -88,7 +88,7 @@ func (c Creation) Images() ([]Image, error) {
 	if len(sizes) != len(g.Disks) {
 		return nil, Refuse(ft.RefusedMechanism, "the request names the sizes of %d disks, its definition has %d", len(sizes), len(g.Disks))
 	}
-	return imagesOf(g, sizes), nil
+	return imagesOf(g, sizes, c.Request.Thin...), nil
 }
 
 // ChoosingPlace is locked, like the UUID of a guest, while ports, paths and the bridge of a secondary are chosen.
@@ -110,7 +110,7 @@ func (h *Secondaries) Claim(ctx context.Context, images []Image, define func(con
 		}
 		defined = true
 		for _, i := range images {
-			if err := hv.CreateImage(ctx, i.Path, i.Format, i.Bytes); err != nil {
+			if err := i.create(ctx, hv); err != nil {
 				return fmt.Errorf("image %s: %w", i.Path, err)
 			}
 			made = append(made, i)
@@ -123,7 +123,7 @@ func (h *Secondaries) Claim(ctx context.Context, images []Image, define func(con
 // Define defines a secondary with free ports, and stores in m what its metadata say.
 func (h *Secondaries) Define(ctx context.Context, c Creation, m *ft.Replication) error {
 	b, def := c.Request, c.Definition
-	place, err := h.Place(ctx, len(def.Guest().NICs))
+	place, err := h.Place(ctx, def.Guest(), b.Mark.Mechanism)
 	if err != nil {
 		return err
 	}

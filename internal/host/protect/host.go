@@ -93,6 +93,9 @@ type Hypervisor interface {
 	HasImage(ctx context.Context, image string) (bool, error)
 	CreateImage(ctx context.Context, image, format string, bytes uint64) error
 	DeleteImage(ctx context.Context, image string) error
+	// CreateThinVolume makes nothing unless the image is in an LVM volume group whose thin pool has room for it.
+	CreateThinVolume(ctx context.Context, image string, bytes uint64) (made bool, err error)
+	IsThinVolume(ctx context.Context, image string) bool
 	// UpgradeImage brings a qcow2 image that no process has open to the newest version. CanUpgrade reports whether it would.
 	UpgradeImage(ctx context.Context, image string) error
 	CanUpgrade(ctx context.Context, image string) (bool, error)

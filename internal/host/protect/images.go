@@ -131,18 +131,29 @@ type Image struct {
 	Path, Format string
 	Bytes        uint64
 	Overlay      bool
+	Thin         bool // it is a thin volume of LVM, or is to be one if this host has a thin pool
+}
+
+func (i *Image) create(ctx context.Context, hv Hypervisor) (err error) {
+	if i.Thin {
+		if i.Thin, err = hv.CreateThinVolume(ctx, i.Path, i.Bytes); i.Thin || err != nil {
+			return err
+		}
+	}
+	return hv.CreateImage(ctx, i.Path, i.Format, i.Bytes)
 }
 
 // imagesOf lists the images of a guest: one for each disk, and its overlays. sizes may be missing if they do not
-// matter.
-func imagesOf(g ft.GuestSpec, sizes []uint64) (all []Image) {
+// matter. thin is wire.CreateSecondary.Thin.
+func imagesOf(g ft.GuestSpec, sizes []uint64, thin ...string) (all []Image) {
 	for i, k := range g.Disks {
 		var bytes uint64
 		if i < len(sizes) {
 			bytes = sizes[i]
 		}
 		active, hidden := k.Overlays()
-		all = append(all, Image{k.Image, k.Format, bytes, false}, Image{active, "qcow2", bytes, true}, Image{hidden, "qcow2", bytes, true})
+		all = append(all, Image{k.Image, k.Format, bytes, false, slices.Contains(thin, k.Target)},
+			Image{active, "qcow2", bytes, true, false}, Image{hidden, "qcow2", bytes, true, false})
 	}
 	return all
 }

@@ -60,6 +60,12 @@ func (t *Job) DescribeSecondary(ctx context.Context, generation int, state ft.Pr
 		b.Named, err = t.p.UsesOwnNames(ctx, t.Link(generation, wire.Endpoint{}))
 	}
 	b.Order, b.Mark = t.Order, t.Metadata.NewReplica(t.Host, generation, state == ft.ProtectionProtected)
+	for i, k := range t.Definition.Guest().Disks {
+		needsImage := state != ft.ProtectionProtected || i >= t.Metadata.Replication.Copied() // LVM is not asked at each update
+		if needsImage && t.Hypervisor.IsThinVolume(ctx, k.Image) {
+			b.Thin = append(b.Thin, k.Target)
+		}
+	}
 	// The order was accepted when it began. A new leader since then must not leave the guest unprotected.
 	b.Order.Term = max(b.Order.Term, t.Leader.Highest())
 	return b, err

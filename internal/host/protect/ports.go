@@ -1,80 +1,128 @@
 package protect
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
 
-// Place returns free ports of this host, for a guest with this number of network interfaces.
-func (h *Secondaries) Place(ctx context.Context, nics int) (wire.Endpoint, error) {
-	guests, _, err := h.Hypervisor.Inventory(ctx) // a secondary that is withheld listens on its ports
+// promisedFor is how long ports wait for the metadata of their secondary, which a switchover writes only after the guest has left.
+const promisedFor = 10 * time.Minute
+
+// Place returns free ports of this host for the secondary of a guest: four, and two for each further network interface.
+func (h *Secondaries) Place(ctx context.Context, g ft.GuestSpec, kind ft.Mechanism) (wire.Endpoint, error) {
+	packets := kind.Has(ft.LockStep) // a replica has these ports only because its metadata need them
+	remote := append([]bool{true, packets, packets, true}, slices.Repeat([]bool{packets}, 2*max(0, len(g.NICs)-1))...)
+	got, err := h.givePorts(ctx, g.UUID, remote)
 	if err != nil {
 		return wire.Endpoint{}, err
 	}
-	free := func(port int) bool { return h.CanListen(ctx, h.Address, port) }
-	h.used.giving.Lock()
-	defer h.used.giving.Unlock()
-	ports, err := freePorts(h.used.last(h.PortFirst, h.PortLast), nics, guests, free)
-	h.used.end(ports) // it takes a moment until somebody listens on them, and the next caller must get others
-	return wire.Endpoint{Address: h.Address, Ports: ports}, err
+	return wire.Endpoint{Address: h.Address, Ports: ft.Ports{Migrate: got[0], Mirror: got[1], Compare: got[2], NBD: got[3], More: slices.Clip(got[4:])}}, nil
 }
 
-// freePorts picks the first unused ones of these ports: four, and two for each further network interface. No secondary on this
-// host may have them, running or not, and nobody may listen on them.
-func freePorts(ports []int, nics int, guests []ft.Guest, free func(port int) bool) (ft.Ports, error) {
+// LocalPort returns a free port to which only this host's agent will connect.
+func (h *Secondaries) LocalPort(ctx context.Context) (int, error) {
+	got, err := h.givePorts(ctx, "", []bool{false})
+	if err != nil {
+		return 0, err
+	}
+	return got[0], nil
+}
+
+// RetirePorts notes that a secondary has ended, so that its ports are given away last.
+func (h *Secondaries) RetirePorts(g ft.Guest) {
+	h.ports.mu.Lock()
+	defer h.ports.mu.Unlock()
+	delete(h.ports.promised, g.UUID)
+	h.ports.use(g.Pair.Replication.Ports.All())
+}
+
+// givePorts returns a port for each element of remote, which says whether other hosts connect to it. No secondary on this host has
+// them, running or not, and nobody listens on them.
+func (h *Secondaries) givePorts(ctx context.Context, uuid string, remote []bool) ([]int, error) {
+	guests, _, err := h.Hypervisor.Inventory(ctx) // a secondary that is withheld listens on its ports
+	if err != nil {
+		return nil, err
+	}
 	taken := map[int]bool{}
 	for _, g := range guests {
 		if g.Pair != nil && g.Pair.Replication != nil && g.Pair.Role == ft.RoleSecondary {
-			p := g.Pair.Replication.Ports
-			for _, n := range p.All() {
+			for _, n := range g.Pair.Replication.Ports.All() {
 				taken[n] = true
 			}
 		}
 	}
+	b, now := &h.ports, clock.Now(ctx)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.promised, func(to string, p promise) bool { return to == uuid || now.After(p.until) })
 	var got []int
-	want := 2 + 2*max(1, nics)
+	for _, remote := range remote {
+		all := b.ranked(h.PortFirst, h.PortLast, remote)
+		at := slices.IndexFunc(all, func(n int) bool { return !taken[n] && h.CanListen(ctx, h.Address, n) })
+		if at < 0 {
+			return nil, Refuse(ft.RefusedRoom, "too few free ports from %d to %d: widen colo.ports", h.PortFirst, h.PortLast)
+		}
+		got, taken[all[at]] = append(got, all[at]), true
+	}
+	b.use(got) // it takes a moment until somebody listens on them, and the next caller must get others
+	b.promised[uuid] = promise{got, now.Add(promisedFor)}
+	return got, nil
+}
+
+// portBook knows which ports were given away or retired. The zero value is empty.
+type portBook struct {
+	mu       sync.Mutex
+	uses     int
+	lastUse  map[int]int        // by port
+	promised map[string]promise // by the UUID of the guest
+}
+
+type promise struct {
+	ports []int
+	until time.Time
+}
+
+func (b *portBook) use(ports []int) {
+	if b.lastUse == nil {
+		b.lastUse, b.promised = map[int]int{}, map[string]promise{}
+	}
 	for _, n := range ports {
-		if len(got) < want && !taken[n] && free(n) {
-			got = append(got, n)
+		b.uses++
+		b.lastUse[n] = b.uses
+	}
+}
+
+// ranked returns the ports of a range, the best first. Promised ones come last. The first ft.PreferredPorts are kept for what other hosts
+// connect to. Otherwise the one that was unused for longest is best: for a while, QEMU may try to reach a removed replica, and if an older
+// agent has connected it, another guest's replica would take its writes (OwnName).
+func (b *portBook) ranked(first, last int, remote bool) []int {
+	promised := map[int]bool{}
+	for _, p := range b.promised {
+		for _, n := range p.ports {
+			promised[n] = true
 		}
 	}
-	if len(got) < want {
-		return ft.Ports{}, Refuse(ft.RefusedRoom, "fewer than %d free ports from %d to %d: widen colo.ports", want, slices.Min(ports), slices.Max(ports))
-	}
-	return ft.Ports{Migrate: got[0], Mirror: got[1], Compare: got[2], NBD: got[3], More: got[4:len(got):len(got)]}, nil
-}
-
-// usedPorts are the ports of secondaries that have ended, the newest last. For a while, QEMU may try to reach the removed
-// replica of a guest there. If an older agent has connected it, another guest's replica would take its writes (OwnName), so these
-// ports are given away last. So are those that were just given away.
-type usedPorts struct {
-	giving sync.Mutex // held while ports are chosen; taken before mu
-	mu     sync.Mutex
-	all    []int
-}
-
-func (u *usedPorts) end(p ft.Ports) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	ended := p.All()
-	u.all = append(slices.DeleteFunc(u.all, func(n int) bool { return slices.Contains(ended, n) }), ended...)
-}
-
-// last returns the ports of a range. Those that were used come last.
-func (u *usedPorts) last(from, to int) (ports []int) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for n := from; n <= to; n++ {
-		if !slices.Contains(u.all, n) {
-			ports = append(ports, n)
+	var best, other, worst []int
+	for n := first; n <= last; n++ {
+		switch preferred := n < first+ft.PreferredPorts; {
+		case promised[n]:
+			worst = append(worst, n)
+		case preferred == remote:
+			best = append(best, n)
+		default:
+			other = append(other, n)
 		}
 	}
-	return append(ports, slices.DeleteFunc(slices.Clone(u.all), func(n int) bool { return n < from || n > to })...)
+	for _, ports := range [][]int{best, other, worst} {
+		slices.SortStableFunc(ports, func(m, n int) int { return cmp.Compare(b.lastUse[m], b.lastUse[n]) })
+	}
+	return slices.Concat(best, other, worst)
 }
-
-// RetirePorts notes that a secondary has ended, so that its ports are given away last.
-func (h *Secondaries) RetirePorts(g ft.Guest) { h.used.end(g.Pair.Replication.Ports) }

@@ -1,35 +1,84 @@
 package protect
 
 import (
+	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
-
+	"ftagent/internal/config"
 	"ftagent/internal/ft"
 )
 
-// The primary of a removed replica may look for it again, and must not find another guest's.
-func TestPortsOfRemovedReplicasAreUsedLast(t *testing.T) {
-	var ended usedPorts
-	ended.end(ft.Ports{Migrate: 49302, Mirror: 49303, Compare: 49304, NBD: 49305})
-	ended.end(ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49399})
-	if got, want := ended.last(49300, 49307), []int{49306, 49307, 49303, 49304, 49305, 49300, 49301, 49302}; !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
+// listed is a hypervisor that only lists guests.
+type listed struct {
+	Hypervisor
+	guests []ft.Guest
+}
+
+func (l *listed) Inventory(context.Context) ([]ft.Guest, []string, error) { return l.guests, nil, nil }
+
+// withPorts returns a host with the default ports, on which somebody listens at 49305.
+func withPorts() (*Secondaries, *listed) {
+	h, hv, ports := new(Secondaries), new(listed), config.Default().Replication.Ports
+	h.Hypervisor, h.PortFirst, h.PortLast = hv, ports.First, ports.Last
+	h.CanListen = func(_ context.Context, _ string, n int) bool { return n != 49305 }
+	return h, hv
+}
+
+func placed(t *testing.T, h *Secondaries, n, nics int, kind ft.Mechanism) (ft.Guest, ft.Ports) {
+	t.Helper()
+	g := ft.GuestSpec{UUID: strconv.Itoa(n)}
+	g.NICs = slices.Grow(g.NICs, nics)[:nics]
+	at, err := h.Place(t.Context(), g, kind)
+	if err != nil || !at.Ports.Valid() {
+		t.Fatalf("guest %d: %+v, %v", n, at.Ports, err)
+	}
+	return ft.Guest{UUID: g.UUID, Pair: &ft.PairMark{Role: ft.RoleSecondary, Replication: &ft.Replication{Ports: at.Ports}}}, at.Ports
+}
+
+// None of these ports is in any metadata yet, as when many guests are switched or compared at once.
+func TestPortsFor200ReplicasAnd50Guests(t *testing.T) {
+	h, _ := withPorts()
+	all := []int{49305}
+	for n := range 250 {
+		_, p := placed(t, h, n, 2, ft.MechanismMirror)
+		if all = append(all, p.All()...); n < 49 && max(p.NBD, p.Migrate) > 49399 {
+			t.Fatalf("replica %d has %+v, which a firewall for a released version blocks", n, p)
+		}
+	}
+	for range 50 {
+		port, err := h.LocalPort(t.Context())
+		if all = append(all, port); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if slices.Sort(all); len(all) != len(slices.Compact(all)) {
+		t.Error("a port was given away twice")
 	}
 }
 
-func TestPorts(t *testing.T) {
-	used := ft.Guest{Pair: &ft.PairMark{Role: ft.RoleSecondary, Replication: &ft.Replication{Ports: ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49304}}}}
-	var ended usedPorts
-	got, err := freePorts(ended.last(49300, 49309), 1, []ft.Guest{used, {}}, func(n int) bool { return n != 49305 })
-	want := ft.Ports{Migrate: 49303, Mirror: 49306, Compare: 49307, NBD: 49308}
-	if diff := cmp.Diff(got, want, cmpopts.EquateEmpty()); err != nil || diff != "" {
-		t.Errorf("%v (-got +want):\n%s", err, diff)
+// The primary of a removed secondary may look for it again, and must not find another guest's.
+func TestPortsRotateWithinTheReleasedRange(t *testing.T) {
+	h, _ := withPorts()
+	var before []int
+	for n := range 60 {
+		g, p := placed(t, h, n, 1, ft.MechanismCOLO)
+		if slices.ContainsFunc(p.All(), func(n int) bool { return n > 49399 || slices.Contains(before, n) }) {
+			t.Fatalf("secondary %d has %v after %v", n, p.All(), before)
+		}
+		h.RetirePorts(g)
+		before = p.All()
 	}
-	_, err = freePorts(ended.last(49300, 49307), 1, []ft.Guest{used}, func(n int) bool { return n != 49305 })
+}
+
+func TestPortsRunOut(t *testing.T) {
+	h, hv := withPorts()
+	h.PortLast = 49307
+	g, _ := placed(t, h, 1, 1, ft.MechanismCOLO)
+	hv.guests = []ft.Guest{g, {}}
+	_, err := h.Place(t.Context(), ft.GuestSpec{}, ft.MechanismCOLO)
 	if no, is := errors.AsType[*ft.Refusal](err); !is || no.Code != ft.RefusedRoom {
 		t.Errorf("got %v, want a refusal for lack of room", err)
 	}

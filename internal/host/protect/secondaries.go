@@ -45,7 +45,7 @@ type SecondariesOptions struct {
 // restart of the agent: libvirt's metadata and QEMU show how far it got.
 type Secondaries struct {
 	SecondariesOptions
-	used usedPorts
+	ports portBook
 }
 
 // SecondaryTimeout limits the work on one secondary. The work continues if the caller goes away, so that it leaves nothing

@@ -64,6 +64,9 @@ func (c *Client) countDisks(g *ft.Guest, disks []disk, sizes map[string]diskSize
 		if size, data, room = size+d.Size, data+d.Data, room+d.Room(); d.Data < d.Size {
 			d.Pool = pools.poolOf(file)
 			g.Thin = append(g.Thin, d)
+		} else if v, is := c.lastThin().At(file); is { // it counts in full, because QEMU sees no holes in it
+			d.Pool, d.Data = v.Group+"/"+v.Pool, min(d.Size, ft.MiB(v.Used>>20))
+			g.Thin = append(g.Thin, d)
 		}
 	}
 	if g.CopyGiB, g.Demand.DiskGiB = data.WholeGiB(), room.WholeGiB(); size.WholeGiB() > g.CopyGiB {

@@ -3,6 +3,7 @@ package virt
 import (
 	"maps"
 	"testing"
+	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -43,5 +44,22 @@ func TestThinDisksCountWithTheirData(t *testing.T) {
 		if g.CopyGiB != tt.copied || g.Demand.DiskGiB != tt.room || g.SizeGiB != 500 || g.Thin[0].Pool != "fast" {
 			t.Errorf("%s: got %+v, want %d GiB to copy and room for %d", tt.name, g, tt.copied, tt.room)
 		}
+	}
+}
+
+func TestManyGuestsAreMeasuredInTurn(t *testing.T) {
+	now, measured := time.Unix(1, 0), map[int]bool{}
+	var found []*cached
+	for range 250 {
+		found = append(found, &cached{sizedAt: now, dom: domain{disks: []disk{{}}}})
+	}
+	for range 8 {
+		now = now.Add(2 * sizesFor)
+		for _, i := range takeDue(now, found, func(*cached) bool { return true })[:remeasuredMax] { // there is no time for more
+			measured[i] = true
+		}
+	}
+	if len(measured) != len(found) {
+		t.Errorf("%d of %d guests were measured", len(measured), len(found))
 	}
 }

@@ -24,6 +24,8 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/rs/zerolog"
+
+	"ftagent/internal/machine/lvm"
 )
 
 // Options configure a Client.
@@ -37,7 +39,9 @@ type Options struct {
 	// SharedPaths are directories that several hosts share, such as an NFS mount. Disks and pools below them count as
 	// shared.
 	SharedPaths []string
-	Log         zerolog.Logger
+	// VolumesSocket is lvm.Socket; empty: thin volumes are not known.
+	VolumesSocket string
+	Log           zerolog.Logger
 	// Dial makes the connections in tests; nil: the unix socket is used.
 	Dial func(context.Context) (net.Conn, error)
 	uri  string // tests open this instead of qemu:///system
@@ -72,6 +76,8 @@ type Client struct {
 	idleAt   map[string]time.Time  // by uuid, see occupied.go
 	pools    sharing               // as last seen, see sharing.go
 	poolsAt  time.Time
+	thin     lvm.Volumes // as last seen, see thinvolumes.go
+	thinAt   time.Time
 
 	fileSystems           map[string]string // by the directory of a pool, as last seen; see room.go
 	statLocal, statShared chan struct{}     // see statFS

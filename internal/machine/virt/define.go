@@ -12,6 +12,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/machine/lvm"
 )
 
 const (
@@ -319,6 +320,9 @@ func (c *Client) DeleteImage(ctx context.Context, image string) error {
 		c.o.Log.Warn().Str("image", image).Msg("an image on storage that other hosts use, too, is kept")
 		return nil
 	}
+	if c.IsThinVolume(ctx, image) {
+		return c.askLVM(ctx, imageTimeout, lvm.Request{Remove: image})
+	}
 	return c.inPool(ctx, image, "delete image", func(lv link, p libvirt.StoragePool) error {
 		return deleteVolume(lv, p, path.Base(image))
 	})
@@ -331,5 +335,5 @@ func (c *Client) HasImage(ctx context.Context, image string) (has bool, err erro
 		has = err == nil
 		return unlessNoVolume(err)
 	})
-	return has, err
+	return has || err == nil && c.IsThinVolume(ctx, image), err
 }

@@ -60,6 +60,9 @@ func (c *Client) readPools(ctx context.Context) ([]ft.Pool, error) {
 			if x.Type == "dir" || x.Type == "fs" || x.Type == "netfs" {
 				c.freshen(ctx, &pool, target)
 			}
+			if x.Type == "logical" {
+				pools = append(pools, c.thinPools(ctx, &pool, target)...)
+			}
 			known.pools[pool.Name], known.targets[pool.Name] = pool.Shared, target
 			if !strings.HasPrefix(target, "/dev") {
 				pool.Path = target

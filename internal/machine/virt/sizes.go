@@ -2,18 +2,44 @@ package virt
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
 )
 
 // sizesTimeout limits how long Guests waits for disk sizes and pools. If a QEMU or a storage daemon hangs, it delays a
-// list by this much, once a minute.
+// list by this much when it is asked, once a minute.
 const sizesTimeout = 2 * time.Second
 
 // sizesAgain is when a guest is asked again that did not report the sizes of all its disks because it was busy, such as
 // an incoming migration.
 const sizesAgain = 5 * time.Second
+
+// remeasuredMax is how many guests one list measures again. Hundreds would not fit into sizesTimeout, and the last ones would never
+// have their turn.
+const remeasuredMax = 32
+
+// takeDue returns the indexes of the guests to measure now, and notes the attempt: the new or changed ones, and those that have waited
+// longest. It is called under mu.
+func takeDue(now time.Time, found []*cached, sized func(*cached) bool) (due []int) {
+	var again []int
+	for i, f := range found {
+		switch {
+		case f == nil || !sized(f) || len(f.dom.disks) == 0:
+		case f.sizedAt.IsZero():
+			due = append(due, i)
+		case now.Sub(f.sizedAt) > sizesFor:
+			again = append(again, i)
+		}
+	}
+	slices.SortStableFunc(again, func(a, b int) int { return found[a].sizedAt.Compare(found[b].sizedAt) })
+	due = append(due, again[:min(len(again), remeasuredMax)]...)
+	for _, i := range due {
+		found[i].sizedAt = now
+	}
+	return due
+}
 
 // measure queries outdated disk sizes, pools and file systems (virConnectGetAllDomainStats with VIR_DOMAIN_STATS_BLOCK and NOWAIT, on
 // a visit, because this asks each QEMU). Values that cannot be queried now stay as they were.
@@ -25,11 +51,8 @@ func (c *Client) measure(ctx context.Context, all []seen, found []*cached, sized
 	var due []job
 	now := time.Now()
 	c.mu.Lock()
-	for i, f := range found {
-		if f != nil && sized(f) && len(f.dom.disks) > 0 && (f.sizedAt.IsZero() || now.Sub(f.sizedAt) > sizesFor) {
-			f.sizedAt = now
-			due = append(due, job{all[i], f})
-		}
+	for _, i := range takeDue(now, found, sized) {
+		due = append(due, job{all[i], found[i]})
 	}
 	pools := len(due) > 0 && (c.poolsAt.IsZero() || now.Sub(c.poolsAt) > sizesFor)
 	if pools {

@@ -205,6 +205,13 @@ func TestFindings(t *testing.T) {
 			want: []string{"error reach-mtu host-a"}, text: "run on host-a: ping -M do -s 1472 10.9.0.1",
 		},
 		{
+			name: "a firewall for a released version", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(3).Probes[1].Secondary = &wire.Reach{Address: "10.0.0.12:49399"}
+				c(3).Probes[1].Further = &wire.Reach{Address: "10.0.0.12:51299", Error: "no answer in time"}
+			},
+			want: []string{"warning reach-ports"}, text: "10.0.0.12:51299",
+		},
+		{
 			name: "COLO's ports are filtered", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(3).Probes[1].Secondary = &wire.Reach{Address: "10.0.0.12:49399", Error: "no answer in time"}
 				c(3).Probes[2].Secondary = &wire.Reach{Address: "10.0.0.13:49399"}

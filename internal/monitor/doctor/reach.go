@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,7 +30,7 @@ func reaches(r *round) (all []Finding) {
 			}
 		}
 	}
-	all = append(all, largePackets(r)...)
+	all = slices.Concat(all, largePackets(r), narrowFirewalls(r))
 	notes := make([]string, 0, len(unproven))
 	for n := range unproven {
 		notes = append(notes, n)
@@ -74,10 +75,31 @@ func visit(from ft.HostID, v wire.Probe, now time.Time) (all []Finding) {
 		all = append(all, Finding{
 			"reach-colo", Error, from, fmt.Sprintf("it cannot reach the ports for secondaries on %s at %s: %s", v.To, c.Address, c.Error),
 			"No guest here can be mirrored or run in lock-step there: QEMU sends its writes directly, on the ports in colo.ports.",
-			"open colo.ports between the hosts (49300-49399: " + migrationPorts + "), and check replication.address on the secondary's host",
+			"open colo.ports between the hosts (49300-51299: " + migrationPorts + "), and check replication.address on the secondary's host",
 		})
 	}
 	return all
+}
+
+// narrowFirewalls finds the hosts of whose ports for replicas only the first ones can be reached. After an upgrade that may be all
+// hosts, so it is one finding.
+func narrowFirewalls(r *round) []Finding {
+	hosts, example := map[ft.HostID]bool{}, ""
+	for _, c := range r.found {
+		for _, v := range c.Probes {
+			if !c.Witness() && v.Secondary != nil && v.Secondary.Error == "" && v.Further != nil && v.Further.Error != "" {
+				hosts[v.To], example = true, cmp.Or(example, fmt.Sprintf("%s does not reach %s at %s", c.Host, v.To, v.Further.Address))
+			}
+		}
+	}
+	if len(hosts) == 0 {
+		return nil
+	}
+	return []Finding{{
+		"reach-ports", Warning, "", fmt.Sprintf("a firewall blocks the ports for replicas beyond the first %d on %s: %s", ft.PreferredPorts, count(len(hosts), "host"), example),
+		"The open ports are enough for 25 to 50 replicas on a host. Further ones cannot be reached.",
+		`open all of colo.ports (49300-51299: firewall-cmd --reload, or ufw app update "ftagent migration"), or set it to the ports that are open`,
+	}}
 }
 
 func wellReach(r *round) string {

@@ -25,7 +25,8 @@ type Host struct {
 	// Files has the content of read-only images. Those in Fetched were copied here.
 	Files   map[string]string
 	Fetched map[string]bool
-	LVM     bool // it has block devices below /dev
+	LVM     bool            // it has block devices below /dev
+	Thin    map[string]bool // which of them were made as thin volumes; nil: it has no thin pool
 	// Internal has the names of the internal snapshots in each image.
 	Internal map[string][]string
 	// TPMs has the state of the TPM of each guest, by its UUID, and KeptTPMs those for a takeover.

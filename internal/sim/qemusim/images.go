@@ -39,6 +39,25 @@ func (h *Host) CreateImage(ctx context.Context, image, _ string, bytes uint64) e
 	return nil
 }
 
+// CreateThinVolume creates an image if the host has a thin pool.
+func (h *Host) CreateThinVolume(ctx context.Context, image string, bytes uint64) (bool, error) {
+	if h.Thin == nil {
+		return false, nil
+	}
+	err := h.CreateImage(ctx, image, "raw", bytes)
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	h.Thin[image] = err == nil
+	return err == nil, err
+}
+
+// IsThinVolume reports whether an image is one.
+func (h *Host) IsThinVolume(_ context.Context, image string) bool {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	return h.Thin[image]
+}
+
 // empty forgets the content of an image.
 func (h *Host) empty(image string) {
 	for _, d := range h.domains {

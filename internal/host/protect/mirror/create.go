@@ -102,6 +102,9 @@ func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImag
 		h.upgrade(ctx, c.Definition)
 	}
 	ours = append(ours, made...)
+	if h.Agent != nil && slices.ContainsFunc(made, func(i protect.Image) bool { return i.Thin }) {
+		kept.old = true // a copy would fill a thin volume with zeroes, which a comparison leaves out
+	}
 	if err == nil {
 		err = h.StartSecondary(ctx, g.UUID, ft.UseWait)
 	}

@@ -46,8 +46,8 @@ func (h *Replicas) OwnExports(ctx context.Context, p *Primary) (own OwnExports, 
 			return own, err
 		}
 	}
-	here, err := h.Place(ctx, 1)
-	own.Exports, own.Port = Exports{Address: here.Address, TLS: h.Agent, Name: string(h.Host)}, here.Ports.NBD
+	own.Exports = Exports{Address: h.Address, TLS: h.Agent, Name: string(h.Host)}
+	own.Port, err = h.LocalPort(ctx)
 	return own, err
 }
 

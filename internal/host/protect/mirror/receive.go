@@ -160,7 +160,7 @@ func (h *Replicas) prepareProcess(ctx context.Context, a wire.SwitchoverRequest,
 
 // changeMemoryPort gives a replica a free port for the guest's memory, and a new process: newer QEMUs try to listen only once.
 func (h *Replicas) changeMemoryPort(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest) (ft.Guest, error) {
-	free, err := h.Place(ctx, 1)
+	free, err := h.Place(ctx, ft.GuestSpec{UUID: g.UUID}, ft.MechanismMirror)
 	if err != nil {
 		return g, err
 	}

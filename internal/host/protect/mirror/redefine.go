@@ -112,7 +112,7 @@ func (h *Replicas) changeDevices(ctx context.Context, b wire.CreateSecondary, g 
 		if i < b.Mark.Replication.Copied() || slices.ContainsFunc(c.old.Guest().Disks, func(o ft.DiskSpec) bool { return o.Image == k.Image }) {
 			continue // it is there, perhaps from an earlier attempt
 		}
-		images = append(images, protect.Image{Path: k.Image, Format: k.Format, Bytes: b.Sizes[i]})
+		images = append(images, protect.Image{Path: k.Image, Format: k.Format, Bytes: b.Sizes[i], Thin: slices.Contains(b.Thin, k.Target)})
 	}
 	made, defined, err := h.Claim(ctx, images, func(ctx context.Context) error { return hv.Define(ctx, c.doc) })
 	if !defined {

@@ -208,7 +208,7 @@ func (t *switchover) completeRequest(ctx context.Context) (err error) {
 	home.Autostart = home.Autostart || m.Autostart
 	a.Home, t.back = &home, wire.Endpoint{Address: t.d.Replicas.Address, Ports: m.Ports}
 	if !t.handedOver() {
-		if t.back, err = t.d.Replicas.Place(ctx, len(guest.NICs)); err != nil {
+		if t.back, err = t.d.Replicas.Place(ctx, guest, ft.MechanismMirror); err != nil {
 			return err
 		}
 	}

@@ -167,7 +167,7 @@ func (s *ownServer) Start(ctx context.Context) error {
 			return err
 		}
 	}
-	here, err := s.d.Replicas.Place(ctx, 1)
+	port, err := s.d.Replicas.LocalPort(ctx)
 	if err != nil {
 		return err
 	}
@@ -175,10 +175,10 @@ func (s *ownServer) Start(ctx context.Context) error {
 	if err == nil && len(offered) > 0 {
 		err = errors.New("something else uses QEMU's NBD server")
 	}
-	if s.port = here.Ports.NBD; err != nil {
+	if s.port = port; err != nil {
 		return err
 	}
-	return startNBDServer(ctx, s.p.QEMU, qmp.TCP(here.Address, s.port), peers...)
+	return startNBDServer(ctx, s.p.QEMU, qmp.TCP(s.d.Replicas.Address, s.port), peers...)
 }
 
 func (s *ownServer) Dial(ctx context.Context, export, of string) (trim.Map, error) {

@@ -59,3 +59,25 @@ func TestReplicasOfVolumes(t *testing.T) {
 		})
 	}
 }
+
+func TestReplicaOfAThinVolumeIsThin(t *testing.T) {
+	const volume = "/dev/vg0/web"
+	for _, tt := range []struct{ thin, pool bool }{{true, true}, {true, false}, {false, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			d := qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1)
+			d.Disks[0].Image = volume
+			w := protecttest.NewWorld(t, d)
+			p, x := w.Hosts["p"], w.Hosts["x"]
+			p.LVM, x.LVM, p.Thin = true, true, map[string]bool{volume: tt.thin}
+			if tt.pool {
+				x.Thin = map[string]bool{}
+			}
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				t.Fatal(err)
+			}
+			if wantMirror(t, w, "x", 1, "protected"); x.Thin[volume] != (tt.thin && tt.pool) {
+				t.Errorf("%+v: its replica is thin: %v", tt, x.Thin[volume])
+			}
+		})
+	}
+}

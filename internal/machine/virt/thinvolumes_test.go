@@ -1,0 +1,53 @@
+package virt
+
+import (
+	"context"
+	"net"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/machine/lvm"
+)
+
+func TestThinVolumes(t *testing.T) {
+	c := &Client{o: Options{VolumesSocket: filepath.Join(t.TempDir(), "s")}, thinAt: time.Now().Add(time.Hour)}
+	ln, err := net.Listen("unix", c.o.VolumesSocket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	listed := "thin-pool|1|vg|full||21474836480|90.00\nthin-pool|1|vg|pool||10737418240|50.00\n"
+	program := func(_ context.Context, args ...string) (string, error) {
+		if args[0] == "lvcreate" {
+			listed += "thin|1|vg|web|" + args[len(args)-2] + "|4294967296|25.00\n"
+		}
+		return listed, nil
+	}
+	go func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			lvm.Serve(t.Context(), program, conn, conn)
+			conn.Close()
+		}
+	}()
+	for image, gib := range map[string]uint64{"/dev/vg/large": 6, "/dev/other/web": 1, "/images/web": 1, "/dev/vg/web": 4} {
+		if made, err := c.CreateThinVolume(t.Context(), image, gib<<30); err != nil || made != (image == "/dev/vg/web") {
+			t.Errorf("%s: made %v, %v", image, made, err)
+		}
+	}
+	group := ft.Pool{CapacityGiB: 31, FreeGiB: 1}
+	want := []ft.Pool{{Name: "vg/full", CapacityGiB: 20, FreeGiB: 2}, {Name: "vg/pool", CapacityGiB: 10, FreeGiB: 5}}
+	if got := c.thinPools(t.Context(), &group, "/dev/vg"); !slices.Equal(got, want) || group.CapacityGiB != 1 {
+		t.Errorf("got %+v in %+v, want %+v", got, group, want)
+	}
+	var g ft.Guest
+	c.countDisks(&g, []disk{{target: "vda", path: "/dev/vg/web"}}, map[string]diskSize{"vda": {4 << 30, 4 << 30}}, sharing{})
+	if want := []ft.ThinDisk{{Target: "vda", Pool: "vg/pool", Data: 1024, Size: 4096}}; !slices.Equal(g.Thin, want) || g.CopyGiB != 4 {
+		t.Errorf("got %+v, want %+v, counted in full", g, want)
+	}
+	if ln.Close(); !c.IsThinVolume(t.Context(), "/dev/vg/web") {
+		t.Error("the volume is taken for missing while LVM does not answer")
+	}
+}
