@@ -228,7 +228,10 @@ func (p *protectedGuest) switches(t *testing.T, w *prober, to ft.HostID) {
 	from := p.line(t, "web").Primary.Host
 	began := time.Now()
 	p.ftctl(t, "switch", "web", "--yes")
-	t.Logf("the guest goes from %s to %s: %v; longest silence %d ms", from, to, time.Since(began).Round(10*time.Millisecond), silence(w, began))
+	took := time.Since(began)
+	w.goesOn(t) // a silence is known only when it has ended
+	t.Logf("the guest goes from %s to %s: %v; longest silence %d ms, by UDP %d ms", from, to, took.Round(10*time.Millisecond),
+		silence(w, began), gap(w.seen(), "udp-gap", began).MS)
 	p.mirrored(t, from)
 	if at := p.line(t, "web").Primary.Host; at != to {
 		errorf(t, "it is on %s, want %s", at, to)
