@@ -50,6 +50,8 @@ func Open(socket net.Conn, name string, config *tls.Config) (*Conn, error) {
 
 func open(conn net.Conn, name string, config *tls.Config, more negotiation) (*Conn, error) {
 	socket := newSocket(conn)
+	socket.beforeRead = socket.hurry // QEMU sends each answer in several pieces
+	defer func() { socket.beforeRead = nil }()
 	b, err := readBytes(socket, 18)
 	if err != nil {
 		return nil, err

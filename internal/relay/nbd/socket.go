@@ -102,11 +102,17 @@ func (c *Conn) BeforeRead(f func()) { c.socket.beforeRead = f }
 // Hurry acknowledges the TCP segments that have arrived, unless more can be read at once. Call it before waiting for another reply: a
 // server that uses Nagle's algorithm, as QEMU 7.2 does, keeps that back until then, and the kernel would take 40 ms.
 func (c *Conn) Hurry() {
-	if c.socket.raw == nil || c.r.Buffered() > 0 {
+	if c.r.Buffered() == 0 {
+		c.socket.hurry()
+	}
+}
+
+func (s *socket) hurry() {
+	if s.raw == nil {
 		return
 	}
 	// It is a raw call for the reason that briefly gives. If it fails, the connection is only slower.
-	_ = c.socket.raw.Control(func(fd uintptr) {
+	_ = s.raw.Control(func(fd uintptr) {
 		on := int32(1)
 		_, _, _ = unix.RawSyscall6(unix.SYS_SETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, uintptr(unsafe.Pointer(&on)), unsafe.Sizeof(on), 0)
 	})
