@@ -19,8 +19,11 @@ import (
 // The host that a guest leaves in a switchover. DESIGN.md has the steps, and receive.go is the other host's side.
 
 const (
-	// downtimeLimit is how long the guest may be paused for the last of its memory.
-	downtimeLimit = 100 * time.Millisecond
+	// downtimeLimit is how long the guest may be paused for the last of its memory. One that changes too much for that in quickPasses
+	// over its memory gets busyDowntimeLimit.
+	downtimeLimit     = 20 * time.Millisecond
+	busyDowntimeLimit = 100 * time.Millisecond
+	quickPasses       = 3
 	// pollMemoryEvery is how often the migration is polled, in addition to QEMU's events.
 	pollMemoryEvery = 50 * time.Millisecond
 )
@@ -257,7 +260,7 @@ func (t *switchover) sendMemory(ctx context.Context) error {
 }
 
 func (t *switchover) awaitMemorySent(ctx context.Context) error {
-	for s := (protect.Stall{After: protect.StallAfter}); ; {
+	for s, busy := (protect.Stall{After: protect.StallAfter}), false; ; {
 		m, err := t.p.QEMU.QueryMigrate(ctx)
 		if err != nil || m.Status == qmp.MigrationCompleted {
 			return err
@@ -273,6 +276,11 @@ func (t *switchover) awaitMemorySent(ctx context.Context) error {
 			return protect.Refuse(ft.RefusedMigration, "the copy of its memory has %s: %s", m.Status, m.Error)
 		case s.Stalled(clock.Now(ctx), float64(m.RAM.Transferred)):
 			return protect.Refuse(ft.RefusedStalled, "the copy of its memory has made no progress for %v", protect.StallAfter)
+		case !busy && m.RAM.Passes > quickPasses:
+			busy = true
+			if err := qmp.IgnoreRefusal(t.p.QEMU.MigrateSetParameters(ctx, qmp.Parameters{DowntimeLimit: new(busyDowntimeLimit)})); err != nil {
+				return err
+			}
 		}
 		if err := t.AwaitEvent(ctx, pollMemoryEvery, qmp.EventMigration); err != nil {
 			return err

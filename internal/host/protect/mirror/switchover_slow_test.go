@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -57,5 +58,17 @@ func TestSwitchoverToAHostThatIsTooSlow(t *testing.T) {
 		if no := new(ft.Refusal); !errors.As(err, &no) || w.Primary().Run != "running" || w.Hosts["p"].Metadata().Role != ft.RolePrimary {
 			t.Errorf("%v, the guest is %s: want it refused", err, w.Primary().Run)
 		}
+	})
+}
+
+// A guest that changes too much of its memory for the shortest pause gets a longer one.
+func TestSwitchoverOfABusyGuest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, d := owned(t, plainGuest)
+		w.Primary().Rest = 80 * time.Millisecond
+		if err := switchOver(t.Context(), t, w, "p", "x"); err != nil {
+			t.Fatal(err)
+		}
+		wantSwapped(t, w, "x", "p", len(d.Disks), "switched")
 	})
 }

@@ -13,6 +13,10 @@ import (
 // writing. It returns the images' nodes, in the order of the disks. A placeholder that is named after the image takes its place.
 // The guest must not run until ReattachImages. Neither call needs the relay.
 func DetachImages(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (images []string, err error) {
+	threads, err := q.QueryIOThreads(ctx)
+	if err != nil {
+		return nil, err
+	}
 	err = eachDisk(ctx, q, disks, func(g protect.Graph, d Disk) error {
 		images = append(images, d.Image)
 		switch d.State {
@@ -23,12 +27,16 @@ func DetachImages(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (ima
 		case Relayed:
 		}
 		holder := protect.PlaceholderOf(d.Image)
-		if !g.Has(holder) {
-			if err := q.BlockdevAdd(ctx, qmp.Null{Name: holder, Bytes: d.Bytes, ReadZeroes: true}); err != nil {
-				return err
-			}
+		if g.Has(holder) { // an earlier try may have moved it
+			return turnFoot(ctx, q, d, holder)
 		}
-		return turnFoot(ctx, q, d, holder)
+		if err := q.BlockdevAdd(ctx, qmp.Null{Name: holder, Bytes: d.Bytes, ReadZeroes: true}); err != nil {
+			return err
+		}
+		if err := (&follower{q: q, threads: threads}).follow(ctx, holder, top+d.Name); err != nil {
+			return err
+		}
+		return q.BlockdevReopen(ctx, qmp.Raw{Name: foot + d.Name, Of: holder})
 	})
 	return images, err
 }

@@ -19,6 +19,10 @@ const forEver = math.MaxInt32 * time.Second
 
 // Insert makes the disks Relayed. The relay offers them, and no job of libvirt's works on them.
 func Insert(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.DiskSpec) error {
+	threads, err := q.QueryIOThreads(ctx)
+	if err != nil {
+		return err
+	}
 	return eachDisk(ctx, q, disks, func(g protect.Graph, d Disk) error {
 		switch d.State {
 		case Relayed:
@@ -30,12 +34,12 @@ func Insert(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.Disk
 		if err := remove(ctx, q, g, d); err != nil { // what an earlier try has left
 			return err
 		}
-		return insert(ctx, q, to, d)
+		return insert(ctx, q, to, d, threads)
 	})
 }
 
 // insert builds the nodes of a Plain disk beside it, and then turns the hinges.
-func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
+func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk, threads []string) error {
 	if err := addNodes(ctx, q, connection(toRelay, to, d), qmp.Raw{Name: foot + d.Name, Of: toRelay + d.Name}); err != nil {
 		return err
 	}
@@ -50,7 +54,8 @@ func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
 	if err != nil {
 		return err
 	}
-	if err := follow(ctx, q, top+d.Name, d.Image); err != nil {
+	nodes := follower{q: q, threads: threads}
+	if err := nodes.follow(ctx, top+d.Name, d.Image); err != nil {
 		return err
 	}
 	if err := q.BlockdevReopen(ctx, qmp.Raw{Name: top + d.Name, Of: d.Image}); err != nil {
@@ -59,7 +64,7 @@ func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
 	if err := q.QOMSet(ctx, d.device, "drive", top+d.Name); err != nil {
 		return err
 	}
-	if err := follow(ctx, q, both+d.Name, d.Image); err != nil {
+	if err := nodes.follow(ctx, both+d.Name, d.Image); err != nil {
 		return err
 	}
 	return q.BlockdevReopen(ctx, qmp.Raw{Name: top + d.Name, Of: both + d.Name}, qmp.Raw{Name: foot + d.Name, Of: d.Image})
@@ -163,23 +168,4 @@ func eachDisk(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, do func(
 		}
 	}
 	return nil
-}
-
-// follow moves a node that nothing uses, with all that are connected to it, into the thread of one that a device uses. It comes
-// right before the two are connected: QEMU 7.2 aborts if they are in different threads then, and a virtio-blk disk changes its
-// thread whenever the guest is paused, resumed or reset. So its last command is the one that checks.
-func follow(ctx context.Context, q protect.QEMU, node, used string) error {
-	threads, err := q.QueryIOThreads(ctx)
-	if err != nil || len(threads) == 0 {
-		return err
-	}
-	for _, thread := range append(threads, "") {
-		if err := q.BlockdevSetIOThread(ctx, node, thread); err != nil {
-			return err
-		}
-		if there, err := q.BlockdevInIOThread(ctx, used, thread); there || err != nil {
-			return err
-		}
-	}
-	return fmt.Errorf("the thread of %s is not known", used)
 }
