@@ -275,6 +275,10 @@ func (m maker) DropSecondary(ctx context.Context, at ft.HostID, r wire.Secondary
 	return m.a.s.host(at).firstDriver().Replicas.Drop(ctx, r)
 }
 
+func (maker) BudgetShare(context.Context, ft.HostID, wire.ShareRequest) (wire.Share, error) {
+	return wire.Share{}, nil
+}
+
 func (maker) Silent(context.Context, ft.HostID) bool { return false }
 
 // unasked lets an order do anything.
