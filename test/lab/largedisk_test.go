@@ -35,7 +35,7 @@ func newLarge(t *testing.T) large {
 //
 //test:long
 func TestAThinDiskOfTwoTebibytes(t *testing.T) {
-	withSettings(t, "FTLAB_FAILOVER=auto", "FTLAB_COLO_BANDWIDTH=150MiB/s", "FTLAB_VERIFY_BANDWIDTH=150MiB/s")
+	withSettings(t, "FTLAB_FAILOVER=auto", "FTLAB_RESTORE=false", "FTLAB_COLO_BANDWIDTH=150MiB/s", "FTLAB_VERIFY_BANDWIDTH=150MiB/s")
 	g := newLarge(t)
 	for _, step := range []struct {
 		name string
@@ -102,6 +102,12 @@ func (g large) costs(t *testing.T, before traffic, mostRead, mostSent float64) {
 	}
 }
 
+// orderResync does what the leader is kept from, because it would not wait for the old host of so little data.
+func (g large) orderResync(t *testing.T) {
+	t.Helper()
+	eventually(t, time.Minute, "ftctl protect", func() error { return typed(append(g.protection(upgradedName), "--wait=false")...) })
+}
+
 func (g large) isProtected(t *testing.T) {
 	t.Helper()
 	eventually(t, 10*time.Minute, "the guest is protected", func() error {
@@ -142,10 +148,20 @@ func (g large) failsOverAndBack(t *testing.T) {
 	before := trafficOf(t, g.host, upgradedName)
 	g.write(t, g.host)
 	lab(t, "hostup", string(g.replica))
-	g.interrupt(t, []func(){func() { g.write(t, g.host) }})
+	lab(t, "agent", string(g.replica), "start")
+	back := time.Now()
+	g.orderResync(t)
+	eventually(t, time.Minute, "the old image has caught up", func() error {
+		if is := g.line(t, upgradedName).Protection; is == nil || !is.Uncompared {
+			return fmt.Errorf("%+v", is)
+		}
+		return nil
+	})
+	t.Logf("the old image has every write %v after its agent's start", time.Since(back).Round(100*time.Millisecond))
+	g.interrupt(t, append(g.restarts(t), func() { g.cut(t); g.orderResync(t) }))
 	g.isProtected(t)
 	g.ftctl(t, "switch", upgradedName, "--yes")
-	g.costs(t, before, 1.2, 0.05)
+	g.costs(t, before, 1.4, 0.05)
 	g.host, g.replica = g.replica, g.host
 	g.isProtected(t)
 }
