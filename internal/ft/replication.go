@@ -92,6 +92,9 @@ type Replication struct {
 	RequireWatchdog bool `json:"require_watchdog,omitempty"`
 	// Outdated is set on a secondary that must never be promoted because it may lack writes.
 	Outdated bool `json:"fenced,omitempty"`
+	// Uncompared says that the replica has begun with the images that its guest left in a failover, and gets only what these are known
+	// to lack. They may hold writes that were never acknowledged. So it takes over only like an outdated one, until it has been compared.
+	Uncompared bool `json:"uncompared,omitempty"`
 	// Suspended is set on a mirrored guest from when its mirroring is suspended until it has a replica again.
 	Suspended *Suspension `json:"suspended,omitempty"`
 	// Diskless says which disk of a mirrored guest has failed on this host, and how. The guest has gone on from its replica, so
@@ -103,6 +106,14 @@ type Replication struct {
 // Its QEMU acknowledges a write that the replica has failed, so the rules of that version hold for it.
 func (m PairMark) AwaitsRelay() bool {
 	return m.Mechanism.Has(DiskReplica) && m.Replication != nil && m.Replication.Generation > 0 && !m.Replication.Latched
+}
+
+// CodeCaughtUp is the code of a move that is done, and whose replica is Uncompared.
+const CodeCaughtUp = "caught-up"
+
+// BeingCompared says why a guest whose replica is Uncompared is not protected.
+func BeingCompared(replica HostID) string {
+	return "its replica on " + string(replica) + " has caught up, and is being compared"
 }
 
 // Copied returns how many of the guest's disks are copied to the other half's host.
@@ -281,6 +292,8 @@ type ReplicationHealth struct {
 	Sent bool `json:"-"`
 	// OwnDisk is why a guest's own disk does not accept its writes.
 	OwnDisk string `json:"own_disk,omitempty"`
+	// Compared is how many percent of a replica were compared that has caught up after a failover.
+	Compared int `json:"compared_percent,omitempty"`
 	// Disks is how the disks of a mirrored guest differ from those of its replica; left out: they do not.
 	Disks *DiskChanges `json:"disks,omitempty"`
 	// Generation is that of the mirrored guest's replica described here; 0: not known, -1: there is none.

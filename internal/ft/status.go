@@ -323,6 +323,8 @@ type PairProtection struct {
 	NextAttempt time.Time `json:"next_attempt,omitzero"`
 	// Why the guest could not serve on the host of its secondary now; left out: it could.
 	Unready string `json:"unready,omitempty"`
+	// Its replica has caught up after a failover and gets each write, but is not compared yet. The state is `seeding` until then.
+	Uncompared bool `json:"uncompared,omitempty"`
 	// Number of the pair's secondary, from 1. Each new one gets the next number.
 	Generation int `json:"generation,omitempty"`
 	// An operator has suspended the mirroring, such as for a backup; left out: nobody has, or it is over.

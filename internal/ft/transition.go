@@ -46,6 +46,8 @@ var transitions = []transition{
 
 	// The secondary gains and loses the right to take over.
 	{MarkInSync{}, DiskReplica, states{ReplicaSyncing, ReplicaInSync}, states{ReplicaInSync}},
+	{DeferComparison{}, DiskReplica, states{ReplicaSyncing}, nil},
+	{MarkCompared{}, DiskReplica, states{Protected, ReplicaInSync}, nil},
 	{Outdate{}, 0, states{ReplicaInSync}, states{ReplicaOutdated}},
 	{Outdate{}, 0, states{ReplicaSyncing}, states{ReplicaInvalid}},
 	{Outdate{}, 0, states{ReplicaOutdated, ReplicaInvalid, FormerPrimary}, nil},
@@ -100,16 +102,30 @@ func (m PairMark) step(e ReplicationEvent) (PairMark, error) {
 	was, r := m.replication(), m.replication()
 	m.Replication = &r
 	e.apply(&m, &r)
+	if from == Protected && !m.State().HasReplica() { // it was about the replica that the guest has left
+		r.Uncompared = false
+	}
 	_, settings := e.(Reconfigure)
 	switch to := m.State(); {
 	case !transitions[i].leadsTo(from, to):
 		return m, fmt.Errorf("%w: %s from %v to %v", ErrTransition, event.Name(), from, to)
+	case was.Uncompared && needsComparison(e):
+		return m, fmt.Errorf("%w: %s before the replica is compared", ErrTransition, event.Name())
 	case r.Generation < was.Generation:
 		return m, fmt.Errorf("%w: %s from generation %d back to %d", ErrTransition, event.Name(), was.Generation, r.Generation)
 	case settings && r.lifeCycle() != was.lifeCycle():
 		return m, fmt.Errorf("%w: Reconfigure changes more than settings", ErrTransition)
 	}
 	return m, nil
+}
+
+// needsComparison reports whether an event relies on a replica that is equal to the guest's disks.
+func needsComparison(e ReplicationEvent) bool {
+	switch e.(type) {
+	case Promote, HandOver, Arrive, LoseDisks, StartReplacement:
+		return true
+	}
+	return false
 }
 
 // lifeCycle is the part of the metadata that Reconfigure must leave alone.
@@ -119,12 +135,13 @@ type lifeCycle struct {
 	peer       Peer
 	next       HostID
 	outdated   bool
+	uncompared bool
 	suspended  *Suspension
 	diskless   string
 }
 
 func (r Replication) lifeCycle() lifeCycle {
-	return lifeCycle{r.Generation, r.State, r.Peer, r.Next, r.Outdated, r.Suspended, r.Diskless}
+	return lifeCycle{r.Generation, r.State, r.Peer, r.Next, r.Outdated, r.Uncompared, r.Suspended, r.Diskless}
 }
 
 // CanBecome reports whether one event takes a half of a pair of this kind from one state of its metadata to another. The

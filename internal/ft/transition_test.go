@@ -67,6 +67,8 @@ func TestApplyFollowsTheTable(t *testing.T) {
 		SetSuspension{Suspension{Until: noon}},
 		LoseDisks{Why: "vda: full"},
 		MarkInSync{},
+		DeferComparison{},
+		MarkCompared{},
 		Outdate{},
 		Invalidate{},
 		Promote{Generation: 5},
@@ -110,6 +112,22 @@ func TestApplyFollowsTheTable(t *testing.T) {
 	for i, row := range transitions {
 		if !used[i] {
 			t.Errorf("row %d, of %T, was never used", i, row.event)
+		}
+	}
+}
+
+func TestNothingReliesOnAnUncomparedReplica(t *testing.T) {
+	for from, events := range map[ReplicationState][]ReplicationEvent{
+		Protected:     {HandOver{}, LoseDisks{Why: "vda: full"}, StartReplacement{On: "c"}},
+		ReplicaInSync: {Promote{Generation: 5}, Arrive{As: Protected}},
+	} {
+		m := halfIn(MechanismMirror, from)
+		m.Replication.Uncompared = true
+		for _, e := range events {
+			_, before := m.Apply(e)
+			if _, after := m.Apply(MarkCompared{}, e); !errors.Is(before, ErrTransition) || after != nil {
+				t.Errorf("%T: got %v before the comparison, and %v after it", e, before, after)
+			}
 		}
 	}
 }
@@ -160,7 +178,7 @@ func TestWhatEventsStore(t *testing.T) {
 		want  Replication
 	}{
 		{NeedsResync, StartSync{On: "c"}, Replication{Generation: 5, State: ProtectionSeeding, Peer: b, Next: "c", Suspended: &Suspension{}}},
-		{Replacing, CompleteSync{6, c, ports}, Replication{Generation: 6, State: ProtectionProtected, Peer: c, Ports: ports}},
+		{Replacing, CompleteSync{6, c, ports, false}, Replication{Generation: 6, State: ProtectionProtected, Peer: c, Ports: ports}},
 		{Replacing, AbortReplacement{}, Replication{Generation: 5, State: ProtectionProtected, Peer: b}},
 		{Replacing, AbortSync{Generation: 6}, Replication{Generation: 6, State: ProtectionUnprotected, Peer: b}},
 		{Replacing, GoStandalone{}, Replication{Generation: 5, State: ProtectionUnprotected, Peer: b, Next: "c"}},

@@ -25,11 +25,12 @@ type CompleteSync struct {
 	Generation int
 	Peer       Peer
 	Ports      Ports
+	Uncompared bool
 }
 
 func (e CompleteSync) apply(_ *PairMark, r *Replication) {
 	r.Generation, r.State, r.Peer, r.Ports = e.Generation, ProtectionProtected, e.Peer, e.Ports
-	r.Next, r.Suspended = "", nil
+	r.Next, r.Suspended, r.Uncompared = "", nil, e.Uncompared
 }
 
 // AbortReplacement gives up the next replica. The present one has protected the primary throughout.
@@ -103,6 +104,16 @@ type MarkInSync struct{}
 
 func (MarkInSync) apply(_ *PairMark, r *Replication) { r.State = ProtectionProtected }
 
+// DeferComparison records that a new replica is Uncompared.
+type DeferComparison struct{}
+
+func (DeferComparison) apply(_ *PairMark, r *Replication) { r.Uncompared = true }
+
+// MarkCompared records on either half that the replica is no longer Uncompared.
+type MarkCompared struct{}
+
+func (MarkCompared) apply(_ *PairMark, r *Replication) { r.Uncompared = false }
+
 // Outdate records that a secondary must not take over, because it may lack writes.
 type Outdate struct{}
 
@@ -129,7 +140,7 @@ func (e PromoteOutdated) apply(m *PairMark, r *Replication) { Promote(e).apply(m
 
 func promote(m *PairMark, r *Replication) {
 	m.Role, r.State, r.Peer, r.Ports = RolePrimary, ProtectionUnprotected, Peer{}, Ports{}
-	r.Outdated, r.Autostart, r.Machine, r.Diskless = false, false, "", ""
+	r.Outdated, r.Autostart, r.Machine, r.Diskless, r.Uncompared = false, false, "", "", false
 }
 
 // Retire records that a half was stopped because another host has taken over the guest.
@@ -190,7 +201,7 @@ type TurnAway struct{ Was Replication }
 func (e TurnAway) apply(m *PairMark, r *Replication) { m.Role, *r = RoleSecondary, e.Was }
 
 // Reconfigure changes what the metadata say about the guest's disks, devices and settings. The function must replace a
-// slice, and not write to it. Apply refuses a change to Generation, State, Peer, Next, Outdated, Suspended or Diskless.
+// slice, and not write to it. Apply refuses a change to Generation, State, Peer, Next, Outdated, Uncompared, Suspended or Diskless.
 type Reconfigure func(*Replication)
 
 func (e Reconfigure) apply(_ *PairMark, r *Replication) { e(r) }
@@ -200,7 +211,7 @@ func (e Reconfigure) apply(_ *PairMark, r *Replication) { e(r) }
 func (m PairMark) NewReplica(primary HostID, generation int, inSync bool) PairMark {
 	r := m.replication()
 	r.Generation, r.State, r.Peer, r.Ports = generation, ProtectionSeeding, Peer{Host: primary}, Ports{}
-	r.Next, r.Outdated, r.Suspended, r.Images, r.Diskless = "", false, nil, nil, ""
+	r.Next, r.Outdated, r.Suspended, r.Images, r.Diskless, r.Uncompared = "", false, nil, nil, "", false
 	if inSync {
 		r.State = ProtectionProtected
 	}

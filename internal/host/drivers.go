@@ -34,9 +34,13 @@ func (h *Host) buildMirror() *mirror.Driver {
 		}))
 	}
 	h.buildProofs()
+	var compare mirror.Comparer
+	if v := h.proofs.verifier; v != nil {
+		compare = v.CompareLate
+	}
 	d := mirror.New(h.engine, tapped(h, mirror.Options{
 		Relay: o.Relay, RelayName: relayName, Identity: o.TLS.Identity, Agent: o.TLS.Agent, Replicas: h.replicas, EndNotes: notes,
-		Latches: h.latches, MayLeave: o.Local.MayLeave,
+		Latches: h.latches, MayLeave: o.Local.MayLeave, Compare: compare,
 	}))
 	h.addPart("relay's records", d.KeepRelay)
 	return d

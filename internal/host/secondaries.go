@@ -75,6 +75,25 @@ func (h *Host) ReopenReplica(ctx context.Context, _ ft.HostID, r wire.ReopenRequ
 	return d.ReopenReplica(ctx, r)
 }
 
+// RotateRecent begins or ends periods of a replica's recent writes.
+func (h *Host) RotateRecent(ctx context.Context, _ ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error) {
+	d, err := h.replicator(r.UUID)
+	if err != nil {
+		return wire.RecentAnswer{}, err
+	}
+	return d.RotateRecent(ctx, r)
+}
+
+// MarkCompared records that a replica which has caught up is equal to its guest's disks.
+func (h *Host) MarkCompared(ctx context.Context, _ ft.HostID, r wire.SecondaryRef) error {
+	d, err := h.replicator(r.UUID)
+	if err != nil {
+		return err
+	}
+	defer h.o.Leader.ReportSoon()
+	return d.MarkCompared(ctx, r)
+}
+
 // replicator returns the driver for a request that needs no leader, and therefore no term.
 func (h *Host) replicator(uuid string) (protect.Replicator, error) {
 	if h.secondaries == nil {

@@ -66,7 +66,8 @@ func (a *Assessment) findHalves(halves []reportedHalf) {
 	}
 	for i, r := range a.Replicas {
 		h := &a.Replicas[i].reportedHalf
-		if r.State.CanTakeOver() && !a.leftOver(*h) && !a.ofAnotherGuest(*h) && (a.secondary == nil || a.betterTarget(*h, *a.secondary)) {
+		current := r.State.CanTakeOver() && !h.metadata().Uncompared
+		if current && !a.leftOver(*h) && !a.ofAnotherGuest(*h) && (a.secondary == nil || a.betterTarget(*h, *a.secondary)) {
 			a.secondary = h
 		}
 	}

@@ -90,10 +90,15 @@ func (a *Assessment) loses(since time.Time) string {
 	if !since.IsZero() {
 		text = fmt.Sprintf("the replica on %s is outdated: it lacks at least all writes since %s, %v ago", at, a.date(since), a.now.Sub(since).Abs().Round(time.Second))
 	}
+	if a.hasEveryWrite() {
+		text = losesUncompared(at)
+	} else if a.secondary.metadata().Uncompared {
+		text += "; a few blocks may hold older writes that were never acknowledged"
+	}
 	if onSharedStorage(&a.secondary.guest) {
 		text += "; it opens the guest's disks on shared storage where they were then"
 	}
-	if a.lost() {
+	if a.lost() && !a.hasEveryWrite() {
 		text += fmt.Sprintf("; if %s comes back, the newer disks there are overwritten when it gets the next replica", a.primaryHost)
 	}
 	return text

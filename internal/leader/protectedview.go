@@ -45,6 +45,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	c.place(&p, primary, secondary)
 
 	view.Protection = c.checked(c.protection(p, primary, secondary), primary, secondary)
+	noteUncompared(&view, primary, secondary)
 	view.Protection.RestorePoints, view.Protection.Left = restorePoints(all, primary)
 	view.Protection.EmptyDrives = emptyDrives(primary, secondary)
 	view.Protection.Crashes, view.Protection.Start, p.Priority = c.record.Guest.Crashes, c.record.Start, c.record.Start.Priority
@@ -127,7 +128,7 @@ func (c pairMaker) explainMissing(view *ft.PairView, all []reportedHalf, seconda
 		*reason = cmp.Or(c.record.Guest.Crashes.Text(at), fmt.Sprintf("its guest is shut off on %s", at))
 	} else if at := c.deletedOn(secondary); at != "" {
 		*reason, view.DeletedOn = fmt.Sprintf("its guest was deleted on %s", at), at
-		if secondary.state(c.record).CanTakeOver() {
+		if secondary.state(c.record).CanTakeOver() && !secondary.metadata().Uncompared {
 			*reason += fmt.Sprintf(": ftctl failover %s --force starts it from its replica on %s", text.Shell(secondary.guest.Name), secondary.host.Host)
 		}
 	} else if secondary != nil && activeOn(&ft.View{Hosts: c.hosts}, secondary.guest.UUID, hasMetadata) != "" {

@@ -83,6 +83,9 @@ func (c *account) standbyIsPaused() bool {
 
 // progress returns how far the guest's new replica is, or nil.
 func (c *account) progress() *ft.GuestSync {
+	if c.x.Uncompared {
+		return &ft.GuestSync{Percent: c.own.health().Compared}
+	}
 	o := c.orders[c.p.Name]
 	if o == nil || !c.p.Mechanism.OneGuest() {
 		return nil

@@ -80,7 +80,11 @@ func (d *decision) carrierLost(m ft.Move, r ft.MoveRun) bool {
 // done closes such a move, with the time for which it left the pair unprotected.
 func (d *decision) done(m ft.Move, st *ft.OrderStatus, detail string) {
 	d.unprotectedMS = st.Unprotected.Milliseconds()
-	d.result(m, ft.MoveDone, "", detail)
+	code := ""
+	if view := d.view.ProtectedPair(m.Pair); view != nil && view.Protection.Uncompared {
+		code, detail = ft.CodeCaughtUp, ft.BeingCompared(m.To)
+	}
+	d.result(m, ft.MoveDone, code, detail)
 	d.unprotectedMS = 0
 }
 
@@ -101,7 +105,7 @@ func (d *decision) carriedOut(m ft.Move, pair ft.Pair) bool {
 		return true
 	case ft.ProtectionUnknown, ft.ProtectionSeeding, ft.ProtectionMoving, ft.ProtectionUnprotected:
 	}
-	return false
+	return view.Protection.Uncompared // the comparison needs no order, and holds up no other
 }
 
 // overtaken reports whether the pair of a move has been failed over since the run began, according to

@@ -133,6 +133,8 @@ func (a *Assessment) whyNone() string {
 			return fmt.Sprintf("that on %s is outdated, because the primary continued standalone", o.host.Host)
 		case a.leftOver(o.reportedHalf):
 			return fmt.Sprintf("that on %s is left from before the guest ran on %s", o.host.Host, a.record.Host)
+		case o.metadata().Uncompared && o.State.CanTakeOver():
+			return fmt.Sprintf("that on %s is not compared yet", o.host.Host)
 		case o.guest.State == ft.GuestIncoming:
 			return fmt.Sprintf("that on %s still waits for it", o.host.Host)
 		case o.has(ft.DiskReplica) && o.stored() == ft.ReplicaSyncing:

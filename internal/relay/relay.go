@@ -56,6 +56,9 @@ const BeatEvery = 250 * time.Millisecond
 // BeatsBytes is the size of the export to which beats are written. Each has a higher offset than the last.
 const BeatsBytes = 1 << 52
 
+// BeatBytesPerMS is how much that offset rises in a millisecond.
+const BeatBytesPerMS = 512
+
 // Attachment describes a guest to the relay.
 type Attachment struct {
 	UUID string `json:"uuid"`

@@ -154,6 +154,9 @@ type FromHost interface {
 	Beat(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	Promise(ctx context.Context, peer ft.HostID, r wire.PromiseRequest) (wire.Promise, error)
 	ReopenReplica(ctx context.Context, peer ft.HostID, r wire.ReopenRequest) error
+	// RotateRecent begins or ends periods of a replica's recent writes, and MarkCompared says that a replica which has caught up is equal.
+	RotateRecent(ctx context.Context, peer ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error)
+	MarkCompared(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	ReleaseReplica(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
 	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error

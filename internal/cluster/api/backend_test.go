@@ -430,6 +430,14 @@ func (b *backend) Beat(_ context.Context, peer ft.HostID, r wire.SecondaryRef) e
 	return b.got("beat", peer, r)
 }
 
+func (b *backend) RotateRecent(_ context.Context, peer ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error) {
+	return wire.RecentAnswer{}, b.got("recent", peer, r)
+}
+
+func (b *backend) MarkCompared(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+	return b.got("compared", peer, r)
+}
+
 func (b *backend) ReopenReplica(_ context.Context, peer ft.HostID, r wire.ReopenRequest) error {
 	return b.got("reopen", peer, r)
 }

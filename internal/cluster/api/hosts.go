@@ -72,6 +72,8 @@ func hostRoutes(b FromHost) map[string]action {
 		"POST /v1/replicas/beat":       sentBy(noAnswer(b.Beat), refBy),
 		"POST /v1/replicas/promise":    sentBy(b.Promise, func(q wire.PromiseRequest) ft.HostID { return q.By }),
 		"POST /v1/replicas/reopen":     sentBy(noAnswer(b.ReopenReplica), func(q wire.ReopenRequest) ft.HostID { return q.By }),
+		"POST /v1/replicas/recent":     sentBy(b.RotateRecent, func(q wire.RecentRequest) ft.HostID { return q.By }),
+		"POST /v1/replicas/compared":   sentBy(noAnswer(b.MarkCompared), refBy),
 		"POST " + receivePath:          receive,
 		"POST " + receiveAttachingPath: receive,
 		"POST /v1/colo/tpm":            sentBy(noAnswer(b.StoreTPM), func(q wire.TPMState) ft.HostID { return q.By }),

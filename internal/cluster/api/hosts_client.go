@@ -134,6 +134,16 @@ func (c *Client) Promise(ctx context.Context, r wire.PromiseRequest) (p wire.Pro
 	return p, err
 }
 
+// RotateRecent begins or ends periods of a replica's recent writes.
+func (c *Client) RotateRecent(ctx context.Context, r wire.RecentRequest) (wire.RecentAnswer, error) {
+	return post[wire.RecentAnswer](ctx, c, "/v1/replicas/recent", r)
+}
+
+// MarkCompared records that a replica which has caught up is equal to its guest's disks.
+func (c *Client) MarkCompared(ctx context.Context, r wire.SecondaryRef) error {
+	return c.call(ctx, http.MethodPost, "/v1/replicas/compared", r, nil)
+}
+
 // ReopenReplica prepares a replica for a new connection of the relay. ft.RefusedOutdated means that it has resigned.
 func (c *Client) ReopenReplica(ctx context.Context, r wire.ReopenRequest) error {
 	return c.call(ctx, http.MethodPost, "/v1/replicas/reopen", r, nil)

@@ -122,6 +122,16 @@ func (p *Peers) Beat(ctx context.Context, at ft.HostID, r wire.SecondaryRef) err
 	return p.To(at).Beat(ctx, r)
 }
 
+// RotateRecent begins or ends periods of a replica's recent writes.
+func (p *Peers) RotateRecent(ctx context.Context, at ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error) {
+	return p.To(at).RotateRecent(ctx, r)
+}
+
+// MarkCompared records that a replica which has caught up is equal to its guest's disks.
+func (p *Peers) MarkCompared(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.To(at).MarkCompared(ctx, r)
+}
+
 // ReopenReplica prepares a replica for a new connection of the relay.
 func (p *Peers) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
 	return p.To(at).ReopenReplica(ctx, r)

@@ -57,6 +57,8 @@ var callers = map[string]any{
 	"POST /v1/colo/promote":           (*Client).PromoteSecondary,
 	"POST /v1/colo/read":              (*Client).ReadGuest,
 	"POST /v1/colo/receive-attaching": (*Client).ReceiveGuest,
+	"POST /v1/replicas/recent":        (*Client).RotateRecent,
+	"POST /v1/replicas/compared":      (*Client).MarkCompared,
 	"POST /v1/replicas/reopen":        (*Client).ReopenReplica,
 	"POST /v1/colo/suspend":           (*Client).SuspendGuest,
 	"POST /v1/colo/tpm":               (*Client).StoreTPM,

@@ -378,6 +378,19 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
+			name: "recent", hosts: true, want: call{"recent", "host-b", wire.RecentRequest{SecondaryRef: secondaryRef, Flushed: wire.Periods{"vda": 7}}},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				_, err := c.RotateRecent(ctx, wire.RecentRequest{SecondaryRef: secondaryRef, Flushed: wire.Periods{"vda": 7}})
+				return none{}, err
+			},
+		},
+		{
+			name: "compared", hosts: true, want: call{"compared", "host-b", secondaryRef},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return none{}, c.MarkCompared(ctx, secondaryRef)
+			},
+		},
+		{
 			name: "reopen", hosts: true, want: call{"reopen", "host-b", wire.ReopenRequest{SecondaryRef: secondaryRef, Peer: "CN=host-b"}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return none{}, c.ReopenReplica(ctx, wire.ReopenRequest{SecondaryRef: secondaryRef, Peer: "CN=host-b"})

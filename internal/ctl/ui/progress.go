@@ -49,7 +49,9 @@ func steps(v wire.RunView) []step {
 				s.order(o)
 			}
 		case ft.MoveDone:
-			s.text = "done"
+			if s.text = "done"; r.Code == ft.CodeCaughtUp {
+				s.syncing = r.Detail
+			}
 		case ft.MoveFailed:
 			s.text = because("failed", r.Code, r.Detail)
 		case ft.MoveSkipped:
@@ -128,7 +130,7 @@ func (c *Console) Progress() workflow.Progress { return c.display(step.line, foo
 func (c *Console) SyncProgress(guests int) func() workflow.Progress {
 	done := 0
 	say := func(s step) string {
-		if s.phase == ft.MoveDone {
+		if s.phase == ft.MoveDone && s.syncing == "" {
 			done++
 			return fmt.Sprintf("%s is protected on %s (%d of %d)", s.move.Domain, s.move.To, done, guests)
 		}

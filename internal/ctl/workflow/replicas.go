@@ -46,9 +46,9 @@ func (r *Runner) want(ctx context.Context, wishes ...ft.ReplicaWish) (*wishWatch
 	return &wishWatch{Runner: r, all: all, on: map[string]ft.HostID{}, seen: map[ft.MoveRef]bool{}}, err
 }
 
-// watch returns when no request is open, or when the leader has attempted nothing for pairWithin although nothing holds it. With Detach it
+// followAttempts returns when no request is open, or when the leader has attempted nothing for pairWithin although nothing holds it. With Detach it
 // returns as soon as there is an attempt.
-func (w *wishWatch) watch(ctx context.Context) error {
+func (w *wishWatch) followAttempts(ctx context.Context) error {
 	since, active, said := time.Now(), time.Now(), ""
 	for {
 		plan := w.unseen()

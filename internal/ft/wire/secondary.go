@@ -28,6 +28,10 @@ type CreateSecondary struct {
 	Restarted bool `json:"restarted,omitempty"`
 	// Thin names the disks that are thin volumes of LVM, such as vda. An older agent makes thick ones.
 	Thin []string `json:"thin,omitempty"`
+	// ComparesLater says that the guest's host accepts a replica that is ft.Replication.Uncompared.
+	ComparesLater bool `json:"compares_later,omitempty"`
+	// Left are the images that the guest has left on that host in a failover, if it is known which acknowledged writes they lack.
+	Left *OwnImages `json:"left,omitempty"`
 	// Shared are the guest's disks that are not copied. The host must see the same ones.
 	Shared []ft.SharedDisk `json:"shared,omitempty"`
 	// Named says that the primary's QEMU asks for the disks by names that have the guest's UUID. Otherwise
@@ -63,6 +67,8 @@ type Endpoint struct {
 	Since   int      `json:"since,omitempty"` // as in CreateSecondary, if that replica was found
 	// Old says that the images are from before, and may differ from the guest's disks anywhere.
 	Old bool `json:"old,omitempty"`
+	// Uncompared is that of the replica's metadata. Since may then be the generation of CreateSecondary.Left.
+	Uncompared bool `json:"uncompared,omitempty"`
 }
 
 // DigestRequest asks the host of an old image for a digest of each block in a part of it, to compare it with the

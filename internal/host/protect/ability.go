@@ -41,6 +41,9 @@ type Replicator interface {
 	// that of the primary.
 	ReceiveBeat(ctx context.Context, r wire.SecondaryRef) error
 	ReopenReplica(ctx context.Context, r wire.ReopenRequest) error
+	// RotateRecent and MarkCompared prepare and complete a failback. They refuse other hosts, too.
+	RotateRecent(ctx context.Context, r wire.RecentRequest) (wire.RecentAnswer, error)
+	MarkCompared(ctx context.Context, r wire.SecondaryRef) error
 	// ReceiveTPM stores the state of the guest's TPM.
 	ReceiveTPM(ctx context.Context, s wire.TPMState) error
 	// ImageSums returns digests of an old image, for a resync.

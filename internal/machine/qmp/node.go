@@ -286,6 +286,8 @@ type BlockStats struct {
 	QDev  string `json:"qdev"` // as in BlockDevice
 	Stats struct {
 		Writes        int64 `json:"wr_operations"`
+		WrittenBytes  int64 `json:"wr_bytes"`
+		Flushes       int64 `json:"flush_operations"`
 		FailedWrites  int64 `json:"failed_wr_operations"`
 		FailedFlushes int64 `json:"failed_flush_operations"`
 		Discards      int64 `json:"unmap_operations"`

@@ -152,6 +152,7 @@ func readMark(d *xml.Decoder, e xml.StartElement) (mark, error) {
 		} else {
 			c.mark.Images = nil
 		}
+		revealUncompared(&p, c.uncompared)
 	}
 	return mark{&p, uuid, c.newer}, nil
 }
@@ -197,6 +198,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 	if err := checkMark(p); err != nil {
 		return "", err
 	}
+	p, uncompared := hideUncompared(p)
 	x := struct {
 		XMLName    xml.Name   `xml:"pair"`
 		Name       string     `xml:"name,attr"`
@@ -211,6 +213,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Strict     bool       `xml:"strict,attr,omitempty"`
 		Watchdog   bool       `xml:"require-watchdog,attr,omitempty"`
 		Fenced     bool       `xml:"fenced,attr,omitempty"`
+		Uncompared string     `xml:"uncompared,attr,omitempty"`
 		Latched    int        `xml:"latched,attr,omitempty"`
 		Diskless   string     `xml:"diskless,attr,omitempty"`
 		VHost      bool       `xml:"vhost,attr,omitempty"`
@@ -226,7 +229,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Elements []elementXML `xml:",any"`
 	}{
 		Name: p.Name, Role: p.Role.String(), Mechanism: p.Mechanism.String(), Separation: p.Separation.String(), SeparateBy: p.SeparateBy.String(), Pinned: p.Pinned,
-		replicationXML: inside(p.Replication), Elements: newer.Elements,
+		replicationXML: inside(p.Replication), Elements: newer.Elements, Uncompared: uncompared,
 	}
 	if c := p.Replication; c != nil {
 		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Outdated

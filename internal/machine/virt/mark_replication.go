@@ -19,6 +19,8 @@ type replicationReader struct {
 	newer newerXML
 	// latched is the generation that is. A released agent keeps the attribute when it makes another one, which is not.
 	latched int
+	// uncompared is for revealUncompared.
+	uncompared string
 }
 
 func (c *replicationReader) setAttr(name, value string) (known bool, err error) {
@@ -51,6 +53,8 @@ func (c *replicationReader) setAttr(name, value string) (known bool, err error) 
 		c.mark.TPM = value
 	case "diskless":
 		c.mark.Diskless = value
+	case "uncompared":
+		c.uncompared = value
 	case "latched":
 		err = number(value, &c.latched)
 	case "fenced":

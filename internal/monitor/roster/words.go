@@ -100,7 +100,7 @@ func Outlook(c ft.RecoveryStatus, guests int) string {
 	case ft.RecoveryForce:
 		says = it + " can be started elsewhere only if you insist"
 	case ft.RecoveryOutdated:
-		says = it + " can be started only from an outdated replica, which loses writes"
+		says = it + " can be started only from an outdated replica, which may lose writes"
 	case ft.RecoveryBlocked:
 		says = it + " cannot be started elsewhere now"
 	case ft.RecoveryManual:

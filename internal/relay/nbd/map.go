@@ -8,7 +8,10 @@ import (
 )
 
 // Map asks a server in which parts of an export a flag is set: the lowest one of a "metadata context".
-type Map struct{ c *Conn }
+type Map struct {
+	c    *Conn
+	step uint64 // how much is asked about at once
+}
 
 // Holes is the context whose flag says that a part takes no room.
 const Holes = "base:allocation"
@@ -28,6 +31,8 @@ const (
 	// statusBytes is how much is asked about at once, and maxStatusBytes the longest answer: QEMU's has up to 1 MiB.
 	statusBytes    = 1 << 30
 	maxStatusBytes = 4 << 20
+	// bitmapBytes is statusBytes for a bitmap, which QEMU has in memory: about the most that a request can name.
+	bitmapBytes = 4<<30 - 2<<20
 )
 
 // DialMap is Dial for the Map of a context.
@@ -45,7 +50,10 @@ func DialMap(ctx context.Context, address, name string, config *tls.Config, of s
 	if err != nil {
 		return nil, err
 	}
-	return &Map{c}, nil
+	if of == Holes {
+		return &Map{c, statusBytes}, nil
+	}
+	return &Map{c, bitmapBytes}, nil
 }
 
 // Size returns the length of the export.
@@ -71,7 +79,7 @@ func (m *Map) Data(in Range) ([]Range, error) { return m.where(in, readsZeroes, 
 
 func (m *Map) where(in Range, flag uint32, set bool) (all []Range, err error) {
 	for at := in.From; at < in.To; {
-		b, err := m.do(Request{Command: blockStatus, Offset: at, Length: uint32(min(in.To-at, statusBytes))})
+		b, err := m.do(Request{Command: blockStatus, Offset: at, Length: uint32(min(in.To-at, m.step))})
 		if err != nil {
 			return nil, err
 		}

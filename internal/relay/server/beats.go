@@ -72,7 +72,7 @@ const fullBeatBytes = 12 << 10
 // A replica's first beat, and one in each second, needs full packets as the guest's writes do. It holds up those behind it.
 func (g *guest) newBeat(generation int, done func(*request)) (*request, []span) {
 	sent := sinceBoot()
-	offset, length := max(g.lastBeat, uint64(sent.Milliseconds())*sectorBytes), uint32(sectorBytes)
+	offset, length := max(g.lastBeat, uint64(sent.Milliseconds())*relay.BeatBytesPerMS), uint32(sectorBytes)
 	if g.answered[generation]/time.Second != sent/time.Second {
 		length = fullBeatBytes
 	}

@@ -22,6 +22,7 @@ func (s *Sim) checkWrite(h *qemusim.Host, was, is *ft.PairMark) {
 	if from, to := was.State(), is.State(); !is.Mechanism.CanBecome(from, to) {
 		s.fail(checkTransition, "%s takes its half of %s (%v) from %v to %v", h.Name, is.Name, is.Mechanism, from, to)
 	}
+	s.checkStrayWrite(h, was, is)
 	switch {
 	case isReplica(is) && !isReplica(was) && s.now > 0:
 		s.script.reaches(momentInSync)

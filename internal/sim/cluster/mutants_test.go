@@ -96,6 +96,10 @@ func TestSafeguards(t *testing.T) {
 		{TrimLooksAgain, "operations/trim", checkZeroes},
 		{FlushBeforeLatch, "scenarios/both-lose-power", checkLacks},
 		{RotationFlushes, "scenarios/replica-loses-power", checkData},
+		{RecentUntilFlushed, "scenarios/failback", checkData},
+		{RecentAreSent, "scenarios/failback", checkData},
+		{CompareAfterCatchUp, "scenarios/failback", checkCompared},
+		{NoteHasTimes, "scenarios/failback-to-changed-images", checkData},
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.without), func(t *testing.T) {

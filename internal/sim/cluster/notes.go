@@ -47,9 +47,11 @@ func (s *Sim) changeLater(g *guest, within time.Duration) {
 }
 
 // changeImages changes the images of a half while neither it nor the guest has a process, and reports whether that is so.
+// Those that the guest has left in a failover may be changed while it runs.
 func (s *Sim) changeImages(x *half) bool {
 	g, h := x.d.g, &x.d.g.protected.written
-	runs := func(o *half) bool { return o.qemu() != nil && (o == x || o.metadata().Role == ft.RolePrimary) }
+	left := x.metadata().WasPrimary() && !x.isGuest()
+	runs := func(o *half) bool { return o.qemu() != nil && (o == x || o.metadata().Role == ft.RolePrimary && !left) }
 	if slices.ContainsFunc(s.halves(g), runs) || x.lacks() && x.isGuest() || len(x.dom.Definition().Disks) == 0 || h.by == nil {
 		return false
 	}

@@ -54,7 +54,7 @@ func TestOperations(t *testing.T) {
 	if *rounds >= 20 && all.Seeds == len(files)**rounds {
 		reaches(t, all, countSwitched, countStayed, countSuspended, countGivenUp, countUnheard)
 		reaches(t, all, countCrashed, countRestarted, countShutDown, countCycled, countOwnDisk)
-		reaches(t, all, countNoted, countChanged, countChangedReplica, countFound, countEqual, countFreed, countWaited)
+		reaches(t, all, countNoted, countChanged, countChangedReplica, countFound, countEqual, countFreed, countWaited, countCaughtUp)
 		for _, verb := range virshVerbs {
 			reaches(t, all, countVirsh+verb)
 		}

@@ -71,6 +71,16 @@ func (p peers) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenReq
 	})
 }
 
+func (p peers) RotateRecent(ctx context.Context, at ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error) {
+	return request(ctx, p.a, at, "recent", callTimeout, served("recent", func(ctx context.Context, b *agent) (wire.RecentAnswer, error) {
+		return b.rotateRecent(ctx, r)
+	}))
+}
+
+func (p peers) MarkCompared(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.tell(ctx, at, "compared", callTimeout, func(ctx context.Context, b *agent) error { return b.product.MarkCompared(ctx, p.a.name, r) })
+}
+
 func (p peers) ReceiveGuest(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	there, err := request(ctx, p.a, at, "receive", callTimeout, served("receive", func(ctx context.Context, b *agent) (wire.SwitchoverTarget, error) {
 		worksOn(ctx, b.s.guest(r.UUID))

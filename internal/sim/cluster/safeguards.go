@@ -57,6 +57,9 @@ const (
 	TrimLooksAgain         Safeguard = "trim-looks-again"
 	FlushBeforeLatch       Safeguard = "flush-before-latch"
 	RotationFlushes        Safeguard = "rotation-flushes"
+	RecentUntilFlushed     Safeguard = "recent-until-flushed"
+	RecentAreSent          Safeguard = "recent-are-sent"
+	CompareAfterCatchUp    Safeguard = "compare-after-catch-up"
 )
 
 // flaws returns what the relays lack.

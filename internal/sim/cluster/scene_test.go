@@ -55,6 +55,7 @@ import (
 //	on promotion +2s heal             so long after it
 //	at 50s voters h000 h002 h004      who is to vote
 //	at 60s expect web serves h001     or: serves nowhere; writes; protected; unprotected; resynced (from its notes); repaired; trimmed
+//	at 60s expect web failed-back     it is protected by images that caught up first; or: last-resort, they are offered with every write
 //	at 60s expect voters h000 h002 h004
 //	at 90s settle                     as at the end of a seed: faults end, and the operator brings the cluster to rest
 //
@@ -66,7 +67,7 @@ type scene struct {
 	on    map[string][]sceneAct // by moment
 }
 
-var moments = []string{momentPermission, momentPromotion, momentLatch, momentInSync, momentFailover, momentConverted, momentArrival, momentResume, momentExport}
+var moments = []string{momentPermission, momentPromotion, momentLatch, momentInSync, momentCaughtUp, momentFailover, momentConverted, momentArrival, momentResume, momentExport}
 
 type sceneAct struct {
 	at, latest time.Duration // the seed chooses between them
@@ -374,7 +375,7 @@ func (s *Sim) expect(g *guest, want []string) string {
 	for _, x := range s.halves(g) {
 		if x.serves() {
 			_, writes = x.qemu().Latches()
-			where, protected = string(x.at.name), x.inSync() && (!x.mirrored() || isReplica(x.replica().metadata()))
+			where, protected = string(x.at.name), x.inSync() && (!x.mirrored() || isReplica(x.replica().metadata()) && !x.metadata().Replication.Uncompared)
 		}
 	}
 	switch {
@@ -386,11 +387,18 @@ func (s *Sim) expect(g *guest, want []string) string {
 		return fmt.Sprintf("it serves %s, protected: %v: %s", where, protected, s.whereHalves(g))
 	case want[0] == "resynced" && (!protected || s.fig.Faults[countNoted] == 0):
 		return "no notes have given it a replica: " + s.whereHalves(g)
+	case want[0] == "failed-back" && (!protected || s.fig.Faults[countCaughtUp] == 0):
+		return "no images that have caught up protect it: " + s.whereHalves(g)
+	case want[0] == "last-resort":
+		is := s.op.leader().judge(g.protected.pair).Status.Outdated
+		if is == nil || is.Unsafe != "" || !strings.Contains(is.Loses, "has every acknowledged write") || s.host(is.Host).half(g.uuid).lacks() {
+			return fmt.Sprintf("the leader offers %+v: %s", is, s.whereHalves(g))
+		}
 	case want[0] == "repaired" && (len(s.unrepairedYet()) > 0 || !new(s.truth.ledger.ServeRecord(g.protected.pair).Guest.Verified).Differed()):
 		return "its replica differs, or the ledger does not say that it did"
 	case want[0] == "trimmed" && (!protected || slices.ContainsFunc(s.halves(g), func(x *half) bool { return !x.dom.Hole })):
 		return "not both of its images have the hole: " + s.whereHalves(g)
-	case !slices.Contains([]string{"serves", "writes", "protected", "unprotected", "resynced", "repaired", "trimmed"}, want[0]):
+	case !slices.Contains([]string{"serves", "writes", "protected", "unprotected", "resynced", "failed-back", "repaired", "trimmed"}, want[0]):
 		return "not understood"
 	}
 	return ""

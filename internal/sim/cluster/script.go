@@ -38,6 +38,7 @@ const (
 	momentPromotion  = "promotion"  // a secondary is about to serve
 	momentLatch      = "latch"      // a new secondary has all data, and the old one is not outdated yet
 	momentInSync     = "in-sync"    // its host has heard that, and has not answered yet
+	momentCaughtUp   = "caught-up"  // the same for a replica that is still to be compared
 	momentFailover   = "failover"   // a leader has decided on a failover by itself
 	momentConverted  = "converted"  // the metadata of a guest say that it has got its relay, and those of its replica do not
 	momentArrival    = "arrival"    // the target of a switchover has its lease, and is about to make the guest its primary

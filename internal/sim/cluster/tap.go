@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"ftagent/internal/compat/prerelay"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/latch"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
@@ -36,6 +38,9 @@ func (a *agent) tap(v any) {
 		}
 	case *mirror.Options:
 		o.DialMap = a.dialMap
+		if b.Without == CompareAfterCatchUp {
+			o.Compare = func(context.Context, wire.SecondaryRef, func(ft.Verification)) error { return nil }
+		}
 	case *proof.VerifierOptions:
 		o.Changed = func() { // the verifier is locked
 			a.kick()

@@ -80,8 +80,13 @@ type blockMap struct {
 }
 
 func (m *blockMap) Size() uint64 { return m.Bytes }
-func (m *blockMap) Leave()       { worksOn(m.ctx, nil) }
 func (m *blockMap) Close()       {}
+
+func (m *blockMap) Leave() {
+	if !m.Recent() { // a promotion goes on
+		worksOn(m.ctx, nil)
+	}
+}
 
 // request takes a moment, and then waits for as long as QEMU does not answer.
 func (m *blockMap) request(waits func() bool) (set bool, err error) {
@@ -99,11 +104,17 @@ func (m *blockMap) request(waits func() bool) (set bool, err error) {
 func (m *blockMap) Flush() error {
 	q := m.QEMU()
 	_, err := m.request(func() bool { return q.Deaf() || q.Held() })
+	if err == nil {
+		m.Map.Flush()
+	}
 	q.Reuses = q.Reuses || m.g.protected.reuse == reuseAfterSearch
 	return err
 }
 
 func (m *blockMap) Where(in nbd.Range, set bool) ([]nbd.Range, error) {
+	if m.Recent() && m.a.s.o.Mutants.Without == RecentAreSent {
+		return nil, nil
+	}
 	q := m.QEMU()
 	is, err := m.request(q.Deaf)
 	q.Reuses = q.Reuses || m.g.protected.reuse == reuseAfterPause && q.Run != "running"

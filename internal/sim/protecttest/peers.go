@@ -92,6 +92,14 @@ func (w *World) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRe
 	return h.Reopen(ctx, r)
 }
 
+// RotateRecent implements protect.Peers. These hosts keep no notes, so no replica of theirs catches up after a failover.
+func (*World) RotateRecent(context.Context, ft.HostID, wire.RecentRequest) (wire.RecentAnswer, error) {
+	return wire.RecentAnswer{}, errNoAnswer
+}
+
+// MarkCompared implements protect.Peers, like RotateRecent.
+func (*World) MarkCompared(context.Context, ft.HostID, wire.SecondaryRef) error { return errNoAnswer }
+
 // ReplicaMap implements protect.Peers.
 func (*World) ReplicaMap(context.Context, ft.HostID, wire.MapRequest) (wire.DataMap, error) {
 	return wire.DataMap{}, errors.New("simulated images have no blocks")

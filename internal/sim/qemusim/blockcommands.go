@@ -98,6 +98,7 @@ func (q *QEMU) bitmap(command string, in map[string]any) (name, no string) {
 			n.origins = map[string]int{}
 		}
 		n.bitmaps[name], n.origins[name] = written, q.acknowledged
+		q.beginRecent(n, name)
 		if q.Run != "running" {
 			n.bitmaps[name] = 0
 			n.awaitWrite = append(n.awaitWrite, name)
@@ -125,7 +126,11 @@ func (q *QEMU) queryNodes() any {
 	for _, name := range sorted(q.nodes) {
 		n, notes := q.nodes[name], []any{}
 		for _, b := range sorted(n.bitmaps) {
-			notes = append(notes, object0{"name": b, "count": n.dirtyBytes(b)})
+			count := n.dirtyBytes(b)
+			if writes, _ := q.recent(n, b); writes.from != writes.to {
+				count = recentBytes
+			}
+			notes = append(notes, object0{"name": b, "count": count})
 		}
 		file := cmp.Or(n.export, n.file)
 		if n.local {
@@ -154,6 +159,7 @@ func (q *QEMU) queryBlockstats(ofNodes bool) any {
 	for _, d := range q.devices {
 		all = append(all, object0{"qdev": d.path(), "stats": object0{
 			"failed_wr_operations": q.WritesFailed, "failed_flush_operations": q.FlushesFailed, "wr_operations": q.Wrote, "wr_latency_histogram": q.histogram(),
+			"flush_operations": q.flushes,
 		}})
 	}
 	return all

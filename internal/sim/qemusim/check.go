@@ -34,6 +34,7 @@ func (d *Domain) Differs(o *Domain) bool { return !maps.Equal(d.damage, o.damage
 
 // repair gives a disk the damage of another half, or none.
 func (d *Domain) repair(disk string, from *Domain) {
+	delete(d.stray, disk)
 	if delete(d.damage, disk); from.damage[disk] != 0 {
 		if d.damage == nil {
 			d.damage = map[string]uint64{}
@@ -71,7 +72,7 @@ func (q *QEMU) checkState(j *Job, past time.Duration) (status string, done int) 
 	if lacks {
 		theirs.data[disk] = own.data[disk]
 	}
-	if lacks || own.damage[disk] != theirs.damage[disk] {
+	if lacks || theirs.stray[disk] || own.damage[disk] != theirs.damage[disk] {
 		is.Different += g.Disks[disk]
 		theirs.repair(disk, own)
 		o.host.touch(o.uuid, disk)

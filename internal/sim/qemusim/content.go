@@ -50,6 +50,7 @@ func (d *Domain) dirty(disk string) {
 
 // flush flushes the images of a guest, and of the replicas that take its writes now.
 func (q *QEMU) flush() {
+	q.flushes++
 	clear(q.host.domains[q.uuid].flushed)
 	if g := q.attached(); g != nil {
 		for _, l := range g.replicas {
@@ -79,6 +80,8 @@ func (d *Domain) closeImages() {
 	q := d.QEMU
 	if q.crashed == "" && !q.pending {
 		q.flush()
+	} else {
+		d.cutShort()
 	}
 	torn := map[tear]Content{} // disks with the same writes keep the same content
 	for _, disk := range sorted(d.flushed) {

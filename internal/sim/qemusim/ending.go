@@ -57,7 +57,7 @@ type backlog struct{ from, to Content }
 
 // has reports whether a content differs from the last one only in these writes.
 func (b backlog) has(c Content) bool {
-	return c == b.from || c.by == b.to.by && c.write > 0 && c.age > b.from.age
+	return c == b.from || c.by == b.to.by && c.write > 0 && c.age > b.from.age && c.age <= b.to.age
 }
 
 // leaves notes what a replica has flushed when it is released.

@@ -71,6 +71,7 @@ type Domain struct {
 	modified map[string]time.Time // the same
 	missed   map[string]backlog   // the same; of its last orderly end
 	damage   map[string]uint64    // the same; see Host.Damage
+	stray    map[string]bool      // the same; see HasStrayWrite
 	owns     []ft.SharedDisk      // libvirt gives these files to root when QEMU ends
 }
 

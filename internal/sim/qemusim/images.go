@@ -66,6 +66,7 @@ func (h *Host) empty(image string) {
 				delete(d.data, k.Target)
 				delete(d.flushed, k.Target)
 				delete(d.damage, k.Target)
+				delete(d.stray, k.Target)
 			}
 		}
 	}

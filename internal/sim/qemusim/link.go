@@ -90,7 +90,7 @@ func (r *Relay) takes(l *link) bool {
 func (r *Relay) beat(l *link) {
 	l.beat, l.Answered = r.now(), true
 	if n := l.remote.nodes[l.remote.export(l.Target.Beats).node]; n != nil {
-		n.highest += 512
+		n.highest = max(n.highest+1, uint64(r.now().Milliseconds())*relay.BeatBytesPerMS)
 	}
 }
 

@@ -297,6 +297,7 @@ func (r *Relay) Latch(ctx context.Context, uuid string, generation int) error {
 				g.q.wrong("a replica is latched that lacks data of " + disk)
 			}
 		}
+		clear(r.h.domains[uuid].stray)
 		if !r.Flaws.Unflushed {
 			g.flush(l)
 		}

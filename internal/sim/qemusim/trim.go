@@ -167,6 +167,9 @@ func (m *Map) Set() (bool, error) {
 	if q.settle(); q.ended() || !q.offers(m.e.serial) {
 		return false, errors.New("connection reset by peer")
 	}
+	if m.Recent() {
+		return m.readRecent(), nil
+	}
 	if b.Name != "" {
 		return slices.Contains(q.nodes[b.Node].marked, b.Name), nil
 	}

@@ -26,7 +26,8 @@ type writes struct {
 	Outcome error
 
 	failure
-	acknowledged int                // counts the writes
+	acknowledged int // counts the writes
+	flushes      int
 	found        map[string]Content // what the disks had before its first write
 	bad          []*node            // to which a write has failed
 	pending      bool               // a write is not acknowledged yet

@@ -20,6 +20,9 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 		if err := h.checkOpen(ctx, g); err != nil {
 			return place, err
 		}
+		if g.Pair.Replication.Uncompared && !c.Request.ComparesLater { // the guest's host has a released agent again
+			return place, h.resign(ctx, g, "it was not compared")
+		}
 	}
 	if c.Found != protect.FindNothing {
 		err = h.invalidateIfLost(ctx, g)
@@ -38,10 +41,12 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 		if place, err = h.update(ctx, b, c.Definition, g); err == nil {
 			err = h.markInSync(ctx, b, uuid)
 		}
+		place.Uncompared = g.Pair.Replication.Uncompared
 		return place, err
 	}
 	if c.Found == protect.FindSame && g.State.Active() {
 		if place, err = h.reopen(ctx, b, g, c.State); err == nil {
+			place.Uncompared = g.Pair.Replication.Uncompared
 			return h.began(uuid, g.Pair.Replication.Generation).in(place), h.markInSync(ctx, b, uuid)
 		}
 		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("replica does not listen: it is made again")
@@ -71,6 +76,11 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 //
 // kept are the images that exist already.
 func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImages) (place wire.Endpoint, err error) {
+	if kept.uncompared {
+		if c.Request.Mark, err = c.Request.Mark.Apply(ft.DeferComparison{}); err != nil {
+			return place, err
+		}
+	}
 	hv, b, g := h.Hypervisor, c.Request, c.Definition.Guest()
 	images, err := c.Images()
 	if err == nil {
@@ -111,6 +121,7 @@ func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImag
 	if err == nil {
 		place, err = h.open(ctx, g.UUID, b, m, kept)
 		place = kept.in(place)
+		place.Uncompared = kept.uncompared
 		worker.Change(h.Workers, g.UUID, func(is *history) { is.begun, is.images = m.Generation, kept })
 	}
 	switch {
@@ -192,6 +203,8 @@ func (s *Secondary) Resize(ctx context.Context, o Offering, disks []ft.DiskSpec,
 type reusedImages struct {
 	since int  // the generation of the replica that they were; 0: they are none that its primary knows
 	old   bool // they may differ from the guest's disks anywhere
+	// uncompared says that they may also differ in writes that were never acknowledged.
+	uncompared bool
 }
 
 // in describes them to the primary.
@@ -232,7 +245,8 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 		kept = kept && there && protect.HasImage(own, d)
 	}
 	known := kept && h.isAsKnown(ctx, b, g)
-	if !kept || !known && h.Agent == nil {
+	left := kept && !known && h.isAsLeft(ctx, b.Left, g, own)
+	if !kept || !known && !left && h.Agent == nil {
 		return reusedImages{}, h.Delete(ctx, g)
 	}
 	disks := def.Guest().Disks
@@ -250,7 +264,11 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 				err = h.DeleteImage(ctx, g.UUID, protect.Image{Path: d.Image, Format: d.Format}) // it was detached since
 			}
 		}
-		return reusedImages{since: b.Since}, err
+		return reusedImages{since: b.Since, uncompared: g.Pair.Replication.Uncompared}, err
+	}
+	if left {
+		h.Log.Info().Str("guest", g.Name).Msg("the images from before the failover catch up, and are compared afterwards")
+		return reusedImages{since: b.Left.Generation, uncompared: true}, hv.Destroy(ctx, g.UUID)
 	}
 	h.Log.Info().Str("guest", g.Name).Msg("the old images are compared with the guest's disks")
 	return reusedImages{old: true}, hv.Destroy(ctx, g.UUID)
@@ -260,6 +278,9 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 func (h *Replicas) isAsKnown(ctx context.Context, b wire.CreateSecondary, g ft.Guest) bool {
 	m := g.Pair.Replication
 	if b.Since == 0 || m.Generation != b.Since || !g.Pair.State().Synced() || m.Peer.Host != b.Mark.Replication.Peer.Host {
+		return false
+	}
+	if m.Uncompared && !b.ComparesLater {
 		return false
 	}
 	err := h.checkUntouched(ctx, g, b.Restarted)

@@ -86,7 +86,11 @@ func (e *Driver) ShortfallOf(g ft.Guest) Shortfall {
 	if u.generation != g.Pair.Replication.Generation {
 		u = updates{}
 	}
-	return Shortfall{Useless: cmp.Or(staleSources(g), u.refusal), Behind: lags(unsyncedDisks(g), u.behind)}
+	is := Shortfall{Useless: cmp.Or(staleSources(g), u.refusal), Behind: lags(unsyncedDisks(g), u.behind)}
+	if m := g.Pair.Replication; m.Uncompared && is.Behind == "" {
+		is.Behind = ft.BeingCompared(m.Peer.Host)
+	}
+	return is
 }
 
 // lags returns what a takeover would lack, or an empty string. lacks are the disks that are not copied, and behind is why the last

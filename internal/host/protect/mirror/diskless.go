@@ -44,7 +44,7 @@ func (e *Driver) goDiskless(ctx context.Context, lease protect.Lease, uuid, why 
 // relyOnReplica makes sure that the replica of a guest with a failed disk is never outdated or released.
 func (t *Job) relyOnReplica(ctx context.Context, why string) error {
 	uuid, generation := t.Order.GuestUUID(), t.Metadata.Replication.Generation
-	if !hasReplica(&t.Metadata) || len(t.newDisks()) > 0 {
+	if !hasReplica(&t.Metadata) || t.Metadata.Replication.Uncompared || len(t.newDisks()) > 0 {
 		return nil
 	}
 	_, all, err := t.allDisks(ctx)

@@ -12,7 +12,6 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/note"
-	"ftagent/internal/host/protect/mirror/trim"
 	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
@@ -33,7 +32,9 @@ type Options struct {
 	// Agent is this agent's side of TLS connections. Nil: a disk is copied in full to an old image.
 	Agent *tls.Config
 	// DialMap connects to an export of a QEMU of this host. Nil: that is done over NBD.
-	DialMap func(ctx context.Context, port int, export, of string) (trim.Map, error)
+	DialMap DialMap
+	// Compare is set by package proof. Nil: old images are compared before they get any write.
+	Compare Comparer
 	// EndNotes keeps the notes of guests that have ended. Nil: the disks of a guest that was restarted are always compared.
 	EndNotes *note.Store
 	// Quorums is set by package prerelay.
@@ -127,7 +128,7 @@ func (e *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest, _
 	if done, err := judgeTakeOver(h.Host, r, g, st); err != nil || done {
 		return err
 	}
-	return h.takeOver(ctx, r, g)
+	return h.takeOver(ctx, r, g, e.dialMap)
 }
 
 // Remove deletes a replica, with the media that were fetched for it.

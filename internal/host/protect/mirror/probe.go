@@ -30,6 +30,7 @@ type probe struct {
 	warned  string // the last error of Reconcile
 	trims   trims
 	disks   *ft.DiskChanges
+	percent int // ft.ReplicationHealth.Compared
 }
 
 // NewProbe returns the probe of a guest or a replica.
@@ -169,7 +170,7 @@ func (w *probe) askKernel(ctx context.Context, at ft.HostID) {
 func (w *probe) Described(g ft.Guest) {
 	w.v.SetMetadata(*g.Pair)
 	w.disks = g.DiskChanges(w.disks)
-	w.v.Shortfall = w.d.ShortfallOf(g)
+	w.v.Shortfall, w.percent = w.d.ShortfallOf(g), w.d.comparedPercent(g)
 	w.v.LeftBecause = cmp.Or(w.v.LeftBecause, w.d.Latches.Why(w.UUID, w.v.Generation))
 }
 
@@ -177,8 +178,8 @@ func (w *probe) Outdated() { w.v.outdated = w.v.Generation }
 
 func (w *probe) Verdict(now time.Time) ft.ReplicationHealth {
 	h := w.v.Judge(now)
+	h.Disks, h.Compared = w.disks, w.percent
 	h.Tracked = w.tracking.known
-	h.Disks = w.disks
 	return h
 }
 

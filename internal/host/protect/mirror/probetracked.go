@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 )
 
 // tracking is ft.ReplicationHealth.Tracked, by which the leader tells a catch-up from a long copy. The order finds out for itself what to send.
@@ -21,8 +22,10 @@ const trackingEvery = 5 * time.Second
 func (w *probe) lookAtTracking(ctx context.Context, q protect.QEMU) {
 	meta, now := w.Metadata(), clock.Now(ctx)
 	switch {
-	case meta == nil || !meta.State().Standalone() || meta.Replication.Peer.Host == "":
+	case meta == nil || !meta.State().Standalone():
 		w.tracking = tracking{}
+	case meta.Replication.Peer.Host == "":
+		w.tracking = tracking{known: worker.Recall[leftImages](w.Workers, w.UUID).holdFor(*meta.Replication)}
 	case !now.Before(w.tracking.next) && !w.Held():
 		w.tracking = tracking{w.hasChanges(ctx, q, meta.Replication.Generation), now.Add(trackingEvery)}
 	}

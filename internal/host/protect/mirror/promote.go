@@ -34,6 +34,8 @@ func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
 	case !g.Pair.State().CanTakeOver():
 		return false, protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
+	case have.Uncompared: // a released leader does not know that
+		return false, refuseUncompared(ft.RefusedOutdated, g.Name, host)
 	}
 	return false, nil
 }
@@ -53,11 +55,12 @@ func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 
 // takeOver boots the guest from a replica's disks, with its owner's definition. It can be called again if it is interrupted.
 // All that takes time is done before the wait for the end of the lease, which counts from the last beat.
-func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (err error) {
+func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, dial DialMap) (err error) {
 	began := clock.Now(ctx)
 	home, images := wire.OriginalDomain{Autostart: g.Pair.Replication.Autostart}, g.Pair.Replication.Images
 	leased := true // if an earlier attempt was interrupted after the seal
 	define := func() error { return nil }
+	var left leftImages
 	if !g.Pair.WasPrimary() {
 		if err := h.invalidateIfLost(ctx, g); err != nil { // it needs the exports
 			return err
@@ -65,9 +68,11 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 		if leased, err = h.seal(ctx, r, g); err != nil {
 			return err
 		}
+		left = h.readLeft(ctx, r, g, dial)
 		if home, images, err = h.endForTakeOver(ctx, g, r.Without); err != nil {
 			return err
 		}
+		h.noteHere(ctx, &left, home.Definition)
 		define = func() error { // persistent, and without libvirt's autostart
 			return h.Hypervisor.RestoreDefinition(ctx, g.UUID, wire.OriginalDomain{Definition: home.Definition})
 		}
@@ -89,6 +94,9 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	}
 	if err == nil {
 		err = h.boot(ctx, r, stage)
+	}
+	if err == nil {
+		h.trackLeft(ctx, g, left)
 	}
 	if err == nil && home.Transient {
 		if err = h.SetStage(r, protect.StageTransient); err == nil {

@@ -79,7 +79,7 @@ func (h *Replicas) observeArrival(a wire.SwitchoverRequest, g ft.Guest, st prote
 		return f, nil
 	}
 	have, err := protect.SecondaryMetadata(h.Host, a.Pair, g)
-	if err == nil && have.Generation == a.Generation && inSync(g) {
+	if err == nil && have.Generation == a.Generation && inSync(g) && !have.Uncompared {
 		f.Half = halfInSync
 	}
 	return f, err

@@ -60,6 +60,9 @@ func (t *Job) observe(ctx context.Context) (f replaceFacts, err error) {
 		Protected: t.Metadata.State().HasReplica() && m.Suspended == nil, // after a suspension, however short, there is a resync
 		Suspended: m.Suspended != nil && !m.Suspended.Over(clock.Now(ctx)),
 	}
+	if m.Uncompared && f.To != m.Peer.Host { // it would not protect the guest during the move
+		f.Protected = false
+	}
 	if f.Protected && !m.Latched {
 		current, err := t.d.Quorums.Written(ctx, t)
 		if f.AwaitsRelay = len(current) > 0; err != nil {

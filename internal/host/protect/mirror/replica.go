@@ -259,6 +259,9 @@ func (h *Replicas) offer(ctx context.Context, m protect.Monitor, o Offering, dis
 func (h *Replicas) begin(uuid string, primary ft.HostID) error {
 	worker.Remember(h.Workers, uuid, history{})
 	worker.Remember(h.Workers, uuid, lastBeat{})
+	worker.Remember(h.Workers, uuid, guestImages{})
+	worker.Remember(h.Workers, uuid, leftImages{})
+	worker.Remember(h.Workers, uuid, lateComparison{})
 	if h.Notes != nil {
 		if err := h.Notes.Drop(uuid); err != nil {
 			return err

@@ -23,6 +23,12 @@ func (e *Driver) Routines() []worker.Routine {
 			worker.Routine{Name: noteRoutine, Wanted: e.runsWithNote, Do: e.useShutdownNote},
 			worker.Routine{Name: "offline images", Wanted: isOff, Do: e.watchOffline, Delay: recordsEvery / 2})
 	}
+	if e.EndNotes != nil && e.Replicas != nil && e.Compare != nil {
+		all = append(all, worker.Routine{Name: "recent writes", Wanted: isLatchedToReplica, Do: e.flushRecent, Delay: updateEvery, End: onlyCancel})
+	}
+	if e.Compare != nil {
+		all = append(all, worker.Routine{Name: "late comparison", Wanted: runsUncompared, Do: e.compareLate, End: onlyCancel})
+	}
 	if h := e.Replicas; h != nil {
 		all = append(all,
 			worker.Routine{Name: "replica's process", Wanted: runsAsReplica, Do: h.tendProcess, Delay: updateEvery},
@@ -30,6 +36,9 @@ func (e *Driver) Routines() []worker.Routine {
 	}
 	return all
 }
+
+// onlyCancel is the End of a routine that must not be left to finish.
+func onlyCancel(string) {}
 
 func runsProtected(g ft.Guest) bool { return g.State.Active() && hasReplica(g.Pair) }
 

@@ -73,6 +73,9 @@ func (t *switchover) run(ctx context.Context) (err error) {
 	if t.Metadata.Mechanism != ft.MechanismMirror || !paired || m.Peer.Host != to {
 		return protect.Refuse(ft.RefusedMechanism, "%s has no replica in sync on %s", t.Metadata.Name, to)
 	}
+	if m.Uncompared {
+		return refuseUncompared(ft.RefusedMechanism, t.Metadata.Name, to)
+	}
 	f := switchoverFacts{HandedOver: t.handedOver()}
 	if f.HandedOver {
 		if f.Redefined, err = t.Hypervisor.DefinedAsSecondary(ctx, t.Order.GuestUUID()); err != nil {

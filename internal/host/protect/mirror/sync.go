@@ -161,9 +161,16 @@ func (t *replacement) create(ctx context.Context) (wire.Endpoint, error) {
 	}
 	neverHad := t.Metadata.Replication.Latched && g.Released < t.since // the guest's process has not had that replica
 	b.Since, b.Restarted = t.since, t.d.EndNotes != nil && neverHad
-	return t.CreateSecondary(ctx, t.host, t.old != nil, func(ctx context.Context) (wire.Endpoint, error) {
+	if b.ComparesLater = t.old == nil && t.d.comparesLater(t.Order.GuestUUID()); b.ComparesLater {
+		b.Left = t.left()
+	}
+	place, err := t.CreateSecondary(ctx, t.host, t.old != nil, func(ctx context.Context) (wire.Endpoint, error) {
 		return t.Peers.BuildSecondary(ctx, t.host, b)
 	})
+	if err != nil {
+		return place, err
+	}
+	return t.catchUp(ctx, place), nil
 }
 
 // newReplica returns the new replica as the relay has it. If the old one was lost and released meanwhile, it makes the metadata follow,
@@ -214,7 +221,7 @@ func (t *replacement) commit(ctx context.Context) error {
 	if err != nil {
 		return t.rollBack(ctx, err)
 	}
-	complete := ft.CompleteSync{Generation: t.generation, Peer: ft.Peer{Host: t.host, Address: place.Address}, Ports: place.Ports}
+	complete := ft.CompleteSync{Generation: t.generation, Peer: ft.Peer{Host: t.host, Address: place.Address}, Ports: place.Ports, Uncompared: place.Uncompared}
 	if err := t.Apply(ctx, complete, ft.Reconfigure(t.withAllDisks), ft.Reconfigure(func(m *ft.Replication) { m.Sources = t.sources })); err != nil {
 		return err
 	}

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -16,7 +14,6 @@ import (
 	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
-	"ftagent/internal/relay/nbd"
 )
 
 // trims is the part of a probe that frees what the guest has discarded: see package trim.
@@ -182,11 +179,7 @@ func (s *ownServer) Start(ctx context.Context) error {
 }
 
 func (s *ownServer) Dial(ctx context.Context, export, of string) (trim.Map, error) {
-	if s.d.DialMap != nil {
-		return s.d.DialMap(ctx, s.port, export, of)
-	}
-	e := Exports{Address: s.d.Replicas.Address, TLS: s.d.Agent, Name: string(s.Host)}
-	return nbd.DialMap(ctx, net.JoinHostPort(e.Address, strconv.Itoa(s.port)), export, e.config(), of)
+	return s.d.dialMap(ctx, s.port, export, of)
 }
 
 func (s *ownServer) Stop(ctx context.Context) error { return s.p.QEMU.NBDServerStop(ctx) }

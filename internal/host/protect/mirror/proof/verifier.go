@@ -25,6 +25,7 @@ import (
 type Relay interface {
 	relay.Checker
 	Guests(ctx context.Context) ([]relay.Guest, error)
+	Flush(ctx context.Context, uuid string, generation int) error
 }
 
 // VerifierOptions configure a Verifier. All but Replicas are required.

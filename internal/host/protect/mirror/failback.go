@@ -1,0 +1,184 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/protect/mirror/note"
+	"ftagent/internal/host/worker"
+	"ftagent/internal/relay"
+)
+
+// The images that a guest has left in a failover lack the replica's recent writes, and all since. They get these first, and are compared
+// afterwards (uncompared.go). DESIGN.md lists what must hold for that. No error here fails a takeover or an order: the images are then
+// compared first.
+
+// leftImages is what the host that has taken a guest over knows about those images. The zero value is nothing.
+type leftImages struct {
+	host   ft.HostID
+	images wire.OwnImages
+	bytes  map[string]uint64       // the size of each disk
+	lack   map[string][]relay.Span // apart from what the guest has written here
+	here   note.Note               // the replica's images before the guest's start
+}
+
+// holdFor reports whether a guest has had no replica since it left them.
+func (l leftImages) holdFor(m ft.Replication) bool {
+	return l.host != "" && l.images.Generation == m.Generation && m.Peer.Host == ""
+}
+
+// failbackStepWithin limits each of the steps that a takeover makes for it.
+const failbackStepWithin = 2 * time.Second
+
+// noFailback logs why old images are compared before they get any write.
+func (h *Replicas) noFailback(guest string, why error) {
+	h.Log.Info().Str("guest", guest).AnErr("why", why).Msg("it is not known what the images from before the failover lack: a resync compares them first")
+}
+
+// readLeft finds out from a sealed replica what the guest's old images lack.
+func (h *Replicas) readLeft(ctx context.Context, r wire.SecondaryRef, g ft.Guest, dial DialMap) leftImages {
+	told, m := worker.Recall[guestImages](h.Workers, g.UUID), g.Pair.Replication
+	if r.Outdated > 0 || !g.State.Active() || told.Generation != m.Generation || h.Notes == nil {
+		h.noFailback(g.Name, errors.New("the replica has no record of its recent writes"))
+		return leftImages{}
+	}
+	ctx, cancel := clock.WithTimeout(ctx, failbackStepWithin)
+	defer cancel()
+	left := leftImages{host: m.Peer.Host, images: told.until(worker.Recall[lastBeat](h.Workers, g.UUID).offset), bytes: map[string]uint64{}}
+	err := h.withDisks(ctx, g.UUID, func(q protect.QEMU, _ []ft.DiskSpec, disks []datapath.Disk) (err error) {
+		for _, d := range disks {
+			left.bytes[d.Name] = d.Bytes
+		}
+		if h.Agent != nil {
+			_, err = AdmitReader(ctx, q, func() (string, error) { return NameIn(h.Agent) })
+		}
+		if err == nil {
+			left.lack, err = NewSecondary(q.Monitor).ReadRecent(ctx, disks, m.Ports.NBD, dial)
+		}
+		return err
+	})
+	if err != nil {
+		h.noFailback(g.Name, err)
+		return leftImages{}
+	}
+	return left
+}
+
+// noteHere notes the images of a replica whose process has ended. If it cannot, nothing fits the note.
+func (h *Replicas) noteHere(ctx context.Context, left *leftImages, definition string) {
+	if left.host == "" {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, failbackStepWithin)
+	defer cancel()
+	disks, _ := h.Hypervisor.Disks(definition)
+	var files []string
+	for _, k := range disks {
+		files = append(files, k.Image)
+	}
+	left.here.Files, _ = h.Notes.Stamps(ctx, files)
+}
+
+// trackLeft has the writes of a guest recorded that was just started from its replica, and remembers the rest.
+func (h *Replicas) trackLeft(ctx context.Context, g ft.Guest, left leftImages) {
+	if left.host == "" {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	err := h.withDisks(ctx, g.UUID, func(q protect.QEMU, specs []ft.DiskSpec, disks []datapath.Disk) error {
+		if err := datapath.TrackFromStart(ctx, q, disks); err != nil {
+			return err
+		}
+		if err := h.Notes.Check(ctx, left.here); err != nil {
+			return err
+		}
+		return datapath.MarkEnds(ctx, q, specs, left.images.Generation)
+	})
+	if err != nil {
+		h.noFailback(g.Name, err)
+		return
+	}
+	worker.Remember(h.Workers, g.UUID, left)
+}
+
+// left returns the images that the guest has left on the new host, if it has had no replica since; otherwise nil.
+func (t *replacement) left() *wire.OwnImages {
+	left, m := worker.Recall[leftImages](t.Workers, t.Order.GuestUUID()), t.Metadata.Replication
+	if left.host != t.host || !left.holdFor(*m) {
+		return nil
+	}
+	return &left.images
+}
+
+// catchUp makes what these images lack the changes of their generation, if their host has found them untouched. It returns how the
+// resync must treat them.
+func (t *replacement) catchUp(ctx context.Context, place wire.Endpoint) wire.Endpoint {
+	if !place.Uncompared || place.Since == t.since {
+		return place
+	}
+	if err := t.adoptLeft(ctx); err != nil {
+		t.Log.Info().AnErr("why", err).Msg("the guest's changes since its failover are not known: its disks are compared")
+		place.Since, place.Old = 0, true
+	}
+	return place
+}
+
+func (t *replacement) adoptLeft(ctx context.Context) error {
+	left, q, specs := worker.Recall[leftImages](t.Workers, t.Order.GuestUUID()), t.p.QEMU, t.Definition.Guest().Disks
+	disks, err := datapath.Observe(ctx, q, specs)
+	if err != nil || t.left() == nil {
+		return cmp.Or(err, errors.New("the agent was restarted"))
+	}
+	lack := map[string][]relay.Span{}
+	for _, d := range disks {
+		if d.Bytes != left.bytes[d.Name] {
+			return fmt.Errorf("its disk %s is new, or has another size", d.Name)
+		}
+		// QEMU flushes only an image that it has written to, and the old process may have left writes in a cache.
+		if lack[d.Name] = left.lack[d.Name]; len(lack[d.Name]) == 0 {
+			lack[d.Name] = []relay.Span{{Length: min(d.Bytes, relay.BlockBytes)}}
+		}
+	}
+	if err := datapath.AdoptStart(ctx, q, disks, left.images.Generation, lack); err != nil {
+		return err
+	}
+	if _, known, err := datapath.Changed(ctx, q, specs, left.images.Generation); !known && datapath.All(disks, datapath.Plain) {
+		return cmp.Or(err, errors.New("a disk was shrunk"))
+	}
+	return nil
+}
+
+const (
+	// leftWithin is how long after its last beat a guest may have written to its own images. Any later write may be somebody else's.
+	leftWithin = 4 * relay.BeatEvery
+	// timesLostFor is how far a power cut may set the time of a file back. An older one is from a backup.
+	timesLostFor = time.Minute
+)
+
+// isAsLeft reports whether these disks of a former primary are as its guest has left them.
+func (h *Replicas) isAsLeft(ctx context.Context, left *wire.OwnImages, g ft.Guest, disks []ft.DiskSpec) bool {
+	m := g.Pair.Replication
+	if left == nil || h.Notes == nil || g.Pair.State() != ft.FormerPrimary || g.State.Active() || m.Generation != left.Generation || m.Diskless != "" {
+		return false
+	}
+	touched := slices.IndexFunc(disks, func(k ft.DiskSpec) bool {
+		stamps, err := h.Notes.Stamps(ctx, []string{k.Image})
+		is, was := stamps[k.Image], left.Disks[k.Target]
+		return err != nil || k.Image != was.Path || is.Inode != was.Stamp.Inode ||
+			is.Modified > left.Beat.Add(leftWithin).UnixNano() || is.Modified < was.Stamp.Modified-timesLostFor.Nanoseconds()
+	})
+	if touched >= 0 {
+		h.noFailback(g.Name, fmt.Errorf("%s may have been changed since", disks[touched].Image))
+	}
+	return touched < 0
+}

@@ -1,0 +1,121 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/protect/mirror/trim"
+	"ftagent/internal/host/worker"
+	"ftagent/internal/machine/qmp"
+	"ftagent/internal/relay"
+	"ftagent/internal/relay/nbd"
+)
+
+// A replica records its recent writes: those that the guest's own images would lack after a power cut. recentflush.go is the part of the
+// guest's host.
+
+// guestImages is what the host of a replica's guest has last said about its own images.
+type guestImages struct {
+	wire.OwnImages
+	offset int64 // of the beats at that time
+}
+
+// until returns the images with the time of a later beat.
+func (i guestImages) until(offset int64) wire.OwnImages {
+	i.Beat = i.Beat.Add(time.Duration((offset-i.offset)/relay.BeatBytesPerMS) * time.Millisecond)
+	return i.OwnImages
+}
+
+// RotateRecent ends or else begins periods of a replica's recent writes, for the host of its guest.
+func (e *Driver) RotateRecent(ctx context.Context, r wire.RecentRequest) (a wire.RecentAnswer, err error) {
+	h := e.Replicas
+	err = h.Workers.Do(ctx, r.UUID, worker.Upkeep, func(ctx context.Context) error {
+		if _, err := h.replicaOf(ctx, r.SecondaryRef); err != nil {
+			return err
+		}
+		return h.withDisks(ctx, r.UUID, func(q protect.QEMU, _ []ft.DiskSpec, disks []datapath.Disk) error {
+			offset, _, err := q.QueryHighestWrite(ctx, beatsNode)
+			if err != nil || offset == 0 { // no relay has connected to this process yet
+				return err
+			}
+			worker.Remember(h.Workers, r.UUID, guestImages{r.Own, offset})
+			if len(r.Flushed) > 0 {
+				return datapath.EndPeriods(ctx, q, disks, r.Flushed)
+			}
+			a.Begun, err = datapath.BeginPeriods(ctx, q, disks, int(clock.Now(ctx).Unix()))
+			return err
+		})
+	})
+	return a, err
+}
+
+// withDisks does something with the disks of a half that has a process.
+func (h *Replicas) withDisks(ctx context.Context, uuid string, do func(protect.QEMU, []ft.DiskSpec, []datapath.Disk) error) error {
+	def, err := h.RunningDefinition(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	return h.WithMonitor(ctx, uuid, func(m protect.Monitor) error {
+		disks, err := datapath.Observe(ctx, protect.On(m), def.Guest().Disks)
+		if err != nil {
+			return err
+		}
+		return do(protect.On(m), def.Guest().Disks, disks)
+	})
+}
+
+// DialMap connects to an export of a QEMU of this host, and asks for a context of package nbd.
+type DialMap func(ctx context.Context, port int, export, of string) (trim.Map, error)
+
+// dialMap is the DialMap of a host with replicas.
+func (e *Driver) dialMap(ctx context.Context, port int, export, of string) (trim.Map, error) {
+	if e.DialMap != nil {
+		return e.DialMap(ctx, port, export, of)
+	}
+	here := Exports{Address: e.Replicas.Address, TLS: e.Agent, Name: string(e.Host)}
+	return nbd.DialMap(ctx, net.JoinHostPort(here.Address, strconv.Itoa(port)), export, here.config(), of)
+}
+
+// recentSpansMax bounds the memory for the recent writes to a disk, and the time in which they are handed to QEMU.
+const recentSpansMax = 1 << 18
+
+// ReadRecent returns the recent writes to each disk of a sealed replica, whose server listens on a port. It leaves read-only exports behind.
+func (s *Secondary) ReadRecent(ctx context.Context, disks []datapath.Disk, port int, dial DialMap) (map[string][]relay.Span, error) {
+	ctx, hangUp := context.WithCancel(ctx)
+	defer hangUp()
+	bitmaps, err := datapath.Recent(ctx, s.q, disks)
+	if len(bitmaps) == 0 {
+		return nil, cmp.Or(err, errors.New("the replica has not recorded its writes for long enough"))
+	}
+	all := map[string][]relay.Span{}
+	for i, b := range bitmaps {
+		disk, name := disks[i].Name, protect.Nth("recent", i)
+		if err := s.q.BlockExportAdd(ctx, qmp.Export{ID: name, Name: name, Node: b.Node, Bitmap: b}); err != nil {
+			return nil, err
+		}
+		m, err := dial(ctx, port, name, nbd.Bitmap(b.Name))
+		if err != nil {
+			return nil, err
+		}
+		context.AfterFunc(ctx, m.Close)
+		set, err := m.Where(nbd.Range{To: m.Size()}, true)
+		if err != nil || len(set) > recentSpansMax {
+			return nil, cmp.Or(err, fmt.Errorf("disk %s has recent writes in %d places", disk, len(set)))
+		}
+		m.Leave()
+		for _, r := range set {
+			all[disk] = append(all[disk], relay.Span{Offset: r.From, Length: r.To - r.From})
+		}
+	}
+	return all, nil
+}
