@@ -122,6 +122,10 @@ scale: ## measure a cluster of HOSTS=100 agents on this machine, which loses its
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/scale
 	@exec bin/scale -hosts $(HOSTS)
 
+.PHONY: bench-resyncs
+bench-resyncs: ## simulate how long 500 guests of 1 TB on ten hosts take to be protected again
+	@$(GO) run ./test/resyncs
+
 mixed: ## run agents of each released commit and of today in one cluster, upgrade it host by host and roll it back; needs the git history
 	$(GO) test -tags lab -v -count=1 -timeout 40m ./test/mixed
 

@@ -16,9 +16,8 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// withHosts replaces the lab by one of n hosts, which all vote and are each in a rack of their own. A third host is a witness. The
-// guest web runs on host-a, with its replica on host-b.
-func withHosts(t *testing.T, n int) *protectedGuest {
+// onlyHosts replaces the lab by one of n hosts, which all vote and are each in a rack of their own.
+func onlyHosts(t *testing.T, n int, witness ft.HostID) {
 	t.Helper()
 	all := hosts
 	t.Cleanup(func() { // runs last, without the settings below
@@ -28,11 +27,17 @@ func withHosts(t *testing.T, n int) *protectedGuest {
 	})
 	hosts = all[:n]
 	t.Setenv("FTLAB_VOTERS", strings.Join([]string{"host-a", "host-b", "host-c"}[:n], ","))
-	t.Setenv("FTLAB_WITNESS", "host-c")
+	t.Setenv("FTLAB_WITNESS", string(witness))
 	t.Setenv("FTLAB_PER_RACK", "1")
 	t.Setenv("FTLAB_FAILOVER", "auto")
 	lab(t, "down")
 	lab(t, "up", strconv.Itoa(n))
+}
+
+// withHosts is onlyHosts with a third host as a witness. The guest web runs on host-a, with its replica on host-b.
+func withHosts(t *testing.T, n int) *protectedGuest {
+	t.Helper()
+	onlyHosts(t, n, "host-c")
 	p := newProtectedGuest(t, "host-a", false)
 	settled(t, p.at)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-b", "--yes")

@@ -1,0 +1,130 @@
+//go:build lab
+
+package lab
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// 60 small mirrored guests on three hosts lose one of them. Its guests boot once, no other does, and all are protected again. The log
+// compares the time with that for a single guest. FTLAB_GUESTS sets another number.
+//
+//test:long
+func TestManyGuestsLoseAHost(t *testing.T) {
+	const lost = ft.HostID("host-c")
+	onlyHosts(t, 3, "")
+	t.Cleanup(func() { tell(t) })
+	roomForAll(t)
+	m := &manyGuests{t: t, bootSector: idleSector(t), boots: map[string]int{}}
+
+	m.add(lost)
+	one := m.lose(lost)
+	m.returns(lost)
+	must(t, "switch", "many00", "--yes")
+
+	var homes []ft.HostID
+	for i := range number(t, "FTLAB_GUESTS", 60) - 1 {
+		homes = append(homes, hosts[i%len(hosts)])
+	}
+	m.add(homes...)
+	all := m.lose(lost)
+	t.Logf("one guest runs again after %v; %d guests after %v: %.1f times as long", one[0], len(all), all, all[len(all)-1].Seconds()/one[0].Seconds())
+	m.returns(lost)
+	for name, want := range m.boots {
+		if got := bootsOf(name); got != want {
+			errorf(t, "%s has booted %d times, want %d", name, got, want)
+		}
+	}
+}
+
+type manyGuests struct {
+	t          *testing.T
+	bootSector string
+	boots      map[string]int // how often each should have booted
+}
+
+// idleSector returns the path of a boot sector that prints one byte on the serial port, and halts.
+func idleSector(t *testing.T) string {
+	sector, path := make([]byte, 512), filepath.Join(t.TempDir(), "idle")
+	copy(sector, "\xba\xf8\x03\xb0B\xee\xfa\xf4\xeb\xfd") // mov $0x3f8, %dx; mov $'B', %al; out %al, %dx; cli; 1: hlt; jmp 1b
+	copy(sector[510:], "\x55\xaa")
+	if err := os.WriteFile(path, sector, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func bootsOf(guest string) (n int) {
+	for _, h := range hosts {
+		printed, _ := os.ReadFile(outside(h, consoleOf(guest))) // it may never have been there
+		n += len(printed)
+	}
+	return n
+}
+
+// add starts a guest on each of these hosts, and protects them.
+func (m *manyGuests) add(homes ...ft.HostID) {
+	for _, h := range homes {
+		name := fmt.Sprintf("many%02d", len(m.boots))
+		if _, err := newSoakGuest(name, h, m.bootSector); err != nil {
+			fatalf(m.t, "start %s: %v", name, err)
+		}
+		m.boots[name] = 1
+	}
+	took := eventually(m.t, 10*time.Minute, "all are protected", func() error {
+		return errors.Join(typed("protect", "--all", "--kind", "mirror", "--yes"), m.protected())
+	})
+	m.t.Logf("%d guests are protected in %v", len(homes), took.Round(time.Second))
+}
+
+func (m *manyGuests) protected() error {
+	s, err := status(m.t, "host-a")
+	for _, p := range s.Pairs {
+		if p.Protection == nil || p.Protection.State != ft.ProtectionProtected {
+			return fmt.Errorf("%s: %+v", p.Name, p.Protection)
+		}
+	}
+	if err == nil && len(s.Pairs) != len(m.boots) {
+		return fmt.Errorf("%d of %d guests", len(s.Pairs), len(m.boots))
+	}
+	return err
+}
+
+// lose cuts the power of a host that does not lead, and returns after how long each of its guests has booted, in that order.
+func (m *manyGuests) lose(h ft.HostID) (took []time.Duration) {
+	must(m.t, "leader", "transfer", "host-a")
+	eventually(m.t, time.Minute, "all are protected", m.protected)
+	var down []string
+	for _, p := range settled(m.t, "host-a").Pairs {
+		if p.Primary.Host == h {
+			down = append(down, p.Name)
+			m.boots[p.Name]++
+		}
+	}
+	began, count := time.Now(), len(down)
+	for lab(m.t, "crash", string(h)); len(down) > 0; <-time.After(100 * time.Millisecond) {
+		down = slices.DeleteFunc(down, func(name string) bool { return bootsOf(name) >= m.boots[name] })
+		for len(took) < count-len(down) {
+			took = append(took, time.Since(began).Round(100*time.Millisecond))
+		}
+		if time.Since(began) > 3*time.Minute {
+			fatalf(m.t, "%v do not run again; the others did after %v", down, took)
+		}
+	}
+	return took
+}
+
+func (m *manyGuests) returns(h ft.HostID) {
+	lab(m.t, "hostup", string(h))
+	lab(m.t, "agent", string(h), "start")
+	took := eventually(m.t, 10*time.Minute, "all are protected again", m.protected)
+	m.t.Logf("all are protected %v after the return of %s", took.Round(time.Second), h)
+}
