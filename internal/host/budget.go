@@ -40,5 +40,5 @@ func (h *Host) BudgetShare(ctx context.Context, _ ft.HostID, r wire.ShareRequest
 	if h.secondaries == nil {
 		return wire.Share{}, h.noSecondaries()
 	}
-	return wire.Share{Limit: h.engine.Budget.Share(ctx, r.UUID, r.Rate)}, nil
+	return wire.Share{Limit: h.engine.Budget.Share(ctx, r.UUID, budget.Work{Rate: r.Rate, Short: r.Short})}, nil
 }

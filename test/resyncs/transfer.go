@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"ftagent/internal/host/budget"
 )
 
 // transfer lets all resyncs and comparisons go on for some time, or to the second in which the first one ends. It returns for how long.
@@ -33,14 +35,14 @@ func (c *cluster) transfer(d time.Duration) time.Duration {
 	return d
 }
 
-// shares divides each host's budget equally among its guests' transfers. What one cannot use, because of its other host, goes to the others.
+// shares divides each host's budget among its guests' transfers. What one cannot use, because of its other host, goes to the others.
 func (c *cluster) shares(active []*guest) map[*guest]float64 {
 	rates, used := map[*guest]float64{}, map[*host]float64{}
 	for open := slices.Clone(active); len(open) > 0; {
 		users := map[*host]float64{}
 		for _, g := range open {
-			users[g.home]++
-			users[g.replica]++
+			users[g.home] += g.weight()
+			users[g.replica] += g.weight()
 		}
 		var busiest *host
 		share := math.Inf(1)
@@ -51,10 +53,16 @@ func (c *cluster) shares(active []*guest) map[*guest]float64 {
 		}
 		for _, g := range open {
 			if g.home == busiest || g.replica == busiest {
-				rates[g], used[g.home], used[g.replica] = share, used[g.home]+share, used[g.replica]+share
+				rates[g] = share * g.weight()
+				used[g.home] += rates[g]
+				used[g.replica] += rates[g]
 			}
 		}
 		open = slices.DeleteFunc(open, func(g *guest) bool { return g.home == busiest || g.replica == busiest })
 	}
 	return rates
+}
+
+func (g *guest) weight() float64 {
+	return float64(budget.Work{Short: g.state == syncing && g.left < budget.ShortBytes}.Weight())
 }

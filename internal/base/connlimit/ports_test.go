@@ -23,7 +23,9 @@ import (
 // quiet is a cluster without hosts.
 type quiet struct{ page.Source } // nothing else is asked of it
 
-func (quiet) Status(context.Context) (ft.Status, error)         { return ft.Status{}, nil }
+func (quiet) Status(context.Context) (ft.Status, error) {
+	return ft.Status{GuestCount: &ft.GuestCount{}}, nil
+}
 func (quiet) History(context.Context) (wire.History, error)     { return wire.History{}, nil }
 func (quiet) Plans(context.Context) (wire.PlanList, error)      { return wire.PlanList{}, nil }
 func (quiet) Run(context.Context, string) (wire.RunView, error) { return wire.RunView{}, nil }

@@ -85,11 +85,11 @@ func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		libvirt.now.Store(false)
 		time.Sleep(10 * time.Second)
+		cancel()
+		<-done
 		if got := p.Metadata().Replication.State; got != ft.ProtectionUnprotected {
 			t.Errorf("the guest is %v", got)
 		}
-		cancel()
-		<-done
 	})
 }
 

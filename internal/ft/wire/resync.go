@@ -47,6 +47,8 @@ type ShareRequest struct {
 	By   ft.HostID `json:"by"`
 	UUID string    `json:"uuid"`
 	Rate int64     `json:"rate"` // bytes per second since the last request
+	// Short says that the work has little left to send.
+	Short bool `json:"short,omitempty"`
 }
 
 // Share is the answer to ShareRequest.

@@ -20,11 +20,28 @@ type Budget struct {
 	claims map[string]claim
 }
 
+// Work is what a piece of work says about itself.
+type Work struct {
+	Rate  int64 // at which it has read or sent data since it last asked
+	Short bool  // it has less than ShortBytes left
+}
+
+// ShortBytes is the size of a resync that goes before other work: its guest is protected again in seconds.
+const ShortBytes = 1 << 30
+
+// Weight returns how many shares the work gets. Long work is never stopped, because it would seem to have stalled.
+func (w Work) Weight() int64 {
+	if w.Short {
+		return 64
+	}
+	return 1
+}
+
 // claim is what is known of one piece of work.
 type claim struct {
+	Work
 	at    time.Time
-	rate  int64
-	share int64 // under which it has reached that rate
+	share int64 // under which it has reached its rate
 	given int64 // since then
 }
 
@@ -42,11 +59,10 @@ func New(most int64, measure func(context.Context) map[string]Waits) *Budget {
 	return &Budget{measure: measure, pace: newPace(most), claims: map[string]claim{}}
 }
 
-// Share takes the rate at which the work for a guest has read or sent data since it last asked, and returns its limit; 0: none. All get
-// equal shares, and what one leaves unused goes to the others.
-func (b *Budget) Share(ctx context.Context, guest string, rate int64) int64 {
+// Share returns the limit of the work for a guest; 0: none. What one piece of work leaves unused goes to the others.
+func (b *Budget) Share(ctx context.Context, guest string, w Work) int64 {
 	var waits map[string]Waits
-	due := b.note(clock.Now(ctx), guest, rate)
+	due := b.note(clock.Now(ctx), guest, w)
 	if due {
 		soon, cancel := clock.WithTimeout(ctx, measureWithin)
 		waits = b.measure(soon)
@@ -56,7 +72,7 @@ func (b *Budget) Share(ctx context.Context, guest string, rate int64) int64 {
 	defer b.mu.Unlock()
 	total := int64(0)
 	for _, c := range b.claims {
-		total += c.rate
+		total += c.Rate
 	}
 	if due {
 		b.pace.step(total, waits)
@@ -68,14 +84,15 @@ func (b *Budget) Share(ctx context.Context, guest string, rate int64) int64 {
 }
 
 // note stores a claim, and reports whether its caller has to take the next step.
-func (b *Budget) note(now time.Time, guest string, rate int64) (due bool) {
+func (b *Budget) note(now time.Time, guest string, w Work) (due bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.claims, func(_ string, c claim) bool { return now.Sub(c.at) >= forgetAfter })
 	if len(b.claims) == 0 {
 		b.pace = newPace(b.pace.most)
 	}
-	b.claims[guest] = claim{at: now, rate: max(rate, 0), share: b.claims[guest].given}
+	w.Rate = max(w.Rate, 0)
+	b.claims[guest] = claim{Work: w, at: now, share: b.claims[guest].given}
 	if due = !now.Before(b.due); due {
 		b.due = now.Add(Every)
 	}
@@ -83,16 +100,19 @@ func (b *Budget) note(now time.Time, guest string, rate int64) (due bool) {
 }
 
 func (b *Budget) shareOf(guest string) int64 {
-	left, hungry := b.pace.limit, int64(1)
-	equal := left / int64(max(len(b.claims), 1))
+	mine, all := b.claims[guest].Weight(), int64(0)
+	for _, c := range b.claims {
+		all += c.Weight()
+	}
+	left, hungry := b.pace.limit, mine
 	for other, c := range b.claims {
-		switch {
+		switch fair := b.pace.limit * c.Weight() / all; {
 		case other == guest:
-		case c.rate < min(c.share, equal)*3/4: // something else holds it back
-			left -= c.rate
+		case c.Rate < min(c.share, fair)*3/4: // something else holds it back
+			left -= c.Rate
 		default:
-			hungry++
+			hungry += c.Weight()
 		}
 	}
-	return left / hungry
+	return left * mine / hungry
 }

@@ -18,12 +18,14 @@ func TestAllWorkSharesOneBudget(t *testing.T) {
 			{could: rates{"a": 500}, want: rates{"a": 120}},
 			{could: rates{"a": 500, "b": 500, "c": 500}, want: rates{"a": 40, "b": 40, "c": 40}},
 			{could: rates{"a": 500, "b": 500, "c": 10}, want: rates{"a": 55, "b": 55, "c": 10}},
+			{could: rates{"a": 500, "short": 500}, want: rates{"a": 1, "short": 118}},
+			{could: rates{"a": 500, "short": 20}, want: rates{"a": 100, "short": 20}},
 			{could: rates{"c": 500}, want: rates{"c": 120}},
 		} {
 			maps.DeleteFunc(got, func(guest string, _ int64) bool { return step.could[guest] == 0 })
 			for range 10 {
 				for _, guest := range slices.Sorted(maps.Keys(step.could)) {
-					got[guest] = min(step.could[guest], b.Share(t.Context(), guest, got[guest]))
+					got[guest] = min(step.could[guest], b.Share(t.Context(), guest, Work{Rate: got[guest], Short: guest == "short"}))
 				}
 				time.Sleep(Every)
 			}

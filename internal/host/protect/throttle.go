@@ -12,6 +12,8 @@ import (
 
 // Throttle keeps a copy, comparison or verification within the budgets of both its hosts.
 type Throttle struct {
+	Short bool // see budget.Work
+
 	e    *Engine
 	uuid string
 	peer ft.HostID
@@ -40,11 +42,11 @@ func (t *Throttle) Limit(ctx context.Context, bytes uint64) int64 {
 	t.asked, t.bytes = now, bytes
 	soon, cancel := clock.WithTimeout(ctx, budget.Every)
 	defer cancel()
-	if share, err := t.e.Peers.BudgetShare(soon, t.peer, wire.ShareRequest{By: t.e.Host, UUID: t.uuid, Rate: rate}); err == nil {
+	if share, err := t.e.Peers.BudgetShare(soon, t.peer, wire.ShareRequest{By: t.e.Host, UUID: t.uuid, Rate: rate, Short: t.Short}); err == nil {
 		t.there = share.Limit
 	}
 	t.limit = 0
-	for _, limit := range []int64{t.most, t.there, t.e.Budget.Share(ctx, t.uuid, rate)} {
+	for _, limit := range []int64{t.most, t.there, t.e.Budget.Share(ctx, t.uuid, budget.Work{Rate: rate, Short: t.Short})} {
 		if limit > 0 && (t.limit == 0 || limit < t.limit) {
 			t.limit = limit
 		}

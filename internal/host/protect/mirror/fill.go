@@ -20,9 +20,9 @@ type filling struct {
 	disks []ft.DiskSpec // with the firmware's variables
 	began time.Time
 
-	comparing, copying *protect.Pass
-	compared, sent     uint64 // bytes
-	before             uint64 // the part of sent that earlier jobs have done
+	comparing, copying     *protect.Pass
+	compared, sent, unsent uint64 // bytes
+	before                 uint64 // the part of sent that earlier jobs have done
 }
 
 func (t *replacement) images() remoteImages {
@@ -128,6 +128,7 @@ func (t *filling) send(ctx context.Context) error {
 			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", t.host, stall.After.Round(time.Second))
 		case now.Sub(limited) >= budget.Every:
 			was := r.Bandwidth
+			throttle.Short = t.unsent < budget.ShortBytes
 			if limited, r.Bandwidth = now, throttle.Limit(ctx, g.Counters.ResyncBytes); was > 0 || r.Bandwidth > 0 {
 				err := datapath.SetBandwidth(ctx, t.p.QEMU, t.disks, r) // if that fails, the resync goes on as it is
 				t.Log.Debug().Err(err).Int64("bytes_per_s", r.Bandwidth).Msg("the resync has a limit")
@@ -160,7 +161,7 @@ func (t *filling) look(ctx context.Context) (g relay.Guest, complete bool, err e
 		return g, false, err
 	}
 	p.DoneBytes, p.TotalBytes = p.DoneBytes+t.before, p.TotalBytes+t.before
-	t.sent = p.DoneBytes
+	t.sent, t.unsent = p.DoneBytes, p.TotalBytes-p.DoneBytes
 	t.copying.Report(clock.Now(ctx), p, "the disk is copied to "+string(t.host))
 	return g, complete, t.checkCancelled()
 }
