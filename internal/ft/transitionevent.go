@@ -42,10 +42,12 @@ func (AbortReplacement) apply(_ *PairMark, r *Replication) { r.State, r.Next = P
 type AbortSync struct {
 	// Generation is that of the replica if it may have been declared in sync, so that its number is never used again.
 	Generation int
+	Kept       HostID // the host that keeps its images for the next resync, if any
 }
 
 func (e AbortSync) apply(_ *PairMark, r *Replication) {
 	r.Generation, r.State, r.Next = max(r.Generation, e.Generation), ProtectionUnprotected, ""
+	r.Peer.Host = cmp.Or(e.Kept, r.Peer.Host)
 }
 
 // GoStandalone records that a primary has left its replicas, which the ledger has outdated. Peer and Next still name their
@@ -139,7 +141,7 @@ type PromoteOutdated struct{ Generation int }
 func (e PromoteOutdated) apply(m *PairMark, r *Replication) { Promote(e).apply(m, r) }
 
 func promote(m *PairMark, r *Replication) {
-	m.Role, r.State, r.Peer, r.Ports = RolePrimary, ProtectionUnprotected, Peer{}, Ports{}
+	m.Role, r.State, r.Peer, r.Ports, r.Next = RolePrimary, ProtectionUnprotected, Peer{}, Ports{}, ""
 	r.Outdated, r.Autostart, r.Machine, r.Diskless, r.Uncompared = false, false, "", "", false
 }
 

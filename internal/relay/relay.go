@@ -120,6 +120,14 @@ func (g Guest) Replica(generation int) (Replica, bool) {
 	return g.Replicas[i], true
 }
 
+// MayHold reports whether a latched replica has stopped answering. A command that waits for the guest's writes would then block QEMU's
+// monitor, so that the guest could not be paused.
+func (g Guest) MayHold() bool {
+	return slices.ContainsFunc(g.Replicas, func(r Replica) bool {
+		return r.Latched && (r.Disconnected || r.Failed != "" || r.Beat > 2*BeatEvery)
+	})
+}
+
 // Target is where a replica listens.
 type Target struct {
 	Generation int    `json:"generation"`

@@ -35,7 +35,7 @@ func newLarge(t *testing.T) large {
 //
 //test:long
 func TestAThinDiskOfTwoTebibytes(t *testing.T) {
-	withSettings(t, "FTLAB_FAILOVER=auto", "FTLAB_RESTORE=false", "FTLAB_COLO_BANDWIDTH=150MiB/s", "FTLAB_VERIFY_BANDWIDTH=150MiB/s")
+	withSettings(t, "FTLAB_RESTORE=false", "FTLAB_COLO_BANDWIDTH=150MiB/s", "FTLAB_VERIFY_BANDWIDTH=150MiB/s")
 	g := newLarge(t)
 	for _, step := range []struct {
 		name string
@@ -143,6 +143,7 @@ func (g large) isVerified(t *testing.T) {
 func (g large) failsOverAndBack(t *testing.T) {
 	g.write(t, g.host)
 	lab(t, "crash", string(g.host))
+	eventually(t, time.Minute, "ftctl failover", func() error { return typed("failover", upgradedName, "--yes") })
 	g.startsOnReplica(t, time.Now())
 	g.host, g.replica = g.replica, g.host
 	before := trafficOf(t, g.host, upgradedName)

@@ -74,5 +74,5 @@ func (p *pair) compareOn(tell func(read uint64) error) (different uint64, err er
 func (p *pair) ownExports() mirror.OwnExports {
 	port, err := freePort(p.Context())
 	p.must(err)
-	return mirror.OwnExports{Exports: mirror.Exports{Address: p.away.Address}, Port: port}
+	return mirror.OwnExports{Exports: mirror.Exports{Address: "127.0.0.1"}, Port: port}
 }

@@ -75,7 +75,7 @@ func TestFailback(t *testing.T) {
 	write(1 << 40)
 
 	began = time.Now()
-	p.must(datapath.AdoptStart(ctx, p.q, []datapath.Disk{p.state()}, 1, recent))
+	p.must(datapath.AdoptStart(ctx, p.q, []datapath.Disk{p.state()}, 1, recent, nil))
 	p.must(p.insert(ctx))
 	p.must(datapath.TrackAbove(ctx, p.q, p.disks, 1))
 	p.protect(a, 1)

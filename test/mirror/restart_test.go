@@ -83,7 +83,7 @@ func TestAGuestIsRestarted(t *testing.T) {
 				t.Fatalf("the start has changed %+v of %v to %+v of %v", was, noted.ModTime(), is, now.ModTime())
 			}
 			p.deviceDoes("write -z 8M 64k")
-			p.must(datapath.AdoptStart(ctx, p.q, disks, 1, end.Lacks))
+			p.must(datapath.AdoptStart(ctx, p.q, disks, 1, end.Lacks, nil))
 			p.writer.span.Store(64)
 			p.load()
 			p.must(datapath.TrackAbove(ctx, p.q, p.disks, 1))

@@ -3,12 +3,17 @@
 package mirror
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
+	"ftagent/internal/base/extent"
+	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/relay"
 )
 
 // thin makes an image of 256 GiB and a sector, and carries out some writes of qemu-io on it.
@@ -92,5 +97,40 @@ func TestACopyGoesOnWhereItWas(t *testing.T) {
 	p.equal(image, p.away.image)
 	if sent := p.record().Counters.ResyncBytes; sent > size*3/2 {
 		t.Errorf("%d bytes were sent for %d", sent, size)
+	}
+}
+
+func TestTheHolesOfABackingFile(t *testing.T) {
+	t.Parallel()
+	p, ctx := newPair(t), t.Context()
+	top := p.folder + "/top.qcow2"
+	p.run("qemu-img", "create", "-f", "qcow2", "-F", "qcow2", "-b", p.thin("base.qcow2", "1G 1M"), top)
+	p.boot(top)
+	p.must(p.insert(ctx))
+	p.deviceDoes("write 0 64k")
+	got, err := mirror.NewPrimary(p.here).Map(ctx, p.ownExports(), disk.Target, 0, 2<<30)
+	if want := extent.Between(0, 64<<10).Append(1<<30, 1<<30+1<<20); err != nil || !slices.Equal(got.Data, want) {
+		t.Errorf("got %v, %v: want %v", got.Data, err, want)
+	}
+}
+
+// Scattered changes are handed to QEMU through an export, and not in a command each.
+func TestManyMarks(t *testing.T) {
+	t.Parallel()
+	p, ctx := newPair(t), t.Context()
+	p.boot(p.thin("a"))
+	var lacks extent.Set
+	for i := range uint64(2000) {
+		lacks = lacks.Append(i<<20, i<<20+relay.BlockBytes)
+	}
+	disks, exported := []datapath.Disk{p.state()}, errors.New("no export was made")
+	p.must(datapath.TrackFromStart(ctx, p.q, disks))
+	p.must(datapath.AdoptStart(ctx, p.q, disks, 1, map[string][]relay.Span{disk.Target: lacks}, func(ctx context.Context, node string, parts extent.Set) error {
+		exported = mirror.NewPrimary(p.here).Marker(p.findExports)(ctx, node, parts)
+		return exported
+	}))
+	p.must(exported)
+	if got, _, err := datapath.Changed(ctx, p.q, p.disks, 1); err != nil || uint64(got) != lacks.Bytes() {
+		t.Errorf("got %d bytes, %v: want %d", got, err, lacks.Bytes())
 	}
 }

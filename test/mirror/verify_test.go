@@ -24,7 +24,7 @@ func (p *pair) comparison(bandwidth int64, is *ft.Verification) *proof.Compariso
 	p.Helper()
 	c := &proof.Comparison{
 		QEMU: p.q, Relay: p.relay.Control.(proof.Relay), Generation: p.away.Generation, Bandwidth: bandwidth,
-		Reached: map[string]uint64{}, Limit: func(context.Context, uint64) int64 { return 0 }, Data: p.dataOfBoth,
+		Reached: map[string]uint64{}, Limit: func(context.Context, uint64) int64 { return 0 }, Data: p.dataOfBoth, Exports: p.findExports,
 		Sums: func(ctx context.Context, export string, blocks extent.Set) ([]byte, error) {
 			return mirror.Exports{Address: p.away.Address}.Sums(ctx, p.away.Port, export, blocks)
 		},
@@ -32,6 +32,10 @@ func (p *pair) comparison(bandwidth int64, is *ft.Verification) *proof.Compariso
 	}
 	p.must(c.Start(p.Context(), uuid, p.disks))
 	return c
+}
+
+func (p *pair) findExports(context.Context, *mirror.Primary) (mirror.OwnExports, error) {
+	return p.ownExports(), nil
 }
 
 func (p *pair) dataOfBoth(ctx context.Context, disk, export string, from uint64) (wire.DataMap, error) {

@@ -73,8 +73,11 @@ func (l *Lease) basis(o Observation) basis {
 	return onNothing
 }
 
-// takenOver reports whether the guest was failed over to this host, and has had no replica since.
-func (o Observation) takenOver() bool { return o.Guest.Pair.Replication.Peer.Host == "" }
+// takenOver reports whether the guest was failed over to this host, and has not begun a replica since.
+func (o Observation) takenOver() bool {
+	r := o.Guest.Pair.Replication
+	return r.Peer.Host == "" && r.Next == ""
+}
 
 // plain reports whether QEMU says that the guest writes to no replica.
 func (o Observation) plain() bool {

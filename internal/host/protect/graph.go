@@ -70,13 +70,7 @@ func (g Graph) top(node string) string {
 func (g Graph) Chain(node string) (all []string) {
 	for node != "" && !slices.Contains(all, node) {
 		all = append(all, node)
-		below := ""
-		for _, e := range g.Children(node) {
-			if e.Role == "backing" {
-				below = e.Node
-			}
-		}
-		node = below
+		node = g.Child(node, "backing")
 	}
 	return all
 }

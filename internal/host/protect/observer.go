@@ -61,6 +61,9 @@ func (o *observer) session(ctx context.Context) error {
 			continue
 		}
 		if err := o.probe.Poll(ctx, s); err != nil {
+			for range len(events) { // those that have come meanwhile would end with the session
+				o.probe.Event(ctx, s, <-events)
+			}
 			return err
 		}
 		o.judge(ctx)

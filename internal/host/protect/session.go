@@ -120,6 +120,9 @@ func (t *Job) Retry(ctx context.Context, work func() error) error {
 			return err
 		}
 		if err := t.Reconnect(ctx); err != nil {
+			if t.Hypervisor.IsNoGuest(err) {
+				return err
+			}
 			t.Log.Warn().Err(err).Msg("no session with QEMU")
 		}
 	}

@@ -211,7 +211,7 @@ var commands = []struct {
 	},
 	{
 		method: "QueryBlockstats", want: `query-blockstats`,
-		answer: `[{"qdev":"d","stats":{"wr_operations":1,"failed_wr_operations":2,"failed_flush_operations":4,"unmap_operations":3}}]`, result: `[{QDev:d Stats:{Writes:1 FailedWrites:2 FailedFlushes:4 Discards:3}}]`,
+		answer: `[{"qdev":"d","stats":{"wr_operations":1,"wr_bytes":5,"flush_operations":6,"failed_wr_operations":2,"failed_flush_operations":4,"unmap_operations":3}}]`, result: `[{QDev:d Stats:{Writes:1 WrittenBytes:5 Flushes:6 FailedWrites:2 FailedFlushes:4 Discards:3}}]`,
 	},
 	{
 		method: "QueryBlockGraph", want: `x-debug-query-block-graph`,

@@ -48,6 +48,16 @@ func (g Graph) Children(node string) (all []Edge) {
 	return all
 }
 
+// Child returns the child that has a role, or "".
+func (g Graph) Child(node, role string) string {
+	for _, e := range g.Children(node) {
+		if e.Role == role {
+			return e.Node
+		}
+	}
+	return ""
+}
+
 // HasChild reports whether a node is a direct child of another one.
 func (g Graph) HasChild(parent, node string) bool {
 	return slices.ContainsFunc(g.Children(parent), func(e Edge) bool { return e.Node == node })

@@ -70,7 +70,7 @@ func (s *Sim) noteReach() {
 
 // checkFailover is called when a leader decides on a failover by itself.
 func (s *Sim) checkFailover(l *lead, f *ft.Failover) {
-	if f.By != "" || f.Planned || f.From == "" || s.truth.ledger.Controls.Fence(f.From) != nil {
+	if inherited := f.Term != 0; inherited || f.By != "" || f.Planned || f.From == "" || s.truth.ledger.Controls.Fence(f.From) != nil {
 		return
 	}
 	from, to := s.host(f.From), s.host(f.To)

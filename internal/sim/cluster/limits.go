@@ -9,7 +9,7 @@ const (
 	limitDeadAgent   limit = "A mirrored guest whose host is cut off, and whose agent or libvirtd is dead or hangs"
 	limitDeafQEMU    limit = "One whose QEMU takes no command when its lease ends"
 	limitCOLOMove    limit = "A COLO guest in a move"
-	limitUpgrade     limit = "A guest listed under `UPGRADE`"
+	limitUpgrade     limit = "Such a guest can write on two hosts if it is cut off and its agent is dead"
 	limitByHand      limit = "An old copy of a guest that you start or resume with `virsh`"
 	limitWrongClocks limit = "A guest on a host whose clock runs much slower than the others"
 )
@@ -32,7 +32,7 @@ const (
 const (
 	limitOneReplica    limit = "A guest has one replica"
 	limitDiskless      limit = "A guest that goes on from its replica and then loses that, too"
-	limitNotRestarted  limit = "COLO guests and those under `UPGRADE` are not restarted"
+	limitNotRestarted  limit = "COLO guests and those that wait for their relay are not restarted"
 	limitSilentTarget  limit = "until the leader gives up a silent new host"
 	limitSuspendUndone limit = "A `virsh suspend` may be undone"
 	limitStopUnheard   limit = "A guest that you have stopped is failed over if no leader has heard of that"

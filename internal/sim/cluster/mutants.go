@@ -229,6 +229,10 @@ func ungenerated(v ft.View, l ledger.Ledger, forget bool) ft.View {
 	for i := range v.Hosts {
 		guests := slices.Clone(v.Hosts[i].Guests)
 		for k, g := range guests {
+			if forget && g.Health != nil && g.Health.Mode == "none" && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.Replication.Latched {
+				guests[k].Health = new(*g.Health)
+				guests[k].Health.Mode = "primary" // the leader would notice that it has run alone
+			}
 			if g.Pair == nil || g.Pair.Replication == nil || g.Pair.Role != ft.RoleSecondary {
 				continue
 			}

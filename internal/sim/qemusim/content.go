@@ -25,6 +25,14 @@ func (w *World) newContent(by *QEMU, write int) Content {
 	return Content{by: by, write: write, age: w.contents}
 }
 
+// span returns the writes between which a content lies.
+func (c Content) span() tear {
+	if c.torn == nil {
+		return tear{c, c}
+	}
+	return *c.torn
+}
+
 // By returns the process that has made the last of these writes.
 func (c Content) By() *QEMU { return c.by }
 

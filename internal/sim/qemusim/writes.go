@@ -223,10 +223,12 @@ func (d *Domain) Contents() map[string]Content { return maps.Clone(d.data) }
 // Content returns what all local disks of a guest have; the zero value if they have different writes.
 func (d *Domain) Content() (all Content) {
 	for i, k := range d.Definition().Disks {
-		if i > 0 && d.data[k.Target] != all {
+		switch c := d.data[k.Target]; {
+		case i > 0 && c.span().written != all.span().written:
 			return Content{}
+		case i == 0 || c.span().flushed.age < all.span().flushed.age: // they may have been flushed one by one
+			all = c
 		}
-		all = d.data[k.Target]
 	}
 	return all
 }

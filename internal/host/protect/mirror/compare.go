@@ -34,12 +34,8 @@ type Comparison struct {
 	Tell func(p ft.Progress, read uint64) error
 }
 
-const (
-	// bookmarkEvery is how much of a comparison an interruption costs.
-	bookmarkEvery = time.Second
-	// markBytes is the most that one write to the marks covers.
-	markBytes = 1 << 30
-)
+// bookmarkEvery is how much of a comparison an interruption costs.
+const bookmarkEvery = time.Second
 
 // Compare goes on with the comparison of Relayed disks, while the guest runs. It returns how many bytes it has found to differ.
 func (p *Primary) Compare(ctx context.Context, open []datapath.Bookmark, c Comparison) (different uint64, err error) {
@@ -48,7 +44,7 @@ func (p *Primary) Compare(ctx context.Context, open []datapath.Bookmark, c Compa
 		s.total += b.Bytes
 	}
 	for _, s.disk = range open {
-		if err := p.whileExported(ctx, c.Here, s.disk.Name, s.run); err != nil {
+		if err := p.whileReadable(ctx, c.Here, s.disk.Name, s.run); err != nil {
 			return s.different, fmt.Errorf("compare %s: %w", s.disk.Name, err)
 		}
 		s.done += s.disk.Bytes
@@ -166,8 +162,12 @@ func (s *scan) differences(ctx context.Context, part extent.Set) (different exte
 
 func (s *scan) mark(different extent.Set) error {
 	s.different += different.Bytes()
-	for e := range different.Blocks(markBytes) {
-		if err := s.marks.Do(nbd.Request{Command: nbd.WriteZeroes, Offset: e.Offset, Length: uint32(e.Length)}, nil); err != nil {
+	return writeZeroes(s.marks, different)
+}
+
+func writeZeroes(to *nbd.Conn, parts extent.Set) error {
+	for e := range parts.Blocks(datapath.MarkBytes) {
+		if err := to.Do(nbd.Request{Command: nbd.WriteZeroes, Offset: e.Offset, Length: uint32(e.Length)}, nil); err != nil {
 			return err
 		}
 	}

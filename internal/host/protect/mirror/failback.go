@@ -149,7 +149,7 @@ func (t *replacement) adoptLeft(ctx context.Context) error {
 			lack[d.Name] = []relay.Span{{Length: min(d.Bytes, relay.BlockBytes)}}
 		}
 	}
-	if err := datapath.AdoptStart(ctx, q, disks, left.images.Generation, lack); err != nil {
+	if err := datapath.AdoptStart(ctx, q, disks, left.images.Generation, lack, t.p.Marker(t.d.Replicas.OwnExports)); err != nil {
 		return err
 	}
 	if _, known, err := datapath.Changed(ctx, q, specs, left.images.Generation); !known && datapath.All(disks, datapath.Plain) {

@@ -189,5 +189,5 @@ func (e *Driver) trackFrom(ctx context.Context, q protect.QEMU, n note.Note, dis
 			return fmt.Errorf("its disk %s has other images", d.Name)
 		}
 	}
-	return datapath.AdoptStart(ctx, q, disks, n.Generation, n.Lacks)
+	return datapath.AdoptStart(ctx, q, disks, n.Generation, n.Lacks, NewPrimary(q.Monitor).Marker(e.Replicas.OwnExports))
 }

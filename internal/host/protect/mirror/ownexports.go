@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
@@ -51,8 +52,17 @@ func (h *Replicas) OwnExports(ctx context.Context, p *Primary) (own OwnExports, 
 	return own, err
 }
 
-// whileExported exports a Relayed disk under the name compared, for as long as some work takes.
-func (p *Primary) whileExported(ctx context.Context, own OwnExports, disk string, work func(context.Context) error) error {
+// whileReadable is whileExported for libvirt's node of a Relayed disk. A hinge would not show the holes of backing files.
+func (p *Primary) whileReadable(ctx context.Context, own OwnExports, disk string, work func(context.Context) error) error {
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil {
+		return err
+	}
+	return p.whileExported(ctx, own, qmp.Export{Node: g.Child(datapath.Local(disk), "file")}, work)
+}
+
+// whileExported exports a node under the name compared, for as long as some work takes.
+func (p *Primary) whileExported(ctx context.Context, own OwnExports, e qmp.Export, work func(context.Context) error) error {
 	if err := p.endCompare(ctx); err != nil {
 		return err
 	}
@@ -65,7 +75,8 @@ func (p *Primary) whileExported(ctx context.Context, own OwnExports, disk string
 	if err := startNBDServer(ctx, p.QEMU, qmp.TCP(own.Address, own.Port), own.Peers...); err != nil {
 		return err
 	}
-	if err := p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: compared, Node: datapath.Local(disk), Name: compared}); err != nil {
+	e.ID, e.Name = compared, compared
+	if err := p.QEMU.BlockExportAdd(ctx, e); err != nil {
 		return errors.Join(err, p.QEMU.NBDServerStop(ctx))
 	}
 	connected, hangUp := context.WithCancel(ctx)
@@ -76,11 +87,29 @@ func (p *Primary) whileExported(ctx context.Context, own OwnExports, disk string
 
 // Map is Exports.Map for a Relayed disk.
 func (p *Primary) Map(ctx context.Context, own OwnExports, disk string, from, to uint64) (m wire.DataMap, err error) {
-	err = p.whileExported(ctx, own, disk, func(ctx context.Context) (err error) {
+	err = p.whileReadable(ctx, own, disk, func(ctx context.Context) (err error) {
 		m, err = own.Map(ctx, own.Port, compared, from, to)
 		return err
 	})
 	return m, err
+}
+
+// Marker returns the datapath.Marker of a guest. find is Replicas.OwnExports.
+func (p *Primary) Marker(find func(context.Context, *Primary) (OwnExports, error)) datapath.Marker {
+	return func(ctx context.Context, node string, parts extent.Set) error {
+		own, err := find(ctx, p)
+		if err != nil {
+			return err
+		}
+		return p.whileExported(ctx, own, qmp.Export{Node: node, Writable: true}, func(ctx context.Context) error {
+			conn, err := own.open(ctx, own.Port, compared)
+			if err != nil {
+				return err
+			}
+			defer conn.Leave()
+			return writeZeroes(conn, parts)
+		})
+	}
 }
 
 // endCompare removes the exports and nodes of a comparison, a write-back or a replay of discards, also those of an earlier agent.

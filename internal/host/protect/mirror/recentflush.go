@@ -120,7 +120,7 @@ func (r *round) awaitFlushes(ctx context.Context, disks []datapath.Disk, begun w
 // flush flushes one of the guest's own disks, and reports whether that has succeeded.
 func (r *round) flush(ctx context.Context, disk string) bool {
 	err := r.Workers.Do(ctx, r.guest.UUID, worker.Upkeep, func(ctx context.Context) error {
-		ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin) // it must stop its server
+		ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 		defer cancel()
 		t, err := r.Open(ctx, r.Lease(r.guest.UUID), r.RefOf(r.guest))
 		if err != nil {
@@ -132,12 +132,33 @@ func (r *round) flush(ctx context.Context, disk string) bool {
 		if job, err := protect.OwnersJob(ctx, t.Hypervisor, t.p.Primary, r.guest.UUID); err != nil || job != "" || i < 0 || !hasReplica(&t.Metadata) {
 			return cmp.Or(err, worker.ErrBusy)
 		}
-		return t.p.Flush(ctx, disks[i], &ownServer{Job: t})
+		return t.p.Flush(ctx, disks[i], &waryServer{ownServer{Job: t}})
 	})
 	if err != nil {
 		r.Log.Debug().Err(err).Str("guest", r.guest.Name).Str("disk", disk).Msg("the disk is left for the guest to flush")
 	}
 	return err == nil
+}
+
+// waryServer begins and ends its exports only while the relay holds no write, because QEMU drains the disk for that.
+type waryServer struct{ ownServer }
+
+func (s *waryServer) Start(ctx context.Context) error {
+	if g, err := s.record(ctx); err != nil || g.MayHold() {
+		return cmp.Or(err, errors.New("the replica does not answer"))
+	}
+	return s.ownServer.Start(ctx)
+}
+
+func (s *waryServer) Stop(ctx context.Context) error {
+	for {
+		if g, err := s.record(ctx); err == nil && !g.MayHold() {
+			return s.ownServer.Stop(ctx)
+		}
+		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
+			return err // the next order or flush stops it
+		}
+	}
 }
 
 // Flush flushes the image of a Relayed disk, while the guest goes on.
@@ -155,7 +176,7 @@ func (p *Primary) Flush(ctx context.Context, disk ft.DiskSpec, s trim.Server) (e
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, s.Stop(ctx)) }()
+	defer func() { err = errors.Join(err, p.endFlushes(ctx, s, 0)) }()
 	if err := p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: writtenBack, Name: writtenBack, Node: datapath.Local(disk.Target)}); err != nil {
 		return err
 	}

@@ -84,7 +84,7 @@ func (t *replacement) sync(ctx context.Context) error {
 // resume goes on with the resync of an order that was interrupted, and commits its replica.
 func (t *replacement) resume(ctx context.Context) error {
 	t.Log.Info().Int("generation", t.generation).Msg("the resync goes on where it was")
-	t.resumed, t.reuses = true, t.old == nil && t.host == t.Metadata.Replication.Peer.Host
+	t.resumed, t.reuses = true, t.mayReuse()
 	disks, err := datapath.WithVariables(ctx, t.p.QEMU, t.Definition.Guest().Disks)
 	if err != nil {
 		return err
@@ -93,6 +93,12 @@ func (t *replacement) resume(ctx context.Context) error {
 		return t.rollBack(ctx, err)
 	}
 	return t.commit(ctx)
+}
+
+// mayReuse reports whether the new host may have the guest's only other images. After a failover the metadata name no host.
+func (t *replacement) mayReuse() bool {
+	m := t.Metadata.Replication
+	return t.old == nil && m.Generation > 0 && t.host == cmp.Or(m.Peer.Host, t.host)
 }
 
 // begin chooses a generation that the relay has never had, and makes the metadata name the new host.
@@ -129,7 +135,7 @@ func (t *replacement) resync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.reuses = (place.Old || place.Since > 0) && t.old == nil && t.host == t.Metadata.Replication.Peer.Host
+	t.reuses = (place.Old || place.Since > 0) && t.mayReuse()
 	g, disks, err := t.connect(ctx)
 	if err != nil {
 		return err
@@ -286,7 +292,9 @@ func (t *replacement) abort(ctx context.Context) error {
 	switch {
 	case protected:
 		err = t.Apply(ctx, ft.AbortReplacement{})
-	case t.latched || keep: // its generation may be outdated
+	case keep:
+		err = t.Apply(ctx, ft.AbortSync{Generation: t.generation, Kept: t.host})
+	case t.latched: // its generation may be outdated
 		err = t.Apply(ctx, ft.AbortSync{Generation: t.generation})
 	default:
 		err = t.Apply(ctx, ft.AbortSync{})

@@ -55,12 +55,7 @@ func (p *Primary) WriteBack(ctx context.Context, disks []datapath.CachedDisk, s 
 	if err := s.Start(ctx); err != nil {
 		return err
 	}
-	defer func() {
-		err = errors.Join(err, s.Stop(ctx))
-		for n := range disks {
-			err = errors.Join(err, qmp.IgnoreRefusal(p.QEMU.BlockdevDel(ctx, protect.Nth(writtenBack, n))))
-		}
-	}()
+	defer func() { err = errors.Join(err, p.endFlushes(ctx, s, len(disks))) }()
 	flushing, cancel := clock.WithTimeout(ctx, writeBackWithin)
 	defer cancel()
 	var images []trim.Map
@@ -83,6 +78,17 @@ func (p *Primary) WriteBack(ctx context.Context, disks []datapath.CachedDisk, s 
 		images = append(images, image)
 	}
 	return p.flushUntilQuick(ctx, images)
+}
+
+// endFlushes stops the server and deletes the twins, also after the work was interrupted.
+func (p *Primary) endFlushes(ctx context.Context, s trim.Server, twins int) error {
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
+	defer cancel()
+	err := s.Stop(ctx)
+	for n := range twins {
+		err = errors.Join(err, qmp.IgnoreRefusal(p.QEMU.BlockdevDel(ctx, protect.Nth(writtenBack, n))))
+	}
+	return err
 }
 
 // flushUntilQuick also ends when a round gains little on the last: the guest writes about as fast as its disk.

@@ -151,7 +151,7 @@ func TrackAbove(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, genera
 		}
 		from, was := known.below(d, generation)
 		if was < d.Bytes {
-			if err := mark(ctx, q, from[0], d.Bytes, relay.Span{Offset: was, Length: d.Bytes - was}); err != nil {
+			if err := mark(ctx, q, nil, from[0], d.Bytes, []relay.Span{{Offset: was, Length: d.Bytes - was}}); err != nil {
 				return qmp.IgnoreRefusal(err)
 			}
 		}

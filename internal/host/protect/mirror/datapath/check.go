@@ -23,7 +23,7 @@ var ErrCheckEnded = errors.New("it has given way to other work on the guest's di
 // StartCheck starts to send some blocks of Relayed disks, in order, to a check that the relay has begun. If it fails, EndCheck removes what it has left.
 //
 // The jobs read libvirt's nodes, not the feet. A foot can be turned to a placeholder, whose zeroes the relay would write to the replica.
-func StartCheck(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.DiskSpec, blocks map[string]extent.Set, id string) error {
+func StartCheck(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.DiskSpec, blocks map[string]extent.Set, id string, many Marker) error {
 	if err := EndCheck(ctx, q); err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func StartCheck(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.
 		if err := q.Do(ctx, some.AddDisabled(relay.BlockBytes)); err != nil {
 			return err
 		}
-		return mark(ctx, q, some, d.Bytes, blocks[d.Name]...)
+		return mark(ctx, q, many, some, d.Bytes, blocks[d.Name])
 	})
 	if err != nil {
 		return err

@@ -38,7 +38,7 @@ func MarkEnds(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generati
 			return qmp.IgnoreRefusal(err)
 		}
 		last := (d.Bytes - 1) / endBytes * endBytes
-		return qmp.IgnoreRefusal(mark(ctx, q, endOf(b), d.Bytes, relay.Span{Offset: last, Length: d.Bytes - last}))
+		return qmp.IgnoreRefusal(mark(ctx, q, nil, endOf(b), d.Bytes, []relay.Span{{Offset: last, Length: d.Bytes - last}}))
 	})
 }
 

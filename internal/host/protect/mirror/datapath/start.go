@@ -51,9 +51,9 @@ func TrackFromStart(ctx context.Context, q protect.QEMU, disks []Disk) error {
 }
 
 // AdoptStart makes what TrackFromStart records the changes of a generation, with what its replica lacked before.
-func AdoptStart(ctx context.Context, q protect.QEMU, disks []Disk, generation int, lacks map[string][]relay.Span) error {
+func AdoptStart(ctx context.Context, q protect.QEMU, disks []Disk, generation int, lacks map[string][]relay.Span, many Marker) error {
 	for _, d := range disks {
-		if err := mark(ctx, q, atStart(d), d.Bytes, lacks[d.Name]...); err != nil {
+		if err := mark(ctx, q, many, atStart(d), d.Bytes, lacks[d.Name]); err != nil {
 			return fmt.Errorf("disk %s: %w", d.Name, err)
 		}
 	}
@@ -63,45 +63,4 @@ func AdoptStart(ctx context.Context, q protect.QEMU, disks []Disk, generation in
 		actions = append(actions, atStart(d).Remove())
 	}
 	return q.Transaction(ctx, actions...)
-}
-
-const (
-	// marks is a node that stores nothing. QEMU has no command that sets a part of a bitmap, but records each write to a node.
-	marks = "start-marks"
-	// markBytes is the most that one of these writes covers.
-	markBytes = 1 << 30
-)
-
-// mark adds spans to a bitmap on a node of this size. They do not overlap.
-func mark(ctx context.Context, q protect.QEMU, to qmp.Bitmap, bytes uint64, spans ...relay.Span) (err error) {
-	if len(spans) == 0 {
-		return nil
-	}
-	if err := qmp.IgnoreRefusal(q.BlockdevDel(ctx, marks)); err != nil { // that of an earlier agent
-		return err
-	}
-	if err := q.BlockdevAdd(ctx, qmp.Null{Name: marks, Bytes: bytes}); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, q.BlockdevDel(context.WithoutCancel(ctx), marks)) }()
-	b, want := qmp.Bitmap{Node: marks, Name: marks}, uint64(0)
-	if err := q.Do(ctx, b.Add()); err != nil {
-		return err
-	}
-	for _, s := range spans {
-		for at := uint64(0); at < s.Length; at += markBytes {
-			if _, err := q.HumanMonitorCommand(ctx, fmt.Sprintf(`qemu-io %s "write -q -z %d %d"`, marks, s.Offset+at, min(s.Length-at, markBytes))); err != nil {
-				return err
-			}
-		}
-		want += s.Length
-	}
-	dirty, err := bitmaps(ctx, q)
-	if err == nil && uint64(dirty[b]) < want { // qemu-io prints its errors elsewhere
-		err = fmt.Errorf("QEMU has marked %d of %d bytes", dirty[b], want)
-	}
-	if err != nil {
-		return err
-	}
-	return q.Do(ctx, to.Merge(b))
 }

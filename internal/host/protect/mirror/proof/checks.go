@@ -17,7 +17,7 @@ import (
 func (v *Verifier) newComparison(r wire.SecondaryRef, at ft.HostID) *Comparison {
 	e := v.o.Engine
 	r.By, r.Term = e.Host, e.Leader.Highest()
-	c := &Comparison{Relay: v.o.Relay, Generation: r.Generation, Limit: e.Throttle(r.UUID, at, 0).Limit}
+	c := &Comparison{Relay: v.o.Relay, Generation: r.Generation, Limit: e.Throttle(r.UUID, at, 0).Limit, Exports: v.o.Replicas.OwnExports}
 	c.Sums = func(ctx context.Context, export string, blocks extent.Set) ([]byte, error) {
 		return e.Peers.ReplicaSums(ctx, at, wire.SumsRequest{SecondaryRef: r, Export: export, Blocks: wire.BlocksOf(blocks)})
 	}

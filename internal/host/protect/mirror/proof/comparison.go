@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/relay"
 )
@@ -41,6 +42,8 @@ type Comparison struct {
 	Limit func(ctx context.Context, read uint64) int64
 	// Data returns where a disk or its export on the replica has data, from an offset on. If it fails, holes are compared, too.
 	Data func(ctx context.Context, disk, export string, from uint64) (wire.DataMap, error)
+	// Exports is mirror.Replicas.OwnExports.
+	Exports func(context.Context, *mirror.Primary) (mirror.OwnExports, error)
 	// Sums returns the digests of some blocks of one of the replica's exports.
 	Sums func(ctx context.Context, export string, blocks extent.Set) ([]byte, error)
 	// Tell is called with the figures whenever they may have changed.
@@ -80,7 +83,7 @@ func (c *Comparison) Start(ctx context.Context, uuid string, disks []ft.DiskSpec
 	if err := c.Relay.BeginCheck(ctx, uuid, relay.Check{ID: c.id, Generation: c.Generation, Bandwidth: c.Bandwidth}); err != nil {
 		return err
 	}
-	return datapath.StartCheck(ctx, c.QEMU, g, c.disks, c.blocks, c.id)
+	return datapath.StartCheck(ctx, c.QEMU, g, c.disks, c.blocks, c.id, mirror.NewPrimary(c.QEMU.Monitor).Marker(c.Exports))
 }
 
 func lookUp(ctx context.Context, r Relay, uuid string) (relay.Guest, error) {
@@ -168,9 +171,7 @@ func (c *Comparison) look(ctx context.Context) (complete bool, err error) {
 	}
 	repaired := c.state.Repaired
 	if err == nil && c.state.Unsettled {
-		if err = datapath.Drain(ctx, c.QEMU); err == nil {
-			err = c.step(ctx, relay.CheckStep{Drained: true})
-		}
+		err = c.settle(ctx)
 	}
 	if err == nil && !complete {
 		for disk, bytes := range repaired {
@@ -182,6 +183,17 @@ func (c *Comparison) look(ctx context.Context) (complete bool, err error) {
 		err = datapath.ErrCheckEnded
 	}
 	return complete && !c.state.Busy && !c.state.Unsettled, err
+}
+
+// settle waits for the guest's writes in flight, unless the relay holds them.
+func (c *Comparison) settle(ctx context.Context) error {
+	if g, err := lookUp(ctx, c.Relay, c.guest.UUID); err != nil || g.MayHold() {
+		return err
+	}
+	if err := datapath.Drain(ctx, c.QEMU); err != nil {
+		return err
+	}
+	return c.step(ctx, relay.CheckStep{Drained: true})
 }
 
 // giveWay gives the jobs their share of the budgets.

@@ -13,7 +13,7 @@ import (
 const (
 	// smallDisk is the size up to which looking for holes takes longer than comparing them.
 	smallDisk = 16 << 20
-	// Each extent of a stretch is a command to QEMU, in the guest's turn. So there are few, and small holes are compared.
+	// Each extent of a stretch is marked in QEMU, in the guest's turn. So there are few, and small holes are compared.
 	stretchExtents = 512
 	smallHole      = 1 << 20
 	// blindStretch is how much is compared without a map, before one is asked for again.
