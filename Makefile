@@ -88,7 +88,7 @@ sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1
 	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 60m -seeds $(SEEDS) -from $(FROM) -table $(if $(HARD),-hard) $(if $(WRONG_CLOCKS),-wrong-clocks)
 
 # race leaves out packages that start no goroutine, and long tests, which it makes five times slower. unraced runs both.
-RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ledger ft/snapshot ft/wire leader machine/hostinfo monitor/doctor planner sim/cluster) ./packaging/...
+RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ledger ft/snapshot ft/wire leader machine/hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol ./test/resyncs
 RACE_SLOW = $(call marked,long,./internal)
 # These packages compute for minutes, in virtual time.
 VIRTUAL := ./internal/agent ./internal/host/protect ./test/scale

@@ -1,0 +1,231 @@
+package protocol
+
+// Safeguard names a rule that a Model can go without.
+type Safeguard string
+
+// The safeguards. DESIGN.md explains them.
+const (
+	WriteToEveryReplica   Safeguard = "write-to-every-replica"
+	LeaseFromEveryReplica Safeguard = "lease-from-every-replica"
+	LatchBeforeInSync     Safeguard = "latch-before-in-sync"
+	OutdateBeforeRelease  Safeguard = "outdate-before-release"
+	NoReleaseInTakeover   Safeguard = "no-release-in-takeover"
+	NoResignAfterSeal     Safeguard = "no-resign-after-seal"
+	NoSealAfterResign     Safeguard = "no-seal-after-resign"
+	BootOutdatesAll       Safeguard = "boot-outdates-all"
+	OnlyHomeMakesReplicas Safeguard = "only-home-makes-replicas"
+	TakeoverNeedsCurrent  Safeguard = "takeover-needs-current"
+	NextIsSealed          Safeguard = "next-is-sealed"
+	NextWaitsForLease     Safeguard = "next-waits-for-lease"
+	AdoptionNeedsLedger   Safeguard = "adoption-needs-ledger"
+	CommitBeforeRun       Safeguard = "commit-before-run"
+	CommitOutdatesOthers  Safeguard = "commit-outdates-others"
+	SilentTargetIsGivenUp Safeguard = "silent-target-is-given-up"
+)
+
+// A rule changes the state if it applies to two hosts, p and r. No rule is ever forced to act, which covers dead agents, cut links and the
+// loss of the majority. Its text has P and R for the hosts.
+type rule struct {
+	text  string
+	needs actors
+	apply func(m Model, s *state, p, r int8) bool
+}
+
+// actors says which hosts must be alive for a rule.
+type actors uint8
+
+const (
+	neither actors = iota // it takes only time
+	leader                // it is about p
+	onlyP
+	pAboutR
+	both
+)
+
+var rules = []rule{
+	{"the guest on P writes", onlyP, Model.write},
+	{"the guest on P ends", onlyP, Model.end},
+	{"P boots the guest", onlyP, Model.boot},
+	{"R answers a beat of P", both, Model.beat},
+	{"the lease of P from R ends", neither, Model.expire},
+	{"P begins a replica on R", both, Model.begin},
+	{"P completes the replica on R", both, Model.complete},
+	{"P has R outdated, and releases it", pAboutR, Model.release},
+	{"R resigns, and P releases it", both, Model.resign},
+	{"a takeover to P begins", leader, Model.takeOver},
+	{"the takeover to P is given up", leader, Model.giveUp},
+	{"P hands over, and becomes a replica", onlyP, Model.handOver},
+	{"P is sealed, and starts the guest paused", onlyP, Model.seal},
+	{"R closes its exports for P", both, Model.detach},
+	{"R opens its exports to P", both, Model.attach},
+	{"P sends R the recent writes, and latches it", both, Model.adopt},
+	{"P commits its takeover, and runs the guest", onlyP, Model.commit},
+}
+
+func (m Model) write(s *state, p, _ int8) bool {
+	for r := range m.Hosts {
+		if r != p && !s.reaches(p, r) {
+			s.hosts[r].lacks = true
+		}
+	}
+	return m.writes(s, p)
+}
+
+func (Model) end(s *state, p, _ int8) bool {
+	h := &s.hosts[p]
+	h.process, h.latched, h.leased = off, [maxHosts]uint8{}, [maxHosts]bool{}
+	return true
+}
+
+// grants reports whether the ledger takes a host's request to outdate replicas.
+func (m Model) grants(s *state, p int8) bool {
+	return s.home == p && s.hosts[p].role == primary && (s.open.generation == 0 || m.Without == NoReleaseInTakeover)
+}
+
+func (m Model) boot(s *state, p, _ int8) bool {
+	ok := m.grants(s, p) && s.hosts[p].process == off
+	if s.hosts[p].process = runs; m.Without == BootOutdatesAll {
+		s.outdated |= only(s.newest)
+	} else {
+		s.outdated |= upTo(s.newest)
+	}
+	return ok
+}
+
+func (m Model) beat(s *state, p, r int8) bool {
+	s.hosts[p].leased[r] = true
+	return m.Leases && s.reaches(p, r)
+}
+
+func (Model) expire(s *state, p, r int8) bool {
+	s.hosts[p].leased[r] = false
+	return true
+}
+
+// next begins a generation. One from a host that the guest has left never counts.
+func (m Model) next(s *state, p int8) bool {
+	if s.newest++; s.home != p && m.Without != OnlyHomeMakesReplicas {
+		s.outdated |= only(s.newest)
+	}
+	return s.newest <= m.Replicas+m.More
+}
+
+func (m Model) begin(s *state, p, r int8) bool {
+	free := !s.protects(r) && (s.home != r || s.hosts[r].role != primary)
+	ok := free && s.hosts[p].process == runs && s.hosts[p].latched[r] == 0 && m.next(s, p)
+	s.hosts[r] = replica(syncing, s.newest, p)
+	s.hosts[r].lacks = true
+	return ok
+}
+
+func (m Model) complete(s *state, p, r int8) bool {
+	own, other := &s.hosts[p], &s.hosts[r]
+	ok := own.process == runs && other.role == syncing && other.client == p
+	if other.role, other.lacks = inSync, own.lacks; m.Without != LatchBeforeInSync {
+		own.latched[r] = other.generation
+	}
+	return ok
+}
+
+// unlatch returns the generation that was latched.
+func (h *host) unlatch(r int8) uint8 {
+	g := h.latched[r]
+	h.latched[r], h.leased[r] = 0, false
+	return g
+}
+
+func (m Model) release(s *state, p, r int8) bool {
+	g := s.hosts[p].unlatch(r)
+	if m.Without != OutdateBeforeRelease {
+		s.outdated |= only(g)
+	}
+	return g != 0 && m.grants(s, p)
+}
+
+func (m Model) resign(s *state, p, r int8) bool {
+	g, other := s.hosts[p].unlatch(r), &s.hosts[r]
+	if other.role == inSync {
+		other.role, other.client, other.adopter = resigned, nobody, nobody
+	}
+	return g != 0 && g == other.generation && (other.role == resigned || m.Without == NoResignAfterSeal)
+}
+
+// takeOver may happen at any time, so every false suspicion is included. The leader may not have heard of a resignation.
+func (m Model) takeOver(s *state, p, _ int8) bool {
+	h := s.hosts[p]
+	ok := s.open.generation == 0 && (h.role == inSync || h.role == resigned)
+	s.open = takeover{p, h.generation}
+	return ok && (!s.outdated.has(h.generation) || m.Without == TakeoverNeedsCurrent)
+}
+
+func (m Model) giveUp(s *state, p, _ int8) bool {
+	ok := s.open.generation != 0 && s.open.to == p && (m.Without != SilentTargetIsGivenUp || !s.protects(p))
+	s.outdated, s.open = s.outdated|only(s.open.generation), takeover{}
+	return ok
+}
+
+// handOver is the part of a switchover on the guest's old host. Its request may come at any time.
+func (m Model) handOver(s *state, p, _ int8) bool {
+	was := s.hosts[p]
+	ok := was.role == primary && was.process == runs && m.next(s, p)
+	s.hosts[p] = replica(inSync, s.newest, nobody)
+	s.hosts[p].lacks = was.lacks
+	return ok
+}
+
+// isNext reports whether another host was sealed before, for a takeover that was given up.
+func (m Model) isNext(s *state, p int8) bool {
+	for r := range m.Hosts {
+		if r != p && s.hosts[r].role == sealed {
+			return true
+		}
+	}
+	return false
+}
+
+func (m Model) seal(s *state, p, _ int8) bool {
+	h := &s.hosts[p]
+	ok := s.isTarget(p) && h.process == off && (h.role != resigned || m.Without == NoSealAfterResign)
+	if h.role, h.process, h.adopter = sealed, held, nobody; m.Without != NextIsSealed || !m.isNext(s, p) {
+		h.client = nobody
+	}
+	return ok
+}
+
+// detach may come late, when the takeover was given up long ago.
+func (Model) detach(s *state, p, r int8) bool {
+	s.hosts[r].client, s.hosts[r].adopter = nobody, p
+	return s.hosts[p].process == held && s.hosts[r].role == inSync
+}
+
+func (m Model) attach(s *state, p, r int8) bool {
+	ok := s.hosts[r].adopter == p && (s.isTarget(p) || m.Without == AdoptionNeedsLedger)
+	s.hosts[r].client, s.hosts[r].adopter = p, nobody
+	return ok
+}
+
+func (Model) adopt(s *state, p, r int8) bool {
+	own, other := &s.hosts[p], &s.hosts[r]
+	own.latched[r], other.lacks = other.generation, other.lacks || own.lacks
+	return own.process == held && other.role == inSync && other.client == p
+}
+
+func (m Model) commit(s *state, p, _ int8) bool {
+	h := &s.hosts[p]
+	for r := range m.Hosts {
+		if s.hosts[r].leased[p] && (m.Without != NextWaitsForLease || !m.isNext(s, p)) {
+			return false
+		}
+	}
+	ok := h.process == held && (s.isTarget(p) || m.Without == CommitBeforeRun)
+	others := upTo(s.newest)
+	for r := range s.latchedTo(p) {
+		others &^= only(h.latched[r])
+	}
+	if m.Without == CommitOutdatesOthers {
+		others = only(h.generation)
+	}
+	h.role, h.process = primary, runs
+	s.home, s.outdated, s.open = p, s.outdated|others, takeover{}
+	return ok
+}
