@@ -426,3 +426,7 @@ func (a *agent) UnsetPair(ctx context.Context, name string) error {
 	a.note("unset", "%s", name)
 	return nil
 }
+
+func (a *agent) Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, error) {
+	return wire.Powered{Pair: r.Pair}, api.StopDryRun(ctx)
+}

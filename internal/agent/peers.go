@@ -160,6 +160,14 @@ func (p *peers) SetGroup(ctx context.Context, at ft.HostID, uuid string, m *ft.G
 	return p.To(at).SetGuestGroup(ctx, uuid, m)
 }
 
+// Power asks the guest's host to start or stop it.
+func (p *peers) Power(ctx context.Context, at ft.HostID, o wire.PowerOrder) error {
+	if at == p.host {
+		return p.guests.protection.PowerGuest(ctx, at, o)
+	}
+	return p.To(at).PowerGuest(ctx, o)
+}
+
 // Suspend asks the guest's host to suspend, extend or end its mirroring.
 func (p *peers) Suspend(ctx context.Context, at ft.HostID, r wire.SuspendReplication) error {
 	if at == p.host {

@@ -152,7 +152,7 @@ func (a *app) root() *cobra.Command {
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"protect", "Protect guests:", []*cobra.Command{a.protectCommand(), a.unprotectCommand(), a.switchCommand(), a.backupCommand(), a.verifyCommand(), a.failoverCommand(), a.standaloneCommand(), a.fenceCommand()}},
+		{"protect", "Protect guests:", []*cobra.Command{a.protectCommand(), a.unprotectCommand(), a.startCommand(), a.stopCommand(), a.switchCommand(), a.backupCommand(), a.verifyCommand(), a.failoverCommand(), a.standaloneCommand(), a.fenceCommand()}},
 		{"look", "See what is going on:", []*cobra.Command{
 			a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.pairsCommand(), a.matrixCommand(), a.migrationsCommand(), a.eventsCommand(), a.auditCommand(), a.historyCommand(), a.doctorCommand(), a.bundleCommand(), a.checkCommand(),
 		}},
@@ -285,7 +285,8 @@ func (a *app) group(c *cobra.Command) *cobra.Command {
 		}
 		err := usage(c, "unknown command %q for %q", args[0], c.CommandPath())
 		if s := c.SuggestionsFor(args[0]); len(s) > 0 {
-			err.Hint = "did you mean " + c.CommandPath() + " " + s[0] + "?"
+			nearest := slices.MinFunc(s, func(a, b string) int { return text.Distance(args[0], a) - text.Distance(args[0], b) })
+			err.Hint = "did you mean " + c.CommandPath() + " " + nearest + "?"
 		}
 		return err
 	}

@@ -156,6 +156,10 @@ func (f *fake) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.Fa
 	return f.FailoverStatus(context.Background(), r.Pair)
 }
 
+func (f *fake) Power(context.Context, wire.PowerRequest) (wire.Powered, error) {
+	return wire.Powered{}, f.err
+}
+
 func (f *fake) Suspend(_ context.Context, r wire.SuspendRequest) (ft.Suspension, error) {
 	f.suspended = append(f.suspended, r.ForS)
 	if r.ForS == 0 {

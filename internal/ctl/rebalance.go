@@ -36,11 +36,15 @@ domains, --repair-rules solves violations of placement rules, and --level-load e
 the load.
 
 --even evens out the hosts after maintenance, with as few moves as possible: their use
-of memory is then within 20 points, or within 10 with --even=10%. It breaks no pair.`
+of memory is then within 20 points, or within 10 with --even=10%. It breaks no pair.
+
+--switch evens out the running guests instead, as after a failover has crowded one host.
+Mirrored guests change places with their replicas, one after the other, as with "ftctl
+switch". No disk is copied, and interrupting ftctl stops it after the present guest.`
 
 func (a *app) rebalanceCommand() *cobra.Command {
 	var flags planFlags
-	preflight := false
+	var preflight, switchovers bool
 	c := &cobra.Command{
 		Use:   "rebalance",
 		Short: "Move secondaries until every pair is compliant",
@@ -50,6 +54,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
   ftctl rebalance --drain host-b --drain rack=fd2 --dry-run
   ftctl rebalance --dry-run --preflight
   ftctl rebalance --even
+  ftctl rebalance --switch --dry-run
   ftctl rebalance --level-load=10%
   ftctl rebalance --yes --wait=false`,
 		Args:        noArgs,
@@ -59,6 +64,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 	f.SortFlags = false
 	preflightFlag(c, &preflight)
 	flags.add(c)
+	f.BoolVar(&switchovers, "switch", false, "even out the running guests by switchovers, and move no replica")
 	a.runFlags(c)
 	f.BoolVar(&a.exitCode, "exit-code", false, "with --dry-run: exit with 3 if there is something to move")
 	return a.runs(c, func(ctx context.Context, _ []string) error {
@@ -66,6 +72,11 @@ func (a *app) rebalanceCommand() *cobra.Command {
 		switch err := cmp.Or(err, a.checkPreflight(c, preflight)); {
 		case err != nil:
 			return err
+		case switchovers && (a.dry || !a.exitCode):
+			if i := slices.IndexFunc(onlyForPlans, f.Changed); i >= 0 {
+				return usage(c, "--switch and --%s: give one of them", onlyForPlans[i])
+			}
+			return a.evenOut(ctx)
 		case a.dry:
 			return a.dryRun(ctx, request, preflight, false)
 		case a.snapshot != "":
@@ -84,6 +95,8 @@ func (a *app) rebalanceCommand() *cobra.Command {
 		return a.execute(ctx, cl, plan)
 	})
 }
+
+var onlyForPlans = []string{"approach", "drain", "repair-rules", "level-load", "even", "preflight", "wait", "snapshot"}
 
 // execute shows a plan, asks, and has the cluster execute it.
 func (a *app) execute(ctx context.Context, cl Cluster, plan ft.Plan) error {

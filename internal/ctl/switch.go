@@ -20,6 +20,11 @@ libvirt runs, the command waits until that is done. Snapshots and backup checkpo
 on the old host, and the command names them. The guest has them again when it is switched
 back.
 
+With --to, a mirrored guest moves to any host that can run it, or to the best one in a
+fault domain. Its disks are copied there first, and its old replica is deleted when the new
+one is in sync. To reach a host in its own fault domain, it goes by way of its replica's
+host. It is protected throughout. If the command is interrupted, repeat it to go on.
+
 A guest whose disks are all on storage that both hosts see has no replica. It is
 unprotected while it is live-migrated, and gets a second host again afterwards.
 
@@ -35,15 +40,21 @@ Plans never move primaries. To move all of a host's guests away, use "ftctl drai
 func (a *app) switchCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "switch GUEST...",
-		Short:   "Move a protected guest to its other host without stopping it",
+		Short:   "Move a protected guest to another host without stopping it",
 		Long:    switchLong,
-		Example: "  ftctl switch web\n  ftctl switch web db --yes",
+		Example: "  ftctl switch web\n  ftctl switch web db --yes\n  ftctl switch web --to host-c --dry-run\n  ftctl switch web --to rack=fd2",
 		Args:    cobra.MinimumNArgs(1),
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
+	to := c.Flags().String("to", "", "move it to this `HOST|LEVEL=NAME` (default: the host of its replica)")
 	a.changeFlags(c)
-	return a.online(c, a.switchover)
+	return a.online(c, func(ctx context.Context, cl Cluster, names []string) error {
+		if c.Flags().Changed("to") {
+			return a.switchTo(ctx, cl, names, *to)
+		}
+		return a.switchover(ctx, cl, names)
+	})
 }
 
 func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error {

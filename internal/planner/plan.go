@@ -16,6 +16,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 // Options says how to plan. Apart from Approach, the options are for auto and optimal: swap and move fix
@@ -51,6 +52,8 @@ type Options struct {
 	Groups []string
 	// Unprotect names a protected guest to end. Nothing else is planned then.
 	Unprotect string
+	// Relocate moves the replica of one mirrored guest. Nothing else is planned then.
+	Relocate *wire.Relocation
 }
 
 // Plan makes a plan for a snapshot. It returns an error that wraps an *ft.SnapshotError if the snapshot is
@@ -61,7 +64,7 @@ func Plan(s ft.Snapshot, o Options) (ft.Plan, error) {
 		return ft.Plan{}, fmt.Errorf("plan: %w", err)
 	}
 	plan, err := planPairs(s, o)
-	if err != nil {
+	if err != nil || o.Relocate != nil {
 		return plan, err
 	}
 	plan, err = withGroups(s, plan, o)
@@ -93,6 +96,9 @@ func planPairs(s ft.Snapshot, o Options) (ft.Plan, error) {
 	w := newWorld(fdmatrix.Build(s.Natural()), o)
 	if o.Unprotect != "" {
 		return w.planEnd(plan, o)
+	}
+	if o.Relocate != nil {
+		return w.planRelocation(plan, o)
 	}
 	if err := o.Protect.check(s); err != nil {
 		return ft.Plan{}, fmt.Errorf("plan: %w", err)

@@ -19,7 +19,7 @@ const DefaultEven = 0.2
 // it, so they plan alike. If r names no approach, the policy's applies. The error names the part of the
 // request that the approach does not support.
 func OptionsOf(policy ft.Policy, r wire.PlanRequest) (Options, error) {
-	o := Options{Approach: policy.Approach, Drain: r.Drain, DrainOnly: r.DrainOnly, RepairRules: r.RepairRules, LevelGain: r.LevelLoad, Even: r.Even, Unprotect: r.Unprotect}
+	o := Options{Approach: policy.Approach, Drain: r.Drain, DrainOnly: r.DrainOnly, RepairRules: r.RepairRules, LevelGain: r.LevelLoad, Even: r.Even, Unprotect: r.Unprotect, Relocate: r.Relocate}
 	if p := r.Protect; p != nil {
 		o.Protect = ProtectOptions{Pairs: []string{p.Pair}, Host: p.Host, Restart: p.Restart, Only: true}
 	}

@@ -56,6 +56,8 @@ var outputs = []output{
 	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`", "wire.Operated"},
 	{"Failover", "`ftctl failover PAIR`, `ftctl drill pair PAIR`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
+	{"Ways", "`ftctl switch --to`, `ftctl rebalance --switch`", "ctl.waysAnswer"},
+	{"Power", "`ftctl start`, `ftctl stop`; a start from a replica prints a failover", "wire.Powered"},
 	{"Verifications", "`ftctl verify`", "ctl.verificationsAnswer"},
 	{"Test boot", "`ftctl drill pair GUEST` of a mirrored guest", "ctl.testBootAnswer"},
 	{"Standalone", "`ftctl standalone GUEST`", "wire.StandaloneView"},

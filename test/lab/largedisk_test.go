@@ -172,8 +172,8 @@ func (g large) isCompared(t *testing.T) {
 	if err := signalQEMU(g.host, upgradedName, "KILL"); err != nil {
 		t.Fatal(err)
 	}
-	var before traffic
-	eventually(t, time.Minute, "the guest is restarted", func() (err error) { before, err = readTraffic(g.host, upgradedName); return err })
+	eventually(t, time.Minute, "virsh start", func() error { _, err := virshOn(g.host, "start", upgradedName); return err })
+	before := trafficOf(t, g.host, upgradedName)
 	g.interrupt(t, append(g.restarts(t), func() { g.cut(t) }))
 	g.isProtected(t)
 	g.costs(t, before, 1.4, 0.05)

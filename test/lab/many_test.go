@@ -14,15 +14,16 @@ import (
 	"ftagent/internal/ft"
 )
 
-// 60 small mirrored guests on three hosts lose one of them. Its guests boot once, no other does, and all are protected again. The log
+// 60 small mirrored guests on three hosts lose one of them. Its guests boot once, no other does, and all are protected again, and switchovers even them out. The log
 // compares the time with that for a single guest. FTLAB_GUESTS sets another number.
 //
 //test:long
 func TestManyGuestsLoseAHost(t *testing.T) {
 	const lost = ft.HostID("host-c")
 	onlyHosts(t, 3, "")
-	t.Cleanup(func() { tell(t) })
+	emptyLab(t)
 	roomForAll(t)
+	settled(t, "host-a")
 	m := &manyGuests{t: t, bootSector: idleSector(t), boots: map[string]int{}}
 
 	m.add(lost)
@@ -38,6 +39,11 @@ func TestManyGuestsLoseAHost(t *testing.T) {
 	all := m.lose(lost)
 	t.Logf("one guest runs again after %v; %d guests after %v: %.1f times as long", one[0], len(all), all, all[len(all)-1].Seconds()/one[0].Seconds())
 	m.returns(lost)
+	must(t, "rebalance", "--switch", "--yes")
+	eventually(t, time.Minute, "all are protected", m.protected)
+	if back := m.guestsOn(lost); len(back) < len(all)-2 {
+		errorf(t, "got %v on %s, want about %d guests", back, lost, len(all))
+	}
 	for name, want := range m.boots {
 		if got := bootsOf(name); got != want {
 			errorf(t, "%s has booted %d times, want %d", name, got, want)
@@ -102,12 +108,9 @@ func (m *manyGuests) protected() error {
 func (m *manyGuests) lose(h ft.HostID) (took []time.Duration) {
 	must(m.t, "leader", "transfer", "host-a")
 	eventually(m.t, time.Minute, "all are protected", m.protected)
-	var down []string
-	for _, p := range settled(m.t, "host-a").Pairs {
-		if p.Primary.Host == h {
-			down = append(down, p.Name)
-			m.boots[p.Name]++
-		}
+	down := m.guestsOn(h)
+	for _, name := range down {
+		m.boots[name]++
 	}
 	began, count := time.Now(), len(down)
 	for lab(m.t, "crash", string(h)); len(down) > 0; <-time.After(100 * time.Millisecond) {
@@ -127,4 +130,13 @@ func (m *manyGuests) returns(h ft.HostID) {
 	lab(m.t, "agent", string(h), "start")
 	took := eventually(m.t, 10*time.Minute, "all are protected again", m.protected)
 	m.t.Logf("all are protected %v after the return of %s", took.Round(time.Second), h)
+}
+
+func (m *manyGuests) guestsOn(h ft.HostID) (names []string) {
+	for _, p := range settled(m.t, "host-a").Pairs {
+		if p.Primary != nil && p.Primary.Host == h {
+			names = append(names, p.Name)
+		}
+	}
+	return names
 }

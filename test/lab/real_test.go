@@ -25,6 +25,8 @@ var realSteps = []struct {
 	{"protect", (*realGuest).protect},
 	{"switch", (*realGuest).switchOver},
 	{"switch back", (*realGuest).switchOver},
+	{"three moves", (*realGuest).move},
+	{"stop and start", (*realGuest).stopAndStart},
 	{"reboot", (*realGuest).reboot},
 	{"lose the replica", (*realGuest).loseReplica},
 	{"write a GiB", (*realGuest).writeGiB},
@@ -69,9 +71,31 @@ func (g *realGuest) protect() {
 	g.t.Log(g.ftctl("protect", realName, "--kind", "mirror", "--to", "host-c", "--yes"))
 }
 
-func (g *realGuest) switchOver() {
+func (g *realGuest) switchOver() { g.keepsClient("switch", realName, "--yes") }
+
+// move takes the guest to a host that has nothing of it, to the other one of that rack, and home.
+func (g *realGuest) move() {
+	for _, to := range []ft.HostID{"host-d", "host-c", "host-a"} {
+		g.keepsClient("switch", realName, "--to", string(to), "--yes")
+		if g.awaitProtection(); g.line().Host != to {
+			errorf(g.t, "got %+v, want it on %s", g.line(), to)
+		}
+	}
+}
+
+func (g *realGuest) stopAndStart() {
+	g.bootsAfter(func() {
+		g.t.Log(g.ftctl("stop", realName, "--yes"))
+		if l := g.line(); l.State != ft.ServiceOff {
+			errorf(g.t, "got %+v, want it off", l)
+		}
+		g.t.Log(g.ftctl("check"), g.ftctl("start", realName))
+	})
+}
+
+func (g *realGuest) keepsClient(command ...string) {
 	connections := g.client.connections()
-	g.ftctl("switch", realName, "--yes")
+	g.t.Log(g.ftctl(command...))
 	g.awaitCommit()
 	if g.client.connections() != connections {
 		errorf(g.t, "the client has lost its connection in the switchover")

@@ -84,6 +84,7 @@ type Operator interface {
 	ReplicaProgress(ctx context.Context, q wire.ReplicaQuery) ([]wire.ReplicaProgress, error)
 	// ProtectAll returns which guests can be protected, and where. It changes nothing.
 	ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error)
+	Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, error)
 	// Suspend returns when libvirt can work on the guest's disks.
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
 	// Verify and StartTestBoot return when the work has begun. Status and TestBootOn show how it goes.
@@ -125,6 +126,7 @@ type FromLeader interface {
 	WithdrawSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error
 	VerifyGuest(ctx context.Context, peer ft.HostID, o wire.VerifyOrder) (ft.Verification, error)
+	PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder) error
 	BootReplica(ctx context.Context, peer ft.HostID, o wire.TestBootOrder) (wire.TestBoot, error)
 	// SetGuestPair and SetGuestGroup write the metadata of a guest of this host, live and persistent; nil removes it.
 	SetGuestPair(ctx context.Context, peer ft.HostID, domain string, metadata *ft.PairMark) error

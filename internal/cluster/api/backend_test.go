@@ -482,3 +482,11 @@ func (b *backend) WantReplicas(_ context.Context, r wire.WantReplicas) ([]wire.R
 func (b *backend) ReplicaProgress(_ context.Context, r wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
 	return nil, b.got("replica progress", "", r)
 }
+
+func (b *backend) Power(_ context.Context, r wire.PowerRequest) (wire.Powered, error) {
+	return wire.Powered{Pair: "web"}, b.got("power", "", r)
+}
+
+func (b *backend) PowerGuest(_ context.Context, peer ft.HostID, o wire.PowerOrder) error {
+	return b.got("power guest", peer, o)
+}

@@ -21,14 +21,15 @@ const (
 func leaderRoutes(b FromLeader) map[string]action {
 	leader := func(q ft.Order) ft.HostID { return q.Leader }
 	return map[string]action{
-		"POST /v1/orders":       sentBy(b.TakeOrder, leader),
-		"POST /v1/checks/order": sentBy(b.CheckOrder, leader),
-		"POST /v1/seat":         sentBy(b.SetVoter, func(q wire.VoterOrder) ft.HostID { return q.Leader }),
-		"POST /v1/fences/run":   sentBy(b.RunFence, func(q wire.FenceOrder) ft.HostID { return q.By }),
-		"POST /v1/colo/read":    sentBy(b.ReadGuest, refBy),
-		"POST /v1/colo/halt":    sentBy(noAnswer(b.PausePrimary), refBy),
-		"POST /v1/colo/promote": sentBy(noAnswer(b.PromoteSecondary), refBy),
-		"POST /v1/colo/suspend": sentBy(noAnswer(b.SuspendGuest), func(q wire.SuspendReplication) ft.HostID { return q.By }),
+		"POST /v1/orders":         sentBy(b.TakeOrder, leader),
+		"POST /v1/checks/order":   sentBy(b.CheckOrder, leader),
+		"POST /v1/seat":           sentBy(b.SetVoter, func(q wire.VoterOrder) ft.HostID { return q.Leader }),
+		"POST /v1/fences/run":     sentBy(b.RunFence, func(q wire.FenceOrder) ft.HostID { return q.By }),
+		"POST /v1/colo/read":      sentBy(b.ReadGuest, refBy),
+		"POST /v1/colo/halt":      sentBy(noAnswer(b.PausePrimary), refBy),
+		"POST /v1/colo/promote":   sentBy(noAnswer(b.PromoteSecondary), refBy),
+		"POST /v1/replicas/power": sentBy(noAnswer(b.PowerGuest), func(q wire.PowerOrder) ft.HostID { return q.By }),
+		"POST /v1/colo/suspend":   sentBy(noAnswer(b.SuspendGuest), func(q wire.SuspendReplication) ft.HostID { return q.By }),
 
 		"POST /v1/replicas/withdraw": sentBy(noAnswer(b.WithdrawSecondary), refBy),
 		"POST /v1/replicas/verify":   sentBy(b.VerifyGuest, func(q wire.VerifyOrder) ft.HostID { return q.By }),

@@ -59,6 +59,11 @@ func (c *Client) WithdrawSecondary(ctx context.Context, r wire.SecondaryRef) err
 	return c.call(ctx, http.MethodPost, "/v1/replicas/withdraw", r, nil)
 }
 
+// PowerGuest asks a guest's host to start or stop it.
+func (c *Client) PowerGuest(ctx context.Context, o wire.PowerOrder) error {
+	return c.call(ctx, http.MethodPost, "/v1/replicas/power", o, nil)
+}
+
 // SuspendGuest asks a guest's host to suspend its mirroring, to extend that, or to end it.
 func (c *Client) SuspendGuest(ctx context.Context, r wire.SuspendReplication) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/suspend", r, nil)

@@ -42,6 +42,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 		"POST /v1/operations":       operator(operation, authored(g.operate, func(q *wire.Operation) *string { return &q.By })),
 		"POST /v1/failovers":        operator("failover", authored(g.failover, func(q *wire.FailoverRequest) *string { return &q.By })),
 		"POST /v1/suspensions":      operator("suspend mirroring", authored(b.Suspend, func(q *wire.SuspendRequest) *string { return &q.By })),
+		"POST /v1/power":            operator("power", authored(b.Power, func(q *wire.PowerRequest) *string { return &q.By })),
 		"POST /v1/verifications":    operator("verify", authored(b.Verify, func(q *wire.VerifyRequest) *string { return &q.By })),
 		"POST /v1/testboots":        operator("test boot", authored(b.StartTestBoot, func(q *wire.TestBootRequest) *string { return &q.By })),
 		"GET /v1/testboots/{host}":  operator("", byPath("host", b.TestBootOn)), // it shows a guest's screen

@@ -154,3 +154,8 @@ func (c *Client) ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire
 func (c *Client) TestNotify(ctx context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error) {
 	return post[[]wire.NotifyResult](ctx, c, "/v1/notify/test", r)
 }
+
+// Power starts a mirrored guest, or begins to stop it.
+func (c *Client) Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, error) {
+	return post[wire.Powered](ctx, c, "/v1/power", r)
+}

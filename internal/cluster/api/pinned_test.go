@@ -87,6 +87,8 @@ var callers = map[string]any{
 	"POST /v1/shutdown":               (*Client).PrepareShutdown,
 	"POST /v1/standalone":             (*Client).Standalone,
 	"GET /v1/standalone/{guest}":      (*Client).StandaloneView,
+	"POST /v1/power":                  (*Client).Power,
+	"POST /v1/replicas/power":         (*Client).PowerGuest,
 	"POST /v1/suspensions":            (*Client).Suspend,
 	"POST /v1/verifications":          (*Client).Verify,
 	"POST /v1/testboots":              (*Client).StartTestBoot,

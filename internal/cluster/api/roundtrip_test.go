@@ -211,6 +211,18 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
+			name: "power", want: call{Name: "power", Arg: wire.PowerRequest{Pair: "web", Do: wire.PowerStart, By: by("ann@ws")}}, gives: wire.Powered{Pair: "web"},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.Power(ctx, wire.PowerRequest{Pair: "web", Do: wire.PowerStart, By: "ann@ws"})
+			},
+		},
+		{
+			name: "power guest", hosts: true, want: call{"power guest", "host-b", wire.PowerOrder{SecondaryRef: secondaryRef}},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return none{}, c.PowerGuest(ctx, wire.PowerOrder{SecondaryRef: secondaryRef})
+			},
+		},
+		{
 			name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", wire.SuspendReplication{SecondaryRef: secondaryRef}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return none{}, c.SuspendGuest(ctx, wire.SuspendReplication{SecondaryRef: secondaryRef})

@@ -28,6 +28,8 @@ func unknownKey(c api.Call, key string, err error) error {
 		switch {
 		case key == "even":
 			return oldLeader("for --even", "upgrade it, or use --level-load")
+		case r.Relocate != nil:
+			return oldLeader("for --to: upgrade it", "")
 		case r.Migrate != nil:
 			return oldLeader("to migrate a guest first; nothing was changed", "upgrade it, or use --restart")
 		}
@@ -59,13 +61,15 @@ func unknownEndpoint(c api.Call, err error) error {
 	switch c.Path {
 	case "/v1/protections/all":
 		return oldLeader("for --all", "upgrade it, or protect the guests one by one")
+	case "/v1/power":
+		return oldLeader("to start and stop guests", "upgrade it, or use virsh on the host that ftctl guests names")
 	case "/v1/colo/medium":
 		return nil // it copies no read-only images
 	case "/v1/colo/receive-attaching":
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("the ftagent of %s is too old for a guest with disks on shared storage: upgrade it", c.To)}
 	case "/v1/replicas/withdraw":
 		return oldHost(c, "too old to tell whether it has started the guest")
-	case "/v1/colo/suspend", "/v1/replicas/verify", "/v1/replicas/testboot", "/v1/replicas/sums":
+	case "/v1/colo/suspend", "/v1/replicas/power", "/v1/replicas/verify", "/v1/replicas/testboot", "/v1/replicas/sums":
 		return olderHost(c)
 	}
 	if strings.HasPrefix(c.Path, "/v1/guests/") && strings.HasSuffix(c.Path, "/group") {

@@ -34,6 +34,8 @@ type Cluster interface {
 	// StartFailover begins a failover or a switchover; FailoverStatus returns its progress.
 	StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error)
 	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
+	// Power starts a mirrored guest, or begins to stop it.
+	Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, error)
 	// Suspend suspends the mirroring of a guest, extends that, or ends it.
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
 	// Verify begins or ends a verification, and StartTestBoot a test boot. Status and TestBootOn show how they go.

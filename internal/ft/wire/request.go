@@ -40,6 +40,8 @@ type PlanRequest struct {
 	// ProtectAll is Protect for several pairs at once. If a host is named, the secondary goes there if
 	// there is room; otherwise, another host is chosen.
 	ProtectAll []ProtectWish `json:"protect_all,omitempty"`
+	// Relocate limits the plan to moving the replica of one mirrored guest.
+	Relocate *Relocation `json:"relocate,omitempty"`
 	// Migrate limits the plan to migrating one guest that is not in a pair.
 	Migrate *MigrateWish `json:"migrate,omitempty"`
 	// Leave limits the plan to migrating the guests that no other plan moves away from some hosts.
@@ -53,6 +55,12 @@ type ProtectWish struct {
 	Host ft.HostID `json:"host,omitempty"` // empty: the planner chooses
 	// Restart allows the guest to be restarted, if that is necessary.
 	Restart bool `json:"restart,omitempty"`
+}
+
+// Relocation names the next host of a replica.
+type Relocation struct {
+	Pair string    `json:"pair"`
+	Host ft.HostID `json:"host"`
 }
 
 // MigrateWish asks for the live migration of a guest that is not in a pair, so that it can be

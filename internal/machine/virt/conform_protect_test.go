@@ -83,6 +83,7 @@ func conformProtection(t *testing.T, p place) {
 		t.Error("a guest that has ended before is ended in an orderly way")
 	}
 	must("start once more", c.Start(ctx, uuid))
+	must("shut down", c.Shutdown(ctx, uuid))
 	twice("destroy", func() error { return c.Destroy(ctx, uuid) })
 	conformSharedDisk(t, c, uuid, image)
 	conformTPM(t, c, uuid)

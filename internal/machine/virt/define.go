@@ -18,6 +18,8 @@ import (
 const (
 	// startTimeout limits virDomainCreate: QEMU can be slow on a busy host.
 	startTimeout = time.Minute
+	// shutdownTimeout limits virDomainShutdown, which waits up to a minute for a guest that its agent shuts down.
+	shutdownTimeout = 70 * time.Second
 	// destroyTimeout limits virDomainDestroy, which gives QEMU time to write its data.
 	destroyTimeout = 40 * time.Second
 	// imageTimeout limits what a storage pool does with one volume.
@@ -162,6 +164,11 @@ func (c *Client) start(ctx context.Context, uuid string, flags libvirt.DomainCre
 		_, err := lv.DomainCreateWithFlags(dom, uint32(flags))
 		return err
 	})
+}
+
+// Shutdown asks a running guest to shut down, through its guest agent or ACPI (virDomainShutdown).
+func (c *Client) Shutdown(ctx context.Context, uuid string) error {
+	return c.on(ctx, uuid, "shut down", shutdownTimeout, func(lv link, dom libvirt.Domain) error { return lv.DomainShutdown(dom) })
 }
 
 // Destroy stops a guest immediately (virDomainDestroy). It is not an error if the guest does not run or does not exist.

@@ -96,6 +96,7 @@ type calls interface {
 	DomainCreateXML(doc string, flags libvirt.DomainCreateFlags) (libvirt.Domain, error)
 	DomainSuspend(libvirt.Domain) error
 	DomainResume(libvirt.Domain) error
+	DomainShutdown(libvirt.Domain) error
 	DomainDestroyFlags(libvirt.Domain, libvirt.DomainDestroyFlagsValues) error
 	DomainUndefineFlags(libvirt.Domain, libvirt.DomainUndefineFlagsValues) error
 	DomainSnapshotCreateXML(dom libvirt.Domain, doc string, flags uint32) (libvirt.DomainSnapshot, error)

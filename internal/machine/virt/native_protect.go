@@ -103,6 +103,10 @@ func (l *nativeLink) DomainResume(dom libvirt.Domain) error {
 	return l.domain(dom, (*lib.Domain).Resume)
 }
 
+func (l *nativeLink) DomainShutdown(dom libvirt.Domain) error {
+	return l.domain(dom, (*lib.Domain).Shutdown)
+}
+
 func (l *nativeLink) DomainDestroyFlags(dom libvirt.Domain, flags libvirt.DomainDestroyFlagsValues) error {
 	return l.domain(dom, func(d *lib.Domain) error { return d.DestroyFlags(lib.DomainDestroyFlags(flags)) })
 }

@@ -290,6 +290,14 @@ func (h *Host) Destroy(ctx context.Context, uuid string) error {
 	return err
 }
 
+// Shutdown ends a guest, unless those of its host are Stubborn.
+func (h *Host) Shutdown(ctx context.Context, uuid string) error {
+	if h.Stubborn {
+		return h.answers(ctx)
+	}
+	return h.Quit(ctx, uuid)
+}
+
 // Quit ends a guest in an orderly way.
 func (h *Host) Quit(ctx context.Context, uuid string) error {
 	return h.on(ctx, uuid, func(d *Domain) error {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -40,7 +39,7 @@ func (t *Job) checkAnswers(ctx context.Context, at ft.HostID) error {
 	defer cancel()
 	_, err := t.Peers.BudgetShare(soon, at, wire.ShareRequest{By: t.Host, UUID: t.Order.GuestUUID()})
 	if err != nil && (passes(err) || soon.Err() != nil) {
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s does not answer: %v", at, err)}
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error()}
 	}
 	return nil
 }

@@ -1,0 +1,115 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+const startLong = `Starts a mirrored guest on the host that has its newest data, wherever it ran last. Its
+replica follows by itself.
+
+If that host is lost, the guest is started from its replica, with the checks of "ftctl
+failover". For a guest that was stopped on purpose, that takes --force. First make sure
+that the host is off.`
+
+// startWithin limits the wait until a guest that libvirt has started may run.
+const startWithin = time.Minute
+
+func (a *app) startCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:     "start GUEST",
+		Short:   "Start a mirrored guest where its newest data are",
+		Long:    startLong,
+		Example: "  ftctl start web\n  ftctl start web --force --reason 'host-a is off'",
+		Args:    oneArg("GUEST"),
+
+		ValidArgsFunction: a.complete(pairNames),
+	}
+	force := c.Flags().Bool("force", false, "if its host is lost: as for ftctl failover")
+	return a.online(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
+		p, err := a.power(ctx, cl, args[0], wire.PowerStart, startWithin)
+		if ft.CauseOf(err) != ft.CauseNoHome {
+			return err
+		}
+		a.Say("%v, so only a failover can start it.", err)
+		a.runner(cl).NoteLeaving(*p)
+		return a.failover(ctx, cl, p.Called(), wire.FailoverRequest{Pair: p.Name, Force: *force, Reason: a.target.Reason})
+	})
+}
+
+const shutDownLong = `Asks a mirrored guest to shut down, as "virsh shutdown" on its host does, and waits until it
+is off. It keeps its replica, raises no alarm, and is not failed over.
+
+--force switches it off at once, as "virsh destroy" does. It then loses what it has not
+written to its disks.`
+
+func (a *app) stopCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:     "stop GUEST",
+		Short:   "Shut a mirrored guest down, wherever it runs",
+		Long:    shutDownLong,
+		Example: "  ftctl stop web\n  ftctl stop web --force --yes",
+		Args:    oneArg("GUEST"),
+
+		ValidArgsFunction: a.complete(pairNames),
+	}
+	force := c.Flags().Bool("force", false, "switch it off without a shutdown")
+	within := c.Flags().Duration("wait", 5*time.Minute, "exit with 1 if it still runs after this `TIME`")
+	return a.online(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
+		if *within < time.Second {
+			return usage(c, "--wait %v: want 1s or more", *within)
+		}
+		do := wire.PowerShutdown
+		if *force {
+			do = wire.PowerDestroy
+		}
+		_, err := a.power(ctx, cl, args[0], do, *within)
+		return err
+	})
+}
+
+// powerWords say what an action does, and how the guest is afterwards. Only one that stops it has a question.
+var powerWords = map[wire.PowerAction]struct{ done, is, question string }{
+	wire.PowerStart:    {"started", "runs", ""},
+	wire.PowerShutdown: {"shut down", "is off", "Shut %s down?"},
+	wire.PowerDestroy:  {"switched off", "is off", "Switch %s off without a shutdown?"},
+}
+
+// power starts or stops the guest with a name. It returns its pair if there is one.
+func (a *app) power(ctx context.Context, cl Cluster, name string, do wire.PowerAction, within time.Duration) (*ft.PairLine, error) {
+	s, err := cl.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := workflow.PairCalled(s, name)
+	if err != nil {
+		return nil, err
+	}
+	words := powerWords[do]
+	is := wire.Powered{Pair: p.Name, Host: workflow.GuestOf(s, p.Name).Host, Changed: (p.Primary == nil) == (do == wire.PowerStart)}
+	switch request := errorOf(cl.Power, wire.PowerRequest{Pair: p.Name, Do: do}); {
+	case a.dry && is.Changed:
+		return p, a.preview(ctx, request, is, "%s would be %s on %s", p.Called(), words.done, is.Host)
+	case a.dry:
+		return p, a.preview(ctx, request, is, "%s %s on %s already", p.Called(), words.is, is.Host)
+	case is.Changed && words.question != "":
+		if err := a.ask(ctx, notDone, words.question, p.Called()); err != nil {
+			return p, err
+		}
+	}
+	if is, err = a.runner(cl).Power(ctx, *p, do, within); err != nil {
+		return p, err
+	}
+	line := fmt.Sprintf("%s %s on %s", p.Called(), words.is, is.Host)
+	if !is.Changed {
+		line += " already"
+	}
+	return p, a.Result(is, line)
+}

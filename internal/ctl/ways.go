@@ -1,0 +1,105 @@
+package ctl
+
+import (
+	"context"
+	"slices"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/planner"
+)
+
+type waysAnswer struct {
+	Version int           `json:"version"`
+	Ways    []planner.Way `json:"ways"` // the guests, in the order in which they move
+}
+
+// switchTo is ftctl switch --to.
+func (a *app) switchTo(ctx context.Context, cl Cluster, names []string, target string) error {
+	s, err := cl.Status(ctx)
+	if err != nil {
+		return err
+	}
+	var pairs []ft.PairLine
+	for _, name := range names {
+		p, err := workflow.PairCalled(s, name)
+		if err != nil {
+			return err
+		}
+		if p.Primary == nil || p.Secondary == nil {
+			return workflow.MaySwitch(*p)
+		}
+		if !slices.ContainsFunc(pairs, func(o ft.PairLine) bool { return o.Name == p.Name }) {
+			pairs = append(pairs, *p)
+		}
+	}
+	ways, err := a.runner(cl).Ways(ctx, pairs, target)
+	if err != nil {
+		return err
+	}
+	return a.travel(ctx, cl, s, ways)
+}
+
+// evenOut is ftctl rebalance --switch.
+func (a *app) evenOut(ctx context.Context) error {
+	cl, err := a.cluster()
+	if err != nil {
+		return err
+	}
+	s, err := cl.Status(ctx)
+	if err != nil {
+		return err
+	}
+	ways, err := a.runner(cl).EvenWays(ctx, s)
+	if err != nil {
+		return err
+	}
+	if len(ways) == 0 {
+		return a.Result(waysAnswer{1, ways}, "nothing to do: no switchover would make the hosts more even")
+	}
+	if err := a.travel(ctx, cl, s, ways); err != nil || !a.exitCode {
+		return err
+	}
+	return exit.Silent(exit.No)
+}
+
+// travel shows the ways of some guests, asks, and takes one guest after the other along its way.
+func (a *app) travel(ctx context.Context, cl Cluster, s ft.Status, ways []planner.Way) error {
+	r, moves := a.runner(cl), false
+	for _, w := range ways {
+		if pause := workflow.PauseOf(s); pause != nil && w.Leaves != "" {
+			return workflow.HeldBy(pause)
+		}
+		if err := r.AnnounceWay(ctx, *workflow.PairOf(s, w.Pair), w); err != nil {
+			return err
+		}
+		moves = moves || w.To != w.From
+	}
+	switch {
+	case !moves:
+		return a.Result(waysAnswer{1, ways}, "")
+	case a.dry:
+		return a.Result(waysAnswer{1, ways}, "dry run: nothing was moved")
+	}
+	if err := a.ask(ctx, notDone, "Continue?"); err != nil {
+		return err
+	}
+	r.Report = stepsOnly{r.Report}
+	for _, w := range ways {
+		if err := r.Travel(ctx, w); err != nil {
+			return err
+		}
+	}
+	return a.Result(waysAnswer{1, ways}, "")
+}
+
+// stepsOnly tells only people of each step's result, so that programs get one answer.
+type stepsOnly struct{ workflow.Reporter }
+
+func (r stepsOnly) Result(_ any, line string) error {
+	if line != "" {
+		r.Say("%s", line)
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package workflow
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/base/text"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// Power starts or stops a mirrored guest, and waits until the leader sees that.
+func (r *Runner) Power(ctx context.Context, p ft.PairLine, do wire.PowerAction, within time.Duration) (is wire.Powered, err error) {
+	err = r.afterPlan(ctx, func() (err error) {
+		is, err = r.Cluster.Power(ctx, wire.PowerRequest{Pair: p.Name, Do: do, By: r.By})
+		return err
+	})
+	if err != nil {
+		return is, err
+	}
+	name := text.Shell(p.Called())
+	for began := time.Now(); time.Since(began) < within; {
+		if s, err := r.Cluster.Status(ctx); err == nil && shows(s, p.Name, do) {
+			return is, nil
+		}
+		if clock.Sleep(ctx, pollFast) != nil {
+			return is, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: the %s of %s goes on", do, p.Called()), "ftctl status "+name)
+		}
+	}
+	if do == wire.PowerStart {
+		return is, exit.New(exit.Failed, fmt.Sprintf("%s was started on %s, but does not run after %v", p.Called(), is.Host, within), "ftctl status "+name)
+	}
+	return is, exit.New(exit.Failed, fmt.Sprintf("%s still runs on %s after %v", p.Called(), is.Host, within), "ftctl stop "+name+" --force switches it off")
+}
+
+// shows reports whether a status has the result of an action.
+func shows(s ft.Status, pair string, do wire.PowerAction) bool {
+	p, g := PairOf(s, pair), GuestOf(s, pair)
+	switch {
+	case p == nil || g.State == ft.ServiceUnknown:
+		return false
+	case do == wire.PowerStart:
+		return g.State == ft.ServiceRunning
+	}
+	return p.Primary == nil && g.Cause == ""
+}
+
+// GuestOf returns the guest of a pair; the zero value if the status lacks it.
+func GuestOf(s ft.Status, pair string) ft.GuestLine {
+	for i := range s.Guests {
+		if s.Guests[i].Pair == pair {
+			return s.Guests[i]
+		}
+	}
+	return ft.GuestLine{}
+}

@@ -1,0 +1,139 @@
+package workflow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/planner"
+)
+
+// Ways returns how mirrored guests get to a host or fault domain. Each finds the room that those before it have left.
+func (r *Runner) Ways(ctx context.Context, pairs []ft.PairLine, target string) (all []planner.Way, err error) {
+	s, err := r.Cluster.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range pairs {
+		w, err := planner.WayTo(s, p.Name, target)
+		if err != nil {
+			return nil, err
+		}
+		if w.Via != "" || w.To == p.Secondary.Host {
+			if err := MaySwitch(p); err != nil {
+				return nil, err
+			}
+		}
+		if all = append(all, w); w.Leaves != "" {
+			s = planner.Apply(s, ft.Plan{Moves: []ft.Move{{Pair: w.Pair, Domain: w.Guest, From: w.Leaves, To: w.To}}})
+		}
+	}
+	return all, nil
+}
+
+// EvenWays returns the switchovers that even out the running guests.
+func (r *Runner) EvenWays(ctx context.Context, s ft.Status) ([]planner.Way, error) {
+	ready := map[string]bool{}
+	for i := range s.Guests {
+		ready[s.Guests[i].Pair] = s.Guests[i].State == ft.ServiceRunning && s.Guests[i].Protection == ft.ProtectionLevelProtected
+	}
+	for _, p := range s.Pairs {
+		ready[p.Name] = ready[p.Name] && MaySwitch(p) == nil && !sharesDisks(p)
+	}
+	now, err := r.Cluster.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return planner.Switchovers(now, func(pair string) bool { return ready[pair] }), nil
+}
+
+// AnnounceWay says what happens to a guest on its way. It fails for one that the switchover would refuse, after all of the copy.
+func (r *Runner) AnnounceWay(ctx context.Context, p ft.PairLine, w planner.Way) error {
+	if w.To == w.From {
+		r.Report.Say("%s runs on %s already", w.Guest, w.To)
+		return nil
+	}
+	p.Secondary = &ft.HalfStatus{Half: ft.Half{Host: w.To}}
+	if err := r.AnnounceSwitchover(ctx, p, false, true); err != nil || w.Leaves == "" {
+		return err
+	}
+	if w.Via != "" {
+		r.Note(w.Guest, fmt.Sprintf("it goes by way of %s, so that its replica stays in another fault domain", w.Via))
+		r.NoteEmptying(p, []ft.HostID{w.From})
+	}
+	if !sharesDisks(p) {
+		r.Note(w.Guest, fmt.Sprintf("up to %d GiB are copied to %s, and its images on %s are deleted afterwards", w.CopyGiB, w.To, w.Leaves))
+	}
+	r.NoteRemoval(p, ft.Move{From: w.Leaves, To: w.To})
+	return nil
+}
+
+// Travel takes a guest along its way. Each step leaves it protected, and the next way begins where an interrupted one has ended.
+func (r *Runner) Travel(ctx context.Context, w planner.Way) (err error) {
+	at := w.From
+	if w.Via != "" {
+		at, err = w.Via, r.switchBetween(ctx, w, w.From, w.Via)
+	}
+	if err == nil && w.Leaves != "" {
+		err = r.relocate(ctx, w, at)
+	}
+	if err == nil && at != w.To {
+		err = r.switchBetween(ctx, w, at, w.To)
+	}
+	if e, is := errors.AsType[*exit.Error](err); is && w.Leaves != "" {
+		e.Hint = fmt.Sprintf("ftctl status %[1]s shows where it is; ftctl switch %[1]s --to %[2]s goes on from there", text.Shell(w.Guest), w.To)
+	}
+	return err
+}
+
+// relocate moves the replica of a guest that runs on a host to the end of its way, unless the running plan does that already.
+func (r *Runner) relocate(ctx context.Context, w planner.Way, at ft.HostID) error {
+	var plan ft.Plan
+	err := r.afterPlan(ctx, func() (err error) {
+		if _, err = r.pairOn(ctx, w, at, ""); err != nil {
+			return err
+		}
+		plan, err = r.Propose(ctx, wire.PlanRequest{Relocate: &wire.Relocation{Pair: w.Pair, Host: w.To}})
+		if err != nil || len(plan.Moves) == 0 {
+			return err
+		}
+		return r.apply(ctx, plan.ID)
+	})
+	if err != nil || len(plan.Moves) == 0 {
+		return err
+	}
+	v, err := r.Follow(ctx, plan.ID, r.Report.Progress())
+	if err != nil || v.Run.Moves[0].Phase == ft.MoveDone {
+		return err
+	}
+	return exit.New(exit.Failed, fmt.Sprintf("%s has got no replica on %s: %s", w.Guest, w.To, v.Run.Moves[0].Detail), "")
+}
+
+func (r *Runner) switchBetween(ctx context.Context, w planner.Way, from, to ft.HostID) error {
+	var p ft.PairLine
+	err := r.afterPlan(ctx, func() (err error) { p, err = r.pairOn(ctx, w, from, to); return err })
+	if err != nil {
+		return err
+	}
+	return r.Switchover(ctx, []ft.PairLine{p})
+}
+
+// pairOn returns a guest's pair if the leader sees it on these hosts. An empty one stands for any.
+func (r *Runner) pairOn(ctx context.Context, w planner.Way, guest, replica ft.HostID) (ft.PairLine, error) {
+	s, err := retry(ctx, pollFast, settlesWithin, transient, func() (ft.Status, error) { return r.Cluster.Status(ctx) })
+	if err != nil {
+		return ft.PairLine{}, err
+	}
+	p := PairOf(s, w.Pair)
+	if p != nil && on(p.Primary, []ft.HostID{guest}) && p.Secondary != nil && (replica == "" || p.Secondary.Host == replica) {
+		return *p, nil
+	}
+	return ft.PairLine{}, &ft.Fault{
+		Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Hint: "ftctl status " + text.Shell(w.Guest),
+		Text: fmt.Sprintf("%s has not reached %s, because it or its replica has moved or ended meanwhile", w.Guest, w.To),
+	}
+}

@@ -1,0 +1,33 @@
+package wire
+
+import "ftagent/internal/ft"
+
+// PowerAction is what is done to a guest, by the name of virsh's command.
+type PowerAction string
+
+// The actions.
+const (
+	PowerStart    PowerAction = "start"
+	PowerShutdown PowerAction = "shutdown"
+	PowerDestroy  PowerAction = "destroy"
+)
+
+// PowerRequest asks the leader to start or stop a mirrored guest on the host that has its newest data.
+type PowerRequest struct {
+	Pair string      `json:"pair"`
+	Do   PowerAction `json:"do"`
+	By   string      `json:"by,omitempty"`
+}
+
+// PowerOrder is the leader's request to that host.
+type PowerOrder struct {
+	SecondaryRef
+	Do PowerAction `json:"do"`
+}
+
+// Powered is the answer to a PowerRequest. A shutdown has only begun by then.
+type Powered struct {
+	Pair    string    `json:"pair"`    // the guest's pair
+	Host    ft.HostID `json:"host"`    // its host
+	Changed bool      `json:"changed"` // false: it was running or off already
+}

@@ -1,0 +1,72 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// PowerGuest starts or stops a guest of this host, for the leader. It does only what the guest's owner may do with virsh at any moment, so
+// it takes no turn, and the lease keeper treats the new process like any other.
+func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder) error {
+	if !h.Protects() {
+		return h.noProtection()
+	}
+	if err := h.o.Leader.Admit(o.Term); err != nil {
+		return err
+	}
+	if err := h.o.Leader.OnlyLeader(peer, "starts and stops guests"); err != nil {
+		return err
+	}
+	g, err := h.o.Libvirt.Guest(ctx, o.UUID)
+	if err != nil {
+		return err
+	}
+	refuse := func(why, hint string) error {
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s %s on %s", g.Name, why, h.o.Name), Hint: hint}
+	}
+	defer h.o.Leader.ReportSoon()
+	switch name := text.Shell(g.Name); {
+	case !isProtectedPrimary(g) || g.Pair.Name != o.Pair:
+		return refuse("does not have its newest data", "ftctl status "+name)
+	case o.Do != wire.PowerDestroy && g.State.Active() && h.leases.Shown(g).Stopped != ft.StopNone:
+		return refuse(fmt.Sprint("is ", g.Stopped), fmt.Sprintf("type virsh resume %[1]s there, or switch it off with ftctl stop %[1]s --force", name))
+	case o.Do == wire.PowerStart:
+		return h.begin(ctx, g, h.o.Libvirt.Start)
+	case !g.State.Active():
+		return nil
+	}
+	switch home, err := h.o.Libvirt.Home(ctx, o.UUID); {
+	case err != nil:
+		return err
+	case home.Transient:
+		return refuse("is transient, so stopping it would delete its definition", "use virsh there")
+	case o.Do == wire.PowerDestroy:
+		return h.begin(ctx, g, h.o.Libvirt.Destroy)
+	}
+	return h.begin(ctx, g, h.o.Libvirt.Shutdown)
+}
+
+// answerWithin is shorter than the time that ftctl waits for an answer.
+const answerWithin = 7 * time.Second
+
+// begin makes a call that may take a minute, and has a deadline of its own. If it is slow, only the guest's state shows the result.
+func (h *Host) begin(ctx context.Context, g ft.Guest, call func(ctx context.Context, uuid string) error) error {
+	result := make(chan error, 1)
+	go func() {
+		err := call(context.WithoutCancel(ctx), g.UUID)
+		if err != nil {
+			h.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("the guest could not be started or stopped")
+			err = fmt.Errorf("%s on %s: %w", g.Name, h.o.Name, err)
+		}
+		result <- err
+	}()
+	failed, err := clock.Receive(ctx, answerWithin, result)
+	return cmp.Or(failed, err)
+}

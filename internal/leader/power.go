@@ -1,0 +1,50 @@
+package leader
+
+import (
+	"fmt"
+	"time"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+)
+
+// Home returns the host that has the newest data of a mirrored guest, and the guest as it has last reported it. It fails unless an
+// operator may stop the guest there now, or start it.
+func Home(now time.Time, s State, v *ft.View, pair string, start bool) (ft.HostID, ft.Guest, error) {
+	a := (&decision{now: now, state: s, view: v}).assess(pair)
+	name := v.Snapshot.Called(pair)
+	if a.placed == nil || !a.placed.Mechanism.Has(ft.DiskReplica) {
+		return "", ft.Guest{}, &ft.Fault{Code: ft.FaultInput, Text: name + " is not a mirrored guest", Hint: "use virsh on the host that ftctl guests names"}
+	}
+	if why, cause := a.notAtHome(start); why != "" {
+		return "", ft.Guest{}, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: name + " " + why, Hint: "ftctl status " + text.Shell(name)}
+	}
+	return a.primaryHost, a.primary.guest, nil
+}
+
+func (a *Assessment) notAtHome(start bool) (why string, cause ft.Cause) {
+	switch hv := a.v.Host(a.primaryHost); {
+	case a.record.Failing():
+		return fmt.Sprintf("is on its way to %s", a.record.Failover.To), ft.CauseCatchingUp
+	case a.placed.Conflict != "":
+		return "is left alone: " + a.placed.Conflict, ""
+	case hv == nil || hv.State == ft.StateDead:
+		return fmt.Sprintf("ran last on %s, which is lost", a.primaryHost), ft.CauseNoHome
+	case !tells(hv):
+		return fmt.Sprintf("ran last on %s, which does not report its guests", a.primaryHost), ft.CauseUnsettled
+	case a.primary == nil && hv.Guest(a.record.UUID) != nil:
+		return fmt.Sprintf("is not known to have its newest data on %s", a.primaryHost), ft.CauseCatchingUp
+	case a.primary == nil:
+		return fmt.Sprintf("was deleted on %s", a.primaryHost), ft.CauseNoHome
+	case !start || a.primaryActive():
+		return "", ""
+	case a.record.Diskless:
+		return fmt.Sprintf("has a failed disk on %s", a.primaryHost), ft.CauseNoHome
+	}
+	if at := activeOn(a.v, a.primary.guest.UUID, func(s reportedHalf) bool {
+		return isPausedPrimary(&s.guest) && a.record.Stale(s.host.Host, s.generation())
+	}); at != "" {
+		return fmt.Sprintf("runs on %s, although its newest data are on %s", at, a.primaryHost), ""
+	}
+	return "", ""
+}
