@@ -57,10 +57,12 @@ type manyGuests struct {
 	boots      map[string]int // how often each should have booted
 }
 
-// idleSector returns the path of a boot sector that prints one byte on the serial port, and halts.
+// idleSector returns the path of a boot sector that prints one byte on the serial port, and halts. It stops the timer, whose emulation takes CPU time.
 func idleSector(t *testing.T) string {
 	sector, path := make([]byte, 512), filepath.Join(t.TempDir(), "idle")
-	copy(sector, "\xba\xf8\x03\xb0B\xee\xfa\xf4\xeb\xfd") // mov $0x3f8, %dx; mov $'B', %al; out %al, %dx; cli; 1: hlt; jmp 1b
+	copy(sector, "\xba\xf8\x03\xb0B\xee"+ // mov $0x3f8, %dx; mov $'B', %al; out %al, %dx
+		"\xb0\x30\xe6\x43\xe6\x40\xe6\x40"+ // mov $0x30, %al; out %al, $0x43; out %al, $0x40; out %al, $0x40
+		"\xfa\xf4\xeb\xfd") // cli; 1: hlt; jmp 1b
 	copy(sector[510:], "\x55\xaa")
 	if err := os.WriteFile(path, sector, 0o600); err != nil {
 		t.Fatal(err)

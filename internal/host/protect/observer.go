@@ -72,8 +72,11 @@ func (o *observer) session(ctx context.Context) error {
 }
 
 // pollEvery returns how often the half is queried. A takeover waits from when the last beat was seen, so that is more often for a replica
-// that gets beats, or has just begun to miss them.
+// that gets beats, or has just begun to miss them. A crowded host accepts the delay.
 func (o *observer) pollEvery() time.Duration {
+	if o.Workers.Crowded() {
+		return WatchEvery
+	}
 	if m := o.Metadata(); m != nil && m.Role == ft.RoleSecondary && m.Replication.Latched && o.health.Apart < time.Minute {
 		return WatchEvery / 2
 	}

@@ -65,7 +65,8 @@ type Client struct {
 
 	mu       sync.Mutex
 	listener func(edited string) // see OnEvent
-	events   uint64              // how many were heard
+	events   uint64              // how many changes were noted
+	changed  map[string]uint64   // by uuid, or "" for all guests: events after the last change
 	main     *conn               // nil: not connected
 	why      error               // why main is nil; nil: the first attempt is still running
 	idle     []*conn             // left by visits for later ones, for as long as main is the same
@@ -120,6 +121,7 @@ func New(o Options) (*Client, error) {
 		o:        o,
 		changes:  make(chan struct{}, 1),
 		known:    make(chan struct{}),
+		changed:  map[string]uint64{},
 		outgoing: map[string]int{},
 		cache:    map[string]*cached{},
 		sources:  map[string]*xmlSource{},
@@ -150,14 +152,17 @@ func (c *Client) OnEvent(heard func(edited string)) {
 	c.listener = heard
 }
 
-// heard passes an event on.
-func (c *Client) heard(edited string) {
+// heard passes an event on. Without a UUID it is about all guests.
+func (c *Client) heard(uuid string, edited bool) {
+	c.noteChange(uuid)
 	c.mu.Lock()
 	listener := c.listener
-	c.events++
 	c.mu.Unlock()
+	if !edited {
+		uuid = ""
+	}
 	if listener != nil {
-		listener(edited)
+		listener(uuid)
 	}
 	select {
 	case c.changes <- struct{}{}:
@@ -272,7 +277,7 @@ func (c *Client) setMain(k *conn, why error) bool {
 		k.fail(errEnded)
 	}
 	if news {
-		c.heard("")
+		c.heard("", false)
 	}
 	return news
 }

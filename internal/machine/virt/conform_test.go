@@ -165,7 +165,14 @@ func conformEvents(t *testing.T, p place) {
 	seen := map[libvirt.DomainEventID]chan string{}
 	for _, id := range eventIDs {
 		ch := make(chan string, 1000)
-		deliver, err := k.lv.watch(id, func(edited string) { ch <- edited })
+		deliver, err := k.lv.watch(id, func(uuid string, edited bool) {
+			if uuid == "" {
+				t.Errorf("event %d names no guest", id)
+			} else if !edited {
+				uuid = ""
+			}
+			ch <- uuid
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -136,9 +136,10 @@ func (c *Client) RestoreDefinition(ctx context.Context, uuid string, h wire.Orig
 // Define creates or replaces the definition of a guest (virDomainDefineXML).
 func (c *Client) Define(ctx context.Context, doc string) error {
 	return c.visit(ctx, func(k *conn) error {
-		_, err := call(ctx, k, "define", func(lv link) (libvirt.Domain, error) {
+		dom, err := call(ctx, k, "define", func(lv link) (libvirt.Domain, error) {
 			return lv.DomainDefineXMLFlags(doc, libvirt.DomainDefineValidate)
 		})
+		c.noteChange(formatUUID(dom.UUID))
 		return err
 	})
 }

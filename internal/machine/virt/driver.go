@@ -37,7 +37,7 @@ type link interface {
 	connect(uri string) error
 	// watch calls changed for every event of this kind, of any guest, while deliver runs. deliver returns when the link
 	// ends. edited is the guest's UUID if it was defined, or has got or lost a device; otherwise it is empty.
-	watch(id libvirt.DomainEventID, changed func(edited string)) (deliver func(), err error)
+	watch(id libvirt.DomainEventID, changed func(uuid string, edited bool)) (deliver func(), err error)
 	// watchQEMU is like watch, for the events of one guest's QEMU.
 	watchQEMU(dom libvirt.Domain, tell func(qmp.Event)) (deliver func(), err error)
 	// close ends the link, and all calls on it if the driver can do that. It does not block, and is called once.

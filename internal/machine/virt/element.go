@@ -28,10 +28,11 @@ func definitions(ctx context.Context, k *conn, dom libvirt.Domain) (libvirt.Doma
 //
 // During a migration virDomainSetMetadata would wait, and take effect after the caller has gone. So this returns
 // ErrMoving instead.
-func setMetadata(ctx context.Context, k *conn, dom libvirt.Domain, what string, text libvirt.OptString, prefix, space string, in libvirt.DomainModificationImpact) error {
+func (c *Client) setMetadata(ctx context.Context, k *conn, dom libvirt.Domain, what string, text libvirt.OptString, prefix, space string, in libvirt.DomainModificationImpact) error {
 	if j, err := jobStats(ctx, k, dom, 0); err == nil && j.operation() == libvirt.DomainJobOperationStrMigrationOut || isCode(err, libvirt.ErrOperationUnsupported) {
 		return fmt.Errorf("%s: %w", what, ErrMoving)
 	}
+	defer c.noteChange(formatUUID(dom.UUID))
 	_, err := call(ctx, k, what, func(lv link) (struct{}, error) {
 		return struct{}{}, lv.DomainSetMetadata(dom, int32(libvirt.DomainMetadataElement), text, libvirt.OptString{prefix}, libvirt.OptString{space}, in)
 	})

@@ -97,6 +97,6 @@ func (c *Client) SetGroup(ctx context.Context, uuid string, m *ft.GroupMark) err
 		if err != nil {
 			return err
 		}
-		return setMetadata(ctx, k, dom, "set group of guest "+dom.Name, text, groupPrefix, groupSpace, in)
+		return c.setMetadata(ctx, k, dom, "set group of guest "+dom.Name, text, groupPrefix, groupSpace, in)
 	})
 }

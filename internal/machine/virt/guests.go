@@ -48,7 +48,7 @@ type cached struct {
 	sizes   map[string]diskSize // by target; if the query failed, the old value or none
 	sizedAt time.Time           // of the last attempt
 
-	readAt time.Time // when Inventory last asked for the XML
+	readAt time.Time // when libvirt was last asked for the XML
 	events uint64    // Client.events before that
 
 	points   *ft.RestorePoints
@@ -99,6 +99,9 @@ func (c *Client) list(ctx context.Context) (*conn, []seen, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	c.mu.Lock()
+	events := c.events
+	c.mu.Unlock()
 	records, err := call(ctx, k, "list guests", func(lv link) ([]libvirt.DomainStatsRecord, error) {
 		return lv.ConnectGetAllDomainStats(nil, uint32(libvirt.DomainStatsState), 0)
 	})
@@ -115,6 +118,7 @@ func (c *Client) list(ctx context.Context) (*conn, []seen, error) {
 	c.mu.Lock()
 	maps.DeleteFunc(c.cache, func(uuid string, _ *cached) bool { return !here[uuid] })
 	maps.DeleteFunc(c.sources, func(uuid string, _ *xmlSource) bool { return !here[uuid] })
+	maps.DeleteFunc(c.changed, func(uuid string, at uint64) bool { return uuid != "" && !here[uuid] && at <= events })
 	maps.DeleteFunc(c.idleAt, func(uuid string, _ time.Time) bool { return !here[uuid] })
 	c.mu.Unlock()
 	return k, all, nil
@@ -162,14 +166,14 @@ func lookup(ctx context.Context, k *conn, uuid string) (libvirt.Domain, error) {
 // sized, which is called under mu, reports true.
 func (c *Client) describe(ctx context.Context, k *conn, all []seen, sized func(*cached) bool) ([]ft.Guest, error) {
 	found, err := pipeline(all, func(s seen) (*cached, error) {
-		doc, err := c.document(ctx, k, s.dom, c.o.CallTimeout)
+		if f := c.unchanged(s, 0); f != nil && len(all) > 1 { // whoever asks for one guest is about to act
+			return f, nil
+		}
+		f, err := c.read(ctx, k, s, c.o.CallTimeout)
 		if errors.Is(err, ErrNoGuest) {
 			return nil, nil
 		}
-		if err != nil {
-			return nil, err
-		}
-		return c.parsed(s, doc)
+		return f, err
 	})
 	if err != nil {
 		return nil, err

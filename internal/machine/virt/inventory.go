@@ -9,8 +9,14 @@ import (
 	"ftagent/internal/ft"
 )
 
-// ordinaryFor is how long Inventory relies on the XML of a guest that is not protected, unless libvirt reports an event.
-const ordinaryFor = 30 * time.Second
+// Lists rely on a guest's XML for some time, unless libvirt reports an event about it, or this client changes it.
+const (
+	// ordinaryFor is that time in Inventory for a guest that is not protected.
+	ordinaryFor = 30 * time.Second
+	// crowdedFor is that time otherwise, on a host with a crowd of guests. A smaller host reads them each time.
+	crowdedFor = 5 * time.Second
+	crowd      = 16
+)
 
 // Inventory is Guests for whoever looks after the protected guests every second. It measures no disks and lists no snapshots, and no guest
 // holds it up: one that cannot be described at once is withheld.
@@ -20,7 +26,7 @@ func (c *Client) Inventory(ctx context.Context) (guests []ft.Guest, withheld []s
 		return nil, nil, err
 	}
 	unread := slices.DeleteFunc(all, func(s seen) bool {
-		f := c.stillOrdinary(s)
+		f := c.unchanged(s, ordinaryFor)
 		if f != nil {
 			guests = append(guests, c.guest(ctx, s, f))
 		}
@@ -31,7 +37,7 @@ func (c *Client) Inventory(ctx context.Context) (guests []ft.Guest, withheld []s
 		err error
 	}
 	answers, err := pipeline(unread, func(s seen) (a answer, _ error) {
-		a.cached, a.err = c.read(ctx, k, s)
+		a.cached, a.err = c.read(ctx, k, s, xmlWithin)
 		if k.over() || k.reader.over() { // that says nothing about this guest
 			return a, a.err
 		}
@@ -51,22 +57,33 @@ func (c *Client) Inventory(ctx context.Context) (guests []ft.Guest, withheld []s
 	return guests, withheld, nil
 }
 
-// stillOrdinary returns what is known of a guest that was not protected, if nothing says that it has changed; otherwise nil.
-func (c *Client) stillOrdinary(s seen) *cached {
+// noteChange makes the next list read a guest, or all without a UUID. libvirt's event for a change comes only after the call has returned.
+func (c *Client) noteChange(uuid string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.events++
+	c.changed[uuid] = c.events
+}
+
+// unchanged returns what is known of a guest, if a list may rely on that; otherwise nil. ordinary is the time for one that is not protected.
+func (c *Client) unchanged(s seen, ordinary time.Duration) *cached {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.cache[s.uuid()]
-	if f == nil || f.protected() || f.events != c.events || f.id != s.dom.ID || time.Since(f.readAt) >= ordinaryFor {
+	if f == nil || f.held || f.events < max(c.changed[""], c.changed[s.uuid()]) || f.id != s.dom.ID || f.state != s.state {
 		return nil
 	}
-	return f
+	if age := time.Since(f.readAt); age < ordinary && !f.protected() || age < crowdedFor && len(c.cache) >= crowd {
+		return f
+	}
+	return nil
 }
 
-func (c *Client) read(ctx context.Context, k *conn, s seen) (*cached, error) {
+func (c *Client) read(ctx context.Context, k *conn, s seen, first time.Duration) (*cached, error) {
 	c.mu.Lock()
 	events := c.events
 	c.mu.Unlock()
-	doc, err := c.document(ctx, k, s.dom, xmlWithin)
+	doc, err := c.document(ctx, k, s.dom, first)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,9 @@
 package virt
 
 import (
+	"maps"
+	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -44,7 +47,7 @@ func TestTheInventoryReadsOrdinaryGuestsAfterEvents(t *testing.T) {
 		for i, step := range []struct {
 			before func()
 			want   int32
-		}{{func() {}, 3}, {func() {}, 0}, {func() { c.heard("") }, 3}, {func() { time.Sleep(ordinaryFor) }, 3}} {
+		}{{func() {}, 3}, {func() {}, 0}, {func() { c.heard("", false) }, 3}, {func() { c.heard(c.anyGuest(), false) }, 1}, {func() { time.Sleep(ordinaryFor) }, 3}} {
 			step.before()
 			guests, _, err := c.Inventory(t.Context())
 			if got := reads.Swap(0); err != nil || len(guests) != 3 || got != step.want {
@@ -60,4 +63,31 @@ func TestMetadataAsStored(t *testing.T) {
 	if got := new(Client).AsStored(m); got.Name != "web" || got.Replication.Latched {
 		t.Errorf("got %+v with %+v", got, got.Replication)
 	}
+}
+
+func (c *Client) anyGuest() string { return slices.Min(slices.Collect(maps.Keys(c.cache))) }
+
+func TestACrowdedHostReliesOnEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s := &Client{cache: map[string]*cached{}, changed: map[string]uint64{}}, seen{}
+		f := &cached{readAt: time.Now()}
+		f.dom.mark.pair = &ft.PairMark{Replication: new(ft.Replication)}
+		relies := func(when string, want bool) {
+			if got := c.unchanged(s, ordinaryFor) != nil; got != want {
+				t.Errorf("%s: got %v, want %v", when, got, want)
+			}
+		}
+		c.cache[s.uuid()] = f
+		relies("on a small host", false)
+		for n := range crowd {
+			c.cache[strconv.Itoa(n)] = new(cached)
+		}
+		c.noteChange("another")
+		relies("in a crowd", true)
+		c.noteChange(s.uuid())
+		relies("after a change", false)
+		f.events = c.events
+		time.Sleep(crowdedFor)
+		relies("after a while", false)
+	})
 }

@@ -240,13 +240,10 @@ func refusal(e lib.Error) error {
 }
 
 // watch returns a deliver function with nothing to do: the event loop calls changed.
-func (l *nativeLink) watch(id libvirt.DomainEventID, changed func(edited string)) (func(), error) {
+func (l *nativeLink) watch(id libvirt.DomainEventID, changed func(uuid string, edited bool)) (func(), error) {
 	tell := func(d *lib.Domain, edited bool) {
-		var uuid string
-		if edited {
-			uuid, _ = d.GetUUIDString() // it asks no daemon
-		}
-		changed(uuid)
+		uuid, _ := d.GetUUIDString() // it asks no daemon
+		changed(uuid, edited)
 	}
 	return func() {}, l.do(func(lv *lib.Connect) error {
 		var watch int
@@ -257,7 +254,7 @@ func (l *nativeLink) watch(id libvirt.DomainEventID, changed func(edited string)
 				tell(d, e.Event == lib.DOMAIN_EVENT_DEFINED)
 			})
 		case libvirt.DomainEventIDMetadataChange:
-			watch, err = lv.DomainEventMetadataChangeRegister(nil, func(*lib.Connect, *lib.Domain, *lib.DomainEventMetadataChange) { changed("") })
+			watch, err = lv.DomainEventMetadataChangeRegister(nil, func(_ *lib.Connect, d *lib.Domain, _ *lib.DomainEventMetadataChange) { tell(d, false) })
 		case libvirt.DomainEventIDDeviceAdded:
 			watch, err = lv.DomainEventDeviceAddedRegister(nil, func(_ *lib.Connect, d *lib.Domain, _ *lib.DomainEventDeviceAdded) { tell(d, true) })
 		case libvirt.DomainEventIDDeviceRemoved:

@@ -58,28 +58,28 @@ func (*rpc) run(ctx context.Context) { <-ctx.Done() }
 // connect makes the RPC calls AUTH_LIST, AUTH_POLKIT if the daemon requires it, and CONNECT_OPEN. root needs no polkit.
 func (l *rpcLink) connect(uri string) error { return l.ConnectToURI(libvirt.ConnectURI(uri)) }
 
-func (l *rpcLink) watch(id libvirt.DomainEventID, changed func(edited string)) (func(), error) {
+func (l *rpcLink) watch(id libvirt.DomainEventID, changed func(uuid string, edited bool)) (func(), error) {
 	stream, err := l.SubscribeEvents(l.events, id, nil)
 	return func() {
 		for event := range stream { // go-libvirt closes it when the connection has ended
-			changed(editedIn(event))
+			changed(guestIn(event))
 		}
 	}, err
 }
 
-// editedIn returns the UUID of the guest whose devices or definition an event is about, or "".
-func editedIn(event any) string {
+// guestIn returns the guest that an event is about, and whether its devices or definition have changed.
+func guestIn(event any) (uuid string, edited bool) {
 	switch e := event.(type) {
 	case *libvirt.DomainEventCallbackDeviceAddedMsg:
-		return formatUUID(e.Dom.UUID)
+		return formatUUID(e.Dom.UUID), true
 	case *libvirt.DomainEventCallbackDeviceRemovedMsg:
-		return formatUUID(e.Msg.Dom.UUID)
+		return formatUUID(e.Msg.Dom.UUID), true
 	case *libvirt.DomainEventCallbackLifecycleMsg:
-		if libvirt.DomainEventType(e.Msg.Event) == libvirt.DomainEventDefined {
-			return formatUUID(e.Msg.Dom.UUID)
-		}
+		return formatUUID(e.Msg.Dom.UUID), libvirt.DomainEventType(e.Msg.Event) == libvirt.DomainEventDefined
+	case *libvirt.DomainEventCallbackMetadataChangeMsg:
+		return formatUUID(e.Dom.UUID), false
 	}
-	return ""
+	return "", false
 }
 
 // watchQEMU takes the events directly from the packets: go-libvirt drops events without data, such as STOP and RESUME.

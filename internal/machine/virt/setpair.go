@@ -39,7 +39,7 @@ func (c *Client) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error
 			}
 			text = libvirt.OptString{s}
 		}
-		return setMetadata(ctx, k, dom, "set pair of guest "+dom.Name, text, markPrefix, markSpace, old.in)
+		return c.setMetadata(ctx, k, dom, "set pair of guest "+dom.Name, text, markPrefix, markSpace, old.in)
 	})
 }
 

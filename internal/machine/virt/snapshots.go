@@ -16,7 +16,8 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// pointsFor is how long the snapshots and checkpoints of a mirrored guest are cached for reports: no event tells of a new one.
+// pointsFor is how long the snapshots and checkpoints of a mirrored guest are cached for reports: no event tells of a new one. Each crowd
+// of guests adds as much, twice.
 const pointsFor = 3 * time.Second
 
 // RestorePoints returns the snapshots and backup checkpoints of a guest, parents first; nil: it has none
@@ -102,7 +103,7 @@ func (c *Client) cachedPoints(g ft.Guest) (last *ft.RestorePoints, due bool) {
 	if f == nil {
 		return nil, true
 	}
-	return f.points, f.pointsAt.IsZero() || time.Since(f.pointsAt) > pointsFor
+	return f.points, f.pointsAt.IsZero() || time.Since(f.pointsAt) > pointsFor*time.Duration(1+len(c.cache)/crowd*2)
 }
 
 // jobNames names the jobs that libvirt carries out for a guest's owner.

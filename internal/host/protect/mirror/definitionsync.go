@@ -55,10 +55,13 @@ func (e *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 	if err := e.Rotate(ctx, g.UUID); err != nil {
 		e.Log.Debug().Err(err).Str("guest", g.Name).Msg("the bitmaps could not be rotated: trying again")
 	}
-	if err == nil && len(unsyncedDisks(g)) > 0 {
+	switch {
+	case err != nil:
+		return updateEvery
+	case len(unsyncedDisks(g)) > 0:
 		return budget.Every
 	}
-	return updateEvery
+	return e.Workers.Rest(updateEvery)
 }
 
 func (e *Driver) changeUpdates(uuid string, generation int, change func(*updates)) {

@@ -56,8 +56,9 @@ type Driver struct {
 
 	processes processTable
 	records   atomic.Pointer[[]relay.Guest] // as KeepRelay has last read them; nil: the relay has not answered
-	events    clock.Signal                  // of libvirt, for KeepRelay
-	noting    sync.Mutex                    // held from the relay's word of an end until its note is stored
+	probed    atomic.Pointer[relayAnswer]
+	events    clock.Signal // of libvirt, for KeepRelay
+	noting    sync.Mutex   // held from the relay's word of an end until its note is stored
 }
 
 // New returns the driver for the guests of an engine.

@@ -24,6 +24,7 @@ type probe struct {
 	v health
 
 	tracking tracking
+	stateAt  time.Time // when QEMU was asked for its state; zero: that may have changed
 
 	failed  string // which of the guest's own disks has failed a request, and how, until Reconcile has dealt with that
 	rescued bool   // the last Driver.GoDiskless has succeeded, with a replica that is sole
@@ -38,7 +39,10 @@ func (e *Driver) NewProbe(h protect.Half) protect.Probe {
 	return &probe{Half: h, d: e, v: health{Health: protect.Health{Begun: h.Begun}}}
 }
 
-func (w *probe) Opened(time.Time) { w.d.processes.opened(w.UUID) }
+func (w *probe) Opened(time.Time) {
+	w.stateAt = time.Time{}
+	w.d.processes.opened(w.UUID)
+}
 
 func (w *probe) Forget() { w.d.ForgetUpdates(w.UUID) }
 
@@ -46,6 +50,7 @@ func (w *probe) Forget() { w.d.ForgetUpdates(w.UUID) }
 func (*probe) Replaced(time.Time) {}
 
 func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
+	w.stateAt = time.Time{}
 	w.d.processes.event(w.UUID, e)
 	data := w.v.Event(clock.Now(ctx), e)
 	disk, own := datapath.DiskOf(data.Node)
@@ -93,19 +98,18 @@ func (w *probe) warn(err error, what string) {
 func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
-	st, err := protect.Ask(ask, s)
-	if err != nil {
+	if err := w.askState(ask, s); err != nil {
 		return err
 	}
-	w.v.QEMU, w.v.Answered = st, clock.Now(ctx)
 	if isReplica(ft.Guest{Pair: w.Metadata()}) && w.d.Replicas != nil {
 		beats, err := w.d.Replicas.Beats(ask, w.UUID, s)
 		if err != nil {
 			return err
 		}
+		w.v.Answered = clock.Now(ctx)
 		w.v.beats.note(clock.Now(ctx), beats)
 		w.d.Replicas.keepNote(ask, w.UUID, beats)
-		if st.Running {
+		if w.v.QEMU.Running {
 			w.d.Replicas.TendProcess(ctx, w.UUID)
 		}
 	}
@@ -124,6 +128,27 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 	return err
 }
 
+// atRest reports whether a half is well, on a host that has too many to ask everything each time.
+func (w *probe) atRest() bool {
+	return w.v.Last.Protection == ft.ProtectionProtected && w.Workers.Crowded() && !w.Held()
+}
+
+// stateFor is how long a half at rest keeps its state without an event. A guest's QEMU must answer well within protect.SilentAfter; that of a
+// replica answers for the beats.
+var stateFor = map[ft.Role]time.Duration{ft.RolePrimary: 3 * protect.WatchEvery / 2, ft.RoleSecondary: protect.SilentAfter}
+
+func (w *probe) askState(ctx context.Context, s protect.Session) error {
+	asked := clock.Now(ctx)
+	if w.atRest() && asked.Sub(w.stateAt) < stateFor[w.v.Role] {
+		return nil
+	}
+	run, err := qmp.On(s).QueryStatus(ctx)
+	if err == nil {
+		w.v.QEMU, w.v.Answered, w.stateAt = protect.State{Run: run.State, Running: run.Running}, clock.Now(ctx), asked
+	}
+	return err
+}
+
 // Offline looks at the other half, which needs no answer from this one's QEMU.
 func (w *probe) Offline(ctx context.Context) {
 	switch meta := w.Metadata(); {
@@ -138,15 +163,9 @@ func (w *probe) Offline(ctx context.Context) {
 
 // askRelay finds out what the relay knows of a guest.
 func (w *probe) askRelay(ctx context.Context, meta ft.PairMark) {
-	ask, cancel := clock.WithTimeout(ctx, protect.VouchWithin)
-	defer cancel()
-	all, err := w.d.Relay.Guests(ask)
+	g, err := w.relayed(ctx, meta.Replication.Generation)
 	if protect.Since(&w.v.relayDown, clock.Now(ctx), err != nil); err != nil {
 		return
-	}
-	var g relay.Guest
-	if i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == w.UUID && !g.Ended }); i >= 0 {
-		g = all[i]
 	}
 	named, _ := g.Replica(meta.Replication.Generation)
 	if named.Latched != meta.State().HasReplica() || newestLatched(g) > meta.Replication.Generation { // an order may just have written them
@@ -155,6 +174,35 @@ func (w *probe) askRelay(ctx context.Context, meta ft.PairMark) {
 		}
 	}
 	w.v.relayed = &g
+}
+
+// relayAnswer is what the relay has told a probe about all guests.
+type relayAnswer struct {
+	asked  time.Time
+	guests []relay.Guest
+}
+
+func (a *relayAnswer) about(uuid string) relay.Guest {
+	if i := slices.IndexFunc(a.guests, func(g relay.Guest) bool { return g.UUID == uuid && !g.Ended }); i >= 0 {
+		return a.guests[i]
+	}
+	return relay.Guest{}
+}
+
+// relayed returns the relay's record of the guest. One at rest takes what another probe has just heard, if that confirms its replica.
+func (w *probe) relayed(ctx context.Context, generation int) (relay.Guest, error) {
+	asked := clock.Now(ctx)
+	if a := w.d.probed.Load(); a != nil && asked.Sub(a.asked) < relay.BeatEvery && w.atRest() {
+		if r, _ := a.about(w.UUID).Replica(generation); r.Latched {
+			return a.about(w.UUID), nil
+		}
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.VouchWithin)
+	defer cancel()
+	all, err := w.d.Relay.Guests(ctx)
+	a := &relayAnswer{asked, all}
+	w.d.probed.Store(a)
+	return a.about(w.UUID), err
 }
 
 // askKernel finds out whether the host of a guest whose beats are missing is still there.

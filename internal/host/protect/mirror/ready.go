@@ -78,7 +78,7 @@ func (h *Replicas) check(ctx context.Context, g ft.Guest) time.Duration {
 	if err != nil || why != "" {
 		return unreadyEvery
 	}
-	return readyEvery
+	return h.Workers.Rest(readyEvery)
 }
 
 func (h *Replicas) forgetChecks(uuid string) { worker.Remember(h.Workers, uuid, lastCheck{}) }

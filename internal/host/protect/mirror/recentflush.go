@@ -45,9 +45,9 @@ func (e *Driver) flushRecent(ctx context.Context, g ft.Guest) time.Duration {
 	defer cancel()
 	if err := (&round{Driver: e, guest: g}).run(ctx); err != nil {
 		e.Log.Debug().Err(err).Str("guest", g.Name).Msg("the replica keeps its recent writes: trying again")
-		return updateEvery
+		return e.Workers.Rest(updateEvery)
 	}
-	return roundEvery
+	return e.Workers.Rest(roundEvery)
 }
 
 func (r *round) run(ctx context.Context) error {

@@ -18,10 +18,11 @@ import (
 
 // trims is the part of a probe that frees what the guest has discarded: see package trim.
 type trims struct {
-	of    relay.Attachment // the process and the disks for which they were chosen
-	disks []*trim.Disk
-	next  time.Time // no replay begins before
-	tidy  bool      // no replay has left QEMU's NBD server running
+	of     relay.Attachment // the process and the disks for which they were chosen
+	disks  []*trim.Disk
+	next   time.Time // no replay begins before
+	tended time.Time // when the disks were last looked at
+	tidy   bool      // no replay has left QEMU's NBD server running
 }
 
 const (
@@ -46,9 +47,11 @@ func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 		}
 		t.of, t.disks = attached.Attachment, disks
 	}
-	if len(t.disks) == 0 {
+	rests := clock.Now(ctx).Sub(t.tended) < w.Workers.Rest(protect.WatchEvery)-protect.WatchEvery
+	if len(t.disks) == 0 || rests && !slices.ContainsFunc(t.disks, (*trim.Disk).Due) {
 		return nil
 	}
+	t.tended = clock.Now(ctx)
 	return w.Workers.Try(ctx, w.UUID, worker.Trim, func(ctx context.Context) error { return w.trim(ctx, s) })
 }
 

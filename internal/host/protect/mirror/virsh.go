@@ -42,7 +42,7 @@ func (h *Replicas) TendProcess(ctx context.Context, uuid string) {
 
 func (h *Replicas) tendProcess(ctx context.Context, g ft.Guest) time.Duration {
 	h.TendProcess(ctx, g.UUID)
-	return updateEvery
+	return h.Workers.Rest(updateEvery)
 }
 
 func (h *Replicas) undoResume(ctx context.Context, uuid string) error {
