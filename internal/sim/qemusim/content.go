@@ -38,7 +38,11 @@ func (c Content) By() *QEMU { return c.by }
 
 // Keeps reports whether a disk has what a guest may count on that has written up to one content, and flushed up to another.
 func (c Content) Keeps(written, flushed Content) bool {
-	return c == written || c.torn != nil && c.torn.written == written && c.torn.flushed.age >= flushed.age
+	if c == written || c.torn == nil || c.torn.written != written {
+		return c == written
+	}
+	// The guest may have booted from disks that had lost different writes.
+	return c.torn.flushed.age >= flushed.age || flushed.torn != nil && c.torn.flushed.Keeps(flushed.torn.written, flushed.torn.flushed)
 }
 
 // satisfies reports whether a content is as wanted or, if it is torn, lies between two that are.
