@@ -297,3 +297,15 @@ func TestAPlannedFailoverDoesNotEndWhileItsSourceServes(t *testing.T) {
 		w.want("failover-result web host-e -> host-b done")
 	}
 }
+
+// Both hosts were shut down in a switchover, after the guest had left its replica. Its own disks have the newest writes.
+func TestASwitchoverWithoutAHandOverDoesNotSucceed(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	f := ft.Failover{Pair: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Copied: true, Planned: true, Switch: true}
+	w.replica(noMetadata, stopped)
+	w.primary(stopped)
+	v := w.view()
+	if d := (&decision{now: w.now, view: &v}); d.promotedWithoutMetadata(f, &Attempt{MaybeAsked: true}) {
+		t.Error("the guest counts as moved")
+	}
+}

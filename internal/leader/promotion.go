@@ -99,8 +99,15 @@ func (d *decision) promotedWithoutMetadata(f ft.Failover, a *Attempt) bool {
 		return false
 	case g.State.Active(): // libvirt shows the process of a replica like a guest that its owner has paused
 		return g.State == ft.GuestRunning
+	case f.Switch && keepsGuest(d.view.Host(f.From), f.UUID):
+		return false
 	}
 	return a.MaybeAsked && rival(d.view, w, f) == "" // it may have run there
+}
+
+// keepsGuest reports whether the source of a switchover has not handed its guest over. The target may then have resigned, and lack writes.
+func keepsGuest(from *ft.HostView, uuid string) bool {
+	return from != nil && isPrimary(from.Guest(uuid))
 }
 
 // pausedWithoutMetadata returns what a person must do if the target is paused and has no metadata, or "". It may be the guest or the

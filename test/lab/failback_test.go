@@ -63,6 +63,29 @@ func TestFailback(t *testing.T) {
 	must("it has every write", r.compare())
 }
 
+// An external snapshot gives the guest's disk another path. Its replica stays in its image after a cut, and gets only the changes.
+//
+//test:long
+func TestACatchUpAfterASnapshot(t *testing.T) {
+	emptyLab(t)
+	r := &row{name: "web", host: firstHost, shape: &shape{drives: []drive{vda("qcow2")}}}
+	must := r.must(t)
+	must("create", r.create())
+	must("protect", soon(func() error {
+		return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes")
+	}))
+	must("protected", r.inSync(0))
+	must("snapshot", r.do([]string{"snapshot-create-as", r.name, "night", "--disk-only", "--no-metadata"}))
+	lab(t, "link", string(r.replica), "down")
+	must("write", r.write())
+	lab(t, "link", string(r.replica), "up")
+	must("protected again", r.inSync(r.generation))
+	lab(t, "exec", string(r.host), "grep", "the old replica gets what has changed", "/var/log/ftagent.log")
+	must("switch", typed("switch", r.name, "--yes"))
+	r.host = r.replica
+	must("it has every write", r.compare())
+}
+
 // failsBack cuts the power of the guest's host, fails the guest over, and returns when its old images have caught up.
 func (r *row) failsBack(t *testing.T, beforeTheCut func()) {
 	t.Helper()

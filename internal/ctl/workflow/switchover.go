@@ -22,7 +22,9 @@ func MaySwitch(p ft.PairLine) error {
 		return &ft.Fault{Code: ft.FaultInput, Text: p.Called() + " is a replicated pair: switch it with its application's tools"}
 	case p.Suspended():
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: %v", p.Called(), p.Protection.Suspended), Hint: "try again when its backup has ended and it is protected"}
-	case p.Primary == nil || p.Secondary == nil:
+	case p.Primary == nil:
+		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " is not switched, because it does not run", Hint: "ftctl status " + text.Shell(p.Called())}
+	case p.Secondary == nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no secondary", Hint: "ftctl protect " + text.Shell(p.Called())}
 	case p.Protection != nil && p.Protection.AwaitsRelay != nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: it waits %v", p.Called(), p.Protection.AwaitsRelay), Hint: "see ftctl status"}

@@ -93,12 +93,21 @@ func (t *filling) compare(ctx context.Context) error {
 	before := t.compared
 	return images.compare(ctx, t.disks, Comparison{Sums: images.sums, Tell: func(p ft.Progress, read uint64) error {
 		t.comparing, t.compared = cmp.Or(t.comparing, t.BeginPass(protect.Compared)), before+read
-		t.comparing.Report(clock.Now(ctx), p, "the disk is compared with that of "+string(t.host))
+		t.comparing.Report(clock.Now(ctx), ofData(p, t.compared, uint64(t.Order.Pair.CopyGiB)<<30), "the disk is compared with that of "+string(t.host))
 		if err := cmp.Or(t.checkCancelled(), t.checkReplicas(ctx)); err != nil {
 			return err
 		}
 		return throttle.Wait(ctx, read)
 	}})
+}
+
+// ofData turns the progress through thin disks into that through their data, of which so much was read. Holes take no time.
+func ofData(p ft.Progress, read, data uint64) ft.Progress {
+	if data == 0 || data >= p.TotalBytes {
+		return p
+	}
+	done := min(data, max(read, uint64(p.Fraction()*float64(data))))
+	return ft.Progress{TotalBytes: data, DoneBytes: done, RemainingBytes: data - done}
 }
 
 // send returns when the backlog is sent. It keeps the jobs of an earlier agent.

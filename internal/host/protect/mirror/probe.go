@@ -41,6 +41,7 @@ func (e *Driver) NewProbe(h protect.Half) protect.Probe {
 
 func (w *probe) Opened(time.Time) {
 	w.stateAt = time.Time{}
+	worker.Remember(w.Workers, w.UUID, serverStopped(false)) // other work may have lost its session, too
 	w.d.processes.opened(w.UUID)
 }
 

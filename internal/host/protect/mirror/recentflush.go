@@ -60,6 +60,7 @@ func (r *round) run(ctx context.Context) error {
 	}
 	defer s.Close()
 	r.q = protect.On(s)
+	defer r.tidyUp(ctx)
 	begun, err := r.tell(ctx, nil)
 	if err != nil || len(begun) == 0 {
 		return err
@@ -119,14 +120,7 @@ func (r *round) awaitFlushes(ctx context.Context, disks []datapath.Disk, begun w
 
 // flush flushes one of the guest's own disks, and reports whether that has succeeded.
 func (r *round) flush(ctx context.Context, disk string) bool {
-	err := r.Workers.Do(ctx, r.guest.UUID, worker.Upkeep, func(ctx context.Context) error {
-		ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
-		defer cancel()
-		t, err := r.Open(ctx, r.Lease(r.guest.UUID), r.RefOf(r.guest))
-		if err != nil {
-			return err
-		}
-		defer func() { t.Session.Close() }()
+	err := r.withJob(ctx, func(ctx context.Context, t *Job) error {
 		disks := t.Definition.Guest().Disks
 		i := diskNamed(disks, disk)
 		if job, err := protect.OwnersJob(ctx, t.Hypervisor, t.p.Primary, r.guest.UUID); err != nil || job != "" || i < 0 || !hasReplica(&t.Metadata) {
@@ -135,9 +129,39 @@ func (r *round) flush(ctx context.Context, disk string) bool {
 		return t.p.Flush(ctx, disks[i], &waryServer{ownServer{Job: t}})
 	})
 	if err != nil {
+		worker.Remember(r.Workers, r.guest.UUID, serverStopped(false))
 		r.Log.Debug().Err(err).Str("guest", r.guest.Name).Str("disk", disk).Msg("the disk is left for the guest to flush")
 	}
 	return err == nil
+}
+
+// withJob opens the guest in a turn.
+func (r *round) withJob(ctx context.Context, do func(context.Context, *Job) error) error {
+	return r.Workers.Do(ctx, r.guest.UUID, worker.Upkeep, func(ctx context.Context) error {
+		ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+		defer cancel()
+		t, err := r.Open(ctx, r.Lease(r.guest.UUID), r.RefOf(r.guest))
+		if err != nil {
+			return err
+		}
+		defer func() { t.Session.Close() }()
+		return do(ctx, t)
+	})
+}
+
+// serverStopped says that no work, of this agent or an earlier one, has left QEMU's NBD server running.
+type serverStopped bool
+
+// tidyUp makes sure of that. If it cannot, the next round does.
+func (r *round) tidyUp(ctx context.Context) {
+	if worker.Recall[serverStopped](r.Workers, r.guest.UUID) {
+		return
+	}
+	_ = r.withJob(ctx, func(ctx context.Context, t *Job) error {
+		done, err := t.stopIdleServer(ctx)
+		worker.Remember(r.Workers, r.guest.UUID, serverStopped(done))
+		return err
+	})
 }
 
 // waryServer begins and ends its exports only while the relay holds no write, because QEMU drains the disk for that.

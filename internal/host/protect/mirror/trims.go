@@ -60,7 +60,7 @@ func (w *probe) trim(ctx context.Context, s protect.Session) error {
 	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
 	if !t.tidy {
-		if err := w.withJob(ask, func(j *Job) error { return t.tidyUp(ask, j) }); err != nil {
+		if err := w.withJob(ask, func(j *Job) (err error) { t.tidy, err = j.stopIdleServer(ask); return err }); err != nil {
 			return err
 		}
 	}
@@ -118,18 +118,17 @@ func (w *probe) withJob(ctx context.Context, do func(*Job) error) error {
 	return do(t)
 }
 
-// tidyUp stops the NBD server of a replay that has failed, or whose agent has died. It would keep the bitmaps busy, and a pull backup from
-// starting. Opening the job has stopped one that has exports.
-func (t *trims) tidyUp(ctx context.Context, j *Job) error {
-	if name, err := protect.OwnersJob(ctx, j.Hypervisor, j.p.Primary, j.Order.GuestUUID()); err != nil || name != "" {
-		return err
+// stopIdleServer stops the NBD server of work that has failed, or whose agent has died, and reports whether it could. That would keep bitmaps
+// busy, and a pull backup from starting. Opening the job has stopped one that has exports.
+func (t *Job) stopIdleServer(ctx context.Context) (done bool, err error) {
+	if name, err := protect.OwnersJob(ctx, t.Hypervisor, t.p.Primary, t.Order.GuestUUID()); err != nil || name != "" {
+		return false, err
 	}
-	offered, err := j.p.QEMU.QueryBlockExports(ctx)
+	offered, err := t.p.QEMU.QueryBlockExports(ctx)
 	if err == nil && len(offered) == 0 {
-		err = qmp.IgnoreRefusal(j.p.QEMU.NBDServerStop(ctx))
+		err = qmp.IgnoreRefusal(t.p.QEMU.NBDServerStop(ctx))
 	}
-	t.tidy = err == nil
-	return err
+	return err == nil, err
 }
 
 // replay frees the next part of one disk, unless a job of the guest's owner runs. That may pause and resume the guest, too.

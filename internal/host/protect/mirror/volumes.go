@@ -20,7 +20,7 @@ func (h *Replicas) place(ctx context.Context, b *wire.CreateSecondary, uuid stri
 	hv := h.Hypervisor
 	doc, err := hv.PlaceDisks(ctx, b.Definition)
 	if err == nil && isReplica(have) {
-		doc, err = h.inPlace(ctx, doc, have, have.Pair.Replication.Generation == b.Mark.Replication.Generation)
+		doc, err = h.inPlace(ctx, doc, have, b)
 	}
 	if err != nil {
 		return nil, err
@@ -43,15 +43,15 @@ func (h *Replicas) place(ctx context.Context, b *wire.CreateSecondary, uuid stri
 
 // inPlace returns a guest's definition with the images of its replica here. Only a new generation follows the guest's disks to
 // other paths, and only if these are free: after a switchover they may be those of the replica's own backing files. A replica
-// with snapshots or checkpoints stays in its images, because they would end with it.
-func (h *Replicas) inPlace(ctx context.Context, doc string, have ft.Guest, same bool) (string, error) {
+// with snapshots or checkpoints stays in its images, because they would end with it. So does one that needs only the changes.
+func (h *Replicas) inPlace(ctx context.Context, doc string, have ft.Guest, b *wire.CreateSecondary) (string, error) {
 	hv := h.Hypervisor
 	here, err := hv.RunningXML(ctx, have.UUID)
 	if err != nil {
 		return "", err
 	}
 	stays, err := hv.DisksAsIn(doc, here)
-	if err != nil || same {
+	if err != nil || have.Pair.Replication.Generation == b.Mark.Replication.Generation {
 		return stays, err
 	}
 	theirs, err := hv.ReadSpec(doc)
@@ -65,7 +65,7 @@ func (h *Replicas) inPlace(ctx context.Context, doc string, have ft.Guest, same 
 	}) {
 		return doc, err // its owner has given the disk another image, which is no replica
 	}
-	if points, err := hv.RestorePoints(ctx, have.UUID); err != nil || points != nil {
+	if points, err := hv.RestorePoints(ctx, have.UUID); err != nil || points != nil || b.Since > 0 || b.Left != nil {
 		return stays, err
 	}
 	for i, k := range theirs.Guest().Disks {
