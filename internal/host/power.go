@@ -32,11 +32,11 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s %s on %s", g.Name, why, h.o.Name), Hint: hint}
 	}
 	defer h.o.Leader.ReportSoon()
-	switch name := text.Shell(g.Name); {
+	switch {
 	case !isProtectedPrimary(g) || g.Pair.Name != o.Pair:
-		return refuse("does not have its newest data", "ftctl status "+name)
+		return refuse("does not have its newest data", "ftctl status "+text.Shell(g.Name))
 	case o.Do != wire.PowerDestroy && g.State.Active() && h.leases.Shown(g).Stopped != ft.StopNone:
-		return refuse(fmt.Sprint("is ", g.Stopped), fmt.Sprintf("type virsh resume %[1]s there, or switch it off with ftctl stop %[1]s --force", name))
+		return refuse(fmt.Sprint("is ", g.Stopped), fmt.Sprintf("type virsh resume %[1]s there, or switch it off with ftctl stop %[1]s --force", text.Shell(g.Name)))
 	case o.Do == wire.PowerStart:
 		return h.begin(ctx, g, h.o.Libvirt.Start)
 	case !g.State.Active():
