@@ -36,7 +36,9 @@ func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 		return refused(v.Unsafe, "--force does not help here")
 	case v.Unsafe != "" && v.Alive:
 		return refused(v.Unsafe, fmt.Sprintf("ftctl switch %s moves a guest whose host is alive; if the host has just failed, try again in some seconds", text.Shell(guest)))
-	case v.Unsafe != "" && v.Outdated != nil && (v.Outdated.Unsafe == "" || v.Outdated.Passes):
+	case v.Unsafe != "" && v.Outdated != nil && v.Outdated.Unsafe != "" && v.Outdated.Passes:
+		return refused(v.Unsafe, fmt.Sprintf("if its host stays silent for some more seconds, ftctl failover %s --outdated is the last resort", text.Shell(guest)))
+	case v.Unsafe != "" && v.Outdated != nil && v.Outdated.Unsafe == "":
 		return refused(v.Unsafe, fmt.Sprintf("as the last resort, ftctl failover %s --outdated starts it; %s", text.Shell(guest), v.Outdated.Loses))
 	case v.Unsafe != "":
 		return refused(v.Unsafe, "--force does not help: it could cause a split brain, or the only replica is incomplete")
