@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/relay"
 	"ftagent/internal/sim/vtime"
 )
 
@@ -219,8 +220,14 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 	return wait
 }
 
-// lostWithItsDisk reports whether a guest whose own disk has failed has lost its replica, too.
+// lostWithItsDisk reports whether a guest whose own disk has failed has lost its replica, too. So it has if that has failed a write.
 func (s *Sim) lostWithItsDisk(x *half) bool {
+	relayed, _ := x.at.kvm.Relay().Guests(context.Background()) // the operator looks again
+	for _, g := range relayed {
+		if g.UUID == x.d.g.uuid && slices.ContainsFunc(g.Replicas, func(r relay.Replica) bool { return r.Sole && r.Failed != "" }) {
+			return true
+		}
+	}
 	return !slices.ContainsFunc(s.halves(x.d.g), func(o *half) bool { return o.at.up && o.qemu() != nil && o.mayTakeOverFrom(x) })
 }
 
