@@ -16,18 +16,24 @@ type diskSize struct{ size, data uint64 }
 
 // blockSizes returns the size of each disk by its target. Disks are missing if the statistics lack them, as for a guest that is
 // busy. The backing files of an image follow it under the same name, and their data add up, because a replica is one flat image.
-func blockSizes(ps params, active bool) map[string]diskSize {
+// The target of a backup or a block copy comes after them, also under that name, and does not count.
+func blockSizes(ps params, disks []disk, active bool) map[string]diskSize {
 	allocated := libvirt.DomainStatsBlockSuffixAllocation
 	if active { // then the allocation is the highest offset that QEMU has written to
 		allocated = libvirt.DomainStatsBlockSuffixPhysical
 	}
-	sizes := map[string]diskSize{}
+	sizes, backing := map[string]diskSize{}, map[string]int{}
+	for _, k := range disks {
+		backing[k.target] = k.backing
+	}
 	for i := range min(ps.number(libvirt.DomainStatsBlockCount), uint64(len(ps))) {
 		prefix := fmt.Sprintf("%s%d", libvirt.DomainStatsBlockPrefix, i)
 		target := ps.text(prefix + libvirt.DomainStatsBlockSuffixName)
 		s, below := sizes[target]
 		if !below {
 			s.size = ps.number(prefix + libvirt.DomainStatsBlockSuffixCapacity)
+		} else if backing[target]--; backing[target] < 0 {
+			continue
 		}
 		data := ps.number(prefix + allocated)
 		if data == 0 { // it is not known

@@ -17,9 +17,15 @@ func TestBlockSizes(t *testing.T) {
 		textParam("block.1.name", "vdb"), // it is busy: there is no other data
 		textParam("block.2.name", "vdc"), numberParam("block.2.capacity", 100), numberParam("block.2.physical", 5), numberParam("block.2.allocation", 90),
 		textParam("block.3.name", "vdc"), numberParam("block.3.capacity", 50), numberParam("block.3.physical", 20), numberParam("block.3.allocation", 30),
+		textParam("block.4.name", "vdc"), numberParam("block.4.capacity", 100), numberParam("block.4.physical", 25), // its backup
+	}
+	dom, err := parseDomain(`<domain><name>web</name><uuid>u</uuid><devices><disk type='file'><source file='/top'/><target dev='vdc'/>
+		<backingStore type='file'><format type='raw'/><source file='/base'/><backingStore/></backingStore></disk></devices></domain>`)
+	if err != nil {
+		t.Fatal(err)
 	}
 	for active, data := range map[bool]uint64{true: 25, false: 100} {
-		if got, want := blockSizes(ps, active), (map[string]diskSize{"vda": {10, 10}, "vdc": {100, data}}); !maps.Equal(got, want) {
+		if got, want := blockSizes(ps, dom.disks, active), (map[string]diskSize{"vda": {10, 10}, "vdc": {100, data}}); !maps.Equal(got, want) {
 			t.Errorf("active %v: got %v, want %v", active, got, want)
 		}
 	}

@@ -240,20 +240,38 @@ func (c *Client) Undefine(ctx context.Context, uuid string) error {
 	return err
 }
 
-// imagePool finds the storage pool of an image's directory, and refreshes it.
-func imagePool(lv link, image string) (libvirt.StoragePool, error) {
+// imagePool finds the storage pool of an image's directory, and refreshes it. libvirt refuses that while any volume is created, cloned or
+// wiped, which may take hours. Then the old list will do, if it is right about this image.
+func (c *Client) imagePool(ctx context.Context, lv link, image string) (libvirt.StoragePool, error) {
 	p, err := lv.StoragePoolLookupByTargetPath(path.Dir(image))
 	if err != nil {
 		return p, err
 	}
-	return p, lv.StoragePoolRefresh(p, 0)
+	if err = lv.StoragePoolRefresh(p, 0); err != nil && c.listsRightly(ctx, lv, p, image) {
+		return p, nil
+	}
+	return p, err
+}
+
+// listsRightly reports whether a pool and the kernel agree on whether an image exists. The packaged service sees no devices, so a
+// listed one is believed.
+func (c *Client) listsRightly(ctx context.Context, lv link, p libvirt.StoragePool, image string) bool {
+	_, unlisted := lv.StorageVolLookupByName(p, path.Base(image))
+	if strings.HasPrefix(image, "/dev/") {
+		return unlisted == nil
+	}
+	_, unseen := c.stat(ctx, image)
+	if unlisted == nil {
+		return unseen == nil
+	}
+	return unlessNoVolume(unlisted) == nil && errors.Is(unseen, errNoFile)
 }
 
 // inPool does work in an image's pool, on its own connection.
 func (c *Client) inPool(ctx context.Context, image, what string, do func(link, libvirt.StoragePool) error) error {
 	return c.visit(ctx, func(k *conn) error {
 		_, err := callWithin(ctx, k, imageTimeout, what+" "+image, func(lv link) (struct{}, error) {
-			p, err := imagePool(lv, image)
+			p, err := c.imagePool(ctx, lv, image)
 			if err != nil {
 				return struct{}{}, err
 			}

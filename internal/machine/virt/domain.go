@@ -57,6 +57,7 @@ type disk struct {
 	volume    string // its name
 	network   bool   // rbd, iscsi, nbd and the like: not on this host
 	shareable bool   // <shareable/>: other guests use it too
+	backing   int    // how many backing files the definition names
 }
 
 // parseDomain parses the result of virDomainGetXMLDesc.
@@ -137,6 +138,9 @@ func readDisk(x *libvirtxml.DomainDisk) (disk, bool) {
 	d := disk{shareable: x.Shareable != nil}
 	if x.Target != nil {
 		d.target = x.Target.Dev
+	}
+	for b := x.BackingStore; b != nil && b.Format != nil; b = b.BackingStore { // an empty element ends the chain
+		d.backing++
 	}
 	switch s := x.Source; {
 	case s.File != nil:

@@ -32,7 +32,7 @@ func TestParseDomain(t *testing.T) {
 			hugeMiB:   6145,
 			nicMbps:   301, // 25000 + 12501 kB/s, rounded up
 			disks: []disk{
-				{target: "vda", path: "/var/lib/libvirt/images/vm-1s.qcow2"},
+				{target: "vda", path: "/var/lib/libvirt/images/vm-1s.qcow2", backing: 1},
 				{target: "vdb", path: "/srv/shared/vm-1s-data.img"},
 				{target: "vdc", network: true},
 				{target: "vdd", pool: "nfs", volume: "logs"},

@@ -61,6 +61,39 @@ func TestANewImageIsQcow2Version3(t *testing.T) {
 	}
 }
 
+// libvirt refreshes no pool while another replica's image is created in it, or while an owner clones a volume.
+func TestImagesInABusyPool(t *testing.T) {
+	const procRefreshPool, procVolumeByName = 83, 95
+	there, missing := filepath.Join(t.TempDir(), "web"), "/no/such/images/web"
+	if err := os.WriteFile(there, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct {
+		image         string
+		listed, known bool
+	}{
+		{image: there, listed: true, known: true}, {image: there},
+		{image: missing, known: true}, {image: missing, listed: true},
+		{image: "/dev/vg/web", listed: true, known: true}, {image: "/dev/vg/web"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := withImagePool()
+			d.set(procRefreshPool, func([]byte) reply {
+				return reply{code: uint32(libvirt.ErrInternalError), message: "pool 'images' has asynchronous jobs running."}
+			})
+			d.set(procVolumeByName, func([]byte) reply {
+				if tt.listed {
+					return someVolume()
+				}
+				return reply{code: uint32(libvirt.ErrNoStorageVol), message: "no such volume"}
+			})
+			if has, err := start(t, d).HasImage(t.Context(), tt.image); (err == nil) != tt.known || has != (tt.known && tt.listed) {
+				t.Errorf("%+v: got %v, %v", tt, has, err)
+			}
+		})
+	}
+}
+
 func TestTheImageOfAGuestWithSnapshotsIsSpared(t *testing.T) {
 	const procVolumeByName, procSnapshotXML, procListSnapshots = 95, 186, 274
 	for count, list := range [][]byte{nil, dom(str(nil, "old"), "g", 1, 7)} {

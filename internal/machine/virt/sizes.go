@@ -97,7 +97,7 @@ func (c *Client) measureGuest(ctx context.Context, k *conn, s seen, f *cached) e
 	if err != nil || len(records) != 1 {
 		return err // no records: the guest has gone
 	}
-	sizes := blockSizes(records[0].Params, s.active())
+	sizes := blockSizes(records[0].Params, f.dom.disks, s.active())
 	c.mu.Lock()
 	pools := c.pools
 	c.mu.Unlock()
