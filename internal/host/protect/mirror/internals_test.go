@@ -1,5 +1,11 @@
 package mirror
 
+import (
+	"context"
+
+	"ftagent/internal/ft"
+)
+
 // What the external tests need of this package.
 
 const (
@@ -9,6 +15,12 @@ const (
 )
 
 var (
-	InSync     = inSync
-	MediaNotes = mediaNotes
+	InSync         = inSync
+	MediaNotes     = mediaNotes
+	FlushRecent    = (*Driver).flushRecent
+	StartNBDServer = startNBDServer
 )
+
+func FlushOwnDisk(ctx context.Context, e *Driver, g ft.Guest, disk string) bool {
+	return (&round{Driver: e, guest: g}).flush(ctx, disk)
+}
