@@ -88,7 +88,7 @@ sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1
 	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 60m -seeds $(SEEDS) -from $(FROM) -table $(if $(HARD),-hard) $(if $(WRONG_CLOCKS),-wrong-clocks)
 
 # race leaves out packages that start no goroutine, and long tests, which it makes five times slower. unraced runs both.
-RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ledger ft/snapshot ft/wire leader machine/hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol ./test/resyncs
+RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ledger ft/snapshot ft/wire leader machine/hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol
 RACE_SLOW = $(call marked,long,./internal)
 # These packages compute for minutes, in virtual time.
 VIRTUAL := ./internal/agent ./internal/host/protect ./test/scale
@@ -123,8 +123,8 @@ scale: ## measure a cluster of HOSTS=100 agents on this machine, which loses its
 	@exec bin/scale -hosts $(HOSTS)
 
 .PHONY: bench-resyncs
-bench-resyncs: ## simulate how long 500 guests of 1 TB on ten hosts take to be protected again
-	@$(GO) run ./test/resyncs
+bench-resyncs: ## simulate how long 500 guests of 1 TB on ten hosts take to be protected again (ten minutes)
+	GOGC=600 $(GO) test ./internal/sim/cluster -count=1 -v -timeout 90m -run TestLargeGuests -skip TestLargeGuests/disturbed -hosts 10 -guests 50 -rebuild-after 10m
 
 mixed: ## run agents of each released commit and of today in one cluster, upgrade it host by host and roll it back; needs the git history
 	$(GO) test -tags lab -v -count=1 -timeout 40m ./test/mixed

@@ -1,9 +1,9 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"ftagent/internal/base/statefile"
@@ -114,17 +114,19 @@ func (h *host) labelsSeenBy(a *host) ft.Labels {
 const labelLag = 1500 * time.Millisecond
 
 func (h *host) domain(uuid string) *domain {
-	for _, d := range h.domains {
-		if d.g.uuid == uuid {
-			return d
-		}
+	if i, found := h.find(uuid); found {
+		return h.domains[i]
 	}
 	return nil
 }
 
+func (h *host) find(uuid string) (i int, found bool) {
+	return slices.BinarySearchFunc(h.domains, uuid, func(d *domain, id string) int { return strings.Compare(d.g.uuid, id) })
+}
+
 func (h *host) define(g *guest, st ft.GuestState) *domain {
 	d := &domain{g: g, state: st, since: h.s.now}
-	i, _ := slices.BinarySearchFunc(h.domains, g.uuid, func(d *domain, id string) int { return cmp.Compare(d.g.uuid, id) })
+	i, _ := h.find(g.uuid)
 	h.domains = slices.Insert(h.domains, i, d)
 	h.s.truth.dirty(h)
 	h.libvirtChanged()

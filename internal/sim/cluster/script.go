@@ -10,6 +10,7 @@ import (
 type script struct {
 	pairs []scriptedPair
 	on    map[string]func() // by moment; each is called only once
+	build func()            // places guests that are not among the pairs; may be nil
 }
 
 type scriptedPair struct {
@@ -23,6 +24,9 @@ func (s *Sim) asWritten() bool { return s.script != nil && s.o.Seed == 0 }
 
 // fill places the pairs.
 func (sc *script) fill(s *Sim) {
+	if sc.build != nil {
+		sc.build()
+	}
 	for _, p := range sc.pairs {
 		s.fillProtected(p.name, 1<<40, func(h *host) bool { return h.name == p.primary }, func(_, h *host) bool { return h.name == p.secondary })
 	}

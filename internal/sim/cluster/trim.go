@@ -127,6 +127,7 @@ func (m *blockMap) Where(in nbd.Range, set bool) ([]nbd.Range, error) {
 	if err != nil || is != set {
 		return nil, err
 	}
+	in.To = min(in.To, m.SetBytes())
 	return []nbd.Range{in}, nil
 }
 

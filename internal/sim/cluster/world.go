@@ -30,6 +30,7 @@ type shape struct {
 	twoNetworks          bool          // replication has a network of its own, which some cuts spare
 	upgradeAt            time.Duration // until when its mirrored guests keep the graph of the released version; 0: they never had it
 	changesVoters        bool          // voters change
+	portLast             int           // of replication.ports; 0: there are a hundred
 	mixed                bool          // some agents are of the released version
 }
 

@@ -99,7 +99,9 @@ func (q *QEMU) bitmap(command string, in map[string]any) (name, no string) {
 		}
 		n.bitmaps[name], n.origins[name] = written, q.acknowledged
 		q.beginRecent(n, name)
-		if q.Run != "running" {
+		if q.w.Load != nil {
+			n.bitmaps[name] = 0
+		} else if q.Run != "running" {
 			n.bitmaps[name] = 0
 			n.awaitWrite = append(n.awaitWrite, name)
 		}
@@ -127,7 +129,7 @@ func (q *QEMU) queryNodes() any {
 		n, notes := q.nodes[name], []any{}
 		for _, b := range sorted(n.bitmaps) {
 			count := n.dirtyBytes(b)
-			if writes, _ := q.recent(n, b); writes.from != writes.to {
+			if writes, _ := q.recent(n, b); writes.from != writes.to && q.w.Load == nil {
 				count = recentBytes
 			}
 			notes = append(notes, object0{"name": b, "count": count})

@@ -1,6 +1,7 @@
 package qemusim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -61,13 +62,16 @@ func (q *QEMU) checkState(j *Job, past time.Duration) (status string, done int) 
 	case !q.toCheck(n):
 		j.breaks()
 		return j.Status, 750
-	case !q.host.relay.takes(g.check.link), past < checkTakes && q.w.Time != nil:
+	case !q.host.relay.takes(g.check.link), past < checkTakes && j.bytes == 0 && q.w.Time != nil:
 		return "running", 750
 	}
 	disk, o, is := path.Base(path.Dir(n.export)), g.check.link.remote, &g.check.state
 	own, theirs := q.host.domains[q.uuid], o.host.domains[o.uuid]
-	is.Done[disk] = g.Disks[disk]
-	is.Read += g.Disks[disk]
+	compared := cmp.Or(uint64(j.bytes), g.Disks[disk]) - uint64(j.left)
+	is.Read += compared - is.Done[disk]
+	if is.Done[disk] = compared; j.left > 0 {
+		return "running", 750
+	}
 	lacks := !q.equals(disk, o) && q.ahead == nil // what the guest has written since the check began is left out
 	if lacks {
 		theirs.data[disk] = own.data[disk]

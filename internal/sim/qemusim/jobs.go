@@ -21,6 +21,7 @@ type Job struct {
 	resync        *resync // nil: it sends none through the relay
 	checks        bool    // it sends the disk to a check of the relay
 	after         int     // the guest's last write before it began
+	bytes, left   int64   // under a Load
 }
 
 // copy starts to copy a node, either all of it or the changes in a bitmap.
@@ -72,6 +73,7 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	if j.checks = relayed && q.toCheck(q.nodes[target]); relayed && !j.checks {
 		q.beginResync(j)
 	}
+	q.weigh(j)
 	q.Jobs[id] = j
 	return ""
 }
@@ -205,11 +207,14 @@ func (q *QEMU) queryJobs() any {
 	all := []any{}
 	for _, id := range sorted(q.Jobs) {
 		status, done := q.state(q.Jobs[id])
-		kind := "mirror"
+		kind, total := "mirror", 1000
+		if j := q.Jobs[id]; j.bytes > 0 {
+			done, total = int(j.bytes-j.left), int(j.bytes)
+		}
 		if q.Jobs[id].source != "" {
 			kind = "backup"
 		}
-		all = append(all, object0{"id": id, "type": kind, "status": status, "error": q.Jobs[id].Error, "current-progress": done, "total-progress": 1000})
+		all = append(all, object0{"id": id, "type": kind, "status": status, "error": q.Jobs[id].Error, "current-progress": done, "total-progress": total})
 	}
 	return all
 }

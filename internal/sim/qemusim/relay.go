@@ -34,6 +34,8 @@ type Relay struct {
 	down    bool
 	started time.Duration
 	guests  map[string]*attached
+
+	settledAt time.Duration // under a Load
 }
 
 // Flaws break a relay, to show that checks notice it.
@@ -49,8 +51,9 @@ type attached struct {
 	relay.Attachment
 	q        *QEMU // nil: no process has that ID
 	released int
-	replicas []*link // sorted by generation
-	check    *check  // nil: none
+	replicas []*link        // sorted by generation
+	check    *check         // nil: none
+	counters relay.Counters // under a Load
 
 	left   int                // the generation of the last latched replica that was released; 0: it is not known
 	had    map[string]Content // what it had flushed
@@ -193,7 +196,7 @@ func (r *Relay) Guests(ctx context.Context) (all []relay.Guest, err error) {
 }
 
 func (r *Relay) describe(g *attached) relay.Guest {
-	out := relay.Guest{Attachment: g.Attachment, Address: relayAddress, Port: relayPort, Ended: g.ended(), Ending: g.ending, Released: g.released}
+	out := relay.Guest{Attachment: g.Attachment, Address: relayAddress, Port: relayPort, Ended: g.ended(), Ending: g.ending, Released: g.released, Counters: g.counters}
 	out.Disks = maps.Clone(g.Disks)
 	for _, l := range g.replicas {
 		out.Replicas = append(out.Replicas, l.describe(r.now()))

@@ -37,6 +37,8 @@ type World struct {
 	Rounds uint64
 	// Boots is how many queries a newly started guest answers with its NIC having no driver yet.
 	Boots int
+	// Load is nil unless bytes are counted.
+	Load *Load
 
 	mu    sync.Mutex
 	hosts []*Host

@@ -28,6 +28,7 @@ type writes struct {
 	failure
 	acknowledged int // counts the writes
 	flushes      int
+	wroteAt      time.Duration      // under a Load
 	found        map[string]Content // what the disks had before its first write
 	bad          []*node            // to which a write has failed
 	pending      bool               // a write is not acknowledged yet
@@ -43,6 +44,9 @@ func (w *World) Settle() {
 }
 
 func (h *Host) settle() {
+	if !h.w.due(&h.relay.settledAt, settleEvery) {
+		return
+	}
 	for _, uuid := range sorted(h.domains) {
 		h.settleGuest(uuid)
 	}
@@ -82,7 +86,7 @@ func (q *QEMU) Blocked() bool { return q.blocked }
 
 // write makes a write, or tries to complete the one that is held.
 func (q *QEMU) write() {
-	if q.Hangs {
+	if q.Hangs || !q.pending && !q.w.due(&q.wroteAt, writeEvery) {
 		return
 	}
 	if q.Run == "running" && !q.Idle && !q.Unplugged && !q.blocked && !q.awaitsDirectly() {
@@ -140,6 +144,7 @@ func (q *QEMU) acknowledge() {
 		for _, name := range append(q.takers(d.node), d.node) {
 			q.nodes[name].noteWrite()
 		}
+		q.countWrite(d)
 		has := q.contents(d)
 		if q.diskless(d) {
 			was = has[d.target]
@@ -291,7 +296,7 @@ func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int)
 	case !s.link.Resyncs(s.disk):
 		j.breaks()
 		return j.Status, 750
-	case waits:
+	case waits, j.left > 0:
 		return "running", 750
 	case past < j.takes:
 		return "running", int(1000 * past / j.takes)

@@ -1,0 +1,142 @@
+package qemusim
+
+import (
+	"strings"
+	"time"
+)
+
+// Load makes a world count bytes, for measurements with many large guests. Bitmaps then have what was written, and a resync or a check
+// ends only when somebody has moved its bytes: see Transfers.
+type Load struct {
+	// WriteRate is how many bytes a guest changes in a second. It never writes to a block twice.
+	WriteRate float64
+}
+
+// Under a Load not every look makes all guests write, because the cost of that grows with the square of their number.
+const (
+	writeEvery  = time.Second
+	settleEvery = 250 * time.Millisecond
+)
+
+// due reports whether something is to be done now that a Load allows once in a while, and notes that.
+func (w *World) due(last *time.Duration, every time.Duration) bool {
+	if w.Load == nil {
+		return true
+	}
+	if w.now()-*last < every {
+		return false
+	}
+	*last = w.now().Truncate(every)
+	return true
+}
+
+// countWrite adds a write to the bitmaps of a disk, and to its replicas' bitmaps of recent writes.
+func (q *QEMU) countWrite(d *device) {
+	if q.w.Load == nil {
+		return
+	}
+	bytes := int64(q.w.Load.WriteRate * writeEvery.Seconds())
+	for _, name := range append(q.takers(d.node), d.node) {
+		for b := range q.nodes[name].bitmaps {
+			q.nodes[name].bitmaps[b] += bytes
+		}
+	}
+	for _, o := range q.receivers(d) {
+		for _, n := range o.nodes {
+			for b := range n.bitmaps {
+				if n.target == d.target {
+					n.bitmaps[b] += bytes
+				}
+			}
+		}
+	}
+	if g := q.attached(); g != nil {
+		g.counters.Writes++
+		g.counters.Bytes += uint64(bytes)
+	}
+}
+
+// SetBytes returns how much of the export is set, if any of it is.
+func (m *Map) SetBytes() uint64 {
+	if m.q.w.Load == nil || !m.Recent() {
+		return m.Bytes
+	}
+	return uint64(m.q.nodes[m.e.bitmap.Node].bitmaps[m.e.bitmap.Name])
+}
+
+// needsRealSocket reports whether an agent would connect to an export through the real network, as it does to mark much of a large disk.
+// Without the export it uses the monitor.
+func (q *QEMU) needsRealSocket(export string) bool {
+	return q.w.Load != nil && strings.HasPrefix(export, "compared")
+}
+
+// weigh gives a new job its bytes.
+func (q *QEMU) weigh(j *Job) {
+	if q.w.Load == nil || q.w.Time == nil || j.resync == nil && !j.checks {
+		return
+	}
+	n := q.nodes[j.of]
+	if j.bytes = int64(n.bytes); j.bitmap != "" {
+		j.bytes = min(j.bytes, n.bitmaps[j.bitmap])
+	}
+	j.left, j.takes = j.bytes, 0
+}
+
+// Transfer is a job that waits for the disks of two hosts. It reads on the first, and writes or compares on the second.
+type Transfer struct {
+	Job      *Job
+	From, To *QEMU
+}
+
+// Transfers returns the jobs that can go on now.
+func (w *World) Transfers() (all []Transfer) {
+	for _, h := range w.hosts {
+		for _, uuid := range h.busyGuests() {
+			q := h.domains[uuid].QEMU
+			for _, id := range sorted(q.Jobs) {
+				if l := q.linkOf(q.Jobs[id]); l != nil && h.relay.takes(l) {
+					all = append(all, Transfer{q.Jobs[id], q, l.remote})
+				}
+			}
+		}
+	}
+	return all
+}
+
+func (h *Host) busyGuests() []string {
+	busy := map[string]bool{}
+	for uuid, d := range h.domains {
+		if d.QEMU != nil && len(d.QEMU.Jobs) > 0 {
+			busy[uuid] = true
+		}
+	}
+	return sorted(busy)
+}
+
+// linkOf returns where a job has bytes left to send, or nil.
+func (q *QEMU) linkOf(j *Job) *link {
+	switch status, _ := q.state(j); {
+	case j.left == 0 || status != "running":
+		return nil
+	case j.checks:
+		return q.attached().check.link
+	}
+	return j.resync.link
+}
+
+// Compares reports whether it reads on both hosts, and sends only digests.
+func (t Transfer) Compares() bool { return t.Job.checks }
+
+// Left returns its remaining bytes.
+func (t Transfer) Left() int64 { return t.Job.left }
+
+// Move does so many of them.
+func (t Transfer) Move(bytes int64) {
+	j := t.Job
+	if j.left -= bytes; j.rest != "" {
+		t.From.nodes[j.of].bitmaps[j.rest] = max(j.left, 1) // its origin counts until the job has ended
+	}
+	if !j.checks {
+		t.From.attached().counters.ResyncBytes += uint64(bytes)
+	}
+}
