@@ -100,13 +100,13 @@ func (b *Budget) note(now time.Time, guest string, w Work) (due bool) {
 }
 
 func (b *Budget) shareOf(guest string) int64 {
-	mine, all := b.claims[guest].Weight(), int64(0)
+	limit, mine, all := b.limitFor(b.claims[guest]), b.claims[guest].Weight(), int64(0)
 	for _, c := range b.claims {
 		all += c.Weight()
 	}
-	left, hungry := b.pace.limit, mine
+	left, hungry := limit, mine
 	for other, c := range b.claims {
-		switch fair := b.pace.limit * c.Weight() / all; {
+		switch fair := limit * c.Weight() / all; {
 		case other == guest:
 		case c.Rate < min(c.share, fair)*3/4: // something else holds it back
 			left -= c.Rate
@@ -115,4 +115,18 @@ func (b *Budget) shareOf(guest string) int64 {
 		}
 	}
 	return left * mine / hungry
+}
+
+// limitFor returns what is divided. While there is short work, long work is limited even if no guest is slow: a host that has just returned
+// has no guest that could be. Work that has only begun does not know yet which kind it is.
+func (b *Budget) limitFor(mine claim) int64 {
+	long := !mine.Short && (mine.Rate > 0 || mine.share > 0)
+	if long && b.pace.limit == 0 && b.pace.best >= leastRate {
+		for _, c := range b.claims {
+			if c.Short && c.Rate > 0 {
+				return b.pace.best
+			}
+		}
+	}
+	return b.pace.limit
 }

@@ -35,3 +35,24 @@ func TestAllWorkSharesOneBudget(t *testing.T) {
 		}
 	})
 }
+
+func TestShortWorkGoesFirstWithoutALimit(t *testing.T) {
+	b, ctx := New(0, func(context.Context) map[string]Waits { return nil }), t.Context()
+	for i, tt := range []struct {
+		guest string
+		work  Work
+		want  int64
+	}{
+		{guest: "long", work: Work{Rate: 130e6}},
+		{guest: "short", work: Work{Rate: 65e6, Short: true}},
+		{guest: "long", work: Work{Rate: 65e6}, want: 2e6},
+		{guest: "long", want: 2e6}, // its job sleeps
+		{guest: "new"},
+		{guest: "short", work: Work{Short: true}}, // it is stuck
+		{guest: "long", work: Work{Rate: 2e6}},
+	} {
+		if got := b.Share(ctx, tt.guest, tt.work); got != tt.want {
+			t.Errorf("step %d, %+v: got %d", i, tt, got)
+		}
+	}
+}
