@@ -61,6 +61,9 @@ func (c *largeCluster) rests(all []qemusim.Transfer) bool {
 		if !t.Compares() {
 			copies = append(copies, t.Job)
 		}
+		if t.Job.Speed > 0 { // a budget has set that for a second
+			d.changed = c.now
+		}
 	}
 	if !slices.Equal(copies, d.copies) || l.a.voter.Commit != d.commit {
 		d.copies, d.commit, d.changed = copies, l.a.voter.Commit, c.now

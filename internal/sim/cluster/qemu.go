@@ -211,7 +211,7 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	if qemusim.Changes(command) {
 		takes = m.h.answers
 	}
-	if qemusim.Changes(command) && !qmp.IsStop(command) { // anybody may pause
+	if qemusim.Changes(command) && !qmp.IsStop(command) && !qemusim.SetsSpeed(command) { // anybody may pause, and a comparison paces its jobs
 		m.h.checkOwner(ctx, q.UUID(), command)
 	}
 	if err := cmp.Or(takes(ctx), m.h.kvm.AnswersAbout(ctx, q.UUID())); err != nil {

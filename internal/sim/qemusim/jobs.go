@@ -78,6 +78,9 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	return ""
 }
 
+// SetsSpeed reports whether a command only changes the limit of a job.
+func SetsSpeed(command string) bool { return command == "block-job-set-speed" }
+
 // beginResync makes a backup job one that sends through the relay.
 func (q *QEMU) beginResync(j *Job) {
 	if j.resync, j.after = q.resyncOf(q.nodes[j.target]), q.acknowledged; j.resync == nil {
