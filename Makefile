@@ -180,7 +180,7 @@ soak: build ## let random events happen to four mirrored guests, and check their
 	@test/lab/setup
 	FTLAB_SOAK_MINUTES=$(MINUTES) FTLAB_SOAK_SEED=$(SEED) FTLAB_SOAK_EVENTS='$(EVENTS)' $(GO) test -tags lab -v -count=1 -timeout $$(($(MINUTES) + 30))m -run '^TestSoak$$' ./test/lab
 
-lvm-test: build ## list, create and remove thin volumes with real LVM, in an emulated machine
+lvm-test: build ## list, create and remove thin volumes with real LVM and libvirt, in an emulated machine
 	test/lvm/run
 
 lab-real: build ## take a Debian guest with PostgreSQL through its life: make lab-real [SYSTEM=debian13] [DISK=own,20] [DELAY=1] [STEPS=regexp] (root, 20 minutes)
