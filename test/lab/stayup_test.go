@@ -98,6 +98,24 @@ func TestAGuestStaysUp(t *testing.T) {
 	}
 }
 
+// libvirt restarts after a crash, and forgets it. The leader hears of it only afterwards, because the guest's host was cut off.
+//
+//test:long
+func TestACrashThatOnlyTheAgentRemembers(t *testing.T) {
+	withSettings(t, "FTLAB_FAILOVER=confirm")
+	g := newLatchedGuest(t, "host-d")
+	lab(t, "link", string(g.host), "down")
+	g.signalQEMU(t, "KILL")
+	time.Sleep(3 * time.Second) // for the agent to see that
+	lab(t, "daemon", string(g.host), "restart")
+	if is := domState(t, g.host, upgradedName); is != "shut off (unknown)" {
+		fatalf(t, "it is %s: libvirt has not forgotten the crash", is)
+	}
+	time.Sleep(10 * time.Second) // for the agent to connect again, and to replace its last report
+	lab(t, "link", string(g.host), "up")
+	g.awaitRemedy(t, ft.RemedyOperator)
+}
+
 func (g *latchedGuest) staysOff(t *testing.T) {
 	for _, stop := range []func(){func() { lab(t, "virsh", string(g.host), "destroy", upgradedName) }, func() { g.signalQEMU(t, "TERM") }} {
 		stop()
