@@ -235,6 +235,13 @@ type DiskSpec struct {
 	ReportsErrors bool `json:"-"`
 	// Direct says that its definition bypasses the host's page cache.
 	Direct bool `json:"-"`
+	// Secret is the UUID or the usage of libvirt's secret with which it is encrypted; empty: it is plain.
+	Secret string `json:"-"`
+}
+
+// Encrypted reports whether one of the guest's mirrored disks is encrypted.
+func (g GuestSpec) Encrypted() bool {
+	return slices.ContainsFunc(g.Disks, func(k DiskSpec) bool { return k.Secret != "" })
 }
 
 // Overlays returns the paths of a secondary's two extra images: one for what its guest has written

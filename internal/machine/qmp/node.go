@@ -246,6 +246,7 @@ type NodeInfo struct {
 	File         string `json:"file"`               // a path or a URL
 	BackingDepth int    `json:"backing_file_depth"` // how many backing files it has
 	Driver       string `json:"drv"`
+	Encrypted    bool   `json:"encrypted"`
 	Cache        struct {
 		Direct  bool `json:"direct"`   // the host's page cache is bypassed
 		NoFlush bool `json:"no-flush"` // flushes are ignored
