@@ -299,7 +299,9 @@ func names(text string) error {
 	words := strings.Fields(text)
 	first, _, _ := strings.Cut(words[1], ",")
 	for _, name := range strings.Split(first, "|") {
-		c, _, err := ctl.Command().Find([]string{name})
+		root := ctl.Command()
+		root.InitDefaultHelpCmd()
+		c, _, err := root.Find([]string{name})
 		if err != nil || !strings.HasPrefix(name, "-") && c.Name() != name {
 			return fmt.Errorf("no command %q", name)
 		}

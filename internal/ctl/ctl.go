@@ -6,15 +6,11 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/help"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
@@ -91,8 +87,8 @@ func newApp(o Options) *app {
 	return a
 }
 
-const rootLong = `ftctl shows which guests would survive the loss of a host or a whole rack, plans the
-migrations that improve this, and has the cluster carry them out.
+const rootLong = `ftctl protects KVM guests against the loss of a host or a whole rack. It keeps replicas
+of their disks on other hosts, and starts them there after a failure.
 
 It talks to the agent on this host, or with --host to that on another host. Any agent
 forwards requests to the leader. With --snapshot FILE, read-only commands and dry runs
@@ -108,17 +104,12 @@ interrupted. ftctl check uses those of monitoring plugins instead.
 Man pages: ftctl-COMMAND for each command; "man 7 ftagent" for operations and
 troubleshooting.`
 
-const rootExample = `  ftctl status                      which guests are protected, which are not, and why
-  ftctl protect web                 protect a running guest
-  ftctl failover --all              start the guests of a dead host on other hosts
-  ftctl drill --all                 what would the loss of each rack do?
-  ftctl rebalance --dry-run         what would be moved, and what cannot be solved
-  ftctl rebalance                   the same, then ask, move and show the progress
-  ftctl drain rack=fd2              move all secondaries away from a rack
-  ftctl pause --for 2h              start no moves for two hours
-  ftctl explain vm-1                why a secondary goes to one host and not another
-  ftctl doctor                      find problems with hosts, network, keys and labels
-  ftctl status --snapshot now.json  use a file from "ftctl snapshot save"`
+const rootExample = `  ftctl status                       which guests are protected, and which not
+  ftctl protect web --replicas 2     keep its disks on two more hosts
+  ftctl switch web --to rack=fd2     move it there while it runs
+  ftctl failover --all               start the guests of a dead host elsewhere
+  ftctl rebalance --dry-run          what a better placement would move
+  ftctl status --snapshot now.json   use a file from "ftctl snapshot save"`
 
 // offline marks the commands that work on --snapshot.
 const offline = "offline"
@@ -156,7 +147,7 @@ func (a *app) root() *cobra.Command {
 		{"look", "See what is going on:", []*cobra.Command{
 			a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.pairsCommand(), a.matrixCommand(), a.migrationsCommand(), a.eventsCommand(), a.auditCommand(), a.historyCommand(), a.doctorCommand(), a.bundleCommand(), a.checkCommand(),
 		}},
-		{"plan", "Plan and move secondaries:", []*cobra.Command{
+		{"plan", "Plan the placement:", []*cobra.Command{
 			a.rebalanceCommand(), a.planCommand(), a.explainCommand(), a.preflightCommand(), a.placeCommand(), a.drillCommand(), a.whatIfCommand(), a.snapshotCommand(),
 		}},
 		{"maintain", "Maintenance:", []*cobra.Command{
@@ -177,30 +168,8 @@ func (a *app) root() *cobra.Command {
 	acceptDays(root)
 	a.offerNames(root)
 	help.Install(root)
+	installOverview(root)
 	return root
-}
-
-// unknownFlag adds the most similar flag to the error for an unknown one.
-func unknownFlag(c *cobra.Command, err error) *exit.Error {
-	out := usage(c, "%v", err)
-	var unknown *pflag.NotExistError
-	if !errors.As(err, &unknown) {
-		return out
-	}
-	name := unknown.GetSpecifiedName()
-	if slices.Contains(ui.FormatNames, name) {
-		out.Hint = "did you mean -o " + name + "?"
-		if c.Name() == "check" { // it prints one format
-			out.Hint = "did you mean ftctl status -o " + name + "?"
-		}
-		return out
-	}
-	var known []string
-	c.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
-	if meant := text.Nearest(name, known); meant != "" && len(name) > 1 {
-		out.Hint = "did you mean --" + meant + "?"
-	}
-	return out
 }
 
 // runs makes f the action of a command. When f starts, the command line was correct, and errors are no longer usage
@@ -283,12 +252,7 @@ func (a *app) group(c *cobra.Command) *cobra.Command {
 		if len(args) == 0 {
 			return c.Help()
 		}
-		err := usage(c, "unknown command %q for %q", args[0], c.CommandPath())
-		if s := c.SuggestionsFor(args[0]); len(s) > 0 {
-			nearest := slices.MinFunc(s, func(a, b string) int { return text.Distance(args[0], a) - text.Distance(args[0], b) })
-			err.Hint = "did you mean " + c.CommandPath() + " " + nearest + "?"
-		}
-		return err
+		return unknownCommand(c, args[0])
 	}
 	c.SuggestionsMinimumDistance = 2
 	return c

@@ -7,7 +7,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// The exit codes, which ftctl --help lists.
+// The exit codes, which "ftctl help" lists.
 const (
 	Done        = 0
 	Failed      = 1

@@ -1,0 +1,77 @@
+package ctl
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/ui"
+)
+
+// otherNames has, for a command of ftctl, what virsh and other cluster tools call it.
+var otherNames = map[string][]string{
+	"guests":       {"list", "ls", "ps", "vms", "domains", "replicas"},
+	"hosts":        {"nodes", "members"},
+	"status":       {"info", "show", "describe", "health", "dominfo", "domstate"},
+	"protect":      {"add", "enable", "mirror", "replicate", "resync", "sync"},
+	"unprotect":    {"remove", "rm", "delete", "disable"},
+	"switch":       {"migrate", "move", "mv", "relocate", "switchover", "failback"},
+	"failover":     {"promote", "takeover"},
+	"stop":         {"shutdown", "destroy", "poweroff"},
+	"drain":        {"evacuate", "standby"},
+	"maintain":     {"maintenance", "upgrade"},
+	"events":       {"log", "logs"},
+	"cluster init": {"init", "setup"},
+}
+
+// unknownCommand returns the error for a word that is no command of c, with the command that was probably meant.
+func unknownCommand(c *cobra.Command, word string) *exit.Error {
+	err := usage(c, "unknown command %q for %q", word, c.CommandPath())
+	if meant := meantCommand(c, word); meant != "" {
+		err.Hint = "did you mean " + c.CommandPath() + " " + meant + "?"
+	}
+	return err
+}
+
+func meantCommand(c *cobra.Command, word string) string {
+	for ours, others := range otherNames {
+		if !c.HasParent() && slices.Contains(others, word) {
+			return ours
+		}
+	}
+	similar := c.SuggestionsFor(word)
+	if len(similar) == 0 {
+		return ""
+	}
+	return slices.MinFunc(similar, func(a, b string) int { return text.Distance(word, a) - text.Distance(word, b) })
+}
+
+// unknownFlag adds the most similar flag to the error for an unknown one.
+func unknownFlag(c *cobra.Command, err error) *exit.Error {
+	if !c.HasParent() && c.Flags().NArg() > 0 { // as in "ftctl list --all", where the command is the mistake
+		return unknownCommand(c, c.Flags().Arg(0))
+	}
+	out := usage(c, "%v", err)
+	var unknown *pflag.NotExistError
+	if !errors.As(err, &unknown) {
+		return out
+	}
+	name := unknown.GetSpecifiedName()
+	if slices.Contains(ui.FormatNames, name) {
+		out.Hint = "did you mean -o " + name + "?"
+		if c.Name() == "check" { // it prints one format
+			out.Hint = "did you mean ftctl status -o " + name + "?"
+		}
+		return out
+	}
+	var known []string
+	c.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
+	if meant := text.Nearest(name, known); meant != "" && len(name) > 1 {
+		out.Hint = "did you mean --" + meant + "?"
+	}
+	return out
+}
