@@ -62,7 +62,7 @@ func TestDemoWithPrometheus(t *testing.T) {
 		t.Errorf("%v, missing %v", err, looked)
 	}
 	// The alert fires, the pairs are repaired, and the alert is over.
-	story := regexp.MustCompile(`(?s)FtagentPairsNotCompliant", alertstate="firing".* => 1 .*COMPLIANT 3 → 6 of 6.*4 moves done, 0 failed.*none: the alert has ended\n`)
+	story := regexp.MustCompile(`(?s)FtagentPairsNotCompliant", alertstate="firing".* => 1 .*COMPLIANT 4 → 7 of 7.*4 moves done, 0 failed.*none: the alert has ended\n`)
 	if !story.MatchString(said.String()) {
 		t.Errorf("the demo said:\n%s", &said)
 	}

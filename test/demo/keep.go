@@ -23,9 +23,9 @@ The six agents go on until Ctrl-C. In another terminal:
   ftctl status shop                    is it safe, and how do you know?
   ftctl doctor                         is anything wrong?
   ftctl drill --all                    what the loss of each rack would do
-  ftctl explain vm-1                   why its secondary is where it is
+  ftctl protect web-d --replicas 2 -y  protect a guest twice over
+  ftctl switch web-d --to host-f -y    move it to any host while it runs
   ftctl protect --all --yes            give every other guest a replica, too
-  ftctl switch web-a --yes             move a running guest to its replica
   power off host-b                     or rack=fd1; then watch ftctl status
   power on host-b
   ftctl unprotect web-a --yes          delete its replica

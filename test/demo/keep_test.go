@@ -45,7 +45,7 @@ func TestKeptDemo(t *testing.T) {
 }
 
 // storyOfReadme matches what README.md shows of the demo. There, … stands for anything. Times and spaces may differ, and
-// the host of the new replica.
+// which host of the third rack gets a replica.
 func storyOfReadme(t *testing.T) *regexp.Regexp {
 	t.Helper()
 	readme, err := os.ReadFile("../../README.md")
@@ -85,7 +85,7 @@ func trySuggestions(t *testing.T, said string) {
 	if len(effects) > 0 {
 		t.Errorf("it does not suggest all of %q", effects)
 	}
-	if out, err := run("ftctl status shop | grep -F 'ftctl verify shop' && ftctl verify shop"); err != nil || !strings.Contains(out, "shop: equal") {
+	if out, err := run("ftctl status shop | grep -F 'ftctl verify shop' && ftctl verify shop"); err != nil || strings.Count(out, ": equal") != 2 {
 		t.Errorf("the verification that ftctl status suggests: %v: %s", err, out)
 	}
 	for _, line := range []string{"ftctl drill pair shop", "ftctl drill pair shop --dry-run"} {

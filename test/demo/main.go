@@ -1,5 +1,5 @@
-// Command ftdemo tells what ftagent does, with six agents on this machine: the patent's rebalance; then a guest is protected, its
-// rack loses power, it runs again, and it is protected again.
+// Command ftdemo tells what ftagent does, with six agents on this machine: a guest survives the loss of its rack, gets a second
+// replica, and moves while it runs. The patent's rebalance comes last.
 //
 // The agents are the product's. Their hosts, guests and network are simulated, so that it needs no root and no libvirt. With -keep
 // they run until Ctrl-C. With -lab they are those of test/lab, with real libvirt and QEMU. It leaves nothing behind.

@@ -61,7 +61,7 @@ func (s story) tell(ctx context.Context) error {
 	if err := s.await(ctx, "a leader", settled); err != nil {
 		return err
 	}
-	for _, chapter := range []func(context.Context) error{s.rebalance, s.protect, s.failOver, s.powerBack} {
+	for _, chapter := range []func(context.Context) error{s.protect, s.failOver, s.powerBack, s.move, s.rebalance} {
 		if err := chapter(ctx); err != nil {
 			return err
 		}
@@ -69,19 +69,8 @@ func (s story) tell(ctx context.Context) error {
 	return nil
 }
 
-func (s story) rebalance(ctx context.Context) error {
-	s.say("1. Six guests have a standby, as in the patent's Fig. 1. Three have it in their own rack.")
-	if err := s.alertBegins(ctx); err != nil {
-		return err
-	}
-	if err := s.show(ctx, "matrix", "rebalance --approach swap --yes"); err != nil {
-		return err
-	}
-	return s.alertEnds(ctx)
-}
-
 func (s story) protect(ctx context.Context) error {
-	s.say("2. %s is an ordinary guest on %s, in rack %s. It is protected while it runs.", shop, shopHost, shopRack)
+	s.say("1. %s is an ordinary guest on %s, in rack %s. It gets a replica while it runs.", shop, shopHost, shopRack)
 	if err := s.startShop(ctx); err != nil {
 		return err
 	}
@@ -111,17 +100,17 @@ func (s story) failOver(ctx context.Context) error {
 	if err := s.cut(ctx); err != nil {
 		return err
 	}
-	s.say("3. Rack %s has lost its power. Nobody types anything.", shopRack)
+	fmt.Fprintf(s.out, "# 2. Rack %s has lost its power. Nobody types anything.\n", shopRack)
 	var said string
 	if err := until(ctx, "an answer of "+shop, func() (err error) { said, err = s.visit(ctx); return err }); err != nil {
 		return err
 	}
-	s.say("4. After %.1f s, %s runs again.", time.Since(began).Seconds(), shop)
+	s.say("   After %.1f s, %s runs again.", time.Since(began).Seconds(), shop)
 	fmt.Fprintln(s.out, said)
 	if err := s.await(ctx, "a new replica", protectedElsewhere); err != nil {
 		return err
 	}
-	s.say("5. After %.1f s it is protected again, in the third rack.\n#    (The leader first waits for further losses: here for %s, by default for %v.)",
+	s.say("   After %.1f s it is protected again, in the third rack.\n#    (The leader first waits for further losses: here for %s, by default for %v.)",
 		time.Since(began).Seconds(), brakeWithin, config.Default().Auto.BrakeWithin)
 	return nil
 }
@@ -130,17 +119,38 @@ func (s story) powerBack(ctx context.Context) error {
 	if err := s.restore(ctx); err != nil {
 		return err
 	}
-	well := func() error {
-		if _, err := s.ask(ctx, "check"); err != nil {
-			return err
-		}
-		return s.await(ctx, "a leader", settled)
-	}
-	if err := until(ctx, "a healthy cluster", well); err != nil {
+	if err := s.await(ctx, "the rack's other guests", allRun); err != nil {
 		return err
 	}
-	s.say("6. The rack has its power back. Its other guests were down until now, because they are not mirrored.")
-	return s.show(ctx, "guests")
+	s.say("3. The rack has its power back. With a second replica, %s stays protected when it loses one.", shop)
+	return s.show(ctx, "protect "+shop+" --replicas 2 --yes")
+}
+
+func (s story) move(ctx context.Context) error {
+	s.say("4. It moves back to %s while it runs, and is protected throughout.", shopHost)
+	if err := s.show(ctx, "switch "+shop+" --to "+shopHost+" --yes"); err != nil {
+		return err
+	}
+	if err := s.await(ctx, "both replicas", protectedTwice); err != nil {
+		return err
+	}
+	said, err := s.visit(ctx)
+	fmt.Fprintln(s.out, said)
+	return err
+}
+
+func (s story) rebalance(ctx context.Context) error {
+	s.say("5. Six other guests replicate themselves to a standby, as in the patent's Fig. 1. Three have it in their own rack.")
+	if err := s.alertBegins(ctx); err != nil {
+		return err
+	}
+	if err := s.show(ctx, "rebalance --approach swap --yes"); err != nil {
+		return err
+	}
+	if err := until(ctx, "a healthy cluster", func() error { _, err := s.ask(ctx, "check"); return err }); err != nil {
+		return err
+	}
+	return s.alertEnds(ctx)
 }
 
 // say prints a sentence of the story, as a comment between its commands.
@@ -233,6 +243,16 @@ func settled(s ft.Status) error {
 	return nil
 }
 
+// allRun wants settled, and every guest running.
+func allRun(s ft.Status) error {
+	for _, g := range s.Guests {
+		if g.State != ft.ServiceRunning {
+			return fmt.Errorf("%s is %q", g.Name, g.State)
+		}
+	}
+	return settled(s)
+}
+
 // protected wants the shop to be what ftctl guests calls so.
 func protected(s ft.Status) error {
 	if g := shopIn(s); g.State != ft.ServiceRunning || g.Protection != ft.ProtectionLevelProtected {
@@ -245,6 +265,14 @@ func protected(s ft.Status) error {
 func protectedElsewhere(s ft.Status) error {
 	if g := shopIn(s); slices.Contains(rackHosts(), g.Host) || slices.Contains(rackHosts(), g.Replica) {
 		return fmt.Errorf("%s still counts on rack %s", shop, shopRack)
+	}
+	return protected(s)
+}
+
+// protectedTwice is protected, with two replicas in sync.
+func protectedTwice(s ft.Status) error {
+	if n := ft.CountInSync(shopIn(s).Replicas); n < 2 {
+		return fmt.Errorf("%s has %d replicas in sync", shop, n)
 	}
 	return protected(s)
 }

@@ -23,10 +23,10 @@ func TestLabDemo(t *testing.T) {
 	lab(t, "guests", "clear") // its own need the processors
 	t.Run("to its end", func(t *testing.T) {
 		said, err := labDemo(t, func(*os.Process) {})
-		answers := regexp.MustCompile(`(?s)4 moves done, 0 failed.*boot (\w+), orders on disk: apples bread cheese\n.*has lost its power` +
-			`.*boot (\w+), orders on disk: apples bread cheese\n.*protected again`).FindStringSubmatch(said)
-		if err != nil || answers == nil || answers[1] == answers[2] {
-			t.Errorf("%v: want the same orders from two boots", err)
+		answers := regexp.MustCompile(`(?s)boot (\w+), orders on disk: apples bread cheese\n.*has lost its power` +
+			`.*boot (\w+), orders on disk: apples bread cheese\n.*protected again.*It moves back.*boot (\w+), .*4 moves done, 0 failed`).FindStringSubmatch(said)
+		if err != nil || answers == nil || answers[1] == answers[2] || answers[2] != answers[3] {
+			t.Errorf("%v: want the same orders from two boots, and no boot in the move", err)
 		}
 	})
 	t.Run("Ctrl-C", func(t *testing.T) {
