@@ -1,16 +1,21 @@
 package main
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
 var (
 	relativeLink = regexp.MustCompile(`\]\(([^):#]+)[#)]`)
+	sectionLink  = regexp.MustCompile(`\]\(([^):#]+\.md)?#([^)]+)\)`)
+	headingLine  = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	punctuation  = regexp.MustCompile(`[^\w -]`)
 	namedTest    = regexp.MustCompile("`(Test[A-Z]\\w+)`")
 	definedTest  = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 )
@@ -54,6 +59,29 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 		for _, m := range namedTest.FindAllStringSubmatch(page, -1) {
 			if !tests[m[1]] {
 				t.Errorf("%s: there is no test %s", path, m[1])
+			}
+		}
+	}
+}
+
+// anchorsOf returns what a link may have after the # to reach a heading of the page, as GitHub spells it.
+func anchorsOf(page string) (anchors []string) {
+	for _, m := range headingLine.FindAllStringSubmatch(page, -1) {
+		anchors = append(anchors, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	return anchors
+}
+
+func TestLinksReachTheirSections(t *testing.T) {
+	anchors, pages := map[string][]string{}, sources(t, ".md")
+	for path, page := range pages {
+		anchors[path] = anchorsOf(page)
+	}
+	for path, page := range pages {
+		for _, m := range sectionLink.FindAllStringSubmatch(page, -1) {
+			target := filepath.Join(filepath.Dir(path), cmp.Or(m[1], filepath.Base(path)))
+			if !slices.Contains(anchors[target], m[2]) {
+				t.Errorf("%s: there is no section %s#%s", path, m[1], m[2])
 			}
 		}
 	}

@@ -20,13 +20,13 @@ const (
 	limitAtOnce         limit = "A guest that writes in the first moment of a new process"
 	limitUnmarked       limit = "A guest restarted without its metadata"
 	limitChanged        limit = "An image that is changed while its guest is off"
-	limitChangedReplica limit = "The check of a replica misses an image overwritten in place"
+	limitChangedReplica limit = "the check of a replica misses an image overwritten in place"
 	limitUnflushed      limit = "it lacks what the guest had not flushed"
 	limitForgotten      limit = "`ftctl forget`, which gives up what it wrote there"
-	limitResumedTarget  limit = "A `virsh resume` on the target of a switchover"
-	limitResumedInTrim  limit = "A `virsh resume` during a pause for [TRIM]"
-	limitEarly          limit = "A `virsh start` or `resume` on the new host of a guest with several replicas"
-	limitRedefined      limit = "A guest reverted or redefined on its new host during the failover"
+	limitResumedTarget  limit = "a `virsh resume` on the target of a switchover"
+	limitResumedInTrim  limit = "A `virsh resume` during a pause for TRIM"
+	limitEarly          limit = "a `virsh start` or `resume` on the target of a failover"
+	limitRedefined      limit = "a guest reverted or redefined on its new host during the failover"
 )
 
 // A guest is down, paused or unprotected, or runs against its owner's wish.
@@ -37,7 +37,7 @@ const (
 	limitSilentTarget  limit = "until the leader gives up a silent new host"
 	limitSuspendUndone limit = "A `virsh suspend` may be undone"
 	limitStopUnheard   limit = "A guest that you have stopped is failed over if no leader has heard of that"
-	limitNeverNoted    limit = "If it loses its metadata before a leader has noted them"
+	limitNeverNoted    limit = "if it loses its metadata before a leader has noted them"
 	limitDeleted       limit = "or you delete it on its host and start it on another"
 )
 
