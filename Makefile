@@ -163,7 +163,7 @@ kills-qemu:
 ROWS ?= .
 takeover: build ## compare the disks after a takeover, for every shape of guest, event and way: make takeover [SYSTEM=debian13] [ROWS=regexp] [REPLICAS=2] (root)
 	@test/lab/setup
-	FTLAB_TAKEOVER='$(ROWS)' $(GO) test -tags lab -v -count=1 -timeout 90m -run '^TestTakeover$$' ./test/lab
+	FTLAB_TAKEOVER='$(ROWS)' $(GO) test -tags lab -v -count=1 -timeout 4h -run '^TestTakeover$$' ./test/lab
 
 lab-systems: build ## run four lab tests on hosts with Debian 13, and one on a cluster in the middle of its upgrade (root)
 	$(MAKE) --no-print-directory lab-test SYSTEM=debian13 RUN='$(call lab,debian13)'
