@@ -176,6 +176,14 @@ func (p *peers) Suspend(ctx context.Context, at ft.HostID, r wire.SuspendReplica
 	return p.To(at).SuspendGuest(ctx, r)
 }
 
+// GrowDisk asks a guest's host to grow one of its disks.
+func (p *peers) GrowDisk(ctx context.Context, at ft.HostID, r wire.GrowDisk) (wire.Resized, error) {
+	if at == p.host {
+		return p.guests.protection.GrowDisk(ctx, at, r)
+	}
+	return p.To(at).GrowDisk(ctx, r)
+}
+
 // Medium asks the host of a mirrored guest about one of its read-only images.
 func (p *peers) Medium(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
 	return p.To(at).Medium(ctx, r)

@@ -18,7 +18,7 @@ import (
 )
 
 const backupLong = `QEMU refuses some of libvirt's work on the disks of a mirrored guest: blockcommit, with
-which many backup tools end, blockcopy and blockresize. This command suspends the
+which many backup tools end, and blockcopy. This command suspends the
 mirroring, runs COMMAND on this machine, and returns its exit code. The guest keeps
 running, but is not protected meanwhile. Afterwards its replica is resynced, even
 if COMMAND fails or is interrupted, or this machine is lost. After Ctrl-C, COMMAND gets

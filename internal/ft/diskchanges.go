@@ -15,6 +15,8 @@ type DiskChanges struct {
 	Spare []string `json:"spare,omitempty"`
 	// A disk on shared storage was detached, or has another image, and the replica would start with the old one.
 	Moved bool `json:"moved,omitempty"`
+	// How often the replica had lost detached disks before. Changes with another number are about other disks.
+	Drops int `json:"drops,omitempty"`
 }
 
 // DiskChanges returns the changes that a guest's description shows, together with those seen earlier, which may be nil. Only QEMU shows
@@ -27,10 +29,10 @@ func (g Guest) DiskChanges(seen *DiskChanges) *DiskChanges {
 	if !m.Latched || m.Generation == 0 {
 		return nil
 	}
-	if seen == nil || seen.Generation != m.Generation {
+	if seen == nil || seen.Generation != m.Generation || seen.Drops != m.Drops {
 		seen = &DiskChanges{}
 	}
-	c := DiskChanges{Generation: m.Generation, Moved: g.Pair.State().HasReplica() && g.SharedMoved()}
+	c := DiskChanges{Generation: m.Generation, Drops: m.Drops, Moved: g.Pair.State().HasReplica() && g.SharedMoved()}
 	c.Detached = only(m.CopiedDisks(), func(disk string) bool { return !slices.Contains(g.Disks, disk) || slices.Contains(seen.Detached, disk) })
 	c.Added = c.lacks(m, g.Disks)
 	c.Spare = only(c.Added, func(disk string) bool { return slices.Contains(seen.Spare, disk) })

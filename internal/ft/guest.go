@@ -130,6 +130,8 @@ type Guest struct {
 	Adapted []string `json:"adapted,omitempty"`
 	// Holds says that the process of a replica has something that its host's guests may need, and waits for its restart.
 	Holds bool `json:"holds,omitempty"`
+	// Listens is the address that the host of an outdated replica has now for the replication. An older agent does not say.
+	Listens string `json:"listens,omitempty"`
 	// Verification is the newest one of a mirrored guest that its agent has begun; nil: there is none.
 	Verification *Verification `json:"verification,omitempty"`
 	// NoLink names the bridges and interfaces of the host that a half of a mirrored or COLO pair needs, and that have no

@@ -61,6 +61,10 @@ type Replication struct {
 	// Order names the disks of a mirrored guest in the order of their replica's exports. The first ones are
 	// copied (Copied); those after them were attached later, and are not copied yet.
 	Order []string `json:"order,omitempty"`
+	// Exports is set on a replica that has lost another disk than its last.
+	Exports ExportNumbers `json:"exports,omitempty"`
+	// Drops counts how often a mirrored guest's replicas have lost disks that were detached.
+	Drops int `json:"drops,omitempty"`
 	// Images are digests of the paths of a secondary's images, or of those of a primary that are replicated. No
 	// other image is deleted or overwritten. They are about one host's files, so no other host is told.
 	Images []string `json:"-"`

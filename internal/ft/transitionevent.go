@@ -259,6 +259,7 @@ func (m PairMark) NewReplica(primary HostID, generation int, inSync bool) PairMa
 	r := m.replication()
 	r.Generation, r.State, r.Peer, r.Ports = generation, ProtectionSeeding, Peer{Host: primary}, Ports{}
 	r.Next, r.Outdated, r.Suspended, r.Images, r.Diskless, r.Uncompared, r.Set = "", false, nil, nil, "", false, nil
+	r.Exports, r.Drops = nil, 0
 	if inSync {
 		r.State = ProtectionProtected
 	}

@@ -15,14 +15,14 @@ func diskChanges(noted *ft.DiskChanges, primary *reportedHalf, halves []reported
 	if primary == nil || !primary.tellsDisks() || noted != nil && noted.Generation > primary.generation() {
 		return noted
 	}
-	c := ft.DiskChanges{Generation: primary.generation()}
+	c := ft.DiskChanges{Generation: primary.generation(), Drops: primary.metadata().Drops}
 	switch reported := primary.guest.Health.Disks; {
 	case reported != nil:
 		c = *reported
 	case !primary.stored().HasReplica(): // the outdated one is its last resort
 		return noted
 	}
-	if noted != nil && noted.Generation == c.Generation { // no disk returns to a replica, but an agent may forget that one was exchanged
+	if noted != nil && noted.Generation == c.Generation && noted.Drops == c.Drops { // an agent may forget that a disk was exchanged
 		c.Detached = ft.AllDisks(c.Detached, noted.Detached)
 	}
 	for _, s := range halves {

@@ -87,6 +87,8 @@ type Operator interface {
 	Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, error)
 	// Suspend returns when libvirt can work on the guest's disks.
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
+	// Resize grows a disk of a guest, with its replicas. The answer to a dry run has the sizes, too.
+	Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error)
 	// Verify and StartTestBoot return when the work has begun. Status and TestBootOn show how it goes.
 	Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error)
 	StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.TestBoot, error)
@@ -125,6 +127,7 @@ type FromLeader interface {
 	PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	WithdrawSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error
+	GrowDisk(ctx context.Context, peer ft.HostID, r wire.GrowDisk) (wire.Resized, error)
 	VerifyGuest(ctx context.Context, peer ft.HostID, o wire.VerifyOrder) (ft.Verification, error)
 	PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder) error
 	BootReplica(ctx context.Context, peer ft.HostID, o wire.TestBootOrder) (wire.TestBoot, error)
@@ -156,6 +159,7 @@ type FromHost interface {
 	Beat(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	Promise(ctx context.Context, peer ft.HostID, r wire.PromiseRequest) (wire.Promise, error)
 	ReopenReplica(ctx context.Context, peer ft.HostID, r wire.ReopenRequest) error
+	GrowReplica(ctx context.Context, peer ft.HostID, r wire.GrowReplica) (wire.Grown, error)
 	// RotateRecent begins or ends periods of a replica's recent writes, and MarkCompared says that a replica which has caught up is equal.
 	RotateRecent(ctx context.Context, peer ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error)
 	MarkCompared(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error

@@ -334,6 +334,18 @@ func (b *backend) SuspendGuest(_ context.Context, peer ft.HostID, r wire.Suspend
 	return b.got("suspend guest", peer, r)
 }
 
+func (b *backend) Resize(_ context.Context, r wire.ResizeRequest) (wire.Resized, error) {
+	return wire.Resized{Bytes: 1}, b.got("resize", "", r)
+}
+
+func (b *backend) GrowDisk(_ context.Context, peer ft.HostID, r wire.GrowDisk) (wire.Resized, error) {
+	return wire.Resized{Bytes: 1}, b.got("grow disk", peer, r)
+}
+
+func (b *backend) GrowReplica(_ context.Context, peer ft.HostID, r wire.GrowReplica) (wire.Grown, error) {
+	return wire.Grown{Dirty: true}, b.got("grow replica", peer, r)
+}
+
 func (b *backend) FailoverStatus(_ context.Context, pair string) (wire.FailoverView, error) {
 	return wire.FailoverView{Pair: pair}, b.got("failover of", "", pair)
 }

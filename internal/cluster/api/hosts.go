@@ -30,6 +30,7 @@ func leaderRoutes(b FromLeader) map[string]action {
 		"POST /v1/colo/promote":   sentBy(noAnswer(b.PromoteSecondary), refBy),
 		"POST /v1/replicas/power": sentBy(noAnswer(b.PowerGuest), func(q wire.PowerOrder) ft.HostID { return q.By }),
 		"POST /v1/colo/suspend":   sentBy(noAnswer(b.SuspendGuest), func(q wire.SuspendReplication) ft.HostID { return q.By }),
+		"POST /v1/disks/grow":     sentBy(b.GrowDisk, func(q wire.GrowDisk) ft.HostID { return q.By }),
 
 		"POST /v1/replicas/withdraw": sentBy(noAnswer(b.WithdrawSecondary), refBy),
 		"POST /v1/replicas/verify":   sentBy(b.VerifyGuest, func(q wire.VerifyOrder) ft.HostID { return q.By }),
@@ -73,6 +74,7 @@ func hostRoutes(b FromHost) map[string]action {
 		"POST /v1/replicas/beat":       sentBy(noAnswer(b.Beat), refBy),
 		"POST /v1/replicas/promise":    sentBy(b.Promise, func(q wire.PromiseRequest) ft.HostID { return q.By }),
 		"POST /v1/replicas/reopen":     sentBy(noAnswer(b.ReopenReplica), func(q wire.ReopenRequest) ft.HostID { return q.By }),
+		"POST /v1/replicas/grow":       sentBy(b.GrowReplica, func(q wire.GrowReplica) ft.HostID { return q.By }),
 		"POST /v1/replicas/recent":     sentBy(b.RotateRecent, func(q wire.RecentRequest) ft.HostID { return q.By }),
 		"POST /v1/replicas/compared":   sentBy(noAnswer(b.MarkCompared), refBy),
 		"POST " + receivePath:          receive,

@@ -69,6 +69,11 @@ func (c *Client) SuspendGuest(ctx context.Context, r wire.SuspendReplication) er
 	return c.call(ctx, http.MethodPost, "/v1/colo/suspend", r, nil)
 }
 
+// GrowDisk asks a guest's host to grow one of its disks.
+func (c *Client) GrowDisk(ctx context.Context, r wire.GrowDisk) (wire.Resized, error) {
+	return post[wire.Resized](ctx, c, "/v1/disks/grow", r)
+}
+
 // SetGuestPair makes a host write the metadata of one of its guests; nil removes it.
 func (c *Client) SetGuestPair(ctx context.Context, domain string, metadata *ft.PairMark) error {
 	return c.call(ctx, http.MethodPut, "/v1/guests/"+segment(domain)+"/pair", &metadata, nil)
@@ -152,6 +157,11 @@ func (c *Client) MarkCompared(ctx context.Context, r wire.SecondaryRef) error {
 // ReopenReplica prepares a replica for a new connection of the relay. ft.RefusedOutdated means that it has resigned.
 func (c *Client) ReopenReplica(ctx context.Context, r wire.ReopenRequest) error {
 	return c.call(ctx, http.MethodPost, "/v1/replicas/reopen", r, nil)
+}
+
+// GrowReplica asks the host of a replica to grow one of its images.
+func (c *Client) GrowReplica(ctx context.Context, r wire.GrowReplica) (wire.Grown, error) {
+	return post[wire.Grown](ctx, c, "/v1/replicas/grow", r)
 }
 
 // ReleaseReplica makes the host of a mirrored guest continue without the replica on the asking host, and returns when it does.

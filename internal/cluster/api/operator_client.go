@@ -107,6 +107,11 @@ func (c *Client) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspens
 	return post[ft.Suspension](ctx, c, "/v1/suspensions", r)
 }
 
+// Resize grows a disk of a guest, with its replicas. The answer to a dry run has the sizes, too.
+func (c *Client) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error) {
+	return post[wire.Resized](ctx, c, "/v1/resizes", r)
+}
+
 // StartFailover begins a failover. FailoverStatus returns its progress.
 func (c *Client) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	return post[wire.FailoverView](ctx, c, "/v1/failovers", r)

@@ -137,6 +137,11 @@ func (p *Peers) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRe
 	return p.To(at).ReopenReplica(ctx, r)
 }
 
+// GrowReplica asks the host of a replica to grow one of its images.
+func (p *Peers) GrowReplica(ctx context.Context, at ft.HostID, r wire.GrowReplica) (wire.Grown, error) {
+	return p.To(at).GrowReplica(ctx, r)
+}
+
 // ReplicaMap returns where a replica has data.
 func (p *Peers) ReplicaMap(ctx context.Context, at ft.HostID, r wire.MapRequest) (wire.DataMap, error) {
 	return p.To(at).ReplicaMap(ctx, r)

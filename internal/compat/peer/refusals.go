@@ -67,6 +67,8 @@ func unknownEndpoint(c api.Call, err error) error {
 		return nil // it copies no read-only images
 	case "/v1/colo/receive-attaching":
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("the ftagent of %s is too old for a guest with disks on shared storage: upgrade it", c.To)}
+	case "/v1/disks/grow", "/v1/replicas/grow":
+		return oldHost(c, "too old to resize a disk: upgrade it")
 	case "/v1/replicas/withdraw":
 		return oldHost(c, "too old to tell whether it has started the guest")
 	case "/v1/colo/suspend", "/v1/replicas/power", "/v1/replicas/verify", "/v1/replicas/testboot", "/v1/replicas/sums":

@@ -38,6 +38,8 @@ type Cluster interface {
 	Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, error)
 	// Suspend suspends the mirroring of a guest, extends that, or ends it.
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
+	// Resize grows a disk of a guest, with its replicas. The answer to a dry run has the sizes, too.
+	Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error)
 	// Verify begins or ends a verification, and StartTestBoot a test boot. Status and TestBootOn show how they go.
 	Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error)
 	StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.TestBoot, error)

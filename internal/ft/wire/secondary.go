@@ -30,6 +30,8 @@ type CreateSecondary struct {
 	Restarted bool `json:"restarted,omitempty"`
 	// Thin names the disks that are thin volumes of LVM, such as vda. An older agent makes thick ones.
 	Thin []string `json:"thin,omitempty"`
+	// Drop names disks that the guest no longer has. Their images are deleted. An older agent rejects a request with this field.
+	Drop []string `json:"drop,omitempty"`
 	// ComparesLater says that the guest's host accepts a replica that is ft.Replication.Uncompared.
 	ComparesLater bool `json:"compares_later,omitempty"`
 	// Left are the images that the guest has left on that host in a failover, if it is known which acknowledged writes they lack.

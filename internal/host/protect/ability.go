@@ -34,6 +34,8 @@ type Replicator interface {
 	Medium(ctx context.Context, r wire.MediumRequest) (wire.MediumPart, error)
 	// Reopen has the host of a latched replica prepare it for a new connection of the relay.
 	Reopen(ctx context.Context, uuid string, generation int) error
+	// Resize grows a disk of a guest, after its replicas. The guest need not be protected.
+	Resize(ctx context.Context, lease Lease, r wire.GrowDisk) (wire.Resized, error)
 
 	// On the replica's host.
 
@@ -41,6 +43,8 @@ type Replicator interface {
 	// that of the primary.
 	ReceiveBeat(ctx context.Context, r wire.SecondaryRef) error
 	ReopenReplica(ctx context.Context, r wire.ReopenRequest) error
+	// GrowReplica makes one of its images larger.
+	GrowReplica(ctx context.Context, r wire.GrowReplica) (wire.Grown, error)
 	// RotateRecent and MarkCompared prepare and complete a failback. They refuse other hosts, too.
 	RotateRecent(ctx context.Context, r wire.RecentRequest) (wire.RecentAnswer, error)
 	MarkCompared(ctx context.Context, r wire.SecondaryRef) error

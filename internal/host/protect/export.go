@@ -3,6 +3,7 @@ package protect
 import (
 	"context"
 	"strconv"
+	"strings"
 
 	"ftagent/internal/machine/qmp"
 )
@@ -35,6 +36,13 @@ func Export(ctx context.Context, q QEMU, names Names, export, node string) error
 
 // ExportOf names what a secondary exports of a disk: its image.
 func ExportOf(disk int) string { return "parent" + strconv.Itoa(disk) }
+
+// NumberOf is the inverse of OwnName and ExportOf.
+func NumberOf(export string) (disk int, is bool) {
+	_, number, _ := strings.Cut(export, ".parent")
+	disk, err := strconv.Atoi(number)
+	return disk, err == nil
+}
 
 // OwnName adds the guest to the name of an export. If another guest's secondary listens on the port later, a primary that
 // reconnects asks for a name that is not there. Older agents know only the names without the guest.

@@ -13,6 +13,7 @@ type Peers interface {
 	DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 	OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 	ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error
+	GrowReplica(ctx context.Context, at ft.HostID, r wire.GrowReplica) (wire.Grown, error)
 	RotateRecent(ctx context.Context, at ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error)
 	MarkCompared(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 	ReceiveGuest(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)

@@ -29,6 +29,7 @@ type Hosts interface {
 	Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error)
 	ReadGuest(ctx context.Context, at ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error)
 	Suspend(ctx context.Context, at ft.HostID, r wire.SuspendReplication) error
+	GrowDisk(ctx context.Context, at ft.HostID, r wire.GrowDisk) (wire.Resized, error)
 	Power(ctx context.Context, at ft.HostID, o wire.PowerOrder) error
 	// To returns a client of another host.
 	To(ft.HostID) *api.Client

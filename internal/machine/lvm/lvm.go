@@ -1,5 +1,5 @@
-// Package lvm lists, creates and removes thin volumes of LVM, which libvirt's storage pools do not know. That needs root, so the agent
-// asks a process that systemd starts for each request.
+// Package lvm does with volumes of LVM what libvirt's storage pools cannot: it lists, creates and removes thin ones, and extends any. That
+// needs root, so the agent asks a process that systemd starts for each request.
 package lvm
 
 import (
@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+
+	"ftagent/internal/ft"
 )
 
 // Socket is where ftagent-volumes.socket listens.
@@ -50,8 +52,9 @@ func (all Volumes) Pools(dir string) (pools []Volume) {
 
 // Request asks for at most one change. The zero value only lists.
 type Request struct {
-	Create *Volume `json:"create,omitempty"`
-	Remove string  `json:"remove,omitempty"` // the path of a thin volume; it is no error if there is none
+	Create *Volume         `json:"create,omitempty"`
+	Remove string          `json:"remove,omitempty"` // the path of a thin volume; it is no error if there is none
+	Grow   *ft.ImageGrowth `json:"grow,omitempty"`
 }
 
 type answer struct {
@@ -73,7 +76,7 @@ func Ask(ctx context.Context, socket string, r Request) (Volumes, error) {
 		err = json.NewDecoder(conn).Decode(&a)
 	}
 	if err == nil && a.Error != "" {
-		err = errors.New(a.Error)
+		return nil, errors.New(a.Error)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("thin volumes: %w", err)

@@ -36,7 +36,7 @@ func Installed(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// Serve answers one request. It changes nothing but thin volumes, and LVM refuses to remove one that is open.
+// Serve answers one request. It creates and removes nothing but thin volumes, and LVM refuses to remove one that is open.
 func Serve(ctx context.Context, lvm Program, in io.Reader, out io.Writer) error {
 	var r Request
 	var a answer
@@ -60,6 +60,8 @@ func (lvm Program) do(ctx context.Context, r Request) (Volumes, error) {
 		_, err = lvm(ctx, "lvremove", "--yes", old.ID())
 	case r.Create != nil:
 		err = lvm.create(ctx, all, *r.Create)
+	case r.Grow != nil:
+		err = lvm.grow(ctx, all, *r.Grow)
 	default:
 		return all, nil
 	}

@@ -152,6 +152,9 @@ func readMark(d *xml.Decoder, e xml.StartElement) (mark, error) {
 		} else {
 			c.mark.Images = nil
 		}
+		if c.exportsOf != imagesOwner(p) {
+			c.mark.Exports = nil
+		}
 		if c.setOf != imagesOwner(p) {
 			c.mark.Set = nil
 		}
@@ -224,6 +227,8 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Shared     string     `xml:"shared,attr,omitempty"`
 		Sources    string     `xml:"sources,attr,omitempty"`
 		Order      string     `xml:"order,attr,omitempty"`
+		Exports    string     `xml:"exports,attr,omitempty"`
+		Drops      int        `xml:"drops,attr,omitempty"`
 		Images     string     `xml:"images,attr,omitempty"`
 		Machine    string     `xml:"machine,attr,omitempty"`
 		TPM        string     `xml:"tpm,attr,omitempty"`
@@ -240,6 +245,9 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		x.Order, x.Machine, x.TPM, x.Watchdog, x.Diskless = strings.Join(c.Order, " "), c.Machine, c.TPM, c.RequireWatchdog, c.Diskless
 		if x.Set = setOf(p); c.Latched {
 			x.Latched = c.Generation
+		}
+		if x.Drops = c.Drops; len(c.Exports) > 0 {
+			x.Exports = imagesOwner(p) + " " + strings.Trim(fmt.Sprint(c.Exports), "[]")
 		}
 		if len(c.Images) > 0 {
 			x.Images = imagesOwner(p) + " " + strings.Join(c.Images, " ")

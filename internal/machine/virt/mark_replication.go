@@ -23,6 +23,8 @@ type replicationReader struct {
 	uncompared string
 	// setOf is setXML.Of.
 	setOf string
+	// exportsOf is the first word of the attribute exports: see imagesOwner.
+	exportsOf string
 }
 
 func (c *replicationReader) setAttr(name, value string) (known bool, err error) {
@@ -45,6 +47,12 @@ func (c *replicationReader) setAttr(name, value string) (known bool, err error) 
 		c.mark.Shared = strings.Fields(value)
 	case "order":
 		c.mark.Order = strings.Fields(value)
+	case "exports":
+		owner, numbers, _ := strings.Cut(value, " ")
+		c.exportsOf = owner
+		c.mark.Exports, err = numbersIn(numbers)
+	case "drops":
+		err = number(value, &c.mark.Drops)
 	case "images":
 		c.mark.Images = strings.Fields(value)
 	case "machine":
@@ -127,15 +135,20 @@ func portsOf(p ft.Ports) portsXML {
 }
 
 func (x portsXML) ports() (ft.Ports, error) {
-	p := ft.Ports{Migrate: x.Migrate, Mirror: x.Mirror, Compare: x.Compare, NBD: x.NBD}
-	for _, text := range strings.Fields(x.More) {
+	more, err := numbersIn(x.More)
+	return ft.Ports{Migrate: x.Migrate, Mirror: x.Mirror, Compare: x.Compare, NBD: x.NBD, More: more}, err
+}
+
+// numbersIn parses numbers that are separated by spaces.
+func numbersIn(list string) (all []int, err error) {
+	for _, text := range strings.Fields(list) {
 		var n int
 		if err := number(text, &n); err != nil {
-			return p, err
+			return all, err
 		}
-		p.More = append(p.More, n)
+		all = append(all, n)
 	}
-	return p, nil
+	return all, nil
 }
 
 type netXML struct {

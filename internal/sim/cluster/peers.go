@@ -74,6 +74,12 @@ func (p peers) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenReq
 	})
 }
 
+func (p peers) GrowReplica(ctx context.Context, at ft.HostID, r wire.GrowReplica) (wire.Grown, error) {
+	return request(ctx, p.a, at, "grow", callTimeout, served("grow", func(ctx context.Context, b *agent) (wire.Grown, error) {
+		return b.product.GrowReplica(ctx, p.a.name, r)
+	}))
+}
+
 func (p peers) RotateRecent(ctx context.Context, at ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error) {
 	return request(ctx, p.a, at, "recent", callTimeout, served("recent", func(ctx context.Context, b *agent) (wire.RecentAnswer, error) {
 		return b.rotateRecent(ctx, r)

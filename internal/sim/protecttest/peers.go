@@ -92,6 +92,15 @@ func (w *World) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRe
 	return h.Reopen(ctx, r)
 }
 
+// GrowReplica implements protect.Peers.
+func (w *World) GrowReplica(ctx context.Context, at ft.HostID, r wire.GrowReplica) (wire.Grown, error) {
+	h, err := w.reach(at, "grow", r.Generation)
+	if err != nil {
+		return wire.Grown{}, err
+	}
+	return h.Grow(ctx, r)
+}
+
 // RotateRecent implements protect.Peers. These hosts keep no notes, so no replica of theirs catches up after a failover.
 func (*World) RotateRecent(context.Context, ft.HostID, wire.RecentRequest) (wire.RecentAnswer, error) {
 	return wire.RecentAnswer{}, errNoAnswer

@@ -36,6 +36,8 @@ func (q *QEMU) ofBlocks(command string, in map[string]any) (out any, no string, 
 		name, no = q.open(in, true)
 	case "blockdev-del":
 		no = q.del(name)
+	case "block_resize":
+		no = q.resize(name, uint64(in["size"].(float64)))
 	case "blockdev-reopen":
 		name, no = q.reopen(in)
 	case "x-blockdev-change":

@@ -25,6 +25,11 @@ func (e *Driver) ReopenReplica(ctx context.Context, r wire.ReopenRequest) error 
 	return e.Replicas.Reopen(ctx, r)
 }
 
+// GrowReplica is Replicas.Grow.
+func (e *Driver) GrowReplica(ctx context.Context, r wire.GrowReplica) (wire.Grown, error) {
+	return e.Replicas.Grow(ctx, r)
+}
+
 // ReceiveTPM is Replicas.StoreTPM.
 func (e *Driver) ReceiveTPM(ctx context.Context, s wire.TPMState) error {
 	return e.Replicas.StoreTPM(ctx, s)
@@ -39,6 +44,9 @@ func (e *Driver) ImageSums(ctx context.Context, r wire.DigestRequest) ([]byte, e
 func (e *Driver) WithReadiness(g ft.Guest) ft.Guest {
 	if e.Replicas == nil {
 		return g
+	}
+	if g.Pair.State().Outdated() {
+		g.Listens = e.Replicas.Address
 	}
 	c := worker.Recall[lastCheck](e.Replicas.Workers, g.UUID)
 	if g.Unready, g.Reopen, g.Adapted, g.Holds = c.unready, c.reopen, c.adapted, c.holds; c.loaded != nil {

@@ -20,17 +20,32 @@ import (
 func targetOf(g relay.Guest, host ft.HostID, generation int, at wire.Endpoint, order []string, tls bool) relay.Target {
 	return relay.Target{
 		Generation: generation, Host: string(host), Address: at.Address, Port: at.Ports.NBD, TLS: tls,
-		Exports: exportsOf(g, order), Beats: BeatsExport(g.UUID),
+		Exports: exportsOf(g, order, nil), Beats: BeatsExport(g.UUID),
 	}
 }
 
 // exportsOf names the export of each disk of a replica that the guest still has.
-func exportsOf(g relay.Guest, order []string) map[string]string {
+func exportsOf(g relay.Guest, order []string, numbers ft.ExportNumbers) map[string]string {
 	all := map[string]string{protect.VariablesExport: protect.OwnName(g.UUID, protect.VariablesExport)}
 	for n, disk := range order {
-		all[disk] = protect.OwnName(g.UUID, protect.ExportOf(n))
+		all[disk] = protect.OwnName(g.UUID, protect.ExportOf(numbers.Of(n)))
 	}
 	maps.DeleteFunc(all, func(disk, _ string) bool { return g.Disks[disk] == 0 })
+	return all
+}
+
+// numbersOf returns the numbers of a replica's exports. A disk that the relay writes to keeps its number, and any other gets the next.
+func numbersOf(r relay.Replica, order []string) (all ft.ExportNumbers) {
+	for n, disk := range order {
+		number, has := protect.NumberOf(r.Exports[disk])
+		if !has {
+			number = all.Of(n)
+		}
+		all = append(all, number)
+	}
+	if all.Of(len(all)) == len(all) {
+		return nil
+	}
 	return all
 }
 

@@ -86,6 +86,9 @@ func (t *Job) dropDetached(ctx context.Context) ([]ft.DiskSpec, error) {
 
 // disconnect puts the disks of a standalone guest back where libvirt expects them.
 func (t *Job) disconnect(ctx context.Context) error {
+	if err := t.dropResize(ctx); err != nil {
+		return err
+	}
 	t.writeBack(ctx, datapath.Plain)
 	if err := t.d.Quorums.Remove(ctx, t); err != nil {
 		return err

@@ -194,7 +194,7 @@ func (s *Secondary) Resize(ctx context.Context, o Offering, disks []ft.DiskSpec,
 	err = s.q.NBDServerStop(ctx)
 	for i, d := range all {
 		if err == nil && d.Bytes != sizes[i] {
-			err = s.q.BlockResize(ctx, d.Image, sizes[i])
+			err = datapath.ResizeReplica(ctx, s.q, d.Image, sizes[i])
 		}
 	}
 	return err

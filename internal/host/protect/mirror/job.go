@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/relay"
 )
 
 // Job is an order, or another operation, on a mirrored guest of this host.
@@ -16,17 +17,22 @@ type Job struct {
 	d *Driver
 	p *Primary
 
-	// detached are disks that the guest had when its replica was made. The replica still has them, and counts them in the numbers of
-	// its exports.
+	// detached are disks that the guest no longer has, and that its metadata still count.
 	detached []string
+	// omitted are disks that Describe leaves out. If there are any, it has the replica drop the detached ones.
+	omitted []string
 }
 
-// newJob adds the order of the disks to a job's metadata, and how many of them the replica has.
-func (e *Driver) newJob(j *protect.Job) (t *Job, err error) {
-	t = &Job{Job: j, d: e, p: NewPrimary(j.Session)}
+func (e *Driver) newJob(j *protect.Job) (*Job, error) {
+	t := &Job{Job: j, d: e, p: NewPrimary(j.Session)}
+	return t, t.orderDisks()
+}
+
+// orderDisks adds the order of the disks to metadata that were just loaded, and how many of them the replica has.
+func (t *Job) orderDisks() (err error) {
 	t.Metadata, err = t.Metadata.Apply(ft.Reconfigure(func(m *ft.Replication) {
-		m.Order = t.targets()
-		if c := j.Stored; c != nil && c.Generation > 0 {
+		m.Order, m.Exports = t.targets(), nil
+		if c := t.Stored; c != nil && c.Generation > 0 {
 			m.SetCopied(c.Copied())
 			t.detached = slices.DeleteFunc(slices.Clone(c.Order), func(target string) bool { return slices.Contains(m.Order, target) })
 			if len(t.detached) > 0 {
@@ -34,7 +40,7 @@ func (e *Driver) newJob(j *protect.Job) (t *Job, err error) {
 			}
 		}
 	}))
-	return t, err
+	return err
 }
 
 // targets names the guest's present disks, in the order that a new replica gives them.
@@ -74,12 +80,22 @@ func (e *Driver) Open(ctx context.Context, lease protect.Lease, r wire.Secondary
 // Describe describes the replica of a generation to the host that makes it or already has it.
 func (t *Job) Describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
 	b, err := t.DescribeSecondary(ctx, generation, state)
+	if err == nil && len(t.omitted) > 0 {
+		b.Drop = t.detached
+		b.Definition, _, err = t.Hypervisor.WithoutDisks(b.Definition, t.omitted)
+	}
+	var g relay.Guest
+	if m := t.Metadata.Replication; err == nil && m.Latched && generation <= m.Generation {
+		g, err = lookUp(ctx, t.d.Relay, t.Order.GuestUUID())
+	}
 	if err != nil {
 		return b, err
 	}
 	b.Mark, err = b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) {
 		if m.Machine = t.Definition.Machine(); generation > t.Metadata.Replication.Generation {
 			t.withAllDisks(m)
+		} else if r, there := g.Replica(generation); there {
+			m.Exports = numbersOf(r, m.Order)
 		}
 	}))
 	if err == nil && b.Home != nil && generation <= t.Metadata.Replication.Generation { // the persistent definition may still have them

@@ -103,7 +103,8 @@ func (t *Job) planNewDisks(ctx context.Context, r relay.Replica, disks []ft.Disk
 	if err != nil {
 		return err
 	}
-	return remoteImages{Job: t, host: ft.HostID(r.Host), generation: r.Generation, order: t.Metadata.Replication.Order}.skipHoles(ctx, disks)
+	order := t.Metadata.Replication.Order
+	return remoteImages{Job: t, host: ft.HostID(r.Host), generation: r.Generation, order: order, numbers: numbersOf(r, order)}.skipHoles(ctx, disks)
 }
 
 func notLatched(r relay.Replica, disks []ft.DiskSpec) []ft.DiskSpec {
@@ -149,7 +150,8 @@ func (t *Job) resyncNewDisks(ctx context.Context, disks []ft.DiskSpec, generatio
 	if err := t.planNewDisks(ctx, r, notLatched(r, disks)); err != nil {
 		return err
 	}
-	if err := t.d.Relay.Extend(ctx, g.UUID, r.Generation, exportsOf(g, t.Metadata.Replication.Order)); err != nil {
+	order := t.Metadata.Replication.Order
+	if err := t.d.Relay.Extend(ctx, g.UUID, r.Generation, exportsOf(g, order, numbersOf(r, order))); err != nil {
 		return err
 	}
 	t.Log.Info().Strs("disks", t.Metadata.Replication.NotCopied(t.targets())).Msg("disks that were attached to the guest are copied")
@@ -188,6 +190,9 @@ func (t *Job) latchNewDisks(ctx context.Context, disks []ft.DiskSpec, generation
 		return err
 	}
 	if next, err := t.nextToExtend(ctx, disks); err != nil || len(notLatched(next, disks)) > 0 {
+		return err
+	}
+	if err := t.checkNamesAreFree(ctx, disks); err != nil {
 		return err
 	}
 	if err := t.Apply(ctx, ft.Reconfigure(t.withAllDisks)); err != nil {

@@ -16,8 +16,11 @@ func (e *Driver) Pause(ctx context.Context, uuid string, m protect.Session) erro
 }
 
 // Resume continues a paused guest. The relay decides about its replicas.
-func (e *Driver) Resume(ctx context.Context, _ ft.Guest, m protect.Monitor) (newest int, err error) {
+func (e *Driver) Resume(ctx context.Context, g ft.Guest, m protect.Monitor) (newest int, err error) {
 	if s, err := protect.Ask(ctx, m); err != nil || s.Running { // waits for a pause that QEMU has not answered yet
+		return 0, err
+	}
+	if err := e.checkNoGap(ctx, protect.On(m), g.UUID); err != nil {
 		return 0, err
 	}
 	if err := protect.On(m).Resume(ctx); err != nil {

@@ -23,8 +23,8 @@ func (w *probe) lookAtDisks(ctx context.Context, q protect.QEMU) {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
-	c := ft.DiskChanges{Generation: meta.Replication.Generation}
-	if w.disks != nil && w.disks.Generation == c.Generation {
+	c := ft.DiskChanges{Generation: meta.Replication.Generation, Drops: meta.Replication.Drops}
+	if w.disks != nil && w.disks.Generation == c.Generation && w.disks.Drops == c.Drops {
 		c = *w.disks
 	}
 	detached, err := w.detachedOf(ctx, q, r.Generation, except(meta.Replication.CopiedDisks(), c.Detached))

@@ -200,7 +200,7 @@ func (h *Replicas) lostImage(ctx context.Context, g ft.Guest) (string, error) {
 		if state != ft.FileUnused {
 			continue
 		}
-		if is, err := h.isExported(ctx, g.UUID, n); err != nil || is { // only then must QEMU have locked it
+		if is, err := h.isExported(ctx, g.UUID, g.Pair.Replication.Exports.Of(n)); err != nil || is { // only then must QEMU have locked it
 			return fmt.Sprintf("its image %s was replaced by another file", k.Image), err
 		}
 	}

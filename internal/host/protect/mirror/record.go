@@ -159,17 +159,20 @@ func (e *Driver) Reopen(ctx context.Context, uuid string, generation int) error 
 	if err != nil || !there {
 		return cmp.Or(err, relay.ErrNoReplica)
 	}
-	ours, err := describeRelay(e.RelayName)
+	q, err := e.reopenRequest(g, generation)
 	if err != nil {
 		return err
-	}
-	q := wire.ReopenRequest{SecondaryRef: wire.SecondaryRef{Term: e.Leader.Highest(), By: e.Host, Pair: g.Pair, UUID: uuid, Generation: generation}, Relay: *ours}
-	if e.Identity != nil {
-		if q.Peer, err = e.Identity(); err != nil {
-			return err
-		}
 	}
 	err = e.Peers.ReopenReplica(ctx, ft.HostID(r.Host), q)
 	e.NoteRefusal(uuid, generation, err)
 	return err
+}
+
+func (e *Driver) reopenRequest(g relay.Guest, generation int) (wire.ReopenRequest, error) {
+	ours, err := describeRelay(e.RelayName)
+	q := wire.ReopenRequest{SecondaryRef: wire.SecondaryRef{Term: e.Leader.Highest(), By: e.Host, Pair: g.Pair, UUID: g.UUID, Generation: generation}, Relay: *ours}
+	if err == nil && e.Identity != nil {
+		q.Peer, err = e.Identity()
+	}
+	return q, err
 }

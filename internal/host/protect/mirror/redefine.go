@@ -64,12 +64,15 @@ func (h *Replicas) compareDefinitions(ctx context.Context, b *wire.CreateSeconda
 		return c, err
 	}
 	home, disks := *b.Home, len(def.Guest().Disks)
-	if len(want.Order) > disks { // a disk was detached: the process keeps it, and so the others their numbers
-		b.Sizes, want.Machine, def = nil, have.Machine, c.old
+	if len(want.Order) > disks { // a disk was detached, and a released agent has the process keep it
+		b.Sizes, want.Machine, want.Exports, def = nil, have.Machine, have.Exports, c.old
 	} else if want.Copied() < disks { // a takeover would start with a disk that is not in sync
 		home = stored
 	}
-	c.def, c.otherDevices = def, want.Machine != "" && have.Machine != want.Machine
+	if len(want.Order) <= disks && len(want.Order) > 0 && !slices.EqualFunc(want.Order, def.Guest().Disks, func(name string, k ft.DiskSpec) bool { return name == k.Target }) {
+		return c, errors.New("the guest's disks have changed while it was described")
+	}
+	c.def, c.otherDevices = def, want.Machine != "" && have.Machine != want.Machine || len(except(have.Order, b.Drop)) < len(have.Order)
 	sameDisks := have.Copied() == want.Copied() && sameImages(c.old, def) && slices.Equal(was, media)
 	if !c.otherDevices && sameDisks && stored == *b.Home {
 		return c, nil
@@ -77,7 +80,7 @@ func (h *Replicas) compareDefinitions(ctx context.Context, b *wire.CreateSeconda
 	meta, err := g.Pair.Apply(ft.Reconfigure(func(m *ft.Replication) {
 		m.Machine, m.Order, m.Disks, m.NICs, m.NetDev, m.Bridge = want.Machine, want.Order, want.Disks, want.NICs, want.NetDev, want.Bridge
 		if c.otherDevices {
-			m.Images = protect.DigestsOf(def.Guest().Disks)
+			m.Images, m.Exports = protect.DigestsOf(def.Guest().Disks), want.Exports
 		}
 	}))
 	if err != nil {
@@ -114,6 +117,10 @@ func (h *Replicas) changeDevices(ctx context.Context, b wire.CreateSecondary, g 
 		}
 		images = append(images, protect.Image{Path: k.Image, Format: k.Format, Bytes: b.Sizes[i], Thin: slices.Contains(b.Thin, k.Target)})
 	}
+	own, _, err := h.OwnDisks(ctx, g)
+	if err != nil {
+		return place, err
+	}
 	made, defined, err := h.Claim(ctx, images, func(ctx context.Context) error { return hv.Define(ctx, c.doc) })
 	if !defined {
 		return place, err
@@ -127,6 +134,7 @@ func (h *Replicas) changeDevices(ctx context.Context, b wire.CreateSecondary, g 
 	}
 	if err == nil {
 		h.Log.Info().Str("guest", g.Name).Int("disks", len(disks)).Msg("the replica has the guest's present devices")
+		h.deleteDropped(ctx, g, own, b.Drop)
 		return place, nil
 	}
 	back := hv.Define(ctx, c.oldDoc)
@@ -141,4 +149,19 @@ func (h *Replicas) changeDevices(ctx context.Context, b wire.CreateSecondary, g 
 		}
 	}
 	return place, errors.Join(err, back)
+}
+
+// deleteDropped deletes the images of disks that a replica has lost. One that stays is reported like any image that is kept.
+func (h *Replicas) deleteDropped(ctx context.Context, g ft.Guest, own []ft.DiskSpec, dropped []string) {
+	for _, k := range own {
+		if !slices.Contains(dropped, k.Target) {
+			continue
+		}
+		if err := h.DeleteImage(ctx, g.UUID, protect.Image{Path: k.Image, Format: k.Format}); err != nil {
+			h.Log.Warn().Err(err).Str("guest", g.Name).Str("image", k.Image).Msg("the replica of a detached disk could not be deleted")
+			if h.Kept != nil {
+				h.Kept(k.Image)
+			}
+		}
+	}
 }

@@ -13,15 +13,8 @@ import (
 // an earlier connection can be carried out any more. RefusedOutdated means that the replica has resigned.
 func (h *Replicas) Reopen(ctx context.Context, r wire.ReopenRequest) error {
 	return h.Locked(ctx, r.UUID, func(ctx context.Context) error {
-		g, err := h.replicaOf(ctx, r.SecondaryRef)
+		g, by, err := h.trusted(ctx, r)
 		if err != nil {
-			return err
-		}
-		if err := h.checkOpen(ctx, g); err != nil {
-			return err
-		}
-		by := client{peer: r.Peer, knows: g.Pair.Replication.Latched, relay: &r.Relay}
-		if err := h.outdateIfUntrusted(ctx, g, by); err != nil {
 			return err
 		}
 		if g.State.Active() {
@@ -32,6 +25,18 @@ func (h *Replicas) Reopen(ctx context.Context, r wire.ReopenRequest) error {
 		_, err = h.startAndExport(ctx, g, by)
 		return err
 	})
+}
+
+// trusted returns the locked replica that a request names, and who writes to it. It refuses one whose images must not be exported again.
+func (h *Replicas) trusted(ctx context.Context, r wire.ReopenRequest) (g ft.Guest, by client, err error) {
+	if g, err = h.replicaOf(ctx, r.SecondaryRef); err == nil {
+		err = h.checkOpen(ctx, g)
+	}
+	if err != nil {
+		return g, by, err
+	}
+	by = client{peer: r.Peer, knows: g.Pair.Replication.Latched, relay: &r.Relay}
+	return g, by, h.outdateIfUntrusted(ctx, g, by)
 }
 
 // checkOpen refuses a locked replica that is sealed or outdated. Its images are never exported again under its generation.

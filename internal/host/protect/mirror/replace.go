@@ -15,6 +15,9 @@ import (
 
 // replace carries out an order: it makes, moves or removes the replica, from whatever state the guest is in.
 func (t *Job) replace(ctx context.Context) error {
+	if err := t.closeGap(ctx); err != nil {
+		return err
+	}
 	t.d.noteEnds(ctx)
 	t.d.useNote(ctx, t.p.QEMU, t.Order.GuestUUID())
 	if err := t.p.endCompare(ctx); err != nil {
@@ -87,7 +90,7 @@ func (t *Job) isWhole(g relay.Guest, r relay.Replica, disks []datapath.Disk) boo
 	if r.Generation <= t.Metadata.Replication.Generation {
 		return t.bypassed(disks) == ""
 	}
-	return datapath.All(disks, datapath.Relayed) && maps.Equal(r.Exports, exportsOf(g, t.targets()))
+	return datapath.All(disks, datapath.Relayed) && maps.Equal(r.Exports, exportsOf(g, t.targets(), nil))
 }
 
 // protect takes one of the steps after which the guest has its replica where the order wants it.

@@ -87,8 +87,9 @@ type Offering struct {
 	Port    int
 	// Peers are the names in the certificates of those that may connect: the primary's relay or QEMU, and perhaps this host's agent.
 	// None: the connection is not encrypted.
-	Peers []string
-	Beats bool // a relay writes to the replica
+	Peers   []string
+	Beats   bool // a relay writes to the replica
+	Numbers ft.ExportNumbers
 	// Certificates is ReplicaOptions.Certificates, from before QEMU loads them.
 	Certificates string
 }
@@ -157,7 +158,7 @@ func (s *Secondary) endExports(ctx context.Context) error {
 // exports exports the image of each disk as writable, and last the node for the beats. The firmware's variables are the last disk.
 func (s *Secondary) exports(ctx context.Context, o Offering, disks []ft.DiskSpec, images []string) error {
 	for n, k := range disks {
-		name := protect.ExportOf(n)
+		name := protect.ExportOf(o.Numbers.Of(n))
 		if k.Target == datapath.Variables {
 			name = protect.VariablesExport
 		}
@@ -249,6 +250,13 @@ func (h *Replicas) offering(uuid string, p ft.Ports, by client, others ...string
 
 // offer exports the images of a replica's process.
 func (h *Replicas) offer(ctx context.Context, m protect.Monitor, o Offering, disks []ft.DiskSpec) error {
+	g, err := h.Hypervisor.Guest(ctx, o.UUID) // the process may be newer than what the caller knows
+	if err != nil {
+		return err
+	}
+	if isReplica(g) {
+		o.Numbers = g.Pair.Replication.Exports
+	}
 	worker.Change(h.Workers, o.UUID, func(is *history) { is.ended = false })
 	worker.Change(h.Workers, o.UUID, func(c *lastCheck) { c.reopen = false })
 	if err := NewSecondary(m).Offer(ctx, o, disks); err != nil {

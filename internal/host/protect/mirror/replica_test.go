@@ -329,8 +329,9 @@ func TestADiskThatIsAttachedAgainIsNotTheReplicas(t *testing.T) {
 		second := r.p.Dom().Live.Disks[1]
 		r.p.Detach(protecttest.GuestUUID, second.Target)
 		r.p.Attach(protecttest.GuestUUID, second, 1)
-		if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedOutdated {
-			r.t.Errorf("update: %v, want the guest to leave the replica", no)
+		r.Primary().Said = nil
+		if r.update(); r.x.Metadata().Replication.Copied() != 1 || !sentInFull(r.World) {
+			r.t.Errorf("%+v: want the disk not counted, and copied anew", r.x.Metadata().Replication)
 		}
 	})
 }

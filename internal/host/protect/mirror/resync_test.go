@@ -41,7 +41,7 @@ func TestGenerationsStayWithinReach(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false)
-		protecttest.WantCode(t, err, ft.RefusedBlocked)
+		protecttest.WantCode(t, err, ft.RefusedBusy)
 		wantMirror(t, w, "x", 1, "refused")
 		loseCopy(t, w)
 		w.Told = func() error {

@@ -17,6 +17,7 @@ func (e *Driver) Routines() []worker.Routine {
 	all := []worker.Routine{
 		{Name: "definition", Wanted: runsProtected, Do: e.followDefinition, Delay: updateEvery, AfterEdits: true},
 		{Name: "relay's record", Wanted: e.lacksRecord, Do: e.repairRecord},
+		{Name: "resize", Wanted: e.mayBeGrowing, Do: e.resumeResize},
 	}
 	for n := range len(sentTPMs{}) {
 		all = append(all, e.tpmRoutine(n))
@@ -31,6 +32,7 @@ func (e *Driver) Routines() []worker.Routine {
 	}
 	if e.Compare != nil {
 		all = append(all, worker.Routine{Name: "late comparison", Wanted: runsUncompared, Do: e.compareLate, End: onlyCancel})
+		all = append(all, worker.Routine{Name: "gain of a disk", Wanted: e.hasUnlikeGain, Do: e.compareGain, End: onlyCancel})
 	}
 	if h := e.Replicas; h != nil {
 		all = append(all,

@@ -52,9 +52,9 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				}
 				carry("", "x")
 				if local == 0 {
-					const byHand = "type ftctl unprotect web, then on p virsh migrate --live --p2p --persistent --undefinesource web qemu+tls://x/system, then ftctl protect web"
-					if err := switchOver(t.Context(), t, w, "p", "x"); err == nil || !strings.HasSuffix(err.Error(), byHand) {
-						t.Errorf("switch: %v, want %q", err, byHand)
+					const advice = "ftctl switch web does that"
+					if err := switchOver(t.Context(), t, w, "p", "x"); err == nil || !strings.HasSuffix(err.Error(), advice) {
+						t.Errorf("switch: %v, want %q", err, advice)
 					}
 					wantShared(t, w, "x", local)
 				}

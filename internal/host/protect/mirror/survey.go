@@ -25,11 +25,12 @@ type remoteImages struct {
 	host       ft.HostID
 	generation int
 	order      []string // of its disks
-	idle       bool     // it has not joined the relay
+	numbers    ft.ExportNumbers
+	idle       bool // it has not joined the relay
 }
 
 func (r remoteImages) askForMap(ctx context.Context, disk string, from uint64) (wire.DataMap, error) {
-	export := protect.OwnName(r.Order.GuestUUID(), protect.ExportOf(slices.Index(r.order, disk)))
+	export := protect.OwnName(r.Order.GuestUUID(), protect.ExportOf(r.numbers.Of(slices.Index(r.order, disk))))
 	return r.Peers.ReplicaMap(ctx, r.host, wire.MapRequest{SecondaryRef: r.Ref(r.generation), Export: export, Offset: from, Idle: r.idle})
 }
 

@@ -37,6 +37,9 @@ func (e *Driver) suspend(ctx context.Context, lease protect.Lease, r wire.Second
 	if err := t.checkOwnDisks(); err != nil {
 		return err
 	}
+	if err := t.closeGap(ctx); err != nil {
+		return err
+	}
 	_, plain, err := t.plain(ctx)
 	// The replica of a guest on shared storage would look for its disks at their old places.
 	mirrored := !plain || len(t.Definition.Guest().Disks) == 0 && m.State != ft.ProtectionUnprotected

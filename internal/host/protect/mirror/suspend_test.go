@@ -44,11 +44,15 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 			{name: "snapshot and blockcommit", work: func(q *qemusim.QEMU, disk int) { q.Snapshot(disk); q.Commit(disk) }},
 			{name: "a snapshot that stays", work: (*qemusim.QEMU).Snapshot, whole: true},
 			{name: "blockcopy", work: (*qemusim.QEMU).Copy, whole: true},
+			{name: "blockresize", work: func(q *qemusim.QEMU, disk int) { q.Resize(disk, 2<<20) }},
 			{name: "blockresize that the replica cannot follow", work: func(q *qemusim.QEMU, disk int) { q.Resize(disk, 2<<20) }, whole: true},
 		} {
 			t.Run(shape+", "+tt.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					w, disks := protecttest.NewWorld(t, d), len(d.Disks)
+					if tt.whole {
+						w.Hosts["x"].Fail["resize"] = errors.New("cannot grow device files")
+					}
 					newer := strings.HasSuffix(shape, "newer QEMU")
 					if newer {
 						w.Primary().Version = [3]int{10, 0, 4}

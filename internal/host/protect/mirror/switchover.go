@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -159,7 +158,7 @@ func (t *switchover) announce(ctx context.Context) (targetAnswer, error) {
 
 // prepare begins the request, and cancels a migration of an earlier agent. If the guest runs here, it checks that it can leave.
 func (t *switchover) prepare(ctx context.Context) error {
-	if err := t.checkDisks(); err != nil {
+	if err := t.checkDisks(ctx); err != nil {
 		return err
 	}
 	if err := t.leaveImages(ctx, ""); err != nil { // if an agent was stopped in the middle of that
@@ -185,7 +184,7 @@ func (t *switchover) prepare(ctx context.Context) error {
 	if err := t.checkLatched(ctx); err != nil && !interrupted { // before anybody waits for its host
 		return asRefusal(err)
 	}
-	for _, check := range []func(context.Context) error{t.checkNotPaused, t.checkIdle, t.checkNextStart} {
+	for _, check := range []func(context.Context) error{t.checkNotPaused, t.checkIdle, t.checkNotGrowing, t.checkNextStart} {
 		if err := check(ctx); err != nil && !interrupted { // otherwise a refusal would leave the target with a part of the memory
 			return err
 		}
@@ -197,12 +196,16 @@ func (t *switchover) prepare(ctx context.Context) error {
 }
 
 // checkDisks refuses a guest whose replica has other disks than it has.
-func (t *switchover) checkDisks() error {
+func (t *switchover) checkDisks(ctx context.Context) error {
+	if len(t.detached) > 0 && hasReplica(&t.Metadata) { // a moment ago
+		if err := t.followDetach(ctx); err != nil {
+			return asRefusal(err)
+		}
+	}
 	switch missing := t.Metadata.Replication.NotCopied(t.targets()); {
 	case t.handedOver():
 	case len(t.detached) > 0:
-		return protect.Refuse(ft.RefusedDisk, "%s cannot be switched, because its disk %s was detached after its replica was made: "+
-			"make a new replica first, with ftctl unprotect and ftctl protect", t.Metadata.Name, strings.Join(t.detached, ", "))
+		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet, because its replica still has the detached %s", t.Metadata.Name, ft.NameDisks(t.detached))
 	case len(missing) > 0:
 		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet: %s", t.Metadata.Name, notInSync(missing))
 	}
@@ -387,9 +390,8 @@ func (t *switchover) resumeOnTarget(ctx context.Context) error {
 // same devices on both sides: SATA cannot attach them, and the boot order would be lost. A guest without other disks is refused.
 func (t *Job) attachable(to ft.HostID) ([]string, error) {
 	if m := t.Metadata.Replication; len(m.Shared) > 0 && m.Copied() == 0 {
-		guest := t.Definition.Guest().Name
-		return nil, protect.Refuse(ft.RefusedMechanism, "%s cannot be switched: all its disks are on shared storage: type ftctl unprotect %[1]s, then on %s "+
-			"virsh migrate --live --p2p --persistent --undefinesource %s qemu+tls://%s/system, then ftctl protect %[3]s", t.Metadata.Name, t.Host, text.Shell(guest), to)
+		return nil, protect.Refuse(ft.RefusedMechanism, "%s must be migrated to %s, because all its disks are on shared storage. A current ftctl switch %s does that",
+			t.Metadata.Name, to, text.Shell(t.Definition.Guest().Name))
 	}
 	return t.Definition.Attachable()
 }

@@ -77,8 +77,12 @@ func (t *replacement) checkWayBack(ctx context.Context, was ft.Replica) error {
 	if was.Host != t.host || was.Address == "" || !t.Kernel.Unreachable(ctx, was.Address, was.Ports.NBD) {
 		return nil
 	}
-	return protect.Refuse(ft.RefusedUnreachable, "%s does not reach %s at %s: mend the replication network or, if that address is no longer its own, "+
-		"type ftctl unprotect and ftctl protect", t.Host, t.host, was.Address)
+	there, err := t.Peers.Guest(ctx, t.host, t.Order.GuestUUID()) // the host may have another address by now, or no replica to lose
+	now := cmp.Or(there.Listens, was.Address)
+	if no, _ := errors.AsType[*ft.Refusal](err); no != nil && no.Code == ft.RefusedNotHere || now != was.Address && !t.Kernel.Unreachable(ctx, now, was.Ports.NBD) {
+		return nil
+	}
+	return protect.Refuse(ft.RefusedUnreachable, "%s does not reach %s at %s: mend the replication network", t.Host, t.host, now)
 }
 
 // sync makes the replica, and commits it.
@@ -134,8 +138,9 @@ func (t *replacement) begin(ctx context.Context) error {
 	case t.old != nil && beyond && t.hasSet():
 		return t.Apply(ctx, ft.AbortReplacement{Generation: t.generation - 1}, ft.StartReplacement{On: t.host})
 	case t.old != nil && beyond:
-		return protect.Refuse(ft.RefusedBlocked, "%d moves of the replica of %s have failed in a row: make a new one, with ftctl unprotect and ftctl protect",
-			ft.UnseenGenerations, t.Metadata.Name)
+		why := fmt.Sprintf("%d moves of the replica of %s have failed in a row, so it is resynced before the next", ft.UnseenGenerations, t.Metadata.Name)
+		t.giveUp(g.Replicas, why)
+		return protect.Refuse(ft.RefusedBusy, "%s", why)
 	case t.old != nil:
 		return t.Apply(ctx, ft.StartReplacement{On: t.host})
 	case beyond:

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -63,8 +62,15 @@ func (e *Driver) refTo(g ft.Guest, r ft.Replica) wire.SecondaryRef {
 }
 
 func (t *Job) update(ctx context.Context) error {
+	if err := t.closeGap(ctx); err != nil {
+		return err
+	}
 	if writes, err := t.writesToReplica(ctx); err != nil || !writes {
 		return err // the guest was restarted, or has just left it, and the probe says so
+	}
+	kept := t.followDetach(ctx)
+	if kept != nil && !isTooOld(kept) {
+		return kept
 	}
 	if err := t.CheckSameDisks(ctx); err != nil {
 		return err
@@ -75,15 +81,12 @@ func (t *Job) update(ctx context.Context) error {
 	for _, r := range t.current() {
 		t.askAbout(ctx, r)
 	}
-	if err := t.followDetach(ctx); err != nil {
-		return err
-	}
 	switch disks := t.newDisks(); {
+	case kept != nil: // its replicas have the definition, and only a switchover is refused
+		return t.checkNextStart(ctx)
 	case len(disks) == 0:
 	case !t.Metadata.Replication.Latched:
 		return t.awaitsRelay("a new disk is not copied")
-	case len(t.detached) > 0: // the guest leaves this replica, and gets another
-		return protect.Refuse(ft.RefusedOutdated, "its replica still has the detached %s, and cannot take a new one", ft.NameDisks(t.detached))
 	default:
 		return t.syncNewDisks(ctx, disks)
 	}
@@ -104,18 +107,6 @@ func (t *Job) askAbout(ctx context.Context, replica ft.Replica) {
 			t.Log.Warn().Err(err).Msg("the replica has not loaded its host's new certificates: trying again")
 		}
 	}
-}
-
-// followDetach closes the disks that were detached, if the relay still has one. That ends a verification.
-func (t *Job) followDetach(ctx context.Context) error {
-	if len(t.detached) == 0 || !t.Metadata.Replication.Latched {
-		return nil
-	}
-	g, err := t.record(ctx)
-	if slices.ContainsFunc(t.detached, func(disk string) bool { return g.Disks[disk] > 0 }) {
-		_, err = t.dropDetached(ctx)
-	}
-	return err
 }
 
 // SendDefinition sends the guest's definition to the hosts of its replicas, if it has changed since that was last done.

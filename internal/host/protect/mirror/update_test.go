@@ -299,7 +299,7 @@ func TestBandwidthIsThatOfAllDisks(t *testing.T) {
 }
 
 // A disk that is detached from a mirrored guest is closed, so that others can use its image, and a takeover starts the guest
-// without it. The other disks keep their replicas until the replica moves.
+// without it. The other disks keep their replica.
 func TestADiskIsDetached(t *testing.T) {
 	for gone, target := range []string{"vda", "sdb", "sdc"} {
 		for _, then := range []string{"it takes over", "it moves", "it ends", "it is suspended", "its process is restarted"} {
@@ -330,8 +330,8 @@ func TestADiskIsDetached(t *testing.T) {
 						if _, err := x.Secondaries.Restart(t.Context(), x.Described(t), true); err != nil {
 							t.Fatal(err)
 						}
-						if time.Sleep(time.Second); len(x.Dom().Live.Disks) != 3 {
-							t.Errorf("%+v: want the process as it was", x.Dom().Live.Disks)
+						if time.Sleep(time.Second); len(x.Dom().Live.Disks) != 2 {
+							t.Errorf("%+v: want the process without the disk", x.Dom().Live.Disks)
 						}
 					case "it is suspended":
 						if err := suspendFor(t.Context(), t, w, time.Hour); err != nil {

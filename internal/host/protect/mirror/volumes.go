@@ -104,10 +104,13 @@ func (h *Replicas) upgrade(ctx context.Context, def protect.Definition) {
 }
 
 // needsRestart reports whether the process of a replica must start again before the guest moves into it: it waits without a part of
-// the guest, has other media than its definition, or an image that can be upgraded.
+// the guest, has other media than its definition, or an image that was resized or can be upgraded.
 func (h *Replicas) needsRestart(ctx context.Context, def protect.Definition) (bool, error) {
 	hv, uuid := h.Hypervisor, def.Guest().UUID
 	if why, err := hv.Misfit(ctx, uuid, ft.UseReceive); err != nil || why != "" {
+		return true, err
+	}
+	if was, err := h.wasResized(ctx, uuid); err != nil || was {
 		return true, err
 	}
 	has, err := protect.MediaIn(ctx, hv, uuid, hv.RunningXML)

@@ -13,5 +13,5 @@ func Detached(ctx context.Context, q protect.QEMU, disks []string) ([]string, er
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(disks), func(disk string) bool { return g.HasDrive(top+disk) || g.HasDrive(sole+disk) }), nil
+	return slices.DeleteFunc(slices.Clone(disks), func(disk string) bool { return g.HasDrive(top+disk) || g.HasDrive(sole+disk) || g.Has(grow+disk) }), nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
@@ -105,7 +106,7 @@ func (t *testBoot) freeze(ctx context.Context) (spec wire.TestGuest, tpm string,
 	if err := datapath.Thaw(ctx, t.replica); err != nil {
 		return spec, "", err
 	}
-	images, err := t.images(ctx)
+	images, err := t.images(ctx, m.Exports)
 	if err != nil {
 		return spec, "", err
 	}
@@ -122,14 +123,14 @@ func (t *testBoot) freeze(ctx context.Context) (spec wire.TestGuest, tpm string,
 }
 
 // images returns the nodes to which the relay writes, by disk.
-func (t *testBoot) images(ctx context.Context) (map[string]string, error) {
+func (t *testBoot) images(ctx context.Context, numbers ft.ExportNumbers) (map[string]string, error) {
 	def, err := t.o.Replicas.RunningDefinition(ctx, t.order.UUID)
 	if err != nil {
 		return nil, err
 	}
 	disks := map[string]string{protect.VariablesExport: datapath.Variables}
 	for n, k := range def.Guest().Disks {
-		disks[protect.ExportOf(n)] = k.Target
+		disks[protect.ExportOf(numbers.Of(n))] = k.Target
 	}
 	exports, err := t.replica.QueryBlockExports(ctx)
 	images := map[string]string{}

@@ -1,0 +1,44 @@
+package lvm
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// grow extends a thick or thin volume, unless it is large enough. It never makes one smaller.
+func (lvm Program) grow(ctx context.Context, thin Volumes, g ft.ImageGrowth) error {
+	dir, name, _ := strings.Cut(strings.TrimPrefix(g.Path, "/dev/"), "/")
+	if !strings.HasPrefix(g.Path, "/dev/") || !validName.MatchString(dir) || !validName.MatchString(name) {
+		return fmt.Errorf("%q is no volume of LVM. Give it %d bytes yourself, and repeat the command", g.Path, g.DeviceBytes)
+	}
+	out, err := lvm(ctx, "lvs", "--noheadings", "--units", "b", "--nosuffix", "--options", "lv_size,vg_extent_size,vg_free,vg_name,pool_lv", g.Path)
+	if err != nil {
+		return err
+	}
+	var size, extent, free uint64
+	var group, pool string
+	if n, _ := fmt.Sscan(out, &size, &extent, &free, &group, &pool); n < 4 || extent == 0 { // a thick volume has no pool
+		return fmt.Errorf("lvs has answered %q", out)
+	}
+	want := max(size, (g.DeviceBytes+extent-1)/extent*extent)
+	switch {
+	case g.Exact && want != g.DeviceBytes:
+		return fmt.Errorf("%s has %v, and grows in steps of %v. Ask for %d MiB more", g.Path, ft.MiB(size>>20), ft.MiB(extent>>20), (want-g.DeviceBytes)>>20)
+	case want == size:
+		return nil
+	case pool == "" && want-size > free:
+		return fmt.Errorf("volume group %s has only %v free", group, ft.MiB(free>>20))
+	}
+	for _, p := range thin.Pools("/dev/" + group) {
+		if p.Name == pool {
+			err = g.Fits("thin pool "+p.ID(), p.Bytes-p.Used)
+		}
+	}
+	if err == nil && !g.Check {
+		_, err = lvm(ctx, "lvextend", "--size", fmt.Sprintf("%db", want), g.Path)
+	}
+	return err
+}
