@@ -39,6 +39,13 @@ type Cancel struct {
 	// The drain that was aborted, which cancelled the run; the other drains go on. Left out: an operator
 	// cancelled the run itself.
 	Undrain string `json:"undrain,omitempty"`
+	// The first of the moves that the leader has added since, to protect guests. These are not cancelled. Left out: there are none.
+	SparesFrom int `json:"spares_from,omitempty"`
+}
+
+// Cancelled reports whether an operator has cancelled the move with an ID.
+func (r *Run) Cancelled(move int) bool {
+	return r.Cancel != nil && (r.Cancel.SparesFrom == 0 || move < r.Cancel.SparesFrom)
 }
 
 // HoldsDrains reports whether the run was cancelled after the newest drain was ordered. Nothing leaves

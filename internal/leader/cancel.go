@@ -23,7 +23,7 @@ func cancelled(c *ft.Cancel) string {
 // effect at once.
 func (d *decision) cancel() {
 	for i := range d.run.Moves {
-		if r := d.run.Moves[i]; r.Phase == ft.MoveWaiting {
+		if r := d.run.Moves[i]; r.Phase == ft.MoveWaiting && d.run.Cancelled(r.Move) {
 			d.result(d.run.Plan.Moves[i], ft.MoveSkipped, codeCancelled, cancelled(d.run.Cancel))
 		}
 	}
@@ -32,7 +32,7 @@ func (d *decision) cancel() {
 // neverLeft closes the intent of a cancelled run if its order cannot be under way: this leader has not
 // sent it, and the source, which does not know it, would refuse one from an earlier leader.
 func (d *decision) neverLeft(m ft.Move, source *ft.HostView, id string) bool {
-	if _, sent := d.state.Sent[id]; d.run.Cancel == nil || sent || source.HighestTerm < d.view.Leadership.Term {
+	if _, sent := d.state.Sent[id]; !d.run.Cancelled(m.ID) || sent || source.HighestTerm < d.view.Leadership.Term {
 		return false
 	}
 	d.result(m, ft.MoveFailed, codeCancelled, fmt.Sprintf("%s, before its order left", cancelled(d.run.Cancel)))
@@ -42,8 +42,7 @@ func (d *decision) neverLeft(m ft.Move, source *ft.HostView, id string) bool {
 // abort asks the source to abort an order that it is working on, and repeats this until the order has
 // ended. What happened to the guest is determined as usual.
 func (d *decision) abort(m ft.Move, source *ft.HostView, id string) {
-	c := d.run.Cancel
-	if st := source.Order(id); c == nil || !c.Abort || st == nil || st.Phase.Ended() || source.State != ft.StateAlive {
+	if st := source.Order(id); !d.run.Cancelled(m.ID) || !d.run.Cancel.Abort || st == nil || st.Phase.Ended() || source.State != ft.StateAlive {
 		return
 	}
 	if at, ok := d.state.Aborted[id]; ok && d.now.Sub(at) < resendAfter {

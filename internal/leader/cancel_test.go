@@ -195,3 +195,45 @@ func TestPauseHoldsRetries(t *testing.T) {
 	w.after(10 * time.Second)
 	w.want("intent 1")
 }
+
+// losesReplicaAfterCancel has a cancelled plan whose move still runs, and a guest without a replica.
+func losesReplicaAfterCancel(t *testing.T, abort bool) *world {
+	w := ordered(t)
+	w.report("host-b", ft.OrderStatus{ID: w.orderID(1), Phase: ft.OrderMigrating})
+	w.cancels(abort)
+	w.step()
+	w.with.Reprotect.Always = true
+	w.standalone("web", "host-a", "host-e")
+	return w
+}
+
+func TestAResyncJoinsACancelledPlan(t *testing.T) {
+	for _, abort := range []bool{false, true} {
+		w := losesReplicaAfterCancel(t, abort)
+		w.hosts["host-f"].noSets = true
+		w.waits("must end first")
+		w.hosts["host-f"].noSets = false
+		w.want("run by auto round 0: web protected on host-e")
+		w.want("intent 2")
+		w.want("order " + w.orderID(2))
+		w.report("host-a", ft.OrderStatus{ID: w.orderID(2), Phase: ft.OrderMigrating})
+		w.want()
+	}
+}
+
+func TestASecondCancelEndsWhatHasJoined(t *testing.T) {
+	w := losesReplicaAfterCancel(t, false)
+	w.step()
+	w.cancels(false)
+	w.want("result 2 skipped cancelled")
+	w.want()
+}
+
+// Released voters have refused such an entry, and an upgraded one applies their log again.
+func TestMovesThatACancelHasOvertakenDoNotJoin(t *testing.T) {
+	w := losesReplicaAfterCancel(t, false)
+	e := ledger.Entry{Kind: ledger.EntryRun, Term: w.term, Of: w.ledger.Run.Name(), Run: &ft.Run{Plan: ft.Plan{Moves: []ft.Move{{Pair: "web", Auto: true}}}}}
+	if err := w.ledger.Apply(w.term, e); err == nil {
+		t.Error("the ledger has accepted them")
+	}
+}

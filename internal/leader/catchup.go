@@ -53,7 +53,7 @@ func (d *decision) waiting() []int {
 	var catchUps, repairs, rest []int
 	for i, m := range d.run.Plan.Moves {
 		switch {
-		case d.run.Moves[i].Phase != ft.MoveWaiting:
+		case d.run.Moves[i].Phase != ft.MoveWaiting, d.run.Cancelled(m.ID):
 		case d.catchesUp(m):
 			catchUps = append(catchUps, i)
 		case m.Auto:

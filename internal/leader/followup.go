@@ -95,6 +95,9 @@ func (d *decision) begin(plan ft.Plan, wanted map[string]bool, run ft.Run) {
 	// The other pairs were pinned just for this plan, so do not report them as problems.
 	plan.Unresolved = slices.DeleteFunc(plan.Unresolved, func(p ft.Problem) bool { return !wanted[p.Pair] })
 	run.Plan, run.Pairs = plan, moving(plan, d.view.Snapshot.Movable())
+	if d.run != nil {
+		run.Cancel = d.run.Cancel
+	}
 	d.begun = true
 	d.ofRun(ledger.Entry{Kind: ledger.EntryRun, Run: &run})
 }

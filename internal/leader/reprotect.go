@@ -142,11 +142,13 @@ func (d *decision) reprotectionHeld(asked bool) string {
 
 // closedRun returns why no move can join the running plan, or "".
 func (d *decision) closedRun() string {
-	older := func(h ft.HostView) bool { return h.Older } // as a voter, it would not know the moves that are added to a run
+	older := func(h ft.HostView) bool { return h.Older }                    // as a voter, it would not know the moves that are added to a run
+	mayBeReleased := func(h ft.HostView) bool { return h.Votes && !h.Sets } // it would add none to a cancelled run
+	refused := d.run != nil && d.run.Cancel != nil && slices.ContainsFunc(d.view.Hosts, mayBeReleased)
 	switch {
-	case d.run != nil && d.run.Cancel != nil && !d.run.Cancel.Abort:
+	case refused && !d.run.Cancel.Abort:
 		return "plan " + d.run.Plan.ID + " must end first; ftctl cancel --abort-running ends it"
-	case d.run != nil && (d.run.Cancel != nil || slices.ContainsFunc(d.view.Hosts, older)):
+	case refused, d.run != nil && slices.ContainsFunc(d.view.Hosts, older):
 		return "plan " + d.run.Plan.ID + " must end first"
 	}
 	return ""

@@ -73,7 +73,7 @@ func (d *decision) carrierLost(m ft.Move, r ft.MoveRun) bool {
 		return false
 	}
 	at, since := d.carrier(m), d.state.Away[m.ID]
-	over := orDead(d.view.Host(at), at).Off || d.forgot(at) || d.overtaken(m) || d.run.Cancel != nil
+	over := orDead(d.view.Host(at), at).Off || d.forgot(at) || d.overtaken(m) || d.run.Cancelled(m.ID)
 	return over || !d.pairOfRun(m.Pair).Mechanism.Has(ft.DiskReplica) || d.now.Sub(since) >= min(since.Sub(r.Started), carrierAwayMax)
 }
 

@@ -318,12 +318,9 @@ func (d *decision) advance() {
 		}
 		d.resting = d.resting || run.Moves[i].Phase == ft.MoveWaiting && run.Moves[i].Attempt > 0
 	}
-	if run.Cancel != nil {
-		d.cancel()
-	} else {
-		for _, i := range d.waiting() {
-			d.start(run.Plan.Moves[i], run.Moves[i])
-		}
+	d.cancel()
+	for _, i := range d.waiting() {
+		d.start(run.Plan.Moves[i], run.Moves[i])
 	}
 	d.end()
 }

@@ -180,13 +180,16 @@ func (o *ownMoves) of(run ft.Run) ft.Run {
 			own.Plan.Moves, own.Moves = append(own.Plan.Moves, run.Plan.Moves[i]), append(own.Moves, run.Moves[i])
 		}
 	}
+	if len(own.Moves) > 0 && !slices.ContainsFunc(own.Moves, func(m ft.MoveRun) bool { return run.Cancelled(m.Move) }) {
+		own.Cancel = nil
+	}
 	switch n := phases(own); {
 	case len(own.Moves) == len(run.Moves):
 		return run
 	case n[ft.MoveWaiting]+n[ft.MoveIntent] > 0:
 	case n[ft.MoveDone] == len(own.Moves):
 		own.Outcome = ft.RunDone
-	case run.Cancel != nil:
+	case own.Cancel != nil:
 		own.Outcome = ft.RunCancelled
 	default:
 		own.Outcome = ft.RunPartly

@@ -217,7 +217,7 @@ func (l *Ledger) forbids(e Entry, m ft.Move, now ft.MoveRun) string {
 		return ""
 	}
 	switch p := l.Controls.Pause; {
-	case l.Run.Cancel != nil:
+	case l.Run.Cancelled(m.ID):
 		return "the run is cancelled"
 	case p != nil && !p.Over(e.At):
 		return p.String()

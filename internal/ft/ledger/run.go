@@ -14,10 +14,15 @@ func moveIndex(r *ft.Run, move int) int {
 }
 
 // join appends moves that depend on no others to the running run. Released voters refuse that, as they would a second run.
+// They join a cancelled run only if the entry names the cancel: otherwise that has overtaken them, or a released leader has written it.
 func (l *Ledger) join(e Entry) error {
 	r := l.Run
-	if r == nil || r.Name() != e.Of || r.Outcome != ft.RunRunning || r.Cancel != nil {
+	if r == nil || r.Name() != e.Of || r.Outcome != ft.RunRunning || r.Cancel != nil && e.Run.Cancel == nil {
 		return fmt.Errorf("ledger: moves for run %q: it is not running, or cancelled", e.Of)
+	}
+	if r.Cancel != nil && r.Cancel.SparesFrom == 0 {
+		r.Cancel = new(*r.Cancel)
+		r.Cancel.SparesFrom = len(r.Moves) + 1
 	}
 	r.Plan.Moves, r.Moves = slices.Clip(r.Plan.Moves), slices.Clip(r.Moves) // clones share them
 	for _, m := range e.Run.Plan.Moves {
@@ -41,7 +46,7 @@ func endRun(r *ft.Run, e Entry) error {
 }
 
 // cancelRun reports whether the entry changed anything. A second cancel can only add that running
-// migrations are aborted, or that the other drains do not go on.
+// migrations are aborted, that the other drains do not go on, or the moves that have joined since.
 func cancelRun(r *ft.Run, e Entry) bool {
 	c := ft.Cancel{Stamped: e.Stamped, Abort: e.Abort, Undrain: e.Target}
 	if was := r.Cancel; was != nil {
@@ -49,7 +54,7 @@ func cancelRun(r *ft.Run, e Entry) bool {
 		if was.Undrain == "" {
 			c.Undrain = ""
 		}
-		if c.Abort == was.Abort && (c.Undrain == "") == (was.Undrain == "") {
+		if c.Abort == was.Abort && (c.Undrain == "") == (was.Undrain == "") && was.SparesFrom == 0 {
 			return false
 		}
 	}

@@ -150,7 +150,7 @@ func (l *Controller) cancel(ctx context.Context, o wire.Operation, undrain strin
 	if o.Abort || run.Cancel != nil && run.Cancel.Abort {
 		is.Note = "running migrations are aborted; their guests stay where they are"
 	}
-	if c := run.Cancel; c != nil && (c.Abort || !o.Abort) && (c.Undrain == "" || undrain != "") {
+	if c := run.Cancel; c != nil && c.SparesFrom == 0 && (c.Abort || !o.Abort) && (c.Undrain == "" || undrain != "") {
 		is.Text += " (already" + byWhom(c.By) + ")"
 		return is, nil
 	}

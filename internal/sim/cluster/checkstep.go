@@ -12,7 +12,7 @@ import (
 
 // checkHeld checks that no move begins once an operator's command against it is committed.
 func (s *Sim) checkHeld(run *ft.Run, id string, e ledger.Entry) {
-	if run.Cancel != nil {
+	if run.Cancel != nil && (e.Move <= s.truth.cancelled || !run.Plan.Moves[e.Move-1].Auto) {
 		s.fail(checkControls, "the intent of %s is committed after its run was cancelled", id)
 	}
 	if p := s.truth.ledger.Controls.Pause; p != nil && !p.Over(e.At) {
@@ -52,7 +52,7 @@ func (s *Sim) checkDecision(l *lead, in leader.Inputs, v *ft.View, run *ft.Run, 
 	}
 	for _, a := range actions {
 		e := a.Propose
-		if e != nil && e.Kind == ledger.EntryIntent && run.Cancel != nil && run.Moves[slices.IndexFunc(run.Moves, func(r ft.MoveRun) bool { return r.Move == e.Move })].Phase == ft.MoveWaiting {
+		if e != nil && e.Kind == ledger.EntryIntent && run.Cancelled(e.Move) && run.Moves[slices.IndexFunc(run.Moves, func(r ft.MoveRun) bool { return r.Move == e.Move })].Phase == ft.MoveWaiting {
 			s.fail(checkControls, "%s starts move %d of a cancelled run", l.a.name, e.Move)
 		}
 		if e == nil || e.Of != run.Name() || e.Kind == ledger.EntryEnd || e.Kind == ledger.EntryRun {

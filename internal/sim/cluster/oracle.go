@@ -13,20 +13,21 @@ import (
 
 // oracle records what has really happened. Nobody in the cluster knows it.
 type oracle struct {
-	s       *Sim
-	entries []raftsim.Entry // committed entries
-	refused []bool          // for each entry: the ledger refused it
-	ledger  ledger.Ledger
-	orders  map[string]*orderTruth
-	claims  map[claim]string     // results that were false when a leader proposed them
-	holds   []map[string]promise // by host: reserved for guests that have not arrived yet
-	loaded  []time.Duration      // when others last put load on each host
-	touched []*host
-	asked   time.Duration            // when an operator last applied a plan
-	died    time.Duration            // when the last leader died, if it has no successor yet; 0: it has
-	orphan  time.Duration            // the same, if a plan was running
-	begun   []ft.Failover            // all that were committed
-	failing map[string]time.Duration // since when each pair is being failed over
+	s         *Sim
+	entries   []raftsim.Entry // committed entries
+	refused   []bool          // for each entry: the ledger refused it
+	ledger    ledger.Ledger
+	cancelled int // how many moves the run had at the last cancel
+	orders    map[string]*orderTruth
+	claims    map[claim]string     // results that were false when a leader proposed them
+	holds     []map[string]promise // by host: reserved for guests that have not arrived yet
+	loaded    []time.Duration      // when others last put load on each host
+	touched   []*host
+	asked     time.Duration            // when an operator last applied a plan
+	died      time.Duration            // when the last leader died, if it has no successor yet; 0: it has
+	orphan    time.Duration            // the same, if a plan was running
+	begun     []ft.Failover            // all that were committed
+	failing   map[string]time.Duration // since when each pair is being failed over
 }
 
 type orderTruth struct {
@@ -167,7 +168,10 @@ func (s *Sim) entryCommitted(e ledger.Entry) {
 		s.trace.add("committed: %v of %s on %s, generation %d but %v", e.Kind, e.Half.Pair, e.Half.Host, e.Half.Generation, e.Half.Keep)
 	case ledger.EntryFence, ledger.EntryFenceResult, ledger.EntryHostBack:
 		s.trace.add("committed: %v %s, attempt %d: %s", e.Kind, e.Target, e.Attempt, e.Detail)
-	case ledger.EntryCancel, ledger.EntryPause, ledger.EntryResume, ledger.EntryCordon, ledger.EntryUncordon, ledger.EntryDrain, ledger.EntryUndrain:
+	case ledger.EntryCancel:
+		t.cancelled = len(run.Moves)
+		fallthrough
+	case ledger.EntryPause, ledger.EntryResume, ledger.EntryCordon, ledger.EntryUncordon, ledger.EntryDrain, ledger.EntryUndrain:
 		s.trace.add("committed: %v %s", e.Kind, e.Target)
 	default: // not about a move
 	}
