@@ -68,6 +68,8 @@ type Replication struct {
 	// Images are digests of the paths of a secondary's images, or of those of a primary that are replicated. No
 	// other image is deleted or overwritten. They are about one host's files, so no other host is told.
 	Images []string `json:"-"`
+	// Made is the generation of the replica for which this host has created these images; 0: it has not, or that is not known.
+	Made int `json:"made,omitempty"`
 	// Machine is a digest of the devices, CPUs and memory that a mirrored guest had when the process of
 	// its replica was started.
 	Machine string `json:"machine,omitempty"`
@@ -113,6 +115,11 @@ type Replication struct {
 // Its QEMU acknowledges a write that the replica has failed, so the rules of that version hold for it.
 func (m PairMark) AwaitsRelay() bool {
 	return m.Mechanism.Has(DiskReplica) && m.Replication != nil && m.Replication.Generation > 0 && !m.Replication.Latched
+}
+
+// MadeAfter reports whether the images of a replica are known to be others than those that its host had at a generation.
+func (m Replication) MadeAfter(generation int) bool {
+	return 0 < generation && generation < m.Made && m.Made <= m.Generation
 }
 
 // CodeCaughtUp is the code of a move that is done, and whose replica is Uncompared.

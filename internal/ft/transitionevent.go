@@ -257,7 +257,7 @@ func (e Reconfigure) apply(_ *PairMark, r *Replication) { e(r) }
 // host. That host fills in the ports. With PairSettings.Primary, this is where all metadata begin.
 func (m PairMark) NewReplica(primary HostID, generation int, inSync bool) PairMark {
 	r := m.replication()
-	r.Generation, r.State, r.Peer, r.Ports = generation, ProtectionSeeding, Peer{Host: primary}, Ports{}
+	r.Generation, r.State, r.Peer, r.Ports, r.Made = generation, ProtectionSeeding, Peer{Host: primary}, Ports{}, 0
 	r.Next, r.Outdated, r.Suspended, r.Images, r.Diskless, r.Uncompared, r.Set = "", false, nil, nil, "", false, nil
 	r.Exports, r.Drops = nil, 0
 	if inSync {

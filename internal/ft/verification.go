@@ -14,6 +14,8 @@ type Verification struct {
 	Replica HostID    `json:"replica,omitempty"` // the replica's host
 	// The number of that replica; left out by older agents.
 	Generation int `json:"generation,omitempty"`
+	// That host has made the replica anew since, so this was about other images.
+	Replaced bool `json:"replaced,omitempty"`
 	// Why it ended before it had compared everything, in a sentence; left out: it did not.
 	Error string `json:"error,omitempty"`
 
@@ -33,6 +35,9 @@ func (v *Verification) Complete() bool { return v != nil && !v.Ended.IsZero() &&
 
 // Differed reports whether it has found a difference.
 func (v *Verification) Differed() bool { return v != nil && v.DifferentBytes > 0 }
+
+// Void reports whether it says nothing any more. A difference still does, because it may be the fault of either host.
+func (v *Verification) Void() bool { return v == nil || v.Replaced && !v.Differed() }
 
 // Result says how it stands, such as "equal" or "512 bytes differed, and were repaired".
 func (v *Verification) Result() string {
@@ -64,7 +69,7 @@ func (l *PairLine) Verified() *Verification {
 		return nil
 	}
 	v := l.Protection.Verified
-	if v != nil && (v.Differed() || l.Secondary == nil || slices.ContainsFunc(l.Secondaries(), func(h HalfStatus) bool { return h.Host == v.Replica })) {
+	if !v.Void() && (v.Differed() || l.Secondary == nil || slices.ContainsFunc(l.Secondaries(), func(h HalfStatus) bool { return h.Host == v.Replica })) {
 		return v
 	}
 	return nil

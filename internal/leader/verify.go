@@ -80,7 +80,7 @@ func (d *decision) verificationsDue() (due []dueReplica) {
 func nextToVerify(p *ft.Pair, x ft.PairProtection) (next dueReplica) {
 	for i, h := range p.Secondaries() {
 		r, m := dueReplica{pair: p, at: h.Host}, x.ReplicaOn(h.Host)
-		if v := cmp.Or(m.Verified, x.Verified); v != nil && (v.Replica == h.Host || v.Differed() && !p.HasSecondaryOn(v.Replica)) {
+		if v := cmp.Or(m.Verified, x.Verified); !v.Void() && (v.Replica == h.Host || v.Differed() && !p.HasSecondaryOn(v.Replica)) {
 			r.last = v.Began
 		}
 		if i == 0 || m.InSync && r.last.Before(next.last) {
@@ -217,7 +217,7 @@ func (s reportedHalf) withVerification(n ft.GuestNote) ft.GuestNote {
 }
 
 // noteVerification adds the pair's verifications to its view, and returns the alarms about differences.
-func (c pairMaker) noteVerification(view *ft.PairView, primary *reportedHalf) (alarms []ft.Alarm) {
+func (c pairMaker) noteVerification(view *ft.PairView, all []reportedHalf, primary *reportedHalf) (alarms []ft.Alarm) {
 	n, x, name := c.record.Guest, &view.Protection, c.name
 	if primary != nil {
 		name = primary.guest.Name
@@ -231,9 +231,10 @@ func (c pairMaker) noteVerification(view *ft.PairView, primary *reportedHalf) (a
 	if n.Verified.Began.IsZero() {
 		return nil
 	}
-	x.Verified = new(n.Verified)
 	for _, last := range append([]ft.Verification{n.Verified}, n.OthersVerified...) {
-		if i := slices.IndexFunc(x.Replicas, func(r ft.ReplicaStatus) bool { return r.Host == last.Replica }); i >= 0 {
+		last.Replaced = find(all, ft.Half{Host: last.Replica, UUID: view.UUID}).metadata().MadeAfter(last.Generation)
+		x.Verified = cmp.Or(x.Verified, &last)
+		if i := slices.IndexFunc(x.Replicas, func(r ft.ReplicaStatus) bool { return r.Host == last.Replica }); i >= 0 && !last.Void() {
 			x.Replicas[i].Verified = &last
 		}
 		if last.Differed() {

@@ -117,3 +117,28 @@ func TestADifferenceIsAnAlarmUntilAVerificationFindsNone(t *testing.T) {
 		t.Errorf("got %+v, %v; want it to begin after the last, whose leader's clock was ahead", a, no)
 	}
 }
+
+func TestAReplicaInNewImagesIsNotVerified(t *testing.T) {
+	for name, tt := range map[string]struct {
+		made      int
+		different uint64
+		want      []string
+	}{
+		"resynced":                     {made: 2},
+		"made by a released agent":     {},
+		"made anew":                    {made: 3, want: []string{"verify web at host-e"}},
+		"made anew after a difference": {made: 3, different: 512},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := latchedWorld(t)
+			w.with.Verify.Every = week
+			w.verifies(&ft.Verification{Began: w.now, Ended: w.now, Replica: "host-b", Generation: 2, DifferentBytes: tt.different})
+			w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, func(g *ft.Guest) { g.Pair.Replication.Made = tt.made })
+			w.want(tt.want...)
+			line := ft.PairLine{Protection: &w.view().Protected[0].Protection}
+			if got, want := line.Verified() != nil, tt.want == nil; got != want {
+				t.Errorf("the old result is shown: got %v, want %v", got, want)
+			}
+		})
+	}
+}

@@ -95,6 +95,7 @@ Each guest of a pair has its role in its libvirt XML, so that the role moves wit
 | ` + "`" + `pinned` + "`" + ` | + | ` + "`" + `true` + "`" + `: the secondary is not moved |
 | ` + "`" + `bandwidth` + "`" + `, ` + "`" + `downtime-max` + "`" + `, ` + "`" + `auto-converge` + "`" + `, ` + "`" + `post-copy` + "`" + `, ` + "`" + `timeout-per-gib` + "`" + ` | + | this pair's own ` + "`" + `[migration]` + "`" + ` settings: ` + "`" + `ftctl pair set` + "`" + ` |
 | ` + "`" + `generation` + "`" + `, ` + "`" + `state` + "`" + `, ` + "`" + `strict` + "`" + `, ` + "`" + `fenced` + "`" + ` | + | mirrored and COLO pairs only: the number of the secondary, its protection, whether the guest pauses while its secondary moves, and whether it must not be promoted |
+| ` + "`made`" + ` | + | mirrored guests only: the generation for which this host has created the images. Earlier verifications were about other images |
 | ` + "`uncompared`" + ` | + | mirrored guests only: the replica has caught up after a failover, and is not compared yet. It has role/generation and the true state and fenced; those attributes then tell a released agent that the sync is incomplete |
 | ` + "`images`" + ` | + | mirrored and COLO pairs only: role/generation, then a digest of the path of each image that ftagent may delete; ignored if the half has another role or generation |
 | ` + "`exports`, `drops`" + ` | + | mirrored guests only, after a disk was detached: role/generation, then the number of each export of a replica; and how often the replicas have lost a disk |

@@ -230,6 +230,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Exports    string     `xml:"exports,attr,omitempty"`
 		Drops      int        `xml:"drops,attr,omitempty"`
 		Images     string     `xml:"images,attr,omitempty"`
+		Made       int        `xml:"made,attr,omitempty"`
 		Machine    string     `xml:"machine,attr,omitempty"`
 		TPM        string     `xml:"tpm,attr,omitempty"`
 		Others     []xml.Attr `xml:",any,attr"`
@@ -243,7 +244,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Outdated
 		x.VHost, x.Autostart, x.Shared, x.Sources = c.VHost, c.Autostart, strings.Join(c.Shared, " "), c.Sources
 		x.Order, x.Machine, x.TPM, x.Watchdog, x.Diskless = strings.Join(c.Order, " "), c.Machine, c.TPM, c.RequireWatchdog, c.Diskless
-		if x.Set = setOf(p); c.Latched {
+		if x.Set, x.Made = setOf(p), c.Made; c.Latched {
 			x.Latched = c.Generation
 		}
 		if x.Drops = c.Drops; len(c.Exports) > 0 {

@@ -55,6 +55,8 @@ func (c *replicationReader) setAttr(name, value string) (known bool, err error) 
 		err = number(value, &c.mark.Drops)
 	case "images":
 		c.mark.Images = strings.Fields(value)
+	case "made":
+		err = number(value, &c.mark.Made)
 	case "machine":
 		c.mark.Machine = value
 	case "sources":

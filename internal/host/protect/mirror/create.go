@@ -77,6 +77,13 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation, dial DialMap)
 //
 // kept are the images that exist already.
 func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImages) (place wire.Endpoint, err error) {
+	if c.Request.Mark, err = c.Request.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) {
+		if m.Made = m.Generation; kept != (reusedImages{}) {
+			m.Made = c.Existing.Pair.Replication.Made
+		}
+	})); err != nil {
+		return place, err
+	}
 	if kept.uncompared {
 		if c.Request.Mark, err = c.Request.Mark.Apply(ft.DeferComparison{}); err != nil {
 			return place, err

@@ -302,3 +302,28 @@ func (r replicated) protectFrom(from, to ft.HostID) {
 		r.t.Fatal(err)
 	}
 }
+
+func TestAReplicaSaysWhenItsImagesWereMade(t *testing.T) {
+	for deleted, want := range map[bool]int{false: 1, true: 2} {
+		onReplicated(t, protecttest.MirrorShapes["one disk"], nil, func(r replicated) {
+			if r.restartBoth(); deleted {
+				delete(r.x.Images, protecttest.WebImage)
+			}
+			r.order("", "x")
+			if m := r.x.Metadata().Replication; m.Made != want || m.Generation != 2 {
+				r.t.Errorf("deleted %v: generation %d has the images of %d, want those of %d", deleted, m.Generation, m.Made, want)
+			}
+		})
+	}
+}
+
+// restartBoth ends the replica's process and restarts the guest, which then needs a resync.
+func (r replicated) restartBoth() {
+	r.t.Helper()
+	r.x.Secondaries.Agent = withCertificate(r.t, "x")
+	r.x.End(protecttest.GuestUUID)
+	r.p.End(protecttest.GuestUUID)
+	if err := r.p.Start(r.t.Context(), protecttest.GuestUUID); err != nil {
+		r.t.Fatal(err)
+	}
+}

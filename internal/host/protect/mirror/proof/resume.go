@@ -19,12 +19,13 @@ import (
 
 // How a verification goes on where it was, after it or an earlier one was interrupted.
 
-// bookmark is how far the replica of a guest is verified. A resync keeps equal what is equal, so it holds for later replicas on that host.
+// bookmark is how far the replica of a guest is verified. A resync keeps equal what is equal, so it holds for later replicas in the same images.
 type bookmark struct {
-	Process string            `json:"process"` // identifies the guest's QEMU
-	Replica string            `json:"replica"` // its host
-	At      time.Time         `json:"at"`
-	Reached map[string]uint64 `json:"reached"`
+	Process    string            `json:"process"` // identifies the guest's QEMU
+	Replica    string            `json:"replica"` // its host
+	Generation int               `json:"generation,omitempty"`
+	At         time.Time         `json:"at"`
+	Reached    map[string]uint64 `json:"reached"`
 }
 
 func bookmarkFile(uuid string) string { return "verifications/" + uuid + ".json" }
@@ -73,12 +74,23 @@ func (v *Verifier) verify(ctx context.Context, r wire.SecondaryRef, bandwidth in
 func (v *Verifier) openBookmark(ctx context.Context, r wire.SecondaryRef) (bookmark, error) {
 	g, err := v.awaitReplica(ctx, r)
 	replica, _ := g.Replica(r.Generation)
-	b := bookmark{Process: fmt.Sprintf("%x", relay.Sum([]byte(g.Secret))), Replica: replica.Host, Reached: map[string]uint64{}}
+	b := bookmark{Process: fmt.Sprintf("%x", relay.Sum([]byte(g.Secret))), Replica: replica.Host, Generation: r.Generation, Reached: map[string]uint64{}}
 	last, _ := statefile.Load[bookmark](v.o.Files, bookmarkFile(r.UUID)) // without one, everything is compared
-	if last.Process == b.Process && last.Replica == b.Replica && clock.Now(ctx).Sub(last.At).Abs() < bookmarkLasts {
+	if last.Process == b.Process && last.Replica == b.Replica && clock.Now(ctx).Sub(last.At).Abs() < bookmarkLasts && v.hasSameImages(ctx, r, last) {
 		maps.Copy(b.Reached, last.Reached)
 	}
 	return b, err
+}
+
+// hasSameImages reports whether a replica still has the images that a bookmark is about.
+func (v *Verifier) hasSameImages(ctx context.Context, r wire.SecondaryRef, b bookmark) bool {
+	if b.Generation == r.Generation {
+		return true
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	g, err := v.o.Engine.Peers.Guest(ctx, ft.HostID(b.Replica), r.UUID)
+	return err == nil && g.IsReplica() && !g.Pair.Replication.MadeAfter(b.Generation)
 }
 
 func (v *Verifier) save(file string, state any) {
