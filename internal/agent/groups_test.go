@@ -139,3 +139,44 @@ func TestRebalanceMendsAGroup(t *testing.T) {
 		})
 	})
 }
+
+func TestAnUnsetGroupDoesNotReturnWithAHost(t *testing.T) {
+	for name, setAgain := range map[string][]string{"it stays unset": nil, "its name is used again": {"pg-1", "pg-2"}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				c.single("a", "pg-1")
+				c.single("c", "pg-2")
+				c.single("d", "pg-3")
+				c.up()
+				at, want := c.nodes["b"].client, 0
+				if err := at.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: []string{"pg-1", "pg-2", "pg-3"}}); err != nil {
+					t.Fatal(err)
+				}
+				c.settledWith("b", func(s ft.Status) bool { return len(s.Groups) == 1 })
+				c.stop(c.nodes["d"])
+				time.Sleep(10 * time.Second)
+				if err := at.UnsetGroup(t.Context(), "db"); err != nil {
+					t.Fatal(err)
+				}
+				c.handOver("b") // the next leader has never heard of pg-3
+				c.settledWith("b", func(s ft.Status) bool { return s.Settled && len(s.Groups) == 0 })
+				if setAgain != nil {
+					want = 1
+					if err := at.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: setAgain}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				c.start("d")
+				for range 2 { // before and after the old metadata are removed
+					if s := c.settled("b", 6); len(s.Groups) != want || want > 0 && len(s.Groups[0].Members) != 2 {
+						t.Fatalf("got the groups %+v, want one of %v", s.Groups, setAgain)
+					}
+					time.Sleep(45 * time.Second)
+				}
+				if m := c.groupMark("d", "pg-3"); m != nil {
+					t.Errorf("pg-3 has the metadata %+v, want none", m)
+				}
+			})
+		})
+	}
+}

@@ -8,11 +8,12 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 )
 
 // groupsOf builds the groups from the metadata that the hosts report. If those of a group differ, the
 // newest counts: a member has old metadata if its host was away while the group was changed.
-func groupsOf(hosts []ft.HostView) ([]ft.Group, []ft.Alarm) {
+func groupsOf(hosts []ft.HostView, unset ledger.UnsetGroups) ([]ft.Group, []ft.Alarm) {
 	newest := map[string]*ft.GroupMark{}
 	var alarms []ft.Alarm
 	for i := range hosts {
@@ -21,7 +22,7 @@ func groupsOf(hosts []ft.HostView) ([]ft.Group, []ft.Alarm) {
 			if g.GroupError != "" {
 				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: hosts[i].Host, Text: fmt.Sprintf("guest %s on %s: %s", g.Name, hosts[i].Host, g.GroupError)})
 			}
-			if m := g.Group; m != nil && (newest[m.Name] == nil || m.Version > newest[m.Name].Version) {
+			if m := g.Group; m != nil && !unset.Voids(m) && (newest[m.Name] == nil || m.Version > newest[m.Name].Version) {
 				newest[m.Name] = m
 			}
 		}

@@ -56,13 +56,13 @@ func TestGroupsOf(t *testing.T) {
 			{Host: "b", Guests: []ft.Guest{in(runs("pg-1", now), "pg-1", ft.RolePrimary, ft.MechanismMirror), runs("pg-3", now)}},
 		}, []ft.GroupMember{func() ft.GroupMember { m := member("pg-1", "b", ""); m.Pair = "pg-1"; return m }(), member("pg-2", "a", ""), member("pg-3", "b", "")}},
 	} {
-		got, alarms := groupsOf(tt.hosts)
+		got, alarms := groupsOf(tt.hosts, nil)
 		if diff := cmp.Diff([]ft.Group{{Name: "db", Keep: 2, Members: tt.want}}, got); diff != "" || len(alarms) > 0 {
 			t.Errorf("%s: alarms %v, -want +got:\n%s", tt.name, alarms, diff)
 		}
 	}
 	bad := []ft.HostView{{Host: "a", Guests: []ft.Guest{{Name: "pg-1", GroupError: "metadata: group: no"}}}}
-	if got, alarms := groupsOf(bad); len(got) != 0 || len(alarms) != 1 || alarms[0].Code != ft.AlarmMetadata || alarms[0].Text != "guest pg-1 on a: metadata: group: no" {
+	if got, alarms := groupsOf(bad, nil); len(got) != 0 || len(alarms) != 1 || alarms[0].Code != ft.AlarmMetadata || alarms[0].Text != "guest pg-1 on a: metadata: group: no" {
 		t.Errorf("malformed metadata: got %v, %v", got, alarms)
 	}
 }

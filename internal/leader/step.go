@@ -89,6 +89,8 @@ type State struct {
 	Dropping map[string]time.Time
 	// Verifying is when this leader last asked for a verification of the schedule, by pair.
 	Verifying map[string]time.Time
+	// Ungrouping is since when a guest has been reported with the metadata of a group that is unset.
+	Ungrouping map[ft.Half]time.Time
 	// SplitBrain is since when a guest has been reported as running on several hosts, by UUID. Alarms are those that follow.
 	SplitBrain map[string]time.Time
 	Alarms     []ft.Alarm
@@ -132,6 +134,7 @@ type Action struct {
 	Restore  *Restore      // ask a host to write a guest's metadata again; its replicas are outdated
 	Verify   *VerifyAction // ask a host to verify a guest's replica
 	Drop     *HalfRequest  // ask a host to remove a partial replica
+	Ungroup  *ft.Half      // ask a host to remove the metadata of a group from a guest
 	Probe    ft.HostID     // find out whether the kernel of this host answers
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
 	SwitchOff *SwitchOff
@@ -187,6 +190,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.shrink()
 	d.verify()
 	d.dropPartial()
+	d.ungroup()
 	d.observe()
 	d.restoreCounts()
 	return d.state, d.actions

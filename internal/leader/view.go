@@ -39,6 +39,7 @@ type Inputs struct {
 	Records    []ft.ServeRecord
 	COLOStrict bool
 	Ended      []ledger.EndedPair // from the ledger
+	Unset      ledger.UnsetGroups // the same
 }
 
 // Received is a report with its time of arrival.
@@ -103,7 +104,7 @@ func BuildView(in Inputs) ft.View {
 		countAsBefore(&v.Snapshot)
 	}
 	countImages(&v)
-	v.Snapshot.Groups, alarms = groupsOf(v.Hosts)
+	v.Snapshot.Groups, alarms = groupsOf(v.Hosts, in.Unset)
 	v.Alarms = append(v.Alarms, alarms...)
 	v.Snapshot.Rules, alarms = rulesOf(in.Rules, pairs)
 	v.Alarms = append(v.Alarms, alarms...)

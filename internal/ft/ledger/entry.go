@@ -87,6 +87,9 @@ type Entry struct {
 	// Wishes open requests for replicas, and Requests change open ones. Both belong to EntryObserved.
 	Wishes   []ft.ReplicaWish    `json:"wishes,omitempty"`
 	Requests []ft.ReplicaRequest `json:"requests,omitempty"`
+	// Unset is a group that an operator removes, and Cleared one whose metadata no guest has any more. Both belong to EntryObserved.
+	Unset   *ft.GroupMark `json:"unset,omitempty"`
+	Cleared *ft.GroupMark `json:"cleared,omitempty"`
 	// UnprotectedMS is how long a COLO move left its pair unprotected, as measured by its host, in
 	// milliseconds; only for results.
 	UnprotectedMS int64           `json:"unprotected_ms,omitempty"`

@@ -24,6 +24,8 @@ type Ledger struct {
 	Notified []ft.Notified    `json:"told,omitempty"`  // by target
 	// Requests are the replicas that operators have asked for, by pair. Voters with older agents do not keep them.
 	Requests []ft.ReplicaRequest `json:"requests,omitempty"`
+	// Voters with older agents do not keep Unset either.
+	Unset UnsetGroups `json:"unset,omitempty"`
 	// Version is the newest version whose entries may be written; 0: LedgerReleased.
 	Version int          `json:"version,omitempty"`
 	Cluster ft.ClusterID `json:"cluster,omitempty"` // never changes
@@ -100,6 +102,7 @@ func (l *Ledger) apply(e Entry) error {
 		l.observe(e)
 		l.noteGuests(e)
 		l.noteRequests(e)
+		l.noteUnset(e)
 		return nil
 	case EntryServe, EntryStandalone, EntryOffer, EntryFailover, EntryCommit, EntryFailoverResult, EntryForget:
 		return l.serving(e)

@@ -108,7 +108,7 @@ func New(o Options) *Controller {
 		Host: l.Host, Raft: l.Voter, Agents: o.Hosts, Settings: l.settings(), FailoverMode: o.Config.Failover.Mode,
 		Inputs: l.gossipInputs, Decide: leader.Step, PowerOff: l.off, Silent: o.Silent, Committed: l.count, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
 		Go:  func(ctx context.Context, request func(context.Context)) { l.requests.Go(func() { request(ctx) }) },
-		Log: log("leader"), Verify: o.Hosts.Verify, GiveWay: l.Voter.GiveWay,
+		Log: log("leader"), Verify: o.Hosts.Verify, SetGroup: o.Hosts.SetGroup, GiveWay: l.Voter.GiveWay,
 	})
 	l.changer = &voterChanger{
 		Cluster: o.Cluster, others: o.Config.TLS.On(), cfg: o.Config, peers: o.Hosts, lead: l,

@@ -56,6 +56,8 @@ type CoreOptions struct {
 	GiveWay func(why string)
 	// Verify asks a host for a verification. It is needed only if Settings has a schedule for them.
 	Verify func(ctx context.Context, at ft.HostID, o wire.VerifyOrder) (ft.Verification, error)
+	// SetGroup writes the metadata of a group into a guest. It is needed only if groups can be unset.
+	SetGroup func(ctx context.Context, at ft.HostID, uuid string, m *ft.GroupMark) error
 	// Committed is called for each entry of a step, with the run as it was before the step.
 	Committed func(ledger.Entry, *ft.Run)
 	// DiskFull returns why this host cannot write to its disk; empty: it can.
@@ -170,7 +172,7 @@ func (c *Core) Inputs() leader.Inputs {
 	in, committed := c.o.Inputs(), c.o.Raft.Ledger()
 	in.Now, in.Settle, in.Quorum, in.Voters = c.o.Now(), leader.SettleFor, c.o.Raft.HasQuorum(), c.o.Raft.Voters()
 	in.Run, in.Record, in.Records, in.Controls = committed.Run, committed.Record, committed.Records, committed.Controls
-	in.Ended = committed.Ended
+	in.Ended, in.Unset = committed.Ended, committed.Unset
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in.Leadership, in.Leads = ft.Leadership{Leader: c.o.Host, Term: c.term}, c.began

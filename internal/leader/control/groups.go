@@ -26,6 +26,7 @@ func (b API) SetGroup(ctx context.Context, s ft.GroupSet) error {
 	if err != nil {
 		return err
 	}
+	meta.Version = max(meta.Version, l.Voter.Ledger().Unset.Version(s.Name)+1)
 	var errs []error
 	member := inGroup(&v, s.Name)
 	for _, half := range halvesOf(&v, func(g *ft.Guest) bool { return member(g) || meta.Has(g.UUID) }) {
@@ -41,7 +42,7 @@ func (b API) SetGroup(ctx context.Context, s ft.GroupSet) error {
 	return errors.Join(errs...)
 }
 
-// UnsetGroup removes the group's metadata from every guest that has them.
+// UnsetGroup removes the group's metadata from every guest that has them. For those whose hosts are away, it leaves a note in the ledger.
 func (b API) UnsetGroup(ctx context.Context, name string) error {
 	l, err := b.leading()
 	if err != nil {
@@ -52,15 +53,40 @@ func (b API) UnsetGroup(ctx context.Context, name string) error {
 	if len(halves) == 0 {
 		return noGroup(&v, name)
 	}
+	noted := len(l.Ledgers(l.Voter.Ledger()).WithoutSets) == 0 // a released voter would drop the note
+	if noted {
+		if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Unset: newestMetadata(&v, name)}); err != nil {
+			return unwritten(err, "the group is removed")
+		}
+	}
 	var errs []error
 	for _, half := range halves {
-		if half.down {
+		if !half.down {
+			errs = append(errs, l.setGroup(ctx, half, nil))
+		} else if !noted {
 			errs = append(errs, half.unreached())
-			continue
 		}
-		errs = append(errs, l.setGroup(ctx, half, nil))
 	}
 	return errors.Join(errs...)
+}
+
+// ungroup removes what a guest has left of a group. Its host's report shows whether that has worked.
+func (c *Core) ungroup(ctx context.Context, g ft.Half) {
+	if err := c.setGroup(ctx, groupHalf{uuid: g.UUID, domain: g.Domain, host: g.Host}, nil); err != nil {
+		c.log.Warn().Err(err).Msg("the metadata of a removed group are still there: trying again later")
+	}
+}
+
+// newestMetadata returns those of a group that count, or nil.
+func newestMetadata(v *ft.View, group string) (newest *ft.GroupMark) {
+	for i := range v.Hosts {
+		for _, g := range v.Hosts[i].Guests {
+			if m := g.Group; m != nil && m.Name == group && (newest == nil || m.Version > newest.Version) {
+				newest = m
+			}
+		}
+	}
+	return newest
 }
 
 // groupHalf is a guest on a host. A mirrored guest has two, because its replica takes over with the replica's metadata.
@@ -137,12 +163,8 @@ func groupMetadata(v *ft.View, s ft.GroupSet) (*ft.GroupMark, error) {
 	if err := ft.CheckKeep(m.Keep, len(m.Members)); err != nil {
 		return nil, input("group %s: %v", s.Name, err)
 	}
-	for i := range v.Hosts {
-		for _, g := range v.Hosts[i].Guests {
-			if g.Group != nil && g.Group.Name == s.Name {
-				m.Version = max(m.Version, g.Group.Version+1)
-			}
-		}
+	if was := newestMetadata(v, s.Name); was != nil {
+		m.Version = max(m.Version, was.Version+1)
 	}
 	return m, nil
 }
@@ -179,13 +201,13 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 	return nil, "", noGuest(v, domain, ft.HostID(host))
 }
 
-func (l *Controller) setGroup(ctx context.Context, s groupHalf, m *ft.GroupMark) error {
+func (c *Core) setGroup(ctx context.Context, s groupHalf, m *ft.GroupMark) error {
 	if err := api.StopDryRun(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
-	if err := l.peers.SetGroup(ctx, s.host, s.uuid, m); err != nil {
+	if err := c.o.SetGroup(ctx, s.host, s.uuid, m); err != nil {
 		return fmt.Errorf("guest %s on %s: %w", s.domain, s.host, err)
 	}
 	return nil

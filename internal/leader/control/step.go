@@ -94,6 +94,8 @@ func (c *Core) execute(ctx context.Context, actions []leader.Action) bool {
 			c.o.Go(ctx, func(ctx context.Context) { c.probe(ctx, a.Probe) })
 		case a.Verify != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.verify(ctx, *a.Verify) })
+		case a.Ungroup != nil:
+			c.o.Go(ctx, func(ctx context.Context) { c.ungroup(ctx, *a.Ungroup) })
 		case a.Drop != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.drop(ctx, *a.Drop) })
 		case a.Restore != nil:

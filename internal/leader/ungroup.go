@@ -1,0 +1,46 @@
+package leader
+
+import (
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+)
+
+// ungroup removes the metadata of unset groups from the guests whose hosts were away then. It first waits for further reports, because
+// an operator may just have given such a guest new ones.
+func (d *decision) ungroup() {
+	unset, before := d.state.Ledger.Unset, d.state.Ungrouping
+	if d.state.Ungrouping = nil; len(unset) == 0 || !d.view.Quorum {
+		return
+	}
+	d.state.Ungrouping = map[ft.Half]time.Time{}
+	seen, left := map[string]bool{}, map[string]bool{}
+	for s := range allDomains(d.view) {
+		if seen[s.guest.UUID] = true; !unset.Voids(s.guest.Group) {
+			continue
+		}
+		if left[s.guest.Group.Name] = true; !tells(s.host) {
+			continue
+		}
+		h := halfOf(s)
+		since, known := before[*h]
+		switch {
+		case !known:
+			d.state.Ungrouping[*h] = d.now
+		case d.ago(since) < lostTimeout:
+			d.state.Ungrouping[*h] = since
+		default:
+			d.actions = append(d.actions, Action{Ungroup: h})
+		}
+	}
+	if slices.ContainsFunc(d.view.Hosts, func(h ft.HostView) bool { return !tells(&h) }) {
+		return
+	}
+	for _, m := range unset {
+		if !left[m.Name] && !slices.ContainsFunc(m.Members, func(g ft.GroupGuest) bool { return !seen[g.UUID] }) {
+			d.propose(ledger.Entry{Kind: ledger.EntryObserved, Cleared: &m})
+		}
+	}
+}
