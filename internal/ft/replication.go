@@ -222,7 +222,7 @@ type GuestSpec struct {
 	// NoLockStep is why the guest cannot run on two hosts at once. This does not matter for a mirrored
 	// guest.
 	NoLockStep string `json:"NoLockStep,omitempty"`
-	// Unfit is why the guest gets no new pair. A pair that it has already goes on, and can be failed over and ended.
+	// Unfit is why the guest gets no new pair, and Unfit.Mirror why it gets no new replica. A pair that it has already goes on, and can be failed over and ended.
 	Unfit Unfit `json:"-"`
 	// Restart says that the guest needs a new QEMU process before it can be a primary. Why is the reason.
 	Restart bool   `json:"Restart"`

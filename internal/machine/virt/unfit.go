@@ -28,7 +28,7 @@ type unfitXML struct {
 	} `xml:"devices>interface"`
 }
 
-// unfit returns why a guest gets no new pair. Unlike the errors of ReadSpec, this does not concern a pair that exists. root
+// unfit returns why a guest gets no new pair. Unlike the errors of ReadSpec, this does not end a pair that exists. root
 // is this host's file system.
 //
 // The waiting process of a mirrored guest's replica has the guest's interfaces, so none may take anything from the guest.
@@ -43,17 +43,17 @@ func unfit(doc string, root fs.FS) (u ft.Unfit) {
 		var why string
 		switch {
 		case i.Type == "hostdev":
-			why = "is a device of the host (SR-IOV), and its replica would take one with the same MAC address"
+			why = "is a device of the host (SR-IOV), whose address a replica would take"
 		case i.Type == "vdpa":
-			why = "is a device of the host (vDPA), and its replica would take one with the same MAC address"
+			why = "is a device of the host (vDPA), whose address a replica would take"
 		case i.Port.Type == "openvswitch" && hasOVN(root, i.Source.Bridge):
-			why = "is an Open vSwitch port on a host with OVN, and its replica would claim the same logical port"
+			why = "is an Open vSwitch port on a host with OVN, which a replica would claim"
 		case slices.Contains([]string{"802.1Qbg", "802.1Qbh", "midonet"}, i.Port.Type):
-			why = fmt.Sprintf("has a <virtualport type='%s'>, and its replica would claim the same port", i.Port.Type)
+			why = fmt.Sprintf("has a <virtualport type='%s'>, which a replica would claim", i.Port.Type)
 		default:
 			continue
 		}
-		errs = append(errs, errors.New("its network interface "+i.MAC.Address+" "+why))
+		errs = append(errs, errors.New("its interface "+i.MAC.Address+" "+why))
 	}
 	if len(errs) > 0 {
 		u.Mirror = joinLine(errs).Error()

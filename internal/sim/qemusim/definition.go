@@ -40,7 +40,8 @@ type Definition struct {
 type NIC struct {
 	ft.NICSpec
 	Bridge string
-	VHost  bool // its packets bypass QEMU
+	VHost  bool   // its packets bypass QEMU
+	Unfit  string `json:",omitempty"` // why no replica may have it
 }
 
 // Ordinary returns an ordinary guest with this number of disks and network interfaces.
@@ -114,6 +115,7 @@ func (d Definition) Guest() ft.GuestSpec {
 	}
 	for _, n := range d.NICs {
 		g.NICs = append(g.NICs, n.NICSpec)
+		g.Unfit.Mirror += n.Unfit
 	}
 	return g
 }

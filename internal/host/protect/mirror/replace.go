@@ -117,6 +117,9 @@ func (t *Job) protect(ctx context.Context, step replaceStep, f replaceFacts, out
 			return err
 		}
 	}
+	if err := t.checkFit(); err != nil && step == stepSync {
+		return err
+	}
 	if err := r.findImages(ctx); err != nil {
 		return err
 	}

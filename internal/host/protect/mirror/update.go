@@ -130,6 +130,9 @@ func (t *Job) sendDefinitionTo(ctx context.Context, r ft.Replica) error {
 	}
 	soon, cancel := clock.WithTimeout(ctx, RestartWithin)
 	defer cancel()
+	if err := t.checkFitFor(soon, r); err != nil {
+		return err
+	}
 	if _, err := t.Peers.BuildSecondary(soon, r.Host, b); err != nil {
 		return fmt.Errorf("%s: %w", r.Host, err)
 	}
