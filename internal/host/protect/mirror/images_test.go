@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -309,7 +310,10 @@ func TestAReplicaSaysWhenItsImagesWereMade(t *testing.T) {
 			if r.restartBoth(); deleted {
 				delete(r.x.Images, protecttest.WebImage)
 			}
-			r.order("", "x")
+			e := r.Engine(r.t, "p", func(o *mirror.Options) { o.Agent = withCertificate(r.t, "p") })
+			if err := e.Execute(r.t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err != nil {
+				r.t.Fatal(err)
+			}
 			if m := r.x.Metadata().Replication; m.Made != want || m.Generation != 2 {
 				r.t.Errorf("deleted %v: generation %d has the images of %d, want those of %d", deleted, m.Generation, m.Made, want)
 			}
@@ -326,4 +330,18 @@ func (r replicated) restartBoth() {
 	if err := r.p.Start(r.t.Context(), protecttest.GuestUUID); err != nil {
 		r.t.Fatal(err)
 	}
+}
+
+// The image that was swapped out may be the backing file of the other one, so neither is touched.
+func TestAGuestWhoseReplicaWasGivenAnotherImageIsProtectedElsewhere(t *testing.T) {
+	onReplicated(t, protecttest.MirrorShapes["one disk"], nil, func(r replicated) {
+		swapImage(r.x)
+		r.restartBoth()
+		_, err := r.Execute(r.t.Context(), r.t, protecttest.MirrorOrder("", "x"), false)
+		if no, is := errors.AsType[*ft.Refusal](err); !is || no.Code != ft.RefusedClash || !strings.Contains(no.Detail, protecttest.WebImage) {
+			r.t.Errorf("got %v, want a refusal that names the image", err)
+		}
+		r.order("", "y")
+		wantForeignUntouched(r.t, r.x)
+	})
 }
