@@ -276,7 +276,13 @@ func (a *agent) Apply(ctx context.Context, id string, r wire.ApplyRequest) error
 	if p == nil {
 		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no plan %q is kept", id)}
 	}
-	return a.write(ledger.Entry{Kind: ledger.EntryRun, Run: &ft.Run{Plan: p.Plan, By: by + "@host-a", Drain: p.Drain}})
+	var mirrored []ft.Pair // ftctl tells their moves in other words
+	for _, pair := range a.snapshot.Pairs {
+		if pair.Mechanism.Has(ft.DiskReplica) {
+			mirrored = append(mirrored, pair)
+		}
+	}
+	return a.write(ledger.Entry{Kind: ledger.EntryRun, Run: &ft.Run{Plan: p.Plan, Pairs: mirrored, By: by + "@host-a", Drain: p.Drain}})
 }
 
 func (a *agent) Run(_ context.Context, id string) (wire.RunView, error) {

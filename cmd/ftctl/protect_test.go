@@ -57,7 +57,8 @@ func (a *agent) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protec
 	}
 	a.note("protect", "%s by %s strict=%v", r.Guest, who(r.By), r.Strict)
 	a.snapshot.Pairs = append(slices.Clone(a.snapshot.Pairs), ft.Pair{
-		Name: r.Guest, Mechanism: kind, Primary: &ft.Half{Domain: r.Guest, Host: is.Host}, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024}, Strict: r.Strict,
+		CopyGiB: 1,
+		Name:    r.Guest, Mechanism: kind, Primary: &ft.Half{Domain: r.Guest, Host: is.Host}, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024}, Strict: r.Strict,
 	})
 	return is, nil
 }

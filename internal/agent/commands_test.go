@@ -130,11 +130,11 @@ func TestAGuestIsCalledByItsName(t *testing.T) {
 			}
 			time.Sleep(3 * time.Second)
 		}
-		must("protect 数据库 --kind mirror --yes", "数据库 protected on")
+		must("protect 数据库 --kind mirror --yes", "数据库 is protected")
 		must("protect --all --kind mirror --yes", "5 guests protected")
 		for _, name := range names {
 			word := strings.ReplaceAll(name, " ", "_")
-			must("protect "+word, name+" has its secondary")
+			must("protect "+word, name+" has its replica")
 			must("pairs "+word, name)
 			must("switch "+word+" --dry-run", name+" moves from host-f")
 			must("backup "+word+" --begin --dry-run", name+" would be unprotected")
@@ -148,7 +148,7 @@ func TestAGuestIsCalledByItsName(t *testing.T) {
 		if _, said := c.types("failover Windows_10 --yes"); !strings.Contains(said, "Windows 10 is not failed over") || !strings.Contains(said, "ftctl switch 'Windows 10'") {
 			t.Errorf("failover of a guest that runs: %s", said)
 		}
-		must("unprotect Windows_10 --yes --reason it_is_100%_off", "Windows 10 unprotected")
+		must("unprotect Windows_10 --yes --reason it_is_100%_off", "Windows 10 is not protected any more")
 		must("unprotect Windows_10 --yes", "Windows 10 is not protected (already)")
 		if code, said := c.types("unprotect Windows_11 --yes"); code != exit.Usage {
 			t.Errorf("a guest that does not exist: exit %d: %s", code, said)

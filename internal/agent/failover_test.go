@@ -341,7 +341,7 @@ func TestALostHostMayHaveTheLastWrites(t *testing.T) {
 			t.Errorf("web serves on %v: want it to wait for host-b", at)
 		}
 		s, err := cl.Status(t.Context())
-		if err != nil || !slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Pair == "web" && strings.Contains(a.Text, "type ftctl forget host-b") }) {
+		if err != nil || !slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Pair == "web" && strings.Contains(a.Text, ": ftctl forget host-b") }) {
 			t.Errorf("%v: %+v, want to be told what to do", err, s.Alarms)
 		}
 		if _, err := cl.Operate(t.Context(), wire.Operation{Do: ledger.EntryForgetHost, Target: "host-b", By: "ann"}); err != nil {

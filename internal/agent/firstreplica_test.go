@@ -88,7 +88,7 @@ func TestFirstReplicaIsMadeByTheLeader(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
 		ctx := t.Context()
 		c.expects(ctx, protectWeb+" --dry-run", 0, "nothing was changed")
-		c.expects(ctx, protectWeb, 0, "1 move done, 0 failed")
+		c.expects(ctx, protectWeb, 0, " is protected (")
 		c.expects(ctx, protectWeb, 0, "on host-b (already)")
 		var v wire.RunView
 		err := json.Unmarshal([]byte(c.expects(ctx, "protect shop --kind colo --yes -o json", 0, "")), &v)
@@ -104,7 +104,7 @@ func TestFirstReplicaIsMadeByTheLeader(t *testing.T) {
 func TestFirstReplicaJoinsAnother(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
 		c.expects(t.Context(), protectWeb+" --wait=false", 0, "is being carried out")
-		c.expects(t.Context(), "protect shop --kind mirror --yes", 0, "1 move done")
+		c.expects(t.Context(), "protect shop --kind mirror --yes", 0, " is protected (")
 		c.webGetsProtected()
 		for _, w := range []ft.ReplicaWish{{Pair: "web", Count: ft.MaxReplicas + 1}, {Pair: "nobody", Count: 1}, {Pair: "web", Count: 1, Host: "nowhere"}} {
 			if _, err := c.nodes["f"].client.WantReplicas(t.Context(), wire.WantReplicas{Wishes: []ft.ReplicaWish{w}}); !ft.HasCode(err, ft.FaultInput) {
@@ -119,7 +119,7 @@ func TestFirstReplicaIsRepeatedWhileFtctlWatches(t *testing.T) {
 		c.nodes["b"].FailStarts(errors.New("out of luck"))
 		c.expects(t.Context(), protectWeb, 1, "the leader keeps trying")
 		time.AfterFunc(5*time.Second, func() { c.nodes["b"].FailStarts(nil) })
-		c.expects(t.Context(), protectWeb, 0, "1 move done")
+		c.expects(t.Context(), protectWeb, 0, " is protected (")
 	})
 }
 
@@ -160,7 +160,7 @@ func TestFirstReplicaIsCalledOffDuringItsCopy(t *testing.T) {
 		c.webStaysUnprotected()
 
 		for _, after := range []time.Duration{0, 1500 * time.Millisecond} {
-			c.expects(t.Context(), protectWeb+" --wait=false", 0, "+ host-b")
+			c.expects(t.Context(), protectWeb+" --wait=false", 0, "is being carried out")
 			time.Sleep(after)
 			c.expects(t.Context(), "unprotect web --yes", 0, "")
 			c.webStaysUnprotected()
@@ -183,10 +183,10 @@ func TestFirstReplicaUnderAnOlderLeader(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
 		ctx, old := t.Context(), withoutWishes{c.nodes["f"].client}
 		c.nodes["b"].FailStarts(errors.New("out of luck"))
-		c.expectsOf(ctx, old, protectWeb, 1, "web gets no secondary")
+		c.expectsOf(ctx, old, protectWeb, 1, "web cannot be protected")
 		c.webStaysUnprotected()
 		c.expectsOf(ctx, old, protectWeb+" --wait=false", 0, "is being carried out")
-		c.expectsOf(ctx, old, protectWeb, 0, "1 move done")
+		c.expectsOf(ctx, old, protectWeb, 0, " is protected (")
 		c.expectsOf(ctx, old, "unprotect web --yes", 0, "")
 		c.expectsOf(ctx, old, "protect --all --kind mirror --yes", 0, "2 guests protected")
 	})

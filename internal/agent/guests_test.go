@@ -43,7 +43,7 @@ func TestTheAnswersAboutGuests(t *testing.T) {
 
 		c.kill(f)
 		f.Crash()
-		c.says("status", "GUESTS ", "CRITICAL  host-f is dead", "web; it can be started elsewhere now\n        ftctl failover web\n", "down, without protection: build")
+		c.says("status", "GUESTS ", "CRITICAL  host-f is dead", "web is down. It can be started elsewhere now:\n        ftctl failover web\n", "build is down, without protection")
 		if out := c.ftctl(c.nodes["a"], "status"); strings.Contains(out, "ALARM failover") {
 			t.Errorf("one cause has two messages:\n%s", out)
 		}

@@ -21,7 +21,7 @@ func TestAnOutdatedReplicaStartsOnlyByRequest(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		last := wire.FailoverRequest{Pair: "web", Outdated: true, Force: true}
 		_, err := ask.StartFailover(t.Context(), last)
-		wantFault(t, "while it runs", err, ft.FaultRefused, "its primary runs on host-f")
+		wantFault(t, "while it runs", err, ft.FaultRefused, "the guest runs on host-f")
 
 		c.kill(c.nodes["f"])
 		c.nodes["f"].Crash()

@@ -62,7 +62,7 @@ func TestPairSetAndUnset(t *testing.T) {
 		if s, err := at.Status(t.Context()); err != nil || len(s.Pairs) != 6 {
 			t.Errorf("right afterwards the status has %d pairs (%v), want the other 6", len(s.Pairs), err)
 		}
-		wantFault(t, "unset again", at.UnsetPair(t.Context(), "db"), ft.FaultInput, `no pair "db"`)
+		wantFault(t, "unset again", at.UnsetPair(t.Context(), "db"), ft.FaultInput, `no protected guest "db"`)
 	})
 }
 

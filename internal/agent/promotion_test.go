@@ -82,7 +82,7 @@ func TestAReplicatedPairIsPromoted(t *testing.T) {
 			return errors.Join(err, fmt.Errorf("alarms %+v", s.Alarms))
 		})
 		_, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "vm-6"})
-		wantFault(t, "failover before host-f is known to be off", err, ft.FaultRefused, "nobody knows that it is off")
+		wantFault(t, "failover before host-f is known to be off", err, ft.FaultRefused, "is off. Check its power")
 		if n := len(ran("vm-6")) + len(ran("vm-4")); n > 0 {
 			t.Fatalf("%d promotions have run", n)
 		}

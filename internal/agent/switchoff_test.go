@@ -91,7 +91,7 @@ func TestTheLeaderCannotSwitchAHostOff(t *testing.T) {
 				return err
 			}
 			for _, a := range s.Alarms {
-				if a.Pair == "web" && strings.Contains(a.Text, "ftctl failover web. First check whether host-f has power") {
+				if a.Pair == "web" && strings.Contains(a.Text, "web may still run on host-f. First check whether host-f has power") {
 					return nil
 				}
 			}

@@ -33,7 +33,7 @@ func TestUnprotectWaitsForNoCopy(t *testing.T) {
 		if err := errors.Join(c.lacks("a", "shop"), c.lacks("b", "web")); err != nil {
 			t.Error(err)
 		}
-		c.expects(t.Context(), protectWeb, 0, "1 move done")
+		c.expects(t.Context(), protectWeb, 0, " is protected (")
 	})
 }
 

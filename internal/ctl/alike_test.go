@@ -45,7 +45,7 @@ func TestAHostIsNotTakenForALongerName(t *testing.T) {
 		s.Pairs[i].Primary.Host, s.Pairs[i].Secondary.Host = "host-1", "host-12"
 	}
 	s.Hosts[11].State = ft.StateDead
-	out := ftctl(t.Context(), &fake{status: fdmatrix.Status(s)}, "status").stdout
+	out := ftctl(t.Context(), &fake{status: fdmatrix.Status(s)}, "status", "-o", "wide").stdout
 	if want := "secondary's host is dead: host-12 (60)"; !strings.Contains(out, want) {
 		t.Errorf("got\n%s\nwant %s", out, want)
 	}

@@ -39,10 +39,10 @@ type thresholds struct {
 const checkLong = `A plugin for Nagios, Icinga and similar systems. It prints one line with the
 state and performance data, and further lines with the problems. The exit code
 is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.
-  CRITICAL  a protected guest is down; a pair has no secondary or is in
+  CRITICAL  a protected guest is down; one has no replica or is in
             conflict; a group has fewer running members than it must keep; a
             critical alarm; there is no leader
-  WARNING   a pair could be lost with one fault domain, breaks a rule or was
+  WARNING   a guest could be lost with one fault domain, breaks a rule or was
             not seen; a host is dead; a group could lose too many members at
             once; another alarm; the leader's data is incomplete or old; a
             guest without protection has crashed or, with
@@ -64,9 +64,9 @@ func (a *app) checkCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.SortFlags = false
-	f.IntVarP(&t.warning, "warning", "w", 0, "WARNING if more than `N` pairs are not compliant")
-	f.IntVarP(&t.critical, "critical", "c", -1, "CRITICAL if more than `N` pairs are not compliant (default: never)")
-	f.IntVar(&t.unprotected, "unprotected", 0, "CRITICAL if more than `N` pairs have no secondary")
+	f.IntVarP(&t.warning, "warning", "w", 0, "WARNING if more than `N` guests are not compliant")
+	f.IntVarP(&t.critical, "critical", "c", -1, "CRITICAL if more than `N` guests are not compliant (default: never)")
+	f.IntVar(&t.unprotected, "unprotected", 0, "CRITICAL if more than `N` protected guests have no replica")
 	f.Float64Var(&t.age, "max-age", 60, "WARNING if the leader's data is older than this many `SECONDS`")
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		f := unknownFlag(c, err)
@@ -109,13 +109,20 @@ func (a *app) pronounce(v verdict, summary string, more []string, data string) e
 	return exit.Silent(int(v))
 }
 
+// summaryMax keeps the first line within a text message of 160 characters.
+const summaryMax = 140
+
 func (a *app) judge(ctx context.Context, t thresholds) error {
 	s, err := a.status(ctx)
 	if err != nil {
 		return a.withoutStatus(ctx, err)
 	}
 	v, text := t.of(s, a.snapshot != "")
-	return a.pronounce(v, text, ui.Troubles(s), performance(s, t))
+	more := ui.Troubles(s)
+	if end := strings.LastIndex(text[:min(len(text), summaryMax)], ", "); len(text) > summaryMax && end > 0 { // the worst comes first
+		text, more = text[:end], append(more, "also: "+text[end+2:])
+	}
+	return a.pronounce(v, text, more, performance(s, t))
 }
 
 // withoutStatus distinguishes a cluster without a leader, which is a result, from an agent that does not answer.
@@ -147,7 +154,7 @@ func tallyOf(s *ft.Status) (n tally) {
 			n.crashed++
 		}
 	}
-	for _, p := range s.Pairs {
+	for _, p := range roster.NotSwitching(s) {
 		switch w := words[p.Name]; {
 		case w == roster.Down:
 		case w == roster.Off:
@@ -189,21 +196,21 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	noLeader := s.Leader == nil || *s.Leader == ""
 	found(checkCritical, len(n.down) > 0, "%s down (%s)", phrase.CountOf(len(n.down), "protected guest is", "protected guests are"), phrase.List(n.down, 4))
 	found(checkCritical, noLeader && !file, "no leader")
-	found(checkCritical, n.conflicts > 0, "%s in conflict", phrase.Count(n.conflicts, "pair"))
-	found(checkCritical, n.unprotected > t.unprotected, "%s unprotected", phrase.Count(n.unprotected, "pair"))
+	found(checkCritical, n.conflicts > 0, "%s in conflict", phrase.Count(n.conflicts, "guest"))
+	found(checkCritical, n.unprotected > t.unprotected, "%s without a replica", phrase.Count(n.unprotected, "guest"))
 	bad := checkWarning
 	if t.critical >= 0 && n.nonCompliant > t.critical {
 		bad = checkCritical
 	}
-	found(bad, n.nonCompliant > t.warning || bad == checkCritical, "%d of %s non-compliant", n.nonCompliant, phrase.Count(c.Pairs, "pair"))
+	found(bad, n.nonCompliant > t.warning || bad == checkCritical, "%d of %s non-compliant", n.nonCompliant, phrase.Count(c.Pairs, "guest"))
 	short := roster.ShortOfReplicas(&s)
 	found(checkWarning, short != "", "%s", short)
-	found(checkWarning, n.half > 0, "%s with one half on a dead host", phrase.Count(n.half, "pair"))
-	found(checkWarning, n.unknown > 0, "%s unknown", phrase.Count(n.unknown, "pair"))
-	found(checkWarning, n.exposed > 0, "%s not protected now", phrase.Count(n.exposed, "compliant pair"))
+	found(checkWarning, n.half > 0, "%s with a replica on a dead host", phrase.Count(n.half, "guest"))
+	found(checkWarning, n.unknown > 0, "%s unknown", phrase.Count(n.unknown, "guest"))
+	found(checkWarning, n.exposed > 0, "%s not protected now", phrase.Count(n.exposed, "guest"))
 	found(checkWarning, n.half == 0 && s.Losses.DeadHosts > 0, "%s", phrase.Count(s.Losses.DeadHosts, "dead host"))
 	found(checkWarning, n.crashed > 0, "%s crashed", phrase.CountOf(n.crashed, "unprotected guest has", "unprotected guests have"))
-	found(checkWarning, n.away > 0, "%s with a half on a host that is not alive", phrase.Count(n.away, "compliant pair"))
+	found(checkWarning, n.away > 0, "%s relying on a host that is not alive", phrase.Count(n.away, "guest"))
 	groups := map[ft.PairStatus]int{}
 	for i := range s.Groups {
 		groups[s.Groups[i].Status]++
@@ -219,7 +226,8 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	found(checkWarning, s.Unsettled != "", "not settled: %s", s.Unsettled)
 	found(checkWarning, s.ViewAgeS > t.age, "the view is %s old", ui.Age(s.ViewAgeS))
 	if len(why) == 0 {
-		why = []string{phrase.Compliant(c)}
+		found(checkOK, s.GuestCount.Protected > 0, "%s protected", phrase.Count(s.GuestCount.Protected, "guest"))
+		why = append(why, fmt.Sprintf("placement %d of %d compliant", c.Compliant, c.Pairs))
 	}
 	bare := checkOK
 	if s.GuestCount.Warn {
@@ -231,7 +239,7 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	if s.Controls != nil && s.Controls.Pause != nil {
 		why = append(why, "paused"+phrase.PausedBy(s.Controls.Pause))
 	}
-	found(checkOK, n.suspended > 0, "mirroring suspended for %s", phrase.Count(n.suspended, "pair"))
+	found(checkOK, n.suspended > 0, "mirroring suspended for %s", phrase.Count(n.suspended, "guest"))
 	return v, strings.Join(append(why, ui.ClosedHosts(s.Hosts)...), ", ")
 }
 

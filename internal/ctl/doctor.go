@@ -31,13 +31,13 @@ matters and what to do. It checks
 
   hosts       libvirt, CPU models, versions of agents, libvirt, QEMU and drivers, clocks
   connections between hosts (16 per host in a large cluster): agent, libvirt with TLS, a
-              port for migrations (opened for a moment), and whether the secondaries'
+              port for migrations (opened for a moment), and whether the replicas'
               machine types, CPUs, disks and networks are available there
   keys        certificates, the CA and gossip keys: expiry and file permissions
   voters      alive, in different fault domains, with the same list and the same policy
   labels      missing, spelled differently, or different for hosts of one chassis
   fencing     the fence devices of 16 hosts, from each voter
-  other       libvirt's hook, pauses, brakes, drains, alarms, rules for missing pairs
+  other       libvirt's hook, pauses, brakes, drains, alarms, rules for missing guests
 
 Nothing is changed. On a single host it examines that host; if the agent does not
 answer, only its configuration. -o wide also shows the successful checks.

@@ -11,17 +11,17 @@ import (
 )
 
 const drainLong = `Closes a host or a fault domain (LEVEL=NAME, such as rack=fd2 or rack=dc1/fd2) to new
-secondaries, then moves away those that are there. The plan is shown first, and you are
+replicas, then moves away those that are there. The plan is shown first, and you are
 asked. The hosts stay closed until "ftctl drain --abort".
 
-Primaries stay and are listed with what to do about them. With --primaries, all guests
+Guests stay and are listed with what to do about them. With --primaries, all guests
 leave without stopping, as far as possible: mirrored and COLO guests move to the hosts of
-their secondaries (see "ftctl switch"). Others, whether they are in a pair or not, are
+their replicas (see "ftctl switch"). Others, whether they are protected or not, are
 migrated live if their disks are on shared storage.
 
 During a pause it is refused with exit code 5, and changes nothing. If its plan only has
 to wait, as for another plan, the drain is postponed: the hosts are closed, the exit code
-is 5, too, and the leader moves the secondaries as soon as it can. "ftctl status" shows
+is 5, too, and the leader moves the replicas as soon as it can. "ftctl status" shows
 what is left, and when the hosts may be switched off.
 
 --abort opens the hosts again and cancels the drain's plan. Running migrations finish.`
@@ -30,7 +30,7 @@ func (a *app) drainCommand() *cobra.Command {
 	var preflight, primaries, abort, running bool
 	c := &cobra.Command{
 		Use:   "drain HOST|LEVEL=NAME",
-		Short: "Move all secondaries away from a host or a fault domain",
+		Short: "Move all replicas away from a host or a fault domain",
 		Long:  drainLong,
 		Example: `  ftctl drain host-b --dry-run
   ftctl drain rack=fd2 --reason "new power supply" --yes
@@ -62,7 +62,7 @@ func (a *app) drainCommand() *cobra.Command {
 		case a.snapshot != "" && !a.dry:
 			return usage(c, "--snapshot: a file has no guests to move; add --dry-run")
 		case abort:
-			return a.operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: args[0], Abort: running}, args[0]+" would take secondaries again")
+			return a.operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: args[0], Abort: running}, args[0]+" would take replicas again")
 		}
 		return a.drain(ctx, &workflow.Drain{Target: args[0], Reason: a.target.Reason}, primaries, preflight)
 	})
@@ -98,7 +98,7 @@ func (a *app) drain(ctx context.Context, d *workflow.Drain, primaries, preflight
 	if !primaries {
 		return d.Secondaries(ctx)
 	}
-	if err := a.ask(ctx, notDone, "Move them, and all secondaries?"); err != nil {
+	if err := a.ask(ctx, notDone, "Move them, and all replicas?"); err != nil {
 		return err
 	}
 	return d.Everything(ctx)

@@ -70,10 +70,10 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 			name: "the primary is there", do: func(s *ft.Snapshot) {
 				s.Pairs[0].Primary, s.Pairs[0].Secondary = s.Pairs[0].Secondary, s.Pairs[0].Primary
 			},
-			want: "1 primary runs here: ftctl drain host-2 --primaries, or by hand",
+			want: "1 protected guest runs here: ftctl drain host-2 --primaries, or by hand",
 		},
 		{
-			name: "that of a mirrored guest", want: "1 primary runs here: ftctl drain host-2 --primaries has them leave without a stop",
+			name: "that of a mirrored guest", want: "1 protected guest runs here: ftctl drain host-2 --primaries has them leave without a stop",
 			do: func(s *ft.Snapshot) {
 				p := &s.Pairs[0]
 				p.Primary, p.Secondary, p.Mechanism = p.Secondary, p.Primary, ft.MechanismMirror
@@ -82,14 +82,14 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 		{
 			name: "a member of a group", do: func(s *ft.Snapshot) { s.Pairs, s.Groups = nil, []ft.Group{database("")} },
 			say:  func(s *ft.Status) { s.Hosts[1].Others = new(2) },
-			want: "1 member of a group left: leaving within a minute; 1 guest in no pair runs here: ftctl drain host-2 --primaries, or by hand",
+			want: "1 member of a group left: leaving within a minute; 1 unprotected guest runs here: ftctl drain host-2 --primaries, or by hand",
 		},
 		{
 			name: "a pinned one", do: func(s *ft.Snapshot) { s.Pairs, s.Groups = nil, []ft.Group{database("pg-2")} },
 			say:  func(s *ft.Status) { s.Hosts[1].Others = new(1) },
 			want: "1 member of a group left: it is pinned",
 		},
-		{name: "another guest", do: func(s *ft.Snapshot) { s.Pairs = nil }, say: func(s *ft.Status) { s.Hosts[1].Others = new(1) }, want: "1 guest in no pair runs here: ftctl drain host-2 --primaries, or by hand"},
+		{name: "another guest", do: func(s *ft.Snapshot) { s.Pairs = nil }, say: func(s *ft.Status) { s.Hosts[1].Others = new(1) }, want: "1 unprotected guest runs here: ftctl drain host-2 --primaries, or by hand"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := numbered(3, 3, 2)

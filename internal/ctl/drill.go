@@ -20,23 +20,23 @@ type drill struct {
 	bandwidth string
 }
 
-const drillLong = `Calculates what would happen if the named fault domains failed together: which pairs
-lose their primary, their secondary or both; what becomes of each kind of guest, and
-after how long; which pairs could be protected again, where, and by when. Nothing is
+const drillLong = `Calculates what would happen if the named fault domains failed together: which guests
+lose their host, a replica or both; what becomes of each kind of guest, and
+after how long; which could be protected again, where, and by when. Nothing is
 changed.
 
-A new secondary needs room, another fault domain, and must break no placement rule.
+A new replica needs room, another fault domain, and must break no placement rule.
 Nothing else is moved to make room. Dead hosts count as failed. Times assume syncs at
 --bandwidth, as many at once as policy.limits allow. With --snapshot, takeover times and
-guests in no pair are unknown, and so are promotion programs, and why a guest is off.
+unprotected guests are unknown, and so are promotion programs, and why a guest is off.
 
-Guests in no pair, and replicated pairs without a promotion program, are shown but do not
+Unprotected guests, and replicated pairs without a promotion program, are shown but do not
 change the exit code or n_plus_one: an application may promote its secondary by itself.
 Neither do guests that are off or paused on purpose, which are shown as inactive.
 
 --all tries each fault domain of a level on its own, and says which loss would be worst,
-and whether the cluster survives any of them with all pairs protected again (N+1). It gives up
-if the secondaries without a place, times the hosts, are more than 50 million.`
+and whether the cluster survives any of them with all guests protected again (N+1). It gives up
+if the replicas without a place, times the hosts, are more than 50 million.`
 
 func (a *app) drillCommand() *cobra.Command {
 	d := &drill{app: a}
@@ -114,5 +114,5 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	if err != nil {
 		return err
 	}
-	return d.answer(v, !v.NPlusOne, func(p *ui.Page) { p.Survey(&v) })
+	return d.answer(v, !v.NPlusOne, func(p *ui.Page) { p.Survey(&v, &is) })
 }

@@ -20,7 +20,7 @@ func (a *app) eventsCommand() *cobra.Command {
 		Use:   "events",
 		Short: "Show what has happened in the cluster",
 		Long: `Shows the newest 2048 events, oldest first: leaders, plans, moves, operators' commands
-and changes of pairs. --follow continues with new events until you press Ctrl-C, even if
+and changes of guests. --follow continues with new events until you press Ctrl-C, even if
 the leader changes or the connection breaks. -o json prints one event per line.`,
 		Example: "  ftctl events --since 1h\n  ftctl events -f --kind operator --kind pair\n  ftctl events -o json | jq 'select(.kind == \"move\")'",
 		Args:    noArgs,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
@@ -33,11 +34,13 @@ func (a *app) report(ctx context.Context, err error) int {
 		return exit.Done
 	}
 	e := a.explain(ctx, err)
-	for line := range strings.Lines(e.Text) {
-		a.Warn("%s", strings.TrimRight(line, "\n"))
+	for line := range strings.Lines(peer.Reworded(e.Text)) {
+		for _, part := range ui.Messages(strings.TrimRight(line, "\n")) {
+			a.Warn("%s", part)
+		}
 	}
-	if e.Hint != "" {
-		a.Warn("hint: %s", e.Hint)
+	for _, part := range ui.Messages(e.Hint) {
+		a.Warn("hint: %s", part)
 	}
 	return e.Code
 }

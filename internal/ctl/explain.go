@@ -14,8 +14,8 @@ import (
 	"ftagent/internal/planner"
 )
 
-const explainLong = `Shows what is wrong with a pair, what the plan for the cluster does about it, and why. A
-table lists every host: its rank for the secondary, or the first reason that excludes
+const explainLong = `Shows what is wrong with a guest, what the plan for the cluster does about it, and why. A
+table lists every host: its rank for the replica, or the first reason that excludes
 it, with the numbers.
 
 The plan is that of "ftctl rebalance --dry-run" with the same flags. Nothing is moved.
@@ -25,17 +25,17 @@ func (a *app) explainCommand() *cobra.Command {
 	var flags planFlags
 	c := &cobra.Command{
 		Use:     "explain GUEST",
-		Short:   "Explain what a plan does with a pair, and why",
+		Short:   "Explain what a plan does with a guest's replica, and why",
 		Long:    explainLong,
 		Example: "  ftctl explain vm-1\n  ftctl explain vm-1 --drain rack=fd2 -o wide\n  ftctl explain vm-1 --snapshot now.json -o json",
-		Args:    oneArg("the pair's name"),
+		Args:    oneArg("the guest's name"),
 
 		ValidArgsFunction: a.complete(pairNames),
 		Annotations:       map[string]string{offline: "yes"},
 	}
 	c.Flags().SortFlags = false
 	flags.add(c)
-	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if the pair has a problem that the plan does not solve")
+	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if the guest has a problem that the plan does not solve")
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		request, err := flags.request(c)
 		if err != nil {
@@ -57,16 +57,16 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		return a.answer(e, e.Problem != nil, func(p *ui.Page) { p.Explanation(&e) })
+		return a.answer(e, e.Problem != nil, func(p *ui.Page) { p.Explanation(&e, pair.Mechanism) })
 	})
 }
 
 func (a *app) preflightCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "preflight GUEST HOST",
-		Short: "Check whether a pair's secondary could move to a host",
+		Short: "Check whether a guest's replica could move to a host",
 		Long: `Runs all checks of a real move on both hosts, without moving anything: fault domains,
-the primary, name and uuid, room and huge pages, versions, machine type, CPU model,
+the guest, name and uuid, room and huge pages, versions, machine type, CPU model,
 disks, networks, host devices and ports. Of several replicas, it takes the one in that
 host's fault domain, or else the last.
 
@@ -76,7 +76,7 @@ for programs. The exit code is 5 if a check fails.`,
 		Args: func(c *cobra.Command, args []string) error {
 			switch {
 			case len(args) < 2:
-				return usage(c, "%q: want the pair's name and the host's", c.CommandPath())
+				return usage(c, "%q: want the guest's name and the host's", c.CommandPath())
 			case len(args) > 2:
 				return usage(c, "%q takes two arguments: %q is too much", c.CommandPath(), args[2])
 			}

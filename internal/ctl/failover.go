@@ -17,53 +17,49 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-const failoverLong = `Use this when a primary's host is lost. A mirrored guest boots from the replica of
-its disks. A COLO guest continues with its memory, disks and TCP connections. For a
-replicated pair, your promotion program from /etc/ftagent/promote.d runs on the
-secondary's host. With failover.mode = "auto" the leader does all this on its own. For a
-mirrored guest, a watchdog or a fence device must then have stopped its host.
+const failoverLong = `Use this when a guest's host is lost. A mirrored guest boots from its replica. With
+failover.mode = "auto" the leader does this on its own.
 
-The command is refused with exit code 5 and the reason if it could cause a split
-brain or lose writes: if the primary's host answers, if there is no majority of voters,
-or if the secondary is outdated. Mirrored guests, and COLO pairs in the middle of a move,
-can be failed over once their host has been silent for failover.promote_after. By then
-its agent has paused the guest. If the agent is dead, the guest may still run: check
-that, or use "ftctl fence".
+The command is refused with exit code 5 and the reason if the guest could run twice or
+lose writes: if its host answers, if there is no majority of voters, or if the replica is
+outdated. If the host is probably off, but not certainly, the command says what to check,
+and asks. "ftctl fence" switches the host off.
 
-A replicated pair needs proof that the primary is off: its host was switched off by
-"ftctl fence", or is alive and reports that the guest does not run.
-
---force helps if failover.mode is off; if you have checked that a replicated primary is
-off; to run a failed promotion again; to bring back a mirrored guest that was deleted
-by mistake; to start a guest that was shut off, saved or paused; to use a replica whose
-host has rebooted, or that lacks a new disk; and to use a secondary that was being
-replaced, which loses the guest's last seconds. It can start a guest that still runs on a
-silent host, so first make sure that the host is off. It never starts one that a living
-host reports as active.
+--force helps if failover.mode is off; to bring back a guest that was deleted by mistake;
+to start one that was shut off, saved or paused; and to use a replica whose host has
+rebooted, or that lacks a new disk. It can start a guest that still runs on a silent host,
+so first make sure that the host is off. It never starts one that a living host reports
+as active.
 
 --outdated is the last resort for a mirrored guest without a replica in sync. It starts
 the guest from a replica that was in sync once, or from its disks on a former host, and
 says since when writes are missing. It needs --force unless the host is known to be off.
 
-If the primary is probably off, but not certainly, the command says what to check, and
-asks.
-
 Of several replicas, the leader takes the best one, and the next if that fails. --to names
 the host of the one to take.
 
---all does this for all lost primaries in the cluster, on a host or in a fault domain.
-It lists them first.
+--all does this for all lost guests in the cluster, on a host or in a fault domain. It
+lists them first.
 
-Afterwards the pair has no secondary. The leader makes one; with protect.restore = false,
-use "ftctl protect GUEST". For a replicated pair, make the old
-primary a standby and use "ftctl pair set".`
+Afterwards the leader makes a new replica. With protect.restore = false, use "ftctl
+protect GUEST".
+
+A COLO pair continues with its memory, disks and TCP connections. In the middle of a move
+it can be failed over once its host has been silent for failover.promote_after. --force
+uses a secondary that was being replaced, which loses the guest's last seconds.
+
+For a replicated pair, your program from /etc/ftagent/promote.d runs on the secondary's
+host. That needs proof that the primary is off: its host was switched off by "ftctl
+fence", or reports that the guest does not run. Use --force if you have checked that
+yourself, or to run a failed promotion again. Afterwards, make the old primary a standby
+and use "ftctl pair set".`
 
 func (a *app) failoverCommand() *cobra.Command {
 	var request wire.FailoverRequest
 	all := false
 	c := &cobra.Command{
 		Use:     "failover GUEST | --all [HOST|LEVEL=NAME]",
-		Short:   "Start a pair's secondary in place of its lost primary",
+		Short:   "Start a guest elsewhere after the loss of its host",
 		Long:    failoverLong,
 		Example: "  ftctl failover web\n  ftctl failover web --force --reason 'host-a was switched off'\n  ftctl failover --all\n  ftctl failover --all rack=fd2 --yes",
 		Args:    oneOrAll("GUEST", &all),
@@ -72,7 +68,7 @@ func (a *app) failoverCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.SortFlags = false
-	f.BoolVar(&all, "all", false, "fail over all lost primaries, or those of one host or fault domain")
+	f.BoolVar(&all, "all", false, "fail over all lost guests, or those of one host or fault domain")
 	f.StringVar((*string)(&request.To), "to", "", "start it from its replica on this `HOST` (default: the best one)")
 	a.changeFlags(c)
 	f.BoolVar(&request.Force, "force", false, "continue despite some refusals: see above")
@@ -80,7 +76,7 @@ func (a *app) failoverCommand() *cobra.Command {
 	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
 		request.Reason = a.target.Reason
 		if all && request.Outdated {
-			return exit.New(exit.Usage, "failover: --outdated loses writes, so it takes one pair, not --all", "ftctl failover GUEST --outdated --dry-run")
+			return exit.New(exit.Usage, "failover: --outdated loses writes, so it takes one guest, not --all", "ftctl failover GUEST --outdated --dry-run")
 		}
 		if all && request.To != "" {
 			return usage(c, "--all: --to is for one guest")
@@ -159,7 +155,7 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 		return err
 	}
 	if len(all) == 0 {
-		return a.Result(takeoversAnswer{1, []workflow.Takeover{}}, "nothing to do: no pair has lost its primary's host")
+		return a.Result(takeoversAnswer{1, []workflow.Takeover{}}, "nothing to do: no protected guest has lost its host")
 	}
 	a.Show(func(p *ui.Page) { p.Takeovers(all) })
 	good := func() int {
@@ -169,7 +165,7 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 		return cmp.Or(a.Result(takeoversAnswer{1, all}, ui.DryRun), notFailedOver(len(all)-good()))
 	}
 	if good() > 0 {
-		if err := a.ask(ctx, notDone, "Fail %s over?", phrase.Count(good(), "pair")); err != nil {
+		if err := a.ask(ctx, notDone, "Fail %s over?", phrase.Count(good(), "guest")); err != nil {
 			return err
 		}
 	}
@@ -182,7 +178,7 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 				p.Linef("%s was not failed over: %s", t.Name, t.Why)
 			}
 		}
-		p.Linef("%d of %s failed over; they have no secondaries yet: see ftctl status", good(), phrase.Count(len(all), "pair"))
+		p.Linef("%d of %s failed over; ftctl status shows when they are protected again", good(), phrase.Count(len(all), "guest"))
 	})
 	return cmp.Or(err, ctx.Err(), notFailedOver(len(all)-good()))
 }
@@ -192,7 +188,7 @@ func notFailedOver(n int) error {
 	if n == 0 {
 		return nil
 	}
-	return exit.New(exit.Failed, phrase.CountOf(n, "pair is", "pairs are")+" not failed over", "pairs that only have to wait can be tried again: ftctl failover --all")
+	return exit.New(exit.Failed, phrase.CountOf(n, "guest is", "guests are")+" not failed over", "guests that only have to wait can be tried again: ftctl failover --all")
 }
 
 const drillPairLong = `For a mirrored guest this is a test boot. The replica's host boots a throw-away guest

@@ -30,8 +30,8 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 		{args: "web --dry-run --force", is: old, code: exit.Refused, says: "ftctl failover web --outdated starts it; " + lacks},
 		{args: "web --dry-run --outdated", is: old, says: "web would be failed over to host-c\nweb: " + lacks},
 		{args: "web --outdated", is: old, says: lacks, begins: true},
-		{args: "web --dry-run", is: unready, says: "web: the failover may fail: " + cannot},
-		{args: "--all --outdated", is: old, code: exit.Usage, says: "takes one pair"},
+		{args: "web --dry-run", is: unready, says: "The failover of web may fail, because " + cannot},
+		{args: "--all --outdated", is: old, code: exit.Usage, says: "takes one guest"},
 	} {
 		inTime(t, func(t *testing.T) {
 			c := &fake{standing: []wire.FailoverView{tt.is, standing(ft.FailoverDone, "")}}
@@ -57,7 +57,7 @@ func TestAnUnreadyReplicaIsShown(t *testing.T) {
 	for range 50 { // so that the status lists only the pairs that need attention
 		s.Pairs = append(s.Pairs, ft.PairLine{Name: "db", Status: ft.PairCompliant})
 	}
-	if got := ftctl(t.Context(), &fake{status: s}, "status").stdout; !strings.Contains(got, "NOT PROTECTED NOW 1") || !strings.Contains(got, "degraded: no client") {
+	if got := ftctl(t.Context(), &fake{status: s}, "status").stdout; !strings.Contains(got, "DEGRADED 1") || !strings.Contains(got, why) {
 		t.Errorf("the status of a large cluster:\n%s", got)
 	}
 }

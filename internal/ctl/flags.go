@@ -29,9 +29,9 @@ var approaches = []string{"auto", "swap", "move", "optimal"}
 func (p *planFlags) add(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&p.approach, "approach", "", "`HOW` to plan: auto, swap, move or optimal (default: from the policy)")
-	f.StringArrayVar(&p.drain, "drain", nil, "also move all secondaries away from `HOST`, or from a fault domain such as rack=fd2; may be repeated")
-	f.BoolVar(&p.repairRules, "repair-rules", false, "also move secondaries that break a placement rule")
-	f.Var(&p.level, "level-load", "also move secondaries to even out the load, if a move removes this `SHARE` of the imbalance")
+	f.StringArrayVar(&p.drain, "drain", nil, "also move all replicas away from `HOST`, or from a fault domain such as rack=fd2; may be repeated")
+	f.BoolVar(&p.repairRules, "repair-rules", false, "also move replicas that break a placement rule")
+	f.Var(&p.level, "level-load", "also move replicas to even out the load, if a move removes this `SHARE` of the imbalance")
 	f.Lookup("level-load").NoOptDefVal = share(planner.DefaultLevelGain).String()
 	f.Var(&p.even, "even", "even out the hosts' use of memory to within this `SHARE`, with as few moves as possible")
 	f.Lookup("even").NoOptDefVal = share(planner.DefaultEven).String()

@@ -19,9 +19,9 @@ func (a *app) historyCommand() *cobra.Command {
 	return a.online(&cobra.Command{
 		Use:   "history [GUEST]",
 		Short: "Show over time how well guests were protected",
-		Long: `Shows how many pairs were compliant over time, for how long each pair was unprotected,
+		Long: `Shows how many guests were compliant over time, for how long each was unprotected,
 non-compliant or unknown (worst first), and past plans. It covers the newest 2048
-changes. With GUEST, it shows its pair and its events.`,
+changes. With GUEST, it shows that guest and its events.`,
 		Example:           "  ftctl history\n  ftctl history vm-1\n  ftctl history -o json | jq '.pairs[0]'",
 		Args:              maybeArg,
 		ValidArgsFunction: a.complete(pairNames),
@@ -59,7 +59,7 @@ func onlyPair(ctx context.Context, c Cluster, v *ui.HistoryAnswer, pair string) 
 	}
 	v.Pairs = slices.DeleteFunc(v.Pairs, func(x ft.PairExposure) bool { return x.Pair != pair })
 	if len(v.Pairs) == 0 {
-		return exit.New(exit.Usage, fmt.Sprintf("nothing is recorded of a pair %q", pair), text.Suggest(pair, names, "ftctl pairs lists them"))
+		return exit.New(exit.Usage, fmt.Sprintf("nothing is recorded of a guest %q", pair), text.Suggest(pair, names, "ftctl guests lists them"))
 	}
 	v.Samples, v.Runs, v.Groups = []ft.Sample{}, []ft.RunSummary{}, nil
 	for e, err := range c.Events(ctx, wire.EventFilter{Kinds: []ft.EventKind{ft.EventPair, ft.EventMove, ft.EventFailover}}) {

@@ -53,7 +53,7 @@ the terminal. If this machine is lost, the cluster reports that after 20 minutes
 
 A guest with two or three replicas is protected throughout. They stay where they are, and
 only what was written meanwhile is copied. A single replica is copied to another host.
-Secondaries that no other host can take stay, and their pairs run without them while the
+Replicas that no other host can take stay, and their guests run without them while the
 host is away; the command says beforehand how long each mirrored guest is unprotected.
 --temporary-replicas gives each a second replica instead, until the round has passed its
 hosts or is aborted.

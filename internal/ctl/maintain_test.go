@@ -31,7 +31,7 @@ func TestRoundThatWouldStop(t *testing.T) {
 			says: "nothing was done: host-1: 1 of 1 voters are there",
 		},
 		{
-			name: "a replica is not in sync", args: "--all --restart-guests", code: exit.Refused, says: "web cannot leave host-2 now, because its secondary is not in sync",
+			name: "a replica is not in sync", args: "--all --restart-guests", code: exit.Refused, says: "web cannot leave host-2 now, because its replica is not in sync",
 			do: func(f *fleet) {
 				half := func(h ft.HostID) *ft.Half { return &ft.Half{Domain: "web", Host: h} }
 				f.snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-2"), Secondary: half("host-1")}}

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"cmp"
+	"fmt"
 
 	"ftagent/internal/ft"
 )
@@ -29,4 +30,18 @@ func (a *app) learn(s *ft.Status) {
 	for i := range s.Pairs {
 		a.names[s.Pairs[i].Name] = s.Pairs[i].Called()
 	}
+}
+
+// placeOf returns a host with its fault domain, such as "host-b, rack fd2"; only its name if the cluster does not answer.
+func (a *app) placeOf(h ft.HostID) string {
+	if a.places == nil {
+		a.places = map[ft.HostID]string{}
+		s, _ := a.status(a.command.Context())
+		for host, d := range s.DomainsByHost() {
+			if d != "" && s.Level != ft.LevelHost {
+				a.places[host] = fmt.Sprintf(", %v %s", s.Level, d)
+			}
+		}
+	}
+	return string(h) + a.places[h]
 }

@@ -31,7 +31,7 @@ func TestNaturalOrder(t *testing.T) {
 // All lists of names for people are in natural order; JSON is sorted by bytes.
 func TestTextIsInNaturalOrder(t *testing.T) {
 	s := numbered(12, 12, 24)
-	for _, command := range []string{"status", "hosts", "pairs", "matrix", "rebalance --dry-run", "drill --all", "drill rack=r2", "explain vm-1"} {
+	for _, command := range []string{"status -o wide", "hosts", "pairs", "matrix", "rebalance --dry-run", "drill --all", "drill rack=r2", "explain vm-1"} {
 		t.Run(command, func(t *testing.T) {
 			got := offlineOn(t, s, command)
 			var seen []string // the first words of the lines whose name has a number

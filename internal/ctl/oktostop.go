@@ -16,7 +16,7 @@ Several hosts, or the hosts of a fault domain, are checked as if they were stopp
 together.
 
 The answer is no if a guest serves there, if a migration from or to a host is running,
-or if too few voters would remain. Secondaries do not matter, nor do members of a group
+or if too few voters would remain. Replicas do not matter, nor do members of a group
 if enough others run elsewhere. "ftctl drain HOST --primaries" empties a host first.
 
 The answer is only valid now: cordon the host, and ask right before you stop it.`

@@ -85,12 +85,12 @@ this also lets automatic plans continue.`,
 }
 
 func (a *app) cordonCommand() *cobra.Command {
-	return a.hostSwitch(ledger.EntryCordon, "Move no more secondaries to a host", `The host gets no more secondaries until "ftctl uncordon". Its guests stay. To move them
+	return a.hostSwitch(ledger.EntryCordon, "Move no more replicas to a host", `The host gets no more replicas until "ftctl uncordon". Its guests stay. To move them
 away as well, use "ftctl drain".`, `  ftctl cordon host-b --reason "bad fan"`)
 }
 
 func (a *app) uncordonCommand() *cobra.Command {
-	return a.hostSwitch(ledger.EntryUncordon, "Allow secondaries on a host again", `Ends "ftctl cordon". A host that is cordoned in its own ftagent.toml (host.cordoned)
+	return a.hostSwitch(ledger.EntryUncordon, "Allow replicas on a host again", `Ends "ftctl cordon". A host that is cordoned in its own ftagent.toml (host.cordoned)
 stays cordoned.`, "  ftctl uncordon host-b")
 }
 

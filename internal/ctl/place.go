@@ -26,21 +26,21 @@ type placeFlags struct {
 // othersShown is how many of the next best places are shown.
 const othersShown = 3
 
-const placeLong = `Finds the two hosts that leave the load most even, with room for a half each and in
+const placeLong = `Finds the two hosts that leave the load most even, with room for guest and replica and in
 different fault domains, and lists the next best. It reserves nothing and starts
 nothing.
 
 With --group it places new members of a group instead, each on one host. As many of them
 survive the loss of any one fault domain as the group must keep.
 
-With --copies N it places N such pairs one after another, and says how many fit. With
+With --copies N it places N such guests one after another, and says how many fit. With
 --exit-code it exits with 3 if not all fit.`
 
 func (a *app) placeCommand() *cobra.Command {
 	var f placeFlags
 	c := &cobra.Command{
 		Use:         "place --cpu N --memory SIZE",
-		Short:       "Find the best hosts for a new pair",
+		Short:       "Find the best hosts for a new guest and its replica",
 		Long:        placeLong,
 		Example:     "  ftctl place --cpu 4 --memory 8GiB\n  ftctl place --cpu 4 --memory 8GiB --disk 40GiB --nic 200Mbit --separation rack\n  ftctl place --cpu 2 --memory 4GiB --copies 20\n  ftctl place --cpu 2 --memory 4GiB --group db --copies 3",
 		Args:        noArgs,
@@ -48,18 +48,18 @@ func (a *app) placeCommand() *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.SortFlags = false
-	fl.Int64Var(&f.cpu, "cpu", 0, "`N` virtual CPUs for each half")
-	fl.StringVar(&f.memory, "memory", "", "`SIZE` of the memory of each half, such as 8GiB")
+	fl.Int64Var(&f.cpu, "cpu", 0, "`N` virtual CPUs for the guest")
+	fl.StringVar(&f.memory, "memory", "", "`SIZE` of the memory of the guest, such as 8GiB")
 	fl.BoolVar(&f.hugePages, "huge-pages", false, "the memory is in huge pages")
-	fl.StringVar(&f.disk, "disk", "", "`SIZE` of the disks of each half, such as 40GiB (default: none)")
-	fl.StringVar(&f.nic, "nic", "", "network `SPEED` of each half, such as 200Mbit (default: none)")
-	fl.StringVar(&f.separation, "separation", "", "`LEVEL` at which the halves differ, if wider than the policy's")
+	fl.StringVar(&f.disk, "disk", "", "`SIZE` of the disks of the guest, such as 40GiB (default: none)")
+	fl.StringVar(&f.nic, "nic", "", "network `SPEED` of the guest, such as 200Mbit (default: none)")
+	fl.StringVar(&f.separation, "separation", "", "`LEVEL` at which guest and replica differ, if wider than the policy's")
 	fl.BoolVar(&f.colo, "colo", false, "a COLO pair, whose secondary takes twice the memory")
 	fl.IntVar(&f.replicas, "replicas", 1, "a mirrored guest with this `NUMBER` of replicas, 1 to 3")
-	fl.Int64Var(&f.copies, "copies", 1, "place `N` such pairs, or members")
+	fl.Int64Var(&f.copies, "copies", 1, "place `N` such guests, or members")
 	fl.StringVar(&f.group, "group", "", "place new members of the group with this `NAME`, or all members of a new group")
-	fl.BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if not all pairs fit")
-	separateByFlag(c, &f.by, "`LABELS` in which the halves differ, in place of policy.separation: host, or rack,power")
+	fl.BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if not all guests fit")
+	separateByFlag(c, &f.by, "`LABELS` in which guest and replica differ, in place of policy.separation: host, or rack,power")
 	complete(c, "separation", levelNames())
 	return a.runs(c, func(ctx context.Context, _ []string) error {
 		demand, o, err := f.ask(c)

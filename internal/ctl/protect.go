@@ -16,8 +16,8 @@ import (
 	"ftagent/internal/monitor/roster"
 )
 
-const protectLong = `Makes a running guest the primary of a pair, and creates its secondary on a host in
-another fault domain. The guest keeps running, and its definition does not change.
+const protectLong = `Protects a running guest: it gets a replica on a host in another fault domain, such as
+another rack. The guest keeps running, and its definition does not change.
 ftagent chooses the host, unless you use --to.
 
 --kind mirror mirrors the disks: QEMU writes each block to both hosts. If the guest's
@@ -37,12 +37,12 @@ number for a protected guest, and with --all for all of them.
 --priority and --after order the guests that start together, after a failover or a
 power cut; ftctl drill shows the order. Both can be changed for a protected guest.
 
-The leader makes the secondary, and repeats an attempt that fails. Ctrl-C only stops
+The leader makes the replica, and repeats an attempt that fails. Ctrl-C only stops
 watching; "ftctl cancel" or "ftctl unprotect" ends the attempts. Run the command again to
-watch, or if the pair has lost its secondary.
+watch, or if the guest has lost its replica.
 
---all protects every guest without a secondary, in the cluster, on a host, or in a fault
-domain such as rack=fd2. It first lists where each secondary goes. A few guests are
+--all protects every guest without a replica, in the cluster, on a host, or in a fault
+domain such as rack=fd2. It first lists where each replica goes. A few guests are
 synced at a time, within policy.limits. Ctrl-C leaves these to the cluster and starts no more; run the
 command again to continue. The exit code is 0 if every running guest is protected, and 1
 if some could not be.`
@@ -63,15 +63,15 @@ func (a *app) protectCommand() *cobra.Command {
 	f.SortFlags = false
 	f.StringVar(&kind, "kind", "", "`mirror` replicates the disks; colo runs a second instance in lock-step (default: protect.kind of the leader)")
 	f.IntVar(&wish.Count, "replicas", 0, "`NUMBER` of replicas of a mirrored guest, 1 to 3 (default: as before, or protect.replicas of the leader)")
-	f.BoolVar(&all, "all", false, "protect every guest without a secondary, or those on a host or in a fault domain")
+	f.BoolVar(&all, "all", false, "protect every guest without a replica, or those on a host or in a fault domain")
 	f.BoolVar(&wish.Restart, "restart", false, "if a new QEMU process is needed, shut the guest down and start it")
 	f.StringVar(&via, "migrate", "", "if a new QEMU process is needed, live-migrate the guest to this `HOST`")
 	f.BoolVar(&back, "back", false, "with --migrate: return to the guest's own host afterwards")
-	f.StringVar(&host, "to", "", "`HOST` for the secondary (default: the one that leaves the load most even)")
+	f.StringVar(&host, "to", "", "`HOST` for the replica (default: the one that leaves the load most even)")
 	f.BoolVar(&request.Strict, "strict", false, "in later moves, pause the guest while memory is copied, so that it is never unprotected")
 	f.BoolVar(&request.RequireWatchdog, "require-watchdog", false, "start the mirrored guest elsewhere only after a watchdog or a fence device has stopped its host, or when you confirm")
-	f.StringVar(&separation, "separation", "", "`LEVEL` at which the halves must differ, if wider than the policy's")
-	separateByFlag(c, &request.SeparateBy, "`LABELS` in which the halves must differ, in place of policy.separation: host, or rack,power")
+	f.StringVar(&separation, "separation", "", "`LEVEL` at which guest and replica must differ, if wider than the policy's")
+	separateByFlag(c, &request.SeparateBy, "`LABELS` in which guest and replica must differ, in place of policy.separation: host, or rack,power")
 	start := a.startFlags(c)
 	a.runFlags(c)
 	complete(c, "separation", levelNames())
@@ -180,7 +180,7 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	}
 	switch p := workflow.PairOf(s, is.Pair); {
 	case is.Secondary != nil && p != nil && workflow.Recounts(p, count):
-		return a.confirmRecount(ctx, r, *p, is, count)
+		return a.confirmRecount(ctx, r, *p, is, ft.ReplicaWish{Pair: p.Name, Count: count, Host: request.To})
 	case a.dry:
 		var all wire.ProtectAll
 		if request.To == "" { // an older leader cannot answer
@@ -198,16 +198,22 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 }
 
 // confirmRecount is confirmProtect for a guest that has a replica.
-func (a *app) confirmRecount(ctx context.Context, r *workflow.Runner, p ft.PairLine, is wire.Protecting, count int) error {
+func (a *app) confirmRecount(ctx context.Context, r *workflow.Runner, p ft.PairLine, is wire.Protecting, wish ft.ReplicaWish) error {
 	set := roster.SetOf(&p)
-	count = cmp.Or(count, set.Wanted)
+	wish.Count = cmp.Or(wish.Count, set.Wanted)
+	count := wish.Count
 	if err := a.tryOut(ctx, errorOf(r.Cluster.WantReplicas, wire.WantReplicas{Wishes: []ft.ReplicaWish{{Pair: p.Name, Count: count}}})); workflow.Final(err) {
 		return err
 	}
 	change := phrase.Count(count, "replica")
 	if extra := len(set.All) - count; extra > 0 {
-		change += fmt.Sprintf(", and delete %d of those on %s", extra, phrase.SomeHosts(set.Hosts()))
-		r.NoteShrinking(p)
+		goes := fmt.Sprintf("%d of those on %s", extra, phrase.SomeHosts(set.Hosts()))
+		if hosts := r.NoteShrinking(ctx, p, wish); len(hosts) == extra {
+			goes = "its images on " + phrase.SomeHosts(hosts)
+		}
+		if change += ", and delete " + goes; a.Yes && !a.dry {
+			a.Say("%s keeps %s; deleting %s", p.Called(), phrase.Count(count, "replica"), goes)
+		}
 	}
 	if a.dry {
 		return a.would(is, "it would give %s %s", p.Called(), change)

@@ -38,7 +38,7 @@ func TestFailoverCommand(t *testing.T) {
 		{
 			name: "it takes a moment", args: "failover web --reason fire",
 			c:      &fake{standing: []wire.FailoverView{standing(ft.FailoverIntent, ""), standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}},
-			stdout: "web serves on host-b after a failover from host-a\nit has no secondary yet: see ftctl status\n",
+			stdout: "web serves on host-b after a failover from host-a\nit is not protected again yet: see ftctl status\n",
 			want:   wire.FailoverRequest{Pair: "web", Reason: "fire", By: "ann@host-a"},
 		},
 		{
@@ -186,7 +186,7 @@ func TestProtectCommand(t *testing.T) {
 			c := protects()
 			c.plan = ft.Plan{ID: "p-2", Unresolved: []ft.Problem{{Pair: "web", Reason: "no host has room", Remedy: "make room"}}}
 			got := ftctl(t.Context(), c, "protect", "web", "--yes")
-			if got.code != 1 || got.stderr != "ftctl: web gets no secondary: no host has room\nftctl: hint: make room\n" {
+			if got.code != 1 || got.stderr != "ftctl: web cannot be protected: no host has room\nftctl: hint: make room\n" {
 				t.Errorf("%+v", got)
 			}
 		})

@@ -47,7 +47,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 	var preflight, switchovers bool
 	c := &cobra.Command{
 		Use:   "rebalance",
-		Short: "Move secondaries until every pair is compliant",
+		Short: "Move replicas and secondaries until the placement is compliant",
 		Long:  rebalanceLong,
 		Example: `  ftctl rebalance --dry-run
   ftctl rebalance --dry-run --approach move --snapshot now.json -o json
@@ -143,7 +143,7 @@ func (a *app) dryRun(ctx context.Context, request wire.PlanRequest, preflight, p
 	}
 	refused := slices.ContainsFunc(d.plan.Preflight, func(f ft.Preflight) bool { return f.Fails() })
 	err = a.answer(d.plan, len(d.plan.Moves) > 0 && !refused, func(p *ui.Page) {
-		if p.Proposal(d.plan, d.hosts, d.pause); len(d.plan.Moves) > 0 {
+		if a.proposal(p, d.plan, d.hosts, d.pause); len(d.plan.Moves) > 0 {
 			if text := a.estimate(ctx, d.plan); text != "" {
 				p.Linef("%s", text)
 			}

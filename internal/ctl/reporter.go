@@ -24,7 +24,19 @@ type reporter struct {
 func (r reporter) Progress() workflow.Progress { return r.progress() }
 
 func (r reporter) ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
-	r.Show(func(p *ui.Page) { p.Proposal(plan, hosts, pause) })
+	r.Show(func(p *ui.Page) { r.proposal(p, plan, hosts, pause) })
+}
+
+// proposal prints a plan before it starts. The planner's tables are left out if ftctl drain concerns only mirrored guests.
+func (a *app) proposal(p *ui.Page, plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
+	if a.command.Name() == "drain" && len(plan.Groups) == 0 {
+		s, _ := a.now(a.command.Context()) // without it, no guest is known to be mirrored
+		if workflow.OnlyMirrored(s.Pairs, plan.Moves) {
+			p.ReplicaMoves(plan, hosts, pause)
+			return
+		}
+	}
+	p.Proposal(plan, hosts, pause)
 }
 
 func (r reporter) ShowEstimate(ctx context.Context, plan ft.Plan, last ft.Run) {
@@ -42,7 +54,7 @@ func (r reporter) ConfirmPlan(ctx context.Context, plan ft.Plan) error {
 }
 
 func (r reporter) ConfirmLater(ctx context.Context, target string, why error) error {
-	return r.ask(ctx, notChanged, "%v. Close %s now, and let the leader move its secondaries later, which deletes their old replicas?", why, target)
+	return r.ask(ctx, notChanged, "%v. Close %s now, and let the leader move its replicas later, which deletes the old ones?", why, target)
 }
 
 // question returns the question before a plan starts. A replica is not migrated: a new one is made, and the old one deleted.

@@ -18,7 +18,7 @@ func withTwoReplicas(inSync bool) *fake {
 	replicas := []ft.ReplicaStatus{{Host: "host-2", InSync: true}, {Host: "host-3", InSync: inSync}}
 	g := ft.GuestLine{Name: "web", Pair: "web", State: ft.ServiceRunning, Protection: ft.ProtectionLevelProtected, Host: "host-1", Replica: "host-2", Wanted: 2, Replicas: replicas}
 	if !inSync {
-		replicas[1].Reason, g.Reason = "it is behind", "1 of 2 replicas: it is behind"
+		replicas[1].Reason, g.Reason = "it is behind", "1 of 2 replicas; it is behind"
 	}
 	f := &fake{snapshot: numbered(3, 3, 0), standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
 	f.protecting = wire.Protecting{Pair: "web", Kind: ft.MechanismMirror, Host: "host-1", Secondary: &half("host-2").Half}

@@ -17,10 +17,10 @@ func (a *app) statusCommand() *cobra.Command {
 		Use:   "status [GUEST]",
 		Short: "Show which guests are protected, which are not, and why",
 		Long: `Counts the guests, and shows those that are down below their cause, with the
-command that helps. Then it shows how many pairs are compliant, what needs
-attention (ALARM, HOLD), what operators have set (PAUSED, DRAIN, CORDON), the
-worst that the loss of one fault domain would do (LOSS), the matrix and the
-pairs. "ftctl guests" lists every guest.
+command that helps. Then it shows the placement in one line, what needs attention
+(ALARM, HOLD), what operators have set (PAUSED, DRAIN, CORDON), and the worst that
+the loss of one fault domain would do (LOSS). The placement is shown in full if
+it is wrong, and with -o wide. "ftctl guests" lists every guest.
 
 With GUEST it tells all about that one: whether it is safe, how far its replica
 is, and what would happen if its host died now.`,
@@ -43,7 +43,7 @@ is, and what would happen if its host died now.`,
 			p.Status(s, a.snapshot)
 		})
 	})
-	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if a guest, pair or group is not as it should be")
+	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if a guest or a group is not as it should be")
 	return c
 }
 
@@ -51,7 +51,7 @@ is, and what would happen if its host died now.`,
 func wanting(s *ft.Status) bool {
 	troubled := s.GuestCount.Down+s.GuestCount.Unknown > 0 || slices.ContainsFunc(s.Guests, func(g ft.GuestLine) bool { return roster.Troubled(&g, s.GuestCount.Warn) })
 	alarmed := slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Severity() == ft.SeverityCritical })
-	misplaced := slices.ContainsFunc(s.Pairs, func(p ft.PairLine) bool { return p.Status != ft.PairCompliant && p.Stopped != ft.ServiceOff })
+	misplaced := slices.ContainsFunc(roster.NotSwitching(s), func(p ft.PairLine) bool { return p.Status != ft.PairCompliant && p.Stopped != ft.ServiceOff })
 	return troubled || alarmed || misplaced || len(ui.BadGroups(s.Groups)) > 0
 }
 

@@ -140,9 +140,9 @@ func TestADrillShowsEveryReplicaAndTheVoters(t *testing.T) {
 // The places of the halves are not all: the verdict of a drill is no better than what it says of the guests.
 func TestADrillIsNoBetterThanItsGuests(t *testing.T) {
 	for want, o := range map[string]ft.Outage{
-		"NO SERVICE IS LOST":              {StartAgain: 1, Unpaired: new(0)},
-		"ONLY GUESTS IN NO PAIR ARE LOST": {StartAgain: 1, Unpaired: new(2)},
-		"SERVICE IS LOST":                 {StartAgain: 1, NoQuorum: true},
+		"NO SERVICE IS LOST":               {StartAgain: 1, Unpaired: new(0)},
+		"ONLY UNPROTECTED GUESTS ARE LOST": {StartAgain: 1, Unpaired: new(2)},
+		"SERVICE IS LOST":                  {StartAgain: 1, NoQuorum: true},
 	} {
 		v := planner.DrillResult{Summary: planner.DrillSummary{Pairs: 1, LosePrimary: 1}, Outage: &o}
 		var p ui.Page

@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-const switchLong = `A switchover: the halves of the pair swap places while the guest serves.
+const switchLong = `A switchover: the guest and its replica change places while the guest serves.
 
 A mirrored guest moves to the host of its replica. As in a live migration, it pauses for
 some tenths of a second and keeps its connections. Only memory is sent. Its old disks
@@ -37,7 +37,7 @@ the pair gets a new secondary.
 A member of a group stays if its application says so, for example because it leads there.
 The switchover is then tried again, two times in all.
 
-Plans never move primaries. To move all of a host's guests away, use "ftctl drain
+Plans move only replicas. To move all of a host's guests away, use "ftctl drain
 --primaries".`
 
 func (a *app) switchCommand() *cobra.Command {

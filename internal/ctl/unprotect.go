@@ -15,7 +15,7 @@ import (
 	"ftagent/internal/ft/phrase"
 )
 
-const unprotectLong = `Deletes the secondary and its disks. The guest keeps running as an ordinary guest, and
+const unprotectLong = `Deletes the replicas and their disks. The guest keeps running as an ordinary guest, and
 libvirt starts it with its host again if it did before. If it is not protected, nothing
 happens. It aborts the guest's resync, and waits for a backup that runs. Images that have
 snapshots, because the guest ran there before, are kept.
@@ -100,7 +100,7 @@ func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status,
 	if len(todo) == 0 {
 		return a.Result(pairsAnswer{s.Version, s.Level, todo}, "nothing to do: no guest is protected")
 	}
-	a.Show(func(p *ui.Page) { p.Pairs(todo) })
+	a.Show(func(p *ui.Page) { p.Replicas(todo) })
 	r.NoteRestarts(todo...)
 	for _, l := range todo {
 		r.NoteRemoval(l, ft.Move{})
@@ -116,7 +116,7 @@ func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status,
 		return err
 	}
 	left := r.UnprotectAll(ctx, todo)
-	text := fmt.Sprintf("%d of %s ended", len(todo)-len(left), phrase.Count(len(todo), "pair"))
+	text := fmt.Sprintf("%d of %s no longer protected", len(todo)-len(left), phrase.Count(len(todo), "guest"))
 	const again = "ftctl unprotect --all continues with the rest"
 	switch err := a.Result(pairsAnswer{s.Version, s.Level, left}, text); {
 	case err != nil:
@@ -124,7 +124,7 @@ func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status,
 	case ctx.Err() != nil:
 		return exit.New(exit.Interrupted, "interrupted: "+text, again)
 	case len(left) > 0:
-		return exit.New(exit.Failed, "some guests are still pairs", again)
+		return exit.New(exit.Failed, "some guests are still protected", again)
 	}
 	return nil
 }

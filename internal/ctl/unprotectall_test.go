@@ -61,15 +61,15 @@ func TestUnprotectAll(t *testing.T) {
 		ended      []string
 		says       string
 	}{
-		{name: "every one that protect has made", args: "--yes", ended: []string{"app", "web"}, says: "web is an ordinary guest again (2 of 2)\n2 of 2 pairs ended\n"},
-		{name: "the guests of a rack", args: "rack=r1 --yes", ended: []string{"web"}, says: "1 of 1 pair ended\n"},
+		{name: "every one that protect has made", args: "--yes", ended: []string{"app", "web"}, says: "web is an ordinary guest again (2 of 2)\n2 of 2 guests no longer protected\n"},
+		{name: "the guests of a rack", args: "rack=r1 --yes", ended: []string{"web"}, says: "1 of 1 guest no longer protected\n"},
 		{name: "an unknown host", args: "h3 --yes", code: 2, says: "h3"},
 		{name: "dry run", args: "--dry-run", says: "dry run: nothing was changed\n"},
 		{name: "nobody says yes", code: 2, says: "nothing was changed"},
 		{name: "a pause", args: "--yes", change: func(e *ending) { e.status.Controls = &ft.Controls{Pause: &ft.Pause{}} }, code: 5, says: "ftctl resume"},
-		{name: "one fails", args: "--yes", change: func(e *ending) { e.fail = "app" }, code: 1, ended: []string{"app", "web"}, says: "app is still a pair: host-c does not answer\nweb is an ordinary guest again (2 of 2)\n1 of 2 pairs ended\n"},
-		{name: "the leader is busy for a moment", args: "--yes", change: func(e *ending) { e.busy = 3 }, ended: []string{"app", "web"}, says: "2 of 2 pairs ended\n"},
-		{name: "the leader is busy for long", args: "--yes", change: func(e *ending) { e.busy = 1 << 20 }, code: 1, says: "web is still a pair: another plan is being carried out\n"},
+		{name: "one fails", args: "--yes", change: func(e *ending) { e.fail = "app" }, code: 1, ended: []string{"app", "web"}, says: "app is still protected: host-c does not answer\nweb is an ordinary guest again (2 of 2)\n1 of 2 guests no longer protected\n"},
+		{name: "the leader is busy for a moment", args: "--yes", change: func(e *ending) { e.busy = 3 }, ended: []string{"app", "web"}, says: "2 of 2 guests no longer protected\n"},
+		{name: "the leader is busy for long", args: "--yes", change: func(e *ending) { e.busy = 1 << 20 }, code: 1, says: "web is still protected: another plan is being carried out\n"},
 		{name: "nothing to do", args: "--yes", change: func(e *ending) { e.status.Pairs = nil }, says: "nothing to do: no guest is protected\n"},
 	}
 	for _, tt := range tests {

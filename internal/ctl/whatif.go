@@ -16,11 +16,11 @@ import (
 )
 
 const whatIfLong = `Calculates a changed cluster, as it would be after a rebalance: whether the new guests
-would fit, each with its secondary; which resource runs out first, and where; and
+would fit, each with its replica; which resource runs out first, and where; and
 whether any one fault domain could still fail (N+1). If not, it names the fewest new
 hosts that would help. Nothing is moved.
 
-If you remove hosts, their guests continue on the hosts of their secondaries and get new
+If you remove hosts, their guests continue on the hosts of their replicas and get new
 ones.
 
 A size is [COUNTx]CPUScpu,MEMORY[,DISK[,NETWORK]]. For a new host, add @LABELS.`

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // problem is what is wrong with a pair, in the three forms of ft.PairLine.
@@ -53,9 +54,9 @@ func (t *Table) placement(p int) problem {
 	pair, row := &t.Snapshot.Pairs[p], t.best(t.Rows[p])
 	switch row.Placed {
 	case ft.PairNonCompliant:
-		return t.together(row).and(t.ownNeed(p))
+		return t.together(row, phrase.Both(pair.Mechanism)).and(t.ownNeed(p))
 	case ft.PairUnprotected:
-		return plain("it has no secondary")
+		return plain("it has no " + phrase.Secondary(pair.Mechanism))
 	case ft.PairConflict:
 		return plain(pair.Conflict)
 	case ft.PairUnknown:
@@ -63,7 +64,7 @@ func (t *Table) placement(p int) problem {
 		case row.Secondary < 0:
 			return plain(pair.Unseen)
 		case row.Primary < 0:
-			return plain("its primary is seen on no host")
+			return plain(phrase.Primary(pair.Mechanism) + " is seen on no host")
 		}
 		return t.hidden(row.Need, row.Primary, row.Secondary).and(t.ownNeed(p))
 	case ft.PairCompliant:
@@ -72,14 +73,14 @@ func (t *Table) placement(p int) problem {
 }
 
 // together is the problem of a non-compliant pair: "both halves in rack fd1", or "both halves on host h1".
-func (t *Table) together(row Row) problem {
+func (t *Table) together(row Row, both string) problem {
 	in, label, name := "on", "host", string(t.Snapshot.Hosts[row.Primary].Name)
 	if row.Primary != row.Secondary {
 		in = "in"
 		label, name = t.common(row.Need, row.Primary, row.Secondary)
 	}
-	out := plain(fmt.Sprintf("both halves %s %s %s", in, label, name))
-	out.Common, out.Shared = fmt.Sprintf("both halves %s one %s", in, label), name
+	out := plain(fmt.Sprintf("%s %s %s %s", both, in, label, name))
+	out.Common, out.Shared = fmt.Sprintf("%s %s one %s", both, in, label), name
 	if row.Primary == row.Secondary || name == string(t.Policy().Name(row.Primary)) {
 		out.Brief = "same " + label
 	}
@@ -101,7 +102,7 @@ func noLabel(h ft.HostID, label string) problem {
 }
 
 func (t *Table) away(p int) problem {
-	row, hosts := t.best(t.Rows[p]), t.Snapshot.Hosts
+	row, hosts, kind := t.best(t.Rows[p]), t.Snapshot.Hosts, t.Snapshot.Pairs[p].Mechanism
 	says := func(who, role, state string) problem {
 		out := plain(role + " " + state)
 		if out.full = who + " " + state; row.Primary < 0 || row.Secondary < 0 {
@@ -112,12 +113,12 @@ func (t *Table) away(p int) problem {
 	switch {
 	case row.Lost != ft.LostBoth || row.Primary < 0 || row.Secondary < 0:
 	case row.Primary == row.Secondary:
-		return says(fmt.Sprintf("%s, where both halves are,", hosts[row.Primary].Name), "their host", "is dead")
+		return says(fmt.Sprintf("%s, where %s are,", hosts[row.Primary].Name, phrase.Both(kind)), "their host", "is dead")
 	default:
-		return says(fmt.Sprintf("%s and %s, where its halves are,", hosts[row.Primary].Name, hosts[row.Secondary].Name), "both hosts", "are dead")
+		return says(fmt.Sprintf("%s and %s, where %s are,", hosts[row.Primary].Name, hosts[row.Secondary].Name, phrase.ByKind(kind, "guest and replica", "its halves")), "both hosts", "are dead")
 	}
 	for i, h := range [2]int{row.Primary, row.Secondary} {
-		if half := [2]string{"primary", "secondary"}[i]; h >= 0 && hosts[h].State != ft.StateAlive {
+		if half := [2]string{phrase.ByKind(kind, "guest", "primary"), phrase.Secondary(kind)}[i]; h >= 0 && hosts[h].State != ft.StateAlive {
 			return says(fmt.Sprintf("%s, where its %s is,", hosts[h].Name, half), half+"'s host", "is "+hosts[h].State.String())
 		}
 	}
@@ -131,11 +132,12 @@ func (t *Table) away(p int) problem {
 
 // ownNeed says what the pair itself asks for, unless the policy asks for the same.
 func (t *Table) ownNeed(p int) problem {
+	asks := phrase.ByKind(t.Snapshot.Pairs[p].Mechanism, "the guest", "the pair") + " itself asks for separation by "
 	if by := t.Snapshot.Pairs[p].SeparateBy; len(by) > 0 {
-		return plain("the pair itself asks for separation by " + strings.Join(by, " and "))
+		return plain(asks + strings.Join(by, " and "))
 	}
 	if level := t.Rows[p].Level; level != t.Snapshot.Policy.Separation {
-		return plain(fmt.Sprintf("the pair itself asks for separation by %v", level))
+		return plain(asks + level.String())
 	}
 	return problem{}
 }

@@ -30,6 +30,7 @@ func (b *publisher) ofPair(p *ft.PairLine) ft.GuestLine {
 		if c.findProtection(); c.g.Protection == ft.ProtectionLevelDegraded {
 			c.findRemedy()
 		}
+		c.noteUnderWay()
 	case ft.ServiceDown:
 		c.findRecovery()
 	case ft.ServiceOff:

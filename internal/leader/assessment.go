@@ -52,6 +52,11 @@ func (d *decision) assess(pair string) *Assessment {
 // replicated reports whether the pair is two guests, which replicate by themselves.
 func (a *Assessment) replicated() bool { return a.placed != nil && !a.placed.Mechanism.OneGuest() }
 
+// kind returns the mechanism of the pair, for the choice of words.
+func (a *Assessment) kind() ft.Mechanism {
+	return cmp.Or(a.placed, &ft.Pair{Mechanism: ft.MechanismMirror}).Mechanism
+}
+
 // findHalves finds the primary of a mirrored guest or a COLO pair, its replicas, and the target of a failover.
 func (a *Assessment) findHalves(halves []reportedHalf) {
 	a.halves = halves

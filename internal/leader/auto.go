@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -55,7 +56,7 @@ func (d *decision) auto() {
 			d.begin(plan, wanted, ft.Run{By: AutoBy, Drain: drains(d.state.Ledger.Controls)})
 			return
 		case n == 1:
-			d.state.AutoNote = fmt.Sprintf("the plan for %s needs %d moves, and of %d an hour %d are left", slices.Concat(ripe, groups)[0], len(plan.Moves), a.MovesPerHour, left)
+			d.state.AutoNote = fmt.Sprintf("the plan for %s needs %s, and of %d an hour %d are left", slices.Concat(ripe, groups)[0], phrase.Count(len(plan.Moves), "move"), a.MovesPerHour, left)
 			d.state.Auto.Held = d.state.AutoNote
 		}
 	}
@@ -82,7 +83,7 @@ func (d *decision) autoHeld() string {
 	case last != nil && last.Outcome == ft.RunCancelled && d.ago(last.Ended) < a.Cooldown:
 		return fmt.Sprintf("plan %s was %s; again in %v", last.Plan.ID, cancelled(last.Cancel), (a.Cooldown - d.ago(last.Ended)).Round(time.Second))
 	case d.budget() <= 0:
-		return fmt.Sprintf("%d moves were made in the last hour, of %d", a.MovesPerHour-d.budget(), a.MovesPerHour)
+		return fmt.Sprintf("%s made in the last hour, of %d", phrase.CountOf(a.MovesPerHour-d.budget(), "move was", "moves were"), a.MovesPerHour)
 	}
 	return ""
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/planner"
 )
 
 // CheckPlan returns nil if a plan can still be started, or else an error that lists everything that
@@ -38,28 +40,28 @@ func checkMove(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 	to := hostByName(v, m.To)
 	switch {
 	case planned == nil || pair == nil:
-		return ft.RefusedNotHere, fmt.Sprintf("pair %s is gone", m.Pair)
+		return ft.RefusedNotHere, fmt.Sprintf("%s is not protected any more", m.Pair)
 	case pair.Conflict != "":
-		return codeConflict, fmt.Sprintf("pair %s is frozen: %s", m.Pair, pair.Conflict)
+		return codeConflict, fmt.Sprintf("%s is frozen: %s", m.Pair, pair.Conflict)
 	case pair.Mechanism.OneGuest() && !sameHalf(pair.Primary, planned.Primary):
-		return ft.RefusedPrimary, fmt.Sprintf("the primary of %s has moved since the plan was made", m.Pair)
+		return ft.RefusedPrimary, fmt.Sprintf("%s has moved since the plan was made", primaryName(pair))
 	case m.Kind == ft.KindShrink:
 		return checkShrink(v, pair, m)
 	case m.Kind == ft.KindProtect && missing(pair) <= 0:
-		return ft.RefusedNotHere, fmt.Sprintf("%s has a secondary already, on %s", m.Pair, pair.Secondary.Host)
+		return ft.RefusedNotHere, fmt.Sprintf("%s has a %s already, on %s", m.Pair, phrase.Secondary(pair.Mechanism), pair.Secondary.Host)
 	case m.Kind == ft.KindProtect:
 		return checkNew(v, *pair, m)
 	case pair.Secondary == nil:
-		return ft.RefusedNotHere, fmt.Sprintf("pair %s has no running secondary", m.Pair)
+		return ft.RefusedNotHere, fmt.Sprintf("%s has no running %s", m.Pair, phrase.Secondary(pair.Mechanism))
 	case !pair.HasSecondaryOn(m.From) || pair.Secondary.UUID != planned.Secondary.UUID:
 		return ft.RefusedNotHere, fmt.Sprintf("%s is on %s, not on %s as planned", pair.Secondary.Domain, pair.Secondary.Host, m.From)
 	case pair.Primary == nil:
-		return ft.RefusedPrimary, fmt.Sprintf("the primary of %s is seen on no host", m.Pair)
+		return ft.RefusedPrimary, fmt.Sprintf("%s is seen on no host", primaryName(pair))
 	case pair.Pinned:
-		return codePinned, fmt.Sprintf("pair %s is pinned", m.Pair)
+		return codePinned, fmt.Sprintf("%s is pinned", m.Pair)
 	case stateOf(v, pair.Primary.Host) != ft.StateAlive:
 		// Its secondary may be all that is left of the guest, so leave it alone.
-		return ft.RefusedPrimary, fmt.Sprintf("%s, where the primary of %s runs, is %v", pair.Primary.Host, m.Pair, stateOf(v, pair.Primary.Host))
+		return ft.RefusedPrimary, fmt.Sprintf("%s, where %s runs, is %v", pair.Primary.Host, primaryName(pair), stateOf(v, pair.Primary.Host))
 	case m.Kind == ft.KindUnprotect:
 		return "", ""
 	case stateOf(v, m.From) != ft.StateAlive:
@@ -82,7 +84,7 @@ func checkUnpaired(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 	case g == nil || g.State != ft.GuestRunning:
 		return ft.RefusedNotHere, fmt.Sprintf("%s does not run on %s", m.Domain, m.From)
 	case m.Primary == "" && g.Pair != nil || g.PairError != "":
-		return ft.RefusedNotSecondary, fmt.Sprintf("%s is in a pair now", m.Domain)
+		return ft.RefusedNotSecondary, fmt.Sprintf("%s is protected now", m.Domain)
 	case shut != "":
 		return ft.RefusedDestination, shut
 	}
@@ -99,7 +101,7 @@ func checkPrimary(v *ft.View, to *ft.Host, m ft.Move) (code, why string) {
 	case p == nil || p.Mechanism.OneGuest() || p.Primary == nil || p.Primary.Host != m.From || p.Primary.Domain != m.Domain:
 		return ft.RefusedNotHere, fmt.Sprintf("%s on %s is not the primary of %s any more", m.Domain, m.From, m.Primary)
 	case p.Conflict != "":
-		return codeConflict, fmt.Sprintf("pair %s is frozen: %s", m.Primary, p.Conflict)
+		return codeConflict, fmt.Sprintf("%s is frozen: %s", m.Primary, p.Conflict)
 	case p.Secondary == nil:
 		return "", ""
 	}
@@ -107,7 +109,7 @@ func checkPrimary(v *ft.View, to *ft.Host, m ft.Move) (code, why string) {
 	if other == nil || other.Name == to.Name {
 		return ft.RefusedFaultDomain, fmt.Sprintf("%s has the secondary of %s", m.To, m.Primary)
 	}
-	if !areApart(v.Snapshot.Policy, p, to, other) {
+	if !planner.AreApart(v.Snapshot.Policy, p, to, other) {
 		return ft.RefusedFaultDomain, fmt.Sprintf("%s is not in another fault domain than %s, where the secondary of %s is", m.To, other.Name, m.Primary)
 	}
 	return "", ""
@@ -132,7 +134,7 @@ func checkDestination(v *ft.View, to *ft.Host, pair ft.Pair, m ft.Move) (code, w
 		return no.Code, no.Detail
 	}
 	if m.To == m.From || m.To == pair.Primary.Host || pair.HasSecondaryOn(m.To) {
-		return ft.RefusedFaultDomain, fmt.Sprintf("%s already has a half of %s", m.To, m.Pair)
+		return ft.RefusedFaultDomain, fmt.Sprintf("%s already has %s, or its replica", m.To, m.Pair)
 	}
 	return checkDomain(v, pair, m)
 }
@@ -149,33 +151,24 @@ func Separation(v *ft.View, p *ft.Pair, m ft.Move) (ft.Level, []string) {
 // apartFromGuest returns a test of whether a host is alive, and outside the fault domain of a pair's primary.
 func apartFromGuest(v *ft.View, p *ft.Pair) func(ft.HostID) bool {
 	return func(h ft.HostID) bool {
-		return stateOf(v, h) == ft.StateAlive && areApart(v.Snapshot.Policy, p, hostByName(v, p.Primary.Host), hostByName(v, h))
+		return stateOf(v, h) == ft.StateAlive && planner.AreApart(v.Snapshot.Policy, p, hostByName(v, p.Primary.Host), hostByName(v, h))
 	}
 }
 
 // Replaced returns the host of the secondary that one on another host would best replace: one in the same fault domain, or else the last.
 func Replaced(v *ft.View, p *ft.Pair, by ft.HostID) (at ft.HostID) {
 	for _, h := range p.Secondaries() {
-		if at = h.Host; !areApart(v.Snapshot.Policy, p, hostByName(v, at), hostByName(v, by)) {
+		if at = h.Host; !planner.AreApart(v.Snapshot.Policy, p, hostByName(v, at), hostByName(v, by)) {
 			break
 		}
 	}
 	return at
 }
 
-// areApart reports whether two hosts, which may be nil, are known to be as far apart as the halves of a pair must be.
-func areApart(policy ft.Policy, p *ft.Pair, a, b *ft.Host) bool {
-	if a == nil || b == nil || a.Against(*b, p.Level(policy)) != ft.StandingApart {
-		return false
-	}
-	is, _ := a.Labels.InKeys(b.Labels, p.Keys(policy))
-	return is == ft.StandingApart
-}
-
 // checkNew is checkMove for a pair's first secondary, or for one that replaces a lost secondary.
 func checkNew(v *ft.View, pair ft.Pair, m ft.Move) (code, why string) {
 	if s := stateOf(v, pair.Primary.Host); s != ft.StateAlive {
-		return ft.RefusedPrimary, fmt.Sprintf("%s, where the primary of %s runs, is %v", pair.Primary.Host, m.Pair, s)
+		return ft.RefusedPrimary, fmt.Sprintf("%s, where %s runs, is %v", pair.Primary.Host, primaryName(&pair), s)
 	}
 	return checkDestination(v, hostByName(v, m.To), pair, m)
 }
@@ -209,7 +202,7 @@ func checkDomain(v *ft.View, pair ft.Pair, m ft.Move) (code, why string) {
 			}
 		}
 	}
-	return ft.RefusedFaultDomain, fmt.Sprintf("%s is in %s, and so is the primary of %s", m.To, what, m.Pair)
+	return ft.RefusedFaultDomain, fmt.Sprintf("%s is in %s, and so is %s", m.To, what, primaryName(&pair))
 }
 
 func stateOf(v *ft.View, id ft.HostID) ft.HostState {
@@ -217,4 +210,9 @@ func stateOf(v *ft.View, id ft.HostID) ft.HostState {
 		return h.State
 	}
 	return ft.StateDead
+}
+
+// primaryName names the half of a pair that serves.
+func primaryName(p *ft.Pair) string {
+	return phrase.ByKind(p.Mechanism, p.Called(), "the primary of "+p.Name)
 }

@@ -65,13 +65,13 @@ func diskTrouble(at ft.HostID, g ft.Guest) string {
 	what := fmt.Sprintf("a disk of %s on %s has failed (%s)", g.Name, at, failed)
 	switch {
 	case failed != "" && g.Pair.Role == ft.RoleSecondary:
-		return fmt.Sprintf("%s: the guest has left that host with all its data. Repair the disk, then type virsh undefine %s there, and delete its stale images", what, text.Shell(g.Name))
+		return fmt.Sprintf("%s. The guest has left that host. Repair the disk, delete the images, and type virsh undefine %s there", what, text.Shell(g.Name))
 	case failed != "" && g.State.Active():
-		return fmt.Sprintf("%s: the guest depends on its replica on %s until it is switched there: ftctl switch %s", what, g.Pair.Replication.Peer.Host, text.Shell(g.Name))
+		return fmt.Sprintf("%s. The guest depends on its replica on %s; move it there: ftctl switch %s", what, g.Pair.Replication.Peer.Host, text.Shell(g.Name))
 	case failed != "":
-		return fmt.Sprintf("%s: its images there are stale, so start it from its replica: ftctl failover %s", what, text.Shell(g.Name))
+		return fmt.Sprintf("%s. Its images there are stale, so start it from its replica: ftctl failover %s", what, text.Shell(g.Name))
 	case g.Health != nil && g.Health.OwnDisk != "":
-		return fmt.Sprintf("the disk of %s on %s accepts no writes (%s): the guest is paused, or sees errors. Make room there and type virsh resume %s, or continue from its replica: ftctl switch %s",
+		return fmt.Sprintf("the disk of %s on %s accepts no writes (%s). Make room there and type virsh resume %s, or move the guest: ftctl switch %s",
 			g.Name, at, g.Health.OwnDisk, text.Shell(g.Name), text.Shell(g.Name))
 	}
 	return ""

@@ -77,7 +77,7 @@ func (c pairMaker) checkDisks(is ft.PairProtection, primary, secondary *reported
 		is = degraded(is, "a disk on shared storage was detached, or has another image")
 	}
 	if len(needed) > 0 || changes.Moved {
-		is.Reason = joined(is.Reason, "a failover would need --force")
+		is.Reason = joined(is.Reason, fmt.Sprintf("a failover to %s would need --force", secondary.host.Host))
 	}
 	return is
 }

@@ -124,7 +124,7 @@ func (d *decision) offer(p Verdict, record ft.ServeRecord) {
 	p.Failover.Detail = p.Insist
 	cause := fmt.Sprintf("%s is lost", p.Failover.From)
 	if hv := d.view.Host(p.Failover.From); hv != nil && hv.State != ft.StateDead && !p.Lost {
-		p.Ended, cause = true, fmt.Sprintf("its primary has ended on %s", p.Failover.From)
+		p.Ended, cause = true, fmt.Sprintf("it has ended on %s", p.Failover.From)
 	}
 	d.state.Offers = append(d.state.Offers, p)
 	mode := d.state.Settings.Failover.Mode

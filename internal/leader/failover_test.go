@@ -201,7 +201,7 @@ func TestPromotionWaitsForTheFence(t *testing.T) {
 			return Judge(w.now, w.state, &v, "web")
 		}
 		w.after(14 * time.Second)
-		if p := judge(); !strings.Contains(p.Unsafe, "was last heard 14s ago, and the guest may still run there: try again in 1s") {
+		if p := judge(); !strings.Contains(p.Unsafe, "was last heard 14s ago, and the guest may still run there; try again in 1s") {
 			t.Errorf("%+v after 14 s: want it unsafe", p)
 		}
 		w.after(time.Second)
@@ -282,11 +282,11 @@ func TestFailoverOfAMirror(t *testing.T) {
 			w.hosts["host-e"].drop(uuidOf("web"))
 			w.hosts["host-c"].guests = append(w.hosts["host-c"].guests, ft.Guest{UUID: uuidOf("web"), Name: "web", State: ft.GuestRunning})
 		},
-		"is outdated, because the primary continued standalone": func(w *world) {
+		"is outdated, because the guest ran on without it": func(w *world) {
 			w.hosts["host-e"].drop(uuidOf("web"))
 			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 		},
-		"the guest is shut off there:": func(w *world) { w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off) },
+		"the guest is shut off there;": func(w *world) { w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off) },
 	} {
 		w := webWorld(t, FailoverAuto)
 		change(w)
@@ -316,12 +316,12 @@ func TestFailoverOfAMirror(t *testing.T) {
 	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off)
 	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
 	w.want()
-	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Unsafe, "host-e is alive, and the guest is shut off there: use virsh start") {
+	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Unsafe, "host-e is alive, and the guest is shut off there; use virsh start") {
 		t.Errorf("shut off, and its replica does not run: %+v", Judge(w.now, w.state, &v, "web"))
 	}
 	// Its host was reset and is back, and the replica's host takes the old connection for a good one.
 	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionProtected, "secondary"), mirror(0))
-	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Unsafe, "host-e is alive, and the guest is shut off there: use virsh start") {
+	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Unsafe, "host-e is alive, and the guest is shut off there; use virsh start") {
 		t.Errorf("shut off, and its replica seems connected: %+v", Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, FailoverAuto) // shut down with its host, which does not come back

@@ -74,7 +74,7 @@ func (a *Assessment) tooEarly() (unsafe, insist string, wait time.Duration) {
 	switch {
 	case silence < paused:
 		left := (paused - silence + time.Second - 1).Truncate(time.Second)
-		return fmt.Sprintf("%s, and the guest may still run there: try again in %v", heard, left), "", 0
+		return fmt.Sprintf("%s, and the guest may still run there; try again in %v", heard, left), "", 0
 	case silence < lost:
 		return "", fmt.Sprintf("%s, less than failover.promote_after (%v)", heard, lost), lost - silence
 	}

@@ -146,7 +146,7 @@ func TestAHostThatWasShutDown(t *testing.T) {
 	}
 	insists := func(leader string) {
 		v := w.view()
-		if p := Judge(w.now, w.state, &v, "web"); p.Unsafe != "" || !strings.Contains(p.Insist, "may have been shut down") {
+		if p := Judge(w.now, w.state, &v, "web"); p.Unsafe != "" || !strings.Contains(p.Insist, "was stopped before it was lost") {
 			t.Errorf("%s: %+v: want it for an operator who insists", leader, p)
 		}
 	}

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -10,10 +9,10 @@ import (
 // In a switchover the guest and its replica swap roles, and their hosts report that at different moments. So for a moment the view has no
 // primary, or no replica that hears it. Both hosts have every write meanwhile, and the guest survives the loss of either.
 
-// switchover returns that of a guest with a set if it is under way, or has succeeded so lately that reports may be older; otherwise nil.
+// switchover returns that of the guest if it is under way, or has succeeded so lately that reports may be older; otherwise nil.
 func (c *account) switchover() *ft.Failover {
 	f := c.a.record.Failover
-	if f != nil && f.Switch && f.Replica > 0 && (c.a.record.Failing() || f.End() == ft.EndSwapped && c.d.ago(f.Ended) <= confirmsWithin) {
+	if f != nil && f.Switch && (c.a.record.Failing() || f.End() == ft.EndSwapped && c.d.ago(f.Ended) <= confirmsWithin) {
 		return f
 	}
 	return nil
@@ -22,10 +21,10 @@ func (c *account) switchover() *ft.Failover {
 // arrives reports whether a pause may still be that of the switchover: the guest becomes the primary before it is resumed.
 func (c *account) arrives() bool { return c.switchover() != nil && c.own.hasEveryWrite() }
 
-// swapsWith returns the other host of a guest with a set whose roles are being swapped, if nothing else is the matter; otherwise "".
+// swapsWith returns the other host of a guest whose roles are being swapped, if nothing else is the matter; otherwise "".
 func (c *account) swapsWith() ft.HostID {
 	w, f := c.a.record, c.switchover()
-	if f == nil || w.Diskless || w.Outdated(f.Replica) || c.p.Status == ft.PairConflict {
+	if f == nil || w.Diskless || w.Outdated(f.Target()) || c.p.Status == ft.PairConflict {
 		return ""
 	}
 	from, to := find(c.a.halves, ft.Half{Host: f.From, UUID: f.UUID}), find(c.a.halves, ft.Half{Host: f.To, UUID: f.UUID})
@@ -57,10 +56,12 @@ func (s reportedHalf) feeds(replica reportedHalf) bool {
 // judgeSwap judges the guest as one whose only replica is on the other host: the switchover outdates the rest.
 func (c *account) judgeSwap(other ft.HostID) {
 	g, f, p := &c.g, c.a.record.Failover, *c.p
-	c.x.State, c.x.Unready, c.x.Replicas = ft.ProtectionProtected, "", []ft.ReplicaStatus{{Host: other, Generation: f.Replica, InSync: true}}
+	c.x.State, c.x.Unready, c.x.Replicas = ft.ProtectionProtected, "", []ft.ReplicaStatus{{Host: other, Generation: f.Target(), InSync: true}}
 	p.Primary, p.Secondary = &ft.HalfStatus{Half: ft.Half{Host: g.Host}}, &ft.HalfStatus{Half: ft.Half{Host: other}}
 	p.Others, p.Protection = nil, &c.x
 	g.Replica, g.Replicas, g.IfLost = other, c.x.Replicas, c.status.IfLost(c.hosts, &p, func(h ft.HostID) bool { return h == g.Host })
 	c.judgeSet()
-	g.Reason = joined(g.Reason, fmt.Sprintf("it is being switched over from %s to %s", f.From, f.To))
+	if g.Wanted == 0 { // only a guest with a set lists its replicas
+		g.Replicas = nil
+	}
 }

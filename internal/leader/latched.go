@@ -63,11 +63,11 @@ func (a *Assessment) tooSoon() string {
 	switch {
 	case a.off():
 	case a.primaryHost == "":
-		return "it is not known on which host its primary runs"
+		return "it is not known on which host it runs"
 	case (stopped || onSharedStorage(&sec.guest)) && hv != nil && hv.State != ft.StateDead:
 		return fmt.Sprintf("%s does not answer, but is not dead yet", a.primaryHost)
 	case stopped && a.silence() < grace: // after a power cut of all hosts, some boot later than others
-		return fmt.Sprintf("the process of its replica on %s has ended, and %s may be booting: it has failover.promote_after (%v) to come back", sec.host.Host, a.primaryHost, grace)
+		return fmt.Sprintf("its replica on %s has stopped, and %s may be booting. It has failover.promote_after (%v) to come back", sec.host.Host, a.primaryHost, grace)
 	case !stopped && sec.apart() < least:
 		return fmt.Sprintf("its replica on %s has heard from it less than %v ago", sec.host.Host, least)
 	case a.now.Sub(a.lastReport()) < least:
@@ -78,7 +78,7 @@ func (a *Assessment) tooSoon() string {
 
 // notSilent returns why the kernel of the guest's host may still run, or "".
 func (a *Assessment) notSilent() string {
-	const answers = "the kernel of %[1]s still answers %[2]s, so the guest may only be slow: repair %[1]s, or switch it off (ftctl fence %[1]s)"
+	const answers = "the kernel of %[1]s still answers %[2]s, so the guest may only be slow. Repair %[1]s, or switch it off (ftctl fence %[1]s)"
 	switch sec := a.secondary; {
 	case a.off(), a.stranded():
 	case a.kernelAnswers():
@@ -123,10 +123,10 @@ func (a *Assessment) bypassed() string {
 	case a.record.Count == 0 && !sec.guest.State.Active():
 		return noRecord(sec.host.Host)
 	case a.outlived():
-		return fmt.Sprintf("%s was up for a while without its agent, and its replica on %s heard nothing: if the guest was restarted then, what it has written since would be lost",
+		return fmt.Sprintf("%s was up for a while without its agent, so the replica on %s lacks writes if the guest was restarted then",
 			a.primaryHost, sec.host.Host)
 	case a.record.Guest.Unwatched:
-		return fmt.Sprintf("since its replica on %s last heard from it, %s was up without its agent, or the ledger was recovered: what the guest may have written alone would be lost",
+		return fmt.Sprintf("the replica on %s may lack writes, because %s was up without its agent, or the ledger was recovered",
 			sec.host.Host, a.primaryHost)
 	}
 	return ""

@@ -96,7 +96,7 @@ func TestFailoverOfALatchedGuest(t *testing.T) {
 		{name: "the replica's host has forgotten its promise", before: primary(tolerant), begins: 3 * s, quiet: 15 * s},
 		{name: "a late report counts", loss: loss{reports: 2 * s}, begins: 5 * s},
 		{name: "only the leader has lost the host", loss: loss{beats: true}, unsafe: "still connected"},
-		{name: "only the replica has lost it", loss: loss{reports: never, leader: never}, unsafe: "its primary runs on host-e"},
+		{name: "only the replica has lost it", loss: loss{reports: never, leader: never}, unsafe: "the guest runs on host-e"},
 		{name: "its kernel answers the leader", loss: loss{leader: never}, unsafe: "still answers the leader"},
 		{name: "its kernel answers the replica's host", loss: loss{replica: never}, unsafe: "still answers host-b"},
 		{name: "its kernel answers, and it is forgotten", loss: loss{replica: never}, insist: "still answers host-b", before: func(w *world) {
@@ -123,7 +123,7 @@ func TestFailoverOfALatchedGuest(t *testing.T) {
 		{name: "the replica's process has ended", loss: with(stopped), begins: 20 * s},
 		{name: "and the host was up without its agent", loss: loss{leader: 15 * s, set: with(stopped).set}, insist: "if the guest was restarted"},
 		{name: "all hosts have lost power, and it stays away", before: powerCut, loss: with(stopped), begins: 20*s + s/2},
-		{name: "shared disks", loss: with(shared), insist: "nobody knows that it is off"},
+		{name: "shared disks", loss: with(shared), insist: "is off. Check its power"},
 		{name: "shared disks, and it is fenced", before: fenced, loss: with(shared), begins: 8 * s},
 		{name: "the guest requires a watchdog", loss: with(required), confirm: true},
 		{name: "the cluster requires one", before: func(w *world) { w.with.Failover.RequireWatchdog = true }, confirm: true},

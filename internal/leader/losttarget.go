@@ -19,8 +19,7 @@ func (d *decision) mustAwaitTarget(f ft.Failover, a *Attempt) bool {
 
 // lostTargetText tells the operators why such a failover stays open.
 func lostTargetText(f ft.Failover) string {
-	return fmt.Sprintf("%[1]s was lost when it was about to start %[2]s, and may have the guest's last writes: %[2]s continues when %[1]s is back. "+
-		"If it never comes back, type ftctl forget %[1]s: %[2]s then continues on %[3]s, without what it wrote on %[1]s", f.To, f.Pair, f.From)
+	return fmt.Sprintf("%[2]s waits for %[1]s, which was lost and may have its last writes. To give them up and continue on %[3]s: ftctl forget %[1]s", f.To, f.Pair, f.From)
 }
 
 // isUnused reports whether a host says that it has a replica of a guest, or nothing of it, and that nothing of it runs.

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"ftagent/internal/fdmatrix"
@@ -31,6 +32,10 @@ func (d *decision) observe() {
 		defer d.propose(ledger.Entry{Kind: ledger.EntryObserved, Groups: groups})
 	}
 	changes, sum := changes(d.state.Ledger.Record, t), t.Compliance()
+	changes = slices.DeleteFunc(changes, func(c ft.PairChange) bool { // in a switchover the reports disagree for a moment
+		w := d.state.Ledger.ServeRecord(c.Pair)
+		return w.Failing() && w.Failover.Switch && c.Status == ft.PairUnknown
+	})
 	samples := d.state.Ledger.Record.Samples
 	if len(changes) == 0 && len(samples) > 0 && samples[len(samples)-1].Compliance == sum {
 		return

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/monitor/roster"
 )
 
 // JudgeOutdated returns the outdated replica from which an operator could start a mirrored guest, and the failover that does
@@ -98,13 +99,13 @@ func (a *Assessment) loses(since time.Time) string {
 	if a.hasEveryWrite() {
 		text = losesUncompared(at)
 	} else if a.secondary.metadata().Uncompared {
-		text += "; a few blocks may hold older writes that were never acknowledged"
+		text += ". A few blocks may hold older writes that were never acknowledged"
 	}
 	if onSharedStorage(&a.secondary.guest) {
-		text += "; it opens the guest's disks on shared storage where they were then"
+		text += ". It opens the guest's disks on shared storage where they were then"
 	}
 	if a.lost() && !a.hasEveryWrite() {
-		text += fmt.Sprintf("; if %s comes back, the newer disks there are overwritten when it gets the next replica", a.primaryHost)
+		text += fmt.Sprintf(". If %s comes back, the newer disks there are overwritten when it gets the next replica", a.primaryHost)
 	}
 	return text
 }
@@ -115,5 +116,5 @@ func (a *Assessment) mayRunStandalone() string {
 	if !a.lost() || a.off() || a.s.Ledger.Controls.Forgot(a.primaryHost) {
 		return ""
 	}
-	return fmt.Sprintf("nobody knows that %s is off, and nothing pauses a guest that has no current replica: use ftctl fence %s, or check the machine's power", a.primaryHost, a.primaryHost)
+	return roster.MayBeOn(a.primaryHost)
 }

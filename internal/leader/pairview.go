@@ -49,7 +49,7 @@ func pairsOf(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, protected []ft.Pa
 			if p.SplitBrain {
 				code = ft.AlarmSplitBrain
 			}
-			alarms = append(alarms, ft.Alarm{Code: code, Pair: n, Text: fmt.Sprintf("pair %s is frozen: %s", n, p.Conflict)})
+			alarms = append(alarms, ft.Alarm{Code: code, Pair: n, Text: fmt.Sprintf("%s is frozen: %s", n, p.Conflict)})
 		}
 		pairs = append(pairs, p)
 	}
@@ -65,7 +65,7 @@ func halvesByPair(hosts []ft.HostView) (halves map[string][]reportedHalf, alarms
 			odd := cmp.Or(g.PairError, g.PairNote)
 			doubt := g.Pair != nil && (g.Pair.Role == ft.RoleUnset || g.Pair.Mechanism == ft.MechanismUnknown)
 			if doubt {
-				odd = fmt.Sprintf("it is in pair %s in a way that only a newer version knows, so this leader leaves it alone", g.Pair.Name)
+				odd = fmt.Sprintf("it is protected as %s in a way that only a newer version knows, so this leader leaves it alone", g.Pair.Name)
 			}
 			if odd != "" {
 				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: at, Text: fmt.Sprintf("guest %s on %s: %s", g.Name, at, odd)})

@@ -107,8 +107,7 @@ func TestViewOfCOLOPairs(t *testing.T) {
 			s.colo("host-a", ft.RolePrimary, 3, withPeer("host-b"), mirrored)
 			s.colo("host-b", ft.RolePrimary, 3, mirrored, stopped)
 			s.in.Records = over
-		}, []string{"left-over host-aweb: web on host-a is an old primary of web (generation 3): host-b has taken over, and it stays paused until the guest runs there. " +
-			"To boot from its stale disks instead, destroy it on host-a, and type ftctl failover web --outdated", "web - -"}, ft.ProtectionUnknown},
+		}, []string{"left-over host-aweb: web on host-a is left over: it stays paused until the guest runs on host-b. To use its stale disks, destroy it and type ftctl failover web --outdated", "web - -"}, ft.ProtectionUnknown},
 		{"promoted, and the host of the old primary is dead", func(s *scene) {
 			primary(s)
 			s.colo("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
@@ -141,12 +140,12 @@ func TestViewOfCOLOPairs(t *testing.T) {
 		{"two primaries, and the ledger knows of no failover", func(s *scene) {
 			primary(s)
 			s.colo("host-b", ft.RolePrimary, 3)
-		}, []string{"seen-twice web: pair web is frozen: web runs on both host-a and host-b; nothing is done to it until a person has looked", "web host-a - frozen"}, ft.ProtectionUnprotected},
+		}, []string{"seen-twice web: web is frozen: web runs on both host-a and host-b; nothing is done to it until a person has looked", "web host-a - frozen"}, ft.ProtectionUnprotected},
 		{"the primary is paused", func(s *scene) { pausedGuest(primary(s)) }, []string{"web host-a -"}, ft.ProtectionUnprotected},
 		{"halves that are two guests", func(s *scene) {
 			primary(s)
 			asHalf(s.guest("host-b", "other", nil), ft.RoleSecondary, 3)
-		}, []string{"roles web: pair web is frozen: its halves are two guests, web on host-a and other on host-b", "web host-a host-b frozen"}, ft.ProtectionProtected},
+		}, []string{"roles web: web is frozen: web on host-a and other on host-b are two guests", "web host-a host-b frozen"}, ft.ProtectionProtected},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

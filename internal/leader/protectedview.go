@@ -8,9 +8,10 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
-const noSecondary = "it has no secondary"
+const noSecondary, noReplica = "it has no secondary", "it has no replica"
 
 // allOneGuest reports whether the guests of a pair are halves of a COLO or mirrored pair. They then have
 // the same UUID on several hosts, and are told apart by host, role and generation.
@@ -137,8 +138,8 @@ func (c pairMaker) place(p *ft.Pair, primary, secondary *reportedHalf) {
 	case secondary == nil:
 		p.Secondary = c.named(*primary)
 	case secondary.guest.UUID != primary.guest.UUID:
-		p.Conflict = fmt.Sprintf("its halves are two guests, %s on %s and %s on %s: those of a %v pair have one uuid; unset the pair, then ftctl protect",
-			primary.guest.Name, primary.host.Host, secondary.guest.Name, secondary.host.Host, p.Mechanism)
+		p.Conflict = fmt.Sprintf("%s on %s and %s on %s are two guests, with different UUIDs. Use ftctl pair unset, then ftctl protect",
+			primary.guest.Name, primary.host.Host, secondary.guest.Name, secondary.host.Host)
 	}
 }
 
@@ -323,7 +324,7 @@ func (c pairMaker) named(primary reportedHalf) *ft.Half {
 func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out ft.PairProtection) {
 	switch {
 	case primary == nil:
-		out.Reason = "its primary is seen on no host"
+		out.Reason = phrase.Primary(p.Mechanism) + " is seen on no host"
 		if n := c.record.Guest; n.Stopped.Wanted() && n.Host == c.record.Host {
 			out.Reason = fmt.Sprintf("its guest was %s on %s", n.Stopped, n.Host)
 		}
@@ -333,9 +334,9 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 		return out
 	case !primary.alive():
 		out.Generation = primary.generation()
-		out.Reason = fmt.Sprintf("%s, where its primary runs, is %v", primary.host.Host, primary.host.State)
+		out.Reason = fmt.Sprintf("%s, where %s runs, is %v", primary.host.Host, phrase.Primary(p.Mechanism), primary.host.State)
 		if primary.host.Left {
-			out.Reason = fmt.Sprintf("the agent of %s, where its primary runs, was stopped", primary.host.Host)
+			out.Reason = fmt.Sprintf("the agent of %s, where %s runs, was stopped", primary.host.Host, phrase.Primary(p.Mechanism))
 		}
 		return out
 	}
@@ -344,7 +345,10 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 	seen.Successor = c.move != nil || secondary != nil
 	out.State = ft.ProtectionOf(c.record, *primary.guest.Pair, seen)
 	if h := primary.guest.Health; h != nil && h.Protection != out.State { // its host has not reported since
-		out.Reason = cmp.Or(h.Reason, "its secondary is outdated")
+		out.Reason = cmp.Or(h.Reason, "its "+phrase.Secondary(p.Mechanism)+" is outdated")
+		if primary.has(ft.DiskReplica) && h.Mode == "secondary" { // that reason is from when it was the replica
+			out.Reason = "it has just taken over"
+		}
 	} else if h != nil {
 		out.Reason, out.Since = h.Reason, c.in.Now.Add(-primary.host.Age-h.For).Truncate(time.Second)
 	} else if primary.guest.State == ft.GuestPaused {
@@ -354,7 +358,7 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 		out.State = ft.ProtectionUnprotected
 	}
 	if p.Secondary == nil && out.Reason == "" && out.State == ft.ProtectionUnprotected {
-		out.Reason = noSecondary
+		out.Reason = phrase.ByKind(p.Mechanism, noReplica, noSecondary)
 	}
 	return out
 }
@@ -373,10 +377,8 @@ func (c pairMaker) heardSince(at time.Time, all []reportedHalf) []reportedHalf {
 func (c pairMaker) leftOver(all []reportedHalf, useful func(reportedHalf) bool, waits bool) []ft.Alarm {
 	var out []ft.Alarm
 	add := func(s reportedHalf, why string) {
-		out = append(out, ft.Alarm{
-			Code: ft.AlarmLeftover, Host: s.host.Host, Pair: c.name,
-			Text: fmt.Sprintf("%s on %s is an old %v of %s (generation %d): %s", s.guest.Name, s.host.Host, s.guest.Pair.Role, c.name, s.generation(), why),
-		})
+		what := phrase.ByKind(s.guest.Pair.Mechanism, "left over", fmt.Sprintf("an old %v of %s (generation %d)", s.guest.Pair.Role, c.name, s.generation()))
+		out = append(out, ft.Alarm{Code: ft.AlarmLeftover, Host: s.host.Host, Pair: c.name, Text: fmt.Sprintf("%s on %s is %s: %s", s.guest.Name, s.host.Host, what, why)})
 	}
 	primaries, superseded := c.primaries(all)
 	for _, s := range superseded {
@@ -384,15 +386,14 @@ func (c pairMaker) leftOver(all []reportedHalf, useful func(reportedHalf) bool, 
 			add(s, fmt.Sprintf("%s serves it since; its agent stops it", c.record.Host))
 			continue
 		}
-		add(s, fmt.Sprintf("%[1]s has taken over, and it stays paused until the guest runs there. To boot from its stale disks instead, destroy it on %[2]s, "+
-			"and type ftctl failover %[3]s --outdated", c.record.Host, s.host.Host, text.Shell(s.guest.Name)))
+		add(s, fmt.Sprintf("it stays paused until the guest runs on %s. To use its stale disks, destroy it and type ftctl failover %s --outdated", c.record.Host, text.Shell(s.guest.Name)))
 	}
 	if c.move != nil || c.record.Failing() || waits {
 		return out
 	}
 	for _, s := range all {
 		if s.guest.Pair.Role == ft.RoleSecondary && s.guest.State.Active() && !useful(s) {
-			add(s, "it protects nothing, and is removed when a secondary is made there")
+			add(s, "it protects nothing, and is removed when a "+phrase.Secondary(s.guest.Pair.Mechanism)+" is made there")
 		}
 	}
 	return out

@@ -40,6 +40,7 @@ type publisher struct {
 	views   map[string]*ft.PairView
 	byUUID  map[string][]reportedHalf
 	orders  map[string]*ft.OrderStatus // by pair, of the moves that are under way
+	moves   map[string]int             // by pair, the index of its last move that has begun in the newest run
 	listed  map[string]bool            // the UUIDs that a pair or a group stands for
 	stalled map[ft.HostID][]string     // the guests whose relay does not answer
 }
@@ -47,7 +48,7 @@ type publisher struct {
 func newPublisher(s *ft.Status, d *decision) *publisher {
 	b := &publisher{
 		d: d, status: s, hosts: s.HostsByName(), domains: s.DomainsByHost(), views: map[string]*ft.PairView{}, byUUID: map[string][]reportedHalf{},
-		orders: map[string]*ft.OrderStatus{}, listed: map[string]bool{}, stalled: map[ft.HostID][]string{},
+		orders: map[string]*ft.OrderStatus{}, moves: map[string]int{}, listed: map[string]bool{}, stalled: map[ft.HostID][]string{},
 	}
 	for i := range d.view.Protected {
 		b.views[d.view.Protected[i].Pair] = &d.view.Protected[i]
@@ -55,8 +56,11 @@ func newPublisher(s *ft.Status, d *decision) *publisher {
 	for h := range allDomains(d.view) {
 		b.byUUID[h.guest.UUID] = append(b.byUUID[h.guest.UUID], h)
 	}
-	if run := d.state.Ledger.Run; run != nil && run.Outcome == ft.RunRunning {
+	if run := d.state.Ledger.Run; run != nil {
 		for i, m := range run.Plan.Moves {
+			if run.Moves[i].Attempt > 0 {
+				b.moves[m.Pair] = i
+			}
 			if run.Moves[i].Phase != ft.MoveIntent {
 				continue
 			}

@@ -47,7 +47,11 @@ func (d *decision) recovery(a *Assessment) ft.RecoveryStatus {
 		return d.failoverRecovery(a, p)
 	}
 	if old := a.newestOutdated(); old != nil {
-		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, Detail: "that replica is on " + string(old.host.Host)}
+		from, says := *a, "its replica on %s is outdated, and may lack writes"
+		if from.secondary = old; from.hasEveryWrite() {
+			says = "its replica on %s has every acknowledged write, but is not compared yet"
+		}
+		return ft.RecoveryStatus{Recovery: ft.RecoveryOutdated, Detail: fmt.Sprintf(says, old.host.Host)}
 	}
 	return ft.RecoveryStatus{Recovery: ft.RecoveryNone, Detail: p.Unsafe}
 }

@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
@@ -25,6 +26,8 @@ func (c *account) findRemedy() {
 		c.replaceStandby()
 	case c.standbyIsPaused():
 		g.Help = virsh("resume", c.replica)
+	case p.Status == ft.PairUnprotected && strings.HasPrefix(c.a.s.Repairs[p.Name].Waits, resyncingTo):
+		g.Detail = "the leader does that by itself"
 	case p.Status == ft.PairUnprotected: // ftctl protect
 	case g.Cause != "":
 		g.Detail = "ftagent is about to outdate the lost one"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -62,7 +63,7 @@ func (d *decision) repair(c *ft.PairView) (RepairState, bool) {
 		return w, known && !holds && p.Primary != nil && p.Suspended == ""
 	}
 	if at, lost := d.lostAtOnce(p, w); lost {
-		w = w.failed(d.now, at, ft.RefusedUnreachable, "its new secondary was lost at once")
+		w = w.failed(d.now, at, ft.RefusedUnreachable, "its new replica was lost at once")
 	} else if !w.Met.IsZero() || !known {
 		w = RepairState{Lacks: true, Avoid: d.failedDisks(c.Pair), AwaySince: d.lostAt(c)}
 	}
@@ -123,7 +124,7 @@ func (d *decision) noteFailure(m ft.Move, phase ft.MovePhase, code, detail strin
 		code = ft.RefusedBusy // its host was never asked
 	}
 	was, p := d.state.Repairs[m.Pair], d.pairNow(m.Pair)
-	w := was.failed(d.now, m.To, code, fmt.Sprintf("it got no secondary on %s: %s", m.To, cmp.Or(detail, code)))
+	w := was.failed(d.now, m.To, code, fmt.Sprintf("it got no replica on %s: %s", m.To, cmp.Or(detail, code)))
 	if p != nil && slices.Contains(p.Formers(), m.To) && d.worthWaiting(p) && !remedyOf(code).lasts() && d.ago(w.Failing) < d.state.Settings.Reprotect.RebuildAfter {
 		w.Avoid = was.Avoid // it gets as much time as if it were away
 	}
@@ -190,7 +191,7 @@ func (s State) Pressing() bool {
 func (s State) Explain(pair string, p ft.PairProtection) ft.PairProtection {
 	w := s.Repairs[pair]
 	if r := s.Ledger.Request(pair); !w.Lacks && r.State == ft.RequestWithdrawn && p.Generation <= s.Ledger.ServeRecord(pair).Guest.Began {
-		w.Waits = "it got no first secondary: " + r.Why
+		w.Waits = "it got no first replica: " + r.Why
 	}
 	if p.Wanted > 0 {
 		p.NextAttempt = w.Until.Round(time.Second)
@@ -198,9 +199,12 @@ func (s State) Explain(pair string, p ft.PairProtection) ft.PairProtection {
 	if w.Waits == "" || p.State != ft.ProtectionUnprotected {
 		return p
 	}
-	if p.NextAttempt = w.Until.Round(time.Second); p.Reason == "" || p.Reason == noSecondary {
+	switch p.NextAttempt = w.Until.Round(time.Second); {
+	case strings.HasPrefix(w.Waits, resyncingTo): // why it has none no longer matters
+		p.Reason = "no replica; " + w.Waits
+	case p.Reason == "", p.Reason == noSecondary, p.Reason == noReplica:
 		p.Reason = w.Waits
-	} else {
+	default:
 		p.Reason += "; " + w.Waits
 	}
 	return p

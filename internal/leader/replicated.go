@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/monitor/roster"
 )
 
 // This file is only about replicated pairs. For mirrored guests and COLO pairs, see verdict.go and promotion.go.
@@ -129,13 +130,13 @@ func notOff(s State, from ft.HostID, at *ft.HostView) string {
 	const look = "check whether it accepts writes, and stop it"
 	switch {
 	case from == "":
-		return "it is not known where its primary ran: " + look
+		return "it is not known where it ran: " + look
 	case at != nil && (at.Off || at.State == ft.StateAlive), at == nil && s.Ledger.Controls.Fence(from) != nil:
 		return ""
 	case at != nil && at.Left:
 		return fmt.Sprintf("the agent of %s was stopped, and its guests may still run: start the agent, or switch the host off (ftctl fence %s)", from, from)
 	}
-	return fmt.Sprintf("%s does not answer, and nobody knows that it is off, so its primary may still take writes: switch it off with ftctl fence %s or, if it has no fence device, check the machine's power", from, from)
+	return roster.MayBeOn(from)
 }
 
 // failedBefore returns an error text if a promotion for this same loss has already failed. It is not

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -94,15 +95,18 @@ func (d *decision) wanted(c *ft.PairView) bool {
 	return slices.ContainsFunc(d.halves(c.Pair), there) && closed(hostByName(d.view, former), former) == ""
 }
 
+// resyncingTo begins the wait of a mirrored guest whose next replica is planned.
+const resyncingTo = "resyncing to "
+
 // waitsFor returns what a guest without a secondary waits for, and until when; zero: that is not known. Empty: for nothing.
 func (d *decision) waitsFor(pair string, w RepairState, held string) (string, time.Time) {
 	rebuild := w.AwaySince.Add(d.state.Settings.Reprotect.RebuildAfter)
 	p, awaited := d.pairNow(pair), d.awaited(pair, w)
 	switch own := find(d.halves(pair), *p.Primary).metadata(); {
-	case d.inRun(pair) && p.Replicas > 0:
-		return cmp.Or(held, "it gets a replica in plan "+d.run.Plan.ID), time.Time{}
+	case d.inRun(pair) && p.Mechanism.Has(ft.DiskReplica) && d.run.NewReplica(pair) >= 0:
+		return cmp.Or(held, resyncingTo+string(d.run.Plan.Moves[d.run.NewReplica(pair)].To)+" next"), time.Time{}
 	case d.inRun(pair):
-		return cmp.Or(held, "it gets a secondary in plan "+d.run.Plan.ID), time.Time{}
+		return cmp.Or(held, "it gets a "+phrase.Secondary(p.Mechanism)+" in plan "+d.run.Plan.ID), time.Time{}
 	case freezesSet(d.view, p) != "":
 		return tooOldForSets(freezesSet(d.view, p)), time.Time{}
 	case p.Secondary != nil && own.Uncompared:
@@ -222,7 +226,7 @@ func (d *decision) planSecondaries(due []string) {
 			w.Unfit = avoiding(w.Unfit, t.only)
 			d.state.Repairs[pair] = w
 		default:
-			d.state.Repairs[pair] = w.withoutHost(d.now, cmp.Or(why[pair], "no host can take its secondary"))
+			d.state.Repairs[pair] = w.withoutHost(d.now, cmp.Or(why[pair], "no host can take its replica"))
 		}
 	}
 	if err == nil && len(plan.Moves) > 0 {

@@ -54,8 +54,7 @@ func withoutMetadata(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHal
 // lostMetadataReason says what happens to a guest that is to be protected, and has no metadata.
 func lostMetadataReason(w ft.ServeRecord, s *reportedHalf) string {
 	if w.Diskless {
-		return fmt.Sprintf("its guest on %[1]s has lost ftagent's metadata, and its images there are stale since a disk has failed: "+
-			"stop it on %[1]s, and type ftctl failover %[2]s --force", s.host.Host, text.Shell(s.guest.Name))
+		return fmt.Sprintf("it has lost ftagent's metadata, and its images are stale since a disk has failed. Stop it on %[1]s, and type ftctl failover %[2]s --force", s.host.Host, text.Shell(s.guest.Name))
 	}
 	if s.guest.PairError != "" {
 		return fmt.Sprintf("ftagent's metadata of its guest on %s are malformed", s.host.Host)

@@ -52,7 +52,7 @@ func TestTheOtherReplicaRejoinsAtOnce(t *testing.T) {
 		t.Errorf("got %+v and %+v, want a catch-up for one of two replicas", w.ledger.Run.Moves, w.orders)
 	}
 	w.endsWith("host-d", outdatedOn("host-b", 5), currentOn("host-f", 6))
-	w.lacksOne("1 of 2 replicas: it is protected again later")
+	w.lacksOne("1 of 2 replicas; it is protected again later")
 	w.hosts["host-b"].state = ft.StateDead
 	w.after(time.Second)
 	w.step()
@@ -101,7 +101,7 @@ func TestASetWaitsForARebootingHost(t *testing.T) {
 		w.want() // the guest has not left that replica yet
 		w.runsWith("host-b", outdatedOn("host-d", 3), currentOn("host-f", 4))
 		w.after(rebuildAfter - time.Second)
-		w.lacksOne("1 of 2 replicas: it waits for host-d until")
+		w.lacksOne("1 of 2 replicas; it waits for host-d until")
 		if back {
 			w.hosts["host-d"].state = ft.StateAlive
 			w.plansOn("host-d")

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/planner"
 )
 
 // judgeSet says how well a guest with a set of replicas is protected, of which one at least is in sync.
@@ -31,7 +32,7 @@ func (c *account) protects(r ft.ReplicaStatus) bool {
 	if !r.InSync || own == nil || other == nil {
 		return false
 	}
-	return c.a.placed == nil || areApart(c.d.view.Snapshot.Policy, c.a.placed, &own.Host, &other.Host)
+	return c.a.placed == nil || planner.AreApart(c.d.view.Snapshot.Policy, c.a.placed, &own.Host, &other.Host)
 }
 
 // shortfall says how many replicas the guest has, and what is the matter with the next one.
@@ -43,5 +44,5 @@ func (c *account) shortfall(inSync int) string {
 	if why == "" {
 		return says
 	}
-	return says + ": " + why
+	return says + "; " + why
 }

@@ -102,14 +102,14 @@ func TestStatusOfASet(t *testing.T) {
 		reason string
 	}{
 		{"both are in sync", func(*world) {}, "host-d", ""},
-		{"a host is dead", dies, "host-f", "1 of 2 replicas: the host of its replica, host-d, is dead"},
-		{"one is not ready", func(w *world) { w.webOn("host-d").Unready = "no bridge" }, "host-f", "1 of 2 replicas: host-d could not start"},
-		{"one is gone", func(w *world) { w.hosts["host-d"].drop(uuidOf("web")) }, "host-f", "1 of 2 replicas: its replica on host-d is gone"},
-		{"the ledger has outdated the newer one", func(w *world) { w.keepsOnly("host-b", 4, 3) }, "host-d", "1 of 2 replicas: its replica on host-f is outdated"},
+		{"a host is dead", dies, "host-f", "1 of 2 replicas; the host of its replica, host-d, is dead"},
+		{"one is not ready", func(w *world) { w.webOn("host-d").Unready = "no bridge" }, "host-f", "1 of 2 replicas; host-d could not start"},
+		{"one is gone", func(w *world) { w.hosts["host-d"].drop(uuidOf("web")) }, "host-f", "1 of 2 replicas; its replica on host-d is gone"},
+		{"the ledger has outdated the newer one", func(w *world) { w.keepsOnly("host-b", 4, 3) }, "host-d", "1 of 2 replicas; its replica on host-f is outdated"},
 		{"the guest has left one", func(w *world) { w.runsWith("host-b", outdatedOn("host-d", 3), currentOn("host-f", 4)) }, "host-f", "1 of 2 replicas"},
 		{"one is not compared", func(w *world) { w.webOn("host-b").Pair.Replication.Set[0].Uncompared = true }, "host-f", "1 of 2 replicas"},
-		{"a host was rolled back", func(w *world) { w.hosts["host-d"].noSets = true }, "host-f", "1 of 2 replicas: the agent of host-d is too old"},
-		{"one is resynced", resyncs, "host-f", "1 of 2 replicas: its replica on host-d is not in sync yet"},
+		{"a host was rolled back", func(w *world) { w.hosts["host-d"].noSets = true }, "host-f", "1 of 2 replicas; the agent of host-d is too old"},
+		{"one is resynced", resyncs, "host-f", "1 of 2 replicas; its replica on host-d is not in sync yet"},
 		{"and the other is outdated", func(w *world) { resyncs(w); w.keepsOnly("host-b", 4) }, "", "host-f is outdated"},
 		{"and the other is gone", func(w *world) { resyncs(w); w.hosts["host-f"].drop(uuidOf("web")) }, "", "host-f is gone"},
 		{"neither could take over", func(w *world) { dies(w); w.webOn("host-f").Unready = "no bridge" }, "", "host-f could not start"},
@@ -118,7 +118,7 @@ func TestStatusOfASet(t *testing.T) {
 		{"the one that is left shares the rack", func(w *world) { w.webOn("host-d").Unready, w.hosts["host-f"].rack = "no bridge", "fd1" }, "", "outside the fault domain"},
 		{"a voter was rolled back", func(w *world) {
 			w.hosts["host-a"].noSets, w.ledger.Records[0].Generation, w.ledger.Records[0].Kept = true, 3, []int{3}
-		}, "host-f", "1 of 2 replicas: its replica on host-d cannot take over until ftagent is upgraded on host-a"},
+		}, "host-f", "1 of 2 replicas; its replica on host-d cannot take over until ftagent is upgraded on host-a"},
 		{"and the newer one is lost", func(w *world) {
 			w.runsWith("host-b", currentOn("host-d", 3), outdatedOn("host-f", 4))
 			w.hosts["host-a"].noSets = true

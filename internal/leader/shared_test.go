@@ -42,7 +42,7 @@ func TestFailoverOnSharedStorage(t *testing.T) {
 			tt.become(w)
 			w.after(20 * time.Second)
 			w.want(tt.want)
-			if tt.want == offered && !strings.Contains(w.state.Offers[0].Insist, "nobody knows that it is off") {
+			if tt.want == offered && !strings.Contains(w.state.Offers[0].Insist, "is off. Check its power") {
 				t.Errorf("%+v: want it to say what to check", w.state.Offers)
 			}
 		})

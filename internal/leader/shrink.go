@@ -3,7 +3,6 @@ package leader
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
@@ -30,21 +29,10 @@ func (d *decision) shrink() {
 	}
 }
 
-// surplus returns the move that removes the replica which a guest can spare best: of equals, the last that it has got.
+// surplus returns the move that removes the replica which a guest can spare best.
 func (d *decision) surplus(c *ft.PairView) (ft.Move, bool) {
-	p, asked := d.pairNow(c.Pair), d.openRequest(c.Pair).Host
-	all := p.Secondaries()
-	apart := func(a, b ft.HostID) bool {
-		return areApart(d.view.Snapshot.Policy, p, hostByName(d.view, a), hostByName(d.view, b))
-	}
-	worth := func(h ft.Half) []int {
-		shares := slices.ContainsFunc(p.Secondaries(), func(o ft.Half) bool { return o != h && !apart(o.Host, h.Host) })
-		return []int{
-			one(c.Protection.ReplicaOn(h.Host).InSync), one(apart(p.Primary.Host, h.Host)), one(h.Host == asked),
-			one(closed(hostByName(d.view, h.Host), h.Host) == ""), one(!shares),
-		}
-	}
-	slices.SortStableFunc(all, func(a, b ft.Half) int { return slices.Compare(worth(b), worth(a)) })
+	p := d.pairNow(c.Pair)
+	all := planner.ByWorth(&d.view.Snapshot, p, &c.Protection, d.openRequest(c.Pair).Host)
 	m := ft.Move{
 		Pair: p.Name, Domain: p.Primary.Domain, From: all[len(all)-1].Host, To: all[0].Host, Kind: ft.KindShrink, Auto: true,
 		Reason: fmt.Sprintf("%s has %d replicas, and is to have %d", p.Primary.Domain, len(all), p.Replicas), Brief: "one replica too many",

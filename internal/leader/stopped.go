@@ -46,11 +46,11 @@ func (a *Assessment) stopped() string {
 	}
 	switch {
 	case !a.fromDisks():
-		return text + ", and a failover makes it run"
+		return text + ", and a failover would make it run"
 	case stop == ft.StopShutOff, stop == ft.StopDestroyed, stop == ft.StopFoundOff:
-		return text + ", and a failover starts it"
+		return text + ", and a failover would start it"
 	}
-	return text + ", and a failover boots it without what it had in memory"
+	return text + ", and a failover would boot it without what it had in memory"
 }
 
 // date formats a time of the ledger in the leader's time zone.

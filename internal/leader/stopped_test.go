@@ -20,10 +20,10 @@ func stoppedAs(s ft.Stop) func(*ft.Guest) {
 // A guest that was stopped on purpose stays so when its host dies, also under a leader that has never heard that host.
 func TestAStoppedGuestIsLeftToItsOwner(t *testing.T) {
 	for stop, want := range map[ft.Stop]string{
-		ft.StopNone:      "was shut off on host-e at 00:00:00 (1 Jan), and a failover starts it", // an older agent
+		ft.StopNone:      "was shut off on host-e at 00:00:00 (1 Jan), and a failover would start it", // an older agent
 		ft.StopShutOff:   "was shut off on host-e",
 		ft.StopDestroyed: "was destroyed on host-e",
-		ft.StopSaved:     "boots it without what it had in memory",
+		ft.StopSaved:     "would boot it without what it had in memory",
 		ft.StopPaused:    "was paused on host-e",
 		ft.StopSuspended: "was suspended on host-e",
 	} {
@@ -97,7 +97,7 @@ func TestAReplicaWithoutAProcessCanStart(t *testing.T) {
 	w.want("offer web host-e -> host-b intent")
 	p := w.verdict()
 	wantText(t, "Unsafe", p.Unsafe, "")
-	wantText(t, "Insist", p.Insist, "the process of the replica on host-b has ended")
+	wantText(t, "Insist", p.Insist, "the replica on host-b has stopped")
 	if s := ft.PairByName(w.pairs(), "web").Secondary; s == nil || s.Host != "host-b" {
 		t.Errorf("the view shows the secondary %+v", s)
 	}
@@ -170,7 +170,7 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 			w.off(reported)
 		}},
 		{name: "under a new leader", become: func(w *world) { w.replica(); w.newLeader() }, unsafe: "the guest may still run there", insist: "nobody knows"},
-		{name: "its host is back", become: func(w *world) { w.replica(); w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false }, unsafe: "its primary runs on host-e"},
+		{name: "its host is back", become: func(w *world) { w.replica(); w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false }, unsafe: "the guest runs on host-e"},
 		{name: "it runs elsewhere", become: func(w *world) { w.replica(); w.putHalf("host-c", ft.RolePrimary, 0, noMetadata); w.off(reported) }, unsafe: "it runs on host-c"},
 		{name: "its resync was interrupted", become: func(w *world) { w.putHalf("host-b", ft.RoleSecondary, 4, mirrored, stopped, seeding) }, none: true},
 		{name: "and it was outdated then", become: func(w *world) { w.replica(stopped, seeding, outdatedHalf) }, none: true},

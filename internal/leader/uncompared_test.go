@@ -37,7 +37,7 @@ func TestAReplicaThatIsNotComparedYet(t *testing.T) {
 				t.Fatalf("it is failed over after %v", after)
 			}
 			is, _ := w.outdated()
-			if is == nil || is.Unsafe != "" || strings.Contains(is.Loses, "every acknowledged write") != tt.everyWrite || !strings.Contains(is.Loses, "a few blocks") {
+			if is == nil || is.Unsafe != "" || strings.Contains(is.Loses, "every acknowledged write") != tt.everyWrite || !strings.Contains(is.Loses, " few blocks") {
 				t.Errorf("got the last resort %+v, want one with every write: %v", is, tt.everyWrite)
 			}
 		})

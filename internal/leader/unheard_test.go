@@ -140,9 +140,9 @@ func TestFailoverFromAHostThatAnswers(t *testing.T) {
 		{name: "its agent says that writes wait", begins: 9 * s},
 		{name: "to a new leader", before: func(w *world) { w.term, w.state, w.hosts["host-e"].mute = 4, State{}, true }, begins: 9 * s},
 		{name: "a longer silence is tolerated", set: func(g *ft.Guest) { g.Health.Tolerance = ft.Tolerance(10 * s) }, begins: 17 * s},
-		{name: "it is only busy", before: func(w *world) { w.hosts["host-e"].held = false }, refusal: "its primary runs on host-e"},
+		{name: "it is only busy", before: func(w *world) { w.hosts["host-e"].held = false }, refusal: "the guest runs on host-e"},
 		{name: "it has stalled since it said so", before: func(w *world) { w.hosts["host-e"].state = ft.StateSuspect }, refusal: "still answers"},
-		{name: "its reports arrive", before: func(w *world) { w.hosts["host-e"].silent = false }, refusal: "its primary runs on host-e"},
+		{name: "its reports arrive", before: func(w *world) { w.hosts["host-e"].silent = false }, refusal: "the guest runs on host-e"},
 		{name: "shared disks need a fence", set: func(g *ft.Guest) { g.Pair.Replication.Shared = []string{"vda"} }, refusal: "is not dead yet"},
 		{name: "its last report showed a new process", refusal: "if the guest was restarted", before: func(w *world) {
 			w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), latched, is(ft.ProtectionUnprotected, "none"))

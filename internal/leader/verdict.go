@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // Verdict says whether a pair can be failed over now.
@@ -117,19 +118,19 @@ func (a *Assessment) verdict() (p Verdict) {
 }
 
 func beingSwitchedOff(h ft.HostID) string {
-	return string(h) + " is being switched off, and the guest with it: wait for that"
+	return string(h) + " is being switched off, and the guest with it; wait for that"
 }
 
 // noTarget says why no half can take over.
 func (a *Assessment) noTarget() string {
 	if a.record.Diskless {
-		return "its own disk has failed, and it has no current replica: " + a.whyNone()
+		return "its own disk has failed, and it has no current replica; " + a.whyNone()
 	}
 	if h := a.primary; h != nil && !a.primaryActive() && h.has(ft.DiskReplica) && h.alive() {
 		return shutOffOn(a.primaryHost)
 	}
 	if a.placed != nil && a.placed.Mechanism.Has(ft.DiskReplica) {
-		return "it has no current replica: " + a.whyNone()
+		return "it has no current replica; " + a.whyNone()
 	}
 	return "it has no secondary that is in sync: " + a.whyNone()
 }
@@ -140,7 +141,7 @@ func (a *Assessment) whyNone() string {
 		case o.stored().Outdated():
 			return fmt.Sprintf("that on %s is outdated", o.host.Host)
 		case a.record.Outdated(o.generation()):
-			return fmt.Sprintf("that on %s is outdated, because the primary continued standalone", o.host.Host)
+			return fmt.Sprintf("that on %s is outdated, because the guest ran on without it", o.host.Host)
 		case a.leftOver(o.reportedHalf):
 			return fmt.Sprintf("that on %s is left from before the guest ran on %s", o.host.Host, a.record.Host)
 		case o.metadata().Uncompared && o.State.CanTakeOver():
@@ -193,7 +194,7 @@ func (a *Assessment) failover() ft.Failover {
 // guests run. But a host also stops its agent when it is shut down, and may never come back: a person can look.
 func (a *Assessment) left() string {
 	if hv := a.v.Host(a.primaryHost); hv != nil && hv.Left && !hv.Off {
-		return fmt.Sprintf("the agent of %s was stopped before it was lost: the host may have been shut down, or the guest still runs there", a.primaryHost)
+		return fmt.Sprintf("the agent of %s was stopped before it was lost, so the guest may still run there", a.primaryHost)
 	}
 	return ""
 }
@@ -207,7 +208,7 @@ func (a *Assessment) unknown() string {
 	if a.primaryHost == "" || a.v.Host(a.primaryHost) != nil || known.Forgot(a.primaryHost) || known.Fence(a.primaryHost) != nil {
 		return ""
 	}
-	return fmt.Sprintf("%s has not been heard for a day, or since the other agents started: its agent may only have been stopped, and the guest may still run there", a.primaryHost)
+	return fmt.Sprintf("%s has not been heard for a day, or since the other agents started, and the guest may still run there", a.primaryHost)
 }
 
 // behind returns why the secondary may lack some of the guest's data, or "". A replica that is being
@@ -235,7 +236,7 @@ func (a *Assessment) behind() string {
 	if heard {
 		last = fmt.Sprintf("%s was last heard %v ago", a.primaryHost, silence.Round(time.Second))
 	}
-	return fmt.Sprintf("the replica on %s was disconnected %v ago, and %s: everything written in between would be lost",
+	return fmt.Sprintf("the replica on %s was disconnected %v ago, and %s. Everything written in between would be lost",
 		a.secondary.host.Host, apart.Round(time.Second), last)
 }
 
@@ -253,11 +254,11 @@ func (a *Assessment) unwatched() string {
 	if a.primary != nil && a.primary.generation() == sec.generation() && hv.ResetAfter > 0 && a.primary.inSyncWith(at) {
 		return ""
 	}
-	return fmt.Sprintf("the process of the replica on %s has ended, as in a reboot: the replica has all that the guest has flushed, unless the guest ran on while the agent of %s did not", at, a.primaryHost)
+	return fmt.Sprintf("the replica on %s has stopped, as in a reboot. It has all flushed writes, unless the guest ran on without the agent of %s", at, a.primaryHost)
 }
 
 func noRecord(at ft.HostID) string {
-	return fmt.Sprintf("the process of the replica on %s has ended, and the ledger has no record of the pair: the replica may be old", at)
+	return fmt.Sprintf("the process of the replica on %s has ended, and the ledger has no record of the guest: the replica may be old", at)
 }
 
 // notNow returns what prevents a failover on the side of the leader or the secondary.
@@ -281,11 +282,11 @@ func (a *Assessment) hindrance() string {
 	case a.record.Failing():
 		return fmt.Sprintf("a failover of it to %s is under way", a.record.Failover.To)
 	case pair == nil:
-		return "it is not a pair"
+		return "it is not protected"
 	case pair.Conflict != "":
 		return "ftagent leaves it alone: " + pair.Conflict
 	case sec.host.State != ft.StateAlive || !sec.host.Fresh:
-		return fmt.Sprintf("%s, where its secondary is, is not heard", sec.host.Host)
+		return fmt.Sprintf("%s, where its %s is, is not heard", sec.host.Host, phrase.Secondary(a.kind()))
 	}
 	if at := a.elsewhere(); at != "" {
 		return fmt.Sprintf("it runs on %s", at)
@@ -305,11 +306,11 @@ func (a *Assessment) stillConnected() string {
 			return fmt.Sprintf("it runs on %s, and its replica on %s is still connected to it", a.primaryHost, sec.host.Host)
 		}
 		if a.fromDisks() { // if its host was reset, the connection may look alive for hours
-			return cmp.Or(a.shutOff(), fmt.Sprintf("its replica on %s is still connected to it, as far as is known: try again in some seconds", sec.host.Host))
+			return cmp.Or(a.shutOff(), fmt.Sprintf("its replica on %s is still connected to it, as far as is known; try again in some seconds", sec.host.Host))
 		}
 		return fmt.Sprintf("its secondary on %s still makes checkpoints: its primary runs", sec.host.Host)
 	case ft.ProtectionSeeding, ft.ProtectionUnknown:
-		return fmt.Sprintf("it is not known yet whether its secondary on %s has lost the primary", sec.host.Host)
+		return fmt.Sprintf("it is not known yet whether its %s on %s has lost %s", phrase.Secondary(a.kind()), sec.host.Host, phrase.ByKind(a.kind(), "the guest", "the primary"))
 	case ft.ProtectionDegraded, ft.ProtectionUnprotected:
 	}
 	return ""
@@ -332,7 +333,7 @@ func (a *Assessment) serving() string {
 	silence, _ := a.knownSilence()
 	switch {
 	case hv == nil && a.primaryHost == "":
-		return "it is not known on which host its primary runs"
+		return "it is not known on which host it runs"
 	case hv == nil: // see unknown
 		return ""
 	case hv.Left && (hv.State != ft.StateDead || silence <= goodbye): // see unknown
@@ -342,9 +343,9 @@ func (a *Assessment) serving() string {
 	case hv.State == ft.StateDead, a.crashed():
 		return ""
 	case a.primaryActive() && a.primary.guest.State == ft.GuestPaused:
-		return fmt.Sprintf("its primary is paused on %s, which is alive and will ask to continue", a.primaryHost)
+		return fmt.Sprintf("%s is paused on %s, which is alive and will ask to continue", phrase.Primary(a.kind()), a.primaryHost)
 	case a.primaryActive():
-		return fmt.Sprintf("its primary runs on %s", a.primaryHost)
+		return fmt.Sprintf("%s runs on %s", phrase.Primary(a.kind()), a.primaryHost)
 	case a.deleted():
 		if at := ServedElsewhere(a.v, ft.LeaseHolder{Host: a.secondary.host.Host, UUID: a.secondary.guest.UUID}); at != "" {
 			return fmt.Sprintf("it runs on %s", at)
@@ -355,7 +356,7 @@ func (a *Assessment) serving() string {
 		return fmt.Sprintf("%s is alive, but has not reported its guests", a.primaryHost)
 	}
 	if since, ok := a.s.Gone[a.pair]; !ok || a.now.Sub(since) < goneFor {
-		return fmt.Sprintf("its primary has just disappeared from %s: try again in some seconds", a.primaryHost)
+		return fmt.Sprintf("%s has just disappeared from %s; try again in some seconds", phrase.Primary(a.kind()), a.primaryHost)
 	}
 	return ""
 }
@@ -380,7 +381,7 @@ func (a *Assessment) shutOff() string {
 
 // shutOffOn says that a mirrored guest needs no failover.
 func shutOffOn(h ft.HostID) string {
-	return fmt.Sprintf("%s is alive, and the guest is shut off there: use virsh start", h)
+	return fmt.Sprintf("%s is alive, and the guest is shut off there; use virsh start", h)
 }
 
 // hasReplica reports whether a host has a replica of the guest instead of the guest itself. Both halves of a

@@ -120,7 +120,7 @@ func (in Inputs) hostAlarms(h ft.Host, hv ft.HostView, r Received) (alarms []ft.
 	add := func(code, text string) { alarms = append(alarms, ft.Alarm{Code: code, Host: h.Name, Text: text}) }
 	if hv.State != ft.StateAlive {
 		if !hv.Known {
-			add(ft.AlarmSilent, fmt.Sprintf("%s is %v and has never reported its guests to this leader: it may run halves of pairs that are missing", h.Name, h.State))
+			add(ft.AlarmSilent, fmt.Sprintf("%s is %v and has never reported its guests to this leader: it may have guests or replicas that are missing", h.Name, h.State))
 		}
 		return alarms, false
 	}
@@ -166,7 +166,7 @@ func unlabelled(hosts []ft.Host, policy ft.Policy) []ft.Alarm {
 		default:
 			out = append(out, ft.Alarm{
 				Code: ft.AlarmUnlabelled, Host: h.Name,
-				Text: fmt.Sprintf("%s has no %v label, so the status of its pairs with hosts that may be in the same %v is unknown: set host.labels.%v in its ftagent.toml", h.Name, lacks, level, lacks),
+				Text: fmt.Sprintf("%s has no %v label, so it may be in the same %v as other hosts: set host.labels.%v in its ftagent.toml", h.Name, lacks, level, lacks),
 			})
 		}
 	}
@@ -174,7 +174,7 @@ func unlabelled(hosts []ft.Host, policy ft.Policy) []ft.Alarm {
 		for _, key := range policy.Keys {
 			if len(hosts[i].Labels.More.Values(key)) == 0 {
 				out = append(out, ft.Alarm{Code: ft.AlarmUnlabelled, Host: hosts[i].Name, Text: fmt.Sprintf(
-					"%s has no %s label: it is never a destination, and its pairs are unknown; set host.labels.%s in its ftagent.toml", hosts[i].Name, key, key)})
+					"%s has no %s label: it is never a destination, and the placement of its guests is unknown; set host.labels.%s in its ftagent.toml", hosts[i].Name, key, key)})
 			}
 		}
 	}

@@ -112,7 +112,7 @@ func TestBuildView(t *testing.T) {
 		{"a mirrored guest's own disk is full", func(s *scene) {
 			s.pair("host-a", "host-b")
 			s.report("host-a").Report.Guests[0].Health = &ft.ReplicationHealth{OwnDisk: "No space left on device"}
-		}, []string{"disk host-avm-1: the disk of vm-1p on host-a accepts no writes (No space left on device): the guest is paused, or sees errors. Make room there and type virsh resume vm-1p, or continue from its replica: ftctl switch vm-1", "vm-1 host-a host-b"}},
+		}, []string{"disk host-avm-1: the disk of vm-1p on host-a accepts no writes (No space left on device). Make room there and type virsh resume vm-1p, or move the guest: ftctl switch vm-1", "vm-1 host-a host-b"}},
 
 		{"malformed metadata", func(s *scene) {
 			s.guest("host-b", "odd", nil).PairError = "role \"third\" is not a valid role"
@@ -127,7 +127,7 @@ func TestBuildView(t *testing.T) {
 		}, []string{"unlabelled host-c: host-c has no power label: it is never a destination"}},
 		{"unlabelled", func(s *scene) { s.member("host-c").Labels = ft.Labels{} }, []string{"unlabelled host-c: host-c has no label of level rack or above"}},
 		{"a pod's label that the others lack", func(s *scene) { s.member("host-c").Labels = ft.Labels{Pod: "p1", Rack: "r3"} }, []string{
-			"unlabelled host-a: host-a has no pod label, so the status of its pairs with hosts that may be in the same rack is unknown: set host.labels.pod",
+			"unlabelled host-a: host-a has no pod label, so it may be in the same rack as other hosts: set host.labels.pod",
 			"unlabelled host-b: ", "unlabelled host-d: ",
 		}},
 		{"no rack label in a datacenter of racks", func(s *scene) {
@@ -190,11 +190,11 @@ func TestBuildView(t *testing.T) {
 		{"two primaries", func(s *scene) {
 			s.pair("host-a", "host-b")
 			s.guest("host-c", "vm-9", mark(ft.RolePrimary))
-		}, []string{"roles vm-1: pair vm-1 is frozen: two guests say they are its primary: vm-1p on host-a and vm-9 on host-c", "vm-1 host-a host-b frozen"}},
+		}, []string{"roles vm-1: vm-1 is frozen: two guests say they are its primary: vm-1p on host-a and vm-9 on host-c", "vm-1 host-a host-b frozen"}},
 		{"two secondaries", func(s *scene) {
 			s.pair("host-a", "host-b")
 			s.guest("host-c", "vm-9", mark(ft.RoleSecondary))
-		}, []string{"roles vm-1: pair vm-1 is frozen: two guests say they are its secondary: vm-1s on host-b and vm-9 on host-c", "vm-1 host-a host-b frozen"}},
+		}, []string{"roles vm-1: vm-1 is frozen: two guests say they are its secondary: vm-1s on host-b and vm-9 on host-c", "vm-1 host-a host-b frozen"}},
 		{"a second one that is shut off", func(s *scene) {
 			s.pair("host-a", "host-b")
 			s.guest("host-c", "vm-9", mark(ft.RoleSecondary)).State = ft.GuestShutOff
@@ -202,15 +202,15 @@ func TestBuildView(t *testing.T) {
 		{"seen twice", func(s *scene) {
 			s.pair("host-a", "host-b")
 			s.guest("host-c", "vm-1s", mark(ft.RoleSecondary))
-		}, []string{"seen-twice vm-1: pair vm-1 is frozen: vm-1s runs on both host-b and host-c", "vm-1 host-a host-b frozen"}},
+		}, []string{"seen-twice vm-1: vm-1 is frozen: vm-1s runs on both host-b and host-c", "vm-1 host-a host-b frozen"}},
 		{"one guest as primary and as secondary", func(s *scene) {
 			s.guest("host-a", "vm-1p", mark(ft.RolePrimary))
 			s.guest("host-b", "vm-1p", mark(ft.RoleSecondary))
-		}, []string{"seen-twice vm-1: pair vm-1 is frozen: vm-1p runs on both host-a and host-b, as primary and as secondary", "vm-1 host-a host-b frozen"}},
+		}, []string{"seen-twice vm-1: vm-1 is frozen: vm-1p runs on both host-a and host-b, as primary and as secondary", "vm-1 host-a host-b frozen"}},
 		{"mechanisms differ", func(s *scene) {
 			s.pair("host-a", "host-b")
 			s.report("host-b").Report.Guests[0].Pair.Mechanism = ft.MechanismCOLO
-		}, []string{"roles vm-1: pair vm-1 is frozen: its halves name two mechanisms: replicated on host-a, colo on host-b", "vm-1 host-a host-b frozen"}},
+		}, []string{"roles vm-1: vm-1 is frozen: its halves name two mechanisms: replicated on host-a, colo on host-b", "vm-1 host-a host-b frozen"}},
 		{"a secondary alone", func(s *scene) { s.guest("host-b", "vm-1s", mark(ft.RoleSecondary)) }, []string{"vm-1 - host-b"}},
 		{"a shut-off secondary is none", func(s *scene) {
 			s.pair("host-a", "host-b")

@@ -27,6 +27,7 @@ func (d *decision) waits() {
 		for _, pair := range h.guests {
 			switch p := d.assess(pair).verdict(); {
 			case p.Lost && p.Unsafe != "": // see noteWaiting
+			case p.Failover.To == "": // no wait gives it a replica in sync
 			case p.Unsafe == "" && p.Wait == 0:
 				if auto && p.Confirm {
 					h.standbys = append(h.standbys, pair)
@@ -121,8 +122,7 @@ func (a *Assessment) uncertain() string {
 	if hv := a.v.Host(a.primaryHost); hv != nil && (hv.Off || hv.ResetAfter > 0) {
 		return ""
 	}
-	text := fmt.Sprintf("First check whether %s has power, and whether %s answers its clients: if the agent is dead, the guest may still run. If %s has a fence device, use ftctl fence %s to be certain",
-		a.primaryHost, a.v.Snapshot.Called(a.pair), a.primaryHost, a.primaryHost)
+	text := fmt.Sprintf("%[2]s may still run on %[1]s. First check whether %[1]s has power, or use ftctl fence %[1]s", a.primaryHost, a.v.Snapshot.Called(a.pair))
 	if a.fromDisks() && a.s.Settings.Failover.Mode == FailoverAuto {
 		text += ": the leader then starts " + a.v.Snapshot.Called(a.pair)
 	}

@@ -71,7 +71,7 @@ func DrillAll(s ft.Snapshot, level ft.Level, o DrillOptions) (Survey, error) {
 		losses = append(losses, d.losses(key, k.Domains, k.Of)...)
 		out.By = append(out.By, key)
 	}
-	unlabelled := map[string][]string{} // by the label that they lack: the hosts with guests of pairs
+	unlabelled := map[string][]string{} // by the label that they lack: the hosts with protected guests
 	for h := range d.at {
 		for _, by := range out.By {
 			if lacks := d.lacks(h, by); lacks != "" && len(d.at[h]) > 0 {
@@ -83,7 +83,7 @@ func DrillAll(s ft.Snapshot, level ft.Level, o DrillOptions) (Survey, error) {
 	worst, homeless := -1, 0
 	for i := range losses {
 		if homeless*len(d.at) > cmp.Or(o.looksMax, surveyLooksMax) {
-			return Survey{}, fmt.Errorf("drill: the cluster is not N+1: after the loss of %d of %d fault domains in turn, %d new secondaries had no place. "+
+			return Survey{}, fmt.Errorf("drill: the cluster is not N+1: after the loss of %d of %d fault domains in turn, %d new replicas had no place. "+
 				"That is too many to go on with %d hosts: drill single ones, such as %s", i, len(losses), homeless, len(d.at), losses[0].domain)
 		}
 		result := d.run([]string{losses[i].domain}, losses[i].hosts)
@@ -197,20 +197,20 @@ func whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]s
 		for i := range drills {
 			most = max(most, drills[i].Summary.Lost-drills[i].Summary.LostUnprotected)
 		}
-		many := counted(most, "pair")
+		many := counted(most, "guest")
 		if n > most {
 			many = fmt.Sprintf("%s at most, %d over all %ss", many, n, noun)
 		}
-		out = append(out, fmt.Sprintf("the loss of one %s can end %s: both halves fail (%s)", noun, many, someOf(lost)))
+		out = append(out, fmt.Sprintf("the loss of one %s can end %s, replica and all (%s)", noun, many, someOf(lost)))
 	}
 	if n := len(alone); n > 0 {
-		out = append(out, fmt.Sprintf("%s without a secondary that could take over: %s", isOr(n, "pair"), someOf(alone)))
+		out = append(out, fmt.Sprintf("%s without a replica that could take over: %s", isOr(n, "guest"), someOf(alone)))
 	}
 	if n := len(open); n > 0 {
 		out = append(out, fmt.Sprintf("not all that survives can be protected again after the loss of %s", someOf(open)))
 	}
 	if n := len(unclear); n > 0 {
-		out = append(out, fmt.Sprintf("it is unclear what %s would lose: %s", counted(n, "pair"), someOf(unclear)))
+		out = append(out, fmt.Sprintf("it is unclear what %s would lose: %s", counted(n, "guest"), someOf(unclear)))
 	}
 	if len(stranding) > 0 {
 		out = append(out, "guests stay down, for lack of a majority of voters, with the loss of "+someOf(stranding))
@@ -232,7 +232,7 @@ func whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]s
 		if len(hosts) == 1 {
 			has = "has"
 		}
-		out = append(out, fmt.Sprintf("%s with guests of pairs %s no %s label: %s", counted(len(hosts), "host"), has, label, someOf(hosts)))
+		out = append(out, fmt.Sprintf("%s with protected guests %s no %s label: %s", counted(len(hosts), "host"), has, label, someOf(hosts)))
 	}
 	return out
 }

@@ -27,7 +27,7 @@ func (o Outcome) String() string { return [...]string{"fine", "moves", "stuck"}[
 // MarshalText returns the same text as String.
 func (o Outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
 
-// Explanation is the answer of `ftctl explain PAIR`: what is wrong with a pair,
+// Explanation is the answer of `ftctl explain GUEST`: what is wrong with a pair,
 // where its secondary could go, and what the plan for the whole cluster does with it.
 type Explanation struct {
 	Version   int           `json:"version"`
@@ -102,7 +102,7 @@ func Explain(s ft.Snapshot, pair string, o Options) (Explanation, error) {
 		for i := range s.Pairs {
 			names[i] = s.Pairs[i].Name
 		}
-		return Explanation{}, fmt.Errorf("no pair %q: %s", pair, text.Suggest(pair, names, "ftctl pairs lists them"))
+		return Explanation{}, fmt.Errorf("no protected guest %q: %s", pair, text.Suggest(pair, names, "ftctl guests lists them"))
 	}
 	x := explainer{t: w.t, w: w, p: p, o: o, plan: &plan}
 	if w.s.Pairs[p].HasSet() {
@@ -179,13 +179,13 @@ func (x *explainer) outcome(e *Explanation) (Outcome, string) {
 	}
 	for _, s := range x.plan.Staying {
 		if s.Pair == e.Pair {
-			return OutcomeFine, fmt.Sprintf("its secondary can stay; its primary is on %s, which is draining: %s", s.Host, s.Remedy)
+			return OutcomeFine, fmt.Sprintf("its replica can stay; the guest is on %s, which is draining: %s", s.Host, s.Remedy)
 		}
 	}
 	if x.w.s.Pairs[x.p].Pinned {
 		return OutcomeFine, "nothing is wrong with it, and it is pinned"
 	}
-	return OutcomeFine, "nothing is wrong with it, and no other pair needs its place"
+	return OutcomeFine, "nothing is wrong with it, and no other guest needs its place"
 }
 
 // candidates returns the verdict on every host.
@@ -234,7 +234,7 @@ func (x *explainer) pricing() (price func(h int) float64, by string) {
 func (w *world) obstacle(p, h int) (ft.Exclusion, string) {
 	row := w.t.Rows[p]
 	if h == row.Secondary {
-		return ft.ExcludedHere, "its secondary is here now"
+		return ft.ExcludedHere, "it is here now"
 	}
 	r := restOf(w.t, p, row.Secondary)
 	if e, why := r.closed(h); e != ft.ExcludedNot {

@@ -45,7 +45,7 @@ func (x *explainer) whyWait(m, other *ft.Move) string {
 		return "the replicas of a guest change one at a time"
 	}
 	if other.Pair == m.Pair {
-		return "it is this secondary's own move before"
+		return "it is its own move before"
 	}
 	if other.From != m.To {
 		return "a placement rule keeps their order"
@@ -80,7 +80,7 @@ func (x *explainer) whyThere(m *ft.Move, hosts []Candidate) string {
 	case m.Kind == ft.KindSwap:
 		return fmt.Sprintf("it trades places with %s", m.With)
 	case m.Kind == ft.KindRotate:
-		return "it takes its turn in a rotation, in which each secondary goes to the place that another leaves"
+		return "it takes its turn in a rotation, in which each goes to the place that another leaves"
 	case m.Kind == ft.KindRelay:
 		return "it only makes way: " + m.Reason
 	case at.Excluded == ft.ExcludedRoom && len(m.After) > 0:
@@ -97,18 +97,18 @@ func (x *explainer) whyThere(m *ft.Move, hosts []Candidate) string {
 		return fmt.Sprintf("it is the best of %d hosts that may take it now", ranked)
 	}
 	if gone := x.leavers(m); gone != "" && x.keepsLoad() {
-		return fmt.Sprintf("it takes room on %s that is left by %s in this plan, so that the host's load changes little (rank %d of %d for this pair alone)", m.To, gone, at.Rank, ranked)
+		return fmt.Sprintf("it takes room on %s that is left by %s in this plan, so that the host's load changes little (rank %d of %d for this guest alone)", m.To, gone, at.Rank, ranked)
 	}
 	if taken := x.takers(hosts[:at.Rank-1], m); taken != "" {
-		return fmt.Sprintf("rank %d of %d for this pair alone; the plan chooses for all moves together: %s", at.Rank, ranked, taken)
+		return fmt.Sprintf("rank %d of %d for this guest alone; the plan chooses for all moves together: %s", at.Rank, ranked, taken)
 	}
 	if x.alike(m.To, hosts[0].Host) {
-		return fmt.Sprintf("rank %d of %d for this pair alone; %s would be better by less than 2 %% of a host, and plans do not follow such small differences", at.Rank, ranked, hosts[0].Host)
+		return fmt.Sprintf("rank %d of %d for this guest alone; %s would be better by less than 2 %% of a host, and plans do not follow such small differences", at.Rank, ranked, hosts[0].Host)
 	}
-	return fmt.Sprintf("rank %d of %d for this pair alone; the plan chooses for the load of all hosts together", at.Rank, ranked)
+	return fmt.Sprintf("rank %d of %d for this guest alone; the plan chooses for the load of all hosts together", at.Rank, ranked)
 }
 
-// alike reports whether the best host for this pair alone is only slightly better than the plan's
+// alike reports whether the best host for this guest alone is only slightly better than the plan's
 // destination: by less than the plan considers worth a difference.
 func (x *explainer) alike(to, best ft.HostID) bool {
 	if x.o.Approach == ft.ApproachMove || x.o.Approach == ft.ApproachSwap {

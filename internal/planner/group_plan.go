@@ -249,7 +249,7 @@ func (m *groupSearch) remedy(g int, is *ft.GroupLine) string {
 	}
 	switch {
 	case !moves:
-		return "unpin a member, or move one by hand: those of mirrored pairs, and primaries, are moved by ftctl switch"
+		return "unpin a member, or move one by hand: mirrored guests and primaries are moved by ftctl switch"
 	case nearest < 0:
 		return "add a host in another " + m.w.t.Policy().Level.String() + ", or open one that is cordoned"
 	}

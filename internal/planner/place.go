@@ -378,7 +378,7 @@ func (x *placer) whyNone(hosts []hostPrice) (reason, remedy string) {
 			break
 		}
 	}
-	half, one := second, "a half"
+	half, one := second, "the guest"
 	if x.demand[first] != x.demand[second] {
 		one = "the secondary"
 	}

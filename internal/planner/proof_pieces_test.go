@@ -46,7 +46,7 @@ func TestTooFewPieces(t *testing.T) {
 	}
 	want := []ft.Problem{{
 		Pair: "vm0", Code: ft.ProblemNoCapacity,
-		Reason: "both halves in rack r1, and other secondaries move only whole, and however they are placed, no host has room for its 4 GiB of memory: " +
+		Reason: "both halves in rack r1, and the others move only whole, and however they are placed, no host has room for its 4 GiB of memory: " +
 			"in whole pieces of 2 GiB of memory all open hosts together have at most 2 GiB of memory to spare",
 		Remedy: "1 GiB of memory more on b",
 	}}

@@ -29,7 +29,7 @@ func (x *proof) why() string {
 
 func (x *proof) explain() string {
 	need := listed(x.demand.resources())
-	start := "other secondaries move only whole, and however they are placed, no host has room for its " + need
+	start := "the others move only whole, and however they are placed, no host has room for its " + need
 	if n := x.tooFewAnywhere(&x.demand); n != nil {
 		return start + fmt.Sprintf(": in whole pieces of %s all open hosts together have at most %s to spare",
 			amount(n.resource, n.size), amount(n.resource, n.size*n.spare))

@@ -23,7 +23,7 @@ func (w *world) whyNoRoom(p, nearest int, domain string) string {
 			domain, w.s.Hosts[h].Name, shortfall(w.need[p], empty(h)))
 	}
 	if w.tried == 1 {
-		return fmt.Sprintf("no secondary at all can move: none has room on any host that may take it; nearest to room for this one outside %s is %s (%s)",
+		return fmt.Sprintf("no replica at all can move: none has room on any host that may take it; nearest to room for this one outside %s is %s (%s)",
 			domain, w.s.Hosts[nearest].Name, w.shortOn(p, nearest))
 	}
 	if x := w.proofs[need]; x != nil {

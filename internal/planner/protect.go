@@ -201,7 +201,7 @@ func (x *protection) none(p int) ft.Problem {
 		problem.Reason = fmt.Sprintf("it has %s, and %s", shortOf(&x.w.s.Pairs[p]), problem.Reason)
 		return problem
 	}
-	out := ft.Problem{Code: ft.ProblemUnprotected}
+	out, lacks := ft.Problem{Code: ft.ProblemUnprotected}, "it has "+shortOf(&x.w.s.Pairs[p])
 	domain := x.w.t.Place(row.Need, row.Primary)
 	ties := x.later.ties(p)
 	nearest, lack, ruled := -1, 0.0, ""
@@ -214,22 +214,22 @@ func (x *protection) none(p int) ft.Problem {
 		case ft.ExcludedRule:
 			ruled = fmt.Sprintf("%s %s", x.w.s.Hosts[h].Name, why)
 		case ft.ExcludedUnknown:
-			out.Code, out.Reason, out.Remedy = ft.ProblemUnlabelled, "it has no secondary, and "+why, setLabel(x.w.t, row.Need, row.Primary)
+			out.Code, out.Reason, out.Remedy = ft.ProblemUnlabelled, lacks+", and "+why, setLabel(x.w.t, row.Need, row.Primary)
 			return out
 		case ft.ExcludedNot, ft.ExcludedHere, ft.ExcludedDown, ft.ExcludedCordoned, ft.ExcludedDraining, ft.ExcludedUnlabelled, ft.ExcludedPrimary, ft.ExcludedDomain, ft.ExcludedUnable:
 		}
 	}
 	switch cannot, remedy := onlyUnable(x.w.t, p, row.Primary); {
 	case ruled != "":
-		out.Reason, out.Remedy = "it has no secondary, and of the hosts with room "+ruled, "relax the rule, or make room on another host"
+		out.Reason, out.Remedy = lacks+", and of the hosts with room "+ruled, "relax the rule, or make room on another host"
 	case nearest >= 0:
 		name := x.w.s.Hosts[nearest].Name
-		out.Reason = fmt.Sprintf("it has no secondary, and no open host outside %s has room: nearest is %s (%s)", domain, name, x.w.need[p].Short(x.later.left[nearest].resources()))
+		out.Reason = lacks + fmt.Sprintf(", and no open host outside %s has room: nearest is %s (%s)", domain, name, x.w.need[p].Short(x.later.left[nearest].resources()))
 		out.Remedy = fmt.Sprintf("make room on %s, or add a host outside %s", name, domain)
 	case cannot != "":
-		out.Reason, out.Remedy = "it has no secondary, and "+cannot, remedy
+		out.Reason, out.Remedy = lacks+", and "+cannot, remedy
 	default:
-		out.Reason, out.Remedy = fmt.Sprintf("it has no secondary, and there is no open host outside %s", domain), openAnother(x.w.t, row.Need, row.Primary, func(h int) bool { return x.w.need[p].Fits(x.later.left[h].resources()) })
+		out.Reason, out.Remedy = lacks+fmt.Sprintf(", and there is no open host outside %s", domain), openAnother(x.w.t, row.Need, row.Primary, func(h int) bool { return x.w.need[p].Fits(x.later.left[h].resources()) })
 	}
 	return out
 }
@@ -367,14 +367,14 @@ func (w *world) unprotect(name string) ([]ft.Move, error) {
 	case !pair.Mechanism.OneGuest():
 		return nil, fmt.Errorf("pair %s is %v: only a mirrored guest or a COLO pair is unprotected; ftctl pair unset %s removes the metadata of its guests", name, pair.Mechanism, name)
 	case pair.Conflict != "":
-		return nil, fmt.Errorf("pair %s is frozen: %s", name, pair.Conflict)
+		return nil, fmt.Errorf("%s is frozen: %s", name, pair.Conflict)
 	case pair.Primary == nil:
-		return nil, fmt.Errorf("the primary of %s is seen on no host: if its guest is shut off, start it first", name)
+		return nil, fmt.Errorf("%s runs on no host. Start it first; if its host is lost, fail it over", name)
 	case pair.Secondary == nil:
 		return []ft.Move{}, nil
 	}
 	return []ft.Move{{
 		ID: 1, Pair: name, Domain: pair.Primary.Domain, From: pair.Secondary.Host, Kind: ft.KindUnprotect,
-		After: []int{}, Wave: 1, Reason: fmt.Sprintf("the pair is removed as requested: %s continues as an ordinary guest", pair.Primary.Domain),
+		After: []int{}, Wave: 1, Reason: fmt.Sprintf("the protection ends as requested: %s continues as an ordinary guest", pair.Primary.Domain),
 	}}, nil
 }

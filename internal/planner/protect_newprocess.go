@@ -109,7 +109,7 @@ func secondaryAfter(s ft.Snapshot, guest ft.Pair, via ft.HostID, wish wire.Migra
 	case len(plan.Unresolved) > 0:
 		return "", plan.Unresolved[0].Reason, nil
 	}
-	return "", "it would get no secondary", nil
+	return "", "it would get no replica", nil
 }
 
 // AfterNewProcess returns the snapshot in which the secondary of a guest is planned. If the last run has migrated the guest for it,
@@ -141,7 +141,7 @@ func PlanNewProcess(s ft.Snapshot, guest ft.Pair, p NewProcess) (ft.Plan, error)
 	home, name := guest.Primary.Host, guest.Primary.Domain
 	why := because(name, "gets a new QEMU process, which carries its packets itself; then its secondary can go to %s", p.Secondary)
 	if guest.Mechanism.Has(ft.SharedDisks) {
-		why = reason{full: fmt.Sprintf("both hosts see its disks; then its secondary goes to %s", p.Secondary)}
+		why = reason{full: fmt.Sprintf("both hosts see its disks; then its replica goes to %s", p.Secondary)}
 	}
 	plan.Moves = []ft.Move{{
 		ID: 1, Pair: guest.Name, Domain: name, From: home, To: p.Via, Kind: ft.KindMove, After: []int{}, Wave: 1, Unpaired: true,

@@ -76,15 +76,15 @@ func closedFor(t *fdmatrix.Table, need fdmatrix.Need, host, other int) (ft.Exclu
 	case layer.Of[host] < 0:
 		return ft.ExcludedUnlabelled, fmt.Sprintf("has no %v label", level)
 	case other < 0:
-		return ft.ExcludedUnknown, "its primary is seen on no host"
+		return ft.ExcludedUnknown, "the guest is seen on no host"
 	case layer.Of[other] < 0:
-		return ft.ExcludedUnknown, fmt.Sprintf("its primary's host %s has no %v label", t.Snapshot.Hosts[other].Name, level)
+		return ft.ExcludedUnknown, fmt.Sprintf("the guest's host %s has no %v label", t.Snapshot.Hosts[other].Name, level)
 	case host == other:
-		return ft.ExcludedPrimary, "its primary runs here"
+		return ft.ExcludedPrimary, "the guest runs here"
 	}
 	switch t.Stand(need, host, other) {
 	case ft.StandingTogether:
-		return ft.ExcludedDomain, fmt.Sprintf("in %s, as the primary", t.Common(need, host, other))
+		return ft.ExcludedDomain, fmt.Sprintf("in %s, like the guest", t.Common(need, host, other))
 	case ft.StandingUnknown:
 		return ft.ExcludedUnlabelled, t.Hidden(need, host, other)
 	case ft.StandingApart:

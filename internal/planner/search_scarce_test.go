@@ -54,7 +54,7 @@ func TestChangesOfPlaceComeFirst(t *testing.T) {
 			if strings.Contains(u.Reason, "is draining") && strings.Contains(u.Reason, "no order of moves") {
 				t.Errorf("seed %d: %s is left: %s", seed, u.Pair, u.Reason)
 			}
-			if strings.Contains(u.Reason, "secondaries must leave closed hosts and need") {
+			if strings.Contains(u.Reason, "replicas must leave closed hosts and need") {
 				told++
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // Select returns the hosts, as indices into the snapshot, that a selector names: a host by its name, or a
@@ -183,13 +184,13 @@ func (w *world) primaries() []ft.Staying {
 func (w *world) remedyOfStaying(p int) string {
 	pair := &w.s.Pairs[p]
 	if w.sec[p] < 0 {
-		return fmt.Sprintf("shut %s down or move it by hand: it has no secondary to fail over to", pair.Primary.Domain)
+		return fmt.Sprintf("shut %s down or move it by hand: it has no %s to fail over to", pair.Primary.Domain, phrase.Secondary(pair.Mechanism))
 	}
 	switch at := &w.s.Hosts[w.standby(p)]; {
 	case at.State != ft.StateAlive:
-		return fmt.Sprintf("move %s by hand, or bring %s back, which is %v with its secondary", pair.Primary.Domain, at.Name, at.State)
+		return fmt.Sprintf("move %s by hand, or bring %s back, which is %v with its %s", pair.Primary.Domain, at.Name, at.State, phrase.Secondary(pair.Mechanism))
 	case at.Draining:
-		return fmt.Sprintf("move %s by hand: its secondary is on %s, which is draining too", pair.Primary.Domain, at.Name)
+		return fmt.Sprintf("move %s by hand: its %s is on %s, which is draining too", pair.Primary.Domain, phrase.Secondary(pair.Mechanism), at.Name)
 	case pair.Mechanism.OneGuest():
 		return fmt.Sprintf("ftctl switch %s moves it to %s without stopping it", text.Shell(pair.Called()), at.Name)
 	default:

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // rest is what stays of a guest while one replica of its set is placed: the guest itself, and its other replicas.
@@ -180,7 +181,7 @@ func (c *scene) noHost(p int) ft.Problem {
 // shortOf says what a guest lacks that is to get a secondary: "no secondary", or "1 of 2 replicas".
 func shortOf(p *ft.Pair) string {
 	if len(p.Others) == 0 {
-		return "no secondary"
+		return "no " + phrase.Secondary(p.Mechanism)
 	}
 	return fmt.Sprintf("%d of %d replicas", len(p.Others), p.Wanted())
 }

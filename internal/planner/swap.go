@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // swap is the swapping approach (Fig. 3). It ends when no swap of two secondaries would make another pair
@@ -152,18 +153,20 @@ func (w *world) swapReason(p, with int) reason {
 func (w *world) violation(p int) reason {
 	row, name := w.t.Rows[p], w.s.Pairs[p].Name
 	domain := w.t.Layer(row.Level).Name(row.Primary)
+	kind := w.s.Pairs[p].Mechanism
+	has, there := phrase.ByKind(kind, "its replica beside it", "both halves"), phrase.Both(kind)+" there"
 	var place string
 	switch {
 	case len(row.Others) > 0:
 		return because(name, "%s", w.crowded(p))
 	case row.Primary == w.sec[p]:
-		return reason{fmt.Sprintf("%s has both halves on %s", name, w.s.Hosts[row.Primary].Name), "both halves there"}
+		return reason{fmt.Sprintf("%s has %s on %s", name, has, w.s.Hosts[row.Primary].Name), there}
 	case w.t.Layer(row.Level).Stand(row.Primary, w.sec[p]) == ft.StandingApart:
 		place = w.t.Common(row.Need, row.Primary, w.sec[p])
 	case row.Level == w.s.Policy.Separation:
-		return reason{fmt.Sprintf("%s has both halves in %s", name, domain), "both halves there"}
+		return reason{fmt.Sprintf("%s has %s in %s", name, has, domain), there}
 	default:
 		place = fmt.Sprintf("%v %s, which it asks to keep apart", row.Level, domain)
 	}
-	return because(name+" has", "both halves in %s", place)
+	return because(name+" has", "%s in %s", has, place)
 }

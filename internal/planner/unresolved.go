@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // unresolved lists the pairs that still have a problem after the plan, by name, each with the reason and what
@@ -81,16 +82,16 @@ func (w *world) explainRule(p int) (ft.Problem, bool) {
 			return ft.Problem{}, false
 		}
 		return ft.Problem{
-			Code: ft.ProblemRule, Rule: name, Reason: fmt.Sprintf("its primary on %s breaks rule %s", w.s.Hosts[w.t.Rows[p].Primary].Name, name),
+			Code: ft.ProblemRule, Rule: name, Reason: fmt.Sprintf("%s on %s breaks rule %s", phrase.Primary(w.s.Pairs[p].Mechanism), w.s.Hosts[w.t.Rows[p].Primary].Name, name),
 			Remedy: "move a primary by hand, or relax the rule: no plan moves primaries",
 		}, true
 	}
 	problem := ft.Problem{Code: ft.ProblemRule, Rule: name, Remedy: "ftctl rebalance --repair-rules looks for moves that solve this"}
-	problem.Reason = fmt.Sprintf("its secondary on %s breaks rule %s: %s", w.s.Hosts[w.sec[p]].Name, name, w.breach(p, name))
+	problem.Reason = fmt.Sprintf("its %s on %s breaks rule %s: %s", w.noun(p), w.s.Hosts[w.sec[p]].Name, name, w.breach(p, name))
 	switch {
 	case w.s.Pairs[p].Pinned:
 		problem.Reason += ", and it is pinned"
-		problem.Remedy = "unpin the pair, move another member, or relax the rule"
+		problem.Remedy = "unpin it, move another member, or relax the rule"
 	case w.fixed(p) == ft.ProblemHostDown:
 		down := w.explainDown(p, problem.Reason)
 		problem.Reason, problem.Remedy = down.Reason, down.Remedy
@@ -110,7 +111,7 @@ func (w *world) explain(p int, code ft.ProblemCode, a ft.Approach) ft.Problem {
 		if reason != "" {
 			reason += ", and "
 		}
-		reason += fmt.Sprintf("its secondary is on %s, which is draining", w.s.Hosts[w.sec[p]].Name)
+		reason += fmt.Sprintf("its %s is on %s, which is draining", w.noun(p), w.s.Hosts[w.sec[p]].Name)
 	}
 	problem := w.explainFixed(p, code, reason, a)
 	if obstacle, ok := strings.CutPrefix(problem.Reason, reason+", and "); ok && w.remains(p) {
@@ -138,7 +139,7 @@ func (w *world) explainFixed(p int, code ft.ProblemCode, reason string, a ft.App
 	case ft.ProblemUnset, ft.ProblemNoCapacity, ft.ProblemNoFaultDomain, ft.ProblemPinned, ft.ProblemRule:
 	}
 	if w.s.Pairs[p].Pinned {
-		return ft.Problem{Code: ft.ProblemPinned, Reason: reason + ", and the secondary is pinned", Remedy: "unpin the pair, or move its primary"}
+		return ft.Problem{Code: ft.ProblemPinned, Reason: reason + ", and the " + w.noun(p) + " is pinned", Remedy: "unpin it, or move " + phrase.Primary(w.s.Pairs[p].Mechanism)}
 	}
 	if len(w.t.Rows[p].Others) > 0 {
 		problem := w.noHost(p, func(h int) (ft.Exclusion, string) { return w.obstacle(p, h) }, func(h int) ft.Resources { return w.free[h] })
@@ -156,7 +157,7 @@ func (w *world) explainDown(p int, reason string) ft.Problem {
 	if row.Secondary < 0 {
 		return ft.Problem{Code: ft.ProblemHostDown, Reason: reason, Remedy: "bring back the host that may have it, or ftctl forget it"}
 	}
-	half, host := "secondary", w.s.Hosts[row.Secondary]
+	half, host := w.noun(p), w.s.Hosts[row.Secondary]
 	if host.State == ft.StateAlive {
 		half, host = "primary", w.s.Hosts[row.Primary]
 	}
@@ -188,7 +189,7 @@ func (w *world) explainDestinations(p int, reason string, a ft.Approach) ft.Prob
 		if l == 0 {
 			return ft.Problem{
 				Code:   ft.ProblemNoCapacity,
-				Reason: fmt.Sprintf("%s, and no secondary elsewhere can trade places with it", reason),
+				Reason: fmt.Sprintf("%s, and no %s elsewhere can trade places with it", reason, w.noun(p)),
 				Remedy: fmt.Sprintf("host %s has room: use approach move or auto", w.s.Hosts[h].Name),
 			}
 		}
@@ -226,7 +227,7 @@ func (w *world) explainForbidden(p int, reason, rule string, ruled, nearest int,
 	problem := ft.Problem{Code: ft.ProblemRule, Rule: rule}
 	row := w.t.Rows[p]
 	if fellows := w.fellows(p, rule); len(fellows) > 0 {
-		problem.Reason = fmt.Sprintf("%s, and affinity rule %s keeps it with %s: secondaries move one by one, which would break the rule on the way", reason, rule, someOf(fellows))
+		problem.Reason = fmt.Sprintf("%s, and affinity rule %s keeps it with %s: they move one by one, which would break the rule on the way", reason, rule, someOf(fellows))
 		switch {
 		case a == ft.ApproachSwap || a == ft.ApproachMove:
 			problem.Remedy = fmt.Sprintf("ftctl rebalance --approach optimal --repair-rules moves its members together, if one place has room for all; or relax rule %s", rule)
@@ -316,3 +317,6 @@ func lacking(demand, free ft.Resources) float64 {
 	}
 	return worst
 }
+
+// noun returns what people call the secondary of a pair.
+func (w *world) noun(p int) string { return phrase.Secondary(w.s.Pairs[p].Mechanism) }

@@ -38,8 +38,8 @@ groups:
         keep_firing_for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Pair {{ $labels.pair }} is lost with both halves
-          description: Neither half is seen to run, so its guest is down. ftctl status says which hosts must come back.
+          summary: Guest {{ $labels.pair }} is lost with its replica
+          description: Neither the guest nor its replica is seen, so it is down. ftctl status says which hosts must come back.
 
       - alert: FtagentPairConflict
         expr: max by (cluster, pair) (ftagent_pair_status{status="conflict"}) == 1
@@ -47,8 +47,8 @@ groups:
         keep_firing_for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Pair {{ $labels.pair }} is in conflict
-          description: Its guest may run on two hosts, or two guests claim the same role. ftagent leaves the pair alone. ftctl status says what to do.
+          summary: Guest {{ $labels.pair }} is in conflict
+          description: It may run on two hosts, or two guests claim the same role. ftagent leaves it alone. ftctl status says what to do.
 
       - alert: FtagentPairUnprotected
         expr: |
@@ -59,8 +59,8 @@ groups:
         keep_firing_for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Pair {{ $labels.pair }} has no secondary
-          description: If the guest's host fails, the guest stops. ftctl explain {{ $labels.pair }} says why no host takes a secondary.
+          summary: Guest {{ $labels.pair }} has no replica
+          description: If the guest's host fails, the guest stops. ftctl explain {{ $labels.pair }} says why no host takes a replica.
 
       - alert: FtagentPairExposed
         expr: |
@@ -70,8 +70,8 @@ groups:
         keep_firing_for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Pair {{ $labels.pair }} is not protected now
-          description: Its secondary is not ready to take over, for example because disks are still being copied. ftctl pairs {{ $labels.pair }} says why.
+          summary: Guest {{ $labels.pair }} is not protected now
+          description: Its replica is not ready to take over, for example because disks are still being copied. ftctl status {{ $labels.pair }} says why.
 
       - alert: FtagentReplicaMissing
         expr: |
@@ -95,8 +95,8 @@ groups:
         keep_firing_for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Pairs that are not compliant: {{ $value }}"
-          description: Both halves share a fault domain, or one of them is not seen to run. ftctl status says why, and ftctl rebalance --dry-run shows the moves that would fix it.
+          summary: "Guests that are not compliant: {{ $value }}"
+          description: A guest and its replica share a fault domain, or one of them is not seen to run. ftctl status says why, and ftctl rebalance --dry-run shows the moves that would fix it.
 
       - alert: FtagentGroupLost
         expr: max by (cluster, group) (ftagent_group_status{status="unprotected"}) == 1
@@ -114,7 +114,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster cannot afford to lose {{ $labels.fault_domain }}
-          description: Guests would stop, or stay without a secondary. ftctl drill {{ $labels.fault_domain }} lists them, and the room that is missing.
+          description: Guests would stop, or stay without a replica. ftctl drill {{ $labels.fault_domain }} lists them, and the room that is missing.
 
       - alert: FtagentPlanHeld
         expr: max by (cluster) (ftagent_plan_held) == 1
@@ -146,7 +146,7 @@ groups:
         expr: ftagent_relay_waiting_seconds > 30
         labels: {severity: critical}
         annotations:
-          summary: The writes of pair {{ $labels.pair }} wait for a lost replica
+          summary: The writes of {{ $labels.pair }} wait for a lost replica
           description: Nobody could outdate the replica, for example because no host leads. On the guest's host, ftctl standalone lets it go on, and says what that risks.
 
       - alert: FtagentCertificateEnds

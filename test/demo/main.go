@@ -148,5 +148,9 @@ func build(dir string, pairs int) (*room, error) {
 
 func guest(name string, mark *ft.PairMark, demand ft.Resources) ft.Guest {
 	id := fmt.Sprintf("%012x", name) // the ends of the names differ
-	return ft.Guest{UUID: "5ab00000-0000-4000-8000-" + id[len(id)-12:], Name: name, Demand: demand, Pair: mark}
+	g := ft.Guest{UUID: "5ab00000-0000-4000-8000-" + id[len(id)-12:], Name: name, Demand: demand, Pair: mark}
+	if mark == nil { // its disks are local, and a tenth full
+		g.CopyGiB = demand.DiskGiB / 10
+	}
+	return g
 }

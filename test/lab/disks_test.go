@@ -95,7 +95,7 @@ func (p *protectedGuest) stopsWithoutDisks(t *testing.T) {
 	defer func() { p.ftctl(t, "resume") }()
 	fillImagesFolder(t)
 	lab(t, "virsh", "host-b", "qemu-monitor-command", upgradedName, "--hmp", `qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "write -P 9 40M 1M"`)
-	alarm(t, ft.AlarmDisk, "(vda: No space left on device): the guest depends on its replica")
+	alarm(t, ft.AlarmDisk, "(vda: No space left on device). The guest depends on its replica")
 	g := &upgradedGuest{}
 	g.io(t, "host-b", "write -P 10 50M 1M", "flush", "read -P 10 50M 1M", "read -P 7 0 1M")
 	lab(t, "exec", "host-b", "rm", imagesFolder+"/web-fill")
@@ -129,7 +129,7 @@ func goesOnFromItsReplica(t *testing.T) {
 	const counter = "cat /sys/class/net/eth0/statistics/tx_bytes" // its QEMU will be gone
 	sent := numberOn(t, "host-b", counter)
 	fillImagesFolder(t)
-	alarm(t, ft.AlarmDisk, "(vda: No space left on device): the guest has left that host")
+	alarm(t, ft.AlarmDisk, "(vda: No space left on device). The guest has left that host")
 	sent = numberOn(t, "host-b", counter) - sent
 	w.goesOn(t)
 	t.Logf("it was silent for at most %d ms; its host has sent %d MiB", silence(w, began), sent>>20)

@@ -51,7 +51,7 @@ func TestMirrorOnSharedStorage(t *testing.T) {
 	lab(t, "crash", "host-b")
 	began := time.Now()
 	insists := eventually(t, 2*time.Minute, "a refusal that asks for the host's power", func() error {
-		if _, errs, code := ftctl(t, p.at, "failover", "web"); code == 0 || !strings.Contains(errs, "nobody knows that it is off") {
+		if _, errs, code := ftctl(t, p.at, "failover", "web"); code == 0 || !strings.Contains(errs, "is off. Check its power") {
 			return fmt.Errorf("exit %d: %s", code, errs)
 		}
 		return nil

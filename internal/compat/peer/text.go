@@ -42,6 +42,16 @@ var releasedPhrases = []struct {
 	{ft.FaultRefused, "the ledger has a newer decision about the pair", ft.CauseCatchingUp},
 }
 
+// Reworded returns a text for people, without the phrases that are in it only for the released programs.
+func Reworded(text string) string {
+	return strings.NewReplacer(
+		"there is no pair ", "there is no protected guest ",
+		"its primary or its secondary is missing: ", "",
+	).Replace(superseded.ReplaceAllString(text, "the leader has just decided something else about the guest"))
+}
+
+var superseded = regexp.MustCompile(`ledger \S+ of .*: the ledger has a newer decision about the pair`)
+
 // releasedCause returns the cause of a fault that names none; empty if its text has none either.
 func releasedCause(f *ft.Fault) ft.Cause {
 	for _, r := range releasedPhrases {

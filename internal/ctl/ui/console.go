@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
 )
 
 // Console is the streams of one run of ftctl.
@@ -23,6 +24,7 @@ type Console struct {
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
 	Called         func(pair string) string // what people call a pair; nil: its own name
+	Place          func(ft.HostID) string   // a host with its fault domain; nil: only its name
 	Format         Format
 	NoColor        bool
 	// Yes means that every question is confirmed: by --yes, or because a person has confirmed one of this command.
@@ -116,6 +118,27 @@ func (c *Console) Say(format string, args ...any) { c.Show(func(p *Page) { p.Lin
 
 // Warn writes a line to stderr.
 func (c *Console) Warn(format string, args ...any) { Tellf(c.Stderr, "ftctl: "+format+"\n", args...) }
+
+// messageMax is the length up to which several sentences share a line. With "ftctl: hint: " that makes 160.
+const messageMax = 147
+
+// Messages divides a long text between its sentences, or else at a semicolon. It returns none for an empty one.
+func Messages(text string) (all []string) {
+	for len(text) > messageMax {
+		end := strings.LastIndex(text[:messageMax], ". ")
+		if end < 0 {
+			end = strings.LastIndex(text[:messageMax], "; ")
+		}
+		if end < 0 {
+			break
+		}
+		all, text = append(all, text[:end+1]), text[end+2:]
+	}
+	if text != "" {
+		all = append(all, text)
+	}
+	return all
+}
 
 // columnsMin is the width of the layout if the output has none.
 const columnsMin = 80

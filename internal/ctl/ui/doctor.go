@@ -55,7 +55,7 @@ func (p *Page) Doctor(v DoctorAnswer, hosts int) {
 	}
 	more := ""
 	if k := n[doctor.OK]; k > 0 && !p.wide {
-		more = "; " + phrase.Count(k, "question") + " answered well (-o wide)"
+		more = "; " + phrase.Count(k, "check") + " passed (-o wide)"
 	}
 	p.Linef("%s%s", strings.Join(parts, ", "), more)
 }

@@ -57,10 +57,12 @@ func (d drained) left(hosts []ft.HostStatus, target string) string {
 	}
 	members, n := d.still(d.members, there, "member of a group", "members of groups")
 	others -= n
-	secondaries, _ := d.still(d.pairs, there, "secondary", "secondaries")
-	parts := []string{secondaries, members, d.primaries(there, target)}
+	mirrored := func(p ft.PairLine) bool { return p.Mechanism.Has(ft.DiskReplica) }
+	replicas, _ := d.still(slices.DeleteFunc(slices.Clone(d.pairs), func(p ft.PairLine) bool { return !mirrored(p) }), there, "replica", "replicas")
+	secondaries, _ := d.still(slices.DeleteFunc(slices.Clone(d.pairs), mirrored), there, "secondary", "secondaries")
+	parts := []string{replicas, secondaries, members, d.primaries(there, target)}
 	if others > 0 {
-		parts = append(parts, fmt.Sprintf("%s here: ftctl drain %s --primaries, or by hand", phrase.CountOf(others, "guest in no pair runs", "guests in no pair run"), target))
+		parts = append(parts, fmt.Sprintf("%s here: ftctl drain %s --primaries, or by hand", phrase.CountOf(others, "unprotected guest runs", "unprotected guests run"), target))
 	}
 	parts = slices.DeleteFunc(parts, func(s string) bool { return s == "" })
 	switch {
@@ -69,7 +71,7 @@ func (d drained) left(hosts []ft.HostStatus, target string) string {
 	case len(parts) > 0:
 		return strings.Join(parts, "; ")
 	case !sure:
-		return "empty of pairs"
+		return "empty of protected guests"
 	}
 	if why := workflow.VotersLost(d.in, names); why != "" {
 		return "empty, but " + why
@@ -114,7 +116,7 @@ func (d drained) still(all []ft.PairLine, there map[ft.HostID]bool, one, many st
 		told += len(r.names)
 	}
 	if told < len(here) {
-		text += fmt.Sprintf("; and %d more: ftctl explain PAIR", len(here)-told)
+		text += fmt.Sprintf("; and %d more: ftctl explain GUEST", len(here)-told)
 	}
 	return text, len(here)
 }
@@ -130,7 +132,7 @@ func (d drained) primaries(there map[ft.HostID]bool, target string) string {
 			}
 		}
 	}
-	text := phrase.CountOf(n, "primary runs", "primaries run") + " here: "
+	text := phrase.CountOf(n, "protected guest runs", "protected guests run") + " here: "
 	leave := fmt.Sprintf("ftctl drain %s --primaries", target)
 	switch {
 	case n == 0:

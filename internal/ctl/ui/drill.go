@@ -29,27 +29,27 @@ func (p *Page) Drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 	}
 	if s.Pairs == s.Unharmed {
 		if len(v.Groups) == 0 {
-			p.Parf(4, "%s: no pair has a half there", p.service(v, "NOTHING IS LOST"))
+			p.Parf(4, "%s: no protected guest or replica is there", p.service(v, "NOTHING IS LOST"))
 		}
 		p.afterwards(v.Outage, f)
 		return
 	}
 	if s.Lost > 0 {
-		text := "both halves fail"
+		text := "the replica fails, too"
 		if s.LostUnprotected == s.Lost {
-			text = "no secondary that could take over"
+			text = "no replica could take over"
 		} else if s.LostUnprotected > 0 {
-			text += fmt.Sprintf(", or the only one (%d)", s.LostUnprotected)
+			text += fmt.Sprintf(", or there is none (%d)", s.LostUnprotected)
 		}
-		p.Parf(4, "%s: %s: %s", p.paint(styleLoud, "SERVICE IS LOST"), phrase.Count(s.Lost, "pair"), text)
+		p.Parf(4, "%s: %s, because %s", p.paint(styleLoud, "SERVICE IS LOST"), phrase.Count(s.Lost, "guest"), text)
 	} else {
 		p.Parf(4, "%s", p.service(v, "NO SERVICE IS LOST"))
 	}
-	p.Parf(4, "%s the primary, %s the secondary, %s not touched", phrase.CountOf(s.LosePrimary, "pair loses", "pairs lose"), phrase.CountOf(s.LoseSecondary, "loses", "lose"), is(s.Unharmed, "pair"))
+	p.Parf(4, "%s the host, %s a replica, %s not touched", phrase.CountOf(s.LosePrimary, "protected guest loses", "protected guests lose"), phrase.CountOf(s.LoseSecondary, "loses", "lose"), phrase.CountOf(s.Unharmed, "is", "are"))
 	p.afterwards(v.Outage, f)
 	p.starts(v.Starts)
 	if s.Unclear > 0 {
-		p.Parf(4, "%s: %s in conflict, or without a primary that is seen", p.paint(styleWarn, "UNCLEAR"), is(s.Unclear, "pair"))
+		p.Parf(4, "%s: %s in conflict, or seen on no host", p.paint(styleWarn, "UNCLEAR"), is(s.Unclear, "guest"))
 	}
 	p.protectedAgain(s)
 	if s.Fewer > 0 {
@@ -69,7 +69,7 @@ func (p *Page) service(v *planner.DrillResult, well string) string {
 	case o != nil && o.Wait > 0:
 		return p.paint(styleWarn, "SERVICE MAY BE LOST")
 	case o != nil && o.Unpaired != nil && *o.Unpaired > 0:
-		return p.paint(styleWarn, "ONLY GUESTS IN NO PAIR ARE LOST")
+		return p.paint(styleWarn, "ONLY UNPROTECTED GUESTS ARE LOST")
 	}
 	return p.paint(styleGood, well)
 }
@@ -102,7 +102,7 @@ func (p *Page) protectedAgain(s *planner.DrillSummary) {
 	switch {
 	case survivors == 0:
 	case s.NotProtected == 0:
-		p.Parf(4, "%s: all %d that lose a half and run on, the last after %s", p.paint(styleGood, "CAN BE PROTECTED AGAIN"), survivors, seconds(s.ProtectedAgainS))
+		p.Parf(4, "%s: %s, the last after %s", p.paint(styleGood, "CAN BE PROTECTED AGAIN"), phrase.Count(survivors, "guest"), seconds(s.ProtectedAgainS))
 	case s.ProtectedAgain == 0:
 		p.Parf(4, "%s: none of the %d that run on", p.paint(styleBad, "CANNOT BE PROTECTED AGAIN"), survivors)
 	default:
@@ -128,7 +128,7 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 	}
 	sorted := phrase.ByName(all, func(d *planner.DrillPair) string { return d.Pair })
 	slices.SortStableFunc(sorted, func(a, b planner.DrillPair) int { return cmp.Compare(rank(a), rank(b)) })
-	g := p.grid("PAIR", "LOSES", "RUNS ON", "NEW SECONDARY ON", "AFTER", "WHY NOT")
+	g := p.grid("GUEST", "LOSES", "RUNS ON", "NEW REPLICA ON", "AFTER", "WHY NOT")
 	g.rights("AFTER")
 	sorted, hidden := first(p, sorted, pairsMax)
 	for _, d := range sorted {
@@ -137,21 +137,64 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 		}
 		switch rank(d) {
 		case 0:
-			g.row(p.called(d.Pair), p.paint(styleLoud, d.Loses.String()), p.paint(styleLoud, "nowhere"), "-", "-", "")
+			g.row(p.called(d.Pair), p.paint(styleLoud, loses(d.Loses)), p.paint(styleLoud, "nowhere"), "-", "-", "")
 		case 1:
-			g.row(p.called(d.Pair), p.paint(styleWarn, d.Loses.String()), "?", "-", "-", "")
+			g.row(p.called(d.Pair), p.paint(styleWarn, loses(d.Loses)), "?", "-", "-", "")
 		case 2:
-			g.row(p.called(d.Pair), d.Loses.String(), string(d.RunsOn), p.paint(styleBad, "none"), "-", d.Why)
+			g.row(p.called(d.Pair), loses(d.Loses), string(d.RunsOn), p.paint(styleBad, "none"), "-", d.Why)
 		case 4:
-			g.row(p.called(d.Pair), d.Loses.String(), "-", "-", "-", "it is off or paused")
+			g.row(p.called(d.Pair), loses(d.Loses), "-", "-", "-", "it is off or paused")
 		default:
-			g.row(p.called(d.Pair), d.Loses.String(), string(d.RunsOn), phrase.SomeHosts(d.NewHosts()), seconds(d.ProtectedAfterS), d.Why)
+			g.row(p.called(d.Pair), loses(d.Loses), string(d.RunsOn), phrase.SomeHosts(d.NewHosts()), seconds(d.ProtectedAfterS), d.Why)
 		}
 	}
 	g.end()
 	if hidden > 0 {
-		p.Parf(4, "and %s that can be protected again or are no worse: -o wide lists all", phrase.Count(hidden, "more pair"))
+		p.Parf(4, "and %s that can be protected again or are no worse: -o wide lists all", phrase.Count(hidden, "more guest"))
 	}
+}
+
+// loses returns what a guest loses in a drill.
+func loses(l planner.Loss) string {
+	switch l {
+	case planner.LossPrimary, planner.LossOnly:
+		return "host"
+	case planner.LossSecondary:
+		return "replica"
+	default:
+		return l.String()
+	}
+}
+
+// survivors says how many of the guests that run would survive the loss of any one fault domain of a survey.
+func (p *Page) survivors(v *planner.Survey, s *ft.Status) {
+	pairs, groups := map[string]bool{}, map[string]bool{} // those that some loss ends
+	for i := range v.Drills {
+		d := &v.Drills[i]
+		for _, x := range d.Pairs {
+			pairs[x.Pair] = pairs[x.Pair] || d.Stranded() > 0 || x.Loses != planner.LossPrimary && x.Loses != planner.LossSecondary
+		}
+		for _, g := range d.Groups {
+			groups[g.Group] = true
+		}
+	}
+	safe, others := 0, 0
+	for i := range s.Guests {
+		g := &s.Guests[i]
+		mayPromote := g.IfLost.Fate == ft.FateManual && s.Leader == nil // a snapshot names no promotion program
+		switch {
+		case g.State != ft.ServiceRunning:
+		case pairs[g.Pair], groups[g.Group], g.Protection == ft.ProtectionLevelNone, roster.AtRisk(g) && !mayPromote:
+			others++
+		default:
+			safe++
+		}
+	}
+	line := fmt.Sprintf("%s the loss of any %s.", phrase.CountOf(safe, "protected guest survives", "protected guests survive"), strings.Join(v.By, " or "))
+	if others > 0 {
+		line += " " + p.paint(styleWarn, phrase.CountOf(others, "other does not.", "others do not."))
+	}
+	p.Parf(4, "%s", line)
 }
 
 // nPlusOne prints whether any single fault domain may fail, and what that means, or why not.
@@ -167,7 +210,7 @@ func (p *Page) nPlusOne(by []string, yes bool, means string, why []string) {
 }
 
 // Survey prints the consequences of losing each fault domain of a level.
-func (p *Page) Survey(v *planner.Survey) {
+func (p *Page) Survey(v *planner.Survey, s *ft.Status) {
 	if len(v.Drills) == 0 {
 		p.Linef("no fault domains: no host has a label of level %v or wider", v.Level)
 		return
@@ -178,21 +221,21 @@ func (p *Page) Survey(v *planner.Survey) {
 			manual, unpaired = manual || o.Wait > 0, unpaired || *o.Unpaired > 0
 		}
 	}
-	if v.NPlusOne && manual {
-		p.Parf(4, "N+1 BY %s: %s: every pair keeps a half and can be protected again, but replicated pairs without a promotion program stay down %s",
-			strings.ToUpper(strings.Join(v.By, " AND ")), p.paint(styleWarn, "IN PART"), roster.UnlessPromoted)
-	} else {
-		p.nPlusOne(v.By, v.NPlusOne, "may fail: every pair keeps running and can be protected again", v.Why)
+	if p.survivors(v, s); !v.NPlusOne {
+		p.nPlusOne(v.By, false, "", v.Why)
+	}
+	if manual {
+		p.Parf(8, "    replicated pairs without a promotion program stay down %s", roster.UnlessPromoted)
 	}
 	if unpaired {
-		p.Parf(8, "    guests in no pair stay down with their hosts: ftctl guests --only at-risk")
+		p.Parf(8, "    unprotected guests stay down with their hosts: ftctl guests --only at-risk")
 	}
 	p.voterRisk(v.VoterRisk)
 	p.missing(", enough for each alone", v.MissingOn, v.Missing)
 	p.Parf(4, "WORST %s   ASSUMED %s", v.Worst, v.Assumed)
 	p.Linef("")
-	g := p.grid("DOMAIN", "HOSTS", "LOSE PRIMARY", "LOSE SECONDARY", "LOST", "GROUPS LOST", "UNCLEAR", "PROTECTED AGAIN", "WITHIN")
-	g.rights("HOSTS", "LOSE PRIMARY", "LOSE SECONDARY", "LOST", "GROUPS LOST", "UNCLEAR", "WITHIN")
+	g := p.grid("DOMAIN", "HOSTS", "LOSE HOST", "LOSE REPLICA", "LOST", "GROUPS LOST", "UNCLEAR", "PROTECTED AGAIN", "WITHIN")
+	g.rights("HOSTS", "LOSE HOST", "LOSE REPLICA", "LOST", "GROUPS LOST", "UNCLEAR", "WITHIN")
 	var zero []string // columns without a number above 0
 	if !slices.ContainsFunc(v.Drills, func(d planner.DrillResult) bool { return d.Summary.Unclear > 0 }) {
 		zero = append(zero, "UNCLEAR")

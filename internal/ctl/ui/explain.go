@@ -13,19 +13,20 @@ import (
 )
 
 // Explanation prints what a plan does with a pair, and why.
-func (p *Page) Explanation(e *planner.Explanation) {
+func (p *Page) Explanation(e *planner.Explanation, kind ft.Mechanism) {
+	second := strings.ToUpper(phrase.Secondary(kind))
 	status := e.Status.String()
 	if e.Reason != "" {
 		status += ": " + e.Reason
 	}
-	p.Parf(4, "PAIR %s   %s", e.Pair, p.paint(statusStyle(e.Status), status))
+	p.Parf(4, "%s %s   %s", phrase.ByKind(kind, "GUEST", "PAIR"), e.Pair, p.paint(statusStyle(e.Status), status))
 	half := func(h *ft.Half, d ft.Domain) string {
 		if h == nil {
 			return "-"
 		}
 		return h.Domain + " on " + hostIn(h.Host, d)
 	}
-	p.parts([]string{"PRIMARY " + half(e.Primary, e.PrimaryDomain), "SECONDARY " + half(e.Secondary, e.SecondaryDomain)})
+	p.parts([]string{phrase.ByKind(kind, "RUNS AS ", "PRIMARY ") + half(e.Primary, e.PrimaryDomain), second + " " + half(e.Secondary, e.SecondaryDomain)})
 	for _, o := range e.Others {
 		p.Parf(4, "FURTHER REPLICA on %s", hostIn(o.Host, o.FaultDomain))
 	}
@@ -37,12 +38,12 @@ func (p *Page) Explanation(e *planner.Explanation) {
 	p.Linef("")
 	p.decision(e)
 	p.Linef("")
-	question := "HOSTS FOR ITS SECONDARY, AS THINGS ARE NOW"
+	question := "HOSTS FOR ITS " + second + ", AS THINGS ARE NOW"
 	if len(e.Others) > 0 {
 		question = "HOSTS FOR THE REPLICA THAT IS NEXT, AS THINGS ARE NOW"
 	}
 	if e.Secondary == nil || len(e.Moves) > 0 && e.Moves[0].Kind == ft.KindProtect {
-		question = "HOSTS FOR A NEW SECONDARY, AS THINGS ARE NOW"
+		question = "HOSTS FOR A NEW " + second + ", AS THINGS ARE NOW"
 	}
 	p.Parf(4, "%s   (rank: by %s)", p.paint(styleHead, question), e.RankedBy)
 	goal := ft.HostID("")

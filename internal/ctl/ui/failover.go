@@ -23,7 +23,7 @@ func (p *Page) FailedOver(name string, v wire.FailoverView) {
 		p.Linef("it is protected again when another replica is resynced: see ftctl status")
 		return
 	}
-	p.Linef("it has no secondary yet: see ftctl status")
+	p.Linef("it is not protected again yet: see ftctl status")
 }
 
 // WouldFailOver prints the dry run of a failover that the leader would not refuse.
@@ -35,7 +35,7 @@ func (p *Page) WouldFailOver(name string, v wire.FailoverView, r wire.FailoverRe
 		p.Parf(4, "%s.", caution)
 	}
 	if unready {
-		p.Parf(4, "%s: the failover may fail: %s.", name, v.Protection.Unready)
+		p.Parf(4, "The failover of %s may fail, because %s.", name, v.Protection.Unready)
 	}
 	p.Linef(DryRun)
 }
@@ -43,7 +43,9 @@ func (p *Page) WouldFailOver(name string, v wire.FailoverView, r wire.FailoverRe
 // Cautions lists what a failover changes and, if look is true, what to check before.
 func Cautions(name string, v wire.FailoverView, look bool) (all []string) {
 	if v.Changes != "" {
-		all = append(all, name+": "+v.Changes)
+		for _, part := range Messages(name + ": " + v.Changes) {
+			all = append(all, strings.TrimSuffix(part, "."))
+		}
 	}
 	if look && v.Look != "" {
 		all = append(all, v.Look)
@@ -75,7 +77,7 @@ func (p *Page) Takeovers(all []workflow.Takeover) {
 		}
 	}
 	for _, h := range phrase.InOrder(unsure) {
-		p.Linef("First check whether %s has power, and whether its guests answer their clients: if only the agent is dead, they may still run. If %s has a fence device, use ftctl fence %s to be certain.", h, h, h)
+		p.Linef("Guests may still run on %[1]s. First check whether %[1]s has power, or use ftctl fence %[1]s.", h)
 	}
 }
 
@@ -90,7 +92,9 @@ func EndWith(all []ft.FencedGuest) string {
 	var named []string
 	for _, g := range all[:min(len(all), fencedNames)] {
 		one := g.Name
-		if g.Pair != "" {
+		if g.Pair == g.Name && g.Role == ft.RoleSecondary {
+			one += " (replica)"
+		} else if g.Pair != "" && g.Pair != g.Name {
 			one += fmt.Sprintf(" (%v of %s)", g.Role, g.Pair)
 		}
 		named = append(named, one)

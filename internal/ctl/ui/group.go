@@ -47,7 +47,7 @@ func (p *Page) Group(l *ft.GroupLine) {
 			notes = append(notes, "pinned")
 		}
 		if m.Pair != "" {
-			notes = append(notes, "half of pair "+m.Pair)
+			notes = append(notes, "protected as "+m.Pair)
 		}
 		g.row(m.Domain, string(m.Host), string(m.FaultDomain), strings.Join(notes, ", "))
 	}

@@ -49,18 +49,22 @@ func (p *Page) incidents(all []roster.Incident) {
 		if in.Severity == ft.SeverityCritical {
 			label = p.paint(styleLoud, "CRITICAL")
 		}
-		p.Parf(4, "%s  %s", label, in.Text)
+		p.messages(4, label+"  ", in.Text)
 		for _, part := range in.Parts {
-			if says := part.String(); says != "" {
-				p.Parf(6, "    %s", says)
-			}
+			p.messages(6, "    ", part.String())
 			p.command(8, part.Help)
 		}
-		if in.Note != "" {
-			p.Parf(6, "    %s", in.Note)
-		}
+		p.messages(6, "    ", in.Note)
 	}
 	p.more(more, "cause")
+}
+
+// messages prints a text after a head, unless it is empty. The last sentences of a long one get lines of their own.
+func (p *Page) messages(indent int, head, text string) {
+	for _, line := range Messages(text) {
+		p.Parf(indent, "%s%s", head, line)
+		head = strings.Repeat(" ", indent)
+	}
 }
 
 // command prints a command so that its whole line can be pasted.
@@ -167,10 +171,10 @@ func (p *Page) Guest(s *ft.Status, g *ft.GuestLine, alarms []ft.Alarm) {
 	}
 	const indent = 18
 	for _, f := range roster.Details(s, g) {
-		p.Parf(indent, "%-*s%s", indent, f.Label, f.Text)
+		p.messages(indent, fmt.Sprintf("%-*s", indent, f.Label), f.Text)
 	}
 	for _, a := range alarms {
-		p.Parf(indent, "%-*s%s", indent, "alarm", a.Text)
+		p.messages(indent, fmt.Sprintf("%-*s", indent, "alarm"), a.Text)
 	}
 	if g.Help.Line != "" {
 		p.Linef("%-*s%s", indent, "type", p.pasted(g.Help))

@@ -65,14 +65,14 @@ func (p *Page) notRecorded(why string) {
 func (p *Page) History(v HistoryAnswer) {
 	p.notRecorded(v.Unsettled)
 	if len(v.Samples) == 0 {
-		p.Linef("nothing is recorded yet: the leader writes down each change of a pair that it sees")
+		p.Linef("nothing is recorded yet: the leader writes down each change of a protected guest that it sees")
 		return
 	}
 	p.chart(v.Samples, v.Now)
 	p.Linef("")
 	p.samples(v.Samples, v.Now)
 	p.Linef("")
-	p.exposures("PAIR", v.Pairs)
+	p.exposures("GUEST", v.Pairs)
 	if len(v.Groups) > 0 {
 		p.Linef("")
 		p.exposures("GROUP", v.Groups)
@@ -97,8 +97,8 @@ func (p *Page) samples(all []ft.Sample, now time.Time) {
 	if !p.wide {
 		first = max(0, len(all)-historySamplesMax)
 	}
-	g := p.grid("FROM", "FOR", "PAIRS", "COMPLIANT", "NON-COMPLIANT", "UNPROTECTED", "UNKNOWN")
-	g.rights("FOR", "PAIRS", "COMPLIANT", "NON-COMPLIANT", "UNPROTECTED", "UNKNOWN")
+	g := p.grid("FROM", "FOR", "GUESTS", "COMPLIANT", "NON-COMPLIANT", "UNPROTECTED", "UNKNOWN")
+	g.rights("FOR", "GUESTS", "COMPLIANT", "NON-COMPLIANT", "UNPROTECTED", "UNKNOWN")
 	for i, s := range all[first:] {
 		until := now
 		if n := first + i + 1; n < len(all) {
@@ -139,7 +139,7 @@ func (p *Page) exposures(what string, all []ft.PairExposure) {
 // PairHistory prints the history of one pair.
 func (p *Page) PairHistory(v HistoryAnswer) {
 	p.notRecorded(v.Unsettled)
-	p.exposures("PAIR", v.Pairs)
+	p.exposures("GUEST", v.Pairs)
 	if len(v.Events) == 0 {
 		return
 	}
@@ -202,7 +202,7 @@ func (p *Page) chart(all []ft.Sample, now time.Time) {
 	p.Linef("      └%s", strings.Repeat("─", chartColumns))
 	p.Linef("       %s%s%s", left, strings.Repeat(" ", max(1, chartColumns-len(left)-len(right))), right)
 	last := all[len(all)-1].Compliance
-	p.Linef("       compliant pairs, the least of each %s; now %s", long(max(1, int64(span/time.Second)/chartColumns)), fmt.Sprintf("%d of %d", last.Compliant, last.Pairs))
+	p.Linef("       compliant guests, the least of each %s; now %s", long(max(1, int64(span/time.Second)/chartColumns)), fmt.Sprintf("%d of %d", last.Compliant, last.Pairs))
 }
 
 // eighth returns the character for the filled part of one cell, 0 to 1.

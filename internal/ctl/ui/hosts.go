@@ -22,12 +22,12 @@ func (p *Page) Hosts(all []ft.HostStatus, set *ft.Controls) {
 		p.Linef("no hosts")
 		return
 	}
-	head := []string{"HOST", "FAULT DOMAIN", "STATE", "PRIM", "SEC", "FREE CPU", "FREE MEMORY", "FREE DISK", "FREE NIC", "RA"}
+	head := []string{"HOST", "FAULT DOMAIN", "STATE", "PROT", "REPL", "FREE CPU", "FREE MEMORY", "FREE DISK", "FREE NIC", "RA"}
 	if p.wide {
 		head = append(head, "DRIVER", "LABELS")
 	}
 	g := p.grid(append(head, "NOTES")...)
-	g.rights("PRIM", "SEC", "RA")
+	g.rights("PROT", "REPL", "RA")
 	g.spares("FREE NIC", "FREE DISK")
 	g.needs("RA", "FREE CPU")
 	for _, h := range all {

@@ -13,7 +13,15 @@ import (
 // worstLoss prints which fault domain's loss would be worst.
 func (p *Page) worstLoss(s *ft.Status) {
 	if o := s.WorstLoss; o != nil {
-		p.Parf(6, "%s  of %s would be worst: %s", p.paint(styleHead, "LOSS"), o.Domain, strings.Join(p.outage(o, s.Failover), ", "))
+		head, parts := fmt.Sprintf("%s  of %s would be worst:", p.paint(styleHead, "LOSS"), o.Domain), p.outage(o, s.Failover)
+		if line := head + " " + strings.Join(parts, ", "); width(line) <= messageMax {
+			p.Parf(6, "%s", line)
+			return
+		}
+		p.Linef("%s", head)
+		for _, part := range parts {
+			p.Parf(8, "      %s", part)
+		}
 	}
 }
 
@@ -30,7 +38,7 @@ func (p *Page) outage(o *ft.Outage, f *ft.FailoverTerms) []string {
 	if o.NoQuorum {
 		parts = append(parts, p.paint(styleLoud, fmt.Sprintf("nothing takes over, since %d of %s are there", o.VotersLost, phrase.Count(len(f.Voters), "voter"))))
 		add(o.Paused, "mirrored guest elsewhere is paused", "mirrored guests elsewhere are paused")
-		add(o.StartAgain+o.Continue+o.Promote+o.Wait, "guest has another half that could", "guests have another half that could")
+		add(o.StartAgain+o.Continue+o.Promote+o.Wait, "guest has a replica that could", "guests have a replica that could")
 	} else {
 		start, again := "starts again", "start again"
 		one, many := "continues", "continue"
@@ -48,9 +56,9 @@ func (p *Page) outage(o *ft.Outage, f *ft.FailoverTerms) []string {
 		add(o.Promote, "replicated pair "+promoted, "replicated pairs "+are)
 		add(o.Wait, "replicated pair stays down "+roster.UnlessPromoted, "replicated pairs stay down "+roster.UnlessPromoted)
 	}
-	add(o.Down, "pair has no half elsewhere and stays down", "pairs have no half elsewhere and stay down")
+	add(o.Down, "guest has no replica elsewhere and stays down", "guests have no replica elsewhere and stay down")
 	if o.Unpaired != nil {
-		add(*o.Unpaired, "guest is in no pair and stays down", "guests are in no pair and stay down")
+		add(*o.Unpaired, "unprotected guest stays down", "unprotected guests stay down")
 	}
 	return parts
 }
@@ -75,18 +83,18 @@ func (p *Page) afterwards(o *ft.Outage, f *ft.FailoverTerms) {
 	if f != nil && !o.NoQuorum && o.StartAgain+o.Continue > 0 {
 		text := fmt.Sprintf("a silent host counts as lost after %s at most", seconds(math.Ceil(f.LostAfterS)))
 		if o.StartAgain > 0 {
-			text += "; a mirrored guest starts " + startsWhen(o, f)
+			text += ". A mirrored guest starts " + startsWhen(o, f)
 		}
 		if o.Confirm > 0 {
-			text += "; a host without a watchdog and a fence device may still run its guests: check it, then use ftctl failover --all"
+			text += ". A host without a watchdog and a fence device may still run its guests: check it, then use ftctl failover --all"
 		}
 		if f.Mode != "auto" {
-			text += fmt.Sprintf("; failover.mode is %s: use ftctl failover --all", f.Mode)
+			text += fmt.Sprintf(". failover.mode is %s: use ftctl failover --all", f.Mode)
 		}
-		p.Parf(8, "    reckoned: %s", text)
+		p.messages(8, "    ", "reckoned: "+text)
 	}
 	if o.Unpaired != nil && *o.Unpaired > 0 {
-		p.Parf(8, "    ftctl protect --all protects the guests that are in no pair")
+		p.Parf(8, "    ftctl protect --all protects the other guests")
 	}
 }
 
@@ -104,7 +112,7 @@ func startsWhen(o *ft.Outage, f *ft.FailoverTerms) string {
 		text = fmt.Sprintf("%s after its host was last heard, when its watchdog has reset it", seconds(o.StartAgainS))
 	}
 	if text += ", and has to boot"; f.Fence {
-		text += "; sooner if a fence device switches the host off; if none answers, up to 40s later, and without a watchdog only when you confirm it"
+		text += ". It starts sooner if a fence device switches the host off. If none answers, it starts up to 40s later, and without a watchdog only when you confirm it"
 	}
 	return text
 }

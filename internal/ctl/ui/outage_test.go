@@ -17,9 +17,9 @@ func TestWhenGuestsStartAgain(t *testing.T) {
 		fence bool
 		want  string
 	}{
-		{"by the clock", 20, false, "a mirrored guest starts failover.promote_after (20s) after its host was last heard, and has to boot\n"},
-		{"after the watchdog", 30, false, "a mirrored guest starts 30s after its host was last heard, when its watchdog has reset it, and has to boot\n"},
-		{"with a fence device", 20, true, "and has to boot; sooner if a fence device switches the host off; if none answers, up to 40s later, and without a watchdog only when you confirm it\n"},
+		{"by the clock", 20, false, "A mirrored guest starts failover.promote_after (20s) after its host was last heard, and has to boot\n"},
+		{"after the watchdog", 30, false, "A mirrored guest starts 30s after its host was last heard, when its watchdog has reset it, and has to boot\n"},
+		{"with a fence device", 20, true, "switches the host off.\n        If none answers, it starts up to 40s later, and without a watchdog only when you confirm it\n"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p := &Page{}
@@ -39,7 +39,7 @@ func TestWhatHappensToEachKind(t *testing.T) {
 	want := []string{
 		"41 mirrored guests start again after about 40s", "6 COLO guests continue after about 5s",
 		"1 replicated pair is promoted when its host has been switched off", "2 replicated pairs stay down unless the application, or you, promote the secondary",
-		"3 pairs have no half elsewhere and stay down", "1 guest is in no pair and stays down",
+		"3 guests have no replica elsewhere and stay down", "1 unprotected guest stays down",
 	}
 	if diff := cmp.Diff(got, want); diff != "" {
 		t.Errorf("-got +want:\n%s", diff)

@@ -116,7 +116,7 @@ ID   PAIR   GUEST   MOVE                          AFTER   WAVE   WHY
  1   vm-1   vm-1s   host-b (fd1) → host-c (fd2)   -          1   both halves there; swaps with vm-2
  2   vm-2   vm-2s   host-c (fd2) → host-b (fd1)   1          2   both halves there; swaps with vm-1
 
-NOT SOLVED: 1 pair
+NOT SOLVED: 1 guest
 vm-9: no-capacity: host-c lacks memory 2 GiB
     remedy: add memory to rack fd2
 `
@@ -142,7 +142,7 @@ func TestProblemsOfOneRule(t *testing.T) {
 		{Pair: "zz", Code: ft.ProblemPinned, Reason: "both halves in fd1", Remedy: "unpin it"},
 	})
 	want := `
-NOT SOLVED: 4 pairs
+NOT SOLVED: 4 guests
 x, y: rule apart: x: it is with y
     remedy: mend it
 z: rule: it is pinned

@@ -20,7 +20,7 @@ func PairStatuses() []string {
 	return out
 }
 
-const noPairs = `no pairs: "ftctl protect GUEST" gives a guest a replica`
+const noPairs = `nothing is protected: "ftctl protect GUEST" gives a guest a replica`
 
 // pairsInShort lists all pairs of a small cluster. Of a large one it lists those that need attention.
 func (p *Page) pairsInShort(all []ft.PairLine) {
@@ -61,6 +61,15 @@ func (p *Page) Pairs(all []ft.PairLine) {
 	g := p.grid("PAIR", "PRIMARY", "SECONDARY", "STATUS", "WHY")
 	for _, l := range all {
 		g.row(l.Called(), place(l.Primary), secondaryPlaces(l), p.pairStatus(l), whyPair(l))
+	}
+	g.end()
+}
+
+// Replicas lists protected guests with their hosts and those of their replicas.
+func (p *Page) Replicas(all []ft.PairLine) {
+	g := p.grid("GUEST", "HOST", "REPLICA")
+	for _, l := range all {
+		g.row(l.Called(), place(l.Primary), secondaryPlaces(l))
 	}
 	g.end()
 }

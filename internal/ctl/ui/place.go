@@ -22,12 +22,12 @@ func (p *Page) Placement(v *planner.Placement) {
 	p.Linef("PLACE %s   SEPARATION %s", copiesOf(v.Copies, size), strings.Join(append([]string{v.Level.String()}, v.Keys...), "+"))
 	p.Linef("")
 	if len(v.Places) > 0 {
-		g := p.grid("", "PRIMARY", "SECONDARY", "RA LEFT")
+		g := p.grid("", "HOST", "REPLICA", "RA LEFT")
 		places, more := first(p, v.Places, pairsMax)
 		for i, at := range places {
 			word := "best"
 			if v.Copies > 1 {
-				word = fmt.Sprintf("pair %d", i+1)
+				word = fmt.Sprintf("guest %d", i+1)
 			}
 			g.row(p.placeRow(p.paint(styleGood, word), at)...)
 		}
@@ -90,7 +90,7 @@ func copiesOf(n int, size string) string {
 	if n == 1 {
 		return size
 	}
-	return fmt.Sprintf("%d pairs of %s", n, size)
+	return fmt.Sprintf("%d guests of %s", n, size)
 }
 
 // WhatIf prints how a changed cluster would fare.

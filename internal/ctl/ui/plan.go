@@ -101,7 +101,7 @@ func (p *Page) silent(hosts []ft.HostStatus) {
 		}
 	}
 	if len(names) > 0 {
-		p.Parf(4, "%s: %s: ftctl status says which pairs have a half there", p.paint(styleWarn, "BUT"), phrase.SomeOf(names))
+		p.Parf(4, "%s: %s: ftctl status says which guests depend on that", p.paint(styleWarn, "BUT"), phrase.SomeOf(names))
 	}
 }
 
@@ -159,7 +159,7 @@ func (p *Page) problems(all []ft.Problem) {
 	if len(all) == 0 {
 		return
 	}
-	p.Linef("\n%s", p.paint(styleWarn, fmt.Sprintf("NOT SOLVED: %s", phrase.Count(len(all), "pair"))))
+	p.Linef("\n%s", p.paint(styleWarn, fmt.Sprintf("NOT SOLVED: %s", phrase.Count(len(all), "guest"))))
 	type cause struct{ rule, reason, remedy string } // for a rule, the reason differs for each pair
 	name := func(u *ft.Problem) string { return p.called(u.Pair) }
 	causes := byCause(phrase.ByName(all, name), name, func(u *ft.Problem) cause {
@@ -187,7 +187,7 @@ func (p *Page) problems(all []ft.Problem) {
 		told += len(c.names)
 	}
 	if more > 0 {
-		p.Linef("and %s, for %s: -o wide lists all", phrase.Count(len(all)-told, "more pair"), phrase.Count(more, "other reason"))
+		p.Linef("and %s, for %s: -o wide lists all", phrase.Count(len(all)-told, "more guest"), phrase.Count(more, "other reason"))
 	}
 	short := 0
 	for i := range all {
@@ -196,7 +196,7 @@ func (p *Page) problems(all []ft.Problem) {
 		}
 	}
 	if short > 1 {
-		p.Linef("each remedy helps one pair: make a new plan after each")
+		p.Linef("each remedy helps one guest: make a new plan after each")
 	}
 }
 

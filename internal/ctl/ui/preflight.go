@@ -13,7 +13,7 @@ var checkStyles = map[ft.CheckResult]style{ft.CheckOK: styleGood, ft.CheckWarnin
 
 // Preflight prints the checks of one move.
 func (p *Page) Preflight(f *ft.Preflight) {
-	p.Linef("PAIR %s   %s %s -> %s", f.Pair, f.Domain, f.From, f.To)
+	p.Linef("GUEST %s   %s %s -> %s", f.Pair, f.Domain, f.From, f.To)
 	p.Linef("")
 	g := p.grid("RESULT", "CODE", "ASKED", "")
 	n := map[ft.CheckResult]int{}
@@ -54,7 +54,7 @@ func (p *Page) Refusals(plan *ft.Plan) {
 	if refused+silent == 0 {
 		text := fmt.Sprintf("%s: no objections to %s", p.paint(styleGood, "THE HOSTS WERE ASKED"), phrase.Count(len(plan.Preflight), "move"))
 		if warnings > 0 {
-			text += "; " + phrase.Count(warnings, "warning") + " (ftctl preflight PAIR HOST)"
+			text += "; " + phrase.Count(warnings, "warning") + " (ftctl preflight GUEST HOST)"
 		}
 		p.Parf(4, "%s", text)
 		return

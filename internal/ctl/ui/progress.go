@@ -23,6 +23,8 @@ type step struct {
 	percent int
 	live    ft.Progress // of the running migration
 	syncing string      // replaces text if the move makes a replica; empty: text fits
+
+	mirrored *ft.Pair // the mirrored guest whose replica the move makes or removes; nil: it is of another kind
 }
 
 // steps combines the phases in the ledger with what the source hosts report.
@@ -35,9 +37,13 @@ func steps(v wire.RunView) []step {
 	for _, m := range v.Run.Plan.Moves {
 		moves[m.ID] = m
 	}
+	mirrored := workflow.Mirrored(v.Run.Pairs)
 	out := make([]step, 0, len(v.Run.Moves))
 	for _, r := range v.Run.Moves {
 		s := step{move: moves[r.Move], phase: r.Phase, attempt: r.Attempt, percent: -1}
+		if !s.move.Unpaired {
+			s.mirrored = mirrored[s.move.Pair]
+		}
 		o, known := orders[ft.OrderID(&v.Run, r.Move, r.Attempt)]
 		switch r.Phase {
 		case ft.MoveWaiting:
@@ -56,6 +62,9 @@ func steps(v wire.RunView) []step {
 			s.text = because("failed", r.Code, r.Detail)
 		case ft.MoveSkipped:
 			s.text = because("skipped", r.Code, r.Detail)
+		}
+		if s.mirrored != nil && s.phase == ft.MoveIntent {
+			s.text = cmp.Or(s.syncing, s.text)
 		}
 		out = append(out, s)
 	}
@@ -95,23 +104,49 @@ func because(what, code, detail string) string {
 }
 
 // line returns a step as plain output: "move 1 vm-1s host-b -> host-c: migrating 42 %".
-func (s step) line() string { return fmt.Sprintf("move %d %v: %s", s.move.ID, s.move, s.text) }
+func (s step) line() string {
+	if s.mirrored != nil {
+		return s.copyLine()
+	}
+	return fmt.Sprintf("move %d %v: %s", s.move.ID, s.move, s.text)
+}
 
 // percentStep is by how many percent a migration must advance for another plain line. Logs do not need every second.
 const percentStep = 10
 
+// copyLineAfter is how long the copy of a mirrored guest must have lasted for plain lines about its progress.
+const copyLineAfter = 15 * time.Second
+
+// opener returns the lines with which the moves of mirrored guests begin, each once.
+type opener struct {
+	line   func(step) string // nil: there are none
+	opened map[int]bool
+}
+
+func (o opener) openings(v wire.RunView) (all []string) {
+	for _, s := range steps(v) {
+		if o.line != nil && s.mirrored != nil && (s.phase == ft.MoveIntent || s.phase == ft.MoveDone) && !o.opened[s.move.ID] {
+			all, o.opened[s.move.ID] = append(all, o.line(s)), true
+		}
+	}
+	return all
+}
+
 // teller returns what is new in each state of a run.
-type teller struct{ told map[int]step }
+type teller struct {
+	told  map[int]step
+	began time.Time
+}
 
 // news returns the steps that deserve a line since the last call.
 func (t *teller) news(v wire.RunView) []step {
 	if t.told == nil {
-		t.told = map[int]step{}
+		t.told, t.began = map[int]step{}, time.Now()
 	}
 	var out []step
 	for _, s := range steps(v) {
 		last, ok := t.told[s.move.ID]
-		if s.text == "" || s.text == last.text {
+		if s.text == "" || s.text == last.text || s.mirrored != nil && s.percent >= 0 && time.Since(t.began) < copyLineAfter {
 			continue
 		}
 		if ok && s.percent >= 0 && last.percent >= 0 && s.percent < last.percent+percentStep {
@@ -124,7 +159,7 @@ func (t *teller) news(v wire.RunView) []step {
 }
 
 // Progress returns the display for a run.
-func (c *Console) Progress() workflow.Progress { return c.display(step.line, footOf) }
+func (c *Console) Progress() workflow.Progress { return c.display(c.opening, step.line, footOf) }
 
 // SyncProgress returns the displays for the runs that protect this many guests.
 func (c *Console) SyncProgress(guests int) func() workflow.Progress {
@@ -139,16 +174,16 @@ func (c *Console) SyncProgress(guests int) func() workflow.Progress {
 	foot := func(r ft.RunSummary) string {
 		return fmt.Sprintf("%d of %s protected, %d under way   (Ctrl-C leaves these to the cluster)", len(done), phrase.Count(guests, "guest"), r.Running)
 	}
-	return func() workflow.Progress { return c.display(say, foot) }
+	return func() workflow.Progress { return c.display(nil, say, foot) }
 }
 
 // display returns bars for a terminal, and plain lines for everything else.
-func (c *Console) display(say func(step) string, foot func(ft.RunSummary) string) workflow.Progress {
-	to := c.People()
+func (c *Console) display(open, say func(step) string, foot func(ft.RunSummary) string) workflow.Progress {
+	to, o := c.People(), opener{open, map[int]bool{}}
 	if !c.redraws(to) {
-		return &lines{to: to, say: say}
+		return &lines{to: to, say: say, opener: o}
 	}
-	return &bars{page: c.page(to), to: to, columns: func() int { return cmp.Or(columns(to), columnsMin) }, say: say, foot: foot} // the window may be resized
+	return &bars{page: c.page(to), to: to, columns: func() int { return cmp.Or(columns(to), columnsMin) }, say: say, foot: foot, opener: o} // the window may be resized
 }
 
 // lines is the display for logs and pipes.
@@ -156,12 +191,19 @@ type lines struct {
 	to   io.Writer
 	held string // the last printed reason why the run is held up
 	say  func(step) string
+	opener
 	teller
 }
 
 func (l *lines) Show(v wire.RunView) error {
+	all := l.openings(v)
 	for _, s := range l.news(v) {
-		if _, err := fmt.Fprintln(l.to, text.Line(l.say(s))); err != nil {
+		if line := l.say(s); line != "" {
+			all = append(all, line)
+		}
+	}
+	for _, line := range all {
+		if _, err := fmt.Fprintln(l.to, text.Line(line)); err != nil {
 			return err
 		}
 	}
@@ -185,6 +227,7 @@ type bars struct {
 	told    map[int]string
 	say     func(step) string          // returns the line for a move that has ended
 	foot    func(ft.RunSummary) string // returns the line below the bars
+	opener
 }
 
 func footOf(r ft.RunSummary) string {
@@ -196,6 +239,9 @@ func (b *bars) Show(v wire.RunView) error {
 		b.told = map[int]string{}
 	}
 	b.erase()
+	for _, line := range b.openings(v) {
+		b.page.Linef("%s", line)
+	}
 	all := steps(v)
 	for _, s := range all {
 		if !s.phase.Ended() || b.told[s.move.ID] == s.text {
@@ -206,7 +252,9 @@ func (b *bars) Show(v wire.RunView) error {
 		if s.phase == ft.MoveDone {
 			st = styleGood
 		}
-		b.page.Linef("%s", b.page.paint(st, b.say(s)))
+		if line := b.say(s); line != "" {
+			b.page.Linef("%s", b.page.paint(st, line))
+		}
 	}
 	if v.Run.Outcome == ft.RunRunning {
 		b.draw(all, v)
@@ -232,7 +280,9 @@ func (b *bars) draw(all []step, v wire.RunView) {
 	if v.Held != "" {
 		put("no move can start now: " + v.Held)
 	}
-	put(b.foot(v.Run.Summary()))
+	if len(all) != 1 || all[0].mirrored == nil {
+		put(b.foot(v.Run.Summary()))
+	}
 }
 
 // barCells is the length of a bar: each cell is 5 %.
@@ -241,10 +291,10 @@ const barCells = 20
 // bar returns a running move as one line.
 func bar(s step) string {
 	if s.percent < 0 {
-		return fmt.Sprintf("%v  %s", s.move, cmp.Or(s.text, "ordered"))
+		return fmt.Sprintf("%v  %s", s.subject(), cmp.Or(s.text, "ordered"))
 	}
 	full := s.percent * barCells / 100
-	line := fmt.Sprintf("%v  [%s%s] %3d %%", s.move, strings.Repeat("#", full), strings.Repeat(".", barCells-full), s.percent)
+	line := fmt.Sprintf("%v  [%s%s] %3d %%", s.subject(), strings.Repeat("#", full), strings.Repeat(".", barCells-full), s.percent)
 	if s.live.BytesPerSecond > 0 {
 		line += fmt.Sprintf("  %d MiB/s", s.live.BytesPerSecond>>20)
 	}

@@ -47,7 +47,7 @@ func (p *Page) placed(all []wire.Protectable) {
 		return
 	}
 	p.Linef("")
-	g := p.grid("GUEST", "RUNS ON", "KIND", "SECONDARY ON", "MEMORY", "DISK")
+	g := p.grid("GUEST", "RUNS ON", "KIND", "REPLICA ON", "MEMORY", "DISK")
 	g.rights("MEMORY", "DISK")
 	all, more := first(p, all, pairsMax)
 	for _, x := range all {
@@ -116,12 +116,12 @@ func (p *Page) WouldProtect(r wire.ProtectRequest, is wire.Protecting, placed []
 	}
 	switch {
 	case r.To != "":
-		p.Parf(4, "its secondary goes to %s, if there is room", r.To)
+		p.Parf(4, "its %s goes to %s, if there is room", phrase.Secondary(is.Kind), r.To)
 	case len(placed) != 1:
 	case placed[0].To != "":
-		p.Parf(4, "its secondary goes to %s", hostIn(placed[0].To, placed[0].ToDomain))
+		p.Parf(4, "its %s goes to %s", phrase.Secondary(is.Kind), hostIn(placed[0].To, placed[0].ToDomain))
 	default:
-		p.Parf(4, "but there is no place for its secondary: %s", placed[0].Why)
+		p.Parf(4, "but there is no place for its %s: %s", phrase.Secondary(is.Kind), placed[0].Why)
 	}
 	if replicas > 1 {
 		p.Parf(4, "then it gets %s, if there is room", phrase.Count(replicas-1, "more replica"))

@@ -25,13 +25,62 @@ func (p *Page) Status(s ft.Status, from string) {
 		p.Parf(4, "%s", text)
 	}
 	p.Linef("")
-	p.parts(p.header(s, from))
+	full := p.wide || misplaced(&s)
+	if full {
+		p.parts(p.source(p.header(s), s, from))
+	} else {
+		p.noteworthy(&s, incidents)
+		p.parts(p.source([]string{fmt.Sprintf("PLACEMENT %d of %d compliant by %s", s.Summary.Compliant, s.Summary.Pairs, separation(&s))}, s, from))
+		if s.Run != nil && s.Run.Outcome == ft.RunDone {
+			s.Run = nil
+		}
+	}
 	s.Alarms = roster.OtherAlarms(&s, incidents)
 	p.notices(s)
 	if text := s.AwaitingRelay(); text != "" {
 		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), text)
 	}
 	p.worstLoss(&s)
+	if full {
+		p.placementInFull(&s)
+	} else if len(s.Pairs)+len(s.Groups) == 0 {
+		p.Linef("\n" + noPairs)
+	}
+	if len(s.Groups) > 0 {
+		p.Linef("")
+		p.groupsInShort(s.Groups)
+	}
+}
+
+// misplaced reports whether something is wrong with the placement itself. What is down, or lacks a replica, is said of its guest.
+func misplaced(s *ft.Status) bool {
+	hosts := s.HostsByName()
+	alive := func(h *ft.HalfStatus) bool {
+		return h != nil && hosts[h.Host] != nil && hosts[h.Host].State == ft.StateAlive
+	}
+	return slices.ContainsFunc(s.Pairs, func(l ft.PairLine) bool {
+		unlabelled := l.Status == ft.PairUnknown && alive(l.Primary) && alive(l.Secondary)
+		return l.Status == ft.PairNonCompliant || l.Status == ft.PairConflict || unlabelled
+	})
+}
+
+// noteworthy lists the guests that are to be protected, and about which there is more to say than the incidents do.
+func (p *Page) noteworthy(s *ft.Status, incidents []roster.Incident) {
+	said := roster.PairsIn(incidents)
+	all, more := first(p, slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestLine) bool {
+		return g.Pair == "" || said[g.Pair] || roster.Why(&g) == "" || roster.WordOf(&g) == roster.StandbyOnly
+	}), badMax)
+	if len(all) == 0 {
+		return
+	}
+	if p.guestTable(all, false); more > 0 {
+		p.Linef("and %d more: ftctl guests lists all", more)
+	}
+	p.Linef("")
+}
+
+// placementInFull prints the matrix and the pairs.
+func (p *Page) placementInFull(s *ft.Status) {
 	p.Linef("")
 	domains, cells := s.Shown()
 	if n := len(domains); n > matrixDomainsMax {
@@ -47,20 +96,22 @@ func (p *Page) Status(s ft.Status, from string) {
 		}
 	}
 	p.pairsInShort(ByPair(s.Pairs))
-	if len(s.Groups) > 0 {
-		p.Linef("")
-		p.groupsInShort(s.Groups)
-	}
 }
 
-func (p *Page) header(s ft.Status, from string) []string {
-	c := s.Summary
+// separation returns the labels in which a guest and its replica must differ: "rack+power".
+func separation(s *ft.Status) string {
 	level := s.Level.String()
 	for _, k := range s.Keys {
 		level += "+" + k.Key
 	}
+	return level
+}
+
+// header counts the pairs by their status.
+func (p *Page) header(s ft.Status) []string {
+	c := s.Summary
 	parts := []string{
-		"LEVEL " + level,
+		"LEVEL " + separation(&s),
 		fmt.Sprintf("PAIRS %d", c.Pairs),
 		p.paint(some(styleGood, c.Compliant), fmt.Sprintf("COMPLIANT %d", c.Compliant)),
 		p.paint(some(styleBad, c.NonCompliant), fmt.Sprintf("NON-COMPLIANT %d", c.NonCompliant)),
@@ -78,7 +129,11 @@ func (p *Page) header(s ft.Status, from string) []string {
 	if exposed > 0 {
 		parts = append(parts, p.paint(styleWarn, fmt.Sprintf("NOT PROTECTED NOW %d", exposed)))
 	}
-	parts = append(parts, p.losses(s.Losses)...)
+	return append(parts, p.losses(s.Losses)...)
+}
+
+// source adds a pause to a line of figures, and where they come from.
+func (p *Page) source(parts []string, s ft.Status, from string) []string {
 	if s.Controls != nil && s.Controls.Pause != nil {
 		parts = append(parts, p.paint(styleWarn, "PAUSED"))
 	}
@@ -124,7 +179,7 @@ func (p *Page) notices(s ft.Status) {
 				words = append(words, w)
 			}
 		}
-		p.Parf(4, "%s: %s", strings.Join(words, " "), al.Text+sameOf(f.also))
+		p.messages(4, strings.Join(words, " ")+": ", al.Text+sameOf(f.also))
 	}
 	p.Controls(s.Controls, &s)
 	if s.Controls == nil {
@@ -202,7 +257,7 @@ func (p *Page) Controls(s *ft.Controls, in *ft.Status) {
 		p.Parf(7, "%s  %s: %sdrained%s", p.paint(styleWarn, "DRAIN"), d.Target, before(p.drained.leftOn(d, in)), phrase.Stamp(d.Stamped))
 	}
 	for _, c := range byTarget(s.Cordons) {
-		p.Parf(8, "%s  %s takes no secondaries%s", p.paint(styleWarn, "CORDON"), c.Target, phrase.Stamp(c.Stamped))
+		p.Parf(8, "%s  %s takes no replicas%s", p.paint(styleWarn, "CORDON"), c.Target, phrase.Stamp(c.Stamped))
 	}
 }
 
@@ -298,13 +353,15 @@ func Troubles(s ft.Status) []string {
 	incidents := roster.Incidents(&s)
 	said := roster.PairsIn(incidents)
 	for _, in := range incidents {
-		add(in.Severity == ft.SeverityCritical, in.String())
+		for _, line := range Messages(in.String()) {
+			add(in.Severity == ft.SeverityCritical, line)
+		}
 	}
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		said[g.Pair] = said[g.Pair] || g.State.Rests()
 		if roster.Short(g) && !said[g.Pair] {
-			add(false, fmt.Sprintf("%s protected: %s", g.Name, g.Reason))
+			add(false, fmt.Sprintf("%s is protected by %s", g.Name, g.Reason))
 		}
 		if roster.WordOf(g) == roster.Degraded && g.IfLost.Fate == ft.FateNoQuorum && !said[g.Pair] {
 			add(false, fmt.Sprintf("%s degraded: %s", g.Name, g.Reason))
@@ -314,11 +371,11 @@ func Troubles(s ft.Status) []string {
 	for _, al := range alarms(s) {
 		add(al.one.Severity() == ft.SeverityCritical, "ALARM "+al.one.Code+": "+al.one.Text+sameOf(al.also))
 	}
-	for _, p := range ByPair(s.Pairs) {
+	for _, p := range ByPair(roster.NotSwitching(&s)) {
 		switch {
 		case said[p.Name]:
 		case p.Exposed():
-			add(false, fmt.Sprintf("%s %v: %s", p.Called(), p.Protection.State, p.Protection.Reason))
+			add(false, fmt.Sprintf("%s is not protected now: %s", p.Called(), p.Protection.Reason))
 		case p.Status != ft.PairCompliant || p.Reason != "":
 			add(p.Critical(), fmt.Sprintf("%s %v: %s", p.Called(), p.Status, p.Reason))
 		}

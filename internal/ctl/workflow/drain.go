@@ -121,7 +121,7 @@ type postponed struct {
 func (p *postponed) Unwrap() []error { return []error{p.errorOf, p.why} }
 
 func (d *Drain) postpone(why error) error {
-	text := fmt.Sprintf("%s takes no more secondaries, but those there have not left: %v", d.Target, why)
+	text := fmt.Sprintf("%s takes no more replicas, but those there have not left: %v", d.Target, why)
 	hint := "they move as soon as possible, and ftctl status shows when; to undo this, use ftctl drain --abort " + d.Target
 	return &postponed{exit.New(exit.Refused, text, hint), why}
 }
@@ -156,8 +156,8 @@ func (d *Drain) leftBehind(plan ft.Plan, s ft.Snapshot, hosts []ft.HostID) error
 	if n == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("%s on %s: see NOT SOLVED above", phrase.CountOf(n, "secondary stays", "secondaries stay"), d.Target)
-	return &noPlace{exit.New(exit.Failed, text, "ftctl explain PAIR says why, for each host")}
+	text := fmt.Sprintf("%s on %s: see NOT SOLVED above", phrase.CountOf(n, "replica stays", "replicas stay"), d.Target)
+	return &noPlace{exit.New(exit.Failed, text, "ftctl explain GUEST says why, for each host")}
 }
 
 // memberStaying is a member of a group that a plan leaves on its host.

@@ -35,7 +35,7 @@ func (d *Drain) Announce(ctx context.Context) error {
 	}
 	d.Serving = len(d.first)+len(d.later) > 0 || others != nil && len(others.Moves) > 0
 	for i, p := range slices.Concat(d.first, d.later) {
-		to := "the host of its secondary"
+		to := "the host of its " + phrase.Secondary(p.Mechanism)
 		if i < len(d.first) {
 			to = string(p.Secondary.Host)
 		}
@@ -85,7 +85,7 @@ func (d *Drain) Everything(ctx context.Context) (err error) {
 		return err
 	}
 	name := d.later[0].Called()
-	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: its secondary is there, too", name, d.Target), "ftctl explain "+text.Shell(name))
+	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: its replica is there, too", name, d.Target), "ftctl explain "+text.Shell(name))
 }
 
 // findPrimaries sets first and later.

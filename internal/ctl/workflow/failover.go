@@ -61,7 +61,7 @@ func (r *Runner) awaitFailover(ctx context.Context, name string, v wire.Failover
 	if f.Switch && slices.Contains(refusedAtOnce, f.Refused) {
 		code = exit.Refused
 	}
-	return v, exit.New(code, text, "ftctl status shows the state of the pair")
+	return v, exit.New(code, text, "ftctl status shows the state of the guest")
 }
 
 // refusedAtOnce are the codes with which hosts refuse a switchover before it sends anything.
@@ -154,7 +154,7 @@ func whyNoFailover(v wire.FailoverView, r wire.FailoverRequest) string {
 	case v.Unsafe != "":
 		return v.Unsafe
 	case v.To == "":
-		return "there is no secondary to take over"
+		return "nothing is there to take over"
 	case !r.Force && (v.Insist != "" || v.Mode == "off"):
 		return cmp.Or(v.Insist, "failover.mode is off") + " (use --force to do it anyway)"
 	}

@@ -35,7 +35,7 @@ func Lookup(s ft.Status, name string) (*ft.PairLine, error) {
 	}
 	switch slices.Sort(pairs); {
 	case len(pairs) > 1:
-		return nil, exit.New(exit.Usage, fmt.Sprintf("%q is the name of a guest in several pairs: %s", name, text.List(pairs)), "give the name of the pair")
+		return nil, exit.New(exit.Usage, fmt.Sprintf("%q is the name of several protected guests: %s", name, text.List(pairs)), "give one of these names")
 	case len(pairs) == 1:
 		return PairOf(s, pairs[0]), nil
 	case len(found) > 0 || s.GuestCount.Partial != "":
@@ -50,9 +50,9 @@ func PairCalled(s ft.Status, name string) (*ft.PairLine, error) {
 	case p != nil || err != nil:
 		return p, err
 	case len(roster.Find(&s, name)) > 0:
-		return nil, exit.New(exit.Usage, name+" is not protected: it is in no pair", "ftctl protect "+text.Shell(name))
+		return nil, exit.New(exit.Usage, name+" is not protected", "ftctl protect "+text.Shell(name))
 	}
-	return nil, unknown(fmt.Sprintf("no pair %q", name), text.Suggest(name, PairNames(s), "ftctl pairs lists them"))
+	return nil, unknown(fmt.Sprintf("no protected guest %q", name), text.Suggest(name, PairNames(s), "ftctl guests lists them"))
 }
 
 // PairsCalled is PairCalled for several names. A guest that is named twice, in whichever way, counts once.
@@ -96,4 +96,21 @@ func GuestNames(s ft.Status) (names []string) {
 		names = append(names, s.Guests[i].Name)
 	}
 	return names
+}
+
+// Mirrored returns the mirrored guests among some pairs, by the names of these.
+func Mirrored(pairs []ft.Pair) map[string]*ft.Pair {
+	all := map[string]*ft.Pair{}
+	for i := range pairs {
+		if pairs[i].Mechanism.Has(ft.DiskReplica) {
+			all[pairs[i].Name] = &pairs[i]
+		}
+	}
+	return all
+}
+
+// OnlyMirrored reports whether there are mirrored guests among some pairs, and the moves are all for their replicas.
+func OnlyMirrored(pairs []ft.Pair, moves []ft.Move) bool {
+	mirrored := Mirrored(pairs)
+	return len(mirrored) > 0 && !slices.ContainsFunc(moves, func(m ft.Move) bool { return m.Unpaired || mirrored[m.Pair] == nil })
 }

@@ -237,7 +237,7 @@ func (m *Round) drainAll(ctx context.Context, batch []ft.HostID) (staying []stri
 			m.log("%s is empty, after %v", h, since(began))
 		case ok: // with one host in a rack, a secondary there can often go nowhere
 			staying = append(staying, secondaries.Text)
-			m.log("%s has guests that no other host can take: their pairs run without them meanwhile", h)
+			m.log("%s has replicas that no other host can take: their guests run without them meanwhile", h)
 		case !m.State.Restart:
 			return nil, err
 		default:

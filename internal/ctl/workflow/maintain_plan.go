@@ -138,7 +138,7 @@ func (r *Runner) Obstacles(ctx context.Context, s *ft.Status, batches [][]ft.Hos
 			return o, err
 		}
 		if plan == nil {
-			return o, exit.New(exit.Refused, "the leader's ftagent is too old to move guests that are in no pair", "upgrade it")
+			return o, exit.New(exit.Refused, "the leader's ftagent is too old to move unprotected guests", "upgrade it")
 		}
 		o.Staying = append(o.Staying, plan.Unresolved...)
 	}
@@ -151,12 +151,12 @@ func (o *Obstacles) addPairs(pairs []ft.PairLine, hosts []ft.HostID) {
 		switch p := &pairs[i]; {
 		case !on(p.Primary, hosts) || !p.Mechanism.OneGuest():
 		case p.Secondary == nil:
-			o.Staying = append(o.Staying, ft.Problem{Pair: string(p.Primary.Host) + "/" + p.Primary.Domain, Reason: "it has no secondary to which it could move (ftctl protect gives it one)"})
+			o.Staying = append(o.Staying, ft.Problem{Pair: string(p.Primary.Host) + "/" + p.Primary.Domain, Reason: "it has no replica to which it could move (ftctl protect gives it one)"})
 		case p.Protection == nil:
 		case p.Protection.Unready != "":
 			o.Fatal = append(o.Fatal, fmt.Sprintf("%s cannot leave %s now: %s", p.Called(), p.Primary.Host, p.Protection.Unready))
 		case slices.Contains([]ft.Protection{ft.ProtectionSeeding, ft.ProtectionUnprotected, ft.ProtectionDegraded}, p.Protection.State):
-			o.Fatal = append(o.Fatal, fmt.Sprintf("%s cannot leave %s now, because its secondary is not in sync: ftctl pairs %s", p.Called(), p.Primary.Host, text.Shell(p.Called())))
+			o.Fatal = append(o.Fatal, fmt.Sprintf("%s cannot leave %s now, because its replica is not in sync: ftctl status %s", p.Called(), p.Primary.Host, text.Shell(p.Called())))
 		}
 	}
 }

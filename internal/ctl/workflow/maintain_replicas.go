@@ -53,7 +53,7 @@ func (m *Round) protectAgain(ctx context.Context) error {
 			if set.Wanted > 1 {
 				m.log("%s has %v, and waits for a resync", s.Called(name), set)
 			} else {
-				m.log("%s gets a new secondary", name)
+				m.log("%s gets a new replica", name)
 			}
 			if err := m.quiet().AddSecondary(ctx, ft.ReplicaWish{Pair: name}); err != nil {
 				m.log("%s", firstLine(err))

@@ -44,13 +44,13 @@ func JudgeStop(s *ft.Status, hosts []ft.HostID, run *ft.Run, restart bool) MaySt
 		goesDown = v.meanwhile
 	}
 	if n := len(pairs.serving); n > 0 {
-		goesDown("%s there: %s", phrase.CountOf(n, "guest of a pair serves", "guests of pairs serve"), phrase.SomeOf(pairs.serving))
+		goesDown("%s there: %s", phrase.CountOf(n, "protected guest serves", "protected guests serve"), phrase.SomeOf(pairs.serving))
 	}
 	if n := len(pairs.movable); n > 0 {
 		v.against("%s there, and can leave: %s", phrase.CountOf(n, "guest serves", "guests serve"), phrase.SomeOf(pairs.movable))
 	}
 	if n := len(pairs.lastHalf); n > 0 {
-		v.against("%s there, and its primary nowhere: %s", phrase.CountOf(n, "secondary is", "secondaries are"), phrase.SomeOf(pairs.lastHalf))
+		v.against("%s there, and its guest runs nowhere: %s", phrase.CountOf(n, "replica is", "replicas are"), phrase.SomeOf(pairs.lastHalf))
 	}
 	if n := len(pairs.lastInSync); n > 0 {
 		v.against("%s no replica in sync elsewhere: %s", phrase.CountOf(n, "guest with several replicas has", "guests with several replicas have"), phrase.SomeOf(pairs.lastInSync))
@@ -59,7 +59,7 @@ func JudgeStop(s *ft.Status, hosts []ft.HostID, run *ft.Run, restart bool) MaySt
 		v.meanwhile("%s protected by another replica: %s", phrase.CountOf(n, "guest stays", "guests stay"), phrase.SomeOf(pairs.covered))
 	}
 	if unpaired > 0 { // counted by the hosts themselves; the number may be older
-		goesDown("%s there", phrase.CountOf(unpaired, "guest in no pair runs", "guests in no pair run"))
+		goesDown("%s there", phrase.CountOf(unpaired, "unprotected guest runs", "unprotected guests run"))
 	}
 	if why := VotersLost(s, hosts); why != "" {
 		v.against("%s", why)
@@ -77,10 +77,10 @@ func JudgeStop(s *ft.Status, hosts []ft.HostID, run *ft.Run, restart bool) MaySt
 		v.meanwhile("%s: no recent answer, so counted as down", phrase.SomeOf(silent))
 	}
 	if pairs.secondaries > 0 {
-		v.meanwhile("%s", phrase.CountOf(pairs.secondaries, "pair runs without its secondary", "pairs run without their secondaries"))
+		v.meanwhile("%s", phrase.CountOf(pairs.secondaries, "guest runs without its replica", "guests run without their replicas"))
 	}
 	if len(unsure) > 0 && s.Leader == nil { // a snapshot
-		v.meanwhile("guests in no pair are not known on %s", phrase.SomeOf(unsure))
+		v.meanwhile("unprotected guests are not known on %s", phrase.SomeOf(unsure))
 	}
 	v.OK = len(v.Why) == 0
 	return v

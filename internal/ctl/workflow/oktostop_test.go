@@ -32,13 +32,13 @@ func TestOKToStop(t *testing.T) {
 	}{
 		{name: "a secondary is there", hosts: []ft.HostID{"host-b"}},
 		{name: "nothing is there", hosts: []ft.HostID{"host-c"}},
-		{name: "a primary is there", hosts: []ft.HostID{"host-a"}, want: "1 guest of a pair serves there: web"},
-		{name: "both halves are", hosts: []ft.HostID{"host-a", "host-b"}, want: "1 guest of a pair serves there: web\n2 of 3 voters are there, and the others are not a majority: nothing would take over"},
+		{name: "a primary is there", hosts: []ft.HostID{"host-a"}, want: "1 protected guest serves there: web"},
+		{name: "both halves are", hosts: []ft.HostID{"host-a", "host-b"}, want: "1 protected guest serves there: web\n2 of 3 voters are there, and the others are not a majority: nothing would take over"},
 		{
 			name: "the primary's host is dead", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[0].State = ft.StateDead },
-			want: "1 secondary is there, and its primary nowhere: web\n1 of 3 voters are there, and the others are not a majority: nothing would take over",
+			want: "1 replica is there, and its guest runs nowhere: web\n1 of 3 voters are there, and the others are not a majority: nothing would take over",
 		},
-		{name: "other guests are there", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[1].Others = &two }, want: "2 guests in no pair run there"},
+		{name: "other guests are there", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[1].Others = &two }, want: "2 unprotected guests run there"},
 		{name: "they are not known", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[1].Others = nil }, want: "it is not known whether other guests run on host-b"},
 		{name: "a member of a group is there, which spares one", hosts: []ft.HostID{"host-b"}, change: group(&two, "host-b", "host-b", "host-c", "host-d", "host-a")},
 		{name: "and one that does not", hosts: []ft.HostID{"host-b"}, change: group(&two, "host-b", "host-b", "host-c"), want: "group db: 1 of 3 members would run, and 2 must"},

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/roster"
 )
@@ -38,9 +39,9 @@ func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest, 
 		r.NoteVoters(s, is.Pair)
 		return is, true, r.Report.Result(is, hasReplicas(request.Guest, set)+" (already)")
 	}
-	line := fmt.Sprintf("%s has its secondary on %s (already)", request.Guest, is.Secondary.Host)
+	line := fmt.Sprintf("%s has its %s on %s (already)", request.Guest, phrase.Secondary(is.Kind), is.Secondary.Host)
 	if to := request.To; to != "" && to != is.Secondary.Host {
-		line += fmt.Sprintf("; to have it on %s, type ftctl unprotect %s first: the guest is unprotected until the new one is in sync", to, text.Shell(request.Guest))
+		line += fmt.Sprintf("; to have it on %s, type ftctl unprotect %s first, which leaves it unprotected meanwhile", to, text.Shell(request.Guest))
 	}
 	return is, true, r.Report.Result(is, line)
 }
@@ -76,7 +77,7 @@ func (r *Runner) protect(ctx context.Context, request wire.ProtectRequest, wish 
 func (r *Runner) rollBack(ctx context.Context, pair, guest string) {
 	always := func(error) bool { return true }
 	if _, err := retry(ctx, pollFast, pairWithin, always, func() (any, error) { return nil, r.Cluster.UnsetPair(ctx, pair) }); err != nil {
-		r.Report.Warn("%s may still be a pair without a secondary: %v; to end that, type ftctl unprotect %s", guest, err, text.Shell(guest))
+		r.Report.Warn("%s may still wait for a replica: %v; to end that, type ftctl unprotect %s", guest, err, text.Shell(guest))
 	}
 }
 
@@ -89,8 +90,12 @@ func (r *Runner) AddSecondary(ctx context.Context, wish ft.ReplicaWish) error {
 		return err
 	}
 	w.begins = func(plan ft.Plan) {
-		hosts, _ := r.Surroundings(ctx)
-		r.Report.ShowPlan(plan, hosts, nil)
+		s, _ := r.Cluster.Status(ctx)                                               // without it, the hosts lack their fault domains
+		if p := PairOf(s, wish.Pair); p != nil && p.Mechanism.Has(ft.DiskReplica) { // the progress says what is copied
+			r.NoteRemovals(ctx, plan)
+			return
+		}
+		r.Report.ShowPlan(plan, s.Hosts, nil)
 		r.NoteRemovals(ctx, plan)
 		r.Report.ShowEstimate(ctx, plan, last.Run)
 	}
@@ -107,14 +112,22 @@ func (r *Runner) AddSecondary(ctx context.Context, wish ft.ReplicaWish) error {
 	case len(w.sets[p.Pair].All) > 0:
 		return w.sumUpSet(ctx, w.sets[p.Pair])
 	case w.met(p) && w.on[p.Pair] == "":
-		return r.Report.Result(wire.ProtectWish{Pair: wish.Pair, Host: wish.Host, Restart: wish.Restart}, r.called(ctx, p.Pair)+" has its secondary (already)")
+		return r.Report.Result(wire.ProtectWish{Pair: wish.Pair, Host: wish.Host, Restart: wish.Restart}, r.called(ctx, p.Pair)+" is protected (already)")
+	case w.last != nil && OnlyMirrored(w.last.Run.Pairs, w.last.Run.Plan.Moves):
+		line := ""
+		if w.met(p) {
+			line = r.called(ctx, p.Pair) + " is protected" + w.took()
+		}
+		if err := r.Report.Result(*w.last, line); err != nil || w.met(p) {
+			return err
+		}
 	case w.last != nil:
 		if err := r.sumUp(ctx, *w.last); err != nil || w.met(p) {
 			return err
 		}
 	}
 	why, remedy := w.whyUnmet(p)
-	no := fmt.Sprintf("%s gets no secondary: %s", r.called(ctx, p.Pair), why)
+	no := fmt.Sprintf("%s cannot be protected: %s", r.called(ctx, p.Pair), why)
 	switch {
 	case p.State == ft.RequestUnplaced && w.on[p.Pair] == "":
 		return &noPlace{exit.New(exit.Failed, no, remedy)}

@@ -98,7 +98,7 @@ func (w *wishWatch) sumUpSet(ctx context.Context, set roster.Set) error {
 	if w.last != nil {
 		result = *w.last
 	}
-	return w.Report.Result(result, hasReplicas(s.Called(p.Pair), set))
+	return w.Report.Result(result, hasReplicas(s.Called(p.Pair), set)+w.took())
 }
 
 func hasReplicas(guest string, set roster.Set) string {

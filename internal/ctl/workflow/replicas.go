@@ -25,7 +25,8 @@ const (
 // wishWatch follows the attempts of the leader to fulfil some wishes.
 type wishWatch struct {
 	*Runner
-	all []wire.ReplicaProgress
+	began time.Time
+	all   []wire.ReplicaProgress
 	// begins is called with the first plan that has no other moves; it may be nil.
 	begins func(ft.Plan)
 
@@ -45,7 +46,7 @@ func (r *Runner) want(ctx context.Context, wishes ...ft.ReplicaWish) (*wishWatch
 	if ft.CauseOf(err) == ft.CauseInPlan && r.awaitLeader(ctx) {
 		return r.want(ctx, wishes...)
 	}
-	return &wishWatch{Runner: r, all: all, on: map[string]ft.HostID{}, seen: map[ft.MoveRef]bool{}, sets: map[string]roster.Set{}}, err
+	return &wishWatch{Runner: r, began: time.Now(), all: all, on: map[string]ft.HostID{}, seen: map[ft.MoveRef]bool{}, sets: map[string]roster.Set{}}, err
 }
 
 // followAttempts returns when no request is open, or when the leader has attempted nothing for pairWithin although nothing holds it. With Detach it
@@ -79,6 +80,11 @@ func (w *wishWatch) followAttempts(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// took returns how long the wishes have taken, for the end of a line.
+func (w *wishWatch) took() string {
+	return fmt.Sprintf(" (%v)", max(time.Since(w.began).Round(time.Second), time.Second))
 }
 
 // unseen returns the plan of an attempt that has not been followed yet, or "".
@@ -137,7 +143,7 @@ func (w *wishWatch) met(p wire.ReplicaProgress) bool {
 // whyUnmet says why a guest has not got its secondary, and what to do.
 func (w *wishWatch) whyUnmet(p wire.ReplicaProgress) (why, remedy string) {
 	if set := w.sets[p.Pair]; len(set.All) > 0 {
-		why = fmt.Sprintf("it has %v: ", set)
+		why = fmt.Sprintf("it has %v; ", set)
 		p.Why = cmp.Or(p.Why, set.All[len(set.All)-1].Reason) // those in sync come first
 	}
 	if p.Open() || p.State == ft.RequestMet {

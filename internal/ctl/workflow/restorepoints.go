@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/roster"
+	"ftagent/internal/planner"
 )
 
 // Snapshots and backup checkpoints are in a guest's images, and stay on a host when the guest leaves it. Operations say
@@ -83,11 +84,14 @@ func (r *Runner) noteNewReplica(s ft.Status, pair string, to ft.HostID) {
 	}
 }
 
-// NoteShrinking says what becomes of the snapshots and checkpoints in a guest's replicas if it is to have fewer. The leader chooses which stay.
-func (r *Runner) NoteShrinking(p ft.PairLine) {
+// NoteShrinking says what becomes of the snapshots and checkpoints in a guest's replicas if it is to have fewer.
+// It returns the hosts of those that the leader would delete now; nil if it does not answer.
+func (r *Runner) NoteShrinking(ctx context.Context, p ft.PairLine, wish ft.ReplicaWish) []ft.HostID {
 	for _, h := range roster.SetOf(&p).Hosts() {
 		r.noteRemoved(p.Called(), h, p.Protection.Left[h], fmt.Sprintf("if its replica on %s is deleted, ", h))
 	}
+	s, _ := r.Cluster.Snapshot(ctx)
+	return planner.Spare(s, p.Protection, wish)
 }
 
 // unlessResynced is the proviso for a host that may get the guest's next replica. Only that host can tell whether its images fit.
@@ -117,11 +121,11 @@ func (r *Runner) noteRemoved(pair string, host ft.HostID, points *ft.RestorePoin
 		return
 	}
 	if points.Snapshots.Count > 0 {
-		r.Note(pair, proviso+fmt.Sprintf("its images on %s are kept, because they have its snapshots (%v), which libvirt forgets: their descriptions are saved beside them; "+
-			"rename or delete them before it gets a replica there again", host, points.Snapshots))
+		r.Note(pair, proviso+fmt.Sprintf("its images on %s are kept, because they have its snapshots (%v)", host, points.Snapshots),
+			"libvirt forgets these snapshots, and their descriptions are saved beside the images. Rename or delete those before it gets a replica there again")
 	}
 	if points.Checkpoints.Count > 0 {
-		r.Note(pair, proviso+fmt.Sprintf("its backup checkpoints on %s (%v) are deleted: that chain of backups cannot be continued", host, points.Checkpoints))
+		r.Note(pair, proviso+fmt.Sprintf("its backup checkpoints on %s (%v) are deleted, so that chain of backups cannot be continued", host, points.Checkpoints))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
@@ -24,8 +25,11 @@ func MaySwitch(p ft.PairLine) error {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: %v", p.Called(), p.Protection.Suspended), Hint: "try again when its backup has ended and it is protected"}
 	case p.Primary == nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " is not switched, because it does not run", Hint: "ftctl status " + text.Shell(p.Called())}
+	case p.Stopped == ft.ServiceDown && (p.Lost == ft.LostPrimary || p.Lost == ft.LostBoth):
+		why := fmt.Sprintf("%s is not switched, because its host, %s, is dead", p.Called(), p.Primary.Host)
+		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl failover " + text.Shell(p.Called())}
 	case p.Secondary == nil:
-		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no secondary", Hint: "ftctl protect " + text.Shell(p.Called())}
+		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: "ftctl protect " + text.Shell(p.Called())}
 	case p.Protection != nil && p.Protection.AwaitsRelay != nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: it waits %v", p.Called(), p.Protection.AwaitsRelay), Hint: "see ftctl status"}
 	}

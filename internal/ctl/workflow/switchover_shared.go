@@ -28,7 +28,7 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairLine) error {
 	}
 	pair := ft.PairByName(s.Pairs, p.Name)
 	if pair == nil {
-		return fmt.Errorf("%s is not a pair any more", p.Called())
+		return fmt.Errorf("%s is not protected any more", p.Called())
 	}
 	move := wire.MigrateWish{Guest: p.Primary.Domain, Host: p.Secondary.Host, Kind: p.Mechanism, Separation: pair.Separation, SeparateBy: pair.SeparateBy}
 	second, err := secondaryAfter(s, *pair, move)
@@ -42,7 +42,8 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairLine) error {
 	request.Start = sameStart(s, p.Protection.Start)
 	plan, failed := r.PlanMigration(ctx, move)
 	if failed == nil {
-		failed = r.Preview(ctx, plan)
+		_, pause := r.Surroundings(ctx)
+		failed = HeldBy(pause)
 	}
 	if failed == nil {
 		failed = r.Migrate(ctx, plan, p.Primary.Host, request)
@@ -92,7 +93,7 @@ func (r *Runner) dissolve(ctx context.Context, p ft.PairLine) error {
 			return nil
 		}
 		if clock.Sleep(ctx, pollFast) != nil {
-			return errors.Join(fmt.Errorf("the leader still sees the pair %s, which has ended: protect the guest again with ftctl protect %s", p.Name, text.Shell(p.Called())), err)
+			return errors.Join(fmt.Errorf("%s is not protected, and the leader has not seen that yet. Protect it again: ftctl protect %s", p.Called(), text.Shell(p.Called())), err)
 		}
 	}
 }

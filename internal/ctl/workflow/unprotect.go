@@ -14,6 +14,8 @@ import (
 	"ftagent/internal/monitor/roster"
 )
 
+const notAnyMore = " is not protected any more; it keeps running"
+
 // Unprotect carries out the plan of PlanUnprotect, which has been confirmed: the primary becomes an ordinary guest.
 func (r *Runner) Unprotect(ctx context.Context, p ft.PairLine, plan ft.Plan) error {
 	if _, err := r.awaitJob(ctx, p); err != nil { // its disks cannot leave the quorums under a job
@@ -25,7 +27,7 @@ func (r *Runner) Unprotect(ctx context.Context, p ft.PairLine, plan ft.Plan) err
 	if err := r.Cluster.UnsetPair(ctx, p.Name); err != nil {
 		return err
 	}
-	return r.Report.Result(Unprotected(p.Name), p.Called()+" is not protected any more; it keeps running")
+	return r.Report.Result(Unprotected(p.Name), p.Called()+notAnyMore)
 }
 
 // EndsBesidePlan reports whether a pair is ended by UnsetPair, after this answer to its own plan: another plan runs, and may copy for hours.
@@ -70,7 +72,7 @@ func (r *Runner) NoteUnreachable(ctx context.Context, s ft.Status, pairs ...ft.P
 	for _, p := range pairs {
 		for _, host := range slices.Compact(phrase.InOrder(slices.Concat(at[p.Name], roster.SetOf(&p).Hosts()))) {
 			if is, known := alive[host]; known && !is {
-				r.Note(p.Called(), fmt.Sprintf("%s does not answer, so the replica there is not deleted: it is never started, but has the guest's data; delete it when the host is back", host))
+				r.Note(p.Called(), fmt.Sprintf("%s does not answer, so the replica there is not deleted. It has the guest's data, so delete it when the host is back", host))
 			}
 		}
 	}
@@ -94,7 +96,7 @@ func (r *Runner) NoteRestarts(pairs ...ft.PairLine) {
 		}
 	}
 	if len(names) > 0 {
-		r.Report.Say("Afterwards, shut down and start %s: until then libvirt does not know the disk, because an earlier version of ftagent made the pair.", strings.Join(names, ", "))
+		r.Report.Say("Afterwards, shut down and start %s: until then libvirt does not know the disk, because an earlier version of ftagent protected it.", strings.Join(names, ", "))
 	}
 }
 
@@ -107,7 +109,7 @@ func (r *Runner) UnprotectAll(ctx context.Context, pairs []ft.PairLine) []ft.Pai
 			return append(left, pairs[i:]...)
 		case err != nil:
 			left = append(left, p)
-			r.Report.Say("%s is still a pair: %v", p.Called(), err)
+			r.Report.Say("%s is still protected: %v", p.Called(), err)
 		default:
 			r.Report.Say("%s is an ordinary guest again (%d of %d)", p.Called(), i+1, len(pairs))
 		}

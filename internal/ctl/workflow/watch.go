@@ -32,8 +32,11 @@ func (r *Runner) Watch(ctx context.Context, plan string) error {
 
 // sumUp reports a run that has ended.
 func (r *Runner) sumUp(ctx context.Context, v wire.RunView) error {
+	if m := v.Run.Plan.Moves; len(m) == 1 && m[0].Kind == ft.KindUnprotect && phases(v.Run)[ft.MoveDone] == 1 {
+		return r.Report.Result(v, m[0].Domain+notAnyMore)
+	}
 	end := tally(v.Run)
-	if s, err := r.Cluster.Status(ctx); err == nil && s.Summary.Pairs > 0 { // on an error the moves are still counted
+	if s, err := r.Cluster.Status(ctx); err == nil && s.Summary.Pairs > 0 && !OnlyMirrored(v.Run.Pairs, v.Run.Plan.Moves) { // on an error the moves are still counted
 		end += "; " + phrase.Compliant(s.Summary)
 	}
 	if took := phrase.Took(v.Run.Started, v.Run.Ended); took != "" {

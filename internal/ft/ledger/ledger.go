@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // Ledger is the replicated record of decisions and their outcomes: the current run of a plan, the
@@ -164,7 +165,7 @@ func (l *Ledger) start(e Entry) error {
 		run.Moves[i] = ft.MoveRun{Move: m.ID}
 	}
 	l.Run = &run
-	l.event(e, ft.Event{Kind: ft.EventPlan, Plan: run.Plan.ID, Outcome: ft.OutcomeBegun, Text: fmt.Sprintf("plan %s starts: %d moves, %v", run.Plan.ID, len(run.Moves), run.Plan.Approach)})
+	l.event(e, ft.Event{Kind: ft.EventPlan, Plan: run.Plan.ID, Outcome: ft.OutcomeBegun, Text: fmt.Sprintf("plan %s starts: %s, %v", run.Plan.ID, phrase.Count(len(run.Moves), "move"), run.Plan.Approach)})
 	return nil
 }
 

@@ -29,6 +29,7 @@ func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 	if v.UsesOutdated(r) {
 		force += "; " + v.Outdated.Loses
 	}
+	changes := v.Changes != "" && !v.UsesOutdated(r)
 	switch v = v.For(r); {
 	case v.Unsafe != "" && v.Passes:
 		return refused(v.Unsafe, "only time is missing: try again in some seconds")
@@ -44,6 +45,8 @@ func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 		return refused(v.Unsafe, "--force does not help: it could cause a split brain, or the only replica is incomplete")
 	case r.Force:
 		return nil
+	case v.Insist != "" && changes: // such as a guest that was stopped, which ftctl start is to start
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is failed over only with --force, because %s", guest, v.Insist), Hint: force}
 	case v.Insist != "":
 		return refused(v.Insist, force)
 	case v.Mode == "off":

@@ -67,7 +67,7 @@ func (l *Controller) setControl(ctx context.Context, o wire.Operation) (wire.Ope
 	if err := l.Write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
 		return wire.Operated{}, unwritten(err, target+" is "+state)
 	}
-	return wire.Operated{Changed: true, Target: target, Text: fmt.Sprintf("%s is %s: no secondary is moved there", target, state)}, nil
+	return wire.Operated{Changed: true, Target: target, Text: fmt.Sprintf("%s is %s: no replica is moved there", target, state)}, nil
 }
 
 // since says who has set something, when and why.

@@ -100,7 +100,11 @@ func (c *Core) BeginFailover(ctx context.Context, j Judgement, r wire.FailoverRe
 	case err != nil:
 		return unwritten(err, "the failover has begun")
 	}
-	c.log.Warn().Str("pair", r.Pair).Str("from", string(f.From)).Str("to", string(f.To)).Str("by", r.By).Bool("drill", planned).Msg("failover begins")
+	level, what := c.log.Warn, "failover begins"
+	if f.Switch {
+		level, what = c.log.Info, "switchover begins"
+	}
+	level().Str("pair", r.Pair).Str("from", string(f.From)).Str("to", string(f.To)).Str("by", r.By).Bool("drill", planned).Msg(what)
 	return nil
 }
 
@@ -146,10 +150,10 @@ func drilled(v *ft.View, f ft.Failover, p leader.Verdict, is wire.FailoverView) 
 	case is.Protection.ReplicaOn(f.To).Reason != "" && !is.Record.Diskless: // the guest is protected by another one
 		why, cause = is.Protection.ReplicaOn(f.To).Reason, ft.CauseCatchingUp
 	case f.Replica == 0 && f.Generation != is.Protection.Generation:
-		why, cause = "its secondary is being moved", ft.CauseInPlan
+		why, cause = "its replica is being moved", ft.CauseInPlan
 	}
 	if why != "" {
-		return f, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: fmt.Sprintf("no %s of %s: %s", what, v.Snapshot.Called(is.Pair), why), Hint: "a " + what + " needs a protected pair: see ftctl status"}
+		return f, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: fmt.Sprintf("no %s of %s: %s", what, v.Snapshot.Called(is.Pair), why), Hint: "a " + what + " needs a protected guest: see ftctl status"}
 	}
 	return f, nil
 }

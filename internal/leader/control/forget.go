@@ -48,7 +48,7 @@ func (l *Controller) mayForget(ledger ledger.Ledger, h ft.HostID) error {
 	if hv != nil && hv.State != ft.StateDead {
 		return &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("%s is %v: only a host that is dead can be forgotten", h, hv.State),
-			Hint: fmt.Sprintf("to keep secondaries away from it, use ftctl cordon %s; to move them away, ftctl drain %s", h, h),
+			Hint: fmt.Sprintf("to keep replicas away from it, use ftctl cordon %s; to move them away, ftctl drain %s", h, h),
 		}
 	}
 	if pair := leader.BeatsFrom(&v, h); pair != "" {

@@ -56,7 +56,7 @@ func (c *Core) Grant(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer
 	case q.Down, errors.Is(err, ledger.ErrSuperseded):
 		return c.superseded(c.record(q.Half.Pair), q)
 	case err != nil:
-		return wire.LeaseAnswer{}, unwritten(err, "the primary may serve")
+		return wire.LeaseAnswer{}, unwritten(err, "the guest may serve")
 	}
 	return answer(ft.LeaseGranted)
 }
@@ -89,7 +89,7 @@ func (c *Core) superseded(record ft.ServeRecord, q wire.LeaseRequest) (wire.Leas
 	v := c.View()
 	may, ok := leader.Superseded(record, q, &v)
 	if !ok {
-		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "a failover of the pair is under way", Hint: "ask again"}
+		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "a failover of the guest is under way", Hint: "ask again"}
 	}
 	newest := c.Newest()
 	return wire.LeaseAnswer{May: may, Record: record, NotYet: newest.NotYet(record.Pair), Automatic: newest.Automatic(c.o.Now())}, nil

@@ -80,9 +80,9 @@ func leavers(v *ft.View, hosts []ft.HostID) (out []planner.Leaver) {
 			case g.State != ft.GuestRunning:
 				x.Stays = fmt.Sprintf("it is %v", g.State)
 			case of != nil && of.Conflict != "":
-				x.Stays = "its pair is in conflict: " + of.Conflict
+				x.Stays = "it is in conflict: " + of.Conflict
 			case of == nil && (g.Pair != nil || g.PairError != ""):
-				x.Stays = "it has the metadata of a pair, but is not one of its halves"
+				x.Stays = "it has the metadata of a protected guest, but is only left over"
 			case g.CopyGiB > 0:
 				x.Stays = fmt.Sprintf("its disks (%d GiB) are on %s itself, not on shared storage", g.CopyGiB, h)
 			}

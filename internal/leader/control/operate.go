@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 )
@@ -145,7 +146,7 @@ func (l *Controller) cancel(ctx context.Context, o wire.Operation, undrain strin
 	if run == nil || run.Outcome != ft.RunRunning || o.Target != "" && o.Target != run.Plan.ID {
 		return notRunning(committed, o.Target)
 	}
-	is := wire.Operated{Target: run.Plan.ID, Text: fmt.Sprintf("plan %s is cancelled: %d of %d moves done, no more are started", run.Plan.ID, run.Summary().Done, len(run.Moves))}
+	is := wire.Operated{Target: run.Plan.ID, Text: fmt.Sprintf("plan %s is cancelled: %d of %s done, no more are started", run.Plan.ID, run.Summary().Done, phrase.Count(len(run.Moves), "move"))}
 	is.Note = underWay(run, "to the end; --abort-running aborts it")
 	if o.Abort || run.Cancel != nil && run.Cancel.Abort {
 		is.Note = "running migrations are aborted; their guests stay where they are"

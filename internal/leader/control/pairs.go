@@ -258,7 +258,7 @@ func (l *Controller) forgetPair(ctx context.Context, pair string) error {
 		} else if recorded {
 			clean = 0
 			if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Pairs: []ft.PairChange{{Pair: pair, Gone: true}}}); err != nil {
-				return unwritten(err, pair+" is no pair any more")
+				return unwritten(err, pair+" is not protected any more")
 			}
 		} else {
 			clean++

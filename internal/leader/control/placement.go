@@ -60,7 +60,7 @@ func hasPlace(v *ft.View, guest ft.Pair, to ft.HostID) error {
 		return input("%v", err)
 	}
 	u := plan.Unresolved[0]
-	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s gets no secondary: %s", guest.Primary.Domain, u.Reason), Hint: u.Remedy, NotApplied: true}
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be protected: %s", guest.Primary.Domain, u.Reason), Hint: u.Remedy, NotApplied: true}
 }
 
 // chosen returns the host that a plan gives a pair's new secondary; empty: none.

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/planner"
@@ -78,7 +79,7 @@ func deleted(v *ft.View, pair string) error {
 	at, name := text.List(hosts), p.Secondary.Domain
 	return &ft.Fault{
 		Code: ft.FaultInput, Text: fmt.Sprintf("%s was deleted on %s, and its replica is left on %s", name, c.DeletedOn, at),
-		Hint: fmt.Sprintf("to start the guest from it, type ftctl failover %s --force; to delete it, too, type on %s: virsh destroy %s; virsh undefine %s --nvram --remove-all-storage", text.Shell(name), at, text.Shell(name), text.Shell(name)),
+		Hint: fmt.Sprintf("ftctl failover %s --force starts it. To delete it, type on %s: virsh destroy %s; virsh undefine %s --nvram --remove-all-storage", text.Shell(name), at, text.Shell(name), text.Shell(name)),
 	}
 }
 
@@ -186,7 +187,7 @@ func busy(run *ft.Run) error {
 		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ledger.ErrBusy.Error(), Hint: "ftctl plan show"}
 	}
 	s := run.Summary()
-	text := fmt.Sprintf("plan %s%s is being carried out already: %d of %d moves done", s.Plan, byWhom(s.By), s.Done, s.Moves)
+	text := fmt.Sprintf("plan %s%s is being carried out already: %d of %s done", s.Plan, byWhom(s.By), s.Done, phrase.Count(s.Moves, "move"))
 	return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: text, Hint: "to watch it: ftctl plan show --follow; to end it: ftctl cancel"}
 }
 

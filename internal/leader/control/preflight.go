@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 )
@@ -25,7 +26,7 @@ func (b API) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflig
 		}
 		member := i >= len(v.Snapshot.Pairs) // of a group
 		if p.Primary == nil && !member || p.Secondary == nil {
-			return ft.Preflight{}, input("a half of pair %s was not seen: there is nothing to move", p.Name)
+			return ft.Preflight{}, input("%s or its %s was not seen: there is nothing to move", p.Name, phrase.Secondary(p.Mechanism))
 		}
 		if v.Host(r.To) == nil {
 			return ft.Preflight{}, noHost(&v, r.To)

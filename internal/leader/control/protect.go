@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 )
@@ -86,7 +87,7 @@ func (l *Controller) makePrimary(ctx context.Context, v *ft.View, is wire.Protec
 	name, host := is.Pair, is.Host
 	before, err := l.beginAgain(ctx, v, name, host, g)
 	if err != nil {
-		return unwritten(err, "the pair begins")
+		return unwritten(err, "the protection begins")
 	}
 	if !is.Start.IsZero() {
 		if err := l.setStart(ctx, name, is.Start); err != nil {
@@ -97,7 +98,7 @@ func (l *Controller) makePrimary(ctx context.Context, v *ft.View, is wire.Protec
 	if err := l.setPair(ctx, ft.Half{Domain: g.Name, Host: host}, &meta); err != nil {
 		return err
 	}
-	l.log.Info().Str("pair", name).Str("guest", g.Name).Str("host", string(host)).Stringer("kind", r.Kind).Str("by", r.By).Msg("guest is the primary of a pair")
+	l.log.Info().Str("pair", name).Str("guest", g.Name).Str("host", string(host)).Stringer("kind", r.Kind).Str("by", r.By).Msg("guest is to be protected")
 	return nil
 }
 
@@ -200,7 +201,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		}
 		is := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {
-			return is, input("%s is a %v pair: end that first with ftctl unprotect %s", name, p.Mechanism, word)
+			return is, input("%s is %s: end that first with ftctl unprotect %s", name, phrase.Kind(p.Mechanism), word)
 		}
 		if r.Separation != ft.LevelUnset && r.Separation != p.Separation || len(r.SeparateBy) > 0 && !slices.Equal(r.SeparateBy, p.SeparateBy) {
 			return is, input("%s is protected already, and keeps its separation: to change it, end that first with ftctl unprotect %s", name, word)
@@ -280,7 +281,7 @@ func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {
 			case g.State != ft.GuestRunning:
 				return "", g, input("guest %s on %s is %v: only a running guest can be protected", g.Name, hv.Host, g.State)
 			case at != "":
-				return "", g, input("there is a guest %s on %s and on %s: a protected guest and its secondary have one name; rename one", g.Name, at, hv.Host)
+				return "", g, input("there is a guest %s on %s and on %s: a protected guest and its replica have one name; rename one", g.Name, at, hv.Host)
 			}
 			at, guest = hv.Host, g
 		}

@@ -164,17 +164,18 @@ func failoverAlarms(state leader.State, s *ft.Snapshot) []ft.Alarm {
 	}
 	for _, p := range state.Offers {
 		f, guest := p.Failover, s.Called(p.Failover.Pair)
-		says := fmt.Sprintf("%s is lost with the primary of %s", f.From, guest)
+		says := fmt.Sprintf("%s is down, because %s is lost", guest, f.From)
 		if p.Ended {
-			says = fmt.Sprintf("the primary of %s has ended on %s", guest, f.From)
+			says = fmt.Sprintf("%s has ended on %s", guest, f.From)
 		}
-		says += fmt.Sprintf(": it can be failed over to %s: ftctl failover %s", f.To, text.Shell(guest))
+		command := "ftctl failover " + text.Shell(guest)
 		if p.Insist != "" {
-			says += " --force (" + p.Insist + ")"
+			says, command = says+"; "+p.Insist, command+" --force"
 		}
 		if p.Look != "" {
 			says += ". " + p.Look
 		}
+		says += fmt.Sprintf(". To start it on %s: %s", f.To, command)
 		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: f.Pair, Text: says})
 	}
 	out = append(out, state.Alarms...)

@@ -22,7 +22,7 @@ func noPair(v *ft.View, name string) *ft.Fault {
 	for i := range v.Snapshot.Pairs {
 		names[i] = v.Snapshot.Pairs[i].Name
 	}
-	return unknown(fmt.Sprintf("no pair %q", name), name, names, "ftctl pairs lists them")
+	return unknown(fmt.Sprintf("no protected guest %q", name), name, names, "ftctl guests lists them")
 }
 
 // noGroup returns the error for an unknown group name.

@@ -179,16 +179,16 @@ func operators(r *round) (all []Finding) {
 			all = append(all, Finding{"paused", Warning, "", "the cluster is " + s.Pause.String(), "No move starts until the pause ends.", "ftctl resume ends it"})
 		}
 		for _, c := range s.Cordons {
-			all = append(all, Finding{"cordoned", Note, ft.HostID(c.Target), c.Target + " is cordoned" + said(c), "No secondary is moved to it.", "ftctl uncordon " + c.Target})
+			all = append(all, Finding{"cordoned", Note, ft.HostID(c.Target), c.Target + " is cordoned" + said(c), "No replica is moved to it.", "ftctl uncordon " + c.Target})
 		}
 		for _, d := range s.Drains {
-			all = append(all, Finding{"draining", Note, "", d.Target + r.drained(d) + said(d), "No secondary is moved to it. ftctl status says what is left, and why.", "ftctl drain " + d.Target + " --abort, when the work on it is done"})
+			all = append(all, Finding{"draining", Note, "", d.Target + r.drained(d) + said(d), "No replica is moved to it. ftctl status says what is left, and why.", "ftctl drain " + d.Target + " --abort, when the work on it is done"})
 		}
 	}
 	if b := r.Status.Brake; b != "" {
 		all = append(all, Finding{"held", Warning, "", "moves are held: " + b, "Guests that have lost their replicas get no new ones meanwhile.", "bring the hosts back; if they are really lost, ftctl resume"})
 	} else if a := r.Status.Auto; a != nil && a.Held != "" && (r.Status.Controls == nil || r.Status.Controls.Pause == nil) {
-		all = append(all, Finding{"held", Warning, "", "automatic mode is held: " + a.Held, "Non-compliant pairs are not fixed automatically.", "ftctl status shows the reason; ftctl resume lets automatic plans continue"})
+		all = append(all, Finding{"held", Warning, "", "automatic mode is held: " + a.Held, "Replicas in the wrong place are not moved automatically.", "ftctl status shows the reason; ftctl resume lets automatic plans continue"})
 	}
 	if u := r.Status.Unsettled; u != "" {
 		all = append(all, Finding{"unsettled", Warning, "", "no plan can be made now: " + u, "A plan needs a report from every live host. Until then no guest is moved.", "wait some seconds; if this stays, check the named host"})

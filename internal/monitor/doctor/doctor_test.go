@@ -582,7 +582,7 @@ func TestFindings(t *testing.T) {
 		},
 		{
 			name: "a rule with an unknown member", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
-				r.Status.Alarms = []ft.Alarm{{Code: ft.AlarmRule, Text: "rule db-apart: no such pair now: vm-77"}, {Code: ft.AlarmUnlabelled, Text: "told by label-none"}}
+				r.Status.Alarms = []ft.Alarm{{Code: ft.AlarmRule, Text: "rule db-apart: no such protected guest now: vm-77"}, {Code: ft.AlarmUnlabelled, Text: "told by label-none"}}
 			},
 			want: []string{"warning alarm-rule"}, text: "vm-77",
 		},

@@ -56,7 +56,7 @@ func files(r *round) (all []Finding) {
 
 // The effects of an expired certificate.
 const (
-	afterOwn     = "After that day guests keep running and the hosts still hear each other. But ftctl --host, older agents, libvirt and QEMU refuse the host, so no guest can be migrated to it."
+	afterOwn     = "After that day guests keep running, but ftctl --host, older agents, libvirt and QEMU refuse the host, so no guest can be migrated to it."
 	afterLibvirt = "After that day no guest can be migrated to the host."
 )
 

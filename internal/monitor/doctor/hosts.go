@@ -18,7 +18,7 @@ func agents(r *round) (all []Finding) {
 		case h.Checkup != nil:
 		case h.State == ft.StateDead:
 			all = append(all, Finding{
-				"agent-dead", Error, h.Host, "the other hosts consider it dead: " + h.Error, "Its pairs may have lost a half, and are not protected.",
+				"agent-dead", Error, h.Host, "the other hosts consider it dead: " + h.Error, "Its guests are down, and those with a replica there may not be protected.",
 				"check the host; if it is gone for good, see \"Replace a host\" in man 7 ftagent",
 			})
 		default:
@@ -42,8 +42,8 @@ func leaders(r *round) []Finding {
 		why = r.StatusError
 	}
 	return []Finding{{
-		"leader-none", Error, "", why, "Without a leader no guest is moved or failed over, and mirrored and COLO guests are paused. Other guests and running migrations continue.",
-		"more than half of the voters must be up and reach each other on TCP port 7947; ftctl leader shows when there is a leader",
+		"leader-none", Error, "", why, "Without a leader no guest is moved or failed over, and a guest that loses its replica has to wait. Other guests and migrations continue.",
+		"a majority of the voters must be up and reach each other on TCP port 7947; ftctl leader shows when there is a leader",
 	}}
 }
 
@@ -121,7 +121,7 @@ func versions(r *round) []Finding {
 	all = append(all, differing(r, ofGuests(func(c wire.Checkup) string { return c.Hypervisor }), Finding{
 		Code: "version-libvirt", Severity: Note, What: "the hosts have different hypervisors",
 		Why: "Guests can only migrate from an older libvirt or QEMU to a newer one, so some moves may be refused.",
-		Do:  "upgrade the older hosts, beginning with those that have the fewest secondaries",
+		Do:  "upgrade the older hosts, beginning with those that have the fewest replicas",
 	})...)
 	return append(all, differing(r, ofGuests(func(c wire.Checkup) string { return c.Driver }), Finding{
 		Code: "version-driver", Severity: Note, What: "the agents use different drivers for libvirt",
@@ -141,7 +141,7 @@ func cpus(r *round) []Finding {
 	return differing(r, ofGuests(func(c wire.Checkup) string { return c.CPU }), Finding{
 		Code: "cpu", Severity: Note, What: "the hosts have different CPUs",
 		Why: "A guest with the CPU model host-passthrough or host-model may not be able to move between them.",
-		Do:  "use a named CPU model that all hosts have (virsh cpu-baseline); ftctl preflight PAIR HOST checks one guest",
+		Do:  "use a named CPU model that all hosts have (virsh cpu-baseline); ftctl preflight GUEST HOST checks one guest",
 	})
 }
 
@@ -157,7 +157,7 @@ func hooks(r *round) (all []Finding) {
 		case !c.Hook.Missing:
 		case c.ProtectedHalves > 0:
 			f.Severity, f.Host = Warning, c.Host
-			f.What = fmt.Sprintf("libvirt's hook %s is not there; protected halves here: %d", c.Hook.Path, c.ProtectedHalves)
+			f.What = fmt.Sprintf("libvirt's hook %s is not there; protected guests and replicas here: %d", c.Hook.Path, c.ProtectedHalves)
 			all = append(all, f)
 		default:
 			without, path = append(without, c.Host), c.Hook.Path

@@ -43,7 +43,7 @@ func labelKeys(r *round) (all []Finding) {
 			}
 			f := Finding{
 				"label-missing", Warning, c.Host, fmt.Sprintf("it has no %s label", key),
-				fmt.Sprintf("Pairs between it and other hosts have the status unknown, and no secondary is moved to it, because policy.separation has %s.", key),
+				fmt.Sprintf("The placement of its guests is unknown, and no replica is moved to it, because policy.separation has %s.", key),
 				fmt.Sprintf("set %s under [host.labels] in its ftagent.toml, then systemctl reload ftagent", key),
 			}
 			if !slices.Contains(policy, key) {

@@ -77,7 +77,7 @@ func parted(r *round, same []wire.Checkup) (f Finding, is bool) {
 	text := strings.Join(parts, ", ")
 	f = Finding{
 		"switch", Warning, "", fmt.Sprintf("one switch, %s, but different labels: %s", names[0], text),
-		"These hosts lose their network together, so pairs between them may look compliant although one failure takes both halves.",
+		"These hosts lose their network together, so a guest may look protected although one failure takes its replica, too.",
 		"correct the labels, or set switch under [host.labels] and add it to policy.separation",
 	}
 	switch {

@@ -24,13 +24,13 @@ func labels(r *round) (all []Finding) {
 			level := lacking[i]
 			all = append(all, Finding{
 				"label-missing", Warning, c.Host, fmt.Sprintf("it has no %v label", level),
-				fmt.Sprintf("It may be in the same %v as other hosts. Pairs between them have the status unknown, and no secondary is moved to it.", level),
+				fmt.Sprintf("It may be in the same %v as other hosts. The placement of its guests is unknown, and no replica is moved to it.", level),
 				fmt.Sprintf("set %v under [host.labels] in its ftagent.toml, then systemctl reload ftagent", level),
 			})
 		case c.Labels.Domain(c.Host, r.level) == "":
 			f := Finding{
 				"label-none", Warning, c.Host, fmt.Sprintf("it has no %s label, nor one of a wider level", r.level),
-				"No secondary is moved to a host without labels, and its pairs have the status unknown.",
+				"No replica is moved to a host without labels, and the placement of its guests is unknown.",
 				"set " + r.level.String() + " under [host.labels] in its ftagent.toml, then systemctl reload ftagent",
 			}
 			if r.alone() {
@@ -91,7 +91,7 @@ func alikeIn(r *round, what string, told map[string]bool, of func(wire.Checkup) 
 		}
 		all = append(all, Finding{
 			"label-spelling", Warning, "", fmt.Sprintf("names of %s differ only in spelling: %s", what, strings.Join(parts, ", ")),
-			"They count as different fault domains, so a pair may look compliant although one failure takes both halves.",
+			"They count as different fault domains, so a guest may look protected although one failure takes its replica, too.",
 			"use the same spelling under [host.labels], then systemctl reload ftagent",
 		})
 	}
@@ -135,7 +135,7 @@ func domains(r *round) (all []Finding) {
 	if len(names) == 1 && len(hosts[names[0]]) == len(r.Hosts) {
 		return []Finding{{
 			"domain-one", Error, "", fmt.Sprintf("all hosts are in one %s: %s", r.level, names[0]),
-			"The halves of a pair cannot be in different fault domains, so one failure takes both.",
+			"A guest and its replica cannot be in different fault domains, so one failure takes both.",
 			"correct the labels, add hosts elsewhere, or set policy.separation to a narrower level",
 		}}
 	}
@@ -146,7 +146,7 @@ func domains(r *round) (all []Finding) {
 		if len(hosts[d]) == 1 {
 			all = append(all, Finding{
 				"domain-small", Note, hosts[d][0], fmt.Sprintf("it is the only host of %s %s", r.level, d),
-				"While it is drained, no secondary can be moved to this fault domain.",
+				"While it is drained, no replica can be moved to this fault domain.",
 				"ftctl drill --all shows what each loss would do",
 			})
 		}
@@ -191,7 +191,7 @@ func chassis(r *round) (all []Finding) {
 		if len(places) > 1 {
 			all = append(all, Finding{
 				"chassis", Warning, "", fmt.Sprintf("one %s, but different labels: %s", n, strings.Join(parts, ", ")),
-				"Hosts in one chassis fail together, so pairs between them may look compliant although one failure takes both halves.",
+				"Hosts in one chassis fail together, so a guest may look protected although one failure takes its replica, too.",
 				"correct rack and chassis under [host.labels]; ignore this if the vendor uses one number for all machines",
 			})
 		}

@@ -73,9 +73,9 @@ func visit(from ft.HostID, v wire.Probe, now time.Time) (all []Finding) {
 	}
 	if c := v.Secondary; c != nil && c.Error != "" {
 		all = append(all, Finding{
-			"reach-colo", Error, from, fmt.Sprintf("it cannot reach the ports for secondaries on %s at %s: %s", v.To, c.Address, c.Error),
+			"reach-colo", Error, from, fmt.Sprintf("it cannot reach the ports for replicas on %s at %s: %s", v.To, c.Address, c.Error),
 			"No guest here can be mirrored or run in lock-step there: QEMU sends its writes directly, on the ports in colo.ports.",
-			"open colo.ports between the hosts (49300-51299: " + migrationPorts + "), and check replication.address on the secondary's host",
+			"open colo.ports between the hosts (49300-51299: " + migrationPorts + "), and check replication.address on the replica's host",
 		})
 	}
 	return all
@@ -109,7 +109,7 @@ func wellReach(r *round) string {
 		for _, v := range c.Probes {
 			network = network || v.Libvirt != nil
 			if v.Secondary != nil {
-				secondaries = ", and one for secondaries where guests are protected"
+				secondaries = ", and one for replicas where guests are protected"
 			}
 		}
 	}
@@ -157,12 +157,12 @@ func guests(r *round) (all []Finding) {
 			continue
 		}
 		one := Finding{
-			"guest-some", Warning, f.at, fmt.Sprintf("secondary %s cannot go to %s", domain, strings.Join(f.cant, ", ")),
-			"Moves of this secondary to these hosts are refused.",
-			"provide it on these hosts, too; ftctl preflight PAIR HOST makes all checks for one move",
+			"guest-some", Warning, f.at, fmt.Sprintf("%s cannot go to %s", domain, strings.Join(f.cant, ", ")),
+			"Its moves to these hosts are refused.",
+			"provide it on these hosts, too; ftctl preflight GUEST HOST makes all checks for one move",
 		}
 		if f.can == 0 {
-			one.Code, one.Severity, one.Why = "guest-none", Error, "It cannot be moved at all: its pair stays as it is, compliant or not."
+			one.Code, one.Severity, one.Why = "guest-none", Error, "It cannot be moved at all, and stays where it is, compliant or not."
 		}
 		all = append(all, one)
 	}
@@ -188,7 +188,7 @@ func wellGuests(r *round) string {
 	if asked == 0 {
 		return ""
 	}
-	return fmt.Sprintf("machine types, CPU models, disks and networks of secondaries fit: %s checked", count(asked, "question"))
+	return fmt.Sprintf("machine types, CPU models, disks and networks of replicas fit: %s passed", count(asked, "check"))
 }
 
 // skewWarning is far above the error of synchronised clocks, and too small to make a new certificate

@@ -12,14 +12,14 @@ import (
 // a half of one.
 func unables(r *round) (all []Finding) {
 	f := Finding{
-		Code: "unable", Why: "ftctl protect refuses such a pair there, and plans put no secondary of one there. Replicated pairs and groups work.",
+		Code: "unable", Why: "ftctl protect refuses such a guest there, and plans put no replica of one there. Replicated pairs and groups work.",
 		Do: "if you need them there, install another QEMU or libvirt: see \"Systems\" in install.md",
 	}
 	var idle []wire.Checkup
 	for _, c := range r.found {
 		switch u := c.Unable; {
 		case u.Mirror != "" && c.ProtectedHalves > 0, u.COLO != "" && c.ProtectedHalves > c.Mirrors:
-			f.Severity, f.Host, f.What = Warning, c.Host, "it has a half of such a pair, but "+u.Text()
+			f.Severity, f.Host, f.What = Warning, c.Host, "it has such a guest or its replica, but "+u.Text()
 			all = append(all, f)
 		case u != ft.Unable{}:
 			idle = append(idle, c)

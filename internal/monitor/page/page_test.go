@@ -81,6 +81,12 @@ func (m made) fill(s *ft.Status) {
 			g.Recovery = ft.RecoveryConfirm
 		}
 	}
+	for _, g := range roster.Find(s, "shop") { // it has a second replica
+		g.Wanted, g.Replicas = 2, []ft.ReplicaStatus{{Host: g.Replica, InSync: true}, {Host: "host-5", InSync: true}}
+	}
+	for _, g := range roster.Find(s, "база") {
+		g.Detail = roster.SwitchingTo + string(g.Replica)
+	}
 	for _, g := range roster.Find(s, "mail") {
 		g.Sync = &ft.GuestSync{Percent: 41, LeftS: 190}
 	}
@@ -350,7 +356,7 @@ func (m twice) Status(ctx context.Context) (ft.Status, error) {
 
 func TestEveryReplicaIsListed(t *testing.T) {
 	_, _, page := get(t, Options{Source: twice{guests(6, 3, 1)}}, "/?host=host-6", "")
-	wantAll(t, page, "host-4,host-6", "web is protected: 1 of 2 replicas")
+	wantAll(t, page, `host-4, <span class="warning">host-6 (not in sync)</span>`, "1 replica: web", "web is protected: 1 of 2 replicas")
 }
 
 func TestTheViewOfAGuest(t *testing.T) {
@@ -411,7 +417,7 @@ func TestPageHasNoRackForAMissingLabel(t *testing.T) {
 func TestPlan(t *testing.T) {
 	c := cluster(12, 4, 60)
 	_, _, page := get(t, Options{Source: c}, "/", "")
-	wantAll(t, page, "It is proposed by ann@host-1; no move has started.", "<h3>Before</h3><p>56 of 60 pairs compliant</p>", "<h3>After</h3><p>60 of 60 pairs compliant</p>")
+	wantAll(t, page, "It is proposed by ann@host-1; no move has started.", "<h3>Before</h3><p>56 of 60 compliant</p>", "<h3>After</h3><p>60 of 60 compliant</p>")
 	_, _, page = get(t, Options{Source: c.moving(t)}, "/", "")
 	wantAll(t, page, "It is being carried out by ann@host-1. 1 of ", `<progress max="100" value="43"`)
 	if under, waits := strings.Index(page, "43 %"), strings.Index(page, "<td>waiting</td>"); under > waits {

@@ -25,7 +25,7 @@ type domain struct {
 type host struct {
 	*ft.HostStatus
 	Guests   []*ft.GuestLine
-	Replicas int
+	Replicas []*ft.GuestLine // the guests that have one there
 }
 
 // hostsShown is the number of hosts above which only those of the chosen fault domain are shown.
@@ -44,7 +44,7 @@ func domains(s *ft.Status, lose string) (all []domain) {
 		}
 		for _, r := range roster.SetOfGuest(g).All {
 			if h := hosts[r.Host]; h != nil {
-				h.Replicas++
+				h.Replicas = append(h.Replicas, g)
 			}
 		}
 	}

@@ -60,7 +60,7 @@ type view struct {
 const conditionsShown = 8
 
 var functions = template.FuncMap{
-	"percent": percent, "word": roster.WordOf, "why": roster.Why, "replicas": roster.ReplicaHosts, "protection": roster.Protection, "verified": roster.VerifiedOn,
+	"percent": percent, "word": roster.WordOf, "why": roster.Why, "replicas": roster.SetOfGuest, "protection": roster.Protection, "verified": roster.VerifiedOn,
 	"verdict": roster.Verdict, "critical": roster.Critical, "incomplete": roster.Incomplete, "count": phrase.Count, "clock": clock,
 	"unlessPromoted": func() string { return roster.UnlessPromoted },
 	"command":        func(line string) ft.Command { return ft.Command{Line: line} },
@@ -100,7 +100,7 @@ func look(ctx context.Context, o Options, q query) *view {
 	v.Guests, v.Domains, v.Plan = listOf(s, q), domains(s, q.Lose), findPlan(ctx, o.Source, s)
 	v.Loss = lossOf(s, v.Domains)
 	where, cells := s.Shown()
-	v.Matrix = newMatrix("now", "fault domains of the halves", where, cells, worstDomains(cells), highest(cells))
+	v.Matrix = newMatrix("now", "fault domains of guests and replicas", where, cells, worstDomains(cells), highest(cells))
 	if h, err := o.Source.History(ctx); err == nil {
 		v.Month = newChart(h)
 	}

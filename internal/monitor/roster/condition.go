@@ -102,7 +102,7 @@ func ofPair(g *ft.GuestLine, p *ft.PairLine) (c ft.Condition, wrong bool) {
 	switch {
 	case Critical(g):
 		in := alone(g)
-		in.Parts[0].Outlook, in.Parts[0].Help = Outlook(g.RecoveryStatus, 1), g.Help
+		in.Parts[0].Outlook, in.Parts[0].Help = Outlook(g), g.Help
 		c.Key, c.Severity, c.Text = in.key, in.Severity, in.String()
 		return c, true
 	case g.State.Rests(), p.Suspended(), !Troubled(g, false):
@@ -112,7 +112,7 @@ func ofPair(g *ft.GuestLine, p *ft.PairLine) (c ft.Condition, wrong bool) {
 	case p.Exposed():
 		what = p.Protection.State.String()
 	case p.Status != ft.PairCompliant:
-		is, why, what = p.Status.String(), p.Reason, joined(p.Status.String(), "-", p.Lost.String())
+		is, why, what = p.Status.String(), phrase.ByKind(p.Mechanism, cmp.Or(g.Reason, p.Reason), p.Reason), joined(p.Status.String(), "-", p.Lost.String())
 	}
 	if c.Key, c.Text = key(ft.ConditionPair, p.Name, what), joined(name+" is "+is, ": ", why); p.Critical() {
 		c.Severity = ft.SeverityCritical
@@ -156,7 +156,7 @@ func ofWork(s *ft.Status, now time.Time) (all []ft.Condition) {
 		add(ft.ConditionUpgrade, "relay", ft.SeverityWarning, text)
 	}
 	if r := s.Run; r != nil && r.Outcome == ft.RunPartly {
-		add(ft.ConditionPlan, r.Plan, ft.SeverityWarning, fmt.Sprintf("plan %s: %d of %d moves failed", r.Plan, r.Failed, r.Moves))
+		add(ft.ConditionPlan, r.Plan, ft.SeverityWarning, fmt.Sprintf("plan %s: %d of %s failed", r.Plan, r.Failed, phrase.Count(r.Moves, "move")))
 	}
 	if s.Controls == nil || s.Controls.Maintenance.Over() {
 		return all
@@ -166,7 +166,7 @@ func ofWork(s *ft.Status, now time.Time) (all []ft.Condition) {
 		add(ft.ConditionMaintenance, "stopped", ft.SeverityCritical, "the maintenance has stopped: "+m.Detail)
 	case m.Silent(now): // the clock of another host is good enough for this
 		add(ft.ConditionMaintenance, "silent", ft.SeverityCritical, fmt.Sprintf(
-			"the maintenance has stalled: nothing has been heard from %s since %s; to continue it, run ftctl maintain resume --here on another machine", m.On, m.Seen.Format("15:04 (2 Jan)")))
+			"the maintenance has stalled: nothing has been heard from %s since %s. Run ftctl maintain resume --here on another machine", m.On, m.Seen.Format("15:04 (2 Jan)")))
 	}
 	return all
 }

@@ -29,17 +29,21 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 	if g.Ignored {
 		protection += "; protect.ignore names it"
 	}
+	why := Why(g)
+	if WordOf(g) == Protected { // the outlook has its detail
+		why = g.Reason
+	}
 	all := []Detail{
 		{"state", state},
 		{"protection", protection},
-		{"why", Why(g)},
-		{"what now", Outlook(g.RecoveryStatus, 1)},
+		{"why", why},
+		{"what now", strings.TrimSuffix(strings.TrimSuffix(Outlook(g), ", then:"), ":")},
 		{"kind", joined(g.Kind, " ", g.Group)},
 		{"host", placeOf(s, g.Host)},
 	}
 	all = slices.Concat(all, replicas(s, g), []Detail{{"last verified", verified(g, p)}}, losses(s, g))
 	if p != nil && p.Name != g.Name {
-		all = append(all, Detail{"pair", p.Name})
+		all = append(all, Detail{phrase.ByKind(p.Mechanism, "also called", "pair"), p.Name})
 	}
 	if p != nil && p.Protection != nil {
 		if v := p.Protection.Verifying; v != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
@@ -43,14 +44,30 @@ func (p Part) String() string {
 	if p.What == "" {
 		return p.Outlook
 	}
-	return joined(p.What+": "+phrase.SomeOf(Names(p.Guests)), "; ", p.Outlook)
+	names, verb := Names(p.Guests), " are "
+	for i, g := range p.Guests {
+		if g.Kind == ft.MechanismReplicated.String() { // as its command calls it
+			names[i] = g.Pair
+		}
+	}
+	if len(names) == 1 {
+		verb = " is "
+	}
+	return sentences(phrase.SomeOf(names)+verb+p.What, p.Outlook)
 }
 
 // String returns an incident in one line.
 func (in Incident) String() string {
-	line := in.Text
+	line, join := in.Text, sentences
 	for _, p := range in.Parts {
-		line = joined(line, "; ", joined(p.String(), ": ", Typed(p.Help)))
+		if line, join = join(line, p.String()), sentences; p.Help.Line == "" {
+			continue
+		}
+		if !strings.HasSuffix(line, ":") {
+			line += ". Type"
+		}
+		line += " " + Typed(p.Help)
+		join = func(a, b string) string { return joined(a, "; ", b) } // a full stop would be pasted with the command
 	}
 	return line
 }
@@ -176,20 +193,14 @@ func (in *Incident) advise(level ft.Level, domains map[ft.HostID]ft.Domain) {
 	for i := range in.Parts {
 		p := &in.Parts[i]
 		first := p.Guests[0]
-		common := first.RecoveryStatus
+		common, _ := commonRecovery(p.Guests)
 		p.Help = first.Help
 		for _, g := range p.Guests[1:] {
-			if g.Until.After(common.Until) {
-				common.Until = g.Until
-			}
-			if g.Detail != common.Detail {
-				common.Detail = ""
-			}
 			if g.Help != p.Help {
 				p.Help = ft.Command{}
 			}
 		}
-		if p.Outlook = Outlook(common, len(p.Guests)); p.Help.Line != "" || len(p.Guests) == 1 {
+		if p.Outlook = Outlook(p.Guests...); p.Help.Line != "" || len(p.Guests) == 1 {
 			continue
 		}
 		place := string(in.Hosts[0])
@@ -254,7 +265,7 @@ func Steps(all []ft.GuestLine, incidents []Incident) (parts []Part) {
 		if WordOf(g) != Degraded || g.Pair != "" && said[g.Pair] {
 			continue
 		}
-		is := step{Outlook(g.RecoveryStatus, 1), g.Help}
+		is := step{Outlook(g), g.Help}
 		if _, begun := at[is]; !begun {
 			at[is], parts = len(parts), append(parts, Part{What: string(Degraded), Outlook: is.outlook, Help: is.help})
 		}

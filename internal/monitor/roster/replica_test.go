@@ -28,7 +28,7 @@ func TestAResyncShowsPercentAndTimeLeft(t *testing.T) {
 		rate  uint64
 		want  string
 	}{
-		{name: "it copies", stage: ft.StageMirroring, rate: 10 << 20, want: reason + ": about 42s left"},
+		{name: "it copies", stage: ft.StageMirroring, rate: 10 << 20, want: reason + "; about 42s left"},
 		{name: "its rate is not known yet", stage: ft.StageMirroring, want: reason},
 		{name: "the copy has ended", stage: ft.StageCleaning, rate: 10 << 20, want: reason},
 	} {

@@ -58,7 +58,7 @@ func TestAReplicatedPair(t *testing.T) {
 			tt.change(w, standby)
 			g := &w.status().Guests[0]
 			got := strings.TrimSpace(fmt.Sprintln(g.State, g.Protection, roster.AtRisk(g), roster.Typed(g.Help)))
-			if says := g.Reason + "; " + roster.Outlook(g.RecoveryStatus, 1); got != tt.want || !strings.Contains(says, tt.says) {
+			if says := g.Reason + "; " + roster.Outlook(g); got != tt.want || !strings.Contains(says, tt.says) {
 				t.Errorf("got %q (%s), want %q (%s)", got, says, tt.want, tt.says)
 			}
 		})

@@ -383,7 +383,7 @@ func TestADeadRackIsOneMessage(t *testing.T) {
 	if len(all) != 1 || all[0].Severity != ft.SeverityCritical || causes(s) != "host/a/dead!" || len(roster.OtherAlarms(s, all)) > 0 {
 		t.Fatalf("got %+v, and the conditions %s", all, causes(s))
 	}
-	for _, want := range []string{"rack r1 is dead (a, b); down: ", ": ftctl failover --all rack=r1; down, without protection: build; ", "; running without a replica: mail; "} {
+	for _, want := range []string{"rack r1 is dead (a, b). ", " are down. ", ": ftctl failover --all rack=r1; build is down, without protection. ", ". mail is running without a replica. "} {
 		if got := all[0].String(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}
@@ -460,7 +460,7 @@ func TestARackThatDiedWithTheLeader(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	all := roster.Incidents(s)
-	if len(all) != 1 || !strings.Contains(all[0].String(), "down, without protection: 2 guests that") || len(roster.OtherAlarms(s, all)) > 0 {
+	if len(all) != 1 || !strings.Contains(all[0].String(), "2 guests that this leader cannot name are down") || len(roster.OtherAlarms(s, all)) > 0 {
 		t.Errorf("got %v, and the alarms %v", all, roster.OtherAlarms(s, all))
 	}
 	if got := roster.Incomplete(s.GuestCount); !strings.Contains(got, "no report from a, b") || !strings.Contains(got, "2 other guests") {
@@ -473,7 +473,7 @@ func TestACrashWithoutProtectionIsAWarning(t *testing.T) {
 	stopped(w.plain("build", "a"), "") // an old definition
 	stopped(w.plain("build", "b"), ft.StopCrashed)
 	all := roster.Incidents(w.status())
-	if want := "build is down: it has crashed on b; on b: virsh start build"; len(all) != 1 || all[0].String() != want || all[0].Severity != ft.SeverityWarning {
+	if want := "build is down: it has crashed on b. Type on b: virsh start build"; len(all) != 1 || all[0].String() != want || all[0].Severity != ft.SeverityWarning {
 		t.Errorf("got %v, want the warning %q", all, want)
 	}
 }

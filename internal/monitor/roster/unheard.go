@@ -41,7 +41,7 @@ func (in *Incident) addUnheard(n *ft.GuestCount) {
 	}
 	says := "this leader does not know whether guests without protection ran there"
 	if others := unnamed(there); others > 0 {
-		says = fmt.Sprintf("down, without protection: %s that this leader cannot name", phrase.Count(others, "guest"))
+		says = fmt.Sprintf("%s down, without protection", phrase.CountOf(others, "guest that this leader cannot name is", "guests that this leader cannot name are"))
 	}
 	in.Parts = append(in.Parts, Part{Outlook: says})
 }

@@ -23,7 +23,7 @@ func help(g *ft.GuestLine, p *ft.PairLine, unique bool) ft.Command {
 	switch w := WordOf(g); {
 	case w == Unprotected && unique: // otherwise it must be renamed first
 		return ft.Command{Line: Command("ftctl protect", name, "")}
-	case w == Degraded && p != nil && lacksReplica(p) && g.Recovery == "":
+	case w == Degraded && p != nil && lacksReplica(p) && g.Recovery == "" && g.Detail == "":
 		return ft.Command{Line: Command("ftctl protect", name, "")}
 	}
 	return ft.Command{}
@@ -71,48 +71,15 @@ func Protection(g *ft.GuestLine) string {
 	return fmt.Sprintf("%s %d %%", g.Protection, g.Sync.Percent)
 }
 
-// Why returns the reason of a guest, and how long its resync will take.
+// Why returns the reason of a guest, how long its resync will take, and where it is moving.
 func Why(g *ft.GuestLine) string {
+	if WordOf(g) == Protected && g.Detail != "" {
+		return joined(g.Reason, "; ", g.Detail)
+	}
 	if g.Protection != ft.ProtectionLevelSyncing || g.Sync == nil || g.Sync.LeftS == 0 {
 		return g.Reason
 	}
-	return fmt.Sprintf("%s: about %s left", g.Reason, Seconds(g.Sync.LeftS))
-}
-
-// Outlook says how a number of guests that are down come back, with what the leader says about it; empty: the command says it.
-func Outlook(c ft.RecoveryStatus, guests int) string {
-	it, them, its := "it", "it", "its"
-	if guests > 1 {
-		it, them, its = "they", "them", "their"
-	}
-	var says string
-	switch c.Recovery {
-	case ft.RecoveryAutomatic:
-		if says = "the leader starts " + them + " again"; !c.Until.IsZero() {
-			says += " at about " + Clock(c.Until)
-		}
-	case ft.RecoveryWaits:
-		says = fmt.Sprintf("%s can be started elsewhere from %s on", it, Clock(c.Until))
-	case ft.RecoveryConfirm:
-		says = it + " can be started elsewhere now"
-	case ft.RecoveryCheck:
-		says = fmt.Sprintf("%s can be started elsewhere once you have made sure that %s host is off", it, its)
-	case ft.RecoveryForce:
-		says = it + " can be started elsewhere only if you insist"
-	case ft.RecoveryOutdated:
-		says = it + " can be started only from an outdated replica, which may lose writes"
-	case ft.RecoveryBlocked:
-		says = it + " cannot be started elsewhere now"
-	case ft.RecoveryManual:
-		says = fmt.Sprintf("ftagent has no promotion program for %s: unless %s application has done so, make sure that the primary is off "+
-			"and promote the secondary yourself, then ftctl pair set", them, its)
-	case ft.RecoveryNone:
-		says = fmt.Sprintf("%s can come back only with %s host", it, its)
-	case ft.RecoveryResync:
-		says = fmt.Sprintf("the leader protects %s again from %s on", them, Clock(c.Until))
-	case ft.RecoveryRepair:
-	}
-	return joined(says, ": ", c.Detail)
+	return fmt.Sprintf("%s; about %s left", g.Reason, Seconds(g.Sync.LeftS))
 }
 
 // Clock returns a time of today, in the reader's time zone.

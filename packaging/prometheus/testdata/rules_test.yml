@@ -81,22 +81,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, pair: vm-1}
             exp_annotations:
-              summary: Pair vm-1 has no secondary
-              description: If the guest's host fails, the guest stops. ftctl explain vm-1 says why no host takes a secondary.
+              summary: Guest vm-1 has no replica
+              description: If the guest's host fails, the guest stops. ftctl explain vm-1 says why no host takes a replica.
       - eval_time: 2m
         alertname: FtagentPairLost
         exp_alerts:
           - exp_labels: {severity: critical, pair: vm-4}
             exp_annotations:
-              summary: Pair vm-4 is lost with both halves
-              description: Neither half is seen to run, so its guest is down. ftctl status says which hosts must come back.
+              summary: Guest vm-4 is lost with its replica
+              description: Neither the guest nor its replica is seen, so it is down. ftctl status says which hosts must come back.
       - eval_time: 2m
         alertname: FtagentPairConflict
         exp_alerts:
           - exp_labels: {severity: critical, pair: vm-5}
             exp_annotations:
-              summary: Pair vm-5 is in conflict
-              description: Its guest may run on two hosts, or two guests claim the same role. ftagent leaves the pair alone. ftctl status says what to do.
+              summary: Guest vm-5 is in conflict
+              description: It may run on two hosts, or two guests claim the same role. ftagent leaves it alone. ftctl status says what to do.
       - eval_time: 2m
         alertname: FtagentGroupLost
         exp_alerts:
@@ -109,22 +109,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, pair: vm-6}
             exp_annotations:
-              summary: Pair vm-6 is not protected now
-              description: Its secondary is not ready to take over, for example because disks are still being copied. ftctl pairs vm-6 says why.
+              summary: Guest vm-6 is not protected now
+              description: Its replica is not ready to take over, for example because disks are still being copied. ftctl status vm-6 says why.
       - eval_time: 16m
         alertname: FtagentPairsNotCompliant
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: "Pairs that are not compliant: 2"
-              description: Both halves share a fault domain, or one of them is not seen to run. ftctl status says why, and ftctl rebalance --dry-run shows the moves that would fix it.
+              summary: "Guests that are not compliant: 2"
+              description: A guest and its replica share a fault domain, or one of them is not seen to run. ftctl status says why, and ftctl rebalance --dry-run shows the moves that would fix it.
       - eval_time: 16m
         alertname: FtagentNPlusOneLost
         exp_alerts:
           - exp_labels: {severity: warning, fault_domain: rack=fd1}
             exp_annotations:
               summary: The cluster cannot afford to lose rack=fd1
-              description: Guests would stop, or stay without a secondary. ftctl drill rack=fd1 lists them, and the room that is missing.
+              description: Guests would stop, or stay without a replica. ftctl drill rack=fd1 lists them, and the room that is missing.
       - eval_time: 16m
         alertname: FtagentPlanHeld
         exp_alerts:
@@ -179,7 +179,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, pair: db}
             exp_annotations:
-              summary: The writes of pair db wait for a lost replica
+              summary: The writes of db wait for a lost replica
               description: Nobody could outdate the replica, for example because no host leads. On the guest's host, ftctl standalone lets it go on, and says what that risks.
 
   - name: no agent answers at all

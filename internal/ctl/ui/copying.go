@@ -1,0 +1,80 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+)
+
+// A move of a mirrored guest's replica is told as what happens to its disks: one line when it begins, a bar, and a line if it fails.
+
+// opening returns the line with which a step of a mirrored guest begins.
+func (c *Console) opening(s step) string {
+	switch m := s.move; {
+	case m.To == "" && len(s.mirrored.Others) > 0:
+		return "Deleting the replicas of " + m.Domain
+	case m.Destination() == "":
+		return fmt.Sprintf("Deleting the replica of %s on %s", m.Domain, m.From)
+	case slices.Contains(s.mirrored.Formers(), m.To):
+		return fmt.Sprintf("Resyncing %s to %s", m.Domain, c.place(m.To))
+	case s.mirrored.CopyGiB == 0: // its disks are on shared storage, or their size is not known
+		return fmt.Sprintf("Preparing %s on %s", m.Domain, c.place(m.To))
+	default:
+		return fmt.Sprintf("Copying %s of %s to %s", much(s.mirrored.MoveMiB()), m.Domain, c.place(m.To))
+	}
+}
+
+func (c *Console) place(h ft.HostID) string {
+	if c.Place == nil {
+		return string(h)
+	}
+	return c.Place(h)
+}
+
+// subject returns what a step is about, for the start of its line or bar.
+func (s step) subject() string {
+	switch {
+	case s.mirrored == nil:
+		return s.move.String()
+	case s.move.Destination() == "":
+		return s.move.Domain + " on " + string(s.move.From)
+	}
+	return s.move.Domain + " to " + string(s.move.To)
+}
+
+// copyLine is line for a mirrored guest. It is empty if the opening, or the result of the command, says it all.
+func (s step) copyLine() string {
+	switch m := s.move; {
+	case s.phase == ft.MoveDone && m.From != "" && m.Destination() != "":
+		return fmt.Sprintf("%s has its replica on %s now, in place of %s", m.Domain, m.To, m.From)
+	case s.phase == ft.MoveDone, s.phase == ft.MoveIntent && s.percent < 0:
+		return ""
+	}
+	return s.subject() + ": " + cmp.Or(s.syncing, s.text)
+}
+
+// ReplicaMoves is Proposal for a drain that concerns only mirrored guests.
+func (p *Page) ReplicaMoves(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
+	if p.wide {
+		p.Proposal(plan, hosts, pause)
+		return
+	}
+	p.Paused(pause)
+	moves, more := first(p, plan.Moves, movesMax)
+	domains := domainsOf(hosts)
+	for _, m := range moves {
+		p.Linef("replica of %s: %s", m.Domain, moveIn(m, domains))
+	}
+	if p.more(more, "replica"); len(moves) == 0 {
+		p.Linef("no replica moves")
+	}
+	p.problems(plan.Unresolved)
+	staying, more := first(p, phrase.ByName(plan.Staying, func(s *ft.Staying) string { return s.Domain }), badMax)
+	for _, s := range staying {
+		p.Parf(4, "%s keeps running on %s; %s", s.Domain, s.Host, s.Remedy)
+	}
+	p.more(more, "guest")
+}

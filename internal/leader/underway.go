@@ -1,0 +1,53 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/monitor/roster"
+	"ftagent/internal/planner"
+)
+
+// noteUnderWay says what is being done with a mirrored guest that runs, and what has kept it from getting its replica.
+func (c *account) noteUnderWay() {
+	g, f := &c.g, c.a.record.Failover
+	m, run := c.lastMove()
+	switch {
+	case !c.p.Mechanism.Has(ft.DiskReplica):
+	case g.Protection == ft.ProtectionLevelDegraded && run.Phase == ft.MoveIntent && m.Kind == ft.KindUnprotect:
+		g.Reason, g.Detail, g.Help = "its protection is being ended", "its replicas are deleted, as requested", ft.Command{}
+	case g.Protection == ft.ProtectionLevelDegraded && run.Phase == ft.MoveIntent && m.From == "" && g.Reason == notSaidYet:
+		g.Protection, g.Reason, g.Detail, g.Help = ft.ProtectionLevelSyncing, "its host has not confirmed the new replica yet", "", ft.Command{}
+	case g.Protection == ft.ProtectionLevelSyncing, g.Protection == ft.ProtectionLevelDegraded && c.p.Secondary == nil:
+		if why := c.lastFailure(run); !c.x.Uncompared && !strings.Contains(g.Reason, why) {
+			g.Reason += ". The last attempt failed: " + why
+		}
+	case g.Protection != ft.ProtectionLevelProtected:
+	case c.a.record.Failing() && f.Switch, c.swapsWith() != "":
+		g.Detail = roster.SwitchingTo + string(f.To)
+	case run.Phase == ft.MoveIntent && m.From != "" && m.Destination() != "":
+		g.Detail = fmt.Sprintf("its replica is moving from %s to %s", m.From, m.To)
+	case run.Phase == ft.MoveDone && planner.PreparesSwitchover(m) && g.Host != m.To && roster.SetOf(c.p).On(m.To) && (f == nil || f.At.Before(run.Ended)):
+		g.Detail = fmt.Sprintf("its disks are copied to %s, but it is not switched there yet", m.To)
+		g.Help.Line = roster.Command("ftctl switch", g.Name, " --to "+string(m.To))
+	}
+}
+
+// lastMove returns the guest's last move that has begun in the newest run; zero values if there is none.
+func (c *account) lastMove() (ft.Move, ft.MoveRun) {
+	if i, is := c.moves[c.p.Name]; is {
+		run := c.a.s.Ledger.Run
+		return run.Plan.Moves[i], run.Moves[i]
+	}
+	return ft.Move{}, ft.MoveRun{}
+}
+
+// lastFailure returns why the last attempt to give the guest a replica has failed, or "".
+func (c *account) lastFailure(run ft.MoveRun) (why string) {
+	if run.Phase == ft.MoveWaiting || run.Phase == ft.MoveFailed {
+		why = run.Detail
+	}
+	return cmp.Or(why, c.d.openRequest(c.p.Name).Why)
+}

@@ -1,0 +1,110 @@
+package roster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// MayBeOn is why a failover needs --force if all that is missing is the certainty that a host is off.
+func MayBeOn(h ft.HostID) string {
+	return fmt.Sprintf("nobody knows that %[1]s is off. Check its power, or switch it off with ftctl fence %[1]s", h)
+}
+
+// Outlook says what comes next for some guests that have the same kind of recovery; empty: their command says it. If it ends with a
+// colon, that command follows.
+func Outlook(guests ...*ft.GuestLine) string {
+	c, hosts := commonRecovery(guests)
+	it, them, its := "it", "it", "its"
+	if len(guests) > 1 {
+		it, them, its = "they", "them", "their"
+	}
+	off := "make sure that " + hosts + " off, then:"
+	switch c.Recovery {
+	case ft.RecoveryAutomatic:
+		if c.Until.IsZero() {
+			return cmp.Or(c.Detail, "the leader starts "+them+" again")
+		}
+		return fmt.Sprintf("the leader starts %s again at about %s", them, Clock(c.Until))
+	case ft.RecoveryWaits:
+		return sentences(c.Detail, fmt.Sprintf("wait until %s, then:", Clock(c.Until)))
+	case ft.RecoveryConfirm:
+		return sentences(c.Detail, it+" can be started elsewhere now:")
+	case ft.RecoveryCheck:
+		return off
+	case ft.RecoveryForce, ft.RecoveryOutdated:
+		if slices.ContainsFunc(guests, func(g *ft.GuestLine) bool { return g.Cause == "" }) { // no host is lost
+			off = "to start " + them + " anyway:"
+		}
+		return sentences(c.Detail, off)
+	case ft.RecoveryBlocked:
+		return sentences(it+" cannot be started elsewhere now", c.Detail)
+	case ft.RecoveryManual:
+		return fmt.Sprintf("unless %s application has taken over, make sure that %s off, promote the secondary yourself, and use ftctl pair set", its, hosts)
+	case ft.RecoveryNone:
+		return sentences(fmt.Sprintf("%s can come back only with %s host", it, its), c.Detail)
+	case ft.RecoveryResync:
+		return sentences(fmt.Sprintf("the leader protects %s again from %s on", them, Clock(c.Until)), c.Detail)
+	case ft.RecoveryRepair:
+	}
+	return c.Detail
+}
+
+// commonRecovery returns what holds for all of some guests, and their hosts with a verb: "host-b is".
+func commonRecovery(guests []*ft.GuestLine) (c ft.RecoveryStatus, hosts string) {
+	detail := func(g *ft.GuestLine) string {
+		if g.Detail == MayBeOn(g.Host) { // the outlook says so
+			return ""
+		}
+		return g.Detail
+	}
+	first := guests[0]
+	c, hosts = ft.RecoveryStatus{Recovery: first.Recovery, Detail: detail(first)}, string(first.Host)+" is"
+	if first.Host == "" {
+		hosts = "its host is"
+	}
+	for _, g := range guests {
+		if g.Until.After(c.Until) {
+			c.Until = g.Until
+		}
+		if g.Host != first.Host {
+			hosts = "their hosts are"
+		}
+		switch {
+		case detail(g) == detail(first):
+		case c.Recovery == ft.RecoveryForce || c.Recovery == ft.RecoveryOutdated:
+			c.Detail = "ftctl status GUEST says what each may lose"
+		default:
+			c.Detail = ""
+		}
+	}
+	return c, hosts
+}
+
+// openers are the words that get a capital at the start of a sentence. Any other may be a name.
+var openers = strings.Fields("a at correct it its make mend no nobody on since start that the they this to unless upgrade wait")
+
+// sentences joins two texts, either of which may be empty.
+func sentences(a, b string) string {
+	if word, _, _ := strings.Cut(b, " "); a != "" && slices.Contains(openers, word) {
+		b = strings.ToUpper(b[:1]) + b[1:]
+	}
+	return joined(a, ". ", b)
+}
+
+// SwitchingTo begins the detail of a guest whose switchover goes well.
+const SwitchingTo = "switching to "
+
+// NotSwitching returns the pairs of a status without those in such a switchover, whose lines may lack a half for a moment.
+func NotSwitching(s *ft.Status) []ft.PairLine {
+	switching := map[string]bool{}
+	for i := range s.Guests {
+		if g := &s.Guests[i]; strings.HasPrefix(g.Detail, SwitchingTo) {
+			switching[g.Pair] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairLine) bool { return switching[p.Name] })
+}

@@ -1,0 +1,207 @@
+//go:build !race
+
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"ftagent/internal/ctl"
+	"ftagent/internal/ft"
+	"ftagent/internal/monitor/roster"
+)
+
+// A mirrored guest is protected, moved, lost and recovered. Nothing that its owner reads meanwhile has the planner's words, or is long.
+// With -v the test prints it all.
+func TestTheWordsForAMirroredGuest(t *testing.T) {
+	t.Parallel()
+	o := newOwner(t)
+	o.await("a leader", settled)
+	o.types("status", "protect --all --dry-run", "protect web-b --dry-run")
+	o.isRefused("switch web-b", "failover web-b", "protect web-b --to host-a --yes")
+	o.wants("protect web-b --to host-d --yes", `^Copying \S+ GiB of web-b to host-d, rack fd2\n(.* %\n)*web-b is protected \(\w+\)\n$`)
+	o.protectedOn("host-b")
+	o.isRefused("failover web-b", "switch web-b --to host-z")
+	o.types("protect web-b", "doctor", "hosts", "explain web-b", "drill rack=fd1", "drill rack=fd1 rack=fd2", "drain host-d --dry-run", "drain host-b --dry-run")
+	o.wants("drill --all", `^1 protected guest survives the loss of any rack\. 11 others do not\.\n`)
+
+	o.types("switch web-b --dry-run", "switch web-b --yes")
+	o.protectedOn("host-d")
+	o.types("switch web-b --to host-f --yes")
+	o.protectedOn("host-f")
+	o.wants("protect web-b --replicas 2 --to host-b --yes", `(?s)^Copying .*web-b is protected by 2 replicas`)
+	o.wants("protect web-b --replicas 1 --yes", `(?s)deleting its images on host-b\n.*by 1 replica, on host-d`)
+
+	o.types("pause") // so that it stays down until its owner acts
+	o.power("host-f", false)
+	o.await("the offer of a failover", func(s ft.Status) error {
+		if g := roster.Find(&s, "web-b")[0]; g.Recovery != ft.RecoveryConfirm || g.Cause == "" {
+			return fmt.Errorf("%+v", g)
+		}
+		return nil
+	})
+	o.wants("status", `web-b is down\. .*\n +ftctl failover web-b\n`)
+	o.isRefused("switch web-b --yes", "doctor", "ok-to-stop host-d")
+	o.types("failover --all --dry-run", "failover web-b --yes", "resume")
+	o.power("host-f", true)
+	o.protectedOn("host-d")
+	o.types("events", "history", "history web-b", "unprotect --all --dry-run")
+	o.wants("unprotect web-b --yes", `\nweb-b is not protected any more; it keeps running\n$`)
+}
+
+// So is the help of the commands for that, except where a paragraph is about another kind of protection.
+func TestTheWordsOfTheHelp(t *testing.T) {
+	o := &owner{t: t, room: &room{}}
+	for _, command := range strings.Fields("protect unprotect status guests switch failover drain cordon verify backup start stop drill check ok-to-stop standalone") {
+		help, _ := o.run(command + " --help")
+		for paragraph := range strings.SplitSeq(help, "\n\n") {
+			if !regexp.MustCompile(`COLO|replicated`).MatchString(paragraph) && plannersWords.MatchString(strings.ReplaceAll(paragraph, "drill pair", "")) {
+				t.Errorf("ftctl %s --help:\n%s", command, paragraph)
+			}
+		}
+	}
+}
+
+const messageMax = 160
+
+var (
+	plannersWords = regexp.MustCompile(`(?i)\b(pairs?|secondary|secondaries|half|halves|waves?|generations?|1 moves)\b`)
+	// notProse is the performance data of ftctl check, and the time and kind of an event, which --kind takes.
+	notProse = regexp.MustCompile(`(?m) \| pairs=.*|^[\d-]+ [\d:]+  \w+ +`)
+	// betweenMessages divides lines, the cells of a table, and the elements of the page.
+	betweenMessages = regexp.MustCompile(`\n|   *|<[^>]*>`)
+)
+
+// owner types commands in a room without replicated pairs, and keeps looking at the status meanwhile.
+type owner struct {
+	t    *testing.T
+	room *room
+	read sync.Map // the messages
+}
+
+func newOwner(t *testing.T) *owner {
+	room, err := build(t.TempDir(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := &owner{t: t, room: room}
+	var wg sync.WaitGroup
+	for _, a := range room.agents {
+		wg.Go(func() { _ = a.Run(t.Context()) })
+	}
+	wg.Go(func() {
+		for ; t.Context().Err() == nil; time.Sleep(300 * time.Millisecond) {
+			o.look()
+		}
+	})
+	t.Cleanup(func() {
+		room.close()
+		wg.Wait()
+		n, longest := 0, 0
+		for message := range o.read.Range {
+			n, longest = n+1, max(longest, utf8.RuneCountInString(message.(string)))
+		}
+		t.Logf("%d messages, the longest of %d characters", n, longest)
+	})
+	return o
+}
+
+// look reads the status in all its forms: commands, page and notifications.
+func (o *owner) look() {
+	for _, line := range []string{"status", "guests", "status web-b", "check"} {
+		said, _ := o.run(line)
+		o.reads(line, said)
+	}
+	for _, path := range []string{"/", "/?guest=web-b"} {
+		page, _ := get("http://" + o.room.page.Addr().String() + path)
+		o.reads("the page", page)
+	}
+	var s ft.Status
+	if said, _ := o.run("status -o json"); json.Unmarshal([]byte(said), &s) == nil {
+		for _, c := range roster.Conditions(&s, time.Now()) {
+			o.reads("a notification", strings.ReplaceAll(c.Text, ". ", ".\n")) // that of a host has the messages of all its guests
+		}
+	}
+}
+
+func (o *owner) reads(where, text string) {
+	for _, message := range betweenMessages.Split(notProse.ReplaceAllString(text, ""), -1) {
+		if _, known := o.read.LoadOrStore(message, true); known {
+			continue
+		}
+		if n := utf8.RuneCountInString(message); n > messageMax || plannersWords.MatchString(message) {
+			o.t.Errorf("%s, %d characters: %s", where, n, message)
+		} else if n > 30 {
+			o.t.Logf("%s> %s", where, message)
+		}
+	}
+}
+
+func (o *owner) run(line string) (said string, code int) {
+	var out strings.Builder
+	ctx, cancel := context.WithTimeout(o.t.Context(), waitAtMost)
+	defer cancel()
+	args := append([]string{"--socket", o.room.socket()}, strings.Fields(line)...)
+	code = ctl.Run(ctx, ctl.Options{Args: args, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }, By: "ann"})
+	return out.String(), code
+}
+
+func (o *owner) wants(line, pattern string) {
+	o.t.Helper()
+	said, code := o.run(line)
+	if o.reads(line, said); code != 0 || !regexp.MustCompile(pattern).MatchString(said) {
+		o.t.Errorf("ftctl %s: exit code %d, want 0 and %q:\n%s", line, code, pattern, said)
+	}
+}
+
+func (o *owner) types(lines ...string) {
+	o.t.Helper()
+	for _, line := range lines {
+		o.wants(line, "")
+	}
+}
+
+func (o *owner) isRefused(lines ...string) {
+	o.t.Helper()
+	for _, line := range lines {
+		said, code := o.run(line)
+		if o.reads(line, said); code == 0 {
+			o.t.Errorf("ftctl %s succeeds:\n%s", line, said)
+		}
+	}
+}
+
+func (o *owner) power(host string, on bool) {
+	o.t.Helper()
+	if err := o.room.power(o.t.Context(), host, on); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+func (o *owner) await(what string, want func(ft.Status) error) {
+	o.t.Helper()
+	if err := until(o.t.Context(), what, func() error { said, _ := o.run("status -o json"); return judge(said, nil, want) }); err != nil {
+		o.t.Fatal(err)
+	}
+	o.look()
+}
+
+func (o *owner) protectedOn(host ft.HostID) {
+	o.t.Helper()
+	o.await("its protection", func(s ft.Status) error {
+		if !slices.ContainsFunc(s.Guests, func(g ft.GuestLine) bool {
+			return g.Host == host && roster.WordOf(&g) == roster.Protected && g.Detail == ""
+		}) {
+			return fmt.Errorf("%+v", roster.Find(&s, "web-b")[0])
+		}
+		return settled(s)
+	})
+}
