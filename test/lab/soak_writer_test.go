@@ -53,9 +53,13 @@ func assembleWriter(dir string) (string, error) {
 
 // newSoakGuest starts one on a host, and has it start with that host.
 func newSoakGuest(name string, at ft.HostID, bootSector string) (*soakGuest, error) {
-	disk := vda("qcow2")
+	return newSoakGuestWith(name, at, bootSector, vda("qcow2"), "")
+}
+
+// newSoakGuestWith is newSoakGuest for any disk, and with more devices.
+func newSoakGuestWith(name string, at ft.HostID, bootSector string, disk drive, devices string) (*soakGuest, error) {
 	r := &row{name: name, host: at, disks: []*model{{drive: disk}}, shape: &shape{
-		drives: []drive{disk}, devices: "<serial type='file'><source path='" + consoleOf(name) + "' append='on'/></serial>",
+		drives: []drive{disk}, devices: devices + "<serial type='file'><source path='" + consoleOf(name) + "' append='on'/></serial>",
 	}}
 	w := &soakGuest{row: r, consoles: map[ft.HostID]*console{}, acked: map[uint64]ft.HostID{}}
 	for _, h := range hosts {
@@ -66,6 +70,9 @@ func newSoakGuest(name string, at ft.HostID, bootSector string) (*soakGuest, err
 		return nil, err
 	}
 	if _, err := outputOf("qemu-img", "resize", image, "8M"); err != nil {
+		return nil, err
+	}
+	if err := disk.encrypt(image); err != nil {
 		return nil, err
 	}
 	doc, _ := plainXML(r) // it has no error

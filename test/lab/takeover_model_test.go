@@ -151,6 +151,16 @@ func (r *row) writeRound(m *model, value byte) error {
 	return nil
 }
 
+// put does one write.
+func (r *row) put(m *model, e extent) error {
+	m.fill(e)
+	out, err := r.qemuIO(m, "write "+e.String())
+	if err == nil && !strings.Contains(out, e.done("wrote")) {
+		err = fmt.Errorf("QEMU has not acknowledged %v on %s: %s", e, m.target, out)
+	}
+	return err
+}
+
 // waitingWrite is a write that may have to wait, to the first disk.
 func (r *row) waitingWrite() extent { return extent{14 * cluster, cluster, r.value(0)} }
 

@@ -46,6 +46,7 @@ type drive struct {
 	format      string
 	readOnly    bool        // a CD, such as the seed of a cloud image
 	base        []ft.HostID // the image is an overlay, and these hosts have its base
+	secret      string      // the image is encrypted: see encrypteddrive_test.go
 }
 
 func vda(format string) drive {
@@ -119,6 +120,9 @@ func (r *row) createImage(d drive) error {
 	if _, err := outputOf("qemu-io", "-f", d.format, "-c", "write "+old.String(), filled); err != nil {
 		return err
 	}
+	if err := d.encrypt(filled); err != nil {
+		return err
+	}
 	for _, h := range slices.DeleteFunc(slices.Clone(d.base), func(h ft.HostID) bool { return h == r.host }) {
 		if err := copyImage(filled, outside(h, base)); err != nil {
 			return err
@@ -141,12 +145,7 @@ func plainXML(r *row) (string, error) {
 		firmware = " firmware='efi'"
 	}
 	for _, d := range r.shape.drives {
-		kind, options := "disk", " cache='none' discard='unmap'"
-		if d.readOnly {
-			kind, options = "cdrom", ""
-		}
-		devices += fmt.Sprintf("<disk type='file' device='%s'><driver name='qemu' type='%s'%s/><source file='%s'/><target dev='%s' bus='%s'/></disk>",
-			kind, d.format, options, r.image(d, d.format), d.target, d.bus)
+		devices += r.driveXML(d)
 	}
 	return fmt.Sprintf(`<domain type='qemu'>
   <name>%s</name>
@@ -155,6 +154,15 @@ func plainXML(r *row) (string, error) {
   <features><acpi/></features>
   <devices><controller type='usb' model='none'/><memballoon model='none'/>%s</devices>
 </domain>`, r.name, firmware, devices), nil
+}
+
+func (r *row) driveXML(d drive) string {
+	kind, options := "disk", " cache='none' discard='unmap'"
+	if d.readOnly {
+		kind, options = "cdrom", ""
+	}
+	return fmt.Sprintf("<disk type='file' device='%s'><driver name='qemu' type='%s'%s/><source file='%s'/><target dev='%s' bus='%s'/>%s</disk>",
+		kind, d.format, options, r.image(d, d.format), d.target, d.bus, d.encryptionXML())
 }
 
 // virtInstallXML returns what most guests look like: q35, with many controllers, a balloon and a channel for the guest agent.

@@ -24,7 +24,7 @@ var waiting = []string{"-incoming", "defer", "-device", "virtio-blk-pci"}
 func (p *pair) freeze(folder string) protect.QEMU {
 	p.Helper()
 	q := protect.On(p.away)
-	p.must(datapath.Freeze(p.Context(), q, uuid, folder, map[string]string{disk.Target: libvirts}))
+	p.must(datapath.Freeze(p.Context(), q, uuid, datapath.ScratchDir{Path: folder}, map[string]string{disk.Target: libvirts}))
 	return q
 }
 

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"ftagent/internal/cluster/api"
@@ -11,6 +12,9 @@ import (
 
 // Agents up to 99d470b lack the keys and endpoints in this file.
 
+// refusesEncryption is how agents up to 4385de97 refuse the replica of an encrypted disk.
+var refusesEncryption = regexp.MustCompile(`cannot be protected: .*its disk \w+ is encrypted`)
+
 // explain returns what an error means for the caller, if the agent is too old for the request. Other errors stay as they are.
 func explain(c api.Call, err error) error {
 	if key := ft.UnknownField(err); key != "" {
@@ -18,6 +22,9 @@ func explain(c api.Call, err error) error {
 	}
 	if api.IsTooOld(err) {
 		return unknownEndpoint(c, err)
+	}
+	if _, creates := c.Body.(wire.CreateSecondary); creates && refusesEncryption.MatchString(err.Error()) {
+		return oldHost(c, "too old for encrypted disks: upgrade it")
 	}
 	return err
 }

@@ -51,6 +51,7 @@ type Hypervisor interface {
 	metadata.Rounder
 	Snapshotter
 	Adapter
+	Encrypter
 	Guests(ctx context.Context) ([]ft.Guest, error)
 	// IsNoGuest recognises the error of a call about a guest that does not exist.
 	IsNoGuest(err error) bool
@@ -159,4 +160,15 @@ type Snapshotter interface {
 	SnapshotsBelowQuorum(ctx context.Context) (bool, error)
 	// SpareImage reports whether an image of a guest belongs to a snapshot. If so, it saves what libvirt would forget with the guest.
 	SpareImage(ctx context.Context, uuid, image, format string) (bool, error)
+}
+
+// Encrypter is the part of libvirt that knows encrypted disks. It never reveals the value of a secret.
+type Encrypter interface {
+	// Flattened returns a definition in which each disk with an encrypted backing file is one encrypted image.
+	Flattened(doc string) (string, error)
+	CreateEncryptedImage(ctx context.Context, k ft.DiskSpec, bytes uint64) error
+	// MissingSecret names a secret of a definition that this host lacks, and WrongSecret one that would not open an image of a
+	// running replica again. Both say what to type, and return an empty string if there is none.
+	MissingSecret(ctx context.Context, doc string) (string, error)
+	WrongSecret(ctx context.Context, uuid string) (string, error)
 }

@@ -131,10 +131,15 @@ type Image struct {
 	Path, Format string
 	Bytes        uint64
 	Overlay      bool
-	Thin         bool // it is a thin volume of LVM, or is to be one if this host has a thin pool
+	Thin         bool   // it is a thin volume of LVM, or is to be one if this host has a thin pool
+	Secret       string // see ft.DiskSpec
 }
 
 func (i *Image) create(ctx context.Context, hv Hypervisor) (err error) {
+	if i.Secret != "" {
+		i.Thin = false // libvirt cannot format such a volume, and the resync would fill it
+		return hv.CreateEncryptedImage(ctx, ft.DiskSpec{Image: i.Path, Format: i.Format, Secret: i.Secret}, i.Bytes)
+	}
 	if i.Thin {
 		if i.Thin, err = hv.CreateThinVolume(ctx, i.Path, i.Bytes); i.Thin || err != nil {
 			return err
@@ -152,8 +157,8 @@ func imagesOf(g ft.GuestSpec, sizes []uint64, thin ...string) (all []Image) {
 			bytes = sizes[i]
 		}
 		active, hidden := k.Overlays()
-		all = append(all, Image{k.Image, k.Format, bytes, false, slices.Contains(thin, k.Target)},
-			Image{active, "qcow2", bytes, true, false}, Image{hidden, "qcow2", bytes, true, false})
+		all = append(all, Image{k.Image, k.Format, bytes, false, slices.Contains(thin, k.Target), k.Secret},
+			Image{active, "qcow2", bytes, true, false, ""}, Image{hidden, "qcow2", bytes, true, false, ""})
 	}
 	return all
 }

@@ -5,10 +5,25 @@ import "context"
 // The commands for a point-in-time view of a node, and for a guest that boots from it.
 
 // Scratch is a node for a file whose content matters only while the process lives, so it is never flushed.
-type Scratch struct{ Name, File string }
+type Scratch struct {
+	Name, File string
+	Secret     string // optional: the file is in the format LUKS, and this is the ID of its Secret
+}
 
 func (n Scratch) options() object {
-	return object{"driver": "file", "node-name": n.Name, "filename": n.File, "cache": object{"no-flush": true}}
+	o := object{"driver": "file", "filename": n.File}
+	if n.Secret != "" {
+		o = object{"driver": "luks", "key-secret": n.Secret, "file": o}
+	}
+	o["node-name"], o["cache"] = n.Name, object{"no-flush": true}
+	return o
+}
+
+// Secret is an object with a passphrase.
+type Secret struct{ ID, Passphrase string }
+
+func (o Secret) properties() object {
+	return object{"qom-type": "secret", "id": o.ID, "data": o.Passphrase}
 }
 
 // SnapshotAccess is a node that reads what a copy-before-write filter had when it was made. Writes to it fail.
@@ -39,6 +54,23 @@ func (c Client) BlockExportDel(ctx context.Context, id string) error {
 // AddOverlay makes a qcow2 file, and puts it above a node as another one. It gets the writes from then on.
 func (c Client) AddOverlay(ctx context.Context, node string, o Overlay) error {
 	return c.run(ctx, "blockdev-snapshot-sync", object{"node-name": node, "snapshot-file": o.File, "snapshot-node-name": o.Name, "format": "qcow2"})
+}
+
+// FormatQcow2 starts a job that writes an empty qcow2 image to a node.
+func (c Client) FormatQcow2(ctx context.Context, job, node string, bytes uint64) error {
+	return c.run(ctx, "blockdev-create", object{"job-id": job, "options": object{"driver": "qcow2", "file": node, "size": bytes}})
+}
+
+// Qcow2 is a node for the image in another node, without a backing file.
+type Qcow2 struct{ Name, In string }
+
+func (n Qcow2) options() object {
+	return object{"driver": "qcow2", "node-name": n.Name, "file": n.In, "backing": nil}
+}
+
+// BlockdevSnapshot is AddOverlay for an overlay that is open already.
+func (c Client) BlockdevSnapshot(ctx context.Context, node string, overlay Qcow2) error {
+	return c.run(ctx, "blockdev-snapshot", object{"node": node, "overlay": overlay.Name})
 }
 
 // ChardevToRing makes a character device keep the last bytes that the guest writes to it: a power of two.

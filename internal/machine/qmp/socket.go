@@ -110,10 +110,16 @@ func (c Client) BlockExportAdd(ctx context.Context, e Export) error {
 	if e.Bitmap.Name != "" {
 		args["bitmaps"] = []object{e.Bitmap.args()}
 	}
-	return c.run(ctx, "block-export-add", args)
+	return c.run(ctx, exportAdd, args)
 }
 
 // QueryBlockExports returns the exports.
 func (c Client) QueryBlockExports(ctx context.Context) ([]Export, error) {
 	return query[[]Export](ctx, c, "query-block-exports", nil)
 }
+
+const exportAdd = "block-export-add"
+
+// Activates reports whether a command may activate an image. For one in qcow2 with LUKS, QEMU then derives the key again, which takes
+// seconds of CPU time.
+func Activates(command string) bool { return command == exportAdd }

@@ -66,6 +66,9 @@ func (c *Client) countDisks(g *ft.Guest, disks []disk, sizes map[string]diskSize
 		if pools.disk(k) || c.wasOnClusterFS(file) || s.size == 0 {
 			continue
 		}
+		if k.dense {
+			s.data = s.size
+		}
 		d := ft.ThinDisk{Target: k.target, Data: ft.MiB(max(1, ceilDiv(s.data, 1<<20))), Size: ft.MiB(ceilDiv(s.size, 1<<20))}
 		if size, data, room = size+d.Size, data+d.Data, room+d.Room(); d.Data < d.Size {
 			d.Pool = pools.poolOf(file)

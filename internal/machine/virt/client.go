@@ -89,6 +89,7 @@ type Client struct {
 	visiting chan struct{} // its one place is taken while inDir works
 
 	emulators emulators
+	trials    trials
 }
 
 // New checks the options. It does not connect.
@@ -131,6 +132,7 @@ func New(o Options) (*Client, error) {
 		fileSystems: map[string]string{},
 		statfs:      syscall.Statfs,
 		statLocal:   make(chan struct{}, 1),
+		trials:      trials{of: map[string]trial{}},
 		visiting:    make(chan struct{}, 1),
 		statShared:  make(chan struct{}, 1),
 	}

@@ -288,9 +288,10 @@ func (c *Client) inPool(ctx context.Context, image, what string, do func(link, l
 // CreateImage creates an empty image of this size in the storage pool for its directory (virStorageVolCreateXML). It is
 // an error if the image exists.
 func (c *Client) CreateImage(ctx context.Context, image, format string, bytes uint64) error {
-	if c.isForeign(ctx, image) {
-		return fmt.Errorf("%s is on storage that other hosts use, too: nothing is created there", image)
-	}
+	return c.createVolume(ctx, image, newVolume(image, format, bytes))
+}
+
+func newVolume(image, format string, bytes uint64) libvirtxml.StorageVolume {
 	allocated := uint64(0)
 	if strings.HasPrefix(image, "/dev/") { // a volume of LVM with less is a snapshot, which breaks when it is full
 		allocated = bytes
@@ -303,6 +304,13 @@ func (c *Client) CreateImage(ctx context.Context, image, format string, bytes ui
 	}
 	if format == "qcow2" { // libvirt before 10.2 would make version 2, which can hold no backup checkpoints
 		v.Target.Compat = "1.1"
+	}
+	return v
+}
+
+func (c *Client) createVolume(ctx context.Context, image string, v libvirtxml.StorageVolume) error {
+	if c.isForeign(ctx, image) {
+		return fmt.Errorf("%s is on storage that other hosts use, too: nothing is created there", image)
 	}
 	return c.inPool(ctx, image, "create image", func(lv link, p libvirt.StoragePool) error {
 		caps, err := lv.ConnectGetCapabilities()

@@ -72,7 +72,7 @@ func readDefinition(doc string, s sharing) (*Definition, error) {
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("guest %s cannot be protected: %w", g.d.Name, joinLine(errs))
 	}
-	if alone := slices.Concat(g.threads(), g.readInterfaces(), g.refusedInLockStep()); len(alone) > 0 {
+	if alone := slices.Concat(g.threads(), g.encryptedInLockStep(), g.readInterfaces(), g.refusedInLockStep()); len(alone) > 0 {
 		g.guest.NoLockStep = joinLine(alone).Error()
 	}
 	if g.home, err = readHome(g.d.Metadata); err != nil {
@@ -109,9 +109,9 @@ func (g *Definition) readDisks() (errs []error) {
 			}
 			continue
 		}
-		k := ft.DiskSpec{Format: formatOf(x), ReportsErrors: true}
+		k := ft.DiskSpec{Format: formatOf(x), ReportsErrors: true, Secret: secretOf(encryptionOf(x))}
 		if d := x.Driver; d != nil {
-			k.Discard, k.ReportsErrors, k.Direct = d.Discard == "unmap", d.ErrorPolicy != "stop", isDirect(d)
+			k.Discard, k.ReportsErrors, k.Direct = d.Discard == "unmap" && !isRawLUKS(x), d.ErrorPolicy != "stop", isDirect(d)
 		}
 		if x.Target != nil {
 			k.Target = x.Target.Dev
@@ -123,7 +123,7 @@ func (g *Definition) readDisks() (errs []error) {
 		for _, why := range g.refusedDisk(x, k) {
 			errs = append(errs, fmt.Errorf("its disk %s %s", k.Target, why))
 		}
-		x.BackingStore, x.Mirror = nil, nil // a secondary's image holds the whole disk
+		x.BackingStore, x.Mirror = encryptedChain(x), nil // a secondary's image holds the whole disk, unless the guest has left it
 		if x.Source != nil {
 			x.Source.Index = 0
 		}
@@ -148,7 +148,7 @@ func (g *Definition) refusedDisk(x *libvirtxml.DomainDisk, k ft.DiskSpec) (why [
 		{x.Target != nil && !slices.Contains([]string{"virtio", "scsi", "sata", "ide"}, x.Target.Bus), "is on the bus " + busOf(x) + ": want virtio, scsi or sata"},
 		{x.Shareable != nil, "is shared with other guests"},
 		{k.Format == "qcow2" && strings.HasPrefix(k.Image, "/dev/"), "is qcow2 on a block device: want raw there"},
-		{x.Encryption != nil || x.Source != nil && x.Source.Encryption != nil, "is encrypted"},
+		{encryptionOf(x) != nil && k.Secret == "", "has an encryption other than LUKS with one secret"},
 		{x.Transient != nil, "is transient"},
 		{g.hasThreads(x), "is on a SCSI controller with several I/O threads: give it one (<driver iothread='1'/>)"},
 	} {

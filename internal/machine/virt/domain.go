@@ -58,6 +58,7 @@ type disk struct {
 	network   bool   // rbd, iscsi, nbd and the like: not on this host
 	shareable bool   // <shareable/>: other guests use it too
 	backing   int    // how many backing files the definition names
+	dense     bool   // a copy takes its full size
 }
 
 // parseDomain parses the result of virDomainGetXMLDesc.
@@ -135,7 +136,7 @@ func readDisk(x *libvirtxml.DomainDisk) (disk, bool) {
 	if (x.Device != "" && x.Device != "disk" && x.Device != "lun") || x.ReadOnly != nil || x.Source == nil {
 		return disk{}, false
 	}
-	d := disk{shareable: x.Shareable != nil}
+	d := disk{shareable: x.Shareable != nil, dense: isRawLUKS(x)}
 	if x.Target != nil {
 		d.target = x.Target.Dev
 	}

@@ -87,6 +87,8 @@ type calls interface {
 	ConnectCompareHypervisorCPU(emulator, arch, machine, virttype libvirt.OptString, cpu string, flags uint32) (int32, error)
 	ConnectListAllNetworks(needResults int32, flags libvirt.ConnectListAllNetworksFlags) ([]libvirt.Network, uint32, error)
 	NwfilterLookupByName(string) (libvirt.Nwfilter, error)
+	SecretLookupByUUID(libvirt.UUID) (libvirt.Secret, error)
+	SecretLookupByUsage(kind int32, usage string) (libvirt.Secret, error)
 
 	QEMUDomainMonitorCommand(dom libvirt.Domain, command string, flags uint32) (string, error)
 	// QEMUDomainAgentCommand sends a command to the guest agent. timeout is in seconds.

@@ -136,6 +136,13 @@ func download(lv link, v libvirt.StorageVol, offset, length uint64) ([]byte, err
 	return part.Bytes(), err
 }
 
+// WriteHead overwrites the beginning of a file (virStorageVolUpload).
+func (c *Client) WriteHead(ctx context.Context, file string, head []byte) error {
+	return c.onFile(ctx, file, func(lv link, v libvirt.StorageVol) error {
+		return lv.StorageVolUpload(v, bytes.NewReader(head), 0, uint64(len(head)), 0)
+	})
+}
+
 // writeVolume replaces a small file.
 func writeVolume(lv link, p libvirt.StoragePool, name string, owner *libvirtxml.StorageVolumeTargetPermissions, content []byte) error {
 	if err := deleteVolume(lv, p, name); err != nil {

@@ -108,6 +108,7 @@ func (c *Client) list(ctx context.Context) (*conn, []seen, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	records = slices.DeleteFunc(records, func(r libvirt.DomainStatsRecord) bool { return formatUUID(r.Dom.UUID) == trialUUID })
 	all := make([]seen, len(records))
 	here := map[string]bool{}
 	for i, r := range records {

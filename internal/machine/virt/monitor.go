@@ -62,7 +62,11 @@ func (m *Monitor) send(ctx context.Context, command string, args, reply any) err
 	if err != nil {
 		return err
 	}
-	answer, err := call(ctx, m.k, "QMP "+command, func(lv link) (string, error) {
+	limit := m.k.limit
+	if qmp.Activates(command) {
+		limit = startTimeout
+	}
+	answer, err := callWithin(ctx, m.k, limit, "QMP "+command, func(lv link) (string, error) {
 		return lv.QEMUDomainMonitorCommand(m.dom, text, 0)
 	})
 	if err != nil {

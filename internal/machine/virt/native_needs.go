@@ -79,3 +79,27 @@ func (l *nativeLink) NwfilterLookupByName(name string) (found libvirt.Nwfilter, 
 	})
 	return found, err
 }
+
+func (l *nativeLink) SecretLookupByUUID(uuid libvirt.UUID) (libvirt.Secret, error) {
+	return l.secret(func(lv *lib.Connect) (*lib.Secret, error) { return lv.LookupSecretByUUID(uuid[:]) })
+}
+
+func (l *nativeLink) SecretLookupByUsage(kind int32, usage string) (libvirt.Secret, error) {
+	return l.secret(func(lv *lib.Connect) (*lib.Secret, error) {
+		return lv.LookupSecretByUsage(lib.SecretUsageType(kind), usage)
+	})
+}
+
+func (l *nativeLink) secret(lookUp func(*lib.Connect) (*lib.Secret, error)) (found libvirt.Secret, err error) {
+	err = l.do(func(lv *lib.Connect) error {
+		s, err := lookUp(lv)
+		if err != nil {
+			return err
+		}
+		uuid, err := s.GetUUID()
+		copy(found.UUID[:], uuid)
+		_ = s.Free() // only frees memory
+		return err
+	})
+	return found, err
+}

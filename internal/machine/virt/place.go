@@ -38,7 +38,7 @@ func (c *Client) PlaceDisks(ctx context.Context, doc string) (string, error) {
 			return false, noPool(path.Dir(device))
 		}
 		name := strings.ReplaceAll(strings.TrimPrefix(device, "/dev/"), "/", "-") + ".img"
-		x.Source = &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: path.Join(files, name)}}
+		x.Source = &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: path.Join(files, name)}, Encryption: x.Source.Encryption}
 		return true, nil
 	})
 }
@@ -137,14 +137,16 @@ func sharedIn(d *libvirtxml.Domain) (shared []string, secondary bool) {
 	return m.pair.Replication.Shared, m.pair.Role == ft.RoleSecondary
 }
 
-// useImage gives a disk the image of another one, without a backing chain. It reports whether that has changed anything.
+// useImage gives a disk the image of another one, with its secrets, and with no backing chain that libvirt can find by itself.
+// It reports whether that has changed anything.
 func (s sharing) useImage(x, of *libvirtxml.DomainDisk) (changed bool) {
-	changed = x.BackingStore != nil || x.Mirror != nil
-	x.BackingStore, x.Mirror = nil, nil
+	changed = x.BackingStore != nil || x.Mirror != nil || encryptedChain(of) != nil || secretOf(ownEncryption(x)) != secretOf(ownEncryption(of))
+	x.BackingStore, x.Mirror = encryptedChain(of), nil
 	if !s.same(x, of) {
 		source := *of.Source
 		source.Index, x.Source, changed = 0, &source, true
 	}
+	setEncryption(x, ownEncryption(of))
 	if formatOf(x) != formatOf(of) { // a snapshot's overlay has another format than the image below
 		if x.Driver == nil {
 			x.Driver = &libvirtxml.DomainDiskDriver{Name: "qemu"}

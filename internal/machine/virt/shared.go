@@ -103,8 +103,8 @@ func (g *Definition) readShared(x *libvirtxml.DomainDisk) (why []string) {
 	if x.Device == "lun" {
 		why = append(why, "is passed through (device='lun')")
 	}
-	if x.Encryption != nil || x.Source.Encryption != nil {
-		why = append(why, "is encrypted")
+	if ownEncryption(x) != nil {
+		why = append(why, "is on shared storage and encrypted")
 	}
 	return why
 }

@@ -76,7 +76,7 @@ func testDomain(g wire.TestGuest) (*libvirtxml.Domain, error) {
 			return nil, fmt.Errorf("a disk of %s has no replica on this host", is.Name)
 		default:
 			x.Driver, x.Source = &libvirtxml.DomainDiskDriver{Name: "qemu", Type: "raw"}, exported(g, g.Exports[x.Target.Dev])
-			x.BackingStore, x.Mirror, x.IOTune = nil, nil, nil
+			x.BackingStore, x.Mirror, x.IOTune, x.Encryption = nil, nil, nil, nil
 		}
 		d.Devices.Disks = append(d.Devices.Disks, x)
 	}

@@ -1,6 +1,7 @@
 package qemusim
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -80,6 +81,12 @@ func (d Definition) WithVhost(on bool) Definition {
 // Doc returns the document.
 func (d Definition) Doc() string {
 	doc := document{Definition: d}
+	for _, k := range d.Disks {
+		doc.Secrets = append(doc.Secrets, k.Secret)
+	}
+	if cmp.Or(doc.Secrets...) == "" {
+		doc.Secrets = nil
+	}
 	if d.Pair != nil && d.Pair.Replication != nil {
 		doc.Images = d.Pair.Replication.Images
 	}
@@ -97,13 +104,17 @@ func Read(doc string) (Definition, error) {
 	if len(d.Images) > 0 {
 		d.Pair.Replication.Images = d.Images
 	}
+	for i, secret := range d.Secrets {
+		d.Disks[i].Secret = secret
+	}
 	return d.Definition, err
 }
 
 // document is a Definition with the part of its metadata that libvirt stores, but that has no JSON key.
 type document struct {
 	Definition
-	Images []string `json:",omitempty"`
+	Images  []string `json:",omitempty"`
+	Secrets []string `json:",omitempty"` // of its disks
 }
 
 // Guest returns what the drivers need to know about the guest.

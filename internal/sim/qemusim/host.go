@@ -27,6 +27,8 @@ type Host struct {
 	Fetched map[string]bool
 	LVM     bool            // it has block devices below /dev
 	Thin    map[string]bool // which of them were made as thin volumes; nil: it has no thin pool
+	// Secrets has the value of each of libvirt's secrets, and Passphrases that of each encrypted image that was created.
+	Secrets, Passphrases map[string]string
 	// Internal has the names of the internal snapshots in each image.
 	Internal map[string][]string
 	// TPMs has the state of the TPM of each guest, by its UUID, and KeptTPMs those for a takeover.

@@ -35,6 +35,7 @@ func (h *Host) CreateImage(ctx context.Context, image, _ string, bytes uint64) e
 	}
 	h.Images[image], h.Sizes[image] = true, bytes
 	delete(h.Version2, image)
+	delete(h.Passphrases, image)
 	h.empty(image)
 	return nil
 }
@@ -90,7 +91,7 @@ func (*Host) DisksAsIn(doc, here string) (string, error) {
 	for i := range d.Disks {
 		for _, k := range there.Disks {
 			if k.Target == d.Disks[i].Target {
-				d.Disks[i].Image, d.Disks[i].Format, d.Chain = k.Image, k.Format, false
+				d.Disks[i].Image, d.Disks[i].Format, d.Disks[i].Secret, d.Chain = k.Image, k.Format, k.Secret, false
 			}
 		}
 	}

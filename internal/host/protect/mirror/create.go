@@ -37,6 +37,9 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation, dial DialMap)
 	if c.Definition, err = h.place(ctx, &c.Request, uuid, g); err != nil {
 		return place, err
 	}
+	if err := h.checkCanEncrypt(ctx, c); err != nil {
+		return place, err
+	}
 	b := c.Request
 	if c.Found == protect.FindSame && inSync(g) && b.Home != nil {
 		if place, err = h.update(ctx, b, c.Definition, g); err == nil {
@@ -86,6 +89,11 @@ func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImag
 	}
 	if kept.uncompared {
 		if c.Request.Mark, err = c.Request.Mark.Apply(ft.DeferComparison{}); err != nil {
+			return place, err
+		}
+	}
+	if kept == (reusedImages{}) {
+		if err := h.flatten(&c); err != nil {
 			return place, err
 		}
 	}
@@ -255,6 +263,7 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 		}
 		kept = kept && there && protect.HasImage(own, d)
 	}
+	kept = kept && otherSecret(def.Guest().Disks, own) == ""
 	var images reusedImages
 	if kept && h.isAsKnown(ctx, b, g) {
 		images = reusedImages{since: b.Since, uncompared: g.Pair.Replication.Uncompared}

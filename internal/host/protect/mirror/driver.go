@@ -70,8 +70,11 @@ func New(e *protect.Engine, o Options) *Driver {
 	return d
 }
 
-// Check refuses a guest with a disk on shared storage that other hosts could not recognise.
-func (*Driver) Check(ctx context.Context, hv protect.Hypervisor, _ protect.Monitor, g ft.GuestSpec) (ft.GuestSpec, error) {
+// Check refuses a guest with a disk on shared storage that other hosts could not recognise, or with an encrypted one but no TLS.
+func (e *Driver) Check(ctx context.Context, hv protect.Hypervisor, _ protect.Monitor, g ft.GuestSpec) (ft.GuestSpec, error) {
+	if err := checkTLS(g, e.Host, e.Identity != nil); err != nil {
+		return g, err
+	}
 	_, err := protect.IdentifyShared(ctx, hv, g)
 	return g, err
 }

@@ -79,7 +79,13 @@ func (e *Driver) Open(ctx context.Context, lease protect.Lease, r wire.Secondary
 
 // Describe describes the replica of a generation to the host that makes it or already has it.
 func (t *Job) Describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
+	if err := checkTLS(t.Definition.Guest(), t.Host, t.d.Identity != nil); err != nil {
+		return wire.CreateSecondary{}, err
+	}
 	b, err := t.DescribeSecondary(ctx, generation, state)
+	if err == nil && t.Definition.Guest().Encrypted() { // a released agent refuses an encrypted image, but overlooks a backing file
+		b.Definition, err = t.Hypervisor.Flattened(b.Definition)
+	}
 	if err == nil && len(t.omitted) > 0 {
 		b.Drop = t.detached
 		b.Definition, _, err = t.Hypervisor.WithoutDisks(b.Definition, t.omitted)

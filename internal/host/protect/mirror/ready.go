@@ -159,6 +159,9 @@ func (h *Replicas) lacks(ctx context.Context, g ft.Guest) (string, error) {
 	if err = errors.Join(err, err2); err != nil {
 		return "", err
 	}
+	if why, err := h.lacksSecret(ctx, def.Guest(), home.Definition); err != nil || why != "" {
+		return why, err
+	}
 	return h.Lacks(ctx, g, home.Definition)
 }
 

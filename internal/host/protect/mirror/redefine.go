@@ -115,7 +115,7 @@ func (h *Replicas) changeDevices(ctx context.Context, b wire.CreateSecondary, g 
 		if i < b.Mark.Replication.Copied() || slices.ContainsFunc(c.old.Guest().Disks, func(o ft.DiskSpec) bool { return o.Image == k.Image }) {
 			continue // it is there, perhaps from an earlier attempt
 		}
-		images = append(images, protect.Image{Path: k.Image, Format: k.Format, Bytes: b.Sizes[i], Thin: slices.Contains(b.Thin, k.Target)})
+		images = append(images, protect.Image{Path: k.Image, Format: k.Format, Bytes: b.Sizes[i], Thin: slices.Contains(b.Thin, k.Target), Secret: k.Secret})
 	}
 	own, _, err := h.OwnDisks(ctx, g)
 	if err != nil {

@@ -51,13 +51,22 @@ func (h *Replicas) inPlace(ctx context.Context, doc string, have ft.Guest, b *wi
 		return "", err
 	}
 	stays, err := hv.DisksAsIn(doc, here)
-	if err != nil || have.Pair.Replication.Generation == b.Mark.Replication.Generation {
-		return stays, err
+	if err != nil {
+		return "", err
 	}
 	theirs, err := hv.ReadSpec(doc)
 	ours, err2 := hv.ReadSpec(stays)
-	if err = errors.Join(err, err2); err != nil || sameImages(theirs, ours) {
-		return stays, err
+	if err = errors.Join(err, err2); err != nil {
+		return "", err
+	}
+	same := have.Pair.Replication.Generation == b.Mark.Replication.Generation
+	switch disk := otherSecret(theirs.Guest().Disks, ours.Guest().Disks); {
+	case disk != "" && same:
+		return "", h.resign(ctx, have, "disk "+disk+" has a new secret")
+	case disk != "":
+		return doc, nil
+	case same || sameImages(theirs, ours):
+		return stays, nil
 	}
 	_, others, err := h.OwnDisks(ctx, have)
 	if err != nil || slices.ContainsFunc(ours.Guest().Disks, func(k ft.DiskSpec) bool {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -30,7 +29,7 @@ func FrozenExport(uuid, disk string) string { return protect.OwnName(uuid, froze
 
 // Freeze exports the images of a replica as they are now, all at one instant. images has their nodes, by disk. The old blocks go to
 // files in dir. If it fails, Thaw removes what it has left.
-func Freeze(ctx context.Context, q protect.QEMU, uuid, dir string, images map[string]string) error {
+func Freeze(ctx context.Context, q protect.QEMU, uuid string, dir ScratchDir, images map[string]string) error {
 	nodes, err := q.QueryNamedBlockNodes(ctx)
 	if err != nil {
 		return err
@@ -45,7 +44,7 @@ func Freeze(ctx context.Context, q protect.QEMU, uuid, dir string, images map[st
 		if err := checkMainThread(ctx, q, image); err != nil {
 			return err
 		}
-		if err := addScratch(ctx, q, uuid, disk, path.Join(dir, scratch+disk), nodes[i].Image.Bytes); err != nil {
+		if err := addScratch(ctx, q, uuid, disk, dir, nodes[i].Image.Bytes); err != nil {
 			return fmt.Errorf("disk %s: %w", disk, err)
 		}
 		jobs, disks = append(jobs, qmp.Copy{Job: freeze + disk, Source: image, Target: keep + disk}.CopyBeforeWrite(before+disk)), append(disks, disk)
@@ -82,12 +81,11 @@ func inMainThread(ctx context.Context, q protect.QEMU, node string) (bool, error
 }
 
 // addScratch makes the target for the old blocks of a disk. It never fails a write, because the job would fail the relay's.
-func addScratch(ctx context.Context, q protect.QEMU, uuid, disk, file string, bytes uint64) error {
-	if err := createFile(ctx, q, file, bytes); err != nil {
+func addScratch(ctx context.Context, q protect.QEMU, uuid, disk string, dir ScratchDir, bytes uint64) error {
+	if err := dir.add(ctx, q, scratch+disk, bytes); err != nil {
 		return err
 	}
 	err := addNodes(ctx, q,
-		qmp.Scratch{Name: scratch + disk, File: file},
 		qmp.Null{Name: spill + disk, Bytes: bytes},
 		qmp.Quorum{Name: keep + disk, Threshold: 1, Children: []qmp.Child{qmp.Named(scratch + disk), qmp.Named(spill + disk)}},
 	)
@@ -96,28 +94,6 @@ func addScratch(ctx context.Context, q protect.QEMU, uuid, disk, file string, by
 	}
 	// Nodes that QEMU opens while it waits for a migration are inactive. Only an export activates them.
 	return q.BlockExportAdd(ctx, qmp.Export{ID: keep + disk, Node: keep + disk, Name: protect.OwnName(uuid, keep+disk)})
-}
-
-// createFile has QEMU make an empty file, because the agent may not.
-func createFile(ctx context.Context, q protect.QEMU, file string, bytes uint64) error {
-	const id = freeze + "file"
-	if err := endJob(ctx, q, id); err != nil { // that of an earlier agent
-		return err
-	}
-	if err := q.CreateFile(ctx, id, file, bytes); err != nil {
-		return err
-	}
-	return qmp.Until(ctx, "a file for the old blocks", func(ctx context.Context) (bool, error) {
-		jobs, err := q.QueryJobs(ctx)
-		j, _ := find(jobs, id)
-		if j.Status != qmp.JobConcluded {
-			return false, err
-		}
-		if j.Error != "" {
-			err = errors.New(j.Error)
-		}
-		return true, errors.Join(err, q.JobDismiss(ctx, id))
-	})
 }
 
 // CopyBeforeWriteFailed reports whether an event says that an old block was not stored. The frozen images are wrong from then on.

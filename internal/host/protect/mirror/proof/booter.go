@@ -25,6 +25,8 @@ type Libvirt interface {
 	StartTestGuest(ctx context.Context, g wire.TestGuest) (hasAgent bool, err error)
 	// CopyTPM gives one guest of this host the state of another one's TPM.
 	CopyTPM(ctx context.Context, from, to, version string) error
+	// WriteHead overwrites the beginning of a file.
+	WriteHead(ctx context.Context, file string, head []byte) error
 	PingGuestAgent(ctx context.Context, uuid string) (answers bool, err error)
 	// OpenSession returns a session that may resume its guest without a lease.
 	OpenSession(ctx context.Context, uuid string) (protect.Session, error)

@@ -34,13 +34,14 @@ type testBoot struct {
 	uuid   string // of the test guest
 	result wire.TestBoot
 
-	replica  protect.QEMU
-	events   <-chan qmp.Event // of the replica
-	disk     string           // one of those that are frozen
-	guest    protect.QEMU
-	dir      string // the test guest's
-	consoles []string
-	reserve  uint64
+	replica   protect.QEMU
+	events    <-chan qmp.Event // of the replica
+	disk      string           // one of those that are frozen
+	guest     protect.QEMU
+	dir       string // the test guest's
+	consoles  []string
+	reserve   uint64
+	encrypted bool // the guest has such a disk, so nothing that it reads, writes or shows may reach a plain file
 }
 
 func (t *testBoot) run(ctx context.Context) error {
@@ -106,7 +107,12 @@ func (t *testBoot) freeze(ctx context.Context) (spec wire.TestGuest, tpm string,
 	if err := datapath.Thaw(ctx, t.replica); err != nil {
 		return spec, "", err
 	}
-	images, err := t.images(ctx, m.Exports)
+	def, err := h.RunningDefinition(ctx, uuid)
+	if err != nil {
+		return spec, "", err
+	}
+	t.encrypted = def.Guest().Encrypted()
+	images, err := t.images(ctx, def, m.Exports)
 	if err != nil {
 		return spec, "", err
 	}
@@ -119,15 +125,18 @@ func (t *testBoot) freeze(ctx context.Context) (spec wire.TestGuest, tpm string,
 		return spec, "", err
 	}
 	t.reserve = min(reserveBytes, free(dir)/2)
-	return spec, m.TPM, datapath.Freeze(ctx, t.replica, uuid, dir, images)
+	return spec, m.TPM, datapath.Freeze(ctx, t.replica, uuid, t.scratchIn(dir), images)
+}
+
+func (t *testBoot) scratchIn(dir string) datapath.ScratchDir {
+	if t.encrypted {
+		return datapath.ScratchDir{Path: dir, WriteHead: t.o.Libvirt.WriteHead}
+	}
+	return datapath.ScratchDir{Path: dir}
 }
 
 // images returns the nodes to which the relay writes, by disk.
-func (t *testBoot) images(ctx context.Context, numbers ft.ExportNumbers) (map[string]string, error) {
-	def, err := t.o.Replicas.RunningDefinition(ctx, t.order.UUID)
-	if err != nil {
-		return nil, err
-	}
+func (t *testBoot) images(ctx context.Context, def protect.Definition, numbers ft.ExportNumbers) (map[string]string, error) {
 	disks := map[string]string{protect.VariablesExport: datapath.Variables}
 	for n, k := range def.Guest().Disks {
 		disks[protect.ExportOf(numbers.Of(n))] = k.Target
@@ -172,7 +181,7 @@ func (t *testBoot) boot(ctx context.Context, tpm string) (err error) {
 	drives, err := t.guest.QueryBlock(ctx)
 	for n, d := range drives {
 		if name := fmt.Sprint("overlay", n); err == nil && d.Inserted != nil && strings.Contains(d.Inserted.File, protect.OwnName(t.order.UUID, "")) {
-			err = t.guest.AddOverlay(ctx, d.Inserted.Name, qmp.Overlay{Name: name, File: path.Join(t.dir, name)})
+			err = t.scratchIn(t.dir).AddOverlay(ctx, t.guest, name, *d.Inserted)
 		}
 	}
 	if err != nil {
@@ -252,6 +261,9 @@ func (t *testBoot) collect(ctx context.Context) {
 			return
 		}
 		t.result.Console = append(t.result.Console, text...)
+	}
+	if t.encrypted { // QEMU gives the screen only to a file
+		return
 	}
 	file := path.Join(t.dir, "screen.ppm")
 	err := t.guest.Screendump(ctx, file)

@@ -1,0 +1,74 @@
+package virt
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+)
+
+// The agent never asks for the value of a secret. libvirt hands that to QEMU and qemu-img, so secrets may be private.
+
+// secretUUID looks for a secret by its UUID or usage (virSecretLookupByUUID, virSecretLookupByUsage).
+func (c *Client) secretUUID(ctx context.Context, secret string) (uuid string, err error) {
+	err = c.visit(ctx, func(k *conn) error {
+		s, err := call(ctx, k, "secret "+secret, func(lv link) (libvirt.Secret, error) {
+			if id, err := parseUUID(secret); err == nil {
+				return lv.SecretLookupByUUID(id)
+			}
+			return lv.SecretLookupByUsage(int32(libvirt.SecretUsageTypeVolume), secret)
+		})
+		uuid = formatUUID(s.UUID)
+		return err
+	})
+	return uuid, err
+}
+
+// MissingSecret names a secret that a disk of a definition needs and this host lacks, with the commands; empty: there is none.
+func (c *Client) MissingSecret(ctx context.Context, doc string) (why string, err error) {
+	_, err = c.eachDisk(doc, func(_ sharing, x *libvirtxml.DomainDisk) (bool, error) {
+		for _, e := range encryptions(x) {
+			if why != "" || secretOf(e) == "" || x.Target == nil {
+				continue
+			}
+			if _, err := c.secretUUID(ctx, secretOf(e)); isCode(err, libvirt.ErrNoSecret) {
+				why = undefinedSecret(x.Target.Dev, e.Secrets[0])
+			} else if err != nil {
+				return false, err
+			}
+		}
+		return false, nil
+	})
+	return why, err
+}
+
+func undefinedSecret(disk string, s libvirtxml.DomainDiskSecret) string {
+	if s.UUID == "" {
+		disk, s.UUID = disk+" (usage "+text.Shell(s.Usage)+")", "UUID"
+	}
+	return fmt.Sprintf("the secret of disk %s is missing there; type virsh secret-define FILE and %s", disk, setValue(s.UUID))
+}
+
+func setValue(uuid string) string { return "virsh secret-set-value " + uuid + " --interactive" }
+
+// CreateEncryptedImage is CreateImage for a LUKS image. It has a key of its own, which this host's value of the secret unlocks.
+func (c *Client) CreateEncryptedImage(ctx context.Context, k ft.DiskSpec, bytes uint64) error {
+	uuid, err := c.secretUUID(ctx, k.Secret)
+	if err != nil {
+		return err
+	}
+	if strings.HasPrefix(k.Image, "/dev/") { // libvirt adds 2 MiB for the header, which is a little smaller: LVM would add an extent
+		bytes -= bytes % (1 << 20)
+	}
+	v := newVolume(k.Image, k.Format, bytes)
+	v.Target.Encryption = &libvirtxml.StorageEncryption{Format: "luks", Secret: &libvirtxml.StorageEncryptionSecret{Type: "passphrase", UUID: uuid}}
+	if err = c.createVolume(ctx, k.Image, v); isCode(err, libvirt.ErrNoSecret) {
+		return &ft.Refusal{Code: ft.RefusedDisk, Detail: "a secret has no value on the replica's host; there, type " + setValue(uuid)}
+	}
+	return err
+}
