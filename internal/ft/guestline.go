@@ -19,6 +19,8 @@ type GuestLine struct {
 	Group      string          `json:"group,omitempty"`   // its group, if it is in no pair
 	Host       HostID          `json:"host,omitempty"`    // where it runs, or was last seen; left out: not known
 	Replica    HostID          `json:"replica,omitempty"` // the host of its replica or secondary; left out: it has none
+	// How its QEMU mirrors its writes: `quorum`, or `job` where that driver is not allowed; left out: it does not, or that is not known.
+	Method Method `json:"method,omitempty"`
 	// How many replicas it is to have; left out: one, and it never had more.
 	Wanted int `json:"replicas_wanted,omitempty"`
 	// The replicas of such a guest, also one that is being made; the first is on `replica`. It is `protected` while one is in sync.

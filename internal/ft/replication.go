@@ -313,6 +313,8 @@ type ReplicationHealth struct {
 	Hangs bool `json:"-"`
 	// Sent says that it is paused because its memory was sent in a switchover. Only its own host needs to know.
 	Sent bool `json:"-"`
+	// Method is how the writes of a mirrored guest reach the relay; left out: they do not, or that is not known.
+	Method Method `json:"method,omitempty"`
 	// OwnDisk is why a guest's own disk does not accept its writes.
 	OwnDisk string `json:"own_disk,omitempty"`
 	// Compared is how many percent of a replica were compared that has caught up after a failover.
@@ -325,6 +327,15 @@ type ReplicationHealth struct {
 	// Joined is the newest replica that a mirrored guest writes to. Its metadata may not name it yet.
 	Joined int `json:"-"`
 }
+
+// Method is how QEMU sends the writes of a mirrored guest to the relay.
+type Method string
+
+// The methods. A QEMU uses the job only if it does not allow the quorum driver.
+const (
+	MethodQuorum Method = "quorum"
+	MethodJob    Method = "job"
+)
 
 // Shown returns the guest with its health, and as paused if Paused is set.
 func (h ReplicationHealth) Shown(g Guest) Guest {

@@ -21,7 +21,8 @@ func (h *Host) buildLeases() error {
 	h.latches = latch.New(tapped(h, latch.Options{
 		Host: o.Name, Relay: o.Relay, Tolerance: o.Settings.Tolerance, Store: o.Files.Data, Reopen: h.reopen, Log: h.log("latch"),
 		Ask: o.Leader.Ask, Detour: o.Leader.AskThroughOthers, Term: o.Leader.Highest, OnChange: o.Leader.ReportSoon,
-		Resign: o.Peers.OutdateSecondary, Beat: o.Peers.Beat, Promise: o.Peers.Promise,
+		OnBypass: func(uuid string) { h.leases.Wake(uuid) },
+		Resign:   o.Peers.OutdateSecondary, Beat: o.Peers.Beat, Promise: o.Peers.Promise,
 	}))
 	h.leases = lease.NewKeeper(tapped(h, lease.Options{
 		Name: o.Name, Host: leaseHost{h}, Workers: h.workers, NoLibvirt: o.NoLibvirt, Latches: h.latches, FenceAfter: o.Settings.FenceAfter, Log: h.log("lease"),

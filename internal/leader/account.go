@@ -27,6 +27,7 @@ func (b *publisher) ofPair(p *ft.PairLine) ft.GuestLine {
 	c.findState()
 	switch c.g.State {
 	case ft.ServiceRunning:
+		c.g.Method = c.own.health().Method
 		if c.findProtection(); c.g.Protection == ft.ProtectionLevelDegraded {
 			c.findRemedy()
 		}

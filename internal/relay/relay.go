@@ -107,6 +107,13 @@ type Span = extent.Extent
 // Export names the export to which QEMU sends the guest's writes to a disk. It never fails one.
 func (g Guest) Export(disk string) string { return g.Secret + "/" + disk }
 
+// WriteThrough ends the name of a WriteThroughExport.
+const WriteThrough = "/through"
+
+// WriteThroughExport is Export for a QEMU that sends no flushes: each write is acknowledged only when it is on the disks of the latched
+// replicas. A released relay has no such export.
+func (g Guest) WriteThroughExport(disk string) string { return g.Export(disk) + WriteThrough }
+
 // ResyncExport names the export to which QEMU sends the data of a disk for a replica that is syncing. The relay leaves out the sectors
 // that the guest has written since that disk joined. Requests fail once the disk is not syncing.
 func (g Guest) ResyncExport(disk string, generation int) string {

@@ -90,7 +90,7 @@ func documented(t *testing.T, column string) {
 	}
 	seen := map[string]bool{}
 	for host, system := range systemsOf(t) {
-		if seen[system] {
+		if seen[system] || strings.HasPrefix(system, "rhel9") { // which only stands in for one
 			continue
 		}
 		seen[system] = true

@@ -17,11 +17,11 @@ import (
 
 const labQEMU = "/usr/bin/qemu-system-x86_64"
 
-// likeRHEL makes the QEMU of some hosts say that it has neither quorum nor replication. The agents go on running.
-func likeRHEL(t *testing.T, on ...ft.HostID) {
+// withoutNBD makes the QEMU of some hosts say that it lacks the block driver nbd. The agents go on running.
+func withoutNBD(t *testing.T, on ...ft.HostID) {
 	t.Helper()
 	const wrapper = `#!/bin/bash
-case $* in *format=help) . /run/qemu-of-the-lab | sed 's/ quorum//; s/ replication//'; exit ;; esac
+case $* in *format=help) . /run/qemu-of-the-lab | sed 's/ nbd//'; exit ;; esac
 . /run/qemu-of-the-lab
 `
 	for _, h := range on {
@@ -62,7 +62,7 @@ func TestHostsThatCannotMirror(t *testing.T) {
 	lab(t, "guests", "clear")
 	t.Cleanup(clearProtected)
 	settled(t, "host-a")
-	likeRHEL(t, "host-c", "host-d", "host-e")
+	withoutNBD(t, "host-c", "host-d", "host-e")
 	for name, h := range map[string]ft.HostID{"web": "host-b", "web-2": "host-c"} {
 		image := "/var/lib/libvirt/images/" + name + ".qcow2"
 		lab(t, "exec", string(h), "qemu-img", "create", "-q", "-f", "qcow2", image, "8M")
@@ -77,7 +77,7 @@ func TestHostsThatCannotMirror(t *testing.T) {
 			return nil
 		})
 	}
-	const cannot = " cannot run mirrored guests or COLO pairs: its QEMU (/usr/bin/qemu-system-x86_64) does not allow the block driver quorum"
+	const cannot = " cannot run mirrored guests or COLO pairs: its QEMU (/usr/bin/qemu-system-x86_64) does not allow the block driver nbd"
 	for _, how := range []string{"--dry-run", "--yes"} {
 		says("host-c"+cannot, 1, "protect", "web-2", "--kind", "mirror", how)
 		says("host-d"+cannot, 1, "protect", "web", "--kind", "mirror", "--to", "host-d", how)

@@ -5,6 +5,7 @@ package mirror
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"ftagent/internal/host/protect/mirror/datapath"
@@ -149,6 +150,7 @@ func (p *pair) job(id, status, command string) {
 	p.Helper()
 	p.until("the job "+id+" is "+status, func() bool {
 		all, err := p.q.QueryJobs(p.Context())
+		all = slices.DeleteFunc(all, func(j qmp.Job) bool { return qmp.IsTee(j.ID) })
 		if err != nil || len(all) != 1 || all[0].Error != "" {
 			p.Fatalf("the jobs are %+v: %v", all, err)
 		}

@@ -37,13 +37,14 @@ type pair struct {
 	set    []*replica // in a test with several: all, of which away is one
 	writer *writer
 	folder string
+	rhel   bool // the QEMUs that it starts have only the block drivers of RHEL 9
 	// repeated is how many failed writes QEMU may count that it has repeated, unseen by the guest.
 	repeated int64
 }
 
 // newPair returns a pair that has only its relay so far.
 func newPair(t testing.TB) *pair {
-	p := &pair{TB: t, writer: &writer{rnd: rand.New(rand.NewPCG(1, 1))}}
+	p := &pair{TB: t, rhel: likeRHEL(), writer: &writer{rnd: rand.New(rand.NewPCG(1, 1))}}
 	folder, err := os.MkdirTemp("/dev/shm", "ftagent-") // processes are killed, not the machine: a flush to a disk would only take time
 	p.must(err)
 	t.Cleanup(func() { p.must(os.RemoveAll(folder)) })

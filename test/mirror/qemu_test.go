@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"testing"
 	"time"
 
 	"ftagent/internal/ft"
@@ -44,18 +43,18 @@ type qemu struct {
 
 // start starts a QEMU with an image, which is raw unless its name ends in ".qcow2". more ends with the arguments of its disk device,
 // without its drive and id; nil: on virtio, and the test may write to the same node.
-func start(ctx context.Context, t testing.TB, image string, more ...string) (*qemu, error) {
+func start(ctx context.Context, p *pair, image string, more ...string) (*qemu, error) {
 	if more == nil {
 		more = []string{"-device", "virtio-blk-pci,share-rw=on"}
 	}
 	more = slices.Clone(more)
 
 	more[len(more)-1] += ",drive=" + libvirts + ",id=" + disk.Device
-	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
-	ours, theirs := os.NewFile(uintptr(pair[0]), "monitor"), os.NewFile(uintptr(pair[1]), "monitor")
+	ours, theirs := os.NewFile(uintptr(ends[0]), "monitor"), os.NewFile(uintptr(ends[1]), "monitor")
 	defer ours.Close()
 	q := &qemu{image: image, process: exec.Command("qemu-system-x86_64", append([]string{
 		"-machine", "pc", "-m", "16", "-nodefaults", "-display", "none", "-S",
@@ -64,6 +63,9 @@ func start(ctx context.Context, t testing.TB, image string, more ...string) (*qe
 		"-blockdev", "driver=" + formatOf(image) + ",node-name=libvirt-1-format,discard=unmap,file=libvirt-1-storage",
 	}, more...)...)}
 	q.process.Stderr, q.process.ExtraFiles, q.process.SysProcAttr = &q.said, []*os.File{theirs}, endsWithTheTest()
+	if p.rhel {
+		q.process.Env = append(os.Environ(), "LD_PRELOAD="+rhel9)
+	}
 	if q.conn, err = net.FileConn(ours); err == nil {
 		err = q.process.Start()
 	}
@@ -71,9 +73,9 @@ func start(ctx context.Context, t testing.TB, image string, more ...string) (*qe
 	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(func() {
-		if q.kill(); t.Failed() && q.said.Len() > 0 {
-			t.Logf("the QEMU of %s: %v: %s", filepath.Base(image), q.process.ProcessState, q.said.String())
+	p.Cleanup(func() {
+		if q.kill(); p.Failed() && q.said.Len() > 0 {
+			p.Logf("the QEMU of %s: %v: %s", filepath.Base(image), q.process.ProcessState, q.said.String())
 		}
 	})
 	q.in = json.NewDecoder(q.conn)

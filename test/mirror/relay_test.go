@@ -25,12 +25,14 @@ import (
 const relayIn = "FTAGENT_TEST_RELAY_IN"
 
 func TestMain(m *testing.M) {
-	folder := os.Getenv(relayIn)
-	if folder == "" {
-		os.Exit(m.Run())
+	var err error
+	if folder := os.Getenv(relayIn); folder != "" {
+		err = runRelay(folder)
+	} else {
+		err = withRHEL9(m)
 	}
-	if err := runRelay(folder); err != nil {
-		fmt.Fprintln(os.Stderr, "relay:", err)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }

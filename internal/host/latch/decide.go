@@ -24,6 +24,7 @@ type replica struct {
 	excused      time.Time
 	disconnected time.Time // since when; zero: it is connected
 	unwanted     string    // why it is lost for good, whatever the relay says
+	bypassed     time.Time // when its lease has ended, because the guest writes without it; zero: it does not
 	lost         string    // why it was lost at the last decision
 	// outdated says that it will never be promoted, or that an operator takes that risk.
 	outdated bool
@@ -46,7 +47,9 @@ func (r *replica) update(seen relay.Replica, asked time.Time, stalled bool) {
 }
 
 // until returns when the lease from this replica ends. If no beat is known, that is the latest time at which it can.
-func (r *replica) until() time.Time { return cmp.Or(r.leased, r.relayBeat).Add(r.tolerance.Lease()) }
+func (r *replica) until() time.Time {
+	return cmp.Or(r.bypassed, cmp.Or(r.leased, r.relayBeat).Add(r.tolerance.Lease()))
+}
 
 // needsBeat reports whether this agent has to send a beat, because those of the relay fail.
 func (r *replica) needsBeat(now time.Time) bool { return now.Sub(r.leased) >= renewAfter }

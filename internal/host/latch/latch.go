@@ -39,6 +39,8 @@ type Options struct {
 	Store statefile.Store
 	// OnChange is called when a replica is lost or released. It does not block.
 	OnChange func()
+	// OnBypass is called when the lease of a guest has ended early. It does not block.
+	OnBypass func(uuid string)
 	Log      zerolog.Logger
 }
 
@@ -175,6 +177,20 @@ func (l *Latches) Why(uuid string, generation int) (why string) {
 // block.
 func (l *Latches) Lose(uuid string, some ft.OutdatedSet, why string) {
 	l.with(uuid, func(g *guest) { g.lose(some, why) })
+}
+
+// Bypassed says that a guest writes without its latched replicas. They are lost, and grant no lease any more, so the guest is paused
+// until they are outdated. It does not block.
+func (l *Latches) Bypassed(ctx context.Context, uuid, why string) {
+	now := clock.Now(ctx)
+	l.with(uuid, func(g *guest) {
+		for _, r := range g.latched {
+			if !r.Sole && r.bypassed.IsZero() {
+				r.unwanted, r.bypassed = why, slices.MinFunc([]time.Time{now, r.until()}, time.Time.Compare)
+			}
+		}
+	})
+	l.o.OnBypass(uuid)
 }
 
 func (g *guest) lose(some ft.OutdatedSet, why string) {

@@ -77,6 +77,9 @@ func (k *Keeper) guard(ctx context.Context, uuid string) {
 	}
 }
 
+// Wake makes the guard of a guest look at once, because its lease has ended early.
+func (k *Keeper) Wake(uuid string) { k.with(uuid, func(p *primary) { p.freed.Raise() }) }
+
 func (k *Keeper) duty(ctx context.Context, uuid string) (d duty, wait time.Duration) {
 	k.observed(ctx, uuid, func(p *primary, o Observation) { d, wait = p.guard(o) })
 	return d, max(wait, time.Millisecond)

@@ -94,7 +94,7 @@ func (p *Primary) CancelJob(ctx context.Context, id string) error {
 func (p *Primary) ForeignJob(ctx context.Context) (first string, err error) {
 	all, err := p.Jobs(ctx)
 	for id, j := range all {
-		ours := GenerationOf(id, "resync") > 0 || strings.HasPrefix(id, VariablesExport)
+		ours := GenerationOf(id, "resync") > 0 || strings.HasPrefix(id, VariablesExport) || qmp.IsTee(id)
 		runs := slices.Contains([]string{"backup", "commit", "mirror", "stream"}, j.Type) && j.Status != qmp.JobConcluded && j.Status != qmp.JobNull
 		if runs && !ours && (first == "" || id < first) {
 			first = id

@@ -1,6 +1,9 @@
 package qmp
 
-import "context"
+import (
+	"context"
+	"strings"
+)
 
 // Job is a background job.
 type Job struct {
@@ -18,6 +21,7 @@ const (
 	JobReady     = "ready"   // the target of a mirror job is in sync
 	JobPaused    = "paused"  // for a moment while its nodes are drained, or after an error (Copy.PauseOnError)
 	JobStandby   = "standby" // the same, if it was ready
+	JobPending   = "pending" // it has ended, and waits to be finalized
 	JobAborting  = "aborting"
 	JobConcluded = "concluded" // it has ended, and waits for JobDismiss
 	JobNull      = "null"      // it is being deleted
@@ -30,8 +34,9 @@ func (c Client) QueryJobs(ctx context.Context) ([]Job, error) {
 
 // BlockJob is a job on a block node.
 type BlockJob struct {
-	ID   string `json:"device"`
-	Type string `json:"type"`
+	ID     string `json:"device"`
+	Type   string `json:"type"`
+	Status string `json:"status"` // as in Job
 	// IOStatus is ok, or why the job is paused: failed or nospace.
 	IOStatus string `json:"io-status"`
 }
@@ -65,6 +70,24 @@ func (j Copy) args() object {
 func (c Client) BlockdevMirror(ctx context.Context, j Copy) error {
 	args := j.args()
 	args["sync"], args["copy-mode"] = "full", "write-blocking"
+	return c.run(ctx, "blockdev-mirror", args)
+}
+
+// TeeJobs begins the ID of each job of BlockdevTee.
+const TeeJobs = "ftagent-mirror-"
+
+// IsTee reports whether a job is one of BlockdevTee. It never ends, and is in the way of no migration.
+func IsTee(job string) bool { return strings.HasPrefix(job, TeeJobs) }
+
+// BlockdevTee starts a mirror job that copies nothing by itself. Each write to its filter goes to the source, and then to the target.
+//
+// An error only pauses it, because QEMU can crash if it ends under a write. It is never finalized, which could put the target in the
+// source's place. Writes to the same unit of its granularity wait for each other.
+func (c Client) BlockdevTee(ctx context.Context, j Copy, filter string) error {
+	j.PauseOnError = true
+	args := j.args()
+	args["sync"], args["copy-mode"], args["filter-node-name"] = "none", "write-blocking", filter
+	args["granularity"], args["buf-size"], args["auto-finalize"] = 4<<10, 64<<10, false
 	return c.run(ctx, "blockdev-mirror", args)
 }
 

@@ -29,8 +29,16 @@ func (c Client) BlockdevReopen(ctx context.Context, all ...Node) error {
 // ReopenCache makes a node honour flushes, and sets whether it bypasses the page cache. It flushes the node first. Unlike
 // BlockdevReopen, qemu-io keeps the node's other options, which only libvirt knows.
 func (c Client) ReopenCache(ctx context.Context, node string, direct bool) error {
-	mode := map[bool]string{true: "on", false: "off"}[direct]
-	wrong, err := c.HumanMonitorCommand(ctx, "qemu-io "+node+` "reopen -o cache.no-flush=off,cache.direct=`+mode+`"`)
+	return c.reopenWith(ctx, node, "cache.no-flush=off,cache.direct="+map[bool]string{true: "on", false: "off"}[direct])
+}
+
+// ReopenSparse sets in the same way whether a node makes holes of data that are all zero.
+func (c Client) ReopenSparse(ctx context.Context, node string, sparse bool) error {
+	return c.reopenWith(ctx, node, "detect-zeroes="+map[bool]string{true: "unmap", false: "off"}[sparse])
+}
+
+func (c Client) reopenWith(ctx context.Context, node, options string) error {
+	wrong, err := c.HumanMonitorCommand(ctx, "qemu-io "+node+` "reopen -o `+options+`"`)
 	if err == nil && wrong != "" {
 		err = &Error{Command: "qemu-io reopen", Class: "GenericError", Desc: strings.TrimSpace(wrong)}
 	}
@@ -146,10 +154,17 @@ func (n NBD) options() object {
 }
 
 // Raw is a node that passes every request on to another one.
-type Raw struct{ Name, Of string }
+type Raw struct {
+	Name, Of  string
+	NoDiscard bool // except for discards
+}
 
 func (n Raw) options() object {
-	return object{"driver": "raw", "node-name": n.Name, "file": n.Of, "discard": "unmap"}
+	o := object{"driver": "raw", "node-name": n.Name, "file": n.Of, "discard": "unmap"}
+	if n.NoDiscard {
+		o["discard"] = "ignore"
+	}
+	return o
 }
 
 // Yield is a filter that completes each request in a later turn of its event loop. It makes no holes for zeroes.

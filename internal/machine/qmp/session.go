@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -35,18 +36,22 @@ const (
 	EventCOLOExit      = "COLO_EXIT"
 	EventQuorumBad     = "QUORUM_REPORT_BAD"
 	EventBlockJobError = "BLOCK_JOB_ERROR"
+	EventIOError       = "BLOCK_IO_ERROR"
 	EventDeviceDeleted = "DEVICE_DELETED"
 )
 
 // Details is the data of an event. Each kind of event sets only its own fields.
 type Details struct {
-	Reason    string `json:"reason"`    // EventCOLOExit: error or request
-	Node      string `json:"node-name"` // EventQuorumBad: the child that has failed
+	Reason    string `json:"reason"`    // EventCOLOExit: error or request; EventIOError: the error
+	Node      string `json:"node-name"` // EventQuorumBad: the child that has failed; EventIOError: the node of the device
 	Type      string `json:"type"`      // EventQuorumBad: read, write or flush
 	Error     string `json:"error"`     // EventQuorumBad
 	Job       string `json:"device"`    // EventBlockJobError
-	Operation string `json:"operation"` // EventBlockJobError: read or write
+	Operation string `json:"operation"` // EventBlockJobError, EventIOError: read or write
 }
+
+// OfBlockJob reports whether the event says that a block job is ready, has failed or has ended.
+func (e Event) OfBlockJob() bool { return strings.HasPrefix(e.Event, "BLOCK_JOB_") }
 
 // Details decodes the data of the event.
 func (e Event) Details() (d Details) {

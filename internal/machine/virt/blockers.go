@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"ftagent/internal/ft"
@@ -59,7 +60,7 @@ func (c *Client) running(ctx context.Context, g ft.Guest, doc string, n *ft.Gues
 	for _, r := range migration.Blockers {
 		n.Blockers = append(n.Blockers, ft.Blocker{Kind: ft.BlockerQEMU, Name: r})
 	}
-	for _, j := range jobs {
+	for _, j := range slices.DeleteFunc(jobs, func(j qmp.BlockJob) bool { return qmp.IsTee(j.ID) }) {
 		n.Blockers = append(n.Blockers, ft.Blocker{Kind: ft.BlockerBlockJob, Name: fmt.Sprintf("%s %s", j.Type, j.ID)})
 	}
 	if n.LongQueues, err = longQueues(ctx, q); err != nil {

@@ -196,12 +196,14 @@ func judgeHelp(path, drivers, objects string) (u ft.Unable, known bool) {
 	}
 	drivers, _, _ = strings.Cut(drivers, "\n") // the next line has those that may only read
 	has := strings.Fields(drivers)
-	for _, name := range []string{"quorum", "nbd", "null-co"} {
+	for _, name := range []string{"nbd", "null-co"} {
 		if !slices.Contains(has, name) {
 			return ft.Unable{Mirror: fmt.Sprintf("its QEMU (%s) does not allow the block driver %s", path, name)}, true
 		}
 	}
 	switch {
+	case !slices.Contains(has, "quorum"):
+		u.COLO = fmt.Sprintf("its QEMU (%s) does not allow the block driver quorum", path)
 	case !slices.Contains(has, "replication"):
 		u.COLO = fmt.Sprintf("its QEMU (%s) does not allow the block driver replication", path)
 	case !slices.Contains(strings.Fields(objects), "colo-compare"):

@@ -37,7 +37,8 @@ func TestWhatAHostCannotRun(t *testing.T) {
 		want                   string
 	}{
 		{name: "Debian", drivers: debianDrivers, objects: allObjects, libvirt: 9000000},
-		{name: "RHEL", drivers: rhelDrivers, objects: allObjects, libvirt: 10010000, want: "cannot run mirrored guests or COLO pairs: its QEMU (QEMU) does not allow the block driver quorum"},
+		{name: "RHEL", drivers: rhelDrivers, objects: allObjects, libvirt: 10010000, want: "cannot run COLO pairs: its QEMU (QEMU) does not allow the block driver quorum"},
+		{name: "no NBD", drivers: strings.Replace(debianDrivers, " nbd", "", 1), objects: allObjects, libvirt: 9000000, want: "cannot run mirrored guests or COLO pairs: its QEMU (QEMU) does not allow the block driver nbd"},
 		{name: "RHEL with a second QEMU", drivers: rhelDrivers, objects: allObjects, libvirt: 10010000, ownQEMU: true},
 		{name: "Ubuntu 22.04", drivers: debianDrivers, objects: allObjects, libvirt: 8000000, want: "cannot run mirrored guests or COLO pairs: its libvirt is 8.0.0, and 9.0.0 or newer is needed"},
 		{name: "no replication", drivers: strings.Replace(debianDrivers, " replication", "", 1), objects: allObjects, libvirt: 9000000, want: "cannot run COLO pairs: its QEMU (QEMU) does not allow the block driver replication"},
@@ -67,7 +68,7 @@ func TestANewQEMUIsAskedAgain(t *testing.T) {
 	var all emulators
 	path := filepath.Join(t.TempDir(), "qemu-kvm")
 	fakeQEMU(t, path, rhelDrivers, allObjects)
-	if got := all.ask(t.Context(), path, time.Hour); got.Mirror == "" {
+	if got := all.ask(t.Context(), path, time.Hour); got.COLO == "" {
 		t.Errorf("before: %+v", got)
 	}
 	fakeQEMU(t, path, debianDrivers, allObjects)

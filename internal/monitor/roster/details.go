@@ -14,6 +14,9 @@ import (
 // Detail is one fact about a guest, for people.
 type Detail struct{ Label, Text string }
 
+// methods has the words for how a guest is mirrored.
+var methods = map[ft.Method]string{ft.MethodQuorum: "quorum driver", ft.MethodJob: "mirror job, because its QEMU has no quorum driver"}
+
 // Details returns all that is known of a guest, for `ftctl status GUEST` and its view in the page.
 func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 	p := PairOf(s, g)
@@ -39,6 +42,7 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 		{"why", why},
 		{"what now", strings.TrimSuffix(strings.TrimSuffix(Outlook(g), ", then:"), ":")},
 		{"kind", joined(g.Kind, " ", g.Group)},
+		{"method", methods[g.Method]},
 		{"host", placeOf(s, g.Host)},
 	}
 	all = slices.Concat(all, replicas(s, g), []Detail{{"last verified", verified(g, p)}}, losses(s, g))

@@ -33,16 +33,17 @@ func (e *export) isDisk() bool { return e.to == nil && e.check == nil }
 // session is one connection of QEMU. It counts only while it is that of its export.
 type session struct {
 	conn    *nbd.Conn
+	through bool // see through.go
 	end     context.CancelFunc
 	replies *nbd.Outbox // each counts in the account until it is sent
 	mail    mail        // of the goroutine that reads
 }
 
 // serve reads requests until the connection ends, or another one replaces it.
-func (e *export) serve(ctx context.Context, conn *nbd.Conn) {
+func (e *export) serve(ctx context.Context, conn *nbd.Conn, through bool) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	g, s := e.guest, &session{conn: conn, end: end, replies: nbd.NewOutbox(conn)}
+	g, s := e.guest, &session{conn: conn, through: through, end: end, replies: nbd.NewOutbox(conn)}
 	g.mu.Lock()
 	if e.closed {
 		g.mu.Unlock()
@@ -86,7 +87,7 @@ func (e *export) receive(ctx context.Context, s *session) error {
 		if err != nil {
 			return err
 		}
-		q.done = done
+		q.done, q.through = done, s.through && q.writes()
 		g.mu.Lock()
 		// What is left in the buffer of an old connection must not follow what the new one has written.
 		if e.session == s {

@@ -143,7 +143,7 @@ func (g *guest) write(disk string, q *request) {
 	}
 	g.check.wrote(disk, q.span())
 	for _, l := range g.links {
-		if l.disk == disk && (q.writes() || l.resync == nil || l.resync.flushed) {
+		if l.disk == disk && (q.writes() || l.takesFlushes()) {
 			l.add(q, q.whole())
 		}
 	}

@@ -102,13 +102,13 @@ func (s *Server) serveQEMU(ctx context.Context, ln net.Listener) {
 		defer hangUp()
 		defer context.AfterFunc(sessions, hangUp)()
 		waiting.enter(socket)
-		conn, e, err := s.handshake(socket)
+		conn, e, through, err := s.handshake(socket)
 		waiting.leave(socket)
 		if err != nil {
 			s.o.Log.Debug().Err(err).Msg("no handshake")
 			return
 		}
-		e.serve(sessions, conn)
+		e.serve(sessions, conn, through)
 	})
 }
 
@@ -123,19 +123,20 @@ func (c closing) Close() error {
 	return c.Listener.Close()
 }
 
-func (s *Server) handshake(socket net.Conn) (conn *nbd.Conn, e *export, err error) {
+func (s *Server) handshake(socket net.Conn) (conn *nbd.Conn, e *export, through bool, err error) {
 	if err := socket.SetDeadline(time.Now().Add(handshakeWithin)); err != nil {
-		return nil, nil, err
+		return nil, nil, false, err
 	}
 	conn, _, err = nbd.Server{Find: func(name string) (nbd.Export, bool) {
 		var size uint64
+		name, through = strings.CutSuffix(name, relay.WriteThrough)
 		e, size = s.find(name)
 		return nbd.Export{Size: size, MaxLength: maxLength, Writable: true}, e != nil
 	}}.Accept(socket)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, false, err
 	}
-	return conn, e, socket.SetDeadline(time.Time{})
+	return conn, e, through, socket.SetDeadline(time.Time{})
 }
 
 // find returns the export with a name, and its size; nil: there is none.

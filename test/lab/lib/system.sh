@@ -2,14 +2,16 @@
 # The system of each host. Sourced by lab.
 
 systems_choose() { # LIST, as in FTLAB_SYSTEM: for the hosts of $HOSTS
-  local host systems system
+  local host systems system root
   IFS=, read -ra systems <<<"$1"
   mkdir -p "$DIR/system"
   for host in $HOSTS; do
     system=${systems[0]}
     [ "${#systems[@]}" = 1 ] || systems=("${systems[@]:1}")
-    [ "$system" = own ] || "$HERE/system" "$system" "$CACHE/systems/$system"
     echo "$system" >"$DIR/system/$host"
+    [[ $system != rhel9* ]] || gcc -O2 -Wall -shared -fPIC -s -o "$DIR/system/$host.so" "$HERE/lib/rhel9.c"
+    root=$(system_root "$host")
+    [ -z "$root" ] || "$HERE/system" "${root##*/}" "$root"
   done
 }
 
@@ -18,5 +20,5 @@ system_of() { cat "$DIR/system/$1"; } # HOST
 system_root() { # HOST -> where its system's files are; nothing for this machine's own
   local system
   system=$(system_of "$1")
-  [ "$system" = own ] || echo "$CACHE/systems/$system"
+  [ "$system" = own ] || [ "$system" = rhel9 ] || echo "$CACHE/systems/${system#rhel9-}"
 }

@@ -47,6 +47,8 @@ type Latches interface {
 	Why(uuid string, generation int) string
 	// Lose has latched replicas outdated and released, however well they are.
 	Lose(uuid string, some ft.OutdatedSet, why string)
+	// Bypassed is Lose for all of them, and has the guest paused until they are outdated.
+	Bypassed(ctx context.Context, uuid, why string)
 	// StorePin stores that the replica of a guest with a failed disk must never be asked to resign.
 	StorePin(uuid string, generation int) error
 }

@@ -186,6 +186,9 @@ func (t *filling) latch(ctx context.Context) error {
 		if err := datapath.EndResync(ctx, t.p.QEMU, t.generation); err != nil {
 			return err
 		}
+		if err := datapath.CheckPath(ctx, t.p.QEMU); err != nil {
+			return err
+		}
 		return datapath.Track(ctx, t.p.QEMU, t.disks, t.generation)
 	})
 	if err != nil {

@@ -24,6 +24,7 @@ type probe struct {
 	v health
 
 	tracking tracking
+	path     watchedPath
 	stateAt  time.Time // when QEMU was asked for its state; zero: that may have changed
 
 	failed  string // which of the guest's own disks has failed a request, and how, until Reconcile has dealt with that
@@ -40,7 +41,7 @@ func (e *Driver) NewProbe(h protect.Half) protect.Probe {
 }
 
 func (w *probe) Opened(time.Time) {
-	w.stateAt = time.Time{}
+	w.stateAt, w.path.next = time.Time{}, time.Time{}
 	worker.Remember(w.Workers, w.UUID, serverStopped(false)) // other work may have lost its session, too
 	w.d.processes.opened(w.UUID)
 }
@@ -53,12 +54,17 @@ func (*probe) Replaced(time.Time) {}
 func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
 	w.stateAt = time.Time{}
 	w.d.processes.event(w.UUID, e)
-	data := w.v.Event(clock.Now(ctx), e)
-	disk, own := datapath.DiskOf(data.Node)
-	if e.Event != qmp.EventQuorumBad || !own {
+	w.v.Event(clock.Now(ctx), e)
+	if e.OfBlockJob() && w.path.Method == ft.MethodJob {
+		w.path.next = time.Time{}
+		return true
+	}
+	f, own := datapath.FailureIn(e, w.path.Method)
+	if !own {
 		return e.Event == qmp.EventDeviceDeleted
 	}
-	if w.failed = disk + ": " + data.Error; data.Type != "read" {
+	w.d.processes.fail(w.UUID)
+	if w.failed = f.Disk + ": " + f.Error; !f.Read {
 		w.v.OwnDisk = w.failed
 	}
 	return true
@@ -70,6 +76,10 @@ func (w *probe) Reconcile(ctx context.Context, s protect.Session) {
 	switch failed := w.failed != "" || w.v.QEMU.Run == qmp.RunIOError; {
 	case w.v.Role != ft.RolePrimary || w.Workers.Has(w.UUID, worker.Switchover):
 	case w.v.relayed == nil: // it is not known yet whether there is a replica
+	case w.path.Bypassed != nil && newestLatched(*w.v.relayed) == 0:
+		ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+		defer cancel()
+		w.warn(datapath.EndPendingJobs(ask, protect.On(s)), "a mirror job may still hold the guest's requests: trying again")
 	case latched && (failed || r.Sole && !w.rescued):
 		w.warn(w.rescue(ctx, r), "a disk has failed, and the guest cannot go on from its replica yet: trying again")
 	case latched && len(latchedIn(*w.v.relayed, w.v.set)) < len(w.v.set) && !w.Held():
@@ -130,6 +140,7 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 			w.d.Replicas.TendProcess(ctx, w.UUID)
 		}
 	}
+	w.lookAtPath(ctx, protect.On(s))
 	if w.Offline(ctx); w.v.relayDown.IsZero() {
 		w.d.processes.poll(ctx, protect.On(s), w.v.relayed)
 		w.lookAtDisks(ctx, protect.On(s))
@@ -236,6 +247,7 @@ func (w *probe) Described(g ft.Guest) {
 	w.v.SetMetadata(*g.Pair)
 	w.disks = g.DiskChanges(w.disks)
 	w.v.Shortfall, w.percent = w.d.ShortfallOf(g), w.d.comparedPercent(g)
+	w.v.Useless = cmp.Or(w.path.Fault(), w.v.Useless)
 	w.v.LeftBecause = cmp.Or(w.v.LeftBecause, w.d.Latches.Why(w.UUID, g.Pair.Replication.NewestReplica()))
 }
 
@@ -243,7 +255,7 @@ func (w *probe) Outdated() { w.v.outdated = w.v.Generation }
 
 func (w *probe) Verdict(now time.Time) ft.ReplicationHealth {
 	h := w.v.Judge(now)
-	h.Disks, h.Compared = w.disks, w.percent
+	h.Disks, h.Compared, h.Method = w.disks, w.percent, w.path.Method
 	h.Tracked, h.TrackedOn = w.tracking.known, w.tracking.on
 	return h
 }

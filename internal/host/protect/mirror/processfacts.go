@@ -20,7 +20,7 @@ import (
 // processFacts is what the probe has seen of a guest's process.
 type processFacts struct {
 	process int
-	failed  bool // a request to its own disks
+	failed  bool // a request to its own disks, or a mirror job
 	// layouts are those of its disks at the last look; nil: not all were relayed, or they may have changed.
 	layouts map[string]datapath.Layout
 	looked  time.Time // zero: another look is due
@@ -49,6 +49,10 @@ func (w *processTable) change(uuid string, change func(*processFacts)) {
 
 func (w *processTable) forget(uuid string) {
 	w.change(uuid, func(t *processFacts) { *t = processFacts{} })
+}
+
+func (w *processTable) fail(uuid string) {
+	w.change(uuid, func(t *processFacts) { t.failed = true })
 }
 
 // opened notes that events may have been missed.

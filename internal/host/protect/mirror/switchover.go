@@ -308,6 +308,9 @@ func (t *switchover) confirm(ctx context.Context, err error) error {
 		err = t.checkLatched(ctx) // the guest is paused, so it will not write any more
 	}
 	if err == nil {
+		err = datapath.CheckPath(ctx, t.p.QEMU)
+	}
+	if err == nil {
 		err = t.checkNotPaused(ctx)
 	}
 	if err == nil && !t.request.Unlike {

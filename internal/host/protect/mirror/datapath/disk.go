@@ -22,21 +22,21 @@ import (
 // The prefixes of the nodes of a disk. Its name follows.
 const (
 	top     = "top-"   // the hinge that the device uses
-	both    = "both-"  // the quorum, which needs both of its children
+	both    = "both-"  // the quorum, which needs both of its children; or the hinge above a job: see blockjob.go
 	foot    = "foot-"  // the hinge above libvirt's node
 	toRelay = "relay-" // the connection to the relay
 	sole    = "sole-"  // the connection that replaces all of these when the image has failed
 )
 
-// nodesOf returns the nodes of a disk, parents first.
+// nodesOf returns the nodes of a disk and its job, parents first.
 func nodesOf(disk string) []string {
-	return []string{top + disk, both + disk, protect.YieldOf(foot + disk), foot + disk, toRelay + disk}
+	return []string{top + disk, both + disk, jobOf(disk), protect.YieldOf(foot + disk), foot + disk, toRelay + disk}
 }
 
 // Top names the node that the device of a relayed disk uses.
 func Top(disk string) string { return top + disk }
 
-// Both names the quorum of a relayed disk, which gets each write and no discard.
+// Both names the node of a relayed disk that gets each write and no discard.
 func Both(disk string) string { return both + disk }
 
 // Local names the node from which a relayed disk can be read without the relay, whichever node libvirt has for it.
@@ -51,7 +51,7 @@ type State int
 // The states of a disk.
 const (
 	Plain     State = iota + 1 // its device uses libvirt's node
-	Partial                    // some of our nodes exist, but no write reaches the relay
+	Partial                    // some of our nodes exist, but writes are acknowledged without the relay
 	Relayed                    // no write is acknowledged without the relay
 	Imageless                  // it was Relayed, and has given up its image: see DetachImages
 	Diskless                   // its device uses the relay alone: see GoDiskless
@@ -64,10 +64,13 @@ func (s State) String() string {
 
 // Disk is a disk as QEMU has it.
 type Disk struct {
-	Name  string // libvirt's target, or Variables
-	State State
-	Bytes uint64
-	Image string // libvirt's present node, unless it is Diskless
+	Name   string // libvirt's target, or Variables
+	State  State
+	Bytes  uint64
+	Image  string    // libvirt's present node, unless it is Diskless
+	Method ft.Method // empty, unless it has our nodes
+	// Bypassed says that it is Partial because its job has failed or ended.
+	Bypassed bool
 	// Fault is why a request to it has paused the guest; empty: none has.
 	Fault string
 	Drive string // as QEMU names it
@@ -107,6 +110,10 @@ func observe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) ([]Disk, 
 	if err != nil {
 		return nil, g, err
 	}
+	way, err := pathIn(ctx, q, g)
+	if err != nil {
+		return nil, g, err
+	}
 	var all []Disk
 	for _, k := range disks {
 		i := slices.IndexFunc(drives, func(b qmp.BlockDevice) bool { return b.Inserted != nil && protect.DeviceOf(b.QDev) == k.Device })
@@ -116,6 +123,9 @@ func observe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) ([]Disk, 
 		b := drives[i]
 		d := Disk{Name: k.Target, Bytes: b.Inserted.Image.Bytes, Fault: b.Fault(), Drive: b.QDev, device: pathOf(b.QDev), node: protect.BehindYield(b.Inserted.Name)}
 		d.State, d.Image = stateOf(g, d.Name, d.node)
+		if d.Method = methodOf(g, d.Name); d.State == Relayed && slices.Contains(way.Bypassed, d.Name) {
+			d.State, d.Bypassed = Partial, true
+		}
 		all = append(all, d)
 	}
 	return all, g, nil

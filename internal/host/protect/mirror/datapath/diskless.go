@@ -12,9 +12,21 @@ import (
 	"ftagent/internal/relay"
 )
 
-// DiskOf returns the disk whose own image is behind a child of a quorum, and false for any other node.
-func DiskOf(node string) (disk string, is bool) {
-	return strings.CutPrefix(protect.BehindYield(node), foot)
+// Failure is a request that the image of a relayed disk has failed.
+type Failure struct {
+	Disk, Error string
+	Read        bool
+}
+
+// FailureIn returns the failure of which an event tells, if it does. Without a quorum only the device reports one.
+func FailureIn(e qmp.Event, m ft.Method) (Failure, bool) {
+	data := e.Details()
+	if m == ft.MethodJob {
+		disk, ours := strings.CutPrefix(data.Node, top)
+		return Failure{disk, data.Reason, data.Operation == "read"}, ours && e.Event == qmp.EventIOError
+	}
+	disk, ours := strings.CutPrefix(protect.BehindYield(data.Node), foot)
+	return Failure{disk, data.Error, data.Type == "read"}, ours && e.Event == qmp.EventQuorumBad
 }
 
 // GoDiskless makes Relayed disks Diskless, for good: their images get no more requests. The relay relies on the guest's replica, and holds

@@ -24,6 +24,9 @@ const (
 	frozen  = "frozen-"  // the image as it was, and its export
 )
 
+// ErrNoView means that this QEMU can never freeze an image.
+var ErrNoView = errors.New("the QEMU of its host does not allow the block driver quorum, which a test boot needs; ftctl verify works without it")
+
 // FrozenExport names the export that has a disk as it was.
 func FrozenExport(uuid, disk string) string { return protect.OwnName(uuid, frozen+disk) }
 
@@ -89,7 +92,9 @@ func addScratch(ctx context.Context, q protect.QEMU, uuid, disk string, dir Scra
 		qmp.Null{Name: spill + disk, Bytes: bytes},
 		qmp.Quorum{Name: keep + disk, Threshold: 1, Children: []qmp.Child{qmp.Named(scratch + disk), qmp.Named(spill + disk)}},
 	)
-	if err != nil {
+	if lacksQuorum(err) {
+		return ErrNoView
+	} else if err != nil {
 		return err
 	}
 	// Nodes that QEMU opens while it waits for a migration are inactive. Only an export activates them.

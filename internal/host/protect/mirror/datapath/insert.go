@@ -2,6 +2,7 @@ package datapath
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -17,12 +18,13 @@ import (
 // forEver is how long a write waits for a relay that has ended: 68 years.
 const forEver = math.MaxInt32 * time.Second
 
-// Insert makes the disks Relayed. The relay offers them, and no job of libvirt's works on them.
+// Insert makes the disks Relayed. The relay offers them, and no job of libvirt's works on them. It uses a quorum if QEMU allows that.
 func Insert(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.DiskSpec) error {
 	threads, err := q.QueryIOThreads(ctx)
 	if err != nil {
 		return err
 	}
+	noQuorum := false
 	return eachDisk(ctx, q, disks, func(g protect.Graph, d Disk) error {
 		switch d.State {
 		case Relayed:
@@ -31,15 +33,27 @@ func Insert(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.Disk
 			return fmt.Errorf("the relay cannot be inserted in the state %q", d.State)
 		case Plain, Partial:
 		}
+		if d.Bypassed && slices.ContainsFunc(to.Replicas, func(r relay.Replica) bool { return r.Awaits(d.Name) }) {
+			return errors.New("its mirror job has failed or was ended, and a replica that lacks its writes is not outdated yet")
+		}
 		if err := remove(ctx, q, g, d); err != nil { // what an earlier try has left
 			return err
 		}
-		return insert(ctx, q, to, d, threads)
+		if !noQuorum {
+			err := insertQuorum(ctx, q, to, d, threads)
+			if noQuorum = lacksQuorum(err); !noQuorum {
+				return err
+			}
+			if err := q.Sweep(ctx, protect.YieldOf(foot+d.Name), foot+d.Name, toRelay+d.Name); err != nil {
+				return err
+			}
+		}
+		return insertJob(ctx, q, to, d, threads)
 	})
 }
 
-// insert builds the nodes of a Plain disk beside it, and then turns the hinges.
-func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk, threads []string) error {
+// insertQuorum builds the nodes of a Plain disk beside it, and then turns the hinges.
+func insertQuorum(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk, threads []string) error {
 	if err := addNodes(ctx, q, connection(toRelay, to, d), qmp.Raw{Name: foot + d.Name, Of: toRelay + d.Name}); err != nil {
 		return err
 	}
@@ -89,7 +103,7 @@ func Remove(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) error {
 }
 
 func remove(ctx context.Context, q protect.QEMU, g protect.Graph, d Disk) error {
-	if d.State == Relayed {
+	if d.State == Relayed && d.Method == ft.MethodQuorum {
 		err := q.BlockdevReopen(ctx, qmp.Raw{Name: top + d.Name, Of: d.Image}, qmp.Raw{Name: foot + d.Name, Of: toRelay + d.Name})
 		if err != nil {
 			return err
@@ -143,13 +157,19 @@ func addNodes(ctx context.Context, q protect.QEMU, nodes ...qmp.Node) error {
 	return nil
 }
 
-// deleteNodes deletes those of the nodes that the graph has.
+// deleteNodes deletes those of the nodes that the graph has, and ends such a job.
 func deleteNodes(ctx context.Context, q protect.QEMU, g protect.Graph, nodes ...string) error {
 	for _, n := range nodes {
 		if !g.Has(n) {
 			continue
 		}
-		if err := q.BlockdevDel(ctx, n); err != nil {
+		var err error
+		if qmp.IsTee(n) {
+			err = endJob(ctx, q, n)
+		} else {
+			err = q.BlockdevDel(ctx, n)
+		}
+		if err != nil {
 			return err
 		}
 	}

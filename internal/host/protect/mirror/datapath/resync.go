@@ -179,7 +179,7 @@ func EndResync(ctx context.Context, q protect.QEMU, generation int) error {
 
 // endJob cancels a job unless it has ended, and deletes it, if it exists.
 func endJob(ctx context.Context, q protect.QEMU, id string) error {
-	return qmp.Until(ctx, "end of the resync", func(ctx context.Context) (bool, error) {
+	return qmp.Until(ctx, "end of the job "+id, func(ctx context.Context) (bool, error) {
 		jobs, err := q.QueryJobs(ctx)
 		j, there := find(jobs, id)
 		switch {

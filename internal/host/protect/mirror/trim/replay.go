@@ -67,6 +67,8 @@ type replay struct {
 	Pause
 	q                       protect.QEMU
 	touches, writes, inHole Map
+	// asData is set under a mirror job, which lets no zeroes become a hole. So they are written as data, and found again below it.
+	asData bool
 }
 
 // Replay frees the next part of what is Due, in one short pause. It does nothing to a guest that does not run. Nothing else may pause
@@ -95,6 +97,7 @@ func (r *replay) run(ctx context.Context, s Server) (done bool, err error) {
 	if err != nil || all[0].State != datapath.Relayed { // then its writes pass only one of the two nodes, like discards
 		return false, cmp.Or(err, ErrReplaced)
 	}
+	r.asData = all[0].Method == ft.MethodJob
 	connected, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	if err := r.connect(connected, s); err != nil {
@@ -205,7 +208,7 @@ func pending(err error) error {
 }
 
 // free writes zeroes to as many of some blocks as the pause allows, unless the guest has written to them. The guest is paused.
-func (r *replay) free(ctx context.Context, found []nbd.Range) error {
+func (r *replay) free(ctx context.Context, found []nbd.Range) (err error) {
 	began := clock.Now(ctx)
 	if err := r.checkSound(ctx); err != nil {
 		return err
@@ -213,6 +216,12 @@ func (r *replay) free(ctx context.Context, found []nbd.Range) error {
 	blocks, err := r.unwritten(found)
 	if err != nil || len(blocks) == 0 {
 		return err
+	}
+	if local := datapath.Local(r.Spec.Target); r.asData {
+		if err := r.q.ReopenSparse(ctx, local, true); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, r.q.ReopenSparse(ctx, local, false)) }()
 	}
 	first := blocks[0].From
 	for len(blocks) > 0 && (r.Bytes == 0 || clock.Now(ctx).Sub(began) < pauseFor) {
@@ -253,7 +262,8 @@ func (r *replay) zero(ctx context.Context, piece nbd.Range) error {
 	if st, err := r.q.QueryStatus(ctx); err != nil || st.Running {
 		return errors.Join(err, errors.New("the guest is not known to be paused any more"))
 	}
-	wrong, err := r.q.HumanMonitorCommand(ctx, fmt.Sprintf(`qemu-io -d %s "write -q -z -u %d %d"`, r.drive, piece.From, piece.To-piece.From))
+	how := map[bool]string{false: "-z -u", true: "-P 0"}[r.asData]
+	wrong, err := r.q.HumanMonitorCommand(ctx, fmt.Sprintf(`qemu-io -d %s "write -q %s %d %d"`, r.drive, how, piece.From, piece.To-piece.From))
 	if err == nil && wrong != "" {
 		return fmt.Errorf("qemu-io: %s", wrong)
 	}

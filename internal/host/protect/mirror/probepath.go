@@ -1,0 +1,46 @@
+package mirror
+
+import (
+	"context"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror/datapath"
+)
+
+// A mirror job that has failed or ended lets the guest write without its replicas, and only QEMU knows. So the probe looks after each event
+// of a job, in each new session, and every few seconds. It does not go by the event alone, because QEMU cancels all jobs when it ends.
+
+// watchedPath is the guest's path to the relay.
+type watchedPath struct {
+	datapath.Path
+	next time.Time // when to look again; zero: at once
+}
+
+// lookAtPath ends the lease of a guest that writes without its replicas. A quorum needs only one look in a session.
+func (w *probe) lookAtPath(ctx context.Context, q protect.QEMU) {
+	now := clock.Now(ctx)
+	if !isLatchedPrimary(w.Metadata()) {
+		w.path = watchedPath{}
+		return
+	}
+	if w.path.Method == ft.MethodQuorum && !w.path.next.IsZero() || now.Before(w.path.next) {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	p, err := datapath.ObservePath(ctx, q)
+	if err != nil {
+		w.Log.Debug().Err(err).Msg("the guest's path to the relay could not be checked: trying again")
+		return
+	}
+	switch w.path.Path = p; {
+	case p.Bypassed != nil:
+		w.d.Latches.Bypassed(ctx, w.UUID, p.Fault())
+		w.d.processes.fail(w.UUID) // the relay does not know all that the replicas lack
+	case p.Method != "":
+		w.path.next = now.Add(w.Workers.Rest(lookEvery))
+	}
+}
