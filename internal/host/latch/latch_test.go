@@ -297,6 +297,22 @@ func TestOverride(t *testing.T) {
 	}
 }
 
+// Beats renew no lease of a guest that writes without its replica.
+func TestABypassedReplicaGrantsNoLease(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+		w.after(time.Second, 0, r)
+		w.Bypassed(t.Context(), "web", "its job has ended")
+		w.Renew(t.Context(), "web")
+		if s := w.Status("web"); s.Until.After(time.Now()) {
+			t.Errorf("its lease lasts %v more", time.Until(s.Until))
+		}
+		<-time.After(time.Second)
+		if s := w.Status("web"); len(s.Latched) > 0 || w.Why("web", 1) != "its job has ended" {
+			t.Errorf("got %+v, want the replica released because of the job", s)
+		}
+	})
+}
+
 // Neither its loss, the ledger, the shutdown of its host nor an operator ends the replica of a guest whose own disk has failed.
 func TestASoleReplicaIsKept(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, r *copyOf) {

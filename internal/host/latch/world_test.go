@@ -83,7 +83,7 @@ func (w *world) add(uuid string, generation int, host string) *copyOf {
 func (w *world) start() {
 	l := latch.New(latch.Options{
 		Host: "host-a", Relay: w, Ask: w.ask, Detour: w.detour, Resign: w.resign, Beat: w.beat, Reopen: w.reopen, Store: &w.files,
-		Term: func() ft.Term { return 1 }, OnChange: func() {}, Tolerance: w.tolerance, Promise: w.promised,
+		Term: func() ft.Term { return 1 }, OnChange: func() {}, OnBypass: func(string) {}, Tolerance: w.tolerance, Promise: w.promised,
 	})
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup

@@ -32,7 +32,7 @@ func TestAWriteThatTheLatchOvertakesIsWrittenThrough(t *testing.T) {
 	})
 	w := write(c, 1)
 	receive(r, arrived)
-	err := r.Latch(t.Context(), r.guest.UUID, 1)
+	err := r.relay.Latch(t.Context(), r.guest.UUID, 1)
 	close(latched)
 	r.must(err)
 	r.acknowledged(w)

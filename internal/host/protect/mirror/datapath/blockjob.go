@@ -36,6 +36,11 @@ func methodOf(g protect.Graph, disk string) ft.Method {
 
 // insertJob builds the nodes of a Plain disk beside it. The device comes last, because a write crashes QEMU while the job begins.
 func insertJob(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk, threads []string) error {
+	if len(threads) > 1 {
+		if err := checkOneThread(ctx, q, d); err != nil {
+			return err
+		}
+	}
 	target := connection(toRelay, to, d)
 	target.Export = to.WriteThroughExport(d.Name) // the job passes no flush on
 	if err := q.BlockdevAdd(ctx, target); qmp.Refused(err) {
@@ -61,6 +66,16 @@ func insertJob(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk, thre
 		return err
 	}
 	return q.QOMSet(ctx, d.device, "drive", top+d.Name)
+}
+
+// checkOneThread refuses a device that writes from several I/O threads, as it can since QEMU 9.0. The job has no lock for its list of writes.
+func checkOneThread(ctx context.Context, q protect.QEMU, d Disk) error {
+	var threads []struct{}
+	err := q.QOMGet(ctx, d.device, "iothread-vq-mapping", &threads)
+	if len(threads) > 1 {
+		return protect.Refuse(ft.RefusedDisk, "its disk %s has several I/O threads, and a QEMU without the quorum driver can mirror it only with one", d.Name)
+	}
+	return qmp.IgnoreRefusal(err) // it has no such property
 }
 
 // startJob returns when the job of a disk passes each write on.
