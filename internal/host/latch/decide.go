@@ -35,6 +35,9 @@ func (r *replica) update(seen relay.Replica, asked time.Time, stalled bool) {
 	if first := r.Generation == 0; stalled || first && seen.Disconnected {
 		r.excused = asked
 	}
+	if r.Disconnected { // its agent has answered for it, and the first beat of a new connection may be on its way
+		r.excused = latest(r.excused, r.leased)
+	}
 	if !seen.Disconnected {
 		r.disconnected = time.Time{}
 	} else if r.disconnected.IsZero() {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/relay"
 )
 
 func TestDecide(t *testing.T) {
@@ -59,5 +60,17 @@ func TestDecide(t *testing.T) {
 		if got, why := decide(r, tt.leader, now); got != tt.want || (why != "") != tt.lost {
 			t.Errorf("%s: got %v, lost because %q; want %v, lost: %v", tt.name, got, why, tt.want, tt.lost)
 		}
+	}
+}
+
+func TestANewConnectionGetsTimeForItsFirstBeat(t *testing.T) {
+	now, r := time.Unix(1e9, 0), &replica{}
+	seen := relay.Replica{Target: relay.Target{Generation: 1}, Latched: true, Disconnected: true}
+	r.update(seen, now.Add(-5*time.Second), false)
+	r.answered(now) // by its agent, while its process restarts
+	seen.Disconnected, seen.Beat = false, 5*time.Second
+	r.update(seen, now, false)
+	if first, later := r.trouble(now), r.trouble(now.Add(ft.DefaultTolerance.Silence())); first != "" || later == "" {
+		t.Errorf("got %q and then %q, want it lost only after a silence", first, later)
 	}
 }

@@ -86,6 +86,9 @@ func (e *Driver) refuseIfHeld(ctx context.Context, r wire.SecondaryRef, why erro
 func (t *switchover) awaitConnected(ctx context.Context) error {
 	for began := clock.Now(ctx); ; {
 		r, err := t.latchedReplica(ctx)
+		if errors.Is(err, errReplicaLost) && r.Latched && clock.Sleep(ctx, missedAfter) == nil { // the first beat of a new connection may be on its way
+			r, err = t.latchedReplica(ctx)
+		}
 		if err != nil || !r.Disconnected {
 			return err
 		}
