@@ -4,6 +4,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -64,6 +65,7 @@ func TestTheViewOfAReplica(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := loaded(t)
+			p.rhel = false // only its replica needs the quorum
 			p.startReplica(p.create("b.qcow2", diskBytes), waiting...)
 			p.must(p.replicate(t.Context(), p.away.Target, 0))
 			for range 2 {
@@ -90,6 +92,7 @@ func TestTheViewOfAReplica(t *testing.T) {
 func TestAViewDoesNotHarmItsReplica(t *testing.T) {
 	t.Parallel()
 	p := loaded(t)
+	p.rhel = false // only its replica needs the quorum
 	p.startReplica(p.create("b", diskBytes), waiting...)
 	p.must(p.replicate(t.Context(), p.away.Target, 0))
 	p.writer.span.Store(0)
@@ -115,5 +118,18 @@ func TestAViewDoesNotHarmItsReplica(t *testing.T) {
 		return slices.ContainsFunc(p.away.events, datapath.CopyBeforeWriteFailed), err
 	}))
 	p.thaw(folder)
+	p.inSync()
+}
+
+func TestAReplicaWithoutAQuorumRefusesAView(t *testing.T) {
+	t.Parallel()
+	p := loaded(t)
+	p.rhel = true
+	p.startReplica(p.create("b", diskBytes), waiting...)
+	p.must(p.replicate(t.Context(), p.away.Target, 0))
+	if err := datapath.Freeze(t.Context(), protect.On(p.away), uuid, p.folder, map[string]string{disk.Target: libvirts}); !errors.Is(err, datapath.ErrNoView) {
+		t.Errorf("got %v, want %v", err, datapath.ErrNoView)
+	}
+	p.thaw(p.folder)
 	p.inSync()
 }

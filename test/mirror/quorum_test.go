@@ -20,6 +20,7 @@ func TestAResumeWhileADiskChangesItsQuorum(t *testing.T) {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			p, ctx := newPair(t), t.Context()
+			p.rhel = false // it is about the quorum
 			p.bootGuest(d.args...)
 			p.repeated = math.MaxInt64
 			primary := colo.NewPrimary(resumer{p})

@@ -202,7 +202,7 @@ var commands = []struct {
 	{
 		method: "QueryNamedBlockNodes", want: `query-named-block-nodes {"flat":true}`,
 		answer: `[{"node-name":"n","file":"/f","backing_file_depth":1,"image":{"virtual-size":2},"dirty-bitmaps":[{"name":"b","count":3}]}]`,
-		result: `[{Name:n File:/f BackingDepth:1 Driver: Cache:{Direct:false NoFlush:false} Image:{Bytes:2} Bitmaps:[{Name:b DirtyBytes:3}]}]`,
+		result: `[{Name:n File:/f BackingDepth:1 Driver: Encrypted:false Cache:{Direct:false NoFlush:false} Image:{Bytes:2} Bitmaps:[{Name:b DirtyBytes:3}]}]`,
 	},
 	{method: "QueryBlock", want: `query-block`, answer: `[{"qdev":"d","io-status":"ok"}]`, result: `[{QDev:d Inserted:<nil> IOStatus:ok}]`},
 	{
@@ -237,6 +237,12 @@ var commands = []struct {
 	},
 	{method: "BlockJobCancel", args: list{"j", false}, want: `block-job-cancel {"device":"j","force":false}`},
 	{method: "ReopenCache", args: list{"n", true}, want: `human-monitor-command {"command-line":"qemu-io n \"reopen -o cache.no-flush=off,cache.direct=on\""}`, answer: `""`},
+	{method: "ReopenSparse", args: list{"n", true}, want: `human-monitor-command {"command-line":"qemu-io n \"reopen -o detect-zeroes=unmap\""}`, answer: `""`},
+	{
+		method: "BlockdevTee", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t"}, "f"},
+		want: `blockdev-mirror {"auto-dismiss":false,"auto-finalize":false,"buf-size":65536,"copy-mode":"write-blocking","device":"s","filter-node-name":"f",` +
+			`"granularity":4096,"job-id":"j","on-target-error":"stop","sync":"none","target":"t"}`,
+	},
 	{method: "BlockResize", args: list{"n", uint64(9)}, want: `block_resize {"node-name":"n","size":9}`},
 	{method: "BlockJobSetSpeed", args: list{"j", int64(9)}, want: `block-job-set-speed {"device":"j","speed":9}`},
 	{method: "JobDismiss", args: list{"j"}, want: `job-dismiss {"id":"j"}`},
@@ -245,7 +251,7 @@ var commands = []struct {
 		answer: `[{"id":"j","type":"mirror","status":"concluded","error":"e","current-progress":1,"total-progress":2}]`,
 		result: `[{ID:j Type:mirror Status:concluded Error:e Current:1 Total:2}]`,
 	},
-	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit","io-status":"ok"}]`, result: `[{ID:j Type:commit IOStatus:ok}]`},
+	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit","io-status":"ok"}]`, result: `[{ID:j Type:commit Status: IOStatus:ok}]`},
 
 	{
 		method: "BlockExportAdd", args: list{qmp.Export{ID: "i", Node: "n", Name: "e", Bitmap: bitmap}},

@@ -145,6 +145,9 @@ func (t *Job) growInPause(ctx context.Context, k foundDisk, bytes uint64) error 
 		return err
 	}
 	if err = q.Stop(ctx); err == nil {
+		err = datapath.CheckPath(ctx, q) // a new job would hide what the old one has missed
+	}
+	if err == nil {
 		err = datapath.OpenGap(ctx, q, k.Image)
 	}
 	if err == nil {
