@@ -204,6 +204,11 @@ func (a *agent) Status(context.Context) (ft.Status, error) {
 		}
 	}
 	leader.Publish(&s, time.Time{}, leader.State{}, &v)
+	for i, g := range s.Guests {
+		if g.Kind == ft.MechanismMirror.String() { // its host would have reported that
+			s.Guests[i].Autostart = new(false)
+		}
+	}
 	return s, nil
 }
 

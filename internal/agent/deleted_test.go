@@ -1,7 +1,6 @@
 package agent_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,10 +10,9 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// A guest that is deleted without ftctl unprotect leaves its replica behind. Nobody starts it unasked, and unprotect says how
-// to start or delete it.
-func TestADeletedGuestLeavesItsReplica(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
+// A host that has lost a definition does not cost the guest its last copy. Nobody starts or removes that unasked.
+func TestAMissingGuestKeepsItsReplica(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, keepAMinute, func(t *testing.T, c *cluster) {
 		c.nodes["f"].Remove(uuidOf("web"))
 		c.within(10*time.Second, "the pair's reason", func() error {
 			if p, err := c.pairLine("a"); err != nil || p.Protection.Reason != "its guest was deleted on host-f: ftctl failover web --force starts it from its replica on host-b" {
@@ -27,12 +25,12 @@ func TestADeletedGuestLeavesItsReplica(t *testing.T) {
 			t.Errorf("the deleted guest serves on %v", at)
 		}
 		_, err := c.nodes["a"].client.Propose(t.Context(), wire.PlanRequest{Unprotect: "web"})
-		wantFault(t, "unprotect", err, ft.FaultInput, "its replica is left on host-b")
-		if f := new(ft.Fault); !errors.As(err, &f) || !strings.Contains(f.Hint, "type on host-b: virsh destroy web; virsh undefine web") {
-			t.Errorf("%+v: want it to say how to delete the replica", f)
-		}
-		wantFault(t, "pair unset", c.nodes["a"].client.UnsetPair(t.Context(), "web"), ft.FaultInput, "its replica is left on host-b")
-		c.nodes["b"].Remove(uuidOf("web"))
+		wantFault(t, "unprotect", err, ft.FaultInput, "its last copy")
+		wantFault(t, "pair unset", c.nodes["a"].client.UnsetPair(t.Context(), "web"), ft.FaultInput, "its last copy")
+		c.exits(3, "guests --only unknown --exit-code")
+		c.keepsReplica(true)
+		c.exits(0, "unprotect uuid-web --yes")
+		c.keepsReplica(false)
 		c.within(10*time.Second, "the pair is gone", func() error {
 			if p, err := c.pairLine("a"); err == nil {
 				return fmt.Errorf("there is still %+v", p)
@@ -55,4 +53,98 @@ func TestADeletedGuestStartsFromItsReplica(t *testing.T) {
 		c.within(10*time.Second, "web serves on host-b", func() error { return c.serves("b") })
 		c.again("a", "b")
 	})
+}
+
+const keepAMinute = "[failover]\nmode = \"auto\"\n[protect]\nkeep_deleted = \"1m\"\n"
+
+func (c *cluster) exits(want int, line string) string {
+	c.t.Helper()
+	code, said := c.types(line)
+	if code != want {
+		c.t.Fatalf("ftctl %s: exit %d, want %d: %s", line, code, want, said)
+	}
+	return said
+}
+
+// keepsReplica checks whether host-b has the replica of the first guest that was called web.
+func (c *cluster) keepsReplica(want bool) {
+	c.t.Helper()
+	if _, err := c.nodes["b"].Guest(c.t.Context(), uuidOf("web")); (err == nil) != want {
+		c.t.Fatalf("the replica on host-b: %v, want it there: %v", err, want)
+	}
+}
+
+func TestAGuestThatItsOwnerDeletes(t *testing.T) {
+	create := func(c *cluster, uuid string) {
+		g := guest("web", ft.RolePrimary)
+		g.Name, g.UUID, g.Pair = "web", uuid, nil
+		c.nodes["f"].Start(g)
+		time.Sleep(3 * time.Second)
+	}
+	for name, then := range map[string]func(*cluster){
+		"its time ends": func(c *cluster) {
+			time.Sleep(35 * time.Second)
+			c.keepsReplica(true)
+			time.Sleep(30 * time.Second)
+			c.keepsReplica(false)
+			_, err := c.nodes["a"].client.FailoverStatus(c.t.Context(), "web")
+			wantFault(c.t, "its record", err, ft.FaultInput, "web")
+		},
+		"one command removes it": func(c *cluster) {
+			c.exits(0, "unprotect web --dry-run")
+			c.keepsReplica(true)
+			c.exits(0, "unprotect web --yes")
+			c.keepsReplica(false)
+		},
+		"it was a mistake": func(c *cluster) {
+			c.exits(5, "failover web")
+			c.exits(0, "failover web --force")
+			time.Sleep(2 * time.Minute)
+			c.exits(0, "status web --exit-code")
+		},
+		"it is defined again": func(c *cluster) {
+			create(c, uuidOf("web"))
+			time.Sleep(2 * time.Minute)
+			c.exits(0, "status web --exit-code")
+		},
+		"it is defined again after its replica was deleted, too": func(c *cluster) {
+			c.nodes["b"].Delete(uuidOf("web"))
+			time.Sleep(10 * time.Second)
+			create(c, uuidOf("web"))
+			time.Sleep(10 * time.Second)
+			if p, err := c.pairLine("a"); err == nil {
+				c.t.Errorf("it is protected unasked: %+v", p)
+			}
+		},
+		"its successor is protected beside it": func(c *cluster) {
+			create(c, "next-web")
+			c.exits(0, "protect web --kind mirror --yes")
+			c.keepsReplica(true)
+			c.exits(0, "unprotect uuid-web --yes")
+			c.keepsReplica(false)
+			c.exits(0, "status web --exit-code")
+		},
+		"its successor needs its place": func(c *cluster) {
+			create(c, "next-web")
+			if said := c.exits(0, "protect web --kind mirror --to host-b --dry-run"); !strings.Contains(said, "deleted") {
+				c.t.Errorf("the dry run does not say what it would remove: %s", said)
+			}
+			c.keepsReplica(true)
+			c.exits(0, "protect web --kind mirror --to host-b --yes")
+			c.keepsReplica(false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withWebAs(t, ft.MechanismMirror, keepAMinute, func(t *testing.T, c *cluster) {
+				time.Sleep(6 * time.Second)
+				c.nodes["f"].Delete(uuidOf("web"))
+				time.Sleep(20 * time.Second)
+				s, err := c.nodes["a"].client.Status(t.Context())
+				if err != nil || len(s.Alarms) > 0 || len(s.Deleted) != 1 || s.PairsByName()["web"] != nil || len(c.sim.Serving(uuidOf("web"))) > 0 {
+					t.Fatalf("%v, alarms %v, deleted %v: want only a deleted guest", err, s.Alarms, s.Deleted)
+				}
+				then(c)
+			})
+		})
+	}
 }

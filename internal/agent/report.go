@@ -186,6 +186,14 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		HighestTerm: highest, Cordoned: at.cordoned, ShutsDown: r.ShutsDown(), Version: r.version,
 		Driver: r.hypervisor.Driver(), HugeApart: true, Metrics: r.metrics,
 		Full: r.full(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: seen.Unable,
-		KeptImages: r.guests.protection.KeptImages(), Filling: seen.Filling(), Pools: seen.Pools,
+		KeptImages: r.guests.protection.KeptImages(), Filling: seen.Filling(), Pools: seen.Pools, Deleted: r.deleted(),
 	}, nil
+}
+
+// deleted returns ft.Report.Deleted, if the hypervisor has events for that.
+func (r *reporter) deleted() []string {
+	if hv, ok := r.hypervisor.(interface{ Deleted() []string }); ok {
+		return hv.Deleted()
+	}
+	return nil
 }

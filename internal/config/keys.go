@@ -107,6 +107,7 @@ func (c *Config) keys() []key {
 		{"protect.tls", "encrypt the mirroring of disks, with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
 		{"protect.restore", "the leader gives a protected guest its secondary back after every event; false: only with policy.mode or failover.mode auto, or if its replica is still there", boolean(&c.Protect.Restore)},
 		{"protect.rebuild_after", "how long a guest waits for the host of its replica to come back, before it gets a new one in another fault domain", duration(&c.Protect.RebuildAfter, 0, 7*24*time.Hour)},
+		{"protect.keep_deleted", "how long the replicas of a guest are kept after virsh undefine", duration(&c.Protect.KeepDeleted, time.Minute, 365*24*time.Hour)},
 		{"protect.on_shutdown", "when this host is shut down or rebooted, its protected guests stop and start again with it (stop), or first move to their replicas (move)", choice(&c.Protect.OnShutdown, "stop", "move")},
 		{"protect.reset_after", "in failover.mode auto: reset a mirrored guest of this host whose connected guest agent has not answered for this time; default: never", duration(&c.Protect.ResetAfter, 10*time.Second, 24*time.Hour)},
 		{"protect.after_delay", "for ftctl protect --after: a guest is up when its guest agent has connected, or else this long after its start", duration(&c.Protect.AfterDelay, time.Second, time.Hour)},

@@ -41,6 +41,8 @@ type Protect struct {
 	// Restore makes the leader give a guest its secondary back after every event. It waits RebuildAfter for the host of a replica.
 	Restore      bool
 	RebuildAfter time.Duration
+	// KeepDeleted is how long the replicas of a deleted guest are kept.
+	KeepDeleted time.Duration
 	// Replicas is how many replicas a mirrored guest gets when it is first protected, unless the operator names a number.
 	Replicas int
 	// WarnUnprotected makes a running guest without protection a warning, unless Ignore names it.

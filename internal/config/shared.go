@@ -10,7 +10,7 @@ import (
 var sharedTables = []string{"policy", "auto", "failover", "verify"}
 
 // alsoShared are what the leader uses of other tables.
-var alsoShared = []string{"protect.replicas", "protect.restore", "protect.rebuild_after", "protect.warn_unprotected", "protect.ignore"}
+var alsoShared = []string{"protect.replicas", "protect.restore", "protect.rebuild_after", "protect.keep_deleted", "protect.warn_unprotected", "protect.ignore"}
 
 // notShared depend on devices that another host may not have.
 var notShared = []string{"failover.fence", "failover.watchdog"}

@@ -85,6 +85,12 @@ func (a *app) failoverCommand() *cobra.Command {
 			return a.failoverAll(ctx, a.runner(cl), strings.Join(args, ""), request)
 		}
 		p, err := askPair(ctx, cl, args[0])
+		if ft.CauseOf(err) == ft.CauseNoPair {
+			s, _ := cl.Status(ctx) // without it, the first error stands
+			if g := deletedNamed(&s, args[0]); g != nil {
+				p, err = ft.PairLine{Name: g.Pair, Mechanism: ft.MechanismMirror, Defined: args[0]}, nil
+			}
+		}
 		if err != nil {
 			return err
 		}

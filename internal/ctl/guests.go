@@ -18,9 +18,10 @@ import (
 
 // guestsAnswer is `ftctl guests -o json`.
 type guestsAnswer struct {
-	Version int            `json:"version"`
-	Count   ft.GuestCount  `json:"guest_count"` // the number of all guests by state and protection
-	Guests  []ft.GuestLine `json:"guests"`      // the requested guests, the worst first
+	Version int               `json:"version"`
+	Count   ft.GuestCount     `json:"guest_count"`       // the number of all guests by state and protection
+	Guests  []ft.GuestLine    `json:"guests"`            // the requested guests, the worst first
+	Deleted []ft.DeletedGuest `json:"deleted,omitempty"` // the deleted guests whose replicas are still kept
 }
 
 const guestsLong = `Lists every guest of the cluster, the worst first, and says which would stay
@@ -73,7 +74,7 @@ func (a *app) guestsCommand() *cobra.Command {
 			return err
 		}
 		bad := unnamed > 0 || slices.ContainsFunc(chosen, func(g ft.GuestLine) bool { return roster.Troubled(&g, s.GuestCount.Warn) })
-		return a.answer(guestsAnswer{s.Version, *s.GuestCount, chosen}, bad, func(p *ui.Page) { p.Guests(&s, chosen) })
+		return a.answer(guestsAnswer{s.Version, *s.GuestCount, chosen, s.Deleted}, bad, func(p *ui.Page) { p.Guests(&s, chosen) })
 	})
 }
 
@@ -109,6 +110,8 @@ type guestAnswer struct {
 	Guest   ft.GuestLine `json:"guest"`          // the guest
 	Pair    *ft.PairLine `json:"pair,omitempty"` // its pair; left out: it is in none
 	Alarms  []ft.Alarm   `json:"alarms"`         // the alarms about its pair
+	// The virsh commands that do not work as usual for it.
+	Differs []roster.Difference `json:"differs,omitempty"`
 }
 
 // guestStatus tells all about one guest.
@@ -117,7 +120,7 @@ func (a *app) guestStatus(s *ft.Status, name string) error {
 	if err != nil {
 		return err
 	}
-	v := guestAnswer{s.Version, *g, roster.PairOf(s, g), roster.AlarmsOf(s, g)}
+	v := guestAnswer{s.Version, *g, roster.PairOf(s, g), roster.AlarmsOf(s, g), roster.Differences(g)}
 	unsafe := roster.WordOf(g) != roster.Protected || len(v.Alarms) > 0
 	return a.answer(v, unsafe, func(p *ui.Page) { p.Guest(s, g, v.Alarms) })
 }
@@ -126,6 +129,9 @@ func (a *app) guestStatus(s *ft.Status, name string) error {
 func guestNamed(s *ft.Status, name string) (*ft.GuestLine, error) {
 	switch found := roster.Find(s, name); len(found) {
 	case 0:
+		if g := deletedNamed(s, name); g != nil {
+			return nil, exit.New(exit.Usage, fmt.Sprintf("%s was deleted on %s", g.Name, g.Host), "ftctl guests says how long its replica is kept")
+		}
 		names := workflow.GuestNames(*s)
 		if why := roster.Incomplete(s.GuestCount); why != "" {
 			return nil, exit.New(exit.Usage, fmt.Sprintf("no guest %q is known: %s", name, why), text.Suggest(name, names, "ftctl guests lists them"))

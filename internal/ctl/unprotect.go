@@ -20,6 +20,9 @@ libvirt starts it with its host again if it did before. If it is not protected, 
 happens. It aborts the guest's resync, and waits for a backup that runs. Images that have
 snapshots, because the guest ran there before, are kept.
 
+For a guest that was deleted, it removes the replica that is still kept. If another
+guest has its name now, give the UUID that "ftctl guests" shows.
+
 --all does this for every mirrored guest and COLO pair: in the cluster, or of the guests
 that run on a host or in a fault domain such as rack=fd2. It lists them and asks first.
 Do this before you remove ftagent. The exit code is 1 if a guest is still protected.`
@@ -57,6 +60,9 @@ func (a *app) unprotectCommand() *cobra.Command {
 }
 
 func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name string) error {
+	if g := missingNamed(&s, name); g != nil {
+		return a.removeDeleted(ctx, cl, *g)
+	}
 	p, err := workflow.Lookup(s, name)
 	if err != nil {
 		return err
@@ -96,6 +102,9 @@ func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status,
 	todo, err := protectedOn(s, target)
 	if err != nil {
 		return err
+	}
+	for _, g := range s.Deleted {
+		a.Show(func(p *ui.Page) { p.Deleted(g) })
 	}
 	if len(todo) == 0 {
 		return a.Result(pairsAnswer{s.Version, s.Level, todo}, "nothing to do: no guest is protected")

@@ -120,6 +120,8 @@ type Guest struct {
 	StopUnknown bool `json:"stop_unknown,omitempty"`
 	// Due says that such a primary is to start because its host has booted, and waits for the leader.
 	Due bool `json:"due,omitempty"`
+	// Autostart says that libvirt's own autostart is on for a protected guest or a replica. Its agent is about to take that over.
+	Autostart bool `json:"autostart,omitempty"`
 	// AgentConnected says that the QEMU guest agent in such a primary has opened its channel.
 	AgentConnected bool `json:"agent_connected,omitempty"`
 	// Unready is why the host of a mirrored guest's replica could not start the guest now; empty: it could.
@@ -144,6 +146,11 @@ type Guest struct {
 	Promotion string `json:"promotion,omitempty"`
 	// PromotionError says why its host does not run a program that is there.
 	PromotionError string `json:"promotion_error,omitempty"`
+}
+
+// StartsWithHost reports whether a protected guest has autostart, be that libvirt's or its agent's.
+func (g *Guest) StartsWithHost() bool {
+	return g.Autostart || g.Pair != nil && g.Pair.Settings().Autostart
 }
 
 // IsReplica reports whether a domain only holds the data of a guest that runs elsewhere: it is the secondary of a mirrored guest

@@ -25,6 +25,8 @@ type GuestLine struct {
 	Wanted int `json:"replicas_wanted,omitempty"`
 	// The replicas of such a guest, also one that is being made; the first is on `replica`. It is `protected` while one is in sync.
 	Replicas []ReplicaStatus `json:"replicas,omitempty"`
+	// Whether a mirrored or COLO guest starts with its host; left out: it is neither, or that is not known.
+	Autostart *bool `json:"autostart,omitempty"`
 	// It has no protection, and `ignore` of `protect` says that it needs none.
 	Ignored bool `json:"ignored,omitempty"`
 	// Why it does not run, or what its protection lacks, in a sentence; left out: nothing is wrong.

@@ -37,6 +37,8 @@ type GuestNote struct {
 	Generation int       `json:"generation,omitempty"` // number of its newest secondary
 	Stopped    Stop      `json:"stopped,omitempty"`    // why it does not run there, such as `shut off`; left out: it runs
 	Since      time.Time `json:"since,omitzero"`       // when a leader first heard that, by its clock
+	// When a leader first heard that its owner has deleted it there; left out: it exists, or nobody saw that.
+	Deleted time.Time `json:"deleted,omitzero"`
 	// The settings of the pair, from which lost metadata are written again.
 	Settings PairSettings `json:"settings,omitzero"`
 	// The generation from which the pair counts on, if the guest has been in an earlier one.

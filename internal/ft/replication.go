@@ -87,9 +87,8 @@ type Replication struct {
 	DiskGiB int64 `json:"disk_gib,omitempty"`
 	// VHost says that the guest's network interfaces used vhost before the pair was made.
 	VHost bool `json:"vhost,omitempty"`
-	// Autostart says that libvirt started the guest at host boot before the pair was made. While the pair
-	// exists, the agent starts it instead, when the leader grants a lease, because the secondary may have
-	// taken over.
+	// Autostart says that the guest starts with its host. The agent does that in libvirt's place, when the leader grants a
+	// lease, because the secondary may have taken over.
 	Autostart bool `json:"autostart,omitempty"`
 	// Strict pauses the guest while memory is copied to a new secondary, so that it is never unprotected.
 	// Otherwise it keeps running.

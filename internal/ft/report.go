@@ -64,6 +64,8 @@ type Report struct {
 	Filling []string `json:"filling,omitempty"`
 	// Pools are those with thin disks. Only the host itself uses them.
 	Pools []PoolUse `json:"-"`
+	// Deleted are the UUIDs of the guests that libvirt has lately undefined at somebody's request, and that have not crashed since.
+	Deleted []string `json:"deleted,omitempty"`
 	// KeptImages are the images of removed replicas that were not deleted, because they have snapshots or were not mirrored.
 	KeptImages []string `json:"kept_images,omitempty"`
 	// ResetAfter is the longest time until the host's watchdog resets it, counted from the last report

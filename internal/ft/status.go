@@ -83,6 +83,8 @@ type Status struct {
 	// The number of guests by state and protection; left out: the leader is of a released version.
 	GuestCount *GuestCount `json:"guest_count,omitempty"`
 	Guests     []GuestLine `json:"guests,omitempty"` // every guest, the worst first
+	// The protected guests that their owners have deleted, and whose replicas are still kept. They are in no other list or number.
+	Deleted []DeletedGuest `json:"deleted,omitempty"`
 	// The groups, of which a certain number of guests must survive the loss of any one fault domain.
 	Groups   []GroupLine `json:"groups,omitempty"`
 	Alarms   []Alarm     `json:"alarms"`             // problems that need a person's attention; empty: none

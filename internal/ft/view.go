@@ -13,7 +13,8 @@ type View struct {
 	Unsettled string
 	Hosts     []HostView // in the order of Snapshot.Hosts
 	Alarms    []Alarm
-	Protected []PairView // COLO pairs and mirrored guests, by name
+	Protected []PairView     // COLO pairs and mirrored guests, by name
+	Deleted   []DeletedGuest // by pair; they are neither in Protected nor in Snapshot
 	// Quorum says whether the leader has a quorum at present.
 	Quorum bool
 	// Unasked is why the leader should give way although it has one; empty: it can be asked.
@@ -66,7 +67,8 @@ type HostView struct {
 	Votes      bool
 	ShutsDown  bool
 	Guests     []Guest
-	Ordinary   int // see Availability; it is there even if the host has not reported
+	Deleted    []string // see Report
+	Ordinary   int      // see Availability; it is there even if the host has not reported
 	Orders     []OrderStatus
 	Detail     string // the problem with its hypervisor
 	Driver     string // how its agent talks to libvirt; empty: not known

@@ -17,7 +17,7 @@ func (h *Host) buildDrivers() {
 	m := h.o.ExtendMirror(h.buildMirror())
 	h.drivers[ft.MechanismMirror] = tapped[protect.Driver](h, m)
 	h.drivers[ft.MechanismCOLO] = tapped(h, h.buildCOLO())
-	h.workers.Add(tapped(h, slices.Concat([]worker.Routine{h.engine.Watch()}, m.Routines(), h.silentGuests()))...)
+	h.workers.Add(tapped(h, slices.Concat([]worker.Routine{h.engine.Watch(), h.engine.WatchAutostart()}, m.Routines(), h.silentGuests()))...)
 }
 
 func (h *Host) buildMirror() *mirror.Driver {

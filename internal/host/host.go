@@ -65,6 +65,7 @@ func New(now time.Time, o Options) (*Host, error) {
 		Budget: budget.New(o.Settings.ResyncBandwidth, h.guestsWaits),
 	}))
 	h.buildDrivers()
+	h.guardDefinitions()
 	h.addPart("workers", h.workers.Run)
 	h.switchovers = newSwitchovers(h.switchOver, h.switchoverEnded)
 	h.addPart("switchovers", h.switchovers.Run)

@@ -10,10 +10,12 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
 )
 
 // PowerGuest starts or stops a guest of this host, for the leader. It does only what the guest's owner may do with virsh at any moment, so
-// it takes no turn, and the lease keeper treats the new process like any other.
+// it takes no turn, and the lease keeper treats the new process like any other. Only a change of its autostart takes one.
 func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder) error {
 	if !h.Protects() {
 		return h.noProtection()
@@ -35,6 +37,10 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 	switch {
 	case !isProtectedPrimary(g) || g.Pair.Name != o.Pair:
 		return refuse("does not have its newest data", "ftctl status "+text.Shell(g.Name))
+	case o.Do.SetsAutostart():
+		return protect.RefuseIfBusy(g.Name, h.workers.Do(ctx, g.UUID, worker.Command, func(ctx context.Context) error {
+			return h.engine.SetAutostart(ctx, g.UUID, o.Do == wire.PowerAutostart)
+		}))
 	case o.Do != wire.PowerDestroy && g.State.Active() && h.leases.Shown(g).Stopped != ft.StopNone:
 		return refuse(fmt.Sprint("is ", g.Stopped), fmt.Sprintf("type virsh resume %[1]s there, or switch it off with ftctl stop %[1]s --force", text.Shell(g.Name)))
 	case o.Do == wire.PowerStart:

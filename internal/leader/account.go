@@ -64,6 +64,9 @@ func (c *account) locate() {
 			c.hosts[g.Host] = &ft.HostStatus{Host: ft.Host{Name: g.Host, State: ft.StateDead}}
 		}
 	}
+	if ofOneGuest(c.own.guest) {
+		g.Autostart = new(c.own.guest.StartsWithHost())
+	}
 	c.listed[g.UUID] = true
 }
 

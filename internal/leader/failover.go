@@ -107,6 +107,9 @@ func (d *decision) noteGone(replicated []*ft.Pair) {
 			note(c.Pair)
 		}
 	}
+	for _, g := range d.view.Deleted {
+		note(g.Pair)
+	}
 	for _, p := range replicated {
 		if p.Primary == nil && tells(d.view.Host(lastPrimary(d.state, p))) {
 			note(p.Name)

@@ -6,17 +6,18 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 // Home returns the host that has the newest data of a mirrored guest, and the guest as it has last reported it. It fails unless an
-// operator may stop the guest there now, or start it.
-func Home(now time.Time, s State, v *ft.View, pair string, start bool) (ft.HostID, ft.Guest, error) {
+// operator may do that to the guest there now.
+func Home(now time.Time, s State, v *ft.View, pair string, do wire.PowerAction) (ft.HostID, ft.Guest, error) {
 	a := (&decision{now: now, state: s, view: v}).assess(pair)
 	name := v.Snapshot.Called(pair)
-	if a.placed == nil || !a.placed.Mechanism.Has(ft.DiskReplica) {
+	if a.placed == nil || a.replicated() || !a.placed.Mechanism.Has(ft.DiskReplica) && !do.SetsAutostart() {
 		return "", ft.Guest{}, &ft.Fault{Code: ft.FaultInput, Text: name + " is not a mirrored guest", Hint: "use virsh on the host that ftctl guests names"}
 	}
-	if why, cause := a.notAtHome(start); why != "" {
+	if why, cause := a.notAtHome(do == wire.PowerStart); why != "" {
 		return "", ft.Guest{}, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: name + " " + why, Hint: "ftctl status " + text.Shell(name)}
 	}
 	return a.primaryHost, a.primary.guest, nil

@@ -27,6 +27,7 @@ func Publish(status *ft.Status, now time.Time, s State, v *ft.View) {
 			g.Protection = ft.ProtectionLevelInactive
 		}
 	}
+	status.Deleted = keptReplicas(v)
 	roster.Fill(status, guests, b.unheard())
 	status.Alarms = append(status.Alarms, b.relayAlarms()...)
 }

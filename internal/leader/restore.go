@@ -146,7 +146,7 @@ func (d *decision) mayHaveUnseenReplica(w ft.ServeRecord) bool {
 // noteOf returns what the ledger should say about a guest.
 func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.GuestNote {
 	n := w.Guest
-	n.Crashes = d.crashesOf(w, guest)
+	n.Crashes, n.Deleted = d.crashesOf(w, guest), time.Time{}
 	n.Disks = diskChanges(n.Disks, guest, d.halves(w.Pair))
 	n = guest.withVerification(n)
 	if stop := n.StopOf(guest.guest); stop != n.Stopped || n.Host != guest.host.Host {

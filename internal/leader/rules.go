@@ -21,6 +21,8 @@ func rulesOf(rules []ft.Rule, pairs []ft.Pair) ([]ft.Rule, []ft.Alarm) {
 		for _, m := range r.Members {
 			if _, known := slices.BinarySearchFunc(pairs, m, func(p ft.Pair, name string) int { return cmp.Compare(p.Name, name) }); known {
 				members = append(members, m)
+			} else if i := slices.IndexFunc(pairs, func(p ft.Pair) bool { return p.Called() == m }); i >= 0 && !slices.Contains(r.Members, pairs[i].Name) {
+				members = append(members, pairs[i].Name) // such as the successor of a deleted guest
 			} else {
 				missing = append(missing, m)
 			}

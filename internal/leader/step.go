@@ -85,7 +85,7 @@ type State struct {
 	Restoring map[string]time.Time
 	// Endings are the guests that still have their metadata after the end of their pairs, by pair.
 	Endings map[string]Ending
-	// Dropping is when this leader last asked for a partial replica to be removed, by pair.
+	// Dropping is when this leader last asked for a partial replica, or that of a deleted guest, to be removed, by pair.
 	Dropping map[string]time.Time
 	// Verifying is when this leader last asked for a verification of the schedule, by pair.
 	Verifying map[string]time.Time
@@ -133,7 +133,7 @@ type Action struct {
 	Pause    *HalfRequest  // ask a host to pause its primary for a drill, or to switch it over
 	Restore  *Restore      // ask a host to write a guest's metadata again; its replicas are outdated
 	Verify   *VerifyAction // ask a host to verify a guest's replica
-	Drop     *HalfRequest  // ask a host to remove a partial replica
+	Drop     *HalfRequest  // ask a host to remove a partial replica, or that of a deleted guest
 	Ungroup  *ft.Half      // ask a host to remove the metadata of a group from a guest
 	Probe    ft.HostID     // find out whether the kernel of this host answers
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
@@ -190,6 +190,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.shrink()
 	d.verify()
 	d.dropPartial()
+	d.tendDeleted()
 	d.ungroup()
 	d.observe()
 	d.restoreCounts()

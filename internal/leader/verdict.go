@@ -281,9 +281,9 @@ func (a *Assessment) hindrance() string {
 		return "the leader has no quorum"
 	case a.record.Failing():
 		return fmt.Sprintf("a failover of it to %s is under way", a.record.Failover.To)
-	case pair == nil:
+	case pair == nil && a.v.DeletedPair(a.pair) == nil:
 		return "it is not protected"
-	case pair.Conflict != "":
+	case pair != nil && pair.Conflict != "":
 		return "ftagent leaves it alone: " + pair.Conflict
 	case sec.host.State != ft.StateAlive || !sec.host.Fresh:
 		return fmt.Sprintf("%s, where its %s is, is not heard", sec.host.Host, phrase.Secondary(a.kind()))

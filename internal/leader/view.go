@@ -40,6 +40,8 @@ type Inputs struct {
 	COLOStrict bool
 	Ended      []ledger.EndedPair // from the ledger
 	Unset      ledger.UnsetGroups // the same
+	// KeepDeleted is how long the replicas of a deleted guest are kept.
+	KeepDeleted time.Duration
 }
 
 // Received is a report with its time of arrival.
@@ -100,13 +102,14 @@ func BuildView(in Inputs) ft.View {
 	pinSets(pairs, in.Controls.Maintenance)
 	v.Snapshot.Pairs, v.Protected = pairs, protected
 	v.Alarms = append(v.Alarms, alarms...)
+	in.setDeletedApart(&v)
 	if slices.ContainsFunc(in.Reports, func(r Received) bool { return !r.Report.HugeApart }) {
 		countAsBefore(&v.Snapshot)
 	}
 	countImages(&v)
 	v.Snapshot.Groups, alarms = groupsOf(v.Hosts, in.Unset)
 	v.Alarms = append(v.Alarms, alarms...)
-	v.Snapshot.Rules, alarms = rulesOf(in.Rules, pairs)
+	v.Snapshot.Rules, alarms = rulesOf(in.Rules, v.Snapshot.Pairs)
 	v.Alarms = append(v.Alarms, alarms...)
 	slices.SortStableFunc(v.Alarms, func(a, b ft.Alarm) int {
 		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Pair, b.Pair))
@@ -266,7 +269,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.Stamp = r.Report.Availability.Stamp
 		hv.Age, hv.Driver, hv.Metrics, hv.ResetAfter = now.Sub(r.At), r.Report.Driver, r.Report.Metrics, r.Report.ResetAfter
 		hv.HighestTerm = r.Report.HighestTerm
-		hv.Guests, hv.Orders = r.Report.Guests, r.Report.Orders
+		hv.Guests, hv.Orders, hv.Deleted = r.Report.Guests, r.Report.Orders, r.Report.Deleted
 	}
 	return h, hv
 }

@@ -58,6 +58,7 @@ var outputs = []output{
 	{"Failover", "`ftctl failover PAIR`, `ftctl drill pair PAIR`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
 	{"Ways", "`ftctl switch --to`, `ftctl rebalance --switch`", "ctl.waysAnswer"},
+	{"Autostart", "`ftctl autostart`", "ctl.autostartAnswer"},
 	{"Power", "`ftctl start`, `ftctl stop`; a start from a replica prints a failover", "wire.Powered"},
 	{"Verifications", "`ftctl verify`", "ctl.verificationsAnswer"},
 	{"Test boot", "`ftctl drill pair GUEST` of a mirrored guest", "ctl.testBootAnswer"},

@@ -123,7 +123,7 @@ hosts it also brings all guests back.
 : The relay's state and its socket for the agent. Never delete it while mirrored guests run. QEMU reaches the relay at 127.0.0.1:297.
 
 */etc/libvirt/hooks/qemu.d/50-ftagent*
-: A libvirt hook for COLO pairs.
+: Keeps libvirt from migrating a protected guest, or starting it at boot.
 
 */usr/share/doc/ftagent/docs/install.md*
 : The ports that the firewall must open, and everything else about the installation.

@@ -13,7 +13,11 @@ import (
 
 func hook(t *testing.T, xml string, args ...string) (stderr string, code int) {
 	t.Helper()
-	c := exec.Command("./ftagent-hook", args...)
+	return run(t, xml, exec.Command("./ftagent-hook", args...))
+}
+
+func run(t *testing.T, xml string, c *exec.Cmd) (stderr string, code int) {
+	t.Helper()
 	c.Stdin = strings.NewReader(xml)
 	var errs strings.Builder
 	c.Stderr = &errs
@@ -26,7 +30,7 @@ func hook(t *testing.T, xml string, args ...string) (stderr string, code int) {
 }
 
 func domain(metadata string) string {
-	return "<domain type='kvm'>\n  <name>web</name>\n  <metadata>\n" + metadata + "\n  </metadata>\n</domain>\n"
+	return "<domain type='kvm'>\n  <name>web</name>\n  <uuid>u-1</uuid>\n  <metadata>\n" + metadata + "\n  </metadata>\n</domain>\n"
 }
 
 // An ordinary migration would end a COLO pair for good, because libvirt does not know about the pair.
@@ -112,6 +116,41 @@ func TestHookLabelsOverlays(t *testing.T) {
 				if is := err == nil && string(got[:n]) == label; is != tt.labelled {
 					t.Errorf("%s: label %q (%v): want it like the image's: %t", f, got[:max(n, 0)], err, tt.labelled)
 				}
+			}
+		})
+	}
+}
+
+func TestHookGuardsMirroredGuests(t *testing.T) {
+	const mirror, agent, list = `<ft:pair xmlns:ft="https://ftagent.org/xmlns/pair/1" mechanism="mirror"/>`, "usr/sbin/ftagent", "var/lib/ftagent/protected-guests"
+	type files map[string]string
+	tests := []struct {
+		name, metadata, thread, operation string
+		files                             files
+		refused                           bool
+	}{
+		{"autostart", mirror, "daemon-init", "prepare", files{agent: ""}, true},
+		{"virsh start", mirror, "rpc-libvirtd", "prepare", files{agent: "", list: "u-1\n"}, false},
+		{"autostart after the package was removed", mirror, "daemon-init", "prepare", nil, false},
+		{"autostart of another guest", "", "daemon-init", "prepare", files{agent: "", list: "u-11\n"}, false},
+		{"autostart after a define", "", "daemon-init", "prepare", files{agent: "", list: "u-0\nu-1\n"}, true},
+		{"with another data_dir", "", "daemon-init", "prepare", files{agent: "", "srv/protected-guests": "u-1", "etc/ftagent/ftagent.toml": "#data_dir = '/a'\ndata_dir = \"/srv\"\n"}, true},
+		{"virsh migrate", mirror, "rpc-libvirtd", "migrate", files{agent: ""}, true},
+		{"virsh migrate after unprotect", "", "rpc-libvirtd", "migrate", files{agent: "", list: "u-1\n"}, false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			root := t.TempDir()
+			for name, text := range tt.files {
+				file := filepath.Join(root, name)
+				if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o700)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			daemon := exec.Command("sh", "-c", `printf %s "$0" >/proc/$$/comm; ./ftagent-hook web "$1" begin -; exit $?`, tt.thread, tt.operation)
+			daemon.Env = []string{"PATH=/usr/bin:/bin", "FTAGENT_ROOT=" + root}
+			if text, code := run(t, domain(tt.metadata), daemon); (code != 0) != tt.refused {
+				t.Errorf("exit %d: %s", code, text)
 			}
 		})
 	}

@@ -45,3 +45,45 @@ func TestMirrorDeleted(t *testing.T) {
 		at, to = to, p.mirrored(t, "")
 	}
 }
+
+// The calls of Terraform's destroy and create, with the same name and image, until no other host is free for a replica. Then a host
+// loses its definitions.
+//
+//test:long
+func TestDestroyAndCreate(t *testing.T) {
+	onlyHosts(t, 3, "")
+	g := newIdle(t, onBridge)
+	template := without(templateOf(t, "host-b", "web"), "<uuid>", "</uuid>")
+	lists := func(state ft.Service, deleted int) (s ft.Status) {
+		t.Helper()
+		eventually(t, time.Minute, "one guest and no alarm", func() (err error) {
+			if s, err = status(t, g.at); err == nil && (len(s.Guests) != 1 || s.Guests[0].State != state || len(s.Deleted) != deleted || len(s.Alarms) > 0) {
+				err = fmt.Errorf("%+v, deleted %+v, alarms %+v", s.Guests, s.Deleted, s.Alarms)
+			}
+			return err
+		})
+		return s
+	}
+	for i, replica := range []ft.HostID{"host-a", "host-c"} {
+		lab(t, "exec", "host-b", "sh", "-ec", `virsh pool-refresh default; virsh destroy web; virsh undefine web --nvram; virsh vol-delete web.qcow2 default
+			virsh vol-create-as default web.qcow2 64M --format qcow2; echo "$0" | virsh define /dev/fd/0; virsh autostart web; virsh start web`, template)
+		lists(ft.ServiceRunning, i+1)
+		g.types("protect", "web", "--kind", "mirror", "--yes")
+		g.copied(t, lists(ft.ServiceRunning, 1).Guests[0].Pair, replica)
+		t.Log(g.ftctl(t, "guests", "--exit-code"), g.ftctl(t, "check"))
+	}
+	g.ftctl(t, "unprotect", lists(ft.ServiceRunning, 1).Deleted[0].UUID, "--yes")
+	if left := lab(t, "exec", "host-a", "sh", "-c", "virsh -q list --all; ls /var/lib/libvirt/images"); strings.Contains(left, "web") {
+		errorf(t, "left on host-a: %s", left)
+	}
+
+	g.write("host-b")
+	lab(t, "exec", "host-b", "sh", "-ec", "virsh destroy web; rm /etc/libvirt/qemu/web.xml")
+	lab(t, "daemon", "host-b", "restart")
+	lists(ft.ServiceUnknown, 0)
+	if out, _, code := ftctl(t, g.at, "check"); code == 0 {
+		errorf(t, "a guest is missing, and ftctl check says %s", out)
+	}
+	g.types("failover", "web", "--force")
+	g.hasWrites("host-c")
+}

@@ -37,7 +37,7 @@ func newProtectedGuest(t *testing.T, at ft.HostID, data bool, more ...string) *p
 	p.settled(t)
 	eventually(t, 2*time.Minute, "no pair or plan left of earlier tests", func() error {
 		s, err := status(t, p.at)
-		if err == nil && (len(s.Pairs) > 0 || s.Run != nil && s.Run.Outcome == ft.RunRunning) {
+		if err == nil && (len(s.Pairs)+len(s.Deleted) > 0 || s.Run != nil && s.Run.Outcome == ft.RunRunning) {
 			err = fmt.Errorf("%+v, %+v", s.Pairs, s.Run)
 		}
 		return err

@@ -100,6 +100,12 @@ func (p *Page) Guests(s *ft.Status, chosen []ft.GuestLine) {
 	}
 	p.more(more, "step")
 	p.risks(chosen)
+	deleted, more := first(p, s.Deleted, causesMax)
+	for _, g := range deleted {
+		p.Linef("")
+		p.Deleted(g)
+	}
+	p.more(more, "deleted guest")
 	if why := roster.Incomplete(s.GuestCount); why != "" {
 		p.Linef("")
 		p.Parf(0, "this list may be incomplete: %s", why)
@@ -173,10 +179,21 @@ func (p *Page) Guest(s *ft.Status, g *ft.GuestLine, alarms []ft.Alarm) {
 	for _, f := range roster.Details(s, g) {
 		p.messages(indent, fmt.Sprintf("%-*s", indent, f.Label), f.Text)
 	}
+	label := "instead of"
+	for _, d := range roster.Differences(g) {
+		p.Parf(indent, "%-*s%s: %s", indent, label, d.Virsh, d.Instead)
+		label = ""
+	}
 	for _, a := range alarms {
 		p.messages(indent, fmt.Sprintf("%-*s", indent, "alarm"), a.Text)
 	}
 	if g.Help.Line != "" {
 		p.Linef("%-*s%s", indent, "type", p.pasted(g.Help))
 	}
+}
+
+// Deleted prints what is left of a deleted guest.
+func (p *Page) Deleted(g ft.DeletedGuest) {
+	p.Parf(9, "DELETED  %s was deleted on %s. Its replica on %s is kept until %s. To remove it now:", g.Name, g.Host, phrase.SomeHosts(g.Replicas), phrase.Clock(g.Until))
+	p.command(9, ft.Command{Line: roster.Command("ftctl unprotect", g.UUID, "")})
 }

@@ -32,7 +32,7 @@ func (l *Ledger) noteGuests(e Entry) {
 		}
 	}
 	for _, c := range e.Pairs {
-		if c.Gone {
+		if c.Gone && l.ServeRecord(c.Pair).Guest.Deleted.IsZero() { // a deleted guest may be defined again
 			l.endProtection(c.Pair)
 		}
 	}

@@ -10,7 +10,13 @@ const (
 	PowerStart    PowerAction = "start"
 	PowerShutdown PowerAction = "shutdown"
 	PowerDestroy  PowerAction = "destroy"
+	// These say whether the guest starts with its host, and are for COLO guests, too.
+	PowerAutostart   PowerAction = "autostart"
+	PowerNoAutostart PowerAction = "autostart --disable"
 )
+
+// SetsAutostart reports whether an action leaves the guest running or off, as it is.
+func (a PowerAction) SetsAutostart() bool { return a == PowerAutostart || a == PowerNoAutostart }
 
 // PowerRequest asks the leader to start or stop a mirrored guest on the host that has its newest data.
 type PowerRequest struct {

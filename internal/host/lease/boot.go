@@ -146,5 +146,5 @@ func (b *Boot) waits(g ft.Guest) bool {
 	if g.State.Active() || b.done && !slices.Contains(b.unclaimed, g.UUID) {
 		return false
 	}
-	return hasRole(g, ft.RolePrimary) && !b.started[g.UUID] && (g.Pair.Replication.Autostart || slices.Contains(b.ran, g.UUID))
+	return hasRole(g, ft.RolePrimary) && !b.started[g.UUID] && (g.Autostart || g.Pair.Replication.Autostart || slices.Contains(b.ran, g.UUID))
 }

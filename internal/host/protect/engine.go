@@ -44,6 +44,7 @@ type Engine struct {
 	Kernel     Kernel
 	Peers      Peers
 	Leader     Leader
+	BootList   *BootList // may be nil
 	Log        zerolog.Logger
 }
 

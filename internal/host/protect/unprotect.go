@@ -3,6 +3,7 @@ package protect
 import (
 	"context"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/worker"
 )
@@ -30,6 +31,9 @@ func (e *Engine) Unprotect(ctx context.Context, uuid string, m ft.PairMark) erro
 		if err := d.Restore(ctx, e, uuid, *m.Replication); err != nil {
 			return err
 		}
+	}
+	if err := e.BootList.Release(clock.Now(ctx), uuid); err != nil {
+		return err
 	}
 	if m.Replication.Autostart {
 		if err := hv.SetAutostart(ctx, uuid, true); err != nil {

@@ -222,7 +222,7 @@ func (l *Controller) gossipInputs() leader.Inputs {
 	members := l.Gossip.Members()
 	in := leader.Inputs{
 		Policy: l.cfg.Policy.Policy, Rules: l.cfg.Rules, COLOStrict: l.cfg.Replication.Mode == "strict", MaxAge: leader.MissedReports * l.cfg.Cluster.Interval,
-		Members: members, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificates(members, time.Now()), l.keys.KeyAlarms()),
+		KeepDeleted: l.cfg.Protect.KeepDeleted, Members: members, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificates(members, time.Now()), l.keys.KeyAlarms()),
 	}
 	in.Policy.SyncBandwidthMiB, in.Policy.BandwidthMiB = int64(l.cfg.Replication.Bandwidth), int64(l.cfg.Migration.Bandwidth)
 	for _, h := range l.Gossip.Availabilities() {

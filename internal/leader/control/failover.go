@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,8 @@ func (c *Core) Judge(pair string) (Judgement, error) { return c.JudgeTo(pair, ""
 func (c *Core) JudgeTo(pair string, to ft.HostID) (j Judgement, err error) {
 	j.View = c.View()
 	v := &j.View
-	if ft.PairByName(v.Snapshot.Pairs, pair) == nil {
+	deleted := v.DeletedPair(pair) != nil
+	if ft.PairByName(v.Snapshot.Pairs, pair) == nil && !deleted {
 		return j, noPair(v, pair)
 	}
 	state := c.stateWith(c.o.Raft.Ledger())
@@ -70,8 +72,8 @@ func (c *Core) JudgeTo(pair string, to ft.HostID) (j Judgement, err error) {
 		Pair: pair, Mode: c.o.FailoverMode, Record: record,
 		To: p.Failover.To, Unsafe: p.Unsafe, Passes: p.Passes, Insist: p.Insist, Look: p.Look, Changes: p.Changes, Alive: p.Alive, Trouble: state.Trouble(record),
 	}
-	if protected := v.ProtectedPair(pair); protected != nil {
-		j.Status.Protection = &protected.Protection
+	if protected := v.ProtectedPair(pair); protected != nil || deleted {
+		j.Status.Protection = &cmp.Or(protected, &ft.PairView{}).Protection
 		j.Status.Outdated, j.outdated = leader.JudgeOutdated(c.o.Now(), state, v, pair)
 	}
 	return j, nil
@@ -112,6 +114,9 @@ func (c *Core) BeginFailover(ctx context.Context, j Judgement, r wire.FailoverRe
 func (c *Core) plannedFailover(j Judgement, switchover bool) (ft.Failover, error) {
 	f, name := j.Verdict.Failover, j.Status.Pair
 	pair := ft.PairByName(j.View.Snapshot.Pairs, name)
+	if pair == nil {
+		return f, noPair(&j.View, name)
+	}
 	f.Switch = switchover && pair.Mechanism.Has(ft.Switchover)
 	if no := leader.CheckUpgraded(&j.View, pair, f.To); no != nil && f.Switch {
 		return f, no

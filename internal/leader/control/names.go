@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/leader"
 )
 
 // pairNames finds the names of new pairs. A guest may have any name, a pair only one that released agents accept, and it keeps it when its
@@ -22,6 +23,9 @@ func newPairNames(v *ft.View) pairNames {
 	n := pairNames{map[string]bool{}, map[string]string{}}
 	for i := range v.Snapshot.Pairs {
 		n.pairs[v.Snapshot.Pairs[i].Name] = true
+	}
+	for _, g := range v.Deleted {
+		n.pairs[g.Pair] = len(g.Replicas) > 0 || !leader.Vanished(v, g.Pair)
 	}
 	for h := range v.Hosts {
 		for i := range v.Hosts[h].Guests {

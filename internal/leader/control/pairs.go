@@ -146,14 +146,17 @@ func pairable(v *ft.View, pair string, half ft.Half) (ft.Guest, error) {
 	return ft.Guest{}, noGuest(v, half.Domain, half.Host)
 }
 
-// UnsetPair removes the pair's metadata from every guest that has them.
+// UnsetPair removes the pair's metadata from every guest that has them. Given the UUID of a missing guest, it removes its replicas.
 func (b API) UnsetPair(ctx context.Context, name string) error {
 	l, err := b.leading()
 	if err != nil {
 		return err
 	}
 	v := l.View()
-	if err := deleted(&v, name); err != nil { // without its metadata, the replica would be a guest of its own
+	if pair := missingPair(&v, name); pair != "" {
+		return l.removeReplicas(ctx, &v, pair, name, "")
+	}
+	if err := lastCopy(&v, name); err != nil { // without its metadata, the replica would be a guest of its own
 		return err
 	}
 	var halves []ft.Half // primaries first: that of a protected guest ends its secondary

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
@@ -45,7 +44,7 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if !l.movesGroups() {
 		o.Groups = []string{}
 	}
-	if err := deleted(&v, r.Unprotect); err != nil {
+	if err := lastCopy(&v, r.Unprotect); err != nil {
 		return ft.Plan{}, err
 	}
 	if c := v.ProtectedPair(r.Unprotect); c != nil && c.LostMetadata {
@@ -63,24 +62,6 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseOf(err), Text: err.Error()}
 	}
 	return plan, l.keep(ctx, plan, v.Snapshot.Movable(), r)
-}
-
-// deleted returns an error if the guest of a pair was deleted, and only its secondary is left. That may be the last copy of
-// its disks, so ftagent does not delete it.
-func deleted(v *ft.View, pair string) error {
-	c, p := v.ProtectedPair(pair), ft.PairByName(v.Snapshot.Pairs, pair)
-	if c == nil || c.DeletedOn == "" || p == nil || p.Secondary == nil {
-		return nil
-	}
-	var hosts []ft.HostID
-	for _, h := range p.Secondaries() {
-		hosts = append(hosts, h.Host)
-	}
-	at, name := text.List(hosts), p.Secondary.Domain
-	return &ft.Fault{
-		Code: ft.FaultInput, Text: fmt.Sprintf("%s was deleted on %s, and its replica is left on %s", name, c.DeletedOn, at),
-		Hint: fmt.Sprintf("ftctl failover %s --force starts it. To delete it, type on %s: virsh destroy %s; virsh undefine %s --nvram --remove-all-storage", text.Shell(name), at, text.Shell(name), text.Shell(name)),
-	}
 }
 
 // settled returns an error if the view is not complete enough for a plan.

@@ -17,20 +17,36 @@ func (b API) Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, erro
 		return wire.Powered{}, err
 	}
 	v, start := l.View(), r.Do == wire.PowerStart
-	if !start && r.Do != wire.PowerShutdown && r.Do != wire.PowerDestroy {
-		return wire.Powered{}, input("do %q: want start, shutdown or destroy", r.Do)
+	if !start && r.Do != wire.PowerShutdown && r.Do != wire.PowerDestroy && !r.Do.SetsAutostart() {
+		return wire.Powered{}, input("do %q: want start, shutdown, destroy or autostart", r.Do)
 	}
 	if ft.PairByName(v.Snapshot.Pairs, r.Pair) == nil {
 		return wire.Powered{}, noPair(&v, r.Pair)
 	}
-	at, g, err := leader.Home(time.Now(), l.stateWith(l.Voter.Ledger()), &v, r.Pair, start)
+	at, g, err := leader.Home(time.Now(), l.stateWith(l.Voter.Ledger()), &v, r.Pair, r.Do)
 	if err == nil {
 		err = api.StopDryRun(ctx)
 	}
 	if err != nil {
 		return wire.Powered{}, err
 	}
-	l.log.Info().Str("pair", r.Pair).Str("host", string(at)).Str("by", r.By).Str("do", string(r.Do)).Msg("an operator starts or stops the guest")
+	l.log.Info().Str("pair", r.Pair).Str("host", string(at)).Str("by", r.By).Str("do", string(r.Do)).Msg("an operator starts or stops the guest, or sets its autostart")
 	o := wire.PowerOrder{Do: r.Do, SecondaryRef: wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: r.Pair, UUID: g.UUID}}
+	if r.Do.SetsAutostart() {
+		return l.setAutostart(ctx, at, g, o)
+	}
 	return wire.Powered{Pair: r.Pair, Host: at, Changed: g.State.Active() != start}, l.peers.Power(ctx, at, o)
+}
+
+// setAutostart returns when the next status shows the change.
+func (l *Controller) setAutostart(ctx context.Context, at ft.HostID, was ft.Guest, o wire.PowerOrder) (wire.Powered, error) {
+	on := o.Do == wire.PowerAutostart
+	if err := l.peers.Power(ctx, at, o); err != nil {
+		return wire.Powered{}, err
+	}
+	l.awaitReports(ctx, func(v *ft.View) bool {
+		g, err := pairable(v, o.Pair, ft.Half{Domain: was.Name, Host: at})
+		return err != nil || g.StartsWithHost() == on
+	})
+	return wire.Powered{Pair: o.Pair, Host: at, Changed: was.StartsWithHost() != on}, nil
 }

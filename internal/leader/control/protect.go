@@ -59,7 +59,11 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if pair.Mechanism = r.Kind; c != nil {
 		pair.Name = c.Pair
 	}
-	read, err := l.protectable(ctx, &v, pair, r.To)
+	old, at := inTheWay(&v, pair, r.To)
+	read, err := l.protectable(ctx, &v, pair, cmp.Or(at, r.To))
+	if no, refused := errors.AsType[*ft.Refusal](err); refused && at != "" && no.Code == ft.RefusedDisk { // these images are about to go
+		read, err = l.readGuest(ctx, &v, host, g, r.Kind)
+	}
 	if err != nil {
 		return wire.Protecting{}, err
 	}
@@ -67,17 +71,25 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if is.Start, err = l.wantedStart(&v, pair.Name, ft.StartOrder{}, r.Start); err != nil {
 		return is, err
 	}
+	if at != "" {
+		is.Notes = append(is.Notes, fmt.Sprintf("its replica replaces that of the deleted %s on %s, whose data are removed", old.Name, at))
+	}
 	if r.Check {
 		if is.Restart {
 			is.Migrate, is.Stays = l.offer(ctx, &v, pair)
 		}
 		return is, nil
 	}
-	if err := hasPlace(&v, pair, r.To); err != nil && c == nil {
+	if err := hasPlace(&v, pair, r.To); err != nil && c == nil && at == "" {
 		return is, err
 	}
 	if err := l.mayPlanFor(pair); err != nil {
 		return is, err
+	}
+	if at != "" {
+		if err := l.removeReplicas(ctx, &v, old.Pair, old.UUID, at); err != nil {
+			return is, err
+		}
 	}
 	return is, l.makePrimary(ctx, &v, is, g, r)
 }

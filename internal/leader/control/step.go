@@ -221,12 +221,12 @@ func (c *Core) abort(ctx context.Context, a leader.Abort) {
 	c.o.Wake()
 }
 
-// drop has a host remove a partial replica. Its report shows whether that has worked.
+// drop has a host remove a replica. Its report shows whether that has worked.
 func (c *Core) drop(ctx context.Context, h leader.HalfRequest) {
 	ctx, cancel := clock.WithTimeout(ctx, leader.UnsetTimeout)
 	defer cancel()
 	if err := c.o.Agents.Drop(ctx, h.At, h.Request); err != nil {
-		c.log.Warn().Err(err).Str("pair", h.Request.Pair).Str("host", string(h.At)).Msg("a partial replica is not removed: trying again later")
+		c.log.Warn().Err(err).Str("pair", h.Request.Pair).Str("host", string(h.At)).Msg("a replica that is left over is not removed: trying again later")
 	}
 }
 

@@ -75,6 +75,8 @@ type Client struct {
 	cache    map[string]*cached    // by uuid, see guests.go
 	sources  map[string]*xmlSource // by uuid, see document.go
 	idleAt   map[string]time.Time  // by uuid, see occupied.go
+	deleted  map[string]time.Time  // by uuid, see events.go
+	starting map[libvirt.UUID]bool // the guests with autostart, as of the last Inventory
 	pools    sharing               // as last seen, see sharing.go
 	poolsAt  time.Time
 	thin     lvm.Volumes // as last seen, see thinvolumes.go
@@ -126,6 +128,7 @@ func New(o Options) (*Client, error) {
 		outgoing: map[string]int{},
 		cache:    map[string]*cached{},
 		sources:  map[string]*xmlSource{},
+		deleted:  map[string]time.Time{},
 		idleAt:   map[string]time.Time{},
 		pools:    sharing{paths: o.SharedPaths},
 
@@ -155,12 +158,13 @@ func (c *Client) OnEvent(heard func(edited string)) {
 }
 
 // heard passes an event on. Without a UUID it is about all guests.
-func (c *Client) heard(uuid string, edited bool) {
+func (c *Client) heard(uuid string, what change) {
 	c.noteChange(uuid)
+	c.noteDeletion(uuid, what)
 	c.mu.Lock()
 	listener := c.listener
 	c.mu.Unlock()
-	if !edited {
+	if !what.edits() {
 		uuid = ""
 	}
 	if listener != nil {
@@ -279,7 +283,7 @@ func (c *Client) setMain(k *conn, why error) bool {
 		k.fail(errEnded)
 	}
 	if news {
-		c.heard("", false)
+		c.heard("", changeOther)
 	}
 	return news
 }

@@ -165,10 +165,10 @@ func conformEvents(t *testing.T, p place) {
 	seen := map[libvirt.DomainEventID]chan string{}
 	for _, id := range eventIDs {
 		ch := make(chan string, 1000)
-		deliver, err := k.lv.watch(id, func(uuid string, edited bool) {
+		deliver, err := k.lv.watch(id, func(uuid string, what change) {
 			if uuid == "" {
 				t.Errorf("event %d names no guest", id)
-			} else if !edited {
+			} else if !what.edits() {
 				uuid = ""
 			}
 			ch <- uuid

@@ -36,8 +36,8 @@ type link interface {
 	// connect is virConnectOpen.
 	connect(uri string) error
 	// watch calls changed for every event of this kind, of any guest, while deliver runs. deliver returns when the link
-	// ends. edited is the guest's UUID if it was defined, or has got or lost a device; otherwise it is empty.
-	watch(id libvirt.DomainEventID, changed func(uuid string, edited bool)) (deliver func(), err error)
+	// ends.
+	watch(id libvirt.DomainEventID, changed func(uuid string, what change)) (deliver func(), err error)
 	// watchQEMU is like watch, for the events of one guest's QEMU.
 	watchQEMU(dom libvirt.Domain, tell func(qmp.Event)) (deliver func(), err error)
 	// close ends the link, and all calls on it if the driver can do that. It does not block, and is called once.
@@ -64,6 +64,7 @@ type calls interface {
 	DomainGetMetadata(dom libvirt.Domain, typ int32, uri libvirt.OptString, flags libvirt.DomainModificationImpact) (string, error)
 	DomainIsActive(libvirt.Domain) (int32, error)
 	DomainIsPersistent(libvirt.Domain) (int32, error)
+	ConnectListAllDomains(needResults int32, flags libvirt.ConnectListAllDomainsFlags) ([]libvirt.Domain, uint32, error)
 	DomainGetAutostart(libvirt.Domain) (int32, error)
 	DomainSetAutostart(dom libvirt.Domain, on int32) error
 	DomainSnapshotNum(dom libvirt.Domain, flags uint32) (int32, error)

@@ -30,6 +30,7 @@ const (
 	procGetJobStats     = 298
 	procMigratePerform  = 305
 	procRegisterEvent   = 316
+	procListAllDomains  = 273
 	procEventLifecycle  = 318
 	procAllStats        = 344
 )
@@ -118,6 +119,8 @@ func (d *fakeDaemon) reply(c net.Conn, proc, serial uint32, answer func([]byte) 
 		d.asked <- proc
 	case proc == procAuthList:
 		r.payload = u32(nil, 0)
+	case proc == procListAllDomains:
+		r.payload = u32(u32(nil, 0), 0)
 	case proc == procConnectOpen:
 	case proc == procRegisterEvent:
 		*callbacks++

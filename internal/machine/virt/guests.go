@@ -214,7 +214,7 @@ func (c *Client) parsed(s seen, doc document) (*cached, error) {
 // guest combines the data of a guest. A disk whose size libvirt could not tell counts as empty.
 func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	c.mu.Lock()
-	sizes, pools := f.sizes, c.pools
+	sizes, pools, autostart := f.sizes, c.pools, c.starting[s.dom.UUID]
 	c.mu.Unlock()
 	d := f.dom
 	g := ft.Guest{
@@ -225,7 +225,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	}
 	half := f.protected()
 	if half {
-		g.Uplinks, g.Loaded, g.Adapted = d.uplinks, d.loaded, f.needs.notes
+		g.Uplinks, g.Loaded, g.Adapted, g.Autostart = d.uplinks, d.loaded, f.needs.notes, autostart
 	}
 	switch {
 	case half && d.mark.pair.Role == ft.RoleSecondary && libvirtState(s.state) == stateShutdown:

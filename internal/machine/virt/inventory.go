@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/digitalocean/go-libvirt"
+
 	"ftagent/internal/ft"
 )
 
@@ -22,6 +24,9 @@ const (
 // holds it up: one that cannot be described at once is withheld.
 func (c *Client) Inventory(ctx context.Context) (guests []ft.Guest, withheld []string, err error) {
 	k, all, err := c.list(ctx)
+	if err == nil {
+		err = c.listAutostarts(ctx, k)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -55,6 +60,24 @@ func (c *Client) Inventory(ctx context.Context) (guests []ft.Guest, withheld []s
 	}
 	slices.SortFunc(guests, byName)
 	return guests, withheld, nil
+}
+
+// listAutostarts finds the guests that libvirt would start with this host (virConnectListAllDomains). No event tells of that.
+func (c *Client) listAutostarts(ctx context.Context, k *conn) error {
+	doms, err := call(ctx, k, "list guests with autostart", func(lv link) ([]libvirt.Domain, error) {
+		doms, _, err := lv.ConnectListAllDomains(1, libvirt.ConnectListDomainsAutostart)
+		return doms, err
+	})
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.starting = make(map[libvirt.UUID]bool, len(doms))
+	for _, d := range doms {
+		c.starting[d.UUID] = true
+	}
+	return nil
 }
 
 // noteChange makes the next list read a guest, or all without a UUID. libvirt's event for a change comes only after the call has returned.

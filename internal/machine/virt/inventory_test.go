@@ -47,7 +47,7 @@ func TestTheInventoryReadsOrdinaryGuestsAfterEvents(t *testing.T) {
 		for i, step := range []struct {
 			before func()
 			want   int32
-		}{{func() {}, 3}, {func() {}, 0}, {func() { c.heard("", false) }, 3}, {func() { c.heard(c.anyGuest(), false) }, 1}, {func() { time.Sleep(ordinaryFor) }, 3}} {
+		}{{func() {}, 3}, {func() {}, 0}, {func() { c.heard("", changeOther) }, 3}, {func() { c.heard(c.anyGuest(), changeOther) }, 1}, {func() { time.Sleep(ordinaryFor) }, 3}} {
 			step.before()
 			guests, _, err := c.Inventory(t.Context())
 			if got := reads.Swap(0); err != nil || len(guests) != 3 || got != step.want {

@@ -240,10 +240,10 @@ func refusal(e lib.Error) error {
 }
 
 // watch returns a deliver function with nothing to do: the event loop calls changed.
-func (l *nativeLink) watch(id libvirt.DomainEventID, changed func(uuid string, edited bool)) (func(), error) {
-	tell := func(d *lib.Domain, edited bool) {
+func (l *nativeLink) watch(id libvirt.DomainEventID, changed func(uuid string, what change)) (func(), error) {
+	tell := func(d *lib.Domain, what change) {
 		uuid, _ := d.GetUUIDString() // it asks no daemon
-		changed(uuid, edited)
+		changed(uuid, what)
 	}
 	return func() {}, l.do(func(lv *lib.Connect) error {
 		var watch int
@@ -251,14 +251,14 @@ func (l *nativeLink) watch(id libvirt.DomainEventID, changed func(uuid string, e
 		switch id {
 		case libvirt.DomainEventIDLifecycle:
 			watch, err = lv.DomainEventLifecycleRegister(nil, func(_ *lib.Connect, d *lib.Domain, e *lib.DomainEventLifecycle) {
-				tell(d, e.Event == lib.DOMAIN_EVENT_DEFINED)
+				tell(d, lifecycleChange(int32(e.Event), int32(e.Detail)))
 			})
 		case libvirt.DomainEventIDMetadataChange:
-			watch, err = lv.DomainEventMetadataChangeRegister(nil, func(_ *lib.Connect, d *lib.Domain, _ *lib.DomainEventMetadataChange) { tell(d, false) })
+			watch, err = lv.DomainEventMetadataChangeRegister(nil, func(_ *lib.Connect, d *lib.Domain, _ *lib.DomainEventMetadataChange) { tell(d, changeOther) })
 		case libvirt.DomainEventIDDeviceAdded:
-			watch, err = lv.DomainEventDeviceAddedRegister(nil, func(_ *lib.Connect, d *lib.Domain, _ *lib.DomainEventDeviceAdded) { tell(d, true) })
+			watch, err = lv.DomainEventDeviceAddedRegister(nil, func(_ *lib.Connect, d *lib.Domain, _ *lib.DomainEventDeviceAdded) { tell(d, changeDevices) })
 		case libvirt.DomainEventIDDeviceRemoved:
-			watch, err = lv.DomainEventDeviceRemovedRegister(nil, func(_ *lib.Connect, d *lib.Domain, _ *lib.DomainEventDeviceRemoved) { tell(d, true) })
+			watch, err = lv.DomainEventDeviceRemovedRegister(nil, func(_ *lib.Connect, d *lib.Domain, _ *lib.DomainEventDeviceRemoved) { tell(d, changeDevices) })
 		default:
 			panic(fmt.Sprintf("virt: driver native has no event %d: add it here", id))
 		}

@@ -103,3 +103,19 @@ func (l *nativeLink) secret(lookUp func(*lib.Connect) (*lib.Secret, error)) (fou
 	})
 	return found, err
 }
+
+func (l *nativeLink) ConnectListAllDomains(_ int32, flags libvirt.ConnectListAllDomainsFlags) (doms []libvirt.Domain, n uint32, err error) {
+	err = l.do(func(lv *lib.Connect) error {
+		all, err := lv.ListAllDomains(lib.ConnectListAllDomainsFlags(flags))
+		for i := range all {
+			dom, e := value(&all[i])
+			if e != nil {
+				err = e
+			}
+			doms = append(doms, dom)
+			_ = all[i].Free() // only frees memory
+		}
+		return err
+	})
+	return doms, uint32(len(doms)), err
+}

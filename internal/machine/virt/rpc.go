@@ -58,7 +58,7 @@ func (*rpc) run(ctx context.Context) { <-ctx.Done() }
 // connect makes the RPC calls AUTH_LIST, AUTH_POLKIT if the daemon requires it, and CONNECT_OPEN. root needs no polkit.
 func (l *rpcLink) connect(uri string) error { return l.ConnectToURI(libvirt.ConnectURI(uri)) }
 
-func (l *rpcLink) watch(id libvirt.DomainEventID, changed func(uuid string, edited bool)) (func(), error) {
+func (l *rpcLink) watch(id libvirt.DomainEventID, changed func(uuid string, what change)) (func(), error) {
 	stream, err := l.SubscribeEvents(l.events, id, nil)
 	return func() {
 		for event := range stream { // go-libvirt closes it when the connection has ended
@@ -67,19 +67,19 @@ func (l *rpcLink) watch(id libvirt.DomainEventID, changed func(uuid string, edit
 	}, err
 }
 
-// guestIn returns the guest that an event is about, and whether its devices or definition have changed.
-func guestIn(event any) (uuid string, edited bool) {
+// guestIn returns the guest that an event is about, and what has changed.
+func guestIn(event any) (uuid string, what change) {
 	switch e := event.(type) {
 	case *libvirt.DomainEventCallbackDeviceAddedMsg:
-		return formatUUID(e.Dom.UUID), true
+		return formatUUID(e.Dom.UUID), changeDevices
 	case *libvirt.DomainEventCallbackDeviceRemovedMsg:
-		return formatUUID(e.Msg.Dom.UUID), true
+		return formatUUID(e.Msg.Dom.UUID), changeDevices
 	case *libvirt.DomainEventCallbackLifecycleMsg:
-		return formatUUID(e.Msg.Dom.UUID), libvirt.DomainEventType(e.Msg.Event) == libvirt.DomainEventDefined
+		return formatUUID(e.Msg.Dom.UUID), lifecycleChange(e.Msg.Event, e.Msg.Detail)
 	case *libvirt.DomainEventCallbackMetadataChangeMsg:
-		return formatUUID(e.Dom.UUID), false
+		return formatUUID(e.Dom.UUID), changeOther
 	}
-	return "", false
+	return "", changeOther
 }
 
 // watchQEMU takes the events directly from the packets: go-libvirt drops events without data, such as STOP and RESUME.

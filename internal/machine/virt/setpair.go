@@ -43,6 +43,12 @@ func (c *Client) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error
 	})
 }
 
+// DefinedWithoutPair reports whether the definition with which a guest starts next has no pair metadata.
+func (c *Client) DefinedWithoutPair(ctx context.Context, uuid string) (bool, error) {
+	doc, err := c.xml(ctx, uuid, libvirt.DomainXMLInactive)
+	return err == nil && !strings.Contains(doc, markSpace), err
+}
+
 // affects returns the metadata that will be replaced, and which of the guest's two definitions exist. It returns an error
 // if data would be lost (virDomainGetXMLDesc, virDomainIsActive, virDomainIsPersistent).
 func affects(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMark) (replaced, error) {

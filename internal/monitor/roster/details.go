@@ -46,6 +46,9 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 		{"host", placeOf(s, g.Host)},
 	}
 	all = slices.Concat(all, replicas(s, g), []Detail{{"last verified", verified(g, p)}}, losses(s, g))
+	if g.Autostart != nil {
+		all = append(all, Detail{"autostart", OnOff(*g.Autostart)})
+	}
 	if p != nil && p.Name != g.Name {
 		all = append(all, Detail{phrase.ByKind(p.Mechanism, "also called", "pair"), p.Name})
 	}
@@ -152,4 +155,12 @@ func verifiable(g *ft.GuestLine, p *ft.PairLine) bool {
 	}
 	x := cmp.Or(p, &ft.PairLine{}).Protection
 	return x == nil || x.State == ft.ProtectionProtected && x.Latched && !x.Shared
+}
+
+// OnOff returns the word for a setting.
+func OnOff(on bool) string {
+	if on {
+		return "on"
+	}
+	return "off"
 }

@@ -308,6 +308,7 @@ func (d *Domain) guest() ft.Guest {
 		g.Disks = append(g.Disks, k.Target)
 	}
 	half := def.Pair != nil && def.Pair.Replication != nil
+	g.Autostart = half && d.Autostart
 	mirrored := half && def.Pair.Mechanism == ft.MechanismMirror
 	waits := d.QEMU != nil && (d.QEMU.Run == "inmigrate" || d.QEMU.Run == "postmigrate" && mirrored && def.Pair.Role == ft.RoleSecondary)
 	switch {

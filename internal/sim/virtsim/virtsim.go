@@ -71,6 +71,7 @@ type Host struct {
 	offer         ft.HostOffer
 	noPostCopy    bool
 	postCopyTakes time.Duration
+	deleted       []string
 }
 
 // Script says how the next migrations to a host fail. With the zero value they succeed.
@@ -178,6 +179,21 @@ func (h *Host) Remove(uuid string) {
 	}
 	delete(h.jobs, uuid)
 	h.kvm.Remove(uuid)
+}
+
+// Delete is Remove with libvirt's event, as after virsh destroy and virsh undefine.
+func (h *Host) Delete(uuid string) {
+	h.c.world.Lock()
+	h.deleted = append(h.deleted, uuid)
+	h.c.world.Unlock()
+	h.Remove(uuid)
+}
+
+// Deleted returns the guests that Delete has removed.
+func (h *Host) Deleted() []string {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	return h.deleted
 }
 
 // Freeze makes the hypervisor stop answering, or answer again.

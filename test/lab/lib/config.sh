@@ -64,6 +64,7 @@ etc_files() { # HOST: what differs from the machine's /etc
 libvirt_files() { # HOST: all of its /etc/libvirt
   local host=$1 conf=$DIR/host/$1/libvirt
   mkdir -p "$conf/storage/autostart"
+  install -D "$HERE/../../packaging/libvirt/ftagent-hook" "$conf/hooks/qemu.d/50-ftagent"
 
   # TLS for the other hosts; the local socket without polkit, which does not work in here
   cat >"$conf/libvirtd.conf" <<E2

@@ -74,7 +74,7 @@ host_start() { # HOST: does not wait for libvirtd
   ! running "$1" || return 0
   network_up "$1"
   host_files "$1"
-  rm -f "$DIR/$1.pid"
+  rm -f "$DIR/$1.pid" "$DIR/run/$1/libvirt/qemu/autostarted" # by which libvirt tells its restart from a boot
   # the host inherits none of our descriptors, or whoever reads our output would wait for ever
   FTLAB_DIR=$DIR FTLAB_CACHE=$CACHE FTLAB_BIN=$BIN FTLAB_ROOT=$(system_root "$1") setsid nsenter --net="/run/netns/$PREFIX-$1" \
     unshare --mount --uts --ipc --pid --fork --kill-child bash "$HERE/init" "$1" \

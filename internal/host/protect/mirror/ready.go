@@ -122,11 +122,6 @@ func (h *Replicas) lacks(ctx context.Context, g ft.Guest) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if stored.Autostart { // somebody has typed virsh autostart
-		if err := h.Locked(ctx, g.UUID, func(ctx context.Context) error { return hv.SetAutostart(ctx, g.UUID, false) }); err != nil {
-			return "", err
-		}
-	}
 	if is, err := hv.DefinedAsSecondary(ctx, g.UUID); err != nil || !is {
 		return h.undefined(ctx, g, err)
 	}

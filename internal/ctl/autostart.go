@@ -1,0 +1,80 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/roster"
+)
+
+const autostartLong = `Shows or changes whether a protected guest starts when its host boots. The setting follows
+the guest to other hosts.
+
+The agent starts such a guest in libvirt's place, because it may run elsewhere by then.
+It takes "virsh autostart" over within a second. libvirt then shows autostart as
+disabled, so only this command can turn it off.`
+
+// autostartAnswer is `ftctl autostart -o json`.
+type autostartAnswer struct {
+	Pair      string `json:"pair"`      // the guest's pair
+	Autostart bool   `json:"autostart"` // it starts with its host
+	Changed   bool   `json:"changed"`   // this command has changed that
+}
+
+var autostartActions = map[string]wire.PowerAction{"on": wire.PowerAutostart, "off": wire.PowerNoAutostart}
+
+func (a *app) autostartCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:     "autostart GUEST [on|off]",
+		Short:   "Show or change whether a guest starts with its host",
+		Long:    autostartLong,
+		Example: "  ftctl autostart web\n  ftctl autostart web off",
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) == 1 || len(args) == 2 && autostartActions[args[1]] != "" {
+				return nil
+			}
+			return usage(c, "want GUEST, and then on, off or nothing")
+		},
+
+		ValidArgsFunction: a.complete(pairNames),
+	}
+	return a.online(a.changeFlags(c), a.autostart)
+}
+
+func (a *app) autostart(ctx context.Context, cl Cluster, args []string) error {
+	s, err := cl.Status(ctx)
+	if err != nil {
+		return err
+	}
+	p, err := workflow.PairCalled(s, args[0])
+	if err != nil {
+		return err
+	}
+	name, was := p.Called(), workflow.GuestOf(s, p.Name).Autostart
+	switch {
+	case !p.Mechanism.OneGuest():
+		return exit.New(exit.Usage, name+" replicates itself, so libvirt starts it", "use virsh autostart")
+	case was == nil && p.Primary != nil && s.Leader != nil:
+		return exit.New(exit.Refused, fmt.Sprintf("ftagent on %s, the leader, is too old for this command", *s.Leader), "upgrade it")
+	case was == nil:
+		return exit.New(exit.Refused, "the leader does not know whether "+name+" starts with its host", "ftctl status "+text.Shell(name))
+	}
+	is := autostartAnswer{Pair: p.Name, Autostart: *was}
+	if len(args) > 1 {
+		request := errorOf(cl.Power, wire.PowerRequest{Pair: p.Name, Do: autostartActions[args[1]], By: a.runner(cl).By})
+		is.Autostart = args[1] == "on"
+		if is.Changed = is.Autostart != *was; a.dry {
+			return a.preview(ctx, request, is, "the autostart of %s would be %s", name, args[1])
+		}
+		if err := request(ctx); err != nil {
+			return err
+		}
+	}
+	return a.Result(is, fmt.Sprintf("the autostart of %s is %s", name, roster.OnOff(is.Autostart)))
+}

@@ -1,0 +1,40 @@
+package protect_test
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/base/statefile"
+	"ftagent/internal/ft"
+	"ftagent/internal/host/protect"
+	"ftagent/internal/host/worker"
+)
+
+func TestBootList(t *testing.T) {
+	now := time.Now()
+	half := []ft.Guest{{UUID: "u", State: ft.GuestShutOff, Pair: &ft.PairMark{Replication: &ft.Replication{}}}}
+	for _, tt := range []struct {
+		name, want string
+		released   bool
+		next       worker.Listing
+	}{
+		{name: "libvirt has not answered", want: "u"},
+		{name: "withheld", next: worker.Listing{At: now, Withheld: []string{"u", "v"}}, want: "u"},
+		{name: "redefined", next: worker.Listing{At: now, Guests: []ft.Guest{{UUID: "u"}, {UUID: "v"}}}, want: "u"},
+		{name: "started without metadata", next: worker.Listing{At: now, Guests: []ft.Guest{{UUID: "u", State: ft.GuestRunning}}}},
+		{name: "undefined", next: worker.Listing{At: now}},
+		{name: "being unprotected", released: true, next: worker.Listing{At: now, Guests: half}},
+		{name: "not unprotected after all", released: true, next: worker.Listing{At: now.Add(time.Minute), Guests: half}, want: "u"},
+	} {
+		dir := statefile.Dir(t.TempDir())
+		protect.NewBootList(dir).Follow(worker.Listing{At: now, Guests: half})
+		b := protect.NewBootList(dir)
+		if tt.released {
+			b.Release(now, "u")
+		}
+		b.Follow(tt.next)
+		if got, err := dir.Read("protected-guests"); err != nil || string(got) != tt.want {
+			t.Errorf("%s: %q, %v, want %q", tt.name, got, err, tt.want)
+		}
+	}
+}

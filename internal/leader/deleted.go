@@ -1,0 +1,116 @@
+package leader
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+)
+
+// A guest counts as deleted only if its host has seen somebody undefine it. Its pair then leaves the view, and its record stays for as
+// long as its replicas do. A guest that is merely missing stays in the view, and only an operator removes its replicas.
+
+// wasDeleted reports whether the owner of a record's guest has deleted it, and it has not come back.
+func wasDeleted(v *ft.View, w ft.ServeRecord) bool {
+	if w.Replicated || w.Failing() || w.Diskless {
+		return false
+	}
+	home := v.Host(w.Host)
+	noted := !w.Guest.Deleted.IsZero() && w.Guest.Host == w.Host
+	if !noted && (home == nil || !slices.Contains(home.Deleted, w.UUID)) {
+		return false
+	}
+	return (home == nil || home.Guest(w.UUID) == nil) && activeOn(v, w.UUID, func(reportedHalf) bool { return false }) == ""
+}
+
+// replicasOf returns the domains that are left of a guest, without any that somebody has started.
+func replicasOf(v *ft.View, uuid string) (all []reportedHalf) {
+	for i := range v.Hosts {
+		if g := v.Hosts[i].Guest(uuid); g != nil && g.IsReplica() {
+			all = append(all, reportedHalf{&v.Hosts[i], *g})
+		}
+	}
+	return all
+}
+
+// setDeletedApart moves the deleted guests from the pairs of a view to its list of them. A move that is under way ends first.
+func (in Inputs) setDeletedApart(v *ft.View) {
+	gone := map[string]bool{}
+	for _, w := range in.Records {
+		if !wasDeleted(v, w) || openMove(in.Run, w.Pair) != nil {
+			continue
+		}
+		if c := v.ProtectedPair(w.Pair); c == nil && hasHalf(ft.PairByName(v.Snapshot.Pairs, w.Pair)) || c != nil && c.UUID != w.UUID {
+			continue // other guests have the pair's name now
+		}
+		at := cmp.Or(w.Guest.Deleted, in.Now.Truncate(time.Second))
+		g := ft.DeletedGuest{UUID: w.UUID, Pair: w.Pair, Host: w.Host, At: at, Until: at.Add(in.KeepDeleted)}
+		for _, s := range replicasOf(v, w.UUID) {
+			g.Name, g.Replicas = s.guest.Name, append(g.Replicas, s.host.Host)
+		}
+		gone[w.Pair], v.Deleted = true, append(v.Deleted, g)
+	}
+	v.Snapshot.Pairs = slices.DeleteFunc(v.Snapshot.Pairs, func(p ft.Pair) bool { return gone[p.Name] })
+	v.Protected = slices.DeleteFunc(v.Protected, func(c ft.PairView) bool { return gone[c.Pair] })
+	v.Alarms = slices.DeleteFunc(v.Alarms, func(a ft.Alarm) bool { return gone[a.Pair] })
+}
+
+func hasHalf(p *ft.Pair) bool { return p != nil && (p.Primary != nil || p.Secondary != nil) }
+
+// tendDeleted notes when a guest was deleted. When its time is over, it removes its replicas, and then its record.
+func (d *decision) tendDeleted() {
+	for _, g := range d.view.Deleted {
+		_, asked := d.state.Dropping[g.Pair]
+		switch n := d.state.Ledger.ServeRecord(g.Pair).Guest; {
+		case !d.view.Quorum:
+		case n.Deleted.IsZero():
+			n.Deleted, n.Host = g.At, g.Host
+			d.propose(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: g.Pair, UUID: g.UUID, Note: n}}})
+		case n.Protected() && len(g.Replicas) == 0 && d.ago(g.At) >= observeEvery && Vanished(d.view, g.Pair): // as for any pair that is gone
+			d.propose(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: g.Pair, UUID: g.UUID, Note: n.EndedAt(n.Generation, false)}}})
+		case d.now.Before(g.Until), d.state.Held != "":
+		case Vanished(d.view, g.Pair):
+			d.propose(ledger.Entry{Kind: ledger.EntryForget, Target: g.Pair})
+		case !asked && tells(d.view.Host(g.Host)): // a silent host may have defined it again
+			d.state.Dropping[g.Pair] = d.now
+			for _, drop := range Removals(d.view, g.UUID) {
+				if tells(d.view.Host(drop.At)) {
+					d.actions = append(d.actions, Action{Drop: &drop})
+				}
+			}
+		}
+	}
+}
+
+// Vanished reports whether no host can have a domain with the metadata of a pair.
+func Vanished(v *ft.View, pair string) bool {
+	return !someUnreported(v.Hosts) && len((&decision{view: v}).marked(pair)) == 0
+}
+
+// Removals returns the requests that remove the replicas of a guest.
+func Removals(v *ft.View, uuid string) (all []HalfRequest) {
+	for _, s := range replicasOf(v, uuid) {
+		all = append(all, HalfRequest{At: s.host.Host, Request: wire.SecondaryRef{
+			Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: s.guest.Pair.Name, UUID: uuid, Generation: s.generation(),
+		}})
+	}
+	return all
+}
+
+// NamesakeHosts returns the hosts that can take no replica of a guest, because they keep that of a deleted one with its name.
+func NamesakeHosts(v *ft.View, name string) (hosts []ft.HostID) {
+	for _, g := range v.Deleted {
+		if g.Name == name {
+			hosts = append(hosts, g.Replicas...)
+		}
+	}
+	return hosts
+}
+
+// keptReplicas returns the deleted guests of which something is left.
+func keptReplicas(v *ft.View) []ft.DeletedGuest {
+	return slices.DeleteFunc(slices.Clone(v.Deleted), func(g ft.DeletedGuest) bool { return len(g.Replicas) == 0 })
+}
