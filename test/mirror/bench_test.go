@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // These benchmarks print the tables of docs/benchmarks.md.
@@ -69,15 +71,41 @@ func BenchmarkFioReplicas(b *testing.B) {
 	for _, latency := range []time.Duration{0, 200 * time.Microsecond, 5 * time.Millisecond} {
 		b.Run(latency.String(), func(b *testing.B) {
 			p := newBench(b, latency)
-			one, two := p.mirrored(1), p.mirrored(2)
-			table := heading("Disks take", "Load", "Queue depth", "One replica, IOPS", "Two replicas")
+			one, two := p.metered(1), p.metered(2)
+			table := heading("Disks take", "Load", "Queue depth", "One replica, IOPS", "Two replicas", "The guest's QEMU, µs", "The relay, µs", "Each replica, µs")
 			for _, l := range slices.Concat(writeLoads, commitLoads) {
-				all := inRounds(func() []float64 { return []float64{p.fio(l, one), p.fio(l, two)} })
-				table += fmt.Sprintf("| %g ms | %s | %d | %.0f | %.2f |\n", latency.Seconds()*1000, l.name, l.depth, all.median(0), all.share(1, 0))
+				all := inRounds(func() []float64 { return append(one(l), two(l)...) })
+				table += fmt.Sprintf("| %g ms | %s | %d | %.0f | %.2f | %.0f; %.0f | %.0f; %.0f | %.0f; %.0f |\n", latency.Seconds()*1000, l.name, l.depth,
+					all.median(0), all.share(4, 0), all.median(1), all.median(5), all.median(2), all.median(6), all.median(3), all.median(7))
 			}
 			b.Log(table)
 		})
 	}
+}
+
+// metered makes a mirrored disk. The function runs fio on it, and returns the operations per second, followed by the microseconds of CPU
+// time that a write has cost the guest's QEMU, the relay and the last replica.
+func (p *bench) metered(replicas int) func(load) []float64 {
+	uri := p.mirrored(replicas)
+	processes := []*exec.Cmd{p.here.process, p.relay.process, p.away.process}
+	return func(l load) []float64 {
+		var before []time.Duration
+		for _, process := range processes {
+			before = append(before, p.cpuTime(process))
+		}
+		all := []float64{p.fio(l, uri)}
+		for i, process := range processes {
+			all = append(all, float64((p.cpuTime(process)-before[i]).Microseconds())/(all[0]*fioRuns.Seconds()))
+		}
+		return all
+	}
+}
+
+// cpuTime returns what all threads of a process have used. The clock is that of clock_getcpuclockid(3).
+func (p *bench) cpuTime(of *exec.Cmd) time.Duration {
+	var used unix.Timespec
+	p.must(unix.ClockGettime(int32(^of.Process.Pid<<3|2), &used))
+	return time.Duration(used.Nano())
 }
 
 // BenchmarkFioVerify has fio write with and without a verification.
@@ -131,11 +159,14 @@ func (p *bench) relayCost() cost {
 	return c
 }
 
+// fioRuns is the length of one measurement.
+const fioRuns = 400 * time.Millisecond
+
 // fio returns the operations per second of a short run on all these disks at once.
 func (p *bench) fio(l load, uris ...string) float64 {
 	result := filepath.Join(p.tools, "result")
 	args := append(strings.Fields(l.args), fmt.Sprint("--iodepth=", l.depth), "--output="+result, "--output-format=json",
-		"--ioengine=nbd", "--bs=4k", "--time_based", "--runtime=400ms", "--thread", "--group_reporting")
+		"--ioengine=nbd", "--bs=4k", "--time_based", "--runtime="+fioRuns.String(), "--thread", "--group_reporting")
 	for _, uri := range uris {
 		args = append(args, "--name=disk", "--uri="+uri)
 	}
