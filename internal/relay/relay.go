@@ -40,6 +40,8 @@ type Control interface {
 	// Release forgets a replica, and acknowledges the writes that waited only for it. For a latched one the caller knows that it will
 	// never be promoted. An unknown replica is not an error, and counts for Guest.Released, too. One that is Sole is refused.
 	Release(ctx context.Context, uuid string, generation int) error
+	// Forget ends the record of what released replicas lack, except for some generations. The others have been removed.
+	Forget(ctx context.Context, uuid string, keep []int) error
 }
 
 // The errors of Control that callers tell apart.

@@ -50,6 +50,7 @@ type call struct {
 	Attachment Attachment        `json:"attachment,omitzero"`
 	Target     Target            `json:"target,omitzero"`
 	Exports    map[string]string `json:"exports,omitempty"`
+	Keep       []int             `json:"keep,omitempty"`
 	Check      Check             `json:"check,omitzero"`
 	Step       CheckStep         `json:"step,omitzero"`
 }
@@ -137,6 +138,12 @@ func (c *Client) Reconnect(ctx context.Context, uuid string, generation int) err
 // PinReplica implements Control.
 func (c *Client) PinReplica(ctx context.Context, uuid string, generation int) error {
 	_, err := c.ask(ctx, call{Method: "rely", UUID: uuid, Generation: generation})
+	return err
+}
+
+// Forget implements Control.
+func (c *Client) Forget(ctx context.Context, uuid string, keep []int) error {
+	_, err := c.ask(ctx, call{Method: "forget", UUID: uuid, Keep: keep})
 	return err
 }
 
@@ -252,6 +259,8 @@ func (q call) carryOut(ctx context.Context, c Control) (a answer, err error) {
 		err = c.PinReplica(ctx, q.UUID, q.Generation)
 	case "release":
 		err = c.Release(ctx, q.UUID, q.Generation)
+	case "forget":
+		err = c.Forget(ctx, q.UUID, q.Keep)
 	case "begin_check", "step_check", "end_check":
 		a.Check, err = q.check(ctx, c)
 	default:

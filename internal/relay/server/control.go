@@ -235,6 +235,18 @@ func (s *Server) Release(_ context.Context, uuid string, generation int) error {
 	})
 }
 
+// Forget implements relay.Control.
+func (s *Server) Forget(_ context.Context, uuid string, keep []int) error {
+	g := s.guest(uuid)
+	if g == nil {
+		return relay.ErrNoGuest
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.forgetLeft(keep...)
+	return nil
+}
+
 // guest returns an attached guest, or nil.
 func (s *Server) guest(uuid string) *guest {
 	s.mu.Lock()

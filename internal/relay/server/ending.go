@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -93,10 +94,12 @@ func (g *guest) rememberLeft(r relay.Replica, links []*link) {
 	}
 }
 
-func (g *guest) forgetLeft() {
-	g.left = nil
+// forgetLeft ends that, except for some generations.
+func (g *guest) forgetLeft(keep ...int) {
+	gone := func(generation int) bool { return !slices.Contains(keep, generation) }
+	g.left = slices.DeleteFunc(g.left, gone)
 	for _, e := range g.exports {
-		e.missed = nil
+		maps.DeleteFunc(e.missed, func(generation int, _ *backlog) bool { return gone(generation) })
 	}
 }
 

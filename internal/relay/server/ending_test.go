@@ -44,6 +44,8 @@ func (l *life) second() {
 
 func (l *life) releaseSecond() { l.must(l.relay.Release(l.Context(), uuid, 2)) }
 
+func (l *life) forget(keep ...int) { l.must(l.relay.Forget(l.Context(), uuid, keep)) }
+
 // scatter writes to more places than a backlog holds.
 func (l *life) scatter() {
 	for n := range uint64(4097) {
@@ -138,6 +140,11 @@ func TestWhatAReplicaLacksAtTheEnd(t *testing.T) {
 				l.quit()
 			},
 			want: []relay.Span{blocks(1, 1), blocks(4, 1)}, others: []int{2},
+		},
+		{name: "not what another lacks that was removed", story: func(l *life) { l.second(); l.releaseSecond(); l.forget(1); l.write(1); l.quit() }, want: []relay.Span{}},
+		{
+			name: "what another lacks that is still awaited", story: func(l *life) { l.second(); l.releaseSecond(); l.forget(1, 2); l.write(1); l.quit() },
+			want: []relay.Span{blocks(1, 1)}, others: []int{2},
 		},
 		{name: "not what another lacks if that is too much", story: func(l *life) { l.second(); l.releaseSecond(); l.scatter(); l.quit() }, want: []relay.Span{}},
 		{name: "unknown after its own disk has failed", story: func(l *life) { l.must(l.relay.PinReplica(l.Context(), uuid, 1)); l.quit() }},

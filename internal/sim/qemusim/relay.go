@@ -363,6 +363,19 @@ func (r *Relay) Release(ctx context.Context, uuid string, generation int) error 
 	})
 }
 
+// Forget implements relay.Control.
+func (r *Relay) Forget(ctx context.Context, uuid string, keep []int) error {
+	return r.onGuest(ctx, "Forget", uuid, 0, func(g *attached) error {
+		if !slices.Contains(keep, g.left) {
+			g.left, g.had = 0, nil
+		}
+		return nil
+	})
+}
+
+// Left returns the released generation for which the relay records the writes of this process, or 0. The world must be locked.
+func (q *QEMU) Left() int { return q.attached().left }
+
 func (g *attached) drop(generation int) {
 	g.replicas = slices.DeleteFunc(g.replicas, func(l *link) bool { return l.Generation == generation })
 }

@@ -51,13 +51,16 @@ func (t *Job) relyOnReplica(ctx context.Context, why string) error {
 	if err != nil || cmp.Or(why, faultOf(all)) == "" || !datapath.All(all, datapath.Relayed) {
 		return err
 	}
-	g, err := lookUp(ctx, t.d.Relay, uuid)
-	if err == nil && len(t.current()) > 1 { // the ledger protects a single replica from being outdated
-		if err := t.leaveFor(ctx, ft.Replicas{sound(g, t.current()).First()}); err != nil {
+	if len(t.current()) > 1 { // the ledger protects a single replica from being outdated
+		g, err := t.heardAgain(ctx)
+		if err == nil {
+			err = t.leaveFor(ctx, g, ft.Replicas{sound(g, t.current()).First()})
+		}
+		if err != nil {
 			return err
 		}
-		g, err = lookUp(ctx, t.d.Relay, uuid)
 	}
+	g, err := lookUp(ctx, t.d.Relay, uuid)
 	generation := t.current().First().Generation
 	r, there := g.Replica(generation)
 	if err != nil || !there || r.Sole {

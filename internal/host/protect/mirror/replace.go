@@ -105,7 +105,7 @@ func (t *Job) protect(ctx context.Context, step replaceStep, f replaceFacts, out
 		return protect.Refuse(ft.RefusedNotHere, "%s has lost its replica on %s, and keeps the others", t.Metadata.Name, f.To)
 	case step == stepCleanUp:
 		t.DropSecondary(ctx, t.Order.Move.From, f.Generation-1)
-		return datapath.Forget(ctx, t.p.QEMU, f.Generation)
+		return t.trackOnly(ctx, f.Generation)
 	}
 	r := &replacement{Job: t, host: f.To, old: f.find(f.protects), outdated: outdated}
 	if step == stepResume {

@@ -129,7 +129,7 @@ func TestTheOrderOfACommit(t *testing.T) {
 			return nil
 		}
 		mustOrder(t, w, "x", "y")
-		want := []string{"Attach with 0 outdated", "Join with 0 outdated", "Latch with 0 outdated", "in sync, with [1 2] latched", "Release with 1 outdated"}
+		want := []string{"Attach with 0 outdated", "Join with 0 outdated", "Latch with 0 outdated", "in sync, with [1 2] latched", "Release with 1 outdated", "Forget with 1 outdated"}
 		if !slices.Equal(seen, want) {
 			t.Errorf("got %q, want %q", seen, want)
 		}

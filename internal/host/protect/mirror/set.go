@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
@@ -122,7 +123,7 @@ func (t *Job) agreeOnSet(ctx context.Context) (outdated int, err error) {
 func (t *Job) trimSet(ctx context.Context) error {
 	from := t.Order.Move.From
 	if t.current().On(from).Host != "" {
-		if err := t.leaveFor(ctx, t.current().NotOn(from)); err != nil {
+		if err := t.leaveSource(ctx); err != nil {
 			return err
 		}
 	}
@@ -138,27 +139,64 @@ func (t *Job) trimSet(ctx context.Context) error {
 			t.DropSecondary(ctx, r.Host, r.Generation)
 		}
 	}
-	return t.Retry(ctx, func() error { return datapath.Forget(ctx, t.p.QEMU, t.tracked()...) })
+	return t.trackOnly(ctx, t.tracked()...)
 }
 
-// leaveFor leaves all other replicas, unless none of these could take over.
-func (t *Job) leaveFor(ctx context.Context, stay ft.Replicas) error {
-	g, err := t.record(ctx)
-	if err == nil && sound(g, stay) == nil {
-		err = protect.Refuse(ft.RefusedUnreachable, "%s keeps its replicas, because none of those that would stay is in sync", t.Metadata.Name)
+// trackOnly has QEMU and the relay record the guest's changes for no other generations.
+func (t *Job) trackOnly(ctx context.Context, keep ...int) error {
+	_ = t.d.Relay.Forget(ctx, t.Order.GuestUUID(), keep) // an older relay does not know the call, and only records too much
+	return t.Retry(ctx, func() error { return datapath.Forget(ctx, t.p.QEMU, keep...) })
+}
+
+// leaveSource leaves the replica on the order's source. A sound one is not too many while another is silent.
+func (t *Job) leaveSource(ctx context.Context) error {
+	g, err := t.heardAgain(ctx)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		_, err = t.keepOnly(ctx, latchedIn(g, stay).Generations())
+	m, stay := t.Order.Move, t.current().NotOn(t.Order.Move.From)
+	if m.Kind == ft.KindShrink && sound(g, t.current()).On(m.From).Host != "" && len(answering(g, stay)) < t.Order.Pair.Wanted() {
+		return protect.Refuse(ft.RefusedUnreachable, "%s keeps its replica on %s, because another one does not answer", t.Metadata.Name, m.From)
 	}
+	return t.leaveFor(ctx, g, stay)
+}
+
+// heardAgain returns the relay's record once each replica has answered a new beat, or is overdue. Until then, one whose host has just
+// died looks sound.
+func (t *Job) heardAgain(ctx context.Context) (relay.Guest, error) {
+	began := clock.Now(ctx)
+	for waited := time.Duration(0); ; waited = clock.Now(ctx).Sub(began) {
+		g, err := t.record(ctx)
+		unheard := func(r ft.Replica) bool { is, _ := g.Replica(r.Generation); return is.Beat > waited }
+		if err != nil || !slices.ContainsFunc(answering(g, t.current()), unheard) {
+			return g, err
+		}
+		if err := clock.Sleep(ctx, relay.BeatEvery/4); err != nil {
+			return g, err
+		}
+	}
+}
+
+// leaveFor leaves all other replicas, unless none of these could take over. g is from heardAgain.
+func (t *Job) leaveFor(ctx context.Context, g relay.Guest, stay ft.Replicas) error {
+	if sound(g, stay) == nil {
+		return protect.Refuse(ft.RefusedUnreachable, "%s keeps its replicas, because none of those that would stay is in sync", t.Metadata.Name)
+	}
+	_, err := t.keepOnly(ctx, latchedIn(g, stay).Generations())
 	return err
 }
 
 // sound returns those of some replicas that are equal to the guest's disks, and answer.
 func sound(g relay.Guest, all ft.Replicas) ft.Replicas {
+	return answering(g, all).Where(func(r ft.Replica) bool { return !r.Uncompared })
+}
+
+// answering returns those of some replicas that are latched, and keep no write waiting.
+func answering(g relay.Guest, all ft.Replicas) ft.Replicas {
 	return latchedIn(g, all).Where(func(r ft.Replica) bool {
 		is, _ := g.Replica(r.Generation)
 		why, _ := trouble(is)
-		return why == "" && is.GetsBeats() && !r.Uncompared
+		return why == "" && is.GetsBeats()
 	})
 }
 

@@ -137,6 +137,27 @@ func TestAReplicaOfASetCatchesUp(t *testing.T) {
 	}
 }
 
+func TestTheRelayForgetsAReplicaThatIsRemoved(t *testing.T) {
+	for name, tt := range map[string]struct{ first, then ft.Order }{
+		"the only one moves": {protecttest.MirrorOrder("", "x"), protecttest.MirrorOrder("x", "y")},
+		"one of a set moves": {addOrder("x"), protecttest.MirrorOrder("x", "y")},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := withSet(t)
+			for _, o := range []ft.Order{tt.first, tt.then} {
+				if _, err := w.Execute(t.Context(), t, o, false); err != nil {
+					t.Fatal(err)
+				}
+			}
+			w.Lock()
+			defer w.Unlock()
+			if got := w.Primary().Left(); got != 0 {
+				t.Errorf("%s: the relay still records what generation %d lacks", name, got)
+			}
+		})
+	}
+}
+
 func TestTheLastReplicaInSyncIsNotRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := withSet(t, "x", "y")

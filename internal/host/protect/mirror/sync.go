@@ -270,7 +270,7 @@ func (t *replacement) commit(ctx context.Context) error {
 			t.DropSecondary(ctx, t.old.Host, t.old.Generation)
 		}
 	}
-	return t.Retry(ctx, func() error { return datapath.Forget(ctx, t.p.QEMU, t.generation) })
+	return t.trackOnly(ctx, t.generation)
 }
 
 // others returns the replicas that the metadata name beside the new one, and those that it outdates. All of a set have the same disks.
