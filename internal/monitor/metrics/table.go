@@ -159,11 +159,7 @@ var table = []metric{
 		name: "ftagent_pairs_in_one_domain", labels: []string{"by"},
 		help: "Number of pairs with both halves in one fault domain, for each label in policy.separation.",
 		ofCluster: func(c *Cluster, put put) {
-			n := 0
-			for i := range c.Status.Matrix.Cells {
-				n += c.Status.Matrix.Cells[i][i]
-			}
-			put(float64(n), c.Status.Level.String())
+			put(float64(inOneDomain(&c.Status)), c.Status.Level.String())
 			for _, k := range c.Status.Keys {
 				put(float64(k.Shared), k.Key)
 			}
@@ -352,6 +348,23 @@ func waiting(g relay.Guest) (seconds float64) {
 		seconds = max(seconds, r.Waiting.Seconds())
 	}
 	return seconds
+}
+
+// inOneDomain counts the pairs that would lose every half with one fault domain. The matrix has a guest once for each of its replicas.
+func inOneDomain(s *ft.Status) (n int) {
+	for i := range s.Matrix.Cells {
+		n += s.Matrix.Cells[i][i]
+	}
+	domains := s.DomainsByHost()
+	for i := range s.Pairs {
+		p := &s.Pairs[i]
+		if len(p.Others) == 0 || p.Primary == nil || domains[p.Primary.Host] == "" {
+			continue
+		}
+		beside := slices.DeleteFunc(p.SecondaryHosts(), func(h ft.HostID) bool { return domains[h] != domains[p.Primary.Host] })
+		n -= min(len(beside), len(p.Others)) // one is left if all are there
+	}
+	return n
 }
 
 // lags provides a value for each pair that has both halves, if it is known. A COLO pair has none before its first checkpoint.
