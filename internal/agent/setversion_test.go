@@ -71,6 +71,9 @@ func TestTheDefaultNumberOfReplicas(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		if s, err := cl.Status(ctx); err != nil || s.DefaultReplicas != 2 {
+			t.Errorf("the status has a default of %d replicas, %v; want 2", s.DefaultReplicas, err)
+		}
 		asks(0) // it has had a replica
 		begins(ft.MechanismCOLO)
 		asks(0)

@@ -55,7 +55,7 @@ func (a *app) placeCommand() *cobra.Command {
 	fl.StringVar(&f.nic, "nic", "", "network `SPEED` of the guest, such as 200Mbit (default: none)")
 	fl.StringVar(&f.separation, "separation", "", "`LEVEL` at which guest and replica differ, if wider than the policy's")
 	fl.BoolVar(&f.colo, "colo", false, "a COLO pair, whose secondary takes twice the memory")
-	fl.IntVar(&f.replicas, "replicas", 1, "a mirrored guest with this `NUMBER` of replicas, 1 to 3")
+	fl.IntVar(&f.replicas, "replicas", 0, "a mirrored guest with this `NUMBER` of replicas, 1 to 3 (default: protect.replicas)")
 	fl.Int64Var(&f.copies, "copies", 1, "place `N` such guests, or members")
 	fl.StringVar(&f.group, "group", "", "place new members of the group with this `NAME`, or all members of a new group")
 	fl.BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if not all guests fit")
@@ -69,6 +69,13 @@ func (a *app) placeCommand() *cobra.Command {
 		s, err := a.now(ctx)
 		if err != nil {
 			return err
+		}
+		if o.Replicas == 0 && !o.COLO && o.Group == "" {
+			is, err := a.status(ctx)
+			if err != nil {
+				return err
+			}
+			o.Replicas = is.DefaultReplicas
 		}
 		v, err := planner.Place(s, demand, o)
 		if errors.As(err, new(*ft.Fault)) {

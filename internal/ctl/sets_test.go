@@ -70,6 +70,23 @@ func TestCommandsCountEveryReplica(t *testing.T) {
 	}
 }
 
+// Three hosts have no place for a guest with three replicas.
+func TestNewGuestsHaveTheDefaultNumberOfReplicas(t *testing.T) {
+	for command, want := range map[string]int{
+		"place --cpu 1 --memory 1GiB":              exit.No,
+		"place --cpu 1 --memory 1GiB --replicas 1": 0,
+		"place --cpu 1 --memory 1GiB --colo":       0,
+		"whatif --add 1cpu,1GiB":                   exit.No,
+		"whatif --add 1cpu,1GiB --replicas 1":      0,
+	} {
+		f := withTwoReplicas(true)
+		f.status.DefaultReplicas = 3
+		if got := ftctl(t.Context(), f, strings.Fields(command+" --exit-code")...); got.code != want {
+			t.Errorf("%s: got %+v, want %d", command, got, want)
+		}
+	}
+}
+
 func TestASwitchoverPrefersAnOpenHostInSync(t *testing.T) {
 	for inSync, want := range map[bool]ft.HostID{true: "host-3", false: "host-2"} {
 		inTime(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -41,7 +42,7 @@ func (a *app) whatIfCommand() *cobra.Command {
 	f := c.Flags()
 	f.SortFlags = false
 	f.StringArrayVar(&add, "add", nil, "new guests: `SIZE`, such as 20x4cpu,8GiB; may be repeated")
-	f.IntVar(&replicas, "replicas", 1, "`NUMBER` of replicas of each new guest, 1 to 3")
+	f.IntVar(&replicas, "replicas", 0, "`NUMBER` of replicas of each new guest, 1 to 3 (default: protect.replicas)")
 	f.StringArrayVar(&hosts, "new-host", nil, "new hosts: `SIZE`, such as 2x64cpu,512GiB@rack=r4; may be repeated")
 	f.StringArrayVar(&remove, "remove", nil, "remove a `HOST` or a fault domain; may be repeated")
 	f.StringVar(&failAny, "fail-any", "", "any one domain of this `LEVEL`, or of another label, may fail (default: all in policy.separation)")
@@ -50,7 +51,7 @@ func (a *app) whatIfCommand() *cobra.Command {
 		if err := checkReplicas(c, replicas, ft.MechanismMirror); err != nil {
 			return err
 		}
-		o := planner.WhatIfOptions{Remove: remove, FailAny: failAny, Replicas: replicas}
+		o := planner.WhatIfOptions{Remove: remove, FailAny: failAny}
 		for _, text := range add {
 			n, size, err := parseSize(text)
 			if err != nil {
@@ -78,6 +79,7 @@ func (a *app) whatIfCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		o.Replicas = cmp.Or(replicas, is.DefaultReplicas, 1)
 		for _, p := range is.Pairs {
 			if p.Stopped.Rests() {
 				o.Inactive = append(o.Inactive, p)

@@ -46,11 +46,9 @@ func (s *Status) VoterRisk(guests ...PairLine) string {
 			replicas := g.SecondaryHosts()
 			for _, r := range replicas {
 				a, b := place(g.Primary.Host), place(r)
-				stays := func(h HostID) bool {
-					return place(h) != a && place(h) != b && (hosts[h] == nil || hosts[h].State != StateDead)
-				}
-				lost := len(slices.DeleteFunc(slices.Clone(voters), stays))
-				if a != b && 2*lost >= len(voters) && slices.ContainsFunc(replicas, stays) {
+				gone := func(h HostID) bool { return place(h) == a || place(h) == b }
+				lost, tooMany := VotersLost(voters, hosts, gone)
+				if a != b && tooMany && countLost(replicas, hosts, gone) < len(replicas) {
 					return fmt.Sprintf("%s would keep a replica without %s and %s, but not fail over: %d of %d voters would be lost; see ftctl voters",
 						g.Called(), a, b, lost, len(voters))
 				}
@@ -58,4 +56,19 @@ func (s *Status) VoterRisk(guests ...PairLine) string {
 		}
 	}
 	return ""
+}
+
+// VotersLost counts the voters that are dead or gone, and reports whether the rest is no majority.
+func VotersLost(voters []HostID, hosts map[HostID]*HostStatus, gone func(HostID) bool) (lost int, tooMany bool) {
+	lost = countLost(voters, hosts, gone)
+	return lost, 2*lost >= len(voters)
+}
+
+func countLost(some []HostID, hosts map[HostID]*HostStatus, gone func(HostID) bool) (lost int) {
+	for _, h := range some {
+		if gone(h) || hosts[h] != nil && hosts[h].State == StateDead {
+			lost++
+		}
+	}
+	return lost
 }

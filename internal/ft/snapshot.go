@@ -165,6 +165,8 @@ type Pair struct {
 	Others []Half `json:"others,omitempty"`
 	// Replicas is how many replicas a mirrored guest is to have, 1 to 3; left out: one, and it never had more.
 	Replicas int `json:"replicas,omitempty"`
+	// Lagging are the hosts of the replicas that could not take over, while the guest has too many. Only the leader has it.
+	Lagging []HostID `json:"-"`
 	// Defined is the name in libvirt of a mirrored or COLO guest that has no primary, because it does not run. Only the leader has it.
 	Defined string `json:"-"`
 	// Demand is the resources that the secondary uses on its host.

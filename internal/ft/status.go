@@ -96,6 +96,8 @@ type Status struct {
 	Brake string `json:"brake,omitempty"`
 	// What the leader does when a host is lost; left out with --snapshot.
 	Failover *FailoverTerms `json:"failover,omitempty"`
+	// How many replicas a new mirrored guest gets (protect.replicas); left out: one.
+	DefaultReplicas int `json:"default_replicas,omitempty"`
 	// WorstLoss is the effect of losing the fault domain whose loss would be worst; nil: no guest would
 	// stop.
 	WorstLoss *Outage `json:"worst_loss,omitempty"`

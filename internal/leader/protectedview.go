@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/planner"
 )
 
 const noSecondary, noReplica = "it has no secondary", "it has no replica"
@@ -47,7 +48,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	view.Protection = c.checked(c.protection(p, primary, secondary), primary, secondary)
 	noteUncompared(&view, primary, secondary)
 	view.Protection = c.withMembers(view.Protection, set, primary)
-	view.Protection.Wanted = p.Replicas
+	view.Protection.Wanted, p.Lagging = p.Replicas, planner.Lagging(&p, &view.Protection)
 	view.Protection.RestorePoints, view.Protection.Left = restorePoints(all, primary)
 	view.Protection.EmptyDrives = emptyDrives(primary, secondary)
 	view.Protection.Crashes, view.Protection.Start, p.Priority = c.record.Guest.Crashes, c.record.Start, c.record.Start.Priority

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/planner"
 )
 
 // endsWith ends the order of the run, and leaves web with a set.
@@ -201,6 +202,11 @@ func TestShrinking(t *testing.T) {
 			w.asksFor(ft.ReplicaWish{Count: 1})
 			tt.change(w)
 			w.hosts[tt.stays.Host].free = ft.Resources{}
+			asked := w.ledger.Requests[0].Host
+			plan, err := planner.Plan(w.view().Snapshot, planner.Options{Preferred: map[string]ft.HostID{"web": asked}})
+			if err != nil || !slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.Kind == ft.KindShrink && m.From == tt.goes.Host }) {
+				t.Errorf("a dry run has the moves %v, %v; want the replica on %s removed", plan.Moves, err, tt.goes.Host)
+			}
 			w.want("run by auto round 0: web gives up its replica on " + string(tt.goes.Host))
 			w.want("intent 1")
 			w.want("order " + w.orderID(1))

@@ -29,15 +29,14 @@ func (d *decision) shrink() {
 	}
 }
 
-// surplus returns the move that removes the replica which a guest can spare best.
+// surplus returns the move that a plan would make, if it may be made now.
 func (d *decision) surplus(c *ft.PairView) (ft.Move, bool) {
-	p := d.pairNow(c.Pair)
-	all := planner.ByWorth(&d.view.Snapshot, p, &c.Protection, d.openRequest(c.Pair).Host)
-	m := ft.Move{
-		Pair: p.Name, Domain: p.Primary.Domain, From: all[len(all)-1].Host, To: all[0].Host, Kind: ft.KindShrink, Auto: true,
-		Reason: fmt.Sprintf("%s has %d replicas, and is to have %d", p.Primary.Domain, len(all), p.Replicas), Brief: "one replica too many",
+	m, is := planner.Surplus(d.layout(), c.Pair, d.openRequest(c.Pair).Host)
+	if !is {
+		return m, false
 	}
-	_, why := checkShrink(d.view, p, m)
+	m.Auto = true
+	_, why := checkShrink(d.view, d.pairNow(c.Pair), m)
 	return m, why == ""
 }
 

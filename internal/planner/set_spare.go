@@ -1,45 +1,41 @@
 package planner
 
 import (
-	"cmp"
 	"slices"
 
+	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 )
 
 // Spare returns the hosts whose replicas the leader would remove, as things are now, if a guest were to have only wish.Count.
 func Spare(s ft.Snapshot, is *ft.PairProtection, wish ft.ReplicaWish) (hosts []ft.HostID) {
-	p := *cmp.Or(ft.PairByName(s.Pairs, wish.Pair), &ft.Pair{})
-	for p.Primary != nil && len(p.Others) >= max(1, wish.Count) {
-		goes := ByWorth(&s, &p, is, wish.Host)[len(p.Others)]
-		rest := slices.DeleteFunc(p.Secondaries(), func(h ft.Half) bool { return h == goes })
-		hosts, p.Secondary, p.Others = append(hosts, goes.Host), &rest[0], rest[1:]
-	}
-	return hosts
-}
-
-// ByWorth sorts the replicas of a guest. The last is the one that it can spare best: of equals, the last that it has got.
-func ByWorth(s *ft.Snapshot, p *ft.Pair, is *ft.PairProtection, asked ft.HostID) []ft.Half {
-	all := p.Secondaries()
-	host := func(name ft.HostID) *ft.Host {
-		if i := slices.IndexFunc(s.Hosts, func(h ft.Host) bool { return h.Name == name }); i >= 0 {
-			return &s.Hosts[i]
-		}
+	s.Pairs = slices.Clone(s.Pairs)
+	p := ft.PairByName(s.Pairs, wish.Pair)
+	if p == nil {
 		return nil
 	}
-	apart := func(a, b ft.HostID) bool {
-		return AreApart(s.Policy, p, host(a), host(b))
+	p.Replicas = wish.Count
+	for p.Lagging = Lagging(p, is); ; {
+		m, more := Surplus(fdmatrix.Build(s), p.Name, wish.Host)
+		if !more {
+			return hosts
+		}
+		hosts = append(hosts, m.From)
+		p.SetSecondaries(slices.DeleteFunc(p.Secondaries(), func(h ft.Half) bool { return h.Host == m.From }))
 	}
-	worth := func(h ft.Half) []int {
-		shares := slices.ContainsFunc(p.Secondaries(), func(o ft.Half) bool { return o != h && !apart(o.Host, h.Host) })
-		closed, _ := cmp.Or(host(h.Host), &ft.Host{State: ft.StateDead}).Closed()
-		return []int{
-			one(is.ReplicaOn(h.Host).InSync), one(apart(p.Primary.Host, h.Host)), one(h.Host == asked),
-			one(closed == ft.ExcludedNot), one(!shares),
+}
+
+// Lagging returns the hosts of the replicas that are not in sync, if a guest has too many.
+func Lagging(p *ft.Pair, is *ft.PairProtection) (hosts []ft.HostID) {
+	if len(p.Others) < p.Wanted() {
+		return nil
+	}
+	for _, h := range p.Secondaries() {
+		if !is.ReplicaOn(h.Host).InSync {
+			hosts = append(hosts, h.Host)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b ft.Half) int { return slices.Compare(worth(b), worth(a)) })
-	return all
+	return hosts
 }
 
 // AreApart reports whether two hosts, which may be nil, are known to be as far apart as the halves of a pair must be.

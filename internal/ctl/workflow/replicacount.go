@@ -118,8 +118,11 @@ func (r *Runner) NoteVotersAhead(s ft.Status, guest string, host ft.HostID) {
 	if s.Failover == nil {
 		return
 	}
-	others := slices.DeleteFunc(slices.Clone(s.Failover.Voters), func(v ft.HostID) bool { return v == host })
-	if 2*(len(others)-1) <= len(s.Failover.Voters) {
+	needed := func(voter ft.HostID) bool {
+		_, tooMany := ft.VotersLost(s.Failover.Voters, s.HostsByName(), func(h ft.HostID) bool { return h == host || h == voter })
+		return tooMany
+	}
+	if slices.ContainsFunc(s.Failover.Voters, needed) {
 		r.Report.Say("%s would not fail over without %s and a voter that has a replica: too few voters would be left; see ftctl voters", guest, host)
 	}
 }

@@ -77,11 +77,19 @@ func (l *Controller) mayHaveSets(v *ft.View) error {
 	}
 }
 
+// defaultReplicas returns protect.replicas, or 0 if a new guest gets only one replica.
+func (l *Controller) defaultReplicas(v *ft.View) int {
+	if l.cfg.Protect.Replicas <= 1 || l.mayHaveSets(v) != nil {
+		return 0
+	}
+	return l.cfg.Protect.Replicas
+}
+
 // countOf returns the number of replicas that a wish asks for. Without one, a mirrored guest that has never had a replica gets
 // protect.replicas, if all hosts can do that. It renews the view if that does not show the kind of a new pair yet.
 func (l *Controller) countOf(ctx context.Context, v *ft.View, w ft.ReplicaWish) (int, error) {
 	record := l.record(w.Pair)
-	byDefault := w.Count == 0 && l.cfg.Protect.Replicas > 1 && record.Replicas == 0 && l.mayHaveSets(v) == nil
+	byDefault := w.Count == 0 && record.Replicas == 0 && l.defaultReplicas(v) > 1
 	if w.Count <= 1 && !byDefault {
 		return w.Count, nil
 	}

@@ -42,6 +42,7 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
 	s.Settled, s.Unsettled = v.Unsettled == "", v.Unsettled
 	s.Auto, s.Failover = &ft.AutoStatus{Mode: l.cfg.Policy.Mode, Held: l.Newest().Auto.Held}, l.failoverTerms(len(v.Hosts))
+	s.DefaultReplicas = l.defaultReplicas(&v)
 	s.Alarms = append(s.Alarms, v.Alarms...)
 	state := l.stateWith(ledger)
 	for i := range s.Hosts {
