@@ -174,11 +174,11 @@ func (c *carried) reserve() {
 		c.found()
 		return
 	}
-	dst := s.host(c.o.Move.To)
 	if c.o.Move.Destination() == "" {
-		c.reserved(dst)
+		c.reserved(nil)
 		return
 	}
+	dst := s.host(c.o.Move.To)
 	call(a, dst, "reserve", checkTimeout, func(b *agent) (struct{}, error) {
 		old := b.half(uuid)
 		c.granted, c.inPlace = s.now, old != nil && old.qemu() != nil && b.used().Short(b.capacity) != ""
@@ -197,7 +197,7 @@ func (c *carried) reserve() {
 	})
 }
 
-// reserved begins an order that has the room which it needs.
+// reserved begins an order that has the room which it needs. dst is nil if it needs none.
 func (c *carried) reserved(dst *host) {
 	a, s, uuid := c.a, c.a.s, c.o.GuestUUID()
 	err := a.terms.Admit(c.o.Term)
@@ -363,6 +363,9 @@ func (c *carried) resume(r livemigrate.Record) {
 }
 
 func (c *carried) release() {
+	if c.o.Move.To == "" {
+		return
+	}
 	call(c.a, c.a.s.host(c.o.Move.To), "release", checkTimeout, func(b *agent) (struct{}, error) {
 		b.reservations.Release(c.a.name, c.o.ID)
 		b.s.truth.released(b.host, c.o.ID)

@@ -198,7 +198,7 @@ func (s *Sim) checkEnd(x *half) {
 // checkProtects is called when a new secondary may have started to protect.
 func (s *Sim) checkProtects(t *replacement) {
 	x, o := t.a.half(t.c.o.GuestUUID()), t.c.o
-	if x == nil || o.Move.Kind == ft.KindShrink || x.mode() != "primary" || !x.mirrored() && x.qemu().With == nil {
+	if x == nil || o.Move.Destination() == "" || x.mode() != "primary" || !x.mirrored() && x.qemu().With == nil {
 		return
 	}
 	next, g := x.replica(), x.d.g.protected
@@ -236,7 +236,7 @@ func (s *Sim) noteFoundDone(t *replacement) {
 	has := func(h ft.HostID) bool {
 		return slices.ContainsFunc(x.replicas(), func(o *half) bool { return o.at.name == h && isReplica(o.metadata()) })
 	}
-	if m.Kind == ft.KindShrink && !has(m.From) || m.Kind != ft.KindShrink && has(m.To) {
+	if m.Destination() == "" && !has(m.From) || has(m.Destination()) {
 		ot.switched, ot.at = 1, s.now
 	}
 }
@@ -251,26 +251,22 @@ func (s *Sim) served(g *guest) bool {
 	return false
 }
 
-// hopeless reports whether no half of a pair could continue the guest, for a reason that is a limit.
-func (s *Sim) hopeless(g *guest) bool { return !s.couldServe(g) && s.whyLost(g) != "" }
+// hopeless reports whether no half of a pair could continue the guest: until the repairs, or for a reason that is a limit.
+func (s *Sim) hopeless(g *guest) bool {
+	return !s.couldServe(g) && (s.awaitsRepair(g) || s.whyLost(g) != "")
+}
 
-// whyLost returns the limit for a guest that no half can continue, or none. A mirrored guest survives anything but the loss of a host or
-// of its own disk.
+// whyLost returns the limit for a guest that no half can continue, or none. A mirrored guest survives anything but an owner who
+// overwrites the definition of its only copy.
 func (s *Sim) whyLost(g *guest) limit {
-	all := s.halves(g)
 	switch {
-	case slices.ContainsFunc(all, func(x *half) bool { return !x.at.up || x.pausedByDisk() }):
-		return limitAllReplicas
-	case !slices.ContainsFunc(all, (*half).mirrored):
+	case !slices.ContainsFunc(s.halves(g), (*half).mirrored):
 		return limitNotRestarted
-	case s.truth.ledger.ServeRecord(g.protected.pair).Diskless:
+	case s.truth.ledger.ServeRecord(g.protected.pair).Diskless && g.protected.redefined:
 		return limitDiskless
 	}
 	return ""
 }
-
-// pausedByDisk reports whether a guest waits for somebody to repair its own disk, as it would without protection.
-func (x *half) pausedByDisk() bool { return x.qemu() != nil && x.qemu().Run == "io-error" }
 
 // couldServe reports whether a half of a pair could continue the guest.
 func (s *Sim) couldServe(g *guest) bool {

@@ -14,7 +14,6 @@ const (
 	countCommitted = "(takeovers committed)"
 	countNext      = "(targets given up before their commit)"
 	countWhole     = "(guests that end with all of several replicas)"
-	countShort     = "(guests that end with fewer replicas, for want of a host)"
 )
 
 // protectors returns the replicas that a guest writes to, and from which it could be started without a loss.
@@ -101,7 +100,7 @@ func (s *Sim) miscountedYet(v *ft.View) (why []string) {
 		}
 		plan, _ := planner.Plan(v.Snapshot, planner.Options{Protect: planner.ProtectOptions{Only: true}}) // checkPlan finds an error
 		seen := len(ft.PairByName(v.Snapshot.Pairs, c.Pair).Secondaries())
-		if has > want || has != seen || slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.Pair == c.Pair }) {
+		if s.repaired || has > want || has != seen || slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.Pair == c.Pair }) {
 			why = append(why, fmt.Sprintf("%s has %d of %d replicas, and the leader sees %d: %s", g.name, has, want, seen, s.whereHalves(g)))
 		}
 	}
@@ -115,11 +114,5 @@ func (s *Sim) checkSet(g *guest, is ft.PairProtection) {
 		if r.InSync && !slices.Contains(all, s.host(r.Host).half(g.uuid)) {
 			s.fail(checkPromised, "the replica of %s on %s counts as in sync: %s", g.name, r.Host, s.whereHalves(g))
 		}
-	}
-	switch {
-	case len(all) < is.Wanted:
-		s.fig.count(countShort)
-	case len(all) > 1:
-		s.fig.count(countWhole)
 	}
 }

@@ -28,23 +28,47 @@ func (s *Sim) unprotectedYet(l *lead) (why []string) {
 			continue
 		}
 		c, p := v.ProtectedPair(g.protected.pair), ft.PairByName(v.Snapshot.Pairs, g.protected.pair)
-		switch {
-		case c != nil && c.Protection.State == ft.ProtectionProtected:
-			continue
-		case c == nil || c.Protection.Generation == 0:
-			s.excuse(limitNeverNoted)
-			continue
-		case c.DeletedOn != "":
-			s.excuse(limitDeleted)
+		if c != nil && c.Protection.State == ft.ProtectionProtected || whyUnprotected(c) != "" {
 			continue
 		}
 		if could == nil {
 			plan, _ := planner.Plan(v.Snapshot, planner.Options{Protect: planner.ProtectOptions{Only: true}}) // checkPlan finds an error
 			could = plan.Moves
 		}
-		if p.Secondary != nil || p.Primary == nil || slices.ContainsFunc(could, func(m ft.Move) bool { return m.Pair == p.Name }) {
+		if s.repaired || p.Secondary != nil || p.Primary == nil || slices.ContainsFunc(could, func(m ft.Move) bool { return m.Pair == p.Name }) {
 			why = append(why, fmt.Sprintf("%s is %v (%s): %s", g.name, c.Protection.State, l.Newest().Explain(p.Name, c.Protection).Reason, s.whereHalves(g)))
 		}
 	}
 	return append(why, s.miscountedYet(&v)...)
+}
+
+// whyUnprotected returns the limit for a guest that only ftctl protect protects again, or none. c may be nil.
+func whyUnprotected(c *ft.PairView) limit {
+	switch {
+	case c == nil || c.Protection.Generation == 0:
+		return limitNeverNoted
+	case c.DeletedOn != "":
+		return limitDeleted
+	}
+	return ""
+}
+
+// checkWhole is called at the end of a run. Each guest that serves must have all of its replicas, unless its owner has prevented that.
+func (s *Sim) checkWhole(l *lead) {
+	v := l.View()
+	for _, g := range s.guests {
+		if g.protected == nil || !s.served(g) {
+			continue
+		}
+		switch why := whyUnprotected(v.ProtectedPair(g.protected.pair)); {
+		case s.isWhole(&v, g):
+			if s.fig.count(countEndsProtected); len(s.protectors(g)) > 1 {
+				s.fig.count(countWhole)
+			}
+		case why != "" && g.protected.redefined:
+			s.excuse(why)
+		default:
+			s.fail(checkRestored, "%s lacks a replica in the end: %s", g.name, s.whereHalves(g))
+		}
+	}
 }

@@ -169,7 +169,7 @@ func (f *injector) fate(s *Sim) fate {
 	return k
 }
 
-// calmDown ends all faults. Some crashed hosts stay away for good.
+// calmDown ends all faults. Some crashed hosts stay away until the cluster has come to rest.
 func (s *Sim) calmDown() {
 	s.calm = true
 	s.net.Loss, s.net.Late, s.net.Duplicate = 0, 0, 0

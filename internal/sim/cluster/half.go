@@ -59,6 +59,7 @@ type protectedGuest struct {
 	ambush      *ambush       // nil: no fault waits for its operations
 	named       []opFault     // by a scenario, for its next operation
 	losesAnswer bool          // the next answer of an agent to one of its operations is lost
+	redefined   bool          // its owner has overwritten the definition of one of its halves
 	backupEnds  time.Duration // when its last backup is certainly over
 }
 

@@ -31,7 +31,6 @@ const (
 
 // A guest is down, paused or unprotected, or runs against its owner's wish.
 const (
-	limitAllReplicas   limit = "A guest that loses its host or its disk, and every current replica"
 	limitDiskless      limit = "A guest that goes on from its replica and then loses that, too"
 	limitNotRestarted  limit = "COLO guests and those that wait for their relay are not restarted"
 	limitSilentTarget  limit = "until the leader gives up a silent new host"

@@ -20,11 +20,14 @@ type operator struct {
 	finished bool
 	plans    int
 	rounds   int           // number of plans since the faults ended
-	waits    time.Duration // until when it waits for its last plan to begin
+	waits    time.Duration // until when it waits for its last plan to begin, or for repaired hosts
 }
 
 // roundsMax is how many plans in a row may be needed once the faults have ended.
 const roundsMax = 8
+
+// returnsWithin is how long a host that was repaired may take to boot and to report.
+const returnsWithin = 15 * time.Second
 
 // keptFor is how long room may stay reserved for a guest that does not arrive (livemigrate.Reservations).
 const keptFor = 70 * time.Second
@@ -253,6 +256,24 @@ func (p *operator) giveUp(l *lead, r *ft.Run) {
 	}
 }
 
+// rest is called when nothing is left to do. It ends the run, or begins the repairs.
+func (p *operator) rest(l *lead) {
+	s := p.s
+	if !s.repaired {
+		s.fig.Settled = append(s.fig.Settled, s.now-s.shape.storm)
+	}
+	s.checkPromise(l)
+	s.checkAgreement(l)
+	if s.needsRepairs(l) {
+		s.repair()
+		p.rounds, p.waits = 0, s.now+returnsWithin
+		return
+	}
+	p.finished = true
+	s.checkRest()
+	s.checkWhole(l)
+}
+
 // finish brings the cluster to rest once faults have ended.
 func (p *operator) finish() {
 	s := p.s
@@ -264,7 +285,7 @@ func (p *operator) finish() {
 	if l != nil && s.shape.wrongClocks {
 		p.endBackups(l)
 	}
-	if l == nil || len(s.jobs) > 0 || p.clear(l) || p.rescue(l) || p.settleVoters(l) {
+	if l == nil || s.repaired && s.now < p.waits || len(s.jobs) > 0 || p.clear(l) || p.rescue(l) || p.settleVoters(l) {
 		return
 	}
 	if r := l.a.voter.Ledger.Run; r != nil && r.Outcome == ft.RunRunning {
@@ -278,11 +299,7 @@ func (p *operator) finish() {
 	switch {
 	case !ok:
 	case len(plan.Moves) == 0:
-		p.finished = true
-		s.fig.Settled = append(s.fig.Settled, s.now-s.shape.storm)
-		s.checkPromise(l)
-		s.checkAgreement(l)
-		s.checkRest()
+		p.rest(l)
 	case p.rounds >= roundsMax && s.now-s.shape.storm > keptFor:
 		s.fail(checkLive, "after %d plans without a fault there are still %d moves to make, first %v: %s", p.rounds, len(plan.Moves), plan.Moves[0], plan.Moves[0].Reason)
 	default:

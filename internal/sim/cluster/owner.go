@@ -118,7 +118,7 @@ func (x *half) noteStartByHand() {
 
 // defineByHand gives a domain the definition that the guest had before it was protected.
 func (x *half) defineByHand() {
-	x.definedAt = x.s.now
+	x.definedAt, x.d.g.protected.redefined = x.s.now, true
 	_ = x.at.kvm.Define(context.Background(), x.d.g.protected.plain) // no call fails here
 }
 

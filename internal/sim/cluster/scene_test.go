@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
+	"ftagent/internal/planner"
 )
 
 // scene is a run that a person has written (testdata/scenarios): a cluster without random faults, and what happens to
@@ -49,6 +50,8 @@ import (
 //	at 45s shutdown h000              in order; it boots again by itself
 //	at 10s replicas web 2 h003        protect --replicas, and the host of the next one; switch web h003 chooses among them
 //	at 45s keep web protected         at each moment from then on; or: unread h003, where no whole disk is copied or compared
+//	at 45s keep web distrusted h003   that replica protects again only after its whole disks were read
+//	at 45s unprotect web              ftctl unprotect
 //	at 45s roll-back h004             its agent says that it knows no sets, until roll-forward
 //	at 45s drain h001
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
@@ -283,7 +286,7 @@ func (s *Sim) act(f []string) string {
 		return s.keep(g, f[2], at)
 	case f[0] == "ambush" && g != nil:
 		return s.ambushScene(g, f[2:])
-	case slices.Contains([]string{"failover", "drill", "switch", "backup"}, f[0]) && g != nil:
+	case slices.Contains([]string{"failover", "drill", "switch", "backup", "unprotect"}, f[0]) && g != nil:
 		if leader == nil || !s.op.types(leader, g, f) {
 			return "it is refused"
 		}
@@ -359,10 +362,23 @@ func (p *operator) types(l *lead, g *guest, f []string) bool {
 		return p.drill(l, g)
 	case "switch":
 		return p.switchOver(l, g, ft.HostID(strings.Join(f[2:], "")))
+	case "unprotect":
+		return p.unprotect(l, g)
 	case "backup":
 		return p.backUp(l, g, 20*time.Second)
 	}
 	return p.failOver(l, g.protected.pair, len(f) > 2 && f[2] == "force")
+}
+
+// unprotect corresponds to ftctl unprotect, for a guest that has a replica.
+func (p *operator) unprotect(l *lead, g *guest) bool {
+	now := l.View().Snapshot
+	plan, err := planner.Plan(now, planner.Options{Unprotect: g.protected.pair})
+	if err != nil || len(plan.Moves) == 0 {
+		return false
+	}
+	p.apply(l, plan, []ft.Pair{*ft.PairByName(now.Pairs, g.protected.pair)})
+	return true
 }
 
 // ambushScene lays the named faults in wait for a guest's next operation.

@@ -63,7 +63,7 @@ func TestSeeds(t *testing.T) {
 		reaches(t, all, countSwitched, countBackup, countRestored, countJoined)
 	}
 	if *seeds >= 200 && *sets {
-		reaches(t, all, countLostTwo, countCommitted, countNext)
+		reaches(t, all, countLostTwo, countCommitted, countNext, countWaitedForRepair)
 	}
 	if *seeds >= 1000 && !*hard && !*wrong && !*sets {
 		for _, verb := range virshVerbs {

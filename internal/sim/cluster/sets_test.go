@@ -77,7 +77,8 @@ func (s *Sim) expectReplicas(g *guest, want []string) string {
 	return ""
 }
 
-// keep fails the scenario if, from now on, a guest has no replica that could take over, or a host reads whole disks for a replica.
+// keep fails the scenario if, from now on, a guest has no replica that could take over, or a host reads whole disks for a replica. A
+// replica that is distrusted must not protect before its host has done that.
 func (s *Sim) keep(g *guest, what string, at []*host) string {
 	scans := func() (n int) {
 		for _, h := range at {
@@ -88,6 +89,9 @@ func (s *Sim) keep(g *guest, what string, at []*host) string {
 	before := scans()
 	holds := map[string]func() bool{
 		"unread": func() bool { return scans() == before },
+		"distrusted": func() bool {
+			return scans() > before || !slices.ContainsFunc(s.protectors(g), func(o *half) bool { return slices.Contains(at, o.at) })
+		},
 		"protected": func() bool {
 			w := s.truth.ledger.ServeRecord(g.protected.pair)
 			return slices.ContainsFunc(s.halves(g), func(o *half) bool {

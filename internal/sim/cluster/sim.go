@@ -58,6 +58,7 @@ type Sim struct {
 	first      []*host        // the voters that begin the ledger
 	kvm        *qemusim.World // libvirt and QEMU of the COLO and mirrored guests
 	calm       bool           // faults have ended
+	repaired   bool           // and after that all hosts have come back
 	stepped    bool           // something in kvm has changed
 	script     *script        // nil: faults are random
 }
