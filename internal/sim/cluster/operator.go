@@ -152,6 +152,10 @@ func (p *operator) propose(l *lead) (ft.Plan, []ft.Pair, bool) {
 		return ft.Plan{}, nil, false
 	}
 	plan, err := planner.Plan(v.Snapshot, o)
+	if err == nil && len(plan.Moves) == 0 && s.repaired && !s.shape.settings.Reprotect.Always { // ftctl protect --all
+		o = planner.Options{Protect: planner.ProtectOptions{Only: true}}
+		plan, err = planner.Plan(v.Snapshot, o)
+	}
 	if err != nil {
 		s.fail(checkPlan, "%s plans: %v", l.a.name, err)
 		return ft.Plan{}, nil, false
