@@ -22,6 +22,7 @@ var otherNames = map[string][]string{
 	"switch":       {"migrate", "move", "mv", "relocate", "switchover", "failback"},
 	"failover":     {"promote", "takeover"},
 	"stop":         {"shutdown", "destroy", "poweroff"},
+	"resize":       {"blockresize", "grow", "extend"},
 	"drain":        {"evacuate", "standby"},
 	"maintain":     {"maintenance", "upgrade"},
 	"events":       {"log", "logs"},
