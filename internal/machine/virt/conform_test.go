@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -286,9 +287,16 @@ func conformLife(t *testing.T, p place) {
 			t.Errorf("CompletedJob: %v", err)
 		}
 	}
+	for _, on := range []bool{true, false} {
+		set := c.SetAutostart(t.Context(), uuid, on)
+		if _, _, err := c.Inventory(t.Context()); set != nil || err != nil || c.starting[d.UUID] != on {
+			t.Errorf("autostart %v: %v, %v, listed: %v", on, set, err, c.starting)
+		}
+	}
 	if err := lv.DomainUndefine(d); err != nil {
 		t.Fatal(err)
 	}
+	await(t, c, "deleted", func() bool { return slices.Contains(c.Deleted(), uuid) })
 	if err := c.SetPair(t.Context(), uuid, first); err != nil { // the guest is transient now
 		t.Errorf("SetPair of a transient guest: %v", err)
 	}
