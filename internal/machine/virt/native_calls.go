@@ -221,7 +221,7 @@ func (l *nativeLink) flag(dom libvirt.Domain, ask func(*lib.Domain) (bool, error
 
 func (l *nativeLink) DomainGetMetadata(dom libvirt.Domain, typ int32, uri libvirt.OptString, flags libvirt.DomainModificationImpact) (metadata string, err error) {
 	err = l.domain(dom, func(d *lib.Domain) (err error) {
-		metadata, err = d.GetMetadata(lib.DomainMetadataType(typ), text(uri), lib.DomainModificationImpact(flags))
+		metadata, err = d.GetMetadata(lib.DomainMetadataType(typ), orEmpty(uri), lib.DomainModificationImpact(flags))
 		return err
 	})
 	return metadata, err
@@ -229,12 +229,12 @@ func (l *nativeLink) DomainGetMetadata(dom libvirt.Domain, typ int32, uri libvir
 
 func (l *nativeLink) DomainSetMetadata(dom libvirt.Domain, typ int32, metadata, key, uri libvirt.OptString, flags libvirt.DomainModificationImpact) error {
 	return l.domain(dom, func(d *lib.Domain) error {
-		return d.SetMetadata(lib.DomainMetadataType(typ), text(metadata), text(key), text(uri), lib.DomainModificationImpact(flags))
+		return d.SetMetadata(lib.DomainMetadataType(typ), orEmpty(metadata), orEmpty(key), orEmpty(uri), lib.DomainModificationImpact(flags))
 	})
 }
 
-// text returns an empty string for a missing one, as libvirt.org/go/libvirt expects.
-func text(s libvirt.OptString) string {
+// orEmpty returns an empty string for a missing one, as libvirt.org/go/libvirt expects.
+func orEmpty(s libvirt.OptString) string {
 	if len(s) == 0 {
 		return ""
 	}

@@ -37,7 +37,7 @@ func (l *nativeLink) DomainSnapshotNum(dom libvirt.Domain, flags uint32) (n int3
 
 func (l *nativeLink) ConnectGetDomainCapabilities(emulator, arch, machine, virttype libvirt.OptString, flags libvirt.ConnectGetDomainCapabilitiesFlags) (doc string, err error) {
 	err = l.do(func(lv *lib.Connect) (err error) {
-		doc, err = lv.GetDomainCapabilities(text(emulator), text(arch), text(machine), text(virttype), lib.ConnectGetDomainCapabilitiesFlags(flags))
+		doc, err = lv.GetDomainCapabilities(orEmpty(emulator), orEmpty(arch), orEmpty(machine), orEmpty(virttype), lib.ConnectGetDomainCapabilitiesFlags(flags))
 		return err
 	})
 	return doc, err
@@ -45,7 +45,7 @@ func (l *nativeLink) ConnectGetDomainCapabilities(emulator, arch, machine, virtt
 
 func (l *nativeLink) ConnectCompareHypervisorCPU(emulator, arch, machine, virttype libvirt.OptString, cpu string, flags uint32) (result int32, err error) {
 	err = l.do(func(lv *lib.Connect) error {
-		r, err := lv.CompareHypervisorCPU(text(emulator), text(arch), text(machine), text(virttype), cpu, lib.ConnectCompareCPUFlags(flags))
+		r, err := lv.CompareHypervisorCPU(orEmpty(emulator), orEmpty(arch), orEmpty(machine), orEmpty(virttype), cpu, lib.ConnectCompareCPUFlags(flags))
 		result = int32(r)
 		return err
 	})

@@ -66,7 +66,7 @@ func (l *nativeLink) DomainMigratePerform3Params(dom libvirt.Domain, dest libvir
 	if err != nil {
 		return nil, err
 	}
-	uri := C.CString(text(dest))
+	uri := C.CString(orEmpty(dest))
 	defer C.free(unsafe.Pointer(uri))
 	return nil, l.raw(func(lv C.virConnectPtr, code *C.int, message **C.char) C.int {
 		return C.ft_migrate(lv, (*C.uchar)(&dom.UUID[0]), uri, ps, C.uint(n), C.uint(flags), code, message)
