@@ -90,6 +90,9 @@ type Client struct {
 	sums     sync.Map      // a knownSum for each medium, by its path
 	visiting chan struct{} // its one place is taken while inDir works
 
+	// undefining has the UUIDs whose next event of that kind comes from Undefine, and not from an owner.
+	undefining sync.Map
+
 	emulators emulators
 	trials    trials
 }

@@ -287,6 +287,10 @@ func conformLife(t *testing.T, p place) {
 			t.Errorf("CompletedJob: %v", err)
 		}
 	}
+	own := formatUUID(p.define(t, lv, "virt-test-own").UUID)
+	if err := c.Undefine(t.Context(), own); err != nil && !p.mock { // which does not know its flags
+		t.Fatal(err)
+	}
 	for _, on := range []bool{true, false} {
 		set := c.SetAutostart(t.Context(), uuid, on)
 		if _, _, err := c.Inventory(t.Context()); set != nil || err != nil || c.starting[d.UUID] != on {
@@ -297,6 +301,9 @@ func conformLife(t *testing.T, p place) {
 		t.Fatal(err)
 	}
 	await(t, c, "deleted", func() bool { return slices.Contains(c.Deleted(), uuid) })
+	if slices.Contains(c.Deleted(), own) {
+		t.Error("what the client itself has undefined counts as deleted")
+	}
 	if err := c.SetPair(t.Context(), uuid, first); err != nil { // the guest is transient now
 		t.Errorf("SetPair of a transient guest: %v", err)
 	}

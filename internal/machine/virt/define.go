@@ -232,6 +232,7 @@ func (c *Client) Undefine(ctx context.Context, uuid string) error {
 			tpm = 0
 		}
 		state := nvram | tpm
+		c.undefining.Store(uuid, true)
 		return lv.DomainUndefineFlags(dom, libvirt.DomainUndefineManagedSave|libvirt.DomainUndefineSnapshotsMetadata|libvirt.DomainUndefineCheckpointsMetadata|state)
 	})
 	if errors.Is(err, ErrNoGuest) {

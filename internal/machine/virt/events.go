@@ -16,7 +16,7 @@ const (
 	changeDevices
 	changeDefined
 	changeUndefined
-	changeCrashed
+	changeEnded // otherwise than by virsh destroy
 )
 
 // edits reports whether the guest has other devices or another definition now.
@@ -29,8 +29,8 @@ func lifecycleChange(event, detail int32) change {
 		return changeDefined
 	case kind == libvirt.DomainEventUndefined:
 		return changeUndefined
-	case kind == libvirt.DomainEventStopped && (why == libvirt.DomainEventStoppedCrashed || why == libvirt.DomainEventStoppedFailed):
-		return changeCrashed
+	case kind == libvirt.DomainEventStopped && why != libvirt.DomainEventStoppedDestroyed:
+		return changeEnded
 	}
 	return changeOther
 }
@@ -38,7 +38,7 @@ func lifecycleChange(event, detail int32) change {
 // deletedFor is how long a leader has to hear of a deletion.
 const deletedFor = time.Hour
 
-// Deleted returns the UUIDs of the guests that somebody has lately undefined, sorted. One may still run. Only the event tells
+// Deleted returns the UUIDs of the guests that somebody else has lately undefined, sorted. One may still run. Only the event tells
 // them from guests whose definitions libvirt has lost, or cannot read any more.
 func (c *Client) Deleted() []string {
 	c.mu.Lock()
@@ -55,8 +55,10 @@ func (c *Client) noteDeletion(uuid string, what change) {
 	case uuid == "":
 		clear(c.deleted)
 	case what == changeUndefined:
-		c.deleted[uuid] = time.Now()
-	case what == changeDefined, what == changeCrashed: // it was only made transient
+		if _, own := c.undefining.LoadAndDelete(uuid); !own {
+			c.deleted[uuid] = time.Now()
+		}
+	case what == changeDefined, what == changeEnded: // it was only made transient
 		delete(c.deleted, uuid)
 	}
 }

@@ -19,6 +19,7 @@ func TestOnlyAnUndefinedGuestCountsAsDeleted(t *testing.T) {
 	}{
 		{name: "destroyed", uuid: "u", event: libvirt.DomainEventStopped, detail: libvirt.DomainEventStoppedDestroyed, want: 1},
 		{name: "killed", uuid: "u", event: libvirt.DomainEventStopped, detail: libvirt.DomainEventStoppedFailed},
+		{name: "shut down with its host", uuid: "u", event: libvirt.DomainEventStopped, detail: libvirt.DomainEventStoppedShutdown},
 		{name: "defined", uuid: "u", event: libvirt.DomainEventDefined},
 		{name: "libvirt was restarted", event: libvirt.DomainEventStarted},
 	} {
