@@ -441,3 +441,12 @@ func (a *agent) UnsetPair(ctx context.Context, name string) error {
 func (a *agent) Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, error) {
 	return wire.Powered{Pair: r.Pair}, api.StopDryRun(ctx)
 }
+
+func (a *agent) Resize(_ context.Context, r wire.ResizeRequest) (wire.Resized, error) {
+	const has = 30 << 30
+	return wire.Resized{Guest: r.Guest, Disk: r.Disk, FromBytes: has, Bytes: max(has, r.Bytes), Replicas: []ft.HostID{"host-c"}}, nil
+}
+
+func (a *agent) ChangeProtection(context.Context, wire.ProtectRequest) (wire.Operated, error) {
+	return wire.Operated{}, nil
+}

@@ -81,10 +81,13 @@ func TestAGuestIsProtectedAgainAfterASwap(t *testing.T) {
 		t.Run(target, func(t *testing.T) {
 			withLatched(t, func(t *testing.T, c *cluster) {
 				c.attachAndCopy(oldVolume)
+				was := c.websGeneration()
 				c.nodes["f"].Detach(uuidOf("web"), "vdb")
 				k := newVolume
 				k.Target = target
-				c.attachAndCopy(k)
+				if c.attachAndCopy(k); c.websGeneration() != was {
+					t.Error("its first disk has lost its replica")
+				}
 				c.losesItsHost()
 				c.within(10*time.Second, "web serves on host-b", func() error { return c.serves("b") })
 				if disks := c.nodes["b"].Disks(uuidOf("web")); len(disks) != 2 || !strings.Contains(disks[1].Image, "new") {

@@ -36,6 +36,15 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, meta *ft.Pai
 	return b.protection.ReplacePair(ctx, guests[i], meta)
 }
 
+// SetGuestSettings changes the separation and the watchdog in the metadata of a protected guest or its replica, for the leader.
+func (b *guestAPI) SetGuestSettings(ctx context.Context, peer ft.HostID, uuid string, s ft.PairSettings) error {
+	if err := b.OnlyLeader(peer, "writes metadata"); err != nil {
+		return err
+	}
+	defer b.reportSoon.kick()
+	return b.protection.ChangeSettings(ctx, uuid, s)
+}
+
 // SetGuestGroup writes the metadata of a guest of this host, for the leader.
 func (b *guestAPI) SetGuestGroup(ctx context.Context, peer ft.HostID, uuid string, m *ft.GroupMark) error {
 	if err := b.OnlyLeader(peer, "writes metadata"); err != nil {

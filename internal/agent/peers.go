@@ -184,6 +184,14 @@ func (p *peers) GrowDisk(ctx context.Context, at ft.HostID, r wire.GrowDisk) (wi
 	return p.To(at).GrowDisk(ctx, r)
 }
 
+// SetSettings has a host change the settings of a protected guest or its replica.
+func (p *peers) SetSettings(ctx context.Context, at ft.HostID, uuid string, s ft.PairSettings) error {
+	if at == p.host {
+		return p.guests.SetGuestSettings(ctx, at, uuid, s)
+	}
+	return p.To(at).SetGuestSettings(ctx, uuid, s)
+}
+
 // Medium asks the host of a mirrored guest about one of its read-only images.
 func (p *peers) Medium(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
 	return p.To(at).Medium(ctx, r)

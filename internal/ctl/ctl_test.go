@@ -168,6 +168,10 @@ func (f *fake) Suspend(_ context.Context, r wire.SuspendRequest) (ft.Suspension,
 	return ft.Suspension{Until: time.Unix(r.ForS, 0), By: r.By}, f.suspendErr
 }
 
+func (f *fake) ChangeProtection(context.Context, wire.ProtectRequest) (wire.Operated, error) {
+	return wire.Operated{}, f.err
+}
+
 func (f *fake) FailoverStatus(context.Context, string) (wire.FailoverView, error) {
 	if len(f.standing) == 0 {
 		return wire.FailoverView{}, f.err

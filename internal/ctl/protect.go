@@ -35,7 +35,8 @@ if there are enough. It stays protected while one is in sync. The same flag chan
 number for a protected guest, and with --all for all of them.
 
 --priority and --after order the guests that start together, after a failover or a
-power cut; ftctl drill shows the order. Both can be changed for a protected guest.
+power cut; ftctl drill shows the order. Both can be changed for a protected guest. So can
+--separation and --separate-by, and --require-watchdog can be added.
 
 The leader makes the replica, and repeats an attempt that fails. Ctrl-C only stops
 watching; "ftctl cancel" or "ftctl unprotect" ends the attempts. Run the command again to
@@ -51,7 +52,7 @@ func (a *app) protectCommand() *cobra.Command {
 	var request wire.ProtectRequest
 	var wish ft.ReplicaWish
 	var host, via, separation, kind string
-	var back, all bool
+	var back, all, move bool
 	c := &cobra.Command{
 		Use:     "protect GUEST | --all [HOST|LEVEL=NAME]",
 		Short:   "Protect a running guest against the loss of its host",
@@ -68,6 +69,7 @@ func (a *app) protectCommand() *cobra.Command {
 	f.StringVar(&via, "migrate", "", "if a new QEMU process is needed, live-migrate the guest to this `HOST`")
 	f.BoolVar(&back, "back", false, "with --migrate: return to the guest's own host afterwards")
 	f.StringVar(&host, "to", "", "`HOST` for the replica (default: the one that leaves the load most even)")
+	f.BoolVar(&move, "move", false, "with --to: move a replica of a mirrored guest there, while it stays protected")
 	f.BoolVar(&request.Strict, "strict", false, "in later moves, pause the guest while memory is copied, so that it is never unprotected")
 	f.BoolVar(&request.RequireWatchdog, "require-watchdog", false, "start the mirrored guest elsewhere only after a watchdog or a fence device has stopped its host, or when you confirm")
 	f.StringVar(&separation, "separation", "", "`LEVEL` at which guest and replica must differ, if wider than the policy's")
@@ -97,6 +99,8 @@ func (a *app) protectCommand() *cobra.Command {
 			return usage(c, "--migrate and --restart: give one of them")
 		case via != "" && !a.wait:
 			return usage(c, "--migrate needs --wait: the guest is protected after its migration")
+		case move && (host == "" || all || wish.Count > 0 || !a.wait || request.Start != (wire.StartWish{})):
+			return usage(c, "--move goes with --to HOST, and not with --all, --replicas, --priority, --after or --wait=false")
 		case back && via == "":
 			return usage(c, "--back goes with --migrate HOST")
 		case all && (wish.Restart || via+host != "" || !a.wait):
@@ -119,6 +123,12 @@ func (a *app) protectCommand() *cobra.Command {
 			return a.protectAll(ctx, cl, strings.Join(args, ""), request, wish.Count)
 		}
 		request.Guest, request.To, wish.Host = args[0], ft.HostID(host), ft.HostID(host)
+		if done, err := a.changeSettings(ctx, a.runner(cl), request); err != nil || done {
+			return err
+		}
+		if move {
+			return a.moveReplica(ctx, a.runner(cl), args[0], wish.Host)
+		}
 		var migrate *wire.MigrateWish
 		if via != "" {
 			migrate = &wire.MigrateWish{Guest: args[0], Host: ft.HostID(via), Back: back, Secondary: wish.Host, Separation: request.Separation, SeparateBy: request.SeparateBy}

@@ -171,7 +171,8 @@ func TestProtectCommand(t *testing.T) {
 		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 0 || got.stdout != "web has its secondary on host-b (already)\n" || len(c.applied) > 0 {
 			t.Errorf("%+v: want nothing done", got)
 		}
-		if got := ftctl(t.Context(), c, "protect", "web", "--to", "host-c"); got.code != 0 || !strings.Contains(got.stdout, "to have it on host-c, type ftctl unprotect web first") {
+		c.protecting.Kind = ft.MechanismMirror
+		if got := ftctl(t.Context(), c, "protect", "web", "--to", "host-c"); got.code != 0 || !strings.Contains(got.stdout, "ftctl protect web --to host-c --move") {
 			t.Errorf("%+v: want it said that the secondary stays", got)
 		}
 	})

@@ -88,9 +88,13 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 	}
 	r.NoteUnprotect(ctx, s, *p)
 	if a.dry {
-		return a.would(plan, "this would delete %s; the guest would keep running", workflow.Deleted(*p))
+		then := "keep running"
+		if p.Primary == nil {
+			then = "stay off"
+		}
+		return a.would(plan, "this would delete %s; the guest would %s", workflow.Deleted(*p), then)
 	}
-	if deletes || ui.Terminal(a.Stdin) { // a script may end a pair that protects nothing
+	if deletes || p.Primary == nil || ui.Terminal(a.Stdin) { // a script may end a pair that protects nothing
 		if err := a.ask(ctx, notChanged, "Delete %s?", workflow.Deleted(*p)); err != nil {
 			return err
 		}

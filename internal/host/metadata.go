@@ -38,6 +38,24 @@ func (h *Host) replacePair(ctx context.Context, g ft.Guest, meta *ft.PairMark) e
 	return h.store().Replace(ctx, g.UUID, meta, g.Pair)
 }
 
+// ChangeSettings gives a half of a protected guest the separation and the watchdog of some settings.
+func (h *Host) ChangeSettings(ctx context.Context, uuid string, s ft.PairSettings) error {
+	return protect.RefuseIfBusy(h.workers.Guest(uuid).Name, h.workers.Do(ctx, uuid, worker.Command, func(ctx context.Context) error {
+		g, err := h.workers.Read(ctx, uuid)
+		if err != nil {
+			return err
+		}
+		if g.Pair == nil || g.Pair.Replication == nil {
+			return protect.Refuse(ft.RefusedNotHere, "%s is not protected any more", g.Name)
+		}
+		next, err := g.Pair.Apply(ft.Reconfigure(func(m *ft.Replication) { m.RequireWatchdog = s.RequireWatchdog }))
+		if next.Separation, next.SeparateBy = s.Separation, s.SeparateBy; err != nil {
+			return err
+		}
+		return h.store().Replace(ctx, uuid, &next, g.Pair)
+	}))
+}
+
 // ReplaceGroup gives a guest the metadata of a group that the leader has sent. Nil removes them.
 func (h *Host) ReplaceGroup(ctx context.Context, uuid string, m *ft.GroupMark) error {
 	return h.store().SetGroup(ctx, uuid, m)

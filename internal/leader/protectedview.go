@@ -42,6 +42,9 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	if len(primaries) > 0 {
 		primary = &primaries[0]
 		view.UUID = primary.guest.UUID
+		if m := primary.guest.Pair; m.Separation != ft.LevelUnset || len(m.SeparateBy) > 0 { // a half on a lost host may have missed a change
+			p.Separation, p.SeparateBy = m.Separation, m.SeparateBy
+		}
 	}
 	set, secondary := c.placeAll(&p, all, primary)
 

@@ -89,6 +89,8 @@ type Operator interface {
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
 	// Resize grows a disk of a guest, with its replicas. The answer to a dry run has the sizes, too.
 	Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error)
+	// ChangeProtection gives a guest that is protected already the separation and the watchdog of a request.
+	ChangeProtection(ctx context.Context, r wire.ProtectRequest) (wire.Operated, error)
 	// Verify and StartTestBoot return when the work has begun. Status and TestBootOn show how it goes.
 	Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error)
 	StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.TestBoot, error)
@@ -134,6 +136,7 @@ type FromLeader interface {
 	// SetGuestPair and SetGuestGroup write the metadata of a guest of this host, live and persistent; nil removes it.
 	SetGuestPair(ctx context.Context, peer ft.HostID, domain string, metadata *ft.PairMark) error
 	SetGuestGroup(ctx context.Context, peer ft.HostID, uuid string, metadata *ft.GroupMark) error
+	SetGuestSettings(ctx context.Context, peer ft.HostID, uuid string, s ft.PairSettings) error
 }
 
 // FromHost are the requests of any host, to the leader or to another host. peer has proved its name, and is the sender

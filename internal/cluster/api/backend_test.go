@@ -342,6 +342,14 @@ func (b *backend) GrowDisk(_ context.Context, peer ft.HostID, r wire.GrowDisk) (
 	return wire.Resized{Bytes: 1}, b.got("grow disk", peer, r)
 }
 
+func (b *backend) ChangeProtection(_ context.Context, r wire.ProtectRequest) (wire.Operated, error) {
+	return wire.Operated{Changed: true}, b.got("change protection", "", r)
+}
+
+func (b *backend) SetGuestSettings(_ context.Context, peer ft.HostID, uuid string, s ft.PairSettings) error {
+	return b.got("settings of "+uuid, peer, s)
+}
+
 func (b *backend) GrowReplica(_ context.Context, peer ft.HostID, r wire.GrowReplica) (wire.Grown, error) {
 	return wire.Grown{Dirty: true}, b.got("grow replica", peer, r)
 }

@@ -48,6 +48,9 @@ func leaderRoutes(b FromLeader) map[string]action {
 			}
 			return nil, b.SetGuestPair(r.Context(), sender(r), r.PathValue("domain"), q)
 		})),
+		"PUT /v1/guests/{uuid}/settings": hostOnly(withBody(lenient, func(r *http.Request, q ft.PairSettings) (any, error) {
+			return nil, b.SetGuestSettings(r.Context(), sender(r), r.PathValue("uuid"), q)
+		})),
 		"PUT /v1/guests/{uuid}/group": hostOnly(withBody(lenient, func(r *http.Request, q *ft.GroupMark) (any, error) {
 			return nil, b.SetGuestGroup(r.Context(), sender(r), r.PathValue("uuid"), q)
 		})),

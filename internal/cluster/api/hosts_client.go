@@ -84,6 +84,11 @@ func (c *Client) SetGuestGroup(ctx context.Context, uuid string, metadata *ft.Gr
 	return c.call(ctx, http.MethodPut, "/v1/guests/"+segment(uuid)+"/group", &metadata, nil)
 }
 
+// SetGuestSettings changes the separation and the watchdog in the metadata of a protected guest or its replica.
+func (c *Client) SetGuestSettings(ctx context.Context, uuid string, s ft.PairSettings) error {
+	return c.call(ctx, http.MethodPut, "/v1/guests/"+segment(uuid)+"/settings", s, nil)
+}
+
 // MayServe asks the leader for a primary's lease.
 func (c *Client) MayServe(ctx context.Context, a wire.LeaseRequest) (wire.LeaseAnswer, error) {
 	if a.Standalone {

@@ -53,6 +53,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 		"POST /v1/protections":     admin("protect", authored(b.Protect, func(q *wire.ProtectRequest) *string { return &q.By })),
 		"POST /v1/wishes":          admin("request replicas", authored(b.WantReplicas, func(q *wire.WantReplicas) *string { return &q.By })),
 		"POST /v1/resizes":         admin("resize", authored(b.Resize, func(q *wire.ResizeRequest) *string { return &q.By })),
+		"POST /v1/settings":        admin("change protection", authored(b.ChangeProtection, func(q *wire.ProtectRequest) *string { return &q.By })),
 		"POST /v1/voters":          admin("voters", authored(b.ChangeVoters, func(q *wire.VotersChange) *string { return &q.By })),
 		"POST /v1/keys/ring":       admin("change the gossip key", byBody(lenient, b.ChangeKeyring)),
 		"PUT /v1/pairs/{name}":     admin("pair set", withBody(strict, g.setPair)),

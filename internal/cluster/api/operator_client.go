@@ -112,6 +112,11 @@ func (c *Client) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized
 	return post[wire.Resized](ctx, c, "/v1/resizes", r)
 }
 
+// ChangeProtection gives a guest that is protected already the separation and the watchdog of a request.
+func (c *Client) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (wire.Operated, error) {
+	return post[wire.Operated](ctx, c, "/v1/settings", r)
+}
+
 // StartFailover begins a failover. FailoverStatus returns its progress.
 func (c *Client) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	return post[wire.FailoverView](ctx, c, "/v1/failovers", r)

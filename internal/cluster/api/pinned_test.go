@@ -63,6 +63,8 @@ var callers = map[string]any{
 	"POST /v1/replicas/grow":          (*Client).GrowReplica,
 	"POST /v1/disks/grow":             (*Client).GrowDisk,
 	"POST /v1/resizes":                (*Client).Resize,
+	"POST /v1/settings":               (*Client).ChangeProtection,
+	"PUT /v1/guests/{uuid}/settings":  (*Client).SetGuestSettings,
 	"POST /v1/colo/suspend":           (*Client).SuspendGuest,
 	"POST /v1/colo/tpm":               (*Client).StoreTPM,
 	"POST /v1/failovers":              (*Client).StartFailover,

@@ -81,6 +81,9 @@ func unknownEndpoint(c api.Call, err error) error {
 	case "/v1/colo/suspend", "/v1/replicas/power", "/v1/replicas/verify", "/v1/replicas/testboot", "/v1/replicas/sums":
 		return olderHost(c)
 	}
+	if strings.HasPrefix(c.Path, "/v1/guests/") && strings.HasSuffix(c.Path, "/settings") {
+		return olderHost(c)
+	}
 	if strings.HasPrefix(c.Path, "/v1/guests/") && strings.HasSuffix(c.Path, "/group") {
 		return &ft.Fault{Code: ft.FaultRefused, Text: "the agent there is older and does not support groups", Hint: "upgrade ftagent there, and repeat the command"}
 	}

@@ -40,8 +40,8 @@ func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest, 
 		return is, true, r.Report.Result(is, hasReplicas(request.Guest, set)+" (already)")
 	}
 	line := fmt.Sprintf("%s has its %s on %s (already)", request.Guest, phrase.Secondary(is.Kind), is.Secondary.Host)
-	if to := request.To; to != "" && to != is.Secondary.Host {
-		line += fmt.Sprintf("; to have it on %s, type ftctl unprotect %s first, which leaves it unprotected meanwhile", to, text.Shell(request.Guest))
+	if to := request.To; to != "" && to != is.Secondary.Host && is.Kind.Has(ft.DiskReplica) {
+		line += fmt.Sprintf(". To move it, type ftctl protect %s --to %s --move", text.Shell(request.Guest), to)
 	}
 	return is, true, r.Report.Result(is, line)
 }

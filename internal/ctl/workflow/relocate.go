@@ -101,7 +101,7 @@ func (r *Runner) Travel(ctx context.Context, w planner.Way) (err error) {
 		at, err = w.Via, r.switchBetween(ctx, w, w.From, w.Via)
 	}
 	if err == nil && w.Leaves != "" {
-		err = r.relocate(ctx, w, at)
+		err = r.Relocate(ctx, w, at)
 	}
 	if err == nil && at != w.To {
 		err = r.switchBetween(ctx, w, at, w.To)
@@ -112,8 +112,8 @@ func (r *Runner) Travel(ctx context.Context, w planner.Way) (err error) {
 	return err
 }
 
-// relocate moves the replica of a guest that runs on a host to the end of its way, unless the running plan does that already.
-func (r *Runner) relocate(ctx context.Context, w planner.Way, at ft.HostID) error {
+// Relocate moves the replica of a guest that runs on a host to the end of its way, unless the running plan does that already.
+func (r *Runner) Relocate(ctx context.Context, w planner.Way, at ft.HostID) error {
 	var plan ft.Plan
 	err := r.afterPlan(ctx, func() (err error) {
 		if _, err = r.pairOn(ctx, w, at, ""); err != nil {

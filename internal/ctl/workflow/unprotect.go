@@ -27,6 +27,9 @@ func (r *Runner) Unprotect(ctx context.Context, p ft.PairLine, plan ft.Plan) err
 	if err := r.Cluster.UnsetPair(ctx, p.Name); err != nil {
 		return err
 	}
+	if p.Primary == nil {
+		return r.Report.Result(Unprotected(p.Name), p.Called()+" is not protected any more")
+	}
 	return r.Report.Result(Unprotected(p.Name), p.Called()+notAnyMore)
 }
 

@@ -40,6 +40,8 @@ type Cluster interface {
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
 	// Resize grows a disk of a guest, with its replicas. The answer to a dry run has the sizes, too.
 	Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error)
+	// ChangeProtection gives a guest that is protected already the separation and the watchdog of a request.
+	ChangeProtection(ctx context.Context, r wire.ProtectRequest) (wire.Operated, error)
 	// Verify begins or ends a verification, and StartTestBoot a test boot. Status and TestBootOn show how they go.
 	Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error)
 	StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.TestBoot, error)

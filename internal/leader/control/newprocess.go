@@ -80,7 +80,7 @@ func (l *Controller) planNewProcess(ctx context.Context, v *ft.View, r wire.Plan
 	if protectedAs(v, wish.Guest) != nil {
 		return ft.Plan{}, &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("%s is the primary of a pair, and these are not migrated", wish.Guest),
-			Hint: "ftctl unprotect " + text.Shell(wish.Guest) + " makes it an ordinary guest again",
+			Hint: "ftctl switch " + text.Shell(wish.Guest) + " moves it",
 		}
 	}
 	host, g, err := found(v, wire.ProtectRequest{Guest: wish.Guest})

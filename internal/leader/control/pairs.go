@@ -183,11 +183,16 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 	if len(halves) == 0 && !over && !recorded {
 		return noPair(&v, name)
 	}
+	off := l.isOffAtHome(&v, name)
 	if err := l.endProtection(ctx, &v, name); err != nil {
 		return err
 	}
 	var errs []error
 	for i, half := range halves {
+		if g, _ := pairable(&v, name, half); off && g.IsReplica() { // one that is unknown is none
+			errs = append(errs, l.dropReplica(ctx, &v, half.Host, g))
+			continue
+		}
 		err := l.setPair(ctx, half, nil)
 		if f := new(ft.Fault); i > 0 && errors.As(err, &f) && f.Code == ft.FaultInput {
 			continue // it was removed with its primary

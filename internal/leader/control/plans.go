@@ -50,6 +50,9 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if c := v.ProtectedPair(r.Unprotect); c != nil && c.LostMetadata {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Text: c.Protection.Reason, Hint: "then it can be unprotected"}
 	}
+	if l.isOffAtHome(&v, r.Unprotect) { // no order can work on it, so its plan is empty, and UnsetPair does it all
+		return planner.Plan(v.Snapshot, planner.Options{Approach: o.Approach, Protect: planner.ProtectOptions{Only: true, Pairs: []string{}}})
+	}
 	var plan ft.Plan
 	if r.Protect != nil && r.Protect.Host == "" {
 		s := planner.AfterNewProcess(v.Snapshot, l.Voter.Ledger().Run, r.Protect.Pair)

@@ -213,13 +213,13 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		}
 		is := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {
-			return is, input("%s is %s: end that first with ftctl unprotect %s", name, phrase.Kind(p.Mechanism), word)
+			return is, input("%s is %s. For another kind of protection, end that first with ftctl unprotect %s", name, phrase.Kind(p.Mechanism), word)
 		}
 		if r.Separation != ft.LevelUnset && r.Separation != p.Separation || len(r.SeparateBy) > 0 && !slices.Equal(r.SeparateBy, p.SeparateBy) {
-			return is, input("%s is protected already, and keeps its separation: to change it, end that first with ftctl unprotect %s", name, word)
+			return is, input("%s is protected already, and keeps its separation. A current ftctl protect changes that", name)
 		}
 		if r.RequireWatchdog && !v.ProtectedPair(p.Name).Protection.RequireWatchdog {
-			return is, input("%s is protected already, without --require-watchdog: to change that, end it first with ftctl unprotect %s", name, word)
+			return is, input("%s is protected already, without --require-watchdog. A current ftctl protect changes that", name)
 		}
 		if c := v.ProtectedPair(p.Name); c != nil && c.Protection.State == ft.ProtectionUnprotected {
 			is.Secondary = nil // the ledger has outdated it, and the guest's host has yet to report that
@@ -231,7 +231,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		read, err := l.readGuest(ctx, v, p.Primary.Host, g, p.Mechanism)
 		is.Notes = protectNotes(read, p.Primary.Host)
 		if is.Restart, is.Why = read.Restart, read.Why; is.Restart {
-			is.Stays = fmt.Sprintf("it is the primary of a pair, and these are not migrated; ftctl unprotect %s makes it an ordinary guest", word)
+			is.Stays = "it is the primary of a pair, and these are not migrated"
 		}
 		return is, err
 	}

@@ -148,7 +148,7 @@ func (t *Job) growInPause(ctx context.Context, k foundDisk, bytes uint64) error 
 		err = datapath.CheckPath(ctx, q) // a new job would hide what the old one has missed
 	}
 	if err == nil {
-		err = datapath.OpenGap(ctx, q, k.Image)
+		err = datapath.OpenGap(ctx, q, k.spec, k.Image)
 	}
 	if err == nil {
 		err = datapath.Remove(ctx, q, []ft.DiskSpec{k.spec})

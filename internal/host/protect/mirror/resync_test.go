@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -40,8 +41,11 @@ func TestGenerationsStayWithinReach(t *testing.T) {
 		if err := p.Relay().Release(t.Context(), protecttest.GuestUUID, 1+ft.UnseenGenerations); err != nil { // the last that was rolled back
 			t.Fatal(err)
 		}
-		_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false)
-		protecttest.WantCode(t, err, ft.RefusedBusy)
+		e := w.Engine(t, "p")
+		err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+		if protecttest.WantCode(t, err, ft.RefusedBusy); e.ShortfallOf(p.Described(t)).Useless == "" {
+			t.Error("the guest does not ask for the resync after which it can count on")
+		}
 		wantMirror(t, w, "x", 1, "refused")
 		loseCopy(t, w)
 		w.Told = func() error {
@@ -135,5 +139,21 @@ func TestNoResyncOverACutNetwork(t *testing.T) {
 		if wantMirror(t, w, "x", 1, "mended"); sentInFull(w) {
 			t.Error("all of the disk is copied")
 		}
+	})
+}
+
+func TestAResyncFindsAHostAtItsNewAddress(t *testing.T) {
+	onReplicated(t, protecttest.MirrorShapes["one disk"], nil, func(r replicated) {
+		loseCopy(r.t, r.World)
+		r.x.Address = "10.9.9.9"
+		there, e := r.x.RestartAgent(r.t), r.Engine(r.t, "p")
+		e.Replica = func(context.Context, ft.HostID, string) (ft.Guest, error) {
+			return there.WithReadiness(r.x.Described(r.t)), nil
+		}
+		err := e.Execute(r.t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+		if err != nil || sentInFull(r.World) {
+			r.t.Fatalf("%v, copied in full: %v", err, sentInFull(r.World))
+		}
+		wantMirror(r.t, r.World, "x", 1, "at its new address")
 	})
 }

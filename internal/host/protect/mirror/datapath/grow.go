@@ -2,6 +2,7 @@ package datapath
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -58,8 +59,15 @@ func (g Growth) End(ctx context.Context, q protect.QEMU) error {
 	return q.BlockdevDel(ctx, grow+g.Disk)
 }
 
-// OpenGap comes before a disk of a paused guest loses the relay.
-func OpenGap(ctx context.Context, q protect.QEMU, image string) error {
+// OpenGap comes before a disk of a paused guest loses the relay. It fails if that has happened already, which Insert would hide.
+func OpenGap(ctx context.Context, q protect.QEMU, disk ft.DiskSpec, image string) error {
+	now, err := Observe(ctx, q, []ft.DiskSpec{disk})
+	if err != nil {
+		return err
+	}
+	if now[0].State != Relayed || now[0].Image != image {
+		return fmt.Errorf("disk %s has changed meanwhile", disk.Target)
+	}
 	return q.Do(ctx, qmp.Bitmap{Node: image, Name: gap}.Add())
 }
 

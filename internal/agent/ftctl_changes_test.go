@@ -1,0 +1,71 @@
+package agent_test
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+)
+
+func TestFtctlGrowsADiskWithThreeReplicas(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		c.expects(ctx, "protect web --replicas 3 --yes", 0, "")
+		was := c.websGeneration()
+		c.expects(ctx, "resize web vda 2GiB --yes", 0, "to 2 GiB, with its replicas on")
+		c.expects(ctx, "resize web vda 1GiB --yes", exit.Refused, "")
+		c.expects(ctx, "resize web vda +2TiB --yes", exit.Refused, "")
+		c.expects(ctx, "resize web vda +1GiB --yes", 0, "from 2 GiB to 3 GiB")
+		if time.Sleep(15 * time.Second); c.websGeneration() != was {
+			t.Error("it has lost a replica")
+		}
+		c.expects(ctx, "switch web --yes", 0, "")
+		c.expects(ctx, "resize web vda +1GiB --yes", 0, "from 3 GiB to 4 GiB")
+	})
+}
+
+func (c *cluster) websGeneration() int {
+	c.t.Helper()
+	p, err := c.pairLine("a")
+	if err != nil || p.Protection.State != ft.ProtectionProtected {
+		c.t.Fatalf("%+v, %v: want web protected", p.Protection, err)
+	}
+	return p.Protection.Generation
+}
+
+func TestFtctlChangesAGuestThatStaysProtected(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		c.expects(ctx, "protect web --to host-d", 0, "--move")
+		c.expects(ctx, "protect web --separate-by host --dry-run", 0, "would get these settings")
+		c.expects(ctx, "protect web --to host-e --move --yes", exit.Usage, "") // its own rack
+		was := c.websGeneration()
+		c.expects(ctx, "protect web --separate-by host --require-watchdog --yes", 0, "has the new settings")
+		c.expects(ctx, "protect web --separate-by host --require-watchdog", 0, "(already)")
+		if c.websGeneration() != was {
+			t.Error("it has lost its replica")
+		}
+		c.expects(ctx, "switch web --yes", 0, "")
+		c.expects(ctx, "protect web --separate-by host --require-watchdog", 0, "(already)")
+		c.expects(ctx, "protect web --to host-a --move --yes", 0, "web has a replica on host-a")
+		c.webUses("ab")
+	})
+}
+
+func TestFtctlUnprotectsAGuestThatIsOff(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		c.expects(ctx, "stop web --yes", 0, "")
+		c.expects(ctx, "resize web vda +1GiB --yes", exit.Refused, "")
+		c.expects(ctx, "unprotect web", exit.Usage, "") // nobody has confirmed it
+		c.expects(ctx, "unprotect web --yes", 0, "not protected any more")
+		time.Sleep(15 * time.Second)
+		if g, err := c.nodes["f"].Guest(ctx, uuidOf("web")); err != nil || g.Pair != nil || g.State.Active() {
+			t.Errorf("%+v, %v: want an ordinary guest that is off", g, err)
+		}
+		if g, err := c.nodes["b"].Guest(ctx, uuidOf("web")); err == nil {
+			t.Errorf("its replica is left: %+v", g)
+		}
+	})
+}
