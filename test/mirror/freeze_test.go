@@ -6,10 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 
 	"ftagent/internal/host/protect"
@@ -40,9 +40,10 @@ func (p *pair) thaw(folder string) {
 	p.must(datapath.Thaw(p.Context(), q))
 	nodes, err := q.QueryNamedBlockNodes(p.Context())
 	p.must(err)
-	scratch, err := os.Stat(filepath.Join(folder, "scratch-"+disk.Target))
-	if p.must(err); len(nodes) != 4 || scratch.Size() > 0 { // libvirt's two, the gate and the beats
-		p.Fatalf("%d bytes and these nodes are left: %+v", scratch.Size(), nodes)
+	var scratch syscall.Stat_t
+	err = syscall.Stat(filepath.Join(folder, "scratch-"+disk.Target), &scratch)
+	if p.must(err); len(nodes) != 4 || scratch.Blocks*sectorBytes > 4096 { // libvirt's two, the gate and the beats; QEMU allocates a new file's first block
+		p.Fatalf("%d bytes and these nodes are left: %+v", scratch.Blocks*sectorBytes, nodes)
 	}
 }
 
@@ -127,7 +128,7 @@ func TestAReplicaWithoutAQuorumRefusesAView(t *testing.T) {
 	p.rhel = true
 	p.startReplica(p.create("b", diskBytes), waiting...)
 	p.must(p.replicate(t.Context(), p.away.Target, 0))
-	if err := datapath.Freeze(t.Context(), protect.On(p.away), uuid, p.folder, map[string]string{disk.Target: libvirts}); !errors.Is(err, datapath.ErrNoView) {
+	if err := datapath.Freeze(t.Context(), protect.On(p.away), uuid, datapath.ScratchDir{Path: p.folder}, map[string]string{disk.Target: libvirts}); !errors.Is(err, datapath.ErrNoView) {
 		t.Errorf("got %v, want %v", err, datapath.ErrNoView)
 	}
 	p.thaw(p.folder)

@@ -3,6 +3,7 @@
 package mirror
 
 import (
+	"slices"
 	"testing"
 
 	"ftagent/internal/host/protect/mirror/datapath"
@@ -19,8 +20,13 @@ func TestAResyncGetsAnotherLimit(t *testing.T) {
 
 	r := datapath.Resync{Generation: p.away.Generation, Bandwidth: 2}
 	p.must(datapath.SetBandwidth(ctx, p.q, p.disks, r))
-	var jobs []struct{ Speed int64 }
+	type job struct {
+		Type  string
+		Speed int64
+	}
+	var jobs []job
 	p.must(p.here.QMP(ctx, "query-block-jobs", nil, &jobs))
+	jobs = slices.DeleteFunc(jobs, func(j job) bool { return j.Type != "backup" })
 	if len(jobs) != 1 || jobs[0].Speed != r.Bandwidth {
 		t.Errorf("the jobs are %+v, want one with the speed %d", jobs, r.Bandwidth)
 	}

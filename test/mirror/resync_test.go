@@ -132,6 +132,7 @@ func TestAReplicaIsReplaced(t *testing.T) {
 func TestAWriteFromBeforeTheJoin(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
+	p.rhel = false // a mirror job writes to the relay only after the disk
 	p.boot(p.create("a", diskBytes))
 	p.do(p.here, "object-add", object{"qom-type": "throttle-group", "id": "slow", "limits": object{"bps-write": 1}})
 	p.do(p.here, "blockdev-add", object{"driver": "throttle", "node-name": "libvirt-slow", "file": libvirts, "throttle-group": "slow"})

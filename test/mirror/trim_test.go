@@ -265,7 +265,11 @@ func TestWritesBesideTheQuorumAreNoDiscards(t *testing.T) {
 	t.Parallel()
 	m := newTrimmer(t, "a", "b", 0)
 	m.turn()
-	m.must(m.q.BlockdevReopen(t.Context(), qmp.Raw{Name: datapath.Top(disk.Target), Of: libvirts}, qmp.Raw{Name: datapath.Local(disk.Target), Of: "relay-" + disk.Target}))
+	turns := []qmp.Node{qmp.Raw{Name: datapath.Top(disk.Target), Of: libvirts}}
+	if !m.rhel { // a quorum admits no other writer
+		turns = append(turns, qmp.Raw{Name: datapath.Local(disk.Target), Of: "relay-" + disk.Target})
+	}
+	m.must(m.q.BlockdevReopen(t.Context(), turns...))
 	m.write("-P 5", 0, 8<<20, 5)
 	if m.turn(); !m.disk.Due() {
 		t.Fatal("the write has passed the quorum")

@@ -154,7 +154,12 @@ func thaw(ctx context.Context, q protect.QEMU, g protect.Graph, disk string) err
 	if err := deleteNodes(ctx, q, g, keep+disk, spill+disk); err != nil {
 		return err
 	}
-	if err := qmp.IgnoreRefusal(q.BlockResize(ctx, scratch+disk, 0)); err != nil { // QEMU cannot delete a file
+	// QEMU cannot delete a file. One that was never written to takes no room, and may still be inactive, where a resize aborts QEMU.
+	written, _, err := q.QueryHighestWrite(ctx, scratch+disk)
+	if written > 0 {
+		err = qmp.IgnoreRefusal(q.BlockResize(ctx, scratch+disk, 0))
+	}
+	if err != nil {
 		return err
 	}
 	return q.BlockdevDel(ctx, scratch+disk)

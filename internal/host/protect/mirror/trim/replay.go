@@ -219,7 +219,7 @@ func (r *replay) free(ctx context.Context, found []nbd.Range) (err error) {
 	}
 	if local := datapath.Local(r.Spec.Target); r.asData {
 		if err := r.q.ReopenSparse(ctx, local, true); err != nil {
-			return err
+			return pending(err)
 		}
 		defer func() { err = errors.Join(err, r.q.ReopenSparse(ctx, local, false)) }()
 	}
