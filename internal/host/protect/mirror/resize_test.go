@@ -148,12 +148,15 @@ func TestTheGainOfAThickVolumeIsCompared(t *testing.T) {
 			d := qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1)
 			d.Disks[0].Image = image
 			w, got := withCopy(t, d), 0
-			e := w.Engine(t, "p")
-			e.Compare = func(context.Context, wire.SecondaryRef, func(ft.Verification)) error { got++; return nil }
-			if err := resizeTo(t.Context(), e, large); err != nil {
+			if err := resizeTo(t.Context(), w.Engine(t, "p"), large); err != nil {
 				t.Fatal(err)
 			}
-			if runFor(t, e, 5*time.Second); got != want {
+			for range 2 { // the next agent does it, and the one after that knows
+				e := w.Engine(t, "p")
+				e.Compare = func(context.Context, wire.SecondaryRef, func(ft.Verification)) error { got++; return nil }
+				runFor(t, e, 8*time.Second)
+			}
+			if got != want {
 				t.Errorf("%s was compared %d times, want %d", image, got, want)
 			}
 		})

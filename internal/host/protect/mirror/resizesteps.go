@@ -10,7 +10,6 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
-	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
 )
@@ -130,11 +129,13 @@ func (t *Job) growOwn(ctx context.Context, k foundDisk, to wire.Growth, replicas
 			return err
 		}
 	}
-	t.writeBack(ctx, datapath.Diskless)
-	if err = t.growInPause(ctx, k, to.Bytes); err == nil && (dirty || replicasDirty) {
-		worker.Change(t.Workers, t.Order.GuestUUID(), func(s *resizes) { s.unlike = t.current() })
+	if dirty || replicasDirty {
+		if err := datapath.MarkUnlike(ctx, k.q, k.Image); err != nil {
+			return err
+		}
 	}
-	return err
+	t.writeBack(ctx, datapath.Diskless)
+	return t.growInPause(ctx, k, to.Bytes)
 }
 
 // growInPause takes the relay out, resizes the image and puts the relay back. What it leaves paused, the lease keeper resumes.

@@ -16,8 +16,9 @@ import (
 
 // resizes is what this agent knows about the resizes of a guest.
 type resizes struct {
-	settled bool        // none is under way, so QEMU need not be asked
-	unlike  ft.Replicas // those that may differ from a disk in what that has gained
+	settled  bool        // none is under way, so QEMU need not be asked
+	unlike   bool        // its replicas may differ from a disk in what that has gained
+	compared ft.Replicas // these no longer do
 }
 
 // ResizeWithin limits one attempt at a resize.
@@ -29,7 +30,7 @@ func (e *Driver) settled(uuid string) bool { return worker.Recall[resizes](e.Wor
 func (e *Driver) growing(ctx context.Context, q protect.QEMU, uuid string) (is datapath.Growth, err error) {
 	if !e.settled(uuid) {
 		is, err = datapath.Growing(ctx, q)
-		worker.Change(e.Workers, uuid, func(s *resizes) { s.settled = err == nil && is.Disk == "" })
+		worker.Remember(e.Workers, uuid, resizes{settled: err == nil && is.Disk == "", unlike: is.Unlike != nil})
 	}
 	return is, err
 }
@@ -66,7 +67,8 @@ func (e *Driver) mayBeGrowing(g ft.Guest) bool {
 // resumeResize is the routine that completes a resize. Under a new agent it runs once for each guest.
 func (e *Driver) resumeResize(ctx context.Context, g ft.Guest) time.Duration {
 	err := e.Workers.Try(ctx, g.UUID, worker.Upkeep, func(ctx context.Context) error {
-		if is, err := e.isGrowing(ctx, g.UUID); err != nil || !is {
+		look := func(ctx context.Context, q protect.QEMU) error { _, err := e.growing(ctx, q, g.UUID); return err }
+		if err := e.briefly(ctx, g.UUID, look); err != nil || e.settled(g.UUID) {
 			return err
 		}
 		ctx, cancel := clock.WithTimeout(ctx, ResizeWithin)
@@ -85,37 +87,63 @@ func (e *Driver) resumeResize(ctx context.Context, g ft.Guest) time.Duration {
 	return protect.WatchEvery
 }
 
-func (e *Driver) isGrowing(ctx context.Context, uuid string) (bool, error) {
+// briefly sends a few commands to a guest's QEMU, unless they would have to wait.
+func (e *Driver) briefly(ctx context.Context, uuid string, do func(context.Context, protect.QEMU) error) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
 	if err := protect.CheckMonitor(ctx, e.Hypervisor, uuid); err != nil {
-		return false, err
+		return err
 	}
 	s, err := e.Hypervisor.OpenSession(ctx, uuid)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer s.Close()
-	is, err := e.growing(ctx, protect.On(s), uuid)
-	return is.Disk != "", err
+	return do(ctx, protect.On(s))
 }
 
 func (e *Driver) hasUnlikeGain(g ft.Guest) bool {
 	s := worker.Recall[resizes](e.Workers, g.UUID)
-	return runsProtected(g) && !runsUncompared(g) && s.settled && len(s.unlike) > 0
+	return runsProtected(g) && !runsUncompared(g) && s.settled && s.unlike
 }
 
 // compareGain is the routine that makes a replica equal to a disk that has grown. They differ only where the guest has never written, so it
 // is protected meanwhile. But the next verification would raise an alarm.
 func (e *Driver) compareGain(ctx context.Context, g ft.Guest) time.Duration {
-	next, began := worker.Recall[resizes](e.Workers, g.UUID).unlike.First(), clock.Now(ctx)
-	if r := e.refTo(g, next); g.Pair.Replication.Replicas().Current().Has(next.Generation) {
+	began := clock.Now(ctx)
+	var err error
+	if next := e.nextUnlike(g); next.Host == "" {
+		err = e.Workers.Do(ctx, g.UUID, worker.Verification, func(ctx context.Context) error { return e.markAlike(ctx, g) })
+	} else {
+		r := e.refTo(g, next)
 		r.By = e.Host
-		if err := e.Compare(ctx, r, func(ft.Verification) {}); err != nil {
-			e.Log.Warn().Err(err).Str("guest", g.Name).Msg("a disk that has grown is not compared with its replica yet: trying again")
-			return clock.Now(ctx).Sub(began) + time.Minute
+		if err = e.Compare(ctx, r, func(ft.Verification) {}); err == nil {
+			worker.Change(e.Workers, g.UUID, func(s *resizes) { s.compared = append(s.compared, next) })
 		}
 	}
-	worker.Change(e.Workers, g.UUID, func(s *resizes) { s.unlike = s.unlike.NotOn(next.Host) })
-	return 0
+	if err == nil || ctx.Err() != nil {
+		return 0
+	}
+	e.Log.Warn().Err(err).Str("guest", g.Name).Msg("a disk that has grown is not compared with its replica yet: trying again")
+	return clock.Now(ctx).Sub(began) + time.Minute
+}
+
+func (e *Driver) nextUnlike(g ft.Guest) ft.Replica {
+	done := worker.Recall[resizes](e.Workers, g.UUID).compared
+	return g.Pair.Replication.Replicas().Current().Where(func(r ft.Replica) bool { return !done.Has(r.Generation) }).First()
+}
+
+// markAlike ends the comparisons, unless another resize has just come.
+func (e *Driver) markAlike(ctx context.Context, g ft.Guest) error {
+	if e.nextUnlike(g).Host != "" {
+		return nil
+	}
+	return e.briefly(ctx, g.UUID, func(ctx context.Context, q protect.QEMU) error {
+		is, err := datapath.Growing(ctx, q)
+		if err == nil {
+			err = is.MarkAlike(ctx, q)
+		}
+		worker.Change(e.Workers, g.UUID, func(s *resizes) { s.unlike = err != nil })
+		return err
+	})
 }

@@ -22,15 +22,19 @@ const (
 	gap = "ftagent-gap"
 	// resized is a bitmap that records nothing. It marks an image whose size has changed since its process began.
 	resized = "ftagent-resized"
+	// unlike is another. It marks an image whose replicas may differ from it in what it has gained.
+	unlike = "ftagent-unlike"
 )
 
-// Growth is a resize that has begun. The zero value means that there is none.
+// Growth is a resize that has begun. Without a Disk there is none.
 type Growth struct {
 	Disk  string
 	Bytes uint64
 	// Gap is the image's node while the guest must not run; otherwise empty. Written says that the guest has written all the same.
 	Gap     string
 	Written bool
+	// Unlike has the marks of MarkUnlike, which outlast their resizes.
+	Unlike []qmp.Bitmap
 }
 
 // Growing returns the resize that a QEMU is in.
@@ -41,8 +45,11 @@ func Growing(ctx context.Context, q protect.QEMU) (g Growth, err error) {
 			g.Disk, g.Bytes = disk, n.Image.Bytes
 		}
 		for _, b := range n.Bitmaps {
-			if b.Name == gap {
+			switch b.Name {
+			case gap:
 				g.Gap, g.Written = n.Name, b.DirtyBytes > 0
+			case unlike:
+				g.Unlike = append(g.Unlike, qmp.Bitmap{Node: n.Name, Name: unlike})
 			}
 		}
 	}
@@ -98,10 +105,25 @@ func GainsNoise(ctx context.Context, q protect.QEMU, d Disk) (bool, error) {
 	return slices.ContainsFunc(nodes, func(n qmp.NodeInfo) bool { return n.Name == d.Image && n.Driver == "luks" }), err
 }
 
+// MarkUnlike records that an image must be compared with its replicas.
+func MarkUnlike(ctx context.Context, q protect.QEMU, image string) error {
+	return label(ctx, q, image, unlike)
+}
+
+// MarkAlike takes that back for all images.
+func (g Growth) MarkAlike(ctx context.Context, q protect.QEMU) error {
+	return removeBitmaps(ctx, q, g.Unlike)
+}
+
+// label gives a node a bitmap that records nothing, unless it has that.
+func label(ctx context.Context, q protect.QEMU, node, name string) error {
+	const coarse = 1 << 30
+	return qmp.IgnoreRefusal(q.Do(ctx, qmp.Bitmap{Node: node, Name: name}.AddDisabled(coarse)))
+}
+
 // ResizeReplica resizes an image that was exported, and no longer is.
 func ResizeReplica(ctx context.Context, q protect.QEMU, image string, bytes uint64) error {
-	const coarse = 1 << 30
-	if err := qmp.IgnoreRefusal(q.Do(ctx, qmp.Bitmap{Node: image, Name: resized}.AddDisabled(coarse))); err != nil { // it may exist
+	if err := label(ctx, q, image, resized); err != nil {
 		return err
 	}
 	return q.BlockResize(ctx, image, bytes)
