@@ -100,3 +100,19 @@ func TestAJobFailsOrEnds(t *testing.T) {
 		}
 	}
 }
+
+// QEMU forgets the error of a job when the guest is resumed, and an idle guest causes no new one.
+func TestAResumeHidesNoFailedJob(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	p.rhel = true
+	p.boot(p.create("a", diskBytes))
+	p.must(p.insert(t.Context()))
+	p.do(p.here, "yank", object{"instances": []object{{"type": "block-node", "node-name": "relay-vda"}}})
+	p.deviceDoes("write -P 1 0 4k")
+	p.must(p.q.Stop(t.Context()))
+	p.must(p.q.Cont(t.Context()))
+	if d := p.state(); !d.Bypassed {
+		t.Errorf("got %+v, want it bypassed", d)
+	}
+}

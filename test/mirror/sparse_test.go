@@ -38,7 +38,9 @@ func TestAReplicaStaysSparse(t *testing.T) {
 			p.deviceDoes("write -z -u 0 16M")
 			p.must(p.q.Stop(p.Context()))
 			p.equal(overlay, p.away.image)
-			p.takesAtMost(256)
+			if !p.rhel { // a mirror job lets no zeroes become a hole: see docs/limits.md
+				p.takesAtMost(256)
+			}
 			if s := p.state().State; s != datapath.Relayed {
 				t.Errorf("the disk is %v", s)
 			}

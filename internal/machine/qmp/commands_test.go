@@ -251,7 +251,7 @@ var commands = []struct {
 		answer: `[{"id":"j","type":"mirror","status":"concluded","error":"e","current-progress":1,"total-progress":2}]`,
 		result: `[{ID:j Type:mirror Status:concluded Error:e Current:1 Total:2}]`,
 	},
-	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit","io-status":"ok"}]`, result: `[{ID:j Type:commit Status: IOStatus:ok}]`},
+	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit","io-status":"ok"}]`, result: `[{ID:j Type:commit Status: Paused:false IOStatus:ok}]`},
 
 	{
 		method: "BlockExportAdd", args: list{qmp.Export{ID: "i", Node: "n", Name: "e", Bitmap: bitmap}},

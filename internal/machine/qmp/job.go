@@ -37,7 +37,8 @@ type BlockJob struct {
 	ID     string `json:"device"`
 	Type   string `json:"type"`
 	Status string `json:"status"` // as in Job
-	// IOStatus is ok, or why the job is paused: failed or nospace.
+	Paused bool   `json:"paused"` // by an error, by a command, or for a moment while its nodes are drained
+	// IOStatus is ok, or why the job is paused: failed or nospace. Cont resets it, and leaves the job paused.
 	IOStatus string `json:"io-status"`
 }
 

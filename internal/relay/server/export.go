@@ -87,7 +87,7 @@ func (e *export) receive(ctx context.Context, s *session) error {
 		if err != nil {
 			return err
 		}
-		q.done, q.through = done, s.through && q.writes()
+		q.done, q.through = done, s.through
 		g.mu.Lock()
 		// What is left in the buffer of an old connection must not follow what the new one has written.
 		if e.session == s {

@@ -27,7 +27,6 @@ type entry struct {
 	*request
 	parts []span // what of it is sent
 	open  int    // how many parts were sent and are not confirmed; 0: it was not sent
-	fua   bool   // it was sent with FUA, although its request has none
 	// covers are the writes that a flush makes durable: those that were confirmed before it was sent.
 	covers backlog
 	stores batch // the same, for the window
@@ -151,12 +150,9 @@ func (l *link) send(e *entry) {
 		l.unflushed = backlog{}
 		c.ahead.covered, c.ahead.newest = true, e
 	}
-	e.open, e.fua = len(e.parts), l.needsFUA(e)
+	e.open = len(e.parts)
 	for _, s := range e.parts {
 		r, data := e.part(s, c.handle)
-		if e.fua {
-			r.Flags |= nbd.FUA
-		}
 		e.buffer.retain()
 		c.outbox.PostRequest(r, data, e.buffer.release)
 		c.pending[c.handle] = e
@@ -212,10 +208,7 @@ func (l *link) confirm(reply nbd.Reply) (due bool) {
 		l.guest.log.Error().Err(reply.Error).Int("generation", l.generation).Str("disk", l.disk).Uint64("offset", e.Offset).Uint32("bytes", e.Length).
 			Msg("the replica cannot read a part of its disk")
 	}
-	if e.open--; e.open == 0 && l.missedLatch(e) {
-		l.account(e, now)
-		l.advance()
-	} else if e.open == 0 {
+	if e.open--; e.open == 0 {
 		l.queue = slices.DeleteFunc(l.queue, func(other *entry) bool {
 			if other.rides == e {
 				other.leave()
@@ -224,6 +217,7 @@ func (l *link) confirm(reply nbd.Reply) (due bool) {
 		})
 		if l.disk != relay.BeatsDisk {
 			l.account(e, now)
+			l.writeThrough(e.request)
 		}
 		e.leave()
 		l.advance()

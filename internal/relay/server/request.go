@@ -18,7 +18,7 @@ type request struct {
 	errno      nbd.Errno
 	unreadable bool           // it is set because the replica has answered a read with an error
 	copied     bool           // it comes from the job of a resync
-	through    bool           // it is a write to a write-through export
+	through    bool           // it has come to a write-through export
 	done       func(*request) // called once, under guest.mu
 }
 

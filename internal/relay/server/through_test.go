@@ -38,3 +38,18 @@ func TestAWriteThatTheLatchOvertakesIsWrittenThrough(t *testing.T) {
 	r.acknowledged(w)
 	r.begins(p.Durable("a"), 1)
 }
+
+func TestAWriteThroughWaitsForItsFlush(t *testing.T) {
+	r := newRig(t)
+	p, c := r.latch(1), r.dial(r.guest.WriteThroughExport("vda"))
+	p.Hook(func(_ string, q nbd.Request) nbd.Errno {
+		if q.Command == nbd.Flush {
+			return nbd.EIO
+		}
+		return 0
+	})
+	w := write(c, 1)
+	r.held(w)
+	r.must(r.relay.Release(t.Context(), uuid, 1))
+	r.acknowledged(w)
+}

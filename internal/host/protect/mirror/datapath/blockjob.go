@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/machine/qmp"
@@ -86,7 +88,7 @@ func startJob(ctx context.Context, q protect.QEMU, disk string) error {
 	return qmp.Until(ctx, "start of the mirror job", func(ctx context.Context) (bool, error) {
 		all, err := q.QueryBlockJobs(ctx)
 		j := blockJob(all, disk)
-		if err == nil && (j.ID == "" || j.Status == qmp.JobConcluded || hasStopped(j)) {
+		if err == nil && (j.ID == "" || j.Status == qmp.JobConcluded || j.IOStatus != "ok") {
 			err = fmt.Errorf("it has failed: %+v", j)
 		}
 		return j.Status == qmp.JobReady, err
@@ -101,9 +103,27 @@ func blockJob(all []qmp.BlockJob, disk string) qmp.BlockJob {
 	return qmp.BlockJob{}
 }
 
-// hasStopped reports whether a job has missed a write, or was told to complete. One that was cancelled shows in the graph.
+// hasStopped reports whether a job may have missed a write, or was told to complete. One that was cancelled shows in the graph.
 func hasStopped(j qmp.BlockJob) bool {
-	return j.ID != "" && (j.IOStatus != "ok" || j.Status == qmp.JobPending)
+	return j.ID != "" && (j.IOStatus != "ok" || j.Status == qmp.JobPending || isPaused(j))
+}
+
+// isPaused is all that shows the error of a job once its guest was resumed.
+func isPaused(j qmp.BlockJob) bool { return qmp.IsTee(j.ID) && j.Paused && j.Status == qmp.JobStandby }
+
+// drainWithin is how long other work may keep a sound job paused while the monitor answers.
+const drainWithin = 100 * time.Millisecond
+
+// settledJobs returns the jobs, and asks again if one may be paused only for a moment.
+func settledJobs(ctx context.Context, q protect.QEMU) ([]qmp.BlockJob, error) {
+	all, err := q.QueryBlockJobs(ctx)
+	if !slices.ContainsFunc(all, func(j qmp.BlockJob) bool { return isPaused(j) && j.IOStatus == "ok" }) {
+		return all, err
+	}
+	if err := clock.Sleep(ctx, drainWithin); err != nil {
+		return nil, err
+	}
+	return q.QueryBlockJobs(ctx)
 }
 
 // Path is how the writes of a guest reach the relay.
@@ -141,7 +161,7 @@ func pathIn(ctx context.Context, q protect.QEMU, g protect.Graph) (p Path, err e
 		return p, nil
 	}
 	slices.Sort(disks)
-	jobs, err := q.QueryBlockJobs(ctx)
+	jobs, err := settledJobs(ctx, q)
 	for _, disk := range disks {
 		if childOf(g, both+disk) != split+disk || hasStopped(blockJob(jobs, disk)) {
 			p.Bypassed = append(p.Bypassed, disk)
