@@ -72,6 +72,8 @@ type Hypervisor interface {
 	Home(ctx context.Context, uuid string) (wire.OriginalDomain, error)
 	RestoreDefinition(ctx context.Context, uuid string, h wire.OriginalDomain) error
 	Define(ctx context.Context, doc string) error
+	// WithPair returns a definition with these metadata, unless it has some.
+	WithPair(doc string, m ft.PairMark) (string, error)
 	// Retitle gives a running guest the title of a definition.
 	Retitle(ctx context.Context, uuid, doc string) error
 	// DefinedAsSecondary reports whether the definition for a guest's next start was made by Definition.Secondary, with a home.

@@ -89,3 +89,13 @@ func TestOnlyAPlainImageIsUpgraded(t *testing.T) {
 		}
 	}
 }
+
+func TestWithPair(t *testing.T) {
+	doc, err := new(Client).WithPair(guestWith(t, nil, localDisk), *replicaMark())
+	if is, _ := parseDomain(doc); err != nil || is.mark.pair == nil {
+		t.Errorf("%v, want metadata:\n%s", err, doc)
+	}
+	if same, err := new(Client).WithPair(doc, testMark); err != nil || same != doc {
+		t.Errorf("%v, want it unchanged:\n%s", err, same)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 
 	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
 )
 
 // SetPair writes the guest's pair metadata: to the running guest if it is active, and to its definition if it has one.
@@ -92,4 +93,24 @@ func (*Client) AsStored(p ft.PairMark) ft.PairMark {
 		return p
 	}
 	return *m.pair
+}
+
+// WithPair returns a definition with these metadata, unless it has some.
+func (*Client) WithPair(doc string, m ft.PairMark) (string, error) {
+	if is, err := parseDomain(doc); err != nil || is.mark.pair != nil {
+		return doc, err
+	}
+	d, err := readDomain(doc)
+	if err != nil {
+		return "", err
+	}
+	metadata, err := formatMarkOf(d.UUID, m, newerXML{})
+	if err == nil {
+		metadata, err = withMark(d.Metadata, metadata)
+	}
+	if err != nil {
+		return "", err
+	}
+	d.Metadata = &libvirtxml.DomainMetadata{XML: metadata}
+	return marshal(d, doc)
 }

@@ -107,6 +107,15 @@ func (*Host) DisksAsIn(doc, here string) (string, error) {
 	return d.Doc(), errors.Join(err, err2)
 }
 
+// WithPair returns a definition with these metadata, unless it has some.
+func (*Host) WithPair(doc string, m ft.PairMark) (string, error) {
+	d, err := Read(doc)
+	if d.Pair == nil {
+		d.Pair = &m
+	}
+	return d.Doc(), err
+}
+
 // Disks returns the local disks of a definition.
 func (*Host) Disks(doc string) ([]ft.DiskSpec, error) {
 	d, err := Read(doc)

@@ -59,7 +59,7 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	began := clock.Now(ctx)
 	home, images := wire.OriginalDomain{Autostart: g.Pair.Replication.Autostart}, g.Pair.Replication.Images
 	leased := true // if an earlier attempt was interrupted after the seal
-	define := func() error { return nil }
+	define := func(ft.PairMark) error { return nil }
 	left := h.leftBefore(r)
 	if !g.Pair.WasPrimary() {
 		if err := h.invalidateIfLost(ctx, g); err != nil { // it needs the exports
@@ -74,9 +74,7 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 		}
 		h.noteHere(ctx, &left, home.Definition)
 		worker.Remember(h.Workers, g.UUID, leftAtSeal(left))
-		define = func() error { // persistent, and without libvirt's autostart
-			return h.Hypervisor.RestoreDefinition(ctx, g.UUID, wire.OriginalDomain{Definition: home.Definition})
-		}
+		define = func(primary ft.PairMark) error { return h.defineAsPrimary(ctx, g.UUID, home.Definition, primary) }
 	}
 	stage, err := h.prepare(r, g)
 	if err != nil {
@@ -90,7 +88,7 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	}
 	primary, err := g.Pair.Apply(promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart, m.Images = home.Autostart, images }))
 	if err == nil {
-		err = h.Store().Redefine(ctx, g.UUID, define, &primary, h.Store().AfterEnd(ctx, g))
+		err = h.Store().Redefine(ctx, g.UUID, func() error { return define(primary) }, &primary, h.Store().AfterEnd(ctx, g))
 	}
 	if err == nil && leased {
 		err = h.awaitLeaseEnd(ctx, r)
@@ -105,6 +103,16 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	}
 	h.Log.Warn().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the guest starts from its replica")
 	return err
+}
+
+// defineAsPrimary makes the guest persistent, without libvirt's autostart. Its owner may have defined it without metadata just before its
+// host was lost. If the leader saw it like that here, it would end the failover before the guest has started.
+func (h *Replicas) defineAsPrimary(ctx context.Context, uuid, doc string, primary ft.PairMark) error {
+	doc, err := h.Hypervisor.WithPair(doc, primary)
+	if err != nil {
+		return err
+	}
+	return h.Hypervisor.RestoreDefinition(ctx, uuid, wire.OriginalDomain{Definition: doc})
 }
 
 // prepare records that a guest has not run here, before its metadata cease to show that. It returns the stage of the promotion.
