@@ -8,6 +8,7 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 RUN ?=
 MINUTES ?= 10
 SEED ?= 1
+ROUNDS ?= 1
 # the system of the lab's hosts, or of the machines: see FTLAB_SYSTEM in test/lab/lab, and test/machines/build
 ifneq ($(SYSTEM),)
 export FTLAB_SYSTEM := $(SYSTEM)
@@ -28,7 +29,7 @@ endif
 # $(call marked,KIND,DIR) is a regular expression for the tests that have the line //test:KIND above them.
 marked = $(shell test/marked $1 $2)
 
-.PHONY: lvm-test takeover unraced race-real race-virtual page-test scale mixed chaos soak kills kills-qemu help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-real lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
+.PHONY: lvm-test takeover unraced race-real race-virtual page-test scale mixed chaos soak chores kills kills-qemu help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-real lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -183,6 +184,10 @@ chaos: build ## cause random faults while guests move: make chaos [MINUTES=10] [
 soak: build ## let random events happen to four mirrored guests, and check their writes: make soak [MINUTES=10] [SEED=1] [EVENTS=regexp] [REPLICAS=2] (root)
 	@test/lab/setup
 	FTLAB_SOAK_MINUTES=$(MINUTES) FTLAB_SOAK_SEED=$(SEED) FTLAB_SOAK_EVENTS='$(EVENTS)' $(GO) test -tags lab -v -count=1 -timeout $$(($(MINUTES) + 30))m -run '^TestSoak$$' ./test/lab
+
+chores: build ## grow, attach, detach, redefine, back up and switch in a random order, with a power cut after each: make chores [SEED=1] [ROUNDS=1] [KIND=plain|encrypted|rhel9] (root)
+	@test/lab/setup
+	FTLAB_CHORES_SEED=$(SEED) FTLAB_CHORES_ROUNDS=$(ROUNDS) $(GO) test -tags lab -v -count=1 -timeout $$(($(ROUNDS) * 45))m -run '^TestChoresAndPowerCuts$$/$(KIND)' ./test/lab
 
 lvm-test: build ## list, create and remove thin volumes with real LVM and libvirt, in an emulated machine
 	test/lvm/run

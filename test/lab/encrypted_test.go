@@ -87,7 +87,8 @@ func TestSecretsOfEncryptedDisks(t *testing.T) {
 	check("it has no value", errors.Join(defineSecret("host-c"), r.degraded("does not open disk vda; type "+command)))
 	check("it is back", errors.Join(setSecret("host-c", passphrase), r.inSync(0)))
 	check("it has another value", errors.Join(setSecret("host-c", "another"), r.degraded(command)))
-	check("it is right again", errors.Join(setSecret("host-c", passphrase), r.inSync(0)))
+	_, err = virshOn("host-c", "destroy", r.name)
+	check("a replica with that value", errors.Join(err, r.protectAgain(), typed("verify", r.name)))
 	check("search", r.leaks())
 
 	// The overlay that libvirt makes is plain, and only the definition has the secret of its backing file.
@@ -175,11 +176,15 @@ func (r *row) outlivesItsHost(t *testing.T) error {
 	return inTurn((*row).protectAgain, (*row).compare)(r)
 }
 
-// growBy adds some MiB of zeroes to each disk.
+// growBy adds some MiB to each disk. In raw LUKS they read as noise, so they are written.
 func (r *row) growBy(more int) (err error) {
 	for _, m := range r.disks {
-		m.sectors = append(m.sectors, make([]byte, more*mib/sector)...)
+		gain := extent{m.size(), more * mib, oldData}
+		m.sectors = append(m.sectors, make([]byte, gain.length/sector)...)
 		err = errors.Join(err, typed("resize", r.name, m.target, fmt.Sprintf("+%dMiB", more), "--yes"))
+		if m.secret != "" && m.format == "raw" {
+			err = errors.Join(err, r.put(m, gain))
+		}
 	}
 	return err
 }
