@@ -70,11 +70,20 @@ network_down() { # HOST
   ! netns_exists "$PREFIX-$1" || ip netns del "$PREFIX-$1"
 }
 
+# A host's /run/libvirt outlasts its power. libvirt would take a boot for its own restart, and the guests for running.
+allow_autostart() { # HOST
+  local run=$DIR/run/$1/libvirt/qemu link
+  for link in "$DIR/host/$1/libvirt/qemu/autostart/"*.xml; do
+    [ ! -L "$link" ] || rm -f "$run/autostarted" "$run/${link##*/}"
+  done
+}
+
 host_start() { # HOST: does not wait for libvirtd
   ! running "$1" || return 0
   network_up "$1"
   host_files "$1"
-  rm -f "$DIR/$1.pid" "$DIR/run/$1/libvirt/qemu/autostarted" # by which libvirt tells its restart from a boot
+  allow_autostart "$1"
+  rm -f "$DIR/$1.pid"
   # the host inherits none of our descriptors, or whoever reads our output would wait for ever
   FTLAB_DIR=$DIR FTLAB_CACHE=$CACHE FTLAB_BIN=$BIN FTLAB_ROOT=$(system_root "$1") setsid nsenter --net="/run/netns/$PREFIX-$1" \
     unshare --mount --uts --ipc --pid --fork --kill-child bash "$HERE/init" "$1" \
