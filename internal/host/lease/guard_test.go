@@ -152,7 +152,7 @@ func (h *relayed) Answers(context.Context, string) (is bool) {
 }
 
 func (h *relayed) Health(string) (ft.ReplicationHealth, bool) {
-	return ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, true
+	return ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, Paused: h.listed().State == ft.GuestPaused, For: time.Minute}, true
 }
 
 func (h *relayed) Pet(timeout time.Duration) error {

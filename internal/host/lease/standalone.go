@@ -157,7 +157,11 @@ func (k *Keeper) Shown(g ft.Guest) ft.Guest {
 	g.Due = k.o.Boot.due(g)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	switch p := k.primaries[g.UUID]; {
+	p := k.primaries[g.UUID]
+	if p != nil && p.momentary() && latched(g) { // the probe sees that pause, too
+		h.Paused = h.Sent
+	}
+	switch {
 	case g.Stopped != ft.StopPaused:
 	case p != nil && p.momentary():
 		g.State, g.Stopped = ft.GuestRunning, ft.StopNone
