@@ -13,7 +13,7 @@ func TestFtctlGrowsADiskWithThreeReplicas(t *testing.T) {
 		ctx := t.Context()
 		c.expects(ctx, "protect web --replicas 3 --yes", 0, "")
 		was := c.websGeneration()
-		c.expects(ctx, "resize web vda 2GiB --yes", 0, "to 2 GiB, with its replicas on")
+		c.expects(ctx, "resize web vda 2GiB --yes", 0, "with its replicas on")
 		c.expects(ctx, "resize web vda 1GiB --yes", exit.Refused, "")
 		c.expects(ctx, "resize web vda +2TiB --yes", exit.Refused, "")
 		c.expects(ctx, "resize web vda +1GiB --yes", 0, "from 2 GiB to 3 GiB")

@@ -77,7 +77,7 @@ func parseDiskSize(s string) (bytes uint64, adds bool, err error) {
 
 func (a *app) resize(ctx context.Context, r *workflow.Runner, name string, to wire.Growth) error {
 	plan, err := r.Resize(api.DryRun(ctx), name, to)
-	disk, from, size := "disk "+to.Disk+" of "+name, diskSize(plan.FromBytes), diskSize(to.Bytes)
+	disk, from, size := "disk "+to.Disk+" of "+name, diskSize(plan.FromBytes, to.Bytes), diskSize(to.Bytes, plan.FromBytes)
 	switch {
 	case err != nil:
 		return err
@@ -98,9 +98,9 @@ func (a *app) resize(ctx context.Context, r *workflow.Runner, name string, to wi
 	return a.Result(is, fmt.Sprintf("%s has grown from %s to %s%s", disk, from, size, withReplicas(is)))
 }
 
-// diskSize rounds up to a whole MiB, and no further.
-func diskSize(bytes uint64) string {
-	if bytes%(1<<30) == 0 {
+// diskSize rounds up to a whole MiB, and no further. It has the same unit as another size.
+func diskSize(bytes, other uint64) string {
+	if (bytes|other)%(1<<30) == 0 {
 		return ft.MiB(bytes >> 20).String()
 	}
 	return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20)

@@ -25,7 +25,6 @@ The six agents go on until Ctrl-C. In another terminal:
   ftctl drill --all                    what the loss of each rack would do
   ftctl protect web-d --replicas 2 -y  protect a guest twice over
   ftctl switch web-d --to host-f -y    move it to any host while it runs
-  ftctl resize web-d vda 20GiB -y      grow its disk while it stays protected
   ftctl resize web-d vda +10GiB -y     grow its disk
   ftctl protect --all --yes            give every other guest a replica, too
   power off host-b                     or rack=fd1; then watch ftctl status

@@ -23,10 +23,14 @@ func (r *Runner) Resize(ctx context.Context, name string, to wire.Growth) (wire.
 	waits := func(err error) bool {
 		f, _ := errors.AsType[*ft.Fault](err)
 		again := asked && (Busy(err) || f != nil && f.Code == ft.FaultUnavailable)
-		if again && !told {
-			told = true
+		switch {
+		case !again || told:
+		case f != nil && !f.NotApplied && !Busy(err): // the work may only take longer than a request
+			r.Report.Warn("there is no answer yet, so the request is repeated")
+		default:
 			r.Report.Warn("waiting, because %v", err)
 		}
+		told = told || again
 		return again
 	}
 	return retry(ctx, pollSlow, resizeWithin, waits, func() (is wire.Resized, err error) {

@@ -1,9 +1,15 @@
 package virtsim
 
-import "ftagent/internal/ft"
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
 
-// Install is Start for a guest that also starts whenever its host boots.
+// Install is Start for a guest that also starts whenever its host boots, and whose disk is as large as its demand says.
 func (h *Host) Install(g ft.Guest) {
+	h.c.world.Lock()
+	h.kvm.Sizes[qemusim.Ordinary(g.UUID, g.Name, 1, 1).Disks[0].Image] = uint64(g.Demand.DiskGiB) << 30
+	h.c.world.Unlock()
 	h.Start(g)
 	h.c.world.Lock()
 	defer h.c.world.Unlock()
