@@ -94,6 +94,9 @@ func (a *app) resize(ctx context.Context, r *workflow.Runner, name string, to wi
 		a.Warn("to go on without growing the disk twice, type ftctl resize %s %s %s", text.Shell(name), text.Shell(to.Disk), strings.ReplaceAll(size, " ", ""))
 		return err
 	}
+	if len(is.Replicas) < len(plan.Replicas) {
+		a.Warn("%s has lost a replica meanwhile; see ftctl status %s", name, text.Shell(name))
+	}
 	is.FromBytes = plan.FromBytes // a repeated request has found the new size
 	return a.Result(is, fmt.Sprintf("%s has grown from %s to %s%s", disk, from, size, withReplicas(is)))
 }

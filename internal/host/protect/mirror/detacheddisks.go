@@ -71,6 +71,11 @@ func (t *Job) dropFromReplicas(ctx context.Context, gone []string, drop ft.Recon
 		return err
 	}
 	return t.eachReplica(func(r ft.Replica) error {
+		if len(t.current()) > 1 { // no replica is restarted while another is away
+			if err := t.awaitReconnected(ctx); err != nil {
+				return err
+			}
+		}
 		if err := less.sendDefinitionTo(ctx, r); ft.UnknownField(err) == "" {
 			return err
 		}
