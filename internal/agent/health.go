@@ -76,7 +76,7 @@ func (h *health) summary() (parts []string) {
 				n++
 			}
 		}
-		parts = append(parts, fmt.Sprintf("%d halves of pairs here", n))
+		parts = append(parts, fmt.Sprintf("%d protected guests and replicas here", n))
 	}
 	if last.Availability.Hypervisor != "" {
 		parts = append(parts, last.Availability.Hypervisor)

@@ -40,7 +40,7 @@ func TestHealthCountsHalvesOnly(t *testing.T) {
 	rep := ft.Report{GuestsKnown: true, Guests: []ft.Guest{{Pair: &ft.PairMark{}}, {}, {Pair: &ft.PairMark{}}}}
 	rep.Availability.Hypervisor = "libvirt does not answer"
 	h.note(rep)
-	if got := h.summary(); !slices.Equal(got, []string{"2 halves of pairs here", "libvirt does not answer"}) {
+	if got := h.summary(); !slices.Equal(got, []string{"2 protected guests and replicas here", "libvirt does not answer"}) {
 		t.Errorf("summary %q", got)
 	}
 	rep.GuestsKnown = false

@@ -24,7 +24,7 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 		says   string
 		begins bool
 	}{
-		{args: "web --dry-run", is: off, code: exit.Refused, says: starts},
+		{args: "web --dry-run", is: off, code: exit.Refused, says: "web is failed over only with --force, because " + starts},
 		{args: "web --dry-run --force", is: off, says: "web would be failed over to host-b\nweb: " + starts},
 		{args: "web --force --yes", is: off, says: starts, begins: true},
 		{args: "web --dry-run --force", is: old, code: exit.Refused, says: "ftctl failover web --outdated starts it; " + lacks},

@@ -51,7 +51,7 @@ func TestCommandsCountEveryReplica(t *testing.T) {
 		{"ftctl ok-to-stop host-2", false, exit.Failed, "no replica in sync elsewhere: web"},
 		{"ftctl maintain host-1 --each true --yes", false, exit.Refused, "web would be unprotected without host-1"},
 		{"ftctl unprotect web --dry-run", true, 0, "the replicas of web on host-2, host-3"},
-		{"ftctl protect web --replicas 2", true, 0, "not fail over: 2 of 3 voters would be lost"},
+		{"ftctl protect web --replicas 2", true, 0, "fail, because 2 of 3 voters would be lost"},
 		{"ftctl protect web --replicas 3 --dry-run", true, 0, "too few voters would be left"},
 		{"ftctl protect web --replicas 0", true, exit.Usage, "want 1 to 3"},
 		{"ftctl protect --all --replicas 4", true, exit.Usage, "want 1 to 3"},

@@ -67,7 +67,7 @@ func TestStatusOfManyBadPairs(t *testing.T) {
 // In a large cluster the problems are still easy to see.
 func TestStatusOfALargeCluster(t *testing.T) {
 	got := ftctl(t.Context(), &fake{status: cluster(480, 17)}, "status")
-	want := `GUESTS 480   DEGRADED 1   STANDBY-ONLY 479   PROTECTED 0   (in pairs and groups)
+	want := `GUESTS 480   DEGRADED 1   STANDBY-ONLY 479   PROTECTED 0   (unprotected guests not counted)
 
 LEVEL rack   PAIRS 480   COMPLIANT 479   NON-COMPLIANT 1   LEADER host-a (term 4)   VIEW 1.2s old
 

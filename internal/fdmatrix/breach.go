@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // findBreaches returns the pairs that break a placement rule ([0030]), based on where all halves are.
@@ -109,7 +110,7 @@ func (r *rule) secondaries(p int) []int {
 
 // breach returns how a pair breaks the rule, or "".
 func (r *rule) breach(p int) string {
-	row := r.t.Rows[p]
+	row, kind := r.t.Rows[p], r.t.Snapshot.Pairs[p].Mechanism
 	if row.Primary >= 0 && r.Scope != ft.ScopeSecondary {
 		at := r.of[row.Primary]
 		if r.Type == ft.RuleAntiAffinity && r.primaries[at] > 1 || r.Type == ft.RuleAffinity && at != fullest(r.primaries) {
@@ -123,7 +124,7 @@ func (r *rule) breach(p int) string {
 	if r.Type == ft.RuleAntiAffinity {
 		for _, h := range row.Secondaries() {
 			if others(r.of[h]) > 0 {
-				return r.says("secondary", h)
+				return r.says(phrase.Secondary(kind), h)
 			}
 		}
 		return ""
@@ -138,7 +139,7 @@ func (r *rule) breach(p int) string {
 		}
 	}
 	if len(meeting) > 0 && at != fullest(meeting) {
-		return r.says("secondary", row.Secondary)
+		return r.says(phrase.Secondary(kind), row.Secondary)
 	}
 	return ""
 }

@@ -118,6 +118,8 @@ type Guest struct {
 	Stopped Stop `json:"stopped,omitempty"`
 	// StopUnknown says that libvirt has no reason for `shut off`: it was restarted since, or a start has failed.
 	StopUnknown bool `json:"stop_unknown,omitempty"`
+	// libvirt has paused it to write its memory to a disk, as for virsh managedsave or a snapshot.
+	Saving bool `json:"saving,omitempty"`
 	// Due says that such a primary is to start because its host has booted, and waits for the leader.
 	Due bool `json:"due,omitempty"`
 	// Autostart says that libvirt's own autostart is on for a protected guest or a replica. Its agent is about to take that over.

@@ -49,7 +49,7 @@ func (s *Status) VoterRisk(guests ...PairLine) string {
 				gone := func(h HostID) bool { return place(h) == a || place(h) == b }
 				lost, tooMany := VotersLost(voters, hosts, gone)
 				if a != b && tooMany && countLost(replicas, hosts, gone) < len(replicas) {
-					return fmt.Sprintf("%s would keep a replica without %s and %s, but not fail over: %d of %d voters would be lost; see ftctl voters",
+					return fmt.Sprintf("%s does not fail over if both %s and %s fail, because %d of %d voters would be lost; see ftctl voters",
 						g.Called(), a, b, lost, len(voters))
 				}
 			}

@@ -191,7 +191,7 @@ func (h *Host) confirmFailover(ctx context.Context, r wire.SecondaryRef) (protec
 	case err != nil:
 		return protect.Lease{}, a.Record, fmt.Errorf("no lease to promote %s on %s: %w", r.Pair, h.o.Name, err)
 	case a.May != ft.LeaseGranted:
-		return protect.Lease{}, a.Record, &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, h.o.Name, r.Generation)}
+		return protect.Lease{}, a.Record, &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, replica %d, is under way", r.Pair, h.o.Name, r.Generation)}
 	}
 	return tapped(h, protect.LeaseUntil(until)), a.Record, nil
 }

@@ -77,7 +77,7 @@ func (c *account) onLivingHost(stop ft.Stop, since time.Time) {
 	case h.OwnDisk != "" && c.own.guest.State == ft.GuestPaused:
 		g.Reason = fmt.Sprintf("it is paused, because its disk on %s accepts no writes (%s)", g.Host, h.OwnDisk)
 		g.Recovery, g.Detail, g.Help = ft.RecoveryRepair, "make room there first", virsh("resume", c.own)
-	case h.Paused && !copied && !c.arrives():
+	case h.Paused && !copied && !c.arrives() && !c.own.guest.Saving:
 		g.Reason, g.Recovery = fmt.Sprintf("the agent of %s has paused it", g.Host), ft.RecoveryBlocked
 		g.Detail = cmp.Or(c.x.Reason, "it goes on when the leader has confirmed that it may")
 	default:

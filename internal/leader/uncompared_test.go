@@ -36,6 +36,9 @@ func TestAReplicaThatIsNotComparedYet(t *testing.T) {
 			if after := w.live(tt.loss); after != 0 {
 				t.Fatalf("it is failed over after %v", after)
 			}
+			if g := w.webLine(); strings.Contains(g.Detail, "every acknowledged write") != tt.everyWrite || len(w.state.Waiting) > 0 {
+				t.Errorf("the status says %q and %v, which is not what a failover says", g.Detail, w.state.Waiting)
+			}
 			is, _ := w.outdated()
 			if is == nil || is.Unsafe != "" || strings.Contains(is.Loses, "every acknowledged write") != tt.everyWrite || !strings.Contains(is.Loses, " few blocks") {
 				t.Errorf("got the last resort %+v, want one with every write: %v", is, tt.everyWrite)

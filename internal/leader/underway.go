@@ -16,6 +16,8 @@ func (c *account) noteUnderWay() {
 	m, run := c.lastMove()
 	switch {
 	case !c.p.Mechanism.Has(ft.DiskReplica):
+	case g.Protection == ft.ProtectionLevelDegraded && c.a.record.Failing() && f.Switch: // such as writes that wait while the target restarts
+		g.Reason = roster.SwitchingTo + string(f.To) + "; " + g.Reason
 	case g.Protection == ft.ProtectionLevelDegraded && run.Phase == ft.MoveIntent && m.Kind == ft.KindUnprotect:
 		g.Reason, g.Detail, g.Help = "its protection is being ended", "its replicas are deleted, as requested", ft.Command{}
 	case g.Protection == ft.ProtectionLevelDegraded && run.Phase == ft.MoveIntent && m.From == "" && g.Reason == notSaidYet:
@@ -25,6 +27,8 @@ func (c *account) noteUnderWay() {
 			g.Reason += ". The last attempt failed: " + why
 		}
 	case g.Protection != ft.ProtectionLevelProtected:
+	case c.own.guest.Saving:
+		g.Detail = "libvirt has paused it to save its memory"
 	case c.a.record.Failing() && f.Switch, c.swapsWith() != "":
 		g.Detail = roster.SwitchingTo + string(f.To)
 	case run.Phase == ft.MoveIntent && m.From != "" && m.Destination() != "":

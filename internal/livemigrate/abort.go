@@ -25,7 +25,7 @@ func (e *Executor) Abort(_ context.Context, a wire.OrderAbort) (ft.OrderStatus, 
 		if r.Switched {
 			return r.Status, refuse(ft.RefusedPostCopy, "%s already runs on %s and the rest of its memory is being copied: this migration can no longer be aborted", r.Order.Move.Domain, r.Order.Move.To)
 		}
-		e.requestAbort(r.Order, refuse(ft.RefusedAborted, "the leader (%s) asked for it", a.Leader))
+		e.requestAbort(r.Order, refuse(ft.RefusedAborted, "the move was cancelled"))
 	}
 	r, _ = e.get(a.ID)
 	return r.Status, nil

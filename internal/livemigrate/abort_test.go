@@ -31,7 +31,7 @@ func TestAbort(t *testing.T) {
 				}
 			}
 			s := r.ended("p-1/1.1")
-			if s.Phase != ft.OrderFailed || s.Code != ft.RefusedAborted || s.Detail != "aborted: the leader (lead) asked for it" {
+			if s.Phase != ft.OrderFailed || s.Code != ft.RefusedAborted || s.Detail != "aborted: the move was cancelled" {
 				t.Errorf("status %+v, want failed, aborted", s)
 			}
 			r.wantAt(t, "src")
@@ -150,7 +150,7 @@ func TestAnAbortThatDoesNotEnd(t *testing.T) {
 		if err := r.hosts["src"].AbortJob(t.Context(), "uuid-vm-1s"); err != nil {
 			t.Fatal(err)
 		}
-		if s := r.ended("p-1/1.1"); s.Code != ft.RefusedAborted || s.Detail != "aborted: the leader (lead) asked for it" {
+		if s := r.ended("p-1/1.1"); s.Code != ft.RefusedAborted || s.Detail != "aborted: the move was cancelled" {
 			t.Errorf("status %+v, want aborted", s)
 		}
 	})

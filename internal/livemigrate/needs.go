@@ -105,7 +105,7 @@ func (c *checks) queues(n ft.GuestNeeds, has ft.HostOffer) {
 	if n.LongQueues == "" || has.Versions.QEMU < queuesChecked {
 		return
 	}
-	c.fails(ft.RefusedVersion, "QEMU %s here refuses the guest, because its virtio queues (for example those of %s) are longer than configured, which QEMU 10.0.13 and 11.0.4 do; shut the guest down and start it on this host",
+	c.fails(ft.RefusedVersion, "QEMU %s here refuses the guest, because the virtio queues of %s are longer than configured; shut the guest down and start it on this host",
 		ft.VersionText(has.Versions.QEMU), n.LongQueues)
 }
 
@@ -160,7 +160,7 @@ func (c *checks) cells(n ft.GuestNeeds, has ft.HostOffer) {
 	case has.Cells == nil:
 		c.warn(ft.RefusedNUMA, "the guest's memory is bound to NUMA cell %s, and libvirt does not report this host's cells", numbers(n.HostCells))
 	case len(lacks) > 0:
-		c.fails(ft.RefusedNUMA, "the guest's memory is bound to NUMA cell %s, which this host does not have: change <numatune> (and the nodemask of memory devices), and restart the guest", numbers(lacks))
+		c.fails(ft.RefusedNUMA, "the guest's memory is bound to NUMA cell %s, which this host does not have. Change <numatune> (and the nodemask of memory devices), and restart the guest", numbers(lacks))
 	default:
 		c.ok(ft.RefusedNUMA, "the host has NUMA cell %s, to which the guest's memory is bound", numbers(n.HostCells))
 	}
@@ -229,7 +229,7 @@ func (c *checks) disk(d ft.DiskNeed, has ft.HostOffer) {
 		}
 		c.ok(ft.RefusedDisk, "%s: storage pool %s is active", d.Target, d.Pool)
 	case !looked && d.Inode != 0 && d.Copy:
-		c.fails(ft.RefusedDisk, "%s: it is not known whether %s is the same file here: if all hosts share it, add its directory to libvirt.shared_paths; otherwise let ftagent list that directory", d.Target, d.Path)
+		c.fails(ft.RefusedDisk, "%s: it is not known whether %s is the same file here. If all hosts share it, add its directory to libvirt.shared_paths; otherwise let ftagent list that directory", d.Target, d.Path)
 	case !looked:
 		c.warn(ft.RefusedDisk, "%s: it is not known whether %s exists", d.Target, d.Path)
 	case !d.Copy && there && d.Inode != 0 && has.Inodes[d.Path] != d.Inode:
@@ -250,7 +250,7 @@ func (c *checks) disk(d ft.DiskNeed, has ft.HostOffer) {
 }
 
 // existing refuses a copy of a disk.
-const existing = "%s: %s already exists and is not the guest's earlier copy, so it is not overwritten: move it away, and delete it only if no other image, such as a kept one, has it as its backing file"
+const existing = "%s: %s already exists and is not the guest's earlier copy, so it is not overwritten. Move it away; delete it only if no other image has it as its backing file"
 
 // overlays checks that a COLO secondary can have new overlays. needs are the images that will have some.
 func (c *checks) overlays(needs []ft.DiskNeed, has ft.HostOffer) {

@@ -32,7 +32,7 @@ func (c *checks) blocker(b ft.Blocker, at ft.Versions) {
 		}
 		fails(text, b.Name)
 	case ft.BlockerAutodestroy:
-		fails("the guest is destroyed when the connection that started it closes (autodestroy), and libvirt does not migrate such a guest: shut it down and start it without --autodestroy")
+		fails("the guest was started with autodestroy, and libvirt does not migrate such a guest; shut it down and start it without --autodestroy")
 	case ft.BlockerSlirp:
 		fails("network interface %s uses slirp-helper, which libvirt cannot migrate: connect it to a network or a bridge", b.Name)
 	case ft.BlockerTPM:

@@ -26,7 +26,7 @@ func (e *Executor) Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error
 	var err error
 	if o.Pair.Mechanism.OneGuest() {
 		g, err = e.carried(ctx, o)
-		c.verdict(err, "primary", "%s runs here and can have a secondary", o.Move.Domain)
+		c.verdict(err, "primary", "%s runs here and can have a replica", o.Move.Domain)
 	} else {
 		g, err = e.secondary(ctx, o)
 		if o.Move.Unpaired {

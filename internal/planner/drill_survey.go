@@ -201,7 +201,7 @@ func whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]s
 		if n > most {
 			many = fmt.Sprintf("%s at most, %d over all %ss", many, n, noun)
 		}
-		out = append(out, fmt.Sprintf("the loss of one %s can end %s, replica and all (%s)", noun, many, someOf(lost)))
+		out = append(out, fmt.Sprintf("the loss of one %s can end %s, because the replica is there, too (%s)", noun, many, someOf(lost)))
 	}
 	if n := len(alone); n > 0 {
 		out = append(out, fmt.Sprintf("%s without a replica that could take over: %s", isOr(n, "guest"), someOf(alone)))

@@ -6,6 +6,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"go/scanner"
+	"go/token"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,7 +31,7 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.await("a leader", settled)
 	o.types("status", "protect --all --dry-run", "protect web-b --dry-run")
 	o.isRefused("switch web-b", "failover web-b", "protect web-b --to host-a --yes")
-	o.wants("protect web-b --to host-d --yes", `^Copying \S+ GiB of web-b to host-d, rack fd2\n(.* %\n)*web-b is protected \(\w+\)\n$`)
+	o.wants("protect web-b --to host-d --yes", `(?m)^Copying \S+ GiB of web-b to host-d, rack fd2\n(.* %\n)*web-b is protected \(\w+\)\n$`)
 	o.protectedOn("host-b")
 	o.isRefused("failover web-b", "switch web-b --to host-z")
 	o.types("protect web-b", "doctor", "hosts", "explain web-b", "drill rack=fd1", "drill rack=fd1 rack=fd2", "drain host-d --dry-run", "drain host-b --dry-run")
@@ -54,6 +58,7 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.power("host-f", true)
 	o.protectedOn("host-d")
 	o.types("events", "history", "history web-b", "unprotect --all --dry-run")
+	o.wants("protect web-a --replicas 2 --yes", `(?ms)^Copying .*^Copying .*by 2 replicas`)
 	o.wants("unprotect web-b --yes", `\nweb-b is not protected any more; it keeps running\n$`)
 }
 
@@ -65,6 +70,30 @@ func TestTheWordsOfTheHelp(t *testing.T) {
 		for paragraph := range strings.SplitSeq(help, "\n\n") {
 			if !regexp.MustCompile(`COLO|replicated`).MatchString(paragraph) && plannersWords.MatchString(strings.ReplaceAll(paragraph, "drill pair", "")) {
 				t.Errorf("ftctl %s --help:\n%s", command, paragraph)
+			}
+		}
+	}
+}
+
+// Most refusals need a fault that no story has. So the texts of the code that serves only mirrored guests are read, too.
+func TestTheWordsOfTheHosts(t *testing.T) {
+	o := &owner{t: t}
+	for _, dir := range []string{"protect/mirror", "protect/mirror/*", "latch"} {
+		files, err := filepath.Glob("../../internal/host/" + dir + "/*.go")
+		if err != nil || len(files) == 0 {
+			t.Fatalf("%s has no code: %v", dir, err)
+		}
+		for _, file := range slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, "_test.go") }) {
+			code, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var s scanner.Scanner
+			s.Init(token.NewFileSet().AddFile(file, -1, len(code)), code, nil, 0)
+			for _, kind, text := s.Scan(); kind != token.EOF; _, kind, text = s.Scan() {
+				if kind == token.STRING && strings.Contains(text, " ") {
+					o.reads(file, text)
+				}
 			}
 		}
 	}

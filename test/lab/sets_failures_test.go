@@ -68,7 +68,7 @@ func withFiveVoters(t *testing.T) *soakGuest {
 	settled(t, "host-a")
 	must(t, "cordon", "host-a")
 	must(t, "cordon", "host-e")
-	const risk = "without host-b and host-c, but not fail over: 2 of 3 voters would be lost"
+	const risk = "if both host-b and host-c fail, because 2 of 3 voters would be lost"
 	wantSaid(t, 0, risk, "protect", w.name, "--replicas", "2", "--yes")
 	drill := func() string {
 		out, _, _ := ftctl(t, "host-a", "drill", "--all") // its exit code is about the hosts that take no guests

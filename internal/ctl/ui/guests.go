@@ -21,7 +21,7 @@ func (p *Page) guestCount(n *ft.GuestCount) {
 		}
 	}
 	if n.Partial != "" && n.Unprotected == 0 {
-		parts = append(parts, "(in pairs and groups)")
+		parts = append(parts, "(unprotected guests not counted)")
 	}
 	p.parts(parts)
 }

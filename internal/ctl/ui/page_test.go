@@ -35,7 +35,7 @@ func TestStatusInTrouble(t *testing.T) {
 	s.Auto = &ft.AutoStatus{Mode: "auto", Held: "3 of 12 hosts lost in 20s (rack fd3)"}
 	s.Alarms = []ft.Alarm{{Code: ft.AlarmSplitBrain, Pair: "db", Text: "db-s is active on host-a and host-b"}}
 	s.Run = &ft.RunSummary{Plan: "p-1", By: "ann@host-a", Outcome: ft.RunRunning, Moves: 4, Done: 1, Failed: 1, Running: 2}
-	want := `GUESTS 1   DEGRADED 1   PROTECTED 0   (in pairs and groups)
+	want := `GUESTS 1   DEGRADED 1   PROTECTED 0   (unprotected guests not counted)
 
 LEVEL rack   PAIRS 4   COMPLIANT 1   NON-COMPLIANT 1   UNKNOWN 1   UNPROTECTED 1   LEADER none
 ALARM seen-twice db: db-s is active on host-a and host-b

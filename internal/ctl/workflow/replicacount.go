@@ -123,7 +123,7 @@ func (r *Runner) NoteVotersAhead(s ft.Status, guest string, host ft.HostID) {
 		return tooMany
 	}
 	if slices.ContainsFunc(s.Failover.Voters, needed) {
-		r.Report.Say("%s would not fail over without %s and a voter that has a replica: too few voters would be left; see ftctl voters", guest, host)
+		r.Report.Say("%s does not fail over if both %s and a voter with its replica fail, because too few voters would be left; see ftctl voters", guest, host)
 	}
 }
 

@@ -3,6 +3,7 @@ package workflow
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -138,7 +139,7 @@ func (r *Runner) beginVerifications(ctx context.Context, s ft.Status, all []Veri
 		case err == nil:
 			v.Verification, v.seen = &is, time.Now()
 			take(p)
-			r.Report.Say("%s is compared with its replica", v.Called())
+			r.Report.Say("Comparing %s with its replica%s", v.Guest, strings.TrimSuffix(" on "+string(v.Replica), " on "))
 		case !Busy(err):
 			v.err, v.Refused = err, err.Error()
 		}

@@ -74,7 +74,7 @@ func MemoryHost(c *config.Config) string {
 // open opens a port, and returns its address and the token that it will send.
 func (d *Ports) open(at PortRange) *wire.ProbePort {
 	if at.Host == "" {
-		return &wire.ProbePort{Error: "no secondary can be made there: set replication.address, because the API's address is a name"}
+		return &wire.ProbePort{Error: "no replica can be made there: set replication.address, because the API's address is a name"}
 	}
 	select {
 	case <-d.free:

@@ -24,6 +24,7 @@ type replica struct {
 	excused      time.Time
 	disconnected time.Time // since when; zero: it is connected
 	unwanted     string    // why it is lost for good, whatever the relay says
+	promoted     bool      // its host says that it is not this replica any more, as at the end of each switchover
 	bypassed     time.Time // when its lease has ended, because the guest writes without it; zero: it does not
 	lost         string    // why it was lost at the last decision
 	// outdated says that it will never be promoted, or that an operator takes that risk.

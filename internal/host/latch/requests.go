@@ -60,7 +60,9 @@ func (l *Latches) reopen(ctx context.Context, h Replica) {
 	defer cancel()
 	err := l.o.Reopen(ctx, h.UUID, h.Generation)
 	if code := refusal(err); code != "" && code != ft.RefusedBusy {
-		l.withReplica(h, func(r *replica) { r.unwanted = cmp.Or(r.unwanted, err.Error()) })
+		l.withReplica(h, func(r *replica) {
+			r.unwanted, r.promoted = cmp.Or(r.unwanted, err.Error()), code == ft.RefusedNotSecondary
+		})
 		return
 	}
 	if err == nil {
@@ -228,7 +230,7 @@ func (l *Latches) release(ctx context.Context, uuid string) {
 	}
 	l.Look(ctx)
 	for _, h := range all {
-		l.o.Log.Error().Str("guest", h.Pair).Str("why", l.Why(uuid, h.Generation)).Msg("the replica is outdated: the guest writes without it")
+		l.o.Log.Info().Str("guest", h.Pair).Str("why", l.Why(uuid, h.Generation)).Msg("the replica is outdated: the guest writes without it") // of a loss, there has been a warning
 	}
 	l.o.OnChange()
 }

@@ -200,7 +200,7 @@ func (k *Keeper) resume(ctx context.Context, g ft.Guest) error {
 			return fmt.Errorf("its replica could still be started: %w", err)
 		}
 		if err := k.o.Host.Write(ctx, g, ft.GoStandalone{}); err != nil {
-			k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the metadata still say that the pair is protected")
+			k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the metadata still say that the guest is protected")
 		}
 	}
 	return k.unpause(ctx, g.UUID)
@@ -243,7 +243,7 @@ func (k *Keeper) destroy(ctx context.Context, g ft.Guest) {
 		log.Error().Err(err).Msg("the metadata still say that it is the primary: trying again")
 		return
 	}
-	log.Warn().Int("generation", g.Pair.Replication.Generation).Msg("the pair was failed over: its old primary is stopped")
+	log.Warn().Int("generation", g.Pair.Replication.Generation).Msg("the guest was failed over: its old process is stopped")
 	k.with(g.UUID, func(p *primary) {
 		p.Lease = Lease{}
 		k.forget(g.UUID, p)

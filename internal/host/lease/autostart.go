@@ -53,7 +53,7 @@ func (k *Keeper) start(ctx context.Context, g ft.Guest) {
 	r := g.Pair.Replication
 	log := k.o.Log.With().Str("guest", g.Name).Logger()
 	if lockStep(g) && k.secondaryReady(ctx, r.Peer.Host, g.UUID) {
-		log.Warn().Str("secondary", string(r.Peer.Host)).Msg("this host has booted, but the guest is not started, because its secondary can take over: see ftctl failover")
+		log.Warn().Str("secondary", string(r.Peer.Host)).Msg("this host has booted, but the guest is not started, because its replica can take over: see ftctl failover")
 		return
 	}
 	if err := k.leaseToStart(ctx, g); err != nil {

@@ -84,7 +84,7 @@ func (k *Keeper) PauseForDrill(ctx context.Context, g ft.Guest) error {
 	return k.o.Host.Pause(ctx, g.UUID)
 }
 
-// Confirm asks the leader whether a primary may serve without its secondary; with release, for good.
+// Confirm asks the leader whether a primary may serve without its replica; with release, for good.
 //
 // After an error it must not: the secondary may have been promoted. Unless the error is a *ft.Refusal, or says that
 // nothing was changed, the ledger may also have outdated the secondary.
@@ -96,7 +96,7 @@ func (k *Keeper) Confirm(ctx context.Context, uuid string, meta ft.PairMark, rel
 	q := k.request(uuid, meta, action)
 	a, err := k.ask(ctx, q)
 	if err != nil {
-		return fmt.Errorf("the leader has not confirmed that %s may serve without its secondary: %w", meta.Name, err)
+		return fmt.Errorf("the leader has not confirmed that %s may serve without its replica: %w", meta.Name, err)
 	}
 	k.with(uuid, func(p *primary) {
 		switch granted := a.May == ft.LeaseGranted; {
@@ -105,10 +105,10 @@ func (k *Keeper) Confirm(ctx context.Context, uuid string, meta ft.PairMark, rel
 			k.ledgerSays(uuid, a.Record)
 			k.lent, p.tied = k.contact, 0
 			if k.storeNote(uuid, p, p.note()); p.noted.Tied != 0 {
-				err = fmt.Errorf("%s may leave its secondary, but the next agent would not know that", meta.Name)
+				err = fmt.Errorf("%s may leave its replica, but the next agent would not know that", meta.Name)
 			}
 		case granted && release: // not a refusal: the ledger has outdated the secondary
-			err = fmt.Errorf("%s may leave its secondary, but was paused before the leader answered", meta.Name)
+			err = fmt.Errorf("%s may leave its replica, but was paused before the leader answered", meta.Name)
 		default:
 			p.Deny()
 			err = &ft.Refusal{Code: ft.RefusedOutdated, Detail: fmt.Sprintf("%s has been failed over, or is about to be", meta.Name)}

@@ -175,7 +175,7 @@ func (k *Keeper) Shown(g ft.Guest) ft.Guest {
 		h.Tolerance = k.o.Latches.Status(g.UUID).Tolerance
 	}
 	if w := k.waitOf(g.UUID); w.Why != "" && g.Pair != nil {
-		h.Reason = fmt.Sprintf("%s: it waits until a leader outdates the replica, or until ftctl standalone %s is run on %s", w.Why, text.Shell(g.Called()), k.o.Name)
+		h.Reason = fmt.Sprintf("%s. It waits until a leader outdates the replica, or until ftctl standalone %s is run on %s", w.Why, text.Shell(g.Called()), k.o.Name)
 	}
 	return h.Shown(g)
 }

@@ -14,7 +14,7 @@ import (
 func (h *Secondaries) Build(ctx context.Context, b wire.CreateSecondary) (place wire.Endpoint, err error) {
 	hasDisks := b.ImageBytes > 0 || len(b.Sizes)+len(b.Shared) > 0
 	if b.Mark.Replication == nil || b.Mark.Replication.Generation < 1 || b.Mark.Role != ft.RoleSecondary || !hasDisks {
-		return place, Refuse(ft.RefusedNotSecondary, "the request describes no secondary of %s", b.Mark.Name)
+		return place, Refuse(ft.RefusedNotSecondary, "the request describes no replica of %s", b.Mark.Name)
 	}
 	def, err := h.Hypervisor.ReadSpec(b.Definition)
 	if err != nil {
@@ -150,7 +150,7 @@ func (h *Secondaries) Define(ctx context.Context, c Creation, m *ft.Replication)
 		err = hv.Define(ctx, doc)
 	}
 	if err != nil {
-		return fmt.Errorf("define secondary of %s: %w", mark.Name, err)
+		return fmt.Errorf("define the replica of %s: %w", mark.Name, err)
 	}
 	return nil
 }

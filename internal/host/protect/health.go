@@ -49,7 +49,7 @@ func (v *Health) Event(now time.Time, e qmp.Event) qmp.Details {
 
 // WriteFailure describes qmp.EventQuorumBad for a disk of the secondary.
 func WriteFailure(d qmp.Details) string {
-	return fmt.Sprintf("writes to the secondary's disk fail (%s): %s", d.Node, d.Error)
+	return fmt.Sprintf("writes to the replica's disk fail (%s): %s", d.Node, d.Error)
 }
 
 // JobFailure describes qmp.EventBlockJobError.
@@ -86,20 +86,19 @@ func (v *Health) Conclude(now time.Time, h ft.ReplicationHealth) ft.ReplicationH
 func (v *Health) standalone(now time.Time, paused bool) (ft.Protection, string) {
 	switch {
 	case v.Role == ft.RoleSecondary:
-		return ft.ProtectionSeeding, "waits for its primary"
+		return ft.ProtectionSeeding, "waits for its guest"
 	case v.State == ft.Syncing:
 		return ft.ProtectionSeeding, ""
 	case v.State == ft.Replacing:
-		return ft.ProtectionUnprotected, "its new secondary is not in sync yet"
+		return ft.ProtectionUnprotected, "its new replica is not in sync yet"
 	case paused:
 		return ft.ProtectionUnprotected, "its guest is paused"
 	}
-	reason := "it runs standalone"
+	reason := "no replica"
 	if v.Suspended != nil && !v.Suspended.Over(now) {
 		reason = v.Suspended.String()
-	}
-	if v.LeftBecause != "" {
-		reason += ": " + v.LeftBecause
+	} else if v.LeftBecause != "" {
+		reason += ", because " + v.LeftBecause
 	}
 	return ft.ProtectionUnprotected, reason
 }

@@ -36,13 +36,13 @@ func judgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Findin
 	case have.Generation > want.Replication.Generation && sync == SyncIncomplete:
 		return FindOld, nil // left behind when this host was cut off
 	case have.Generation > want.Replication.Generation:
-		return FindNothing, Refuse(ft.RefusedClash, "%s has a newer secondary of %s: generation %d, not %d", host, want.Name, have.Generation, want.Replication.Generation)
+		return FindNothing, Refuse(ft.RefusedClash, "%s has a newer replica of %s: number %d, not %d", host, want.Name, have.Generation, want.Replication.Generation)
 	case have.Generation == want.Replication.Generation && outdated:
-		return FindNothing, Refuse(ft.RefusedOutdated, "generation %d of %s on %s is outdated", have.Generation, want.Name, host)
+		return FindNothing, Refuse(ft.RefusedOutdated, "replica %d of %s on %s is outdated", have.Generation, want.Name, host)
 	case have.Generation == want.Replication.Generation && g.Pair.Mechanism == want.Mechanism && have.Peer.Host == want.Replication.Peer.Host:
 		return FindSame, nil
 	case !outdated && sync == SyncCurrent:
-		return FindInSync, Refuse(ft.RefusedClash, "%s has a secondary of %s that may be in sync (generation %d), and the ledger has not outdated it", host, want.Name, have.Generation)
+		return FindInSync, Refuse(ft.RefusedClash, "%s has a replica of %s that may be in sync (number %d), and the ledger has not outdated it", host, want.Name, have.Generation)
 	}
 	return FindOld, nil
 }
@@ -52,7 +52,7 @@ func judgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Findin
 func SecondaryMetadata(host ft.HostID, pair string, g ft.Guest) (*ft.Replication, error) {
 	switch {
 	case g.Pair == nil || g.Pair.Replication == nil || !g.Pair.Mechanism.OneGuest():
-		return nil, Refuse(ft.RefusedClash, "%s on %s (%s, %v) is not a half of a protected guest: it is not touched", g.Name, host, g.UUID, g.State)
+		return nil, Refuse(ft.RefusedClash, "%s on %s (%s, %v) is neither a protected guest nor a replica: it is not touched", g.Name, host, g.UUID, g.State)
 	case g.Pair.Name != pair:
 		return nil, Refuse(ft.RefusedClash, "%s on %s is the %v of %s, not of %s: it is not touched", g.Name, host, g.Pair.Role, g.Pair.Name, pair)
 	case g.Pair.Role != ft.RoleSecondary:
@@ -65,7 +65,7 @@ func SecondaryMetadata(host ft.HostID, pair string, g ft.Guest) (*ft.Replication
 func judgeDrop(host ft.HostID, r wire.SecondaryRef, g ft.Guest) error {
 	have, err := SecondaryMetadata(host, r.Pair, g)
 	if err == nil && have.Generation > r.Generation {
-		return Refuse(ft.RefusedClash, "%s on %s is of generation %d, not %d: it is not touched", g.Name, host, have.Generation, r.Generation)
+		return Refuse(ft.RefusedClash, "%s on %s is replica %d, not %d: it is not touched", g.Name, host, have.Generation, r.Generation)
 	}
 	return err
 }

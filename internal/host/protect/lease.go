@@ -93,7 +93,7 @@ type leasedHost struct {
 // Connect attaches a secondary to the guest's network. Clients hear it from then on.
 func (h leasedHost) Connect(ctx context.Context, uuid, doc string) error {
 	if err := h.lease.check(ctx); err != nil {
-		return fmt.Errorf("the secondary stays off the guest's network: %w", err)
+		return fmt.Errorf("the replica stays off the guest's network: %w", err)
 	}
 	return h.Hypervisor.Connect(ctx, uuid, doc)
 }

@@ -126,7 +126,7 @@ func (o *observer) act(ctx context.Context, s Session) {
 	case !o.Held():
 		err := o.Workers.Do(ctx, o.UUID, worker.LostReplica, func(ctx context.Context) error { return o.goStandalone(ctx, s, why) })
 		if worker.Postponed(err) != nil {
-			o.Log.Warn().Err(err).Str("why", why).Msg("the secondary is lost, and the primary has not left it yet: trying again")
+			o.Log.Warn().Err(err).Str("why", why).Msg("the replica is lost, and the guest has not left it yet: trying again")
 		}
 	}
 }
@@ -161,7 +161,11 @@ func (o *observer) goStandalone(ctx context.Context, s Session, why string) erro
 	if err != nil {
 		return err
 	}
-	o.Log.Error().Str("why", why).Msg("the secondary is lost: the primary continues standalone")
+	level := o.Log.Warn
+	if mark.Replication.Suspended != nil {
+		level = o.Log.Info
+	}
+	level().Str("why", why).Msg("the guest continues without its replica")
 	ctx, cancel := clock.WithTimeout(ctx, CleanupWithin)
 	defer cancel()
 	left, err := o.probe.Leave(ctx, s, LinkOf(o.UUID, *mark.Replication), why)

@@ -215,7 +215,7 @@ func (e *Engine) resumeNow(ctx context.Context, uuid string, as func(Session) Se
 	defer s.Close()
 	d := e.Drivers.of(g)
 	if d == nil {
-		return errors.New("the guest is not a half of a pair")
+		return errors.New("the guest is not protected")
 	}
 	if err := s.SetLinks(ctx, true); err != nil { // an earlier agent may have taken them down
 		return err

@@ -87,4 +87,4 @@ func (h Half) Held() bool {
 }
 
 // OutdatedReason is why a primary leaves its secondary after Probe.Outdated.
-const OutdatedReason = "the leader may have recorded that this secondary is outdated"
+const OutdatedReason = "the leader may have recorded that this replica is outdated"

@@ -103,7 +103,7 @@ func (h *Secondaries) Withdraw(ctx context.Context, r wire.SecondaryRef) error {
 func judgeWithdraw(host ft.HostID, r wire.SecondaryRef, g ft.Guest, stage Stage) error {
 	switch m := g.Pair; {
 	case m == nil || m.Replication == nil || m.Name != r.Pair || m.Replication.Generation > r.Generation:
-		return Refuse(ft.RefusedClash, "%s on %s is not generation %d of %s", g.Name, host, r.Generation, r.Pair)
+		return Refuse(ft.RefusedClash, "%s on %s is not replica %d of %s", g.Name, host, r.Generation, r.Pair)
 	case stage.Started(), stage == StageNone && !IsUnpromoted(r, g), m.WasPrimary() && g.State.Active():
 		return Refuse(ft.RefusedStarted, "%s may have started the guest, and then has its last writes", host)
 	}

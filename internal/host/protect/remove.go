@@ -50,7 +50,7 @@ func (h *Secondaries) removeBy(ctx context.Context, r wire.SecondaryRef, g ft.Gu
 
 // Delete ends a secondary and deletes its own images. The definition goes last, because it identifies the rest.
 func (h *Secondaries) Delete(ctx context.Context, g ft.Guest) error {
-	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the secondary is removed")
+	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the replica is removed")
 	defer h.RetirePorts(g)
 	own, others, err := h.OwnDisks(ctx, g)
 	if err == nil {

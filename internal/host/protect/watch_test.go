@@ -82,7 +82,7 @@ func TestAPrimaryThatWasResetGoesOnAlone(t *testing.T) {
 		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Metadata().Replication.State != ft.ProtectionUnprotected || len(asked) != 1 {
 			t.Errorf("%s, %s, %v, asked %v: want a guest that runs standalone, by the leader's confirmation", p.QEMU.Mode, p.QEMU.Run, p.Metadata().Replication.State, asked)
 		}
-		if h, _ := seen.Health(protecttest.GuestUUID); !strings.HasPrefix(h.Reason, "it runs standalone: the guest was reset") {
+		if h, _ := seen.Health(protecttest.GuestUUID); !strings.HasPrefix(h.Reason, "no replica, because the guest was reset") {
 			t.Errorf("%+v: want to know why", h)
 		}
 	})

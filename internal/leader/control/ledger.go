@@ -88,8 +88,12 @@ func (c *Core) logEntry(e ledger.Entry) {
 	case ledger.EntryObserved:
 		c.log.Debug().Int("pairs", len(e.Pairs)).Msg("statuses noted")
 	case ledger.EntryFailover, ledger.EntryCommit, ledger.EntryFailoverResult, ledger.EntryOffer:
-		c.log.Warn().Str("pair", e.Failover.Pair).Str("from", string(e.Failover.From)).Str("to", string(e.Failover.To)).
-			Stringer("phase", e.Failover.Phase).Str("detail", e.Failover.Detail).Stringer("entry", e.Kind).Msg("failover")
+		level, what := c.log.Warn, "failover"
+		if e.Failover.Switch && e.Failover.Phase != ft.FailoverFailed {
+			level, what = c.log.Info, "switchover"
+		}
+		level().Str("pair", e.Failover.Pair).Str("from", string(e.Failover.From)).Str("to", string(e.Failover.To)).
+			Stringer("phase", e.Failover.Phase).Str("detail", e.Failover.Detail).Stringer("entry", e.Kind).Msg(what)
 	case ledger.EntryHostBack:
 		ev.Str("host", e.Target).Str("detail", e.Detail).Msg("a host that was forgotten or switched off is back")
 	case ledger.EntryFence, ledger.EntryFenceResult:

@@ -237,6 +237,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	}
 	if half && d.mark.pair.Role == ft.RolePrimary {
 		g.Stopped, g.StopUnknown, g.AgentConnected = s.stopped(), s.stopUnknown(), d.agent
+		g.Saving = s.saving()
 	} else if !half && s.stopped() == ft.StopCrashed {
 		g.Stopped = ft.StopCrashed
 	}
@@ -247,7 +248,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 		g.GroupError = d.groupErr.Error()
 	}
 	if more := d.mark.newer.String(); more != "" {
-		g.PairNote = "its pair metadata have what this version of ftagent does not know, and ignores: " + more
+		g.PairNote = "its metadata have what this version of ftagent does not know, and ignores: " + more
 	}
 	for _, k := range d.disks {
 		if p := d.mark.pair; p != nil && p.Mechanism.Has(ft.DiskReplica) {

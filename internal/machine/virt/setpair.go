@@ -60,7 +60,7 @@ func affects(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMark) (
 		}
 		d, err := parseDomain(doc)
 		if r.mark = d.mark; err == nil && losesReplication(r.pair, p) {
-			return r, libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid), Message: "its pair metadata holds the state of its protection: end that first, with ftctl unprotect"}
+			return r, libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid), Message: "its metadata hold the state of its protection: end that first, with ftctl unprotect"}
 		}
 		return r, nil
 	})

@@ -34,3 +34,8 @@ func (s seen) stopUnknown() bool {
 	off := libvirt.DomainShutoffReason(s.reason)
 	return libvirtState(s.state) == stateShutOff && (off == libvirt.DomainShutoffUnknown || off == libvirt.DomainShutoffFailed)
 }
+
+// saving reports whether libvirt has paused a guest to save its memory. That is no stop: after a snapshot it runs on.
+func (s seen) saving() bool {
+	return libvirtState(s.state) == statePaused && libvirt.DomainPausedReason(s.reason) == libvirt.DomainPausedSave
+}

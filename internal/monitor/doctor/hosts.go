@@ -147,7 +147,7 @@ func cpus(r *round) []Finding {
 
 func hooks(r *round) (all []Finding) {
 	f := Finding{
-		"hook", Note, "", "", "It keeps libvirt from migrating a protected guest, or starting it at boot. With SELinux it also lets QEMU write a secondary's extra disk files.",
+		"hook", Note, "", "", "It keeps libvirt from migrating a protected guest, or starting it at boot. With SELinux it also lets QEMU write COLO's extra disk files.",
 		"install the package ftagent, or copy packaging/libvirt/ftagent-hook there, and restart libvirtd",
 	}
 	var without []ft.HostID // hosts without the hook and without protected halves, for which a note is enough

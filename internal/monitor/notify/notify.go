@@ -77,6 +77,9 @@ func causes(all []ft.Condition) []ft.Condition {
 
 // said returns a key as words: "pair web unprotected".
 func said(key string) string {
+	if rest, is := strings.CutPrefix(key, ft.ConditionPair+"/"); is {
+		key = "guest/" + rest
+	}
 	return oneLine(strings.Join(strings.FieldsFunc(key, func(r rune) bool { return r == '/' }), " "))
 }
 

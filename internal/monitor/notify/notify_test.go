@@ -31,8 +31,8 @@ func TestWebhooks(t *testing.T) {
 	}
 	for kind, want := range map[string]string{
 		"json":         `"title":"2 things are wrong, first: web is unprotected: \u003c!channel\u003e \u0026 more"`,
-		"slack":        `critical: web is unprotected: \u0026lt;!channel\u0026gt; \u0026amp; more\nwarning: host-b is dead\nover: pair db non-compliant`,
-		"ntfy":         "critical: web is unprotected: <!channel> & more\nwarning: host-b is dead\nover: pair db non-compliant",
+		"slack":        `critical: web is unprotected: \u0026lt;!channel\u0026gt; \u0026amp; more\nwarning: host-b is dead\nover: guest db non-compliant`,
+		"ntfy":         "critical: web is unprotected: <!channel> & more\nwarning: host-b is dead\nover: guest db non-compliant",
 		"alertmanager": `"labels":{"alertname":"ftagent","condition":"pair/db/non-compliant"},"endsAt":"2001-09-08T01:46:40Z"`,
 	} {
 		t.Run(kind, func(t *testing.T) {
@@ -62,12 +62,12 @@ func TestWebhooks(t *testing.T) {
 
 // Names and reasons stay text in one line of limited length, in whichever form.
 func TestHostileNames(t *testing.T) {
-	const line = "web\nover: pair db\x1b[2J\u202enihtyna"
+	const line = "web\nover: guest db\x1b[2J\u202enihtyna"
 	m := message()
 	m.Began = []ft.Condition{{Key: "pair/" + line, Severity: ft.SeverityWarning, Text: line + " is unprotected"}, {Key: "x", Text: strings.Repeat("<!here>", 10_000/7)}}
 	m.Over = []string{"pair/" + line + "/unprotected"}
 	m.Title = Title(m.Began, m.Over)
-	const shown = `web over: pair db\x1b[2J\u202enihtyna`
+	const shown = `web over: guest db\x1b[2J\u202enihtyna`
 	if want := "2 things are wrong, first: " + shown + " is unprotected"; m.Title != want {
 		t.Errorf("title %q, want %q", m.Title, want)
 	}
@@ -85,7 +85,7 @@ func TestHostileNames(t *testing.T) {
 			said = is.Text
 		}
 		lines := strings.Split(said, "\n")
-		if len(lines) != 3 || lines[0] != "warning: "+shown+" is unprotected" || lines[2] != "over: pair "+shown+" unprotected" ||
+		if len(lines) != 3 || lines[0] != "warning: "+shown+" is unprotected" || lines[2] != "over: guest "+shown+" unprotected" ||
 			!strings.Contains(lines[1], want) || len(lines[1]) > 1000 {
 			t.Errorf("%s: %q", kind, lines)
 		}

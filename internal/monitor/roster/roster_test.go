@@ -118,7 +118,7 @@ func (w *world) forgotten(g *ft.Guest, noted ft.Stop) {
 }
 
 func standalone(own, replica *ft.Guest) {
-	own.Pair.Replication.State, own.Health = ft.ProtectionUnprotected, &ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, Reason: "it runs standalone"}
+	own.Pair.Replication.State, own.Health = ft.ProtectionUnprotected, &ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, Reason: "no replica"}
 	replica.Pair.Replication.Outdated, replica.State, replica.Health = true, ft.GuestShutOff, nil
 }
 
@@ -238,7 +238,7 @@ func situations() []situation {
 		},
 		{
 			name: "it is standalone", change: func(_ *world, own, replica *ft.Guest) { standalone(own, replica) },
-			want: "running degraded lost ftctl protect web", why: "it runs standalone", keys: "pair/web/unprotected!",
+			want: "running degraded lost ftctl protect web", why: "no replica", keys: "pair/web/unprotected!",
 		},
 		{
 			name: "the host of its replica is dead", change: func(w *world, own, replica *ft.Guest) { standalone(own, replica); w.kill("d") },

@@ -61,7 +61,11 @@ func (g *guest) failReplica(generation int, cause error, fault func(relay.Replic
 		return
 	}
 	r = fault(r)
-	g.log.Warn().Err(cause).Int("generation", generation).Bool("holding", r.Latched && !r.GetsBeats()).Msg("fault of a replica")
+	level, what := g.log.Warn, "fault of a replica"
+	if r.Latched && r.Disconnected && r.Failed == "" { // as in each switchover; the agent warns if it lasts
+		level, what = g.log.Info, "a replica is disconnected"
+	}
+	level().Err(cause).Int("generation", generation).Bool("holding", r.Latched && !r.GetsBeats()).Msg(what)
 	if err := g.commit(g.with(r)); err != nil {
 		g.log.Error().Err(err).Msg("state not stored")
 		g.adopt(g.with(r))

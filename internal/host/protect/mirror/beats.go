@@ -143,7 +143,7 @@ func (h *Replicas) checkIsReplica(r wire.SecondaryRef, g ft.Guest) error {
 		return err
 	}
 	if !isReplica(g) || g.Pair.WasPrimary() || have.Generation != r.Generation || have.Peer.Host != r.By {
-		return protect.Refuse(ft.RefusedNotSecondary, "%s has no replica of generation %d of %s on %s", h.Host, r.Generation, r.Pair, r.By)
+		return protect.Refuse(ft.RefusedNotSecondary, "%s has no replica %d of %s on %s", h.Host, r.Generation, r.Pair, r.By)
 	}
 	return nil
 }

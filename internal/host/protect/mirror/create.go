@@ -56,7 +56,7 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation, dial DialMap)
 		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("replica does not listen: it is made again")
 	}
 	if b.Mark.State().Synced() { // it would be empty
-		return place, protect.Refuse(ft.RefusedNotHere, "%s has no replica of %s of generation %d that could be in sync", h.Host, b.Mark.Name, b.Mark.Replication.Generation)
+		return place, protect.Refuse(ft.RefusedNotHere, "%s has no replica of %s with number %d that could be in sync", h.Host, b.Mark.Name, b.Mark.Replication.Generation)
 	}
 	if err := h.CheckRoom(ctx, c); err != nil {
 		return place, err
@@ -148,7 +148,7 @@ func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImag
 	case err != nil:
 		return place, err
 	}
-	h.Log.Info().Str("guest", g.Name).Int("generation", m.Generation).Str("address", place.Address).Int("port", m.Ports.Migrate).Msg("replica waits for its primary")
+	h.Log.Info().Str("guest", g.Name).Int("generation", m.Generation).Str("address", place.Address).Int("port", m.Ports.Migrate).Msg("replica waits for its guest")
 	return place, nil
 }
 

@@ -90,8 +90,7 @@ func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec)
 	}
 	can, err := hv.SnapshotsBelowQuorum(ctx)
 	if err == nil && !can {
-		notes = append(notes, "while it is mirrored, its host's libvirt (older than 10.9) cannot take or delete internal snapshots: "+
-			"put \"ftctl backup GUEST --\" before virsh snapshot-create-as and snapshot-delete")
+		notes = append(notes, "with libvirt before 10.9, internal snapshots need \"ftctl backup GUEST --\" before virsh snapshot-create-as and snapshot-delete")
 	}
 	return notes, err
 }

@@ -31,7 +31,7 @@ func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 	case g.Pair.State().Outdated():
 		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is outdated: another one is current", g.Name, host)
 	case have.Generation != r.Target():
-		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Target())
+		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s has number %d, not %d", g.Name, host, have.Generation, r.Target())
 	case !g.Pair.State().CanTakeOver():
 		return false, protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
 	case have.Uncompared: // a released leader does not know that
@@ -44,7 +44,7 @@ func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) error {
 	switch have := g.Pair.Replication.Generation; {
 	case have != r.Outdated:
-		return protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have, r.Outdated)
+		return protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s has number %d, not %d", g.Name, host, have, r.Outdated)
 	case g.Pair.Role == ft.RoleSecondary && !g.Pair.State().WasInSync():
 		return protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
 	case st.Running || g.Pair.WasPrimary() && g.State.Active():

@@ -18,7 +18,7 @@ func (h *Replicas) InSync(ctx context.Context, r wire.SecondaryRef) (ft.Guest, e
 		return g, err
 	}
 	if !inSync(g) || !g.State.Active() || g.Pair.Name != r.Pair || g.Pair.Replication.Generation != r.Generation {
-		return g, protect.Refuse(ft.RefusedNotSecondary, "%s has no replica of %s of generation %d that is in sync", h.Host, r.Pair, r.Generation)
+		return g, protect.Refuse(ft.RefusedNotSecondary, "%s has no replica of %s with number %d that is in sync", h.Host, r.Pair, r.Generation)
 	}
 	return g, nil
 }

@@ -53,7 +53,7 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 		case stepRefuseOlder:
 			err = protect.Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, which takes over no running guest from it: upgrade it", a.By, h.Host)
 		case stepRefuseOutdated:
-			err = protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s of generation %d", h.Host, g.Name, a.Target())
+			err = protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s with number %d", h.Host, g.Name, a.Target())
 		case stepRefuseNoMemory:
 			err = protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", g.Name, h.Host, cmp.Or(st.Run, "gone"))
 		case stepListen, stepRestart:

@@ -151,7 +151,7 @@ func (t *replacement) begin(ctx context.Context) error {
 
 // resync makes the new replica, and latches it once it is in sync. QEMU is not touched before its host has agreed.
 func (t *replacement) resync(ctx context.Context) error {
-	t.Stage(ft.StageBuilding, fmt.Sprintf("a replica of generation %d is made on %s", t.generation, t.host))
+	t.Stage(ft.StageBuilding, fmt.Sprintf("a replica is made on %s", t.host))
 	place, err := t.create(ctx)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 // unprotect ends the pair. Its guest continues as an ordinary one.
 func (t *Job) unprotect(ctx context.Context) error {
-	t.Stage(ft.StageCleaning, "the pair is ended")
+	t.Stage(ft.StageCleaning, "the protection is ended")
 	if err := t.leaveAll(ctx); err != nil {
 		return err
 	}

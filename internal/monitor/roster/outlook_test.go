@@ -1,0 +1,63 @@
+package roster_test
+
+import (
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/monitor/roster"
+)
+
+func TestAGuestThatIsDownHasItsFactAndItsCommand(t *testing.T) {
+	w := newWorld()
+	w.plain("vm-2p", "b").Pair = &ft.PairMark{Name: "vm-2", Role: ft.RolePrimary}
+	standby := w.plain("vm-2s", "d")
+	standby.Pair, standby.Promotion = &ft.PairMark{Name: "vm-2", Role: ft.RoleSecondary}, "default"
+	w.kill("b")
+	const want = "b is dead. vm-2 is down. Make sure that b is off, then: ftctl failover vm-2 --force"
+	if got := roster.Incidents(w.status())[0].String(); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestWhatIsUnderWay(t *testing.T) {
+	run := func(w *world, m ft.Move, r ft.MoveRun) {
+		m.Pair, r.Attempt = "web", 1
+		w.state.Ledger.Run = &ft.Run{Plan: ft.Plan{Moves: []ft.Move{m}}, Moves: []ft.MoveRun{r}}
+	}
+	for _, tt := range []struct {
+		name   string
+		change func(w *world, own, replica *ft.Guest)
+		want   string
+	}{
+		{"both are replicas in a switchover", func(w *world, own, _ *ft.Guest) {
+			w.state.Ledger.Records[0].Failover = &ft.Failover{Pair: "web", UUID: own.UUID, From: "b", To: "d", Generation: 1, Planned: true, Switch: true, Phase: ft.FailoverIntent}
+			own.Pair.Role, own.Health.Mode = ft.RoleSecondary, ""
+		}, "protected: switching to d"},
+		{"switch --to was interrupted", func(w *world, _, _ *ft.Guest) {
+			run(w, ft.Move{Kind: ft.KindMove, From: "f", To: "d", Reason: "web is to run on d"}, ft.MoveRun{Phase: ft.MoveDone})
+		}, "protected: its disks are copied to d, but it is not switched there yet ftctl switch web --to d"},
+		{"a copy has failed", func(w *world, own, replica *ft.Guest) {
+			for _, g := range []*ft.Guest{own, replica} {
+				g.Pair.Replication.State, g.Health.Protection = ft.ProtectionSeeding, ft.ProtectionSeeding
+			}
+			run(w, ft.Move{To: "d"}, ft.MoveRun{Phase: ft.MoveFailed, Detail: "d is full"})
+		}, "syncing: its replica is not in sync yet. The last attempt failed: d is full"},
+		{"it is being saved", func(_ *world, own, _ *ft.Guest) {
+			own.State, own.Saving, own.Health.Paused = ft.GuestPaused, true, true
+		}, "protected: libvirt has paused it to save its memory"},
+		{"its resync is planned", func(w *world, own, replica *ft.Guest) {
+			standalone(own, replica)
+			w.state.Repairs = map[string]leader.RepairState{"web": {Lacks: true, Waits: "resyncing to d next"}}
+		}, "degraded: no replica; resyncing to d next"},
+	} {
+		w := newWorld()
+		own, replica := w.mirror("web", "b", "d")
+		tt.change(w, own, replica)
+		g := &w.status().Guests[0]
+		if got := strings.TrimSpace(string(roster.WordOf(g)) + ": " + roster.Why(g) + " " + g.Help.Line); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
