@@ -29,10 +29,14 @@ func withoutQuorum(t *testing.T, h ft.HostID) {
 
 const driversOfRHEL = "/run/lab/drivers.so"
 
+func lacksQuorum(h ft.HostID) bool {
+	return labErr("exec", string(h), "test", "-e", driversOfRHEL) == nil
+}
+
 // methodOn returns the method that a host must use.
 func methodOn(t *testing.T, h ft.HostID) ft.Method {
 	t.Helper()
-	if labErr("exec", string(h), "test", "-e", driversOfRHEL) == nil {
+	if lacksQuorum(h) {
 		return ft.MethodJob
 	}
 	return ft.MethodQuorum

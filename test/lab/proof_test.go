@@ -340,6 +340,9 @@ func (r *row) prove() error {
 	oneTestBoot.Lock()
 	defer oneTestBoot.Unlock()
 	out, err := answerTo("drill", "pair", r.name, "--wait", "1s", "--dir", dir, "-o", "json")
+	if lacksQuorum(replicaHost) && strings.Contains(out, "block driver quorum") { // it is refused, and must leave the replica as it is
+		want = wire.TestBootFailed
+	}
 	if !strings.Contains(out, `"result": "`+want+`"`) || (err == nil) != (want == wire.TestBootRan) {
 		return errors.Join(fmt.Errorf("the test boot: want %q: %s", want, out), err)
 	}

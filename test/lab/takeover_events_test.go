@@ -143,6 +143,11 @@ func (r *row) loseDisk() error {
 	if out, err := r.qemuIO(m, "write "+last.String()); err != nil || !strings.Contains(out, "write failed: File too large") {
 		return errors.Join(errors.New("want a write that fails: "+out), err)
 	}
+	if lacksQuorum(r.host) { // then only the device shows a failure, and it counts none but this kind of qemu-io's writes
+		if _, err := r.qemuIO(m, "aio_write "+last.String()); err != nil {
+			return err
+		}
+	}
 	if err := inTurn((*row).follow, (*row).protectAgain, (*row).compare)(r); err != nil || r.host == firstHost {
 		return err
 	}

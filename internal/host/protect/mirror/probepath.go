@@ -1,7 +1,10 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -16,7 +19,8 @@ import (
 // watchedPath is the guest's path to the relay.
 type watchedPath struct {
 	datapath.Path
-	next time.Time // when to look again; zero: at once
+	failures map[string]int64 // of each disk under a job, at the last look
+	next     time.Time        // when to look again; zero: at once
 }
 
 // lookAtPath ends the lease of a guest that writes without its replicas. A quorum needs only one look in a session.
@@ -43,4 +47,22 @@ func (w *probe) lookAtPath(ctx context.Context, q protect.QEMU) {
 	case p.Method != "":
 		w.path.next = now.Add(w.Workers.Rest(lookEvery))
 	}
+	if p.Method == ft.MethodJob {
+		w.lookAtFailures(ctx, q)
+	}
+}
+
+// lookAtFailures finds a failed write to the guest's own disk of which no event has told.
+func (w *probe) lookAtFailures(ctx context.Context, q protect.QEMU) {
+	counts, err := datapath.FailedWrites(ctx, q)
+	if err != nil { // the next look counts them
+		return
+	}
+	for _, disk := range slices.Sorted(maps.Keys(w.path.failures)) {
+		if counts[disk] > w.path.failures[disk] {
+			w.v.OwnDisk = cmp.Or(w.v.OwnDisk, disk+": a write has failed")
+			w.failed = w.v.OwnDisk
+		}
+	}
+	w.path.failures = counts
 }

@@ -29,6 +29,23 @@ func FailureIn(e qmp.Event, m ft.Method) (Failure, bool) {
 	return Failure{disk, data.Error, data.Type == "read"}, ours && e.Event == qmp.EventQuorumBad
 }
 
+// FailedWrites counts the failed writes and flushes of each disk that has our nodes.
+func FailedWrites(ctx context.Context, q protect.QEMU) (map[string]int64, error) {
+	drives, err := q.QueryBlock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stats, err := q.QueryBlockstats(ctx)
+	all := map[string]int64{}
+	for _, b := range drives {
+		i := slices.IndexFunc(stats, func(s qmp.BlockStats) bool { return s.QDev == b.QDev })
+		if i >= 0 && b.Inserted != nil && strings.HasPrefix(b.Inserted.Name, top) {
+			all[strings.TrimPrefix(b.Inserted.Name, top)] = stats[i].Stats.FailedWrites + stats[i].Stats.FailedFlushes
+		}
+	}
+	return all, err
+}
+
 // GoDiskless makes Relayed disks Diskless, for good: their images get no more requests. The relay relies on the guest's replica, and holds
 // no write. No hinge is turned, because that flushes the image, which fails.
 func GoDiskless(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.DiskSpec) error {
