@@ -144,6 +144,8 @@ type SwitchoverRequest struct {
 	// Unlike says that those disks lack some of the guest's writes, so they are not in sync.
 	Unlike bool            `json:"unlike,omitempty"`
 	Home   *OriginalDomain `json:"home,omitempty"` // the guest as its user defined it
+	// Gained says that a disk has grown, and may still differ from its replicas where the guest has never written.
+	Gained bool `json:"gained,omitempty"`
 	// Siblings are the guest's other replicas, which have flushed all of its writes.
 	Siblings ft.Replicas `json:"siblings,omitempty"`
 	// Attach are the guest's disks on shared storage, as libvirt's XML. The process of the replica does not have them, and

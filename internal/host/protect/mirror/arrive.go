@@ -46,7 +46,9 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		} else if err != nil {
 			return undecided(err)
 		}
-		resumed = true
+		if resumed = true; a.Gained {
+			h.inheritGain(ctx, q, def.Guest())
+		}
 		return announceGuest(ctx, q)
 	})
 	return err == nil && !replicated, err

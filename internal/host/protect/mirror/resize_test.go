@@ -163,6 +163,24 @@ func TestTheGainOfAThickVolumeIsCompared(t *testing.T) {
 	}
 }
 
+func TestAGainIsComparedAfterASwitchover(t *testing.T) {
+	d := qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1)
+	d.Disks[0].Image = "/dev/vg/web"
+	onReplicated(t, d, nil, func(r replicated) {
+		if err := resizeTo(r.t.Context(), r.e, large); err != nil {
+			r.t.Fatal(err)
+		}
+		if err := r.switchOver(); err != nil {
+			r.t.Fatal(err)
+		}
+		e, got := r.Engine(r.t, "x"), 0
+		e.Compare = func(context.Context, wire.SecondaryRef, func(ft.Verification)) error { got++; return nil }
+		if runFor(r.t, e, 8*time.Second); got != 1 {
+			r.t.Errorf("it was compared %d times, want once", got)
+		}
+	})
+}
+
 func TestAGuestThatIsNotProtectedGrows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])

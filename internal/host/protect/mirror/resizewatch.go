@@ -107,6 +107,22 @@ func (e *Driver) hasUnlikeGain(g ft.Guest) bool {
 	return runsProtected(g) && !runsUncompared(g) && s.settled && s.unlike
 }
 
+func (e *Driver) owesComparison(uuid string) bool {
+	return worker.Recall[resizes](e.Workers, uuid).unlike
+}
+
+// inheritGain takes over the comparison that the old host of a guest has not finished before a switchover.
+func (h *Replicas) inheritGain(ctx context.Context, q protect.QEMU, g ft.GuestSpec) {
+	all, err := datapath.Observe(ctx, q, g.Disks)
+	for _, d := range all {
+		err = errors.Join(err, datapath.MarkUnlike(ctx, q, d.Image))
+	}
+	if err != nil {
+		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("a disk that has grown is not compared: the next verification may find differences")
+	}
+	worker.Remember(h.Workers, g.UUID, resizes{})
+}
+
 // compareGain is the routine that makes a replica equal to a disk that has grown. They differ only where the guest has never written, so it
 // is protected meanwhile. But the next verification would raise an alarm.
 func (e *Driver) compareGain(ctx context.Context, g ft.Guest) time.Duration {
