@@ -144,7 +144,7 @@ const (
 // Fate returns what the loss of its primary does to a pair, if a quorum is left. other says that its secondary is not lost.
 func (l *PairLine) Fate(other bool) Fate {
 	switch {
-	case !other || !l.Protection.takesOver() || l.Protection != nil && l.Protection.Unready != "":
+	case !other || !l.Protection.takesOver() || l.Protection != nil && (l.Protection.Unready != "" || l.Protection.NeedsForce):
 		return FateLost
 	case l.Mechanism.Has(DiskReplica):
 		return FateRestarts

@@ -339,6 +339,8 @@ type PairProtection struct {
 	NextAttempt time.Time `json:"next_attempt,omitzero"`
 	// Why the guest could not serve on the host of its secondary now; left out: it could.
 	Unready string `json:"unready,omitempty"`
+	// Its replica lacks a disk that the guest may need, so only ftctl failover --force would start it there.
+	NeedsForce bool `json:"needs_force,omitempty"`
 	// Its replica has caught up after a failover and gets each write, but is not compared yet. The state is `seeding` until then.
 	Uncompared bool `json:"uncompared,omitempty"`
 	// Number of the pair's secondary, from 1. Each new one gets the next number. With `replicas`, the highest number used.

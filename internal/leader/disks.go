@@ -76,7 +76,7 @@ func (c pairMaker) checkDisks(is ft.PairProtection, primary, secondary *reported
 	case changes.Moved:
 		is = degraded(is, "a disk on shared storage was detached, or has another image")
 	}
-	if len(needed) > 0 || changes.Moved {
+	if is.NeedsForce = len(needed) > 0 || changes.Moved; is.NeedsForce {
 		is.Reason = joined(is.Reason, fmt.Sprintf("a failover to %s would need --force", secondary.host.Host))
 	}
 	return is

@@ -54,6 +54,10 @@ func TestFailoverAfterAChangeOfDisks(t *testing.T) {
 				if p := v.ProtectedPair("web").Protection; p.State == ft.ProtectionProtected != tt.protected || strings.Contains(p.Reason, "--force") != (tt.insist != "") {
 					t.Errorf("got %v, %q; want it protected: %v", p.State, p.Reason, tt.protected)
 				}
+				line := ft.PairLine{Mechanism: ft.MechanismMirror, Protection: new(v.ProtectedPair("web").Protection)}
+				if fate := line.Fate(true); (fate == ft.FateRestarts) != (tt.insist == "") {
+					t.Errorf("if its host is lost: %s", fate)
+				}
 				elect(w)
 				if began := w.live(loss{set: []func(*ft.Guest){tt.replica}}) > 0; began != (tt.insist == "") {
 					t.Errorf("the failover has begun by itself: %v", began)
