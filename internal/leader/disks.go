@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -25,9 +26,12 @@ func diskChanges(noted *ft.DiskChanges, primary *reportedHalf, halves []reported
 	if noted != nil && noted.Generation == c.Generation && noted.Drops == c.Drops { // an agent may forget that a disk was exchanged
 		c.Detached = ft.AllDisks(c.Detached, noted.Detached)
 	}
+	kept := slices.DeleteFunc(slices.Clone(primary.metadata().CopiedDisks()), func(disk string) bool {
+		return slices.Contains(c.Detached, disk) && !slices.Contains(primary.guest.Disks, disk) // a replica drops it before the guest's metadata do
+	})
 	for _, s := range halves {
 		if s.stored().CanTakeOver() && (s.generation() == c.Generation || primary.names(s)) { // its metadata count a new disk after the guest's
-			c.Added = ft.AllDisks(c.Added, s.metadata().NotCopied(primary.metadata().CopiedDisks()))
+			c.Added = ft.AllDisks(c.Added, s.metadata().NotCopied(kept))
 		}
 	}
 	return c.OrNil()

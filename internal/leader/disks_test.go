@@ -34,6 +34,7 @@ func TestFailoverAfterAChangeOfDisks(t *testing.T) {
 	}{
 		{name: "none", guest: two, replica: two, protected: true},
 		{name: "detached", guest: two, replica: two, changes: ft.DiskChanges{Detached: vdb}, protected: true, without: vdb},
+		{name: "detached, and the replica has dropped it", guest: two, replica: one, changes: ft.DiskChanges{Detached: vdb}, protected: true, without: vdb},
 		{name: "attached", guest: one, replica: one, changes: ft.DiskChanges{Added: vdb, Spare: vdb}, without: vdb},
 		{name: "attached, and written to", guest: one, replica: one, changes: ft.DiskChanges{Added: vdb}, without: vdb, insist: "lacks the new disk vdb"},
 		{name: "copied, and the replica's host was not told", guest: two, replica: one, without: vdb, insist: "lacks the new disk vdb"},
