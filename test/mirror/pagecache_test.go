@@ -36,6 +36,7 @@ func TestAComparisonAfterAFailedWriteback(t *testing.T) {
 }
 
 func failedWriteback(p *pair, start cacheMode, flushed bool) {
+	p.rhel = false // a mirror job leaves no acknowledged write in the page cache
 	s, guest, ctx := p.storage("far", 48, 4<<20), p.byHand(p.create("a", guestBytes)), p.Context()
 	image := p.create("far/b", guestBytes)
 	cached(p, image)
