@@ -24,7 +24,7 @@ func TestProtectOnHostsThatCannot(t *testing.T) {
 		{name: "all others", kind: ft.MechanismMirror, unable: rhel, on: "abcde", want: " cannot run mirrored guests or COLO pairs: no quorum"},
 		{name: "the one that is wanted", kind: ft.MechanismMirror, unable: rhel, on: "c", to: "host-c", want: "host-c cannot run mirrored guests"},
 		{name: "one can", kind: ft.MechanismMirror, unable: rhel, on: "abce"},
-		{name: "no COLO", kind: ft.MechanismCOLO, unable: noCOLO, on: "abcde", want: " cannot run COLO pairs: no replication"},
+		{name: "no COLO", kind: ft.MechanismCOLO, unable: noCOLO, on: "abcde", want: " cannot run COLO pairs: no replication. It can mirror guests: use --kind mirror"},
 		{name: "no COLO, and none is needed", kind: ft.MechanismMirror, unable: noCOLO, on: "abcdef"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

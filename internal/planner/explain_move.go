@@ -174,7 +174,7 @@ func (x *explainer) when(m *PairMove) string {
 		}
 		return text
 	case m.Wave > 1:
-		return fmt.Sprintf("it waits for no other move; the limits on migrations at once put it into wave %d", m.Wave)
+		return "it waits for no other move, but for its turn within the limits on migrations at once"
 	}
 	return "it can start at once"
 }

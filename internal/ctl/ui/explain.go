@@ -65,7 +65,7 @@ func (p *Page) decision(e *planner.Explanation) {
 			if m.Kind == ft.KindRelay {
 				word = p.paint(styleWarn, "MAKES WAY")
 			}
-			p.Parf(4, "%s to %s: move %d of %d of plan %s, %s, wave %d", word, m.To, m.ID, e.Plan.Moves, e.Plan.ID, kind(m.Move), m.Wave)
+			p.Parf(4, "%s to %s: move %d of %d of plan %s, %s", word, m.To, m.ID, e.Plan.Moves, e.Plan.ID, kind(m.Move))
 			p.Parf(16, "    what for:   %s", m.Reason)
 			p.Parf(16, "    why there:  %s", m.WhyThere)
 			p.Parf(16, "    when:       %s", when(m, e.Now, i == 0))

@@ -87,7 +87,12 @@ func unableAt(v *ft.View, host ft.HostID, kind ft.Mechanism) *ft.Refusal {
 	if i < 0 {
 		return nil
 	}
-	return v.Snapshot.Hosts[i].Unable.Refusal(host, kind)
+	unable := v.Snapshot.Hosts[i].Unable
+	no := unable.Refusal(host, kind)
+	if no != nil && unable.Why(ft.MechanismMirror) == "" {
+		no.Detail += ". It can mirror guests: use --kind mirror"
+	}
+	return no
 }
 
 // objection returns the first objection with one of these codes to a guest's secondary on a host. Nothing is changed.

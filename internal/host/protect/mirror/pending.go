@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 )
@@ -34,6 +35,7 @@ func (t *Job) checkNextStart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	const until = "which has no replica until then"
 	var why, more []string
 	for _, k := range next {
 		switch i := diskNamed(live, k.Target); {
@@ -41,18 +43,18 @@ func (t *Job) checkNextStart(ctx context.Context) error {
 		case i < 0 || slices.Contains(t.Metadata.Replication.Shared, k.Target): // no matter, if it is on shared storage
 			more = append(more, k.Target)
 		default:
-			why = append(why, fmt.Sprintf("%s another image, %s", k.Target, k.Image))
+			why = append(why, fmt.Sprintf("its next start gives %s the image %s, %s", k.Target, k.Image, until))
 		}
 	}
 	_, local, err := hv.WithoutDisks(home.Definition, more)
 	for _, k := range local {
-		why = append(why, fmt.Sprintf("the new disk %s the image %s", k.Target, k.Image))
+		why = append(why, fmt.Sprintf("its next start adds %s, %s. If you do not want that: virsh detach-disk %s %s --config",
+			k.Image, until, text.Shell(t.Definition.Guest().Name), text.Shell(k.Target)))
 	}
 	if err != nil || len(why) == 0 {
 		return err
 	}
-	const until = ", which has no replica until the guest is restarted"
-	return protect.Refuse(ft.RefusedDisk, "the definition of %s gives %s", t.Metadata.Name, strings.Join(why, until+", and ")+until)
+	return protect.Refuse(ft.RefusedDisk, "%s", strings.Join(why, "; "))
 }
 
 // runsWith reports whether the guest had a disk with this image when the order began.

@@ -18,7 +18,7 @@ import (
 func (r replicated) wantPending(k ft.DiskSpec) {
 	r.t.Helper()
 	h := healthAfterUpdates(r.t, r.World, r.e)
-	if h.Protection != ft.ProtectionDegraded || !strings.Contains(h.Reason, k.Target) || !strings.Contains(h.Reason, k.Image+", which has no replica until the guest is restarted") {
+	if h.Protection != ft.ProtectionDegraded || !strings.Contains(h.Reason, k.Target) || !strings.Contains(h.Reason, k.Image+", which has no replica until then") {
 		r.t.Errorf("%v, %q: want it degraded because of %s", h.Protection, h.Reason, k.Image)
 	}
 	if why := r.unready(); why != "" {
