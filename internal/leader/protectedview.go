@@ -392,11 +392,15 @@ func (c pairMaker) leftOver(all []reportedHalf, useful func(reportedHalf) bool, 
 		}
 		add(s, fmt.Sprintf("it stays paused until the guest runs on %s. To use its stale disks, destroy it and type ftctl failover %s --outdated", c.record.Host, text.Shell(s.guest.Name)))
 	}
-	if c.move != nil || c.record.Failing() || waits {
+	if c.move != nil || c.record.Failing() {
 		return out
 	}
 	for _, s := range all {
-		if s.guest.Pair.Role == ft.RoleSecondary && s.guest.State.Active() && !useful(s) {
+		switch {
+		case s.guest.Pair.Role != ft.RoleSecondary || !s.guest.State.Active() || useful(s):
+		case s.stored() == ft.FormerPrimary && !s.guest.IsReplica():
+			add(s, fmt.Sprintf("somebody has started it from stale disks. Type virsh destroy %s there, so that it can start on %s", text.Shell(s.guest.Name), c.record.Host))
+		case !waits:
 			add(s, "it protects nothing, and is removed when a "+phrase.Secondary(s.guest.Pair.Mechanism)+" is made there")
 		}
 	}

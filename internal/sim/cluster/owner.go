@@ -199,6 +199,9 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 				s.fig.count(countSplitBrain)
 				_ = x.at.kvm.Destroy(ctx, g.uuid) // no call fails here
 			}
+		case other && x.serves() && x.ownersDoing() && l.alarmsStaleStart(x):
+			s.trace.add("%s: operator destroys the stale %s", x.at.name, g.name)
+			_, wait = x.at.kvm.Destroy(ctx, g.uuid), true // no call fails here
 		case w.Diskless && !other && q != nil && !s.running() && x.metadata().Role == ft.RolePrimary && (m == nil || s.lostWithItsDisk(x)):
 			s.trace.add("%s: operator destroys %s", x.at.name, g.name)
 			_, wait = x.at.kvm.Destroy(ctx, g.uuid), true // no call fails here
@@ -251,4 +254,11 @@ func (x *half) pausedByOwner() bool {
 func (l *lead) alarmsSplitBrain() bool {
 	v := l.View()
 	return slices.ContainsFunc(slices.Concat(v.Alarms, l.Newest().Alarms), func(a ft.Alarm) bool { return a.Code == ft.AlarmSplitBrain })
+}
+
+// alarmsStaleStart reports whether the status asks for this half to be destroyed.
+func (l *lead) alarmsStaleStart(x *half) bool {
+	return slices.ContainsFunc(l.View().Alarms, func(a ft.Alarm) bool {
+		return a.Host == x.at.name && a.Pair == x.d.g.protected.pair && strings.Contains(a.Text, "Type virsh destroy")
+	})
 }
