@@ -296,7 +296,7 @@ func TestWhyOfACOLOPair(t *testing.T) {
 		{ft.PairLine{Reason: "both halves in rack r1"}, "both halves in rack r1"},
 		{ft.PairLine{Protection: &ft.PairProtection{State: ft.ProtectionProtected}}, ""},
 		{ft.PairLine{Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionMoving}}, "moving"},
-		{ft.PairLine{Status: ft.PairUnprotected, Reason: "it has no secondary", Protection: &ft.PairProtection{State: ft.ProtectionUnprotected, Reason: "no replica"}}, "unprotected: it runs standalone"},
+		{ft.PairLine{Status: ft.PairUnprotected, Reason: "it has no secondary", Protection: &ft.PairProtection{State: ft.ProtectionUnprotected, Reason: "no replica"}}, "unprotected: no replica"},
 		{ft.PairLine{Status: ft.PairNonCompliant, Reason: "both halves in rack r1", Protection: &ft.PairProtection{State: ft.ProtectionDegraded, Reason: "no checkpoint"}}, "both halves in rack r1; degraded: no checkpoint"},
 	}
 	for _, tt := range tests {

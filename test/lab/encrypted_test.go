@@ -37,7 +37,7 @@ func TestEncryptedDisks(t *testing.T) {
 		{"test boot", r.bootsWithoutLeaks},
 		{"switch", func() error { return inTurn((*row).leaves, (*row).switchOver, (*row).arrived, (*row).write)(r) }},
 		{"switch back", func() error { return inTurn((*row).leaves, (*row).switchOver, (*row).arrived)(r) }},
-		{"resync", r.killed},
+		{"resync", r.restartUnprotected},
 		{"grow", func() error { return errors.Join(r.growBy(2), r.compare()) }},
 		{"failover and failback", func() error { return r.outlivesItsHost(t) }},
 		{"a second replica", func() error { return errors.Join(r.protectOn(r.replica, "host-a"), r.write()) }},

@@ -60,7 +60,7 @@ func TestHealth(t *testing.T) {
 			seen: append(append([]happening{poll(0, primary), {at: time.Second, event: "RESET"}, poll(time.Second, none), {at: time.Second, event: "RESET"}}, poll(2*time.Second, primary)), checkpoint(2500*time.Millisecond)...),
 		},
 		{
-			name: "COLO was ended", role: ft.RolePrimary, at: 2 * time.Second, want: ft.ProtectionUnprotected, reason: "alone",
+			name: "COLO was ended", role: ft.RolePrimary, at: 2 * time.Second, want: ft.ProtectionUnprotected, reason: "no replica",
 			seen: append(checkpoint(0), poll(time.Second, primary), happening{at: time.Second, event: "COLO_EXIT", data: `{"mode":"primary","reason":"request"}`}, poll(2*time.Second, none)),
 		},
 		{
