@@ -54,7 +54,9 @@ func undefinedSecret(disk string, s libvirtxml.DomainDiskSecret) string {
 	return fmt.Sprintf("the secret of disk %s is missing there; copy it with virsh secret-dumpxml, virsh secret-define and %s", disk, setValue(s.UUID))
 }
 
-func setValue(uuid string) string { return "virsh secret-set-value " + uuid + " --interactive" }
+func setValue(uuid string) string {
+	return "virsh secret-set-value " + text.Shell(uuid) + " --interactive"
+}
 
 // CreateEncryptedImage is CreateImage for a LUKS image. It has a key of its own, which this host's value of the secret unlocks.
 func (c *Client) CreateEncryptedImage(ctx context.Context, k ft.DiskSpec, bytes uint64) error {
