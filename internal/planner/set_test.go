@@ -141,7 +141,7 @@ func TestOnlyReplicasInSyncTakeOver(t *testing.T) {
 }
 
 func TestDrillWarnsOfVoters(t *testing.T) {
-	for voters, want := range map[string]string{"ace": "without a and c", "abcde": "without rack r1 and rack r2", "xyz": ""} {
+	for voters, want := range map[string]string{"ace": "both a and c fail", "abcde": "both rack r1 and rack r2 fail", "xyz": ""} {
 		s := setsOn("ace")
 		is := fdmatrix.Status(s)
 		is.Failover = &ft.FailoverTerms{}

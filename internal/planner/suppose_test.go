@@ -135,7 +135,7 @@ func TestSupposeEmptiesRemovedHosts(t *testing.T) {
 	}
 	s.Pairs[0].Secondary = nil // a pair without a secondary goes elsewhere without one
 	v, err = planner.Suppose(s, planner.WhatIfOptions{Remove: []string{"h0", "h1"}})
-	if err != nil || v.NPlusOne || len(v.Homeless) > 0 || fmt.Sprint(v.Why) != "[1 pair is without a replica that could take over: vm-0-0]" {
+	if err != nil || v.NPlusOne || len(v.Homeless) > 0 || fmt.Sprint(v.Why) != "[1 guest is without a replica that could take over: vm-0-0]" {
 		t.Errorf("%+v, %v: want all guests on 3 hosts, and one without a secondary", v, err)
 	}
 }

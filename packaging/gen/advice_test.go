@@ -17,7 +17,7 @@ var endsIt = regexp.MustCompile(strings.Join([]string{
 	`go back`,                           // to a released version
 	`fio`,                               // a measurement without a replica
 	`another kind of protection`,        // mirroring and COLO have nothing in common
-	`holds the state of its protection`, // it is to be in a replicated pair instead
+	`hold the state of its protection`, // it is to be in a replicated pair instead
 	`repeat ftctl unprotect`,            // the owner has begun that
 	`need no|repeats a first copy|first start after|first release made`, // these are no advice
 }, "|"))

@@ -257,6 +257,8 @@ var commands = []struct {
 		method: "BlockExportAdd", args: list{qmp.Export{ID: "i", Node: "n", Name: "e", Bitmap: bitmap}},
 		want: `block-export-add {"bitmaps":[{"name":"b","node":"n"}],"id":"i","name":"e","node-name":"n","type":"nbd"}`,
 	},
+	{method: "BlockdevSnapshot", args: list{"n", qmp.Qcow2{Name: "o"}}, want: `blockdev-snapshot {"node":"n","overlay":"o"}`},
+	{method: "FormatQcow2", args: list{"j", "n", uint64(512)}, want: `blockdev-create {"job-id":"j","options":{"driver":"qcow2","file":"n","size":512}}`},
 	{method: "BlockLatencyHistogramSet", args: list{"d", time.Second}, want: `block-latency-histogram-set {"boundaries-write":[1000000000],"id":"d"}`},
 	{
 		method: "QuerySlowWrites", args: list{"d", 20 * time.Nanosecond}, want: `query-blockstats`,

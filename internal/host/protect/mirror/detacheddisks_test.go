@@ -67,7 +67,9 @@ func TestEachReplicaLosesADetachedDisk(t *testing.T) {
 		}
 		w.Hosts["p"].Detach(protecttest.GuestUUID, "vda")
 		err := update(t.Context(), t, w, 1)
-		if time.Sleep(time.Second); err != nil || len(protectors(w)) != 2 || w.Primary().Held() || len(w.Hosts["x"].Images)+len(w.Hosts["y"].Images) != 2 {
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if err != nil || len(protectors(w)) != 2 || w.Primary().Held() || len(w.Hosts["x"].Images)+len(w.Hosts["y"].Images) != 2 {
 			t.Errorf("%v, protected by %v with %v and %v: want one image on each", err, protectors(w), w.Hosts["x"].Images, w.Hosts["y"].Images)
 		}
 	})
