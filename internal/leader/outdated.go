@@ -49,7 +49,11 @@ func (a *Assessment) newestOutdated() (best *reportedHalf) {
 }
 
 // compareOutdatings orders two replicas of a set by when they were outdated, if that is known. The older one may have lasted longer.
+// One that the ledger has never outdated has lasted longest, because the guest has acknowledged no write without it.
 func (a *Assessment) compareOutdatings(x, y reportedHalf) int {
+	if kept := cmp.Compare(one(!a.record.Outdated(x.generation())), one(!a.record.Outdated(y.generation()))); kept != 0 {
+		return kept
+	}
 	at, other := a.record.OutdatedAt(x.generation()), a.record.OutdatedAt(y.generation())
 	if a.record.Replicas == 0 || at.IsZero() || other.IsZero() {
 		return 0
