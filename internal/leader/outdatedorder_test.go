@@ -1,0 +1,18 @@
+package leader
+
+import (
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+// A guest whose disk has failed keeps its older replica, and then loses that without an entry in the ledger.
+func TestTheReplicaThatTheLedgerHasKeptLacksTheFewestWrites(t *testing.T) {
+	replica := func(generation int) reportedHalf {
+		return reportedHalf{guest: ft.Guest{Pair: &ft.PairMark{Role: ft.RoleSecondary, Replication: &ft.Replication{Generation: generation}}}}
+	}
+	a := &Assessment{record: ft.ServeRecord{Replicas: 2, Generation: 2, Kept: []int{1}}}
+	if kept, left := replica(1), replica(2); a.compareOutdatings(kept, left) <= 0 || a.compareOutdatings(left, kept) >= 0 {
+		t.Error("the replica that the guest has left is preferred, or counts as equal")
+	}
+}
