@@ -1,10 +1,12 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -13,30 +15,48 @@ import (
 // LeaveHost moves the protected guests of a host that shuts down to their replicas, by priority. Nobody waits at a terminal, and the
 // shutdown goes on in any case: so a guest that cannot move now stays, and the error names each. A pause keeps all of them, which
 // is how a whole cluster is shut down.
+//
+// Other hosts may be shutting down, too, and the status shows that late. So a guest that stays tries its other replicas in the end.
 func (r *Runner) LeaveHost(ctx context.Context, host ft.HostID) error {
-	var errs []error
-	for tried := map[string]bool{}; ; {
-		s, err := r.Cluster.Status(ctx) // anew for each guest: other hosts may be shutting down, too
+	tried, staying := map[string][]ft.HostID{}, map[string]error{}
+	result := func(last error) error {
+		var all []error
+		for _, name := range slices.Sorted(maps.Keys(staying)) {
+			all = append(all, staying[name])
+		}
+		return errors.Join(append(all, last)...)
+	}
+	for {
+		s, err := r.Cluster.Status(ctx)
 		if err != nil {
-			return errors.Join(append(errs, fmt.Errorf("no more guests are moved: %w", err))...)
+			return result(fmt.Errorf("no more guests are moved: %w", err))
 		}
 		left := slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairLine) bool {
-			return tried[p.Name] || p.Protection == nil || !on(p.Primary, []ft.HostID{host})
+			done := tried[p.Name] != nil && staying[p.Name] == nil || slices.Contains(tried[p.Name], firstReplica(Aimed(s, p, tried[p.Name]...)))
+			return done || p.Protection == nil || !on(p.Primary, []ft.HostID{host})
 		})
 		if len(left) == 0 {
-			return errors.Join(errs...)
+			return result(nil)
 		}
 		if pause := PauseOf(s); pause != nil {
 			r.Report.Say("the guests stop with %s: %v", host, pause)
-			return errors.Join(errs...)
+			return result(nil)
 		}
-		p := slices.MaxFunc(left, func(a, b ft.PairLine) int { return a.Protection.Start.Priority - b.Protection.Start.Priority })
-		tried[p.Name] = true
-		if err := r.leave(ctx, s, Aimed(s, p)); err != nil {
-			errs = append(errs, fmt.Errorf("%s stops with %s: %w", p.Called(), host, err))
+		p := slices.MinFunc(left, func(a, b ft.PairLine) int {
+			return cmp.Or(len(tried[a.Name])-len(tried[b.Name]), b.Protection.Start.Priority-a.Protection.Start.Priority)
+		})
+		p = Aimed(s, p, tried[p.Name]...)
+		tried[p.Name] = append(tried[p.Name], firstReplica(p))
+		if err := r.leave(ctx, s, p); err != nil {
+			staying[p.Name] = cmp.Or(staying[p.Name], fmt.Errorf("%s stops with %s: %w", p.Called(), host, err))
+		} else {
+			delete(staying, p.Name)
 		}
 	}
 }
+
+// firstReplica returns the host of a pair's first secondary, or "".
+func firstReplica(p ft.PairLine) ft.HostID { return cmp.Or(p.Secondary, &ft.HalfStatus{}).Host }
 
 // leave switches one guest over, unless it would have to wait for a backup or a resync.
 func (r *Runner) leave(ctx context.Context, s ft.Status, p ft.PairLine) error {
