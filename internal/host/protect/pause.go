@@ -82,6 +82,19 @@ func CheckMonitor(ctx context.Context, hv Hypervisor, uuid string) error {
 	return nil
 }
 
+// UnlessBlocked opens a session for the duration of do, unless CheckMonitor fails.
+func UnlessBlocked(ctx context.Context, hv Hypervisor, uuid string, do func(QEMU) error) error {
+	if err := CheckMonitor(ctx, hv, uuid); err != nil {
+		return err
+	}
+	s, err := hv.OpenSession(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return do(On(s))
+}
+
 // stopsSent says when Stop has sent the commands that were not answered.
 type stopsSent struct {
 	suspend time.Time // the last Suspend

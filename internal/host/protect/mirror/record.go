@@ -138,17 +138,13 @@ func (e *Driver) repair(ctx context.Context, g ft.Guest) error {
 }
 
 // usesRelay reports whether a guest's QEMU has a connection to the relay.
-func (e *Driver) usesRelay(ctx context.Context, uuid string) (bool, error) {
-	if err := protect.CheckMonitor(ctx, e.Hypervisor, uuid); err != nil {
-		return false, err
-	}
-	s, err := e.Hypervisor.OpenSession(ctx, uuid)
-	if err != nil {
-		return false, err
-	}
-	defer s.Close()
-	a, err := datapath.Describe(ctx, protect.On(s), nil)
-	return a.Secret != "", err
+func (e *Driver) usesRelay(ctx context.Context, uuid string) (uses bool, err error) {
+	err = protect.UnlessBlocked(ctx, e.Hypervisor, uuid, func(q protect.QEMU) error {
+		a, err := datapath.Describe(ctx, q, nil)
+		uses = a.Secret != ""
+		return err
+	})
+	return uses, err
 }
 
 // Reopen asks the host of a latched replica to close its exports and open them again, for a relay that has lost its connection. It needs

@@ -91,15 +91,7 @@ func (e *Driver) resumeResize(ctx context.Context, g ft.Guest) time.Duration {
 func (e *Driver) briefly(ctx context.Context, uuid string, do func(context.Context, protect.QEMU) error) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
-	if err := protect.CheckMonitor(ctx, e.Hypervisor, uuid); err != nil {
-		return err
-	}
-	s, err := e.Hypervisor.OpenSession(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	return do(ctx, protect.On(s))
+	return protect.UnlessBlocked(ctx, e.Hypervisor, uuid, func(q protect.QEMU) error { return do(ctx, q) })
 }
 
 func (e *Driver) hasUnlikeGain(g ft.Guest) bool {
@@ -107,8 +99,9 @@ func (e *Driver) hasUnlikeGain(g ft.Guest) bool {
 	return runsProtected(g) && !runsUncompared(g) && s.settled && s.unlike
 }
 
-func (e *Driver) owesComparison(uuid string) bool {
-	return worker.Recall[resizes](e.Workers, uuid).unlike
+// OwesComparison reports whether a guest's replicas are still to be compared with what a disk has gained.
+func OwesComparison(workers *worker.Pool, uuid string) bool {
+	return worker.Recall[resizes](workers, uuid).unlike
 }
 
 // inheritGain takes over the comparison that the old host of a guest has not finished before a switchover.

@@ -18,19 +18,13 @@ import (
 func (e *Driver) Rotate(ctx context.Context, uuid string) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
-	if err := protect.CheckMonitor(ctx, e.Hypervisor, uuid); err != nil {
+	return protect.UnlessBlocked(ctx, e.Hypervisor, uuid, func(q protect.QEMU) error {
+		g, err := lookUp(ctx, e.Relay, uuid)
+		for _, r := range g.Replicas {
+			err = errors.Join(err, e.rotate(ctx, q, uuid, r.Generation))
+		}
 		return err
-	}
-	s, err := e.Hypervisor.OpenSession(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	g, err := lookUp(ctx, e.Relay, uuid)
-	for _, r := range g.Replicas {
-		err = errors.Join(err, e.rotate(ctx, protect.On(s), uuid, r.Generation))
-	}
-	return err
+	})
 }
 
 func (e *Driver) rotate(ctx context.Context, q protect.QEMU, uuid string, generation int) error {

@@ -232,7 +232,7 @@ func (t *switchover) completeRequest(ctx context.Context) (err error) {
 	if t.disks, err = datapath.WithVariables(ctx, t.p.QEMU, guest.Disks); err != nil {
 		return err
 	}
-	a.Gained = t.d.owesComparison(a.UUID)
+	a.Gained = OwesComparison(t.Workers, a.UUID)
 	if a.Unlike = m.Diskless != ""; !a.Unlike {
 		a.Unlike, err = t.p.writesFailed(ctx, t.disks)
 	}

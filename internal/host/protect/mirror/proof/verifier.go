@@ -3,7 +3,6 @@ package proof
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -49,6 +48,7 @@ type Verifier struct {
 	newest  map[string]ft.Verification // by UUID
 	running wire.SecondaryRef          // zero: none does
 	stop    context.CancelCauseFunc
+	late    []string // the UUID of each late comparison that runs or waits
 }
 
 // unfinished is the verification that runs, for the next agent.
@@ -96,6 +96,8 @@ func (v *Verifier) Verify(o wire.VerifyOrder) (ft.Verification, error) {
 		return last, nil
 	case v.running.UUID != "":
 		return last, protect.Refuse(ft.RefusedBusy, "%s verifies %s", v.o.Engine.Host, v.running.Pair)
+	case slices.Contains(v.late, o.UUID), mirror.OwesComparison(v.o.Engine.Workers, o.UUID):
+		return last, protect.Refuse(ft.RefusedBusy, "a replica of %s is being compared", o.Pair)
 	}
 	v.begin(unfinished{Ref: o.SecondaryRef, Figures: ft.Verification{Began: o.Began, Generation: o.Generation}})
 	v.o.Changed()
@@ -215,18 +217,10 @@ func (v *Verifier) sweepGuest(ctx context.Context, uuid string) error {
 	if all, err := v.attached(ctx); err == nil && !slices.Contains(all, uuid) {
 		return nil
 	}
-	hv := v.o.Engine.Hypervisor
-	if err := protect.CheckMonitor(ctx, hv, uuid); err != nil {
-		return err
-	}
-	s, err := hv.OpenSession(ctx, uuid)
-	if err != nil {
-		return fmt.Errorf("end of the verification: %w", err)
-	}
-	defer s.Close()
-	q := protect.On(s)
-	if has, err := datapath.HasCheck(ctx, q); err != nil || !has {
-		return err
-	}
-	return v.locked(ctx, uuid, func(ctx context.Context) error { return datapath.EndCheck(ctx, q) })
+	return protect.UnlessBlocked(ctx, v.o.Engine.Hypervisor, uuid, func(q protect.QEMU) error {
+		if has, err := datapath.HasCheck(ctx, q); err != nil || !has {
+			return err
+		}
+		return v.locked(ctx, uuid, func(ctx context.Context) error { return datapath.EndCheck(ctx, q) })
+	})
 }
