@@ -40,6 +40,32 @@ func TestTwoReplicas(t *testing.T) {
 	w.writesOn(t, w.host)
 }
 
+// A replica's QEMU dies with the guest's host, and so does its record of recent writes. After the failover that replica is compared.
+//
+//test:long
+func TestAKilledSiblingIsCompared(t *testing.T) {
+	emptyLab(t)
+	w := startWriter(t, "web", firstHost)
+	w.watch(t)
+	must := w.must(t)
+	must("protect", soon(func() error { return w.protectOn(replicaHost, rebootedHost) }))
+	must("the replicas know their recent writes", w.knowRecentWrites())
+	comparisons := func() int {
+		return strings.Count(lab(t, "exec", string(rebootedHost), "cat", "/var/log/ftagent.log"), "the disks were compared with the old images")
+	}
+	before := comparisons()
+	lab(t, "crash", string(w.host))
+	must("kill", signalQEMU(replicaHost, w.name, "KILL"))
+	must("failover", typed("failover", w.name, "--to", string(rebootedHost), "--yes"))
+	w.host = rebootedHost
+	t.Logf("the guest's start -> protected: %v", w.protectedBy(t, replicaHost).Round(100*time.Millisecond))
+	if n := comparisons() - before; n != 1 {
+		errorf(t, "%d comparisons, want 1:\n%s", n, w.logs())
+	}
+	w.writesOn(t, w.host)
+	must("verify", soon(func() error { return typed("verify", w.name) }))
+}
+
 // The hosts of a guest's replicas shut down, and then its own. After they have booted, nothing is compared.
 //
 //test:long
