@@ -73,8 +73,8 @@ type app struct {
 	snapshot string
 	read     *ft.Snapshot // the content of --snapshot; nil: not read yet
 	target   Target
-	names    map[string]string    // what people call the pairs, by their names; nil: not asked yet
-	places   map[ft.HostID]string // the fault domains of the hosts, as placeOf adds them; nil: not asked yet
+	names    map[string]string // what people call the pairs, by their names; nil: not asked yet
+	backdrop *ft.Status        // for details of a progress display; nil: not asked yet
 
 	// Flags that several commands have.
 	exitCode, dry, wait bool
@@ -84,7 +84,7 @@ type app struct {
 
 func newApp(o Options) *app {
 	a := &app{o: o}
-	a.Console = &ui.Console{Stdin: o.Stdin, Stdout: o.Stdout, Stderr: o.Stderr, Getenv: o.Getenv, Called: a.called, Place: a.placeOf}
+	a.Console = &ui.Console{Stdin: o.Stdin, Stdout: o.Stdout, Stderr: o.Stderr, Getenv: o.Getenv, Called: a.called, Place: a.placeOf, DataGiB: a.dataOf}
 	return a
 }
 

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -11,7 +12,10 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-var eventKinds = []string{"leader", "plan", "move", "operator", "pair", "failover"}
+var eventKinds = []string{"leader", "plan", "move", "operator", "status", "pair", "failover"}
+
+// kindOfLabel has the kinds that are shown under another name.
+var kindOfLabel = map[string]string{"status": "pair", "switch": "failover"}
 
 func (a *app) eventsCommand() *cobra.Command {
 	var filter wire.EventFilter
@@ -22,14 +26,14 @@ func (a *app) eventsCommand() *cobra.Command {
 		Long: `Shows the newest 2048 events, oldest first: leaders, plans, moves, operators' commands
 and changes of guests. --follow continues with new events until you press Ctrl-C, even if
 the leader changes or the connection breaks. -o json prints one event per line.`,
-		Example: "  ftctl events --since 1h\n  ftctl events -f --kind operator --kind pair\n  ftctl events -o json | jq 'select(.kind == \"move\")'",
+		Example: "  ftctl events --since 1h\n  ftctl events -f --kind operator --kind status\n  ftctl events -o json | jq 'select(.kind == \"move\")'",
 		Args:    noArgs,
 	}
 	f := c.Flags()
 	f.SortFlags = false
 	f.BoolVarP(&filter.Follow, "follow", "f", false, "continue with new events")
 	f.DurationVar(&filter.Since, "since", 0, "only events newer than this `TIME`, such as 1h or 2d (default: all)")
-	f.StringArrayVar(&kinds, "kind", nil, "only events of this `KIND`: leader, plan, move, operator, pair or failover; may be repeated")
+	f.StringArrayVar(&kinds, "kind", nil, "only events of this `KIND`: leader, plan, move, operator, status or failover, which includes switch; may be repeated")
 	complete(c, "kind", eventKinds)
 	return a.runs(c, func(ctx context.Context, _ []string) error {
 		if filter.Since < 0 {
@@ -37,7 +41,7 @@ the leader changes or the connection breaks. -o json prints one event per line.`
 		}
 		for _, text := range kinds {
 			var k ft.EventKind
-			if err := k.UnmarshalText([]byte(text)); err != nil {
+			if err := k.UnmarshalText([]byte(cmp.Or(kindOfLabel[text], text))); err != nil {
 				return usage(c, "--kind: %v", err)
 			}
 			filter.Kinds = append(filter.Kinds, k)

@@ -32,16 +32,30 @@ func (a *app) learn(s *ft.Status) {
 	}
 }
 
+// firstStatus asks for the status once. It is empty if the cluster does not answer.
+func (a *app) firstStatus() *ft.Status {
+	if a.backdrop == nil {
+		s, _ := a.status(a.command.Context())
+		a.backdrop = &s
+	}
+	return a.backdrop
+}
+
 // placeOf returns a host with its fault domain, such as "host-b, rack fd2"; only its name if the cluster does not answer.
 func (a *app) placeOf(h ft.HostID) string {
-	if a.places == nil {
-		a.places = map[ft.HostID]string{}
-		s, _ := a.status(a.command.Context())
-		for host, d := range s.DomainsByHost() {
-			if d != "" && s.Level != ft.LevelHost {
-				a.places[host] = fmt.Sprintf(", %v %s", s.Level, d)
-			}
+	s := a.firstStatus()
+	if d := s.DomainsByHost()[h]; d != "" && s.Level != ft.LevelHost {
+		return fmt.Sprintf("%s, %v %s", h, s.Level, d)
+	}
+	return string(h)
+}
+
+// dataOf returns how many GiB a new replica of a guest gets; 0: that is not known.
+func (a *app) dataOf(pair string) float64 {
+	for _, g := range a.firstStatus().Guests {
+		if g.Pair == pair {
+			return g.DataGiB
 		}
 	}
-	return string(h) + a.places[h]
+	return 0
 }

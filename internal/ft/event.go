@@ -48,7 +48,8 @@ type Event struct {
 	// `begun`, `done` or `failed`, for a plan, a failover or a host that is switched off; left out: any
 	// other event.
 	Outcome string `json:"outcome,omitempty"`
-	Text    string `json:"text"` // what happened, in one line
+	Switch  bool   `json:"switch,omitempty"` // it is of the kind `failover`, and about a switchover
+	Text    string `json:"text"`             // what happened, in one line
 }
 
 // The outcomes in events and in the audit log. That of a refused request is the code of its fault.

@@ -84,6 +84,8 @@ type Guest struct {
 	Demand Resources `json:"demand"`
 	// CopyGiB is the storage that must be copied to move it: the data of disks that are not shared.
 	CopyGiB int64 `json:"copy_gib,omitempty"`
+	// DataGiB is the same to a tenth, for people.
+	DataGiB float64 `json:"data_gib,omitempty"`
 	// SizeGiB is the full size of these disks; left out: they are not thin.
 	SizeGiB int64 `json:"size_gib,omitempty"`
 	// Thin are those of them that can grow. Only its own host uses them.

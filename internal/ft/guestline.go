@@ -25,6 +25,10 @@ type GuestLine struct {
 	Wanted int `json:"replicas_wanted,omitempty"`
 	// The replicas of such a guest, also one that is being made; the first is on `replica`. It is `protected` while one is in sync.
 	Replicas []ReplicaStatus `json:"replicas,omitempty"`
+	// The data that a new replica of a mirrored guest gets, in GiB; left out: there are none, or that is not known.
+	DataGiB float64 `json:"data_gib,omitempty"`
+	// The failover that has brought it to its host; left out: it has come there in another way.
+	FailedOver *FailedOver `json:"failed_over,omitempty"`
 	// Whether a mirrored or COLO guest starts with its host; left out: it is neither, or that is not known.
 	Autostart *bool `json:"autostart,omitempty"`
 	// It has no protection, and `ignore` of `protect` says that it needs none.
@@ -43,6 +47,14 @@ type GuestLine struct {
 	Verified *Verification `json:"verified,omitempty"`
 	// What would happen if its host died now; left out: it does not run.
 	IfLost IfLost `json:"if_host_dies,omitzero"`
+}
+
+// FailedOver is a failover that has succeeded.
+type FailedOver struct {
+	From HostID    `json:"from,omitempty"` // the host that the guest has left; left out: not known
+	At   time.Time `json:"at"`             // when it ended, by the clock of the leader
+	// The guest was started from an outdated replica, so it may have lost writes.
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 // RecoveryStatus says how and when a guest gets over its trouble.

@@ -22,6 +22,9 @@ func (d ThinDisk) Room() MiB { return min(d.Size, d.Data+max(d.Data/reserveShare
 // WholeGiB returns an amount in GiB, rounded up.
 func (m MiB) WholeGiB() int64 { return (int64(m) + 1023) / 1024 }
 
+// TenthsOfGiB returns an amount in GiB, rounded up to a tenth.
+func (m MiB) TenthsOfGiB() float64 { return float64((10 * m).WholeGiB()) / 10 }
+
 // CountedAs returns a guest with the storage that it needs in a pair of this kind. Only the replica of a mirrored guest is sure to
 // keep the holes of a disk: COLO and libvirt's migrations may fill them.
 func (g Guest) CountedAs(kind Mechanism) Guest {

@@ -67,6 +67,12 @@ func (c *account) locate() {
 	if ofOneGuest(c.own.guest) {
 		g.Autostart = new(c.own.guest.StartsWithHost())
 	}
+	if p.Mechanism.Has(ft.DiskReplica) {
+		g.DataGiB = c.own.guest.DataGiB
+	}
+	if f := a.record.Failover; f != nil && f.Phase == ft.FailoverDone && !f.Kind().Planned() && f.To == g.Host {
+		g.FailedOver = &ft.FailedOver{From: f.From, At: f.Ended, Outdated: f.Outdated > 0}
+	}
 	c.listed[g.UUID] = true
 }
 

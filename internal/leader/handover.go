@@ -29,6 +29,8 @@ func (c *account) swapsWith() ft.HostID {
 	}
 	from, to := find(c.a.halves, ft.Half{Host: f.From, UUID: f.UUID}), find(c.a.halves, ft.Half{Host: f.To, UUID: f.UUID})
 	switch {
+	case w.Failing() && from.awaitsRestart(to):
+		return f.To
 	case !from.hasEveryWrite() || !to.hasEveryWrite() || from.feeds(to) || to.feeds(from):
 		return ""
 	case c.g.Host == f.To:
@@ -46,6 +48,16 @@ func (s reportedHalf) hasEveryWrite() bool {
 		return s.apart() < confirmsWithin
 	}
 	return s.stored().HasReplica() && !slices.Contains([]ft.Protection{ft.ProtectionDegraded, ft.ProtectionUnprotected}, s.health().Protection)
+}
+
+// awaitsRestart reports whether a guest's writes have just begun to wait for a replica whose host has since said that it is in sync. Its
+// process restarts before a switchover if it has run the guest before.
+func (s reportedHalf) awaitsRestart(replica reportedHalf) bool {
+	h := s.health()
+	if !s.seen() || !replica.seen() || !isPrimary(&s.guest) || !s.host.Fresh || h.RelayDown || h.Apart == 0 || h.Apart >= confirmsWithin {
+		return false
+	}
+	return tells(replica.host) && replica.host.Age < h.Apart && replica.stored() == ft.ReplicaInSync && replica.ready()
 }
 
 // feeds reports whether a primary and its replica both know their roles.

@@ -14,11 +14,19 @@ func TestStatusWhileTheRolesAreSwapped(t *testing.T) {
 		w.webOn("host-d").Pair.Replication.Set = ft.Replicas{currentOn("host-b", 3)}
 		w.step()
 	}
+	waits := func(w *world, d time.Duration) {
+		w.putHalf("host-b", ft.RolePrimary, 3, latched, withPeer("host-d"))
+		h := w.webOn("host-b").Health
+		h.Protection, h.Apart = ft.ProtectionDegraded, d
+	}
 	for _, tt := range []struct {
 		name   string
 		change func(*world)
 		by     ft.HostID // empty: it is not protected
 	}{
+		{"the target restarts", func(w *world) { waits(w, 3*time.Second) }, "host-d"},
+		{"that takes long", func(w *world) { waits(w, 6*time.Second) }, ""},
+		{"it has died instead", func(w *world) { waits(w, 3*time.Second); w.hosts["host-d"].state = ft.StateDead }, ""},
 		{"both are replicas", func(*world) {}, "host-d"},
 		{"the old host has not heard it yet", arrives, "host-b"},
 		{"nor much later", func(w *world) { arrives(w); w.after(time.Minute); w.webOn("host-d").Health.For = time.Minute }, ""},

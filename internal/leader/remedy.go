@@ -27,7 +27,7 @@ func (c *account) findRemedy() {
 	case c.standbyIsPaused():
 		g.Help = virsh("resume", c.replica)
 	case p.Status == ft.PairUnprotected && strings.HasPrefix(c.a.s.Repairs[p.Name].Waits, resyncingTo):
-		g.Detail = "the leader does that by itself"
+		g.Detail = "the resync begins by itself"
 	case p.Status == ft.PairUnprotected: // ftctl protect
 	case g.Cause != "":
 		g.Detail = "ftagent is about to outdate the lost one"

@@ -30,6 +30,9 @@ func TestASuspendedGuestGetsItsReplicaAfterwards(t *testing.T) {
 	if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on host-d") {
 		t.Errorf("%q: want it protected where its replica was", said)
 	}
+	if g := w.webLine(); g.Protection != ft.ProtectionLevelSyncing {
+		t.Errorf("got %+v, want it syncing", g)
+	}
 }
 
 // The old replica of a guest whose mirroring is suspended is not a leftover.

@@ -16,12 +16,14 @@ func (c *account) noteUnderWay() {
 	m, run := c.lastMove()
 	switch {
 	case !c.p.Mechanism.Has(ft.DiskReplica):
-	case g.Protection == ft.ProtectionLevelDegraded && c.a.record.Failing() && f.Switch: // such as writes that wait while the target restarts
+	case g.Protection == ft.ProtectionLevelDegraded && c.a.record.Failing() && f.Switch:
 		g.Reason = roster.SwitchingTo + string(f.To) + "; " + g.Reason
 	case g.Protection == ft.ProtectionLevelDegraded && run.Phase == ft.MoveIntent && m.Kind == ft.KindUnprotect:
 		g.Reason, g.Detail, g.Help = "its protection is being ended", "its replicas are deleted, as requested", ft.Command{}
-	case g.Protection == ft.ProtectionLevelDegraded && run.Phase == ft.MoveIntent && m.From == "" && g.Reason == notSaidYet:
+	case g.Protection == ft.ProtectionLevelDegraded && run.Phase == ft.MoveIntent && m.From == "" && c.healthLags():
 		g.Protection, g.Reason, g.Detail, g.Help = ft.ProtectionLevelSyncing, "its host has not confirmed the new replica yet", "", ft.Command{}
+	case g.Protection == ft.ProtectionLevelDegraded && c.resumesAfterBackup() && c.lastFailure(run) == "":
+		g.Protection, g.Reason, g.Detail, g.Help = ft.ProtectionLevelSyncing, "its backup has ended, and its resync begins", "", ft.Command{}
 	case g.Protection == ft.ProtectionLevelSyncing, g.Protection == ft.ProtectionLevelDegraded && c.p.Secondary == nil:
 		if why := c.lastFailure(run); !c.x.Uncompared && !strings.Contains(g.Reason, why) {
 			g.Reason += ". The last attempt failed: " + why
@@ -37,6 +39,20 @@ func (c *account) noteUnderWay() {
 		g.Detail = fmt.Sprintf("its disks are copied to %s, but it is not switched there yet", m.To)
 		g.Help.Line = roster.Command("ftctl switch", g.Name, " --to "+string(m.To))
 	}
+}
+
+// healthLags reports whether the guest's host has not looked at its relay since it got a replica.
+func (c *account) healthLags() bool {
+	return c.g.Reason == notSaidYet || c.own.seen() && c.own.stored().HasReplica() && c.own.health().Mode == "none"
+}
+
+// resumesAfterBackup reports whether an operator's suspension is over, and nothing holds the resync up.
+func (c *account) resumesAfterBackup() bool {
+	s, waits := c.own.metadata().Suspended, c.a.s.Repairs[c.p.Name].Waits
+	if s == nil || s.By == "" || !s.Over(c.d.now) || c.g.Cause != "" || c.p.Status != ft.PairUnprotected {
+		return false
+	}
+	return waits == "" && c.a.s.Held == "" || strings.HasPrefix(waits, resyncingTo)
 }
 
 // lastMove returns the guest's last move that has begun in the newest run; zero values if there is none.

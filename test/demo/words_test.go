@@ -34,7 +34,7 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.wants("protect web-b --to host-d --yes", `(?m)^Copying \S+ GiB of web-b to host-d, rack fd2\n(.* %\n)*web-b is protected \(\w+\)\n$`)
 	o.protectedOn("host-b")
 	o.isRefused("failover web-b", "switch web-b --to host-z")
-	o.types("protect web-b", "doctor", "hosts", "explain web-b", "drill rack=fd1", "drill rack=fd1 rack=fd2", "drain host-d --dry-run", "drain host-b --dry-run")
+	o.types("protect web-b", "plan show", "doctor", "hosts", "explain web-b", "drill rack=fd1", "drill rack=fd1 rack=fd2", "drain host-d --dry-run", "drain host-b --dry-run")
 	o.wants("drill --all", `^1 protected guest survives the loss of any rack\. 11 others do not\.\n`)
 
 	o.types("switch web-b --dry-run", "switch web-b --yes")
@@ -57,7 +57,9 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.types("failover --all --dry-run", "failover web-b --yes", "resume")
 	o.power("host-f", true)
 	o.protectedOn("host-d")
-	o.types("events", "history", "history web-b", "unprotect --all --dry-run")
+	o.wants("status web-b", `failed over +.*, from host-f\n`)
+	o.wants("events --kind switch --kind status", `(?s)  switch +web-b moves .*  failover +web-b serves on host-d `)
+	o.types("events", "plan show", "plan list", "migrations", "history", "history web-b", "unprotect --all --dry-run")
 	o.wants("protect web-a --replicas 2 --yes", `(?ms)^Copying .*^Copying .*by 2 replicas`)
 	o.wants("unprotect web-b --yes", `\nweb-b is not protected any more; it keeps running\n$`)
 }
@@ -65,7 +67,7 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 // So is the help of the commands for that, except where a paragraph is about another kind of protection.
 func TestTheWordsOfTheHelp(t *testing.T) {
 	o := &owner{t: t, room: &room{}}
-	for _, command := range strings.Fields("protect unprotect status guests switch failover drain cordon verify backup start stop drill check ok-to-stop standalone") {
+	for _, command := range strings.Fields("protect unprotect status guests switch failover drain cordon verify backup start stop drill check ok-to-stop standalone events resize autostart") {
 		help, _ := o.run(command + " --help")
 		for paragraph := range strings.SplitSeq(help, "\n\n") {
 			if !regexp.MustCompile(`COLO|replicated`).MatchString(paragraph) && plannersWords.MatchString(strings.ReplaceAll(paragraph, "drill pair", "")) {
@@ -103,8 +105,8 @@ const messageMax = 160
 
 var (
 	plannersWords = regexp.MustCompile(`(?i)\b(pairs?|secondary|secondaries|half|halves|waves?|generations?|1 moves)\b`)
-	// notProse is the performance data of ftctl check, and the time and kind of an event, which --kind takes.
-	notProse = regexp.MustCompile(`(?m) \| pairs=.*|^[\d-]+ [\d:]+  \w+ +`)
+	// notProse is the performance data of ftctl check.
+	notProse = regexp.MustCompile(`(?m) \| pairs=.*`)
 	// betweenMessages divides lines, the cells of a table, and the elements of the page.
 	betweenMessages = regexp.MustCompile(`\n|   *|<[^>]*>`)
 )

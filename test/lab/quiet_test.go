@@ -29,8 +29,11 @@ func TestHealthyWorkIsQuiet(t *testing.T) {
 			p.mirrored(t, "")
 		})
 	}
-	quietly(t, "backup", "protected suspended degraded syncing", func(t *testing.T) { // it has no replica until its resync
-		p.ftctl(t, "backup", "web", "--", "sleep", "3")
+	quietly(t, "backup begins", "protected degraded suspended", func(t *testing.T) { // the ledger outdates the replica before a report says why
+		p.ftctl(t, "backup", "web", "--begin", "--for", "1h")
+	})
+	quietly(t, "backup ends", "suspended syncing protected", func(t *testing.T) {
+		p.ftctl(t, "backup", "web", "--end")
 		p.mirrored(t, "host-c")
 	})
 	quietly(t, "managedsave", "protected off", func(t *testing.T) {
@@ -54,9 +57,7 @@ func quietly(t *testing.T, name, words string, work func(*testing.T)) {
 					word := string(roster.WordOf(g))
 					if says := word + ": " + roster.Why(g); says != last {
 						last = says
-						// On a busy machine the target's process takes seconds to restart. Writes wait then, which must not be hidden.
-						waits := strings.HasPrefix(g.Reason, roster.SwitchingTo) && strings.Contains(g.Reason, " wait")
-						if t.Log(says); !strings.Contains(words, word) && !waits {
+						if t.Log(says); !strings.Contains(words, word) {
 							t.Errorf("the guest is %s, want one of: %s", word, words)
 						}
 					}

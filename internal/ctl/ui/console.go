@@ -23,8 +23,9 @@ type Console struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
-	Called         func(pair string) string // what people call a pair; nil: its own name
-	Place          func(ft.HostID) string   // a host with its fault domain; nil: only its name
+	Called         func(pair string) string  // what people call a pair; nil: its own name
+	Place          func(ft.HostID) string    // a host with its fault domain; nil: only its name
+	DataGiB        func(pair string) float64 // what a new replica gets; nil or 0: only the plan knows, in whole GiB
 	Format         Format
 	NoColor        bool
 	// Yes means that every question is confirmed: by --yes, or because a person has confirmed one of this command.

@@ -23,8 +23,18 @@ func (c *Console) opening(s step) string {
 	case s.mirrored.CopyGiB == 0: // its disks are on shared storage, or their size is not known
 		return fmt.Sprintf("Preparing %s on %s", m.Domain, c.place(m.To))
 	default:
-		return fmt.Sprintf("Copying %s of %s to %s", much(s.mirrored.MoveMiB()), m.Domain, c.place(m.To))
+		return fmt.Sprintf("Copying %s of %s to %s", c.data(s.mirrored), m.Domain, c.place(m.To))
 	}
+}
+
+// data returns how much a new replica of a guest gets. Tenths matter only for a small one.
+func (c *Console) data(p *ft.Pair) string {
+	if c.DataGiB != nil && p.CopyGiB < 100 {
+		if gib := c.DataGiB(p.Name); gib > 0 {
+			return fmt.Sprintf("%g GiB", gib)
+		}
+	}
+	return much(p.MoveMiB())
 }
 
 func (c *Console) place(h ft.HostID) string {

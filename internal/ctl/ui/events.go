@@ -16,7 +16,18 @@ func (p *Page) Event(e ft.Event) {
 	if e.Kind == ft.EventOperator || e.Kind == ft.EventPlan {
 		text += whoAndWhy(e)
 	}
-	p.Linef("%s  %-8s  %s", e.At.Local().Format("2006-01-02 15:04:05"), e.Kind, p.paint(eventStyle(e.Kind), text))
+	p.Linef("%s  %-8s  %s", e.At.Local().Format("2006-01-02 15:04:05"), eventLabel(e), p.paint(eventStyle(e), text))
+}
+
+// eventLabel returns the kind of an event in an owner's words.
+func eventLabel(e ft.Event) string {
+	switch {
+	case e.Switch:
+		return "switch"
+	case e.Kind == ft.EventPair:
+		return "status"
+	}
+	return e.Kind.String()
 }
 
 func whoAndWhy(e ft.Event) string {
@@ -29,13 +40,12 @@ func whoAndWhy(e ft.Event) string {
 	return " (" + e.By + ": " + e.Reason + ")"
 }
 
-func eventStyle(k ft.EventKind) style {
-	switch k {
-	case ft.EventOperator:
+func eventStyle(e ft.Event) style {
+	switch {
+	case e.Kind == ft.EventOperator:
 		return styleHead
-	case ft.EventPair, ft.EventFailover:
+	case e.Kind == ft.EventPair, e.Kind == ft.EventFailover && (!e.Switch || e.Outcome == ft.OutcomeFailed):
 		return styleWarn
-	case ft.EventUnset, ft.EventLeader, ft.EventPlan, ft.EventMove:
 	}
 	return ""
 }

@@ -18,7 +18,11 @@ import (
 // Run prints a run for people. estimate says how long it takes; empty: nothing is said about it.
 func (p *Page) Run(v wire.RunView, estimate string) {
 	r := v.Run
-	p.planHead(r.Plan)
+	if p.wide || !workflow.OnlyMirrored(r.Pairs, r.Plan.Moves) {
+		p.planHead(r.Plan)
+	} else if r.Plan.Reason != "" {
+		p.Parf(4, "%s", r.Plan.Reason)
+	}
 	p.Parf(4, "%s", p.runLine(r.Summary()))
 	if estimate != "" {
 		p.Parf(4, "%s", estimate)
@@ -35,7 +39,7 @@ func (p *Page) Run(v wire.RunView, estimate string) {
 	p.Linef("")
 	g := p.grid("ID", "PAIR", "GUEST", "MOVE", "KIND", "AFTER", "TRY", "STATE")
 	g.rights("ID", "TRY")
-	g.spares("GUEST", "AFTER", "TRY")
+	g.namesMoves(&r, "AFTER", "TRY")
 	g.onlyWide("KIND")
 	all := steps(v)
 	if !p.wide && len(all) > movesMax { // by interest: what failed, what is under way, what comes next, and what is done
@@ -50,6 +54,16 @@ func (p *Page) Run(v wire.RunView, estimate string) {
 	g.end()
 	p.more(more, "move")
 	p.problems(r.Plan.Unresolved)
+}
+
+// namesMoves chooses the column that names the moves of a run: PAIR, or GUEST if all are for mirrored guests. It also sets the spare columns.
+func (g *grid) namesMoves(r *ft.Run, spare ...string) {
+	if workflow.OnlyMirrored(r.Pairs, r.Plan.Moves) {
+		g.onlyWide("PAIR")
+	} else {
+		spare = append([]string{"GUEST"}, spare...)
+	}
+	g.spares(spare...)
 }
 
 // state returns a step's text, also for a move that has not begun.
@@ -229,7 +243,7 @@ func (p *Page) Migrations(v wire.RunView) {
 	p.Linef("")
 	g := p.grid("MOVE", "PAIR", "GUEST", "FROM → TO", "TRY", "SENT", "REMAINING", "RATE", "FOR", "STATE")
 	g.rights("MOVE", "TRY", "SENT", "REMAINING", "RATE", "FOR")
-	g.spares("GUEST", "TRY")
+	g.namesMoves(&v.Run, "TRY")
 	for _, m := range all {
 		sent, left, rate := "-", "-", "-"
 		if m.Progress.TotalBytes > 0 && m.Percent != nil {

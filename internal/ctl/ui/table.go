@@ -19,7 +19,7 @@ type grid struct {
 	right  []int // columns of numbers, from 1
 	spare  []int // columns, from 1, that may be omitted, the first one first
 	needed []int // the same, but only if nothing else helps
-	hidden int   // a column, from 1, that is shown only with -o wide; 0: none
+	hidden []int // columns, from 1, that are shown only with -o wide
 }
 
 func (p *Page) grid(head ...string) *grid { return &grid{page: p, head: head} }
@@ -71,7 +71,7 @@ func (g *grid) needs(columns ...string) {
 }
 
 // onlyWide shows a column only with -o wide.
-func (g *grid) onlyWide(column string) { g.hidden = g.numbers([]string{column})[0] }
+func (g *grid) onlyWide(column string) { g.hidden = append(g.hidden, g.numbers([]string{column})...) }
 
 func (g *grid) row(cells ...string) {
 	row := make([]string, len(cells))
@@ -120,7 +120,7 @@ func (g *grid) layout() layout {
 		for _, row := range g.rows {
 			l.widths[i] = max(l.widths[i], width(row[i]))
 		}
-		if g.page.wide || i != g.hidden-1 {
+		if g.page.wide || !slices.Contains(g.hidden, i+1) {
 			l.shown = append(l.shown, i)
 		}
 	}

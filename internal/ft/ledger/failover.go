@@ -215,7 +215,7 @@ func failoverEvent(f ft.Failover) ft.Event {
 		switchover = fmt.Sprintf("%s stays on %s: %s", f.Called(), f.From, f.Detail)
 	}
 	if f.Kind() == ft.FailoverSwitchover {
-		ev.Text = switchover
+		ev.Text, ev.Switch = switchover, true
 	}
 	return ev
 }

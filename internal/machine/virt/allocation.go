@@ -78,6 +78,7 @@ func (c *Client) countDisks(g *ft.Guest, disks []disk, sizes map[string]diskSize
 			g.Thin = append(g.Thin, d)
 		}
 	}
+	g.DataGiB = data.TenthsOfGiB()
 	if g.CopyGiB, g.Demand.DiskGiB = data.WholeGiB(), room.WholeGiB(); size.WholeGiB() > g.CopyGiB {
 		g.SizeGiB = size.WholeGiB()
 	}

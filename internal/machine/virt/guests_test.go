@@ -68,7 +68,7 @@ func TestGuests(t *testing.T) {
 		c := start(t, d)
 		guest := func(name string, n byte, state ft.GuestState) ft.Guest {
 			return ft.Guest{
-				UUID: uuidN(n), Name: name, State: state, CopyGiB: 2,
+				UUID: uuidN(n), Name: name, State: state, CopyGiB: 2, DataGiB: 1.1,
 				Demand: ft.Resources{CPU: 2, MemoryMiB: 1024, DiskGiB: 2},
 				Pair:   &ft.PairMark{Name: "p", Role: ft.RoleSecondary},
 			}

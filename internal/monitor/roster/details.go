@@ -44,13 +44,14 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 		{"kind", joined(g.Kind, " ", g.Group)},
 		{"method", methods[g.Method]},
 		{"host", placeOf(s, g.Host)},
+		{"failed over", failedOver(g.FailedOver)},
 	}
 	all = slices.Concat(all, replicas(s, g), []Detail{{"last verified", verified(g, p)}}, losses(s, g))
 	if g.Autostart != nil {
 		all = append(all, Detail{"autostart", OnOff(*g.Autostart)})
 	}
 	if p != nil && p.Name != g.Name {
-		all = append(all, Detail{phrase.ByKind(p.Mechanism, "also called", "pair"), p.Name})
+		all = append(all, Detail{phrase.ByKind(p.Mechanism, "name in logs", "pair"), p.Name})
 	}
 	if p != nil && p.Protection != nil {
 		if v := p.Protection.Verifying; v != nil {
@@ -72,6 +73,20 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 	}
 	all = append(all, Detail{"uuid", g.UUID})
 	return slices.DeleteFunc(all, func(d Detail) bool { return d.Text == "" })
+}
+
+func failedOver(f *ft.FailedOver) string {
+	if f == nil {
+		return ""
+	}
+	says := phrase.Clock(f.At)
+	if f.From != "" {
+		says += ", from " + string(f.From)
+	}
+	if f.Outdated {
+		says += ", to an outdated replica"
+	}
+	return says
 }
 
 // PairOf returns the pair of a guest, or nil.
