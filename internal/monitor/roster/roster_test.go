@@ -463,7 +463,7 @@ func TestARackThatDiedWithTheLeader(t *testing.T) {
 	if len(all) != 1 || !strings.Contains(all[0].String(), "2 guests that this leader cannot name are down") || len(roster.OtherAlarms(s, all)) > 0 {
 		t.Errorf("got %v, and the alarms %v", all, roster.OtherAlarms(s, all))
 	}
-	if got := roster.Incomplete(s.GuestCount); !strings.Contains(got, "no report from a, b") || !strings.Contains(got, "2 other guests") {
+	if got := roster.Incomplete(s.GuestCount); !strings.Contains(got, "no report from a, b") || !strings.Contains(got, "2 unprotected guests") {
 		t.Errorf("got %q", got)
 	}
 }

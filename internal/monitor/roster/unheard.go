@@ -19,9 +19,9 @@ func Incomplete(n *ft.GuestCount) string {
 	for _, u := range n.Unheard {
 		hosts = append(hosts, u.Host)
 	}
-	why := fmt.Sprintf("this leader has had no report from %s, and knows only the protected guests there", phrase.SomeHosts(phrase.InOrder(hosts)))
+	why := fmt.Sprintf("this leader has had no report from %s", phrase.SomeHosts(phrase.InOrder(hosts)))
 	if others := unnamed(n.Unheard); others > 0 {
-		why += fmt.Sprintf("; %s counted without a name", phrase.CountOf(others, "other guest is", "other guests are"))
+		why += fmt.Sprintf(", and cannot name %s there", phrase.Count(others, "unprotected guest"))
 	}
 	return why
 }
