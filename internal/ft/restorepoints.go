@@ -67,5 +67,5 @@ func (r *RestorePoints) LeftOn(host HostID) (notes []string) {
 
 // BusyWith refuses the switch of a guest for which libvirt carries out a job, such as "a backup".
 func BusyWith(pair, job string) *Refusal {
-	return &Refusal{Code: RefusedBusy, Detail: fmt.Sprintf("%s is busy with %s: try again when that has ended, or end it with virsh domjobabort or blockjob --abort", pair, job)}
+	return &Refusal{Code: RefusedBusy, Detail: fmt.Sprintf("%s is busy with %s; try again when that has ended, or end it with virsh domjobabort or blockjob --abort", pair, job)}
 }

@@ -356,7 +356,7 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 	} else if h != nil {
 		out.Reason, out.Since = h.Reason, c.in.Now.Add(-primary.host.Age-h.For).Truncate(time.Second)
 	} else if primary.guest.State == ft.GuestPaused {
-		out.Reason = fmt.Sprintf("its guest is paused on %s", primary.host.Host)
+		out.Reason = fmt.Sprintf("it is paused on %s", primary.host.Host)
 	}
 	if p.Secondary == nil && (out.State == ft.ProtectionUnknown || out.State == ft.ProtectionProtected) {
 		out.State = ft.ProtectionUnprotected

@@ -127,21 +127,23 @@ func (d *decision) waitsFor(pair string, w RepairState, held string) (string, ti
 
 // reprotectionHeld returns why no guest gets a secondary now, or "". What an operator has asked for is held only like an operator's plan.
 func (d *decision) reprotectionHeld(asked bool) string {
-	later := "it is protected again later: "
-	if asked {
-		later = "it is protected later: "
-	}
+	var why string
 	switch {
 	case d.state.Held != "":
-		return later + d.state.Held
+		why = d.state.Held
 	case !asked && d.state.Braking(d.now) != "":
-		return later + d.state.Braking(d.now)
+		why = d.state.Braking(d.now)
 	case !asked && d.missesHost():
-		return later + "a host does not answer, and is not known to be lost yet"
+		why = "a host does not answer, and is not known to be lost yet"
 	case d.closedRun() != "":
-		return later + d.closedRun()
+		why = d.closedRun()
+	default:
+		return ""
 	}
-	return ""
+	if asked {
+		return "it is protected later (" + why + ")"
+	}
+	return "it is protected again later (" + why + ")"
 }
 
 // closedRun returns why no move can join the running plan, or "".

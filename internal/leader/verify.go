@@ -239,7 +239,7 @@ func (c pairMaker) noteVerification(view *ft.PairView, all []reportedHalf, prima
 		}
 		if last.Differed() {
 			alarms = append(alarms, ft.Alarm{Code: ft.AlarmDiffered, Pair: c.name, Text: fmt.Sprintf(
-				"the replica of %s on %s was not equal to its disks: %s; check the disks and the memory of both hosts, then: ftctl verify %s",
+				"the replica of %s on %s was not equal to its disks (%s). Check the disks and the memory of both hosts, then: ftctl verify %s",
 				name, last.Replica, last.Result(), text.Shell(name))})
 		}
 	}

@@ -188,7 +188,7 @@ func (x *protection) asked(p int) int {
 		return h
 	}
 	x.whyNot[p] = ft.Problem{
-		Code: ft.ProblemUnprotected, Reason: fmt.Sprintf("it has %s, and %s cannot take one: %s", shortOf(&x.w.s.Pairs[p]), x.o.Host, why), Remedy: "name another host, or none",
+		Code: ft.ProblemUnprotected, Reason: fmt.Sprintf("it has %s, and %s cannot take one (%s)", shortOf(&x.w.s.Pairs[p]), x.o.Host, why), Remedy: "name another host, or none",
 	}
 	return -1
 }

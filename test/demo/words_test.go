@@ -107,6 +107,8 @@ var (
 	plannersWords = regexp.MustCompile(`(?i)\b(pairs?|secondary|secondaries|half|halves|waves?|generations?|1 moves)\b`)
 	// notProse is the performance data of ftctl check.
 	notProse = regexp.MustCompile(`(?m) \| pairs=.*`)
+	// noChain removes the colons of ftctl's prefixes, and those before a command.
+	noChain = strings.NewReplacer("ftctl: ", "", "hint: ", "", ": ftctl ", " ")
 	// betweenMessages divides lines, the cells of a table, and the elements of the page.
 	betweenMessages = regexp.MustCompile(`\n|   *|<[^>]*>`)
 )
@@ -176,6 +178,16 @@ func (o *owner) reads(where, text string) {
 	}
 }
 
+// readsAnswer also looks for chains of colons.
+func (o *owner) readsAnswer(line, said string) {
+	o.reads(line, said)
+	for _, message := range betweenMessages.Split(said, -1) {
+		if strings.Count(noChain.Replace(message), ": ") > 1 {
+			o.t.Errorf("%s has a chain of colons: %s", line, message)
+		}
+	}
+}
+
 func (o *owner) run(line string) (said string, code int) {
 	var out strings.Builder
 	ctx, cancel := context.WithTimeout(o.t.Context(), waitAtMost)
@@ -188,7 +200,7 @@ func (o *owner) run(line string) (said string, code int) {
 func (o *owner) wants(line, pattern string) {
 	o.t.Helper()
 	said, code := o.run(line)
-	if o.reads(line, said); code != 0 || !regexp.MustCompile(pattern).MatchString(said) {
+	if o.readsAnswer(line, said); code != 0 || !regexp.MustCompile(pattern).MatchString(said) {
 		o.t.Errorf("ftctl %s: exit code %d, want 0 and %q:\n%s", line, code, pattern, said)
 	}
 }
@@ -204,7 +216,7 @@ func (o *owner) isRefused(lines ...string) {
 	o.t.Helper()
 	for _, line := range lines {
 		said, code := o.run(line)
-		if o.reads(line, said); code == 0 {
+		if o.readsAnswer(line, said); code == 0 {
 			o.t.Errorf("ftctl %s succeeds:\n%s", line, said)
 		}
 	}

@@ -18,14 +18,14 @@ import (
 // Drill prints the consequences of losing some fault domains.
 func (p *Page) Drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 	s := &v.Summary
-	p.Parf(4, "DRILL %s: %s: %s", strings.Join(v.Domains, " and "), phrase.CountOf(len(v.Hosts), "host fails", "hosts fail"), phrase.SomeHosts(phrase.InOrder(v.Hosts)))
+	p.Parf(4, "DRILL %s: %s (%s)", strings.Join(v.Domains, " and "), phrase.CountOf(len(v.Hosts), "host fails", "hosts fail"), phrase.SomeHosts(phrase.InOrder(v.Hosts)))
 	if len(v.Unsure) > 0 {
-		p.Parf(4, "%s: %s may fail, too: a label is missing that would tell (see ftctl doctor)", p.paint(styleWarn, "UNCLEAR"), phrase.SomeHosts(phrase.InOrder(v.Unsure)))
+		p.Parf(4, "%s: %s may fail, too, because a label is missing that would tell (see ftctl doctor)", p.paint(styleWarn, "UNCLEAR"), phrase.SomeHosts(phrase.InOrder(v.Unsure)))
 	}
 	p.voterRisk(v.VoterRisk)
 	p.Linef("")
 	for _, g := range v.Groups {
-		p.Parf(4, "%s: %d left, and %d must run: the loss takes %d", p.paint(styleLoud, "GROUP "+g.Group), g.Leaves, g.Keep, g.Takes)
+		p.Parf(4, "%s: %d left, and %d must run; the loss takes %d", p.paint(styleLoud, "GROUP "+g.Group), g.Leaves, g.Keep, g.Takes)
 	}
 	if s.Pairs == s.Unharmed {
 		if len(v.Groups) == 0 {

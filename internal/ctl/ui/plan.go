@@ -101,7 +101,7 @@ func (p *Page) silent(hosts []ft.HostStatus) {
 		}
 	}
 	if len(names) > 0 {
-		p.Parf(4, "%s: %s: ftctl status says which guests depend on that", p.paint(styleWarn, "BUT"), phrase.SomeOf(names))
+		p.Parf(4, "%s: %s; ftctl status says which guests depend on that", p.paint(styleWarn, "BUT"), phrase.SomeOf(names))
 	}
 }
 

@@ -25,7 +25,7 @@ func (p *Page) WouldVerify(all []workflow.Verified, stop bool) {
 func (p *Page) Verified(all []workflow.Verified) {
 	for _, g := range all {
 		if v := g.Verification; v == nil {
-			p.Parf(0, "%s: not verified: %s", g.Called(), g.Refused)
+			p.Parf(0, "%s is not verified: %s", g.Called(), g.Refused)
 		} else {
 			p.Parf(0, "%s: %s (%v of disks, %v read, %d KiB sent, in %s)", g.Called(), v.Result(),
 				ft.MiB(v.TotalBytes>>20), ft.MiB(v.ReadBytes>>20), v.SentBytes>>10, phrase.Took(v.Began, v.Ended))

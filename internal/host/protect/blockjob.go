@@ -109,5 +109,5 @@ func (p *Primary) CheckNoJob(ctx context.Context) error {
 	if id == "" {
 		return err
 	}
-	return Refuse(ft.RefusedBusy, "libvirt works on a disk of the guest (job %s): try again when that has ended, or end it with virsh blockjob --abort or domjobabort", id)
+	return Refuse(ft.RefusedBusy, "libvirt works on a disk of the guest (job %s); try again when that has ended, or end it with virsh blockjob --abort or domjobabort", id)
 }

@@ -147,7 +147,7 @@ func Refuse(code, format string, a ...any) *ft.Refusal {
 // RefuseIfBusy turns the error of a command that has not got its turn into a refusal.
 func RefuseIfBusy(guest string, err error) error {
 	if errors.Is(err, worker.ErrBusy) {
-		return Refuse(ft.RefusedBusy, "%s: %v: try again when that has ended", guest, err)
+		return Refuse(ft.RefusedBusy, "%s: %v; try again when that has ended", guest, err)
 	}
 	return err
 }

@@ -112,7 +112,7 @@ func (c *Client) try(ctx context.Context, d *libvirtxml.Domain, x libvirtxml.Dom
 		return "", nil
 	}
 	uuid, err := c.secretUUID(ctx, secretOf(encryptionOf(&x)))
-	return fmt.Sprintf("the secret there does not open disk %s; type %s, or virsh destroy if it is new", x.Target.Dev, setValue(uuid)), err
+	return fmt.Sprintf("the secret there does not open disk %s; type %s. For a new value, destroy the replica", x.Target.Dev, setValue(uuid)), err
 }
 
 // trialDomain returns a guest that has nothing but one disk of a running guest. It runs under the labels of that one, and changes none.

@@ -18,7 +18,7 @@ func agents(r *round) (all []Finding) {
 		case h.Checkup != nil:
 		case h.State == ft.StateDead:
 			all = append(all, Finding{
-				"agent-dead", Error, h.Host, "the other hosts consider it dead: " + h.Error, "Its guests are down, and those with a replica there may not be protected.",
+				"agent-dead", Error, h.Host, "the other hosts consider it dead; " + h.Error, "Its guests are down, and those with a replica there may not be protected.",
 				"check the host; if it is gone for good, see \"Replace a host\" in man 7 ftagent",
 			})
 		default:

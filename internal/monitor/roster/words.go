@@ -130,7 +130,7 @@ func Replica(g *ft.GuestLine) string {
 	case g.LagS > 0:
 		return "it has not answered for " + Seconds(g.LagS)
 	case g.IfLost.Fate == ft.FateRestarts && g.Protection == ft.ProtectionLevelProtected:
-		return "in sync, no lag: it has every acknowledged write"
+		return "in sync, no lag; it has every acknowledged write"
 	}
 	return ""
 }

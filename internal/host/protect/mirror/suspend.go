@@ -64,7 +64,7 @@ func (t *Job) suspend(ctx context.Context, s ft.Suspension) error {
 	}
 	generation := t.Metadata.Replication.Generation
 	if slices.ContainsFunc(g.Replicas, func(r relay.Replica) bool { return r.Generation > generation }) {
-		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being moved: try again when that has ended", t.Metadata.Name)
+		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being moved; try again when that has ended", t.Metadata.Name)
 	}
 	// If this ends half-way, the probe leaves the replica.
 	if err := t.Apply(ctx, ft.SetSuspension{Suspension: s}); err != nil {
