@@ -69,19 +69,23 @@ func (a *Assessment) otherDisks() (why string) {
 // checkDisks returns the protection of a pair whose replica may lack a disk. The health that the guest's host reports can be older than
 // the guest's description.
 func (c pairMaker) checkDisks(is ft.PairProtection, primary, secondary *reportedHalf) ft.PairProtection {
-	if secondary == nil || is.State != ft.ProtectionProtected && is.State != ft.ProtectionDegraded {
+	if is.State != ft.ProtectionProtected && is.State != ft.ProtectionDegraded {
 		return is
 	}
-	changes, needed := diskChanges(c.record.Guest.Disks, primary, []reportedHalf{*secondary}).For(secondary.metadata())
+	counts, at := *primary, primary.metadata().Peer.Host // while no host confirms the replica, the guest's metadata say what it has
+	if secondary != nil {
+		counts, at = *secondary, secondary.host.Host
+	}
+	changes, needed := diskChanges(c.record.Guest.Disks, primary, []reportedHalf{counts}).For(counts.metadata())
 	switch {
 	case is.State == ft.ProtectionDegraded:
 	case len(changes.Added) > 0:
-		is = degraded(is, fmt.Sprintf("its replica on %s lacks the new %s", secondary.host.Host, ft.NameDisks(changes.Added)))
+		is = degraded(is, fmt.Sprintf("its replica on %s lacks the new %s", at, ft.NameDisks(changes.Added)))
 	case changes.Moved:
 		is = degraded(is, "a disk on shared storage was detached, or has another image")
 	}
 	if is.NeedsForce = len(needed) > 0 || changes.Moved; is.NeedsForce {
-		is.Reason = joined(is.Reason, fmt.Sprintf("a failover to %s would need --force", secondary.host.Host))
+		is.Reason = joined(is.Reason, fmt.Sprintf("a failover to %s would need --force", at))
 	}
 	return is
 }

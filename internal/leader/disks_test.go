@@ -99,3 +99,17 @@ func TestAChangeOfDisksIsUrgent(t *testing.T) {
 		t.Error("want the first report of a detached disk to be urgent, and not the second")
 	}
 }
+
+// The replica's process restarts to lose the old disk, and its host does not confirm it meanwhile.
+func TestASwapCountsWhileTheReplicaRestarts(t *testing.T) {
+	w, vdb := latchedWorld(t), []string{"vdb"}
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), latched, copied("vda", "vdb"), changed(ft.DiskChanges{Detached: vdb, Added: vdb}))
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, copied("vda"), func(g *ft.Guest) { g.State, g.Health = ft.GuestIncoming, nil })
+	v := w.view()
+	if p := v.ProtectedPair("web").Protection; p.State != ft.ProtectionDegraded || !strings.Contains(p.Reason, "lacks the new disk vdb") {
+		t.Errorf("got %v, %q; want it degraded", p.State, p.Reason)
+	}
+	if len(v.Alarms) > 0 {
+		t.Errorf("got the alarms %+v", v.Alarms)
+	}
+}

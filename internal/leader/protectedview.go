@@ -77,6 +77,9 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	waits := m.Suspended != nil || view.Resync || view.LostMetadata || c.shutOff(all) != ""
 	useful := func(s reportedHalf) bool {
 		at := s.host.Host
+		if s.state(c.record) == ft.ReplicaUnconfirmed && p.HasSecondaryOn(at) { // as while its process restarts
+			return true
+		}
 		return secondary != nil && s.host == secondary.host || p.Replicas > 0 && (view.Protection.ReplicaOn(at).Host != "" || slices.Contains(p.Formers(), at))
 	}
 	alarms := c.leftOver(c.heardSince(view.Protection.Since, all), useful, waits)
