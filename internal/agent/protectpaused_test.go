@@ -35,3 +35,13 @@ func TestAGuestThatPausesForAMomentIsProtected(t *testing.T) {
 		}
 	})
 }
+
+// A script creates a guest and protects it. The leader hears of the guest after the request.
+func TestAGuestThatHasJustStartedIsProtected(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		db := guest("db", ft.RolePrimary)
+		db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
+		time.AfterFunc(500*time.Millisecond, func() { c.nodes["f"].Start(db) })
+		c.expects(t.Context(), "protect db --kind mirror --yes", 0, "db is protected")
+	})
+}

@@ -238,8 +238,8 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 	return wire.Protecting{}, noPair(v, r.Guest)
 }
 
-// shortPause is how long Protect waits for a paused guest. The end of a pair, a snapshot, or a backup pauses it for some
-// tenths of a second, and a report may be made just then.
+// shortPause is how long Protect waits for a guest to run. The end of a pair, a snapshot, or a backup pauses it for some
+// tenths of a second, and a script may start it just before. The last report may be from then.
 const shortPause = 3 * time.Second
 
 // viewOfRunning returns the view. If the guest is in a passing state there, it first waits for that to end.
@@ -262,14 +262,14 @@ func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) f
 	}
 }
 
-// inPassing reports whether a guest is about to get its metadata back or to lose them, or is paused and in no pair.
+// inPassing reports whether a guest is about to get its metadata back or to lose them, or is in no pair and not seen to run.
 func (l *Controller) inPassing(v *ft.View, r wire.ProtectRequest) bool {
-	if c := protectedAs(v, r.Guest); c != nil && (c.LostMetadata || l.hasEnded(c.Pair)) {
-		return true
+	if c := protectedAs(v, r.Guest); c != nil {
+		return c.LostMetadata || l.hasEnded(c.Pair)
 	}
-	paused := func(g ft.Guest) bool { return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused }
-	return slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
-		return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, paused)
+	runs := func(g ft.Guest) bool { return g.Name == r.Guest && g.State == ft.GuestRunning }
+	return !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
+		return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, runs)
 	})
 }
 
