@@ -106,7 +106,8 @@ func tell(t *testing.T) {
 	for _, h := range hosts {
 		if labErr("exec", string(h), "true") == nil {
 			t.Logf("%s:\n%s", h, lab(t, "exec", string(h), "sh", "-c",
-				"grep -a -e web -e guard -e leader= /var/log/ftagent.log | tail -n 60; tail -n 8 /var/log/libvirt/qemu/web.log 2>/dev/null; cd /run/libvirt/qemu; ls *.pid; true"))
+				"grep -a -e web -e guard -e leader= /var/log/ftagent.log | tail -n 60; "+
+					"grep -as -B4 reason=crashed /var/log/libvirt/qemu/web.log | tail -n 12; tail -n 8 /var/log/libvirt/qemu/web.log 2>/dev/null; cd /run/libvirt/qemu; ls *.pid; true"))
 		}
 	}
 	t.Log(reason)
