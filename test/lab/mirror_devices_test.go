@@ -36,11 +36,17 @@ func TestMirrorDevices(t *testing.T) {
 	}
 	for _, to := range []ft.HostID{"host-c", "host-b"} {
 		p.switches(t, w, to)
+		lab(t, "relay", string(to), "kill") // the process that the guest has left loses its connections
+		w.goesOn(t)
+		p.mirrored(t, "")
 		for _, at := range []ft.HostID{"host-b", "host-c"} {
 			if has := variables(t, at); has != had {
 				t.Errorf("after the switch to %s, the variables of its firmware on %s are %s, not %s", to, at, has, had)
 			}
 		}
+	}
+	if is := p.line(t, "web").Protection; is.Generation != 1 {
+		t.Errorf("got %+v, want no resync", is)
 	}
 	p.ftctl(t, "unprotect", "web", "--yes")
 	w.goesOn(t)

@@ -38,7 +38,15 @@ func DetachImages(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (ima
 		}
 		return q.BlockdevReopen(ctx, qmp.Raw{Name: foot + d.Name, Of: holder})
 	})
-	return images, err
+	if err != nil || len(threads) == 0 {
+		return images, err
+	}
+	for _, image := range images { // QEMU 7.2 aborts when a client leaves an export in an I/O thread
+		if err := qmp.IgnoreRefusal(q.BlockdevSetIOThread(ctx, image, "")); err != nil { // it refuses if an earlier try has exported it
+			return nil, err
+		}
+	}
+	return images, nil
 }
 
 // ReattachImages undoes DetachImages, also a part of it. The images are not exported any more.
