@@ -169,7 +169,8 @@ func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string)
 		return err
 	}
 	home := v.Host(w.Host)
-	note := w.Guest.EndedAt(newestGeneration(v, w.UUID), home == nil || home.State == ft.StateDead)
+	newest := max(committed.NewestGeneration(w.UUID), newestGeneration(v, w.UUID)) // no report may have that of a switchover yet
+	note := w.Guest.EndedAt(newest, home == nil || home.State == ft.StateDead)
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
 		return unwritten(err, pair+" is no longer to be protected")
 	}
