@@ -154,6 +154,9 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 	}
 	if m := guest.guest.Pair; m != nil && !lost {
 		n.Generation, n.Settings = max(n.Generation, m.Replication.Generation), m.Settings()
+		if w.Guest.Over() && n.EndCount > 0 && !n.EndedAway { // a resync that the end has aborted uses a generation up
+			n.Ended = max(n.Ended, n.Generation)
+		}
 		n.Restored = n.Restored && m.State() != ft.Protected
 		return n
 	}
