@@ -269,8 +269,11 @@ func protectedElsewhere(s ft.Status) error {
 	return protected(s)
 }
 
-// protectedTwice is protected, with two replicas in sync.
+// protectedTwice is protected, with two replicas in sync. A new plan may not count the second before the plan of its resync has ended.
 func protectedTwice(s ft.Status) error {
+	if s.Run != nil && s.Run.Outcome == ft.RunRunning {
+		return fmt.Errorf("plan %s runs", s.Run.Plan)
+	}
 	if n := ft.CountInSync(shopIn(s).Replicas); n < 2 {
 		return fmt.Errorf("%s has %d replicas in sync", shop, n)
 	}
