@@ -23,6 +23,9 @@ func (s *Sim) checkWrite(h *qemusim.Host, was, is *ft.PairMark) {
 		s.fail(checkTransition, "%s takes its half of %s (%v) from %v to %v", h.Name, is.Name, is.Mechanism, from, to)
 	}
 	s.checkStrayWrite(h, was, is)
+	if was.Role == ft.RolePrimary && isReplica(is) {
+		s.script.reaches(momentHandOver)
+	}
 	switch {
 	case isReplica(is) && !isReplica(was) && s.now > 0:
 		s.script.reaches(momentInSync)

@@ -53,7 +53,7 @@ import (
 //	at 45s keep web distrusted h003   that replica protects again only after its whole disks were read
 //	at 45s unprotect web              ftctl unprotect
 //	at 45s roll-back h004             its agent says that it knows no sets, until roll-forward
-//	at 45s drain h001
+//	at 45s drain h001                 or: forget, which gives the host up
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
 //	at 45s full h001                  no guest starts from its replica there, until it is roomy
 //	at 45s slow h001                  for 90 s libvirt answers no such start, and then carries it out
@@ -75,7 +75,7 @@ type scene struct {
 	on    map[string][]sceneAct // by moment
 }
 
-var moments = []string{momentPermission, momentPromotion, momentCommit, momentGivenUp, momentLatch, momentInSync, momentCaughtUp, momentFailover, momentConverted, momentArrival, momentResume, momentExport}
+var moments = []string{momentPermission, momentPromotion, momentCommit, momentGivenUp, momentLatch, momentInSync, momentCaughtUp, momentFailover, momentConverted, momentHandOver, momentArrival, momentResume, momentExport}
 
 type sceneAct struct {
 	at, latest time.Duration // the seed chooses between them
@@ -252,6 +252,8 @@ func (s *Sim) act(f []string) string {
 		s.faults.midMove, s.faults.midPromotion = 0.5, 0.5
 	case f[0] == "drain" && len(at) == 1 && leader != nil:
 		leader.write(ledger.Entry{Kind: ledger.EntryDrain, Target: f[1], Stamped: ft.Stamped{By: "sim"}}, nil)
+	case f[0] == "forget" && len(at) == 1 && leader != nil:
+		s.op.forsake(leader, at[0].name)
 	case f[0] == "unheard":
 		missCommit(s)
 	case f[0] == "virsh" && g != nil && len(f) == 2:

@@ -48,6 +48,7 @@ const (
 	momentCaughtUp   = "caught-up"  // the same for a replica that is still to be compared
 	momentFailover   = "failover"   // a leader has decided on a failover by itself
 	momentConverted  = "converted"  // the metadata of a guest say that it has got its relay, and those of its replica do not
+	momentHandOver   = "hand-over"  // the source of a switchover has become the replica, and has not told the target yet
 	momentArrival    = "arrival"    // the target of a switchover has its lease, and is about to make the guest its primary
 	momentResume     = "resume"     // an agent is about to resume a guest
 	momentExport     = "export"     // an agent is about to export a node of a guest that runs
