@@ -134,7 +134,7 @@ func (w *world) view() ft.View {
 			h.heard = w.now
 		}
 		a := ft.Availability{Host: n, Stamp: ft.Stamp{Epoch: 1, Seq: 1}, Capacity: ft.Resources{CPU: 16, MemoryMiB: 16384}, Free: h.free, Hypervisor: h.broken, Relay: !h.older}
-		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: ft.LedgerNewest - one(h.noSets)}}})
+		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: h.applies()}}})
 	}
 	return BuildView(in)
 }
@@ -266,4 +266,12 @@ func (w *world) after(d time.Duration) { w.now = w.now.Add(d) }
 
 func move(id int, pair string, from, to ft.HostID, after ...int) ft.Move {
 	return ft.Move{ID: id, Pair: pair, Domain: pair + "s", From: from, To: to, Kind: ft.KindMove, After: after}
+}
+
+// applies returns the newest version of the ledger that the host's agent can apply.
+func (h *worldHost) applies() int {
+	if h.noSets {
+		return ft.LedgerMirrors
+	}
+	return ft.LedgerNewest
 }

@@ -65,6 +65,8 @@ type Entry struct {
 	// cannot write.
 	Term   ft.Term   `json:"term"`
 	Leader ft.HostID `json:"leader,omitempty"` // the proposer
+	// Applies is the newest version of the ledger that the proposer can apply; 0: one before ft.LedgerCustody.
+	Applies int `json:"applies,omitempty"`
 	ft.Stamped
 	Run     *ft.Run          `json:"run,omitempty"`
 	Of      string           `json:"of,omitempty"` // name of the run that an intent, result, cancel or end belongs to

@@ -69,6 +69,7 @@ func (e *fullError) Error() string { return e.why + ": " + e.error.Error() }
 func (c *Core) propose(ctx context.Context, e ledger.Entry) error {
 	ctx, cancel := clock.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
+	e.Applies = ft.LedgerNewest
 	return c.o.Raft.Propose(ctx, c.alikeForAll(e))
 }
 

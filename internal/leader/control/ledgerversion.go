@@ -54,7 +54,7 @@ func (l *Controller) align(ctx context.Context, term ft.Term) {
 	if own.Version >= version && own.Cluster != "" && !is.Behind {
 		return
 	}
-	e := ledger.Entry{Term: term, Leader: l.Host, Version: version, Target: string(l.NewID())}
+	e := ledger.Entry{Term: term, Leader: l.Host, Applies: ft.LedgerNewest, Version: version, Target: string(l.NewID())}
 	e.At = time.Now().Truncate(time.Millisecond)
 	if err := l.Voter.Align(ctx, e); err != nil {
 		l.log.Warn().Err(err).Msg("ledger not raised")

@@ -40,7 +40,7 @@ func (l *lead) align() {
 		return
 	}
 	all := v.Ledger.Clone()
-	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.Term(), Leader: l.a.name, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
+	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.Term(), Leader: l.a.name, Applies: ft.LedgerNewest, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
 	e.At = l.a.clock()
 	l.aligned = s.now
 	s.fig.count("(ledgers aligned)")

@@ -43,7 +43,7 @@ func (s *Sim) beginLedger() {
 		h.old = s.chance(older)
 	}
 	if older == 0 {
-		first = append(first, &ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Target: "sim", Ledger: &ledger.Ledger{}})
+		first = append(first, &ledger.Entry{Kind: ledger.EntryLedger, Applies: ft.LedgerNewest, Version: ft.LedgerNewest, Target: "sim", Ledger: &ledger.Ledger{}})
 	}
 	log := raftsim.Bootstrap(all, first...)
 	for _, h := range s.first {
