@@ -19,7 +19,7 @@ description.
 
 ## Versions
 
-The released versions are commits 1b37d48, 99d470b and 4385de97. Their agents and later ones work together in one cluster, so you can upgrade it
+The released versions are commits 1b37d48, 99d470b, 4385de97 and 766b3a25. Their agents and later ones work together in one cluster, so you can upgrade it
 host by host, and each can read what the other has stored. Keys, words and routes keep their names and meanings. The text of a message
 may change: programs should look at codes, such as ` + "`code` and `cause`" + ` of an error. New keys can appear in any form without a
 new ` + "`" + `version` + "`" + `.
@@ -38,7 +38,7 @@ This is what an agent stores or exchanges. *Since* is the first version, as in `
 | pair metadata | the guest's XML in libvirt; unknown parts are preserved | in the namespace, ` + "`…/pair/1`" + ` | 1b37d48 |
 | group metadata | the XML of each member | in the namespace, ` + "`…/group/1`" + ` | 9bafda8 |
 | a secondary's definition as a primary | the XML of the secondary | in the namespace, ` + "`…/home/1`" + ` | e4fc913 |
-| settings that were replaced to fit a host | the XML of the guest | in the namespace, ` + "`…/adapted/1`" + ` | after 4385de97 |
+| settings that were replaced to fit a host | the XML of the guest | in the namespace, ` + "`…/adapted/1`" + ` | 766b3a25 |
 | network drivers that a guest has without COLO | the XML of the guest | in the namespace, ` + "`…/drivers/1`" + ` | 73ad054 |
 | configuration | ` + "`/etc/ftagent/ftagent.toml`" + ` | none | 1b37d48 |
 | join token | printed by ` + "`ftctl cluster invite`" + ` | in its beginning, ` + "`ft1-`" + ` | 1b37d48 |
@@ -60,7 +60,7 @@ This is what an agent stores or exchanges. *Since* is the first version, as in `
 | whether a replica has resigned, or its promotion has begun | ` + "`fate-UUID.HOST.json`" + ` | none | 4385de97 |
 | replicas that the ledger has yet to outdate; those that have their guest's only data | ` + "`outdated-replicas.json`; `sole-replicas.json`" + ` | none | 4385de97 |
 | whether an agent has paused a guest | ` + "`lease-UUID`" + ` beside the socket | none | 4385de97 |
-| the silence that this host has promised to wait out | ` + "`tolerance.json`" + ` | one number | after 4385de97 |
+| the silence that this host has promised to wait out | ` + "`tolerance.json`" + ` | one number | 766b3a25 |
 | promotions of replicated pairs | ` + "`promotions/*.json`" + ` | none | f6bc471 |
 | connections of a mirrored guest to its replica | a file for each such guest in ` + "`copies/`" + ` | none; its first line is the id of the boot | ba3d7b7 |
 | last contact with a leader, while the watchdog is armed | ` + "`contact`" + ` beside the socket, ` + "`api.socket`" + ` | one number | b7b4d33 |

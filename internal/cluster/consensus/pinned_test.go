@@ -29,7 +29,6 @@ var entryKeys = map[string]string{
 func TestPinned(t *testing.T) {
 	f := golden.Open(t)
 	f.JSON("entry with all keys", new(ledger.Entry))
-	f.JSON("entry with the keys of version 3", new(ledger.Entry))
 	for kind := ledger.EntryUnset + 1; new(ledger.EntryKind).UnmarshalText([]byte(kind.String())) == nil; kind++ {
 		f.JSON("entry "+kind.String(), entryOf(t, kind))
 	}

@@ -4,9 +4,14 @@ import (
 	"testing"
 
 	"ftagent/internal/compat/golden"
+	"ftagent/internal/ft"
 )
 
 func TestStateFilesOf4385de97(t *testing.T) {
 	golden.StateFile[pendingOutdates](t, pendingFile)
 	golden.StateFile[map[string]int](t, soleFile)
+}
+
+func TestStateFilesOf766b3a25(t *testing.T) {
+	golden.StateFile[ft.Tolerance](t, promiseFile)
 }
