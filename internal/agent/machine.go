@@ -23,6 +23,12 @@ type simulatedHost interface {
 	Relay() relay.Control
 }
 
+// simulatedFiles is a simulated host that also has a directory which a boot empties, and images with times.
+type simulatedFiles interface {
+	RunFiles() statefile.Store
+	Stamp(ctx context.Context, file string) (ft.FileStamp, error)
+}
+
 // describeMachine adds this host's settings, libvirt, relay, kernel and files to o. It leaves o without a libvirt if the hypervisor can
 // have no protected guests. A simulated host touches no real socket or bridge.
 func (a *Agent) describeMachine(o *host.Options) (err error) {
@@ -36,6 +42,9 @@ func (a *Agent) describeMachine(o *host.Options) (err error) {
 		}
 	case simulatedHost:
 		o.Libvirt, o.Relay, o.Kernel, older.Kernel = hv.Libvirt(), hv.Relay(), hv, hv
+		if files, has := hv.(simulatedFiles); has {
+			o.Files.Run, o.Files.Stamp = files.RunFiles(), files.Stamp
+		}
 	default:
 		return nil
 	}

@@ -51,6 +51,7 @@ type Network struct {
 	draws     map[route]*rand.Rand // one per link, so that links do not influence each other
 	groups    map[string]int       // of ips, while the network is partitioned
 	changed   chan struct{}        // closed and replaced when a link changes
+	resets    map[string]uint64    // how often each ip was Reset
 	sent      atomic.Int64
 }
 
@@ -64,6 +65,7 @@ func New(rng *rand.Rand) *Network {
 		nextPort:  40000,
 		links:     map[route]Link{},
 		draws:     map[route]*rand.Rand{},
+		resets:    map[string]uint64{},
 		changed:   make(chan struct{}),
 	}
 }
@@ -109,6 +111,17 @@ func (n *Network) Heal() {
 		n.groups = nil
 		clear(n.links)
 	})
+}
+
+// Reset breaks the streams of an ip, as the end of its machine does. What they have not delivered is lost. Each end learns
+// of that as soon as its link works.
+func (n *Network) Reset(ip string) { n.change(func() { n.resets[ip]++ }) }
+
+// resetsOf counts the resets of both ends of a route.
+func (n *Network) resetsOf(r route) uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.resets[r.from] + n.resets[r.to]
 }
 
 func (n *Network) change(f func()) {

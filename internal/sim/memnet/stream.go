@@ -19,6 +19,8 @@ type half struct {
 	n    *Network
 	path route
 	flow float64
+	// resets is Network.resetsOf when the stream was opened.
+	resets uint64
 
 	mu         sync.Mutex
 	chunks     []chunk
@@ -76,6 +78,9 @@ func (h *half) read(p []byte) (int, error) {
 		case expired(h.readUntil, now):
 			h.mu.Unlock()
 			return 0, os.ErrDeadlineExceeded
+		case !link.Cut && h.n.resetsOf(h.path) != h.resets:
+			h.mu.Unlock()
+			return 0, syscall.ECONNRESET
 		case len(h.chunks) == 0 || link.NoData || !link.carries(h.flow, len(h.chunks[0].data)):
 		case h.chunks[0].due.After(now):
 			until = h.chunks[0].due
@@ -173,6 +178,7 @@ type conn struct {
 func connect(n *Network, a, b Addr, flow float64) (near, far net.Conn) {
 	ab := &half{n: n, path: route{ip(string(a)), ip(string(b))}, flow: flow, wake: make(chan struct{})}
 	ba := &half{n: n, path: route{ip(string(b)), ip(string(a))}, flow: flow, wake: make(chan struct{})}
+	ab.resets, ba.resets = n.resetsOf(ab.path), n.resetsOf(ba.path)
 	return &conn{in: ba, out: ab, local: a, peer: b}, &conn{in: ab, out: ba, local: b, peer: a}
 }
 

@@ -33,6 +33,24 @@ func (c Content) span() tear {
 	return *c.torn
 }
 
+// Version numbers the last write that a disk surely has. A later write has a higher number.
+func (c Content) Version() uint64 {
+	if c.torn != nil {
+		return c.torn.flushed.Version()
+	}
+	return c.age
+}
+
+// imageOf returns the image of a local disk.
+func (d *Domain) imageOf(target string) string {
+	for _, k := range d.Definition().Disks {
+		if k.Target == target {
+			return k.Image
+		}
+	}
+	return ""
+}
+
 // By returns the process that has made the last of these writes.
 func (c Content) By() *QEMU { return c.by }
 

@@ -71,6 +71,9 @@ type Domain struct {
 	Snapshots, Checkpoints []string
 	Job                    string
 
+	stop  ft.Stop     // what has ended its last process; none: libvirt does not know
+	saved *Definition // what it ran with when its memory was saved; nil: it has no saved memory
+
 	data     map[string]Content   // by the disks' targets
 	flushed  map[string]Content   // the same; only of the disks that were written to since their last flush
 	modified map[string]time.Time // the same
@@ -140,6 +143,10 @@ func (h *Host) Detach(uuid, target string) {
 
 func (h *Host) start(dom *Domain) {
 	live := *dom.Config
+	if dom.saved != nil && !live.Waits {
+		live = *dom.saved
+	}
+	dom.saved, dom.stop = nil, ft.StopShutOff
 	for _, k := range live.Disks {
 		delete(h.Replaced, k.Image)
 	}

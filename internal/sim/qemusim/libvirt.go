@@ -56,7 +56,7 @@ func (h *Host) on(ctx context.Context, uuid string, do func(*Domain) error) erro
 
 // Guest returns a guest as libvirt reports it.
 func (h *Host) Guest(ctx context.Context, uuid string) (g ft.Guest, err error) {
-	err = h.on(ctx, uuid, func(d *Domain) error { g = d.guest(); return nil })
+	err = h.on(ctx, uuid, func(d *Domain) error { g = h.report(d); return nil })
 	return g, err
 }
 
@@ -68,7 +68,7 @@ func (h *Host) Guests(ctx context.Context) (all []ft.Guest, err error) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	for _, uuid := range sorted(h.domains) {
-		all = append(all, h.domains[uuid].guest())
+		all = append(all, h.report(h.domains[uuid]))
 	}
 	return all, nil
 }
@@ -240,6 +240,9 @@ func (h *Host) Define(ctx context.Context, doc string) error {
 	}
 	def, err := Read(doc)
 	if err != nil {
+		return err
+	}
+	if err := h.CheckName(def.UUID, def.Name); err != nil {
 		return err
 	}
 	d := h.domains[def.UUID]

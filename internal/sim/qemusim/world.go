@@ -14,6 +14,8 @@ type World struct {
 	// Acknowledged is called when a guest is told that a write is complete, which has changed its disks from was to is. The world is
 	// locked. It may be nil.
 	Acknowledged func(q *QEMU, was, is Content)
+	// Stored is called before that for each local disk, with its image. It may be nil.
+	Stored func(q *QEMU, image string, was, is Content)
 	// Flushes is called after that, and reports whether the guest has flushed its disks with this write. Nil: it always has, and no
 	// image ever loses anything.
 	Flushes func(q *QEMU) bool
@@ -37,6 +39,8 @@ type World struct {
 	Rounds uint64
 	// Boots is how many queries a newly started guest answers with its NIC having no driver yet.
 	Boots int
+	// TellsStops makes libvirt say why a guest does not run. Without it, libvirt tells only of crashes.
+	TellsStops bool
 	// Load is nil unless bytes are counted.
 	Load *Load
 

@@ -163,6 +163,9 @@ func (q *QEMU) acknowledge() {
 				theirs.data[d.target] = now
 			}
 		}
+		if q.w.Stored != nil {
+			q.w.Stored(q, own.imageOf(d.target), has[d.target], now)
+		}
 		has[d.target], some = now, true
 	}
 	if some && q.w.Acknowledged != nil {

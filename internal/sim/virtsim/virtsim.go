@@ -41,6 +41,7 @@ func NewCluster(speed ft.MiB) *Cluster {
 	c := &Cluster{hosts: map[ft.HostID]*Host{}, speed: max(1, speed), versions: ft.Versions{Libvirt: 9000000, QEMU: 7002000}}
 	c.world = &qemusim.World{
 		Time:    wallClock{began: time.Now(), Cluster: c},
+		Epoch:   time.Now(),
 		Reaches: func(a, b ft.HostID) bool { return !c.hosts[a].unlinked && !c.hosts[b].unlinked },
 		Changed: func(h *qemusim.Host) { c.hosts[h.Name].changed() },
 	}

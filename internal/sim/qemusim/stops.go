@@ -1,0 +1,63 @@
+package qemusim
+
+import (
+	"fmt"
+
+	"ftagent/internal/ft"
+)
+
+// What libvirt remembers of a guest that does not run. The world must be locked for all of this.
+
+// Stop ends the process of a guest in order, as its owner does with virsh shutdown, destroy or managedsave.
+func (h *Host) Stop(uuid string, how ft.Stop) {
+	d := h.domains[uuid]
+	if how == ft.StopSaved {
+		d.saved = d.Live
+	}
+	d.stop = how
+	h.ends(d)
+}
+
+// Saved reports whether the guest has saved memory. Its next process then has the definition of the saved one, with those metadata.
+func (d *Domain) Saved() bool { return d.saved != nil }
+
+// ForgetStops makes libvirt forget why guests have stopped, as its restart does.
+func (h *Host) ForgetStops() {
+	for _, d := range h.domains {
+		if d.QEMU == nil {
+			d.stop, d.Killed = ft.StopNone, false
+		}
+	}
+}
+
+// report returns a guest as libvirt reports it.
+func (h *Host) report(d *Domain) ft.Guest {
+	g := d.guest()
+	if !h.w.TellsStops {
+		return g
+	}
+	protected := g.Pair != nil && g.Pair.Replication != nil
+	switch {
+	case protected && g.Pair.Role != ft.RolePrimary:
+	case d.QEMU == nil && d.Killed:
+		g.Stopped = ft.StopCrashed
+	case !protected:
+	case d.QEMU == nil && d.stop == ft.StopNone:
+		g.Stopped, g.StopUnknown = ft.StopShutOff, true
+	case d.QEMU == nil:
+		g.Stopped = d.stop
+	case d.QEMU.ByOwner:
+		g.Stopped = ft.StopPaused
+	}
+	return g
+}
+
+// CheckName refuses a name that another guest of the host has.
+func (h *Host) CheckName(uuid, name string) error {
+	for other, d := range h.domains {
+		if other != uuid && d.Definition().Name == name {
+			return fmt.Errorf("operation failed: domain '%s' already exists with uuid %s (libvirt error 9)", name, other)
+		}
+	}
+	return nil
+}
