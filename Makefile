@@ -93,6 +93,16 @@ FROM ?= 1
 sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1000] [FROM=1] [HARD=1] [SETS=1] [WRONG_CLOCKS=1]
 	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 60m -seeds $(SEEDS) -from $(FROM) -table $(if $(HARD),-hard) $(if $(SETS),-sets) $(if $(WRONG_CLOCKS),-wrong-clocks)
 
+.PHONY: lives lab-lives
+# $(call lives,WRITTEN,RANDOM,DEFAULT) selects the file LIST, or else the written lives and LIVES random ones.
+lives = $(if $(LIST),-v -run '$1' -story -lists '$(abspath $(LIST))',-run '$1|$2' -lives $(or $(LIVES),$3) -from $(FROM)) $(if $(LOGS),-logs)
+lives: ## play random lives of guests in virtual time, and shrink those that fail: make lives [LIVES=500] [FROM=1] [LIST=file] [LOGS=1]
+	GOGC=400 $(GO) test ./test/lives -count=1 -timeout 12h -exec 'env TMPDIR=/dev/shm' -shrink $(call lives,TestWrittenLives,TestRandomLives,500)
+
+lab-lives: build ## play the same lives on real libvirt and QEMU: make lab-lives [LIVES=10] [FROM=1] [LIST=file] [LOGS=1] (root, 3 minutes each)
+	@test/lab/setup
+	$(GO) test -tags lab ./test/lives -v -count=1 -timeout 12h $(call lives,TestLabWritten,TestLabRandom,10)
+
 # race leaves out packages that start no goroutine, and long tests, which it makes five times slower. unraced runs both.
 RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ledger ft/snapshot ft/wire leader machine/hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol
 RACE_SLOW = $(call marked,long,./internal)

@@ -122,7 +122,7 @@ bandwidth = \"${FTLAB_VERIFY_BANDWIDTH:-50MiB/s}\""
 [replication]
 address = \"${REPLICATION[$host]}\""
   # only if they are set, because released agents do not know them
-  [ -z "${FTLAB_RESTORE:-}${FTLAB_REBUILD_AFTER:-}${FTLAB_ON_SHUTDOWN:-}${FTLAB_AFTER_DELAY:-}${FTLAB_RESET_AFTER:-}" ] || protect="
+  [ -z "${FTLAB_RESTORE:-}${FTLAB_REBUILD_AFTER:-}${FTLAB_ON_SHUTDOWN:-}${FTLAB_AFTER_DELAY:-}${FTLAB_RESET_AFTER:-}${FTLAB_KIND:-}" ] || protect="
 
 [protect]
 restore = ${FTLAB_RESTORE:-true}
@@ -131,6 +131,8 @@ after_delay = \"${FTLAB_AFTER_DELAY:-30s}\"
 rebuild_after = \"${FTLAB_REBUILD_AFTER:-10m}\""
   [ -z "${FTLAB_RESET_AFTER:-}" ] || protect+="
 reset_after = \"$FTLAB_RESET_AFTER\""
+  [ -z "${FTLAB_KIND:-}" ] || protect+="
+kind = \"$FTLAB_KIND\""
   # the capacity that "guests" has chosen for this host
   if read -r cpu memory disk nic 2>/dev/null <"$DIR/capacity/$host"; then
     capacity="cpu = $cpu

@@ -1,0 +1,127 @@
+package lives
+
+import (
+	"regexp"
+	"strings"
+	"time"
+
+	"ftagent/internal/ctl"
+	"ftagent/internal/ctl/exit"
+)
+
+// detoursMax is how often advice may lead to further advice.
+const detoursMax = 3
+
+var (
+	// mention matches a command in a sentence, and whatever follows it up to the next punctuation.
+	mention = regexp.MustCompile(`ftctl ([^,;:"()\n]+?)(\. |\.?$|\.?[,;:"()\n])`)
+	// argument matches the words that are no prose.
+	argument = regexp.MustCompile(`^(--?[a-z-]*(=.*)?|host-[a-e]|vd[a-z]|.*\d.*|mirror)$`)
+	// placeholder matches a word for which the operator must choose something.
+	placeholder = regexp.MustCompile(`^([A-Z|=]+|\.+)$`)
+)
+
+// advised returns the commands in a text that change something, and can be typed as they stand.
+func advised(text string) (all []Step) {
+	for _, match := range mention.FindAllStringSubmatch(strings.ReplaceAll(text, " ftctl ", ", ftctl "), -1) {
+		if args := commandIn(strings.Fields(match[1])); changes(args) {
+			all = append(all, args)
+		}
+	}
+	return all
+}
+
+// commandIn returns the command with which some words begin, or nil.
+func commandIn(words Step) Step {
+	command, rest, err := ctl.Command().Find(words)
+	if err != nil {
+		return nil
+	}
+	end := len(words) - len(rest)
+	for end < len(words) && argument.MatchString(words[end]) {
+		end++
+	}
+	if end < len(words) && placeholder.MatchString(words[end]) {
+		return nil
+	}
+	if nameOnly := end == len(words)-len(rest); nameOnly && command.ValidateArgs(nil) != nil {
+		return nil
+	}
+	return words[:end]
+}
+
+// followRefusal types what a failed command advises. That must either do something in its place, or clear its way.
+func (p *player) followRefusal(refused *command) {
+	advice := advised(refused.complaint())
+	if !refused.failed() || len(advice) == 0 || !refused.undisturbed() || refused.args.has("--dry-run") {
+		return
+	}
+	before := p.situation()
+	if !p.follow(advice[0], refused.String()) || p.until(heardWithin, func() bool { return p.situation() != before }) {
+		return
+	}
+	if advice[0][0] == refused.args[0] {
+		return
+	}
+	if again := p.run(refused.args); again.complaint() == refused.complaint() {
+		p.fail(found(Advice, "also after ftctl %s, %v", advice[0], again))
+	}
+}
+
+// followStatus types what the status advises for a guest, which must change how the guest stands.
+func (p *player) followStatus(g *guest) {
+	if p.line(g).Help.Line == "" || !p.until(noticedWithin, p.calm) {
+		return
+	}
+	line := p.line(g)
+	p.tell("  %s", brief(line))
+	words, advice := strings.Fields(line.Help.Line), advised(line.Help.Line)
+	switch {
+	case len(advice) > 0:
+		if !p.follow(advice[0], brief(line)) {
+			return
+		}
+	case len(words) > 1 && words[0] == "virsh" && p.healthy(line.Help.On):
+		g.runs.ask(false, true)
+		p.act(g, line.Help.On, Action(words[1]), "")
+	default:
+		return
+	}
+	if !p.until(time.Minute, func() bool { return brief(p.line(g)) != brief(line) }) {
+		p.fail(found(Advice, "also after that command, %s", brief(line)))
+	}
+}
+
+// follow types advice, and what that advises in turn. It reports whether a command was carried out. While a host is away, there may be
+// nothing that helps, but advice must still not lead in a circle.
+func (p *player) follow(advice Step, source string) bool {
+	for detours := 0; p.failure == nil; detours++ {
+		p.tell("  as advised: ftctl %s", advice)
+		c := p.run(advice)
+		if c.args.has("--dry-run") || c.Code == exit.Interrupted {
+			return false
+		}
+		if c.Code == exit.Done {
+			return true
+		}
+		next := advised(c.complaint())
+		switch {
+		case len(next) > 0 && detours < detoursMax:
+			advice = next[0]
+			p.sleep(heardWithin)
+		case len(next) == 0 && len(p.away) > 0:
+			return false
+		default:
+			p.fail(found(Advice, "%s. But %v", source, c))
+		}
+	}
+	return false
+}
+
+// situation returns how all guests stand.
+func (p *player) situation() (text string) {
+	for _, l := range p.status().Guests {
+		text += brief(l) + "\n"
+	}
+	return text
+}

@@ -1,0 +1,207 @@
+package lives
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ctl"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+)
+
+const (
+	// refusedWithin is how long a refusal may take in a calm cluster.
+	refusedWithin = 30 * time.Second
+	// endsWithin is how long a command may take while all hosts are there.
+	endsWithin = 200 * time.Second
+	// patience is how long the operator lets a command wait for a host that is away, or for the end of a pause.
+	patience = 45 * time.Second
+)
+
+// command is one run of ftctl. Its Result and took are set when done is closed.
+type command struct {
+	Result
+	args      Step
+	took      time.Duration
+	done      chan struct{}
+	interrupt context.CancelFunc
+	// calm means that the cluster was calm when it began, and overlapped that something else has happened while it ran.
+	calm, overlapped bool
+}
+
+// unhelpful matches the errors that no command may end with.
+var unhelpful = regexp.MustCompile(`\A\s*\z|: *\n\z|: *\nftctl: hint|\(\)|%!|<nil>|libvirt error|context (canceled|deadline exceeded)|plan \S+ is stale`)
+
+func (c *command) summary() string {
+	return fmt.Sprintf("exit %d: %s", c.Code, Step(strings.Fields(c.Stdout+c.Stderr)))
+}
+
+func (c *command) String() string {
+	return fmt.Sprintf("\"ftctl %s\" ends with %d: %s", c.args, c.Code, Step(strings.Fields(c.complaint())))
+}
+
+// complaint returns the errors and hints of a command, without its progress.
+func (c *command) complaint() (text string) {
+	for line := range strings.Lines(c.Stderr) {
+		if strings.HasPrefix(line, "ftctl:") {
+			text += line
+		}
+	}
+	return text
+}
+
+func (c *command) failed() bool { return c.Code != exit.Done && c.Code != exit.Interrupted }
+
+func (c *command) undisturbed() bool { return c.calm && !c.overlapped }
+
+func (p *player) run(args Step) *command {
+	c := p.begin(args)
+	p.end(c)
+	return c
+}
+
+// begin types a command, and answers its question with yes. If that would be a lie, it only tries the command out.
+func (p *player) begin(args Step) *command {
+	on, answer := p.desk(), "--yes"
+	if !p.truthful(args) {
+		answer = "--dry-run"
+	}
+	if changes(args) && !args.has(answer) {
+		end := slices.Index(append(slices.Clone(args), "--"), "--")
+		args = slices.Concat(args[:end], Step{answer}, args[end:])
+	}
+	for _, g := range p.subjects(args) {
+		g.begins(args)
+		if args[0] == "standalone" {
+			on = g.home
+		}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	c := &command{args: args, done: make(chan struct{}), interrupt: cancel, calm: p.calm(), overlapped: len(p.running) > 0}
+	p.overlap()
+	p.running = append(p.running, c)
+	go func() {
+		defer close(c.done)
+		began := time.Now()
+		c.Result = p.world.Ftctl(ctx, on, args)
+		c.took = time.Since(began)
+	}()
+	return c
+}
+
+// changes reports whether a command is one that changes something.
+func changes(args Step) bool {
+	c, _, err := ctl.Command().Find(args)
+	return err == nil && c.Flags().Lookup("yes") != nil
+}
+
+// truthful reports whether the things are true that an operator vouches for with a command.
+func (p *player) truthful(args Step) bool {
+	if args[0] == "forget" && len(args) > 1 {
+		return p.isOff(ft.HostID(args[1]))
+	}
+	insists := args[0] != "stop" && (args.has("--force") || args.has("--outdated"))
+	for _, g := range p.subjects(args) {
+		switch {
+		case args[0] == "standalone":
+			return p.healthy(g.home) && p.calm()
+		case insists && !p.healthy(g.home) && !p.isOff(g.home):
+			return false
+		}
+	}
+	return true
+}
+
+// subjects returns the guests that a command may change.
+func (p *player) subjects(args Step) []*guest {
+	if args.has("--dry-run") {
+		return nil
+	}
+	if args.has("--all") {
+		return p.living()
+	}
+	for _, word := range args {
+		if g := p.guest(word); g != nil {
+			return []*guest{g}
+		}
+	}
+	return nil
+}
+
+// end waits for a command.
+func (p *player) end(c *command) {
+	for began := time.Now(); slices.Contains(p.running, c); p.collect() {
+		select {
+		case <-c.done:
+			continue
+		case <-time.After(time.Second):
+		}
+		p.observe()
+		if time.Since(began) > endsWithin {
+			p.fail(found(Answer, "ftctl %s does not end", c.args))
+		}
+		if p.failure != nil || time.Since(began) > patience && p.holdsUp() {
+			c.interrupt()
+		}
+	}
+}
+
+// holdsUp reports whether the life itself keeps commands waiting.
+func (p *player) holdsUp() bool {
+	if len(p.away) > 0 {
+		return true
+	}
+	controls := p.status().Controls
+	return controls != nil && controls.Pause != nil
+}
+
+// collect checks the commands that have ended, and notes their wishes.
+func (p *player) collect() {
+	p.running = slices.DeleteFunc(p.running, func(c *command) bool {
+		select {
+		case <-c.done:
+		default:
+			return false
+		}
+		p.observe()
+		p.tell("  ftctl %s: exit %d after %.1f s%s", c.args, c.Code, c.took.Seconds(), quote(c.Stdout+c.Stderr))
+		p.fail(c.check())
+		for _, g := range p.subjects(c.args) {
+			g.ended(c)
+		}
+		return true
+	})
+}
+
+func (c *command) check() error {
+	switch {
+	case c.failed() && unhelpful.MatchString(c.complaint()):
+		return found(Answer, "%v", c)
+	case c.Code == exit.Refused && c.undisturbed() && c.took > refusedWithin:
+		return found(Answer, "only after %v, %v", c.took.Round(time.Second), c)
+	}
+	return nil
+}
+
+func (p *player) overlap() {
+	for _, c := range p.running {
+		c.overlapped = true
+	}
+}
+
+func (p *player) join() {
+	for len(p.running) > 0 {
+		p.end(p.running[0])
+	}
+}
+
+func (p *player) interruptAll() {
+	for _, c := range p.running {
+		c.interrupt()
+	}
+	p.join()
+}

@@ -1,0 +1,145 @@
+package lives
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// mendedWithin is how long a cluster may take to fulfil all wishes, once all of its hosts are back.
+const mendedWithin = 150 * time.Second
+
+// finish ends every life: the cluster converges, and then gives all guests back to their owners.
+func (p *player) finish() {
+	p.converge()
+	for _, g := range p.living() {
+		if p.failure != nil || p.line(g).Protection == ft.ProtectionLevelNone {
+			continue
+		}
+		if c := p.run(Step{"unprotect", g.name}); c.failed() {
+			p.fail(found(Expectation, "%v", c))
+		}
+	}
+	p.fail(p.within(mendedWithin, p.checkWishes))
+	p.fail(p.within(time.Minute, p.checkLeftovers))
+}
+
+// converge repairs all hosts, lifts what the operator has imposed, and starts the guests that are off. Then each wish must come true.
+func (p *player) converge() {
+	for len(p.away) > 0 {
+		p.mend(p.away[0].host)
+	}
+	p.awaitLeader()
+	p.join()
+	p.until(noticedWithin, p.calm)
+	p.liftControls()
+	for _, g := range p.living() {
+		p.revive(g)
+	}
+	for range 2 {
+		if p.within(mendedWithin/2, p.checkWishes) == nil || p.failure != nil {
+			break
+		}
+		for _, g := range p.living() {
+			p.followStatus(g)
+		}
+	}
+	p.fail(p.within(noticedWithin, p.checkWishes))
+	p.checkProtected()
+}
+
+func (p *player) awaitLeader() {
+	if !p.until(mendedWithin, func() bool { return p.status().Settled }) {
+		p.fail(found(Converges, "all hosts are there, but no leader has settled"))
+	}
+}
+
+func (p *player) liftControls() {
+	controls := p.status().Controls
+	if controls == nil || p.failure != nil {
+		return
+	}
+	if controls.Pause != nil {
+		p.run(Step{"resume"})
+	}
+	if controls.Maintenance != nil {
+		p.run(Step{"maintain", "abort"})
+	}
+	for _, drain := range controls.Drains {
+		p.run(Step{"drain", drain.Target, "--abort"})
+	}
+	for _, cordon := range controls.Cordons {
+		p.run(Step{"uncordon", cordon.Target})
+	}
+}
+
+// revive makes a guest run, which shows whether it has all its data. A guest that nothing has stopped must run without help.
+func (p *player) revive(g *guest) {
+	if !g.runs.allows(false) && !p.writes(g, backWithin) {
+		p.fail(found(Wish, "nothing has stopped %s, but %s", g.name, brief(p.line(g))))
+	}
+	for tries := 0; !p.writes(g, time.Duration(1+10*tries)*time.Second) && p.failure == nil; tries++ {
+		line := p.line(g)
+		p.tell("  %s", brief(line))
+		switch {
+		case tries > detoursMax:
+			p.fail(found(Converges, "%s cannot be started: %s", g.name, brief(line)))
+		case line.State == ft.ServicePaused:
+			p.virsh(g, Resume)
+		case line.Pair == "":
+			p.virsh(g, Start)
+		case line.Help.Line != "":
+			p.followStatus(g)
+		default:
+			p.followRefusal(p.run(Step{"start", g.name}))
+		}
+	}
+}
+
+// checkWishes checks that each guest runs with the replicas that were asked for, and that nothing is critical.
+func (p *player) checkWishes() error {
+	s := p.status()
+	for _, g := range p.living() {
+		line := lineOf(s, g)
+		all, current := replicasOf(line)
+		want := ft.ProtectionLevelProtected
+		if len(all) == 0 {
+			want = ft.ProtectionLevelNone
+		}
+		own, _ := p.copyOn(g, g.home)
+		switch {
+		case line.State != ft.ServiceRunning, line.Protection != want, len(current) < max(len(all), line.Wanted):
+			return found(Converges, "%s", brief(line))
+		case time.Since(g.ranAt) > heardWithin:
+			return found(Converges, "%s, but does not write", brief(line))
+		case !g.replicas.allows(len(all)):
+			return found(Wish, "%s, but was to have %v replicas", brief(line), g.replicas)
+		case len(all) == 0 && own.Marked:
+			return found(Wish, "%s, but still has the metadata of its protection", brief(line))
+		}
+	}
+	for _, alarm := range s.Alarms {
+		if alarm.Severity() == ft.SeverityCritical {
+			return found(Converges, "an alarm stays: %s", alarm.Text)
+		}
+	}
+	return nil
+}
+
+// checkLeftovers checks that the status names whatever is left of a guest outside its home.
+func (p *player) checkLeftovers() error {
+	told := strings.Split(p.look("status", "-o", "wide").Stdout+p.look("guests", "-o", "wide").Stdout, "\n")
+	for _, g := range p.guests {
+		for _, h := range Hosts {
+			_, left := p.copyOn(g, h)
+			left = left || slices.Contains(p.world.Images(h), g.key+".qcow2")
+			names := func(line string) bool { return strings.Contains(line, string(h)) && strings.Contains(line, g.key) }
+			if left && !slices.ContainsFunc(told, names) {
+				return found(Leftover, "%s keeps a copy of %s, and the status does not say so", h, g.name)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package lives
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Check is a promise of the product. A list is shrunk as long as it breaks the same one.
+type Check string
+
+// The checks.
+const (
+	Stale       Check = "no guest runs from stale disks"
+	Damage      Check = "nothing is damaged"
+	Protected   Check = "a protected guest comes back whole"
+	Wish        Check = "the owner's wish holds"
+	Converges   Check = "the cluster mends itself"
+	Leftover    Check = "each leftover is gone or named"
+	Answer      Check = "a command ends in time, and with a reason"
+	Advice      Check = "advice helps"
+	Expectation Check = "a command does what is expected"
+)
+
+// Finding is a broken promise.
+type Finding struct {
+	Check Check
+	Text  string
+}
+
+func found(check Check, format string, args ...any) error {
+	return &Finding{check, fmt.Sprintf(format, args...)}
+}
+
+func (f *Finding) Error() string { return fmt.Sprintf("[%s] %s", f.Check, f.Text) }
+
+// CheckOf returns the check that an error of Play is about; empty: none.
+func CheckOf(err error) Check {
+	if f, is := errors.AsType[*Finding](err); is {
+		return f.Check
+	}
+	return ""
+}

@@ -1,0 +1,115 @@
+//go:build lab
+
+package lives
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+)
+
+func TestLabWritten(t *testing.T) { eachWritten(t, playOnLab) }
+
+func TestLabRandom(t *testing.T) { eachDrawn(t, playOnLab) }
+
+func playOnLab(t *testing.T, list List) {
+	w := newLabWorld(t, list)
+	played, err := Play(w, list, t.Output())
+	if err != nil {
+		t.Errorf("%v\n\nThe list:\n%s", err, played)
+	}
+	files, _ := filepath.Glob(w.file("*", "log/ftagent*.log"))
+	for _, file := range files {
+		log, _ := os.ReadFile(file)
+		if panicked.Match(log) {
+			t.Errorf("a panic in %s:\n%s", file, log)
+		} else if *logs {
+			t.Logf("%s:\n%s", file, log)
+		}
+	}
+}
+
+var panicked = regexp.MustCompile(`(?m)^(panic|fatal error):`)
+
+// labWorld is a lab of its own, with real libvirt, QEMU and programs.
+type labWorld struct {
+	dir string
+	// images has the first image of each guest, by its UUID.
+	images map[string]string
+	// read has how much of each console was read.
+	read   map[string]int
+	off    map[ft.HostID]bool
+	damage error
+}
+
+func newLabWorld(t *testing.T, list List) *labWorld {
+	w := &labWorld{dir: fmt.Sprintf("/run/ftlives%d", os.Getpid()), images: map[string]string{}, read: map[string]int{}, off: map[ft.HostID]bool{}}
+	t.Setenv("FTLAB_DIR", w.dir)
+	t.Setenv("FTLAB_VOTERS", "host-a,host-b,host-c,host-d,host-e")
+	t.Setenv("FTLAB_FAILOVER", list.FailoverMode())
+	t.Setenv("FTLAB_KIND", "mirror")
+	t.Setenv("FTLAB_REBUILD_AFTER", "60s")
+	t.Cleanup(func() { must(t, lab("down")) })
+	must(t, lab("up", "5"))
+	must(t, lab("agent", "all", "start"))
+	writer := w.dir + "/shared/writer"
+	must(t, execute("as", "--32", "-o", writer+".o", "../lab/guest/writer.s"))
+	must(t, execute("ld", "-m", "elf_i386", "-Ttext", "0x7c00", "--oformat", "binary", "-o", writer, writer+".o"))
+	return w
+}
+
+func (w *labWorld) Ftctl(ctx context.Context, on ft.HostID, args []string) Result {
+	var stdout, stderr strings.Builder
+	socket := filepath.Join(w.dir, "run", string(on), "ftagent.sock")
+	c := exec.CommandContext(ctx, "../../bin/ftctl", append([]string{"--socket", socket}, args...)...)
+	c.Stdout, c.Stderr, c.WaitDelay = &stdout, &stderr, endsWithin
+	c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
+	c.Run()
+	code := c.ProcessState.ExitCode()
+	if code < 0 && ctx.Err() != nil { // the signal has come before its handler
+		code = exit.Interrupted
+	}
+	return Result{code, stdout.String(), stderr.String()}
+}
+
+// labCommands has the commands of the lab for each event, without their host.
+var labCommands = map[Event][]string{
+	PowerOff: {"crash"}, Halt: {"shutdown"}, PowerOn: {"hostup", "agent start"}, Cut: {"link down"}, Heal: {"link up"},
+	KillAgent: {"agent kill"}, StartAgent: {"agent start"}, RestartAgent: {"agent restart"},
+	RestartLibvirt: {"daemon restart"}, KillRelay: {"relay kill"},
+}
+
+func (w *labWorld) Cause(on ft.HostID, event Event) (err error) {
+	w.off[on] = repairs[event] == PowerOn
+	for _, command := range labCommands[event] {
+		words := strings.Fields(command)
+		err = errors.Join(err, lab(append([]string{words[0], string(on)}, words[1:]...)...))
+	}
+	return err
+}
+
+// file returns the path of a file that outlasts its host's power.
+func (w *labWorld) file(on ft.HostID, name string) string {
+	return filepath.Join(w.dir, "host", string(on), name)
+}
+
+func lab(args ...string) error { return execute("../lab/lab", args...) }
+
+func execute(program string, args ...string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	defer cancel()
+	if out, err := exec.CommandContext(ctx, program, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w: %s", program, args[0], err, Step(strings.Fields(string(out))))
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package lives
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// List is a life as text: a step on each line.
+type List []Step
+
+// Step is the words of a line.
+type Step []string
+
+// withConfirm is the step that asks for a cluster without automatic failover.
+const withConfirm = "with confirm"
+
+// grammar has a pattern for each kind of step. DESIGN.md explains them.
+var grammar = regexp.MustCompile(strings.NewReplacer(
+	"GUEST", `g\d`,
+	"HOST", `(host-[a-e]|@leader|@away\.\d|@g\d(\.\d|\.free)?)`,
+	"SECONDS", `\d+(\.\d+)?`,
+).Replace(`^(` + strings.Join([]string{
+	withConfirm,
+	`guest GUEST HOST`,
+	`(ftctl|&|ctrl-c SECONDS|expect) .+`,
+	`virsh GUEST (start|shutdown|destroy|managedsave|suspend|resume|autostart|define|domrename|undefine|attach|detach)`,
+	`kill GUEST HOST`,
+	`(off|halt|cut|kill-agent|restart-agent|restart-libvirt|kill-relay|mend) HOST`,
+	`(advice|prove) GUEST`,
+	`wait SECONDS`,
+	`join|converge`,
+}, "|") + `)$`))
+
+// Parse reads a list. A # begins a comment.
+func Parse(text string) (List, error) {
+	var list List
+	for i, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		step := Step(strings.Fields(line))
+		if len(step) == 0 {
+			continue
+		}
+		if !grammar.MatchString(step.String()) {
+			return nil, fmt.Errorf("line %d: %q is no step", i+1, step)
+		}
+		if step[0] == "expect" {
+			if _, err := regexp.Compile(step[1:].String()); err != nil {
+				return nil, fmt.Errorf("line %d: %w", i+1, err)
+			}
+		}
+		list = append(list, step)
+	}
+	return list, nil
+}
+
+// FailoverMode returns the failover.mode of the list's cluster.
+func (l List) FailoverMode() string {
+	if slices.ContainsFunc(l, func(s Step) bool { return s.String() == withConfirm }) {
+		return "confirm"
+	}
+	return "auto"
+}
+
+func (l List) String() string {
+	var text strings.Builder
+	for _, step := range l {
+		text.WriteString(step.String() + "\n")
+	}
+	return text.String()
+}
+
+func (s Step) String() string { return strings.Join(s, " ") }
+
+// value returns the word after a flag, or "".
+func (s Step) value(flag string) string {
+	if i := slices.Index(s, flag); i >= 0 && i+1 < len(s) {
+		return s[i+1]
+	}
+	return ""
+}
+
+func (s Step) has(word string) bool { return slices.Contains(s, word) }

@@ -1,0 +1,138 @@
+package lives
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// heardWithin is how long an owner waits for the status to show what virsh has done.
+const heardWithin = 5 * time.Second
+
+// create builds a guest. It may have the name of a deleted one, but never its UUID.
+func (p *player) create(key string, h ft.HostID) {
+	if old := p.guest(key); p.isOff(h) || old != nil && !old.deleted {
+		p.tell("  skipped")
+		return
+	}
+	g := &guest{
+		key: key, name: key, uuid: fmt.Sprintf("%08d-0000-4000-8000-000000000000", (len(p.guests)+1)*1010101), home: h,
+		runs: wish[bool]{true}, replicas: wish[int]{0}, flushed: map[string]uint64{key + ".qcow2": 0},
+	}
+	if !p.act(g, h, Create, key) {
+		return
+	}
+	p.guests = append(p.guests, g)
+	p.overlap()
+	if !p.writes(g, time.Minute) {
+		p.fail(found(Wish, "the new guest %s does not run", g.name))
+	}
+	p.until(heardWithin, func() bool { return p.line(g).Name != "" })
+}
+
+// virsh types a command where the guest has run last, as the manual asks.
+func (p *player) virsh(g *guest, action Action) {
+	if !p.ownerMay(g, action) {
+		p.tell("  skipped")
+		return
+	}
+	p.overlap()
+	switch action {
+	case Start, Resume:
+		g.runs.ask(false, true)
+		if p.act(g, g.home, action, "") && p.writes(g, heardWithin) {
+			g.runs.ask(p.calm(), true)
+		}
+	case Shutdown, Destroy, Save, Suspend:
+		p.stop(g, action)
+	case Undefine:
+		p.undefine(g)
+	case Rename:
+		if p.act(g, g.home, Rename, g.name+"x") {
+			g.name += "x"
+		}
+	case Attach:
+		p.disks++
+		if image := fmt.Sprintf("data%d.raw", p.disks); p.act(g, g.home, Attach, image) {
+			g.data, g.flushed[image] = image, 0
+			p.sleep(heardWithin) // a failover in its first seconds leaves a new disk out
+		}
+	case Detach:
+		if p.act(g, g.home, Detach, "") {
+			delete(g.flushed, g.data)
+			g.data = ""
+		}
+	default:
+		g.autostart = g.autostart || action == Autostart
+		p.act(g, g.home, action, "")
+	}
+}
+
+// ownerMay reports whether an owner who follows the manual would type a command now.
+func (p *player) ownerMay(g *guest, action Action) bool {
+	line := p.line(g)
+	p.observe()
+	own, has := p.copyOn(g, g.home)
+	if !has || own.Replica || p.isOff(g.home) {
+		return false
+	}
+	switch action {
+	case Start: // without an agent, the guest would write past its relay
+		return !own.Active && line.Host == g.home && p.healthy(g.home)
+	case Resume: // the owner ends no pause of the agent
+		return line.State == ft.ServicePaused && line.Host == g.home && p.healthy(g.home)
+	case Attach, Detach, Rename, Undefine: // a failover would undo what no other host has heard of
+		return line.Host == g.home && p.healthy(g.home)
+	default:
+		return true
+	}
+}
+
+// stop ends or pauses a guest. That binds the cluster once its leader has heard of it.
+func (p *player) stop(g *guest, action Action) {
+	calm := p.calm()
+	g.runs.ask(false, false)
+	if !p.act(g, g.home, action, "") || !calm {
+		return
+	}
+	heard := p.until(heardWithin, func() bool { return p.line(g).State.Rests() })
+	p.observe()
+	g.runs.ask(heard, false)
+}
+
+// undefine deletes a guest, which must never run again once the leader has heard of that.
+func (p *player) undefine(g *guest) {
+	if !p.act(g, g.home, Undefine, "") {
+		return
+	}
+	g.deleted = true
+	alone := len(p.running) == 0
+	heard := p.until(heardWithin, func() bool {
+		s := p.status()
+		return s.Settled && lineOf(s, g).Host != g.home
+	})
+	g.runs.ask(alone && heard, false)
+}
+
+// act reports whether libvirt has accepted an action.
+func (p *player) act(g *guest, on ft.HostID, action Action, argument string) bool {
+	err := p.world.Act(on, g.uuid, action, argument)
+	if err != nil {
+		p.tell("  %s on %s: %v", action, on, err)
+	}
+	p.observe()
+	return err == nil
+}
+
+// writes reports whether a guest uses its disks within some time from now.
+func (p *player) writes(g *guest, limit time.Duration) bool {
+	p.observe()
+	since := time.Now()
+	return p.until(limit, func() bool { return g.ranAt.After(since) })
+}
+
+func (p *player) living() []*guest {
+	return slices.DeleteFunc(slices.Clone(p.guests), func(g *guest) bool { return g.deleted })
+}

@@ -1,0 +1,61 @@
+package lives
+
+import (
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// backWithin is how long a protected guest may be down after the loss of its host.
+const backWithin = 100 * time.Second
+
+// checkProtected compares the replicas that the status calls current with what their guests have flushed. The status may lag.
+func (p *player) checkProtected() {
+	p.fail(p.within(noticedWithin, func() error {
+		s := p.status()
+		p.observe()
+		for _, g := range p.living() {
+			if err := p.checkReplicas(g, lineOf(s, g)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+func (p *player) checkReplicas(g *guest, line ft.GuestLine) error {
+	if line.Protection != ft.ProtectionLevelProtected {
+		return nil
+	}
+	_, current := replicasOf(line)
+	if len(current) == 0 {
+		return found(Protected, "%s, but has no current replica", brief(line))
+	}
+	for _, h := range current {
+		if replica, has := p.copyOn(g, h); !has || !g.wholeIn(replica) {
+			return found(Protected, "%s, but %s lacks its writes", brief(line), h)
+		}
+	}
+	return nil
+}
+
+// prove cuts the power of a guest's host if the status calls the guest protected. The guest must come back as the status has said.
+func (p *player) prove(g *guest) {
+	calm := p.until(noticedWithin, p.calm) && p.hasMajority(1) && p.writes(g, time.Second)
+	line := p.line(g)
+	p.tell("  %s", brief(line))
+	if !calm || line.Protection != ft.ProtectionLevelProtected || !p.healthy(g.home) {
+		p.tell("  skipped")
+		return
+	}
+	p.fault(g.home, PowerOff)
+	back := p.until(backWithin, func() bool {
+		if line.IfLost.Confirm {
+			p.followStatus(g)
+		}
+		return p.writes(g, heardWithin)
+	})
+	if !back {
+		p.fail(found(Protected, "%s was protected. After the loss of its host, %s", g.name, brief(p.line(g))))
+	}
+}
