@@ -179,6 +179,10 @@ func (a *agent) Voters(context.Context) (wire.Voters, error) {
 	return is, nil
 }
 
+func (a *agent) FinishUpgrade(ctx context.Context, _ wire.UpgradeRequest) (wire.Operated, error) {
+	return wire.Operated{Changed: true, Text: "the upgrade is finished, and the ledger has version 4"}, api.StopDryRun(ctx)
+}
+
 func (a *agent) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {
 	if err := api.StopDryRun(ctx); err != nil {
 		return wire.Voters{}, err

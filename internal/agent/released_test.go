@@ -91,6 +91,9 @@ func TestReleasedDataIsOpened(t *testing.T) {
 			t.Errorf("%d events, want those of the released version too", next-1)
 		}
 
+		c.awaitLedgerVersion("ace", ft.LedgerMirrors)
+		c.wantAdviceToFinish(true)
+
 		// The voters, which come from the configuration of then, change like those of a new cluster.
 		c.voting("b", "ace")
 		if err := c.change("b", wire.VotersChange{Remove: hosts("c"), Add: hosts("d")}); err != nil {

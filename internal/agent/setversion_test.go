@@ -20,7 +20,11 @@ func (c *cluster) wantsReplicas(want int) error {
 }
 
 func TestAVoterWithoutSetsForbidsOnlySets(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.beginWithOlderLedger()
+		c.single("f", "web")
+		c.up()
+		c.expects(t.Context(), "protect web --kind mirror --yes", 0, "")
 		ctx, cl := t.Context(), c.nodes["b"].client
 		asks := func(count int) error {
 			_, err := cl.WantReplicas(ctx, wire.WantReplicas{Wishes: []ft.ReplicaWish{{Pair: "web", Count: count}}})
@@ -46,6 +50,7 @@ func TestAVoterWithoutSetsForbidsOnlySets(t *testing.T) {
 		old.epoch++
 		c.run(old)
 		c.within(20*time.Second, "two replicas can be asked for", func() error { return asks(2) })
+		c.awaitLedgerVersion("ace", ft.LedgerSets)
 		if err := c.wantsReplicas(2); err != nil {
 			t.Error(err)
 		}

@@ -19,7 +19,7 @@ import (
 func (a *app) clusterCommand() *cobra.Command {
 	c := a.group(&cobra.Command{
 		Use:   "cluster",
-		Short: "Create a cluster, and let hosts join",
+		Short: "Create a cluster, let hosts join, finish an upgrade",
 		Long: `Run "ftctl cluster init" on the first host, then "ftctl cluster invite". It prints a
 token with which the other hosts run "ftctl join". To install the files yourself
 instead, see "ftctl ca issue".`,
@@ -27,7 +27,7 @@ instead, see "ftctl ca issue".`,
   ftctl cluster invite              there, and it prints what to type on the next one`,
 	})
 	a.configFlag(c)
-	c.AddCommand(a.clusterInitCommand(), a.clusterInviteCommand())
+	c.AddCommand(a.clusterInitCommand(), a.clusterInviteCommand(), a.finishUpgradeCommand())
 	return c
 }
 

@@ -40,6 +40,8 @@ type Cluster interface {
 	// Voters returns who votes; ChangeVoters begins to change that.
 	Voters(ctx context.Context) (wire.Voters, error)
 	ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error)
+	// FinishUpgrade raises the ledger to the newest version.
+	FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Operated, error)
 	// StandaloneView says what a guest of the agent's host waits for; Standalone lets it go on. They need no leader.
 	StandaloneView(ctx context.Context, guest string) (wire.StandaloneView, error)
 	Standalone(ctx context.Context, r wire.StandaloneRequest) (wire.StandaloneView, error)

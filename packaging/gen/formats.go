@@ -54,7 +54,7 @@ var outputs = []output{
 	{"Doctor", "`ftctl doctor`", "ui.DoctorAnswer"},
 	{"Leader", "`ftctl leader`", "wire.LeaderInfo"},
 	{"Voters", "`ftctl voters`", "wire.Voters"},
-	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`", "wire.Operated"},
+	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`, `cluster finish-upgrade`", "wire.Operated"},
 	{"Failover", "`ftctl failover PAIR`, `ftctl drill pair PAIR`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
 	{"Ways", "`ftctl switch --to`, `ftctl rebalance --switch`", "ctl.waysAnswer"},

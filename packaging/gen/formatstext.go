@@ -20,7 +20,7 @@ description.
 ## Versions
 
 The released versions are commits 1b37d48, 99d470b, 4385de97 and 766b3a25. Their agents and later ones work together in one cluster, so you can upgrade it
-host by host, and each can read what the other has stored. Keys, words and routes keep their names and meanings. The text of a message
+host by host, and each can read what the other has stored until you [finish the upgrade](operations.md#upgrade). Keys, words and routes keep their names and meanings. The text of a message
 may change: programs should look at codes, such as ` + "`code` and `cause`" + ` of an error. New keys can appear in any form without a
 new ` + "`" + `version` + "`" + `.
 
@@ -46,7 +46,7 @@ This is what an agent stores or exchanges. *Since* is the first version, as in `
 | reports, orders, reservations, messages of COLO and mirrored pairs | | none | 1b37d48 |
 | gossip | | first byte of each message, 1 | 1b37d48 |
 | ledger | ` + "`raft/`" + ` in ` + "`cluster.data_dir`" + `, like all files below | 1 | 1b37d48 |
-| entries of the ledger | ` + "`raft/`" + ` | 2, and 3 once a guest has had several replicas; written only when every voter can read it | 1b37d48; 2: 9bafda8 |
+| entries of the ledger | ` + "`raft/`" + ` | 2; 3 once a guest has had several replicas; 4 in a new cluster, or once [its upgrade is finished](operations.md#upgrade). Each is written only when every voter can read it | 1b37d48; 2: 9bafda8; 3: 766b3a25; 4: after 766b3a25 |
 | id of the host's cluster | ` + "`cluster`" + ` | one line | 9bafda8 |
 | orders of this host | ` + "`orders/*.json`" + `, renamed to ` + "`.damaged`" + ` if unreadable | none | 1b37d48 |
 | the host's certificate, CAs and gossip keys | ` + "`credentials.json`; `install` until libvirt's and QEMU's copies are updated" + ` | none | 9bafda8 |

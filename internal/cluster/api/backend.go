@@ -109,6 +109,8 @@ type Operator interface {
 	Voters(ctx context.Context) (wire.Voters, error)
 	// ChangeVoters returns when the change is in the ledger.
 	ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error)
+	// FinishUpgrade raises the ledger to the newest version.
+	FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Operated, error)
 	// ChangeKeyring returns when the change waits for hosts or is complete.
 	ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error)
 	TestNotify(ctx context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error)

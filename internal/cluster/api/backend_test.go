@@ -382,6 +382,10 @@ func (b *backend) Voters(context.Context) (wire.Voters, error) {
 	return wire.Voters{Leader: "host-a"}, b.got("voters", "", nil)
 }
 
+func (b *backend) FinishUpgrade(_ context.Context, r wire.UpgradeRequest) (wire.Operated, error) {
+	return wire.Operated{Changed: true}, b.got("finish upgrade", "", r)
+}
+
 func (b *backend) ChangeVoters(_ context.Context, c wire.VotersChange) (wire.Voters, error) {
 	return wire.Voters{Settled: true}, b.got("change voters", "", c)
 }

@@ -55,6 +55,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 		"POST /v1/resizes":         admin("resize", authored(b.Resize, func(q *wire.ResizeRequest) *string { return &q.By })),
 		"POST /v1/settings":        admin("change protection", authored(b.ChangeProtection, func(q *wire.ProtectRequest) *string { return &q.By })),
 		"POST /v1/voters":          admin("voters", authored(b.ChangeVoters, func(q *wire.VotersChange) *string { return &q.By })),
+		"POST /v1/upgrade":         admin("finish the upgrade", authored(b.FinishUpgrade, func(q *wire.UpgradeRequest) *string { return &q.By })),
 		"POST /v1/keys/ring":       admin("change the gossip key", byBody(lenient, b.ChangeKeyring)),
 		"PUT /v1/pairs/{name}":     admin("pair set", withBody(strict, g.setPair)),
 		"DELETE /v1/pairs/{name}":  admin("pair unset", byPath("name", noResult(b.UnsetPair))),

@@ -152,6 +152,11 @@ func (c *Client) Voters(ctx context.Context) (wire.Voters, error) {
 	return get[wire.Voters](ctx, c, "/v1/voters")
 }
 
+// FinishUpgrade makes the leader raise the ledger to the newest version.
+func (c *Client) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Operated, error) {
+	return post[wire.Operated](ctx, c, "/v1/upgrade", r)
+}
+
 // ChangeVoters makes the leader change who votes. It returns when the change is in the ledger; the leader then carries
 // it out.
 func (c *Client) ChangeVoters(ctx context.Context, r wire.VotersChange) (wire.Voters, error) {

@@ -453,6 +453,12 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
+			name: "finish upgrade", want: call{Name: "finish upgrade", Arg: wire.UpgradeRequest{By: by("ann@ws")}}, gives: wire.Operated{Changed: true},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.FinishUpgrade(ctx, wire.UpgradeRequest{By: "ann@ws"})
+			},
+		},
+		{
 			name: "recovery", want: call{Name: "recovery"}, gives: wire.Recovery{Host: "host-a"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Recovery(ctx) },
 		},

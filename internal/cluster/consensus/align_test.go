@@ -29,9 +29,9 @@ func TestAlignLosesNothing(t *testing.T) {
 				}
 			})
 		}
-		for range 4 {
+		for _, version := range []int{ft.LedgerMirrors, ft.LedgerSets, ft.LedgerNewest, ft.LedgerMirrors} { // the last one is late
 			time.Sleep(400 * time.Microsecond)
-			if err := lead.Align(t.Context(), ledger.Entry{Term: term, Version: ft.LedgerNewest}); err != nil {
+			if err := lead.Align(t.Context(), ledger.Entry{Term: term, Version: version}); err != nil {
 				t.Error(err)
 			}
 		}

@@ -19,6 +19,9 @@ const snapshotVersion = 1
 type snapshot struct {
 	Version int           `json:"version"`
 	Ledger  ledger.Ledger `json:"ledger"`
+	// Custody says that the agent which wrote a ledger of ft.LedgerCustody could read that version. An older agent keeps the
+	// ledger's version in its snapshots, but drops the guests' records, and this key.
+	Custody bool `json:"custody,omitempty"`
 }
 
 // fsm is the ledger as raft's state machine. It applies committed entries with the term in which they were committed.
@@ -77,6 +80,9 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if s.Version != snapshotVersion {
 		return fmt.Errorf("the ledger's snapshot has version %d, but this agent reads %d; run one version of the agent on all voters", s.Version, snapshotVersion)
 	}
+	if s.Ledger.Version == ft.LedgerCustody && !s.Custody {
+		s.Ledger.Version = ft.LedgerSets // the leader sees that in this voter's report, and sends the whole ledger
+	}
 	f.mu.Lock()
 	f.ledger = s.Ledger
 	f.mu.Unlock()
@@ -87,7 +93,8 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 type frozen struct{ ledger ledger.Ledger }
 
 func (s frozen) Persist(sink raft.SnapshotSink) error {
-	if err := json.NewEncoder(sink).Encode(snapshot{snapshotVersion, s.ledger}); err != nil {
+	stored := snapshot{Version: snapshotVersion, Ledger: s.ledger, Custody: s.ledger.Version == ft.LedgerCustody}
+	if err := json.NewEncoder(sink).Encode(stored); err != nil {
 		_ = sink.Cancel() // the first error is more useful
 		return fmt.Errorf("ledger snapshot: %w", err)
 	}

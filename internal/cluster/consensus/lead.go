@@ -148,6 +148,7 @@ func (c *Consensus) handLedger(ctx context.Context, e ledger.Entry) (raft.ApplyF
 	}
 	all := c.Ledger()
 	e.Kind, e.Ledger = ledger.EntryLedger, &all
+	e.Version = max(e.Version, all.Version) // another entry may have raised the ledger since the caller looked
 	future, err := c.hand(ctx, e)
 	for errors.Is(err, errLong) && len(all.Plans) > 0 {
 		all.Plans = all.Plans[1:] // a stored plan can be made again

@@ -70,6 +70,11 @@ func unknownEndpoint(c api.Call, err error) error {
 		return oldLeader("for --all", "upgrade it, or protect the guests one by one")
 	case "/v1/power":
 		return oldLeader("to start and stop guests", "upgrade it, or use virsh on the host that ftctl guests names")
+	case "/v1/upgrade":
+		return &ft.Fault{
+			Code: ft.FaultRefused, NotApplied: true, Hint: "upgrade ftagent there; ftctl leader names the leader",
+			Text: "the upgrade cannot be finished while the leader, or the host that ftctl talks to, has an older agent",
+		}
 	case "/v1/colo/medium":
 		return nil // it copies no read-only images
 	case "/v1/colo/receive-attaching":

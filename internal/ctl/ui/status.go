@@ -40,6 +40,9 @@ func (p *Page) Status(s ft.Status, from string) {
 	if text := s.AwaitingRelay(); text != "" {
 		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), text)
 	}
+	if s.CanFinishUpgrade {
+		p.Parf(9, "%s  All voters are upgraded. Once you need no rollback: ftctl cluster finish-upgrade", p.paint(styleHead, "UPGRADE"))
+	}
 	p.worstLoss(&s)
 	if full {
 		p.placementInFull(&s)

@@ -29,6 +29,8 @@ type Ledger struct {
 	// Version is the newest version whose entries may be written; 0: LedgerReleased.
 	Version int          `json:"version,omitempty"`
 	Cluster ft.ClusterID `json:"cluster,omitempty"` // never changes
+	// New is true while the ledger has no version, and no leader from before ft.LedgerCustody has written to it.
+	New bool `json:"new,omitempty"`
 	// Voters are the hosts that should vote, sorted by name; empty: the current voters. The actual voters
 	// are in raft's own configuration, which the leader changes step by step.
 	Voters []ft.HostID `json:"voters,omitempty"`
@@ -68,6 +70,7 @@ func (l *Ledger) Apply(committed ft.Term, e Entry) error {
 		return fmt.Errorf("ledger entry of term %d committed in term %d: %w", e.Term, committed, ErrStaleTerm)
 	}
 	next := *l // so that an error leaves l unchanged
+	next.New = l.IsNew() && e.Applies >= ft.LedgerCustody
 	if e.Kind == EntryLedger {
 		if err := next.takeOver(e); err != nil {
 			return err

@@ -46,6 +46,13 @@ func (e Entry) needsSets() bool {
 	return e.Failover != nil && e.Failover.Replica > 0 || slices.ContainsFunc(e.Wishes, func(w ft.ReplicaWish) bool { return w.Count > 1 })
 }
 
+// IsNew reports whether the ledger has no version yet, and no entry of an older agent. Every released leader writes an entry
+// as soon as it has heard its hosts, so the ledger of an upgraded cluster is not new even if nobody has used that cluster.
+func (l *Ledger) IsNew() bool {
+	empty := l.Term == 0 && l.Version == 0
+	return empty || l.New
+}
+
 // takeOver replaces the ledger with the leader's, at a given version.
 func (l *Ledger) takeOver(e Entry) error {
 	switch {
@@ -55,7 +62,10 @@ func (l *Ledger) takeOver(e Entry) error {
 		return fmt.Errorf("ledger of version %d: this agent reads %d", e.Version, ft.LedgerNewest)
 	}
 	*l = e.Ledger.Clone()
-	l.Version = e.Version
+	if e.By != "" && e.Version > l.Version {
+		l.event(e, ft.Event{Kind: ft.EventOperator, Text: fmt.Sprintf("the upgrade is finished, and the ledger has version %d", e.Version)})
+	}
+	l.Version, l.New = e.Version, false
 	if l.Cluster == "" {
 		l.Cluster = ft.ClusterID(e.Target)
 	}

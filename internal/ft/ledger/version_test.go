@@ -96,3 +96,30 @@ func TestWhichLedgerKnowsMore(t *testing.T) {
 		}
 	}
 }
+
+func TestALedgerIsNewUntilAnOlderLeaderWrites(t *testing.T) {
+	older := Entry{Kind: EntryObserved, Term: 1}
+	newer := Entry{Kind: EntryObserved, Term: 1, Applies: ft.LedgerNewest}
+	raised := Entry{Kind: EntryLedger, Term: 1, Applies: ft.LedgerNewest, Version: ft.LedgerMirrors, Ledger: &Ledger{New: true}}
+	for _, tt := range []struct {
+		name    string
+		entries []Entry
+		want    bool
+	}{
+		{"no entry", nil, true},
+		{"only newer leaders", []Entry{newer, newer}, true},
+		{"upgraded, and never used", []Entry{older, newer}, false},
+		{"an older leader in between", []Entry{newer, older, newer}, false},
+		{"it has got a version", []Entry{newer, raised, newer}, false},
+	} {
+		var l Ledger
+		for _, e := range tt.entries {
+			if err := l.Apply(1, e); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := l.IsNew(); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}

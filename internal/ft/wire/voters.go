@@ -6,6 +6,12 @@ import (
 	"ftagent/internal/ft"
 )
 
+// UpgradeRequest is an operator's request to finish an upgrade, by raising the ledger to the newest version.
+type UpgradeRequest struct {
+	Reason string `json:"reason,omitempty"` // why, for the events
+	By     string `json:"by,omitempty"`     // the operator, as user@host
+}
+
 // VotersChange is an operator's request to change the voters.
 type VotersChange struct {
 	Add    []ft.HostID `json:"add,omitempty"`

@@ -91,11 +91,11 @@ type Controller struct {
 	shown    map[ft.HostID]*x509.Certificate // the certificates that hosts have used for their reports
 	ending   []ft.Alarm                      // for the certificates that expire soon
 	looked   time.Time                       // when that was last checked
+	aligned  time.Time                       // when this host last aligned all ledgers
 
 	// Only lead uses these.
 	leadsSince time.Time
-	aligned    time.Time // when this host last aligned all ledgers
-	rolledBack bool      // a voter has been too old for the ledger since
+	rolledBack bool // a voter has been too old for the ledger since
 }
 
 // New returns a controller that does not lead yet.

@@ -19,50 +19,92 @@ const alignAgain = time.Minute
 
 // Ledgers is what the voters report about their ledgers.
 type Ledgers struct {
-	Older       []ft.HostID // voters whose agents cannot apply the entries of ft.LedgerMirrors
-	WithoutSets []ft.HostID // voters whose agents cannot apply those of ft.LedgerSets
-	Unheard     []ft.HostID // voters that have not reported to this leader yet
-	Behind      bool        // a voter lacks newer data, because an older agent ran there for a while
-	Ahead       ft.HostID   // a voter that has the data which this leader lacks for that reason
+	Older          []ft.HostID // voters whose agents cannot apply the entries of ft.LedgerMirrors
+	WithoutSets    []ft.HostID // voters whose agents cannot apply those of ft.LedgerSets
+	WithoutCustody []ft.HostID // voters whose agents cannot read a ledger of ft.LedgerCustody
+	Unheard        []ft.HostID // voters that have not reported to this leader yet
+	Behind         bool        // a voter lacks newer data, because an older agent ran there for a while
+	Ahead          ft.HostID   // a voter that has the data which this leader lacks for that reason
 }
 
-// align raises the ledger to ft.LedgerMirrors as soon as every voter can apply that. It goes on to ft.LedgerSets only when an entry needs it,
-// so that any voter can be rolled back until then. It also aligns the ledgers again when a voter has come back from an older agent.
+// versionFor returns the version that a leader gives its ledger by itself. A new cluster begins with the newest one. Any other gets
+// ft.LedgerMirrors, and ft.LedgerSets only when an entry needs it, so that voters can be rolled back. The rest is left to FinishUpgrade.
+func (l *Controller) versionFor(own ledger.Ledger, is Ledgers) int {
+	switch {
+	case l.isNewCluster(own) && len(is.WithoutCustody) == 0:
+		return ft.LedgerNewest
+	case l.setsNeeded.Swap(false) && len(is.WithoutSets) == 0:
+		return max(own.Version, ft.LedgerSets)
+	}
+	return max(own.Version, ft.LedgerMirrors)
+}
+
+// align raises the ledger to the version that it should have. It also aligns the ledgers again when a voter has come back from an older agent.
 func (l *Controller) align(ctx context.Context, term ft.Term) {
 	own := l.Voter.Ledger()
 	is := l.Ledgers(own)
-	version := max(own.Version, ft.LedgerMirrors)
-	if l.setsNeeded.Swap(false) && len(is.WithoutSets) == 0 && version < ft.LedgerSets && is.Ahead == "" {
-		version, l.aligned = ft.LedgerSets, time.Time{}
-	}
+	version := l.versionFor(own, is)
 	// An older agent that has read a snapshot has dropped the sets, but reports their version.
 	l.rolledBack = l.rolledBack || own.Version >= ft.LedgerSets && len(is.WithoutSets) > 0
 	is.Behind = is.Behind || l.rolledBack && len(is.WithoutSets) == 0
-	if len(is.Older) > 0 || len(is.Unheard) > 0 && time.Since(l.leadsSince) < leader.UnheardFor || time.Since(l.aligned) < alignAgain {
+	awaitsReports := len(is.Unheard) > 0 && time.Since(l.leadsSince) < leader.UnheardFor
+	if len(is.Older) > 0 || awaitsReports {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
-	defer cancel()
+	raises := version > own.Version && is.Ahead == ""
+	if !raises && l.justAligned() {
+		return
+	}
 	if is.Ahead != "" {
-		l.aligned = time.Now()
-		l.log.Warn().Str("to", string(is.Ahead)).Msg("an older agent has run here: handing over to a voter with a complete ledger")
-		if err := l.Voter.Transfer(ctx, is.Ahead); err != nil {
-			l.log.Warn().Err(err).Msg("leadership not handed over")
-		}
+		l.handOverTo(ctx, is.Ahead)
 		return
 	}
-	if own.Version >= version && own.Cluster != "" && !is.Behind {
+	if !raises && own.Cluster != "" && !is.Behind {
 		return
 	}
-	e := ledger.Entry{Term: term, Leader: l.Host, Applies: ft.LedgerNewest, Version: version, Target: string(l.NewID())}
-	e.At = time.Now().Truncate(time.Millisecond)
-	if err := l.Voter.Align(ctx, e); err != nil {
+	if err := l.shareLedger(ctx, term, version, ft.Stamped{}); err != nil {
 		l.log.Warn().Err(err).Msg("ledger not raised")
 		return
 	}
-	l.aligned, l.rolledBack = time.Now(), false
+	l.rolledBack = false
+}
+
+// handOverTo passes the lead to a voter whose ledger has what this leader's lacks.
+func (l *Controller) handOverTo(ctx context.Context, voter ft.HostID) {
+	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
+	defer cancel()
+	l.noteAligned()
+	l.log.Warn().Str("to", string(voter)).Msg("an older agent has run here: handing over to a voter with a complete ledger")
+	if err := l.Voter.Transfer(ctx, voter); err != nil {
+		l.log.Warn().Err(err).Msg("leadership not handed over")
+	}
+}
+
+// shareLedger replaces the ledger of every voter with this leader's, at a given version.
+func (l *Controller) shareLedger(ctx context.Context, term ft.Term, version int, stamp ft.Stamped) error {
+	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
+	defer cancel()
+	stamp.At = time.Now().Truncate(time.Millisecond)
+	e := ledger.Entry{Term: term, Leader: l.Host, Applies: ft.LedgerNewest, Stamped: stamp, Version: version, Target: string(l.NewID())}
+	if err := l.Voter.Align(ctx, e); err != nil {
+		return err
+	}
+	l.noteAligned()
 	l.LearnID()
 	l.log.Info().Int("version", e.Version).Msg("every voter has the same ledger")
+	return nil
+}
+
+func (l *Controller) noteAligned() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.aligned = time.Now()
+}
+
+func (l *Controller) justAligned() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.aligned) < alignAgain
 }
 
 // raiseFor has the ledger raised to the version with sets if an entry needs that, and waits for it. If it does not come, Write says why.
@@ -79,14 +121,21 @@ func (l *Controller) raiseFor(ctx context.Context, e ledger.Entry) error {
 	return nil
 }
 
-// olderVoters returns alarms for the voters that keep the cluster from something. One that only lacks sets does so once a guest has one.
+// olderVoters returns alarms for the voters that keep the cluster from something, or cannot read its ledger.
+// One that only lacks sets does so once a guest has one.
 func (l *Controller) olderVoters(v *ft.View) (out []ft.Alarm) {
-	is, hasSets := l.Ledgers(l.Voter.Ledger()), slices.ContainsFunc(v.Snapshot.Pairs, func(p ft.Pair) bool { return p.Replicas > 0 })
-	for _, h := range is.WithoutSets {
-		lacks := "only the newest of a guest's replicas can take over"
-		if slices.Contains(is.Older, h) {
+	own := l.Voter.Ledger()
+	is, hasSets := l.Ledgers(own), slices.ContainsFunc(v.Snapshot.Pairs, func(p ft.Pair) bool { return p.Replicas > 0 })
+	for _, h := range is.WithoutCustody {
+		var lacks string
+		switch {
+		case slices.Contains(is.Older, h):
 			lacks = "newer features such as mirrored guests and fencing are not available"
-		} else if !hasSets {
+		case hasSets && slices.Contains(is.WithoutSets, h):
+			lacks = "only the newest of a guest's replicas can take over"
+		case own.Version >= ft.LedgerCustody:
+			lacks = "its copy of the ledger is incomplete"
+		default:
 			continue
 		}
 		l.mu.Lock()
@@ -134,6 +183,9 @@ func (c *Core) Ledgers(own ledger.Ledger) (is Ledgers) {
 
 // compare notes how a voter stands to a ledger of some version.
 func (is *Ledgers) compare(voter ft.HostID, of ft.LedgerOf, version int) {
+	if of.CanApply() < ft.LedgerCustody {
+		is.WithoutCustody = append(is.WithoutCustody, voter)
+	}
 	if of.CanApply() < ft.LedgerSets {
 		is.WithoutSets = append(is.WithoutSets, voter)
 	}

@@ -53,6 +53,7 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 			s.Hosts[i].StartsAfterS = after.Seconds()
 		}
 	}
+	s.CanFinishUpgrade = l.canFinishUpgrade(ledger)
 	s.CountOthers(&v)
 	s.Brake = state.Braking(time.Now())
 	s.Alarms = append(append(s.Alarms, failoverAlarms(state, &v.Snapshot)...), l.olderVoters(&v)...)

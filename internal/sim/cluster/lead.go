@@ -210,6 +210,9 @@ func (r *leaderRaft) Propose(ctx context.Context, e ledger.Entry) error {
 	if l.a.old && e.Needs() > ft.LedgerReleased {
 		return raftsim.ErrUnread
 	}
+	if l.a.old {
+		e.Applies = 0
+	}
 	_, err := vtime.Await(ctx, func(done func(struct{}, error)) { l.a.voter.Propose(e, func(err error) { done(struct{}{}, err) }) })
 	if vtime.ThreadOf(ctx) == l.stepping {
 		err = l.a.s.heard(e, err)

@@ -24,6 +24,7 @@ import (
 //	restore 30s                       protect.restore, with this protect.rebuild_after
 //	verify 30s                        verify.every
 //	start delay=5s timeout=30s        how long a guest waits for those that it starts after
+//	finish-upgrade 50s                until then the ledger has version 3
 //	upgrade 20s                       until then, mirrored guests have the graph of the released version
 //	colo web h000 h001                a COLO pair: primary and secondary
 //	mirror web h000 h001              a mirrored guest, and its replica
@@ -117,6 +118,8 @@ func (sc *scene) take(n int, f []string) (err error) {
 		if set.FenceAfter, err = time.ParseDuration(strings.TrimPrefix(f[2], "fence=")); err == nil {
 			set.PromoteAfter, err = time.ParseDuration(strings.TrimPrefix(f[3], "promote="))
 		}
+	case f[0] == "finish-upgrade" && len(f) == 2:
+		sc.shape.finishAt, err = time.ParseDuration(f[1])
 	case f[0] == "upgrade" && len(f) == 2:
 		sc.shape.upgradeAt, err = time.ParseDuration(f[1])
 	case f[0] == "restore" && len(f) == 2:

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
+	"ftagent/internal/leader/control"
 )
 
 // Agents of different versions. An older one ignores the entries of the ledger that it does not know, and may store what
@@ -20,7 +21,33 @@ const (
 	alignAgain = time.Minute
 )
 
-// align gives every voter the same ledger, of the newest version.
+// finishesUpgradeAt returns from when the operator tries ftctl cluster finish-upgrade; 0: the cluster is new. Of eight seeds, one
+// never finishes its upgrade, and one does so during the faults. So do the clusters that begin with older agents or their guests.
+func (s *Sim) finishesUpgradeAt(olderAgents bool) time.Duration {
+	const never = 1000 * time.Hour
+	kind := s.o.Seed / 2 % 8 // the lowest bit chooses raft's patience
+	switch {
+	case s.shape.finishAt > 0: // a scenario has set it
+		return s.shape.finishAt
+	case kind == 3:
+		return never
+	case kind == 7, olderAgents, s.shape.upgradeAt > 0:
+		return s.shape.upgradeAt + time.Duration(10+s.o.Seed*7%90)*time.Second
+	}
+	return 0
+}
+
+// wantedVersion returns the version that the ledger gets from this leader, or from an operator who finishes the upgrade.
+func (l *lead) wantedVersion() int {
+	s, version := l.a.s, l.a.voter.Ledger.Version
+	due := version < ft.LedgerNewest && s.now >= s.shape.finishAt
+	if due && control.MayFinishUpgrade(l.voterSet(), version) == nil {
+		return ft.LedgerNewest
+	}
+	return max(version, ft.LedgerMirrors)
+}
+
+// align gives every voter the same ledger, of the wanted version.
 func (l *lead) align() {
 	v, s := l.a.voter, l.a.s
 	if !l.Leading() || !v.Leads || l.a.old || l.stepping != nil {
@@ -36,14 +63,16 @@ func (l *lead) align() {
 		_ = v.Transfer(is.Ahead) // tried again
 		return
 	}
-	if v.Ledger.Version >= ft.LedgerNewest && !is.Behind || v.Applied < len(v.Log) { // nothing may come between reading and writing
+	version := l.wantedVersion()
+	if v.Ledger.Version >= version && !is.Behind || v.Applied < len(v.Log) { // nothing may come between reading and writing
 		return
 	}
 	all := v.Ledger.Clone()
-	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.Term(), Leader: l.a.name, Applies: ft.LedgerNewest, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
+	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.Term(), Leader: l.a.name, Applies: ft.LedgerNewest, Version: version, Target: "sim", Ledger: &all}
 	e.At = l.a.clock()
 	l.aligned = s.now
 	s.fig.count("(ledgers aligned)")
+	s.trace.add("%s: aligns the ledgers at version %d", l.a.name, version)
 	v.Propose(e, func(error) { l.wake() })
 }
 
@@ -69,6 +98,7 @@ func (s *Sim) checkAligned(was, is ledger.Ledger) {
 		return
 	}
 	was.Version, was.Cluster, was.Events, was.Leader, was.Term = is.Version, is.Cluster, is.Events, is.Leader, is.Term
+	was.New = is.New
 	if !reflect.DeepEqual(was, is) {
 		s.fail(checkLedger, "what was in the ledger is lost: voters %v, then %v; %d notices, then %d", was.Voters, is.Voters, len(was.Notified), len(is.Notified))
 	}
@@ -150,7 +180,7 @@ func changeVoters(s *Sim) bool {
 	want, e := slices.Clone(now.Want), ledger.Entry{Kind: ledger.EntryVoters}
 	var free []ft.HostID
 	for _, h := range s.hosts {
-		if of, there := now.Hosts[h.name]; there && !slices.Contains(want, h.name) && of.CanApply() >= ft.LedgerNewest {
+		if of, there := now.Hosts[h.name]; there && !slices.Contains(want, h.name) && of.CanApply() >= ft.LedgerMirrors {
 			free = append(free, h.name)
 		}
 	}

@@ -42,8 +42,13 @@ func (s *Sim) beginLedger() {
 	for _, h := range s.hosts {
 		h.old = s.chance(older)
 	}
+	s.shape.finishAt = s.finishesUpgradeAt(older > 0)
 	if older == 0 {
-		first = append(first, &ledger.Entry{Kind: ledger.EntryLedger, Applies: ft.LedgerNewest, Version: ft.LedgerNewest, Target: "sim", Ledger: &ledger.Ledger{}})
+		version := ft.LedgerNewest
+		if s.shape.finishAt > 0 {
+			version = ft.LedgerSets
+		}
+		first = append(first, &ledger.Entry{Kind: ledger.EntryLedger, Applies: ft.LedgerNewest, Version: version, Target: "sim", Ledger: &ledger.Ledger{}})
 	}
 	log := raftsim.Bootstrap(all, first...)
 	for _, h := range s.first {
@@ -119,7 +124,7 @@ func (l *lead) voterSet() leader.VoterSet {
 // arrange makes the next change of the voters.
 func (l *lead) arrange() {
 	v, s := l.a.voter, l.a.s
-	if !l.Leading() || !v.Leads || l.arranging || l.a.old || v.Ledger.Version < ft.LedgerNewest {
+	if !l.Leading() || !v.Leads || l.arranging || l.a.old || v.Ledger.Version < ft.LedgerMirrors {
 		return
 	}
 	l.arranging = true

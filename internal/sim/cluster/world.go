@@ -28,6 +28,7 @@ type shape struct {
 	fences               bool          // all hosts have a fence device, and the leader uses it
 	wrongClocks          bool          // each host's clock runs at its own rate, and only the checks of the data and of the end count
 	twoNetworks          bool          // replication has a network of its own, which some cuts spare
+	finishAt             time.Duration // from when its operator raises the ledger to the newest version; 0: it begins with that
 	upgradeAt            time.Duration // until when its mirrored guests keep the graph of the released version; 0: they never had it
 	changesVoters        bool          // voters change
 	portLast             int           // of replication.ports; 0: there are a hundred

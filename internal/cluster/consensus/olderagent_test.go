@@ -1,0 +1,29 @@
+package consensus
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+)
+
+// An older agent keeps the number 4 in its snapshot, but not the records that belong to that version.
+func TestTheSnapshotOfAnOlderAgentHasAnOlderVersion(t *testing.T) {
+	var own textSink
+	if err := (frozen{ledger.Ledger{Version: ft.LedgerCustody}}).Persist(&own); err != nil {
+		t.Fatal(err)
+	}
+	for stored, want := range map[string]int{
+		own.String():                           ft.LedgerCustody,
+		`{"version":1,"ledger":{"version":4}}`: ft.LedgerSets,
+		`{"version":1,"ledger":{"version":2}}`: ft.LedgerMirrors,
+	} {
+		machine := &fsm{changed: func() {}}
+		err := machine.Restore(io.NopCloser(strings.NewReader(stored)))
+		if got := machine.clone().Version; err != nil || got != want {
+			t.Errorf("%s: got version %d, %v; want %d", stored, got, err, want)
+		}
+	}
+}

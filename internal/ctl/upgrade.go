@@ -1,0 +1,53 @@
+package ctl
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft/wire"
+)
+
+func (a *app) finishUpgradeCommand() *cobra.Command {
+	return a.online(a.changeFlags(&cobra.Command{
+		Use:   "finish-upgrade",
+		Short: "Switch an upgraded cluster to the newest format of the ledger",
+		Long: `After an upgrade of ftagent, the ledger keeps a format that the previous version can
+read, so that you can roll any host back. This command switches to the newest format,
+which stores for each guest which copies of its disks are current. Guests keep running.
+
+It cannot be undone: do not roll a voter back afterwards. It is refused while a voter
+is down or has an older agent. "ftctl status" says when it is due. A new cluster does
+not need it.`,
+		Example: `  ftctl cluster finish-upgrade --dry-run   check that all voters are ready
+  ftctl cluster finish-upgrade`,
+		Args: noArgs,
+	}), a.finishUpgrade)
+}
+
+func (a *app) finishUpgrade(ctx context.Context, c Cluster, _ []string) error {
+	request := wire.UpgradeRequest{By: a.o.By, Reason: a.target.Reason}
+	preview, err := c.FinishUpgrade(api.DryRun(ctx), request)
+	if err != nil {
+		return err
+	}
+	if !preview.Changed {
+		if a.dry {
+			return a.would(preview, "%s (already)", preview.Text)
+		}
+		return a.Result(preview, preview.Text+" (already)")
+	}
+	if a.dry {
+		preview.Text = "the upgrade would be finished, after which no voter can be rolled back"
+		return a.would(preview, "%s", preview.Text)
+	}
+	if err := a.ask(ctx, notChanged, "No voter can be rolled back to an older ftagent afterwards. Finish the upgrade?"); err != nil {
+		return err
+	}
+	done, err := c.FinishUpgrade(ctx, request)
+	if err != nil {
+		return err
+	}
+	return a.Result(done, done.Text)
+}

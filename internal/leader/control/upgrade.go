@@ -1,0 +1,94 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
+)
+
+// FinishUpgrade raises the ledger to the newest version. Only an operator does that to an upgraded cluster, because the
+// voters cannot be rolled back afterwards.
+func (b API) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Operated, error) {
+	l, err := b.leading()
+	if err != nil {
+		return wire.Operated{}, err
+	}
+	term, version := l.Term(), l.Voter.Ledger().Version
+	finished := wire.Operated{Text: fmt.Sprintf("the upgrade is finished, and the ledger has version %d", ft.LedgerNewest)}
+	if version >= ft.LedgerNewest {
+		return finished, nil
+	}
+	voters := l.changer.now()
+	if err := l.late(voters, voters.Want...); err != nil {
+		return wire.Operated{}, err
+	}
+	if err := MayFinishUpgrade(voters, version); err != nil {
+		return wire.Operated{}, err
+	}
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.Operated{}, err
+	}
+	if err := l.shareLedger(ctx, term, ft.LedgerNewest, ft.Stamped{By: r.By, Reason: text.Line(r.Reason)}); err != nil {
+		return wire.Operated{}, unwritten(err, "the upgrade is finished")
+	}
+	finished.Changed = true
+	return finished, nil
+}
+
+// MayFinishUpgrade returns nil if a leader may raise its ledger from the given version to the newest one. Every host that has a
+// copy of the ledger, or is about to get one, must be up and report an agent that can read the newest version.
+func MayFinishUpgrade(voters leader.VoterSet, version int) error {
+	hosts := slices.Clone(voters.Want)
+	for _, server := range voters.Now {
+		hosts = append(hosts, server.Host)
+	}
+	slices.Sort(hosts)
+	var older, absent, ahead []ft.HostID
+	for _, host := range slices.Compact(hosts) {
+		switch reported, up := voters.Hosts[host]; {
+		case !up:
+			absent = append(absent, host)
+		case reported.CanApply() < ft.LedgerNewest:
+			older = append(older, host)
+		case reported.Has > version:
+			ahead = append(ahead, host)
+		}
+	}
+	switch {
+	case len(older) > 0:
+		return &ft.Fault{
+			Code: ft.FaultRefused, NotApplied: true, Hint: "upgrade ftagent there",
+			Text: "the upgrade cannot be finished while a voter has an older agent: " + text.List(older),
+		}
+	case len(absent) > 0:
+		return &ft.Fault{
+			Code: ft.FaultRefused, NotApplied: true, Hint: "start its agent; if the host is gone for good: ftctl voters remove " + string(absent[0]),
+			Text: "the upgrade cannot be finished while a voter is down, because its version is not known: " + text.List(absent),
+		}
+	case len(ahead) > 0:
+		return &ft.Fault{
+			Code: ft.FaultUnavailable, NotApplied: true, Hint: "try again",
+			Text: fmt.Sprintf("%s has a more complete ledger than the leader, and is about to take the lead", ahead[0]),
+		}
+	}
+	return nil
+}
+
+// canFinishUpgrade reports whether the ledger waits only for an operator's FinishUpgrade.
+func (l *Controller) canFinishUpgrade(own ledger.Ledger) bool {
+	if own.Version >= ft.LedgerNewest || l.isNewCluster(own) {
+		return false
+	}
+	return MayFinishUpgrade(l.changer.now(), own.Version) == nil
+}
+
+// isNewCluster reports whether the cluster has no older version to go back to. A ledger that replaces a lost one is new, too,
+// but then this host already knows an id of the cluster.
+func (l *Controller) isNewCluster(own ledger.Ledger) bool { return own.IsNew() && l.ID() == "" }
