@@ -45,6 +45,9 @@ type Cluster interface {
 	// StandaloneView says what a guest of the agent's host waits for; Standalone lets it go on. They need no leader.
 	StandaloneView(ctx context.Context, guest string) (wire.StandaloneView, error)
 	Standalone(ctx context.Context, r wire.StandaloneRequest) (wire.StandaloneView, error)
+	// RetiredCopy describes what a guest has left on the agent's host in a failover. FreeCopy makes that an ordinary guest.
+	RetiredCopy(ctx context.Context, guest string) (wire.RetiredCopy, error)
+	FreeCopy(ctx context.Context, r wire.FreeRequest) (wire.RetiredCopy, error)
 	// Checkups makes the agent ask every host for a checkup. It needs no leader.
 	Checkups(ctx context.Context) (wire.Round, error)
 	// Audit returns the changes that the agent was asked to make; AuditRound makes it ask every host.

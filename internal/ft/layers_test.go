@@ -29,6 +29,7 @@ var forbidden = []struct{ from, to, why string }{
 	{"host/protect host/protect/colo", "host/protect/mirror/...", "only a driver knows its kind of protection"},
 	{"host/protect host/protect/mirror/...", "host/protect/colo", "only a driver knows its kind of protection"},
 	{"host/worker host/metadata", "host/protect/... host/lease host/latch machine/... relay/...", "the owner of a guest knows no kind of protection"},
+	{"host/gate host/label", "host/protect/... host/lease host/latch machine/... relay/...", "who may run is decided in one small place"},
 	{"cmd/...", "sim/...", "the simulators are not shipped"},
 }
 

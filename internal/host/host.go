@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/budget"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/latch"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
@@ -23,6 +24,7 @@ type Host struct {
 	o       Options
 	parts   []Part
 	workers *worker.Pool
+	gate    gate.Gate // zero if the host can have no protected guests
 
 	// These are nil if the host can have no protected guests.
 	drivers     protect.Drivers
@@ -54,13 +56,13 @@ func New(now time.Time, o Options) (*Host, error) {
 	}
 	h.drivers = protect.Drivers{}
 	h.promises = latch.OpenPromises(now, o.Settings.Tolerance, o.Files.Data, h.log("latch"))
-	for _, build := range []func() error{h.buildLeases, h.buildSecondaries} {
+	for _, build := range []func() error{h.buildGate, h.buildLeases, h.buildSecondaries} {
 		if err := build(); err != nil {
 			return nil, err
 		}
 	}
 	h.engine = new(tapped(h, protect.Engine{
-		Host: o.Name, Settings: o.Settings.Settings, Drivers: h.drivers, Workers: h.workers, Leases: h.leases,
+		Host: o.Name, Settings: o.Settings.Settings, Drivers: h.drivers, Workers: h.workers, Leases: h.leases, Gate: h.gate,
 		Hypervisor: o.Libvirt, Kernel: o.Kernel, Peers: o.Peers, Leader: o.Leader, Log: h.log("protect"),
 		Budget: budget.New(o.Settings.ResyncBandwidth, h.guestsWaits),
 	}))
@@ -111,7 +113,7 @@ func (h *Host) buildSecondaries() (err error) {
 	h.secondaries, err = protect.NewSecondaries(tapped(h, protect.SecondariesOptions{
 		Drivers: h.drivers, Workers: h.workers, Host: o.Name, Hypervisor: o.Libvirt, Record: h.record, Room: o.Local.KeepRoom, Log: log,
 		Address: s.Address, Bridge: s.Bridge, CanListen: o.Kernel.CanListen, PortFirst: s.PortFirst, PortLast: s.PortLast,
-		PromotionRecords: protect.PromotionRecords{Files: o.Files.Data}, Promised: h.promises.Longest,
+		Gate: h.gate, Promised: h.promises.Longest,
 		Kept: func(image string) { h.kept.set(image, true) },
 	}))
 	return err

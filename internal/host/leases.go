@@ -19,14 +19,14 @@ func (h *Host) buildLeases() error {
 		return err
 	}
 	h.latches = latch.New(tapped(h, latch.Options{
-		Host: o.Name, Relay: o.Relay, Tolerance: o.Settings.Tolerance, Store: o.Files.Data, Reopen: h.reopen, Log: h.log("latch"),
+		Host: o.Name, Relay: o.Relay, Tolerance: o.Settings.Tolerance, Store: o.Files.Data, Labels: h.gate.Labels, Reopen: h.reopen, Log: h.log("latch"),
 		Ask: o.Leader.Ask, Detour: o.Leader.AskThroughOthers, Term: o.Leader.Highest, OnChange: o.Leader.ReportSoon,
 		OnBypass: func(uuid string) { h.leases.Wake(uuid) },
 		Resign:   o.Peers.OutdateSecondary, Beat: o.Peers.Beat, Promise: o.Peers.Promise,
 	}))
 	h.leases = lease.NewKeeper(tapped(h, lease.Options{
 		Name: o.Name, Host: leaseHost{h}, Workers: h.workers, NoLibvirt: o.NoLibvirt, Latches: h.latches, FenceAfter: o.Settings.FenceAfter, Log: h.log("lease"),
-		Notes: o.Files.Run, LastContact: o.Files.LastContact, Boot: boot, ShutsDown: o.Local.ShutsDown,
+		Notes: o.Files.Run, LastContact: o.Files.LastContact, Boot: boot, Gate: h.gate, ShutsDown: o.Local.ShutsDown,
 		Ask: o.Leader.Ask, Report: o.Leader.ReportSoon, Peer: o.Peers.Guest,
 	}))
 	h.addPart("latch", h.latches.Run)
@@ -64,7 +64,7 @@ func (h leaseHost) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 func (h leaseHost) Start(ctx context.Context, uuid string) error { return h.o.Libvirt.Start(ctx, uuid) }
 
 func (h leaseHost) StartPaused(ctx context.Context, uuid string) error {
-	return h.o.Libvirt.StartWaiting(ctx, uuid)
+	return h.o.Libvirt.StartPaused(ctx, uuid)
 }
 
 func (h leaseHost) Pause(ctx context.Context, uuid string) error {

@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/metadata"
 	"ftagent/internal/host/protect"
@@ -10,7 +11,7 @@ import (
 )
 
 func (h *Host) store() metadata.Store {
-	return metadata.Store{Libvirt: h.o.Metadata, Workers: h.workers}
+	return metadata.Store{Libvirt: h.o.Metadata, Workers: h.workers, Labels: h.gate.Labels}
 }
 
 // ReplacePair gives a guest the metadata that the leader has sent, unless its own have changed since it was described. Nil ends its pair.
@@ -30,6 +31,7 @@ func (h *Host) replacePair(ctx context.Context, g ft.Guest, meta *ft.PairMark) e
 	case meta == nil && isProtectedPrimary(g):
 		return h.engine.End(ctx, h.engine.Lease(g.UUID), g)
 	case g.Pair == nil:
+		h.gate.Labels.Written(clock.Now(ctx), g.UUID, nil) // the leader says that this is the guest, whatever it was before
 		h.engine.NewPair(g.UUID)
 		if err := h.latches.NewPair(g.UUID); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/worker"
 )
@@ -44,7 +45,9 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 	case o.Do != wire.PowerDestroy && g.State.Active() && h.leases.Shown(g).Stopped != ft.StopNone:
 		return refuse(fmt.Sprint("is ", g.Stopped), fmt.Sprintf("type virsh resume %[1]s there, or switch it off with ftctl stop %[1]s --force", text.Shell(g.Name)))
 	case o.Do == wire.PowerStart:
-		return h.begin(ctx, g, h.o.Libvirt.Start)
+		return h.begin(ctx, g, func(ctx context.Context, _ string) error {
+			return h.gate.Start(ctx, h.o.Libvirt, g, gate.Ordered())
+		})
 	case !g.State.Active():
 		return nil
 	}

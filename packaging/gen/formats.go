@@ -63,6 +63,7 @@ var outputs = []output{
 	{"Verifications", "`ftctl verify`", "ctl.verificationsAnswer"},
 	{"Test boot", "`ftctl drill pair GUEST` of a mirrored guest", "ctl.testBootAnswer"},
 	{"Standalone", "`ftctl standalone GUEST`", "wire.StandaloneView"},
+	{"Free", "`ftctl free GUEST`", "wire.RetiredCopy"},
 	{"Fence", "`ftctl fence HOST`", "wire.FenceView"},
 	{"Fences", "`ftctl fence --test`", "ctl.fencesAnswer"},
 	{"Protection", "`ftctl protect GUEST` of one that has its secondary", "wire.Protecting"},

@@ -41,6 +41,9 @@ type Local interface {
 	// StandaloneView says what a mirrored guest of this host waits for. Standalone lets it go on without that replica.
 	StandaloneView(ctx context.Context, guest string) (wire.StandaloneView, error)
 	Standalone(ctx context.Context, r wire.StandaloneRequest) (wire.StandaloneView, error)
+	// RetiredCopy describes what a guest has left on the agent's host in a failover. FreeCopy makes that an ordinary guest.
+	RetiredCopy(ctx context.Context, guest string) (wire.RetiredCopy, error)
+	FreeCopy(ctx context.Context, r wire.FreeRequest) (wire.RetiredCopy, error)
 	// PrepareShutdown makes the other hosts independent of this one.
 	PrepareShutdown(ctx context.Context) error
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)

@@ -396,6 +396,14 @@ func (b *backend) Recovery(context.Context) (wire.Recovery, error) {
 
 func (b *backend) Recover(context.Context) error { return b.got("recover", "", nil) }
 
+func (b *backend) RetiredCopy(_ context.Context, guest string) (wire.RetiredCopy, error) {
+	return wire.RetiredCopy{Guest: guest}, b.got("retired copy", "", guest)
+}
+
+func (b *backend) FreeCopy(_ context.Context, r wire.FreeRequest) (wire.RetiredCopy, error) {
+	return wire.RetiredCopy{Guest: r.Guest, Freed: true}, b.got("free", "", r)
+}
+
 func (b *backend) StandaloneView(_ context.Context, guest string) (wire.StandaloneView, error) {
 	return wire.StandaloneView{Pair: guest}, b.got("standalone view", "", guest)
 }

@@ -28,11 +28,13 @@ func (s *Server) localRoutes(b Local) map[string]route {
 		"GET /v1/guests/{uuid}":      view(byPath("uuid", b.Guest)),
 		"GET /v1/colo/hung":          view(noArgs(b.Hung)),
 		"GET /v1/standalone/{guest}": view(byPath("guest", b.StandaloneView)),
+		"GET /v1/retired/{guest}":    view(byPath("guest", b.RetiredCopy)),
 
 		"PUT /v1/keys/certificate": admin("give a certificate", byBody(lenient, noResult(b.TakeCertificate))),
 		"PUT /v1/keys/trust":       admin("change whose certificates count", byBody(lenient, b.TakeTrust)),
 		"POST /v1/recovery":        admin("recover: continue as the only voter", socketOnly("continues", b.Recover)),
 		"POST /v1/standalone":      admin("standalone", authored(b.Standalone, func(q *wire.StandaloneRequest) *string { return &q.By })),
+		"POST /v1/free":            admin("free", authored(b.FreeCopy, func(q *wire.FreeRequest) *string { return &q.By })),
 		"POST /v1/shutdown":        admin("prepare the host's shutdown", socketOnly("shuts down", b.PrepareShutdown)),
 	}
 }
@@ -176,4 +178,14 @@ func (c *Client) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 // Hung asks a host which of its guests have a QEMU that does not answer.
 func (c *Client) Hung(ctx context.Context) ([]string, error) {
 	return get[[]string](ctx, c, "/v1/colo/hung")
+}
+
+// RetiredCopy describes what a guest has left on the agent's host in a failover.
+func (c *Client) RetiredCopy(ctx context.Context, guest string) (wire.RetiredCopy, error) {
+	return get[wire.RetiredCopy](ctx, c, "/v1/retired/"+segment(guest))
+}
+
+// FreeCopy makes that copy an ordinary guest.
+func (c *Client) FreeCopy(ctx context.Context, r wire.FreeRequest) (wire.RetiredCopy, error) {
+	return post[wire.RetiredCopy](ctx, c, "/v1/free", r)
 }

@@ -90,6 +90,8 @@ var callers = map[string]any{
 	"POST /v1/reservations":           (*Client).Reserve,
 	"POST /v1/seat":                   (*Client).SetVoter,
 	"POST /v1/shutdown":               (*Client).PrepareShutdown,
+	"POST /v1/free":                   (*Client).FreeCopy,
+	"GET /v1/retired/{guest}":         (*Client).RetiredCopy,
 	"POST /v1/standalone":             (*Client).Standalone,
 	"GET /v1/standalone/{guest}":      (*Client).StandaloneView,
 	"POST /v1/power":                  (*Client).Power,

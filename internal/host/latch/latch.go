@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/label"
 	"ftagent/internal/relay"
 )
 
@@ -36,7 +37,8 @@ type Options struct {
 	// Term returns the newest term that this host knows.
 	Term func() ft.Term
 	// Store outlives a boot.
-	Store statefile.Store
+	Store  statefile.Store
+	Labels *label.Store
 	// OnChange is called when a replica is lost or released. It does not block.
 	OnChange func()
 	// OnBypass is called when the lease of a guest has ended early. It does not block.
@@ -56,7 +58,6 @@ type Latches struct {
 	seen            time.Time         // when the relay was asked for its newest answer; zero: it has given none
 	down            bool              // it has not answered since
 	pendingOutdates pendingOutdates
-	kept            map[string]int // see StorePin
 	running         map[taskKey]*task
 	silences        silences
 }
@@ -71,7 +72,7 @@ type guest struct {
 
 // New returns Latches that know no guest yet.
 func New(o Options) *Latches {
-	return &Latches{o: o, guests: map[string]*guest{}, pendingOutdates: readPending(o.Store, o.Log), kept: readSole(o.Store, o.Log), running: map[taskKey]*task{}}
+	return &Latches{o: o, guests: map[string]*guest{}, pendingOutdates: readPending(o.Store, o.Log), running: map[taskKey]*task{}}
 }
 
 // Run looks after the replicas until ctx ends.

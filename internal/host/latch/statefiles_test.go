@@ -9,7 +9,6 @@ import (
 
 func TestStateFilesOf4385de97(t *testing.T) {
 	golden.StateFile[pendingOutdates](t, pendingFile)
-	golden.StateFile[map[string]int](t, soleFile)
 }
 
 func TestStateFilesOf766b3a25(t *testing.T) {

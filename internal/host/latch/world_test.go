@@ -9,9 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/label"
 	"ftagent/internal/host/latch"
 	"ftagent/internal/relay"
 )
@@ -81,8 +84,12 @@ func (w *world) add(uuid string, generation int, host string) *copyOf {
 
 // start starts an agent.
 func (w *world) start() {
+	labels, err := label.Open(&w.files, "host-a", zerolog.Nop())
+	if err != nil {
+		w.t.Fatal(err)
+	}
 	l := latch.New(latch.Options{
-		Host: "host-a", Relay: w, Ask: w.ask, Detour: w.detour, Resign: w.resign, Beat: w.beat, Reopen: w.reopen, Store: &w.files,
+		Host: "host-a", Relay: w, Ask: w.ask, Detour: w.detour, Resign: w.resign, Beat: w.beat, Reopen: w.reopen, Store: &w.files, Labels: labels,
 		Term: func() ft.Term { return 1 }, OnChange: func() {}, OnBypass: func(string) {}, Tolerance: w.tolerance, Promise: w.promised,
 	})
 	ctx, cancel := context.WithCancel(w.t.Context())

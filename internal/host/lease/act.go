@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/latch"
 	"ftagent/internal/host/worker"
 )
@@ -15,8 +16,9 @@ import (
 type outcome uint8
 
 const (
-	kept     outcome = iota
-	mayStart         // nothing is known against starting it
+	kept          outcome = iota
+	mayStart              // nothing is known against starting it
+	startedPaused         // it has a new process, which the next checks let run
 )
 
 // keep does what the lease of a primary calls for.
@@ -81,7 +83,8 @@ func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome 
 		return mayStart
 	case a.May == ft.LeaseGranted:
 		if paused {
-			if err := k.resume(ctx, g); err != nil {
+			resume := func(ctx context.Context) error { return k.resume(ctx, g) }
+			if err := k.o.Gate.Run(ctx, g, gate.Leased(a), resume); err != nil {
 				k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the guest may serve, but could not be resumed: trying again")
 				return kept
 			}

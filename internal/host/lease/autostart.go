@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/worker"
 )
 
@@ -24,10 +25,23 @@ func (k *Keeper) autostart(ctx context.Context, all worker.Listing, startable ma
 			continue
 		}
 		delete(startable, g.UUID)
-		if !k.startTask(ctx, g.UUID, func(ctx context.Context) outcome { k.start(ctx, g); return kept }).Await(ctx, deadline) {
+		if !k.beginAutostart(ctx, g).Await(ctx, deadline) {
 			return // the next check goes on with the others
 		}
 	}
+}
+
+// beginAutostart starts a mirrored guest paused if the ledger has it on this host. Any other guest gets no process before it has a
+// lease. That includes a guest with shared disks, which even a paused process must not open beside a failover.
+func (k *Keeper) beginAutostart(ctx context.Context, g ft.Guest) *task {
+	atHome := false
+	if latched(g) && Needed(g) && len(g.Pair.Replication.Shared) == 0 {
+		k.with(g.UUID, func(p *primary) { atHome = k.o.Gate.IsHome(g.UUID, p.told) })
+	}
+	if atHome {
+		return k.startPaused(ctx, g, afterBoot)
+	}
+	return k.startTask(ctx, g.UUID, func(ctx context.Context) outcome { k.start(ctx, g); return kept })
 }
 
 // notYet returns why the leader has just said that it is not a guest's turn, or "". It is not asked about one that never had a secondary.
@@ -56,13 +70,18 @@ func (k *Keeper) start(ctx context.Context, g ft.Guest) {
 		log.Warn().Str("secondary", string(r.Peer.Host)).Msg("this host has booted, but the guest is not started, because its replica can take over: see ftctl failover")
 		return
 	}
-	if err := k.leaseToStart(ctx, g); err != nil {
+	if err := k.o.Gate.CheckImages(g); err != nil {
+		log.Warn().Err(err).Msg("this host has booted, but the guest is not started")
+		return
+	}
+	permit, err := k.leaseToStart(ctx, g)
+	if err != nil {
 		log.Warn().Err(err).Msg("this host has booted: the guest is started as soon as the leader allows it")
 		return
 	}
-	err := k.o.Host.Write(ctx, g, ft.Reboot{})
+	err = k.o.Host.Write(ctx, g, ft.Reboot{})
 	if err == nil {
-		err = k.o.Host.Start(ctx, g.UUID)
+		err = k.o.Gate.Start(ctx, k.o.Host, g, permit)
 	}
 	if err != nil {
 		log.Error().Err(err).Msg("the guest could not be started after the host's boot: trying again")
@@ -83,20 +102,23 @@ func (k *Keeper) secondaryReady(ctx context.Context, at ft.HostID, uuid string) 
 
 // leaseToStart has the leader confirm that a stopped primary does not run elsewhere, and outdate its secondaries. A guest
 // that has never had a secondary does not wait for a leader, but obeys one.
-func (k *Keeper) leaseToStart(ctx context.Context, g ft.Guest) error {
+func (k *Keeper) leaseToStart(ctx context.Context, g ft.Guest) (gate.Permit, error) {
 	meta, err := g.Pair.Apply(ft.Reboot{})
 	if err != nil {
-		return err
+		return gate.Permit{}, err
 	}
 	q := k.request(g.UUID, meta, ActionRelease)
 	q.Down = true
-	switch a, err := k.ask(ctx, q); {
-	case err != nil && meta.Replication.Generation > 0:
-		return err
-	case err == nil && a.May != ft.LeaseGranted:
-		return errors.New("it serves on another host, or will soon")
-	case err == nil: // or the guest would depend on the leader once more, when it runs
-		k.with(g.UUID, func(p *primary) { p.outdated = max(p.outdated, q.Half.Generation) })
+	a, err := k.ask(ctx, q)
+	switch answered := err == nil; {
+	case !answered && meta.Replication.Generation == 0:
+		return gate.OnlyCopy(), nil
+	case !answered:
+		return gate.Permit{}, err
+	case a.May != ft.LeaseGranted:
+		return gate.Permit{}, errors.New("it serves on another host, or will soon")
 	}
-	return nil
+	// Otherwise the guest would depend on the leader once more, when it runs.
+	k.with(g.UUID, func(p *primary) { p.outdated = max(p.outdated, q.Half.Generation) })
+	return gate.Leased(a), nil
 }

@@ -113,10 +113,10 @@ func (b *Boot) observe(guests []ft.Guest, withheld []string) (err error) {
 	defer b.mu.Unlock()
 	unclaimed := slices.DeleteFunc(slices.Clone(b.unclaimed), func(uuid string) bool { return !slices.Contains(withheld, uuid) })
 	for _, g := range guests {
-		if g.State.Active() && !b.done {
+		if hasProcess(g) && !b.done {
 			b.started[g.UUID] = true
 		}
-		if !g.State.Active() && (!b.done && g.Pair == nil || slices.Contains(b.unclaimed, g.UUID)) {
+		if !hasProcess(g) && (!b.done && g.Pair == nil || slices.Contains(b.unclaimed, g.UUID)) {
 			unclaimed = append(unclaimed, g.UUID)
 		}
 	}
@@ -138,12 +138,12 @@ func (b *Boot) due(g ft.Guest) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.waits(g)
+	return !g.State.Active() && b.waits(g)
 }
 
-// waits is due; mu is held.
+// waits is due, and includes a guest that is being started; mu is held.
 func (b *Boot) waits(g ft.Guest) bool {
-	if g.State.Active() || b.done && !slices.Contains(b.unclaimed, g.UUID) {
+	if hasProcess(g) || b.done && !slices.Contains(b.unclaimed, g.UUID) {
 		return false
 	}
 	if !hasRole(g, ft.RolePrimary) || g.Pair.State() == ft.Diskless { // only its replica has the disks of that one
@@ -151,3 +151,6 @@ func (b *Boot) waits(g ft.Guest) bool {
 	}
 	return !b.started[g.UUID] && (g.Autostart || g.Pair.Replication.Autostart || slices.Contains(b.ran, g.UUID))
 }
+
+// hasProcess reports whether libvirt has completed the start of a guest. It lists a guest as active while the start can still fail.
+func hasProcess(g ft.Guest) bool { return g.State.Active() && g.State != ft.GuestIncoming }

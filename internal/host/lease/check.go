@@ -18,7 +18,7 @@ import (
 // task is what a check has begun for one guest. Nothing that libvirt has said about the guest before its end counts.
 type task struct {
 	*clock.Task
-	restart bool    // it starts the process of a guest that has crashed
+	cause   cause   // why it starts the process of a guest
 	outcome outcome // once it has ended
 }
 
@@ -48,6 +48,7 @@ func (k *Keeper) check(ctx context.Context, deadline time.Time) {
 		k.mu.Unlock()
 		return
 	}
+	k.o.Gate.Labels.Follow(all.At, all.Guests, all.Withheld)
 	k.prepare(ctx, all.Guests)
 	leased := map[string]bool{}
 	for _, uuid := range slices.Concat(all.Withheld, slices.Collect(maps.Keys(k.tasks))) {
@@ -66,6 +67,8 @@ func (k *Keeper) check(ctx context.Context, deadline time.Time) {
 			}
 		case stray(g):
 			begun = append(begun, k.startTask(ctx, g.UUID, func(ctx context.Context) outcome { k.destroyIfRevoked(ctx, g); return kept }))
+		case k.lostMetadata(g) != nil:
+			begun = append(begun, k.startTask(ctx, g.UUID, func(ctx context.Context) outcome { k.retireUnmarked(ctx, g); return kept }))
 		default:
 			startable[g.UUID] = true
 		}
@@ -97,7 +100,7 @@ func (k *Keeper) reap(ctx context.Context, startable map[string]bool) {
 		}
 		t.Stop()
 		delete(k.tasks, uuid)
-		if startable[uuid] = t.outcome == mayStart; t.restart {
+		if startable[uuid] = t.outcome == mayStart; t.outcome == startedPaused {
 			k.eagerUntil = clock.Now(ctx).Add(eagerFor)
 		}
 	}
@@ -163,7 +166,7 @@ func (k *Keeper) finish(now time.Time, all worker.Listing, leased map[string]boo
 		k.listedAll = all.At
 	}
 	unknown := len(all.Withheld) > 0 && !k.listedAll.After(k.lent.Add(k.o.FenceAfter))
-	r := checkResult{at: all.At, withheld: all.Withheld, primaries: unknown || k.restarts(), needLeader: unknown, notPaused: unknown}
+	r := checkResult{at: all.At, withheld: all.Withheld, primaries: unknown || k.starts(afterCrash) || k.starts(afterBoot), needLeader: unknown, notPaused: unknown}
 	for _, uuid := range slices.Sorted(maps.Keys(k.primaries)) {
 		switch p := k.primaries[uuid]; {
 		case !leased[uuid]:

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/latch"
 	"ftagent/internal/host/worker"
 )
@@ -23,9 +24,9 @@ type Host interface {
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	// Write applies an event to the metadata of a guest, and stores the result, in a turn of its worker.
 	Write(ctx context.Context, g ft.Guest, e ft.ReplicationEvent) error
-	Start(ctx context.Context, uuid string) error
-	// StartPaused starts the process of a guest, which does not run until Resume.
-	StartPaused(ctx context.Context, uuid string) error
+	// RetireUnmarked gives a guest without metadata those of a former primary, from its label.
+	RetireUnmarked(ctx context.Context, uuid string) error
+	gate.Starter
 	// Pause takes a primary out of lock-step and pauses it. It is paused when Pause returns nil, even if its QEMU does
 	// not answer meanwhile.
 	Pause(ctx context.Context, uuid string) error
@@ -62,6 +63,7 @@ type Options struct {
 	Name       ft.HostID
 	Host       Host
 	Workers    *worker.Pool
+	Gate       gate.Gate
 	FenceAfter time.Duration
 	// Ask sends a request to the leader.
 	Ask func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)

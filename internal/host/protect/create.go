@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -139,7 +140,7 @@ func (h *Secondaries) Define(ctx context.Context, c Creation, m *ft.Replication)
 		return err
 	}
 	hv, uuid := h.Hypervisor, def.Guest().UUID
-	if err := h.ForgetPromotionRecord(uuid, h.Host); err != nil { // the stage of an earlier pair, of any kind
+	if err := h.ForgetStage(uuid); err != nil { // the stage of an earlier pair, of any kind
 		return err
 	}
 	_, err = hv.DomainXML(ctx, uuid)
@@ -152,5 +153,6 @@ func (h *Secondaries) Define(ctx context.Context, c Creation, m *ft.Replication)
 	if err != nil {
 		return fmt.Errorf("the replica of %s could not be defined: %w", mark.Name, err)
 	}
+	h.Gate.Labels.Written(clock.Now(ctx), uuid, &mark)
 	return nil
 }

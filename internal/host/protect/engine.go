@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/budget"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/worker"
 )
 
@@ -39,6 +40,7 @@ type Engine struct {
 	Drivers    Drivers
 	Workers    *worker.Pool
 	Leases     Leases
+	Gate       gate.Gate
 	Budget     *budget.Budget
 	Hypervisor Hypervisor
 	Kernel     Kernel

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/metadata"
 	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
@@ -49,6 +50,7 @@ type Hypervisor interface {
 	worker.Libvirt
 	metadata.Libvirt
 	metadata.Rounder
+	gate.Starter
 	Snapshotter
 	Adapter
 	Encrypter
@@ -80,7 +82,6 @@ type Hypervisor interface {
 	DefinedAsSecondary(ctx context.Context, uuid string) (bool, error)
 	// SetAutostart sets whether libvirt starts a guest with its host.
 	SetAutostart(ctx context.Context, uuid string, on bool) error
-	Start(ctx context.Context, uuid string) error
 	// StartWaiting starts the process of a secondary. It has disks on shared storage only if they are given here.
 	StartWaiting(ctx context.Context, uuid string, disks ...string) error
 	// Shutdown asks a running guest to shut down, and does not wait for that.

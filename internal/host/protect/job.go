@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
 )
@@ -65,7 +66,7 @@ func (t *Job) Reload(ctx context.Context) (err error) {
 	if !g.State.Active() && t.Order.Restart && t.Order.Move.From == "" && neverProtected(g.Pair) {
 		// The agent was stopped while it restarted the guest. Otherwise starting it is not our decision: one without metadata may
 		// have lost them, and been failed over.
-		if err := hv.Start(ctx, uuid); err != nil {
+		if err := t.Gate.Start(ctx, hv, g, gate.OnlyCopy()); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/machine/qmp"
 )
@@ -72,6 +73,9 @@ func (l Lease) check(ctx context.Context) error {
 	}
 	return &ft.Fault{Code: ft.FaultUnavailable, Text: "the lease to serve here has expired", Hint: "ask again"}
 }
+
+// Permit returns the lease of a takeover as the gate takes it.
+func (l Lease) Permit() gate.Permit { return gate.Takeover(l.check) }
 
 // Leased returns this host's hypervisor with a lease. That in the options has none, so it lets no secondary begin to serve.
 func (h *Secondaries) Leased(l Lease) Hypervisor { return withLease(h.Hypervisor, l) }

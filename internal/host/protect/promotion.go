@@ -8,37 +8,30 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/label"
 	"ftagent/internal/host/worker"
 )
 
-// Stage is how far this host has got with starting a mirrored guest from its replica. It either starts the guest or withdraws from
-// the failover, and never both: each is stored before it takes effect.
-type Stage string
-
-// The stages.
-const (
-	StageNone      Stage = ""
-	StagePrepared  Stage = "prepared"  // the metadata may be a primary's, but the guest has not run
-	StageStarted   Stage = "started"   // the guest may have run, and written
-	StageTransient Stage = "transient" // it has run, and libvirt forgets it when it ends
-	StageWithdrawn Stage = "withdrawn" // this host never starts it under that generation
-)
-
-// Started reports whether the guest may have run.
-func (s Stage) Started() bool { return s == StageStarted || s == StageTransient }
-
 // StageOf returns the stage of the promotion of a locked guest.
-func (h *Secondaries) StageOf(r wire.SecondaryRef) (Stage, error) {
-	f, err := h.PromotionRecords.Load(r.UUID, h.Host)
-	if err != nil || f.Generation != r.Generation {
-		return StageNone, err
+func (h *Secondaries) StageOf(r wire.SecondaryRef) (label.Stage, error) {
+	t := h.Gate.Labels.Of(r.UUID).Takeover
+	if t.Stage == label.StageUnknown {
+		return label.StageNone, errUnknownFate
 	}
-	return f.Stage, nil
+	if t.Generation != r.Generation {
+		return label.StageNone, nil
+	}
+	return t.Stage, nil
+}
+
+// ForgetStage is called before a locked half becomes a secondary.
+func (h *Secondaries) ForgetStage(uuid string) error {
+	return h.Gate.Labels.SetTakeover(uuid, label.Takeover{})
 }
 
 // SetStage stores the stage of the promotion of a locked guest.
-func (h *Secondaries) SetStage(r wire.SecondaryRef, s Stage) error {
-	if err := h.PromotionRecords.Store(r.UUID, h.Host, PromotionRecord{Generation: r.Generation, Stage: s}); err != nil {
+func (h *Secondaries) SetStage(r wire.SecondaryRef, s label.Stage) error {
+	if err := h.Gate.Labels.SetTakeover(r.UUID, label.Takeover{Generation: r.Generation, Stage: s}); err != nil {
 		return fmt.Errorf("the progress of the failover of %s was not recorded: %w", r.Pair, err)
 	}
 	return nil
@@ -57,8 +50,8 @@ func (h *Secondaries) Promote(ctx context.Context, r wire.SecondaryRef, lease Le
 	if err := lease.check(ctx); err != nil {
 		return err
 	}
-	return h.onTarget(ctx, r, func(ctx context.Context, g ft.Guest, stage Stage) error {
-		if stage == StageWithdrawn {
+	return h.onTarget(ctx, r, func(ctx context.Context, g ft.Guest, stage label.Stage) error {
+		if stage == label.StageWithdrawn {
 			return cmp.Or(h.retire(ctx, r, g), error(Refuse(ft.RefusedWithdrawn, "%s has withdrawn from the failover of %s", h.Host, g.Name)))
 		}
 		err := h.promote(ctx, r, g, lease)
@@ -83,7 +76,7 @@ func (h *Secondaries) promote(ctx context.Context, r wire.SecondaryRef, g ft.Gue
 // Withdraw makes sure that a promotion never happens, however late its requests arrive, so that the leader can give the failover up. It
 // refuses if the guest may have run here.
 func (h *Secondaries) Withdraw(ctx context.Context, r wire.SecondaryRef) error {
-	return h.onTarget(ctx, r, func(ctx context.Context, g ft.Guest, stage Stage) error {
+	return h.onTarget(ctx, r, func(ctx context.Context, g ft.Guest, stage label.Stage) error {
 		if err := judgeWithdraw(h.Host, r, g, stage); err != nil {
 			return err
 		}
@@ -91,7 +84,7 @@ func (h *Secondaries) Withdraw(ctx context.Context, r wire.SecondaryRef) error {
 		if !g.Pair.Mechanism.Has(ft.DiskReplica) {
 			return h.Resign(ctx, g)
 		}
-		if err := h.SetStage(r, StageWithdrawn); err != nil {
+		if err := h.SetStage(r, label.StageWithdrawn); err != nil {
 			return err
 		}
 		return h.retire(ctx, r, g)
@@ -100,11 +93,11 @@ func (h *Secondaries) Withdraw(ctx context.Context, r wire.SecondaryRef) error {
 
 // judgeWithdraw checks that a guest cannot have run here. A primary without a stage was promoted by a released agent, or has arrived in a
 // switchover.
-func judgeWithdraw(host ft.HostID, r wire.SecondaryRef, g ft.Guest, stage Stage) error {
+func judgeWithdraw(host ft.HostID, r wire.SecondaryRef, g ft.Guest, stage label.Stage) error {
 	switch m := g.Pair; {
 	case m == nil || m.Replication == nil || m.Name != r.Pair || m.Replication.Generation > r.Generation:
 		return Refuse(ft.RefusedClash, "%s on %s is not replica %d of %s", g.Name, host, r.Generation, r.Pair)
-	case stage.Started(), stage == StageNone && !IsUnpromoted(r, g), m.WasPrimary() && g.State.Active():
+	case stage.Started(), stage == label.StageNone && !IsUnpromoted(r, g), m.WasPrimary() && g.State.Active():
 		return Refuse(ft.RefusedStarted, "%s may have started the guest, and then has its last writes", host)
 	}
 	return nil
@@ -124,7 +117,7 @@ func isPromoted(r wire.SecondaryRef, g ft.Guest) bool {
 }
 
 // onTarget locks the half that a failover promotes, and does work on it. It refuses if there is none.
-func (h *Secondaries) onTarget(ctx context.Context, r wire.SecondaryRef, work func(context.Context, ft.Guest, Stage) error) error {
+func (h *Secondaries) onTarget(ctx context.Context, r wire.SecondaryRef, work func(context.Context, ft.Guest, label.Stage) error) error {
 	return h.complete(ctx, r.UUID, worker.Promotion, func(ctx context.Context) error {
 		stage, err := h.StageOf(r)
 		if err != nil {
@@ -136,7 +129,7 @@ func (h *Secondaries) onTarget(ctx context.Context, r wire.SecondaryRef, work fu
 			return work(ctx, g, stage)
 		case !h.Hypervisor.IsNoGuest(err):
 			return err
-		case stage == StageTransient:
+		case stage == label.StageTransient:
 			return Refuse(ft.RefusedEnded, "%s was started on %s, and has ended there", r.Pair, h.Host)
 		}
 		return Refuse(ft.RefusedNotHere, "%s has no guest %s", h.Host, r.UUID)

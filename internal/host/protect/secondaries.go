@@ -10,9 +10,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/worker"
 )
 
@@ -24,6 +24,7 @@ type SecondariesOptions struct {
 	Bridge     string // the isolated bridge
 	Drivers    Drivers
 	Workers    *worker.Pool
+	Gate       gate.Gate
 	// PortFirst to PortLast is the range of ports for secondaries.
 	PortFirst, PortLast int
 	// CanListen reports whether a port is free.
@@ -32,8 +33,6 @@ type SecondariesOptions struct {
 	Room func(ctx context.Context, o ft.Order) error
 	// Record asks the leader what the ledger says about the pair of a secondary here. Nil: nothing.
 	Record func(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord, error)
-	// PromotionRecords keeps what has become of replicas. Zero: in memory.
-	PromotionRecords PromotionRecords
 	// Promised returns the longest tolerance that this host may have promised to a guest. Nil: it promises none.
 	Promised func(now time.Time) ft.Tolerance
 	// Kept is told of each image that is not deleted with its secondary, because it has snapshots or was not mirrored. It may be nil.
@@ -66,9 +65,6 @@ func NewSecondaries(o SecondariesOptions) (*Secondaries, error) {
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("secondaries options: %w", err)
-	}
-	if o.PromotionRecords.Files == nil {
-		o.PromotionRecords.Files = new(statefile.Memory)
 	}
 	o.Hypervisor = withLease(o.Hypervisor, Lease{})
 	return &Secondaries{SecondariesOptions: o}, nil

@@ -147,6 +147,11 @@ func (c *Client) Define(ctx context.Context, doc string) error {
 // Start starts a defined guest (virDomainCreate). It is not an error if the guest already runs.
 func (c *Client) Start(ctx context.Context, uuid string) error { return c.start(ctx, uuid, 0) }
 
+// StartPaused is Start for a guest that does not run until it is resumed (VIR_DOMAIN_START_PAUSED). A saved state is restored.
+func (c *Client) StartPaused(ctx context.Context, uuid string) error {
+	return c.start(ctx, uuid, libvirt.DomainStartPaused)
+}
+
 // StartWaiting starts a guest whose QEMU waits for a migration (VIR_DOMAIN_START_PAUSED). libvirt sees it as paused by
 // a user. Without the flag it would be "starting up", and a restart of libvirtd would end it. A saved state of an earlier
 // guest is not used (VIR_DOMAIN_START_FORCE_BOOT). The process also gets the disks of Definition.Attachable that are given.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
-	"ftagent/internal/host/protect"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -136,6 +136,11 @@ func (x *half) mayTakeOverFrom(p *half) bool {
 // resigned reports whether the host of a replica has promised never to start it.
 func (x *half) resigned() bool {
 	m := x.metadata().Replication
-	fate, _ := protect.PromotionRecords{Files: x.at.disk}.Load(x.d.g.uuid, m.Peer.Host) // it is in memory
-	return fate.Generation == m.Generation && !fate.Sealed
+	type promise struct {
+		Generation int
+		Sealed     bool
+	}
+	// This file is stored before the promise is given. It is in memory, so it can be read.
+	stored, _ := statefile.Load[promise](x.at.disk, "fate-"+x.d.g.uuid+"."+string(m.Peer.Host)+".json")
+	return stored == promise{Generation: m.Generation}
 }

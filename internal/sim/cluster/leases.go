@@ -160,8 +160,17 @@ func (h leaseHost) Start(ctx context.Context, uuid string) error {
 }
 
 func (h leaseHost) StartPaused(ctx context.Context, uuid string) error {
-	h.a.s.fig.count(countRestarted)
-	return h.a.kvm.StartWaiting(ctx, uuid)
+	product := h.a.product
+	withHost := product.WithHealth(product.Workers().Guest(uuid)).Due
+	if !withHost {
+		h.a.s.fig.count(countRestarted)
+	}
+	err := h.a.kvm.StartPaused(ctx, uuid)
+	if x := h.a.half(uuid); err == nil && x != nil && withHost {
+		h.a.s.fig.count("(primaries started with their host)")
+		x.procs.booted = x.qemu()
+	}
+	return err
 }
 
 // Outdated is called with each lease that is granted. A guest that its owner has started is legitimate from then on.

@@ -65,6 +65,8 @@ func (a *agent) startProtection() {
 			if s.shape.settings.Verify.Every > 0 {
 				a.start(0, p.Name, p.Run)
 			}
+		case "labels":
+			a.start(0, p.Name, p.Run)
 		case "latch":
 			a.start(s.between(0, relay.BeatEvery), p.Name, p.Run)
 		default:

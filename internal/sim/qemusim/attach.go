@@ -24,7 +24,7 @@ func (d Definition) Attachable() (all []string, err error) {
 // StartWaiting starts a guest that waits for a migration, with these disks on shared storage.
 func (h *Host) StartWaiting(ctx context.Context, uuid string, disks ...string) error {
 	if len(disks) == 0 {
-		return h.boot(ctx, uuid, true)
+		return h.boot(ctx, uuid, startWaiting)
 	}
 	return h.on(ctx, uuid, func(d *Domain) error {
 		if err := h.call("attach"); err != nil {

@@ -259,9 +259,23 @@ func (h *Host) Define(ctx context.Context, doc string) error {
 }
 
 // Start starts a guest. It does nothing if the guest runs.
-func (h *Host) Start(ctx context.Context, uuid string) error { return h.boot(ctx, uuid, false) }
+func (h *Host) Start(ctx context.Context, uuid string) error { return h.boot(ctx, uuid, startRunning) }
 
-func (h *Host) boot(ctx context.Context, uuid string, paused bool) error {
+// StartPaused starts a guest that does not run until it is resumed.
+func (h *Host) StartPaused(ctx context.Context, uuid string) error {
+	return h.boot(ctx, uuid, startPaused)
+}
+
+// startMode stands for the flags of virDomainCreateWithFlags.
+type startMode uint8
+
+const (
+	startRunning startMode = iota
+	startPaused
+	startWaiting
+)
+
+func (h *Host) boot(ctx context.Context, uuid string, mode startMode) error {
 	return h.on(ctx, uuid, func(d *Domain) error {
 		if err := h.call("start"); err != nil || d.QEMU != nil {
 			return err
@@ -271,9 +285,11 @@ func (h *Host) boot(ctx context.Context, uuid string, paused bool) error {
 				return fmt.Errorf("cannot access storage file '%s'", k.Image)
 			}
 		}
-		if h.start(d); paused && d.QEMU.Run == "running" {
+		if h.start(d); mode != startRunning && d.QEMU.Run == "running" {
 			d.QEMU.ByOwner = true
-			d.QEMU.become("paused")            // Pause would let it write first
+			d.QEMU.become("paused") // Pause would let it write first
+		}
+		if mode == startWaiting && d.QEMU.Run == "paused" {
 			for _, k := range d.Config.Disks { // QEMU marks the bitmap of a checkpoint as in use
 				h.setTime(d, k.Target)
 			}

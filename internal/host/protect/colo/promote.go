@@ -75,7 +75,10 @@ func (d *Driver) promote(ctx context.Context, g ft.Guest, q protect.Monitor, lea
 	if err != nil {
 		return err
 	}
-	if err := d.Leased(lease).Connect(ctx, g.UUID, home.Definition); err != nil {
+	err = d.Gate.Run(ctx, g, lease.Permit(), func(ctx context.Context) error {
+		return d.Leased(lease).Connect(ctx, g.UUID, home.Definition)
+	})
+	if err != nil {
 		return err
 	}
 	if err := s.Promote(ctx, nics); err != nil {

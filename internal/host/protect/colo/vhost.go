@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/gate"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/machine/qmp"
 )
@@ -97,13 +98,14 @@ func (t *job) restart(ctx context.Context, g ft.GuestSpec) error {
 	// Not ctx: a guest that was shut down must be started again, even if the agent is told to stop.
 	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.SecondaryTimeout)
 	defer cancel()
+	guest := ft.Guest{UUID: g.UUID, Name: g.Name, Pair: &t.Metadata}
 	err = t.Redefine(ctx, doc)
 	if err == nil {
-		err = hv.Start(ctx, g.UUID)
+		err = t.Gate.Start(ctx, hv, guest, gate.Ordered())
 	}
 	if err != nil {
 		back := hv.Define(ctx, home.Definition)
-		return errors.Join(fmt.Errorf("%s does not start with its packets in QEMU: %w", g.Name, err), back, hv.Start(ctx, g.UUID))
+		return errors.Join(fmt.Errorf("%s does not start with its packets in QEMU: %w", g.Name, err), back, t.Gate.Start(ctx, hv, guest, gate.Ordered()))
 	}
 	if err := t.Reload(ctx); err != nil {
 		return err

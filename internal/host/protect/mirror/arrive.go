@@ -41,7 +41,9 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		if err != nil {
 			return err
 		}
-		if err := q.Cont(ctx); qmp.Refused(err) {
+		arrived := g
+		arrived.Pair = &primary
+		if err := h.Gate.Run(ctx, arrived, lease.Permit(), q.Cont); qmp.Refused(err) {
 			return h.turnAway(ctx, q, a, g, primary, err)
 		} else if err != nil {
 			return undecided(err)

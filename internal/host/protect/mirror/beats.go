@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/label"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
@@ -89,13 +90,13 @@ func (h *Replicas) Beat(ctx context.Context, r wire.SecondaryRef) (err error) {
 			return err
 		}
 	}
-	if f, _ := h.PromotionRecordOf(g); g.Pair.State().Outdated() || f.Generation > 0 && !f.Sealed { // an error comes again below
+	if fate, _ := h.FateOf(g); g.Pair.State().Outdated() || fate == label.Resigned { // an error comes again below
 		return h.confirmOutdated(ctx, r)
 	}
 	now := clock.Now(ctx)
 	h.lastBeats.change(now, r.UUID, func(is *lastBeat) { // in one step, so that a takeover sees each beat from before its seal
-		var f protect.PromotionRecord
-		if f, err = h.PromotionRecordOf(g); f.Sealed {
+		var fate label.Fate
+		if fate, err = h.FateOf(g); fate == label.Sealed {
 			err = protect.Refuse(ft.RefusedNotSecondary, "%s has begun to take %s over", h.Host, g.Name)
 		}
 		if err == nil {
@@ -170,7 +171,7 @@ func takesBeats(ctx context.Context, q protect.QEMU) (bool, error) {
 // it may have granted any.
 func (h *Replicas) seal(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (granted bool, err error) {
 	if r.Outdated > 0 { // an operator overrules a resignation
-		err = h.ForgetPromotionRecord(g.UUID, g.Pair.Replication.Peer.Host)
+		err = h.ForgetFate(g.UUID, g.Pair.Replication.Peer.Host)
 	}
 	if err == nil {
 		err = h.Seal(ctx, g)

@@ -112,7 +112,7 @@ func (h *Replicas) noteHere(ctx context.Context, left *leftImages, definition st
 
 // startPaused starts a guest that does not run yet, and carries the note of its images over that. QEMU writes to an image with a
 // checkpoint when it opens it.
-func (h *Replicas) startPaused(ctx context.Context, uuid string, left *leftImages) error {
+func (h *Replicas) startPaused(ctx context.Context, g ft.Guest, granted protect.Lease, left *leftImages) error {
 	stamps := func() map[string]ft.FileStamp {
 		ctx, cancel := clock.WithTimeout(ctx, failbackStepWithin)
 		defer cancel()
@@ -120,7 +120,7 @@ func (h *Replicas) startPaused(ctx context.Context, uuid string, left *leftImage
 		return all
 	}
 	untouched := len(left.here.Files) > 0 && maps.Equal(stamps(), left.here.Files)
-	err := h.Hypervisor.StartWaiting(ctx, uuid)
+	err := h.Gate.BootPaused(ctx, h.Hypervisor, g, granted.Permit())
 	if err == nil && untouched {
 		left.here.Files = stamps()
 	}

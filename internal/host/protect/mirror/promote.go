@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/label"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/worker"
 	"ftagent/internal/machine/qmp"
@@ -97,7 +98,7 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 		err = h.boot(ctx, r, g, stage, left)
 	}
 	if err == nil && home.Transient {
-		if err = h.SetStage(r, protect.StageTransient); err == nil {
+		if err = h.SetStage(r, label.StageTransient); err == nil {
 			err = h.Hypervisor.Undefine(ctx, g.UUID)
 		}
 	}
@@ -116,26 +117,28 @@ func (h *Replicas) defineAsPrimary(ctx context.Context, uuid, doc string, primar
 }
 
 // prepare records that a guest has not run here, before its metadata cease to show that. It returns the stage of the promotion.
-func (h *Replicas) prepare(r wire.SecondaryRef, g ft.Guest) (protect.Stage, error) {
+func (h *Replicas) prepare(r wire.SecondaryRef, g ft.Guest) (label.Stage, error) {
 	stage, err := h.StageOf(r)
-	if err != nil || stage != protect.StageNone || !protect.IsUnpromoted(r, g) {
+	if err != nil || stage != label.StageNone || !protect.IsUnpromoted(r, g) {
 		return stage, err
 	}
-	return protect.StagePrepared, h.SetStage(r, protect.StagePrepared)
+	return label.StagePrepared, h.SetStage(r, label.StagePrepared)
 }
 
 // boot starts the guest. From then on this host cannot withdraw, unless libvirt answers that the start has failed.
 //
 // It asks the leader again, because an operator may have given this host up during the wait, and a released leader asks for no withdrawal.
-func (h *Replicas) boot(ctx context.Context, r wire.SecondaryRef, g ft.Guest, before protect.Stage, left leftImages) error {
+func (h *Replicas) boot(ctx context.Context, r wire.SecondaryRef, g ft.Guest, before label.Stage, left leftImages) error {
 	resumed, end := false, func(bool) {}
 	defer func() { end(resumed) }()
-	launch := func(granted protect.Lease) error {
+	var primary ft.Guest
+	launch := func(now ft.Guest, granted protect.Lease) error {
+		primary = now
 		if r.Replica == 0 {
-			return h.Leased(granted).Start(ctx, r.UUID)
+			return h.Gate.Start(ctx, h.Leased(granted), primary, granted.Permit())
 		}
-		end = h.ClaimArrival(ctx, r.UUID)        // no sooner: its owner may have started and paused it during the wait
-		return h.startPaused(ctx, r.UUID, &left) // so that a start that fails costs no other replica
+		end = h.ClaimArrival(ctx, r.UUID)                  // no sooner: its owner may have started and paused it during the wait
+		return h.startPaused(ctx, primary, granted, &left) // so that a start that fails costs no other replica
 	}
 	if _, err := h.StartAdapted(ctx, r.UUID, ft.UseBoot, func() error { return h.start(ctx, r, before, launch) }); err != nil {
 		return err
@@ -145,7 +148,9 @@ func (h *Replicas) boot(ctx context.Context, r wire.SecondaryRef, g ft.Guest, be
 	}
 	lease, err := h.leaseToRun(ctx, r)
 	if err == nil {
-		err = h.WithLease(ctx, lease, r.UUID, func(m protect.Monitor) error { return protect.On(m).Cont(ctx) })
+		err = h.WithLease(ctx, lease, r.UUID, func(m protect.Monitor) error {
+			return h.Gate.Run(ctx, primary, lease.Permit(), protect.On(m).Cont)
+		})
 	}
 	if resumed = err == nil; !resumed {
 		h.Log.Warn().Err(err).Str("guest", r.Pair).Msg("the guest was taken over, and is still paused: trying again")
@@ -163,7 +168,7 @@ func (h *Replicas) leaseToRun(ctx context.Context, r wire.SecondaryRef) (protect
 }
 
 // start is one attempt of boot.
-func (h *Replicas) start(ctx context.Context, r wire.SecondaryRef, before protect.Stage, launch func(protect.Lease) error) error {
+func (h *Replicas) start(ctx context.Context, r wire.SecondaryRef, before label.Stage, launch func(ft.Guest, protect.Lease) error) error {
 	granted, err := h.Wanted(ctx, r)
 	if err != nil {
 		return err
@@ -175,13 +180,13 @@ func (h *Replicas) start(ctx context.Context, r wire.SecondaryRef, before protec
 	if h.Workers.Has(r.UUID, worker.Lease) { // the keeper waits to retire it, although the confirmation is still valid by a slow clock
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("the failover of %s to %s may have been given up", r.Pair, h.Host), Hint: "ask again"}
 	}
-	if err := h.SetStage(r, protect.StageStarted); err != nil {
+	if err := h.SetStage(r, label.StageStarted); err != nil {
 		return err
 	}
 	if r.Replica > 0 && (g.State.Active() || g.Pair == nil) { // its owner's pause must last, and no keeper would end ours
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s was started or redefined on %s meanwhile", r.Pair, h.Host), Hint: "ask again"}
 	}
-	failed := launch(granted)
+	failed := launch(g, granted)
 	if failed == nil || protect.Unanswered(failed) {
 		return failed
 	}

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/label"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/machine/qmp"
 )
@@ -41,8 +42,8 @@ func (h *Replicas) trusted(ctx context.Context, r wire.ReopenRequest) (g ft.Gues
 
 // checkOpen refuses a locked replica that is sealed or outdated. Its images are never exported again under its generation.
 func (h *Replicas) checkOpen(ctx context.Context, g ft.Guest) error {
-	record, err := h.PromotionRecordOf(g)
-	if err != nil || record == (protect.PromotionRecord{}) && !g.Pair.State().Outdated() {
+	fate, err := h.FateOf(g)
+	if err != nil || fate == label.Undecided && !g.Pair.State().Outdated() {
 		return err
 	}
 	return h.resign(ctx, g, "it may lack writes") // a sealed one only if its failover was given up

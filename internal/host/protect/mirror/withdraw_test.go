@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/label"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
@@ -98,7 +98,7 @@ func TestStartingAndWithdrawingExcludeEachOther(t *testing.T) {
 		}},
 		{name: "a released agent has promoted it", want: ft.RefusedStarted, before: func(x target) {
 			x.ranAndEnded()
-			x.Secondaries.PromotionRecords.Files = new(statefile.Memory)
+			x.Secondaries.ForgetStage(protecttest.GuestUUID)
 			x.startFails(refused)
 		}},
 		{name: "a transient guest has ended", transient: true, before: target.ranAndEnded, want: ft.RefusedEnded},
@@ -162,7 +162,7 @@ func TestAWithdrawalEndsWithItsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
 		x := target{Host: w.Hosts["x"], t: t}
-		if err := x.Secondaries.SetStage(fromLeader, protect.StageWithdrawn); err != nil {
+		if err := x.Secondaries.SetStage(fromLeader, label.StageWithdrawn); err != nil {
 			t.Fatal(err)
 		}
 		mustOrder(t, w, "", "x")

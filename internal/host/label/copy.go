@@ -1,0 +1,72 @@
+package label
+
+import (
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// IsRetired reports whether another host has taken the guest over from this copy.
+func (c Copy) IsRetired() bool { return !c.Retired.IsZero() }
+
+// Bars reports whether a definition with these metadata, which may be nil, would run the guest from the retired copy. Only a resync or
+// a takeover gives the copy a replica's metadata or a later generation.
+func (c Copy) Bars(m *ft.PairMark) bool {
+	if !c.IsRetired() {
+		return false
+	}
+	if !isHalf(m) {
+		return true
+	}
+	return m.WasPrimary() && m.Replication.Generation <= c.Generation
+}
+
+// LastMetadata returns the metadata of the copy with its images, which their JSON lacks. It returns nil if there is no copy.
+func (c Copy) LastMetadata() *ft.PairMark {
+	if !isHalf(c.Metadata) {
+		return nil
+	}
+	return withImages(*c.Metadata, c.Images)
+}
+
+// written returns the copy after the agent has given it metadata, or removed them.
+func (c Copy) written(now time.Time, m *ft.PairMark) Copy {
+	switch {
+	case !isHalf(m):
+		return Copy{}
+	case m.State() == ft.FormerPrimary:
+		return copyWith(*m, now.UTC())
+	case c.Bars(m):
+		return c
+	}
+	return copyWith(*m, time.Time{})
+}
+
+// seen returns the copy after libvirt has described its guest. Anybody may have written the metadata that libvirt shows.
+func (c Copy) seen(now time.Time, g ft.Guest) Copy {
+	switch {
+	case c.IsRetired() && runsAsGuest(g): // the hook has found other images, or the guest has returned under an older agent
+		return Copy{}.written(now, g.Pair)
+	case c.Bars(g.Pair), !isHalf(g.Pair):
+		return c
+	}
+	return c.written(now, g.Pair)
+}
+
+func runsAsGuest(g ft.Guest) bool {
+	return g.State == ft.GuestRunning && g.Pair.State() != ft.FormerPrimary
+}
+
+func copyWith(m ft.PairMark, retired time.Time) Copy {
+	return Copy{Generation: m.Replication.Generation, Retired: retired, Images: m.Replication.Images, Metadata: withImages(m, nil)}
+}
+
+func withImages(m ft.PairMark, images []string) *ft.PairMark {
+	replication := *m.Replication
+	replication.Images = images
+	m.Replication = &replication
+	return &m
+}
+
+// isHalf reports whether metadata are those of a mirrored or COLO guest, or of its secondary.
+func isHalf(m *ft.PairMark) bool { return m != nil && m.Replication != nil && m.Mechanism.OneGuest() }

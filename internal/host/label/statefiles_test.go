@@ -1,0 +1,12 @@
+package label
+
+import (
+	"testing"
+
+	"ftagent/internal/compat/golden"
+)
+
+func TestStateFilesOf4385de97(t *testing.T) {
+	golden.StateFile[releasedFate](t, fateFile("u-1", "host-a"))
+	golden.StateFile[map[string]int](t, soleFile)
+}

@@ -1,0 +1,92 @@
+package libvirt
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/base/statefile"
+	"ftagent/internal/ft"
+	"ftagent/internal/host/label"
+	"ftagent/internal/host/protect"
+)
+
+// oldHost has a retired copy of generation 3, whose label the agent's own code has written.
+type oldHost struct {
+	root, data, image string
+	labels            *label.Store
+	metadata          ft.PairMark
+	retired           time.Time
+}
+
+func newOldHost(t *testing.T) *oldHost {
+	t.Helper()
+	root := t.TempDir()
+	h := &oldHost{root: root, data: root + "/var/lib/ftagent", image: root + "/web & all.qcow2", retired: time.Now().Add(-time.Hour)}
+	err := errors.Join(os.MkdirAll(h.data, 0o700), os.MkdirAll(root+"/usr/sbin", 0o700), os.WriteFile(root+"/usr/sbin/ftagent", nil, 0o700))
+	if err == nil {
+		h.labels, err = label.Open(statefile.Dir(h.data), "host-a", zerolog.Nop())
+	}
+	if err == nil {
+		h.metadata, err = ft.PairSettings{Mechanism: ft.MechanismMirror}.Primary("web", 3).Apply(ft.Retire{})
+	}
+	if err = errors.Join(err, h.writeOldImage()); err != nil {
+		t.Fatal(err)
+	}
+	h.metadata.Replication.Images = protect.DigestsOf([]ft.DiskSpec{{Image: "/dev/null"}, {Image: h.image}})
+	h.labels.Written(h.retired, "u-1", &h.metadata)
+	return h
+}
+
+func (h *oldHost) writeOldImage() error {
+	return errors.Join(os.WriteFile(h.image, nil, 0o600), os.Chtimes(h.image, h.retired, h.retired.Add(-time.Millisecond)))
+}
+
+func TestHookRefusesARetiredCopy(t *testing.T) {
+	pair := func(role string, generation int) string {
+		return fmt.Sprintf(`<ft:pair xmlns:ft="https://ftagent.org/xmlns/pair/1" role="%s" mechanism="mirror" generation="%d"/>`, role, generation)
+	}
+	tests := []struct {
+		name, metadata, devices string
+		change                  func(*oldHost)
+		refused                 bool
+	}{
+		{name: "as the agent has left it", metadata: pair("secondary", 3), refused: true},
+		{name: "defined without metadata", refused: true},
+		{name: "defined with its earlier metadata", metadata: pair("primary", 2), refused: true},
+		{name: "on a device", devices: "<source dev='/dev/null'/>", change: func(h *oldHost) { h.image = "" }, refused: true},
+		{name: "with shared disks only", refused: true, change: func(h *oldHost) {
+			h.metadata.Replication.Images = nil
+			h.labels.Written(h.retired, "u-1", &h.metadata)
+		}},
+		{name: "an older agent has made it a replica", metadata: pair("secondary", 1), devices: "<qemu:arg value='-incoming'/>"},
+		{name: "an older agent takes over from it", metadata: pair("primary", 10)},
+		{name: "it was freed", change: func(h *oldHost) { h.labels.Written(time.Now(), "u-1", nil) }},
+		{name: "a later guest has a new image at its path", change: func(h *oldHost) { os.WriteFile(h.image, []byte("new"), 0o600) }},
+		{name: "a later guest has another image", change: func(h *oldHost) { h.image += ".2"; h.writeOldImage() }},
+		{name: "its label is damaged", change: func(h *oldHost) { os.Truncate(filepath.Join(h.data, "copy-u-1.json"), 70) }},
+		{name: "the package was removed", change: func(h *oldHost) { os.Remove(h.root + "/usr/sbin/ftagent") }},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			h := newOldHost(t)
+			if tt.change != nil {
+				tt.change(h)
+			}
+			start := exec.Command("./ftagent-hook", "web", "prepare", "begin", "-")
+			start.Env = []string{"PATH=/usr/bin:/bin", "FTAGENT_ROOT=" + h.root}
+			disk := "<source file='" + strings.ReplaceAll(h.image, "&", "&amp;") + "'/>\n"
+			text, code := run(t, domain(tt.metadata)+disk+tt.devices, start)
+			if (code != 0) != tt.refused || strings.Contains(text, "ftctl free web") != tt.refused {
+				t.Errorf("exit %d: %q; want a refusal: %t", code, text, tt.refused)
+			}
+		})
+	}
+}

@@ -1,0 +1,96 @@
+//go:build lab
+
+package lab
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+//test:long
+//test:long-debian13
+func TestARetiredCopyStartsOnlyWhenItIsFreed(t *testing.T) {
+	onlyHosts(t, 3, "")
+	g := newIdle(t, onBridge)
+	awaitRunning := func(at ft.HostID) {
+		eventually(t, 2*time.Minute, "the guest runs on "+string(at), func() error {
+			if state := lab(t, "virsh", string(at), "domstate", "web"); !strings.Contains(state, "running") {
+				return errors.New(state)
+			}
+			return nil
+		})
+	}
+	boot := func(at ft.HostID) {
+		lab(t, "hostup", string(at))
+		lab(t, "agent", string(at), "start")
+	}
+	dropMetadata := func(at ft.HostID) {
+		lab(t, "agent", string(at), "kill") // or it would put them back
+		lab(t, "exec", string(at), "sh", "-c", `echo "$0" | virsh define /dev/fd/0`, templateOf(t, at, "web"))
+	}
+	retire := func(old, next ft.HostID) {
+		lab(t, "crash", string(old))
+		awaitRunning(next)
+		g.types("cordon", string(old))
+		boot(old)
+		eventually(t, time.Minute, "the retirement", func() error {
+			if _, said, code := ftctl(t, old, "free", "web", "--dry-run"); code != 0 {
+				return errors.New(said)
+			}
+			return nil
+		})
+	}
+	wantRefusal := func(at ft.HostID) {
+		t.Helper()
+		if err := labErr("virsh", string(at), "start", "web"); err == nil || !strings.Contains(err.Error(), "ftctl free web") {
+			fatalf(t, "virsh start on %s: %v; want a refusal that names the command", at, err)
+		}
+	}
+	g.types("cordon", "host-a")
+
+	t.Log("the gate's paused start restores a saved guest")
+	g.types("autostart", "web", "on")
+	g.types("pause", "--reason", "no failover")
+	g.resynced(func() {
+		lab(t, "virsh", "host-b", "managedsave", "web")
+		lab(t, "crash", "host-b")
+		boot("host-b")
+		awaitRunning("host-b")
+		lab(t, "exec", "host-b", "sh", "-c", `grep -aq -e -incoming "/proc/$(cat /run/libvirt/qemu/web.pid)/cmdline"`)
+		g.types("resume")
+	})
+
+	t.Log("a host fails just after a virsh define: its copy is refused, and takes the guest back")
+	g.write("host-b")
+	dropMetadata("host-b")
+	retire("host-b", "host-c")
+	wantRefusal("host-b")
+	g.types("uncordon", "host-b")
+	g.mirrored(t, "host-b")
+	g.write("host-c")
+	retire("host-c", "host-b")
+
+	t.Log("the hook needs neither the agent nor the metadata")
+	wantRefusal("host-c")
+	dropMetadata("host-c")
+	wantRefusal("host-c")
+
+	t.Log("the command needs no leader")
+	g.hasWrites("host-b")
+	lab(t, "agent", "host-a", "kill")
+	lab(t, "agent", "host-b", "kill")
+	t.Cleanup(func() { lab(t, "agent", "all", "start") })
+	lab(t, "agent", "host-c", "start")
+	eventually(t, time.Minute, "ftctl free", func() error {
+		if _, said, code := ftctl(t, "host-c", "free", "web", "--yes"); code != 0 {
+			return errors.New(said)
+		}
+		return nil
+	})
+	lab(t, "virsh", "host-c", "start", "web")
+	g.hasWrites("host-c")
+}
