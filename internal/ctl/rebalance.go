@@ -88,11 +88,14 @@ func (a *app) rebalanceCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		plan, err := a.runner(cl).Propose(ctx, request)
+		r := a.runner(cl)
+		return r.Replanning(ctx, func() error {
+		plan, err := r.Propose(ctx, request)
 		if err != nil {
 			return err
 		}
 		return a.execute(ctx, cl, plan)
+		})
 	})
 }
 

@@ -20,7 +20,7 @@ func CheckPlan(v *ft.View, plan ft.Plan, pairs []ft.Pair) error {
 		return nil
 	}
 	return &ft.Fault{
-		Code: ft.FaultRefused, Text: fmt.Sprintf("plan %s is stale:\n  %s", plan.ID, strings.Join(changes, "\n  ")),
+		Code: ft.FaultRefused, Cause: ft.CauseStalePlan, Text: fmt.Sprintf("plan %s is stale:\n  %s", plan.ID, strings.Join(changes, "\n  ")),
 		Hint: "make a new plan: ftctl rebalance",
 	}
 }

@@ -15,6 +15,8 @@ const detoursMax = 3
 var (
 	// mention matches a command in a sentence, and whatever follows it up to the next punctuation.
 	mention = regexp.MustCompile(`ftctl ([^,;:"()\n]+?)(\. |\.?$|\.?[,;:"()\n])`)
+	// virshFirst matches what an owner is to do before that command.
+	virshFirst = regexp.MustCompile(`virsh (start|resume) (\S+) on \S+, and then`)
 	// argument matches the words that are no prose.
 	argument = regexp.MustCompile(`^(--?[a-z-]*(=.*)?|host-[a-e]|vd[a-z]|.*\d.*|mirror)$`)
 	// placeholder matches a word for which the operator must choose something.
@@ -57,6 +59,9 @@ func (p *player) followRefusal(refused *command) {
 		return
 	}
 	before := p.situation()
+	if first := virshFirst.FindStringSubmatch(refused.complaint()); first != nil && p.guest(first[2]) != nil {
+		p.virsh(p.guest(first[2]), Action(first[1]))
+	}
 	if !p.follow(advice[0], refused.String()) || p.until(heardWithin, func() bool { return p.situation() != before }) {
 		return
 	}

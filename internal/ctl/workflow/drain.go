@@ -64,6 +64,10 @@ func (d *Drain) MayBegin(ctx context.Context) error {
 // Secondaries closes the hosts, and moves away the secondaries and the members of groups. If no plan can start now, the
 // hosts are closed all the same, and the leader moves them as soon as it can.
 func (d *Drain) Secondaries(ctx context.Context) error {
+	return d.Replanning(ctx, func() error { return d.moveSecondaries(ctx) })
+}
+
+func (d *Drain) moveSecondaries(ctx context.Context) error {
 	s, err := d.Cluster.Snapshot(ctx)
 	if err != nil {
 		return err

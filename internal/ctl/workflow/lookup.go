@@ -59,9 +59,24 @@ func PairCalled(s ft.Status, name string) (*ft.PairLine, error) {
 	case p != nil || err != nil:
 		return p, err
 	case len(roster.Find(&s, name)) > 0:
-		return nil, exit.New(exit.Usage, name+" is not protected", "ftctl protect "+text.Shell(name))
+		return nil, exit.New(exit.Usage, name+" is not protected", howToProtect(roster.Find(&s, name)[0]))
 	}
 	return nil, unknown(fmt.Sprintf("no protected guest %q", name), text.Suggest(name, PairNames(s), "ftctl guests lists them"))
+}
+
+// howToProtect returns the hint for a guest without protection, which must run to get one.
+func howToProtect(g *ft.GuestLine) string {
+	protect := roster.Command("ftctl protect", g.Name, "")
+	switch g.State {
+	case ft.ServiceRunning:
+		return protect
+	case ft.ServicePaused:
+		return fmt.Sprintf("%s on %s, and then %s", roster.Command("virsh resume", g.Name, ""), g.Host, protect)
+	case ft.ServiceOff:
+		return fmt.Sprintf("%s on %s, and then %s", roster.Command("virsh start", g.Name, ""), g.Host, protect)
+	default:
+		return roster.Command("ftctl status", g.Name, "") + " says why it does not run"
+	}
 }
 
 // PairsCalled is PairCalled for several names. A guest that is named twice, in whichever way, counts once.

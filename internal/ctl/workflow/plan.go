@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
@@ -20,6 +21,24 @@ func (r *Runner) Propose(ctx context.Context, request wire.PlanRequest) (ft.Plan
 // proposeSettled is Propose that waits until the leader has heard the hosts that have just come or gone.
 func (r *Runner) proposeSettled(ctx context.Context, request wire.PlanRequest) (ft.Plan, error) {
 	return retry(ctx, pollFast, settlesWithin, unsettled, func() (ft.Plan, error) { return r.Propose(ctx, request) })
+}
+
+// plansMax is how many plans a command makes while the cluster changes under each of them.
+const plansMax = 3
+
+// Replanning repeats a step that makes a plan and starts it, if that plan has become stale meanwhile. That is usual when the step has had to
+// wait for the leader's own plan.
+func (r *Runner) Replanning(ctx context.Context, step func() error) error {
+	for plans := 1; ; plans++ {
+		err := step()
+		if ft.CauseOf(err) != ft.CauseStalePlan || plans == plansMax {
+			return err
+		}
+		r.Report.Say("the cluster has changed meanwhile, so a new plan is made")
+		if err := clock.Sleep(ctx, pollFast); err != nil {
+			return err
+		}
+	}
 }
 
 // Surroundings returns the hosts for the text of a plan, and the pause that would hold it. Both are nil without an answer.

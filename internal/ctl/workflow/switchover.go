@@ -232,7 +232,7 @@ func (r *Runner) afterPlan(ctx context.Context, step func() error) error {
 				_ = r.Watch(ctx, runningPlan(s)) // the next attempt shows whether the pair is free
 				began = time.Now()
 			}
-		case ft.CauseCatchingUp:
+		case ft.CauseCatchingUp, ft.CauseStalePlan:
 		case ft.CauseUnsettled:
 			limit = settlesWithin
 		default:
