@@ -40,6 +40,8 @@ type ServeRecord struct {
 	// entry made in between stops it.
 	Count    uint64    `json:"count"`
 	Failover *Failover `json:"failover,omitempty"` // the newest one
+	// Unprotected says that an operator has ended the guest's protection. Voters with older agents do not keep it.
+	Unprotected bool `json:"unprotected,omitempty"`
 	// Offered says that operators were told that the pair can be failed over.
 	Offered bool `json:"offered,omitempty"`
 	// True for a replicated pair: UUID is then the half that is the primary now, and any other half that
@@ -185,7 +187,7 @@ func ServeRecordIndex(all []ServeRecord, pair string) (int, bool) {
 }
 
 // Stale reports whether a primary of that generation on a host is superseded because another host has
-// taken over the pair.
+// taken over the pair. Older voters decide by it. The leader asks custody.Guest instead.
 func (w ServeRecord) Stale(host HostID, generation int) bool {
 	if w.Host == "" || w.Host == host || generation <= 0 {
 		return false

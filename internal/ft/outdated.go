@@ -7,8 +7,8 @@ import (
 
 // OutdatedSet is a set of generations: all up to one, with a few exceptions.
 type OutdatedSet struct {
-	UpTo int
-	Keep []int
+	UpTo int   `json:"up_to,omitempty"`
+	Keep []int `json:"keep,omitempty"`
 }
 
 // Has reports whether a generation is in the set.

@@ -103,19 +103,25 @@ func (g Guest) Observed(at HostID, now time.Time) Observation {
 	return Observation{Host: at, Guest: g.State, Health: g.Health, Now: now}
 }
 
-// StateOf returns the state of a half from the three sources, which fail independently: the ledger's record says what is
-// allowed, the metadata what was intended, and the observation what is. Who has no ledger passes an empty record.
-func StateOf(record ServeRecord, m PairMark, seen Observation) ReplicationState {
-	if m.Role == RoleSecondary {
-		return secondaryState(record, m, seen)
-	}
-	return primaryState(record, m, seen)
+// Ruling is what the ledger says about one half. The zero value has nothing against it.
+type Ruling struct {
+	Record ServeRecord
+	Stale  bool // the guest's record of custody rules the half out
 }
 
-func primaryState(record ServeRecord, m PairMark, seen Observation) ReplicationState {
-	r := m.replication()
+// StateOf returns the state of a half from the three sources, which fail independently: the ledger says what is
+// allowed, the metadata what was intended, and the observation what is.
+func StateOf(ruling Ruling, m PairMark, seen Observation) ReplicationState {
+	if m.Role == RoleSecondary {
+		return secondaryState(ruling.Stale, m, seen)
+	}
+	return primaryState(ruling, m, seen)
+}
+
+func primaryState(ruling Ruling, m PairMark, seen Observation) ReplicationState {
+	r, record := m.replication(), ruling.Record
 	switch {
-	case record.Stale(seen.Host, r.Generation):
+	case ruling.Stale:
 		return Superseded
 	case record.Failing() && record.Failover.Kind() == FailoverSwitchover:
 		return Switching
@@ -153,7 +159,7 @@ func (r Replication) outdatedIn(record ServeRecord) bool {
 	return record.Outdated(r.NewestReplica()) && !slices.ContainsFunc(r.Set.Current(), func(o Replica) bool { return !record.Outdated(o.Generation) })
 }
 
-func secondaryState(record ServeRecord, m PairMark, seen Observation) ReplicationState {
+func secondaryState(stale bool, m PairMark, seen Observation) ReplicationState {
 	r, s := m.replication(), m.State()
 	if s.Outdated() {
 		return s
@@ -164,13 +170,11 @@ func secondaryState(record ServeRecord, m PairMark, seen Observation) Replicatio
 	case s != ReplicaInSync:
 	case seen.Guest != GuestShutOff || r.Generation == 0:
 		s = ReplicaUnconfirmed
-	case record.Host != "" && record.Host != r.Peer.Host && !record.hasDisksOn(seen.Host): // it is left from before a failover
-		return ReplicaOutdated
 	default:
 		s = ReplicaStopped
 	}
 	switch {
-	case r.Generation <= 0 || !record.Outdated(r.Generation):
+	case !stale:
 		return s
 	case s != ReplicaSyncing && m.Mechanism.Has(DiskReplica):
 		return ReplicaOutdated
@@ -182,10 +186,6 @@ func secondaryState(record ServeRecord, m PairMark, seen Observation) Replicatio
 func (o Observation) receives() bool {
 	return o.Guest.Active() && o.Guest != GuestIncoming && o.Health != nil && o.Health.Mode == "secondary"
 }
-
-// hasDisksOn reports whether the guest's own disks are on a host, and have not failed. They are a replica by their metadata if a
-// switchover has ended after the hand-over, and before the guest continued.
-func (w ServeRecord) hasDisksOn(h HostID) bool { return w.Host == h && !w.Diskless }
 
 // State returns the state of a half by its metadata alone, which is the one that Apply changes. The metadata of a secondary
 // in lock-step never say that it is in sync. It returns Unknown for nil.

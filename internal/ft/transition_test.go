@@ -210,16 +210,17 @@ func TestStateOf(t *testing.T) {
 		return Observation{Guest: GuestRunning, Health: &ReplicationHealth{Protection: p}}
 	}
 	receives := Observation{Guest: GuestPaused, Health: &ReplicationHealth{Mode: "secondary"}}
-	off, none, outdated := Observation{Guest: GuestShutOff}, ServeRecord{}, ServeRecord{Generation: 5}
+	off, none, outdated := Observation{Guest: GuestShutOff}, Ruling{}, Ruling{Record: ServeRecord{Generation: 5}}
+	stale := Ruling{Stale: true}
 	tests := []struct {
 		name   string
 		kind   Mechanism
-		record ServeRecord
+		ruling Ruling
 		stored ReplicationState
 		seen   Observation
 		want   ReplicationState
 	}{
-		{"all agree", mirror, ServeRecord{Host: "a", Generation: 4}, Protected, runs(ProtectionProtected), Protected},
+		{"all agree", mirror, Ruling{Record: ServeRecord{Host: "a", Generation: 4}}, Protected, runs(ProtectionProtected), Protected},
 		{"QEMU was not asked yet", mirror, none, Replacing, Observation{Guest: GuestRunning}, Replacing},
 		{"paused, and QEMU was not asked yet", colo, none, Protected, Observation{Guest: GuestPaused}, Unprotected},
 		{"writes wait", mirror, none, Protected, runs(ProtectionDegraded), Degraded},
@@ -228,27 +229,25 @@ func TestStateOf(t *testing.T) {
 		{"the same, for its successor", mirror, outdated, Replacing, Observation{Guest: GuestRunning, Successor: true}, Replacing},
 		{"during a backup", mirror, none, Suspended, Observation{Now: noon.Add(-time.Minute)}, Suspended},
 		{"the suspension has expired", mirror, none, Suspended, Observation{Now: noon}, NeedsResync},
-		{"failover", colo, ServeRecord{Failover: &Failover{}}, Protected, off, FailingOver},
-		{"switchover", mirror, ServeRecord{Failover: &Failover{Switch: true}}, Protected, off, Switching},
-		{"another host serves", mirror, ServeRecord{Host: "b", Generation: 5}, Protected, runs(ProtectionProtected), Superseded},
+		{"failover", colo, Ruling{Record: ServeRecord{Failover: &Failover{}}}, Protected, off, FailingOver},
+		{"switchover", mirror, Ruling{Record: ServeRecord{Failover: &Failover{Switch: true}}}, Protected, off, Switching},
+		{"another host serves", mirror, stale, Protected, runs(ProtectionProtected), Superseded},
 
-		{"replica in sync", mirror, ServeRecord{Generation: 4}, ReplicaInSync, receives, ReplicaInSync},
+		{"replica in sync", mirror, Ruling{Record: ServeRecord{Generation: 4}}, ReplicaInSync, receives, ReplicaInSync},
 		{"in lock-step", colo, none, ReplicaSyncing, receives, ReplicaInSync},
 		{"waits for its primary", colo, none, ReplicaSyncing, Observation{Guest: GuestIncoming, Health: receives.Health}, ReplicaSyncing},
 		{"a COLO secondary without its process", colo, none, ReplicaInSync, off, ReplicaSyncing},
-		{"a replica without its process", mirror, ServeRecord{Host: "b"}, ReplicaInSync, off, ReplicaStopped},
-		{"left from before a failover", mirror, ServeRecord{Host: "c"}, ReplicaInSync, off, ReplicaOutdated},
-		{"handed over in a switchover that has failed", mirror, ServeRecord{Host: "a"}, ReplicaInSync, off, ReplicaStopped},
-		{"on the host whose disk has failed", mirror, ServeRecord{Host: "a", Diskless: true}, ReplicaInSync, off, ReplicaOutdated},
+		{"a replica without its process", mirror, Ruling{Record: ServeRecord{Host: "b"}}, ReplicaInSync, off, ReplicaStopped},
+		{"left from before a failover", mirror, stale, ReplicaInSync, off, ReplicaOutdated},
 		{"somebody has started it", mirror, none, ReplicaInSync, runs(ProtectionSeeding), ReplicaUnconfirmed},
-		{"outdated by the ledger alone", mirror, outdated, ReplicaInSync, receives, ReplicaOutdated},
+		{"outdated by the ledger alone", mirror, stale, ReplicaInSync, receives, ReplicaOutdated},
 		{"outdated by its metadata alone", mirror, none, ReplicaOutdated, receives, ReplicaOutdated},
-		{"outdated before it was in sync", mirror, outdated, ReplicaSyncing, off, ReplicaInvalid},
-		{"an outdated COLO secondary", colo, outdated, ReplicaSyncing, receives, ReplicaInvalid},
+		{"outdated before it was in sync", mirror, stale, ReplicaSyncing, off, ReplicaInvalid},
+		{"an outdated COLO secondary", colo, stale, ReplicaSyncing, receives, ReplicaInvalid},
 	}
 	for _, tt := range tests {
 		tt.seen.Host = "a"
-		if got := StateOf(tt.record, halfIn(tt.kind, tt.stored), tt.seen); got != tt.want {
+		if got := StateOf(tt.ruling, halfIn(tt.kind, tt.stored), tt.seen); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 	}

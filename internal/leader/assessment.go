@@ -14,7 +14,7 @@ type Assessment struct {
 	now    time.Time
 	s      *State
 	v      *ft.View
-	record ft.ServeRecord
+	record pairRecord
 	pair   string
 	placed *ft.Pair       // nil: the view has no such pair
 	halves []reportedHalf // every domain that has the pair's metadata
@@ -36,7 +36,7 @@ func (d *decision) assess(pair string) *Assessment {
 	if a := d.assessed[pair]; a != nil {
 		return a
 	}
-	a := &Assessment{now: d.now, s: &d.state, v: d.view, record: d.state.Ledger.ServeRecord(pair), pair: pair, placed: d.pairNow(pair)}
+	a := &Assessment{now: d.now, s: &d.state, v: d.view, record: d.record(pair), pair: pair, placed: d.pairNow(pair)}
 	if a.replicated() {
 		a.findGuests(d.marked(pair))
 	} else {
@@ -101,26 +101,9 @@ func (a *Assessment) findGuests(halves []reportedHalf) {
 	}
 }
 
-// leftOver reports whether a replica belongs to a host that the guest has left, as after a failover in the middle of a move. Its
-// generation may be above the ledger's, but it gets no writes. The ledger lags behind a switchover, and behind a primary that has yet to ask.
-func (a *Assessment) leftOver(s reportedHalf) bool {
-	of := s.metadata().Peer.Host
-	switch {
-	case !s.has(ft.DiskReplica), a.record.Host == "", a.record.Host == of:
-		return false
-	case a.record.Failing(), a.record.Host == s.host.Host:
-		return false
-	}
-	return a.primary == nil || a.primary.host.Host != of
-}
-
-// ofAnotherGuest reports whether a half is left of an earlier guest that had the pair's name.
+// ofAnotherGuest reports whether a half is of a namesake, as when somebody has copied a definition with its metadata.
 func (a *Assessment) ofAnotherGuest(s reportedHalf) bool {
-	own := a.record.UUID
-	if a.primary != nil {
-		own = a.primary.guest.UUID
-	}
-	return own != "" && own != s.guest.UUID
+	return s.guest.UUID != a.record.custody.UUID
 }
 
 // likelierPrimary prefers a primary that is active, and then the report of a host that is alive to the last one of a lost host.

@@ -87,7 +87,12 @@ func (d *decision) tendDeleted() {
 
 // Vanished reports whether no host can have a domain with the metadata of a pair.
 func Vanished(v *ft.View, pair string) bool {
-	return !someUnreported(v.Hosts) && len((&decision{view: v}).marked(pair)) == 0
+	for s := range allDomains(v) {
+		if s.guest.Pair != nil && s.guest.Pair.Name == pair {
+			return false
+		}
+	}
+	return !someUnreported(v.Hosts)
 }
 
 // Removals returns the requests that remove the replicas of a guest.

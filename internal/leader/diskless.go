@@ -43,19 +43,6 @@ func (a *Assessment) canSwitch() bool {
 	return hasTold(a.primary.host) && a.primary.metadata().NewestReplica() == a.secondary.generation() && a.secondary.getsBeats()
 }
 
-// OnlyReplica returns the host whose replica has the only current data of a guest, or "". Ending the pair would delete them.
-func OnlyReplica(v *ft.View, w ft.ServeRecord) ft.HostID {
-	if !w.Diskless {
-		return ""
-	}
-	for _, s := range (&decision{view: v}).halves(w.Pair) {
-		if s.host.Host != w.Host && s.host.State != ft.StateDead && s.stored().Synced() && !w.Outdated(s.generation()) && s.metadata().Peer.Host == w.Host {
-			return s.host.Host
-		}
-	}
-	return ""
-}
-
 // diskTrouble returns the text of the alarm about the disks of a half, or "".
 func diskTrouble(at ft.HostID, g ft.Guest) string {
 	var failed string

@@ -58,14 +58,16 @@ func TestADisklessGuestIsSwitchedInAnyMode(t *testing.T) {
 
 func TestTheReplicaOfADisklessGuestIsKept(t *testing.T) {
 	alone := wire.LeaseRequest{Half: webOnE, Standalone: true}
-	if w := latchedWorld(t); KeepsReplica(w.ledger.ServeRecord("web"), alone) {
+	if may, _ := latchedWorld(t).asks(alone); may != ft.LeaseGranted {
 		t.Error("a guest with its own disks may not leave its replica")
 	}
 	w := disklessWorld(t, FailoverOff)
 	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &webOnE}) // as a new agent asks
-	record, v := w.ledger.ServeRecord("web"), w.view()
-	if !KeepsReplica(record, alone) || OnlyReplica(&v, record) != "host-b" {
-		t.Errorf("with %+v its replica may be outdated or deleted", record)
+	if may, err := w.asks(alone); may != ft.LeaseWait || err != nil {
+		t.Errorf("it asks to leave its replica: got %v, %v; want it to wait", may, err)
+	}
+	if _, err := Unprotect(w.now, &w.ledger, new(w.view()), "web"); err == nil || !strings.Contains(err.Error(), "only its replica on host-b") {
+		t.Errorf("unprotect: got %v, want a refusal that names the replica", err)
 	}
 	w.putHalf("host-e", ft.RolePrimary, 3, func(g *ft.Guest) { g.Pair = nil }) // virsh define
 	if w.step(); w.ledger.ServeRecord("web").Generation > 0 {

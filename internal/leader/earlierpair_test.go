@@ -21,7 +21,7 @@ func TestARefusalAnswersOnlyItsOwnFailover(t *testing.T) {
 	if w.step(); w.ledger.ServeRecord("web").Failover.End() != ft.EndVoid {
 		t.Fatalf("got %+v, want the switchover refused", w.ledger.ServeRecord("web").Failover)
 	}
-	w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web", Applies: ft.LedgerSets}) // only an older leader uses a generation again
 	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &webOnE})
 	if w.live(loss{}) == 0 || w.ledger.ServeRecord("web").Failover.Count != refused.Count {
 		t.Fatalf("got %+v, want a failover with the count %d", w.ledger.ServeRecord("web").Failover, refused.Count)

@@ -69,7 +69,6 @@ func (d *decision) failovers() {
 		if a := d.assess(c.Pair); !a.record.Failing() {
 			d.probe(a, asked)
 			d.noteUnwatched(a)
-			d.noteUnheardSwitchover(a)
 			p := a.verdict()
 			d.noteWaiting(a, p)
 			d.offer(p, a.record)
@@ -120,7 +119,7 @@ func (d *decision) noteGone(replicated []*ft.Pair) {
 }
 
 // offer starts a failover or offers it to the operators, depending on the mode.
-func (d *decision) offer(p Verdict, record ft.ServeRecord) {
+func (d *decision) offer(p Verdict, record pairRecord) {
 	possible := p.Failover.To != "" && p.Unsafe == "" && p.Wait <= 0
 	if !possible || p.Alive || p.Deleted || p.Stays {
 		return

@@ -587,7 +587,8 @@ func TestAPausedPrimaryKeepsWaiting(t *testing.T) {
 		{"it may serve", ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-a"}, view(ft.GuestPaused, ft.StateDead), false},
 	} {
 		q := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}}
-		if got := KeepsWaiting(tt.record, q, &tt.view); got != tt.want {
+		may, entries, _ := decided(time.Time{}, tt.record, q, tt.view)
+		if got := may == ft.LeaseWait && entries == nil; got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/ledger"
 )
 
 const (
@@ -22,7 +21,7 @@ const (
 // Only the target knows whether it has started the guest, or still will. So it is asked to withdraw, and its answer ends the failover
 // (refused). If it refuses to withdraw, the promotion is requested again.
 func (d *decision) givesUp(f ft.Failover, a *Attempt) bool {
-	runsOn := rival(d.view, d.state.Ledger.ServeRecord(f.Pair), f)
+	runsOn := rival(d.view, d.record(f.Pair).custody, f)
 	switch a.Why = d.whyGiveUp(f, a, runsOn); {
 	case a.Why == "":
 		a.GivingUp = time.Time{}
@@ -80,20 +79,4 @@ func hasNotStarted(hv *ft.HostView, uuid string) bool {
 // isBack reports whether a host says that it has the guest of a primary.
 func isBack(hv *ft.HostView, uuid string) bool {
 	return hasTold(hv) && isPrimary(hv.Guest(uuid))
-}
-
-// noteUnheardSwitchover records where a guest is whose failover to the ledger's own host was given up. It had left that host in a
-// switchover whose end no leader has heard. Both hosts have one generation, which is outdated now, so the guest would count as superseded.
-func (d *decision) noteUnheardSwitchover(a *Assessment) {
-	f := a.record.Failover
-	if f == nil || f.End() != ft.EndFailed || f.To != a.record.Host || a.primary != nil {
-		return
-	}
-	has := func(at ft.HostID, role ft.Role) bool {
-		h := find(a.halves, ft.Half{Host: at, UUID: f.UUID})
-		return h.seen() && tells(h.host) && h.guest.Pair.Role == role && h.generation() == f.Target()
-	}
-	if has(f.From, ft.RolePrimary) && has(f.To, ft.RoleSecondary) {
-		d.propose(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: f.Pair, UUID: f.UUID, Host: f.From}})
-	}
 }

@@ -15,8 +15,8 @@ type reportedHalf struct {
 }
 
 // state returns the state of a half of a mirrored guest or a COLO pair. It does not tell whether a suspension has expired.
-func (s reportedHalf) state(w ft.ServeRecord) ft.ReplicationState {
-	return ft.StateOf(w, *s.guest.Pair, s.guest.Observed(s.host.Host, time.Time{}))
+func (s reportedHalf) state(w pairRecord) ft.ReplicationState {
+	return ft.StateOf(ft.Ruling{Record: w.ServeRecord, Stale: s.staleIn(w.custody)}, *s.guest.Pair, s.guest.Observed(s.host.Host, time.Time{}))
 }
 
 // stored returns its state by its metadata alone.
@@ -120,18 +120,8 @@ func allDomains(v *ft.View) iter.Seq[reportedHalf] {
 	}
 }
 
-// marked returns the domains that have the metadata of a pair. A decision goes through the guests only once for all pairs.
-func (d *decision) marked(pair string) []reportedHalf {
-	if d.halvesOf == nil {
-		d.halvesOf = map[string][]reportedHalf{}
-		for s := range allDomains(d.view) {
-			if m := s.guest.Pair; m != nil {
-				d.halvesOf[m.Name] = append(d.halvesOf[m.Name], s)
-			}
-		}
-	}
-	return d.halvesOf[pair]
-}
+// marked returns the halves of a pair of any kind.
+func (d *decision) marked(pair string) []reportedHalf { return d.custodies().pairs[pair] }
 
 // halves returns those of them that are halves of a mirrored guest or a COLO pair.
 func (d *decision) halves(pair string) []reportedHalf {

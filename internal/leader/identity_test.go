@@ -96,8 +96,8 @@ func TestAFailoverStopsForAGuestThatRuns(t *testing.T) {
 	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
 	w.primary(noMetadata)
 	w.want()
-	v, ask := w.view(), wire.LeaseRequest{Down: true, Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
-	if may, ok := Superseded(w.ledger.ServeRecord("web"), ask, &v); ok {
+	ask := wire.LeaseRequest{Down: true, Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
+	if may, err := w.asks(ask); err == nil {
 		t.Errorf("the replica's host is told: %v", may)
 	}
 	w.after(20 * time.Second)
@@ -118,7 +118,11 @@ func TestSplitBrainIsAnAlarm(t *testing.T) {
 		{"in no pair", func(w *world) { plain(w, "host-a"); plain(w, "host-c") }, "solo (uuid-solo) runs on host-a and host-c at once"},
 		{"one of them in a pair", func(w *world) { w.putHalf("host-c", ft.RolePrimary, 0, noMetadata) }, "runs on host-c and host-e"},
 		{"a replica that runs", func(w *world) { w.replica(func(g *ft.Guest) { g.Health.Runs = true }) }, "runs on host-b and host-e"},
-		{"two primaries, for which the view has an alarm", func(w *world) { w.putHalf("host-c", ft.RolePrimary, 3, mirrored) }, ""},
+		{"a primary that the ledger does not list", func(w *world) { w.putHalf("host-c", ft.RolePrimary, 3, mirrored) }, "runs on host-c and host-e"},
+		{"two primaries, for which the view has an alarm", func(w *world) {
+			w.commit(ledger.Entry{Kind: ledger.EntryObserved, Recovered: true})
+			w.putHalf("host-c", ft.RolePrimary, 3, mirrored)
+		}, ""},
 		{"a live migration", func(w *world) { plain(w, "host-a"); plain(w, "host-c", incoming) }, ""},
 		{"its source has not reported the end", func(w *world) { plain(w, "host-a"); plain(w, "host-c"); w.hosts["host-a"].silent = true }, ""},
 		{"one host is dead", func(w *world) { plain(w, "host-a"); plain(w, "host-c"); w.hosts["host-c"].state = ft.StateDead }, ""},
@@ -186,11 +190,11 @@ func TestAGuestWhoseProtectionWasEndedStaysOrdinary(t *testing.T) {
 	for name, end := range map[string]func(*world){
 		"an unprotect that fails at its very end": func(w *world) {
 			w.apply(ft.Move{ID: 1, Pair: "web", Domain: "web", From: "host-b", Kind: ft.KindUnprotect})
-			w.want("intent 1")
+			w.want("alone", "intent 1")
 			w.commit(ledger.Entry{Kind: ledger.EntryResult, Of: w.ledger.Run.Name(), Move: 1, Phase: ft.MoveFailed})
 		},
 		"an older leader has seen it end": func(w *world) {
-			w.commit(ledger.Entry{Kind: ledger.EntryObserved, Pairs: []ft.PairChange{{Pair: "web", Gone: true}}})
+			w.commit(ledger.Entry{Kind: ledger.EntryObserved, Applies: ft.LedgerSets, Pairs: []ft.PairChange{{Pair: "web", Gone: true}}})
 		},
 		"the ledger has forgotten it, and the replica's host was away": func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web"}) },
 	} {

@@ -190,7 +190,7 @@ func Distrust(records []ft.ServeRecord) (entries []ledger.Entry) {
 	for some := range slices.Chunk(notes, observeMax) {
 		entries = append(entries, ledger.Entry{Kind: ledger.EntryObserved, Notes: some})
 	}
-	return entries
+	return append(entries, ledger.Entry{Kind: ledger.EntryObserved, Recovered: true})
 }
 
 // behindLatch reports whether a domain is a primary that can write nothing once the target of a failover has closed its exports.

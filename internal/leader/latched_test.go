@@ -113,6 +113,7 @@ func TestFailoverOfALatchedGuest(t *testing.T) {
 		{name: "its agent was stopped", before: func(w *world) { w.hosts["host-e"].left = true }, insist: "was stopped before it was lost"},
 		{name: "the ledger has outdated the replica", before: func(w *world) { w.alone(3) }, unsafe: "is outdated"},
 		{name: "the other replica of a move has taken over, and died as the leader", unsafe: "left from before the guest ran on host-f", before: func(w *world) {
+			w.lists("host-f", 2)
 			f := ft.Failover{Pair: "web", UUID: uuidOf("web"), From: "host-e", To: "host-f", Generation: 2, Count: w.ledger.ServeRecord("web").Count}
 			w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
 			w.commit(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: new(f.WithEnd(ft.EndPromoted, ""))})
@@ -183,10 +184,9 @@ func TestNoReplicaIsPlannedOnTheHostThatWasJustLost(t *testing.T) {
 	w := latchedWorld(t)
 	w.live(loss{})
 	w.want("promote web at host-b")
-	v, record := w.view(), w.ledger.ServeRecord("web")
 	ask := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}, Down: true}
-	if may, ok := Superseded(record, ask, &v); !ok || may != ft.LeaseGranted {
-		t.Errorf("the target is told %v, %v: want a lease", may, ok)
+	if may, err := w.asks(ask); err != nil || may != ft.LeaseGranted {
+		t.Errorf("the target is told %v, %v: want a lease", may, err)
 	}
 	w.putHalf("host-b", ft.RolePrimary, 3, latched, is(ft.ProtectionUnprotected, "none"))
 	w.want("failover-result web host-e -> host-b done")

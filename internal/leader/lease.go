@@ -1,90 +1,197 @@
 package leader
 
 import (
+	"errors"
+	"fmt"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
 
-// Asked returns the entry that must be committed before a primary is told that it may serve. An
-// earlier failover decision then finds the entry and is stopped. It returns nil if the half is the one
-// being promoted and needs no commit, or if it is not running and only needs the answer of Superseded.
-func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
-	switch promoted := isTarget(w, a.Half) && !a.Standalone; {
-	case promoted && !a.Down && w.Failover.AwaitsCommit():
-		return &ledger.Entry{Kind: ledger.EntryCommit, Failover: w.Failover}
-	case promoted, a.Down:
-		return nil
+// Claim is a host's request to run a guest, with the guest's record.
+type Claim struct {
+	wire.LeaseRequest
+	now    time.Time
+	ledger *ledger.Ledger
+	view   func() *ft.View
+	guest  custody.Guest
+	record ft.ServeRecord // that of the pair's name, which may be a namesake's
+}
+
+// errMoving is the answer while a takeover may go either way.
+var errMoving = &ft.Fault{Code: ft.FaultUnavailable, Text: "the guest is being moved to another host, or started there", Hint: "ask again"}
+
+// NewClaim looks the guest of a request up by its UUID. view is costly, and is not called for the usual request of a guest's home.
+func NewClaim(now time.Time, l *ledger.Ledger, q wire.LeaseRequest, view func() *ft.View) Claim {
+	h := q.Half
+	g, stored := l.StoredGuest(h.UUID)
+	if !stored {
+		g = l.Import(h.UUID, h.Pair, []custody.Sighting{{Host: h.Host, Role: ft.RolePrimary, Generation: h.Generation}})
 	}
-	e := &ledger.Entry{Kind: ledger.EntryServe, Half: &a.Half}
-	if a.Standalone {
+	q.Half.Pair = g.Pair
+	return Claim{LeaseRequest: q, now: now, ledger: l, view: view, guest: g, record: l.ServeRecord(g.Pair)}
+}
+
+// Record returns what the host is told about the guest.
+func (c Claim) Record() ft.ServeRecord { return c.ledger.Projection(c.guest) }
+
+// Decide returns the answer, and the entries that must be committed before it is sent. A failover that was decided on earlier then
+// finds these entries, and does not begin. If the entries grant nothing, or the ledger rejects one, the answer is that of Refused on the
+// ledger as it is then. After an error, the host must ask again.
+func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
+	h := c.Half
+	switch {
+	case c.guest.IsTarget(h.Host, h.Generation) && !c.Standalone:
+		return c.decideForTarget()
+	case c.Down && !c.Standalone, c.guest.Superseded(h.Host, h.Generation):
+		return c.refuse()
+	case c.Down && c.Rival() != "": // an older agent would start the guest with its host
+		return ft.LeaseWait, nil, nil
+	case !c.guest.Spec.Protected && c.guest.MayRun(h.Host, h.Generation) == nil: // no replica of it can take over
+		return ft.LeaseGranted, nil, nil
+	}
+	e := ledger.Entry{Kind: ledger.EntryServe, Half: &h}
+	if c.Standalone {
 		e.Kind = ledger.EntryStandalone
 	}
-	return e
+	switch _, err := ledger.Requested(c.guest, c.record, e); {
+	case errors.Is(err, custody.ErrOnlyReplica):
+		return ft.LeaseWait, nil, nil
+	case err != nil:
+		return c.refuse()
+	case !c.hostHasGuest():
+		text := fmt.Sprintf("%s has not reported that it has the guest", h.Host)
+		return ft.LeaseWait, nil, &ft.Fault{Code: ft.FaultUnavailable, Text: text, Hint: "ask again", NotApplied: true}
+	case c.nameIsTaken(): // it has no record, so none of its replicas can take over
+		return ft.LeaseGranted, nil, nil
+	case c.hasNamesake():
+		return ft.LeaseGranted, []ledger.Entry{{Kind: ledger.EntryForget, Target: h.Pair}, e}, nil
+	}
+	return ft.LeaseGranted, []ledger.Entry{e}, nil
 }
 
-// KeepsReplica reports whether a request would outdate the replica of a guest whose own images are stale. It is refused.
-func KeepsReplica(w ft.ServeRecord, a wire.LeaseRequest) bool {
-	return w.Diskless && a.Standalone && w.Host == a.Half.Host && !w.Failing()
+// decideForTarget answers the target of the open takeover. A target that is down asks whether the request to start the guest still
+// applies. It gets no answer while its host counts as lost, because the takeover may be given up for that at this very moment. Nor does
+// it get one while another host reports the guest as active.
+func (c Claim) decideForTarget() (ft.LeaseDecision, []ledger.Entry, error) {
+	h, f := c.Half, c.record.Failover
+	switch {
+	case !c.Down && c.guest.MayRun(h.Host, h.Generation) != nil:
+		return ft.LeaseGranted, []ledger.Entry{{Kind: ledger.EntryCommit, Failover: f}}, nil
+	case !c.Down:
+	case orDead(c.view().Host(h.Host), h.Host).State == ft.StateDead:
+		return ft.LeaseWait, nil, errMoving
+	case !f.Switch && rival(c.view(), CustodyOf(c.ledger, c.view(), h.UUID, h.Pair), *f) != "":
+		return ft.LeaseWait, nil, errMoving
+	}
+	return ft.LeaseGranted, nil, nil
 }
 
-// Unproven reports whether the ledger would take a request of a host for which nothing shows that it has the guest. Its entry would
-// outdate the replica, or make that host the pair's. A host that has the guest reports it soon, and asks again.
-func Unproven(now time.Time, w ft.ServeRecord, h ft.LeaseHolder, view func() ft.View) bool {
-	own := w.Host == h.Host && (w.UUID == "" || w.UUID == h.UUID) // otherwise an earlier guest of that name may be meant
-	// A switchover that has failed may have made the guest's own half a replica. That has all its writes, and must not be outdated.
-	mayHaveLeft := w.Failover != nil && w.Failover.Kind() == ft.FailoverSwitchover && w.Failover.End() == ft.EndVoid
-	if own && !mayHaveLeft || w.Failing() || w.Stale(h.Host, h.Generation) {
+// refuse is Decide for a request that the record does not grant. A deposed leader must not pause or end a guest, so an empty entry
+// first shows that this one still has its majority. A guest that is paused asks every second, and stays paused without an entry.
+func (c Claim) refuse() (ft.LeaseDecision, []ledger.Entry, error) {
+	may, err := c.Refused()
+	if err != nil || c.Down || may == ft.LeaseWait && c.isPaused() {
+		return may, nil, err
+	}
+	return ft.LeaseWait, []ledger.Entry{{Kind: ledger.EntryObserved}}, nil
+}
+
+func (c Claim) isPaused() bool {
+	hv := c.view().Host(c.Half.Host)
+	if hv == nil || !hv.Known {
 		return false
 	}
-	v := view()
-	hv := v.Host(h.Host)
+	g := hv.Guest(c.Half.UUID)
+	return g != nil && g.State == ft.GuestPaused
+}
+
+// Refused returns the answer to a request that changes nothing in the ledger. A superseded host always gets an answer. Otherwise its
+// guest would never be paused, and would keep the next replica from taking over.
+func (c Claim) Refused() (ft.LeaseDecision, error) {
+	h := c.Half
+	superseded := c.guest.Takeover == nil && c.guest.Superseded(h.Host, h.Generation)
+	switch {
+	case superseded && c.mayRetire():
+		return ft.LeaseRevoked, nil
+	case superseded:
+	case h.Bound && c.guest.Takeover == nil: // it is not bound, and may serve as before
+		return ft.LeaseGranted, nil
+	case c.Standalone:
+		return ft.LeaseWait, errMoving
+	}
+	return ft.LeaseWait, nil
+}
+
+// mayRetire reports whether a superseded copy is told to end. No process is ended in favour of a protected guest that is not seen to serve.
+func (c Claim) mayRetire() bool {
+	g, v := c.guest, c.view()
+	if !g.Spec.Protected || servedBy(v, g.Home, g.UUID) {
+		return true
+	}
+	home := v.Host(g.Home)
+	if !tells(home) || !isDown(v.Host(c.Half.Host), g.UUID) {
+		return false
+	}
+	return home.Guest(g.UUID) == nil || isPrimary(home.Guest(g.UUID))
+}
+
+// Rival returns why a guest that is down must not start by itself although the record allows it, or "".
+func (c Claim) Rival() string {
+	if at := ServedElsewhere(c.view(), c.Half); at != "" {
+		return fmt.Sprintf("it runs on %s", at)
+	}
+	if c.guest.Spec.Protected && c.nameIsTaken() {
+		return fmt.Sprintf("its metadata have the name of another guest, on %s", c.record.Host)
+	}
+	return ""
+}
+
+func (c Claim) hasNamesake() bool { return c.record.UUID != "" && c.record.UUID != c.Half.UUID }
+
+// nameIsTaken reports whether the pair's name is that of another protected guest, which may still exist.
+func (c Claim) nameIsTaken() bool {
+	w := c.record
+	if !c.hasNamesake() || w.Replicated || c.ledger.HasEnded(w.Pair) {
+		return false
+	}
+	home := c.view().Host(w.Host)
+	return w.Failing() || !tells(home) || home.Guest(w.UUID) != nil
+}
+
+// hostHasGuest reports whether something shows that the host has the guest. Its entry would outdate the replicas, or make it the home.
+// A host that has the guest reports that soon, and asks again.
+func (c Claim) hostHasGuest() bool {
+	h, g := c.Half, c.guest
+	if g.Takeover != nil || g.Home == h.Host && len(g.HostsWith(custody.Heir)) == 0 {
+		return true
+	}
+	hv := c.view().Host(h.Host)
 	if hv == nil {
-		return true
+		return false
 	}
-	switch g := hv.Guest(h.UUID); {
-	case own: // a host that was lost in the switchover may ask before it reports what has become of its half
-		untold := !hv.Known || !hasTold(hv) && now.Add(-hv.Age).Before(w.Failover.Ended)
-		return untold || g != nil && g.IsReplica()
-	case g == nil || g.IsReplica():
-		return true
-	case g.Pair == nil: // it is just being protected
-		return w.Host != "" && w.UUID != h.UUID
+	switch domain := hv.Guest(h.UUID); {
+	case domain != nil && domain.IsReplica():
+		return false
+	case g.Home == h.Host: // a host that was lost in the switchover may ask before it reports what has become of its copy
+		return hv.Known && (hasTold(hv) || !c.now.Add(-hv.Age).Before(c.lastTakeover()))
+	case domain == nil:
+		return false
+	case domain.Pair == nil: // it is just being protected
+		return !c.hasNamesake()
 	default:
-		return g.Pair.Name != h.Pair
+		return domain.Pair.Name == h.Pair
 	}
 }
 
-// isTarget reports whether a half is the one that an open failover promotes.
-func isTarget(w ft.ServeRecord, h ft.LeaseHolder) bool {
-	return w.Failing() && w.Failover.To == h.Host && w.Failover.Generation == h.Generation
-}
-
-// Superseded returns the answer to a primary whose entry the ledger has rejected, based on the pair's
-// record and the leader's view. If it returns false, there is no answer yet, and the primary must ask
-// again.
-//
-// A secondary that was asked to promote itself asks whether that still applies, because the request
-// may be old. While its host counts as lost, there is no answer, since the failover may be given up
-// for that reason at this very moment. Nor is there one while another host reports the guest as active.
-//
-// A primary that asked to be bound and was rejected may serve as before. One that was replaced always gets an answer, or it would never
-// be paused, and would keep the next secondary from taking over.
-func Superseded(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) (ft.LeaseDecision, bool) {
-	if a.Down && isTarget(w, a.Half) {
-		at := v.Host(a.Half.Host)
-		return ft.LeaseGranted, at != nil && at.State != ft.StateDead && (w.Failover.Kind() == ft.FailoverSwitchover || rival(v, w, *w.Failover) == "")
+func (c Claim) lastTakeover() time.Time {
+	if f := c.record.Failover; f != nil {
+		return f.Ended
 	}
-	if a.Half.Bound && !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
-		return ft.LeaseGranted, true
-	}
-	replaced := w.Stale(a.Half.Host, a.Half.Generation) && !w.Failing()
-	if replaced && servedBy(v, w.Host, a.Half.UUID) {
-		return ft.LeaseRevoked, true
-	}
-	return ft.LeaseWait, replaced || !a.Standalone
+	return time.Time{}
 }
 
 // ServedElsewhere returns another host that reports the guest of a half as running and not as a
@@ -112,21 +219,4 @@ func servedBy(v *ft.View, host ft.HostID, uuid string) bool {
 	}
 	g := hv.Guest(uuid)
 	return isPrimary(g) && g.State == ft.GuestRunning
-}
-
-// KeepsWaiting reports whether a primary that asks whether it may serve is paused and stays so. Then the
-// answer needs no entry in the ledger. A paused primary asks every second, for as long as its failover is
-// under way or the host that took over is lost.
-func KeepsWaiting(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) bool {
-	mayServe := !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation)
-	if a.Standalone || a.Down || mayServe || isTarget(w, a.Half) {
-		return false
-	}
-	hv := v.Host(a.Half.Host)
-	if hv == nil || !hv.Known {
-		return false
-	}
-	g := hv.Guest(a.Half.UUID)
-	may, ok := Superseded(w, a, v)
-	return g != nil && g.State == ft.GuestPaused && ok && may == ft.LeaseWait
 }

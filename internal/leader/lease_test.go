@@ -1,10 +1,12 @@
 package leader
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
 
@@ -32,26 +34,26 @@ func TestAHalfThatDoesNotServeAsks(t *testing.T) {
 		{"a primary that is not", ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-a"}, "host-a", 3, ft.LeaseWait},
 	} {
 		q := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: tt.host, Generation: tt.generation}, Down: true}
-		if e := Asked(tt.record, q); e != nil {
-			t.Errorf("%s: %v is written", tt.name, e.Kind)
+		if _, entries, _ := decided(time.Time{}, tt.record, q, v); entries != nil {
+			t.Errorf("%s: %v is written", tt.name, entries[0].Kind)
 		}
-		if got, ok := Superseded(tt.record, q, &v); got != tt.want || !ok {
+		if got, ok := answered(tt.record, q, &v); got != tt.want || !ok {
 			t.Errorf("%s: %v, %v, want %v", tt.name, got, ok, tt.want)
 		}
 	}
 	// Its host's agent was restarted, and has not reported yet which guests are running.
 	stale := ft.View{Hosts: []ft.HostView{{Host: "host-b", Known: true, Guests: []ft.Guest{serving}}}}
-	if got, _ := Superseded(over, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Down: true}, &stale); got == ft.LeaseRevoked {
+	if got, _ := answered(over, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Down: true}, &stale); got == ft.LeaseRevoked {
 		t.Error("a primary is ended for one that an old report tells of")
 	}
 	leaves := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Standalone: true}
-	if got, ok := Superseded(over, leaves, &stale); got != ft.LeaseWait || !ok {
+	if got, ok := answered(over, leaves, &stale); got != ft.LeaseWait || !ok {
 		t.Errorf("a primary that was replaced wants to leave its secondary: %v, %v, want it to wait", got, ok)
 	}
 	// The leader may be about to give up the failover, because the host is lost.
 	v.Hosts[0].State = ft.StateDead
 	q := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, Down: true}
-	if got, ok := Superseded(failing, q, &v); ok {
+	if got, ok := answered(failing, q, &v); ok {
 		t.Errorf("its host counts as lost: %v, want it to ask again", got)
 	}
 }
@@ -93,7 +95,7 @@ func TestOnlyAHostWithTheGuestChangesItsRecord(t *testing.T) {
 		reports ft.Guest // by host-b, which asks
 		want    bool
 	}{
-		{"the record's host, before its first report", ft.ServeRecord{Host: "host-b"}, ft.Guest{}, false},
+		{"the record's host, before its first report", ft.ServeRecord{UUID: "u", Host: "host-b"}, ft.Guest{}, false},
 		{"the record's host, about an earlier guest of that name", ft.ServeRecord{UUID: "v", Host: "host-b"}, ft.Guest{UUID: "v"}, true},
 		{"a third host", onA, ft.Guest{}, true},
 		{"a third host, and no record", ft.ServeRecord{}, ft.Guest{}, true},
@@ -102,11 +104,43 @@ func TestOnlyAHostWithTheGuestChangesItsRecord(t *testing.T) {
 		{"it has that of another pair", onA, ft.Guest{UUID: "u", Pair: half("db", ft.RolePrimary)}, true},
 		{"it is just protecting the guest", ft.ServeRecord{}, ft.Guest{UUID: "u"}, false},
 		{"it names a guest of its own", ft.ServeRecord{UUID: "v", Host: "host-a"}, ft.Guest{UUID: "u"}, true},
-		{"a former primary gets the ledger's answer", ft.ServeRecord{Host: "host-a", Generation: 3}, ft.Guest{}, false},
+		{"a former primary gets the ledger's answer", ft.ServeRecord{UUID: "u", Host: "host-a", Generation: 3}, ft.Guest{}, false},
 	} {
 		view := func() ft.View { return ft.View{Hosts: []ft.HostView{{Host: "host-b", Guests: []ft.Guest{tt.reports}}}} }
-		if got := Unproven(time.Time{}, tt.record, ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, view); got != tt.want {
+		if got := unproven(time.Time{}, tt.record, ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, view); got != tt.want {
 			t.Errorf("%s: unproven is %v, want %v", tt.name, got, tt.want)
 		}
 	}
+}
+
+// decided returns the answer to a request, and the entries for it, by a ledger that has only one record.
+func decided(now time.Time, w ft.ServeRecord, q wire.LeaseRequest, v ft.View) (ft.LeaseDecision, []ledger.Entry, error) {
+	w.Pair = q.Half.Pair
+	return NewClaim(now, &ledger.Ledger{Records: []ft.ServeRecord{w}}, q, func() *ft.View { return &v }).Decide()
+}
+
+func answered(w ft.ServeRecord, q wire.LeaseRequest, v *ft.View) (ft.LeaseDecision, bool) {
+	may, _, err := decided(time.Time{}, w, q, *v)
+	return may, err == nil
+}
+
+// unproven reports whether a host must first report that it has the guest.
+func unproven(now time.Time, w ft.ServeRecord, h ft.LeaseHolder, view func() ft.View) bool {
+	_, _, err := decided(now, w, wire.LeaseRequest{Half: h}, view())
+	no, is := errors.AsType[*ft.Fault](err)
+	return is && no.NotApplied
+}
+
+// asks sends a request to the world's leader, as control.Core.Grant does.
+func (w *world) asks(q wire.LeaseRequest) (ft.LeaseDecision, error) {
+	w.t.Helper()
+	claim := NewClaim(w.now, &w.ledger, q, func() *ft.View { return new(w.view()) })
+	may, entries, err := claim.Decide()
+	for _, e := range entries {
+		w.commit(e)
+	}
+	if entries != nil && may != ft.LeaseGranted {
+		return claim.Refused()
+	}
+	return may, err
 }

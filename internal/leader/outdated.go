@@ -27,7 +27,7 @@ func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.Outdate
 		a.primaryHost = a.secondary.metadata().Peer.Host
 	}
 	f := a.failover()
-	f.Outdated, f.Replica, f.Generation = f.Target(), 0, a.unusedGeneration()
+	f.Outdated, f.Replica, f.Generation = f.Target(), 0, a.nextGeneration()
 	is := &ft.OutdatedReplica{Host: f.To, Since: a.lacksSince(a.record.OutdatedAt(f.Outdated))}
 	is.Loses = a.loses(is.Since)
 	is.Unsafe = cmp.Or(a.serving(), a.notNow())

@@ -12,10 +12,11 @@ import (
 // pairsOf builds the pairs from the halves that the hosts report. A guest reported only by a host that
 // is not alive counts, unless an alive host reports it too.
 func pairsOf(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, protected []ft.PairView, alarms []ft.Alarm) {
-	in.retireLeftBehind(hosts)
-	halves, alarms := halvesByPair(hosts)
+	records := newCustodies(in.ledger(), hosts)
+	halves := maps.Clone(records.pairs)
+	alarms = append(guestAlarms(hosts), abandoned(in, records)...)
 	for _, w := range in.Records {
-		if halves[w.Pair] == nil && w.Guest.Protected() && withoutMetadata(hosts, w, nil) != nil {
+		if halves[w.Pair] == nil && lostMetadata(in.Now, hosts, records.record(w.Pair), nil) != nil {
 			halves[w.Pair] = []reportedHalf{}
 		}
 	}
@@ -25,17 +26,13 @@ func pairsOf(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, protected []ft.Pa
 	}
 	for _, n := range slices.Sorted(maps.Keys(halves)) {
 		var p ft.Pair
-		all, record := halves[n], ft.ServeRecordOf(in.Records, n)
+		all, record := halves[n], records.record(n)
 		if allOneGuest(all) {
 			maker := pairMaker{in, hosts, n, record, openMove(in.Run, n)}
-			if maker.ended(all) {
-				alarms = append(alarms, maker.abandoned(all)...)
-				continue
-			}
 			made, view, left := maker.pair(all)
 			p, protected, alarms = made, append(protected, view), append(alarms, left...)
 		} else {
-			own, old := withoutOld(n, all, record)
+			own, old := withoutOld(n, all, record.ServeRecord)
 			p, alarms = pairOf(n, own, in.Run), append(alarms, old...)
 			if p.Secondary == nil {
 				p.Unseen = missing
@@ -56,14 +53,13 @@ func pairsOf(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, protected []ft.Pa
 	return pairs, protected, alarms
 }
 
-// halvesByPair sorts the guests that the hosts report by their pairs, and returns the alarms about single guests.
-func halvesByPair(hosts []ft.HostView) (halves map[string][]reportedHalf, alarms []ft.Alarm) {
-	halves = map[string][]reportedHalf{}
+// guestAlarms returns the alarms about single guests.
+func guestAlarms(hosts []ft.HostView) (alarms []ft.Alarm) {
 	for i := range hosts {
 		at := hosts[i].Host
 		for _, g := range hosts[i].Guests {
 			odd := cmp.Or(g.PairError, g.PairNote)
-			doubt := g.Pair != nil && (g.Pair.Role == ft.RoleUnset || g.Pair.Mechanism == ft.MechanismUnknown)
+			doubt := g.Pair != nil && isOfNewerVersion(g.Pair)
 			if doubt {
 				odd = fmt.Sprintf("it is protected as %s in a way that only a newer version knows, so this leader leaves it alone", g.Pair.Name)
 			}
@@ -80,10 +76,9 @@ func halvesByPair(hosts []ft.HostView) (halves map[string][]reportedHalf, alarms
 			if text := diskTrouble(at, g); text != "" {
 				alarms = append(alarms, ft.Alarm{Code: ft.AlarmDisk, Host: at, Pair: n, Text: text})
 			}
-			halves[n] = append(halves[n], reportedHalf{&hosts[i], g})
 		}
 	}
-	return halves, alarms
+	return alarms
 }
 
 func pairOf(name string, all []reportedHalf, run *ft.Run) ft.Pair {

@@ -54,7 +54,7 @@ func (a *Assessment) notAtHome(start bool) (why string, cause ft.Cause) {
 		return fmt.Sprintf("has a failed disk on %s", a.primaryHost), ft.CauseNoHome
 	}
 	if at := activeOn(a.v, a.primary.guest.UUID, func(s reportedHalf) bool {
-		return isPausedPrimary(&s.guest) && a.record.Stale(s.host.Host, s.generation())
+		return isPausedPrimary(&s.guest) && s.staleIn(a.record.custody)
 	}); at != "" {
 		return fmt.Sprintf("runs on %s, although its newest data are on %s", at, a.primaryHost), ""
 	}

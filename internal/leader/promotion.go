@@ -92,7 +92,7 @@ func promoted(to *ft.HostView, f ft.Failover) bool {
 // such a domain, and noteGuests restores metadata only after the failover. The target's disks were in sync, and may have newer writes
 // by now, so the failover must not fail. A COLO secondary runs before it is promoted, so its state would prove nothing.
 func (d *decision) promotedWithoutMetadata(f ft.Failover, a *Attempt) bool {
-	to, w := d.view.Host(f.To), d.state.Ledger.ServeRecord(f.Pair)
+	to, w := d.view.Host(f.To), d.record(f.Pair)
 	if mirrored := f.Copied || w.Guest.Settings.Mechanism.Has(ft.DiskReplica); !mirrored || !hasTold(to) {
 		return false
 	}
@@ -107,7 +107,7 @@ func (d *decision) promotedWithoutMetadata(f ft.Failover, a *Attempt) bool {
 	case f.Switch && keepsGuest(d.view.Host(f.From), f.UUID):
 		return false
 	}
-	return a.MaybeAsked && rival(d.view, w, f) == "" // it may have run there
+	return a.MaybeAsked && rival(d.view, w.custody, f) == "" // it may have run there
 }
 
 // keepsGuest reports whether the source of a switchover has not handed its guest over. The target may then have resigned, and lack writes.

@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -127,7 +129,7 @@ func TestViewOfCOLOPairs(t *testing.T) {
 		}, []string{"web host-b host-c"}, ft.ProtectionProtected},
 		{"ended, and an old primary is left", func(s *scene) {
 			s.colo("host-b", ft.RoleSecondary, 3, outdatedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
-		}, nil, ft.ProtectionUnknown},
+		}, []string{"left-over host-bweb: web is no longer protected, but host-b still has its old replica. Destroy and undefine web there, and delete its local images"}, ft.ProtectionUnknown},
 		{"not ended: the ledger has a record of it", func(s *scene) {
 			s.colo("host-b", ft.RoleSecondary, 3, outdatedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
 			s.in.Records = []ft.ServeRecord{{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 2, Count: 4}}
@@ -164,7 +166,8 @@ func TestViewOfCOLOPairs(t *testing.T) {
 			if err := v.Snapshot.Validate(); err != nil {
 				t.Errorf("snapshot: %v", err)
 			}
-			if c := v.ProtectedPair("web"); (c == nil) != (tt.want == nil) || c != nil && c.Protection.State != tt.state {
+			hasPair := slices.ContainsFunc(tt.want, func(line string) bool { return strings.HasPrefix(line, "web ") })
+			if c := v.ProtectedPair("web"); (c != nil) != hasPair || c != nil && c.Protection.State != tt.state {
 				t.Errorf("protection %+v, want %v", c, tt.state)
 			}
 		})
@@ -356,7 +359,7 @@ func TestProtectAndUnprotect(t *testing.T) {
 
 	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 1}})
 	w.apply(secondaryMove(1, "web", "host-c", "", ft.KindUnprotect))
-	w.want("intent 1")
+	w.want("alone", "intent 1")
 	w.want("order p-1#3.2/1.1")
 	w.report("host-a", ft.OrderStatus{ID: "p-1#3.2/1.1", Phase: ft.OrderDone})
 	w.want()

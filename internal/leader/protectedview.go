@@ -25,7 +25,7 @@ type pairMaker struct {
 	in     Inputs
 	hosts  []ft.HostView
 	name   string
-	record ft.ServeRecord
+	record pairRecord
 	move   *transit // the order that is under way, or nil
 }
 
@@ -89,7 +89,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 
 // settings returns the pair with what the metadata of all halves say, and without its halves.
 func (c pairMaker) settings(all []reportedHalf) ft.Pair {
-	p := ft.Pair{Name: c.name, Mechanism: c.record.Guest.Settings.Mechanism, Strict: c.in.COLOStrict}
+	p := ft.Pair{Name: c.name, Mechanism: c.record.settings().Mechanism, Strict: c.in.COLOStrict}
 	if len(all) > 0 {
 		p.Mechanism = all[0].guest.Pair.Mechanism
 	}
@@ -169,10 +169,7 @@ func (c pairMaker) explainMissing(view *ft.PairView, all []reportedHalf, seconda
 
 // lostMetadata returns the pair's guest if it is to be protected and has lost its metadata, or nil.
 func (c pairMaker) lostMetadata(all []reportedHalf) *reportedHalf {
-	if !c.record.Guest.Protected() {
-		return nil
-	}
-	return withoutMetadata(c.hosts, c.record, all)
+	return lostMetadata(c.in.Now, c.hosts, c.record, all)
 }
 
 // defined returns the name of a guest that does not run: that of its own definition, or else of any secondary's.
@@ -209,28 +206,11 @@ func (c pairMaker) deletedOn(secondary *reportedHalf) ft.HostID {
 	return at
 }
 
-// ended reports whether the pair no longer exists. Then only outdated secondaries are left, and either the ledger has no
-// record of the pair and none of them runs, or their guest is an ordinary one. A host that was lost when the pair ended
-// keeps such a secondary until it is back.
-func (c pairMaker) ended(all []reportedHalf) bool {
-	if c.lostMetadata(all) != nil {
-		return false
-	}
-	allOutdated, runs := true, false
-	for _, s := range all {
-		outdated := s.stored().Outdated() || c.record.Count > 0 && c.record.Outdated(s.generation())
-		allOutdated = allOutdated && s.guest.Pair.Role == ft.RoleSecondary && outdated
-		runs = runs || s.guest.State.Active()
-	}
-	forgotten := c.record.Count == 0 && !runs
-	return allOutdated && (forgotten || !c.record.Guest.Protected() && c.ordinary(all[0].guest.UUID))
-}
-
-// abandoned returns alarms for the secondaries of a pair that has ended, once their hosts are back.
-func (c pairMaker) abandoned(all []reportedHalf) (out []ft.Alarm) {
-	for _, s := range all {
-		if c.move == nil && tells(s.host) && c.ordinary(s.guest.UUID) {
-			out = append(out, ft.Alarm{Code: ft.AlarmLeftover, Host: s.host.Host, Pair: c.name, Text: fmt.Sprintf(
+// abandoned returns alarms for the copies of guests that are no longer protected, once their hosts are back.
+func abandoned(in Inputs, c *custodies) (out []ft.Alarm) {
+	for _, s := range c.leftovers() {
+		if !s.paired && openMove(in.Run, s.custody.Pair) == nil && tells(s.host) {
+			out = append(out, ft.Alarm{Code: ft.AlarmLeftover, Host: s.host.Host, Pair: s.custody.Pair, Text: fmt.Sprintf(
 				"%[1]s is no longer protected, but %[2]s still has its old replica. Destroy and undefine %[1]s there, and delete its local images", s.guest.Name, s.host.Host)})
 		}
 	}
@@ -239,21 +219,13 @@ func (c pairMaker) abandoned(all []reportedHalf) (out []ft.Alarm) {
 
 func hasMetadata(s reportedHalf) bool { return s.guest.Pair != nil }
 
-// ordinary reports whether a host that is alive has the guest itself, in no pair.
-func (c pairMaker) ordinary(uuid string) bool {
-	return slices.ContainsFunc(c.hosts, func(h ft.HostView) bool {
-		g := h.Guest(uuid)
-		return h.State == ft.StateAlive && g != nil && g.Pair == nil
-	})
-}
-
 // primaries returns the active primaries, and separately those that are superseded. A primary on an alive host hides the last
 // known one on a host that is not alive.
 func (c pairMaker) primaries(all []reportedHalf) (primaries, superseded []reportedHalf) {
 	for _, s := range all {
 		switch {
 		case !isPrimary(&s.guest) || !s.started():
-		case c.record.UUID == s.guest.UUID && s.state(c.record) == ft.Superseded:
+		case s.state(c.record) == ft.Superseded:
 			superseded = append(superseded, s)
 		default:
 			primaries = append(primaries, s)
@@ -350,7 +322,7 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 	out.Generation = primary.generation()
 	seen := primary.guest.Observed(primary.host.Host, time.Time{})
 	seen.Successor = c.move != nil || secondary != nil
-	out.State = ft.ProtectionOf(c.record, *primary.guest.Pair, seen)
+	out.State = ft.ProtectionOf(c.record.ServeRecord, *primary.guest.Pair, seen)
 	if h := primary.guest.Health; h != nil && h.Protection != out.State { // its host has not reported since
 		out.Reason = cmp.Or(h.Reason, "its "+phrase.Secondary(p.Mechanism)+" is outdated")
 		if primary.has(ft.DiskReplica) && h.Mode == "secondary" { // that reason is from when it was the replica

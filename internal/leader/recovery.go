@@ -37,7 +37,7 @@ func (c *account) hasSecondary() bool {
 // recovery says how a failover brings back a guest that is down. It puts the verdict in other words, and decides nothing.
 func (d *decision) recovery(a *Assessment) ft.RecoveryStatus {
 	if w := a.record; w.Failing() {
-		if why := d.state.Trouble(w); why != "" {
+		if why := d.state.Trouble(w.ServeRecord); why != "" {
 			return ft.RecoveryStatus{Recovery: ft.RecoveryBlocked, Detail: fmt.Sprintf("it does not start on %s yet: %s", w.Failover.To, why)}
 		}
 		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: "it is being started on " + string(w.Failover.To)}

@@ -74,8 +74,8 @@ func (a *Assessment) judgeReplicated() (is Verdict) {
 		Pair: p.Name, Domain: p.Secondary.Domain, UUID: p.Secondary.UUID, From: from, To: p.Secondary.Host,
 		Generation: record.Generation + 1, Count: record.Count, Replicated: true,
 	}
-	is.Unsafe = cmp.Or(standbyNotNow(s, v, p, record), stillServes(a.now, s, p, at))
-	is.Insist = cmp.Or(failedBefore(record), notOff(s, from, at))
+	is.Unsafe = cmp.Or(standbyNotNow(s, v, p, record.ServeRecord), stillServes(a.now, s, p, at))
+	is.Insist = cmp.Or(failedBefore(record.ServeRecord), notOff(s, from, at))
 	return is
 }
 

@@ -66,8 +66,8 @@ func (d *decision) canChange(c *ft.PairView) bool {
 		return false
 	}
 	_, restoring := d.state.Restoring[c.Pair]
-	w := d.state.Ledger.ServeRecord(c.Pair)
-	return p.Conflict == "" && !restoring && !w.Failing() && !w.Diskless
+	w := d.record(c.Pair)
+	return p.Conflict == "" && !restoring && !w.Failing() && !w.Diskless && !w.ended()
 }
 
 // hadSecondary reports whether a guest has had a secondary since its pair began. The first one takes a request, which says where.

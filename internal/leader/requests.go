@@ -47,7 +47,7 @@ func (d *decision) closeRequest(c *ft.PairView) {
 	r := d.openRequest(c.Pair)
 	switch is := c.Protection.State; {
 	case !r.Open() || d.inRun(c.Pair):
-	case d.state.Ledger.ServeRecord(c.Pair).Guest.Over():
+	case d.record(c.Pair).ended():
 		r.Why = "its protection was ended"
 		d.update(r, ft.RequestWithdrawn)
 	case missing(d.pairNow(c.Pair)) == 0 && (is == ft.ProtectionProtected || is == ft.ProtectionDegraded):

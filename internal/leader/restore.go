@@ -26,12 +26,12 @@ func Overtaken(want, have *ft.PairMark) bool {
 	if want == nil || want.Replication == nil || have == nil || have.Replication == nil {
 		return false
 	}
-	return have.Role == want.Role && have.Replication.Generation >= want.Replication.Generation
+	return have.Name == want.Name && have.Role == want.Role && have.Replication.Generation >= want.Replication.Generation
 }
 
 // withoutMetadata returns the guest of a pair if its host reports it without metadata, or nil. A definition on any other host is
 // not the guest.
-func withoutMetadata(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHalf) *reportedHalf {
+func withoutMetadata(hosts []ft.HostView, w pairRecord, halves []reportedHalf) *reportedHalf {
 	home, uuid := w.Host, w.UUID
 	for _, s := range halves {
 		if isPrimary(&s.guest) && s.state(w) != ft.Superseded {
@@ -51,8 +51,39 @@ func withoutMetadata(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHal
 	return nil
 }
 
+// lostMetadata is withoutMetadata for a guest that is to get them back.
+func lostMetadata(now time.Time, hosts []ft.HostView, w pairRecord, halves []reportedHalf) *reportedHalf {
+	if !w.custody.Spec.Protected {
+		return nil
+	}
+	if s := withoutMetadata(hosts, w, halves); s != nil && w.restorable(now, s) {
+		return s
+	}
+	return nil
+}
+
+// firstMetadataWithin is how long after the entry of ftctl protect a host may still report the guest without metadata.
+const firstMetadataWithin = 15 * time.Second
+
+// restorable reports whether the ledger has the settings of a guest's metadata, and the guest should have them by now.
+func (w pairRecord) restorable(now time.Time, guest *reportedHalf) bool {
+	if w.Guest.Generation > 0 {
+		return w.Guest.Protected()
+	}
+	wish := w.custody.Spec
+	return wish.Settings.Mechanism.OneGuest() && now.Add(-guest.host.Age).Sub(wish.Since).Abs() > firstMetadataWithin
+}
+
+// settings returns those that a leader has last heard of, or else those with which the protection began.
+func (w pairRecord) settings() ft.PairSettings {
+	if w.Guest.Settings.Mechanism.OneGuest() {
+		return w.Guest.Settings
+	}
+	return w.custody.Spec.Settings
+}
+
 // lostMetadataReason says what happens to a guest that is to be protected, and has no metadata.
-func lostMetadataReason(w ft.ServeRecord, s *reportedHalf) string {
+func lostMetadataReason(w pairRecord, s *reportedHalf) string {
 	if w.Diskless {
 		return fmt.Sprintf("it has lost ftagent's metadata, and its images are stale since a disk has failed. Stop it on %[1]s, and type ftctl failover %[2]s --force", s.host.Host, text.Shell(s.guest.Name))
 	}
@@ -64,8 +95,6 @@ func lostMetadataReason(w ft.ServeRecord, s *reportedHalf) string {
 
 // noteGuests keeps the ledger's notes up to date, and restores the metadata that they describe.
 func (d *decision) noteGuests() {
-	endings := d.state.Endings
-	d.state.Endings = map[string]Ending{}
 	if !d.view.Quorum {
 		return
 	}
@@ -79,14 +108,14 @@ func (d *decision) noteGuests() {
 	var changes []ft.NoteChange
 	first := len(d.actions)
 	for _, c := range d.view.Protected {
-		w := d.state.Ledger.ServeRecord(c.Pair)
+		w := d.record(c.Pair)
 		guest := d.guestOf(w)
-		if guest == nil || w.Failing() {
+		if guest == nil || w.Failing() || w.ended() {
 			continue
 		}
 		newest, lost := d.lostMetadata(w, guest)
 		note := d.noteOf(w, guest, lost)
-		if d.outlivesEnd(w, guest, endings) {
+		if d.outlivesEnd(w, guest) {
 			note = note.Continued()
 		}
 		if w.UUID == guest.guest.UUID && !reflect.DeepEqual(note, w.Guest) && len(changes) < observeMax {
@@ -106,8 +135,17 @@ func (d *decision) noteGuests() {
 	}
 }
 
+// outlivesEnd reports whether the note says that the protection has ended, and nobody is removing the guest's metadata. An older leader
+// may have asked for that just before it was lost.
+func (d *decision) outlivesEnd(w pairRecord, guest *reportedHalf) bool {
+	if !w.Guest.Over() || guest.guest.Pair == nil || d.state.Leads.IsZero() || d.inRun(w.Pair) {
+		return false
+	}
+	return d.now.Add(-guest.host.Age).Sub(d.state.Leads) > UnsetTimeout
+}
+
 // guestOf returns the guest of a pair on the host where the ledger lets it serve, with or without metadata, or nil.
-func (d *decision) guestOf(w ft.ServeRecord) *reportedHalf {
+func (d *decision) guestOf(w pairRecord) *reportedHalf {
 	halves := d.halves(w.Pair)
 	for i, s := range halves {
 		if s.guest.Pair.Role == ft.RolePrimary && s.host.Host == w.Host && s.guest.Pair.Replication != nil {
@@ -118,7 +156,7 @@ func (d *decision) guestOf(w ft.ServeRecord) *reportedHalf {
 }
 
 // lostMetadata reports whether a guest's metadata are missing, or older than its newest replica, whose generation it returns.
-func (d *decision) lostMetadata(w ft.ServeRecord, guest *reportedHalf) (newest int, lost bool) {
+func (d *decision) lostMetadata(w pairRecord, guest *reportedHalf) (newest int, lost bool) {
 	newest = max(w.Generation, w.Guest.Generation)
 	for _, s := range d.halves(w.Pair) {
 		if guest.guest.Pair == nil || s.stored().CanTakeOver() {
@@ -134,17 +172,17 @@ func (d *decision) lostMetadata(w ft.ServeRecord, guest *reportedHalf) (newest i
 	}
 	standalone := guest.has(ft.DiskReplica) && h != nil && h.Mode == "none"
 	moving := m.Replication.Next != "" || openMove(d.run, w.Pair) != nil
-	return newest, standalone && !moving && tells(guest.host) && guest.generation() < newest
+	return newest, standalone && !moving && tells(guest.host) && (guest.generation() < newest || m.Name != w.Pair)
 }
 
 // mayHaveUnseenReplica reports whether an order may have made a replica that only the guest's lost metadata knew of.
-func (d *decision) mayHaveUnseenReplica(w ft.ServeRecord) bool {
+func (d *decision) mayHaveUnseenReplica(w pairRecord) bool {
 	open := openMove(d.run, w.Pair)
 	return w.Guest.Protected() && w.Guest.Settings.Mechanism.Has(ft.DiskReplica) && (w.Replicas > 0 || open != nil && open.move.To != "")
 }
 
 // noteOf returns what the ledger should say about a guest.
-func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.GuestNote {
+func (d *decision) noteOf(w pairRecord, guest *reportedHalf, lost bool) ft.GuestNote {
 	n := w.Guest
 	n.Crashes, n.Deleted = d.crashesOf(w, guest), time.Time{}
 	n.Disks = diskChanges(n.Disks, guest, d.halves(w.Pair))
@@ -154,7 +192,7 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 	}
 	if m := guest.guest.Pair; m != nil && !lost {
 		n.Generation, n.Settings = max(n.Generation, m.Replication.Generation), m.Settings()
-		if w.Guest.Over() && n.EndCount > 0 && !n.EndedAway { // a resync that the end has aborted uses a generation up
+		if w.Guest.Over() && n.EndCount > 0 { // a resync that an older leader's end has aborted uses a generation up
 			n.Ended = max(n.Ended, n.Generation)
 		}
 		n.Restored = n.Restored && m.State() != ft.Protected
@@ -171,13 +209,13 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 
 // isLeftByFailover reports whether a half is the primary from before the guest's last failover. If the target has lost its metadata,
 // only this one has the guest's settings.
-func isLeftByFailover(w ft.ServeRecord, s reportedHalf) bool {
+func isLeftByFailover(w pairRecord, s reportedHalf) bool {
 	f := w.Failover
 	return f != nil && f.Phase == ft.FailoverDone && f.From == s.host.Host && f.UUID == s.guest.UUID && isPrimary(&s.guest)
 }
 
 // restore takes the next step for a guest that has lost its metadata.
-func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
+func (d *decision) restore(w pairRecord, guest *reportedHalf, newest int) {
 	at := guest.host.Host
 	if w.Diskless { // its replica is newer than its images
 		return
@@ -186,7 +224,7 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 		d.propose(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
 		return
 	}
-	if !w.Guest.Protected() || !tells(guest.host) || guest.guest.PairError != "" || openMove(d.run, w.Pair) != nil {
+	if !w.restorable(d.now, guest) || !tells(guest.host) || guest.guest.PairError != "" || openMove(d.run, w.Pair) != nil {
 		return
 	}
 	if _, sent := d.state.Restoring[w.Pair]; sent {
@@ -199,7 +237,7 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 		}
 	}
 	d.state.Restoring[w.Pair] = d.now
-	d.actions = append(d.actions, Action{Restore: &Restore{Guest: *halfOf(*guest), Metadata: w.Guest.Settings.Restored(w.Pair, newest, replica)}})
+	d.actions = append(d.actions, Action{Restore: &Restore{Guest: *halfOf(*guest), Metadata: w.settings().Restored(w.Pair, newest, replica)}})
 }
 
 // Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a

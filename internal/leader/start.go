@@ -27,7 +27,7 @@ func (d *decision) start(m ft.Move, r ft.MoveRun) {
 	if d.holdsBack(m) || d.rests(r) || d.engaged(m) || !d.withinLimits(m) {
 		return
 	}
-	if m.Auto && d.state.Ledger.ServeRecord(m.Pair).Guest.Over() {
+	if !m.Unpaired && m.Kind != ft.KindUnprotect && d.record(m.Pair).ended() {
 		d.forbidden(m, r, ft.RefusedNotHere, "its protection was ended")
 		return
 	}
@@ -52,6 +52,16 @@ func (d *decision) start(m ft.Move, r ft.MoveRun) {
 	if short := d.short(m); short != "" {
 		d.wait(m, r, short)
 		return
+	}
+	if m.Kind == ft.KindUnprotect {
+		entries, err := d.unprotect(m.Pair)
+		if err != nil {
+			d.forbidden(m, r, ft.RefusedBusy, err.Error())
+			return
+		}
+		for _, e := range entries {
+			d.propose(e)
+		}
 	}
 	delete(d.state.Blocked, m.ID)
 	delete(d.state.Retry, m.ID)

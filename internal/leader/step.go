@@ -83,8 +83,8 @@ type State struct {
 	Repairs map[string]RepairState
 	// Restoring is when this leader last asked for a guest's metadata to be written again, by pair.
 	Restoring map[string]time.Time
-	// Endings are the guests that still have their metadata after the end of their pairs, by pair.
-	Endings map[string]Ending
+	// Unsetting is since when a guest that is no longer protected has kept its metadata, or when its host was last asked, by UUID.
+	Unsetting map[string]time.Time
 	// Dropping is when this leader last asked for a partial replica, or that of a deleted guest, to be removed, by pair.
 	Dropping map[string]time.Time
 	// Verifying is when this leader last asked for a verification of the schedule, by pair.
@@ -132,6 +132,7 @@ type Action struct {
 	Withdraw *HalfRequest
 	Pause    *HalfRequest  // ask a host to pause its primary for a drill, or to switch it over
 	Restore  *Restore      // ask a host to write a guest's metadata again; its replicas are outdated
+	Unset    *ft.Half      // ask a host to remove the metadata of a guest that is no longer protected
 	Verify   *VerifyAction // ask a host to verify a guest's replica
 	Drop     *HalfRequest  // ask a host to remove a partial replica, or that of a deleted guest
 	Ungroup  *ft.Half      // ask a host to remove the metadata of a group from a guest
@@ -172,6 +173,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.resume()
 	d.welcome()
 	d.findSplitBrain()
+	d.noteCopies()
 	d.noteGuests()
 	d.giveTurns()
 	d.failovers()
@@ -191,6 +193,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.verify()
 	d.dropPartial()
 	d.tendDeleted()
+	d.unsetMetadata()
 	d.ungroup()
 	d.observe()
 	d.restoreCounts()
@@ -216,7 +219,7 @@ type decision struct {
 	table    *fdmatrix.Table
 	groups   *fdmatrix.Groups
 	closed   map[int]ft.MovePhase
-	halvesOf map[string][]reportedHalf
+	custody  *custodies
 	assessed map[string]*Assessment
 	// catchUps says when those of the open moves began that are catch-ups, by move ID.
 	catchUps map[int]time.Time
@@ -354,8 +357,6 @@ func (d *decision) result(m ft.Move, phase ft.MovePhase, code, detail string) {
 		d.noteSuccess(m)
 	case m.Kind == ft.KindShrink && failed:
 		d.shrinkFailed(m, code, detail)
-	case m.Kind == ft.KindUnprotect && phase == ft.MoveFailed:
-		d.unprotectFailed(m.Pair)
 	}
 	delete(d.state.Blocked, m.ID)
 	delete(d.state.Away, m.ID)

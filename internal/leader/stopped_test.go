@@ -188,6 +188,7 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 		{name: "there is a current one", become: func(w *world) {
 			w.replica()
 			w.putHalf("host-c", ft.RoleSecondary, 4, mirrored, withPeer("host-e"))
+			w.lists("host-c", 4)
 		}, none: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -100,7 +100,7 @@ func TestAfterAFailedSwitchoverOnlyAPrimaryOutdates(t *testing.T) {
 	} {
 		tt.host.State = ft.StateAlive
 		view := func() ft.View { return ft.View{Hosts: []ft.HostView{tt.host}} }
-		if got := Unproven(now, record, ft.LeaseHolder{Pair: "web", UUID: record.UUID, Host: "host-e", Generation: 3}, view); got != tt.want {
+		if got := unproven(now, record, ft.LeaseHolder{Pair: "web", UUID: record.UUID, Host: "host-e", Generation: 3}, view); got != tt.want {
 			t.Errorf("%s: unproven is %v, want %v", tt.name, got, tt.want)
 		}
 	}

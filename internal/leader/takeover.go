@@ -26,7 +26,7 @@ func hindersCommit(hosts []ft.HostView, target ft.HostID) ft.HostID {
 
 // barred returns why a current replica of a set cannot take over, or "". A failover without a commit outdates the generations up to its
 // target's, and an older voter knows of no replica that was kept. So the target must have the guest's highest generation.
-func barred(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHalf, s reportedHalf) string {
+func barred(hosts []ft.HostView, w pairRecord, halves []reportedHalf, s reportedHalf) string {
 	newer := func(o reportedHalf) bool {
 		return o.guest.UUID == s.guest.UUID && o.generation() > s.generation() && (isPrimary(&o.guest) || o.stored().Synced())
 	}
@@ -47,21 +47,21 @@ func (a *Assessment) barred(s reportedHalf) string {
 	return barred(a.v.Hosts, a.record, a.halves, s)
 }
 
-// unusedGeneration returns one above all that the guest's halves may have.
-func (a *Assessment) unusedGeneration() int {
-	newest := max(a.record.Generation, a.record.Served, a.record.Guest.Generation)
-	if f := a.record.Failover; f != nil && f.Replica > 0 {
-		newest = max(newest, f.Generation)
-	}
-	for _, h := range a.halves {
-		newest = max(newest, h.generation())
-	}
-	return newest + ft.UnseenGenerations // hosts that are not heard may have made more
-}
+// nextGeneration returns one above all that the guest's copies may have. A home that is not heard may have used more than it has reported.
+func (a *Assessment) nextGeneration() int { return a.record.custody.Issued + ft.UnseenGenerations }
 
 // isCurrent reports whether a replica has every acknowledged write of this guest.
 func (a *Assessment) isCurrent(r Replica) bool {
-	return r.State.CanTakeOver() && !r.metadata().Uncompared && !a.leftOver(r.reportedHalf) && !a.ofAnotherGuest(r.reportedHalf)
+	return r.State.CanTakeOver() && !r.metadata().Uncompared && !a.ofAnotherGuest(r.reportedHalf) && !a.hasRefused(r.host.Host)
+}
+
+// hasRefused reports whether the guest's home has refused to take it over. The record keeps the last current copy all the same.
+func (a *Assessment) hasRefused(at ft.HostID) bool {
+	f := a.record.Failover
+	if f == nil || f.End() != ft.EndFailed || f.Refused == "" {
+		return false
+	}
+	return at == f.To && at == a.record.custody.Home
 }
 
 // merits orders the current replicas of a set, the most important first. The last report of a host that was lost with the guest's still

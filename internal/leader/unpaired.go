@@ -86,7 +86,7 @@ func (b *publisher) others() (all []ft.GuestLine) {
 		if b.listed[uuid] {
 			continue
 		}
-		domains = slices.DeleteFunc(slices.Clone(domains), func(d reportedHalf) bool { return d.guest.IsReplica() })
+		domains = slices.DeleteFunc(slices.Clone(domains), func(d reportedHalf) bool { return d.guest.IsReplica() || b.isOldDefinition(d) })
 		slices.SortStableFunc(domains, func(x, y reportedHalf) int { return y.weight() - x.weight() })
 		for i, d := range domains {
 			if i > 0 && (!d.started() || d.weight() < domains[0].weight()) {
@@ -108,6 +108,11 @@ func (b *publisher) others() (all []ft.GuestLine) {
 		}
 	}
 	return all
+}
+
+// isOldDefinition reports whether a domain is a stale copy that nobody has started.
+func (b *publisher) isOldDefinition(s reportedHalf) bool {
+	return isCopy(s.guest) && !(s.started() && hasTold(s.host)) && s.staleIn(b.d.custodies().guestOf(s))
 }
 
 // unheard returns the hosts whose guests in no pair this leader can only count, because they have not reported to it.

@@ -142,7 +142,7 @@ func (a *Assessment) whyNone() string {
 			return fmt.Sprintf("that on %s is outdated", o.host.Host)
 		case a.record.Outdated(o.generation()):
 			return fmt.Sprintf("that on %s is outdated, because the guest ran on without it", o.host.Host)
-		case a.leftOver(o.reportedHalf):
+		case o.staleIn(a.record.custody):
 			return fmt.Sprintf("that on %s is left from before the guest ran on %s", o.host.Host, a.record.Host)
 		case o.metadata().Uncompared && o.State.CanTakeOver():
 			return fmt.Sprintf("that on %s is not compared yet", o.host.Host)
@@ -185,7 +185,7 @@ func (a *Assessment) failover() ft.Failover {
 		Copied: a.fromDisks() && sec.metadata().Copied() > 0, Without: a.without(),
 	}
 	if a.record.Replicas > 0 && a.latched() && hindersCommit(a.v.Hosts, f.To) == "" {
-		f.Replica, f.Generation = f.Generation, a.unusedGeneration()
+		f.Replica, f.Generation = f.Generation, a.nextGeneration()
 	}
 	return f
 }
@@ -323,7 +323,7 @@ func (a *Assessment) elsewhere() ft.HostID {
 		return "" // no need to search the cluster: see serving
 	}
 	return activeOn(a.v, a.secondary.guest.UUID, func(s reportedHalf) bool {
-		return a.primary != nil && s.host == a.primary.host || isPausedPrimary(&s.guest) && a.record.Stale(s.host.Host, s.generation())
+		return a.primary != nil && s.host == a.primary.host || isPausedPrimary(&s.guest) && s.staleIn(a.record.custody)
 	})
 }
 

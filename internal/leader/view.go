@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
 	"ftagent/internal/ft/ledger"
 )
 
@@ -39,9 +40,15 @@ type Inputs struct {
 	Records    []ft.ServeRecord
 	COLOStrict bool
 	Ended      []ledger.EndedPair // from the ledger
+	Custody    []custody.Guest    // the same
 	Unset      ledger.UnsetGroups // the same
 	// KeepDeleted is how long the replicas of a deleted guest are kept.
 	KeepDeleted time.Duration
+}
+
+// ledger returns the part of the ledger from which the records of custody are read.
+func (in Inputs) ledger() *ledger.Ledger {
+	return &ledger.Ledger{Records: in.Records, Ended: in.Ended, Custody: in.Custody}
 }
 
 // Received is a report with its time of arrival.
@@ -195,6 +202,9 @@ func withLost(in Inputs, pairs []ft.Pair, hosts []ft.HostView) []ft.Pair {
 	n := len(pairs)
 	for _, x := range in.Record.Pairs {
 		if seen[x.Pair] || !unreported && !in.onUnknownHost(x.Pair, hosts) {
+			continue
+		}
+		if x.Primary == "" && in.ledger().HasEnded(x.Pair) { // only a replicated pair has its primary noted
 			continue
 		}
 		p := ft.Pair{Name: x.Pair, Unseen: "no host that this leader has heard has it"}

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -115,7 +116,7 @@ func (w *world) view() ft.View {
 	in := Inputs{
 		Now: w.now, Leadership: ft.Leadership{Leader: "host-a", Term: w.term}, Policy: w.policy,
 		MembersSince: w.since, Settle: time.Second, MaxAge: 15 * time.Second, Quorum: w.quorum, Voters: []ft.HostID{"host-a", "host-f"},
-		Run: w.ledger.Run, Record: w.ledger.Record, Controls: w.ledger.Controls, Rules: w.rules, Records: w.ledger.Records, Ended: w.ledger.Ended,
+		Run: w.ledger.Run, Record: w.ledger.Record, Controls: w.ledger.Controls, Rules: w.rules, Records: w.ledger.Records, Ended: w.ledger.Ended, Custody: w.ledger.Custody,
 	}
 	for n, h := range w.hosts {
 		labels := ft.Labels{Rack: h.rack}
@@ -156,7 +157,7 @@ func (w *world) run(run *ft.Run) {
 
 func (w *world) commit(e ledger.Entry) {
 	w.t.Helper()
-	e.Term = w.term
+	e.Term, e.Applies = w.term, cmp.Or(e.Applies, ft.LedgerNewest)
 	if err := w.ledger.Apply(w.term, e); err != nil {
 		w.t.Fatalf("commit %v: %v", e.Kind, err)
 	}
@@ -205,6 +206,10 @@ func (w *world) step() []string {
 		if a.Restore != nil {
 			said = append(said, fmt.Sprintf("restore %s at %s", a.Restore.Metadata.Name, a.Restore.Guest.Host))
 			w.restored = append(w.restored, a.Restore.Metadata)
+			continue
+		}
+		if a.Unset != nil {
+			said = append(said, fmt.Sprintf("unset %s at %s", a.Unset.Domain, a.Unset.Host))
 			continue
 		}
 		if a.Verify != nil {

@@ -6,44 +6,60 @@ import (
 	"ftagent/internal/ft"
 )
 
-// EndedPair is what is left of the record of a guest. Hosts know a replica by UUID and generation: in its metadata, in their files
-// and in their memory, also while they are away. So the guest's next pair counts on from here.
+// EndedPair is what is left of an ft.ServeRecord, for Import and for older voters. Hosts know a replica by UUID and generation, also while
+// they are away. So the guest's next pair counts on from here.
 type EndedPair struct {
 	UUID       string `json:"uuid"`
+	Pair       string `json:"pair,omitempty"`
 	Generation int    `json:"generation"`
 	// FormerPrimaries is as in ft.ServeRecord. Such a host may have been away ever since, and still take itself for the guest's.
 	FormerPrimaries []ft.HostID `json:"left,omitempty"`
 }
 
-// NewestGeneration returns the highest generation that a guest is known to have had, in any pair.
-func (l *Ledger) NewestGeneration(uuid string) (newest int) {
-	for _, e := range l.Ended {
-		if e.UUID == uuid {
-			newest = e.Generation
+// ended returns what is left of a guest's earlier pairs, or the zero value.
+func (l *Ledger) ended(uuid string) EndedPair {
+	for i := range l.Ended {
+		if l.Ended[i].UUID == uuid {
+			return l.Ended[i]
 		}
 	}
-	for _, w := range l.Records {
-		if w.UUID == uuid && !w.Replicated {
-			newest = max(newest, w.Generation, w.Served, w.Guest.Generation, w.Guest.Ended)
-		}
+	return EndedPair{}
+}
+
+// HasEnded reports whether the last mirrored or COLO guest with a pair's name is no longer protected.
+func (l *Ledger) HasEnded(pair string) bool {
+	if w := l.ServeRecord(pair); w.UUID != "" {
+		return !w.Replicated && !l.Guest(w.UUID, pair, nil).Spec.Protected
 	}
-	return newest
+	return slices.ContainsFunc(l.Ended, func(e EndedPair) bool { return e.Pair == pair })
+}
+
+func newestOf(w ft.ServeRecord) int {
+	return max(w.Generation, w.Served, w.Guest.Generation, w.Guest.Ended)
 }
 
 // forget deletes the record of a pair, and its request.
-func (l *Ledger) forget(pair string) {
+func (l *Ledger) forget(pair string, e Entry) error {
 	w := l.ServeRecord(pair)
-	uuid, left := w.UUID, slices.Clone(w.FormerPrimaries)
-	for _, e := range l.Ended {
-		if e.UUID == uuid {
-			left = append(left, e.FormerPrimaries...)
-		}
-	}
-	left = slices.Compact(slices.Sorted(slices.Values(slices.DeleteFunc(left, func(h ft.HostID) bool { return h == w.Host }))))
-	if newest := l.NewestGeneration(uuid); uuid != "" && newest > 0 {
-		others := slices.DeleteFunc(slices.Clone(l.Ended), func(e EndedPair) bool { return e.UUID == uuid })
-		l.Ended = last(append(others, EndedPair{UUID: uuid, Generation: newest, FormerPrimaries: left}), endedMax)
-	}
+	l.noteEnded(w)
 	l.Records = slices.DeleteFunc(slices.Clone(l.Records), func(w ft.ServeRecord) bool { return w.Pair == pair })
 	l.Requests = slices.DeleteFunc(slices.Clone(l.Requests), func(r ft.ReplicaRequest) bool { return r.Pair == pair })
+	return l.abandon(w, e)
+}
+
+// noteEnded keeps what must outlast a record that is deleted, or passes to another guest.
+func (l *Ledger) noteEnded(w ft.ServeRecord) {
+	if w.UUID == "" || w.Replicated {
+		return
+	}
+	before := l.ended(w.UUID)
+	left := slices.Concat(w.FormerPrimaries, before.FormerPrimaries)
+	if f := w.Failover; f != nil && f.End() == ft.EndFailed { // the target may have a primary's metadata
+		left = append(left, f.To)
+	}
+	left = slices.DeleteFunc(left, func(h ft.HostID) bool { return h == w.Host })
+	slices.Sort(left)
+	ended := EndedPair{UUID: w.UUID, Pair: w.Pair, Generation: max(newestOf(w), before.Generation), FormerPrimaries: slices.Compact(left)}
+	others := slices.DeleteFunc(slices.Clone(l.Ended), func(e EndedPair) bool { return e.UUID == w.UUID })
+	l.Ended = last(append(others, ended), endedMax)
 }

@@ -86,6 +86,13 @@ type Entry struct {
 	Notes   []ft.NoteChange  `json:"notes,omitempty"`  // belongs to EntryObserved
 	Starts  []ft.StartChange `json:"starts,omitempty"` // the same
 	Summary *ft.Compliance   `json:"summary,omitempty"`
+	// Protect belongs to the EntryStandalone with which an operator begins a guest's protection.
+	Protect *ft.PairSettings `json:"protect,omitempty"`
+	// These belong to EntryObserved, and change the records of custody. Recovered says that the ledger may lack entries.
+	Unprotect *Unprotect `json:"unprotect,omitempty"`
+	Imported  []Imported `json:"imported,omitempty"`
+	Sighted   []Sighted  `json:"sighted,omitempty"`
+	Recovered bool       `json:"recovered,omitempty"`
 	// Wishes open requests for replicas, and Requests change open ones. Both belong to EntryObserved.
 	Wishes   []ft.ReplicaWish    `json:"wishes,omitempty"`
 	Requests []ft.ReplicaRequest `json:"requests,omitempty"`

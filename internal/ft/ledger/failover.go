@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
 )
 
 // ErrSuperseded reports an entry about a pair that contradicts a newer one. Read the ledger
@@ -22,8 +23,7 @@ func (l *Ledger) ServeRecord(pair string) ft.ServeRecord { return ft.ServeRecord
 func (l *Ledger) serving(e Entry) error {
 	switch {
 	case e.Kind == EntryForget:
-		l.forget(e.Target)
-		return nil
+		return l.forget(e.Target, e)
 	case (e.Kind == EntryServe || e.Kind == EntryStandalone) && e.Half != nil:
 		return l.serve(e)
 	case (e.Kind == EntryOffer || e.Kind == EntryFailover || e.Kind == EntryCommit || e.Kind == EntryFailoverResult) && e.Failover != nil:
@@ -49,9 +49,8 @@ func (l *Ledger) serve(e Entry) error {
 		return fmt.Errorf("ledger %v: it names no half", e.Kind)
 	}
 	bound := h.Bound && e.Kind == EntryServe
-	lateBinding := bound && (w.Count != h.Count || w.Outdated(h.Generation))
-	if w.Failing() && !sparesSwitchover(e, *w.Failover) || w.Stale(h.Host, h.Generation) || lateBinding {
-		return fmt.Errorf("ledger %v of %s on %s, generation %d: %w", e.Kind, h.Pair, h.Host, h.Generation, ErrSuperseded)
+	if err := l.grant(w, e, bound); err != nil {
+		return fmt.Errorf("ledger %v of %s on %s, generation %d: %w", e.Kind, h.Pair, h.Host, h.Generation, err)
 	}
 	if w.Offered && e.Kind == EntryServe {
 		l.event(e, ft.Event{Kind: ft.EventFailover, Pair: h.Pair, Host: h.Host, Text: fmt.Sprintf("%s serves on %s, so a failover is no longer needed", cmp.Or(e.Called, h.Pair), h.Host)})
@@ -60,7 +59,8 @@ func (l *Ledger) serve(e Entry) error {
 		w.Replicas = 0
 	}
 	if w.UUID != h.UUID { // another guest has the name now
-		w.Guest, w.Start, w.Diskless = ft.GuestNote{}, ft.StartOrder{}, false
+		l.noteEnded(w)
+		w.Guest, w.Start, w.Diskless, w.Unprotected = ft.GuestNote{}, ft.StartOrder{}, false, false
 	}
 	w.Diskless = w.Diskless || h.Diskless && !w.Outdated(h.Generation)
 	w.UUID, w.Host, w.Offered, w.Bound = h.UUID, h.Host, false, 0
@@ -71,8 +71,21 @@ func (l *Ledger) serve(e Entry) error {
 	case bound: // all earlier generations are outdated, whatever their metadata say
 		w.Bound, w.Generation = h.Generation, max(w.Generation, h.Generation-1)
 	}
-	l.setRecord(w)
+	l.project(w, e)
 	return nil
+}
+
+// grant decides a host's request.
+func (l *Ledger) grant(w ft.ServeRecord, e Entry, binds bool) error {
+	h := e.Half
+	if binds && (w.Count != h.Count || w.Outdated(h.Generation)) { // the primary has been released since it asked
+		return ErrSuperseded
+	}
+	if err := l.protect(e); err != nil {
+		return err
+	}
+	free := !w.Failing() || sparesSwitchover(e, *w.Failover)
+	return l.transit(w, h.UUID, free && !w.Stale(h.Host, h.Generation), func(g custody.Guest) (custody.Guest, error) { return Requested(g, w, e) })
 }
 
 // sparesSwitchover reports whether an entry only outdates a replica that an open switchover does not need. Writes wait for that one, and
@@ -91,6 +104,7 @@ func (l *Ledger) failOver(e Entry) error {
 	w := l.ServeRecord(f.Pair)
 	open := w.Failing() && w.Failover.To == f.To && w.Failover.Generation == f.Generation
 	current := !w.Failing() && w.Count == f.Count // nothing has happened since it was decided
+	var err error
 	switch {
 	case e.Kind == EntryOffer:
 		if current && !w.Offered {
@@ -100,14 +114,17 @@ func (l *Ledger) failOver(e Entry) error {
 		f = *w.Failover
 		f.Term, w.Failover = e.Term, &f
 		l.setRecord(w)
-	case e.Kind == EntryFailover && current && !w.Outdated(f.Target()):
-		l.beginFailover(e, w)
+	case e.Kind == EntryFailover && current:
+		err = l.beginFailover(e, w)
 	case e.Kind == EntryCommit && open && w.Failover.ID() == f.ID():
-		l.commitFailover(e, w)
+		err = l.commitFailover(e, w)
 	case e.Kind == EntryFailoverResult && open && f.End() != ft.EndOpen && f.Committed == w.Failover.Committed: // a give-up must not follow the commit
-		l.endFailover(e, w)
+		err = l.endFailover(e, w)
 	default:
-		return fmt.Errorf("ledger %v of %s to %s, generation %d: %w", e.Kind, f.Pair, f.To, f.Generation, ErrSuperseded)
+		err = ErrSuperseded
+	}
+	if err != nil {
+		return fmt.Errorf("ledger %v of %s to %s, generation %d: %w", e.Kind, f.Pair, f.To, f.Generation, err)
 	}
 	return nil
 }
@@ -123,25 +140,42 @@ func (l *Ledger) offerFailover(e Entry, w ft.ServeRecord) {
 	l.event(e, ft.Event{Kind: ft.EventFailover, Pair: f.Pair, Host: f.To, Text: offer})
 }
 
-func (l *Ledger) beginFailover(e Entry, w ft.ServeRecord) {
+func (l *Ledger) beginFailover(e Entry, w ft.ServeRecord) error {
 	f := *e.Failover
+	if w.UUID != f.UUID {
+		l.noteEnded(w)
+		w.Unprotected = false
+	}
+	w.Replicated = f.Replicated
+	begin := func(g custody.Guest) (custody.Guest, error) { return g.BeginTakeover(takeoverOf(f)) }
+	if err := l.transit(w, f.UUID, !w.Outdated(f.Target()), begin); err != nil {
+		return err
+	}
 	f.Phase, f.Term, f.Stamped, f.Ended = ft.FailoverIntent, e.Term, e.Stamped, time.Time{}
-	w.UUID, w.Offered, w.Bound, w.Failover, w.Replicated = f.UUID, false, 0, &f, f.Replicated
+	w.UUID, w.Offered, w.Bound, w.Failover = f.UUID, false, 0, &f
 	w.Count++
 	l.setRecord(w)
 	l.event(e, failoverEvent(f))
+	return nil
 }
 
 // commitFailover outdates all replicas but the target, and the disks that become its replica in a switchover.
-func (l *Ledger) commitFailover(e Entry, w ft.ServeRecord) {
+func (l *Ledger) commitFailover(e Entry, w ft.ServeRecord) error {
+	if err := l.transit(w, w.UUID, true, custody.Guest.Commit); err != nil {
+		return err
+	}
 	f := *w.Failover
 	f.Committed, w.Failover = true, &f
 	w.Count++
 	l.outdate(&w, othersOf(f), e.At)
-	l.setRecord(w)
+	l.project(w, e)
+	return nil
 }
 
-func (l *Ledger) endFailover(e Entry, w ft.ServeRecord) {
+func (l *Ledger) endFailover(e Entry, w ft.ServeRecord) error {
+	if err := l.transit(w, w.UUID, true, endOf(*e.Failover)); err != nil {
+		return err
+	}
 	end := e.Failover.End()
 	f := w.Failover.WithEnd(end, e.Failover.Detail)
 	f.Refused, f.Ended = e.Failover.Refused, e.At
@@ -164,8 +198,9 @@ func (l *Ledger) endFailover(e Entry, w ft.ServeRecord) {
 		l.giveUp(&w, f, e.At)
 	case ft.EndVoid, ft.EndOpen:
 	}
-	l.setRecord(w)
+	l.project(w, e)
 	l.event(e, ev)
+	return nil
 }
 
 func othersOf(f ft.Failover) ft.OutdatedSet {

@@ -1,11 +1,13 @@
 package ledger
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
 )
 
 // Ledger is the replicated record of decisions and their outcomes: the current run of a plan, the
@@ -22,6 +24,8 @@ type Ledger struct {
 	Records  []ft.ServeRecord `json:"colo,omitempty"`  // by pair
 	Ended    []EndedPair      `json:"ended,omitempty"` // oldest first; voters with older agents do not keep it
 	Notified []ft.Notified    `json:"told,omitempty"`  // by target
+	// Custody has the records of mirrored and COLO guests, by UUID, from ft.LedgerCustody on.
+	Custody []custody.Guest `json:"custody,omitempty"`
 	// Requests are the replicas that operators have asked for, by pair. Voters with older agents do not keep them.
 	Requests []ft.ReplicaRequest `json:"requests,omitempty"`
 	// Voters with older agents do not keep Unset either.
@@ -80,6 +84,9 @@ func (l *Ledger) Apply(committed ft.Term, e Entry) error {
 		// The entry's By and Reason belong to its own change, not to the change of leader.
 		next.event(Entry{Stamped: ft.Stamped{At: e.At}}, ft.Event{Kind: ft.EventLeader, Host: e.Leader, Text: fmt.Sprintf("%s leads (term %d)", e.Leader, e.Term)})
 	}
+	if !next.storesGuests(e) { // an older leader decides without the records, so they are imported again
+		next.Custody = nil
+	}
 	if err := next.apply(e); err != nil {
 		return err
 	}
@@ -102,10 +109,14 @@ func (l *Ledger) apply(e Entry) error {
 	case EntryFence, EntryFenceResult:
 		return l.fence(e)
 	case EntryObserved:
+		if err := cmp.Or(l.unprotect(e), l.noteCopies(e)); err != nil {
+			return err
+		}
 		l.observe(e)
 		l.noteGuests(e)
 		l.noteRequests(e)
 		l.noteUnset(e)
+		l.distrust(e)
 		return nil
 	case EntryServe, EntryStandalone, EntryOffer, EntryFailover, EntryCommit, EntryFailoverResult, EntryForget:
 		return l.serving(e)
@@ -199,6 +210,11 @@ func (l *Ledger) advance(e Entry) error {
 		if why := l.forbids(e, r.Plan.Moves[i], r.Moves[i]); why != "" {
 			return fmt.Errorf("ledger %v of move %d: %s", e.Kind, e.Move, why)
 		}
+		if e.Kind == EntryIntent && r.Moves[i].Phase == ft.MoveWaiting {
+			if err := l.addCopy(r.Plan.Moves[i]); err != nil {
+				return fmt.Errorf("ledger %v of move %d: %w", e.Kind, e.Move, err)
+			}
+		}
 		if err := advanceMove(&r.Moves[i], e); err != nil {
 			return err
 		}
@@ -207,10 +223,10 @@ func (l *Ledger) advance(e Entry) error {
 		if m.Kind == ft.KindUnprotect && e.Kind == EntryIntent { // the metadata may be gone although the move fails
 			l.endProtection(m.Pair)
 		}
-		if m.Kind == ft.KindUnprotect && r.Moves[i].Phase == ft.MoveDone {
-			l.forget(m.Pair)
-		}
 		l.event(e, moveEvent(r, m, r.Moves[i]))
+		if m.Kind == ft.KindUnprotect && r.Moves[i].Phase == ft.MoveDone {
+			return l.forget(m.Pair, e)
+		}
 	}
 	return nil
 }

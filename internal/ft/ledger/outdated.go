@@ -12,11 +12,8 @@ const outdatingsMax = 4
 
 // outdate rules out some secondaries of a record. A record that an entry has just made does not know since when they lack writes.
 func (l *Ledger) outdate(w *ft.ServeRecord, more ft.OutdatedSet, at time.Time) {
-	if w.Replicas == 0 { // so that voters without sets decide alike
-		more.Keep = nil
-	}
 	was := w.OutdatedSet()
-	is := was.Union(more)
+	is := was.Union(alikeWithoutSets(*w, more))
 	var news []ft.Outdating
 	for _, g := range was.Keep {
 		if is.Has(g) {
@@ -30,4 +27,12 @@ func (l *Ledger) outdate(w *ft.ServeRecord, more ft.OutdatedSet, at time.Time) {
 		w.Outdatings = last(slices.Concat(w.Outdatings, news), outdatingsMax)
 	}
 	w.Generation, w.Kept = is.UpTo, is.Keep
+}
+
+// alikeWithoutSets spares no replica of a guest that has no set, so that voters without sets decide alike.
+func alikeWithoutSets(w ft.ServeRecord, some ft.OutdatedSet) ft.OutdatedSet {
+	if w.Replicas == 0 {
+		some.Keep = nil
+	}
+	return some
 }

@@ -97,7 +97,7 @@ func (k *Keeper) secondaryReady(ctx context.Context, at ft.HostID, uuid string) 
 		return false
 	}
 	g, err := k.o.Peer(ctx, at, uuid)
-	return err == nil && g.Pair != nil && ft.StateOf(ft.ServeRecord{}, *g.Pair, g.Observed(at, time.Time{})) == ft.ReplicaInSync
+	return err == nil && g.Pair != nil && ft.StateOf(ft.Ruling{}, *g.Pair, g.Observed(at, time.Time{})) == ft.ReplicaInSync
 }
 
 // leaseToStart has the leader confirm that a stopped primary does not run elsewhere, and outdate its secondaries. A guest

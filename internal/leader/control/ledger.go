@@ -36,6 +36,16 @@ func (c *Core) Write(ctx context.Context, e ledger.Entry) error {
 	return nil
 }
 
+// writeAll writes entries in their order, and stops at the first error.
+func (c *Core) writeAll(ctx context.Context, entries []ledger.Entry) error {
+	for _, e := range entries {
+		if err := c.Write(ctx, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // unwritten explains what an error of Write means for the operator: that nothing was changed, or that the result is not
 // known yet.
 func unwritten(err error, what string) error {

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
 )
 
 // metadataTimeout limits writing one guest's metadata.
@@ -55,6 +56,11 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 		return err
 	}
 	meta := ft.PairMark{Name: p.Name, Role: ft.RolePrimary, Mechanism: p.Mechanism, Separation: p.Separation, SeparateBy: p.SeparateBy, Pinned: p.Pinned, Migration: p.Migration}
+	if p.Mechanism.OneGuest() && !leader.CustodyOf(&committed, &v, primary.UUID, p.Name).Spec.Protected {
+		if _, err := l.beginProtection(ctx, &v, p.Name, ft.Half{Domain: primary.Name, Host: p.Primary.Host, UUID: primary.UUID}, meta.Settings()); err != nil {
+			return err
+		}
+	}
 	if err := l.setPair(ctx, p.Primary, &meta); err != nil {
 		return err
 	}
@@ -198,15 +204,11 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 			continue // it was removed with its primary
 		}
 		if err != nil && i == 0 && v.ProtectedPair(name) != nil { // its secondary would become a second guest
-			l.continueProtection(ctx, before.Request(name))
 			return err
 		}
 		errs = append(errs, err)
 	}
 	err = errors.Join(errs...)
-	if err == nil {
-		err = l.outdateReplicas(ctx, &v, name)
-	}
 	if err == nil && !over && slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return !h.Known }) {
 		err = l.forgetPair(ctx, name)
 	}
@@ -214,35 +216,6 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 		l.awaitUnset(ctx, name, halves)
 	}
 	return err
-}
-
-// outdateReplicas makes sure that nobody starts a replica of a guest that is in no pair any more. Its host may have been lost, or
-// the guest was shut off.
-func (l *Controller) outdateReplicas(ctx context.Context, v *ft.View, pair string) error {
-	last := ft.LeaseHolder{Pair: pair}
-	for _, hv := range v.Hosts {
-		for _, g := range hv.Guests {
-			if g.Pair != nil && g.Pair.Name == pair && g.Pair.Replication != nil && g.Pair.Replication.Generation > last.Generation {
-				last.UUID, last.Generation = g.UUID, g.Pair.Replication.Generation
-			}
-		}
-	}
-	committed := l.Voter.Ledger()
-	if committed.ServeRecord(pair).OutdatedSet().Gapless() >= last.Generation {
-		return nil
-	}
-	for _, hv := range v.Hosts { // the guest itself, which may have lost its metadata already
-		if g := hv.Guest(last.UUID); g != nil && hv.State != ft.StateDead && (g.Pair == nil || g.Pair.Role == ft.RolePrimary) {
-			last.Host = hv.Host
-		}
-	}
-	if last.Host == "" {
-		return nil
-	}
-	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &last}); err != nil {
-		return unwritten(err, "the replicas of "+pair+" are outdated")
-	}
-	return nil
 }
 
 const (

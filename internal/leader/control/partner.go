@@ -124,7 +124,7 @@ func waitsFor(g ft.Guest, here, lost ft.HostID) bool {
 	case p.Replication == nil || p.Replication.Peer.Host != lost && p.Replication.Set.Current().On(lost).Host == "" || g.Health == nil:
 		return false
 	}
-	state := ft.StateOf(ft.ServeRecord{}, *g.Pair, g.Observed(here, time.Time{}))
+	state := ft.StateOf(ft.Ruling{}, *g.Pair, g.Observed(here, time.Time{}))
 	if g.Pair.Mechanism.Has(ft.DiskReplica) { // beats also end when a guest is shut down
 		return state.CanTakeOver() && g.Health.PeerSilent || state.HasReplica() && g.Health.Apart > 0
 	}

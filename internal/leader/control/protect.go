@@ -10,7 +10,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
@@ -35,7 +34,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	case l.hasEnded(c.Pair): // a new secondary might get the generation of a lost one
 		return wire.Protecting{}, &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("the protection of %s is being ended, and its host has yet to report that", r.Guest),
-			Hint: "try again in a minute; if its host was away then, repeat ftctl unprotect " + text.Shell(r.Guest) + " first",
+			Hint: "try again when that host has been up for some seconds",
 		}
 	case r.Start != (wire.StartWish{}):
 		return l.reorder(ctx, &v, c.Pair, r)
@@ -97,17 +96,19 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 // makePrimary begins a pair in the ledger, and then in the guest's metadata.
 func (l *Controller) makePrimary(ctx context.Context, v *ft.View, is wire.Protecting, g ft.Guest, r wire.ProtectRequest) error {
 	name, host := is.Pair, is.Host
-	before, err := l.beginAgain(ctx, v, name, host, g)
+	guest := ft.Half{Domain: g.Name, Host: host, UUID: g.UUID}
+	settings := ft.PairSettings{Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy, Strict: r.Strict, RequireWatchdog: r.RequireWatchdog}
+	before, err := l.beginProtection(ctx, v, name, guest, settings)
 	if err != nil {
-		return unwritten(err, "the protection begins")
+		return err
 	}
 	if !is.Start.IsZero() {
 		if err := l.setStart(ctx, name, is.Start); err != nil {
 			return err
 		}
 	}
-	meta := ft.PairSettings{Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy, Strict: r.Strict, RequireWatchdog: r.RequireWatchdog}.Primary(name, before)
-	if err := l.setPair(ctx, ft.Half{Domain: g.Name, Host: host}, &meta); err != nil {
+	if err := l.setPair(ctx, guest, new(settings.Primary(name, before))); err != nil {
+		_ = l.endProtection(context.WithoutCancel(ctx), v, name) // if this fails too, the leader writes the metadata later
 		return err
 	}
 	l.log.Info().Str("pair", name).Str("guest", g.Name).Str("host", string(host)).Stringer("kind", r.Kind).Str("by", r.By).Msg("guest is to be protected")
@@ -135,67 +136,27 @@ func (l *Controller) protectable(ctx context.Context, v *ft.View, pair ft.Pair, 
 	return read, err
 }
 
-// beginAgain prepares the ledger for a new pair. If there was a pair with that name, its record is replaced. A lost host
-// may still have a secondary of the same guest: beginAgain returns the guest's newest generation, outdates it, and the new pair
-// counts on from there.
-func (l *Controller) beginAgain(ctx context.Context, v *ft.View, pair string, host ft.HostID, g ft.Guest) (before int, err error) {
-	committed := l.Voter.Ledger()
-	w := committed.ServeRecord(pair)
-	before = newestGeneration(committed, v, g.UUID)
-	if w.Count > 0 {
-		err = l.Write(ctx, ledger.Entry{Kind: ledger.EntryForget, Target: pair})
+// beginProtection records that a guest is to be protected, and returns the generation from which its replicas count on.
+func (l *Controller) beginProtection(ctx context.Context, v *ft.View, pair string, guest ft.Half, settings ft.PairSettings) (int, error) {
+	entries, before, err := leader.Protect(time.Now(), new(l.Voter.Ledger()), v, pair, guest, settings)
+	if err != nil {
+		return 0, err
 	}
-	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
-		err = l.Write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
-	}
-	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator's request
-		err = l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
-	}
-	return before, err
+	return before, unwritten(l.writeAll(ctx, entries), "the protection begins")
 }
 
-// endProtection records that the guest of a pair loses its metadata on purpose, so that no leader writes them again.
+// endProtection records that the guest of a pair is no longer to be protected. That is final: each leader goes on until the guest's
+// host has removed the metadata.
 func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string) error {
-	committed := l.Voter.Ledger()
-	w := committed.ServeRecord(pair)
-	if w.Count == 0 || w.Replicated {
-		return nil
-	}
-	if at := leader.OnlyReplica(v, w); at != "" {
-		text := fmt.Sprintf("the disk of %s on %s has failed, and only its replica on %s has its data", pair, w.Host, at)
-		return &ft.Fault{Code: ft.FaultRefused, Text: text, Hint: "move it there first: ftctl switch " + pair + ", or ftctl failover " + pair}
-	}
-	if _, err := l.withdrawRequests(ctx, "its protection was ended", func(of string) bool { return of == pair }); err != nil {
+	entries, err := leader.Unprotect(time.Now(), new(l.Voter.Ledger()), v, pair)
+	if err != nil {
 		return err
 	}
-	home := v.Host(w.Host)
-	note := w.Guest.EndedAt(newestGeneration(committed, v, w.UUID), home == nil || home.State == ft.StateDead)
-	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
+	if err := l.writeAll(ctx, entries); err != nil {
 		return unwritten(err, pair+" is no longer to be protected")
 	}
-	return nil
-}
-
-// continueProtection undoes endProtection for an operator who is about to be told that it has failed. asked is the pair's request
-// before the end.
-func (l *Controller) continueProtection(ctx context.Context, asked ft.ReplicaRequest) {
-	w := l.record(asked.Pair)
-	e := ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: w.Pair, UUID: w.UUID, Note: w.Guest.Continued()}}}
-	if asked.Restart = false; asked.Open() {
-		e.By, e.Wishes = asked.By, []ft.ReplicaWish{asked.ReplicaWish}
-	}
-	_ = l.Write(ctx, e) // if this fails, leader.Step takes the end back later
-}
-
-// newestGeneration returns the highest generation of a guest, in the ledger or in its metadata on any host. Right after a switchover, only the ledger has it.
-func newestGeneration(committed ledger.Ledger, v *ft.View, uuid string) int {
-	newest := committed.NewestGeneration(uuid)
-	for _, hv := range v.Hosts {
-		if g := hv.Guest(uuid); g != nil && g.Pair != nil && g.Pair.Replication != nil {
-			newest = max(newest, g.Pair.Replication.Generation)
-		}
-	}
-	return newest
+	_, err = l.withdrawRequests(ctx, "its protection was ended", func(of string) bool { return of == pair })
+	return err
 }
 
 // protectAgain answers for a guest that is already the primary of a pair.
@@ -275,7 +236,7 @@ func (l *Controller) inPassing(v *ft.View, r wire.ProtectRequest) bool {
 }
 
 // hasEnded reports whether the ledger has the end of a pair, and no new beginning. The last report of its host may be older.
-func (l *Controller) hasEnded(pair string) bool { return l.record(pair).Guest.Over() }
+func (l *Controller) hasEnded(pair string) bool { return new(l.Voter.Ledger()).HasEnded(pair) }
 
 // found returns the only running guest with that name that is in no pair.
 func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {

@@ -55,7 +55,7 @@ func (l *Controller) checkWish(v *ft.View, w ft.ReplicaWish) error {
 		return l.mayHaveSets(v)
 	case (w.Host != "" || w.Insist) && v.Host(w.Host) == nil:
 		return noHost(v, w.Host)
-	case p == nil && (record.Count == 0 || record.Replicated || record.Guest.Over()):
+	case p == nil && (record.Count == 0 || record.Replicated || l.hasEnded(w.Pair)):
 		return noPair(v, w.Pair)
 	case p == nil:
 		return nil

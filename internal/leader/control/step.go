@@ -98,6 +98,8 @@ func (c *Core) execute(ctx context.Context, actions []leader.Action) bool {
 			c.o.Go(ctx, func(ctx context.Context) { c.ungroup(ctx, *a.Ungroup) })
 		case a.Drop != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.drop(ctx, *a.Drop) })
+		case a.Unset != nil:
+			c.o.Go(ctx, func(ctx context.Context) { c.unset(ctx, *a.Unset) })
 		case a.Restore != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.restore(ctx, *a.Restore) })
 		}
@@ -234,6 +236,13 @@ func (c *Core) drop(ctx context.Context, h leader.HalfRequest) {
 func (c *Core) restore(ctx context.Context, m leader.Restore) {
 	err := c.setPair(ctx, m.Guest, &m.Metadata)
 	c.log.Warn().Err(err).Str("pair", m.Metadata.Name).Str("host", string(m.Guest.Host)).Msg("a protected guest has lost its metadata: they are written again")
+}
+
+// unset removes the metadata of a guest that is no longer protected. Its host's report shows whether that has worked.
+func (c *Core) unset(ctx context.Context, guest ft.Half) {
+	if err := c.setPair(ctx, guest, nil); err != nil {
+		c.log.Warn().Err(err).Msg("a guest that is no longer protected still has its metadata: trying again")
+	}
 }
 
 // setPair writes the metadata of a guest; nil removes them.

@@ -14,9 +14,6 @@ import (
 
 // dropReplica removes one. Without its metadata it would be a second guest.
 func (l *Controller) dropReplica(ctx context.Context, v *ft.View, at ft.HostID, g ft.Guest) error {
-	if err := l.outdateReplicas(ctx, v, g.Pair.Name); err != nil { // its host may not answer
-		return err
-	}
 	r := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: g.Pair.Name, UUID: g.UUID, Generation: g.Pair.Replication.Generation}
 	if err := l.peers.Drop(ctx, at, r); err != nil {
 		return fmt.Errorf("the replica on %s was not removed: %w", at, err)

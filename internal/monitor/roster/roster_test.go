@@ -264,7 +264,7 @@ func situations() []situation {
 		},
 		{
 			name: "its replica is of the host that it has left", change: func(_ *world, _, replica *ft.Guest) { replica.Pair.Replication.Peer.Host = "f" },
-			want: "running degraded lost", why: "that on d is left from before the guest ran on b", keys: "pair/web/degraded",
+			want: "running degraded lost", why: "its replica on d is outdated", keys: "alarm/web/left-over pair/web/degraded",
 		},
 		{
 			name: "its replica's QEMU does not receive", change: func(_ *world, _, replica *ft.Guest) { replica.Health.Mode = "none" },

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -50,7 +51,7 @@ func (s *Sim) checkAgreement(l *lead) {
 			if x.inSync() {
 				health.Protection = ft.ProtectionProtected
 			}
-			switch state := ft.StateOf(record, *m, ft.Observation{Host: x.at.name, Guest: x.d.state, Health: health}); {
+			switch state := ft.StateOf(s.ruling(record, x.at.name, m), *m, ft.Observation{Host: x.at.name, Guest: x.d.state, Health: health}); {
 			case state == ft.Protected:
 				protected = append(protected, m.Replication.Replicas().Current().Generations())
 			case state.CanTakeOver():
@@ -61,4 +62,17 @@ func (s *Sim) checkAgreement(l *lead) {
 			s.fail(checkStates, "%s is Protected in generations %v, and those that can take over are %v: %s", pair.Pair, protected, targets, s.whereHalves(g))
 		}
 	}
+}
+
+// ruling returns what the true ledger says about a half, if it takes the half's host at its word.
+func (s *Sim) ruling(w ft.ServeRecord, at ft.HostID, m *ft.PairMark) ft.Ruling {
+	generation := m.Replication.Generation
+	g, stored := s.truth.ledger.StoredGuest(w.UUID)
+	if !stored {
+		g = s.truth.ledger.Import(w.UUID, w.Pair, []custody.Sighting{{Host: at, Role: m.Role, Generation: generation, InSync: true}})
+	}
+	if m.Role == ft.RolePrimary {
+		return ft.Ruling{Record: w, Stale: g.Superseded(at, generation)}
+	}
+	return ft.Ruling{Record: w, Stale: g.MayTakeOver(at, generation) != nil}
 }

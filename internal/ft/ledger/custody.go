@@ -1,0 +1,248 @@
+package ledger
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
+)
+
+// From ft.LedgerCustody on, the ledger stores the record of each guest, and an entry about a guest is a transition of that record. The
+// pair's ft.ServeRecord follows it, for the hosts and for scripts. Import stands in for a record that is not stored.
+
+// Unprotect is an operator's decision to end the protection of a guest.
+type Unprotect struct {
+	Pair string      `json:"pair"`
+	UUID string      `json:"uuid"`
+	Lost []ft.HostID `json:"lost,omitempty"` // the hosts whose replicas no longer exist
+}
+
+// Sighted is what the hosts have reported of the copies of one guest.
+type Sighted struct {
+	UUID      string             `json:"uuid"`
+	Sightings []custody.Sighting `json:"sightings"`
+}
+
+// Imported is a record that Import has made when the pair's ft.ServeRecord had a count.
+type Imported struct {
+	Guest custody.Guest `json:"guest"`
+	Count uint64        `json:"count"`
+}
+
+type transition func(custody.Guest) (custody.Guest, error)
+
+// StoredGuest returns the record of a guest, if the ledger stores one.
+func (l *Ledger) StoredGuest(uuid string) (custody.Guest, bool) {
+	if i, stored := l.custodyIndex(uuid); stored {
+		return l.Custody[i], true
+	}
+	return custody.Guest{UUID: uuid}, false
+}
+
+func (l *Ledger) custodyIndex(uuid string) (int, bool) {
+	return slices.BinarySearchFunc(l.Custody, uuid, func(g custody.Guest, uuid string) int { return strings.Compare(g.UUID, uuid) })
+}
+
+// storesGuests reports whether the ledger and the proposer of an entry both go by stored records.
+func (l *Ledger) storesGuests(e Entry) bool { return min(l.Version, e.Applies) >= ft.LedgerCustody }
+
+// storeGuests stores the records of different guests.
+func (l *Ledger) storeGuests(guests ...custody.Guest) {
+	if len(guests) == 0 {
+		return
+	}
+	all := slices.Clone(l.Custody)
+	for _, g := range guests {
+		if i, stored := l.custodyIndex(g.UUID); stored {
+			all[i] = g
+		} else {
+			all = append(all, g)
+		}
+	}
+	if len(all) > len(l.Custody) {
+		slices.SortFunc(all, func(a, b custody.Guest) int { return strings.Compare(a.UUID, b.UUID) })
+	}
+	l.Custody = all
+}
+
+// transit applies a transition to the stored record of a pair's guest. Without a stored record, voters with older agents must decide
+// alike, and olderVotersAgree is their decision.
+func (l *Ledger) transit(w ft.ServeRecord, uuid string, olderVotersAgree bool, change transition) error {
+	if holder, _ := l.StoredGuest(w.UUID); w.UUID != uuid && holder.Spec.Protected && holder.Pair == w.Pair {
+		return fmt.Errorf("%w, whose name is another guest's", ErrSuperseded)
+	}
+	g, stored := l.StoredGuest(uuid)
+	if !stored || w.Replicated {
+		if !olderVotersAgree {
+			return ErrSuperseded
+		}
+		return nil
+	}
+	next, err := change(g)
+	if err != nil {
+		return fmt.Errorf("%w, because %w", ErrSuperseded, err)
+	}
+	l.storeGuests(next)
+	return nil
+}
+
+// project makes the record of a pair say what the stored record of its guest says, and stores it.
+func (l *Ledger) project(w ft.ServeRecord, e Entry) {
+	if g, stored := l.StoredGuest(w.UUID); stored && !w.Replicated {
+		w.Host, w.Diskless = g.Home, g.Diskless()
+		l.outdate(&w, g.Spent, e.At)
+	}
+	l.setRecord(w)
+}
+
+// Requested returns a guest's record after the request of its host, which is an EntryServe or an EntryStandalone.
+func Requested(g custody.Guest, w ft.ServeRecord, e Entry) (custody.Guest, error) {
+	h := e.Half
+	if e.Kind == EntryStandalone {
+		return g.MarkStale(h.Host, alikeWithoutSets(w, ft.OutdatedSet{UpTo: h.Generation, Keep: h.Keep}))
+	}
+	if h.Bound {
+		return g.MarkStale(h.Host, ft.OutdatedSet{UpTo: h.Generation - 1})
+	}
+	g, err := g.Serve(h.Host)
+	if err != nil || !h.Diskless {
+		return g, err
+	}
+	return g.LoseDisk(h.Generation)
+}
+
+func takeoverOf(f ft.Failover) custody.Takeover {
+	return custody.Takeover{
+		From: f.From, To: f.To, Replica: cmp.Or(f.Outdated, f.Target()), Generation: f.Generation,
+		Live: f.Switch, Committed: !f.AwaitsCommit(), Override: f.Outdated > 0,
+	}
+}
+
+// endOf returns the transition for a failover that has ended.
+func endOf(f ft.Failover) transition {
+	switch {
+	case f.Phase == ft.FailoverDone:
+		return custody.Guest.Finish
+	case f.End() == ft.EndVoid:
+		return custody.Guest.CallOff
+	}
+	return custody.Guest.GiveUp
+}
+
+// protect applies Entry.Protect.
+func (l *Ledger) protect(e Entry) error {
+	if e.Protect == nil || !l.storesGuests(e) {
+		return nil
+	}
+	g, stored := l.StoredGuest(e.Half.UUID)
+	if !stored {
+		g = l.Import(e.Half.UUID, e.Half.Pair, nil)
+	}
+	g, err := g.Protect(e.Half.Pair, e.Half.Host, *e.Protect, e.At)
+	if err == nil {
+		l.storeGuests(g)
+	}
+	return err
+}
+
+// unprotect applies Entry.Unprotect.
+func (l *Ledger) unprotect(e Entry) error {
+	u := e.Unprotect
+	if u == nil || l.ServeRecord(u.Pair).UUID != u.UUID {
+		return nil
+	}
+	w := l.ServeRecord(u.Pair)
+	if err := l.transit(w, u.UUID, true, func(g custody.Guest) (custody.Guest, error) { return g.Unprotect(e.At, u.Lost...) }); err != nil {
+		return fmt.Errorf("ledger unprotect of %s: %w", u.Pair, err)
+	}
+	w.Unprotected = true
+	l.project(w, e)
+	return nil
+}
+
+// abandon ends the protection of the guest whose pair is forgotten.
+func (l *Ledger) abandon(w ft.ServeRecord, e Entry) error {
+	g, stored := l.StoredGuest(w.UUID)
+	if !stored || g.Pair != w.Pair {
+		return nil
+	}
+	g, err := g.Abandon(e.At)
+	if err != nil {
+		return err
+	}
+	l.storeGuests(g)
+	l.dropOldestIdle()
+	return nil
+}
+
+// dropOldestIdle limits the records of unprotected guests. A record that lists a stale copy is never dropped.
+func (l *Ledger) dropOldestIdle() {
+	needed := func(g custody.Guest) bool { return g.Spec.Protected || len(g.HostsWith(custody.Stale)) > 0 }
+	idle := slices.DeleteFunc(slices.Clone(l.Custody), needed)
+	if len(idle) <= endedMax {
+		return
+	}
+	oldest := slices.MinFunc(idle, func(a, b custody.Guest) int { return a.Spec.Since.Compare(b.Spec.Since) })
+	l.Custody = slices.DeleteFunc(slices.Clone(l.Custody), func(g custody.Guest) bool { return g.UUID == oldest.UUID })
+}
+
+// addCopy lists the destination of a move, whose order is sent only after this entry.
+func (l *Ledger) addCopy(m ft.Move) error {
+	if m.Unpaired || m.Destination() == "" {
+		return nil
+	}
+	p, w := ft.PairByName(l.Run.Pairs, m.Pair), l.ServeRecord(m.Pair)
+	if p == nil || !p.Mechanism.OneGuest() || p.Primary == nil || p.Primary.UUID != w.UUID {
+		return nil
+	}
+	return l.transit(w, w.UUID, true, func(g custody.Guest) (custody.Guest, error) { return g.AddCopy(m.To) })
+}
+
+// noteCopies applies Entry.Imported and Entry.Sighted.
+func (l *Ledger) noteCopies(e Entry) error {
+	if !l.storesGuests(e) {
+		return nil
+	}
+	var changed []custody.Guest
+	for _, i := range e.Imported {
+		if l.stillHolds(i) {
+			changed = append(changed, i.Guest)
+		}
+	}
+	for _, s := range e.Sighted {
+		g, stored := l.StoredGuest(s.UUID)
+		if !stored {
+			continue
+		}
+		g, err := g.Observe(s.Sightings)
+		if err != nil {
+			return fmt.Errorf("ledger copies of %s: %w", g.Pair, err)
+		}
+		changed = append(changed, g)
+	}
+	l.storeGuests(changed...)
+	return nil
+}
+
+// stillHolds reports whether nothing was decided about a guest since its record was imported.
+func (l *Ledger) stillHolds(i Imported) bool {
+	if _, stored := l.StoredGuest(i.Guest.UUID); stored || i.Guest.Check() != nil {
+		return false
+	}
+	w := l.ServeRecord(i.Guest.Pair)
+	return w.UUID == i.Guest.UUID && w.Count == i.Count && !w.Unprotected
+}
+
+// distrust applies Entry.Recovered. The ledger may lack any later decision, so each guest is imported again from what its hosts say.
+func (l *Ledger) distrust(e Entry) {
+	if !e.Recovered {
+		return
+	}
+	l.Custody, l.Records = nil, slices.Clone(l.Records)
+	for i := range l.Records {
+		l.Records[i].Unprotected, l.Records[i].Guest.EndedAway = false, false
+	}
+}

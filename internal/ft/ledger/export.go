@@ -1,0 +1,58 @@
+package ledger
+
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
+)
+
+// A decision about a guest is written as entries that voters of every version apply, so that a cluster can be rolled back until its
+// operator finishes the upgrade. The keys Protect and Unprotect make the same entries transitions of a stored record.
+
+// ExportProtect returns the entries for a record that custody.Guest.Protect has returned. The new pair inherits nothing from a namesake.
+func (l *Ledger) ExportProtect(g custody.Guest) (entries []Entry) {
+	for _, w := range l.Records {
+		if w.Count > 0 && (w.Pair == g.Pair || w.UUID == g.UUID) {
+			entries = append(entries, Entry{Kind: EntryForget, Target: w.Pair})
+		}
+	}
+	begin := OutdateAll(g)
+	begin.Protect = &g.Spec.Settings
+	entries = append(entries, begin)
+	if g.Issued > 0 { // no leader may take it for a guest that has lost a replica, and be quicker than the operator's request
+		entries = append(entries, Entry{Kind: EntryObserved, Notes: []ft.NoteChange{{Pair: g.Pair, UUID: g.UUID, Note: ft.GuestNote{Began: g.Issued}}}})
+	}
+	return entries
+}
+
+// ExportUnprotect returns the entries for a record that custody.Guest.Unprotect has returned.
+func (l *Ledger) ExportUnprotect(g custody.Guest, lost []ft.HostID) []Entry {
+	w := l.ServeRecord(g.Pair)
+	end := Entry{
+		Kind: EntryObserved, Unprotect: &Unprotect{Pair: g.Pair, UUID: g.UUID, Lost: lost},
+		Notes: []ft.NoteChange{{Pair: g.Pair, UUID: g.UUID, Note: w.Guest.EndedAt(g.Issued, true)}},
+	}
+	if w.UUID != g.UUID { // a note needs a record
+		return []Entry{OutdateAll(g), end}
+	}
+	return []Entry{end, OutdateAll(g)}
+}
+
+// ExportHome returns the entry that makes older voters accept the home that Import has found.
+func ExportHome(g custody.Guest) Entry {
+	return Entry{Kind: EntryServe, Half: &ft.LeaseHolder{Pair: g.Pair, UUID: g.UUID, Host: g.Home}}
+}
+
+// OutdateAll returns the entry by which a guest leaves every replica that it is known to have had.
+func OutdateAll(g custody.Guest) Entry {
+	return Entry{Kind: EntryStandalone, Half: &ft.LeaseHolder{Pair: g.Pair, UUID: g.UUID, Host: g.Home, Generation: g.Issued}}
+}
+
+// Projection returns what a host is told about a guest. That is never the record of a namesake.
+func (l *Ledger) Projection(g custody.Guest) ft.ServeRecord {
+	if w := l.ServeRecord(g.Pair); w.UUID == g.UUID || w.UUID == "" && g.Spec.Protected {
+		return w
+	}
+	return ft.ServeRecord{
+		Pair: g.Pair, UUID: g.UUID, Host: g.Home, Generation: g.Issued, FormerPrimaries: g.HostsWith(custody.Stale), Unprotected: !g.Spec.Protected,
+	}
+}

@@ -1,0 +1,80 @@
+package leader
+
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
+	"ftagent/internal/ft/ledger"
+)
+
+// copiesMax is the maximum number of guests in an entry about copies, each of which takes about 300 bytes.
+const copiesMax = 800
+
+// noteCopies writes into the ledger what the reports add to the records of custody. It comes before all decisions that rest on that.
+func (d *decision) noteCopies() {
+	if !d.view.Quorum {
+		return
+	}
+	e := ledger.Entry{Kind: ledger.EntryObserved}
+	for _, g := range d.state.Ledger.Custody {
+		seen := append(sightings(d.custodies().copies[g.UUID]), d.removed(g)...)
+		next, _ := g.Observe(seen) // after an error, nothing has changed
+		if next.Issued != g.Issued || !slices.Equal(next.Copies, g.Copies) {
+			e.Sighted = append(e.Sighted, ledger.Sighted{UUID: g.UUID, Sightings: seen})
+		}
+	}
+	for _, c := range d.view.Protected {
+		w := d.record(c.Pair)
+		_, stored := d.state.Ledger.StoredGuest(w.UUID)
+		switch {
+		case stored, w.UUID != w.custody.UUID:
+		case w.Host != w.custody.Home && tells(d.view.Host(w.Host)) && tells(d.view.Host(w.custody.Home)):
+			d.propose(ledger.ExportHome(w.custody))
+		case d.mayStore(w):
+			e.Imported = append(e.Imported, ledger.Imported{Guest: w.custody, Count: w.Count})
+		}
+	}
+	for some := range slices.Chunk(e.Sighted, copiesMax) {
+		d.propose(ledger.Entry{Kind: e.Kind, Sighted: some})
+	}
+	if len(e.Imported) > 0 {
+		d.propose(ledger.Entry{Kind: e.Kind, Imported: e.Imported[:min(len(e.Imported), copiesMax)]})
+	}
+}
+
+// removed returns a sighting for each host that confirms that its stale copy of a guest is gone.
+func (d *decision) removed(g custody.Guest) (gone []custody.Sighting) {
+	for _, h := range g.HostsWith(custody.Stale, custody.Behind) {
+		hv := d.view.Host(h)
+		if !tells(hv) || d.inRun(g.Pair) || d.custodies().own(g).metadata().Next == h {
+			continue
+		}
+		there := hv.Guest(g.UUID)
+		if there == nil || !g.Spec.Protected && there.Pair == nil && there.State == ft.GuestRunning { // its owner has made it the guest
+			gone = append(gone, custody.Sighting{Host: h})
+		}
+	}
+	return gone
+}
+
+// mayStore reports whether an imported record is certain enough to be stored: the guest is at home and nowhere else, each replica that
+// it counts on is listed, and nothing is under way.
+func (d *decision) mayStore(w pairRecord) bool {
+	g := w.custody
+	switch {
+	case d.state.Ledger.Version < ft.LedgerCustody, d.view.Unsettled != "":
+		return false
+	case !g.Spec.Protected, w.Guest.Over(), g.Takeover != nil, g.Home != w.Host, d.inRun(g.Pair), g.Check() != nil:
+		return false
+	}
+	copies := d.custodies().copies[g.UUID]
+	on := func(h ft.HostID) reportedHalf { return find(copies, ft.Half{Host: h, UUID: g.UUID}) }
+	home := on(g.Home)
+	if !isPrimary(&home.guest) || !tells(home.host) {
+		return false
+	}
+	unheard := func(r ft.Replica) bool { return !on(r.Host).seen() && !g.Spent.Has(r.Generation) }
+	claims := func(h ft.HostID) bool { return isPrimary(new(on(h).guest)) }
+	return !slices.ContainsFunc(home.metadata().Replicas().Current(), unheard) && !slices.ContainsFunc(g.HostsWith(custody.Heir), claims)
+}

@@ -1,0 +1,215 @@
+package leader
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
+	"ftagent/internal/ft/ledger"
+)
+
+// custodies joins the ledger's records of custody with the hosts' reports. Each question about a copy is answered from here.
+type custodies struct {
+	ledger *ledger.Ledger
+	hosts  []ft.HostView
+	copies map[string][]reportedHalf // by UUID, the domains with the metadata of a mirrored or COLO guest
+	guests map[string]custody.Guest  // by UUID
+	pairs  map[string][]reportedHalf // by name, the halves of pairs of every kind
+}
+
+// pairRecord is the ledger's record of a pair, and the custody of the pair's guest.
+type pairRecord struct {
+	ft.ServeRecord
+	custody custody.Guest
+}
+
+func newCustodies(l *ledger.Ledger, hosts []ft.HostView) *custodies {
+	c := &custodies{ledger: l, hosts: hosts, copies: map[string][]reportedHalf{}, guests: map[string]custody.Guest{}, pairs: map[string][]reportedHalf{}}
+	all := allDomains(&ft.View{Hosts: hosts})
+	for s := range all {
+		if isCopy(s.guest) {
+			c.copies[s.guest.UUID] = append(c.copies[s.guest.UUID], s)
+		}
+	}
+	for s := range all {
+		if name := c.pairOf(s); name != "" {
+			c.pairs[name] = append(c.pairs[name], s)
+		}
+	}
+	return c
+}
+
+// custodies returns those of the decision's ledger and view.
+func (d *decision) custodies() *custodies {
+	if d.custody == nil {
+		d.custody = newCustodies(&d.state.Ledger, d.view.Hosts)
+	}
+	return d.custody
+}
+
+func (d *decision) record(pair string) pairRecord { return d.custodies().record(pair) }
+
+// isCopy reports whether a domain has metadata that make it a copy of a mirrored or COLO guest.
+func isCopy(g ft.Guest) bool { return ofOneGuest(g) && g.Pair.Role != ft.RoleUnset }
+
+// guest returns the record of a guest whose metadata name a pair.
+func (c *custodies) guest(uuid, pair string) custody.Guest {
+	g, known := c.guests[uuid]
+	if !known {
+		g = c.ledger.Guest(uuid, pair, sightings(c.copies[uuid]))
+		c.guests[uuid] = g
+	}
+	return g
+}
+
+func (c *custodies) guestOf(s reportedHalf) custody.Guest {
+	return c.guest(s.guest.UUID, s.guest.Pair.Name)
+}
+
+// record returns the record of a pair. If no half is of the guest that the ledger names, the pair's guest is the one that is reported.
+func (c *custodies) record(pair string) pairRecord {
+	w := c.ledger.ServeRecord(pair)
+	var chosen *reportedHalf
+	for i, s := range c.pairs[pair] {
+		switch {
+		case !isCopy(s.guest):
+			return pairRecord{ServeRecord: w}
+		case s.guest.UUID == w.UUID:
+			return pairRecord{w, c.guestOf(s)}
+		case chosen == nil || isPrimary(&s.guest):
+			chosen = &c.pairs[pair][i]
+		}
+	}
+	switch {
+	case chosen != nil:
+		return pairRecord{w, c.guestOf(*chosen)}
+	case w.UUID == "" || w.Replicated:
+		return pairRecord{ServeRecord: w}
+	}
+	return pairRecord{w, c.guest(w.UUID, pair)}
+}
+
+// pairOf returns the pair of which a domain is a half, or "". The copies of a guest that is not protected form a pair only until its
+// host has removed the metadata. No copy joins the pair of a namesake.
+func (c *custodies) pairOf(s reportedHalf) string {
+	if m := s.guest.Pair; m == nil || isOfNewerVersion(m) {
+		return ""
+	}
+	if !isCopy(s.guest) {
+		return s.guest.Pair.Name
+	}
+	g := c.guestOf(s)
+	holder := c.ledger.ServeRecord(g.Pair).UUID
+	hasName := holder == g.UUID || holder == ""
+	switch {
+	case g.Spec.Protected && hasName:
+	case !g.Spec.Protected && !hasName:
+		return ""
+	case g.Takeover == nil && !c.own(g).seen():
+		return ""
+	}
+	return g.Pair
+}
+
+func isOfNewerVersion(m *ft.PairMark) bool {
+	return m.Role == ft.RoleUnset || m.Mechanism == ft.MechanismUnknown
+}
+
+// own returns a domain with a primary's metadata that is not superseded, or the zero value.
+func (c *custodies) own(g custody.Guest) (own reportedHalf) {
+	for _, s := range c.copies[g.UUID] {
+		if isPrimary(&s.guest) && !s.staleIn(g) {
+			own = heavier(own, s)
+		}
+	}
+	return own
+}
+
+// leftover is a stale copy that a host has reported.
+type leftover struct {
+	reportedHalf
+	custody custody.Guest
+	paired  bool // it still counts among the halves of a pair
+}
+
+// leftovers returns the stale copies, ordered by UUID and host. The ledger may not know yet of one that its host has resigned.
+func (c *custodies) leftovers() (all []leftover) {
+	for _, uuid := range slices.Sorted(maps.Keys(c.copies)) {
+		for _, s := range c.copies[uuid] {
+			if g := c.guestOf(s); s.staleIn(g) || s.stored().Outdated() {
+				all = append(all, leftover{s, g, c.pairOf(s) != ""})
+			}
+		}
+	}
+	return all
+}
+
+// staleIn reports whether the record of a guest rules one of its copies out. A replica that is being filled is not ruled out.
+func (s reportedHalf) staleIn(g custody.Guest) bool {
+	host, generation := s.host.Host, s.generation()
+	switch {
+	case s.guest.UUID != g.UUID:
+		return false
+	case isPrimary(&s.guest):
+		return g.Superseded(host, generation)
+	case host != g.Home && !g.MayFeed(s.source()):
+		return true
+	case generation == 0, g.MayTakeOver(host, generation) == nil: // a person has written metadata without a generation
+		return false
+	}
+	return s.claimsSync() || !g.Expects(host, generation)
+}
+
+// source returns the host from which a replica of disks has its writes, or "" for a COLO secondary.
+func (s reportedHalf) source() ft.HostID {
+	if !s.has(ft.DiskReplica) {
+		return ""
+	}
+	return s.metadata().Peer.Host
+}
+
+// claimsSync reports whether a replica is in sync by its own host's account.
+func (s reportedHalf) claimsSync() bool {
+	state := ft.StateOf(ft.Ruling{}, *s.guest.Pair, s.guest.Observed(s.host.Host, time.Time{}))
+	return state.CanTakeOver() || state == ft.ReplicaUnconfirmed
+}
+
+// sightings returns what the hosts say of the copies of one guest.
+func sightings(copies []reportedHalf) []custody.Sighting {
+	all := make([]custody.Sighting, len(copies))
+	for i, s := range copies {
+		all[i] = custody.Sighting{Host: s.host.Host, Role: s.guest.Pair.Role, Generation: s.generation()}
+		if isPrimary(&s.guest) {
+			continue
+		}
+		peer := s.metadata().Peer.Host
+		all[i].InSync, all[i].Discarded = s.claimsSync(), s.stored().Outdated() && !s.guest.State.Active()
+		all[i].Source = s.source()
+		if source := find(copies, ft.Half{Host: peer, UUID: s.guest.UUID}); source.countsOn(s) {
+			all[i].NamedBy = peer
+		}
+	}
+	return all
+}
+
+// countsOn reports whether a half is a primary whose metadata name a replica as a current one.
+func (s reportedHalf) countsOn(replica reportedHalf) bool {
+	return isPrimary(&s.guest) && s.metadata().Replicas().Current().On(replica.host.Host).Generation == replica.generation()
+}
+
+// copiesOf returns the copies of one guest that the hosts report.
+func copiesOf(v *ft.View, uuid string) (copies []reportedHalf) {
+	for i := range v.Hosts {
+		if g := v.Hosts[i].Guest(uuid); g != nil && isCopy(*g) {
+			copies = append(copies, reportedHalf{&v.Hosts[i], *g})
+		}
+	}
+	return copies
+}
+
+// CustodyOf returns the record of a guest, whose pair has a name or is to get it.
+func CustodyOf(l *ledger.Ledger, v *ft.View, uuid, pair string) custody.Guest {
+	return l.Guest(uuid, pair, sightings(copiesOf(v, uuid)))
+}

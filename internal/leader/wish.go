@@ -1,0 +1,131 @@
+package leader
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
+	"ftagent/internal/ft/ledger"
+)
+
+// Whether a guest is protected is its owner's wish, which the ledger records first. The hosts follow whenever they are heard.
+
+// UnsetTimeout limits removing the metadata of a half. For a protected guest, this also ends the secondary.
+const UnsetTimeout = 30 * time.Second
+
+// unsetAgain is how long a guest may keep its metadata before the leader asks its host to remove them. The command itself asks first.
+const unsetAgain = 5 * time.Second
+
+// Protect returns the entries that begin the protection of a guest, and the generation from which its replicas count on.
+func Protect(now time.Time, l *ledger.Ledger, v *ft.View, pair string, guest ft.Half, settings ft.PairSettings) ([]ledger.Entry, int, error) {
+	g, err := CustodyOf(l, v, guest.UUID, pair).Protect(pair, guest.Host, settings, now)
+	if err != nil {
+		return nil, 0, refusedWish(g, guest.Domain, err)
+	}
+	return l.ExportProtect(g), g.Issued, nil
+}
+
+// Unprotect returns the entries that end the protection of a pair's guest. There are none if it has ended, or for a replicated pair.
+func Unprotect(now time.Time, l *ledger.Ledger, v *ft.View, pair string) ([]ledger.Entry, error) {
+	return (&decision{now: now, state: State{Ledger: *l}, view: v}).unprotect(pair)
+}
+
+func (d *decision) unprotect(pair string) ([]ledger.Entry, error) {
+	w, name := d.record(pair), d.view.Snapshot.Called(pair)
+	g := w.custody
+	if own := d.custodies().own(g); own.seen() && g.Home == "" {
+		g, _ = g.Serve(own.host.Host) // if this is refused, the guest has no home to record
+	}
+	if g.Home == "" || w.Unprotected && w.UUID == g.UUID {
+		return nil, nil
+	}
+	lost := slices.DeleteFunc(g.HostsWith(custody.Current, custody.Heir), func(h ft.HostID) bool { return d.mayHaveReplica(h, g.UUID) })
+	ended, err := g.Unprotect(d.now, lost...)
+	if err != nil {
+		return nil, refusedWish(g, name, err)
+	}
+	if at := d.mayHaveMovedTo(g); at != "" && !slices.Contains(lost, at) {
+		return nil, &ft.Fault{
+			Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Hint: "try again when it runs; see ftctl status " + text.Shell(name),
+			Text: fmt.Sprintf("a switchover of %s has broken off, so its newest data may be on %s or on %s", name, g.Home, at),
+		}
+	}
+	return d.state.Ledger.ExportUnprotect(ended, lost), nil
+}
+
+// mayHaveReplica reports whether nothing says that a host has lost its replica of a guest.
+func (d *decision) mayHaveReplica(at ft.HostID, uuid string) bool {
+	if hv := d.view.Host(at); tells(hv) {
+		return hv.Guest(uuid) != nil && hv.Guest(uuid).Pair.State() != ft.ReplicaInvalid
+	}
+	return !d.forgot(at)
+}
+
+// mayHaveMovedTo returns an heir unless the reports say that the guest has stayed at home, or "".
+func (d *decision) mayHaveMovedTo(g custody.Guest) ft.HostID {
+	on := func(h ft.HostID) *ft.Guest {
+		return new(find(d.custodies().copies[g.UUID], ft.Half{Host: h, UUID: g.UUID}).guest)
+	}
+	for _, heir := range g.HostsWith(custody.Heir) {
+		unheard := !tells(d.view.Host(heir)) && !tells(d.view.Host(g.Home))
+		if unheard || isPrimary(on(heir)) || on(g.Home).IsReplica() {
+			return heir
+		}
+	}
+	return ""
+}
+
+// refusedWish explains to an operator why the record of a guest refuses a new wish.
+func refusedWish(g custody.Guest, name string, err error) error {
+	word := text.Shell(name)
+	switch {
+	case errors.Is(err, custody.ErrTakeover):
+		return &ft.Fault{
+			Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: fmt.Sprintf("%s is on its way to %s", name, g.Takeover.To),
+			Hint: "try again when it has arrived; see ftctl status " + word,
+		}
+	case errors.Is(err, custody.ErrOnlyReplica):
+		at := cmp.Or(g.HostsWith(custody.Current, custody.Heir)...)
+		return &ft.Fault{
+			Code: ft.FaultRefused, Text: fmt.Sprintf("the disk of %s on %s has failed, and only its replica on %s has its data", name, g.Home, at),
+			Hint: "move it there first: ftctl switch " + word + ", or ftctl failover " + word,
+		}
+	}
+	return err
+}
+
+// unsetMetadata asks the host of each guest that is no longer protected to remove the guest's metadata, until they are gone.
+func (d *decision) unsetMetadata() {
+	before, c := d.state.Unsetting, d.custodies()
+	d.state.Unsetting = map[string]time.Time{}
+	due := map[string]reportedHalf{}
+	for uuid, copies := range c.copies {
+		g := c.guestOf(copies[0])
+		if g.Spec.Protected || g.Takeover != nil || !d.view.Quorum {
+			continue
+		}
+		own := c.own(g)
+		if !own.seen() || !tells(own.host) {
+			continue
+		}
+		if open := openMove(d.run, g.Pair); open != nil && open.move.Kind == ft.KindUnprotect {
+			continue
+		}
+		d.state.Unsetting[uuid] = cmp.Or(before[uuid], d.now)
+		if d.now.Sub(d.state.Unsetting[uuid]) >= unsetAgain {
+			d.state.Unsetting[uuid], due[uuid] = d.now, own
+		}
+	}
+	for _, uuid := range slices.Sorted(maps.Keys(due)) {
+		d.actions = append(d.actions, Action{Unset: halfOf(due[uuid])})
+	}
+}
+
+// ended reports whether the guest of a pair is no longer to be protected.
+func (w pairRecord) ended() bool { return w.custody.UUID != "" && !w.custody.Spec.Protected }
