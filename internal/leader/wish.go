@@ -45,7 +45,7 @@ func (d *decision) unprotect(pair string) ([]ledger.Entry, error) {
 	if g.Home == "" || w.Unprotected && w.UUID == g.UUID {
 		return nil, nil
 	}
-	lost := slices.DeleteFunc(g.HostsWith(custody.Current, custody.Heir), func(h ft.HostID) bool { return d.mayHaveReplica(h, g.UUID) })
+	lost := d.lostReplicas(g)
 	ended, err := g.Unprotect(d.now, lost...)
 	if err != nil {
 		return nil, refusedWish(g, name, err)
@@ -57,6 +57,18 @@ func (d *decision) unprotect(pair string) ([]ledger.Entry, error) {
 		}
 	}
 	return d.state.Ledger.ExportUnprotect(ended, lost), nil
+}
+
+// lostReplicas returns the hosts that the record lists, and that are known not to have the guest's data.
+func (d *decision) lostReplicas(g custody.Guest) (lost []ft.HostID) {
+	for _, host := range g.HostsWith(custody.Behind, custody.Current, custody.Heir) {
+		reported := find(d.custodies().copies[g.UUID], ft.Half{Host: host, UUID: g.UUID})
+		hasOldDisks := !g.On(host).IsCurrent() && tells(reported.host) && reported.staleIn(g)
+		if hasOldDisks || !d.mayHaveReplica(host, g.UUID) {
+			lost = append(lost, host)
+		}
+	}
+	return lost
 }
 
 // mayHaveReplica reports whether nothing says that a host has lost its replica of a guest.
@@ -91,7 +103,7 @@ func refusedWish(g custody.Guest, name string, err error) error {
 			Hint: "try again when it has arrived; see ftctl status " + word,
 		}
 	case errors.Is(err, custody.ErrOnlyReplica):
-		at := cmp.Or(g.HostsWith(custody.Current, custody.Heir)...)
+		at := cmp.Or(append(g.HostsWith(custody.Current, custody.Heir), g.HostsWith(custody.Behind)...)...)
 		return &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("the disk of %s on %s has failed, and only its replica on %s has its data", name, g.Home, at),
 			Hint: "move it there first: ftctl switch " + word + ", or ftctl failover " + word,

@@ -12,7 +12,11 @@ func (g Guest) Protect(pair string, home ft.HostID, settings ft.PairSettings, at
 	if err := g.mayDropReplicas(nil); err != nil {
 		return g, err
 	}
-	next := g.onlyOn(home).spending(ft.OutdatedSet{UpTo: g.Issued})
+	used := g.Issued
+	if wasProtected := g.Home != "" || g.Issued > 0; wasProtected {
+		used += ft.UnseenGenerations // the last protection may have made a replica that no report has shown yet
+	}
+	next := g.onlyOn(home).spending(ft.OutdatedSet{UpTo: used})
 	next.Pair, next.Spec = pair, Spec{Protected: true, Settings: settings, Since: at}
 	return g.overruledBy(next)
 }
@@ -32,13 +36,14 @@ func (g Guest) Abandon(at time.Time) (Guest, error) {
 	return g.overruledBy(next)
 }
 
-// mayDropReplicas returns nil if the guest loses no data with its replicas.
+// mayDropReplicas returns nil if the guest loses no data with its replicas. A copy that is Behind counts, because the home's disk
+// may have failed between the end of its resync and the report of that.
 func (g Guest) mayDropReplicas(lost []ft.HostID) error {
 	if g.Takeover != nil {
 		return ErrTakeover
 	}
 	exists := func(h ft.HostID) bool { return !slices.Contains(lost, h) }
-	if g.Diskless() && slices.ContainsFunc(g.HostsWith(Current, Heir), exists) {
+	if g.Diskless() && slices.ContainsFunc(g.HostsWith(Behind, Current, Heir), exists) {
 		return ErrOnlyReplica
 	}
 	return nil
