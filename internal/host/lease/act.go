@@ -141,6 +141,7 @@ func (k *Keeper) stop(ctx context.Context, uuid string, first bool) bool {
 	}
 	k.with(uuid, func(p *primary) {
 		p.stands = p.stands || err == nil
+		p.pausedAt = clock.Now(ctx)
 		throughLibvirt := hasRole(p.listed, ft.RolePrimary) && !lockStep(p.listed)
 		if now := clock.Now(ctx); throughLibvirt && (err != nil || now.Sub(began) > answeredWithin) {
 			p.lateUntil = now.Add(lateWithin)

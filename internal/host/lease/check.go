@@ -170,7 +170,7 @@ func (k *Keeper) finish(now time.Time, all worker.Listing, leased map[string]boo
 	for _, uuid := range slices.Sorted(maps.Keys(k.primaries)) {
 		switch p := k.primaries[uuid]; {
 		case !leased[uuid]:
-			p.own = p.inFlux(all.At) // a replica may be about to become the primary
+			p.own = p.inFlux(all.At) || p.pausedWithoutMetadata(uuid, all) // a replica may be about to become the primary
 			k.forget(uuid, p)
 		case p.listed.State.Active():
 			needs := p.needsLeader(k.observation(now, uuid, p))
@@ -179,4 +179,18 @@ func (k *Keeper) finish(now time.Time, all worker.Listing, leased map[string]boo
 		}
 	}
 	k.newest = r
+}
+
+// pausedWithoutMetadata reports whether the agent's pause may hold a guest that has lost its metadata, as after virsh snapshot-revert.
+// The keeper ends that pause once the leader has restored the metadata.
+func (p *primary) pausedWithoutMetadata(uuid string, all worker.Listing) bool {
+	if !p.own {
+		return false
+	}
+	i := slices.IndexFunc(all.Guests, func(g ft.Guest) bool { return g.UUID == uuid && g.Pair == nil })
+	if i < 0 {
+		return false
+	}
+	listedBeforePause := !all.At.After(p.pausedAt)
+	return listedBeforePause || all.Guests[i].State == ft.GuestPaused
 }

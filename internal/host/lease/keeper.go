@@ -121,6 +121,7 @@ type primary struct {
 	told         wire.LeaseAnswer // what the leader last said while it was down
 	restartedFor time.Time        // ft.Crashes.At of the last restart that was tried
 
+	pausedAt   time.Time    // when the last attempt to pause it ended
 	lapsedAt   time.Time    // when its lease last lapsed
 	startedAt  time.Time    // when it was last found started between two checks
 	freed      clock.Signal // ends the wait of its guard
