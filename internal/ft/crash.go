@@ -51,6 +51,10 @@ func (c Crashes) Text(on HostID) string {
 func (n GuestNote) StopOf(g Guest) Stop {
 	ran := n.Host != "" && n.Stopped == StopNone
 	switch {
+	case n.Stopped == StopPaused && g.Stopped == StopCrashed:
+		return StopCrashedInPause
+	case n.Stopped == StopCrashedInPause && (g.Stopped == StopCrashed || g.StopUnknown):
+		return StopCrashedInPause
 	case n.Stopped == StopCrashed && (g.StopUnknown || g.State == GuestIncoming):
 		return StopCrashed
 	case g.StopUnknown && (ran || n.Stopped == StopFoundOff):

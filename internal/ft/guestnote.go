@@ -17,10 +17,17 @@ const (
 	// StopFoundOff is only in notes: the guest ran when it was last heard of, and libvirt does not know what has ended it, as after
 	// a power cut. Its owner may have, unseen, so the leader treats it as wanted, and people are told that it is down.
 	StopFoundOff Stop = "found off"
+	// StopCrashedInPause is only in notes, too: the guest has crashed while its owner had it paused. A restart would make it run.
+	StopCrashedInPause Stop = "paused when it crashed"
 )
 
 // Wanted reports whether the guest was stopped on purpose, or may have been, so that only a person may start it.
 func (s Stop) Wanted() bool { return s != StopNone && s != StopCrashed }
+
+// Accidental reports whether the guest has ended although nobody was seen to end it, so that people are told that it is down.
+func (s Stop) Accidental() bool {
+	return s == StopCrashed || s == StopFoundOff || s == StopCrashedInPause
+}
 
 // Stop returns why the guest does not run. Older agents do not say.
 func (g Guest) Stop() Stop {

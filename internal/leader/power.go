@@ -28,7 +28,7 @@ func Home(now time.Time, s State, v *ft.View, pair string, do wire.PowerAction) 
 func OffAt(now time.Time, s State, v *ft.View, pair string) *ft.Half {
 	a := (&decision{now: now, state: s, view: v}).assess(pair)
 	stop, _ := a.stop()
-	if why, _ := a.notAtHome(false); why != "" || a.primaryActive() || !stop.Wanted() || stop == ft.StopFoundOff {
+	if why, _ := a.notAtHome(false); why != "" || a.primaryActive() || !stop.Wanted() || stop.Accidental() {
 		return nil
 	}
 	return halfOf(*a.primary)

@@ -110,6 +110,9 @@ func (d *decision) noteGuests() {
 	for _, c := range d.view.Protected {
 		w := d.record(c.Pair)
 		guest := d.guestOf(w)
+		if w.Failing() {
+			changes = append(changes, d.notePauseInSwitchover(w, guest)...)
+		}
 		if guest == nil || w.Failing() || w.ended() {
 			continue
 		}

@@ -20,7 +20,7 @@ func (c *account) findState() {
 		if c.stateOf(f.From) == ft.StateDead {
 			g.Cause = f.From
 		}
-	case stop.Wanted() && stop != ft.StopFoundOff && !c.own.guest.Due && !gone:
+	case stop.Wanted() && !stop.Accidental() && !c.own.guest.Due && !gone:
 		g.State, g.Reason, g.Since = ft.ServiceOff, fmt.Sprintf("it was %s on %s", stop, g.Host), since
 		if (stop == ft.StopPaused || stop == ft.StopSuspended) && c.stateOf(g.Host) != ft.StateDead {
 			g.State = ft.ServicePaused
@@ -66,6 +66,8 @@ func (c *account) onLivingHost(stop ft.Stop, since time.Time) {
 		g.Reason, g.Recovery = fmt.Sprintf("it has not started yet since %s has booted", g.Host), ft.RecoveryAutomatic
 	case stop == ft.StopFoundOff:
 		g.Reason, g.Since = fmt.Sprintf("it was found off on %s, as after a power cut; nobody was seen to stop it", g.Host), since
+	case stop == ft.StopCrashedInPause:
+		g.Reason, g.Since = fmt.Sprintf("it has crashed on %s while it was paused, so it is not restarted", g.Host), since
 	case stop == ft.StopCrashed:
 		g.Reason, g.Since = cmp.Or(c.x.Crashes.Text(g.Host), fmt.Sprintf("it has crashed on %s", g.Host)), since
 	case !c.own.guest.State.Active():

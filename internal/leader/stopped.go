@@ -34,6 +34,23 @@ func (a *Assessment) stopOf(own reportedHalf, at ft.HostID) (ft.Stop, time.Time)
 	return stop, note.Since
 }
 
+// notePauseInSwitchover returns the change to the note of a guest that its owner has paused or resumed during its switchover, if any.
+// The rest of the note waits for the switchover's end, but by then a crash may have hidden the pause.
+func (d *decision) notePauseInSwitchover(w pairRecord, guest *reportedHalf) []ft.NoteChange {
+	if guest == nil || !w.Failover.Switch {
+		return nil
+	}
+	note := w.Guest
+	if note.Host != guest.host.Host || !guest.guest.State.Active() {
+		return nil
+	}
+	if note.Stopped == guest.guest.Stopped {
+		return nil
+	}
+	note.Stopped, note.Since = guest.guest.Stopped, d.now.Truncate(time.Second)
+	return []ft.NoteChange{{Pair: w.Pair, UUID: w.UUID, Note: note}}
+}
+
 // stopped returns what a failover would change for a guest that was stopped on purpose, or "". Only an operator may do that.
 func (a *Assessment) stopped() string {
 	stop, since := a.stop()
@@ -47,7 +64,7 @@ func (a *Assessment) stopped() string {
 	switch {
 	case !a.fromDisks():
 		return text + ", and a failover would make it run"
-	case stop == ft.StopShutOff, stop == ft.StopDestroyed, stop == ft.StopFoundOff:
+	case stop == ft.StopShutOff, stop == ft.StopDestroyed, stop.Accidental():
 		return text + ", and a failover would start it"
 	}
 	return text + ", and a failover would boot it without what it had in memory"
