@@ -30,7 +30,8 @@ type VerifyAction struct {
 // verifyAgainAfter is how long a guest is left alone after a scheduled verification was asked for, if verify.every is longer.
 const verifyAgainAfter = time.Hour
 
-// verify begins the verifications that are due, the oldest first.
+// verify begins the verifications that are due, the oldest first. The oldest that waits for one of its hosts reserves the other,
+// because newer ones could otherwise keep the two hosts busy in turn.
 func (d *decision) verify() {
 	s := d.state.Settings.Verify
 	inside := func(w ft.Window) bool { return w.Contains(d.now) }
@@ -41,16 +42,30 @@ func (d *decision) verify() {
 	maps.DeleteFunc(asked, func(_ string, at time.Time) bool { return d.ago(at) >= min(s.Every, verifyAgainAfter) })
 	d.state.Verifying = asked
 	busy := verifyingHosts(d.view, func(pair string) bool { return d.ago(asked[pair]) < lostTimeout })
+	reserved := false
 	for _, r := range d.verificationsDue() {
 		p := r.pair
-		_, was := asked[p.Name]
-		if was || busy[p.Primary.Host] != "" || busy[r.at] != "" || openMove(d.run, p.Name) != nil {
+		_, wasAsked := asked[p.Name]
+		if wasAsked || busy[p.Primary.Host] == p.Name || openMove(d.run, p.Name) != nil {
 			continue
 		}
-		if a, no := verifyAction(d.now, d.view, wire.VerifyRequest{Pair: p.Name, Replica: r.at}, busy); no == nil {
-			asked[p.Name], busy[p.Primary.Host], busy[r.at] = d.now, p.Name, p.Name
-			d.actions = append(d.actions, Action{Verify: &a})
+		waits := busy[p.Primary.Host] != "" || busy[r.at] != ""
+		if waits && reserved {
+			continue
 		}
+		a, no := verifyAction(d.now, d.view, wire.VerifyRequest{Pair: p.Name, Replica: r.at}, nil)
+		if no != nil {
+			continue
+		}
+		for _, h := range []ft.HostID{p.Primary.Host, r.at} {
+			busy[h] = cmp.Or(busy[h], p.Name)
+		}
+		if waits {
+			reserved = true
+			continue
+		}
+		asked[p.Name] = d.now
+		d.actions = append(d.actions, Action{Verify: &a})
 	}
 }
 
@@ -148,6 +163,8 @@ func provable(v *ft.View, pair string, at ft.HostID) (ft.HostID, wire.SecondaryR
 	switch {
 	case p == nil || c == nil || !p.Mechanism.Has(ft.DiskReplica):
 		return refuse(ft.RefusedMechanism, "is not a mirrored guest")
+	case c.Protection.State == ft.ProtectionUnknown && ranAtLastReport(v, c.UUID):
+		return refuse(ft.RefusedUnreachable, "is not known to be protected: "+cmp.Or(c.Protection.Reason, "its host has not reported it yet"))
 	case p.Primary == nil || c.Protection.State == ft.ProtectionUnknown:
 		return refuse(ft.RefusedNotSecondary, "must run for that: "+cmp.Or(c.Protection.Reason, "its host has not reported it yet"))
 	case c.Protection.Suspended != nil:
@@ -169,6 +186,14 @@ func provable(v *ft.View, pair string, at ft.HostID) (ft.HostID, wire.SecondaryR
 	return at, wire.SecondaryRef{
 		Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair, UUID: p.Primary.UUID, Generation: cmp.Or(m.Generation, c.Protection.Generation),
 	}, nil
+}
+
+// ranAtLastReport reports whether a guest had a process when its host last listed it. That host's agent may be restarting.
+func ranAtLastReport(v *ft.View, uuid string) bool {
+	return slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool {
+		g := h.Guest(uuid)
+		return isPrimary(g) && g.State.Active()
+	})
 }
 
 // Bootable is provable for a test boot.

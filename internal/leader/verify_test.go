@@ -50,6 +50,21 @@ func TestVerificationsAreScheduled(t *testing.T) {
 	w.want("verify web at host-e")
 }
 
+// Otherwise the guests on its two hosts could take turns for ever, so that one of these hosts is always busy.
+func TestTheOldestVerificationKeepsItsIdleHost(t *testing.T) {
+	w := latchedWorld(t)
+	w.with.Verify.Every = week
+	w.want("verify web at host-e")
+	began := w.now
+	w.verifies(&ft.Verification{Began: began})
+	w.mirrors("db", "host-b", "host-c")
+	w.mirrors("mail", "host-c", "host-d")
+	w.after(time.Minute)
+	w.want()
+	w.verifies(&ft.Verification{Began: began, Ended: w.now, Replica: "host-b"})
+	w.want("verify db at host-b")
+}
+
 func TestAReplicaOnAnotherHostIsDueAtOnce(t *testing.T) {
 	w := latchedWorld(t)
 	w.with.Verify.Every = week

@@ -13,7 +13,7 @@ import (
 // TestBoot boots a throw-away guest from a replica of a pair, and returns when that is removed. An interrupt ends it.
 func (r *Runner) TestBoot(ctx context.Context, pair string, replica ft.HostID, wait time.Duration, reason string) (wire.TestBoot, error) {
 	request := wire.TestBootRequest{Pair: pair, Replica: replica, WaitS: int64(wait / time.Second), By: r.By, Reason: reason}
-	is, err := r.Cluster.StartTestBoot(ctx, request)
+	is, err := retry(ctx, pollFast, agentReturnsWithin, agentIsAway, func() (wire.TestBoot, error) { return r.Cluster.StartTestBoot(ctx, request) })
 	if err == nil {
 		r.Report.Say("%s boots on %s, for at most %v", is.Domain, is.Host, wait)
 	}

@@ -1,7 +1,9 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -23,9 +25,10 @@ type Verified struct {
 	Verification *ft.Verification `json:"verification,omitempty"`
 	Refused      string           `json:"refused,omitempty"` // why none could begin, in a sentence
 
-	err  error     // the refusal
-	seen time.Time // when the status last had the verification
-	told int       // the percentage that the operator knows
+	err   error     // the refusal
+	asked time.Time // when the leader was first asked, since the hosts were last busy
+	seen  time.Time // when the status last had the verification
+	told  int       // the percentage that the operator knows
 }
 
 // Err returns why the verification could not begin, or nil.
@@ -43,6 +46,17 @@ func (v *Verified) waits() bool { return v.Verification == nil && v.err == nil }
 
 // forgottenAfter is how long the status may lack a verification that has begun. Every host reports several times within it.
 const forgottenAfter = 20 * time.Second
+
+// agentReturnsWithin is how long a verification or a test boot waits for an agent that may be restarting.
+const agentReturnsWithin = 10 * time.Second
+
+// agentIsAway reports whether a request has failed because an agent does not answer, or has not reported its guest yet.
+func agentIsAway(err error) bool {
+	if no, is := errors.AsType[*ft.Refusal](err); is {
+		return no.Code == ft.RefusedUnreachable
+	}
+	return ft.HasCode(err, ft.FaultUnavailable)
+}
 
 // ToVerify returns the outcomes of pairs before anything has begun.
 func ToVerify(pairs []ft.PairLine) []Verified {
@@ -135,12 +149,16 @@ func (r *Runner) beginVerifications(ctx context.Context, s ft.Status, all []Veri
 		if slices.ContainsFunc(hostsOfPair(p), func(h ft.HostID) bool { return taken[h] != "" && taken[h] != v.Pair }) {
 			continue
 		}
+		v.asked = cmp.Or(v.asked, time.Now())
 		switch is, err := r.Cluster.Verify(ctx, wire.VerifyRequest{Pair: v.Pair, Replica: v.Replica, By: r.By, Reason: reason}); {
 		case err == nil:
 			v.Verification, v.seen = &is, time.Now()
 			take(p)
 			r.Report.Say("Comparing %s with its replica%s", v.Guest, strings.TrimSuffix(" on "+string(v.Replica), " on "))
-		case !Busy(err):
+		case Busy(err):
+			v.asked = time.Time{}
+		case agentIsAway(err) && time.Since(v.asked) < agentReturnsWithin:
+		default:
 			v.err, v.Refused = err, err.Error()
 		}
 	}

@@ -58,7 +58,7 @@ func (b API) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification,
 	a.Order.Stop = r.Stop
 	is, err := l.peers.Verify(ctx, a.At, a.Order)
 	if err != nil {
-		return is, err
+		return is, untilLeaderIsKnown(err)
 	}
 	if r.Replica != "" && !r.Stop && is.Generation != a.Order.Generation {
 		return ft.Verification{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: "another replica of " + r.Pair + " is being verified"}
@@ -69,6 +69,14 @@ func (b API) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification,
 	begun.all[r.Pair] = is.Began
 	l.log.Info().Str("pair", r.Pair).Str("by", r.By).Str("reason", r.Reason).Bool("stop", r.Stop).Msg("verification requested")
 	return is, nil
+}
+
+// untilLeaderIsKnown turns the answer of an agent that has not heard of this leader yet, as after its restart, into one that may pass.
+func untilLeaderIsKnown(err error) error {
+	if ft.HasCode(err, ft.FaultForbidden) {
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), Hint: "try again in a moment", NotApplied: true}
+	}
+	return err
 }
 
 // verify begins a verification of the schedule. The host's report shows how it goes.
@@ -102,7 +110,7 @@ func (b API) StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.Te
 	}
 	is, err := l.peers.TestBoot(ctx, at, wire.TestBootOrder{SecondaryRef: ref, Wait: time.Duration(r.WaitS) * time.Second})
 	if err != nil {
-		return is, err
+		return is, untilLeaderIsKnown(err)
 	}
 	l.log.Info().Str("pair", r.Pair).Str("by", r.By).Str("reason", r.Reason).Int64("wait_s", r.WaitS).Msg("test boot requested")
 	return is, nil

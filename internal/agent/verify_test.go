@@ -1,0 +1,26 @@
+package agent_test
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/ctl/exit"
+)
+
+// A new agent needs a moment to find the leader and to ask QEMU. After a kill, the status calls the guest protected all that time.
+func TestVerifyWaitsForAnAgentThatRestarts(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		home, other := c.nodes["f"], c.nodes["d"].client
+		for _, end := range []func(*node){c.stop, c.kill} {
+			for _, delay := range []time.Duration{0, 500 * time.Millisecond} {
+				end(home)
+				c.isolate(home, false)
+				c.run(home)
+				time.Sleep(delay)
+				c.expectsOf(t.Context(), other, "verify web", 0, "web: equal")
+			}
+		}
+		c.stop(home)
+		c.expectsOf(t.Context(), other, "verify web", exit.Refused, "was stopped")
+	})
+}
