@@ -30,10 +30,16 @@ func (d *decision) cancel() {
 	}
 }
 
-// neverLeft closes the intent of a cancelled run if its order cannot be under way: this leader has not
-// sent it, and the source, which does not know it, would refuse one from an earlier leader.
+// cannotArrive reports whether an order that its source does not know cannot be under way: this leader has not
+// sent it, and the source would refuse one from an earlier leader.
+func (d *decision) cannotArrive(source *ft.HostView, id string) bool {
+	_, sent := d.state.Sent[id]
+	return !sent && source.HighestTerm >= d.view.Leadership.Term
+}
+
+// neverLeft closes the intent of a cancelled run if its order cannot be under way.
 func (d *decision) neverLeft(m ft.Move, source *ft.HostView, id string) bool {
-	if _, sent := d.state.Sent[id]; !d.run.Cancelled(m.ID) || sent || source.HighestTerm < d.view.Leadership.Term {
+	if !d.run.Cancelled(m.ID) || !d.cannotArrive(source, id) {
 		return false
 	}
 	d.result(m, ft.MoveFailed, codeCancelled, fmt.Sprintf("%s, before its order left", cancelled(d.run.Cancel)))

@@ -305,6 +305,24 @@ func TestCOLOMoveSettles(t *testing.T) {
 	}
 }
 
+// The order may still be on its way to the host, which would begin it after the ledger has closed it.
+func TestAnOrderThatWasSentOutlastsTheLossOfTheMetadata(t *testing.T) {
+	w := newWorld(t)
+	w.putHalf("host-a", ft.RolePrimary, 1, withPeer("host-b"))
+	w.putHalf("host-b", ft.RoleSecondary, 1)
+	move := secondaryMove(1, "web", "host-b", "host-c", ft.KindMove)
+	move.Auto = true
+	w.apply(move)
+	w.want("intent 1")
+	w.want("order " + webOrder)
+	w.after(time.Second)
+	w.hosts["host-b"].drop(uuidOf("web"))
+	w.putHalf("host-a", ft.RolePrimary, 1, func(g *ft.Guest) { g.Pair, g.Health = nil, nil })
+	w.want()
+	w.after(lostTimeout)
+	w.want("result 1 failed not-here", "end partly")
+}
+
 // A new leader takes over an open intent before it sends the order again. An abort also goes to the
 // carrier.
 func TestCOLOMoveUnderANewLeaderAndAborted(t *testing.T) {

@@ -51,7 +51,10 @@ func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 		}
 		return
 	case st == nil && alive && here && m.Auto && carrier.Guest(pair.Primary.UUID).Pair == nil: // the order would begin the pair again
-		d.result(m, ft.MoveFailed, ft.RefusedNotHere, fmt.Sprintf("%s has no metadata of ftagent any more", pair.Primary.Domain))
+		if d.cannotArrive(carrier, id) || d.saidAfter(carrier, id) && d.away(m) {
+			d.result(m, ft.MoveFailed, ft.RefusedNotHere, fmt.Sprintf("%s has no metadata of ftagent any more", pair.Primary.Domain))
+		}
+		return
 	case st == nil && alive && here && !d.neverLeft(m, carrier, id):
 		d.order(m, r, pair, id)
 	case st == nil && alive && !here && d.saidAfter(carrier, id):
