@@ -322,6 +322,10 @@ func (t *replacement) rollBack(ctx context.Context, why error) error {
 }
 
 func (t *replacement) abort(ctx context.Context) error {
+	// libvirtd may have restarted while the order waited for the other host, and the steps below need a session with QEMU.
+	if err := t.Retry(ctx, func() error { _, err := t.record(ctx); return err }); err != nil {
+		return err
+	}
 	if err := t.leave(ctx, t.generation); err != nil {
 		return err
 	}
