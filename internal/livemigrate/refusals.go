@@ -74,7 +74,9 @@ func JudgeDestinationAtSource(host ft.HostID, o ft.Order, d Directory) error {
 	switch {
 	case o.Move.To == o.Move.From:
 		return refuse(ft.RefusedDestination, "%s is already on this host", o.Move.Domain)
-	case !ok || to.State != ft.StateAlive || to.Left:
+	case !ok: // the leader knows it, so gossip will bring it
+		return refuse(ft.RefusedUnreachable, "%s has not heard of %s yet", host, o.Move.To)
+	case to.State != ft.StateAlive || to.Left:
 		return refuse(ft.RefusedDestination, "%s is not alive, as far as %s knows", o.Move.To, host)
 	case o.Move.Unpaired:
 		return nil
