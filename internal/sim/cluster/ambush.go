@@ -198,3 +198,16 @@ func failStart(s *Sim) bool {
 	h.bootLater(lost)
 	return true
 }
+
+// delayStart is called when a failover begins. In every fourth seed with operations, libvirt on the target leaves the start of the guest
+// unanswered, and carries it out soon afterwards. The delays of failStart mostly outlast the faults, so these starts never happen.
+func (s *Sim) delayStart(target *host) {
+	if !s.shape.operations || s.o.Seed%4 != 0 {
+		return
+	}
+	if s.calm || s.now < target.noStart {
+		return
+	}
+	target.noStart, target.slow = s.now+s.between(2*libvirtWithin, 4*libvirtWithin), true
+	s.trace.add("%s answers no start until %v", target.name, target.noStart)
+}

@@ -13,9 +13,11 @@ type guardKey struct{}
 
 func asGuard(ctx context.Context) context.Context { return context.WithValue(ctx, guardKey{}, true) }
 
+func isGuard(ctx context.Context) bool { return ctx.Value(guardKey{}) != nil }
+
 // checkOwner checks that an agent changes a guest's definition or its QEMU only in a turn of the guest's worker.
 func (h *host) checkOwner(ctx context.Context, uuid, what string) {
-	if vtime.ThreadOf(ctx) != nil && ctx.Value(guardKey{}) == nil && !h.agent.product.Workers().Owns(ctx, uuid) {
+	if vtime.ThreadOf(ctx) != nil && !isGuard(ctx) && !h.agent.product.Workers().Owns(ctx, uuid) {
 		h.s.fail(checkOwned, "%s: %s of %s", h.name, what, uuid)
 	}
 }

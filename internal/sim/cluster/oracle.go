@@ -273,6 +273,7 @@ func (s *Sim) failoverCommitted(e ledger.Entry) {
 		s.truth.failing = setTime(s.truth.failing, f.Pair, s.now)
 		if !f.Planned {
 			s.ambush(s.guest(f.UUID), opPromote)
+			s.delayStart(s.host(f.To))
 		}
 	case e.Kind == ledger.EntryFailoverResult && f.Switch && f.Phase == ft.FailoverDone:
 		s.fig.count(countSwitched)

@@ -213,14 +213,12 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 			_, wait = x.at.kvm.Destroy(ctx, g.uuid), true // no call fails here
 		case w.Failing() && x.serves() && x.ownersDoing() && x.at.name != w.Failover.From && strings.Contains(l.Newest().Attempt(w).Waits, string(x.at.name)+", but"):
 			_, wait = x.at.kvm.Destroy(ctx, g.uuid), true // the status names it as the cause to repair
+		case w.Failing() && x.at.name == w.Failover.To && l.asksToUndefineTarget(w):
+			p.remove(x)
+			wait = true
 		case w.Failing() && (m != nil || l.Newest().Attempt(w).Waits == "" || w.Failover.To != x.at.name):
 		case !w.Failing() && other && (m == nil || m.Role == ft.RolePrimary && m.Replication.Generation == 0):
-			s.trace.add("%s: operator removes %s", x.at.name, g.name)
-			s.fig.count("operator: virsh undefine")
-			for _, k := range x.dom.Definition().Disks {
-				delete(x.at.kvm.Images, k.Image)
-			}
-			_, _ = x.at.kvm.Destroy(ctx, g.uuid), x.at.kvm.Undefine(ctx, g.uuid) // no call fails here
+			p.remove(x)
 			wait = true
 		case !x.pausedByOwner(): // if it is paused, its agent must resume it
 		case q != nil && x.resumable() && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, x.metadata().Replication.Generation):
@@ -230,6 +228,24 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 		}
 	}
 	return wait
+}
+
+// remove undefines a half, and deletes its images.
+func (p *operator) remove(x *half) {
+	s, g, ctx := p.s, x.d.g, context.Background()
+	s.trace.add("%s: operator removes %s", x.at.name, g.name)
+	s.fig.count("operator: virsh undefine")
+	for _, k := range x.dom.Definition().Disks {
+		delete(x.at.kvm.Images, k.Image)
+	}
+	_, _ = x.at.kvm.Destroy(ctx, g.uuid), x.at.kvm.Undefine(ctx, g.uuid) // no call fails here
+}
+
+// asksToUndefineTarget reports whether the status says that a failover cannot be given up although the guest runs on its old host, and
+// advises virsh undefine on the target.
+func (l *lead) asksToUndefineTarget(w ft.ServeRecord) bool {
+	says := l.Newest().Attempt(w).Waits
+	return strings.Contains(says, "runs on "+string(w.Failover.From)+", but") && strings.Contains(says, "virsh undefine")
 }
 
 // lostWithItsDisk reports whether a guest whose own disk has failed has lost its replica, too. So it has if that has failed a write.

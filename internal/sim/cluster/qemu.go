@@ -129,6 +129,9 @@ func (h *host) connects(ctx context.Context) error {
 
 // OpenSession opens a connection to a QEMU's monitor.
 func (l libvirt) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
+	if isGuard(ctx) {
+		l.a.s.script.reaches(momentPause)
+	}
 	s, err := l.Session(ctx, uuid)
 	if err != nil {
 		return nil, err

@@ -36,6 +36,9 @@ func (t *replacement) tell(st ft.OrderStatus) {
 		return
 	}
 	t.stage = st.Stage
+	if st.Stage == ft.StageBuilding {
+		t.a.s.script.reaches(momentBuild)
+	}
 	if st.Stage == ft.StageCleaning {
 		t.a.s.checkProtects(t)
 		t.a.s.script.reaches(momentLatch)

@@ -36,8 +36,8 @@ import (
 //	at 20s lead h001                  the leader hands over
 //	at 20s tolerate 5s h000           failover.tolerate_silence, or: released; with a restart of the agent. No host: all
 //	at 20s kill-relay h000            or: start-relay
-//	at 30s crash h001                 or: boot, hang, wake, stop, restart and stall (its agent), freeze and thaw (its libvirt)
-//	at 40s kill web h000              the guest's QEMU; or: late (its monitor, for 9 s)
+//	at 30s crash h001                 or: boot, hang, wake, stop, restart and stall (its agent), freeze, thaw and restart-libvirt
+//	at 40s kill web h000              the guest's QEMU; or: abort (libvirt calls that a crash), late (its monitor, for 9 s)
 //	at 40s calls-hang web h000        libvirt never again answers a call about that guest
 //	at 45s failover web               by an operator; or: failover web force; drill web; switch web; backup web (for 20 s)
 //	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
@@ -76,7 +76,7 @@ type scene struct {
 	on    map[string][]sceneAct // by moment
 }
 
-var moments = []string{momentPermission, momentPromotion, momentCommit, momentGivenUp, momentLatch, momentInSync, momentCaughtUp, momentFailover, momentConverted, momentHandOver, momentArrival, momentResume, momentExport}
+var moments = []string{momentPermission, momentPromotion, momentCommit, momentGivenUp, momentBuild, momentLatch, momentInSync, momentCaughtUp, momentFailover, momentConverted, momentHandOver, momentArrival, momentPause, momentResume, momentExport}
 
 type sceneAct struct {
 	at, latest time.Duration // the seed chooses between them
@@ -317,6 +317,10 @@ func (s *Sim) act(f []string) string {
 	case f[0] == "kill" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
 		s.others(g, at[0])
 		at[0].half(g.uuid).kill()
+	case f[0] == "abort" && g != nil && len(at) == 1:
+		if !crashQEMU(s, at[0].half(g.uuid)) {
+			return "it has no process"
+		}
 	case f[0] == "calls-hang" && g != nil && len(at) == 1:
 		at[0].kvm.Hung = func(uuid string) bool { return uuid == g.uuid }
 	case f[0] == "late" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
@@ -345,11 +349,12 @@ func (s *Sim) act(f []string) string {
 			"crash": (*host).crash, "boot": (*host).boot, "hang": (*host).hang, "wake": (*host).wake, "restart": func(h *host) { h.stopAgent(false); h.startAgent() },
 			"kill-relay": func(h *host) { h.kvm.Relay().Stop(false) }, "start-relay": (*host).startRelay, "lose-ledger": (*host).loseLedger,
 			"roll-back": func(h *host) { h.noSets = true }, "roll-forward": func(h *host) { h.noSets = false },
-			"shutdown": func(h *host) { shutDown(s, h) },
-			"stall":    func(h *host) { h.agent.freeze(10 * time.Second) },
-			"slow":     func(h *host) { h.noStart, h.slow = s.now+90*time.Second, true },
-			"stop":     func(h *host) { h.stopAgent(false) },
-			"freeze":   func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 },
+			"restart-libvirt": func(h *host) { h.restartLibvirt(time.Second) },
+			"shutdown":        func(h *host) { shutDown(s, h) },
+			"stall":           func(h *host) { h.agent.freeze(10 * time.Second) },
+			"slow":            func(h *host) { h.noStart, h.slow = s.now+90*time.Second, true },
+			"stop":            func(h *host) { h.stopAgent(false) },
+			"freeze":          func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 },
 			"roomy": func(h *host) { h.noStart = 0 }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
 		}[f[0]]
 		if !ok {

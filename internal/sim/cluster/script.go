@@ -43,6 +43,7 @@ const (
 	momentPromotion  = "promotion"  // a secondary is about to serve
 	momentCommit     = "commit"     // the ledger has outdated the other replicas for it
 	momentGivenUp    = "given-up"   // it was given up before that
+	momentBuild      = "build"      // an order is about to ask a host for a new secondary
 	momentLatch      = "latch"      // a new secondary has all data, and the old one is not outdated yet
 	momentInSync     = "in-sync"    // its host has heard that, and has not answered yet
 	momentCaughtUp   = "caught-up"  // the same for a replica that is still to be compared
@@ -50,6 +51,7 @@ const (
 	momentConverted  = "converted"  // the metadata of a guest say that it has got its relay, and those of its replica do not
 	momentHandOver   = "hand-over"  // the source of a switchover has become the replica, and has not told the target yet
 	momentArrival    = "arrival"    // the target of a switchover has its lease, and is about to make the guest its primary
+	momentPause      = "pause"      // the lease keeper has read a guest's metadata, and connects to its QEMU to pause it
 	momentResume     = "resume"     // an agent is about to resume a guest
 	momentExport     = "export"     // an agent is about to export a node of a guest that runs
 )

@@ -39,6 +39,7 @@ type node struct {
 	export       string         // the name that it asks for
 	holds        time.Duration  // how long writes wait if the connection is closed
 	parted       *time.Duration // since when they do; nil: it is open
+	redialed     bool           // a new connection has been seen since, which the next write takes up with a new time to wait
 	thread       bool           // it is in the I/O thread: see threads.go
 	// bitmaps holds, by name, how many bytes have changed since the bitmap was created.
 	bitmaps    map[string]int64

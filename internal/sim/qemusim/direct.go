@@ -32,8 +32,8 @@ func (q *QEMU) awaitsNode(n *node) bool {
 		}
 		return o.Deaf() || o.DiskHangs
 	}
-	if n.parted == nil {
-		n.parted = new(q.w.now())
+	if n.parted == nil || n.redialed {
+		n.parted, n.redialed = new(q.w.now()), false
 	}
 	if q.w.now()-*n.parted < n.holds {
 		return true

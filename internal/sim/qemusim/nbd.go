@@ -148,6 +148,7 @@ func (h *Host) Connections(address string, port int) (all []uint64, err error) {
 					id := n.link << 32
 					if r != nil {
 						id += r.serial
+						n.redialed = n.redialed || r.exported(n.export) && h.w.reaches(q, r)
 					}
 					all = append(all, id)
 				}
