@@ -36,6 +36,9 @@ const hostParts = `
 //test:long-debian13
 func TestPartsOfOneHost(t *testing.T) {
 	const dir, pipe = "/run/web-own", "<serial type='pipe'><source path='/run/web-own/pipe'/><target port='3'/></serial>"
+	// The replica must outlast several restarts of its process. Six hosts share this machine's processors, so a restart can take longer
+	// than the guest's writes wait by default.
+	withSettings(t, "FTLAB_TOLERATE_SILENCE=20s")
 	p := newProtectedGuest(t, "host-b", false)
 	addressB, addressC := hostAddress(t, "host-b"), hostAddress(t, "host-c")
 	lab(t, "exec", "host-b", "mkdir", "-p", "-m", "777", dir)
