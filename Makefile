@@ -29,7 +29,7 @@ endif
 # $(call marked,KIND,DIR) is a regular expression for the tests that have the line //test:KIND above them.
 marked = $(shell test/marked $1 $2)
 
-.PHONY: lvm-test takeover unraced race-real race-virtual page-test scale mixed chaos soak chores kills kills-qemu help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-real lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
+.PHONY: lvm-test takeover check-long unit-long unit-virtual race-concurrent race-real race-virtual lab-stories lab-rest sims page-test scale mixed chaos soak chores kills kills-qemu help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-real lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -70,18 +70,24 @@ lint: ## check the format, vet and lint, changing nothing
 	@if command -v pyflakes3 >/dev/null; then pyflakes3 $$(git ls-files '*.py') $$(git ls-files | xargs awk 'FNR == 1 { if (/^#!.*python/) print FILENAME; nextfile }'); \
 	else echo 'make lint: SKIPPED: pyflakes is not installed: apt-get install pyflakes3'; fi
 
+# With SHORT, test and unit leave out what another step of check runs, or check-long.
 test: unit ## run all tests that need no root; as root, also the lab tests
-	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory kills-qemu lab-test; \
+	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory $(if $(SHORT),lab-stories,kills-qemu lab-test); \
 	else echo 'SKIPPED: the lab tests (real libvirt, QEMU and network namespaces) need root: sudo make lab-test'; fi
-ifndef RACED
+ifndef SHORT
 	@if [ "$$(id -u)" = 0 ] || command -v chromium >/dev/null; then $(MAKE) --no-print-directory page-test; \
 	else echo 'SKIPPED: the tests of the web page need Chromium: sudo apt-get install chromium; make page-test'; fi
 endif
 
-# With RACED, test and unit leave out what check runs otherwise.
 unit:
-	$(GO) test -timeout 80m $(if $(RACED),./test/demo,./...)
+	$(GO) test -timeout 80m $(if $(SHORT),-skip '$(LONG)' $(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS)),./...)
 	$(GO) test -tags libvirt_native ./internal/machine/virt ./cmd/ftagent
+
+unit-virtual:
+	$(GO) test -timeout 80m -skip '$(LONG)' $(VIRTUAL) $(RACELESS)
+
+unit-long:
+	$(GO) test -timeout 80m -run '$(LONG)' ./...
 
 page-test: ## test the web page in headless Chromium: make page-test [RUN=regexp] [SHOTS=directory for screenshots]
 	@command -v chromium >/dev/null || { apt-get -qq update && apt-get -qq install -y --no-install-recommends chromium >/dev/null; }
@@ -91,7 +97,7 @@ page-test: ## test the web page in headless Chromium: make page-test [RUN=regexp
 SEEDS ?= 1000
 FROM ?= 1
 sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1000] [FROM=1] [HARD=1] [SETS=1] [WRONG_CLOCKS=1]
-	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 60m -seeds $(SEEDS) -from $(FROM) -table $(if $(HARD),-hard) $(if $(SETS),-sets) $(if $(WRONG_CLOCKS),-wrong-clocks)
+	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 4h -seeds $(SEEDS) -from $(FROM) -table $(if $(HARD),-hard) $(if $(SETS),-sets) $(if $(WRONG_CLOCKS),-wrong-clocks)
 
 .PHONY: lives lab-lives
 # $(call lives,WRITTEN,RANDOM,DEFAULT) selects the file LIST, or else the written lives and LIVES random ones.
@@ -103,27 +109,37 @@ lab-lives: build ## play the same lives on real libvirt and QEMU: make lab-lives
 	@test/lab/setup
 	$(GO) test -tags lab ./test/lives -v -count=1 -timeout 12h $(call lives,TestLabWritten,TestLabRandom,10)
 
-# race leaves out packages that start no goroutine, and long tests, which it makes five times slower. unraced runs both.
-RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ledger ft/snapshot ft/wire leader machine/hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol
-RACE_SLOW = $(call marked,long,./internal)
+sims:
+	$(MAKE) --no-print-directory sim
+	$(MAKE) --no-print-directory sim HARD=1
+	$(MAKE) --no-print-directory sim SETS=1
+
+# $(call except,PACKAGES) is all other packages.
+except = $$($(GO) list ./... | grep -vxF "$$($(GO) list $1)")
+LONG = $(call marked,long,./internal)
+# These packages share memory between goroutines, so check runs them with the race detector.
+CONCURRENT := $(addprefix ./internal/,base/clock base/connlimit base/tcp cluster/... gossip host host/budget host/checkup host/latch host/lease host/promote host/worker leader/control livemigrate machine/virt relay/...)
+# race leaves out long tests, which it makes five times slower, and packages that start no goroutine or only play whole clusters.
+RACELESS := $(addprefix ./internal/,base/atomicfile base/enum base/text config fdmatrix ft ft/ledger ft/snapshot ft/wire leader machine/hostinfo monitor/doctor planner sim/cluster) ./packaging/... ./test/protocol ./test/lives
+RACE_SLOW = $(LONG)
+GOROUTINES = $(call marked,goroutines,./internal)
 # These packages compute for minutes, in virtual time.
 VIRTUAL := ./internal/agent ./internal/host/protect ./test/scale
 # The arithmetic of TLS handshakes shares no memory, and takes a third of the time if the race detector watches it.
 RACE_MATH := $(addprefix crypto/internal/fips140/,bigmod edwards25519/field mlkem nistec/fiat)
-RACE_TEST = $(GO) test -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout 80m -skip '$(RACE_SLOW)'
+RACE_TEST = $(GO) test -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout 80m
 
-race: race-real race-virtual ## run the tests that need no root with the race detector; RACE_SLOW= adds the long ones
+race: race-concurrent race-real race-virtual ## run the tests that need no root with the race detector; RACE_SLOW= adds the long ones
+
+race-concurrent:
+	$(RACE_TEST) -skip '$(RACE_SLOW)' $(CONCURRENT)
+	$(RACE_TEST) -run '$(GOROUTINES)' $$(test/marked -packages goroutines ./internal)
 
 race-real:
-	$(RACE_TEST) $$($(GO) list ./... | grep -vxF "$$($(GO) list $(RACELESS) $(VIRTUAL))")
+	$(RACE_TEST) -skip '$(RACE_SLOW)' $(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))
 
 race-virtual:
-	$(RACE_TEST) -cpu 1 $(VIRTUAL) # a second processor would mostly wait for the first
-	$(RACE_TEST) -run '$(call marked,goroutines,./internal/planner)' ./internal/planner # the rest uses no goroutines
-
-unraced:
-	$(GO) test -timeout 80m $(RACELESS)
-	$(GO) test -timeout 80m -run '$(RACE_SLOW)' $$(test/marked -packages long ./internal | grep -vxF "$$(printf '%s\n' $(RACELESS))")
+	$(RACE_TEST) -skip '$(GOROUTINES)$(if $(RACE_SLOW),|$(RACE_SLOW))' -cpu 1 $(VIRTUAL) # a second processor would mostly wait for the first
 
 demo: ## protect a simulated guest and cut its rack's power, with six agents on this machine, without root; KEEP=1 keeps them running to try things on, MONITORING=1 adds Prometheus
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo # with the flags of build, so that nothing is compiled twice
@@ -154,14 +170,23 @@ lab: build ## start six libvirt hosts in namespaces and leave them running (root
 	@test/lab/lab guide
 
 lab = $(call marked,$1,./test/lab)
+LAB_ELSEWHERE = $(call lab,long)|$(call lab,only-mixed)|$(call lab,only-backports)
 
-# The summary at the end has the logs of the tests that failed. With RERUN=1 each of up to two such tests runs once more,
-# and the summary names it: an emulated guest hangs now and then.
-LAB_GO_TEST = $(TOOL) gotestsum --format standard-verbose --hide-summary=skipped $(if $(RERUN),--rerun-fails=$(RERUN) --rerun-fails-max-failures=2) --packages ./test/lab -- -tags lab -count=1
+# The summary at the end has the logs of the tests that failed.
+LAB_GO_TEST = $(TOOL) gotestsum --format standard-verbose --hide-summary=skipped --packages ./test/lab -- -tags lab -count=1
 
 lab-test: build ## run the lab tests: make lab-test [RUN=regexp]; without RUN, skip those that take minutes (root)
 	@test/lab/setup
-	$(LAB_GO_TEST) -timeout 45m -run '$(RUN)' $(if $(RUN),,-skip '$(call lab,long)|$(call lab,only-mixed)|$(call lab,only-backports)')
+	$(LAB_GO_TEST) -timeout 45m -run '$(RUN)' $(if $(RUN),,-skip '$(LAB_ELSEWHERE)')
+
+# lab-test in two parts, for check and check-long.
+lab-stories: build
+	@test/lab/setup
+	$(LAB_GO_TEST) -timeout 45m -run '$(call lab,story)'
+
+lab-rest: build
+	@test/lab/setup
+	$(LAB_GO_TEST) -timeout 45m -skip '$(LAB_ELSEWHERE)|$(call lab,story)'
 
 kills: kills-qemu ## kill a mirrored guest's QEMU, relay, replica and agents under load, and check that no acknowledged write is lost: make kills [REPLICAS=2] (root)
 	@$(MAKE) --no-print-directory soak MINUTES=4 EVENTS='is killed'
@@ -239,17 +264,14 @@ bench-mirror: ## run fio on a plain disk, a mirrored one and a block copy: the t
 	@command -v fio >/dev/null || { echo 'make bench-mirror: fio is missing: apt-get install fio' >&2; exit 1; }
 	$(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' -bench '$(or $(RUN),Fio|FirstCopy)' -benchtime 1x ./test/mirror
 
-# The lab tests wait for guests half of the time. What has no timers runs beside them at the lowest priority, where it can
-# stand still for seconds, and its output comes last. Tests with timers must not: they run before the lab tests.
-BESIDE := lab-tree race-virtual lint packages-check vagrant-check unraced page-test
-BEFORE := race-real mixed unit
-# With -trimpath, a new checkout compiles only what has changed. With -count=1, all tests run even so. lint vets.
-check: ## run everything that must pass before a merge: lint, race detector and all tests
+check: ## run what must pass before a merge: lint, all short tests, the race detector where it is needed, and the lab's main stories
+	@test/lab/setup
+	@GO='$(GO)' MAKE='$(MAKE)' .ci/stages 'lint unit-virtual' 'SHORT=1 -j2 -O race-concurrent unit' 'SHORT=1 -o unit test'
+
+check-long: ## run what check leaves out, 1,000 seeds of each mode of the simulator, and 500 random lives (root, hours)
 	@FTLAB_SYSTEM=debian13 test/lab/setup
-	@export RERUN=1 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -count=1 -vet=off"; log=$$(mktemp); \
-	GOGC=400 .ci/idle $(MAKE) -k -j2 -O --no-print-directory $(BESIDE) >$$log 2>&1 & beside=$$!; trap 'kill -- -$$beside' INT TERM; \
-	$(MAKE) --no-print-directory -j2 -O RACED=1 $(BEFORE) && $(MAKE) --no-print-directory RACED=1 -o unit test lab-systems; failed=$$?; \
-	wait $$beside || failed=$$?; cat $$log; rm $$log; exit $$failed
+	@GO='$(GO)' MAKE='$(MAKE)' .ci/stages 'LIVES=500 lab-tree race-virtual packages-check vagrant-check page-test unit-long sims lives' \
+		'-j2 -O race-real mixed' 'kills-qemu lab-rest lab-systems'
 
 lab-tree:
 	@test/lab/system debian13 "$${FTLAB_CACHE:-/var/cache/ftlab}/systems/debian13"

@@ -34,6 +34,7 @@ func (c *cluster) websGeneration() int {
 	return p.Protection.Generation
 }
 
+//test:goroutines
 func TestFtctlChangesAGuestThatStaysProtected(t *testing.T) {
 	withLatched(t, func(t *testing.T, c *cluster) {
 		ctx := t.Context()

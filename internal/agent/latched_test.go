@@ -18,6 +18,8 @@ func withLatched(t *testing.T, f func(t *testing.T, c *cluster)) {
 }
 
 // The guest serves elsewhere before membership has given its host up, and gets a new replica.
+//
+//test:goroutines
 func TestFailoverWithoutFenceOrWatchdog(t *testing.T) {
 	withLatched(t, func(t *testing.T, c *cluster) {
 		c.kill(c.nodes["f"])

@@ -16,6 +16,8 @@ import (
 )
 
 // The patent's first example, requested from an agent that does not lead.
+//
+//test:goroutines
 func TestSixAgentsRebalance(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.up()

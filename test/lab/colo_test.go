@@ -23,6 +23,7 @@ import (
 //
 //test:debian13
 //test:backports
+//test:story
 func TestCOLOMovesAndFailsOver(t *testing.T) {
 	p, _ := coloStory(t, 3)
 	p.comesBack(t, "host-b")

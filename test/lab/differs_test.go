@@ -130,6 +130,7 @@ func differingRows(t *testing.T) (rows []string) {
 	return rows
 }
 
+//test:story
 func TestEachDifferenceHasATest(t *testing.T) { differingRows(t) }
 
 // Each row of the table is true, and what else the usual tools send works as it does for any guest.

@@ -322,6 +322,8 @@ func swapped(t *testing.T) {
 }
 
 // Runs the tests of package virt against a real libvirtd.
+//
+//test:story
 func TestVirtOnRealLibvirt(t *testing.T) {
 	lab(t, "mend")
 	t.Cleanup(func() { lab(t, "configure") }) // without the setting below

@@ -16,6 +16,7 @@ import (
 //
 //test:debian13
 //test:backports
+//test:story
 func TestSwapExample(t *testing.T) {
 	before := placed(t, "swap")
 	if before.Summary.Compliant != 3 || before.Summary.NonCompliant != 3 {

@@ -15,6 +15,8 @@ import (
 )
 
 // A guest with two replicas stays protected while one is away. After a failover the other one catches up without a comparison.
+//
+//test:story
 func TestTwoReplicas(t *testing.T) {
 	emptyLab(t)
 	w := startWriter(t, "web", firstHost)

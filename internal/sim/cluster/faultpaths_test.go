@@ -10,6 +10,8 @@ import (
 
 // One host is half broken, in each way and with each set of roles. Within 20 s the guest writes, and on its own host wherever a request
 // of that host can get through.
+//
+//test:long
 func TestHalfBrokenHosts(t *testing.T) {
 	places := []struct{ roles, guest, replica, leader, broken string }{
 		{"guest", "h003", "h004", "h000", "h003"},

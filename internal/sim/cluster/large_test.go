@@ -18,6 +18,8 @@ var (
 )
 
 // TestLargeGuests checks that an event costs no more whole disks than it must, and prints the rows of make bench-resyncs.
+//
+//test:long
 func TestLargeGuests(t *testing.T) {
 	tests := []struct {
 		name             string

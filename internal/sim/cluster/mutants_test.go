@@ -7,6 +7,8 @@ import (
 
 // Each test case removes one safety measure. The checks must notice within 200 seeds. Otherwise their silence would
 // prove nothing.
+//
+//test:long
 func TestMutants(t *testing.T) {
 	const within = 200
 	tests := []struct {

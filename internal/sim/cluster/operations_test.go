@@ -26,6 +26,8 @@ func readScene(t *testing.T, file string) scene {
 
 // TestOperations runs one operation in a quiet cluster, again and again. The seed chooses two faults, and the steps at which they
 // happen. With every fourth seed all clocks are wrong.
+//
+//test:long
 func TestOperations(t *testing.T) {
 	files, err := filepath.Glob("testdata/operations/*.txt")
 	if err != nil || len(files) == 0 {

@@ -90,6 +90,8 @@ func TestHardSeeds(t *testing.T) {
 }
 
 // TestHalfBrokenSeeds runs a few seeds of -hard -half-broken.
+//
+//test:long
 func TestHalfBrokenSeeds(t *testing.T) {
 	o := Options{Mutants: Mutants{Nothing: true, Mirrored: true}, HalfBroken: true}
 	runAll(10, 1, o, func(r Result) {
@@ -124,6 +126,8 @@ func explain(v *Violation) string {
 }
 
 // TestKept runs the seeds that once found a bug.
+//
+//test:long
 func TestKept(t *testing.T) {
 	text, err := os.ReadFile("testdata/seeds.txt")
 	if err != nil {
