@@ -107,7 +107,7 @@ func (d *decision) giveTurns() {
 func StartOrders(records []ft.ServeRecord) ft.StartOrders {
 	all := ft.StartOrders{}
 	for _, w := range records {
-		if ended := w.Guest.Ended > 0 && !w.Guest.Protected(); !w.Start.IsZero() && !ended {
+		if ended := w.Unprotected || w.Guest.Ended > 0 && !w.Guest.Protected(); !w.Start.IsZero() && !ended {
 			all[w.Pair] = w.Start
 		}
 	}
