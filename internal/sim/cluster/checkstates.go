@@ -64,13 +64,14 @@ func (s *Sim) checkAgreement(l *lead) {
 	}
 }
 
-// ruling returns what the true ledger says about a half, if it takes the half's host at its word.
+// ruling returns what the true ledger says about a half, once the half's host has reported it. No failover begins before that report.
 func (s *Sim) ruling(w ft.ServeRecord, at ft.HostID, m *ft.PairMark) ft.Ruling {
 	generation := m.Replication.Generation
-	g, stored := s.truth.ledger.StoredGuest(w.UUID)
-	if !stored {
-		g = s.truth.ledger.Import(w.UUID, w.Pair, []custody.Sighting{{Host: at, Role: m.Role, Generation: generation, InSync: true}})
+	report := custody.Sighting{Host: at, Role: m.Role, Generation: generation, InSync: m.Role == ft.RoleSecondary}
+	if m.Mechanism.Has(ft.DiskReplica) {
+		report.Source = m.Replication.Peer.Host
 	}
+	g := s.truth.ledger.Guest(w.UUID, w.Pair, []custody.Sighting{report})
 	if m.Role == ft.RolePrimary {
 		return ft.Ruling{Record: w, Stale: g.Superseded(at, generation)}
 	}
