@@ -134,3 +134,16 @@ func TestALateChangeOfARequestIsDropped(t *testing.T) {
 	w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web"})
 	w.requestIs("")
 }
+
+// The guest is unprotected and protected again before the leader has seen the replica that an order has made.
+func TestAnOrderOfAnEarlierProtectionMeetsNoRequest(t *testing.T) {
+	w := firstWorld(t)
+	w.wishes(ft.ReplicaWish{})
+	w.plans()
+	w.asksFor(ft.ReplicaWish{Count: 1})
+	w.report("host-b", ft.OrderStatus{ID: w.orderID(1), Phase: ft.OrderDone})
+	w.want("result 1 failed "+ft.RefusedBusy, "end partly")
+	w.requestIs(ft.RequestOpen)
+	w.after(repairFirst)
+	w.plans()
+}

@@ -28,6 +28,8 @@ func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 	switch {
 	case st != nil && st.Phase == ft.OrderDone && d.carriedOut(m, pair):
 		d.done(m, st, "")
+	case st != nil && st.Phase == ft.OrderDone && m.To != "" && isUndone(carrier.Guest(pair.Primary.UUID)):
+		d.result(m, ft.MoveFailed, ft.RefusedBusy, fmt.Sprintf("%s has given its new replica up meanwhile", pair.Primary.Domain))
 	case st != nil && st.Phase == ft.OrderDone:
 		if d.away(m) {
 			d.done(m, st, fmt.Sprintf("%s says so; it is not seen so any more", carrier.Host))
@@ -64,6 +66,19 @@ func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 		return
 	}
 	delete(d.state.Away, m.ID)
+}
+
+// isUndone reports whether a guest's metadata name no replica, not even a lost one, in the report that says that its order is done. Its
+// protection was ended since, and may have begun again. The order must not count as the answer to a request of that new protection.
+func isUndone(g *ft.Guest) bool {
+	switch {
+	case g == nil:
+		return false
+	case g.Pair == nil:
+		return true
+	}
+	m := reportedHalf{guest: *g}.metadata()
+	return g.Pair.State().Standalone() && m.Peer.Host == "" && len(m.Set) == 0
 }
 
 // carrierAwayMax is the longest wait for the silent host of a copy. Its move keeps its place meanwhile.
