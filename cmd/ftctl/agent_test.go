@@ -438,6 +438,15 @@ func (a *agent) UnsetPair(ctx context.Context, name string) error {
 	return nil
 }
 
+func (a *agent) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unprotected, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if api.StopDryRun(ctx) == nil {
+		a.snapshot.Pairs = slices.DeleteFunc(a.snapshot.Pairs, func(p ft.Pair) bool { return p.Name == r.Pair })
+	}
+	return wire.Unprotected{Pair: r.Pair}, nil
+}
+
 func (a *agent) Power(ctx context.Context, r wire.PowerRequest) (wire.Powered, error) {
 	return wire.Powered{Pair: r.Pair}, api.StopDryRun(ctx)
 }

@@ -104,6 +104,7 @@ type node struct {
 	name   ft.HostID
 	ip     string
 	epoch  uint64
+	bootID string // empty until the machine boots for the second time
 	rack   string
 	key    []byte
 	device *fakeWatchdog
@@ -198,7 +199,7 @@ func (c *cluster) run(n *node) {
 		hypervisor = virt.None{}
 	}
 	a, err := agent.New(agent.Options{
-		Config: cfg, Hypervisor: hypervisor, Keys: [][]byte{n.key}, Version: "test", Epoch: n.epoch, Root: n.files, Watchdog: n.watchdog, Free: n.free,
+		Config: cfg, Hypervisor: hypervisor, Keys: [][]byte{n.key}, Version: "test", Epoch: n.epoch, BootID: n.bootID, Root: n.files, Watchdog: n.watchdog, Free: n.free,
 		Log: zerolog.New(c.log).With().Timestamp().Str("host", n.letter).Uint64("epoch", n.epoch).Logger(),
 		Net: &agent.Network{
 			Gossip:        c.listen(n.ip + ":7946"),

@@ -100,7 +100,7 @@ func TestDryRunsAndRefusalsChangeNothing(t *testing.T) {
 		}
 		c.types("pause")
 		before = c.state()
-		for _, line := range []string{"protect db-1 --kind mirror", "unprotect web", "unprotect --all"} {
+		for _, line := range []string{"protect db-1 --kind mirror", "protect --all --kind mirror"} {
 			dry, _ := c.types(line + " --dry-run")
 			if code, said := c.types(line + " --yes"); code != exit.Refused || dry != code || c.state() != before {
 				t.Errorf("%s in a pause: exit %d, %d in a dry run: %s", line, code, dry, said)

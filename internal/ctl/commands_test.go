@@ -163,7 +163,7 @@ func TestNamesBeginNoLineAndHaveNoColour(t *testing.T) {
 
 // A guest in no pair exists, and is told from a name that does not.
 func TestAnUnknownNameIsAnErrorInEveryCommand(t *testing.T) {
-	rest := map[string][]string{"backup": {"--", "true"}, "resize": {"vda", "+1GiB"}, "preflight": {"host-b"}}
+	rest := map[string][]string{"backup": {"--", "true"}, "resize": {"vda", "+1GiB"}, "preflight": {"host-b"}, "discard": {"host-b"}}
 	eachCommand(func(c *cobra.Command, words []string) {
 		leaderDecides := c.Name() == "protect" || c.Name() == "standalone"
 		if !regexp.MustCompile(`^\S+ \[?(GUEST|PAIR)`).MatchString(c.Use) || leaderDecides {

@@ -147,6 +147,15 @@ func (f *fake) SetPair(_ context.Context, s wire.PairSet) error {
 	return f.err
 }
 
+// Unprotect answers as a released leader does. The tests of package agent have a current one.
+func (*fake) Unprotect(context.Context, wire.UnprotectRequest) (wire.Unprotected, error) {
+	return wire.Unprotected{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}
+}
+
+func (f *fake) Discard(context.Context, wire.DiscardRequest) (ft.Leftover, error) {
+	return ft.Leftover{}, f.err
+}
+
 func (f *fake) UnsetPair(_ context.Context, name string) error {
 	f.unset = append(f.unset, name)
 	return f.err

@@ -21,6 +21,7 @@ var otherNames = map[string][]string{
 	"status":       {"info", "show", "describe", "health", "dominfo", "domstate"},
 	"protect":      {"add", "enable", "mirror", "replicate", "resync", "sync"},
 	"unprotect":    {"remove", "rm", "delete", "disable"},
+	"discard":      {"prune", "purge", "cleanup"},
 	"switch":       {"migrate", "move", "mv", "relocate", "switchover", "failback"},
 	"failover":     {"promote", "takeover"},
 	"stop":         {"shutdown", "destroy", "poweroff"},

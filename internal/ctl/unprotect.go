@@ -8,17 +8,22 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
 )
 
-const unprotectLong = `Deletes the replicas and their disks. The guest keeps running as an ordinary guest, and
+const unprotectLong = `Deletes the replicas and their disks. The guest stays as it is, running or not, and
 libvirt starts it with its host again if it did before. If it is not protected, nothing
 happens. It aborts the guest's resync, and waits for a backup that runs. Images that have
 snapshots, because the guest ran there before, are kept.
+
+What a host that does not answer keeps is removed when it is back. The command is refused
+during a failover or a switchover, and while only a replica has the guest's current data.
 
 For a guest that was deleted, it removes the replica that is still kept. If another
 guest has its name now, give the UUID that "ftctl guests" shows.
@@ -71,7 +76,33 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 		return a.Result(workflow.Unprotected(name), name+" is not protected (already)")
 	}
 	r := a.runner(cl)
-	plan, err := r.PlanUnprotect(ctx, *p)
+	would, err := cl.Unprotect(api.DryRun(ctx), wire.UnprotectRequest{Pair: p.Name})
+	if workflow.NeedsPlan(err) {
+		return a.unprotectByPlan(ctx, cl, s, *p)
+	} else if err != nil {
+		return err
+	}
+	r.NoteRestarts(*p)
+	r.NoteUnprotect(ctx, s, *p)
+	if would.HostAway {
+		r.Note(p.Called(), fmt.Sprintf("its host, %s, does not answer. Without protection it cannot be failed over", would.Host))
+	}
+	if a.dry {
+		if stored, err := r.Propose(ctx, wire.PlanRequest{Unprotect: p.Name}); err == nil { // scripts may pass its ID to ftctl plan apply
+			would.Run.Plan = stored
+		}
+		return a.previewUnprotect(*p, would)
+	}
+	if err := a.confirmUnprotect(ctx, *p, p.Secondary != nil); err != nil {
+		return err
+	}
+	return r.Unprotect(ctx, *p)
+}
+
+// unprotectByPlan is unprotect with a released agent.
+func (a *app) unprotectByPlan(ctx context.Context, cl Cluster, s ft.Status, p ft.PairLine) error {
+	r := a.runner(cl)
+	plan, err := r.PlanUnprotect(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -79,27 +110,38 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 	if deletes {
 		err = a.tryOut(ctx, applying(cl, plan))
 	}
-	if !deletes || workflow.EndsBesidePlan(*p, err) {
+	if !deletes || workflow.EndsBesidePlan(p, err) {
 		plan.Moves = []ft.Move{}
 		err = a.tryOut(ctx, func(ctx context.Context) error { return cl.UnsetPair(ctx, p.Name) })
 	}
 	if err != nil {
 		return err
 	}
-	r.NoteUnprotect(ctx, s, *p)
+	r.NoteUnprotect(ctx, s, p)
 	if a.dry {
-		then := "keep running"
-		if p.Primary == nil {
-			then = "stay off"
-		}
-		return a.would(plan, "this would delete %s; the guest would %s", workflow.Deleted(*p), then)
+		return a.previewUnprotect(p, wire.Unprotected{Run: ft.Run{Plan: plan}})
 	}
-	if deletes || p.Primary == nil || ui.Terminal(a.Stdin) { // a script may end a pair that protects nothing
-		if err := a.ask(ctx, notChanged, "Delete %s?", workflow.Deleted(*p)); err != nil {
-			return err
-		}
+	if err := a.confirmUnprotect(ctx, p, deletes); err != nil {
+		return err
 	}
-	return r.Unprotect(ctx, *p, plan)
+	return r.UnprotectByPlan(ctx, p, plan)
+}
+
+func (a *app) previewUnprotect(p ft.PairLine, would wire.Unprotected) error {
+	then := "; the guest would keep running"
+	if would.HostAway {
+		then = fmt.Sprintf(", when %s is back", would.Host)
+	} else if state := workflow.Resting(p); state != "" {
+		then = "; the guest would stay " + state
+	}
+	return a.would(would.Run.Plan, "this would delete %s%s", workflow.Deleted(p), then)
+}
+
+func (a *app) confirmUnprotect(ctx context.Context, p ft.PairLine, hasReplica bool) error {
+	if !hasReplica && p.Primary != nil && !ui.Terminal(a.Stdin) { // a script may end a pair that protects nothing
+		return nil
+	}
+	return a.ask(ctx, notChanged, "Delete %s?", workflow.Deleted(p))
 }
 
 func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status, target string) error {
@@ -119,8 +161,10 @@ func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status,
 		r.NoteRemoval(l, ft.Move{})
 	}
 	r.NoteUnreachable(ctx, s, todo...)
-	if err := workflow.HeldBy(workflow.PauseOf(s)); err != nil {
-		return err
+	if held := workflow.HeldBy(workflow.PauseOf(s)); held != nil {
+		if _, err := r.Cluster.Unprotect(api.DryRun(ctx), wire.UnprotectRequest{Pair: todo[0].Name}); workflow.NeedsPlan(err) {
+			return held
+		}
 	}
 	if a.dry {
 		return a.Result(pairsAnswer{s.Version, s.Level, todo}, ui.DryRun)

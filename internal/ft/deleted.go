@@ -9,6 +9,7 @@ type DeletedGuest struct {
 	Pair     string    `json:"pair"`               // its pair
 	Host     HostID    `json:"host"`               // where it was deleted
 	Replicas []HostID  `json:"replicas,omitempty"` // the hosts that keep its replicas
+	DataGiB  float64   `json:"data_gib,omitempty"` // the data in each of these
 	At       time.Time `json:"at"`                 // when it was deleted, by the clock of the leader
 	Until    time.Time `json:"until"`              // when the leader removes its replicas
 }

@@ -232,3 +232,12 @@ func (m *PairMark) replication() Replication {
 	}
 	return *m.Replication
 }
+
+// LosesReplication reports whether replacing these metadata with next would lose where the other half of a protected guest is. Such a
+// write is refused. Nil stands for no metadata.
+func (m *PairMark) LosesReplication(next *PairMark) bool {
+	if m == nil || m.Replication == nil || m.Replication.State == ProtectionUnprotected {
+		return false
+	}
+	return next == nil || next.Replication == nil
+}

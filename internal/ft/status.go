@@ -85,6 +85,8 @@ type Status struct {
 	Guests     []GuestLine `json:"guests,omitempty"` // every guest, the worst first
 	// The protected guests that their owners have deleted, and whose replicas are still kept. They are in no other list or number.
 	Deleted []DeletedGuest `json:"deleted,omitempty"`
+	// The stale copies of guests on hosts that answer, by name and host.
+	Leftovers []Leftover `json:"leftovers,omitempty"`
 	// The groups, of which a certain number of guests must survive the loss of any one fault domain.
 	Groups   []GroupLine `json:"groups,omitempty"`
 	Alarms   []Alarm     `json:"alarms"`             // problems that need a person's attention; empty: none

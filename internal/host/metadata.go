@@ -16,21 +16,18 @@ func (h *Host) store() metadata.Store {
 
 // ReplacePair gives a guest the metadata that the leader has sent, unless its own have changed since it was described. Nil ends its pair.
 func (h *Host) ReplacePair(ctx context.Context, g ft.Guest, meta *ft.PairMark) error {
+	if meta == nil && h.Protects() && isProtectedPrimary(g) {
+		return h.unprotect(ctx, g)
+	}
 	kind := worker.Command
 	if g.Pair == nil && meta != nil { // without them it has no lease
 		kind = worker.Lease
-	} else if meta == nil && isProtectedPrimary(g) {
-		kind = worker.Unprotect
 	}
 	return protect.RefuseIfBusy(g.Name, h.workers.Do(ctx, g.UUID, kind, func(ctx context.Context) error { return h.replacePair(ctx, g, meta) }))
 }
 
 func (h *Host) replacePair(ctx context.Context, g ft.Guest, meta *ft.PairMark) error {
-	switch {
-	case !h.Protects():
-	case meta == nil && isProtectedPrimary(g):
-		return h.engine.End(ctx, h.engine.Lease(g.UUID), g)
-	case g.Pair == nil:
+	if h.Protects() && g.Pair == nil {
 		h.gate.Labels.Written(clock.Now(ctx), g.UUID, nil) // the leader says that this is the guest, whatever it was before
 		h.engine.NewPair(g.UUID)
 		if err := h.latches.NewPair(g.UUID); err != nil {

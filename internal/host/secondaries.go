@@ -32,10 +32,13 @@ func (h *Host) BuildSecondary(ctx context.Context, peer ft.HostID, r wire.Create
 	return h.secondaries.Build(ctx, r)
 }
 
-// DropSecondary removes a secondary of this host, for its primary's host.
+// DropSecondary removes a secondary of this host, for its primary's host or for the leader.
 func (h *Host) DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if err := h.authorize(ctx, peer, r); err != nil {
 		return err
+	}
+	if r.Order == "" && h.o.Leader.OnlyLeader(peer, "removes leftovers") == nil {
+		r.By = "" // the leader does not ask as a primary's host, so it does not matter whether the guest was once taken over from there
 	}
 	defer h.o.Leader.ReportSoon()
 	return h.secondaries.Drop(ctx, r)

@@ -7,7 +7,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/ft/wire"
 )
 
 // A guest counts as deleted only if its host has seen somebody undefine it. Its pair then leaves the view, and its record stays for as
@@ -49,7 +48,10 @@ func (in Inputs) setDeletedApart(v *ft.View) {
 		at := cmp.Or(w.Guest.Deleted, in.Now.Truncate(time.Second))
 		g := ft.DeletedGuest{UUID: w.UUID, Pair: w.Pair, Host: w.Host, At: at, Until: at.Add(in.KeepDeleted)}
 		for _, s := range replicasOf(v, w.UUID) {
-			g.Name, g.Replicas = s.guest.Name, append(g.Replicas, s.host.Host)
+			g.Name = s.guest.Name
+			if !s.mayHaveOwnWrites(in.ledger()) { // otherwise it is a leftover, which does not expire
+				g.Replicas, g.DataGiB = append(g.Replicas, s.host.Host), max(g.DataGiB, s.dataGiB())
+			}
 		}
 		gone[w.Pair], v.Deleted = true, append(v.Deleted, g)
 	}
@@ -63,7 +65,6 @@ func hasHalf(p *ft.Pair) bool { return p != nil && (p.Primary != nil || p.Second
 // tendDeleted notes when a guest was deleted. When its time is over, it removes its replicas, and then its record.
 func (d *decision) tendDeleted() {
 	for _, g := range d.view.Deleted {
-		_, asked := d.state.Dropping[g.Pair]
 		switch n := d.state.Ledger.ServeRecord(g.Pair).Guest; {
 		case !d.view.Quorum:
 		case n.Deleted.IsZero():
@@ -74,11 +75,10 @@ func (d *decision) tendDeleted() {
 		case d.now.Before(g.Until), d.state.Held != "":
 		case Vanished(d.view, g.Pair):
 			d.propose(ledger.Entry{Kind: ledger.EntryForget, Target: g.Pair})
-		case !asked && tells(d.view.Host(g.Host)): // a silent host may have defined it again
-			d.state.Dropping[g.Pair] = d.now
-			for _, drop := range Removals(d.view, g.UUID) {
-				if tells(d.view.Host(drop.At)) {
-					d.actions = append(d.actions, Action{Drop: &drop})
+		case tells(d.view.Host(g.Host)): // a silent host may have defined it again
+			for _, s := range replicasOf(d.view, g.UUID) {
+				if tells(s.host) && slices.Contains(g.Replicas, s.host.Host) {
+					d.drop(s)
 				}
 			}
 		}
@@ -95,21 +95,14 @@ func Vanished(v *ft.View, pair string) bool {
 	return !someUnreported(v.Hosts)
 }
 
-// Removals returns the requests that remove the replicas of a guest.
-func Removals(v *ft.View, uuid string) (all []HalfRequest) {
-	for _, s := range replicasOf(v, uuid) {
-		all = append(all, HalfRequest{At: s.host.Host, Request: wire.SecondaryRef{
-			Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: s.guest.Pair.Name, UUID: uuid, Generation: s.generation(),
-		}})
-	}
-	return all
-}
-
 // NamesakeHosts returns the hosts that can take no replica of a guest, because they keep that of a deleted one with its name.
 func NamesakeHosts(v *ft.View, name string) (hosts []ft.HostID) {
 	for _, g := range v.Deleted {
-		if g.Name == name {
-			hosts = append(hosts, g.Replicas...)
+		if g.Name != name {
+			continue
+		}
+		for _, s := range replicasOf(v, g.UUID) {
+			hosts = append(hosts, s.host.Host)
 		}
 	}
 	return hosts

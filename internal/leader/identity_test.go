@@ -214,7 +214,7 @@ func TestAGuestWhoseProtectionWasEndedStaysOrdinary(t *testing.T) {
 }
 
 // The replica's host was away during ftctl unprotect.
-func TestAReplicaThatUnprotectHasLeftIsAnAlarm(t *testing.T) {
+func TestAReplicaThatUnprotectHasLeftIsRemoved(t *testing.T) {
 	for state, want := range map[ft.HostState]bool{ft.StateDead: false, ft.StateAlive: true} {
 		w := mirrorWorld(t, FailoverAuto)
 		w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web"})
@@ -222,9 +222,9 @@ func TestAReplicaThatUnprotectHasLeftIsAnAlarm(t *testing.T) {
 		w.replica(func(g *ft.Guest) { g.Pair.Replication.Outdated = true })
 		w.primary(noMetadata)
 		w.hosts["host-b"].state = state
-		alarms := w.view().Alarms
-		if got := slices.ContainsFunc(alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmLeftover && a.Host == "host-b" }); got != want || ft.PairByName(w.pairs(), "web") != nil {
-			t.Errorf("its host is %v: alarms %+v, want one about the replica: %v", state, alarms, want)
+		w.after(time.Minute)
+		if did := w.step(); slices.Contains(did, "drop web at host-b") != want || ft.PairByName(w.pairs(), "web") != nil {
+			t.Errorf("its host is %v: got %q, want the replica removed: %v", state, did, want)
 		}
 	}
 }

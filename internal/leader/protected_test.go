@@ -129,7 +129,7 @@ func TestViewOfCOLOPairs(t *testing.T) {
 		}, []string{"web host-b host-c"}, ft.ProtectionProtected},
 		{"ended, and an old primary is left", func(s *scene) {
 			s.colo("host-b", ft.RoleSecondary, 3, outdatedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
-		}, []string{"left-over host-bweb: web is no longer protected, but host-b still has its old replica. Destroy and undefine web there, and delete its local images"}, ft.ProtectionUnknown},
+		}, nil, ft.ProtectionUnknown},
 		{"not ended: the ledger has a record of it", func(s *scene) {
 			s.colo("host-b", ft.RoleSecondary, 3, outdatedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
 			s.in.Records = []ft.ServeRecord{{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 2, Count: 4}}

@@ -206,17 +206,6 @@ func (c pairMaker) deletedOn(secondary *reportedHalf) ft.HostID {
 	return at
 }
 
-// abandoned returns alarms for the copies of guests that are no longer protected, once their hosts are back.
-func abandoned(in Inputs, c *custodies) (out []ft.Alarm) {
-	for _, s := range c.leftovers() {
-		if !s.paired && openMove(in.Run, s.custody.Pair) == nil && tells(s.host) {
-			out = append(out, ft.Alarm{Code: ft.AlarmLeftover, Host: s.host.Host, Pair: s.custody.Pair, Text: fmt.Sprintf(
-				"%[1]s is no longer protected, but %[2]s still has its old replica. Destroy and undefine %[1]s there, and delete its local images", s.guest.Name, s.host.Host)})
-		}
-	}
-	return out
-}
-
 func hasMetadata(s reportedHalf) bool { return s.guest.Pair != nil }
 
 // primaries returns the active primaries, and separately those that are superseded. A primary on an alive host hides the last

@@ -27,7 +27,7 @@ func Publish(status *ft.Status, now time.Time, s State, v *ft.View) {
 			g.Protection = ft.ProtectionLevelInactive
 		}
 	}
-	status.Deleted = keptReplicas(v)
+	status.Deleted, status.Leftovers = keptReplicas(v), b.d.listLeftovers()
 	roster.Fill(status, guests, b.unheard())
 	status.Alarms = append(status.Alarms, b.relayAlarms()...)
 }

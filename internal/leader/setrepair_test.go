@@ -212,7 +212,7 @@ func TestShrinking(t *testing.T) {
 			w.want("order " + w.orderID(1))
 			w.requestIs(ft.RequestOpen)
 			w.endsWith("host-b", tt.stays)
-			w.want()
+			w.want("drop web at " + string(tt.goes.Host)) // this order has left it behind
 			w.requestIs(ft.RequestMet)
 		})
 	}

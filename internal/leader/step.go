@@ -85,7 +85,7 @@ type State struct {
 	Restoring map[string]time.Time
 	// Unsetting is since when a guest that is no longer protected has kept its metadata, or when its host was last asked, by UUID.
 	Unsetting map[string]time.Time
-	// Dropping is when this leader last asked for a partial replica, or that of a deleted guest, to be removed, by pair.
+	// Dropping is when this leader last asked for a copy to be removed, by its host, UUID and generation.
 	Dropping map[string]time.Time
 	// Verifying is when this leader last asked for a verification of the schedule, by pair.
 	Verifying map[string]time.Time
@@ -191,7 +191,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.reprotect()
 	d.shrink()
 	d.verify()
-	d.dropPartial()
+	d.dropLeftovers()
 	d.tendDeleted()
 	d.unsetMetadata()
 	d.ungroup()

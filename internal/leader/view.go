@@ -39,16 +39,17 @@ type Inputs struct {
 	// set it.
 	Records    []ft.ServeRecord
 	COLOStrict bool
-	Ended      []ledger.EndedPair // from the ledger
-	Custody    []custody.Guest    // the same
-	Unset      ledger.UnsetGroups // the same
+	Ended      []ledger.EndedPair  // from the ledger
+	PassedOver []ledger.PassedOver // the same
+	Custody    []custody.Guest     // the same
+	Unset      ledger.UnsetGroups  // the same
 	// KeepDeleted is how long the replicas of a deleted guest are kept.
 	KeepDeleted time.Duration
 }
 
 // ledger returns the part of the ledger from which the records of custody are read.
 func (in Inputs) ledger() *ledger.Ledger {
-	return &ledger.Ledger{Records: in.Records, Ended: in.Ended, Custody: in.Custody}
+	return &ledger.Ledger{Records: in.Records, Ended: in.Ended, Custody: in.Custody, PassedOver: in.PassedOver}
 }
 
 // Received is a report with its time of arrival.

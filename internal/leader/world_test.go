@@ -116,7 +116,7 @@ func (w *world) view() ft.View {
 	in := Inputs{
 		Now: w.now, Leadership: ft.Leadership{Leader: "host-a", Term: w.term}, Policy: w.policy,
 		MembersSince: w.since, Settle: time.Second, MaxAge: 15 * time.Second, Quorum: w.quorum, Voters: []ft.HostID{"host-a", "host-f"},
-		Run: w.ledger.Run, Record: w.ledger.Record, Controls: w.ledger.Controls, Rules: w.rules, Records: w.ledger.Records, Ended: w.ledger.Ended, Custody: w.ledger.Custody,
+		Run: w.ledger.Run, Record: w.ledger.Record, Controls: w.ledger.Controls, Rules: w.rules, Records: w.ledger.Records, Ended: w.ledger.Ended, Custody: w.ledger.Custody, PassedOver: w.ledger.PassedOver,
 	}
 	for n, h := range w.hosts {
 		labels := ft.Labels{Rack: h.rack}
@@ -206,6 +206,10 @@ func (w *world) step() []string {
 		if a.Restore != nil {
 			said = append(said, fmt.Sprintf("restore %s at %s", a.Restore.Metadata.Name, a.Restore.Guest.Host))
 			w.restored = append(w.restored, a.Restore.Metadata)
+			continue
+		}
+		if a.Drop != nil {
+			said = append(said, fmt.Sprintf("drop %s at %s", a.Drop.Request.Pair, a.Drop.At))
 			continue
 		}
 		if a.Unset != nil {

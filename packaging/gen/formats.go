@@ -27,6 +27,7 @@ var outputs = []output{
 	{"Status", "`ftctl status`", "ft.Status"},
 	{"Guests", "`ftctl guests`", "ctl.guestsAnswer"},
 	{"Guest", "`ftctl status GUEST`", "ctl.guestAnswer"},
+	{"Unprotected", "`ftctl unprotect GUEST`", "wire.Unprotected"},
 	{"Resized", "`ftctl resize`", "wire.Resized"},
 	{"Run", "`ftctl rebalance`, `ftctl drain`, `ftctl plan show`", "wire.RunView"},
 	{"Hosts", "`ftctl hosts`", "ctl.hostsAnswer"},

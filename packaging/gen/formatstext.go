@@ -73,7 +73,7 @@ This is what an agent stores or exchanges. *Since* is the first version, as in `
 `
 
 const formatsTypes = `
-` + "`" + `ftctl unprotect` + "`" + ` of a guest that is in no pair prints ` + "`" + `{"unprotected": NAME}` + "`" + `. Errors are
+` + "`" + `ftctl unprotect` + "`" + ` of a guest that is in no pair prints ` + "`" + `{"unprotected": NAME}` + "`" + `. ` + "`ftctl discard`" + ` prints the [Leftover](#leftover) that it has deleted. Errors are
 text on standard error. ` + "`" + `ftctl help` + "`" + ` lists the exit codes.
 
 ## Metadata of a guest

@@ -334,6 +334,14 @@ func (b *backend) SuspendGuest(_ context.Context, peer ft.HostID, r wire.Suspend
 	return b.got("suspend guest", peer, r)
 }
 
+func (b *backend) Unprotect(_ context.Context, r wire.UnprotectRequest) (wire.Unprotected, error) {
+	return wire.Unprotected{Pair: r.Pair}, b.got("unprotect", "", r)
+}
+
+func (b *backend) Discard(_ context.Context, r wire.DiscardRequest) (ft.Leftover, error) {
+	return ft.Leftover{UUID: r.UUID}, b.got("discard", "", r)
+}
+
 func (b *backend) Resize(_ context.Context, r wire.ResizeRequest) (wire.Resized, error) {
 	return wire.Resized{Bytes: 1}, b.got("resize", "", r)
 }

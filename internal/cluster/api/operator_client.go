@@ -107,6 +107,16 @@ func (c *Client) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspens
 	return post[ft.Suspension](ctx, c, "/v1/suspensions", r)
 }
 
+// Unprotect ends the protection of a guest for good. The answer to a dry run describes the guest, too.
+func (c *Client) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unprotected, error) {
+	return post[wire.Unprotected](ctx, c, "/v1/protections/end", r)
+}
+
+// Discard removes a leftover, and returns what it was.
+func (c *Client) Discard(ctx context.Context, r wire.DiscardRequest) (ft.Leftover, error) {
+	return post[ft.Leftover](ctx, c, "/v1/discards", r)
+}
+
 // Resize grows a disk of a guest, with its replicas. The answer to a dry run has the sizes, too.
 func (c *Client) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error) {
 	return post[wire.Resized](ctx, c, "/v1/resizes", r)

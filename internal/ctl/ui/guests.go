@@ -100,12 +100,7 @@ func (p *Page) Guests(s *ft.Status, chosen []ft.GuestLine) {
 	}
 	p.more(more, "step")
 	p.risks(chosen)
-	deleted, more := first(p, s.Deleted, causesMax)
-	for _, g := range deleted {
-		p.Linef("")
-		p.Deleted(g)
-	}
-	p.more(more, "deleted guest")
+	p.leftovers(s)
 	if why := roster.Incomplete(s.GuestCount); why != "" {
 		p.Linef("")
 		p.Parf(0, "this list may be incomplete: %s", why)
@@ -194,6 +189,6 @@ func (p *Page) Guest(s *ft.Status, g *ft.GuestLine, alarms []ft.Alarm) {
 
 // Deleted prints what is left of a deleted guest.
 func (p *Page) Deleted(g ft.DeletedGuest) {
-	p.Parf(9, "DELETED  %s was deleted on %s. Its replica on %s is kept until %s. To remove it now:", g.Name, g.Host, phrase.SomeHosts(g.Replicas), phrase.Clock(g.Until))
+	p.Parf(9, "DELETED  %s was deleted on %s. Its replica on %s is kept until %s. To remove it now:", g.Name, g.Host, phrase.WithSize(phrase.SomeHosts(g.Replicas), g.DataGiB), phrase.Clock(g.Until))
 	p.command(9, ft.Command{Line: roster.Command("ftctl unprotect", g.UUID, "")})
 }

@@ -44,6 +44,7 @@ func (p *Page) Status(s ft.Status, from string) {
 		p.Parf(9, "%s  All voters are upgraded. Once you need no rollback: ftctl cluster finish-upgrade", p.paint(styleHead, "UPGRADE"))
 	}
 	p.worstLoss(&s)
+	p.leftovers(&s)
 	if full {
 		p.placementInFull(&s)
 	} else if len(s.Pairs)+len(s.Groups) == 0 {

@@ -72,7 +72,7 @@ func secondaryAfter(s ft.Snapshot, guest ft.Pair, move wire.MigrateWish) (ft.Hos
 	return ways[0].Secondary, nil
 }
 
-// dissolve ends a pair, and waits until the leader sees that.
+// dissolve ends a pair, and waits until the leader sees that. It takes a plan, so that whatever would hold the migration refuses this, too.
 func (r *Runner) dissolve(ctx context.Context, p ft.PairLine) error {
 	err := r.afterPlan(ctx, func() error {
 		plan, err := r.PlanUnprotect(ctx, p)
@@ -80,7 +80,7 @@ func (r *Runner) dissolve(ctx context.Context, p ft.PairLine) error {
 			return err
 		}
 		r.NoteRemoval(p, ft.Move{})
-		return r.Unprotect(ctx, p, plan)
+		return r.UnprotectByPlan(ctx, p, plan)
 	})
 	if err != nil {
 		return err

@@ -1,13 +1,14 @@
 package workflow
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"ftagent/internal/base/clock"
+	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
@@ -16,30 +17,71 @@ import (
 
 const notAnyMore = " is not protected any more; it keeps running"
 
-// Unprotect carries out the plan of PlanUnprotect, which has been confirmed: the primary becomes an ordinary guest.
-func (r *Runner) Unprotect(ctx context.Context, p ft.PairLine, plan ft.Plan) error {
-	if _, err := r.awaitJob(ctx, p); err != nil { // its disks cannot leave the quorums under a job
+// unprotectWithin is how long ftctl waits for a host that answers, and has not made its guest an ordinary one yet.
+const unprotectWithin = time.Minute
+
+// Unprotect ends the protection of a guest, which has been confirmed, and reports that.
+func (r *Runner) Unprotect(ctx context.Context, p ft.PairLine) error {
+	is, err := r.endProtection(ctx, p)
+	if err != nil {
 		return err
 	}
-	if len(plan.Moves) > 0 {
-		return r.start(ctx, plan)
-	}
-	if err := r.Cluster.UnsetPair(ctx, p.Name); err != nil {
-		return err
-	}
-	if p.Primary == nil {
-		return r.Report.Result(Unprotected(p.Name), p.Called()+" is not protected any more")
-	}
-	return r.Report.Result(Unprotected(p.Name), p.Called()+notAnyMore)
+	return r.Report.Result(is, sayUnprotected(p, is))
 }
 
-// EndsBesidePlan reports whether a pair is ended by UnsetPair, after this answer to its own plan: another plan runs, and may copy for hours.
-func EndsBesidePlan(p ft.PairLine, answer error) bool {
-	return ft.CauseOf(answer) == ft.CauseInPlan && p.Mechanism.Has(ft.DiskReplica)
+// endProtection is Unprotect without the report. Unless Detach is set, it waits until the guest's host has finished or is lost.
+func (r *Runner) endProtection(ctx context.Context, p ft.PairLine) (wire.Unprotected, error) {
+	if _, err := r.awaitJob(ctx, p); err != nil { // its disks cannot leave the quorums under a job
+		return wire.Unprotected{}, err
+	}
+	request := wire.UnprotectRequest{Pair: p.Name, By: r.By}
+	is, err := r.Cluster.Unprotect(ctx, request)
+	if err != nil && transient(err) {
+		return is, unknownOutcome(ctx, err)
+	} else if err != nil {
+		return is, err
+	}
+	request.UUID = is.UUID
+	for began := time.Now(); is.Unfinished != "" && !r.Detach; {
+		if time.Since(began) > unprotectWithin {
+			return is, exit.New(exit.Failed, sayUnprotected(p, is), leaderFinishes)
+		}
+		if clock.Sleep(ctx, pollSlow) != nil {
+			return is, exit.New(exit.Interrupted, sayUnprotected(p, is), leaderFinishes)
+		}
+		if now, err := r.Cluster.Unprotect(ctx, request); err == nil { // the end holds, also while no leader answers
+			is.HostAway, is.Unfinished = now.HostAway, now.Unfinished
+		}
+	}
+	return is, nil
+}
+
+const leaderFinishes = "the leader finishes that by itself when the cause is gone"
+
+// sayUnprotected says what has become of a guest.
+func sayUnprotected(p ft.PairLine, is wire.Unprotected) string {
+	ended := p.Called() + " is not protected any more"
+	switch {
+	case is.HostAway:
+		return fmt.Sprintf("%s; %s does not answer, so its replicas stay until that host is back", ended, is.Host)
+	case is.Unfinished != "":
+		return fmt.Sprintf("%s, but %s has yet to make it an ordinary guest: %s", ended, is.Host, is.Unfinished)
+	case Resting(p) != "":
+		return ended + "; it stays " + Resting(p)
+	}
+	return p.Called() + notAnyMore
+}
+
+// Resting returns the word for a guest that does not run, such as "off", or else "".
+func Resting(p ft.PairLine) string {
+	if p.Stopped == "" && p.Primary == nil {
+		return string(ft.ServiceOff)
+	}
+	return string(p.Stopped)
 }
 
 // Unprotected is what programs get if a guest is in no pair, and no plan was needed for that.
-func Unprotected(name string) any { return map[string]string{"unprotected": name} }
+func Unprotected(name string) any { return wire.Unprotected{Pair: name} }
 
 // Deleted says what the end of a pair deletes.
 func Deleted(p ft.PairLine) string {
@@ -75,19 +117,10 @@ func (r *Runner) NoteUnreachable(ctx context.Context, s ft.Status, pairs ...ft.P
 	for _, p := range pairs {
 		for _, host := range slices.Compact(phrase.InOrder(slices.Concat(at[p.Name], roster.SetOf(&p).Hosts()))) {
 			if is, known := alive[host]; known && !is {
-				r.Note(p.Called(), fmt.Sprintf("%s does not answer, so the replica there is not deleted. It has the guest's data, so delete it when the host is back", host))
+				r.Note(p.Called(), fmt.Sprintf("%s does not answer, so the replica there is not deleted before that host is back", host))
 			}
 		}
 	}
-}
-
-// PlanUnprotect returns the plan that removes the secondary of a pair.
-func (r *Runner) PlanUnprotect(ctx context.Context, p ft.PairLine) (ft.Plan, error) {
-	plan, err := r.proposeSettled(ctx, wire.PlanRequest{Unprotect: p.Name})
-	if err == nil {
-		r.NoteRestarts(p)
-	}
-	return plan, err
 }
 
 // NoteRestarts names the guests that must be restarted after their pairs have ended.
@@ -107,9 +140,18 @@ func (r *Runner) NoteRestarts(pairs ...ft.PairLine) {
 func (r *Runner) UnprotectAll(ctx context.Context, pairs []ft.PairLine) []ft.PairLine {
 	left := []ft.PairLine{}
 	for i, p := range pairs {
-		switch err := r.unprotectSilently(ctx, p); {
+		is, err := r.endProtection(ctx, p)
+		if NeedsPlan(err) {
+			err = r.unprotectByPlanSilently(ctx, p)
+		}
+		switch {
 		case ctx.Err() != nil:
 			return append(left, pairs[i:]...)
+		case is.HostAway:
+			r.Report.Say("%s (%d of %d)", sayUnprotected(p, is), i+1, len(pairs))
+		case is.Unfinished != "":
+			left = append(left, p)
+			r.Report.Say("%s", sayUnprotected(p, is))
 		case err != nil:
 			left = append(left, p)
 			r.Report.Say("%s is still protected: %v", p.Called(), err)
@@ -118,38 +160,4 @@ func (r *Runner) UnprotectAll(ctx context.Context, pairs []ft.PairLine) []ft.Pai
 		}
 	}
 	return left
-}
-
-// unprotectSilently ends a pair. It waits for a backup, for hosts that have just come or gone, and for a plan that is about
-// to end.
-func (r *Runner) unprotectSilently(ctx context.Context, p ft.PairLine) error {
-	if _, err := r.awaitJob(ctx, p); err != nil {
-		return err
-	}
-	plan, err := retry(ctx, pollFast, settlesWithin, refused, func() (ft.Plan, error) {
-		plan, err := r.Propose(ctx, wire.PlanRequest{Unprotect: p.Name})
-		if err == nil && len(plan.Moves) > 0 {
-			err = r.Cluster.Apply(ctx, plan.ID, wire.ApplyRequest{By: r.By})
-		}
-		if EndsBesidePlan(p, err) {
-			return ft.Plan{}, nil
-		}
-		return plan, err
-	})
-	if err != nil {
-		return err
-	}
-	if len(plan.Moves) == 0 {
-		return r.Cluster.UnsetPair(ctx, p.Name)
-	}
-	v, err := r.Follow(ctx, plan.ID, silent{})
-	if err != nil {
-		return err
-	}
-	for _, m := range v.Run.Moves {
-		if m.Phase != ft.MoveDone {
-			return errors.New(cmp.Or(m.Detail, m.Code, "plan "+plan.ID+" was cancelled"))
-		}
-	}
-	return nil
 }

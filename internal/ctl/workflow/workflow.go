@@ -31,6 +31,8 @@ type Cluster interface {
 	// Operate returns when the operator's request is in effect.
 	Operate(ctx context.Context, o wire.Operation) (wire.Operated, error)
 	UnsetPair(ctx context.Context, name string) error
+	// Unprotect ends the protection of a guest for good. The answer to a dry run describes the guest, too.
+	Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unprotected, error)
 	// StartFailover begins a failover or a switchover; FailoverStatus returns its progress.
 	StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error)
 	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
@@ -135,9 +137,14 @@ func (silent) Close() error                                      { return nil }
 // Operate has the leader write an operator's request to the ledger. Without an answer the outcome is unknown, not
 // failed, and the error says so.
 func (r *Runner) Operate(ctx context.Context, o wire.Operation) (wire.Operated, error) {
-	const check = "ftctl status shows whether it was; repeating the command does no harm"
 	o.By = r.By
 	is, err := r.Cluster.Operate(ctx, o)
+	return is, unknownOutcome(ctx, err)
+}
+
+// unknownOutcome adds to the error of a request whether it may have changed something.
+func unknownOutcome(ctx context.Context, err error) error {
+	const check = "ftctl status shows whether it was; repeating the command does no harm"
 	f, isFault := errors.AsType[*ft.Fault](err)
 	switch {
 	case err != nil && interrupted(ctx):
@@ -147,7 +154,7 @@ func (r *Runner) Operate(ctx context.Context, o wire.Operation) (wire.Operated, 
 	case isFault && f.Code == ft.FaultUnavailable:
 		err = exit.New(exit.Unavailable, err.Error()+" (whether it was done is not known)", check)
 	}
-	return is, err
+	return err
 }
 
 // SelectHosts returns the hosts that names and fault domains select, each once, sorted by name. An error begins with prefix.

@@ -40,6 +40,7 @@ func (l *Ledger) setRecord(w ft.ServeRecord) {
 		all = slices.Insert(all, i, w)
 	}
 	l.Records = all
+	l.notePassedOver(w)
 }
 
 // serve lets a primary serve, or records that it runs standalone, which outdates its secondaries.

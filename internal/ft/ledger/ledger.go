@@ -30,6 +30,8 @@ type Ledger struct {
 	Requests []ft.ReplicaRequest `json:"requests,omitempty"`
 	// Voters with older agents do not keep Unset either.
 	Unset UnsetGroups `json:"unset,omitempty"`
+	// Nor do they keep PassedOver, which has the oldest first.
+	PassedOver []PassedOver `json:"passed_over,omitempty"`
 	// Version is the newest version whose entries may be written; 0: LedgerReleased.
 	Version int          `json:"version,omitempty"`
 	Cluster ft.ClusterID `json:"cluster,omitempty"` // never changes

@@ -20,6 +20,9 @@ func (k *Keeper) autostart(ctx context.Context, all worker.Listing, startable ma
 		if !startable[g.UUID] || !k.o.Boot.due(g) || k.shutsDown() {
 			continue
 		}
+		if k.o.Workers.Has(g.UUID, worker.Unprotect) { // that work starts the guest, as an ordinary one
+			continue
+		}
 		if notYet := k.notYet(g); notYet != "" {
 			k.o.Log.Debug().Str("guest", g.Name).Str("why", notYet).Msg("this host has booted, and the guest waits for its turn")
 			continue

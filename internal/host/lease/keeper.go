@@ -175,9 +175,9 @@ func (k *Keeper) observation(now time.Time, uuid string, p *primary) Observation
 	return o
 }
 
-// busy reports whether an order or a switchover works on a guest.
+// busy reports whether an order, the end of its protection or a switchover works on a guest.
 func (k *Keeper) busy(uuid string) bool {
-	return k.o.Workers.Has(uuid, worker.Order, worker.Switchover)
+	return k.o.Workers.Has(uuid, worker.Order, worker.Unprotect, worker.Switchover)
 }
 
 // Renew notes that a leader with a majority has accepted a report that was sent at this time.

@@ -90,7 +90,7 @@ func (h *Secondaries) complete(ctx context.Context, uuid string, kind worker.Kin
 // Serving returns a primary on which an order works. A late request that takes it for a secondary must not wait for a turn: the order can
 // take hours, or wait for the host that asks.
 func (h *Secondaries) Serving(ctx context.Context, uuid string) (g ft.Guest, is bool) {
-	if !h.Workers.Has(uuid, worker.Order) || h.Workers.Has(uuid, worker.Replica, worker.Promotion) {
+	if !h.Workers.Has(uuid, worker.Order, worker.Unprotect) || h.Workers.Has(uuid, worker.Replica, worker.Promotion) {
 		return g, false
 	}
 	g, err := h.Hypervisor.Guest(ctx, uuid)

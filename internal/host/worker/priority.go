@@ -41,10 +41,10 @@ type rule struct {
 
 // rules says which work gives way to which.
 var rules = [...]rule{
-	Pause:        {name: "a pause", patience: 4 * time.Second, interrupts: []Kind{Switchover, Order}, only: []Kind{Switchover, Order}},
+	Pause:        {name: "a pause", patience: 4 * time.Second, interrupts: []Kind{Switchover, Unprotect, Order}, only: []Kind{Switchover, Unprotect, Order}},
 	Resume:       {name: "a resume", only: []Kind{Trim}},
-	Lease:        {name: "its lease", interrupts: []Kind{Switchover, Order, Upkeep}},
-	Promotion:    {name: "a failover", interrupts: []Kind{Switchover, Order, Upkeep}},
+	Lease:        {name: "its lease", interrupts: []Kind{Switchover, Unprotect, Order, Upkeep}},
+	Promotion:    {name: "a failover", interrupts: []Kind{Switchover, Unprotect, Order, Upkeep}},
 	FailedDisk:   {name: "a failed disk", patience: 3 * time.Second, aborts: []Kind{Order}},
 	LostReplica:  {name: "a lost replica", patience: time.Second, interrupts: []Kind{Upkeep}},
 	Switchover:   {name: "a switchover"},

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
@@ -41,23 +40,14 @@ func lastCopy(v *ft.View, pair string) error {
 
 // removeReplicas removes the replicas of a missing guest, or only that on one host. Its record goes with the last one.
 func (l *Controller) removeReplicas(ctx context.Context, v *ft.View, pair, uuid string, only ft.HostID) error {
-	left := func(v *ft.View) []leader.HalfRequest {
-		return slices.DeleteFunc(leader.Removals(v, uuid), func(h leader.HalfRequest) bool { return only != "" && h.At != only })
-	}
 	if w := l.record(pair); w.Failing() {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is being started on %s", v.Snapshot.Called(pair), w.Failover.To)}
 	}
-	if err := api.StopDryRun(ctx); err != nil {
+	removals := leader.Removals(new(l.Voter.Ledger()), v, uuid)
+	removals = slices.DeleteFunc(removals, func(h leader.HalfRequest) bool { return only != "" && h.At != only })
+	if err := l.remove(ctx, removals...); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, leader.UnsetTimeout)
-	defer cancel()
-	for _, h := range left(v) {
-		if err := l.peers.Drop(ctx, h.At, h.Request); err != nil {
-			return fmt.Errorf("the replica on %s was not removed: %w", h.At, err)
-		}
-	}
-	l.awaitReports(ctx, func(v *ft.View) bool { return len(left(v)) == 0 })
 	if !leader.Vanished(new(l.View()), pair) {
 		return nil
 	}

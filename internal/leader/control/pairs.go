@@ -165,57 +165,52 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 	if err := lastCopy(&v, name); err != nil { // without its metadata, the replica would be a guest of its own
 		return err
 	}
-	var halves []ft.Half // primaries first: that of a protected guest ends its secondary
-	over := false
-	for _, hv := range v.Hosts {
-		for _, g := range hv.Guests {
-			if g.Pair == nil || g.Pair.Name != name {
-				continue
-			}
-			if g.Pair.Replication != nil && hv.State == ft.StateDead {
-				over = true // the ledger ends the pair when the host is back
-				continue
-			}
-			half := ft.Half{Domain: g.Name, Host: hv.Host}
-			if g.Pair.Role == ft.RolePrimary {
-				halves = slices.Insert(halves, 0, half)
-			} else {
-				halves = append(halves, half)
-			}
-		}
+	halves, protected := pairedByHand(&v, name)
+	if record := l.record(name); len(halves) == 0 && record.UUID != "" && !record.Replicated {
+		protected = protected || !l.hasEnded(name) // no host has reported it, or it has lost its metadata
 	}
-	before := l.Voter.Ledger()
-	_, recorded := before.Record.Status(name)
-	if len(halves) == 0 && !over && !recorded {
-		return noPair(&v, name)
-	}
-	off := l.isOffAtHome(&v, name)
-	if err := l.endProtection(ctx, &v, name); err != nil {
-		return err
-	}
-	var errs []error
-	for i, half := range halves {
-		if g, _ := pairable(&v, name, half); off && g.IsReplica() { // one that is unknown is none
-			errs = append(errs, l.dropReplica(ctx, &v, half.Host, g))
-			continue
-		}
-		err := l.setPair(ctx, half, nil)
-		if f := new(ft.Fault); i > 0 && errors.As(err, &f) && f.Code == ft.FaultInput {
-			continue // it was removed with its primary
-		}
-		if err != nil && i == 0 && v.ProtectedPair(name) != nil { // its secondary would become a second guest
+	if protected {
+		if err := l.unsetProtected(ctx, &v, name); err != nil || len(halves) == 0 {
 			return err
 		}
-		errs = append(errs, err)
+	} else if _, recorded := l.Voter.Ledger().Record.Status(name); len(halves) == 0 && !recorded {
+		return noPair(&v, name)
+	} else if err := l.endProtection(ctx, &v, name); err != nil { // ftctl pair set can begin a protection, too
+		return err
 	}
-	err = errors.Join(errs...)
-	if err == nil && !over && slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return !h.Known }) {
-		err = l.forgetPair(ctx, name)
+	return l.unsetHalves(ctx, &v, name, halves)
+}
+
+// pairedByHand returns the guests that a person has made the halves of a pair, and whether that is the pair of a protected guest.
+func pairedByHand(v *ft.View, pair string) (halves []ft.Half, protected bool) {
+	for _, hv := range v.Hosts {
+		for _, g := range hv.Guests {
+			switch {
+			case g.Pair == nil || g.Pair.Name != pair:
+			case g.Pair.Replication == nil:
+				halves = append(halves, ft.Half{Domain: g.Name, Host: hv.Host})
+			case v.ProtectedPair(pair) != nil: // otherwise it is a leftover
+				protected = true
+			}
+		}
 	}
-	if err == nil {
-		l.awaitUnset(ctx, name, halves)
+	return halves, protected
+}
+
+// unsetHalves removes the metadata of guests that are guests of their own without them.
+func (l *Controller) unsetHalves(ctx context.Context, v *ft.View, pair string, halves []ft.Half) error {
+	var errs []error
+	for _, half := range halves {
+		errs = append(errs, l.setPair(ctx, half, nil))
 	}
-	return err
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return !h.Known }) {
+		return l.forgetReplicated(ctx, pair)
+	}
+	l.awaitUnset(ctx, pair, halves)
+	return nil
 }
 
 const (
@@ -224,10 +219,10 @@ const (
 	reportedLook   = 300 * time.Millisecond
 )
 
-// forgetPair removes a pair that was unset from the ledger's record. While some host does not report its guests, a recorded
+// forgetReplicated removes a replicated pair that was unset from the ledger's record. While some host does not report its guests, a recorded
 // pair that no other host reports counts as lost. The leader may record the pair once more until the others have reported
 // that its metadata are gone.
-func (l *Controller) forgetPair(ctx context.Context, pair string) error {
+func (l *Controller) forgetReplicated(ctx context.Context, pair string) error {
 	ctx, cancel := context.WithTimeout(ctx, reportedWithin)
 	defer cancel()
 	for clean := 0; clean < 2; {

@@ -51,7 +51,7 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Text: c.Protection.Reason, Hint: "then it can be unprotected"}
 	}
 	if l.isOffAtHome(&v, r.Unprotect) { // no order can work on it, so its plan is empty, and UnsetPair does it all
-		return planner.Plan(v.Snapshot, planner.Options{Approach: o.Approach, Protect: planner.ProtectOptions{Only: true, Pairs: []string{}}})
+		return emptyPlan(&v)
 	}
 	var plan ft.Plan
 	if r.Protect != nil && r.Protect.Host == "" {

@@ -59,7 +59,7 @@ func affects(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMark) (
 			return r, err
 		}
 		d, err := parseDomain(doc)
-		if r.mark = d.mark; err == nil && losesReplication(r.pair, p) {
+		if r.mark = d.mark; err == nil && r.pair.LosesReplication(p) {
 			return r, libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid), Message: "its metadata hold the state of its protection. End that first, with ftctl unprotect"}
 		}
 		return r, nil
@@ -75,11 +75,6 @@ func affects(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMark) (
 type replaced struct {
 	mark
 	in libvirt.DomainModificationImpact
-}
-
-// losesReplication reports whether the new metadata would lose where the other half of a protected guest is.
-func losesReplication(old, p *ft.PairMark) bool {
-	return old != nil && old.Replication != nil && old.Replication.State != ft.ProtectionUnprotected && (p == nil || p.Replication == nil)
 }
 
 // AsStored returns metadata as they are read after SetPair, which does not keep all details. Those that it would refuse stay as they are.

@@ -100,6 +100,9 @@ func (h *Host) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error {
 		if err := h.call("set-pair"); err != nil {
 			return err
 		}
+		if d.Metadata().LosesReplication(p) {
+			return errors.New("its metadata hold the state of its protection. End that first, with ftctl unprotect (libvirt error 55)")
+		}
 		if p != nil { // copy it, because the caller may change it later
 			mark := *p
 			if p.Replication != nil {

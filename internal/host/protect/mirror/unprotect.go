@@ -3,7 +3,9 @@ package mirror
 import (
 	"context"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
 )
 
@@ -19,8 +21,10 @@ func (t *Job) unprotect(ctx context.Context) error {
 		hosts = append(hosts, r.Host)
 	}
 	for _, at := range hosts {
-		t.tellOutdated(ctx, at, newest)
-		t.DropSecondary(ctx, at, newest)
+		soon, cancel := clock.WithTimeout(ctx, protect.DropWithin) // the leader removes what a slow or lost host keeps
+		t.tellOutdated(soon, at, newest)
+		t.DropSecondary(soon, at, newest)
+		cancel()
 	}
 	if err := t.disconnect(ctx); err != nil {
 		return err

@@ -1,0 +1,96 @@
+package agent_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+)
+
+// keepsUntilDiscarded checks that the only leftover stays on a host, until the command that the status advises is typed.
+func (c *cluster) keepsUntilDiscarded(letter string, kind ft.LeftoverKind) {
+	c.t.Helper()
+	var leftover ft.Leftover
+	c.within(time.Minute, "the status names the leftover", func() error {
+		s, err := c.nodes["a"].client.Status(c.t.Context())
+		if err != nil || len(s.Leftovers) != 1 {
+			return fmt.Errorf("%+v, %w", s.Leftovers, err)
+		}
+		leftover = s.Leftovers[0]
+		return nil
+	})
+	if leftover.Host != c.nodes[letter].name || leftover.Kind != kind || !leftover.Kept {
+		c.t.Errorf("got %+v, want a %s that is kept on host-%s", leftover, kind, letter)
+	}
+	command := strings.TrimPrefix(leftover.Help.Line, "ftctl ")
+	c.onA(command+" --dry-run", 0, "this would delete")
+	c.onA(command, exit.Usage, "nothing was changed")
+	time.Sleep(30 * time.Second)
+	c.onA("status", 0, leftover.Help.Line)
+	c.onA(command+" --yes", 0, "is deleted")
+	if err := c.lacks(letter, "web"); err != nil {
+		c.t.Error(err)
+	}
+	c.onA(command+" --yes", exit.Usage, "has no leftover")
+}
+
+func TestAReplacedReplicaGoesByItself(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.onA(protectWeb, 0, "")
+		c.onA("discard web host-b --yes", exit.Usage, "has no leftover")
+		c.losePower("b")
+		time.Sleep(30 * time.Second)
+		c.onA("protect web --to host-d --yes", 0, "")
+		c.onA("pause", 0, "")
+		c.regainPower("b")
+		time.Sleep(30 * time.Second)
+		c.onA("status", 0, "the old replica of web on host-b")
+		c.onA("resume", 0, "")
+		c.within(time.Minute, "host-b is rid of it", func() error { return c.lacks("b", "web") })
+		c.onA("status web --exit-code", 0, "")
+	})
+}
+
+func TestAFormerPrimaryIsKept(t *testing.T) {
+	for name, then := range map[string]func(*cluster){
+		"protected":   func(*cluster) {},
+		"unprotected": func(c *cluster) { c.onA("unprotect web --yes", 0, "") },
+		"deleted": func(c *cluster) {
+			c.nodes["b"].Delete(uuidOf("web"))
+			time.Sleep(70 * time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withWebAs(t, ft.MechanismMirror, keepAMinute, func(t *testing.T, c *cluster) {
+				c.losePower("f")
+				c.within(time.Minute, "web is failed over", func() error { return c.serves("b") })
+				c.within(3*time.Minute, "web is protected", func() error { return c.protection("a", ft.ProtectionProtected) })
+				then(c)
+				c.regainPower("f")
+				c.keepsUntilDiscarded("f", ft.LeftoverGuest)
+			})
+		})
+	}
+}
+
+// The replica on host-d is newer than the outdated one from which the guest goes on. A later switchover does not make that forgotten.
+func TestAReplicaThatWasPassedOverIsKept(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
+		c.losePower("b")
+		time.Sleep(30 * time.Second)
+		c.onA("protect web --to host-d --yes", 0, "")
+		c.losePower("f")
+		c.losePower("d")
+		time.Sleep(30 * time.Second)
+		c.regainPower("b")
+		time.Sleep(30 * time.Second)
+		c.onA("failover web --outdated --force --yes", 0, "")
+		c.onA("protect web --yes", 0, "")
+		c.onA("switch web --yes", 0, "")
+		c.regainPower("d")
+		c.keepsUntilDiscarded("d", ft.LeftoverReplica)
+	})
+}

@@ -1,0 +1,182 @@
+package agent_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// webIsOrdinaryOn checks that one host has web, without metadata, and that nothing else is left of its protection.
+func (c *cluster) webIsOrdinaryOn(home string) error {
+	for letter, n := range c.nodes {
+		g, err := n.Guest(c.t.Context(), uuidOf("web"))
+		if (err == nil) != (letter == home) || g.Pair != nil {
+			return fmt.Errorf("host-%s has %+v: %w", letter, g.Pair, err)
+		}
+	}
+	s, err := c.nodes["a"].client.Status(c.t.Context())
+	if err == nil && (s.PairsByName()["web"] != nil || len(s.Leftovers) > 0) {
+		return fmt.Errorf("the status has %+v and %+v", s.PairsByName()["web"], s.Leftovers)
+	}
+	return err
+}
+
+// onA runs ftctl on host-a, which these tests never lose.
+func (c *cluster) onA(command string, code int, says string) string {
+	c.t.Helper()
+	return c.expectsOf(c.t.Context(), c.nodes["a"].client, command, code, says)
+}
+
+// regainPower undoes losePower.
+func (c *cluster) regainPower(letter string) {
+	n := c.nodes[letter]
+	n.bootID = fmt.Sprint("boot-", n.epoch)
+	n.PowerOn()
+	c.isolate(n, false)
+	c.run(n)
+}
+
+func TestUnprotectInEveryState(t *testing.T) {
+	const runs = "web is not protected any more; it keeps running"
+	tests := []struct {
+		name   string
+		before func(*cluster)
+		says   string
+	}{
+		{"off", func(c *cluster) { c.onA("stop web --yes", 0, "") }, "it stays off"},
+		{"saved", func(c *cluster) { c.nodes["f"].Stop(uuidOf("web"), ft.StopSaved) }, "it stays off"},
+		{"paused", func(c *cluster) { c.nodes["f"].Suspend(uuidOf("web")) }, "it stays paused"},
+		{"during a pause", func(c *cluster) { c.onA("pause", 0, "") }, runs},
+		{"during a backup", func(c *cluster) { c.onA("backup web --begin --yes", 0, "") }, runs},
+		{"during a resync", func(c *cluster) {
+			c.sim.SlowCopies(time.Hour)
+			c.onA("protect web --replicas 2 --to host-d --yes --wait=false", 0, "")
+		}, runs},
+		{"during a plan", func(c *cluster) {
+			c.sim.SlowCopies(time.Hour)
+			go c.types("protect web --to host-d --move --yes")
+		}, runs},
+		{"while its relay restarts", func(c *cluster) {
+			time.AfterFunc(2900*time.Millisecond, func() { c.nodes["f"].StopRelay(true) })
+			time.AfterFunc(20*time.Second, c.nodes["f"].StartRelay)
+		}, "web is not protected any more"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withOrdinary(t, func(t *testing.T, c *cluster) {
+				world := c.sim.World()
+				world.Lock()
+				world.TellsStops = true
+				world.Unlock()
+				c.onA(protectWeb, 0, "")
+				tt.before(c)
+				time.Sleep(3 * time.Second)
+				served := len(c.sim.Serving(uuidOf("web")))
+				c.onA("unprotect web --yes", 0, tt.says)
+				for range 2 { // at once, and for good
+					if err := c.webIsOrdinaryOn("f"); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(20 * time.Second)
+				}
+				if at := c.sim.Serving(uuidOf("web")); len(at) != served {
+					t.Errorf("it serves on %v, and has served on %d hosts before", at, served)
+				}
+				c.ended("a", time.Minute)
+			})
+		})
+	}
+}
+
+func TestUnprotectTwiceAtOnce(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.copying()
+		var both sync.WaitGroup
+		for range 2 {
+			both.Go(func() { c.onA("unprotect web --yes", 0, "it keeps running") })
+		}
+		both.Wait()
+		if err := c.webIsOrdinaryOn("f"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The replica may be the last copy until the guest's host is back. The guest then starts with its host, as an ordinary one would.
+func TestUnprotectWhileTheHostOfTheGuestIsOff(t *testing.T) {
+	for _, kind := range []ft.Mechanism{ft.MechanismMirror, ft.MechanismCOLO} {
+		t.Run(kind.String(), func(t *testing.T) {
+			withWebAs(t, kind, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
+				c.onA("autostart web on", 0, "")
+				c.losePower("f")
+				time.Sleep(30 * time.Second)
+				c.onA("unprotect web --yes", 0, "host-f does not answer, so its replicas stay")
+				time.Sleep(30 * time.Second)
+				c.keepsReplica(true)
+				c.onA("status", 0, "ftctl discard web host-b")
+				c.regainPower("f")
+				c.within(time.Minute, "web is ordinary", func() error { return c.webIsOrdinaryOn("f") })
+				c.within(time.Minute, "web runs", func() error { return c.serves("f") })
+			})
+		})
+	}
+}
+
+// The lease has paused the guest, and only the lease keeper resumes it.
+func TestUnprotectWhileTheHostOfTheGuestIsCutOff(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
+		home := c.nodes["f"]
+		c.isolate(home, true)
+		home.Unlink(true)
+		c.onA("unprotect web --yes", 0, "host-f does not answer")
+		time.Sleep(20 * time.Second)
+		c.isolate(home, false)
+		home.Unlink(false)
+		c.within(2*time.Minute, "web is ordinary", func() error { return c.webIsOrdinaryOn("f") })
+		if err := c.serves("f"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestUnprotectWhileTheHostOfAReplicaIsOff(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.onA(protectWeb, 0, "")
+		c.losePower("b")
+		c.onA("unprotect web --yes", 0, "it keeps running")
+		time.Sleep(20 * time.Second)
+		c.regainPower("b")
+		c.within(time.Minute, "web is ordinary", func() error { return c.webIsOrdinaryOn("f") })
+	})
+}
+
+func TestUnprotectSaysThatAHostHasNotFinished(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.onA(protectWeb, 0, "")
+		c.nodes["f"].StopRelay(true)
+		c.onA("unprotect web --yes", exit.Failed, "but host-f has yet to")
+		c.nodes["f"].StartRelay()
+		c.within(time.Minute, "web is ordinary", func() error { return c.webIsOrdinaryOn("f") })
+	})
+}
+
+// Released versions print a plan for the dry run, and its run for the real one.
+func TestUnprotectPrintsAPlanAndARun(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.onA(protectWeb, 0, "")
+		var plan ft.Plan
+		json.Unmarshal([]byte(c.onA("unprotect web --dry-run -o json", 0, `"kind": "unprotect"`)), &plan)
+		c.onA("plan show "+plan.ID, 0, "")
+		var is wire.RunView
+		json.Unmarshal([]byte(c.onA("unprotect web --yes -o json", 0, `"unprotected": "web"`)), &is)
+		if is.Run.Outcome != ft.RunDone || len(is.Run.Moves) != 1 || is.Orders == nil {
+			t.Errorf("got %+v, want a run with one move that is done", is)
+		}
+	})
+}

@@ -1,0 +1,45 @@
+package ledger
+
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// PassedOver says that an operator has let a guest go on from stale disks. Its replicas up to a generation may have writes that the guest
+// lacks. The record of a pair says that only until its next failover, and the host of such a replica may be away for longer.
+type PassedOver struct {
+	UUID string `json:"uuid"`
+	UpTo int    `json:"up_to"`
+}
+
+// WasPassedOver reports whether a stale replica may have writes that its guest lacks.
+func (l *Ledger) WasPassedOver(uuid, pair string, generation int) bool {
+	covers := func(p PassedOver) bool { return p.UUID == uuid && generation <= p.UpTo }
+	return covers(passedOverIn(l.ServeRecord(pair))) || slices.ContainsFunc(l.PassedOver, covers)
+}
+
+// notePassedOver keeps what a record says about that. No entry depends on it, because voters with older agents do not keep it.
+func (l *Ledger) notePassedOver(w ft.ServeRecord) {
+	next := passedOverIn(w)
+	if next.UUID == "" {
+		return
+	}
+	all := slices.Clone(l.PassedOver)
+	if i := slices.IndexFunc(all, func(p PassedOver) bool { return p.UUID == next.UUID }); i >= 0 {
+		next.UpTo = max(next.UpTo, all[i].UpTo)
+		all = slices.Delete(all, i, i+1)
+	}
+	l.PassedOver = last(append(all, next), endedMax)
+}
+
+// passedOverIn returns the zero value if a record has passed nothing over.
+func passedOverIn(w ft.ServeRecord) PassedOver {
+	switch {
+	case w.Unprotected && w.Diskless: // the replica that had the only current data counts as lost, and may come back
+		return PassedOver{UUID: w.UUID, UpTo: newestOf(w)}
+	case w.Failover != nil && w.Failover.Outdated > 0:
+		return PassedOver{UUID: w.UUID, UpTo: w.Failover.Generation - 1}
+	}
+	return PassedOver{}
+}

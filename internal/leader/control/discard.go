@@ -1,0 +1,56 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
+)
+
+// Discard removes a leftover for an operator, and returns what it was.
+func (b API) Discard(ctx context.Context, r wire.DiscardRequest) (ft.Leftover, error) {
+	l, err := b.leading()
+	if err != nil {
+		return ft.Leftover{}, err
+	}
+	v := l.View()
+	leftover, removal, err := leader.Discard(new(l.Voter.Ledger()), &v, r.UUID, r.Host)
+	if err != nil {
+		return leftover, err
+	}
+	if err := l.remove(ctx, removal); err != nil {
+		return leftover, err
+	}
+	l.log.Info().Str("guest", leftover.Name).Str("host", string(r.Host)).Str("by", r.By).Msg("leftover discarded")
+	return leftover, nil
+}
+
+// remove has hosts remove copies, and waits for their reports, so that the next status agrees.
+func (l *Controller) remove(ctx context.Context, removals ...leader.HalfRequest) error {
+	if err := api.StopDryRun(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, leader.UnsetTimeout)
+	defer cancel()
+	for _, h := range removals {
+		if err := l.peers.Drop(ctx, h.At, h.Request); err != nil {
+			return fmt.Errorf("the copy on %s was not removed: %w", h.At, err)
+		}
+	}
+	l.awaitReports(ctx, func(v *ft.View) bool {
+		return !slices.ContainsFunc(removals, func(h leader.HalfRequest) bool { return guestOn(v, h.At, h.Request.UUID) != nil })
+	})
+	return nil
+}
+
+// guestOn returns a domain as its host has last reported it, or nil.
+func guestOn(v *ft.View, at ft.HostID, uuid string) *ft.Guest {
+	if host := v.Host(at); host != nil {
+		return host.Guest(uuid)
+	}
+	return nil
+}

@@ -1,0 +1,194 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
+	"ftagent/internal/ft/ledger"
+)
+
+// A leftover is a stale copy that its guest has no use for. The status names each one. The leader removes it only if the guest is seen
+// to have everything that the copy has.
+
+// disposal says what becomes of a leftover.
+type disposal uint8
+
+const (
+	keepLastCopy disposal = iota
+	keepFormerPrimary
+	keepPassedOver
+	keepSnapshots
+	awaitHome
+	awaitReplacement
+	removeUnprotected
+	removeReplaced
+)
+
+var disposalReasons = [...]string{
+	keepLastCopy:      "its guest is seen on no host, so it may be the last copy",
+	keepFormerPrimary: "it may have writes from before a failover that the guest lacks",
+	keepPassedOver:    "the guest went on from outdated disks, so it may have writes that the guest lacks",
+	keepSnapshots:     "it has snapshots that the guest lacks",
+	awaitHome:         "it may be the last copy, and goes when the guest's host has confirmed the end of the protection",
+	awaitReplacement:  "it goes when the guest runs with all of its replicas",
+	removeUnprotected: "the leader removes it, because its guest is no longer protected",
+	removeReplaced:    "the leader removes it, because it was replaced",
+}
+
+// kept reports whether only an operator removes the leftover.
+func (p disposal) kept() bool { return p <= keepSnapshots }
+
+// due reports whether the leader removes the leftover now.
+func (p disposal) due() bool { return p == removeUnprotected || p == removeReplaced }
+
+// leftovers returns those that a host could remove now. The replicas of a deleted guest have a list of their own.
+func (d *decision) leftovers() (all []leftover) {
+	for _, s := range append(d.custodies().leftovers(), d.partialReplicas()...) {
+		if tells(s.host) && s.guest.IsReplica() && !d.hasUseFor(s) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// hasUseFor reports whether a stale copy may yet be resynced, or is an operator's last resort.
+func (d *decision) hasUseFor(s leftover) bool {
+	g, at := s.custody, s.host.Host
+	if g.Takeover != nil {
+		return true
+	}
+	if deleted := d.view.DeletedPair(g.Pair); deleted != nil && deleted.UUID == g.UUID {
+		return slices.Contains(deleted.Replicas, at)
+	}
+	pair := d.pairNow(g.Pair)
+	if !g.Spec.Protected || !s.paired || pair == nil {
+		return false
+	}
+	if at == g.Home || !tells(d.view.Host(g.Home)) {
+		return true
+	}
+	return d.isPlanned(g.Pair) || pair.HasSecondaryOn(at) || slices.Contains(pair.Formers(), at)
+}
+
+// mayHaveOwnWrites reports whether a stale copy may have writes that no other copy has.
+func (s reportedHalf) mayHaveOwnWrites(l *ledger.Ledger) bool {
+	if s.stored() == ft.FormerPrimary {
+		return true
+	}
+	return l.WasPassedOver(s.guest.UUID, s.guest.Pair.Name, s.generation())
+}
+
+func (d *decision) disposalOf(s leftover) disposal {
+	g := s.custody
+	marked := d.custodies().own(g).seen() // the guest has its metadata
+	switch {
+	case s.stored() == ft.FormerPrimary:
+		return keepFormerPrimary
+	case s.mayHaveOwnWrites(&d.state.Ledger):
+		return keepPassedOver
+	case s.hasSnapshots():
+		return keepSnapshots
+	case g.Spec.Protected && d.isReplaced(s):
+		return removeReplaced
+	case g.Spec.Protected && marked:
+		return awaitReplacement
+	case g.Spec.Protected:
+		return keepLastCopy
+	case marked:
+		return awaitHome
+	case d.isSeenOrdinary(g):
+		return removeUnprotected
+	case d.view.Host(g.Home) != nil && !tells(d.view.Host(g.Home)):
+		return awaitHome
+	}
+	return keepLastCopy
+}
+
+func (s reportedHalf) hasSnapshots() bool {
+	return s.guest.RestorePoints != nil && s.guest.RestorePoints.Snapshots.Count > 0
+}
+
+// isReplaced reports whether the guest of a stale replica is protected by as many others as it is to have.
+func (d *decision) isReplaced(s leftover) bool {
+	c := d.view.ProtectedPair(s.custody.Pair)
+	if c == nil || c.UUID != s.guest.UUID || c.Protection.State != ft.ProtectionProtected {
+		return false
+	}
+	pair := d.pairNow(c.Pair)
+	if len(s.custody.HostsWith(custody.Current, custody.Heir)) < pair.Wanted() {
+		return false
+	}
+	return missing(pair) <= 0 && s.generation() <= c.Protection.Generation
+}
+
+// isSeenOrdinary reports whether a host reports a guest without metadata: its home, or a host to which it was migrated from there.
+func (d *decision) isSeenOrdinary(g custody.Guest) bool {
+	home := d.view.Host(g.Home)
+	if g.Home != "" && !tells(home) {
+		return false
+	}
+	for i := range d.view.Hosts {
+		host := &d.view.Hosts[i]
+		guest := host.Guest(g.UUID)
+		if !tells(host) || guest == nil || guest.Pair != nil {
+			continue
+		}
+		if host.Host == g.Home || guest.State == ft.GuestRunning && !g.Lists(host.Host) {
+			return true
+		}
+	}
+	return false
+}
+
+// listLeftovers returns ft.Status.Leftovers.
+func (d *decision) listLeftovers() (all []ft.Leftover) {
+	for _, s := range d.leftovers() {
+		all = append(all, d.describeLeftover(s))
+	}
+	slices.SortFunc(all, func(a, b ft.Leftover) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host, b.Host)) })
+	return all
+}
+
+func (d *decision) describeLeftover(s leftover) ft.Leftover {
+	next := d.disposalOf(s)
+	line := ft.Leftover{
+		Name: s.guest.Name, UUID: s.guest.UUID, Host: s.host.Host, Kind: ft.LeftoverReplica, DataGiB: s.dataGiB(),
+		Kept: next.kept(), Reason: disposalReasons[next], Snapshots: s.hasSnapshots(), Help: ft.Command{Line: discardCommand(s)},
+	}
+	if next == keepFormerPrimary {
+		line.Kind = ft.LeftoverGuest
+	}
+	return line
+}
+
+// dataGiB returns the data in the images of a half. An older agent reports only whole GiB.
+func (s reportedHalf) dataGiB() float64 { return cmp.Or(s.guest.DataGiB, float64(s.guest.CopyGiB)) }
+
+func discardCommand(s leftover) string {
+	return fmt.Sprintf("ftctl discard %s %s", text.Shell(s.guest.Name), s.host.Host)
+}
+
+// leftoverAlarms returns alarms for the old guests that belong to no pair any more. A person could take one for the guest itself.
+func leftoverAlarms(c *custodies) (all []ft.Alarm) {
+	for _, s := range c.leftovers() {
+		alarm := ft.Alarm{Code: ft.AlarmLeftover, Host: s.host.Host, Pair: s.custody.Pair}
+		switch {
+		case s.paired, !tells(s.host):
+			continue
+		case s.guest.State.Active() && !s.guest.IsReplica():
+			alarm.Text = fmt.Sprintf("%s was started on %s from stale disks. Type virsh destroy %s there", s.guest.Name, s.host.Host, text.Shell(s.guest.Name))
+		case isPrimary(&s.guest):
+			alarm.Text = fmt.Sprintf("%s on %s has stale disks, and its agent is about to retire it", s.guest.Name, s.host.Host)
+		case s.stored() == ft.FormerPrimary:
+			alarm.Text = fmt.Sprintf("%s on %s has stale disks from before a failover; %s removes it", s.guest.Name, s.host.Host, discardCommand(s))
+		default:
+			continue
+		}
+		all = append(all, alarm)
+	}
+	return all
+}

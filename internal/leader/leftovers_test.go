@@ -1,0 +1,66 @@
+package leader
+
+import (
+	"slices"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+func TestWhatBecomesOfAStaleReplica(t *testing.T) {
+	unprotect := func(w *world) {
+		entries, err := Unprotect(w.now, &w.ledger, new(w.view()), "web")
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		for _, e := range entries {
+			w.commit(e)
+		}
+	}
+	for _, tt := range []struct {
+		name   string
+		change func(*world)
+		want   disposal
+	}{
+		{"it was replaced", func(*world) {}, removeReplaced},
+		{"it has snapshots", func(w *world) {
+			w.webOn("host-c").RestorePoints = &ft.RestorePoints{Snapshots: ft.Listed{Count: 1}}
+		}, keepSnapshots},
+		{"its guest is off", func(w *world) { w.webOn("host-b").State = ft.GuestShutOff }, awaitReplacement},
+		{"the protection is being ended", unprotect, awaitHome},
+		{"the protection has ended", func(w *world) {
+			unprotect(w)
+			w.webOn("host-b").Pair = nil
+		}, removeUnprotected},
+		{"the ordinary guest's host is lost", func(w *world) {
+			unprotect(w)
+			w.webOn("host-b").Pair, w.hosts["host-b"].state = nil, ft.StateDead
+		}, awaitHome},
+		{"the host is back without the guest", func(w *world) {
+			unprotect(w)
+			w.hosts["host-b"].guests = nil
+		}, keepLastCopy},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := twoReplicas(t)
+			w.putHalf("host-c", ft.RoleSecondary, 2, latched, withPeer("host-b"), func(g *ft.Guest) { g.DataGiB = 1.5 })
+			tt.change(w)
+			got, _, err := Discard(&w.ledger, new(w.view()), uuidOf("web"), "host-c")
+			if err != nil || got.Reason != disposalReasons[tt.want] || got.DataGiB != 1.5 {
+				t.Errorf("got %+v, %v, want 1.5 GiB and %q", got, err, disposalReasons[tt.want])
+			}
+			if did := w.step(); slices.Contains(did, "drop web at host-c") != tt.want.due() {
+				t.Errorf("got %q, want it removed: %v", did, tt.want.due())
+			}
+		})
+	}
+}
+
+func TestNoCurrentCopyIsDiscarded(t *testing.T) {
+	w := twoReplicas(t)
+	for _, at := range []ft.HostID{"host-b", "host-d", "host-f", "host-z"} {
+		if got, _, err := Discard(&w.ledger, new(w.view()), uuidOf("web"), at); err == nil {
+			t.Errorf("got %+v, want a refusal", got)
+		}
+	}
+}

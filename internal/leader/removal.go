@@ -1,0 +1,104 @@
+package leader
+
+import (
+	"fmt"
+	"maps"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+)
+
+// A late request to remove a copy does no harm, because any later replica on that host has a higher generation.
+
+// dropAgain is the time between two requests to remove the same copy.
+const dropAgain = time.Minute
+
+// dropLeftovers removes the leftovers that are due.
+func (d *decision) dropLeftovers() {
+	d.state.Dropping = maps.Collect(maps.All(d.state.Dropping))
+	maps.DeleteFunc(d.state.Dropping, func(_ string, at time.Time) bool { return d.ago(at) >= dropAgain })
+	if d.state.Held != "" || !d.view.Quorum {
+		return
+	}
+	for _, s := range d.leftovers() {
+		if d.disposalOf(s).due() {
+			d.drop(s.reportedHalf)
+		}
+	}
+}
+
+// drop asks a host to remove a copy, unless it has just been asked.
+func (d *decision) drop(s reportedHalf) {
+	key := fmt.Sprintf("%s/%s/%d", s.host.Host, s.guest.UUID, s.generation())
+	if _, asked := d.state.Dropping[key]; !asked {
+		d.state.Dropping[key] = d.now
+		d.actions = append(d.actions, Action{Drop: new(d.removal(s))})
+	}
+}
+
+func (d *decision) removal(s reportedHalf) HalfRequest {
+	return HalfRequest{At: s.host.Host, Request: wire.SecondaryRef{
+		Term: d.view.Leadership.Term, By: d.view.Leadership.Leader, Pair: s.guest.Pair.Name, UUID: s.guest.UUID, Generation: s.generation(),
+	}}
+}
+
+// partialReplicas returns the replicas that were never complete, and that the record of their guest still expects. The host of such a
+// replica was lost during the copy.
+func (d *decision) partialReplicas() (all []leftover) {
+	for i := range d.view.Protected {
+		for _, s := range d.halves(d.view.Protected[i].Pair) {
+			if s.stored() != ft.ReplicaSyncing || !s.has(ft.DiskReplica) {
+				continue
+			}
+			if g := d.custodies().guestOf(s); !s.staleIn(g) && !s.claimsSync() {
+				all = append(all, leftover{s, g, true})
+			}
+		}
+	}
+	return all
+}
+
+// outsideStep returns a decision that only answers questions.
+func outsideStep(l *ledger.Ledger, v *ft.View) *decision {
+	return &decision{state: State{Ledger: *l}, view: v}
+}
+
+// isPlanned reports whether the running plan still has a move for a pair. Unlike inRun, it also answers outside of Step.
+func (d *decision) isPlanned(pair string) bool {
+	run := d.state.Ledger.Run
+	if run == nil || run.Outcome != ft.RunRunning {
+		return false
+	}
+	for i, m := range run.Plan.Moves {
+		if m.Pair == pair && !run.Moves[i].Phase.Ended() {
+			return true
+		}
+	}
+	return false
+}
+
+// Discard returns the leftover of a guest on a host, and the request that removes it. It refuses any other copy.
+func Discard(l *ledger.Ledger, v *ft.View, uuid string, at ft.HostID) (ft.Leftover, HalfRequest, error) {
+	d := outsideStep(l, v)
+	for _, s := range d.leftovers() {
+		if s.guest.UUID == uuid && s.host.Host == at {
+			return d.describeLeftover(s), d.removal(s.reportedHalf), nil
+		}
+	}
+	return ft.Leftover{}, HalfRequest{}, &ft.Fault{
+		Code: ft.FaultRefused, Text: fmt.Sprintf("%q reports no leftover of guest %q", at, uuid), Hint: "ftctl status lists the leftovers",
+	}
+}
+
+// Removals returns the requests that remove the replicas of a guest, except for those that may have writes of their own.
+func Removals(l *ledger.Ledger, v *ft.View, uuid string) (all []HalfRequest) {
+	d := outsideStep(l, v)
+	for _, s := range replicasOf(v, uuid) {
+		if !s.mayHaveOwnWrites(l) {
+			all = append(all, d.removal(s))
+		}
+	}
+	return all
+}
