@@ -43,8 +43,13 @@ func (d *decision) noteCopies() {
 	}
 }
 
-// removed returns a sighting for each host that confirms that its stale copy of a guest is gone.
+// removed returns a sighting for each host that confirms that its stale copy of a guest is gone. The home's copy matters only
+// if another host has one that the record lacks.
 func (d *decision) removed(g custody.Guest) (gone []custody.Sighting) {
+	unlisted := func(s reportedHalf) bool { return !g.Lists(s.host.Host) }
+	if slices.ContainsFunc(d.custodies().copies[g.UUID], unlisted) && !d.mayHaveCopy(g.Home, g.UUID) {
+		gone = append(gone, custody.Sighting{Host: g.Home})
+	}
 	for _, h := range g.HostsWith(custody.Stale, custody.Behind) {
 		hv := d.view.Host(h)
 		if !tells(hv) || d.inRun(g.Pair) || d.custodies().own(g).metadata().Next == h {

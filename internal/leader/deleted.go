@@ -22,6 +22,11 @@ func wasDeleted(v *ft.View, w ft.ServeRecord) bool {
 	if !noted && (home == nil || !slices.Contains(home.Deleted, w.UUID)) {
 		return false
 	}
+	if slices.ContainsFunc(copiesOf(v, w.UUID), func(s reportedHalf) bool {
+		return isPrimary(&s.guest) && !slices.Contains(w.FormerPrimaries, s.host.Host)
+	}) {
+		return false // its owner has moved it
+	}
 	return (home == nil || home.Guest(w.UUID) == nil) && activeOn(v, w.UUID, func(reportedHalf) bool { return false }) == ""
 }
 

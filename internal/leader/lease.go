@@ -3,6 +3,7 @@ package leader
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -131,6 +132,9 @@ func (c Claim) mayRetire() bool {
 	g, v := c.guest, c.view()
 	if !g.Spec.Protected || servedBy(v, g.Home, g.UUID) {
 		return true
+	}
+	if !slices.Contains(c.record.FormerPrimaries, c.Half.Host) { // its owner may have put it there
+		return false
 	}
 	home := v.Host(g.Home)
 	if !tells(home) || !isDown(v.Host(c.Half.Host), g.UUID) {

@@ -64,15 +64,15 @@ func (d *decision) lostReplicas(g custody.Guest) (lost []ft.HostID) {
 	for _, host := range g.HostsWith(custody.Behind, custody.Current, custody.Heir) {
 		reported := find(d.custodies().copies[g.UUID], ft.Half{Host: host, UUID: g.UUID})
 		hasOldDisks := !g.On(host).IsCurrent() && tells(reported.host) && reported.staleIn(g)
-		if hasOldDisks || !d.mayHaveReplica(host, g.UUID) {
+		if hasOldDisks || !d.mayHaveCopy(host, g.UUID) {
 			lost = append(lost, host)
 		}
 	}
 	return lost
 }
 
-// mayHaveReplica reports whether nothing says that a host has lost its replica of a guest.
-func (d *decision) mayHaveReplica(at ft.HostID, uuid string) bool {
+// mayHaveCopy reports whether nothing says that a host has lost its copy of a guest.
+func (d *decision) mayHaveCopy(at ft.HostID, uuid string) bool {
 	if hv := d.view.Host(at); tells(hv) {
 		return hv.Guest(uuid) != nil && hv.Guest(uuid).Pair.State() != ft.ReplicaInvalid
 	}

@@ -221,3 +221,36 @@ func TestAReplicaOfAnEarlierStayIsStale(t *testing.T) {
 		t.Errorf("got the last resort %+v, want host-c", is)
 	}
 }
+
+func TestAGuestThatItsOwnerHasMovedRunsThere(t *testing.T) {
+	for name, release := range map[string]func(*world){
+		"it is undefined on its home": func(w *world) { w.hosts["host-e"].drop(uuidOf("web")) },
+		"its home is forgotten": func(w *world) {
+			w.hosts["host-e"].state = ft.StateDead
+			w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-e"})
+		},
+		"it is unprotected": (*world).unprotects,
+	} {
+		w := mirrorWorld(t, FailoverOff, stopped)
+		w.putHalf("host-c", ft.RolePrimary, 3, withPeer("host-b"), mirrored, stopped)
+		starts := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-c", Generation: 3}, Standalone: true}
+		w.step()
+		if may, err := w.asks(starts); may != ft.LeaseWait || err != nil {
+			t.Errorf("while its home has it: got %v, %v; want it to wait", may, err)
+		}
+		release(w)
+		w.step()
+		if may, err := w.asks(starts); may != ft.LeaseGranted {
+			t.Errorf("%s: got %v, %v; want a lease", name, may, err)
+		}
+	}
+}
+
+func TestAReplicatedPairMayHaveTheNameOfADeletedGuest(t *testing.T) {
+	w := mirrorWorld(t, FailoverOff)
+	f := ft.Failover{Pair: "web", UUID: "a standby", To: "host-c", Generation: 1, Count: w.ledger.ServeRecord("web").Count, Replicated: true}
+	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
+	if g, _ := w.ledger.StoredGuest(uuidOf("web")); g.MayTakeOver("host-b", 3) == nil {
+		t.Errorf("got %+v, want the deleted guest's replica stale", g)
+	}
+}

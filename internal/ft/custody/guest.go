@@ -56,6 +56,7 @@ const (
 	// Current disks have every acknowledged write, unless their host has resigned them.
 	Current
 	// Heir disks are current, and their host may have the guest: a switchover has ended, and no leader has heard where the guest is.
+	// A copy that the owner has moved there is an heir too.
 	Heir
 )
 

@@ -70,7 +70,9 @@ func (g Guest) checkNothingIsRevived(next Guest, evidence []Sighting) error {
 		return broken("the new home, %s, is not current", next.Home)
 	}
 	for _, c := range next.Copies {
-		resynced := func(s Sighting) bool { return s.Host == c.Host && s.InSync && s.Generation == c.Generation }
+		resynced := func(s Sighting) bool {
+			return s.Host == c.Host && s.Generation == c.Generation && (s.InSync || g.movedByOwner(s, evidence))
+		}
 		if c.IsCurrent() && !g.On(c.Host).IsCurrent() && !slices.ContainsFunc(evidence, resynced) {
 			return broken("the copy on %s becomes current without a resync", c.Host)
 		}

@@ -28,6 +28,9 @@ func (g Guest) Observe(all []Sighting) (Guest, error) {
 	}
 	next := g
 	for _, s := range all {
+		if g.movedByOwner(s, all) {
+			next = next.With(Copy{Host: s.Host, Generation: s.Generation, State: Heir})
+		}
 		next = next.observe(s)
 	}
 	return g.checked(next, all)
@@ -42,12 +45,27 @@ func (g Guest) observe(s Sighting) Guest {
 	case c.IsCurrent():
 	case s.Role == ft.RoleUnset:
 		return g.removeCopy(s.Host)
-	case s.Role == ft.RolePrimary && g.leavesToOwner(s.Host):
+	case s.Role == ft.RolePrimary && g.leavesToOwner(s.Host), g.madeByOwner(s):
 	case c.State == Stale: // if the host is chosen for a new replica, the old disks must not pass for that replica
 		c.Generation = max(c.Generation, s.Generation)
 		return g.With(c)
 	}
 	return g
+}
+
+// madeByOwner reports whether a sighting is of the guest's newest definition, on a host where ftagent has never put a copy.
+func (g Guest) madeByOwner(s Sighting) bool {
+	newest := !g.Spent.Has(s.Generation) || s.Generation >= g.Issued
+	return s.Role == ft.RolePrimary && !g.Lists(s.Host) && newest
+}
+
+// movedByOwner reports whether the owner has put such a copy in the place of the home's, as when the images are carried to another
+// host or restored there from a backup.
+func (g Guest) movedByOwner(s Sighting, all []Sighting) bool {
+	if !g.Spec.Protected || g.Spent.Has(s.Generation) {
+		return false
+	}
+	return g.madeByOwner(s) && slices.Contains(all, Sighting{Host: g.Home})
 }
 
 // provesResync reports whether a sighting shows a replica that the present home has filled, and has not left since.

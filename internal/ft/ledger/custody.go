@@ -71,7 +71,7 @@ func (l *Ledger) storeGuests(guests ...custody.Guest) {
 // transit applies a transition to the stored record of a pair's guest. Without a stored record, voters with older agents must decide
 // alike, and olderVotersAgree is their decision.
 func (l *Ledger) transit(w ft.ServeRecord, uuid string, olderVotersAgree bool, change transition) error {
-	if holder, _ := l.StoredGuest(w.UUID); w.UUID != uuid && holder.Spec.Protected && holder.Pair == w.Pair {
+	if w.UUID != uuid && l.storesProtected(w) {
 		return fmt.Errorf("%w, whose name is another guest's", ErrSuperseded)
 	}
 	g, stored := l.StoredGuest(uuid)
@@ -87,6 +87,12 @@ func (l *Ledger) transit(w ft.ServeRecord, uuid string, olderVotersAgree bool, c
 	}
 	l.storeGuests(next)
 	return nil
+}
+
+// storesProtected reports whether a pair's record is that of a protected guest whose own record is stored.
+func (l *Ledger) storesProtected(w ft.ServeRecord) bool {
+	g, _ := l.StoredGuest(w.UUID)
+	return g.Spec.Protected && g.Pair == w.Pair
 }
 
 // project makes the record of a pair say what the stored record of its guest says, and stores it.

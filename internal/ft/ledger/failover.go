@@ -103,6 +103,12 @@ func (l *Ledger) failOver(e Entry) error {
 		return fmt.Errorf("ledger %v: it names no secondary", e.Kind)
 	}
 	w := l.ServeRecord(f.Pair)
+	if f.Replicated && !w.Replicated { // the owner has given the name of a deleted guest to a replicated pair
+		l.noteEnded(w)
+		if err := l.abandon(w, e); err != nil {
+			return err
+		}
+	}
 	open := w.Failing() && w.Failover.To == f.To && w.Failover.Generation == f.Generation
 	current := !w.Failing() && w.Count == f.Count // nothing has happened since it was decided
 	var err error

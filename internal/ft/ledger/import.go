@@ -24,7 +24,7 @@ func (l *Ledger) Guest(uuid, pair string, seen []custody.Sighting) custody.Guest
 func (l *Ledger) Import(uuid, pair string, seen []custody.Sighting) custody.Guest {
 	w, recorded := l.recordOf(uuid, pair)
 	in := importer{record: w, seen: seen, ended: l.ended(uuid)}
-	in.nameTaken = !recorded && isLive(l.ServeRecord(pair))
+	in.nameTaken = !recorded && (isLive(l.ServeRecord(pair)) || l.storesProtected(l.ServeRecord(pair)))
 	g := custody.Guest{UUID: uuid, Pair: w.Pair, Home: in.home(), Issued: in.issued(), Spent: w.OutdatedSet()}
 	g.Spec.Protected = in.protected()
 	if !recorded {
