@@ -57,8 +57,10 @@ func TestAThirdHostIsRefused(t *testing.T) {
 		lead := c.leader("b")
 		third := c.other(lead, c.nodes["b"], c.nodes["f"])
 		half := ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: third.name, Generation: 1}
-		_, err := c.pretend(third, lead).MayServe(t.Context(), wire.LeaseRequest{Half: half, Standalone: true})
-		wantFault(t, "standalone", err, ft.FaultUnavailable, "has not reported")
+		a, err := c.pretend(third, lead).MayServe(t.Context(), wire.LeaseRequest{Half: half, Standalone: true})
+		if err != nil || a.May == ft.LeaseGranted || a.Record.Host == third.name || a.Record.Outdated(1) {
+			t.Errorf("standalone: got %+v, %v; want no lease, and the record as it was", a, err)
+		}
 
 		b := wire.CreateSecondary{Mark: ft.PairMark{Name: "web", Replication: &ft.Replication{Generation: 1, Peer: ft.Peer{Host: "host-f"}}}}
 		b.Order.Move.From, b.Order.Level = third.name, ft.LevelHost

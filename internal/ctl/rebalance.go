@@ -90,11 +90,11 @@ func (a *app) rebalanceCommand() *cobra.Command {
 		}
 		r := a.runner(cl)
 		return r.Replanning(ctx, func() error {
-		plan, err := r.Propose(ctx, request)
-		if err != nil {
-			return err
-		}
-		return a.execute(ctx, cl, plan)
+			plan, err := r.Propose(ctx, request)
+			if err != nil {
+				return err
+			}
+			return a.execute(ctx, cl, plan)
 		})
 	})
 }

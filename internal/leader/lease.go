@@ -32,6 +32,10 @@ func NewClaim(now time.Time, l *ledger.Ledger, q wire.LeaseRequest, view func() 
 	if !stored {
 		g = l.Import(h.UUID, h.Pair, []custody.Sighting{{Host: h.Host, Role: ft.RolePrimary, Generation: h.Generation}})
 	}
+	if w := l.ServeRecord(h.Pair); w.Replicated && w.UUID == h.UUID && w.Failing() { // a standby has no record, and only confirms its promotion
+		promotion := custody.Takeover{To: w.Failover.To, Generation: w.Failover.Generation, Committed: true}
+		g = custody.Guest{UUID: h.UUID, Pair: h.Pair, Takeover: &promotion}
+	}
 	q.Half.Pair = g.Pair
 	return Claim{LeaseRequest: q, now: now, ledger: l, view: view, guest: g, record: l.ServeRecord(g.Pair)}
 }

@@ -25,6 +25,8 @@ type LeaseAnswer struct {
 	Record ft.ServeRecord   `json:"word"`
 	// NotYet is, for a primary that is down, why it is not its turn to start with its host; empty: it is.
 	NotYet string `json:"not_yet,omitempty"`
+	// RivalsChecked says that NotYet also covers a guest that runs on another host. An older leader checks that only for Standalone.
+	RivalsChecked bool `json:"rivals_checked,omitempty"`
 	// Automatic says that failover.mode is auto, and the cluster is not paused.
 	Automatic bool `json:"automatic,omitempty"`
 }

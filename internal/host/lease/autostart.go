@@ -39,7 +39,7 @@ func (k *Keeper) autostart(ctx context.Context, all worker.Listing, startable ma
 func (k *Keeper) beginAutostart(ctx context.Context, g ft.Guest) *task {
 	atHome := false
 	if latched(g) && Needed(g) && len(g.Pair.Replication.Shared) == 0 {
-		k.with(g.UUID, func(p *primary) { atHome = k.o.Gate.IsHome(g.UUID, p.told) })
+		k.with(g.UUID, func(p *primary) { atHome = p.told.RivalsChecked && k.o.Gate.IsHome(g.UUID, p.told) })
 	}
 	if atHome {
 		return k.startPaused(ctx, g, afterBoot)
