@@ -194,7 +194,7 @@ func notFailedOver(n int) error {
 	if n == 0 {
 		return nil
 	}
-	return exit.New(exit.Failed, phrase.CountOf(n, "guest is", "guests are")+" not failed over", "guests that only have to wait can be tried again: ftctl failover --all")
+	return exit.New(exit.Failed, phrase.CountOf(n, "guest is", "guests are")+" not failed over", "ftctl status says what each guest waits for, and what helps")
 }
 
 const drillPairLong = `For a mirrored guest this is a test boot. The replica's host boots a throw-away guest
