@@ -19,6 +19,8 @@ var (
 	virshFirst = regexp.MustCompile(`virsh (start|resume) (\S+) on \S+, and then`)
 	// argument matches the words that are no prose.
 	argument = regexp.MustCompile(`^(--?[a-z-]*(=.*)?|host-[a-e]|vd[a-z]|.*\d.*|mirror)$`)
+	// setsUp matches the commands that write keys or settings on the machine where they are typed, which would be the tester's own.
+	setsUp = regexp.MustCompile(`^(ca|keyring|join|labels|cluster init|cluster invite)\b`)
 	// placeholder matches a word for which the operator must choose something.
 	placeholder = regexp.MustCompile(`^([A-Z|=]+|\.+)$`)
 )
@@ -26,7 +28,7 @@ var (
 // advised returns the commands in a text that change something, and can be typed as they stand.
 func advised(text string) (all []Step) {
 	for _, match := range mention.FindAllStringSubmatch(strings.ReplaceAll(text, " ftctl ", ", ftctl "), -1) {
-		if args := commandIn(strings.Fields(match[1])); changes(args) {
+		if args := commandIn(strings.Fields(match[1])); changes(args) && !setsUp.MatchString(args.String()) {
 			all = append(all, args)
 		}
 	}

@@ -1,7 +1,8 @@
 package lives
 
 import (
-	"context"
+	"cmp"
+"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -80,6 +81,7 @@ func (p *player) begin(args Step) *command {
 			on = g.home
 		}
 	}
+	p.fewerVoters = p.fewerVoters || args[0] == "voters"
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &command{args: args, done: make(chan struct{}), interrupt: cancel, calm: p.calm(), overlapped: len(p.running) > 0}
 	p.overlap()
@@ -103,6 +105,9 @@ func changes(args Step) bool {
 func (p *player) truthful(args Step) bool {
 	if args[0] == "forget" && len(args) > 1 {
 		return p.isOff(ft.HostID(args[1]))
+	}
+	if args[0] == "free" { // no life loses the other hosts for good
+		return false
 	}
 	insists := args[0] != "stop" && (args.has("--force") || args.has("--outdated"))
 	for _, g := range p.subjects(args) {
@@ -156,7 +161,10 @@ func (p *player) holdsUp() bool {
 		return true
 	}
 	controls := p.status().Controls
-	return controls != nil && controls.Pause != nil
+	if controls == nil {
+		return false
+	}
+	return controls.Pause != nil || controls.Maintenance != nil && controls.Maintenance.Phase == ft.MaintenancePaused
 }
 
 // collect checks the commands that have ended, and notes their wishes.
@@ -179,7 +187,7 @@ func (p *player) collect() {
 
 func (c *command) check() error {
 	switch {
-	case c.failed() && unhelpful.MatchString(c.complaint()):
+	case c.failed() && unhelpful.MatchString(cmp.Or(c.complaint(), c.Stdout)): // the result of ftctl verify is its reason
 		return found(Answer, "%v", c)
 	case c.Code == exit.Refused && c.undisturbed() && c.took > refusedWithin:
 		return found(Answer, "only after %v, %v", c.took.Round(time.Second), c)

@@ -40,8 +40,15 @@ var choices = []choice{
 	{1, "& maintain NEAR --each true --wait 30s; wait 2; ftctl maintain pause ... ftctl maintain resume|abort"},
 	{2, "ftctl rebalance -|--switch"},
 	{1, "ftctl pause ... ftctl resume"},
-	{1, "ftctl cancel"},
+	{1, "ftctl -|plan cancel"},
 	{3, "ftctl leader transfer"},
+	{1, "ftctl voters remove ANY ... ftctl voters add ANY"},
+	{1, "ftctl voters auto"},
+	{3, "ftctl cluster finish-upgrade"},
+	{1, "ftctl drill pair G --wait 3s"},
+	{1, "ftctl pair unset G"},
+	{1, "ftctl fence NEAR"},
+	{1, "ftctl free G"},
 
 	{7, "virsh G shutdown|destroy|managedsave ... virsh G start"},
 	{2, "virsh G shutdown|destroy"},
@@ -70,6 +77,9 @@ func Draw(seed uint64) List {
 	d := drawing{dice: rand.New(rand.NewPCG(seed, 0))}
 	if d.dice.IntN(5) == 0 {
 		d.add(withConfirm)
+	}
+	if d.dice.IntN(3) == 0 {
+		d.add(withOlderLedger)
 	}
 	guests := d.oneOf("g1|g1|g1 g2")
 	for guest := range strings.FieldsSeq(guests) {

@@ -83,7 +83,12 @@ func (p *player) calm() bool {
 }
 
 // hasMajority reports whether there can be a leader after the loss of so many more hosts.
-func (p *player) hasMajority(losses int) bool { return len(p.away)+losses <= len(Hosts)/2 }
+func (p *player) hasMajority(losses int) bool {
+	if p.fewerVoters {
+		losses++
+	}
+	return len(p.away)+losses <= len(Hosts)/2
+}
 
 func (p *player) repairOf(h ft.HostID) Event {
 	for _, a := range p.away {

@@ -61,6 +61,9 @@ func newLabWorld(t *testing.T, list List) *labWorld {
 	t.Setenv("FTLAB_REBUILD_AFTER", "60s")
 	t.Cleanup(func() { must(t, lab("down")) })
 	must(t, lab("up", "5"))
+	for _, h := range Hosts {
+		must(t, prepareData(w.file(h, "lib/ftagent"), list))
+	}
 	must(t, lab("agent", "all", "start"))
 	writer := w.dir + "/shared/writer"
 	must(t, execute("as", "--32", "-o", writer+".o", "../lab/guest/writer.s"))
@@ -70,9 +73,11 @@ func newLabWorld(t *testing.T, list List) *labWorld {
 
 func (w *labWorld) Ftctl(ctx context.Context, on ft.HostID, args []string) Result {
 	var stdout, stderr strings.Builder
+	ftctl, _ := filepath.Abs("../../bin/ftctl")
 	socket := filepath.Join(w.dir, "run", string(on), "ftagent.sock")
-	c := exec.CommandContext(ctx, "../../bin/ftctl", append([]string{"--socket", socket}, args...)...)
+	c := exec.CommandContext(ctx, ftctl, append([]string{"--socket", socket}, args...)...)
 	c.Stdout, c.Stderr, c.WaitDelay = &stdout, &stderr, endsWithin
+	c.Dir = w.dir // for the files of a test boot
 	c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
 	c.Run()
 	code := c.ProcessState.ExitCode()

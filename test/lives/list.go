@@ -13,8 +13,11 @@ type List []Step
 // Step is the words of a line.
 type Step []string
 
-// withConfirm is the step that asks for a cluster without automatic failover.
-const withConfirm = "with confirm"
+// The steps that ask for another cluster than the usual one.
+const (
+	withConfirm     = "with confirm"      // failover is not automatic
+	withOlderLedger = "with older-ledger" // its upgrade is not finished
+)
 
 // grammar has a pattern for each kind of step. DESIGN.md explains them.
 var grammar = regexp.MustCompile(strings.NewReplacer(
@@ -23,6 +26,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	"SECONDS", `\d+(\.\d+)?`,
 ).Replace(`^(` + strings.Join([]string{
 	withConfirm,
+	withOlderLedger,
 	`guest GUEST HOST`,
 	`(ftctl|&|ctrl-c SECONDS|expect) .+`,
 	`virsh GUEST (start|shutdown|destroy|managedsave|suspend|resume|autostart|define|domrename|undefine|attach|detach)`,
@@ -57,10 +61,14 @@ func Parse(text string) (List, error) {
 
 // FailoverMode returns the failover.mode of the list's cluster.
 func (l List) FailoverMode() string {
-	if slices.ContainsFunc(l, func(s Step) bool { return s.String() == withConfirm }) {
+	if l.has(withConfirm) {
 		return "confirm"
 	}
 	return "auto"
+}
+
+func (l List) has(line string) bool {
+	return slices.ContainsFunc(l, func(s Step) bool { return s.String() == line })
 }
 
 func (l List) String() string {

@@ -1,6 +1,7 @@
 package lives
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -35,6 +36,30 @@ func TestFtctlKnowsEachDrawnCommand(t *testing.T) {
 			if err := c.ValidateArgs(c.Flags().Args()); err != nil || !changes(step[1:]) {
 				t.Errorf("%s is no command that changes something: %v", step, err)
 			}
+		}
+	}
+}
+
+// notDrawn matches the commands that need what no life has: several guests for one service, a stored plan, or a sixth host.
+var notDrawn = regexp.MustCompile(`^(group|pair set|plan apply|voters replace)`)
+
+func TestEachCommandThatChangesSomethingIsDrawn(t *testing.T) {
+	drawn := map[string]bool{}
+	root := ctl.Command()
+	for seed := range uint64(500) {
+		for _, step := range Draw(seed) {
+			if c, _, err := root.Find(step[1:]); err == nil && (step[0] == "ftctl" || step[0] == "&") {
+				drawn[c.CommandPath()] = true
+			}
+		}
+	}
+	for all := root.Commands(); len(all) > 0; all = slices.Concat(all[1:], all[0].Commands()) {
+		name := all[0].CommandPath()
+		if words := strings.TrimPrefix(name, "ftctl "); notDrawn.MatchString(words) || setsUp.MatchString(words) {
+			continue
+		}
+		if all[0].Flags().Lookup("yes") != nil && !drawn[name] {
+			t.Errorf("no life has %s: add it to choices", name)
 		}
 	}
 }

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
 )
 
 var (
@@ -103,6 +105,16 @@ func playInBubble(t *testing.T, list List) (o outcome) {
 		o.story = story.String()
 	})
 	return o
+}
+
+var olderCluster = ft.NewClusterID("")
+
+// prepareData prepares the data directory of an agent. Hosts that know their cluster already do not begin with the newest ledger.
+func prepareData(dir string, list List) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil || !list.has(withOlderLedger) {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "cluster"), []byte(olderCluster+"\n"), 0o600)
 }
 
 func agentsLog(story io.Writer) zerolog.Logger {

@@ -103,6 +103,8 @@ func (g *guest) ended(c *command) {
 		g.replicas.ask(sure, g.replicasAfter(c.args)...)
 	case "unprotect":
 		g.replicas.ask(sure, 0)
+	case "pair":
+		g.replicas.ask(false, 0)
 	case "start":
 		g.runs.ask(sure, true)
 	case "stop":

@@ -22,6 +22,8 @@ type player struct {
 	away []absence
 	// disturbedAt is the time of the last fault or repair.
 	disturbedAt time.Time
+	// fewerVoters means that some host may have lost its vote.
+	fewerVoters bool
 	running     []*command
 	// said is the end of the list's last command, for the step expect.
 	said  string

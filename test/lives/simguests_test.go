@@ -7,7 +7,11 @@ import (
 	"path"
 	"time"
 
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/label"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -28,7 +32,7 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 		def.Demand = ft.Resources{CPU: 1, MemoryMiB: 2048, DiskGiB: 1}
 		return h.Create(def)
 	case Start:
-		return h.KVM().Start(ctx, uuid)
+		return h.startGuest(ctx, uuid)
 	case Shutdown, Destroy, Save, Kill:
 		return h.Stop(uuid, stops[action])
 	case Suspend:
@@ -48,6 +52,19 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 		return h.changeDisks(uuid, action, argument)
 	}
 	return fmt.Errorf("no action %q", action)
+}
+
+// startGuest is virsh start, which libvirt's hook refuses for a retired copy.
+func (h *simHost) startGuest(ctx context.Context, uuid string) error {
+	g, err := h.Guest(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	labels, err := label.Open(statefile.Dir(h.config.Cluster.DataDir), h.name, zerolog.Nop())
+	if err == nil && labels.Of(uuid).Bars(g.Pair) {
+		return errors.New("the hook refuses a retired copy")
+	}
+	return h.KVM().Start(ctx, uuid)
 }
 
 func (h *simHost) changeDisks(uuid string, action Action, image string) error {

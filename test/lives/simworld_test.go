@@ -83,6 +83,7 @@ func newSimWorld(t *testing.T, list List, log zerolog.Logger) *simWorld {
 		must(t, err)
 		h.dialer, err = w.net.Listen(h.ip + ":0")
 		must(t, err)
+		must(t, prepareData(h.config.Cluster.DataDir, list))
 		w.hosts[name] = h
 	}
 	t.Cleanup(w.close)
