@@ -23,8 +23,12 @@ func (r *Runner) Power(ctx context.Context, p ft.PairLine, do wire.PowerAction, 
 	}
 	name := text.Shell(p.Called())
 	for began := time.Now(); time.Since(began) < within; {
-		if s, err := r.Cluster.Status(ctx); err == nil && shows(s, p.Name, do) {
+		switch s, err := r.Cluster.Status(ctx); {
+		case err != nil:
+		case shows(s, p.Name, do):
 			return is, nil
+		case s.Settled && PairOf(s, p.Name) == nil:
+			return is, exit.New(exit.Failed, fmt.Sprintf("%s was unprotected or deleted during its %s", p.Called(), do), "ftctl guests shows whether it runs")
 		}
 		if clock.Sleep(ctx, pollFast) != nil {
 			return is, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: the %s of %s goes on", do, p.Called()), "ftctl status "+name)
