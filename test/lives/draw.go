@@ -22,7 +22,7 @@ var choices = []choice{
 	{4, "ftctl unprotect G|G|--all"},
 	{8, "ftctl switch G"},
 	{5, "ftctl switch G --to ANY"},
-	{5, "ftctl stop G -|--force ... ftctl start G"},
+	{5, "ftctl stop G --wait 40s -|--force ... ftctl start G"},
 	{2, "ftctl start G -|--force"},
 	{3, "ftctl autostart G on|on|off"},
 	{3, "ftctl resize G vda +8MiB"},
@@ -49,6 +49,8 @@ var choices = []choice{
 	{1, "ftctl pair unset G"},
 	{1, "ftctl fence NEAR"},
 	{1, "ftctl free G"},
+{3, "ftctl discard G NEAR"},
+{2, "sweep"},
 
 	{7, "virsh G shutdown|destroy|managedsave ... virsh G start"},
 	{2, "virsh G shutdown|destroy"},

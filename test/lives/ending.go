@@ -1,8 +1,6 @@
 package lives
 
 import (
-	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -23,7 +21,11 @@ func (p *player) finish() {
 		}
 	}
 	p.fail(p.within(mendedWithin, p.checkWishes))
-	p.fail(p.within(time.Minute, p.checkLeftovers))
+	p.fail(p.within(time.Minute, func() error { return p.checkLeftovers(p.status()) }))
+	p.sweep()
+	p.dropDeleted()
+	p.fail(p.within(time.Minute, func() error { return p.checkLeftovers(ft.Status{}) }))
+	p.fail(p.within(noticedWithin, p.checkWishes))
 }
 
 // converge repairs all hosts, lifts what the operator has imposed, and starts the guests that are off. Then each wish must come true.
@@ -128,18 +130,3 @@ func (p *player) checkWishes() error {
 	return nil
 }
 
-// checkLeftovers checks that the status names whatever is left of a guest outside its home.
-func (p *player) checkLeftovers() error {
-	told := strings.Split(p.look("status", "-o", "wide").Stdout+p.look("guests", "-o", "wide").Stdout, "\n")
-	for _, g := range p.guests {
-		for _, h := range Hosts {
-			_, left := p.copyOn(g, h)
-			left = left || slices.Contains(p.world.Images(h), g.key+".qcow2")
-			names := func(line string) bool { return strings.Contains(line, string(h)) && strings.Contains(line, g.key) }
-			if left && !slices.ContainsFunc(told, names) {
-				return found(Leftover, "%s keeps a copy of %s, and the status does not say so", h, g.name)
-			}
-		}
-	}
-	return nil
-}

@@ -34,7 +34,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	`(off|halt|cut|kill-agent|restart-agent|restart-libvirt|kill-relay|mend) HOST`,
 	`(advice|prove) GUEST`,
 	`wait SECONDS`,
-	`join|converge`,
+	`join|sweep|converge`,
 }, "|") + `)$`))
 
 // Parse reads a list. A # begins a comment.

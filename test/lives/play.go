@@ -85,6 +85,8 @@ func (p *player) play(s Step) {
 		p.prove(p.guest(s[1]))
 	case "wait":
 		p.sleep(seconds(s[1]))
+	case "sweep":
+p.sweep()
 	case "converge":
 		p.converge()
 	case "mend":
