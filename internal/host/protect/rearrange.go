@@ -41,7 +41,9 @@ func (t *Job) Rearrange(ctx context.Context, change, undo DiskChange) error {
 		if clock.Sleep(ctx, LookAgain) != nil {
 			return errors.Join(why, err)
 		}
-		if err := t.Reconnect(ctx); err != nil {
+		if err := t.Reconnect(ctx); errors.Is(err, ErrGuestEnded) {
+			return errors.Join(why, err)
+		} else if err != nil {
 			t.Log.Warn().Err(err).Msg("no session with QEMU")
 		}
 	}

@@ -88,8 +88,14 @@ func OutcomeUnknown(err error) bool {
 	return errors.Is(err, qmp.ErrSessionEnded) || errors.As(err, new(unknownOutcome))
 }
 
+// ErrGuestEnded reports that the guest's process has ended during an order. There is nothing to wait for.
+var ErrGuestEnded = errors.New("the guest has stopped meanwhile")
+
 // Reconnect opens the order's only session with QEMU, and its events.
 func (t *Job) Reconnect(ctx context.Context) error {
+	if t.Session != nil && t.guestHasEnded(ctx) {
+		return ErrGuestEnded
+	}
 	s, err := t.Hypervisor.OpenSession(ctx, t.Order.GuestUUID())
 	if err != nil {
 		return err
@@ -112,6 +118,12 @@ func (t *Job) Reconnect(ctx context.Context) error {
 	return nil
 }
 
+// guestHasEnded reports whether libvirt says that the guest is off or gone.
+func (t *Job) guestHasEnded(ctx context.Context) bool {
+	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
+	return err == nil && !g.State.Active() || t.Hypervisor.IsNoGuest(err)
+}
+
 // Retry repeats work that may be repeated, until QEMU answers.
 func (t *Job) Retry(ctx context.Context, work func() error) error {
 	for began := clock.Now(ctx); ; {
@@ -120,7 +132,7 @@ func (t *Job) Retry(ctx context.Context, work func() error) error {
 			return err
 		}
 		if err := t.Reconnect(ctx); err != nil {
-			if t.Hypervisor.IsNoGuest(err) {
+			if errors.Is(err, ErrGuestEnded) {
 				return err
 			}
 			t.Log.Warn().Err(err).Msg("no session with QEMU")

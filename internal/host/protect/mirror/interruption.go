@@ -46,7 +46,7 @@ func (t *Job) checkAnswers(ctx context.Context, at ft.HostID) error {
 
 // canGoOn reports whether an error has only interrupted the resync.
 func (t *filling) canGoOn(ctx context.Context, err error) bool {
-	if ctx.Err() != nil || t.Cancelled() != nil {
+	if ctx.Err() != nil || t.Cancelled() != nil || errors.Is(err, protect.ErrGuestEnded) {
 		return false
 	}
 	_, r, lost := t.newReplica(ctx)
@@ -63,6 +63,9 @@ func (t *filling) awaitReplica(ctx context.Context) error {
 	since := clock.Now(ctx)
 	for patience := t.patience(ctx); ; {
 		err := t.rejoin(ctx)
+		if errors.Is(err, protect.ErrGuestEnded) {
+			return err
+		}
 		if no, refused := errors.AsType[*ft.Refusal](err); err == nil || refused && no.Code != ft.RefusedBusy {
 			return err
 		}
