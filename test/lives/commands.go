@@ -189,6 +189,8 @@ func (c *command) check() error {
 	switch {
 	case c.failed() && unhelpful.MatchString(cmp.Or(c.complaint(), c.Stdout)): // the result of ftctl verify is its reason
 		return found(Answer, "%v", c)
+	case c.undisturbed() && strings.Contains(c.complaint(), "ftagent does not answer"):
+		return found(Answer, "although that agent runs, %v", c)
 	case c.Code == exit.Refused && c.undisturbed() && c.took > refusedWithin:
 		return found(Answer, "only after %v, %v", c.took.Round(time.Second), c)
 	}

@@ -87,6 +87,9 @@ func (g *guest) begins(args Step) {
 	case "start", "failover":
 		g.runs.ask(false, true)
 		g.forsaken = g.forsaken || args.has("--outdated")
+		if args.has("--force") || args.has("--outdated") { // the replica may lack a new disk
+			delete(g.flushed, g.data)
+		}
 	case "autostart":
 		g.autostart = true
 	}

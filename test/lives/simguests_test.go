@@ -92,6 +92,7 @@ func (w *simWorld) watchGuests() {
 		w.booting[q] = time.Now()
 	}
 	w.qemus.Stored = func(q *qemusim.QEMU, image string, was, is qemusim.Content) {
+		q.Wrote++
 		a := Access{Host: q.Host().Name, Image: path.Base(image), Found: was.Version()}
 		if w.qemus.Flushes(q) {
 			a.Flushed = is.Version()

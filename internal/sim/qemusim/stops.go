@@ -13,6 +13,7 @@ func (h *Host) Stop(uuid string, how ft.Stop) {
 	d := h.domains[uuid]
 	if how == ft.StopSaved {
 		d.saved = d.Live
+		d.saved.Waits = false // libvirt gives its memory to the next process
 	}
 	d.stop = how
 	h.ends(d)

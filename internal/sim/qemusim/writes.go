@@ -318,7 +318,8 @@ func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int)
 	o.host.touch(o.uuid, s.disk)
 	known := q.covers(s.origin, s.disk, theirs[s.disk])
 	i := slices.IndexFunc(q.drives(), func(d *device) bool { return d.target == s.disk })
-	if known && i >= 0 && o.imageOf(s.link.Exports[s.disk]) == s.disk && (q.toRelay(q.drives()[i]) != nil || q.acknowledged == j.after) {
+	detached := i < 0 // the job holds its image, to which nothing writes any more
+	if known && o.imageOf(s.link.Exports[s.disk]) == s.disk && (detached || q.toRelay(q.drives()[i]) != nil || q.acknowledged == j.after) {
 		theirs[s.disk] = q.host.domains[q.uuid].data[s.disk]
 		if q.overwrite(o, s.disk, s.origin); s.origin == anywhere {
 			o.host.Scans++
