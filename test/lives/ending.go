@@ -44,6 +44,8 @@ func (p *player) converge() {
 		if p.within(mendedWithin/2, p.checkWishes) == nil || p.failure != nil {
 			break
 		}
+		p.sweep() // a namesake may need the room
+		p.dropDeleted()
 		for _, g := range p.living() {
 			p.followStatus(g)
 		}

@@ -34,7 +34,7 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	if home == nil {
 		home = leader.OffAt(time.Now(), l.stateWith(l.Voter.Ledger()), &v, r.Pair)
 	}
-	if home == nil {
+	if home == nil || isAway(&v, home.Host) {
 		return s, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s is down, or its host does not answer", r.Pair), Hint: "see ftctl status", NotApplied: true}
 	}
 	if r.ForS > 0 {
