@@ -21,6 +21,7 @@ const (
 	firstRelease  = "1b37d48"
 	secondRelease = "99d470b"  // has mirrored guests
 	thirdRelease  = "4385de97" // has the relay
+	fourthRelease = "766b3a25" // has several replicas
 )
 
 // A cluster of the released version is upgraded host by host, and rolled back. In between it loses a new leader to an old one

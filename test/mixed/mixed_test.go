@@ -21,7 +21,7 @@ import (
 
 // A cluster of each released version plans and migrates, and is upgraded host by host. It loses a new leader to an old
 // one and an old leader to a new one, and is rolled back. Throughout, each guest runs exactly once, and the ledger
-// continues.
+// continues. A second cluster of each version has its upgrade finished.
 func TestMixedVersions(t *testing.T) {
 	now := programs(t, "../..")
 	for _, release := range releases {
@@ -29,6 +29,10 @@ func TestMixedVersions(t *testing.T) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel() // they mostly wait
 			newCluster(t, map[string]string{older: then, today: now}, copySpeed).upgradeAndRollBack(release)
+		})
+		t.Run(release+" is finished", func(t *testing.T) {
+			t.Parallel()
+			newCluster(t, map[string]string{older: then, today: now}, copySpeed).finishUpgrade()
 		})
 	}
 }
@@ -42,7 +46,9 @@ func (c *cluster) upgradeAndRollBack(release string) {
 	c.log("a new leader among old hosts")
 	c.start(today, "b", "a")
 	c.lead("a")
-	c.refusesTwo("c")
+	if !hasSets(release) {
+		c.refusesTwo("c")
+	}
 	if release != releases[0] && c.alarmsOfVersion() {
 		c.t.Errorf("got the alarms %+v, although no guest needs newer voters", c.status().Alarms)
 	}
@@ -54,7 +60,9 @@ func (c *cluster) upgradeAndRollBack(release string) {
 	c.log("an old leader is lost: a new one goes on")
 	c.start(today, "e")
 	c.lead("c")
-	c.refusesTwo("c")
+	if !hasSets(release) {
+		c.refusesTwo("c")
+	}
 	c.lose("c")
 	c.start(today, "d", "f")
 
@@ -74,7 +82,9 @@ func (c *cluster) upgradeAndRollBack(release string) {
 	c.log("all are old")
 	c.start(older, "c", "b", "a")
 	c.drain(older)
-	c.rollBackFromSets()
+	if !hasSets(release) {
+		c.rollBackFromSets()
+	}
 
 	s := c.status()
 	if s.Controls == nil || len(s.Controls.Cordons) != 1 || s.Controls.Cordons[0].Reason != "from the first day" {
