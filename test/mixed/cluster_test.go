@@ -360,19 +360,23 @@ func (c *cluster) settled() {
 // lead makes a host the leader.
 //
 // A released agent that takes the lead may gossip its new term with the name of the last leader. Hosts that do not vote then report to
-// that one until the next election, so it is restarted once.
+// that one until the next election, so it is restarted. On a busy machine that happens several times in a row.
 func (c *cluster) lead(h string) {
 	c.t.Helper()
-	began, mayBeStuck := time.Now(), c.versions[h] == older
-	c.until("host-"+h+" leads", func() bool {
-		if mayBeStuck && time.Since(began) > c.waitMax/4 {
-			mayBeStuck = false
+	const restartsMax = 5
+	leads := false
+	for restarts := 0; !leads; restarts++ {
+		if restarts > 0 {
 			c.start(older, h)
 		}
-		_, _ = c.ask(today, "leader", "transfer", "host-"+h) // repeated if it was refused
-		s := c.status()
-		return s.Settled && s.Leader != nil && *s.Leader == ft.HostID("host-"+h)
-	})
+		began, mayRestart := time.Now(), c.versions[h] == older && restarts < restartsMax
+		c.until("host-"+h+" leads", func() bool {
+			_, _ = c.ask(today, "leader", "transfer", "host-"+h) // repeated if it was refused
+			s := c.status()
+			leads = s.Settled && s.Leader != nil && *s.Leader == ft.HostID("host-"+h)
+			return leads || mayRestart && time.Since(began) > c.waitMax/4
+		})
+	}
 }
 
 // migrations returns the number of migrations that were started.
