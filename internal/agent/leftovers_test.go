@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
 )
 
 // keepsUntilDiscarded checks that the only leftover stays on a host, until the command that the status advises is typed.
@@ -48,6 +49,13 @@ func TestAReplacedReplicaGoesByItself(t *testing.T) {
 		c.regainPower("b")
 		time.Sleep(30 * time.Second)
 		c.onA("status", 0, "the old replica of web on host-b")
+		rescue := qemusim.Ordinary(uuidOf("rescue"), "rescue", 1, 1)
+		if err := c.nodes["b"].Create(rescue); err != nil {
+			t.Fatal(err)
+		}
+		c.nodes["b"].Attach(rescue.UUID, ft.DiskSpec{Target: "vdb", Image: "/images/web.qcow2", Format: "qcow2"})
+		c.onA("discard web host-b --yes", exit.Refused, "guest rescue on host-b uses")
+		c.nodes["b"].Remove(rescue.UUID)
 		c.onA("resume", 0, "")
 		c.within(time.Minute, "host-b is rid of it", func() error { return c.lacks("b", "web") })
 		c.onA("status web --exit-code", 0, "")

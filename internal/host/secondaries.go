@@ -37,10 +37,10 @@ func (h *Host) DropSecondary(ctx context.Context, peer ft.HostID, r wire.Seconda
 	if err := h.authorize(ctx, peer, r); err != nil {
 		return err
 	}
-	if r.Order == "" && h.o.Leader.OnlyLeader(peer, "removes leftovers") == nil {
-		r.By = "" // the leader does not ask as a primary's host, so it does not matter whether the guest was once taken over from there
-	}
 	defer h.o.Leader.ReportSoon()
+	if r.Order == "" && h.o.Leader.OnlyLeader(peer, "removes leftovers") == nil {
+		return h.secondaries.DropLeftover(ctx, r)
+	}
 	return h.secondaries.Drop(ctx, r)
 }
 

@@ -31,9 +31,9 @@ const (
 var disposalReasons = [...]string{
 	keepLastCopy:      "its guest is seen on no host, so it may be the last copy",
 	keepFormerPrimary: "it may have writes from before a failover that the guest lacks",
-	keepPassedOver:    "the guest went on from outdated disks, so it may have writes that the guest lacks",
+	keepPassedOver:    "it may have writes that were given up when the guest used older disks",
 	keepSnapshots:     "it has snapshots that the guest lacks",
-	awaitHome:         "it may be the last copy, and goes when the guest's host has confirmed the end of the protection",
+	awaitHome:         "it may be the last copy, and goes when the guest's host has answered",
 	awaitReplacement:  "it goes when the guest runs with all of its replicas",
 	removeUnprotected: "the leader removes it, because its guest is no longer protected",
 	removeReplaced:    "the leader removes it, because it was replaced",

@@ -60,7 +60,7 @@ func TestViewOfCOLOPairs(t *testing.T) {
 		{"the primary runs standalone, and its secondary does not know", func(s *scene) {
 			is(ft.ProtectionUnprotected, "none")(primary(s))
 			s.colo("host-b", ft.RoleSecondary, 3)
-		}, []string{"left-over host-bweb: web on host-b is an old secondary of web (generation 3): it protects nothing, and is removed when a secondary is made there", "web host-a -"}, ft.ProtectionUnprotected},
+		}, []string{"left-over host-bweb: web on host-b is an old secondary of web (generation 3): it protects nothing, and waits for its resync or its removal", "web host-a -"}, ft.ProtectionUnprotected},
 		{"the next secondary waits", func(s *scene) {
 			is(ft.ProtectionMoving, "primary")(primary(s))
 			s.colo("host-b", ft.RoleSecondary, 3)

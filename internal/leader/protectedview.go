@@ -364,8 +364,8 @@ func (c pairMaker) leftOver(all []reportedHalf, useful func(reportedHalf) bool, 
 		case s.guest.Pair.Role != ft.RoleSecondary || !s.guest.State.Active() || useful(s):
 		case s.stored() == ft.FormerPrimary && !s.guest.IsReplica():
 			add(s, fmt.Sprintf("somebody has started it from stale disks. Type virsh destroy %s there, so that it can start on %s", text.Shell(s.guest.Name), c.record.Host))
-		case !waits:
-			add(s, "it protects nothing, and is removed when a "+phrase.Secondary(s.guest.Pair.Mechanism)+" is made there")
+		case !waits && !c.record.ended():
+			add(s, "it protects nothing, and waits for its resync or its removal")
 		}
 	}
 	return out

@@ -69,7 +69,7 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.wants("backup web-a -- echo copied", `^copied\n$`)
 	o.wants("backup web-a --begin", `^web-a is off, `)
 	o.wants("backup web-a --end", `is not suspended\n`)
-	o.wants("unprotect web-b --yes", `\nweb-b is not protected any more; it keeps running\n$`)
+	o.wants("unprotect web-b --yes", `^web-b is not protected any more; it keeps running\n$`)
 }
 
 // So is the help of the commands for that, except where a paragraph is about another kind of protection.

@@ -3,6 +3,7 @@ package protect
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -17,6 +18,45 @@ func (h *Secondaries) Outdate(ctx context.Context, r wire.SecondaryRef) error {
 // not an error.
 func (h *Secondaries) Drop(ctx context.Context, r wire.SecondaryRef) error {
 	return h.ifOutdated(ctx, r, func(ctx context.Context, g ft.Guest) error { return h.removeBy(ctx, r, g) })
+}
+
+// DropLeftover is Drop for the leader. It refuses a copy whose images somebody has given to another guest, as to rescue their data.
+func (h *Secondaries) DropLeftover(ctx context.Context, r wire.SecondaryRef) error {
+	r.By = "" // the leader does not ask as a primary's host, so it does not matter whether the guest was once taken over from there
+	return h.ifOutdated(ctx, r, func(ctx context.Context, g ft.Guest) error {
+		if err := h.checkImagesUnused(ctx, g); err != nil {
+			return err
+		}
+		return h.removeBy(ctx, r, g)
+	})
+}
+
+// checkImagesUnused searches the text of the other definitions, because ReadSpec understands only guests that can be protected.
+func (h *Secondaries) checkImagesUnused(ctx context.Context, g ft.Guest) error {
+	hv := h.Hypervisor
+	own, _, err := h.OwnDisks(ctx, g)
+	if err != nil {
+		return err
+	}
+	guests, err := hv.Guests(ctx)
+	if err != nil {
+		return err
+	}
+	for _, other := range guests {
+		if other.UUID == g.UUID || other.IsReplica() {
+			continue
+		}
+		doc, err := hv.RunningXML(ctx, other.UUID)
+		if err != nil && !hv.IsNoGuest(err) {
+			return err
+		}
+		for _, k := range own {
+			if strings.Contains(doc, "'"+k.Image+"'") || strings.Contains(doc, `"`+k.Image+`"`) {
+				return Refuse(ft.RefusedClash, "guest %s on %s uses the image %s; detach it there first", other.Name, h.Host, k.Image)
+			}
+		}
+	}
+	return nil
 }
 
 // ifOutdated locks a secondary of the requested generation or an earlier one, and does work on it. A missing secondary is not an error.
