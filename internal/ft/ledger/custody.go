@@ -166,7 +166,20 @@ func (l *Ledger) unprotect(e Entry) error {
 	}
 	w.Unprotected = true
 	l.project(w, e)
-	return nil
+	if !l.storesGuests(e) { // older voters must keep the same records
+		return nil
+	}
+	return l.forgetOldestUnprotected(e)
+}
+
+// forgetOldestUnprotected limits the pairs' records that have outlasted a protection. The guests' own records stay.
+func (l *Ledger) forgetOldestUnprotected(e Entry) error {
+	ended := slices.DeleteFunc(slices.Clone(l.Records), func(w ft.ServeRecord) bool { return !w.Unprotected || w.Failing() || w.Pair == e.Unprotect.Pair })
+	if len(ended) < unprotectedMax {
+		return nil
+	}
+	oldest := slices.MinFunc(ended, func(a, b ft.ServeRecord) int { return a.Guest.Since.Compare(b.Guest.Since) })
+	return l.forget(oldest.Pair, e)
 }
 
 // abandon ends the protection of the guest whose pair is forgotten.

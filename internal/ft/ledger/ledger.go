@@ -56,10 +56,11 @@ func (l *Ledger) Unused() bool {
 
 // The maximum numbers of items that the ledger keeps. The oldest are dropped first.
 const (
-	historyMax = 256  // runs: at one a day, most of a year
-	endedMax   = 4096 // guests whose pairs have ended
-	plansMax   = 8    // plans waiting to be applied
-	eventsMax  = 2048 // a few days of a busy cluster
+	historyMax     = 256  // runs: at one a day, most of a year
+	endedMax       = 4096 // guests whose pairs have ended
+	unprotectedMax = 256  // records of pairs whose guests were unprotected
+	plansMax       = 8    // plans waiting to be applied
+	eventsMax      = 2048 // a few days of a busy cluster
 )
 
 // ErrStaleTerm reports an entry or order of a deposed leader. Drop it; do not retry.
