@@ -22,7 +22,7 @@ const (
 // grammar has a pattern for each kind of step. DESIGN.md explains them.
 var grammar = regexp.MustCompile(strings.NewReplacer(
 	"GUEST", `g\d`,
-	"HOST", `(host-[a-e]|@leader|@away\.\d|@g\d(\.\d|\.free)?)`,
+	"HOST", `(host-[a-e]|@leader|@away\.\d|@g\d(\.\d|\.free|\.first)?)`,
 	"SECONDS", `\d+(\.\d+)?`,
 ).Replace(`^(` + strings.Join([]string{
 	withConfirm,

@@ -59,7 +59,7 @@ func TestEachCommandThatChangesSomethingIsDrawn(t *testing.T) {
 			continue
 		}
 		if all[0].Flags().Lookup("yes") != nil && !drawn[name] {
-			t.Errorf("no life has %s: add it to choices", name)
+			t.Errorf("no life has %s: add it to choices.go", name)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 type guest struct {
 	key        string // what the list calls it
 	uuid, name string
+	first      ft.HostID // where it was built
 	deleted    bool
 	// autostart means that somebody has ever asked for it.
 	autostart bool

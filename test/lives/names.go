@@ -57,6 +57,8 @@ func (p *player) host(role string) ft.HostID {
 	case g == nil:
 	case which == "":
 		return g.home
+	case which == "first":
+		return g.first
 	case which == "free":
 		return p.freeHost(g)
 	default:

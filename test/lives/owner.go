@@ -18,7 +18,7 @@ func (p *player) create(key string, h ft.HostID) {
 		return
 	}
 	g := &guest{
-		key: key, name: key, uuid: fmt.Sprintf("%08d-0000-4000-8000-000000000000", (len(p.guests)+1)*1010101), home: h,
+		key: key, name: key, uuid: fmt.Sprintf("%08d-0000-4000-8000-000000000000", (len(p.guests)+1)*1010101), home: h, first: h,
 		runs: wish[bool]{true}, replicas: wish[int]{0}, flushed: map[string]uint64{key + ".qcow2": 0},
 	}
 	if !p.act(g, h, Create, key) {
