@@ -137,7 +137,7 @@ func (l *Lease) classify(o Observation) condition {
 		return isolated
 	case promotable && o.writesStalled():
 		return stalled
-	case promotable && o.secondaryLost():
+	case promotable && (o.secondaryLost() || o.resyncsAfterTakeover()):
 		return secondaryLost
 	case l.bound != generation && !o.Busy && o.inLockStep():
 		return unbound
@@ -197,6 +197,13 @@ func (o Observation) secondaryLost() bool {
 		return false
 	}
 	return !lockStep(o.Guest) || o.Guest.Pair.State().Standalone()
+}
+
+// resyncsAfterTakeover reports whether a mirrored guest is getting its first replica since it was failed over to this host. That order can
+// begin before a check has seen the guest without a replica, and the guest must not depend on the leader until the order ends.
+func (o Observation) resyncsAfterTakeover() bool {
+	m := o.Guest.Pair
+	return m.Replication.Latched && m.Replication.Peer.Host == "" && m.State() == ft.Syncing
 }
 
 func (o Observation) inLockStep() bool {
