@@ -149,13 +149,23 @@ func (c Claim) mayRetire() bool {
 
 // Rival returns why a guest that is down must not start by itself although the record allows it, or "".
 func (c Claim) Rival() string {
-	if at := ServedElsewhere(c.view(), c.Half); at != "" {
+	others := ft.View{Hosts: slices.DeleteFunc(slices.Clone(c.view().Hosts), c.wasFailedOverFrom)}
+	if at := ServedElsewhere(&others, c.Half); at != "" {
 		return fmt.Sprintf("it runs on %s", at)
 	}
 	if c.guest.Spec.Protected && c.nameIsTaken() {
 		return fmt.Sprintf("its metadata have the name of another guest, on %s", c.record.Host)
 	}
 	return ""
+}
+
+// wasFailedOverFrom reports whether a host is dead, and the guest was failed over from there. Its last report still shows the guest running.
+func (c Claim) wasFailedOverFrom(h ft.HostView) bool {
+	if h.State != ft.StateDead || !slices.Contains(c.Record().FormerPrimaries, h.Host) {
+		return false
+	}
+	g := h.Guest(c.Half.UUID)
+	return isPrimary(g) && generationOf(g) <= c.Half.Generation
 }
 
 func (c Claim) hasNamesake() bool { return c.record.UUID != "" && c.record.UUID != c.Half.UUID }
