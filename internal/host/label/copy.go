@@ -62,9 +62,9 @@ func copyWith(m ft.PairMark, retired time.Time) Copy {
 }
 
 func withImages(m ft.PairMark, images []string) *ft.PairMark {
-	replication := *m.Replication
-	replication.Images = images
-	m.Replication = &replication
+	if next, err := m.Apply(ft.Reconfigure(func(r *ft.Replication) { r.Images = images })); err == nil { // every state allows that
+		return &next
+	}
 	return &m
 }
 
