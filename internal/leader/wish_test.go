@@ -225,6 +225,7 @@ func TestAReplicaOfAnEarlierStayIsStale(t *testing.T) {
 func TestAGuestThatItsOwnerHasMovedRunsThere(t *testing.T) {
 	for name, release := range map[string]func(*world){
 		"it is undefined on its home": func(w *world) { w.hosts["host-e"].drop(uuidOf("web")) },
+		"the same, without a replica": func(w *world) { w.alone(3); w.hosts["host-e"].drop(uuidOf("web")) },
 		"its home is forgotten": func(w *world) {
 			w.hosts["host-e"].state = ft.StateDead
 			w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-e"})

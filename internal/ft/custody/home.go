@@ -17,7 +17,7 @@ func (g Guest) Serve(host ft.HostID) (Guest, error) {
 	if g.On(g.Home).IsCurrent() { // the old home takes the guest back if the switchover fails after all
 		next = next.With(Copy{Host: g.Home, Generation: g.On(host).Generation, State: Heir})
 	}
-	return g.becomes(next)
+	return g.becomes(next.spending(g.Spent))
 }
 
 // MarkStale grants the request of a host to write without the replicas of some generations.

@@ -62,10 +62,7 @@ func (g Guest) madeByOwner(s Sighting) bool {
 // movedByOwner reports whether the owner has put such a copy in the place of the home's, as when the images are carried to another
 // host or restored there from a backup.
 func (g Guest) movedByOwner(s Sighting, all []Sighting) bool {
-	if !g.Spec.Protected || g.Spent.Has(s.Generation) {
-		return false
-	}
-	return g.madeByOwner(s) && slices.Contains(all, Sighting{Host: g.Home})
+	return g.Spec.Protected && g.madeByOwner(s) && slices.Contains(all, Sighting{Host: g.Home})
 }
 
 // provesResync reports whether a sighting shows a replica that the present home has filled, and has not left since.

@@ -38,6 +38,14 @@ func newestOf(w ft.ServeRecord) int {
 	return max(w.Generation, w.Served, w.Guest.Generation, w.Guest.Ended)
 }
 
+// oldPrimaries returns the hosts on which ftagent may have left a primary's metadata.
+func oldPrimaries(w ft.ServeRecord) []ft.HostID {
+	if f := w.Failover; f != nil && f.End() == ft.EndFailed {
+		return append(slices.Clip(w.FormerPrimaries), f.To)
+	}
+	return w.FormerPrimaries
+}
+
 // forget deletes the record of a pair, and its request.
 func (l *Ledger) forget(pair string, e Entry) error {
 	w := l.ServeRecord(pair)
@@ -53,10 +61,7 @@ func (l *Ledger) noteEnded(w ft.ServeRecord) {
 		return
 	}
 	before := l.ended(w.UUID)
-	left := slices.Concat(w.FormerPrimaries, before.FormerPrimaries)
-	if f := w.Failover; f != nil && f.End() == ft.EndFailed { // the target may have a primary's metadata
-		left = append(left, f.To)
-	}
+	left := slices.Concat(oldPrimaries(w), before.FormerPrimaries)
 	left = slices.DeleteFunc(left, func(h ft.HostID) bool { return h == w.Host })
 	slices.Sort(left)
 	ended := EndedPair{UUID: w.UUID, Pair: w.Pair, Generation: max(newestOf(w), before.Generation), FormerPrimaries: slices.Compact(left)}

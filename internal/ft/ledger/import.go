@@ -33,7 +33,7 @@ func (l *Ledger) Import(uuid, pair string, seen []custody.Sighting) custody.Gues
 	if w.Failing() {
 		g.Takeover = new(takeoverOf(*w.Failover))
 	}
-	for _, h := range slices.Concat(in.ended.FormerPrimaries, w.FormerPrimaries) {
+	for _, h := range slices.Concat(in.ended.FormerPrimaries, oldPrimaries(w)) {
 		g = g.With(custody.Copy{Host: h})
 	}
 	g = in.withPrimaries(g)
