@@ -2,7 +2,7 @@ package lives
 
 import (
 	"cmp"
-"context"
+	"context"
 	"fmt"
 	"regexp"
 	"slices"

@@ -131,4 +131,3 @@ func (p *player) checkWishes() error {
 	}
 	return nil
 }
-

@@ -86,7 +86,7 @@ func (p *player) play(s Step) {
 	case "wait":
 		p.sleep(seconds(s[1]))
 	case "sweep":
-p.sweep()
+		p.sweep()
 	case "converge":
 		p.converge()
 	case "mend":
