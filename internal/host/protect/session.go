@@ -93,7 +93,7 @@ var ErrGuestEnded = errors.New("the guest has stopped meanwhile")
 
 // Reconnect opens the order's only session with QEMU, and its events.
 func (t *Job) Reconnect(ctx context.Context) error {
-	if t.Session != nil && t.guestHasEnded(ctx) {
+	if t.Session != nil && t.GuestHasEnded(ctx) {
 		return ErrGuestEnded
 	}
 	s, err := t.Hypervisor.OpenSession(ctx, t.Order.GuestUUID())
@@ -118,8 +118,8 @@ func (t *Job) Reconnect(ctx context.Context) error {
 	return nil
 }
 
-// guestHasEnded reports whether libvirt says that the guest is off or gone.
-func (t *Job) guestHasEnded(ctx context.Context) bool {
+// GuestHasEnded reports whether libvirt says that the guest is off or gone.
+func (t *Job) GuestHasEnded(ctx context.Context) bool {
 	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
 	return err == nil && !g.State.Active() || t.Hypervisor.IsNoGuest(err)
 }

@@ -3,6 +3,7 @@ package virt
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -42,6 +43,9 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
+	if strings.HasSuffix(e.Message, "domain is not running") { // any call can meet a guest that its owner has just stopped
+		return "the guest does not run"
+	}
 	return fmt.Sprintf("%s (libvirt error %d)", text.Verbatim(e.Message), e.Code)
 }
 

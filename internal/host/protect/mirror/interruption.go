@@ -63,8 +63,8 @@ func (t *filling) awaitReplica(ctx context.Context) error {
 	since := clock.Now(ctx)
 	for patience := t.patience(ctx); ; {
 		err := t.rejoin(ctx)
-		if errors.Is(err, protect.ErrGuestEnded) {
-			return err
+		if err != nil && t.GuestHasEnded(ctx) {
+			return protect.ErrGuestEnded
 		}
 		if no, refused := errors.AsType[*ft.Refusal](err); err == nil || refused && no.Code != ft.RefusedBusy {
 			return err
