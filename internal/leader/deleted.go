@@ -13,7 +13,7 @@ import (
 // long as its replicas do. A guest that is merely missing stays in the view, and only an operator removes its replicas.
 
 // wasDeleted reports whether the owner of a record's guest has deleted it, and it has not come back.
-func wasDeleted(v *ft.View, w ft.ServeRecord) bool {
+func wasDeleted(l *ledger.Ledger, v *ft.View, w ft.ServeRecord) bool {
 	if w.Replicated || w.Failing() || w.Diskless {
 		return false
 	}
@@ -23,11 +23,12 @@ func wasDeleted(v *ft.View, w ft.ServeRecord) bool {
 		return false
 	}
 	if slices.ContainsFunc(copiesOf(v, w.UUID), func(s reportedHalf) bool {
-		return isPrimary(&s.guest) && !slices.Contains(w.FormerPrimaries, s.host.Host)
+		return isPrimary(&s.guest) && !l.HasLeft(w, s.host.Host)
 	}) {
 		return false // its owner has moved it
 	}
-	return (home == nil || home.Guest(w.UUID) == nil) && activeOn(v, w.UUID, func(reportedHalf) bool { return false }) == ""
+	lostItsLease := func(s reportedHalf) bool { return isPausedPrimary(&s.guest) }
+	return (home == nil || home.Guest(w.UUID) == nil) && activeOn(v, w.UUID, lostItsLease) == ""
 }
 
 // replicasOf returns the domains that are left of a guest, without any that somebody has started.
@@ -44,7 +45,7 @@ func replicasOf(v *ft.View, uuid string) (all []reportedHalf) {
 func (in Inputs) setDeletedApart(v *ft.View) {
 	gone := map[string]bool{}
 	for _, w := range in.Records {
-		if !wasDeleted(v, w) || openMove(in.Run, w.Pair) != nil {
+		if !wasDeleted(in.ledger(), v, w) || openMove(in.Run, w.Pair) != nil {
 			continue
 		}
 		if c := v.ProtectedPair(w.Pair); c == nil && hasHalf(ft.PairByName(v.Snapshot.Pairs, w.Pair)) || c != nil && c.UUID != w.UUID {

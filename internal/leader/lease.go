@@ -137,8 +137,11 @@ func (c Claim) mayRetire() bool {
 	if !g.Spec.Protected || servedBy(v, g.Home, g.UUID) {
 		return true
 	}
-	if !slices.Contains(c.record.FormerPrimaries, c.Half.Host) { // its owner may have put it there
+	if !c.ledger.HasLeft(c.record, c.Half.Host) { // its owner may have put it there
 		return false
+	}
+	if deleted := v.DeletedPair(g.Pair); deleted != nil && deleted.UUID == g.UUID { // it will never be seen to serve
+		return true
 	}
 	home := v.Host(g.Home)
 	if !tells(home) || !isDown(v.Host(c.Half.Host), g.UUID) {
@@ -149,23 +152,13 @@ func (c Claim) mayRetire() bool {
 
 // Rival returns why a guest that is down must not start by itself although the record allows it, or "".
 func (c Claim) Rival() string {
-	others := ft.View{Hosts: slices.DeleteFunc(slices.Clone(c.view().Hosts), c.wasFailedOverFrom)}
-	if at := ServedElsewhere(&others, c.Half); at != "" {
+	if at := ServedElsewhere(c.view(), c.guest, c.Half); at != "" {
 		return fmt.Sprintf("it runs on %s", at)
 	}
 	if c.guest.Spec.Protected && c.nameIsTaken() {
 		return fmt.Sprintf("its metadata have the name of another guest, on %s", c.record.Host)
 	}
 	return ""
-}
-
-// wasFailedOverFrom reports whether a host is dead, and the guest was failed over from there. Its last report still shows the guest running.
-func (c Claim) wasFailedOverFrom(h ft.HostView) bool {
-	if h.State != ft.StateDead || !slices.Contains(c.Record().FormerPrimaries, h.Host) {
-		return false
-	}
-	g := h.Guest(c.Half.UUID)
-	return isPrimary(g) && generationOf(g) <= c.Half.Generation
 }
 
 func (c Claim) hasNamesake() bool { return c.record.UUID != "" && c.record.UUID != c.Half.UUID }
@@ -214,18 +207,27 @@ func (c Claim) lastTakeover() time.Time {
 
 // ServedElsewhere returns another host that reports the guest of a half as running and not as a
 // secondary, or "". The ledger may know nothing of this: a pair may have been failed over, ended, and
-// made again since.
-func ServedElsewhere(v *ft.View, h ft.LeaseHolder) ft.HostID {
+// made again since. The last report of a dead host does not count if the guest is known to have left that host.
+func ServedElsewhere(v *ft.View, record custody.Guest, h ft.LeaseHolder) ft.HostID {
 	for i := range v.Hosts {
 		hv := &v.Hosts[i]
 		if hv.Host == h.Host {
 			continue
 		}
-		if g := hv.Guest(h.UUID); g != nil && g.State.Active() && !g.IsReplica() {
+		g := hv.Guest(h.UUID)
+		if g == nil || !g.State.Active() || g.IsReplica() {
+			continue
+		}
+		if hv.State != ft.StateDead || !(reportedHalf{hv, *g}).leftBehindIn(record) {
 			return hv.Host
 		}
 	}
 	return ""
+}
+
+// leftBehindIn reports whether a copy is an old primary that the record of its guest lists as stale.
+func (s reportedHalf) leftBehindIn(record custody.Guest) bool {
+	return isPrimary(&s.guest) && s.staleIn(record) && slices.Contains(record.HostsWith(custody.Stale), s.host.Host)
 }
 
 // servedBy reports whether an alive host reports the guest as its running primary. No guest is ended

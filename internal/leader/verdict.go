@@ -347,7 +347,7 @@ func (a *Assessment) serving() string {
 	case a.primaryActive():
 		return fmt.Sprintf("%s runs on %s", phrase.Primary(a.kind()), a.primaryHost)
 	case a.deleted():
-		if at := ServedElsewhere(a.v, ft.LeaseHolder{Host: a.secondary.host.Host, UUID: a.secondary.guest.UUID}); at != "" {
+		if at := ServedElsewhere(a.v, a.record.custody, ft.LeaseHolder{Host: a.secondary.host.Host, UUID: a.secondary.guest.UUID}); at != "" {
 			return fmt.Sprintf("it runs on %s", at)
 		}
 	case a.shutOff() != "":

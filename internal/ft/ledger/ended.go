@@ -26,6 +26,14 @@ func (l *Ledger) ended(uuid string) EndedPair {
 	return EndedPair{}
 }
 
+// HasLeft reports whether the guest of a record was failed over from a host, also under an earlier protection.
+func (l *Ledger) HasLeft(w ft.ServeRecord, host ft.HostID) bool {
+	if slices.Contains(w.FormerPrimaries, host) {
+		return true
+	}
+	return host != w.Host && slices.Contains(l.ended(w.UUID).FormerPrimaries, host)
+}
+
 // HasEnded reports whether the last mirrored or COLO guest with a pair's name is no longer protected.
 func (l *Ledger) HasEnded(pair string) bool {
 	if w := l.ServeRecord(pair); w.UUID != "" {

@@ -229,7 +229,7 @@ func (l *Controller) inPassing(v *ft.View, r wire.ProtectRequest) bool {
 	if c := protectedAs(v, r.Guest); c != nil {
 		return c.LostMetadata || l.hasEnded(c.Pair)
 	}
-	runs := func(g ft.Guest) bool { return g.Name == r.Guest && g.State == ft.GuestRunning }
+	runs := func(g ft.Guest) bool { return g.Name == r.Guest && g.State == ft.GuestRunning && !isCopy(&g) }
 	return !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
 		return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, runs)
 	})
@@ -242,29 +242,37 @@ func (l *Controller) hasEnded(pair string) bool { return new(l.Voter.Ledger()).H
 func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {
 	var at ft.HostID
 	var guest ft.Guest
+	var resting error // about a guest of that name that does not run
 	for _, hv := range v.Hosts {
 		for _, g := range hv.Guests {
 			if g.Name != r.Guest || r.Host != "" && hv.Host != r.Host {
 				continue
 			}
 			switch {
-			case isReplica(&g):
-				continue // the pair has ended, or the guest would be in it: this is left of it
+			case isCopy(&g):
+				continue // a leftover of an earlier protection, or of a namesake
 			case g.Pair != nil:
 				return "", g, input("guest %s on %s is the %v of pair %s: remove that first (ftctl pair unset)", g.Name, hv.Host, g.Pair.Role, g.Pair.Name)
 			case g.State != ft.GuestRunning:
-				return "", g, input("guest %s on %s is %v, and only a running guest can be protected", g.Name, hv.Host, g.State)
+				resting = input("guest %s on %s is %v, and only a running guest can be protected", g.Name, hv.Host, g.State)
+				continue
 			case at != "":
 				return "", g, input("there is a guest %s on %s and on %s. A replica has the name of its guest, so rename one", g.Name, at, hv.Host)
 			}
 			at, guest = hv.Host, g
 		}
 	}
+	if at == "" && resting != nil {
+		return "", guest, resting
+	}
 	if at == "" {
 		return "", guest, noGuest(v, r.Guest, "")
 	}
 	return at, guest, nil
 }
+
+// isCopy reports whether a domain has the metadata of a mirrored or COLO guest.
+func isCopy(g *ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.OneGuest() }
 
 // isReplica reports whether a guest is the secondary of a mirrored or COLO guest, and so no guest of its own.
 func isReplica(g *ft.Guest) bool {

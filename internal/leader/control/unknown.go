@@ -43,7 +43,7 @@ func noGuest(v *ft.View, name string, on ft.HostID) *ft.Fault {
 	var names []string
 	for _, h := range v.Hosts {
 		for _, g := range h.Guests {
-			if on == "" || on == h.Host {
+			if (on == "" || on == h.Host) && g.Name != name { // a leftover may have that name
 				names = append(names, g.Name)
 			}
 		}
