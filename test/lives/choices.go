@@ -87,7 +87,7 @@ var meanwhile = []choice{
 	{1, "virsh G undefine"},
 	{4, "virsh G undefine; wait 1|20; guest G @G|@G.free; ftctl protect G"},
 	{3, "restart-agent @leader; wait 8"},
-	{1, "ftctl forget @away.1"},
+	{1, "wait 60; ftctl forget @away.1"},
 	{1, "ftctl cluster finish-upgrade"},
 }
 

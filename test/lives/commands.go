@@ -81,6 +81,9 @@ func (p *player) begin(args Step) *command {
 			on = g.home
 		}
 	}
+	for _, g := range p.guests {
+		g.forsaken = g.forsaken || args[0] == "forget" && args.has(string(g.home)) && !args.has("--dry-run")
+	}
 	p.fewerVoters = p.fewerVoters || args[0] == "voters"
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &command{args: args, done: make(chan struct{}), interrupt: cancel, calm: p.calm(), overlapped: len(p.running) > 0}

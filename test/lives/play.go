@@ -59,7 +59,11 @@ func (p *player) play(s Step) {
 	case "guest":
 		p.create(s[1], ft.HostID(s[2]))
 	case "ftctl":
+		due := p.mustWork(s[1:])
 		c := p.run(s[1:])
+		if due && c.failed() {
+			p.fail(found(Expectation, "nothing is in its way, but %v", c))
+		}
 		p.said = c.summary()
 		p.followRefusal(c)
 	case "&":
