@@ -88,6 +88,9 @@ func (d *Domain) parts() {
 		if !l.Latched {
 			continue
 		}
+		if slices.ContainsFunc(sorted(g.Disks), func(disk string) bool { return !l.Holds(disk) }) {
+			return // the relay does not know what a replica lacks of a disk that is still being copied
+		}
 		if end.Others == nil {
 			had = maps.Clone(l.flushed)
 		}
