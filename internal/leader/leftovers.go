@@ -180,7 +180,7 @@ func leftoverAlarms(c *custodies) (all []ft.Alarm) {
 		case s.paired, !tells(s.host):
 			continue
 		case s.guest.State.Active() && !s.guest.IsReplica():
-			alarm.Text = fmt.Sprintf("%s was started on %s from stale disks. Type virsh destroy %s there", s.guest.Name, s.host.Host, text.Shell(s.guest.Name))
+			alarm.Text = s.startedStale()
 		case isPrimary(&s.guest):
 			alarm.Text = fmt.Sprintf("%s on %s has stale disks, and its agent is about to retire it", s.guest.Name, s.host.Host)
 		case s.stored() == ft.FormerPrimary:
@@ -189,6 +189,26 @@ func leftoverAlarms(c *custodies) (all []ft.Alarm) {
 			continue
 		}
 		all = append(all, alarm)
+	}
+	return all
+}
+
+func (s reportedHalf) startedStale() string {
+	return fmt.Sprintf("%s was started on %s from stale disks. Type virsh destroy %s there", s.guest.Name, s.host.Host, text.Shell(s.guest.Name))
+}
+
+// unmarkedAlarms returns alarms for the domains that run without metadata, although their protected guest is on another host. No
+// agent asks for a lease for them.
+func unmarkedAlarms(c *custodies) (all []ft.Alarm) {
+	for s := range allDomains(&ft.View{Hosts: c.hosts}) {
+		copies := c.copies[s.guest.UUID]
+		if s.guest.Pair != nil || s.guest.State != ft.GuestRunning || !tells(s.host) || len(copies) == 0 {
+			continue
+		}
+		g := c.guestOf(copies[0])
+		if own := c.own(g); g.Spec.Protected && tells(own.host) && !g.On(s.host.Host).IsCurrent() {
+			all = append(all, ft.Alarm{Code: ft.AlarmLeftover, Host: s.host.Host, Pair: g.Pair, Text: s.startedStale()})
+		}
 	}
 	return all
 }

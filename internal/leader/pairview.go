@@ -14,7 +14,7 @@ import (
 func pairsOf(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, protected []ft.PairView, alarms []ft.Alarm) {
 	records := newCustodies(in.ledger(), hosts)
 	halves := maps.Clone(records.pairs)
-	alarms = append(guestAlarms(hosts), leftoverAlarms(records)...)
+	alarms = slices.Concat(guestAlarms(hosts), leftoverAlarms(records), unmarkedAlarms(records))
 	for _, w := range in.Records {
 		if halves[w.Pair] == nil && lostMetadata(in.Now, hosts, records.record(w.Pair), nil) != nil {
 			halves[w.Pair] = []reportedHalf{}

@@ -162,9 +162,16 @@ func (c pairMaker) explainMissing(view *ft.PairView, all []reportedHalf, seconda
 		if secondary.state(c.record).CanTakeOver() && !secondary.metadata().Uncompared {
 			*reason += fmt.Sprintf("; ftctl failover %s --force starts it from its replica on %s", text.Shell(secondary.guest.Name), secondary.host.Host)
 		}
-	} else if secondary != nil && activeOn(&ft.View{Hosts: c.hosts}, secondary.guest.UUID, hasMetadata) != "" {
-		*reason, view.LostMetadata = "its guest has lost ftagent's metadata; ftctl protect "+text.Shell(secondary.guest.Name)+" writes them again", true
+	} else if len(all) > 0 && c.runsUnmarked(view.UUID, secondary) {
+		*reason, view.LostMetadata = "its guest has lost ftagent's metadata; ftctl protect "+text.Shell(c.defined(all))+" writes them again", true
 	}
+}
+
+// runsUnmarked reports whether a guest runs without metadata, and either still has a secondary or is gone from its home.
+func (c pairMaker) runsUnmarked(uuid string, secondary *reportedHalf) bool {
+	home := c.host(c.record.Host)
+	moved := tells(home) && home.Guest(uuid) == nil
+	return (secondary != nil || moved) && activeOn(&ft.View{Hosts: c.hosts}, uuid, hasMetadata) != ""
 }
 
 // lostMetadata returns the pair's guest if it is to be protected and has lost its metadata, or nil.
@@ -352,6 +359,10 @@ func (c pairMaker) leftOver(all []reportedHalf, useful func(reportedHalf) bool, 
 	for _, s := range superseded {
 		if len(primaries) > 0 || !s.has(ft.DiskReplica) {
 			add(s, fmt.Sprintf("%s serves it since; its agent stops it", c.record.Host))
+			continue
+		}
+		if !c.record.custody.Lists(s.host.Host) {
+			add(s, fmt.Sprintf("it stays paused while %[1]s has the guest. If you have moved it, undefine it on %[1]s", c.record.Host))
 			continue
 		}
 		add(s, fmt.Sprintf("it stays paused until the guest runs on %s. To use its stale disks, destroy it and type ftctl failover %s --outdated", c.record.Host, text.Shell(s.guest.Name)))

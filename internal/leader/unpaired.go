@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -87,7 +88,7 @@ func (b *publisher) others() (all []ft.GuestLine) {
 			continue
 		}
 		domains = slices.DeleteFunc(slices.Clone(domains), func(d reportedHalf) bool { return d.guest.IsReplica() || b.isOldDefinition(d) })
-		slices.SortStableFunc(domains, func(x, y reportedHalf) int { return y.weight() - x.weight() })
+		slices.SortStableFunc(domains, b.likelierGuest)
 		for i, d := range domains {
 			if i > 0 && (!d.started() || d.weight() < domains[0].weight()) {
 				break
@@ -108,6 +109,15 @@ func (b *publisher) others() (all []ft.GuestLine) {
 		}
 	}
 	return all
+}
+
+// likelierGuest orders the domains of one guest. Of two that do not run, one with stale disks comes last, whatever its definition says.
+func (b *publisher) likelierGuest(x, y reportedHalf) int {
+	g := b.d.state.Ledger.Guest(x.guest.UUID, "", nil)
+	stale := func(s reportedHalf) int {
+		return one(!s.started() && g.Lists(s.host.Host) && !g.On(s.host.Host).IsCurrent())
+	}
+	return cmp.Or(stale(x)-stale(y), y.weight()-x.weight())
 }
 
 // isOldDefinition reports whether a domain is a stale copy that nobody has started.

@@ -140,6 +140,8 @@ func (a *Assessment) whyNone() string {
 		switch {
 		case o.stored().Outdated():
 			return fmt.Sprintf("that on %s is outdated", o.host.Host)
+		case a.record.ended():
+			return fmt.Sprintf("that on %s is outdated, because the protection was ended", o.host.Host)
 		case a.record.Outdated(o.generation()):
 			return fmt.Sprintf("that on %s is outdated, because the guest ran on without it", o.host.Host)
 		case o.staleIn(a.record.custody):
