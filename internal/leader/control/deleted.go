@@ -45,6 +45,12 @@ func (l *Controller) removeReplicas(ctx context.Context, v *ft.View, pair, uuid 
 	}
 	removals := leader.Removals(new(l.Voter.Ledger()), v, uuid)
 	removals = slices.DeleteFunc(removals, func(h leader.HalfRequest) bool { return only != "" && h.At != only })
+	for _, h := range removals {
+		if isAway(v, h.At) {
+			what := fmt.Sprintf("nothing was removed, because %s has a replica and does not answer", h.At)
+			return &ft.Fault{Code: ft.FaultUnavailable, Text: what, Hint: "try again when that host is back", NotApplied: true}
+		}
+	}
 	if err := l.remove(ctx, removals...); err != nil {
 		return err
 	}
