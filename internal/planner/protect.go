@@ -155,13 +155,20 @@ func (x *protection) heeded(p int) int {
 func (x *protection) former(p int) int {
 	best, c := -1, x.sure
 	for _, name := range x.w.s.Pairs[p].Formers() {
-		if h, found := x.w.host(name); found {
+		if h, found := x.w.host(name); found && !x.wouldMoveAgain(p, h) {
 			if e, _ := c.obstacle(p, h, c.ties(p)); (e == ft.ExcludedNot || c.catchesUp(p, h)) && (best < 0 || c.rest(p).closeness(h) < c.rest(p).closeness(best)) {
 				best = h
 			}
 		}
 	}
 	return best
+}
+
+// wouldMoveAgain reports whether the next plan would move a further replica of a set away from a host. A plan that only adds replicas
+// accepts that, because old images catch up in seconds. Any other plan must leave nothing for the next one.
+func (x *protection) wouldMoveAgain(p, h int) bool {
+	c := x.later
+	return !x.o.Only && len(c.others[p]) > 0 && c.rest(p).closeness(h) > c.rest(p).ideal()
 }
 
 // catchesUp reports whether old images in the guest's own fault domain may become a replica before it has one elsewhere. That takes

@@ -70,6 +70,7 @@ func TestPlansForSets(t *testing.T) {
 		{"no third rack", "ac wants=2 dead=def", "g0 protect >b[]", true},
 		{"no third host", "ac wants=2 dead=bdef", "g0 no-fault-domain", true},
 		{"old images", "ac wants=2 former=df", "g0 protect >f[]", true},
+		{"old images that the next plan would leave", "ac wants=2 former=d full=e", "g0 protect >f[]", false},
 		{"old images beside the guest", "ac wants=2 bare=0 former=b", "g0 protect >b[]", true},
 		{"but not for the last replica", "ac wants=1 bare=0 former=b dead=cde", "g0 protect >f[]", true},
 		{"a guest with none first", "ac ac wants=2 bare=1 full=bcdf one=e", "g1 protect >e[], g0 no-capacity", true},
