@@ -84,7 +84,7 @@ func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
 func (c Claim) decideForTarget() (ft.LeaseDecision, []ledger.Entry, error) {
 	h, f := c.Half, c.record.Failover
 	switch {
-	case !c.Down && c.guest.MayRun(h.Host, h.Generation) != nil:
+	case !c.Down && errors.Is(c.guest.MayRun(h.Host, h.Generation), custody.ErrTakeover): // it is not committed yet
 		return ft.LeaseGranted, []ledger.Entry{{Kind: ledger.EntryCommit, Failover: f}}, nil
 	case !c.Down:
 	case orDead(c.view().Host(h.Host), h.Host).State == ft.StateDead:
