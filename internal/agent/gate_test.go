@@ -73,7 +73,7 @@ func TestAHostWhoseOldCopyHasNoMetadataTakesAReplica(t *testing.T) {
 			c.exits(0, "cordon "+other)
 		}
 		c.kill(old)
-		if err := old.SetPair(t.Context(), uuidOf("web"), nil); err != nil {
+		if err := old.Redefine(uuidOf("web")); err != nil {
 			t.Fatal(err)
 		}
 		old.Crash()

@@ -37,7 +37,7 @@ const (
 	limitSuspendUndone limit = "A `virsh suspend` may be undone"
 	limitStopUnheard   limit = "A guest that you have stopped is failed over if no leader has heard of that"
 	limitNeverNoted    limit = "if it loses its metadata before a leader has noted them"
-	limitDeleted       limit = "or you delete it on its host and start it on another"
+	limitDeleted       limit = "if you delete it on its host and start it on another"
 )
 
 // A move goes where it should not.
