@@ -102,8 +102,16 @@ sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1
 .PHONY: lives lab-lives
 # $(call lives,WRITTEN,RANDOM,DEFAULT) selects the file LIST, or else the written lives and LIVES random ones.
 lives = $(if $(LIST),-v -run '$1' -story -lists '$(abspath $(LIST))',-run '$1|$2' -lives $(or $(LIVES),$3) -from $(FROM)) $(if $(LOGS),-logs)
+PLAY_LIVES = GOGC=400 $(GO) test ./test/lives -count=1 -timeout 12h -exec 'env TMPDIR=/dev/shm' -shrink
 lives: ## play random lives of guests in virtual time, and shrink those that fail: make lives [LIVES=500] [FROM=1] [LIST=file] [LOGS=1]
-	GOGC=400 $(GO) test ./test/lives -count=1 -timeout 12h -exec 'env TMPDIR=/dev/shm' -shrink $(call lives,TestWrittenLives,TestRandomLives,500)
+ifdef LIST
+	$(PLAY_LIVES) $(call lives,TestWrittenLives)
+else
+	$(PLAY_LIVES) -run TestWrittenLives
+	@# cobra keeps each command tree that has completions, about 12 MiB for a life. So one process plays only 50.
+	@failed=0; end=$$(($(FROM) + $(or $(LIVES),500))); for ((from = $(FROM); from < end; from += 50)); do \
+	$(PLAY_LIVES) -run TestRandomLives -from $$from -lives $$((end - from < 50 ? end - from : 50)) $(if $(LOGS),-logs) || failed=1; done; exit $$failed
+endif
 
 lab-lives: build ## play the same lives on real libvirt and QEMU: make lab-lives [LIVES=10] [FROM=1] [LIST=file] [LOGS=1] (root, 3 minutes each)
 	@test/lab/setup
