@@ -134,7 +134,11 @@ func (c *cluster) answers() {
 			c.t.Fatal(err)
 		}
 		for _, version := range []string{today, older} {
-			out, err := c.ask(version, append(strings.Fields(answers[name]), "-o", "json")...)
+			var out string
+			c.until("an answer that has each secondary", func() bool { // at the end of a migration, no host reports it for an instant
+				out, err = c.ask(version, append(strings.Fields(answers[name]), "-o", "json")...)
+				return name != "explain" || !strings.Contains(out, `"secondary": null`)
+			})
 			var was, is any
 			if err := errors.Join(json.NewDecoder(bytes.NewReader(then)).Decode(&was), json.NewDecoder(strings.NewReader(out)).Decode(&is)); err != nil {
 				c.t.Errorf("%s, by ftctl of %s: %v", name, version, err)
