@@ -3,13 +3,16 @@
 // It uses three kinds of connections, so that different problems can be told apart:
 //
 //   - The main connection lives as long as the daemon. It is used for calls that no
-//     guest can delay: ping, list, state, metadata, events. If they get no answer, the
+//     guest can delay: ping, list, state, metadata. If they get no answer, the
 //     daemon hangs. Its reader asks for the XML of the listed guests: see document.go.
 //   - A visit is a connection for one task that may have to wait for a guest's QEMU,
 //     for a job or for a storage pool: statistics, job, abort, metadata, pools. If
 //     there is no answer, only that task fails. Later tasks use it again.
 //   - Each migration has its own connection, without a timeout. It survives a daemon
 //     that is frozen for a while, but not one that dies.
+//
+// Events come on further connections, which have no other calls. If a client with subscriptions hangs up while a call is being
+// answered, two threads of libvirtd may free those subscriptions, and libvirtd crashes.
 package virt
 
 import (
@@ -218,8 +221,6 @@ func (c *Client) session(ctx context.Context) error {
 		return err
 	}
 	defer k.fail(errEnded)
-	// The events have a connection without other calls. If a client with subscriptions hangs up while its calls are being answered, two
-	// threads of libvirtd may free those subscriptions, and libvirtd crashes.
 	events, err := c.open(ctx, forMain)
 	if err != nil {
 		return err

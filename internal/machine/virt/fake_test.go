@@ -38,6 +38,8 @@ const (
 // procOfQEMU is added to the procedures of libvirt's second program, for QEMU.
 const procOfQEMU = 1 << 16
 
+const procMonitorRegister = procOfQEMU + 4
+
 // fakeDaemon implements the protocol of a libvirt daemon. It can be down or frozen (it reads and does not answer), and
 // give any answer.
 type fakeDaemon struct {
@@ -102,7 +104,7 @@ func (d *fakeDaemon) serve(c net.Conn) {
 		serial := binary.BigEndian.Uint32(head[20:])
 		d.mu.Lock()
 		thaw, answer := d.thaw, d.answers[proc]
-		if proc == procRegisterEvent {
+		if proc == procRegisterEvent || proc == procMonitorRegister {
 			subscribed = true
 		} else if subscribed {
 			d.besideEvents = append(d.besideEvents, proc)

@@ -130,10 +130,14 @@ const eventsKept = 512
 // Events returns the events of the guest's QEMU from now on (virConnectDomainQemuMonitorEventRegister). A reader that
 // is too slow misses events. The channel is closed when the connection ends.
 func (m *Monitor) Events(ctx context.Context) (<-chan qmp.Event, error) {
+	k, err := m.openForEvents(ctx)
+	if err != nil {
+		return nil, err
+	}
 	out := make(chan qmp.Event, eventsKept)
 	var mu sync.Mutex // a driver may deliver events while its link ends
 	ended := false
-	deliver, err := call(ctx, m.k, "subscribe to QEMU's events", func(lv link) (func(), error) {
+	deliver, err := call(ctx, k, "subscribe to QEMU's events", func(lv link) (func(), error) {
 		return lv.watchQEMU(m.dom, func(e qmp.Event) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -158,6 +162,23 @@ func (m *Monitor) Events(ctx context.Context) (<-chan qmp.Event, error) {
 		close(out)
 	})
 	return out, nil
+}
+
+// openForEvents returns a second connection, which ends together with that for the commands. The package comment says why.
+func (m *Monitor) openForEvents(ctx context.Context) (*conn, error) {
+	events, err := m.c.open(ctx, forVisit)
+	if err != nil {
+		return nil, err
+	}
+	m.wg.Go(func() {
+		select {
+		case <-m.k.dead:
+			events.fail(m.k.cause)
+		case <-events.dead:
+			m.k.fail(events.cause)
+		}
+	})
+	return events, nil
 }
 
 func eventTime(seconds int64, micros int64) time.Time {

@@ -59,7 +59,7 @@ func TestBadAnswersOfQEMU(t *testing.T) {
 // the time limit.
 func TestSlowAnswersOfQEMU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const procMonitorCommand, procMonitorRegister = procOfQEMU + 1, procOfQEMU + 4
+		const procMonitorCommand = procOfQEMU + 1
 		d := migrating(nil)
 		d.set(procMonitorRegister, func([]byte) reply { return reply{payload: u32(nil, 7)} })
 		d.set(procMonitorCommand, func(args []byte) reply {
@@ -100,6 +100,14 @@ func TestSlowAnswersOfQEMU(t *testing.T) {
 		}
 		if _, err := c.OpenMonitor(t.Context(), uuidN(1)); err != nil {
 			t.Errorf("afterwards: %v", err)
+		}
+		for open := true; open; { // the events end with the commands
+			_, open = <-events
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if len(d.besideEvents) > 0 {
+			t.Errorf("the connection for events has had the procedures %v", d.besideEvents)
 		}
 	})
 }

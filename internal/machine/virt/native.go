@@ -18,8 +18,8 @@ import (
 // How many connections may be open at the same time, including those that we have given up but libvirt has not: see
 // native.
 const (
-	mainLinks  = 8 // each main connection has a reader
-	otherLinks = 64
+	mainLinks  = 12  // each main connection has a reader, and a connection for events
+	otherLinks = 128 // a monitor with events has two
 )
 
 // keepAliveCount is how many of libvirt's keepalive messages may remain unanswered.
