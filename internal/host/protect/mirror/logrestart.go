@@ -105,7 +105,7 @@ func (e *Driver) trackSinceCrash(ctx context.Context, q protect.QEMU, g ft.Guest
 	}
 	start := worker.Recall[startStamps](e.Workers, g.UUID)
 	for disk, image := range images {
-		image.Stamp = start.withoutStart(image.Path, image.Stamp)
+		image.Stamp = start.withoutStart(image)
 		images[disk] = image
 	}
 	def, err := e.Replicas.RunningDefinition(ctx, g.UUID)

@@ -13,7 +13,7 @@ import (
 )
 
 // QEMU writes to some images as it opens them: it repairs the lazy refcounts of a qcow2 image after a crash, and marks a checkpoint as in
-// use. Neither changes what the guest reads. So a start by the agent does not count as a change of the images.
+// use. Neither changes what the guest reads. So a start by the agent does not count as a change of such an image.
 
 // stampStartWithin is how long the activity log may delay a start, and again its result.
 const stampStartWithin = time.Second
@@ -21,12 +21,14 @@ const stampStartWithin = time.Second
 // startStamps has the stamps of a guest's images before and after its last start by this agent, by their paths.
 type startStamps struct{ before, after map[string]ft.FileStamp }
 
-// withoutStart returns the stamp from before the start, if nothing has written to the file since that start.
-func (s startStamps) withoutStart(path string, now ft.FileStamp) ft.FileStamp {
-	if before, known := s.before[path]; known && s.after[path] == now {
+// withoutStart returns the stamp of a qcow2 image from before the start, if nothing has written to the file since that start. Whatever
+// has written to a raw image during the start, such as a hook of libvirt, was not QEMU.
+func (s startStamps) withoutStart(image activity.Image) ft.FileStamp {
+	before, known := s.before[image.Path]
+	if known && s.after[image.Path] == image.Stamp && slices.Contains(image.Drivers, "qcow2") {
 		return before
 	}
-	return now
+	return image.Stamp
 }
 
 // BeginStart stamps the images of a guest that has left an activity log. The caller starts the guest, and then calls end.
