@@ -56,6 +56,7 @@ func TestALogOnEachDevice(t *testing.T) {
 					p.must(p.q.Cont(ctx))
 				}
 				p.saveMemory()
+				p.must(p.logKeeper().Disarm(ctx, activity.Extents{disk.Target: {{Length: guestBytes}}})) // the nodes are inactive
 				p.must(p.q.Cont(ctx))
 				p.guestWrites()
 				if is := p.log().Status; is.State != activity.Whole || is.Bytes == 0 || p.state().State != datapath.Relayed {

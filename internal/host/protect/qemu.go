@@ -38,6 +38,10 @@ func Ask(ctx context.Context, m Monitor) (State, error) {
 	return State{Run: run.State, Running: run.Running, Migrate: migration.Status, Error: migration.Error}, nil
 }
 
+// SendsMemory reports whether the guest's nodes are inactive, or may become so at any moment, as in virsh save. libvirt lets monitor
+// commands pass meanwhile, and QEMU aborts if one of them writes to an inactive node.
+func (s State) SendsMemory() bool { return qmp.Sending(s.Migrate) || s.Run == qmp.RunPostMigrate }
+
 // Resume resumes a guest, but never on a placeholder. One that its owner has paused only gets its disks back.
 func (q QEMU) Resume(ctx context.Context) error {
 	if err := q.Refill(ctx); err != nil {

@@ -16,7 +16,6 @@ import (
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/protect/mirror/note"
 	"ftagent/internal/host/worker"
-	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay/activity"
 )
 
@@ -116,12 +115,6 @@ func (t *Job) endLog(ctx context.Context, why string) error {
 			return protect.Refuse(ft.RefusedBusy, "a replica of %s does not answer", t.Metadata.Name)
 		}
 	}
-}
-
-// sendsMemory reports whether a guest's nodes are inactive, or may become so at any moment.
-func sendsMemory(ctx context.Context, q protect.QEMU) (bool, error) {
-	st, err := protect.Ask(ctx, q.Monitor)
-	return qmp.Sending(st.Migrate) || st.Run == qmp.RunPostMigrate, err
 }
 
 // describeImages describes the images of a guest or a replica. It fails for those of which no log would be trusted.

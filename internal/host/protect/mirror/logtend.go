@@ -239,10 +239,10 @@ func (t *logging) disarm(ctx context.Context) error {
 	})
 }
 
-// inTurn opens the guest, unless its memory is being saved or was sent. QEMU aborts if a node is written to that is inactive then.
+// inTurn opens the guest, unless its memory is being saved or was sent.
 func (t *logging) inTurn(ctx context.Context, do func(context.Context, *Job) error) error {
 	return (&round{Driver: t.Driver, guest: t.guest}).withJob(ctx, func(ctx context.Context, j *Job) error {
-		if sends, err := sendsMemory(ctx, j.p.QEMU); err != nil || sends {
+		if st, err := protect.Ask(ctx, j.p.QEMU.Monitor); err != nil || st.SendsMemory() {
 			return cmp.Or(err, worker.ErrBusy)
 		}
 		return do(ctx, j)

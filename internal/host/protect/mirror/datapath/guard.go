@@ -136,6 +136,9 @@ func CanDisarm(g protect.Graph, disk string) bool { return g.Has(guardIn(g, disk
 func Disarm(ctx context.Context, q protect.QEMU, g protect.Graph, disk string, parts extent.Set) error {
 	node := guardIn(g, disk).node(disarm)
 	for e := range parts.Blocks(MarkBytes) {
+		if st, err := protect.Ask(ctx, q.Monitor); err != nil || st.SendsMemory() {
+			return err // a part that stays armed only costs a wait
+		}
 		if _, err := q.HumanMonitorCommand(ctx, fmt.Sprintf(`qemu-io %s "discard -q %d %d"`, node, e.Offset, e.Length)); err != nil {
 			return err
 		}

@@ -132,7 +132,7 @@ func (r *replay) run(ctx context.Context, s Server) (done bool, err error) {
 	if r.BeforePause != nil {
 		r.BeforePause(ctx, r.q, blocks)
 	}
-	if st, err := r.q.QueryStatus(ctx); err != nil || !st.Running {
+	if st, err := protect.Ask(ctx, r.q.Monitor); err != nil || !st.Running || st.SendsMemory() {
 		return false, err
 	}
 	return false, r.paused(ctx, func(ctx context.Context) error { return r.free(ctx, blocks) })
@@ -265,7 +265,7 @@ func (r *replay) checkSound(ctx context.Context) error {
 // zero writes zeroes that may become a hole. They go through the guest's device, because QEMU allows no second writer. If an image fails
 // them, the quorum reports that as for a write of the guest.
 func (r *replay) zero(ctx context.Context, piece nbd.Range) error {
-	if st, err := r.q.QueryStatus(ctx); err != nil || st.Running {
+	if st, err := protect.Ask(ctx, r.q.Monitor); err != nil || st.Running || st.SendsMemory() {
 		return errors.Join(err, errors.New("the guest is not known to be paused any more"))
 	}
 	how := map[bool]string{false: "-z -u", true: "-P 0"}[r.asData]
