@@ -60,7 +60,6 @@ type rig struct {
 	cutAfter                    int64  // bytes of each connection; 0: never
 	duringPass                  func() // called when the first bytes of each pass have arrived
 	beforeCapture, afterCapture func()
-	liar                        func(*stream.Conn, stream.Pass) // answers in place of the source
 }
 
 // withBothQEMUs runs a test with the quorum driver and without.
@@ -137,9 +136,11 @@ func noise(bytes int) []byte {
 	return data
 }
 
-func (r *rig) tryPull() (store.Point, uint64, error) {
+func (r *rig) tryPull() (store.Point, uint64, error) { return r.tryPullFrom(r) }
+
+func (r *rig) tryPullFrom(hosts archive.Hosts) (store.Point, uint64, error) {
 	defer r.serving.Wait()
-	return archive.Puller{Hosts: r, Settings: config.DefaultArchive(), Limit: &pace.Limit{}}.Pull(r.Context(), r.guest)
+	return archive.Puller{Hosts: hosts, Settings: config.DefaultArchive(), Limit: &pace.Limit{}}.Pull(r.Context(), r.guest)
 }
 
 // pullEqual requires a point that equals the first disk, for at most so many bytes on the link.
@@ -195,10 +196,8 @@ func (r *rig) Connect(ctx context.Context, _ ft.HostID) (*stream.Conn, error) {
 	r.serving.Go(func() {
 		conn, request := stream.ToArchive(far), stream.Request{}
 		defer conn.Close()
-		if conn.Receive(&request); r.liar != nil {
-			r.liar(conn, *request.Pass)
-			conn.Fail(io.EOF)
-		} else if err := r.source.Serve(r.Context(), conn, "far", *request.Pass); err != nil {
+		conn.Receive(&request)
+		if err := r.source.Serve(r.Context(), conn, "far", *request.Pass); err != nil {
 			conn.Fail(err)
 		}
 		conn.Linger()

@@ -147,14 +147,14 @@ func TestALyingHostChangesNoPoint(t *testing.T) {
 		{"a smaller disk", func(o *stream.Offer) { o.Disks[0].Bytes = mib }, true},
 		{"another disk", func(o *stream.Offer) { o.Disks[0].Name = "vdz" }, true},
 	} {
-		r.liar = func(conn *stream.Conn, _ stream.Pass) {
+		liar := r.lyingMember(func(conn *stream.Conn) {
 			offer := stream.Offer{Mark: "../m", Definition: definition, Disks: []stream.Disk{{Name: "vda", Bytes: 4 * mib, Parts: extent.Between(0, mib)}}}
 			lie.change(&offer)
 			conn.Send(offer)
 			conn.Supply(offer.Disks, func(_ int, p []byte, _ uint64) error { copy(p, header); return nil })
 			conn.Send(stream.End{Exact: true})
-		}
-		if _, _, err := r.tryPull(); lie.listed != (err == nil) {
+		})
+		if _, _, err := r.tryPullFrom(liar); lie.listed != (err == nil) {
 			t.Errorf("%s: %v", lie.name, err)
 		}
 		must(t, r.guest.Thin(t.Context(), store.Rule{All: time.Hour}))
@@ -163,6 +163,5 @@ func TestALyingHostChangesNoPoint(t *testing.T) {
 		}
 	}
 	r.wantSound(want)
-	r.liar = nil
 	r.pullEqual("an honest host again", 2*mib)
 }

@@ -18,8 +18,8 @@ import (
 )
 
 // startArchive has an archive on the lab's switch pull all guests, as soon as the ledger can note one. At the end of the life each of
-// its points must be a state that the guest has had.
-func (w *labWorld) startArchive(t *testing.T) {
+// its points must be a state that the guest has had, and is counted in checked.
+func (w *labWorld) startArchive(t *testing.T, checked *int) {
 	site := t.TempDir()
 	must(t, os.Symlink(w.dir+"/pki", site+"/ca"))
 	must(t, os.WriteFile(site+"/archive.toml", []byte("directory = '"+site+"/points'\nevery = '5s'\nkeep_all = '10m'\nkeep_free = '64MiB'\n"), 0o600))
@@ -39,7 +39,8 @@ func (w *labWorld) startArchive(t *testing.T) {
 	})
 	t.Cleanup(func() {
 		stop()
-		if checkPoints(t, store.Store{Dir: site + "/points"}); panicked.MatchString(log.String()) {
+		*checked += checkPoints(t, store.Store{Dir: site + "/points"})
+		if panicked.MatchString(log.String()) {
 			t.Error("the archive has panicked")
 		}
 		if t.Failed() || *logs {
@@ -48,7 +49,7 @@ func (w *labWorld) startArchive(t *testing.T) {
 	})
 }
 
-func checkPoints(t *testing.T, s store.Store) {
+func checkPoints(t *testing.T, s store.Store) (checked int) {
 	guests, _ := s.Guests()
 	for _, g := range guests {
 		must(t, g.Check(context.Background(), time.Now(), 0))
@@ -62,7 +63,9 @@ func checkPoints(t *testing.T, s store.Store) {
 			}
 		}
 		t.Logf("the archive has %d points of %s", len(points), g.UUID)
+		checked += len(points)
 	}
+	return checked
 }
 
 // hasWholeRing reports whether a disk has the boot sector of writer.s, and all records up to its newest.

@@ -18,13 +18,23 @@ import (
 	"ftagent/internal/ft"
 )
 
-func TestLabWritten(t *testing.T) { eachWritten(t, playOnLab) }
+func TestLabWritten(t *testing.T) { eachWritten(t, new(labPlayer).play) }
 
-func TestLabRandom(t *testing.T) { eachDrawn(t, playOnLab) }
+func TestLabRandom(t *testing.T) {
+	var player labPlayer
+	eachDrawn(t, player.play)
+	const livesForAPoint = 3 // a single life may have no archive, because its upgrade is never finished
+	if *count >= livesForAPoint && player.points == 0 {
+		t.Error("no life has had a restore point")
+	}
+}
 
-func playOnLab(t *testing.T, list List) {
+// labPlayer plays one life after the other, and counts the restore points that it has checked.
+type labPlayer struct{ points int }
+
+func (p *labPlayer) play(t *testing.T, list List) {
 	w := newLabWorld(t, list)
-	w.startArchive(t)
+	w.startArchive(t, &p.points)
 	played, err := Play(w, list, t.Output())
 	if err != nil {
 		t.Errorf("%v\n\nThe list:\n%s", err, played)

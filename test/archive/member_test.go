@@ -1,0 +1,63 @@
+//go:build lab
+
+package archive
+
+import (
+	"context"
+	"io"
+	"net"
+
+	"ftagent/internal/archive"
+	"ftagent/internal/archive/stream"
+	"ftagent/internal/base/clock"
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/cluster/pki"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// lyingMember returns the archive's view of a cluster whose only host has a true key, claims to lead, and answers each pass with lie.
+func (r *rig) lyingMember(lie func(*stream.Conn)) *archive.Cluster {
+	const name = "host-b"
+	ca, err := pki.CreateCA(r.TempDir(), "test")
+	must(r, err)
+	key, request, err := pki.NewKey(name)
+	must(r, err)
+	issued, err := ca.Issue(name, request, nil)
+	must(r, err)
+	server, _, err := api.NewTLS(api.TLSOptions{Host: name, Read: func() (api.Credentials, error) {
+		return api.Credentials{CA: issued.CA, Cert: issued.Cert, Key: key}, nil
+	}})
+	must(r, err)
+	port, err := api.Listen(api.ListenOptions{Addr: "127.0.0.1:0", TLS: server})
+	must(r, err)
+	r.Cleanup(clock.Go(r.Context(), func(ctx context.Context) { port.Run(ctx) }))
+	go func() {
+		for {
+			conn, err := port.Archives().Accept()
+			if err != nil {
+				return
+			}
+			go r.answerAs(name, conn, lie)
+		}
+	}()
+	invitation, err := ca.InviteArchive("far", ft.OpenedGuests{UUIDs: []string{uuid}}, wire.Addresses{name: port.Addr().String()})
+	must(r, err)
+	cluster, err := archive.NewCluster(invitation, "", nil)
+	must(r, err)
+	return cluster
+}
+
+func (r *rig) answerAs(leader ft.HostID, accepted net.Conn, lie func(*stream.Conn)) {
+	conn, request := stream.ToArchive(accepted), stream.Request{}
+	defer conn.Close()
+	if conn.Receive(&request); request.Pass != nil {
+		lie(conn)
+		conn.Fail(io.EOF)
+	} else {
+		catalog, _ := r.Catalog(r.Context(), nil)
+		catalog.Leader = leader
+		conn.Send(catalog)
+	}
+	conn.Linger()
+}
