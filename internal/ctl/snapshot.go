@@ -48,7 +48,11 @@ same state always gives the same bytes.`,
 		if err != nil {
 			return err
 		}
-		out := s.Canonical()
+		live, err := a.status(ctx)
+		if err != nil {
+			return err
+		}
+		out := withGuests(s, live).Canonical()
 		if len(args) == 0 || args[0] == "-" {
 			return a.Write(out)
 		}

@@ -13,7 +13,6 @@ import (
 	"ftagent/internal/ctl/selftest"
 	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ctl/workflow"
-	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
@@ -47,9 +46,7 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 		if err != nil {
 			return ft.Status{}, err
 		}
-		is := fdmatrix.Status(s)
-		is.WorstLoss = is.WorstOutage()
-		peer.Complete(&is)
+		is := statusOfSnapshot(s)
 		a.learn(&is)
 		return is, nil
 	}

@@ -1,7 +1,6 @@
 package ft
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 )
@@ -180,14 +179,6 @@ type GroupLoss struct {
 	Domain string `json:"domain"` // the fault domain, such as rack=r1
 	Takes  int    `json:"takes"`  // members that are running in it
 	Leaves int    `json:"leaves"` // members that are running elsewhere
-}
-
-func appendGroup(b []byte, g *Group) []byte {
-	out, err := json.Marshal(g)
-	if err != nil {
-		panic(fmt.Sprintf("ft: a group is not JSON: %v", err))
-	}
-	return append(b, out...)
 }
 
 // validateGroups returns the first error in the groups. The keys of hosts are the known hosts.

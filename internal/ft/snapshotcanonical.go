@@ -81,7 +81,15 @@ func (s Snapshot) appendTo(b []byte, pass func([]byte) []byte) []byte {
 	}
 	if len(s.Groups) > 0 {
 		b = append(b, "],\n  \"groups\": ["...)
-		b = appendLines(b, s.Groups, appendGroup, pass)
+		b = appendLines(b, s.Groups, appendJSON, pass)
+	}
+	if len(s.Guests) > 0 {
+		b = append(b, "],\n  \"guests\": ["...)
+		b = appendLines(b, s.Guests, appendJSON, pass)
+	}
+	if len(s.Unheard) > 0 {
+		b = append(b, "],\n  \"unheard\": ["...)
+		b = appendLines(b, s.Unheard, appendJSON, pass)
 	}
 	return append(b, "]\n}\n"...)
 }
@@ -98,6 +106,14 @@ func appendLines[T any](b []byte, list []T, one func([]byte, *T) []byte, pass fu
 		b = append(b, "\n  "...)
 	}
 	return b
+}
+
+func appendJSON[T any](b []byte, v *T) []byte {
+	out, err := json.Marshal(v)
+	if err != nil {
+		panic(fmt.Sprintf("ft: a %T is not JSON: %v", v, err))
+	}
+	return append(b, out...)
 }
 
 func appendPolicy(b []byte, p Policy) []byte {
@@ -296,6 +312,7 @@ func appendText(b []byte, key, v string) []byte {
 // Fingerprint returns "sha256:…" of the canonical bytes, so it does not depend on the order or
 // formatting of the input.
 func (s Snapshot) Fingerprint() string {
+	s.Guests, s.Unheard = nil, nil // no plan depends on them
 	sum := sha256.New()
 	const most = 32 << 10 // bytes per write: fits into the processor's cache
 	rest := s.appendTo(make([]byte, 0, 2*most), func(b []byte) []byte {

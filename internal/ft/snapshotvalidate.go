@@ -30,7 +30,7 @@ func (s Snapshot) Validate() error {
 	}
 	halves := 0
 	for i := range s.Pairs {
-		halves += 2 + len(s.Pairs[i].Others)
+		halves += 3 + len(s.Pairs[i].Others)
 	}
 	pairs, guests := newRegister(len(s.Pairs)), newRegister(halves)
 	for i := range s.Pairs {
@@ -201,7 +201,7 @@ func (p *Pair) validate() error {
 // register checks that the halves of a pair are on known hosts and belong to no other pair.
 func (s *Snapshot) register(pair int, hosts map[HostID]int32, guests *register) error {
 	p := &s.Pairs[pair]
-	halves, paths := []*Half{p.Primary, p.Secondary}, []string{"primary", "secondary"}
+	halves, paths := []*Half{p.Primary, p.Secondary, p.Off}, []string{"primary", "secondary", "off"}
 	for i := range p.Others {
 		halves, paths = append(halves, &p.Others[i]), append(paths, fmt.Sprintf("others[%d]", i))
 	}

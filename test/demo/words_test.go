@@ -181,7 +181,10 @@ func (o *owner) run(line string) (said string, code int) {
 	var out strings.Builder
 	ctx, cancel := context.WithTimeout(o.t.Context(), waitAtMost)
 	defer cancel()
-	args := append([]string{"--socket", o.room.socket()}, strings.Fields(line)...)
+	args := strings.Fields(line)
+	if !slices.Contains(args, "--snapshot") {
+		args = append([]string{"--socket", o.room.socket()}, args...)
+	}
 	code = ctl.Run(ctx, ctl.Options{Args: args, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }, By: "ann"})
 	return out.String(), code
 }

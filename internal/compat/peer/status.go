@@ -9,8 +9,7 @@ import (
 )
 
 // Complete adds the guests to a status that has no assessments, by the leader's rules. It knows only the protected guests, and
-// at most the number of the others. Its part for older leaders goes with 99d470b. A snapshot needs it as long as format 1 is read: the
-// released programs refuse a snapshot with a new key.
+// at most the number of the others. Its part for older leaders goes with 99d470b. A snapshot without a list of guests needs it, too.
 func Complete(s *ft.Status) {
 	if s.GuestCount != nil {
 		return
@@ -19,7 +18,7 @@ func Complete(s *ft.Status) {
 	s.CountHalves()
 	leader.Publish(s, time.Time{}, leader.State{}, &ft.View{})
 	n := s.GuestCount
-	n.Partial = "a snapshot has only the protected guests"
+	n.Partial = "this snapshot has only the protected guests"
 	if s.Leader != nil {
 		n.Partial = "the leader, " + string(*s.Leader) + ", has an older ftagent, which names only the protected guests"
 	}

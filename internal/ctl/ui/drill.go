@@ -189,7 +189,7 @@ func (p *Page) survivors(v *planner.Survey, s *ft.Status) {
 	safe, others := 0, 0
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		mayPromote := g.IfLost.Fate == ft.FateManual && s.Leader == nil // a snapshot names no promotion program
+		mayPromote := g.IfLost.Fate == ft.FateManual && isUnassessed(s)
 		switch {
 		case g.State != ft.ServiceRunning:
 		case pairs[g.Pair], groups[g.Group], g.Protection == ft.ProtectionLevelNone, roster.AtRisk(g) && !mayPromote:

@@ -34,7 +34,10 @@ const withStandby = "with-standby"
 
 // isUndecided reports whether guests are counted under a word only because a snapshot names no promotion programs. The live cluster
 // may call these guests protected.
-func isUndecided(s *ft.Status, w roster.Word) bool { return w == roster.StandbyOnly && s.Leader == nil }
+func isUndecided(s *ft.Status, w roster.Word) bool { return w == roster.StandbyOnly && isUnassessed(s) }
+
+// isUnassessed reports whether a status is that of a snapshot without a list of guests, which names no promotion programs.
+func isUnassessed(s *ft.Status) bool { return s.Leader == nil && s.GuestCount.Partial != "" }
 
 func wordStyle(w roster.Word, warn bool) style {
 	switch w {
@@ -133,7 +136,7 @@ func (p *Page) risks(s *ft.Status, all []ft.GuestLine) {
 	protect := ft.Command{}
 	for i := range all {
 		switch g := &all[i]; {
-		case g.IfLost.Fate == ft.FateManual && s.Leader == nil: // a snapshot names no promotion programs
+		case g.IfLost.Fate == ft.FateManual && isUnassessed(s):
 		case g.IfLost.Fate == ft.FateManual:
 			manual = append(manual, g.Called())
 		case roster.AtRisk(g):

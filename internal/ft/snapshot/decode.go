@@ -104,10 +104,12 @@ type snapshotWire struct {
 		SyncBandwidthMiB int64 `json:"colo_bandwidth_mib_per_s"`
 		BandwidthMiB     int64 `json:"bandwidth_mib_per_s"`
 	} `json:"policy"`
-	Hosts  []hostWire `json:"hosts"`
-	Pairs  []pairWire `json:"pairs"`
-	Rules  []ruleWire `json:"rules"`
-	Groups []ft.Group `json:"groups"`
+	Hosts   []hostWire       `json:"hosts"`
+	Pairs   []pairWire       `json:"pairs"`
+	Rules   []ruleWire       `json:"rules"`
+	Groups  []ft.Group       `json:"groups"`
+	Guests  []ft.GuestLine   `json:"guests"`
+	Unheard []ft.UnheardHost `json:"unheard"`
 }
 
 type hostWire struct {
@@ -134,6 +136,7 @@ type pairWire struct {
 	Mechanism  ft.Mechanism   `json:"mechanism"`
 	Primary    primaryWire    `json:"primary"`
 	Secondary  *halfWire      `json:"secondary"`
+	Off        *halfWire      `json:"off"`
 	Others     []halfWire     `json:"others"`
 	Replicas   int            `json:"replicas"`
 	Demand     *resourcesWire `json:"demand"`
@@ -191,6 +194,7 @@ func (w *snapshotWire) snapshot() (ft.Snapshot, error) {
 		return ft.Snapshot{}, missing("pairs")
 	}
 	s := ft.Snapshot{Version: ft.SnapshotVersion, Policy: w.policy(), Hosts: make([]ft.Host, len(w.Hosts)), Pairs: make([]ft.Pair, len(w.Pairs)), Groups: w.Groups}
+	s.Guests, s.Unheard = w.Guests, w.Unheard
 	for i := range w.Hosts {
 		if err := w.Hosts[i].host(&s.Hosts[i]); err != nil {
 			return ft.Snapshot{}, ft.InList(err, "hosts", i)
@@ -265,6 +269,9 @@ func (w *pairWire) pair(p *ft.Pair) (err error) {
 		return err
 	}
 	if p.Secondary, err = w.Secondary.value("secondary"); err != nil {
+		return err
+	}
+	if p.Off, err = w.Off.value("off"); err != nil {
 		return err
 	}
 	p.Replicas = w.Replicas
