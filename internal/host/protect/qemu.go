@@ -2,6 +2,7 @@ package protect
 
 import (
 	"context"
+	"errors"
 
 	"ftagent/internal/machine/qmp"
 )
@@ -37,6 +38,9 @@ func Ask(ctx context.Context, m Monitor) (State, error) {
 	}
 	return State{Run: run.State, Running: run.Running, Migrate: migration.Status, Error: migration.Error}, nil
 }
+
+// ErrSendsMemory is the error of work that cannot be done while a guest SendsMemory.
+var ErrSendsMemory = errors.New("the guest's memory is being saved")
 
 // SendsMemory reports whether the guest's nodes are inactive, or may become so at any moment, as in virsh save. libvirt lets monitor
 // commands pass meanwhile, and QEMU aborts if one of them writes to an inactive node.

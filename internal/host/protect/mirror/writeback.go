@@ -98,7 +98,7 @@ func (p *Primary) flushUntilQuick(ctx context.Context, images []trim.Map) error 
 		began := clock.Now(ctx)
 		for n, image := range images {
 			if st, err := protect.Ask(ctx, p.QEMU.Monitor); err != nil || st.SendsMemory() {
-				return cmp.Or(err, errors.New("the guest's memory is being saved"))
+				return cmp.Or(err, protect.ErrSendsMemory)
 			}
 			// QEMU flushes only a node that was written to, be it with no bytes.
 			if _, err := p.QEMU.HumanMonitorCommand(ctx, "qemu-io "+protect.Nth(writtenBack, n)+` "write -q 0 0"`); err != nil {

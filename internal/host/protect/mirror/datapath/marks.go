@@ -1,6 +1,7 @@
 package datapath
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,10 @@ func mark(ctx context.Context, q protect.QEMU, many Marker, to qmp.Bitmap, bytes
 	if err := qmp.IgnoreRefusal(q.BlockdevDel(ctx, marks)); err != nil { // that of an earlier agent
 		return err
 	}
+	before, err := protect.Ask(ctx, q.Monitor)
+	if err != nil || qmp.Sending(before.Migrate) {
+		return cmp.Or(err, protect.ErrSendsMemory)
+	}
 	if err := q.BlockdevAdd(ctx, qmp.Null{Name: marks, Bytes: bytes}); err != nil {
 		return err
 	}
@@ -40,6 +45,10 @@ func mark(ctx context.Context, q protect.QEMU, many Marker, to qmp.Bitmap, bytes
 	}
 	if many == nil || uint64(len(parts))+parts.Bytes()/MarkBytes <= fewMarks || many(ctx, marks, parts) != nil {
 		for e := range parts.Blocks(MarkBytes) {
+			// A save that had ended before has left the new node active.
+			if now, err := protect.Ask(ctx, q.Monitor); err != nil || now.SendsMemory() && now != before {
+				return cmp.Or(err, protect.ErrSendsMemory)
+			}
 			if _, err := q.HumanMonitorCommand(ctx, fmt.Sprintf(`qemu-io %s "write -q -z %d %d"`, marks, e.Offset, e.Length)); err != nil {
 				return err
 			}
