@@ -175,6 +175,11 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 	var single []ft.Pair // pairs without a secondary, which can move, too
 	s.Hosts = slices.DeleteFunc(slices.Clone(s.Hosts), func(h ft.Host) bool { return slices.Contains(gone.Hosts, h.Name) })
 	s.Pairs = slices.Clone(s.Pairs)
+	for i := range s.Pairs {
+		if p := &s.Pairs[i]; p.Off != nil && slices.Contains(gone.Hosts, p.Off.Host) {
+			p.Off = nil
+		}
+	}
 	moved := map[ft.Half]ft.HostID{} // the halves that were there: where they are now
 	for _, d := range gone.Pairs {
 		p := ft.PairByName(s.Pairs, d.Pair)

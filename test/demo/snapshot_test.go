@@ -29,7 +29,7 @@ func TestASnapshotHasTheGuestsOfItsCluster(t *testing.T) {
 	if saved := says("guests --snapshot " + file); saved != live || !strings.Contains(live, "OFF 1") {
 		t.Errorf("the snapshot says\n%s\nand the cluster\n%s", saved, live)
 	}
-	for _, line := range []string{"status", "status web-a", "status web-b", "status web-c", "drill --all", "rebalance --dry-run"} {
+	for _, line := range []string{"status", "status web-a", "status web-b", "status web-c", "drill --all", "whatif --remove host-b", "rebalance --dry-run"} {
 		says(line + " --snapshot " + file)
 	}
 }

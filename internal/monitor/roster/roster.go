@@ -25,7 +25,7 @@ func Fill(s *ft.Status, guests []ft.GuestLine, unheard []ft.UnheardHost) {
 		*counter(s.GuestCount, WordOf(g))++
 	}
 	for _, u := range unheard {
-		*counter(s.GuestCount, Word(u.State)) += u.Guests
+		*counter(s.GuestCount, WordOf(&ft.GuestLine{State: u.State})) += u.Guests
 		s.GuestCount.Guests += u.Guests
 	}
 	slices.SortFunc(s.Guests, func(a, b ft.GuestLine) int {
