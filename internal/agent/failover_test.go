@@ -178,7 +178,12 @@ func TestFailoverAcrossACut(t *testing.T) {
 		cut  func(c *cluster, on bool)
 	}{
 		{"from everything", func(c *cluster, on bool) { c.isolate(c.nodes["f"], on); c.nodes["f"].Unlink(on) }},
-		{"from the agents only: its secondary is in lock-step still", func(c *cluster, on bool) { c.isolate(c.nodes["f"], on) }},
+		{"from the agents only, and its agent knows of no binding", func(c *cluster, on bool) {
+			if c.isolate(c.nodes["f"], on); on {
+				c.stop(c.nodes["f"])
+				c.run(c.nodes["f"])
+			}
+		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withWeb(t, "auto", func(_ *testing.T, c *cluster) {
@@ -205,6 +210,18 @@ func TestFailoverAcrossACut(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestABoundPrimaryInLockStepNeedsNoLeader(t *testing.T) {
+	withWeb(t, "auto", func(t *testing.T, c *cluster) {
+		c.bound()
+		time.Sleep(time.Second) // the leader's answer reaches host-f
+		c.isolate(c.nodes["f"], true)
+		time.Sleep(time.Minute)
+		if err := c.serves("f"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // After a short cut, or one during which nothing was promoted, the guest continues where it was and is protected again.
