@@ -249,8 +249,13 @@ func settled(s ft.Status) error {
 	return nil
 }
 
-// allRun wants settled, and every guest running.
+// allRun wants settled, and every host and guest running. The guests of a dead host may all run elsewhere.
 func allRun(s ft.Status) error {
+	for _, h := range s.Hosts {
+		if h.State != ft.StateAlive {
+			return fmt.Errorf("%s is %v", h.Name, h.State)
+		}
+	}
 	for _, g := range s.Guests {
 		if g.State != ft.ServiceRunning {
 			return fmt.Errorf("%s is %q", g.Name, g.State)
