@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/sim/memnet"
 )
 
 // withOrdinary runs f in a cluster in which web runs on host-f and shop on host-e, in no pair.
@@ -99,6 +100,31 @@ func TestFirstReplicaIsMadeByTheLeader(t *testing.T) {
 		c.expects(ctx, "unprotect --all --yes", 0, "")
 		c.expects(ctx, "protect --all --kind mirror --yes", 0, "(2 of 2)\n2 guests protected")
 	})
+}
+
+// A guest reads as protected a moment before the host of its new replica has reported that. The next command must not be refused.
+func TestACommandWaitsForTheReportOfANewReplica(t *testing.T) {
+	for _, tt := range []struct{ kind, command string }{
+		{"colo", "drill pair shop --yes"},
+		{"colo", "switch shop --yes"},
+		{"colo", "unprotect shop --yes"},
+		{"mirror", "switch shop --yes"},
+		{"mirror", "stop shop --force --yes"},
+		{"mirror", "protect shop --replicas 2 --yes"},
+		{"mirror", "unprotect shop --yes"},
+	} {
+		t.Run(tt.kind+" "+tt.command, func(t *testing.T) {
+			withOrdinary(t, func(t *testing.T, c *cluster) {
+				leader, slow := strings.TrimPrefix(string(*c.settled("f", 6).Leader), "host-"), "a"
+				if leader == slow {
+					slow = "b"
+				}
+				c.net.SetLink(c.nodes[slow].ip, c.nodes[leader].ip, memnet.Link{Delay: 700 * time.Millisecond})
+				c.expects(t.Context(), "protect shop --yes --kind "+tt.kind+" --to host-"+slow, 0, "")
+				c.expects(t.Context(), tt.command, 0, "")
+			})
+		})
+	}
 }
 
 func TestFirstReplicaJoinsAnother(t *testing.T) {
