@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -142,14 +143,23 @@ func (w *wishWatch) met(p wire.ReplicaProgress) bool {
 
 // whyUnmet says why a guest has not got its secondary, and what to do.
 func (w *wishWatch) whyUnmet(p wire.ReplicaProgress) (why, remedy string) {
-	if set := w.sets[p.Pair]; len(set.All) > 0 {
-		why = fmt.Sprintf("it has %v; ", set)
+	set := w.sets[p.Pair]
+	if len(set.All) > 0 {
 		p.Why = cmp.Or(p.Why, set.All[len(set.All)-1].Reason) // those in sync come first
 	}
 	if p.Open() || p.State == ft.RequestMet {
-		return why + cmp.Or(p.Waits, p.Why, "the leader cannot make one from the guest as it is now"), "the leader keeps trying; see ftctl status; ftctl cancel ends that"
+		why = cmp.Or(p.Waits, p.Why, "the leader cannot make one from the guest as it is now")
+		return withCount(set, why), "the leader keeps trying; see ftctl status; ftctl cancel ends that"
 	}
-	return why + p.Why, cmp.Or(p.Remedy, "when the cause is gone, ftctl protect tries again")
+	return withCount(set, p.Why), cmp.Or(p.Remedy, "when the cause is gone, ftctl protect tries again")
+}
+
+// withCount begins a reason with the number of the guest's replicas. The planner's reasons have that number already.
+func withCount(set roster.Set, why string) string {
+	if len(set.All) == 0 || strings.Contains(why, set.String()) {
+		return why
+	}
+	return fmt.Sprintf("it has %v; %s", set, why)
 }
 
 // ownMoves is a cluster whose runs have only the new attempts for some wishes. The run that these have joined may last for hours.
