@@ -17,9 +17,9 @@ func (a *app) snapshotCommand() *cobra.Command {
 	c := a.group(&cobra.Command{
 		Use:   "snapshot",
 		Short: "Save the state of the cluster to a file",
-		Long: `A snapshot has everything on which a plan depends: policy, hosts, pairs and rules. With
---snapshot FILE, a command gives the same result at any time on any machine. Use it to
-try things out, to ask for help, or to record why something was done.`,
+		Long: `A snapshot has everything on which a plan depends: policy, hosts, pairs and rules. It also
+lists the guests. With --snapshot FILE, a command gives the same result at any time on any
+machine. Use it to try things out, to ask for help, or to record why something was done.`,
 		Example: "  ftctl snapshot save now.json\n  ftctl rebalance --dry-run --snapshot now.json",
 	})
 	c.AddCommand(a.snapshotSaveCommand())

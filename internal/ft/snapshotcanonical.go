@@ -75,23 +75,19 @@ func (s Snapshot) appendTo(b []byte, pass func([]byte) []byte) []byte {
 	b = appendLines(b, s.Hosts, appendHost, pass)
 	b = append(b, "],\n  \"pairs\": ["...)
 	b = appendLines(b, s.Pairs, appendPair, pass)
-	if len(s.Rules) > 0 {
-		b = append(b, "],\n  \"rules\": ["...)
-		b = appendLines(b, s.Rules, appendRule, pass)
-	}
-	if len(s.Groups) > 0 {
-		b = append(b, "],\n  \"groups\": ["...)
-		b = appendLines(b, s.Groups, appendJSON, pass)
-	}
-	if len(s.Guests) > 0 {
-		b = append(b, "],\n  \"guests\": ["...)
-		b = appendLines(b, s.Guests, appendJSON, pass)
-	}
-	if len(s.Unheard) > 0 {
-		b = append(b, "],\n  \"unheard\": ["...)
-		b = appendLines(b, s.Unheard, appendJSON, pass)
-	}
+	b = appendOptionalList(b, "rules", s.Rules, appendRule, pass)
+	b = appendOptionalList(b, "groups", s.Groups, appendJSON, pass)
+	b = appendOptionalList(b, "guests", s.Guests, appendJSON, pass)
+	b = appendOptionalList(b, "unheard", s.Unheard, appendJSON, pass)
 	return append(b, "]\n}\n"...)
+}
+
+// appendOptionalList closes the list before it and leaves its own open, unless its own is empty.
+func appendOptionalList[T any](b []byte, key string, list []T, one func([]byte, *T) []byte, pass func([]byte) []byte) []byte {
+	if len(list) == 0 {
+		return b
+	}
+	return appendLines(fmt.Appendf(b, "],\n  %q: [", key), list, one, pass)
 }
 
 func appendLines[T any](b []byte, list []T, one func([]byte, *T) []byte, pass func([]byte) []byte) []byte {
