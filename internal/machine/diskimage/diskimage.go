@@ -18,6 +18,8 @@ type Files interface {
 	FileSize(ctx context.Context, file string) (uint64, error)
 	// ReadParts returns the content of each extent, or an error. No extent goes beyond the end of the file.
 	ReadParts(ctx context.Context, file string, parts extent.Set) ([][]byte, error)
+	// FindHoles returns holes in some parts, not necessarily all, and how many bytes of the file it has read to find them.
+	FindHoles(ctx context.Context, file string, parts extent.Set) (holes extent.Set, read uint64, err error)
 }
 
 // Source is an image as a definition names it. The format is never guessed, because a guest can write a qcow2 header to a raw image.
@@ -153,21 +155,29 @@ func (d *Disk) Files() (all []string) {
 	return all
 }
 
-// Data returns the parts of a set that may have data. The rest reads as zeroes.
-func (d *Disk) Data(ctx context.Context, parts extent.Set) (data extent.Set, err error) {
+// Data returns the parts of a set that may have data. The rest reads as zeroes. read is how much of a raw image the search has read.
+func (d *Disk) Data(ctx context.Context, parts extent.Set) (data extent.Set, read uint64, err error) {
 	for ; d != nil; d = d.backing {
 		var pieces []piece
 		if pieces, parts, err = d.locate(ctx, parts); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
-		var here extent.Set
+		var here, holes extent.Set
 		for _, p := range pieces {
 			here = here.Append(p.Offset, p.End())
 		}
-		data = data.Union(here)
+		if d.isPlainRaw() { // a raw image ends the chain
+			if holes, read, err = d.file.files.FindHoles(ctx, d.file.name, here.Before(d.file.size)); err != nil {
+				return nil, 0, fmt.Errorf("%s: %w", d.file.name, err)
+			}
+		}
+		data = data.Union(here.Without(holes))
 	}
-	return data, nil
+	return data, read, nil
 }
+
+// isPlainRaw reports whether the holes of the file are zeroes of the disk. In a LUKS file, a hole decrypts to noise.
+func (d *Disk) isPlainRaw() bool { return d.tables == nil && d.encoded == nil }
 
 // Read returns the content of some parts of the disk.
 func (d *Disk) Read(ctx context.Context, parts extent.Set) (Content, error) {

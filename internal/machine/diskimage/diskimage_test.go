@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,6 +27,42 @@ func (m memoryFiles) ReadParts(_ context.Context, file string, parts extent.Set)
 		all = append(all, m[file][e.Offset:e.End()])
 	}
 	return all, nil
+}
+
+// FindHoles takes each sector of zeroes for a hole.
+func (m memoryFiles) FindHoles(_ context.Context, file string, parts extent.Set) (holes extent.Set, read uint64, _ error) {
+	for e := range parts.Blocks(sector) {
+		if bytes.Equal(m[file][e.Offset:e.End()], make([]byte, e.Length)) {
+			holes = holes.Append(e.Offset, e.End())
+		}
+	}
+	return holes, parts.Bytes() - holes.Bytes(), nil
+}
+
+func TestHolesOfRawImages(t *testing.T) {
+	const mib = 1 << 20
+	files := build(t, `qemu-img create -f raw thin 4M; qemu-io -f raw -c 'write 1M 1M' thin
+		new -b thin -F raw top 6M; qemu-io -c 'write 3M 1M' top`)
+	files["/luks"] = make([]byte, 6*mib)
+	copy(files["/luks"], "LUKS\xba\xbe\x00\x01")
+	be.PutUint32(files["/luks"][104:], 2*mib/sector)
+	for _, tt := range []struct {
+		source   Source
+		want     extent.Set
+		wantRead uint64
+	}{
+		{Source{File: "/thin", Format: "raw"}, extent.Between(mib, 2*mib), mib},
+		{Source{File: "/top", Format: "qcow2"}, extent.Between(mib, 2*mib).Append(3*mib, 4*mib), mib},
+		{Source{File: "/luks", Format: "raw", Secret: "key"}, extent.Between(0, 4*mib), 0},
+	} {
+		d, err := Open(t.Context(), files, tt.source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, read, err := d.Data(t.Context(), extent.Between(0, d.Size())); err != nil || !slices.Equal(got, tt.want) || read != tt.wantRead {
+			t.Errorf("%s: got %v for %d bytes, %v; want %v for %d", tt.source.File, got, read, err, tt.want, tt.wantRead)
+		}
+	}
 }
 
 func TestReadsWhatQEMUReads(t *testing.T) {
@@ -51,7 +88,7 @@ func TestReadsWhatQEMUReads(t *testing.T) {
 			for _, image := range d.Encoded() {
 				image.Decoder = bytes.NewReader(append(files["/text"], make([]byte, sector)...))
 			}
-			data, err := d.Data(t.Context(), extent.Between(0, d.Size()))
+			data, _, err := d.Data(t.Context(), extent.Between(0, d.Size()))
 			if err != nil {
 				t.Fatal(err)
 			}

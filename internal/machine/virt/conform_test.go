@@ -117,6 +117,7 @@ func conform(t *testing.T, p place) {
 	t.Run("events", func(t *testing.T) { conformEvents(t, p) })
 	if !p.mock {
 		t.Run("colo", func(t *testing.T) { conformProtection(t, p) })
+		t.Run("holes", func(t *testing.T) { conformHoles(t, p) })
 		t.Run("snapshots", func(t *testing.T) { conformSnapshots(t, p) })
 	}
 	t.Run("two clients", func(t *testing.T) { // each one receives its events

@@ -10,6 +10,7 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -40,6 +41,8 @@ type link interface {
 	watch(id libvirt.DomainEventID, changed func(uuid string, what change)) (deliver func(), err error)
 	// watchQEMU is like watch, for the events of one guest's QEMU.
 	watchQEMU(dom libvirt.Domain, tell func(qmp.Event)) (deliver func(), err error)
+	// downloadSparse tells search of the data and holes in a part of a volume, and drops the data. search must not be used after an error.
+	downloadSparse(v libvirt.StorageVol, part extent.Extent, search *holeSearch) error
 	// close ends the link, and all calls on it if the driver can do that. It does not block, and is called once.
 	close()
 }

@@ -24,14 +24,18 @@ const (
 // procDownload is REMOTE_PROC_STORAGE_VOL_DOWNLOAD.
 const procDownload = 209
 
+// streamHole is VIR_NET_STREAM_HOLE, a kind of packet that go-libvirt does not know. Its payload begins with the hole's length.
+const streamHole = 6
+
 // framed is a connection that hands go-libvirt only packets that it can handle. go-libvirt allocates whatever length a
 // packet claims, and panics if it is too short. Here a server that is not libvirt only loses its connection. ended is
 // called once with the reason when reading has ended for good. By then go-libvirt has handled all earlier packets.
 type framed struct {
 	net.Conn
-	in    *bufio.Reader
-	ended func(error)
-	heard atomic.Pointer[func(qmp.Event)] // nil: nobody wants QEMU's events
+	in     *bufio.Reader
+	ended  func(error)
+	heard  atomic.Pointer[func(qmp.Event)] // nil: nobody wants QEMU's events
+	search atomic.Pointer[holeSearch]      // nil: no sparse download is under way
 
 	ready    []byte // what go-libvirt reads next
 	answered uint32 // the serial of the last download whose reply has come
@@ -59,6 +63,9 @@ func (f *framed) Read(p []byte) (int, error) {
 				(*tell)(e)
 			}
 		}
+		if search := f.search.Load(); search != nil {
+			passSection(search, packet)
+		}
 		f.ready = f.inOrder(packet)
 	}
 	n := copy(p, f.ready)
@@ -81,6 +88,18 @@ func readPacket(in *bufio.Reader) ([]byte, error) {
 		err = io.EOF
 	}
 	return packet, err
+}
+
+// passSection tells a search of the data or the hole in a packet of its download.
+func passSection(search *holeSearch, packet []byte) {
+	be := binary.BigEndian
+	switch procedure, kind, payload := be.Uint32(packet[12:]), be.Uint32(packet[16:]), packet[frameMin:]; {
+	case procedure != procDownload:
+	case kind == socket.Stream:
+		search.passData(uint64(len(payload)))
+	case kind == streamHole && len(payload) >= 8:
+		search.passHole(be.Uint64(payload))
+	}
 }
 
 // inOrder holds the data of a download back until its reply has come, and returns what may be read now. libvirtd sends the two from

@@ -9,6 +9,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 	lib "libvirt.org/go/libvirt"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -223,6 +224,17 @@ func (l *nativeLink) StorageVolDownload(v libvirt.StorageVol, to io.Writer, offs
 			return err
 		}
 		return s.RecvAll(func(_ *lib.Stream, p []byte) (int, error) { return to.Write(p) })
+	})
+}
+
+func (l *nativeLink) downloadSparse(v libvirt.StorageVol, part extent.Extent, search *holeSearch) error {
+	return l.stream(v, func(h *lib.StorageVol, s *lib.Stream) error {
+		if err := h.Download(s, part.Offset, part.Length, lib.STORAGE_VOL_DOWNLOAD_SPARSE_STREAM); err != nil {
+			return err
+		}
+		data := func(_ *lib.Stream, p []byte) (int, error) { search.passData(uint64(len(p))); return len(p), nil }
+		hole := func(_ *lib.Stream, bytes int64) error { search.passHole(uint64(bytes)); return nil }
+		return s.SparseRecvAll(data, hole)
 	})
 }
 

@@ -52,7 +52,7 @@ func (c *Client) ReadVariables(ctx context.Context, doc string) (all []byte, _ e
 	if variables == nil {
 		return nil, err
 	}
-	parts, err := variables.Data(ctx, extent.Between(0, variables.Size()))
+	parts, _, err := variables.Data(ctx, extent.Between(0, variables.Size()))
 	if err != nil {
 		return nil, err
 	}

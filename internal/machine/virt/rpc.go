@@ -10,6 +10,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 
+	"ftagent/internal/base/extent"
 	"ftagent/internal/machine/qmp"
 )
 
@@ -87,6 +88,13 @@ func (l *rpcLink) watchQEMU(dom libvirt.Domain, tell func(qmp.Event)) (func(), e
 	l.framed.hear(tell)
 	_, err := l.QEMUConnectDomainMonitorEventRegister(libvirt.OptDomain{dom}, nil, 0)
 	return func() { <-l.events.Done() }, err
+}
+
+// downloadSparse takes the sections directly from the packets: go-libvirt takes the description of a hole for data.
+func (l *rpcLink) downloadSparse(v libvirt.StorageVol, part extent.Extent, search *holeSearch) error {
+	l.framed.search.Store(search)
+	defer l.framed.search.Store(nil)
+	return l.StorageVolDownload(v, io.Discard, part.Offset, part.Length, libvirt.StorageVolDownloadSparseStream)
 }
 
 func (l *rpcLink) close() { _ = l.nc.Close() } // the link is given up; the daemon sees the connection end

@@ -97,7 +97,7 @@ type run struct {
 
 // stretch handles the blocks of a stretch that have data on either host.
 func (r run) stretch(ctx context.Context, stretch, theirs extent.Set) error {
-	ours, err := r.disk.Data(ctx, stretch)
+	ours, _, err := r.disk.Data(ctx, stretch) // what the search has read is counted when the steps take it from the page cache
 	if err != nil {
 		return err
 	}

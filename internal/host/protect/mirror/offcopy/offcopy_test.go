@@ -29,6 +29,16 @@ func (i rawImage) ReadParts(_ context.Context, _ string, parts extent.Set) (all 
 	return all, nil
 }
 
+// FindHoles takes each block of zeroes for a hole.
+func (i rawImage) FindHoles(_ context.Context, _ string, parts extent.Set) (holes extent.Set, read uint64, _ error) {
+	for e := range parts.Blocks(relay.BlockBytes) {
+		if bytes.Equal(i[e.Offset:e.End()], make([]byte, e.Length)) {
+			holes = holes.Append(e.Offset, e.End())
+		}
+	}
+	return holes, parts.Bytes() - holes.Bytes(), nil
+}
+
 // replica is an image whose host says that it has data everywhere.
 type replica struct {
 	*nbdtest.Server

@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/extent"
+	"ftagent/internal/base/pace"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/machine/diskimage"
@@ -18,8 +19,12 @@ import (
 
 // The replica of a guest that is off may have no process, as after a boot of its host. Its images are then read through libvirt.
 
-// windowBytes is how much of such an image is read at once, because each call of libvirt is slow.
-const windowBytes = 8 << 20
+const (
+	// windowBytes is how much of such an image is read at once, because each call of libvirt is slow.
+	windowBytes = 8 << 20
+	// stretchBytes is how much of it is searched for data at once.
+	stretchBytes = 256 << 20
+)
 
 var errWoken = errors.New("the replica was started or changed during the pull")
 
@@ -115,7 +120,7 @@ func (r *Resting) checkUnchanged(ctx context.Context) error {
 }
 
 // list completes the offer. Its mark is the stamp, so images that have not changed are not read again.
-func (r *Resting) list(ctx context.Context, since string) (err error) {
+func (r *Resting) list(ctx context.Context, since string, reading *pace.Limit) (err error) {
 	if r.offer.Mark = r.stamp; r.stamp == "" {
 		r.offer.Mark = rand.Text()
 	}
@@ -129,9 +134,12 @@ func (r *Resting) list(ctx context.Context, since string) (err error) {
 		if r.offer.Tracked {
 			continue
 		}
-		for stretch := range whole.Chunks(1 << 30) {
-			data, err := disk.Data(ctx, stretch)
+		for stretch := range whole.Chunks(stretchBytes) {
+			data, read, err := disk.Data(ctx, stretch)
 			if err != nil {
+				return err
+			}
+			if err := reading.Wait(ctx, int(read)); err != nil {
 				return err
 			}
 			for _, part := range data {
@@ -172,7 +180,7 @@ func (r *Resting) whileDecoded(ctx context.Context, work func() error) error {
 // runResting is a pass over a replica without a process.
 func (p *pass) runResting(ctx context.Context, conn *stream.Conn, r *Resting) (end stream.End, err error) {
 	err = conn.While(func() error {
-		if err := r.list(ctx, p.request.Since); err != nil {
+		if err := r.list(ctx, p.request.Since, &p.reading); err != nil {
 			return err
 		}
 		return r.whileDecoded(ctx, func() error { return p.supplyResting(ctx, conn, r) })
