@@ -206,7 +206,7 @@ func TestAnArchiveWithSecretsAndTestBoots(t *testing.T) {
 	lab(t, "exec", string(w.host), "sh", "-ec", `qemu-img create --object secret,id=s,data=$1 -f qcow2 -o encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=10 $0 8M
 		qemu-io --object secret,id=s,data=$1 --image-opts driver=qcow2,encrypt.key-secret=s,file.filename=$0 -c "write -P 0x51 1M 1M"`, image, passphrase)
 	w.start(t, name, `<os firmware="efi"><type machine="pc">hvm</type></os><devices><tpm><backend type="emulator" version="2.0"/></tpm>
-		<channel type="unix"><target type="virtio" name="org.qemu.guest_agent.0"/></channel>
+		<channel type="unix"><target type="virtio" name="org.qemu.guest_agent.0"/></channel><video><model type="vga"/></video>
 		<disk type="file"><driver type="qcow2"/><source file="`+image+`"/><target dev="vda"/>
 		<encryption format="luks"><secret type="passphrase" uuid="`+secretUUID+`"/></encryption></disk></devices>`)
 	lab(t, "virsh", string(w.host), "suspend", name)
@@ -233,6 +233,7 @@ func TestAnArchiveWithSecretsAndTestBoots(t *testing.T) {
 	s.join("--all")
 	s.restart(`every = "20s"`, `keep_all = "15m"`, `boot_every = "1h"`, `boot_wait = "5s"`)
 	s.wantAlarm(ft.AlarmTestBoot, true) // vault has a channel, and no guest agent
+	s.wantEncryptedScreenshot(name)
 	must(t, "unprotect", name, "--yes")
 	t.Setenv("FTLAB_BOOT_EVERY", "1h")
 	lab(t, "configure")
@@ -247,6 +248,16 @@ func TestAnArchiveWithSecretsAndTestBoots(t *testing.T) {
 	s.nextPoint(realName)
 	t.Log(must(t, "status", realName), must(t, "archive", "remove", "far", "--config", s.authority, "--yes"))
 	eventually(t, time.Minute, "a refused certificate", func() error { return labErr("exec", string(archiveHost), "grep", "bad certificate", archiveLog) })
+}
+
+// wantEncryptedScreenshot decrypts the screen of a guest's only test boot, with the manual's command.
+func (s *farSite) wantEncryptedScreenshot(guest string) {
+	s.sh(`cd $1/test-boots; [ -z "$(find . -name '*.png')" ]
+		openssl enc -d -aes-256-ctr -pbkdf2 -pass file:/etc/ftagent-archive/passphrase -in *.png.enc -out /var/lib/screen.png`, archiveDir+"/"+s.points(guest).UUID)
+	screen, _ := os.ReadFile(outside(archiveHost, "/var/lib/screen.png"))
+	if _, err := png.Decode(bytes.NewReader(screen)); err != nil {
+		errorf(s.t, "the screenshot of %s: %v", guest, err)
+	}
 }
 
 func hasPassed(record *ft.TestBootOutcome, file string) error {

@@ -26,10 +26,15 @@ const (
 
 // virsh talks to the libvirt of this machine, as the manual does.
 func virsh(ctx context.Context, args ...string) (string, error) {
+	return virshWithFiles(ctx, nil, args...)
+}
+
+// virshWithFiles gives virsh some open files, as its descriptors from 3 on.
+func virshWithFiles(ctx context.Context, files []*os.File, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, virshWithin)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "virsh", append([]string{"--quiet", "--connect", "qemu:///system"}, args...)...)
-	cmd.Env = append(os.Environ(), "LC_ALL=C")
+	cmd.Env, cmd.ExtraFiles = append(os.Environ(), "LC_ALL=C"), files
 	out, err := cmd.Output()
 	if failed, is := errors.AsType[*exec.ExitError](err); is {
 		complaint := strings.ReplaceAll(strings.TrimSpace(string(failed.Stderr)), "error: ", "")

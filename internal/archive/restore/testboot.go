@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"bytes"
 	"context"
 	"encoding/xml"
 	"errors"
@@ -11,7 +10,6 @@ import (
 
 	"ftagent/internal/archive/store"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/monitor/bootlog"
 )
 
 func testName(g store.Guest) string { return "ftagent-test-point-" + g.UUID }
@@ -25,28 +23,12 @@ func TestBoot(ctx context.Context, r Request, wait time.Duration) (result wire.T
 	}
 	if err == nil {
 		result.Result, err = guest.Await(ctx, wait)
-		result.Screenshot = guest.screenshot(ctx)
+		result.Screenshot, _ = guest.screenshot(ctx) // a guest may have no screen, and the result does not depend on it
 	}
 	if err != nil {
 		result.Result, result.Error = wire.TestBootFailed, err.Error()
 	}
 	return result
-}
-
-// screenshot returns nil if the guest has no screen, or an encrypted disk, whose content must reach no plain file.
-func (g Restored) screenshot(ctx context.Context) []byte {
-	if g.passphrase != "" {
-		return nil
-	}
-	file := g.file("screen")
-	if _, err := virsh(ctx, "screenshot", g.UUID, file); err != nil {
-		return nil
-	}
-	screen, _ := os.ReadFile(file) // the result does not depend on it
-	if !bytes.HasPrefix(screen, []byte("\x89PNG")) {
-		screen, _ = bootlog.ToPNG(screen) // as above
-	}
-	return screen
 }
 
 // SweepTestBoot removes what a test boot of a guest has left, also that of an earlier process.

@@ -2,6 +2,7 @@
 package bootlog
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"os"
@@ -17,8 +18,14 @@ import (
 // recordsMax is how many records of a guest are kept: more than a year of daily ones.
 const recordsMax = 400
 
-// Dir has the records of one guest: TIME.json, and TIME.png if the guest had a screen.
+// Dir has the records of one guest: TIME.json, and a screenshot of the same name if the guest had a screen.
 type Dir string
+
+// The extensions of a screenshot, and of one that Encrypt has made.
+const (
+	plainScreenshot     = ".png"
+	encryptedScreenshot = ".png.enc"
+)
 
 // Add saves the result of a test boot. It returns the record also with an error.
 func (d Dir) Add(began time.Time, of string, result wire.TestBoot) (ft.TestBootOutcome, error) {
@@ -31,7 +38,7 @@ func (d Dir) Add(began time.Time, of string, result wire.TestBoot) (ft.TestBootO
 	}
 	base := filepath.Join(string(d), record.At.Format("20060102T150405Z"))
 	if len(result.Screenshot) > 0 {
-		if err := atomicfile.Write(base+".png", result.Screenshot, 0o600); err != nil {
+		if err := atomicfile.Write(base+extensionOf(result.Screenshot), result.Screenshot, 0o600); err != nil {
 			return record, err
 		}
 	}
@@ -41,9 +48,16 @@ func (d Dir) Add(began time.Time, of string, result wire.TestBoot) (ft.TestBootO
 		err = atomicfile.Write(record.File, append(content, '\n'), 0o600)
 	}
 	for all := d.names(); err == nil && len(all) > recordsMax; all = all[1:] {
-		err = errors.Join(os.RemoveAll(all[0]+".png"), os.Remove(all[0]+".json"))
+		err = errors.Join(os.RemoveAll(all[0]+plainScreenshot), os.RemoveAll(all[0]+encryptedScreenshot), os.Remove(all[0]+".json"))
 	}
 	return record, err
+}
+
+func extensionOf(screenshot []byte) string {
+	if bytes.HasPrefix(screenshot, []byte(encryptedMagic)) {
+		return encryptedScreenshot
+	}
+	return plainScreenshot
 }
 
 // Last returns the newest record; nil if there is none, or it cannot be read.
