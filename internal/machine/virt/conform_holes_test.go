@@ -45,6 +45,16 @@ func conformHoles(t *testing.T, p place) {
 		}
 	}
 
+	if got, _, err := c.FindHoles(ctx, image, extent.Between(size+mib, size+2*mib)); err == nil {
+		t.Errorf("beyond the end of the file: got %v, want an error", got)
+	}
+
+	remove()
+	create(size, extent.Between(0, searchBytes))
+	if got, read, err := c.FindHoles(ctx, image, extent.Between(0, size)); err != nil || got != nil || read != searchBytes {
+		t.Errorf("dense data: got %v for %d bytes, %v; want the search to end after its first download", got, read, err)
+	}
+
 	remove()
 	create(8*mib, extent.Between(0, 6*mib))
 	if got, read, err := c.FindHoles(ctx, image, extent.Between(0, 8*mib)); err != nil || got != nil || read != 0 {

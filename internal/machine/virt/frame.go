@@ -39,7 +39,8 @@ type framed struct {
 
 	ready    []byte // what go-libvirt reads next
 	answered uint32 // the serial of the last download whose reply has come
-	early    []byte // the packets of the next one
+	finished uint32 // the serial of the last download whose data have ended
+	early    []byte // the packets of a download whose reply has not come
 }
 
 func newFramed(c net.Conn, ended func(error)) *framed {
@@ -105,13 +106,24 @@ func passSection(search *holeSearch, packet []byte) {
 // inOrder holds the data of a download back until its reply has come, and returns what may be read now. libvirtd sends the two from
 // different threads, and go-libvirt takes whatever comes first for the reply: it would drop those data, and then end the download without an
 // error, or deadlock. A connection has one download at a time.
+//
+// After a read error, libvirtd ends the data and then sends the error, on which go-libvirt could deadlock, too. That error is dropped, and
+// the caller finds the download short.
 func (f *framed) inOrder(packet []byte) []byte {
 	be := binary.BigEndian
-	switch procedure, kind, serial := be.Uint32(packet[12:]), be.Uint32(packet[16:]), be.Uint32(packet[20:]); {
-	case procedure != procDownload || serial == f.answered:
+	procedure, kind, serial := be.Uint32(packet[12:]), be.Uint32(packet[16:]), be.Uint32(packet[20:])
+	switch {
+	case procedure != procDownload:
 		return packet
 	case kind == socket.Reply:
 		packet, f.answered, f.early = append(packet, f.early...), serial, nil
+		return packet
+	case serial == f.finished:
+		return nil
+	case len(packet) == frameMin:
+		f.finished = serial
+	}
+	if serial == f.answered {
 		return packet
 	}
 	f.early = append(f.early, packet...)

@@ -11,6 +11,16 @@ import (
 	"github.com/digitalocean/go-libvirt/socket"
 )
 
+func TestAnErrorAfterTheEndOfADownloadIsDropped(t *testing.T) {
+	ours, theirs := net.Pipe()
+	want := slices.Concat(packet(procDownload, socket.Reply, 1, socket.StatusOK, nil), packet(procDownload, socket.Stream, 1, socket.StatusContinue, nil))
+	late := packet(procDownload, socket.Stream, 1, socket.StatusError, []byte("Input/output error"))
+	go func() { theirs.Write(slices.Concat(want, late)); theirs.Close() }()
+	if got, _ := io.ReadAll(newFramed(ours, func(error) {})); !bytes.Equal(got, want) {
+		t.Errorf("go-libvirt reads\n%q, want\n%q", got, want)
+	}
+}
+
 // libvirtd's event loop may send a part of a file, or all of it, before its worker has answered the call.
 func TestADownloadOvertakesItsReply(t *testing.T) {
 	for replyAt := range 4 {
