@@ -216,7 +216,7 @@ func (k *keeper) testBoot(ctx context.Context) error {
 		return err
 	}
 	site, began := k.archive.site, time.Now()
-	result := restore.TestBoot(ctx, restore.Request{Guest: k.guest, Point: point, BootFiles: site.BootFiles}, site.BootWait)
+	result := restore.TestBoot(ctx, restore.Request{Guest: k.guest, Point: point, BootFiles: site.BootFiles}, site.BootWait, k.log)
 	if ctx.Err() == nil {
 		k.log.Info().Str("guest", point.Guest).Str("result", result.Result).Str("error", result.Error).Msg("test boot ended")
 		_, err = BootLog(k.guest).Add(began, fmt.Sprint("restore point ", point.Number), result)

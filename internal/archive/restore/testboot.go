@@ -8,6 +8,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"ftagent/internal/archive/store"
 	"ftagent/internal/ft/wire"
 )
@@ -15,7 +17,7 @@ import (
 func testName(g store.Guest) string { return "ftagent-test-point-" + g.UUID }
 
 // TestBoot boots a point as a transient guest without network. Call SweepTestBoot afterwards.
-func TestBoot(ctx context.Context, r Request, wait time.Duration) (result wire.TestBoot) {
+func TestBoot(ctx context.Context, r Request, wait time.Duration, log zerolog.Logger) (result wire.TestBoot) {
 	r.Name, r.Bridge = testName(r.Guest), ""
 	guest, err := r.install(ctx)
 	if err == nil {
@@ -23,7 +25,10 @@ func TestBoot(ctx context.Context, r Request, wait time.Duration) (result wire.T
 	}
 	if err == nil {
 		result.Result, err = guest.Await(ctx, wait)
-		result.Screenshot, _ = guest.screenshot(ctx) // a guest may have no screen, and the result does not depend on it
+		var noScreen error // the result does not depend on it
+		if result.Screenshot, noScreen = guest.screenshot(ctx); noScreen != nil {
+			log.Info().Err(noScreen).Msg("the test guest's screen was not saved")
+		}
 	}
 	if err != nil {
 		result.Result, result.Error = wire.TestBootFailed, err.Error()
