@@ -2,7 +2,6 @@ package stream
 
 import (
 	"bytes"
-	"compress/flate"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -10,6 +9,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/klauspost/compress/flate"
 	"golang.org/x/sync/errgroup"
 
 	"ftagent/internal/base/extent"
