@@ -3,6 +3,8 @@ package agent_test
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -170,6 +172,18 @@ func (c *cluster) bound() {
 	})
 }
 
+// isolateWithoutBinding cuts the agent of web's primary off, and restarts it without its stored lease, which has the binding if the
+// leader has granted one by then.
+func (c *cluster) isolateWithoutBinding(n *node) {
+	c.t.Helper()
+	c.isolate(n, true)
+	c.stop(n)
+	if err := os.RemoveAll(filepath.Join(c.dir, n.ip, "lease-"+uuidOf("web"))); err != nil {
+		c.t.Fatal(err)
+	}
+	c.run(n)
+}
+
 // The primary's machine is cut off while its guest runs. The guest is paused before the other side promotes, and
 // destroyed when the machine is back.
 func TestFailoverAcrossACut(t *testing.T) {
@@ -179,9 +193,10 @@ func TestFailoverAcrossACut(t *testing.T) {
 	}{
 		{"from everything", func(c *cluster, on bool) { c.isolate(c.nodes["f"], on); c.nodes["f"].Unlink(on) }},
 		{"from the agents only, and its agent knows of no binding", func(c *cluster, on bool) {
-			if c.isolate(c.nodes["f"], on); on {
-				c.stop(c.nodes["f"])
-				c.run(c.nodes["f"])
+			if on {
+				c.isolateWithoutBinding(c.nodes["f"])
+			} else {
+				c.isolate(c.nodes["f"], false)
 			}
 		}},
 	} {
@@ -189,7 +204,7 @@ func TestFailoverAcrossACut(t *testing.T) {
 			withWeb(t, "auto", func(_ *testing.T, c *cluster) {
 				tt.cut(c, true)
 				c.within(15*time.Second, "web is paused on host-f", func() error {
-					if at := c.sim.Serving(uuidOf("web")); len(at) > 0 {
+					if at := c.sim.Serving(uuidOf("web")); slices.Contains(at, "host-f") { // withWeb checks that it never serves on both
 						return fmt.Errorf("web serves on %v", at)
 					}
 					return nil
