@@ -1,7 +1,7 @@
 package cluster
 
 // limit is why a check lets pass what it would otherwise fail. There are no other excuses. Each is a quotation from docs/limits.md, or
-// from the known races to which that page links. TestExcusesAreDocumented fails if the documents no longer have the quotation.
+// from the known races and the limits during an upgrade to which that page links. TestExcusesAreDocumented fails if the documents no longer have the quotation.
 type limit string
 
 // Two halves serve.

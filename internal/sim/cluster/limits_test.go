@@ -17,12 +17,13 @@ func readText(t *testing.T, file string) string {
 	return string(text)
 }
 
-// documentedLimits returns docs/limits.md, and each section "Known races" to which that page links, as one line without emphasis.
+// documentedLimits returns docs/limits.md, the limits during an upgrade, and each section "Known races" to which limits.md links, as one line without emphasis.
 func documentedLimits(t *testing.T) string {
 	t.Helper()
 	const docs = "../../../docs"
 	page := readText(t, filepath.Join(docs, "limits.md"))
-	words := strings.Fields(page)
+	_, duringUpgrade, _ := strings.Cut(readText(t, filepath.Join(docs, "upgrade.md")), "\n## Limits during an upgrade\n")
+	words := strings.Fields(page + duringUpgrade)
 	for _, link := range regexp.MustCompile(`\]\(([^)]+)#known-races\)`).FindAllStringSubmatch(page, -1) {
 		_, rest, _ := strings.Cut(readText(t, filepath.Join(docs, link[1])), "\n## Known races\n")
 		races, _, _ := strings.Cut(rest, "\n## ")
@@ -47,7 +48,7 @@ func TestExcusesAreDocumented(t *testing.T) {
 	}
 	for _, l := range limits {
 		if !strings.Contains(page, l[2]) {
-			t.Errorf("%s excuses %q, which neither docs/limits.md nor its known races say", l[1], l[2])
+			t.Errorf("%s excuses %q, which neither docs/limits.md nor the sections to which it links say", l[1], l[2])
 		}
 		if !regexp.MustCompile(`\b` + l[1] + `\b`).MatchString(checks.String()) {
 			t.Errorf("no check uses %s", l[1])
