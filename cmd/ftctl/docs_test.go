@@ -368,7 +368,7 @@ func runShown(t *testing.T, name string, all []shown) {
 			fmt.Fprintln(part, "ttyin -stdin yes")
 		}
 		fmt.Fprintf(part, "# %s:%d\nprints want%d ftctl", name, s.line, i)
-		if !slices.Contains(s.words, "--snapshot") {
+		if !slices.Contains(s.words, "--from-dump") {
 			fmt.Fprint(part, " --socket agent.sock")
 		}
 		for _, a := range s.words[1:] {

@@ -45,6 +45,8 @@ type Config struct {
 
 	file  string         // for errors from CheckFiles
 	lines map[string]int // line numbers of the keys that the file sets
+
+	contradictions []string // warnings about settings that the file has under two names
 }
 
 // Host is [host]: this machine.

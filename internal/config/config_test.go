@@ -97,7 +97,7 @@ func TestPackagedExamples(t *testing.T) {
 	want.Libvirt.SharedPaths = []string{"/srv/shared"}
 	want.Migration.DowntimeMax = 300 * time.Millisecond
 	want.Migration.AutoConvergeInitial, want.Migration.AutoConvergeIncrement = 20, 10
-	want.Replication.Address, want.Replication.COLOAddress = "10.0.1.11", "10.0.1.11"
+	want.Replication.Address = "10.0.1.11"
 	want.Protect.Ignore = []string{"build-1"}
 	want.Protect.ResetAfter = 2 * time.Minute
 	want.Promotion.InGuest = "/usr/local/sbin/promote"

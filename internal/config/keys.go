@@ -48,7 +48,7 @@ func (c *Config) keys() []key {
 		{"host.memory_overcommit", "guest memory that may be assigned, relative to the machine's; 1.0 means no overcommit", number(&c.Host.MemoryOvercommit, 1, overcommit)},
 		{"host.memory_reserve", "memory reserved for the host itself", size(&c.Host.MemoryReserve, "GiB", 0, sizeMax)},
 		{"host.disk_overcommit", "size that thin disks may have, relative to the storage; 1.0 means no overcommit; default: any, while their data fit with a reserve", unlimited(&c.Host.DiskOvercommit)},
-		{"host.cordoned", "no secondary is moved to this host", boolean(&c.Host.Cordoned)},
+		{"host.cordoned", "no replica is moved to this host", boolean(&c.Host.Cordoned)},
 		{"host.labels.datacenter", "the data centre of this host", label(&c.Host.Labels.Datacenter)},
 		{"host.labels.pod", "its pod", label(&c.Host.Labels.Pod)},
 		{"host.labels.rack", "its rack", label(&c.Host.Labels.Rack)},
@@ -102,10 +102,10 @@ func (c *Config) keys() []key {
 		{"migration.timeout_per_gib", "time limit for each GiB of memory and copied storage", duration(&c.Migration.TimeoutPerGiB, "m", time.Second, 24*time.Hour)},
 		{"migration.stall_timeout", "a migration that sends nothing for this time is aborted", duration(&c.Migration.StallTimeout, "s", 5*time.Second, 24*time.Hour)},
 
-		{"protect.kind", "what ftctl protect does without --kind: mirror the guest's disks, or run a secondary in lock-step (colo); ftctl cluster init writes mirror", choice(&c.Protect.Kind, "colo", "mirror")},
-		{"protect.replicas", "how many replicas ftctl protect gives a new mirrored guest without --replicas; one while an agent is too old for more", integer(&c.Protect.Replicas, 1, ft.MaxReplicas)},
+		{"protect.kind", "what ftctl protect does without --kind: mirror the guest's disks, or run the guest twice, in lock-step (colo); ftctl cluster init writes mirror", choice(&c.Protect.Kind, "colo", "mirror")},
+		{"protect.replicas", "how many replicas ftctl protect gives a new mirrored guest without --replicas", integer(&c.Protect.Replicas, 1, ft.MaxReplicas)},
 		{"protect.tls", "encrypt the mirroring of disks, with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
-		{"protect.restore", "the leader gives a protected guest its secondary back after every event; false: only with policy.mode or failover.mode auto, or if its replica is still there", boolean(&c.Protect.Restore)},
+		{"protect.restore", "the leader gives a protected guest its replica back after every event; false: only with policy.mode or failover.mode auto, or if the old replica is still there", boolean(&c.Protect.Restore)},
 		{"protect.rebuild_after", "how long a guest waits for the host of its replica to come back, before it gets a new one in another fault domain", duration(&c.Protect.RebuildAfter, "m", 0, 7*24*time.Hour)},
 		{"protect.keep_deleted", "how long the replicas of a guest are kept after virsh undefine", duration(&c.Protect.KeepDeleted, "h", time.Minute, 365*24*time.Hour)},
 		{"protect.on_shutdown", "when this host is shut down or rebooted, its protected guests stop and start again with it (stop), or first move to their replicas (move)", choice(&c.Protect.OnShutdown, "stop", "move")},
@@ -122,6 +122,7 @@ func (c *Config) keys() []key {
 		{"verify.bandwidth", "how fast a verification reads the disks of a guest of this host, and its replica; also how fast archives read the replicas on this host", amount(&c.Verify.Bandwidth, "MiB/s", 4, 1<<20, ParseMiBps, MiBps.String)},
 
 		{"replication.address", "this host's address in the network that carries writes to replicas, resyncs, the memory of switchovers, and COLO; default: that of libvirt.migrate_uri or of the API", str(&c.Replication.Address, "IP address", checkIP)},
+		{"replication.ports", "TCP ports of the replicas and COLO secondaries on this host; each needs four, and a COLO secondary two more for each additional network interface", ports(&c.Replication.Ports, portsMin)},
 		{"replication.resync_bandwidth", "speed limit for all resyncs and verifications of mirrored guests to and from this host together, such as 200MiB/s; with or without it, they slow down when a guest of this host does", amount(&c.Replication.ResyncBandwidth, "MiB/s", 0, 1<<20, ParseMiBps, MiBps.String)},
 		{"replication.activity_log", "when a mirrored guest of this host keeps the log that spares a comparison after a crash, unless ftctl protect --activity-log says otherwise; auto: from 32 GiB of data, and while it costs little", choice(&c.Replication.ActivityLog, "auto", "always", "never")},
 
@@ -131,11 +132,9 @@ func (c *Config) keys() []key {
 		{"colo.hang_after", "delay of a checkpoint after which the primary continues without its secondary", duration(&c.Replication.HangAfter, "s", time.Second, time.Minute)},
 		{"colo.bridge", "isolated bridge on this host for secondaries; ftagent makes br-colo itself when it is needed; make any other bridge first", str(&c.Replication.Bridge, "interface", checkInterface)},
 		{"colo.max_unprotected_pairs", "COLO pairs that moves may leave unprotected at the same time", integer(&c.Replication.MaxUnprotectedPairs, 1, inFlightMax)},
-		{"colo.ports", "TCP ports of the secondaries on this host; each needs four, and two more for each additional network interface", ports(&c.Replication.Ports, portsMin)},
-		{"colo.address", "the earlier name of replication.address", str(&c.Replication.COLOAddress, "IP address", checkIP)},
-		{"colo.bandwidth", "speed limit for copying memory and disks to a secondary, such as 400MiB/s", amount(&c.Replication.Bandwidth, "MiB/s", 0, 1<<20, ParseMiBps, MiBps.String)},
+		{"colo.bandwidth", "speed limit for one copy of memory or disks to a COLO secondary, or to the replica of a mirrored guest, such as 400MiB/s", amount(&c.Replication.Bandwidth, "MiB/s", 0, 1<<20, ParseMiBps, MiBps.String)},
 
-		{"failover.mode", "what the leader does when the host of a primary is lost: fail over (auto), wait for ftctl failover (confirm), or nothing (off); ftctl cluster init writes auto", choice(&c.Failover.Mode, "off", "confirm", "auto")},
+		{"failover.mode", "what the leader does when the host of a protected guest is lost: fail over (auto), wait for ftctl failover (confirm), or nothing (off); ftctl cluster init writes auto", choice(&c.Failover.Mode, "off", "confirm", "auto")},
 		{"failover.require_watchdog", "in mode auto: start a mirrored guest elsewhere only after a watchdog or a fence device has stopped its host, or else wait for ftctl failover; for single guests, see ftctl protect --require-watchdog", boolean(&c.Failover.RequireWatchdog)},
 		{"failover.tolerate_silence", "how long a mirrored guest and its replica may not hear each other, while its writes wait; then the replica is outdated, or the guest is paused 2 s later and started on the other host 3 s later. A host also counts as dead that much later", duration(&c.Failover.TolerateSilence, "s", ft.DefaultTolerance.Silence(), ft.MaxTolerance.Silence())},
 		{"failover.fence_after", "a host that has had no leader for this time pauses its COLO guests that are not in lock-step, and its mirrored guests that still wait for their relay; the leader switches a lost host off no sooner", duration(&c.Failover.FenceAfter, "s", 2*time.Second, time.Hour)},
@@ -158,7 +157,7 @@ func (c *Config) keys() []key {
 		{"audit.keep", "how long this agent keeps its records for `ftctl audit`", duration(&c.Audit.Keep, "d", time.Hour, 10*365*24*time.Hour)},
 		{"audit.size", "maximum size of these records; the oldest are deleted", size(&c.Audit.Size, "MiB", 1, 10*1024)},
 
-		{"policy.separation", "labels in which the halves of a pair must differ: a level, or a list of one level and other labels, such as `[\"rack\", \"power\"]`", separation(&c.Policy.Separation, &c.Policy.Keys)},
+		{"policy.separation", "labels in which the hosts of a guest and of its replica must differ: a level, or a list of one level and other labels, such as `[\"rack\", \"power\"]`", separation(&c.Policy.Separation, &c.Policy.Keys)},
 		{"policy.approach", "how a plan is made", enum(&c.Policy.Approach, "auto, swap, move, optimal")},
 		{"policy.mode", "whether the leader rebalances automatically (auto) or only when you ask (manual)", choice(&c.Policy.Mode, "manual", "auto")},
 		{"policy.attempts", "attempts for each move", integer(&c.Policy.Attempts, 1, 20)},
@@ -173,10 +172,10 @@ func (c *Config) keys() []key {
 		{"policy.limits.domain_out", "simultaneous migrations out of a fault domain; default: no limit", optional(&c.Policy.Limits.DomainOut, limit)},
 		{"policy.limits.domain_in", "simultaneous migrations into a fault domain; default: no limit", optional(&c.Policy.Limits.DomainIn, limit)},
 
-		{"auto.after", "how long a pair must be non-compliant before the automatic mode acts", duration(&c.Auto.After, "m", 0, 30*24*time.Hour)},
+		{"auto.after", "how long a guest's placement must be non-compliant before the automatic mode acts", duration(&c.Auto.After, "m", 0, 30*24*time.Hour)},
 		{"auto.moves_per_hour", "maximum moves per hour, including those of operators; automatic plans wait beyond it", integer(&c.Auto.MovesPerHour, 1, 10000)},
 		{"auto.windows", "when automatic plans may start, as cron fields: minute hour day month weekday; empty: always", windows(&c.Auto.Windows)},
-		{"auto.cooldown", "how long a pair is left alone after a move, even a failed one", duration(&c.Auto.Cooldown, "h", 0, 30*24*time.Hour)},
+		{"auto.cooldown", "how long a guest is left alone after a move of its replica, even a failed one", duration(&c.Auto.Cooldown, "h", 0, 30*24*time.Hour)},
 		{"auto.even", "even out the hosts if their memory use differs by more than this share, such as 0.2, and there is nothing else to do; 0: never", number(&c.Auto.Even, 0, 1)},
 		{"auto.brake_share", "if more than this share of the hosts, and at least two, are lost at once, automatic plans stop, and running plans pause for a while", number(&c.Auto.BrakeShare, 0.01, 1)},
 		{"auto.brake_within", "the time in which these losses count as simultaneous", duration(&c.Auto.BrakeWithin, "s", time.Second, time.Hour)},
@@ -198,6 +197,9 @@ type Setting struct {
 func Reference() []Setting {
 	var all []Setting
 	for _, k := range defaults().keys() {
+		if earlier, has := earlierNames[k.name]; has {
+			k.doc += ". The name " + earlier + " works, too"
+		}
 		all = append(all, Setting{Key: k.name, Values: k.value.want, Default: k.value.show(), Text: k.doc})
 	}
 	return all

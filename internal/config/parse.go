@@ -54,7 +54,9 @@ func Parse(name string, data []byte) (*Config, error) {
 		d.keys[k.name] = k
 		d.known = append(d.known, k.name)
 	}
+	d.acceptEarlierNames()
 	d.table(nil, root)
+	c.contradictions = d.contradictions()
 	c.bindDefaults()
 	c.check(m)
 	if err := m.err(); err != nil {

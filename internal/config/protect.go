@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -23,7 +22,6 @@ type Replication struct {
 	MaxUnprotectedPairs int
 	Ports               Ports
 	Address             string // replication.address, an IP address; empty: see ReplicationAddress
-	COLOAddress         string // its earlier name
 	Bandwidth           MiBps  // of one copy; 0: no limit
 	ResyncBandwidth     MiBps  // of all that this host takes part in; 0: no limit
 	ActivityLog         string // an ft.LogMode
@@ -137,13 +135,10 @@ func (c *Config) checkFailover(m *mistakes) {
 		formatDuration(f.PromoteAfter), formatDuration(f.FenceAfter), formatDuration(f.FenceAfter+ft.FenceMargin))
 }
 
-// OwnAddress returns the address of this host in a network for replication; empty: none is set.
-func (r Replication) OwnAddress() string { return cmp.Or(r.Address, r.COLOAddress) }
-
 // ReplicationAddress returns the address on which the QEMUs of secondaries listen: replication.address, or else the
 // IP address in libvirt.migrate_uri; empty: the address of the API.
 func (c *Config) ReplicationAddress() string {
-	if own := c.Replication.OwnAddress(); own != "" {
+	if own := c.Replication.Address; own != "" {
 		return own
 	}
 	if u, err := parseURI(c.MigrateURI()); err == nil && isAddress(u.Hostname()) {

@@ -23,6 +23,9 @@ func Public(data []byte) ([]byte, error) {
 	for _, k := range defaults().keys() {
 		known[k.name] = true
 	}
+	for _, name := range earlierNames {
+		known[name] = true
+	}
 	for table, keys := range map[string][]key{fenceTable: (&Fence{}).keys(), notifyTable: (&Notify{}).keys()} {
 		for _, k := range keys {
 			known[table+"."+k.name] = k.name != "options"

@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"strings"
+
+	"ftagent/internal/base/text"
 )
 
 // sharedTables are what the leader uses, so they must be the same on every host that may lead. [[rules]] and [[fence]]
@@ -39,6 +41,19 @@ func SharedEdits(all map[string]string) (edits []Edit) {
 		}
 	}
 	return edits
+}
+
+// Inherited names the tables and settings that a new host takes over, for people.
+func Inherited() (names []string) {
+	for _, table := range sharedTables {
+		name := "[" + table + "]"
+		own := slices.DeleteFunc(slices.Clone(notShared), func(key string) bool { return !strings.HasPrefix(key, table+".") })
+		if len(own) > 0 {
+			name += ", except for " + text.List(own)
+		}
+		names = append(names, name)
+	}
+	return slices.Concat(names, []string{"protect.kind"}, alsoShared) // the kind has a field of its own in the answer to a new host
 }
 
 func isShared(key string) bool {

@@ -41,9 +41,7 @@ func (c *Config) Warnings() []string {
 	if c.TLS.On() && c.Gossip.KeyFile == "" {
 		warn("gossip.key_file: not set, so gossip stays on loopback")
 	}
-	if r := c.Replication; r.COLOAddress != "" && r.COLOAddress != r.OwnAddress() {
-		warn("colo.address: ignored, because replication.address is set")
-	}
+	all = append(all, c.contradictions...)
 	if c.Migration.Unsafe {
 		warn("migration.unsafe: libvirt no longer checks that shared disks are safe to share")
 	}

@@ -38,7 +38,7 @@ func (a *app) bundleCommand() *cobra.Command {
 		Use:   "bundle [FILE|-]",
 		Short: "Write one file for a bug report: status, logs, configuration, versions",
 		Long: `Writes one tar.gz with what is needed to find a problem: the status, events, audit,
-history, plans, voters, the findings of "ftctl doctor", a snapshot from which anybody can
+history, plans, voters, the findings of "ftctl doctor", a dump from which anybody can
 make the same plans, and the log and the configuration of this host. errors.txt lists
 what could not be collected. Run it as root, and also if the cluster is down.
 
@@ -47,7 +47,7 @@ Passwords, keys, tokens and comments in the configuration are always removed. Wi
 files. Reasons that people typed are kept, so check the files before you send them.`,
 		Example: `  ftctl bundle
   ftctl bundle --anonymous report.tar.gz
-  tar xzf report.tar.gz && ftctl rebalance --dry-run --snapshot ftagent-bundle/snapshot.json`,
+  tar xzf report.tar.gz && ftctl rebalance --dry-run --from-dump ftagent-bundle/snapshot.json`,
 		Args: maybeArg,
 	}
 	c.Flags().BoolVar(&anonymous, "anonymous", false, "replace the names of hosts, guests, places and people, and addresses")

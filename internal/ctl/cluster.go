@@ -6,11 +6,13 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/cluster/pki"
+	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ft"
@@ -19,7 +21,7 @@ import (
 func (a *app) clusterCommand() *cobra.Command {
 	c := a.group(&cobra.Command{
 		Use:   "cluster",
-		Short: "Create a cluster, let hosts join, finish an upgrade",
+		Short: "Create a cluster, invite hosts, or dump its state",
 		Long: `Run "ftctl cluster init" on the first host, then "ftctl cluster invite". It prints a
 token with which the other hosts run "ftctl join". To install the files yourself
 instead, see "ftctl ca issue".`,
@@ -27,7 +29,7 @@ instead, see "ftctl ca issue".`,
   ftctl cluster invite              there, and it prints what to type on the next one`,
 	})
 	a.configFlag(c)
-	c.AddCommand(a.clusterInitCommand(), a.clusterInviteCommand(), a.finishUpgradeCommand())
+	c.AddCommand(a.clusterInitCommand(), a.clusterInviteCommand(), a.finishUpgradeCommand(), a.dumpCommand())
 	return c
 }
 
@@ -181,9 +183,10 @@ func (a *app) joinCommand() *cobra.Command {
 certificate and the gossip key, writes the configuration, and starts the agent. The
 host's private key is made here and never leaves it.
 
-[policy], [auto], [failover] and protect.kind are taken over from the host that invites,
-except for failover.fence and failover.watchdog. Other settings in the configuration
-stay. Run it as root on a host that is not in a cluster.
+Run it as root on a host that is not in a cluster. The host takes over these settings
+where the inviting host has changed them, and keeps all others:
+
+  ` + strings.Join(config.Inherited(), "\n  ") + `
 
 A witness votes, and runs no guests. It lets two hosts fail over, and needs neither libvirt
 nor QEMU. Without a label, it counts as a rack of its own.`,

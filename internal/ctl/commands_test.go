@@ -38,7 +38,7 @@ func eachCommand(do func(c *cobra.Command, words []string)) {
 var onlyLook = []string{
 	"audit", "bundle", "check", "doctor", "drill", "events", "explain", "group list", "group show", "guests", "history", "hosts", "leader",
 	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "pairs", "place", "plan list", "plan show", "points", "preflight",
-	"rule list", "snapshot save", "status", "version", "voters", "whatif",
+	"rule list", "cluster dump", "snapshot save", "status", "version", "voters", "whatif",
 	"console", "virsh", // they only start a client of libvirt
 	"web",                                                                                            // its buttons run other commands
 	"", "archive", "ca", "cluster", "group", "keyring", "notify", "pair", "plan", "rule", "snapshot", // they only contain others
@@ -129,7 +129,7 @@ func TestTheFirstInterruptEndsWhatDoesNotNoticeIt(t *testing.T) {
 			ctx, interrupt := context.WithCancel(t.Context())
 			go func() { synctest.Wait(); interrupt() }()
 			var out output
-			if code := Run(ctx, Options{Args: append(words, "--snapshot", "-"), Stdin: stuck, Stdout: &out, Stderr: &out}); code != exit.Interrupted {
+			if code := Run(ctx, Options{Args: append(words, "--from-dump", "-"), Stdin: stuck, Stdout: &out, Stderr: &out}); code != exit.Interrupted {
 				t.Errorf("%s: exit %d, %s", c.CommandPath(), code, &out)
 			}
 		})
@@ -165,7 +165,7 @@ func TestNamesBeginNoLineAndHaveNoColour(t *testing.T) {
 
 // A guest in no pair exists, and is told from a name that does not.
 func TestAnUnknownNameIsAnErrorInEveryCommand(t *testing.T) {
-	rest := map[string][]string{"virsh": {"--", "list"}, "backup": {"--", "true"}, "resize": {"vda", "+1GiB"}, "preflight": {"host-b"}, "discard": {"host-b"}}
+	rest := map[string][]string{"virsh": {"--", "list"}, "suspend-mirror": {"--", "true"}, "backup": {"--", "true"}, "resize": {"vda", "+1GiB"}, "preflight": {"host-b"}, "discard": {"host-b"}}
 	eachCommand(func(c *cobra.Command, words []string) {
 		leaderDecides := c.Name() == "protect" || c.Name() == "standalone"
 		if !regexp.MustCompile(`^\S+ \[?(GUEST|PAIR)`).MatchString(c.Use) || leaderDecides {

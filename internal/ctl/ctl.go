@@ -79,7 +79,7 @@ type app struct {
 	o Options
 
 	snapshot string
-	read     *ft.Snapshot // the content of --snapshot; nil: not read yet
+	read     *ft.Snapshot // the content of --from-dump; nil: not read yet
 	target   Target
 	names    map[string]string // what people call the pairs, by their names; nil: not asked yet
 	backdrop *ft.Status        // for details of a progress display; nil: not asked yet
@@ -100,8 +100,8 @@ const rootLong = `ftctl protects KVM guests against the loss of a host or a whol
 of their disks on other hosts, and starts them there after a failure.
 
 It talks to the agent on this host, or with --host to that on another host. Any agent
-forwards requests to the leader. With --snapshot FILE, read-only commands and dry runs
-use a saved snapshot instead of a cluster.
+forwards requests to the leader. With --from-dump FILE, read-only commands and dry runs
+use a file of "ftctl cluster dump" instead of a cluster.
 
 Tables fit the terminal (or COLUMNS); -o wide shows everything. Scripts should use -o
 json.
@@ -117,10 +117,9 @@ const rootExample = `  ftctl status                       which guests are prote
   ftctl protect web --replicas 2     keep its disks on two more hosts
   ftctl switch web --to rack=fd2     move it there while it runs
   ftctl failover --all               start the guests of a dead host elsewhere
-  ftctl rebalance --dry-run          what a better placement would move
-  ftctl status --snapshot now.json   use a file from "ftctl snapshot save"`
+  ftctl drain host-b --primaries     empty a host for maintenance`
 
-// offline marks the commands that work on --snapshot.
+// offline marks the commands that work on --from-dump.
 const offline = "offline"
 
 func (a *app) root() *cobra.Command {
@@ -138,7 +137,7 @@ func (a *app) root() *cobra.Command {
 	f := root.PersistentFlags()
 	f.SortFlags = false
 	f.VarP(&a.Format, "output", "o", "print a table, wide table, json or yaml")
-	f.StringVar(&a.snapshot, "snapshot", "", "read this snapshot `FILE` instead of a cluster; - is standard input")
+	f.StringVar(&a.snapshot, "from-dump", "", "read this `FILE` of ftctl cluster dump instead of a cluster; - is standard input")
 	f.StringVar(&a.target.Host, "host", "", "talk to the agent on this host, `NAME[:port]`, over TLS")
 	f.StringVar(&a.target.Socket, "socket", DefaultSocket, "talk to the agent at this unix `SOCKET`")
 	f.StringVar(&a.target.CA, "tls-ca", "", "with --host: CA certificate `FILE` (default: from [tls] in ftagent.toml)")
@@ -148,32 +147,8 @@ func (a *app) root() *cobra.Command {
 	f.BoolVar(&a.NoColor, "no-color", false, "print no colors (the default with NO_COLOR or without a terminal)")
 	complete(root, "output", ui.FormatNames)
 
-	for _, g := range []struct {
-		id, title string
-		commands  []*cobra.Command
-	}{
-		{"protect", "Protect guests:", []*cobra.Command{a.protectCommand(), a.unprotectCommand(), a.ruleCommand(), a.discardCommand(), a.startCommand(), a.stopCommand(), a.rebootCommand(), a.consoleCommand(), a.virshCommand(), a.autostartCommand(), a.switchCommand(), a.resizeCommand(), a.backupCommand(), a.verifyCommand(), a.pointsCommand(), a.restoreCommand(), a.failoverCommand(), a.standaloneCommand(), a.freeCommand(), a.fenceCommand()}},
-		{"look", "See what is going on:", []*cobra.Command{
-			a.statusCommand(), a.webCommand(), a.guestsCommand(), a.hostsCommand(), a.pairsCommand(), a.matrixCommand(), a.migrationsCommand(), a.eventsCommand(), a.auditCommand(), a.historyCommand(), a.doctorCommand(), a.bundleCommand(), a.checkCommand(),
-		}},
-		{"plan", "Plan the placement:", []*cobra.Command{
-			a.rebalanceCommand(), a.planCommand(), a.explainCommand(), a.preflightCommand(), a.placeCommand(), a.drillCommand(), a.whatIfCommand(), a.snapshotCommand(),
-		}},
-		{"maintain", "Maintenance:", []*cobra.Command{
-			a.drainCommand(), a.cordonCommand(), a.uncordonCommand(), a.maintainCommand(), a.okToStopCommand(), a.pauseCommand(), a.resumeCommand(), a.cancelCommand(), a.forgetCommand(),
-		}},
-		{"setup", "Set up:", []*cobra.Command{
-			a.clusterCommand(), a.joinCommand(), a.selftestCommand(), a.archiveCommand(), a.pairCommand(), a.groupCommand(), a.labelsCommand(), a.notifyCommand(), a.leaderCommand(), a.votersCommand(), a.caCommand(), a.keyringCommand(), a.versionCommand(),
-		}},
-	} {
-		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
-		for _, c := range g.commands {
-			c.GroupID = g.id
-			root.AddCommand(c)
-		}
-	}
-	root.SetHelpCommandGroupID("setup")
-	root.SetCompletionCommandGroupID("setup")
+	a.addCommands(root)
+	a.addEarlierNames(root)
 	acceptDays(root)
 	if !a.o.inside {
 		a.offerNames(root)
@@ -181,6 +156,35 @@ func (a *app) root() *cobra.Command {
 	help.Install(root)
 	installOverview(root)
 	return root
+}
+
+// addCommands lists the commands of daily work by task, and all others after them.
+func (a *app) addCommands(root *cobra.Command) {
+	add := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		for _, c := range commands {
+			c.GroupID = title
+			root.AddCommand(c)
+		}
+	}
+	add("See what is going on", a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.eventsCommand(), a.webCommand())
+	add("Protect guests", a.protectCommand(), a.unprotectCommand(), a.drillCommand())
+	add("Work with a guest", a.startCommand(), a.stopCommand(), a.rebootCommand(), a.consoleCommand(), a.switchCommand(), a.resizeCommand())
+	add("Bring a guest back", a.failoverCommand(), a.pointsCommand(), a.restoreCommand())
+	add("Maintain hosts", a.drainCommand(), a.maintainCommand(), a.doctorCommand())
+
+	add("Advanced, for guests and their copies", a.autostartCommand(), a.discardCommand(), a.ruleCommand(), a.suspendMirrorCommand(),
+		a.testBootCommand(), a.verifyCommand(), a.virshCommand())
+	add("Advanced, for hosts and emergencies", a.cordonCommand(), a.uncordonCommand(), a.okToStopCommand(), a.fenceCommand(), a.forgetCommand(),
+		a.freeCommand(), a.standaloneCommand())
+	add("Advanced, for placement", a.rebalanceCommand(), a.planCommand(), a.cancelCommand(), a.pauseCommand(), a.resumeCommand(), a.migrationsCommand(),
+		a.explainCommand(), a.preflightCommand(), a.placeCommand(), a.whatIfCommand(), a.matrixCommand(), a.pairCommand(), a.pairsCommand(), a.groupCommand())
+	add("Advanced, for monitoring", a.auditCommand(), a.bundleCommand(), a.checkCommand(), a.historyCommand(), a.notifyCommand())
+	const setUp = "Advanced, for the set-up"
+	add(setUp, a.clusterCommand(), a.joinCommand(), a.selftestCommand(), a.archiveCommand(), a.labelsCommand(), a.leaderCommand(), a.votersCommand(),
+		a.caCommand(), a.keyringCommand(), a.versionCommand())
+	root.SetHelpCommandGroupID(setUp)
+	root.SetCompletionCommandGroupID(setUp)
 }
 
 // runs makes f the action of a command. When f starts, the command line was correct, and errors are no longer usage
@@ -239,12 +243,12 @@ func (a *app) check(c *cobra.Command) error {
 	changed := func(flag string) bool { return c.Flags().Changed(flag) }
 	tls := changed("tls-ca") || changed("tls-cert") || changed("tls-key")
 	switch {
-	case changed("snapshot") && a.snapshot == "":
-		return usage(c, "--snapshot: the file name is empty")
+	case changed("from-dump") && a.snapshot == "":
+		return usage(c, "--from-dump: the file name is empty")
 	case a.snapshot != "" && c.Annotations[offline] == "":
-		return usage(c, "--snapshot: %q needs a cluster, not a file", c.CommandPath())
+		return usage(c, "--from-dump: %q needs a cluster, not a file", c.CommandPath())
 	case a.snapshot != "" && (changed("host") || changed("socket")):
-		return usage(c, "--snapshot reads no cluster: leave out --host and --socket")
+		return usage(c, "--from-dump reads no cluster: leave out --host and --socket")
 	case changed("host") && changed("socket"):
 		return usage(c, "--host and --socket: give one of them")
 	case changed("host") && a.target.Host == "":

@@ -363,9 +363,9 @@ func TestMistakesReachNoCluster(t *testing.T) {
 		"pair set db", "pair set db --primary a/p", "pair set db --primary a --secondary b/s", "pair set db --primary a/p/q --secondary b/s",
 		"pair set db --primary a/p --secondary a/p", "pair set d/b --primary a/p --secondary b/s", "pair set db --primary a/p --secondary b/s --separation rock",
 		"pair set db --primary a/p --secondary b/s --mechanism magic", "pair set", "pair set a b", "pair unset", "pair", "pair st",
-		"rebalance --approach best", "rebalance --snapshot x", "rebalance --exit-code", "status --socket a --host b", "status --host=", "status --snapshot=",
-		"status --tls-ca x", "status --timeout -1s", "status -o xml", "status --frob", "plan show --snapshot x", "snapshot save -o yaml", "version --snapshot x",
-		"status --snapshot x --socket y",
+		"rebalance --approach best", "rebalance --from-dump x", "rebalance --exit-code", "status --socket a --host b", "status --host=", "status --from-dump=",
+		"status --tls-ca x", "status --timeout -1s", "status -o xml", "status --frob", "plan show --from-dump x", "cluster dump -o yaml", "version --from-dump x",
+		"status --from-dump x --socket y",
 	} {
 		t.Run(line, func(t *testing.T) {
 			var stdout, stderr bytes.Buffer

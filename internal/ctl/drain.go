@@ -33,7 +33,7 @@ func (a *app) drainCommand() *cobra.Command {
 	var preflight, primaries, abort, running bool
 	c := &cobra.Command{
 		Use:   "drain HOST|LEVEL=NAME",
-		Short: "Move all replicas away from a host or a fault domain",
+		Short: "Move replicas off a host, and with --primaries its guests",
 		Long:  drainLong,
 		Example: `  ftctl drain host-b --dry-run
   ftctl drain rack=fd2 --reason "new power supply" --yes
@@ -57,13 +57,13 @@ func (a *app) drainCommand() *cobra.Command {
 		case abort && primaries:
 			return usage(c, "--abort and --primaries: give one of them")
 		case a.snapshot != "" && abort:
-			return usage(c, "--snapshot: --abort needs a cluster, not a file")
+			return usage(c, "--from-dump: --abort needs a cluster, not a file")
 		case a.snapshot != "" && primaries:
-			return usage(c, "--snapshot: a file has no guests that could go")
+			return usage(c, "--from-dump: a file has no guests that could go")
 		case running && !abort:
 			return usage(c, "--abort-running goes with --abort")
 		case a.snapshot != "" && !a.dry:
-			return usage(c, "--snapshot: a file has no guests to move; add --dry-run")
+			return usage(c, "--from-dump: a file has no guests to move; add --dry-run")
 		case abort:
 			return a.operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: args[0], Abort: running}, args[0]+" would take replicas again")
 		}

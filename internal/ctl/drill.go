@@ -27,7 +27,7 @@ changed.
 
 A new replica needs room, another fault domain, and must break no placement rule.
 Nothing else is moved to make room. Dead hosts count as failed. Times assume syncs at
---bandwidth, as many at once as policy.limits allow. With --snapshot, takeover times and
+--bandwidth, as many at once as policy.limits allow. With --from-dump, takeover times and
 unprotected guests are unknown, and so are promotion programs, and why a guest is off.
 
 Unprotected guests, and replicated pairs without a promotion program, are shown but do not

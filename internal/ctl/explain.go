@@ -28,7 +28,7 @@ func (a *app) explainCommand() *cobra.Command {
 		Use:     "explain GUEST",
 		Short:   "Explain what a plan does with a guest's replica, and why",
 		Long:    explainLong,
-		Example: "  ftctl explain vm-1\n  ftctl explain vm-1 --drain rack=fd2 -o wide\n  ftctl explain vm-1 --snapshot now.json -o json",
+		Example: "  ftctl explain vm-1\n  ftctl explain vm-1 --drain rack=fd2 -o wide\n  ftctl explain vm-1 --from-dump now.json -o json",
 		Args:    oneArg("the guest's name"),
 
 		ValidArgsFunction: a.complete(pairNames),

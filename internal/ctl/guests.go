@@ -40,7 +40,7 @@ PROTECTION is one of:
                 otherwise, of its fault domain
   standby-only  a replicated pair without a promotion program: only its
                 application, or you, can promote its secondary
-  with-standby  either of these two, in a snapshot that does not say which
+  with-standby  either of these two, in a dump that does not say which
   degraded      it is to be protected, but such a loss may end it
   suspended     it has no replica for a set time, as during a backup
   inactive      it is paused or off, so nothing takes over

@@ -35,7 +35,7 @@ libvirt, the labels and, on a narrow terminal, disk and network.
 
 -o prometheus-sd prints the addresses of the hosts' metrics, for Prometheus' file
 discovery (file_sd_configs).`,
-		Example:     "  ftctl hosts\n  ftctl hosts rack=fd2 -o wide\n  ftctl hosts --sort memory            the fullest first\n  ftctl hosts --snapshot now.json\n  ftctl hosts -o prometheus-sd",
+		Example:     "  ftctl hosts\n  ftctl hosts rack=fd2 -o wide\n  ftctl hosts --sort memory            the fullest first\n  ftctl hosts --from-dump now.json\n  ftctl hosts -o prometheus-sd",
 		Args:        maybeArg,
 		Annotations: map[string]string{offline: "yes"},
 
@@ -107,7 +107,7 @@ type targetGroup struct {
 // discover prints the hosts as targets for Prometheus, labelled with their names.
 func (a *app) discover(ctx context.Context, hosts []ft.HostStatus) error {
 	if a.snapshot != "" {
-		return usage(a.command, "-o %s: a snapshot does not say where agents have metrics", ui.DiscoveryName)
+		return usage(a.command, "-o %s: a dump does not say where agents have metrics", ui.DiscoveryName)
 	}
 	c, err := a.cluster()
 	if err != nil {

@@ -49,8 +49,8 @@ func insteadOfDrill(s *ft.Status, names []string) error {
 			continue
 		}
 		hint := roster.Command("ftctl status", name, "") + " says what the loss of its host would do"
-		if p := roster.PairOf(s, found[0]); p != nil && p.Mechanism.OneGuest() {
-			hint += ", and " + roster.Command("ftctl drill pair", name, "") + " tests its replica"
+		if p := roster.PairOf(s, found[0]); p != nil && p.Mechanism.Has(ft.DiskReplica) {
+			hint += ", and " + roster.Command("ftctl test-boot", name, "") + " tests its replica"
 		}
 		return exit.New(exit.Usage, fmt.Sprintf("%q is a guest, not a fault domain", name), hint)
 	}

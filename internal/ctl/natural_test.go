@@ -97,7 +97,7 @@ func offlineOn(t *testing.T, s ft.Snapshot, command string) string {
 	if err := os.WriteFile(file, s.Canonical(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := ftctl(t.Context(), nil, append(strings.Fields(command), "--snapshot", file)...)
+	got := ftctl(t.Context(), nil, append(strings.Fields(command), "--from-dump", file)...)
 	if got.code != 0 {
 		t.Fatalf("exit %d: %s", got.code, got.stderr)
 	}

@@ -22,7 +22,7 @@ Usage:
   ftctl console GUEST            open its console, wherever it runs
   ftctl resize GUEST DISK SIZE   grow a disk while the guest stays protected
   ftctl drill --all              what the loss of each rack would do
-  ftctl drain HOST               empty a host for maintenance
+  ftctl drain HOST --primaries   empty a host for maintenance
   ftctl doctor                   check the hosts, the network and the keys
 
 "ftctl help" lists all commands, the global flags and the exit codes.

@@ -35,7 +35,7 @@ func TestEveryCommandIsWorthAPage(t *testing.T) {
 // The help groups the commands by purpose.
 func TestEveryCommandHasAGroup(t *testing.T) {
 	for _, c := range Command().Commands() {
-		if c.GroupID == "" {
+		if c.GroupID == "" && !c.Hidden {
 			t.Errorf("%s stands in no group of root's", c.CommandPath())
 		}
 	}

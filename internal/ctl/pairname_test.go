@@ -59,7 +59,7 @@ func (a *asked) UnsetPair(_ context.Context, pair string) error {
 
 func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 	for _, command := range []string{
-		"backup X -- true", "switch X --dry-run", "unprotect X --dry-run", "failover X --dry-run", "drill pair X", "verify X --dry-run",
+		"suspend-mirror X -- true", "switch X --dry-run", "unprotect X --dry-run", "failover X --dry-run", "test-boot X", "verify X --dry-run",
 		"preflight X host-c", "pair unset X --yes", "pairs X", "explain X", "history X",
 	} {
 		run := func(pairs ...ft.PairLine) (code int, said string, named []string) {

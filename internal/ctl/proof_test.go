@@ -110,7 +110,7 @@ func TestATestBootSavesWhatItHasSeen(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, dir := newProving(), t.TempDir()
 			c.booted = wire.TestBoot{Pair: "web", Host: "c", Result: result, Screenshot: []byte("screen"), Console: []byte("console")}
-			got := ftctl(t.Context(), c, "drill", "pair", "web", "--dir", dir)
+			got := ftctl(t.Context(), c, "test-boot", "web", "--dir", dir)
 			files, _ := filepath.Glob(filepath.Join(dir, "*"))
 			var saved []string
 			for _, file := range files {
@@ -127,7 +127,7 @@ func TestATestBootSavesWhatItHasSeen(t *testing.T) {
 }
 
 func TestEveryReplicaIsProved(t *testing.T) {
-	for _, command := range []string{"verify web", "drill pair web"} {
+	for _, command := range []string{"verify web", "test-boot web"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newProving()
 			c.status.Pairs[2].Others = []ft.HalfStatus{{Half: ft.Half{Domain: "web", Host: "e"}}}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/help"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
@@ -23,13 +24,6 @@ the other, with the same flags; the first failure ends the command.
 
 --kind mirror mirrors the disks: QEMU writes each block to both hosts. If the guest's
 host is lost, the guest boots on the other one with everything it had written.
-
---kind colo runs a second instance of the guest in lock-step, which takes over with
-memory, disks and TCP connections. This costs speed, and twice the guest's memory on the
-other host. A guest whose network uses vhost first needs a new QEMU process. The command
-tells you so and changes nothing until you choose: --migrate HOST live-migrates the guest
-there (with --back, also back again); --restart shuts it down and starts it. --dry-run
-shows what is needed.
 
 --replicas gives a mirrored guest up to three replicas, each in a fault domain of its own
 if there are enough. It stays protected while one is in sync. The same flag changes the
@@ -47,7 +41,14 @@ watch, or if the guest has lost its replica.
 domain such as rack=fd2. It first lists where each replica goes. A few guests are
 synced at a time, within policy.limits. Ctrl-C leaves these to the cluster and starts no more; run the
 command again to continue. The exit code is 0 if every running guest is protected, and 1
-if some could not be. It skips the guests that are off, unless you add --stopped.`
+if some could not be. It skips the guests that are off, unless you add --stopped.
+
+--kind colo runs a second instance of the guest in lock-step, which takes over with
+memory, disks and TCP connections. This costs speed, and twice the guest's memory on the
+other host. A guest whose network uses vhost first needs a new QEMU process. The command
+tells you so and changes nothing until you choose: --migrate HOST live-migrates the guest
+there (with --back, also back again); --restart shuts it down and starts it. --dry-run
+shows what is needed.`
 
 func (a *app) protectCommand() *cobra.Command {
 	var request wire.ProtectRequest
@@ -58,12 +59,12 @@ func (a *app) protectCommand() *cobra.Command {
 		Use:     "protect GUEST... | --all [HOST|LEVEL=NAME]",
 		Short:   "Protect a guest against the loss of its host",
 		Long:    protectLong,
-		Example: "  ftctl protect web --kind mirror\n  ftctl protect web --replicas 2\n  ftctl protect web --to host-c --yes\n  ftctl protect web --migrate host-b --back\n  ftctl protect --all --dry-run\n  ftctl protect --all rack=fd2 --yes",
+		Example: "  ftctl protect web --kind mirror\n  ftctl protect web --replicas 2\n  ftctl protect web --to host-c --yes\n  ftctl protect --all --dry-run\n  ftctl protect --all rack=fd2 --yes\n  ftctl protect web --kind colo --migrate host-b --back",
 		Args:    someOrAll("GUEST", &all),
 	}
 	f := c.Flags()
 	f.SortFlags = false
-	f.StringVar(&kind, "kind", "", "`mirror` replicates the disks; colo runs a second instance in lock-step (default: protect.kind of the leader)")
+	f.StringVar(&kind, "kind", "", "`KIND` of protection: mirror replicates the disks; colo runs a second instance in lock-step (default: protect.kind of the leader)")
 	f.IntVar(&wish.Count, "replicas", 0, "`NUMBER` of replicas of a mirrored guest, 1 to 3 (default: as before, or protect.replicas of the leader)")
 	f.BoolVar(&all, "all", false, "protect every guest without a replica, or those on a host or in a fault domain")
 	f.BoolVar(&stopped, "stopped", false, "with --all: also the guests that are off, templates included")
@@ -74,9 +75,10 @@ func (a *app) protectCommand() *cobra.Command {
 	f.BoolVar(&move, "move", false, "with --to: move a replica of a mirrored guest there, while it stays protected")
 	f.BoolVar(&request.Strict, "strict", false, "in later moves, pause the guest while memory is copied, so that it is never unprotected")
 	f.BoolVar(&request.RequireWatchdog, "require-watchdog", false, "start the mirrored guest elsewhere only after a watchdog or a fence device has stopped its host, or when you confirm")
-	f.StringVar((*string)(&request.ActivityLog), "activity-log", "", "`when` the mirrored guest keeps the log that spares a comparison after a crash: auto, always or never (default: replication.activity_log)")
+	f.StringVar((*string)(&request.ActivityLog), "activity-log", "", "`WHEN` the mirrored guest keeps the log that spares a comparison after a crash: auto, always or never (default: replication.activity_log)")
 	f.StringVar(&separation, "separation", "", "`LEVEL` at which guest and replica must differ, if wider than the policy's")
 	separateByFlag(c, &request.SeparateBy, "`LABELS` in which guest and replica must differ, in place of policy.separation: host, or rack,power")
+	help.SetApart(c, "Flags for COLO pairs:", "restart", "migrate", "back", "strict")
 	start := a.startFlags(c)
 	a.runFlags(c)
 	complete(c, "separation", levelNames())

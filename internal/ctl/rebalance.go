@@ -50,7 +50,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 		Short: "Move replicas and secondaries until the placement is compliant",
 		Long:  rebalanceLong,
 		Example: `  ftctl rebalance --dry-run
-  ftctl rebalance --dry-run --approach move --snapshot now.json -o json
+  ftctl rebalance --dry-run --approach move --from-dump now.json -o json
   ftctl rebalance --drain host-b --drain rack=fd2 --dry-run
   ftctl rebalance --dry-run --preflight
   ftctl rebalance --even
@@ -80,7 +80,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 		case a.dry:
 			return a.dryRun(ctx, request, preflight, false)
 		case a.snapshot != "":
-			return usage(c, "--snapshot: a file has no guests to move; add --dry-run")
+			return usage(c, "--from-dump: a file has no guests to move; add --dry-run")
 		case a.exitCode:
 			return usage(c, "--exit-code goes with --dry-run")
 		}
@@ -99,7 +99,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 	})
 }
 
-var onlyForPlans = []string{"approach", "drain", "repair-rules", "level-load", "even", "preflight", "wait", "snapshot"}
+var onlyForPlans = []string{"approach", "drain", "repair-rules", "level-load", "even", "preflight", "wait", "from-dump"}
 
 // execute shows a plan, asks, and has the cluster execute it.
 func (a *app) execute(ctx context.Context, cl Cluster, plan ft.Plan) error {
@@ -127,7 +127,7 @@ func (a *app) checkPreflight(c *cobra.Command, preflight bool) error {
 	case preflight && !a.dry:
 		return usage(c, "--preflight goes with --dry-run")
 	case preflight && a.snapshot != "":
-		return usage(c, "--preflight asks the hosts: a snapshot has none")
+		return usage(c, "--preflight asks the hosts: a dump has none")
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ type draft struct {
 	waits error     // why the leader would not start it now
 }
 
-// draft returns the leader's plan, or the one for --snapshot.
+// draft returns the leader's plan, or the one for --from-dump.
 func (a *app) draft(ctx context.Context, request wire.PlanRequest, preflight bool) (d draft, err error) {
 	if a.snapshot != "" {
 		return a.draftOffline(request)

@@ -178,7 +178,7 @@ func TestAnswersFit(t *testing.T) {
 			"drill --all", "drill rack=r1", "drill host=" + string(s.Hosts[0].Name), "place --cpu 2 --memory 8GiB", "place --cpu 2 --memory 8TiB",
 		} {
 			t.Run(fmt.Sprint(columns, " columns/", command), func(t *testing.T) {
-				shot(t, new(strings.Builder), nil, columns, command+" --snapshot "+file)
+				shot(t, new(strings.Builder), nil, columns, command+" --from-dump "+file)
 			})
 		}
 	}

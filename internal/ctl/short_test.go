@@ -37,7 +37,7 @@ func TestMuchTroubleIsToldInShort(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, command := range []string{"status", "rebalance --dry-run", "check"} {
-			out := ftctl(t.Context(), nil, append(strings.Fields(command), "--snapshot", file)...).stdout
+			out := ftctl(t.Context(), nil, append(strings.Fields(command), "--from-dump", file)...).stdout
 			if n := strings.Count(out, "\n"); n > most || n == 0 {
 				t.Errorf("%s, %s: %d lines, want at most %d:\n%.3000s", name, command, n, most, out)
 			}

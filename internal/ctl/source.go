@@ -42,7 +42,7 @@ type Cluster interface {
 	AuditRound(ctx context.Context, since time.Duration) (wire.Audit, error)
 }
 
-// status returns the status from which every read command prints: the cluster's, or that of --snapshot.
+// status returns the status from which every read command prints: the cluster's, or that of --from-dump.
 func (a *app) status(ctx context.Context) (ft.Status, error) {
 	if a.snapshot != "" {
 		s, err := a.readSnapshot()
@@ -65,7 +65,7 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 	return s, err
 }
 
-// now returns the data for commands that decide: --snapshot, or what the leader sees.
+// now returns the data for commands that decide: --from-dump, or what the leader sees.
 func (a *app) now(ctx context.Context) (ft.Snapshot, error) {
 	if a.snapshot != "" {
 		return a.readSnapshot()
@@ -90,7 +90,7 @@ func (a *app) connect(host string) (Cluster, error) {
 	return changeTracker{cl, a.Changed}, nil
 }
 
-// optional returns the cluster for what only adds to a command's output; nil if there is none, or --snapshot replaces it.
+// optional returns the cluster for what only adds to a command's output; nil if there is none, or --from-dump replaces it.
 func (a *app) optional() Cluster {
 	if a.snapshot == "" {
 		if c, err := a.cluster(); err == nil {
@@ -100,7 +100,7 @@ func (a *app) optional() Cluster {
 	return nil
 }
 
-// readSnapshot reads --snapshot once, and checks it. Errors in it count as bad input.
+// readSnapshot reads --from-dump once, and checks it. Errors in it count as bad input.
 func (a *app) readSnapshot() (ft.Snapshot, error) {
 	if a.read != nil {
 		return *a.read, nil

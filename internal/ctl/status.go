@@ -76,7 +76,7 @@ func (a *app) matrixCommand() *cobra.Command {
 count the pairs. Pairs on the diagonal, marked '!', have both halves in one fault
 domain. In a narrow terminal only the worst fault domains are shown; -o wide shows all.
 --by uses another label of policy.separation, such as power.`,
-		Example:     "  ftctl matrix\n  ftctl matrix --by power\n  ftctl matrix --snapshot now.json -o json",
+		Example:     "  ftctl matrix\n  ftctl matrix --by power\n  ftctl matrix --from-dump now.json -o json",
 		Args:        noArgs,
 		Annotations: map[string]string{offline: "yes"},
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
@@ -18,7 +19,7 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// testBoot is what "drill pair" does for a mirrored guest.
+// testBoot is one run of ftctl test-boot.
 type testBoot struct {
 	*app
 	wait time.Duration
@@ -38,10 +39,47 @@ type savedBoot struct {
 	ConsoleFile    string `json:"console_file,omitempty"`    // where the console was saved; left out: it was empty
 }
 
+const testBootLong = `Shows that a mirrored guest would boot after a failover. The host of each replica boots a
+throw-away guest without network from the replica as it is now. It waits until the guest
+agent answers, or for --wait, and removes that guest. Its screen and its console are saved
+in --dir. The real guest is not touched, and stays protected.
+
+The exit code is 1 if the test guest fails, or has a channel for a guest agent that stays
+silent. Guests with a disk on shared storage are refused.`
+
+func (a *app) testBootCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:     "test-boot GUEST",
+		Short:   "Boot a throw-away guest from each replica of a guest",
+		Long:    testBootLong,
+		Example: "  ftctl test-boot web\n  ftctl test-boot web --wait 5m --dir /var/tmp",
+		Args:    oneArg("GUEST"),
+
+		ValidArgsFunction: a.complete(pairNames),
+	}
+	boot := a.testBootFlags(a.changeFlags(c))
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
+		s, err := cl.Status(ctx)
+		if err != nil {
+			return err
+		}
+		p, err := workflow.PairCalled(s, args[0])
+		switch {
+		case err != nil:
+			return err
+		case p.Mechanism.Has(ft.DiskReplica):
+			return boot.run(ctx, cl, *p)
+		case p.Mechanism.Has(ft.LockStep):
+			return exit.New(exit.Refused, p.Called()+" is a COLO pair, so it has no replica to boot", "ftctl switch "+text.Shell(p.Called())+" lets its secondary really take over")
+		}
+		return exit.New(exit.Refused, p.Called()+" is a replicated pair, so it has no replica to boot", "test it with its application's tools")
+	})
+}
+
 func (a *app) testBootFlags(c *cobra.Command) *testBoot {
 	t := &testBoot{app: a}
-	c.Flags().DurationVar(&t.wait, "wait", 2*time.Minute, "test boot: `TIME` to wait for the guest agent, at most 30m")
-	c.Flags().StringVar(&t.dir, "dir", ".", "test boot: `DIRECTORY` for the screenshot and the console")
+	c.Flags().DurationVar(&t.wait, "wait", 2*time.Minute, "`TIME` to wait for the guest agent, at most 30m")
+	c.Flags().StringVar(&t.dir, "dir", ".", "`DIRECTORY` for the screenshot and the console")
 	return t
 }
 
@@ -57,7 +95,7 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairLine) error {
 		return err
 	}
 	if p.Secondary == nil {
-		return exit.New(exit.Refused, fmt.Sprintf("no test boot of %s: it has no replica", name), "a drill needs a protected guest; see ftctl status")
+		return exit.New(exit.Refused, fmt.Sprintf("no test boot of %s: it has no replica", name), "a test boot needs a protected guest; see ftctl status")
 	}
 	var all []savedBoot
 	for _, replica := range workflow.ReplicasToProve(p) {

@@ -34,7 +34,7 @@ func TestWebSaysWhyItCannotStart(t *testing.T) {
 		{line: "web --port " + port, want: "too old to tell your role", code: exit.Failed},
 		{line: "web --port 70000", want: "--port", code: exit.Usage},
 		{line: "web -o json", want: "only for people", code: exit.Usage},
-		{line: "web --snapshot now.json", want: "needs a cluster", code: exit.Usage},
+		{line: "web --from-dump now.json", want: "needs a cluster", code: exit.Usage},
 		{line: "web", err: &ft.Fault{Code: ft.FaultUnavailable, Text: "no agent"}, want: "no agent", code: exit.Unavailable},
 	} {
 		if got := ftctl(t.Context(), &fake{err: test.err}, strings.Fields(test.line)...); got.code != test.code || !strings.Contains(got.stderr, test.want) {

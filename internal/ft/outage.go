@@ -47,7 +47,7 @@ type Outage struct {
 	Down int `json:"down"` // number of pairs without another half that could serve
 	// Number of guests with a replica elsewhere whose hosts do not say at present whether it is in sync, as while an agent restarts.
 	Unconfirmed int `json:"unconfirmed,omitempty"`
-	// Number of guests there that are not in a pair; left out: not known, as with --snapshot.
+	// Number of guests there that are not in a pair; left out: not known, as with --from-dump.
 	Unpaired *int `json:"unpaired,omitempty"`
 	// Seconds from the loss until the first of `start_again` can be started; left out: not known.
 	StartAgainS float64 `json:"start_again_s,omitempty"`

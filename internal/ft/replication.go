@@ -179,7 +179,7 @@ type Ports struct {
 	More []int `json:"more,omitempty"`
 }
 
-// PreferredPorts is how many ports at the start of colo.ports are used up before other hosts must connect to the rest. The released
+// PreferredPorts is how many ports at the start of replication.ports are used up before other hosts must connect to the rest. The released
 // versions had no more by default, so a firewall may open only these.
 const PreferredPorts = 100
 

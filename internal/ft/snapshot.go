@@ -17,7 +17,7 @@ type Snapshot struct {
 	Rules  []Rule `json:"rules,omitempty"` // the placement rules of the configuration ([[rules]])
 	// Guests of which a certain number must survive the loss of any one fault domain.
 	Groups []Group `json:"groups,omitempty"`
-	// All guests, as the leader has assessed them. Only `ftctl snapshot save` adds them, and no plan depends on them. Left out: they are
+	// All guests, as the leader has assessed them. Only `ftctl cluster dump` adds them, and no plan depends on them. Left out: they are
 	// assessed by the pairs and groups.
 	Guests []GuestLine `json:"guests,omitempty"`
 	// The hosts whose guests that list may lack.

@@ -55,7 +55,7 @@ func sorted[T any](list []T, name func(*T) string, compare func(a, b string) int
 }
 
 // Canonical returns the snapshot as JSON in a canonical form: sorted by name, with one line per host,
-// pair and rule. `ftctl snapshot save` writes this form.
+// pair and rule. `ftctl cluster dump` writes this form.
 //
 // The output equals that of encoding/json, which a test checks. Writing it by hand takes a tenth of
 // the time, and every plan needs its snapshot's fingerprint.

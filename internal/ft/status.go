@@ -62,8 +62,8 @@ type Losses struct {
 // Status is the output of `ftctl status` (docs/formats.md, "Status").
 type Status struct {
 	Version int     `json:"version"`
-	Leader  *HostID `json:"leader"` // the leader; null with --snapshot
-	// Number of the leader's term, which grows with each election; 0 with --snapshot.
+	Leader  *HostID `json:"leader"` // the leader; null with --from-dump
+	// Number of the leader's term, which grows with each election; 0 with --from-dump.
 	Term     Term    `json:"term"`
 	ViewAgeS float64 `json:"view_age_s"` // age of the oldest report of an alive host, in seconds
 	// True if the leader has heard from every alive host, and most voters are alive. Otherwise, the
@@ -98,11 +98,11 @@ type Status struct {
 	Alarms   []Alarm     `json:"alarms"`             // problems that need a person's attention; empty: none
 	Run      *RunSummary `json:"run,omitempty"`      // the current run of a plan, or the last one
 	Controls *Controls   `json:"switches,omitempty"` // what operators have set; a pause that has expired is left out
-	// The automatic mode, and what prevents it from acting; left out with --snapshot.
+	// The automatic mode, and what prevents it from acting; left out with --from-dump.
 	Auto *AutoStatus `json:"auto,omitempty"`
 	// Why no move starts and no guest gets a new replica after many hosts were lost at once, and what ends that; left out: it is not so.
 	Brake string `json:"brake,omitempty"`
-	// What the leader does when a host is lost; left out with --snapshot.
+	// What the leader does when a host is lost; left out with --from-dump.
 	Failover *FailoverTerms `json:"failover,omitempty"`
 	// How many replicas a new mirrored guest gets (protect.replicas); left out: one.
 	DefaultReplicas int `json:"default_replicas,omitempty"`
@@ -273,7 +273,7 @@ type PairLine struct {
 	Lost  Lost         `json:"lost,omitzero"` // which half is on a dead host; left out: none
 	// `down`, `paused` or `off`, as `state` of its guest; left out: none of these.
 	Stopped Service `json:"stopped,omitempty"`
-	// How well a mirrored or COLO pair is protected at present; nil: the pair is of another kind, or --snapshot was
+	// How well a mirrored or COLO pair is protected at present; nil: the pair is of another kind, or --from-dump was
 	// used.
 	Protection *PairProtection `json:"protection,omitempty"`
 	// Promotes says that the host of a replicated pair's secondary has a program to promote it.

@@ -105,7 +105,7 @@ func (w *world) sceneWith(left []amounts) *scene {
 
 func (x *protection) assign(p int, all []int) {
 	if why := x.w.s.Pairs[p].Suspended; why != "" {
-		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: why, Remedy: fmt.Sprintf("ftctl backup %s --end ends that", text.Shell(x.w.s.Pairs[p].Called()))}
+		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: why, Remedy: fmt.Sprintf("ftctl suspend-mirror %s --end ends that", text.Shell(x.w.s.Pairs[p].Called()))}
 		return
 	}
 	if why := x.w.s.Pairs[p].Waits; why != "" {

@@ -79,7 +79,7 @@ var tables = map[string]string{
 	"host":           "This machine.",
 	"page":           "A web page that shows the cluster: see [A page](operations.md#a-page).",
 	"audit":          "How long requests for changes are recorded: see [Who did what](access.md#who-did-what).",
-	"host.labels":    "The location of this host. Leave out the levels that you do not have. A host that lacks the label of the separation level, or of a wider one,\ntakes no secondaries. You can add other labels, such as `power = \"feed-A\"` or `switch = [\"s3\", \"s4\"]`, and name them in `policy.separation`.",
+	"host.labels":    "The location of this host. Leave out the levels that you do not have. A host that lacks the label of the separation level, or of a wider one,\ntakes no replicas. You can add other labels, such as `power = \"feed-A\"` or `switch = [\"s3\", \"s4\"]`, and name them in `policy.separation`.",
 	"host.capacity":  "The total that guests may use. Each value replaces the measured one and is exact: reserve and overcommit do not apply to it.",
 	"cluster":        "The hosts of the cluster.",
 	"gossip":         "Gossip tells every host which hosts are alive, and what they have free.",
@@ -87,12 +87,12 @@ var tables = map[string]string{
 	"metrics":        "Metrics for Prometheus: see [Monitoring](operations.md#monitoring).",
 	"tls":            "Certificates for mutual TLS between the hosts. Set all three or none. Changed files apply to the next connection.",
 	"libvirt":        "How the agent and other hosts reach this host's libvirt.",
-	"migration":      "How guests are moved. Five of these settings can be changed for a single pair: see `ftctl pair set`.",
+	"migration":      "How guests are moved. Five of these settings can be changed for a single replicated pair: see `ftctl pair set`.",
 	"protect":        "What `ftctl protect` does.",
 	"verify":         "The comparison of mirrored guests with their replicas, as by `ftctl verify`. Use the same values on all voters.",
-	"colo":           "COLO pairs, which QEMU runs in lock-step; `ports` and `bandwidth` also apply to mirrored guests.",
-	"replication":    "The network over which mirrored guests and COLO pairs reach their secondaries on this host.",
-	"failover":       "What happens when the host of a primary is lost. Use the same values on all hosts.",
+	"colo":           "COLO pairs, which QEMU runs in lock-step; `bandwidth` also applies to mirrored guests.",
+	"replication":    "The network over which guests reach their replicas and COLO secondaries on this host.",
+	"failover":       "What happens when the host of a protected guest is lost. Use the same values on all hosts.",
 	"promotion":      "How the secondary of a replicated pair is promoted on this host: see [Replicated pairs and groups](pairs.md#replicated-pairs-your-own-promotion).",
 	"group":          "Programs that decide whether a member of a group may be moved: see [Replicated pairs and groups](pairs.md#the-applications-leader).",
 	"policy":         "The leader applies its own policy, so use the same values on all voters.",
@@ -160,14 +160,14 @@ Receivers that get the same notifications by mail.
 const configDocRules = `
 ## [[rules]]
 
-Placement rules. Use the same rules on all voters. Plans never break a rule. They leave a rule that is already broken as it is; ` + "`ftctl rebalance\n--repair-rules`" + ` repairs it. An alarm names members that are not pairs.
+Placement rules. Use the same rules on all voters. Plans never break a rule. They leave a rule that is already broken as it is; ` + "`ftctl rebalance\n--repair-rules`" + ` repairs it. An alarm names members that are not protected.
 
 | field | values | default | meaning |
 | --- | --- | --- | --- |
 | ` + "`name`" + ` | name | | Unique name of the rule |
 | ` + "`type`" + ` | affinity, anti-affinity | | Keep the members together (affinity) or apart |
-| ` + "`members`" + ` | list of names of pairs | | Two or more pairs |
-| ` + "`scope`" + ` | primary, secondary, both | ` + "`\"secondary\"`" + ` | The half of each pair to which the rule applies |
+| ` + "`members`" + ` | list of names | | Two or more protected guests, by their names in ` + "`ftctl pairs -o json`" + ` |
+| ` + "`scope`" + ` | primary, secondary, both | ` + "`\"secondary\"`" + ` | Whether the rule applies to each guest itself (primary), to its replicas (secondary), or to both |
 | ` + "`level`" + ` | host, chassis, rack, pod, datacenter | ` + "`\"host\"`" + ` | Together or apart means: on one host, or in one fault domain of this level |
 
 ` + "```toml" + `

@@ -21,7 +21,7 @@ type output struct{ title, commands, root string }
 
 // outputs are the forms that ftctl prints with -o json.
 var outputs = []output{
-	{"Snapshot", "`ftctl snapshot save`, `--snapshot FILE`", "ft.Snapshot"},
+	{"Snapshot", "`ftctl cluster dump`, `--from-dump FILE`", "ft.Snapshot"},
 	{"Plan", "`ftctl rebalance --dry-run`, `ftctl plan show ID` of one that waits", "ft.Plan"},
 	{"Kept plan", "`ftctl plan show ID` of a plan that may be applied", "ft.StoredPlan"},
 	{"Status", "`ftctl status`", "ft.Status"},
@@ -56,7 +56,7 @@ var outputs = []output{
 	{"Leader", "`ftctl leader`", "wire.LeaderInfo"},
 	{"Voters", "`ftctl voters`", "wire.Voters"},
 	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`, `cluster finish-upgrade`", "wire.Operated"},
-	{"Failover", "`ftctl failover PAIR`, `ftctl drill pair PAIR`", "wire.FailoverView"},
+	{"Failover", "`ftctl failover GUEST`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
 	{"Ways", "`ftctl switch --to`, `ftctl rebalance --switch`", "ctl.waysAnswer"},
 	{"Archive change", "`ftctl archive invite`, `ftctl archive join`, `ftctl archive remove`", "ctl.archiveChangeAnswer"},
@@ -66,7 +66,7 @@ var outputs = []output{
 	{"Power", "`ftctl start`, `ftctl stop` and `ftctl reboot` of one guest; a start from a replica prints a failover", "wire.Powered"},
 	{"Power of several", "`ftctl start` and `ftctl stop` of several guests, or with `--all`", "ctl.poweredGuestsAnswer"},
 	{"Verifications", "`ftctl verify`", "ctl.verificationsAnswer"},
-	{"Test boot", "`ftctl drill pair GUEST` of a mirrored guest", "ctl.testBootAnswer"},
+	{"Test boot", "`ftctl test-boot GUEST`", "ctl.testBootAnswer"},
 	{"Self-test", "`ftctl selftest`, and its `--report`", "selftest.Result"},
 	{"Standalone", "`ftctl standalone GUEST`", "wire.StandaloneView"},
 	{"Free", "`ftctl free GUEST`", "wire.RetiredCopy"},

@@ -34,7 +34,7 @@ This is what an agent stores or exchanges. *Since* is the first version that has
 | data | stored in | format version | since |
 | --- | --- | --- | --- |
 | ftctl's output; API under ` + "`/v1`" + ` | | ` + "`version`" + ` of each form; the path | 0.1 |
-| snapshot | files of ` + "`ftctl snapshot save`" + ` | ` + "`version`" + `, 1 | 0.1 |
+| snapshot | files of ` + "`ftctl cluster dump`" + ` | ` + "`version`" + `, 1 | 0.1 |
 | pair metadata | the guest's XML in libvirt; unknown parts are preserved | in the namespace, ` + "`…/pair/1`" + ` | 0.1 |
 | group metadata | the XML of each member | in the namespace, ` + "`…/group/1`" + ` | 9bafda8 |
 | a secondary's definition as a primary | the XML of the secondary | in the namespace, ` + "`…/home/1`" + ` | e4fc913 |

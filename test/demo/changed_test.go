@@ -75,7 +75,7 @@ func TestCommandsSayWhetherTheyHaveChangedSomething(t *testing.T) {
 		"events --watch":             "--follow",
 		"switch web-a host-b":        "ftctl switch web-a --to host-b",
 		"protect web-c host-b --yes": "ftctl protect web-c --to host-b",
-		"drill web-a":                "ftctl drill pair web-a",
+		"drill web-a":                "ftctl test-boot web-a",
 		"drill web-c":                "ftctl status web-c",
 	} {
 		if said, code := o.run(line); code != 2 || !strings.Contains(said, hint) {

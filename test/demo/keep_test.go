@@ -139,7 +139,7 @@ func tryMore(t *testing.T, run shell) {
 	if out, err := run("ftctl status shop | grep -F 'ftctl verify shop' && ftctl verify shop"); err != nil || strings.Count(out, ": equal") != 2 {
 		t.Errorf("the verification that ftctl status suggests: %v: %s", err, out)
 	}
-	for _, line := range []string{"ftctl drill pair shop", "ftctl drill pair shop --dry-run"} {
+	for _, line := range []string{"ftctl test-boot shop", "ftctl test-boot shop --dry-run"} {
 		if out, err := run(line); err == nil || !strings.Contains(out, "its guests are simulated") {
 			t.Errorf("%s: %v: %s", line, err, out)
 		}

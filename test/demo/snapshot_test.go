@@ -26,12 +26,12 @@ func TestASnapshotHasTheGuestsOfItsCluster(t *testing.T) {
 	var live string
 	for after := says("guests"); live != after; after = says("guests") { // until nothing has changed meanwhile
 		live = after
-		says("snapshot save " + file)
+		says("cluster dump " + file)
 	}
-	if saved := says("guests --snapshot " + file); saved != live || !strings.Contains(live, "OFF 1") {
+	if saved := says("guests --from-dump " + file); saved != live || !strings.Contains(live, "OFF 1") {
 		t.Errorf("the snapshot says\n%s\nand the cluster\n%s", saved, live)
 	}
 	for _, line := range []string{"status", "status web-a", "status web-b", "status web-c", "drill --all", "whatif --remove host-b", "rebalance --dry-run"} {
-		says(line + " --snapshot " + file)
+		says(line + " --from-dump " + file)
 	}
 }

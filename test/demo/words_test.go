@@ -40,10 +40,10 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.wants("protect web-b --replicas 2 --to host-b --yes", `(?s)^Copying .*web-b is protected by 2 replicas`)
 	o.wants("protect web-b --replicas 1 --yes", `(?s)deleting its images on host-b\n.*by 1 replica, on host-d`)
 
-	o.types("backup web-b --begin")
+	o.types("suspend-mirror web-b --begin")
 	o.wants("check", `(?s)^FTAGENT OK .*\nweb-b is not protected now: mirroring is suspended until `)
 	o.isRefused("switch web-b --yes")
-	o.types("backup web-b --end")
+	o.types("suspend-mirror web-b --end")
 	o.protectedOn("host-f")
 
 	o.types("pause") // so that it stays down until its owner acts
@@ -66,19 +66,19 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.types("stop web-a --yes")
 	o.awaitGuest("web-a", "web-a to be off", func(g *ft.GuestLine) bool { return g.State == ft.ServiceOff })
 	o.wants("explain web-a", `^web-a is off, `)
-	o.wants("backup web-a -- echo copied", `^copied\n$`)
-	o.wants("backup web-a --begin", `^web-a is off, `)
-	o.wants("backup web-a --end", `is not suspended\n`)
+	o.wants("suspend-mirror web-a -- echo copied", `^copied\n$`)
+	o.wants("suspend-mirror web-a --begin", `^web-a is off, `)
+	o.wants("suspend-mirror web-a --end", `is not suspended\n`)
 	o.wants("unprotect web-b --yes", `^web-b is not protected any more; it keeps running\n$`)
 }
 
 // So is the help of the commands for that, except where a paragraph is about another kind of protection.
 func TestTheWordsOfTheHelp(t *testing.T) {
 	o := &owner{t: t, room: &room{}}
-	for _, command := range strings.Fields("protect unprotect status guests switch failover drain cordon verify backup start stop drill check ok-to-stop standalone events resize autostart") {
+	for _, command := range strings.Fields("protect unprotect status guests switch failover drain cordon verify suspend-mirror test-boot start stop drill check ok-to-stop standalone events resize autostart") {
 		help, _ := o.run(command + " --help")
 		for paragraph := range strings.SplitSeq(help, "\n\n") {
-			if !regexp.MustCompile(`COLO|replicated`).MatchString(paragraph) && plannersWords.MatchString(strings.ReplaceAll(paragraph, "drill pair", "")) {
+			if !regexp.MustCompile(`COLO|replicated`).MatchString(paragraph) && plannersWords.MatchString(paragraph) {
 				t.Errorf("ftctl %s --help:\n%s", command, paragraph)
 			}
 		}
@@ -182,7 +182,7 @@ func (o *owner) run(line string) (said string, code int) {
 	ctx, cancel := context.WithTimeout(o.t.Context(), waitAtMost)
 	defer cancel()
 	args := strings.Fields(line)
-	if !slices.Contains(args, "--snapshot") {
+	if !slices.Contains(args, "--from-dump") {
 		args = append([]string{"--socket", o.room.socket()}, args...)
 	}
 	code = ctl.Run(ctx, ctl.Options{Args: args, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }, By: "ann"})

@@ -58,7 +58,7 @@ func TestEachCommandThatChangesSomethingIsDrawn(t *testing.T) {
 		if words := strings.TrimPrefix(name, "ftctl "); notDrawn.MatchString(words) || setsUp.MatchString(words) {
 			continue
 		}
-		if all[0].Flags().Lookup("yes") != nil && !drawn[name] {
+		if all[0].Flags().Lookup("yes") != nil && !all[0].Hidden && !drawn[name] {
 			t.Errorf("no life has %s: add it to choices.go", name)
 		}
 	}

@@ -4,6 +4,8 @@ package help
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -17,6 +19,18 @@ const Columns = 80
 // Install makes root and all commands below it print their help with Of.
 func Install(root *cobra.Command) {
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) { fmt.Fprint(c.OutOrStdout(), Of(c)) })
+}
+
+// sectionKey names the annotation of a flag that has the title of its section.
+const sectionKey = "section"
+
+// SetApart lists some flags of a command under a title of their own, after the others.
+func SetApart(c *cobra.Command, title string, flags ...string) {
+	for _, name := range flags {
+		if err := c.Flags().SetAnnotation(name, sectionKey, []string{title}); err != nil {
+			panic("a flag is set apart before it is defined: " + name)
+		}
+	}
 }
 
 // Of returns the help of a command, in cobra's order. The texts may be wrapped at any width.
@@ -40,7 +54,7 @@ func Of(c *cobra.Command) string {
 	for _, g := range c.Groups() {
 		p.commands(c, g)
 	}
-	p.flags("Flags:", c.LocalFlags())
+	p.ownFlags(c.LocalFlags())
 	p.flags("Global Flags:", c.InheritedFlags())
 	if c.HasAvailableSubCommands() {
 		p.title("")
@@ -165,6 +179,20 @@ func (p *page) commands(c *cobra.Command, g *cobra.Group) {
 		}
 		name := fmt.Sprintf("  %-*s ", sub.NamePadding(), sub.Name())
 		p.wrap(name, strings.Repeat(" ", len(name)), sub.Short)
+	}
+}
+
+func (p *page) ownFlags(all *pflag.FlagSet) {
+	sections := map[string]*pflag.FlagSet{}
+	all.VisitAll(func(f *pflag.Flag) {
+		title := strings.Join(f.Annotations[sectionKey], "")
+		if sections[title] == nil {
+			sections[title] = &pflag.FlagSet{}
+		}
+		sections[title].AddFlag(f)
+	})
+	for _, title := range slices.Sorted(maps.Keys(sections)) {
+		p.flags(cmp.Or(title, "Flags:"), sections[title])
 	}
 }
 

@@ -28,7 +28,7 @@ var remedies = map[string]string{
 	ft.RefusedDisk:    definePool,
 	codeCertificate:   "let QEMU's group read /etc/pki/qemu and the keys in it, and look for denials by AppArmor or SELinux",
 	codeData:          "trust that host with no guest until you have checked its disks, their controller and its memory; see dmesg there",
-	ft.RefusedPorts:   "open the ports for replicas between the hosts, which are 49300-51299/tcp unless colo.ports is set",
+	ft.RefusedPorts:   "open the ports for replicas between the hosts, which are 49300-51299/tcp unless replication.ports is set",
 	ft.RefusedRoom:    "free some memory or storage there; see ftctl hosts",
 	ft.RefusedMachine: "give both hosts the same version of QEMU",
 	ft.RefusedVersion: "give both hosts the same versions of ftagent, libvirt and QEMU",

@@ -43,7 +43,7 @@ func (r *Runner) Backup(ctx context.Context, p ft.PairLine, name string, program
 	err := r.whileSuspended(ctx, p, name, program)
 	if errors.Is(err, ErrStillRuns) {
 		return exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s is not protected; its resync begins within %v", p.Called(), suspendFor),
-			fmt.Sprintf("when %s has ended, ftctl backup %s --end begins it at once", name, text.Shell(p.Called())))
+			fmt.Sprintf("when %s has ended, ftctl suspend-mirror %s --end begins it at once", name, text.Shell(p.Called())))
 	}
 	if !ft.NotApplied(err) { // after any other error it may have been suspended
 		r.resume(ctx, p, suspendFor)
@@ -93,7 +93,7 @@ func (r *Runner) resume(ctx context.Context, p ft.PairLine, latest time.Duration
 			return
 		}
 		if clock.Sleep(ctx, pollSlow) != nil {
-			r.Report.Warn("the resync of %s begins within %v, not at once: %v; to try again, type ftctl backup %s --end", p.Called(), latest, err, text.Shell(p.Called()))
+			r.Report.Warn("the resync of %s begins within %v, not at once: %v; to try again, type ftctl suspend-mirror %s --end", p.Called(), latest, err, text.Shell(p.Called()))
 			return
 		}
 	}

@@ -141,7 +141,7 @@ type Probe struct {
 	Agent     string       `json:"agent,omitempty"`        // why its agent does not answer; empty: it does
 	Libvirt   *Reach       `json:"libvirt,omitempty"`      // nil: not tried
 	Memory    *Reach       `json:"memory,omitempty"`       // nil: not tried
-	Secondary *Reach       `json:"colo,omitempty"`         // a port of [colo]; nil: not tried
+	Secondary *Reach       `json:"colo,omitempty"`         // a port of replication.ports; nil: not tried
 	Further   *Reach       `json:"colo_further,omitempty"` // one beyond the first 100 of them; nil: not tried
 	Guests    []GuestProbe `json:"guests,omitempty"`
 }
@@ -172,7 +172,7 @@ type GuestProbe struct {
 type ProbeRequest struct {
 	From   ft.HostID    `json:"from"`
 	Guests []GuestQuery `json:"guests,omitempty"`
-	// Secondary asks for a port of [colo] too: the requesting host has mirrored guests or COLO pairs, or will have.
+	// Secondary asks for a port of replication.ports too: the requesting host has mirrored guests or COLO pairs, or will have.
 	Secondary bool `json:"colo,omitempty"`
 }
 
@@ -187,7 +187,7 @@ type ProbeAnswer struct {
 	MigrationURI string `json:"migration_uri"`
 	// Memory is one of the migration ports; nil if there is no network to test.
 	Memory *ProbePort `json:"memory_door,omitempty"`
-	// Secondary is a port of [colo]; nil if not requested.
+	// Secondary is a port of replication.ports; nil if not requested.
 	Secondary *ProbePort `json:"colo_door,omitempty"`
 	// Further is one beyond the first ft.PreferredPorts of them; nil if there is none.
 	Further *ProbePort   `json:"colo_further_door,omitempty"`

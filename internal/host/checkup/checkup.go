@@ -88,7 +88,7 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 		Voters: b.VoterHosts(), Votes: len(b.Voter.Voters()) > 0, Leadership: b.Leadership(), Cluster: b.ID(), TLS: b.Config.TLS.On(), Level: b.Config.Policy.Separation,
 		SharedPaths: b.Config.Libvirt.SharedPaths, Files: b.ownFiles(),
 		Failover: b.Config.Failover.Mode, FencesItself: b.Config.Failover.Fence, Watchdog: b.Watchdog != nil, WatchdogError: b.Watchdog.Trouble(),
-		RelayError: b.relayError(ctx), ReplicationAddress: b.Config.Replication.OwnAddress(), ActivityLog: b.Config.Replication.ActivityLog,
+		RelayError: b.relayError(ctx), ReplicationAddress: b.Config.Replication.Address, ActivityLog: b.Config.Replication.ActivityLog,
 	}
 	addDigests(&c, b.Config, b.Receivers())
 	if own, err := b.Certificates(); err == nil && b.Config.Protect.TLS {
@@ -168,7 +168,7 @@ func (b *Collector) countHalves(c *wire.Checkup, guests []ft.Guest) {
 // before the first guest is protected.
 func secondaryPorts(c *config.Config, halves int) bool {
 	var kind ft.Mechanism
-	return halves > 0 || c.Replication.OwnAddress() != "" || kind.UnmarshalText([]byte(c.Protect.Kind)) == nil && kind.Has(ft.DiskReplica)
+	return halves > 0 || c.Replication.Address != "" || kind.UnmarshalText([]byte(c.Protect.Kind)) == nil && kind.Has(ft.DiskReplica)
 }
 
 // warnings returns the warnings about the configuration that still apply to a host that sees this many hosts, itself

@@ -21,7 +21,7 @@ const (
 	Unprotect                    // the end of its pair, without an order
 	Rollback                     // writing a restore point to its images
 	Order                        // the leader's order to make, move or remove a secondary
-	Command                      // an operator's command that is no order, such as ftctl backup
+	Command                      // an operator's command that is no order, such as ftctl suspend-mirror
 	Group                        // writing the metadata of a group, which are apart from the pair's
 	ShutdownNote                 // tracking the changes of a guest that has just started
 	Verification                 // its beginning and its end

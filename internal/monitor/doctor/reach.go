@@ -74,8 +74,8 @@ func visit(from ft.HostID, v wire.Probe, now time.Time) (all []Finding) {
 	if c := v.Secondary; c != nil && c.Error != "" {
 		all = append(all, Finding{
 			"reach-colo", Error, from, fmt.Sprintf("it cannot reach the ports for replicas on %s at %s: %s", v.To, c.Address, c.Error),
-			"No guest here can be mirrored or run in lock-step there: QEMU sends its writes directly, on the ports in colo.ports.",
-			"open colo.ports between the hosts (49300-51299: " + migrationPorts + "), and check replication.address on the replica's host",
+			"No guest here can be mirrored or run in lock-step there: QEMU sends its writes directly, on the ports in replication.ports.",
+			"open replication.ports between the hosts (49300-51299: " + migrationPorts + "), and check replication.address on the replica's host",
 		})
 	}
 	return all
@@ -98,7 +98,7 @@ func narrowFirewalls(r *round) []Finding {
 	return []Finding{{
 		"reach-ports", Warning, "", fmt.Sprintf("a firewall blocks the ports for replicas beyond the first %d on %s: %s", ft.PreferredPorts, count(len(hosts), "host"), example),
 		"The open ports are enough for 25 to 50 replicas on a host. Further ones cannot be reached.",
-		`open all of colo.ports (49300-51299: firewall-cmd --reload, or ufw app update "ftagent migration"), or set it to the ports that are open`,
+		`open all of replication.ports (49300-51299: firewall-cmd --reload, or ufw app update "ftagent migration"), or set it to the ports that are open`,
 	}}
 }
 

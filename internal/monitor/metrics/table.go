@@ -203,7 +203,7 @@ var table = []metric{
 	},
 	{
 		name: "ftagent_pair_suspended", labels: []string{"pair"},
-		help: "1 if the pair is unprotected only because an operator has suspended its mirroring, for example with ftctl backup.",
+		help: "1 if the pair is unprotected only because an operator has suspended its mirroring, for example with ftctl suspend-mirror.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Pairs {
 				put(one(c.Status.Pairs[i].Suspended()), c.Status.Pairs[i].Name)

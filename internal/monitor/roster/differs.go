@@ -19,7 +19,7 @@ func Differences(g *ft.GuestLine) []Difference {
 		{"virsh migrate", Command("ftctl switch", g.Name, "")},
 		{"virsh blockresize", Command("ftctl resize", g.Name, "") + " DISK SIZE"},
 		{"virsh autostart --disable", Command("ftctl autostart", g.Name, "") + " off"},
-		{"virsh blockcommit, blockcopy", Command("ftctl backup", g.Name, "") + " -- virsh ..."},
-		{"internal snapshots, libvirt < 10.9", Command("ftctl backup", g.Name, "") + " -- virsh ..."},
+		{"virsh blockcommit, blockcopy", Command("ftctl suspend-mirror", g.Name, "") + " -- virsh ..."},
+		{"internal snapshots, libvirt < 10.9", Command("ftctl suspend-mirror", g.Name, "") + " -- virsh ..."},
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"ftagent/internal/sim/qemusim"
 )
 
-// ftctl backup: the mirroring of a guest is suspended (protect.Engine.Suspend), while a backup tool works on its disks.
+// ftctl suspend-mirror: the mirroring of a guest is suspended (protect.Engine.Suspend), while a backup tool works on its disks.
 
 const checkSuspended Check = "12 a suspended guest has no replica"
 
@@ -96,7 +96,7 @@ func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*h
 	return true
 }
 
-// endBackups corresponds to ftctl backup --end, for each suspension that lasts because its host's clock is behind the one that has set its end.
+// endBackups corresponds to ftctl suspend-mirror --end, for each suspension that lasts because its host's clock is behind the one that has set its end.
 func (p *operator) endBackups(l *lead) {
 	for _, h := range p.s.hosts {
 		for _, x := range h.mirroredHalves() {

@@ -99,7 +99,7 @@ func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec)
 	}
 	can, err := hv.SnapshotsBelowQuorum(ctx)
 	if err == nil && !can {
-		notes = append(notes, "with libvirt before 10.9, internal snapshots need \"ftctl backup GUEST --\" before virsh snapshot-create-as and snapshot-delete")
+		notes = append(notes, "with libvirt before 10.9, internal snapshots need \"ftctl suspend-mirror GUEST --\" before virsh snapshot-create-as and snapshot-delete")
 	}
 	return notes, err
 }

@@ -141,7 +141,7 @@ func TestReadOwned(t *testing.T) {
 		if diff := cmp.Diff(got.RestorePoints, ft.NewRestorePoints([]string{"old"}, []string{"monday"})); err != nil || diff != "" {
 			t.Errorf("%v, -got +want:\n%s", err, diff)
 		}
-		if !strings.HasPrefix(got.Job, "block job backup") || len(got.Notes) != 1 || !strings.Contains(got.Notes[0], "ftctl backup") {
+		if !strings.HasPrefix(got.Job, "block job backup") || len(got.Notes) != 1 || !strings.Contains(got.Notes[0], "ftctl suspend-mirror") {
 			t.Errorf("job %q, notes %q: want the backup, and how to take a snapshot", got.Job, got.Notes)
 		}
 	})

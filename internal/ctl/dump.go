@@ -13,32 +13,23 @@ import (
 	"ftagent/internal/ft/phrase"
 )
 
-func (a *app) snapshotCommand() *cobra.Command {
-	c := a.group(&cobra.Command{
-		Use:   "snapshot",
-		Short: "Save the state of the cluster to a file",
-		Long: `A snapshot has everything on which a plan depends: policy, hosts, pairs and rules. It also
-lists the guests. With --snapshot FILE, a command gives the same result at any time on any
-machine. Use it to try things out, to ask for help, or to record why something was done.`,
-		Example: "  ftctl snapshot save now.json\n  ftctl rebalance --dry-run --snapshot now.json",
-	})
-	c.AddCommand(a.snapshotSaveCommand())
-	return c
-}
-
-func (a *app) snapshotSaveCommand() *cobra.Command {
+func (a *app) dumpCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "save [FILE|-]",
-		Short: "Save a snapshot",
-		Long: `Writes the snapshot as JSON to FILE, or to standard output without FILE or with -. The
-same state always gives the same bytes.`,
-		Example: `  ftctl snapshot save now.json
-  ftctl snapshot save | ftctl rebalance --dry-run --snapshot - --approach move`,
+		Use:   "dump [FILE|-]",
+		Short: "Write what the cluster knows of hosts and guests to a file",
+		Long: `Writes everything on which a plan depends as JSON: policy, hosts, guests, replicas and
+rules. The dump has no disks and no memory of any guest. Without FILE, or with -, it goes
+to standard output. The same state always gives the same bytes.
+
+With --from-dump FILE, a command gives the same result at any time on any machine. Use
+that to try things out, to ask for help, or to record why something was done.`,
+		Example: `  ftctl cluster dump now.json
+  ftctl cluster dump | ftctl rebalance --dry-run --from-dump - --approach move`,
 		Args: maybeArg,
 	}
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		if a.Format == ui.FormatWide || a.Format == ui.FormatYAML {
-			return usage(c, "-o %v: a snapshot is JSON", a.Format)
+			return usage(c, "-o %v: a dump is JSON", a.Format)
 		}
 		cl, err := a.cluster()
 		if err != nil {
@@ -57,7 +48,7 @@ same state always gives the same bytes.`,
 			return a.Write(out)
 		}
 		if err := replaceFile(args[0], out); err != nil {
-			return fmt.Errorf("the snapshot was not saved to %s: %w", args[0], text.WithoutPath(err))
+			return fmt.Errorf("the dump was not saved to %s: %w", args[0], text.WithoutPath(err))
 		}
 		a.Warn("saved %s and %s to %s", phrase.Count(len(s.Hosts), "host"), phrase.Count(len(s.Pairs), "pair"), args[0])
 		return nil

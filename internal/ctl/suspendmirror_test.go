@@ -72,7 +72,7 @@ func TestBackup(t *testing.T) {
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := ftctl(t.Context(), tt.c, append([]string{"backup"}, tt.args...)...)
+			got := ftctl(t.Context(), tt.c, append([]string{"suspend-mirror"}, tt.args...)...)
 			if got.code != tt.code || !strings.HasPrefix(got.stdout, tt.stdout) || tt.stdout == "" && got.stdout != "" || !strings.Contains(got.stderr, tt.stderr) {
 				t.Errorf("%d, %q, %q; want %d, %q, %q", got.code, got.stdout, got.stderr, tt.code, tt.stdout, tt.stderr)
 			}
@@ -97,7 +97,7 @@ func TestBackupIsInterrupted(t *testing.T) {
 		}
 	}()
 	c := mirroredWeb(ft.MechanismMirror)
-	got := ftctl(ctx, c, "backup", "web", "--", "sh", "-c", "trap 'echo ended >"+file+"; exit 0' TERM; echo runs >"+file+"; while :; do sleep 0.01; done")
+	got := ftctl(ctx, c, "suspend-mirror", "web", "--", "sh", "-c", "trap 'echo ended >"+file+"; exit 0' TERM; echo runs >"+file+"; while :; do sleep 0.01; done")
 	if b, _ := os.ReadFile(file); got.code != exit.Interrupted || string(b) != "ended\n" || len(c.suspended) != 2 || c.suspended[1] != 0 {
 		t.Errorf("%+v, the command has %s, suspended for %v s", got, b, c.suspended)
 	}
@@ -115,8 +115,8 @@ func TestBackupDoesNotWaitForItsCommand(t *testing.T) {
 		interrupt()
 	}()
 	c := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("my-vm", "my vm")}}}
-	got := ftctl(ctx, c, "backup", "my vm", "--", "sh", "-c", `exec >&- 2>&-; trap '' TERM; : >"$0"; while [ -e "$0" ]; do sleep 0.1; done`, file)
-	if got.code != exit.Interrupted || len(c.suspended) != 1 || !strings.Contains(got.stderr, "still runs") || !strings.Contains(got.stderr, "ftctl backup 'my vm' --end") {
+	got := ftctl(ctx, c, "suspend-mirror", "my vm", "--", "sh", "-c", `exec >&- 2>&-; trap '' TERM; : >"$0"; while [ -e "$0" ]; do sleep 0.1; done`, file)
+	if got.code != exit.Interrupted || len(c.suspended) != 1 || !strings.Contains(got.stderr, "still runs") || !strings.Contains(got.stderr, "ftctl suspend-mirror 'my vm' --end") {
 		t.Errorf("%+v, suspended for %v s", got, c.suspended)
 	}
 }
@@ -136,11 +136,11 @@ func TestBackupDoesNotWaitForALeader(t *testing.T) {
 		time.AfterFunc(time.Second, interrupt)
 		ended := make(chan result, 1)
 		go func() {
-			ended <- ftctl(ctx, leaderless{mirroredWeb(ft.MechanismMirror)}, "backup", "web", "--", "true")
+			ended <- ftctl(ctx, leaderless{mirroredWeb(ft.MechanismMirror)}, "suspend-mirror", "web", "--", "true")
 		}()
 		select {
 		case got := <-ended:
-			if got.code != exit.Interrupted || !strings.Contains(got.stderr, "ftctl backup web --end") {
+			if got.code != exit.Interrupted || !strings.Contains(got.stderr, "ftctl suspend-mirror web --end") {
 				t.Errorf("%+v", got)
 			}
 		case <-time.After(2 * workflow.TidyWithin):
@@ -153,7 +153,7 @@ func TestBackupSaysUntilWhenItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, until := mirroredWeb(ft.MechanismMirror), phrase.Clock(time.Now().Add(30*time.Minute))
 		c.suspendErr = ft.BusyWith("web", "a backup")
-		if got := ftctl(t.Context(), c, "backup", "web", "--", "true"); got.code == exit.Done || strings.Count(got.stderr, "true waits, at most until "+until) != 1 {
+		if got := ftctl(t.Context(), c, "suspend-mirror", "web", "--", "true"); got.code == exit.Done || strings.Count(got.stderr, "true waits, at most until "+until) != 1 {
 			t.Errorf("%+v", got)
 		}
 	})

@@ -17,7 +17,7 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-const backupLong = `QEMU refuses some of libvirt's work on the disks of a mirrored guest: blockcommit, with
+const suspendMirrorLong = `QEMU refuses some of libvirt's work on the disks of a mirrored guest: blockcommit, with
 which many backup tools end, and blockcopy. This command suspends the
 mirroring, runs COMMAND on this machine, and returns its exit code. The guest keeps
 running, but is not protected meanwhile. Afterwards its replica is resynced, even
@@ -31,14 +31,14 @@ libvirt before 10.9 also needs this command to take or delete an internal snapsh
 virsh backup-begin and snapshots with --disk-only need none of this. Neither does a guest
 that is not mirrored, or that you have shut off: its COMMAND just runs.`
 
-func (a *app) backupCommand() *cobra.Command {
+func (a *app) suspendMirrorCommand() *cobra.Command {
 	var begin, end bool
 	hold := 2 * time.Hour
 	c := &cobra.Command{
-		Use:     "backup GUEST {-- COMMAND [ARG...] | --begin | --end}",
-		Short:   "Suspend the mirroring of a guest while a backup works on its disks",
-		Long:    backupLong,
-		Example: "  ftctl backup web -- virsh blockcommit web vda --active --pivot\n  ftctl backup web -- /usr/local/sbin/backup-guest web\n  ftctl backup web --begin --for 1h\n  ftctl backup web --end",
+		Use:     "suspend-mirror GUEST {-- COMMAND [ARG...] | --begin | --end}",
+		Short:   "Suspend the mirroring of a guest for your backup tool",
+		Long:    suspendMirrorLong,
+		Example: "  ftctl suspend-mirror web -- virsh blockcommit web vda --active --pivot\n  ftctl suspend-mirror web -- /usr/local/sbin/backup-guest web\n  ftctl suspend-mirror web --begin --for 1h\n  ftctl suspend-mirror web --end",
 		Args: func(c *cobra.Command, args []string) error {
 			if n := c.ArgsLenAtDash(); n >= 0 {
 				args = args[:n]
@@ -64,13 +64,13 @@ func (a *app) backupCommand() *cobra.Command {
 		if end {
 			hold = 0
 		}
-		return a.backup(ctx, args[0], command, hold)
+		return a.suspendMirror(ctx, args[0], command, hold)
 	})
 }
 
-// backup runs a command while the mirroring of a guest is suspended. Without one, it suspends the mirroring for hold; 0
+// suspendMirror runs a command while the mirroring of a guest is suspended. Without one, it suspends the mirroring for hold; 0
 // resumes it.
-func (a *app) backup(ctx context.Context, name string, command []string, hold time.Duration) error {
+func (a *app) suspendMirror(ctx context.Context, name string, command []string, hold time.Duration) error {
 	cl, err := a.cluster()
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func (a *app) backup(ctx context.Context, name string, command []string, hold ti
 	return a.runCommand(ctx, command)
 }
 
-// suspend is backup for a mirrored guest.
+// suspend is suspendMirror for a mirrored guest.
 func (a *app) suspend(ctx context.Context, cl Cluster, p ft.PairLine, command []string, hold time.Duration) error {
 	r, name := a.runner(cl), p.Called()
 	request := errorOf(cl.Suspend, wire.SuspendRequest{Pair: p.Name, ForS: int64(hold / time.Second)})

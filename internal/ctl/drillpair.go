@@ -1,0 +1,79 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+const drillPairLong = `For a mirrored guest this is the earlier name of "ftctl test-boot".
+
+A COLO pair is really failed over, as by "ftctl switch". The guest pauses for some tenths
+of a second up to a few seconds, and has no secondary until the drill has ended. If the
+secondary does not take over, the old primary continues. The drill is refused if the pair
+is not protected or is being moved.`
+
+// drillPairCommand is hidden. It is more than another name, because test-boot never touches the real guest.
+func (a *app) drillPairCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:    "pair GUEST",
+		Long:   drillPairLong,
+		Hidden: true,
+		Args:   oneArg("GUEST"),
+
+		ValidArgsFunction: a.complete(pairNames),
+	}
+	boot := a.testBootFlags(a.changeFlags(c))
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
+		s, _ := cl.Status(ctx) // the drill's own request reports what is wrong
+		if p, _ := workflow.Lookup(s, args[0]); p != nil && p.Mechanism.Has(ft.DiskReplica) {
+			return boot.run(ctx, cl, *p)
+		}
+		return a.drillPair(ctx, cl, args[0])
+	})
+}
+
+func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
+	p, err := askPair(ctx, cl, name)
+	if err != nil {
+		return err
+	}
+	pair, name := p.Name, p.Called()
+	v, err := cl.FailoverStatus(ctx, pair)
+	if err != nil {
+		return err
+	}
+	to := v.To
+	if v.Record.Failing() { // this only waits for it
+		to = v.Record.Failover.To
+	}
+	if to == "" {
+		return exit.New(exit.Refused, fmt.Sprintf("no drill of %s: %s", name, cmp.Or(v.Unsafe, "it has no secondary")), "a drill needs a protected pair; see ftctl status")
+	}
+	request := wire.FailoverRequest{Pair: pair, Drill: true, Reason: cmp.Or(a.target.Reason, "drill")}
+	if err := a.tryOut(ctx, errorOf(cl.StartFailover, request)); err != nil {
+		return err
+	}
+	a.Say("%s serves on %s. It is paused there, continues on %s, and gets a new secondary.", name, cmp.Or(v.Record.Host, "its host"), to)
+	a.Say("It pauses for a moment, and is unprotected until the new secondary is ready.")
+	if a.dry {
+		return a.Result(v, ui.DryRun)
+	}
+	if err := a.ask(ctx, notDone, "Fail it over, and delete the old primary?"); err != nil {
+		return err
+	}
+	r := a.runner(cl)
+	if v, err = r.Failover(ctx, name, request); err != nil {
+		return err
+	}
+	a.Say("%s serves on %s", name, v.Record.Failover.To)
+	return r.AddSecondary(ctx, ft.ReplicaWish{Pair: pair})
+}
