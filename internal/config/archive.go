@@ -123,21 +123,10 @@ func days(p *time.Duration, low time.Duration, mostDays int) value {
 	})
 }
 
-// linkSpeed takes both spellings of the cluster's settings: that of an interface, and that of a migration.
+// linkSpeed is a speed limit that may be below 1MiB/s.
 func linkSpeed(bytesPerS *int64) value {
-	const bytesPerMbit, bytesPerMiB, most = 1_000_000 / 8, 1 << 20, 1_000_000
-	units := []unit{{"Mbit", bytesPerMbit}, {"MiB/s", bytesPerMiB}, {"Gbit", 1000 * bytesPerMbit}, {"GiB/s", bytesPerMiB << 10}}
-	parse := func(s string) (int64, error) {
-		if s == unlimited {
-			return 0, nil
-		}
-		speed, err := parseAmount(strings.Replace(s, "bit/s", "bit", 1), units)
-		if err == nil && speed < bytesPerMbit {
-			err = fmt.Errorf("%q is less than 1Mbit: write %q for no limit", s, unlimited)
-		}
-		return speed, err
-	}
-	return amount(bytesPerS, "Mbit/s", 0, most*bytesPerMbit, parse, func(speed int64) string { return Mbps(speed / bytesPerMbit).String() })
+	parse := func(s string) (int64, error) { return parseLimit(s, mbit) }
+	return amount(bytesPerS, "Mbit/s", 0, 1000*gbit.factor, parse, func(speed int64) string { return Mbps(speed / mbit.factor).String() })
 }
 
 // For returns the settings of a guest: those of the first pattern that matches its name, or else the general ones.

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"maps"
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -22,11 +24,52 @@ func TestReleasedFiles(t *testing.T) {
 	}
 }
 
-func TestTheReplicationAddressHasAnEarlierName(t *testing.T) {
-	const now, earlier = "[replication]\naddress = \"10.0.1.1\"\n", "[colo]\naddress = \"10.0.2.1\"\n"
-	for file, want := range map[string]string{now: "10.0.1.1", earlier: "10.0.2.1", earlier + now: "10.0.1.1"} {
-		if c, err := Parse("ftagent.toml", []byte(file)); err != nil || c.ReplicationAddress() != want {
-			t.Errorf("%q: got %+v, %v: want %s", file, c, err, want)
+func TestEverySettingOfTheLatestReleaseIsReadWithoutAWarning(t *testing.T) {
+	b, err := os.ReadFile("testdata/settings-0.5.toml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := Parse("ftagent.toml", b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Warnings(); got != nil {
+		t.Errorf("got the warnings %q", got)
+	}
+	if public, err := Public(b); err != nil || strings.Contains(string(public), TakenOut) {
+		t.Errorf("a bundle would lack settings: %v\n%s", err, public)
+	}
+}
+
+func TestEarlierNames(t *testing.T) {
+	const one, other = "\naddress = '10.0.1.1'\nports = '2000-2099'\n", "\naddress = '10.0.2.1'\nports = '3000-3099'\n"
+	for file, wantWarnings := range map[string]int{
+		"[replication]" + one:                    0,
+		"[colo]" + one:                           0,
+		"[colo]" + one + "[replication]" + one:   0,
+		"[colo]" + other + "[replication]" + one: 2,
+		"replication = {address = '10.0.1.1', ports = '2000-2099'}\n[colo]" + other: 2,
+	} {
+		c, err := Parse("ftagent.toml", []byte(file))
+		if err != nil {
+			t.Fatal(err)
 		}
+		if c.ReplicationAddress() != "10.0.1.1" || c.Replication.Ports != (Ports{2000, 2099}) {
+			t.Errorf("%q: got %+v", file, c.Replication)
+		}
+		if got := strings.Join(c.Warnings(), "\n"); strings.Count(got, "colo.") != wantWarnings {
+			t.Errorf("%q: got %q, want %d warnings about the names", file, got, wantWarnings)
+		}
+	}
+}
+
+// The new host may have a released version, or be rolled back to one.
+func TestANewHostInheritsOnlyReleasedSpellings(t *testing.T) {
+	c, err := Parse("ftagent.toml", []byte("verify = {every = '7 days', bandwidth = '1gbit'}\nreplication.ports = '2000-2099'"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := c.Shared(), (map[string]string{"verify.every": `"168h"`, "verify.bandwidth": `"119MiB/s"`}); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

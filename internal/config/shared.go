@@ -3,8 +3,6 @@ package config
 import (
 	"slices"
 	"strings"
-
-	"ftagent/internal/base/text"
 )
 
 // sharedTables are what the leader uses, so they must be the same on every host that may lead. [[rules]] and [[fence]]
@@ -49,7 +47,7 @@ func Inherited() (names []string) {
 		name := "[" + table + "]"
 		own := slices.DeleteFunc(slices.Clone(notShared), func(key string) bool { return !strings.HasPrefix(key, table+".") })
 		if len(own) > 0 {
-			name += ", except for " + text.List(own)
+			name += ", except for " + strings.Join(own, " and ")
 		}
 		names = append(names, name)
 	}

@@ -6,11 +6,12 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
+
+// This file and times.go read every size, speed, duration and time that a person writes, in a setting or on a command line.
+// What they format is always in a spelling that the released versions read, because it is sent to hosts that join.
 
 // unit is a suffix of an amount, and its size in terms of the smallest unit.
 type unit struct {
@@ -19,48 +20,45 @@ type unit struct {
 }
 
 var (
-	sizeUnits = []unit{{"MiB", 1}, {"GiB", 1 << 10}, {"TiB", 1 << 20}}
-	mbpsUnits = []unit{{"Mbit", 1}, {"Gbit", 1000}, {"Mbit/s", 1}, {"Gbit/s", 1000}}
-	pumpUnits = []unit{{"MiB/s", 1}, {"GiB/s", 1 << 10}}
+	sizeUnits  = []unit{{"MiB", 1}, {"GiB", 1 << 10}, {"TiB", 1 << 20}}
+	speedUnits = []unit{mibPerS, gibPerS, mbit, gbit}
+
+	// The factor of a speed is in bytes per second.
+	mibPerS, gibPerS = unit{"MiB/s", 1 << 20}, unit{"GiB/s", 1 << 30}
+	mbit, gbit       = unit{"Mbit", 1e6 / 8}, unit{"Gbit", 1e9 / 8}
 )
+
+// isWritten reports whether a suffix means this unit. G is binary, as for virsh and qemu-img. GB is no spelling, because people mean
+// 1000 or 1024 by it, and Gb/s and GB/s differ only in case.
+func (u unit) isWritten(suffix string) bool {
+	other := strings.NewReplacer("iB", "", "bit", "bit/s").Replace(u.suffix)
+	return strings.EqualFold(suffix, u.suffix) || strings.EqualFold(suffix, other)
+}
 
 var amountRE = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?) ?([A-Za-z/]*)$`)
 
-// parseAmount parses an amount such as "4GiB" or "1.5 GiB". The result is a whole number of the
-// smallest unit.
-func parseAmount(s string, units []unit) (int64, error) {
-	m := amountRE.FindStringSubmatch(s)
+// parseAmount parses an amount such as "4GiB" or "1.5 G", and multiplies it by its unit's factor. The example in an error has the usual unit.
+func parseAmount(s string, units []unit, usual string) (float64, error) {
+	m := amountRE.FindStringSubmatch(strings.TrimSpace(s))
 	if m == nil {
-		return 0, fmt.Errorf("%q is not a valid amount: write such as %q", s, "4"+units[1].suffix)
+		return 0, fmt.Errorf("%q is not a valid amount: write such as %q", s, "4"+usual)
 	}
 	if m[2] == "" {
-		return 0, fmt.Errorf("%q has no unit: write such as %q", s, m[1]+units[1].suffix)
+		return 0, fmt.Errorf("%q has no unit: write such as %q", s, m[1]+usual)
 	}
+	var others []string
 	for _, u := range units {
-		if u.suffix != m[2] {
+		if !u.isWritten(m[2]) {
+			others = append(others, u.suffix)
 			continue
 		}
 		f, err := strconv.ParseFloat(m[1], 64)
 		if err != nil || f > float64(math.MaxInt64/2)/float64(u.factor) {
 			return 0, fmt.Errorf("%q is too much", s)
 		}
-		v := f * float64(u.factor)
-		if v != math.Trunc(v) {
-			return 0, fmt.Errorf("%q is not a whole number of %s", s, units[0].suffix)
-		}
-		return int64(v), nil
+		return f * float64(u.factor), nil
 	}
-	return 0, fmt.Errorf("%q has the unit %q: use %s", s, m[2], suffixes(units))
-}
-
-func suffixes(units []unit) string {
-	var all []string
-	for _, u := range units {
-		if !strings.HasSuffix(u.suffix, "bit/s") { // an alias
-			all = append(all, u.suffix)
-		}
-	}
-	return strings.Join(all, ", ")
+	return 0, fmt.Errorf("%q has the unit %q: use %s", s, m[2], strings.Join(others, ", "))
 }
 
 // formatAmount formats v in the largest unit in which it is a whole number.
@@ -74,63 +72,55 @@ func formatAmount(v int64, units []unit) string {
 	return strconv.FormatInt(v/best.factor, 10) + best.suffix
 }
 
-// ParseSize parses an amount of memory or storage, such as "4GiB". A number without a unit is an
-// error.
+// ParseSize parses an amount of memory or storage, such as "4GiB" or "4G".
 func ParseSize(s string) (ft.MiB, error) {
-	v, err := parseAmount(s, sizeUnits)
+	v, err := parseAmount(s, sizeUnits, "GiB")
+	if v != math.Trunc(v) {
+		return 0, fmt.Errorf("%q is not a whole number of MiB", s)
+	}
 	return ft.MiB(v), err
 }
 
-// ParseMbps parses a network speed, such as "10Gbit". A number without a unit is an error.
-func ParseMbps(s string) (Mbps, error) {
-	v, err := parseAmount(s, mbpsUnits)
-	return Mbps(v), err
+// parseSpeed returns the bytes per second of a speed such as "400MiB/s" or "10Gbit". It is 0, or at least one of the unit least.
+func parseSpeed(s string, least unit) (int64, error) {
+	v, err := parseAmount(s, speedUnits, least.suffix)
+	if v > 0 && math.Round(v) < float64(least.factor) {
+		return 0, fmt.Errorf("%q is less than 1%s", s, least.suffix)
+	}
+	return int64(math.Round(v)), err
 }
 
 const unlimited = "unlimited"
 
-// ParseMiBps parses the bandwidth of a migration, such as "400MiB/s". The minimum is 1MiB/s, and
-// "unlimited" is 0. A number without a unit is an error.
-func ParseMiBps(s string) (MiBps, error) {
+// parseLimit is parseSpeed for a speed limit. Only "unlimited" is 0.
+func parseLimit(s string, least unit) (int64, error) {
 	if s == unlimited {
 		return 0, nil
 	}
-	v, err := parseAmount(s, pumpUnits)
+	v, err := parseSpeed(s, least)
 	if err == nil && v == 0 {
 		err = fmt.Errorf("%q sends nothing: write %q for no limit", s, unlimited)
 	}
-	return MiBps(v), err
+	return v, err
 }
 
-func (m Mbps) String() string { return formatAmount(int64(m), mbpsUnits) }
+// ParseMbps parses the speed of a network, and rounds it down.
+func ParseMbps(s string) (Mbps, error) {
+	v, err := parseSpeed(s, mbit)
+	return Mbps(v / mbit.factor), err
+}
+
+// ParseMiBps parses a speed limit, and rounds it down. The minimum is 1MiB/s, and "unlimited" is 0.
+func ParseMiBps(s string) (MiBps, error) {
+	v, err := parseLimit(s, mibPerS)
+	return MiBps(v / mibPerS.factor), err
+}
+
+func (m Mbps) String() string { return formatAmount(int64(m)*mbit.factor, []unit{mbit, gbit}) }
 
 func (m MiBps) String() string {
 	if m == 0 {
 		return unlimited
 	}
-	return formatAmount(int64(m), pumpUnits)
-}
-
-// parseDuration parses a duration such as "30s" or "2d". The example in an error has the usual unit.
-func parseDuration(s, usual string) (time.Duration, error) {
-	d, err := text.ParseDuration(s)
-	if err == nil {
-		return d, nil
-	}
-	if strings.Contains(err.Error(), "unknown unit") {
-		return 0, fmt.Errorf("%q has an unknown unit: use ms, s, m, h, d", s)
-	}
-	return 0, fmt.Errorf("%q is not a valid duration: write such as %q", s, "30"+usual)
-}
-
-// formatDuration returns 1h instead of 1h0m0s.
-func formatDuration(d time.Duration) string {
-	s := d.String()
-	if strings.HasSuffix(s, "m0s") {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return s
+	return formatAmount(int64(m)*mibPerS.factor, []unit{mibPerS, gibPerS})
 }

@@ -29,6 +29,12 @@ func TestAmounts(t *testing.T) {
 		{"2.5Gbit/s", net, 2500, "2500Mbit"},
 		{"1000Mbit", net, 1000, "1Gbit"},
 		{"1GiB/s", pump, 1024, "1GiB/s"},
+		{"8G", size, 8192, "8GiB"},
+		{"512m", size, 512, "512MiB"},
+		{"200M/s", pump, 200, "200MiB/s"},
+		{"1Gbit", pump, 119, "119MiB/s"},
+		{"100MiB/s", net, 838, "838Mbit"},
+		{"0Mbit", net, 0, "0Mbit"},
 		{"unlimited", pump, 0, "unlimited"},
 	}
 	for _, tt := range tests {
@@ -38,6 +44,14 @@ func TestAmounts(t *testing.T) {
 		}
 		if again, err := tt.parse(tt.back); err != nil || again != got {
 			t.Errorf("%q = %d, %v, want %d", tt.back, again, err, got)
+		}
+	}
+	// A slow limit must not be rounded to no limit.
+	for _, unclear := range []string{"8", "8GB", "1Gb/s", "100MB/s", "-1G", "0.5M", "0.5Mbit", "0.0000001Mbit"} {
+		for _, parse := range []func(string) (int64, error){size, net, pump} {
+			if got, err := parse(unclear); err == nil {
+				t.Errorf("%q = %d, want an error", unclear, got)
+			}
 		}
 	}
 	if got := MiBps(1536).String(); got != "1536MiB/s" {

@@ -44,14 +44,11 @@ record per line; --follow continues until Ctrl-C.`,
 	}
 	f := c.Flags()
 	f.SortFlags = false
-	f.DurationVar(&o.since, "since", 0, "only records newer than this `TIME`, such as 1h or 2d (default: all)")
+	sinceFlag(c, &o.since, "records")
 	f.BoolVarP(&o.follow, "follow", "f", false, "continue with new requests")
 	f.BoolVar(&o.refused, "refused", false, "only requests that were refused or have failed")
 	f.BoolVar(&o.here, "here", false, "only records of the agent that answers")
 	return a.runs(c, func(ctx context.Context, _ []string) error {
-		if o.since < 0 {
-			return usage(c, "--since %v: want more than 0", o.since)
-		}
 		cl, err := a.cluster()
 		if err != nil {
 			return err

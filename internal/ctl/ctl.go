@@ -149,7 +149,7 @@ func (a *app) root() *cobra.Command {
 
 	a.addCommands(root)
 	a.addEarlierNames(root)
-	acceptDays(root)
+	readSpans(root)
 	if !a.o.inside {
 		a.offerNames(root)
 	}

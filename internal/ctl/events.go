@@ -32,13 +32,10 @@ the leader changes or the connection breaks. -o json prints one event per line.`
 	f := c.Flags()
 	f.SortFlags = false
 	f.BoolVarP(&filter.Follow, "follow", "f", false, "continue with new events")
-	f.DurationVar(&filter.Since, "since", 0, "only events newer than this `TIME`, such as 1h or 2d (default: all)")
+	sinceFlag(c, &filter.Since, "events")
 	f.StringArrayVar(&kinds, "kind", nil, "only events of this `KIND`: leader, plan, move, operator, status or failover, which includes switch; may be repeated")
 	complete(c, "kind", eventKinds)
 	return a.runs(c, func(ctx context.Context, _ []string) error {
-		if filter.Since < 0 {
-			return usage(c, "--since %v: want more than 0", filter.Since)
-		}
 		for _, text := range kinds {
 			var k ft.EventKind
 			if err := k.UnmarshalText([]byte(cmp.Or(kindOfLabel[text], text))); err != nil {

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ftagent/internal/base/text"
+	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/planner"
@@ -109,24 +110,46 @@ func oneSeparation(c *cobra.Command, by ft.SeparateBy) error {
 	return nil
 }
 
-// span makes a flag for a duration accept days: 2d, 1d12h.
-type span struct{ pflag.Value }
+// span makes a flag for a duration read what a setting does, such as 2d or "2 hours".
+type span struct {
+	pflag.Value
+	parse func(string) (time.Duration, error)
+}
 
 func (s span) Set(typed string) error {
-	d, err := text.ParseDuration(strings.TrimSpace(typed))
+	d, err := s.parse(typed)
 	if err != nil {
-		return fmt.Errorf("%q is not a valid duration: write such as 30m, 2h or 1d", typed)
+		return err
 	}
 	return s.Value.Set(d.String())
 }
 
-// acceptDays does this for all flags of a command and of those below it.
-func acceptDays(c *cobra.Command) {
+// sinceFlag adds --since, which takes a time and yields its age.
+func sinceFlag(c *cobra.Command, age *time.Duration, what string) {
+	c.Flags().DurationVar(age, "since", 0, "only "+what+" after this `TIME`, such as 2h, 14:30, yesterday or 2026-01-05 (default: all)")
+	f := c.Flags().Lookup("since")
+	f.Value, f.DefValue = span{f.Value, parseAge}, ""
+}
+
+func parseAge(typed string) (time.Duration, error) {
+	now := time.Now()
+	switch t, err := config.ParseTime(typed, now); {
+	case err != nil:
+		return 0, err
+	case t.After(now) || strings.HasPrefix(typed, "-"):
+		return 0, errors.New("want a time in the past, or an age of more than 0")
+	default:
+		return now.Sub(t), nil
+	}
+}
+
+// readSpans makes a span of each flag for a duration, in a command and in those below it.
+func readSpans(c *cobra.Command) {
 	accept := func(f *pflag.Flag) {
 		if _, done := f.Value.(span); done || f.Value.Type() != "duration" {
 			return
 		}
-		f.Value = span{f.Value}
+		f.Value = span{f.Value, config.ParseDuration}
 		if f.DefValue == time.Duration(0).String() {
 			f.DefValue = "" // the help shows no default
 		}
@@ -134,7 +157,7 @@ func acceptDays(c *cobra.Command) {
 	c.PersistentFlags().VisitAll(accept)
 	c.Flags().VisitAll(accept)
 	for _, sub := range c.Commands() {
-		acceptDays(sub)
+		readSpans(sub)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
+	"ftagent/internal/config"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -93,7 +94,7 @@ secondary. If the pair exists with the same guests, its settings are replaced.`,
 			if set.Migration == nil {
 				set.Migration = &ft.MigrationOptions{}
 			}
-			if _, err := set.Migration.Set(name, *tuning[name]); err != nil {
+			if err := setMigrationOption(set.Migration, name, *tuning[name]); err != nil {
 				return usage(c, "--%s: %v", name, err)
 			}
 		}
@@ -105,6 +106,21 @@ secondary. If the pair exists with the same guests, its settings are replaced.`,
 		return a.change(ctx, func(ctx context.Context) error { return cl.SetPair(ctx, set) }, set,
 			fmt.Sprintf("pair %s is set: %s", set.Name, halves), fmt.Sprintf("pair %s would be set: %s", set.Name, halves))
 	})
+}
+
+// setMigrationOption translates what was typed into the one spelling that a guest's metadata have.
+func setMigrationOption(o *ft.MigrationOptions, name, typed string) (err error) {
+	var value any = typed
+	switch name {
+	case "bandwidth":
+		value, err = config.ParseMiBps(typed)
+	case "downtime-max", "timeout-per-gib":
+		value, err = config.ParseDuration(typed)
+	}
+	if err == nil {
+		_, err = o.Set(name, fmt.Sprint(value))
+	}
+	return err
 }
 
 // half parses HOST/DOMAIN. Neither name may contain a slash; libvirt does not allow it either.

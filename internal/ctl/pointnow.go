@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/base/text"
+	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
@@ -35,7 +35,7 @@ func (a *app) pointNowFlags(c *cobra.Command) *pointNow {
 }
 
 func (n *pointNow) check(c *cobra.Command, args []string) (isWanted bool, _ error) {
-	switch keep, err := text.ParseDuration(n.keep); {
+	switch keep, err := config.ParseDuration(n.keep); {
 	case !n.isWanted && slices.ContainsFunc([]string{"keep", "freeze", "reason"}, c.Flags().Changed):
 		return false, usage(c, "--keep, --freeze and --reason need --now")
 	case n.isWanted && (len(args) == 0 || c.Flags().Changed("dir")):

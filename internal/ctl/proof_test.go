@@ -127,7 +127,7 @@ func TestATestBootSavesWhatItHasSeen(t *testing.T) {
 }
 
 func TestEveryReplicaIsProved(t *testing.T) {
-	for _, command := range []string{"verify web", "test-boot web"} {
+	for _, command := range []string{"verify web", "test-boot web", "drill pair web"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newProving()
 			c.status.Pairs[2].Others = []ft.HalfStatus{{Half: ft.Half{Domain: "web", Host: "e"}}}

@@ -2,40 +2,39 @@ package ctl
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/spf13/pflag"
 
 	"ftagent/internal/ft"
 )
 
-// Scripts for the released version still find its commands and flags.
+// Scripts for the first and the latest release still find their commands and flags.
 func TestReleasedCommandsAreThere(t *testing.T) {
-	b, err := os.ReadFile("../../test/mixed/testdata/released/commands.txt")
-	if err != nil {
+	first, err1 := os.ReadFile("../../test/mixed/testdata/released/commands.txt")
+	latest, err2 := os.ReadFile("testdata/commands-0.5.txt")
+	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(b)) {
-		path, flags, _ := strings.Cut(strings.TrimSpace(line), " --")
-		words := strings.Fields(path)[1:]
-		c, rest, err := Command().Find(words)
-		if err != nil || len(rest) > 0 {
-			t.Errorf("%s: %v", path, err)
+	root := Command()
+	for line := range strings.Lines(string(first) + string(latest)) {
+		parts := strings.Split(strings.TrimSpace(line), " --")
+		path := parts[0]
+		c, rest, err := root.Find(strings.Fields(path)[1:])
+		if err != nil || len(rest) > 0 || c.Deprecated != "" {
+			t.Errorf("%s is gone, or warns: %v", path, err)
 			continue
 		}
-		var now []string
-		for _, set := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags(), c.InheritedFlags()} {
-			set.VisitAll(func(f *pflag.Flag) {
-				now = append(now, f.Name+":"+f.Shorthand+":"+f.Value.Type(), f.Name+"::"+f.Value.Type()) // it may have got a letter since
-			})
-		}
-		for _, f := range strings.Split(flags, " --") {
-			if f != "" && !slices.Contains(now, f) {
-				t.Errorf("%s: --%s is gone, of %v", path, f, now)
+		for _, flag := range parts[1:] {
+			was := strings.Split(flag, ":") // name, letter and type
+			switch f := c.Flag(was[0]); {
+			case f == nil || f.Deprecated != "":
+				t.Errorf("%s: --%s is gone, or warns", path, flag)
+			case !strings.HasPrefix(f.Value.Type(), was[2]), was[1] != "" && f.Shorthand != was[1]: // a string may have become a stringArray
+				t.Errorf("%s: --%s is now %s:%s", path, flag, f.Shorthand, f.Value.Type())
 			}
 		}
 	}

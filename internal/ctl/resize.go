@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,15 +58,9 @@ func (a *app) resizeCommand() *cobra.Command {
 	})
 }
 
-// virshUnit matches the short units of virsh and qemu-img, which are binary, too.
-var virshUnit = regexp.MustCompile(`[0-9][MGT]$`)
-
 // parseDiskSize parses 40GiB, 40G or +10GiB.
 func parseDiskSize(s string) (bytes uint64, adds bool, err error) {
 	amount, adds := strings.CutPrefix(s, "+")
-	if virshUnit.MatchString(amount) {
-		amount += "iB"
-	}
 	size, err := config.ParseSize(amount)
 	if err == nil && (size == 0 || size > 1<<30) {
 		err = fmt.Errorf("%q is not between 1MiB and 1024TiB", s)

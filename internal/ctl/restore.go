@@ -16,6 +16,7 @@ import (
 
 	"ftagent/internal/archive"
 	"ftagent/internal/archive/definition"
+	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 )
 
@@ -170,6 +171,9 @@ func (r *restoring) readFlags(c *cobra.Command) (err error) {
 }
 
 func (r *restoring) readAt(c *cobra.Command) (err error) {
+	if r.at == "" {
+		return nil
+	}
 	if number, err := strconv.Atoi(r.at); err == nil && number > 0 {
 		if r.number = number; r.all {
 			return usage(c, "--all needs a time, because each guest has its own numbers of points")
@@ -177,7 +181,7 @@ func (r *restoring) readAt(c *cobra.Command) (err error) {
 		return nil
 	}
 	now := time.Now()
-	if r.moment, err = parseMoment(r.at, now); err != nil {
+	if r.moment, err = config.ParseTime(r.at, now); err != nil {
 		return usage(c, "--at %q: want a time such as '2026-01-05 14:30', an age such as '2 hours ago', or the number of a point", r.at)
 	}
 	if r.moment.After(now) {

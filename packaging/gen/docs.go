@@ -109,10 +109,22 @@ const configDocHead = `# Configuration
 ` + "`/etc/ftagent/ftagent.toml`" + ` is TOML. Every setting has a default; a single host works with an empty file. For a cluster, ` + "`ftctl cluster init`" + ` and
 ` + "`ftctl join`" + ` write the necessary settings. If you write them yourself, set these on every host: its location in ` + "`[host.labels]`" + `, ` + "`[tls]` and\n`gossip.key_file`" + ` (without them the host works alone), ` + "`cluster.join`" + `, and the same ` + "`cluster.voters`" + ` everywhere.
 
-Write values with their units: "4GiB", "500Mbit", "5s", "400MiB/s". The agent ignores settings that it does not know, such as those of a
+The agent ignores settings that it does not know, such as those of a
 newer version, and warns of them. ` + "`ftagent validate`" + ` lists every mistake with its line.
 ` + "`systemctl reload ftagent`" + ` (SIGHUP) applies changed labels, receivers and ` + "`host.cordoned`" + `. Other settings need a restart of the agent, which does not affect
 guests.
+
+## Values
+
+` + values
+
+// values is part of the document and of the manual page.
+const values = `Each setting, and each flag of ftctl, reads these spellings. A number needs its unit.
+
+- A **size** is "512MiB", "8GiB" or "1.5TiB", or for short "512M", "8G" or "1.5T". All are binary, and "8GB" is refused.
+- A **speed** is in bytes, as "200MiB/s" or "1G/s", or in bits, as "200Mbit" or "10Gbit/s". A limit can also be "unlimited". The cluster rounds its limits down to whole MiB/s.
+- A **duration** is "500ms", "90s", "30m", "2h", "7d" or "1d12h", or in words "30 min", "2 hours" or "7 days".
+- A **time**, which only flags take, is "2026-01-05 14:30", "2026-01-05", "14:30", "yesterday 14:30" or RFC 3339. It can also be an age: "2h", "2 hours ago" or "yesterday".
 `
 
 const configDocFence = `

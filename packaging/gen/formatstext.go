@@ -29,44 +29,44 @@ new ` + "`" + `version` + "`" + `.
 - **Requests and snapshots that you give to ftctl or the API:** unknown keys and words are refused by name (exit code 2, HTTP 400).
 - **` + "`" + `ftagent.toml` + "`" + `:** the agent starts and warns of unknown keys and words, in place of which the defaults apply. ` + "`" + `ftagent validate` + "`" + ` reports them as mistakes.
 
-This is what an agent stores or exchanges. *Since* is the first version that has it.
+This is what an agent stores or exchanges.
 
-| data | stored in | format version | since |
-| --- | --- | --- | --- |
-| ftctl's output; API under ` + "`/v1`" + ` | | ` + "`version`" + ` of each form; the path | 0.1 |
-| snapshot | files of ` + "`ftctl cluster dump`" + ` | ` + "`version`" + `, 1 | 0.1 |
-| pair metadata | the guest's XML in libvirt; unknown parts are preserved | in the namespace, ` + "`…/pair/1`" + ` | 0.1 |
-| group metadata | the XML of each member | in the namespace, ` + "`…/group/1`" + ` | 9bafda8 |
-| a secondary's definition as a primary | the XML of the secondary | in the namespace, ` + "`…/home/1`" + ` | e4fc913 |
-| settings that were replaced to fit a host | the XML of the guest | in the namespace, ` + "`…/adapted/1`" + ` | 0.4 |
-| network drivers that a guest has without COLO | the XML of the guest | in the namespace, ` + "`…/drivers/1`" + ` | 73ad054 |
-| configuration | ` + "`/etc/ftagent/ftagent.toml`" + ` | none | 0.1 |
-| join token | printed by ` + "`ftctl cluster invite`" + ` | in its beginning, ` + "`ft1-`" + ` | 0.1 |
-| certificates that the CA has issued | ` + "`issued` in `/etc/ftagent/ca`" + ` | none; a line for each: name, serial number, expiry | 9bafda8 |
-| reports, orders, reservations, messages of COLO and mirrored pairs | | none | 0.1 |
-| gossip | | first byte of each message, 1 | 0.1 |
-| ledger | ` + "`raft/`" + ` in ` + "`cluster.data_dir`" + `, like all files below | 1 | 0.1 |
-| entries of the ledger | ` + "`raft/`" + ` | 2; 3 once a guest has had several replicas; 4 in a new cluster, or once [its upgrade is finished](operations.md#upgrade). Each is written only when every voter can read it | 0.1; 2: 9bafda8; 3: 0.4; 4: 0.5 |
-| id of the host's cluster | ` + "`cluster`" + ` | one line | 9bafda8 |
-| orders of this host | ` + "`orders/*.json`" + `, renamed to ` + "`.damaged`" + ` if unreadable | none | 0.1 |
-| the host's certificate, CAs and gossip keys | ` + "`credentials.json`; `install` until libvirt's and QEMU's copies are updated" + ` | none | 9bafda8 |
-| API addresses of the other hosts | ` + "`contacts.json`" + ` | none | 9bafda8 |
-| the receivers that were told that there is no leader | ` + "`leaderless.json`" + `, also in the directory of an archive | none | 0.6 |
-| highest term, number of the last start, other hosts | ` + "`fence.json`, `epoch`, `peers`" + ` | none | 0.1 |
-| audit records | ` + "`audit.jsonl`, older ones in `audit.jsonl.1` to `.7`" + ` | none | 9bafda8 |
-| room reserved for guests that move here | ` + "`reservations.json`" + ` | none | 9d5c3be |
-| the last boot after which guests were started | ` + "`boot`" + ` | one line | e4fc913 |
-| guests that had no metadata at that boot, and have not run since | ` + "`boot-unclaimed`" + ` | none; its first line is the id of the boot | 0.3 |
-| the images of a guest or replica that has ended | ` + "`note-UUID.json`" + ` | none; one that cannot be read is deleted | 0.3 |
-| whether a guest has had a new process, as libvirt's hook has seen it | ` + "`starts-UUID`" + ` | none; it is empty or not | 0.5 |
-| the label of a guest's copy: its generation, images and promises, and whether it is retired | ` + "`copy-UUID.json`" + ` | none; one that cannot be read is made again | 0.5 |
-| whether a replica has resigned, or its promotion has begun | ` + "`fate-UUID.HOST.json`" + ` | none | 0.3 |
-| replicas that the ledger has yet to outdate; those that have their guest's only data | ` + "`outdated-replicas.json`; `sole-replicas.json`" + ` | none | 0.3 |
-| whether an agent has paused a guest | ` + "`lease-UUID`" + ` beside the socket | none | 0.3 |
-| the silence that this host has promised to wait out | ` + "`tolerance.json`" + ` | one number | 0.4 |
-| promotions of replicated pairs | ` + "`promotions/*.json`" + ` | none | f6bc471 |
-| connections of a mirrored guest to its replica | a file for each such guest in ` + "`copies/`" + ` | none; its first line is the id of the boot | ba3d7b7 |
-| last contact with a leader, while the watchdog is armed | ` + "`contact`" + ` beside the socket, ` + "`api.socket`" + ` | one number | b7b4d33 |
+| data | stored in | format version |
+| --- | --- | --- |
+| ftctl's output; API under ` + "`/v1`" + ` | | ` + "`version`" + ` of each form; the path |
+| snapshot | files of ` + "`ftctl cluster dump`" + ` | ` + "`version`" + `, 1 |
+| pair metadata | the guest's XML in libvirt; unknown parts are preserved | in the namespace, ` + "`…/pair/1`" + ` |
+| group metadata | the XML of each member | in the namespace, ` + "`…/group/1`" + ` |
+| a secondary's definition as a primary | the XML of the secondary | in the namespace, ` + "`…/home/1`" + ` |
+| settings that were replaced to fit a host | the XML of the guest | in the namespace, ` + "`…/adapted/1`" + ` |
+| network drivers that a guest has without COLO | the XML of the guest | in the namespace, ` + "`…/drivers/1`" + ` |
+| configuration | ` + "`/etc/ftagent/ftagent.toml`" + ` | none |
+| join token | printed by ` + "`ftctl cluster invite`" + ` | in its beginning, ` + "`ft1-`" + ` |
+| certificates that the CA has issued | ` + "`issued` in `/etc/ftagent/ca`" + ` | none; a line for each: name, serial number, expiry |
+| reports, orders, reservations, messages of COLO and mirrored pairs | | none |
+| gossip | | first byte of each message, 1 |
+| ledger | ` + "`raft/`" + ` in ` + "`cluster.data_dir`" + `, like all files below | 1 |
+| entries of the ledger | ` + "`raft/`" + ` | 2; 3 once a guest has had several replicas; 4 in a new cluster, or once [its upgrade is finished](operations.md#upgrade). Each is written only when every voter can read it |
+| id of the host's cluster | ` + "`cluster`" + ` | one line |
+| orders of this host | ` + "`orders/*.json`" + `, renamed to ` + "`.damaged`" + ` if unreadable | none |
+| the host's certificate, CAs and gossip keys | ` + "`credentials.json`; `install` until libvirt's and QEMU's copies are updated" + ` | none |
+| API addresses of the other hosts | ` + "`contacts.json`" + ` | none |
+| the receivers that were told that there is no leader | ` + "`leaderless.json`" + `, also in the directory of an archive | none |
+| highest term, number of the last start, other hosts | ` + "`fence.json`, `epoch`, `peers`" + ` | none |
+| audit records | ` + "`audit.jsonl`, older ones in `audit.jsonl.1` to `.7`" + ` | none |
+| room reserved for guests that move here | ` + "`reservations.json`" + ` | none |
+| the last boot after which guests were started | ` + "`boot`" + ` | one line |
+| guests that had no metadata at that boot, and have not run since | ` + "`boot-unclaimed`" + ` | none; its first line is the id of the boot |
+| the images of a guest or replica that has ended | ` + "`note-UUID.json`" + ` | none; one that cannot be read is deleted |
+| whether a guest has had a new process, as libvirt's hook has seen it | ` + "`starts-UUID`" + ` | none; it is empty or not |
+| the label of a guest's copy: its generation, images and promises, and whether it is retired | ` + "`copy-UUID.json`" + ` | none; one that cannot be read is made again |
+| whether a replica has resigned, or its promotion has begun | ` + "`fate-UUID.HOST.json`" + ` | none |
+| replicas that the ledger has yet to outdate; those that have their guest's only data | ` + "`outdated-replicas.json`; `sole-replicas.json`" + ` | none |
+| whether an agent has paused a guest | ` + "`lease-UUID`" + ` beside the socket | none |
+| the silence that this host has promised to wait out | ` + "`tolerance.json`" + ` | one number |
+| promotions of replicated pairs | ` + "`promotions/*.json`" + ` | none |
+| connections of a mirrored guest to its replica | a file for each such guest in ` + "`copies/`" + ` | none; its first line is the id of the boot |
+| last contact with a leader, while the watchdog is armed | ` + "`contact`" + ` beside the socket, ` + "`api.socket`" + ` | one number |
 
 ## Commands
 

@@ -15,7 +15,8 @@ ftagent.toml - the configuration of this host's ftagent
 The file is TOML. Every setting has a default; a single host works with an empty file. For a cluster, **ftctl cluster init** and
 **ftctl join** write the necessary settings.
 
-Write values with their units: "4GiB", "500Mbit", "5s", "400MiB/s". The agent ignores settings that it does not know, such as those of a newer
+` + values + `
+The agent ignores settings that it does not know, such as those of a newer
 version, and warns of them. **ftagent validate** lists every mistake with its line.
 
 **systemctl reload ftagent** (SIGHUP) applies changed labels, receivers and **host.cordoned**. Other settings need a restart of the agent, which does not

@@ -1,0 +1,78 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"ftagent/internal/base/text"
+)
+
+var (
+	unitRE = regexp.MustCompile(` *[a-z]+ *`)
+	// unitWords are the units of a duration as people write them, and as ftctl prints them.
+	unitWords = map[string]string{
+		"day": "d", "days": "d", "hour": "h", "hours": "h", "min": "m", "mins": "m", "minute": "m", "minutes": "m", "second": "s", "seconds": "s",
+	}
+)
+
+// ParseDuration parses a duration such as "30s", "1d12h" or "2 hours". It refuses capitals, because "6M" may mean months.
+func ParseDuration(s string) (time.Duration, error) { return parseDuration(s, "m") }
+
+// parseDuration is ParseDuration with the usual unit for the example in an error.
+func parseDuration(s, usual string) (time.Duration, error) {
+	d, err := text.ParseDuration(unitRE.ReplaceAllStringFunc(strings.TrimSpace(s), func(word string) string {
+		word = strings.TrimSpace(word)
+		return cmp.Or(unitWords[word], word)
+	}))
+	if err == nil {
+		return d, nil
+	}
+	if strings.Contains(err.Error(), "unknown unit") {
+		return 0, fmt.Errorf("%q has an unknown unit: use ms, s, m, h, d", s)
+	}
+	return 0, fmt.Errorf("%q is not a valid duration: write such as %q", s, "30"+usual)
+}
+
+// formatDuration returns 1h instead of 1h0m0s.
+func formatDuration(d time.Duration) string {
+	s := d.String()
+	if strings.HasSuffix(s, "m0s") {
+		s = strings.TrimSuffix(s, "0s")
+	}
+	if strings.HasSuffix(s, "h0m") {
+		s = strings.TrimSuffix(s, "0m")
+	}
+	return s
+}
+
+// ParseTime parses a date, a time of day, both, or an age such as "2 hours ago". Without a zone of its own, a time has that of now.
+func ParseTime(typed string, now time.Time) (time.Time, error) {
+	s := strings.TrimSpace(typed)
+	if strings.EqualFold(s, "yesterday") {
+		s = "1d"
+	}
+	if timeOfDay, is := strings.CutPrefix(strings.ToLower(s), "yesterday "); is {
+		s = now.AddDate(0, 0, -1).Format(time.DateOnly) + " " + timeOfDay
+	}
+	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02T15:04:05", "2006-01-02 15:04", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, s, now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	for _, layout := range []string{time.TimeOnly, "15:04"} { // the last time that the clock has shown this
+		if t, err := time.Parse(layout, s); err == nil {
+			if t = time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location()); t.After(now) {
+				t = t.AddDate(0, 0, -1)
+			}
+			return t, nil
+		}
+	}
+	age, err := ParseDuration(strings.TrimSuffix(s, "ago"))
+	if err != nil {
+		return time.Time{}, fmt.Errorf("%q is not a valid time: write such as '2026-01-05 14:30', yesterday or 2h", typed)
+	}
+	return now.Add(-age.Abs()), nil
+}
