@@ -40,7 +40,7 @@ func TestBackupScript(t *testing.T) {
 			dir := t.TempDir()
 			image := filepath.Join(dir, name)
 			for name, text := range map[string]string{
-				"backup-guest": script, "virsh": disksOfWeb, "ftctl": "#!/bin/sh\n[ \"$1 $2 $3\" = 'backup web --' ] && shift 3 && exec \"$@\"\n", name: "content",
+				"backup-guest": script, "virsh": disksOfWeb, "ftctl": "#!/bin/sh\n[ \"$1 $2 $3\" = 'suspend-mirror web --' ] && shift 3 && exec \"$@\"\n", name: "content",
 			} {
 				if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
 					t.Fatal(err)
