@@ -13,15 +13,14 @@ import (
 var typed = regexp.MustCompile(`(?m)^ *(host-[a-f])\$ (.+)$`)
 
 func TestCommandsOfTheDocsAreTyped(t *testing.T) {
-	story, err := os.ReadFile("story")
-	if err != nil {
-		t.Fatal(err)
+	var story []byte
+	for _, name := range []string{"story", "smallsite", "lastrelease"} {
+		part, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		story = append(story, part...)
 	}
-	smallSite, err := os.ReadFile("smallsite")
-	if err != nil {
-		t.Fatal(err)
-	}
-	story = append(story, smallSite...)
 	files, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)

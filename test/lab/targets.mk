@@ -27,7 +27,7 @@ LAB_ELSEWHERE = $(call lab,long)|$(call lab,only-mixed)|$(call lab,only-backport
 # The summary at the end has the logs of the tests that failed.
 LAB_GO_TEST = $(TOOL) gotestsum --format standard-verbose --hide-summary=skipped --packages ./test/lab -- -tags lab -count=1
 
-.PHONY: lab lab-down lab-tree lab-test lab-stories lab-rest lab-systems lab-test-long takeover chaos soak chores lab-real lab-archive kills kills-qemu qemu-relay qemu-mirror qemu-archive crashes lvm-test acceptance machines
+.PHONY: lab lab-down lab-tree lab-test lab-stories lab-rest lab-systems lab-test-long takeover chaos soak chores lab-real lab-archive kills kills-qemu qemu-relay qemu-mirror qemu-archive crashes lvm-test acceptance acceptance-upgrade machines
 
 lab: build ## start six libvirt hosts in namespaces and leave them running (root)
 	@test/lab/setup
@@ -124,6 +124,9 @@ lvm-test: build ## list, create and remove thin volumes with real LVM and libvir
 
 acceptance: ## boot six hosts, install ftagent with apt and systemd, and use it from init to purge: make acceptance [SYSTEM=debian12] (root, half an hour)
 	test/acceptance/run
+
+acceptance-upgrade: ## upgrade booted hosts, with a running guest and an archive, from the deb of the last release, and roll them back (root)
+	STEPS=last_release test/acceptance/run
 
 machines: ## protect guests on virtual machines that have KVM, vhost and AppArmor: make machines [SYSTEM=debian12] [STEPS="install mirror"] (root, an hour)
 	@test/lab/setup

@@ -22,6 +22,7 @@ const (
 	secondRelease = "99d470b"  // has mirrored guests
 	thirdRelease  = "4385de97" // has the relay
 	fourthRelease = "766b3a25" // has several replicas
+	fifthRelease  = "5e5d5052" // has activity logs
 )
 
 // A cluster of the released version is upgraded host by host, and rolled back. In between it loses a new leader to an old one

@@ -29,11 +29,16 @@ import (
 )
 
 // releases are the commits with which every later version must work, oldest first.
-var releases = []string{"1b37d48", "99d470b", "4385de97", "766b3a25"}
+var releases = []string{"1b37d48", "99d470b", "4385de97", "766b3a25", "5e5d5052"}
 
 // hasSets reports whether a release lets a guest have several replicas.
 func hasSets(release string) bool {
 	return slices.Index(releases, release) >= slices.Index(releases, "766b3a25")
+}
+
+// hasNewestLedger reports whether a new cluster of a release has no upgrade to finish.
+func hasNewestLedger(release string) bool {
+	return slices.Index(releases, release) >= slices.Index(releases, "5e5d5052")
 }
 
 // The versions that a host may run.

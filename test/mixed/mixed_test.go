@@ -21,7 +21,7 @@ import (
 
 // A cluster of each released version plans and migrates, and is upgraded host by host. It loses a new leader to an old
 // one and an old leader to a new one, and is rolled back. Throughout, each guest runs exactly once, and the ledger
-// continues. A second cluster of each version has its upgrade finished.
+// continues. A second cluster of each version with an older ledger has its upgrade finished.
 func TestMixedVersions(t *testing.T) {
 	now := programs(t, "../..")
 	for _, release := range releases {
@@ -30,6 +30,9 @@ func TestMixedVersions(t *testing.T) {
 			t.Parallel() // they mostly wait
 			newCluster(t, map[string]string{older: then, today: now}, copySpeed).upgradeAndRollBack(release)
 		})
+		if hasNewestLedger(release) {
+			continue
+		}
 		t.Run(release+" is finished", func(t *testing.T) {
 			t.Parallel()
 			newCluster(t, map[string]string{older: then, today: now}, copySpeed).finishUpgrade()
@@ -68,6 +71,9 @@ func (c *cluster) upgradeAndRollBack(release string) {
 
 	c.log("all are new")
 	c.must(today, "rebalance", "--yes", "--even")
+	if hasNewestLedger(release) {
+		c.awaitNewestLedger()
+	}
 	c.answers()
 	c.pairs()
 

@@ -76,6 +76,7 @@ func releasePieces(all []test) []piece {
 		{name: "lvm", make: "lvm-test", runs: func(t test) bool { return t.dir == "test/lvm" && t.constraint == "lvm" }},
 		{name: "acceptance/debian12", make: "acceptance SYSTEM=debian12"},
 		{name: "acceptance/debian13", make: "acceptance SYSTEM=debian13"},
+		{name: "acceptance-upgrade", make: "acceptance-upgrade"},
 		{name: "machines/debian12", make: "machines SYSTEM=debian12"},
 		{name: "machines/debian13", make: "machines SYSTEM=debian13"},
 	}
