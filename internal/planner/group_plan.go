@@ -231,6 +231,9 @@ func (m *groupSearch) remedy(g int, is *ft.GroupLine) string {
 	if m.w.drains {
 		return "ftctl rebalance looks for moves that solve this"
 	}
+	if s, helps := m.bestSwitch(g); helps {
+		return m.advise(s)
+	}
 	nearest, lack, who, moves := -1, 0.0, 0, false
 	for i := range m.guests[:m.own] {
 		x := &m.guests[i]

@@ -57,11 +57,14 @@ func Switchovers(s ft.Snapshot, ready func(pair string) bool) []Way {
 // maySwitch reports whether a switchover would leave alone all that operators have said about the places of a guest and its replica.
 func (w *world) maySwitch(p, to int) bool {
 	pair, row := &w.s.Pairs[p], w.t.Rows[p]
-	if row.Primary < 0 || pair.Pinned || !w.open[to] || w.s.GroupOf(pair.Primary.UUID) != nil {
+	if row.Primary < 0 || w.isTiedToRoles(p) || !w.open[to] || w.s.GroupOf(pair.Primary.UUID) != nil {
 		return false
 	}
-	if then := (rest{w.t, p, to, append(row.Secondaries(), row.Primary)}); len(row.Others) > 0 && !then.safe() {
-		return false
-	}
-	return !slices.ContainsFunc(w.rules.of[p], func(i int) bool { return !w.rules.rules[i].both })
+	then := rest{w.t, p, to, append(row.Secondaries(), row.Primary)}
+	return len(row.Others) == 0 || then.safe()
+}
+
+// isTiedToRoles reports whether a pin or a rule depends on which copy of a guest runs.
+func (w *world) isTiedToRoles(p int) bool {
+	return w.s.Pairs[p].Pinned || slices.ContainsFunc(w.rules.of[p], func(i int) bool { return !w.rules.rules[i].both })
 }

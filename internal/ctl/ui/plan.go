@@ -26,7 +26,7 @@ func (p *Page) PlanText(plan ft.Plan, hosts []ft.HostStatus) {
 		case len(plan.Unresolved) > 0: // from a drain, or a rule
 			p.Linef("no move helps: %s", allCompliant(c.Before.Pairs))
 		case slices.ContainsFunc(plan.Groups, func(g ft.GroupOutcome) bool { return g.After != ft.PairCompliant }):
-			p.Linef("no move helps: %s", allCompliant(c.Before.Pairs))
+			p.Linef("nothing for a plan to move, but a group needs the remedy below")
 		case len(plan.Staying) > 0: // there is something to do, but not by a plan
 			p.Linef("nothing to move: %s", allCompliant(c.Before.Pairs))
 		default:
