@@ -29,6 +29,7 @@ packages: ## build reproducible deb and rpm packages for amd64 and arm64 in dist
 	packaging/build dist
 
 demo: ## protect a simulated guest and cut its rack's power, with six agents on this machine, without root; KEEP=1 keeps them running to try things on, MONITORING=1 adds Prometheus
+	@echo 'Compiling the demo. The first time, that can take some minutes.'
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo # with the flags of build, so that nothing is compiled twice
 	@exec bin/demo $(if $(PAIRS),-pairs) $(if $(KEEP),-keep) $(if $(MONITORING),-rules packaging/prometheus/ftagent.rules.yml)
 
@@ -36,6 +37,7 @@ demo-pairs: ## move the standbys of six simulated databases into other racks, as
 	@$(MAKE) --no-print-directory demo PAIRS=1
 
 lab-demo: ## tell both stories on real libvirt and QEMU; installs the packages that they need (root, some minutes)
+	@echo 'Compiling the demo. The first time, that can take some minutes.'
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftagent ./cmd/ftctl ./test/demo
 	@exec bin/demo -lab test/lab
 

@@ -25,7 +25,18 @@ func (l *PairLine) outlives(gone func(HostID) bool) bool {
 
 // VoterRisk names a loss that the replicas of one of these guests would survive, but not a majority of the voters: that of its host
 // and a replica's or, failing that, of their fault domains. Empty: there is none.
-func (s *Status) VoterRisk(guests ...PairLine) string {
+func (s *Status) VoterRisk(guests ...PairLine) string { return s.voterRisk(guests, true) }
+
+// AvoidableVoterRisk is VoterRisk without the loss of two fault domains out of three. Voters would survive that only if most were in the third.
+func (s *Status) AvoidableVoterRisk(guests ...PairLine) string {
+	domains := map[Domain]bool{}
+	for i := range s.Hosts {
+		domains[s.Hosts[i].FaultDomain] = true
+	}
+	return s.voterRisk(guests, len(domains) > 3)
+}
+
+func (s *Status) voterRisk(guests []PairLine, ofDomains bool) string {
 	if s.Failover == nil || len(s.Failover.Voters) == 0 {
 		return ""
 	}
@@ -37,7 +48,11 @@ func (s *Status) VoterRisk(guests ...PairLine) string {
 		}
 		return fmt.Sprintf("%v %s", s.Level, hosts[h].FaultDomain)
 	}
-	for _, place := range []func(HostID) string{host, domain} {
+	places := []func(HostID) string{host}
+	if ofDomains {
+		places = append(places, domain)
+	}
+	for _, place := range places {
 		for i := range guests {
 			g := &guests[i]
 			if g.Primary == nil || len(g.Others) == 0 {

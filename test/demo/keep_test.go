@@ -18,6 +18,9 @@ func TestKeptDemo(t *testing.T) {
 		if !storyOfReadme(t).MatchString(said) {
 			t.Fatalf("README.md shows another story. The demo said:\n%s", said)
 		}
+		if strings.Contains(said, "does not fail over") {
+			t.Errorf("the story warns of what three racks cannot avoid:\n%s", said)
+		}
 		for _, command := range commandsOfReadme(t) {
 			if !strings.Contains(said, "\n  "+command) {
 				t.Errorf("README.md suggests %q, and the demo does not", command)

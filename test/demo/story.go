@@ -128,7 +128,7 @@ func (s story) powerBack(ctx context.Context) error {
 	if err := s.await(ctx, "the rack's other guests", allRun); err != nil {
 		return err
 	}
-	s.say("3. The rack has its power back. With a second replica, %s stays protected when it loses one.", shop)
+	s.say("3. The rack has its power back. With a second replica, %s stays protected when it loses one.\n#    That replica takes the place of its old disks.", shop)
 	return s.show(ctx, "protect "+shop+" --replicas 2 --to "+shopHost+" --yes")
 }
 

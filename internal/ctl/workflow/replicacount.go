@@ -105,10 +105,11 @@ func hasReplicas(guest string, set roster.Set) string {
 	return fmt.Sprintf("%s is protected by %s, on %s", guest, phrase.Count(len(set.All), "replica"), phrase.SomeHosts(set.Hosts()))
 }
 
-// NoteVoters names a loss that the replicas of one of some guests would survive, but not the voters.
+// NoteVoters names a loss that the replicas of one of some guests would survive, but not the voters. What no choice of voters avoids is left to
+// ftctl doctor and ftctl drill.
 func (r *Runner) NoteVoters(s ft.Status, pairs ...string) {
 	guests := slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairLine) bool { return !slices.Contains(pairs, p.Name) })
-	if risk := s.VoterRisk(guests...); risk != "" {
+	if risk := s.AvoidableVoterRisk(guests...); risk != "" {
 		r.Report.Say("%s", risk)
 	}
 }
