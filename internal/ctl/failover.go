@@ -85,9 +85,9 @@ func (a *app) failoverCommand() *cobra.Command {
 		if all {
 			return a.failoverAll(ctx, a.runner(cl), strings.Join(args, ""), request)
 		}
-		p, err := askPair(ctx, cl, args[0])
+		s, _ := cl.Status(ctx) // the failover's own request reports what is wrong
+		p, err := pairOfStatus(s, args[0])
 		if ft.CauseOf(err) == ft.CauseNoPair {
-			s, _ := cl.Status(ctx) // without it, the first error stands
 			if g := deletedNamed(&s, args[0]); g != nil {
 				p, err = ft.PairLine{Name: g.Pair, Mechanism: ft.MechanismMirror, Defined: args[0]}, nil
 			}
@@ -96,6 +96,7 @@ func (a *app) failoverCommand() *cobra.Command {
 			return err
 		}
 		request.Pair = p.Name
+		a.warnOfTwin(s, p.Name)
 		a.runner(cl).NoteLeaving(p)
 		return a.failover(ctx, cl, p.Called(), request)
 	})
@@ -165,6 +166,10 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 		return a.Result(takeoversAnswer{1, []workflow.Takeover{}}, "nothing to do: no protected guest has lost its host")
 	}
 	a.Show(func(p *ui.Page) { p.Takeovers(all) })
+	s, _ := r.Cluster.Status(ctx) // it only adds warnings
+	for _, t := range all {
+		a.warnOfTwin(s, t.Pair)
+	}
 	good := func() int {
 		return len(slices.DeleteFunc(slices.Clone(all), func(t workflow.Takeover) bool { return t.Why != "" }))
 	}

@@ -140,7 +140,7 @@ func (r *returning) bringAll(ctx context.Context, guests []returner) error {
 	if err := r.Result(r.answer, ""); err != nil || failed == 0 {
 		return err
 	}
-	return exit.New(exit.Failed, fmt.Sprintf("%d of %s have failed", failed, phrase.Count(len(guests), "restore")), "the same command goes on with these")
+	return exit.New(exit.Failed, fmt.Sprintf("%s failed, of %d", phrase.CountOf(failed, "restore has", "restores have"), len(guests)), "the same command goes on with what is left")
 }
 
 func (r *returning) bring(ctx context.Context, g returner) (ft.RestoreProgress, error) {
@@ -177,11 +177,11 @@ func (r *returning) cancelAll(ctx context.Context, args []string) error {
 			continue
 		}
 		if r.answer.Restores = append(r.answer.Restores, open); r.dry {
-			r.Say("The restore of %s on %s would be given up.\n%s", open.Guest, open.Host, ui.DryRun)
+			r.Say("The restore of %s on %s would be cancelled.\n%s", open.Guest, open.Host, ui.DryRun)
 		} else if err := r.runner(r.cl).CloseRestore(ctx, open); err != nil {
 			return err
 		} else {
-			r.Say("The restore of %s on %s is closed.", open.Guest, open.Host)
+			r.Say("The restore of %s on %s is cancelled.", open.Guest, open.Host)
 		}
 	}
 	if len(r.answer.Restores) == 0 {

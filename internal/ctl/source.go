@@ -126,6 +126,11 @@ func (a *app) readSnapshot() (ft.Snapshot, error) {
 // pair's: the command's own request reports what is wrong.
 func askPair(ctx context.Context, cl Cluster, name string) (ft.PairLine, error) {
 	s, _ := cl.Status(ctx)
+	return pairOfStatus(s, name)
+}
+
+// pairOfStatus is askPair for a status that the caller has asked for.
+func pairOfStatus(s ft.Status, name string) (ft.PairLine, error) {
 	if len(s.Hosts)+len(s.Pairs) == 0 {
 		return ft.PairLine{Name: name}, nil
 	}

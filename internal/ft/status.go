@@ -106,6 +106,8 @@ type Status struct {
 	Failover *FailoverTerms `json:"failover,omitempty"`
 	// How many replicas a new mirrored guest gets (protect.replicas); left out: one.
 	DefaultReplicas int `json:"default_replicas,omitempty"`
+	// What `ftctl protect` makes without `--kind` (protect.kind): `mirror` or `colo`; left out: it is not known.
+	DefaultKind Mechanism `json:"default_kind,omitzero"`
 	// The standing rules, of which the first that matches a guest applies; left out: there are none.
 	Rules []StandingRule `json:"rules,omitempty"`
 	// True if all voters are upgraded, and the ledger keeps its older version only until `ftctl cluster finish-upgrade`.

@@ -142,7 +142,7 @@ func (p *Page) risks(s *ft.Status, all []ft.GuestLine) {
 			manual = append(manual, g.Called())
 		case roster.AtRisk(g):
 			if lost = append(lost, g.Called()); roster.WordOf(g) == roster.Unprotected {
-				protect.Line = "ftctl protect --all"
+				protect.Line = "ftctl protect --all" + roster.MirrorFlag(s)
 			}
 		case g.IfLost.Confirm:
 			confirm = append(confirm, g.Called())

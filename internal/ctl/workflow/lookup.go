@@ -78,14 +78,14 @@ func PairCalled(s ft.Status, name string) (*ft.PairLine, error) {
 	case p != nil || err != nil:
 		return p, err
 	case len(roster.Find(&s, name)) > 0:
-		return nil, exit.New(exit.Usage, name+" is not protected", howToProtect(roster.Find(&s, name)[0]))
+		return nil, exit.New(exit.Usage, name+" is not protected", howToProtect(&s, roster.Find(&s, name)[0]))
 	}
 	return nil, unknown(fmt.Sprintf("no protected guest %q", name), text.Suggest(name, PairNames(s), "ftctl guests lists them"))
 }
 
 // howToProtect returns the hint for a guest without protection.
-func howToProtect(g *ft.GuestLine) string {
-	protect := roster.Command("ftctl protect", g.Name, "")
+func howToProtect(s *ft.Status, g *ft.GuestLine) string {
+	protect := roster.Command("ftctl protect", g.Name, roster.MirrorFlag(s))
 	switch g.State {
 	case ft.ServiceRunning, ft.ServiceOff:
 		return protect

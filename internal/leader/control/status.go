@@ -45,6 +45,7 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 	s.Settled, s.Unsettled = v.Unsettled == "", v.Unsettled
 	s.Auto, s.Failover = &ft.AutoStatus{Mode: l.cfg.Policy.Mode, Held: l.Newest().Auto.Held}, l.failoverTerms(len(v.Hosts))
 	s.DefaultReplicas = l.defaultReplicas(&v)
+	s.DefaultKind, _ = l.kind(ft.MechanismReplicated) // the configuration has checked it
 	s.Alarms = append(s.Alarms, v.Alarms...)
 	for i := range s.Hosts {
 		if hv := v.Host(s.Hosts[i].Name); hv != nil {

@@ -20,7 +20,7 @@ func Fill(s *ft.Status, guests []ft.GuestLine, unheard []ft.UnheardHost) {
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		if g.Help == (ft.Command{}) {
-			g.Help = help(g, pairs[g.Pair], named[g.Name] == 1)
+			g.Help = help(s, g, pairs[g.Pair], named[g.Name] == 1)
 		}
 		*counter(s.GuestCount, WordOf(g))++
 	}

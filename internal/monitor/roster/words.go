@@ -10,7 +10,7 @@ import (
 )
 
 // help returns the one command that helps a guest, if its state or protection tells. unique says that no other has its name.
-func help(g *ft.GuestLine, p *ft.PairLine, unique bool) ft.Command {
+func help(s *ft.Status, g *ft.GuestLine, p *ft.PairLine, unique bool) ft.Command {
 	name := g.Name
 	switch {
 	case p == nil:
@@ -26,11 +26,19 @@ func help(g *ft.GuestLine, p *ft.PairLine, unique bool) ft.Command {
 	}
 	switch w := WordOf(g); {
 	case w == Unprotected && unique: // otherwise it must be renamed first
-		return ft.Command{Line: Command("ftctl protect", name, "")}
+		return ft.Command{Line: Command("ftctl protect", name, MirrorFlag(s))}
 	case w == Degraded && p != nil && lacksReplica(p) && g.Recovery == "" && g.Detail == "":
 		return ft.Command{Line: Command("ftctl protect", name, "")}
 	}
 	return ft.Command{}
+}
+
+// MirrorFlag returns what ftctl protect needs to mirror a guest in this cluster. Advice never leads to COLO, which many guests and hosts refuse.
+func MirrorFlag(s *ft.Status) string {
+	if s.DefaultKind.Has(ft.LockStep) {
+		return " --kind mirror"
+	}
+	return ""
 }
 
 func lacksReplica(p *ft.PairLine) bool {
