@@ -12,7 +12,7 @@ import (
 )
 
 // Server carries out each request in a goroutine of its own, so in any order, as QEMU does. A request that has arrived is carried out
-// even if its connection is lost.
+// even if its connection is lost. It offers FUA and ignores it, as QEMU 10.0 can.
 type Server struct {
 	Address *net.TCPAddr
 
@@ -183,9 +183,6 @@ func (s *Server) carryOut(name string, r nbd.Request, data []byte) ([]byte, nbd.
 		copy(d.durable, d.cached)
 	default:
 		return nil, nbd.EINVAL
-	}
-	if r.Flags&nbd.FUA != 0 {
-		copy(d.durable[r.Offset:], part)
 	}
 	return nil, 0
 }
