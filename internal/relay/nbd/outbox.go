@@ -85,7 +85,7 @@ func (o *Outbox) Push() {
 // Run sends what Push has left, until Close or an error.
 func (o *Outbox) Run() error {
 	for range o.wake {
-		if _, err := o.conn.socket.Conn.Write(o.rest); err != nil {
+		if err := o.conn.socket.send(o.rest); err != nil {
 			return err
 		}
 		o.rest = nil
@@ -144,12 +144,7 @@ func (o *Outbox) encode(send func() error) error {
 }
 
 // send waits until the kernel has what was encoded.
-func (o *Outbox) send() (err error) {
-	if p := o.conn.socket.take(); len(p) > 0 {
-		_, err = o.conn.socket.Conn.Write(p)
-	}
-	return err
-}
+func (o *Outbox) send() error { return o.conn.socket.send(o.conn.socket.take()) }
 
 // finish lets go of messages, and returns their room.
 func finish(all []message) []message {

@@ -16,6 +16,7 @@ type socket struct {
 	net.Conn
 	raw        syscall.RawConn // nil: it is not one of the kernel
 	beforeRead func()          // nil: Read is that of Conn
+	in, out    *transfer       // of the goroutine that reads, and of the one that has the turn to send
 
 	mu       sync.Mutex // TLS may write while it reads
 	gathers  bool
@@ -24,7 +25,7 @@ type socket struct {
 }
 
 func newSocket(conn net.Conn) *socket {
-	s := &socket{Conn: conn}
+	s := &socket{Conn: conn, in: newTransfer(unix.SYS_RECVFROM, 0), out: newTransfer(unix.SYS_SENDTO, unix.MSG_NOSIGNAL)}
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		s.raw, _ = tcp.SyscallConn() // without it the connection is only slower
 	}
@@ -35,14 +36,12 @@ func (s *socket) Read(p []byte) (n int, err error) {
 	if s.beforeRead == nil {
 		return s.Conn.Read(p)
 	}
-	if s.beforeRead(); s.raw == nil || len(p) == 0 || len(p) > bufferBytes {
+	if s.beforeRead(); s.raw == nil || len(p) == 0 {
 		return s.Conn.Read(p)
 	}
-	var errno syscall.Errno
-	err = s.raw.Read(func(fd uintptr) bool {
-		n, errno = briefly(unix.SYS_READ, fd, p)
-		return errno != unix.EAGAIN
-	})
+	s.in.begin(p)
+	err = s.raw.Read(s.in.ifReady)
+	n, errno := s.in.end()
 	switch {
 	case err != nil:
 		return 0, err
@@ -74,26 +73,24 @@ func (s *socket) take() []byte {
 
 // try sends as much as the kernel takes at once, and returns the rest. Whoever sends that meets any error again.
 func (s *socket) try(p []byte) []byte {
-	if s.raw != nil {
-		_ = s.raw.Control(func(fd uintptr) {
-			n, _ := briefly(unix.SYS_WRITE, fd, p)
-			p = p[n:]
-		})
+	if s.raw == nil {
+		return p
 	}
-	return p
+	s.out.begin(p)
+	_ = s.raw.Control(s.out.once)
+	n, _ := s.out.end()
+	return p[n:]
 }
 
-// briefly reads or writes a socket that does not block, unknown to Go's scheduler. That would wake its monitor thread for the first call
-// after each idle moment, and a further thread for a call of more than 20 µs.
-func briefly(call, fd uintptr, p []byte) (int, syscall.Errno) {
-	for {
-		n, _, errno := unix.RawSyscall(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
-		if errno == 0 {
-			return int(n), 0
-		} else if errno != unix.EINTR {
-			return 0, errno
-		}
+// send waits until the kernel has all of p.
+func (s *socket) send(p []byte) (err error) {
+	if len(p) > 0 {
+		p = s.try(p)
 	}
+	if len(p) > 0 {
+		_, err = s.Conn.Write(p)
+	}
+	return err
 }
 
 // BeforeRead has a function called whenever all that has arrived is used up, and so before each wait for more.
@@ -111,7 +108,7 @@ func (s *socket) hurry() {
 	if s.raw == nil {
 		return
 	}
-	// It is a raw call for the reason that briefly gives. If it fails, the connection is only slower.
+	// It is a raw call for the reason that transfer gives. If it fails, the connection is only slower.
 	_ = s.raw.Control(func(fd uintptr) {
 		on := int32(1)
 		_, _, _ = unix.RawSyscall6(unix.SYS_SETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, uintptr(unsafe.Pointer(&on)), unsafe.Sizeof(on), 0)

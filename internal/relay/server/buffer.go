@@ -13,9 +13,10 @@ type buffers [bits.UintSize]sync.Pool
 // buffer is the memory of a write. Its users are the request and each message in an outbox, which may outlast the request. The methods
 // do nothing for nil.
 type buffer struct {
-	bytes []byte
-	users atomic.Int32
-	pool  *sync.Pool
+	bytes    []byte
+	users    atomic.Int32
+	pool     *sync.Pool
+	giveBack func() // release, as a value that is allocated once
 }
 
 // get returns a buffer with one user. It has old data, and less than twice the size.
@@ -24,15 +25,19 @@ func (all *buffers) get(size int) *buffer {
 	b, ok := all[power].Get().(*buffer)
 	if !ok {
 		b = &buffer{bytes: make([]byte, 1<<power), pool: &all[power]}
+		b.giveBack = b.release
 	}
-	b.retain()
+	b.users.Add(1)
 	return b
 }
 
-func (b *buffer) retain() {
-	if b != nil {
-		b.users.Add(1)
+// lend adds a user, who calls the result instead of release.
+func (b *buffer) lend() func() {
+	if b == nil {
+		return func() {}
 	}
+	b.users.Add(1)
+	return b.giveBack
 }
 
 func (b *buffer) release() {

@@ -38,8 +38,7 @@ type entry struct {
 type connection struct {
 	*nbd.Conn
 	outbox  *nbd.Outbox
-	pending map[uint64]*entry // by handle
-	handle  uint64            // the next one
+	pending pending
 	window  window
 	ahead   ahead
 }
@@ -97,7 +96,7 @@ func (l *link) letGo(which func(*entry) bool) {
 
 // connect gives a link that is held a connection.
 func (l *link) connect(conn *nbd.Conn) {
-	c := &connection{Conn: conn, outbox: nbd.NewOutbox(conn), pending: map[uint64]*entry{}, window: newWindow()}
+	c := &connection{Conn: conn, outbox: nbd.NewOutbox(conn), window: newWindow()}
 	l.conn = c
 	l.guest.server.work.Go(func() { l.fail(c, c.outbox.Run()) })
 	l.guest.server.work.Go(func() { l.fail(c, l.receive(c)) })
@@ -152,11 +151,8 @@ func (l *link) send(e *entry) {
 	}
 	e.open = len(e.parts)
 	for _, s := range e.parts {
-		r, data := e.part(s, c.handle)
-		e.buffer.retain()
-		c.outbox.PostRequest(r, data, e.buffer.release)
-		c.pending[c.handle] = e
-		c.handle++
+		r, data := e.part(s, c.pending.add(e))
+		c.outbox.PostRequest(r, data, e.buffer.lend())
 	}
 	l.guest.mu.posted.add(c.outbox)
 }
@@ -176,7 +172,7 @@ func (l *link) receive(c *connection) error {
 			return err
 		}
 		l.guest.mu.Lock()
-		e := c.pending[reply.Handle]
+		e := c.pending.find(reply.Handle)
 		l.guest.mu.Unlock()
 		switch {
 		case e == nil:
@@ -197,10 +193,9 @@ func (l *link) receive(c *connection) error {
 // confirm notes a reply, and reports whether more are due for the requests that were sent before it came.
 func (l *link) confirm(reply nbd.Reply) (due bool) {
 	c := l.conn
-	e, now := c.pending[reply.Handle], time.Now()
-	delete(c.pending, reply.Handle)
-	due = len(c.pending) > 0
-	if !c.owesOlder(reply.Handle) {
+	e, oldest := c.pending.remove(reply.Handle)
+	due, now := len(c.pending.sent) > 0, time.Now()
+	if oldest {
 		l.moved = now
 	}
 	if reply.Error != 0 {
@@ -223,16 +218,6 @@ func (l *link) confirm(reply nbd.Reply) (due bool) {
 		l.advance()
 	}
 	return due
-}
-
-// owesOlder reports whether a request that was sent before this one is in flight.
-func (c *connection) owesOlder(handle uint64) bool {
-	for other := range c.pending {
-		if other < handle {
-			return true
-		}
-	}
-	return false
 }
 
 // account notes what an entry that was confirmed leaves unflushed, and flushes the replica if that is a whole batch, or if the guest is
