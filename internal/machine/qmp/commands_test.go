@@ -140,6 +140,7 @@ var commands = []struct {
 		want: `chardev-add {"backend":{"data":{"addr":{"data":{"abstract":true,"path":"a","tight":true},"type":"unix"},"server":true,"wait":false},"type":"socket"},"id":"c"}`,
 	},
 	{method: "ChardevAdd", args: list{"c", qmp.File{Path: "/f"}}, want: `chardev-add {"backend":{"data":{"out":"/f"},"type":"file"},"id":"c"}`},
+	{method: "CloseFD", args: list{"f"}, want: `closefd {"fdname":"f"}`},
 	{method: "ChardevRemove", args: list{"c"}, want: `chardev-remove {"id":"c"}`},
 	{method: "QueryChardev", want: `query-chardev`, answer: `[{"label":"c","filename":"f"}]`, result: `[c]`},
 	{method: "NBDServerStart", args: list{qmp.NBDServer{Address: qmp.TCP("h", 9)}}, want: `nbd-server-start {"addr":{"data":{"host":"h","port":"9"},"type":"inet"}}`},

@@ -84,7 +84,7 @@ func (c Client) BlockdevSnapshot(ctx context.Context, node string, overlay Qcow2
 
 // ChardevToRing makes a character device keep the last bytes that the guest writes to it: a power of two.
 func (c Client) ChardevToRing(ctx context.Context, id string, bytes int) error {
-	return c.run(ctx, "chardev-change", object{"id": id, "backend": object{"type": "ringbuf", "data": object{"size": bytes}}})
+	return c.run(ctx, "chardev-change", object{"id": id, "backend": Ring{bytes}.backend()})
 }
 
 // RingRead takes up to this many bytes from such a device.

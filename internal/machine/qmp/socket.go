@@ -25,7 +25,7 @@ func Abstract(name string) Address {
 // legacy returns the address as QEMU's SocketAddressLegacy.
 func (a Address) legacy() object { return object{"type": a.family, "data": a.data} }
 
-// Chardev is what ChardevAdd creates: a Socket or a File.
+// Chardev is what ChardevAdd creates: a Socket, a File or a Ring.
 type Chardev interface{ backend() object }
 
 // Socket is a character device that connects to an address, or listens on it without waiting for a client. TCP sockets
@@ -49,6 +49,11 @@ type File struct{ Path string }
 
 func (f File) backend() object { return object{"type": "file", "data": object{"out": f.Path}} }
 
+// Ring is a character device that keeps the end of its output in memory. Its size is a power of two.
+type Ring struct{ Bytes int }
+
+func (r Ring) backend() object { return object{"type": "ringbuf", "data": object{"size": r.Bytes}} }
+
 // ChardevAdd creates a character device.
 func (c Client) ChardevAdd(ctx context.Context, id string, d Chardev) error {
 	return c.run(ctx, "chardev-add", object{"id": id, "backend": d.backend()})
@@ -70,18 +75,20 @@ type NBDServer struct {
 	TLSCreds, TLSAuthz string // optional: the IDs of a TLSCreds and an Authz
 }
 
+const nbdServerStart = "nbd-server-start"
+
 // NBDServerStart starts the NBD server.
 func (c Client) NBDServerStart(ctx context.Context, s NBDServer) error {
 	args := object{"addr": s.Address.legacy()}
 	optional(args, "tls-creds", s.TLSCreds)
 	optional(args, "tls-authz", s.TLSAuthz)
-	return c.run(ctx, "nbd-server-start", args)
+	return c.run(ctx, nbdServerStart, args)
 }
 
 // NBDServerChange is for a Monitor that follows the NBD server. It returns the TCP port on which a command starts that, or 0, and whether
 // the command stops it.
 func NBDServerChange(command string, args any) (port int, stops bool) {
-	if command == "nbd-server-start" {
+	if command == nbdServerStart {
 		for _, key := range []string{"addr", "data", "port"} {
 			o, _ := args.(object)
 			args = o[key]

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -43,6 +44,8 @@ type link interface {
 	watchQEMU(dom libvirt.Domain, tell func(qmp.Event)) (deliver func(), err error)
 	// downloadSparse tells search of the data and holes in a part of a volume, and drops the data. search must not be used after an error.
 	downloadSparse(v libvirt.StorageVol, part extent.Extent, search *holeSearch) error
+	// commandWithFile is QEMUDomainMonitorCommand with a file for QEMU. The link must have no other call meanwhile.
+	commandWithFile(dom libvirt.Domain, command string, file *os.File) (string, error)
 	// close ends the link, and all calls on it if the driver can do that. It does not block, and is called once.
 	close()
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"sync/atomic"
 
 	"github.com/digitalocean/go-libvirt/socket"
@@ -36,6 +37,8 @@ type framed struct {
 	ended  func(error)
 	heard  atomic.Pointer[func(qmp.Event)] // nil: nobody wants QEMU's events
 	search atomic.Pointer[holeSearch]      // nil: no sparse download is under way
+	// enclosed is sent with the next call; nil: there is no file to send.
+	enclosed atomic.Pointer[os.File]
 
 	ready    []byte // what go-libvirt reads next
 	answered uint32 // the serial of the last download whose reply has come

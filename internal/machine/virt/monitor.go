@@ -54,6 +54,9 @@ func (m *Monitor) QMP(ctx context.Context, command string, args, reply any) erro
 	if qmp.IsCont(command) {
 		return m.resume(ctx, command)
 	}
+	if start, is := qmp.AsServerStart(command, args); is {
+		return m.startNBDServer(ctx, start)
+	}
 	return m.send(ctx, command, args, reply)
 }
 

@@ -5,6 +5,7 @@ package virt
 import (
 	"errors"
 	"io"
+	"os"
 
 	"github.com/digitalocean/go-libvirt"
 	lib "libvirt.org/go/libvirt"
@@ -21,6 +22,20 @@ func (l *nativeLink) QEMUDomainMonitorCommand(dom libvirt.Domain, command string
 		return err
 	})
 	return answer, err
+}
+
+func (l *nativeLink) commandWithFile(dom libvirt.Domain, command string, file *os.File) (answer string, err error) {
+	raw, err := file.SyscallConn()
+	if err != nil {
+		return "", err
+	}
+	closed := raw.Control(func(uintptr) { // keeps the file open, even if the caller stops waiting
+		err = l.domain(dom, func(d *lib.Domain) (err error) {
+			answer, _, err = d.QemuMonitorCommandWithFiles(command, []os.File{*file}, 0)
+			return err
+		})
+	})
+	return answer, errors.Join(closed, err)
 }
 
 func (l *nativeLink) QEMUDomainAgentCommand(dom libvirt.Domain, command string, timeout int32, flags uint32) (answer libvirt.OptString, err error) {
