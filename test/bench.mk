@@ -1,6 +1,6 @@
 # The benchmarks. The Makefile includes this file.
 
-.PHONY: bench bench-mirror bench-archive bench-plan bench-resyncs scale
+.PHONY: bench bench-mirror bench-speed bench-archive bench-plan bench-resyncs scale
 
 bench: build ## measure the figures of docs/benchmarks.md (root, fio; some minutes)
 	@test/lab/setup
@@ -10,7 +10,18 @@ bench: build ## measure the figures of docs/benchmarks.md (root, fio; some minut
 bench-mirror: ## run fio on a plain disk, a mirrored one and a block copy: the tables of docs/benchmarks.md; RUN=regexp selects some (root, fio, gcc; 10 minutes)
 	@test/lab/setup
 	@command -v fio >/dev/null || { echo 'make bench-mirror: fio is missing: apt-get install fio' >&2; exit 1; }
-	$(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' -bench '$(or $(RUN),Fio|Commits|ActivityLog|FirstCopy)' -benchtime 1x ./test/mirror
+	$(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' -bench '$(or $(RUN),Fio|Commits|ActivityLog)' -benchtime 1x ./test/mirror
+
+bench-speed: bin/mirror-5e5d5052.test ## measure a first copy and small writes beside version 0.5, nbdcopy and a block copy; RUN=regexp selects some (root, fio, gcc; 4 minutes)
+	@test/lab/setup
+	@command -v fio >/dev/null || { echo 'make bench-speed: fio is missing: apt-get install fio' >&2; exit 1; }
+	FTLAB_SYSTEM=$(SYSTEM) test/mirror/on-system $(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' \
+		-bench '$(or $(RUN),FirstCopy|SmallWrites)' -benchtime 1x ./test/mirror -released '$(CURDIR)/$<'
+
+# The tests of a commit, whose program is also its relay. That needs the git history.
+bin/mirror-%.test:
+	tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive $* | tar -x -C "$$tree" && \
+		$(GO) -C "$$tree" test -c -trimpath -tags lab -o '$(CURDIR)/$@' ./test/mirror
 
 bench-archive: ## measure what a restore point costs, and the memory of an archive (root; some minutes)
 	@test/lab/setup

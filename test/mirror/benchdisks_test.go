@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ftagent/internal/cluster/api/apitest"
+	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/relay"
@@ -28,13 +29,15 @@ import (
 type bench struct {
 	*pair
 	// latency is what each disk takes for a write or a flush, with a cable between the hosts; 0: no time, and loopback.
-	latency time.Duration
-	cables  int
-	tools   string // the folder of what gcc has built
+	latency   time.Duration
+	cables    int
+	tools     string // the folder of what gcc has built
+	roundTrip string // what a cable adds, in milliseconds
+	released  bool   // see newReleasedBench
 }
 
-// roundTrip is what a cable adds, in milliseconds.
-const roundTrip = "0.2"
+// nearby is the round trip of a local network.
+const nearby = "0.2"
 
 func newBench(b *testing.B, latency time.Duration) *bench {
 	b.Helper()
@@ -47,7 +50,7 @@ func newBenchWith(b *testing.B, latency, flush time.Duration) *bench {
 	if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil { // make gives it a network of its own
 		b.Fatalf("ip: %v: %s", err, out)
 	}
-	p := &bench{pair: newPair(b), latency: latency, tools: b.TempDir()}
+	p := &bench{pair: newPair(b), latency: latency, roundTrip: nearby, tools: b.TempDir()}
 	p.certificates()
 	p.run("gcc", "-shared", "-fPIC", "-o", filepath.Join(p.tools, "plain_reads.so"), "testdata/plain_reads.c", "-ldl")
 	if slow := filepath.Join(p.tools, "slow_disk.so"); latency > 0 {
@@ -93,7 +96,7 @@ func (p *bench) latched(a relay.Attachment, replicas int) relay.Guest {
 	g, err := p.relay.Attach(p.Context(), a)
 	p.must(err)
 	for range replicas {
-		p.remote(p.full(), nagle)
+		p.remoteReplica(p.full())
 		p.must(p.relay.Join(p.Context(), a.UUID, p.away.Target))
 		p.must(p.relay.Latch(p.Context(), a.UUID, p.away.Generation))
 	}
@@ -105,11 +108,7 @@ func (p *bench) latched(a relay.Attachment, replicas int) relay.Guest {
 func (p *bench) blockCopied() string {
 	p.boot(p.full())
 	p.remote(p.full(), noDelay)
-	p.do(p.here, "object-add", object{"qom-type": "tls-creds-x509", "id": "tls", "dir": p.folder, "endpoint": "client"})
-	server := object{"type": "inet", "host": p.away.Address, "port": fmt.Sprint(p.away.Port)}
-	target := func(name string) object {
-		return object{"driver": "nbd", "node-name": name, "export": "image", "server": server, "tls-creds": "tls", "tls-hostname": p.away.Host}
-	}
+	target := p.targets()
 	p.do(p.here, "blockdev-add", target("copy"))
 	p.do(p.here, "blockdev-mirror", object{
 		"job-id": "copy", "device": libvirts, "target": "copy", "sync": "none", "copy-mode": "write-blocking", "filter-node-name": "split",
@@ -133,6 +132,15 @@ func (p *bench) blockCopied() string {
 	return p.here.uri()
 }
 
+// targets gives the guest's QEMU its certificates. The function returns the options of a node that connects to the newest replica.
+func (p *bench) targets() func(name string) object {
+	p.do(p.here, "object-add", object{"qom-type": "tls-creds-x509", "id": "tls", "dir": p.folder, "endpoint": "client"})
+	server := object{"type": "inet", "host": p.away.Address, "port": fmt.Sprint(p.away.Port)}
+	return func(name string) object {
+		return object{"driver": "nbd", "node-name": name, "export": "image", "server": server, "tls-creds": "tls", "tls-hostname": p.away.Host}
+	}
+}
+
 // hop returns the URIs of an image that is reached directly, and of one that is reached through the relay.
 func (p *bench) hop() (direct, relayed string) {
 	g := p.latched(relay.Attachment{Process: os.Getpid(), Disks: map[string]uint64{disk.Target: diskBytes}}, 1)
@@ -140,8 +148,18 @@ func (p *bench) hop() (direct, relayed string) {
 	return p.remoteURI(), fmt.Sprintf("nbd://%s:%d/%s", g.Address, g.Port, g.Export(disk.Target))
 }
 
-// The values of TCP_NODELAY. A replica has what QEMU gives it, but Nagle's algorithm would be unfair to the others.
+// The values of TCP_NODELAY.
 const nagle, noDelay = 0, 1
+
+// remoteReplica is remote for a QEMU that an agent has set up.
+func (p *bench) remoteReplica(image string) {
+	if p.released {
+		p.remote(image, nagle)
+		return
+	}
+	p.remote(image, noDelay)
+	p.must(protect.On(p.away).PrimeHeap(p.Context()))
+}
 
 // remote starts the next replica, whose exports require TLS.
 func (p *bench) remote(image string, tcp int) {
@@ -184,7 +202,7 @@ func (p *bench) listen() (ln *net.TCPListener) {
 	p.must(err)
 	defer home.Close()
 	lay := exec.Command("sh", "-ec", `./cable "$0" far "$1" 3<&-; ip link set "$0" netns /proc/self/fd/3; ip address add "$2" dev far; ip link set far up`,
-		near, roundTrip, network+"2/24")
+		near, p.roundTrip, network+"2/24")
 	lay.Dir, lay.Stderr, lay.ExtraFiles = p.tools, os.Stderr, []*os.File{home}
 	p.must(<-begin(func() (err error) {
 		runtime.LockOSThread()

@@ -3,6 +3,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -67,6 +68,7 @@ type relayProcess struct {
 	relay.Control
 	socket  *os.File
 	process *exec.Cmd
+	program string // empty: that of this test
 }
 
 // firstRelay starts the pair's relay.
@@ -88,7 +90,7 @@ func (p *pair) firstRelay() {
 // startRelay starts the next relay, and waits until it answers.
 func (p *pair) startRelay() {
 	p.Helper()
-	cmd := exec.Command(os.Args[0])
+	cmd := exec.Command(cmp.Or(p.relay.program, os.Args[0]))
 	cmd.Env, cmd.ExtraFiles, cmd.Stderr = append(os.Environ(), relayIn+"="+p.folder), []*os.File{p.relay.socket}, os.Stderr
 	cmd.SysProcAttr = endsWithTheTest()
 	p.must(cmd.Start())

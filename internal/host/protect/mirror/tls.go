@@ -34,6 +34,9 @@ func NameIn(agent *tls.Config) (string, error) {
 
 // startNBDServer starts an NBD server to which only these peers may connect, with TLS. Without any, everybody may.
 func startNBDServer(ctx context.Context, q protect.QEMU, at qmp.Address, peers ...string) error {
+	if err := q.PrimeHeap(ctx); err != nil {
+		return err
+	}
 	if len(peers) == 0 {
 		if err := checkAllPlain(ctx, q); err != nil {
 			return err

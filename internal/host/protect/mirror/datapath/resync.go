@@ -42,6 +42,9 @@ func StartResync(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft
 	if err := EndResync(ctx, q, r.Generation); err != nil {
 		return err
 	}
+	if err := q.PrimeHeap(ctx); err != nil {
+		return err
+	}
 	var all []Disk
 	err := eachDisk(ctx, q, disks, func(_ protect.Graph, d Disk) error {
 		all = append(all, d)
