@@ -15,7 +15,7 @@ bench-mirror: ## run fio on a plain disk, a mirrored one and a block copy: the t
 bench-speed: bin/mirror-5e5d5052.test ## measure a first copy and small writes beside version 0.5, nbdcopy and a block copy; RUN=regexp selects some (root, fio, gcc; 4 minutes)
 	@test/lab/setup
 	@command -v fio >/dev/null || { echo 'make bench-speed: fio is missing: apt-get install fio' >&2; exit 1; }
-	FTLAB_SYSTEM=$(SYSTEM) test/mirror/on-system $(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' \
+	test/mirror/on-system $(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' \
 		-bench '$(or $(RUN),FirstCopy|SmallWrites)' -benchtime 1x ./test/mirror -released '$(CURDIR)/$<'
 
 # The tests of a commit, whose program is also its relay. That needs the git history.
