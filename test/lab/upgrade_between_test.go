@@ -17,6 +17,7 @@ func TestUpgradeOfGuestsBetweenVersions(t *testing.T) {
 	const newHome, newReplica, oldHome, oldReplica = ft.HostID("host-b"), ft.HostID("host-c"), ft.HostID("host-f"), ft.HostID("host-d")
 	u, p := newReleasedCluster(t, fifthRelease), &protectedGuest{at: "host-a"}
 	db, writer := startUpgradedGuest(t, oldHome), startWriter(t, "web-log", newHome)
+	writer.watch(t)
 	db.write(t, oldHome)
 	u.releasedCtl("protect", upgradedName, "--kind", "mirror", "--to", string(newReplica), "--yes")
 	u.releasedCtl("protect", writer.name, "--kind", "mirror", "--to", string(oldReplica), "--activity-log", "always", "--yes")
