@@ -67,6 +67,7 @@ func (a *app) checkCommand() *cobra.Command {
 	f.SortFlags = false
 	f.IntVarP(&t.warning, "warning", "w", 0, "WARNING if more than `N` guests are not compliant")
 	f.IntVarP(&t.critical, "critical", "c", -1, "CRITICAL if more than `N` guests are not compliant (default: never)")
+	f.Lookup("critical").DefValue = "0" // the help leaves this default out, and would show -1
 	f.IntVar(&t.unprotected, "unprotected", 0, "CRITICAL if more than `N` protected guests have no replica")
 	f.Float64Var(&t.age, "max-age", 60, "WARNING if the leader's data is older than this many `SECONDS`")
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {

@@ -75,8 +75,14 @@ again. If several rules match a guest, the one that fixes the most characters ap
 		if rule.Pattern, err = pattern(args); err != nil {
 			return err
 		}
-		if f.Changed("replicas") && rule.Replicas == 0 {
-			return usage(c, "--replicas 0: want 1 to %d", ft.MaxReplicas)
+		if f.Changed("replicas") && (rule.Replicas < 1 || rule.Replicas > ft.MaxReplicas) {
+			return usage(c, "--replicas %d: want 1 to %d", rule.Replicas, ft.MaxReplicas)
+		}
+		if rule.Priority < -ft.PriorityMax || rule.Priority > ft.PriorityMax {
+			return usage(c, "--priority %d: want %d to %d", rule.Priority, -ft.PriorityMax, ft.PriorityMax)
+		}
+		if wait := delay.Truncate(time.Second); wait < ft.RuleWaitMin || wait > ft.RuleWaitMax {
+			return usage(c, "--delay %v: want %v to %v", *delay, ft.RuleWaitMin, ft.RuleWaitMax)
 		}
 		rule.WaitS = int64(*delay / time.Second)
 		if err := rule.Check(); err != nil {

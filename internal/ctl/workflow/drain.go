@@ -25,6 +25,7 @@ type Drain struct {
 	keepsSets bool
 	kept      int
 
+	closed   bool          // this drain has closed the hosts, and has said so
 	hosts    []ft.HostID   // those of Target
 	first    []ft.PairLine // the pairs whose primaries can be switched over now
 	later    []ft.PairLine // those whose secondaries are on the hosts too, and must leave first
@@ -78,7 +79,7 @@ func (d *Drain) moveSecondaries(ctx context.Context) error {
 		return err
 	}
 	plan, err := d.Propose(ctx, request)
-	if err == nil {
+	if err == nil && d.isNews(plan) {
 		err = d.Preview(ctx, plan)
 	}
 	if refused(err) || exit.Is(err, exit.Refused) { // the view is not settled, or a pause has begun
@@ -111,10 +112,19 @@ func (d *Drain) moveSecondaries(ctx context.Context) error {
 // close records the drain, which keeps guests away.
 func (d *Drain) close(ctx context.Context) error {
 	is, err := d.Operate(ctx, wire.Operation{Do: ledger.EntryDrain, Target: d.Target, Reason: d.Reason})
-	if err == nil {
+	if err != nil {
+		return err
+	}
+	if is.Changed || !d.closed {
 		d.Report.Say("%s", is.Text)
 	}
-	return err
+	d.closed = true
+	return nil
+}
+
+// isNews reports whether a plan is worth showing. Once the drain is under way, an empty plan only confirms that the replicas have left.
+func (d *Drain) isNews(plan ft.Plan) bool {
+	return !d.closed || len(plan.Moves)+len(plan.Unresolved)+len(plan.Staying) > 0
 }
 
 // postponed is the error of a drain whose plan the leader has refused for now. It wraps the leader's fault.

@@ -23,7 +23,7 @@ func (b API) Voters(context.Context) (wire.Voters, error) {
 
 func (l *Controller) voterList() wire.Voters {
 	now, v := l.changer.now(), l.View()
-	is := wire.Voters{Version: 1, Leader: l.Host, Term: v.Leadership.Term, Doing: l.changer.said(), Auto: l.Voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
+	is := wire.Voters{Version: 1, Leader: l.Host, Term: v.Leadership.Term, Auto: l.Voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
 	hosts := slices.Clone(now.Want)
 	votes := 0
 	for _, server := range now.Now {
@@ -61,6 +61,9 @@ func (l *Controller) voterList() wire.Voters {
 		is.Voters = append(is.Voters, one)
 	}
 	is.Settled = now.Next() == leader.VoterChange{}
+	if !is.Settled { // the changer names its last step until it looks again
+		is.Doing = l.changer.said()
+	}
 	return is
 }
 
