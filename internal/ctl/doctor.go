@@ -69,6 +69,7 @@ func (a *app) doctor(ctx context.Context, _ []string) error {
 	if r.Status != nil {
 		peer.Complete(r.Status)
 	}
+	r = doctor.WithoutForgotten(r)
 	v := ui.DoctorAnswer{Version: 1, By: r.By, Hosts: []ft.HostID{}, Findings: doctor.Examine(r)}
 	for _, h := range r.Hosts {
 		if h.Checkup != nil {

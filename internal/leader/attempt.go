@@ -20,6 +20,8 @@ type Attempt struct {
 	TargetLost bool
 	// Waits tells operators why the failover stays open: its target is lost, it is being given up, or it waits for another guest.
 	Waits string
+	// Queued says that the guest only waits for its turn to start, so nobody has to act.
+	Queued bool
 	// GivingUp is since when the guest is better off elsewhere, and Why says why; zero: it is not.
 	GivingUp time.Time
 	Why      string

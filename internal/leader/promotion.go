@@ -24,7 +24,7 @@ func (d *decision) continueAttempts() {
 			continue
 		}
 		f, a := *w.Failover, d.state.Attempt(w)
-		a.Of, a.Waits = f.ID(), ""
+		a.Of, a.Waits, a.Queued = f.ID(), "", false
 		switch {
 		case !d.view.Majority:
 			a.FirstAsked = time.Time{} // the time limit counts only while results can be recorded
@@ -65,7 +65,7 @@ func (d *decision) continueFailover(f ft.Failover, a *Attempt) {
 	case d.awaitsRepair(f):
 		a.Waits = d.repairText(f)
 	case d.state.StartSlots[f.Pair].NotYet != "":
-		a.Waits = d.state.StartSlots[f.Pair].NotYet
+		a.Waits, a.Queued = d.state.StartSlots[f.Pair].NotYet, true
 	default:
 		a.Waits = cmp.Or(d.pausedWithoutMetadata(f), a.Waits)
 		d.askToPromote(f, a)

@@ -49,7 +49,8 @@ func (d *decision) recovery(a *Assessment) ft.RecoveryStatus {
 		if why := d.state.Trouble(w.ServingRights); why != "" {
 			return ft.RecoveryStatus{Recovery: ft.RecoveryBlocked, Detail: fmt.Sprintf("it does not start on %s yet: %s", w.Failover.To, why)}
 		}
-		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: "it is being started on " + string(w.Failover.To)}
+		turn := d.state.Attempt(w.ServingRights).Waits
+		return ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: cmp.Or(turn, "it is being started on "+string(w.Failover.To))}
 	}
 	p := a.verdict()
 	if p.Failover.To != "" && stateOf(d.view, p.Failover.To) != ft.StateDead {
@@ -65,7 +66,10 @@ func (d *decision) recovery(a *Assessment) ft.RecoveryStatus {
 
 // Trouble returns why the guest of a failover that is under way does not run yet; empty: nothing has failed.
 func (s State) Trouble(w ft.ServingRights) string {
-	return cmp.Or(s.Attempt(w).Waits, s.Replies.LastError(w))
+	if a := s.Attempt(w); a.Waits != "" && !a.Queued {
+		return a.Waits
+	}
+	return s.Replies.LastError(w)
 }
 
 // failoverRecovery is recovery for a pair with a half that could take over.

@@ -46,6 +46,8 @@ func (c *account) findRemedy() {
 		g.Help.Line = "ftctl rebalance --repair-rules"
 	case g.IfLost.Fate == ft.FateLost && g.Replica != "":
 		g.Detail = "ftagent waits until its replica is in sync again, or is given up"
+	case g.IfLost.Fate == ft.FateNoMajority:
+		g.Detail, g.Help.Line = c.voterRemedy()
 	default:
 		g.Help.Line = doctor
 	}

@@ -104,6 +104,17 @@ func (p *Page) pasted(c ft.Command) string {
 	return fmt.Sprintf("%s   # on %s", p.paint(styleHead, c.Line), c.On)
 }
 
+// steps prints what helps those of some guests that are degraded and in no incident.
+func (p *Page) steps(chosen []ft.GuestLine, incidents []roster.Incident) {
+	steps, more := first(p, roster.Steps(chosen, incidents), causesMax)
+	for _, part := range steps {
+		p.Linef("")
+		p.Parf(4, "%s", part)
+		p.command(4, part.Help)
+	}
+	p.more(more, "step")
+}
+
 // Guests prints some guests of a status, and which of them would be lost with their hosts.
 func (p *Page) Guests(s *ft.Status, chosen []ft.GuestLine) {
 	p.guestCount(s)
@@ -116,13 +127,7 @@ func (p *Page) Guests(s *ft.Status, chosen []ft.GuestLine) {
 	} else {
 		p.guestTable(s, chosen, s.GuestCount.Warn)
 	}
-	steps, more := first(p, roster.Steps(chosen, incidents), causesMax)
-	for _, part := range steps {
-		p.Linef("")
-		p.Parf(4, "%s", part)
-		p.command(4, part.Help)
-	}
-	p.more(more, "step")
+	p.steps(chosen, incidents)
 	p.risks(s, chosen)
 	p.leftovers(s)
 	if why := roster.Incomplete(s.GuestCount); why != "" {

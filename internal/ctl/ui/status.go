@@ -26,6 +26,7 @@ func (p *Page) Status(s ft.Status, from string) {
 		p.Parf(4, "%s", text)
 	}
 	p.ruleProgress(&s)
+	p.steps(withoutMajority(&s), incidents)
 	p.Linef("")
 	full := p.wide || misplaced(&s)
 	if full {
@@ -56,6 +57,11 @@ func (p *Page) Status(s ft.Status, from string) {
 		p.Linef("")
 		p.groupsInShort(s.Groups)
 	}
+}
+
+// withoutMajority returns the guests that lack voters for a failover, and for which the leader knows what helps.
+func withoutMajority(s *ft.Status) []ft.GuestLine {
+	return slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestLine) bool { return g.IfLost.Fate != ft.FateNoMajority || g.Detail == "" })
 }
 
 // misplaced reports whether something is wrong with the placement itself. What is down, or lacks a replica, is said of its guest.

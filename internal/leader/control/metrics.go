@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/leader"
 	"ftagent/internal/monitor/metrics"
 	"ftagent/internal/planner"
 )
@@ -22,7 +23,8 @@ func (l *Controller) Sample() *metrics.Cluster {
 			c.Exposures = append(c.Exposures, x.At(begun))
 		}
 	}
-	if survey, err := planner.DrillAll(v.Snapshot.Shown(), ft.LevelUnset, planner.DrillOptions{Status: &c.Status}); err == nil { // on an error, ftctl drill says why
+	shown := leader.Shown(begun, l.stateWith(ledger), v)
+	if survey, err := planner.DrillAll(shown.Snapshot.Shown(), ft.LevelUnset, planner.DrillOptions{Status: &c.Status}); err == nil { // on an error, ftctl drill says why
 		for i := range survey.Drills {
 			c.NPlusOne[survey.Drills[i].Domains[0]] = survey.Drills[i].OK()
 		}

@@ -38,7 +38,7 @@ func (b API) Status(context.Context) (ft.Status, error) {
 // status evaluates a view. People, checks and metrics all use its result.
 func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 	state, now := l.stateWith(ledger), time.Now()
-	v = leader.JoinSwaps(now, state, v)
+	v = leader.Shown(now, state, v)
 	s := fdmatrix.Status(v.Snapshot.Shown())
 	s.Leader, s.Term = &v.Leadership.Leader, v.Leadership.Term
 	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
@@ -89,7 +89,7 @@ func (b API) Snapshot(context.Context) (ft.Snapshot, error) {
 	if err != nil {
 		return ft.Snapshot{}, err
 	}
-	v := leader.JoinSwaps(time.Now(), l.stateWith(l.Voter.Ledger()), l.View())
+	v := leader.Shown(time.Now(), l.stateWith(l.Voter.Ledger()), l.View())
 	return v.WithoutSelftests().Snapshot.Shown(), nil
 }
 

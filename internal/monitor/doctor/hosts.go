@@ -12,6 +12,18 @@ import (
 
 const silentHost = "No guest can be moved to or from the host, and no plan can be made while the host counts as alive."
 
+// WithoutForgotten returns a round without the dead hosts that an operator has forgotten, and that the leader no longer lists.
+func WithoutForgotten(r wire.Round) wire.Round {
+	if r.Status == nil || r.Status.Controls == nil {
+		return r
+	}
+	listed := r.Status.HostsByName()
+	r.Hosts = slices.DeleteFunc(slices.Clone(r.Hosts), func(h wire.RoundAnswer) bool {
+		return h.Checkup == nil && r.Status.Controls.Forgot(h.Host) && listed[h.Host] == nil
+	})
+	return r
+}
+
 func agents(r *round) (all []Finding) {
 	for _, h := range r.Hosts {
 		switch {

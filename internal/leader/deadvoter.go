@@ -1,0 +1,57 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// addForgottenVoters makes a forgotten voter count as dead, although the status does not list it.
+func (b *publisher) addForgottenVoters() {
+	if b.status.Failover == nil {
+		return
+	}
+	for _, h := range b.status.Failover.Voters {
+		if b.hosts[h] == nil && b.d.forgot(h) {
+			b.hosts[h] = &ft.HostStatus{Host: ft.Host{Name: h, State: ft.StateDead}}
+		}
+	}
+}
+
+// voterRemedy says what helps a guest without whose host the voters would have no majority.
+func (b *publisher) voterRemedy() (detail, command string) {
+	voters := b.status.Failover.Voters
+	i := slices.IndexFunc(voters, func(h ft.HostID) bool { return b.stateOf(h) == ft.StateDead })
+	if i < 0 {
+		return "", doctor
+	}
+	detail = fmt.Sprintf("the voter %s is dead. Bring it back, or ", voters[i])
+	spare := b.spareVoter(voters)
+	if spare == "" {
+		return detail + "add a host that can take its vote", ""
+	}
+	command = fmt.Sprintf("ftctl voters replace %s %s", voters[i], spare)
+	if b.d.state.Ledger.AutoVoters {
+		return detail + "the leader replaces it after ten minutes. To choose the voters yourself from now on:", command
+	}
+	return detail + "replace it:", command
+}
+
+// spareVoter returns a live host without a vote, from the fault domain with the fewest live voters; empty: there is none.
+func (b *publisher) spareVoter(voters []ft.HostID) (spare ft.HostID) {
+	votes := map[ft.Domain]int{}
+	for _, h := range voters {
+		votes[b.domains[h]] += one(b.stateOf(h) != ft.StateDead)
+	}
+	for i := range b.status.Hosts {
+		h := &b.status.Hosts[i]
+		if h.State != ft.StateAlive || h.Draining || slices.Contains(voters, h.Name) {
+			continue
+		}
+		if spare == "" || votes[b.domains[h.Name]] < votes[b.domains[spare]] {
+			spare = h.Name
+		}
+	}
+	return spare
+}
