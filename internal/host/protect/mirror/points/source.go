@@ -77,6 +77,8 @@ const (
 	sweepWithin = 15 * time.Second
 	// eventsThrottled is for how long QEMU holds an event back after one of the same kind. The next capture must not begin before.
 	eventsThrottled = time.Second
+	// claimWithin is how long a pass waits for the end of an earlier one.
+	claimWithin = 5 * time.Second
 )
 
 // Source answers the passes of archives, one at a time for each guest.
@@ -110,8 +112,8 @@ func (s *Source) Run(ctx context.Context) error {
 // Serve answers one pass. The caller has checked that the guest is opened to the archive.
 func (s *Source) Serve(ctx context.Context, conn *stream.Conn, archive string, request stream.Pass) error {
 	uuid := request.Guest.UUID
-	if _, taken := s.busy.LoadOrStore(uuid, true); taken {
-		return errors.New("an earlier pull still uses the replica")
+	if err := s.claim(ctx, uuid); err != nil {
+		return err
 	}
 	p := &pass{
 		Source: s, request: request, uuid: uuid,
@@ -130,6 +132,20 @@ func (s *Source) Serve(ctx context.Context, conn *stream.Conn, archive string, r
 		return err
 	}
 	return conn.Send(end)
+}
+
+// claim gives a replica to a pass. An archive that has broken a pass off may be back before this host has ended that pass.
+func (s *Source) claim(ctx context.Context, uuid string) error {
+	ctx, cancel := clock.WithTimeout(ctx, claimWithin)
+	defer cancel()
+	for {
+		if _, taken := s.busy.LoadOrStore(uuid, true); !taken {
+			return nil
+		}
+		if clock.Sleep(ctx, protect.LookAgain) != nil {
+			return errors.New("an earlier pull still uses the replica")
+		}
+	}
 }
 
 func (s *Source) thaw(ctx context.Context, uuid string) (done bool) {
