@@ -153,6 +153,8 @@ func (d *decision) reprotectionHeld(asked bool) string {
 		why = d.state.Braking(d.now)
 	case !asked && d.missesHost():
 		why = "a host does not answer, and is not known to be lost yet"
+	case !asked && d.startsGuests():
+		why = "guests that are down start first"
 	case d.closedRun() != "":
 		why = d.closedRun()
 	default:

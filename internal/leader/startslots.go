@@ -129,7 +129,17 @@ func (q *queue) gather() (due []starter) {
 }
 
 // holds reports whether a guest has its turn, and still holds others up.
-func (q *queue) holds(t StartSlot) bool { return !t.Given.IsZero() && q.now.Sub(t.Given) < turnFor }
+func (d *decision) holds(t StartSlot) bool { return !t.Given.IsZero() && d.now.Sub(t.Given) < turnFor }
+
+// startsGuests reports whether a failover has its turn. A new replica costs its hosts as much as several starts, and would delay them.
+func (d *decision) startsGuests() bool {
+	for pair, t := range d.state.StartSlots {
+		if w := d.state.Ledger.ServingRights(pair); d.holds(t) && w.Failing() && d.state.Replies.LastError(w) == "" {
+			return true
+		}
+	}
+	return false
+}
 
 // awaits returns which guest is not up yet that a guest starts after, or "".
 func (q *queue) awaits(s starter, waited time.Duration) string {

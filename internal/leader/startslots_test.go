@@ -169,3 +169,25 @@ func TestTurnsInAFailover(t *testing.T) {
 		t.Errorf("promoted %q, want %q", promoted, want)
 	}
 }
+
+// A new replica would take the processors from the guests that are still down. One that hangs delays the replicas only for its turn.
+func TestGuestsStartBeforeOthersGetReplicas(t *testing.T) {
+	orders := ft.StartOrders{"a": {}, "b": {}}
+	w := orderedWorld(t, orders)
+	w.losesHostE(orders)
+	waitsAfter := func(d time.Duration) bool {
+		for range d / time.Second {
+			w.after(time.Second)
+			w.step()
+		}
+		return strings.Contains(w.state.Repairs["a"].Waits, "guests that are down start first")
+	}
+	waitsAfter(unorderedMax + time.Second)
+	w.namedHalf("a", "host-b", ft.RolePrimary, 3, latched)
+	if !waitsAfter(3 * time.Second) {
+		t.Errorf("while b starts: got %+v", w.state.Repairs["a"])
+	}
+	if waitsAfter(turnFor) {
+		t.Error("a still waits for b, which hangs")
+	}
+}
