@@ -48,6 +48,12 @@ func (kernel) Unanswered(address string, port int) (bool, error) {
 	return sockdiag.Unanswered(address, port)
 }
 
+func (kernel) TrafficAt(port int) ([]sockdiag.Traffic, error) { return sockdiag.TrafficAt(port) }
+
+func (kernel) TrafficOf(connection string) (sockdiag.Traffic, bool) {
+	return sockdiag.TrafficOf(connection)
+}
+
 func (kernel) CanListen(ctx context.Context, address string, port int) bool {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(address, strconv.Itoa(port)))
 	return err == nil && l.Close() == nil

@@ -30,6 +30,28 @@ func memoryPorts(c *config.Config, root fs.FS) config.Ports {
 // Offer returns what this host has of the things that a guest needs (livemigrate.Observer): libvirt's part, and the
 // machine's.
 func (h *hostInfo) Offer(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, error) {
+	has, err := h.offerForStart(ctx, n)
+	if err != nil || has.PortsAll > 0 {
+		return has, err
+	}
+	ports, err := netstat.Listening(h.root)
+	if err != nil {
+		has.Errors = append(has.Errors, fmt.Sprintf("ports: %v", err))
+		return has, nil
+	}
+	has.PortsAll = h.ports.Last - h.ports.First + 1
+	for p := h.ports.First; p <= h.ports.Last; p++ {
+		if !ports[p] {
+			has.PortsFree++
+		}
+	}
+	has.Port = checkup.LibvirtPort(h.uri)
+	has.Listens = ports[has.Port]
+	return has, nil
+}
+
+// offerForStart is Offer without the ports, which only a migration needs, and which take long to list on a host with many connections.
+func (h *hostInfo) offerForStart(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, error) {
 	has, err := h.hypervisor.Offer(ctx, n)
 	if err != nil || has.PortsAll > 0 { // a hypervisor in memory simulates its machine too
 		return has, err
@@ -46,18 +68,6 @@ func (h *hostInfo) Offer(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, er
 	note("interfaces", err)
 	if err == nil && !slices.Contains(has.Interfaces, h.isolated) {
 		has.NoIsolation = noIsolation(h.root, h.isolated)
-	}
-	ports, err := netstat.Listening(h.root)
-	note("ports", err)
-	if err == nil {
-		has.PortsAll = h.ports.Last - h.ports.First + 1
-		for p := h.ports.First; p <= h.ports.Last; p++ {
-			if !ports[p] {
-				has.PortsFree++
-			}
-		}
-		has.Port = checkup.LibvirtPort(h.uri)
-		has.Listens = ports[has.Port]
 	}
 	has.Paths, has.Inodes, err = h.paths(ctx, slices.Concat(n.Disks, n.Reads))
 	note("disks", err)

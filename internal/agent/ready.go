@@ -46,7 +46,7 @@ func (h *hostInfo) lacks(ctx context.Context, replica ft.Guest, doc string) (str
 		n.HugePages, n.Pages = false, nil
 	}
 	n.CPU = "" // compared when the replica was made
-	has, err := h.Offer(ctx, n)
+	has, err := h.offerForStart(ctx, n)
 	if err != nil {
 		return "", err
 	}

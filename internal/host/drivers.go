@@ -31,7 +31,7 @@ func (h *Host) buildMirror() *mirror.Driver {
 	}
 	if h.secondaries != nil {
 		h.replicas = mirror.NewReplicas(h.secondaries, tapped(h, mirror.ReplicaOptions{
-			Relay: o.Relay, RelayName: relayName, Identity: o.TLS.Identity, Agent: o.TLS.Agent, Certificates: o.TLS.Certificates,
+			Kernel: o.Kernel, Relay: o.Relay, RelayName: relayName, Identity: o.TLS.Identity, Agent: o.TLS.Agent, Certificates: o.TLS.Certificates,
 			Notes: notes, Medium: o.Peers.Medium, Lacks: o.Local.Lacks, Wanted: h.LeaseToPromote, Commit: h.commitTakeover, ClaimArrival: timedLeases{h.leases, h.workers}.ClaimArrival,
 			OnChange: o.Leader.ReportSoon, WouldResync: h.wouldResync, Logs: logs,
 		}))

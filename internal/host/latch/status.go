@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/relay"
 )
 
 // Status is what the relay has last said about the present process of a guest.
@@ -63,4 +64,15 @@ func (l *Latches) Guests() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return sortedKeys(l.guests)
+}
+
+// Relayed returns the relay's record of a guest's present process, and when the relay was asked for it. Both are zero if it has none, or
+// has failed to answer since. It does not block, and the caller must not change the record.
+func (l *Latches) Relayed(uuid string) (record relay.Guest, asked time.Time) {
+	l.with(uuid, func(g *guest) {
+		if !g.Ended && !l.down {
+			record, asked = g.Guest, l.seen
+		}
+	})
+	return record, asked
 }

@@ -26,6 +26,7 @@ func (o *observer) run(ctx context.Context) {
 		if err := o.session(ctx); err != nil && ctx.Err() == nil {
 			o.Log.Debug().Err(err).Msg("no session with QEMU: trying again")
 		}
+		o.Workers.NoteChange(o.UUID)
 		o.probe.Offline(ctx) // the other half can be lost while this QEMU hangs
 		o.judge(ctx)
 		_ = clock.Sleep(ctx, WatchEvery) // the loop checks ctx
@@ -46,6 +47,7 @@ func (o *observer) session(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	o.Workers.NoteChange(o.UUID) // events were missed until now
 	o.probe.Opened(clock.Now(ctx))
 	for next := clock.Now(ctx).Add(WatchEvery); ; {
 		e, err := qmp.NextEvent(ctx, next.Sub(clock.Now(ctx)), events)
@@ -57,8 +59,10 @@ func (o *observer) session(ctx context.Context) error {
 		case e.Event == "":
 			o.judge(ctx) // QEMU may take long to answer, or hang
 			next = clock.Now(ctx).Add(o.pollEvery())
-		case !o.probe.Event(ctx, s, e):
-			continue
+		default:
+			if o.Workers.NoteChange(o.UUID); !o.probe.Event(ctx, s, e) {
+				continue
+			}
 		}
 		if err := o.probe.Poll(ctx, s); err != nil {
 			for range len(events) { // those that have come meanwhile would end with the session
@@ -100,7 +104,9 @@ func (o *observer) judge(ctx context.Context) {
 		o.probe.Outdated()
 	}
 	was, h := o.health, o.probe.Verdict(clock.Now(ctx))
-	o.health = h
+	if o.health = h; h.Protection != was.Protection || h.Role == ft.RolePrimary && h.Protection == ft.ProtectionDegraded {
+		o.Workers.NoteChange(o.UUID)
+	}
 	worker.Change(o.Workers, o.UUID, func(is *watched) {
 		if is.by == o {
 			is.health = h

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/machine/sockdiag"
 )
 
 // Peers are the other hosts. A request that has the name of a method of host.Host reaches that method on the host at.
@@ -40,6 +41,9 @@ type Kernel interface {
 	Unreachable(ctx context.Context, address string, port int) bool
 	// CanListen reports whether a port of this host is free.
 	CanListen(ctx context.Context, address string, port int) bool
+	// TrafficAt and TrafficOf are those of package sockdiag.
+	TrafficAt(port int) ([]sockdiag.Traffic, error)
+	TrafficOf(connection string) (sockdiag.Traffic, bool)
 }
 
 // Leader is the cluster's leader, as this host knows it.

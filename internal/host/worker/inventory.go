@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -65,6 +66,9 @@ func (p *Pool) Read(ctx context.Context, uuid string) (ft.Guest, error) {
 // describe takes a description unless it has a newer one, and returns it with what libvirt has forgotten.
 func (w *worker) describe(asked time.Time, g ft.Guest) ft.Guest {
 	if g = w.withCrash(g); !asked.Before(w.describedAt) {
+		if !reflect.DeepEqual(g, w.guest) {
+			w.changes++
+		}
 		w.guest, w.describedAt, w.end = g, asked, w.end.after(g)
 	}
 	return g
@@ -92,6 +96,7 @@ func (p *Pool) Newest() Listing {
 func (p *Pool) Changed(edited string) {
 	defer p.wake.Raise()
 	if edited != "" {
+		p.NoteChange(edited)
 		p.hurry(edited, func(r Routine) bool { return r.AfterEdits })
 	}
 	p.mu.Lock()

@@ -37,6 +37,7 @@ type worker struct {
 	guest       ft.Guest  // as libvirt has last described it; zero: it has not, or the guest is gone
 	describedAt time.Time // when libvirt was asked for that
 	end         ending
+	changes     uint64 // see changes.go
 
 	queue  []*turn // those that have begun and those that wait, in the order of their arrival
 	runs   []run   // for each of the pool's routines

@@ -22,10 +22,12 @@ const (
 	tcpListen        = 10
 	notListening     = ^uint32(1 << tcpListen)
 	diagRequest      = 56 // struct inet_diag_req_v2
+	diagExtensions   = 2  // offset of idiag_ext there
 	diagSocketID     = 48 // struct inet_diag_sockid: ports, addresses, interface, cookie
 	diagLocal        = 4  // offset of the local address there
 	diagCookie       = 40 // offset of the cookie there
 	diagAnswer       = 4  // offset of struct inet_diag_sockid in struct inet_diag_msg
+	diagState        = 1  // offset of idiag_state there
 	diagAgain        = 3  // offset of idiag_retrans there
 
 	sentAgain = 3 // how often data is sent again before a connection counts as cut: the intervals begin at 0.2 s, and double
@@ -216,6 +218,15 @@ func CanKill(ctx context.Context) error {
 // diag queries the kernel about TCP sockets, or makes it end one, and reads the answer. again is how often in a row it has sent the
 // same data, or asked whether it may send more.
 func diag(fd int, kind, flags uint16, family byte, states uint32, id []byte, each func(id []byte, again uint8)) error {
+	return exchange(fd, request(kind, flags, family, states, id), func(answer []byte) {
+		if each != nil {
+			each(answer[diagAnswer:diagAnswer+diagSocketID], answer[diagAgain])
+		}
+	})
+}
+
+// request returns a message with a struct inet_diag_req_v2.
+func request(kind, flags uint16, family byte, states uint32, id []byte) []byte {
 	m := make([]byte, syscall.NLMSG_HDRLEN+diagRequest)
 	native := binary.NativeEndian
 	native.PutUint32(m, uint32(len(m)))
@@ -225,10 +236,15 @@ func diag(fd int, kind, flags uint16, family byte, states uint32, id []byte, eac
 	body[0], body[1] = family, syscall.IPPROTO_TCP
 	native.PutUint32(body[4:], states)
 	copy(body[8:], id)
+	return m
+}
+
+// exchange sends a request, and passes on each struct inet_diag_msg of the answer.
+func exchange(fd int, m []byte, each func(answer []byte)) error {
 	if err := syscall.Sendto(fd, m, 0, &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}); err != nil {
 		return err
 	}
-	buf := make([]byte, 1<<16)
+	buf := make([]byte, 8<<10) // NLMSG_GOODSIZE: the kernel sends no more at once to a reader that asks for no more
 	for {
 		n, _, err := syscall.Recvfrom(fd, buf, 0)
 		if err != nil {
@@ -243,13 +259,13 @@ func diag(fd int, kind, flags uint16, family byte, states uint32, id []byte, eac
 			case syscall.NLMSG_DONE:
 				return nil
 			case syscall.NLMSG_ERROR:
-				if code := int32(native.Uint32(a.Data)); code != 0 {
+				if code := int32(binary.NativeEndian.Uint32(a.Data)); code != 0 {
 					return syscall.Errno(-code)
 				}
 				return nil
 			case sockDiagByFamily:
-				if each != nil && len(a.Data) >= diagAnswer+diagSocketID {
-					each(a.Data[diagAnswer:diagAnswer+diagSocketID], a.Data[diagAgain])
+				if len(a.Data) >= diagAnswer+diagSocketID {
+					each(a.Data)
 				}
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -57,6 +58,11 @@ type cached struct {
 
 func (f *cached) protected() bool {
 	return f.dom.mark.pair != nil && f.dom.mark.pair.Replication != nil
+}
+
+func (f *cached) isReplica() bool {
+	m := f.dom.mark.pair
+	return f.protected() && m.Role == ft.RoleSecondary && m.Mechanism.Has(ft.DiskReplica)
 }
 
 // seen is a domain as returned by a list or a lookup.
@@ -208,6 +214,9 @@ func (c *Client) parsed(s seen, doc document) (*cached, error) {
 	c.mu.Lock()
 	c.cache[s.uuid()] = f
 	c.mu.Unlock()
+	if old != nil && old.id == f.id && f.protected() && !reflect.DeepEqual(old.dom.disks, d.disks) {
+		c.heard(s.uuid(), changeDevices) // libvirt has no event for an external snapshot
+	}
 	return f, nil
 }
 

@@ -13,9 +13,9 @@ import (
 
 // Lists rely on a guest's XML for some time, unless libvirt reports an event about it, or this client changes it.
 const (
-	// ordinaryFor is that time in Inventory for a guest that is not protected.
+	// ordinaryFor is that time for the process of a replica, and in Inventory for a guest that is not protected.
 	ordinaryFor = 30 * time.Second
-	// crowdedFor is that time otherwise, on a host with a crowd of guests. A smaller host reads them each time.
+	// crowdedFor is the least time on a host with a crowd of guests.
 	crowdedFor = 5 * time.Second
 	crowd      = 16
 )
@@ -107,7 +107,17 @@ func (c *Client) unchanged(s seen, ordinary time.Duration) *cached {
 	if f == nil || f.held || f.events < max(c.changed[""], c.changed[s.uuid()]) || f.id != s.dom.ID || f.state != s.state {
 		return nil
 	}
-	if age := time.Since(f.readAt); age < ordinary && !f.protected() || age < crowdedFor && len(c.cache) >= crowd {
+	valid := ordinary
+	switch {
+	case f.isReplica() && s.active():
+		valid = ordinaryFor
+	case f.protected(): // no event tells of an external snapshot
+		valid = 0
+	}
+	if len(c.cache) >= crowd {
+		valid = max(valid, crowdedFor)
+	}
+	if time.Since(f.readAt) < valid {
 		return f
 	}
 	return nil

@@ -89,5 +89,31 @@ func TestACrowdedHostReliesOnEvents(t *testing.T) {
 		f.events = c.events
 		time.Sleep(crowdedFor)
 		relies("after a while", false)
+		f.dom.mark.pair.Role, f.dom.mark.pair.Mechanism = ft.RoleSecondary, ft.MechanismMirror
+		relies("a replica", true)
+		c.noteChange("")
+		relies("after a lost connection", false)
+		f.events = c.events
+		time.Sleep(ordinaryFor)
+		relies("a replica whose event was lost", false)
 	})
+}
+
+func TestAnExternalSnapshotCountsAsAnEdit(t *testing.T) {
+	c, err := New(Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	edits := 0
+	c.OnEvent(func(edited string) { edits += min(len(edited), 1) })
+	for want, image := range []string{"base", "overlay"} {
+		doc, err := c.WithPair(`<domain type="kvm"><name>web</name><uuid>f7a6e017-0000-4000-9000-000000000001</uuid><memory>1024</memory>
+			<devices><disk type="file" device="disk"><source file="/images/`+image+`"/><target dev="vda"/></disk></devices></domain>`, ft.PairSettings{Mechanism: ft.MechanismMirror}.Primary("web", 0))
+		if err == nil {
+			_, err = c.parsed(seen{}, document{xml: doc})
+		}
+		if err != nil || edits != want {
+			t.Errorf("with %s: got %d edits and %v, want %d", image, edits, err, want)
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror"
+	"ftagent/internal/machine/sockdiag"
 )
 
 // surroundings are the kernel, the peers, the leader and the lease keeper of an Agent.
@@ -51,6 +52,12 @@ func (s surroundings) Unreachable(ctx context.Context, address string, port int)
 
 func (s surroundings) CanListen(ctx context.Context, address string, port int) bool {
 	return s.a.on.CanListen(ctx, address, port)
+}
+
+func (s surroundings) TrafficAt(port int) ([]sockdiag.Traffic, error) { return s.a.on.TrafficAt(port) }
+
+func (s surroundings) TrafficOf(connection string) (sockdiag.Traffic, bool) {
+	return s.a.on.TrafficOf(connection)
 }
 
 func (s surroundings) Connections(address string, port int) ([]uint64, error) {

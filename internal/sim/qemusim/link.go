@@ -22,7 +22,10 @@ type link struct {
 }
 
 // connection leads to one export of a replica, and ends with it.
-type connection struct{ serial uint64 }
+type connection struct {
+	serial   uint64
+	accepted *accepted
+}
 
 // exportOf returns the name of the export for a disk.
 func (l *link) exportOf(disk string) string {
@@ -59,7 +62,7 @@ func (r *Relay) connect(l *link, next relay.Replica) error {
 		case e.node == "":
 			return fmt.Errorf("export %s is not available", to.exportOf(disk))
 		default:
-			to.connections[disk] = &connection{e.serial}
+			to.connections[disk] = to.remote.accept(e.serial)
 		}
 	}
 	l.Replica, l.remote, l.connections, l.resumes = next, to.remote, to.connections, false
@@ -89,6 +92,7 @@ func (r *Relay) takes(l *link) bool {
 
 func (r *Relay) beat(l *link) {
 	l.beat, l.Answered = r.now(), true
+	l.carry(relay.BeatsDisk)
 	if n := l.remote.nodes[l.remote.export(l.Target.Beats).node]; n != nil {
 		n.highest = max(n.highest+1, uint64(r.now().Milliseconds())*relay.BeatBytesPerMS)
 	}
@@ -121,7 +125,9 @@ func (r *Relay) offer(l *link) (waits bool) {
 		}
 	}
 	for disk := range l.Exports {
-		waits = waits || l.Awaits(disk)
+		if waits = waits || l.Awaits(disk); l.Sends(disk) && r.hears(l) {
+			l.carry(disk)
+		}
 	}
 	switch waits = waits && !r.takes(l); {
 	case !waits:

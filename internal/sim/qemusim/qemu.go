@@ -28,6 +28,8 @@ type QEMU struct {
 	Fail   map[string]string
 	// Hangs means that the monitor does not answer.
 	Hangs bool
+	// LosesEvents means that no session gets its events.
+	LosesEvents bool
 	// Silent reports whether nothing comes back from a block node or a migration's target. Nil: all answer.
 	Silent func(what string) bool
 	// Boots is how many more queries the guest answers with its NIC having no driver.
@@ -64,6 +66,8 @@ type QEMU struct {
 	migration
 
 	sessions []*Session
+
+	accepted []*accepted // by its NBD server, also those that have ended
 }
 
 // begin returns a new QEMU for a definition.

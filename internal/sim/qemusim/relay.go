@@ -56,7 +56,7 @@ type attached struct {
 	dropped  int
 	replicas []*link        // sorted by generation
 	check    *check         // nil: none
-	counters relay.Counters // under a Load
+	counters relay.Counters // bytes only under a Load
 
 	left   int                // the generation of the last latched replica that was dropped; 0: it is not known
 	had    map[string]Content // what it had flushed

@@ -47,6 +47,9 @@ func (s *Session) close() {
 
 // Emit sends an event to all sessions. The world must be locked.
 func (q *QEMU) Emit(event, data string) {
+	if q.LosesEvents {
+		return
+	}
 	for _, s := range q.sessions {
 		select {
 		case s.events <- qmp.Event{UUID: q.uuid, Event: event, Data: []byte(data)}:

@@ -137,6 +137,9 @@ func (q *QEMU) relayHolds() bool {
 // acknowledge completes a write. A replica has it all only if it had all earlier ones.
 func (q *QEMU) acknowledge() {
 	q.acknowledged++
+	if g := q.attached(); g != nil && q.UsesRelay() {
+		g.counters.Writes++
+	}
 	own, now, some := q.host.domains[q.uuid], q.w.newContent(q, q.acknowledged), false
 	was, at := own.Content(), q.completedSectors()
 	if q.found == nil {

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/machine/sockdiag"
 	"ftagent/internal/relay"
 	"ftagent/internal/sim/qemusim"
 )
@@ -203,3 +204,11 @@ func (h *Host) MirrorAsReleased(uuid string, to *Host, port int) {
 
 // CanListen reports that a port is free: nothing but QEMU listens on a simulated host.
 func (*Host) CanListen(context.Context, string, int) bool { return true }
+
+// TrafficAt describes the connections to a port of this host.
+func (h *Host) TrafficAt(port int) ([]sockdiag.Traffic, error) { return h.kvm.TrafficAt(port) }
+
+// TrafficOf describes one of them again.
+func (h *Host) TrafficOf(connection string) (sockdiag.Traffic, bool) {
+	return h.kvm.TrafficOf(connection)
+}

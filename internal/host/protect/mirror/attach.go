@@ -95,10 +95,15 @@ func offer(ctx context.Context, r relay.Control, q protect.QEMU, who relay.Attac
 func lookUp(ctx context.Context, r relay.Control, uuid string) (relay.Guest, error) {
 	var all []relay.Guest
 	err := patiently(ctx, func() (err error) { all, err = r.Guests(ctx); return err })
+	return recordIn(all, uuid), err
+}
+
+// recordIn returns the record of a guest's present process; zero: there is none.
+func recordIn(all []relay.Guest, uuid string) relay.Guest {
 	if i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == uuid && !g.Ended }); i >= 0 {
-		return all[i], err
+		return all[i]
 	}
-	return relay.Guest{}, err
+	return relay.Guest{}
 }
 
 // relayBackWithin is how long the relay may take to restart.

@@ -40,10 +40,27 @@ type Beats struct {
 type lastBeats struct{ workers *worker.Pool }
 
 type lastBeat struct {
-	last   time.Time // no beat that this agent has looked for is newer
-	offset int64     // of the beats' node at the last look
-	looked bool      // there was one: the offset that the first finds may be hours old
-	seen   bool
+	last     time.Time // no beat that this agent has looked for is newer
+	offset   int64     // of the beats' node at the last look
+	offsetAt time.Time // the beat with that offset is no newer
+	looked   bool      // there was one: the offset that the first finds may be hours old
+	seen     bool
+	socket   beatSocket
+}
+
+// ageByOffset returns how old, at least, the beat with a new offset is. Offsets are the clock of the guest's host.
+func (b *lastBeat) ageByOffset(now time.Time, offset int64) time.Duration {
+	if b.offset == 0 || offset < b.offset {
+		return 0
+	}
+	return max(0, now.Sub(b.offsetAt)-time.Duration((offset-b.offset)/relay.BeatBytesPerMS)*time.Millisecond)
+}
+
+// advance notes a beat that has come no later than a time.
+func (b *lastBeat) advance(to time.Time) {
+	if to.After(b.last) {
+		b.last = to
+	}
 }
 
 // change returns the last beat of a replica after a change. Nothing is known about the time before the first call.
@@ -67,17 +84,25 @@ func (h *Replicas) Beats(ctx context.Context, uuid string, m protect.Monitor) (B
 	return b, err
 }
 
-// lookForBeats is Beats, and reports whether the process can take beats at all.
+// lookForBeats is Beats, and reports whether the process can take beats at all. A beat counts as older than this look only as far as the
+// kernel and its offset agree on that: the kernel forgets a connection that is closed, and the other host's clock may be slow.
 func (h *Replicas) lookForBeats(ctx context.Context, uuid string, m protect.Monitor) (b Beats, takes bool, err error) {
 	offset, takes, err := qmp.On(m).QueryHighestWrite(ctx, beatsNode)
+	age := h.leastBeatAge(uuid)
 	now := clock.Now(ctx)
 	p := h.lastBeats.change(now, uuid, func(is *lastBeat) {
 		if takes && offset != is.offset {
-			is.last, is.offset, is.seen = now, offset, is.seen || is.looked && offset > 0
+			is.offsetAt = now.Add(-min(age, is.ageByOffset(now, offset)))
+			is.advance(is.offsetAt)
+			is.offset, is.seen = offset, is.seen || is.looked && offset > 0
 		}
 		is.looked = is.looked || err == nil
 	})
-	return Beats{Since: now.Sub(p.last), Seen: p.seen, Tolerance: h.tolerance(now)}, takes, err
+	return h.beatsBy(now, p), takes, err
+}
+
+func (h *Replicas) beatsBy(now time.Time, p lastBeat) Beats {
+	return Beats{Since: now.Sub(p.last), Seen: p.seen, Tolerance: h.tolerance(now)}
 }
 
 // Beat answers a beat from the agent of a guest's host. It waits for no turn, and asks libvirt only if the inventory does not show the

@@ -85,36 +85,37 @@ func (h *Replicas) WithEarlierCertificates(ctx context.Context) (names []string,
 
 // tendCertificates looks after those of a locked replica. If its guest runs, only that host knows when the connection may be closed, so
 // it is told.
-func (h *Replicas) tendCertificates(ctx context.Context, g ft.Guest, m protect.Monitor) error {
+// loaded says that nothing was to be done.
+func (h *Replicas) tendCertificates(ctx context.Context, g ft.Guest, m protect.Monitor) (loaded bool, err error) {
 	tell := false
 	defer func() { memoryOf(h.Workers, g.UUID).lastCheck.Change(func(c *lastCheck) { c.reopen = tell }) }()
 	q, certificates := protect.On(m), h.certificates()
 	if certificates == "" {
-		return nil
+		return true, nil
 	}
 	if has, err := hasOthers(ctx, q, certificates); err != nil || !has {
-		return err
+		return err == nil, err
 	}
 	if g.Pair.State().Outdated() {
-		return q.NBDServerStop(ctx)
+		return false, q.NBDServerStop(ctx)
 	}
 	beats, relayed, err := h.lookForBeats(ctx, g.UUID, m)
 	if err != nil || !relayed || !inSync(g) || !g.Pair.Replication.Latched { // it is being resynced, or its guest awaits the relay
-		return err
+		return false, err
 	}
 	if viewed, err := datapath.HasView(ctx, q); err != nil || viewed { // by a test boot
-		return err
+		return false, err
 	}
 	if err := q.Credentials(ctx, trialCredentials, "server"); err != nil { // the old ones are better than none
-		return err
+		return false, err
 	}
 	if err := q.ObjectDel(ctx, trialCredentials); err != nil {
-		return err
+		return false, err
 	}
 	if tell = beats.Since < beats.Tolerance.TakeOver()+idleAfter; tell {
-		return nil
+		return false, nil
 	}
-	return h.serveAgain(ctx, g, m)
+	return false, h.serveAgain(ctx, g, m)
 }
 
 // serveAgain closes the exports of a locked replica, and opens them for the same peers.

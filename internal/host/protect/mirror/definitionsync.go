@@ -36,7 +36,7 @@ func (e *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 	if clock.Sleep(ctx, protect.LookAgain) != nil { // libvirt tells of a device before it has changed the persistent definition, too
 		return 0
 	}
-	err := e.Update(ctx, e.Lease(g.UUID), g.UUID)
+	err := e.updateIfChanged(ctx, g)
 	if ctx.Err() != nil || err != nil && worker.Postponed(err) == nil {
 		return protect.WatchEvery
 	}
@@ -53,7 +53,7 @@ func (e *Driver) followDefinition(ctx context.Context, g ft.Guest) time.Duration
 			u.behind = err.Error()
 		}
 	})
-	if err := e.Rotate(ctx, g.UUID); err != nil {
+	if err := e.rotateIfWritten(ctx, g.UUID); err != nil {
 		e.Log.Debug().Err(err).Str("guest", g.Name).Msg("the bitmaps could not be rotated: trying again")
 	}
 	switch {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
@@ -49,6 +50,8 @@ type Options struct {
 type Latches interface {
 	// Why returns why a guest has lost a replica, if that is known.
 	Why(uuid string, generation int) string
+	// Relayed returns what the relay has last said about a guest, and when it was asked.
+	Relayed(uuid string) (relay.Guest, time.Time)
 	// Lose has latched replicas outdated and dropped, however well they are.
 	Lose(uuid string, some ft.OutdatedSet, why string)
 	// Bypassed is Lose for all of them, and has the guest paused until they are outdated.
@@ -64,9 +67,8 @@ type Driver struct {
 
 	processes processTable
 	records   atomic.Pointer[[]relay.Guest] // as KeepRelay has last read them; nil: the relay has not answered
-	probed    atomic.Pointer[relayAnswer]
-	events    clock.Signal // of libvirt, for KeepRelay
-	noting    sync.Mutex   // held from the relay's word of an end until its note is stored
+	events    clock.Signal                  // of libvirt, for KeepRelay
+	noting    sync.Mutex                    // held from the relay's word of an end until its note is stored
 }
 
 // New returns the driver for the guests of an engine.

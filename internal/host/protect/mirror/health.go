@@ -52,7 +52,7 @@ func (v *health) steady() bool {
 	if v.Role == ft.RoleSecondary {
 		return v.QEMU.Run != "" && !v.QEMU.Running
 	}
-	return v.Last.Protection == ft.ProtectionProtected
+	return v.Last.Protection == ft.ProtectionProtected || v.Last.Protection == ft.ProtectionUnprotected && v.State.Standalone()
 }
 
 func (v *health) judgeGuest(now time.Time, h *ft.ReplicationHealth) {

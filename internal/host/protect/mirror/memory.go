@@ -12,6 +12,9 @@ type memory struct {
 	// Of a guest that runs here.
 	process             worker.Cell[processFacts]           // ends when its end is noted, or with the relay's record; the next process replaces it
 	updates             worker.Cell[updates]                // ends with the probe of its process, and with the next generation
+	updateBasis         worker.Cell[updateBasis]            // ends when an update begins, and holds only for its revision
+	rotated             worker.Cell[writeMark]              // holds only for its revision
+	withoutRelay        worker.Cell[worker.Revision]        // holds only for that revision
 	sentDefinitions     worker.Cell[sentDefinitions]        // ends at SendAgain
 	sentOutline         worker.Cell[sentOutline]            // outlasts the process for its note, and ends with offStatus
 	sentTPMs            worker.Cell[sentTPMs]               // each ends with the routine for its replica
@@ -44,6 +47,7 @@ type memory struct {
 	guestImages   worker.Cell[guestImages]   // ends at beginReplica
 	restingImages worker.Cell[restingImages] // ends before the agent may write to the images, and at beginReplica
 	lastCheck     worker.Cell[lastCheck]     // ends when the half is no replica any more
+	tended        worker.Cell[tendedProcess] // holds only for its revision
 	expectedGuest worker.Cell[expectedGuest] // ends at its time, or when the guest arrives
 }
 

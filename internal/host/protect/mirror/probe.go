@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -25,7 +24,8 @@ type probe struct {
 
 	tracking tracking
 	path     watchedPath
-	stateAt  time.Time // when QEMU was asked for its state; zero: that may have changed
+	beats    watchedBeats
+	stateOf  worker.Revision // for which QEMU was last asked for its state
 
 	failed  string // which of the guest's own disks has failed a request, and how, until Reconcile has dealt with that
 	rescued bool   // the last Driver.GoDiskless has succeeded, with a replica that is sole
@@ -42,7 +42,7 @@ func (e *Driver) NewProbe(h protect.Half) protect.Probe {
 }
 
 func (w *probe) Opened(time.Time) {
-	w.stateAt, w.path.next = time.Time{}, time.Time{}
+	w.path.next = time.Time{}
 	memoryOf(w.Workers, w.UUID).serverStopped.Forget() // other work may have lost its session, too
 	w.d.processes.opened(w.UUID)
 }
@@ -53,7 +53,6 @@ func (w *probe) Forget() { w.d.ForgetUpdates(w.UUID) }
 func (*probe) Replaced(time.Time) {}
 
 func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
-	w.stateAt = time.Time{}
 	w.d.processes.event(w.UUID, e)
 	w.v.Event(clock.Now(ctx), e)
 	if e.OfBlockJob() && w.path.Method == ft.MethodJob {
@@ -126,24 +125,21 @@ func (w *probe) warn(err error, what string) {
 func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
+	replica := isReplica(ft.Guest{Pair: w.Metadata()}) && w.d.Replicas != nil
+	if replica {
+		if err := w.lookAtBeats(ask, s); err != nil {
+			return err
+		}
+	}
 	if err := w.askState(ask, s); err != nil {
 		return err
 	}
-	if isReplica(ft.Guest{Pair: w.Metadata()}) && w.d.Replicas != nil {
-		beats, err := w.d.Replicas.Beats(ask, w.UUID, s)
-		if err != nil {
-			return err
-		}
-		w.v.Answered = clock.Now(ctx)
-		w.v.beats.note(clock.Now(ctx), beats)
-		w.d.Replicas.keepNote(ask, w.UUID, beats)
-		if w.v.QEMU.Running {
-			w.d.Replicas.TendProcess(ctx, w.UUID)
-		}
+	if replica && w.v.QEMU.Running {
+		w.d.Replicas.TendProcess(ctx, w.UUID)
 	}
 	w.lookAtPath(ctx, protect.On(s))
 	if w.Offline(ctx); w.v.relayDown.IsZero() {
-		w.d.processes.poll(ctx, protect.On(s), w.v.relayed)
+		w.d.processes.poll(ctx, protect.On(s), w.v.relayed, w.path.Method)
 		w.lookAtDisks(ctx, protect.On(s))
 		w.lookAtTracking(ctx, protect.On(s))
 		return nil
@@ -157,21 +153,22 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 	return err
 }
 
-// atRest reports whether a half needs no close look, on a host that has too many to ask everything each time.
-func (w *probe) atRest() bool { return w.v.steady() && w.Workers.Crowded() && !w.Held() }
+// atRest reports whether a half needs no close look.
+func (w *probe) atRest() bool { return w.v.steady() && !w.Held() }
 
-// stateFor is how long a half at rest keeps its state without an event. A guest's QEMU must answer well within protect.SilentAfter; that of a
-// replica answers for the beats.
-var stateFor = map[ft.Role]time.Duration{ft.RolePrimary: 3 * protect.WatchEvery / 2, ft.RoleSecondary: protect.SilentAfter}
+// answerFor is how long after its last answer, which may be that to a beat, a QEMU at rest is not asked for its state. No event tells that
+// QEMU hangs, so the next question must have timed out by protect.SilentAfter.
+const answerFor = protect.SilentAfter - protect.AskWithin - protect.WatchEvery/2
 
 func (w *probe) askState(ctx context.Context, s protect.Session) error {
 	asked := clock.Now(ctx)
-	if w.atRest() && asked.Sub(w.stateAt) < stateFor[w.v.Role] {
+	revision := w.Workers.Revision(asked, w.UUID)
+	if w.atRest() && revision.CoveredBy(w.stateOf) && asked.Sub(w.v.Answered) < answerFor {
 		return nil
 	}
 	run, err := qmp.On(s).QueryStatus(ctx)
 	if err == nil {
-		w.v.QEMU, w.v.Answered, w.stateAt = protect.State{Run: run.State, Running: run.Running}, clock.Now(ctx), asked
+		w.v.QEMU, w.v.Answered, w.stateOf = protect.State{Run: run.State, Running: run.Running}, clock.Now(ctx), revision
 	}
 	return err
 }
@@ -203,33 +200,15 @@ func (w *probe) askRelay(ctx context.Context, meta ft.PairMark) {
 	w.v.relayed = &g
 }
 
-// relayAnswer is what the relay has told a probe about all guests.
-type relayAnswer struct {
-	asked  time.Time
-	guests []relay.Guest
-}
-
-func (a *relayAnswer) about(uuid string) relay.Guest {
-	if i := slices.IndexFunc(a.guests, func(g relay.Guest) bool { return g.UUID == uuid && !g.Ended }); i >= 0 {
-		return a.guests[i]
-	}
-	return relay.Guest{}
-}
-
-// relayed returns the relay's record of the guest. One at rest takes what another probe has just heard, if that confirms its replica.
+// relayed returns the relay's record of the guest. One at rest takes what the latch has just heard, if that confirms its replica.
 func (w *probe) relayed(ctx context.Context, generation int) (relay.Guest, error) {
-	asked := clock.Now(ctx)
-	if a := w.d.probed.Load(); a != nil && asked.Sub(a.asked) < relay.BeatEvery && w.atRest() {
-		if r, _ := a.about(w.UUID).Replica(generation); r.Latched {
-			return a.about(w.UUID), nil
-		}
+	if g, well := w.d.wellRelayed(ctx, w.UUID); well && w.atRest() && newestLatched(g) == generation {
+		return g, nil
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.VouchWithin)
 	defer cancel()
 	all, err := w.d.Relay.Guests(ctx)
-	a := &relayAnswer{asked, all}
-	w.d.probed.Store(a)
-	return a.about(w.UUID), err
+	return recordIn(all, w.UUID), err
 }
 
 // askKernel finds out whether the host of a guest whose beats are missing is still there.

@@ -83,11 +83,11 @@ func TestACrowdedHostSeldomAsksAWaitingReplica(t *testing.T) {
 			}
 			return q.times
 		}
-		if got := polls(11); got != 3 {
-			t.Errorf("a replica that waits was asked in %d of 11 polls, want 3", got)
+		if got := polls(11); got != 6 {
+			t.Errorf("a replica that waits was asked in %d of 11 polls, want 6", got)
 		}
 		q.state = "running"
-		w.Event(t.Context(), q, qmp.Event{Event: "RESUME"})
+		e.Workers.NoteChange(w.UUID) // as the watch does at each event
 		if got := polls(3); got != 3 || !w.v.Last.Runs {
 			t.Errorf("a replica that was resumed was asked in %d of 3 polls, and its verdict is %+v", got, w.v.Last)
 		}

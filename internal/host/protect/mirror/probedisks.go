@@ -38,7 +38,7 @@ func (w *probe) lookAtDisks(ctx context.Context, q protect.QEMU) {
 }
 
 // detachedOf returns those of a replica's disks that the guest no longer has. processTable.poll looks at all after each DEVICE_DELETED, in each
-// new session, and every few seconds.
+// new session, and in each sweep.
 func (w *probe) detachedOf(ctx context.Context, q protect.QEMU, generation int, copied []string) ([]string, error) {
 	relayed := w.d.processes.of(w.UUID).layouts
 	unseen := slices.DeleteFunc(copied, func(disk string) bool { _, is := relayed[disk]; return is })

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
+	"ftagent/internal/host/worker"
 )
 
 // A mirror job that has failed or ended lets the guest write without its replicas, and only QEMU knows. So the probe looks after each event
@@ -20,6 +21,7 @@ import (
 type watchedPath struct {
 	datapath.Path
 	failures map[string]int64 // of each disk under a job, at the last look
+	absent   worker.Revision  // at which the guest had no path
 	next     time.Time        // when to look again; zero: at once
 }
 
@@ -31,6 +33,10 @@ func (w *probe) lookAtPath(ctx context.Context, q protect.QEMU) {
 		return
 	}
 	if w.path.Method == ft.MethodQuorum && !w.path.next.IsZero() || now.Before(w.path.next) {
+		return
+	}
+	revision := w.Workers.Revision(now, w.UUID)
+	if w.v.State.Standalone() && revision.CoveredBy(w.path.absent) {
 		return
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
@@ -46,6 +52,8 @@ func (w *probe) lookAtPath(ctx context.Context, q protect.QEMU) {
 		w.d.processes.fail(w.UUID) // the relay does not know all that the replicas lack
 	case p.Method != "":
 		w.path.next = now.Add(w.Workers.Rest(lookEvery))
+	default:
+		w.path.absent = revision
 	}
 	if p.Method == ft.MethodJob {
 		w.lookAtFailures(ctx, q)

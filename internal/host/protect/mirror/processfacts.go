@@ -28,11 +28,12 @@ type processFacts struct {
 	layouts map[string]datapath.Layout
 	stamps  map[string]ft.FileStamp // of their files at that look, as far as the agent can see them
 	looked  time.Time               // zero: another look is due
+	asked   worker.Revision         // for which QEMU was last asked
 	heard   time.Time               // no event was missed until then
 }
 
-// lookEvery is how often the layouts are read. One that is out of date fits no later process, unless the owner has undone the change
-// by hand: see docs/limits.md.
+// lookEvery is how often the files are stamped, and the layouts of a guest that has changed are read. One that is out of date fits no later
+// process, unless the owner has undone the change by hand: see docs/limits.md.
 const lookEvery = 5 * time.Second
 
 // lookAtFilesWithin is how long a mount that hangs may delay the probe.
@@ -82,7 +83,7 @@ func (w *processTable) event(uuid string, e qmp.Event) {
 }
 
 // poll is called whenever the QEMU of a guest has answered the probe. g is the relay's record of it, or nil.
-func (w *processTable) poll(ctx context.Context, q protect.QEMU, g *relay.Guest) {
+func (w *processTable) poll(ctx context.Context, q protect.QEMU, g *relay.Guest, method ft.Method) {
 	if g == nil || g.UUID == "" {
 		return
 	}
@@ -93,17 +94,26 @@ func (w *processTable) poll(ctx context.Context, q protect.QEMU, g *relay.Guest)
 	if now.Sub(t.looked) >= w.workers.Rest(lookEvery) || t.layouts == nil && newestLatched(*g) > 0 {
 		ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 		defer cancel()
-		failed, err := datapath.HasFailed(ask, q)
-		if err == nil {
-			t.layouts, err = datapath.RelayedLayouts(ask, q, slices.Sorted(maps.Keys(g.Disks)))
+		revision := w.workers.Revision(now, g.UUID)
+		eventsTell := method == ft.MethodQuorum && t.layouts != nil // a mirror job has no event for a request that fails
+		if !eventsTell || !revision.CoveredBy(t.asked) {
+			if t.asked = revision; t.ask(ask, q, *g) != nil { // it may be ending
+				return
+			}
 		}
-		if err != nil { // it may be ending
-			return
-		}
-		t.failed, t.looked, t.stamps = t.failed || failed, now, w.stampsOf(ask, t)
+		t.looked, t.stamps = now, w.stampsOf(ask, t)
 	}
 	t.heard = now
 	w.change(g.UUID, func(is *processFacts) { *is = t })
+}
+
+// ask renews the facts that only QEMU knows.
+func (t *processFacts) ask(ctx context.Context, q protect.QEMU, g relay.Guest) error {
+	failed, err := datapath.HasFailed(ctx, q)
+	if t.failed = t.failed || failed; err == nil {
+		t.layouts, err = datapath.RelayedLayouts(ctx, q, slices.Sorted(maps.Keys(g.Disks)))
+	}
+	return err
 }
 
 // stampsOf leaves block devices out, which have neither an inode nor a time. A path keeps its earlier stamp if it has none now, or if

@@ -101,8 +101,26 @@ func (e *Driver) lacksRecord(g ft.Guest) bool {
 	return !slices.ContainsFunc(*records, func(r relay.Guest) bool { return r.UUID == g.UUID })
 }
 
+// runsWithoutRelay reports whether a guest is known not to use the relay, as after a failover. Only work in a turn inserts the relay.
+func (e *Driver) runsWithoutRelay(ctx context.Context, g ft.Guest) bool {
+	known, revision := &memoryOf(e.Workers, g.UUID).withoutRelay, e.Workers.Revision(clock.Now(ctx), g.UUID)
+	if revision.CoveredBy(known.Get()) || e.Workers.Has(g.UUID, worker.Promotion) {
+		return true
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	if uses, err := e.usesRelay(ctx, g.UUID); err != nil || uses {
+		return false
+	}
+	known.Set(revision)
+	return true
+}
+
 // repairRecord is the routine that calls Job.record for a guest on which no order works.
 func (e *Driver) repairRecord(ctx context.Context, g ft.Guest) time.Duration {
+	if e.runsWithoutRelay(ctx, g) {
+		return recordsEvery
+	}
 	err := e.Workers.Try(ctx, g.UUID, worker.LostReplica, func(ctx context.Context) error { return e.repair(ctx, g) })
 	if err != nil && !errors.Is(err, relay.ErrDown) && ctx.Err() == nil {
 		e.Log.Warn().Err(err).Str("guest", g.Name).Msg("the relay may have lost its record of the guest: trying again")

@@ -23,6 +23,7 @@ import (
 
 // ReplicaOptions configure Replicas. They are required, unless they say what nil means.
 type ReplicaOptions struct {
+	Kernel protect.Kernel
 	// Wanted asks the leader whether a switchover or failover to this host is still under way, and returns the lease to serve the guest.
 	Wanted func(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error)
 	// Commit has the ledger outdate the other replicas of a guest with a set. Only then may that run here.

@@ -24,8 +24,13 @@ type trims struct {
 	disks  []*trim.Disk
 	pace   trim.Pace
 	tended time.Time // when the disks were last looked at
+	mark   writeMark
+	marked time.Time // when the guest was last seen to have written or changed
 	tidy   bool      // no replay has left QEMU's NBD server running
 }
+
+// unwrittenPeriod is how long the discards of a guest that writes nothing may wait.
+const unwrittenPeriod = 20 * time.Second
 
 // replayWithin limits a replay, whose flush may be long.
 const replayWithin = 30 * time.Second
@@ -48,12 +53,32 @@ func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 		}
 		t.of, t.disks = attached.Attachment, disks
 	}
-	rests := clock.Now(ctx).Sub(t.tended) < w.Workers.Rest(protect.WatchEvery)-protect.WatchEvery
-	if len(t.disks) == 0 || rests && !slices.ContainsFunc(t.disks, (*trim.Disk).Due) {
+	if len(t.disks) == 0 || clock.Now(ctx).Sub(t.tended) < w.trimRest(ctx) && !slices.ContainsFunc(t.disks, (*trim.Disk).Due) {
 		return nil
 	}
 	t.tended = clock.Now(ctx)
-	return w.Workers.Try(ctx, w.UUID, worker.Trim, func(ctx context.Context) error { return w.trim(ctx, s) })
+	mark := t.mark
+	t.mark = writeMark{} // unless this look succeeds, the next ones come soon
+	return w.Workers.Try(ctx, w.UUID, worker.Trim, func(ctx context.Context) error {
+		err := w.trim(ctx, s)
+		if err == nil && !slices.ContainsFunc(t.disks, (*trim.Disk).Unsettled) {
+			t.mark = mark
+		}
+		return err
+	})
+}
+
+// trimRest returns how long the disks need no look. Periods are short only to keep discards apart from writes, so a guest that writes
+// nothing can have a long one. The two periods that follow a write must have ended first.
+func (w *probe) trimRest(ctx context.Context) time.Duration {
+	t, period := &w.trims, w.Workers.Rest(protect.WatchEvery)
+	if mark := w.d.markWrites(ctx, w.UUID); !mark.coveredBy(t.mark) {
+		t.mark, t.marked = mark, clock.Now(ctx)
+	}
+	if t.tended.Sub(t.marked) >= 3*period {
+		return unwrittenPeriod
+	}
+	return period - protect.WatchEvery
 }
 
 func (w *probe) trim(ctx context.Context, s protect.Session) error {

@@ -100,11 +100,11 @@ func (t *Job) update(ctx context.Context) error {
 // askAbout finds out whether the host of a replica needs something of the guest's.
 func (t *Job) askAbout(ctx context.Context, replica ft.Replica) {
 	r, err := t.Peers.Guest(ctx, replica.Host, t.Order.GuestUUID())
-	if err == nil && (r.Unready != "" || r.Holds || !inSync(r)) {
+	if err == nil && needsDefinition(r) {
 		t.d.SendAgain(t.Order.GuestUUID()) // its host mends it with the guest's definition, or refuses that
 	}
 	if err == nil {
-		t.noticeRollback(replica.Host, r.Heavy == nil)
+		t.noticeRollback(replica.Host, hasOlderAgent(r))
 	}
 	if err == nil && r.Reopen && inSync(r) {
 		if err := t.reopenForCertificates(ctx, replica.Generation); err != nil {
@@ -112,6 +112,12 @@ func (t *Job) askAbout(ctx context.Context, replica ft.Replica) {
 		}
 	}
 }
+
+func needsDefinition(replica ft.Guest) bool {
+	return replica.Unready != "" || replica.Holds || !inSync(replica)
+}
+
+func hasOlderAgent(replica ft.Guest) bool { return replica.Heavy == nil }
 
 // olderAgents says which hosts of a guest's replicas had an older agent when they were last asked.
 type olderAgents map[ft.HostID]bool
@@ -176,4 +182,7 @@ func (t *Job) sendDefinitionTo(ctx context.Context, r ft.Replica) error {
 type sentDefinitions map[ft.HostID]string
 
 // SendAgain makes the next update send the guest's definition, even if that has not changed.
-func (e *Driver) SendAgain(uuid string) { memoryOf(e.Workers, uuid).sentDefinitions.Forget() }
+func (e *Driver) SendAgain(uuid string) {
+	memoryOf(e.Workers, uuid).sentDefinitions.Forget()
+	e.Workers.NoteChange(uuid)
+}

@@ -41,12 +41,45 @@ func (h *Replicas) TendProcess(ctx context.Context, uuid string) {
 }
 
 func (h *Replicas) tendProcess(ctx context.Context, g ft.Guest) time.Duration {
-	h.TendProcess(ctx, g.UUID)
+	last := memoryOf(h.Workers, g.UUID).tended.Get()
+	switch unchanged := h.Workers.Revision(clock.Now(ctx), g.UUID).CoveredBy(last.revision); {
+	case !unchanged || last.certificates != h.certificates():
+		h.TendProcess(ctx, g.UUID)
+	case last.waits: // QEMU has no event for virsh resume while it waits for a migration
+		h.keepInterfacesDown(ctx, g.UUID, last.revision)
+	}
 	return h.Workers.Rest(updateEvery)
 }
 
+// tendedProcess is the process of a replica when nothing was left to do for it.
+type tendedProcess struct {
+	revision     worker.Revision
+	certificates string // that it has loaded
+	waits        bool   // for a migration
+}
+
+// keepInterfacesDown takes the interfaces of a replica down, unless it has changed since it was known to wait.
+func (h *Replicas) keepInterfacesDown(ctx context.Context, uuid string, waited worker.Revision) {
+	ctx, cancel := clock.WithTimeout(ctx, RestartWithin)
+	defer cancel()
+	err := h.Workers.Try(ctx, uuid, worker.Upkeep, func(ctx context.Context) error {
+		if !h.Workers.Revision(clock.Now(ctx), uuid).Unchanged(waited) {
+			return nil
+		}
+		s, err := h.Hypervisor.OpenSession(ctx, uuid)
+		if err != nil {
+			return err
+		}
+		defer s.Close()
+		return s.InterfacesDown(ctx)
+	})
+	if err != nil {
+		h.Workers.NoteChange(uuid) // the next full check reports the error
+	}
+}
+
 func (h *Replicas) undoResume(ctx context.Context, uuid string) error {
-	hv := h.Hypervisor
+	hv, tended := h.Hypervisor, tendedProcess{revision: h.Workers.Revision(clock.Now(ctx), uuid), certificates: h.certificates()}
 	g, err := hv.Guest(ctx, uuid)
 	if err != nil || !isReplica(g) || !g.State.Active() {
 		return err
@@ -58,7 +91,11 @@ func (h *Replicas) undoResume(ctx context.Context, uuid string) error {
 	defer s.Close()
 	st, err := protect.Ask(ctx, s)
 	if err == nil && (st.Run == qmp.RunInMigrate || st.Run == qmp.RunPostMigrate) {
-		if err := h.tendCertificates(ctx, g, s); err != nil {
+		loaded, err := h.tendCertificates(ctx, g, s)
+		if tended.waits = st.Run == qmp.RunInMigrate; loaded {
+			memoryOf(h.Workers, uuid).tended.Set(tended)
+		}
+		if err != nil {
 			h.Log.Warn().Err(err).Str("guest", g.Name).Msg("a replica cannot load this host's new certificates: trying again")
 		}
 	}

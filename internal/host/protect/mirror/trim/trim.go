@@ -64,11 +64,14 @@ func (d *Disk) written(period int) qmp.Bitmap {
 // Due reports whether there are discards to Replay.
 func (d *Disk) Due() bool { return d.next != nil }
 
+// Unsettled reports whether discards are not recorded yet, or are being replayed.
+func (d *Disk) Unsettled() bool { return d.current == nil || d.current.number == 0 || d.Due() }
+
 // Reset forgets the discards that were not replayed. The next NextPeriod begins anew.
 func (d *Disk) Reset() { *d = Disk{Spec: d.Spec, BeforePause: d.BeforePause} }
 
-// NextPeriod begins the next period if the guest has used the disk, unless a replay is Due. Call it every second: a block that is written and
-// discarded within two periods stays allocated. None of its commands waits for the guest's requests.
+// NextPeriod begins the next period if the guest has used the disk, unless a replay is Due. Call it every second while the guest writes: a
+// block that is written and discarded within two periods stays allocated. None of its commands waits for the guest's requests.
 func (d *Disk) NextPeriod(ctx context.Context, q protect.QEMU) (err error) {
 	switch {
 	case d.current == nil:

@@ -1,0 +1,95 @@
+package sockdiag
+
+import (
+	"encoding/binary"
+	"fmt"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Traffic says when an established TCP connection has last carried data. The kernel counts in ticks of up to 10 ms.
+type Traffic struct {
+	// Connection identifies the connection until the host's next boot.
+	Connection string
+	// SinceSent also begins anew when data are sent again.
+	SinceSent, SinceReceived time.Duration
+}
+
+const (
+	diagInfo       = 2  // INET_DIAG_INFO, the attribute with struct tcp_info
+	diagAttributes = 72 // their offset, which is the size of struct inet_diag_msg
+)
+
+// TrafficAt describes the established connections that have a port of this host. The kernel searches all its sockets for that.
+func TrafficAt(port int) (all []Traffic, err error) {
+	fd, err := openDiag()
+	if err != nil {
+		return nil, fmt.Errorf("look for connections: %w", err)
+	}
+	defer syscall.Close(fd) //nolint:errcheck // nothing is written that could be lost
+	for _, family := range []byte{syscall.AF_INET, syscall.AF_INET6} {
+		id := binary.BigEndian.AppendUint16(nil, uint16(port))
+		err := exchange(fd, trafficRequest(syscall.NLM_F_DUMP, family, id), func(answer []byte) {
+			if t, ok := readTraffic(answer); ok && int(binary.BigEndian.Uint16(answer[diagAnswer:])) == port {
+				all = append(all, t)
+			}
+		})
+		if err != nil {
+			return nil, fmt.Errorf("look for connections: %w", err)
+		}
+	}
+	return all, nil
+}
+
+// TrafficOf describes a connection that TrafficAt has found, without a search. ok is false unless it is known to be established.
+func TrafficOf(connection string) (t Traffic, ok bool) {
+	fd, err := openDiag()
+	if err != nil {
+		return t, false
+	}
+	defer syscall.Close(fd) //nolint:errcheck // nothing is written that could be lost
+	err = exchange(fd, trafficRequest(syscall.NLM_F_ACK, connection[0], []byte(connection[1:])), func(answer []byte) { t, ok = readTraffic(answer) })
+	return t, ok && err == nil
+}
+
+func trafficRequest(flags uint16, family byte, id []byte) []byte {
+	m := request(sockDiagByFamily, flags, family, 1<<tcpEstablished, id)
+	m[syscall.NLMSG_HDRLEN+diagExtensions] = 1 << (diagInfo - 1)
+	return m
+}
+
+// readTraffic reads a struct inet_diag_msg with its attributes.
+func readTraffic(answer []byte) (t Traffic, ok bool) {
+	if len(answer) < diagAttributes || answer[diagState] != tcpEstablished {
+		return t, false
+	}
+	const sent, received = unsafe.Offsetof(unix.TCPInfo{}.Last_data_sent), unsafe.Offsetof(unix.TCPInfo{}.Last_data_recv)
+	info := attribute(answer[diagAttributes:], diagInfo)
+	if len(info) < int(received)+4 {
+		return t, false
+	}
+	return Traffic{
+		Connection:    string(answer[:1]) + string(answer[diagAnswer:diagAnswer+diagSocketID]),
+		SinceSent:     time.Duration(binary.NativeEndian.Uint32(info[sent:])) * time.Millisecond,
+		SinceReceived: time.Duration(binary.NativeEndian.Uint32(info[received:])) * time.Millisecond,
+	}, true
+}
+
+// attribute returns the value of a netlink attribute, or nil.
+func attribute(all []byte, kind uint16) []byte {
+	for len(all) >= unix.SizeofNlAttr {
+		size := int(binary.NativeEndian.Uint16(all))
+		if size < unix.SizeofNlAttr || size > len(all) {
+			break
+		}
+		if binary.NativeEndian.Uint16(all[2:]) == kind {
+			return all[unix.SizeofNlAttr:size]
+		}
+		padded := (size + unix.NLA_ALIGNTO - 1) &^ (unix.NLA_ALIGNTO - 1)
+		all = all[min(padded, len(all)):]
+	}
+	return nil
+}
