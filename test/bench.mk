@@ -2,10 +2,10 @@
 
 .PHONY: bench bench-mirror bench-speed bench-archive bench-plan bench-resyncs scale
 
-bench: build ## measure the figures of docs/benchmarks.md (root, fio; some minutes)
+bench: build ## measure the figures of docs/benchmarks.md; RUN=regexp selects some (root, fio; an hour)
 	@test/lab/setup
 	@command -v fio >/dev/null || { echo 'make bench: fio is missing: apt-get install fio' >&2; exit 1; }
-	$(GO) test -tags lab -count=1 -timeout 30m -run '^$$' -bench . -benchtime 1x ./test/lab
+	$(GO) test -tags lab -count=1 -timeout 3h -run '^$$' -bench '$(or $(RUN),.)' -benchtime 1x ./test/lab
 
 bench-mirror: ## run fio on a plain disk, a mirrored one and a block copy: the tables of docs/benchmarks.md; RUN=regexp selects some (root, fio, gcc; 10 minutes)
 	@test/lab/setup

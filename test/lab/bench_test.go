@@ -209,6 +209,15 @@ func BenchmarkIdle(b *testing.B) {
 func usage(b *testing.B, h ft.HostID) (cpu time.Duration, rssKiB int) {
 	b.Helper()
 	stat := lab(b, "exec", string(h), "sh", "-c", "cat /proc/$(cat /run/ftagent.pid)/stat")
+	text := lab(b, "exec", string(h), "sh", "-c", "grep VmRSS /proc/$(cat /run/ftagent.pid)/status")
+	if _, err := fmt.Sscanf(text, "VmRSS: %d kB", &rssKiB); err != nil {
+		b.Fatal(err)
+	}
+	return cpuTimeIn(b, stat), rssKiB
+}
+
+// cpuTimeIn returns the CPU time in the text of /proc/PID/stat.
+func cpuTimeIn(b *testing.B, stat string) time.Duration {
 	f := strings.Fields(stat[strings.LastIndex(stat, ")")+1:])
 	user, err := strconv.Atoi(f[11])
 	if err != nil {
@@ -219,9 +228,5 @@ func usage(b *testing.B, h ft.HostID) (cpu time.Duration, rssKiB int) {
 		b.Fatal(err)
 	}
 	const tick = 10 * time.Millisecond // USER_HZ is 100 on Linux
-	text := lab(b, "exec", string(h), "sh", "-c", "grep VmRSS /proc/$(cat /run/ftagent.pid)/status")
-	if _, err := fmt.Sscanf(text, "VmRSS: %d kB", &rssKiB); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(user+system) * tick, rssKiB
+	return time.Duration(user+system) * tick
 }

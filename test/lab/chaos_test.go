@@ -52,7 +52,7 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-func number(t *testing.T, name string, fallback int) int {
+func number(t testing.TB, name string, fallback int) int {
 	t.Helper()
 	text := os.Getenv(name)
 	if text == "" {

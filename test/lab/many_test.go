@@ -5,6 +5,7 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,7 +28,7 @@ func TestManyGuestsLoseAHost(t *testing.T) {
 	m := &manyGuests{t: t, bootSector: idleSector(t), boots: map[string]int{}}
 
 	m.add(lost)
-	one := m.lose(lost)
+	one := slices.Sorted(maps.Values(m.lose(lost)))
 	m.returns(lost)
 	must(t, "switch", "many00", "--yes")
 
@@ -36,7 +37,7 @@ func TestManyGuestsLoseAHost(t *testing.T) {
 		homes = append(homes, hosts[i%len(hosts)])
 	}
 	m.add(homes...)
-	all := m.lose(lost)
+	all := slices.Sorted(maps.Values(m.lose(lost)))
 	t.Logf("one guest runs again after %v; %d guests after %v: %.1f times as long", one[0], len(all), all, all[len(all)-1].Seconds()/one[0].Seconds())
 	m.returns(lost)
 	must(t, "rebalance", "--switch", "--yes")
@@ -52,13 +53,13 @@ func TestManyGuestsLoseAHost(t *testing.T) {
 }
 
 type manyGuests struct {
-	t          *testing.T
+	t          testing.TB
 	bootSector string
 	boots      map[string]int // how often each should have booted
 }
 
 // idleSector returns the path of a boot sector that prints one byte on the serial port, and halts. It stops the timer, whose emulation takes CPU time.
-func idleSector(t *testing.T) string {
+func idleSector(t testing.TB) string {
 	sector, path := make([]byte, 512), filepath.Join(t.TempDir(), "idle")
 	copy(sector, "\xba\xf8\x03\xb0B\xee"+ // mov $0x3f8, %dx; mov $'B', %al; out %al, %dx
 		"\xb0\x30\xe6\x43\xe6\x40\xe6\x40"+ // mov $0x30, %al; out %al, $0x43; out %al, $0x40; out %al, $0x40
@@ -80,6 +81,11 @@ func bootsOf(guest string) (n int) {
 
 // add starts a guest on each of these hosts, and protects them.
 func (m *manyGuests) add(homes ...ft.HostID) {
+	m.start(homes...)
+	m.t.Logf("%d guests are protected in %v", len(homes), m.protect().Round(time.Second))
+}
+
+func (m *manyGuests) start(homes ...ft.HostID) {
 	for _, h := range homes {
 		name := fmt.Sprintf("many%02d", len(m.boots))
 		if _, err := newSoakGuest(name, h, m.bootSector); err != nil {
@@ -87,10 +93,12 @@ func (m *manyGuests) add(homes ...ft.HostID) {
 		}
 		m.boots[name] = 1
 	}
-	took := eventually(m.t, 10*time.Minute, "all are protected", func() error {
+}
+
+func (m *manyGuests) protect() time.Duration {
+	return eventually(m.t, 30*time.Minute, "all are protected", func() error {
 		return errors.Join(typed("protect", "--all", "--kind", "mirror", "--yes"), m.protected())
 	})
-	m.t.Logf("%d guests are protected in %v", len(homes), took.Round(time.Second))
 }
 
 func (m *manyGuests) protected() error {
@@ -106,22 +114,27 @@ func (m *manyGuests) protected() error {
 	return err
 }
 
-// lose cuts the power of a host that does not lead, and returns after how long each of its guests has booted, in that order.
-func (m *manyGuests) lose(h ft.HostID) (took []time.Duration) {
+// lose cuts the power of a host that does not lead, and returns after how long each of its guests has booted.
+func (m *manyGuests) lose(h ft.HostID) map[string]time.Duration {
 	must(m.t, "leader", "transfer", "host-a")
 	eventually(m.t, time.Minute, "all are protected", m.protected)
-	down := m.guestsOn(h)
+	return m.bootsAfter(m.guestsOn(h), func() { lab(m.t, "crash", string(h)) })
+}
+
+// bootsAfter returns how long after the beginning of an event each of some guests has booted once more.
+func (m *manyGuests) bootsAfter(down []string, event func()) map[string]time.Duration {
 	for _, name := range down {
 		m.boots[name]++
 	}
-	began, count := time.Now(), len(down)
-	for lab(m.t, "crash", string(h)); len(down) > 0; <-time.After(100 * time.Millisecond) {
-		down = slices.DeleteFunc(down, func(name string) bool { return bootsOf(name) >= m.boots[name] })
-		for len(took) < count-len(down) {
-			took = append(took, time.Since(began).Round(100*time.Millisecond))
+	began, took := time.Now(), map[string]time.Duration{}
+	for event(); len(took) < len(down); <-time.After(100 * time.Millisecond) {
+		for _, name := range down {
+			if _, booted := took[name]; !booted && bootsOf(name) >= m.boots[name] {
+				took[name] = time.Since(began).Round(100 * time.Millisecond)
+			}
 		}
 		if time.Since(began) > 3*time.Minute {
-			fatalf(m.t, "%v do not run again; the others did after %v", down, took)
+			fatalf(m.t, "of %v, only these run again: %v", down, took)
 		}
 	}
 	return took

@@ -116,7 +116,7 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 }
 
 // emptyLab gives a test a lab without guests, and leaves a new one behind.
-func emptyLab(t *testing.T) {
+func emptyLab(t testing.TB) {
 	t.Helper()
 	t.Cleanup(func() {
 		if err := errors.Join(labErr("down"), labErr("up")); err != nil {

@@ -39,7 +39,7 @@ const firmwareDescriptor = `{
 }`
 
 // installFirmware makes it the first choice of every host.
-func installFirmware(t *testing.T) {
+func installFirmware(t testing.TB) {
 	t.Helper()
 	erased := bytes.Repeat([]byte{0xff}, flashSize)
 	code := bytes.Clone(erased)

@@ -146,7 +146,7 @@ func (b batch) run(t *testing.T, replicas int) {
 }
 
 // roomForAll lets any host take all guests. Otherwise it would have as many processors as this machine.
-func roomForAll(t *testing.T) {
+func roomForAll(t testing.TB) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Join(dir, "capacity"), 0o755); err != nil {
 		t.Fatal(err)

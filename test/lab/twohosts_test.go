@@ -17,7 +17,7 @@ import (
 )
 
 // onlyHosts replaces the lab by one of n hosts, which all vote and are each in a rack of their own.
-func onlyHosts(t *testing.T, n int, witness ft.HostID) {
+func onlyHosts(t testing.TB, n int, witness ft.HostID) {
 	t.Helper()
 	all := hosts
 	t.Cleanup(func() { // runs last, without the settings below

@@ -201,7 +201,7 @@ func (u *upgrade) whole() {
 }
 
 // build builds a released commit from the repository's history, and returns the directory of its programs.
-func build(t *testing.T, commit string) string {
+func build(t testing.TB, commit string) string {
 	t.Helper()
 	source, out := t.TempDir(), bin(commit) // hosts with another system do not see the temporary directory
 	t.Cleanup(func() { _ = os.RemoveAll(out) })
