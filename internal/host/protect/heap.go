@@ -18,7 +18,7 @@ const (
 //
 // QEMU allocates a buffer for each request. glibc gives free memory back to the kernel as soon as there is twice as much as the largest
 // mapping that it has ever freed, so a copy can have a page fault for every second page. See M_MMAP_THRESHOLD in mallopt(3). A ring buffer is such a
-// mapping. It is never touched, and involves no disk.
+// mapping. It involves no disk. A later call takes the buffer from the heap, which may then keep that much memory.
 func (q QEMU) PrimeHeap(ctx context.Context) error {
 	if err := qmp.IgnoreRefusal(q.ChardevAdd(ctx, primer, qmp.Ring{Bytes: primerBytes})); err != nil { // an earlier agent may have left one
 		return err

@@ -30,7 +30,7 @@ func (h *Replicas) ExportDrives(ctx context.Context, uuid string) (own OwnExport
 		if own, err = h.OwnExports(ctx, p); err != nil {
 			return err
 		}
-		err = startNBDServer(ctx, p.QEMU, qmp.TCP(own.Address, own.Port), own.Peers...)
+		err = startCopyServer(ctx, p.QEMU, qmp.TCP(own.Address, own.Port), own.Peers...)
 		for _, drive := range drives {
 			if err == nil && drive.Inserted != nil {
 				err = p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: drive.QDev, Name: drive.QDev, Node: drive.Inserted.Name, Writable: !drive.Inserted.ReadOnly})

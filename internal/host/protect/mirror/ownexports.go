@@ -72,7 +72,7 @@ func (p *Primary) whileExported(ctx context.Context, own OwnExports, e qmp.Expor
 	if err := qmp.IgnoreRefusal(p.QEMU.NBDServerStop(ctx)); err != nil { // an earlier agent may not have come to its first export
 		return err
 	}
-	if err := startNBDServer(ctx, p.QEMU, qmp.TCP(own.Address, own.Port), own.Peers...); err != nil {
+	if err := startCopyServer(ctx, p.QEMU, qmp.TCP(own.Address, own.Port), own.Peers...); err != nil {
 		return err
 	}
 	e.ID, e.Name = compared, compared

@@ -216,7 +216,7 @@ func (s *Secondary) serve(ctx context.Context, o Offering) error {
 	if err := datapath.Thaw(ctx, s.q); err != nil { // a test boot's view lets nobody else write to the images
 		return err
 	}
-	if err := startNBDServer(ctx, s.q, qmp.TCP(o.Address, o.Port), o.Peers...); err != nil {
+	if err := startCopyServer(ctx, s.q, qmp.TCP(o.Address, o.Port), o.Peers...); err != nil {
 		return err
 	}
 	return markLoaded(ctx, s.q, o.Certificates)

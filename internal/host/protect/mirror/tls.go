@@ -32,11 +32,16 @@ func NameIn(agent *tls.Config) (string, error) {
 	return leaf.Subject.String(), nil
 }
 
-// startNBDServer starts an NBD server to which only these peers may connect, with TLS. Without any, everybody may.
-func startNBDServer(ctx context.Context, q protect.QEMU, at qmp.Address, peers ...string) error {
+// startCopyServer is startNBDServer for a server through which whole disks may pass.
+func startCopyServer(ctx context.Context, q protect.QEMU, at qmp.Address, peers ...string) error {
 	if err := q.PrimeHeap(ctx); err != nil {
 		return err
 	}
+	return startNBDServer(ctx, q, at, peers...)
+}
+
+// startNBDServer starts an NBD server to which only these peers may connect, with TLS. Without any, everybody may.
+func startNBDServer(ctx context.Context, q protect.QEMU, at qmp.Address, peers ...string) error {
 	if len(peers) == 0 {
 		if err := checkAllPlain(ctx, q); err != nil {
 			return err
