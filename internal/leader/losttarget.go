@@ -22,6 +22,14 @@ func lostTargetText(f ft.Failover) string {
 	return fmt.Sprintf("%[2]s waits for %[1]s, which was lost and may have its last writes. Bring %[1]s back; or, to give them up and continue on %[3]s: ftctl forget %[1]s", f.To, f.Pair, f.From)
 }
 
+// holdsSharedDisks returns what a person must do if the target is lost, and may have the guest's shared disks open, or "".
+func (d *decision) holdsSharedDisks(f ft.Failover) string {
+	if !d.lostFor(f.To) || d.letGo(f) {
+		return ""
+	}
+	return fmt.Sprintf("%[2]s waits for %[1]s, which was lost and may use its shared disks. Bring %[1]s back; or make sure that it is off, and type ftctl forget %[1]s", f.To, f.Pair)
+}
+
 // isUnused reports whether a host says that it has a replica of a guest, or nothing of it, and that nothing of it runs.
 func isUnused(hv *ft.HostView, uuid string) bool {
 	if !isDown(hv, uuid) {

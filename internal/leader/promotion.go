@@ -67,7 +67,7 @@ func (d *decision) continueFailover(f ft.Failover, a *Attempt) {
 	case d.state.StartSlots[f.Pair].NotYet != "":
 		a.Waits, a.Queued = d.state.StartSlots[f.Pair].NotYet, true
 	default:
-		a.Waits = cmp.Or(d.pausedWithoutMetadata(f), a.Waits)
+		a.Waits = cmp.Or(d.pausedWithoutMetadata(f), d.holdsSharedDisks(f), a.Waits)
 		d.askToPromote(f, a)
 	}
 }

@@ -96,6 +96,9 @@ func TestSecondLossOnSharedStorage(t *testing.T) {
 			if said := w.step(); !slices.Contains(said, tt.want) {
 				t.Errorf("%q: want %q", said, tt.want)
 			}
+			if tt.want != ends {
+				wantText(t, "Waits", w.state.Attempts["web"].Waits, "make sure that it is off, and type ftctl forget host-b")
+			}
 		})
 	}
 }
