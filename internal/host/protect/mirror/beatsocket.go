@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/machine/sockdiag"
 )
 
-// Asking QEMU for the beats costs milliseconds, twice a second for each replica. The kernel says in microseconds when the connection that
+// Asking QEMU for the beats costs milliseconds, twice a second for each replica. It is far cheaper to ask the kernel when the connection that
 // carries the beats has last received and sent data. So QEMU is asked only until that connection is known, and when it falls silent.
 
 const (
