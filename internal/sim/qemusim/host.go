@@ -192,9 +192,7 @@ func (h *Host) ends(dom *Domain) {
 		dom.parts()
 		dom.leaveLog()
 		dom.restore()
-		for len(dom.QEMU.sessions) > 0 {
-			dom.QEMU.sessions[0].close()
-		}
+		dom.QEMU.endSessions()
 	}
 	if dom.Config == nil {
 		delete(h.domains, dom.Live.UUID)

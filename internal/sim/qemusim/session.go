@@ -51,10 +51,14 @@ func (s *Session) close() {
 func (h *Host) EndSessions() {
 	for _, uuid := range slices.Sorted(maps.Keys(h.domains)) {
 		if q := h.domains[uuid].QEMU; q != nil {
-			for _, s := range q.sessions {
-				s.close()
-			}
+			q.endSessions()
 		}
+	}
+}
+
+func (q *QEMU) endSessions() {
+	for len(q.sessions) > 0 {
+		q.sessions[0].close()
 	}
 }
 
