@@ -133,7 +133,7 @@ func (a *Assessment) mustAwaitWatchdog(f ft.Failover) bool {
 	target := find(a.halves, ft.Half{Host: f.To, UUID: f.UUID})
 	if !target.seen() {
 		recorded := a.record.Guest.Settings
-		return (f.Copied || recorded.Mechanism.Has(ft.DiskReplica)) && (a.s.Settings.Failover.RequireWatchdog || recorded.RequireWatchdog)
+		return ofMirroredGuest(f, recorded.Mechanism) && (a.s.Settings.Failover.RequireWatchdog || recorded.RequireWatchdog)
 	}
 	return target.metadata().Latched && (a.s.Settings.Failover.RequireWatchdog || target.metadata().RequireWatchdog)
 }

@@ -97,7 +97,7 @@ func promoted(to *ft.HostView, f ft.Failover) bool {
 // by now, so the failover must not fail. A COLO secondary runs before it is promoted, so its state would prove nothing.
 func (d *decision) promotedWithoutMetadata(f ft.Failover, a *Attempt) bool {
 	to, w := d.view.Host(f.To), d.record(f.Pair)
-	if mirrored := f.Copied || w.Guest.Settings.Mechanism.Has(ft.DiskReplica); !mirrored || !hasTold(to) {
+	if !ofMirroredGuest(f, w.Guest.Settings.Mechanism) || !hasTold(to) {
 		return false
 	}
 	g := to.Guest(f.UUID)
@@ -112,6 +112,11 @@ func (d *decision) promotedWithoutMetadata(f ft.Failover, a *Attempt) bool {
 		return false
 	}
 	return a.MaybeAsked && rival(d.view, w.custody, f) == "" // it may have run there
+}
+
+// ofMirroredGuest reports whether a failover concerns a mirrored guest. It uses the ledger alone, because the view may lack both halves.
+func ofMirroredGuest(f ft.Failover, recorded ft.Mechanism) bool {
+	return f.Copied || recorded.Has(ft.DiskReplica)
 }
 
 // keepsGuest reports whether the source of a switchover has not handed its guest over. The target may then have resigned, and lack writes.
