@@ -146,6 +146,14 @@ func TestWhatHappensToAGuestAtRestIsNoticed(t *testing.T) {
 			noticed: func(c *cluster) bool { return c.nodes["b"].HasDisk(uuid, "vdb") },
 		},
 		{
+			name: "it loses a disk", within: poll, ifLost: sweep, noticed: hasOtherDisks,
+			happens: func(c *cluster) {
+				f := c.nodes["f"]
+				f.KVM().Detach(uuid, f.Disks(uuid)[0].Target)
+				c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Emit(qmp.EventDeviceDeleted, "{}") })
+			},
+		},
+		{
 			name: "its disk is swapped", within: poll, ifLost: sweep, noticed: hasOtherDisks,
 			happens: func(c *cluster) {
 				swapDisk(c)
@@ -186,6 +194,17 @@ func TestWhatHappensToAGuestAtRestIsNoticed(t *testing.T) {
 			run(tt.name+", and the event is lost", true, tt.ifLost)
 		}
 	}
+}
+
+// A guest that runs for libvirt and is paused for the watch counts as paused by its agent, which is a critical alarm.
+func TestAResumedGuestIsNotReportedAsPaused(t *testing.T) {
+	tier.Quick(t)
+	withIdle(t, func(t *testing.T, c *cluster) {
+		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Run = "paused"; d.QEMU.Emit(qmp.EventStop, "{}") })
+		c.catch(2*protect.WatchEvery, 10*time.Millisecond, "a poll finds the pause", func() bool { return c.healthOfWeb("f").Paused })
+		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Run = "running"; d.QEMU.Emit(qmp.EventResume, "{}") })
+		c.catch(protect.WatchEvery/10, time.Millisecond, "web runs before the next poll", func() bool { return !c.healthOfWeb("f").Paused })
+	})
 }
 
 // loseEventsOfWeb keeps the events of libvirt, and those of web's QEMU, from the agents of some hosts.

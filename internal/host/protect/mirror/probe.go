@@ -61,7 +61,8 @@ func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urge
 	}
 	f, own := datapath.FailureIn(e, w.path.Method)
 	if !own {
-		return e.Event == qmp.EventDeviceDeleted
+		resumed := e.Event == qmp.EventResume && w.v.QEMU.Run == qmp.RunPaused // until a poll, the owner's pause would count as the agent's
+		return resumed || e.Event == qmp.EventDeviceDeleted
 	}
 	w.d.processes.fail(w.UUID)
 	if w.failed = f.Disk + ": " + f.Error; !f.Read {
