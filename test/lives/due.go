@@ -8,7 +8,7 @@ import (
 
 // mustWork reports whether nothing would justify a refusal of a command. It judges only plain commands in a calm cluster.
 func (p *player) mustWork(args Step) bool {
-	if len(args) != 2 || !p.calm() || len(p.lacking) > 0 {
+	if len(args) != 2 || !p.calm() || len(p.lacking) > 0 || time.Since(p.switchLeftAt) < noticedWithin {
 		return false
 	}
 	g := p.guest(args[1])

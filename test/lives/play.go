@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 )
 
@@ -23,8 +24,10 @@ type player struct {
 	away []absence
 	// lacking has the hosts that have booted without something that guests need, or whose pool is full.
 	lacking []ft.HostID
-	// disturbedAt is the time of the last fault, repair or interrupted switch.
+	// disturbedAt is the time of the last fault or repair.
 	disturbedAt time.Time
+	// switchLeftAt is when ftctl switch was last interrupted. The switchover goes on, and may be in the way of the next command.
+	switchLeftAt time.Time
 	// fewerVoters means that some host may have lost its vote.
 	fewerVoters bool
 	running     []*command
@@ -80,8 +83,8 @@ func (p *player) play(s Step) {
 		c := p.begin(s[2:])
 		p.sleep(seconds(s[1]))
 		c.interrupt()
-		if p.end(c); s[2] == "switch" { // the switchover goes on, and may be in the way of the next command
-			p.disturbedAt = time.Now()
+		if p.end(c); s[2] == "switch" && c.Code == exit.Interrupted {
+			p.switchLeftAt = time.Now()
 		}
 	case "join":
 		p.join()
