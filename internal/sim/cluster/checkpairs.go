@@ -163,8 +163,8 @@ func (s *Sim) checkPromoted(x *half) {
 		s.fail(checkStale, "%s promotes generation %d of %s, left behind %d failovers ago", x.at.name, g, pair, x.d.g.protected.life-x.life)
 	case f == nil || f.To != x.at.name:
 		s.fail(checkWritten, "%s promotes generation %d of %s: the ledger has no such failover", x.at.name, g, pair)
-	case f.Generation <= g && f.Phase == ft.FailoverDone && w.Host == x.at.name && vtime.At(x.definedAt).After(f.At):
-		s.excuse(limitRedefined) // leader.promotedWithoutMetadata; its new metadata have a later generation
+	case (g == f.Generation || g > f.Generation && w.Outdated(g)) && f.Phase == ft.FailoverDone && w.Host == x.at.name && vtime.At(x.definedAt).After(f.At):
+		s.excuse(limitRedefined) // leader.promotedWithoutMetadata; its new metadata have a later generation, and no replica yet
 	case f.Generation != g || f.Phase != ft.FailoverIntent || g <= w.Generation && x.at.name != w.Host: // the home shares its generation with a replica
 		s.fail(checkStale, "%s promotes generation %d of %s, whose failover is %v; the ledger has generation %d as outdated", x.at.name, g, pair, f.Phase, w.Generation)
 	}
