@@ -46,7 +46,9 @@ func TestChoresAndPowerCuts(t *testing.T) {
 				for _, n := range g.random.Perm(len(chores)) {
 					c, began := chores[n], time.Now()
 					check(c.name, c.do(g))
+					reported := time.After(statusLag)
 					check("write after "+c.name, g.scribble())
+					<-reported
 					check("protected after "+c.name, g.inSync(0))
 					took, cut := time.Since(began), powerCuts[g.random.IntN(len(powerCuts))]
 					check(cut.name+" after "+c.name, cut.do(g))
@@ -60,7 +62,11 @@ func TestChoresAndPowerCuts(t *testing.T) {
 	}
 }
 
-const disksOfAController = 7
+const (
+	disksOfAController = 7
+	// statusLag is how long the status may still describe a guest as it was before a command of virsh: see docs/limits.md.
+	statusLag = time.Second
+)
 
 // A choreGuest writes records to its first disk all the time. The test writes to the others, which are the disks of its row.
 type choreGuest struct {
