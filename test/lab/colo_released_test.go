@@ -33,8 +33,10 @@ func TestCOLOPairOfTheReleasedVersion(t *testing.T) {
 	t.Cleanup(func() { tell(t) })
 	lab(t, "exec", "host-c", "ip", "link", "add", ft.COLOBridge, "up", "type", "bridge")
 	lab(t, "agent", "all", "stop")
+	// All hosts share the guests' kernel. libvirt counts its users in an attribute of that file, also those of a host that has crashed
+	// in an earlier test, and would refuse another owner.
 	for _, h := range hosts {
-		lab(t, "exec", string(h), "sh", "-c", `rm -rf /var/lib/ftagent/*; printf '# as root\nuser = "root"\ngroup = "root"\n' >>/etc/libvirt/qemu.conf`)
+		lab(t, "exec", string(h), "sh", "-c", `rm -rf /var/lib/ftagent/*; printf '# as root\nuser = "root"\ngroup = "root"\nremember_owner = 0\n' >>/etc/libvirt/qemu.conf`)
 		lab(t, "daemon", string(h), "restart")
 	}
 	t.Run("made", func(t *testing.T) {
