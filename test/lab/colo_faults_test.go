@@ -66,6 +66,7 @@ var coloFaults = []coloFault{
 	{stageA, "primary's host crashes", failsOver, false},
 	{stageB, "primary's host crashes", failsOver, true},
 	{stageC, "primary's host crashes", failsOver, false},
+	{stageA, "QEMU of the primary killed", primaryKilled, false},
 	{stageA, "QEMU of the new secondary killed", qemuKilled(ofNew), false},
 	{stageB, "QEMU of the new secondary killed", qemuKilled(ofNew), false},
 	{stageA, "QEMU of the old secondary killed", qemuKilled(ofOld), false},
@@ -140,6 +141,18 @@ func cutOff(who func(*coloMove) ft.HostID) func(*testing.T, *coloMove) {
 // failsOver crashes the primary's host, and fails over to whichever half may take over.
 func failsOver(t *testing.T, m *coloMove) {
 	lab(t, "crash", string(m.primary))
+	m.forceFailover(t)
+}
+
+// primaryKilled kills the primary's QEMU, and fails over only after its agent has rolled the move back.
+func primaryKilled(t *testing.T, m *coloMove) {
+	qemuKilled(ofPrimary)(t, m)
+	m.ended(t)
+	m.forceFailover(t)
+}
+
+func (m *coloMove) forceFailover(t *testing.T) {
+	t.Helper()
 	eventually(t, 3*time.Minute, "the failover", func() error {
 		m.someone(t)
 		_, errs, code := ftctl(t, m.at, "failover", "web", "--force")
@@ -172,7 +185,10 @@ func TestCOLOFaults(t *testing.T) {
 	p.settled(t)
 	p.protect(t, "host-c")
 	for _, f := range coloFaults {
-		t.Run(fmt.Sprintf("%s/%s", map[ft.SyncStage]string{stageA: "A", stageB: "B", stageC: "C"}[f.stage], f.what), func(t *testing.T) { f.test(t, p) })
+		name := map[ft.SyncStage]string{stageA: "A", stageB: "B", stageC: "C"}[f.stage] + "/" + f.what
+		if !t.Run(name, func(t *testing.T) { f.test(t, p) }) {
+			p.mended(t) // ends the test if the guest is lost, because each further fault would wait for it in vain
+		}
 	}
 }
 

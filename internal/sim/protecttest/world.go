@@ -174,7 +174,7 @@ func (w *World) kill(address string, ports ...int) error {
 	for name, h := range w.Hosts {
 		if h.Address == address && len(ports) >= 4 {
 			w.Severed = append(w.Severed, string(name))
-			if q := w.Primary(); q.Hangs && w.Holder == name {
+			if q := w.Primary(); q != nil && q.Hangs && w.Holder == name {
 				q.Hangs = false
 			}
 		}

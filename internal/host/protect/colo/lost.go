@@ -20,8 +20,11 @@ func (t *job) leaveLostSecondary(ctx context.Context, next ft.HostID, old *prote
 	return why != "" && t.goStandalone(ctx, next, old, why)
 }
 
-// goStandalone makes the primary leave an old secondary for good.
+// goStandalone makes the primary leave an old secondary for good, unless the primary has ended: then a failover needs that secondary.
 func (t *job) goStandalone(ctx context.Context, next ft.HostID, old *protect.Target, why string) bool {
+	if t.GuestHasEnded(ctx) {
+		return false
+	}
 	log := t.Log.With().Str("why", why).Str("old", string(old.Host)).Int("old_generation", old.Generation).Logger()
 	if err := t.Leases.ConfirmForOrder(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
 		log.Warn().Err(err).Msg("the old secondary is lost, and may have been promoted: the guest waits for the leader")

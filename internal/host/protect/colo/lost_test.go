@@ -269,3 +269,38 @@ func TestALateMonitorDoesNotEndARollback(t *testing.T) {
 		}
 	})
 }
+
+// A QEMU that has crashed answers as little as one that waits for its secondary. But that secondary is then all that is left of the guest.
+func TestPrimaryCrashesWhileTheNextSecondaryIsMade(t *testing.T) {
+	for name, suspected := range map[string]bool{"the old one is well": false, "the watch misses the checkpoints": true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := protecttest.Protected(t)
+			q := w.Primary()
+			q.Silent = func(what string) bool { return what == "nbd2" } // the resync never ends
+			var crashed time.Time
+			q.Before = func(command string) {
+				if command != "query-jobs" || len(q.Jobs) == 0 || !crashed.IsZero() {
+					return
+				}
+				crashed = time.Now()
+				time.AfterFunc(time.Millisecond, func() { // between two commands
+					w.Lock()
+					defer w.Unlock()
+					if w.Hosts["p"].End(protecttest.GuestUUID); suspected {
+						w.Hosts["p"].Lose("no checkpoint for 9s")
+					}
+				})
+			}
+			_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+			if took := time.Since(crashed); err == nil || took > 5*time.Second {
+				t.Errorf("%s: got %v after %v, want the order to fail at once", name, err, took)
+			}
+			if slices.Contains(w.Asked, "free alone") || w.Hosts["x"].Metadata().Replication.Outdated {
+				t.Errorf("%s: asked %v, want the old secondary to stay current", name, slices.Compact(w.Asked))
+			}
+			if w.Hosts["y"].Dom() != nil {
+				t.Errorf("%s: the unfinished secondary is left", name)
+			}
+		})
+	}
+}

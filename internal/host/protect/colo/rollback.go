@@ -48,7 +48,10 @@ func (t *job) abandon(ctx context.Context, next protect.Target, old *protect.Tar
 		if clock.Sleep(ctx, protect.AskAgain) != nil {
 			return err
 		}
-		if err := t.Reconnect(ctx); err != nil {
+		switch err := t.Reconnect(ctx); {
+		case errors.Is(err, protect.ErrGuestEnded):
+			return nil // its jobs and connections have ended with it
+		case err != nil:
 			t.Log.Warn().Err(err).Msg("no session with QEMU")
 		}
 	}
@@ -91,7 +94,7 @@ func (t *job) lookAfterFailure(ctx context.Context, next protect.Target, old int
 		if err = t.Reconnect(ctx); err == nil {
 			f, err = t.look(ctx, old)
 		}
-		if qmp.Answered(err) || clock.Sleep(ctx, protect.AskAgain) != nil {
+		if qmp.Answered(err) || errors.Is(err, protect.ErrGuestEnded) || clock.Sleep(ctx, protect.AskAgain) != nil {
 			return f, err
 		}
 	}
