@@ -196,10 +196,16 @@ func (q *QEMU) graph() any {
 			edges = append(edges, object0{"parent": ids[name], "child": ids[e.child], "name": e.name})
 		}
 	}
-	for i, d := range q.drives() {
-		id := len(ids) + 1 + i
+	for _, d := range q.drives() {
+		root := ids[d.node]
+		if q.resyncAbove(d.node) != nil {
+			root = len(nodes) + 1
+			nodes = append(nodes, object0{"id": root, "type": "block-driver", "name": "#block-above-" + d.node})
+			edges = append(edges, object0{"parent": root, "child": ids[d.node], "name": "backing"})
+		}
+		id := len(nodes) + 1
 		nodes = append(nodes, object0{"id": id, "type": "block-backend", "name": d.id})
-		edges = append(edges, object0{"parent": id, "child": ids[d.node], "name": "root"})
+		edges = append(edges, object0{"parent": id, "child": root, "name": "root"})
 	}
 	for _, id := range sorted(q.Jobs) {
 		if qmp.IsTee(id) {
@@ -376,6 +382,10 @@ func (q *QEMU) drive(in map[string]any) (name, no string) {
 	for _, d := range q.drives() {
 		if str(in, "path") != "/machine/peripheral/"+d.id && (d != q.flash || str(in, "path") != d.path()) || str(in, "property") != "drive" {
 			continue
+		}
+		if j := q.resyncAbove(d.node); j != nil && d.node == name {
+			j.bypassed = true
+			return name, ""
 		}
 		if d.node == name {
 			q.crash("qom-set drive to the node that the device has: assertion failed")

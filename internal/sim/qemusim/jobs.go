@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"ftagent/internal/machine/qmp"
 )
 
 // Job copies a disk.
@@ -17,6 +19,7 @@ type Job struct {
 	rest          string // the bitmap that keeps what it has not sent
 	paused        bool   // the guest has been paused since the job began
 	pauses        bool   // an error pauses it
+	bypassed      bool   // the device no longer writes through its filter
 	begun, takes  time.Duration
 	resync        *resync // nil: it sends none through the relay
 	checks        bool    // it sends the disk to a check of the relay
@@ -227,6 +230,16 @@ func (q *QEMU) queryJobs() any {
 	return all
 }
 
+// resyncAbove returns the resync whose filter is between a device and its node, or nil. Only the graph shows such a filter.
+func (q *QEMU) resyncAbove(node string) *Job {
+	for _, id := range sorted(q.Jobs) {
+		if j := q.Jobs[id]; j.of == node && j.pauses && j.source == "" && !qmp.IsTee(id) && !j.bypassed && j.Status != "concluded" {
+			return j
+		}
+	}
+	return nil
+}
+
 func (q *QEMU) endJob(command string, in map[string]any) (id, no string) {
 	if id = str(in, "id"); command == "block-job-cancel" {
 		id = str(in, "device")
@@ -246,7 +259,7 @@ func (q *QEMU) endJob(command string, in map[string]any) (id, no string) {
 	if j.Status == "paused" && !force {
 		return id, fmt.Sprintf("The block job for device '%s' is currently paused", id)
 	}
-	guestWrites := q.Run == "running" && q.Mode == "none"
+	guestWrites := q.Run == "running" && !j.bypassed
 	if force && j.pauses && j.Status != "concluded" && guestWrites {
 		q.wrong("a mirror job ends while the guest writes: use after free")
 	}

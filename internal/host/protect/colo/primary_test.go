@@ -2,6 +2,7 @@ package colo_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -168,6 +169,27 @@ func TestAbandonLeavesTheOldSecondaryProtecting(t *testing.T) {
 		if strings.Contains(s, "1") {
 			t.Errorf("%q touches the generation that protects", s)
 		}
+	}
+}
+
+// The next agent continues a move whose job is ready, but a rollback that was interrupted may have taken the device from that job.
+func TestACopyThatWasBypassedIsNotAttached(t *testing.T) {
+	f := newFake(t)
+	p := colo.NewPrimary(f)
+	one, two := link(1), link(2)
+	seed(t, p, nil, one)
+	if err := p.StartResync(t.Context(), two, 0); err != nil {
+		t.Fatal(err)
+	}
+	devices, err := p.QEMU.Devices(t.Context())
+	for _, d := range devices {
+		err = errors.Join(err, p.QEMU.Put(t.Context(), d, d.Node))
+	}
+	if err = errors.Join(err, p.Leave(t.Context(), one)); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.SwapDisks(t.Context(), &one, two, false); err == nil || !strings.Contains(err.Error(), "has missed") || f.Run != "running" {
+		t.Errorf("got %v, and the guest is %s; want a refusal and a running guest", err, f.Run)
 	}
 }
 

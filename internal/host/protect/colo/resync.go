@@ -122,6 +122,26 @@ func (p *Primary) endMirrors(ctx context.Context, l protect.Link) error {
 	return nil
 }
 
+// bypassMirrorJob moves a device from the filter of its mirror job to the quorum below. QEMU first completes the requests in flight,
+// so the job can then be cancelled without the crash that CancelResync describes. The job's target misses all later writes.
+func (p *Primary) bypassMirrorJob(ctx context.Context, disk int) error {
+	quorum := protect.QuorumOf(disk)
+	devices, err := p.QEMU.Devices(ctx)
+	if err != nil {
+		return err
+	}
+	g, err := p.QEMU.Graph(ctx) // only the graph shows the filter
+	if err != nil || g.HasDrive(quorum) {
+		return err
+	}
+	for _, d := range devices {
+		if d.Node == quorum {
+			return p.QEMU.Put(ctx, d, quorum)
+		}
+	}
+	return nil
+}
+
 // awaitResync waits until the disks are copied.
 func (t *job) awaitResync(ctx context.Context, next *protect.Target, old *protect.Target) error {
 	pass, s := t.BeginPass(protect.Copied), protect.Stall{After: protect.StallAfter}
@@ -171,6 +191,11 @@ func (p *Primary) addReplicas(ctx context.Context, l protect.Link) error {
 	}
 	if err := p.endMirrors(ctx, l); err != nil {
 		return err
+	}
+	for n := range l.Disks {
+		if g.HasDrive(protect.QuorumOf(n)) { // an agent was stopped right after bypassMirrorJob
+			return errors.New("the resync of a disk has missed some of the guest's writes")
+		}
 	}
 	for n := range l.Disks {
 		if err := p.QEMU.BlockdevAddChild(ctx, g.Replicas(n), l.Node(n)); err != nil {

@@ -169,21 +169,24 @@ func (p *Primary) Abandon(ctx context.Context, l protect.Link) error {
 func (p *Primary) remove(ctx context.Context, l protect.Link) error {
 	var errs []error
 	for n := range l.Connections() {
-		errs = append(errs, p.cancelResync(ctx, l.Job(n)), p.QEMU.Sweep(ctx, l.Node(n)))
+		errs = append(errs, p.cancelResync(ctx, l, n), p.QEMU.Sweep(ctx, l.Node(n)))
 	}
 	return errors.Join(append(errs, p.RemoveFilters(ctx, l))...)
 }
 
 // cancelResync is CancelResync, which pauses the guest, unless COLO runs: then nothing else may pause it.
-func (p *Primary) cancelResync(ctx context.Context, id string) error {
+func (p *Primary) cancelResync(ctx context.Context, l protect.Link, disk int) error {
 	mode, err := askMode(ctx, p.QEMU.Monitor)
 	switch {
 	case err != nil:
 		return err
-	case mode != qmp.COLONone:
-		return p.CancelJob(ctx, id)
+	case mode == qmp.COLONone:
+		return p.CancelResync(ctx, l.Job(disk))
 	}
-	return p.CancelResync(ctx, id)
+	if err := qmp.IgnoreRefusal(p.bypassMirrorJob(ctx, disk)); err != nil { // the job must end in any case
+		return err
+	}
+	return p.CancelJob(ctx, l.Job(disk))
 }
 
 // Yank breaks the connections to a secondary that hangs. Otherwise the primary would pause at the next checkpoint
