@@ -15,7 +15,7 @@ import (
 // Scripts for the first and the latest release still find their commands and flags.
 func TestReleasedCommandsAreThere(t *testing.T) {
 	first, err1 := os.ReadFile("../../test/mixed/testdata/released/commands.txt")
-	latest, err2 := os.ReadFile("testdata/commands-0.5.txt")
+	latest, err2 := os.ReadFile("testdata/commands-0.6.txt")
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}

@@ -67,6 +67,9 @@ func (f *filler) fields(v reflect.Value) {
 		}
 	}
 	f.above = f.above[:len(f.above)-1]
+	if !v.CanInterface() { // an embedded struct whose type is not exported
+		return
+	}
 	if l, ok := v.Addr().Interface().(*ft.Labels); ok { // it writes its other labels itself
 		l.More, _ = l.More.With("power", "a", "b") // a valid label
 	}

@@ -1,0 +1,26 @@
+package store
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"ftagent/internal/compat/golden"
+)
+
+// The files of an archive's directory have the names and the content that they were released with.
+func TestPinned(t *testing.T) {
+	f := golden.Open(t)
+	f.JSON(formatFile, new(format))
+	f.Text("format version", strconv.Itoa(version))
+	f.JSON(draftFile, new(Draft))
+	f.JSON(lentFile, new(loan))
+	f.JSON("manifest", new(Point))
+
+	var names []string
+	for _, ending := range []string{string(listed), string(base), string(merging), Definition, Original, TPM, imageEnding("vda")} {
+		names = append(names, fileName(7, ending))
+	}
+	f.Text("files of a restore point", strings.Join(names, " "))
+	f.Text("other files of a guest", strings.Join([]string{retiredFile, restoredDir, pinnedPoint, pinnedImages}, " "))
+}

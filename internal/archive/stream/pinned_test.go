@@ -1,0 +1,26 @@
+package stream
+
+import (
+	"fmt"
+	"testing"
+
+	"ftagent/internal/compat/golden"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// Archives and hosts are upgraded separately, so their messages keep the released form. Both ends ignore unknown keys.
+func TestPinned(t *testing.T) {
+	f := golden.Open(t)
+	for name, message := range map[string]any{
+		"request": new(Request), "catalog": new(wire.Catalog), "offer": new(Offer), "end": new(End),
+		"errand": new(Errand), "description": new(Description), "selection": new(Selection),
+		"archived guest": new(wire.ArchivedGuest), "twin": new(ft.Twin), "progress": new(wire.PointProgress),
+	} {
+		f.Answer(name, message)
+	}
+	f.Text("frames", string([]kind{kindMessage, kindError, kindAsk, kindBlocks, kindAlive}))
+	f.Text("tasks", fmt.Sprint([]Task{
+		ListGuests, ListPoints, ListTwins, TakePoint, Restored, Describe, Verify, StopTwin, TwinHome, SendAll, SendDiffering, SendChanged,
+	}))
+}
