@@ -13,9 +13,17 @@ import (
 // the remaining hosts are upgraded.
 //
 //test:long
-func TestUpgradeOfGuestsBetweenVersions(t *testing.T) {
+func TestUpgradeOfGuestsBetweenVersions(t *testing.T) { upgradeInPart(t, fifthRelease) }
+
+// The same with a cluster of the sixth release.
+//
+//test:long
+func TestUpgradeOfGuestsFromTheSixthRelease(t *testing.T) { upgradeInPart(t, sixthRelease) }
+
+func upgradeInPart(t *testing.T, release string) {
+	t.Helper()
 	const newHome, newReplica, oldHome, oldReplica = ft.HostID("host-b"), ft.HostID("host-c"), ft.HostID("host-f"), ft.HostID("host-d")
-	u, p := newReleasedCluster(t, fifthRelease), &protectedGuest{at: "host-a"}
+	u, p := newReleasedCluster(t, release), &protectedGuest{at: "host-a"}
 	db, writer := startUpgradedGuest(t, oldHome), startWriter(t, "web-log", newHome)
 	writer.watch(t)
 	db.write(t, oldHome)

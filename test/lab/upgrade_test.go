@@ -23,6 +23,7 @@ const (
 	thirdRelease  = "4385de97" // has the relay
 	fourthRelease = "766b3a25" // has several replicas
 	fifthRelease  = "5e5d5052" // has activity logs
+	sixthRelease  = "7afa955b" // has rollbacks
 )
 
 // A cluster of the released version is upgraded host by host, and rolled back. In between it loses a new leader to an old one

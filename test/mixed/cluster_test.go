@@ -29,7 +29,7 @@ import (
 )
 
 // releases are the commits with which every later version must work, oldest first.
-var releases = []string{"1b37d48", "99d470b", "4385de97", "766b3a25", "5e5d5052"}
+var releases = []string{"1b37d48", "99d470b", "4385de97", "766b3a25", "5e5d5052", "7afa955b"}
 
 // hasSets reports whether a release lets a guest have several replicas.
 func hasSets(release string) bool {
