@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// gapsInAll is how many gaps it takes to use up Rule.All, however long they are.
+// gapsInAll is how many gaps it takes to use up Rule.All or the time of a requested point, however long they are.
 const gapsInAll = 4
 
 // Retention is a Rule, or Rules.
@@ -52,27 +52,15 @@ func (r Rule) Expired(points []Point) (numbers []int) {
 	if r.Suspended {
 		return nil
 	}
-	points = slices.DeleteFunc(slices.Clone(points), func(p Point) bool { return p.Taken.IsZero() }) // its manifest cannot be read
+	points = withKnownTimes(points)
 	kept := map[int]bool{}
-	for _, number := range r.Requested(points) {
-		kept[number] = true
-	}
+	r.keepRequested(kept, points)
 	keepFirsts(kept, points, r.Days, func(t time.Time) period { return period{t.Year(), t.YearDay()} })
 	keepFirsts(kept, points, r.Weeks, func(t time.Time) period { year, week := t.ISOWeek(); return period{year, week} })
 	keepFirsts(kept, points, r.Months, func(t time.Time) period { return period{t.Year(), int(t.Month())} })
 	keepFirsts(kept, points, r.Years, func(t time.Time) period { return period{year: t.Year()} })
 	for _, p := range points[:r.oldestRecent(points)] {
 		if !kept[p.Number] {
-			numbers = append(numbers, p.Number)
-		}
-	}
-	return numbers
-}
-
-// Requested returns the numbers of the points that are still kept because somebody has asked for them.
-func (r Rule) Requested(points []Point) (numbers []int) {
-	for i, p := range points {
-		if r.All = time.Duration(p.KeepS) * time.Second; p.KeepS > 0 && r.oldestRecent(points) <= i {
 			numbers = append(numbers, p.Number)
 		}
 	}
