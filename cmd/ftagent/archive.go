@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -74,7 +75,7 @@ func validateArchive(path string, stdout, stderr io.Writer) error {
 	if err := site.CheckRetention(); err != nil {
 		return usageError{fmt.Errorf("%s: %w", path, err)}
 	}
-	warnings := site.IdleSettings()
+	warnings := slices.Concat(site.UnreachableTables(), site.SuspiciousPatterns(), site.IdleSettings())
 	expiring, err := site.Expiring()
 	if len(expiring) > 0 {
 		warnings = append(warnings, phrase.Count(len(expiring), "point")+" would expire; ftagent archive --dry-run lists them")

@@ -77,6 +77,9 @@ func (a *Archive) Run(ctx context.Context) error {
 	if err := a.site.CheckRetention(); err != nil {
 		a.log.Warn().Err(err).Msg("no point expires")
 	}
+	for _, warning := range slices.Concat(a.site.UnreachableTables(), a.site.SuspiciousPatterns()) {
+		a.log.Warn().Str("problem", warning).Msg("a table in the settings may not apply to the intended guests")
+	}
 	a.status.Samples = ReadStatus(a.store).Samples
 	leaderless := a.leaderless()
 	running.Go(func() { _ = leaderless.Run(ctx) }) // it never fails
@@ -142,6 +145,7 @@ func (a *Archive) report() *wire.ArchiveReport {
 	if warning := a.site.RetentionWarning(); warning != "" {
 		r.Problems = append(r.Problems, warning)
 	}
+	r.Problems = append(r.Problems, a.site.UnreachableTables()...)
 	if a.refused > 0 {
 		r.Problems = append(r.Problems, fmt.Sprintf("max_guests leaves no place for %d of the guests", a.refused))
 	}

@@ -129,3 +129,12 @@ func TestAFirstCopyDoesNotDistortTheForecastOfTheRoom(t *testing.T) {
 		t.Errorf("got %v bytes per second from %d samples, want 1", got, len(status.Samples))
 	}
 }
+
+func TestAnUnreachableTableIsReportedToTheCluster(t *testing.T) {
+	settings := config.DefaultArchive()
+	settings.Guests = []config.GuestSchedule{{Pattern: "*", Schedule: settings.Schedule}, {Pattern: "db-*", Schedule: settings.Schedule}}
+	k, _ := keeperWith(t, settings)
+	if problems := k.archive.report().Problems; len(problems) != 1 || !strings.Contains(problems[0], `"db-*" never applies`) {
+		t.Errorf("got the problems %q, want the hidden table", problems)
+	}
+}

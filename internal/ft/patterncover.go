@@ -1,0 +1,52 @@
+package ft
+
+import (
+	"regexp"
+	"slices"
+	"unicode/utf8"
+)
+
+// patternElement matches one element of a checked pattern: a run of stars, or something that stands for one character.
+var patternElement = regexp.MustCompile(`\*+|\[(?:\\.|[^]\\])+]|\\.|.`)
+
+// CoversPattern reports whether the checked pattern wide matches every name that narrow matches. It compares the patterns element by
+// element, so it never answers true wrongly, but misses unusual equivalents such as "?*" for "*".
+func CoversPattern(wide, narrow string) bool {
+	narrowElements := patternElement.FindAllString(narrow, -1)
+	// covered[n] says whether the elements of wide so far cover the first n elements of narrow.
+	covered := make([]bool, len(narrowElements)+1)
+	covered[0] = true
+	for _, element := range patternElement.FindAllString(wide, -1) {
+		next := make([]bool, len(covered))
+		for n := range next {
+			if isStar(element) {
+				next[n] = slices.Contains(covered[:n+1], true)
+			} else if n > 0 && covered[n-1] {
+				next[n] = coversCharacter(element, narrowElements[n-1])
+			}
+		}
+		covered = next
+	}
+	return covered[len(narrowElements)]
+}
+
+func isStar(element string) bool { return element[0] == '*' }
+
+// coversCharacter is CoversPattern for two elements, of which wide is no star.
+func coversCharacter(wide, narrow string) bool {
+	if isStar(narrow) {
+		return false
+	}
+	if wide == "?" || wide == narrow {
+		return true
+	}
+	// An element treats all characters between two of the characters that it names alike, so these and their neighbours are enough to try.
+	for _, named := range wide + narrow {
+		for _, r := range []rune{named - 1, named, named + 1} {
+			if utf8.ValidRune(r) && MatchesPattern(narrow, string(r)) && !MatchesPattern(wide, string(r)) {
+				return false
+			}
+		}
+	}
+	return true
+}
