@@ -134,6 +134,7 @@ func describeGuest(ctx context.Context, g store.Guest) (wire.ArchivedGuest, erro
 	}
 	if original, err := (restore.Request{Guest: g, Point: newest}).Original(); err == nil { // otherwise a restore says why
 		has.Demand = original.Demand()
+		has.MACs = original.MACs()
 		for _, network := range original.Networks() {
 			has.Networks = append(has.Networks, wire.GuestNetwork(network))
 		}

@@ -225,6 +225,7 @@ func (p *pull) list(ctx context.Context, taken time.Time, guest wire.CatalogGues
 		Taken: taken.UTC(), Guest: guest.Name, Pair: guest.Pair, Start: guest.Start, Autostart: guest.Autostart, Wanted: guest.Wanted,
 		Shared: offer.Shared, Unread: offer.Unread, Occasion: wire.Occasion{KeepS: p.Wish.KeepS, Reason: p.Wish.Reason, Frozen: end.Frozen},
 	}
+	point.Stopped = guest.Stopped
 	if p.freezes && !end.Frozen {
 		point.Unfrozen = cmp.Or(shortLine(end.Unfrozen), "the replica's host has not asked for that")
 	}

@@ -79,6 +79,7 @@ func (r *returning) chooseAll(ctx context.Context) (all []returner, err error) {
 			return nil, err
 		}
 		found.UUID = uuid
+		r.archived = append(r.archived, found)
 		own := workflow.GuestWithUUID(r.before, uuid)
 		if !r.isAmongAll(found, own) {
 			continue

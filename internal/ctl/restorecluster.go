@@ -22,6 +22,7 @@ type returning struct {
 	before     ft.Status
 	unattended bool // --yes was typed
 	answer     restoreAnswer
+	archived   []wire.ArchivedGuest // with --all, every guest of the archive
 }
 
 // returner is one guest of such a run.
@@ -48,6 +49,7 @@ func (r *restoring) inCluster(ctx context.Context, args []string) (err error) {
 	if len(guests) == 0 {
 		return r.Result(run.answer, "No guest is left to restore. A guest that the cluster has is rolled back only by its name.")
 	}
+	run.planStarts(guests)
 	if err := run.confirm(ctx, guests); err != nil {
 		return err
 	}
@@ -67,6 +69,7 @@ func (r *returning) confirm(ctx context.Context, guests []returner) error {
 			return err
 		}
 		r.forecast(g)
+		r.noteLeftOff(g)
 	}
 	if !r.dry {
 		if err := r.ask(ctx, notChanged, "Go on?"); err != nil {
@@ -113,6 +116,8 @@ func (r *returning) forecast(g returner) {
 		r.Say("An earlier command has left %s with %s.\n  This one only sees that restore to its end.", g.Request.Guest, phrase.RestoreSource(g.Request.Source))
 	case g.Copy:
 		r.Say("%s is made of %s.\n  It starts without network, and is not protected.", g.Request.Guest, source)
+	case g.Request.New && g.Request.StayOff:
+		r.Say("%s is recreated from %s, and is protected.", g.Request.Guest, source)
 	case g.Request.New:
 		r.Say("%s is made anew of %s.\n  It starts, and is protected.", g.Request.Guest, source)
 	default:
@@ -127,7 +132,7 @@ func (r *returning) bringAll(ctx context.Context, guests []returner) error {
 	for _, g := range guests {
 		is, err := r.bring(ctx, g)
 		if is.Stage == ft.RestoreDone && !is.Halted {
-			r.sumUp(is)
+			r.sumUp(is, g.Request.StayOff)
 		}
 		if err != nil && (!r.all || ctx.Err() != nil) {
 			return err
@@ -150,9 +155,11 @@ func (r *returning) bring(ctx context.Context, g returner) (ft.RestoreProgress, 
 	return r.runner(r.cl).Restore(ctx, g.Restoration)
 }
 
-func (r *returning) sumUp(is ft.RestoreProgress) {
+func (r *returning) sumUp(is ft.RestoreProgress, staysOff bool) {
 	says := fmt.Sprintf("%s runs on %s from %s; %.1f MiB have come", is.Guest, is.Host, phrase.RestoreSource(is.Source), float64(is.SentBytes)/(1<<20))
-	if !is.New || r.home {
+	if staysOff {
+		says = fmt.Sprintf("%s is restored on %s from %s, and stays off", is.Guest, is.Host, phrase.RestoreSource(is.Source))
+	} else if !is.New || r.home {
 		says += fmt.Sprintf(", and it was off for %.0f s", is.DownS)
 	}
 	r.Say("%s", says)

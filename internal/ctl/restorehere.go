@@ -26,6 +26,8 @@ const restoreKeepsFree ft.MiB = 256
 type restoreAnswer struct {
 	Version int             `json:"version"`
 	Guests  []restoredGuest `json:"guests"` // in the order of their starts; empty with the keys below
+	// With `--all`, the guests that are not started, because they had been stopped individually.
+	LeftOff []string `json:"left_off,omitempty"`
 	// With `--in-place`, `--home` or `--cancel`, the outcome for each guest. In a dry run it has no stage.
 	Restores []ft.RestoreProgress `json:"restores,omitempty"`
 	Removed  string               `json:"removed,omitempty"` // with `--remove`, the name of the restored guest
@@ -99,10 +101,17 @@ func (r *restoring) onArchive(ctx context.Context, args []string) error {
 	if r.file != "" || r.list != "" {
 		return r.readFiles(ctx, requests[0])
 	}
+	answer := restoreAnswer{Version: 1, Guests: []restoredGuest{}}
+	if r.all && r.to == "" {
+		requests, answer.LeftOff = r.selectForBoot(requests)
+	}
+	if len(requests) == 0 {
+		return r.Result(answer, "No guest is started.")
+	}
 	if err := r.checkNetwork(ctx, requests); err != nil {
 		return err
 	}
-	return r.restoreAll(ctx, requests)
+	return r.restoreAll(ctx, requests, answer)
 }
 
 // explainChoice warns if the chosen point may not be the one that the owner expects.
@@ -116,8 +125,8 @@ func (r *restoring) explainChoice(h restore.History, chosen store.Point, at time
 	}
 }
 
-func (r *restoring) restoreAll(ctx context.Context, requests []restore.Request) error {
-	answer, failed := restoreAnswer{Version: 1}, false
+func (r *restoring) restoreAll(ctx context.Context, requests []restore.Request, answer restoreAnswer) error {
+	failed := false
 	starting := map[string]restore.Restored{} // by pair
 	for _, request := range slices.Concat(restore.Rounds(requests)...) {
 		r.awaitGuests(ctx, request.Point.Start, starting)

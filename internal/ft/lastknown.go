@@ -49,6 +49,8 @@ type LastKnownGuest struct {
 	Generation int       `json:"generation,omitempty"` // number of its newest secondary
 	Stopped    Stop      `json:"stopped,omitempty"`    // why it does not run there, such as `shut off`; left out: it runs
 	Since      time.Time `json:"since,omitzero"`       // when a leader first heard that, by its clock
+	// It stopped while its host was shutting down, and will start with that host.
+	WithHost bool `json:"with_host,omitempty"`
 	// When a leader first heard that its owner has deleted it there; left out: it exists, or nobody saw that.
 	Deleted time.Time `json:"deleted,omitzero"`
 	// The settings of the pair, from which lost metadata are written again.

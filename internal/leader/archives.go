@@ -44,7 +44,9 @@ func Catalog(s *ft.Status, v *ft.View, l *ledger.Ledger, opened ft.OpenedGuests)
 			c.Running = append(c.Running, g.UUID)
 		}
 		if isArchived(g, v, opened) {
-			c.Guests = append(c.Guests, catalogGuest(g, v, l))
+			entry := catalogGuest(g, v, l)
+			entry.Stopped = isStoppedIndividually(g, s, l)
+			c.Guests = append(c.Guests, entry)
 		}
 	}
 	return c

@@ -199,7 +199,9 @@ func (d *decision) noteOf(w pairCustody, guest *reportedHalf, lost bool) ft.Last
 	n.Differs = differsOf(n, *guest)
 	n.Unwatched = unwatchedAfter(n, *guest)
 	n = guest.withVerification(n)
-	if stop := n.StopOf(guest.guest); stop != n.Stopped || n.Host != guest.host.Host {
+	stop := n.StopOf(guest.guest)
+	n.WithHost = isStoppedWithHost(n, stop, guest.host)
+	if stop != n.Stopped || n.Host != guest.host.Host {
 		n.Host, n.Stopped, n.Since = guest.host.Host, stop, d.now.Truncate(time.Second)
 	}
 	if m := guest.guest.Pair; m != nil && !lost {

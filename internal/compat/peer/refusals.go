@@ -61,6 +61,14 @@ func unknownKey(c api.Call, key string, err error) error {
 		case "outdated":
 			return oldHost(c, "too old to start an outdated replica; upgrade it")
 		}
+	case wire.RestoreRequest:
+		if key == "stay_off" {
+			return oldLeader("to restore a guest without starting it", "upgrade it, or restore the guest by its name, which starts it")
+		}
+	case wire.RestoreOrder:
+		if key == "stay_off" {
+			return oldHost(c, "too old to restore a guest without starting it; upgrade it, or restore the guest by its name")
+		}
 	case ft.Order:
 		return olderHost(c)
 	}

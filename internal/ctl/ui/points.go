@@ -117,6 +117,9 @@ func PointNote(l PointLine) string {
 	} else if l.Unfrozen != "" {
 		notes = append(notes, "not frozen ("+l.Unfrozen+")")
 	}
+	if l.Stopped {
+		notes = append(notes, "guest was stopped")
+	}
 	lacks("the shared", l.Shared)
 	lacks("the read-only", l.Unread)
 	lacks("the data of", l.Skipped)

@@ -93,7 +93,8 @@ func (r *Runner) awaitRunning(ctx context.Context, of wire.RestoreRequest) (ft.G
 	return retry(ctx, pollFast, pairWithin, always, func() (ft.GuestLine, error) {
 		s, err := r.Cluster.Status(ctx)
 		g := GuestWithUUID(s, of.UUID)
-		if err == nil && g.State != ft.ServiceRunning {
+		staysOff := of.StayOff && g.State == ft.ServiceOff
+		if err == nil && g.State != ft.ServiceRunning && !staysOff {
 			err = exit.New(exit.Failed, of.Guest+" is restored, and does not run", "ftctl status "+text.Shell(of.Guest))
 		}
 		return g, err

@@ -56,6 +56,8 @@ type CatalogGuest struct {
 	// Autostart says that it starts with its host, and Wanted how many replicas it is to have; 0: one.
 	Autostart bool `json:"autostart,omitempty"`
 	Wanted    int  `json:"replicas_wanted,omitempty"`
+	// Stopped says that it is off because it was stopped individually: see Occasion.
+	Stopped bool `json:"stopped,omitempty"`
 	// Replicas has the generation of each replica that is in sync, by its host.
 	Replicas map[ft.HostID]int `json:"replicas,omitempty"`
 	// Disks are those that are in sync there; empty: all.

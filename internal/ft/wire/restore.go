@@ -16,6 +16,7 @@ type ArchivedGuest struct {
 	Wanted    int            `json:"replicas_wanted,omitempty"`
 	Demand    ft.Resources   `json:"demand"`
 	Networks  []GuestNetwork `json:"networks,omitempty"`
+	MACs      []string       `json:"macs,omitempty"`
 	// Retired is since when its cluster does not offer it; zero: the cluster did so to the last.
 	Retired time.Time `json:"retired,omitzero"`
 	Twins   []ft.Twin `json:"twins,omitempty"`
@@ -49,6 +50,8 @@ type Occasion struct {
 	Reason   string `json:"reason,omitempty"`   // why it was asked for
 	Frozen   bool   `json:"frozen,omitempty"`   // the guest agent had frozen the file systems
 	Unfrozen string `json:"unfrozen,omitempty"` // why they were not frozen, although that was wanted
+	// The guest was off because it had been stopped individually, and not by `ftctl stop --all`, its host's shutdown or a rollback.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // PointRequest asks an archive for a point now. Without KeepS, it only asks what has become of the request with its ID.
@@ -99,6 +102,8 @@ type RestoreRequest struct {
 	BootFiles []string `json:"boot_files,omitempty"`
 	// ShutdownS is after how many seconds a guest that has not shut down is switched off.
 	ShutdownS int64 `json:"shutdown_s,omitempty"`
+	// StayOff says that the guest is not started after the restore.
+	StayOff bool `json:"stay_off,omitempty"`
 	// NoUndo accepts that the guest's present state is lost if it cannot become a point.
 	NoUndo bool   `json:"no_undo,omitempty"`
 	By     string `json:"by,omitempty"`

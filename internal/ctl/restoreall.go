@@ -1,0 +1,102 @@
+package ctl
+
+import (
+	"maps"
+	"slices"
+
+	"ftagent/internal/archive/restore"
+	"ftagent/internal/base/text"
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// This file decides which guests ftctl restore --all starts, and warns about guests that would conflict on the network.
+
+// macOwner is a guest with the MAC addresses that it has after a restore.
+type macOwner struct {
+	name string
+	macs []string
+}
+
+// warnOfDuplicateMACs prints one warning for each MAC address that several guests have.
+func (r *restoring) warnOfDuplicateMACs(guests []macOwner) {
+	owners := map[string][]string{}
+	for _, g := range guests {
+		for _, mac := range slices.Compact(slices.Sorted(slices.Values(g.macs))) {
+			owners[mac] = append(owners[mac], text.Line(g.name))
+		}
+	}
+	for _, mac := range slices.Sorted(maps.Keys(owners)) {
+		if names := owners[mac]; len(names) > 1 {
+			slices.SortFunc(names, text.CompareNatural)
+			r.Warn("the MAC address %s belongs to several guests (%s); run only one of them on a network", text.Line(mac), text.List(names))
+		}
+	}
+}
+
+// selectForBoot returns the guests that --all boots on the archive, and the names of those that it leaves off. The latter are not defined
+// either, because booting one later copies no data.
+func (r *restoring) selectForBoot(requests []restore.Request) (booted []restore.Request, leftOff []string) {
+	var owners []macOwner
+	for _, request := range requests {
+		if original, err := request.Original(); err == nil { // otherwise the guest's own restore reports the error
+			owners = append(owners, macOwner{request.Point.Guest, original.MACs()})
+		}
+	}
+	r.warnOfDuplicateMACs(owners)
+
+	for _, request := range requests {
+		if !request.Point.Stopped {
+			booted = append(booted, request)
+			continue
+		}
+		leftOff = append(leftOff, request.Point.Guest)
+		r.Warn("%s stays off, because it was stopped individually; to start it: ftctl restore %s", request.Point.Guest, request.Guest.UUID)
+	}
+	return booted, leftOff
+}
+
+// planStarts marks the guests that --all restores in the cluster without starting them, and warns about duplicate MAC addresses.
+func (r *returning) planStarts(guests []returner) {
+	if !r.all {
+		return
+	}
+	r.warnOfDuplicateMACs(r.macOwners(guests))
+	for i := range guests {
+		guests[i].Request.StayOff = staysOff(guests[i].Archived, guests[i].Request.Source)
+	}
+}
+
+// macOwners returns the archive's guests that the cluster will have after the restore of some guests.
+func (r *returning) macOwners(restored []returner) (owners []macOwner) {
+	for _, found := range r.archived {
+		isRestored := slices.ContainsFunc(restored, func(g returner) bool { return g.Archived.UUID == found.UUID })
+		if isRestored || workflow.GuestWithUUID(r.before, found.UUID).UUID != "" {
+			owners = append(owners, macOwner{found.Name, found.MACs})
+		}
+	}
+	return owners
+}
+
+// staysOff reports whether a guest was stopped individually in the state that is restored. A recovery instance that runs on the archive
+// always starts in the cluster. For one that is off, the original's newest restore point decides, because an earlier attempt to bring it
+// back may have shut it down.
+func staysOff(g wire.ArchivedGuest, source ft.RestoreSource) bool {
+	if source.Twin == "" {
+		return slices.ContainsFunc(g.Points, func(p wire.PointLine) bool { return p.Number == source.Point && p.Stopped })
+	}
+	if slices.ContainsFunc(g.Twins, func(t ft.Twin) bool { return t.Name == source.Twin && t.Running }) {
+		return false
+	}
+	return len(g.Points) > 0 && g.Points[len(g.Points)-1].Stopped
+}
+
+// noteLeftOff tells the user, and adds to the JSON answer, that a guest is not started.
+func (r *returning) noteLeftOff(g returner) {
+	if !g.Request.StayOff {
+		return
+	}
+	r.answer.LeftOff = append(r.answer.LeftOff, g.Request.Guest)
+	r.Say("  It stays off, because it was stopped individually. To start it: ftctl start %s", text.Shell(g.Request.Guest))
+}

@@ -1,0 +1,30 @@
+package leader
+
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+)
+
+// isStoppedWithHost returns the next value of LastKnownGuest.WithHost, given the previous note and why the guest is stopped now. The mark is
+// dropped when the host reports again after its boot, because from then on the host itself reports the guest as due to start.
+func isStoppedWithHost(previous ft.LastKnownGuest, stop ft.Stop, host *ft.HostView) bool {
+	if !stop.IsOff() || !host.ShutsDown {
+		return false
+	}
+	return previous.WithHost || !previous.Stopped.IsOff()
+}
+
+// isStoppedIndividually reports whether a guest is off because someone stopped this particular guest. A guest that was stopped by
+// ftctl stop --all, by the shutdown of its host or by a rollback is meant to run again.
+func isStoppedIndividually(g *ft.GuestLine, s *ft.Status, l *ledger.Ledger) bool {
+	record := l.ServingRights(g.Pair)
+	if g.State != ft.ServiceOff || !record.Guest.Stopped.IsOff() {
+		return false
+	}
+	if record.StoppedWithAll || record.Guest.WithHost {
+		return false
+	}
+	return !slices.ContainsFunc(s.Restores, func(r ft.RestoreProgress) bool { return r.UUID == g.UUID && r.IsFinishing() })
+}
