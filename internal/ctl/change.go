@@ -62,8 +62,9 @@ func (a *app) would(v any, format string, args ...any) error {
 	return a.Print(v, func(p *ui.Page) { p.Linef(format+"\n"+ui.DryRun, args...) })
 }
 
-// noteChange records a change that is no request to the cluster, such as a file that was written. See changeTracker.
+// noteChange records a change, such as a file that was written. A changeTracker calls it for the requests to the cluster.
 func (a *app) noteChange() {
+	a.changes.Add(1)
 	if a.Changed != nil {
 		a.Changed.Store(true)
 	}

@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/workflow"
@@ -11,19 +10,19 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// changeTracker is a Cluster that notes whether a request has changed something, for the key "changed" of a command's JSON. Commands
-// leave out most requests that would change nothing. For the other requests, the answer or the state before tells. In doubt, a request
-// counts as a change.
+// changeTracker is a Cluster that notes whether a request has changed something, for the exit code and for the key "changed" of a
+// command's JSON. Commands leave out most requests that would change nothing. For the other requests, the answer or the state before
+// tells. In doubt, a request counts as a change.
 type changeTracker struct {
 	Cluster
-	changed *atomic.Bool
+	noteChange func()
 }
 
 // note records the outcome of a request, and returns its error.
 func (t changeTracker) note(ctx context.Context, changes bool, err error) error {
 	isReal := api.StopDryRun(ctx) == nil
 	if changes && isReal && err == nil {
-		t.changed.Store(true)
+		t.noteChange()
 	}
 	return err
 }
@@ -172,8 +171,8 @@ func (t changeTracker) RequestPoint(ctx context.Context, r wire.PointRequest) (w
 	return answer, t.note(ctx, answer.Accepted, err)
 }
 
-// Restore opens, continues or closes a restore.
+// Restore opens, continues or closes a restore. Its preparation only fetches blocks, and leaves the guest as it is.
 func (t changeTracker) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operated, error) {
 	answer, err := t.Cluster.Restore(ctx, r)
-	return answer, t.note(ctx, true, err)
+	return answer, t.note(ctx, r.Do != wire.RestorePrepare, err)
 }

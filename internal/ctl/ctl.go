@@ -88,6 +88,7 @@ type app struct {
 	exitCode, dry, wait bool
 
 	command *cobra.Command // the running command; nil until the command line is parsed
+	changes atomic.Int32   // how many changes the command has made
 }
 
 func newApp(o Options) *app {
@@ -107,8 +108,9 @@ Tables fit the terminal (or COLUMNS); -o wide shows everything. Scripts should u
 json.
 
 Exit codes: 0 success, 1 failure, 2 wrong usage or input, 3 the answer is no (only with
---exit-code), 4 no leader or not reachable: try again, 5 refused by a safety check, 130
-interrupted. ftctl check uses those of monitoring plugins instead.
+--exit-code), 4 no leader or not reachable: try again, 5 refused by a safety check, and
+nothing was changed, 130 interrupted. ftctl check uses those of monitoring plugins
+instead.
 
 Man pages: ftctl-COMMAND for each command; "man 7 ftagent" for operations and
 troubleshooting.`

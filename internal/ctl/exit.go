@@ -43,7 +43,7 @@ func (a *app) report(ctx context.Context, err error) int {
 	for _, part := range ui.Messages(e.Hint) {
 		a.Warn("hint: %s", part)
 	}
-	return e.Code
+	return e.AfterChanges(int(a.changes.Load()))
 }
 
 // explain gives an error its exit code and its hint.

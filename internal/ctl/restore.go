@@ -193,7 +193,7 @@ func (r *restoring) readAt(c *cobra.Command) (err error) {
 // acceptLoss returns an error unless the owner accepts that some data are lost. --yes alone does not.
 func (r *restoring) acceptLoss(ctx context.Context, unattended bool, loss string) error {
 	switch {
-	case r.noUndo || r.dry:
+	case r.noUndo, r.dry && !unattended:
 		r.Warn("%s", loss)
 		return nil
 	case unattended:

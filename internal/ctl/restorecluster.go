@@ -70,6 +70,9 @@ func (r *returning) confirm(ctx context.Context, guests []returner) error {
 		}
 		r.forecast(g)
 		r.noteLeftOff(g)
+		if err := r.predictLimits(ctx, g); err != nil {
+			return err
+		}
 	}
 	if !r.dry {
 		if err := r.ask(ctx, notChanged, "Go on?"); err != nil {
@@ -149,9 +152,7 @@ func (r *returning) bringAll(ctx context.Context, guests []returner) error {
 }
 
 func (r *returning) bring(ctx context.Context, g returner) (ft.RestoreProgress, error) {
-	g.WithoutUndo = func(ctx context.Context, why string) error {
-		return r.acceptLoss(ctx, r.unattended, fmt.Sprintf("what %s has written in the cluster since its last point would be lost: %s", g.Request.Guest, why))
-	}
+	g.WithoutUndo = func(ctx context.Context, why string) error { return r.acceptNoUndo(ctx, g, why) }
 	return r.runner(r.cl).Restore(ctx, g.Restoration)
 }
 

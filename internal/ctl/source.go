@@ -84,10 +84,10 @@ func (a *app) connect(host string) (Cluster, error) {
 	t := a.target
 	t.Host, t.config = host, a.o.ConfigFile
 	cl, err := a.o.Connect(t)
-	if err != nil || a.Changed == nil || a.Format.ForPeople() {
+	if err != nil || a.Changed == nil {
 		return cl, err
 	}
-	return changeTracker{cl, a.Changed}, nil
+	return changeTracker{cl, a.noteChange}, nil
 }
 
 // optional returns the cluster for what only adds to a command's output; nil if there is none, or --from-dump replaces it.

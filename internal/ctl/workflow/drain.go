@@ -138,7 +138,9 @@ func (p *postponed) Unwrap() []error { return []error{p.errorOf, p.why} }
 func (d *Drain) postpone(why error) error {
 	text := fmt.Sprintf("%s takes no more replicas, but those there have not left; %v", d.Target, why)
 	hint := "they move as soon as possible, and ftctl status shows when; to undo this, use ftctl drain --abort " + d.Target
-	return &postponed{exit.New(exit.Refused, text, hint), why}
+	refusal := exit.New(exit.Refused, text, hint)
+	refusal.CoversRequest = true // released versions document this code for a drain that has only closed its hosts
+	return &postponed{refusal, why}
 }
 
 // noPlace is the error for secondaries that no host can take, such as those that a drain leaves behind.

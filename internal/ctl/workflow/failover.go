@@ -71,11 +71,11 @@ func (r *Runner) awaitFailover(ctx context.Context, name string, v wire.Failover
 	if f.Switch {
 		why = fmt.Sprintf("%s stays on %s: %s", name, f.From, f.Detail)
 	}
-	code := exit.Failed
+	failed := exit.New(exit.Failed, why, "ftctl status shows the state of the guest")
 	if f.Switch && slices.Contains(refusedAtOnce, f.Refused) {
-		code = exit.Refused
+		failed.Code, failed.CoversRequest = exit.Refused, true
 	}
-	return v, exit.New(code, why, "ftctl status shows the state of the guest")
+	return v, failed
 }
 
 // refusedAtOnce are the codes with which hosts refuse a switchover before it sends anything.

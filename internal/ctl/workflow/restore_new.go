@@ -68,6 +68,10 @@ func (r *Runner) protectRestored(ctx context.Context, w Restoration) error {
 	if err != nil || w.Copy || g.Pair == "" && !w.Request.New {
 		return err
 	}
+	if s, _ := r.Cluster.Status(ctx); PauseOf(s) != nil { // without a status, the leader refuses
+		r.Report.Warn("%s", w.UnprotectedDuringPause())
+		return nil
+	}
 	step := *r
 	step.Report, step.Detach = withoutResults{r.Report}, false
 	if !w.Request.New {
