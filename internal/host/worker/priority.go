@@ -19,7 +19,7 @@ const (
 	Switchover                   // on the host that the guest leaves
 	Replica                      // on a secondary, mostly at the request of its primary's host
 	Unprotect                    // the end of its pair, without an order
-	Rollback                     // writing a restore point to its images
+	Rollback                     // writing a restore point to its images. The guest is off, so work on its last process is of no use
 	Order                        // the leader's order to make, move or remove a secondary
 	Command                      // an operator's command that is no order, such as ftctl suspend-mirror
 	Group                        // writing the metadata of a group, which are apart from the pair's
@@ -51,7 +51,7 @@ var rules = [...]rule{
 	Switchover:   {name: "a switchover"},
 	Replica:      {name: "a change of its replica"},
 	Unprotect:    {name: "the end of its protection", patience: 20 * time.Second, aborts: []Kind{Order}},
-	Rollback:     {name: "a rollback", patience: time.Minute, interrupts: []Kind{Order, Upkeep}},
+	Rollback:     {name: "a rollback", patience: time.Minute, interrupts: []Kind{LostReplica, Order, ShutdownNote, Upkeep, Trim}},
 	Order:        {name: "a resync or move of its replica"},
 	Command:      {name: "another command", patience: 3 * time.Second},
 	Group:        {name: "a change of its group", only: []Kind{Promotion, Replica, Group}},
