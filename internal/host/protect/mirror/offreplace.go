@@ -152,9 +152,7 @@ func (t *offJob) addReplica(ctx context.Context) error {
 	if failed := undo(ctx); failed != nil {
 		return fmt.Errorf("%w; the attempt could not be undone: %w", err, failed)
 	}
-	if !t.current().Has(r.Generation) {
-		t.DropSecondary(ctx, r.Host, r.Generation)
-	}
+	t.dropUnfinished(ctx, r.Host, r.Generation)
 	return err
 }
 

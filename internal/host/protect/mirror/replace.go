@@ -146,8 +146,16 @@ func (t *Job) outdateUnseen(ctx context.Context) error {
 	if err := t.OutdateUpTo(ctx, generation, ft.AbortSync{}); err != nil {
 		return err
 	}
-	t.DropSecondary(ctx, at, generation)
+	t.dropUnfinished(ctx, at, generation)
 	return nil
+}
+
+// dropUnfinished removes a replica that an order has not completed, unless the metadata name an outdated replica on the same host. The
+// order may not have touched those images, which are then the guest's last complete copy. Otherwise they still shorten the next resync.
+func (t *Job) dropUnfinished(ctx context.Context, at ft.HostID, generation int) {
+	if t.Metadata.Replication.Replicas().On(at).Host == "" {
+		t.DropSecondary(ctx, at, generation)
+	}
 }
 
 // OutdateUpTo has the ledger outdate all replicas up to a generation, or up to that in the metadata. Then it records that the guest is
@@ -169,9 +177,7 @@ func (t *Job) discard(ctx context.Context, r joined) error {
 	if err := t.leave(ctx, r.Generation); err != nil {
 		return err
 	}
-	if t.Metadata.Replication.Replicas().On(r.Host).Host == "" {
-		t.DropSecondary(ctx, r.Host, r.Generation)
-	}
+	t.dropUnfinished(ctx, r.Host, r.Generation)
 	return t.dropResync(ctx, r.Generation)
 }
 

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/protect"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -105,6 +107,63 @@ func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An outdated replica is the guest's last complete copy, so it stays until another replica is in sync.
+func TestAnOutdatedReplicaOutlastsAFailedResync(t *testing.T) {
+	failures := map[string]func(*testing.T, *protecttest.World){
+		"the copy to another host fails": func(t *testing.T, w *protecttest.World) {
+			t.Helper()
+			w.Hosts["p"].Relay().Fail["Join"] = errors.New("no")
+			mustFail(t, w, "y")
+			clear(w.Hosts["p"].Relay().Fail)
+		},
+		"its own host refuses the resync": func(t *testing.T, w *protecttest.World) {
+			t.Helper()
+			e := w.Engine(t, "p")
+			e.Peers = refusesReplicas{e.Peers}
+			err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+			protecttest.WantCode(t, err, ft.RefusedRoom)
+		},
+		"its resync was interrupted at the start": func(t *testing.T, w *protecttest.World) {
+			t.Helper()
+			w.Hosts["p"].Apply(t, ft.StartSync{On: "x"})
+			w.Hosts["p"].Relay().Fail["Join"] = errors.New("no")
+			mustFail(t, w, "y")
+			clear(w.Hosts["p"].Relay().Fail)
+		},
+	}
+	for name, fail := range failures {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := withReplica(t, protecttest.MirrorShapes["one disk"])
+				loseCopy(t, w)
+				fail(t, w)
+				if x := w.Hosts["x"].Dom(); x == nil || x.Metadata().State() != ft.ReplicaOutdated {
+					t.Fatalf("x has %+v, want the outdated replica", x)
+				}
+				mustOrder(t, w, "", "y")
+				wantMirror(t, w, "y", 1, "afterwards")
+				if x := w.Hosts["x"].Dom(); x != nil {
+					t.Errorf("x keeps %+v, although it was replaced", x)
+				}
+			})
+		})
+	}
+}
+
+func mustFail(t *testing.T, w *protecttest.World, to ft.HostID) {
+	t.Helper()
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", to), false); err == nil {
+		t.Fatalf("the order for %s has succeeded", to)
+	}
+}
+
+// refusesReplicas are hosts without free memory for a new replica.
+type refusesReplicas struct{ protect.Peers }
+
+func (refusesReplicas) BuildSecondary(context.Context, ft.HostID, wire.CreateSecondary) (wire.Endpoint, error) {
+	return wire.Endpoint{}, protect.Refuse(ft.RefusedRoom, "no free memory")
 }
 
 // The old replica of a guest that was renamed is replaced by one with the new name.

@@ -26,6 +26,8 @@ type replacement struct {
 	outdated   int     // the newest generation that the ledger has outdated, if the guest has a set
 	// since is the generation of the outdated replica on the new host that is brought up to date; 0: none.
 	since int
+	// untouched says that the new host has an outdated replica, and has not agreed to resync it yet. A refusal must not cost that replica.
+	untouched bool
 	// reuses says that the new replica has begun with the images of the outdated one.
 	reuses bool
 	basis  resync.Basis
@@ -65,13 +67,17 @@ func (t *replacement) findImages(ctx context.Context) error {
 	}
 	t.adoptLog(ctx)
 	_, known, err := datapath.Changed(ctx, t.p.QEMU, t.copiedDisks(), was.Generation)
-	switch back := was.Host == t.host; {
-	case back && known:
-		t.since = was.Generation
-	case err == nil && (!back || t.d.Agent == nil): // otherwise they are compared
-		t.DropSecondary(ctx, was.Host, was.Generation)
+	if err != nil || was.Host != t.host { // commit removes an outdated replica on another host
+		return err
 	}
-	return err
+	if known {
+		t.since = was.Generation
+	} else if t.d.Agent == nil { // the images cannot be compared, and the new ones need their paths
+		t.DropSecondary(ctx, was.Host, was.Generation)
+		return nil
+	}
+	t.untouched = true
+	return nil
 }
 
 // checkWayBack refuses the host of an outdated replica while the replication network does not lead there. The resync would fail, and
@@ -134,7 +140,7 @@ func (t *replacement) begin(ctx context.Context) error {
 	m := t.Metadata.Replication
 	t.generation = max(m.Generation, g.Dropped, t.outdated) + 1
 	if m.Next != t.host { // an earlier order may have been stopped before its replica joined
-		t.DropSecondary(ctx, m.Next, t.generation)
+		t.dropUnfinished(ctx, m.Next, t.generation)
 	}
 	// After a crash, only the generations up to UnseenGenerations beyond that in the metadata are outdated.
 	switch beyond := t.generation > m.Generation+ft.UnseenGenerations; {
@@ -162,6 +168,7 @@ func (t *replacement) resync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.untouched = false
 	t.reuses = (place.Old || place.Since > 0) && t.mayReuse()
 	g, disks, err := t.connect(ctx)
 	if err != nil {
@@ -255,6 +262,7 @@ func (t *replacement) commit(ctx context.Context) error {
 	}
 	hasSet := t.hasSet()
 	beside, replaced := t.others()
+	former := t.Metadata.Replication.Replicas().NotOn(t.host)
 	if err == nil && replaced != nil {
 		// Once the leader has confirmed this, nobody starts an old replica any more, wherever its host is.
 		err = t.Leases.ConfirmForOrder(ctx, t.Order.GuestUUID(), t.Metadata, true)
@@ -275,10 +283,10 @@ func (t *replacement) commit(ctx context.Context) error {
 		t.Workers.Hurry(t.Order.GuestUUID(), recentRoutine) // until its first round, a failover would cost a comparison
 		return t.trimSet(ctx)
 	}
-	if t.old != nil {
-		t.Afterwards = func(ctx context.Context) { // the old host may take long to answer, and the new replica may be lost meanwhile
-			t.tellOutdated(ctx, t.old.Host, t.old.Generation)
-			t.DropSecondary(ctx, t.old.Host, t.old.Generation)
+	t.Afterwards = func(ctx context.Context) { // the old host may take long to answer, and the new replica may be lost meanwhile
+		for _, r := range former {
+			t.tellOutdated(ctx, r.Host, r.Generation)
+			t.DropSecondary(ctx, r.Host, r.Generation)
 		}
 	}
 	return t.trackOnly(ctx, t.generation)
@@ -348,7 +356,7 @@ func (t *replacement) abort(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	keep := t.reuses && t.d.Agent != nil // the next resync compares the images, and does not copy everything
+	keep := t.untouched || t.reuses && t.d.Agent != nil // the next resync compares the images, and does not copy everything
 	switch {
 	case protected && t.hasSet():
 		err = t.Apply(ctx, ft.AbortReplacement{Generation: t.generation})
