@@ -114,7 +114,9 @@ func (h *Host) WithHealth(g ft.Guest) ft.Guest {
 			g.Switchover = d.SwitchProgress(g.UUID)
 		}
 	}
-	if g.Pair != nil {
+	// A guest that a rollback has stopped starts again in a moment, and its replicas are then resynced in place. If the leader planned
+	// for it as for a guest that is off, it would spare those replicas, and copy all data to other hosts.
+	if g.Pair != nil && !h.isBeingRestored(g.UUID) {
 		if d, ok := h.drivers[g.Pair.Mechanism].(protect.OffCopier); ok {
 			return d.WithOffState(g)
 		}

@@ -81,9 +81,12 @@ func (d *decision) repair(c *ft.PairView) (RepairState, bool) {
 	return w, true
 }
 
-// lostAtOnce reports whether a guest that lacks a secondary has lost its last new one within repairHolds, and where. A replica that a
-// takeover has outdated or promoted has not failed.
+// lostAtOnce reports whether a guest that lacks a secondary has lost its last new one within repairHolds, and where. A replica has not
+// failed if a takeover has outdated or promoted it, or if the guest's own images were changed, as by a rollback.
 func (d *decision) lostAtOnce(p *ft.Pair, w RepairState) (ft.HostID, bool) {
+	if s := find(d.halves(p.Name), *p.Primary).metadata().Suspended; s != nil && s.Why != "" {
+		return "", false
+	}
 	if p.Replicas == 0 {
 		return p.Former, !w.Met.IsZero() && d.now.Sub(w.Met) < repairHolds
 	}
