@@ -122,6 +122,8 @@ type Failover struct {
 	Without []string `json:"without,omitempty"`
 	// Clean says that the replica had every acknowledged write of every disk, as far as a leader can know.
 	Clean bool `json:"clean,omitempty"`
+	// Deleted says that the guest's owner deleted it on its old host during the failover, too late to cancel its start.
+	Deleted bool `json:"deleted,omitempty"`
 	// The switchover succeeded, and the disks that the guest left are its replica now.
 	Swapped bool `json:"swapped,omitempty"`
 	Stamped

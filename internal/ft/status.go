@@ -460,6 +460,7 @@ const (
 	AlarmStuck      = "stuck"      // both hosts of a move are dead
 	AlarmCluster    = "cluster"    // a leader of another cluster was heard
 	AlarmVersion    = "version"    // a voter has an old agent, so that the ledger cannot use newer entries
+	AlarmRevived    = "revived"    // a failover has started a guest that its owner has deleted
 	AlarmFailover   = "failover"   // a pair can be failed over, or is being failed over
 	// AlarmPool reports a storage pool that thin disks are about to fill.
 	AlarmPool = "pool"

@@ -53,6 +53,8 @@ func (d *decision) whyGiveUp(f ft.Failover, a *Attempt, runsOn ft.HostID) string
 	switch {
 	case runsOn != "" && hasNotStarted(to, f.UUID):
 		return fmt.Sprintf("the guest runs on %s", runsOn)
+	case d.deletedDuring(f):
+		return fmt.Sprintf("its owner has deleted it on %s", f.From)
 	case d.whyNext(f) != "": // the guest has shared disks, so the next replica needs the withdrawal
 		return d.whyNext(f)
 	case f.Kind().Planned() || !isBack(d.view.Host(f.From), f.UUID):

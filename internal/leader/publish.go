@@ -33,6 +33,7 @@ func Publish(status *ft.Status, now time.Time, s State, v *ft.View) {
 	roster.Fill(status, guests, b.unheard())
 	status.Alarms = append(status.Alarms, b.relayAlarms()...)
 	status.Alarms = append(status.Alarms, b.startAlarms(guests)...)
+	status.Alarms = append(status.Alarms, b.d.revivedAlarms()...)
 }
 
 // publisher has the indexes with which the time for a status is linear in the number of guests.

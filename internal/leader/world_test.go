@@ -37,11 +37,12 @@ type worldHost struct {
 	free   ft.Resources
 	guests []ft.Guest
 	orders []ft.OrderStatus
-	silent bool // it has sent no reports since the last one
-	held   bool // it says by gossip that writes wait
-	dark   bool // its kernel does not answer the leader
-	older  bool // its agent has no relay
-	noSets bool // its agent knows no sets of replicas
+	gone   []string // the UUIDs of the guests that their owners have deleted
+	silent bool     // it has sent no reports since the last one
+	held   bool     // it says by gossip that writes wait
+	dark   bool     // its kernel does not answer the leader
+	older  bool     // its agent has no relay
+	noSets bool     // its agent knows no sets of replicas
 	left   bool
 	mute   bool // it has never reported to this leader
 	fence  ft.Term
@@ -135,7 +136,7 @@ func (w *world) view() ft.View {
 			h.heard = w.now
 		}
 		a := ft.Availability{Host: n, Stamp: ft.Stamp{Epoch: 1, Seq: 1}, Capacity: ft.Resources{CPU: 16, MemoryMiB: 16384}, Free: h.free, Hypervisor: h.broken, Relay: !h.older}
-		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: h.applies()}}})
+		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), Deleted: h.gone, GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: h.applies()}}})
 	}
 	return BuildView(in)
 }

@@ -195,12 +195,16 @@ func (l *Ledger) endFailover(e Entry, w ft.ServingRights) error {
 	f := w.Failover.WithEnd(end, e.Failover.Detail)
 	f.Refused, f.Ended = e.Failover.Refused, e.At
 	f.Clean = f.Clean && e.Failover.Clean
+	f.Deleted = e.Failover.Deleted
 	l.noteLeftClean(f)
 	w.Failover = &f
 	w.Count++
 	ev := failoverEvent(f)
 	if end == ft.EndSwapped && w.Diskless {
 		ev.Text = fmt.Sprintf("%s continues on %s without a restart, after its disk on %s has failed", f.Called(), f.To, f.From)
+	}
+	if f.Deleted {
+		ev.Text += fmt.Sprintf(", although it was deleted on %s meanwhile", f.From)
 	}
 	switch end {
 	case ft.EndPromoted:

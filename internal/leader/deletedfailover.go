@@ -1,0 +1,76 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+)
+
+// An owner may delete a guest on its old host while its failover is stalled, and build another guest in its place. The leader then gives
+// the failover up, which takes the target's withdrawal (giveup.go). A target that may have started the guest has its last writes, and
+// refuses. That failover continues, and the status has an alarm.
+
+// deletedDuring reports whether the guest of an open failover was deleted on its old host after the failover had begun. If the ledger
+// knew of the deletion before, an operator has asked for the failover to get the guest back.
+func (d *decision) deletedDuring(f ft.Failover) bool {
+	w := d.state.Ledger.ServingRights(f.Pair)
+	if f.Kind().Planned() || w.Replicated || w.Diskless { // the owner of a failed disk may remove its domain, and still wants the guest
+		return false
+	}
+	return w.Guest.Deleted.IsZero() && reportsDeletion(d.view.Host(f.From), f.UUID)
+}
+
+// reportsDeletion reports whether a host has seen somebody undefine a guest, which has not come back there. A host says so for an hour.
+func reportsDeletion(hv *ft.HostView, uuid string) bool {
+	return hv != nil && slices.Contains(hv.Deleted, uuid) && hv.Guest(uuid) == nil
+}
+
+// revivedAlarms returns an alarm for each deleted guest that runs because of a failover.
+func (d *decision) revivedAlarms() (all []ft.Alarm) {
+	for _, w := range d.state.Ledger.Records {
+		f := w.Failover
+		if f == nil || f.End() != ft.EndPromoted || f.Kind().Planned() {
+			continue
+		}
+		if says := revivedText(d.view, *f); says != "" {
+			all = append(all, ft.Alarm{Code: ft.AlarmRevived, Host: f.To, Pair: f.Pair, Text: says})
+		}
+	}
+	return all
+}
+
+// revivedText returns the alarm for a completed failover, or "". The alarm lasts while the old host reports the deletion, and afterwards
+// while another guest of the same name runs. Such a guest also raises the alarm if the leader has heard of the deletion only after the
+// failover. A late deletion alone does not, because an owner may remove the stale definition on the old host.
+func revivedText(v *ft.View, f ft.Failover) string {
+	isRecent := reportsDeletion(v.Host(f.From), f.UUID)
+	to := v.Host(f.To)
+	if !f.Deleted && !isRecent || !tells(to) {
+		return ""
+	}
+	g := to.Guest(f.UUID)
+	if g == nil || g.IsReplica() || !g.State.Active() {
+		return ""
+	}
+	fact := fmt.Sprintf("%s was deleted on %s, but a failover has started it on %s", g.Name, f.From, f.To)
+	if other := runningNamesake(v, g); other != "" {
+		return fmt.Sprintf("%s, and another %s runs on %s. Delete or rename one of them", fact, g.Name, other)
+	}
+	if f.Deleted && isRecent {
+		return fmt.Sprintf("%s. To delete it again, run virsh destroy %[2]s and virsh undefine %[2]s there", fact, text.Shell(g.Name))
+	}
+	return ""
+}
+
+// runningNamesake returns a host on which another guest with the same name runs, or "".
+func runningNamesake(v *ft.View, g *ft.Guest) ft.HostID {
+	for s := range allDomains(v) {
+		isNamesake := s.guest.Name == g.Name && s.guest.UUID != g.UUID
+		if isNamesake && tells(s.host) && s.guest.State.Active() && !s.guest.IsReplica() {
+			return s.host.Host
+		}
+	}
+	return ""
+}
