@@ -14,11 +14,12 @@ var (
 	unitRE = regexp.MustCompile(` *[a-z]+ *`)
 	// unitWords are the units of a duration as people write them, and as ftctl prints them.
 	unitWords = map[string]string{
+		"year": "y", "years": "y", "week": "w", "weeks": "w",
 		"day": "d", "days": "d", "hour": "h", "hours": "h", "min": "m", "mins": "m", "minute": "m", "minutes": "m", "second": "s", "seconds": "s",
 	}
 )
 
-// ParseDuration parses a duration such as "30s", "1d12h" or "2 hours". It refuses capitals, because "6M" may mean months.
+// ParseDuration parses a duration such as "30s", "1d12h", "1w" or "2 hours". It refuses capitals, because "6M" may mean months.
 func ParseDuration(s string) (time.Duration, error) { return parseDuration(s, "m") }
 
 // parseDuration is ParseDuration with the usual unit for the example in an error.
@@ -31,7 +32,7 @@ func parseDuration(s, usual string) (time.Duration, error) {
 		return d, nil
 	}
 	if strings.Contains(err.Error(), "unknown unit") {
-		return 0, fmt.Errorf("%q has an unknown unit: use ms, s, m, h, d", s)
+		return 0, fmt.Errorf("%q has an unknown unit: use ms, s, m, h, d, w, y", s)
 	}
 	return 0, fmt.Errorf("%q is not a valid duration: write such as %q", s, "30"+usual)
 }
@@ -48,15 +49,26 @@ func formatDuration(d time.Duration) string {
 	return s
 }
 
+// withDate replaces the word "today" or "yesterday" at the beginning of a time with that day's date.
+func withDate(s string, now time.Time) string {
+	word, timeOfDay, _ := strings.Cut(s, " ")
+	switch strings.ToLower(word) {
+	case "today":
+	case "yesterday":
+		now = now.AddDate(0, 0, -1)
+	default:
+		return s
+	}
+	return strings.TrimSpace(now.Format(time.DateOnly) + " " + timeOfDay)
+}
+
 // ParseTime parses a date, a time of day, both, or an age such as "2 hours ago". Without a zone of its own, a time has that of now.
 func ParseTime(typed string, now time.Time) (time.Time, error) {
 	s := strings.TrimSpace(typed)
 	if strings.EqualFold(s, "yesterday") {
 		s = "1d"
 	}
-	if timeOfDay, is := strings.CutPrefix(strings.ToLower(s), "yesterday "); is {
-		s = now.AddDate(0, 0, -1).Format(time.DateOnly) + " " + timeOfDay
-	}
+	s = withDate(s, now)
 	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02T15:04:05", "2006-01-02 15:04", "2006-01-02T15:04", time.DateOnly} {
 		if t, err := time.ParseInLocation(layout, s, now.Location()); err == nil {
 			return t, nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,11 +29,18 @@ var (
 	mbit, gbit       = unit{"Mbit", 1e6 / 8}, unit{"Gbit", 1e9 / 8}
 )
 
-// isWritten reports whether a suffix means this unit. G is binary, as for virsh and qemu-img. GB is no spelling, because people mean
-// 1000 or 1024 by it, and Gb/s and GB/s differ only in case.
+// isWritten reports whether a suffix means this unit. G and Gi are binary, as for virsh and Kubernetes. GB is no spelling, because people
+// mean 1000 or 1024 by it. Gb/s and GB/s differ only in case, and so do Gbps and GBps, of which only the former is accepted.
 func (u unit) isWritten(suffix string) bool {
-	other := strings.NewReplacer("iB", "", "bit", "bit/s").Replace(u.suffix)
-	return strings.EqualFold(suffix, u.suffix) || strings.EqualFold(suffix, other)
+	if prefix, isBits := strings.CutSuffix(u.suffix, "bit"); isBits {
+		typedPrefix, isBps := strings.CutSuffix(suffix, "bps")
+		return isOneOf(suffix, u.suffix, u.suffix+"/s") || isBps && strings.EqualFold(typedPrefix, prefix)
+	}
+	return isOneOf(suffix, u.suffix, strings.Replace(u.suffix, "iB", "i", 1), strings.Replace(u.suffix, "iB", "", 1))
+}
+
+func isOneOf(typed string, spellings ...string) bool {
+	return slices.ContainsFunc(spellings, func(s string) bool { return strings.EqualFold(typed, s) })
 }
 
 var amountRE = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?) ?([A-Za-z/]*)$`)

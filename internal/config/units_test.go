@@ -30,6 +30,13 @@ func TestAmounts(t *testing.T) {
 		{"1000Mbit", net, 1000, "1Gbit"},
 		{"1GiB/s", pump, 1024, "1GiB/s"},
 		{"8G", size, 8192, "8GiB"},
+		{"2Gi", size, 2048, "2GiB"},
+		{"512Mi", size, 512, "512MiB"},
+		{"1 Ti", size, 1 << 20, "1TiB"},
+		{"200Mi/s", pump, 200, "200MiB/s"},
+		{"50Mbps", net, 50, "50Mbit"},
+		{"2.5 gbps", net, 2500, "2500Mbit"},
+		{"1Gbps", pump, 119, "119MiB/s"},
 		{"512m", size, 512, "512MiB"},
 		{"200M/s", pump, 200, "200MiB/s"},
 		{"1Gbit", pump, 119, "119MiB/s"},
@@ -47,7 +54,7 @@ func TestAmounts(t *testing.T) {
 		}
 	}
 	// A slow limit must not be rounded to no limit.
-	for _, unclear := range []string{"8", "8GB", "1Gb/s", "100MB/s", "-1G", "0.5M", "0.5Mbit", "0.0000001Mbit"} {
+	for _, unclear := range []string{"8", "8GB", "1Gb/s", "100MB/s", "100MBps", "100MBPS", "100bps", "-1G", "0.5M", "0.5Mbit", "0.0000001Mbit"} {
 		for _, parse := range []func(string) (int64, error){size, net, pump} {
 			if got, err := parse(unclear); err == nil {
 				t.Errorf("%q = %d, want an error", unclear, got)

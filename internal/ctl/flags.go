@@ -126,7 +126,7 @@ func (s span) Set(typed string) error {
 
 // sinceFlag adds --since, which takes a time and yields its age.
 func sinceFlag(c *cobra.Command, age *time.Duration, what string) {
-	c.Flags().DurationVar(age, "since", 0, "only "+what+" after this `TIME`, such as 2h, 14:30, yesterday or 2026-01-05 (default: all)")
+	c.Flags().DurationVar(age, "since", 0, "only "+what+" after this `TIME`, such as 2h, 14:30, today or 2026-01-05 (default: all)")
 	f := c.Flags().Lookup("since")
 	f.Value, f.DefValue = span{f.Value, parseAge}, ""
 }

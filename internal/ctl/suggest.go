@@ -25,6 +25,7 @@ var otherNames = map[string][]string{
 	"switch":       {"migrate", "move", "mv", "relocate", "switchover", "failback"},
 	"failover":     {"promote", "takeover"},
 	"stop":         {"shutdown", "destroy", "poweroff"},
+	"reboot":       {"restart", "reset"},
 	"resize":       {"blockresize", "grow", "extend"},
 	"drain":        {"evacuate", "standby"},
 	"maintain":     {"maintenance", "upgrade"},

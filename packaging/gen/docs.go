@@ -121,10 +121,10 @@ guests.
 // values is part of the document and of the manual page.
 const values = `Each setting, and each flag of ftctl, reads these spellings. A number needs its unit.
 
-- A **size** is "512MiB", "8GiB" or "1.5TiB", or for short "512M", "8G" or "1.5T". All are binary, and "8GB" is refused.
-- A **speed** is in bytes, as "200MiB/s" or "1G/s", or in bits, as "200Mbit" or "10Gbit/s". A limit can also be "unlimited". The cluster rounds its limits down to whole MiB/s.
-- A **duration** is "500ms", "90s", "30m", "2h", "7d" or "1d12h", or in words "30 min", "2 hours" or "7 days".
-- A **time**, which only flags take, is "2026-01-05 14:30", "2026-01-05", "14:30", "yesterday 14:30" or RFC 3339. It can also be an age: "2h", "2 hours ago" or "yesterday".
+- A **size** is "512MiB", "8GiB" or "1.5TiB", or for short "512M", "8Gi" or "1.5T". All are binary, and "8GB" is refused.
+- A **speed** is in bytes, as "200MiB/s" or "1G/s", or in bits, as "200Mbit", "50Mbps" or "10Gbit/s". A limit can also be "unlimited". The cluster rounds its limits down to whole MiB/s.
+- A **duration** is "500ms", "90s", "30m", "2h", "7d", "1d12h", "2w" or "1y", or in words "30 min", "2 hours" or "7 days". A year has 365 days.
+- A **time**, which only flags take, is "2026-01-05 14:30", "2026-01-05", "14:30", "today", "yesterday 14:30" or RFC 3339. A date alone and "today" mean the start of that day. A time can also be an age: "2h", "2 hours ago" or "yesterday".
 `
 
 const configDocFence = `

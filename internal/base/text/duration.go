@@ -2,30 +2,48 @@ package text
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"time"
 )
 
-var days = regexp.MustCompile(`^([0-9]{1,5})d(.*)$`)
+const day = 24 * time.Hour
 
-// ParseDuration is time.ParseDuration with days, which come first: 2d, 1d12h.
+var (
+	// longUnits matches the years, weeks and days of a duration, and then the rest.
+	longUnits = regexp.MustCompile(`^(?:([0-9]{1,5})y)?(?:([0-9]{1,5})w)?(?:([0-9]{1,5})d)?(.*)$`)
+	// longUnitLengths has the length of each of these units, in the same order.
+	longUnitLengths = []time.Duration{365 * day, 7 * day, day}
+)
+
+// ParseDuration is time.ParseDuration with years of 365 days, weeks and days, which come first and in this order: 1y, 2w3d, 1d12h.
 func ParseDuration(text string) (time.Duration, error) {
-	m := days.FindStringSubmatch(text)
-	if m == nil {
+	m := longUnits.FindStringSubmatch(text)
+	if m == nil || m[4] == text {
 		return time.ParseDuration(text)
 	}
-	n, err := strconv.Atoi(m[1])
+	sum, err := parseRest(m[4])
 	if err != nil {
-		return 0, fmt.Errorf("%q: %w", text, err)
+		return 0, err
 	}
-	sum := time.Duration(n) * 24 * time.Hour
-	if m[2] == "" {
-		return sum, nil
+	for i, length := range longUnitLengths {
+		count, _ := strconv.ParseInt(m[i+1], 10, 64) // 0 if the unit is not used
+		if count > int64((math.MaxInt64-sum)/length) {
+			return 0, fmt.Errorf("%q is too long", text)
+		}
+		sum += time.Duration(count) * length
 	}
-	rest, err := time.ParseDuration(m[2])
-	if err == nil && (rest < 0 || m[2][0] == '+') {
-		err = fmt.Errorf("%q has a sign after the days", text)
+	return sum, nil
+}
+
+// parseRest parses what follows the years, weeks and days of a duration.
+func parseRest(rest string) (time.Duration, error) {
+	if rest == "" {
+		return 0, nil
 	}
-	return sum + rest, err
+	if rest[0] == '+' || rest[0] == '-' {
+		return 0, fmt.Errorf("the sign of %q is in the middle of a duration", rest)
+	}
+	return time.ParseDuration(rest)
 }
