@@ -35,6 +35,27 @@ func (c *cluster) finds(at string, want ...string) {
 	}
 }
 
+// Voters that return without their cluster state cannot elect a leader together with the one voter that has kept it.
+func TestDoctorNamesRecoverWhenVotersReturnEmpty(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.up()
+		for _, letter := range []string{"a", "c"} {
+			c.stop(c.nodes[letter])
+			c.lose(c.nodes[letter])
+		}
+		c.start("ac")
+		c.awaitNoLeader("e")
+		c.until(time.Minute, "doctor names the command", func() bool {
+			_, said := c.types("doctor")
+			return strings.Contains(strings.Join(strings.Fields(said), " "), "(host-a, host-c), so no leader can be elected; run ftagent recover on host-e")
+		})
+		if err := c.nodes["e"].client.Recover(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitLeader("a")
+	})
+}
+
 // Any agent can ask all hosts. A host's problem is shown, and so are the answers of the others.
 func TestRound(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {

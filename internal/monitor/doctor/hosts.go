@@ -45,20 +45,6 @@ func agents(r *round) (all []Finding) {
 
 func wellAgents(r *round) string { return count(len(r.found), "agent") + " answered" }
 
-func leaders(r *round) []Finding {
-	if r.Status != nil {
-		return nil
-	}
-	why := "no leader is known"
-	if r.StatusError != "" {
-		why = r.StatusError
-	}
-	return []Finding{{
-		"leader-none", Error, "", why, "Without a leader no guest is moved or failed over, and a guest that loses its replica has to wait. Other guests and migrations continue.",
-		"a majority of the voters must be up and reach each other on TCP port 7947; ftctl leader shows when there is a leader",
-	}}
-}
-
 func wellLeader(r *round) string {
 	if r.Status.Leader == nil {
 		return ""

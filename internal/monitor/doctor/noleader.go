@@ -1,0 +1,43 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+func leaders(r *round) []Finding {
+	if r.Status != nil {
+		return nil
+	}
+	return []Finding{{
+		Code: "leader-none", Severity: Error, What: cmp.Or(r.StatusError, "no leader is known"),
+		Why: "Without a leader no guest is moved or failed over, and a guest that loses its replica has to wait. Other guests and migrations continue.",
+		Do:  howToGetALeader(r),
+	}}
+}
+
+// howToGetALeader names ftagent recover if so many voters have lost their cluster state that the others can never form a majority, as after
+// the hypervisors of a cluster with a witness were reinstalled.
+func howToGetALeader(r *round) string {
+	const restoreMajority = "a majority of the voters must be up and reach each other on TCP port 7947; ftctl leader shows when there is a leader"
+	i := slices.IndexFunc(r.found, func(c wire.Checkup) bool { return c.Votes && slices.Contains(c.Voters, c.Host) })
+	if i < 0 {
+		return restoreMajority
+	}
+	survivor := r.found[i]
+	var empty []ft.HostID
+	for _, c := range r.found {
+		if !c.Votes && slices.Contains(survivor.Voters, c.Host) {
+			empty = append(empty, c.Host)
+		}
+	}
+	if len(survivor.Voters)-len(empty) >= ft.Majority(len(survivor.Voters)) {
+		return restoreMajority
+	}
+	return fmt.Sprintf("too many voters have lost their cluster state (%s), so no leader can be elected; run ftagent recover on %s", text.List(empty), survivor.Host)
+}
