@@ -3,6 +3,7 @@ package agent_test
 import (
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -77,6 +78,57 @@ func TestAStubbornGuestDoesNotHoldUpStopAll(t *testing.T) {
 		}
 		c.until(time.Minute, "mail is forgotten", func() bool { _, said := c.types("start --all --dry-run"); return !strings.Contains(said, "mail") })
 		c.wantSaid("start --all", 0, "db runs.*web runs")
+	})
+}
+
+func TestStartAllRemembersAGuestThatIsStillShuttingDown(t *testing.T) {
+	withThreeMirrored(t, func(c *cluster) {
+		c.nodes["f"].KVM().Stubborn = true
+		c.wantSaid("stop --all --wait 10s --yes", exit.Failed, "not shut down: web")
+		c.wantSaid("start --all --dry-run", 0, "web would be started")
+		c.wantSaid("start --all", exit.Failed, "web has not finished the shutdown.*not started: web")
+
+		var shutdown sync.WaitGroup
+		shutdown.Go(func() { // the shutdown ends while the next command waits
+			<-time.After(20 * time.Second)
+			if err := c.nodes["f"].KVM().Quit(c.t.Context(), uuidOf("web")); err != nil {
+				c.t.Error(err)
+			}
+		})
+		c.wantSaid("start --all", 0, "^web is still shutting down.*\nweb runs on host-f\n$")
+		shutdown.Wait()
+		c.wantSaid("start --all", 0, "nothing to do")
+
+		c.wantSaid("stop --all --wait 10s --yes", exit.Failed, "not shut down: web")
+		c.wantSaid("start web", 0, "already")
+		c.wantSaid("start --all", 0, "^db runs on host-e\nmail runs on host-e\n$")
+	})
+}
+
+func TestStartAllKeepsTheOrderWhenAHostBootsLate(t *testing.T) {
+	withThreeMirrored(t, func(c *cluster) {
+		stopAllAndLoseHostOfDB := func(nextBoot string) {
+			c.wantSaid("stop --all --yes", 0, "db is off")
+			c.stop(c.nodes["e"])
+			c.nodes["e"].Crash()
+			c.nodes["e"].bootID = nextBoot
+			c.awaitGone("a", "e")
+			c.awaitLeader("a")
+		}
+		stopAllAndLoseHostOfDB("second")
+		var command sync.WaitGroup
+		var code int
+		var said string
+		command.Go(func() { code, said = c.types("start --all") })
+		c.throughout(90*time.Second, func() { c.wantSaid("status web", 0, "ftctl start --all starts it") })
+		c.start("e")
+		command.Wait()
+		if code != 0 || !regexp.MustCompile(`(?s)web waits until db is up.*db runs on host-e.*web runs on host-f\n$`).MatchString(said) {
+			c.t.Fatalf("got exit %d, want that web starts after db:\n%s", code, said)
+		}
+
+		stopAllAndLoseHostOfDB("third")
+		c.wantSaid("start --all", exit.Failed, "web no longer waits for db.*web runs on host-f.*not started: db, mail")
 	})
 }
 

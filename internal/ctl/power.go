@@ -23,7 +23,8 @@ If that host is alive but cannot start the guest, a replica takes over. Without 
 failover, the error names the command for that.
 
 Several guests start in their order ("ftctl protect --priority" and --after). --all starts
-those that "ftctl stop --all" has stopped, and no others.`
+those that "ftctl stop --all" has stopped, and no others. It waits a minute for a guest that
+is still shutting down.`
 
 // startWithin limits the wait until a guest that libvirt has started may run.
 const startWithin = time.Minute

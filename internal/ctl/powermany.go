@@ -55,7 +55,9 @@ func (a *app) powerMany(ctx context.Context, cl Cluster, names []string, do wire
 		return a.Result(answer, "nothing to do: no mirrored guest runs")
 	}
 	m := workflow.PowerMany{Do: do, Turns: workflow.PowerTurns(s, pairs, do), Within: within}
-	m.All = len(names) == 0 && do != wire.PowerStart && a.leaderRemembers(ctx, cl, pairs[0], do)
+	if len(names) == 0 {
+		m.All = do == wire.PowerStart || a.leaderRemembers(ctx, cl, pairs[0], do)
+	}
 	m.Ended = func(p ft.PairLine, is wire.Powered, err error) {
 		if err != nil {
 			a.report(ctx, err)
@@ -84,9 +86,15 @@ func (a *app) powerMany(ctx context.Context, cl Cluster, names []string, do wire
 func (a *app) takeTurns(ctx context.Context, cl Cluster, s ft.Status, m workflow.PowerMany) error {
 	var names []string
 	for _, p := range slices.Concat(m.Turns...) {
-		if names = append(names, p.Called()); a.dry {
-			m.Ended(p, wouldPower(s, p, m.Do), a.tryOut(ctx, errorOf(cl.Power, wire.PowerRequest{Pair: p.Name, Do: m.Do})))
+		names = append(names, p.Called())
+		if !a.dry {
+			continue
 		}
+		is := wouldPower(s, p, m.Do)
+		if m.All && workflow.IsShuttingDown(workflow.GuestOf(s, p.Name)) { // a start waits until it is off
+			is.Changed = true
+		}
+		m.Ended(p, is, a.tryOut(ctx, errorOf(cl.Power, wire.PowerRequest{Pair: p.Name, Do: m.Do})))
 	}
 	if a.dry {
 		a.Say(ui.DryRun)

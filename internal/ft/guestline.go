@@ -42,6 +42,8 @@ type GuestLine struct {
 	StoppedWithAll bool `json:"stopped_with_all,omitempty"`
 	// It runs, but is not up yet for the guests that start after it; left out: it is up, or no guest starts after it.
 	Booting bool `json:"booting,omitempty"`
+	// It does not run, but is expected to start without an operator, as when its host has booted; left out: it is not, or no guest starts after it.
+	Expected bool `json:"expected,omitempty"`
 	// It has no protection, and `ignore` of `protect` says that it needs none.
 	Ignored bool `json:"ignored,omitempty"`
 	// Why it does not run, or what its protection lacks, in a sentence; left out: nothing is wrong.

@@ -108,6 +108,8 @@ type Status struct {
 	DefaultReplicas int `json:"default_replicas,omitempty"`
 	// What `ftctl protect` makes without `--kind` (protect.kind): `mirror` or `colo`; left out: it is not known.
 	DefaultKind Mechanism `json:"default_kind,omitzero"`
+	// For how many seconds a guest waits for those that it starts after (protect.after_timeout); left out: no guest starts after another.
+	AfterTimeoutS int64 `json:"after_timeout_s,omitempty"`
 	// The standing rules, of which the first that matches a guest applies; left out: there are none.
 	Rules []StandingRule `json:"rules,omitempty"`
 	// True if all voters are upgraded, and the ledger keeps its older version only until `ftctl cluster finish-upgrade`.

@@ -14,13 +14,22 @@ func PublishStarts(s *ft.Status, now time.Time, state State, v *ft.View) {
 			awaited[pair] = true
 		}
 	}
+	if len(awaited) > 0 {
+		s.AfterTimeoutS = int64(state.Settings.Start.Timeout.Seconds())
+	}
 	d := &decision{now: now, state: state, view: v}
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		g.StoppedWithAll = state.Ledger.ServingRights(g.Pair).StoppedWithAll
-		if awaited[g.Pair] && g.State == ft.ServiceRunning {
-			stage, _ := d.stageOf(g.Pair)
-			g.Booting = stage == stageBooting || stage == stageDue
+		if !awaited[g.Pair] {
+			continue
 		}
+		stage, _ := d.stageOf(g.Pair)
+		if g.State == ft.ServiceRunning {
+			g.Booting = stage == stageBooting || stage == stageDue
+			continue
+		}
+		startsWithHost := stage == stageOff && state.Ledger.ServingRights(g.Pair).Guest.WithHost
+		g.Expected = stage == stageExpected || stage == stageDue || startsWithHost
 	}
 }

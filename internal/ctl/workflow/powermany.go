@@ -12,20 +12,16 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-const (
-	// startsAtOnce and stopsAtOnce limit the open requests. A start loads its host, while a stop mostly waits for the guest.
-	startsAtOnce, stopsAtOnce = 4, 16
-	// bootsWithin is the longest protect.after_delay, after which the leader calls any guest up.
-	bootsWithin = time.Hour
-)
+// startsAtOnce and stopsAtOnce limit the open requests. A start loads its host, while a stop mostly waits for the guest.
+const startsAtOnce, stopsAtOnce = 4, 16
 
 // PowerMany is the start or the stop of several mirrored guests.
 type PowerMany struct {
 	Do     wire.PowerAction
-	All    bool            // it is ftctl stop --all
+	All    bool            // it is ftctl start --all, or ftctl stop --all under a leader that remembers the guests
 	Turns  [][]ft.PairLine // see PowerTurns
 	Within time.Duration   // limits the wait for each turn
-	// Ended is told of each guest, in the order of Turns.
+	// Ended is told of each guest when its start or stop has succeeded or failed.
 	Ended func(ft.PairLine, wire.Powered, error)
 }
 
@@ -63,24 +59,30 @@ func startOrderOf(p ft.PairLine) ft.StartOrder {
 
 // PowerInTurns starts or stops guests until ctx ends. A guest that fails does not keep the later ones from their turn.
 func (r *Runner) PowerInTurns(ctx context.Context, m PowerMany) {
+	if m.Do == wire.PowerStart {
+		r.startInTurns(ctx, m)
+		return
+	}
 	for _, turn := range m.Turns {
-		if m.Do == wire.PowerStart {
-			r.awaitUp(ctx, turn)
+		r.powerTurn(ctx, m, turn)
+	}
+}
+
+// powerTurn starts or stops the guests of one turn together, and waits for the results.
+func (r *Runner) powerTurn(ctx context.Context, m PowerMany, turn []ft.PairLine) {
+	if ctx.Err() != nil {
+		return
+	}
+	answers, errs := r.requestTurn(ctx, m, turn)
+	began := time.Now()
+	for i, p := range turn {
+		if errs[i] == nil {
+			answers[i], errs[i] = r.awaitPower(ctx, p, m.Do, answers[i], began, m.Within)
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		answers, errs := r.requestTurn(ctx, m, turn)
-		began := time.Now()
-		for i, p := range turn {
-			if errs[i] == nil {
-				answers[i], errs[i] = r.awaitPower(ctx, p, m.Do, answers[i], began, m.Within)
-			}
-			if ctx.Err() != nil {
-				return
-			}
-			m.Ended(p, answers[i], errs[i])
-		}
+		m.Ended(p, answers[i], errs[i])
 	}
 }
 
@@ -97,7 +99,7 @@ func (r *Runner) requestTurn(ctx context.Context, m PowerMany, turn []ft.PairLin
 				continue
 			}
 			asked.Go(func() error {
-				answers[i], errs[i] = r.Cluster.Power(ctx, wire.PowerRequest{Pair: p.Name, Do: m.Do, By: r.By, All: m.All})
+				answers[i], errs[i] = r.Cluster.Power(ctx, wire.PowerRequest{Pair: p.Name, Do: m.Do, By: r.By, All: m.All && m.Do != wire.PowerStart})
 				if ft.CauseOf(errs[i]) == ft.CauseCannotStart { // a replica may take over
 					answers[i], errs[i] = wire.Powered{Pair: p.Name, Changed: true}, nil
 				}
@@ -113,24 +115,4 @@ func (r *Runner) requestTurn(ctx context.Context, m PowerMany, turn []ft.PairLin
 
 func mayPassLater(err error) bool {
 	return ft.HasCode(err, ft.FaultUnavailable) || unsettled(err) || ft.CauseOf(err) == ft.CauseCatchingUp
-}
-
-// awaitUp waits while a guest boots that one of a turn starts after.
-func (r *Runner) awaitUp(ctx context.Context, turn []ft.PairLine) {
-	for _, p := range turn {
-		for _, other := range startOrderOf(p).After {
-			for began, said := time.Now(), false; time.Since(began) < bootsWithin; said = true {
-				s, _ := retry(ctx, pollFast, settlesWithin, transient, func() (ft.Status, error) { return r.Cluster.Status(ctx) }) // the start reports the error
-				if !GuestOf(s, other).Booting {
-					break
-				}
-				if !said {
-					r.Report.Say("%s waits until %s is up", p.Called(), s.Called(other))
-				}
-				if clock.Sleep(ctx, time.Second) != nil {
-					return
-				}
-			}
-		}
-	}
 }

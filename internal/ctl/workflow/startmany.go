@@ -1,0 +1,165 @@
+package workflow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/base/text"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+const (
+	// bootsWithin is the longest protect.after_delay, after which the leader calls any guest up.
+	bootsWithin = time.Hour
+	// defaultAfterTimeout stands in for protect.after_timeout if the leader is too old to publish that setting.
+	defaultAfterTimeout = 3 * time.Minute
+)
+
+// startRun starts several guests. A guest that cannot start yet is postponed to the next pass, so that it delays only the guests that
+// start after it.
+type startRun struct {
+	*Runner
+	PowerMany
+	began time.Time
+	// postponed has the pairs that the current pass has left for the next one.
+	postponed map[string]bool
+	// mustWait says that a postponed guest is worth another pass. A missing host alone is not, because it may never return.
+	mustWait bool
+	said     map[string]bool
+}
+
+// startInTurns starts guests until each has started or failed, or ctx ends.
+func (r *Runner) startInTurns(ctx context.Context, m PowerMany) {
+	run := startRun{Runner: r, PowerMany: m, began: time.Now(), said: map[string]bool{}}
+	left := run.pass(ctx, m.Turns)
+	for run.mustWait && clock.Sleep(ctx, time.Second) == nil {
+		left = run.pass(ctx, left)
+	}
+	for _, turn := range left { // their hosts are missing, and the leader's refusal says so
+		run.start(ctx, turn)
+	}
+}
+
+// pass starts the guests that can start now, and returns the others.
+func (r *startRun) pass(ctx context.Context, turns [][]ft.PairLine) (left [][]ft.PairLine) {
+	r.postponed, r.mustWait = map[string]bool{}, false
+	for _, turn := range turns {
+		s := r.status(ctx)
+		var now, later []ft.PairLine
+		for _, p := range turn {
+			switch {
+			case r.isShuttingDown(s, p) && time.Since(r.began) >= r.Within:
+				r.Ended(p, wire.Powered{}, stillShuttingDown(p))
+			case r.postpones(s, p):
+				r.postponed[p.Name] = true
+				later = append(later, p)
+			default:
+				now = append(now, p)
+			}
+		}
+		r.start(ctx, now)
+		if len(later) > 0 {
+			left = append(left, later)
+		}
+	}
+	return left
+}
+
+// postpones reports whether a guest is left for the next pass.
+func (r *startRun) postpones(s ft.Status, p ft.PairLine) bool {
+	if r.isShuttingDown(s, p) {
+		r.mustWait = true
+		r.sayOnce("%s is still shutting down, and starts when it is off", p.Called())
+		return true
+	}
+	other := r.awaitedBy(s, p)
+	if other == "" {
+		return isHostMissing(s, p)
+	}
+	timeout := cmp.Or(time.Duration(s.AfterTimeoutS)*time.Second, defaultAfterTimeout)
+	if time.Since(r.began) >= timeout {
+		r.sayOnce("%s no longer waits for %s, because protect.after_timeout has passed", p.Called(), s.Called(other))
+		return isHostMissing(s, p)
+	}
+	r.mustWait = true
+	r.sayOnce(waitsUntilUp, p.Called(), s.Called(other))
+	return true
+}
+
+const waitsUntilUp = "%s waits until %s is up"
+
+// isShuttingDown reports whether ftctl stop --all has asked a guest to shut down, and the guest still runs. A request to start that guest
+// would succeed without any effect, and the guest would stay off when its shutdown ends.
+func (r *startRun) isShuttingDown(s ft.Status, p ft.PairLine) bool {
+	return r.All && IsShuttingDown(GuestOf(s, p.Name))
+}
+
+// IsShuttingDown reports whether a guest still runs although ftctl stop --all has asked it to shut down.
+func IsShuttingDown(g ft.GuestLine) bool { return g.StoppedWithAll && g.State == ft.ServiceRunning }
+
+func stillShuttingDown(p ft.PairLine) error {
+	hint := fmt.Sprintf("repeat ftctl start --all when it is off; if it has ignored the shutdown, run ftctl start %s", text.Shell(p.Called()))
+	return exit.New(exit.Failed, p.Called()+" has not finished the shutdown that ftctl stop --all requested", hint)
+}
+
+// awaitedBy returns a guest that p starts after and that is yet to start, or "".
+func (r *startRun) awaitedBy(s ft.Status, p ft.PairLine) string {
+	if GuestOf(s, p.Name).State == ft.ServiceRunning {
+		return ""
+	}
+	for _, other := range startOrderOf(p).After {
+		if r.postponed[other] || GuestOf(s, other).Expected {
+			return other
+		}
+	}
+	return ""
+}
+
+func isHostMissing(s ft.Status, p ft.PairLine) bool {
+	host := GuestOf(s, p.Name).Host
+	return !slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == host && h.State == ft.StateAlive })
+}
+
+// start starts the guests of one turn, once those that they start after have booted.
+func (r *startRun) start(ctx context.Context, turn []ft.PairLine) {
+	for _, p := range turn {
+		for _, other := range startOrderOf(p).After {
+			r.awaitUp(ctx, p, other)
+		}
+	}
+	r.powerTurn(ctx, r.PowerMany, turn)
+}
+
+// awaitUp waits while another guest boots.
+func (r *startRun) awaitUp(ctx context.Context, p ft.PairLine, other string) {
+	for began := time.Now(); time.Since(began) < bootsWithin; {
+		s := r.status(ctx)
+		if !GuestOf(s, other).Booting {
+			return
+		}
+		r.sayOnce(waitsUntilUp, p.Called(), s.Called(other))
+		if clock.Sleep(ctx, time.Second) != nil {
+			return
+		}
+	}
+}
+
+// status returns an empty status if there is no leader. The request to start a guest then reports that error.
+func (r *startRun) status(ctx context.Context) ft.Status {
+	s, _ := retry(ctx, pollFast, settlesWithin, transient, func() (ft.Status, error) { return r.Cluster.Status(ctx) })
+	return s
+}
+
+func (r *startRun) sayOnce(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	if !r.said[line] {
+		r.said[line] = true
+		r.Report.Say(format, args...)
+	}
+}
