@@ -59,8 +59,8 @@ lint: ## check the format, vet and lint, changing nothing
 	@if command -v pyflakes3 >/dev/null; then pyflakes3 $$(git ls-files '*.py') $$(git ls-files | xargs awk 'FNR == 1 { if (/^#!.*python/) print FILENAME; nextfile }'); \
 	else echo 'make lint: SKIPPED: pyflakes is not installed: apt-get install pyflakes3'; fi
 
-test: ## run the quick tests of every package; needs only Go
-	$(GO) test ./...
+test: ## run the quick tests of every package; needs only Go. ISOLATED=1 fails those that read the files of an installed ftagent
+	$(GO) test $(if $(ISOLATED),-exec $(CURDIR)/.ci/isolated) ./...
 
 check: ## run what must pass before a merge: lint, make test as an ordinary user, the other short tests, and the lab's main stories (root)
 	@test/lab/setup

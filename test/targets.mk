@@ -36,7 +36,7 @@ unit-virtual:
 	@$(GO) test -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(VIRTUAL) $(RACELESS)))
 
 test-as-user:
-	GO='$(GO)' .ci/as-user make test
+	GO='$(GO)' .ci/as-user make test ISOLATED=1
 
 unit-long:
 	$(GO) test -timeout $(UNIT_TIMEOUT) -run '$(LONG)' ./...

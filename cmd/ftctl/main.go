@@ -9,7 +9,6 @@ import (
 	"syscall"
 
 	"ftagent/internal/base/build"
-	"ftagent/internal/config"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ctl/setup"
 )
@@ -18,11 +17,11 @@ import (
 var version string
 
 func main() {
-	os.Exit(run(config.DefaultPath))
+	os.Exit(run(ctl.Options{}.WithInstalledPaths()))
 }
 
-// run returns the exit code. configFile is the default of --config.
-func run(configFile string) int {
+// run returns the exit code. paths has the defaults of --config and --socket.
+func run(paths ctl.Options) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // so that a second Ctrl-C ends the process immediately
 	return ctl.Run(ctx, ctl.Options{
@@ -35,7 +34,9 @@ func run(configFile string) int {
 		By:      caller(),
 		Start:   setup.StartService,
 
-		ConfigFile:    configFile,
+		ConfigFile:    paths.ConfigFile,
+		ArchiveFile:   paths.ArchiveFile,
+		Socket:        paths.Socket,
 		StartArchive:  setup.StartArchive,
 		ReloadLibvirt: setup.ReloadLibvirt,
 		Journal:       ctl.ReadJournal,

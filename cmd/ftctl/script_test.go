@@ -10,13 +10,15 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"ftagent/internal/ctl"
 )
 
 var rewrite = flag.Bool("rewrite", false, "renew the expected output in testdata/script")
 
 func TestMain(m *testing.M) {
 	version = "dev" // normally set by make
-	testscript.Main(m, map[string]func(){"ftctl": func() { os.Exit(run("/nonexistent/ftagent.toml")) }})
+	testscript.Main(m, map[string]func(){"ftctl": func() { os.Exit(run(ctl.Options{})) }})
 }
 
 // TestScripts runs testdata/script. In addition to testscript's own commands there are

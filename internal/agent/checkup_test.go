@@ -43,6 +43,7 @@ func TestDoctorNamesRecoverWhenVotersReturnEmpty(t *testing.T) {
 			c.stop(c.nodes[letter])
 			c.lose(c.nodes[letter])
 		}
+		c.joins = map[string]string{"a": `"10.0.0.5:7946"`, "c": `"10.0.0.5:7946"`} // they hear host-e first, so they begin no new cluster
 		c.start("ac")
 		c.awaitNoLeader("e")
 		c.until(time.Minute, "doctor names the command", func() bool {

@@ -190,9 +190,24 @@ func (c *cluster) start(letters string) {
 	}
 }
 
+// parseConfig replaces the default directories for programs, which are those of the machine that runs the test.
+func (c *cluster) parseConfig(n *node, text string) (*config.Config, error) {
+	cfg, err := config.Parse(string(n.name), []byte(text))
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Promotion.Programs == config.Default().Promotion.Programs {
+		cfg.Promotion.Programs = filepath.Join(c.dir, "no-promote.d")
+	}
+	if cfg.Group.Programs == config.Default().Group.Programs {
+		cfg.Group.Programs = filepath.Join(c.dir, "no-move.d")
+	}
+	return cfg, nil
+}
+
 func (c *cluster) run(n *node) {
 	c.t.Helper()
-	cfg, err := config.Parse(string(n.name), []byte(c.configOf(n)))
+	cfg, err := c.parseConfig(n, c.configOf(n))
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"ftagent/internal/config"
 )
 
 // addPager gives running agents the receiver "pager", which is a shell command, by a reload.
@@ -20,7 +18,7 @@ func (c *cluster) addPager(letters, command string) {
 	}
 	for _, letter := range strings.Split(letters, "") {
 		n := c.nodes[letter]
-		cfg, err := config.Parse(letter, fmt.Appendf(nil, "%s\n[[notify]]\nname = 'pager'\nseverity = 'critical'\nprogram = %q\n", c.configOf(n), program))
+		cfg, err := c.parseConfig(n, fmt.Sprintf("%s\n[[notify]]\nname = 'pager'\nseverity = 'critical'\nprogram = %q\n", c.configOf(n), program))
 		if err == nil {
 			err = n.reload(cfg)
 		}

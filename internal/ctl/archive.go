@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
@@ -101,8 +100,8 @@ func mirroredUUIDs(ctx context.Context, cl Cluster, names []string) (uuids []str
 }
 
 // settingsFlag adds the flag of the commands that run on an archive.
-func settingsFlag(c *cobra.Command) *string {
-	return c.Flags().String("config", config.ArchivePath, "the `FILE` with the archive's settings")
+func (a *app) settingsFlag(c *cobra.Command) *string {
+	return c.Flags().String("config", a.o.ArchiveFile, "the `FILE` with the archive's settings")
 }
 
 func (a *app) archiveRemoveCommand() *cobra.Command {

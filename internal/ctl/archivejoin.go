@@ -30,7 +30,7 @@ func (a *app) archiveJoinCommand() *cobra.Command {
 		Long:    archiveJoinLong,
 		Example: "  ftctl archive join far.invitation --dir /srv/points",
 	}
-	settings := settingsFlag(c)
+	settings := a.settingsFlag(c)
 	dir := c.Flags().String("dir", "", "the `DIRECTORY` for the points (default: "+config.DefaultArchive().Directory+")")
 	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error {
 		site, err := siteToJoin(*settings, *dir)

@@ -28,8 +28,9 @@ type Options struct {
 	Getenv  func(string) string // nil: an empty environment
 	// By is the caller, user@host, for the ledger.
 	By string
-	// ConfigFile is where --host finds its certificates if no flag names them; empty: config.DefaultPath.
-	ConfigFile string
+	// ConfigFile is the agent's configuration, ArchiveFile the archive's, and Socket the agent's socket, unless a flag names another one.
+	// Empty: there is none, so that a test cannot reach an installed agent by accident. See WithInstalledPaths.
+	ConfigFile, ArchiveFile, Socket string
 	// Root is the directory under which libvirt's certificates are written; empty: /.
 	Root string
 	// Start starts the agent as a service; nil: the operator is told how to.
@@ -49,15 +50,23 @@ type Options struct {
 	inside bool
 }
 
+// WithInstalledPaths returns the options with the paths that the package uses.
+func (o Options) WithInstalledPaths() Options {
+	o.ConfigFile = config.DefaultPath
+	o.ArchiveFile = config.ArchivePath
+	o.Socket = DefaultSocket
+	return o
+}
+
 // Run runs one ftctl command and returns its exit code (see package exit). When ctx ends, the command stops immediately with
 // exit code 130. Whatever the cluster is doing continues.
 func Run(ctx context.Context, o Options) int {
 	if o.Getenv == nil {
 		o.Getenv = func(string) string { return "" }
 	}
-	if o.ConfigFile == "" {
-		o.ConfigFile = config.DefaultPath
-	}
+	o.ConfigFile = cmp.Or(o.ConfigFile, "/nonexistent/ftagent.toml")
+	o.ArchiveFile = cmp.Or(o.ArchiveFile, "/nonexistent/archive.toml")
+	o.Socket = cmp.Or(o.Socket, "/nonexistent/ftagent.sock")
 	if o.Connect == nil {
 		o.Connect = connect
 	}
@@ -71,7 +80,7 @@ func Run(ctx context.Context, o Options) int {
 }
 
 // Command returns the whole command line, for generating manual pages and completions.
-func Command() *cobra.Command { return newApp(Options{}).root() }
+func Command() *cobra.Command { return newApp(Options{}.WithInstalledPaths()).root() }
 
 // app is one run of ftctl: its streams and its global flags.
 type app struct {
@@ -141,7 +150,7 @@ func (a *app) root() *cobra.Command {
 	f.VarP(&a.Format, "output", "o", "print a table, wide table, json or yaml")
 	f.StringVar(&a.snapshot, "from-dump", "", "read this `FILE` of ftctl cluster dump instead of a cluster; - is standard input")
 	f.StringVar(&a.target.Host, "host", "", "talk to the agent on this host, `NAME[:port]`, over TLS")
-	f.StringVar(&a.target.Socket, "socket", DefaultSocket, "talk to the agent at this unix `SOCKET`")
+	f.StringVar(&a.target.Socket, "socket", a.o.Socket, "talk to the agent at this unix `SOCKET`")
 	f.StringVar(&a.target.CA, "tls-ca", "", "with --host: CA certificate `FILE` (default: from [tls] in ftagent.toml)")
 	f.StringVar(&a.target.Cert, "tls-cert", "", "with --host: client certificate `FILE` (default: from [tls])")
 	f.StringVar(&a.target.Key, "tls-key", "", "with --host: `FILE` with its key (default: from [tls])")

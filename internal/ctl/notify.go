@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/archive"
-	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft/wire"
@@ -39,7 +38,7 @@ A program runs in the sandbox of the service, where sendmail and mail fail. Use 
 		Args:    cobra.MaximumNArgs(1),
 	}
 	ofArchive := c.Flags().Bool("archive", false, "test the receivers of the archive on this machine")
-	settings := c.Flags().String("config", config.ArchivePath, "with --archive: the `FILE` with its settings")
+	settings := c.Flags().String("config", a.o.ArchiveFile, "with --archive: the `FILE` with its settings")
 	return a.runs(c, func(ctx context.Context, args []string) (err error) {
 		var all []wire.NotifyResult
 		switch name := cmp.Or(args...); {

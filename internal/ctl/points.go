@@ -33,7 +33,7 @@ func (a *app) pointsCommand() *cobra.Command {
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
-	loadSite, now := siteFlags(c), a.pointNowFlags(c)
+	loadSite, now := a.siteFlags(c), a.pointNowFlags(c)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		if isWanted, err := now.check(c, args); err != nil {
 			return err
@@ -143,8 +143,8 @@ func withNextPoint(g ui.GuestPoints, status archive.Status) ui.GuestPoints {
 
 // siteFlags adds the flags of the commands that read points. The error of load is fs.ErrNotExist if this machine is no archive, and no
 // directory is named.
-func siteFlags(c *cobra.Command) (load func() (archive.Site, error)) {
-	settings := settingsFlag(c)
+func (a *app) siteFlags(c *cobra.Command) (load func() (archive.Site, error)) {
+	settings := a.settingsFlag(c)
 	dir := c.Flags().String("dir", "", "use the points in this `DIRECTORY`, such as a second copy; it needs no settings")
 	return func() (archive.Site, error) {
 		site, err := archive.Load(*settings)

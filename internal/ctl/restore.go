@@ -81,7 +81,7 @@ func (a *app) restoreCommand() *cobra.Command {
 		ValidArgsFunction: a.complete(pairNames),
 	}
 	r.addFlags(c)
-	loadSite := siteFlags(c)
+	loadSite := a.siteFlags(c)
 	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error {
 		err := r.readFlags(c)
 		if err != nil {

@@ -106,7 +106,8 @@ func (a *app) targetFlags() (flags []string) {
 // runInside runs another command in this process, and reports whether it has succeeded. The terminal and the signals stay with ftctl web.
 func (a *app) runInside(ctx context.Context, args []string, stdout, stderr io.Writer) bool {
 	o := Options{
-		Version: a.o.Version, By: a.o.By, ConfigFile: a.o.ConfigFile, Connect: a.o.Connect,
+		Version: a.o.Version, By: a.o.By, Connect: a.o.Connect,
+		ConfigFile: a.o.ConfigFile, ArchiveFile: a.o.ArchiveFile, Socket: a.o.Socket,
 		Args: args, Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, inside: true,
 	}
 	return Run(ctx, o) == exit.Done

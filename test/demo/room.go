@@ -106,6 +106,8 @@ kind = "mirror"
 mode = "auto"
 [promotion]
 programs = %q
+[group]
+programs = %q
 [auto]
 brake_within = "` + brakeWithin + `"
 `
@@ -119,7 +121,7 @@ func (r *room) add(name ft.HostID, i int, h *virtsim.Host) error {
 	a := &poweredAgent{room: r, host: h, address: fmt.Sprintf("127.0.0.%d", i+1), switched: make(chan switching)}
 	h.SetAddress(a.address)
 	text := fmt.Sprintf(settings, name, i/2+1, r.file(string(name)), a.address, r.file("gossip.key"), r.file(hosts[i:i+1]+".sock"),
-		r.ports[i], r.page.Addr(), r.ca.File(), cert, key, r.file("promote.d"))
+		r.ports[i], r.page.Addr(), r.ca.File(), cert, key, r.file("promote.d"), r.file("move.d"))
 	if a.config, err = config.Parse("demo of "+string(name), []byte(text)); err != nil {
 		return err
 	}

@@ -58,6 +58,10 @@ mode = %q
 [protect]
 kind = "mirror"
 rebuild_after = "60s"
+[promotion]
+programs = "/nonexistent/promote.d"
+[group]
+programs = "/nonexistent/move.d"
 `
 
 // copySpeed lets the copy of a guest take two seconds.

@@ -24,10 +24,10 @@ func leaders(r *round) []Finding {
 // howToGetALeader names ftagent recover if so many voters have lost their cluster state that the others can never form a majority, as after
 // the hypervisors of a cluster with a witness were reinstalled.
 func howToGetALeader(r *round) string {
-	const restoreMajority = "a majority of the voters must be up and reach each other on TCP port 7947; ftctl leader shows when there is a leader"
+	const restoreMajority = "a majority of the voters must be up and reach each other on TCP port 7947"
 	i := slices.IndexFunc(r.found, func(c wire.Checkup) bool { return c.Votes && slices.Contains(c.Voters, c.Host) })
 	if i < 0 {
-		return restoreMajority
+		return restoreMajority + "; ftctl leader shows when there is a leader"
 	}
 	survivor := r.found[i]
 	var empty []ft.HostID
@@ -37,7 +37,7 @@ func howToGetALeader(r *round) string {
 		}
 	}
 	if len(survivor.Voters)-len(empty) >= ft.Majority(len(survivor.Voters)) {
-		return restoreMajority
+		return fmt.Sprintf("%s; if too many are lost for good, switch them off and run ftagent recover on %s", restoreMajority, survivor.Host)
 	}
 	return fmt.Sprintf("too many voters have lost their cluster state (%s), so no leader can be elected; run ftagent recover on %s", text.List(empty), survivor.Host)
 }
