@@ -18,7 +18,9 @@ type conn struct {
 	limit  time.Duration // timeout for an answer
 	visit  bool          // if one call gets no answer, the daemon need not hang
 	calls  atomic.Int32  // without an answer yet
-	reader *conn         // of the main connection: it asks for XML, without a timeout
+	// suspect is set after an error that may mean that libvirt has lost its own connection to one of its modular daemons.
+	suspect atomic.Bool
+	reader  *conn // of the main connection: it asks for XML, without a timeout
 
 	once  sync.Once
 	dead  chan struct{} // closed by fail
@@ -114,6 +116,9 @@ func callWithin[T any](ctx context.Context, k *conn, limit time.Duration, what s
 	if e := (libvirt.Error{}); errors.As(a.err, &e) {
 		if libvirt.ErrorNumber(e.Code) == libvirt.ErrNoDomain {
 			return zero, fmt.Errorf("libvirt %s: %w", what, ErrNoGuest)
+		}
+		if mayBeLostDaemon(libvirt.ErrorNumber(e.Code)) {
+			k.suspect.Store(true)
 		}
 		return zero, fmt.Errorf("libvirt %s: %w", what, &Error{Code: int(e.Code), Message: e.Message})
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -283,12 +284,14 @@ func (c *Client) listsRightly(ctx context.Context, lv link, p libvirt.StoragePoo
 
 // inPool does work in an image's pool, on its own connection.
 func (c *Client) inPool(ctx context.Context, image, what string, do func(link, libvirt.StoragePool) error) error {
-	return c.visit(ctx, func(k *conn) error {
+	var begun atomic.Bool
+	return c.visitRepeating(ctx, func() bool { return !begun.Load() }, func(k *conn) error {
 		_, err := callWithin(ctx, k, imageTimeout, what+" "+image, func(lv link) (struct{}, error) {
 			p, err := c.imagePool(ctx, lv, image)
 			if err != nil {
 				return struct{}{}, err
 			}
+			begun.Store(true)
 			return struct{}{}, do(lv, p)
 		})
 		if isCode(err, libvirt.ErrNoStoragePool) {

@@ -33,6 +33,8 @@ const (
 	procListAllDomains  = 273
 	procEventLifecycle  = 318
 	procAllStats        = 344
+	procPoolByPath      = 391
+	procRefreshPool     = 83
 )
 
 // procOfQEMU is added to the procedures of libvirt's second program, for QEMU.
@@ -51,6 +53,8 @@ type fakeDaemon struct {
 	asked   chan uint32 // the procedures in answers, in the order of the calls
 	// besideEvents are the other procedures that were called on a connection with subscriptions.
 	besideEvents []uint32
+	// storageRestarts counts the restarts of virtstoraged. A connection that has used an earlier one never reaches storage again.
+	storageRestarts int
 }
 
 // reply is the payload of an answer, or an error. hang means that there is no answer.
@@ -88,6 +92,7 @@ func (d *fakeDaemon) serve(c net.Conn) {
 	defer c.Close()
 	var callbacks uint32
 	subscribed := false
+	storageDaemon := -1
 	for {
 		var head [28]byte
 		if _, err := io.ReadFull(c, head[:]); err != nil {
@@ -108,6 +113,14 @@ func (d *fakeDaemon) serve(c net.Conn) {
 			subscribed = true
 		} else if subscribed {
 			d.besideEvents = append(d.besideEvents, proc)
+		}
+		if proc == procListPools || proc == procPoolByPath {
+			if storageDaemon < 0 {
+				storageDaemon = d.storageRestarts
+			}
+			if storageDaemon != d.storageRestarts {
+				answer = func([]byte) reply { return reply{code: 1, message: "internal error: client socket is closed"} }
+			}
 		}
 		d.mu.Unlock()
 		if thaw != nil {

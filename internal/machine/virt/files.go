@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	libvirt "github.com/digitalocean/go-libvirt"
@@ -32,13 +33,15 @@ func (c *Client) inDir(ctx context.Context, dir string, do func(link, libvirt.St
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	return c.visit(ctx, func(k *conn) error {
+	var begun atomic.Bool
+	return c.visitRepeating(ctx, func() bool { return !begun.Load() }, func(k *conn) error {
 		defer k.fail(errEnded) // go-libvirt does not finish a download, whose pipe libvirtd then keeps as long as the connection
 		_, err := callWithin(ctx, k, imageTimeout, "files in "+dir, func(lv link) (none struct{}, _ error) {
 			p, err := poolOf(lv, dir)
 			if err != nil {
 				return none, err
 			}
+			begun.Store(true)
 			if err = do(lv, p); isVisit(p.Name) {
 				err = errors.Join(err, lv.StoragePoolDestroy(p))
 			}

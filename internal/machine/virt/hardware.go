@@ -19,15 +19,22 @@ func (c *Client) Hardware(ctx context.Context) (h wire.SelftestHardware, err err
 	if err != nil {
 		return h, err
 	}
-	err = c.visit(ctx, func(k *conn) error {
-		doc, err := call(ctx, k, "capabilities", link.ConnectGetCapabilities)
-		if err == nil {
-			h, err = parseHardware(doc)
-		}
-		return err
-	})
+	doc, err := c.Capabilities(ctx)
+	if err != nil {
+		return h, err
+	}
+	h, err = parseHardware(doc)
 	h.Hypervisor, h.Threads, h.MemoryMiB = facts.Hypervisor, facts.Threads, facts.MemoryMiB
 	return h, err
+}
+
+// Capabilities returns libvirt's description of this host and of the guests that it can run (virConnectGetCapabilities).
+func (c *Client) Capabilities(ctx context.Context) (doc string, err error) {
+	err = c.visit(ctx, func(k *conn) error {
+		doc, err = call(ctx, k, "capabilities", link.ConnectGetCapabilities)
+		return err
+	})
+	return doc, err
 }
 
 func parseHardware(capabilities string) (h wire.SelftestHardware, err error) {
@@ -65,7 +72,8 @@ func (c *Client) LocalPools(ctx context.Context) (local []wire.SelftestPool, err
 	for _, p := range pools {
 		own[p.Name] = !p.Shared
 	}
-	err = c.visit(ctx, func(k *conn) error {
+	err = c.query(ctx, func(k *conn) error {
+		local = nil
 		active, err := call(ctx, k, "list storage pools", func(lv link) ([]libvirt.StoragePool, error) {
 			all, _, err := lv.ConnectListAllStoragePools(1, libvirt.ConnectListStoragePoolsActive)
 			return all, err

@@ -237,7 +237,7 @@ func (c *Client) hasPath(ctx context.Context, root fs.FS, file string) answer {
 // libvirtHas looks for a network, a network filter (virNWFilterLookupByName) or a security driver.
 func (c *Client) libvirtHas(ctx context.Context, n need) answer {
 	var all []string
-	err := c.visit(ctx, func(k *conn) (err error) {
+	err := c.query(ctx, func(k *conn) (err error) {
 		switch n.kind {
 		case needNetwork:
 			all, err = networks(ctx, k)

@@ -83,7 +83,8 @@ func (c *Client) NeedsToStart(doc string) (ft.GuestNeeds, error) {
 // Errors. It returns an error only if libvirt does not answer at all.
 func (c *Client) Offer(ctx context.Context, n ft.GuestNeeds) (has ft.HostOffer, err error) {
 	has.Unable = c.lastUnable()
-	err = c.visit(ctx, func(k *conn) (err error) {
+	err = c.query(ctx, func(k *conn) (err error) {
+		has.Errors = nil
 		if has.Versions, err = versionNumbers(ctx, k); err != nil {
 			return err
 		}

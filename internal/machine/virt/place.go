@@ -49,7 +49,7 @@ func noPool(dir string) error {
 
 // hasPool reports whether a storage pool has this directory.
 func (c *Client) hasPool(ctx context.Context, dir string) (has bool, err error) {
-	err = c.visit(ctx, func(k *conn) error {
+	err = c.query(ctx, func(k *conn) error {
 		p, err := call(ctx, k, "storage pool of "+dir, func(lv link) (libvirt.StoragePool, error) { return lv.StoragePoolLookupByTargetPath(dir) })
 		if isCode(err, libvirt.ErrNoStoragePool) {
 			return nil

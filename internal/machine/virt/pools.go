@@ -21,8 +21,10 @@ import (
 // not known, and those known as shared stay so.
 func (c *Client) readPools(ctx context.Context) ([]ft.Pool, error) {
 	var pools []ft.Pool
-	known := sharing{paths: slices.Clone(c.o.SharedPaths), pools: map[string]bool{}, targets: map[string]string{}}
-	err := c.visit(ctx, func(k *conn) error {
+	var known sharing
+	err := c.query(ctx, func(k *conn) error {
+		pools = nil
+		known = sharing{paths: slices.Clone(c.o.SharedPaths), pools: map[string]bool{}, targets: map[string]string{}}
 		list, err := call(ctx, k, "list storage pools", func(lv link) ([]libvirt.StoragePool, error) {
 			l, _, err := lv.ConnectListAllStoragePools(1, libvirt.ConnectListStoragePoolsActive)
 			return l, err

@@ -17,7 +17,7 @@ import (
 
 // secretUUID looks for a secret by its UUID or usage (virSecretLookupByUUID, virSecretLookupByUsage).
 func (c *Client) secretUUID(ctx context.Context, secret string) (uuid string, err error) {
-	err = c.visit(ctx, func(k *conn) error {
+	err = c.query(ctx, func(k *conn) error {
 		s, err := call(ctx, k, "secret "+secret, func(lv link) (libvirt.Secret, error) {
 			if id, err := parseUUID(secret); err == nil {
 				return lv.SecretLookupByUUID(id)

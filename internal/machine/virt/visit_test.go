@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/digitalocean/go-libvirt"
 )
 
 // Tasks that follow each other use one connection. One that still waits for an answer is not used again, and neither is one
@@ -71,4 +73,53 @@ func TestVisitsSideBySide(t *testing.T) {
 			t.Errorf("%d connections are kept, want %d", n, idleMax)
 		}
 	})
+}
+
+func TestStorageIsReachedAfterARestartOfItsDaemon(t *testing.T) {
+	for name, use := range map[string]func(*testing.T, *Client){
+		"the list of pools": func(t *testing.T, c *Client) {
+			if pools, err := c.readPools(t.Context()); pools == nil || err != nil {
+				t.Errorf("the pools are unknown: %v", err)
+			}
+		},
+		"a change in a pool": func(t *testing.T, c *Client) {
+			changes := 0
+			err := c.inPool(t.Context(), "/images/web", "change", func(link, libvirt.StoragePool) error {
+				changes++
+				return libvirt.Error{Code: uint32(libvirt.ErrSystemError), Message: "no space left"}
+			})
+			if changes != 1 || !isCode(err, libvirt.ErrSystemError) {
+				t.Errorf("got %d attempts and %v, want one attempt and its error", changes, err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newFake()
+				d.set(procListPools, func([]byte) reply { return reply{payload: u32(u32(nil, 0), 0)} })
+				d.set(procPoolByPath, func([]byte) reply { return reply{payload: append(str(nil, "default"), make([]byte, 16)...)} })
+				d.set(procRefreshPool, func([]byte) reply { return reply{} })
+				c := start(t, d)
+				useStorageOnEachIdleConnection(t, c, idleMax)
+				d.mu.Lock()
+				d.storageRestarts++
+				d.mu.Unlock()
+				use(t, c)
+			})
+		})
+	}
+}
+
+func useStorageOnEachIdleConnection(t *testing.T, c *Client, n int) {
+	t.Helper()
+	err := c.visit(t.Context(), func(k *conn) error {
+		if n > 1 {
+			useStorageOnEachIdleConnection(t, c, n-1)
+		}
+		_, err := call(t.Context(), k, "pool", func(lv link) (libvirt.StoragePool, error) { return lv.StoragePoolLookupByTargetPath("/images") })
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }
