@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ftagent/internal/archive/stream"
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/consensus"
 	"ftagent/internal/cluster/membership"
@@ -109,6 +110,7 @@ type Agent struct {
 	guests      *guestAPI
 	executor    *livemigrate.Executor
 	destination *livemigrate.Destination
+	hook        *checkup.Hook
 	probePorts  *checkup.Ports // nil: there is no real network to probe
 	peers       *peers
 	promotions  *promote.Runner
@@ -226,6 +228,8 @@ func (a *Agent) buildHost() (err error) {
 	if a.peers, err = newPeers(to, a.guests); err != nil {
 		return err
 	}
+	starter, _ := a.o.Hypervisor.(checkup.Starter) // nil for a simulated hypervisor
+	a.hook = checkup.NewHook(a.info.root, starter, statefile.Dir(a.cfg.Cluster.DataDir), a.reportSoon.kick)
 	if err := a.buildProtection(); err != nil {
 		return err
 	}
@@ -317,6 +321,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		{"gossip", a.Gossip.Run},
 		{"livemigrate", a.executor.Run},
 		{"reporter", a.reporter.Run},
+		{"hook tests", a.hook.Run},
 		{"notifications", a.notify.leaderless.Run},
 		{"promotions", a.promotions.Run},
 	}

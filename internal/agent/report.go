@@ -28,6 +28,7 @@ type reporter struct {
 	notify     *notifyAPI
 	hypervisor Hypervisor
 	info       *hostInfo
+	hook       *checkup.Hook
 	guests     *guestAPI
 	place      *placeNow
 	executor   *livemigrate.Executor
@@ -47,7 +48,7 @@ func newReporter(a *Agent) *reporter {
 	return &reporter{
 		Cluster: a.Cluster, interval: a.cfg.Cluster.Interval, version: a.o.Version, epoch: a.o.Epoch, metrics: metricsAddress(a.cfg.Metrics.Bind, a.reach.API),
 		hypervisor: a.o.Hypervisor, info: a.info, guests: a.guests, place: &a.place, executor: a.executor, terms: a.terms, watchdog: a.watchdog, full: a.full,
-		libvirt: libvirtURI(a.cfg), notify: a.notify, health: a.health, peers: a.peers, lead: a.lead, soon: a.reportSoon, log: a.component("report"),
+		libvirt: libvirtURI(a.cfg), hook: a.hook, notify: a.notify, health: a.health, peers: a.peers, lead: a.lead, soon: a.reportSoon, log: a.component("report"),
 	}
 }
 
@@ -191,7 +192,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	at, resetAfter := r.place.get(), r.watchdog.ResetAfter()
 	guests := r.guests.withPromotions(r.guests.protection.WithProofs(r.guests.withHealth(seen.Guests)))
 	for i := range guests {
-		if guests[i].NeverAlone && !checkup.HasHook(r.info.root) { // nothing has recorded its starts
+		if guests[i].NeverAlone && !r.hook.RecordsStarts() {
 			guests[i].NeverAlone = false
 		}
 	}

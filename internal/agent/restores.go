@@ -21,6 +21,7 @@ var (
 	_ rollback.Libvirt = protectLibvirt{}
 	_ served.Libvirt   = protectLibvirt{}
 	_ freeze.Libvirt   = protectLibvirt{}
+	_ checkup.Starter  = protectLibvirt{}
 )
 
 // errandWithin is shorter than the time that ftctl waits for an answer.
@@ -74,7 +75,7 @@ func (a *Agent) hostsArchives() host.Archives {
 		Freeze: func(ctx context.Context, at ft.HostID, r wire.FreezeRequest) error {
 			return a.peers.To(at).FreezeGuest(ctx, r)
 		},
-		HasHook: func() bool { return checkup.HasHook(a.info.root) },
+		HookGuards: a.hook.Guards,
 	}
 }
 

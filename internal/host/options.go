@@ -50,8 +50,8 @@ type Archives struct {
 	Lines *stream.Lines
 	// Freeze reaches FreezeGuest on another host.
 	Freeze func(ctx context.Context, at ft.HostID, r wire.FreezeRequest) error
-	// HasHook reports whether libvirt's hook is installed.
-	HasHook func() bool
+	// HookGuards reports whether libvirt's hook refuses to start a guest while a rollback writes its disks.
+	HookGuards func(context.Context) bool
 }
 
 // Mirror is a driver of mirrored guests.

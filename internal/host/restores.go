@@ -72,8 +72,8 @@ func (h *Host) RestoreGuest(ctx context.Context, peer ft.HostID, o wire.RestoreO
 	if err := h.o.Leader.OnlyLeader(peer, "has guests restored"); err != nil {
 		return err
 	}
-	if o.Do != wire.RestoreClose && !h.o.Archives.HasHook() {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s lacks ftagent's hook of libvirt, which guards a guest while its disks are written", h.o.Name), Hint: "ftctl doctor"}
+	if o.Do != wire.RestoreClose && !h.o.Archives.HookGuards(ctx) {
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("ftagent's libvirt hook is missing or does not work on %s, so nothing would prevent a start while the disks are written", h.o.Name), Hint: "ftctl doctor"}
 	}
 	return h.restorer.Take(ctx, o.RestoreRequest)
 }

@@ -145,3 +145,43 @@ func TestHookRefusesAGuestDuringItsRollback(t *testing.T) {
 		}
 	}
 }
+
+// withoutCoreutils returns a PATH like that of a hook to which AppArmor denies coreutils.
+func withoutCoreutils(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	for _, name := range []string{"find", "grep", "sed"} {
+		program, err := exec.LookPath(name)
+		if err == nil {
+			err = os.Symlink(program, filepath.Join(dir, name))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func TestHookRefusesWithoutCoreutils(t *testing.T) {
+	for _, tt := range []struct {
+		name, definition, want string
+		change                 func(*oldHost)
+	}{
+		{"a rollback", domain(""), "rollback", func(h *oldHost) { h.labels.BeginRewriting("u-1") }},
+		{"a retired copy", domain(""), "stale", func(*oldHost) {}},
+		{"a retired copy after a revert", domain(""), "stale", revert("u-1", -time.Hour)},
+		{"an input without a UUID", "", "no UUID", func(*oldHost) {}},
+		{"a later guest with a new image", domain(""), "", func(h *oldHost) { os.WriteFile(h.image, []byte("new"), 0o600) }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			h := newOldHost(t)
+			tt.change(h)
+			start := exec.Command("./ftagent-hook", "web", "prepare", "begin", "-")
+			start.Env = []string{"PATH=" + withoutCoreutils(t), "FTAGENT_ROOT=" + h.root}
+			disk := "<source file='" + strings.ReplaceAll(h.image, "&", "&amp;") + "'/>"
+			if text, code := run(t, tt.definition+disk, start); (code != 0) != (tt.want != "") || !strings.Contains(text, tt.want) {
+				t.Errorf("exit %d: %q; want %q", code, text, tt.want)
+			}
+		})
+	}
+}

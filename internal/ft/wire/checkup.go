@@ -45,6 +45,8 @@ type Checkup struct {
 	Hook            FileFact   `json:"hook"`              // libvirt's hook script
 	ProtectedHalves int        `json:"colo"`              // halves of pairs made by ftctl protect
 	Mirrors         int        `json:"mirrors,omitempty"` // how many of these belong to mirrored guests
+	// HookFault says how the hook has failed its test with a throw-away guest; left out: it has passed, or was not tested.
+	HookFault string `json:"hook_fault,omitempty"`
 	// Workers is max_workers of its libvirt, by the configuration; 0: not known.
 	Workers int `json:"workers,omitempty"`
 	// Unable says which kinds of pairs its QEMU or libvirt cannot run.

@@ -46,6 +46,7 @@ type Collector struct {
 	AgentVersion string
 	Root         fs.FS // of this host's files
 	Hypervisor   Hypervisor
+	Hook         *Hook
 	Peers        *api.Peers
 	Promotions   *promote.Runner
 	Leave        *promote.Leave
@@ -71,12 +72,6 @@ type Collector struct {
 	// LeaderStatus returns the cluster's status while this host leads.
 	LeaderStatus func(context.Context) (ft.Status, error)
 }
-
-// hookPath is where the packages install libvirt's hook.
-const hookPath = "/etc/libvirt/hooks/qemu.d/50-ftagent"
-
-// HasHook reports whether libvirt's hook is installed.
-func HasHook(root fs.FS) bool { return fileFact(root, "hook", hookPath).Mode&0o111 != 0 }
 
 // credentialsEnv names the directory with the files that systemd passes with LoadCredential=.
 const credentialsEnv = "CREDENTIALS_DIRECTORY"
@@ -117,7 +112,7 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 	if b.Config.Protect.TLS || b.Config.Migration.TLS {
 		c.ClosedDir = protect.ClosedCertificatesDir(b.Root)
 	}
-	c.Hook = fileFact(b.Root, "hook", hookPath)
+	c.Hook, c.HookFault = b.Hook.facts(ctx)
 	var guests []ft.Guest
 	if f, err := b.Hypervisor.Facts(ctx); err != nil {
 		c.HypervisorError = err.Error()

@@ -6,6 +6,9 @@ import "strings"
 // do, because an unprotected guest has none.
 const rewritingPrefix = "rewriting-"
 
+// RewritingFile returns the name of the file for which the hook refuses to start a guest.
+func RewritingFile(uuid string) string { return rewritingPrefix + uuid }
+
 // IsRewritten reports whether a rollback writes to a guest's images, which may then have a mixture of two states.
 func (s *Store) IsRewritten(uuid string) bool {
 	_, is := s.rewritten.Load(uuid)
@@ -15,12 +18,12 @@ func (s *Store) IsRewritten(uuid string) bool {
 // BeginRewriting returns when the guest cannot be started, even after a power cut.
 func (s *Store) BeginRewriting(uuid string) error {
 	s.rewritten.Store(uuid, true)
-	return s.files.Write(rewritingPrefix+uuid, nil)
+	return s.files.Write(RewritingFile(uuid), nil)
 }
 
 // EndRewriting lets the guest start again. A power cut may undo that.
 func (s *Store) EndRewriting(uuid string) error {
-	err := s.files.Remove(rewritingPrefix + uuid)
+	err := s.files.Remove(RewritingFile(uuid))
 	if err == nil {
 		s.rewritten.Delete(uuid)
 	}

@@ -140,16 +140,7 @@ func (c *Client) startTrial(ctx context.Context, d *libvirtxml.Domain) error {
 	if err != nil {
 		return err
 	}
-	return c.visit(ctx, func(k *conn) error {
-		_, err := callWithin(ctx, k, startTimeout, "trial of a secret", func(lv link) (libvirt.Domain, error) {
-			dom, err := lv.DomainCreateXML(doc, libvirt.DomainStartPaused|libvirt.DomainStartAutodestroy)
-			if err != nil {
-				return dom, err
-			}
-			return dom, lv.DomainDestroyFlags(dom, 0)
-		})
-		return err
-	})
+	return c.startAndDestroy(ctx, "trial of a secret", doc)
 }
 
 // trialDomain returns a guest that has nothing but one disk of a running guest. It runs under the labels of that one, and changes none.

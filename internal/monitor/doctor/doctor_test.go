@@ -504,6 +504,10 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning hook host-b", "note hook"}, text: "is not on host-a",
 		},
 		{
+			name: "a hook that does not work", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).HookFault = "it cannot run sync" },
+			want: []string{"warning hook host-b"}, text: "has failed its test: it cannot run sync",
+		},
+		{
 			name: "connections of QEMU cannot be ended", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Sever, c(1).Sever, c(1).ProtectedHalves = "operation not permitted", "operation not permitted", 1
 			},

@@ -152,6 +152,12 @@ func hooks(r *round) (all []Finding) {
 	path := ""
 	for _, c := range r.found {
 		switch {
+		case c.HookFault != "" && !c.Hook.Missing:
+			all = append(all, Finding{
+				"hook", Warning, c.Host, "libvirt's hook has failed its test: " + c.HookFault,
+				"The hook keeps libvirt from starting a stale copy, or a guest whose disks a rollback is writing. It also records which guests have run.",
+				"install the package's hook " + c.Hook.Path + ", reload libvirt, and look for denials by AppArmor or SELinux in the audit log",
+			})
 		case !c.Hook.Missing:
 		case c.ProtectedHalves > 0:
 			f.Severity, f.Host = Warning, c.Host
@@ -170,7 +176,7 @@ func hooks(r *round) (all []Finding) {
 
 func wellHooks(r *round) string {
 	for _, c := range r.found {
-		if c.Hook.Missing || c.Hook.Error != "" {
+		if c.Hook.Missing || c.Hook.Error != "" || c.HookFault != "" {
 			return ""
 		}
 	}

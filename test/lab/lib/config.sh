@@ -65,6 +65,7 @@ libvirt_files() { # HOST: all of its /etc/libvirt
   local host=$1 conf=$DIR/host/$1/libvirt
   mkdir -p "$conf/storage/autostart"
   install -D "$HERE/../../packaging/libvirt/ftagent-hook" "$conf/hooks/qemu.d/50-ftagent"
+  [[ $(system_of "$host") != rhel9* ]] || chmod 700 "$conf" # as in RHEL's libvirt-libs
 
   # TLS for the other hosts; the local socket without polkit, which does not work in here
   cat >"$conf/libvirtd.conf" <<E2

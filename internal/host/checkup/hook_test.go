@@ -1,0 +1,97 @@
+package checkup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"ftagent/internal/base/statefile"
+)
+
+// closedRoot is the file system of RHEL, where only root may enter /etc/libvirt.
+type closedRoot struct{}
+
+func (closedRoot) Open(string) (fs.File, error) { return nil, fs.ErrPermission }
+
+// scriptedLibvirt runs a shell script as its hooks. The script gets the packaged hook as $hook, and the agent's directory as $data.
+type scriptedLibvirt struct{ root, script string }
+
+func (l scriptedLibvirt) TryStart(ctx context.Context, name, uuid string) (string, error) {
+	if l.script == "" {
+		return "", errors.New("libvirt does not answer")
+	}
+	hooks := exec.CommandContext(context.WithoutCancel(ctx), "sh", "-c", l.script, "sh", name, "prepare", "begin", "-")
+	hooks.Env = []string{"PATH=/usr/bin:/bin", "FTAGENT_ROOT=" + l.root, "data=" + l.root + "/var/lib/ftagent", "hook=../../../packaging/libvirt/ftagent-hook"}
+	hooks.Stdin = strings.NewReader("<domain>\n  <uuid>" + uuid + "</uuid>\n</domain>\n")
+	if said, err := hooks.CombinedOutput(); err != nil {
+		return "Hook script execution failed: " + string(said), nil
+	}
+	return "", nil
+}
+
+func hookWith(t *testing.T, visible fs.FS, script string, changed func()) *Hook {
+	t.Helper()
+	root := t.TempDir()
+	data := filepath.Join(root, "var/lib/ftagent")
+	if err := errors.Join(os.MkdirAll(data, 0o700), os.MkdirAll(root+"/usr/sbin", 0o700), os.WriteFile(root+"/usr/sbin/ftagent", nil, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	return NewHook(visible, scriptedLibvirt{root, script}, statefile.Dir(data), changed)
+}
+
+func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
+	installed := fstest.MapFS{hookPath[1:]: {Mode: 0o755}}
+	const released = `[ ! -e "$data/rewriting-` + testGuestUUID + `" ] || { echo "a rollback has not finished writing the disks of $1" >&2; exit 1; }`
+	for _, tt := range []struct {
+		name            string
+		visible         fs.FS
+		script          string
+		guards, records bool
+		fault           string
+	}{
+		{"below a closed directory", closedRoot{}, `$hook "$@"`, true, true, ""},
+		{"the hook of 0.6", closedRoot{}, released, true, true, ""},
+		{"libvirt does not call it", installed, "true", false, false, "has started a test guest"},
+		{"without its programs", installed, `PATH=/nowhere $hook "$@"`, true, false, "cannot run date"},
+		{"without write access", installed, `$hook "$@"; rm "$data/hook-test"; exit 1`, true, false, "cannot write"},
+		{"a later hook refuses, too", installed, `$hook "$@" 2>/dev/null; exit 1`, true, true, ""},
+		{"only another hook refuses", fstest.MapFS{}, "exit 1", false, false, ""},
+		{"no result below a closed directory", closedRoot{}, "", true, false, ""},
+		{"no result and no file", fstest.MapFS{}, "", false, false, ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			h := hookWith(t, tt.visible, tt.script, func() {})
+			if got := h.Guards(t.Context()); got != tt.guards {
+				t.Errorf("it guards: %v, want %v", got, tt.guards)
+			}
+			if got := h.RecordsStarts(); got != tt.records {
+				t.Errorf("it records starts: %v, want %v", got, tt.records)
+			}
+			file, fault := h.facts(t.Context())
+			if (fault == "") != (tt.fault == "") || !strings.Contains(fault, tt.fault) || tt.records && file.Error != "" {
+				t.Errorf("doctor gets %+v and %q, want %q", file, fault, tt.fault)
+			}
+			if left, _ := h.files.Names(); len(left) > 0 {
+				t.Errorf("the test has left %q", left)
+			}
+		})
+	}
+}
+
+func TestAReportHasTheHookTested(t *testing.T) {
+	ctx, passed := context.WithCancel(t.Context())
+	defer passed()
+	h := hookWith(t, closedRoot{}, `$hook "$@"`, passed)
+	if h.RecordsStarts() {
+		t.Error("the hook is trusted before its test")
+	}
+	if err := h.Run(ctx); err != nil || !h.RecordsStarts() {
+		t.Errorf("the hook is not trusted after its test: %v", err)
+	}
+}
