@@ -32,7 +32,7 @@ func (m *Mail) keys() []key {
 	return []key{
 		{"server", "the SMTP server", str(&m.Server, "host:port", checkMailServer)},
 		{"from", "the sender", str(&m.From, "mail address", checkMailAddress)},
-		{"to", "the recipients; each gets a mail of its own", recipients(&m.To)},
+		{"to", "the recipients, who share one mail", recipients(&m.To)},
 		{"user", "the name for the login; default: there is no login", str(&m.User, "text", checkMailUser)},
 		{"password_file", "file with that user's password, which is read for each mail", str(&m.PasswordFile, "path", checkPath)},
 		{"tls", "default: implicit on port 465, none on this machine without a login, and otherwise starttls", choice(&m.TLS, MailSTARTTLS, MailImplicitTLS, MailNoTLS)},

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -42,7 +43,8 @@ func TestMailToARealServer(t *testing.T) {
 		{"a local server", "none", func(s *config.Mail) { s.User = "" }, 1, ""},
 		{"a password from Notepad", "starttls", func(s *config.Mail) { s.PasswordFile = fileWith(t, "\ufeff"+mailtest.Password+"\r\n") }, 1, ""},
 		{"one mailbox is gone", "starttls", func(s *config.Mail) { s.To = []string{"gone@example.org", "ops@example.org"} }, 1, ""},
-		{"one mailbox is greylisted", "starttls", func(s *config.Mail) { s.To = []string{"grey@example.org", "ops@example.org"} }, 1, "greylisted"},
+		{"one mailbox is greylisted", "starttls", func(s *config.Mail) { s.To = []string{"grey@example.org", "ops@example.org"} }, 1, ""},
+		{"the only mailbox is greylisted", "starttls", func(s *config.Mail) { s.To = []string{"grey@example.org"} }, 0, "greylisted"},
 		{"the only mailbox is gone", "starttls", func(s *config.Mail) { s.To = []string{"gone@example.org"} }, 0, "no such mailbox"},
 		{"a wrong password", "starttls", func(s *config.Mail) { s.PasswordFile = fileWith(t, "hunter2") }, 0, "535"},
 		{"two lines", "starttls", func(s *config.Mail) { s.PasswordFile = fileWith(t, "ann\nhunter2") }, 0, "want one line"},
@@ -58,6 +60,7 @@ func TestMailToARealServer(t *testing.T) {
 			}
 			tt.change(settings)
 			receivers := NewReceivers([]config.Notify{{Name: "ops", Mail: settings}}, zerolog.Nop())
+			receivers.after = func(time.Duration, func()) {} // a retry would outlive the server
 			got := receivers.Deliver(t.Context(), "ops", m).Error
 			if (got == "") != (tt.wantErr == "") || !strings.Contains(got, tt.wantErr) || strings.Contains(got, "hunter2") {
 				t.Errorf("got the error %q, want %q", got, tt.wantErr)

@@ -31,11 +31,14 @@ const kindTest = "test"
 type Receivers struct {
 	all atomic.Pointer[[]config.Notify]
 	log zerolog.Logger
+
+	after    func(wait time.Duration, do func()) // time.AfterFunc, except in tests
+	deferred atomic.Int32                        // the number of mails that wait for a retry
 }
 
 // NewReceivers returns the receivers of a configuration.
 func NewReceivers(all []config.Notify, log zerolog.Logger) *Receivers {
-	r := &Receivers{log: log}
+	r := &Receivers{log: log, after: func(wait time.Duration, do func()) { time.AfterFunc(wait, do) }}
 	r.Replace(all)
 	return r
 }
@@ -54,7 +57,7 @@ func (r *Receivers) Public() (all []ft.Receiver) {
 	return all
 }
 
-// Deliver sends a message to the receiver with a name, once.
+// Deliver sends a message to the receiver with a name, once. Only a mail is repeated, for the recipients that the server has deferred.
 func (r *Receivers) Deliver(ctx context.Context, name string, m Message) wire.NotifyResult {
 	all, result := r.All(), wire.NotifyResult{Name: name}
 	i := slices.IndexFunc(all, func(n config.Notify) bool { return n.Name == name })
@@ -69,9 +72,13 @@ func (r *Receivers) Deliver(ctx context.Context, name string, m Message) wire.No
 		ctx, cancel = context.WithTimeout(ctx, connectWithin) // Postfix's sendmail tries for ever
 		defer cancel()
 	}
-	switch err := Send(ctx, all[i], m); {
-	case errors.Is(err, errSomeRecipients) && !isTest:
+	err := Send(ctx, all[i], m)
+	switch partial, isPartial := errors.AsType[*partialDelivery](err); {
+	case isPartial && !isTest:
 		r.log.Warn().Err(err).Str("notify", name).Msg("a recipient was not notified")
+		if len(partial.deferred) > 0 {
+			r.queue(name, m, partial.deferred)
+		}
 	case err != nil:
 		result.Error = err.Error()
 	}
