@@ -25,20 +25,28 @@ func (r *restoring) readFiles(ctx context.Context, from restore.Request) error {
 	}
 	r.Say("Opening point %d of %s, of %s.", from.Point.Number, from.Point.Guest, taken)
 	if r.list != "" {
-		if answer.Listing, err = files.List(ctx, from.Guest, from.Point, path); err != nil {
+		if answer.Listing, answer.Warnings, err = files.List(ctx, from.Guest, from.Point, path); err != nil {
 			return err
 		}
+		r.warnOfEach(answer.Warnings)
 		return r.Print(answer, func(p *ui.Page) {
 			for _, line := range answer.Listing {
 				p.Linef("%s", text.Line(line))
 			}
 		})
 	}
-	if answer.File, err = files.Get(ctx, from.Guest, from.Point, path, r.to); errors.Is(err, restore.ErrExists) {
+	if answer.File, answer.Warnings, err = files.Get(ctx, from.Guest, from.Point, path, r.to); errors.Is(err, restore.ErrExists) {
 		return exit.New(exit.Refused, err.Error(), "choose another directory with --to")
 	} else if err != nil {
 		return err
 	}
+	r.warnOfEach(answer.Warnings)
 	r.noteChange()
 	return r.Result(answer, r.file+" is written to "+answer.File)
+}
+
+func (r *restoring) warnOfEach(warnings []string) {
+	for _, warning := range warnings {
+		r.Warn("%s", warning)
+	}
 }

@@ -33,6 +33,8 @@ type restoreAnswer struct {
 	Removed  string               `json:"removed,omitempty"` // with `--remove`, the name of the restored guest
 	File     string               `json:"file,omitempty"`    // with `--file`, the path of what was written
 	Listing  []string             `json:"listing,omitempty"` // with `--list`, the lines of `ls -la`
+	// With `--file` or `--list`, a sentence for each file system below the path that cannot be mounted, and is left out.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // restoredGuest is the outcome for one guest.

@@ -8,12 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"ftagent/internal/archive/restore"
@@ -42,40 +40,44 @@ func ParsePath(typed string) (Path, error) {
 	return Path{Device: parts[1], Name: path.Clean(parts[2])}, nil
 }
 
-// List returns what ls -la says about a path in a held point.
-func List(ctx context.Context, g store.Guest, point store.Point, p Path) (lines []string, err error) {
+// List returns what ls -la says about a path in a held point. The warnings name the file systems below the path that cannot be mounted.
+func List(ctx context.Context, g store.Guest, point store.Point, p Path) (lines, warnings []string, err error) {
 	err = withGuestfish(ctx, g, point, nil, func(fish *guestfish) error {
-		name, err := fish.find(p)
-		if err == nil {
-			lines, err = fish.ask("ll", name)
+		name, unmounted, err := fish.find(p)
+		if err != nil {
+			return err
 		}
+		warnings = unmounted
+		lines, err = fish.ask("ll", name)
 		return err
 	})
 	for i := range lines {
 		lines[i] = strings.Replace(lines[i], " /sysroot/", " /", 1)
 	}
-	return lines, err
+	return lines, warnings, err
 }
 
-// Get writes a file of a held point into a directory, and a directory as a tar file, which is not unpacked. It returns the new file's path.
-func Get(ctx context.Context, g store.Guest, point store.Point, p Path, dir string) (file string, err error) {
+// Get writes a file of a held point into a directory, and a directory as a tar file, which is not unpacked. It returns the new file's path,
+// and warnings like those of List.
+func Get(ctx context.Context, g store.Guest, point store.Point, p Path, dir string) (file string, warnings []string, err error) {
 	if err := store.MakeDir(dir); err != nil {
-		return "", err
+		return "", nil, err
 	}
 	out, err := os.CreateTemp(dir, ".ftctl-restore-")
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	defer func() { _, _ = out.Close(), os.Remove(out.Name()) }() // it is synced and renamed, or of no use
 	pipe, drain, err := pipeTo(out)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	err = withGuestfish(ctx, g, point, pipe, func(fish *guestfish) error {
-		name, err := fish.find(p)
+		name, unmounted, err := fish.find(p)
 		if err != nil {
 			return err
 		}
+		warnings = unmounted
 		file = filepath.Join(dir, strings.Replace(path.Base(p.Name), "/", "root", 1))
 		command := []string{"download", name, outputFile}
 		if fish.holds("is-dir", name) {
@@ -89,9 +91,9 @@ func Get(ctx context.Context, g store.Guest, point store.Point, p Path, dir stri
 		return err
 	})
 	if err = cmp.Or(drain(), err, out.Sync()); err != nil {
-		return "", err
+		return "", nil, err
 	}
-	return file, os.Rename(out.Name(), file)
+	return file, warnings, os.Rename(out.Name(), file)
 }
 
 // pipeTo returns a pipe into out, and a function that closes the pipe and waits for its last byte.
@@ -112,68 +114,35 @@ func pipeTo(out io.Writer) (pipe *os.File, drain func() error, err error) {
 	return pipe, func() error { return cmp.Or(pipe.Close(), <-copied) }, nil
 }
 
-// find mounts what a path needs, and returns its name without links, as the file system spells it.
-func (f *guestfish) find(p Path) (string, error) {
-	isWindows, err := f.mount(p.Device)
+// find mounts what a path needs, and returns its name without links, as the file system spells it. The warnings name the file systems
+// below the path that cannot be mounted.
+func (f *guestfish) find(p Path) (name string, warnings []string, err error) {
+	mounts, isWindows, err := f.mount(p.Device)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
-	names := []string{p.Name}
+	if err := mounts.check(p.Name); err != nil {
+		return "", nil, err
+	}
+	name, err = f.realName(p.Name, isWindows)
+	if err != nil {
+		return "", nil, err
+	}
+	if name == "" { // a link may lead into a file system that is not mounted
+		reasons := append([]string{"the point has no " + text.Line(p.Name)}, mounts.warningsBelow("/")...)
+		return "", nil, errors.New(strings.Join(reasons, "; "))
+	}
+	return name, mounts.warningsBelow(name), mounts.check(name)
+}
+
+// realName returns an empty name for a path that does not exist.
+func (f *guestfish) realName(name string, isWindows bool) (_ string, err error) {
+	lines := []string{name}
 	if isWindows {
-		names, err = f.ask("-case-sensitive-path", p.Name)
+		lines, err = f.ask("-case-sensitive-path", name)
 	}
-	if err == nil && len(names) > 0 {
-		names, err = f.ask("-realpath", strings.Join(names, "\n"))
+	if err == nil && len(lines) > 0 {
+		lines, err = f.ask("-realpath", strings.Join(lines, "\n"))
 	}
-	if err == nil && len(names) == 0 {
-		err = fmt.Errorf("the point has no %s", text.Line(p.Name))
-	}
-	return strings.Join(names, "\n"), err
-}
-
-func (f *guestfish) mount(device string) (isWindows bool, err error) {
-	if len(device) > 1 {
-		_, err = f.ask("mount-ro", device, "/")
-		return false, err
-	}
-	systems, err := f.ask("inspect-os")
-	if err != nil {
-		return false, err
-	}
-	if len(systems) != 1 {
-		return false, f.mountTheOnlyOne()
-	}
-	drives, err := f.table("inspect-get-drive-mappings", systems[0])
-	if err != nil {
-		return false, err
-	}
-	if device != "" {
-		if drives[device] == "" {
-			return false, fmt.Errorf("the guest has no drive %s", device)
-		}
-		_, err = f.ask("mount-ro", drives[device], "/")
-		return true, err
-	}
-	mounts, err := f.table("inspect-get-mountpoints", systems[0])
-	for _, at := range slices.Sorted(maps.Keys(mounts)) {
-		if err == nil {
-			_, err = f.ask("-mount-ro", mounts[at], at) // the point may lack a disk
-		}
-	}
-	return len(drives) > 0, err
-}
-
-func (f *guestfish) mountTheOnlyOne() error {
-	kinds, err := f.table("list-filesystems")
-	maps.DeleteFunc(kinds, func(_, kind string) bool { return kind == "swap" || kind == "unknown" })
-	switch devices := slices.Sorted(maps.Keys(kinds)); {
-	case err != nil:
-	case len(devices) == 0:
-		err = errors.New("libguestfs finds no file system in the point; if the guest encrypts its disks itself, boot the point")
-	case len(devices) > 1:
-		err = fmt.Errorf("the point has no single operating system; begin the path with one of %s, and a colon", text.Line(text.List(devices)))
-	default:
-		_, err = f.ask("mount-ro", devices[0], "/")
-	}
-	return err
+	return strings.Join(lines, "\n"), err
 }

@@ -53,6 +53,10 @@ func withGuestfish(ctx context.Context, g store.Guest, point store.Point, output
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // it has sockets, and libguestfs's appliance
+	kernelEnv, err := lendKernel(os.DirFS("/"), dir)
+	if err != nil {
+		return err
+	}
 	args, owned := []string{"--ro", "--format=raw"}, []string{dir}
 	for _, disk := range point.Disks {
 		if disk.Name == stream.Variables {
@@ -69,6 +73,7 @@ func withGuestfish(ctx context.Context, g store.Guest, point store.Point, output
 	cmd := exec.CommandContext(ctx, "guestfish", args...)
 	cmd.Dir, cmd.ExtraFiles, cmd.WaitDelay = dir, []*os.File{output}, time.Second
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "LIBGUESTFS_BACKEND=direct", "HOME="+dir, "TMPDIR="+dir, "XDG_RUNTIME_DIR="+dir)
+	cmd.Env = append(cmd.Env, kernelEnv...)
 	if cmd.SysProcAttr, err = withoutPrivileges(owned); err != nil {
 		return err
 	}

@@ -1,0 +1,179 @@
+package files
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"ftagent/internal/base/text"
+)
+
+// fstabLinesMax limits how much of the guest's /etc/fstab is read.
+const fstabLinesMax = "1000"
+
+// ntfsAdvice is for RHEL, whose libguestfs refuses NTFS on purpose.
+const ntfsAdvice = "libguestfs on RHEL reads no NTFS, so boot the restore point there"
+
+// mountTable says for each mount point of the guest whether its file system is mounted. A mount point whose file system is not mounted
+// looks like an empty directory.
+type mountTable map[string]bool
+
+// unmountedAbove returns the mount point whose file system has a path and is not mounted; empty: the path can be read.
+func (t mountTable) unmountedAbove(name string) string {
+	for dir := path.Clean("/" + name); ; dir = path.Dir(dir) {
+		isMounted, isMountPoint := t[dir]
+		if isMountPoint && !isMounted {
+			return dir
+		}
+		if isMountPoint || dir == "/" {
+			return ""
+		}
+	}
+}
+
+// check fails for a path in a file system that is not mounted.
+func (t mountTable) check(name string) error {
+	if at := t.unmountedAbove(name); at != "" {
+		return fmt.Errorf("the file system at %s cannot be mounted, as when it is encrypted, remote or not backed up; boot the restore point, or begin the path with a device", text.Line(at))
+	}
+	return nil
+}
+
+// warningsBelow names the file systems below a directory that are not mounted.
+func (t mountTable) warningsBelow(dir string) (warnings []string) {
+	for _, at := range slices.Sorted(maps.Keys(t)) {
+		if !t[at] && strings.HasPrefix(at, strings.TrimSuffix(dir, "/")+"/") {
+			warnings = append(warnings, fmt.Sprintf("the content of %s is left out, because its file system cannot be mounted", text.Line(at)))
+		}
+	}
+	return warnings
+}
+
+// mount mounts one device or Windows drive, or else all file systems as the guest's system does.
+func (f *guestfish) mount(device string) (mounts mountTable, isWindows bool, err error) {
+	if len(device) > 1 {
+		return nil, false, f.mountRoot(device)
+	}
+	systems, err := f.ask("inspect-os")
+	if err != nil {
+		return nil, false, err
+	}
+	if len(systems) != 1 {
+		return nil, false, f.mountTheOnlyOne()
+	}
+	drives, err := f.table("inspect-get-drive-mappings", systems[0])
+	if err != nil {
+		return nil, false, err
+	}
+	if device == "" {
+		mounts, err = f.mountSystem(systems[0])
+		return mounts, len(drives) > 0, err
+	}
+	if drives[device] == "" {
+		return nil, false, fmt.Errorf("the guest has no drive %s", device)
+	}
+	return nil, true, f.mountRoot(drives[device])
+}
+
+func (f *guestfish) mountRoot(device string) error {
+	kind, err := f.ask("-vfs-type", device)
+	if err != nil {
+		return err
+	}
+	_, err = f.ask("mount-ro", device, "/")
+	if err != nil && slices.Contains(kind, "ntfs") {
+		return fmt.Errorf("%s; %w", ntfsAdvice, err)
+	}
+	return err
+}
+
+func (f *guestfish) mountSystem(system string) (mountTable, error) {
+	devices, err := f.table("inspect-get-mountpoints", system)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.mountRoot(cmp.Or(devices["/"], system)); err != nil {
+		return nil, err
+	}
+	delete(devices, "/")
+	mounted := mountTable{}
+	for _, at := range slices.Sorted(maps.Keys(devices)) {
+		if mounted[path.Clean(at)], err = f.tryMount(devices[at], at); err != nil {
+			return nil, err
+		}
+	}
+	// libguestfs leaves out the entries whose device it does not find, and those of network file systems and bind mounts.
+	fstab, err := f.ask("-head-n", fstabLinesMax, "/etc/fstab")
+	if err != nil {
+		return nil, err
+	}
+	for _, at := range mountPointsWithData(fstab) {
+		if _, tried := mounted[at]; !tried {
+			mounted[at] = false
+		}
+	}
+	return f.withoutLinks(mounted)
+}
+
+// tryMount counts the mounts, because guestfish either ends at an error or does not report it.
+func (f *guestfish) tryMount(device, at string) (mounted bool, err error) {
+	before, noList := f.ask("mounts")
+	_, noMount := f.ask("-mount-ro", device, at)
+	after, err := f.ask("mounts")
+	return len(after) > len(before), cmp.Or(noList, noMount, err)
+}
+
+// withoutLinks adds the real names of mount points that are symbolic links.
+func (f *guestfish) withoutLinks(mounts mountTable) (mountTable, error) {
+	all := maps.Clone(mounts)
+	for at, isMounted := range mounts {
+		target, err := f.ask("-realpath", at)
+		if err != nil {
+			return nil, err
+		}
+		if len(target) == 1 {
+			all[target[0]] = all[target[0]] || isMounted
+		}
+	}
+	return all, nil
+}
+
+// volatileTypes are the types in fstab whose content is gone after each boot.
+var volatileTypes = strings.Fields("swap proc sysfs tmpfs ramfs devtmpfs devpts debugfs securityfs efivarfs hugetlbfs mqueue cgroup cgroup2 binfmt_misc")
+
+// mountPointsWithData returns the places below the root at which the lines of an fstab mount stored data.
+func mountPointsWithData(fstab []string) (all []string) {
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`)
+	for _, line := range fstab {
+		fields := strings.Fields(line)
+		if len(fields) < 3 || strings.HasPrefix(fields[0], "#") || slices.Contains(volatileTypes, fields[2]) {
+			continue
+		}
+		options := strings.Split(strings.Join(fields[3:], ","), ",")
+		isManual := slices.Contains(options, "noauto") && !slices.Contains(options, "x-systemd.automount")
+		if at := path.Clean(unescape.Replace(fields[1])); path.IsAbs(at) && at != "/" && !isManual {
+			all = append(all, at)
+		}
+	}
+	return all
+}
+
+func (f *guestfish) mountTheOnlyOne() error {
+	kinds, err := f.table("list-filesystems")
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(kinds, func(_, kind string) bool { return kind == "swap" || kind == "unknown" })
+	switch devices := slices.Sorted(maps.Keys(kinds)); len(devices) {
+	case 0:
+		return errors.New("libguestfs finds no file system in the point; if the guest encrypts its disks itself, boot the point")
+	case 1:
+		return f.mountRoot(devices[0])
+	default:
+		return fmt.Errorf("the point has no single operating system; begin the path with one of %s, and a colon", text.Line(text.List(devices)))
+	}
+}
