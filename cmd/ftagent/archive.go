@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/archive"
+	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
 	"ftagent/internal/ft/phrase"
@@ -36,7 +37,9 @@ func archiveCommand(stderr io.Writer) *cobra.Command {
 			if err != nil {
 				return usageError{err}
 			}
-			return archive.New(site, cluster, logger(config.Default().Log, stderr)).Run(cmd.Context())
+			service := archive.New(site, cluster, logger(config.Default().Log, stderr))
+			service.Platform = restore.LocalPlatform
+			return service.Run(cmd.Context())
 		},
 	}
 	c.Flags().StringVarP(&path, "config", "c", config.ArchivePath, "the `file` with the archive's settings")

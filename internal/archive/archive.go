@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/archive/definition"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/pace"
@@ -23,6 +24,9 @@ const reportEvery = 30 * time.Second
 
 // Archive is the service: it has a keeper for each guest, and reports to the cluster.
 type Archive struct {
+	// Platform returns what this machine's libvirt can run. Set it before Run; nil: the archive does not check that it can boot its guests.
+	Platform func(context.Context) (definition.Platform, error)
+
 	site    Site
 	store   store.Store
 	cluster *Cluster
@@ -84,6 +88,7 @@ func (a *Archive) Run(ctx context.Context) error {
 	leaderless := a.leaderless()
 	running.Go(func() { _ = leaderless.Run(ctx) }) // it never fails
 	running.Go(func() { a.keepLines(ctx) })
+	running.Go(func() { a.runBootChecks(ctx) })
 	for ; ctx.Err() == nil; _, _ = clock.Receive(ctx, a.retryEvery(), a.wakeReports) {
 		report := a.report()
 		catalog, err := a.cluster.Catalog(ctx, report)

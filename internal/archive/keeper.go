@@ -36,11 +36,12 @@ type keeper struct {
 
 // knowledge is what a keeper has last found.
 type knowledge struct {
-	offeredAs string // the name in the catalog; empty: the guest is not offered
-	name      string // in the newest point
-	has       ft.Archived
-	damage    string          // a sentence; empty: there is none
-	progress  ft.PullProgress // of the next point
+	offeredAs  string // the name in the catalog; empty: the guest is not offered
+	name       string // in the newest point
+	has        ft.Archived
+	damage     string          // a sentence; empty: there is none
+	unbootable string          // why this machine cannot boot the newest point; empty: nothing is known against that
+	progress   ft.PullProgress // of the next point
 
 	nextIsHastened, lastWasHastened bool
 
@@ -126,6 +127,9 @@ func (k *keeper) report() (has ft.Archived, problems []string) {
 	}
 	if known.damage != "" {
 		problems = append(problems, known.damage)
+	}
+	if known.unbootable != "" {
+		problems = append(problems, known.unbootable)
 	}
 	if known.upkeepFailure != nil {
 		problems = append(problems, fmt.Sprintf("the points of %s are not expired or folded (%v)", k.name(), known.upkeepFailure))

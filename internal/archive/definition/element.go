@@ -54,6 +54,14 @@ func newElement(name string, attrs ...string) *element {
 	return e
 }
 
+func (e *element) clone() *element {
+	copied := &element{XMLName: e.XMLName, Attrs: slices.Clone(e.Attrs), Text: e.Text}
+	for _, c := range e.Children {
+		copied.add(c.clone())
+	}
+	return copied
+}
+
 func (e *element) withText(text string) *element {
 	e.Text = text
 	return e

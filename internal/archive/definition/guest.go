@@ -10,12 +10,16 @@ import (
 )
 
 // Original is a definition as a host has sent it.
-type Original struct{ root *element }
+type Original struct {
+	root *element
+	// variablesTemplate is the file from which a replaced firmware gets new UEFI variables; empty: the guest keeps its variables.
+	variablesTemplate string
+}
 
 // Read returns an error unless a text is the definition of a guest.
 func Read(doc string) (Original, error) {
 	root, err := parse(doc)
-	return Original{root}, err
+	return Original{root: root}, err
 }
 
 // Place has all that a restored guest gets from its new machine.
@@ -152,8 +156,8 @@ func (o Original) os(p Place) (os *element, notes []string) {
 		os.set("firmware", "efi")
 		os.add(harmless(original.child("firmware")))
 	}
-	if hasFirmware := loader != nil || isAutomatic; hasFirmware && p.Variables != "" {
-		os.add(newElement("nvram", "format", loader.attr("format")).withText(p.Variables))
+	if loader != nil || isAutomatic {
+		os.add(o.nvram(p, loader.attr("format")))
 	}
 	return os, notes
 }

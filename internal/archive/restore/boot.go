@@ -60,6 +60,7 @@ func Boot(ctx context.Context, r Request) (Restored, error) {
 		return guest, err
 	}
 	if _, err := virsh(ctx, "define", guest.file(DefinitionFile)); err != nil {
+		err = fmt.Errorf("%w; to edit the definition, export the guest with --to", err)
 		return guest, errors.Join(err, guest.uninstall(context.WithoutCancel(ctx)))
 	}
 	if err := r.start(ctx, "start", guest.UUID); err != nil {
@@ -90,6 +91,10 @@ func (r Request) install(ctx context.Context) (Restored, error) {
 		return Restored{}, err
 	} else if taken {
 		return Restored{}, fmt.Errorf("the guest %s %w", r.Name, ErrExists)
+	}
+	var err error
+	if r.Platform, err = LocalPlatform(ctx); err != nil {
+		return Restored{}, err
 	}
 	guest, err := r.overlay(ctx)
 	if errors.Is(err, syscall.EROFS) {

@@ -32,6 +32,8 @@ type Request struct {
 	Name      string
 	Networks  definition.Networks
 	BootFiles []string
+	// Platform is the machine that will run the guest. With the zero value, the guest keeps its machine type and firmware.
+	Platform definition.Platform
 	// OriginalFormat makes an export write raw images of raw disks.
 	OriginalFormat bool
 	// Copying is called before a boot copies blocks of a disk, which may take minutes. It may be nil.
@@ -126,7 +128,7 @@ func (r Request) write(ctx context.Context, dir string, create makeImage) (Resto
 }
 
 func (r Request) fill(ctx context.Context, guest *Restored, create makeImage) error {
-	original, err := r.Original()
+	original, err := r.Adapted()
 	if err != nil {
 		return err
 	}
@@ -164,7 +166,8 @@ func (r Request) fill(ctx context.Context, guest *Restored, create makeImage) er
 	for _, disk := range r.Point.Skipped() {
 		notes = append(notes, fmt.Sprintf("its disk %s is empty, because skip_disks has left its data out", disk))
 	}
-	guest.Notes, guest.hasGuestAgent = notes, original.HasGuestAgent()
+	guest.Notes = slices.Concat(original.Notes, notes)
+	guest.hasGuestAgent = original.HasGuestAgent()
 	return errors.Join(r.writeTPM(*guest, original.TPMVersion()), guest.writeSecret(), atomicfile.Write(guest.file(DefinitionFile), []byte(doc), 0o600))
 }
 

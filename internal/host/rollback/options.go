@@ -38,6 +38,7 @@ type Libvirt interface {
 	Shutdown(ctx context.Context, uuid string) error
 	Destroy(ctx context.Context, uuid string) error
 
+	Capabilities(ctx context.Context) (string, error)
 	Home(ctx context.Context, uuid string) (wire.OriginalDomain, error)
 	ReadSpec(doc string) (protect.Definition, error)
 	Media(doc string) ([]ft.Medium, error)

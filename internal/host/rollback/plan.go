@@ -121,8 +121,10 @@ func (p *planner) read(ctx context.Context) (err error) {
 	switch g, err := p.guest(ctx); {
 	case p.New && g.UUID != "":
 		return final{errors.New("the guest was defined meanwhile")}
-	case p.New || err != nil:
+	case err != nil:
 		return err
+	case p.New:
+		return p.adaptToHost(ctx)
 	}
 	return p.readGuest(ctx)
 }
@@ -205,6 +207,8 @@ func called(disk string) string {
 func (p *planner) ownImage(ctx context.Context, d *disk) (own ft.DiskSpec, stays string, err error) {
 	libvirt, isVariables := p.o.Libvirt, d.Name == stream.Variables
 	switch i := slices.IndexFunc(p.own.Disks, func(k ft.DiskSpec) bool { return k.Target == d.Name }); {
+	case p.New && isVariables && !p.original.KeepsVariables():
+		return own, "is of another firmware", nil
 	case p.New:
 	case isVariables:
 		if own, err = libvirt.Variables(p.next.Own); own.Image == "" {

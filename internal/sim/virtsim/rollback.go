@@ -32,6 +32,9 @@ func (l libvirt) FileStamp(ctx context.Context, file string) (ft.FileStamp, erro
 	return l.Stamp(ctx, file)
 }
 
+// Capabilities lists no QEMU, so a restored guest keeps its machine type and firmware.
+func (libvirt) Capabilities(context.Context) (string, error) { return "<capabilities/>", nil }
+
 func (libvirt) LocalPools(context.Context) ([]wire.SelftestPool, error) {
 	return []wire.SelftestPool{{Name: "default", Type: "dir", Path: "/images"}}, nil
 }

@@ -1,0 +1,164 @@
+package definition
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+)
+
+// descriptorDirs are where distributions and administrators describe the installed firmware, as QEMU's docs/interop/firmware.json specifies.
+var descriptorDirs = []string{"etc/qemu/firmware", "usr/share/qemu/firmware"}
+
+// firmware is such a description.
+type firmware struct {
+	Interfaces []string `json:"interface-types"`
+	Mapping    struct {
+		Code     firmwareFile `json:"executable"`
+		Template firmwareFile `json:"nvram-template"`
+	} `json:"mapping"`
+	Targets []struct {
+		Arch     string   `json:"architecture"`
+		Machines []string `json:"machines"`
+	} `json:"targets"`
+	Features []string `json:"features"`
+}
+
+type firmwareFile struct {
+	Path   string `json:"filename"`
+	Format string `json:"format"`
+}
+
+// versionedMachines has a name for each alias that the patterns of a description match.
+var versionedMachines = map[string]string{"q35": "pc-q35-0", "pc": "pc-i440fx-0", "virt": "virt-0"}
+
+func (f firmware) runsOn(arch, machine string) bool {
+	for _, target := range f.Targets {
+		for _, pattern := range target.Machines {
+			if matches, _ := path.Match(pattern, versionedMachines[machineFamily(machine)]); matches && target.Arch == arch {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (f firmware) has(feature string) bool { return slices.Contains(f.Features, feature) }
+
+// installedUEFI returns the UEFI firmware with a file for variables that a machine has for a guest, in libvirt's order.
+func installedUEFI(root fs.FS, arch, machine string) (all []firmware) {
+	for _, dir := range descriptorDirs {
+		names, _ := fs.Glob(root, dir+"/*.json") // the pattern is valid
+		for _, name := range names {
+			var f firmware
+			content, err := fs.ReadFile(root, name)
+			if err != nil || json.Unmarshal(content, &f) != nil {
+				continue
+			}
+			isUEFI := slices.Contains(f.Interfaces, "uefi") && f.Mapping.Template.Path != ""
+			if isUEFI && f.runsOn(arch, machine) && !isMissing(root, f.Mapping.Code.Path) {
+				all = append(all, f)
+			}
+		}
+	}
+	return all
+}
+
+func isMissing(root fs.FS, file string) bool {
+	_, err := fs.Stat(root, strings.TrimPrefix(file, "/"))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// size returns the size of a firmware file as the guest sees it; 0: it cannot be read.
+func (f firmwareFile) size(root fs.FS) uint64 {
+	const qcow2SizeOffset = 24
+	name := strings.TrimPrefix(f.Path, "/")
+	if f.Format == "qcow2" {
+		content, err := fs.ReadFile(root, name)
+		if err != nil || len(content) < qcow2SizeOffset+8 {
+			return 0
+		}
+		return binary.BigEndian.Uint64(content[qcow2SizeOffset:])
+	}
+	info, err := fs.Stat(root, name)
+	if err != nil {
+		return 0
+	}
+	return uint64(info.Size())
+}
+
+// adaptFirmware replaces a firmware of the distribution that this machine does not have. Files in other directories belong to the owner.
+func (a *Adapted) adaptFirmware(root fs.FS, arch string, variablesBytes uint64) {
+	loader := a.root.child("os").child("loader")
+	if loader == nil || !(Place{}).mayBootFrom(loader.Text) || !isMissing(root, loader.Text) {
+		return
+	}
+	candidates := installedUEFI(root, arch, a.root.child("os").child("type").attr("machine"))
+	if loader.attr("type") != "pflash" || len(candidates) == 0 {
+		a.Missing = fmt.Sprintf("the firmware %.200q", loader.Text)
+		return
+	}
+	// A firmware reads only variables of its own size. New variables with enrolled keys would refuse a system that is not signed.
+	fitsVariables := func(f firmware) bool { return f.Mapping.Template.size(root) == variablesBytes }
+	candidates = prefer(candidates, fitsVariables)
+	candidates = prefer(candidates, func(f firmware) bool { return f.has("requires-smm") == (loader.attr("secure") == "yes") })
+	candidates = prefer(candidates, func(f firmware) bool { return !f.has("enrolled-keys") })
+	chosen := candidates[0]
+
+	note := fmt.Sprintf("its firmware is %s, because this machine has no %.200q", chosen.Mapping.Code.Path, loader.Text)
+	if !fitsVariables(chosen) {
+		a.variablesTemplate = chosen.Mapping.Template.Path
+		note += "; its UEFI variables do not fit that firmware and are reset, so you may have to choose the boot loader in the firmware's menu"
+	}
+	a.Notes = append(a.Notes, note)
+	a.useFirmware(loader, chosen)
+}
+
+// prefer returns the firmware that meets a condition, or all if none does.
+func prefer(all []firmware, meets func(firmware) bool) []firmware {
+	if !slices.ContainsFunc(all, meets) {
+		return all
+	}
+	return slices.DeleteFunc(all, func(f firmware) bool { return !meets(f) })
+}
+
+func (a *Adapted) useFirmware(loader *element, f firmware) {
+	loader.Text = f.Mapping.Code.Path
+	loader.set("format", "") // libvirt before 9.2 knows only raw files, and refuses the attribute
+	if f.Mapping.Code.Format == "qcow2" {
+		loader.set("format", "qcow2")
+	}
+	loader.set("secure", "")
+	if !f.has("requires-smm") {
+		return
+	}
+	loader.set("secure", "yes")
+	if a.root.child("features") == nil {
+		a.root.add(newElement("features"))
+	}
+	features := a.root.child("features")
+	if features.child("smm") == nil {
+		features.add(newElement("smm"))
+	}
+	features.child("smm").set("state", "on")
+}
+
+// KeepsVariables reports whether the guest's firmware can use the UEFI variables of its restore point.
+func (o Original) KeepsVariables() bool { return o.variablesTemplate == "" }
+
+// nvram returns the element for the guest's UEFI variables; nil: libvirt chooses their file and its template.
+func (o Original) nvram(p Place, format string) *element {
+	switch {
+	case !o.KeepsVariables() && p.Variables == "":
+		return newElement("nvram", "format", format, "template", o.variablesTemplate)
+	case !o.KeepsVariables(): // the restore point's variables stay in their file, so that they can return to the cluster
+		return newElement("nvram", "format", format, "template", o.variablesTemplate).withText(p.Variables + ".new")
+	case p.Variables != "":
+		return newElement("nvram", "format", format).withText(p.Variables)
+	}
+	return nil
+}
