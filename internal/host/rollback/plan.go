@@ -164,6 +164,9 @@ func (j *job) checkNotSaved(ctx context.Context) error {
 
 // add plans a disk of the source, unless the guest's stays as it is.
 func (p *planner) add(ctx context.Context, offered stream.Disk) error {
+	if offered.Name == stream.Variables && !p.original.KeepsVariables() { // libvirt makes new ones for the replaced firmware
+		return nil
+	}
 	d := disk{layout: layout{Name: offered.Name, Bytes: offered.Bytes}}
 	own, stays, err := p.ownImage(ctx, &d)
 	if err != nil || stays != "" {
@@ -207,8 +210,6 @@ func called(disk string) string {
 func (p *planner) ownImage(ctx context.Context, d *disk) (own ft.DiskSpec, stays string, err error) {
 	libvirt, isVariables := p.o.Libvirt, d.Name == stream.Variables
 	switch i := slices.IndexFunc(p.own.Disks, func(k ft.DiskSpec) bool { return k.Target == d.Name }); {
-	case p.New && isVariables && !p.original.KeepsVariables():
-		return own, "is of another firmware", nil
 	case p.New:
 	case isVariables:
 		if own, err = libvirt.Variables(p.next.Own); own.Image == "" {
