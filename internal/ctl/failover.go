@@ -113,7 +113,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, r wire.Fail
 	case err != nil:
 		return err
 	case a.dry && v.Refusal(name, r) != nil:
-		return v.Refusal(name, r)
+		return withRestoreAdvice(ctx, cl, r.Pair, v.Refusal(name, r))
 	case a.dry:
 		if err := a.tryOut(ctx, errorOf(cl.StartFailover, r)); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, r wire.Fail
 		}
 	}
 	if v, err = a.runner(cl).Failover(ctx, name, r); err != nil {
-		return err
+		return withRestoreAdvice(ctx, cl, r.Pair, err)
 	}
 	return a.Print(v, func(p *ui.Page) { p.FailedOver(name, v) })
 }

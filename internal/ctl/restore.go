@@ -25,6 +25,9 @@ the cluster lacks. What differs travels while the guest still runs. The guest is
 down, and its state becomes a point, so the rollback can be undone. --home does the same
 with what a restored guest has written on the archive. Both go on after an interruption.
 
+A guest whose copies are all lost is restored on a live host. Each dead host with a copy
+must first be fenced or forgotten, or you confirm with --force that it is off.
+
 On the archive, the command needs no cluster and overwrites nothing. It boots a point as
 ftagent-restored-GUEST, without network, or gets its images or a file out of it.
 --network is refused while the original is known to run. A cut link looks like a lost
@@ -43,6 +46,7 @@ type restoring struct {
 	*app
 	inPlace, home, cancel, remove bool
 	all, originalFormat, noUndo   bool
+	force                         bool
 	at, to, as, file, list        string
 	archive                       string
 	networkWishes, bootFiles      []string
@@ -57,8 +61,8 @@ type restoring struct {
 // restoreForms has each flag that selects a form of the command, with the other flags of that form. The last is the form without any.
 var restoreForms = []struct{ flag, takes string }{
 	{"cancel", "in-place home at all"},
-	{"home", "all as network no-undo archive shutdown-wait boot-files in-place"},
-	{"in-place", "all at as network no-undo archive shutdown-wait boot-files"},
+	{"home", "all as network no-undo force archive shutdown-wait boot-files in-place"},
+	{"in-place", "all at as network no-undo force archive shutdown-wait boot-files"},
 	{"remove", "as no-undo dir"},
 	{"list", "at dir"},
 	{"file", "at to dir"},
@@ -108,7 +112,7 @@ func (r *restoring) addFlags(c *cobra.Command) {
 	f := c.Flags()
 	f.SortFlags = false
 	f.StringVar(&r.at, "at", "", "take the last point up to this `TIME`, such as 14:30, yesterday or 2h, or the point of this number (default: the newest)")
-	f.BoolVar(&r.all, "all", false, "restore all guests, in their order of starts; with --in-place, those that the cluster lacks")
+	f.BoolVar(&r.all, "all", false, "restore all guests, in their order of starts; with --in-place, those that the cluster has lost")
 	f.StringVar(&r.as, "as", "", "make a copy that is called ftagent-restored-`NAME`")
 	f.StringArrayVar(&r.networkWishes, "network", nil, "connect a new guest's interfaces, with their MAC addresses, to this `BRIDGE`; or OLD=NEW for each network; or keep")
 
@@ -116,6 +120,7 @@ func (r *restoring) addFlags(c *cobra.Command) {
 	f.BoolVar(&r.home, "home", false, "in the cluster, give the guest what it has written on the archive")
 	f.BoolVar(&r.cancel, "cancel", false, "in the cluster, give up a restore that was interrupted")
 	f.BoolVar(&r.noUndo, "no-undo", false, "go on even if data are lost that no point has")
+	f.BoolVar(&r.force, "force", false, "confirm that the dead hosts with a copy of a lost guest are off")
 	f.DurationVar(&r.shutdownWait, "shutdown-wait", 2*time.Minute, "switch the guest in the cluster off if it has not shut down after this `TIME`")
 	f.StringVar(&r.archive, "archive", "", "the `NAME` of the archive, if several have the guest")
 	f.StringArrayVar(&r.bootFiles, "boot-files", nil, "a `DIRECTORY` of the hosts whose kernels and firmware a new guest may name")

@@ -109,7 +109,8 @@ func (r *returning) isAmongAll(found wire.ArchivedGuest, own ft.GuestLine) bool 
 		r.Warn("%s is left out, because it runs in the cluster; to replace it: ftctl restore %s --home", own.Name, text.Shell(own.Name))
 	case comesHome:
 		return true
-	case own.UUID != "":
+	case own.UUID != "" && own.Lost == nil:
+		r.left.note(own)
 	case isRetired:
 		r.Warn("%s is left out, because its cluster had stopped offering it; to restore it: ftctl restore %s --in-place", name, text.Shell(found.UUID))
 	case r.home:
@@ -125,7 +126,7 @@ func (r *returning) returnerOf(found wire.ArchivedGuest, own ft.GuestLine) (g re
 	g.Archived, g.Copy = found, r.as != "" && !r.home
 	g.Request = wire.RestoreRequest{
 		Guest: cmp.Or(own.Name, found.Name), UUID: found.UUID, Host: own.Host, Source: ft.RestoreSource{Archive: r.archive, UUID: found.UUID},
-		BootFiles: r.bootFiles, ShutdownS: int64(r.shutdownWait.Seconds()), NoUndo: r.noUndo,
+		BootFiles: r.bootFiles, ShutdownS: int64(r.shutdownWait.Seconds()), NoUndo: r.noUndo, Force: r.force,
 	}
 	request, called := &g.Request, g.Request.Guest
 	if g.Copy {
@@ -134,8 +135,13 @@ func (r *returning) returnerOf(found wire.ArchivedGuest, own ft.GuestLine) (g re
 	} else if left := missingNamed(&r.before, found.UUID); left != nil && left.Name == request.Guest && (own.UUID == "" || roster.Incomplete(r.before.GuestCount) == "") {
 		g.Deleted = left
 	}
+	if own.Lost != nil && !g.Copy {
+		g.Lost, g.Deleted = own.Lost, nil
+	}
 	open := workflow.OpenRestore(r.before, request.UUID)
-	if request.New = g.Copy || own.UUID == "" || g.Deleted != nil; request.New {
+	needsNewHost := g.Lost != nil && !g.Lost.InPlace
+	request.New = g.Copy || own.UUID == "" || g.Deleted != nil || needsNewHost
+	if request.New {
 		request.Host, request.Networks = "", r.keptNetworks(g)
 	}
 	if request.New && open.New {
@@ -155,7 +161,8 @@ func (r *returning) returnerOf(found wire.ArchivedGuest, own ft.GuestLine) (g re
 
 // isRepeated reports whether this command is the one that has left a restore to its host. To restore the guest again would lose its new writes.
 func (r *returning) isRepeated(open ft.RestoreProgress) bool {
-	isDone := open.Stage == ft.RestoreDone && workflow.GuestWithUUID(r.before, open.UUID).UUID != ""
+	own := workflow.GuestWithUUID(r.before, open.UUID)
+	isDone := open.Stage == ft.RestoreDone && own.UUID != "" && own.Lost == nil
 	switch {
 	case !isDone && !open.IsFinishing(), open.IsStuck():
 		return false
@@ -218,6 +225,9 @@ func (r *returning) again(guest string, source ft.RestoreSource) string {
 	}
 	if r.as != "" {
 		words = append(words, "--as", text.Shell(r.as))
+	}
+	if r.force {
+		words = append(words, "--force")
 	}
 	for _, network := range r.networkWishes {
 		words = append(words, "--network", text.Shell(network))

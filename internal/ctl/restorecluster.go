@@ -23,6 +23,7 @@ type returning struct {
 	unattended bool // --yes was typed
 	answer     restoreAnswer
 	archived   []wire.ArchivedGuest // with --all, every guest of the archive
+	left       leftAlone
 }
 
 // returner is one guest of such a run.
@@ -46,30 +47,29 @@ func (r *restoring) inCluster(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	run.reportLeftAlone()
+	if guests, err = run.rehearseAll(ctx, guests); err != nil {
+		return err
+	}
 	if len(guests) == 0 {
-		return r.Result(run.answer, "No guest is left to restore. A guest that the cluster has is rolled back only by its name.")
+		return run.nothingToRestore()
 	}
 	run.planStarts(guests)
 	if err := run.confirm(ctx, guests); err != nil {
 		return err
 	}
 	if r.dry {
-		return r.Result(run.answer, ui.DryRun)
+		return run.conclude(ui.DryRun, len(guests), 0)
 	}
 	return run.bringAll(ctx, guests)
 }
 
 // confirm says what is about to happen, and asks.
 func (r *returning) confirm(ctx context.Context, guests []returner) error {
-	if err := r.checkNewNetworks(guests); err != nil {
-		return err
-	}
 	for _, g := range guests {
-		if err := r.rehearse(ctx, g); err != nil {
-			return err
-		}
 		r.forecast(g)
 		r.noteLeftOff(g)
+		r.forecastLoss(g)
 		if err := r.predictLimits(ctx, g); err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func (r *returning) confirm(ctx context.Context, guests []returner) error {
 		if g.Deleted == nil {
 			continue
 		}
-		loss := fmt.Sprintf("the replica of %s on %s has newer data than any point, and would be removed; ftctl failover %s --force brings the guest back with these data",
+		loss := fmt.Sprintf("the replica of %s on %s has newer data than any point, and would be given up; ftctl failover %s --force brings the guest back with these data",
 			g.Deleted.Name, phrase.SomeHosts(g.Deleted.Replicas), text.Shell(g.Deleted.Name))
 		if err := r.acceptLoss(ctx, r.unattended, loss); err != nil {
 			return err
@@ -92,16 +92,43 @@ func (r *returning) confirm(ctx context.Context, guests []returner) error {
 	return nil
 }
 
-// rehearse returns the refusal that the restore of a single guest would get at once.
-func (r *returning) rehearse(ctx context.Context, g returner) (err error) {
+// rehearseAll returns the guests whose restores the leader would accept. With --all, a refusal leaves out only its own guest.
+func (r *returning) rehearseAll(ctx context.Context, guests []returner) (accepted []returner, err error) {
+	if err := r.checkNewNetworks(guests); err != nil {
+		return nil, err
+	}
+	for _, g := range guests {
+		switch err := r.rehearse(ctx, &g); {
+		case err == nil:
+			accepted = append(accepted, g)
+		case !r.all || ctx.Err() != nil:
+			return nil, err
+		default:
+			r.left.refused = append(r.left.refused, err)
+		}
+	}
+	for i, refusal := range r.left.refused {
+		if isResult := i == 0 && len(accepted) == 0; !isResult {
+			r.Warn("%v", refusal)
+		}
+	}
+	return accepted, nil
+}
+
+// rehearse returns the refusal that the restore of a guest would get at once. A single guest keeps the host that is chosen here. With
+// --all, each host is chosen when the guest's turn comes, because the earlier guests use memory.
+func (r *returning) rehearse(ctx context.Context, g *returner) (err error) {
 	request := g.Request
-	if !r.all && g.Earlier.Stage == "" {
+	if (!r.all || g.Lost != nil) && g.Earlier.Stage == "" {
 		request.ID, request.Do = "dry-run", wire.RestorePrepare
 		if request.Host, err = r.runner(r.cl).HostFor(ctx, g.Restoration); err == nil {
 			err = r.tryOut(ctx, errorOf(r.cl.Restore, request))
 		}
 	}
-	if r.dry {
+	if !r.all {
+		g.Request.Host = request.Host
+	}
+	if r.dry && err == nil {
 		r.answer.Restores = append(r.answer.Restores, ft.RestoreProgress{Guest: request.Guest, UUID: request.UUID, Host: request.Host, New: request.New, Source: request.Source})
 	}
 	return err
@@ -145,10 +172,17 @@ func (r *returning) bringAll(ctx context.Context, guests []returner) error {
 		}
 		r.answer.Restores = append(r.answer.Restores, is)
 	}
-	if err := r.Result(r.answer, ""); err != nil || failed == 0 {
+	return r.conclude("", len(guests), failed)
+}
+
+// conclude prints the result. It returns an error if one of the attempted restores has failed, or another was refused.
+func (r *returning) conclude(line string, attempted, failed int) error {
+	refused := len(r.left.refused)
+	if err := r.Result(r.answer, line); err != nil || failed+refused == 0 {
 		return err
 	}
-	return exit.New(exit.Failed, fmt.Sprintf("%s failed, of %d", phrase.CountOf(failed, "restore has", "restores have"), len(guests)), "the same command goes on with what is left")
+	what := fmt.Sprintf("%s failed, of %d", phrase.CountOf(failed+refused, "restore has", "restores have"), attempted+refused)
+	return exit.New(exit.Failed, what, "the same command goes on with what is left")
 }
 
 func (r *returning) bring(ctx context.Context, g returner) (ft.RestoreProgress, error) {

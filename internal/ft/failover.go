@@ -114,6 +114,8 @@ type Failover struct {
 	// The number of the outdated replica from which a mirrored guest is started; `generation` is then a new one. Left out:
 	// the replica is current.
 	Outdated int `json:"outdated,omitempty"`
+	// No replica takes over: all copies of the guest were lost, and it is being restored from an archive on the new host.
+	Restore bool `json:"restore,omitempty"`
 	// The number of the replica that takes over, if the guest may have others; `generation` is then a new one.
 	Replica int `json:"replica,omitempty"`
 	// Committed says that these others are outdated. Only then may the guest run on its new host.

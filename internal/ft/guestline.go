@@ -52,6 +52,8 @@ type GuestLine struct {
 	StartError string `json:"start_error,omitempty"`
 	// The host whose loss, or whose relay, is the cause of that; left out: the cause is the guest's own.
 	Cause HostID `json:"cause,omitempty"`
+	// What its restore must take into account, if no live host has a usable copy; left out: one has, or no archive may have restore points.
+	Lost *LostGuest `json:"lost,omitempty"`
 	RecoveryStatus
 	Help  Command   `json:"help,omitzero"`  // the one command that helps; left out: none is needed, or none does
 	Since time.Time `json:"since,omitzero"` // since when it is so, by the clock of the leader; left out: not known
@@ -94,6 +96,8 @@ type FailedOver struct {
 	At   time.Time `json:"at"`             // when it ended, by the clock of the leader
 	// The guest was started from an outdated replica, so it may have lost writes.
 	Outdated bool `json:"outdated,omitempty"`
+	// All copies were lost, and the guest was restored from a restore point.
+	Restored bool `json:"restored,omitempty"`
 	// Seconds from the last sign of life of the lost host to the end of the failover; left out: this leader does not know.
 	AfterS float64 `json:"after_s,omitempty"`
 	// The host that the guest has left has reported to this leader since the failover.
@@ -107,7 +111,7 @@ type RecoveryStatus struct {
 	// How a guest that is down comes back. `automatic`: the leader starts it; `waits`: it can be failed over after `until`; `confirm`: it
 	// can be now; `check`: once you have made sure that its host is off; `force`: only if you insist; `outdated`: only with a loss of
 	// writes; `repair`: by something on its host; `blocked`: not now, see `detail`; `manual`: by its application, or by
-	// your own promotion; `none`: only with its host. Of one that runs, `resync`: the leader makes it a new replica at `until`.
+	// your own promotion; `restore`: from a restore point; `none`: only with its host. Of one that runs, `resync`: the leader makes it a new replica at `until`.
 	Recovery Recovery `json:"recovery,omitempty"`
 	Detail   string   `json:"detail,omitempty"` // what the leader says about that, in a sentence
 	// All that `detail` says is that nobody knows whether its host is off.
@@ -162,6 +166,7 @@ const (
 	RecoveryBlocked   Recovery = "blocked"
 	RecoveryManual    Recovery = "manual"
 	RecoveryResync    Recovery = "resync"
+	RecoveryRestore   Recovery = "restore"
 	RecoveryNone      Recovery = "none"
 )
 

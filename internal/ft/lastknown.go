@@ -45,12 +45,15 @@ func (g Guest) Stop() Stop {
 // LastKnownGuest is what leaders have last heard of a mirrored or COLO guest from its own host. It outlasts that host, the leader,
 // and the guest's metadata. Voters with older agents do not keep it, so it may be missing.
 type LastKnownGuest struct {
+	Name       string    `json:"name,omitempty"`       // its name in libvirt; left out: the name of its pair
 	Host       HostID    `json:"host,omitempty"`       // the guest's host
 	Generation int       `json:"generation,omitempty"` // number of its newest secondary
 	Stopped    Stop      `json:"stopped,omitempty"`    // why it does not run there, such as `shut off`; left out: it runs
 	Since      time.Time `json:"since,omitzero"`       // when a leader first heard that, by its clock
 	// It stopped while its host was shutting down, and will start with that host.
 	WithHost bool `json:"with_host,omitempty"`
+	// A rollback has stopped it, and not its owner. So it is failed over if its host is lost.
+	RollingBack bool `json:"rolling_back,omitempty"`
 	// When a leader first heard that its owner has deleted it there; left out: it exists, or nobody saw that.
 	Deleted time.Time `json:"deleted,omitzero"`
 	// The settings of the pair, from which lost metadata are written again.

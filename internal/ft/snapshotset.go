@@ -62,9 +62,11 @@ func (p *Pair) validateSet() error {
 	return nil
 }
 
-// Namesake is a domain that has the name of a protected guest, and another UUID.
+// Namesake is a domain that has the name of a protected guest and must not become its replica: another guest, or a copy that a restore
+// has retired.
 type Namesake struct {
 	Host   HostID
+	Why    string // what the host has, to follow its name in a sentence; empty: another guest
 	Remedy string // how to free the name on that host
 }
 

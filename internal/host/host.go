@@ -110,6 +110,7 @@ func (h *Host) WithHealth(g ft.Guest) ft.Guest {
 		}
 	}
 	if isProtectedPrimary(g) {
+		g.RollingBack = !g.State.Active() && h.restorer != nil && h.restorer.KeepsOff(g.UUID)
 		if d, ok := h.drivers[g.Pair.Mechanism].(protect.Switcher); ok {
 			g.Switchover = d.SwitchProgress(g.UUID)
 		}

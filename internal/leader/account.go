@@ -40,6 +40,8 @@ func (b *publisher) ofPair(p *ft.PairLine) ft.GuestLine {
 		c.findOutdating()
 	case ft.ServicePaused, ft.ServiceUnknown:
 	}
+	c.findLastResort()
+	c.noteLoss(&c.g)
 	c.correctPair()
 	c.countCopies()
 	return c.g
@@ -63,6 +65,9 @@ func (c *account) locate() {
 		g.Name, g.UUID, g.Host = c.own.guest.Name, c.own.guest.UUID, c.own.host.Host
 	} else {
 		g.Host = cmp.Or(a.primaryHost, a.record.Host, a.record.Guest.Host, c.replica.metadata().Peer.Host)
+		if p.Secondary == nil {
+			g.Name = cmp.Or(p.Defined, g.Name)
+		}
 		if g.Host != "" && c.hosts[g.Host] == nil { // it was forgotten, or this leader has never heard of it
 			c.hosts[g.Host] = &ft.HostStatus{Host: ft.Host{Name: g.Host, State: ft.StateDead}}
 		}

@@ -49,7 +49,7 @@ func (c *account) lastFailover() *ft.FailedOver {
 	if f.Kind().Planned() || f.To != c.g.Host {
 		return nil
 	}
-	is := &ft.FailedOver{From: f.From, At: f.Ended, Outdated: f.Outdated > 0}
+	is := &ft.FailedOver{From: f.From, At: f.Ended, Outdated: f.Outdated > 0 && !f.Restore, Restored: f.Restore}
 	lastSign := later(c.d.lastReportOf(f.From), c.d.state.LastBeats[f.From])
 	if lastSign.After(f.Ended) {
 		is.HostReturned = true

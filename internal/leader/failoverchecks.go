@@ -167,8 +167,15 @@ func (a *Assessment) shutOffAtHome() bool {
 	if g := home.Guest(a.secondary.guest.UUID); g == nil || g.State.Active() {
 		return false
 	}
-	mayLeave := a.record.Diskless || a.crashed() || a.withdrawn()
+	mayLeave := a.record.Diskless || a.crashed() || a.withdrawn() || a.leavesEmptyHome()
 	return !mayLeave
+}
+
+// leavesEmptyHome reports whether an operator may start the guest from an outdated copy, because its own host has lost an image. A guest
+// with shared disks never leaves a host that is on, because its owner could start it there again.
+func (a *Assessment) leavesEmptyHome() bool {
+	isOutdated := !a.isCurrent(Replica{*a.secondary, a.secondary.state(a.record)})
+	return isOutdated && a.homeHasNoImages() && !onSharedStorage(&a.secondary.guest)
 }
 
 // shutOffError is the refusal for a guest that is shut off at home.

@@ -65,6 +65,9 @@ func (d *decision) hasUseFor(s leftover) bool {
 	if g.Takeover != nil {
 		return true
 	}
+	if s.isRetired(&d.state.Ledger) && tells(d.custodies().own(g).host) {
+		return false
+	}
 	if deleted := d.view.DeletedPair(g.Pair); deleted != nil && deleted.UUID == g.UUID {
 		return slices.Contains(deleted.Replicas, at)
 	}

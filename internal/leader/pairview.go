@@ -16,7 +16,10 @@ func pairsOf(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, protected []ft.Pa
 	halves := maps.Clone(records.pairs)
 	alarms = slices.Concat(guestAlarms(hosts), leftoverAlarms(records), unmarkedAlarms(records))
 	for _, w := range in.Records {
-		if halves[w.Pair] == nil && lostMetadata(in.Now, hosts, records.record(w.Pair), nil) != nil {
+		if halves[w.Pair] != nil {
+			continue
+		}
+		if in.mayBeLost(w) || lostMetadata(in.Now, hosts, records.record(w.Pair), nil) != nil {
 			halves[w.Pair] = []reportedHalf{}
 		}
 	}

@@ -45,6 +45,8 @@ func (d *decision) continueAttempts() {
 func (d *decision) continueFailover(f ft.Failover, a *Attempt) {
 	kind, no := f.Kind(), d.state.Replies.refusal(f)
 	switch {
+	case f.Restore: // no host is asked to promote anything; the restore defines the guest once this has ended
+		d.succeed(f)
 	case promoted(d.view.Host(f.To), f), d.promotedWithoutMetadata(f, a):
 		d.succeed(f)
 	case no != nil:

@@ -198,7 +198,7 @@ func (c pairMaker) defined(all []reportedHalf) string {
 	} else if len(all) > 0 {
 		return all[max(own, 0)].guest.Name
 	}
-	return ""
+	return c.record.Guest.Name
 }
 
 // shutOff returns the host that has the primary's definition but does not run it, or "".

@@ -197,6 +197,8 @@ func (d *decision) noteOf(w pairCustody, guest *reportedHalf, lost bool) ft.Last
 	n.Crashes, n.Deleted = d.crashesOf(w, guest), time.Time{}
 	n.Disks = diskChanges(n.Disks, guest, d.halves(w.Pair))
 	n.Differs = differsOf(n, *guest)
+	n.RollingBack = guest.guest.RollingBack
+	n.Name = nameUnlessPairs(guest.guest.Name, w.Pair)
 	n.Unwatched = unwatchedAfter(n, *guest)
 	n = guest.withVerification(n)
 	stop := n.StopOf(guest.guest)
@@ -219,6 +221,14 @@ func (d *decision) noteOf(w pairCustody, guest *reportedHalf, lost bool) ft.Last
 	}
 	n.Restored = n.Protected()
 	return n
+}
+
+// nameUnlessPairs returns LastKnownGuest.Name, by which the status still knows a guest that no host reports.
+func nameUnlessPairs(name, pair string) string {
+	if name == pair {
+		return ""
+	}
+	return name
 }
 
 // provesProtection reports whether a half shows that a guest without metadata is still to be protected. An outdated replica may be
@@ -272,6 +282,7 @@ func Urgent(before, now ft.Report) bool {
 	type news struct {
 		stop                ft.Stop
 		due, withdrawn      bool
+		rollingBack         bool
 		generation, current int
 		standalone          bool
 		verified, differed  bool
@@ -287,7 +298,7 @@ func Urgent(before, now ft.Report) bool {
 					disks = g.Health.Disks
 				}
 				all[g.UUID] = news{
-					g.Stop(), g.Due, g.StartFailure != nil, generationOf(&g), len(reportedHalf{guest: g}.metadata().Set.Current()), g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected,
+					g.Stop(), g.Due, g.StartFailure != nil, g.RollingBack, generationOf(&g), len(reportedHalf{guest: g}.metadata().Set.Current()), g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected,
 					g.Verification.Complete(), g.Verification.Differed(), disks, g.Off,
 				}
 			}

@@ -24,7 +24,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	case !canonicalUUID.MatchString(r.UUID), r.ID == "", !slices.Contains([]wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreClose}, r.Do):
 		return &ft.Fault{Code: ft.FaultInput, Text: "a restore needs an id, a UUID in lower case, and one of the actions prepare, finish and close"}
 	case host != nil && host.State == ft.StateDead && !r.New && r.Do != wire.RestoreClose:
-		hint := "wait for the host, or first type ftctl failover " + text.Shell(r.Guest)
+		hint := "wait for the host, or first start the guest elsewhere as ftctl status " + text.Shell(r.Guest) + " advises"
 		if r.Source.Twin != "" {
 			hint += ", after you have shut down " + r.Source.Twin + " on the archive"
 		}
@@ -38,7 +38,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	case !s.Ledger.Proofs.Archives[r.Source.Archive].Opened.Has(r.Source.UUID):
 		return refuse("is not among the guests in the invitation of the archive %s", r.Source.Archive)
 	case r.New:
-		return checkUnused(v, r)
+		return (&decision{now: now, state: s, view: v}).checkNewGuest(r)
 	}
 	g := host.Guest(r.UUID)
 	switch {
@@ -56,22 +56,6 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	return err
 }
 
-func checkUnused(v *ft.View, r wire.RestoreRequest) error {
-	for i := range v.Hosts {
-		for _, g := range v.Hosts[i].Guests {
-			goesLater := r.Do == wire.RestorePrepare && g.UUID == r.UUID && g.IsReplica() // that of a deleted guest
-			if (g.UUID == r.UUID || g.Name == r.Guest) && !goesLater {
-				says := fmt.Sprintf("%s on %s has the name or the UUID of %s, and is never overwritten", g.Name, v.Hosts[i].Host, r.Guest)
-				return &ft.Fault{Code: ft.FaultRefused, Text: says, Hint: "ftctl status " + text.Shell(g.Name) + "; a copy can have another name, with --as", NotApplied: true}
-			}
-		}
-	}
-	if v.Unsettled != "" {
-		return &ft.Fault{Code: ft.FaultUnavailable, Cause: ft.CauseUnsettled, Text: "another host may have " + r.Guest + ", because " + v.Unsettled, NotApplied: true}
-	}
-	return nil
-}
-
 // PublishRestores adds the restores that the hosts report to a status. No advice may lead an operator to start a guest during its restore.
 func PublishRestores(s *ft.Status, all []ft.RestoreProgress) {
 	s.Restores = slices.SortedStableFunc(slices.Values(all), func(a, b ft.RestoreProgress) int {
@@ -80,6 +64,9 @@ func PublishRestores(s *ft.Status, all []ft.RestoreProgress) {
 	for _, r := range s.Restores {
 		if i := slices.IndexFunc(s.Guests, func(g ft.GuestLine) bool { return g.UUID == r.UUID && g.Host == r.Host }); i >= 0 && r.IsFinishing() {
 			s.Guests[i].Reason, s.Guests[i].Help = "it is being restored from the archive "+r.Source.Archive, ft.Command{}
+			if s.Guests[i].State == ft.ServiceDown {
+				s.Guests[i].RecoveryStatus = ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: "it starts when the restore has finished"}
+			}
 		}
 		if r.Mixed && r.Error != "" {
 			says := fmt.Sprintf("%s cannot start until %s has finished writing its restored disks, which fails (%s); mend that, or repeat ftctl restore", r.Guest, r.Host, r.Error)

@@ -114,7 +114,7 @@ func (c *account) findOutdating() {
 	g := &c.g
 	if s := c.own.metadata().Suspended; c.p.Secondary == nil && s != nil && s.Why != "" {
 		g.Reason += "; its replica is outdated: " + s.Why
-		if c.p.Off == nil {
+		if c.p.Off == nil && !c.isLost(g.Host) {
 			g.Detail, g.Help = "at its next start its disks are compared, and it is protected again", virshStart(c.own)
 		}
 	}

@@ -21,6 +21,9 @@ func (a *Assessment) stopOf(own reportedHalf, at ft.HostID) (ft.Stop, time.Time)
 	if note.Host != at {
 		note = ft.LastKnownGuest{Host: note.Host} // it has run since
 	}
+	if a.lostDuringRollback(own, note) {
+		return ft.StopNone, time.Time{}
+	}
 	if !own.seen() {
 		return note.Stopped, note.Since
 	}
@@ -32,6 +35,16 @@ func (a *Assessment) stopOf(own reportedHalf, at ft.HostID) (ft.Stop, time.Time)
 		return stop, time.Time{}
 	}
 	return stop, note.Since
+}
+
+// lostDuringRollback reports whether the guest's host was lost after a rollback had stopped the guest. The owner wants that guest to run,
+// so it is treated like a guest that was running: it is reported as down, and failed over without --force.
+func (a *Assessment) lostDuringRollback(own reportedHalf, note ft.LastKnownGuest) bool {
+	rollingBack := note.RollingBack
+	if own.seen() {
+		rollingBack = own.guest.RollingBack
+	}
+	return rollingBack && a.unreachable()
 }
 
 // notePauseInSwitchover returns the change to the note of a guest that its owner has paused or resumed during its switchover, if any.

@@ -61,9 +61,13 @@ func (a *Assessment) barred(s reportedHalf) string {
 // nextGeneration returns one above all that the guest's copies may have. A home that is not heard may have used more than it has reported.
 func (a *Assessment) nextGeneration() int { return a.record.custody.Issued + ft.UnseenGenerations }
 
-// isCurrent reports whether a replica has every acknowledged write of this guest.
+// isCurrent reports whether a replica has every acknowledged write of this guest. A failover to a replica whose image is missing could
+// never end, so such a replica counts again only when its storage is back.
 func (a *Assessment) isCurrent(r Replica) bool {
-	return r.State.CanTakeOver() && !r.metadata().Uncompared && !a.ofAnotherGuest(r.reportedHalf) && !a.hasRefused(r.host.Host)
+	if !r.State.CanTakeOver() || r.metadata().Uncompared || r.guest.ImageMissing {
+		return false
+	}
+	return !a.ofAnotherGuest(r.reportedHalf) && !a.hasRefused(r.host.Host)
 }
 
 // hasRefused reports whether the guest's home has refused to take it over. The record keeps the last current copy all the same.

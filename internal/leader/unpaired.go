@@ -115,6 +115,7 @@ func (b *publisher) others() (all []ft.GuestLine) {
 			default:
 				g.IfLost.Fate = ft.FateLost
 			}
+			b.noteLoss(&g)
 			all = append(all, g)
 		}
 	}

@@ -52,6 +52,8 @@ func (a *Assessment) canStartAtHome() bool {
 func (a *Assessment) whyNone() string {
 	for _, o := range a.Replicas {
 		switch {
+		case o.guest.ImageMissing:
+			return fmt.Sprintf("an image of that on %s does not exist", o.host.Host)
 		case o.stored().Outdated():
 			return fmt.Sprintf("that on %s is outdated", o.host.Host)
 		case a.record.ended():

@@ -39,11 +39,12 @@ type Inputs struct {
 	// set it.
 	Records       []ft.ServingRights
 	COLOStrict    bool
-	Ended         []ledger.EndedPair  // from the ledger
-	PassedOver    []ledger.PassedOver // the same
-	Custody       []custody.Guest     // the same
-	Unset         ledger.UnsetGroups  // the same
-	LedgerVersion int                 // the same
+	Ended         []ledger.EndedPair     // from the ledger
+	PassedOver    []ledger.PassedOver    // the same
+	Custody       []custody.Guest        // the same
+	Unset         ledger.UnsetGroups     // the same
+	LedgerVersion int                    // the same
+	Archives      map[string]*ft.Archive // the same
 	// KeepDeleted is how long the replicas of a deleted guest are kept.
 	KeepDeleted time.Duration
 }
@@ -113,6 +114,7 @@ func BuildView(in Inputs) ft.View {
 	v.Alarms = append(v.Alarms, alarms...)
 	in.setDeletedApart(&v)
 	noteNamesakes(&v)
+	in.noteRetiredCopies(&v)
 	if slices.ContainsFunc(in.Reports, func(r Received) bool { return !r.Report.HugeApart }) {
 		countAsBefore(&v.Snapshot)
 	}

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -66,7 +67,7 @@ func closedToPair(t *fdmatrix.Table, p, host, other int) (ft.Exclusion, string) 
 	case e != ft.ExcludedNot || !unable(t, p, host):
 		return e, why
 	case t.Snapshot.Pairs[p].NamesakeOn(h.Name) != nil:
-		return ft.ExcludedUnable, "has another guest of that name"
+		return ft.ExcludedUnable, cmp.Or(t.Snapshot.Pairs[p].NamesakeOn(h.Name).Why, "has another guest of that name")
 	default:
 		return ft.ExcludedUnable, h.Unable.Text()
 	}

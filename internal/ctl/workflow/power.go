@@ -70,7 +70,11 @@ func (r *Runner) awaitPower(ctx context.Context, p ft.PairLine, do wire.PowerAct
 func staysDown(g ft.GuestLine) error {
 	hint := cmp.Or(g.Detail, "ftctl status "+text.Shell(g.Name))
 	if g.Recovery != ft.RecoveryRepair && g.Help.Line != "" {
-		hint = strings.TrimPrefix(g.Detail+"; "+wire.LosslessFirst(g.Lossless, g.Help.Line+" starts it from its replica"), "; ")
+		effect := " starts it from its replica"
+		if g.Recovery == ft.RecoveryRestore {
+			effect = " restores it"
+		}
+		hint = strings.TrimPrefix(g.Detail+"; "+wire.LosslessFirst(g.Lossless, g.Help.Line+effect), "; ")
 	}
 	return exit.New(exit.Failed, fmt.Sprintf("%s does not run, because %s", g.Name, g.Reason), hint)
 }

@@ -18,6 +18,12 @@ import (
 // hostAwaited is for how long a restore waits for a host that does not report it, as during a restart of its agent.
 const hostAwaited = time.Minute
 
+// During that wait, a warning is printed after silenceSaidAfter, and repeated every silenceSaidEvery.
+const (
+	silenceSaidAfter = 3 * time.Second
+	silenceSaidEvery = 15 * time.Second
+)
+
 // Restoration is the return of one guest from an archive.
 type Restoration struct {
 	// Request lacks its ID and its action. That of a new guest may lack its host.
@@ -29,6 +35,8 @@ type Restoration struct {
 	Earlier ft.RestoreProgress
 	// Deleted is what is left of a new guest in the cluster, and is removed when all is fetched; nil: nothing.
 	Deleted *ft.DeletedGuest
+	// Lost is set if the cluster still knows the guest, and has no usable copy of it.
+	Lost *ft.LostGuest
 	// Again is the command that continues the restore.
 	Again string
 	// WithoutUndo returns an error unless the guest's present state may be lost.
@@ -84,7 +92,7 @@ func (r *Runner) transfer(ctx context.Context, w Restoration) (is ft.RestoreProg
 		return is, err
 	}
 	if is, err = r.restoreStep(ctx, w, wire.RestorePrepare); err == nil && is.Stage == ft.RestoreReady && w.Deleted != nil {
-		err = r.dropDeleted(ctx, w.Deleted.UUID)
+		err = r.dropDeleted(ctx, *w.Deleted)
 	}
 	for err == nil && is.Stage == ft.RestoreReady {
 		if is.NoUndo != "" && !w.Request.NoUndo {
@@ -110,15 +118,21 @@ func (r *Runner) restoreStep(ctx context.Context, w Restoration, do wire.Restore
 
 // watchRestore reports the progress of a request until its host rests.
 func (r *Runner) watchRestore(ctx context.Context, w Restoration, id string) (is ft.RestoreProgress, _ error) {
+	var silenceSaid time.Time
 	for seen, said := time.Now(), time.Now(); clock.Sleep(ctx, pollFast) == nil; {
 		s, _ := r.Cluster.Status(ctx) // a restore outlasts its leader
 		i := slices.IndexFunc(s.Restores, func(r ft.RestoreProgress) bool { return r.Request == id })
 		if open := OpenRestore(s, w.Request.UUID); i < 0 && is.Request == id && open.Host == is.Host {
 			return is, exit.New(exit.Failed, "another command has taken the restore of "+is.Guest+" over", "ftctl status "+text.Shell(is.Guest))
-		} else if i < 0 && time.Since(seen) > hostAwaited {
-			what := fmt.Sprintf("%s no longer reports the restore of %s, which has either its old state or the restored one", w.Request.Host, w.Request.Guest)
-			return is, exit.New(exit.Unavailable, what, "see ftctl status, and then repeat "+w.Again)
-		} else if i < 0 {
+		}
+		if i < 0 {
+			if err := w.checkUnreported(s, time.Since(seen)); err != nil {
+				return is, err
+			}
+			if time.Since(seen) > silenceSaidAfter && time.Since(silenceSaid) > silenceSaidEvery {
+				silenceSaid = time.Now()
+				r.Report.Warn("%s has not reported the restore of %s for %v; waiting up to %v", w.Request.Host, w.Request.Guest, time.Since(seen).Round(time.Second), hostAwaited)
+			}
 			continue
 		}
 		was := is
@@ -143,6 +157,21 @@ func (r *Runner) watchRestore(ctx context.Context, w Restoration, id string) (is
 		hint = w.Again + " protects it afterwards"
 	}
 	return is, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s finishes the restore of %s by itself", w.Request.Host, w.Request.Guest), hint)
+}
+
+// checkUnreported returns an error when it is pointless to wait any longer for a host that has not reported a restore for some time.
+func (w Restoration) checkUnreported(s ft.Status, silence time.Duration) error {
+	name, host := w.Request.Guest, w.Request.Host
+	g := GuestWithUUID(s, w.Request.UUID)
+	if !w.Request.New && g.State == ft.ServiceRunning && g.Host != host {
+		what := fmt.Sprintf("%s was lost during the restore, so %s was failed over to %s with its old state", host, name, g.Host)
+		return exit.New(exit.Unavailable, what, "to restore it there, repeat "+w.Again)
+	}
+	if silence <= hostAwaited {
+		return nil
+	}
+	what := fmt.Sprintf("%s no longer reports the restore of %s, which has either its old state or the restored one", host, name)
+	return exit.New(exit.Unavailable, what, fmt.Sprintf("see ftctl status %s, and then repeat %s", text.Shell(name), w.Again))
 }
 
 func (w Restoration) waysOn() string {

@@ -22,8 +22,44 @@ func (r *Runner) HostFor(ctx context.Context, w Restoration) (ft.HostID, error) 
 	if err != nil {
 		return "", err
 	}
+	status, err := r.Cluster.Status(ctx)
+	if err != nil {
+		return "", err
+	}
+	var host ft.HostID
+	for _, avoided := range w.hostsToAvoid(status) {
+		if host, err = w.place(s, avoided); err == nil {
+			break
+		}
+	}
+	return host, err
+}
+
+// hostsToAvoid returns the hosts that are left out in each attempt to place a new guest. A host whose old copy has no data is the second
+// choice. A host with any other domain of that name is the last one, and the leader's refusal then says how to make way.
+func (w Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
+	lost := cmp.Or(w.Lost, &ft.LostGuest{})
+	occupied := slices.Clone(lost.Kept)
+	for _, leftover := range s.Leftovers {
+		if leftover.Name == w.Request.Guest && !slices.Contains(lost.Empty, leftover.Host) {
+			occupied = append(occupied, leftover.Host)
+		}
+	}
+	for _, deleted := range s.Deleted {
+		if deleted.Name == w.Request.Guest {
+			occupied = append(occupied, deleted.Replicas...)
+		}
+	}
+	if w.Deleted != nil {
+		occupied = append(occupied, w.Deleted.Replicas...)
+	}
+	return [][]ft.HostID{slices.Concat(occupied, lost.Empty), occupied, nil}
+}
+
+func (w Restoration) place(s ft.Snapshot, avoided []ft.HostID) (ft.HostID, error) {
+	s.Hosts = slices.Clone(s.Hosts)
 	for i, h := range s.Hosts {
-		s.Hosts[i].Cordoned = h.Cordoned || w.Deleted != nil && slices.Contains(w.Deleted.Replicas, h.Name)
+		s.Hosts[i].Cordoned = h.Cordoned || slices.Contains(avoided, h.Name)
 	}
 	found, err := planner.Place(s, w.Archived.Demand, planner.PlaceOptions{Copies: 1})
 	switch {
@@ -45,12 +81,23 @@ func GuestWithUUID(s ft.Status, uuid string) ft.GuestLine {
 	return ft.GuestLine{}
 }
 
-// dropDeleted removes the replicas of a deleted guest, and waits until no host reports one.
-func (r *Runner) dropDeleted(ctx context.Context, uuid string) error {
+// dropDeleted removes the replicas of a deleted guest, and waits until no host reports one. If one of their hosts is not alive, it removes
+// none. The leader then retires them all when the restore finishes.
+func (r *Runner) dropDeleted(ctx context.Context, deleted ft.DeletedGuest) error {
+	before, err := r.statusSoon(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range deleted.Replicas {
+		if host := before.HostsByName()[name]; host == nil || host.State != ft.StateAlive {
+			return nil
+		}
+	}
+	uuid := deleted.UUID
 	if err := r.Cluster.UnsetPair(ctx, uuid); err != nil {
 		return err
 	}
-	_, err := retry(ctx, pollFast, pairWithin, transient, func() (any, error) {
+	_, err = retry(ctx, pollFast, pairWithin, transient, func() (any, error) {
 		s, err := r.Cluster.Status(ctx)
 		isLeft := slices.ContainsFunc(s.Leftovers, func(l ft.Leftover) bool { return l.UUID == uuid }) ||
 			slices.ContainsFunc(s.Deleted, func(g ft.DeletedGuest) bool { return g.UUID == uuid })
@@ -100,6 +147,11 @@ func (r *Runner) awaitRunning(ctx context.Context, of wire.RestoreRequest) (ft.G
 		staysOff := of.StayOff && g.State == ft.ServiceOff
 		if err == nil && g.State != ft.ServiceRunning && !staysOff {
 			err = exit.New(exit.Failed, of.Guest+" is restored, and does not run", "ftctl status "+text.Shell(of.Guest))
+		}
+		p := PairOf(s, g.Pair)
+		awaitsMetadata := p != nil && p.Primary == nil && !staysOff // the leader gives a lost guest its old settings back
+		if err == nil && awaitsMetadata {
+			err = exit.New(exit.Failed, of.Guest+" is restored, and is not protected yet", "ftctl status "+text.Shell(of.Guest))
 		}
 		return g, err
 	})

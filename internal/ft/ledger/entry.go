@@ -99,6 +99,8 @@ type Entry struct {
 	Imported  []Imported `json:"imported,omitempty"`
 	Sighted   []Sighted  `json:"sighted,omitempty"`
 	Recovered bool       `json:"recovered,omitempty"`
+	// Retired belongs to EntryObserved, and names the copies that a restore replaces. Released voters ignore it.
+	Retired *PassedOver `json:"retired,omitempty"`
 	// Wishes open requests for replicas, and Requests change open ones. Both belong to EntryObserved.
 	Wishes   []ft.ReplicaWish    `json:"wishes,omitempty"`
 	Requests []ft.ReplicaRequest `json:"requests,omitempty"`

@@ -44,7 +44,7 @@ func (l *Ledger) setRecord(w ft.ServingRights) {
 		all = slices.Insert(all, i, w)
 	}
 	l.Records = all
-	l.notePassedOver(w)
+	l.notePassedOver(passedOverIn(w))
 }
 
 // serve lets a primary serve, or records that it runs standalone, which outdates its secondaries.
@@ -254,6 +254,9 @@ func (l *Ledger) servesOn(w *ft.ServingRights, f ft.Failover) {
 
 // failoverEvent returns the event for a failover that has just begun or ended.
 func failoverEvent(f ft.Failover) ft.Event {
+	if f.Restore {
+		return restoreEvent(f)
+	}
 	ev := ft.Event{Kind: ft.EventFailover, Pair: f.Pair, Host: f.To}
 	var switchover string
 	switch f.Phase {
@@ -275,6 +278,20 @@ func failoverEvent(f ft.Failover) ft.Event {
 	}
 	if f.Kind() == ft.FailoverSwitchover {
 		ev.Text, ev.Switch = switchover, true
+	}
+	return ev
+}
+
+// restoreEvent is failoverEvent for the takeover with which a restore retires the copies of a lost guest.
+func restoreEvent(f ft.Failover) ft.Event {
+	ev := ft.Event{Kind: ft.EventOperator, Pair: f.Pair, Host: f.To}
+	switch f.Phase {
+	case ft.FailoverIntent:
+		ev.Text = fmt.Sprintf("%s has no usable copy left, and moves%s to %s for its restore", f.Called(), f.Whence(), f.To)
+	case ft.FailoverDone:
+		ev.Text = fmt.Sprintf("the old copies of %s are retired; each that returns is stopped, and kept until ftctl discard", f.Called())
+	case ft.FailoverFailed:
+		ev.Text = fmt.Sprintf("the old copies of %s were not retired: %s", f.Called(), f.Detail)
 	}
 	return ev
 }

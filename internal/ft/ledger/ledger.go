@@ -129,6 +129,9 @@ func (l *Ledger) apply(e Entry) error {
 		l.changeRules(e)
 		l.noteProofs(e)
 		l.distrust(e)
+		if e.Retired != nil {
+			l.notePassedOver(*e.Retired)
+		}
 		for _, ev := range e.Events {
 			l.event(e, ev)
 		}

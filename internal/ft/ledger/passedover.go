@@ -11,6 +11,13 @@ import (
 type PassedOver struct {
 	UUID string `json:"uuid"`
 	UpTo int    `json:"up_to"`
+	// Retired is the generation up to which a restore has replaced the guest's copies. No new replica may overwrite one of them.
+	Retired int `json:"retired,omitempty"`
+}
+
+// WasRetired reports whether a restore has replaced a guest's copy of the given generation.
+func (l *Ledger) WasRetired(uuid string, generation int) bool {
+	return slices.ContainsFunc(l.PassedOver, func(p PassedOver) bool { return p.UUID == uuid && p.Retired > 0 && generation <= p.Retired })
 }
 
 // WasPassedOver reports whether a stale replica may have writes that its guest lacks.
@@ -19,15 +26,15 @@ func (l *Ledger) WasPassedOver(uuid, pair string, generation int) bool {
 	return covers(passedOverIn(l.ServingRights(pair))) || slices.ContainsFunc(l.PassedOver, covers)
 }
 
-// notePassedOver keeps what a record says about that. No entry depends on it, because voters with older agents do not keep it.
-func (l *Ledger) notePassedOver(w ft.ServingRights) {
-	next := passedOverIn(w)
+// notePassedOver adds to the list of copies that were passed over. No entry depends on that list, because older voters do not keep it.
+func (l *Ledger) notePassedOver(next PassedOver) {
 	if next.UUID == "" {
 		return
 	}
 	all := slices.Clone(l.PassedOver)
 	if i := slices.IndexFunc(all, func(p PassedOver) bool { return p.UUID == next.UUID }); i >= 0 {
 		next.UpTo = max(next.UpTo, all[i].UpTo)
+		next.Retired = max(next.Retired, all[i].Retired)
 		all = slices.Delete(all, i, i+1)
 	}
 	l.PassedOver = last(append(all, next), endedMax)

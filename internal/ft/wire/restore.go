@@ -105,8 +105,10 @@ type RestoreRequest struct {
 	// StayOff says that the guest is not started after the restore.
 	StayOff bool `json:"stay_off,omitempty"`
 	// NoUndo accepts that the guest's present state is lost if it cannot become a point.
-	NoUndo bool   `json:"no_undo,omitempty"`
-	By     string `json:"by,omitempty"`
+	NoUndo bool `json:"no_undo,omitempty"`
+	// Force confirms that the dead hosts with a copy of a new guest are off. Only the leader reads it.
+	Force bool   `json:"force,omitempty"`
+	By    string `json:"by,omitempty"`
 }
 
 // RestoreOrder is a RestoreRequest that the leader has checked.

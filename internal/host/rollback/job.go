@@ -42,19 +42,26 @@ type job struct {
 	o        Options
 	orders   chan order // never closed
 	shown    atomic.Pointer[ft.RestoreProgress]
+	keepsOff atomic.Bool // the job has stopped a running guest, and has yet to start it again
 	reported time.Time
 }
 
 func newJob(o Options, stored record) *job {
 	j := &job{record: stored, o: o, orders: make(chan order)}
-	j.shown.Store(new(j.RestoreProgress))
+	j.publish()
 	return j
 }
 
 func (j *job) file() string { return filePrefix + j.UUID + fileSuffix }
 
-func (j *job) show() {
+// publish copies the job's state to where other goroutines read it.
+func (j *job) publish() {
 	j.shown.Store(new(j.RestoreProgress))
+	j.keepsOff.Store(j.Ran && j.IsFinishing())
+}
+
+func (j *job) show() {
+	j.publish()
 	j.reported = time.Now()
 	j.o.Changed()
 }

@@ -91,6 +91,14 @@ func (r *Restorer) All() (all []ft.RestoreProgress) {
 	return all
 }
 
+// KeepsOff reports whether a rollback has stopped a guest that was running, and has yet to start it again.
+func (r *Restorer) KeepsOff(uuid string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	j := r.jobs[uuid]
+	return j != nil && j.keepsOff.Load()
+}
+
 // Take returns when a request is accepted. All shows what becomes of it.
 func (r *Restorer) Take(ctx context.Context, request wire.RestoreRequest) error {
 	r.mu.Lock()

@@ -116,6 +116,16 @@ func (l *Controller) publishProofs(s *ft.Status, v *ft.View, proofs ledger.Proof
 	leader.PublishNoPoints(s, v, archives)
 }
 
+// stateWithPoints is stateWith with the archives' newest reports, which the ledger gets only once in each interval of restore points.
+func (l *Controller) stateWithPoints(committed ledger.Ledger) leader.State {
+	state := l.stateWith(committed)
+	state.Ledger.Proofs.Archives = map[string]*ft.Archive{}
+	for name, stored := range committed.Proofs.Archives {
+		state.Ledger.Proofs.Archives[name] = new(l.archives.updated(*stored))
+	}
+	return state
+}
+
 // updated returns a record of the ledger, or the report that this leader has got since.
 func (r *archiveReports) updated(stored ft.Archive) ft.Archive {
 	value, _ := r.newest.Load(stored.Name)

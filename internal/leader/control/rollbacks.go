@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -24,13 +25,20 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operated,
 	if slices.ContainsFunc(l.restores(&v), func(open ft.RestoreProgress) bool { return open.Request == r.ID }) {
 		return wire.Operated{}, nil
 	}
-	if err = leader.CheckRestore(time.Now(), l.stateWith(l.Voter.Ledger()), &v, r); err == nil {
-		err = api.StopDryRun(ctx)
+	if err := leader.CheckRestore(time.Now(), l.stateWithPoints(l.Voter.Ledger()), &v, r); err != nil {
+		return wire.Operated{}, err
 	}
-	if err == nil {
-		err = l.peers.Restore(ctx, wire.RestoreOrder{RestoreRequest: r, Leader: l.Host, Term: v.Leadership.Term})
+	if err := leader.CheckOnlyRestore(l.restores(&v), r); err != nil {
+		return wire.Operated{}, err
 	}
-	if err != nil {
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.Operated{}, err
+	}
+	if err := l.makeWayFor(ctx, &v, r); err != nil {
+		return wire.Operated{}, err
+	}
+	r.Force = false // a host with an older agent would refuse the key
+	if err := l.peers.Restore(ctx, wire.RestoreOrder{RestoreRequest: r, Leader: l.Host, Term: v.Leadership.Term}); err != nil {
 		return wire.Operated{}, err
 	}
 	if r.Do == wire.RestoreClose && r.Source.Twin != "" { // the next status must not warn of a twin that has come home
@@ -43,6 +51,55 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operated,
 		}
 	}
 	return wire.Operated{Changed: true}, nil
+}
+
+// makeWayFor deals with the old copies of a guest before a request reaches the host of its restore.
+func (l *Controller) makeWayFor(ctx context.Context, v *ft.View, r wire.RestoreRequest) error {
+	if r.Do == wire.RestoreFinish {
+		return l.retireCopies(ctx, v, r)
+	}
+	if removals := leader.EmptyReplicaInTheWay(new(l.Voter.Ledger()), v, r); len(removals) > 0 {
+		return l.remove(ctx, removals...)
+	}
+	return nil
+}
+
+// retirementRounds is how often the ledger is written at most: to end a failover, to protect the guest again, and to retire its copies.
+const retirementRounds = 3
+
+// retireCopies returns when the ledger lets no old copy of a lost guest run. Only then may a host define the restored guest.
+func (l *Controller) retireCopies(ctx context.Context, v *ft.View, r wire.RestoreRequest) error {
+	again := &ft.Fault{
+		Code: ft.FaultUnavailable, Cause: ft.CauseCatchingUp, NotApplied: true,
+		Text: fmt.Sprintf("the old copies of %s are not retired yet", r.Guest), Hint: "try again",
+	}
+	pair := newPairNames(v).of(ft.Guest{Name: r.Guest, UUID: r.UUID})
+	for range retirementRounds {
+		entries, done, err := leader.NextRetirement(time.Now(), l.stateWithPoints(l.Voter.Ledger()), v, r, pair)
+		if err != nil {
+			return err
+		}
+		switch err := l.writeAll(ctx, entries); {
+		case errors.Is(err, ledger.ErrSuperseded):
+			return again
+		case err != nil:
+			return unwritten(err, "the old copies are retired")
+		case done && (!r.New || len(entries) == 0 || l.awaitHome(ctx, r)):
+			return nil
+		}
+	}
+	return again
+}
+
+// awaitHome reports whether the takeover of a restore has ended, and has made the restore's host the guest's home.
+func (l *Controller) awaitHome(ctx context.Context, r wire.RestoreRequest) (isHome bool) {
+	l.Wake()
+	l.awaitReports(ctx, func(*ft.View) bool {
+		record, _ := new(l.Voter.Ledger()).StoredGuest(r.UUID)
+		isHome = record.Takeover == nil && record.Home == r.Host
+		return isHome
+	})
+	return isHome
 }
 
 // restores returns those of the hosts that are not lost.

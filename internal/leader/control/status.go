@@ -37,7 +37,7 @@ func (b API) Status(context.Context) (ft.Status, error) {
 
 // status evaluates a view. People, checks and metrics all use its result.
 func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
-	state, now := l.stateWith(ledger), time.Now()
+	state, now := l.stateWithPoints(ledger), time.Now()
 	v = leader.Shown(now, state, v)
 	s := fdmatrix.Status(v.Snapshot.Shown())
 	s.Leader, s.Term = &v.Leadership.Leader, v.Leadership.Term

@@ -116,6 +116,9 @@ func failedOver(f *ft.FailedOver) string {
 	if f.Outdated {
 		says += ", to an outdated replica"
 	}
+	if f.Restored {
+		says += ", by a restore from the archive"
+	}
 	if f.OldPrimary != "" {
 		says += "; the old primary there is " + f.OldPrimary
 	}

@@ -220,6 +220,8 @@ func (in *Incident) advise(level ft.Level, domains map[ft.HostID]ft.Domain) {
 		switch flags, can := failoverFlags(first.Recovery); {
 		case first.Recovery == ft.RecoveryOutdated: // it takes one guest at a time
 			p.Help = first.Help
+		case first.Recovery == ft.RecoveryRestore:
+			p.Help.Line = "ftctl restore --all --in-place"
 		case can:
 			p.Help.Line = "ftctl failover --all " + text.Shell(place) + flags
 		case first.Recovery == ft.RecoveryBlocked && common.Detail == "":

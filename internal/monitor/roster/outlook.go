@@ -38,6 +38,8 @@ func Outlook(guests ...*ft.GuestLine) string {
 			off = "to start " + them + " anyway:"
 		}
 		return sentences(sentences(c.Lossless, c.Detail), off)
+	case ft.RecoveryRestore:
+		return sentences(sentences(c.Lossless, c.Detail), "the last resort is to restore "+them+":")
 	case ft.RecoveryBlocked:
 		return sentences(it+" cannot be started elsewhere now", c.Detail)
 	case ft.RecoveryManual:
@@ -76,7 +78,7 @@ func commonRecovery(guests []*ft.GuestLine) (c ft.RecoveryStatus, hosts string) 
 		}
 		switch {
 		case detail(g) == detail(first):
-		case c.Recovery == ft.RecoveryForce || c.Recovery == ft.RecoveryOutdated:
+		case c.Recovery == ft.RecoveryForce, c.Recovery == ft.RecoveryOutdated, c.Recovery == ft.RecoveryRestore:
 			c.Detail = "ftctl status GUEST says what each may lose"
 		default:
 			c.Detail = ""

@@ -17,6 +17,9 @@ func CopiesWanted(g *ft.GuestLine) int { return 1 + max(1, g.Wanted) }
 // lackOfCopies is the condition of a guest for which LacksCopy holds.
 func lackOfCopies(g *ft.GuestLine) ft.Condition {
 	says := joined(g.Name+" lacks a copy; "+g.Reason, "; ", g.Detail)
+	if g.Recovery == ft.RecoveryRestore {
+		says += ". To restore it, run " + g.Help.Line
+	}
 	return ft.Condition{Key: key(ft.ConditionPair, g.Pair, "copies"), Kind: ft.ConditionPair, Pair: g.Pair, Text: says}
 }
 

@@ -45,6 +45,7 @@ func (e *Driver) ImageSums(ctx context.Context, r wire.DigestRequest) ([]byte, e
 // WithReadiness adds to a secondary what the last checks of it have found.
 func (e *Driver) WithReadiness(g ft.Guest) ft.Guest {
 	g.ImageMissing = isRestingReplica(g) && memoryOf(e.Workers, g.UUID).restingImages.Get().missing
+	g = e.withMissingImages(g)
 	if e.Replicas == nil {
 		return g
 	}

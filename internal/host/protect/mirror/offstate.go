@@ -34,6 +34,7 @@ func (t *Job) outlineNow(ctx context.Context) sentOutline {
 
 // WithOffState adds to a guest that is off how its replicas differ from it. Unready says that the guest has lost an image.
 func (e *Driver) WithOffState(g ft.Guest) ft.Guest {
+	g = e.withMissingImages(g)
 	if e.Off == nil || !rests(g) {
 		return g
 	}

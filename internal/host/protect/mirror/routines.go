@@ -52,6 +52,7 @@ func (e *Driver) Routines() []worker.Routine {
 	if h := e.Replicas; h != nil {
 		all = append(all,
 			worker.Routine{Name: "replica's process", Wanted: runsAsReplica, Do: h.tendProcess, Delay: updateEvery},
+			worker.Routine{Name: "missing images", Wanted: isStoppedCopy, Do: e.checkImages, AfterEdits: true, End: e.forgetMissingImages},
 			worker.Routine{Name: readinessRoutine, Wanted: isReplica, Do: h.check, Costly: true, End: h.forgetChecks})
 	}
 	return all

@@ -1,0 +1,68 @@
+package leader
+
+import (
+	"fmt"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+)
+
+// A host that returns with an empty disk is alive, so nothing waits for it and no failover is offered. This file gives the guests that
+// depend on such a host the same last resort as the guests of a dead host: an outdated copy elsewhere.
+
+// findLastResort advises the use of an outdated copy if the live host that should start the guest has lost its images.
+func (c *account) findLastResort() {
+	g, a := &c.g, c.a
+	if g.State == ft.ServiceRunning || g.State == ft.ServicePaused || !c.p.Mechanism.Has(ft.DiskReplica) {
+		return
+	}
+	if a.record.Failing() {
+		c.findEmptyTarget(*a.record.Failover)
+		return
+	}
+	hasReplica := a.secondary != nil && !c.isLost(a.secondary.host.Host)
+	if hasReplica || !a.homeHasNoImages() || a.newestOutdated() == nil {
+		return
+	}
+	if g.State == ft.ServiceUnknown {
+		g.State = ft.ServiceDown
+	}
+	g.RecoveryStatus = c.d.recovery(a)
+	g.Help = ft.Command{} // roster.Fill adds the failover
+}
+
+// homeHasNoImages reports whether the guest's own host is alive, and has lost the guest or one of its images.
+func (a *Assessment) homeHasNoImages() bool {
+	home := a.v.Host(a.primaryHost)
+	if !tells(home) {
+		return false
+	}
+	own := home.Guest(a.record.UUID)
+	return own == nil || own.ImageMissing
+}
+
+// findEmptyTarget says how to end a failover whose target has lost an image. The leader cannot end it, because the target's storage may
+// only be late, and a failover that is given up outdates the only current copy.
+func (c *account) findEmptyTarget(f ft.Failover) {
+	target := find(c.a.halves, ft.Half{Host: f.To, UUID: f.UUID})
+	if !tells(target.host) || !target.guest.ImageMissing || f.Kind().Planned() {
+		return
+	}
+	if c.a.newestOutdated() == nil {
+		return
+	}
+	c.g.RecoveryStatus = ft.RecoveryStatus{
+		Recovery: ft.RecoveryRepair,
+		Detail:   fmt.Sprintf("an image is missing on %s. Make it available again; or, to give that copy up and use an older one", f.To),
+	}
+	c.g.Help = ft.Command{Line: undefineCommand(target.guest), On: f.To}
+}
+
+// undefineCommand returns the command that removes a domain from its host, and keeps all of its files.
+func undefineCommand(g ft.Guest) string {
+	command := "virsh undefine --keep-nvram " + text.Shell(g.Name)
+	if g.State.Active() {
+		return "virsh destroy " + text.Shell(g.Name) + "; " + command
+	}
+	return command
+}

@@ -1,0 +1,270 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/custody"
+	"ftagent/internal/monitor/roster"
+)
+
+// A guest is lost when no live host can start it from a copy of its disks. The status and the checks of a restore both read a copySurvey,
+// so the status never advises a restore that the leader would refuse for another reason than an unconfirmed host.
+
+// pointTimeError is the uncertainty in the time of a restore point, which the leader converts from the archive's clock and rounds.
+const pointTimeError = 2 * time.Second
+
+// copySurvey sorts the hosts that have, or may have, a copy of one guest by what that copy is good for.
+type copySurvey struct {
+	record custody.Guest
+	// usable are the copies on live hosts from which the guest runs, or can be started with data at least as new as its restore points.
+	usable []reportedHalf
+	// unusable are the other copies on live hosts.
+	unusable []reportedHalf
+	// undecided are the hosts that are not dead, and do not report their guests at the moment.
+	undecided []ft.HostID
+	// dead are the hosts that are dead, or that membership no longer knows. unconfirmed are those of them that may still be on.
+	dead, unconfirmed []ft.HostID
+}
+
+// surveyCopies examines each host that the guest's record lists, or that has reported one of the given domains.
+func (d *decision) surveyCopies(uuid string, domains []reportedHalf) copySurvey {
+	survey := copySurvey{record: d.custodies().guest(uuid, pairNameIn(domains))}
+	for _, host := range hostsWithCopies(survey.record, domains) {
+		view := d.view.Host(host)
+		domain := find(domains, ft.Half{Host: host, UUID: uuid})
+		switch {
+		case view == nil || view.State == ft.StateDead:
+			survey.dead = append(survey.dead, host)
+			if !d.isKnownOff(host) {
+				survey.unconfirmed = append(survey.unconfirmed, host)
+			}
+		case !tells(view):
+			survey.undecided = append(survey.undecided, host)
+		case !domain.seen():
+		case d.isUsable(survey.record, domain):
+			survey.usable = append(survey.usable, domain)
+		default:
+			survey.unusable = append(survey.unusable, domain)
+		}
+	}
+	return survey
+}
+
+func pairNameIn(domains []reportedHalf) string {
+	for _, domain := range domains {
+		if isCopy(domain.guest) {
+			return domain.guest.Pair.Name
+		}
+	}
+	return ""
+}
+
+func hostsWithCopies(record custody.Guest, domains []reportedHalf) []ft.HostID {
+	var hosts []ft.HostID
+	for _, listed := range record.Copies {
+		hosts = append(hosts, listed.Host)
+	}
+	if record.Takeover != nil {
+		hosts = append(hosts, record.Takeover.To)
+	}
+	for _, domain := range domains {
+		hosts = append(hosts, domain.host.Host)
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// isKnownOff reports whether a dead host was fenced, or an operator has declared it gone for good.
+func (d *decision) isKnownOff(host ft.HostID) bool {
+	if view := d.view.Host(host); view != nil {
+		return view.Off || d.forgot(host)
+	}
+	return d.forgot(host) || d.state.Ledger.Controls.Fence(host) != nil
+}
+
+// isUsable reports whether a copy on a live host is a better way back for the guest than its newest restore point.
+func (d *decision) isUsable(record custody.Guest, s reportedHalf) bool {
+	host := s.host.Host
+	isStale := isCopy(s.guest) && s.staleIn(record)
+	pausedForGood := isStale && isPausedPrimary(&s.guest)
+	switch {
+	case s.guest.State.Active() && !s.guest.IsReplica() && !pausedForGood:
+		return true
+	case !isCopy(s.guest): // without metadata, only the record tells the guest from an old definition of it
+		return !record.Lists(host) || record.On(host).IsCurrent()
+	case s.guest.ImageMissing, host == record.Home && record.Diskless():
+		return false
+	case isPrimary(&s.guest) && !isStale:
+		return true
+	case !record.Spec.Protected: // no failover starts such a guest
+		return false
+	}
+	pair := pairCustody{d.state.Ledger.ServingRights(record.Pair), record}
+	state := s.state(pair)
+	if state.CanTakeOver() || state == ft.ReplicaUnconfirmed {
+		return true
+	}
+	return state.WasInSync() && !d.hasNewerPoint(record.UUID, pair.outdatedBy(s.generation()))
+}
+
+// outdatedBy returns the earliest time at which a copy of the given generation is known to have been outdated, or zero. The ledger keeps
+// only the last few of these times, and none from before the present protection.
+func (w pairCustody) outdatedBy(generation int) time.Time {
+	if at := w.OutdatedAt(generation); !at.IsZero() {
+		return at
+	}
+	if generation <= w.Guest.Began {
+		return w.custody.Spec.Since
+	}
+	if len(w.Outdatings) > 0 && generation <= w.Outdatings[0].After {
+		return w.Outdatings[0].At
+	}
+	return time.Time{}
+}
+
+// hasNewerPoint reports whether an archive certainly has newer data than a copy that was outdated at the given time; zero: not known.
+func (d *decision) hasNewerPoint(uuid string, outdated time.Time) bool {
+	return !outdated.IsZero() && d.newestPoint(uuid).Last.After(outdated.Add(pointTimeError))
+}
+
+// newestPoint returns the archive's record that has the newest restore point of a guest. Its Last is zero if no archive has reported one.
+func (d *decision) newestPoint(uuid string) (newest ft.Archived) {
+	archives := d.state.Ledger.Proofs.Archives
+	for _, name := range slices.Sorted(maps.Keys(archives)) {
+		if has := archives[name].Guests[uuid]; has.Last.After(newest.Last) {
+			newest = has
+			newest.Archive = name
+		}
+	}
+	return newest
+}
+
+// isLost reports whether every host has answered or is dead, and none has a usable copy.
+func (s copySurvey) isLost() bool { return len(s.usable) == 0 && len(s.undecided) == 0 }
+
+// restoresInPlace reports whether the guest's own host still has a definition into which a restore point can be written.
+func (s copySurvey) restoresInPlace() bool {
+	if s.record.Takeover != nil || s.record.Diskless() {
+		return false
+	}
+	home := find(s.unusable, ft.Half{Host: s.record.Home, UUID: s.record.UUID})
+	return isPrimary(&home.guest)
+}
+
+// holdsNoData reports whether a copy is a replica that was never completed, or whose images are all gone.
+func (s reportedHalf) holdsNoData() bool {
+	return s.guest.IsReplica() && (s.guest.NoImages || !s.stored().WasInSync())
+}
+
+func (s copySurvey) describe() *ft.LostGuest {
+	lost := &ft.LostGuest{InPlace: s.restoresInPlace(), Unconfirmed: s.unconfirmed}
+	for _, domain := range s.unusable {
+		if domain.holdsNoData() {
+			lost.Empty = append(lost.Empty, domain.host.Host)
+		} else {
+			lost.Kept = append(lost.Kept, domain.host.Host)
+		}
+	}
+	return lost
+}
+
+// losslessWay says how the guest could still come back with all of its data, or returns "".
+func (s copySurvey) losslessWay() string {
+	const aim = "to lose no data, "
+	var hosts []string
+	for _, host := range s.unconfirmed {
+		if s.record.On(host).IsCurrent() {
+			hosts = append(hosts, string(host))
+		}
+	}
+	if len(hosts) > 0 {
+		return fmt.Sprintf(aim+"bring %s back", strings.Join(hosts, " or "))
+	}
+	for _, domain := range s.unusable {
+		if domain.guest.ImageMissing && s.record.On(domain.host.Host).IsCurrent() {
+			return fmt.Sprintf(aim+"make its images available again on %s", domain.host.Host)
+		}
+	}
+	return ""
+}
+
+// noteLoss marks a guest that is lost, and advises its restore if an archive is known to have a restore point.
+func (b *publisher) noteLoss(g *ft.GuestLine) {
+	if g.State == ft.ServiceRunning || g.State == ft.ServicePaused {
+		return
+	}
+	if !isOpenedToArchive(b.d.state.Ledger.Proofs.Archives, g.UUID) {
+		return
+	}
+	survey := b.d.surveyCopies(g.UUID, b.byUUID[g.UUID])
+	if !survey.isLost() {
+		return
+	}
+	g.Lost = survey.describe()
+	loses := b.d.restoreLoses(g)
+	if loses == "" {
+		return
+	}
+	if g.State == ft.ServiceUnknown {
+		g.State = ft.ServiceDown
+	}
+	g.Reason = cmp.Or(g.Reason, "no host has a usable copy")
+	g.RecoveryStatus = ft.RecoveryStatus{Recovery: ft.RecoveryRestore, Detail: loses, Lossless: survey.losslessWay()}
+	g.Help = ft.Command{Line: b.d.restoreCommand(g)}
+}
+
+func isOpenedToArchive(archives map[string]*ft.Archive, uuid string) bool {
+	if uuid == "" || ft.IsSelftest(uuid) {
+		return false
+	}
+	for _, archive := range archives {
+		if archive.Opened.Has(uuid) {
+			return true
+		}
+	}
+	return false
+}
+
+// restoreLoses says how old the newest restore point of a guest is, or returns "" if no archive is known to have one.
+func (d *decision) restoreLoses(g *ft.GuestLine) string {
+	if newest := d.newestPoint(g.UUID); !newest.Last.IsZero() {
+		age := roster.PointAge(max(int64(d.now.Sub(newest.Last).Seconds()), 0))
+		return fmt.Sprintf("no usable copy is left, and its newest restore point is %s old; all later writes would be lost", age)
+	}
+	for _, archive := range d.state.Ledger.Proofs.Archives {
+		if archive.Opened.Has(g.UUID) && slices.Contains(archive.Ended, g.Name) {
+			return "no usable copy is left, and it has only restore points from when it was protected; all later writes would be lost"
+		}
+	}
+	return ""
+}
+
+func (d *decision) restoreCommand(g *ft.GuestLine) string {
+	flags := " --in-place"
+	if StandsIn(&d.state.Ledger, g.UUID) != "" {
+		flags = " --home"
+	}
+	if g.Lost.InPlace { // its present state cannot become a restore point
+		flags += " --no-undo"
+	}
+	if archive := d.newestPoint(g.UUID).Archive; archive != "" && len(d.state.Ledger.Proofs.Archives) > 1 {
+		flags += " --archive " + archive
+	}
+	return roster.Command("ftctl restore", g.Name, flags)
+}
+
+// mayBeLost reports whether a protected guest must stay in the view although no host reports a copy of it. Otherwise a guest whose hosts
+// were all replaced would vanish from the status without an alarm, and its archive would take it for a retired guest.
+func (in Inputs) mayBeLost(w ft.ServingRights) bool {
+	record, _ := in.ledger().StoredGuest(w.UUID)
+	if !record.Spec.Protected || record.Pair != w.Pair || !w.Guest.Protected() {
+		return false
+	}
+	return w.Guest.Settings.Mechanism.Has(ft.DiskReplica) && isOpenedToArchive(in.Archives, w.UUID)
+}

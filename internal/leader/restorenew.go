@@ -1,0 +1,255 @@
+package leader
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+)
+
+// A restore can create a guest again that the cluster once had. The invariant is that the restored guest never runs beside an old copy:
+// no old copy may be running unseen when the restore finishes, and the ledger retires all of them before the new guest is defined.
+
+// checkNewGuest returns an error unless a restore may create a guest on the host that the request names.
+func (d *decision) checkNewGuest(r wire.RestoreRequest) error {
+	if err := d.checkNameIsFree(r); err != nil {
+		return err
+	}
+	if d.view.Unsettled != "" {
+		return mayBeElsewhere(r.Guest, d.view.Unsettled)
+	}
+	survey := d.surveyCopies(r.UUID, domainsOf(d.view, r.UUID))
+	for _, usable := range survey.usable {
+		if !usable.guest.IsReplica() || !d.isMissingAtHome(survey) {
+			return stillUsable(r.Guest, usable)
+		}
+	}
+	if len(survey.undecided) > 0 {
+		return mayBeElsewhere(r.Guest, phrase.SomeHosts(survey.undecided)+" does not report its guests")
+	}
+	if len(survey.unconfirmed) > 0 && !r.Force {
+		return mayStillRun(r.Guest, survey.unconfirmed)
+	}
+	return checkHostIsFree(d.view.Host(r.Host), r)
+}
+
+// checkNameIsFree refuses a restore whose guest would have the name of another guest. The replica of another guest is in the way only on
+// the restore's own host.
+func (d *decision) checkNameIsFree(r wire.RestoreRequest) error {
+	for s := range allDomains(d.view) {
+		if s.guest.Name != r.Guest || s.guest.UUID == r.UUID {
+			continue
+		}
+		isGone := s.host.State == ft.StateDead && d.isKnownOff(s.host.Host)
+		isOldCopy := isCopy(s.guest) && (s.guest.IsReplica() || s.staleIn(d.custodies().guestOf(s)))
+		if s.host.Host == r.Host || !isGone && !isOldCopy {
+			return neverOverwritten(r.Guest, s)
+		}
+	}
+	return nil
+}
+
+// isMissingAtHome reports whether the guest's own host is alive and no longer has the guest, as after its deletion. ftctl asks before it
+// gives up the replicas of such a guest.
+func (d *decision) isMissingAtHome(survey copySurvey) bool {
+	home := d.view.Host(survey.record.Home)
+	return survey.record.Takeover == nil && tells(home) && home.Guest(survey.record.UUID) == nil
+}
+
+// checkHostIsFree refuses a restore onto a host whose old copy of the guest may still hold data.
+func checkHostIsFree(host *ft.HostView, r wire.RestoreRequest) error {
+	old := host.Guest(r.UUID)
+	if old == nil || r.Do == wire.RestorePrepare && (reportedHalf{host, *old}).holdsNoData() {
+		return nil
+	}
+	return &ft.Fault{
+		Code: ft.FaultRefused, NotApplied: true,
+		Text: fmt.Sprintf("%s cannot be restored on %s, which still has an old copy of it that may hold data", r.Guest, r.Host),
+		Hint: fmt.Sprintf("to remove its definition and keep its images, run on %s: %s", r.Host, undefineCommand(*old)),
+	}
+}
+
+func domainsOf(v *ft.View, uuid string) (domains []reportedHalf) {
+	for i := range v.Hosts {
+		if g := v.Hosts[i].Guest(uuid); g != nil {
+			domains = append(domains, reportedHalf{&v.Hosts[i], *g})
+		}
+	}
+	return domains
+}
+
+func neverOverwritten(guest string, other reportedHalf) error {
+	return &ft.Fault{
+		Code: ft.FaultRefused, NotApplied: true,
+		Text: fmt.Sprintf("%s on %s has the name or the UUID of %s, and is never overwritten", other.guest.Name, other.host.Host, guest),
+		Hint: "ftctl status " + text.Shell(other.guest.Name) + "; a copy can have another name, with --as",
+	}
+}
+
+func stillUsable(guest string, usable reportedHalf) error {
+	if !usable.guest.IsReplica() {
+		return neverOverwritten(guest, usable)
+	}
+	return &ft.Fault{
+		Code: ft.FaultRefused, NotApplied: true,
+		Text: fmt.Sprintf("%s is not restored, because its replica on %s may have newer data", guest, usable.host.Host),
+		Hint: "ftctl status " + text.Shell(guest) + " says how to start it from there",
+	}
+}
+
+func mayBeElsewhere(guest, why string) error {
+	return &ft.Fault{Code: ft.FaultUnavailable, Cause: ft.CauseUnsettled, Text: "another host may have " + guest + ", because " + why, NotApplied: true}
+}
+
+func mayStillRun(guest string, hosts []ft.HostID) error {
+	var forget []string
+	for _, host := range hosts {
+		forget = append(forget, "ftctl forget "+string(host))
+	}
+	return &ft.Fault{
+		Code: ft.FaultRefused, NotApplied: true,
+		Text: fmt.Sprintf("%s is not restored, because %s may only be cut off, and the guest may still run there", guest, phrase.SomeHosts(hosts)),
+		Hint: fmt.Sprintf("if a host is gone for good, run %s; or make sure that each is off, and add --force", strings.Join(forget, ", ")),
+	}
+}
+
+// CheckOnlyRestore refuses to finish a restore while another host finishes one of the same guest, because both would start it.
+func CheckOnlyRestore(open []ft.RestoreProgress, r wire.RestoreRequest) error {
+	for _, other := range open {
+		isRival := other.UUID == r.UUID && other.Host != r.Host
+		if r.Do == wire.RestoreFinish && isRival && other.New && other.IsFinishing() {
+			return &ft.Fault{
+				Code: ft.FaultRefused, NotApplied: true,
+				Text: fmt.Sprintf("%s is being restored on %s", r.Guest, other.Host), Hint: "ftctl status " + text.Shell(r.Guest),
+			}
+		}
+	}
+	return nil
+}
+
+// EmptyReplicaInTheWay returns the request that removes a replica without data from the host of a new guest's restore, or nothing.
+func EmptyReplicaInTheWay(l *ledger.Ledger, v *ft.View, r wire.RestoreRequest) []HalfRequest {
+	old := find(copiesOf(v, r.UUID), ft.Half{Host: r.Host, UUID: r.UUID})
+	if !r.New || r.Do != wire.RestorePrepare || !old.holdsNoData() {
+		return nil
+	}
+	return []HalfRequest{outsideStep(l, v).removal(old)}
+}
+
+// NextRetirement returns the next entries with which the ledger retires the old copies of a lost guest, before its restore finishes.
+// Call it again when they are committed, until done is true. pair is the name under which the guest is protected if it has no record.
+//
+// For a guest that moves to another host, the entries are those of a failover to an outdated replica. So voters and leaders of version 0.6
+// also stop each old copy that returns.
+func NextRetirement(now time.Time, s State, v *ft.View, r wire.RestoreRequest, pair string) (entries []ledger.Entry, done bool, err error) {
+	d := &decision{now: now, state: s, view: v}
+	survey := d.surveyCopies(r.UUID, domainsOf(v, r.UUID))
+	record := survey.record
+	rights := s.Ledger.ServingRights(record.Pair)
+	if rights.UUID == r.UUID {
+		pair = rights.Pair
+	}
+	isProtected := record.Spec.Protected && rights.UUID == r.UUID && rights.Guest.Protected()
+	switch {
+	case !r.New && survey.isLost():
+		return []ledger.Entry{retirement(r.UUID, record.Issued)}, true, nil
+	case !r.New, !isProtected && len(survey.dead)+len(survey.usable)+len(survey.unusable) == 0:
+		return nil, true, nil
+	case rights.UUID == r.UUID && rights.Failing():
+		return []ledger.Entry{givenUpForRestore(*rights.Failover)}, false, nil
+	case !isProtected:
+		entries, err = d.protectForRestore(survey, r, pair)
+		return entries, false, err
+	}
+	return takeoverByRestore(now, rights, record.Issued, r), true, nil
+}
+
+func retirement(uuid string, upTo int) ledger.Entry {
+	return ledger.Entry{Kind: ledger.EntryObserved, Retired: &ledger.PassedOver{UUID: uuid, UpTo: upTo, Retired: upTo}}
+}
+
+func givenUpForRestore(f ft.Failover) ledger.Entry {
+	end := ft.EndFailed
+	if f.Switch {
+		end = ft.EndVoid
+	}
+	f = f.WithEnd(end, "the guest is restored from the archive instead")
+	return ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f}
+}
+
+// protectForRestore protects a guest again on its old host, because only the record of a protected guest can retire copies.
+func (d *decision) protectForRestore(survey copySurvey, r wire.RestoreRequest, pair string) ([]ledger.Entry, error) {
+	home := survey.record.Home
+	if home == "" {
+		home = hostsWithCopies(survey.record, domainsOf(d.view, r.UUID))[0]
+	}
+	abandoned, err := survey.record.Abandon(d.now)
+	if err != nil {
+		return nil, err
+	}
+	settings := ft.PairSettings{Mechanism: ft.MechanismMirror}
+	record, err := abandoned.Protect(pair, home, settings, d.now)
+	if err != nil {
+		return nil, err
+	}
+	note := ft.LastKnownGuest{Host: home, Generation: record.Issued + 1, Settings: settings}
+	return append(d.state.Ledger.ExportProtect(record), noteEntry(pair, r.UUID, note)), nil
+}
+
+// takeoverByRestore makes the host of a restore the guest's home, and all other copies stale. The last entry lets the leader write the
+// guest's metadata and make its replicas, so the guest is protected again even if ftctl is interrupted.
+func takeoverByRestore(now time.Time, rights ft.ServingRights, issued int, r wire.RestoreRequest) []ledger.Entry {
+	generation := max(issued, rights.Guest.Generation) + ft.UnseenGenerations
+	begun := ft.Failover{
+		Pair: rights.Pair, Domain: r.Guest, UUID: r.UUID, From: rights.Host, To: r.Host,
+		Generation: generation, Outdated: generation - 1, Count: rights.Count, Restore: true,
+	}
+	note := ft.LastKnownGuest{
+		Name: nameUnlessPairs(r.Guest, rights.Pair), Host: r.Host, Generation: generation, Since: now.Truncate(time.Second),
+		Settings: rights.Guest.Settings, Restored: true,
+	}
+	if r.StayOff {
+		note.Stopped = ft.StopShutOff
+	}
+	return []ledger.Entry{
+		retirement(r.UUID, generation-1),
+		{Kind: ledger.EntryFailover, Stamped: ft.Stamped{By: r.By}, Failover: &begun},
+		noteEntry(rights.Pair, r.UUID, note),
+	}
+}
+
+func noteEntry(pair, uuid string, note ft.LastKnownGuest) ledger.Entry {
+	return ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.LastKnownChange{{Pair: pair, UUID: uuid, Note: note}}}
+}
+
+// isRetired reports whether a restore has replaced a copy that may hold newer data than the restore point. Only ftctl discard removes it.
+func (s reportedHalf) isRetired(l *ledger.Ledger) bool {
+	return isCopy(s.guest) && !s.holdsNoData() && l.WasRetired(s.guest.UUID, s.generation())
+}
+
+// noteRetiredCopies keeps all plans from putting a replica on a host whose retired copy the replica would overwrite.
+func (in Inputs) noteRetiredCopies(v *ft.View) {
+	book := in.ledger()
+	for _, passed := range in.PassedOver {
+		record, _ := book.StoredGuest(passed.UUID)
+		pair := ft.PairByName(v.Snapshot.Pairs, record.Pair)
+		if passed.Retired == 0 || pair == nil {
+			continue
+		}
+		for _, s := range copiesOf(v, passed.UUID) {
+			if !s.staleIn(record) || !s.isRetired(book) {
+				continue
+			}
+			pair.Namesakes = append(pair.Namesakes, ft.Namesake{
+				Host:   s.host.Host,
+				Why:    "has a copy from before the guest's restore",
+				Remedy: fmt.Sprintf("copy what you need from it, and then run ftctl discard %s %s", text.Shell(s.guest.Name), s.host.Host),
+			})
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package leader
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+)
+
+// hostLostWorld returns a mirrorWorld whose guest's host is dead, and whose archive has a restore point of the guest from just before.
+func hostLostWorld(t *testing.T) *world {
+	t.Helper()
+	w := mirrorWorld(t, FailoverOff)
+	w.hasPoint(w.now)
+	w.replica()
+	w.loses()
+	return w
+}
+
+func (w *world) hasPoint(at time.Time) {
+	archive := &ft.Archive{Name: "far", Opened: ft.OpenedGuests{All: true}, Guests: map[string]ft.Archived{uuidOf("web"): {Points: 1, Last: at}}}
+	w.commit(ledger.Entry{Kind: ledger.EntryObserved, Proofs: ledger.Proofs{Archives: map[string]*ft.Archive{"far": archive}}})
+}
+
+func (w *world) forgets(hosts ...ft.HostID) {
+	for _, host := range hosts {
+		w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: string(host)})
+	}
+}
+
+func (w *world) losesReplicasHost() {
+	w.hosts["host-b"].state, w.hosts["host-b"].silent = ft.StateDead, true
+}
+
+func (w *world) outdatesReplica() {
+	w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Stamped: ft.Stamped{At: w.now}, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+}
+
+func withoutImages(g *ft.Guest) { g.ImageMissing, g.NoImages = true, true }
+
+func restoreOn(host ft.HostID) wire.RestoreRequest {
+	return wire.RestoreRequest{Do: wire.RestorePrepare, Guest: "web", UUID: uuidOf("web"), Host: host, New: true}
+}
+
+func (w *world) checkRestore(r wire.RestoreRequest) error {
+	return (&decision{now: w.now, state: State{Ledger: w.ledger}, view: new(w.view())}).checkNewGuest(r)
+}
+
+func TestWhenALostGuestMayBeRestored(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		change  func(*world)
+		force   bool
+		on      ft.HostID
+		refusal string
+	}{
+		{name: "its replica is current", change: func(w *world) { w.forgets("host-e") }, refusal: "its replica on host-b may have newer data"},
+		{name: "both hosts are only silent", change: (*world).losesReplicasHost, refusal: "host-b, host-e may only be cut off"},
+		{name: "one of them is forgotten", change: func(w *world) { w.losesReplicasHost(); w.forgets("host-e") }, refusal: "because host-b may only be cut off"},
+		{name: "both are forgotten", change: func(w *world) { w.losesReplicasHost(); w.forgets("host-b", "host-e") }},
+		{name: "an operator confirms that both are off", change: (*world).losesReplicasHost, force: true},
+		{name: "a new leader has heard neither", change: func(w *world) {
+			delete(w.hosts, "host-b")
+			delete(w.hosts, "host-e")
+		}, refusal: "host-b, host-e may only be cut off"},
+		{name: "one host is only suspect", change: func(w *world) { w.hosts["host-b"].state = ft.StateSuspect }, force: true, refusal: "host-b does not report its guests"},
+		{name: "the replica has no images", change: func(w *world) { w.replica(stopped, withoutImages) }, force: true},
+		{name: "on the host of that replica", change: func(w *world) { w.replica(stopped, withoutImages) }, force: true, on: "host-b"},
+		{name: "on a host that has some of its images", change: func(w *world) {
+			w.replica(stopped, func(g *ft.Guest) { g.ImageMissing = true })
+		}, force: true, on: "host-b", refusal: "an old copy of it that may hold data"},
+		{name: "the replica was outdated after the restore point", change: (*world).outdatesReplica, force: true, refusal: "may have newer data"},
+		{name: "the replica was outdated before the restore point", change: func(w *world) {
+			w.outdatesReplica()
+			w.after(time.Minute)
+			w.hasPoint(w.now)
+		}, force: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := hostLostWorld(t)
+			tt.change(w)
+			request := restoreOn("host-c")
+			request.Force = tt.force
+			if tt.on != "" {
+				request.Host = tt.on
+			}
+			err := w.checkRestore(request)
+			if (err == nil) != (tt.refusal == "") || err != nil && !strings.Contains(err.Error(), tt.refusal) {
+				t.Errorf("got %v, want the refusal %q", err, tt.refusal)
+			}
+		})
+	}
+}
+
+func TestARestoreRetiresAllOldCopies(t *testing.T) {
+	for name, change := range map[string]func(*world){
+		"of a protected guest":    func(*world) {},
+		"of an unprotected guest": (*world).unprotects,
+		"during a failover": func(w *world) {
+			f := ft.Failover{Pair: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Count: w.ledger.ServingRights("web").Count}
+			w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := hostLostWorld(t)
+			change(w)
+			w.losesReplicasHost()
+			for done := false; !done; {
+				entries, isLast, err := NextRetirement(w.now, State{Ledger: w.ledger}, new(w.view()), restoreOn("host-c"), "web")
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, e := range entries {
+					w.commit(e)
+				}
+				done = isLast
+			}
+			w.step()
+			record, _ := w.ledger.StoredGuest(uuidOf("web"))
+			if err := record.MayRun("host-c", 0); err != nil || !record.Spec.Protected {
+				t.Errorf("on its new host: got %v in %+v, want it protected and allowed to run", err, record)
+			}
+			if !record.Superseded("host-e", 3) || record.MayTakeOver("host-b", 3) == nil {
+				t.Errorf("got %+v, want neither old copy to run again", record)
+			}
+			if !w.ledger.WasRetired(uuidOf("web"), 3) || w.ledger.WasRetired(uuidOf("web"), record.Issued+1) {
+				t.Errorf("got %+v, want the old copies retired, and no later replica", w.ledger.PassedOver)
+			}
+		})
+	}
+}
+
+func TestTwoHostsNeverFinishARestoreOfOneGuest(t *testing.T) {
+	request := restoreOn("host-c")
+	request.Do = wire.RestoreFinish
+	other := ft.RestoreProgress{UUID: request.UUID, Host: "host-d", New: true, Stage: ft.RestoreCompleting}
+	if err := CheckOnlyRestore([]ft.RestoreProgress{other}, request); err == nil {
+		t.Error("a second host may finish the restore")
+	}
+	other.Stage = ft.RestoreReady
+	if err := CheckOnlyRestore([]ft.RestoreProgress{other}, request); err != nil {
+		t.Errorf("a restore that is only prepared elsewhere: %v", err)
+	}
+}
+
+func TestAStopForARollbackIsNotTheOwners(t *testing.T) {
+	for _, rollingBack := range []bool{false, true} {
+		w := mirrorWorld(t, FailoverAuto)
+		w.primary(stopped, func(g *ft.Guest) { g.Stopped, g.RollingBack = ft.StopDestroyed, rollingBack })
+		w.replica()
+		w.step()
+		w.newLeader()
+		w.loses()
+		if changes := w.verdict().Changes; (changes == "") != rollingBack {
+			t.Errorf("stopped by a rollback: %v; a failover would change %q", rollingBack, changes)
+		}
+	}
+}
