@@ -28,9 +28,10 @@ func Draw(seed uint64) List {
 	if d.dice.IntN(5) == 0 {
 		d.add(withConfirm)
 	}
-	if rollsBack(seed) {
+	switch cluster := d.dice.IntN(6); {
+	case rollsBack(seed), cluster < 4:
 		d.add(withArchive)
-	} else if d.dice.IntN(3) == 0 {
+	case cluster == 4:
 		d.add(withOlderLedger)
 	}
 	guests := d.oneOf("g1|g1|g1 g2")
@@ -52,7 +53,20 @@ func Draw(seed uint64) List {
 			}
 		}
 	}
+	d.addDisaster(d.oneOf(strings.ReplaceAll(guests, " ", "|")))
 	return d.list
+}
+
+// addDisaster ends a life with a disaster and its recovery. Half of the disasters hit a cluster that has converged first.
+func (d *drawing) addDisaster(guest string) {
+	if d.dice.IntN(2) == 0 {
+		d.add("converge; wait 12")
+	}
+	steps := d.choose(disasters)
+	for strings.Contains(steps, "HIT") {
+		steps = strings.Replace(steps, "HIT", d.oneOf("lose|lose|lose|wipe|wipe|reinstall"), 1)
+	}
+	d.add(d.fill(steps, guest) + "; recover")
 }
 
 type drawing struct {

@@ -19,6 +19,7 @@ const (
 	Answer      Check = "a command ends in time, and with a reason"
 	Advice      Check = "advice helps"
 	Lossless    Check = "advice that loses data comes last, and says how much"
+	DeadEnd     Check = "advice brings a guest back with the newest data that are left"
 	Expectation Check = "a command does what is expected"
 )
 

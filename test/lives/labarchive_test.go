@@ -21,6 +21,7 @@ import (
 // its points must be a state that the guest has had, and is counted in checked.
 func (w *labWorld) startArchive(t *testing.T, checked *int) {
 	site := t.TempDir()
+	w.archive = store.Store{Dir: site + "/points"}
 	must(t, os.Symlink(w.dir+"/pki", site+"/ca"))
 	must(t, os.WriteFile(site+"/archive.toml", []byte("directory = '"+site+"/points'\nevery = '5s'\nkeep_all = '10m'\nkeep_free = '64MiB'\n"), 0o600))
 	must(t, lab("client", "ip", "address", "add", "10.77.0.1/24", "dev", "mgmt"))
@@ -39,7 +40,7 @@ func (w *labWorld) startArchive(t *testing.T, checked *int) {
 	})
 	t.Cleanup(func() {
 		stop()
-		*checked += checkPoints(t, store.Store{Dir: site + "/points"})
+		*checked += checkPoints(t, w.archive)
 		if panicked.MatchString(log.String()) {
 			t.Error("the archive has panicked")
 		}
@@ -47,6 +48,16 @@ func (w *labWorld) startArchive(t *testing.T, checked *int) {
 			t.Logf("the archive:\n%s", &log)
 		}
 	})
+}
+
+func (w *labWorld) NewestPoint(uuid string) Point {
+	guests, _ := w.archive.Guests() // an archive that has not joined yet has no restore point
+	for _, g := range guests {
+		if points, _ := g.Points(); g.UUID == uuid && len(points) > 0 {
+			return Point{Exists: true}
+		}
+	}
+	return Point{}
 }
 
 func checkPoints(t *testing.T, s store.Store) (checked int) {

@@ -45,12 +45,13 @@ v define /run/life.xml
 qemu-img convert -f raw -O qcow2 /run/lab/shared/writer $image
 qemu-img resize -q $image 8M
 v start $uuid`,
-	Shutdown: `v shutdown $uuid; for i in $(seq 25); do v list --uuid | grep -q $uuid || exit 0; sleep 0.2; done; exit 1`,
-	Define:   `v dumpxml --inactive $uuid | sed '/<metadata>/,/<\/metadata>/d' >/run/life.xml; v define /run/life.xml`,
-	Undefine: `files=$(v domblklist $uuid | awk '{print $2}'); v destroy $uuid || true; v undefine $uuid --managed-save; rm -f $files`,
-	Attach:   `v domstate $uuid | grep -q running; qemu-img create -q $images/$argument 8M; v attach-disk $uuid $images/$argument sdb --persistent --cache none`,
-	Detach:   `v domstate $uuid | grep -q running; v detach-disk $uuid sdb --persistent`,
-	Kill:     `name=$(v domname $uuid); pid=$(cat /run/libvirt/qemu/$name.pid); kill -9 $pid`,
+	Shutdown:         `v shutdown $uuid; for i in $(seq 25); do v list --uuid | grep -q $uuid || exit 0; sleep 0.2; done; exit 1`,
+	Define:           `v dumpxml --inactive $uuid | sed '/<metadata>/,/<\/metadata>/d' >/run/life.xml; v define /run/life.xml`,
+	Undefine:         `files=$(v domblklist $uuid | awk '{print $2}'); v destroy $uuid || true; v undefine $uuid --managed-save; rm -f $files`,
+	Attach:           `v domstate $uuid | grep -q running; qemu-img create -q $images/$argument 8M; v attach-disk $uuid $images/$argument sdb --persistent --cache none`,
+	Detach:           `v domstate $uuid | grep -q running; v detach-disk $uuid sdb --persistent`,
+	RemoveDefinition: `v destroy $uuid || true; v undefine $uuid --keep-nvram`,
+	Kill:             `name=$(v domname $uuid); pid=$(cat /run/libvirt/qemu/$name.pid); kill -9 $pid`,
 
 	AttachOff: `is_off; if v domblklist $uuid | grep -q sdb; then exit 1; fi
 qemu-img create -q $images/$argument 8M; qemu-io -f raw -c 'write -q -P 7 1M 1M' $images/$argument; v attach-disk $uuid $images/$argument sdb --config --cache none`,
@@ -69,6 +70,9 @@ func (w *labWorld) Act(on ft.HostID, uuid string, action Action, argument string
 
 var roleInMetadata = regexp.MustCompile(`<(?:\w+:)?pair [^>]*role=.(\w+)`)
 
+// wasInSync matches the metadata of a replica whose copy has finished, and those of a former primary.
+var wasInSync = regexp.MustCompile(`<(?:\w+:)?pair [^>]*state=.(?:un)?protected`)
+
 // Copies reads libvirt's files, because a host may be off.
 func (w *labWorld) Copies(uuid string) (all []Copy) {
 	for _, h := range Hosts {
@@ -78,7 +82,9 @@ func (w *labWorld) Copies(uuid string) (all []Copy) {
 		}
 		if doc := cmp.Or(live, definitionIn(w.file(h, "libvirt/qemu"), uuid)); doc != "" {
 			role := roleInMetadata.FindStringSubmatch(doc)
-			all = append(all, Copy{Host: h, Active: live != "", Marked: role != nil, Replica: role != nil && role[1] == "secondary"})
+			c := Copy{Host: h, Active: live != "", Marked: role != nil, Replica: role != nil && role[1] == "secondary"}
+			c.Complete = slices.Contains(w.Images(h), w.images[uuid]) && (!c.Replica || wasInSync.MatchString(doc))
+			all = append(all, c)
 		}
 	}
 	return all
@@ -97,7 +103,7 @@ func definitionIn(dir, uuid string) string {
 func (w *labWorld) Images(on ft.HostID) (all []string) {
 	files, _ := os.ReadDir(w.file(on, "lib/libvirt/images"))
 	for _, f := range files {
-		all = append(all, f.Name())
+		all = append(all, imageName(f.Name()))
 	}
 	return all
 }

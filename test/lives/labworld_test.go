@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/archive/store"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 )
@@ -64,6 +65,8 @@ type labWorld struct {
 	read   map[string]int
 	off    map[ft.HostID]bool
 	damage error
+	// archive is the directory of the restore points.
+	archive store.Store
 	// A rollback takes the numbers of a guest's records back, and versions must not go back. Both maps are by UUID.
 	rollbacks     atomic.Int32
 	newest, shift map[string]uint64
@@ -124,9 +127,12 @@ const keepConsole = `#!/bin/sh
 `
 
 func (w *labWorld) Cause(on ft.HostID, event Event) (err error) {
-	w.off[on] = repairs[event] == PowerOn
+	w.off[on] = repairs[event] == PowerOn || event == Wipe || event == Reinstall
 	if part, is := strings.CutPrefix(string(event), "without-"); is {
 		return errors.Join(lab("hostup", string(on)), execute("../lab/lack", string(on), part), lab("agent", string(on), "start"))
+	}
+	if event == Wipe || event == Reinstall {
+		return w.erase(on, event == Reinstall)
 	}
 	if event == FillPool {
 		return execute("../lab/lack", string(on), "room")
@@ -138,6 +144,19 @@ func (w *labWorld) Cause(on ft.HostID, event Event) (err error) {
 	for _, command := range labCommands[event] {
 		words := strings.Fields(command)
 		err = errors.Join(err, lab(append([]string{words[0], string(on)}, words[1:]...)...))
+	}
+	return err
+}
+
+// erase deletes the images of a host that is off, and with definitions also its guests.
+func (w *labWorld) erase(on ft.HostID, definitions bool) (err error) {
+	files, _ := filepath.Glob(w.file(on, "lib/libvirt/images/*"))
+	if definitions {
+		guests, _ := filepath.Glob(w.file(on, "libvirt/qemu/*.xml"))
+		files = append(files, guests...)
+	}
+	for _, file := range files {
+		err = errors.Join(err, os.Remove(file))
 	}
 	return err
 }

@@ -41,7 +41,8 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	`without (pool|bridge|memory) HOST|fill-pool HOST|regain( HOST)?`,
 	`(advice|prove) GUEST`,
 	`wait SECONDS`,
-	`join|sweep|converge`,
+	`disaster( (lose|wipe|reinstall)=HOST)+`,
+	`join|sweep|converge|recover`,
 }, "|") + `)$`))
 
 // Parse reads a list. A # begins a comment.

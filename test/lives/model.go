@@ -35,6 +35,10 @@ type guest struct {
 	forsaken bool
 	// restoring means that a rollback may still stop and start it, although its command has ended.
 	restoring bool
+	// left is what a disaster has left of its data, until it runs again.
+	left remains
+	// retired has the version of each old copy that its restore has replaced, until that copy is discarded.
+	retired map[ft.HostID]uint64
 }
 
 // wish has the values that are right. There are several after a command that may or may not have had its effect.
@@ -64,6 +68,9 @@ func (g *guest) access(a Access) error {
 		if !g.forsaken {
 			return found(Stale, "%s runs on %s with version %d of %s, after it has flushed version %d on %s", g.name, a.Host, a.Found, a.Image, last, g.home)
 		}
+		if err := g.checkNewest(a); err != nil {
+			return err
+		}
 		g.forsaken = false
 		for image := range g.flushed {
 			g.flushed[image] = 0
@@ -76,7 +83,7 @@ func (g *guest) access(a Access) error {
 		g.deleted, g.mayReturn = false, false
 	}
 	g.flushed[a.Image] = max(g.flushed[a.Image], a.Flushed)
-	g.home, g.ranAt = a.Host, time.Now()
+	g.home, g.ranAt, g.left = a.Host, time.Now(), remains{}
 	return nil
 }
 
@@ -95,6 +102,7 @@ func (g *guest) begins(args Step) {
 	switch args[0] {
 	case "start", "failover":
 		g.runs.ask(false, true)
+		g.mayReturn = g.mayReturn || g.deleted && args[0] == "failover" && args.has("--force")
 		g.forsaken = g.forsaken || args.has("--outdated")
 		if args.has("--force") || args.has("--outdated") { // the replica may lack a new disk
 			delete(g.flushed, g.data)
@@ -104,6 +112,8 @@ func (g *guest) begins(args Step) {
 	case "restore":
 		g.restoring = true
 		g.runs.ask(false, true, false)
+	case "discard":
+		delete(g.retired, ft.HostID(args[2]))
 	case "autostart":
 		g.autostart = true
 	}

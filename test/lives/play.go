@@ -35,6 +35,10 @@ type player struct {
 	// last is the list's last command, for the step expect.
 	last  *command
 	disks int // counts those that were attached
+	// played counts the steps of the list.
+	played int
+	// cannotEnd means that a disaster has left something that the ending of a life cannot repair, such as a guest without any data.
+	cannotEnd bool
 	// failure is the first thing that has gone wrong. Nothing waits once it is set.
 	failure error
 }
@@ -47,7 +51,7 @@ func Play(world World, list List, skips Skips, story io.Writer) (List, error) {
 	p.awaitLeader()
 	for i, step := range list {
 		step = step.plain()
-		p.step = step
+		p.step, p.played = step, i
 		p.tell("> %s", step)
 		if resolved, ok := p.resolve(step); ok {
 			p.play(resolved)
@@ -60,6 +64,9 @@ func Play(world World, list List, skips Skips, story io.Writer) (List, error) {
 		}
 	}
 	p.step = nil
+	if p.cannotEnd {
+		return list, nil
+	}
 	p.tell("the ending")
 	p.finish()
 	return list, p.failure
@@ -107,6 +114,10 @@ func (p *player) play(s Step) {
 		p.sweep()
 	case "converge":
 		p.converge()
+	case "disaster":
+		p.disaster(s[1:])
+	case "recover":
+		p.recoverAll()
 	case "without":
 		p.bootWithout(s[1], ft.HostID(s[2]))
 	case "fill-pool":
@@ -142,6 +153,7 @@ func (p *player) observe() {
 	for _, g := range p.guests {
 		for _, a := range p.world.Accesses(g.uuid) {
 			if a.RolledBack {
+				p.fail(p.restoredOn(g, a.Host))
 				g.rolledBackTo(a.Host, a.Flushed)
 				continue
 			}
@@ -150,6 +162,7 @@ func (p *player) observe() {
 			}
 			p.fail(g.access(a))
 		}
+		p.fail(p.checkRetired(g))
 	}
 	if err := p.world.Damage(); err != nil {
 		p.fail(found(Damage, "%v", err))

@@ -25,6 +25,10 @@ import (
 // pointContent is what each point of each guest has on its first disk.
 var pointContent = bytes.Repeat([]byte("point "), virtsim.RollbackBytes)[:virtsim.RollbackBytes]
 
+// pointDefinition is the definition in each restore point.
+const pointDefinition = `<domain><memory unit='MiB'>2048</memory><os/><devices>
+<disk type='file' device='disk'><driver type='qcow2'/><source file='/images/first.qcow2'/><target dev='vda'/></disk></devices></domain>`
+
 // simArchive speaks the archive's protocol to the agents. It pulls nothing, because NBD cannot read their disks.
 // It lies, too: it calls each guest "archived", and says that each has run there.
 type simArchive struct {
@@ -56,6 +60,7 @@ func (w *simWorld) startArchive(t *testing.T, ca *apitest.CA) {
 		}
 		time.Sleep(200 * time.Millisecond)
 	}
+	go a.takePoints(t.Context())
 	for _, host := range Hosts {
 		go a.keepLine(t.Context(), host)
 	}
@@ -100,13 +105,23 @@ func (a simArchive) answer(ctx context.Context, conn *stream.Conn, e stream.Erra
 		}
 		return fmt.Errorf("%s has no replica in sync", e.Source.UUID)
 	case stream.Describe:
-		return conn.Send(stream.Description{Newest: 1, Offer: stream.Offer{Disks: disks, Unread: []string{"vdb"}, Definition: "<domain><os/><devices/></domain>"}})
+		return conn.Send(stream.Description{Newest: 1, Offer: stream.Offer{Disks: disks, Unread: a.unread(e.Source.UUID), Definition: pointDefinition}})
 	case stream.SendAll, stream.SendDiffering, stream.SendChanged:
 		conn.Send(stream.Selection{Blocks: extent.Between(0, virtsim.RollbackBytes)})
 		return conn.Supply(disks, func(_ int, p []byte, offset uint64) error { copy(p, pointContent[offset:]); return nil })
 	default:
 		return conn.Send(nil)
 	}
+}
+
+// unread returns the disks that a restore leaves as they are. If the guest has lost an image, its second disk is detached instead.
+func (a simArchive) unread(uuid string) []string {
+	for _, c := range a.world.Copies(uuid) {
+		if !c.Replica && !c.Complete {
+			return nil
+		}
+	}
+	return []string{"vdb"}
 }
 
 func (a simArchive) names() map[string]string {

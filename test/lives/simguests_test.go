@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -48,6 +48,8 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 	case Undefine:
 		h.Delete(uuid)
 		return nil
+	case RemoveDefinition:
+		return errors.Join(h.KVM().Destroy(ctx, uuid), h.KVM().Undefine(ctx, uuid))
 	case AttachOff, DetachOff, AddMemory, WriteOff:
 		return h.changeOff(uuid, action, argument)
 	case Attach, Detach:
@@ -114,7 +116,7 @@ func (w *simWorld) watchGuests() {
 	}
 	w.qemus.Stored = func(q *qemusim.QEMU, image string, was, is qemusim.Content) {
 		q.Wrote++
-		a := Access{Host: q.Host().Name, Image: path.Base(image), Found: was.Version()}
+		a := Access{Host: q.Host().Name, Image: imageName(image), Found: was.Version()}
 		if w.qemus.Flushes(q) {
 			a.Flushed = is.Version()
 		}
@@ -155,7 +157,7 @@ func (w *simWorld) boots(d *qemusim.Domain) {
 func versionsOf(d *qemusim.Domain) map[string]uint64 {
 	versions, contents := map[string]uint64{}, d.Contents()
 	for _, k := range d.Definition().Disks {
-		versions[path.Base(k.Image)] = contents[k.Target].Version()
+		versions[imageName(k.Image)] = contents[k.Target].Version()
 	}
 	return versions
 }
@@ -166,7 +168,9 @@ func (w *simWorld) Copies(uuid string) (all []Copy) {
 	for _, name := range Hosts {
 		if d := w.hosts[name].KVM().Domain(uuid); d != nil {
 			g := d.Guest()
-			all = append(all, Copy{Host: name, Active: d.QEMU != nil, Marked: g.Pair != nil, Replica: g.IsReplica(), Versions: versionsOf(d)})
+			lacksImage := slices.ContainsFunc(d.Definition().Disks, func(k ft.DiskSpec) bool { return !w.hosts[name].KVM().Images[k.Image] })
+			complete := !lacksImage && (!g.IsReplica() || g.Pair.State().WasInSync())
+			all = append(all, Copy{Host: name, Active: d.QEMU != nil, Marked: g.Pair != nil, Replica: g.IsReplica(), Complete: complete, Versions: versionsOf(d)})
 		}
 	}
 	return all
@@ -176,7 +180,7 @@ func (w *simWorld) Images(on ft.HostID) (all []string) {
 	w.qemus.Lock()
 	defer w.qemus.Unlock()
 	for image := range w.hosts[on].KVM().Images {
-		all = append(all, path.Base(image))
+		all = append(all, imageName(image))
 	}
 	return all
 }

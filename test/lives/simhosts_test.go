@@ -59,6 +59,8 @@ func (w *simWorld) Cause(on ft.HostID, event Event) (err error) {
 		h.KVM().Regain()
 		h.KVM().Lose(simParts[event])
 		return h.boot()
+	case Wipe, Reinstall:
+		h.EraseImages(event == Reinstall)
 	case FillPool:
 		h.KVM().FillPool()
 	case Regain:
@@ -197,6 +199,9 @@ func (h *simHost) reachesRelay(context.Context) error {
 
 func (h *simHost) isolate(cut bool) {
 	h.cut = cut
+	h.world.qemus.Lock()
+	h.world.isolated[h.name] = cut
+	h.world.qemus.Unlock()
 	var alone [][]string
 	for _, other := range h.world.hosts {
 		if other.cut {

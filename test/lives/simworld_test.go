@@ -31,8 +31,10 @@ type simWorld struct {
 	booting  map[*qemusim.QEMU]time.Time
 	accesses map[string][]Access
 	damage   error
-	archived map[string]string // has a key for the UUID of each guest
-	mixtures map[uint64]bool   // by their versions
+	archived map[string]string   // has a key for the UUID of each guest
+	mixtures map[uint64]bool     // by their versions
+	points   map[string]simPoint // by UUID
+	isolated map[ft.HostID]bool  // the hosts that the archive cannot reach
 }
 
 const simConfig = `
@@ -72,7 +74,7 @@ func newSimWorld(t *testing.T, list List, log zerolog.Logger) *simWorld {
 	w := &simWorld{
 		net: memnet.New(rand.New(rand.NewPCG(1, 2))), hosts: map[ft.HostID]*simHost{}, log: log,
 		qemus: machines.World(), booting: map[*qemusim.QEMU]time.Time{}, accesses: map[string][]Access{},
-		archived: map[string]string{}, mixtures: map[uint64]bool{},
+		archived: map[string]string{}, mixtures: map[uint64]bool{}, points: map[string]simPoint{}, isolated: map[ft.HostID]bool{},
 	}
 	machines.Rewritten = w.rewritten
 	w.net.SetAll(memnet.Link{Delay: time.Millisecond})

@@ -24,6 +24,8 @@ type World interface {
 	Images(on ft.HostID) []string
 	// Accesses returns what a guest has done to its disks since the last call, in order.
 	Accesses(uuid string) []Access
+	// NewestPoint returns what the archive has of a guest.
+	NewestPoint(uuid string) Point
 	// Damage returns what the world itself has found wrong, such as a panic or a block that was read back wrong.
 	Damage() error
 }
@@ -78,8 +80,17 @@ type Copy struct {
 	Active  bool // it has a process
 	Marked  bool // it has the metadata of ftagent
 	Replica bool // they say that it is a replica
+	// Complete means that all its images exist, and that it is no replica whose copy has not finished.
+	Complete bool
 	// Versions has the version of each image, by its file name. It is nil if the world cannot look into images.
 	Versions map[string]uint64
+}
+
+// Point is the newest restore point of a guest.
+type Point struct {
+	Exists bool
+	// Version is that of its first disk, and Previous that of the restore point before it. Both are 0 if the world cannot look into images.
+	Version, Previous uint64
 }
 
 // Access is the boot of a guest from a disk, or a write to it. A later content of a disk has a higher version.

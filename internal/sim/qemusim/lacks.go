@@ -30,6 +30,18 @@ func (h *Host) Lose(part Part) {
 	}
 }
 
+// Erase deletes all images of a host on which nothing runs, and with definitions also its guests. The world must be locked.
+func (h *Host) Erase(definitions bool) {
+	for image := range h.Images {
+		h.empty(image)
+	}
+	clear(h.Images)
+	clear(h.Internal)
+	if definitions {
+		clear(h.domains)
+	}
+}
+
 // FillPool makes each write to a replica on the host fail. Sparse images can still be created.
 func (h *Host) FillPool() {
 	h.w.mu.Lock()

@@ -14,7 +14,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/rollback"
-	"ftagent/internal/sim/qemusim"
 )
 
 // RollbackBytes is how much noise a rollback sees at the start of a simulated disk, which has versions and no bytes.
@@ -26,7 +25,7 @@ const (
 	writeTakes  = 500 * time.Millisecond
 )
 
-var errOnlyInPlace = errors.New("a simulated guest gets no disk and no firmware from a point")
+var errOnlyDisks = errors.New("a simulated guest gets no secret and no firmware from a restore point")
 
 func (l libvirt) FileStamp(ctx context.Context, file string) (ft.FileStamp, error) {
 	return l.Stamp(ctx, file)
@@ -39,21 +38,23 @@ func (libvirt) LocalPools(context.Context) ([]wire.SelftestPool, error) {
 	return []wire.SelftestPool{{Name: "default", Type: "dir", Path: "/images"}}, nil
 }
 
-func (l libvirt) RolledBack(doc string, without []string, _ string) (string, error) {
+func (l libvirt) RolledBack(doc string, without []string, restored string) (string, error) {
 	doc, _, err := l.WithoutDisks(doc, without)
-	return doc, err
+	if err != nil {
+		return "", err
+	}
+	return withNewImages(doc, restored)
 }
 
 func (libvirt) FreeBytes(context.Context, string) (uint64, bool)     { return 0, false }
-func (libvirt) TryDefinition(context.Context, string) error          { return errOnlyInPlace }
-func (libvirt) Variables(string) (ft.DiskSpec, error)                { return ft.DiskSpec{}, errOnlyInPlace }
-func (libvirt) FindSecret(context.Context, string) (string, error)   { return "", errOnlyInPlace }
-func (libvirt) PutTPM(context.Context, string, string, []byte) error { return errOnlyInPlace }
+func (libvirt) Variables(string) (ft.DiskSpec, error)                { return ft.DiskSpec{}, errOnlyDisks }
+func (libvirt) FindSecret(context.Context, string) (string, error)   { return "", errOnlyDisks }
+func (libvirt) PutTPM(context.Context, string, string, []byte) error { return errOnlyDisks }
 
 // Opener returns how a rollback reaches the images of this host.
 func (l libvirt) Opener() rollback.Opener {
 	return func(ctx context.Context, doc string, specs []ft.DiskSpec, writable func(int) bool, work func([]rollback.Image) error) error {
-		def, err := qemusim.Read(doc)
+		def, err := readDefinition(doc)
 		if err := errors.Join(err, clock.Sleep(ctx, serverTakes)); err != nil {
 			return err
 		}
