@@ -144,8 +144,8 @@ func EmptyReplicaInTheWay(l *ledger.Ledger, v *ft.View, r wire.RestoreRequest) [
 // NextRetirement returns the next entries with which the ledger retires the old copies of a lost guest, before its restore finishes.
 // Call it again when they are committed, until done is true. pair is the name under which the guest is protected if it has no record.
 //
-// For a guest that moves to another host, the entries are those of a failover to an outdated replica. So voters and leaders of version 0.6
-// also stop each old copy that returns.
+// The entries are those of a failover to an outdated replica, so voters and leaders of version 0.6 also stop each old copy that returns.
+// There are none for an ordinary rollback, which resyncs its replicas.
 func NextRetirement(now time.Time, s State, v *ft.View, r wire.RestoreRequest, pair string) (entries []ledger.Entry, done bool, err error) {
 	d := &decision{now: now, state: s, view: v}
 	survey := d.surveyCopies(r.UUID, domainsOf(v, r.UUID))
@@ -155,10 +155,10 @@ func NextRetirement(now time.Time, s State, v *ft.View, r wire.RestoreRequest, p
 		pair = rights.Pair
 	}
 	isProtected := record.Spec.Protected && rights.UUID == r.UUID && rights.Guest.Protected()
+	hasOldCopies := len(survey.dead)+len(survey.usable)+len(survey.unusable) > 0
+	isRollback := !r.New && (!isProtected || !survey.isLost())
 	switch {
-	case !r.New && survey.isLost():
-		return []ledger.Entry{retirement(r.UUID, record.Issued)}, true, nil
-	case !r.New, !isProtected && len(survey.dead)+len(survey.usable)+len(survey.unusable) == 0:
+	case isRollback, !isProtected && !hasOldCopies:
 		return nil, true, nil
 	case rights.UUID == r.UUID && rights.Failing():
 		return []ledger.Entry{givenUpForRestore(*rights.Failover)}, false, nil
@@ -167,10 +167,6 @@ func NextRetirement(now time.Time, s State, v *ft.View, r wire.RestoreRequest, p
 		return entries, false, err
 	}
 	return takeoverByRestore(now, rights, record.Issued, r), true, nil
-}
-
-func retirement(uuid string, upTo int) ledger.Entry {
-	return ledger.Entry{Kind: ledger.EntryObserved, Retired: &ledger.PassedOver{UUID: uuid, UpTo: upTo, Retired: upTo}}
 }
 
 func givenUpForRestore(f ft.Failover) ledger.Entry {
@@ -217,7 +213,7 @@ func takeoverByRestore(now time.Time, rights ft.ServingRights, issued int, r wir
 		note.Stopped = ft.StopShutOff
 	}
 	return []ledger.Entry{
-		retirement(r.UUID, generation-1),
+		{Kind: ledger.EntryObserved, Retired: &ledger.PassedOver{UUID: r.UUID, UpTo: begun.Outdated, Retired: begun.Outdated}},
 		{Kind: ledger.EntryFailover, Stamped: ft.Stamped{By: r.By}, Failover: &begun},
 		noteEntry(rights.Pair, r.UUID, note),
 	}

@@ -46,6 +46,8 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 		return refuse("is not the guest %s on %s", r.Source.UUID, r.Host)
 	case g.Pair == nil:
 		return nil
+	case g.Stopped == ft.StopSaved:
+		return hasSavedMemory(r, g.ImageMissing)
 	case s.Ledger.ServingRights(g.Pair.Name).Diskless:
 		return refuse("has a failed disk on %s, and must move to its replica first", r.Host)
 	}
@@ -54,6 +56,16 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 		return refuse("has moved to %s", home)
 	}
 	return err
+}
+
+// hasSavedMemory is the refusal for a guest whose saved memory would not fit the disks of a restore point.
+func hasSavedMemory(r wire.RestoreRequest, cannotStart bool) error {
+	name := text.Shell(r.Guest)
+	hint := fmt.Sprintf("to discard that memory, run on %s: virsh managedsave-remove %s", r.Host, name)
+	if !cannotStart {
+		hint = fmt.Sprintf("first run ftctl start %s; or, %s", text.Shell(r.Guest), hint)
+	}
+	return &ft.Fault{Code: ft.FaultRefused, Text: r.Guest + " has saved memory, which would not fit other disks", Hint: hint, NotApplied: true}
 }
 
 // PublishRestores adds the restores that the hosts report to a status. No advice may lead an operator to start a guest during its restore.

@@ -101,8 +101,12 @@ func (p *player) followStatus(g *guest) {
 	words, advice := strings.Fields(line.Help.Line), advised(line.Help.Line)
 	switch {
 	case len(advice) > 0:
-		if p.follow(advice[0], brief(line)) == nil {
+		done := p.follow(advice[0], brief(line))
+		if done == nil {
 			return
+		}
+		if onlyClearedTheWay := done[0] == "resume"; onlyClearedTheWay {
+			p.run(advice[0])
 		}
 	case len(words) > 1 && words[0] == "virsh" && p.healthy(line.Help.On):
 		g.runs.ask(false, true)

@@ -18,14 +18,19 @@ const commandsMax = 8
 var (
 	// addFlag matches a hint that asks for the same command with one more flag.
 	addFlag = regexp.MustCompile(`(?:use|add) (--force)|(--no-undo) accepts`)
-	// undefineOn matches advice to remove a definition.
-	undefineOn = regexp.MustCompile(`on (host-[a-e]): (?:virsh destroy \S+; )?virsh undefine`)
+	// removeOn matches advice to remove a definition or saved memory.
+	removeOn = regexp.MustCompile(`on (host-[a-e]): (?:virsh destroy \S+; )?virsh (undefine|managedsave-remove)`)
 	// tryAgainIn matches a hint that names the time to wait.
 	tryAgainIn = regexp.MustCompile(`try again in (\d\w*s)`)
 )
 
-// RemoveDefinition is virsh destroy and virsh undefine, which keep the guest's images.
-const RemoveDefinition Action = "remove-definition"
+// The actions that ftctl's hints ask of an owner.
+const (
+	RemoveDefinition Action = "remove-definition" // virsh destroy and virsh undefine, which keep the guest's images
+	RemoveSaved      Action = "managedsave-remove"
+)
+
+var removals = map[string]Action{"undefine": RemoveDefinition, "managedsave-remove": RemoveSaved}
 
 // remains is the newest data of a guest that a disaster has left.
 type remains struct {
@@ -141,8 +146,8 @@ func (p *player) adviceFor(g *guest, line ft.GuestLine) string {
 
 // followVirsh reports whether some advice is a command of virsh, and runs it.
 func (p *player) followVirsh(g *guest, line ft.GuestLine, advice string) bool {
-	if match := undefineOn.FindStringSubmatch(advice); match != nil {
-		p.act(g, ft.HostID(match[1]), RemoveDefinition, "")
+	if match := removeOn.FindStringSubmatch(advice); match != nil {
+		p.act(g, ft.HostID(match[1]), removals[match[2]], "")
 		p.sleep(heardWithin)
 		return true
 	}
@@ -158,7 +163,7 @@ func (p *player) followVirsh(g *guest, line ft.GuestLine, advice string) bool {
 
 // followHint does what the hint of a refused command asks for. It returns the command to run next, or nil to read the status again.
 func (p *player) followHint(g *guest, refused Step, hint string) (next Step, commands int) {
-	if undefineOn.MatchString(hint) {
+	if removeOn.MatchString(hint) {
 		p.followVirsh(g, ft.GuestLine{}, hint)
 		return refused, 1
 	}

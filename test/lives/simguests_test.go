@@ -48,6 +48,8 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 	case Undefine:
 		h.Delete(uuid)
 		return nil
+	case RemoveSaved:
+		return h.KVM().RemoveSaved(ctx, uuid)
 	case RemoveDefinition:
 		return errors.Join(h.KVM().Destroy(ctx, uuid), h.KVM().Undefine(ctx, uuid))
 	case AttachOff, DetachOff, AddMemory, WriteOff:

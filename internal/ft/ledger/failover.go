@@ -287,7 +287,7 @@ func restoreEvent(f ft.Failover) ft.Event {
 	ev := ft.Event{Kind: ft.EventOperator, Pair: f.Pair, Host: f.To}
 	switch f.Phase {
 	case ft.FailoverIntent:
-		ev.Text = fmt.Sprintf("%s has no usable copy left, and moves%s to %s for its restore", f.Called(), f.Whence(), f.To)
+		ev.Text = fmt.Sprintf("%s has no usable copy left, and is restored on %s", f.Called(), f.To)
 	case ft.FailoverDone:
 		ev.Text = fmt.Sprintf("the old copies of %s are retired; each that returns is stopped, and kept until ftctl discard", f.Called())
 	case ft.FailoverFailed:

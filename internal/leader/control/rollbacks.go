@@ -84,11 +84,25 @@ func (l *Controller) retireCopies(ctx context.Context, v *ft.View, r wire.Restor
 			return again
 		case err != nil:
 			return unwritten(err, "the old copies are retired")
-		case done && (!r.New || len(entries) == 0 || l.awaitHome(ctx, r)):
+		case done && len(entries) == 0:
 			return nil
+		case done && l.awaitHome(ctx, r):
+			return l.forgetOldReplicas(ctx, r)
 		}
 	}
 	return again
+}
+
+// forgetOldReplicas gives a lost guest that is restored on its own host metadata without replicas. Otherwise that host would resync or
+// remove the retired replicas that its old metadata name.
+func (l *Controller) forgetOldReplicas(ctx context.Context, r wire.RestoreRequest) error {
+	if r.New {
+		return nil
+	}
+	record, _ := new(l.Voter.Ledger()).StoredGuest(r.UUID)
+	note := l.record(record.Pair).Guest
+	guest := ft.Half{Domain: r.Guest, Host: r.Host, UUID: r.UUID}
+	return l.setPair(ctx, guest, new(note.Settings.Primary(record.Pair, note.Generation)))
 }
 
 // awaitHome reports whether the takeover of a restore has ended, and has made the restore's host the guest's home.

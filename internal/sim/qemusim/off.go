@@ -139,6 +139,14 @@ func (h *Host) IsSaved(ctx context.Context, uuid string) (saved bool, err error)
 	return saved, err
 }
 
+// RemoveSaved discards the saved memory of a guest.
+func (h *Host) RemoveSaved(ctx context.Context, uuid string) error {
+	return h.on(ctx, uuid, func(d *Domain) error {
+		d.RemoveSaved()
+		return nil
+	})
+}
+
 // SetSavedPair sets the metadata with which a guest would continue from its saved memory.
 func (h *Host) SetSavedPair(ctx context.Context, uuid string, m ft.PairMark) error {
 	return h.on(ctx, uuid, func(d *Domain) error {
