@@ -13,6 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	packageRoot = "/nonexistent"
 	testscript.Main(m, map[string]func(){
 		"ftagent": func() { os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr)) },
 	})

@@ -19,6 +19,9 @@ import (
 	notification "ftagent/internal/monitor/notify"
 )
 
+// packageRoot is the directory under which the package's systemd unit and its directories for programs are installed. Tests replace it.
+var packageRoot = "/"
+
 // validateMachine leaves out the agent of an archive if its configuration sets nothing, like the one that the package installs.
 func validateMachine(agentPath, archivePath string, stdout, stderr io.Writer) error {
 	if _, err := os.Stat(archivePath); err != nil {
@@ -66,7 +69,7 @@ func validateAgent(path string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return usageError{fmt.Errorf("%s: %w", path, err)}
 	}
-	for _, w := range slices.Concat(c.Warnings(), c.ServiceWarnings(os.DirFS("/")), missingPrograms(c)) {
+	for _, w := range slices.Concat(c.Warnings(), c.ServiceWarnings(os.DirFS(packageRoot)), missingPrograms(c)) {
 		fmt.Fprintf(stderr, "ftagent: warning: %s\n", text.Line(w))
 	}
 	fmt.Fprintf(stdout, "%s: good\n", path)
@@ -147,7 +150,11 @@ func missingPrograms(c *config.Config) (all []string) {
 			all = append(all, c.MistakeIn(fmt.Sprintf("notify[%d].program", i), err).Error())
 		}
 	}
+	packaged := config.Default()
 	for _, dir := range []string{c.Promotion.Programs, c.Group.Programs} {
+		if dir == packaged.Promotion.Programs || dir == packaged.Group.Programs {
+			dir = filepath.Join(packageRoot, dir)
+		}
 		_, wrong := (&promote.Leave{Programs: dir}).All()
 		all = append(all, wrong...)
 	}
