@@ -109,7 +109,7 @@ func (r *returning) rehearseAll(ctx context.Context, guests []returner) (accepte
 	}
 	for i, refusal := range r.left.refused {
 		if isResult := i == 0 && len(accepted) == 0; !isResult {
-			r.Warn("%v", refusal)
+			r.warnWithHint(refusal)
 		}
 	}
 	return accepted, nil
@@ -168,7 +168,7 @@ func (r *returning) bringAll(ctx context.Context, guests []returner) error {
 			return err
 		} else if err != nil {
 			is.Guest, is.UUID, is.Error, failed = g.Request.Guest, g.Request.UUID, err.Error(), failed+1
-			r.Warn("%v", err)
+			r.warnWithHint(err)
 		}
 		r.answer.Restores = append(r.answer.Restores, is)
 	}

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -55,6 +56,20 @@ func (r *returning) reportLeftAlone() {
 	}
 	for _, name := range phrase.InOrder(r.left.down) {
 		r.Warn("%s is down, and is left out because a host may still have newer data; see ftctl status %s", name, text.Shell(name))
+	}
+}
+
+// warnWithHint reports why restore --all could not restore one guest. Without the hint, the operator could only repeat the same command.
+func (r *returning) warnWithHint(err error) {
+	r.Warn("%v", err)
+	var hint string
+	if failure, is := errors.AsType[*exit.Error](err); is {
+		hint = failure.Hint
+	} else if fault, is := errors.AsType[*ft.Fault](err); is {
+		hint = fault.Hint
+	}
+	if hint != "" {
+		r.Warn("hint: %s", hint)
 	}
 }
 

@@ -4,8 +4,8 @@ package ft
 type LostGuest struct {
 	// Its own host is alive and still has its definition, so the guest is restored there. Left out: it is created again on another host.
 	InPlace bool `json:"in_place,omitempty"`
-	// The dead hosts that may have a copy and are not known to be off. A restore on another host requires that each is fenced or
-	// forgotten, or `--force`.
+	// The dead hosts that may have a copy and are not known to be off. A restore requires that each is fenced or forgotten, or
+	// `--force`.
 	Unconfirmed []HostID `json:"unconfirmed,omitempty"`
 	// The live hosts whose replica is incomplete or has no images. A restore on such a host removes that replica.
 	Empty []HostID `json:"empty,omitempty"`

@@ -29,13 +29,21 @@ func (d *decision) checkNewGuest(r wire.RestoreRequest) error {
 			return stillUsable(r.Guest, usable)
 		}
 	}
-	if len(survey.undecided) > 0 {
-		return mayBeElsewhere(r.Guest, phrase.SomeHosts(survey.undecided)+" does not report its guests")
-	}
-	if len(survey.unconfirmed) > 0 && !r.Force {
-		return mayStillRun(r.Guest, survey.unconfirmed)
+	if err := survey.checkSilentHosts(r); err != nil {
+		return err
 	}
 	return checkHostIsFree(d.view.Host(r.Host), r)
+}
+
+// checkSilentHosts refuses the restore of a lost guest while a host that may have a copy neither reports nor is known to be off.
+func (s copySurvey) checkSilentHosts(r wire.RestoreRequest) error {
+	if len(s.undecided) > 0 {
+		return mayBeElsewhere(r.Guest, phrase.SomeHosts(s.undecided)+" does not report its guests")
+	}
+	if len(s.unconfirmed) > 0 && !r.Force {
+		return mayStillRun(r.Guest, s.unconfirmed)
+	}
+	return nil
 }
 
 // checkNameIsFree refuses a restore whose guest would have the name of another guest. The replica of another guest is in the way only on

@@ -19,6 +19,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	refuse := func(format string, args ...any) error {
 		return &ft.Fault{Code: ft.FaultRefused, Text: r.Guest + " " + fmt.Sprintf(format, args...), Hint: "ftctl status", NotApplied: true}
 	}
+	d := &decision{now: now, state: s, view: v}
 	host := v.Host(r.Host)
 	switch {
 	case !canonicalUUID.MatchString(r.UUID), r.ID == "", !slices.Contains([]wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreClose}, r.Do):
@@ -38,7 +39,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	case !s.Ledger.Proofs.Archives[r.Source.Archive].Opened.Has(r.Source.UUID):
 		return refuse("is not among the guests in the invitation of the archive %s", r.Source.Archive)
 	case r.New:
-		return (&decision{now: now, state: s, view: v}).checkNewGuest(r)
+		return d.checkNewGuest(r)
 	}
 	g := host.Guest(r.UUID)
 	switch {
@@ -51,11 +52,16 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	case s.Ledger.ServingRights(g.Pair.Name).Diskless:
 		return refuse("has a failed disk on %s, and must move to its replica first", r.Host)
 	}
-	home, _, err := Home(now, s, v, g.Pair.Name, wire.PowerShutdown)
-	if err == nil && home != r.Host {
+	switch home, _, err := Home(now, s, v, g.Pair.Name, wire.PowerShutdown); {
+	case err != nil:
+		return err
+	case home != r.Host:
 		return refuse("has moved to %s", home)
 	}
-	return err
+	if survey := d.surveyCopies(r.UUID, domainsOf(v, r.UUID)); len(survey.usable) == 0 { // its own host has lost the images
+		return survey.checkSilentHosts(r)
+	}
+	return nil
 }
 
 // hasSavedMemory is the refusal for a guest whose saved memory would not fit the disks of a restore point.
