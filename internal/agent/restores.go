@@ -75,6 +75,9 @@ func (a *Agent) hostsArchives() host.Archives {
 		Freeze: func(ctx context.Context, at ft.HostID, r wire.FreezeRequest) error {
 			return a.peers.To(at).FreezeGuest(ctx, r)
 		},
+		PendingChange: func(ctx context.Context, at ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error) {
+			return a.peers.To(at).PendingChange(ctx, r)
+		},
 		HookGuards: a.hook.Guards,
 	}
 }

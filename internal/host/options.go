@@ -50,6 +50,8 @@ type Archives struct {
 	Lines *stream.Lines
 	// Freeze reaches FreezeGuest on another host.
 	Freeze func(ctx context.Context, at ft.HostID, r wire.FreezeRequest) error
+	// PendingChange reaches Host.PendingChange on another host.
+	PendingChange func(ctx context.Context, at ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)
 	// HookGuards reports whether libvirt's hook refuses to start a guest while a rollback writes its disks.
 	HookGuards func(context.Context) bool
 }

@@ -32,7 +32,7 @@ func (h *Host) buildProofs() {
 		h.addPart("test boots", h.proofs.booter.Run)
 	}
 	if l, can := o.Libvirt.(points.Libvirt); can && h.proofs.booter != nil {
-		replicas := points.OnHost{Replicas: h.replicas, Libvirt: l, Booting: h.proofs.booter.Booting, Freeze: o.Archives.Freeze}
+		replicas := points.OnHost{Replicas: h.replicas, Libvirt: l, Booting: h.proofs.booter.Booting, Freeze: o.Archives.Freeze, PendingChange: o.Archives.PendingChange}
 		h.proofs.points = points.NewSource(replicas, o.Settings.VerifyBandwidth, log)
 		h.addPart("restore points", h.proofs.points.Run)
 	}

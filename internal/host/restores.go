@@ -42,6 +42,16 @@ func (h *Host) FreezeGuest(ctx context.Context, peer ft.HostID, r wire.FreezeReq
 	return h.freezer.Freeze(ctx, r.UUID)
 }
 
+// PendingChange tells the host of a replica what has been changed in a guest of this host since the guest was shut off.
+func (h *Host) PendingChange(ctx context.Context, peer ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error) {
+	g := h.workers.Guest(r.UUID)
+	if !isProtectedPrimary(g) {
+		return wire.PendingChange{}, protect.Refuse(ft.RefusedNotHere, "%s has no such guest with a replica on %s", h.o.Name, peer)
+	}
+	change, err := h.mirror.PendingChange(ctx, r.UUID)
+	return wire.PendingChange{Change: change}, err
+}
+
 func (h *Host) buildRestorer() {
 	var open rollback.Opener
 	switch images := h.o.Libvirt.(type) {

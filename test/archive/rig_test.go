@@ -294,6 +294,8 @@ func (r *rig) ReadOnly(context.Context, wire.CatalogGuest) (points.ReadOnly, err
 
 func (r *rig) InSync(context.Context, wire.CatalogGuest) error { return nil }
 
+func (r *rig) CheckCurrent(context.Context, wire.CatalogGuest) error { return nil }
+
 func (r *rig) Locked(ctx context.Context, _ string, work func(context.Context) error) error {
 	return work(ctx)
 }

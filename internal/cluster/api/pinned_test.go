@@ -135,6 +135,8 @@ var callers = map[string]any{
 	"POST /v1/restores/order":  (*Client).RestoreGuest,
 	"POST /v1/replicas/freeze": (*Client).FreezeGuest,
 
+	"POST /v1/replicas/pending": (*Client).PendingChange,
+
 	"GET /v1/selftest/hosts/{host}":        (*Client).SelftestHost,
 	"GET /v1/selftest/hosts/{host}/{uuid}": (*Client).ReadSelftest,
 	"GET /v1/selftest/status":              (*Client).SelftestStatus,

@@ -22,6 +22,7 @@ type Restores interface {
 type RestoringHost interface {
 	RestoreGuest(ctx context.Context, peer ft.HostID, o wire.RestoreOrder) error
 	FreezeGuest(ctx context.Context, peer ft.HostID, r wire.FreezeRequest) error
+	PendingChange(ctx context.Context, peer ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)
 }
 
 func (s *Server) restoreRoutes(b Backend) map[string]route {
@@ -40,8 +41,9 @@ func (s *Server) restoreRoutes(b Backend) map[string]route {
 		"POST /v1/points":   {wire.AccessOperator, "point", s.onLeader(byBody(strict, b.RequestPoint))},
 		"POST /v1/restores": {wire.AccessAdmin, "restore", s.onLeader(restore)},
 
-		"POST /v1/restores/order":  {wire.AccessNone, "", s.here(sentBy(noAnswer(b.RestoreGuest), func(q wire.RestoreOrder) ft.HostID { return q.Leader }))},
-		"POST /v1/replicas/freeze": {wire.AccessNone, "", s.here(sentBy(noAnswer(b.FreezeGuest), func(q wire.FreezeRequest) ft.HostID { return q.By }))},
+		"POST /v1/restores/order":   {wire.AccessNone, "", s.here(sentBy(noAnswer(b.RestoreGuest), func(q wire.RestoreOrder) ft.HostID { return q.Leader }))},
+		"POST /v1/replicas/freeze":  {wire.AccessNone, "", s.here(sentBy(noAnswer(b.FreezeGuest), func(q wire.FreezeRequest) ft.HostID { return q.By }))},
+		"POST /v1/replicas/pending": {wire.AccessNone, "", s.here(sentBy(b.PendingChange, func(q wire.PendingChangeRequest) ft.HostID { return q.By }))},
 	}
 }
 
@@ -80,4 +82,9 @@ func (c *Client) FreezeGuest(ctx context.Context, r wire.FreezeRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, handlerTimeout)
 	defer cancel()
 	return c.until(ctx).call(ctx, http.MethodPost, "/v1/replicas/freeze", r, nil)
+}
+
+// PendingChange asks a guest's host for a change to the guest that its replicas do not have yet.
+func (c *Client) PendingChange(ctx context.Context, r wire.PendingChangeRequest) (wire.PendingChange, error) {
+	return post[wire.PendingChange](ctx, c, "/v1/replicas/pending", r)
 }

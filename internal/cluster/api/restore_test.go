@@ -30,3 +30,7 @@ func (b *backend) RestoreGuest(_ context.Context, peer ft.HostID, o wire.Restore
 func (b *backend) FreezeGuest(_ context.Context, peer ft.HostID, r wire.FreezeRequest) error {
 	return b.got("freeze guest", peer, r)
 }
+
+func (b *backend) PendingChange(_ context.Context, peer ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error) {
+	return wire.PendingChange{}, b.got("pending change", peer, r)
+}

@@ -78,6 +78,18 @@ type FreezeRequest struct {
 	Thaw bool      `json:"thaw,omitempty"`
 }
 
+// PendingChangeRequest asks a guest's host whether the guest was changed while it is off, before a replica is read for a restore point.
+type PendingChangeRequest struct {
+	By   ft.HostID `json:"by"`
+	UUID string    `json:"uuid"`
+}
+
+// PendingChange is the answer to a PendingChangeRequest.
+type PendingChange struct {
+	// Change describes what the replicas do not have yet; empty: they have everything.
+	Change string `json:"change,omitempty"`
+}
+
 // RestoreAction is what a RestoreRequest asks for.
 type RestoreAction string
 

@@ -21,10 +21,11 @@ import (
 type offGuest struct {
 	*protecttest.World
 	stamp ft.FileStamp // of each file; zero: there is none. Mu guards it.
+	agent *protecttest.Agent
 }
 
 func newOffGuest(t *testing.T, crashed bool) *offGuest {
-	g := &offGuest{protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"]), ft.FileStamp{Inode: 1, Bytes: 2, Modified: 3}}
+	g := &offGuest{World: protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"]), stamp: ft.FileStamp{Inode: 1, Bytes: 2, Modified: 3}}
 	mustOrder(t, g.World, "", "x")
 	err := g.Hosts["p"].Destroy(t.Context(), protecttest.GuestUUID)
 	g.Hosts["p"].Dom().Killed = crashed
@@ -41,6 +42,7 @@ func newOffGuest(t *testing.T, crashed bool) *offGuest {
 	}
 	d := g.Engine(t, "p", func(o *mirror.Options) { o.EndNotes = notes })
 	t.Cleanup(clock.Go(t.Context(), func(ctx context.Context) { _ = d.Run(ctx) }))
+	g.agent = d
 	g.after(func() {})
 	return g
 }
@@ -98,5 +100,21 @@ func TestAChangedImageWaitsForTheLedger(t *testing.T) {
 		g.wantOutdated(t, false)
 		g.after(func() { g.Freed = nil })
 		g.wantOutdated(t, true)
+	})
+}
+
+func TestAChangedImageIsPendingBeforeTheWatchHasSeenIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newOffGuest(t, false)
+		if change, err := g.agent.Driver.PendingChange(t.Context(), protecttest.GuestUUID); change != "" || err != nil {
+			t.Errorf("before the change: got %q, %v; want nothing", change, err)
+		}
+		g.Mu.Lock()
+		g.stamp.Modified++
+		g.Mu.Unlock()
+		change, err := g.agent.Driver.PendingChange(t.Context(), protecttest.GuestUUID)
+		if !strings.HasSuffix(change, "was changed while it was off") || err != nil {
+			t.Errorf("at the instant of the change: got %q, %v; want the image", change, err)
+		}
 	})
 }

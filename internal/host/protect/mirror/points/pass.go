@@ -35,6 +35,9 @@ type pass struct {
 func (p *pass) run(ctx context.Context, conn *stream.Conn) (end stream.End, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if err := conn.While(func() error { return p.replicas.CheckCurrent(ctx, p.request.Guest) }); err != nil {
+		return end, err
+	}
 	resting, err := p.replicas.Resting(ctx, p.request.Guest)
 	if err != nil {
 		return end, err

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"ftagent/internal/archive/definition"
 	"ftagent/internal/archive/stream"
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -21,6 +23,9 @@ import (
 
 // scratchReserve stays free beside the scratch files, or half of what was free if that is less.
 const scratchReserve = 2 << 30
+
+// pendingWithin is how long a pass waits for the guest's host to look for changes.
+const pendingWithin = 10 * time.Second
 
 // Libvirt is what a pass needs beside protect.Hypervisor.
 type Libvirt interface {
@@ -40,6 +45,8 @@ type OnHost struct {
 	Booting func(uuid string) bool
 	// Freeze reaches the host of a guest.
 	Freeze func(ctx context.Context, at ft.HostID, r wire.FreezeRequest) error
+	// PendingChange reaches the host of a guest, too.
+	PendingChange func(ctx context.Context, at ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)
 }
 
 // OpenSession implements Replicas.
@@ -51,6 +58,22 @@ func (h OnHost) OpenSession(ctx context.Context, uuid string) (qmp.Session, erro
 func (h OnHost) InSync(ctx context.Context, g wire.CatalogGuest) error {
 	_, err := h.find(ctx, g)
 	return err
+}
+
+// CheckCurrent implements Replicas. If the guest's host does not answer, the replica counts as current: that host may be dead, and the
+// replica all that is left. An agent of version 0.6 does not know the question.
+func (h OnHost) CheckCurrent(ctx context.Context, wanted wire.CatalogGuest) error {
+	g, err := h.find(ctx, wanted)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := clock.WithTimeout(ctx, pendingWithin)
+	defer cancel()
+	pending, _ := h.PendingChange(ctx, g.Pair.Replication.Peer.Host, wire.PendingChangeRequest{By: h.Replicas.Host, UUID: g.UUID})
+	if pending.Change != "" {
+		return fmt.Errorf("its replica is not current yet, since %s", pending.Change)
+	}
+	return nil
 }
 
 func (h OnHost) find(ctx context.Context, g wire.CatalogGuest) (ft.Guest, error) {

@@ -25,6 +25,8 @@ type Replicas interface {
 	OpenSession(ctx context.Context, uuid string) (qmp.Session, error)
 	// InSync returns an error unless this host has the replica that the catalog names, and that is in sync.
 	InSync(ctx context.Context, g wire.CatalogGuest) error
+	// CheckCurrent returns an error if the guest is off, and its host knows of a change that the replica does not have yet.
+	CheckCurrent(ctx context.Context, g wire.CatalogGuest) error
 	// Resting is InSync, and returns the replica if it has no process.
 	Resting(ctx context.Context, g wire.CatalogGuest) (*Resting, error)
 	// ReadOnly opens the guest's read-only disks.
