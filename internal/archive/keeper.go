@@ -160,12 +160,16 @@ func (k *keeper) survey() (store.Inventory, error) {
 			has.Last = p.Taken
 		}
 	}
+	has.Reduced = reduction(k.archive.site.Archive, points)
 	if damage != "" {
 		damage = fmt.Sprintf("%d of the points of %s are damaged, because %s; check the disk", len(points)-has.Points, cmp.Or(name, k.guest.UUID), damage)
 	}
 	k.learn(func(known *knowledge) {
 		if damage != "" && known.damage == "" {
 			k.log.Error().Strs("problems", []string{damage}).Msg("the points of a guest need attention")
+		}
+		if has.Reduced != "" && has.Reduced != known.has.Reduced {
+			k.log.Warn().Str("guest", name).Str("how", has.Reduced).Msg("the restore points of a guest are reduced")
 		}
 		known.name, known.has, known.damage = name, has, damage
 	})

@@ -226,6 +226,9 @@ func (p *pull) list(ctx context.Context, taken time.Time, guest wire.CatalogGues
 		Shared: offer.Shared, Unread: offer.Unread, Occasion: wire.Occasion{KeepS: p.Wish.KeepS, Reason: p.Wish.Reason, Frozen: end.Frozen},
 	}
 	point.Stopped = guest.Stopped
+	if point.Dropped, err = p.dropped(); err != nil {
+		return nil, err
+	}
 	if p.freezes && !end.Frozen {
 		point.Unfrozen = cmp.Or(shortLine(end.Unfrozen), "the replica's host has not asked for that")
 	}

@@ -32,7 +32,7 @@ func (a *app) archiveCommand() *cobra.Command {
 		Use: "archive", Short: "Set up a distant machine that keeps restore points", Long: archiveLong,
 		Example: "  ftctl archive invite far --all\n  ftctl archive join far.invitation",
 	})
-	c.AddCommand(a.archiveInviteCommand(), a.archiveJoinCommand(), a.archiveRemoveCommand())
+	c.AddCommand(a.archiveInviteCommand(), a.archiveJoinCommand(), a.archiveRemoveCommand(), a.archiveAcknowledgeCommand())
 	return c
 }
 
@@ -55,7 +55,7 @@ func (a *app) archiveInviteCommand() *cobra.Command {
 	c.Flags().StringVar(&file, "out", "", "write the invitation to this `FILE` (default: NAME.invitation)")
 	a.configFlag(c)
 	return a.online(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
-		uuids, err := mirroredUUIDs(ctx, cl, args[1:])
+		uuids, err := invitedUUIDs(ctx, cl, args[0], args[1:])
 		if err != nil {
 			return err
 		}
@@ -80,12 +80,17 @@ func (a *app) archiveInviteCommand() *cobra.Command {
 	})
 }
 
-func mirroredUUIDs(ctx context.Context, cl Cluster, names []string) (uuids []string, err error) {
+// invitedUUIDs returns the guests that an invitation opens. The UUID of a deleted guest gives the cluster access to its restore points.
+func invitedUUIDs(ctx context.Context, cl Cluster, archive string, names []string) (uuids []string, err error) {
 	s, err := cl.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range names {
+		if ft.IsUUID(name) && workflow.GuestWithUUID(s, name).UUID == "" {
+			uuids = append(uuids, name)
+			continue
+		}
 		p, err := workflow.PairCalled(s, name)
 		if err != nil {
 			return nil, err
@@ -96,7 +101,7 @@ func mirroredUUIDs(ctx context.Context, cl Cluster, names []string) (uuids []str
 		}
 		uuids = append(uuids, uuid)
 	}
-	return uuids, nil
+	return withEarlierOpened(ctx, cl, s, archive, uuids), nil
 }
 
 // settingsFlag adds the flag of the commands that run on an archive.
@@ -107,7 +112,8 @@ func (a *app) settingsFlag(c *cobra.Command) *string {
 func (a *app) archiveRemoveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove NAME", Short: "Withdraw the certificate of an archive, and forget it", Args: oneArg("NAME"),
-		Long:    "Run this on the host with the cluster's CA. The archive keeps the points that it has.",
+		Long: "Run this on the host with the cluster's CA. The archive keeps the points that it has.\n" +
+			"The cluster warns that these backups have ended, until you run ftctl archive acknowledge.",
 		Example: "  ftctl archive remove far",
 	}
 	a.configFlag(c)

@@ -132,6 +132,7 @@ func withNextPoint(g ui.GuestPoints, status archive.Status) ui.GuestPoints {
 	if !isKnown || !status.IsCurrent(time.Now()) {
 		return g
 	}
+	g.Reduced = said.Reduced
 	g.EveryS, g.Late = said.EveryS, g.AgeS > ft.LateAfterPoints*said.EveryS
 	if status.Offered[g.UUID] == "" && status.Unanswered == "" {
 		g.Late, g.Error = false, "the cluster does not offer it"

@@ -42,8 +42,14 @@ func (a *app) reportedPoints(ctx context.Context, args []string) error {
 		}
 		names, _ := cl.ArchivedNames(ctx, far.Name) // the status has an alarm for an archive that is away
 		maps.DeleteFunc(names, func(uuid, _ string) bool { return len(workflow.GuestWithUUID(s, uuid).Archived) > 0 })
-		if len(names) > 0 {
-			others = append(others, fmt.Sprintf("%s has points of guests that get no more: %s.", far.Name, text.Line(text.List(slices.Sorted(maps.Values(names))))))
+		var labels []string
+		for _, uuid := range slices.Sorted(maps.Keys(names)) {
+			answer.Earlier = append(answer.Earlier, ui.GuestPoints{Guest: names[uuid], UUID: uuid, Archived: ft.Archived{Archive: far.Name}})
+			labels = append(labels, endedLabel(s, names, uuid))
+		}
+		slices.Sort(labels)
+		if len(labels) > 0 {
+			others = append(others, fmt.Sprintf("%s has points of guests that get no more: %s.", far.Name, text.Line(text.List(labels))))
 		}
 	}
 	return a.Print(answer, func(p *ui.Page) {
@@ -59,6 +65,16 @@ func (a *app) reportedPoints(ctx context.Context, args []string) error {
 	})
 }
 
+// endedLabel names a guest that gets no more restore points, with its UUID if the name alone would mean another guest, too.
+func endedLabel(s ft.Status, ended map[string]string, uuid string) string {
+	name := ended[uuid]
+	hasSuccessor := slices.ContainsFunc(s.Guests, func(g ft.GuestLine) bool { return g.Name == name && g.UUID != uuid })
+	if hasSuccessor || len(earlierUUIDs(s, ended, name)) > 1 {
+		return fmt.Sprintf("an earlier %s (%s)", name, uuid)
+	}
+	return name
+}
+
 // pointsOfGuest shows what the status knows of an archive that does not answer.
 func (a *app) pointsOfGuest(ctx context.Context, cl Cluster, s ft.Status, name string) error {
 	own, err := guestCalled(s, name)
@@ -67,36 +83,57 @@ func (a *app) pointsOfGuest(ctx context.Context, cl Cluster, s ft.Status, name s
 	}
 	answer := ui.PointsAnswer{Version: 1, Guests: []ui.GuestPoints{}}
 	for _, far := range s.Archives {
-		g := ui.GuestPoints{Guest: own.Name, UUID: own.UUID, Archived: ft.Archived{Archive: far.Name}}
-		reported := slices.IndexFunc(own.Archived, func(has ft.Archived) bool { return has.Archive == far.Name })
-		if reported >= 0 {
-			g.Archived = own.Archived[reported]
-		}
-		if found, err := findArchived(ctx, cl, far.Name, name, own.UUID); err != nil {
+		if err := addPointsAt(ctx, cl, s, &answer, far.Name, name, own); err != nil {
 			a.Warn("the points are not listed, because %v", err)
-		} else if found != nil {
-			g.Guest, g.UUID = cmp.Or(own.Name, found.Name), found.UUID
-			g = withList(g, found.Points)
-		}
-		if reported >= 0 || len(g.List) > 0 {
-			answer.Guests = append(answer.Guests, g)
 		}
 	}
-	if _, err := workflow.PairCalled(s, name); err != nil && len(answer.Guests) == 0 {
+	if _, err := workflow.PairCalled(s, name); err != nil && len(answer.Guests)+len(answer.Earlier) == 0 {
 		return err
 	}
 	if own.NoPoints != "" {
 		a.Warn("%s gets no restore points, because %s", own.Name, own.NoPoints)
 	}
-	return a.Print(answer, func(p *ui.Page) {
+	return a.Print(answer, func(p *ui.Page) { showPointsOfGuest(p, s, answer) })
+}
+
+// addPointsAt adds what one archive has under a name. own is the cluster's guest with that name; zero: there is none.
+func addPointsAt(ctx context.Context, cl Cluster, s ft.Status, answer *ui.PointsAnswer, archive, name string, own ft.GuestLine) error {
+	g := ui.GuestPoints{Guest: own.Name, UUID: own.UUID, Archived: ft.Archived{Archive: archive}}
+	reported := slices.IndexFunc(own.Archived, func(has ft.Archived) bool { return has.Archive == archive })
+	if reported >= 0 {
+		g.Archived = own.Archived[reported]
+	}
+	found, err := findArchived(ctx, cl, archive, name, own.UUID)
+	if err == nil && found != nil {
+		g.Guest, g.UUID = cmp.Or(own.Name, found.Name), found.UUID
+		g = withList(g, found.Points)
+	}
+	if reported >= 0 || len(g.List) > 0 {
+		answer.Guests = append(answer.Guests, g)
+	}
+	if isAmbiguous := exit.Is(err, exit.Usage); err != nil && !isAmbiguous {
+		return err
+	}
+	earlier, err := earlierGuests(ctx, cl, s, archive, cmp.Or(own.Name, name))
+	answer.Earlier = append(answer.Earlier, slices.DeleteFunc(earlier, func(e ui.GuestPoints) bool { return e.UUID == g.UUID })...)
+	return err
+}
+
+func showPointsOfGuest(p *ui.Page, s ft.Status, answer ui.PointsAnswer) {
+	if len(answer.Guests) > 0 || len(answer.Earlier) == 0 {
 		p.GuestsWithPoints(answer.Guests)
-		for _, g := range answer.Guests {
-			if len(g.List) > 0 {
-				p.Linef("\nAt %s:", g.Archive)
-				p.Points(g.List)
-			}
+	}
+	for _, g := range answer.Guests {
+		if len(g.List) > 0 {
+			p.Linef("\nAt %s:", g.Archive)
+			p.Points(g.List)
 		}
-	})
+	}
+	for _, g := range answer.Earlier {
+		p.Linef("\nAt %s, of an earlier guest named %s (%s):", g.Archive, g.Guest, g.UUID)
+		p.Points(g.List)
+		p.Linef("To restore a copy: %s", restoreEarlierCommand(s, g, g.Guest))
+	}
 }
 
 // guestCalled returns the cluster's guest that a name means; the zero value if there is none.

@@ -45,7 +45,7 @@ func (r *restoring) inCluster(ctx context.Context, args []string) (err error) {
 	}
 	guests, err := run.choose(ctx, args)
 	if err != nil {
-		return err
+		return run.withEarlierGuest(ctx, args, err)
 	}
 	run.reportLeftAlone()
 	if guests, err = run.rehearseAll(ctx, guests); err != nil {

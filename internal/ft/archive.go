@@ -9,7 +9,14 @@ import (
 const (
 	AlarmArchive  = "archive"   // an archive is late or silent, reports a problem, or gets no more points of a guest
 	AlarmTestBoot = "test-boot" // a scheduled test boot has failed
+	// AlarmBackupReduced reports a removed archive, or restore points that have lost a disk or retention, until an operator acknowledges it.
+	AlarmBackupReduced = "backup-reduced"
 )
+
+// AcknowledgeAdvice ends the text of an AlarmBackupReduced.
+func AcknowledgeAdvice(archive string) string {
+	return "; if intended, run ftctl archive acknowledge " + archive
+}
 
 // Archive is a machine outside of the cluster that pulls restore points. No guest needs it in order to run.
 type Archive struct {
@@ -26,6 +33,8 @@ type Archive struct {
 	Guests map[string]Archived `json:"guests,omitempty"`
 	// The names of the cluster's guests of which it has points, and gets no more; left out in a status.
 	Ended []string `json:"ended,omitempty"`
+	// The `reduced` of each guest that an operator has acknowledged, by UUID; left out in a status.
+	Acknowledged map[string]string `json:"acknowledged,omitempty"`
 	// The restored guests that have their networks there; left out: there are none.
 	Twins []Twin `json:"twins,omitempty"`
 }
@@ -57,6 +66,8 @@ type Archived struct {
 	Error   string    `json:"error,omitempty"`   // why the last pull has failed; left out: it has not
 	// Seconds between two points of this guest; left out: as the archive's `every_s`.
 	EveryS int64 `json:"every_s,omitempty"`
+	// How its newest restore points fall short of its earlier ones, as after a rename; left out: they do not.
+	Reduced string `json:"reduced,omitempty"`
 	// The work on the next point; left out: none is under way.
 	Pull *PullProgress `json:"pull,omitempty"`
 	// The last test boot of a point; left out: there was none.

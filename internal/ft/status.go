@@ -429,7 +429,7 @@ type Alarm struct {
 	Host HostID `json:"host,omitempty"` // the host concerned
 	Pair string `json:"pair,omitempty"` // the pair concerned
 	Text string `json:"text"`           // what is wrong, in a sentence
-	// The archive that reports a problem of its own; left out for any other alarm.
+	// The archive that reports a problem of its own, or whose backups are reduced; left out for any other alarm.
 	Archive string `json:"archive,omitempty"`
 }
 

@@ -99,6 +99,7 @@ func replicationOn(v *ft.View, host ft.HostID, uuid string) *ft.Replication {
 // WithReport returns the record of an archive after its report. It keeps only what is about the guests of the archive's catalog.
 func WithReport(a ft.Archive, now time.Time, r wire.ArchiveReport, catalog []wire.CatalogGuest) ft.Archive {
 	a.Heard, a.Problems, a.Room, a.Guests = now, nil, r.Room, map[string]ft.Archived{}
+	a.Acknowledged = stillAcknowledged(a.Acknowledged, r)
 	a.EveryS = min(max(r.EveryS, int64(archiveEveryMin.Seconds())), int64(archiveEveryMax.Seconds()))
 	if ahead := r.Now.Sub(now); ahead.Abs() > archiveClockWithin {
 		a.Problems = append(a.Problems, wrongClockText(ahead))
@@ -109,7 +110,7 @@ func WithReport(a ft.Archive, now time.Time, r wire.ArchiveReport, catalog []wir
 	byOurClock := func(t time.Time) time.Time { return now.Add(-max(r.Now.Sub(t), 0)).Round(time.Second) }
 	for _, g := range catalog {
 		said := r.Guests[g.UUID]
-		kept := ft.Archived{Points: said.Points, Bytes: said.Bytes, Error: shortLine(said.Error), Pull: said.Pull}
+		kept := ft.Archived{Points: said.Points, Bytes: said.Bytes, Error: shortLine(said.Error), Reduced: shortLine(said.Reduced), Pull: said.Pull}
 		if said.EveryS > a.EveryS {
 			kept.EveryS = min(said.EveryS, int64(archiveEveryMax.Seconds()))
 		}
@@ -171,12 +172,13 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, a ft.Archive) {
 		if has.Late && !silent {
 			alarm(g.Pair, lateText(g.Name, has))
 		}
+		publishReduction(s, g, a)
 		if has.TestBoot.Failed() {
 			s.Alarms = append(s.Alarms, bootAlarm(g, has.TestBoot))
 		}
 	}
 	publishTwins(s, a)
-	a.Guests, a.Ended = nil, nil
+	a.Guests, a.Ended, a.Acknowledged = nil, nil, nil
 	s.Archives = append(s.Archives, a)
 }
 

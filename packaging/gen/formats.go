@@ -59,7 +59,7 @@ var outputs = []output{
 	{"Failover", "`ftctl failover GUEST`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
 	{"Ways", "`ftctl switch --to`, `ftctl rebalance --switch`", "ctl.waysAnswer"},
-	{"Archive change", "`ftctl archive invite`, `ftctl archive join`, `ftctl archive remove`", "ctl.archiveChangeAnswer"},
+	{"Archive change", "`ftctl archive invite`, `ftctl archive join`, `ftctl archive remove`, `ftctl archive acknowledge`", "ctl.archiveChangeAnswer"},
 	{"Points", "`ftctl points`", "ui.PointsAnswer"},
 	{"Restore", "`ftctl restore`", "ctl.restoreAnswer"},
 	{"Autostart", "`ftctl autostart`", "ctl.autostartAnswer"},

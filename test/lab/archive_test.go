@@ -277,6 +277,7 @@ func TestAnArchiveWithSecretsAndTestBoots(t *testing.T) {
 	})
 	s.nextPoint(realName)
 	t.Log(must(t, "status", realName), must(t, "archive", "remove", "far", "--config", s.authority, "--yes"))
+	t.Log(must(t, "archive", "acknowledge", "far", "--yes"))
 	eventually(t, time.Minute, "a refused certificate", func() error { return labErr("exec", string(archiveHost), "grep", "bad certificate", archiveLog) })
 }
 

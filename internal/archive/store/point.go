@@ -38,6 +38,8 @@ type Point struct {
 	Unread    []string `json:"unread,omitempty"`
 	Autostart bool     `json:"autostart,omitempty"`       // the guest started with its host
 	Wanted    int      `json:"replicas_wanted,omitempty"` // how many replicas it was to have; left out: one
+	// The disks that `skip_disks` leaves empty in this point, although an earlier point had their data.
+	Dropped []string `json:"dropped,omitempty"`
 	wire.Occasion
 	// The SHA-256 of each of its files, by what follows the number in the file's name.
 	Sums    map[string]string `json:"sha256"`

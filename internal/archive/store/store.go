@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"syscall"
 
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/base/atomicfile"
+	"ftagent/internal/ft"
 )
 
 const (
@@ -59,7 +59,7 @@ func (s Store) Create() error {
 func (s Store) CheckFormat() error {
 	var is format
 	err := readJSON(filepath.Join(s.Dir, formatFile), &is)
-	if errors.Is(err, fs.ErrNotExist) && uuidForm.MatchString(filepath.Base(s.Dir)) {
+	if errors.Is(err, fs.ErrNotExist) && ft.IsUUID(filepath.Base(s.Dir)) {
 		return fmt.Errorf("%s has no format.json; if it is the directory of one guest, name the directory above", s.Dir)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -125,11 +125,9 @@ func (s Store) CheckRoom() error {
 	return err
 }
 
-var uuidForm = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
-
 // Guest returns the place of a guest's points, which need not exist. It refuses anything but a UUID.
 func (s Store) Guest(uuid string) (Guest, error) {
-	if !uuidForm.MatchString(uuid) {
+	if !ft.IsUUID(uuid) {
 		return Guest{}, fmt.Errorf("%.50q is no UUID", uuid)
 	}
 	return Guest{store: s, UUID: uuid, Dir: filepath.Join(s.Dir, uuid)}, nil

@@ -20,6 +20,9 @@ type PointsAnswer struct {
 	Guests  []GuestPoints `json:"guests"`            // one for each guest and archive
 	Awaited []GuestPoints `json:"awaited,omitempty"` // on an archive, the guests that wait for their first point
 	Rooms   []PointsRoom  `json:"rooms,omitempty"`   // one for each archive that has reported it; left out for a single guest
+	// In the cluster, the guests that have points and get no more; for a single guest, the earlier guests with its name. Only the latter
+	// have `list` and the figures. Left out: there are none.
+	Earlier []GuestPoints `json:"earlier,omitempty"`
 }
 
 // PointsRoom is the room of one archive.
@@ -69,6 +72,9 @@ func (g GuestPoints) Note() string {
 	}
 	if g.Late {
 		notes = append(notes, "late")
+	}
+	if g.Reduced != "" {
+		notes = append(notes, "its points "+g.Reduced)
 	}
 	notes = append(notes, g.Error, roster.PullProgress(g.Pull))
 	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")

@@ -11,14 +11,17 @@ import (
 type Proofs struct {
 	Archives  map[string]*ft.Archive         `json:"archives,omitempty"`   // by name
 	TestBoots map[string]*ft.TestBootOutcome `json:"test_boots,omitempty"` // by the guest's UUID
+	// Removed has the archives whose removal nobody has acknowledged yet, by name. Voters of version 0.6 do not keep it.
+	Removed map[string]*ft.Stamped `json:"removed,omitempty"`
 }
 
 // IsZero reports whether there is nothing to keep or to change.
-func (p Proofs) IsZero() bool { return len(p.Archives) == 0 && len(p.TestBoots) == 0 }
+func (p Proofs) IsZero() bool { return len(p.Archives)+len(p.TestBoots)+len(p.Removed) == 0 }
 
 func (l *Ledger) noteProofs(e Entry) {
 	l.Proofs.Archives = withChanges(l.Proofs.Archives, e.Proofs.Archives)
 	l.Proofs.TestBoots = withChanges(l.Proofs.TestBoots, e.Proofs.TestBoots)
+	l.Proofs.Removed = withChanges(l.Proofs.Removed, e.Proofs.Removed)
 }
 
 // withChanges leaves the old map as it is, because clones of the ledger share it.

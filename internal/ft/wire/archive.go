@@ -10,12 +10,14 @@ import (
 	"ftagent/internal/ft"
 )
 
-// ArchiveChange tells the leader that an archive is invited, or removed.
+// ArchiveChange tells the leader that an archive is invited or removed, or that its warnings are acknowledged.
 type ArchiveChange struct {
 	Name   string          `json:"name"`
 	Opened ft.OpenedGuests `json:"opened,omitzero"`
 	Remove bool            `json:"remove,omitempty"`
 	By     string          `json:"by,omitempty"`
+	// Acknowledge ends the warnings about the archive's removal and its reduced restore points, and changes nothing else.
+	Acknowledge bool `json:"acknowledge,omitempty"`
 }
 
 // ArchiveNoted is the answer to an ArchiveChange.

@@ -8,56 +8,16 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 )
 
-// archivesMax limits the archives of a cluster. Each has a record of all its guests in the ledger, and a bitmap at each replica.
-const archivesMax = 4
-
 // archiveReports has the newest report of each archive. The ledger gets only one for each interval of the archive's points.
 type archiveReports struct {
 	writing sync.Mutex // held from reading a record in the ledger to writing it
 	newest  sync.Map   // ft.Archive by name
-}
-
-// ChangeArchive notes that an archive is invited or removed, and returns the addresses for its invitation.
-func (b API) ChangeArchive(ctx context.Context, r wire.ArchiveChange) (noted wire.ArchiveNoted, err error) {
-	l, err := b.leading()
-	if err != nil {
-		return noted, err
-	}
-	if err := ft.CheckName(r.Name); err != nil {
-		return noted, input("archive: %v", err)
-	}
-	l.archives.writing.Lock()
-	defer l.archives.writing.Unlock()
-	all := l.Voter.Ledger().Proofs.Archives
-	var record *ft.Archive
-	switch old := all[r.Name]; {
-	case r.Remove && old == nil:
-		hint := text.Suggest(r.Name, slices.Sorted(maps.Keys(all)), "")
-		return noted, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("there is no archive %q", r.Name), Hint: hint}
-	case r.Remove:
-	case old != nil:
-		record = new(*old)
-		record.Opened, record.Invited = r.Opened, time.Now()
-	case len(all) >= archivesMax:
-		return noted, input("the cluster has %d archives, which is the most; ftctl archive remove ends one", len(all))
-	default:
-		record = &ft.Archive{Name: r.Name, Opened: r.Opened, Invited: time.Now()}
-	}
-	if err := l.writeArchive(ctx, r.Name, record); err != nil {
-		return noted, unwritten(err, "the archive is noted")
-	}
-	return wire.ArchiveNoted{Hosts: l.addresses()}, nil
-}
-
-func (l *Controller) writeArchive(ctx context.Context, name string, record *ft.Archive) error {
-	return l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Proofs: ledger.Proofs{Archives: map[string]*ft.Archive{name: record}}})
 }
 
 func (l *Controller) addresses() wire.Addresses {
@@ -93,8 +53,8 @@ func (l *Controller) Catalog(ctx context.Context, name string, opened ft.OpenedG
 	record := leader.WithReport(*stored, time.Now(), *report, c.Guests)
 	record.Ended = leader.EndedAt(&status, &v, opened, *report)
 	l.archives.newest.Store(name, record)
-	if record.Heard.Sub(stored.Heard).Abs() >= time.Duration(record.EveryS)*time.Second {
-		if err := l.writeArchive(ctx, name, &record); err != nil {
+	if leader.IsReportDue(*stored, record) {
+		if err := l.Write(ctx, reportEntry(book.Proofs, record, c.Guests)); err != nil {
 			l.log.Warn().Err(err).Str("archive", name).Msg("the report of an archive is not in the ledger")
 		}
 	}
@@ -114,6 +74,7 @@ func (l *Controller) publishProofs(s *ft.Status, v *ft.View, proofs ledger.Proof
 		archives = append(archives, record)
 	}
 	leader.PublishNoPoints(s, v, archives)
+	leader.PublishRemovedArchives(s, proofs.Removed)
 }
 
 // stateWithPoints is stateWith with the archives' newest reports, which the ledger gets only once in each interval of restore points.

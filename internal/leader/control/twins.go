@@ -64,7 +64,7 @@ func (l *Controller) noteTwins(ctx context.Context, name string) {
 	if slices.Equal(record.Twins, stored.Twins) {
 		return
 	}
-	if err := l.writeArchive(ctx, name, &record); err != nil {
+	if err := l.Write(ctx, archiveEntry(name, &record)); err != nil {
 		l.log.Warn().Err(err).Str("archive", name).Msg("the restored guests of an archive are not in the ledger")
 	}
 }

@@ -1,0 +1,85 @@
+package ctl
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// twoGuestsNamedDB is an archive with an old point of a deleted guest, and a new point of the guest that was rebuilt under its name.
+type twoGuestsNamedDB struct{ workflow.Archives }
+
+func (twoGuestsNamedDB) ArchivedNames(context.Context, string) (map[string]string, error) {
+	return map[string]string{olderUUID: "db", newerUUID: "db"}, nil
+}
+
+func (twoGuestsNamedDB) ArchivedGuest(_ context.Context, _, uuid string) (wire.ArchivedGuest, error) {
+	point := wire.PointLine{Number: 1, Taken: time.Now().Add(-time.Minute)}
+	if uuid == olderUUID {
+		point = wire.PointLine{Number: 77, Taken: time.Now().Add(-48 * time.Hour)}
+	}
+	return wire.ArchivedGuest{Name: "db", Points: []wire.PointLine{point}}, nil
+}
+
+func clusterWithRebuiltGuest() *fake {
+	return &fake{Archives: twoGuestsNamedDB{}, status: ft.Status{
+		Archives:   []ft.Archive{{Name: "far", Opened: ft.OpenedGuests{All: true}}},
+		GuestCount: &ft.GuestCount{},
+		Guests:     []ft.GuestLine{{Name: "db", UUID: newerUUID, State: ft.ServiceRunning, Archived: []ft.Archived{{Archive: "far", Points: 1}}}},
+	}}
+}
+
+func TestTheClusterFindsAnEarlierGuestWithTheSameName(t *testing.T) {
+	command := "ftctl restore " + olderUUID + " --in-place --as db"
+	for args, want := range map[string]string{
+		"points":                        "an earlier db (" + olderUUID + ")",
+		"points -o json":                olderUUID,
+		"points db":                     command,
+		"points db -o json":             olderUUID,
+		"points " + olderUUID:           "77",
+		"restore db --in-place --at 1d": command + " --at 1d",
+		"restore db --in-place --at 77": command + " --at 77",
+	} {
+		got := ftctl(t.Context(), clusterWithRebuiltGuest(), append(strings.Fields(args), "--socket", "/any")...)
+		if !strings.Contains(got.stdout+got.stderr, want) || (got.code == 0) != strings.HasPrefix(args, "points") {
+			t.Errorf("%s: got %+v, want %q", args, got, want)
+		}
+	}
+	if got := ftctl(t.Context(), clusterWithRebuiltGuest(), "restore", "db", "--in-place", "--at", "9d"); strings.Contains(got.stderr, olderUUID) {
+		t.Errorf("got %+v, although the earlier guest has no point of that age either", got)
+	}
+}
+
+func TestTheClusterListsSeveralDeletedGuestsWithOneName(t *testing.T) {
+	f := clusterWithRebuiltGuest()
+	f.status.Guests = nil
+	got := ftctl(t.Context(), f, "points", "db", "--socket", "/any")
+	if got.code != 0 || !strings.Contains(got.stdout, olderUUID) || !strings.Contains(got.stdout, newerUUID) {
+		t.Errorf("got %+v, want the points of both guests", got)
+	}
+}
+
+func TestANewInvitationKeepsAnEarlierGuestOnlyIfItWasOpened(t *testing.T) {
+	for opened, want := range map[string][]string{olderUUID: {newerUUID, olderUUID}, newerUUID: {newerUUID}} {
+		f := clusterWithRebuiltGuest()
+		f.status.Archives[0].Opened = ft.OpenedGuests{UUIDs: []string{opened}}
+		if got := withEarlierOpened(t.Context(), f, f.status, "far", []string{newerUUID}); !slices.Equal(got, want) {
+			t.Errorf("after an invitation for %s: got %v, want %v", opened, got, want)
+		}
+	}
+}
+
+func TestAcknowledgeShowsTheWarningsOfItsArchive(t *testing.T) {
+	f := &fake{status: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmBackupReduced, Archive: "far", Text: "far was removed" + ft.AcknowledgeAdvice("far")}}}}
+	for name, want := range map[string]string{"far": "far was removed\n", "near": "no warning to acknowledge"} {
+		if got := ftctl(t.Context(), f, "archive", "acknowledge", name, "--yes"); got.code != 0 || !strings.Contains(got.stdout+got.stderr, want) {
+			t.Errorf("%s: got %+v, want %q", name, got, want)
+		}
+	}
+}

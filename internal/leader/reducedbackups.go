@@ -1,0 +1,113 @@
+package leader
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+)
+
+// Ordinary commands can end or reduce backups: the removal of an archive, or a rename after which other settings of the archive apply.
+// That may be intended, so each is an event, and a warning that lasts until an operator acknowledges it or the backups are complete again.
+
+// namesInEvent is how many guests an event about several guests names.
+const namesInEvent = 5
+
+// PublishRemovedArchives adds a warning for each archive whose removal nobody has acknowledged.
+func PublishRemovedArchives(s *ft.Status, removed map[string]*ft.Stamped) {
+	for _, name := range slices.Sorted(maps.Keys(removed)) {
+		says := fmt.Sprintf("the archive %s was removed at %s and gets no more restore points", name, phrase.Clock(removed[name].At))
+		s.Alarms = append(s.Alarms, reducedAlarm(name, "", says))
+	}
+}
+
+// publishReduction adds the warning about a guest whose restore points are reduced, unless that is acknowledged.
+func publishReduction(s *ft.Status, g *ft.GuestLine, a ft.Archive) {
+	if reduced := unacknowledged(a, g.UUID); reduced != "" {
+		s.Alarms = append(s.Alarms, reducedAlarm(a.Name, g.Pair, reductionText(a.Name, g.Name, reduced)))
+	}
+}
+
+func reducedAlarm(archive, pair, says string) ft.Alarm {
+	return ft.Alarm{Code: ft.AlarmBackupReduced, Archive: archive, Pair: pair, Text: says + ft.AcknowledgeAdvice(archive)}
+}
+
+func reductionText(archive, guest, reduced string) string {
+	return fmt.Sprintf("the restore points of %s at %s %s", guest, archive, reduced)
+}
+
+// unacknowledged returns how the restore points of a guest are reduced; empty: they are not, or an operator has acknowledged it.
+func unacknowledged(a ft.Archive, uuid string) string {
+	reduced := a.Guests[uuid].Reduced
+	if reduced == a.Acknowledged[uuid] {
+		return ""
+	}
+	return reduced
+}
+
+// Acknowledge returns the record of an archive with all present reductions acknowledged, and how many were not before.
+func Acknowledge(a ft.Archive) (_ ft.Archive, count int) {
+	acknowledged := map[string]string{}
+	maps.Copy(acknowledged, a.Acknowledged)
+	for uuid := range a.Guests {
+		if reduced := unacknowledged(a, uuid); reduced != "" {
+			acknowledged[uuid] = reduced
+			count++
+		}
+	}
+	a.Acknowledged = acknowledged
+	return a, count
+}
+
+// stillAcknowledged drops the acknowledgements of reductions that a report no longer has, so that a repetition is a warning again.
+func stillAcknowledged(acknowledged map[string]string, r wire.ArchiveReport) map[string]string {
+	acknowledged = maps.Clone(acknowledged)
+	maps.DeleteFunc(acknowledged, func(uuid, reduced string) bool { return shortLine(r.Guests[uuid].Reduced) != reduced })
+	return acknowledged
+}
+
+// ReductionEvents returns the event about the reductions that are new in the record of an archive, if there are any. There is only one for
+// all guests, so that an archive cannot displace the other events of the cluster.
+func ReductionEvents(before, after ft.Archive, catalog []wire.CatalogGuest) []ft.Event {
+	var event ft.Event
+	var names []string
+	for _, g := range catalog {
+		reduced := unacknowledged(after, g.UUID)
+		if reduced == "" || reduced == unacknowledged(before, g.UUID) {
+			continue
+		}
+		event = ft.Event{Kind: ft.EventPair, Pair: g.Pair, Text: reductionText(after.Name, g.Name, reduced)}
+		names = append(names, g.Name)
+	}
+	switch len(names) {
+	case 0:
+		return nil
+	case 1:
+		return []ft.Event{event}
+	}
+	some := text.List(names[:min(len(names), namesInEvent)])
+	return []ft.Event{{Kind: ft.EventPair, Text: fmt.Sprintf("the restore points of %d guests at %s are reduced, including %s", len(names), after.Name, some)}}
+}
+
+// IsReportDue reports whether the record of an archive after a report goes into the ledger. That happens once in each interval of its
+// restore points, and sooner if a reduction has begun or ended.
+func IsReportDue(stored, reported ft.Archive) bool {
+	passed := reported.Heard.Sub(stored.Heard).Abs()
+	if passed.Seconds() >= float64(reported.EveryS) {
+		return true
+	}
+	return passed >= archiveEveryMin && !hasSameReductions(stored, reported)
+}
+
+func hasSameReductions(stored, reported ft.Archive) bool {
+	for uuid, has := range reported.Guests {
+		if has.Reduced != stored.Guests[uuid].Reduced {
+			return false
+		}
+	}
+	return maps.Equal(stored.Acknowledged, reported.Acknowledged)
+}

@@ -1,0 +1,65 @@
+package leader
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// reportingArchive follows the record of an archive with one guest through its reports.
+type reportingArchive struct {
+	t      *testing.T
+	stored ft.Archive
+	now    time.Time
+}
+
+// report checks how many events and alarms follow from the next report, which comes after 30 s.
+func (a *reportingArchive) report(reduced string, wantEvents, wantAlarms int) {
+	a.t.Helper()
+	a.now = a.now.Add(30 * time.Second)
+	catalog := []wire.CatalogGuest{{UUID: "1", Name: "db", Pair: "db"}}
+	report := wire.ArchiveReport{Now: a.now, EveryS: 3600, Guests: map[string]ft.Archived{"1": {Last: a.now, Reduced: reduced}}}
+	record := WithReport(a.stored, a.now, report, catalog)
+	var events []ft.Event
+	if IsReportDue(a.stored, record) {
+		events = ReductionEvents(a.stored, record, catalog)
+		a.stored = record
+	}
+	s := ft.Status{Guests: []ft.GuestLine{{Name: "db", Pair: "db", UUID: "1", Kind: "mirror"}}}
+	PublishArchive(&s, &ft.View{Protected: []ft.PairView{{Pair: "db"}}}, a.now, record)
+	if len(events) != wantEvents || len(s.Alarms) != wantAlarms {
+		a.t.Fatalf("after a report of %q: got the events %+v and the alarms %+v, want %d and %d", reduced, events, s.Alarms, wantEvents, wantAlarms)
+	}
+	for _, alarm := range s.Alarms {
+		if alarm.Code != ft.AlarmBackupReduced || !strings.Contains(alarm.Text, "of db at far "+reduced) || !strings.HasSuffix(alarm.Text, "ftctl archive acknowledge far") {
+			a.t.Errorf("got %+v, want the guest, the reduction and the command", alarm)
+		}
+	}
+}
+
+func TestReducedRestorePointsAreAWarningUntilAcknowledged(t *testing.T) {
+	a := &reportingArchive{t: t, stored: ft.Archive{Name: "far", Opened: ft.OpenedGuests{All: true}}, now: time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC)}
+	a.report("", 0, 0)
+	a.report("miss vdb", 1, 1)
+	a.report("miss vdb", 0, 1)
+
+	a.stored, _ = Acknowledge(a.stored)
+	a.report("miss vdb", 0, 0)
+	a.report("miss vdb and vdc", 1, 1)
+
+	a.stored, _ = Acknowledge(a.stored)
+	a.report("", 0, 0)
+	a.report("miss vdb and vdc", 1, 1)
+	a.report("", 0, 0)
+}
+
+func TestManyReducedGuestsAreOneEvent(t *testing.T) {
+	after := ft.Archive{Name: "far", Guests: map[string]ft.Archived{"1": {Reduced: "miss vdb"}, "2": {Reduced: "miss vdb"}}}
+	events := ReductionEvents(ft.Archive{}, after, []wire.CatalogGuest{{UUID: "1", Name: "db"}, {UUID: "2", Name: "web"}, {UUID: "3", Name: "mail"}})
+	if len(events) != 1 || !strings.Contains(events[0].Text, "of 2 guests at far") {
+		t.Errorf("got %+v, want one event about two guests", events)
+	}
+}
