@@ -41,7 +41,7 @@ func TestFtctlKnowsEachDrawnCommand(t *testing.T) {
 }
 
 // notDrawn matches the commands that need what no life has: a guest that runs a program, or a certificate authority.
-var notDrawn = regexp.MustCompile(`^(selftest|archive)`)
+var notDrawn = regexp.MustCompile(`^(selftest|archive (invite|join|remove))`)
 
 func TestEachCommandThatChangesSomethingIsDrawn(t *testing.T) {
 	drawn := map[string]bool{}

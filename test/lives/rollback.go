@@ -13,7 +13,7 @@ func rollbackPlot() [][]choice {
 const duringRollback = "& restore G --in-place --shutdown-wait 2s --no-undo|--no-undo|-; wait 0.3|1|1.5|2|2.5|3|3.5|4|4.5|5|6|8; "
 
 var rollbacks = []choice{
-	{2, "ftctl points G --now; ftctl restore G --in-place --shutdown-wait 2s; prove G ... mend @away.1"},
+	{2, "ftctl points G --now; ftctl archive acknowledge far; ftctl restore G --in-place --shutdown-wait 2s; prove G ... mend @away.1"},
 	{1, "virsh G shutdown|destroy|managedsave|suspend; ftctl restore G --in-place --shutdown-wait 2s"},
 	{1, "ctrl-c 0.3|1|3 restore G --in-place --shutdown-wait 2s; ftctl restore G --cancel; wait 20"},
 	{6, duringRollback + "off|off|cut|kill-agent @G; wait 1|25; advice G; mend @away.1; wait 20; join"},
