@@ -104,34 +104,6 @@ func (a *app) hostSwitch(do ledger.EntryKind, short, long, example string) *cobr
 	})
 }
 
-const forgetLong = `Tells the cluster that a dead host is gone for good. The host and its guests are no
-longer shown. Moves that waited for it end as failed; if both hosts of a move are gone,
-forget both. Nothing is started or stopped, except that a mirrored guest whose last
-writes may be on that host continues without them on its old host.
-
-This is refused if the host is not dead, or was heard within the last minute. If the
-host does return, it is a normal host again.`
-
-func (a *app) forgetCommand() *cobra.Command {
-	o := wire.Operation{Do: ledger.EntryForgetHost}
-	c := &cobra.Command{
-		Use: "forget HOST", Short: "Stop waiting for a dead host that will never return", Long: forgetLong,
-		Example: "  ftctl forget host-f --reason \"burnt\" --yes", Args: oneArg("HOST"), ValidArgsFunction: a.complete(deadHosts),
-	}
-	a.changeFlags(c)
-	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
-		if o.Target = args[0]; !a.dry && !a.Yes {
-			if err := a.tryOut(ctx, errorOf(cl.Operate, o)); err != nil {
-				return err
-			}
-			if err := a.Confirm(ctx, fmt.Sprintf("Is %s gone for good?", o.Target), notChanged, "--yes forgets the host without asking"); err != nil {
-				return err
-			}
-		}
-		return a.operate(ctx, o, o.Target+" would be forgotten, with its guests")
-	})
-}
-
 // cancelCommand is ftctl cancel, and its older spelling ftctl plan cancel.
 func (a *app) cancelCommand() *cobra.Command {
 	o := wire.Operation{Do: ledger.EntryCancel}

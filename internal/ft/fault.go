@@ -39,6 +39,7 @@ const (
 	CauseStalePlan  Cause = "stale-plan"  // the cluster has changed since the plan was made: make another
 	CauseNoPair     Cause = "no-pair"     // the leader knows no such pair; that of a new guest takes a report
 	CauseNoHome     Cause = "no-home"     // the guest's own host or images are lost: only a failover starts it
+	CauseTooEarly   Cause = "too-early"   // the host has not been silent for long enough: ask again
 	CauseNoEndpoint Cause = "no-endpoint" // the agent is older than the request
 
 	CauseCannotStart Cause = "cannot-start" // libvirt on the guest's host has refused: the status shows whether a replica takes over

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -84,11 +85,12 @@ func (r Replies) LastError(w ft.ServingRights) string {
 }
 
 func (r Replies) with(h HalfRequest, change func(*reply)) Replies {
-	is := r.of(h.Request.Pair, h.Request.Order)
+	pair := cmp.Or(h.Pair, h.Request.Pair)
+	is := r.of(pair, h.Request.Order)
 	change(&is)
 	all := Replies{}
 	maps.Copy(all, r)
-	all[h.Request.Pair] = is
+	all[pair] = is
 	return all
 }
 

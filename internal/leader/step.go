@@ -208,6 +208,8 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 type HalfRequest struct {
 	At      ft.HostID
 	Request wire.SecondaryRef
+	// Pair is the pair's name in the ledger, if the request is part of a failover. The half's host may know it by an earlier name.
+	Pair string
 }
 
 // decision is the state of one call of Step, or of a function that only asks what Step would find.

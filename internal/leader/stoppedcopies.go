@@ -22,6 +22,8 @@ func (c *account) countCopies() {
 	g.Copies = []ft.HostID{}
 	if c.own.guest.Off != nil && c.own.guest.Unready != "" {
 		g.Reason += fmt.Sprintf("; on %s, %s", record.Home, c.own.guest.Unready)
+	} else if c.own.guest.ImageMissing {
+		g.Reason += fmt.Sprintf("; on %s, one of its images does not exist", record.Home)
 	} else if !c.isLost(record.Home) && !record.Diskless() {
 		g.Copies = append(g.Copies, record.Home)
 	}

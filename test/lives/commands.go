@@ -184,7 +184,7 @@ func (p *player) end(c *command) {
 		if time.Since(began) > endsWithin {
 			p.fail(found(Answer, "ftctl %s does not end", c.args))
 		}
-		if p.failure != nil || time.Since(began) > patience && p.holdsUp() {
+		if p.failure != nil || time.Since(began) > patience && c.args[0] != "forget" && p.holdsUp() {
 			c.interrupt()
 		}
 	}

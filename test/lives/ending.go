@@ -42,7 +42,7 @@ func (p *player) converge() {
 	p.until(noticedWithin, p.calm)
 	p.liftControls()
 	p.dissolve()
-	p.until(backWithin, func() bool { return !slices.ContainsFunc(p.guests, func(g *guest) bool { return g.mayReturn }) })
+	p.until(backWithin, func() bool { return !slices.ContainsFunc(p.guests, p.isReturning) })
 	for _, g := range p.living() {
 		p.revive(g)
 	}
@@ -59,6 +59,9 @@ func (p *player) converge() {
 	p.fail(p.within(noticedWithin, p.checkWishes))
 	p.checkProtected()
 }
+
+// isReturning reports whether a failover may still start a guest that its owner has deleted.
+func (p *player) isReturning(g *guest) bool { return g.mayReturn && p.line(g).Name != "" }
 
 func (p *player) awaitLeader() {
 	if !p.until(mendedWithin, func() bool { return p.status().Settled }) {

@@ -20,8 +20,6 @@ var (
 	addFlag = regexp.MustCompile(`(?:use|add) (--force)|(--no-undo) accepts`)
 	// removeOn matches advice to remove a definition or saved memory.
 	removeOn = regexp.MustCompile(`on (host-[a-e]): (?:virsh destroy \S+; )?virsh (undefine|managedsave-remove)`)
-	// tryAgainIn matches a hint that names the time to wait.
-	tryAgainIn = regexp.MustCompile(`try again in (\d\w*s)`)
 )
 
 // The actions that ftctl's hints ask of an owner.
@@ -113,7 +111,7 @@ func (p *player) takeAdvice(g *guest, line ft.GuestLine) (commands int) {
 		return 1
 	}
 	for args := steps[0]; args != nil && commands < commandsMax && p.failure == nil; {
-		c := p.runPatiently(args)
+		c := p.run(args)
 		commands++
 		if !c.failed() || p.writes(g, time.Second) {
 			break
@@ -180,24 +178,13 @@ func (p *player) followHint(g *guest, refused Step, hint string) (next Step, com
 		return steps[0], 0
 	}
 	for _, forget := range steps {
-		p.runPatiently(forget)
+		p.run(forget)
 	}
 	return refused, len(steps)
 }
 
 // prefersFlags chooses between --force and ftctl forget where a hint offers both. It is the same for each run of a list.
 func (p *player) prefersFlags() bool { return p.played%2 == 0 }
-
-// runPatiently runs a command, and repeats it once if it says how long to wait.
-func (p *player) runPatiently(args Step) *command {
-	c := p.run(args)
-	if match := tryAgainIn.FindStringSubmatch(c.complaint()); c.failed() && match != nil {
-		wait, _ := time.ParseDuration(match[1]) // without a time, the command is repeated at once
-		p.sleep(wait + time.Second)
-		c = p.run(args)
-	}
-	return c
-}
 
 // checkNewest checks that a guest which boots from a copy with older data has got the best that a disaster has left. A restore point
 // counts only if there was one before it, because the leader compares times with a margin.

@@ -60,7 +60,7 @@ func (l *Controller) mayForget(ledger ledger.Ledger, h ft.HostID) error {
 	if long := max(forgetAfter, l.cfg.Failover.PromoteAfter); silence < long {
 		return &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("%s may have been heard %v ago: a host can be forgotten when %s, which leads, has not heard it for %v", h, silence.Round(time.Second), l.Host, long),
-			Hint: fmt.Sprintf("try again in %v", (long - silence).Round(time.Second)),
+			Cause: ft.CauseTooEarly, Hint: fmt.Sprintf("try again in %v", (long - silence).Round(time.Second)),
 		}
 	}
 	return nil
