@@ -29,10 +29,11 @@ func (l scriptedLibvirt) TryStart(ctx context.Context, name, uuid string) (strin
 	hooks := exec.CommandContext(context.WithoutCancel(ctx), "sh", "-c", l.script, "sh", name, "prepare", "begin", "-")
 	hooks.Env = []string{"PATH=/usr/bin:/bin", "FTAGENT_ROOT=" + l.root, "data=" + l.root + "/var/lib/ftagent", "hook=../../../packaging/libvirt/ftagent-hook"}
 	hooks.Stdin = strings.NewReader("<domain>\n  <uuid>" + uuid + "</uuid>\n</domain>\n")
-	if said, err := hooks.CombinedOutput(); err != nil {
+	said, err := hooks.CombinedOutput()
+	if hooks.ProcessState.ExitCode() > 0 {
 		return "Hook script execution failed: " + string(said), nil
 	}
-	return "", nil
+	return "", err
 }
 
 func hookWith(t *testing.T, visible fs.FS, script string, changed func()) *Hook {
