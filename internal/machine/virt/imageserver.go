@@ -2,10 +2,10 @@ package virt
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
@@ -25,7 +25,9 @@ func (c *Client) WithImageServer(ctx context.Context, doc string, images []ft.Di
 		return err
 	}
 	server := decoderDomain(guest)
-	server.Name, server.SecLabel = strings.Replace(server.Name, "decoder", "images", 1), guest.SecLabel
+	server.Name = "ftagent-images-" + imageServerID(guest.UUID)
+	server.UUID = throwAwayUUIDs + imageServerID(guest.UUID)
+	server.SecLabel = guest.SecLabel
 	// Otherwise a device would let no export write to its image.
 	server.QEMUCommandline = &libvirtxml.DomainQEMUCommandline{Args: []libvirtxml.DomainQEMUCommandlineArg{{Value: "-global"}, {Value: "scsi-hd.share-rw=on"}}}
 	for n, image := range images {
@@ -39,6 +41,9 @@ func (c *Client) WithImageServer(ctx context.Context, doc string, images []ft.Di
 	if err != nil {
 		return err
 	}
+	if err := c.EndImageServer(ctx, guest.UUID); err != nil {
+		return err
+	}
 	return c.visit(ctx, func(k *conn) error {
 		defer k.fail(errEnded) // which ends the server
 		_, err := callWithin(ctx, k, startTimeout, "open the images of "+guest.Name, func(lv link) (libvirt.Domain, error) {
@@ -49,6 +54,17 @@ func (c *Client) WithImageServer(ctx context.Context, doc string, images []ft.Di
 		}
 		return errors.Join(work(server.UUID), c.Quit(context.WithoutCancel(ctx), server.UUID))
 	})
+}
+
+// EndImageServer destroys the image server of a guest, if there is one. libvirt forgets to do so after it has crashed, and the server's
+// locks would then keep both the guest and the next server from opening the images.
+func (c *Client) EndImageServer(ctx context.Context, guestUUID string) error {
+	return c.Destroy(ctx, throwAwayUUIDs+imageServerID(guestUUID))
+}
+
+// imageServerID is the same for all image servers of a guest, so that a later agent finds one that was left behind.
+func imageServerID(guestUUID string) string {
+	return fmt.Sprintf("%.6x", sha256.Sum256([]byte("images of "+guestUUID)))
 }
 
 func servedDisk(guest *libvirtxml.Domain, image ft.DiskSpec, n int) libvirtxml.DomainDisk {
