@@ -188,6 +188,25 @@ func (d *Disk) Own(ctx context.Context, parts extent.Set) (data, erased extent.S
 	return data, parts.Before(d.size).Without(below).Without(data), nil
 }
 
+// Exclusive returns the parts of a set that a write changes in place. It leaves out holes, the data of backing files, and clusters that
+// are compressed or shared with an internal snapshot.
+func (d *Disk) Exclusive(ctx context.Context, parts extent.Set) (exclusive extent.Set, err error) {
+	if d.tables == nil {
+		exclusive, _, err = d.Data(ctx, parts)
+		return exclusive, err
+	}
+	pieces, _, err := d.locate(ctx, parts)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", d.file.name, err)
+	}
+	for _, p := range pieces {
+		if !p.shared {
+			exclusive = exclusive.Append(p.Offset, p.End())
+		}
+	}
+	return exclusive, nil
+}
+
 // isPlainRaw reports whether the holes of the file are zeroes of the disk. In a LUKS file, a hole decrypts to noise.
 func (d *Disk) isPlainRaw() bool { return d.tables == nil && d.encoded == nil }
 

@@ -161,3 +161,24 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestWhatAWriteChangesInPlace(t *testing.T) {
+	const kib, mib = 1 << 10, 1 << 20
+	written := extent.Between(0, 64*kib).Append(mib, mib+64*kib) // what fill leaves as data before the zeroes that it writes
+	for name, tt := range map[string]struct {
+		script string
+		want   extent.Set
+	}{
+		"holes":             {"new top 6M; fill top", written},
+		"backing file":      {"qemu-img convert -c -f raw -O qcow2 text base; new -b base -F qcow2 top 6M; fill top", written},
+		"internal snapshot": {"new top 6M; qemu-io -c 'write -P 9 0 2M' top; qemu-img snapshot -c s top; fill top", written},
+	} {
+		d, err := Open(t.Context(), build(t, tt.script+"; qemu-img convert -O raw top want"), Source{File: "/top", Format: "qcow2"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := d.Exclusive(t.Context(), extent.Between(0, mib+64*kib)); err != nil || !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %v, %v; want %v", name, got, err, tt.want)
+		}
+	}
+}

@@ -37,6 +37,8 @@ type piece struct {
 	stored extent.Extent // where it is in the file
 	// cluster is the size of the compressed cluster that is stored there, or 0 if the piece is not compressed.
 	cluster uint64
+	// shared says that a write to the piece allocates a new cluster, because the old one is compressed or belongs to a snapshot, too.
+	shared bool
 }
 
 // file is one image.

@@ -187,7 +187,7 @@ func (q *qcow2) pieceAt(ctx context.Context, at, end uint64) (piece, allocation,
 	}
 	entry := table[at%q.tableCovers()/q.cluster()*q.entryBytes():]
 	descriptor := be.Uint64(entry)
-	p := piece{Extent: restOf(q.cluster())}
+	p := piece{Extent: restOf(q.cluster()), shared: descriptor&entryCopied == 0}
 	if descriptor == 0 && !q.hasSubclusters() { // most of a table is empty if the changes are scattered
 		for rest := entry[8:]; p.End() < end && len(rest) > 0 && be.Uint64(rest) == 0; rest = rest[8:] {
 			p.Length = min(p.Length+q.cluster(), end-at)
