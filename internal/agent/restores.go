@@ -82,6 +82,18 @@ func (a *Agent) hostsArchives() host.Archives {
 	}
 }
 
+// PreviewRestore implements api.Restores.
+func (b *backend) PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wire.RestorePreview, error) {
+	cluster := b.hostAPI
+	if r.Host == cluster.Host {
+		return b.Host.PreviewRestore(ctx, r)
+	}
+	if !cluster.IsAlive(r.Host) {
+		return wire.RestorePreview{}, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%q is no live host", r.Host)}
+	}
+	return cluster.peers.To(r.Host).PreviewRestore(ctx, r)
+}
+
 // Restore passes a restore on to the guest's host.
 func (p *peers) Restore(ctx context.Context, o wire.RestoreOrder) error {
 	if o.Host == p.host {

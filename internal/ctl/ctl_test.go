@@ -23,6 +23,9 @@ type fake struct {
 	selftest.Hosts    // nil: the scripts of cmd/ftctl have the self-test
 	workflow.Archives // nil: the lives and the lab have an archive
 
+	previewNotes []string
+	previewErr   error
+
 	mu        sync.Mutex
 	status    ft.Status
 	snapshot  ft.Snapshot

@@ -123,7 +123,7 @@ func (r *restoring) addFlags(c *cobra.Command) {
 	f.BoolVar(&r.force, "force", false, "confirm that the dead hosts with a copy of a lost guest are off")
 	f.DurationVar(&r.shutdownWait, "shutdown-wait", 2*time.Minute, "switch the guest in the cluster off if it has not shut down after this `TIME`")
 	f.StringVar(&r.archive, "archive", "", "the `NAME` of the archive, if several have the guest")
-	f.StringArrayVar(&r.bootFiles, "boot-files", nil, "a `DIRECTORY` of the hosts whose kernels and firmware a new guest may name")
+	f.StringArrayVar(&r.bootFiles, "boot-files", nil, "a `DIRECTORY` of the hosts whose kernels and firmware a restored guest may name")
 
 	f.StringVar(&r.to, "to", "", "on the archive, write images and definition below this `DIRECTORY`, and boot nothing")
 	f.BoolVar(&r.originalFormat, "original-format", false, "with --to, write raw images of raw disks (default: qcow2 for all)")

@@ -70,6 +70,9 @@ func (r *returning) confirm(ctx context.Context, guests []returner) error {
 		r.forecast(g)
 		r.noteLeftOff(g)
 		r.forecastLoss(g)
+		if err := r.preview(ctx, g); err != nil {
+			return err
+		}
 		if err := r.predictLimits(ctx, g); err != nil {
 			return err
 		}

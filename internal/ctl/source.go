@@ -33,6 +33,8 @@ type Cluster interface {
 	FreeCopy(ctx context.Context, r wire.FreeRequest) (wire.RetiredCopy, error)
 	// GuestHardware describes a guest of any host.
 	GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error)
+	// PreviewRestore asks a guest's host what a restore would do.
+	PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wire.RestorePreview, error)
 	// OwnRole returns the caller's role; wire.AccessNone: the agent is too old to tell.
 	OwnRole(ctx context.Context) (wire.Access, error)
 	// Checkups makes the agent ask every host for a checkup. It needs no leader.

@@ -83,9 +83,24 @@ func (h *Host) RestoreGuest(ctx context.Context, peer ft.HostID, o wire.RestoreO
 		return err
 	}
 	if o.Do != wire.RestoreClose && !h.o.Archives.HookGuards(ctx) {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("ftagent's libvirt hook is missing or does not work on %s, so nothing would prevent a start while the disks are written", h.o.Name), Hint: "ftctl doctor"}
+		return h.noHookToRestore()
 	}
 	return h.restorer.Take(ctx, o.RestoreRequest)
+}
+
+// PreviewRestore predicts a restore on this host, and changes nothing.
+func (h *Host) PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wire.RestorePreview, error) {
+	if h.restorer == nil {
+		return wire.RestorePreview{}, protect.Refuse(ft.RefusedMechanism, "%s cannot restore a guest", h.o.Name)
+	}
+	if !h.o.Archives.HookGuards(ctx) {
+		return wire.RestorePreview{}, h.noHookToRestore()
+	}
+	return h.restorer.Preview(ctx, r)
+}
+
+func (h *Host) noHookToRestore() error {
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("ftagent's libvirt hook is missing or does not work on %s, so nothing would prevent a start while the disks are written", h.o.Name), Hint: "ftctl doctor"}
 }
 
 // Restores returns those that are open on this host.

@@ -29,6 +29,9 @@ func (o Original) disk(name string) *element {
 	return nil
 }
 
+// HasDisk reports whether the definition has a disk. A restore point also has disks that were attached only to the running guest.
+func (o Original) HasDisk(name string) bool { return o.disk(name) != nil }
+
 // WritableDisks returns the names of the disks that are neither drives nor read-only.
 func (o Original) WritableDisks() (names []string) {
 	for _, disk := range o.root.child("devices").all("disk") {

@@ -136,6 +136,7 @@ var callers = map[string]any{
 	"POST /v1/replicas/freeze": (*Client).FreezeGuest,
 
 	"POST /v1/replicas/pending": (*Client).PendingChange,
+	"POST /v1/restores/preview": (*Client).PreviewRestore,
 
 	"GET /v1/selftest/hosts/{host}":        (*Client).SelftestHost,
 	"GET /v1/selftest/hosts/{host}/{uuid}": (*Client).ReadSelftest,

@@ -16,6 +16,8 @@ type Restores interface {
 	RequestPoint(ctx context.Context, r wire.PointRequest) (wire.PointProgress, error)
 	// Restore returns when the guest's host has accepted a request. The status shows what becomes of it.
 	Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operated, error)
+	// PreviewRestore asks the guest's host what a restore would do. Any agent answers it.
+	PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wire.RestorePreview, error)
 }
 
 // RestoringHost are the requests about restore points that hosts send each other.
@@ -40,6 +42,8 @@ func (s *Server) restoreRoutes(b Backend) map[string]route {
 
 		"POST /v1/points":   {wire.AccessOperator, "point", s.onLeader(byBody(strict, b.RequestPoint))},
 		"POST /v1/restores": {wire.AccessAdmin, "restore", s.onLeader(restore)},
+
+		"POST /v1/restores/preview": {wire.AccessAdmin, "", s.here(byBody(lenient, b.PreviewRestore))},
 
 		"POST /v1/restores/order":   {wire.AccessNone, "", s.here(sentBy(noAnswer(b.RestoreGuest), func(q wire.RestoreOrder) ft.HostID { return q.Leader }))},
 		"POST /v1/replicas/freeze":  {wire.AccessNone, "", s.here(sentBy(noAnswer(b.FreezeGuest), func(q wire.FreezeRequest) ft.HostID { return q.By }))},
@@ -70,6 +74,11 @@ func (c *Client) RequestPoint(ctx context.Context, r wire.PointRequest) (wire.Po
 // Restore implements Restores.
 func (c *Client) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operated, error) {
 	return post[wire.Operated](ctx, c, "/v1/restores", r)
+}
+
+// PreviewRestore implements Restores. It waits until the deadline of ctx.
+func (c *Client) PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wire.RestorePreview, error) {
+	return post[wire.RestorePreview](ctx, c.until(ctx), "/v1/restores/preview", r)
 }
 
 // RestoreGuest passes a restore on to the guest's host.

@@ -23,6 +23,10 @@ func (b *backend) Restore(_ context.Context, r wire.RestoreRequest) (wire.Operat
 	return wire.Operated{}, b.got("restore", "", r)
 }
 
+func (b *backend) PreviewRestore(_ context.Context, r wire.RestoreRequest) (wire.RestorePreview, error) {
+	return wire.RestorePreview{}, b.got("preview restore", "", r)
+}
+
 func (b *backend) RestoreGuest(_ context.Context, peer ft.HostID, o wire.RestoreOrder) error {
 	return b.got("restore guest", peer, o)
 }

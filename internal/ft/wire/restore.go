@@ -123,6 +123,11 @@ type RestoreRequest struct {
 	By    string `json:"by,omitempty"`
 }
 
+// RestorePreview is what a host predicts about a restore.
+type RestorePreview struct {
+	Notes []string `json:"notes,omitempty"` // a sentence for each difference between the guest and the source
+}
+
 // RestoreOrder is a RestoreRequest that the leader has checked.
 type RestoreOrder struct {
 	RestoreRequest

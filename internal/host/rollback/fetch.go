@@ -10,22 +10,23 @@ import (
 	"ftagent/internal/base/pace"
 )
 
-// checkpointBytes is after how many fetched bytes a file is flushed, and the room is checked.
+// checkpointBytes is after how many fetched bytes a file is flushed, and the free space is checked.
 const checkpointBytes = 32 << 20
 
 // fetch makes a disk of the plan equal to the source in the blocks that the archive selects for an errand, and in some more. A new image
 // gets the blocks itself. Otherwise the journal gets those in which the guest's image differs, or all if that image is not open.
-func (j *job) fetch(ctx context.Context, d openDisk, errand stream.Errand, more extent.Set) (selected stream.Selection, _ error) {
+func (j *job) fetch(ctx context.Context, d openDisk, errand stream.Errand, more stream.Selection) error {
+	var selected stream.Selection
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	errand.Source, errand.Disk = j.Source, d.Name
 	conn, err := j.o.Archives.Begin(ctx, j.Source.Archive, errand, &selected)
 	if err != nil {
-		return selected, err
+		return err
 	}
 	blocks, err := d.blocksToCompare(ctx, selected, more)
 	if err != nil {
-		return selected, err
+		return err
 	}
 	wanted, found := []stream.Wanted{{Image: d.file, Blocks: blocks}}, &differences{Image: d.own, journal: d.file}
 	if d.own != nil {
@@ -35,20 +36,20 @@ func (j *job) fetch(ctx context.Context, d openDisk, errand stream.Errand, more 
 	}
 	checkpoint := func() error {
 		d.Journaled, found.blocks = d.Journaled.Union(found.blocks), nil
-		return errors.Join(d.file.Flush(), j.checkRoom(ctx, d.File, 0))
+		return errors.Join(d.file.Flush(), j.checkReserve(ctx, d.File))
 	}
-	return selected, errors.Join(j.transfer(ctx, conn, wanted, checkpoint), checkpoint(), j.save())
+	return errors.Join(j.transfer(ctx, conn, wanted, checkpoint), checkpoint(), j.save())
 }
 
-func (d openDisk) blocksToCompare(ctx context.Context, selected stream.Selection, more extent.Set) (extent.Set, error) {
+func (d openDisk) blocksToCompare(ctx context.Context, selected, also stream.Selection) (extent.Set, error) {
 	if err := selected.Check(d.Bytes); err != nil {
 		return nil, err
 	}
-	present := d.own
+	more, present := also.Blocks, d.own
 	if d.isNew() {
 		present = d.file
 	}
-	if selected.Whole && present != nil {
+	if (selected.Whole || also.Whole) && present != nil {
 		data, err := present.Data(ctx)
 		if err != nil {
 			return nil, err

@@ -9,13 +9,9 @@ import (
 	"strings"
 
 	"ftagent/internal/archive/definition"
-	"ftagent/internal/archive/stream"
 	"ftagent/internal/ft"
 	"ftagent/internal/host/gate"
 )
-
-// roomKept is what a restore leaves free in a storage pool, because the guests there pause when it is full.
-const roomKept = 512 << 20
 
 // finalIfAnswered makes an error final, unless libvirt has only failed to answer.
 func finalIfAnswered(err error) error {
@@ -25,46 +21,54 @@ func finalIfAnswered(err error) error {
 	return final{err}
 }
 
-// placeFile returns an unused path for the file of a disk, in a directory if that is a local storage pool, and otherwise in the pool with the
-// most room. So an archive chooses no path.
+// placeFile returns an unused path for the file of a disk, in the preferred directory if possible.
 func (p *planner) placeFile(ctx context.Context, d disk, preferred string) (string, error) {
-	dir, err := p.poolFor(ctx, preferred)
+	dir, err := p.poolForNewFile(ctx, preferred)
 	if err != nil {
 		return "", err
 	}
-	name, ending := definition.FileName(p.Guest)+"-"+d.Name, "."+d.Format
+	return p.unusedPath(ctx, d, dir, p.next.Own)
+}
+
+// unusedPath returns a path in a directory for the file of a disk. own is the guest's definition.
+func (j *job) unusedPath(ctx context.Context, d disk, dir, own string) (string, error) {
+	name, ending := definition.FileName(j.Guest)+"-"+d.Name, "."+d.Format
 	if !d.isNew() {
 		name = "ftagent-journal-" + name
-	} else if d.Name == stream.Variables && d.Format == "raw" {
+	} else if d.isVariables() && d.Format == "raw" {
 		ending = ".fd"
 	}
 	for n, file := 2, path.Join(dir, name+ending); ; n++ {
 		// The guest must not find a half-written file in the place of an image that it has lost.
-		if taken, err := p.o.Libvirt.HasImage(ctx, file); err != nil || !taken && !strings.Contains(p.next.Own, path.Base(file)) {
+		if taken, err := j.o.Libvirt.HasImage(ctx, file); err != nil || !taken && !strings.Contains(own, path.Base(file)) {
 			return file, err
 		}
 		file = path.Join(dir, fmt.Sprint(name, "-", n, ending))
 	}
 }
 
-func (j *job) poolFor(ctx context.Context, preferred string) (dir string, err error) {
-	pools, err := j.o.Libvirt.LocalPools(ctx)
-	most := uint64(0)
-	for _, pool := range pools {
-		if pool.Type == "logical" {
+// isInPlace reports whether the file of each disk is in the directory that dirs has for the disk's name.
+func (j *job) isInPlace(dirs map[string]string) bool {
+	return !slices.ContainsFunc(j.Plan.Disks, func(d disk) bool { return dirs[d.Name] != path.Dir(d.File) })
+}
+
+// moveFiles replaces each file that is not in the directory for its disk with an empty file there.
+func (j *job) moveFiles(ctx context.Context, dirs map[string]string) error {
+	for i := range j.Plan.Disks {
+		d := &j.Plan.Disks[i]
+		if dirs[d.Name] == path.Dir(d.File) {
 			continue
 		}
-		if pool.Path == preferred {
-			return preferred, nil
+		file, err := j.unusedPath(ctx, *d, dirs[d.Name], j.Plan.Own)
+		if err != nil {
+			return err
 		}
-		if free, _ := j.o.Libvirt.FreeBytes(ctx, pool.Path); dir == "" || free > most { // a pool that the agent cannot see comes last
-			dir, most = pool.Path, free
+		if err := j.deleteFiles(ctx, []disk{*d}); err != nil {
+			return err
 		}
+		d.File, d.Made, d.Journaled = file, false, nil
 	}
-	if dir == "" && err == nil {
-		err = fmt.Errorf("%s has no storage pool for files; define one with virsh pool-define-as", j.o.Host)
-	}
-	return dir, err
+	return j.makeFiles(ctx)
 }
 
 // makeFiles stores the plan before it makes a file, so that none is forgotten. Nothing is known about a disk that gets a new file.
@@ -107,20 +111,14 @@ func (j *job) deleteFiles(ctx context.Context, disks []disk) (err error) {
 
 // discard deletes the files of the plan.
 func (j *job) discard(ctx context.Context) error {
+	if err := j.o.Libvirt.EndImageServer(ctx, j.UUID); err != nil {
+		return err
+	}
 	err := j.deleteFiles(ctx, j.Plan.Disks)
 	if err == nil {
 		j.Plan = plan{}
 	}
 	return err
-}
-
-// checkRoom returns an error unless so many bytes can be added to a file.
-func (j *job) checkRoom(ctx context.Context, file string, bytes uint64) error {
-	dir := path.Dir(file)
-	if free, known := j.o.Libvirt.FreeBytes(ctx, dir); known && !strings.HasPrefix(file, "/dev/") && free < bytes+roomKept {
-		return final{fmt.Errorf("%s on %s has %v free, and the restore needs at least %v", dir, j.o.Host, ft.MiB(free>>20), ft.MiB((bytes+roomKept)>>20))}
-	}
-	return nil
 }
 
 // access says which images of the plan are opened.
@@ -140,6 +138,20 @@ type openDisk struct {
 
 // eachDisk opens all images of the plan, and does some work for each disk.
 func (j *job) eachDisk(ctx context.Context, how access, work func(context.Context, openDisk) error) error {
+	return j.withDisks(ctx, how, func(disks []openDisk) error { return forEach(ctx, disks, work) })
+}
+
+func forEach(ctx context.Context, disks []openDisk, work func(context.Context, openDisk) error) error {
+	for _, d := range disks {
+		if err := work(ctx, d); err != nil {
+			return fmt.Errorf("disk %s: %w", d.Name, err)
+		}
+	}
+	return nil
+}
+
+// withDisks does work while all images of the plan are open.
+func (j *job) withDisks(ctx context.Context, how access, work func([]openDisk) error) error {
 	var specs []ft.DiskSpec
 	for _, d := range j.Plan.Disks {
 		specs = append(specs, d.image())
@@ -151,15 +163,14 @@ func (j *job) eachDisk(ctx context.Context, how access, work func(context.Contex
 	}
 	writable := func(n int) bool { return n < len(j.Plan.Disks) || how == writingOwn }
 	return j.o.Open(ctx, j.Plan.Own, specs, writable, func(images []Image) error {
+		var disks []openDisk
 		for i := range j.Plan.Disks {
 			d := openDisk{disk: &j.Plan.Disks[i], file: images[i]}
 			if n := slices.Index(specs, d.Own); n >= 0 {
 				d.own = images[n]
 			}
-			if err := work(ctx, d); err != nil {
-				return fmt.Errorf("disk %s: %w", d.Name, err)
-			}
+			disks = append(disks, d)
 		}
-		return nil
+		return work(disks)
 	})
 }

@@ -43,7 +43,8 @@ type Libvirt interface {
 	ReadSpec(doc string) (protect.Definition, error)
 	Media(doc string) ([]ft.Medium, error)
 	Variables(doc string) (ft.DiskSpec, error)
-	RolledBack(doc string, without []string, other string) (string, error)
+	MatchHardware(ctx context.Context, own, point, hardware string) (ft.HardwareMatch, error)
+	RolledBack(current string, r ft.Rollback) (string, error)
 	TryDefinition(ctx context.Context, doc string) error
 	Define(ctx context.Context, doc string) error
 	PutTPM(ctx context.Context, uuid, version string, state []byte) error
@@ -52,7 +53,10 @@ type Libvirt interface {
 	FileStamp(ctx context.Context, file string) (ft.FileStamp, error)
 	IsGone(ctx context.Context, file string) bool
 	LocalPools(ctx context.Context) ([]wire.SelftestPool, error)
-	FreeBytes(ctx context.Context, dir string) (bytes uint64, known bool)
+	FreeSpace(ctx context.Context, dir string) (space ft.FreeSpace, known bool)
+	AllocatedBytes(ctx context.Context, file string) uint64
+	Overwritable(ctx context.Context, doc, target string, parts extent.Set) (extent.Set, error)
+	EndImageServer(ctx context.Context, guestUUID string) error
 	FindSecret(ctx context.Context, secret string) (uuid string, err error)
 	HasImage(ctx context.Context, image string) (bool, error)
 	CreateImage(ctx context.Context, image, format string, bytes uint64) error

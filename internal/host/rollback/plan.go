@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 
@@ -25,11 +26,18 @@ type plan struct {
 	// Own is the guest's definition. Restored is the harmless part of the source's, with only the disks that get new images.
 	Own      string `json:"own"`
 	Restored string `json:"restored"`
+	// Hardware is the harmless part of the source's definition with all disks, and Match says what the guest gets of it.
+	Hardware string           `json:"hardware,omitempty"`
+	Match    ft.HardwareMatch `json:"match,omitzero"`
 	// Mark is that of the source's description.
 	Mark string `json:"mark"`
 	// TPM is the state for a TPM of that version; nil: the guest keeps its own.
 	TPM        []byte `json:"tpm"`
 	TPMVersion string `json:"tpm_version"`
+}
+
+func (p plan) rollback() ft.Rollback {
+	return ft.Rollback{HardwareMatch: p.Match, Planned: p.Own, Detached: p.Detached, Hardware: p.Hardware, NewImages: p.Restored}
 }
 
 // disk is a disk of the source, or its firmware's variables.
@@ -57,6 +65,15 @@ type layout struct {
 
 func (d disk) isNew() bool { return d.Own.Image == "" }
 
+func (d disk) isVariables() bool { return d.Name == stream.Variables }
+
+// ownName returns the name of the guest's image in the restore points that are taken before the rollback.
+func (d disk) ownName() string { return cmp.Or(d.Own.Target, d.Name) }
+
+// isComparableByName reports whether the archive can tell how the guest's image differs from the source. It compares the disks that have
+// the same name in two restore points, which after a renumbering are different disks.
+func (d disk) isComparableByName() bool { return !d.isNew() && d.ownName() == d.Name }
+
 func (d disk) image() ft.DiskSpec {
 	return ft.DiskSpec{Image: d.File, Format: d.Format, Secret: d.Secret}
 }
@@ -72,26 +89,31 @@ type planner struct {
 	notes    []string
 }
 
-// replan compares the guest with the source as both are now, and keeps those files of the last plan that still fit. It returns the number
-// of the guest's newest point.
-func (j *job) replan(ctx context.Context, isFinal bool) (newest int, err error) {
+// makePlan compares the guest with the source as both are now. It reuses those files of the last plan that still fit, and creates none.
+func (j *job) makePlan(ctx context.Context, isFinal bool) (*planner, error) {
 	p := &planner{job: j}
 	if err := j.ask(ctx, stream.Errand{Task: stream.Describe, Final: isFinal}, &p.source); err != nil {
-		return 0, err
+		return nil, err
 	}
 	if err := p.read(ctx); err != nil {
-		return 0, err
+		return nil, err
 	}
 	for _, offered := range p.source.Disks {
 		if err := p.add(ctx, offered); err != nil {
-			return 0, finalIfAnswered(fmt.Errorf("disk %s: %w", offered.Name, err))
+			return nil, finalIfAnswered(fmt.Errorf("disk %s: %w", offered.Name, err))
 		}
 	}
 	if err := p.complete(); err != nil {
-		return 0, final{err}
+		return nil, final{err}
 	}
-	if err := p.tryDefinition(ctx); err != nil {
-		return 0, finalIfAnswered(err)
+	return p, finalIfAnswered(p.tryDefinition(ctx))
+}
+
+// replan replaces the plan and its files. It returns the number of the guest's newest point.
+func (j *job) replan(ctx context.Context, isFinal bool) (newest int, err error) {
+	p, err := j.makePlan(ctx, isFinal)
+	if err != nil {
+		return 0, err
 	}
 	isKept := func(old disk) bool {
 		return slices.ContainsFunc(p.next.Disks, func(d disk) bool { return d.File == old.File })
@@ -145,13 +167,36 @@ func (p *planner) readGuest(ctx context.Context) error {
 	if err != nil {
 		return final{err}
 	}
-	if p.next.TPMVersion != spec.Mark().TPM {
-		p.next.TPM = nil
-		p.note("its TPM was added, removed or exchanged since, and stays as it is")
-	}
 	p.next.Own, p.own = home.Definition, spec.Guest()
-	p.media, err = libvirt.Media(home.Definition)
-	return err
+	if p.media, err = libvirt.Media(home.Definition); err != nil {
+		return err
+	}
+	return p.matchHardware(ctx)
+}
+
+// matchHardware finds the guest's disk for each disk of the source, and the settings that the guest gets back.
+func (p *planner) matchHardware(ctx context.Context) (err error) {
+	if p.next.Hardware, err = p.original.Hardware(p.Wish.BootFiles); err != nil {
+		return final{err}
+	}
+	if p.next.Match, err = p.o.Libvirt.MatchHardware(ctx, p.next.Own, p.source.Definition, p.next.Hardware); err != nil {
+		return final{err}
+	}
+	if !p.next.Match.TPM {
+		p.next.TPM = nil
+	}
+	p.notes = append(p.notes, p.next.Match.Differences...)
+	return nil
+}
+
+// ownTarget returns the guest's name of a disk of the source; empty if the guest no longer has that disk. A disk that was attached only to
+// the running guest is missing from the source's definition, so only its name is known.
+func (p *planner) ownTarget(name string) string {
+	matched := p.next.Match.Disks
+	if p.original.HasDisk(name) || slices.Contains(slices.Collect(maps.Values(matched)), name) {
+		return matched[name]
+	}
+	return name
 }
 
 func (j *job) checkNotSaved(ctx context.Context) error {
@@ -169,12 +214,15 @@ func (p *planner) add(ctx context.Context, offered stream.Disk) error {
 	}
 	d := disk{layout: layout{Name: offered.Name, Bytes: offered.Bytes}}
 	own, stays, err := p.ownImage(ctx, &d)
-	if err != nil || stays != "" {
-		p.note("%s %s, and stays as it is", called(d.Name), stays)
+	if err != nil {
 		return err
 	}
+	if stays != "" {
+		p.note("%s %s, and stays as it is", called(d.Name), stays)
+		return nil
+	}
 	d.Format, d.Secret = "qcow2", own.Secret
-	if d.isNew() && d.Name == stream.Variables {
+	if d.isNew() && d.isVariables() {
 		d.Format = cmp.Or(own.Format, p.original.VariablesFormat())
 	} else if d.isNew() {
 		d.Format, d.Secret = p.original.DiskFormat(d.Name), cmp.Or(own.Secret, p.original.DiskSecret(d.Name))
@@ -189,7 +237,9 @@ func (p *planner) add(ctx context.Context, offered stream.Disk) error {
 	} else if d.File, err = p.placeFile(ctx, d, path.Dir(cmp.Or(own.Image, p.original.DiskFile(d.Name)))); err != nil {
 		return err
 	}
-	if d.isNew() && !p.New {
+	if isRemoved := own.Image == "" && !d.isVariables(); isRemoved && !p.New {
+		p.note("the restore point's disk %s was removed since, and is added again with the new image %s", d.Name, d.File)
+	} else if d.isNew() && !p.New {
 		p.note("%s gets the new image %s", called(d.Name), d.File)
 	}
 	if slices.Contains(p.source.Skipped, d.Name) {
@@ -208,30 +258,31 @@ func called(disk string) string {
 
 // ownImage returns the guest's image of a disk, or why that stays. It gives the image to d if the source's disk can be written to it.
 func (p *planner) ownImage(ctx context.Context, d *disk) (own ft.DiskSpec, stays string, err error) {
-	libvirt, isVariables := p.o.Libvirt, d.Name == stream.Variables
-	switch i := slices.IndexFunc(p.own.Disks, func(k ft.DiskSpec) bool { return k.Target == d.Name }); {
+	libvirt, target := p.o.Libvirt, p.ownTarget(d.Name)
+	switch i := slices.IndexFunc(p.own.Disks, func(k ft.DiskSpec) bool { return k.Target == target }); {
 	case p.New:
-	case isVariables:
+	case d.isVariables() && p.next.Match.Firmware: // the guest's variables belong to another firmware
+	case d.isVariables():
 		if own, err = libvirt.Variables(p.next.Own); own.Image == "" {
 			return own, "is of no use without UEFI", err
 		}
 	case i >= 0:
 		own = p.own.Disks[i]
-	case slices.ContainsFunc(p.media, func(m ft.Medium) bool { return m.Target == d.Name }):
+	case slices.ContainsFunc(p.media, func(m ft.Medium) bool { return m.Target == target }):
 		return own, "is read-only", nil
-	case slices.ContainsFunc(p.own.Shared, func(k ft.SharedDisk) bool { return k.Target == d.Name }):
+	case slices.ContainsFunc(p.own.Shared, func(k ft.SharedDisk) bool { return k.Target == target }):
 		return own, "", errors.New("it is on shared storage now, to which a restore never writes; detach the disk first")
 	}
 	if own.Image == "" || libvirt.IsGone(ctx, own.Image) {
 		return own, "", nil
 	}
-	switch image, err := libvirt.OpenOffDisk(ctx, p.next.Own, d.Name); {
+	switch image, err := libvirt.OpenOffDisk(ctx, p.next.Own, cmp.Or(own.Target, d.Name)); {
 	case err != nil:
 		return own, "", fmt.Errorf("%w; if %s is beyond repair, move it away", err, own.Image)
 	case image == nil:
 	case slices.Contains(p.source.Skipped, d.Name):
 		return own, "is in skip_disks", nil
-	case isVariables && image.Size() != d.Bytes:
+	case d.isVariables() && image.Size() != d.Bytes:
 		return own, "is of another firmware", nil
 	case image.Size() < d.Bytes:
 		p.note("%s is too small, and is kept as it is", own.Image)
@@ -247,8 +298,15 @@ func (p *planner) ownImage(ctx context.Context, d *disk) (own ft.DiskSpec, stays
 // complete adds what becomes of the definition.
 func (p *planner) complete() error {
 	lacking := slices.Concat(p.source.Shared, p.source.Unread)
+	var kept []string
+	for _, name := range lacking {
+		kept = append(kept, p.ownTarget(name))
+	}
+	for _, d := range p.source.Disks {
+		kept = append(kept, p.ownTarget(d.Name))
+	}
 	for _, k := range p.own.Disks {
-		if !slices.Contains(lacking, k.Target) && !slices.ContainsFunc(p.source.Disks, func(d stream.Disk) bool { return d.Name == k.Target }) {
+		if !slices.Contains(kept, k.Target) {
 			p.next.Detached = append(p.next.Detached, k.Target)
 			p.note("%s was added since, and is detached; %s is kept", called(k.Target), k.Image)
 		}
@@ -262,7 +320,7 @@ func (p *planner) complete() error {
 	}
 	place := definition.Place{Name: p.Guest, UUID: p.UUID, Networks: networks, BootFiles: p.Wish.BootFiles, Disks: map[string]definition.Image{}}
 	for _, d := range p.next.Disks {
-		if d.isNew() && d.Name == stream.Variables {
+		if d.isNew() && d.isVariables() {
 			place.Variables = d.File
 		} else if d.isNew() {
 			place.Disks[d.Name] = definition.Image{Format: d.Format, Files: []string{d.File}, Secret: d.Secret}
@@ -278,14 +336,14 @@ func (p *planner) complete() error {
 	return err
 }
 
-// tryDefinition finds out before the commit whether libvirt takes the guest with its new disks.
+// tryDefinition finds out before the commit whether libvirt accepts the guest with its restored hardware.
 func (p *planner) tryDefinition(ctx context.Context) (err error) {
-	doc := p.next.Restored
-	if !slices.ContainsFunc(p.next.Disks, disk.isNew) {
+	if len(p.next.Match.Differences) == 0 && !slices.ContainsFunc(p.next.Disks, disk.isNew) {
 		return nil
 	}
+	doc := p.next.Restored
 	if !p.New {
-		if doc, err = p.o.Libvirt.RolledBack(p.next.Own, p.next.Detached, doc); err != nil {
+		if doc, err = p.o.Libvirt.RolledBack(p.next.Own, p.next.rollback()); err != nil {
 			return err
 		}
 	}

@@ -94,21 +94,37 @@ func (j *job) fill(ctx context.Context, base *int) error {
 	if err != nil {
 		return err
 	}
-	how, filled := readingOwn, basis{Filled: true, Stamps: j.stamps(ctx)}
-	if g.State.Active() {
-		how, filled = onlyFiles, basis{Filled: true, Point: cmp.Or(*base, newest)}
+	return j.fetchDifferences(ctx, cmp.Or(*base, newest), !g.State.Active())
+}
+
+// fetchDifferences makes sure that there is enough free space, and then fills the files of the plan. base is a point of the guest.
+func (j *job) fetchDifferences(ctx context.Context, base int, isOff bool) error {
+	how, filled := onlyFiles, basis{Filled: true, Point: base}
+	if isOff {
+		how, filled = readingOwn, basis{Filled: true, Stamps: j.stamps(ctx)}
+	}
+	surveys, err := j.surveyDisks(ctx, stream.Errand{Task: stream.SendDiffering, Since: base})
+	if err != nil {
+		return err
+	}
+	dirs, err := j.allocate(ctx, j.demandsOf(surveys, isOff))
+	if err != nil {
+		return err
+	}
+	if err := j.moveFiles(ctx, dirs); err != nil {
+		return err
 	}
 	j.DoneBytes = 0
 	err = j.eachDisk(ctx, how, func(ctx context.Context, d openDisk) error {
-		errand := stream.Errand{Task: stream.SendDiffering, Since: cmp.Or(*base, newest)}
-		if d.isNew() || how == readingOwn {
-			errand = stream.Errand{Task: stream.SendAll}
+		wanted := surveys[d.Name].differing
+		if isOff {
+			wanted = surveys[d.Name].data
 		}
-		selected, err := j.fetch(ctx, d, errand, nil)
-		if selected.Whole && errand.Task == stream.SendDiffering { // the journal lacks what only the guest has
+		if wanted.Whole && d.isComparableByName() { // the journal is missing the blocks that only the guest has
 			filled.Point = 0
 		}
-		return err
+		// Without points to compare, this request adds only what a recovery instance has written to the surveyed blocks.
+		return j.fetch(ctx, d, stream.Errand{Task: stream.SendChanged}, wanted)
 	})
 	if err == nil {
 		j.Basis = filled
@@ -147,8 +163,8 @@ func (j *job) takePoint(ctx context.Context, g ft.Guest, keep time.Duration, rea
 // noteSkipped notes a disk that the restore overwrites, and that the guest's new points lack.
 func (j *job) noteSkipped(skipped []string) {
 	for _, d := range j.Plan.Disks {
-		if !d.isNew() && slices.Contains(skipped, d.Name) {
-			j.NoUndo = "skip_disks leaves out " + called(d.Name)
+		if !d.isNew() && slices.Contains(skipped, d.ownName()) {
+			j.NoUndo = "skip_disks leaves out " + called(d.ownName())
 		}
 	}
 }

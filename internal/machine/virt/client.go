@@ -62,6 +62,8 @@ var errEnded = notConnected("the libvirt client has closed the connection")
 
 // Client is a client of this host's libvirt. Its methods are safe for use by several goroutines while Run runs.
 type Client struct {
+	trialDefined sync.Mutex // held while TryDefinition has a throw-away guest defined
+
 	o       Options
 	driver  driver
 	changes chan struct{}

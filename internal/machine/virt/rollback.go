@@ -1,12 +1,14 @@
 package virt
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
@@ -17,54 +19,67 @@ import (
 	"ftagent/internal/ft"
 )
 
-// RolledBack returns a definition without some disks, and with those of another definition. It gets a new generation ID, if it has one,
-// which tells Windows that the guest has gone back in time.
-func (c *Client) RolledBack(doc string, without []string, other string) (string, error) {
-	doc, _, err := c.WithoutDisks(doc, without)
+// RolledBack returns a guest's current definition with the disks, firmware, TPM and boot order that it has after a rollback. These are
+// derived from the definition with which the rollback was planned, so the call can be repeated on its own result. The guest gets a new
+// generation ID, if it has one, which tells Windows that the guest has gone back in time.
+func (c *Client) RolledBack(current string, r ft.Rollback) (string, error) {
+	next, err := c.plannedHardware(r)
 	if err != nil {
 		return "", err
 	}
-	d, err := readDomain(doc)
+	d, err := readHardware(current)
 	if err != nil {
 		return "", err
 	}
-	point, err := readDomain(other)
-	if err != nil {
-		return "", err
+	d.Devices.Disks = slices.Clone(next.Devices.Disks) // restoreBootOrder changes these, and reads those of next
+	d.Devices.Controllers, d.Devices.TPMs = next.Devices.Controllers, next.Devices.TPMs
+	if r.Firmware {
+		restoreFirmware(d, next)
 	}
-	for _, disk := range point.Devices.Disks {
-		if isDrive(&disk) || disk.Target == nil {
-			continue
-		}
-		if own := diskNamed(d, disk.Target.Dev); own != nil { // it keeps its settings, and its place in the boot order
-			own.Source, own.BackingStore, own.Encryption, own.Driver.Type = disk.Source, disk.BackingStore, nil, disk.Driver.Type
-			continue
-		}
-		disk.Address, disk.Alias, disk.Driver.IOThread = nil, nil, nil // the guest may have given these away
-		if disk.Boot != nil && !mayBootAt(d, disk.Boot.Order) {
-			disk.Boot = nil
-		}
-		d.Devices.Disks = append(d.Devices.Disks, disk)
-	}
+	d.OS.NVRam = next.OS.NVRam
+	restoreBootOrder(d, next)
 	if d.GenID != nil {
 		d.GenID.Value = ""
 	}
-	if doc, err = marshal(d, doc); err != nil || nvramPath(point) == nil {
-		return doc, err
-	}
-	return withNVRAM(doc, nvramOf(point))
+	return marshal(d, current)
 }
 
-// mayBootAt reports whether a definition has a place in its boot order free for a disk.
-func mayBootAt(d *libvirtxml.Domain, order uint) bool {
-	isFree := len(d.OS.BootDevices) == 0
-	for _, disk := range d.Devices.Disks {
-		isFree = isFree && (disk.Boot == nil || disk.Boot.Order != order)
+// plannedHardware applies a rollback to the definition with which it was planned.
+func (c *Client) plannedHardware(r ft.Rollback) (*libvirtxml.Domain, error) {
+	doc, _, err := c.WithoutDisks(r.Planned, r.Detached)
+	if err != nil {
+		return nil, err
 	}
-	for _, nic := range d.Devices.Interfaces {
-		isFree = isFree && (nic.Boot == nil || nic.Boot.Order != order)
+	d, badOwn := readHardware(doc)
+	point, badPoint := readHardware(cmp.Or(r.Hardware, r.NewImages))
+	newImages, badImages := readHardware(r.NewImages)
+	if err := errors.Join(badOwn, badPoint, badImages); err != nil {
+		return nil, err
 	}
-	return isFree
+	if r.Hardware == "" {
+		r.Disks = sameNames(newImages)
+	}
+	restoreDisks(d, point, newImages, r.Disks)
+	if r.Firmware {
+		restoreFirmware(d, point)
+	}
+	if r.TPM {
+		restoreTPM(d, point)
+	}
+	if r.Hardware != "" {
+		restoreBootOrder(d, point)
+	}
+	restoreVariables(d, newImages)
+	return d, nil
+}
+
+// sameNames matches disks by their names, as version 0.6 has done in a rollback that this agent completes.
+func sameNames(d *libvirtxml.Domain) map[string]string {
+	names := map[string]string{}
+	for _, disk := range hardDisks(d) {
+		names[disk.Target.Dev] = disk.Target.Dev
+	}
+	return names
 }
 
 // TryDefinition returns the error with which libvirt would refuse a definition. It defines a throw-away guest for a moment.
@@ -85,6 +100,8 @@ func (c *Client) TryDefinition(ctx context.Context, doc string) error {
 	if trial, err = d.Marshal(); err != nil {
 		return err
 	}
+	c.trialDefined.Lock() // a preview and a restore of the same guest use the same throw-away guest
+	defer c.trialDefined.Unlock()
 	if err := c.Define(ctx, trial); err != nil {
 		return err
 	}
@@ -101,12 +118,6 @@ func (c *Client) FindSecret(ctx context.Context, secret string) (string, error) 
 		err = fmt.Errorf("libvirt lacks the secret %s; make it on each host with virsh secret-define and virsh secret-set-value, with any value", text.Shell(secret))
 	}
 	return uuid, err
-}
-
-// FreeBytes returns the room in a directory.
-func (c *Client) FreeBytes(ctx context.Context, dir string) (bytes uint64, known bool) {
-	s, known := c.statFS(ctx, dir, false)
-	return mulSat(s.Bavail, uint64(s.Bsize)), known
 }
 
 // PutTPM gives a guest that is off the state of its TPM, also before its first start.

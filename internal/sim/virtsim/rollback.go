@@ -38,18 +38,34 @@ func (libvirt) LocalPools(context.Context) ([]wire.SelftestPool, error) {
 	return []wire.SelftestPool{{Name: "default", Type: "dir", Path: "/images"}}, nil
 }
 
-func (l libvirt) RolledBack(doc string, without []string, restored string) (string, error) {
-	doc, _, err := l.WithoutDisks(doc, without)
+// MatchHardware matches disks by their names, because simulated disks have no other identity and are never renamed.
+func (libvirt) MatchHardware(_ context.Context, _, point, _ string) (ft.HardwareMatch, error) {
+	def, err := readDefinition(point)
+	match := ft.HardwareMatch{Disks: map[string]string{}}
+	for _, disk := range def.Disks {
+		match.Disks[disk.Target] = disk.Target
+	}
+	return match, err
+}
+
+func (l libvirt) RolledBack(doc string, r ft.Rollback) (string, error) {
+	doc, _, err := l.WithoutDisks(doc, r.Detached)
 	if err != nil {
 		return "", err
 	}
-	return withNewImages(doc, restored)
+	return withNewImages(doc, r.NewImages)
 }
 
-func (libvirt) FreeBytes(context.Context, string) (uint64, bool)     { return 0, false }
-func (libvirt) Variables(string) (ft.DiskSpec, error)                { return ft.DiskSpec{}, errOnlyDisks }
-func (libvirt) FindSecret(context.Context, string) (string, error)   { return "", errOnlyDisks }
-func (libvirt) PutTPM(context.Context, string, string, []byte) error { return errOnlyDisks }
+func (libvirt) Overwritable(_ context.Context, _, _ string, parts extent.Set) (extent.Set, error) {
+	return parts, nil
+}
+
+func (libvirt) FreeSpace(context.Context, string) (ft.FreeSpace, bool) { return ft.FreeSpace{}, false }
+func (libvirt) AllocatedBytes(context.Context, string) uint64          { return 0 }
+func (libvirt) EndImageServer(context.Context, string) error           { return nil }
+func (libvirt) Variables(string) (ft.DiskSpec, error)                  { return ft.DiskSpec{}, errOnlyDisks }
+func (libvirt) FindSecret(context.Context, string) (string, error)     { return "", errOnlyDisks }
+func (libvirt) PutTPM(context.Context, string, string, []byte) error   { return errOnlyDisks }
 
 // Opener returns how a rollback reaches the images of this host.
 func (l libvirt) Opener() rollback.Opener {

@@ -1,0 +1,51 @@
+package ctl
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+func (f *fake) PreviewRestore(context.Context, wire.RestoreRequest) (wire.RestorePreview, error) {
+	return wire.RestorePreview{Notes: f.previewNotes}, f.previewErr
+}
+
+// acceptingArchive is an archive whose restores the leader would accept.
+type acceptingArchive struct{ archivedGuests }
+
+func (acceptingArchive) Restore(context.Context, wire.RestoreRequest) (wire.Operated, error) {
+	return wire.Operated{Changed: true}, nil
+}
+
+func TestARollbackListsItsDifferencesBeforeItAsks(t *testing.T) {
+	const difference = "its firmware changes from UEFI back to BIOS"
+	guest := ft.GuestLine{Name: "db", UUID: olderUUID, Host: "host-a", State: ft.ServiceRunning}
+	archived := wire.ArchivedGuest{Name: "db", UUID: olderUUID, Points: []wire.PointLine{{Number: 1, Taken: time.Now().Add(-time.Minute)}}}
+	for name, tt := range map[string]struct {
+		flags string
+		err   error
+		code  int
+		says  string
+	}{
+		"a dry run":         {flags: "--dry-run", says: "db: " + difference},
+		"a dry run as JSON": {flags: "--dry-run -o json", says: `"` + difference + `"`},
+		"the question":      {code: exit.Usage, says: "db: " + difference}, // without a terminal, the question ends the command
+		"a refusal":         {flags: "--yes", err: &ft.Fault{Code: ft.FaultRefused, Text: "no space"}, code: exit.Refused, says: "no space"},
+		"an older agent":    {flags: "--dry-run", err: &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}, says: "too old"},
+	} {
+		f := &fake{
+			status:       ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: []ft.GuestLine{guest}, GuestCount: &ft.GuestCount{Guests: 1}},
+			Archives:     acceptingArchive{archivedGuests{guests: map[string]wire.ArchivedGuest{olderUUID: archived}}},
+			previewNotes: []string{difference}, previewErr: tt.err,
+		}
+		got := ftctl(t.Context(), f, strings.Fields("restore db --in-place --archive far --no-undo --socket /any "+tt.flags)...)
+		if got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) {
+			t.Errorf("%s: got %+v, want exit %d and %q", name, got, tt.code, tt.says)
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package ft
+
+// HardwareMatch is the result of comparing a guest's definition with that of a restore point.
+type HardwareMatch struct {
+	// Disks has the guest's current name of each disk of the restore point that the guest still has, by its name in the restore point.
+	Disks map[string]string `json:"disks"`
+	// Firmware and TPM say that the guest gets those of the restore point.
+	Firmware bool `json:"firmware"`
+	TPM      bool `json:"tpm"`
+	// Differences has a sentence for each difference, which says whether the rollback undoes it.
+	Differences []string `json:"-"`
+}
+
+// Rollback describes how a rollback changes a guest's definition.
+type Rollback struct {
+	HardwareMatch
+	// Planned is the guest's definition before the rollback. Detached and HardwareMatch use its disk names.
+	Planned  string
+	Detached []string
+	// Hardware is the sanitized definition of the restore point, without images. It is empty in a plan of version 0.6.
+	Hardware string
+	// NewImages is the same definition with only the disks that get new images.
+	NewImages string
+}
+
+// FreeSpace describes the file system of a directory.
+type FreeSpace struct {
+	// FileSystem is equal for directories that share their free space.
+	FileSystem string
+	Bytes      uint64
+}

@@ -1,0 +1,102 @@
+package rollback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"time"
+
+	"ftagent/internal/archive/stream"
+	"ftagent/internal/base/statefile"
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// estimateWithin limits the estimate of the needed space in a preview, for which the archive may have to read both restore points.
+const estimateWithin = 10 * time.Second
+
+// Preview returns how a guest differs from the source of a request, or the refusal that the restore would get before its transfer. It
+// changes neither the guest nor a restore that is open.
+func (r *Restorer) Preview(ctx context.Context, request wire.RestoreRequest) (wire.RestorePreview, error) {
+	j := newJob(r.o, record{RestoreProgress: ft.RestoreProgress{UUID: request.UUID}})
+	if stored, err := statefile.Load[record](r.o.Files, j.file()); err == nil { // the restore continues with the files that it has
+		j.Plan = stored.Plan
+	}
+	j.Wish, j.Guest, j.New, j.Source = request, request.Guest, request.New, request.Source
+	err := j.predict(ctx)
+	switch {
+	case isFinal(err):
+		reason := fmt.Sprintf("%s cannot be restored: %s", request.Guest, text.Line(err.Error()))
+		return wire.RestorePreview{}, &ft.Fault{Code: ft.FaultRefused, Text: reason, NotApplied: true}
+	case err != nil:
+		return wire.RestorePreview{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), NotApplied: true}
+	}
+	return wire.RestorePreview{Notes: j.Notes}, nil
+}
+
+// predict fills the notes of a job that is never stored.
+func (j *job) predict(ctx context.Context) error {
+	p, err := j.makePlan(ctx, false)
+	if err != nil {
+		return err
+	}
+	j.Plan, j.Notes = p.next, p.notes
+	g, err := j.guest(ctx)
+	if err != nil {
+		return err
+	}
+	soon, cancel := context.WithTimeout(ctx, estimateWithin)
+	defer cancel()
+	err = j.predictSpace(soon, p.source.Newest, !g.State.Active())
+	if err != nil && errors.Is(soon.Err(), context.DeadlineExceeded) {
+		j.Notes = append(j.Notes, "the estimate of the needed space takes too long; the restore checks the free space before its transfer")
+		return nil
+	}
+	return err
+}
+
+// predictSpace returns an error if the differences from the guest's newest restore point do not fit. What the guest has written since
+// is not known without a new point, so it also notes what happens if all data differ.
+func (j *job) predictSpace(ctx context.Context, newest int, isOff bool) error {
+	try := func(difference stream.Errand) (map[string]string, error) {
+		surveys, err := j.surveyDisks(ctx, difference)
+		if err != nil {
+			return nil, err
+		}
+		return j.allocate(ctx, j.demandsOf(surveys, isOff))
+	}
+	surveys, err := j.surveyDisks(ctx, stream.Errand{Task: stream.SendAll})
+	if err != nil {
+		return err
+	}
+	worstDirs, worstErr := j.allocate(ctx, j.demandsOf(surveys, false))
+	if worstErr == nil {
+		j.noteOtherPools(worstDirs)
+		return nil
+	}
+	if !isFinal(worstErr) {
+		return worstErr
+	}
+	// The archive's tables give an upper bound at once, so the archive compares the data only if that bound does not fit.
+	dirs, err := try(stream.Errand{Task: stream.SendChanged, Since: j.Source.Point, Until: newest})
+	if err != nil || j.Source.Twin != "" {
+		dirs, err = try(stream.Errand{Task: stream.SendDiffering, Since: newest})
+	}
+	if err != nil {
+		return err
+	}
+	j.noteOtherPools(dirs)
+	j.Notes = append(j.Notes, fmt.Sprintf("there is space for the changes up to restore point %d, but not for all of its data; "+
+		"if much has changed since, the restore is refused before its transfer", newest))
+	return nil
+}
+
+func (j *job) noteOtherPools(dirs map[string]string) {
+	for _, d := range j.Plan.Disks {
+		if dirs[d.Name] != path.Dir(d.File) {
+			j.Notes = append(j.Notes, fmt.Sprintf("the data for %s go to %s if they do not fit into %s", called(d.Name), dirs[d.Name], path.Dir(d.File)))
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package rollback
+
+import (
+	"context"
+	"fmt"
+
+	"ftagent/internal/archive/stream"
+)
+
+// survey is what the archive says about a disk before any block is fetched.
+type survey struct {
+	// data has all data of the source.
+	data stream.Selection
+	// differing has the blocks in which the source differs from a restore point of the guest. It is data if no point can be compared.
+	differing stream.Selection
+}
+
+// surveyDisks asks the archive about each disk of the plan, by its name. difference is the request that selects the differing blocks.
+func (j *job) surveyDisks(ctx context.Context, difference stream.Errand) (map[string]survey, error) {
+	all := map[string]survey{}
+	for _, d := range j.Plan.Disks {
+		data, err := j.selection(ctx, d, stream.Errand{Task: stream.SendAll})
+		differing := data
+		if err == nil && d.isComparableByName() && difference.Task != stream.SendAll {
+			differing, err = j.selection(ctx, d, difference)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("disk %s: %w", d.Name, err)
+		}
+		all[d.Name] = survey{data, differing}
+	}
+	return all, nil
+}
+
+// selection returns the blocks that the archive selects for a request, and fetches none.
+func (j *job) selection(ctx context.Context, d disk, errand stream.Errand) (selected stream.Selection, _ error) {
+	errand.Disk = d.Name
+	if err := j.ask(ctx, errand, &selected); err != nil {
+		return selected, err
+	}
+	return selected, selected.Check(d.Bytes)
+}
+
+// demandsOf returns what a restore writes. Blocks of zeroes take no space. The image of a guest that is off is compared during the
+// transfer, so its journal gets only those of the selected blocks that really differ.
+func (j *job) demandsOf(surveys map[string]survey, isOff bool) map[string]demand {
+	demands := map[string]demand{}
+	for _, d := range j.Plan.Disks {
+		s := surveys[d.Name]
+		demands[d.Name] = demand{
+			blocks:       s.differing.Blocks.Intersect(s.data.Blocks),
+			isUpperBound: isOff && !d.isNew() && s.differing.Whole,
+		}
+	}
+	return demands
+}
