@@ -132,8 +132,6 @@ type Guest struct {
 	// ImageMissing says that a copy of a mirrored guest has no process, and that one of its images does not exist. Its storage may only be
 	// late, so the copy is not outdated. Agents before version 0.7 report this only for a replica that was in sync.
 	ImageMissing bool `json:"image_missing,omitempty"`
-	// NoImages says that all images of such a copy are missing.
-	NoImages bool `json:"no_images,omitempty"`
 	// RollingBack says that a rollback has stopped the guest, and will start it again. Its owner wants it to run.
 	RollingBack bool `json:"rolling_back,omitempty"`
 	// StartFailure is why this host has withdrawn the start of such a primary, which stays due; nil: it has not.

@@ -7,7 +7,7 @@ type LostGuest struct {
 	// The dead hosts that may have a copy and are not known to be off. A restore requires that each is fenced or forgotten, or
 	// `--force`.
 	Unconfirmed []HostID `json:"unconfirmed,omitempty"`
-	// The live hosts whose replica is incomplete or has no images. A restore on such a host removes that replica.
+	// The live hosts whose replica was never completed. A restore on such a host removes that replica.
 	Empty []HostID `json:"empty,omitempty"`
 	// The live hosts with another copy that cannot be used. A restore never touches those copies.
 	Kept []HostID `json:"kept,omitempty"`

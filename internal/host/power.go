@@ -44,7 +44,9 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 	case h.isBeingRestored(g.UUID):
 		return refuse("is being restored", "ftctl status "+text.Shell(g.Name))
 	case o.Do != wire.PowerDestroy && g.State.Active() && h.leases.Shown(g).Stopped != ft.StopNone:
-		return refuse(fmt.Sprint("is ", g.Stopped), fmt.Sprintf("type virsh resume %[1]s there, or switch it off with ftctl stop %[1]s --force", text.Shell(g.Name)))
+		lossless := fmt.Sprintf("to lose no data, type virsh resume %s there", text.Shell(g.Name))
+		lossy := fmt.Sprintf("ftctl stop %s --force switches it off, and what it has not flushed is lost", text.Shell(g.Name))
+		return refuse(fmt.Sprint("is ", g.Stopped), wire.LosslessFirst(lossless, lossy))
 	case o.Do == wire.PowerStart:
 		return h.begin(ctx, g, func(ctx context.Context, _ string) error { return h.leases.StartForOperator(ctx, g) })
 	case o.Do == wire.PowerReboot:

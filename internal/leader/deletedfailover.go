@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
 
@@ -59,7 +58,7 @@ func revivedText(v *ft.View, f ft.Failover) string {
 		return fmt.Sprintf("%s, and another %s runs on %s. Delete or rename one of them", fact, g.Name, other)
 	}
 	if f.Deleted && isRecent {
-		return fmt.Sprintf("%s. To delete it again, run virsh destroy %[2]s and virsh undefine %[2]s there", fact, text.Shell(g.Name))
+		return fmt.Sprintf("%s. To delete it again, run there: %s", fact, undefineCommand(*g))
 	}
 	return ""
 }

@@ -58,7 +58,7 @@ func TestADeletedGuestThatItsTargetHasStartedRaisesAnAlarm(t *testing.T) {
 	w.deletesWeb()
 	w.putHalf("host-b", ft.RolePrimary, 3)
 	w.want("failover-result web host-e -> host-b done")
-	w.wantRevivedAlarm("virsh undefine web there")
+	w.wantRevivedAlarm("run there: virsh destroy web; virsh undefine web --keep-nvram")
 
 	w.hosts["host-e"].gone = nil // after an hour
 	w.wantRevivedAlarm("")

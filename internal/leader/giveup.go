@@ -39,8 +39,8 @@ func (d *decision) givesUp(f ft.Failover, a *Attempt) bool {
 	stays := d.state.Replies.to(f).stays
 	a.Waits = fmt.Sprintf("the failover of %s is being given up: %s", f.Domain, a.Why)
 	if stays != "" {
-		a.Waits = fmt.Sprintf("%[1]s, but %[2]s. Repair the cause; or, to give up what %[3]s has written there, type virsh undefine %[3]s on %[4]s, and move its images away",
-			a.Why, stays, text.Shell(f.Domain), f.To)
+		a.Waits = fmt.Sprintf("%[1]s, but %[2]s. Repair the cause; or, to give up what %[3]s has written there, type %[5]s on %[4]s, and move its images away",
+			a.Why, stays, text.Shell(f.Domain), f.To, undefineCommand(ft.Guest{Name: f.Domain}))
 	}
 	return runsOn != "" || stays == ""
 }

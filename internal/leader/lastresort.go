@@ -21,7 +21,11 @@ func (c *account) findLastResort() {
 		return
 	}
 	hasReplica := a.secondary != nil && !c.isLost(a.secondary.host.Host)
-	if hasReplica || !a.homeHasNoImages() || a.newestOutdated() == nil {
+	if hasReplica || !a.homeHasNoImages() {
+		return
+	}
+	if a.newestOutdated() == nil {
+		c.findPausedCopy()
 		return
 	}
 	if g.State == ft.ServiceUnknown {
@@ -29,6 +33,27 @@ func (c *account) findLastResort() {
 	}
 	g.RecoveryStatus = c.d.recovery(a)
 	g.Help = ft.Command{} // roster.Fill adds the failover
+}
+
+// findPausedCopy says how to make a last resort of an old primary that is still paused. Its agent keeps the process until the guest runs
+// elsewhere, and no failover uses a copy that has such a process.
+func (c *account) findPausedCopy() {
+	for _, old := range c.a.halves {
+		stopped := old
+		stopped.guest.State = ft.GuestShutOff
+		if !isPausedPrimary(&old.guest) || !old.staleIn(c.a.record.custody) || !c.a.isLastResort(stopped) {
+			continue
+		}
+		if c.g.State == ft.ServiceUnknown {
+			c.g.State = ft.ServiceDown
+		}
+		c.g.RecoveryStatus = ft.RecoveryStatus{
+			Recovery: ft.RecoveryRepair,
+			Detail:   fmt.Sprintf("make its images available again on %s; or, to use the older copy that is paused on %s", c.a.primaryHost, old.host.Host),
+		}
+		c.g.Help = ft.Command{Line: "virsh destroy " + text.Shell(old.guest.Name), On: old.host.Host}
+		return
+	}
 }
 
 // homeHasNoImages reports whether the guest's own host is alive, and has lost the guest or one of its images.
@@ -58,9 +83,13 @@ func (c *account) findEmptyTarget(f ft.Failover) {
 	c.g.Help = ft.Command{Line: undefineCommand(target.guest), On: f.To}
 }
 
-// undefineCommand returns the command that removes a domain from its host, and keeps all of its files.
+// undefineFlags make virsh undefine work for every domain, and keep its UEFI variables and its TPM state. Without them, libvirt refuses a
+// domain that has UEFI, saved memory, snapshots or checkpoints, and deletes the TPM state.
+const undefineFlags = "--keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata"
+
+// undefineCommand returns the command that removes a domain from its host, and keeps its images.
 func undefineCommand(g ft.Guest) string {
-	command := "virsh undefine --keep-nvram " + text.Shell(g.Name)
+	command := "virsh undefine " + text.Shell(g.Name) + " " + undefineFlags
 	if g.State.Active() {
 		return "virsh destroy " + text.Shell(g.Name) + "; " + command
 	}

@@ -102,7 +102,7 @@ func (d *decision) isUsable(record custody.Guest, s reportedHalf) bool {
 		return false
 	case isPrimary(&s.guest) && !isStale:
 		return true
-	case !record.Spec.Protected: // no failover starts such a guest
+	case !record.Spec.Protected, s.isRetired(&d.state.Ledger): // the operator has given such a copy up
 		return false
 	}
 	pair := pairCustody{d.state.Ledger.ServingRights(record.Pair), record}
@@ -122,7 +122,7 @@ func (w pairCustody) outdatedBy(generation int) time.Time {
 	if generation <= w.Guest.Began {
 		return w.custody.Spec.Since
 	}
-	if len(w.Outdatings) > 0 && generation <= w.Outdatings[0].After {
+	if len(w.Outdatings) > 0 && w.Outdated(generation) { // its time was dropped, so it is no later than the oldest that is kept
 		return w.Outdatings[0].At
 	}
 	return time.Time{}
@@ -157,9 +157,10 @@ func (s copySurvey) restoresInPlace() bool {
 	return isPrimary(&home.guest)
 }
 
-// holdsNoData reports whether a copy is a replica that was never completed, or whose images are all gone.
+// holdsNoData reports whether a copy is a replica that was never completed. Missing images do not prove that a copy is empty, because its
+// storage may only be unmounted.
 func (s reportedHalf) holdsNoData() bool {
-	return s.guest.IsReplica() && (s.guest.NoImages || !s.stored().WasInSync())
+	return s.guest.IsReplica() && !s.stored().WasInSync()
 }
 
 func (s copySurvey) describe() *ft.LostGuest {

@@ -170,7 +170,7 @@ func (c pairMaker) explainMissing(view *ft.PairView, all []reportedHalf, seconda
 		*reason = cmp.Or(c.record.Guest.Crashes.Text(at), fmt.Sprintf("its guest is shut off on %s", at))
 	} else if at := c.deletedOn(secondary); at != "" {
 		*reason, view.DeletedOn = fmt.Sprintf("its guest is no longer defined on %s", at), at
-		if secondary.state(c.record).CanTakeOver() && !secondary.metadata().Uncompared {
+		if secondary.state(c.record).CanTakeOver() && !secondary.metadata().Uncompared && !secondary.guest.ImageMissing {
 			*reason += fmt.Sprintf("; ftctl failover %s --force starts it from its replica on %s", nameInCommands(c.hosts, &secondary.guest), secondary.host.Host)
 		}
 	} else if len(all) > 0 && c.runsUnmarked(view.UUID, secondary) {

@@ -126,11 +126,22 @@ func mayStillRun(guest string, hosts []ft.HostID) error {
 	}
 }
 
-// CheckOnlyRestore refuses to finish a restore while another host finishes one of the same guest, because both would start it.
-func CheckOnlyRestore(open []ft.RestoreProgress, r wire.RestoreRequest) error {
-	for _, other := range open {
-		isRival := other.UUID == r.UUID && other.Host != r.Host
-		if r.Do == wire.RestoreFinish && isRival && other.New && other.IsFinishing() {
+// CheckOnlyRestore refuses to finish a restore while another host may finish one of the same guest, because both would start it.
+// reported are the restores in the last report of each host. A dead host may have got further than it has reported.
+func CheckOnlyRestore(s State, v *ft.View, reported []ft.RestoreProgress, r wire.RestoreRequest) error {
+	if r.Do != wire.RestorePrepare && r.Do != wire.RestoreFinish {
+		return nil
+	}
+	d := &decision{state: s, view: v}
+	for _, other := range reported {
+		host := v.Host(other.Host)
+		switch {
+		case other.UUID != r.UUID || other.Host == r.Host || !other.New || host == nil:
+		case host.State == ft.StateDead:
+			if !r.Force && !d.isKnownOff(other.Host) {
+				return mayStillRun(r.Guest, []ft.HostID{other.Host})
+			}
+		case other.IsFinishing() && r.Do == wire.RestoreFinish:
 			return &ft.Fault{
 				Code: ft.FaultRefused, NotApplied: true,
 				Text: fmt.Sprintf("%s is being restored on %s", r.Guest, other.Host), Hint: "ftctl status " + text.Shell(r.Guest),
@@ -202,7 +213,10 @@ func (d *decision) protectForRestore(survey copySurvey, r wire.RestoreRequest, p
 		return nil, err
 	}
 	note := ft.LastKnownGuest{Host: home, Generation: record.Issued + 1, Settings: settings}
-	return append(d.state.Ledger.ExportProtect(record), noteEntry(pair, r.UUID, note)), nil
+	// The copies are retired first, so that the protection does not make them a reason to refuse a repeated request.
+	entries := []ledger.Entry{retirement(r.UUID, abandoned.Issued)}
+	entries = append(entries, d.state.Ledger.ExportProtect(record)...)
+	return append(entries, noteEntry(pair, r.UUID, note)), nil
 }
 
 // takeoverByRestore makes the host of a restore the guest's home, and all other copies stale. The last entry lets the leader write the
@@ -221,10 +235,15 @@ func takeoverByRestore(now time.Time, rights ft.ServingRights, issued int, r wir
 		note.Stopped = ft.StopShutOff
 	}
 	return []ledger.Entry{
-		{Kind: ledger.EntryObserved, Retired: &ledger.PassedOver{UUID: r.UUID, UpTo: begun.Outdated, Retired: begun.Outdated}},
+		retirement(r.UUID, begun.Outdated),
 		{Kind: ledger.EntryFailover, Stamped: ft.Stamped{By: r.By}, Failover: &begun},
 		noteEntry(rights.Pair, r.UUID, note),
 	}
+}
+
+// retirement returns the entry that retires a guest's copies up to a generation.
+func retirement(uuid string, upTo int) ledger.Entry {
+	return ledger.Entry{Kind: ledger.EntryObserved, Retired: &ledger.PassedOver{UUID: uuid, UpTo: upTo, Retired: upTo}}
 }
 
 func noteEntry(pair, uuid string, note ft.LastKnownGuest) ledger.Entry {

@@ -39,7 +39,7 @@ func (w *world) outdatesReplica() {
 	w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Stamped: ft.Stamped{At: w.now}, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 }
 
-func withoutImages(g *ft.Guest) { g.ImageMissing, g.NoImages = true, true }
+func withoutImages(g *ft.Guest) { g.ImageMissing = true }
 
 func restoreOn(host ft.HostID) wire.RestoreRequest {
 	return wire.RestoreRequest{Do: wire.RestorePrepare, Guest: "web", UUID: uuidOf("web"), Host: host, New: true}
@@ -68,10 +68,7 @@ func TestWhenALostGuestMayBeRestored(t *testing.T) {
 		}, refusal: "host-b, host-e may only be cut off"},
 		{name: "one host is only suspect", change: func(w *world) { w.hosts["host-b"].state = ft.StateSuspect }, force: true, refusal: "host-b does not report its guests"},
 		{name: "the replica has no images", change: func(w *world) { w.replica(stopped, withoutImages) }, force: true},
-		{name: "on the host of that replica", change: func(w *world) { w.replica(stopped, withoutImages) }, force: true, on: "host-b"},
-		{name: "on a host that has some of its images", change: func(w *world) {
-			w.replica(stopped, func(g *ft.Guest) { g.ImageMissing = true })
-		}, force: true, on: "host-b", refusal: "an old copy of it that may hold data"},
+		{name: "on the host of that replica", change: func(w *world) { w.replica(stopped, withoutImages) }, force: true, on: "host-b", refusal: "an old copy of it that may hold data"},
 		{name: "the replica was outdated after the restore point", change: (*world).outdatesReplica, force: true, refusal: "may have newer data"},
 		{name: "the replica was outdated before the restore point", change: func(w *world) {
 			w.outdatesReplica()
@@ -133,16 +130,46 @@ func TestARestoreRetiresAllOldCopies(t *testing.T) {
 	}
 }
 
-func TestTwoHostsNeverFinishARestoreOfOneGuest(t *testing.T) {
+func TestAnInterruptedRestoreOfAnUnprotectedGuestCanBeRepeated(t *testing.T) {
+	w := hostLostWorld(t)
+	w.unprotects()
+	w.after(time.Minute)
 	request := restoreOn("host-c")
-	request.Do = wire.RestoreFinish
-	other := ft.RestoreProgress{UUID: request.UUID, Host: "host-d", New: true, Stage: ft.RestoreCompleting}
-	if err := CheckOnlyRestore([]ft.RestoreProgress{other}, request); err == nil {
-		t.Error("a second host may finish the restore")
+	request.Force = true
+	entries, done, err := NextRetirement(w.now, State{Ledger: w.ledger}, new(w.view()), request, "web")
+	if done || err != nil {
+		t.Fatalf("got %v and %v, want only the first of two rounds", done, err)
 	}
-	other.Stage = ft.RestoreReady
-	if err := CheckOnlyRestore([]ft.RestoreProgress{other}, request); err != nil {
-		t.Errorf("a restore that is only prepared elsewhere: %v", err)
+	for _, e := range entries {
+		w.commit(e)
+	}
+	if err := w.checkRestore(request); err != nil {
+		t.Errorf("the repeated request is refused: %v", err)
+	}
+}
+
+func TestTwoHostsNeverFinishARestoreOfOneGuest(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		other   ft.RestoreProgress
+		force   bool
+		refusal string
+	}{
+		{name: "another host finishes it", other: ft.RestoreProgress{Host: "host-b", Stage: ft.RestoreCompleting}, force: true, refusal: "is being restored on host-b"},
+		{name: "another host has only prepared it", other: ft.RestoreProgress{Host: "host-b", Stage: ft.RestoreReady}},
+		{name: "that host is silent since", other: ft.RestoreProgress{Host: "host-e", Stage: ft.RestoreReady}, refusal: "host-e may only be cut off"},
+		{name: "an operator confirms that it is off", other: ft.RestoreProgress{Host: "host-e", Stage: ft.RestoreReady}, force: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := hostLostWorld(t)
+			request := restoreOn("host-c")
+			request.Do, request.Force = wire.RestoreFinish, tt.force
+			tt.other.UUID, tt.other.New = request.UUID, true
+			err := CheckOnlyRestore(State{Ledger: w.ledger}, new(w.view()), []ft.RestoreProgress{tt.other}, request)
+			if (err == nil) != (tt.refusal == "") || err != nil && !strings.Contains(err.Error(), tt.refusal) {
+				t.Errorf("got %v, want the refusal %q", err, tt.refusal)
+			}
+		})
 	}
 }
 

@@ -50,7 +50,7 @@ v start $uuid`,
 	Undefine:         `files=$(v domblklist $uuid | awk '{print $2}'); v destroy $uuid || true; v undefine $uuid --managed-save; rm -f $files`,
 	Attach:           `v domstate $uuid | grep -q running; qemu-img create -q $images/$argument 8M; v attach-disk $uuid $images/$argument sdb --persistent --cache none`,
 	Detach:           `v domstate $uuid | grep -q running; v detach-disk $uuid sdb --persistent`,
-	RemoveDefinition: `v destroy $uuid || true; v undefine $uuid --keep-nvram`,
+	RemoveDefinition: `v destroy $uuid || true; v undefine $uuid --keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata`,
 	Kill:             `name=$(v domname $uuid); pid=$(cat /run/libvirt/qemu/$name.pid); kill -9 $pid`,
 
 	AttachOff: `is_off; if v domblklist $uuid | grep -q sdb; then exit 1; fi

@@ -87,7 +87,11 @@ func (p *player) checkOffReplicas(g *guest, s ft.Status) error {
 	if pair == nil || pair.Off == nil || pair.Protection.Differs != "" {
 		return nil
 	}
-	for _, h := range pair.SecondaryHosts() {
+	replicas := pair.SecondaryHosts()
+	if own, _ := p.copyOn(g, pair.Off.Host); !own.Complete { // the view then keeps each replica in its place, and the status says which count
+		replicas = lineOf(s, g).Copies
+	}
+	for _, h := range replicas {
 		if replica, has := p.copyOn(g, h); !has || !g.wholeIn(replica) {
 			return found(Protected, "%s is off with a replica on %s, which lacks its writes", g.name, h)
 		}

@@ -18,8 +18,8 @@ const commandsMax = 8
 var (
 	// addFlag matches a hint that asks for the same command with one more flag.
 	addFlag = regexp.MustCompile(`(?:use|add) (--force)|(--no-undo) accepts`)
-	// removeOn matches advice to remove a definition or saved memory.
-	removeOn = regexp.MustCompile(`on (host-[a-e]): (?:virsh destroy \S+; )?virsh (undefine|managedsave-remove)`)
+	// removeOn matches advice to remove a definition, saved memory or a process.
+	removeOn = regexp.MustCompile(`on (host-[a-e]): (?:virsh destroy \S+; )?virsh (undefine|managedsave-remove|destroy)`)
 )
 
 // The actions that ftctl's hints ask of an owner.
@@ -28,7 +28,7 @@ const (
 	RemoveSaved      Action = "managedsave-remove"
 )
 
-var removals = map[string]Action{"undefine": RemoveDefinition, "managedsave-remove": RemoveSaved}
+var removals = map[string]Action{"undefine": RemoveDefinition, "managedsave-remove": RemoveSaved, "destroy": Destroy}
 
 // remains is the newest data of a guest that a disaster has left.
 type remains struct {
@@ -87,7 +87,8 @@ func (p *player) comesBackAlone(g *guest) bool {
 func (p *player) remainsOf(g *guest, line ft.GuestLine) (left remains) {
 	isMirrored := !g.replicas.allows(0) || line.Kind == ft.MechanismMirror.String()
 	for _, c := range p.world.Copies(g.uuid) {
-		counts := isMirrored && c.Marked || c.Host == g.home && !c.Replica
+		_, isRetired := g.retired[c.Host]
+		counts := isMirrored && c.Marked && !isRetired || c.Host == g.home && !c.Replica
 		if counts && c.Complete && p.healthy(c.Host) {
 			left.hasCopy = true
 			left.copyVersion = max(left.copyVersion, c.Versions[g.firstImage()])

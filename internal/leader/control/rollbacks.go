@@ -25,10 +25,11 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operated,
 	if slices.ContainsFunc(l.restores(&v), func(open ft.RestoreProgress) bool { return open.Request == r.ID }) {
 		return wire.Operated{}, nil
 	}
-	if err := leader.CheckRestore(time.Now(), l.stateWithPoints(l.Voter.Ledger()), &v, r); err != nil {
+	state := l.stateWithPoints(l.Voter.Ledger())
+	if err := leader.CheckRestore(time.Now(), state, &v, r); err != nil {
 		return wire.Operated{}, err
 	}
-	if err := leader.CheckOnlyRestore(l.restores(&v), r); err != nil {
+	if err := leader.CheckOnlyRestore(state, &v, l.reportedRestores(), r); err != nil {
 		return wire.Operated{}, err
 	}
 	if err := api.StopDryRun(ctx); err != nil {
@@ -117,13 +118,19 @@ func (l *Controller) awaitHome(ctx context.Context, r wire.RestoreRequest) (isHo
 }
 
 // restores returns those of the hosts that are not lost.
-func (c *Core) restores(v *ft.View) (all []ft.RestoreProgress) {
+func (c *Core) restores(v *ft.View) []ft.RestoreProgress {
+	return slices.DeleteFunc(c.reportedRestores(), func(open ft.RestoreProgress) bool {
+		host := v.Host(open.Host)
+		return host == nil || host.State == ft.StateDead
+	})
+}
+
+// reportedRestores returns the restores in the last report of each host.
+func (c *Core) reportedRestores() (all []ft.RestoreProgress) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for name, received := range c.reports {
-		if len(received.Report.Restores) > 0 && v.Host(name) != nil && v.Host(name).State != ft.StateDead {
-			all = append(all, received.Report.Restores...)
-		}
+	for _, received := range c.reports {
+		all = append(all, received.Report.Restores...)
 	}
 	return all
 }

@@ -45,7 +45,7 @@ type memory struct {
 	history       worker.Cell[history]       // ends at beginReplica
 	lastBeat      worker.Cell[lastBeat]      // ends at beginReplica
 	guestImages   worker.Cell[guestImages]   // ends at beginReplica
-	missingImages worker.Cell[missingImages] // ends when the copy has a process
+	missingImages worker.Cell[bool]          // ends when the copy has a process
 	restingImages worker.Cell[restingImages] // ends before the agent may write to the images, and at beginReplica
 	lastCheck     worker.Cell[lastCheck]     // ends when the half is no replica any more
 	tended        worker.Cell[tendedProcess] // holds only for its revision
