@@ -35,7 +35,8 @@ type copySurvey struct {
 // surveyCopies examines each host that the guest's record lists, or that has reported one of the given domains.
 func (d *decision) surveyCopies(uuid string, domains []reportedHalf) copySurvey {
 	survey := copySurvey{record: d.custodies().guest(uuid, pairNameIn(domains))}
-	for _, host := range hostsWithCopies(survey.record, domains) {
+	hosts := slices.Concat(hostsWithCopies(survey.record, domains), d.hostsWithUnlistedCopies(survey.record))
+	for _, host := range slices.Compact(slices.Sorted(slices.Values(hosts))) {
 		view := d.view.Host(host)
 		domain := find(domains, ft.Half{Host: host, UUID: uuid})
 		switch {
@@ -79,6 +80,23 @@ func hostsWithCopies(record custody.Guest, domains []reportedHalf) []ft.HostID {
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
 }
+
+// hostsWithUnlistedCopies returns the hosts that may have a replica which the guest's record lacks. After ftagent recover, the ledger
+// stores no list of copies, and only the report of a host tells whether it has one.
+func (d *decision) hostsWithUnlistedCopies(record custody.Guest) (hosts []ft.HostID) {
+	_, isStored := d.state.Ledger.StoredGuest(record.UUID)
+	if isStored || !isLiveRecord(d.state.Ledger.ServingRights(record.Pair), record.UUID) {
+		return nil
+	}
+	for _, host := range d.view.Hosts {
+		if !host.Known {
+			hosts = append(hosts, host.Host)
+		}
+	}
+	return hosts
+}
+
+func isLiveRecord(w ft.ServingRights, uuid string) bool { return w.UUID == uuid && w.Guest.Protected() }
 
 // isKnownOff reports whether a dead host was fenced, or an operator has declared it gone for good.
 func (d *decision) isKnownOff(host ft.HostID) bool {
@@ -263,7 +281,7 @@ func (d *decision) restoreCommand(g *ft.GuestLine) string {
 // mayBeLost reports whether a protected guest must stay in the view although no host reports a copy of it. Otherwise a guest whose hosts
 // were all replaced would vanish from the status without an alarm, and its archive would take it for a retired guest.
 func (in Inputs) mayBeLost(w ft.ServingRights) bool {
-	record, _ := in.ledger().StoredGuest(w.UUID)
+	record := in.ledger().Guest(w.UUID, w.Pair, nil)
 	if !record.Spec.Protected || record.Pair != w.Pair || !w.Guest.Protected() {
 		return false
 	}

@@ -173,7 +173,7 @@ func NextRetirement(now time.Time, s State, v *ft.View, r wire.RestoreRequest, p
 	if rights.UUID == r.UUID {
 		pair = rights.Pair
 	}
-	isProtected := record.Spec.Protected && rights.UUID == r.UUID && rights.Guest.Protected()
+	isProtected := record.Spec.Protected && isLiveRecord(rights, r.UUID)
 	hasOldCopies := len(survey.dead)+len(survey.usable)+len(survey.unusable) > 0
 	isRollback := !r.New && (!isProtected || !survey.isLost())
 	switch {
@@ -259,7 +259,7 @@ func (s reportedHalf) isRetired(l *ledger.Ledger) bool {
 func (in Inputs) noteRetiredCopies(v *ft.View) {
 	book := in.ledger()
 	for _, passed := range in.PassedOver {
-		record, _ := book.StoredGuest(passed.UUID)
+		record := CustodyOf(book, v, passed.UUID, "")
 		pair := ft.PairByName(v.Snapshot.Pairs, record.Pair)
 		if passed.Retired == 0 || pair == nil {
 			continue

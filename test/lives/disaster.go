@@ -13,6 +13,9 @@ const (
 	Reinstall Event = "reinstall" // libvirt also loses the definitions of its guests
 )
 
+// SoleVoter is ftagent recover, on a host that has survived the majority of the voters.
+const SoleVoter Event = "sole-voter"
+
 // lose is the word for a host that stays off until the recovery has ended.
 const lose = "lose"
 
@@ -56,6 +59,18 @@ func (p *player) disaster(words []string) {
 		}
 	}
 	p.interruptAll()
+}
+
+// loseMajority switches three hosts off for good. They cannot join a recovered cluster, so the life has no ending.
+func (p *player) loseMajority(hosts []string) {
+	p.cannotEnd = true
+	for _, g := range p.living() {
+		g.runs.ask(false, false)
+	}
+	for _, host := range hosts {
+		p.away = append(p.away, absence{ft.HostID(host), PowerOn})
+		p.cause(ft.HostID(host), PowerOff)
+	}
 }
 
 // chooseBlows resolves words such as lose=@g1.1. It leaves out a role that nobody has, and wipes a host whose loss would end the majority.

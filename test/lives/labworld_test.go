@@ -134,6 +134,10 @@ func (w *labWorld) Cause(on ft.HostID, event Event) (err error) {
 	if event == Wipe || event == Reinstall {
 		return w.erase(on, event == Reinstall)
 	}
+	if event == SoleVoter {
+		ftagent, _ := filepath.Abs("../../bin/ftagent")
+		return lab("exec", string(on), ftagent, "recover", "--yes")
+	}
 	if event == FillPool {
 		return execute("../lab/lack", string(on), "room")
 	}

@@ -42,6 +42,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	`(advice|prove) GUEST`,
 	`wait SECONDS`,
 	`disaster( (lose|wipe|reinstall)=HOST)+`,
+	`lose-majority HOST HOST HOST|sole-voter HOST`,
 	`join|sweep|converge|recover`,
 }, "|") + `)$`))
 

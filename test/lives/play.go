@@ -116,6 +116,10 @@ func (p *player) play(s Step) {
 		p.converge()
 	case "disaster":
 		p.disaster(s[1:])
+	case "lose-majority":
+		p.loseMajority(s[1:])
+	case "sole-voter":
+		p.cause(ft.HostID(s[1]), SoleVoter)
 	case "recover":
 		p.recoverAll()
 	case "without":

@@ -61,6 +61,8 @@ func (w *simWorld) Cause(on ft.HostID, event Event) (err error) {
 		return h.boot()
 	case Wipe, Reinstall:
 		h.EraseImages(event == Reinstall)
+	case SoleVoter:
+		return h.recoverLedger()
 	case FillPool:
 		h.KVM().FillPool()
 	case Regain:
@@ -86,6 +88,15 @@ func (w *simWorld) Cause(on ft.HostID, event Event) (err error) {
 		h.KVM().Relay().Restart(false)
 	}
 	return err
+}
+
+func (h *simHost) recoverLedger() error {
+	client, err := h.client(time.Minute)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return client.Recover(context.Background())
 }
 
 func (h *simHost) startLibvirt() {

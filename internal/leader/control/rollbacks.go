@@ -100,7 +100,7 @@ func (l *Controller) forgetOldReplicas(ctx context.Context, r wire.RestoreReques
 	if r.New {
 		return nil
 	}
-	record, _ := new(l.Voter.Ledger()).StoredGuest(r.UUID)
+	record := new(l.Voter.Ledger()).Guest(r.UUID, "", nil)
 	note := l.record(record.Pair).Guest
 	guest := ft.Half{Domain: r.Guest, Host: r.Host, UUID: r.UUID}
 	return l.setPair(ctx, guest, new(note.Settings.Primary(record.Pair, note.Generation)))
@@ -110,7 +110,7 @@ func (l *Controller) forgetOldReplicas(ctx context.Context, r wire.RestoreReques
 func (l *Controller) awaitHome(ctx context.Context, r wire.RestoreRequest) (isHome bool) {
 	l.Wake()
 	l.awaitReports(ctx, func(*ft.View) bool {
-		record, _ := new(l.Voter.Ledger()).StoredGuest(r.UUID)
+		record := new(l.Voter.Ledger()).Guest(r.UUID, "", nil)
 		isHome = record.Takeover == nil && record.Home == r.Host
 		return isHome
 	})
