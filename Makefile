@@ -46,6 +46,7 @@ docs: ## generate docs/configuration.md, docs/formats.md and docs/metrics.md fro
 
 fmt: ## format the Go code
 	$(TOOL) gofumpt -w $$(git ls-files '*.go')
+	gofmt -w $$(git ls-files '*.go') # make lint checks with gofmt, which aligns some lines differently
 
 lint: ## check the format, vet and lint, changing nothing
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo 'make lint: these are not formatted: run make fmt' >&2; exit 1; }

@@ -104,8 +104,10 @@ func TestRestoreAllInTheClusterLeavesStoppedGuestsOff(t *testing.T) {
 	}{
 		{name: "stopped", flag: "--in-place", old: guest("old", true), new: guest("new", false), staysOff: true},
 		{name: "running", flag: "--in-place", old: guest("old", false), new: guest("new", false)},
-		{name: "beside a guest of the cluster", flag: "--in-place", old: guest("old", true), new: guest("new", false), staysOff: true,
-			inCluster: []ft.GuestLine{{Name: "new", UUID: newerUUID, State: ft.ServiceRunning}}},
+		{
+			name: "beside a guest of the cluster", flag: "--in-place", old: guest("old", true), new: guest("new", false), staysOff: true,
+			inCluster: []ft.GuestLine{{Name: "new", UUID: newerUUID, State: ft.ServiceRunning}},
+		},
 		{name: "off on the archive", flag: "--home", old: guest("old", true, idle), new: guest("new", false, idle), staysOff: true},
 		{name: "started on the archive", flag: "--home", old: guest("old", true, serving), new: guest("new", false, serving)},
 	} {

@@ -135,8 +135,9 @@ func CheckOnlyRestore(s State, v *ft.View, reported []ft.RestoreProgress, r wire
 	d := &decision{state: s, view: v}
 	for _, other := range reported {
 		host := v.Host(other.Host)
+		isRival := other.New && other.UUID == r.UUID && other.Host != r.Host
 		switch {
-		case other.UUID != r.UUID || other.Host == r.Host || !other.New || host == nil:
+		case !isRival || host == nil:
 		case host.State == ft.StateDead:
 			if !r.Force && !d.isKnownOff(other.Host) {
 				return mayStillRun(r.Guest, []ft.HostID{other.Host})

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
@@ -10,8 +9,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
-
-var canonicalUUID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // CheckRestore returns an error unless a request names a guest by both its name and its UUID, on the host that has its data. A new guest
 // may have neither of any other guest. So nothing that an archive says leads to a guest which the admin has not named.
@@ -22,7 +19,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	d := &decision{now: now, state: s, view: v}
 	host := v.Host(r.Host)
 	switch {
-	case !canonicalUUID.MatchString(r.UUID), r.ID == "", !slices.Contains([]wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreClose}, r.Do):
+	case !ft.IsUUID(r.UUID), r.ID == "", !slices.Contains([]wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreClose}, r.Do):
 		return &ft.Fault{Code: ft.FaultInput, Text: "a restore needs an id, a UUID in lower case, and one of the actions prepare, finish and close"}
 	case host != nil && host.State == ft.StateDead && !r.New && r.Do != wire.RestoreClose:
 		hint := "wait for the host, or first start the guest elsewhere as ftctl status " + text.Shell(r.Guest) + " advises"
