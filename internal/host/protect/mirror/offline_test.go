@@ -106,13 +106,13 @@ func TestAChangedImageWaitsForTheLedger(t *testing.T) {
 func TestAChangedImageIsPendingBeforeTheWatchHasSeenIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newOffGuest(t, false)
-		if change, err := g.agent.Driver.PendingChange(t.Context(), protecttest.GuestUUID); change != "" || err != nil {
+		if change, err := g.agent.PendingChange(t.Context(), protecttest.GuestUUID); change != "" || err != nil {
 			t.Errorf("before the change: got %q, %v; want nothing", change, err)
 		}
 		g.Mu.Lock()
 		g.stamp.Modified++
 		g.Mu.Unlock()
-		change, err := g.agent.Driver.PendingChange(t.Context(), protecttest.GuestUUID)
+		change, err := g.agent.PendingChange(t.Context(), protecttest.GuestUUID)
 		if !strings.HasSuffix(change, "was changed while it was off") || err != nil {
 			t.Errorf("at the instant of the change: got %q, %v; want the image", change, err)
 		}
