@@ -52,7 +52,7 @@ func TestATargetThatDoesNotWithdrawIsAskedToPromote(t *testing.T) {
 	w.state.Replies = w.state.Replies.Stays(w.requestOf("web"), "host-b may have started the guest")
 	w.after(time.Hour)
 	w.want("withdraw web at host-b", "promote web at host-b")
-	if why := w.state.Attempts["web"].Waits; !strings.Contains(why, "host-b may have started the guest") || !strings.Contains(why, "virsh undefine web "+undefineFlags+" on host-b") {
+	if why := w.state.Attempts["web"].Waits; !strings.Contains(why, "host-b may have started the guest") || !strings.Contains(why, "virsh undefine web --keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata on host-b") {
 		t.Errorf("%q: want why it waits, and what to do", why)
 	}
 	w.putHalf("host-b", ft.RolePrimary, 3)

@@ -83,13 +83,10 @@ func (c *account) findEmptyTarget(f ft.Failover) {
 	c.g.Help = ft.Command{Line: undefineCommand(target.guest), On: f.To}
 }
 
-// undefineFlags make virsh undefine work for every domain, and keep its UEFI variables and its TPM state. Without them, libvirt refuses a
+// undefineCommand returns the command that removes a domain from its host, and keeps its images. Without the flags, libvirt refuses a
 // domain that has UEFI, saved memory, snapshots or checkpoints, and deletes the TPM state.
-const undefineFlags = "--keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata"
-
-// undefineCommand returns the command that removes a domain from its host, and keeps its images.
 func undefineCommand(g ft.Guest) string {
-	command := "virsh undefine " + text.Shell(g.Name) + " " + undefineFlags
+	command := "virsh undefine " + text.Shell(g.Name) + " --keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata"
 	if g.State.Active() {
 		return "virsh destroy " + text.Shell(g.Name) + "; " + command
 	}

@@ -63,8 +63,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 
 // hasSavedMemory is the refusal for a guest whose saved memory would not fit the disks of a restore point.
 func hasSavedMemory(r wire.RestoreRequest, cannotStart bool) error {
-	name := text.Shell(r.Guest)
-	hint := fmt.Sprintf("to discard that memory, run on %s: virsh managedsave-remove %s", r.Host, name)
+	hint := fmt.Sprintf("to discard that memory, run on %s: virsh managedsave-remove %s", r.Host, text.Shell(r.Guest))
 	if !cannotStart {
 		hint = fmt.Sprintf("first run ftctl start %s; or, %s", text.Shell(r.Guest), hint)
 	}

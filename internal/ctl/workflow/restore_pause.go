@@ -21,8 +21,7 @@ func (w Restoration) UnprotectedDuringPause() string {
 
 // protectCommand returns the command that gives a new guest the protection that it had at its last restore point.
 func (w Restoration) protectCommand() string {
-	guest := text.Shell(w.Request.Guest)
-	command := "ftctl protect " + guest
+	command := "ftctl protect " + text.Shell(w.Request.Guest)
 	if w.Archived.Wanted > 1 {
 		command += fmt.Sprint(" --replicas ", min(w.Archived.Wanted, ft.MaxReplicas))
 	}
@@ -33,7 +32,7 @@ func (w Restoration) protectCommand() string {
 		command += " --after " + text.Shell(earlier)
 	}
 	if w.Archived.Autostart {
-		command += " && ftctl autostart " + guest + " on"
+		command += " && ftctl autostart " + text.Shell(w.Request.Guest) + " on"
 	}
 	return command
 }
