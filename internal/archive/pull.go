@@ -99,7 +99,7 @@ func (p *pull) passFromAny(ctx context.Context, captureUpTo uint64) (*store.Poin
 	} else if len(hosts) > 0 && p.draft.Progress().Full && p.awaitsMark(guest) {
 		return nil, fmt.Errorf("its replica on %s, from which all data are being read, is not in sync", marked)
 	}
-	err = errors.New("it has no replica in sync")
+	err = errors.New("it had no replica in sync at the last attempt")
 	for _, host := range hosts {
 		request := p.request(guest, captureUpTo)
 		offer, end, failure := p.pass(ctx, host, request)

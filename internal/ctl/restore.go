@@ -195,6 +195,10 @@ func (r *restoring) readAt(c *cobra.Command) (err error) {
 	return nil
 }
 
+func lossNotAccepted(loss string) error {
+	return exit.New(exit.Refused, loss, "--no-undo accepts that")
+}
+
 // acceptLoss returns an error unless the owner accepts that some data are lost. --yes alone does not.
 func (r *restoring) acceptLoss(ctx context.Context, unattended bool, loss string) error {
 	switch {
@@ -202,7 +206,7 @@ func (r *restoring) acceptLoss(ctx context.Context, unattended bool, loss string
 		r.Warn("%s", loss)
 		return nil
 	case unattended:
-		return exit.New(exit.Refused, loss, "--no-undo accepts that")
+		return lossNotAccepted(loss)
 	}
 	r.Warn("%s", loss)
 	r.Yes = false // an earlier answer was about less

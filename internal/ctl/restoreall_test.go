@@ -113,7 +113,8 @@ func TestRestoreAllInTheClusterLeavesStoppedGuestsOff(t *testing.T) {
 	} {
 		f := &fake{
 			status:   ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: test.inCluster},
-			Archives: archivedGuests{guests: map[string]wire.ArchivedGuest{olderUUID: test.old, newerUUID: test.new}},
+			snapshot: numbered(2, 2, 2),
+			Archives: acceptingArchive{archivedGuests{guests: map[string]wire.ArchivedGuest{olderUUID: test.old, newerUUID: test.new}}},
 		}
 		got := ftctl(t.Context(), f, "restore", "--all", test.flag, "--dry-run", "--socket", "/any")
 		if got.code != 0 || !strings.Contains(got.stderr, duplicateMACWarning) {

@@ -191,13 +191,25 @@ func (r *returning) chooseTwin(found wire.ArchivedGuest) (string, error) {
 	return "", exit.New(exit.Usage, "the guest was restored as "+text.List(names), "--as names one, without ftagent-restored-")
 }
 
-// choosePoint continues an open restore unless --at is given, because that restore has added points of its own.
+// keepsPointOf reports whether a command without --at takes the restore point of an unfinished restore instead of the newest one. That
+// is right where the newest point has the state that the unfinished restore was to replace, or where a copy is half fetched. A guest that
+// was lost or deleted since needs its newest data, unless the unfinished restore has passed its commit.
+func (g returner) keepsPointOf(open ft.RestoreProgress) bool {
+	if open.Source.Point == 0 || open.Stage == ft.RestoreDone || open.Source.Archive != g.Request.Source.Archive {
+		return false
+	}
+	isCommitted := open.Mixed || open.IsStuck()
+	isSameRollback := !open.New && !g.Request.New && g.Lost == nil && open.Host == g.Request.Host
+	return isCommitted || isSameRollback || g.Copy
+}
+
+// choosePoint sets the restore point that a guest gets. open is the guest's unfinished restore, if there is one.
 func (r *returning) choosePoint(g *returner, open ft.RestoreProgress) (err error) {
 	if i := slices.IndexFunc(g.Archived.Twins, ft.Twin.Serves); i >= 0 && !g.Copy {
 		return exit.New(exit.Refused, fmt.Sprintf("%s runs restored on the archive %s", g.Request.Guest, r.archive), phrase.WaysHome(g.Request.Guest, g.Archived.Twins[i].Name))
 	}
 	h := restore.History{Name: g.Request.Guest}
-	continues := r.at == "" && open.Source.Point > 0 && open.Stage != ft.RestoreDone
+	continues := r.at == "" && g.keepsPointOf(open)
 	for _, p := range g.Archived.Points {
 		if !continues || p.Number == open.Source.Point {
 			h.Points = append(h.Points, store.Point{Number: p.Number, Taken: p.Taken, Damaged: p.Damaged})
@@ -213,6 +225,9 @@ func (r *returning) choosePoint(g *returner, open ft.RestoreProgress) (err error
 		return exit.New(exit.Usage, "each point is newer than that, or damaged", "ftctl points "+text.Shell(g.Archived.Name)+" lists them")
 	}
 	r.explainChoice(h, point, r.moment)
+	if newest := g.Archived.Points[len(g.Archived.Points)-1].Number; continues && newest != point.Number {
+		r.Warn("%s gets point %d, because this command continues an unfinished restore; for the newest point, use --at %d", h.Name, point.Number, newest)
+	}
 	g.Request.Source.Point, g.taken = point.Number, point.Taken
 	return nil
 }

@@ -24,12 +24,18 @@ type returning struct {
 	answer     restoreAnswer
 	archived   []wire.ArchivedGuest // with --all, every guest of the archive
 	left       leftAlone
+	wouldFail  int // with --all, how many guests their hosts would refuse
 }
 
 // returner is one guest of such a run.
 type returner struct {
 	workflow.Restoration
 	taken time.Time // the time of its point
+}
+
+// hasLostItsImages reports whether a guest is restored into the definition that its own host still has, and has no usable copy.
+func (g returner) hasLostItsImages() bool {
+	return g.Lost != nil && g.Lost.InPlace && g.Earlier.Stage == ""
 }
 
 func (r *restoring) inCluster(ctx context.Context, args []string) (err error) {
@@ -59,7 +65,7 @@ func (r *restoring) inCluster(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	if r.dry {
-		return run.conclude(ui.DryRun, len(guests), 0)
+		return run.conclude(ui.DryRun, len(guests), run.wouldFail)
 	}
 	return run.bringAll(ctx, guests)
 }
@@ -82,14 +88,16 @@ func (r *returning) confirm(ctx context.Context, guests []returner) error {
 			return err
 		}
 	}
-	for _, g := range guests {
-		if g.Deleted == nil {
+	for i, g := range guests {
+		loss := r.certainLoss(g)
+		if loss == "" {
 			continue
 		}
-		loss := fmt.Sprintf("the replica of %s on %s has newer data than any point, and would be given up; ftctl failover %s --force brings the guest back with these data",
-			g.Deleted.Name, phrase.SomeHosts(g.Deleted.Replicas), text.Shell(g.Deleted.Name))
 		if err := r.acceptLoss(ctx, r.unattended, loss); err != nil {
 			return err
+		}
+		if g.hasLostItsImages() {
+			guests[i].Request.NoUndo = true
 		}
 	}
 	return nil
@@ -101,7 +109,11 @@ func (r *returning) rehearseAll(ctx context.Context, guests []returner) (accepte
 		return nil, err
 	}
 	for _, g := range guests {
-		switch err := r.rehearse(ctx, &g); {
+		err := checkNameIsUnused(g, accepted)
+		if err == nil {
+			err = r.rehearse(ctx, &g)
+		}
+		switch {
 		case err == nil:
 			accepted = append(accepted, g)
 		case !r.all || ctx.Err() != nil:
@@ -118,15 +130,31 @@ func (r *returning) rehearseAll(ctx context.Context, guests []returner) (accepte
 	return accepted, nil
 }
 
+// checkNameIsUnused refuses a guest whose name an earlier guest of the same command gets.
+func checkNameIsUnused(g returner, earlier []returner) error {
+	name := g.Request.Guest
+	if !g.Request.New || !slices.ContainsFunc(earlier, func(other returner) bool { return other.Request.Guest == name }) {
+		return nil
+	}
+	hint := fmt.Sprintf("to restore a copy: ftctl restore %s --in-place --as %s", text.Shell(g.Request.UUID), text.Shell(name))
+	return exit.New(exit.Refused, fmt.Sprintf("%s (%s) is not restored, because another guest gets its name", name, g.Request.UUID), hint)
+}
+
 // rehearse returns the refusal that the restore of a guest would get at once. A single guest keeps the host that is chosen here. With
 // --all, each host is chosen when the guest's turn comes, because the earlier guests use memory.
 func (r *returning) rehearse(ctx context.Context, g *returner) (err error) {
 	request := g.Request
-	if (!r.all || g.Lost != nil) && g.Earlier.Stage == "" {
+	if g.Earlier.Stage == "" {
 		request.ID, request.Do = "dry-run", wire.RestorePrepare
 		if request.Host, err = r.runner(r.cl).HostFor(ctx, g.Restoration); err == nil {
 			err = r.tryOut(ctx, errorOf(r.cl.Restore, request))
 		}
+	}
+	if r.all && !r.dry && g.Lost == nil && ft.HasCode(err, ft.FaultUnavailable) { // the restore itself waits, as for a cluster that has just started
+		err = nil
+	}
+	if loss := r.certainLoss(*g); err == nil && loss != "" && r.unattended && !r.noUndo {
+		err = lossNotAccepted(loss)
 	}
 	if !r.all {
 		g.Request.Host = request.Host
@@ -152,7 +180,15 @@ func (r *returning) forecast(g returner) {
 	case g.Request.New && g.Request.StayOff:
 		r.Say("%s is recreated from %s, and is protected.", g.Request.Guest, source)
 	case g.Request.New:
-		r.Say("%s is made anew of %s.\n  It starts, and is protected.", g.Request.Guest, source)
+		r.Say("%s is recreated from %s.\n  It starts, and is protected.", g.Request.Guest, source)
+	case g.hasLostItsImages():
+		r.Say("%s gets the disks of %s.\n  It is restored on %s, which has lost its images.", g.Request.Guest, source, g.Request.Host)
+	case workflow.GuestWithUUID(r.before, g.Request.UUID).State == ft.ServiceOff:
+		afterwards := ", and is started afterwards"
+		if g.Request.StayOff {
+			afterwards = ""
+		}
+		r.Say("%s gets the disks of %s.\n  It is off on %s%s. Its present state is kept as a point for a week.", g.Request.Guest, source, g.Request.Host, afterwards)
 	default:
 		r.Say("%s gets the disks of %s.\n  It is shut down on %s, or switched off after %v. Its present state is kept as a point for a week.",
 			g.Request.Guest, source, g.Request.Host, r.shutdownWait)
@@ -183,6 +219,10 @@ func (r *returning) conclude(line string, attempted, failed int) error {
 	refused := len(r.left.refused)
 	if err := r.Result(r.answer, line); err != nil || failed+refused == 0 {
 		return err
+	}
+	if r.dry {
+		what := fmt.Sprintf("%s would fail, of %d", phrase.Count(failed+refused, "restore"), attempted+refused)
+		return exit.New(exit.Failed, what, "without --dry-run, the command restores the other guests")
 	}
 	what := fmt.Sprintf("%s failed, of %d", phrase.CountOf(failed+refused, "restore has", "restores have"), attempted+refused)
 	return exit.New(exit.Failed, what, "the same command goes on with what is left")

@@ -3,9 +3,12 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // predictLimits says before a restore which of its usual steps will be missing: the new replicas, or the restore point for an undo.
@@ -15,13 +18,35 @@ func (r *returning) predictLimits(ctx context.Context, g returner) error {
 	if getsReplicas && workflow.PauseOf(r.before) != nil {
 		r.Say("  %s.", g.UnprotectedDuringPause())
 	}
-	if !r.dry || g.Request.New || g.Earlier.Stage != "" { // in a real run, the guest's host finds out whether there can be an undo
+	if !r.dry || g.Request.New || g.Earlier.Stage != "" || g.hasLostItsImages() { // in a real run, the guest's host finds out whether there can be an undo
 		return nil
 	}
 	if why := whyNoUndo(own); why != "" {
 		return r.acceptNoUndo(ctx, g, why)
 	}
 	return nil
+}
+
+// certainLoss describes the data that a restore is known to give up before it begins, or returns "".
+func (r *returning) certainLoss(g returner) string {
+	if g.hasLostItsImages() {
+		return fmt.Sprintf("any image of %s that is left on %s would be overwritten, and cannot become a restore point", g.Request.Guest, g.Request.Host)
+	}
+	if g.Deleted == nil {
+		return ""
+	}
+	called := g.Deleted.Name
+	if hasNamesake(r.before, called, g.Deleted.UUID) {
+		called = g.Deleted.UUID
+	}
+	return fmt.Sprintf("the replica of %s on %s has newer data than any point, and would be given up; ftctl failover %s --force brings the guest back with these data",
+		g.Deleted.Name, phrase.SomeHosts(g.Deleted.Replicas), text.Shell(called))
+}
+
+// hasNamesake reports whether a command that is given a name may find another guest than the one with a UUID.
+func hasNamesake(s ft.Status, name, uuid string) bool {
+	return slices.ContainsFunc(s.Guests, func(g ft.GuestLine) bool { return g.Name == name && g.UUID != uuid }) ||
+		slices.ContainsFunc(s.Deleted, func(g ft.DeletedGuest) bool { return g.Name == name && g.UUID != uuid })
 }
 
 // whyNoUndo returns why the archive cannot save the present state of a guest, as far as the status shows, or "".

@@ -25,6 +25,7 @@ func (r *returning) preview(ctx context.Context, g returner) error {
 	case ft.HasCode(err, ft.FaultRefused) && !r.all:
 		return err
 	case ft.HasCode(err, ft.FaultRefused):
+		r.wouldFail++
 		r.Warn("%v", err)
 	case ft.CauseOf(err) == ft.CauseNoEndpoint:
 		r.Warn("an agent is too old to list how %s differs from its restore point; an agent of version 0.6 matches disks only by their names", g.Request.Guest)

@@ -61,6 +61,11 @@ func namesakeRemedy(v *ft.View, d domainAt) string {
 	return "give one of the two guests another name, or add a host"
 }
 
+// NameInCommands returns the name of a guest for a command line, or its UUID if another guest has that name, too.
+func NameInCommands(v *ft.View, name, uuid string) string {
+	return nameInCommands(v.Hosts, &ft.Guest{Name: name, UUID: uuid})
+}
+
 // nameInCommands returns the name of a domain, or its UUID if another guest has that name, too.
 func nameInCommands(hosts []ft.HostView, g *ft.Guest) string {
 	for s := range allDomains(&ft.View{Hosts: hosts}) {

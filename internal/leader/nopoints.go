@@ -44,6 +44,7 @@ func PublishNoPoints(s *ft.Status, v *ft.View, archives []ft.Archive) {
 		at := slices.IndexFunc(archives, func(a ft.Archive) bool { return a.Guests[g.UUID].Points > 0 || slices.Contains(a.Ended, g.Name) })
 		if at >= 0 {
 			says := fmt.Sprintf("%s gets no restore points at the archive %s any more, because %s", g.Name, archives[at].Name, g.NoPoints)
+			says += ". If that is intended, stop the archive's service, move the guest's directory out of the archive, and start the service again"
 			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Pair: cmp.Or(g.Pair, g.Name), Text: says})
 		}
 	}

@@ -24,6 +24,9 @@ const (
 	silenceSaidEvery = 15 * time.Second
 )
 
+// reportAwaited is the time within which a host is expected to report a request that it has accepted.
+const reportAwaited = 3 * time.Second
+
 // Restoration is the return of one guest from an archive.
 type Restoration struct {
 	// Request lacks its ID and its action. That of a new guest may lack its host.
@@ -48,7 +51,7 @@ func (r *Runner) Restore(ctx context.Context, w Restoration) (is ft.RestoreProgr
 	w.Request.By = r.By
 	switch is = w.Earlier; {
 	case is.IsFinishing():
-		is, err = r.watchRestore(ctx, w, is.Request)
+		is, err = r.watchRestore(ctx, w, is.Request, is.Request)
 	case is.Stage == ft.RestoreDone:
 		is.Halted, is.Error = false, "" // its owner may have started the guest since
 	default:
@@ -91,7 +94,11 @@ func (r *Runner) transfer(ctx context.Context, w Restoration) (is ft.RestoreProg
 	if w.Request.Host, err = r.HostFor(ctx, w); err != nil {
 		return is, err
 	}
-	if is, err = r.restoreStep(ctx, w, wire.RestorePrepare); err == nil && is.Stage == ft.RestoreReady && w.Deleted != nil {
+	before, err := r.statusSoon(ctx)
+	if err != nil {
+		return is, err
+	}
+	if is, err = r.restoreStep(ctx, w, wire.RestorePrepare, w.reportedIn(before).Request); err == nil && is.Stage == ft.RestoreReady && w.Deleted != nil {
 		err = r.dropDeleted(ctx, *w.Deleted)
 	}
 	for err == nil && is.Stage == ft.RestoreReady {
@@ -103,29 +110,34 @@ func (r *Runner) transfer(ctx context.Context, w Restoration) (is ft.RestoreProg
 		} else if is.Halted {
 			break
 		}
-		is, err = r.restoreStep(ctx, w, wire.RestoreFinish)
+		is, err = r.restoreStep(ctx, w, wire.RestoreFinish, is.Request)
 	}
 	return is, err
 }
 
-func (r *Runner) restoreStep(ctx context.Context, w Restoration, do wire.RestoreAction) (ft.RestoreProgress, error) {
+// restoreStep sends a request, and watches it. previous is the ID of the request that the host has reported until now.
+func (r *Runner) restoreStep(ctx context.Context, w Restoration, do wire.RestoreAction, previous string) (ft.RestoreProgress, error) {
 	w.Request.ID, w.Request.Do = rand.Text(), do
 	if _, err := retry(ctx, pollFast, pairWithin, transient, func() (wire.Operated, error) { return r.Cluster.Restore(ctx, w.Request) }); err != nil {
 		return ft.RestoreProgress{}, unknownOutcome(ctx, err)
 	}
-	return r.watchRestore(ctx, w, w.Request.ID)
+	return r.watchRestore(ctx, w, w.Request.ID, previous)
 }
 
 // watchRestore reports the progress of a request until its host rests.
-func (r *Runner) watchRestore(ctx context.Context, w Restoration, id string) (is ft.RestoreProgress, _ error) {
+func (r *Runner) watchRestore(ctx context.Context, w Restoration, id, previous string) (is ft.RestoreProgress, _ error) {
 	var silenceSaid time.Time
+	var other ft.RestoreProgress // another command's restore, which may be over before this command has waited for its own report
 	for seen, said := time.Now(), time.Now(); clock.Sleep(ctx, pollFast) == nil; {
 		s, _ := r.Cluster.Status(ctx) // a restore outlasts its leader
 		i := slices.IndexFunc(s.Restores, func(r ft.RestoreProgress) bool { return r.Request == id })
-		if open := OpenRestore(s, w.Request.UUID); i < 0 && is.Request == id && open.Host == is.Host {
-			return is, exit.New(exit.Failed, "another command has taken the restore of "+is.Guest+" over", "ftctl status "+text.Shell(is.Guest))
-		}
 		if i < 0 {
+			if open := w.reportedIn(s); open.Request != "" && open.Request != previous {
+				other = open
+			}
+			if other.Request != "" && (is.Request == id || time.Since(seen) > reportAwaited) {
+				return is, w.replacedBy(other)
+			}
 			if err := w.checkUnreported(s, time.Since(seen)); err != nil {
 				return is, err
 			}
@@ -136,9 +148,11 @@ func (r *Runner) watchRestore(ctx context.Context, w Restoration, id string) (is
 			continue
 		}
 		was := is
+		other = ft.RestoreProgress{}
 		switch is, seen = s.Restores[i], time.Now(); {
 		case is.Halted, is.Stage == ft.RestoreReady, is.Stage == ft.RestoreDone:
 			return is, nil
+		case is.Stage == ft.RestoreSaving && w.Lost != nil: // a lost guest has no state to save
 		case is.Stage != was.Stage:
 			said = time.Now()
 			r.Report.Say("%s: %s", is.Guest, phrase.RestoreStage(is))
@@ -157,6 +171,27 @@ func (r *Runner) watchRestore(ctx context.Context, w Restoration, id string) (is
 		hint = w.Again + " protects it afterwards"
 	}
 	return is, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s finishes the restore of %s by itself", w.Request.Host, w.Request.Guest), hint)
+}
+
+// reportedIn returns the restore of the guest that the request's host reports, or the zero value.
+func (w Restoration) reportedIn(s ft.Status) ft.RestoreProgress {
+	for _, open := range s.Restores {
+		if open.UUID == w.Request.UUID && open.Host == w.Request.Host {
+			return open
+		}
+	}
+	return ft.RestoreProgress{}
+}
+
+// replacedBy is the result of a command whose request the host has replaced with that of another command. Only a request to prepare is
+// known to have changed nothing.
+func (w Restoration) replacedBy(other ft.RestoreProgress) error {
+	name, source := w.Request.Guest, phrase.RestoreSource(other.Source)
+	hint := "ftctl status " + text.Shell(name)
+	if w.Request.Do == wire.RestorePrepare {
+		return exit.New(exit.Refused, fmt.Sprintf("this command has not restored %s, because another command is restoring it from %s", name, source), hint)
+	}
+	return exit.New(exit.Failed, fmt.Sprintf("another command has taken over the restore of %s, and restores it from %s", name, source), hint)
 }
 
 // checkUnreported returns an error when it is pointless to wait any longer for a host that has not reported a restore for some time.

@@ -32,7 +32,7 @@ func RestoreStage(r ft.RestoreProgress) string {
 	case ft.RestoreFetching:
 		return fmt.Sprintf("%s fetches what it lacks of %s", r.Host, RestoreSource(r.Source))
 	case ft.RestoreReady:
-		return fmt.Sprintf("%s has fetched %s, and waits for ftctl restore", r.Host, RestoreSource(r.Source))
+		return fmt.Sprintf("%s has fetched %s, and waits; repeat ftctl restore, or give it up with --cancel", r.Host, RestoreSource(r.Source))
 	case ft.RestoreStopping:
 		return "it is shut down"
 	case ft.RestoreSaving:

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
@@ -183,11 +184,13 @@ func judge(is ft.RestoreProgress, request wire.RestoreRequest) (isDue bool, err 
 	switch {
 	case request.ID != "" && request.ID == is.Request:
 		return false, nil
-	case request.Do == wire.RestoreFinish && (is.Stage != ft.RestoreReady || is.Source != request.Source):
+	case request.Do == wire.RestoreFinish && is.Stage == "":
 		return false, refuse(request, "has no such restore that is prepared")
+	case request.Do == wire.RestoreFinish && (is.Stage != ft.RestoreReady || is.Source != request.Source):
+		return false, refuse(request, "has another restore, from "+phrase.RestoreSource(is.Source)+",")
 	case is.IsStuck(), request.Do == wire.RestoreClose && !isCommitted:
 	case is.IsFinishing():
-		return false, refuse(request, "is being restored")
+		return false, refuse(request, "is being restored from "+phrase.RestoreSource(is.Source))
 	}
 	return true, nil
 }

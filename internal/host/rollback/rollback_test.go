@@ -1,6 +1,7 @@
 package rollback
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -165,5 +166,17 @@ func TestAForgottenImageServerDoesNotKeepTheGuestDown(t *testing.T) {
 		w.hasForgottenServer = true
 		w.mustSend(wire.RestoreFinish, point)
 		w.wantRunning("vda=abc")
+	})
+}
+
+func TestAReplacedRestoreCannotFinish(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first := w.oneDisk("abc")
+		second := w.oneDisk("XYZ")
+		w.mustSend(wire.RestorePrepare, first)
+		w.mustSend(wire.RestorePrepare, second)
+		err := w.restorer.Take(w.t.Context(), request(wire.RestoreFinish, first))
+		wantText(t, fmt.Sprint(err), fmt.Sprintf("has another restore, from point %d", second))
+		w.wantRunning("vda=XYZ")
 	})
 }

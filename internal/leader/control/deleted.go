@@ -23,7 +23,8 @@ func lastCopy(v *ft.View, pair string) error {
 	}
 	return &ft.Fault{
 		Code: ft.FaultInput, Text: fmt.Sprintf("%s is no longer defined on %s, so its replica may be its last copy", name, c.DeletedOn),
-		Hint: fmt.Sprintf("ftctl failover %s --force starts it from there; ftctl unprotect %s removes the replica with all its data", text.Shell(name), text.Shell(c.UUID)),
+		Hint: fmt.Sprintf("ftctl failover %s --force starts it from there; ftctl unprotect %s removes the replica with all its data",
+			leader.NameInCommands(v, name, c.UUID), text.Shell(c.UUID)),
 	}
 }
 

@@ -150,7 +150,7 @@ func TestARollbackRestoresTheHardwareThatDataDependOn(t *testing.T) {
 			point: strings.Replace(q35Guest(""), "1048576", "524288", 1), own: q35Guest(""), has: "1048576", listed: "its memory stays 1 GiB; the restore point has 512 MiB",
 		},
 		"other devices are kept": {
-			point: q35Guest("", root), own: q35Guest("", root, `<watchdog model="i6300esb"/>`), has: "<watchdog", listed: "stay as they are: watchdog",
+			point: q35Guest("", root), own: q35Guest("", root, `<watchdog model="i6300esb"/>`), has: "<watchdog", listed: "(watchdog) differ from the restore point",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

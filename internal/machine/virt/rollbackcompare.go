@@ -286,7 +286,7 @@ func (m *comparison) compareOtherSettings() error {
 	maps.Copy(all, is)
 	maps.DeleteFunc(all, func(name, _ string) bool { return was[name] == is[name] })
 	if len(all) > 0 {
-		m.note("these parts of its definition differ from the restore point, and stay as they are: %s", strings.Join(slices.Sorted(maps.Keys(all)), ", "))
+		m.note("other parts of its definition (%s) differ from the restore point, and stay as they are", strings.Join(slices.Sorted(maps.Keys(all)), ", "))
 	}
 	return nil
 }

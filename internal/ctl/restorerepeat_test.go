@@ -1,0 +1,159 @@
+package ctl
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// restoreCluster returns a cluster that runs db, and whose archive has the restore points 6 and 8 of it. answer is the leader's answer to
+// each request of a restore.
+func restoreCluster(answer func(*fake, wire.RestoreRequest) error) *fake {
+	points := []wire.PointLine{{Number: 6, Taken: time.Now().Add(-time.Hour)}, {Number: 8, Taken: time.Now().Add(-time.Minute)}}
+	f := &fake{status: ft.Status{
+		Archives: []ft.Archive{{Name: "far"}}, GuestCount: &ft.GuestCount{Guests: 1},
+		Guests: []ft.GuestLine{{Name: "db", UUID: olderUUID, Host: "host-a", State: ft.ServiceRunning}},
+	}}
+	guests := archivedGuests{guests: map[string]wire.ArchivedGuest{olderUUID: {Name: "db", Pair: "db", UUID: olderUUID, Points: points}}}
+	f.Archives = answeringArchive{guests, func(r wire.RestoreRequest) error { return answer(f, r) }}
+	f.snapshot = numbered(2, 2, 2)
+	return f
+}
+
+type answeringArchive struct {
+	archivedGuests
+	answer func(wire.RestoreRequest) error
+}
+
+func (a answeringArchive) Restore(_ context.Context, r wire.RestoreRequest) (wire.Operated, error) {
+	return wire.Operated{}, a.answer(r)
+}
+
+func acceptAll(*fake, wire.RestoreRequest) error { return nil }
+
+func restoreFrom(point int, request string, stage ft.RestoreStage) ft.RestoreProgress {
+	source := ft.RestoreSource{Archive: "far", UUID: olderUUID, Point: point}
+	return ft.RestoreProgress{Guest: "db", UUID: olderUUID, Host: "host-a", Source: source, Request: request, Stage: stage}
+}
+
+func wantRestore(t *testing.T, f *fake, args string, code int, parts ...string) {
+	t.Helper()
+	got := ftctl(t.Context(), f, strings.Fields("restore --in-place --archive far --socket /any "+args)...)
+	says := strings.Join(strings.Fields(got.stdout+" "+got.stderr), " ")
+	for _, part := range parts {
+		if got.code != code || !strings.Contains(says, part) {
+			t.Errorf("%s: got exit %d and %q, want exit %d and %q", args, got.code, says, code, part)
+		}
+	}
+}
+
+func TestARollbackThatAnotherHasReplacedIsRefused(t *testing.T) {
+	for name, tt := range map[string]struct {
+		reported string // the request that the host reports after it has accepted this command's
+		code     int
+		says     string
+		within   time.Duration
+	}{
+		"by a later request":            {"later", exit.Refused, "another command is restoring it from point 8 of the archive far", 5 * time.Second},
+		"but not for a host's old news": {"earlier", exit.Unavailable, "no longer reports", 2 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := restoreCluster(func(f *fake, r wire.RestoreRequest) error {
+					if r.ID != "dry-run" {
+						f.status.Restores = []ft.RestoreProgress{restoreFrom(8, tt.reported, ft.RestoreFetching)}
+					}
+					return nil
+				})
+				f.status.Restores = []ft.RestoreProgress{restoreFrom(8, "earlier", ft.RestoreReady)}
+				began := time.Now()
+				wantRestore(t, f, "db --at 6 --yes", tt.code, tt.says)
+				if took := time.Since(began); took > tt.within {
+					t.Errorf("the answer took %v", took)
+				}
+			})
+		})
+	}
+}
+
+func TestWhichPointARestoreTakesAfterAnUnfinishedOne(t *testing.T) {
+	abandoned, stuck := restoreFrom(6, "earlier", ft.RestoreReady), restoreFrom(6, "earlier", ft.RestoreWriting)
+	stuck.Error, stuck.Mixed = "no space", true
+	for name, tt := range map[string]struct {
+		open    ft.RestoreProgress
+		deleted bool
+		lost    *ft.LostGuest
+		says    []string
+	}{
+		"a repeated rollback":         {open: abandoned, says: []string{"disks of point 6", "unfinished restore", "--at 8"}},
+		"the guest was deleted since": {open: abandoned, deleted: true, says: []string{"from point 8"}},
+		"after the commit":            {open: stuck, says: []string{"disks of point 6"}},
+		"its images were lost since":  {open: abandoned, lost: &ft.LostGuest{InPlace: true}, says: []string{"point 8"}},
+		"deleted after the commit":    {open: stuck, deleted: true, says: []string{"from point 6", "--at 8"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := restoreCluster(acceptAll)
+			f.status.Restores = []ft.RestoreProgress{tt.open}
+			f.status.Guests[0].Lost = tt.lost
+			if tt.deleted {
+				f.status.Guests = nil
+			}
+			wantRestore(t, f, "db --dry-run", exit.Done, tt.says...)
+		})
+	}
+}
+
+func TestADryRunOfAllGuestsPredictsRefusals(t *testing.T) {
+	t.Run("of the leader", func(t *testing.T) {
+		f := restoreCluster(func(*fake, wire.RestoreRequest) error {
+			return &ft.Fault{Code: ft.FaultRefused, Text: "another guest has the name"}
+		})
+		f.status.Guests = nil
+		wantRestore(t, f, "--all --dry-run", exit.Refused, "another guest has the name")
+	})
+	t.Run("of the second guest with a name", func(t *testing.T) {
+		f := restoreCluster(acceptAll)
+		f.status.Guests = nil
+		guests := f.Archives.(answeringArchive).guests
+		guests[newerUUID] = wire.ArchivedGuest{Name: "db", Pair: "db", Points: []wire.PointLine{{Number: 1, Taken: time.Now()}}}
+		wantRestore(t, f, "--all --dry-run", exit.Failed, "from point 1", "ftctl restore "+olderUUID+" --in-place --as")
+	})
+	t.Run("of the guest's host", func(t *testing.T) {
+		f := restoreCluster(acceptAll)
+		f.status.Guests[0].Lost = &ft.LostGuest{InPlace: true}
+		f.previewErr = &ft.Fault{Code: ft.FaultRefused, Text: "no space"}
+		wantRestore(t, f, "--all --dry-run", exit.Failed, "no space", "would fail")
+	})
+}
+
+func TestTheAdviceForADeletedGuestDoesNotFindItsSuccessor(t *testing.T) {
+	f := restoreCluster(acceptAll)
+	f.status.Deleted = []ft.DeletedGuest{{Name: "db", UUID: olderUUID, Replicas: []ft.HostID{"host-b"}}}
+	f.status.Guests[0].UUID = newerUUID
+	wantRestore(t, f, "--all --dry-run", exit.Done, "ftctl failover "+olderUUID+" --force")
+}
+
+func TestTheForecastForAGuestThatIsOff(t *testing.T) {
+	f := restoreCluster(acceptAll)
+	f.status.Guests[0].State = ft.ServiceOff
+	wantRestore(t, f, "db --dry-run", exit.Done, "It is off on host-a, and is started afterwards")
+}
+
+func TestAGuestWithoutImagesNeedsNoUndoBeforeAnythingIsFetched(t *testing.T) {
+	f := restoreCluster(func(_ *fake, r wire.RestoreRequest) error {
+		if r.ID != "dry-run" {
+			t.Errorf("the host has got the request %+v", r)
+		}
+		return nil
+	})
+	f.status.Guests[0].Lost = &ft.LostGuest{InPlace: true}
+	wantRestore(t, f, "db --yes", exit.Refused, "--no-undo")
+	wantRestore(t, f, "--all --yes", exit.Refused, "--no-undo")
+	wantRestore(t, f, "db --dry-run", exit.Done, "It is restored on host-a, which has lost its images")
+}
