@@ -76,6 +76,7 @@ func (r *returning) confirm(ctx context.Context, guests []returner) error {
 		r.forecast(g)
 		r.noteLeftOff(g)
 		r.forecastLoss(g)
+		r.warnOfEmptyDisks(g)
 		if err := r.preview(ctx, g); err != nil {
 			return err
 		}

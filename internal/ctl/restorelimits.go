@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
 )
 
 // predictLimits says before a restore which of its usual steps will be missing: the new replicas, or the restore point for an undo.
@@ -25,6 +26,25 @@ func (r *returning) predictLimits(ctx context.Context, g returner) error {
 		return r.acceptNoUndo(ctx, g, why)
 	}
 	return nil
+}
+
+// warnOfEmptyDisks names the disks of a new guest whose data its restore point does not have. For a rollback, the host's preview does that.
+func (r *returning) warnOfEmptyDisks(g returner) {
+	points := g.Archived.Points
+	chosen := slices.IndexFunc(points, func(p wire.PointLine) bool { return p.Number == g.Request.Source.Point })
+	if !g.Request.New || chosen < 0 {
+		return
+	}
+	for _, disk := range points[chosen].Skipped {
+		says := fmt.Sprintf("%s: its disk %s will be empty, because skip_disks has left its data out", g.Request.Guest, text.Line(disk))
+		for _, earlier := range slices.Backward(points[:chosen]) {
+			if earlier.Damaged == "" && !slices.Contains(earlier.Skipped, disk) {
+				says += fmt.Sprintf("; point %d is the last before that", earlier.Number)
+				break
+			}
+		}
+		r.Warn("%s", says)
+	}
 }
 
 // certainLoss describes the data that a restore is known to give up before it begins, or returns "".

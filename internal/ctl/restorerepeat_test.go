@@ -157,3 +157,13 @@ func TestAGuestWithoutImagesNeedsNoUndoBeforeAnythingIsFetched(t *testing.T) {
 	wantRestore(t, f, "--all --yes", exit.Refused, "--no-undo")
 	wantRestore(t, f, "db --dry-run", exit.Done, "It is restored on host-a, which has lost its images")
 }
+
+func TestTheForecastNamesADiskWithoutData(t *testing.T) {
+	f := restoreCluster(acceptAll)
+	f.status.Guests = nil
+	points := f.Archives.(answeringArchive).guests[olderUUID].Points
+	points[1].Skipped = []string{"vda"}
+	wantRestore(t, f, "db --dry-run", exit.Done, "disk vda will be empty", "point 6 is the last before that")
+	points[0].Skipped = []string{"vda"}
+	wantRestore(t, f, "--all --dry-run", exit.Done, "disk vda will be empty")
+}
