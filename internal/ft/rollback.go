@@ -7,6 +7,8 @@ type HardwareMatch struct {
 	// Firmware and TPM say that the guest gets those of the restore point.
 	Firmware bool `json:"firmware"`
 	TPM      bool `json:"tpm"`
+	// OtherImages has the restore point's image of each disk in Disks that has another image now.
+	OtherImages map[string]string `json:"-"`
 	// Differences has a sentence for each difference, which says whether the rollback undoes it.
 	Differences []string `json:"-"`
 }

@@ -43,7 +43,7 @@ type Libvirt interface {
 	ReadSpec(doc string) (protect.Definition, error)
 	Media(doc string) ([]ft.Medium, error)
 	Variables(doc string) (ft.DiskSpec, error)
-	MatchHardware(ctx context.Context, own, point, hardware string) (ft.HardwareMatch, error)
+	MatchHardware(ctx context.Context, own, point, hardware string, withoutData []string) (ft.HardwareMatch, error)
 	RolledBack(current string, r ft.Rollback) (string, error)
 	TryDefinition(ctx context.Context, doc string) error
 	Define(ctx context.Context, doc string) error

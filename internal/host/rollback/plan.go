@@ -179,7 +179,8 @@ func (p *planner) matchHardware(ctx context.Context) (err error) {
 	if p.next.Hardware, err = p.original.Hardware(p.Wish.BootFiles); err != nil {
 		return final{err}
 	}
-	if p.next.Match, err = p.o.Libvirt.MatchHardware(ctx, p.next.Own, p.source.Definition, p.next.Hardware); err != nil {
+	withoutData := slices.Concat(p.source.Skipped, p.source.Shared, p.source.Unread)
+	if p.next.Match, err = p.o.Libvirt.MatchHardware(ctx, p.next.Own, p.source.Definition, p.next.Hardware, withoutData); err != nil {
 		return final{err}
 	}
 	if !p.next.Match.TPM {
@@ -288,6 +289,9 @@ func (p *planner) ownImage(ctx context.Context, d *disk) (own ft.DiskSpec, stays
 		p.note("%s is too small, and is kept as it is", own.Image)
 	default:
 		d.Own, d.OwnFiles = ft.DiskSpec{Target: own.Target, Image: own.Image, Format: own.Format}, image.Files()
+		if was, differs := p.next.Match.OtherImages[d.Name]; differs {
+			p.note("the image %s of %s is overwritten; the restore point was taken from %.200s", own.Image, called(own.Target), was)
+		}
 		if image.Size() > d.Bytes {
 			p.note("%s has grown since, and keeps its size, with zeroes in the added part", called(d.Name))
 		}

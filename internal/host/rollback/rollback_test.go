@@ -135,6 +135,22 @@ func TestAnotherDiskWithTheSameNameIsNotOverwritten(t *testing.T) {
 	})
 }
 
+func TestTheQuestionNamesAnotherImageThatIsOverwritten(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.oneDisk("abc")
+		w.define(diskXML("vda", "moved", ""))
+		w.write("moved", "XYZ")
+		delete(w.files, imagePath("root"))
+		notes, err := w.preview(point)
+		must(t, err)
+		wantText(t, notes, imagePath("moved")+" of its disk vda is overwritten; the restore point was taken from "+imagePath("root"))
+		w.rollBack(point)
+		if got := w.files[imagePath("moved")].content.String(); got != "abc" {
+			t.Errorf("the moved image has %s", got)
+		}
+	})
+}
+
 func TestARemovedTPMReturnsWithItsState(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.define(diskXML("vda", "root", ""), `<tpm model="tpm-crb"><backend type="emulator" version="2.0"/></tpm>`)

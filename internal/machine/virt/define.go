@@ -282,6 +282,8 @@ func (c *Client) listsRightly(ctx context.Context, lv link, p libvirt.StoragePoo
 	return unlessNoVolume(unlisted) == nil && errors.Is(unseen, errNoFile)
 }
 
+var errNoPool = errors.New("no storage pool of this host has the directory")
+
 // inPool does work in an image's pool, on its own connection.
 func (c *Client) inPool(ctx context.Context, image, what string, do func(link, libvirt.StoragePool) error) error {
 	var begun atomic.Bool
@@ -295,7 +297,7 @@ func (c *Client) inPool(ctx context.Context, image, what string, do func(link, l
 			return struct{}{}, do(lv, p)
 		})
 		if isCode(err, libvirt.ErrNoStoragePool) {
-			return fmt.Errorf("no storage pool of this host has the directory %s; define one there", path.Dir(image))
+			return fmt.Errorf("%w %s; define one there", errNoPool, path.Dir(image))
 		}
 		return err
 	})

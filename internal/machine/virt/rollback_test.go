@@ -2,6 +2,7 @@ package virt
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -40,30 +41,56 @@ func unconnectedClient(t *testing.T) *Client {
 	return c
 }
 
+// fakeImages has the backing files of each image that exists.
+type fakeImages map[string][]string
+
+func (f fakeImages) BackingFiles(_ context.Context, image string) []string { return f[image] }
+
+func (f fakeImages) mayExist(_ context.Context, image string) bool {
+	_, exists := f[image]
+	return exists
+}
+
 func TestDisksAreMatchedByIdentity(t *testing.T) {
 	const serial, wwn = "<serial>s</serial>", "<wwn>5000c500a1b2c3d4</wwn>"
 	const backedByA = `<backingStore type="file"><format type="qcow2"/><source file="/images/a"/></backingStore>`
+	a, x, y := virtioDisk("vda", "a", ""), virtioDisk("vda", "x", ""), virtioDisk("vdb", "y", "")
+	onlyA, yOverA := fakeImages{"/images/a": nil}, fakeImages{"/images/a": nil, "/images/y": {"/images/between", "/images/a"}}
+	same, renamed := map[string]string{"vda": "vda"}, map[string]string{"vda": "vdb"}
 	for name, tt := range map[string]struct {
-		point, own string
-		want       map[string]string
+		point, own  string
+		images      fakeImages
+		withoutData []string
+		want        map[string]string
+		isReplaced  bool
 	}{
-		"WWN":               {virtioDisk("vda", "a", wwn), virtioDisk("vda", "x", "") + virtioDisk("vdb", "y", wwn), map[string]string{"vda": "vdb"}},
-		"serial number":     {virtioDisk("vda", "a", serial), virtioDisk("vda", "x", "") + virtioDisk("vdb", "y", serial), map[string]string{"vda": "vdb"}},
-		"image":             {virtioDisk("vda", "a", serial), virtioDisk("vda", "x", "") + virtioDisk("vdb", "a", ""), map[string]string{"vda": "vdb"}},
-		"external snapshot": {virtioDisk("vda", "a", ""), virtioDisk("vda", "x", "") + virtioDisk("vdb", "y", backedByA), map[string]string{"vda": "vdb"}},
-		"moved image":       {virtioDisk("vda", "a", ""), virtioDisk("vda", "x", ""), map[string]string{"vda": "vda"}},
-		"replaced disk":     {virtioDisk("vda", "a", serial), virtioDisk("vda", "x", ""), map[string]string{}},
+		"WWN":                         {point: virtioDisk("vda", "a", wwn), own: x + virtioDisk("vdb", "y", wwn), want: renamed},
+		"serial number":               {point: virtioDisk("vda", "a", serial), own: x + virtioDisk("vdb", "y", serial), images: onlyA, want: renamed},
+		"image":                       {point: virtioDisk("vda", "a", serial), own: x + virtioDisk("vdb", "a", ""), want: renamed},
+		"external snapshot":           {point: a, own: x + virtioDisk("vdb", "y", backedByA), want: renamed},
+		"offline external snapshot":   {point: a, own: x + y, images: yOverA, want: renamed},
+		"qcow2 header in a raw image": {point: a, own: strings.Replace(y, "qcow2", "raw", 1), images: yOverA},
+		"committed overlay":           {point: a, own: x, images: fakeImages{"/images/a": {"/images/x"}}, want: same},
+		"moved image":                 {point: a, own: x, want: same},
+		"another serial number":       {point: virtioDisk("vda", "a", serial), own: x},
+		"the old image still exists":  {point: a, own: x, images: onlyA, isReplaced: true},
+		"clones of one template":      {point: a, own: x, images: fakeImages{"/images/a": {"/images/t"}, "/images/x": {"/images/t"}}, isReplaced: true},
+		"copied disk in skip_disks":   {point: a, own: x, images: onlyA, withoutData: []string{"vda"}, want: same},
+		"read-only disk":              {point: a, own: virtioDisk("vda", "x", "<readonly/>"), images: onlyA, want: same},
 		"duplicate serial numbers": {
-			virtioDisk("vda", "a", serial) + virtioDisk("vdb", "b", serial), virtioDisk("vda", "b", serial), map[string]string{"vdb": "vda"},
+			point: virtioDisk("vda", "a", serial) + virtioDisk("vdb", "b", serial), own: virtioDisk("vda", "b", serial), want: map[string]string{"vdb": "vda"},
 		},
-		"names prove nothing after a renumbering": {
-			virtioDisk("vda", "a", "") + virtioDisk("vdb", "b", ""), virtioDisk("vda", "x", "") + virtioDisk("vdc", "b", ""), map[string]string{"vdb": "vdc"},
-		},
+		"names prove nothing after a renumbering": {point: a + y, own: x + virtioDisk("vdc", "y", ""), want: map[string]string{"vdb": "vdc"}},
 	} {
-		point := q35Guest("", tt.point)
-		got, err := unconnectedClient(t).MatchHardware(t.Context(), q35Guest("", tt.own), point, point)
-		if err != nil || !maps.Equal(got.Disks, tt.want) {
-			t.Errorf("%s: got %v, %v; want %v", name, got.Disks, err, tt.want)
+		point, badPoint := readHardware(q35Guest("", tt.point))
+		own, badOwn := readHardware(q35Guest("", tt.own))
+		if err := cmp.Or(badPoint, badOwn); err != nil {
+			t.Fatal(err)
+		}
+		m := comparison{storage: sharing{targets: map[string]string{"default": "/images"}}, point: point, own: own}
+		m.matchDisks(t.Context(), tt.images, tt.withoutData)
+		if !maps.Equal(m.Disks, tt.want) || (len(m.Differences) > 0) != tt.isReplaced {
+			t.Errorf("%s: got %v with the notes %q; want %v", name, m.Disks, m.Differences, tt.want)
 		}
 	}
 }
@@ -74,7 +101,7 @@ var emptyElement = regexp.MustCompile(`(<\w+[^<>/]*(?:"[^"]*"[^<>/]*)*)></\w+>`)
 func rollBackDefinition(t *testing.T, own, point string) (doc, differences string) {
 	t.Helper()
 	c := unconnectedClient(t)
-	match, err := c.MatchHardware(t.Context(), own, point, point)
+	match, err := c.MatchHardware(t.Context(), own, point, point, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +198,7 @@ func TestARollbackRestoresTheHardwareThatDataDependOn(t *testing.T) {
 func TestARollbackRefusesAFirmwareThatTheHostCannotUse(t *testing.T) {
 	point := q35Guest(`<loader type="pflash">/nonexistent/CODE.fd</loader>`)
 	for remedy, hardware := range map[string]string{"--boot-files": q35Guest(""), "install that file": point} {
-		if _, err := unconnectedClient(t).MatchHardware(t.Context(), q35Guest(""), point, hardware); err == nil || !strings.Contains(err.Error(), remedy) {
+		if _, err := unconnectedClient(t).MatchHardware(t.Context(), q35Guest(""), point, hardware, nil); err == nil || !strings.Contains(err.Error(), remedy) {
 			t.Errorf("got %v, want a refusal with %q", err, remedy)
 		}
 	}

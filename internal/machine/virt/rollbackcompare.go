@@ -22,9 +22,10 @@ type comparison struct {
 	own, point *libvirtxml.Domain
 }
 
-// MatchHardware compares a guest's definition with that of a restore point. hardware is the sanitized form of the latter. It returns an
-// error if a rollback cannot give the guest the hardware that the restore point's data depend on.
-func (c *Client) MatchHardware(ctx context.Context, own, point, hardware string) (ft.HardwareMatch, error) {
+// MatchHardware compares a guest's definition with that of a restore point. hardware is the sanitized form of the latter, and
+// withoutData names the disks whose data the restore point does not have. It returns an error if a rollback cannot give the guest the
+// hardware that the restore point's data depend on.
+func (c *Client) MatchHardware(ctx context.Context, own, point, hardware string, withoutData []string) (ft.HardwareMatch, error) {
 	var docs [3]*libvirtxml.Domain
 	for i, doc := range []string{own, point, hardware} {
 		d, err := readHardware(doc)
@@ -43,7 +44,7 @@ func (c *Client) MatchHardware(ctx context.Context, own, point, hardware string)
 		return ft.HardwareMatch{}, err
 	}
 	m.compareTPM()
-	m.Disks = m.storage.matchDisks(m.point, m.own)
+	m.matchDisks(ctx, c, withoutData)
 	m.compareDisks()
 	m.compareBootOrder()
 	m.compareInterfaces()
@@ -176,7 +177,18 @@ func (m *comparison) compareTPM() {
 	m.noteRestored("its TPM", was, is)
 }
 
+func (m *comparison) matchDisks(ctx context.Context, images imageFiles, withoutData []string) {
+	matcher := diskMatcher{storage: m.storage, images: images, withoutData: withoutData, point: hardDisks(m.point), own: hardDisks(m.own)}
+	matcher.match(ctx)
+	m.Disks = matcher.matched
+	for _, name := range matcher.replaced {
+		m.note("its disk %s counts as replaced, because the old image %.200s still exists; if the disk was only moved, remove the old image first",
+			name, m.storage.imageID(diskNamed(m.point, name)))
+	}
+}
+
 func (m *comparison) compareDisks() {
+	m.OtherImages = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(m.Disks)) {
 		was, is := diskNamed(m.point, name), diskNamed(m.own, m.Disks[name])
 		disk := "its disk " + is.Target.Dev
@@ -189,7 +201,9 @@ func (m *comparison) compareDisks() {
 		m.noteRestored("the product name of "+disk, strings.TrimSpace(was.Vendor+" "+was.Product), strings.TrimSpace(is.Vendor+" "+is.Product))
 		m.noteRestored("the sector size of "+disk, describeSectors(was), describeSectors(is))
 		m.noteRestored("the geometry of "+disk, describeGeometry(was), describeGeometry(is))
-		m.noteKept("the image of "+disk, m.storage.imageID(was), m.storage.imageID(is))
+		if image := m.storage.imageID(was); image != m.storage.imageID(is) {
+			m.OtherImages[name] = text.Line(image)
+		}
 		m.compareAddress(was, is)
 	}
 }

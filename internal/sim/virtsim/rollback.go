@@ -39,7 +39,7 @@ func (libvirt) LocalPools(context.Context) ([]wire.SelftestPool, error) {
 }
 
 // MatchHardware matches disks by their names, because simulated disks have no other identity and are never renamed.
-func (libvirt) MatchHardware(_ context.Context, _, point, _ string) (ft.HardwareMatch, error) {
+func (libvirt) MatchHardware(_ context.Context, _, point, _ string, _ []string) (ft.HardwareMatch, error) {
 	def, err := readDefinition(point)
 	match := ft.HardwareMatch{Disks: map[string]string{}}
 	for _, disk := range def.Disks {
