@@ -33,6 +33,14 @@ type firmwareFile struct {
 	Format string `json:"format"`
 }
 
+// formatAttribute is empty for a raw file, because libvirt before 9.2 knows no other format and refuses the attribute.
+func (f firmwareFile) formatAttribute() string {
+	if f.Format == "qcow2" {
+		return f.Format
+	}
+	return ""
+}
+
 // versionedMachines has a name for each alias that the patterns of a description match.
 var versionedMachines = map[string]string{"q35": "pc-q35-0", "pc": "pc-i440fx-0", "virt": "virt-0"}
 
@@ -111,7 +119,7 @@ func (a *Adapted) adaptFirmware(root fs.FS, arch string, variablesBytes uint64) 
 
 	note := fmt.Sprintf("its firmware is %s, because this machine has no %.200q", chosen.Mapping.Code.Path, loader.Text)
 	if !fitsVariables(chosen) {
-		a.variablesTemplate = chosen.Mapping.Template.Path
+		a.variablesTemplate = chosen.Mapping.Template
 		note += "; its UEFI variables do not fit that firmware and are reset, so you may have to choose the boot loader in the firmware's menu"
 	}
 	a.Notes = append(a.Notes, note)
@@ -128,10 +136,7 @@ func prefer(all []firmware, meets func(firmware) bool) []firmware {
 
 func (a *Adapted) useFirmware(loader *element, f firmware) {
 	loader.Text = f.Mapping.Code.Path
-	loader.set("format", "") // libvirt before 9.2 knows only raw files, and refuses the attribute
-	if f.Mapping.Code.Format == "qcow2" {
-		loader.set("format", "qcow2")
-	}
+	loader.set("format", f.Mapping.Code.formatAttribute())
 	loader.set("secure", "")
 	if !f.has("requires-smm") {
 		return
@@ -148,17 +153,25 @@ func (a *Adapted) useFirmware(loader *element, f firmware) {
 }
 
 // KeepsVariables reports whether the guest's firmware can use the UEFI variables of its restore point.
-func (o Original) KeepsVariables() bool { return o.variablesTemplate == "" }
+func (o Original) KeepsVariables() bool { return o.variablesTemplate.Path == "" }
 
 // nvram returns the element for the guest's UEFI variables; nil: libvirt chooses their file and its template.
 func (o Original) nvram(p Place, format string) *element {
 	switch {
-	case !o.KeepsVariables() && p.Variables == "":
-		return newElement("nvram", "format", format, "template", o.variablesTemplate)
-	case !o.KeepsVariables(): // the restore point's variables stay in their file, so that they can return to the cluster
-		return newElement("nvram", "format", format, "template", o.variablesTemplate).withText(p.Variables + ".new")
+	case !o.KeepsVariables():
+		return o.resetNVRAM(p)
 	case p.Variables != "":
 		return newElement("nvram", "format", format).withText(p.Variables)
 	}
 	return nil
+}
+
+// resetNVRAM returns the element for new UEFI variables. They get the format of their template, because libvirt does not convert it.
+// The attribute templateFormat is left out: libvirt before 10.10 refuses it, and later versions take it from the firmware's description.
+func (o Original) resetNVRAM(p Place) *element {
+	nvram := newElement("nvram", "format", o.variablesTemplate.formatAttribute(), "template", o.variablesTemplate.Path)
+	if p.Variables == "" {
+		return nvram
+	}
+	return nvram.withText(p.Variables + ".new") // the restore point's variables stay in their file, so that they can return to the cluster
 }

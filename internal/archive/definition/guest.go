@@ -13,7 +13,7 @@ import (
 type Original struct {
 	root *element
 	// variablesTemplate is the file from which a replaced firmware gets new UEFI variables; empty: the guest keeps its variables.
-	variablesTemplate string
+	variablesTemplate firmwareFile
 }
 
 // Read returns an error unless a text is the definition of a guest.

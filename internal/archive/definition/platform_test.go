@@ -76,3 +76,26 @@ func TestADefinitionIsAdaptedToItsPlatform(t *testing.T) {
 		})
 	}
 }
+
+func TestNewVariablesHaveTheFormatOfTheirTemplate(t *testing.T) {
+	original, err := Read(`<domain type="kvm"><os><type arch="x86_64" machine="q35">hvm</type><loader type="pflash">/usr/share/OVMF/gone</loader></os><devices/></domain>`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ code, template, want string }{
+		{"qcow2", "qcow2", `<nvram format="qcow2" template="/usr/share/OVMF/vars">`},
+		{"raw", "qcow2", `<nvram format="qcow2" template="/usr/share/OVMF/vars">`},
+		{"qcow2", "raw", `<nvram template="/usr/share/OVMF/vars">`},
+	} {
+		description := fmt.Appendf(nil, `{"interface-types":["uefi"],"targets":[{"architecture":"x86_64","machines":["pc-q35-*"]}],"mapping":{
+			"executable":{"filename":"/usr/share/OVMF/code","format":%q},"nvram-template":{"filename":"/usr/share/OVMF/vars","format":%q}}}`, tt.code, tt.template)
+		platform, err := ReadPlatform(debianCapabilities, fstest.MapFS{"usr/share/OVMF/code": {}, "etc/qemu/firmware/own.json": {Data: description}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		doc, _, err := original.AdaptTo(platform, 4).Restored(Place{Variables: "/vars"})
+		if err != nil || !strings.Contains(doc, tt.want) {
+			t.Errorf("%s code with a %s template: %v; want %s in:\n%s", tt.code, tt.template, err, tt.want, doc)
+		}
+	}
+}
