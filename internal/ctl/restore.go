@@ -46,7 +46,7 @@ type restoring struct {
 	*app
 	inPlace, home, cancel, remove bool
 	all, originalFormat, noUndo   bool
-	force                         bool
+	force, overcommit             bool
 	at, to, as, file, list        string
 	archive                       string
 	networkWishes, bootFiles      []string
@@ -61,8 +61,8 @@ type restoring struct {
 // restoreForms has each flag that selects a form of the command, with the other flags of that form. The last is the form without any.
 var restoreForms = []struct{ flag, takes string }{
 	{"cancel", "in-place home at all"},
-	{"home", "all as network no-undo force archive shutdown-wait boot-files in-place"},
-	{"in-place", "all at as network no-undo force archive shutdown-wait boot-files"},
+	{"home", "all as network no-undo force overcommit archive shutdown-wait boot-files in-place"},
+	{"in-place", "all at as network no-undo force overcommit archive shutdown-wait boot-files"},
 	{"remove", "as no-undo dir"},
 	{"list", "at dir"},
 	{"file", "at to dir"},
@@ -121,6 +121,7 @@ func (r *restoring) addFlags(c *cobra.Command) {
 	f.BoolVar(&r.cancel, "cancel", false, "in the cluster, give up a restore that was interrupted")
 	f.BoolVar(&r.noUndo, "no-undo", false, "go on even if data are lost that no point has")
 	f.BoolVar(&r.force, "force", false, "confirm that the dead hosts with a copy of a lost guest are off")
+	f.BoolVar(&r.overcommit, "overcommit", false, "assume that overwriting the guest's data takes no new space on XFS, btrfs, ZFS or thin LVM")
 	f.DurationVar(&r.shutdownWait, "shutdown-wait", 2*time.Minute, "switch the guest in the cluster off if it has not shut down after this `TIME`")
 	f.StringVar(&r.archive, "archive", "", "the `NAME` of the archive, if several have the guest")
 	f.StringArrayVar(&r.bootFiles, "boot-files", nil, "a `DIRECTORY` of the hosts whose kernels and firmware a restored guest may name")

@@ -126,7 +126,7 @@ func (r *returning) returnerOf(found wire.ArchivedGuest, own ft.GuestLine) (g re
 	g.Archived, g.Copy = found, r.as != "" && !r.home
 	g.Request = wire.RestoreRequest{
 		Guest: cmp.Or(own.Name, found.Name), UUID: found.UUID, Host: own.Host, Source: ft.RestoreSource{Archive: r.archive, UUID: found.UUID},
-		BootFiles: r.bootFiles, ShutdownS: int64(r.shutdownWait.Seconds()), NoUndo: r.noUndo, Force: r.force,
+		BootFiles: r.bootFiles, ShutdownS: int64(r.shutdownWait.Seconds()), NoUndo: r.noUndo, Overcommit: r.overcommit, Force: r.force,
 	}
 	request, called := &g.Request, g.Request.Guest
 	if g.Copy {

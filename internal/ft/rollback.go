@@ -25,9 +25,9 @@ type Rollback struct {
 	NewImages string
 }
 
-// FreeSpace describes the file system of a directory.
+// FreeSpace describes the file system of a directory, or the thin pool of a volume.
 type FreeSpace struct {
-	// FileSystem is equal for directories that share their free space.
+	// FileSystem is equal for directories or volumes that share their free space.
 	FileSystem string
 	Bytes      uint64
 }

@@ -118,6 +118,8 @@ type RestoreRequest struct {
 	StayOff bool `json:"stay_off,omitempty"`
 	// NoUndo accepts that the guest's present state is lost if it cannot become a point.
 	NoUndo bool `json:"no_undo,omitempty"`
+	// Overcommit assumes that overwriting the guest's data takes no new space in a thin pool or a copy-on-write file system.
+	Overcommit bool `json:"overcommit,omitempty"`
 	// Force confirms that the dead hosts with a copy of a new guest are off. Only the leader reads it.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`

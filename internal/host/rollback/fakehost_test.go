@@ -106,6 +106,10 @@ type fakeHost struct {
 	files        map[string]*file
 	// pools has the capacity of each pool beyond the reserve, in blocks.
 	pools map[string]int
+	// copiesOnWrite says that the pools' file system may share data between files.
+	copiesOnWrite bool
+	// thinFree has the free space beyond the reserve in the pool of each thin volume, in blocks.
+	thinFree map[string]int
 	// hasForgottenServer says that an image server still locks the images.
 	hasForgottenServer bool
 	// failedDefines is the number of definitions that libvirt stores without answering.
@@ -238,6 +242,15 @@ func (h *fakeHost) AllocatedBytes(_ context.Context, name string) uint64 {
 func (h *fakeHost) Overwritable(_ context.Context, doc, target string, parts extent.Set) (extent.Set, error) {
 	f, _ := h.fileNamed(h.imageOf(doc, target))
 	return parts.Intersect(blocksWhere(func(n int) bool { return f.content[n] != hole && !f.shared[n] })), nil
+}
+
+func (h *fakeHost) OverwritesInPlace(context.Context, string) (bool, error) {
+	return !h.copiesOnWrite, nil
+}
+
+func (h *fakeHost) ThinPoolSpace(_ context.Context, device string) (ft.FreeSpace, bool) {
+	free, isThin := h.thinFree[device]
+	return ft.FreeSpace{FileSystem: "vg/pool", Bytes: uint64(reserveBytes + free*block)}, isThin
 }
 
 func (h *fakeHost) LocalPools(context.Context) (pools []wire.SelftestPool, _ error) {

@@ -54,6 +54,8 @@ type Libvirt interface {
 	IsGone(ctx context.Context, file string) bool
 	LocalPools(ctx context.Context) ([]wire.SelftestPool, error)
 	FreeSpace(ctx context.Context, dir string) (space ft.FreeSpace, known bool)
+	ThinPoolSpace(ctx context.Context, device string) (space ft.FreeSpace, known bool)
+	OverwritesInPlace(ctx context.Context, file string) (bool, error)
 	AllocatedBytes(ctx context.Context, file string) uint64
 	Overwritable(ctx context.Context, doc, target string, parts extent.Set) (extent.Set, error)
 	EndImageServer(ctx context.Context, guestUUID string) error

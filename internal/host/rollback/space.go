@@ -18,19 +18,41 @@ const reserveBytes = 512 << 20
 type budget struct {
 	*job
 	needed map[string]uint64 // by ft.FreeSpace.FileSystem
+	// overcommit assumes that the storage below the guest's images takes no new space when their data are overwritten.
+	overcommit bool
 }
 
-func (j *job) newBudget() budget { return budget{j, map[string]uint64{}} }
+func (j *job) newBudget() budget { return j.budgetWith(j.Wish.Overcommit) }
+
+func (j *job) budgetWith(overcommit bool) budget {
+	return budget{job: j, needed: map[string]uint64{}, overcommit: overcommit}
+}
+
+// checkExactly runs a check of the free space. If the check fails only because of growth that may not happen, the error says so.
+func (j *job) checkExactly(check func(budget) error) error {
+	err := check(j.newBudget())
+	if isFinal(err) && !j.Wish.Overcommit && check(j.budgetWith(true)) == nil {
+		return fmt.Errorf("%w; or add --overcommit if the guest's images share no data with snapshots or copies", err)
+	}
+	return err
+}
 
 // take reserves some bytes in a directory, or returns an error if they do not fit. It accepts a directory whose free space is not known.
 func (b budget) take(ctx context.Context, dir string, bytes uint64) error {
 	space, known := b.o.Libvirt.FreeSpace(ctx, dir)
-	if !known || bytes == 0 {
+	if !known {
+		return nil
+	}
+	return b.takeFrom(space, dir, bytes)
+}
+
+func (b budget) takeFrom(space ft.FreeSpace, name string, bytes uint64) error {
+	if bytes == 0 {
 		return nil
 	}
 	total := b.needed[space.FileSystem] + bytes
 	if space.Bytes < total+reserveBytes {
-		return final{fmt.Errorf("%s on %s has %v free, and the restore needs at least %v", dir, b.o.Host, ft.MiB(space.Bytes>>20), ft.MiB((total+reserveBytes)>>20))}
+		return final{fmt.Errorf("%s on %s has %v free, and the restore needs at least %v", name, b.o.Host, ft.MiB(space.Bytes>>20), ft.MiB((total+reserveBytes)>>20))}
 	}
 	b.needed[space.FileSystem] = total
 	return nil
@@ -83,15 +105,22 @@ func (j *job) poolForNewFile(ctx context.Context, preferred string) (string, err
 	return j.newBudget().emptiest(ctx, pools), nil
 }
 
-// growsInPool reports whether writes to the guest's own image take space from a file system.
-func (d disk) growsInPool() bool { return !d.isNew() && !strings.HasPrefix(d.Own.Image, "/dev/") }
+func (d disk) isDevice() bool { return strings.HasPrefix(d.Own.Image, "/dev/") }
 
 // overwritable returns those of some blocks of the guest's own image that can be written without taking more space.
-func (j *job) overwritable(ctx context.Context, d disk, blocks extent.Set) (extent.Set, error) {
+func (b budget) overwritable(ctx context.Context, d disk, blocks extent.Set) (extent.Set, error) {
 	if d.isVariables() { // the reserve covers this small file
 		return blocks, nil
 	}
-	return j.o.Libvirt.Overwritable(ctx, j.Plan.Own, d.Own.Target, blocks)
+	if d.isDevice() { // a thin volume shows neither its holes nor the blocks that it shares with a snapshot
+		return nil, nil
+	}
+	if !b.overcommit {
+		if inPlace, err := b.o.Libvirt.OverwritesInPlace(ctx, d.Own.Image); !inPlace {
+			return nil, err
+		}
+	}
+	return b.o.Libvirt.Overwritable(ctx, b.Plan.Own, d.Own.Target, blocks)
 }
 
 // demand is what a restore is going to write for one disk.
@@ -105,18 +134,21 @@ type demand struct {
 // images will grow by. A file stays where it is if possible. demands are by the names of the disks.
 func (j *job) allocate(ctx context.Context, demands map[string]demand) (map[string]string, error) {
 	noBlock := func(context.Context, disk, extent.Set) (extent.Set, error) { return nil, nil }
-	dirs, err := j.allocateWith(ctx, demands, noBlock) // the worst case needs no look into the images
+	dirs, err := j.newBudget().takeAll(ctx, demands, noBlock) // the worst case needs no look into the images
 	if err == nil && j.isInPlace(dirs) {
 		return dirs, nil
 	}
-	return j.allocateWith(ctx, demands, j.overwritable)
+	err = j.checkExactly(func(b budget) (err error) {
+		dirs, err = b.takeAll(ctx, demands, b.overwritable)
+		return err
+	})
+	return dirs, err
 }
 
-func (j *job) allocateWith(ctx context.Context, demands map[string]demand, overwritable func(context.Context, disk, extent.Set) (extent.Set, error)) (map[string]string, error) {
-	b := j.newBudget()
-	for _, d := range j.Plan.Disks {
+func (b budget) takeAll(ctx context.Context, demands map[string]demand, overwritable func(context.Context, disk, extent.Set) (extent.Set, error)) (map[string]string, error) {
+	for _, d := range b.Plan.Disks {
 		wanted := demands[d.Name]
-		if !d.growsInPool() || wanted.isUpperBound {
+		if d.isNew() || wanted.isUpperBound {
 			continue
 		}
 		inPlace, err := overwritable(ctx, d, wanted.blocks)
@@ -128,7 +160,7 @@ func (j *job) allocateWith(ctx context.Context, demands map[string]demand, overw
 		}
 	}
 	dirs := map[string]string{}
-	for _, d := range j.Plan.Disks {
+	for _, d := range b.Plan.Disks {
 		dir, err := b.takeFile(ctx, d, demands[d.Name])
 		if err != nil {
 			return nil, err
@@ -140,10 +172,28 @@ func (j *job) allocateWith(ctx context.Context, demands map[string]demand, overw
 
 // takeGrowth reserves space for blocks that the guest's own image has to allocate.
 func (b budget) takeGrowth(ctx context.Context, d disk, blocks extent.Set) error {
-	if err := b.take(ctx, path.Dir(d.Own.Image), blocks.Bytes()); err != nil {
+	var err error
+	if d.isDevice() {
+		err = b.takeFromThinPool(ctx, d.Own.Image, blocks.Bytes())
+	} else {
+		err = b.take(ctx, path.Dir(d.Own.Image), blocks.Bytes())
+	}
+	if err != nil {
 		return fmt.Errorf("%w, because %s grows; free some space in that pool", err, path.Base(d.Own.Image))
 	}
 	return nil
+}
+
+// takeFromThinPool reserves space for writes to a block device. Only a thin volume needs any.
+func (b budget) takeFromThinPool(ctx context.Context, device string, bytes uint64) error {
+	if b.overcommit {
+		return nil
+	}
+	space, isThin := b.o.Libvirt.ThinPoolSpace(ctx, device)
+	if !isThin {
+		return nil
+	}
+	return b.takeFrom(space, "the thin pool "+space.FileSystem, bytes)
 }
 
 // takeFile reserves space for the journal or the new image of a disk, and returns the directory that has the space.
@@ -175,7 +225,7 @@ func (j *job) checkReserve(ctx context.Context, file string) error {
 // takeReplay reserves what the guest's own image grows by when a complete journal is written to it. After the commit, a full pool would
 // leave the guest down with a mixture of two states. With mustBeExact false, it assumes that each block is allocated anew.
 func (b budget) takeReplay(ctx context.Context, d openDisk, mustBeExact bool) error {
-	if !d.growsInPool() {
+	if d.isNew() {
 		return nil
 	}
 	data, err := d.file.Data(ctx)
@@ -199,8 +249,7 @@ func (b budget) takeReplay(ctx context.Context, d openDisk, mustBeExact bool) er
 // checkSpaceToReplay returns an error unless all journals can be written to the guest's images. It looks into those images only if the
 // worst case does not fit, because that takes long and the guest is down.
 func (j *job) checkSpaceToReplay(ctx context.Context, disks []openDisk) error {
-	check := func(mustBeExact bool) error {
-		b := j.newBudget()
+	check := func(b budget, mustBeExact bool) error {
 		for _, d := range disks {
 			if err := b.takeReplay(ctx, d, mustBeExact); err != nil {
 				return err
@@ -208,8 +257,8 @@ func (j *job) checkSpaceToReplay(ctx context.Context, disks []openDisk) error {
 		}
 		return nil
 	}
-	if check(false) == nil {
+	if check(j.newBudget(), false) == nil {
 		return nil
 	}
-	return check(true)
+	return j.checkExactly(func(b budget) error { return check(b, true) })
 }

@@ -113,3 +113,72 @@ func TestASnapshotAfterTheTransferIsNoticedBeforeTheCommit(t *testing.T) {
 		w.wantRunning("vda=XXX vdb=YYY")
 	})
 }
+
+func TestAFileSystemThatMayShareDataNeedsSpaceOrOvercommit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.overwritten()
+		w.copiesOnWrite, w.pools = true, map[string]int{mainPool: 8, sparePool: 100}
+		w.wantRefusal(point, "or add --overcommit")
+		w.overcommit = true
+		w.rollBack(point)
+		w.wantRunning("vda=abcdef")
+	})
+}
+
+func TestOvercommitDoesNotHideGrowthThatIsCertain(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.overwritten()
+		w.files[imagePath("root")].snapshot()
+		w.copiesOnWrite, w.pools = true, map[string]int{mainPool: 8, sparePool: 100}
+		if _, err := w.preview(point); err == nil || strings.Contains(err.Error(), "--overcommit") {
+			t.Errorf("got %v, want a refusal that does not advise --overcommit", err)
+		}
+		w.overcommit = true
+		w.wantRefusal(point, "because root.qcow2 grows")
+	})
+}
+
+const volume = "/dev/vg/root"
+
+// overwrittenVolume is like overwritten, for a block device.
+func (w *world) overwrittenVolume() (point int) {
+	w.define(`<disk type="block" device="disk"><driver name="qemu" type="raw"/><source dev="` + volume + `"/><target dev="vda" bus="virtio"/></disk>`)
+	w.files[volume] = &file{content: contentOf("abcdef")}
+	point = w.archive.takePoint()
+	w.files[volume].content = contentOf("XXXXXX")
+	w.archive.takePoint()
+	return point
+}
+
+func TestAThinVolumeNeedsSpaceInItsPool(t *testing.T) {
+	for name, wayForward := range map[string]func(*world){
+		"more space":     func(w *world) { w.thinFree[volume] = 6 },
+		"overcommit":     func(w *world) { w.overcommit = true },
+		"a thick volume": func(w *world) { w.thinFree = nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				point := w.overwrittenVolume()
+				w.thinFree = map[string]int{volume: 5}
+				w.wantRefusal(point, "the thin pool vg/pool on host-a")
+				wayForward(w)
+				w.rollBack(point)
+				w.wantRunning("vda=abcdef")
+			})
+		})
+	}
+}
+
+func TestAThinPoolThatFillsAfterTheTransferIsNoticedBeforeTheCommit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.overwrittenVolume()
+		w.thinFree = map[string]int{volume: 6}
+		w.mustSend(wire.RestorePrepare, point)
+		w.thinFree[volume] = 5
+		is := w.send(wire.RestoreFinish, point)
+		if !is.Halted || is.Mixed || !strings.Contains(is.Error, "--overcommit") {
+			t.Errorf("got %+v, want a failure before the commit", is)
+		}
+		w.wantRunning("vda=XXXXXX")
+	})
+}

@@ -12,7 +12,7 @@ func TestAGuestThatStaysOffIsRestoredAndNotStarted(t *testing.T) {
 		point := w.oneDisk("abc")
 		w.write("root", "XYZ")
 		w.mustSend(wire.RestorePrepare, point)
-		finish := request(wire.RestoreFinish, point)
+		finish := w.request(wire.RestoreFinish, point)
 		finish.StayOff = true
 		must(w.t, w.restorer.Take(w.t.Context(), finish))
 		for is := w.restorer.All()[0]; is.Stage != ft.RestoreDone; is = w.restorer.All()[0] {

@@ -34,6 +34,8 @@ type world struct {
 	archive  *fakeArchive
 	restorer *Restorer
 	changed  chan struct{}
+	// overcommit is set in each request.
+	overcommit bool
 }
 
 func inWorld(t *testing.T, test func(*world)) {
@@ -106,15 +108,15 @@ func (w *world) oneDisk(letters string) (point int) {
 	return w.archive.takePoint()
 }
 
-func request(do wire.RestoreAction, point int) wire.RestoreRequest {
+func (w *world) request(do wire.RestoreAction, point int) wire.RestoreRequest {
 	source := ft.RestoreSource{Archive: archiveName, UUID: guestUUID, Point: point}
-	return wire.RestoreRequest{ID: rand.Text(), Do: do, Guest: "db", UUID: guestUUID, Host: "host-a", Source: source, ShutdownS: 1}
+	return wire.RestoreRequest{ID: rand.Text(), Do: do, Guest: "db", UUID: guestUUID, Host: "host-a", Source: source, ShutdownS: 1, Overcommit: w.overcommit}
 }
 
 // send returns when the host has done what a request asks for, or has given up.
 func (w *world) send(do wire.RestoreAction, point int) ft.RestoreProgress {
 	w.t.Helper()
-	must(w.t, w.restorer.Take(w.t.Context(), request(do, point)))
+	must(w.t, w.restorer.Take(w.t.Context(), w.request(do, point)))
 	for {
 		if is := w.restorer.All()[0]; is.Halted || is.Stage == ft.RestoreReady || is.Stage == ft.RestoreDone {
 			return is
@@ -146,7 +148,7 @@ func (w *world) preview(point int) (string, error) {
 		return fmt.Sprint(w.disks(), w.definition, slices.Sorted(maps.Keys(w.files)), points, w.stops, w.restorer.All())
 	}
 	before := state()
-	preview, err := w.restorer.Preview(context.Background(), request(wire.RestorePrepare, point))
+	preview, err := w.restorer.Preview(context.Background(), w.request(wire.RestorePrepare, point))
 	if after := state(); after != before {
 		w.t.Errorf("the preview has changed\n%s\nto\n%s", before, after)
 	}

@@ -9,11 +9,15 @@ import (
 	"ftagent/internal/ft"
 )
 
-// bcachefsMagic is BCACHEFS_SUPER_MAGIC of the kernel's linux/magic.h.
-const bcachefsMagic = 0xCA451A4E
+// These are BCACHEFS_SUPER_MAGIC and XFS_SUPER_MAGIC of the kernel's linux/magic.h.
+const (
+	bcachefsMagic = 0xCA451A4E
+	xfsMagic      = 0x58465342
+)
 
-// copyOnWriteFS are the file systems that write each change to a new place, and keep the old data for as long as a snapshot has them.
-var copyOnWriteFS = map[uint32]bool{btrfsMagic: true, zfsMagic: true, bcachefsMagic: true}
+// copyOnWriteFS are the file systems on which a file can share its data with a snapshot or a copy, so that a change takes new space. On XFS,
+// a plain cp makes such a copy. The agent may not open images, so it cannot ask which extents are shared.
+var copyOnWriteFS = map[uint32]bool{btrfsMagic: true, zfsMagic: true, bcachefsMagic: true, xfsMagic: true}
 
 // FreeSpace returns the free space in a local directory.
 func (c *Client) FreeSpace(ctx context.Context, dir string) (space ft.FreeSpace, known bool) {
@@ -22,6 +26,21 @@ func (c *Client) FreeSpace(ctx context.Context, dir string) (space ft.FreeSpace,
 		return space, false
 	}
 	return ft.FreeSpace{FileSystem: cmp.Or(fileSystem(s), dir), Bytes: mulSat(s.Bavail, uint64(s.Bsize))}, true
+}
+
+// ThinPoolSpace returns the free space in the thin pool of a block device. It is not known unless the device is a thin volume of LVM.
+func (c *Client) ThinPoolSpace(ctx context.Context, device string) (space ft.FreeSpace, known bool) {
+	volumes := c.thinVolumes(ctx, device)
+	volume, isThin := volumes.At(device)
+	if !isThin {
+		return space, false
+	}
+	for _, pool := range volumes.Pools(path.Dir(device)) {
+		if pool.Name == volume.Pool {
+			return ft.FreeSpace{FileSystem: pool.ID(), Bytes: pool.Bytes - pool.Used}, true
+		}
+	}
+	return space, false
 }
 
 // AllocatedBytes returns the space that a file takes; 0 if that is not known.
@@ -33,20 +52,18 @@ func (c *Client) AllocatedBytes(ctx context.Context, file string) uint64 {
 	return uint64(s.Blocks) * sector
 }
 
-// Overwritable returns those of some parts of a definition's disk that can be written without taking more space.
+// Overwritable returns those of some parts of a definition's disk that can be written without taking more space, provided that
+// the storage below the image overwrites in place.
 func (c *Client) Overwritable(ctx context.Context, doc, target string, parts extent.Set) (extent.Set, error) {
 	disk, err := c.OpenDisk(ctx, doc, target)
 	if err != nil {
 		return nil, err
 	}
-	if inPlace, err := c.overwritesInPlace(ctx, disk.Files()[0]); !inPlace {
-		return nil, err
-	}
 	return disk.Exclusive(ctx, parts)
 }
 
-// overwritesInPlace reports whether the file system of a file is known not to copy on write.
-func (c *Client) overwritesInPlace(ctx context.Context, file string) (bool, error) {
+// OverwritesInPlace reports whether the file system of a file is known not to copy on write.
+func (c *Client) OverwritesInPlace(ctx context.Context, file string) (bool, error) {
 	s, err := inTurn(ctx, c.statLocal, statWithin, path.Dir(file), c.statfs)
 	return err == nil && !copyOnWriteFS[uint32(s.Type)], err
 }

@@ -75,7 +75,7 @@ func inTurn[T any](ctx context.Context, turn chan struct{}, limit time.Duration,
 
 // localFS are the common file systems that only one host can mount, by the magic numbers in the kernel's linux/magic.h:
 // ext2 to ext4, xfs, btrfs, zfs, tmpfs, overlay.
-var localFS = map[uint32]bool{0xEF53: true, 0x58465342: true, btrfsMagic: true, zfsMagic: true, 0x01021994: true, 0x794C7630: true}
+var localFS = map[uint32]bool{0xEF53: true, xfsMagic: true, btrfsMagic: true, zfsMagic: true, 0x01021994: true, 0x794C7630: true}
 
 // onLocalFS reports whether a disk is a file on such a file system. libvirt migrates such a guest only if the disk is
 // copied (qemuMigrationSrcIsSafe).

@@ -37,6 +37,12 @@ func TestThinVolumes(t *testing.T) {
 			t.Errorf("%s: made %v, %v", image, made, err)
 		}
 	}
+	if space, known := c.ThinPoolSpace(t.Context(), "/dev/vg/web"); !known || space != (ft.FreeSpace{FileSystem: "vg/pool", Bytes: 5 << 30}) {
+		t.Errorf("the thin volume has the space %+v, %t", space, known)
+	}
+	if space, known := c.ThinPoolSpace(t.Context(), "/dev/vg/thick"); known {
+		t.Errorf("a thick volume has the space %+v", space)
+	}
 	group := ft.Pool{CapacityGiB: 31, FreeGiB: 1}
 	want := []ft.Pool{{Name: "vg/full", CapacityGiB: 20, FreeGiB: 2}, {Name: "vg/pool", CapacityGiB: 10, FreeGiB: 5}}
 	if got := c.thinPools(t.Context(), &group, "/dev/vg"); !slices.Equal(got, want) || group.CapacityGiB != 1 {

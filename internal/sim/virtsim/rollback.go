@@ -60,6 +60,12 @@ func (libvirt) Overwritable(_ context.Context, _, _ string, parts extent.Set) (e
 	return parts, nil
 }
 
+func (libvirt) OverwritesInPlace(context.Context, string) (bool, error) { return true, nil }
+
+func (libvirt) ThinPoolSpace(context.Context, string) (ft.FreeSpace, bool) {
+	return ft.FreeSpace{}, false
+}
+
 func (libvirt) FreeSpace(context.Context, string) (ft.FreeSpace, bool) { return ft.FreeSpace{}, false }
 func (libvirt) AllocatedBytes(context.Context, string) uint64          { return 0 }
 func (libvirt) EndImageServer(context.Context, string) error           { return nil }
