@@ -356,7 +356,7 @@ func (t *replacement) abort(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	keep := t.untouched || t.reuses && t.d.Agent != nil // the next resync compares the images, and does not copy everything
+	keep := t.reuses && t.d.Agent != nil // the next resync compares the images, and does not copy everything
 	switch {
 	case protected && t.hasSet():
 		err = t.Apply(ctx, ft.AbortReplacement{Generation: t.generation})
@@ -369,9 +369,11 @@ func (t *replacement) abort(ctx context.Context) error {
 	default:
 		err = t.Apply(ctx, ft.AbortSync{})
 	}
-	if keep {
+	switch {
+	case t.untouched: // the metadata keep the old generation, because a new one would need a leader to outdate it
+	case keep:
 		t.tellOutdated(ctx, t.host, t.generation)
-	} else {
+	default:
 		t.DropSecondary(ctx, t.host, t.generation)
 	}
 	return errors.Join(err, t.Retry(ctx, func() error { return t.dropResync(ctx, t.generation) }))
