@@ -148,6 +148,7 @@ func newAgent(dir string, i, hosts int, sim *virtsim.Cluster, key []byte, net *a
 	if err != nil {
 		return nil, err
 	}
+	cfg.Promotion.Programs = filepath.Join(dir, "promote.d")
 	h := sim.Add(hostName(i), ft.NodeFacts{Hypervisor: "in memory"})
 	h.SetAddress(address(i))
 	demand := ft.Resources{CPU: 2, MemoryMiB: 4096, DiskGiB: 40, NICMbps: 200}
