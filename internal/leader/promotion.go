@@ -61,6 +61,8 @@ func (d *decision) continueFailover(f ft.Failover, a *Attempt) {
 		d.fail(f, a, fmt.Sprintf("%s is lost, and the guest has stopped on %s", f.To, f.From))
 	case kind == ft.FailoverSwitchover && d.lostFor(f.From): // the replica is then started as for any lost host
 		d.fail(f, a, fmt.Sprintf("%s is lost", f.From))
+	case kind == ft.FailoverSwitchover && d.vanishedAfterHandOver(f, a):
+		d.fail(f, a, fmt.Sprintf("the guest is no longer defined on %s", f.To))
 	case kind == ft.FailoverSwitchover, kind == ft.FailoverDrill && a.LastAsked.IsZero() && !d.primaryPaused(f):
 		d.askToPause(f, a)
 	case d.givesUp(f, a):
@@ -134,6 +136,21 @@ func (d *decision) endedBeforeHandOver(f ft.Failover) bool {
 	}
 	from := d.view.Host(f.From)
 	return isDown(from, f.UUID) && keepsGuest(from, f.UUID)
+}
+
+// vanishedAfterHandOver reports whether the source of a switchover has handed its guest over, and the target has not had the guest for a
+// while, as after a reinstallation. Neither host would ever end that switchover.
+func (d *decision) vanishedAfterHandOver(f ft.Failover, a *Attempt) bool {
+	from, to := d.view.Host(f.From), d.view.Host(f.To)
+	isHandedOver := tells(from) && !keepsGuest(from, f.UUID)
+	if !isHandedOver || !tells(to) || to.Guest(f.UUID) != nil {
+		a.GivingUp = time.Time{}
+		return false
+	}
+	if a.GivingUp.IsZero() {
+		a.GivingUp = d.now
+	}
+	return d.now.Sub(a.GivingUp) >= giveUpAfter
 }
 
 // pausedWithoutMetadata returns what a person must do if the target is paused and has no metadata, or "". It may be the guest or the
