@@ -128,17 +128,20 @@ func (d *decision) isUsable(record custody.Guest, s reportedHalf) bool {
 	if state.CanTakeOver() || state == ft.ReplicaUnconfirmed {
 		return true
 	}
-	return state.WasInSync() && !d.hasNewerPoint(record.UUID, pair.outdatedBy(s.generation()))
+	if !state.WasInSync() {
+		return false
+	}
+	if s.generation() <= pair.Guest.Began { // it is from an earlier protection, and may be far older than the last restore point of that
+		return d.newestPoint(record.UUID).Last.IsZero()
+	}
+	return !d.hasNewerPoint(record.UUID, pair.outdatedBy(s.generation()))
 }
 
 // outdatedBy returns the earliest time at which a copy of the given generation is known to have been outdated, or zero. The ledger keeps
-// only the last few of these times, and none from before the present protection.
+// only the last few of these times.
 func (w pairCustody) outdatedBy(generation int) time.Time {
 	if at := w.OutdatedAt(generation); !at.IsZero() {
 		return at
-	}
-	if generation <= w.Guest.Began {
-		return w.custody.Spec.Since
 	}
 	if len(w.Outdatings) > 0 && w.Outdated(generation) { // its time was dropped, so it is no later than the oldest that is kept
 		return w.Outdatings[0].At
