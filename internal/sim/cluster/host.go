@@ -39,6 +39,7 @@ type host struct {
 	frozen   bool            // libvirt does not answer
 	starting bool            // libvirt is being restarted
 	boots    int             // how often it has been booted again
+	daemons  int             // how often its libvirtd has been restarted
 	tmpfs    statefile.Store // emptied by a boot
 	noStart  time.Duration   // until when guests do not start from their replicas here
 	slow     bool            // libvirt does not refuse such a start: it gives no answer, and carries it out afterwards

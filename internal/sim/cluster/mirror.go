@@ -128,11 +128,15 @@ func (l libvirt) start(ctx context.Context, uuid string, paused bool) error {
 	return l.Host.Start(ctx, uuid)
 }
 
-// startLate leaves a start unanswered, and carries it out later, whatever has become of the agent and of the failover.
+// startLate leaves a start unanswered, and carries it out later, whatever has become of the agent and of the failover. The call
+// waits inside libvirtd, so it ends with that process.
 func (l libvirt) startLate(ctx context.Context, uuid string, paused bool) error {
 	h, s := l.a.host, l.a.s
-	boots := h.boots
+	boots, daemons := h.boots, h.daemons
 	s.after(h.noStart-s.now, "libvirt starts a guest late", func() {
+		if h.daemons != daemons {
+			return
+		}
 		x := h.half(uuid)
 		if x == nil || x.qemu() != nil || !x.metadata().WasPrimary() || !h.up || h.boots != boots || s.calm {
 			return

@@ -281,6 +281,7 @@ var errMonitor = errors.New("QEMU's monitor does not answer within 5s")
 // restartLibvirt ends all connections to a host's libvirt, which is soon back. Guests continue to run.
 func (h *host) restartLibvirt(takes time.Duration) {
 	s := h.s
+	h.daemons++
 	h.frozen, h.starting = true, true
 	for len(h.monitors) > 0 {
 		h.monitors[0].cut = true
