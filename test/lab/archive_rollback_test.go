@@ -204,6 +204,8 @@ func TestARollback(t *testing.T) {
 	}
 
 	must(t, "unprotect", realName, "--yes")
+	// As long as the deleted guest's images exist, a rollback takes the disks with their names for replacements, and does not write to them.
+	lab(t, "exec", string(g.host), "sh", "-ec", `rm -f $0vd?`, idleImages)
 	g.moveToBlockDevice("vda")
 	wantFailure(t, "--no-undo", append([]string{"restore"}, inPlace(first)...)...)
 	restoreInCluster(t, inPlace(first, "--no-undo")...)

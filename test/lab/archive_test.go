@@ -168,7 +168,7 @@ func TestAnArchive(t *testing.T) {
 	w.wantCurrent()
 	s.age(realName)
 	s.restart(frequentPoints...)
-	must(t, "stop", realName, "--yes")
+	must(t, "stop", "--all", "--yes") // restore --all would leave off a guest that was stopped individually
 	last, _ := w.wantCurrent()
 	s.goesOnAfter("a reboot of the replica's host while the guest is off", realName, 2, func() {
 		replica := guest.line().Replica
