@@ -99,9 +99,11 @@ func (r *Runner) dropDeleted(ctx context.Context, deleted ft.DeletedGuest) error
 	}
 	_, err = retry(ctx, pollFast, pairWithin, transient, func() (any, error) {
 		s, err := r.Cluster.Status(ctx)
-		isLeft := slices.ContainsFunc(s.Leftovers, func(l ft.Leftover) bool { return l.UUID == uuid }) ||
+		// An older copy on another host, such as one from a failover, stays. The leader retires it when the restore finishes.
+		isReplica := func(l ft.Leftover) bool { return l.UUID == uuid && slices.Contains(deleted.Replicas, l.Host) }
+		isLeft := slices.ContainsFunc(s.Leftovers, isReplica) ||
 			slices.ContainsFunc(s.Deleted, func(g ft.DeletedGuest) bool { return g.UUID == uuid })
-		if isLeft || GuestWithUUID(s, uuid).UUID != "" {
+		if g := GuestWithUUID(s, uuid); isLeft || g.UUID != "" && g.Lost == nil {
 			err = exit.New(exit.Failed, "a host still has a copy of the deleted guest", "ftctl status names the command that removes it")
 		}
 		return nil, err
