@@ -11,8 +11,10 @@ const (
 	LedgerSets = 3
 	// LedgerOwnership adds an ownership record for each guest, which lists the copies of its disks.
 	LedgerOwnership = 4
+	// LedgerSettings adds the settings that operators store for the whole cluster.
+	LedgerSettings = 5
 	// LedgerNewest is the newest version that this agent can apply.
-	LedgerNewest = LedgerOwnership
+	LedgerNewest = LedgerSettings
 )
 
 // LedgerOf is what a host reports about its copy of the cluster state (the Raft log).

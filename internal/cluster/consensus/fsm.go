@@ -20,9 +20,9 @@ const snapshotVersion = 1
 type snapshot struct {
 	Version int           `json:"version"`
 	Ledger  ledger.Ledger `json:"ledger"`
-	// Ownership confirms that a ledger of version ft.LedgerOwnership was written by an agent that supports that version. An
-	// older agent keeps the version number in its snapshots, but drops the guests' ownership records and this key.
-	Ownership bool `json:"custody,omitempty"`
+	// Complete confirms that a ledger of version ft.LedgerOwnership or later was written by an agent that supports its version.
+	// An older agent keeps the version number in its snapshots, but drops the data that it does not know, and omits this key.
+	Complete bool `json:"custody,omitempty"`
 }
 
 // fsm is the Raft state machine, which holds the ledger (the cluster state). It applies each committed entry with the term in
@@ -82,7 +82,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if s.Version != snapshotVersion {
 		return fmt.Errorf("the cluster state snapshot has version %d, but this agent reads %d; run the same agent version on all voters", s.Version, snapshotVersion)
 	}
-	if s.Ledger.Version == ft.LedgerOwnership && !s.Ownership {
+	if s.Ledger.Version >= ft.LedgerOwnership && !s.Complete {
 		s.Ledger.Version = ft.LedgerSets // The leader sees the lower version in this voter's report, and sends the complete ledger.
 	}
 	f.mu.Lock()
@@ -96,7 +96,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 type ledgerSnapshot struct{ ledger ledger.Ledger }
 
 func (s ledgerSnapshot) Persist(sink raft.SnapshotSink) error {
-	stored := snapshot{Version: snapshotVersion, Ledger: s.ledger, Ownership: s.ledger.Version == ft.LedgerOwnership}
+	stored := snapshot{Version: snapshotVersion, Ledger: s.ledger, Complete: s.ledger.Version >= ft.LedgerOwnership}
 	if err := json.NewEncoder(sink).Encode(stored); err != nil {
 		_ = sink.Cancel() // the first error is more useful
 		return fmt.Errorf("ledger snapshot: %w", err)

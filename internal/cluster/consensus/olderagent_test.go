@@ -9,16 +9,18 @@ import (
 	"ftagent/internal/ft/ledger"
 )
 
-// An older agent keeps the number 4 in its snapshot, but not the records that belong to that version.
+// An older agent keeps the number 4 or 5 in its snapshot, but not the records that belong to that version.
 func TestTheSnapshotOfAnOlderAgentHasAnOlderVersion(t *testing.T) {
 	var own textSink
-	if err := (ledgerSnapshot{ledger.Ledger{Version: ft.LedgerOwnership}}).Persist(&own); err != nil {
+	if err := (ledgerSnapshot{ledger.Ledger{Version: ft.LedgerSettings}}).Persist(&own); err != nil {
 		t.Fatal(err)
 	}
 	for stored, want := range map[string]int{
-		own.String():                           ft.LedgerOwnership,
-		`{"version":1,"ledger":{"version":4}}`: ft.LedgerSets,
-		`{"version":1,"ledger":{"version":2}}`: ft.LedgerMirrors,
+		own.String(): ft.LedgerSettings,
+		`{"version":1,"ledger":{"version":4},"custody":true}`: ft.LedgerOwnership,
+		`{"version":1,"ledger":{"version":5}}`:                ft.LedgerSets,
+		`{"version":1,"ledger":{"version":4}}`:                ft.LedgerSets,
+		`{"version":1,"ledger":{"version":2}}`:                ft.LedgerMirrors,
 	} {
 		machine := &fsm{changed: func() {}}
 		err := machine.Restore(io.NopCloser(strings.NewReader(stored)))

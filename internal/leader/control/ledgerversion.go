@@ -15,8 +15,8 @@ import (
 
 // This file keeps the ledger (the cluster state that Raft replicates) the same on all voters while they run different versions
 // of the agent. The ledger has a format version: ft.LedgerReleased, LedgerMirrors (mirrored guests), LedgerSets (several
-// replicas per guest, called a set) and LedgerOwnership, in that order. An entry is written only if every voter can apply it
-// (mayWrite).
+// replicas per guest, called a set), LedgerOwnership and LedgerSettings, in that order. An entry is written only if every voter
+// can apply it (mayWrite).
 //
 // An older agent silently drops the data that it does not know. To align the ledgers is to replace every voter's copy with the
 // leader's, which repairs such a loss and is also how the version is raised.
@@ -30,6 +30,7 @@ type Ledgers struct {
 	WithoutMirrors   []ft.HostID // the voters whose agents cannot apply entries of ft.LedgerMirrors
 	WithoutSets      []ft.HostID // the voters whose agents cannot apply entries of ft.LedgerSets
 	WithoutOwnership []ft.HostID // the voters whose agents cannot read a ledger of ft.LedgerOwnership
+	WithoutSettings  []ft.HostID // the voters whose agents cannot read a ledger of ft.LedgerSettings
 	WithoutEvents    []ft.HostID // the voters whose agents ignore ledger.Entry.Events
 	Unheard          []ft.HostID // the voters that have not reported to this leader yet
 	// Behind is true if a voter's ledger is missing newer data, because an older agent ran there for a while.
@@ -38,13 +39,15 @@ type Ledgers struct {
 	Ahead ft.HostID
 }
 
-// versionFor returns the version that the leader gives the ledger automatically. A new cluster starts with the newest version.
-// Any other cluster gets ft.LedgerMirrors, and ft.LedgerSets only once an entry needs it, so that its voters can still be
-// rolled back. Only FinishUpgrade raises such a cluster further. The call may clear setsNeeded.
+// versionFor returns the version that the leader gives the ledger automatically. A new cluster starts with the newest version
+// that all voters support. Any other cluster gets ft.LedgerMirrors, and ft.LedgerSets only once an entry needs it, so that its
+// voters can still be rolled back. Only FinishUpgrade raises such a cluster further. The call may clear setsNeeded.
 func (l *Controller) versionFor(own ledger.Ledger, voters Ledgers) int {
 	switch {
+	case l.isNewCluster(own) && len(voters.WithoutSettings) == 0:
+		return ft.LedgerSettings
 	case l.isNewCluster(own) && len(voters.WithoutOwnership) == 0:
-		return ft.LedgerNewest
+		return ft.LedgerOwnership
 	case l.setsNeeded.Swap(false) && len(voters.WithoutSets) == 0:
 		return max(own.Version, ft.LedgerSets)
 	}
@@ -125,7 +128,7 @@ func (l *Controller) alignedRecently() bool {
 // raiseVersionFor asks the leader's loop to raise the ledger to ft.LedgerSets if an entry needs that, and waits briefly. It is not an
 // error if the version stays as it is, because Write then explains why.
 func (l *Controller) raiseVersionFor(ctx context.Context, e ledger.Entry) error {
-	if e.Needs() < ft.LedgerSets || l.Voter.Ledger().Version >= ft.LedgerSets {
+	if e.Needs() < ft.LedgerSets || e.Needs() >= ft.LedgerSettings || l.Voter.Ledger().Version >= ft.LedgerSets {
 		return nil
 	}
 	if err := api.StopDryRun(ctx); err != nil {
@@ -144,14 +147,14 @@ func (l *Controller) olderVoterAlarms(v *ft.View) (out []ft.Alarm) {
 	voters := l.Ledgers(own)
 	// Pair.Replicas is 0 unless the guest has a set of replicas.
 	hasSets := slices.ContainsFunc(v.Snapshot.Pairs, func(p ft.Pair) bool { return p.Replicas > 0 })
-	for _, h := range voters.WithoutOwnership {
+	for _, h := range voters.WithoutSettings {
 		var consequence string
 		switch {
 		case slices.Contains(voters.WithoutMirrors, h):
 			consequence = "newer features such as mirrored guests and fencing are not available"
 		case hasSets && slices.Contains(voters.WithoutSets, h):
 			consequence = "only the newest of a guest's replicas can take over"
-		case own.Version >= ft.LedgerOwnership:
+		case own.Version >= ft.LedgerSettings, own.Version >= ft.LedgerOwnership && slices.Contains(voters.WithoutOwnership, h):
 			consequence = "its copy of the cluster state is incomplete"
 		default:
 			continue
@@ -208,6 +211,9 @@ func (s *Ledgers) compare(voter ft.HostID, state ft.LedgerOf, version int) {
 	if !state.KeepsEvents {
 		s.WithoutEvents = append(s.WithoutEvents, voter)
 	}
+	if state.CanApply() < ft.LedgerSettings {
+		s.WithoutSettings = append(s.WithoutSettings, voter)
+	}
 	if state.CanApply() < ft.LedgerOwnership {
 		s.WithoutOwnership = append(s.WithoutOwnership, voter)
 	}
@@ -259,7 +265,13 @@ func (c *Core) mayWrite(e ledger.Entry) error {
 		return nil
 	}
 	voters := c.Ledgers(committed)
-	if e.Needs() >= ft.LedgerSets {
+	switch {
+	case e.Needs() >= ft.LedgerSettings:
+		if err := checkFinishedUpgrade(&committed, e.Needs(), "this change"); err != nil {
+			return err
+		}
+		voters.WithoutMirrors = voters.WithoutSettings
+	case e.Needs() >= ft.LedgerSets:
 		voters.WithoutMirrors = voters.WithoutSets
 	}
 	fault := &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state is being upgraded to a new version", Hint: "try again", NotApplied: true}

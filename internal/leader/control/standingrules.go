@@ -64,16 +64,7 @@ func (l *Controller) previewRules(r wire.RuleRequest) (wire.RuleChanged, error) 
 
 // checkCanStoreRules returns an error if the ledger's version is too old to store standing rules.
 func checkCanStoreRules(committed *ledger.Ledger) error {
-	switch {
-	case committed.Version >= ft.LedgerOwnership:
-		return nil
-	case committed.IsNew():
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state is being upgraded to a new version", Hint: "try again", NotApplied: true}
-	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Text: "rules can be stored only after the cluster's upgrade is finished",
-		Hint: "once you no longer need to roll back, run ftctl cluster finish-upgrade", NotApplied: true,
-	}
+	return checkFinishedUpgrade(committed, ft.LedgerOwnership, "rules")
 }
 
 // previewRule returns the guests that a rule would protect, each with the host of its first replica, and the matching guests

@@ -92,6 +92,21 @@ func MayFinishUpgrade(voters leader.VoterSet, version int) error {
 	return nil
 }
 
+// checkFinishedUpgrade returns an error if the ledger does not have a version yet that only FinishUpgrade gives an upgraded
+// cluster. The argument what names the data that need this version, such as "rules".
+func checkFinishedUpgrade(committed *ledger.Ledger, version int, what string) error {
+	switch {
+	case committed.Version >= version:
+		return nil
+	case committed.IsNew():
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state is being upgraded to a new version", Hint: "try again", NotApplied: true}
+	}
+	return &ft.Fault{
+		Code: ft.FaultRefused, Text: what + " can be stored only after the cluster's upgrade is finished",
+		Hint: "once you no longer need to roll back, run ftctl cluster finish-upgrade", NotApplied: true,
+	}
+}
+
 // canFinishUpgrade reports whether the only thing left to do in an upgrade is an operator's FinishUpgrade.
 func (l *Controller) canFinishUpgrade(own ledger.Ledger) bool {
 	if own.Version >= ft.LedgerNewest || l.isNewCluster(own) {
