@@ -152,7 +152,7 @@ func (g *guest) crashed() (anyExportUsed bool) {
 		if !g.processExited || e.session != nil || !e.disconnectedAt.IsZero() {
 			return false
 		}
-		anyExportUsed = anyExportUsed || e.wasConnected
+		anyExportUsed = anyExportUsed || e.newestSerial > 0
 	}
 	return anyExportUsed
 }

@@ -22,10 +22,11 @@ type export struct {
 	check      *check // set only for the export of a check
 	// account is the memory that the export's requests use. It belongs to the export rather than the session, because requests
 	// can outlive their connection.
-	account      account
-	session      *session // nil while QEMU is not connected
-	wasConnected bool     // QEMU has connected at least once
-	closed       bool
+	account account
+	session *session // nil while QEMU is not connected
+	closed  bool
+	// newestSerial is the serial number of the most recently accepted connection that has had a session, or 0 if there was none.
+	newestSerial uint64
 	// disconnectedAt is when QEMU disconnected cleanly. It is zero if QEMU has not done so, or has connected again since.
 	disconnectedAt time.Time
 	// missed holds the blocks of this disk that each dropped replica may be missing, by the replica's generation (number). Without an entry, they are
@@ -47,19 +48,22 @@ type session struct {
 }
 
 // serve makes conn the export's only session, and reads requests until the connection ends or another one replaces it.
-func (e *export) serve(ctx context.Context, conn *nbd.Conn, writeThrough bool) {
+//
+// A connection never replaces one that was accepted later, as their serial numbers show. On a busy host, the goroutine of a
+// connection that QEMU has abandoned can get here after its successor, and its buffered requests would overwrite newer data.
+func (e *export) serve(ctx context.Context, conn *nbd.Conn, serial uint64, writeThrough bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	g := e.guest
 	s := &session{conn: conn, writeThrough: writeThrough, cancel: cancel, replies: nbd.NewOutbox(conn)}
 	g.mu.Lock()
-	if e.closed {
+	if e.closed || serial < e.newestSerial {
 		g.mu.Unlock()
 		return
 	}
+	e.newestSerial = serial
 	e.closeSession()
 	e.session = s
-	e.wasConnected = true
 	if !e.disconnectedAt.IsZero() { // The guest may have written without the relay while it was disconnected, so the missed blocks are now unknown.
 		e.disconnectedAt = time.Time{}
 		e.missed = nil

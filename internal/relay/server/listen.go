@@ -76,8 +76,9 @@ func userOf(conn net.Conn) (uid int, err error) {
 	return int(peer.Uid), nil
 }
 
-// accept serves each connection in its own goroutine. When ctx is done, it closes the listener and waits for those goroutines.
-func (s *Server) accept(ctx context.Context, ln net.Listener, serve func(net.Conn)) {
+// accept serves each connection in its own goroutine, and gives each a serial number that is higher than all earlier ones. When
+// ctx is done, it closes the listener and waits for those goroutines.
+func (s *Server) accept(ctx context.Context, ln net.Listener, serve func(conn net.Conn, serial uint64)) {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	serving.Go(func() {
@@ -85,10 +86,10 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, serve func(net.Con
 		// If systemd holds a copy of the socket, new connections wait for the next relay.
 		_ = ln.Close()
 	})
-	for ctx.Err() == nil {
+	for serial := uint64(1); ctx.Err() == nil; serial++ {
 		conn, err := ln.Accept()
 		if err == nil {
-			serving.Go(func() { serve(conn) })
+			serving.Go(func() { serve(conn, serial) })
 		} else if ctx.Err() == nil {
 			s.o.Log.Warn().Err(err).Msg("connection not accepted")
 			<-time.After(acceptRetryDelay)
@@ -103,7 +104,7 @@ func (s *Server) serveQEMU(ctx context.Context, ln net.Listener) {
 	sessions, endSessions := context.WithCancel(context.WithoutCancel(ctx))
 	defer endSessions()
 	var pendingHandshakes handshakes
-	s.accept(ctx, notifyingListener{ln, endSessions}, func(socket net.Conn) {
+	s.accept(ctx, notifyingListener{ln, endSessions}, func(socket net.Conn, serial uint64) {
 		hangUp := func() { _ = socket.Close() } // QEMU resends the requests that were not answered
 		defer hangUp()
 		defer context.AfterFunc(sessions, hangUp)()
@@ -118,7 +119,7 @@ func (s *Server) serveQEMU(ctx context.Context, ln net.Listener) {
 			e.serveFilter(sessions, conn)
 			return
 		}
-		e.serve(sessions, conn, suffix == relay.WriteThrough)
+		e.serve(sessions, conn, serial, suffix == relay.WriteThrough)
 	})
 }
 

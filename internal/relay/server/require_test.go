@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"errors"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -157,6 +158,25 @@ func TestAWriteOfAnOldConnectionOvertakesNoNewerOne(t *testing.T) {
 	resume()
 	r.acknowledged(second)
 	r.begins(p.Bytes("a"), 2)
+}
+
+// On a busy host, the relay can get to a connection that QEMU has abandoned only after it has served the next one.
+func TestADelayedOldConnectionDoesNotReplaceANewerOne(t *testing.T) {
+	r := newRig(t)
+	p := r.require(1)
+	socket, err := net.Dial("tcp", r.address())
+	r.must(err)
+	defer socket.Close()
+	newer := r.open("vda")
+	r.acknowledged(write(newer, 2))
+
+	old, err := nbd.Open(socket, r.guest.Export("vda"), nil)
+	r.must(err)
+	if receive(r, write(old, 1)) == nil {
+		t.Error("a write on the old connection was accepted")
+	}
+	r.begins(p.Bytes("a"), 2)
+	r.acknowledged(write(newer, 3))
 }
 
 func TestAWriteBeyondTheDiskEndsTheConnectionWithoutAnAnswer(t *testing.T) {

@@ -122,7 +122,9 @@ func (s *Server) Run(ctx context.Context) error {
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.work.Go(func() { s.runHeartbeats(background) })
 	s.reconnectDrained(background, drained)
-	s.work.Go(func() { s.accept(background, control, func(conn net.Conn) { s.serveControl(background, conn) }) })
+	s.work.Go(func() {
+		s.accept(background, control, func(conn net.Conn, _ uint64) { s.serveControl(background, conn) })
+	})
 	close(s.ready)
 	s.serveQEMU(s.delayUntilLogsEnd(ctx), qemu)
 
