@@ -160,6 +160,7 @@ func (c *Config) keys() []key {
 		{"audit.size", "Maximum total size of the audit records. The oldest records are deleted first", size(&c.Audit.Size, "MiB", 1, 10*1024)},
 
 		{"policy.separation", "Labels in which the hosts of a guest and its replica must differ. Give a level, or a list of one level and custom labels, such as `[\"rack\", \"power\"]`", separation(&c.Policy.Separation, &c.Policy.Keys)},
+		{"policy.reserve", "Memory and vCPUs that a host keeps free for failovers. `each-replica` reserves for all of its replicas at once, and `one-failure` only for those of the worst single fault domain", enum(&c.Policy.Reserve, "each-replica, one-failure")},
 		{"policy.approach", "Algorithm that the planner uses to create a plan", enum(&c.Policy.Approach, "auto, swap, move, optimal")},
 		{"policy.mode", "Whether the leader rebalances automatically (`auto`) or only on request (`manual`)", choice(&c.Policy.Mode, "manual", "auto")},
 		{"policy.attempts", "Maximum number of attempts for each move", integer(&c.Policy.Attempts, 1, 20)},

@@ -43,6 +43,8 @@ type Policy struct {
 	SyncBandwidthMiB int64 `json:"colo_bandwidth_mib_per_s,omitempty"`
 	// The bandwidth limit of one migration in MiB/s, which is used to estimate times. Omitted if there is no limit.
 	BandwidthMiB int64 `json:"bandwidth_mib_per_s,omitempty"`
+	// How much memory and how many vCPUs a host keeps free for failovers. Omitted if it is `each-replica`.
+	Reserve ReserveMode `json:"reserve,omitzero"`
 }
 
 // DefaultSyncBandwidthMiB is roughly the rate at which a 10 Gbit/s network copies memory, in MiB/s.
@@ -114,7 +116,10 @@ type Host struct {
 	Name     HostID    `json:"name"`     // the host's name
 	Labels   Labels    `json:"labels"`   // the host's location
 	Capacity Resources `json:"capacity"` // total resources for guests
-	Free     Resources `json:"free"`     // resources not used by running guests
+	Free     Resources `json:"free"`     // resources not used by running guests, with each replica counted as its running guest
+	// The memory and vCPUs that running guests and running secondaries use, without waiting replicas. It can exceed the
+	// capacity. If it is omitted, it is calculated from `free` and the pairs.
+	Used Compute `json:"used,omitzero"`
 	// The host's state as seen by the other hosts. A `suspect` host has not responded for a while, and a `dead` host is
 	// considered lost.
 	State    HostState `json:"state"`
@@ -230,6 +235,11 @@ type Pair struct {
 	Waits string `json:"waits,omitempty"`
 	// If capacity is short, a pair with a higher priority gets a new secondary first. The default is 0.
 	Priority int `json:"priority,omitempty"`
+	// The memory of a mirrored guest is locked or preallocated, so it counts in full on the hosts of its replicas.
+	Resident bool `json:"resident,omitempty"`
+	// The missing secondary has been newly requested, and does not replace a lost one. With the reserve `one-failure`, it is
+	// then placed only on a host that can reserve the capacity to start the guest.
+	FirstCopy bool `json:"first_copy,omitempty"`
 }
 
 // PairByName returns the pair with a name, or nil.

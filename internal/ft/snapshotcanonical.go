@@ -145,6 +145,9 @@ func appendPolicy(b []byte, p Policy) []byte {
 	if p.BandwidthMiB != 0 {
 		b = appendInt(b, `, "bandwidth_mib_per_s": `, p.BandwidthMiB)
 	}
+	if p.Reserve != ReserveEachReplica {
+		b = appendText(b, `, "reserve": `, p.Reserve.String())
+	}
 	return append(b, '}')
 }
 
@@ -176,6 +179,10 @@ func appendHost(b []byte, h *Host) []byte {
 	b = appendCustomLabels(b, h.Labels.More, comma != "")
 	b = appendResources(b, `, "capacity": `, h.Capacity)
 	b = appendResources(b, `, "free": `, h.Free)
+	if !h.Used.IsZero() {
+		b = appendInt(b, `, "used": {"cpu": `, h.Used.CPU)
+		b = append(appendInt(b, `, "memory_mib": `, h.Used.MemoryMiB), '}')
+	}
 	b = appendText(b, `, "state": `, h.State.String())
 	b = strconv.AppendBool(append(b, `, "cordoned": `...), h.Cordoned)
 	b = strconv.AppendBool(append(b, `, "draining": `...), h.Draining)
@@ -250,6 +257,12 @@ func appendPair(b []byte, p *Pair) []byte {
 	}
 	if p.Priority != 0 {
 		b = appendInt(b, `, "priority": `, int64(p.Priority))
+	}
+	if p.Resident {
+		b = append(b, `, "resident": true`...)
+	}
+	if p.FirstCopy {
+		b = append(b, `, "first_copy": true`...)
 	}
 	return append(b, '}')
 }
@@ -338,6 +351,9 @@ func (s Snapshot) Fingerprint() string {
 	// No plan depends on these two lists.
 	s.Guests = nil
 	s.Unheard = nil
+	if s.Policy.Reserve == ReserveEachReplica {
+		s = s.withoutReserveFacts()
+	}
 	sum := sha256.New()
 	const chunkBytes = 32 << 10 // small enough to fit into the processor's cache
 	rest := s.appendTo(make([]byte, 0, 2*chunkBytes), func(b []byte) []byte {

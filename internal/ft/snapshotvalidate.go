@@ -71,6 +71,9 @@ func (p Policy) validate() error {
 	if p.Approach > ApproachOptimal {
 		return SnapshotErrorf("policy.approach", "not an approach")
 	}
+	if p.Reserve > ReserveOneFailure {
+		return SnapshotErrorf("policy.reserve", "want %s", reserveModeNames.List())
+	}
 	w := p.Weights
 	for i, v := range [4]float64{w.CPU, w.Memory, w.Disk, w.NIC} {
 		if v < 0 || math.IsNaN(v) || v > 1e6 {
@@ -110,6 +113,9 @@ func (h *Host) validate() error {
 		return err
 	}
 	if err := h.Free.validate("free"); err != nil {
+		return err
+	}
+	if err := (Resources{CPU: h.Used.CPU, MemoryMiB: h.Used.MemoryMiB}).validate("used"); err != nil {
 		return err
 	}
 	if h.Free.Fits(h.Capacity) {

@@ -104,8 +104,9 @@ type snapshotWire struct {
 			DomainOut *int `json:"domain_out"`
 			DomainIn  *int `json:"domain_in"`
 		} `json:"limits"`
-		SyncBandwidthMiB int64 `json:"colo_bandwidth_mib_per_s"`
-		BandwidthMiB     int64 `json:"bandwidth_mib_per_s"`
+		SyncBandwidthMiB int64          `json:"colo_bandwidth_mib_per_s"`
+		BandwidthMiB     int64          `json:"bandwidth_mib_per_s"`
+		Reserve          ft.ReserveMode `json:"reserve"`
 	} `json:"policy"`
 	Hosts   []hostWire       `json:"hosts"`
 	Pairs   []pairWire       `json:"pairs"`
@@ -120,6 +121,7 @@ type hostWire struct {
 	Labels   ft.Labels      `json:"labels"`
 	Capacity *resourcesWire `json:"capacity"`
 	Free     *resourcesWire `json:"free"`
+	Used     ft.Compute     `json:"used"`
 	State    ft.HostState   `json:"state"`
 	Cordoned bool           `json:"cordoned"`
 	Draining bool           `json:"draining"`
@@ -156,6 +158,8 @@ type pairWire struct {
 	Priority   int            `json:"priority"`
 	Suspended  string         `json:"suspended"`
 	Waits      string         `json:"waits"`
+	Resident   bool           `json:"resident"`
+	FirstCopy  bool           `json:"first_copy"`
 }
 
 type instanceWire struct {
@@ -239,6 +243,7 @@ func (w *snapshotWire) toPolicy() ft.Policy {
 	p.Limits.DomainIn = from.Limits.DomainIn
 	p.SyncBandwidthMiB = from.SyncBandwidthMiB
 	p.BandwidthMiB = from.BandwidthMiB
+	p.Reserve = from.Reserve
 	return p
 }
 
@@ -246,7 +251,7 @@ func (w *hostWire) toHost(h *ft.Host) error {
 	if w.Name == nil {
 		return missing("name")
 	}
-	*h = ft.Host{Name: *w.Name, Labels: w.Labels, State: w.State, Cordoned: w.Cordoned, Draining: w.Draining, Unable: w.Unable}
+	*h = ft.Host{Name: *w.Name, Labels: w.Labels, Used: w.Used, State: w.State, Cordoned: w.Cordoned, Draining: w.Draining, Unable: w.Unable}
 	if err := w.Capacity.toResources("capacity", &h.Capacity); err != nil {
 		return err
 	}
@@ -288,6 +293,8 @@ func (w *pairWire) toPair(p *ft.Pair) (err error) {
 		Suspended:  w.Suspended,
 		Waits:      w.Waits,
 		Priority:   w.Priority,
+		Resident:   w.Resident,
+		FirstCopy:  w.FirstCopy,
 	}
 	if p.Primary, err = w.Primary.instance.toInstance("primary"); err != nil {
 		return err
