@@ -68,7 +68,11 @@ func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryR
 			return ft.GuestSpec{}, refusal
 		}
 	}
-	return b.protection.ReadSpec(ctx, r.UUID, kind)
+	spec, err := b.protection.ReadSpec(ctx, r.UUID, kind)
+	if note := ft.LocalNetworksText(b.localNetworks(ctx, r.UUID)); note != "" {
+		spec.Notes = append(spec.Notes, note)
+	}
+	return spec, err
 }
 
 // PromoteSecondary promotes a secondary on this host to be the serving guest, at the leader's request.

@@ -206,6 +206,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	place := r.place.get()
 	resetAfter := r.watchdog.ResetAfter()
 	guests := r.guests.withPromotions(r.guests.protection.WithVerification(r.guests.withHealth(observed.Guests)))
+	guests = r.guests.withLocalNetworks(ctx, guests)
 	for i := range guests {
 		if guests[i].NeverAlone && !r.hook.RecordsStarts() {
 			guests[i].NeverAlone = false

@@ -65,7 +65,7 @@ func (p *PairProtection) CheckCPU(guest string, target HostID) error {
 	return &Fault{
 		Code: FaultRefused,
 		Text: fmt.Sprintf("%s cannot move to %s while it runs, because that host's CPU does not support %s", guest, target, p.FailoverOnly[target].Brief()),
-		Hint: "shut the guest down first, or give it a CPU model that both hosts have (virsh hypervisor-cpu-baseline)",
+		Hint: "shut the guest down first, or give it a CPU model that both hosts have (ftctl doctor prints one)",
 	}
 }
 

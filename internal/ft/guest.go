@@ -184,6 +184,8 @@ type Guest struct {
 	Verification *Verification `json:"verification,omitempty"`
 	// NoLink lists the host's bridges and interfaces that an instance of a mirrored or COLO pair needs and that have no link.
 	NoLink []string `json:"no_link,omitempty"`
+	// LocalNetworks names the networks of a mirrored or COLO primary that end at its host, unless the guest has an address hook.
+	LocalNetworks []string `json:"local_networks,omitempty"`
 	// LibvirtSnapshots lists the snapshots and backup checkpoints of a mirrored guest or its replica on this host. It is nil if
 	// there are none.
 	LibvirtSnapshots *LibvirtSnapshots `json:"restore_points,omitempty"`

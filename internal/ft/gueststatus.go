@@ -82,6 +82,9 @@ type GuestStatus struct {
 	// NoPoints is why the guest gets no restore points, in a sentence. Omitted if an archive may read the guest, or if the
 	// cluster has no archive.
 	NoPoints string `json:"no_points,omitempty"`
+	// LocalNetworks names the networks of a protected guest that end at its host, such as `the network default`. Omitted if
+	// there are none, or if the guest has an address hook.
+	LocalNetworks []string `json:"local_networks,omitempty"`
 	// IfLost is what would happen if the guest's host failed now. Omitted if the guest is not running.
 	IfLost IfLost `json:"if_host_dies,omitzero"`
 }

@@ -93,6 +93,7 @@ func (c *statusBuilder) locate() {
 	if pair.Mechanism.Has(ft.DiskReplica) {
 		guest.DataGiB = c.domain.guest.DataGiB
 	}
+	guest.LocalNetworks = c.domain.guest.LocalNetworks
 	guest.FailedOver = c.lastFailover()
 	c.isListed[guest.UUID] = true
 }

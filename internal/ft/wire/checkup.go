@@ -17,6 +17,8 @@ type Checkup struct {
 	HypervisorError string    `json:"hypervisor_error,omitempty"`
 	CPU             string    `json:"cpu,omitempty"` // the CPU model, as the kernel reports it
 	Labels          ft.Labels `json:"labels"`
+	// HostModel is the CPU that QEMU can give to a guest, as a <cpu> element of libvirt. It is empty if it is unknown.
+	HostModel string `json:"host_model,omitempty"`
 	// Chassis identifies the chassis by the kind and value of a number from the machine's firmware, such as "chassis serial
 	// CZ123". It is empty if the firmware has no such number, or if ChassisError is set.
 	Chassis      string `json:"chassis,omitempty"`
@@ -49,6 +51,8 @@ type Checkup struct {
 	// HookFault describes how libvirt's hook failed its test with a temporary guest. It is empty if the hook passed or was not
 	// tested.
 	HookFault string `json:"hook_fault,omitempty"`
+	// OtherHooks lists the paths of the other hooks that libvirt calls for guests.
+	OtherHooks []string `json:"other_hooks,omitempty"`
 	// Workers is max_workers in the configuration of the host's libvirt, or zero if unknown.
 	Workers int `json:"workers,omitempty"`
 	// Unable says which kinds of pairs the host's QEMU or libvirt cannot run.
@@ -226,6 +230,8 @@ type Round struct {
 	// Status is the leader's status. It is nil if there is no leader, or if StatusError is set.
 	Status      *ft.Status `json:"status,omitempty"`
 	StatusError string     `json:"status_error,omitempty"`
+	// CommonCPU is nil if the querying host is a witness or has an older agent.
+	CommonCPU *CommonCPU `json:"common_cpu,omitempty"`
 }
 
 // RoundAnswer is one host's response in a Round.

@@ -121,12 +121,14 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 		c.ClosedDir = protect.ClosedCertificatesDir(b.Root)
 	}
 	c.Hook, c.HookFault = b.Hook.facts(ctx)
+	c.OtherHooks = b.Hook.others()
 	var guests []ft.Guest
 	if f, err := b.Hypervisor.Facts(ctx); err != nil {
 		c.HypervisorError = err.Error()
 	} else {
 		c.Hypervisor = f.Hypervisor
 		c.Unable = f.Unable
+		c.HostModel = b.hostModel(ctx)
 	}
 	if c.HypervisorError == "" {
 		if guests, err = b.Hypervisor.Guests(ctx); err != nil {

@@ -64,6 +64,7 @@ type Hook struct {
 	mu       sync.Mutex
 	last     hookResult
 	testedAt time.Time
+	listed   []string // the hooks that the last test has listed
 }
 
 // hookResult is the result of a test. The zero value means that the test was inconclusive.
@@ -161,6 +162,7 @@ func (h *Hook) test(ctx context.Context) hookResult {
 	h.testMu.Lock()
 	defer h.testMu.Unlock()
 	result := h.startBarredGuest(ctx)
+	h.takeListedHooks()
 	if !result.isKnown() {
 		return result
 	}

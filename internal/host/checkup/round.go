@@ -48,6 +48,7 @@ func (b *Collector) Checkups(ctx context.Context) (wire.Round, error) {
 		}
 		b.examine(ctx, h, followingHosts(alive, h.Host, probesPerHost))
 	})
+	r.CommonCPU = b.commonCPU(ctx, r.Hosts)
 	status.Wait()
 	return r, nil
 }

@@ -98,6 +98,8 @@ type Client struct {
 	statfs                func(string, *syscall.Statfs_t) error
 	clusterDirs           sync.Map // clusterDirs says for each directory whether it was last seen on a cluster file system.
 
+	bridges sync.Map // bridges holds a knownBridge for each libvirt network, by name.
+
 	mediumSums sync.Map      // mediumSums holds a knownSum for each CD-ROM image or other medium, by path.
 	dirAccess  chan struct{} // dirAccess is a semaphore that admits one call of inDir at a time.
 

@@ -49,8 +49,9 @@ type domain struct {
 	sourcesDigest string // sourcesDigest is a digest of the shared disks' images. See sourcesOf.
 	// uplinks names the host's bridges and devices that the guest's interfaces are connected to.
 	uplinks        []string
-	loadedDrives   []string // loadedDrives names the drives that contain a medium.
-	agentConnected bool     // agentConnected means that the QEMU guest agent is connected.
+	attachments    []attachment // attachments lists the networks that may end at the host.
+	loadedDrives   []string     // loadedDrives names the drives that contain a medium.
+	agentConnected bool         // agentConnected means that the QEMU guest agent is connected.
 }
 
 // writableDisk describes a hard disk that the guest can write to. CD-ROM and floppy drives do not count.
@@ -111,6 +112,7 @@ func (doc document) parse() (domain, error) {
 			d.loadedDrives = append(d.loadedDrives, k.Target.Dev)
 		}
 	}
+	d.attachments = attachmentsOf(x.Devices.Interfaces)
 	var rate uint64 // kB/s
 	for i := range x.Devices.Interfaces {
 		rate = addSat(rate, ifaceRate(x.Devices.Interfaces[i].Bandwidth))

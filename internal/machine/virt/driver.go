@@ -99,6 +99,8 @@ type calls interface {
 	ConnectCompareHypervisorCPU(emulator, arch, machine, virttype libvirt.OptString, cpu string, flags uint32) (int32, error)
 	ConnectBaselineHypervisorCPU(emulator, arch, machine, virttype libvirt.OptString, cpus []string, flags uint32) (string, error)
 	ConnectListAllNetworks(needResults int32, flags libvirt.ConnectListAllNetworksFlags) ([]libvirt.Network, uint32, error)
+	NetworkLookupByName(string) (libvirt.Network, error)
+	NetworkGetXMLDesc(n libvirt.Network, flags uint32) (string, error)
 	NwfilterLookupByName(string) (libvirt.Nwfilter, error)
 	SecretLookupByUUID(libvirt.UUID) (libvirt.Secret, error)
 	SecretLookupByUsage(kind int32, usage string) (libvirt.Secret, error)

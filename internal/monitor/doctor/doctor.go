@@ -84,6 +84,8 @@ var checks = []check{
 	{"chassis", checkChassis, chassisOK},
 	{"switch", checkSwitches, switchesOK},
 	{"hook", checkHooks, hooksOK},
+	{"hook-other", checkOtherHooks, nil},
+	{"network", checkLocalNetworks, nil},
 	{"libvirt-guests", checkStartAtBoot, nil},
 	{"libvirt-guests-shutdown", checkShutdownSettings, nil},
 	{"colo-thread", checkCOLOThreads, nil},

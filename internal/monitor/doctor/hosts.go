@@ -146,14 +146,6 @@ func versionsOK(r *examination) string {
 	return "ftagent " + r.reports[0].Version + " everywhere"
 }
 
-func checkCPUs(r *examination) []Finding {
-	return reportIfDifferent(r, exceptWitnesses(func(c wire.Checkup) string { return c.CPU }), Finding{
-		Code: "cpu", Severity: Note, What: "the hosts have different CPUs",
-		Why: "A guest with the CPU model host-passthrough or host-model may not be able to move between them.",
-		Do:  "use a named CPU model that all hosts have (virsh cpu-baseline); ftctl preflight GUEST HOST checks one guest",
-	})
-}
-
 // checkHooks reports hosts on which ftagent's libvirt hook is missing or has failed its test.
 func checkHooks(r *examination) (all []Finding) {
 	f := Finding{

@@ -1,0 +1,50 @@
+package virt
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ftagent/internal/ft"
+)
+
+func TestAttachments(t *testing.T) {
+	const doc = `<domain type='kvm'><name>web</name><uuid>00000000-0000-0000-0000-000000000001</uuid><devices>
+		<interface type='network'><source network='default' bridge='virbr0'/></interface>
+		<interface type='network'><source network='default' bridge='virbr0'/></interface>
+		<interface type='network'><source network='inner'/></interface>
+		<interface type='bridge'><source bridge='br0'/></interface>
+		<interface type='bridge'><source bridge='br1'/><link state='down'/></interface>
+		<interface type='direct'><source dev='eth0' mode='bridge'/></interface>
+		<interface type='user'/>
+		<interface type='ethernet'><source><route family='ipv4' address='203.0.113.10' prefix='32'/></source></interface>
+		</devices></domain>`
+	const procNetworkXML, procNetworkByName = 43, 46
+	want := []ft.Attachment{
+		{Name: "the network default", Bridge: "virbr0"},
+		{Name: "the network inner", Bridge: "virbr7"},
+		{Name: "the bridge br0", Bridge: "br0"},
+		{Name: "the user-mode network", IsLocal: true},
+		{Name: "the routed tap device", IsLocal: true},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		d := migrating(nil)
+		d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, doc)} })
+		d.set(procNetworkByName, func([]byte) reply { return reply{payload: append(str(nil, "inner"), make([]byte, 16)...)} })
+		d.set(procNetworkXML, func([]byte) reply { return reply{payload: str(nil, "<network><bridge name='virbr7'/></network>")} })
+		c := start(t, d)
+		if _, err := c.Guest(t.Context(), uuidN(1)); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(want, c.Attachments(t.Context(), uuidN(1))); diff != "" {
+			t.Errorf("-want +got:\n%s", diff)
+		}
+		d.set(procNetworkByName, func([]byte) reply { return reply{hang: true} })
+		time.Sleep(bridgeTTL)
+		if diff := cmp.Diff(want, c.Attachments(t.Context(), uuidN(1))); diff != "" {
+			t.Errorf("while the network daemon hangs, -want +got:\n%s", diff)
+		}
+	})
+}
