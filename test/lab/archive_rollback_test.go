@@ -144,6 +144,7 @@ func wantFailure(t *testing.T, words string, args ...string) {
 //
 //test:long
 //test:long-debian13
+//test:rhel9
 func TestARollback(t *testing.T) {
 	g := newIdleGuest(t, `head -c 32M /dev/urandom >$0vda; yes | head -c 4M >$0base; qemu-img create -f qcow2 -b $0base -F raw $0vdb 8M
 		qemu-img create --object secret,id=s,data=$1 -f qcow2 -o encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=10 $0vdc 4M

@@ -24,6 +24,7 @@ import (
 // guest when it is back. In the end it is an ordinary guest.
 //
 //test:debian13
+//test:rhel9
 //test:story
 func TestMirrorStory(t *testing.T) {
 	p := newProtectedGuest(t, "host-b", false, "--uefi", "--threads", "1", "--memory", "192")

@@ -62,22 +62,26 @@ etc_files() { # HOST: what differs from the machine's /etc
 }
 
 libvirt_files() { # HOST: all of its /etc/libvirt
-  local host=$1 conf=$DIR/host/$1/libvirt
+  local host=$1 conf=$DIR/host/$1/libvirt name
   mkdir -p "$conf/storage/autostart"
   install -D "$HERE/../../packaging/libvirt/ftagent-hook" "$conf/hooks/qemu.d/50-ftagent"
-  [[ $(system_of "$host") != rhel9* ]] || chmod 700 "$conf" # as in RHEL's libvirt-libs
+  ! like_rhel "$host" || rhel_directories "$host"
 
-  # TLS for the other hosts; the local socket without polkit, which does not work in here
-  cat >"$conf/libvirtd.conf" <<E2
+  # TLS for the other hosts; the local socket without polkit, which does not work in here. All daemons write to one log.
+  daemons_of "$host"
+  for name in $DAEMONS; do
+    cat >"$conf/$name.conf" <<E2
 host_uuid = "${UUID[$host]}"
 listen_tls = 1
 listen_tcp = 0
 auth_unix_ro = "none"
 auth_unix_rw = "none"
 auth_tls = "none"
-unix_sock_rw_perms = "0700"
+unix_sock_group = "libvirt"
+unix_sock_rw_perms = "0770"
 log_outputs = "3:file:/var/log/libvirt/libvirtd.log"
 E2
+  done
 
   # The distribution's file, without what the lab's hosts lack: cgroups, namespaces, and virtlogd for the consoles.
   cp "$(system_root "$host")/etc/libvirt/qemu.conf" "$conf/qemu.conf"

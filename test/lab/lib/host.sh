@@ -30,10 +30,16 @@ inside() { # HOST CMD..: in all its namespaces
   nsenter -t "$INIT" -m -u -i -n -p -- "${@:2}"
 }
 
+daemons_of() { # HOST: sets DAEMONS to its libvirt daemons. The last one runs the guests
+  DAEMONS=libvirtd
+  ! like_rhel "$1" || DAEMONS=$MODULAR_DAEMONS
+}
+
 libvirt() { # HOST VIRSH-ARGS..: from outside, through the host's socket
-  local host=$1
+  local host=$1 socket=libvirt-sock
   shift
-  virsh -q -k0 -c "qemu:///system?socket=$DIR/run/$host/libvirt/libvirt-sock" "$@"
+  ! like_rhel "$host" || socket=virtqemud-sock
+  virsh -q -k0 -c "qemu:///system?socket=$DIR/run/$host/libvirt/$socket" "$@"
 }
 
 netns_exists() { [ -e "/run/netns/$1" ]; }
@@ -91,8 +97,9 @@ host_start() { # HOST: does not wait for libvirtd
   allow_autostart "$1"
   forget_processes "$1"
   rm -f "$DIR/$1.pid"
+  daemons_of "$1"
   # the host inherits none of our descriptors, or whoever reads our output would wait for ever
-  FTLAB_DIR=$DIR FTLAB_CACHE=$CACHE FTLAB_BIN=$BIN FTLAB_ROOT=$(system_root "$1") setsid nsenter --net="/run/netns/$PREFIX-$1" \
+  FTLAB_DIR=$DIR FTLAB_CACHE=$CACHE FTLAB_BIN=$BIN FTLAB_DAEMONS=$DAEMONS FTLAB_ROOT=$(system_root "$1") setsid nsenter --net="/run/netns/$PREFIX-$1" \
     unshare --mount --uts --ipc --pid --fork --kill-child bash "$HERE/init" "$1" \
     </dev/null >"$DIR/host/$1/init.log" 2>&1 9>&- &
 }

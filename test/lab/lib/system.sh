@@ -10,9 +10,9 @@ systems_choose() { # LIST, as in FTLAB_SYSTEM: for the hosts of $HOSTS
     [ "${#systems[@]}" = 1 ] || systems=("${systems[@]:1}")
     echo "$system" >"$DIR/system/$host"
     [[ $system == *debian13* ]] || : >"$DIR/system/old-qemu" # see bin/qemu-system-x86_64
-    [[ $system != rhel9* ]] || gcc -O2 -Wall -shared -fPIC -s -o "$DIR/system/$host.so" "$HERE/lib/rhel9.c"
     root=$(system_root "$host")
     [ -z "$root" ] || "$HERE/system" "${root##*/}" "$root"
+    [[ $system != rhel9* ]] || rhel_programs "$host" "$root"
   done
 }
 
