@@ -103,7 +103,8 @@ type Network struct {
 type Agent struct {
 	*membership.Cluster
 	o            Options
-	cfg          *config.Config
+	cfg          *config.Config // ftagent.toml alone; read cluster settings from live
+	live         *config.Live   // the configuration in effect
 	log          zerolog.Logger
 	reach        config.Reach // the addresses that this host advertises
 	health       *health
@@ -147,6 +148,7 @@ func New(o Options) (*Agent, error) {
 	if err := os.MkdirAll(c.Cluster.DataDir, 0o750); err != nil {
 		return nil, fmt.Errorf("cluster.data_dir: %w", err)
 	}
+	a.live = config.OpenLive(c, statefile.Dir(c.Cluster.DataDir), a.component("config"))
 	var err error
 	if a.terms, err = a.openTerms(); err != nil {
 		return nil, err
@@ -300,7 +302,7 @@ func (a *Agent) buildLead() (err error) {
 	}
 	a.notify = newNotifyAPI(a)
 	a.lead = control.New(control.Options{
-		Cluster: a.Cluster, Config: a.cfg, Hosts: a.peers, Terms: a.terms, Keys: a.keys, Metrics: a.metrics, Receivers: a.notify.receivers,
+		Cluster: a.Cluster, Config: a.live, Hosts: a.peers, Terms: a.terms, Keys: a.keys, Metrics: a.metrics, Receivers: a.notify.receivers,
 		Guests: a.guests.allWithHealth, Report: a.reportSoon.kick, DiskFull: a.diskFullMessage, Silent: a.kernelSilent, RecoveryInstances: a.recoveryInstancesAt, Log: a.log,
 	})
 	a.reporter = newReporter(a)

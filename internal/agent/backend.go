@@ -37,7 +37,7 @@ type backend struct {
 func newBackend(a *Agent) *backend {
 	hostRequests := &hostAPI{Cluster: a.Cluster, version: a.o.Version, hypervisor: a.o.Hypervisor, audit: a.audit, peers: a.peers}
 	collector := &checkup.Collector{
-		Cluster: a.Cluster, Config: a.cfg, AgentVersion: a.o.Version, Root: a.info.root, Hypervisor: a.o.Hypervisor, Hook: a.hook, Peers: a.peers.Peers,
+		Cluster: a.Cluster, Settings: a.live, AgentVersion: a.o.Version, Root: a.info.root, Hypervisor: a.o.Hypervisor, Hook: a.hook, Peers: a.peers.Peers,
 		Promotions: a.promotions, Leave: a.moveCheck(), Watchdog: a.watchdog, Ports: a.probePorts, Labels: func() ft.Labels { return a.place.get().labels },
 		Offer: a.info.Offer, Certificates: a.keys.currentCertificates, Replacing: a.keys.rotationPendingReason, AskFences: a.lead.AskFences, LeaderStatus: a.lead.API().Status,
 		WithMisnamedThreads: a.guests.protection.WithMisnamedThreads, HasSlowHoles: a.guests.protection.HasSlowHoles, Receivers: a.notify.receivers.All,

@@ -51,7 +51,7 @@ func (c *cluster) awaitLedgerVersion(letters string, want int) {
 // reportWithoutOwnership sends the leader a report of a stopped voter, as an agent of 766b3a25 would.
 func (c *cluster) reportWithoutOwnership(voter *node) {
 	c.t.Helper()
-	if err := c.pretend(voter, c.leader("b")).Report(c.t.Context(), ft.Report{
+	if _, err := c.pretend(voter, c.leader("b")).Report(c.t.Context(), ft.Report{
 		Availability: ft.Availability{Host: voter.name, ReportVersion: ft.ReportVersion{Epoch: voter.epoch, Seq: 1 << 40}, Relay: true},
 		Ledger:       ft.LedgerOf{Applies: ft.LedgerSets, Has: ft.LedgerMirrors},
 	}); err != nil {

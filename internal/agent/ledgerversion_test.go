@@ -20,7 +20,7 @@ func TestAnOlderVoterHoldsTheLedgerBack(t *testing.T) {
 		as := c.pretend(old, lead)
 		tell := func() {
 			r := ft.Report{Version: "1.0", Availability: ft.Availability{Host: old.name, ReportVersion: ft.ReportVersion{Epoch: old.epoch, Seq: 1 << 40}}}
-			if err := as.Report(t.Context(), r); err != nil {
+			if _, err := as.Report(t.Context(), r); err != nil {
 				t.Fatal(err)
 			}
 		}

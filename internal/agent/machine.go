@@ -103,8 +103,10 @@ func (a *Agent) hostSettings() host.Settings {
 			Tolerance: f.Tolerance(), FenceAfter: f.FenceAfter, HoldWrites: lease.WritesWait(f.FenceAfter, f.Watchdog != ""),
 			Migration: migrationSettings(a.cfg.Migration), MigrationLimits: migrationLimits(a.cfg.Migration),
 		},
-		Bridge: c.Bridge, PortFirst: c.Ports.First, PortLast: c.Ports.Last, VerifyBandwidth: int64(a.cfg.Verify.Bandwidth) << 20,
-		ResetAfter: a.cfg.Protect.ResetAfter, ResyncBandwidth: int64(c.ResyncBandwidth) << 20, ActivityLog: ft.LogMode(c.ActivityLog),
+		Bridge: c.Bridge, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
+		ResetAfter: a.cfg.Protect.ResetAfter, ResyncBandwidth: int64(c.ResyncBandwidth) << 20,
+		VerifyBandwidth: func() int64 { return int64(a.live.Get().Verify.Bandwidth) << 20 },
+		ActivityLog:     func() ft.LogMode { return ft.LogMode(a.live.Get().Replication.ActivityLog) },
 	}
 }
 

@@ -119,7 +119,7 @@ func TestPeopleAreToldOnceDuringAnUpgrade(t *testing.T) {
 		old := c.other(c.leader("b"), c.nodes["b"], c.nodes["d"], c.nodes["f"])
 		c.kill(old)
 		r := ft.Report{Version: "1.0", Availability: ft.Availability{Host: old.name, ReportVersion: ft.ReportVersion{Epoch: old.epoch, Seq: 1 << 40}}}
-		if err := c.pretend(old, c.leader("b")).Report(t.Context(), r); err != nil {
+		if _, err := c.pretend(old, c.leader("b")).Report(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
 		elapse(3*time.Minute, "the notification would have been repeated")

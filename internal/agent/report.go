@@ -28,6 +28,7 @@ type reporter struct {
 	epoch           uint64
 	metricsAddr     string // the address of this host's metrics; empty if other machines cannot read them
 	libvirtAddr     string // ft.HostFacts.Libvirt
+	settings        *config.Live
 	notify          *notifyAPI
 	hypervisor      Hypervisor
 	info            *hostInfo
@@ -51,7 +52,7 @@ func newReporter(a *Agent) *reporter {
 	return &reporter{
 		Cluster: a.Cluster, interval: a.cfg.Cluster.Interval, version: a.o.Version, epoch: a.o.Epoch, metricsAddr: metricsAddress(a.cfg.Metrics.Bind, a.reach.API),
 		hypervisor: a.o.Hypervisor, info: a.info, guests: a.guests, place: &a.place, executor: a.executor, terms: a.terms, watchdog: a.watchdog, diskFullMessage: a.diskFullMessage,
-		libvirtAddr: libvirtURI(a.cfg), hook: a.hook, notify: a.notify, health: a.health, peers: a.peers, lead: a.lead, reportSoon: a.reportSoon, log: a.component("report"),
+		libvirtAddr: libvirtURI(a.cfg), settings: a.live, hook: a.hook, notify: a.notify, health: a.health, peers: a.peers, lead: a.lead, reportSoon: a.reportSoon, log: a.component("report"),
 	}
 }
 
@@ -157,13 +158,16 @@ func (r *reporter) send(ctx context.Context, l ft.Leadership, rep ft.Report, beg
 	ctx, cancel := context.WithTimeout(ctx, leader.ReportTimeout)
 	defer cancel()
 	go r.cancelOnNewLeader(ctx, cancel, l)
-	err := r.peers.To(l.Leader).Report(ctx, rep)
+	answer, err := r.peers.To(l.Leader).Report(ctx, rep)
 	r.notify.leaderless.Observe(err)
 	if err != nil {
 		r.log.Debug().Err(err).Str("leader", string(l.Leader)).Msg("the leader did not receive the report")
 		return false
 	}
 	r.onAccepted(rep, begunAt)
+	if answer.Settings != nil && !r.lead.Leading() { // A leader takes the settings from its own ledger.
+		r.settings.Adopt(*answer.Settings)
+	}
 	return true
 }
 

@@ -22,7 +22,7 @@ func TestAReportThatComesTwice(t *testing.T) {
 			if i == 2 {
 				r.Availability.ReportVersion.Seq = 1
 			}
-			if err := host.Report(t.Context(), r); (err == nil) != want {
+			if _, err := host.Report(t.Context(), r); (err == nil) != want {
 				t.Errorf("report %d: %v, want it accepted: %v", i+1, err, want)
 			}
 		}

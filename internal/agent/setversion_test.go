@@ -32,7 +32,7 @@ func TestAVoterWithoutSetsForbidsOnlySets(t *testing.T) {
 		}
 		old := c.other(c.leader("b"), c.nodes["b"], c.nodes["d"], c.nodes["f"])
 		c.kill(old)
-		if err := c.pretend(old, c.leader("b")).Report(ctx, ft.Report{
+		if _, err := c.pretend(old, c.leader("b")).Report(ctx, ft.Report{
 			Availability: ft.Availability{Host: old.name, ReportVersion: ft.ReportVersion{Epoch: old.epoch, Seq: 1 << 40}, Relay: true},
 			Ledger:       ft.LedgerOf{Applies: ft.LedgerMirrors, Has: ft.LedgerMirrors},
 		}); err != nil {

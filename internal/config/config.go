@@ -48,6 +48,7 @@ type Config struct {
 	lines map[string]int // line numbers of the keys that the file sets
 
 	contradictions []string // warnings about settings that the file sets under two names
+	ignored        []string // warnings about values that InEffect has left out
 }
 
 // Host is the [host] table, which describes this machine.

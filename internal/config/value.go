@@ -100,13 +100,16 @@ func stringList[S ~string](p *[]S, want string, check func(string) error) value 
 	}}
 }
 
+// listOfWindows describes what the parser for time windows accepts.
+const listOfWindows = "list of windows"
+
 // windows returns the parser for a list of time windows in cron syntax.
 func windows(p *[]ft.Window) value {
 	var list []string
 	for _, w := range *p {
 		list = append(list, w.String())
 	}
-	v := stringList(&list, "list of windows", func(s string) error { _, err := ft.ParseWindow(s); return err })
+	v := stringList(&list, listOfWindows, func(s string) error { _, err := ft.ParseWindow(s); return err })
 	set := v.set
 	v.set = func(in any) error {
 		if err := set(in); err != nil {
@@ -303,6 +306,9 @@ func separation(level *ft.Level, keys *[]string) value {
 			err := set(v)
 			if newer, isNewer := errors.AsType[unknownValueError](err); isNewer { // an unknown level is a real mistake, because the default might separate less
 				return newer.error
+			}
+			if err == nil {
+				*keys = nil // A cluster value replaces the file's custom labels too.
 			}
 			return err
 		}

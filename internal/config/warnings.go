@@ -42,6 +42,7 @@ func (c *Config) Warnings() []string {
 		warn("gossip.key_file: not set, so gossip is limited to loopback")
 	}
 	all = append(all, c.contradictions...)
+	all = append(all, c.ignored...)
 	if c.Migration.Unsafe {
 		warn("migration.unsafe: libvirt no longer checks that shared disks are safe to share")
 	}

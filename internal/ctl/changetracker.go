@@ -97,6 +97,11 @@ func (t changeTracker) ChangeRules(ctx context.Context, r wire.RuleRequest) (wir
 	return answer, t.countChange(ctx, answer.Changed, err)
 }
 
+func (t changeTracker) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error) {
+	answer, err := t.Cluster.ChangeConfig(ctx, r)
+	return answer, t.countChange(ctx, answer.Changed, err)
+}
+
 func (t changeTracker) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse, error) {
 	answer, err := t.Cluster.Power(ctx, r)
 	return answer, t.countChange(ctx, answer.Changed, err)

@@ -208,7 +208,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.explainCommand(), a.preflightCommand(), a.placeCommand(), a.whatIfCommand(), a.matrixCommand(), a.pairCommand(), a.pairsCommand(), a.groupCommand())
 	add("Advanced, for monitoring", a.auditCommand(), a.bundleCommand(), a.checkCommand(), a.historyCommand(), a.notifyCommand())
 	const setUp = "Advanced, for setup"
-	add(setUp, a.clusterCommand(), a.joinCommand(), a.selftestCommand(), a.archiveCommand(), a.labelsCommand(), a.leaderCommand(), a.votersCommand(),
+	add(setUp, a.clusterCommand(), a.configCommand(), a.joinCommand(), a.selftestCommand(), a.archiveCommand(), a.labelsCommand(), a.leaderCommand(), a.votersCommand(),
 		a.caCommand(), a.keyringCommand(), a.versionCommand())
 	root.SetHelpCommandGroupID(setUp)
 	root.SetCompletionCommandGroupID(setUp)

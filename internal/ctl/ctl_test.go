@@ -146,6 +146,12 @@ func (f *fake) ChangeRules(context.Context, wire.RuleRequest) (wire.RuleChanged,
 	return wire.RuleChanged{}, f.err
 }
 
+func (f *fake) Config(context.Context) (wire.Config, error) { return wire.Config{}, f.err }
+
+func (f *fake) ChangeConfig(context.Context, wire.ConfigRequest) (wire.ConfigChanged, error) {
+	return wire.ConfigChanged{}, f.err
+}
+
 func (f *fake) FinishUpgrade(context.Context, wire.UpgradeRequest) (wire.OperationResponse, error) {
 	return wire.OperationResponse{}, f.err
 }

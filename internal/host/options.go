@@ -75,11 +75,12 @@ type Settings struct {
 	// operator does.
 	Bridge     string
 	MakeBridge bool
-	// VerifyBandwidth limits a single verification, and ResyncBandwidth limits all resyncs and verifications of the host
-	// together. Both are in bytes per second, and 0 sets no fixed limit.
-	VerifyBandwidth, ResyncBandwidth int64
-	// ActivityLog is the default activity log mode, for guests that do not set one.
-	ActivityLog ft.LogMode
+	// ResyncBandwidth limits all resyncs and verifications of the host together, in bytes per second. 0 sets no fixed limit.
+	ResyncBandwidth int64
+	// VerifyBandwidth returns the current limit for a single verification, in bytes per second. Nil sets no fixed limit.
+	VerifyBandwidth func() int64
+	// ActivityLog returns the current activity log mode for guests that do not set one. Nil means ft.LogAuto.
+	ActivityLog func() ft.LogMode
 	// ResetAfter is how long a guest agent may fail to respond before its guest is reset. With 0, guests are never reset.
 	ResetAfter time.Duration
 }

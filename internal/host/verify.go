@@ -23,9 +23,13 @@ type verifiers struct {
 // buildVerifiers builds those of the verifiers that this host's libvirt client supports.
 func (h *Host) buildVerifiers() {
 	o, log := h.o, h.log("proof")
+	bandwidth := o.Settings.VerifyBandwidth
+	if bandwidth == nil {
+		bandwidth = func() int64 { return 0 }
+	}
 	h.verifiers.verifier = verify.NewVerifier(tapped(h, verify.VerifierOptions{
 		Engine: h.engine, Relay: o.Relay, Replicas: h.replicas, Files: o.Files.Run,
-		Bandwidth: o.Settings.VerifyBandwidth, Changed: o.Leader.ReportSoon, Log: log,
+		Bandwidth: bandwidth, Changed: o.Leader.ReportSoon, Log: log,
 	}))
 	h.addPart("verifications", h.verifiers.verifier.Run)
 	if l, ok := o.Libvirt.(verify.Libvirt); ok && h.replicas != nil {
@@ -34,7 +38,7 @@ func (h *Host) buildVerifiers() {
 	}
 	if l, ok := o.Libvirt.(points.Libvirt); ok && h.verifiers.booter != nil {
 		replicas := points.OnHost{Replicas: h.replicas, Libvirt: l, Booting: h.verifiers.booter.Booting, Freeze: o.Archives.Freeze, PendingChange: o.Archives.PendingChange}
-		h.verifiers.points = points.NewSource(replicas, o.Settings.VerifyBandwidth, log)
+		h.verifiers.points = points.NewSource(replicas, bandwidth, log)
 		h.addPart("restore points", h.verifiers.points.Run)
 	}
 }

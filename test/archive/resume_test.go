@@ -33,7 +33,7 @@ func TestAFirstCopyThatIsCutTenTimes(t *testing.T) {
 	kill()
 	r.cutAfter = 128 * mib
 	for n := range int64(9) {
-		r.source = points.NewSource(r, 0, zerolog.Nop())
+		r.source = points.NewSource(r, func() int64 { return 0 }, zerolog.Nop())
 		r.write(0, noise(8*mib))
 		r.write(n*100*mib, noise(block))
 		if _, _, err := r.tryPull(); err == nil {

@@ -93,7 +93,7 @@ func newRigWithoutQuorum(t *testing.T) *rig {
 
 func newRig(t testing.TB) *rig {
 	r := &rig{TB: t, name: "../db", settings: config.DefaultArchive(), hosts: []ft.HostID{"host-b"}, uuids: []string{uuid}, dir: t.TempDir(), scratch: t.TempDir()}
-	r.source, r.store = points.NewSource(r, 0, zerolog.Nop()), store.Store{Dir: r.file("points"), Passphrase: r.file("passphrase"), Template: template}
+	r.source, r.store = points.NewSource(r, func() int64 { return 0 }, zerolog.Nop()), store.Store{Dir: r.file("points"), Passphrase: r.file("passphrase"), Template: template}
 	must(t, errors.Join(r.store.Create(), os.WriteFile(r.store.Passphrase, []byte(rand.Text()), 0o600)))
 	r.guest, _ = r.store.Guest(uuid)
 	return r

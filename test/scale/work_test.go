@@ -14,12 +14,15 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 // heard is a leader that only takes reports.
 type heard struct{ api.Backend }
 
-func (heard) TakeReport(context.Context, ft.HostID, ft.Report) error { return nil }
+func (heard) TakeReport(context.Context, ft.HostID, ft.Report) (wire.ReportAnswer, error) {
+	return wire.ReportAnswer{Settings: &ft.SettingsState{UpgradeFinished: true}}, nil
+}
 
 // BenchmarkFirstReport measures the CPU time of a new leader for each host that turns to it: the handshake and the first
 // report. Both sides run here, and each does about half of the work.
@@ -91,7 +94,7 @@ func BenchmarkFirstReport(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if err := c.Report(b.Context(), r); err != nil {
+		if _, err := c.Report(b.Context(), r); err != nil {
 			b.Fatal(err)
 		}
 		c.Close()

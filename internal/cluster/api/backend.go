@@ -99,7 +99,7 @@ type FromLeader interface {
 type FromHost interface {
 	// TakeReport and MayServe are sent to the leader. TakeReport accepts a host's report of its guests. MayServe asks for a
 	// lease, which is the permission to run a guest.
-	TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error
+	TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) (wire.ReportAnswer, error)
 	MayServe(ctx context.Context, peer ft.HostID, a wire.LeaseRequest) (wire.LeaseAnswer, error)
 	// PassOnLease is sent to the leader, or to any other host, which forwards it to the leader.
 	PassOnLease(ctx context.Context, peer ft.HostID, r wire.PassedLease) (wire.LeaseAnswer, error)

@@ -238,8 +238,8 @@ func (b *backend) SetGuestGroup(_ context.Context, peer ft.HostID, uuid string, 
 	return b.got("mark group "+uuid, peer, m)
 }
 
-func (b *backend) TakeReport(_ context.Context, peer ft.HostID, r ft.Report) error {
-	return b.got("report", peer, r)
+func (b *backend) TakeReport(_ context.Context, peer ft.HostID, r ft.Report) (wire.ReportAnswer, error) {
+	return wire.ReportAnswer{Settings: &ft.SettingsState{UpgradeFinished: true}}, b.got("report", peer, r)
 }
 
 func (b *backend) TakeOrder(_ context.Context, peer ft.HostID, o ft.Order) (ft.OrderStatus, error) {
@@ -408,6 +408,14 @@ func (b *backend) Voters(context.Context) (wire.Voters, error) {
 
 func (b *backend) ChangeRules(_ context.Context, r wire.RuleRequest) (wire.RuleChanged, error) {
 	return wire.RuleChanged{Changed: true}, b.got("change rules", "", r)
+}
+
+func (b *backend) Config(context.Context) (wire.Config, error) {
+	return wire.Config{Leader: "host-a"}, b.got("config", "", nil)
+}
+
+func (b *backend) ChangeConfig(_ context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error) {
+	return wire.ConfigChanged{Changed: true}, b.got("change config", "", r)
 }
 
 func (b *backend) FinishUpgrade(_ context.Context, r wire.UpgradeRequest) (wire.OperationResponse, error) {

@@ -169,7 +169,8 @@ func (c *Client) roundTrip(ctx context.Context, q Call) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return faultFromResponse(c.name, resp.StatusCode, b)
 	}
-	if q.Answer == nil {
+	isFromOlderLeader := q.Path == reportsPath && len(b) == 0 // Up to version 0.6, the response to a report is empty.
+	if q.Answer == nil || isFromOlderLeader {
 		return nil
 	}
 	return decodeAnswer(c.name, b, q.Answer)

@@ -231,7 +231,7 @@ func TestHostsAreNotPassedOn(t *testing.T) {
 	ca := newCA(t)
 	a, b := start(t, ca, "host-a"), start(t, ca, "host-b")
 	b.follows(a)
-	if err := peers(t, "host-b", b.id.client, b).To("host-b").Report(t.Context(), report); err != nil {
+	if _, err := peers(t, "host-b", b.id.client, b).To("host-b").Report(t.Context(), report); err != nil {
 		t.Fatal(err)
 	}
 	if len(a.seen()) != 0 || len(b.seen()) != 1 {

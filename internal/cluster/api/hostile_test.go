@@ -26,7 +26,7 @@ func TestAThousandConnections(t *testing.T) {
 	ca := newCA(t)
 	a := start(t, ca, "host-a")
 	b := peers(t, "host-b", issue(t, ca, "host-b").client, a).To("host-a")
-	if err := b.Report(t.Context(), report); err != nil {
+	if _, err := b.Report(t.Context(), report); err != nil {
 		t.Fatal(err)
 	}
 	var strangers sync.WaitGroup
@@ -46,7 +46,7 @@ func TestAThousandConnections(t *testing.T) {
 		})
 	}
 	for range 20 { // on its existing connection
-		if err := b.Report(t.Context(), report); err != nil {
+		if _, err := b.Report(t.Context(), report); err != nil {
 			t.Errorf("a host: %v", err)
 		}
 		if _, err := a.operator(t).Status(t.Context()); err != nil {

@@ -73,7 +73,7 @@ func hostRoutes(b FromHost) map[string]action {
 		return wire.Digests{Sums: sums}, err
 	}
 	return map[string]action{
-		"POST " + reportsPath:          sentBy(noAnswer(b.TakeReport), func(q ft.Report) ft.HostID { return q.Availability.Host }),
+		"POST " + reportsPath:          sentBy(b.TakeReport, func(q ft.Report) ft.HostID { return q.Availability.Host }),
 		"POST /v1/colo/may":            sentBy(b.MayServe, func(q wire.LeaseRequest) ft.HostID { return q.Instance.Host }),
 		"POST /v1/leases/pass-on":      sentBy(b.PassOnLease, func(q wire.PassedLease) ft.HostID { return q.By }),
 		"POST /v1/checks/arrival":      sentBy(b.CheckArrival, source),

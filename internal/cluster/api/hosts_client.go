@@ -13,8 +13,8 @@ import (
 // to its replicas. ARCHITECTURE.md explains how they work together.
 
 // Report sends this host's report to the leader.
-func (c *Client) Report(ctx context.Context, r ft.Report) error {
-	return c.call(ctx, http.MethodPost, reportsPath, r, nil)
+func (c *Client) Report(ctx context.Context, r ft.Report) (wire.ReportAnswer, error) {
+	return post[wire.ReportAnswer](ctx, c, reportsPath, r)
 }
 
 // Order sends an order to the host that must execute it. After any error other than a refusal, it is unknown whether the host

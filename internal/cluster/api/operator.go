@@ -87,6 +87,11 @@ type Operator interface {
 	Voters(ctx context.Context) (wire.Voters, error)
 	// ChangeVoters returns when the change is in the ledger.
 	ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error)
+	// Config returns the settings that apply to the whole cluster.
+	Config(ctx context.Context) (wire.Config, error)
+	// ChangeConfig makes either all of the requested changes to the cluster settings or none. The response is complete even in a
+	// dry run.
+	ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error)
 	// FinishUpgrade raises the ledger to the newest version.
 	FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.OperationResponse, error)
 	// ChangeKeyring changes the gossip key. It returns when the change is complete or has to wait for other hosts.
@@ -112,6 +117,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 		"GET /v1/failovers/{pair}":    view(byPath("pair", b.FailoverStatus)),
 		"GET /v1/fences/{host}":       view(byPath("host", b.Fencing)),
 		"GET /v1/leader":              view(noArgs(b.Leader)),
+		"GET /v1/config":              view(noArgs(b.Config)),
 		"GET /v1/voters":              view(noArgs(b.Voters)),
 		"POST /v1/preflight":          view(byBody(decodeStrict, b.Preflight)),
 		"POST /v1/protections/all":    view(byBody(decodeStrict, b.ProtectAll)),
@@ -142,6 +148,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 		"POST /v1/resizes":         admin("resize", withAuthor(b.Resize, func(q *wire.ResizeRequest) *string { return &q.By })),
 		"POST /v1/settings":        admin("change protection", withAuthor(b.ChangeProtection, func(q *wire.ProtectRequest) *string { return &q.By })),
 		"POST /v1/voters":          admin("voters", withAuthor(b.ChangeVoters, func(q *wire.VotersChange) *string { return &q.By })),
+		"POST /v1/config":          admin("config", withAuthor(b.ChangeConfig, func(q *wire.ConfigRequest) *string { return &q.By })),
 		"POST /v1/upgrade":         admin("finish the upgrade", withAuthor(b.FinishUpgrade, func(q *wire.UpgradeRequest) *string { return &q.By })),
 		"POST /v1/keys/ring":       admin("change the gossip key", byBody(decodeLenient, b.ChangeKeyring)),
 		"PUT /v1/pairs/{name}":     admin("pair set", withBody(decodeStrict, g.setPair)),

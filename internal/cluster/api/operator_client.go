@@ -171,6 +171,16 @@ func (c *Client) ChangeRules(ctx context.Context, r wire.RuleRequest) (wire.Rule
 	return post[wire.RuleChanged](ctx, c, "/v1/rules", r)
 }
 
+// Config returns the settings that apply to the whole cluster.
+func (c *Client) Config(ctx context.Context) (wire.Config, error) {
+	return get[wire.Config](ctx, c, "/v1/config")
+}
+
+// ChangeConfig makes the leader set and remove cluster settings.
+func (c *Client) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error) {
+	return post[wire.ConfigChanged](ctx, c, "/v1/config", r)
+}
+
 // FinishUpgrade makes the leader raise the ledger to the newest version.
 func (c *Client) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.OperationResponse, error) {
 	return post[wire.OperationResponse](ctx, c, "/v1/upgrade", r)

@@ -117,6 +117,8 @@ var callers = map[string]any{
 	"POST /v1/replicas/sums":          (*Client).ReplicaSums,
 	"POST /v1/visits":                 (*Client).Probe,
 	"POST /v1/rules":                  (*Client).ChangeRules,
+	"GET /v1/config":                  (*Client).Config,
+	"POST /v1/config":                 (*Client).ChangeConfig,
 	"POST /v1/upgrade":                (*Client).FinishUpgrade,
 	"POST /v1/voters":                 (*Client).ChangeVoters,
 	"PUT /v1/groups/{name}":           (*Client).SetGroup,

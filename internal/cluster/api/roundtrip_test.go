@@ -328,8 +328,8 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
-			name: "report", hosts: true, want: call{"report", "host-b", report},
-			do: func(ctx context.Context, c *api.Client) (any, error) { return none{}, c.Report(ctx, report) },
+			name: "report", hosts: true, want: call{"report", "host-b", report}, gives: wire.ReportAnswer{Settings: &ft.SettingsState{UpgradeFinished: true}},
+			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Report(ctx, report) },
 		},
 		{
 			name: "order", hosts: true, want: call{"order", "host-b", order}, gives: ft.OrderStatus{ID: "p-1#4.1/2.1", Phase: ft.OrderChecking},
@@ -491,6 +491,16 @@ func calls(by func(says string) string) []struct {
 			name: "change rules", want: call{Name: "change rules", Arg: wire.RuleRequest{Remove: "db-*", By: by("ann@ws")}}, gives: wire.RuleChanged{Changed: true},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return c.ChangeRules(ctx, wire.RuleRequest{Remove: "db-*", By: "ann@ws"})
+			},
+		},
+		{
+			name: "config", want: call{Name: "config"}, gives: wire.Config{Leader: "host-a"},
+			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Config(ctx) },
+		},
+		{
+			name: "change config", want: call{Name: "change config", Arg: wire.ConfigRequest{Unset: []string{"auto.even"}, By: by("ann@ws")}}, gives: wire.ConfigChanged{Changed: true},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.ChangeConfig(ctx, wire.ConfigRequest{Unset: []string{"auto.even"}, By: "ann@ws"})
 			},
 		},
 		{

@@ -32,7 +32,8 @@ func TestPeersProveTheirNames(t *testing.T) {
 	asFault(t, err, ft.FaultForbidden, "certificate is for host-b, not host-c")
 	_, err = asB.AbortOrder(t.Context(), abo)
 	asFault(t, err, ft.FaultForbidden, "certificate is for host-b, not host-c")
-	asFault(t, asB.Report(t.Context(), rep), ft.FaultForbidden, "certificate is for host-b, not host-c")
+	_, err = asB.Report(t.Context(), rep)
+	asFault(t, err, ft.FaultForbidden, "certificate is for host-b, not host-c")
 	_, err = asB.Reserve(t.Context(), res)
 	asFault(t, err, ft.FaultForbidden, "certificate is for host-b, not host-c")
 	other, ask := build, secondaryRef
@@ -44,7 +45,8 @@ func TestPeersProveTheirNames(t *testing.T) {
 		asFault(t, do(t.Context(), ask), ft.FaultForbidden, "certificate is for host-b, not host-c")
 	}
 	rep.Availability.Host = ""
-	asFault(t, asB.Report(t.Context(), rep), ft.FaultInput, "the request does not identify the sending host")
+	_, err = asB.Report(t.Context(), rep)
+	asFault(t, err, ft.FaultInput, "the request does not identify the sending host")
 
 	// The header claims another host.
 	asC := peers(t, "host-c", b, a).To("host-a")

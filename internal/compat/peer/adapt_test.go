@@ -143,7 +143,7 @@ func TestOlderLeadersHearOfMirroredGuests(t *testing.T) {
 	defer old.Close()
 	c := client(t, old)
 	guests := []ft.Guest{{UUID: "1", Pair: &ft.PairMetadata{Name: "db", Role: ft.RolePrimary}}, {UUID: "2", Pair: &ft.PairMetadata{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror}}, {UUID: "3"}}
-	if err := c.Report(t.Context(), ft.Report{Guests: guests, GuestsKnown: true}); err != nil {
+	if _, err := c.Report(t.Context(), ft.Report{Guests: guests, GuestsKnown: true}); err != nil {
 		t.Fatal(err)
 	}
 	if len(got) != 3 || got[0].Pair == nil || got[1].Pair != nil || !strings.Contains(got[1].PairError, "the mirrored guest web") {

@@ -96,11 +96,8 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 	creds.gossipKey = keyFile([][]byte{secret})
 	edits := append(h.edits(),
 		config.Edit{Key: "cluster.voters", Value: config.List(voters)},
-		config.Edit{Key: "protect.kind", Value: config.Text("mirror")},
-		config.Edit{Key: "failover.mode", Value: config.Text("auto")},
-		config.Edit{Key: "verify.every", Value: config.Text("7d")},
-		config.Edit{Key: "verify.windows", Value: config.List([]string{"* 1-4 * * *"})},
 		config.Edit{Key: "gossip.advertise", Value: config.Text(net.JoinHostPort(address.String(), gossipPort))})
+	edits = append(edits, initialSettings()...)
 	if auto {
 		edits = append(edits, config.Edit{Key: "cluster.auto_voters", Value: "true"})
 	}
@@ -328,6 +325,9 @@ func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) error {
 		return err
 	}
 	m.say("%s is in the cluster of %v, at %s.", h.Name, welcome.Voters, address)
+	if err := d.forgetClusterSettings(); err != nil {
+		return err
+	}
 	// A host that joins always replaces its own cluster state.
 	if err := m.finishSetup(ctx, d, creds, h, welcome.Cluster, true); err != nil {
 		return err

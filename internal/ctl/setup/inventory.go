@@ -215,7 +215,7 @@ func (m *Machine) WriteLabels(name string, file []byte, host string, extraColumn
 	if string(c.Host.Name) != host {
 		return labels, nil, exit.New(exit.Usage, fmt.Sprintf("this machine is %s, not %s: nothing was written", c.Host.Name, host), "")
 	}
-	all, ignored, err := ReadLabels(file, slices.Concat(extraColumns, c.Policy.Keys, c.Host.Labels.More.Keys()), []ft.HostID{ft.HostID(host)})
+	all, ignored, err := ReadLabels(file, slices.Concat(extraColumns, withClusterSettings(c).Policy.Keys, c.Host.Labels.More.Keys()), []ft.HostID{ft.HostID(host)})
 	if err != nil {
 		return labels, nil, exit.New(exit.Usage, name+": "+err.Error(), "")
 	}

@@ -102,6 +102,8 @@ type Entry struct {
 	Rule string `json:"rule,omitempty"`
 	// Rules changes the standing rules, or what they remember about guests (EntryObserved).
 	Rules *RuleChange `json:"rules,omitempty"`
+	// Settings changes the cluster settings (EntryObserved, EntryLedger). An empty value removes a setting.
+	Settings ft.ClusterSettings `json:"settings,omitempty"`
 	// The next four fields change ownership records (EntryObserved). Unprotect ends a guest's protection. Imported stores
 	// records that Import has inferred. Sighted applies what hosts have reported. Recovered says that the ledger may be missing
 	// entries, so that all records must be imported again.

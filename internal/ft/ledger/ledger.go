@@ -44,6 +44,8 @@ type Ledger struct {
 	LeftClean []LeftClean `json:"left_clean,omitempty"`
 	// ArchiveReports holds the latest reports of backup servers and test boots. It is empty below ft.LedgerOwnership.
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
+	// Settings are the values that operators have set for the whole cluster. They exist from ft.LedgerSettings on.
+	Settings ft.ClusterSettings `json:"settings,omitempty"`
 	// Version is the newest ledger version whose entries may be written. 0 means ft.LedgerReleased.
 	Version int          `json:"version,omitempty"`
 	Cluster ft.ClusterID `json:"cluster,omitempty"` // Cluster identifies the cluster. Once it is set, it never changes.
@@ -62,7 +64,7 @@ type Ledger struct {
 // Unused reports whether the ledger contains no decision that would be lost if it were discarded.
 func (l *Ledger) Unused() bool {
 	c := l.Controls
-	decisions := len(l.Plans) + len(l.Rules) + len(l.FailoverRecords) + len(l.Voters)
+	decisions := len(l.Plans) + len(l.Rules) + len(l.FailoverRecords) + len(l.Voters) + len(l.Settings)
 	hostControls := len(c.Cordons) + len(c.Drains) + len(c.Forgotten) + len(c.Fenced) + len(c.SwitchOffs)
 	noControls := hostControls == 0 && c.Pause == nil && c.Maintenance == nil
 	return l.Run == nil && decisions == 0 && noControls
@@ -137,6 +139,7 @@ func (l *Ledger) apply(e Entry) error {
 		l.recordRequests(e)
 		l.recordUnset(e)
 		l.changeRules(e)
+		l.changeSettings(e)
 		l.recordArchiveReports(e)
 		l.resetAfterRecovery(e)
 		if e.Retired != nil {
@@ -157,6 +160,7 @@ func (l *Ledger) apply(e Entry) error {
 	case EntryVoters:
 		return l.setVoters(e)
 	case EntryLedger: // Apply has already called replaceWith.
+		l.changeSettings(e)
 		return nil
 	case EntryUnset:
 	}

@@ -40,6 +40,8 @@ type Checkup struct {
 	LeaderSettings string `json:"leader_settings,omitempty"`
 	// Receivers maps the name of each notification receiver to a digest of its settings.
 	Receivers map[string]string `json:"receivers,omitempty"`
+	// Overridden lists the settings for which the cluster overrides a different value in this host's ftagent.toml.
+	Overridden []Setting `json:"overridden,omitempty"`
 	// Settings is a digest of the settings that must be identical on all voters: policy, auto, failover, fence, rules, notify,
 	// verify, and the parts of protect that the leader uses.
 	Settings           string     `json:"settings"`

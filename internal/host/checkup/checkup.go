@@ -44,7 +44,7 @@ type Hypervisor interface {
 // Checkups).
 type Collector struct {
 	*membership.Cluster
-	Config       *config.Config
+	Settings     *config.Live
 	AgentVersion string
 	Root         fs.FS // this host's root file system
 	Hypervisor   Hypervisor
@@ -77,6 +77,9 @@ type Collector struct {
 	LeaderStatus func(context.Context) (ft.Status, error)
 }
 
+// config returns the configuration in effect.
+func (b *Collector) config() *config.Config { return b.Settings.Get() }
+
 // credentialsEnv is the environment variable that names the directory of the files which systemd passes with LoadCredential=.
 const credentialsEnv = "CREDENTIALS_DIRECTORY"
 
@@ -85,16 +88,17 @@ const credentialsEnv = "CREDENTIALS_DIRECTORY"
 func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Checkup, error) {
 	c := wire.Checkup{
 		Host: b.Host, Version: b.AgentVersion, Driver: b.Hypervisor.Driver(), CPU: hostinfo.CPUModel(b.Root), Labels: b.Labels(),
-		Voters: b.VoterHosts(), Votes: len(b.Voter.Voters()) > 0, Leadership: b.Leadership(), Cluster: b.ID(), TLS: b.Config.TLS.On(), Level: b.Config.Policy.Separation,
-		SharedPaths: b.Config.Libvirt.SharedPaths, Files: b.ownFiles(),
-		Failover: b.Config.Failover.Mode, FencesItself: b.Config.Failover.Fence, Watchdog: b.Watchdog != nil, WatchdogError: b.Watchdog.ArmError(),
-		RelayError: b.relayError(ctx), ReplicationAddress: b.Config.Replication.Address, ActivityLog: b.Config.Replication.ActivityLog,
+		Voters: b.VoterHosts(), Votes: len(b.Voter.Voters()) > 0, Leadership: b.Leadership(), Cluster: b.ID(), TLS: b.config().TLS.On(), Level: b.config().Policy.Separation,
+		SharedPaths: b.config().Libvirt.SharedPaths, Files: b.ownFiles(),
+		Failover: b.config().Failover.Mode, FencesItself: b.config().Failover.Fence, Watchdog: b.Watchdog != nil, WatchdogError: b.Watchdog.ArmError(),
+		RelayError: b.relayError(ctx), ReplicationAddress: b.config().Replication.Address, ActivityLog: b.config().Replication.ActivityLog,
 	}
-	addDigests(&c, b.Config, b.Receivers())
-	if own, err := b.Certificates(); err == nil && b.Config.Protect.TLS {
+	c.Overridden = slices.DeleteFunc(b.Settings.File().Describe(b.Settings.State()), func(s wire.Setting) bool { return s.Overrides == "" })
+	addDigests(&c, b.config(), b.Receivers())
+	if own, err := b.Certificates(); err == nil && b.config().Protect.TLS {
 		c.QEMUDistrust = qemuDistrustReason(b.Root, own["cert"])
 	}
-	c.ToleranceS = b.Config.Failover.TolerateSilence.Seconds()
+	c.ToleranceS = b.config().Failover.TolerateSilence.Seconds()
 	if b.Silences != nil {
 		c.Silences = b.Silences(time.Now())
 	}
@@ -104,7 +108,7 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 			c.Sees = append(c.Sees, m.Host)
 		}
 	}
-	c.Warnings = warnings(b.Config, len(c.Sees))
+	c.Warnings = warnings(b.config(), len(c.Sees))
 	chassis, err := hostinfo.Chassis(b.Root, credentials())
 	c.Chassis = chassis
 	if err != nil {
@@ -113,11 +117,11 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 	if c.Switches, err = hostinfo.Switches(ctx, b.Root); err != nil {
 		c.SwitchesError = err.Error()
 	}
-	c.Workers = hostinfo.Workers(b.Root, b.Config.Libvirt.Socket)
+	c.Workers = hostinfo.Workers(b.Root, b.config().Libvirt.Socket)
 	c.ResumesGuests = hostinfo.ResumesGuests(b.Root)
 	c.SavesGuests = hostinfo.SavesGuests(b.Root)
 	c.StopsInParallel = hostinfo.StopsInParallel(b.Root)
-	if b.Config.Protect.TLS || b.Config.Migration.TLS {
+	if b.config().Protect.TLS || b.config().Migration.TLS {
 		c.ClosedDir = protect.ClosedCertificatesDir(b.Root)
 	}
 	c.Hook, c.HookFault = b.Hook.facts(ctx)
@@ -150,7 +154,7 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 	if b.Voter.ServerID() != "" { // Only a voter can become the leader, which is the only host that uses fence devices.
 		fences.Go(func() { c.Fences = b.AskFences(ctx, targets) })
 	}
-	c.Probes = b.probeHosts(ctx, targets, wire.ProbeRequest{From: b.Host, Guests: b.sampleGuests(ctx, guests), Secondary: probesSecondaryPorts(b.Config, c.ProtectedInstances)})
+	c.Probes = b.probeHosts(ctx, targets, wire.ProbeRequest{From: b.Host, Guests: b.sampleGuests(ctx, guests), Secondary: probesSecondaryPorts(b.config(), c.ProtectedInstances)})
 	fences.Wait()
 	return c, nil
 }
@@ -253,7 +257,7 @@ const QEMUCert = protect.CertificatesDir + "/client-cert.pem"
 
 // ownFiles checks the keys and certificates that the configuration names, and QEMU's certificate if it is usable.
 func (b *Collector) ownFiles() (all []wire.FileFact) {
-	root, c := b.Root, b.Config
+	root, c := b.Root, b.config()
 	for _, f := range []struct{ kind, path string }{
 		{"ca", c.TLS.CA}, {"cert", c.TLS.Cert}, {"key", c.TLS.Key}, {"gossip", c.Gossip.KeyFile},
 	} {

@@ -19,7 +19,7 @@ func (b *Collector) keyFacts(ctx context.Context) *wire.KeyFacts {
 	if err != nil || own == nil {
 		return nil
 	}
-	return &wire.KeyFacts{Exposed: exposedKeys(b.Root, own["ca"], b.Config.TLS.Key, b.Config.Gossip.KeyFile), Replacing: b.Replacing(ctx)}
+	return &wire.KeyFacts{Exposed: exposedKeys(b.Root, own["ca"], b.config().TLS.Key, b.config().Gossip.KeyFile), Replacing: b.Replacing(ctx)}
 }
 
 // exposedKeys returns the paths of the keys that QEMU's user can read and that agents or libvirt would accept, so that a

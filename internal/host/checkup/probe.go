@@ -137,7 +137,7 @@ func dropsLarge(conn net.Conn) bool {
 // TakeProbe handles another host's probe. It checks whether the sample guests could migrate to this host, and briefly opens
 // ports for the other host to connect to.
 func (b *Collector) TakeProbe(ctx context.Context, _ ft.HostID, r wire.ProbeRequest) (wire.ProbeAnswer, error) {
-	answer := wire.ProbeAnswer{MigrationURI: b.Config.MigrationURI()}
+	answer := wire.ProbeAnswer{MigrationURI: b.config().MigrationURI()}
 	if len(r.Guests) > queriesMax {
 		return answer, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("a probe of %d guests: want at most %d", len(r.Guests), queriesMax)}
 	}

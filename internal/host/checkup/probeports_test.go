@@ -5,7 +5,10 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/rs/zerolog"
+
 	"ftagent/internal/base/clock"
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -16,7 +19,7 @@ func TestBothPartsOfThePortsAreProbed(t *testing.T) {
 	c := config.Default()
 	all := PortRange{Host: "127.0.0.1", First: c.Replication.Ports.First, Last: c.Replication.Ports.Last}
 	b := new(Collector)
-	b.Config, b.Ports = c, NewPorts(all, all)
+	b.Settings, b.Ports = config.OpenLive(c, new(statefile.Memory), zerolog.Nop()), NewPorts(all, all)
 	defer clock.Go(t.Context(), func(ctx context.Context) { _ = b.Ports.Run(ctx) })()
 	is, err := b.TakeProbe(t.Context(), "host-a", wire.ProbeRequest{Secondary: true})
 	if err != nil || is.Secondary == nil || is.Further == nil {

@@ -73,7 +73,7 @@ func (l *Controller) Catalog(ctx context.Context, name string, opened ft.OpenedG
 
 // publishArchiveReports adds the archives, the restores and the results of scheduled test boots to a status.
 func (l *Controller) publishArchiveReports(s *ft.Status, v *ft.View, reports ledger.ArchiveReports) {
-	if l.cfg.Verify.BootEvery > 0 {
+	if l.cfg().Verify.BootEvery > 0 {
 		leader.PublishTestBoots(s, reports.TestBoots)
 	}
 	leader.PublishRestores(s, l.restores(v))

@@ -59,7 +59,7 @@ type Keys interface {
 // Options configure a Controller.
 type Options struct {
 	Cluster *membership.Cluster
-	Config  *config.Config
+	Config  *config.Live
 	Hosts   Hosts
 	Terms   Terms
 	Keys    Keys
@@ -86,7 +86,8 @@ type Controller struct {
 	*Core
 	*membership.Cluster
 	FenceDevices
-	cfg                    *config.Config
+	live                   *config.Live
+	cfg                    func() *config.Config // cfg returns the configuration in effect, which changes with the cluster settings.
 	peers                  Hosts
 	keys                   Keys
 	metrics                *metrics.Metrics
@@ -99,6 +100,12 @@ type Controller struct {
 	wake                   signal
 	// requests counts the requests to hosts that are running in the background.
 	requests sync.WaitGroup
+
+	// changingConfig is held from the validation of new cluster settings until they are committed, so that two requests that are
+	// valid on their own cannot add up to invalid settings.
+	changingConfig sync.Mutex
+	// adoptingSettings is held while the settings are read from the ledger and put into effect, so that older ones never win.
+	adoptingSettings sync.Mutex
 
 	verifications recentVerifications
 	archives      archiveReports
@@ -120,8 +127,9 @@ func New(o Options) *Controller {
 	log := func(component string) zerolog.Logger { return o.Log.With().Str("component", component).Logger() }
 	l := &Controller{
 		Cluster:                o.Cluster,
-		FenceDevices:           FenceDevices{o.Config},
-		cfg:                    o.Config,
+		FenceDevices:           FenceDevices{o.Config.File()},
+		live:                   o.Config,
+		cfg:                    o.Config.Get,
 		peers:                  o.Hosts,
 		keys:                   o.Keys,
 		metrics:                o.Metrics,
@@ -132,13 +140,13 @@ func New(o Options) *Controller {
 		certificates:           map[ft.HostID]*x509.Certificate{},
 	}
 	l.Core = NewCore(CoreOptions{
-		Host: l.Host, Raft: l.Voter, Agents: o.Hosts, Settings: l.settings(), FailoverMode: o.Config.Failover.Mode,
+		Host: l.Host, Raft: l.Voter, Agents: o.Hosts, Settings: l.settings,
 		Inputs: l.gossipInputs, Decide: leader.Step, PowerOff: l.fenceHost, Silent: o.Silent, Committed: l.countEntry, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
 		Go:  func(ctx context.Context, request func(context.Context)) { l.requests.Go(func() { request(ctx) }) },
 		Log: log("leader"), Verify: o.Hosts.Verify, SetGroup: o.Hosts.SetGroup, GiveWay: l.Voter.GiveWay,
 	})
 	l.changer = &voterChanger{
-		Cluster: o.Cluster, hasCertificate: o.Config.TLS.On(), cfg: o.Config, peers: o.Hosts, lead: l,
+		Cluster: o.Cluster, hasCertificate: l.cfg().TLS.On(), cfg: l.cfg, peers: o.Hosts, lead: l,
 		log: log("voters"), kicks: newSignal(), progressText: make(chan string, 1), toldToStopAt: map[string]time.Time{},
 		refused: map[ft.HostID]refusedVoter{},
 	}
@@ -148,7 +156,7 @@ func New(o Options) *Controller {
 		Cluster: o.Cluster, FenceDevices: l.FenceDevices, terms: o.Terms, hasCertificate: l.changer.hasCertificate, help: newFenceHelp(l.FenceDevices),
 		peers: o.Hosts, reportSoon: o.Report, recovering: new(sync.Mutex), core: l.Core, partnerHasVoted: new(atomic.Bool), log: o.Log,
 	}
-	l.partner = &partnerWatch{VoterAPI: l.voter, guests: o.Guests}
+	l.partner = &partnerWatch{VoterAPI: l.voter, guests: o.Guests, cfg: l.cfg}
 	l.notifier = &notifier{ownReceivers: o.Receivers, lead: l, log: o.Log}
 	return l
 }
@@ -197,7 +205,10 @@ func (l *Controller) lead(ctx context.Context) error {
 				l.RecordMembers(l.Gossip.Members())
 			}
 			l.align(ctx, l.Term())
+			l.adoptSettings()
 			l.Step(ctx, ledgerChanged)
+		} else if ledgerChanged {
+			l.requestNewSettings()
 		}
 		l.signalWatchers()
 	}
@@ -222,6 +233,7 @@ func (l *Controller) followRaft(ctx context.Context) bool {
 		l.log.Warn().Err(err).Msg("leadership not settled yet")
 		return false
 	}
+	l.adoptSettings()
 	l.Begin(term)
 	l.log.Info().Uint64("term", uint64(term)).Msg("leading")
 	l.leadingSince = time.Now()
@@ -232,21 +244,22 @@ func (l *Controller) followRaft(ctx context.Context) bool {
 
 // settings returns the configuration for leader.Step.
 func (l *Controller) settings() leader.Settings {
-	policy := l.cfg.Policy
-	auto := l.cfg.Auto
-	failover := l.cfg.Failover
+	cfg := l.cfg()
+	policy := cfg.Policy
+	auto := cfg.Auto
+	failover := cfg.Failover
 	failoverModes := map[string]leader.FailoverMode{"off": leader.FailoverOff, "auto": leader.FailoverAuto}
 	return leader.Settings{
-		MaxUnprotected: l.cfg.Replication.MaxUnprotectedPairs,
-		Ignore:         l.cfg.Protect.Ignore,
-		Reprotect:      leader.Reprotection{Always: l.cfg.Protect.Restore, RebuildAfter: l.cfg.Protect.RebuildAfter},
-		Start:          leader.StartSettings{Delay: l.cfg.Protect.AfterDelay, Timeout: l.cfg.Protect.AfterTimeout},
+		MaxUnprotected: cfg.Replication.MaxUnprotectedPairs,
+		Ignore:         cfg.Protect.Ignore,
+		Reprotect:      leader.Reprotection{Always: cfg.Protect.Restore, RebuildAfter: cfg.Protect.RebuildAfter},
+		Start:          leader.StartSettings{Delay: cfg.Protect.AfterDelay, Timeout: cfg.Protect.AfterTimeout},
 		Failover: leader.FailoverSettings{
 			Mode: failoverModes[failover.Mode], FenceAfter: failover.FenceAfter, PromoteAfter: failover.PromoteAfter, HasFence: l.autoFenceCheck(),
 			ResetAfter:      ft.ResetsAfter(failover.FenceAfter, ft.WatchdogTimeout),
 			RequireWatchdog: failover.RequireWatchdog, Quiet: ft.QuietAfter,
 		},
-		Verify:   leader.Verify{Every: l.cfg.Verify.Every, Windows: l.cfg.Verify.Windows},
+		Verify:   leader.Verify{Every: cfg.Verify.Every, Windows: cfg.Verify.Windows},
 		Attempts: policy.Attempts, Replan: policy.Replan, Brake: leader.Brake{Share: auto.BrakeShare, Within: auto.BrakeWithin},
 		Auto: leader.Auto{On: policy.Mode == "auto", After: auto.After, MovesPerHour: auto.MovesPerHour, Windows: auto.Windows, Cooldown: auto.Cooldown, Even: auto.Even},
 	}
@@ -254,13 +267,14 @@ func (l *Controller) settings() leader.Settings {
 
 // gossipInputs implements CoreOptions.Inputs.
 func (l *Controller) gossipInputs() leader.Inputs {
+	cfg := l.cfg()
 	members := l.Gossip.Members()
 	in := leader.Inputs{
-		Policy: l.cfg.Policy.Policy, Rules: l.cfg.Rules, COLOStrict: l.cfg.Replication.Mode == "strict", MaxAge: leader.MissedReports * l.cfg.Cluster.Interval,
-		KeepDeleted: l.cfg.Protect.KeepDeleted, Members: members, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificateAlarms(members, time.Now()), l.keys.KeyAlarms()),
+		Policy: cfg.Policy.Policy, Rules: cfg.Rules, COLOStrict: cfg.Replication.Mode == "strict", MaxAge: leader.MissedReports * cfg.Cluster.Interval,
+		KeepDeleted: cfg.Protect.KeepDeleted, Members: members, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificateAlarms(members, time.Now()), l.keys.KeyAlarms()),
 	}
-	in.Policy.SyncBandwidthMiB = int64(l.cfg.Replication.Bandwidth)
-	in.Policy.BandwidthMiB = int64(l.cfg.Migration.Bandwidth)
+	in.Policy.SyncBandwidthMiB = int64(cfg.Replication.Bandwidth)
+	in.Policy.BandwidthMiB = int64(cfg.Migration.Bandwidth)
 	for _, h := range l.Gossip.Availabilities() {
 		in.Availabilities = append(in.Availabilities, h.Availability)
 	}

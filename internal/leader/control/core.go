@@ -39,11 +39,11 @@ type Agents interface {
 
 // CoreOptions configure a Core. All fields are required unless their comments say otherwise.
 type CoreOptions struct {
-	Host         ft.HostID
-	Raft         Raft
-	Agents       Agents
-	Settings     leader.Settings
-	FailoverMode string // FailoverMode is the setting failover.mode, which is only shown to operators.
+	Host   ft.HostID
+	Raft   Raft
+	Agents Agents
+	// Settings returns the settings that are currently in effect. It must not call the Core.
+	Settings func() leader.Settings
 	// Inputs returns what gossip and the configuration add to a view. The Core fills in the ledger and the reports.
 	Inputs func() leader.Inputs
 	// Decide is leader.Step, or a test's replacement for it.
@@ -167,7 +167,7 @@ func (c *Core) stateWith(committed ledger.Ledger) leader.State {
 	defer c.mu.Unlock()
 	s := c.newest
 	s.Ledger = committed
-	s.Settings = c.o.Settings
+	s.Settings = c.o.Settings()
 	s.Replies = c.replies
 	return s
 }

@@ -106,7 +106,7 @@ func (c *Core) JudgeTo(pair string, to ft.HostID) (judgement Judgement, err erro
 	judgement.Verdict = verdict
 	judgement.Status = wire.FailoverView{
 		Pair:              pair,
-		Mode:              c.o.FailoverMode,
+		Mode:              failoverModeNames[state.Settings.Failover.Mode],
 		Record:            record,
 		LosslessAdvice:    verdict.LosslessAdvice,
 		To:                verdict.Failover.To,
@@ -274,3 +274,6 @@ func (c *Core) checkNotMoving(pair string) error {
 	}
 	return nil
 }
+
+// failoverModeNames has the value of the setting failover.mode for each mode.
+var failoverModeNames = map[leader.FailoverMode]string{leader.FailoverOff: "off", leader.FailoverConfirm: "confirm", leader.FailoverAuto: "auto"}

@@ -12,7 +12,8 @@ import (
 	"ftagent/internal/machine/fence"
 )
 
-// FenceDevices operates the fence devices in this host's configuration, with which it can power off other hosts.
+// FenceDevices operates the fence devices in this host's configuration, with which it can power off other hosts. Config
+// is the file alone, without the cluster settings.
 type FenceDevices struct{ Config *config.Config }
 
 // devices returns the fence devices that are configured for a host.

@@ -61,7 +61,7 @@ func (l *Controller) mayForget(committed ledger.Ledger, h ft.HostID) error {
 	l.mu.Lock()
 	unreachableFor := l.newest.SilenceOf(time.Now(), &v, h)
 	l.mu.Unlock()
-	if required := max(forgetMinSilence, l.cfg.Failover.PromoteAfter); unreachableFor < required {
+	if required := max(forgetMinSilence, l.cfg().Failover.PromoteAfter); unreachableFor < required {
 		return &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("%s may have responded %v ago: a host can be forgotten only after the leader %s has had no contact with it for %v", h, unreachableFor.Round(time.Second), l.Host, required),
 			Cause: ft.CauseTooEarly, Hint: fmt.Sprintf("try again in %v", (required - unreachableFor).Round(time.Second)),

@@ -104,9 +104,13 @@ func (l *Controller) shareLedger(ctx context.Context, term ft.Term, version int,
 	defer cancel()
 	audit.At = time.Now().Truncate(time.Millisecond)
 	e := ledger.Entry{Term: term, Leader: l.Host, Applies: ft.LedgerNewest, AuditInfo: audit, Version: version, Target: string(l.NewID())}
+	if version >= ft.LedgerSettings && l.Voter.Ledger().Version < ft.LedgerSettings {
+		e.Settings = l.live.State().Values // These are empty unless an earlier ledger was lost. See adoptSettings.
+	}
 	if err := l.Voter.Align(ctx, e); err != nil {
 		return err
 	}
+	l.adoptSettings()
 	l.recordAligned()
 	l.LearnID()
 	l.log.Info().Int("version", e.Version).Msg("every voter has the same cluster state")

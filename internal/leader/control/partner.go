@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/config"
 	"ftagent/internal/ft"
 )
 
@@ -24,6 +25,7 @@ const (
 // alone. If the partner has continued alone instead, it rejoins the partner. See "Two voters" in consensus/DESIGN.md.
 type partnerWatch struct {
 	VoterAPI
+	cfg     func() *config.Config // cfg returns the configuration in effect.
 	guests  func(context.Context) ([]ft.Guest, error)
 	fenceAt time.Time // fenceAt is when the partner may be fenced. It is zero while the partner is not lost.
 }
@@ -116,7 +118,7 @@ func (w *partnerWatch) fence(ctx context.Context, partner ft.HostID) error {
 func (w *partnerWatch) mayFence(partner ft.HostID) bool {
 	hasFence := w.autoFenceCheck()
 	pause := w.Voter.Ledger().Controls.Pause
-	allowed := w.Config.Failover.Mode == "auto" && hasFence != nil && hasFence(partner)
+	allowed := w.cfg().Failover.Mode == "auto" && hasFence != nil && hasFence(partner)
 	if !allowed || !w.partnerHasVoted.Load() || w.IsShuttingDown() {
 		return false
 	}

@@ -145,7 +145,7 @@ func (l *Controller) kindOrDefault(requested ft.Mechanism) (ft.Mechanism, error)
 	if requested != ft.MechanismReplicated { // MechanismReplicated is the zero value, and means "not set" here.
 		return requested, nil
 	}
-	err := requested.UnmarshalText([]byte(l.cfg.Protect.Kind))
+	err := requested.UnmarshalText([]byte(l.cfg().Protect.Kind))
 	return requested, err
 }
 

@@ -93,10 +93,10 @@ func (l *Controller) checkSetsSupported(v *ft.View) error {
 // defaultReplicas returns the setting protect.replicas. It returns 0 if a new guest gets only one replica, either by that
 // setting or because an agent is too old for more.
 func (l *Controller) defaultReplicas(v *ft.View) int {
-	if l.cfg.Protect.Replicas <= 1 || l.checkSetsSupported(v) != nil {
+	if l.cfg().Protect.Replicas <= 1 || l.checkSetsSupported(v) != nil {
 		return 0
 	}
-	return l.cfg.Protect.Replicas
+	return l.cfg().Protect.Replicas
 }
 
 // replicaCount returns the number of replicas for a request. If the request gives no number, a mirrored guest that has not had a
@@ -121,7 +121,7 @@ func (l *Controller) replicaCount(ctx context.Context, v *ft.View, spec ft.Repli
 		return 0, badInput("%s is a %v pair, and only a mirrored guest can have several replicas", p.Name, p.Mechanism)
 	// The guest has had no replica since its protection began, because no newer generation (replica number) exists.
 	case spec.Count == 0 && p.Mechanism.Has(ft.DiskReplica) && protected.Protection.Generation <= max(record.LastKnown.BeganGeneration, record.LastKnown.EndedGeneration):
-		return l.cfg.Protect.Replicas, nil
+		return l.cfg().Protect.Replicas, nil
 	}
 	return spec.Count, nil
 }

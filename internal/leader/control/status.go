@@ -51,7 +51,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	status.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
 	status.Settled = v.Unsettled == ""
 	status.Unsettled = v.Unsettled
-	status.Auto = &ft.AutoStatus{Mode: l.cfg.Policy.Mode, Held: l.Newest().Auto.Held}
+	status.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held}
 	status.Failover = l.failoverTerms(len(v.Hosts))
 	status.DefaultReplicas = l.defaultReplicas(&v)
 	status.DefaultKind, _ = l.kindOrDefault(ft.MechanismReplicated) // The setting was validated when the configuration was loaded.
@@ -81,13 +81,13 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	leader.Publish(&status, now, state, &v)
 	leader.PublishStarts(&status, now, state, &v)
 	l.publishArchiveReports(&status, &v, committed.ArchiveReports)
-	status.GuestCount.Warn = l.cfg.Protect.WarnUnprotected
+	status.GuestCount.Warn = l.cfg().Protect.WarnUnprotected
 	return status
 }
 
 // failoverTerms returns the settings and delays by which this leader fails over when a host is lost in a cluster of n hosts.
 func (l *Controller) failoverTerms(n int) *ft.FailoverTerms {
-	f := l.cfg.Failover
+	f := l.cfg().Failover
 	return &ft.FailoverTerms{
 		Mode: f.Mode, LostAfterS: gossip.LostAfter(n, f.Tolerance()).Seconds(), PromoteAfterS: f.PromoteAfter.Seconds(), Voters: l.VoterHosts(),
 		Fence: f.Mode == "auto" && l.autoFenceCheck() != nil, RequireWatchdog: f.RequireWatchdog,
@@ -162,13 +162,13 @@ func (b API) Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, erro
 }
 
 // TakeReport accepts a host's report if this host leads.
-func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error {
+func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) (wire.ReportAnswer, error) {
 	l, err := b.leading()
 	if err != nil {
-		return err
+		return wire.ReportAnswer{}, err
 	}
 	l.recordCertificate(ctx, peer)
-	return l.AcceptReport(r)
+	return wire.ReportAnswer{Settings: new(l.live.State())}, l.AcceptReport(r)
 }
 
 // failoverAlarms returns the alarms about failovers: those that are waiting or failing, those that need an operator's decision,

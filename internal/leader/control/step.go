@@ -59,7 +59,7 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) {
 	}
 	c.mu.Lock()
 	c.state.Ledger = committed
-	c.state.Settings = c.o.Settings
+	c.state.Settings = c.o.Settings()
 	c.state.Replies = c.replies
 	c.state.Probes = c.probes
 	c.state.AwaitsArchives = c.mustAskArchives(&committed)

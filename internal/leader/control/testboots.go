@@ -27,10 +27,14 @@ const (
 )
 
 // scheduleBoots runs the scheduled test boots of replicas while this host leads, one at a time in the whole cluster. It returns
-// when ctx ends, or at once if no schedule is configured.
+// when ctx ends.
 func (l *Controller) scheduleBoots(ctx context.Context) error {
-	schedule := leader.Verify{Every: l.cfg.Verify.BootEvery, Windows: l.cfg.Verify.Windows}
-	for schedule.Every > 0 && clock.Sleep(ctx, bootCheckInterval) == nil {
+	for clock.Sleep(ctx, bootCheckInterval) == nil {
+		settings := l.cfg().Verify
+		if settings.BootEvery == 0 {
+			continue
+		}
+		schedule := leader.Verify{Every: settings.BootEvery, Windows: settings.Windows}
 		committed := l.Voter.Ledger()
 		// Held is the reason why the leader is starting no new work, if there is one.
 		if !l.Leading() || committed.Version < ft.LedgerOwnership || l.Newest().HoldReason != "" {
@@ -61,7 +65,7 @@ func (l *Controller) bootAndRecord(ctx context.Context, due leader.DueBoot) erro
 	if err != nil {
 		return err
 	}
-	record, err := bootlog.Dir(filepath.Join(l.cfg.Cluster.DataDir, "test-boots", filepath.Base(due.UUID))).Add(began, due.Of(), result)
+	record, err := bootlog.Dir(filepath.Join(l.cfg().Cluster.DataDir, "test-boots", filepath.Base(due.UUID))).Add(began, due.Of(), result)
 	if err != nil {
 		l.log.Error().Err(err).Str("pair", due.Pair).Msg("the record of a test boot was not saved")
 	} else {
@@ -80,7 +84,7 @@ func (l *Controller) bootAndRecord(ctx context.Context, due leader.DueBoot) erro
 
 // runTestBoot starts a test boot, and polls its host until the test has ended.
 func (l *Controller) runTestBoot(ctx context.Context, due leader.DueBoot) (wire.TestBoot, error) {
-	wait := l.cfg.Verify.BootWait
+	wait := l.cfg().Verify.BootWait
 	ctx, cancel := context.WithTimeout(ctx, wait+bootGrace)
 	defer cancel()
 	result, err := l.API().StartTestBoot(ctx, wire.TestBootRequest{Pair: due.Pair, Replica: due.Host, WaitS: int64(wait.Seconds()), Reason: "verify.boot_every"})

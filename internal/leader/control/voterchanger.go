@@ -37,7 +37,7 @@ const (
 type voterChanger struct {
 	*membership.Cluster
 	hasCertificate bool // hasCertificate is true if this host has a certificate, without which no other host can vote.
-	cfg            *config.Config
+	cfg            func() *config.Config
 	peers          Hosts
 	lead           *Controller
 	log            zerolog.Logger
@@ -233,7 +233,7 @@ func (s *voterChanger) reconcile(ctx context.Context) {
 // chooseVoters commits a new list of wanted voters, if the leader chooses them automatically and a better list exists. In any case,
 // it updates since when each host has been lost.
 func (s *voterChanger) chooseVoters(ctx context.Context, committed ledger.Ledger, voters leader.VoterSet) error {
-	auto := committed.AutoVoters || len(committed.Voters) == 0 && s.cfg.Cluster.AutoVoters
+	auto := committed.AutoVoters || len(committed.Voters) == 0 && s.cfg().Cluster.AutoVoters
 	lost := map[ft.HostID]time.Time{}
 	var all []leader.Candidate
 	members := s.Gossip.Members()
@@ -247,7 +247,7 @@ func (s *voterChanger) chooseVoters(ctx context.Context, committed ledger.Ledger
 		relay[h.Host] = h.Relay
 	}
 	for _, m := range members {
-		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, s.cfg.Policy.Separation), Relay: relay[m.Host]}
+		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, s.cfg().Policy.Separation), Relay: relay[m.Host]}
 		alive := m.State == ft.StateAlive && !m.Left
 		state, reported := voters.Hosts[m.Host]
 		// Hurt and Cannot hold the reasons why a host cannot vote.

@@ -44,7 +44,7 @@ func (l *Controller) voterList() wire.Voters {
 		voter := wire.Voter{Host: h, State: ft.StateDead, Leads: h == l.Host, Wanted: slices.Contains(voters.Want, h)}
 		if m, ok := l.Member(h); ok {
 			voter.State = m.State
-			voter.Domain = m.Labels.Domain(h, l.cfg.Policy.Separation)
+			voter.Domain = m.Labels.Domain(h, l.cfg().Policy.Separation)
 		}
 		state, reported := voters.Hosts[h]
 		for _, server := range voters.Servers {

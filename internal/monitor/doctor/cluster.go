@@ -155,13 +155,13 @@ func checkSettings(r *examination) []Finding {
 	}, Finding{
 		Code: "settings", Severity: Warning, What: "[policy], [auto], [failover], [verify], [protect], " + tables + " differ among the voters (compared by digest)",
 		Why: "The cluster uses the settings of the leader, so its policy would change with the leader.",
-		Do:  "use the same tables on all voters, and restart their agents one by one",
+		Do:  "use the same tables on all voters and restart their agents one by one, or set the values that differ with ftctl config set",
 	})
 	all = append(all, checkReceivers(r)...)
 	all = append(all, reportIfDifferent(r, exceptWitnesses(func(c wire.Checkup) string { return c.ActivityLog }), Finding{
 		Code: "settings-activity-log", Severity: Warning, What: "replication.activity_log differs",
 		Why: "A guest that moves to another host may lose its activity log, and then needs a full comparison after its next crash.",
-		Do:  "use the same value on all hosts, and restart their agents",
+		Do:  "set one value for all hosts with ftctl config set replication.activity_log",
 	})...)
 	return append(all, reportIfDifferent(r, func(c wire.Checkup) string {
 		if r.singleHost() {

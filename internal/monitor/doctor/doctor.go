@@ -76,6 +76,7 @@ var checks = []check{
 	{"voters-replicas", checkVotersWithReplicas, nil},
 	{"replicas", checkReplicaSets, nil},
 	{"settings", checkSettings, nil},
+	{"settings-overridden", checkOverridden, nil},
 	{"tolerance", checkTolerances, nil},
 	{"silence", checkInterruptions, nil},
 	{"members", checkGossip, nil},

@@ -41,12 +41,10 @@ type step struct {
 	interrupted bool // one of its entries was not committed
 }
 
-var modeNames = map[leader.FailoverMode]string{leader.FailoverOff: "off", leader.FailoverConfirm: "confirm", leader.FailoverAuto: "auto"}
-
 func newLead(a *agent) *lead {
 	l, settings := &lead{a: a}, a.s.o.Mutants.settings(a.s.shape.settings)
 	l.Core = control.NewCore(control.CoreOptions{
-		Host: a.name, Raft: &leaderRaft{l: l}, Agents: agents{l}, Settings: settings, FailoverMode: modeNames[settings.Failover.Mode],
+		Host: a.name, Raft: &leaderRaft{l: l}, Agents: agents{l}, Settings: func() leader.Settings { return settings },
 		Inputs: a.gossiped, Decide: l.decide, PowerOff: a.fence, Now: a.clock, Wake: l.wake, Log: a.log(),
 		Silent: peers{a}.KernelSilent, Verify: a.verify, GiveWay: func(string) { a.voter.GiveWay() },
 		Committed: func(ledger.Entry, *ft.Run) {}, DiskFull: func() string { return "" },

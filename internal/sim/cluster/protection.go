@@ -88,8 +88,8 @@ func (a *agent) hostOptions() product.Options {
 	return product.Options{
 		Name: a.name, Libvirt: libvirt{a.kvm, a}, Relay: a.kvm.Relay(), Kernel: kernel{a.kvm, a}, Local: local{a}, Peers: peers{a}, Leader: leaderLink{a},
 		Settings: product.Settings{
-			Settings: settings, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: cmp.Or(a.s.shape.portLast, 49399), VerifyBandwidth: 1 << 20,
-			ActivityLog: a.s.logMode(),
+			Settings: settings, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: cmp.Or(a.s.shape.portLast, 49399), VerifyBandwidth: func() int64 { return 1 << 20 },
+			ActivityLog: a.s.logMode,
 		},
 		Metadata:     libvirt{a.kvm, a},
 		ExtendMirror: prerelay.Options{Peers: peers{a}, Kernel: a.kvm, Files: a.disk, BootID: strconv.Itoa(a.boots)}.Extend,

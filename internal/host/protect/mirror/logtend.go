@@ -59,7 +59,11 @@ type logging struct {
 }
 
 func (d *Driver) logMode(g ft.Guest) ft.LogMode {
-	return cmp.Or(g.Pair.Replication.ActivityLog, d.Logs.Default, ft.LogAuto)
+	mode := g.Pair.Replication.ActivityLog
+	if mode == "" && d.Logs.Default != nil {
+		mode = d.Logs.Default()
+	}
+	return cmp.Or(mode, ft.LogAuto)
 }
 
 // checkWantsLog returns why the settings rule out an activity log for a guest, or nil if it should have one.

@@ -26,7 +26,8 @@ import (
 type Logs struct {
 	Relay        relay.Logger
 	Attestations *activitylog.Attestations
-	Default      ft.LogMode // Default is the mode for guests that have none of their own. Empty means ft.LogAuto.
+	// Default returns the current mode for guests that have none of their own. Nil or an empty result means ft.LogAuto.
+	Default func() ft.LogMode
 	// AgentIsUp reports whether cluster membership shows another host's agent as online. It must not block.
 	AgentIsUp func(ft.HostID) bool
 

@@ -26,7 +26,7 @@ func (laggingReplica) Resting(context.Context, wire.CatalogGuest) (*IdleReplica,
 func TestAReplicaThatMissesAChangeIsNotRead(t *testing.T) {
 	host, archive := net.Pipe()
 	defer archive.Close()
-	err := NewSource(laggingReplica{}, 0, zerolog.Nop()).Serve(t.Context(), stream.ToArchive(host), "far", stream.Pass{})
+	err := NewSource(laggingReplica{}, func() int64 { return 0 }, zerolog.Nop()).Serve(t.Context(), stream.ToArchive(host), "far", stream.Pass{})
 	if !errors.Is(err, errNotCurrent) {
 		t.Errorf("got %v, want %v", err, errNotCurrent)
 	}

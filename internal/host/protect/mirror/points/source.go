@@ -96,6 +96,7 @@ const (
 type Source struct {
 	replicas  Replicas
 	readLimit pace.Limit
+	bytesPerS func() int64
 	log       zerolog.Logger
 
 	busy         sync.Map   // the UUIDs of the guests that have a pass in progress
@@ -103,9 +104,10 @@ type Source struct {
 	capturing    sync.Mutex // held until a capture has filled its scratch files, so that two captures never count on the same free space
 }
 
-// NewSource returns a Source that reads at most bytesPerS bytes per second. Zero means no limit.
-func NewSource(replicas Replicas, bytesPerS int64, log zerolog.Logger) *Source {
-	return &Source{replicas: replicas, readLimit: pace.Limit{BytesPerS: bytesPerS}, log: log}
+// NewSource returns a Source that reads at most bytesPerS bytes per second. It calls that function at the start of each pass.
+// Zero means no limit.
+func NewSource(replicas Replicas, bytesPerS func() int64, log zerolog.Logger) *Source {
+	return &Source{replicas: replicas, bytesPerS: bytesPerS, log: log}
 }
 
 // Run retries ending the captures that their passes could not end, until ctx ends. Captures left by an earlier agent are
@@ -127,6 +129,7 @@ func (s *Source) Serve(ctx context.Context, conn *stream.Conn, archive string, r
 	if err := s.claim(ctx, uuid); err != nil {
 		return err
 	}
+	s.readLimit.Set(s.bytesPerS())
 	p := &pass{
 		Source: s, request: request, uuid: uuid,
 		since: datapath.PointMark{Archive: archive, ID: request.Since},

@@ -34,7 +34,7 @@ type VerifierOptions struct {
 	Relay     Relay
 	Replicas  *mirror.Replicas
 	Files     statefile.Store // stores the progress for the next agent; it does not have to survive a reboot
-	Bandwidth int64           // bytes per second
+	Bandwidth func() int64    // the limit for a verification that starts now, in bytes per second
 	// Changed is called when a verification has begun, has found its first difference, or has ended.
 	Changed func()
 	Log     zerolog.Logger
@@ -127,7 +127,7 @@ func (v *Verifier) begin(saved unfinished) {
 		began := clock.Now(ctx).Add(-saved.Took)
 		defer func() { saved.Took = clock.Now(ctx).Sub(began) }()
 		v.save(unfinishedFile, saved)
-		return v.clarifyError(ctx, ref.UUID, v.verify(ctx, ref, v.o.Bandwidth, func(progress ft.Verification) {
+		return v.clarifyError(ctx, ref.UUID, v.verify(ctx, ref, v.o.Bandwidth(), func(progress ft.Verification) {
 			progress.Began = before.Began
 			progress.Generation = before.Generation
 			progress.ReadBytes += before.ReadBytes

@@ -1,0 +1,179 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/config"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+)
+
+// This file implements "ftctl config". The cluster settings are stored in the ledger (the cluster state that the voters
+// replicate). The leader takes them from there, and sends them to every other host in its response to that host's reports.
+
+// Config returns the value and the source of each setting that applies to the whole cluster.
+func (b API) Config(context.Context) (wire.Config, error) {
+	l, err := b.leading()
+	if err != nil {
+		return wire.Config{}, err
+	}
+	return wire.Config{Version: 1, Leader: l.Host, Settings: l.live.File().Describe(l.live.State())}, nil
+}
+
+// ChangeConfig sets and removes cluster settings in a single ledger entry, so that either all changes take effect or none. They
+// are in effect on the leader when it returns.
+func (b API) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error) {
+	l, err := b.leading()
+	if err != nil {
+		return wire.ConfigChanged{}, err
+	}
+	l.changingConfig.Lock()
+	defer l.changingConfig.Unlock()
+	committed := l.Voter.Ledger()
+	changes, err := requestedSettings(r, committed.Settings)
+	if err != nil {
+		return wire.ConfigChanged{}, err
+	}
+	if err := checkFinishedUpgrade(&committed, ft.LedgerSettings, "cluster settings"); err != nil {
+		return wire.ConfigChanged{}, err
+	}
+	before := ft.SettingsState{Values: committed.Settings, UpgradeFinished: true}
+	after := ft.SettingsState{Values: committed.Settings.With(changes), UpgradeFinished: true}
+	if err := l.live.File().CheckClusterSettings(after.Values); err != nil {
+		return wire.ConfigChanged{}, badInput("%v", err)
+	}
+	response := l.describeChange(slices.Sorted(maps.Keys(changes)), before, after)
+	if !response.Changed {
+		return response, nil
+	}
+	entry := ledger.Entry{Kind: ledger.EntryObserved, Settings: changes, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}}
+	if isDryRun := api.StopDryRun(ctx) != nil; isDryRun {
+		return response, l.mayWrite(entry)
+	}
+	if err := l.Write(ctx, entry); err != nil {
+		return wire.ConfigChanged{}, writeFault(err, "the settings have changed")
+	}
+	l.adoptSettings()
+	return response, nil
+}
+
+// requestedSettings validates each key and value of a request, and returns the changes for ledger.Entry.Settings. A key that
+// this version does not know may still be removed from the stored settings.
+func requestedSettings(r wire.ConfigRequest, stored ft.ClusterSettings) (ft.ClusterSettings, error) {
+	if len(r.Set)+len(r.Unset) == 0 {
+		return nil, badInput("a request must set or unset at least one setting")
+	}
+	changes := ft.ClusterSettings{}
+	for _, key := range slices.Sorted(maps.Keys(r.Set)) {
+		value, err := config.ClusterValue(key, r.Set[key])
+		if err != nil {
+			return nil, badInput("%v", err)
+		}
+		changes[key] = value
+	}
+	for _, key := range r.Unset {
+		if err := config.CheckClusterKey(key); err != nil && stored[key] == "" {
+			return nil, badInput("%v", err)
+		}
+		if changes[key] != "" {
+			return nil, badInput("%s cannot be both set and unset", key)
+		}
+		changes[key] = ""
+	}
+	return changes, nil
+}
+
+// describeChange returns the response to a request that names the given keys.
+func (l *Controller) describeChange(keys []string, before, after ft.SettingsState) wire.ConfigChanged {
+	file := l.live.File()
+	response := wire.ConfigChanged{Version: 1, Changed: !before.Equal(after)}
+	oldSettings, newSettings := file.Describe(before), file.Describe(after)
+	for _, key := range keys {
+		change := wire.SettingChange{
+			Before: wire.Setting{Key: key, Value: before.Values[key], Source: wire.SourceCluster},
+			After:  wire.Setting{Key: key, Source: wire.SourceDefault},
+		}
+		if i := slices.IndexFunc(newSettings, func(s wire.Setting) bool { return s.Key == key }); i >= 0 {
+			change = wire.SettingChange{Before: oldSettings[i], After: newSettings[i]}
+		}
+		response.Settings = append(response.Settings, change)
+	}
+	if response.Changed {
+		response.Warnings = l.changeWarnings(file.InEffect(before), file.InEffect(after))
+	}
+	return response
+}
+
+// changeWarnings returns the warnings that a new configuration causes, and the old one did not.
+func (l *Controller) changeWarnings(before, after *config.Config) (all []string) {
+	oldWarnings := before.Warnings()
+	for _, warning := range after.Warnings() {
+		isAboutLabels := strings.HasPrefix(warning, "host.labels:") // The labels of all hosts are checked below.
+		if !isAboutLabels && !slices.Contains(oldWarnings, warning) {
+			all = append(all, warning)
+		}
+	}
+	var unlabelled, older []string
+	for _, m := range l.Gossip.Members() {
+		if hasLabelsFor(m, before.Policy.Policy) && !hasLabelsFor(m, after.Policy.Policy) {
+			unlabelled = append(unlabelled, string(m.Host))
+		}
+	}
+	l.mu.Lock()
+	for host, received := range l.reports {
+		if received.Report.Ledger.CanApply() < ft.LedgerSettings {
+			older = append(older, string(host))
+		}
+	}
+	l.mu.Unlock()
+	for _, problem := range []struct {
+		hosts []string
+		text  string
+	}{
+		{unlabelled, "no replica is moved to a host that is missing a label of policy.separation"},
+		{older, "an older agent keeps using the settings in its own ftagent.toml"},
+	} {
+		if len(problem.hosts) > 0 {
+			slices.SortFunc(problem.hosts, text.CompareNatural)
+			all = append(all, fmt.Sprintf("%s: %s", problem.text, phrase.SomeOf(problem.hosts)))
+		}
+	}
+	return all
+}
+
+// hasLabelsFor reports whether a host has all the labels by which a policy separates guests from their replicas.
+func hasLabelsFor(m ft.Member, p ft.Policy) bool {
+	isMissing := func(key string) bool { return len(m.Labels.More.Values(key)) == 0 }
+	return m.Labels.Domain(m.Host, p.Separation) != "" && !slices.ContainsFunc(p.Keys, isMissing)
+}
+
+// adoptSettings puts the ledger's cluster settings into effect on this host, which must be the leader.
+//
+// A ledger below ft.LedgerSettings cannot hold settings. If this host knows some anyway, that ledger has replaced a lost one.
+// They then stay in effect, so that a recovery does not silently change the policy, and shareLedger later stores them again.
+func (l *Controller) adoptSettings() {
+	l.adoptingSettings.Lock()
+	defer l.adoptingSettings.Unlock()
+	committed := l.Voter.Ledger()
+	if committed.Version < ft.LedgerSettings {
+		l.live.Adopt(ft.SettingsState{Values: l.live.State().Values})
+		return
+	}
+	l.live.Adopt(ft.SettingsState{Values: committed.Settings, UpgradeFinished: true})
+}
+
+// requestNewSettings makes a voter that does not lead send a report at once if its ledger has other cluster settings than those
+// in effect. The leader's response then has the current ones. The voter does not use its own ledger, which can be outdated.
+func (l *Controller) requestNewSettings() {
+	if own := l.Voter.Ledger(); !maps.Equal(own.Settings, l.live.State().Values) {
+		l.reportSoon()
+	}
+}
