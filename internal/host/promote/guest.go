@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
+
+	"ftagent/internal/host/program"
 )
 
 // GuestAgent sends commands to the QEMU guest agents of this host's guests.
@@ -29,7 +30,7 @@ func callInGuest(ctx context.Context, c command) (output string, err error) {
 	var process struct {
 		PID int64 `json:"pid"`
 	}
-	args := map[string]any{"path": c.method.Program, "env": append(c.env, "PATH="+searchPath, "LC_ALL=C.UTF-8"), "capture-output": true}
+	args := map[string]any{"path": c.method.Program, "env": program.Environment(c.env), "capture-output": true}
 	if err := ask(ctx, c.uuid, "guest-exec", args, &process); err != nil {
 		return "", err
 	}
@@ -66,15 +67,4 @@ func callInGuest(ctx context.Context, c command) (output string, err error) {
 		case <-tick.C:
 		}
 	}
-}
-
-// lastLine returns the last non-empty line of a text, with unprintable characters removed.
-func lastLine(s string) (last string) {
-	for l := range strings.Lines(s) {
-		l = printableLine(l)
-		if l != "" {
-			last = l
-		}
-	}
-	return last
 }

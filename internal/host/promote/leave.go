@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/program"
 )
 
 // MoveCheck runs the operator's program to ask a clustered application whether one of its guests may be moved. The guests of
@@ -48,7 +49,7 @@ func (l *MoveCheck) Check(ctx context.Context, g ft.Guest, to ft.HostID) error {
 		return nil
 	}
 	why := err.Error()
-	if last := lastLine(output); last != "" {
+	if last := program.LastLine(output); last != "" {
 		why = last
 	}
 	text := fmt.Sprintf("%s of group %s stays on %s for now: %s", g.Name, g.Group.Name, l.Host, why)

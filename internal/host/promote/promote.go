@@ -21,6 +21,7 @@ import (
 
 	"ftagent/internal/base/atomicfile"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/program"
 )
 
 // Options configure a Runner.
@@ -242,7 +243,7 @@ func methodFor(pairOrGroup, programs, inGuest string, guests GuestAgent) (Method
 	}
 	for _, name := range names {
 		path := filepath.Join(programs, name)
-		switch err := checkRunnable(path); {
+		switch err := program.Check(path); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return Method{}, err
@@ -270,7 +271,7 @@ func programs(dir, inGuest string) (names, problems []string) {
 		if f.IsDir() || ft.CheckName(f.Name()) != nil {
 			continue // not the name of a pair
 		}
-		if err := checkRunnable(filepath.Join(dir, f.Name())); err != nil {
+		if err := program.Check(filepath.Join(dir, f.Name())); err != nil {
 			problems = append(problems, err.Error())
 			continue
 		}
