@@ -23,6 +23,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/help"
+	"ftagent/internal/host/address"
 	"ftagent/internal/machine/lvm"
 	"ftagent/internal/machine/virt"
 )
@@ -97,7 +98,7 @@ every acknowledged write. ftagent runs on every host; ftctl is its command line.
 	for _, c := range []*cobra.Command{runCmd, validateCmd} {
 		c.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the configuration `file`")
 	}
-	root.AddCommand(stopsGracefully(runCmd), validateCmd, stopsGracefully(relayCommand(stderr)), stopsGracefully(archiveCommand(stderr)), recoverCommand(stdout), volumesCommand(), stopsGracefully(shutdownCommand()), &cobra.Command{
+	root.AddCommand(stopsGracefully(runCmd), validateCmd, stopsGracefully(relayCommand(stderr)), stopsGracefully(archiveCommand(stderr)), recoverCommand(stdout), volumesCommand(), stopsGracefully(addressHookCommand()), stopsGracefully(shutdownCommand()), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			fmt.Fprintf(stdout, "ftagent %s\n", root.Version)
@@ -208,7 +209,9 @@ func runAgent(ctx context.Context, path string, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	a, err := agent.New(agent.Options{Config: c, Hypervisor: hypervisor, Keys: keys, Version: build.Version(version), Epoch: epoch, Log: log})
+	a, err := agent.New(agent.Options{
+		Config: c, Hypervisor: hypervisor, Keys: keys, Version: build.Version(version), Epoch: epoch, AddressHooks: address.InstalledClient(), Log: log,
+	})
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/gossip"
+	"ftagent/internal/host/address"
 	"ftagent/internal/host/checkup"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/promote"
@@ -78,6 +79,8 @@ type Options struct {
 	BootID string
 	// Watchdog arms the host's watchdog. If it is nil, the kernel's watchdog device is opened.
 	Watchdog func(path string, timeout time.Duration) (Watchdog, error)
+	// AddressHooks finds and runs the address hooks. If it is nil, the host has none.
+	AddressHooks address.Hooks
 	// Net replaces the network in tests. If it is nil, real TCP and UDP sockets are used.
 	Net *Network
 	// Free returns the free bytes of a directory's file system. If it is nil, statfs is used.
@@ -246,6 +249,7 @@ func (a *Agent) buildHost() (err error) {
 		return err
 	}
 	a.guests.promotions = a.promotions
+	a.buildAddressHooks()
 	a.buildProbePorts()
 	return a.buildMoves()
 }
@@ -339,6 +343,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		{"hook tests", a.hook.Run},
 		{"notifications", a.notify.leaderless.Run},
 		{"promotions", a.promotions.Run},
+		{"address hooks", a.guests.addresses.Run},
 	}
 	for _, p := range a.guests.protection.Parts() {
 		parts = append(parts, part{p.Name, p.Run})

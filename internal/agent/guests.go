@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host"
+	"ftagent/internal/host/address"
 	"ftagent/internal/host/promote"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/machine/virt"
@@ -26,6 +27,7 @@ type guestAPI struct {
 	info       *hostInfo
 	protection *host.Host
 	promotions *promote.Runner
+	addresses  *address.Reconciler
 	moves      *livemigrate.Executor
 }
 

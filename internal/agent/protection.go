@@ -87,7 +87,16 @@ type leaderLink struct {
 
 func (a leaderLink) ReportSoon() { a.reportSoon.kick() }
 
+// Ask sends a request to the leader. The address hooks learn from the answer how the guest has last moved.
 func (a leaderLink) Ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	answer, err := a.askLeader(ctx, q)
+	if err == nil {
+		a.guests.addresses.Learn(q.Instance.UUID, answer.Record)
+	}
+	return answer, err
+}
+
+func (a leaderLink) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 	l := a.Leadership()
 	switch l.Leader {
 	case "":

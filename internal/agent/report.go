@@ -211,6 +211,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	resetAfter := r.watchdog.ResetAfter()
 	guests := r.guests.withPromotions(r.guests.protection.WithVerification(r.guests.withHealth(observed.Guests)))
 	guests = r.guests.withLocalNetworks(ctx, guests)
+	guests = r.guests.addresses.Annotate(guests)
 	for i := range guests {
 		if guests[i].NeverAlone && !r.hook.RecordsStarts() {
 			guests[i].NeverAlone = false
@@ -227,7 +228,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		HostFacts: ft.HostFacts{Driver: r.hypervisor.Driver(), Metrics: r.metricsAddr, Libvirt: r.libvirtAddr}, HugeApart: true, Receivers: r.notify.receivers.Public(),
 		Full: r.diskFullMessage(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
 		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
-		Restores: r.guests.protection.Restores(),
+		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
 	}, nil
 }
 

@@ -117,6 +117,11 @@ type Guest struct {
 	// Uplinks lists the host's bridges and devices to which an instance of a mirrored or COLO pair is connected. It is used
 	// only on that host, to compute NoLink.
 	Uplinks []string `json:"-"`
+	// MACs lists the MAC addresses of the guest's interfaces, in lower case. It is used only on the guest's own host.
+	MACs []string `json:"-"`
+	// AddressHook is the state of the guest's address hook on this host. It is nil if there is no hook, or if the guest has never
+	// been protected.
+	AddressHook *AddressHook `json:"address_hook,omitempty"`
 	// Group is the metadata of the guest's group, or nil if the guest is not in a group.
 	Group *GroupMetadata `json:"group,omitempty"`
 	// GroupError says what is wrong with malformed metadata of a group.

@@ -37,7 +37,7 @@ type GuestStatus struct {
 	// had a replica.
 	Rule *RuleProgress `json:"rule,omitempty"`
 	// SwitchingTo is the destination of a switchover, until both hosts have reported their new roles. Omitted if there is no
-	// switchover or the guest is not protected.
+	// switchover or its replication is not healthy.
 	SwitchingTo HostID `json:"switching_to,omitempty"`
 	// FailedOver is the failover that brought the guest to its current host. Omitted if it got there in another way.
 	FailedOver *FailedOver `json:"failed_over,omitempty"`
@@ -85,6 +85,9 @@ type GuestStatus struct {
 	// LocalNetworks names the networks of a protected guest that end at its host, such as `the network default`. Omitted if
 	// there are none, or if the guest has an address hook.
 	LocalNetworks []string `json:"local_networks,omitempty"`
+	// AddressHooks has the state of the guest's address hook on its host and on the hosts of its replicas. Omitted if none of
+	// these hosts has a hook for the guest.
+	AddressHooks []AddressHook `json:"address_hooks,omitempty"`
 	// IfLost is what would happen if the guest's host failed now. Omitted if the guest is not running.
 	IfLost IfLost `json:"if_host_dies,omitzero"`
 }

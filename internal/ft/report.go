@@ -72,6 +72,8 @@ type Report struct {
 	Restores []RestoreProgress `json:"restores,omitempty"`
 	// KeptImages are the images of removed replicas that were not deleted, because they have snapshots or were not mirrored.
 	KeptImages []string `json:"kept_images,omitempty"`
+	// AddressFailures lists the calls of address hooks that are failing on this host.
+	AddressFailures []AddressFailure `json:"address_failures,omitempty"`
 	// Receivers lists the receivers to which this host delivers the leader's notifications.
 	Receivers []Receiver `json:"receivers,omitempty"`
 	// ResetAfter is the longest time until the host's watchdog resets it, counted from the last report that a leader accepted.

@@ -466,7 +466,7 @@ type Alarm struct {
 // Severity returns how urgent the alarm is.
 func (a Alarm) Severity() Severity {
 	switch a.Code {
-	case AlarmSplitBrain, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink, AlarmRelay, AlarmRecoveryInstance, AlarmRestore:
+	case AlarmSplitBrain, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink, AlarmAddress, AlarmRelay, AlarmRecoveryInstance, AlarmRestore:
 		return SeverityCritical
 	}
 	return SeverityWarning

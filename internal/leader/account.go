@@ -43,6 +43,7 @@ func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
 		c.findOutdating()
 	case ft.ServicePaused, ft.ServiceUnknown:
 	}
+	c.recordAddressHooks()
 	c.findLastResort()
 	c.recordLoss(&c.guestStatus)
 	c.correctPair()

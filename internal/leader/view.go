@@ -153,6 +153,7 @@ func (in Inputs) hostAlarms(h ft.Host, hv ft.HostView, r Received) (alarms []ft.
 		}
 		return alarms, false
 	}
+	alarms = append(alarms, addressAlarms(h.Name, r.Report.AddressFailures)...)
 	if r.Report.Full != "" {
 		add(ft.AlarmDisk, r.Report.Full)
 	}

@@ -50,6 +50,7 @@ type domain struct {
 	// uplinks names the host's bridges and devices that the guest's interfaces are connected to.
 	uplinks        []string
 	attachments    []attachment // attachments lists the networks that may end at the host.
+	macs           []string     // macs are the MAC addresses of the interfaces.
 	loadedDrives   []string     // loadedDrives names the drives that contain a medium.
 	agentConnected bool         // agentConnected means that the QEMU guest agent is connected.
 }
@@ -116,6 +117,9 @@ func (doc document) parse() (domain, error) {
 	var rate uint64 // kB/s
 	for i := range x.Devices.Interfaces {
 		rate = addSat(rate, ifaceRate(x.Devices.Interfaces[i].Bandwidth))
+		if mac := x.Devices.Interfaces[i].MAC; mac != nil && mac.Address != "" {
+			d.macs = append(d.macs, strings.ToLower(mac.Address))
+		}
 		if name := uplinkOf(&x.Devices.Interfaces[i]); name != "" && !slices.Contains(d.uplinks, name) {
 			d.uplinks = append(d.uplinks, name)
 		}

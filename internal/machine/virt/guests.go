@@ -240,7 +240,7 @@ func (c *Client) guest(ctx context.Context, listed listedDomain, cached *cachedG
 		UUID: listed.uuid(), Name: dom.name,
 		State:  guestState(listed.state, listed.active()),
 		Demand: ft.Resources{CPU: dom.cpu, MemoryMiB: dom.memoryMiB, NICMbps: dom.nicMbps},
-		Pair:   dom.pairXML.pair, Group: dom.group, Sources: dom.sourcesDigest,
+		Pair:   dom.pairXML.pair, Group: dom.group, Sources: dom.sourcesDigest, MACs: dom.macs,
 	}
 	protected := cached.isProtected()
 	g.Transient = transient && g.Pair == nil

@@ -30,9 +30,12 @@ func (h *Host) GuestHardware(ctx context.Context, uuid string) (hardware wire.Gu
 			hardware.Disks = append(hardware.Disks, wire.GuestDisk{Target: k.Target, Source: k.Image})
 		}
 		for i, nic := range def.NICs {
-			hardware.Interfaces = append(hardware.Interfaces, wire.GuestInterface{MAC: fmt.Sprintf("52:54:00:00:00:%02x", i+1), Network: nic.Bridge})
+			hardware.Interfaces = append(hardware.Interfaces, wire.GuestInterface{MAC: macOf(i), Network: nic.Bridge})
 		}
 		return nil
 	})
 	return hardware, err
 }
+
+// macOf returns the MAC address of a guest's interface with the given index.
+func macOf(nic int) string { return fmt.Sprintf("52:54:00:00:00:%02x", nic+1) }

@@ -330,6 +330,9 @@ func (d *Domain) guest() ft.Guest {
 	def := d.Definition()
 	g := ft.Guest{UUID: def.UUID, Name: def.Name, State: ft.GuestShutOff, Pair: def.Pair, Group: def.Group, Demand: def.Demand, CopyGiB: def.CopyGiB, Sources: def.sources()}
 	g.HostCPU = def.HostCPU
+	for i := range def.NICs {
+		g.MACs = append(g.MACs, macOf(i))
+	}
 	for _, k := range def.Disks {
 		g.Disks = append(g.Disks, k.Target)
 	}
