@@ -247,6 +247,7 @@ func (m *Machine) finishSetup(ctx context.Context, d clusterDir, creds credentia
 			return err
 		}
 		m.say("libvirt and QEMU find their certificates under /etc/pki.")
+		m.sayTLSCommands()
 	}
 	if replaceState {
 		old, err := d.setAsideRaftDir(time.Now())

@@ -98,11 +98,20 @@ const reloadTimeout = 10 * time.Second
 func ReloadLibvirt(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
 	defer cancel()
+	for _, args := range reloadArguments(os.DirFS("/")) {
+		_ = exec.CommandContext(ctx, "virt-admin", args...).Run()
+	}
+}
+
+// reloadArguments returns the arguments of virt-admin for each daemon that is to reload its certificates. The URI names libvirtd
+// for virtproxyd too, because virt-admin derives the socket from the URI, and both daemons listen on libvirt-admin-sock.
+func reloadArguments(root fs.FS) (all [][]string) {
 	for _, daemon := range []string{"libvirtd", "virtproxyd"} {
-		if mayReload(os.DirFS("/"), daemon) {
-			_ = exec.CommandContext(ctx, "virt-admin", "-c", daemon+":///system", "server-update-tls", daemon).Run()
+		if mayReload(root, daemon) {
+			all = append(all, []string{"-c", "libvirtd:///system", "server-update-tls", daemon})
 		}
 	}
+	return all
 }
 
 // tlsFile matches the settings in the configuration of a libvirt daemon that name a TLS file.
