@@ -26,8 +26,9 @@ func MigrationPorts(root fs.FS) (first, last int) {
 func Workers(root fs.FS, socket string) int {
 	conf := "libvirtd.conf"
 	_, err := fs.Stat(root, "run/libvirt/virtqemud-sock")
-	virtqemudIsDefault := err == nil
-	if path.Base(socket) == "virtqemud-sock" || socket == "" && virtqemudIsDefault {
+	// With modular daemons, libvirt-sock only leads to virtqemud.
+	reachesVirtqemud := err == nil && (socket == "" || socket == "/run/libvirt/libvirt-sock")
+	if path.Base(socket) == "virtqemud-sock" || reachesVirtqemud {
 		conf = "virtqemud.conf"
 	}
 	settings, known := libvirtNumbers(root, conf)

@@ -43,7 +43,8 @@ func TestWorkers(t *testing.T) {
 		{"not set", "", fstest.MapFS{"etc/libvirt/libvirtd.conf": file("#max_workers = 30\nadmin_max_workers = 5\n")}, 20},
 		{"set", "", fstest.MapFS{"etc/libvirt/libvirtd.conf": file("max_workers = 40 # more\n")}, 40},
 		{"virtqemud", "", modular, 60},
-		{"the configured socket", "/run/libvirt/libvirt-sock", modular, 40},
+		{"the configured socket", "/run/other/libvirt-sock", modular, 40},
+		{"the socket of virtproxyd", "/run/libvirt/libvirt-sock", modular, 60},
 		{"not readable", "", denied{fstest.MapFS{}, hidden}, 0},
 		{"from the service's extract", "", denied{os.DirFS(extracted(t, "max_workers = 50\n")), hidden}, 50},
 	} {

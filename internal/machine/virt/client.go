@@ -264,11 +264,25 @@ func (c *Client) session(ctx context.Context) error {
 		case <-events.dead:
 			return events.cause
 		case <-tick.C:
-			if err := ping(ctx, mainConn); err != nil && !errors.As(err, new(*Error)) {
+			if err := checkAlive(ctx, mainConn); err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// checkAlive pings the daemon, and returns an error if the connection has become useless. A refusal normally proves that the daemon
+// is alive. The exception is virtproxyd, which keeps a connection open after it has lost virtqemud, and then refuses every call.
+func checkAlive(ctx context.Context, k *conn) error {
+	err := ping(ctx, k)
+	refusal, isRefused := errors.AsType[*Error](err)
+	if !isRefused {
+		return err
+	}
+	if mayBeLostDaemon(libvirt.ErrorNumber(refusal.Code)) {
+		return notConnected("connection to libvirt on %s: %s", k.socket, refusal.Message)
+	}
+	return nil
 }
 
 // eventIDs are the events that may change what we report about a guest. The event for a completed job is missing,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"net"
+	"path"
 	"strings"
 	"syscall"
 )
@@ -22,6 +23,13 @@ func (c *Client) dial(ctx context.Context) (net.Conn, string, error) {
 			return nil, c.o.Socket, c.dialError(c.o.Socket, err)
 		}
 		return nc, c.o.Socket, nil
+	}
+	if dir, name := path.Split(c.o.Socket); name == "libvirt-sock" {
+		// With modular daemons, this socket belongs to virtproxyd, which hides the restarts of virtqemud from its clients.
+		direct := dir + "virtqemud-sock"
+		if nc, err := dialUnix(ctx, direct); err == nil {
+			return nc, direct, nil
+		}
 	}
 	if c.o.Socket != "" {
 		nc, err := dialUnix(ctx, c.o.Socket)
@@ -48,9 +56,9 @@ func (c *Client) dial(ctx context.Context) (net.Conn, string, error) {
 	return nil, "", noSocket(strings.Join(sockets, " or "), "start libvirtd or virtqemud, or configure its socket")
 }
 
-func dialUnix(ctx context.Context, path string) (net.Conn, error) {
+func dialUnix(ctx context.Context, socket string) (net.Conn, error) {
 	var d net.Dialer
-	return d.DialContext(ctx, "unix", path)
+	return d.DialContext(ctx, "unix", socket)
 }
 
 func (c *Client) dialError(socket string, err error) error {
