@@ -322,7 +322,7 @@ func (c *checks) network(need ft.NetworkNeed, offer ft.HostOffer) {
 func (c *checks) ports(offer ft.HostOffer) {
 	switch {
 	case offer.Port > 0 && !offer.Listens:
-		c.fail(ft.RefusedPorts, "nothing is listening on port %d, which libvirt on other hosts connects to (libvirt.migration_uri). Start libvirtd's socket for it", offer.Port)
+		c.fail(ft.RefusedPorts, "nothing is listening on port %d, which other hosts connect to (libvirt.migration_uri). Start libvirtd-tls.socket or virtproxyd-tls.socket", offer.Port)
 	case offer.Port > 0:
 		c.ok(ft.RefusedPorts, "libvirt listens on port %d", offer.Port)
 	}

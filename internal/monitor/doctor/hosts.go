@@ -150,7 +150,7 @@ func versionsOK(r *examination) string {
 func checkHooks(r *examination) (all []Finding) {
 	f := Finding{
 		"hook", Note, "", "", "It keeps libvirt from migrating a protected guest, or starting it at boot. With SELinux it also lets QEMU write COLO's extra disk files.",
-		"install the package ftagent, or copy packaging/libvirt/ftagent-hook there, and restart libvirtd",
+		"install the package ftagent, or copy packaging/libvirt/ftagent-hook there, and restart libvirtd or virtqemud",
 	}
 	var without []ft.HostID // These hosts have neither the hook nor protected guests or replicas, so a note is enough.
 	path := ""

@@ -72,7 +72,7 @@ func probeFindings(from ft.HostID, probe wire.Probe, now time.Time) (all []Findi
 			"check libvirt.migration_uri, and on that host libvirtd-tls.socket or virtproxyd-tls.socket, its certificate (ftctl ca issue --libvirt) and firewall (" + migrationPorts + ")",
 		})
 	} else if l != nil && !l.NotAfter.IsZero() {
-		all = append(all, checkExpiry(probe.To, "libvirt's certificate", l.NotAfter, now, libvirtExpiryEffect, "ftctl ca issue "+string(probe.To)+" --libvirt, then restart libvirtd there")...)
+		all = append(all, checkExpiry(probe.To, "libvirt's certificate", l.NotAfter, now, libvirtExpiryEffect, "ftctl ca issue "+string(probe.To)+" --libvirt, then restart libvirtd or virtproxyd there")...)
 	}
 	if m := probe.Memory; m != nil && m.Error != "" {
 		all = append(all, Finding{

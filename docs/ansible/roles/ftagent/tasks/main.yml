@@ -33,6 +33,7 @@
   notify: restart ftagent
 - name: Make libvirt accept TLS connections from the other hosts
   # Stop the sockets first. Otherwise a running agent would start libvirt again through socket activation.
+  # With modular daemons, as on RHEL, use the commands for virtproxyd from install.md instead.
   ansible.builtin.shell: systemctl stop 'libvirtd*.socket' && systemctl stop libvirtd.service && systemctl enable --now libvirtd-tls.socket
   when: libvirt_pki.changed
 - name: Enable and start ftagent, which also starts the relay
