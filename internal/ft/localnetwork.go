@@ -18,8 +18,8 @@ type Attachment struct {
 	IsLocal bool
 }
 
-// SeeNetworking refers to the manual page that explains local networks.
-const SeeNetworking = `see "Networking" in man 7 ftagent`
+// SeeAddressHooks refers to the section of the manual about address hooks.
+const SeeAddressHooks = `see "Move an address with a hook" in man 7 ftagent`
 
 // LocalNetworksText says what a guest's local networks mean for its clients. networks holds values of Attachment.Name. The
 // result is empty if there are none.
@@ -31,5 +31,5 @@ func LocalNetworksText(networks []string) string {
 	if len(networks) > 1 {
 		verb = "end"
 	}
-	return fmt.Sprintf("%s %s at the host, so clients cannot follow the guest to another host without an address hook; %s", strings.Join(networks, " and "), verb, SeeNetworking)
+	return fmt.Sprintf("%s %s at the host, so clients will lose the guest when it moves; %s", strings.Join(networks, " and "), verb, SeeAddressHooks)
 }

@@ -32,6 +32,7 @@ func TestAttachments(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := migrating(nil)
 		d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, doc)} })
+		d.set(procGetState, func([]byte) reply { return reply{payload: u32(u32(nil, uint32(stateShutOff)), 1)} })
 		d.set(procNetworkByName, func([]byte) reply { return reply{payload: append(str(nil, "inner"), make([]byte, 16)...)} })
 		d.set(procNetworkXML, func([]byte) reply { return reply{payload: str(nil, "<network><bridge name='virbr7'/></network>")} })
 		c := start(t, d)

@@ -25,7 +25,7 @@ func checkLocalNetworks(r *examination) (all []Finding) {
 		all = append(all, Finding{
 			Code: "network", Severity: Note, What: fmt.Sprintf("%s ends at the host, and these guests on it have no address hook: %s", network, listFew(guestsOn[network])),
 			Why: "Clients cannot follow such a guest to another host. That does not matter if the guest makes only outgoing connections.",
-			Do:  "add an address hook; " + ft.SeeNetworking,
+			Do:  ft.SeeAddressHooks,
 		})
 	}
 	return all
@@ -43,7 +43,7 @@ func checkOtherHooks(r *examination) (all []Finding) {
 		all = append(all, Finding{
 			Code: "hook-other", Severity: Note, What: fmt.Sprintf("libvirt also runs the hook %s on %s", path, joinHosts(hostsWith[path])),
 			Why: "libvirt calls it when a replica starts or stops, but not during a switchover. If it moves a guest's address, the wrong host gets the address.",
-			Do:  "make the hook ignore replicas, or replace it with an address hook; " + ft.SeeNetworking,
+			Do:  `make the hook ignore replicas, or replace it with an address hook; see "Existing libvirt hooks" in man 7 ftagent`,
 		})
 	}
 	return all
