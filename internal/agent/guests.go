@@ -71,10 +71,13 @@ func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryR
 		}
 	}
 	spec, err := b.protection.ReadSpec(ctx, r.UUID, kind)
-	if note := ft.LocalNetworksText(b.localNetworks(ctx, r.UUID)); note != "" {
+	if err != nil {
+		return spec, err
+	}
+	if note := ft.LocalNetworksText(b.localNetworks(ctx, r.UUID, spec.Name)); note != "" {
 		spec.Notes = append(spec.Notes, note)
 	}
-	return spec, err
+	return spec, nil
 }
 
 // PromoteSecondary promotes a secondary on this host to be the serving guest, at the leader's request.

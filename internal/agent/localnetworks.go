@@ -20,14 +20,14 @@ func (b *guestAPI) withLocalNetworks(ctx context.Context, guests []ft.Guest) []f
 		g := &guests[i]
 		isProtected := g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO()
 		if isProtected && g.Pair.Role == ft.RolePrimary {
-			g.LocalNetworks = b.localNetworks(ctx, g.UUID)
+			g.LocalNetworks = b.localNetworks(ctx, g.UUID, g.Name)
 		}
 	}
 	return guests
 }
 
-// localNetworks names the networks of a guest that end at this host.
-func (b *guestAPI) localNetworks(ctx context.Context, uuid string) (names []string) {
+// localNetworks names the networks of a guest that end at this host. It returns nil for a guest with an address hook.
+func (b *guestAPI) localNetworks(ctx context.Context, uuid, name string) (names []string) {
 	hypervisor, ok := b.hypervisor.(attachmentLister)
 	if !ok {
 		return nil
@@ -36,6 +36,9 @@ func (b *guestAPI) localNetworks(ctx context.Context, uuid string) (names []stri
 		if a.IsLocal || a.Bridge != "" && hostinfo.EndsAtHost(b.info.root, a.Bridge) {
 			names = append(names, a.Name)
 		}
+	}
+	if len(names) == 0 || b.addresses.HasHook(name) {
+		return nil
 	}
 	return names
 }
