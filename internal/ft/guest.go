@@ -112,6 +112,8 @@ type Guest struct {
 	// Disks lists the disks of a mirrored guest, such as vda. It is used only on the guest's own host, to find disks that are
 	// not mirrored.
 	Disks []string `json:"-"`
+	// Images lists the images of the replicated disks of an instance of a mirrored or COLO pair. Older agents do not report it.
+	Images []DiskImage `json:"disk_images,omitempty"`
 	// LoadedDrives names the CD and floppy drives of a mirrored guest, or of its replica, that have a medium.
 	LoadedDrives []string `json:"loaded,omitempty"`
 	// Uplinks lists the host's bridges and devices to which an instance of a mirrored or COLO pair is connected. It is used

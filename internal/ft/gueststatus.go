@@ -27,6 +27,8 @@ type GuestStatus struct {
 	// Replicas lists the replicas of a guest that has `replicas_wanted`, including one that is being created. The first is on
 	// the host `replica`. The guest is `protected` as long as one replica is in sync.
 	Replicas []ReplicaStatus `json:"replicas,omitempty"`
+	// ReplicaImages lists the images of the guest's replicas. Omitted if it has none, or if their hosts have older agents.
+	ReplicaImages []ReplicaImage `json:"replica_images,omitempty"`
 	// DataGiB is the amount of data that a new replica of a mirrored guest must receive, in GiB. Omitted if it is zero or
 	// unknown.
 	DataGiB float64 `json:"data_gib,omitempty"`

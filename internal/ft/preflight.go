@@ -28,6 +28,9 @@ type GuestNeeds struct {
 	MemoryMiB int64         `json:"memory_mib"`
 	Disks     []DiskNeed    `json:"disks,omitempty"`
 	Networks  []NetworkNeed `json:"networks,omitempty"`
+	// Locations says where the disks are that a replica would have. The destination may give their images other paths. It is
+	// empty for a live migration, and if the source has an older agent.
+	Locations []DiskLocation `json:"locations,omitempty"`
 	// Reads lists the files that the guest only reads: CD images, read-only disks, its kernel and its firmware. A move does not
 	// copy them.
 	Reads []DiskNeed `json:"reads,omitempty"`
@@ -167,6 +170,8 @@ type Check struct {
 	Result CheckResult `json:"result"`
 	Host   HostID      `json:"host"` // the host that was asked
 	Text   string      `json:"text"` // the answer, in a sentence
+	// Image is the image that a new replica would have for a disk. Omitted for all other checks.
+	Image *ReplicaImage `json:"image,omitempty"`
 }
 
 // CheckResult is the result of a check.

@@ -263,7 +263,7 @@ type GuestSpec struct {
 type DiskSpec struct {
 	Target string `json:"Target"` // vda
 	Device string `json:"Device"` // QEMU's ID of the device: virtio-disk0
-	Image  string `json:"Image"`  // its path, the same on all hosts
+	Image  string `json:"Image"`  // its path on the host that describes the guest
 	Format string `json:"Format"` // qcow2 or raw
 	// Discard is true if the disk's definition lets the guest trim it. ReportsErrors is true if some failed writes are reported
 	// to the guest instead of pausing it. Both are used only on the guest's own host.

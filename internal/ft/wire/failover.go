@@ -125,6 +125,9 @@ type ProtectRequest struct {
 	Start StartSpec `json:"start,omitzero"`
 	// To is the host that will later be requested for the secondary, or empty for any host. This request only checks it.
 	To ft.HostID `json:"to,omitempty"`
+	// PreviewReplicas asks for the images that the guest's new replicas would have, if the guest gets this many replicas in all.
+	// It requires Check.
+	PreviewReplicas int `json:"preview_replicas,omitempty"`
 	// Rule is the pattern of the standing rule that caused the request. Only the leader itself sets it.
 	Rule string `json:"-"`
 	// Check makes the request a dry run.
@@ -145,6 +148,8 @@ type Protecting struct {
 	Secondary *ft.Instance `json:"secondary,omitempty"`
 	// Start is the guest's position in the start order, including the requested changes. It is omitted if the guest has none.
 	Start ft.StartOrder `json:"start,omitzero"`
+	// Images lists the images that the guest's new replicas would have. Omitted unless this is a dry run.
+	Images []ft.ReplicaImage `json:"images,omitempty"`
 	// Notes lists what the protection changes for the guest's administrator, one sentence per change.
 	Notes []string `json:"notes,omitempty"`
 }

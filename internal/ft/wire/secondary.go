@@ -36,6 +36,9 @@ type CreateSecondary struct {
 	Restarted bool `json:"restarted,omitempty"`
 	// Thin lists the disks, such as vda, that are LVM thin volumes. An older agent creates thick volumes for them.
 	Thin []string `json:"thin,omitempty"`
+	// Locations says where the primary's host has the disks. The receiving host may give their images other paths only if the
+	// field is set. An older agent rejects it, and then gets the request without it.
+	Locations []ft.DiskLocation `json:"locations,omitempty"`
 	// Drop names disks that the guest no longer has. Their images are deleted. An older agent rejects a request with this field.
 	Drop []string `json:"drop,omitempty"`
 	// ComparesLater is true if the guest's host accepts a replica whose images still have to be compared with the guest's
