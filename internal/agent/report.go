@@ -228,6 +228,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		HostFacts: ft.HostFacts{Driver: r.hypervisor.Driver(), Metrics: r.metricsAddr, Libvirt: r.libvirtAddr}, HugeApart: true, Receivers: r.notify.receivers.Public(),
 		Full: r.diskFullMessage(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
 		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
+		SpareMiB: observed.SpareMiB,
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
 	}, nil
 }

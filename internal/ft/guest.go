@@ -92,6 +92,8 @@ type Guest struct {
 	// Demand is the resources that the guest needs: its vCPUs, its maximum memory, the space for its disks that are not shared,
 	// and the inbound or outbound average bandwidth of its interfaces, whichever is larger.
 	Demand Resources `json:"demand"`
+	// Resident is true if the guest's memory is locked or preallocated, so that even a waiting replica occupies all of it.
+	Resident bool `json:"resident,omitempty"`
 	// CopyGiB is the amount of storage that a move must copy: the data on the disks that are not shared.
 	CopyGiB int64 `json:"copy_gib,omitempty"`
 	// DataGiB is the amount of data on the disks that are not shared, to a tenth of a GiB, for display.

@@ -216,7 +216,7 @@ type IfLost struct {
 	// `restarts`: the guest boots from its replica; `continues`: its secondary continues with the guest's memory; `promoted`: a
 	// program promotes its secondary; `manual`: its application or an operator must promote the secondary; `group`: it stays
 	// down, but its group has enough other members; `no-quorum`: nothing takes over, because the remaining voters are not a
-	// majority; `lost`: it stays down.
+	// majority; `no-memory`: it may stay down, because no replica's host has enough memory for it; `lost`: it stays down.
 	Impact  FailureImpact `json:"fate"`
 	Confirm bool          `json:"confirm,omitempty"` // Confirm is true if the failover is not automatic, so that an operator must run ftctl failover.
 	// Seconds from the loss of the host until the failover can begin. Omitted if unknown.
@@ -234,6 +234,7 @@ const (
 	ImpactManual     FailureImpact = "manual"
 	ImpactGroup      FailureImpact = "group"
 	ImpactNoMajority FailureImpact = "no-quorum"
+	ImpactNoMemory   FailureImpact = "no-memory"
 	ImpactLost       FailureImpact = "lost"
 )
 

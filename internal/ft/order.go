@@ -31,6 +31,8 @@ type Order struct {
 	// Strict says that a guest that becomes a COLO pair must never be unprotected during a move. For an
 	// existing pair, see its metadata.
 	Strict bool `json:"strict,omitempty"`
+	// Reserve is the policy by which the destination decides whether it has enough capacity.
+	Reserve ReservePolicy `json:"reserve,omitzero"`
 }
 
 // ExecutingHost returns the host that receives and executes the order. This is the source of a migration or, for a mirrored or

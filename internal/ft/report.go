@@ -59,6 +59,9 @@ type Report struct {
 	// HugeApart says that the host counts memory in huge pages separately, and counts all the memory that
 	// a COLO secondary uses. Older agents do neither.
 	HugeApart bool `json:"huge_apart,omitempty"`
+	// SpareMiB is the memory outside of huge pages that guests could still get according to the host's kernel. Unlike
+	// Availability.Free, it does not count memory that is only reserved. It is nil if the host does not measure its memory.
+	SpareMiB *int64 `json:"spare_mib,omitempty"`
 	// Full is set to a description if the disk that holds the agent's data directory is full. It is empty otherwise.
 	Full string `json:"full,omitempty"`
 	// Filling describes the storage pools that thin disks are about to fill.

@@ -65,6 +65,8 @@ type Observer struct {
 type Observation struct {
 	Capacity ft.Resources
 	Free     ft.Resources // zero while GuestsKnown is false
+	// SpareMiB is the result of SpareMemory, or nil if that is unknown.
+	SpareMiB *int64
 	// Guests is sorted by name and then by UUID. While the hypervisor is not responding, it contains the last known guests.
 	Guests      []ft.Guest
 	GuestsKnown bool // the hypervisor has returned its guests at least once
@@ -125,6 +127,9 @@ func (h *Observer) Observe(ctx context.Context) (Observation, error) {
 	ob := Observation{Guests: slices.Clone(h.guests), GuestsKnown: h.guestsKnown, Detail: detail, CPU: h.facts.CPU, Unable: h.facts.Unable}
 	ob.Capacity.CPU, ob.Free.CPU = h.cpu(used.CPU)
 	h.memory(used, &ob.Capacity, &ob.Free)
+	if mib, known := h.SpareMemory(); known {
+		ob.SpareMiB = &mib
+	}
 	ob.Capacity.DiskGiB, ob.Free.DiskGiB = h.disk(used.DiskGiB)
 	ob.Pools = h.growth.update(time.Now(), h.facts.Pools, h.guests)
 	ob.Capacity.NICMbps, ob.Free.NICMbps = h.nic(time.Now(), used.NICMbps)
