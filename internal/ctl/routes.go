@@ -25,11 +25,13 @@ func (a *app) switchTo(ctx context.Context, cl Cluster, names []string, target s
 	if err != nil {
 		return err
 	}
-	routes, err := a.runner(cl).Routes(ctx, pairs, target)
+	r := a.runner(cl)
+	r.Prefer = true
+	routes, err := r.Routes(ctx, pairs, target)
 	if err != nil {
 		return err
 	}
-	return a.followRoutes(ctx, cl, s, routes)
+	return a.followRoutes(ctx, r, s, routes)
 }
 
 // rebalanceBySwitching implements "ftctl rebalance --switch".
@@ -49,7 +51,7 @@ func (a *app) rebalanceBySwitching(ctx context.Context) error {
 	if len(routes) == 0 {
 		return a.Result(routesAnswer{1, routes}, "nothing to do: no switchover would balance the hosts better")
 	}
-	if err := a.followRoutes(ctx, cl, s, routes); err != nil || !a.useExitCode {
+	if err := a.followRoutes(ctx, a.runner(cl), s, routes); err != nil || !a.useExitCode {
 		return err
 	}
 	// The dry run has found something to move, and --exit-code was given.
@@ -58,8 +60,7 @@ func (a *app) rebalanceBySwitching(ctx context.Context) error {
 
 // followRoutes shows the guests' routes, asks for confirmation, and then moves one guest at a time. A route is the sequence of
 // replica moves and switchovers that takes a guest to its destination.
-func (a *app) followRoutes(ctx context.Context, cl Cluster, s ft.Status, routes []planner.Route) error {
-	r := a.runner(cl)
+func (a *app) followRoutes(ctx context.Context, r *workflow.Runner, s ft.Status, routes []planner.Route) error {
 	anyGuestMoves := false
 	for _, route := range routes {
 		// Leaves is set if the route must move a replica, which a pause prevents.

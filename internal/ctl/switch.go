@@ -44,6 +44,8 @@ the pair gets a new secondary.
 A member of a group stays where it is if its application refuses the move, for example because the
 member is the application's leader. The switchover is then retried up to two times.
 
+The destination becomes the guest's preferred host.
+
 Plans move only replicas. To move all guests off a host, use "ftctl drain --primaries".`
 
 func (a *app) switchCommand() *cobra.Command {
@@ -87,6 +89,7 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 		pairs[i] = workflow.WithBestDestination(s, p)
 	}
 	r := a.runner(cl)
+	r.Prefer = true
 	for _, p := range pairs {
 		err := a.checkWithDryRun(ctx, bindRequest(cl.StartFailover, wire.FailoverRequest{Pair: p.Name, Switch: true, To: workflow.Target(p)}))
 		if workflow.StopsSwitchover(p, err) {

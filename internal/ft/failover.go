@@ -66,6 +66,8 @@ type FailoverRecord struct {
 	// Start is the guest's position in the start order, for when several guests start together. Voters with older agents do not
 	// store this field.
 	Start StartOrder `json:"start,omitzero"`
+	// Hosts names the guest's allowed hosts and its preferred host. Omitted until the cluster's upgrade is finished.
+	Hosts GuestHosts `json:"hosts,omitzero"`
 	// StoppedWithAll is true if `ftctl stop --all` stopped the guest and it has not been started since. Voters with older
 	// agents do not store this field.
 	StoppedWithAll bool `json:"stopped_with_all,omitempty"`
@@ -144,6 +146,8 @@ type Failover struct {
 	Clean bool `json:"clean,omitempty"`
 	// Deleted is true if an administrator deleted the guest on its old host during the failover, too late to cancel the start.
 	Deleted bool `json:"deleted,omitempty"`
+	// Prefer is true if an operator has chosen the target, which therefore becomes the guest's preferred host after a success.
+	Prefer bool `json:"prefer,omitempty"`
 	// Swapped is true if a switchover succeeded and the disks on the old host have become the guest's replica.
 	Swapped bool `json:"swapped,omitempty"`
 	AuditInfo

@@ -19,6 +19,11 @@ type GuestStatus struct {
 	Group      string          `json:"group,omitempty"`   // the guest's group, if it is not in a pair
 	Host       HostID          `json:"host,omitempty"`    // the host on which the guest runs or was last seen, if known
 	Replica    HostID          `json:"replica,omitempty"` // the host of the guest's replica or secondary, if it has one
+	// PreferredHost is where the guest should normally run. Omitted unless the guest is mirrored or a COLO pair, and the
+	// cluster's upgrade is finished.
+	PreferredHost HostID `json:"preferred_host,omitempty"`
+	// AllowedHosts lists the hosts and labels to which the guest and its replicas are restricted. Omitted if all hosts are allowed.
+	AllowedHosts AllowedHosts `json:"allowed_hosts,omitempty"`
 	// Method is how QEMU mirrors the guest's writes: `quorum`, or `job` where the quorum driver is not allowed. Omitted if
 	// writes are not mirrored or the method is unknown.
 	Method Method `json:"method,omitempty"`

@@ -197,6 +197,8 @@ type Pair struct {
 	// Defined is the libvirt name of a mirrored or COLO guest that has no Primary because it is not running. It is set only on
 	// the leader.
 	Defined string `json:"-"`
+	// The hosts and labels to which a mirrored or COLO guest and its replicas are restricted. Omitted if all hosts are allowed.
+	AllowedHosts AllowedHosts `json:"allowed_hosts,omitempty"`
 	// Demand is the resources that the secondary uses on its host.
 	Demand Resources `json:"demand"`
 	// CacheMiB is the part of Demand that the secondary of a COLO pair frees when it takes over: a copy of

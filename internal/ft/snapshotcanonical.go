@@ -221,6 +221,7 @@ func appendPair(b []byte, p *Pair) []byte {
 	if p.Replicas != 0 {
 		b = appendInt(b, `, "replicas": `, int64(p.Replicas))
 	}
+	b = appendNames(b, `, "allowed_hosts": [`, p.AllowedHosts)
 	b = appendResources(b, `, "demand": `, p.Demand)
 	if p.CacheMiB != 0 {
 		b = appendInt(b, `, "cache_mib": `, p.CacheMiB)

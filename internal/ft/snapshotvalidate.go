@@ -204,6 +204,12 @@ func (p *Pair) validate() error {
 			return SnapshotErrorf("secondary", "is the primary itself: domain %q on host %q", secondary.Domain, secondary.Host)
 		}
 	}
+	if err := p.AllowedHosts.Check(); err != nil {
+		return SnapshotErrorf("allowed_hosts", "%v", err)
+	}
+	if len(p.AllowedHosts) > 0 && !p.Mechanism.IsMirroredOrCOLO() {
+		return SnapshotErrorf("allowed_hosts", "only a mirrored guest or a COLO pair can be restricted")
+	}
 	if err := p.validateSet(); err != nil {
 		return err
 	}

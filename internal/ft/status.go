@@ -427,6 +427,9 @@ type PairProtection struct {
 	Crashes Crashes `json:"crashes,omitzero"`
 	// The guest's position among the guests that start together (--priority, --after). Omitted if neither is set.
 	Start StartOrder `json:"start,omitzero"`
+	// The guest's allowed hosts (--allowed-hosts) and its preferred host (--prefer). Omitted until the cluster's upgrade is
+	// finished.
+	Hosts GuestHosts `json:"hosts,omitzero"`
 	// The CD and floppy drives, such as hdc, that would be empty after a failover, because the replica's host does not have
 	// their media. Omitted if there are none.
 	EmptyDrives []string `json:"empty_drives,omitempty"`

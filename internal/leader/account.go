@@ -136,6 +136,8 @@ func (c *statusBuilder) recordReplication() {
 	c.protection = *cmp.Or(pair.Protection, &c.protection)
 	c.guestStatus.Wanted, c.guestStatus.Replicas = c.protection.Wanted, c.protection.Replicas
 	c.guestStatus.Verified = pair.Verified()
+	c.guestStatus.PreferredHost = c.assessment.record.Hosts.Preferred
+	c.guestStatus.AllowedHosts = c.assessment.record.Hosts.Allowed
 	c.guestStatus.LagS = max(health.DisconnectedFor, health.Checkpoint).Round(time.Millisecond).Seconds()
 }
 

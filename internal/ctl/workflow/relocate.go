@@ -122,7 +122,9 @@ func (r *Runner) AnnounceRoute(ctx context.Context, p ft.PairStatus, route plann
 func (r *Runner) MoveAlongRoute(ctx context.Context, route planner.Route) (err error) {
 	currentHost := route.From
 	if route.Via != "" {
-		if err = r.switchBetween(ctx, route, route.From, route.Via); err == nil {
+		detour := *r
+		detour.Prefer = false
+		if err = detour.switchBetween(ctx, route, route.From, route.Via); err == nil {
 			currentHost = route.Via
 		}
 	}

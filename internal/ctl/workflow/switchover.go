@@ -234,8 +234,11 @@ func (r *Runner) switchBetweenJobs(ctx context.Context, p ft.PairStatus) (v wire
 
 // switchOnce starts one switchover, and waits for its result.
 func (r *Runner) switchOnce(ctx context.Context, p ft.PairStatus) (v wire.FailoverView, err error) {
+	request := wire.FailoverRequest{Pair: p.Name, Switch: true, To: Target(p), By: r.By, Reason: cmp.Or(r.Reason, "switch")}
+	// A leader that shows no preferred host cannot store one, and may reject the key.
+	request.Prefer = r.Prefer && p.Protection != nil && p.Protection.Hosts.Preferred != ""
 	err = r.afterPlan(ctx, func() error {
-		v, err = r.Cluster.StartFailover(ctx, wire.FailoverRequest{Pair: p.Name, Switch: true, To: Target(p), By: r.By, Reason: cmp.Or(r.Reason, "switch")})
+		v, err = r.Cluster.StartFailover(ctx, request)
 		return err
 	})
 	if err == nil {

@@ -42,6 +42,8 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairStatus) error {
 	}
 	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
 	request.Start = startSpecOf(s, p.Protection.Start)
+	hosts := p.Protection.Hosts
+	request.Hosts = wire.InheritedHosts(hosts)
 	plan, migrateErr := r.PlanMigration(ctx, move)
 	if migrateErr == nil {
 		_, pause := r.HostsAndPause(ctx)
@@ -52,6 +54,9 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairStatus) error {
 	}
 	if migrateErr != nil {
 		secondaryHost = ""
+	} else if r.Prefer && hosts.Preferred != "" {
+		hosts.Preferred = move.Host
+		request.Hosts = wire.InheritedHosts(hosts)
 	}
 	_, done, err := r.CheckProtect(ctx, request, pair.Replicas)
 	if err == nil && !done {

@@ -112,6 +112,8 @@ type Runner struct {
 	Reason  string        // Reason is the operator's reason for the request. It may be empty.
 	Timeout time.Duration // Timeout is how long ftctl keeps following a plan while the cluster does not respond.
 	Detach  bool          // Detach makes operations start their plans without waiting for them.
+	// Prefer makes the destination of each switchover the guest's preferred host. Only an explicit ftctl switch sets it.
+	Prefer bool
 
 	// printNote, if not nil, prints the notes about guests instead of Report.Say.
 	printNote func(format string, args ...any)

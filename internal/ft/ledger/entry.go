@@ -98,6 +98,9 @@ type Entry struct {
 	StoppedWithAll *bool `json:"stopped_with_all,omitempty"`
 	// Protect holds the guest's settings in the EntryStandalone that begins its protection.
 	Protect *ft.PairSettings `json:"protect,omitempty"`
+	// Hosts changes a guest's allowed or preferred hosts (EntryObserved). It can also accompany Protect, so that the guest is
+	// never protected without its restriction.
+	Hosts *HostsChange `json:"hosts,omitempty"`
 	// Rule accompanies Protect if a standing rule, and not an operator, begins the protection. It is the rule's pattern.
 	Rule string `json:"rule,omitempty"`
 	// Rules changes the standing rules, or what they remember about guests (EntryObserved).

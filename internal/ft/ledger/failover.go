@@ -47,6 +47,7 @@ func (l *Ledger) applyToPair(e Entry) error {
 // setRecord stores a failover record. If the record shows that an operator has started the guest from old disks, it also
 // records that (see PassedOver). The list is replaced and not modified, because clones of the ledger share it.
 func (l *Ledger) setRecord(record ft.FailoverRecord) {
+	record = l.withPreferredHost(record)
 	all := slices.Clone(l.FailoverRecords)
 	if i, ok := ft.FailoverRecordIndex(all, record.Pair); ok {
 		all[i] = record
@@ -80,6 +81,7 @@ func (l *Ledger) applyServe(e Entry) error {
 		l.recordEnded(record)
 		record.LastKnown = ft.LastKnownGuest{}
 		record.Start = ft.StartOrder{}
+		record.Hosts = ft.GuestHosts{}
 		record.Diskless = false
 		record.Unprotected = false
 		record.StoppedWithAll = false
@@ -208,6 +210,7 @@ func (l *Ledger) beginFailover(e Entry, record ft.FailoverRecord) error {
 	if record.UUID != f.UUID {
 		l.recordEnded(record)
 		record.Unprotected = false
+		record.Hosts = ft.GuestHosts{}
 	}
 	record.Replicated = f.Replicated
 	begin := func(g ownership.Guest) (ownership.Guest, error) { return g.BeginTakeover(takeoverOf(f)) }
@@ -310,6 +313,9 @@ func (l *Ledger) outdateFailedTarget(record *ft.FailoverRecord, f ft.Failover, a
 // makeTargetPrimary makes the target of a failover the pair's primary host, and lists the source as a former primary.
 func (l *Ledger) makeTargetPrimary(record *ft.FailoverRecord, f ft.Failover) {
 	record.Host = f.To
+	if f.Prefer {
+		record.Hosts.Preferred = f.To
+	}
 	record.Diskless = false
 	if l.Version < ft.LedgerMirrors || f.Replicated { // Voters below ft.LedgerMirrors do not know former primaries.
 		return

@@ -111,6 +111,9 @@ func (l *Ledger) Apply(committed ft.Term, e Entry) error {
 	if err := next.apply(e); err != nil {
 		return err
 	}
+	if err := next.changeHosts(e); err != nil {
+		return err
+	}
 	next.Leader, next.Term = e.Leader, e.Term
 	*l = next
 	return nil

@@ -21,6 +21,9 @@ func (e Entry) Needs() int {
 	if len(e.Settings) > 0 {
 		return ft.LedgerSettings
 	}
+	if e.needsGuestHosts() {
+		return ft.LedgerSettings
+	}
 	// This is the switchover of a guest that is shut off.
 	if e.Failover != nil && e.Failover.Off {
 		return ft.LedgerOwnership
@@ -100,6 +103,7 @@ func (l *Ledger) replaceWith(e Entry) error {
 	}
 	l.Version = e.Version
 	l.New = false
+	l.preferCurrentHosts()
 	if l.Cluster == "" {
 		l.Cluster = ft.ClusterID(e.Target)
 	}

@@ -160,6 +160,8 @@ type pairWire struct {
 	Waits      string         `json:"waits"`
 	Resident   bool           `json:"resident"`
 	FirstCopy  bool           `json:"first_copy"`
+
+	AllowedHosts ft.AllowedHosts `json:"allowed_hosts"`
 }
 
 type instanceWire struct {
@@ -296,6 +298,7 @@ func (w *pairWire) toPair(p *ft.Pair) (err error) {
 		Resident:   w.Resident,
 		FirstCopy:  w.FirstCopy,
 	}
+	p.AllowedHosts = w.AllowedHosts
 	if p.Primary, err = w.Primary.instance.toInstance("primary"); err != nil {
 		return err
 	}

@@ -62,6 +62,9 @@ type FailoverRequest struct {
 	// Switch asks for a switchover, in which the primary and the secondary swap roles while the guest keeps running. For a
 	// mirrored guest, only the memory is sent to the replica's host. For a COLO pair, a switchover is a drill.
 	Switch bool `json:"switch,omitempty"`
+	// Prefer makes the destination of a switchover the guest's preferred host, once the guest is there. Only an explicit
+	// `ftctl switch` sets it.
+	Prefer bool `json:"prefer,omitempty"`
 	// To is the host of the replica that should take over, if the guest has several. If it is empty, the leader picks the best
 	// replica.
 	To     ft.HostID `json:"to,omitempty"`
@@ -123,6 +126,8 @@ type ProtectRequest struct {
 	ActivityLog ft.LogMode `json:"activity_log,omitempty"`
 	// Start changes the guest's position in the start order, even if the guest is already protected.
 	Start StartSpec `json:"start,omitzero"`
+	// Hosts changes the guest's allowed hosts and its preferred host, even if the guest is already protected.
+	Hosts HostsSpec `json:"hosts,omitzero"`
 	// To is the host that will later be requested for the secondary, or empty for any host. This request only checks it.
 	To ft.HostID `json:"to,omitempty"`
 	// PreviewReplicas asks for the images that the guest's new replicas would have, if the guest gets this many replicas in all.

@@ -139,6 +139,7 @@ func (c *Core) BeginFailover(ctx context.Context, judgement Judgement, r wire.Fa
 	if err != nil {
 		return err
 	}
+	failover.Prefer = r.Switch && r.Prefer
 	// Record the risk, if any, that the operator has accepted with --force.
 	if !failover.Off {
 		failover.Detail = judgement.Verdict.ForceReason

@@ -66,7 +66,7 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 	meta := ft.PairMetadata{Name: p.Name, Role: ft.RolePrimary, Mechanism: p.Mechanism, Separation: p.Separation, SeparateBy: p.SeparateBy, Pinned: p.Pinned, Migration: p.Migration}
 	beginsProtection := p.Mechanism.IsMirroredOrCOLO() && !leader.OwnershipOf(&committed, &v, primary.UUID, p.Name).Spec.Protected
 	if beginsProtection {
-		if _, err := l.beginProtection(ctx, &v, p.Name, ft.Instance{Domain: primary.Name, Host: p.Primary.Host, UUID: primary.UUID}, meta.Settings(), ""); err != nil {
+		if _, err := l.beginProtection(ctx, &v, p.Name, ft.Instance{Domain: primary.Name, Host: p.Primary.Host, UUID: primary.UUID}, meta.Settings(), wire.ProtectRequest{}); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,8 @@ import (
 )
 
 // ChangeProtection changes the settings of a protected guest and its replicas: how far apart they must be (the separation),
-// whether a watchdog is required, and the mode of the activity log. It does nothing for a guest that is not protected.
+// whether a watchdog is required, the mode of the activity log, and the allowed and preferred hosts. It does nothing for a guest
+// that is not protected.
 func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp wire.OperationResponse, err error) {
 	l, err := b.leading()
 	if err != nil {
@@ -25,6 +26,10 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 	protected := findProtected(&v, r.Guest)
 	if protected == nil {
 		return resp, nil
+	}
+	hostsChange, err := l.hostsChangeOf(&v, protected.Pair, r.Hosts)
+	if err != nil {
+		return resp, err
 	}
 	for _, instance := range settingsToChange(&v, protected.Pair, r) {
 		switch kind := instance.settings.Mechanism; {
@@ -46,7 +51,15 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		resp.Changed = true
 	}
 	l.awaitReports(ctx, func(v *ft.View) bool { return settingsToChange(v, protected.Pair, r) == nil })
-	return resp, nil
+	if hostsChange == nil {
+		return resp, nil
+	}
+	resp.Changed = true
+	resp.Text = v.Snapshot.Called(protected.Pair) + " " + describeHostsChange(hostsChange)
+	if pair := ft.PairByName(v.Snapshot.Pairs, protected.Pair); pair != nil {
+		resp.Note = outsideAllowedNote(&v.Snapshot, *pair, hostsChange.Allowed)
+	}
+	return resp, l.storeHosts(ctx, &v, hostsChange, r.By)
 }
 
 // checkLogMode returns an error if a guest with this kind of protection cannot use the requested mode of the activity log.

@@ -46,11 +46,8 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 			Code: ft.FaultRefused, Text: fmt.Sprintf("the protection of %s is being removed, and its host has not confirmed the removal yet", r.Guest),
 			Hint: "try again when that host has been up for a few seconds",
 		}
-	// The request changes the guest's start order.
-	case r.Start != (wire.StartSpec{}):
-		return l.changeStartOrder(ctx, &v, existing.Pair, r)
 	default:
-		return l.protectAgain(ctx, &v, existing.Pair, r)
+		return l.changeProtected(ctx, &v, existing.Pair, r)
 	}
 	host, g, err := findUnprotected(&v, r)
 	if err != nil {
@@ -74,9 +71,17 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	}
 	pair := asPair(newPairNames(&v).nameFor(g), host, g.CountedAs(r.Kind), r.Separation, r.SeparateBy)
 	pair.Mechanism = r.Kind
+	var earlierHosts ft.GuestHosts
 	if existing != nil {
 		pair.Name = existing.Pair
+		earlierHosts = existing.Protection.Hosts
 	}
+	hosts, err := l.wantedHosts(&v, earlierHosts, host, r.Hosts)
+	if err != nil {
+		return wire.Protecting{}, err
+	}
+	r.Hosts = wire.InheritedHosts(hosts)
+	pair.AllowedHosts = hosts.Allowed
 	pair.Namesakes = leader.Namesakes(&v, pair)
 	deleted, blockedHost := blockingNamesake(&v, pair, r.To)
 	pair = withoutNamesake(pair, blockedHost)
@@ -91,6 +96,9 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	resp := wire.Protecting{Pair: pair.Name, Kind: r.Kind, Host: host, Restart: spec.Restart, Why: spec.Why, Notes: protectNotes(spec, host)}
 	if resp.Start, err = l.wantedStart(&v, pair.Name, ft.StartOrder{}, r.Start); err != nil {
 		return resp, err
+	}
+	if note := outsideAllowedNote(&v.Snapshot, pair, hosts.Allowed); note != "" {
+		resp.Notes = append(resp.Notes, note)
 	}
 	if blockedHost != "" {
 		resp.Notes = append(resp.Notes, fmt.Sprintf("its replica replaces that of the deleted %s on %s, whose data will be deleted", deleted.Name, blockedHost))
@@ -123,7 +131,7 @@ func (l *Controller) makePrimary(ctx context.Context, v *ft.View, protecting wir
 	guest := ft.Instance{Domain: g.Name, Host: host, UUID: g.UUID}
 	settings := ft.PairSettings{Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy, Strict: r.Strict, RequireWatchdog: r.RequireWatchdog}
 	settings.ActivityLog = r.ActivityLog
-	baseGeneration, err := l.beginProtection(ctx, v, name, guest, settings, r.Rule)
+	baseGeneration, err := l.beginProtection(ctx, v, name, guest, settings, r)
 	if err != nil {
 		return err
 	}
@@ -170,14 +178,17 @@ func (l *Controller) checkProtectable(ctx context.Context, v *ft.View, pair ft.P
 }
 
 // beginProtection records in the ledger that a guest is to be protected. It returns the generation above which the guest's new
-// replicas are numbered. rule is the pattern of the standing rule that protects the guest, or empty if an operator does.
-func (l *Controller) beginProtection(ctx context.Context, v *ft.View, pair string, guest ft.Instance, settings ft.PairSettings, rule string) (int, error) {
+// replicas are numbered. Of the request, it stores the standing rule and the hosts, which the caller has validated.
+func (l *Controller) beginProtection(ctx context.Context, v *ft.View, pair string, guest ft.Instance, settings ft.PairSettings, r wire.ProtectRequest) (int, error) {
 	entries, baseGeneration, err := leader.Protect(time.Now(), new(l.Voter.Ledger()), v, pair, guest, settings)
 	if err != nil {
 		return 0, err
 	}
 	for i := range entries {
-		entries[i].Rule = rule
+		entries[i].Rule = r.Rule
+		if entries[i].Protect != nil {
+			entries[i].Hosts = firstHostsChange(pair, guest, r.Hosts)
+		}
 	}
 	return baseGeneration, writeFault(l.writeAll(ctx, entries), "the protection begins")
 }

@@ -1,0 +1,102 @@
+package ft
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// GuestHosts says where a mirrored or COLO guest may run, and where it should normally run. The cluster state stores it from
+// LedgerSettings on.
+type GuestHosts struct {
+	// The hosts to which the guest and its replicas are restricted. Omitted if all hosts are allowed.
+	Allowed AllowedHosts `json:"allowed,omitempty"`
+	// The host on which the guest was protected, or that an operator has chosen since. Omitted until the cluster's upgrade is
+	// finished.
+	Preferred HostID `json:"preferred,omitempty"`
+}
+
+// AllowedHosts restricts a guest and its replicas to the hosts that match at least one of its selectors. A selector is the name
+// of a host, or a label such as rack=r1 or licence=windows. An empty list allows all hosts.
+type AllowedHosts []string
+
+// allowedHostsMax limits the number of selectors, which are compared with every host in each plan.
+const allowedHostsMax = 64
+
+// Check returns an error if a selector is malformed. It does not check that such hosts exist.
+func (a AllowedHosts) Check() error {
+	if len(a) > allowedHostsMax {
+		return fmt.Errorf("%d selectors are more than %d; give the hosts a label instead", len(a), allowedHostsMax)
+	}
+	for _, selector := range a {
+		names := []string{selector}
+		if key, path, isLabel := strings.Cut(selector, "="); isLabel {
+			names = append(strings.Split(path, "/"), key)
+		}
+		if slices.ContainsFunc(names, func(name string) bool { return CheckName(name) != nil }) {
+			return fmt.Errorf("%q is neither the name of a host nor a label such as licence=windows", selector)
+		}
+	}
+	return nil
+}
+
+// Sorted returns the selectors in the form in which they are stored: sorted, without duplicates, and nil if there are none.
+func (a AllowedHosts) Sorted() AllowedHosts {
+	return slices.Compact(slices.Sorted(slices.Values(a)))
+}
+
+// String returns the selectors as --allowed-hosts accepts them.
+func (a AllowedHosts) String() string { return strings.Join(a, ",") }
+
+// Permits reports whether the guest and its replicas may be on a host.
+func (a AllowedHosts) Permits(h *Host) bool {
+	return len(a) == 0 || slices.ContainsFunc(a, h.matches)
+}
+
+// matches reports whether a selector of AllowedHosts names the host. A fault domain is given by its path, such as dc1/r1, or by
+// the end of that path. For a label with several values, one of them must match.
+func (h *Host) matches(selector string) bool {
+	key, value, isLabel := strings.Cut(selector, "=")
+	if !isLabel {
+		return string(h.Name) == selector
+	}
+	i := slices.IndexFunc(Levels(), func(level Level) bool { return level.String() == key })
+	if i < 0 {
+		return slices.Contains(h.Labels.More.Values(key), value)
+	}
+	level := Levels()[i]
+	// Without the label, the host's path would end with the name of a wider fault domain.
+	if level != LevelHost && h.Labels.At(level) == "" {
+		return false
+	}
+	return strings.HasSuffix("/"+string(h.Domain(level)), "/"+value)
+}
+
+// Permits reports whether the pair's guest may be on the host with the given name. If the guest is restricted, a host that is
+// not among hosts is not permitted, because its labels are unknown.
+func (p *Pair) Permits(hosts []Host, name HostID) bool {
+	if len(p.AllowedHosts) == 0 {
+		return true
+	}
+	i := slices.IndexFunc(hosts, func(h Host) bool { return h.Name == name })
+	return i >= 0 && p.AllowedHosts.Permits(&hosts[i])
+}
+
+// DisallowedHosts returns the hosts on which the guest or one of its replicas is, although they are not allowed. The guest's own
+// host comes first.
+func (p *Pair) DisallowedHosts(hosts []Host) (names []HostID) {
+	if len(p.AllowedHosts) == 0 {
+		return nil
+	}
+	copies := p.Secondaries()
+	if guest := cmp.Or(p.Primary, p.Off); guest != nil {
+		copies = slices.Insert(copies, 0, *guest)
+	}
+	for _, instance := range copies {
+		if !p.Permits(hosts, instance.Host) {
+			names = append(names, instance.Host)
+		}
+	}
+	return names
+}

@@ -1,0 +1,63 @@
+package ledger
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// From ft.LedgerSettings on, the failover record of each mirrored or COLO guest names its allowed hosts and its preferred host.
+// The preferred host starts as the guest's own host. Afterwards only an operator changes it, with a HostsChange or with a
+// switchover that has ft.Failover.Prefer set.
+
+// HostsChange changes the allowed hosts of a guest, its preferred host, or both.
+type HostsChange struct {
+	Pair string `json:"pair"`
+	UUID string `json:"uuid"`
+	// SetsAllowed is true if Allowed replaces the guest's allowed hosts. An empty list then allows all hosts.
+	SetsAllowed bool            `json:"sets_allowed,omitempty"`
+	Allowed     ft.AllowedHosts `json:"allowed,omitempty"`
+	Preferred   ft.HostID       `json:"preferred,omitempty"` // Preferred is empty if the preferred host does not change.
+}
+
+// changeHosts applies Entry.Hosts. It returns ErrSuperseded if the pair no longer belongs to the guest.
+func (l *Ledger) changeHosts(e Entry) error {
+	change := e.Hosts
+	if change == nil {
+		return nil
+	}
+	record := l.FailoverRecord(change.Pair)
+	if record.UUID != change.UUID {
+		return fmt.Errorf("ledger hosts of %s: %w", change.Pair, ErrSuperseded)
+	}
+	if change.SetsAllowed {
+		record.Hosts.Allowed = change.Allowed
+	}
+	if change.Preferred != "" {
+		record.Hosts.Preferred = change.Preferred
+	}
+	l.setRecord(record)
+	return nil
+}
+
+// withPreferredHost returns a record in which a guest that has no preferred host yet prefers its current host.
+func (l *Ledger) withPreferredHost(record ft.FailoverRecord) ft.FailoverRecord {
+	if l.Version >= ft.LedgerSettings && !record.Replicated && record.Hosts.Preferred == "" {
+		record.Hosts.Preferred = record.Host
+	}
+	return record
+}
+
+// preferCurrentHosts gives the guests that an older version has protected their preferred hosts, when the version is raised.
+func (l *Ledger) preferCurrentHosts() {
+	l.FailoverRecords = slices.Clone(l.FailoverRecords)
+	for i, record := range l.FailoverRecords {
+		l.FailoverRecords[i] = l.withPreferredHost(record)
+	}
+}
+
+// needsGuestHosts reports whether an entry changes allowed or preferred hosts.
+func (e Entry) needsGuestHosts() bool {
+	return e.Hosts != nil || e.Failover != nil && e.Failover.Prefer
+}

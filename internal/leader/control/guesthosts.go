@@ -1,0 +1,125 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
+)
+
+// This file stores a guest's allowed hosts and its preferred host in the ledger, the replicated cluster state. No host is
+// involved, so both can be changed while the guest is shut off or down.
+
+// wantedHosts validates a request for allowed and preferred hosts, and returns the values that would result.
+func (l *Controller) wantedHosts(v *ft.View, current ft.GuestHosts, guestHost ft.HostID, spec wire.HostsSpec) (ft.GuestHosts, error) {
+	if spec == (wire.HostsSpec{}) {
+		return current, nil
+	}
+	if err := checkFinishedUpgrade(new(l.Voter.Ledger()), ft.LedgerSettings, "allowed and preferred hosts"); err != nil {
+		return current, err
+	}
+	return leader.WantedHosts(&v.Snapshot, current, guestHost, spec)
+}
+
+// hostsChangeOf validates a request for a protected guest, and returns the change to store. It returns nil if the guest already
+// has the requested values.
+func (l *Controller) hostsChangeOf(v *ft.View, pair string, spec wire.HostsSpec) (*ledger.HostsChange, error) {
+	record := l.failoverRecord(pair)
+	wanted, err := l.wantedHosts(v, record.Hosts, record.Host, spec)
+	if err != nil {
+		return nil, err
+	}
+	change := hostsChangeBetween(record.Hosts, wanted)
+	if change == nil {
+		return nil, nil
+	}
+	if record.Revision == 0 {
+		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state has no record of " + v.Snapshot.Called(pair) + " yet", Hint: "try again when it is running", NotApplied: true}
+	}
+	change.Pair, change.UUID = pair, record.UUID
+	return change, nil
+}
+
+// hostsChangeBetween returns the change from one value to another, without the guest's identity. It returns nil if they are equal.
+func hostsChangeBetween(current, wanted ft.GuestHosts) *ledger.HostsChange {
+	var change ledger.HostsChange
+	if !slices.Equal(current.Allowed, wanted.Allowed) {
+		change.SetsAllowed, change.Allowed = true, wanted.Allowed
+	}
+	if current.Preferred != wanted.Preferred {
+		change.Preferred = wanted.Preferred
+	}
+	if !change.SetsAllowed && change.Preferred == "" {
+		return nil
+	}
+	return &change
+}
+
+// storeHosts commits a change, which may be nil, together with an event that describes it.
+func (l *Controller) storeHosts(ctx context.Context, v *ft.View, change *ledger.HostsChange, by string) error {
+	if change == nil {
+		return nil
+	}
+	event := ft.Event{Kind: ft.EventOperator, Pair: change.Pair, Text: v.Snapshot.Called(change.Pair) + " " + describeHostsChange(change)}
+	entry := ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: ft.AuditInfo{By: by}, Hosts: change, Events: []ft.Event{event}}
+	return writeFault(l.Write(ctx, entry), "the allowed and preferred hosts were changed")
+}
+
+// describeHostsChange returns a text that can follow the guest's name.
+func describeHostsChange(change *ledger.HostsChange) string {
+	var parts []string
+	if change.SetsAllowed {
+		parts = append(parts, "is allowed on "+cmp.Or(change.Allowed.String(), "all hosts"))
+	}
+	if change.Preferred != "" {
+		parts = append(parts, "prefers "+string(change.Preferred))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// outsideAllowedNote returns a sentence that names the copies of a guest that a restriction excludes. It returns an empty string
+// if there are none.
+func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) string {
+	pair.AllowedHosts = allowed
+	hosts := pair.DisallowedHosts(s.Hosts)
+	if len(hosts) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the allowed hosts exclude its current place on %s; run ftctl rebalance to move it", text.List(hosts))
+}
+
+// firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest is not
+// restricted and prefers its own host, which is the ledger's default.
+func firstHostsChange(pair string, guest ft.Instance, validated wire.HostsSpec) *ledger.HostsChange {
+	wanted := ft.GuestHosts{Allowed: validated.AllowedHosts(), Preferred: *cmp.Or(validated.Preferred, &guest.Host)}
+	change := hostsChangeBetween(ft.GuestHosts{Preferred: guest.Host}, wanted)
+	if change != nil {
+		change.Pair, change.UUID = pair, guest.UUID
+	}
+	return change
+}
+
+// changeProtected answers a request to protect a guest that is already protected. It applies the start order and the hosts of the
+// request, so that repeating a request gives the same result as the first one.
+func (l *Controller) changeProtected(ctx context.Context, v *ft.View, pair string, r wire.ProtectRequest) (resp wire.Protecting, err error) {
+	change, err := l.hostsChangeOf(v, pair, r.Hosts)
+	if err != nil {
+		return resp, err
+	}
+	if r.Start != (wire.StartSpec{}) {
+		resp, err = l.changeStartOrder(ctx, v, pair, r)
+	} else {
+		resp, err = l.protectAgain(ctx, v, pair, r)
+	}
+	if err != nil || r.Check {
+		return resp, err
+	}
+	return resp, l.storeHosts(ctx, v, change, r.By)
+}

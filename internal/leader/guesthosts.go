@@ -1,0 +1,85 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// This file validates an operator's choice of a guest's allowed hosts and of its preferred host.
+
+// WantedHosts applies a request to a guest's current allowed and preferred hosts, and returns the result. guestHost is where
+// the guest is now. Only values that change are compared with the cluster, so a request can be repeated after a host has left.
+func WantedHosts(s *ft.Snapshot, current ft.GuestHosts, guestHost ft.HostID, spec wire.HostsSpec) (ft.GuestHosts, error) {
+	wanted := current
+	if spec.Allowed != nil {
+		wanted.Allowed = spec.Allowed.Sorted()
+	}
+	if spec.Preferred != nil {
+		wanted.Preferred = *spec.Preferred
+	}
+	if wanted.Preferred == "" {
+		wanted.Preferred = guestHost
+	}
+	if err := wanted.Allowed.Check(); err != nil {
+		return current, badAllowedHosts(err.Error(), "")
+	}
+	if spec.Inherited {
+		return wanted, nil
+	}
+	if err := CheckAllowedHosts(s, current.Allowed, wanted.Allowed); err != nil {
+		return current, err
+	}
+	namesHost := spec.Preferred != nil && *spec.Preferred != ""
+	if namesHost && wanted.Preferred != current.Preferred {
+		return wanted, checkPreferredHost(s, wanted)
+	}
+	return wanted, nil
+}
+
+// CheckAllowedHosts returns an error if a new restriction is probably a mistake, because one of its new selectors matches no
+// host, or because it leaves no host for a replica.
+func CheckAllowedHosts(s *ft.Snapshot, current, wanted ft.AllowedHosts) error {
+	if len(wanted) == 0 || slices.Equal(current, wanted) {
+		return nil
+	}
+	for _, selector := range wanted {
+		if !slices.Contains(current, selector) && len(permittedHosts(s, ft.AllowedHosts{selector})) == 0 {
+			return badAllowedHosts(fmt.Sprintf("%q matches no host that can run guests", selector), "ftctl hosts -o wide lists the hosts and their labels")
+		}
+	}
+	if hosts := permittedHosts(s, wanted); len(hosts) < 2 {
+		return badAllowedHosts(fmt.Sprintf("%q matches fewer than two hosts, so the guest could have no replica", wanted.String()), "allow at least two hosts in different fault domains")
+	}
+	return nil
+}
+
+// checkPreferredHost returns an error unless the preferred host exists, and the guest may run there.
+func checkPreferredHost(s *ft.Snapshot, wanted ft.GuestHosts) error {
+	if all := permittedHosts(s, nil); !slices.Contains(all, wanted.Preferred) {
+		advice := text.Suggest(string(wanted.Preferred), all, "see ftctl hosts")
+		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("the preferred host %q is not a host that can run guests", wanted.Preferred), Hint: advice}
+	}
+	if !slices.Contains(permittedHosts(s, wanted.Allowed), wanted.Preferred) {
+		why := fmt.Sprintf("the preferred host %s is not among the allowed hosts, %v", wanted.Preferred, wanted.Allowed)
+		return &ft.Fault{Code: ft.FaultInput, Text: why, Hint: "prefer another host, or change --allowed-hosts"}
+	}
+	return nil
+}
+
+// permittedHosts returns the hosts that a restriction permits, without the witnesses, which run no guests.
+func permittedHosts(s *ft.Snapshot, allowed ft.AllowedHosts) (names []ft.HostID) {
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; !h.Witness && allowed.Permits(h) {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
+
+func badAllowedHosts(why, hint string) error {
+	return &ft.Fault{Code: ft.FaultInput, Text: "allowed hosts: " + why, Hint: hint}
+}
