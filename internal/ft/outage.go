@@ -54,6 +54,8 @@ type Outage struct {
 	// Number of replicated pairs that their application or an operator must promote.
 	Wait int `json:"wait"`
 	Down int `json:"down"` // number of pairs without a surviving secondary that could take over
+	// Number of mirrored guests that may stay down, because the hosts of their replicas have too little memory.
+	NoMemory int `json:"no_memory,omitempty"`
 	// Number of guests with a replica elsewhere whose hosts currently do not report whether it is in sync, for example while an
 	// agent restarts.
 	Unconfirmed int `json:"unconfirmed,omitempty"`
@@ -82,9 +84,9 @@ func (o *Outage) Harmed() bool {
 // stayDown counts the guests that stay down.
 func (o *Outage) stayDown() int {
 	if o.Unpaired == nil {
-		return o.Down
+		return o.Down + o.NoMemory
 	}
-	return o.Down + *o.Unpaired
+	return o.Down + o.NoMemory + *o.Unpaired
 }
 
 // compareHarm returns a positive number if o is worse than other, a negative number if it is better, and 0 if they are equally
@@ -116,7 +118,7 @@ func (s *Status) Paused() bool { return s.Controls != nil && s.Controls.Pause !=
 // host. hosts is the result of HostsByName.
 func (s *Status) IfLost(hosts map[HostID]*HostStatus, p *PairStatus, lost func(HostID) bool) IfLost {
 	gone := func(h HostID) bool { return lost(h) || hosts[h] != nil && hosts[h].State == StateDead }
-	result := IfLost{Impact: p.FailureImpact(p.Primary != nil && p.secondarySurvives(gone))}
+	result := IfLost{Impact: p.impactWithout(gone)}
 	terms := s.Failover
 	if terms == nil || result.Impact == ImpactLost || result.Impact == ImpactManual {
 		return result
@@ -124,6 +126,9 @@ func (s *Status) IfLost(hosts map[HostID]*HostStatus, p *PairStatus, lost func(H
 	survivingVoters := len(slices.DeleteFunc(slices.Clone(terms.Voters), gone))
 	if 2*survivingVoters <= len(terms.Voters) && slices.ContainsFunc(terms.Voters, lost) {
 		return IfLost{Impact: ImpactNoMajority}
+	}
+	if result.Impact == ImpactNoMemory {
+		return result
 	}
 	result.Confirm = terms.Mode != "auto" || s.Paused() || p.Confirm
 	result.AfterS = terms.LostAfterS
@@ -202,10 +207,10 @@ func (s *Status) outages(lossCount int, lossOf map[HostID]int) []Outage {
 			}
 		}
 		if lost {
-			secondarySurvives := p.secondarySurvives(func(h HostID) bool { return dead[h] || lostWithPrimary(h) })
+			gone := func(h HostID) bool { return dead[h] || lostWithPrimary(h) }
 			// This guest is lost itself, so take it out of the count that is added below.
 			results[index].Paused -= btoi(needsLeader)
-			results[index].addLostPrimary(p, secondarySurvives, cmp.Or(p.StartsAfterS, s.Failover.startDelay(startsAfter[p.Primary.Host])))
+			results[index].addLostPrimary(p, gone, cmp.Or(p.StartsAfterS, s.Failover.startDelay(startsAfter[p.Primary.Host])))
 		}
 	}
 	for i := range s.Groups {
@@ -259,17 +264,17 @@ func (f *FailoverTerms) startDelay(hostDelay float64) float64 {
 	return max(f.LostAfterS, f.PromoteAfterS, hostDelay)
 }
 
-// addLostPrimary adds a pair whose primary is lost to the outage. waitS is the number of seconds until a mirrored guest could
-// start elsewhere.
-func (o *Outage) addLostPrimary(p *PairStatus, secondarySurvives bool, waitS float64) {
+// addLostPrimary adds a pair whose primary is lost to the outage. gone is true for the hosts that do not survive, and waitS is the
+// number of seconds until a mirrored guest could start elsewhere.
+func (o *Outage) addLostPrimary(p *PairStatus, gone func(HostID) bool, waitS float64) {
 	if p.Protection != nil && p.Protection.CrashCost != nil {
 		o.CrashCost = o.CrashCost.Plus(*p.Protection.CrashCost)
 	}
-	if secondarySurvives && p.Protection != nil && p.Protection.State == ProtectionUnknown {
+	if p.secondarySurvives(gone) && p.Protection != nil && p.Protection.State == ProtectionUnknown {
 		o.Unconfirmed++
 		return
 	}
-	switch p.FailureImpact(secondarySurvives) {
+	switch p.impactWithout(gone) {
 	case ImpactRestarts:
 		if o.StartAgain == 0 || waitS < o.StartAgainS {
 			o.StartAgainS = waitS
@@ -282,6 +287,8 @@ func (o *Outage) addLostPrimary(p *PairStatus, secondarySurvives bool, waitS flo
 		o.Promote++
 	case ImpactManual:
 		o.Wait++
+	case ImpactNoMemory:
+		o.NoMemory++
 	default:
 		o.Down++
 	}

@@ -122,6 +122,9 @@ type Status struct {
 	Rules []StandingRule `json:"rules,omitempty"`
 	// True if all voters are upgraded, so that `ftctl cluster finish-upgrade` can move the cluster state to the new version.
 	CanFinishUpgrade bool `json:"can_finish_upgrade,omitempty"`
+	// The total size of the additional mirrored guests, with one replica each, that the cluster can hold and still survive the
+	// loss of any one fault domain. Omitted if the leader is too old to report it.
+	Headroom *Compute `json:"headroom,omitempty"`
 	// WorstLoss is the effect of losing the fault domain whose loss would be worst. Omitted if no guest would stop.
 	WorstLoss *Outage `json:"worst_loss,omitempty"`
 }
@@ -235,6 +238,8 @@ type HostStatus struct {
 	RA float64 `json:"ra"`
 	// Detail is a problem with the host, such as a libvirt that does not answer.
 	Detail string `json:"detail,omitempty"`
+	// How the host's memory and vCPUs are divided. Omitted if its capacity is unknown, or the leader is too old to report this.
+	Usage *HostUsage `json:"usage,omitempty"`
 	HostFacts
 	Primaries   int `json:"primaries"`   // number of primaries on the host
 	Secondaries int `json:"secondaries"` // number of secondaries on the host
@@ -297,6 +302,9 @@ type PairStatus struct {
 	Stopped Service `json:"stopped,omitempty"`
 	// How well a mirrored or COLO pair is currently protected. Omitted for other kinds of pairs, and with --from-dump.
 	Protection *PairProtection `json:"protection,omitempty"`
+	// The replicas whose hosts would not have enough memory or vCPUs to start the guest after the loss of one fault domain.
+	// Omitted if there are none.
+	Shortages []ReplicaShortage `json:"shortages,omitempty"`
 	// Promotes says that the host of a replicated pair's secondary has a program to promote it.
 	Promotes bool `json:"promotes,omitempty"`
 	// How the secondary of a replicated pair is migrated. Omitted if the configuration of its host applies.
