@@ -36,8 +36,8 @@ func hasSets(release string) bool {
 	return slices.Index(releases, release) >= slices.Index(releases, "766b3a25")
 }
 
-// hasNewestLedger reports whether a new cluster of a release has no upgrade to finish.
-func hasNewestLedger(release string) bool {
+// hasOwnership reports whether a new cluster of a release starts with ft.LedgerOwnership.
+func hasOwnership(release string) bool {
 	return slices.Index(releases, release) >= slices.Index(releases, "5e5d5052")
 }
 

@@ -3,6 +3,7 @@
 package mixed
 
 import (
+	"fmt"
 	"strings"
 
 	"ftagent/internal/cluster/api"
@@ -20,10 +21,10 @@ func (c *cluster) ledgerVersion(h string) int {
 	return is.Ledger.Has
 }
 
-func (c *cluster) awaitNewestLedger() {
+func (c *cluster) awaitLedger(version int) {
 	c.t.Helper()
 	for _, h := range voters {
-		c.until("host-"+h+" has the newest ledger", func() bool { return c.ledgerVersion(h) == ft.LedgerNewest })
+		c.until(fmt.Sprintf("the ledger of host-%s has version %d", h, version), func() bool { return c.ledgerVersion(h) == version })
 	}
 }
 
@@ -57,7 +58,7 @@ func (c *cluster) finishUpgrade() {
 	c.until("the ledger keeps an older version", func() bool { return c.ledgerVersion("a") == ft.LedgerMirrors })
 	c.until("the status asks for the command", func() bool { return c.status().CanFinishUpgrade })
 	c.must(today, "cluster", "finish-upgrade", "--yes")
-	c.awaitNewestLedger()
+	c.awaitLedger(ft.LedgerNewest)
 	c.must(older, "rebalance", "--yes")
 
 	c.log("a voter goes back all the same")
@@ -66,7 +67,7 @@ func (c *cluster) finishUpgrade() {
 	c.until("an alarm", c.alarmsOfVersion)
 	c.drain(today)
 	c.start(today, "e")
-	c.awaitNewestLedger()
+	c.awaitLedger(ft.LedgerNewest)
 	c.lead("e")
 	c.until("no alarm", func() bool { return !c.alarmsOfVersion() })
 	c.whole()

@@ -30,8 +30,8 @@ func TestMixedVersions(t *testing.T) {
 			t.Parallel() // they mostly wait
 			newCluster(t, map[string]string{older: then, today: now}, copySpeed).upgradeAndRollBack(release)
 		})
-		if hasNewestLedger(release) {
-			continue
+		if hasOwnership(release) {
+			continue // see TestSettingsAfterAnUpgrade
 		}
 		t.Run(release+" is finished", func(t *testing.T) {
 			t.Parallel()
@@ -71,8 +71,8 @@ func (c *cluster) upgradeAndRollBack(release string) {
 
 	c.log("all are new")
 	c.must(today, "rebalance", "--yes", "--even")
-	if hasNewestLedger(release) {
-		c.awaitNewestLedger()
+	if hasOwnership(release) {
+		c.awaitLedger(ft.LedgerOwnership)
 	}
 	c.answers()
 	c.pairs()

@@ -1,0 +1,46 @@
+//go:build lab
+
+package lab
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// A cluster setting is still in effect after the leader's host has lost power, and when that host is the leader again.
+func TestASettingSurvivesTheLossOfTheLeader(t *testing.T) {
+	const key = "failover.mode"
+	eventually(t, time.Minute, "the setting is accepted", func() error {
+		if _, errs, code := ftctl(t, "host-b", "config", "set", key, "off"); code != 0 {
+			return errors.New(errs)
+		}
+		return nil
+	})
+	t.Cleanup(func() { must(t, "config", "unset", key) })
+	lost := leaderOf(t, "host-b")
+	lab(t, "crash", string(lost))
+	wantOff := func(isLeader func(ft.HostID) bool) {
+		t.Helper()
+		var s ft.Status
+		eventually(t, time.Minute, "the next leader", func() (err error) {
+			s, err = status(t, "host-b")
+			if err == nil && (s.Leader == nil || !isLeader(*s.Leader)) {
+				err = fmt.Errorf("the leader is %v", s.Leader)
+			}
+			return err
+		})
+		if got := must(t, "config", "get", key); strings.TrimSpace(got) != "off" || s.Failover.Mode != "off" {
+			errorf(t, "under %s, %s is %q, and %q in the status; want off", *s.Leader, key, got, s.Failover.Mode)
+		}
+	}
+	wantOff(func(h ft.HostID) bool { return h != lost })
+
+	lab(t, "up")
+	lead(t, lost)
+	wantOff(func(h ft.HostID) bool { return h == lost })
+}
