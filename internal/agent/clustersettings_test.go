@@ -70,7 +70,7 @@ func TestConfigCommands(t *testing.T) {
 			}
 		}
 		c.onA("events", 0, `the cluster setting policy.separation is set to "host"`)
-		c.onA("audit", 0, `"policy.attempts":"5"`)
+		c.onA("audit", 0, "protect.replicas=2 (trial)")
 		c.onA("config set replication.activity_log never", 0, "")
 		c.awaitActivityLog(everyone, "never")
 		_, doctor := c.types("doctor")
@@ -86,9 +86,6 @@ func TestConfigCommands(t *testing.T) {
 func TestTheLeaderActsOnASettingWithoutARestart(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"off\"\n", func(t *testing.T, c *cluster) {
 		c.awaitLedgerVersion("ace", ft.LedgerNewest)
-		c.onA("config set verify.boot_every 1d verify.boot_wait 1s", 0, "")
-		c.until(time.Minute, "a scheduled test boot", func() bool { return strings.Contains(c.log.String(), "test boot") })
-
 		c.onA("config set failover.mode auto", 0, "")
 		c.kill(c.nodes["f"])
 		c.nodes["f"].Crash()

@@ -39,9 +39,10 @@ func (a *app) bundleCommand() *cobra.Command {
 		Use:   "bundle [FILE|-]",
 		Short: "Collect status, logs, configuration and versions for a bug report",
 		Long: `Writes a tar.gz file with the information needed to diagnose a problem. It contains the status,
-events, audit log, history, plans, voters, the findings of "ftctl doctor", a cluster dump from which
-the same plans can be reproduced, and this host's log and configuration. The file errors.txt lists
-anything that could not be collected. Run the command as root. It also works if the cluster is down.
+events, audit log, history, plans, voters, cluster settings, the findings of "ftctl doctor", a cluster
+dump from which the same plans can be reproduced, and this host's log and configuration. The file
+errors.txt lists anything that could not be collected. Run the command as root. It also works if the
+cluster is down.
 
 Passwords, keys, tokens and the comments in the configuration are always removed. --anonymous also
 replaces the names of hosts, guests, fault domains and users, and all addresses, consistently in all
@@ -232,6 +233,7 @@ func (b *bundle) collectCluster(ctx context.Context, c Cluster) {
 		{"plans.json", func() (any, error) { return c.Plans(ctx) }},
 		{"run.json", func() (any, error) { return c.Run(ctx, workflow.CurrentRun) }},
 		{"voters.json", func() (any, error) { return c.Voters(ctx) }},
+		{"config.json", func() (any, error) { return c.Config(ctx) }},
 		{"hosts.json", func() (any, error) { return c.Checkups(ctx) }},
 	} {
 		v, err := f.get()

@@ -94,16 +94,16 @@ var tables = map[string]string{
 	"libvirt":        "How the agent and other hosts reach this host's libvirt.",
 	"migration":      "Live migration of guests. You can override five of these settings for a single replicated pair with `ftctl pair set`.",
 	"protect":        "Defaults for `ftctl protect`, and how protected guests are managed afterwards.",
-	"verify":         "Scheduled verification, which compares mirrored guests with their replicas as `ftctl verify` does, and scheduled test boots. Use the same values on all voters.",
+	"verify":         "Scheduled verification, which compares mirrored guests with their replicas as `ftctl verify` does, and scheduled test boots. Use the same values on all voters, or `ftctl config set`.",
 	"colo":           "COLO pairs, which QEMU runs in lock-step. `bandwidth` also applies to mirrored guests.",
 	"replication":    "The network over which guests reach their replicas and COLO secondaries on this host.",
-	"failover":       "What happens when the host of a protected guest is lost. Use the same values on all hosts.",
+	"failover":       "What happens when the host of a protected guest is lost. Use the same values on all hosts. `ftctl config set` accepts `mode` and `require_watchdog`.",
 	"promotion":      "How this host promotes the secondary of a replicated pair. See [Replicated pairs and groups](pairs.md#provide-a-promotion-program).",
 	"group":          "Programs that decide whether a member of a group may be moved. See [Replicated pairs and groups](pairs.md#transfer-the-applications-leadership-before-a-move).",
-	"policy":         "The placement policy. The current leader applies the policy from its own file, so use the same values on all voters.",
+	"policy":         "The placement policy. The current leader applies it, so use the same values on all voters, or `ftctl config set`.",
 	"policy.weights": "Hosts are compared by a weighted measure of their free resources (RA). These settings are the weights.",
 	"policy.limits":  "How many migrations may run at the same time.",
-	"auto":           "Limits for automatic rebalancing (`policy.mode = \"auto\"`), and the mass-failure brake. Use the same values on all voters.",
+	"auto":           "Limits for automatic rebalancing (`policy.mode = \"auto\"`), and the mass-failure brake. Use the same values on all voters, or `ftctl config set`.",
 	"log":            "The log, which the agent writes to standard error.",
 }
 
@@ -126,6 +126,9 @@ such as those of a newer version, and logs a warning for each.
 
 To apply changes to the labels, the notification receivers or ´host.cordoned´, run ´systemctl reload ftagent´, which sends SIGHUP. For any other
 setting, restart the agent. A restart does not affect running guests.
+
+A value that you [set for the whole cluster](setup.md#change-a-setting-for-the-whole-cluster) with ´ftctl config set´ overrides the file, and needs no
+restart. ´ftctl config list´ shows the settings for which this is possible.
 
 ## Values
 

@@ -22,6 +22,9 @@ such as those of a newer version, and logs a warning for each.
 To apply changes to the labels, the notification receivers or **host.cordoned**, run **systemctl reload ftagent**, which sends SIGHUP. For any other
 setting, restart the agent. A restart does not affect running guests.
 
+A value that you set for the whole cluster with **ftctl config set** overrides the file, and needs no restart. **ftctl config list** shows the settings
+for which this is possible.
+
 `
 
 const configNotify = `# [[notify]]

@@ -25,6 +25,12 @@ type snapshot struct {
 	Complete bool `json:"custody,omitempty"`
 }
 
+// needsConfirmation reports whether snapshot.Complete applies to a ledger version. This agent cannot confirm a version that is
+// newer than its own.
+func needsConfirmation(version int) bool {
+	return version >= ft.LedgerOwnership && version <= ft.LedgerNewest
+}
+
 // fsm is the Raft state machine, which holds the ledger (the cluster state). It applies each committed entry with the term in
 // which Raft stored it.
 type fsm struct {
@@ -82,7 +88,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if s.Version != snapshotVersion {
 		return fmt.Errorf("the cluster state snapshot has version %d, but this agent reads %d; run the same agent version on all voters", s.Version, snapshotVersion)
 	}
-	if s.Ledger.Version >= ft.LedgerOwnership && !s.Complete {
+	if needsConfirmation(s.Ledger.Version) && !s.Complete {
 		s.Ledger.Version = ft.LedgerSets // The leader sees the lower version in this voter's report, and sends the complete ledger.
 	}
 	f.mu.Lock()
@@ -96,7 +102,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 type ledgerSnapshot struct{ ledger ledger.Ledger }
 
 func (s ledgerSnapshot) Persist(sink raft.SnapshotSink) error {
-	stored := snapshot{Version: snapshotVersion, Ledger: s.ledger, Complete: s.ledger.Version >= ft.LedgerOwnership}
+	stored := snapshot{Version: snapshotVersion, Ledger: s.ledger, Complete: needsConfirmation(s.ledger.Version)}
 	if err := json.NewEncoder(sink).Encode(stored); err != nil {
 		_ = sink.Cancel() // the first error is more useful
 		return fmt.Errorf("ledger snapshot: %w", err)
