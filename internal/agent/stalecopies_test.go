@@ -89,7 +89,7 @@ func TestAFormerPrimaryIsKept(t *testing.T) {
 
 // The replica on host-d is newer than the outdated one from which the guest goes on. A later switchover does not make that forgotten.
 func TestAReplicaThatWasPassedOverIsKept(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n[protect]\nkeep_stale = '1m'\n", func(t *testing.T, c *cluster) {
 		c.losePower("b")
 		c.awaitLostReplica("b")
 		c.onA("protect web --to host-d --yes", 0, "")
@@ -102,6 +102,8 @@ func TestAReplicaThatWasPassedOverIsKept(t *testing.T) {
 		c.onA("protect web --yes", 0, "")
 		c.onA("switch web --yes", 0, "")
 		c.regainPower("d")
+		c.awaitSaid(time.Minute, "discard --all --yes", "KEPT     the old replica of web on host-d")
+		elapse(time.Minute, "protect.keep_stale runs out")
 		c.keepsUntilDiscarded("d", ft.StaleReplica)
 	})
 }

@@ -45,6 +45,8 @@ type Protect struct {
 	RebuildAfter time.Duration
 	// KeepDeleted is how long the replicas of a deleted guest are kept.
 	KeepDeleted time.Duration
+	// KeepStale is how long a stale copy that is safe to delete is kept. Zero means until an operator discards it.
+	KeepStale time.Duration
 	// Replicas is how many replicas a mirrored guest gets when it is first protected, unless the operator names a number.
 	Replicas int
 	// WarnUnprotected raises a warning for each running guest without protection, unless Ignore lists the guest.

@@ -18,23 +18,37 @@ or the copy that remains on the guest's former host after a failover. "ftctl sta
 copies. The command cannot delete anything else, so the guest and its current replicas are safe.
 
 Before it asks for confirmation, the command tells you whether the copy may contain writes that the
-guest does not have. Images that contain snapshots are kept, and an alarm lists them.`
+guest does not have. Images that contain snapshots are kept, and an alarm lists them.
+
+With --all, the command deletes every stale copy, or those on HOST, that is known to hold no
+acknowledged write that its guest is missing. It lists the other copies and leaves them alone.`
 
 func (a *app) discardCommand() *cobra.Command {
-	return a.setClusterAction(a.changeFlags(&cobra.Command{
-		Use:     "discard GUEST HOST",
-		Short:   "Delete a stale copy of a guest from a host",
+	var all bool
+	c := a.changeFlags(&cobra.Command{
+		Use:     "discard GUEST HOST | --all [HOST]",
+		Short:   "Delete stale copies of guests",
 		Long:    discardLong,
-		Example: "  ftctl discard web host-b --dry-run\n  ftctl discard web host-b --yes",
+		Example: "  ftctl discard web host-b --dry-run\n  ftctl discard web host-b --yes\n  ftctl discard --all host-b",
 		Args: func(c *cobra.Command, args []string) error {
-			if len(args) != 2 {
+			switch {
+			case all && len(args) > 1:
+				return usage(c, "--all takes at most one HOST")
+			case !all && len(args) != 2:
 				return usage(c, "want GUEST and HOST")
 			}
 			return nil
 		},
 
 		ValidArgsFunction: a.completeArgs(pairNames),
-	}), a.discard)
+	})
+	c.Flags().BoolVar(&all, "all", false, "delete all stale copies that are safe to delete, or those on one host")
+	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, args []string) error {
+		if all {
+			return a.discardAll(ctx, cl, args)
+		}
+		return a.discard(ctx, cl, args)
+	})
 }
 
 func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {

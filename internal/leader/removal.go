@@ -85,15 +85,20 @@ func (d *decision) isPlanned(pair string) bool {
 
 // Discard returns the stale copy of a guest on a host, and the request that removes it. It returns an error if the host has no
 // stale copy of the guest, so that a copy in use is never removed.
-func Discard(l *ledger.Ledger, v *ft.View, uuid string, host ft.HostID) (ft.StaleCopy, InstanceRequest, error) {
+func Discard(l *ledger.Ledger, v *ft.View, r wire.DiscardRequest) (ft.StaleCopy, InstanceRequest, error) {
 	d := outsideStep(l, v)
 	for _, s := range d.staleCopies() {
-		if s.guest.UUID == uuid && s.host.Host == host {
-			return d.describeStaleCopy(s), d.removalRequest(s.reportedInstance), nil
+		if s.guest.UUID != r.UUID || s.host.Host != r.Host {
+			continue
 		}
+		status := d.describeStaleCopy(s)
+		if r.OnlySafe && !status.Safe {
+			return status, InstanceRequest{}, &ft.Fault{Code: ft.FaultRefused, Text: status.Reason}
+		}
+		return status, d.removalRequest(s.reportedInstance), nil
 	}
 	return ft.StaleCopy{}, InstanceRequest{}, &ft.Fault{
-		Code: ft.FaultRefused, Text: fmt.Sprintf("%q reports no stale copy of guest %q", host, uuid), Hint: "ftctl status lists the stale copies",
+		Code: ft.FaultRefused, Text: fmt.Sprintf("%q reports no stale copy of guest %q", r.Host, r.UUID), Hint: "ftctl status lists the stale copies",
 	}
 }
 

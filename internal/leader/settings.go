@@ -21,7 +21,9 @@ type Settings struct {
 	Reprotect      Reprotection
 	Start          StartSettings
 	Verify         Verify
-	Ignore         []string // the guests that need no protection
+	// KeepStale is how long a stale copy that is safe to delete is kept. Zero means until an operator discards it.
+	KeepStale time.Duration
+	Ignore    []string // the guests that need no protection
 }
 
 // Auto is the automatic mode ([auto] in ftagent.toml).

@@ -29,8 +29,10 @@ const (
 	keepSnapshots
 	awaitPrimaryHost
 	awaitReplacement
+	awaitExpiry
 	removeUnprotected
 	removeReplaced
+	removeExpired
 )
 
 var disposalReasons = [...]string{
@@ -42,6 +44,8 @@ var disposalReasons = [...]string{
 	keepSnapshots:     "it has snapshots that the guest does not have",
 	awaitPrimaryHost:  "it may be the last copy, and is removed when the guest's host has responded",
 	awaitReplacement:  "it is removed when the guest runs with all of its replicas",
+	awaitExpiry:       "its failover was clean, so it is removed after protect.keep_stale, once the guest is fully protected",
+	removeExpired:     "the leader will remove it, because its failover was clean and protect.keep_stale has passed",
 	removeUnprotected: "the leader will remove it, because its guest is no longer protected",
 	removeReplaced:    "the leader will remove it, because it was replaced",
 }
@@ -50,7 +54,7 @@ var disposalReasons = [...]string{
 func (p disposal) needsOperator() bool { return p <= keepSnapshots }
 
 // isDueForRemoval reports whether the leader should remove the stale copy now.
-func (p disposal) isDueForRemoval() bool { return p == removeUnprotected || p == removeReplaced }
+func (p disposal) isDueForRemoval() bool { return p >= removeUnprotected }
 
 // staleCopies returns the stale copies that their guests have no use for, and that their hosts could remove now. The replicas
 // of a deleted guest are listed separately.
@@ -101,7 +105,7 @@ func (d *decision) disposalOf(s staleCopy) disposal {
 	guestHasMetadata := d.ownerships().currentPrimary(record).isReported()
 	switch {
 	case d.isRedundant(s):
-		return keepRedundant
+		return d.disposalOfRedundant(s)
 	case s.storedState() == ft.FormerPrimary:
 		return keepFormerPrimary
 	case s.mayHaveOwnWrites(&d.state.Ledger):
@@ -190,10 +194,14 @@ func (d *decision) describeStaleCopy(s staleCopy) ft.StaleCopy {
 	outcome := d.disposalOf(s)
 	status := ft.StaleCopy{
 		Name: s.guest.Name, UUID: s.guest.UUID, Host: s.host.Host, Kind: ft.StaleReplica, DataGiB: s.dataGiB(),
-		Kept: outcome.needsOperator(), Reason: disposalReasons[outcome], Snapshots: s.hasSnapshots(), Help: ft.Command{Line: discardCommand(s)},
+		Kept: outcome.needsOperator(), Safe: d.isSafeToDelete(s, outcome),
+		Reason: disposalReasons[outcome], Snapshots: s.hasSnapshots(), Help: ft.Command{Line: discardCommand(s)},
 	}
 	if s.storedState() == ft.FormerPrimary {
 		status.Kind = ft.StaleGuest
+	}
+	if outcome == awaitExpiry {
+		status.Until = d.expiryOf(s)
 	}
 	return status
 }

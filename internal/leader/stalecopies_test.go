@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 func TestWhatBecomesOfAStaleReplica(t *testing.T) {
@@ -46,9 +47,14 @@ func TestWhatBecomesOfAStaleReplica(t *testing.T) {
 			w := twoReplicas(t)
 			w.putInstance("host-c", ft.RoleSecondary, 2, viaRelay, withPeer("host-b"), func(g *ft.Guest) { g.DataGiB = 1.5 })
 			tt.change(w)
-			got, _, err := Discard(&w.ledger, new(w.view()), uuidOf("web"), "host-c")
+			got, _, err := Discard(&w.ledger, new(w.view()), wire.DiscardRequest{UUID: uuidOf("web"), Host: "host-c"})
 			if err != nil || got.Reason != disposalReasons[tt.want] || got.DataGiB != 1.5 {
 				t.Errorf("got %+v, %v, want 1.5 GiB and %q", got, err, disposalReasons[tt.want])
+			}
+			wantSafe := tt.want == removeReplaced || tt.want == removeUnprotected || tt.want == awaitReplacement
+			_, _, err = Discard(&w.ledger, new(w.view()), wire.DiscardRequest{UUID: uuidOf("web"), Host: "host-c", OnlySafe: true})
+			if got.Safe != wantSafe || (err == nil) != wantSafe {
+				t.Errorf("got safe %v and %v, want safe %v", got.Safe, err, wantSafe)
 			}
 			if did := w.step(); slices.Contains(did, "drop web at host-c") != tt.want.isDueForRemoval() {
 				t.Errorf("got %q, want it removed: %v", did, tt.want.isDueForRemoval())
@@ -60,7 +66,7 @@ func TestWhatBecomesOfAStaleReplica(t *testing.T) {
 func TestNoCurrentCopyIsDiscarded(t *testing.T) {
 	w := twoReplicas(t)
 	for _, at := range []ft.HostID{"host-b", "host-d", "host-f", "host-z"} {
-		if got, _, err := Discard(&w.ledger, new(w.view()), uuidOf("web"), at); err == nil {
+		if got, _, err := Discard(&w.ledger, new(w.view()), wire.DiscardRequest{UUID: uuidOf("web"), Host: at}); err == nil {
 			t.Errorf("got %+v, want a refusal", got)
 		}
 	}

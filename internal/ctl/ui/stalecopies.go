@@ -3,10 +3,11 @@ package ui
 import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/monitor/summary"
 )
 
-// staleCopies lists the replicas of deleted guests and the stale copies, which use disk space but protect no guest. Each is
-// followed by the command that removes it.
+// staleCopies lists the replicas of deleted guests and the stale copies, which use disk space but protect no guest. Each line is
+// followed by the command that removes them. Without -o wide, the stale copies of a host share one line.
 func (p *Page) staleCopies(s *ft.Status) {
 	deleted, more := firstRows(p, s.Deleted, causesMax)
 	for _, g := range deleted {
@@ -14,11 +15,33 @@ func (p *Page) staleCopies(s *ft.Status) {
 		p.Deleted(g)
 	}
 	p.omittedRows(more, "deleted guest")
-	stale, more := firstRows(p, s.StaleCopies, causesMax)
-	for _, staleCopy := range stale {
+	lines := summary.StaleByHost(s.StaleCopies)
+	if p.wide {
+		lines = nil
+		for _, staleCopy := range s.StaleCopies {
+			lines = append(lines, summary.StaleCopy(staleCopy))
+		}
+	}
+	lines, more = firstRows(p, lines, causesMax)
+	for _, line := range lines {
 		p.Linef("")
-		p.Parf(9, "STALE    %s is left over; %s. To remove it now:", phrase.StaleCopy(staleCopy), staleCopy.Reason)
+		p.Parf(9, "STALE    %s. To free the space now:", line.Text)
+		p.command(9, line.Command)
+	}
+	p.omittedRows(more, "host")
+}
+
+// DiscardedCopies lists the stale copies that ftctl discard --all has deleted or would delete, and those that it leaves alone.
+// verb is "deleted" or "would delete".
+func (p *Page) DiscardedCopies(verb string, deleted, kept []ft.StaleCopy) {
+	if len(deleted)+len(kept) == 0 {
+		p.Linef("there are no stale copies")
+	}
+	for _, staleCopy := range deleted {
+		p.Linef("%s %s", verb, phrase.StaleCopy(staleCopy))
+	}
+	for _, staleCopy := range kept {
+		p.Parf(9, "KEPT     %s; %s. To delete it anyway:", phrase.StaleCopy(staleCopy), staleCopy.Reason)
 		p.command(9, staleCopy.Help)
 	}
-	p.omittedRows(more, "")
 }

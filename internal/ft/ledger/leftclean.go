@@ -7,7 +7,7 @@ import (
 )
 
 // LeftClean records that a guest left a host in a clean failover: one that lost no acknowledged write. The old copy on that
-// host then holds nothing that the guest is missing, and messages can tell the operator so. It never affects a decision.
+// host then holds nothing that the guest is missing, so it is safe to delete. A missing item only keeps the copy for longer.
 type LeftClean struct {
 	UUID string    `json:"uuid"`
 	Host ft.HostID `json:"host"`
@@ -20,6 +20,19 @@ type LeftClean struct {
 // acknowledged write that the guest is missing.
 func (l *Ledger) WasLeftClean(uuid string, host ft.HostID, generation int) bool {
 	return slices.ContainsFunc(l.LeftClean, func(c LeftClean) bool { return c.UUID == uuid && c.Host == host && generation <= c.UpTo })
+}
+
+// PassOverLeftClean returns the entry that must be committed before a guest is rolled back to a restore point. The copies that the
+// guest has left in clean failovers may have the writes that the rollback discards, so they stop being safe to delete. The result
+// is false if the guest has no such copy.
+func (l *Ledger) PassOverLeftClean(uuid string) (Entry, bool) {
+	passedOver := PassedOver{UUID: uuid}
+	for _, c := range l.LeftClean {
+		if c.UUID == uuid {
+			passedOver.UpTo = max(passedOver.UpTo, c.UpTo)
+		}
+	}
+	return Entry{Kind: EntryObserved, Retired: &passedOver}, passedOver.UpTo > 0
 }
 
 // recordLeftClean updates l.LeftClean after a failover or switchover has ended. A failover that may have lost writes removes

@@ -252,6 +252,7 @@ func (l *Controller) settings() leader.Settings {
 	return leader.Settings{
 		MaxUnprotected: cfg.Replication.MaxUnprotectedPairs,
 		Ignore:         cfg.Protect.Ignore,
+		KeepStale:      cfg.Protect.KeepStale,
 		Reprotect:      leader.Reprotection{Always: cfg.Protect.Restore, RebuildAfter: cfg.Protect.RebuildAfter},
 		Start:          leader.StartSettings{Delay: cfg.Protect.AfterDelay, Timeout: cfg.Protect.AfterTimeout},
 		Failover: leader.FailoverSettings{

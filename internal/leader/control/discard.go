@@ -19,7 +19,7 @@ func (b API) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, 
 		return ft.StaleCopy{}, err
 	}
 	v := l.View()
-	staleCopy, removal, err := leader.Discard(new(l.Voter.Ledger()), &v, r.UUID, r.Host)
+	staleCopy, removal, err := leader.Discard(new(l.Voter.Ledger()), &v, r)
 	if err != nil {
 		return staleCopy, err
 	}

@@ -65,6 +65,11 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operation
 // finishes. For any other step, it removes an empty replica that is in the way on that host.
 func (l *Controller) makeWayFor(ctx context.Context, v *ft.View, r wire.RestoreRequest) error {
 	if r.Do == wire.RestoreFinish {
+		if entry, needed := new(l.Voter.Ledger()).PassOverLeftClean(r.UUID); needed {
+			if err := l.Write(ctx, entry); err != nil {
+				return writeFault(err, "the old copies are recorded as newer than the restore point")
+			}
+		}
 		return l.retireCopies(ctx, v, r)
 	}
 	if removals := leader.EmptyReplicaInTheWay(new(l.Voter.Ledger()), v, r); len(removals) > 0 {

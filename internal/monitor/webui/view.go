@@ -95,7 +95,7 @@ var functions = template.FuncMap{
 	"percent": percent, "displayState": summary.DisplayStateOf, "why": summary.Why, "replicas": summary.SetOfGuest, "protection": summary.Protection, "verified": summary.VerifiedOn,
 	"verdict": summary.Verdict, "critical": summary.Critical, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock,
 	"prose": text.Unchained, "line": text.Line, "pausedBy": phrase.PausedBy, "contains": strings.Contains,
-	"staleCopy": phrase.StaleCopy, "rebuilding": phrase.Rebuilding,
+	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding,
 	"unlessPromoted": func() string { return summary.UnlessPromoted },
 	"command":        func(line string) ft.Command { return ft.Command{Line: line} },
 }

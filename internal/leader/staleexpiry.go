@@ -1,0 +1,51 @@
+package leader
+
+import "time"
+
+// This file decides which stale copies are safe to delete without a closer look, which is what ftctl discard --all does, and when
+// protect.keep_stale makes the leader delete them.
+
+// isSafeToDelete reports whether a stale copy is known to hold no acknowledged write that its guest is missing, and no snapshot.
+// A copy on a failed disk is never safe, because that copy keeps the guest's replicas off the disk until it is repaired.
+func (d *decision) isSafeToDelete(s staleCopy, outcome disposal) bool {
+	if outcome.isDueForRemoval() || outcome == awaitExpiry {
+		return true
+	}
+	if s.metadata().LocalDiskFailure != "" {
+		return false
+	}
+	if outcome == awaitReplacement {
+		return isReporting(d.ownerships().currentPrimary(s.ownership).host) // otherwise this may be the last copy
+	}
+	return outcome == keepRedundant
+}
+
+// disposalOfRedundant decides what happens to the copy that a guest left behind in a clean failover.
+func (d *decision) disposalOfRedundant(s staleCopy) disposal {
+	if s.metadata().LocalDiskFailure != "" {
+		return keepFailedDisk
+	}
+	expiry := d.expiryOf(s)
+	switch {
+	case expiry.IsZero():
+		return keepRedundant
+	case d.now.Before(expiry), !d.isReplaced(s):
+		return awaitExpiry
+	}
+	return removeExpired
+}
+
+// expiryOf returns the earliest time at which the leader may delete the copy that a guest left behind in a clean failover, or
+// the zero time if the copy does not expire. The time counts from the guest's last failover or switchover, which the ledger
+// records, so a change of leader does not restart it.
+func (d *decision) expiryOf(s staleCopy) time.Time {
+	keep := d.state.Settings.KeepStale
+	if keep == 0 || !s.ownership.Spec.Protected {
+		return time.Time{}
+	}
+	record := d.state.Ledger.FailoverRecord(s.ownership.Pair)
+	if record.UUID != s.guest.UUID || record.Failover == nil || record.Failover.Ended.IsZero() {
+		return time.Time{}
+	}
+	return record.Failover.Ended.Add(keep)
+}

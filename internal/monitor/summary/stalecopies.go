@@ -1,0 +1,69 @@
+package summary
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+)
+
+// StaleLine is one line about stale copies in the status or the web UI, with the command that deals with them.
+type StaleLine struct {
+	Text    string
+	Command ft.Command
+}
+
+// StaleByHost returns one line for each host that has stale copies, in the order of the hosts' names.
+func StaleByHost(all []ft.StaleCopy) (lines []StaleLine) {
+	all = slices.SortedStableFunc(slices.Values(all), func(a, b ft.StaleCopy) int { return cmp.Compare(a.Host, b.Host) })
+	for len(all) > 0 {
+		count := slices.IndexFunc(all, func(c ft.StaleCopy) bool { return c.Host != all[0].Host })
+		if count < 0 {
+			count = len(all)
+		}
+		lines = append(lines, staleOnHost(all[:count]))
+		all = all[count:]
+	}
+	return lines
+}
+
+// StaleCopy returns the line about a single stale copy.
+func StaleCopy(c ft.StaleCopy) StaleLine {
+	line := StaleLine{Text: fmt.Sprintf("%s is left over; %s", phrase.StaleCopy(c), c.Reason), Command: c.Help}
+	if !c.Until.IsZero() {
+		line.Text += ". It is kept at least until " + phrase.Clock(c.Until)
+	}
+	return line
+}
+
+// staleOnHost summarizes the stale copies of one host.
+func staleOnHost(all []ft.StaleCopy) StaleLine {
+	if len(all) == 1 {
+		return StaleCopy(all[0])
+	}
+	safe, automatic := 0, 0
+	gib := 0.0
+	for _, c := range all {
+		gib += c.DataGiB
+		if c.Safe {
+			safe++
+		}
+		if !c.Kept {
+			automatic++
+		}
+	}
+	host := all[0].Host
+	line := StaleLine{
+		Text:    phrase.WithSize(fmt.Sprintf("%s has %d stale copies", host, len(all)), math.Round(gib*10)/10),
+		Command: ft.Command{Line: "ftctl discard --all " + text.Shell(string(host))},
+	}
+	line.Text += fmt.Sprintf("; %d can be deleted safely", safe)
+	if automatic > 0 {
+		line.Text += fmt.Sprintf(", and %d will be deleted automatically", automatic)
+	}
+	return line
+}
