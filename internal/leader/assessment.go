@@ -16,9 +16,10 @@ import (
 // It combines the view, which holds the hosts' reports, with the ledger, which is the cluster state that Raft replicates. Each
 // replica has a generation, a number that is higher for each newer replica of the guest.
 type Assessment struct {
-	now   time.Time
-	state *State
-	view  *ft.View
+	now    time.Time
+	state  *State
+	view   *ft.View
+	memory *startMemory
 	// the ledger's records of the guest
 	record     pairOwnership
 	pair       string             // the pair's name
@@ -42,7 +43,7 @@ func (d *decision) assess(pair string) *Assessment {
 	if a := d.assessed[pair]; a != nil {
 		return a
 	}
-	a := &Assessment{now: d.now, state: &d.state, view: d.view, record: d.record(pair), pair: pair, pairInView: d.pairNow(pair)}
+	a := &Assessment{now: d.now, state: &d.state, view: d.view, memory: d.startMemory(), record: d.record(pair), pair: pair, pairInView: d.pairNow(pair)}
 	if a.isReplicatedPair() {
 		a.findReplicatedInstances(d.pairInstances(pair))
 	} else {

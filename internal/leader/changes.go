@@ -23,7 +23,7 @@ func Changes(v *ft.View, plan ft.Plan, pairs []ft.Pair) []string {
 		moves[why] = append(moves[why], fmt.Sprintf("%d (%v)", m.ID, m))
 	}
 	isChecked := map[string]bool{}
-	reserved := map[ft.HostID]ft.Resources{}
+	capacity := newMoveCapacity(v)
 	for _, m := range plan.Moves {
 		if isChecked[m.Pair] {
 			continue // only a pair's first move starts from its present location
@@ -38,12 +38,11 @@ func Changes(v *ft.View, plan ft.Plan, pairs []ft.Pair) []string {
 			continue // the move has no destination, or waits for other moves to free up capacity
 		}
 		// Moves that wait for nothing may all run at the same time.
-		free := hostByName(v, m.To).Free.Sub(reserved[m.To])
-		if short := planned.Demand.Short(free); short != "" {
+		if short := capacity.missing(planned, m.To); short != "" {
 			add(m, fmt.Sprintf("%s has too little free capacity: %s", m.To, short))
 			continue
 		}
-		reserved[m.To] = reserved[m.To].Add(planned.Demand)
+		capacity.take(planned, m.To)
 	}
 	for i, why := range reasons {
 		noun := "move"

@@ -146,7 +146,7 @@ func (d *decision) takesMemoryFromHigherPriority(record pairOwnership, guest *re
 
 // replicaCanStart reports whether a failover of a crashed guest would lose nothing, and needs no operator.
 func (a *Assessment) replicaCanStart() bool {
-	if !a.crashedWithCurrentReplica() {
+	if !a.crashedWithCurrentReplica() || a.checkMemory() != nil {
 		return false
 	}
 	return a.target.isReady() && hasReported(a.target.host) && a.riskOfRestart() == ""

@@ -36,9 +36,10 @@ func (d *decision) moveDiskless() {
 	}
 }
 
-// canSwitch reports whether the guest still has the process that writes to its replica, and both hosts are reporting.
+// canSwitch reports whether the guest still has the process that writes to its replica, both hosts are reporting, and the
+// replica's host has the memory for the guest.
 func (a *Assessment) canSwitch() bool {
-	if !a.primaryActive() || a.target == nil {
+	if !a.primaryActive() || a.target == nil || a.checkMemory() != nil {
 		return false
 	}
 	return hasReported(a.primary.host) && a.primary.metadata().NewestReplica() == a.target.generation() && a.target.getsHeartbeats()

@@ -74,14 +74,14 @@ func (d *decision) advanceFailovers() {
 	lost := d.lostPrimaries()
 	d.recordStoppedPrimaries(lost)
 	d.recordLastHeartbeats()
-	for _, pairView := range d.view.Protected {
-		// Failing means that a failover is already open.
-		if a := d.assess(pairView.Pair); !a.record.FailoverInProgress() {
+	for _, pair := range d.inStartOrder() { // guests with a higher priority get their targets' memory first
+		if a := d.assessWithMemoryLeft(pair); !a.record.FailoverInProgress() {
 			d.requestProbe(a, lastProbed)
 			d.recordUnwatched(a)
 			verdict := a.verdict()
 			d.recordWaiting(a, verdict)
-			d.beginOrOfferFailover(verdict, a.record)
+			hasBegun := d.beginOrOfferFailover(verdict, a.record)
+			d.promiseMemory(a, verdict, hasBegun)
 		}
 	}
 	for _, record := range d.state.Ledger.FailoverRecords {
@@ -130,15 +130,15 @@ func (d *decision) recordStoppedPrimaries(replicated []*ft.Pair) {
 
 // beginOrOfferFailover acts on a verdict that allows a failover. In automatic mode it proposes the failover, unless the verdict needs an
 // operator. Otherwise it records an offer for the operators, unless failovers are turned off.
-func (d *decision) beginOrOfferFailover(verdict Verdict, record pairOwnership) {
+func (d *decision) beginOrOfferFailover(verdict Verdict, record pairOwnership) (hasBegun bool) {
 	if verdict.Failover.To == "" || !verdict.Safe() || verdict.Wait > 0 {
-		return
+		return false
 	}
 	if d.state.AwaitsArchives { // a recovery instance of the guest may be running on an archive
-		return
+		return false
 	}
 	if verdict.Alive || verdict.Deleted || verdict.StaysOnHost {
-		return
+		return false
 	}
 	verdict.Failover.Detail = verdict.ForceReason
 	cause := fmt.Sprintf("%s is lost", verdict.Failover.From)
@@ -154,7 +154,9 @@ func (d *decision) beginOrOfferFailover(verdict Verdict, record pairOwnership) {
 	switch {
 	case d.state.Automatic(d.now) && verdict.ForceReason == "" && !verdict.Confirm:
 		d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &verdict.Failover, AuditInfo: ft.AuditInfo{Reason: cause}})
+		return true
 	case mode != FailoverOff && !record.Offered:
 		d.propose(ledger.Entry{Kind: ledger.EntryOffer, Failover: &verdict.Failover})
 	}
+	return false
 }

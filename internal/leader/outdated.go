@@ -39,8 +39,11 @@ func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.Outdate
 	if safety.Safe() && a.hostIsLost() {
 		safety, replica.ForceReason, _ = a.checkWaitedLongEnough()
 	}
-	replica.UnsafeReason = safety.WhyUnsafe()
 	replica.UnsafeIsTemporary = !safety.Safe() && a.needsOnlyTime()
+	if safety.Safe() {
+		safety = safetyBy(a.checkMemory())
+	}
+	replica.UnsafeReason = safety.WhyUnsafe()
 	replica.ForceReason = cmp.Or(a.riskOfStandaloneGuest(), replica.ForceReason)
 	return replica, f
 }

@@ -45,6 +45,7 @@ func (c *statusBuilder) findProtection() {
 	default:
 		c.setLevelByTakeover()
 	}
+	c.judgeCapacity()
 }
 
 // reportLagMax is how long the reports of a guest's host and its replica's host may disagree about a change, such as the

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reserve"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -50,6 +51,7 @@ type publisher struct {
 	isListed map[string]bool               // the UUIDs of the guests that are already listed through a pair or a group
 	// by host, the guests whose writes are blocked because the relay, which forwards them to the replicas, does not respond
 	blockedByRelay map[ft.HostID][]string
+	reserves       *reserve.Cluster // of the view; built on first use
 }
 
 func newPublisher(s *ft.Status, d *decision) *publisher {

@@ -84,6 +84,8 @@ func (d *decision) failoverRecovery(a *Assessment, verdict Verdict) ft.RecoveryS
 	automatic := mode == FailoverAuto && !verdict.Confirm && d.pauseText() == ""
 	status := ft.RecoveryStatus{Recovery: ft.RecoveryConfirm, Detail: cmp.Or(verdict.WhyUnsafe(), verdict.ForceReason)}
 	switch {
+	case verdict.NoMemory:
+		status.Recovery = ft.RecoveryBlocked
 	case wait > 0:
 		status.Recovery, status.Until = ft.RecoveryWaits, d.now.Add(wait).Round(time.Second)
 		if automatic && (verdict.ForceReason == "" || verdict.Wait > 0) {

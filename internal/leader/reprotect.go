@@ -90,7 +90,11 @@ func (d *decision) canChangeSecondaries(pairView *ft.PairView) bool {
 // hadSecondary reports whether a guest has had a secondary since its protection began. The first secondary is created only on
 // request, because the request may name its host.
 func (d *decision) hadSecondary(pairView *ft.PairView) bool {
-	lastKnown := d.state.Ledger.FailoverRecord(pairView.Pair).LastKnown
+	return hadSecondarySince(d.state.Ledger.FailoverRecord(pairView.Pair).LastKnown, pairView)
+}
+
+// hadSecondarySince implements hadSecondary for the guest's last known state.
+func hadSecondarySince(lastKnown ft.LastKnownGuest, pairView *ft.PairView) bool {
 	// Began and Ended are the guest's generations (replica numbers) when its protection last began and ended.
 	return pairView.Protection.Generation > max(lastKnown.BeganGeneration, lastKnown.EndedGeneration)
 }
@@ -295,28 +299,6 @@ func (d *decision) planSecondaries(due []string) {
 	if err == nil && len(plan.Moves) > 0 {
 		d.beginRun(plan, wanted, ft.Run{By: terms.startedBy})
 	}
-}
-
-// capacityLeft returns a copy of the snapshot in which the capacity that the running plan will use is not free.
-func (d *decision) capacityLeft() ft.Snapshot {
-	taken := map[ft.HostID]ft.Resources{}
-	for i := 0; d.run != nil && i < len(d.run.Moves); i++ {
-		m := d.run.Plan.Moves[i]
-		p, to := d.pairOfRun(m.Pair), d.view.Host(m.To)
-		if d.run.Moves[i].Phase.Ended() || p == nil || to == nil {
-			continue
-		}
-		if !usesMemoryOn(to, uuidOfPair(p)) {
-			taken[m.To] = taken[m.To].Add(p.Demand)
-		}
-	}
-	snapshot := d.view.Snapshot
-	snapshot.Hosts = slices.Clone(snapshot.Hosts)
-	for i := range snapshot.Hosts {
-		h := &snapshot.Hosts[i]
-		h.Free = h.Free.Sub(taken[h.Name]).Clamp(h.Capacity)
-	}
-	return snapshot
 }
 
 // pairsLackingSecondary returns those of the given pairs that have lost a secondary and may get another.

@@ -177,23 +177,3 @@ func oneIf(b bool) int {
 	}
 	return 0
 }
-
-// missingCapacity describes the resources that a move's destination is missing, or returns an empty string if the move fits. Each open
-// move to that host counts as using capacity until the host's own report shows the guest.
-func (d *decision) missingCapacity(m ft.Move) string {
-	if m.Destination() == "" {
-		return ""
-	}
-	host, hv := hostByName(d.view, m.To), d.view.Host(m.To)
-	free := host.Free
-	for _, o := range d.openMoves {
-		p := d.pairOfRun(o.Pair)
-		if o.To != m.To || p == nil {
-			continue
-		}
-		if uuid := uuidOfPair(p); uuid != "" && !usesMemoryOn(hv, uuid) {
-			free = free.Sub(p.Demand)
-		}
-	}
-	return d.pairOfRun(m.Pair).Demand.Short(free)
-}

@@ -239,11 +239,12 @@ type decision struct {
 	openMoves    []ft.Move       // the moves that have begun and not ended, including those started by this call
 	anyInBackoff bool            // some move is waiting for its next attempt
 	hasBegunRun  bool            // this call has started a run
-	table        *fdmatrix.Table // built on first use, like groups, ownership and assessed
+	table        *fdmatrix.Table // built on first use, like groups, ownership, assessed and memory
 	groups       *fdmatrix.Groups
 	closedMoves  map[int]ft.MovePhase // by move ID, the results that this call has proposed
 	ownership    *ownerships
 	assessed     map[string]*Assessment
+	memory       *startMemory
 	// catchUps has the start time of each open move that is a catch-up, by move ID.
 	catchUps map[int]time.Time
 	// unfinished are the pairs with a move that has not ended; see inRun.

@@ -103,6 +103,7 @@ func (a *Assessment) targetRank(s reportedInstance) []int {
 	return []int{
 		oneIf(hasReported(s.host)),
 		oneIf(a.whyBarred(s) == ""),
+		oneIf(a.memory.missing(s) == 0),
 		oneIf(s.guest.State.Active()),
 		oneIf(len(missingDisks) == 0),
 		oneIf(s.isReady()),
@@ -113,6 +114,7 @@ func (a *Assessment) targetRank(s reportedInstance) []int {
 		// report would still say that heartbeats arrive.
 		oneIf(s.disconnectedFor() >= s.tolerance().FailoverDelay()),
 		oneIf(s.disconnectedFor() > 0),
+		oneIf(a.memory.isReserved(s)),
 		oneIf(takesGuests),
 		oneIf(isFirstReplica),
 		s.generation(),
@@ -154,6 +156,9 @@ func (d *decision) whyTryNextReplica(f ft.Failover) string {
 	canFollow := func(r Replica) bool {
 		isSibling := r.generation() != f.ReplicaGeneration && r.metadata().Peer.Host == f.From // f.Replica is the target's generation
 		if !isSibling || !a.isCurrent(r) {
+			return false
+		}
+		if a.memory.missing(r.reportedInstance) > 0 {
 			return false
 		}
 		return hasReported(r.host) && r.isReady() && a.whyBarred(r.reportedInstance) == ""

@@ -25,6 +25,8 @@ type Verdict struct {
 	// BecomesSafe is true if the failover is unsafe now, but will become safe without intervention if the primary's host stays lost
 	// or the guest stays deleted.
 	BecomesSafe bool
+	// NoMemory is true if the failover is refused only because the target does not have the memory to start the guest.
+	NoMemory bool
 	// ForceReason is the reason why the failover needs --force. It is empty if --force is not needed.
 	ForceReason string
 	// MayBeOn is true if the only reason for ForceReason is that the primary's host is not known to be powered off.
@@ -82,7 +84,7 @@ func JudgeTo(now time.Time, s State, v *ft.View, pair string, to ft.HostID) Verd
 		}
 	}
 	verdict := a.verdict()
-	verdict.BecomesSafe = !verdict.Safe() && a.needsOnlyTime()
+	verdict.BecomesSafe = !verdict.Safe() && !verdict.NoMemory && a.needsOnlyTime()
 	return verdict
 }
 
@@ -129,6 +131,7 @@ func (a *Assessment) verdict() (verdict Verdict) {
 		verdict = a.judgeStopped(verdict)
 	}
 	verdict.Failover.Clean = a.isClean(verdict)
+	verdict = a.withMemoryChecked(verdict)
 	if verdict.ForceReason != "" && a.mayLoseData() {
 		verdict.LosslessAdvice = a.losslessAdvice()
 	}

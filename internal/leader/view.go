@@ -47,6 +47,7 @@ type Inputs struct {
 	Ended         []ledger.EndedPair     // from the ledger
 	PassedOver    []ledger.PassedOver    // from the ledger
 	Ownership     []ownership.Guest      // from the ledger
+	Requests      []ft.ReplicaRequest    // from the ledger
 	Unset         ledger.UnsetGroups     // from the ledger
 	LedgerVersion int                    // from the ledger
 	Archives      map[string]*ft.Archive // from the ledger
@@ -133,6 +134,7 @@ func BuildView(in Inputs) ft.View {
 		useOldMemoryAccounting(&v.Snapshot)
 	}
 	countImages(&v)
+	in.recordUse(&v, reports)
 	v.Snapshot.Groups, alarms = groupsOf(v.Hosts, in.Unset)
 	v.Alarms = append(v.Alarms, alarms...)
 	v.Snapshot.Rules, alarms = rulesOf(in.Rules, v.Snapshot.Pairs)

@@ -187,6 +187,8 @@ func (a *Assessment) whyOnlyOnPrimaryHost() string {
 		return "its replica cannot take over from a host that is alive"
 	case a.checkCluster() != nil:
 		return reasonOf(a.checkCluster())
+	case a.checkMemory() != nil:
+		return reasonOf(a.checkMemory())
 	}
 	return a.target.whyUnready()
 }

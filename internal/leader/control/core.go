@@ -215,6 +215,7 @@ func (c *Core) Inputs() leader.Inputs {
 	in.Ownership = committed.Ownership
 	in.PassedOver = committed.PassedOver
 	in.Unset = committed.Unset
+	in.Requests = committed.Requests
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in.Leadership = ft.Leadership{Leader: c.o.Host, Term: c.term}

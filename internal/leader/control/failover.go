@@ -188,6 +188,9 @@ func (c *Core) plannedFailover(judgement Judgement, switchover bool) (ft.Failove
 	if err == nil {
 		err = c.checkNotMoving(name)
 	}
+	if err == nil && !f.Off {
+		err = c.checkMemory(&judgement.View, f)
+	}
 	if err == nil {
 		err = c.checkGroupNotMoving(&judgement.View.Snapshot, name)
 	}
@@ -246,6 +249,18 @@ func unprotectedCause(p ft.Protection) ft.Cause {
 	case ft.ProtectionProtected, ft.ProtectionUnprotected, ft.ProtectionDegraded:
 	}
 	return ""
+}
+
+// checkMemory refuses a switchover to a host that does not have the memory to run the guest.
+func (c *Core) checkMemory(v *ft.View, f ft.Failover) error {
+	err := leader.CheckSwitchoverMemory(c.o.Raft.Ledger().FailoverRecords, v, f)
+	if err == nil {
+		return nil
+	}
+	return &ft.Fault{
+		Code: ft.FaultRefused, Text: fmt.Sprintf("cannot switch %s: %v", v.Snapshot.Called(f.Pair), err),
+		Hint: "stop or move a guest there, or choose another host with --to; ftctl hosts shows the used memory",
+	}
 }
 
 // checkGroupNotMoving returns an error while another member of the pair's group is being moved. That member may pause for a

@@ -29,7 +29,7 @@ func (l *Controller) offerMigration(ctx context.Context, v *ft.View, guest ft.Pa
 func asPair(name string, host ft.HostID, g ft.Guest, separation ft.Level, by ft.SeparateBy) ft.Pair {
 	return ft.Pair{
 		Name: name, Mechanism: ft.MechanismCOLO, Separation: separation, SeparateBy: by, Demand: g.Demand, CopyGiB: g.CopyGiB,
-		Primary: &ft.Instance{Domain: g.Name, Host: host, UUID: g.UUID},
+		Primary: &ft.Instance{Domain: g.Name, Host: host, UUID: g.UUID}, Resident: g.Resident, FirstCopy: true,
 	}
 }
 

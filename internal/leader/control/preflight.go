@@ -47,7 +47,7 @@ func (b API) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflig
 
 // preflightOrder returns an order for a move that hosts should only check, and not execute.
 func preflightOrder(v *ft.View, p ft.Pair, m ft.Move) ft.Order {
-	o := ft.Order{ID: "preflight", Term: v.Leadership.Term, Leader: v.Leadership.Leader, Pair: p, Move: m}
+	o := ft.Order{ID: "preflight", Term: v.Leadership.Term, Leader: v.Leadership.Leader, Pair: p, Move: m, Reserve: v.Snapshot.Policy.ReservePolicy()}
 	o.Level, o.Keys = leader.Separation(v, &p, m)
 	return o
 }

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/gossip"
 	"ftagent/internal/leader"
+	"ftagent/internal/monitor/summary"
 )
 
 // This file answers the requests that read the cluster's state. The answers combine the view, which is the leader's picture of
@@ -46,6 +47,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	now := time.Now()
 	v = leader.Shown(now, state, v)
 	status := fdmatrix.Status(v.Snapshot.Shown())
+	summary.AddCapacity(&status, v.Snapshot)
 	status.Leader = &v.Leadership.Leader
 	status.Term = v.Leadership.Term
 	status.ViewAgeS = float64(v.Age.Milliseconds()) / 1000

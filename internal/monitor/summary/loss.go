@@ -43,7 +43,7 @@ func Loss(s *ft.Status, hosts []ft.HostID) (all []Impacted) {
 		}
 		all[at].Guests = append(all[at].Guests, g)
 	}
-	order := []ft.FailureImpact{ft.ImpactNoMajority, ft.ImpactLost, ft.ImpactManual, ft.ImpactPromoted, ft.ImpactRestarts, ft.ImpactContinues, ft.ImpactGroup}
+	order := []ft.FailureImpact{ft.ImpactNoMajority, ft.ImpactLost, ft.ImpactNoMemory, ft.ImpactManual, ft.ImpactPromoted, ft.ImpactRestarts, ft.ImpactContinues, ft.ImpactGroup}
 	slices.SortStableFunc(all, func(a, b Impacted) int {
 		return slices.Index(order, a.IfLost.Impact) - slices.Index(order, b.IfLost.Impact)
 	})
@@ -94,6 +94,8 @@ func FailureImpact(outcome ft.IfLost, to ft.HostID) string {
 		return "it stays down, and its group has enough other members"
 	case ft.ImpactNoMajority:
 		return "it stays down, because the remaining voters are not a majority"
+	case ft.ImpactNoMemory:
+		return "it may stay down until enough memory is free" + on + "; it loses no acknowledged write"
 	case ft.ImpactLost:
 		return "it stays down until its host is online again"
 	}

@@ -116,7 +116,7 @@ func Critical(g *ft.GuestStatus) bool { return g.State == ft.ServiceDown && g.Pa
 
 // AtRisk reports whether a guest is running, and ftagent would not restart it if its host failed now.
 func AtRisk(g *ft.GuestStatus) bool {
-	return g.IfLost.Impact == ft.ImpactLost || g.IfLost.Impact == ft.ImpactNoMajority || g.IfLost.Impact == ft.ImpactManual
+	return slices.Contains([]ft.FailureImpact{ft.ImpactLost, ft.ImpactNoMajority, ft.ImpactNoMemory, ft.ImpactManual}, g.IfLost.Impact)
 }
 
 // Troubled reports whether a guest has less protection than the operator wants. Unprotected guests count only if warn, which is

@@ -1,0 +1,178 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/reserve"
+)
+
+// A failover or switchover of a mirrored guest begins only if the target has the memory to run the guest, because a host that
+// runs out of memory kills guests that were healthy. The limit is the host's capacity, with its overcommit setting. The reserve
+// for other guests counts as available. So does memory that other processes occupy, because an attempt is then better than
+// none. A shortage of vCPUs only slows guests down, and prevents nothing.
+//
+// The check comes before the failover is committed. A guest that does not fit therefore stays with its old host, and can run
+// there again as soon as that host returns.
+
+// startMemory says which guests each host can still start. It is calculated on first use, and lasts for one decision.
+type startMemory struct {
+	view     *ft.View
+	records  []ft.FailoverRecord
+	reserves *reserve.Cluster
+	// hasChanged is true once this decision has promised memory to a guest, which may change the best target of other guests.
+	hasChanged bool
+}
+
+// host returns the reserve of a host, in which the guests of open failovers and switchovers already run. It returns nil if the
+// host's capacity is unknown.
+func (m *startMemory) host(name ft.HostID) *reserve.Host {
+	if m.reserves == nil {
+		m.reserves = reserve.Of(m.snapshot())
+		m.countOpenFailovers()
+	}
+	if h := m.reserves.Host(name); h != nil && h.Usage().Capacity.MemoryMiB > 0 {
+		return h
+	}
+	return nil
+}
+
+// snapshot returns the view's snapshot with only the sizes of the guests counted as used.
+func (m *startMemory) snapshot() ft.Snapshot {
+	s := m.view.Snapshot
+	s.Hosts = slices.Clone(s.Hosts)
+	pairs := pairsByName(s.Pairs)
+	for i := range s.Hosts {
+		s.Hosts[i].Used, _ = usedOn(&m.view.Hosts[i], pairs)
+		s.Hosts[i].Free = s.Hosts[i].Capacity
+	}
+	return s
+}
+
+// countOpenFailovers counts each guest that is being started on a host, until that host reports it as running.
+func (m *startMemory) countOpenFailovers() {
+	for _, record := range m.records {
+		if !record.FailoverInProgress() || record.Failover.Off {
+			continue
+		}
+		to := m.view.Host(record.Failover.To)
+		if to == nil {
+			continue
+		}
+		g := to.Guest(record.Failover.UUID)
+		if g == nil || g.Pair == nil || !g.Pair.Mechanism.Has(ft.DiskReplica) {
+			continue
+		}
+		if g.IsReplica() || !g.State.Active() {
+			m.take(reportedInstance{to, *g})
+		}
+	}
+}
+
+// take counts the guest of a replica as running on the replica's host.
+func (m *startMemory) take(replica reportedInstance) {
+	if h := m.host(replica.host.Host); h != nil {
+		h.Remove(reserve.PairOf(&replica.guest))
+		h.Run(replica.guest.Demand.Compute())
+	}
+}
+
+// missing returns how much memory the host of a replica is missing to start the guest now. It is zero for a secondary that
+// already runs.
+func (m *startMemory) missing(replica reportedInstance) ft.MiB {
+	if !reserve.IsWaiting(&replica.guest) || m.host(replica.host.Host) == nil {
+		return 0
+	}
+	return ft.MiB(m.host(replica.host.Host).MissingToStart(reserve.PairOf(&replica.guest)).MemoryMiB)
+}
+
+// isReserved reports whether the host of a replica can start the guest without taking capacity from a guest that fails together
+// with it and goes first.
+func (m *startMemory) isReserved(replica reportedInstance) bool {
+	h := m.host(replica.host.Host)
+	return h == nil || !slices.ContainsFunc(h.Shortages(), func(s reserve.Shortage) bool { return s.Pair == replica.guest.Pair.Name })
+}
+
+// startMemory returns the decision's account of the memory for starting guests.
+func (d *decision) startMemory() *startMemory {
+	if d.memory == nil {
+		d.memory = &startMemory{view: d.view, records: d.state.Ledger.FailoverRecords}
+	}
+	return d.memory
+}
+
+// checkMemory returns an error if the target's host does not have the memory to start the guest.
+func (a *Assessment) checkMemory() error {
+	if missing := a.memory.missing(*a.target); missing > 0 {
+		return fmt.Errorf("%s is %v of memory short to start it; stop or move a guest there", a.target.host.Host, missing)
+	}
+	return nil
+}
+
+// withMemoryChecked refuses a failover that is otherwise safe if the guest does not fit on the target.
+func (a *Assessment) withMemoryChecked(verdict Verdict) Verdict {
+	if verdict.Safe() {
+		verdict.Safety = safetyBy(a.checkMemory())
+		verdict.NoMemory = !verdict.Safe()
+	}
+	return verdict
+}
+
+// CheckSwitchoverMemory returns an error if a pair's replica on the given host could not receive the running guest, because the
+// host does not have the memory.
+func CheckSwitchoverMemory(records []ft.FailoverRecord, v *ft.View, f ft.Failover) error {
+	to := v.Host(f.To)
+	if to == nil || to.Guest(f.UUID) == nil {
+		return nil
+	}
+	memory := &startMemory{view: v, records: records}
+	if missing := memory.missing(reportedInstance{to, *to.Guest(f.UUID)}); missing > 0 {
+		return fmt.Errorf("%s is %v of memory short to run it", f.To, missing)
+	}
+	return nil
+}
+
+// inStartOrder returns the names of the mirrored and COLO guests, with the highest priority first.
+func (d *decision) inStartOrder() []string {
+	names := make([]string, len(d.view.Protected))
+	for i := range d.view.Protected {
+		names[i] = d.view.Protected[i].Pair
+	}
+	slices.SortFunc(names, StartOrders(d.state.Ledger.FailoverRecords).Compare)
+	return names
+}
+
+// assessWithMemoryLeft is like assess, but chooses the target again if other guests have been promised memory in the meantime.
+func (d *decision) assessWithMemoryLeft(pair string) *Assessment {
+	if d.startMemory().hasChanged {
+		delete(d.assessed, pair)
+	}
+	return d.assess(pair)
+}
+
+// promiseMemory keeps the memory for a guest whose automatic failover has begun or is about to, so that no guest with a lower
+// priority takes it. The hosts of one fault domain are not all found to be lost at the same moment.
+func (d *decision) promiseMemory(a *Assessment, verdict Verdict, hasBegun bool) {
+	if !hasBegun && !a.isAboutToFailOver(verdict) {
+		return
+	}
+	if reserve.IsWaiting(&a.target.guest) && a.checkMemory() == nil {
+		d.startMemory().take(*a.target)
+		d.startMemory().hasChanged = true
+	}
+}
+
+// isAboutToFailOver reports whether a guest has lost contact with its replica, and will be failed over without an operator if
+// its host stays silent.
+func (a *Assessment) isAboutToFailOver(verdict Verdict) bool {
+	if a.target == nil || !a.state.Automatic(a.now) {
+		return false
+	}
+	needsForce := verdict.ForceReason != "" && verdict.Wait <= 0
+	if needsForce || verdict.Confirm || a.kernelAnswers() {
+		return false
+	}
+	hasLostContact := a.target.disconnectedFor() > 0 || !a.target.guest.State.Active()
+	return hasLostContact && a.lacksRecentReport() && a.checkCluster() == nil
+}
