@@ -21,6 +21,9 @@ fault domains. Primaries are not moved. The command plans the live migrations, s
 its reason, and lists the problems that it cannot solve. It then asks for confirmation, executes the
 plan, and shows the progress.
 
+The one exception is a guest that is outside its allowed hosts. It is switched over to an allowed host
+without stopping, unless you use --wait=false. The plan then moves the replica that it leaves behind.
+
 --dry-run only shows the plan. It also works while the cluster is paused. It then notes that the real
 command would be refused, but its exit code is still 0.
 
@@ -82,8 +85,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 			}
 			return a.rebalanceBySwitching(ctx)
 		case a.isDryRun:
-			const primariesLeave = false
-			return a.previewPlan(ctx, request, preflight, primariesLeave)
+			return a.previewRebalance(ctx, request, preflight)
 		case a.dumpFile != "":
 			return usage(c, "--from-dump: guests cannot be moved in a dump; add --dry-run")
 		case a.useExitCode:
@@ -93,14 +95,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		r := a.runner(cl)
-		return r.Replanning(ctx, func() error {
-			plan, err := r.Propose(ctx, request)
-			if err != nil {
-				return err
-			}
-			return a.execute(ctx, cl, plan)
-		})
+		return a.rebalance(ctx, cl, request)
 	})
 }
 

@@ -102,6 +102,10 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
 	}
 	var all []savedBoot
 	for _, replica := range workflow.ReplicasToVerify(p) {
+		if p.Disallows(replica) {
+			t.Warn("the replica on %s is not booted, because that host is not among the allowed hosts of %s", replica, name)
+			continue
+		}
 		result, err := t.boot(ctx, cl, p, replica)
 		if err != nil && (len(all) == 0 || ctx.Err() != nil) {
 			return err
@@ -109,6 +113,9 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
 			result.TestBoot = wire.TestBoot{Pair: p.Name, Host: replica, Result: wire.TestBootFailed, Error: err.Error()}
 		}
 		all = append(all, result)
+	}
+	if len(all) == 0 {
+		return exit.New(exit.Refused, fmt.Sprintf("cannot test-boot %s: it has no replica on an allowed host", name), "run ftctl rebalance")
 	}
 	return t.show(name, all)
 }

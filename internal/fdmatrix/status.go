@@ -41,6 +41,7 @@ func Status(s ft.Snapshot) ft.Status {
 			Secondary: t.instanceStatus(pair.Secondary, row.Secondary),
 			Status:    row.Status, Reason: why.full, Lost: row.Lost,
 		}
+		out.Pairs[p].DisallowedHosts = pair.DisallowedHosts(s.Hosts)
 		if pair.Off != nil {
 			out.Pairs[p].Off = t.instanceStatus(pair.Off, slices.IndexFunc(s.Hosts, func(h ft.Host) bool { return h.Name == pair.Off.Host }))
 		}

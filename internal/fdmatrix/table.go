@@ -26,7 +26,7 @@ type Row struct {
 	// Placed is the status based only on where the instances are. A plan can change it.
 	Placed ft.PairCompliance
 	// Status is the final status. A pair is compliant only if its instances run on hosts that are not dead, in different fault
-	// domains, and no placement rule is broken.
+	// domains, on allowed hosts, and no placement rule is broken.
 	Status ft.PairCompliance
 	Lost   ft.Lost // which instances are on dead hosts
 }
@@ -120,6 +120,8 @@ func (t *Table) status(p int) ft.PairCompliance {
 	case row.Placed == ft.PairConflict:
 	case row.Lost != ft.LostNothing:
 		return ft.PairUnknown
+	case row.Placed == ft.PairCompliant && t.hasDisallowedCopy(p):
+		return ft.PairNonCompliant
 	case row.Placed == ft.PairCompliant && t.breaches[p].uncheckable():
 		return ft.PairUnknown
 	case row.Placed == ft.PairCompliant && t.breaches[p].rule != "":

@@ -35,7 +35,9 @@ func joined(a, b string) string {
 func (t *Table) Why(p int) string { return t.problems(p).full }
 
 // Reason briefly says what is wrong with a pair's placement, or returns "".
-func (t *Table) Reason(p int) string { return t.placementProblem(p).full }
+func (t *Table) Reason(p int) string {
+	return t.placementProblem(p).and(t.disallowedProblem(p)).full
+}
 
 // UnreachableInstance names an instance of pair p whose host is not alive, so that the instance may not be running. It returns an empty string
 // if all hosts are alive.
@@ -51,7 +53,7 @@ func (t *Table) problems(p int) problem {
 	default:
 		broken = plainProblem(fmt.Sprintf("rule %s is broken: %s", b.rule, b.why))
 	}
-	return t.placementProblem(p).and(broken).and(t.unreachableProblem(p))
+	return t.placementProblem(p).and(t.disallowedProblem(p)).and(broken).and(t.unreachableProblem(p))
 }
 
 // placementProblem describes what is wrong with where the instances of pair p are.

@@ -54,6 +54,16 @@ func (a AllowedHosts) Permits(h *Host) bool {
 	return len(a) == 0 || slices.ContainsFunc(a, h.matches)
 }
 
+// Unmatched returns the first selector that matches none of the hosts that can run guests, or an empty string if there is none.
+func (a AllowedHosts) Unmatched(hosts []Host) string {
+	for _, selector := range a {
+		if !slices.ContainsFunc(hosts, func(h Host) bool { return !h.Witness && h.matches(selector) }) {
+			return selector
+		}
+	}
+	return ""
+}
+
 // matches reports whether a selector of AllowedHosts names the host. A fault domain is given by its path, such as dc1/r1, or by
 // the end of that path. For a label with several values, one of them must match.
 func (h *Host) matches(selector string) bool {
@@ -100,3 +110,14 @@ func (p *Pair) DisallowedHosts(hosts []Host) (names []HostID) {
 	}
 	return names
 }
+
+// NotAllowedFault returns the refusal to switch a guest over to its replica on a host that is not allowed.
+func NotAllowedFault(guest string, host HostID) *Fault {
+	return &Fault{
+		Code: FaultRefused, Text: fmt.Sprintf("%s cannot be switched to %s, which is not among its allowed hosts", guest, host),
+		Hint: "run ftctl rebalance to move its replica to an allowed host",
+	}
+}
+
+// Disallows reports whether the guest, or one of its replicas, is on the given host although that host is not allowed.
+func (p *PairStatus) Disallows(host HostID) bool { return slices.Contains(p.DisallowedHosts, host) }

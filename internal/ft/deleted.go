@@ -12,6 +12,8 @@ type DeletedGuest struct {
 	DataGiB  float64   `json:"data_gib,omitempty"` // the amount of data in each replica
 	At       time.Time `json:"at"`                 // when it was deleted, by the clock of the leader
 	Until    time.Time `json:"until"`              // when the leader removes its replicas
+	// The hosts and labels to which the guest was restricted. Omitted if all hosts were allowed.
+	AllowedHosts AllowedHosts `json:"allowed_hosts,omitempty"`
 }
 
 // DeletedPair returns the deleted guest that belonged to the named pair, or nil if there is none.

@@ -24,9 +24,10 @@ const (
 	ExcludedCapacity             // too little of a resource is free
 	ExcludedRule                 // a placement rule would be broken, or become worse
 	ExcludedUnable               // the host's QEMU or libvirt cannot run this kind of pair
+	ExcludedNotAllowed           // the guest's allowed hosts exclude the host
 )
 
-var exclusionNames = enum.Names{"", "here", "down", "cordoned", "draining", "unlabelled", "unknown-primary", "primary", "fault-domain", "no-room", "rule", "unable"}
+var exclusionNames = enum.Names{"", "here", "down", "cordoned", "draining", "unlabelled", "unknown-primary", "primary", "fault-domain", "no-room", "rule", "unable", "not-allowed"}
 
 func (e Exclusion) String() string { return exclusionNames.Text(int(e)) }
 
@@ -69,7 +70,7 @@ func (e Exclusion) Remedy(h Host) string {
 		return fmt.Sprintf("ftctl uncordon %s", h.Name)
 	case ExcludedDraining:
 		return fmt.Sprintf("end the drain of %s with ftctl drain --abort", h.Name)
-	case ExcludedNot, ExcludedHere, ExcludedUnlabelled, ExcludedUnknown, ExcludedPrimary, ExcludedDomain, ExcludedCapacity, ExcludedRule, ExcludedUnable:
+	case ExcludedNot, ExcludedHere, ExcludedUnlabelled, ExcludedUnknown, ExcludedPrimary, ExcludedDomain, ExcludedCapacity, ExcludedRule, ExcludedUnable, ExcludedNotAllowed:
 	}
 	return ""
 }

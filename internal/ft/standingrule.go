@@ -32,6 +32,8 @@ type StandingRule struct {
 	Replicas int    `json:"replicas,omitempty"` // Replicas is the number of replicas that each guest gets. The default is protect.replicas.
 	Priority int    `json:"priority,omitempty"` // the priority that each guest gets; the default is 0
 	WaitS    int64  `json:"wait_s"`             // seconds from when a guest is first seen running until its protection begins
+	// The hosts and labels to which each guest and its replicas are restricted. Omitted if all hosts are allowed.
+	AllowedHosts AllowedHosts `json:"allowed_hosts,omitempty"`
 	AuditInfo
 }
 
@@ -59,7 +61,13 @@ func (r StandingRule) Check() error {
 	case r.WaitS < int64(RuleWaitMin/time.Second) || r.WaitS > int64(RuleWaitMax/time.Second):
 		return fmt.Errorf("a wait of %d s: want %v to %v", r.WaitS, RuleWaitMin, RuleWaitMax)
 	}
-	return nil
+	return r.AllowedHosts.Check()
+}
+
+// HasSettingsOf reports whether two rules protect the same guests in the same way, whoever has set them.
+func (r StandingRule) HasSettingsOf(other StandingRule) bool {
+	sameProtection := r.Replicas == other.Replicas && r.Priority == other.Priority && slices.Equal(r.AllowedHosts, other.AllowedHosts)
+	return r.Pattern == other.Pattern && r.WaitS == other.WaitS && sameProtection
 }
 
 // CheckPattern returns an error unless pattern is a valid pattern for guest names.

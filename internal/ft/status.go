@@ -295,6 +295,8 @@ type PairStatus struct {
 	Status PairCompliance `json:"status"`
 	// The reason for the status, or another problem, in a sentence. It is empty if there is none.
 	Reason string `json:"reason"`
+	// The hosts on which the guest or one of its replicas is, although its allowed hosts exclude them. Omitted if there are none.
+	DisallowedHosts []HostID `json:"disallowed_hosts,omitempty"`
 	// Shorter forms of the reason. Omitted if there are none.
 	Short *ShortReason `json:"short,omitempty"`
 	Lost  Lost         `json:"lost,omitzero"` // which instance is on a dead host, if any
@@ -495,7 +497,7 @@ const (
 	AlarmSameName   = "same-name"  // two hosts have the same name
 	AlarmHypervisor = "hypervisor" // a libvirt does not answer
 	AlarmSilent     = "silent"     // a host is alive but has not reported
-	AlarmRule       = "rule"       // a placement rule names an unknown pair
+	AlarmRule       = "rule"       // a placement rule names an unknown pair, or a shut-off guest is outside its allowed hosts
 	AlarmVoters     = "voters"     // a voter cannot use its copy of the ledger
 	AlarmStaleCopy  = "left-over"  // a stale instance of a mirrored or COLO pair was left behind
 	AlarmDisk       = "disk"       // the disk of an agent's data directory is full

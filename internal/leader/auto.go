@@ -118,8 +118,9 @@ func (d *decision) pairsDueForMove() []string {
 		name := table.Snapshot.Pairs[p].Name
 		violation, known := violations[name]
 		crowdedSince := d.state.CrowdedSince[name]
+		isMisplaced := row.Placed == ft.PairNonCompliant || table.HasDisallowedReplica(p)
 		switch {
-		case row.Placed == ft.PairNonCompliant && known && d.ago(violation.Since) >= auto.After:
+		case isMisplaced && known && d.ago(violation.Since) >= auto.After:
 			all = append(all, duePair{name, violation.Since})
 		case hasSecondaryAmong(&table.Snapshot.Pairs[p], draining):
 			all = append(all, duePair{pair: name})
@@ -157,7 +158,7 @@ func (d *decision) pinnedSnapshot(chosen []string, inCooldown map[string]bool) (
 	snapshot.Pairs = slices.Clone(snapshot.Pairs)
 	draining := hostsWhere(snapshot, isDraining)
 	for p := range snapshot.Pairs {
-		leaves := hasSecondaryAmong(&snapshot.Pairs[p], draining)
+		leaves := hasSecondaryAmong(&snapshot.Pairs[p], draining) || table.HasDisallowedReplica(p)
 		name := snapshot.Pairs[p].Name
 		inViolation := leaves || table.Rows[p].Placed != ft.PairCompliant || planner.Crowded(table, p)
 		if inCooldown[name] || inViolation && !wanted[name] {

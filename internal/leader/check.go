@@ -140,6 +140,9 @@ func checkDestination(v *ft.View, to *ft.Host, pair ft.Pair, m ft.Move) (code, w
 	if why := whyClosed(to, m.To); why != "" {
 		return ft.RefusedDestination, why
 	}
+	if !pair.AllowedHosts.Permits(to) {
+		return ft.RefusedDestination, fmt.Sprintf("%s is not among the allowed hosts of %s", m.To, pair.Called())
+	}
 	if refusal := CheckUpgraded(v, &pair, m.To); refusal != nil {
 		return refusal.Code, refusal.Detail
 	}

@@ -63,6 +63,7 @@ func (in Inputs) setDeletedApart(v *ft.View) {
 		}
 		at := cmp.Or(record.LastKnown.Deleted, in.Now.Truncate(time.Second))
 		g := ft.DeletedGuest{UUID: record.UUID, Pair: record.Pair, Host: record.Host, At: at, Until: at.Add(in.KeepDeleted)}
+		g.AllowedHosts = record.Hosts.Allowed
 		for _, s := range replicasOf(v, record.UUID) {
 			g.Name = s.guest.Name
 			if !s.mayHaveOwnWrites(in.ledger()) { // otherwise it is listed as a stale copy, which does not expire

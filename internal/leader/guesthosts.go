@@ -46,10 +46,9 @@ func CheckAllowedHosts(s *ft.Snapshot, current, wanted ft.AllowedHosts) error {
 	if len(wanted) == 0 || slices.Equal(current, wanted) {
 		return nil
 	}
-	for _, selector := range wanted {
-		if !slices.Contains(current, selector) && len(permittedHosts(s, ft.AllowedHosts{selector})) == 0 {
-			return badAllowedHosts(fmt.Sprintf("%q matches no host that can run guests", selector), "ftctl hosts -o wide lists the hosts and their labels")
-		}
+	added := slices.DeleteFunc(slices.Clone(wanted), func(selector string) bool { return slices.Contains(current, selector) })
+	if selector := added.Unmatched(s.Hosts); selector != "" {
+		return badAllowedHosts(fmt.Sprintf("%q matches no host that can run guests", selector), "ftctl hosts -o wide lists the hosts and their labels")
 	}
 	if hosts := permittedHosts(s, wanted); len(hosts) < 2 {
 		return badAllowedHosts(fmt.Sprintf("%q matches fewer than two hosts, so the guest could have no replica", wanted.String()), "allow at least two hosts in different fault domains")

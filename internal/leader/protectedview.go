@@ -71,7 +71,6 @@ func (c pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Ala
 	view.Protection.Start = c.record.Start
 	p.Priority = c.record.Start.Priority
 	view.Protection.Hosts = c.record.Hosts
-	p.AllowedHosts = c.record.Hosts.Allowed
 	c.recordRelay(&p, &view, primary)
 	c.recordSwitchover(&p, &view.Protection, primary)
 	var metadata ft.Replication

@@ -69,5 +69,6 @@ func (s State) WouldResync(now time.Time, v *ft.View, replica ft.LeaseHolder) bo
 	case slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return h.State == ft.StateSuspect }):
 		return false
 	}
-	return whyClosed(hostByName(v, replica.Host), replica.Host) == ""
+	isOpen := whyClosed(hostByName(v, replica.Host), replica.Host) == ""
+	return isOpen && isAllowed(v, ft.PairByName(v.Snapshot.Pairs, replica.Pair), replica.Host)
 }

@@ -47,7 +47,7 @@ func (c *statusBuilder) findRemedy() {
 		guest.Detail = "fix the problem on " + string(guest.Replica)
 	case pair.Status == ft.PairNonCompliant && c.assessment.state.Repairs[pair.Name].NoHostReason != "": // a rebalance would not find a host either
 		guest.Detail = "uncordon or add a host, or free up capacity on one"
-	case pair.Status == ft.PairNonCompliant && pair.Short != nil && pair.Short.Shared != "":
+	case len(pair.DisallowedHosts) > 0, pair.Status == ft.PairNonCompliant && pair.Short != nil && pair.Short.Shared != "":
 		guest.Help.Line = "ftctl rebalance"
 	case pair.Status == ft.PairNonCompliant:
 		guest.Help.Line = "ftctl rebalance --repair-rules"

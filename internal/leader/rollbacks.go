@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -42,7 +43,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	case !s.Ledger.ArchiveReports.Archives[r.Source.Archive].Opened.Has(r.Source.UUID):
 		return refuse("is not among the guests in the invitation of the archive %s", r.Source.Archive)
 	case r.New:
-		return d.checkNewGuest(r)
+		return cmp.Or(checkRestoreAllowed(&s.Ledger, v, r), d.checkNewGuest(r))
 	}
 	g := host.Guest(r.UUID)
 	switch {

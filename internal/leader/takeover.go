@@ -109,6 +109,7 @@ func (a *Assessment) targetRank(s reportedInstance) []int {
 		oneIf(s.isReady()),
 		oneIf(!s.host.ShutsDown),
 		oneIf(a.leftBySwitchover(s)),
+		oneIf(isAllowed(a.view, a.pairInView, host)),
 		oneIf(host == a.record.Host),
 		// A host that reports missing heartbeats has survived. If it had been lost together with the guest's host, its last
 		// report would still say that heartbeats arrive.

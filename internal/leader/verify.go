@@ -208,9 +208,17 @@ func ranAtLastReport(v *ft.View, uuid string) bool {
 }
 
 // Bootable returns the host of a guest's replica and a reference to that replica, or a refusal if it cannot be test-booted now.
-// If host is empty, it uses the first replica.
+// If host is empty, it uses the first replica on an allowed host.
 func Bootable(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire.SecondaryRef, *ft.Refusal) {
+	p := ft.PairByName(v.Snapshot.Pairs, pair)
+	if p != nil {
+		host = cmp.Or(host, firstAllowedReplica(v, p))
+	}
 	host, ref, refusal := verifiableReplica(v, pair, host)
+	if refusal == nil && !isAllowed(v, p, host) {
+		why := fmt.Sprintf("%s cannot be test-booted on %s, which is not among its allowed hosts; run ftctl rebalance", p.Called(), host)
+		return "", wire.SecondaryRef{}, &ft.Refusal{Code: ft.RefusedDestination, Detail: why}
+	}
 	if h := v.Host(host); h != nil && h.Driver == ft.DriverSimulated {
 		why := fmt.Sprintf("%s cannot test-boot a replica, because its guests are simulated and have no operating system", host)
 		return "", wire.SecondaryRef{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: why}

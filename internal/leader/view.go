@@ -128,6 +128,7 @@ func BuildView(in Inputs) ft.View {
 	v.Alarms = append(v.Alarms, alarms...)
 	in.setDeletedApart(&v)
 	recordNamesakes(&v)
+	applyAllowedHosts(&v, in.Records)
 	in.recordRetiredCopies(&v)
 	// An agent that does not report huge pages separately is of the first version.
 	if slices.ContainsFunc(in.Reports, func(r Received) bool { return !r.Report.HugeApart }) {

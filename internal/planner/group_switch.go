@@ -30,7 +30,7 @@ func (m *groupSearch) bestSwitch(g int) (best groupSwitch, helps bool) {
 		at, replicas := slices.Clone(m.memberHosts[g]), w.table.Rows[p].Secondaries()
 		for h := range w.snap.Hosts {
 			copies := !slices.Contains(replicas, h)
-			if !w.open[h] || !m.judge.Labelled(group, h) {
+			if !w.open[h] || !m.judge.Labelled(group, h) || w.table.Disallows(p, h) {
 				continue
 			}
 			if copies && !w.mayGo(p, h) {

@@ -78,7 +78,7 @@ func newModel(w *world) *model {
 			z = len(m.unsuitable)
 			zones[zk] = z
 			// Only a guest with a single replica may stop inside its primary's domain.
-			m.addZone(w.domainOf[p], zk.domain, len(row.Others) == 0)
+			m.addZone(w.domainOf[p], zk.domain, w.mayStopBesideGuest(p))
 		}
 		gk := groupKey{c, z, -1}
 		if len(w.rules.rulesOf[p]) > 0 {

@@ -63,13 +63,16 @@ func surplus(t *fdmatrix.Table, p int, desired ft.HostID) (m ft.Move, removedHos
 }
 
 // bestFirst returns the hosts of a guest's replicas, the most valuable first. The criteria, in order, are that the host is
-// alive, the replica is in sync, it is the only one outside the guest's fault domain, the host is the one that the operator
-// desired, it is not draining, it is far from the other copies, and it is not cordoned.
+// alive, the replica is in sync, it is the only one outside the guest's fault domain, the host is allowed, it is the one that
+// the operator desired, it is not draining, it is far from the other copies, and it is not cordoned.
 func bestFirst(t *fdmatrix.Table, p int, desired ft.HostID) []int {
 	drawbacks := func(h int) []int {
 		r, host := copiesWithout(t, p, h), &t.Snapshot.Hosts[h]
 		lags := slices.Contains(t.Snapshot.Pairs[p].Lagging, host.Name)
-		return []int{int(host.State), boolToInt(lags), boolToInt(r.hasReplicaOutside()), boolToInt(host.Name != desired), boolToInt(host.Draining), r.closeness(h), boolToInt(host.Cordoned)}
+		return []int{
+			int(host.State), boolToInt(lags), boolToInt(r.hasReplicaOutside()), boolToInt(t.Disallows(p, h)), boolToInt(host.Name != desired),
+			boolToInt(host.Draining), r.closeness(h), boolToInt(host.Cordoned),
+		}
 	}
 	hosts := t.Rows[p].Secondaries()
 	slices.SortStableFunc(hosts, func(a, b int) int { return slices.Compare(drawbacks(a), drawbacks(b)) })

@@ -161,6 +161,8 @@ func (w *world) violation(p int) reason {
 	problem, briefProblem := phrase.ByKind(kind, "its replica beside it", "both "+releasedInstances), phrase.Both(kind)+" there"
 	var place string
 	switch {
+	case w.onDisallowedHost(p):
+		return because(name, "is not allowed on %s", w.snap.Hosts[w.secondaryHost[p]].Name)
 	case len(row.Others) > 0:
 		return because(name, "%s", w.describeCrowding(p))
 	case row.Primary == w.secondaryHost[p]:

@@ -16,11 +16,11 @@ import (
 // finishUpgrade is the remedy for a pair that waits for its relay, or for a host that has none.
 const finishUpgrade = "finish the upgrade of ftagent on all hosts"
 
-// cannotRun reports whether a host cannot run an instance of pair p, because of its QEMU, libvirt or agent, or because another
-// guest there has the same name.
+// cannotRun reports whether a host cannot run an instance of pair p, because of its QEMU, libvirt or agent, because another
+// guest there has the same name, or because the guest's allowed hosts exclude it.
 func cannotRun(t *fdmatrix.Table, p, host int) bool {
 	h, pair := &t.Snapshot.Hosts[host], &t.Snapshot.Pairs[p]
-	return h.Unable.Why(pair.Mechanism) != "" || pair.NamesakeOn(h.Name) != nil
+	return h.Unable.Why(pair.Mechanism) != "" || pair.NamesakeOn(h.Name) != nil || !pair.AllowedHosts.Permits(h)
 }
 
 // ableViewKey identifies a view of fault domains from which the hosts that cannot run a pair have been removed.
@@ -29,18 +29,25 @@ type ableViewKey struct {
 	kind      ft.Mechanism
 	pair      string // set if the pair has namesakes
 	instances [2]int // unable hosts that already have an instance of the pair, or -1
+	allowed   string // the pair's allowed hosts
+	// leftFor is the primary's fault domain if the secondary is on a host that is not allowed, and otherwise -1.
+	leftFor int
 }
 
 // forPair returns the view of fault domains for pair p with instances on the given hosts (-1 for none), and the ID of the view.
 // Other hosts that cannot run the pair are in no fault domain, as if they were unlabelled, so no search puts its secondary
-// there.
+// there. If the secondary is on a host that is not allowed, that host is in the primary's domain, so that every search moves it.
 func (l *domainViews) forPair(p, primary, secondary int) ([]int, int) {
 	of, viewID := l.relativeTo(l.table.Rows[p].Need, primary)
 	pair := &l.table.Snapshot.Pairs[p]
-	if !l.anyHostUnable && len(pair.Namesakes) == 0 || !pair.Mechanism.IsMirroredOrCOLO() {
+	excludesHosts := l.anyHostUnable || len(pair.Namesakes)+len(pair.AllowedHosts) > 0
+	if !excludesHosts || !pair.Mechanism.IsMirroredOrCOLO() {
 		return of, viewID
 	}
-	key := ableViewKey{viewID: viewID, kind: pair.Mechanism, instances: [2]int{-1, -1}}
+	key := ableViewKey{viewID: viewID, kind: pair.Mechanism, instances: [2]int{-1, -1}, allowed: pair.AllowedHosts.String(), leftFor: -1}
+	if primary >= 0 && l.table.Disallows(p, secondary) {
+		key.leftFor = of[primary]
+	}
 	if len(pair.Namesakes) > 0 {
 		key.pair = pair.Name
 	}
@@ -60,6 +67,9 @@ func (l *domainViews) forPair(p, primary, secondary int) ([]int, int) {
 				of[h] = -1
 			}
 		}
+		if key.leftFor >= 0 {
+			of[secondary] = key.leftFor
+		}
 		i = len(l.all)
 		l.able[key], l.all = i, append(l.all, of)
 	}
@@ -71,6 +81,8 @@ func (l *domainViews) forPair(p, primary, secondary int) ([]int, int) {
 func pairExclusion(t *fdmatrix.Table, p, host, other int) (ft.Exclusion, string) {
 	e, why := hostExclusion(t, t.Rows[p].Need, host, other)
 	switch h := &t.Snapshot.Hosts[host]; {
+	case host != other && t.Disallows(p, host):
+		return ft.ExcludedNotAllowed, notAllowedText
 	case e != ft.ExcludedNot || !cannotRun(t, p, host):
 		return e, why
 	case t.Snapshot.Pairs[p].NamesakeOn(h.Name) != nil:
@@ -81,7 +93,7 @@ func pairExclusion(t *fdmatrix.Table, p, host, other int) (ft.Exclusion, string)
 }
 
 // explainUnableHost explains why a host that would otherwise suit the pair's secondary cannot run it: its QEMU, its libvirt, or
-// another guest with the same name. It returns empty strings if there is no such host.
+// another guest with the same name, or the guest's allowed hosts. It returns empty strings if there is no such host.
 func explainUnableHost(t *fdmatrix.Table, p, primary int) (reason, remedy string) {
 	for h := range t.Snapshot.Hosts {
 		if e, why := pairExclusion(t, p, h, primary); e == ft.ExcludedUnable {
@@ -96,5 +108,5 @@ func explainUnableHost(t *fdmatrix.Table, p, primary int) (reason, remedy string
 			return reason, fmt.Sprintf("install a suitable QEMU or libvirt on %s, or add a host outside %s", name, domain)
 		}
 	}
-	return "", ""
+	return explainNoAllowedHost(t, p, primary)
 }

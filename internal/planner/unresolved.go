@@ -22,7 +22,7 @@ func (w *world) unresolved(approach ft.Approach, added *protection, afterPlan *f
 		if added != nil && added.o.Only && !added.requested(p) {
 			continue
 		}
-		if w.drainOnly && !w.onDrainingHost(p) {
+		if w.drainOnly && !w.isPartOfDrain(p) {
 			continue // a drain-only plan reports only secondaries on draining hosts
 		}
 		placedWell := !w.unfixable(p) && !w.nonCompliant(p) && !w.onDrainingHost(p)
@@ -124,7 +124,7 @@ func (w *world) explainRule(p int) (ft.Problem, bool) {
 // explain describes the problem of pair p, what prevents fixing it, and the remedy. code is the result of world.whyImmovable.
 func (w *world) explain(p int, code ft.ProblemCode, a ft.Approach) ft.Problem {
 	reason := w.table.Reason(p)
-	if len(w.table.Rows[p].Others) > 0 && w.nonCompliant(p) {
+	if len(w.table.Rows[p].Others) > 0 && w.nonCompliant(p) && !w.onDisallowedHost(p) {
 		reason = "it " + w.describeCrowding(p)
 	}
 	if w.onDrainingHost(p) {

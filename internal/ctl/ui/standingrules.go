@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 
 	"ftagent/internal/ft"
@@ -30,10 +31,19 @@ func (p *Page) StandingRules(s *ft.Status, guests []ft.GuestStatus) {
 		p.Linef("no rules: run ftctl rule set --all to protect every new guest")
 		return
 	}
-	t := p.grid("PATTERN", "REPLICAS", "PRIORITY", "DELAY", "SET BY", "AT")
+	columns := []string{"PATTERN", "REPLICAS", "PRIORITY", "DELAY", "SET BY", "AT"}
+	restricts := slices.ContainsFunc(s.Rules, func(r ft.StandingRule) bool { return len(r.AllowedHosts) > 0 })
+	if restricts {
+		columns = append(columns, "ALLOWED HOSTS")
+	}
+	t := p.grid(columns...)
 	t.alignRight("REPLICAS", "PRIORITY", "DELAY")
 	for _, r := range s.Rules {
-		t.row(r.Pattern, strconv.Itoa(cmp.Or(r.Replicas, s.DefaultReplicas, 1)), strconv.Itoa(r.Priority), r.Wait().String(), r.By, phrase.Clock(r.At))
+		cells := []string{r.Pattern, strconv.Itoa(cmp.Or(r.Replicas, s.DefaultReplicas, 1)), strconv.Itoa(r.Priority), r.Wait().String(), r.By, phrase.Clock(r.At)}
+		if restricts {
+			cells = append(cells, cmp.Or(r.AllowedHosts.String(), "all"))
+		}
+		t.row(cells...)
 	}
 	t.print()
 	if len(guests) > 0 {

@@ -40,6 +40,7 @@ type ProtectAll struct {
 // capacity that others need.
 func (p *ProtectAll) Survey(ctx context.Context, target string) (err error) {
 	request := wire.ProtectAllRequest{Target: target, Stopped: p.Stopped, Kind: p.Request.Kind, Separation: p.Request.Separation, SeparateBy: p.Request.SeparateBy}
+	request.AllowedHosts = p.Request.Hosts.AllowedHosts()
 	checked := map[string]wire.Protectable{}
 	// Repeat until a survey finds no more guests that their hosts refuse.
 	for excludedBefore := -1; excludedBefore < len(request.Without); {

@@ -32,6 +32,9 @@ func (job Restoration) protectCommand() string {
 	for _, earlier := range job.Archived.Start.After {
 		command += " --after " + text.Shell(earlier)
 	}
+	if job.Deleted != nil && len(job.Deleted.AllowedHosts) > 0 {
+		command += " --allowed-hosts " + text.Shell(job.Deleted.AllowedHosts.String())
+	}
 	if job.Archived.Autostart {
 		command += " && ftctl autostart " + text.Shell(job.Request.Guest) + " on"
 	}

@@ -69,6 +69,9 @@ func (r *Runner) AnnounceSwitchover(ctx context.Context, p ft.PairStatus, confir
 		r.NoteLeaving(p)
 		return r.announceOff(ctx, p, dryRun || !confirmed)
 	}
+	if err := checkDestinationAllowed(p); err != nil {
+		return err
+	}
 	v := r.leaderViewOf(ctx, p)
 	// Only a dry run checks for a paused guest. In a real switchover the guest's host refuses, because it learns of virsh suspend
 	// sooner than the leader.
@@ -146,6 +149,9 @@ func (r *Runner) switchInTurn(ctx context.Context, pairs []ft.PairStatus) error 
 // switchPair switches one pair over, and leaves it protected. If the guest's application vetoes the switchover, it returns the
 // failed switchover as veto. remaining lists the pairs that are still to be switched, for the message after an interrupt.
 func (r *Runner) switchPair(ctx context.Context, p ft.PairStatus, remaining []ft.PairStatus) (veto *ft.Failover, err error) {
+	if err := checkDestinationAllowed(p); err != nil {
+		return nil, err
+	}
 	if sharesDisks(p) {
 		return nil, r.switchShared(ctx, p)
 	}

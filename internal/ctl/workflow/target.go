@@ -11,8 +11,8 @@ import (
 // destination by putting another replica first.
 
 // WithBestDestination returns the pair with its best switchover destination as the first secondary. In order of importance, the best replica
-// is not on one of the avoided hosts, has a compatible CPU, is in sync, is on a host that accepts guests, and is in another
-// fault domain than the primary.
+// is not on one of the avoided hosts, is on an allowed host, has a compatible CPU, is in sync, is on a host that accepts guests,
+// and is in another fault domain than the primary.
 func WithBestDestination(s ft.Status, p ft.PairStatus, avoided ...ft.HostID) ft.PairStatus {
 	if len(p.Others) == 0 {
 		return p
@@ -21,6 +21,8 @@ func WithBestDestination(s ft.Status, p ft.PairStatus, avoided ...ft.HostID) ft.
 	penalty := func(h ft.InstanceStatus) int {
 		switch {
 		case slices.Contains(avoided, h.Host):
+			return 6
+		case p.Disallows(h.Host):
 			return 5
 		case p.Protection.CheckCPU(p.Name, h.Host) != nil:
 			return 4

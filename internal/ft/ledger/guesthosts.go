@@ -21,6 +21,17 @@ type HostsChange struct {
 	Preferred   ft.HostID       `json:"preferred,omitempty"` // Preferred is empty if the preferred host does not change.
 }
 
+// Applied returns a guest's hosts after the change.
+func (c *HostsChange) Applied(hosts ft.GuestHosts) ft.GuestHosts {
+	if c.SetsAllowed {
+		hosts.Allowed = c.Allowed
+	}
+	if c.Preferred != "" {
+		hosts.Preferred = c.Preferred
+	}
+	return hosts
+}
+
 // changeHosts applies Entry.Hosts. It returns ErrSuperseded if the pair no longer belongs to the guest.
 func (l *Ledger) changeHosts(e Entry) error {
 	change := e.Hosts
@@ -31,12 +42,7 @@ func (l *Ledger) changeHosts(e Entry) error {
 	if record.UUID != change.UUID {
 		return fmt.Errorf("ledger hosts of %s: %w", change.Pair, ErrSuperseded)
 	}
-	if change.SetsAllowed {
-		record.Hosts.Allowed = change.Allowed
-	}
-	if change.Preferred != "" {
-		record.Hosts.Preferred = change.Preferred
-	}
+	record.Hosts = change.Applied(record.Hosts)
 	l.setRecord(record)
 	return nil
 }
@@ -59,5 +65,8 @@ func (l *Ledger) preferCurrentHosts() {
 
 // needsGuestHosts reports whether an entry changes allowed or preferred hosts.
 func (e Entry) needsGuestHosts() bool {
+	if e.Rules != nil && e.Rules.Set != nil && len(e.Rules.Set.AllowedHosts) > 0 {
+		return true
+	}
 	return e.Hosts != nil || e.Failover != nil && e.Failover.Prefer
 }

@@ -16,6 +16,8 @@ type ProtectAllRequest struct {
 	Kind       ft.Mechanism  `json:"kind,omitzero"`
 	Separation ft.Level      `json:"separation,omitzero"`
 	SeparateBy ft.SeparateBy `json:"separate_by,omitempty"`
+	// AllowedHosts restricts the guests that are not protected yet, and their replicas, to these hosts or labels.
+	AllowedHosts ft.AllowedHosts `json:"allowed_hosts,omitempty"`
 	// Stopped includes the guests that are shut off.
 	Stopped bool `json:"stopped,omitempty"`
 	// Without lists guests to exclude, because their hosts have refused to protect them.

@@ -76,6 +76,8 @@ type MigrateSpec struct {
 	Secondary  ft.HostID     `json:"secondary,omitempty"`
 	Separation ft.Level      `json:"separation,omitzero"`
 	SeparateBy ft.SeparateBy `json:"separate_by,omitempty"`
+	// AllowedHosts is the restriction that the guest will get. It applies to the migration too.
+	AllowedHosts ft.AllowedHosts `json:"allowed_hosts,omitempty"`
 }
 
 // ApplyRequest asks the leader to execute one of its stored plans.

@@ -173,6 +173,9 @@ func (c *Core) plannedFailover(judgement Judgement, switchover bool) (ft.Failove
 		return f, noPair(&judgement.View, name)
 	}
 	f.Switch = switchover && pair.Mechanism.Has(ft.Switchover)
+	if err := leader.CheckSwitchoverAllowed(&judgement.View, pair, judgement.Status.Record, f); err != nil {
+		return f, err
+	}
 	if refusal := leader.CheckUpgraded(&judgement.View, pair, f.To); refusal != nil && f.Switch {
 		return f, refusal
 	}

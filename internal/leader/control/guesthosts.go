@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
@@ -16,6 +17,48 @@ import (
 
 // This file stores a guest's allowed hosts and its preferred host in the ledger, the replicated cluster state. No host is
 // involved, so both can be changed while the guest is shut off or down.
+
+// changeHosts applies the hosts of a request to a protected guest, and describes the result, also in a dry run. The response has
+// no Target if pair is empty or the request names no hosts.
+func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r wire.ProtectRequest) (wire.OperationResponse, error) {
+	if pair == "" || r.Hosts == (wire.HostsSpec{}) {
+		return wire.OperationResponse{}, nil
+	}
+	change, err := l.hostsChangeOf(v, pair, r.Hosts)
+	if err != nil {
+		return wire.OperationResponse{}, err
+	}
+	hosts := l.failoverRecord(pair).Hosts
+	if change != nil {
+		hosts = change.Applied(hosts)
+	}
+	all := ledger.HostsChange{SetsAllowed: true, Allowed: hosts.Allowed, Preferred: hosts.Preferred}
+	resp := wire.OperationResponse{Changed: change != nil, Target: pair, Text: r.Guest + " " + describeHostsChange(&all)}
+	if p := ft.PairByName(v.Snapshot.Pairs, pair); p != nil {
+		resp.Note = outsideAllowedNote(&v.Snapshot, *p, hosts.Allowed)
+	}
+	if dryRun := api.StopDryRun(ctx) != nil; dryRun {
+		return resp, nil
+	}
+	return resp, l.storeHosts(ctx, v, change, r.By)
+}
+
+// pairOfUnreportedGuest returns the pair of a protected guest that only the ledger knows, because it is lost or was deleted. An
+// operator must be able to change its allowed hosts, or it could not be restored while they are all lost. The result is empty if
+// there is no such guest, or if a host reports another guest with that name.
+func (l *Controller) pairOfUnreportedGuest(v *ft.View, name string) string {
+	for _, host := range v.Hosts {
+		if slices.ContainsFunc(host.Guests, func(g ft.Guest) bool { return g.Name == name && !isCopy(&g) }) {
+			return ""
+		}
+	}
+	for _, record := range l.Voter.Ledger().FailoverRecords {
+		if record.LastKnown.Protected() && cmp.Or(record.LastKnown.Name, record.Pair) == name {
+			return record.Pair
+		}
+	}
+	return ""
+}
 
 // wantedHosts validates a request for allowed and preferred hosts, and returns the values that would result.
 func (l *Controller) wantedHosts(v *ft.View, current ft.GuestHosts, guestHost ft.HostID, spec wire.HostsSpec) (ft.GuestHosts, error) {
@@ -92,7 +135,7 @@ func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) s
 	if len(hosts) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the allowed hosts exclude its current place on %s; run ftctl rebalance to move it", text.List(hosts))
+	return fmt.Sprintf("it has a copy on %s, outside its allowed hosts; run ftctl rebalance to move it", text.List(hosts))
 }
 
 // firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest is not

@@ -39,6 +39,7 @@ func asMoved(p ft.Pair) ft.Pair {
 	p.Mechanism = ft.MechanismReplicated
 	p.Secondary = p.Primary
 	p.Primary = nil
+	p.AllowedHosts = nil
 	return p
 }
 
@@ -53,6 +54,10 @@ func (l *Controller) chooseMigration(ctx context.Context, v *ft.View, guest ft.P
 		return planner.NewProcess{}, err
 	}
 	for _, p := range candidates {
+		if !guest.Permits(v.Snapshot.Hosts, p.Via) {
+			why = fmt.Sprintf("%s is not among its allowed hosts", p.Via)
+			continue
+		}
 		o := preflightOrder(v, asMoved(guest), ft.Move{Pair: guest.Name, Domain: guest.Primary.Domain, From: guest.Primary.Host, To: p.Via, Kind: ft.KindMove, Unpaired: true})
 		list, err := l.peers.Preflight(ctx, o)
 		if err != nil {
@@ -102,6 +107,7 @@ func (l *Controller) planNewProcess(ctx context.Context, v *ft.View, r wire.Plan
 		return ft.Plan{}, noHost(v, spec.Host)
 	}
 	guest := asPair(newPairNames(v).nameFor(g), host, g.CountedAs(ft.MechanismCOLO), spec.Separation, spec.SeparateBy)
+	guest.AllowedHosts = spec.AllowedHosts
 	if spec.Kind.IsMirroredOrCOLO() {
 		guest.Mechanism = spec.Kind
 	}

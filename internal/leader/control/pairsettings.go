@@ -25,10 +25,10 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 	v := l.View()
 	protected := findProtected(&v, r.Guest)
 	if protected == nil {
-		return resp, nil
+		return l.changeHosts(ctx, &v, l.pairOfUnreportedGuest(&v, r.Guest), r)
 	}
-	hostsChange, err := l.hostsChangeOf(&v, protected.Pair, r.Hosts)
-	if err != nil {
+	// Refuse invalid hosts before any other setting is changed.
+	if _, err := l.hostsChangeOf(&v, protected.Pair, r.Hosts); err != nil {
 		return resp, err
 	}
 	for _, instance := range settingsToChange(&v, protected.Pair, r) {
@@ -51,15 +51,10 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		resp.Changed = true
 	}
 	l.awaitReports(ctx, func(v *ft.View) bool { return settingsToChange(v, protected.Pair, r) == nil })
-	if hostsChange == nil {
-		return resp, nil
-	}
-	resp.Changed = true
-	resp.Text = v.Snapshot.Called(protected.Pair) + " " + describeHostsChange(hostsChange)
-	if pair := ft.PairByName(v.Snapshot.Pairs, protected.Pair); pair != nil {
-		resp.Note = outsideAllowedNote(&v.Snapshot, *pair, hostsChange.Allowed)
-	}
-	return resp, l.storeHosts(ctx, &v, hostsChange, r.By)
+	changedSettings := resp.Changed
+	resp, err = l.changeHosts(ctx, &v, protected.Pair, r)
+	resp.Changed = resp.Changed || changedSettings
+	return resp, err
 }
 
 // checkLogMode returns an error if a guest with this kind of protection cannot use the requested mode of the activity log.

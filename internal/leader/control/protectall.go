@@ -29,6 +29,11 @@ func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.Prote
 	if r.Kind, err = l.kindOrDefault(r.Kind); err != nil {
 		return wire.ProtectAll{}, err
 	}
+	if len(r.AllowedHosts) > 0 {
+		if _, err := l.wantedHosts(&v, ft.GuestHosts{}, "", wire.HostsSpec{Allowed: &r.AllowedHosts}); err != nil {
+			return wire.ProtectAll{}, err
+		}
+	}
 	r.Stopped = r.Stopped || r.Guest != ""
 	survey := protectSurvey{view: &v, request: r, names: newPairNames(&v), activeOn: map[string][]ft.HostID{}}
 	for h := range v.Hosts {
@@ -150,6 +155,7 @@ func (x *protectSurvey) ineligibleReason(host *ft.Host, g *ft.Guest) (why, remed
 func plannedPair(name string, host ft.HostID, g ft.Guest, r wire.ProtectAllRequest) ft.Pair {
 	p := asPair(name, host, g, r.Separation, r.SeparateBy)
 	p.Mechanism = r.Kind
+	p.AllowedHosts = r.AllowedHosts
 	if r.Kind.Has(ft.LockStep) {
 		p.Demand = g.Demand.OfSecondary()
 		p.CacheMiB = g.Demand.MemoryMiB

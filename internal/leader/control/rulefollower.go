@@ -109,6 +109,7 @@ func (f ruleFollower) protectByRule(ctx context.Context, match leader.RuleMatch)
 		return "", fault
 	}
 	request := wire.ProtectRequest{Kind: ft.MechanismMirror, By: leader.RuleBy, Rule: match.Rule.Pattern}
+	request.Hosts = wire.InheritedHosts(ft.GuestHosts{Allowed: match.Rule.AllowedHosts})
 	pair := pairOfMatch(&v, newPairNames(&v), match)
 	spec, err := f.checkProtectable(ctx, &v, pair, "")
 	if err != nil {
@@ -132,6 +133,7 @@ func pairOfMatch(v *ft.View, names pairNames, match leader.RuleMatch) ft.Pair {
 	pair := plannedPair(names.nameFor(match.Guest), match.Host, match.Guest.CountedAs(ft.MechanismMirror), wire.ProtectAllRequest{Kind: ft.MechanismMirror})
 	pair.Namesakes = leader.Namesakes(v, pair)
 	pair.Priority = match.Rule.Priority
+	pair.AllowedHosts = match.Rule.AllowedHosts
 	return pair
 }
 

@@ -21,6 +21,9 @@ func (b API) ChangeRules(ctx context.Context, r wire.RuleRequest) (wire.RuleChan
 	if err != nil {
 		return wire.RuleChanged{}, err
 	}
+	if r.Set != nil {
+		r.Set.AllowedHosts = r.Set.AllowedHosts.Sorted()
+	}
 	resp, err := l.previewRules(r)
 	dryRun := api.StopDryRun(ctx) != nil
 	if err != nil || dryRun || !resp.Changed {
@@ -72,12 +75,16 @@ func checkCanStoreRules(committed *ledger.Ledger) error {
 func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) (wire.RuleChanged, error) {
 	v := l.View()
 	previous, _ := committed.Rules.ByPattern(rule.Pattern)
-	previous.AuditInfo = ft.AuditInfo{} // Compare only the settings.
 	rule.AuditInfo = ft.AuditInfo{}
 	committed.Rules = committed.Rules.With(rule)
-	resp := wire.RuleChanged{Changed: rule != previous, Rule: rule}
+	resp := wire.RuleChanged{Changed: !rule.HasSettingsOf(previous), Rule: rule}
 	if err := l.checkRule(&v, &committed, rule); err != nil {
 		return resp, err
+	}
+	if len(rule.AllowedHosts) > 0 {
+		if _, err := l.wantedHosts(&v, ft.GuestHosts{Allowed: previous.AllowedHosts}, "", wire.HostsSpec{Allowed: &rule.AllowedHosts}); err != nil {
+			return resp, err
+		}
 	}
 	survey := protectSurvey{view: &v, request: wire.ProtectAllRequest{Kind: ft.MechanismMirror}, names: newPairNames(&v)}
 	domains := map[ft.HostID]ft.Domain{}

@@ -1,0 +1,148 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// This file has the flags --allowed-hosts and --prefer, and the part of "ftctl rebalance" that moves guests to their allowed hosts.
+
+const allowedHostsName = "allowed-hosts"
+
+// allowedHostsFlag adds --allowed-hosts to a command.
+func allowedHostsFlag(c *cobra.Command, allowed *ft.AllowedHosts, usage string) {
+	c.Flags().Var((*allowedHosts)(allowed), allowedHostsName, usage)
+}
+
+// allowedHosts implements pflag.Value for --allowed-hosts. If the flag is repeated, its selectors add up.
+type allowedHosts ft.AllowedHosts
+
+func (v *allowedHosts) String() string { return ft.AllowedHosts(*v).String() }
+
+func (v *allowedHosts) Type() string { return "SELECTORS" }
+
+func (v *allowedHosts) Set(s string) error {
+	if s != "" {
+		*v = append(*v, strings.Split(s, ",")...)
+	}
+	return ft.AllowedHosts(*v).Check()
+}
+
+// hostsFlags adds --allowed-hosts and --prefer to a command. The returned function yields their values, with nil for a flag that
+// was not given.
+func hostsFlags(c *cobra.Command) func() wire.HostsSpec {
+	allowed := ft.AllowedHosts{} // A nil list would be sent as null, which means that nothing changes.
+	allowedHostsFlag(c, &allowed, "keep the guest and its replicas on the hosts that match one of these `SELECTORS`: host-a,licence=windows; '' for all hosts")
+	preferred := c.Flags().String("prefer", "", "the `HOST` on which the guest should normally run; '' for its current host")
+	return func() (spec wire.HostsSpec) {
+		if c.Flags().Changed(allowedHostsName) {
+			spec.Allowed = &allowed
+		}
+		if c.Flags().Changed("prefer") {
+			spec.Preferred = new(ft.HostID(*preferred))
+		}
+		return spec
+	}
+}
+
+// changeHosts changes the allowed and preferred hosts of a guest that is already protected. done is true if the guest is down, so
+// that the command can do nothing else for it.
+func (a *app) changeHosts(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest) (done bool, err error) {
+	if request.Hosts == (wire.HostsSpec{}) {
+		return false, nil
+	}
+	change := wire.ProtectRequest{Guest: request.Guest, Hosts: request.Hosts, By: r.By}
+	result, err := r.Cluster.ChangeProtection(api.DryRun(ctx), change)
+	switch {
+	case ft.CauseOf(err) == ft.CauseNoEndpoint, ft.UnknownField(err) == "hosts":
+		return false, exit.New(exit.Refused, "this agent or the leader is too old for --allowed-hosts and --prefer", "upgrade ftagent on all hosts")
+	// Without a target, the guest is not protected yet.
+	case err != nil || result.Target == "":
+		return false, err
+	case !result.Changed:
+		result.Text += " (already)"
+	case a.isDryRun:
+		result.Text = "dry run: after the change, " + result.Text
+	default:
+		if err := a.askToConfirm(ctx, nothingChanged, "After the change, %s. Continue?", result.Text); err != nil {
+			return false, err
+		}
+		if result, err = r.Cluster.ChangeProtection(ctx, change); err != nil {
+			return false, err
+		}
+	}
+	if result.Note != "" {
+		r.Note(request.Guest, result.Note)
+	}
+	s, err := r.Cluster.Status(ctx)
+	if err != nil {
+		return false, err
+	}
+	p := workflow.PairOf(s, result.Target)
+	isDown := p == nil || p.MovablePrimary() == nil || p.Stopped == ft.ServiceDown
+	if isDown && request.Start == (wire.StartSpec{}) {
+		return true, a.Result(result, result.Text)
+	}
+	a.Say("%s", result.Text)
+	return false, nil
+}
+
+// previewRebalance implements "ftctl rebalance --dry-run".
+func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, preflight bool) error {
+	s, err := a.status(ctx)
+	if err != nil {
+		return err
+	}
+	guests := workflow.OutsideAllowedHosts(s)
+	if len(guests) > 0 && a.dumpFile == "" {
+		cl, err := a.cluster()
+		if err != nil {
+			return err
+		}
+		a.runner(cl).AnnounceAllowedMoves(guests)
+	}
+	const primariesLeave = false
+	if err := a.previewPlan(ctx, request, preflight, primariesLeave); err != nil || len(guests) == 0 || !a.useExitCode {
+		return err
+	}
+	return exit.Silent(exit.No)
+}
+
+// rebalance executes the plan for a request. It first switches over the guests that are outside their allowed hosts, unless the
+// command must not wait.
+func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanRequest) error {
+	r := a.runner(cl)
+	s, _ := cl.Status(ctx) // If the status is unavailable, the request for a plan says why.
+	var switchErr error
+	if guests := workflow.OutsideAllowedHosts(s); len(guests) > 0 && !r.Detach {
+		if err := workflow.ErrorIfPaused(workflow.PauseOf(s)); err != nil {
+			return err
+		}
+		r.AnnounceAllowedMoves(guests)
+		if err := a.askToConfirm(ctx, nothingDone, "Continue?"); err != nil {
+			return err
+		}
+		step := *r
+		step.Report = stepsOnly{r.Report}
+		if switchErr = step.SwitchToAllowedHosts(ctx, guests, request); ctx.Err() != nil {
+			return switchErr
+		}
+	}
+	planErr := r.Replanning(ctx, func() error {
+		plan, err := r.Propose(ctx, request)
+		if err != nil {
+			return err
+		}
+		return a.execute(ctx, cl, plan)
+	})
+	return cmp.Or(switchErr, planErr)
+}

@@ -1,0 +1,83 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+)
+
+// An operator can restrict a guest and its replicas to some hosts (ft.AllowedHosts). This file has the leader's checks that
+// nothing new is put on another host. Copies that are there already stay until they have been replaced, and no guest is stopped.
+
+// applyAllowedHosts adds each guest's restriction to the view. Old images on a host that is not allowed can never be reused, so
+// the view does not list them, and no guest waits for such a host.
+func applyAllowedHosts(v *ft.View, records []ft.FailoverRecord) {
+	hosts := v.Snapshot.Hosts
+	for i := range v.Snapshot.Pairs {
+		p := &v.Snapshot.Pairs[i]
+		allowed := ft.FailoverRecordOf(records, p.Name).Hosts.Allowed
+		if len(allowed) == 0 || !p.Mechanism.IsMirroredOrCOLO() {
+			continue
+		}
+		p.AllowedHosts = allowed
+		formers := slices.DeleteFunc(p.Formers(), func(h ft.HostID) bool { return !p.Permits(hosts, h) })
+		p.Former, p.OtherFormers = "", nil
+		if len(formers) > 0 {
+			p.Former, p.OtherFormers = formers[0], append(p.OtherFormers, formers[1:]...)
+		}
+		// A running guest is shown as degraded instead.
+		if outside := p.DisallowedHosts(hosts); p.Off != nil && len(outside) > 0 {
+			message := fmt.Sprintf("%s has a copy on %s, outside its allowed hosts; run ftctl rebalance", p.Called(), text.List(outside))
+			v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmRule, Pair: p.Name, Text: message})
+		}
+	}
+}
+
+// isAllowed reports whether the guest of a pair may be on a host. p is nil for a pair that the view does not have.
+func isAllowed(v *ft.View, p *ft.Pair, host ft.HostID) bool {
+	return p == nil || p.Permits(v.Snapshot.Hosts, host)
+}
+
+// CheckSwitchoverAllowed refuses a switchover or drill to a host that is not allowed. It makes an exception if the guest would
+// otherwise stop, because its disk has failed or its host is shutting down. An existing replica may then take over.
+func CheckSwitchoverAllowed(v *ft.View, p *ft.Pair, record ft.FailoverRecord, f ft.Failover) error {
+	if f.To == "" || isAllowed(v, p, f.To) {
+		return nil
+	}
+	if from := v.Host(f.From); record.Diskless || from != nil && from.ShutsDown {
+		return nil
+	}
+	return ft.NotAllowedFault(p.Called(), f.To)
+}
+
+// checkRestoreAllowed refuses to restore a guest, or a copy of it, as a new guest on a host that the guest's restriction excludes.
+func checkRestoreAllowed(l *ledger.Ledger, v *ft.View, r wire.RestoreRequest) error {
+	for _, record := range l.FailoverRecords {
+		if record.UUID != r.Source.UUID || record.Unprotected {
+			continue
+		}
+		if guest := (ft.Pair{AllowedHosts: record.Hosts.Allowed}); !isAllowed(v, &guest, r.Host) {
+			name := cmp.Or(record.LastKnown.Name, record.Pair)
+			return &ft.Fault{
+				Code: ft.FaultRefused, NotApplied: true, Text: fmt.Sprintf("%s cannot be restored on %s, which is not among the allowed hosts of %s", r.Guest, r.Host, name),
+				Hint: fmt.Sprintf("choose another host, or first run ftctl protect %s --allowed-hosts with other hosts", text.Shell(name)),
+			}
+		}
+	}
+	return nil
+}
+
+// firstAllowedReplica returns the host of a guest's first replica that is on an allowed host, or an empty string.
+func firstAllowedReplica(v *ft.View, p *ft.Pair) ft.HostID {
+	for _, replica := range p.Secondaries() {
+		if isAllowed(v, p, replica.Host) {
+			return replica.Host
+		}
+	}
+	return ""
+}
