@@ -38,10 +38,10 @@ func eachCommand(do func(c *cobra.Command, words []string)) {
 var onlyLook = []string{
 	"audit", "bundle", "check", "doctor", "drill", "events", "explain", "group list", "group show", "guests", "history", "hosts", "leader",
 	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "pairs", "place", "plan list", "plan show", "points", "preflight",
-	"rule list", "cluster dump", "snapshot save", "status", "version", "voters", "whatif",
+	"rule list", "config list", "config get", "cluster dump", "snapshot save", "status", "version", "voters", "whatif",
 	"console", "virsh", // they only start a client of libvirt
-	"web",                                                                                            // its buttons run other commands
-	"", "archive", "ca", "cluster", "group", "keyring", "notify", "pair", "plan", "rule", "snapshot", // they only contain others
+	"web",                                                                                                      // its buttons run other commands
+	"", "archive", "ca", "cluster", "config", "group", "keyring", "notify", "pair", "plan", "rule", "snapshot", // they only contain others
 }
 
 func TestEveryChangeTakesTheSameFlags(t *testing.T) {

@@ -52,17 +52,18 @@ with "ftctl config set", "file" if it is in the leader's ftagent.toml, and other
 	})
 }
 
-// settingAnswer is `ftctl config get -o json`.
-type settingAnswer struct {
+// configValueAnswer is `ftctl config get -o json`.
+type configValueAnswer struct {
 	Version int `json:"version"`
 	wire.Setting
 }
 
 func (a *app) configGetCommand() *cobra.Command {
 	return a.setClusterAction(&cobra.Command{
-		Use:               "get KEY",
-		Short:             "Print the value of one setting",
-		Long:              `Prints only the value of a setting, in the form that "ftctl config set" accepts. With -o json, it also prints the source.`,
+		Use:   "get KEY",
+		Short: "Print the value of one setting",
+		Long: `Prints only the value of a setting, in the form that "ftctl config set" accepts.
+With -o json, it also prints where the value comes from.`,
 		Example:           "  ftctl config get failover.mode",
 		Args:              oneArg("KEY"),
 		ValidArgsFunction: completeSettingKey,
@@ -79,7 +80,7 @@ func (a *app) configGetCommand() *cobra.Command {
 		if setting.Inactive != "" {
 			a.Warn("%s has %s", setting.Key, setting.Inactive)
 		}
-		return a.Print(settingAnswer{Version: 1, Setting: setting}, func(p *ui.Page) { p.Linef("%s", setting.Value) })
+		return a.Print(configValueAnswer{Version: 1, Setting: setting}, func(p *ui.Page) { p.Linef("%s", setting.Value) })
 	})
 }
 

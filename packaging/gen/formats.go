@@ -55,7 +55,7 @@ var outputs = []output{
 	{"Doctor", "`ftctl doctor`", "ui.DoctorAnswer"},
 	{"Leader", "`ftctl leader`", "wire.LeaderInfo"},
 	{"Settings", "`ftctl config list`", "wire.Config"},
-	{"One setting", "`ftctl config get`", "ctl.settingAnswer"},
+	{"One setting", "`ftctl config get`", "ctl.configValueAnswer"},
 	{"Change of settings", "`ftctl config set`, `ftctl config unset`", "wire.ConfigChanged"},
 	{"Voters", "`ftctl voters`", "wire.Voters"},
 	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`, `cluster finish-upgrade`", "wire.OperationResponse"},

@@ -24,7 +24,7 @@ Times are in RFC 3339 format, by the clock of the host that was the leader at th
 ## Versions
 
 Agents of [all versions](../CHANGELOG.md#versions) work together in one cluster, so you can upgrade one host at a time. Until you
-[finish the upgrade](upgrade-old.md#finish-the-upgrade), each version can also read what the others have stored.
+[finish the upgrade](upgrade.md#finish-the-upgrade), each version can also read what the others have stored.
 
 Keys, enumerated values and API routes keep their names and meanings. New keys can appear in any type without a change of its ´version´. The text of
 a message may change, so programs should check codes instead, such as the ´code´ and ´cause´ of an error.
@@ -57,7 +57,8 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 | Reports, orders, reservations, and messages about COLO and mirrored pairs | | None |
 | Gossip | | The first byte of each message, currently 1 |
 | Cluster state (Raft) | ´raft/´ | 1 |
-| Entries in the Raft log | ´raft/´ | 2 initially. 3 once a guest has had several replicas. 4 in a new cluster, or once [the upgrade is finished](upgrade-old.md#finish-the-upgrade). A version is written only when every voter can read it. |
+| Entries in the Raft log | ´raft/´ | 2 initially. 3 once a guest has had several replicas. 4 if version 0.5 or 0.6 has created the cluster or finished its upgrade. 5 in a new cluster, or once [the upgrade is finished](upgrade.md#finish-the-upgrade). A version is written only when every voter can read it. |
+| The latest cluster settings that the host has received | ´settings.json´ | None. An unreadable file is recreated. |
 | ID of the host's cluster | ´cluster´ | None. The file has one line. |
 | Orders that this host executes | ´orders/*.json´. An unreadable file is renamed to ´.damaged´. | None |
 | The host's certificate, CAs and gossip keys | ´credentials.json´. The file ´install´ exists until libvirt's and QEMU's copies are updated. | None |

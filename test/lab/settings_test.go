@@ -5,6 +5,7 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,4 +44,25 @@ func TestASettingSurvivesTheLossOfTheLeader(t *testing.T) {
 	lab(t, "up")
 	lead(t, lost)
 	wantOff(func(h ft.HostID) bool { return h == lost })
+}
+
+// A cluster that was started without scheduled test boots begins them when the setting is changed.
+func TestASettingSchedulesTestBoots(t *testing.T) {
+	settled(t, "host-a")
+	w := startWriter(t, "boots", "host-b")
+	t.Cleanup(func() {
+		must(t, "config", "unset", "verify.boot_every", "verify.boot_wait")
+		must(t, "unprotect", w.name, "--yes")
+		lab(t, "virsh", "host-b", "destroy", w.name)
+		lab(t, "virsh", "host-b", "undefine", w.name)
+	})
+	w.must(t)("protect", soon(func() error { return w.protectOn("host-d") }))
+	must(t, "config", "set", "verify.boot_every", "1h", "verify.boot_wait", "2s")
+	eventually(t, 2*time.Minute, "a test boot", func() error {
+		s, err := status(t, "host-a")
+		if slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == w.name && g.TestBoot != nil }) {
+			return nil
+		}
+		return errors.Join(err, fmt.Errorf("%+v", s.Guests))
+	})
 }
