@@ -22,6 +22,7 @@ import (
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/address"
 	"ftagent/internal/machine/virt"
 	"ftagent/internal/sim/memnet"
 	"ftagent/internal/sim/virtsim"
@@ -113,9 +114,11 @@ type node struct {
 	client    *api.Client // the operator's, on that machine
 	files     fstest.MapFS
 	fileStats bool // its agent sees the times of images, and so looks after guests that are off
-	cancel    context.CancelFunc
-	reload    func(*config.Config) error
-	end       chan error // receives the result of Run once; nil while no agent runs
+	// addressHooks is nil if the machine has no address hooks.
+	addressHooks address.Hooks
+	cancel       context.CancelFunc
+	reload       func(*config.Config) error
+	end          chan error // receives the result of Run once; nil while no agent runs
 }
 
 // inBubble runs f with six machines in fake time. No agent runs yet.
@@ -222,7 +225,8 @@ func (c *cluster) run(n *node) {
 	}
 	a, err := agent.New(agent.Options{
 		Config: cfg, Hypervisor: hypervisor, Keys: [][]byte{n.key}, Version: "test", Epoch: n.epoch, BootID: n.bootID, Root: n.files, Watchdog: n.watchdog, Free: n.free,
-		Log: zerolog.New(c.log).With().Timestamp().Str("host", n.letter).Uint64("epoch", n.epoch).Logger(),
+		AddressHooks: n.addressHooks,
+		Log:          zerolog.New(c.log).With().Timestamp().Str("host", n.letter).Uint64("epoch", n.epoch).Logger(),
 		Net: &agent.Network{
 			Gossip:        c.listen(n.ip + ":7946"),
 			Listen:        func() (net.Listener, error) { return c.net.Listen(n.ip + ":7947") },

@@ -3,6 +3,7 @@ package leader
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"ftagent/internal/ft"
 )
@@ -54,6 +55,7 @@ func (c *statusBuilder) recordAddressHooks() {
 	guest.Protection = ft.ProtectionLevelDegraded
 	guest.Reason = joinReasons(reason, guest.Reason)
 	guest.Help = ft.Command{}
+	guest.Since = time.Time{}
 }
 
 // currentInstances returns the guest's domain and its replicas that are not outdated, as far as hosts have reported them.

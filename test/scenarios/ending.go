@@ -20,6 +20,9 @@ func (p *player) finish() {
 		if p.failure != nil || staysOrdinary {
 			continue
 		}
+		if status.Protection == ft.ProtectionLevelProtected {
+			p.unprotectedAtEnd = append(p.unprotectedAtEnd, g)
+		}
 		if c := p.run(Step{"unprotect", g.name}); c.failed() {
 			p.fail(found(Expectation, "%v", c))
 		}
@@ -149,6 +152,9 @@ func (p *player) checkDesiredStates() error {
 			return found(DesiredState, "%s, but still has the metadata of its protection", brief(status))
 		}
 		if err := p.checkRule(g, status); err != nil {
+			return err
+		}
+		if err := p.checkAddress(g, status.Host, len(all) > 0 || slices.Contains(p.unprotectedAtEnd, g)); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ const (
 	Protected    Check = "a protected guest restarts with all of its data"
 	DesiredState Check = "each guest is in its desired state"
 	Converges    Check = "the cluster repairs itself"
+	Addresses    Check = "only the host that runs a guest has its address"
 	StaleCopy    Check = "each stale copy is removed or reported"
 	Answer       Check = "a command exits in time, and gives a reason if it fails"
 	Advice       Check = "advice helps"

@@ -35,6 +35,8 @@ type player struct {
 	// last is the scenario's most recent command, which the steps expect and await refer to.
 	last  *command
 	disks int // the number of image names handed out for additional disks
+	// unprotectedAtEnd lists the protected guests that the final phase has unprotected. They must keep their addresses.
+	unprotectedAtEnd []*guest
 	// played is the index of the current step.
 	played int
 	// skipFinalPhase is true if a disaster has caused damage that the final phase cannot repair, such as a guest without any

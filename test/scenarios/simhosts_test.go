@@ -110,6 +110,7 @@ func (h *simHost) startLibvirt() {
 // boot starts libvirt, the guests whose autostart the hook allows, and the agent.
 func (h *simHost) boot() error {
 	h.boots++
+	h.world.addresses.Host(h.name).LoseRoutes()
 	if err := errors.Join(os.RemoveAll(string(h.tmpfs)), os.MkdirAll(string(h.tmpfs), 0o700)); err != nil {
 		return err
 	}
@@ -163,7 +164,8 @@ func (h *simHost) startAgent() error {
 		Config: h.config, Hypervisor: h, Keys: [][]byte{bytes.Repeat([]byte("k"), 32)}, Version: "test", Epoch: h.epoch,
 		Root:   fstest.MapFS{"etc/libvirt/hooks/qemu.d/50-ftagent": {Mode: 0o755}},
 		BootID: strconv.Itoa(h.boots), Log: h.world.log.With().Str("on", string(h.name)).Logger(),
-		Free: func(string) (uint64, error) { return 1 << 40, nil },
+		AddressHooks: simHooks{h.world.addresses.Host(h.name), h},
+		Free:         func(string) (uint64, error) { return 1 << 40, nil },
 		Net: &agent.Network{
 			Gossip:      gossip,
 			Listen:      func() (net.Listener, error) { return network.Listen(h.ip + ":7947") },

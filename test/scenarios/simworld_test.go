@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/sim/addresssim"
 	"ftagent/internal/sim/memnet"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/sim/virtsim"
@@ -24,9 +25,10 @@ import (
 // simWorld consists of complete agents and the real ftctl, with libvirt, QEMU and the network in memory. It runs in a synctest
 // bubble.
 type simWorld struct {
-	net   *memnet.Network
-	hosts map[ft.HostID]*simHost
-	log   zerolog.Logger
+	net       *memnet.Network
+	hosts     map[ft.HostID]*simHost
+	log       zerolog.Logger
+	addresses *addresssim.Network
 
 	qemus    *qemusim.World // its lock guards the rest
 	booting  map[*qemusim.QEMU]time.Time
@@ -80,6 +82,7 @@ func newSimWorld(t *testing.T, list List, log zerolog.Logger) *simWorld {
 	machines.Rewritten = w.rewritten
 	w.net.SetAll(memnet.Link{Delay: time.Millisecond})
 	w.watchGuests()
+	w.watchAddresses(machines)
 	ca, err := apitest.NewCA(dir)
 	must(t, err)
 	for i, name := range Hosts {

@@ -78,9 +78,9 @@ const nameMax = 255
 
 var validUUID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
-// validate returns an error unless every value has the form that the manual promises to hooks. This prevents a compromised agent
+// Validate returns an error unless every value has the form that the manual promises to hooks. This prevents a compromised agent
 // from running a program outside the hooks' directory, or from passing arbitrary text to root.
-func (c Call) validate() error {
+func (c Call) Validate() error {
 	switch {
 	case !slices.Contains(reasonsFor[c.Action], c.Reason):
 		return fmt.Errorf("%q with the reason %q is not a valid call", c.Action, c.Reason)

@@ -56,7 +56,7 @@ func (h Helper) serve(ctx context.Context, requests *json.Decoder) error {
 	if err := requests.Decode(&c); err != nil {
 		return notRun(err)
 	}
-	if err := c.validate(); err != nil {
+	if err := c.Validate(); err != nil {
 		return notRun(err)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -42,7 +42,7 @@ func reasonOf(move ft.Failover) Reason {
 	switch {
 	case move.Restore:
 		return ReasonRestore
-	case move.Switch:
+	case move.Switch, move.Planned && !move.Copied: // a COLO pair is switched over by a planned failover
 		return ReasonSwitchover
 	}
 	return ReasonFailover
