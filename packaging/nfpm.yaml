@@ -37,6 +37,10 @@ contents:
   - {src: systemd/ftagent-volumes.socket, dst: /usr/lib/systemd/system/ftagent-volumes.socket, packager: rpm}
   - {src: systemd/ftagent-volumes@.service, dst: /lib/systemd/system/ftagent-volumes@.service, packager: deb}
   - {src: systemd/ftagent-volumes@.service, dst: /usr/lib/systemd/system/ftagent-volumes@.service, packager: rpm}
+  - {src: systemd/ftagent-address.socket, dst: /lib/systemd/system/ftagent-address.socket, packager: deb}
+  - {src: systemd/ftagent-address.socket, dst: /usr/lib/systemd/system/ftagent-address.socket, packager: rpm}
+  - {src: systemd/ftagent-address@.service, dst: /lib/systemd/system/ftagent-address@.service, packager: deb}
+  - {src: systemd/ftagent-address@.service, dst: /usr/lib/systemd/system/ftagent-address@.service, packager: rpm}
   - {src: systemd/ftagent-relay.socket, dst: /lib/systemd/system/ftagent-relay.socket, packager: deb}
   - {src: systemd/ftagent-relay.socket, dst: /usr/lib/systemd/system/ftagent-relay.socket, packager: rpm}
   - {src: systemd/ftagent-archive.service, dst: /lib/systemd/system/ftagent-archive.service, packager: deb}

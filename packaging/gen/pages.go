@@ -135,6 +135,9 @@ To manage the cluster, use **ftctl**(1).
 */etc/ftagent/move.d*
 : Programs that decide whether a member of a group may be moved. See "Transfer the application's leadership before a move" in **ftagent**(7).
 
+*/etc/ftagent/address.d*
+: Hooks that make the network address of a guest follow the guest. See "Move an address with a hook" in **ftagent**(7).
+
 */var/lib/ftagent*
 : The agent's state. Never copy it to another host, and never restore it from a backup.
 

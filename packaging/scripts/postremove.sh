@@ -29,9 +29,9 @@ if [ "$1" = purge ]; then
 	if [ -e "$rules" ]; then
 		sed -i '/<abstractions\/libvirt-qemu\.d\/ftagent>/d' "$rules"
 	fi
-	rm -rf /var/lib/ftagent /var/lib/ftagent-relay /run/ftagent-relay
+	rm -rf /var/lib/ftagent /var/lib/ftagent-relay /run/ftagent-relay /run/ftagent-address
 	rm -f /etc/ftagent/ca.pem /etc/ftagent/host.pem /etc/ftagent/host.key /etc/ftagent/gossip.key
 	rm -f /etc/systemd/system/multi-user.target.wants/ftagent.service
-	rmdir --ignore-fail-on-non-empty /etc/ftagent/promote.d /etc/ftagent/move.d /etc/ftagent 2>/dev/null || :
+	rmdir --ignore-fail-on-non-empty /etc/ftagent/promote.d /etc/ftagent/move.d /etc/ftagent/address.d /etc/ftagent 2>/dev/null || :
 fi
 exit 0
