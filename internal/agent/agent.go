@@ -279,7 +279,8 @@ func (a *Agent) buildMoves() error {
 	a.peers.executor = a.executor
 	a.guests.moves = a.executor
 	a.destination, err = livemigrate.NewDestination(livemigrate.DestinationOptions{
-		Host: a.Host, Observer: a.info, Directory: a, Terms: a.terms, Cordoned: func() bool { return a.place.get().cordoned },
+		PlanImages: a.guests.protection.PlanImages,
+		Host:       a.Host, Observer: a.info, Directory: a, Terms: a.terms, Cordoned: func() bool { return a.place.get().cordoned },
 		Reservation: wire.Reservation{DestURI: c.MigrationURI(), MigrateURI: c.MigrateURI()},
 		Dir:         c.Cluster.DataDir, Log: a.component("livemigrate"), DiskOvercommit: c.Host.DiskOvercommit, LibvirtTimeout: c.Libvirt.Timeout,
 	})

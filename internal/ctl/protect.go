@@ -218,6 +218,9 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	}
 	p := workflow.PairOf(s, checked.Pair)
 	noteOverwrites(r, s, p, request, replicas)
+	if a.isDryRun {
+		checked.Images = r.PreviewImages(ctx, request, wantedReplicas(s, p, checked.Kind, replicas))
+	}
 	switch {
 	// The guest is already protected, and only its number of replicas changes.
 	case checked.Secondary != nil && p != nil && workflow.NeedsReplicaCountChange(p, replicas):
@@ -236,6 +239,18 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 		return a.askToConfirm(ctx, nothingChanged, "Mirror the disks of %s on %s to another host?", request.Guest, checked.Host)
 	}
 	return a.askToConfirm(ctx, nothingChanged, "Make %s on %s a COLO pair?", request.Guest, checked.Host)
+}
+
+// wantedReplicas returns how many replicas a guest is to have. p is nil for a guest without protection, and count is 0 unless
+// --replicas was given.
+func wantedReplicas(s ft.Status, p *ft.PairStatus, kind ft.Mechanism, count int) int {
+	switch {
+	case !kind.Has(ft.DiskReplica):
+		return 1
+	case p != nil:
+		return cmp.Or(count, summary.SetOf(p).Wanted)
+	}
+	return cmp.Or(count, s.DefaultReplicas, 1)
 }
 
 // noteOverwrites warns that a new replica may overwrite an old copy of the guest that a host has kept. p is nil for a guest
@@ -274,7 +289,7 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *workflow.Runner, p ft.
 		}
 	}
 	if a.isDryRun {
-		return a.printDryRun(checked, "this would give %s %s", p.Called(), change)
+		return a.Print(checked, func(page *ui.Page) { page.WouldPlace(checked.Images, "this would give %s %s", p.Called(), change) })
 	}
 	return a.askToConfirm(ctx, nothingChanged, "Give %s %s?", p.Called(), change)
 }

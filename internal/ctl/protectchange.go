@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -68,7 +69,10 @@ func (a *app) moveReplica(ctx context.Context, r *workflow.Runner, name string, 
 	}
 	r.NoteRemovals(ctx, plan)
 	if a.isDryRun {
-		return a.printDryRun(plan, "the replica of %s would move from %s to %s", name, plan.Moves[0].From, to)
+		images := r.PreviewMovedImages(ctx, plan.Moves[0])
+		return a.Print(plan, func(p *ui.Page) {
+			p.WouldPlace(images, "the replica of %s would move from %s to %s", name, plan.Moves[0].From, to)
+		})
 	}
 	if err := a.askToConfirm(ctx, nothingChanged, "Move the replica of %s from %s to %s?", name, plan.Moves[0].From, to); err != nil {
 		return err

@@ -149,7 +149,7 @@ func (h *Host) buildSecondaries() (err error) {
 	h.secondaries, err = protect.NewSecondaries(tapped(h, protect.SecondariesOptions{
 		Drivers: h.drivers, Workers: h.workers, Host: o.Name, Hypervisor: o.Libvirt, Record: h.failoverRecord, Space: o.Local.ReserveCapacity, Log: log,
 		Address: s.Address, Bridge: s.Bridge, CanListen: o.Kernel.CanListen, PortFirst: s.PortFirst, PortLast: s.PortLast,
-		Gate: h.gate, Promised: h.promises.Longest,
+		Gate: h.gate, Promised: h.promises.Longest, ReplicaPool: s.ReplicaPool,
 		// adds the image to the list
 		Kept: func(image string) { h.keptImages.set(image, true) },
 	}))

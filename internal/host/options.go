@@ -71,6 +71,8 @@ type Settings struct {
 	// the host cannot have secondaries.
 	Address             string
 	PortFirst, PortLast int
+	// ReplicaPool is the storage pool for images that have no better place on this host. It may be empty.
+	ReplicaPool string
 	// Bridge is the isolated bridge for COLO secondaries. MakeBridge is true if the agent creates that bridge, and false if the
 	// operator does.
 	Bridge     string

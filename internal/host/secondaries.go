@@ -40,6 +40,14 @@ func (h *Host) BuildSecondary(ctx context.Context, peer ft.HostID, r wire.Create
 	return h.secondaries.Build(ctx, r)
 }
 
+// PlanImages returns where this host would put the images of a guest's new secondary. It changes nothing.
+func (h *Host) PlanImages(ctx context.Context, uuid string, kind ft.Mechanism, disks []ft.DiskLocation) ([]ft.DiskLocation, error) {
+	if h.secondaries == nil {
+		return disks, nil // The request for the secondary is refused later, with the reason.
+	}
+	return h.secondaries.PlanImages(ctx, uuid, kind, disks)
+}
+
 // DropSecondary removes a secondary from this host at the request of its primary's host or of the leader. A request from the
 // leader that belongs to no order removes a stale copy.
 func (h *Host) DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {

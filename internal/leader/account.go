@@ -135,6 +135,7 @@ func (c *statusBuilder) recordReplication() {
 	}
 	c.protection = *cmp.Or(pair.Protection, &c.protection)
 	c.guestStatus.Wanted, c.guestStatus.Replicas = c.protection.Wanted, c.protection.Replicas
+	c.guestStatus.ReplicaImages = c.replicaImages()
 	c.guestStatus.Verified = pair.Verified()
 	c.guestStatus.PreferredHost = c.assessment.record.Hosts.Preferred
 	c.guestStatus.AllowedHosts = c.assessment.record.Hosts.Allowed

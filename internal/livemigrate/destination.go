@@ -20,7 +20,7 @@ type Observer interface {
 	Offer(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, error)
 }
 
-// DestinationOptions configure a Destination. All are required except Cordoned, DiskOvercommit, LibvirtTimeout and Log.
+// DestinationOptions configure a Destination. All are required except Cordoned, PlanImages, DiskOvercommit, LibvirtTimeout and Log.
 type DestinationOptions struct {
 	Host        ft.HostID
 	Observer    Observer
@@ -31,6 +31,8 @@ type DestinationOptions struct {
 	Log         zerolog.Logger
 	// Cordoned reports whether the operator has closed this host to new guests. If it is nil, the host is not cordoned.
 	Cordoned func() bool
+	// PlanImages chooses the paths of a replica's images. If it is nil, they are assumed to be the guest's.
+	PlanImages ImagePlanner
 	// DiskOvercommit is this host's overcommit factor for thin disks. See ft.Guest.Overcommitted.
 	DiskOvercommit float64
 	// LibvirtTimeout is the setting libvirt.timeout. It limits the total time of all queries for one request. Values below

@@ -97,6 +97,8 @@ func (e *Executor) guestNeeds(ctx context.Context, o ft.Order, g ft.Guest) (*ft.
 	}
 	if o.Pair.Mechanism.IsMirroredOrCOLO() {
 		n.Blockers = nil
+	} else {
+		n.Locations = nil // A live migration keeps the paths.
 	}
 	if o.Pair.Mechanism.Has(ft.DiskReplica) { // a guest can boot from its replica on any CPU
 		n.LiveCPU = ""
@@ -137,7 +139,7 @@ func (e *Executor) isFetchedByReplica(ctx context.Context, file string) bool {
 }
 
 // copiedElsewhere reports whether a disk is a block device that must be copied. Such a disk is not checked by its path, because
-// the host of the replica chooses where to store it: in a volume with the same path, or in a file.
+// the host of the replica chooses where to store it: in a volume, or in a file.
 func copiedElsewhere(d ft.DiskNeed) bool { return d.Copy && strings.HasPrefix(d.Path, "/dev/") }
 
 // Checks makes every check on the destination's side, and reserves nothing.
@@ -181,7 +183,8 @@ func (d *Destination) judgeRequest(ctx context.Context, r wire.ReservationReques
 	if r.Needs == nil {
 		return nil, nil, nil
 	}
-	query := *r.Needs
+	needs, pathChecks := d.withLocalPaths(ctx, r)
+	query := needs
 	lockStep := r.Order.Pair.Mechanism.Has(ft.LockStep)
 	var overlays []ft.DiskNeed
 	if lockStep {
@@ -193,9 +196,8 @@ func (d *Destination) judgeRequest(ctx context.Context, r wire.ReservationReques
 		return nil, nil, err
 	}
 	offer.KeepsImages = r.Order.Pair.Mechanism.IsMirroredOrCOLO() && !slices.ContainsFunc(guests, func(g ft.Guest) bool { return mayBeOldSecondary(r.Order, g) })
-	needs := *r.Needs
 	needs.Disks, shared = sharedWith(needs.Disks, offer)
-	list = JudgeNeeds(d.o.Host, needs, offer)
+	list = append(JudgeNeeds(d.o.Host, needs, offer), pathChecks...)
 	if offer.Unable.Why(r.Order.Pair.Mechanism) != "" { // listed first, because fixing the other failures would not help
 		list = slices.Insert(list, 0, ft.Check{Code: ft.RefusedVersion, Result: ft.CheckFails, Host: d.o.Host, Text: "it " + offer.Unable.Text()})
 	}

@@ -31,8 +31,8 @@ const (
 // These are the calls with which a host makes a replica, makes the next one from its volume, and removes that.
 func TestAThinVolumeAsAReplica(t *testing.T) {
 	ctx, c := t.Context(), connect(t)
-	if doc, err := c.PlaceDisks(ctx, definition); err != nil || doc != definition {
-		t.Fatalf("the disk does not stay a volume: %s, %v", doc, err)
+	if pools, err := c.ImagePools(ctx); err != nil || !slices.Contains(pools, ft.ImagePool{Name: "vg", Dir: "/dev/vg", Kind: ft.PoolOfVolumes}) {
+		t.Fatalf("the volume group is not among the pools %v: %v", pools, err)
 	}
 	wantImage(t, c, false)
 	must(t, c.Define(ctx, definition))

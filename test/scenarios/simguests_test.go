@@ -28,7 +28,7 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 	h, ctx := w.hosts[on], context.Background()
 	switch action {
 	case Create:
-		def := qemusim.Ordinary(uuid, argument, 1, 1)
+		def := qemusim.Ordinary(uuid, argument, 1, 1).In(h.KVM().GuestDir())
 		def.Demand = ft.Resources{CPU: 1, MemoryMiB: 2048, DiskGiB: 1}
 		return h.Create(def)
 	case Start:
@@ -82,7 +82,7 @@ func (h *simHost) changeDisks(uuid string, action Action, image string) error {
 	}
 	switch has := h.HasDisk(uuid, "vdb"); {
 	case action == Attach && !has:
-		h.Attach(uuid, ft.DiskSpec{Target: "vdb", Device: "virtio-disk1", Image: "/images/" + image, Format: "raw"})
+		h.Attach(uuid, ft.DiskSpec{Target: "vdb", Device: "virtio-disk1", Image: h.KVM().GuestDir() + "/" + image, Format: "raw"})
 	case action == Detach && has:
 		h.Detach(uuid, "vdb")
 	default:
@@ -94,7 +94,7 @@ func (h *simHost) changeDisks(uuid string, action Action, image string) error {
 func (h *simHost) changeOff(uuid string, action Action, image string) error {
 	switch has := h.HasDisk(uuid, "vdb"); {
 	case action == AttachOff && !has:
-		return h.AttachOff(uuid, ft.DiskSpec{Target: "vdb", Device: "virtio-disk1", Image: "/images/" + image, Format: "raw"})
+		return h.AttachOff(uuid, ft.DiskSpec{Target: "vdb", Device: "virtio-disk1", Image: h.KVM().GuestDir() + "/" + image, Format: "raw"})
 	case action == DetachOff && has:
 		return h.DetachOff(uuid, "vdb")
 	case action == AddMemory:

@@ -43,6 +43,11 @@ func simplifyRequest(body any, err error) (_ any, changed bool) {
 		if key != "" {
 			return withoutDetail(r, key)
 		}
+	case wire.CreateSecondary: // release 0.6 and earlier give a replica's images the guest's paths
+		if key == "locations" && r.Locations != nil {
+			r.Locations = nil
+			return r, true
+		}
 	case wire.PlanRequest:
 		if key == "drain_only" && r.DrainOnly {
 			r.DrainOnly = false // the plan then also repairs other pairs

@@ -100,10 +100,10 @@ func (r *round) tryCertificatesOn(ctx context.Context, host ft.HostID) (found er
 	return found
 }
 
-// replicaPoolMissing reports whether the replica's host has no active pool at the path of the guest's pool.
+// replicaPoolMissing reports whether the replica's host has no active pool with the path or the name of the guest's pool.
 func (r *round) replicaPoolMissing() (path string, missing bool) {
 	pool, _ := r.poolOn(r.Host) // checkHost has confirmed that the pool exists.
-	return pool.Path, !slices.ContainsFunc(r.hostReports[r.Replica].Pools, func(p wire.SelftestPool) bool { return p.Path == pool.Path })
+	return pool.Path, !slices.ContainsFunc(r.hostReports[r.Replica].Pools, func(p wire.SelftestPool) bool { return p.Path == pool.Path || p.Name == pool.Name })
 }
 
 // onlyBetween reduces the doctor's data to the given hosts and their probes of each other.

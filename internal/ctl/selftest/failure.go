@@ -18,7 +18,7 @@ const (
 )
 
 const (
-	definePoolRemedy = "give each host an active pool at the same path, with virsh pool-define-as and virsh pool-start, or name another with --pool"
+	definePoolRemedy = "give each host an active pool with the same path or name, with virsh pool-define-as and virsh pool-start, or name another with --pool"
 	genericRemedy    = "see ftctl doctor; on the affected host, check journalctl -u ftagent -u ftagent-relay and /var/log/libvirt/qemu"
 )
 

@@ -128,5 +128,19 @@ func (p *Page) WouldProtect(r wire.ProtectRequest, response wire.Protecting, pla
 	if replicas > 1 {
 		p.Parf(4, "it would then get %s, if there is enough capacity", phrase.Count(replicas-1, "more replica"))
 	}
+	p.plannedImages(response.Images)
 	p.Linef(DryRun)
+}
+
+// WouldPlace prints the dry run of a change that gives a guest new replicas, followed by the images that they would have.
+func (p *Page) WouldPlace(images []ft.ReplicaImage, format string, args ...any) {
+	p.Linef(format, args...)
+	p.plannedImages(images)
+	p.Linef(DryRun)
+}
+
+func (p *Page) plannedImages(images []ft.ReplicaImage) {
+	for _, image := range images {
+		p.Linef("    %s", image.Planned())
+	}
 }

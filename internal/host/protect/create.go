@@ -23,7 +23,12 @@ func (h *Secondaries) Build(ctx context.Context, request wire.CreateSecondary) (
 	if !isSecondary || !hasDisks {
 		return endpoint, Refuse(ft.RefusedNotSecondary, "the request describes no replica of %s", request.Metadata.Name)
 	}
-	def, err := h.Hypervisor.ReadSpec(request.Definition)
+	// A disk may name a storage pool instead of a path, and this host may have that pool in another directory, or not at all.
+	withSourcePaths, err := h.Hypervisor.WithLocations(request.Definition, request.Locations)
+	if err != nil {
+		return endpoint, Refuse(ft.RefusedMechanism, "%v", err)
+	}
+	def, err := h.Hypervisor.ReadSpec(withSourcePaths)
 	if err != nil {
 		return endpoint, Refuse(ft.RefusedMechanism, "%v", err)
 	}
@@ -33,9 +38,14 @@ func (h *Secondaries) Build(ctx context.Context, request wire.CreateSecondary) (
 	}
 	err = h.Locked(ctx, def.Guest().UUID, func(ctx context.Context) (err error) {
 		c := Creation{Request: request, Definition: def}
-		if err = h.findExisting(ctx, &c); err == nil {
-			endpoint, err = d.Create(ctx, c)
+		if err := h.findExisting(ctx, &c); err != nil {
+			return err
 		}
+		defer h.paths.release(def.Guest().UUID)
+		if err := h.placeDisks(ctx, &c); err != nil {
+			return err
+		}
+		endpoint, err = d.Create(ctx, c)
 		return err
 	})
 	return endpoint, err
@@ -114,7 +124,7 @@ func (h *Secondaries) Claim(ctx context.Context, images []Image, define func(con
 		for _, i := range images {
 			switch exists, err := hv.HasImage(ctx, i.Path); {
 			case err != nil:
-				return Refuse(ft.RefusedClash, "%s cannot find out whether it has an image %s: %v", h.Host, i.Path, err)
+				return h.unknownImage(i.Path, err)
 			case exists:
 				return Refuse(ft.RefusedClash, "%s already has an image %s, which will not be overwritten", h.Host, i.Path)
 			}

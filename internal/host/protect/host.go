@@ -64,6 +64,7 @@ type Hypervisor interface {
 	Snapshotter
 	Adapter
 	Encrypter
+	Locator
 	Guests(ctx context.Context) ([]ft.Guest, error)
 	// IsNoGuest reports whether err means that the guest does not exist.
 	IsNoGuest(err error) bool
@@ -128,12 +129,11 @@ type Hypervisor interface {
 	UpgradeImage(ctx context.Context, image string) error
 	// CanUpgrade reports whether UpgradeImage would convert the image.
 	CanUpgrade(ctx context.Context, image string) (bool, error)
-	// PlaceDisks returns a replica's definition with disk paths that are usable on this host.
-	PlaceDisks(ctx context.Context, doc string) (string, error)
-	// PlaceNVRAM returns a new replica's definition with a file for its UEFI variables that is not the guest's own file.
+	// PlaceNVRAM returns a new replica's definition with a file for its UEFI variables that this host can create, and that is
+	// neither the guest's own file nor another guest's.
 	PlaceNVRAM(ctx context.Context, doc string, host ft.HostID) (string, error)
-	// WithImagesOf returns doc with the image paths and the UEFI variables file taken from localDoc, which is another definition
-	// of the same guest.
+	// WithImagesOf returns doc with the image paths, their origins and the UEFI variables file taken from localDoc, which is
+	// another definition of the same guest.
 	WithImagesOf(doc, localDoc string) (string, error)
 	// Disks returns the names and images of the disks in doc, excluding those that Media returns.
 	Disks(doc string) ([]ft.DiskSpec, error)

@@ -104,6 +104,9 @@ func (t *Job) describeGuest(ctx context.Context) (request wire.CreateSecondary, 
 	if request.Definition, err = hv.PortableXML(ctx, uuid); err != nil {
 		return request, err
 	}
+	if request.Locations, err = LocationsOf(hv, request.Definition, t.Definition.Guest().Disks); err != nil {
+		return request, err
+	}
 	original, err := hv.OriginalDefinition(ctx, uuid)
 	original.Autostart = original.Autostart || t.Metadata.Replication.Autostart
 	request.Original = &original

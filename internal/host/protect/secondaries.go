@@ -27,6 +27,8 @@ type SecondariesOptions struct {
 	Gate       gate.Gate
 	// PortFirst and PortLast are the inclusive bounds of the range of ports for secondaries.
 	PortFirst, PortLast int
+	// ReplicaPool is the storage pool for images that have no better place on this host. It may be empty.
+	ReplicaPool string
 	// CanListen reports whether a port is free.
 	CanListen func(ctx context.Context, address string, port int) bool
 	// Space refuses an order if this host does not have the capacity for the order's new secondary. If it is nil, capacity is
@@ -50,6 +52,7 @@ type SecondariesOptions struct {
 type Secondaries struct {
 	SecondariesOptions
 	ports portBook
+	paths pathBook
 }
 
 // SecondaryTimeout limits one operation on a secondary. The operation continues if its caller stops waiting, so that nothing is

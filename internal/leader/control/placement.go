@@ -42,10 +42,7 @@ func (l *Controller) placementRefusal(ctx context.Context, v *ft.View, guest ft.
 		if first == nil {
 			first = refused
 		}
-		// Cordon the host in our copy of the snapshot, so that the planner chooses the next one.
-		for i := range snapshot.Hosts {
-			snapshot.Hosts[i].Cordoned = snapshot.Hosts[i].Cordoned || snapshot.Hosts[i].Name == host
-		}
+		cordonIn(&snapshot, host)
 	}
 	return first
 }

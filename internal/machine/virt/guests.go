@@ -248,6 +248,7 @@ func (c *Client) guest(ctx context.Context, listed listedDomain, cached *cachedG
 	if protected {
 		g.Uplinks = dom.uplinks
 		g.LoadedDrives = dom.loadedDrives
+		g.Images = pools.mirroredImages(dom)
 		g.Adapted = cached.needs.notes
 		g.Autostart = autostart
 	}

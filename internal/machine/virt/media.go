@@ -186,12 +186,12 @@ func (c *Client) StoreMedium(ctx context.Context, file, sum string, content func
 }
 
 // digestPath returns a path for the copy of a medium that contains the medium's digest. The path is in the medium's directory
-// if dirHasPool is true, and otherwise in the default pool. It is empty if that pool does not exist.
+// if dirHasPool is true, and otherwise in storageInfo.spareDir. It is empty if there is no such directory.
 func (c *Client) digestPath(file, sum string, dirHasPool bool) string {
 	dir := path.Dir(file)
 	if !dirHasPool {
 		c.mu.Lock()
-		dir = c.pools.poolDirs[filesPool]
+		dir = c.pools.spareDir()
 		c.mu.Unlock()
 	}
 	if dir == "" {

@@ -49,6 +49,9 @@ func (c *Client) Needs(ctx context.Context, uuid string) (ft.GuestNeeds, error) 
 		}
 		needs.Disks = append(needs.Disks, need)
 	}
+	if needs.Locations, err = c.locationsToCopy(cached, needs.Disks); err != nil {
+		return ft.GuestNeeds{}, err
+	}
 	k, err := c.mainConn(ctx)
 	if err != nil {
 		return ft.GuestNeeds{}, err

@@ -2,9 +2,11 @@ package virt
 
 import (
 	"context"
+	"errors"
 	"path"
 	"strings"
 
+	"github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
 
 	"ftagent/internal/ft"
@@ -18,16 +20,26 @@ import (
 // taken.
 const hostSuffix = ".ftagent-"
 
-// PlaceNVRAM returns the definition of a new replica. If its NVRAM file already exists on this host, the definition gets a
-// host-specific file name instead.
+// PlaceNVRAM returns the definition of a new replica. Its NVRAM file is in libvirt's own directory if this host does not have
+// the guest's directory, or if another guest here names such a file. If the file already exists on this host, the definition
+// gets a host-specific file name instead.
 func (c *Client) PlaceNVRAM(ctx context.Context, doc string, host ft.HostID) (string, error) {
 	d, err := readDomain(doc)
 	if err != nil || nvramOf(d) == "" {
 		return doc, err
 	}
 	file := nvramOf(d)
-	if taken, err := c.hasFile(ctx, file); err != nil || !taken {
-		return doc, err
+	if isUsable, err := c.mayUseNVRAMPath(ctx, d.UUID, file); err != nil {
+		return "", err
+	} else if !isUsable {
+		file = nvramDir + d.Name + "_VARS" + path.Ext(file)
+	}
+	taken, err := c.hasFile(ctx, file)
+	if err != nil {
+		return "", err
+	}
+	if !taken {
+		return withNVRAM(doc, file)
 	}
 	name, _, _ := strings.Cut(path.Base(file), hostSuffix)
 	hostFile := path.Join(path.Dir(file), name+hostSuffix+string(host))
@@ -35,6 +47,33 @@ func (c *Client) PlaceNVRAM(ctx context.Context, doc string, host ft.HostID) (st
 		hostFile += hostSuffix + string(host)
 	}
 	return withNVRAM(doc, hostFile)
+}
+
+// mayUseNVRAMPath reports whether a replica can have its UEFI variables in the directory and under the name that its guest uses.
+// Files in libvirt's own directory are named after their guests, so they need no check.
+func (c *Client) mayUseNVRAMPath(ctx context.Context, uuid, file string) (bool, error) {
+	dir := path.Dir(file)
+	if dir == path.Clean(nvramDir) {
+		return true, nil
+	}
+	_, err := c.stat(ctx, dir)
+	if needsLibvirt(err) {
+		err = c.inDir(ctx, dir, func(link, libvirt.StoragePool) error { return nil })
+	}
+	if errors.Is(err, errNoFile) || isCode(err, libvirt.ErrNoStoragePool) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for other, cached := range c.cache {
+		if other != uuid && strings.Contains(cached.xml, file) { // This also finds the file with a host-specific suffix.
+			return false, nil
+		}
+	}
+	return true, nil
 }
 
 // nvramDir is where libvirt keeps the variables of a guest whose definition names no file.

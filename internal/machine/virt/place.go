@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -17,37 +15,11 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// A replica is the copy of a guest's disks on another host, where the images may need other paths. This file chooses these paths
-// when a replica is created, and puts them into the guest's definition when the guest is to run on the replica's images.
-
-// filesPool is the storage pool for files that have no other place on this host, such as the replica of a block device.
-const filesPool = "default"
-
-// PlaceDisks returns the definition of a replica with disk paths that exist on this host. A block device keeps its path if a
-// storage pool, such as an LVM volume group, has its directory. Otherwise it becomes a file in the pool "default".
-func (c *Client) PlaceDisks(ctx context.Context, doc string) (string, error) {
-	return c.eachDisk(doc, func(s storageInfo, x *libvirtxml.DomainDisk) (bool, error) {
-		device := s.file(x)
-		isHardDisk := x.Device == "" || x.Device == "disk"
-		if !strings.HasPrefix(device, "/dev/") || x.ReadOnly != nil || !isHardDisk {
-			return false, nil
-		}
-		has, err := c.hasPool(ctx, path.Dir(device))
-		if has || err != nil {
-			return false, err
-		}
-		files := s.poolDirs[filesPool]
-		if files == "" {
-			return false, noPool(path.Dir(device))
-		}
-		name := strings.ReplaceAll(strings.TrimPrefix(device, "/dev/"), "/", "-") + ".img"
-		x.Source = &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: path.Join(files, name)}, Encryption: x.Source.Encryption}
-		return true, nil
-	})
-}
+// A replica is the copy of a guest's disks on another host, where the images may have other paths. This file puts these paths
+// into the guest's definition when the guest is to run on the replica's images.
 
 func noPool(dir string) error {
-	return &ft.Refusal{Code: ft.RefusedDisk, Detail: fmt.Sprintf("no storage pool of this host has the directory %s, and none is named %s; define one of them", dir, filesPool)}
+	return &ft.Refusal{Code: ft.RefusedDisk, Detail: fmt.Sprintf("no storage pool of this host has the directory %s, and none is named %s; define one of them", dir, ft.DefaultPool)}
 }
 
 // hasPool reports whether a storage pool has this directory.
@@ -64,7 +36,7 @@ func (c *Client) hasPool(ctx context.Context, dir string) (has bool, err error) 
 }
 
 // WithImagesOf changes the definition doc so that it boots from the images in localDoc, which is another definition of the same
-// guest, normally that of its replica. It takes over the images' paths and formats, and the file with the UEFI variables.
+// guest, normally that of its replica. It takes over the images' paths, formats and origins, and the file with the UEFI variables.
 //
 // The result names no backing chain for these images, unless the chain is encrypted. libvirt would impose a named chain
 // whatever the image's header says, and a flat image would then show the base's data where it has zeros.
@@ -98,6 +70,13 @@ func (c *Client) WithImagesOf(doc, localDoc string) (string, error) {
 		doc, err = withoutDiskless(doc)
 	}
 	if err != nil {
+		return "", err
+	}
+	locations, err := c.Locations(localDoc)
+	if err != nil {
+		return "", err
+	}
+	if doc, err = c.withOrigins(doc, locations); err != nil {
 		return "", err
 	}
 	return withNVRAM(doc, nvramOf(local))
@@ -160,11 +139,7 @@ func (s storageInfo) useImage(x, from *libvirtxml.DomainDisk) (changed bool) {
 		changed = true
 	}
 	setEncryption(x, ownEncryption(from))
-	if formatOf(x) != formatOf(from) { // A snapshot's overlay can have another format than the image below it.
-		if x.Driver == nil {
-			x.Driver = &libvirtxml.DomainDiskDriver{Name: "qemu"}
-		}
-		x.Driver.Type = formatOf(from)
+	if setFormat(x, formatOf(from)) { // A snapshot's overlay can have another format than the image below it.
 		changed = true
 	}
 	return changed

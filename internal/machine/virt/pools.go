@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -69,6 +70,9 @@ func (c *Client) readPools(ctx context.Context) ([]ft.Pool, error) {
 				pools = append(pools, c.thinPools(ctx, &pool, target)...)
 			}
 			storage.isPoolShared[pool.Name], storage.poolDirs[pool.Name] = pool.Shared, target
+			if target != "" {
+				storage.imagePools = append(storage.imagePools, ft.ImagePool{Name: pool.Name, Dir: path.Clean(target), Kind: poolKind(x.Type), Shared: pool.Shared})
+			}
 			if !strings.HasPrefix(target, "/dev") {
 				pool.Path = target
 			}
@@ -83,6 +87,7 @@ func (c *Client) readPools(ctx context.Context) ([]ft.Pool, error) {
 		return nil, err
 	}
 	slices.SortFunc(pools, func(a, b ft.Pool) int { return strings.Compare(a.Name, b.Name) })
+	storage.imagePools = slices.SortedFunc(slices.Values(storage.imagePools), func(a, b ft.ImagePool) int { return strings.Compare(a.Name, b.Name) })
 	c.mu.Lock()
 	c.pools, c.poolsReadAt = storage, time.Now()
 	c.mu.Unlock()

@@ -41,6 +41,7 @@ func (c *Client) MatchHardware(ctx context.Context, current, point, sanitized st
 	c.mu.Lock()
 	m := comparison{storage: c.pools, guest: docs[0], point: docs[1]}
 	c.mu.Unlock()
+	m.storage.useLocalPaths(m.point, m.guest)
 	if err := m.compareMachine(); err != nil {
 		return ft.HardwareMatch{}, err
 	}

@@ -3,6 +3,8 @@ package virt
 import (
 	"path"
 	"strings"
+
+	"ftagent/internal/ft"
 )
 
 // storageInfo knows which storage is shared with other hosts. A disk is shared, and need not be copied when its guest
@@ -22,6 +24,8 @@ type storageInfo struct {
 	isPoolShared map[string]bool // isPoolShared says for each pool name whether the pool is shared.
 	// targets has the directory of each pool, by name.
 	poolDirs map[string]string
+	// imagePools lists the pools that have a directory, sorted by name.
+	imagePools []ft.ImagePool
 	// onCluster reports whether a file is on a file system that several hosts mount. It may be nil.
 	onCluster func(file string) bool
 }
@@ -62,6 +66,20 @@ func (s storageInfo) poolOf(file string) (pool string) {
 		}
 	}
 	return pool
+}
+
+// spareDir returns the directory for small files that have no other place on this host. It is that of the pool "default", or else
+// of the first local pool of files. It is empty if there is no such pool.
+func (s storageInfo) spareDir() string {
+	if dir := s.poolDirs[ft.DefaultPool]; dir != "" {
+		return dir
+	}
+	for _, pool := range s.imagePools {
+		if pool.Kind == ft.PoolOfFiles && !pool.Shared {
+			return pool.Dir
+		}
+	}
+	return ""
 }
 
 // isSharedDisk reports whether a disk is known to be shared, without checking its file system.

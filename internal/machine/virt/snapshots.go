@@ -214,10 +214,10 @@ func (c *Client) snapshotXMLs(ctx context.Context, uuid string) ([]string, error
 func (c *Client) saveSnapshots(ctx context.Context, image string, docs []string) error {
 	if device, isDevice := strings.CutPrefix(image, "/dev/"); isDevice {
 		c.mu.Lock()
-		files := c.pools.poolDirs[filesPool]
+		files := c.pools.spareDir()
 		c.mu.Unlock()
 		if files == "" {
-			c.o.Log.Warn().Str("image", image).Msg("the descriptions of its snapshots are not saved: there is no storage pool named " + filesPool)
+			c.o.Log.Warn().Str("image", image).Msg("the descriptions of its snapshots are not saved: there is no storage pool of files")
 			return nil
 		}
 		image = path.Join(files, strings.ReplaceAll(device, "/", "-"))

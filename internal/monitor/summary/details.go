@@ -54,7 +54,7 @@ func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
 		{"current copies", phrase.SomeHosts(g.Copies)},
 		{"failed over", failedOver(g.FailedOver)},
 	}
-	all = slices.Concat(all, replicas(s, g), []Detail{{"last verified", verified(g, p)}}, addressHooks(g), backupDetails(g), failureDetails(s, g), transientDisks(p))
+	all = slices.Concat(all, replicas(s, g), replicaImages(g), []Detail{{"last verified", verified(g, p)}}, addressHooks(g), backupDetails(g), failureDetails(s, g), transientDisks(p))
 	all = append(all, Detail{"network", ft.LocalNetworksText(g.LocalNetworks)})
 	if g.Autostart != nil {
 		all = append(all, Detail{"autostart", OnOff(*g.Autostart)})

@@ -116,6 +116,14 @@ func replicas(s *ft.Status, g *ft.GuestStatus) (all []Detail) {
 	return all
 }
 
+// replicaImages returns a line for each image of a guest's replicas.
+func replicaImages(g *ft.GuestStatus) (all []Detail) {
+	for _, image := range g.ReplicaImages {
+		all = append(all, Detail{"replica image", image.String()})
+	}
+	return all
+}
+
 // ShortOfReplicas returns a sentence that names the protected guests that are missing a replica, or an empty string if there
 // are none.
 func ShortOfReplicas(s *ft.Status) string {

@@ -16,26 +16,27 @@ type Definition struct {
 	Disks      []ft.DiskSpec
 	NICs       []NIC
 	// Arguments means that the disk is given in QEMU's arguments, as the first version did.
-	Arguments bool                 `json:",omitempty"`
-	Shared    []ft.SharedDisk      `json:",omitempty"`
-	Files     bool                 `json:",omitempty"` // the shared disks are files, whose ownership libvirt changes
-	Threads   bool                 `json:",omitempty"` // its disks use an I/O thread
-	Pinned    bool                 `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
-	Batches   bool                 `json:",omitempty"` // its QEMU is 10.0, whose I/O threads batch interrupts
-	Discards  bool                 `json:",omitempty"` // it may discard blocks of its first disk
-	UEFI      bool                 `json:",omitempty"` // its firmware stores variables
-	TPM       string               `json:",omitempty"` // the version of its TPM
-	Waits     bool                 `json:",omitempty"` // its QEMU is started with -incoming
-	Ports     ft.Ports             // on which QEMU listens because of its arguments
-	Pair      *ft.PairMetadata     `json:",omitempty"` // its metadata
-	Back      *wire.OriginalDomain `json:",omitempty"` // for a secondary: its original definition, used when it is promoted
-	Media     []ft.Medium          `json:",omitempty"`
-	Chain     bool                 `json:",omitempty"` // it names a backing chain for its disks
-	Other     string               `json:",omitempty"` // anything else that a user has defined
-	Group     *ft.GroupMetadata    `json:",omitempty"` // the metadata of its group
-	Demand    ft.Resources         `json:",omitzero"`
-	HostCPU   *ft.HostCPU          `json:",omitempty"`
-	CopyGiB   int64                `json:",omitempty"`
+	Arguments bool                     `json:",omitempty"`
+	Shared    []ft.SharedDisk          `json:",omitempty"`
+	Files     bool                     `json:",omitempty"` // the shared disks are files, whose ownership libvirt changes
+	Threads   bool                     `json:",omitempty"` // its disks use an I/O thread
+	Pinned    bool                     `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
+	Batches   bool                     `json:",omitempty"` // its QEMU is 10.0, whose I/O threads batch interrupts
+	Discards  bool                     `json:",omitempty"` // it may discard blocks of its first disk
+	UEFI      bool                     `json:",omitempty"` // its firmware stores variables
+	TPM       string                   `json:",omitempty"` // the version of its TPM
+	Waits     bool                     `json:",omitempty"` // its QEMU is started with -incoming
+	Ports     ft.Ports                 // on which QEMU listens because of its arguments
+	Pair      *ft.PairMetadata         `json:",omitempty"` // its metadata
+	Back      *wire.OriginalDomain     `json:",omitempty"` // for a secondary: its original definition, used when it is promoted
+	Origins   map[string]ft.DiskOrigin `json:",omitempty"` // the original locations of images that have other paths here
+	Media     []ft.Medium              `json:",omitempty"`
+	Chain     bool                     `json:",omitempty"` // it names a backing chain for its disks
+	Other     string                   `json:",omitempty"` // anything else that a user has defined
+	Group     *ft.GroupMetadata        `json:",omitempty"` // the metadata of its group
+	Demand    ft.Resources             `json:",omitzero"`
+	HostCPU   *ft.HostCPU              `json:",omitempty"`
+	CopyGiB   int64                    `json:",omitempty"`
 }
 
 // NIC is a network interface.

@@ -18,6 +18,8 @@ type Host struct {
 	Name    ft.HostID
 	Address string
 	Images  map[string]bool
+	// Pools lists the storage pools. It is read without the lock, so set it before the host is used.
+	Pools []ft.ImagePool
 	// Sizes has the size in bytes of each image that was created.
 	Sizes map[string]uint64
 	// Version2 has the images in version 2 of qcow2. Replaced has the images whose files were replaced after QEMU opened them.
@@ -29,7 +31,6 @@ type Host struct {
 	// Files has the content of each read-only image. Fetched marks those that were copied from another host.
 	Files   map[string]string
 	Fetched map[string]bool
-	LVM     bool            // it has block devices below /dev
 	Thin    map[string]bool // the devices that were created as thin volumes; nil if it has no thin pool
 	// Secrets has the value of each libvirt secret. Passphrases has the passphrase with which each encrypted image was created.
 	Secrets, Passphrases map[string]string
@@ -102,6 +103,7 @@ type Domain struct {
 // Host adds a host to the world.
 func (w *World) Host(name ft.HostID, address string) *Host {
 	h := &Host{Name: name, Address: address, Images: map[string]bool{}, TPMs: map[string]string{}, KeptTPMs: map[string]string{}, Fail: map[string]error{}, w: w, domains: map[string]*Domain{}}
+	h.Pools = []ft.ImagePool{{Name: ft.DefaultPool, Dir: DefaultDir, Kind: ft.PoolOfFiles}}
 	h.Sizes = map[string]uint64{}
 	h.Version2 = map[string]bool{}
 	h.Replaced = map[string]bool{}
@@ -337,6 +339,9 @@ func (d *Domain) guest() ft.Guest {
 		g.Disks = append(g.Disks, k.Target)
 	}
 	protected := def.Pair != nil && def.Pair.Replication != nil
+	if protected {
+		g.Images = def.images()
+	}
 	g.Autostart = protected && d.Autostart
 	g.Transient = d.Config == nil && def.Pair == nil
 	g.BootsWithHost = d.Autostart && !protected && d.QEMU == nil

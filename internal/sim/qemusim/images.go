@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
 )
@@ -17,21 +16,21 @@ func (h *Host) HasImage(ctx context.Context, image string) (bool, error) {
 	}
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
-	if h.lacks == Pool {
-		return false, errNoPool
+	if _, err := h.poolOf(image); err != nil {
+		return false, err
 	}
 	return h.Images[image], nil
 }
 
 // CreateImage creates an image.
-func (h *Host) CreateImage(ctx context.Context, image, _ string, bytes uint64) error {
+func (h *Host) CreateImage(ctx context.Context, image, format string, bytes uint64) error {
 	if err := h.answers(ctx); err != nil {
 		return err
 	}
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
-	if h.lacks == Pool {
-		return errNoPool
+	if err := h.checkCanCreate(image, format); err != nil {
+		return err
 	}
 	if h.Images[image] || bytes == 0 {
 		return fmt.Errorf("image %s of %d bytes: it exists, or is empty", image, bytes)
@@ -48,7 +47,7 @@ func (h *Host) CreateImage(ctx context.Context, image, _ string, bytes uint64) e
 
 // CreateThinVolume creates an image if the host has a thin pool.
 func (h *Host) CreateThinVolume(ctx context.Context, image string, bytes uint64) (bool, error) {
-	if h.Thin == nil {
+	if h.Thin == nil || !ft.IsDevicePath(image) {
 		return false, nil
 	}
 	err := h.CreateImage(ctx, image, "raw", bytes)
@@ -80,17 +79,6 @@ func (h *Host) empty(image string) {
 	}
 }
 
-// PlaceDisks puts block devices into files if the host has no LVM.
-func (h *Host) PlaceDisks(ctx context.Context, doc string) (string, error) {
-	d, err := Read(doc)
-	for i := range d.Disks {
-		if name, ok := strings.CutPrefix(d.Disks[i].Image, "/dev/"); ok && !h.LVM {
-			d.Disks[i].Image = "/images/" + strings.ReplaceAll(name, "/", "-")
-		}
-	}
-	return d.Doc(), errors.Join(err, h.answers(ctx))
-}
-
 // WithImagesOf returns a definition with the images of another one.
 func (*Host) WithImagesOf(doc, here string) (string, error) {
 	d, err := Read(doc)
@@ -99,6 +87,7 @@ func (*Host) WithImagesOf(doc, here string) (string, error) {
 		for _, k := range there.Disks {
 			if k.Target == d.Disks[i].Target {
 				d.Disks[i].Image, d.Disks[i].Format, d.Disks[i].Secret, d.Chain = k.Image, k.Format, k.Secret, false
+				d.setOrigin(k.Image, there.Origins[k.Image])
 			}
 		}
 	}
@@ -186,8 +175,8 @@ func (h *Host) DeleteImage(ctx context.Context, image string) error {
 	}
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
-	if h.lacks == Pool {
-		return errNoPool
+	if _, err := h.poolOf(image); err != nil {
+		return err
 	}
 	err := h.call("delete %s", image)
 	if err == nil {

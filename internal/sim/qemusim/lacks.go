@@ -19,8 +19,6 @@ const (
 	Memory Part = "memory" // QEMU exits after it has opened the images
 )
 
-var errNoPool = errors.New("no storage pool of this host has the directory /images; define one there")
-
 // Lose removes a resource from a host on which nothing runs.
 func (h *Host) Lose(part Part) {
 	h.w.mu.Lock()
@@ -86,6 +84,9 @@ func (h *Host) open(d *Domain) error {
 		if !h.Images[k.Image] {
 			return fmt.Errorf("cannot access storage file '%s'", k.Image)
 		}
+	}
+	if err := h.checkUnlocked(d.Config); err != nil {
+		return err
 	}
 	switch h.lacks {
 	case Bridge:

@@ -8,7 +8,7 @@ import (
 // Install is like Start, but enables autostart and makes the guest's disk as large as its demand specifies.
 func (h *Host) Install(g ft.Guest) {
 	h.c.world.Lock()
-	h.kvm.Sizes[qemusim.Ordinary(g.UUID, g.Name, 1, 1).Disks[0].Image] = uint64(g.Demand.DiskGiB) << 30
+	h.kvm.Sizes[qemusim.Ordinary(g.UUID, g.Name, 1, 1).In(h.kvm.GuestDir()).Disks[0].Image] = uint64(g.Demand.DiskGiB) << 30
 	h.c.world.Unlock()
 	h.Start(g)
 	h.c.world.Lock()

@@ -35,8 +35,13 @@ func (l libvirt) FileStat(ctx context.Context, file string) (ft.FileStat, error)
 // Capabilities lists no QEMU, so a restored guest keeps its machine type and firmware.
 func (libvirt) Capabilities(context.Context) (string, error) { return "<capabilities/>", nil }
 
-func (libvirt) LocalPools(context.Context) ([]wire.SelftestPool, error) {
-	return []wire.SelftestPool{{Name: "default", Type: "dir", Path: "/images"}}, nil
+func (l libvirt) LocalPools(context.Context) (local []wire.SelftestPool, _ error) {
+	for _, pool := range l.Pools {
+		if pool.Kind == ft.PoolOfFiles && !pool.Shared {
+			local = append(local, wire.SelftestPool{Name: pool.Name, Type: "dir", Path: pool.Dir})
+		}
+	}
+	return local, nil
 }
 
 // MatchHardware matches disks by their names, because simulated disks have no other identity and are never renamed.

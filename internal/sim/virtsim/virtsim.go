@@ -162,7 +162,7 @@ func (c *Cluster) Where(uuid string) []ft.HostID {
 func (h *Host) Start(g ft.Guest) {
 	h.c.world.Lock()
 	defer h.c.world.Unlock()
-	def := qemusim.Ordinary(g.UUID, g.Name, 1, 1)
+	def := qemusim.Ordinary(g.UUID, g.Name, 1, 1).In(h.kvm.GuestDir())
 	def.Pair = g.Pair
 	def.Group = g.Group
 	def.Demand = g.Demand
@@ -427,6 +427,7 @@ func (h *Host) Needs(ctx context.Context, uuid string) (ft.GuestNeeds, error) {
 	defer h.c.world.Unlock()
 	n := h.needs[uuid]
 	n.Autostart = d.Autostart
+	n.Locations = h.kvm.LocationsOf(d.Definition())
 	n.MemoryMiB = d.Definition().Demand.MemoryMiB
 	n.Machine = "sim"
 	n.Arch = "sim"

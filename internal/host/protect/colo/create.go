@@ -65,6 +65,13 @@ func (d *Driver) create(ctx context.Context, c protect.Creation) (endpoint wire.
 	if err != nil {
 		return endpoint, err
 	}
+	if c.Request.Original != nil { // The stored definition must name this host's images, which may have other paths.
+		original := *c.Request.Original
+		if original.Definition, err = d.Hypervisor.WithImagesOf(original.Definition, c.Request.Definition); err != nil {
+			return endpoint, err
+		}
+		c.Request.Original = &original
+	}
 	g := c.Definition.Guest()
 	m := *c.Request.Metadata.Replication
 	createdImages, defined, err := d.Claim(ctx, images, func(ctx context.Context) error {

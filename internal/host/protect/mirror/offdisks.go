@@ -109,6 +109,9 @@ func (j *offJob) describe(ctx context.Context, want offReplica) (req wire.Create
 	if err != nil {
 		return req, err
 	}
+	if req.Locations, err = protect.LocationsOf(j.Hypervisor, req.Definition, def.Guest().Disks); err != nil {
+		return req, err
+	}
 	req.Original.Definition = req.Definition
 	req.Sizes = make([]uint64, len(want.disks))
 	if err := checkTLS(def.Guest(), j.Host, j.driver.Identity != nil); err != nil {

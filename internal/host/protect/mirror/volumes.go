@@ -11,21 +11,21 @@ import (
 	"ftagent/internal/host/protect"
 )
 
-// This file chooses the paths of a replica's images. A replica's persistent definition says which images it has, and its live
-// definition says which ones receive the guest's writes. The guest's own definition does not say that, because a snapshot can
-// give its disks other paths, formats and backing chains at any time.
+// A request for a replica arrives here with the paths that new images would get on this host (see ../locations.go). This file
+// decides whether an existing replica keeps its images instead. A replica's persistent definition says which images it has, and
+// its live definition says which ones receive the guest's writes. The guest's own definition does not say that, because a
+// snapshot can give its disks other paths, formats and backing chains at any time.
 
 // placeImages rewrites a request for a replica so that it names the images and media that this host has or will have. It
 // fetches missing media, and returns the replica's parsed definition. existing is the instance that this host already has, if
 // any.
-func (r *Replicas) placeImages(ctx context.Context, req *wire.CreateSecondary, uuid string, existing ft.Guest) (protect.Definition, error) {
+func (r *Replicas) placeImages(ctx context.Context, req *wire.CreateSecondary, uuid string, existing ft.Guest) (_ protect.Definition, err error) {
 	hv := r.Hypervisor
-	doc, err := hv.PlaceDisks(ctx, req.Definition)
-	if err == nil && isReplica(existing) {
-		doc, err = r.choosePaths(ctx, doc, existing, req)
-	}
-	if err != nil {
-		return nil, err
+	doc := req.Definition
+	if isReplica(existing) {
+		if doc, err = r.choosePaths(ctx, doc, existing, req); err != nil {
+			return nil, err
+		}
 	}
 	media := mediaFetcher{replicas: r, from: req.Metadata.Replication.Peer.Host, uuid: uuid, localPaths: map[string]string{}}
 	if req.Definition, err = media.forProcess(ctx, req.Definition, doc); err != nil {

@@ -4,15 +4,18 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/sim/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
 
+var volumeGroup = ft.ImagePool{Name: "vg0", Dir: "/dev/vg0", Kind: ft.PoolOfVolumes}
+
 // The replica of an LVM volume is a volume on a host that has the volume group, and a file on any other. Wherever the
 // guest runs, its definition names the disk that this host has.
 func TestReplicasOfVolumes(t *testing.T) {
-	const volume, file = "/dev/vg0/web", "/images/vg0-web"
+	const volume, file = "/dev/vg0/web", "/images/vg0-web.img"
 	for name, tt := range map[string]struct {
 		lvm  bool
 		want string
@@ -20,10 +23,13 @@ func TestReplicasOfVolumes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1)
-				d.Disks[0].Image = volume
+				d.Disks[0].Image, d.Disks[0].Format = volume, "raw"
 				w := protecttest.NewWorld(t, d)
 				p, x := w.Hosts["p"], w.Hosts["x"]
-				p.LVM, x.LVM = true, tt.lvm
+				p.Pools = append(p.Pools, volumeGroup)
+				if tt.lvm {
+					x.Pools = p.Pools
+				}
 				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
@@ -65,10 +71,12 @@ func TestReplicaOfAThinVolumeIsThin(t *testing.T) {
 	for _, tt := range []struct{ thin, pool bool }{{true, true}, {true, false}, {false, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			d := qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1)
-			d.Disks[0].Image = volume
+			d.Disks[0].Image, d.Disks[0].Format = volume, "raw"
 			w := protecttest.NewWorld(t, d)
 			p, x := w.Hosts["p"], w.Hosts["x"]
-			p.LVM, x.LVM, p.Thin = true, true, map[string]bool{volume: tt.thin}
+			p.Pools = append(p.Pools, volumeGroup)
+			x.Pools = p.Pools
+			p.Thin = map[string]bool{volume: tt.thin}
 			if tt.pool {
 				x.Thin = map[string]bool{}
 			}

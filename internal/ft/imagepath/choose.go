@@ -1,0 +1,163 @@
+// Package imagepath chooses the paths of a replica's images on the replica's host.
+package imagepath
+
+import (
+	"path"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// Request describes a guest's disks, and the host that is to have their replica.
+type Request struct {
+	UUID  string
+	Disks []ft.DiskLocation // Disks says where the guest's own host has the disks.
+	// Fixed lists the images that the replica already uses and must keep.
+	Fixed []ft.DiskLocation
+	// Own lists the images of the guest's earlier copy on this host, which may be reused or deleted.
+	Own         []ft.DiskLocation
+	Pools       []ft.ImagePool
+	ReplicaPool string // ReplicaPool is the setting libvirt.replica_pool, or empty.
+	// SamePathsOnly means that the guest's host has an older agent. Files then keep their paths, and so do volumes unless they
+	// become files in the default pool.
+	SamePathsOnly bool
+}
+
+// Use says what a path on the replica's host is used for.
+type Use uint8
+
+// The uses of a path.
+const (
+	Free     Use = iota
+	Orphaned     // an image exists, but no other guest has it as a disk
+	Taken        // another guest has the path as a disk, or is about to get it
+)
+
+// Choose returns the location of the replica's image for each disk, in the order of r.Disks. useOf inspects a path on the
+// replica's host. The error is a *ft.Refusal if the host has no place for a disk.
+//
+// No two disks get the same path, and no disk gets a path that is Taken. An Orphaned path is returned only if it is the disk's
+// original path. Such a file may be an earlier copy of the guest, so the caller must refuse the replica instead of leaving a
+// stale image where administrators expect the current one.
+func Choose(r Request, useOf func(path string) (Use, error)) ([]ft.DiskLocation, error) {
+	c := chooser{Request: r, inspect: useOf}
+	placed := make([]ft.DiskLocation, len(r.Disks))
+	for i, disk := range r.Disks { // Existing images come first, so that no other disk is given one of them.
+		if kept, found := c.existingImage(disk); found {
+			placed[i] = kept
+			c.chosen = append(c.chosen, kept.Path)
+		}
+	}
+	for i, disk := range r.Disks {
+		if placed[i].Path != "" {
+			continue
+		}
+		image, err := c.choose(disk)
+		if err != nil {
+			return nil, err
+		}
+		placed[i] = c.movedTo(disk, image)
+		c.chosen = append(c.chosen, image)
+	}
+	return placed, nil
+}
+
+// chooser holds the state of one call of Choose.
+type chooser struct {
+	Request
+	inspect func(path string) (Use, error)
+	chosen  []string // chosen has the paths that disks have got so far.
+}
+
+// existingImage returns the image that this host already has for a disk. An earlier copy of the same disk stays where it is,
+// even if there is a better place now, because a resync may need only the changes.
+func (c *chooser) existingImage(disk ft.DiskLocation) (ft.DiskLocation, bool) {
+	if fixed, found := ft.LocationOf(c.Fixed, disk.Target); found {
+		return fixed, true
+	}
+	own, found := c.ownImage(disk)
+	if !found || c.SamePathsOnly || own.OriginalPath() != disk.OriginalPath() {
+		return ft.DiskLocation{}, false
+	}
+	return c.movedTo(disk, own.Path), true
+}
+
+// ownImage returns the image that the guest's earlier copy has for a disk's target name, if the disk can use it.
+func (c *chooser) ownImage(disk ft.DiskLocation) (ft.DiskLocation, bool) {
+	own, found := ft.LocationOf(c.Own, disk.Target)
+	if !found || slices.Contains(c.chosen, own.Path) {
+		return own, false
+	}
+	return own, !ft.IsDevicePath(own.Path) || disk.Format == "raw"
+}
+
+// choose returns the path for a disk of which this host has no earlier copy.
+func (c *chooser) choose(disk ft.DiskLocation) (string, error) {
+	if c.SamePathsOnly {
+		return c.pathForOlderAgent(disk)
+	}
+	if origin := disk.Origin.Path; origin != "" && c.canHold(c.poolAt(path.Dir(origin)), disk, origin) {
+		if use, err := c.useOf(origin, disk); err != nil || use == Free {
+			return origin, err
+		}
+	}
+	own, hasOwn := c.ownImage(disk)
+	wanted, found := c.wantedPath(disk)
+	switch {
+	case !found && hasOwn:
+		return own.Path, nil
+	case !found:
+		return "", c.noPlace(disk)
+	}
+	use, err := c.useOf(wanted, disk)
+	switch {
+	case err != nil || use == Free:
+		return wanted, err
+	case hasOwn: // The wanted path may be the backing file of the earlier copy.
+		return own.Path, nil
+	case use == Orphaned && wanted == disk.Path && disk.Origin.Path == "":
+		return wanted, nil
+	}
+	return c.unusedVariant(wanted, disk)
+}
+
+// useOf returns what a path is used for, from the point of view of one disk.
+func (c *chooser) useOf(image string, disk ft.DiskLocation) (Use, error) {
+	if slices.Contains(c.chosen, image) {
+		return Taken, nil
+	}
+	i := slices.IndexFunc(c.Own, func(own ft.DiskLocation) bool { return own.Path == image })
+	if i < 0 {
+		return c.inspect(image)
+	}
+	_, isStillAttached := ft.LocationOf(c.Disks, c.Own[i].Target)
+	_, hasOwn := ft.LocationOf(c.Own, disk.Target)
+	if isStillAttached && !hasOwn { // The replica may keep its old images, and a new disk must not share one with another disk.
+		return Taken, nil
+	}
+	return Free, nil
+}
+
+// unusedVariant returns a free path next to one that is in use.
+func (c *chooser) unusedVariant(image string, disk ft.DiskLocation) (string, error) {
+	for attempt := 1; ; attempt++ {
+		candidate := variant(image, c.UUID, attempt)
+		if use, err := c.useOf(candidate, disk); err != nil || use == Free {
+			return candidate, err
+		}
+	}
+}
+
+// movedTo returns the location of a disk whose image has the given path on this host. The result records where the disk
+// originally was, unless the path is the original one.
+func (c *chooser) movedTo(disk ft.DiskLocation, image string) ft.DiskLocation {
+	moved := ft.DiskLocation{Target: disk.Target, Path: image, Pool: ft.PoolContaining(c.Pools, image), Format: disk.Format, Bytes: disk.Bytes}
+	switch {
+	case c.SamePathsOnly, image == disk.OriginalPath():
+	case disk.Origin.Path != "":
+		moved.Origin = disk.Origin
+	default:
+		moved.Origin = ft.DiskOrigin{Path: disk.Path, Pool: disk.Pool}
+	}
+	return moved
+}

@@ -1,0 +1,242 @@
+package protect
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/imagepath"
+)
+
+// A secondary's images may have other paths than its primary's, because each host has its own storage pools. Package imagepath
+// chooses the paths. This file gathers the facts for that choice, and puts the result into the request for a secondary.
+
+// Locator is the part of the libvirt client that knows where images are, and where new ones can be.
+type Locator interface {
+	// ImagePools returns this host's active storage pools.
+	ImagePools(ctx context.Context) ([]ft.ImagePool, error)
+	// Locations returns where the writable disks in doc are on this host. The sizes are not set.
+	Locations(doc string) ([]ft.DiskLocation, error)
+	// WithLocations returns doc with the paths, formats and origins of the given disks.
+	WithLocations(doc string, disks []ft.DiskLocation) (string, error)
+	// IsImageOfOtherGuest reports whether a guest other than uuid has a disk with this path, whether or not the image exists.
+	IsImageOfOtherGuest(ctx context.Context, uuid, image string) (bool, error)
+}
+
+// LocationsOf returns where the given disks of the definition doc are on this host, for wire.CreateSecondary. It leaves out the
+// formats, because the definition in that request is the only source for them.
+func LocationsOf(hv Locator, doc string, disks []ft.DiskSpec) (locations []ft.DiskLocation, err error) {
+	all, err := hv.Locations(doc)
+	for _, disk := range disks {
+		if location, found := ft.LocationOf(all, disk.Target); found {
+			location.Format = ""
+			locations = append(locations, location)
+		}
+	}
+	return locations, err
+}
+
+// PlanImages returns where this host would put the images of a new secondary, whose primary has its disks at the given
+// locations. It changes nothing.
+func (h *Secondaries) PlanImages(ctx context.Context, uuid string, kind ft.Mechanism, disks []ft.DiskLocation) ([]ft.DiskLocation, error) {
+	request := imagepath.Request{UUID: uuid, Disks: disks}
+	existing, err := h.Hypervisor.Guest(ctx, uuid)
+	if err == nil {
+		request.Own, err = h.ownLocations(ctx, existing)
+	}
+	if err != nil && !h.Hypervisor.IsNoGuest(err) {
+		return nil, err
+	}
+	return h.chooseLocations(ctx, request, kind, h.paths.isAvailable)
+}
+
+// placeDisks gives the disks in a request the paths that they have, or will have, on this host. The paths of new images stay
+// reserved until the caller releases them from h.paths.
+func (h *Secondaries) placeDisks(ctx context.Context, c *Creation) error {
+	if c.Definition.InArguments() {
+		return nil
+	}
+	request, err := h.describeDisks(ctx, *c)
+	if err != nil {
+		return err
+	}
+	placed, err := h.chooseLocations(ctx, request, c.Request.Metadata.Mechanism, h.paths.reserve)
+	if err != nil {
+		return err
+	}
+	c.Request.Thin = slices.Clone(c.Request.Thin)
+	for i, disk := range request.Disks {
+		switch isThin := slices.Contains(c.Request.Thin, disk.Target); {
+		case isThin && placed[i].Origin.Path == disk.Path:
+			placed[i].Origin.Thin = true
+		case !isThin && disk.Origin.Thin: // The disk is a file or a thick volume only because its current host has no thin pool.
+			c.Request.Thin = append(c.Request.Thin, disk.Target)
+		}
+	}
+	if c.Request.Definition, err = h.Hypervisor.WithLocations(c.Request.Definition, placed); err != nil {
+		return err
+	}
+	c.Definition, err = h.Hypervisor.ReadSpec(c.Request.Definition)
+	return err
+}
+
+// describeDisks returns the guest's disks, and the images that this host already has for them.
+func (h *Secondaries) describeDisks(ctx context.Context, c Creation) (request imagepath.Request, err error) {
+	guest := c.Definition.Guest()
+	request = imagepath.Request{UUID: guest.UUID, SamePathsOnly: len(c.Request.Locations) == 0}
+	for i, disk := range guest.Disks {
+		location, _ := ft.LocationOf(c.Request.Locations, disk.Target) // An older agent sends neither pools nor origins.
+		location.Target = disk.Target
+		location.Path = disk.Image
+		location.Format = disk.Format
+		if i < len(c.Request.Sizes) {
+			location.Bytes = c.Request.Sizes[i]
+		}
+		request.Disks = append(request.Disks, location)
+	}
+	switch {
+	case c.Found == FindNothing:
+	case c.Found == FindSame && c.Existing.Pair.Mechanism.Has(ft.DiskReplica):
+		request.Fixed, err = h.fixedLocations(ctx, guest.UUID, request.Disks)
+	default:
+		request.Own, err = h.ownLocations(ctx, WithImageList(c.Existing, c.Definition))
+	}
+	return request, err
+}
+
+// fixedLocations returns the images of a replica that is being updated. Besides the images of its process, these include the
+// image of a new disk that an interrupted update has put into the replica's persistent definition.
+func (h *Secondaries) fixedLocations(ctx context.Context, uuid string, disks []ft.DiskLocation) ([]ft.DiskLocation, error) {
+	fixed, err := h.locationsIn(ctx, uuid, h.Hypervisor.RunningXML)
+	isNew := func(disk ft.DiskLocation) bool {
+		_, found := ft.LocationOf(fixed, disk.Target)
+		return !found
+	}
+	if err != nil || !slices.ContainsFunc(disks, isNew) {
+		return fixed, err
+	}
+	persistent, err := h.locationsIn(ctx, uuid, h.Hypervisor.DomainXML)
+	for _, disk := range disks {
+		// An image of another origin was added by an administrator, and must not be overwritten.
+		if image, found := ft.LocationOf(persistent, disk.Target); found && isNew(disk) && image.OriginalPath() == disk.OriginalPath() {
+			fixed = append(fixed, image)
+		}
+	}
+	return fixed, err
+}
+
+// ownLocations returns the images of an earlier copy of a guest that ftagent may overwrite.
+func (h *Secondaries) ownLocations(ctx context.Context, g ft.Guest) (own []ft.DiskLocation, err error) {
+	if g.Pair == nil || g.Pair.Replication == nil {
+		return nil, nil
+	}
+	disks, _, err := h.OwnDisks(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	running, err := h.locationsIn(ctx, g.UUID, h.Hypervisor.RunningXML)
+	for _, disk := range disks {
+		location, _ := ft.LocationOf(running, disk.Target)
+		if location.Path != disk.Image { // Only the persistent definition has this image.
+			location = ft.DiskLocation{Target: disk.Target, Path: disk.Image, Format: disk.Format}
+		}
+		own = append(own, location)
+	}
+	return own, err
+}
+
+// locationsIn returns the locations of the disks in one of a guest's definitions, such as Hypervisor.RunningXML.
+func (h *Secondaries) locationsIn(ctx context.Context, uuid string, definition func(context.Context, string) (string, error)) ([]ft.DiskLocation, error) {
+	doc, err := definition(ctx, uuid)
+	if err != nil {
+		return nil, err
+	}
+	return h.Hypervisor.Locations(doc)
+}
+
+// chooseLocations completes a request with this host's pools, and chooses the paths. mayUse reports whether no other new
+// secondary is about to get a path.
+func (h *Secondaries) chooseLocations(ctx context.Context, request imagepath.Request, kind ft.Mechanism, mayUse func(uuid, image string) bool) (_ []ft.DiskLocation, err error) {
+	request.ReplicaPool = h.ReplicaPool
+	needsImage := func(disk ft.DiskLocation) bool {
+		_, isFixed := ft.LocationOf(request.Fixed, disk.Target)
+		return !isFixed
+	}
+	if slices.ContainsFunc(request.Disks, needsImage) { // An ordinary update must not depend on libvirt's storage daemon.
+		if request.Pools, err = h.Hypervisor.ImagePools(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return imagepath.Choose(request, func(image string) (imagepath.Use, error) {
+		// This check comes first. A path is released only when its secondary has been defined, which the next check then finds.
+		if !mayUse(request.UUID, image) {
+			return imagepath.Taken, nil
+		}
+		return h.useOf(ctx, request.UUID, kind, image)
+	})
+}
+
+// useOf finds out what a path is used for. The path of a COLO secondary's image is free only if those of its overlays are.
+func (h *Secondaries) useOf(ctx context.Context, uuid string, kind ft.Mechanism, image string) (imagepath.Use, error) {
+	if isTaken, err := h.Hypervisor.IsImageOfOtherGuest(ctx, uuid, image); err != nil || isTaken {
+		return imagepath.Taken, err
+	}
+	files := []string{image}
+	if kind.Has(ft.LockStep) {
+		active, hidden := ft.DiskSpec{Image: image}.Overlays()
+		files = append(files, active, hidden)
+	}
+	for _, file := range files {
+		switch exists, err := h.Hypervisor.HasImage(ctx, file); {
+		case err != nil:
+			return imagepath.Taken, h.unknownImage(file, err)
+		case exists:
+			return imagepath.Orphaned, nil
+		}
+	}
+	return imagepath.Free, nil
+}
+
+// unknownImage returns the refusal for an image whose existence libvirt could not determine.
+func (h *Secondaries) unknownImage(image string, cause error) error {
+	return Refuse(ft.RefusedClash, "%s cannot find out whether it has an image %s: %v", h.Host, image, cause)
+}
+
+// pathBook has the paths that were chosen for secondaries that are not defined yet. Without it, two guests with the same file
+// name could choose the same path at the same time, and the second would be refused.
+type pathBook struct {
+	mu     sync.Mutex
+	guests map[string]string // guests has the UUID of the guest that has reserved each path.
+}
+
+// isAvailable reports whether no other guest has reserved a path.
+func (b *pathBook) isAvailable(uuid, image string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.guests[image] == "" || b.guests[image] == uuid
+}
+
+// reserve reserves a path for a guest, and returns false if another guest has already done so.
+func (b *pathBook) reserve(uuid, image string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.guests == nil {
+		b.guests = map[string]string{}
+	}
+	if b.guests[image] == "" {
+		b.guests[image] = uuid
+	}
+	return b.guests[image] == uuid
+}
+
+// release cancels all reservations of a guest.
+func (b *pathBook) release(uuid string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for image, guest := range b.guests {
+		if guest == uuid {
+			delete(b.guests, image)
+		}
+	}
+}
