@@ -103,7 +103,7 @@ func (a *Agent) hostSettings() host.Settings {
 			Tolerance: f.Tolerance(), FenceAfter: f.FenceAfter, HoldWrites: lease.WritesWait(f.FenceAfter, f.Watchdog != ""),
 			Migration: migrationSettings(a.cfg.Migration), MigrationLimits: migrationLimits(a.cfg.Migration),
 		},
-		Bridge: c.Bridge, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
+		Bridge: c.Bridge, PortFirst: c.Ports.First, PortLast: c.Ports.Last, ReplicaPool: a.cfg.Libvirt.ReplicaPool,
 		ResetAfter: a.cfg.Protect.ResetAfter, ResyncBandwidth: int64(c.ResyncBandwidth) << 20,
 		VerifyBandwidth: func() int64 { return int64(a.live.Get().Verify.Bandwidth) << 20 },
 		ActivityLog:     func() ft.LogMode { return ft.LogMode(a.live.Get().Replication.ActivityLog) },

@@ -136,6 +136,7 @@ type Libvirt struct {
 	MigrationPorts Ports
 	Timeout        time.Duration
 	SharedPaths    []string
+	ReplicaPool    string
 }
 
 // Migration is the [migration] table.

@@ -90,6 +90,7 @@ func (c *Config) keys() []key {
 		{"libvirt.migration_ports", "TCP ports for incoming migrations. Defaults to the range from `migration_port_min` to `migration_port_max` in qemu.conf, read when ftagent starts, or else to 49152-49215", ports(&c.Libvirt.MigrationPorts, memoryPortsMin)},
 		{"libvirt.timeout", "Timeout for a call to libvirt", duration(&c.Libvirt.Timeout, "s", time.Second, time.Minute)},
 		{"libvirt.shared_paths", "Directories on storage that all hosts share. Disks in these directories are not copied", stringList(&c.Libvirt.SharedPaths, "list of paths", checkPath)},
+		{"libvirt.replica_pool", "Storage pool for a replica's image if this host has no local pool with the same directory or the same name as the guest's pool. A volume group takes only the replicas of volumes", str(&c.Libvirt.ReplicaPool, "name", checkPoolName)},
 
 		{"migration.bandwidth", "Bandwidth limit for one migration, such as 400MiB/s", amount(&c.Migration.Bandwidth, "MiB/s", 0, 1<<20, ParseMiBps, MiBps.String)},
 		{"migration.downtime_max", "Longest pause that a guest may have at the end of a migration. By default, QEMU's own limit applies", duration(&c.Migration.DowntimeMax, "ms", time.Millisecond, time.Minute)},
