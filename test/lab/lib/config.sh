@@ -197,7 +197,8 @@ key = "/etc/ftagent/host.key"
 
 [libvirt]
 driver = "$driver"
-shared_paths = ["/run/lab/shared"]
+shared_paths = ["/run/lab/shared"]${FTLAB_REPLICA_POOL:+
+replica_pool = \"$FTLAB_REPLICA_POOL\"}
 
 [migration]
 stall_timeout = "10s"
