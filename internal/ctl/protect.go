@@ -37,8 +37,12 @@ the number of replicas of a guest that is already protected or, with --all, of a
 --priority and --after set the order of guests that start together, after a failover or a power
 failure. "ftctl drill" shows the order.
 
-For a guest that is already protected, you can change --priority, --after, --separation and
---separate-by, and you can add --require-watchdog.
+--allowed-hosts keeps the guest and its replicas on the hosts that match one of the names or labels.
+If a copy is on another host, "ftctl rebalance" moves it. --prefer sets the host on which the guest
+should normally run. By default, that is the host on which it is protected.
+
+For a guest that is already protected, you can change --priority, --after, --allowed-hosts, --prefer,
+--separation and --separate-by, and you can add --require-watchdog.
 
 The leader creates the replica, and retries if an attempt fails. Ctrl-C only stops the progress
 display; to end the attempts, run "ftctl cancel" or "ftctl unprotect". Run the command again to watch
@@ -87,6 +91,7 @@ func (a *app) protectCommand() *cobra.Command {
 	separateByFlag(c, &request.SeparateBy, "`LABELS` in which guest and replica must differ, instead of policy.separation: host, or rack,power")
 	help.SetApart(c, "Flags for COLO pairs:", "restart", "migrate", "back", "strict")
 	start := a.startFlags(c)
+	hosts := hostsFlags(c)
 	a.planRunFlags(c)
 	completeFlag(c, "separation", levelNames())
 	completeFlag(c, "kind", []string{"colo", "mirror"})
@@ -105,6 +110,7 @@ func (a *app) protectCommand() *cobra.Command {
 			}
 		}
 		request.Start = start()
+		request.Hosts = hosts()
 		setsOrder := request.Start != (wire.StartSpec{})
 		moveConflicts := all || spec.Count > 0 || setsOrder
 		namesHost := migrateTo != "" || replicaHost != ""
@@ -112,6 +118,8 @@ func (a *app) protectCommand() *cobra.Command {
 		switch {
 		case all && setsOrder:
 			return usage(c, "--priority and --after apply to a single guest, and cannot be combined with --all")
+		case all && request.Hosts.Preferred != nil:
+			return usage(c, "--prefer applies to guests that you name, and cannot be combined with --all")
 		case migrateTo != "" && spec.Restart:
 			return usage(c, "--migrate and --restart cannot be combined")
 		case migrateTo != "" && !a.waitForPlan:
@@ -146,6 +154,9 @@ func (a *app) protectCommand() *cobra.Command {
 		spec.Host = ft.HostID(replicaHost)
 		return a.protectEach(ctx, cl, args, func(guest string) error {
 			request.Guest = guest
+			if isFinished, err := a.changeHosts(ctx, a.runner(cl), request); err != nil || isFinished {
+				return err
+			}
 			if isFinished, err := a.changeSettings(ctx, a.runner(cl), request); err != nil || isFinished {
 				return err
 			}
@@ -155,6 +166,7 @@ func (a *app) protectCommand() *cobra.Command {
 			var migrate *wire.MigrateSpec
 			if migrateTo != "" {
 				migrate = &wire.MigrateSpec{Guest: guest, Host: ft.HostID(migrateTo), Back: back, Secondary: spec.Host, Separation: request.Separation, SeparateBy: request.SeparateBy}
+				migrate.AllowedHosts = request.Hosts.AllowedHosts()
 			}
 			return a.protect(ctx, a.runner(cl), request, spec, migrate)
 		})
@@ -228,7 +240,9 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	case a.isDryRun:
 		var all wire.ProtectAll
 		if request.To == "" { // An older leader cannot answer this request, so its error is ignored.
-			all, _ = r.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{Guest: request.Guest, Kind: checked.Kind, Separation: request.Separation, SeparateBy: request.SeparateBy})
+			all, _ = r.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{
+				Guest: request.Guest, Kind: checked.Kind, Separation: request.Separation, SeparateBy: request.SeparateBy, AllowedHosts: request.Hosts.AllowedHosts(),
+			})
 		}
 		return a.Print(checked, func(p *ui.Page) { p.WouldProtect(request, checked, all.Guests, replicas) })
 	case checked.Restart:

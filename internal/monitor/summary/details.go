@@ -54,6 +54,7 @@ func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
 		{"current copies", phrase.SomeHosts(g.Copies)},
 		{"failed over", failedOver(g.FailedOver)},
 	}
+	all = append(all, hostChoices(s, g, p)...)
 	all = slices.Concat(all, replicas(s, g), replicaImages(g), []Detail{{"last verified", verified(g, p)}}, addressHooks(g), backupDetails(g), failureDetails(s, g), transientDisks(p))
 	all = append(all, Detail{"network", ft.LocalNetworksText(g.LocalNetworks)})
 	if g.Autostart != nil {
