@@ -24,6 +24,7 @@ const drillLong = `Simulates the simultaneous failure of the named fault domains
 guests would lose their host, a replica or both; what would happen to each kind of guest, and how
 soon; and which guests could be protected again, where, and by when.
 
+Guests start by priority, and only if the host of a replica has the memory for them.
 A new replica needs enough free capacity in another fault domain, and must not break a placement
 rule. The simulation does not move anything else to free up capacity. Dead hosts count as failed.
 Time estimates assume that each sync runs at --bandwidth, with as many parallel syncs as

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reserve"
 )
 
 // A drill (ftctl drill) predicts what the failure of some fault domains would do, without touching the cluster. It marks their
@@ -51,10 +52,11 @@ const (
 	LossUnclear               // the pair was in conflict, or its primary was not seen
 	LossInactive              // nothing is lost: the guest is deliberately shut off or paused, and is not failed over
 	LossData                  // the guest is shut off, and no current copy of its disks is left
+	LossCapacity              // the service is down: no host with a surviving replica has the memory to start the guest
 )
 
 func (l Loss) String() string {
-	return [...]string{"primary", "secondary", "both", "only-half", "unclear", "inactive", "data"}[l]
+	return [...]string{"primary", "secondary", "both", "only-half", "unclear", "inactive", "data", "no-capacity"}[l]
 }
 
 // MarshalText returns the same text as String.
@@ -87,6 +89,8 @@ type DrillResult struct {
 	// A loss of two hosts or fault domains that the replicas of a guest would survive, but the voters would not. Left out if
 	// there is none.
 	VoterRisk string `json:"voter_risk,omitempty"`
+
+	restarts int // the number of mirrored guests that start from a replica
 }
 
 // DrillGroup is a group of which too few members are left.
@@ -126,10 +130,10 @@ func (d *drill) brokenGroups(failed []int) (out []DrillGroup) {
 	return out
 }
 
-// OK reports whether the cluster certainly survives the failure: no service is lost, every pair can be protected again, and
-// enough members of each group keep running.
+// OK reports whether the cluster certainly survives the failure: no service is lost, no host exceeds its vCPUs, every pair
+// can be protected again, and enough members of each group keep running.
 func (d *DrillResult) OK() bool {
-	return len(d.Unsure)+len(d.Groups) == 0 && d.Summary.Lost+d.Summary.DataLost+d.Summary.NotProtected+d.Summary.Unclear+d.Stranded() == 0
+	return len(d.Unsure)+len(d.Groups) == 0 && d.Summary.Lost+d.Summary.DataLost+d.Summary.NotProtected+d.Summary.Unclear+d.Summary.OverCPU+d.Stranded() == 0
 }
 
 // Stranded returns how many guests stay down or paused only because no majority of voters is left.
@@ -146,7 +150,7 @@ type DrillSummary struct {
 	Unharmed      int `json:"unharmed"`       // pairs that lose nothing
 	LosePrimary   int `json:"lose_primary"`   // pairs whose secondary takes over
 	LoseSecondary int `json:"lose_secondary"` // pairs whose primary keeps running
-	// Pairs that no longer run anywhere, because both instances failed or the only one did.
+	// Pairs that no longer run anywhere, because both instances failed, the only one did, or there is no capacity to start them.
 	Lost            int `json:"lost"`
 	LostUnprotected int `json:"lost_unprotected"` // lost pairs that had only one instance
 	Unclear         int `json:"unclear"`          // pairs in conflict, or whose primary was not found on any host
@@ -160,19 +164,27 @@ type DrillSummary struct {
 	DataLost int `json:"data_lost,omitempty"`
 	// Guests among `protected_again` that end up with fewer replicas than requested. Left out if there are none.
 	Fewer int `json:"fewer_replicas,omitempty"`
+	// Lost pairs that have a surviving replica, whose host does not have the memory to start them. Left out if there are none.
+	LostCapacity int `json:"lost_no_capacity,omitempty"`
+	// Guests that start although their new host then has more vCPUs in use than it allows. Left out if there are none.
+	OverCPU int `json:"over_cpu,omitempty"`
+	// Guests that would be degraded afterwards, because the hosts of their replicas could not start them after another failure.
+	// Left out if there are none.
+	ShortOfReserve int `json:"short_of_reserve,omitempty"`
 }
 
 // DrillPair is what happens to one pair in a drill.
 type DrillPair struct {
 	Pair string `json:"pair"` // the pair's name
 	// `primary`, `secondary`, `both`, `only-half` (no other instance could take over), `unclear`, `inactive` (the guest is
-	// deliberately shut off or paused), or `data` (the guest is shut off, and no current copy is left).
+	// deliberately shut off or paused), `data` (the guest is shut off, and no current copy is left), or `no-capacity` (no host
+	// with a surviving replica can start the guest).
 	Loses Loss `json:"loses"`
 	// RunsOn is the host on which the guest runs afterwards. Left out if it runs nowhere or the outcome is unclear.
 	RunsOn          ft.HostID `json:"runs_on,omitempty"`
 	NewSecondary    ft.HostID `json:"new_secondary,omitempty"`     // a host for a new secondary; left out if none was found
 	ProtectedAfterS float64   `json:"protected_after_s,omitempty"` // seconds from the failure until the new secondary is complete
-	Why             string    `json:"why,omitempty"`               // why no host was found for a new secondary
+	Why             string    `json:"why,omitempty"`               // why the guest cannot start, or gets no new secondary
 	// The hosts of the surviving replicas of a guest that has several. Left out if there are none.
 	Keeps []ft.HostID `json:"keeps,omitempty"`
 	// Hosts for additional new replicas, which are created after the first. Left out if there are none.
@@ -180,7 +192,7 @@ type DrillPair struct {
 }
 
 // Drill simulates the simultaneous failure of the fault domains that the selectors name (see Select). If a primary is lost, its
-// secondary takes over and keeps its resources. Pairs that keep running get new secondaries, which are placed together and
+// secondary takes over, by priority and only if its host has the capacity. Pairs that keep running get new secondaries, which are placed together and
 // respect capacity, separation and rules. No other guest is moved. Hosts that are already dead count as failed.
 func Drill(s ft.Snapshot, selectors []string, o DrillOptions) (DrillResult, error) {
 	if err := s.Validate(); err != nil {
@@ -212,6 +224,7 @@ func Drill(s ft.Snapshot, selectors []string, o DrillOptions) (DrillResult, erro
 		out.Outage, out.Starts = new(o.Status.OutageOf(out.Hosts)), o.Status.StartsAfterLossOf(out.Hosts)
 		out.VoterRisk = o.Status.VoterRisk(o.Status.Pairs...)
 		out.Stopped = stoppedUnprotected(o.Status, out.Hosts)
+		out.discountUnstarted()
 	}
 	return out, nil
 }
@@ -260,6 +273,8 @@ func (d *drill) unlabelledHosts(by string, all bool) []int {
 // drill runs several drills on one scene. Each drill leaves the scene as it found it.
 type drill struct {
 	scene       *scene
+	starts      *reserves // the capacity for starting guests; the scene's reserves if it has any
+	undo        []func()  // restores starts after a drill, in reverse order
 	bandwidth   int64
 	assessed    map[string]*ft.PairStatus // by pair name: the leader's assessment
 	copies      map[int][]int             // per pair whose guest is shut off: the hosts with its current data
@@ -275,8 +290,12 @@ func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
 	if o.BandwidthMiBs < 0 {
 		return nil, fmt.Errorf("bandwidth %d MiB/s: must be greater than 0", o.BandwidthMiBs)
 	}
-	t := fdmatrix.Build(s.Natural())
-	d := &drill{scene: newScene(t), bandwidth: cmp.Or(o.BandwidthMiBs, s.Policy.BandwidthMiB, DefaultBandwidthMiBs), pairsOn: make([][]int, len(t.Snapshot.Hosts)), size: make([]float64, len(t.Rows))}
+	t, starts := searchTable(s.Natural(), usingReserve)
+	scene := newScene(t, starts)
+	if starts == nil {
+		starts = newReserves(reserve.Of(t.Snapshot), t.Snapshot.Pairs, t)
+	}
+	d := &drill{scene: scene, starts: starts, bandwidth: cmp.Or(o.BandwidthMiBs, s.Policy.BandwidthMiB, DefaultBandwidthMiBs), pairsOn: make([][]int, len(t.Snapshot.Hosts)), size: make([]float64, len(t.Rows))}
 	d.groupsAt = map[int][]int{}
 	d.unlabelled = map[string][]int{}
 	d.assessed = cmp.Or(o.Status, &ft.Status{}).PairsByName()
@@ -300,7 +319,7 @@ func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
 		total.add(&capacity)
 	}
 	for p, row := range t.Rows {
-		for r, v := range amountsOf(t.Snapshot.Pairs[p].Demand) {
+		for r, v := range amountsOf(starts.pairs[p].Demand) {
 			if total[r] > 0 {
 				d.size[p] = max(d.size[p], float64(v)/float64(total[r]))
 			}
@@ -333,10 +352,17 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 	pairs = slices.Compact(pairs)
 	var surviving []int // pairs that keep running
 	lineOf := make(map[int]int, len(pairs))
-	for _, p := range pairs {
+	for _, p := range d.inStartOrder(pairs) {
 		line := DrillPair{Pair: c.table.Snapshot.Pairs[p].Name}
-		line.Loses = d.failInstances(p)
+		line.Loses, line.Why = d.failInstances(p)
 		out.Summary.count(line.Loses)
+		if line.Loses == LossPrimary && !d.missingToStart(p, c.primaryHost[p]).IsZero() {
+			out.Summary.OverCPU++
+		}
+		out.restarts += boolToInt(line.Loses == LossPrimary && c.isMirrored(p))
+		if from := c.table.Rows[p].Primary; from >= 0 && c.down[from] {
+			d.countFailover(p, c.primaryHost[p], c.others[p])
+		}
 		// After LossPrimary and LossSecondary, the guest still runs.
 		if line.Loses <= LossSecondary {
 			line.RunsOn = c.table.Snapshot.Hosts[c.primaryHost[p]].Name
@@ -348,6 +374,7 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 		lineOf[p] = len(out.Pairs)
 		out.Pairs = append(out.Pairs, line)
 	}
+	slices.Sort(surviving)
 	d.restoreProtection(surviving, func(p int) *DrillPair { return &out.Pairs[lineOf[p]] }, &out)
 	out.Groups = d.brokenGroups(hosts)
 	out.Summary.Pairs = len(c.table.Rows)
@@ -361,6 +388,10 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 		c.secondaryHost[p] = c.table.Rows[p].Secondary
 		c.others[p] = c.table.Rows[p].Others
 	}
+	for _, undo := range slices.Backward(d.undo) {
+		undo()
+	}
+	d.undo = nil
 	for _, h := range hosts {
 		_, c.down[h] = slices.BinarySearch(d.dead, h)
 	}
@@ -375,9 +406,9 @@ func (d *drill) cacheLoad(p int) *load {
 	return &x
 }
 
-// failInstances removes the instances of a pair that are on failed hosts, and returns what the pair loses. A promoted secondary
-// keeps its resources, which are already counted, except for its cache.
-func (d *drill) failInstances(p int) Loss {
+// failInstances removes the instances of a pair that are on failed hosts, and returns what the pair loses. why is set for
+// LossCapacity. A promoted secondary keeps its resources in the scene, except for its cache.
+func (d *drill) failInstances(p int) (loss Loss, why string) {
 	c := d.scene
 	survives := func(h int) bool { return h >= 0 && !c.down[h] }
 	prim, replicas := c.primaryHost[p], c.table.Rows[p].Secondaries()
@@ -395,26 +426,31 @@ func (d *drill) failInstances(p int) Loss {
 	switch {
 	case len(d.copies[p]) > 0 && !slices.ContainsFunc(d.copies[p], survives):
 		c.primaryHost[p] = -1
-		return LossData
+		return LossData, ""
 	case status != nil && status.Stopped.Rests():
 		c.primaryHost[p] = -1
-		return LossInactive
+		return LossInactive, ""
 	case c.table.Rows[p].Placed == ft.PairConflict || prim < 0:
 		c.primaryHost[p] = -1
-		return LossUnclear
+		return LossUnclear, ""
 	case survives(prim):
 		c.others[p] = survivors
-		return LossSecondary
+		return LossSecondary, ""
 	case len(survivors) > 0:
-		c.primaryHost[p], c.others[p] = survivors[0], survivors[1:]
-		c.give(survivors[0], d.cacheLoad(p))
-		return LossPrimary
+		to := d.hostToStartOn(p, survivors)
+		c.primaryHost[p] = to
+		if to < 0 {
+			return LossCapacity, d.whyNotStarted(p, survivors[0])
+		}
+		c.others[p] = except(survivors, to)
+		c.give(to, d.cacheLoad(p))
+		return LossPrimary, ""
 	}
 	c.primaryHost[p] = -1
 	if len(replicas) == 0 {
-		return LossOnly
+		return LossOnly, ""
 	}
-	return LossBoth
+	return LossBoth, ""
 }
 
 func (s *DrillSummary) count(l Loss) {
@@ -428,6 +464,9 @@ func (s *DrillSummary) count(l Loss) {
 	case LossOnly:
 		s.Lost++
 		s.LostUnprotected++
+	case LossCapacity:
+		s.Lost++
+		s.LostCapacity++
 	case LossUnclear:
 		s.Unclear++
 	case LossData:
@@ -442,14 +481,14 @@ func (s *DrillSummary) count(l Loss) {
 func (d *drill) whyUnprotected(p int) (why, common string) {
 	c := d.scene
 	constraints := c.constraints(p)
-	left := func(h int) ft.Resources { return c.free[h].resources() }
-	nearest := nearestOf(len(c.free), c.world.need[p], func(h int) bool { return c.suits(p, h) }, left)
+	left := func(h int) ft.Resources { return c.capacityFor(p, h) }
+	nearest := nearestOf(len(c.free), c.needOf(p), func(h int) bool { return c.suits(p, h) }, left)
 	level := c.table.Rows[p].Level
 	at := c.table.Layer(level).Name(c.primaryHost[p])
 	switch lacks := d.missingLabel(c.primaryHost[p], level.String()); {
 	case lacks != "":
 		return fmt.Sprintf("the host that it runs on has no %s label", lacks), ""
-	case nearest >= 0 && c.world.need[p].Fits(left(nearest)):
+	case nearest >= 0 && c.needOf(p).Fits(left(nearest)):
 		_, why := c.obstacle(p, nearest, constraints)
 		return fmt.Sprintf("%s has enough capacity, but it %s", c.table.Snapshot.Hosts[nearest].Name, why), ""
 	case nearest >= 0:

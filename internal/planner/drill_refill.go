@@ -46,8 +46,12 @@ func (d *drill) restoreProtection(pairs []int, entryOf func(p int) *DrillPair, o
 	sum.ProtectedAgain, sum.NotProtected = len(pairs)-len(unprotected), len(unprotected)
 	out.MissingOn = d.missingCapacity(unprotected)
 	out.Missing = totalCapacity(out.MissingOn)
+	sum.ShortOfReserve = d.countShortOfReserve(pairs)
 	for _, h := range made {
 		cluster.give(h.to, new(loadOf(cluster.world.need[h.pair])))
+		if cluster.reserves != nil {
+			cluster.reserves.remove(h.pair, h.to)
+		}
 	}
 }
 

@@ -179,7 +179,7 @@ func (d *drill) pairsOnDeadHosts() map[string]bool {
 
 // whyNotNPlusOne says why the cluster is not N+1, with one sentence per kind of problem.
 func (d *drill) whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]string) []string {
-	var lost, withoutReplica, unprotectedAfter, unclear, majorityLostAfter []string
+	var lost, withoutReplica, unprotectedAfter, unclear, majorityLostAfter, overCPUAfter []string
 	pairsWhere := func(keep func(*DrillPair) bool) []string {
 		var out []string
 		for i := range drills {
@@ -200,6 +200,9 @@ func (d *drill) whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map
 	for i := range drills {
 		if drills[i].Stranded() > 0 {
 			majorityLostAfter = append(majorityLostAfter, drills[i].Domains[0])
+		}
+		if drills[i].Summary.OverCPU > 0 {
+			overCPUAfter = append(overCPUAfter, drills[i].Domains[0])
 		}
 		if drills[i].Summary.NotProtected > 0 {
 			unprotectedAfter = append(unprotectedAfter, drills[i].Domains[0])
@@ -232,6 +235,12 @@ func (d *drill) whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map
 	}
 	if n := len(withoutReplica); n > 0 {
 		out = append(out, fmt.Sprintf("%s without a replica that could take over: %s", countedWithVerb(n, "guest"), someOf(withoutReplica)))
+	}
+	if short := pairsWhere(func(p *DrillPair) bool { return p.Loses == LossCapacity }); len(short) > 0 {
+		out = append(out, fmt.Sprintf("%s could not start after the loss of one %s, because there is too little memory: %s", counted(len(short), "guest"), noun, someOf(short)))
+	}
+	if len(overCPUAfter) > 0 {
+		out = append(out, "the guests would use more vCPUs than their hosts allow after the loss of "+someOf(overCPUAfter))
 	}
 	if stopped := pairsWhere(func(p *DrillPair) bool { return p.Loses == LossData }); len(stopped) > 0 {
 		out = append(out, fmt.Sprintf("the loss of one %s can destroy every current copy of %s: %s", noun, counted(len(stopped), "stopped guest"), someOf(stopped)))
@@ -294,5 +303,6 @@ func addOutages(drills []DrillResult, s *ft.Status) {
 	}
 	for i, outage := range s.OutagesOf(losses) {
 		drills[i].Outage = &outage
+		drills[i].discountUnstarted()
 	}
 }

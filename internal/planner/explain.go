@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reserve"
 )
 
 // ExplanationVersion is the version of Explanation that this program writes.
@@ -97,7 +98,10 @@ func Explain(s ft.Snapshot, pair string, o Options) (Explanation, error) {
 	if s, err = withDrains(s, o.Drain); err != nil {
 		return Explanation{}, err
 	}
-	w := newWorld(fdmatrix.Build(s.Natural()), o)
+	s = s.Natural()
+	table, reserves := searchTable(s, usingReserve)
+	o.reserves = reserves
+	w := newWorld(table, o)
 	p, found := w.pair(pair)
 	if !found {
 		names := make([]string, len(s.Pairs))
@@ -106,7 +110,7 @@ func Explain(s ft.Snapshot, pair string, o Options) (Explanation, error) {
 		}
 		return Explanation{}, fmt.Errorf("no protected guest %q: %s", pair, text.Suggest(pair, names, "ftctl guests lists them"))
 	}
-	x := explainer{table: w.table, world: w, pair: p, o: o, plan: &plan}
+	x := explainer{snapshot: s, table: w.table, world: w, pair: p, o: o, plan: &plan}
 	if w.snap.Pairs[p].HasSet() {
 		x.selectReplica()
 	}
@@ -115,8 +119,9 @@ func Explain(s ft.Snapshot, pair string, o Options) (Explanation, error) {
 
 // explainer builds the Explanation for one pair.
 type explainer struct {
-	table *fdmatrix.Table // the cluster as it is
-	world *world          // the cluster before the plan; selectReplica may make another replica the secondary
+	snapshot ft.Snapshot     // the cluster as it is
+	table    *fdmatrix.Table // the result of searchTable for it
+	world    *world          // the cluster before the plan; selectReplica may make another replica the secondary
 	// the index of the pair to explain
 	pair int
 	o    Options
@@ -142,7 +147,9 @@ func (x *explainer) selectReplica() {
 			host, _ = x.world.host(m.From)
 		}
 	}
-	x.world = newWorld(withSecondaryOn(x.table, x.pair, host), o)
+	table, reserves := searchTable(withSecondaryOn(fdmatrix.Build(x.snapshot), x.pair, host).Snapshot, usingReserve)
+	o.reserves = reserves
+	x.world = newWorld(table, o)
 }
 
 func (x *explainer) explanation() Explanation {
@@ -152,7 +159,7 @@ func (x *explainer) explanation() Explanation {
 		Version: ExplanationVersion, Pair: pair.Name, Level: row.Level, Keys: row.Keys(), Status: row.Status, Reason: t.Why(x.pair),
 		Primary: pair.Primary, Secondary: pair.Secondary,
 		PrimaryDomain: t.Layer(row.Level).Name(row.Primary), SecondaryDomain: t.Layer(row.Level).Name(row.Secondary),
-		Demand: pair.Demand, CacheMiB: pair.CacheMiB,
+		Demand: x.world.demand(x.pair), CacheMiB: pair.CacheMiB,
 		Plan:  PlanRef{ID: x.plan.ID, Approach: x.plan.Approach, Reason: x.plan.Reason, Moves: len(x.plan.Moves)},
 		Moves: []PairMove{},
 	}
@@ -170,8 +177,22 @@ func (x *explainer) explanation() Explanation {
 			e.Moves = append(e.Moves, x.explainMove(i, e.Hosts))
 		}
 	}
+	if e.Problem == nil && len(x.plan.Moves) == 0 {
+		e.Problem = x.shortage()
+	}
 	e.Outcome, e.Now = x.outcome(&e)
 	return e
+}
+
+// shortage returns the problem that the guest could not start after a failure, or nil if it could. Plans do not list that problem
+// with "each-replica", or during a drain.
+func (x *explainer) shortage() *ft.Problem {
+	for _, s := range reserve.Of(x.snapshot).Shortages() {
+		if s.Pair == x.snapshot.Pairs[x.pair].Name {
+			return new(shortageProblem(s))
+		}
+	}
+	return nil
 }
 
 // outcome returns what the plan does for the pair, and a sentence that says what happens next or why nothing does.
@@ -203,7 +224,7 @@ func (x *explainer) candidates() ([]Candidate, string) {
 	verdict := func(h int) (ft.Exclusion, string) { return w.obstacle(p, h) }
 	// The pair has no secondary, so the hosts are evaluated for a new one.
 	if w.table.Rows[p].Secondary < 0 {
-		c := newScene(w.table)
+		c := newScene(w.table, w.reserves)
 		constraints := c.constraints(p)
 		limit := c.lowestCloseness(p, constraints)
 		verdict = func(h int) (ft.Exclusion, string) {
@@ -215,7 +236,13 @@ func (x *explainer) candidates() ([]Candidate, string) {
 		}
 	}
 	hosts := byPrice(w.snap.Hosts, verdict, price)
-	return candidates(w.table, w.table.Rows[p].Need, hosts, func(h int) ft.Resources { return w.free[h] }), by
+	free := func(h int) ft.Resources {
+		if w.reserves == nil {
+			return w.free[h]
+		}
+		return withCompute(w.free[h], keepingReserve(&w.reserves.Hosts[h]).Max(ft.Compute{}))
+	}
+	return candidates(w.table, w.table.Rows[p].Need, hosts, free), by
 }
 
 // pricing returns the function by which the approach ranks hosts for this pair alone, where less is better. by describes that
@@ -229,6 +256,13 @@ func (x *explainer) pricing() (price func(h int) float64, by string) {
 	case ft.ApproachSwap:
 		return ra, "available resources (RA); swap itself looks for a partner, not for free capacity"
 	case ft.ApproachAuto, ft.ApproachOptimal:
+	}
+	if r := w.reserves; r != nil {
+		fill := func(h int) float64 {
+			rated := r.rate(&r.pairs[x.pair], r.source(x.pair), h)
+			return rated.fill + float64(boolToInt(!rated.fits))
+		}
+		return fill, "how much capacity the hosts would have left after a failover"
 	}
 	m, need := newMeasure(w, x.goal()), amountsOf(w.need[x.pair])
 	by = "how evenly the hosts would be loaded"
@@ -256,6 +290,9 @@ func (w *world) obstacle(p, h int) (ft.Exclusion, string) {
 	}
 	if why := describeShortage(w.need[p], w.free[h], w.snap.Hosts[h].Capacity); why != "" {
 		return ft.ExcludedCapacity, why
+	}
+	if !w.reserves.fits(p, h) && !w.misplaced(p) { // Only a secondary that must leave its host may cause a shortage of the reserve.
+		return ft.ExcludedCapacity, describeShortage(w.demand(p), w.reserves.leftFor(p, h, w.free[h]), w.snap.Hosts[h].Capacity)
 	}
 	if name := w.rules.forbids(p, h); name != "" {
 		return ft.ExcludedRule, w.ruleText(p, h, name)

@@ -116,7 +116,7 @@ func (x *explainer) whyThere(m *ft.Move, hosts []Candidate) string {
 // nearlyAsGood reports whether the best host for this guest alone is only negligibly better than the plan's destination; see
 // measure.negligibleGain.
 func (x *explainer) nearlyAsGood(to, best ft.HostID) bool {
-	if x.o.Approach == ft.ApproachMove || x.o.Approach == ft.ApproachSwap {
+	if !x.o.usesOptimal() || x.world.reserves != nil {
 		return false
 	}
 	price, _ := x.pricing()

@@ -27,13 +27,13 @@ func withGroups(s ft.Snapshot, plan ft.Plan, o Options) (ft.Plan, error) {
 	if err != nil {
 		return plan, err
 	}
-	pairMoves, before := len(plan.Moves), fdmatrix.Build(start)
+	pairMoves, before := len(plan.Moves), groupTable(start)
 	// The last argument is false because the pairs have already been planned.
 	staged, after, err := repairGroups(plan, Apply(start, plan), o, false)
 	if err != nil {
 		return plan, err
 	}
-	afterTable := fdmatrix.Build(after)
+	afterTable := groupTable(after)
 	// A move made for a pair may have blocked the only way to repair a group. So if a problem is left, plan
 	// pairs and groups together from the start.
 	if remaining := newGroupSearch(afterTable, o).currentViolations(); remaining.count > 0 {
@@ -46,7 +46,7 @@ func withGroups(s ft.Snapshot, plan ft.Plan, o Options) (ft.Plan, error) {
 			if staged, after, err = repairGroups(combined, Apply(start, combined), o, true); err != nil {
 				return plan, err
 			}
-			afterTable = fdmatrix.Build(after)
+			afterTable = groupTable(after)
 		}
 	}
 	plan = staged
@@ -63,12 +63,26 @@ func withGroups(s ft.Snapshot, plan ft.Plan, o Options) (ft.Plan, error) {
 	return plan, nil
 }
 
+// groupTable returns the table on which the members of groups are moved. They may use the hosts' reserves only during a drain.
+func groupTable(s ft.Snapshot) *fdmatrix.Table {
+	free := keepingReserve
+	if anyDraining(s.Hosts) {
+		free = usingReserve
+	}
+	t, _ := searchTable(s, free)
+	return t
+}
+
+func anyDraining(hosts []ft.Host) bool {
+	return slices.ContainsFunc(hosts, func(h ft.Host) bool { return h.Draining })
+}
+
 // repairGroups alternates between moves for groups and moves for pairs, and appends them to the plan until no more help. now is
 // the cluster after the plan. If pairsUnplanned is true, the pairs in now have not been planned yet, so they are planned even
 // if no member moves.
 func repairGroups(plan ft.Plan, now ft.Snapshot, o Options, pairsUnplanned bool) (ft.Plan, ft.Snapshot, error) {
 	for range regroupRoundsMax {
-		m := newGroupSearch(fdmatrix.Build(now), o)
+		m := newGroupSearch(groupTable(now), o)
 		found := m.search()
 		if len(found) == 0 && !pairsUnplanned {
 			break
@@ -311,8 +325,8 @@ func regrouped(s ft.Snapshot, moves []ft.Move, hosts map[ft.HostID]*ft.Host) []f
 				}
 				m.Host = move.To
 				if move.Unpaired {
-					hosts[move.From].Free = hosts[move.From].Free.Add(m.Demand).Clamp(hosts[move.From].Capacity)
-					hosts[move.To].Free = hosts[move.To].Free.Sub(m.Demand)
+					vacate(&s.Policy, hosts[move.From], m.Demand, true)
+					occupy(&s.Policy, hosts[move.To], m.Demand, true)
 				}
 			}
 		}

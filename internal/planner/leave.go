@@ -37,11 +37,9 @@ func Leave(s ft.Snapshot, hosts []ft.HostID, guests []Leaver) (ft.Plan, error) {
 	}
 	guests = slices.Clone(guests)
 	slices.SortFunc(guests, func(a, b Leaver) int { return text.CompareNatural(a.Guest.Name, b.Guest.Name) })
-	t := fdmatrix.Build(s.Natural())
-	x := newLeaving(t, guests)
-	at := x.placeEvenly()
-	if slices.Contains(at, -1) { // a less even placement may fit more guests
-		at = x.placeMost(at)
+	t, at := placeLeavers(s, guests, keepingReserve)
+	if sharesReserve(&s) && slices.Contains(at, -1) { // A shortage of the reserve must not hold up the maintenance.
+		t, at = placeLeavers(s, guests, usingReserve)
 	}
 	plan.Moves, plan.Unresolved = []ft.Move{}, []ft.Problem{}
 	for i := range guests {
@@ -71,6 +69,17 @@ func Leave(s ft.Snapshot, hosts []ft.HostID, guests []Leaver) (ft.Plan, error) {
 	return plan, nil
 }
 
+// placeLeavers returns the host for each guest, or -1, and the table in which the hosts are.
+func placeLeavers(s ft.Snapshot, guests []Leaver, free freeCapacityRule) (*fdmatrix.Table, []int) {
+	t, _ := searchTable(s.Natural(), free)
+	x := newLeaving(t, guests)
+	at := x.placeEvenly()
+	if slices.Contains(at, -1) { // a less even placement may fit more guests
+		at = x.placeMost(at)
+	}
+	return t, at
+}
+
 // leaving looks for hosts for guests that leave theirs, the largest guests first.
 type leaving struct {
 	guests []Leaver
@@ -88,7 +97,7 @@ type leaving struct {
 const leavingWork = 100_000
 
 func newLeaving(t *fdmatrix.Table, guests []Leaver) *leaving {
-	x := &leaving{guests: guests, scene: newScene(t), table: t, hostOf: make([]int, len(guests)), triesLeft: leavingWork}
+	x := &leaving{guests: guests, scene: newScene(t, nil), table: t, hostOf: make([]int, len(guests)), triesLeft: leavingWork}
 	for i := range guests {
 		x.hostOf[i] = -1
 		if guests[i].ImmovableReason == "" {

@@ -140,7 +140,9 @@ func (l *levelling) scan(threshold float64) (pair, to int, gain float64) {
 			if relief <= threshold {
 				continue
 			}
-			h := l.ranking.best(&x, from, func(h int) bool { return l.world.suits(p, h) && l.world.rules.forbids(p, h) == "" })
+			h := l.ranking.best(&x, from, func(h int) bool {
+				return l.world.suits(p, h) && l.world.rules.forbids(p, h) == "" && l.world.reserves.fits(p, h)
+			})
 			if h < 0 {
 				continue
 			}
@@ -165,6 +167,9 @@ func (l *levelling) scan(threshold float64) (pair, to int, gain float64) {
 func (l *levelling) move(p, to int) {
 	from, x := l.world.secondaryHost[p], loadOf(l.world.need[p])
 	l.world.put(p, to)
+	if r := l.world.reserves; r != nil {
+		r.put(p, to)
+	}
 	l.give(from, &x)
 	l.take(to, &x)
 	at, _ := slices.BinarySearch(l.pairsOn[from], p)

@@ -52,12 +52,13 @@ type dependencyFinder struct {
 	table        *fdmatrix.Table
 	freeCapacity freeCapacity
 	rules        *ruleOrder
-	last         map[int]int // by pair: its previous hop
-	hopCount     int         // number of hops so far
+	last         map[int]int   // by pair: its previous hop
+	departures   map[int][]int // by host: the hops so far that leave it
+	hopCount     int           // number of hops so far
 }
 
 func newDependencyFinder(t *fdmatrix.Table, hops []hop) *dependencyFinder {
-	x := &dependencyFinder{table: t, rules: newRuleOrder(t, hops), last: map[int]int{}}
+	x := &dependencyFinder{table: t, rules: newRuleOrder(t, hops), last: map[int]int{}, departures: map[int][]int{}}
 	x.freeCapacity.freed = make([][]credit, len(t.Snapshot.Hosts))
 	for h := range t.Snapshot.Hosts {
 		x.freeCapacity.initial = append(x.freeCapacity.initial, amountsOf(t.Snapshot.Hosts[h].Free))
@@ -76,6 +77,10 @@ func (x *dependencyFinder) next(h hop, endOf []int) []int {
 	if j, ok := x.last[h.pair]; ok {
 		after = append(after, j)
 	}
+	if h.repairsReserve {
+		after = append(after, x.departures[h.to]...)
+	}
+	x.departures[h.from] = append(x.departures[h.from], x.hopCount)
 	after = append(after, x.rules.after(h)...)
 	slices.Sort(after)
 	x.freeCapacity.release(h.from, x.hopCount, demand)

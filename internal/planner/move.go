@@ -33,6 +33,9 @@ func (w *world) move() {
 				w.addHop(p, to, ft.KindMove, -1, why) // 735, 740
 				ra.update(w, from)                    // 745, [0111]
 				ra.update(w, to)
+				if w.reserves != nil {
+					w.reserves.put(p, to)
+				}
 				again = true
 			}
 		}
@@ -40,14 +43,21 @@ func (w *world) move() {
 }
 
 // mostAvailable returns the open host with the highest RA that has enough capacity and is in another fault domain than the
-// primary, or -1 if there is none.
+// primary, or -1 if there is none. Hosts that keep their whole reserve come first.
 func (w *world) mostAvailable(p int, ra *raTable) int {
+	first := -1
 	for _, h := range ra.order {
-		if w.fits(p, h) && w.suits(p, h) && w.rules.forbids(p, h) == "" {
+		if !w.fits(p, h) || !w.suits(p, h) || w.rules.forbids(p, h) != "" {
+			continue
+		}
+		if w.reserves.fits(p, h) {
 			return h
 		}
+		if first < 0 {
+			first = h
+		}
 	}
-	return -1
+	return first
 }
 
 // raTable is the resource availability table (Fig. 8, 830), sorted.

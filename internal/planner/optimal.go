@@ -191,14 +191,7 @@ func (w *world) replanWithNew(g goal, o Options) bool {
 	if len(added.newHost) == 0 {
 		return false
 	}
-	s := w.snapshot()
-	for p, h := range added.newHost {
-		instance := *s.Pairs[p].Primary
-		instance.Host = s.Hosts[h].Name
-		s.Pairs[p].Secondary = &instance
-		s.Hosts[h].Free = s.Hosts[h].Free.Sub(w.need[p])
-	}
-	then := newWorld(fdmatrix.Build(s), o)
+	then := newWorld(fdmatrix.Build(w.snapshotWith(added)), o)
 	then.optimal(g)
 	first, changed := len(w.hops), false
 	for _, h := range then.hops {
@@ -215,6 +208,18 @@ func (w *world) replanWithNew(g goal, o Options) bool {
 	w.mergeRepeatedHops(first)
 	w.setKinds(w.hops)
 	return changed
+}
+
+// snapshotWith returns the cluster after the hops so far, with the new secondaries in place.
+func (w *world) snapshotWith(added *protection) ft.Snapshot {
+	s := w.snapshot()
+	for p, h := range added.newHost {
+		instance := *s.Pairs[p].Primary
+		instance.Host = s.Hosts[h].Name
+		s.Pairs[p].Secondary = &instance
+		s.Hosts[h].Free = s.Hosts[h].Free.Sub(w.need[p])
+	}
+	return s
 }
 
 // accept records the moves as hops. It gives a reason to each move that fixes a problem of its own pair. The other moves only

@@ -91,6 +91,9 @@ type PlacedPair struct {
 // For several pairs, Place finds as many places as possible; an even load comes second. COLO pairs, whose instances differ in
 // size, and guests with several replicas are placed one after another as long as there is capacity.
 //
+// With the reserve "one-failure", the pairs other than COLO pairs are mirrored guests, whose replicas need only their share of a
+// host's reserve. No instance uses the reserve of other guests.
+//
 // New members of a group are single guests, see PlacedGroup.
 func Place(s ft.Snapshot, demand ft.Resources, o PlaceOptions) (Placement, error) {
 	if err := s.Validate(); err != nil {
@@ -109,10 +112,10 @@ func Place(s ft.Snapshot, demand ft.Resources, o PlaceOptions) (Placement, error
 		return Placement{}, fmt.Errorf("place: huge_mib %d must be between 0 and memory_mib (%d)", demand.HugeMiB, demand.MemoryMiB)
 	}
 	// The table gives each host's fault domains. Its hosts are in natural order (host-9 before host-10), which breaks ties.
-	table := fdmatrix.Build(s.Natural())
+	table, reserves := searchTable(s.Natural(), keepingReserve)
 	// The separation is that of an existing pair with the same setting: the wider of the requested level and the policy's.
 	level := ft.Pair{Separation: o.Separation}.Level(s.Policy)
-	x := placer{table: table, separation: table.PolicyNeed(level), scene: newScene(table)}
+	x := placer{table: table, separation: table.PolicyNeed(level), scene: newScene(table, reserves)}
 	if len(o.SeparateBy) > 0 {
 		if err := o.SeparateBy.Check(); err != nil {
 			return Placement{}, fmt.Errorf("place: %w", err)
@@ -132,6 +135,10 @@ func Place(s ft.Snapshot, demand ft.Resources, o PlaceOptions) (Placement, error
 		}
 		err := x.placeGroup(o, &out)
 		return out, err
+	}
+	if reserves != nil && !o.COLO {
+		x.placeWithReserve(o, &out)
+		return out, nil
 	}
 	hosts := x.hostsByPrice(roleSecondary)
 	out.Hosts = x.describeHosts(hosts)

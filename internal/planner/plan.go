@@ -58,6 +58,8 @@ type Options struct {
 
 	// turn is set only by planSets. If it is nil, guests with several replicas keep all of them in place.
 	turn *turn
+	// reserves is set together with a projected table, for all worlds that are built from it.
+	reserves *reserves
 }
 
 // Plan makes a plan for a snapshot. It returns an error that wraps an *ft.SnapshotError if the snapshot is
@@ -97,7 +99,9 @@ func planPairs(s ft.Snapshot, o Options) (ft.Plan, error) {
 	if err != nil {
 		return ft.Plan{}, fmt.Errorf("plan: %w", err)
 	}
-	w := newWorld(fdmatrix.Build(s.Natural()), o)
+	table, reserves := searchTable(s.Natural(), usingReserve)
+	o.reserves = reserves
+	w := newWorld(table, o)
 	if o.Unprotect != "" {
 		return w.planUnprotect(plan, o)
 	}
@@ -131,6 +135,9 @@ func planPairs(s ft.Snapshot, o Options) (ft.Plan, error) {
 		}
 	}
 	plan.Unresolved = w.unresolved(plan.Approach, added, afterPlan)
+	if !o.Protect.Only && !o.DrainOnly {
+		plan.Unresolved = w.withShortages(plan.Unresolved, added, plan.Approach)
+	}
 	plan.ID = planID(plan, o)
 	return plan, nil
 }
@@ -156,6 +163,7 @@ func (w *world) planMoves(plan *ft.Plan, o Options) {
 			}
 			w.continueRepairs(g, o)
 		}
+		w.fitReserves(g, o)
 		w.levelOutLoad(o)
 		plan.MemoryUse = w.evenOutMemory(o)
 		plan.Moves = timetable(table, w.hops)
@@ -288,7 +296,7 @@ func planID(plan ft.Plan, o Options) string {
 // Apply returns the snapshot as it is after a plan for it: secondaries on their new hosts, and the free
 // resources of the hosts adjusted by their demands.
 func Apply(s ft.Snapshot, plan ft.Plan) ft.Snapshot {
-	s.Hosts = append([]ft.Host(nil), s.Hosts...)
+	s = withUsed(s)
 	s.Pairs = append([]ft.Pair(nil), s.Pairs...)
 	hosts, pairs := make(map[ft.HostID]*ft.Host, len(s.Hosts)), make(map[string]*ft.Pair, len(s.Pairs))
 	for i := range s.Hosts {
@@ -300,7 +308,7 @@ func Apply(s ft.Snapshot, plan ft.Plan) ft.Snapshot {
 	s.Groups = regrouped(s, plan.Moves, hosts)
 	for _, m := range plan.Moves {
 		if p := pairs[m.Pair]; p != nil { // otherwise it is a member of a group
-			applyMove(p, m, hosts)
+			applyMove(&s.Policy, p, m, hosts)
 		}
 	}
 	return s
@@ -308,12 +316,12 @@ func Apply(s ft.Snapshot, plan ft.Plan) ft.Snapshot {
 
 // applyMove updates a pair and the free resources of the hosts for one move. A move without a destination removes all
 // secondaries.
-func applyMove(p *ft.Pair, m ft.Move, hosts map[ft.HostID]*ft.Host) {
+func applyMove(policy *ft.Policy, p *ft.Pair, m ft.Move, hosts map[ft.HostID]*ft.Host) {
 	all := p.Secondaries()
 	i := slices.IndexFunc(all, func(h ft.Instance) bool { return h.Host == m.From })
 	for j, instance := range all {
 		if h := hosts[instance.Host]; j == i || m.To == "" {
-			h.Free = h.Free.Add(p.Demand).Clamp(h.Capacity) // a host that is down may have no capacity
+			vacate(policy, h, p.Demand, secondaryRuns(p))
 		}
 	}
 	member := ft.Instance{Domain: m.Domain, Host: m.To, UUID: cmp.Or(p.Secondary, p.Primary, &ft.Instance{}).UUID}
@@ -330,5 +338,6 @@ func applyMove(p *ft.Pair, m ft.Move, hosts map[ft.HostID]*ft.Host) {
 		all = append(all, member)
 	}
 	p.SetSecondaries(all)
-	hosts[m.To].Free = hosts[m.To].Free.Sub(p.Demand)
+	p.FirstCopy = p.FirstCopy && len(all) < p.Wanted()
+	occupy(policy, hosts[m.To], p.Demand, secondaryRuns(p))
 }

@@ -52,6 +52,7 @@ type protection struct {
 // where those end up.
 func (w *world) protect(o ProtectOptions) *protection {
 	x := &protection{world: w, o: o, newHost: map[int]int{}, whyNot: map[int]ft.Problem{}}
+	w.reserves.follow(w.secondaryHost)
 	var pairs []int
 	for p := range w.secondaryHost {
 		if w.lacksSecondary(p) && o.wants(w.snap.Pairs[p].Name) {
@@ -77,7 +78,7 @@ func (w *world) protect(o ProtectOptions) *protection {
 		}
 	}
 	slices.SortFunc(pairs, func(p, q int) int {
-		return cmp.Or(x.guaranteed.byUrgency(p, q), cmp.Compare(reusesImages[q], reusesImages[p]), cmp.Compare(w.copyMiB(q), w.copyMiB(p)), cmp.Compare(p, q))
+		return cmp.Or(x.guaranteed.byUrgency(p, q), cmp.Compare(reusesImages[q], reusesImages[p]), w.largestFirst(p, q))
 	})
 	for more := true; more; { // a pair that a rule kept off every host may find one once another member is placed
 		assigned := len(x.newHost)
@@ -91,6 +92,14 @@ func (w *world) protect(o ProtectOptions) *protection {
 	return x
 }
 
+// largestFirst orders pairs by the data to copy or, if replicas share a reserve, by the size of their guests.
+func (w *world) largestFirst(p, q int) int {
+	if w.reserves != nil {
+		return w.reserves.placementOrder(p, q)
+	}
+	return cmp.Or(cmp.Compare(w.copyMiB(q), w.copyMiB(p)), cmp.Compare(p, q))
+}
+
 // lacksSecondary reports whether a pair is a mirrored guest or COLO pair that runs on a live host without a secondary.
 func (w *world) lacksSecondary(p int) bool {
 	pair, row := &w.snap.Pairs[p], w.table.Rows[p]
@@ -100,7 +109,7 @@ func (w *world) lacksSecondary(p int) bool {
 
 // sceneWith returns the cluster after the hops so far, with the given free capacity.
 func (w *world) sceneWith(left []amounts) *scene {
-	c := newScene(w.table)
+	c := newScene(w.table, w.reserves)
 	c.world = w
 	copy(c.secondaryHost, w.secondaryHost)
 	c.countPartners()
@@ -145,6 +154,9 @@ func (x *protection) assign(p int, all []int) {
 	x.order = append(x.order, p)
 	x.guaranteed.assign(p, h)
 	x.eventual.assign(p, h)
+	if r := x.world.reserves; r != nil {
+		r.put(p, h)
+	}
 }
 
 // preferredFor returns the preferred host for the new secondary of pair p (see world.replanWithNew and Options.Preferred). It
@@ -234,7 +246,7 @@ func (x *protection) whyNoHost(p int) ft.Problem {
 	for h := range x.world.snap.Hosts {
 		switch e, why := x.eventual.obstacle(p, h, constraints); e {
 		case ft.ExcludedCapacity:
-			if l := shortfallShare(x.world.need[p], x.eventual.free[h].resources()); nearest < 0 || l < lack {
+			if l := shortfallShare(x.eventual.needOf(p), x.eventual.capacityFor(p, h)); nearest < 0 || l < lack {
 				nearest, lack = h, l
 			}
 		case ft.ExcludedRule:
@@ -252,13 +264,13 @@ func (x *protection) whyNoHost(p int) ft.Problem {
 		out.Reason, out.Remedy = prefix+", and among the hosts with enough capacity, "+ruleObstacle, "relax the rule, or make capacity available on another host"
 	case nearest >= 0:
 		name := x.world.snap.Hosts[nearest].Name
-		out.Reason = prefix + fmt.Sprintf(", and no open host outside %s has enough capacity; nearest is %s (%s)", domain, name, x.world.need[p].Short(x.eventual.free[nearest].resources()))
+		out.Reason = prefix + fmt.Sprintf(", and no open host outside %s has enough capacity; nearest is %s (%s)", domain, name, x.eventual.needOf(p).Short(x.eventual.capacityFor(p, nearest)))
 		out.Remedy = fmt.Sprintf("make capacity available on %s, or add a host outside %s", name, domain)
 	case cannot != "":
 		out.Reason, out.Remedy = prefix+", and "+cannot, remedy
 	default:
 		out.Reason = prefix + ", and " + noOpenHost(x.world.table, row.Need, row.Primary)
-		out.Remedy = adviseOpeningHost(x.world.table, row.Need, row.Primary, func(h int) bool { return x.world.need[p].Fits(x.eventual.free[h].resources()) })
+		out.Remedy = adviseOpeningHost(x.world.table, row.Need, row.Primary, func(h int) bool { return x.eventual.needOf(p).Fits(x.eventual.capacityFor(p, h)) })
 	}
 	return out
 }
@@ -293,6 +305,10 @@ func (x *protection) moves(moves []ft.Move) []ft.Move {
 		m.Reason += " has " + releasedCapacity
 		if slices.Contains(pair.Formers(), m.To) {
 			m.Reason += ", and its disks from before"
+		}
+		if w.reserves != nil && len(w.reserves.Hosts[h].Shortages()) > 0 {
+			const short = ", but could not start all of its guests after a failure"
+			m.Reason, m.Brief = m.Reason+short, fmt.Sprintf("%s; %s takes it%s", m.Brief, m.To, short)
 		}
 		moves = append(moves, m)
 	}

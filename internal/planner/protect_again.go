@@ -48,7 +48,7 @@ func (d *drill) protectBatch(pairs []int) {
 	}
 	for i, p := range order {
 		if best[i] >= 0 {
-			c.assign(p, best[i])
+			d.assign(p, best[i])
 		}
 	}
 	budget := displaceChecks
@@ -90,20 +90,39 @@ func (d *drill) makeWay(p int, all []int, depth int, budget *int) bool {
 			if !c.world.need[p].Fits(c.free[h].resources().Add(c.world.need[q])) {
 				continue
 			}
-			c.unassign(q)
-			c.assign(p, h)
+			d.unassign(q)
+			if c.reserves.mustFit(p) && !c.reserves.fits(p, h) {
+				d.assign(q, h)
+				continue
+			}
+			d.assign(p, h)
 			if to := c.chooseHost(q, true, all); to >= 0 {
-				c.assign(q, to)
+				d.assign(q, to)
 				return true
 			}
 			if depth > 1 && d.makeWay(q, all, depth-1, budget) {
 				return true
 			}
-			c.unassign(p)
-			c.assign(q, h)
+			d.unassign(p)
+			d.assign(q, h)
 		}
 	}
 	return false
+}
+
+// assign puts a pair's new secondary on a host, and counts it in the reserves. unassign removes it.
+func (d *drill) assign(p, h int) {
+	d.scene.assign(p, h)
+	if r := d.scene.reserves; r != nil {
+		r.add(p, h)
+	}
+}
+
+func (d *drill) unassign(p int) {
+	if r := d.scene.reserves; r != nil {
+		r.remove(p, d.scene.secondaryHost[p])
+	}
+	d.scene.unassign(p)
 }
 
 // countChoices counts the open hosts in another fault domain than each pair's primary.
@@ -138,7 +157,7 @@ func (d *drill) countChoices(pairs []int) map[int]int {
 func (d *drill) assignAll(order []int, tight bool) (unplaced int) {
 	for _, p := range order {
 		if h := d.scene.chooseHost(p, tight, order); h >= 0 {
-			d.scene.assign(p, h)
+			d.assign(p, h)
 		} else {
 			unplaced++
 		}
@@ -152,7 +171,7 @@ func (d *drill) unassignAll(order []int) []int {
 	for i, p := range order {
 		hosts[i] = d.scene.secondaryHost[p]
 		if hosts[i] >= 0 {
-			d.scene.unassign(p)
+			d.unassign(p)
 		}
 	}
 	return hosts
@@ -180,26 +199,29 @@ func (c *scene) chooseHost(p int, tight bool, all []int) int {
 // prefers hosts with a compatible CPU.
 func (c *scene) bestHostFor(p int, need *amounts, constraints []constraint, peers []int, tight bool) int {
 	x := loadOfAmounts(*need)
-	limit := c.lowestCloseness(p, constraints)
-	may := func(h int) bool {
-		if !c.suits(p, h) {
-			return false
-		}
-		if limit != anywhere && c.copiesOf(p).closeness(h) > limit {
-			return false
-		}
-		return rulesAllow(constraints, h) && !slices.ContainsFunc(peers, func(q int) bool { return !c.suits(q, h) })
+	suitable := func(h int) bool {
+		return c.suits(p, h) && rulesAllow(constraints, h) && !slices.ContainsFunc(peers, func(q int) bool { return !c.suits(q, h) })
 	}
+	if c.reserves != nil {
+		return c.bestHostWithReserve(p, &x, suitable, tight)
+	}
+	limit := c.lowestCloseness(p, constraints)
+	may := func(h int) bool { return suitable(h) && (limit == anywhere || c.copiesOf(p).closeness(h) <= limit) }
 	if tight {
 		return c.fullest(&x, may)
 	}
+	return c.firstByCPU(p, may, func(may func(h int) bool) int { return c.preferNewPartner(p, c.best(&x, -1, may), &x, may) })
+}
+
+// firstByCPU calls choose with the hosts that may accepts, at first only with those whose CPU suits the guest of pair p best. It
+// returns the first host that choose finds, or -1.
+func (c *scene) firstByCPU(p int, may func(h int) bool, choose func(may func(h int) bool) int) int {
 	for _, fits := range c.preferredCPUs(p) {
-		preferred := func(h int) bool { return may(h) && fits(h) }
-		if h := c.best(&x, -1, preferred); h >= 0 {
-			return c.preferNewPartner(p, h, &x, preferred)
+		if h := choose(func(h int) bool { return may(h) && fits(h) }); h >= 0 {
+			return h
 		}
 	}
-	return c.preferNewPartner(p, c.best(&x, -1, may), &x, may)
+	return choose(may)
 }
 
 // lowestCloseness returns the lowest closeness (see otherCopies.closeness) among the hosts that can take an additional replica of pair
@@ -212,9 +234,11 @@ func (c *scene) lowestCloseness(p int, constraints []constraint) int {
 	return c.copiesOf(p).lowestCloseness(func(h int) bool { return !c.down[h] && need.fits(&c.free[h]) && rulesAllow(constraints, h) })
 }
 
-// byUrgency orders two pairs: the one with fewer replicas first, then the one with the higher priority.
+// byUrgency orders two pairs: the one with fewer replicas first, then the one with the higher priority. If replicas share a
+// reserve, the replacement of a lost replica gets it before a newly requested one.
 func (c *scene) byUrgency(p, q int) int {
-	return cmp.Or(cmp.Compare(len(c.others[p]), len(c.others[q])), cmp.Compare(c.world.snap.Pairs[q].Priority, c.world.snap.Pairs[p].Priority))
+	replacementFirst := boolToInt(c.reserves.mustFit(p)) - boolToInt(c.reserves.mustFit(q))
+	return cmp.Or(replacementFirst, cmp.Compare(len(c.others[p]), len(c.others[q])), cmp.Compare(c.world.snap.Pairs[q].Priority, c.world.snap.Pairs[p].Priority))
 }
 
 // rulesAllow reports whether a new secondary on host h satisfies all rule constraints.

@@ -19,6 +19,9 @@ type SecondaryHost struct {
 // described as the pairs that they will become. No existing instance is moved.
 func SecondaryHosts(s ft.Snapshot, pairs []string, guests []ft.Pair) (map[string]SecondaryHost, error) {
 	s.Pairs = slices.Concat(s.Pairs, guests)
+	for p := len(s.Pairs) - len(guests); p < len(s.Pairs); p++ {
+		s.Pairs[p].FirstCopy = true
+	}
 	if err := s.Validate(); err != nil {
 		return nil, fmt.Errorf("protect all: %w", err)
 	}

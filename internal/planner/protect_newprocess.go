@@ -34,7 +34,8 @@ func NewProcesses(s ft.Snapshot, guest ft.Pair, spec wire.MigrateSpec) (all []Ne
 		left float64 // the host's free resources with the guest on it, as one weighted number
 	}
 	var slots []slot
-	for _, h := range s.Hosts {
+	t, _ := searchTable(s, keepingReserve)
+	for _, h := range t.Snapshot.Hosts {
 		refusal := ""
 		_, closed := h.Closed()
 		switch short := guest.Demand.Short(h.Free); {
@@ -84,20 +85,21 @@ func secondaryAfter(s ft.Snapshot, guest ft.Pair, via ft.HostID, spec wire.Migra
 	if spec.Back {
 		vacated, current = current, vacated
 	}
-	s.Hosts = slices.Clone(s.Hosts)
+	s = withUsed(s)
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
 		if !spec.Back && h.Name == vacated {
-			h.Free = h.Free.Add(guest.Demand).Clamp(h.Capacity)
+			vacate(&s.Policy, h, guest.Demand, true)
 		}
 		if !spec.Back && h.Name == current {
-			h.Free = h.Free.Sub(guest.Demand)
+			occupy(&s.Policy, h, guest.Demand, true)
 		}
 		// If the disks are copied, a stale copy stays on the vacated host, which then cannot take the secondary.
 		h.Cordoned = h.Cordoned || h.Name == vacated && guest.CopyGiB > 0
 	}
 	instance := *guest.Primary
 	instance.Host, guest.Primary = current, &instance
+	guest.FirstCopy = true
 	s.Pairs = append(slices.Clip(s.Pairs), guest)
 	plan, err := Plan(s.Sorted(), Options{Protect: ProtectOptions{Pairs: []string{guest.Name}, Host: spec.Secondary, Only: true}})
 	switch {

@@ -16,17 +16,20 @@ import (
 type scene struct {
 	*ranking                   // of the hosts, including the new secondaries so far
 	table                      *fdmatrix.Table
-	world                      *world   // the initial state; never changed
-	primaryHost, secondaryHost []int    // per pair: the hosts of its primary and its secondary, or -1
-	others                     [][]int  // the hosts of each pair's further replicas
-	down                       []bool   // per host: whether it is dead, or has failed in the drill
-	partners                   partners // nil if new replicas are not spread over partners
-	*domainViews                        // relative to each primary's current host
+	world                      *world    // the initial state; never changed
+	primaryHost, secondaryHost []int     // per pair: the hosts of its primary and its secondary, or -1
+	others                     [][]int   // the hosts of each pair's further replicas
+	down                       []bool    // per host: whether it is dead, or has failed in the drill
+	partners                   partners  // nil if new replicas are not spread over partners
+	reserves                   *reserves // nil unless the table is a projection; see reserve.go
+	*domainViews                         // relative to each primary's current host
 }
 
-func newScene(t *fdmatrix.Table) *scene {
+// newScene returns the scene for a result of searchTable.
+func newScene(t *fdmatrix.Table, r *reserves) *scene {
 	w := newWorld(t, Options{})
-	c := &scene{table: t, world: w, primaryHost: make([]int, len(t.Rows)), secondaryHost: make([]int, len(t.Rows)), down: make([]bool, len(w.free)), domainViews: newDomainViews(t)}
+	w.reserves = r
+	c := &scene{table: t, world: w, reserves: r, primaryHost: make([]int, len(t.Rows)), secondaryHost: make([]int, len(t.Rows)), down: make([]bool, len(w.free)), domainViews: newDomainViews(t)}
 	c.others = make([][]int, len(t.Rows))
 	for p, row := range t.Rows {
 		c.primaryHost[p] = row.Primary
@@ -89,7 +92,7 @@ func (c *scene) obstacle(p, h int, constraints []constraint) (ft.Exclusion, stri
 
 // shortage returns the reason why a host cannot take a new secondary, considering only capacity and placement rules.
 func (c *scene) shortage(p, h int, constraints []constraint) (ft.Exclusion, string) {
-	if why := describeShortage(c.world.need[p], c.free[h].resources(), c.table.Snapshot.Hosts[h].Capacity); why != "" {
+	if why := describeShortage(c.needOf(p), c.capacityFor(p, h), c.table.Snapshot.Hosts[h].Capacity); why != "" {
 		return ft.ExcludedCapacity, why
 	}
 	for i := range constraints {

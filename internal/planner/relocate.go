@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 )
 
@@ -32,7 +31,7 @@ type Route struct {
 // RouteTo returns the route of a mirrored guest to a host, or to the best host in a fault domain (see Select). It prefers a
 // route without a copy, then one switchover to two, and then the host that leaves the load most even.
 func RouteTo(s ft.Snapshot, pair, target string) (Route, error) {
-	c := newScene(fdmatrix.Build(s.Natural()))
+	c := newScene(searchTable(s.Natural(), usingReserve))
 	hosts, err := Select(c.table.Snapshot, target)
 	if err != nil {
 		return Route{}, &ft.Fault{Code: ft.FaultInput, Text: err.Error()}
@@ -46,7 +45,8 @@ func RouteTo(s ft.Snapshot, pair, target string) (Route, error) {
 		return c.world.switchover(p, row.Primary), nil
 	}
 	for _, h := range row.Secondaries() {
-		if slices.Contains(hosts, h) && c.world.open[h] {
+		canStart := c.reserves == nil || len(hosts) == 1 || c.reserves.Hosts[h].MissingToStart(&c.reserves.pairs[p]).IsZero()
+		if slices.Contains(hosts, h) && c.world.open[h] && canStart {
 			return c.world.switchover(p, h), nil
 		}
 	}
@@ -140,7 +140,7 @@ func (w *world) mirroredPair(name string) (int, error) {
 func (c *scene) hostForReplica(p int, hosts []int) (int, error) {
 	pair := &c.world.snap.Pairs[p]
 	constraints := c.constraints(p)
-	need := loadOf(c.world.need[p])
+	need := loadOf(c.world.demand(p))
 	refused := func(why, hint string) (int, error) {
 		return -1, &ft.Fault{Code: ft.FaultRefused, Text: pair.Called() + " cannot be moved, because " + why, Hint: hint}
 	}
@@ -150,7 +150,7 @@ func (c *scene) hostForReplica(p int, hosts []int) (int, error) {
 	var able []int
 	var why, hint string
 	for _, h := range hosts {
-		if e, what := c.obstacle(p, h, constraints); e == ft.ExcludedNot {
+		if e, what := c.obstacleToRun(p, h, constraints); e == ft.ExcludedNot {
 			able = append(able, h)
 		} else if host := c.world.snap.Hosts[h]; why == "" {
 			why, hint = fmt.Sprintf("%s cannot take it (%s)", host.Name, what), e.Remedy(host)
@@ -167,6 +167,18 @@ func (c *scene) hostForReplica(p int, hosts []int) (int, error) {
 	return refused(why, cmp.Or(hint, "run ftctl hosts to list the other hosts"))
 }
 
+// obstacleToRun is like obstacle, for a replica to which the guest will switch over. The guest may use the host's reserve.
+func (c *scene) obstacleToRun(p, h int, constraints []constraint) (ft.Exclusion, string) {
+	e, why := c.obstacle(p, h, constraints)
+	if e != ft.ExcludedNot {
+		return e, why
+	}
+	if why := describeShortage(c.world.demand(p), c.free[h].resources(), c.table.Snapshot.Hosts[h].Capacity); why != "" {
+		return ft.ExcludedCapacity, why
+	}
+	return ft.ExcludedNot, ""
+}
+
 // planRelocation returns the plan that moves one replica to a host.
 func (w *world) planRelocation(plan ft.Plan, o Options) (ft.Plan, error) {
 	p, err := w.mirroredPair(o.Relocate.Pair)
@@ -178,10 +190,11 @@ func (w *world) planRelocation(plan ft.Plan, o Options) (ft.Plan, error) {
 		return ft.Plan{}, fmt.Errorf("plan: there is no host %q", o.Relocate.Host)
 	}
 	if !w.snap.Pairs[p].HasSecondaryOn(o.Relocate.Host) {
-		r := newScene(w.table).bestDirectRelocation(p, []int{to})
+		r := newScene(w.table, w.reserves).bestDirectRelocation(p, []int{to})
 		if r.err != nil {
 			return ft.Plan{}, r.err
 		}
+		o.reserves = nil // They count another replica as the Secondary, and a single hop does not need them.
 		w = newWorld(withSecondaryOn(w.table, p, r.from), o)
 		w.round++
 		w.addHop(p, to, ft.KindMove, -1, because(o.Relocate.Pair, "is to run on %s", o.Relocate.Host))

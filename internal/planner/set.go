@@ -127,19 +127,23 @@ const (
 func (w *world) confine(p int, settle bool, l *domainViews) {
 	current := w.secondaryHost[p]
 	r := copiesWithout(w.table, p, current)
-	limit := r.idealCloseness()
+	limit := r.lowestCloseness(func(h int) bool { return w.demand(p).Fits(w.snap.Hosts[h].Capacity) })
 	currentCloseness := r.closeness(current)
 	exposed := w.table.Rows[p].Placed == ft.PairNonCompliant
+	mayStay := !exposed && !w.evacuate[current]
+	// A replica that may stay is not worth a shortage of the reserve.
+	affordable := func(h int) bool { return !mayStay || h == current || w.reserves.fits(p, h) }
 	if settle {
-		limit = r.lowestCloseness(func(h int) bool { return w.fits(p, h) && w.rules.forbids(p, h) == "" })
+		limit = r.lowestCloseness(func(h int) bool { return w.fits(p, h) && w.rules.forbids(p, h) == "" && affordable(h) })
 	}
 	// A replica that may stay never moves closer to the other copies.
-	if !exposed && !w.evacuate[current] {
+	if mayStay {
 		limit = min(limit, currentCloseness)
 	}
 	fit := make([]byte, len(w.free))
 	for h := range fit {
-		if r.closeness(h) <= limit && r.admits(h) {
+		movesFarther := currentCloseness > limit
+		if r.closeness(h) <= limit && r.admits(h) && (!movesFarther || affordable(h)) {
 			fit[h] = hostFit
 		}
 	}

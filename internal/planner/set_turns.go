@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reserve"
 )
 
 // The searches can move only one replica per guest. This file plans for guests with several replicas (a set) by running them
@@ -120,6 +121,9 @@ func (x *turns) done(maxReplicas int) bool {
 		}
 	}
 	blocked := slices.ContainsFunc(x.plan.Unresolved, func(p ft.Problem) bool { return p.Code == ft.ProblemNoCapacity || p.Code == ft.ProblemRule })
+	if s := &x.table.Snapshot; sharesReserve(s) && !x.o.DrainOnly && !blocked {
+		blocked = reserve.Of(*s).AnyShortage()
+	}
 	return x.idleTurns >= maxReplicas || !blocked && x.o.LevelGain+x.o.Even == 0
 }
 

@@ -138,6 +138,13 @@ func applyChanges(s ft.Snapshot, o WhatIfOptions, verdictOnly bool) (ft.Snapshot
 			return s, out, err
 		}
 	}
+	// The failovers of the removed hosts' guests have ignored the reserve, and another rebalance may restore it.
+	if len(o.Remove) > 0 && sharesReserve(&s) {
+		if plan, err = Plan(s, Options{}); err != nil {
+			return s, out, err
+		}
+		s, out.Moves = Apply(s, plan), out.Moves+len(plan.Moves)
+	}
 	unplaced := 0 // new guests without a place
 	for _, add := range o.Add {
 		placed, err := Place(s, add.Demand, PlaceOptions{Copies: add.Count, Replicas: o.Replicas})
@@ -181,7 +188,10 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 	}
 	var homeless []string
 	var withoutSecondary []ft.Pair // pairs without a secondary, which can move, too
-	s.Hosts = slices.DeleteFunc(slices.Clone(s.Hosts), func(h ft.Host) bool { return slices.Contains(failure.Hosts, h.Name) })
+	s.Hosts = slices.DeleteFunc(withUsed(s).Hosts, func(h ft.Host) bool { return slices.Contains(failure.Hosts, h.Name) })
+	hostNamed := func(name ft.HostID) *ft.Host {
+		return &s.Hosts[slices.IndexFunc(s.Hosts, func(h ft.Host) bool { return h.Name == name })]
+	}
 	s.Pairs = slices.Clone(s.Pairs)
 	for i := range s.Pairs {
 		if p := &s.Pairs[i]; p.Off != nil && slices.Contains(failure.Hosts, p.Off.Host) {
@@ -193,6 +203,9 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 		p := ft.PairByName(s.Pairs, d.Pair)
 		if d.RunsOn == "" || len(d.Keeps)+len(d.NewHosts()) < min(1+len(p.Others), p.Wanted()) {
 			homeless = append(homeless, d.Pair)
+		}
+		if d.Loses == LossPrimary && !secondaryRuns(p) {
+			addUsed(&s.Policy, hostNamed(d.RunsOn), p.Demand.Compute())
 		}
 		if d.Loses == LossOnly {
 			withoutSecondary = append(withoutSecondary, *p)
@@ -212,8 +225,7 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 			moved[ft.Instance{Domain: secondary.Domain, Host: secondary.Host}] = d.NewSecondary
 		}
 		for _, host := range d.NewHosts() {
-			i := slices.IndexFunc(s.Hosts, func(h ft.Host) bool { return h.Name == host })
-			s.Hosts[i].Free = s.Hosts[i].Free.Sub(p.Demand)
+			occupy(&s.Policy, hostNamed(host), p.Demand, secondaryRuns(p))
 		}
 	}
 	s.Pairs = slices.DeleteFunc(s.Pairs, func(p ft.Pair) bool { return slices.Contains(homeless, p.Name) })
@@ -248,9 +260,8 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 		if len(placed.Places) == 0 {
 			continue
 		}
-		i := slices.IndexFunc(s.Hosts, func(h ft.Host) bool { return h.Name == placed.Places[0].Primary })
-		s.Hosts[i].Free = s.Hosts[i].Free.Sub(p.Demand)
-		p.Primary = &ft.Instance{Domain: p.Name, Host: s.Hosts[i].Name}
+		p.Primary = &ft.Instance{Domain: p.Name, Host: placed.Places[0].Primary}
+		occupy(&s.Policy, hostNamed(p.Primary.Host), p.Demand, true)
 		s.Pairs = append(s.Pairs, p)
 		homeless = slices.DeleteFunc(homeless, func(name string) bool { return name == p.Name })
 	}
@@ -287,7 +298,8 @@ func withHosts(s ft.Snapshot, add NewHosts) (ft.Snapshot, error) {
 
 // withPairs adds new guests at the given places.
 func withPairs(s ft.Snapshot, demand ft.Resources, places []PlacedPair) ft.Snapshot {
-	s.Hosts, s.Pairs = slices.Clone(s.Hosts), slices.Clone(s.Pairs)
+	s = withUsed(s)
+	s.Pairs = slices.Clone(s.Pairs)
 	at := make(map[ft.HostID]*ft.Host, len(s.Hosts))
 	for i := range s.Hosts {
 		at[s.Hosts[i].Name] = &s.Hosts[i]
@@ -298,13 +310,17 @@ func withPairs(s ft.Snapshot, demand ft.Resources, places []PlacedPair) ft.Snaps
 			Name: name, Demand: demand,
 			Primary: &ft.Instance{Domain: name, Host: place.Primary}, Secondary: &ft.Instance{Domain: name + "-copy", Host: place.Secondary},
 		}
+		if sharesReserve(&s) {
+			p.Mechanism = ft.MechanismMirror
+		}
 		for _, r := range place.Further {
 			p.Mechanism = ft.MechanismMirror
 			p.Replicas = 1 + len(place.Further)
 			p.Others = append(p.Others, ft.Instance{Domain: p.Secondary.Domain, Host: r.Host})
 		}
-		for _, h := range append(p.Secondaries(), *p.Primary) {
-			at[h.Host].Free = at[h.Host].Free.Sub(demand)
+		occupy(&s.Policy, at[place.Primary], demand, true)
+		for _, h := range p.Secondaries() {
+			occupy(&s.Policy, at[h.Host], demand, secondaryRuns(&p))
 		}
 		s.Pairs = append(s.Pairs, p)
 	}

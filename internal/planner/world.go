@@ -35,6 +35,7 @@ type world struct {
 	repairRules   bool   // whether to move secondaries to repair broken rules
 	tied          []bool // per pair: whether it can only move together with others; nil until findTied has run
 	hops          []hop
+	reserves      *reserves   // nil unless the world is a projection; see reserve.go
 	preferredHost map[int]int // per pair: the preferred host for its new secondary; see replanWithNew and setPreferredHosts
 	// preferredByCaller is true if preferredHost comes from Options.Preferred, rather than from replanWithNew.
 	preferredByCaller bool
@@ -56,6 +57,8 @@ type hop struct {
 	kind           ft.MoveKind
 	with           int // the other pair of a swap, or -1 if there is none
 	reason         reason
+	// repairsReserve is true if the hop waits for all earlier hops out of its destination, because it may need their reserve.
+	repairsReserve bool
 }
 
 // reason says why a guest is moved. Its fields become Reason and Brief of ft.Move. The full text is hashed into the plan ID, so
@@ -93,6 +96,7 @@ func newWorld(t *fdmatrix.Table, o Options) *world {
 		repairRules:   o.RepairRules,
 		drainOnly:     o.DrainOnly,
 		preferredHost: map[int]int{},
+		reserves:      o.reserves,
 	}
 	for h := range w.free {
 		w.free[h], w.open[h] = w.snap.Hosts[h].Free, w.snap.Hosts[h].Open()
@@ -100,8 +104,11 @@ func newWorld(t *fdmatrix.Table, o Options) *world {
 	}
 	w.rules = newRuleCounts(t)
 	views := newDomainViews(t)
+	for p := range t.Rows {
+		w.secondaryHost[p], w.need[p] = t.Rows[p].Secondary, w.snap.Pairs[p].Demand
+	}
+	w.reserves.follow(w.secondaryHost)
 	for p, row := range t.Rows {
-		w.secondaryHost[p], w.need[p] = row.Secondary, w.snap.Pairs[p].Demand
 		w.domainOf[p], w.viewID[p] = views.forPair(p, row.Primary, row.Secondary)
 		switch pair := &w.snap.Pairs[p]; {
 		// An instance is missing, so there is nothing to move.

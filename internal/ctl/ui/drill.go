@@ -45,15 +45,19 @@ func (p *Page) Drill(result *planner.DrillResult, failover *ft.FailoverTerms) {
 		p.drillOutage(result.Outage, failover)
 		return
 	}
-	if totals.Lost > 0 {
+	if totals.LostCapacity > 0 {
+		p.Parf(4, "%s: %s, because the hosts of the surviving replicas have too little memory", p.paint(styleLoud, "SERVICE IS LOST"), phrase.Count(totals.LostCapacity, "guest"))
+	}
+	if lost := totals.Lost - totals.LostCapacity; lost > 0 {
 		text := "the replica fails, too"
-		if totals.LostUnprotected == totals.Lost {
+		if totals.LostUnprotected == lost {
 			text = "no replica could take over"
 		} else if totals.LostUnprotected > 0 {
 			text += fmt.Sprintf(", or there is none (%d)", totals.LostUnprotected)
 		}
-		p.Parf(4, "%s: %s, because %s", p.paint(styleLoud, "SERVICE IS LOST"), phrase.Count(totals.Lost, "guest"), text)
-	} else {
+		p.Parf(4, "%s: %s, because %s", p.paint(styleLoud, "SERVICE IS LOST"), phrase.Count(lost, "guest"), text)
+	}
+	if totals.Lost == 0 {
 		p.Parf(4, "%s", p.serviceVerdict(result, "NO SERVICE IS LOST"))
 	}
 	p.Parf(4, "%s the host, %s a replica, %s not affected", phrase.CountOf(totals.LosePrimary, "protected guest loses", "protected guests lose"), phrase.CountOf(totals.LoseSecondary, "loses", "lose"), phrase.CountOf(totals.Unharmed, "is", "are"))
@@ -62,9 +66,15 @@ func (p *Page) Drill(result *planner.DrillResult, failover *ft.FailoverTerms) {
 	if totals.Unclear > 0 {
 		p.Parf(4, "%s: %s in conflict, or seen on no host", p.paint(styleWarn, "UNCLEAR"), countIs(totals.Unclear, "guest"))
 	}
+	if totals.OverCPU > 0 {
+		p.Parf(4, "%s: %s on a host that then has more vCPUs in use than it allows", p.paint(styleWarn, "TOO FEW CPUS"), phrase.CountOf(totals.OverCPU, "guest starts", "guests start"))
+	}
 	p.protectedAgain(totals)
 	if totals.Fewer > 0 {
 		p.Parf(8, "    %s fewer replicas than requested", phrase.CountOf(totals.Fewer, "guest has", "guests have"))
+	}
+	if totals.ShortOfReserve > 0 {
+		p.Parf(8, "    %s degraded, because there is no capacity to start them after another failure", phrase.CountOf(totals.ShortOfReserve, "guest is", "guests are"))
 	}
 	p.missingCapacity("", result.MissingOn, result.Missing)
 	p.Parf(8, "    assumed: %s", result.Assumed)
@@ -140,7 +150,7 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 	)
 	rank := func(d planner.DrillPair) int {
 		switch {
-		case d.Loses == planner.LossBoth, d.Loses == planner.LossOnly, d.Loses == planner.LossData:
+		case d.Loses == planner.LossBoth, d.Loses == planner.LossOnly, d.Loses == planner.LossData, d.Loses == planner.LossCapacity:
 			return rankLost
 		case d.Loses == planner.LossUnclear:
 			return rankUnclear
@@ -162,7 +172,7 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 		}
 		switch rank(d) {
 		case rankLost:
-			g.row(p.displayName(d.Pair), p.paint(styleLoud, lossText(d.Loses)), p.paint(styleLoud, "nowhere"), "-", "-", "")
+			g.row(p.displayName(d.Pair), p.paint(styleLoud, lossText(d.Loses)), p.paint(styleLoud, "nowhere"), "-", "-", d.Why)
 		case rankUnclear:
 			g.row(p.displayName(d.Pair), p.paint(styleWarn, lossText(d.Loses)), "?", "-", "-", "")
 		case rankUnprotected:
@@ -182,7 +192,7 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 // lossText returns the text of the LOSES column, which says what a guest loses in a drill.
 func lossText(l planner.Loss) string {
 	switch l {
-	case planner.LossPrimary, planner.LossOnly:
+	case planner.LossPrimary, planner.LossOnly, planner.LossCapacity:
 		return "host"
 	case planner.LossSecondary:
 		return "replica"

@@ -3,11 +3,7 @@
 // use this one calculation. DESIGN.md explains the rules.
 package reserve
 
-import (
-	"slices"
-
-	"ftagent/internal/ft"
-)
+import "ftagent/internal/ft"
 
 // Cluster is the reserve of every host in a snapshot. Callers may change it through the methods of its hosts, to see what a
 // move would do. That does not change the snapshot. A Cluster is not safe for concurrent use.
@@ -73,14 +69,23 @@ func (c *Cluster) addPair(p *ft.Pair) {
 
 // settleUsed replaces h.used, which so far is the sum of the pairs' running instances, with the use of all guests. Without
 // ft.Host.Used, that follows from ft.Host.Free, which counts replicas in full. Free is never negative, so it may hide some of
-// the use, but the running instances are a lower bound.
+// the use. The running instances are then a lower bound.
 func (h *Host) settleUsed() {
 	if !h.facts.Used.IsZero() {
 		h.used = h.facts.Used
 		return
 	}
-	notFree := h.facts.Capacity.Compute().Sub(h.facts.Free.Compute())
-	h.used = h.used.Max(notFree.Sub(h.waiting).Sub(h.toStartAll))
+	free, atLeast := h.facts.Free.Compute(), h.used
+	if h.cluster.policy.Reserve == ft.ReserveEachReplica { // Plans in this mode rely on any positive amount in Free.
+		if free.CPU > 0 {
+			atLeast.CPU = 0
+		}
+		if free.MemoryMiB > 0 {
+			atLeast.MemoryMiB = 0
+		}
+	}
+	notFree := h.facts.Capacity.Compute().Sub(free)
+	h.used = atLeast.Max(notFree.Sub(h.waiting).Sub(h.toStartAll))
 }
 
 // Shortages returns the guests that could not start after the loss of one fault domain, by host. See Host.Shortages.
@@ -91,11 +96,21 @@ func (c *Cluster) Shortages() (all []Shortage) {
 	return all
 }
 
+// AnyShortage reports whether Shortages would return anything.
+func (c *Cluster) AnyShortage() bool {
+	for i := range c.Hosts {
+		if len(c.Hosts[i].Shortages()) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // Headroom returns the total size of the additional mirrored guests, with one replica each, that the open hosts can hold while
 // all guests can still start after the loss of any one fault domain. It is an upper limit, which small guests come close to.
 // It is zero if some guest could not start already.
 func (c *Cluster) Headroom() ft.Compute {
-	if slices.ContainsFunc(c.Hosts, func(h Host) bool { return len(h.Shortages()) > 0 }) {
+	if c.AnyShortage() {
 		return ft.Compute{}
 	}
 	var open []*Host
@@ -124,7 +139,7 @@ func (c *Cluster) leastLeftAfterLoss(l int, hosts []*Host) ft.Compute {
 	var total ft.Compute
 	taken := make([]ft.Compute, len(c.labels[l].names)) // per fault domain: how much of total its loss takes away
 	for _, h := range hosts {
-		left := h.spare()
+		left := h.Spare()
 		if c.policy.Reserve == ft.ReserveEachReplica {
 			left = h.Usage().Free
 		}

@@ -28,14 +28,15 @@ func ToStart(p *ft.Pair) ft.Compute { return p.Demand.Compute().Sub(Waiting(p)) 
 // Host is the reserve of one host. In its methods, from is the host on which the pair's guest runs. If from is nil, no failure
 // sends the guest to this host.
 type Host struct {
-	cluster    *Cluster
-	index      int
-	facts      *ft.Host
-	used       ft.Compute // by running guests and running secondaries
-	waiting    ft.Compute // the sum of Waiting over replicas
-	toStartAll ft.Compute // the sum of ToStart over replicas
-	replicas   []replica
-	loads      []load
+	cluster      *Cluster
+	index        int
+	facts        *ft.Host
+	used         ft.Compute // by running guests and running secondaries
+	waiting      ft.Compute // the sum of Waiting over replicas
+	toStartAll   ft.Compute // the sum of ToStart over replicas
+	toStartWorst ft.Compute // for each resource, the most that one of the promised loads needs
+	replicas     []replica
+	loads        []load
 }
 
 // replica is a waiting replica on a host.
@@ -71,16 +72,11 @@ func (h *Host) Usage() Usage {
 }
 
 // reservedToStart returns the capacity that the policy keeps free for starting guests.
-func (h *Host) reservedToStart() (most ft.Compute) {
+func (h *Host) reservedToStart() ft.Compute {
 	if h.cluster.policy.Reserve == ft.ReserveEachReplica {
 		return h.toStartAll
 	}
-	for i := range h.loads {
-		if h.loads[i].promised > 0 {
-			most = most.Max(h.loads[i].need)
-		}
-	}
-	return most
+	return h.toStartWorst
 }
 
 // WorstDomain names the fault domain whose loss would start the most memory on the host, such as "rack r1". It returns an empty
@@ -95,8 +91,11 @@ func (h *Host) WorstDomain() string {
 	return name
 }
 
-// spare returns the capacity that guests can use to start on the host now. It may be negative.
-func (h *Host) spare() ft.Compute { return h.facts.Capacity.Compute().Sub(h.used).Sub(h.waiting) }
+// Spare returns the capacity that guests can use to start on the host now. It may be negative.
+func (h *Host) Spare() ft.Compute { return h.facts.Capacity.Compute().Sub(h.used).Sub(h.waiting) }
+
+// FreeIfAllStart returns what the host would have free if all of its replicas took over. It may be negative.
+func (h *Host) FreeIfAllStart() ft.Compute { return h.Spare().Sub(h.toStartAll) }
 
 // Run counts a guest that starts to run on the host, and Stop a guest that no longer does.
 func (h *Host) Run(demand ft.Compute) { h.used = h.used.Add(demand) }
@@ -116,16 +115,20 @@ func (h *Host) Add(p *ft.Pair, from *Host) {
 	h.count(r, 1)
 }
 
-// Remove is the inverse of Add. It does nothing if the pair is a mirrored guest that has no replica counted on the host.
-func (h *Host) Remove(p *ft.Pair) {
+// Remove is the inverse of Add. It returns false if the pair is a mirrored guest that has no replica counted on the host.
+func (h *Host) Remove(p *ft.Pair) bool {
 	if !p.Mechanism.Has(ft.DiskReplica) {
 		h.Stop(Waiting(p))
-		return
+		return true
 	}
-	if i := h.replicaOf(p); i >= 0 {
-		h.count(h.replicas[i], -1)
-		h.replicas = slices.Delete(h.replicas, i, i+1)
+	i := h.replicaOf(p)
+	if i < 0 {
+		return false
 	}
+	h.count(h.replicas[i], -1)
+	h.findWorst()
+	h.replicas = slices.Delete(h.replicas, i, i+1)
+	return true
 }
 
 // replicaOf returns the index of a pair's replica in h.replicas, or -1.
@@ -157,8 +160,21 @@ func (h *Host) count(r replica, sign int) {
 		if h.cluster.labels[l].isPromisedTo(r.pair, &h.cluster.policy) {
 			x.promised += sign
 		}
+		if x.promised > 0 {
+			h.toStartWorst = h.toStartWorst.Max(x.need)
+		}
 		if x.guests == 0 {
 			h.loads = slices.Delete(h.loads, i, i+1)
+		}
+	}
+}
+
+// findWorst calculates toStartWorst again, after a load has become smaller.
+func (h *Host) findWorst() {
+	h.toStartWorst = ft.Compute{}
+	for i := range h.loads {
+		if h.loads[i].promised > 0 {
+			h.toStartWorst = h.toStartWorst.Max(h.loads[i].need)
 		}
 	}
 }
@@ -177,6 +193,7 @@ func (h *Host) loadOf(f failure) int {
 func (h *Host) recount() {
 	h.waiting = ft.Compute{}
 	h.toStartAll = ft.Compute{}
+	h.toStartWorst = ft.Compute{}
 	h.loads = nil
 	for _, r := range h.replicas {
 		h.count(r, 1)

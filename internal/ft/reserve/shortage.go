@@ -10,9 +10,10 @@ import (
 
 // Shortage says that a guest could not start on the host of one of its replicas.
 type Shortage struct {
-	Pair   string
-	Host   ft.HostID
-	Domain string // the fault domain whose loss would send the guest there, such as "rack r1", or a host's name
+	Pair     string
+	Priority int
+	Host     ft.HostID
+	Domain   string // the fault domain whose loss would send the guest there, such as "rack r1", or a host's name
 	// Missing is what the host is missing for this guest, after the guests that go first have started.
 	Missing ft.Compute
 }
@@ -29,10 +30,13 @@ func (h *Host) Shortages() []Shortage {
 	if h.facts.State == ft.StateDead || h.facts.Capacity.Compute().IsZero() {
 		return nil
 	}
+	if h.covers(h.toStartWorst) {
+		return nil
+	}
 	var all []Shortage
 	var ordered []replica
 	for _, x := range h.promisedLoads() {
-		if spare := h.spare(); x.need.Max(spare) == spare {
+		if h.covers(x.need) {
 			continue
 		}
 		if ordered == nil {
@@ -54,6 +58,32 @@ func (h *Host) Shortages() []Shortage {
 	return all
 }
 
+// covers reports whether the host's spare capacity is enough for need.
+func (h *Host) covers(need ft.Compute) bool { return need.Max(h.Spare()) == h.Spare() }
+
+// Overflow returns the capacity that the host is missing, summed over the failures for which it reserves.
+func (h *Host) Overflow() (sum ft.Compute) {
+	for _, x := range h.loads {
+		if x.promised > 0 {
+			sum = sum.Add(x.need.Sub(h.Spare()).Max(ft.Compute{}))
+		}
+	}
+	return sum
+}
+
+// IsBurdenedBy reports whether the removal of a pair's secondary would reduce the host's Overflow by more than the overhead of a
+// waiting replica.
+func (h *Host) IsBurdenedBy(p *ft.Pair) bool {
+	if !p.Mechanism.Has(ft.DiskReplica) || p.Resident {
+		return !h.covers(h.toStartWorst)
+	}
+	i := h.replicaOf(p)
+	return i >= 0 && slices.ContainsFunc(h.loads, func(x load) bool {
+		f, sends := h.failureOf(x.label, h.replicas[i].from)
+		return sends && f == x.failure && !h.covers(x.need)
+	})
+}
+
 // promisedLoads returns the loads for which the host reserves, in the order of the cluster's labels and fault domains.
 func (h *Host) promisedLoads() []load {
 	all := slices.DeleteFunc(slices.Clone(h.loads), func(x load) bool { return x.promised == 0 })
@@ -72,18 +102,21 @@ func (h *Host) inStartOrder() []replica {
 }
 
 // start simulates the start of the selected replicas in the given order, and returns those that do not fit, without a Domain.
-// A guest that does not fit takes nothing, so a smaller one may start after it.
+// A guest whose memory does not fit takes nothing, so a smaller one may start after it. A guest that is missing only vCPUs is
+// short too, but a failover starts it all the same, so it takes its resources.
 func (h *Host) start(ordered []replica, selected func(replica) bool) (short []Shortage) {
-	left := h.spare()
+	left := h.Spare()
 	for _, r := range ordered {
 		if !selected(r) {
 			continue
 		}
 		need := ToStart(r.pair)
-		if missing := missingFor(r.pair.Demand.Compute(), left.Sub(need)); missing.IsZero() {
+		missing := missingFor(r.pair.Demand.Compute(), left.Sub(need))
+		if missing.MemoryMiB == 0 {
 			left = left.Sub(need)
-		} else {
-			short = append(short, Shortage{Pair: r.pair.Name, Host: h.Name(), Missing: missing})
+		}
+		if !missing.IsZero() {
+			short = append(short, Shortage{Pair: r.pair.Name, Priority: r.pair.Priority, Host: h.Name(), Missing: missing})
 		}
 	}
 	return short
@@ -98,67 +131,4 @@ func missingFor(demand, left ft.Compute) (missing ft.Compute) {
 		missing.MemoryMiB = max(0, -left.MemoryMiB)
 	}
 	return missing
-}
-
-// MissingToStart returns what the host is missing to run a pair's guest now, in a failover or a switchover. The reserve for
-// other guests counts as available. The result is zero if the guest fits.
-func (h *Host) MissingToStart(p *ft.Pair) ft.Compute {
-	need := p.Demand.Compute()
-	if h.replicaOf(p) >= 0 {
-		need = ToStart(p)
-	}
-	return missingFor(p.Demand.Compute(), h.spare().Sub(need))
-}
-
-// MissingToRun returns what the host is missing to run one more guest without using its reserve. The result is zero if the guest
-// fits.
-func (h *Host) MissingToRun(demand ft.Compute) ft.Compute {
-	return missingFor(demand, h.Usage().Free.Sub(demand))
-}
-
-// MissingToAdd returns what the host is missing to take a new secondary of a pair and keep its whole reserve. The result is
-// zero if the secondary fits.
-func (h *Host) MissingToAdd(p *ft.Pair, from *Host) ft.Compute {
-	free, _ := h.FreeWith(p, from)
-	return missingFor(p.Demand.Compute(), free)
-}
-
-// MissingToReplace is like MissingToAdd for a secondary that replaces a lost one, or one that has to leave its host. With
-// ft.ReserveOneFailure, a shortage of the reserve must not cost the guest its data redundancy. So only a secondary that
-// occupies more than the overhead of a waiting replica can be refused, and it may use the reserve of other guests.
-func (h *Host) MissingToReplace(p *ft.Pair, from *Host) ft.Compute {
-	switch {
-	case h.cluster.policy.Reserve == ft.ReserveEachReplica:
-		return h.MissingToAdd(p, from)
-	case p.Mechanism.Has(ft.DiskReplica) && !p.Resident:
-		return ft.Compute{}
-	}
-	return missingFor(Waiting(p), h.spare().Sub(Waiting(p)))
-}
-
-// FreeWith returns what the host would have free with a new secondary of a pair. afterFailover is what the host would have
-// left after the worst failure that sends it the pair's guest, which is never less than free. Both may be negative.
-func (h *Host) FreeWith(p *ft.Pair, from *Host) (free, afterFailover ft.Compute) {
-	c := h.cluster
-	spare, need := h.spare().Sub(Waiting(p)), ToStart(p)
-	if !p.Mechanism.Has(ft.DiskReplica) || c.policy.Reserve == ft.ReserveEachReplica {
-		free = spare.Sub(need).Sub(h.reservedToStart())
-		return free, free
-	}
-	c.addLabelsOf(p)
-	afterFailover = spare
-	for l := range c.labels {
-		f, sends := h.failureOf(l, from)
-		if !sends {
-			continue
-		}
-		var x load
-		if i := h.loadOf(f); i >= 0 {
-			x = h.loads[i]
-		}
-		if x.promised > 0 || c.labels[l].isPromisedTo(p, &c.policy) {
-			afterFailover = afterFailover.Min(spare.Sub(need).Sub(x.need))
-		}
-	}
-	return afterFailover.Min(spare.Sub(h.reservedToStart())), afterFailover
 }
