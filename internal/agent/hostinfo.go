@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"ftagent/internal/config"
-	"ftagent/internal/ft"
 	"ftagent/internal/hostinfo"
+	"ftagent/internal/livemigrate"
 )
 
 // hostInfo provides this host's resources and guests to concurrent callers. It serializes them, because an Observer supports
@@ -66,10 +66,10 @@ func (h *hostInfo) observe(ctx context.Context) (hostinfo.Observation, error) {
 }
 
 // FreeSpace returns the free resources and the guests of this host (livemigrate.Observer).
-func (h *hostInfo) FreeSpace(ctx context.Context) (ft.Resources, []ft.Guest, error) {
+func (h *hostInfo) FreeSpace(ctx context.Context) (livemigrate.Space, error) {
 	o, err := h.observe(ctx)
 	if err == nil && o.Detail != "" {
 		err = errors.New(o.Detail)
 	}
-	return o.Free, o.Guests, err
+	return livemigrate.Space{Capacity: o.Capacity, Free: o.Free, SpareMiB: o.SpareMiB, Guests: o.Guests}, err
 }

@@ -14,8 +14,8 @@ import (
 
 // Observer reports the current state of the destination.
 type Observer interface {
-	// FreeSpace queries libvirt for the host's free resources and its guests. It does not use a cache.
-	FreeSpace(ctx context.Context) (free ft.Resources, guests []ft.Guest, err error)
+	// FreeSpace queries libvirt for the host's resources and its guests. It does not use a cache, and does not set Directory.
+	FreeSpace(ctx context.Context) (Space, error)
 	// Offer returns what the host can currently provide of the things that a guest needs.
 	Offer(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, error)
 }
@@ -85,14 +85,14 @@ func (d *Destination) Reserve(ctx context.Context, r wire.ReservationRequest) (w
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.o.LibvirtTimeout)
 	defer cancel()
-	free, guests, err := d.o.Observer.FreeSpace(ctx)
+	space, err := d.space(ctx)
 	if err != nil {
 		return wire.Reservation{}, refuse(ft.RefusedHypervisor, "on %s, %s", d.o.Host, describeFailure(err, d.o.LibvirtTimeout))
 	}
-	if err := CheckNameClash(r, guests); err != nil { // the most helpful refusal comes first
+	if err := CheckNameClash(r, space.Guests); err != nil { // the most helpful refusal comes first
 		return wire.Reservation{}, err
 	}
-	list, shared, err := d.judgeRequest(ctx, r, guests)
+	list, shared, err := d.judgeRequest(ctx, r, space.Guests)
 	if err != nil {
 		return wire.Reservation{}, refuse(ft.RefusedHypervisor, "on %s, %s", d.o.Host, describeFailure(err, d.o.LibvirtTimeout))
 	}
@@ -101,7 +101,7 @@ func (d *Destination) Reserve(ctx context.Context, r wire.ReservationRequest) (w
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.reservations.Grant(time.Now(), r, free, guests); err != nil {
+	if err := d.reservations.Grant(time.Now(), r, space); err != nil {
 		return wire.Reservation{}, err
 	}
 	granted := d.o.Reservation
@@ -120,16 +120,23 @@ func (d *Destination) Keep(ctx context.Context, o ft.Order) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.o.LibvirtTimeout)
 	defer cancel()
-	free, guests, err := d.o.Observer.FreeSpace(ctx)
+	space, err := d.space(ctx)
 	if err != nil {
 		return refuse(ft.RefusedHypervisor, "on %s, %s", d.o.Host, describeFailure(err, d.o.LibvirtTimeout))
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.reservations.Regrant(time.Now(), o, free, guests); err != nil {
+	if err := d.reservations.Regrant(time.Now(), o, space); err != nil {
 		return err
 	}
 	return d.reservations.store(d.o.Dir)
+}
+
+// space returns the current state of this host.
+func (d *Destination) space(ctx context.Context) (Space, error) {
+	space, err := d.o.Observer.FreeSpace(ctx)
+	space.Directory = d.o.Directory
+	return space, err
 }
 
 // renew renews the reservation of an order, and reports whether it was still valid.

@@ -392,7 +392,7 @@ func TestCapacityForACOLOSecondary(t *testing.T) {
 		r.Order.Pair.Mechanism = ft.MechanismCOLO
 		var b Reservations
 		now := time.Unix(0, 0)
-		err := b.Grant(now, r, tt.free, nil)
+		err := b.Grant(now, r, Space{Free: tt.free})
 		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v: %v, want %q", tt.free, err, tt.want)
 		}
@@ -400,7 +400,7 @@ func TestCapacityForACOLOSecondary(t *testing.T) {
 			continue
 		}
 		next := wire.ReservationRequest{Order: other(), Source: "src", Guest: guest("vm-2s", "vm-2", ft.RoleSecondary)}
-		if err := b.CheckCapacity(now, next, tt.free.Add(ft.Resources{CPU: 1, MemoryMiB: 999}), nil); err == nil {
+		if err := b.CheckCapacity(now, next, Space{Free: tt.free.Add(ft.Resources{CPU: 1, MemoryMiB: 999})}); err == nil {
 			t.Errorf("%+v: what is held for it is given to another", tt.free)
 		}
 	}

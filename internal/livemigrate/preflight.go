@@ -148,18 +148,18 @@ func (d *Destination) Checks(ctx context.Context, r wire.ReservationRequest) []f
 	c.addResult(JudgeAtDestination(d.o.Host, r, d.o.Directory, d.o.Cordoned()), ft.RefusedDestination, "%s accepts guests", d.o.Host)
 	ctx, cancel := context.WithTimeout(ctx, d.o.LibvirtTimeout)
 	defer cancel()
-	free, guests, err := d.o.Observer.FreeSpace(ctx)
+	space, err := d.space(ctx)
 	if err != nil {
 		c.fail(ft.RefusedHypervisor, "%s", describeFailure(err, d.o.LibvirtTimeout))
 		return c.list
 	}
-	c.addResult(CheckNameClash(r, guests), "name", "no guest here has the same name or UUID")
+	c.addResult(CheckNameClash(r, space.Guests), "name", "no guest here has the same name or UUID")
 	r.Guest = r.Guest.Overcommitted(d.o.DiskOvercommit)
 	d.mu.Lock()
-	capacityErr := d.reservations.CheckCapacity(time.Now(), r, free, guests)
+	capacityErr := d.reservations.CheckCapacity(time.Now(), r, space)
 	d.mu.Unlock()
 	c.addResult(capacityErr, "room", "there is capacity for %s", ft.MiB(DemandOf(r).MemoryMiB))
-	list, _, err := d.judgeRequest(ctx, r, guests)
+	list, _, err := d.judgeRequest(ctx, r, space.Guests)
 	if err != nil {
 		c.fail(ft.RefusedHypervisor, "%s", describeFailure(err, d.o.LibvirtTimeout))
 	}

@@ -1,6 +1,7 @@
 package livemigrate
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -25,18 +26,31 @@ type reservation struct {
 	UUID   string       `json:"uuid"`
 	Demand ft.Resources `json:"demand"`
 	Until  time.Time    `json:"until"`
+	// Replica is true for a replica that counts by the rules of ft.ReserveOneFailure, and Resident is as in ft.Pair.
+	Replica  bool `json:"replica,omitempty"`
+	Resident bool `json:"resident,omitempty"`
 }
 
-// Grant reserves capacity for the guest of a request, or refuses. free and guests describe the destination's current state.
-// Repeating the request renews the same reservation.
-func (b *Reservations) Grant(now time.Time, r wire.ReservationRequest, free ft.Resources, guests []ft.Guest) error {
-	if err := CheckNameClash(r, guests); err != nil {
+// reservationFor returns a new reservation for the secondary of an order.
+func reservationFor(now time.Time, o ft.Order, demand ft.Resources) reservation {
+	return reservation{
+		Source: o.ExecutingHost(), UUID: o.GuestUUID(), Demand: demand, Until: now.Add(reservationLifetime),
+		Replica: o.Reserve.Mode == ft.ReserveOneFailure && o.Pair.Mechanism.Has(ft.DiskReplica), Resident: o.Pair.Resident,
+	}
+}
+
+// Grant reserves capacity for the guest of a request, or refuses. Repeating the request renews the same reservation.
+func (b *Reservations) Grant(now time.Time, r wire.ReservationRequest, space Space) error {
+	if err := CheckNameClash(r, space.Guests); err != nil {
 		return err
 	}
-	if err := b.CheckCapacity(now, r, free, guests); err != nil {
+	if err := b.CheckCapacity(now, r, space); err != nil {
 		return err
 	}
-	b.put(r.Order.ID, reservation{Source: r.Source, UUID: r.Guest.UUID, Demand: DemandOf(r), Until: now.Add(reservationLifetime)})
+	granted := reservationFor(now, r.Order, DemandOf(r))
+	granted.Source = r.Source
+	granted.UUID = r.Guest.UUID
+	b.put(r.Order.ID, granted)
 	return nil
 }
 
@@ -59,11 +73,11 @@ func (b *Reservations) Keep(now time.Time, o ft.Order) bool {
 }
 
 // Regrant reserves capacity for the secondary of an order whose reservation has expired, or refuses.
-func (b *Reservations) Regrant(now time.Time, o ft.Order, free ft.Resources, guests []ft.Guest) error {
-	if shortfall := o.Pair.Demand.Short(b.available(now, o, free, guests)); shortfall != "" {
+func (b *Reservations) Regrant(now time.Time, o ft.Order, space Space) error {
+	if shortfall := b.shortfall(now, o, o.Pair.Demand, space); shortfall != "" {
 		return refuse(ft.RefusedCapacity, "%s no longer has enough capacity for %s: %s", o.Move.To, o.Move.Pair, shortfall)
 	}
-	b.put(o.ID, reservation{Source: o.ExecutingHost(), UUID: o.GuestUUID(), Demand: o.Pair.Demand, Until: now.Add(reservationLifetime)})
+	b.put(o.ID, reservationFor(now, o, o.Pair.Demand))
 	return nil
 }
 
@@ -115,11 +129,20 @@ func awaitsRetirement(o ft.Order, g ft.Guest) bool {
 }
 
 // CheckCapacity refuses a guest if the destination does not have enough capacity for it in addition to the existing reservations.
-func (b *Reservations) CheckCapacity(now time.Time, r wire.ReservationRequest, free ft.Resources, guests []ft.Guest) error {
-	if shortfall := DemandOf(r).Short(b.available(now, r.Order, free, guests)); shortfall != "" {
+func (b *Reservations) CheckCapacity(now time.Time, r wire.ReservationRequest, space Space) error {
+	if shortfall := b.shortfall(now, r.Order, DemandOf(r), space); shortfall != "" {
 		return refuse(ft.RefusedCapacity, "%s does not have enough capacity for %s: %s", r.Order.Move.To, r.Guest.Name, shortfall)
 	}
 	return nil
+}
+
+// shortfall names a resource that the destination is missing for the secondary of an order, or returns an empty string.
+func (b *Reservations) shortfall(now time.Time, o ft.Order, demand ft.Resources, space Space) string {
+	free := b.available(now, o, space.Free, space.Guests)
+	if o.Reserve.Mode == ft.ReserveEachReplica {
+		return demand.Short(free)
+	}
+	return cmp.Or(demand.WithoutCompute().Short(free.WithoutCompute()), b.shortOfReserve(o, demand, space))
 }
 
 // available returns the free resources that an order can use, after subtracting the reservations of other orders. It also

@@ -35,8 +35,8 @@ func TestSpaceForThinReplicas(t *testing.T) {
 	} {
 		var b Reservations
 		now := time.Unix(0, 0)
-		b.Grant(now, request("web", ft.MechanismMirror), ft.Resources{DiskGiB: 60}, nil)
-		if err := b.Grant(now.Add(time.Hour), request("db", tt.kind), ft.Resources{DiskGiB: tt.free}, tt.guests); (err == nil) != tt.want {
+		b.Grant(now, request("web", ft.MechanismMirror), Space{Free: ft.Resources{DiskGiB: 60}})
+		if err := b.Grant(now.Add(time.Hour), request("db", tt.kind), Space{Free: ft.Resources{DiskGiB: tt.free}, Guests: tt.guests}); (err == nil) != tt.want {
 			t.Errorf("%s: got %v, want it granted: %v", tt.name, err, tt.want)
 		}
 	}
@@ -46,7 +46,7 @@ func TestAnOutdatedReplicaLeavesItsMemoryToTheNext(t *testing.T) {
 	g := ft.Guest{UUID: "db", Name: "db", State: ft.GuestPaused, Demand: ft.Resources{MemoryMiB: 4096}}
 	r := wire.ReservationRequest{Guest: g, Order: ft.Order{Move: ft.Move{Pair: "db"}, Pair: ft.Pair{Mechanism: ft.MechanismMirror, Primary: &ft.Instance{UUID: "db"}}}}
 	g.Pair = &ft.PairMetadata{Name: "db", Mechanism: ft.MechanismMirror, Role: ft.RoleSecondary, Replication: &ft.Replication{}}
-	if err := new(Reservations).Grant(time.Unix(0, 0), r, ft.Resources{}, []ft.Guest{g}); err != nil {
+	if err := new(Reservations).Grant(time.Unix(0, 0), r, Space{Guests: []ft.Guest{g}}); err != nil {
 		t.Error(err)
 	}
 }

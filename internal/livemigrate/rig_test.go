@@ -168,9 +168,9 @@ type capacity struct {
 	free ft.Resources
 }
 
-func (o capacity) FreeSpace(ctx context.Context) (ft.Resources, []ft.Guest, error) {
+func (o capacity) FreeSpace(ctx context.Context) (Space, error) {
 	g, err := o.Guests(ctx)
-	return o.free, g, err
+	return Space{Free: o.free, Guests: g}, err
 }
 
 func order() ft.Order {

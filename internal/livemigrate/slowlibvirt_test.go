@@ -16,9 +16,9 @@ type slowCapacity struct {
 	takes time.Duration
 }
 
-func (o slowCapacity) FreeSpace(ctx context.Context) (ft.Resources, []ft.Guest, error) {
+func (o slowCapacity) FreeSpace(ctx context.Context) (Space, error) {
 	if err := clock.Sleep(ctx, o.takes); err != nil {
-		return ft.Resources{}, nil, err
+		return Space{}, err
 	}
 	return o.Observer.FreeSpace(ctx)
 }

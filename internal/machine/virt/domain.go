@@ -16,16 +16,20 @@ import (
 // domainXML is the part of a libvirt domain that the guest list needs. Skipping the rest saves time, and ensures that unusual
 // XML there cannot hide a guest.
 type domainXML struct {
-	XMLName  xml.Name                 `xml:"domain"`
-	Attrs    []xml.Attr               `xml:",any,attr"`
-	UUID     string                   `xml:"uuid"`
-	Name     string                   `xml:"name"`
-	Memory   *libvirtxml.DomainMemory `xml:"memory"`
-	VCPU     *libvirtxml.DomainVCPU   `xml:"vcpu"`
-	CPU      hostCPUXML               `xml:"cpu"`
-	Metadata *metadata                `xml:"metadata"`
-	Huge     *struct{}                `xml:"memoryBacking>hugepages"`
-	Devices  struct {
+	XMLName    xml.Name                 `xml:"domain"`
+	Attrs      []xml.Attr               `xml:",any,attr"`
+	UUID       string                   `xml:"uuid"`
+	Name       string                   `xml:"name"`
+	Memory     *libvirtxml.DomainMemory `xml:"memory"`
+	VCPU       *libvirtxml.DomainVCPU   `xml:"vcpu"`
+	CPU        hostCPUXML               `xml:"cpu"`
+	Metadata   *metadata                `xml:"metadata"`
+	Huge       *struct{}                `xml:"memoryBacking>hugepages"`
+	Locked     *struct{}                `xml:"memoryBacking>locked"`
+	Allocation struct {
+		Mode string `xml:"mode,attr"`
+	} `xml:"memoryBacking>allocation"`
+	Devices struct {
 		Disks      []libvirtxml.DomainDisk      `xml:"disk"`
 		Interfaces []libvirtxml.DomainInterface `xml:"interface"`
 		Channels   []channelXML                 `xml:"channel>target"`
@@ -39,6 +43,7 @@ type domain struct {
 	hostCPU    *ft.HostCPU
 	memoryMiB  int64
 	hugeMiB    int64 // hugeMiB is the part of memoryMiB that is in huge pages.
+	resident   bool  // resident means that QEMU occupies all of the memory as soon as it starts.
 	nicMbps    int64
 	disks      []writableDisk
 	// pairXML is ftagent's metadata about the guest's protection. pairErr is set if that is malformed.
@@ -95,6 +100,7 @@ func (doc document) parse() (domain, error) {
 		}
 		d.memoryMiB = mib(x.Memory.Value, x.Memory.Unit)
 	}
+	d.resident = x.Locked != nil || x.Allocation.Mode == "immediate"
 	if x.Huge != nil {
 		n, err := parseNeeds(doc.xml, storageInfo{})
 		if err != nil {

@@ -243,6 +243,7 @@ func (c *Client) guest(ctx context.Context, listed listedDomain, cached *cachedG
 		Pair:   dom.pairXML.pair, Group: dom.group, Sources: dom.sourcesDigest, MACs: dom.macs,
 	}
 	protected := cached.isProtected()
+	g.Resident = dom.resident
 	g.Transient = transient && g.Pair == nil
 	g.BootsWithHost = autostart && !protected && !listed.active()
 	if protected {

@@ -90,7 +90,14 @@ func (s *Sim) checkArrival(dst *host, g *guest, c *carried) {
 	if dst.name != c.o.Move.To { // a secondary seeded again on its old host, without a reservation
 		t.loaded[dst.index] = s.now
 	}
-	if short := (ft.Resources{}).Sub(dst.capacity.Sub(dst.used())); short.MemoryMiB > 0 || short.CPU > 0 {
+	used := dst.used()
+	if s.oneFailure() {
+		if c.o.Pair.Mechanism == ft.MechanismMirror { // a shortage must not cost a guest its replica
+			return
+		}
+		used = dst.occupied()
+	}
+	if short := used.Sub(dst.capacity); short.MemoryMiB > 0 || short.CPU > 0 {
 		switch {
 		case dst.name != c.o.Move.To:
 			s.excuse(limitNoCapacity)

@@ -257,10 +257,10 @@ func (s *Sim) served(g *guest) bool {
 	return false
 }
 
-// hopeless reports whether no instance can run the guest, either until the hardware is repaired or because of a documented
-// limit.
+// hopeless reports whether no instance can run the guest, either until the hardware is repaired or added, or because of a
+// documented limit.
 func (s *Sim) hopeless(g *guest) bool {
-	return !s.couldServe(g) && (s.awaitsRepair(g) || s.whyLost(g) != "")
+	return s.waitsForMemory(g) || !s.couldServe(g) && (s.awaitsRepair(g) || s.whyLost(g) != "")
 }
 
 // whyLost returns the documented limit that explains why no instance can run the guest, or an empty limit. A mirrored guest is

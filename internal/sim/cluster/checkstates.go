@@ -44,6 +44,7 @@ func (s *Sim) checkWrite(h *qemusim.Host, before, after *ft.PairMetadata) {
 // over.
 func (s *Sim) checkAgreement(l *lead) {
 	v := l.View()
+	s.checkCapacityToStart(l, &v)
 	for _, pair := range v.Protected {
 		if pair.Protection.State != ft.ProtectionProtected {
 			continue

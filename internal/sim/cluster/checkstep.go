@@ -193,6 +193,9 @@ func (s *Sim) checkFits(l *lead, v *ft.View, run *ft.Run, m ft.Move, to ft.Host,
 			}
 		}
 	}
+	if s.oneFailure() { // Free counts replicas in full. checkArrival checks the memory that is really in use.
+		demand, free = demand.WithoutCompute(), free.WithoutCompute()
+	}
 	if short := demand.Short(free); short != "" {
 		s.fail(checkCapacity, "%s starts move %d of %s to %s: %s with the open moves counted", l.a.name, m.ID, run.Name(), m.To, short)
 	}

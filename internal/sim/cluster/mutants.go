@@ -117,7 +117,7 @@ func (b Mutants) grant(a *agent, r wire.ReservationRequest) error {
 	if b.Destination {
 		return nil
 	}
-	return a.reservations.Grant(a.clock(), r, a.capacity.Sub(a.used()).Clamp(a.capacity), a.guests())
+	return a.reservations.Grant(a.clock(), r, a.space())
 }
 
 func (b Mutants) step(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {

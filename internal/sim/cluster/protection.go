@@ -138,7 +138,7 @@ func (a local) ReserveCapacity(_ context.Context, o ft.Order) error {
 	a.s.fig.count("(reservations that had ended before a secondary was made)")
 	err := a.s.o.Mutants.judge().arrival(a.name, wire.ReservationRequest{Order: o}, a.host, a.cordoned)
 	if err == nil {
-		err = a.reservations.Regrant(a.clock(), o, a.capacity.Sub(a.used()).Clamp(a.capacity), a.guests())
+		err = a.reservations.Regrant(a.clock(), o, a.space())
 	}
 	if err == nil {
 		a.s.truth.granted(a.host, o.ID, o.Pair.Demand)

@@ -88,6 +88,7 @@ func (a *agent) observe() ft.Report {
 	r.Guests, r.GuestsKnown = a.withHealth(h.guests()), true
 	r.Availability.Capacity, r.Availability.Held = h.capacity, a.product.Protects() && leader.HoldsWrites(r.Guests, a.accepted, a.product.RequiredReplicas().HasPendingOutdates())
 	r.Availability.Free = h.capacity.Sub(h.used()).Clamp(h.capacity)
+	r.SpareMiB = h.space().SpareMiB
 	a.last = &r
 	return r
 }

@@ -55,6 +55,7 @@ func newSim(o Options) *Sim {
 	s := emptySim(o, o.Seed)
 	s.shape = s.drawShape()
 	s.policy = s.drawPolicy()
+	s.drawReserve()
 	s.build()
 	return s
 }

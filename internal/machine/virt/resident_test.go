@@ -1,0 +1,15 @@
+package virt
+
+import "testing"
+
+func TestLockedOrPreallocatedMemoryIsResident(t *testing.T) {
+	for backing, want := range map[string]bool{
+		``: false, `<nosharepages/>`: false, `<allocation mode="ondemand"/>`: false,
+		`<locked/>`: true, `<allocation mode="immediate" threads="8"/>`: true,
+	} {
+		d, err := parseDomain(`<domain><name>a</name><uuid>1</uuid><memoryBacking>` + backing + `</memoryBacking></domain>`)
+		if err != nil || d.resident != want {
+			t.Errorf("%q: got %v, %v; want %v", backing, d.resident, err, want)
+		}
+	}
+}
