@@ -52,9 +52,10 @@ fewer running members than it must keep; if there is a critical alarm; or if the
 The state is WARNING in these cases:
 
   guests   A guest could be lost with one fault domain, breaks a placement rule or was not seen. A
-           protected guest has fewer replicas in sync than requested. A mirrored guest that is shut
-           off is missing a copy. A guest matches a standing rule and cannot be protected. A guest
-           without protection has crashed or, with protect.warn_unprotected, is running.
+           protected guest has fewer replicas in sync than requested, or no replica's host has the
+           capacity to start it. A mirrored guest that is shut off is missing a copy. A guest
+           matches a standing rule and cannot be protected. A guest without protection has crashed
+           or, with protect.warn_unprotected, is running.
   groups   A group could lose too many members at once.
   cluster  A host is dead, there is an alarm that is not critical, or the leader's data is
            incomplete or old.

@@ -5,7 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
@@ -19,6 +21,9 @@ By default, guests stay on the hosts, and the command lists them with advice on 
 --primaries, it also moves as many guests as it can, without stopping them. Mirrored and COLO guests
 move to the hosts of their replicas (see "ftctl switch"). Other guests, protected or not, are
 live-migrated if their disks are on shared storage.
+
+If the other hosts cannot reserve enough memory for a further failure, the command names the guests
+that will be degraded, and proceeds. These guests keep their replicas.
 
 The command lists everything that stays. The exit code is 1 if a replica stays or, with --primaries,
 if any running or stopped guest stays.
@@ -87,15 +92,20 @@ func (a *app) drain(ctx context.Context, d *workflow.Drain, moveGuests, prefligh
 			return err
 		}
 	}
+	s, err := a.currentSnapshot(ctx)
+	if err != nil {
+		return err
+	}
+	request, hosts, err := workflow.DrainRequest(s, d.Target)
+	if err != nil {
+		return err
+	}
+	shortages, err := workflow.ForecastShortages(s, [][]ft.HostID{hosts}, moveGuests)
+	if err != nil {
+		return err
+	}
+	a.Show(func(p *ui.Page) { p.Shortages(shortages) })
 	if a.isDryRun {
-		s, err := a.currentSnapshot(ctx)
-		if err != nil {
-			return err
-		}
-		request, _, err := workflow.DrainRequest(s, d.Target)
-		if err != nil {
-			return err
-		}
 		return a.previewPlan(ctx, request, preflight, d.Serving)
 	}
 	if err := d.MayBegin(ctx); err != nil {

@@ -6,6 +6,7 @@ import (
 	"ftagent/internal/compat/peer"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reserve"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -17,6 +18,7 @@ import (
 // not yield an equivalent list. Leaving the list out keeps the dump readable for ftctl before 0.5.0, which rejects unknown
 // keys.
 func withGuests(s ft.Snapshot, live ft.Status) ft.Snapshot {
+	s = withoutUnneededUse(s)
 	hasOlderLeader := live.GuestCount.Partial != ""
 	// Unheard lists the hosts that have not reported their guests to this leader.
 	listsAlike := len(live.GuestCount.Unheard) == 0 && slices.EqualFunc(statusOfSnapshot(s).Guests, live.Guests, areListedAlike)
@@ -35,6 +37,15 @@ func withGuests(s ft.Snapshot, live ft.Status) ft.Snapshot {
 	return s
 }
 
+// withoutUnneededUse removes the keys that only describe the reserve, if no result depends on them. ftctl before 0.7 can then
+// read the dump.
+func withoutUnneededUse(s ft.Snapshot) ft.Snapshot {
+	if s.Policy.Reserve != ft.ReserveEachReplica || len(reserve.Of(s).Shortages()) > 0 {
+		return s
+	}
+	return s.WithoutReserveFacts()
+}
+
 // areListedAlike reports whether two guests have the same name, displayed state and number of replicas.
 func areListedAlike(a, b ft.GuestStatus) bool {
 	return a.Name == b.Name && summary.DisplayStateOf(&a) == summary.DisplayStateOf(&b) && len(a.Replicas) == len(b.Replicas)
@@ -43,6 +54,7 @@ func areListedAlike(a, b ft.GuestStatus) bool {
 // statusOfSnapshot derives a status from a snapshot alone, without asking a leader.
 func statusOfSnapshot(s ft.Snapshot) ft.Status {
 	status := fdmatrix.Status(s)
+	summary.AddCapacity(&status, s)
 	status.WorstLoss = status.WorstOutage()
 	peer.Complete(&status)
 	if len(s.Guests)+len(s.Unheard) > 0 {

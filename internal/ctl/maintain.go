@@ -59,7 +59,8 @@ only the data written in the meantime is copied. If a guest has a single replica
 copied to another host. A replica that no other host can accept stays, and its guest runs without it
 while the host is offline. Before it starts, the command tells you how long each mirrored guest will
 be unprotected. --temporary-replicas instead gives each of these guests a second replica, until the
-round has finished with the guest's hosts or is aborted.
+round has finished with the guest's hosts or is aborted. The command also names the guests that will
+be degraded because the other hosts cannot reserve enough memory. That does not stop the round.
 
 The round does not start if some guests cannot be moved, for example because their disks are not on
 shared storage. --restart-guests lets such guests go down with their host. Your program must then
@@ -166,12 +167,22 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 	if len(withoutSpareVoter) > 0 && len(s.Pairs) > 0 {
 		m.Show(func(p *ui.Page) { p.NoVoterToSpare(slices.Concat(withoutSpareVoter...)) })
 	}
+	snapshot, err := round.Cluster.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	const moveGuests = true
+	shortages, err := workflow.ForecastShortages(workflow.WithSetsPinned(snapshot), batches, moveGuests)
+	if err != nil {
+		return nil, err
+	}
+	m.Show(func(p *ui.Page) { p.Shortages(shortages) })
 	singleReplicaPairs := workflow.SingleReplicaPairs(s, hosts)
 	if len(singleReplicaPairs) == 0 {
 		return nil, nil
 	}
 	if !m.temporaryReplicas {
-		return nil, m.showUnprotectedTimes(ctx, round.Cluster, singleReplicaPairs, batches)
+		return nil, m.showUnprotectedTimes(ctx, snapshot, singleReplicaPairs, batches)
 	}
 	var want wire.WantReplicas
 	var names []string
@@ -184,11 +195,7 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 }
 
 // showUnprotectedTimes prints how long a round leaves each guest with a single replica unprotected.
-func (m *maintain) showUnprotectedTimes(ctx context.Context, cl workflow.Cluster, singleReplicaPairs []string, batches [][]ft.HostID) error {
-	s, err := cl.Snapshot(ctx)
-	if err != nil {
-		return err
-	}
+func (m *maintain) showUnprotectedTimes(ctx context.Context, s ft.Snapshot, singleReplicaPairs []string, batches [][]ft.HostID) error {
 	all, err := workflow.Forecast(s, singleReplicaPairs, batches)
 	m.Show(func(p *ui.Page) { p.Exposures(all, m.lastRun(ctx), s.Policy.SyncBandwidthMiB) })
 	return err

@@ -80,8 +80,8 @@ func (c Compute) String() string {
 	return memory + " and " + cpus
 }
 
-// withoutReserveFacts returns the snapshot without the fields that plans use only with ReserveOneFailure.
-func (s Snapshot) withoutReserveFacts() Snapshot {
+// WithoutReserveFacts returns the snapshot without the fields that plans use only with ReserveOneFailure.
+func (s Snapshot) WithoutReserveFacts() Snapshot {
 	s.Hosts = slices.Clone(s.Hosts)
 	for i := range s.Hosts {
 		s.Hosts[i].Used = Compute{}

@@ -353,7 +353,7 @@ func (s Snapshot) Fingerprint() string {
 	s.Guests = nil
 	s.Unheard = nil
 	if s.Policy.Reserve == ReserveEachReplica {
-		s = s.withoutReserveFacts()
+		s = s.WithoutReserveFacts()
 	}
 	sum := sha256.New()
 	const chunkBytes = 32 << 10 // small enough to fit into the processor's cache

@@ -24,7 +24,8 @@ type HostColumn struct {
 }
 
 // HostColumns are the columns of the host table from left to right. The NOTES column follows them. PROT counts the protected
-// guests on a host, and REPL its replicas. RA combines the host's free resources into one figure; higher is better.
+// guests on a host, and REPL its replicas. USED is the memory of its running guests, and RESERVED what it keeps for failovers.
+// RA combines the host's free resources into one figure; higher is better.
 var HostColumns = []HostColumn{
 	{
 		head: "HOST", SortKey: "name",
@@ -53,13 +54,27 @@ var HostColumns = []HostColumn{
 	},
 	{
 		head: "FREE CPU", SortKey: "cpu",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return formatAmount(h.Free.CPU, h.Capacity.CPU, 1, "") },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Free.CPU, b.Free.CPU) },
+		cell:    func(_ *Page, h *ft.HostStatus) string { return formatAmount(h.Unreserved().CPU, h.Capacity.CPU, 1, "") },
+		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Unreserved().CPU, b.Unreserved().CPU) },
+	},
+	{
+		head: "USED", SortKey: "used", cell: usedMemory,
+		Compare: func(a, b *ft.HostStatus) int {
+			return cmp.Compare(usageOf(a).Used.MemoryMiB, usageOf(b).Used.MemoryMiB)
+		},
+	},
+	{
+		head: "RESERVED", SortKey: "reserved", cell: reservedMemory,
+		Compare: func(a, b *ft.HostStatus) int {
+			return cmp.Compare(usageOf(a).Reserved.MemoryMiB, usageOf(b).Reserved.MemoryMiB)
+		},
 	},
 	{
 		head: "FREE MEMORY", SortKey: "memory",
-		cell:    func(_ *Page, h *ft.HostStatus) string { return formatMemory(h.Free.MemoryMiB, h.Capacity.MemoryMiB) },
-		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Free.MemoryMiB, b.Free.MemoryMiB) },
+		cell: func(_ *Page, h *ft.HostStatus) string {
+			return formatMemory(h.Unreserved().MemoryMiB, h.Capacity.MemoryMiB)
+		},
+		Compare: func(a, b *ft.HostStatus) int { return cmp.Compare(a.Unreserved().MemoryMiB, b.Unreserved().MemoryMiB) },
 	},
 	{
 		head: "FREE DISK", SortKey: "disk",
@@ -106,7 +121,13 @@ func (p *Page) Hosts(all []ft.HostStatus, controls *ft.Controls) {
 	g := p.grid(append(head, "NOTES")...)
 	g.alignRight("PROT", "REPL", "RA")
 	g.setOptional("FREE NIC", "RA")
-	g.setLastResort("FREE CPU", "FREE DISK")
+	if p.wraps {
+		g.setLastResort("FREE CPU", "FREE DISK")
+	}
+	if !slices.ContainsFunc(all, func(h ft.HostStatus) bool { return h.Usage != nil }) { // The leader is too old to report it.
+		g.onlyWide("USED")
+		g.onlyWide("RESERVED")
+	}
 	for _, h := range all {
 		var row []string
 		for _, c := range columns {
@@ -134,6 +155,9 @@ func (p *Page) notes(h ft.HostStatus, controls *ft.Controls) string {
 	}
 	if h.FaultDomain == "" {
 		notes = append(notes, "no label: never a destination")
+	}
+	if short := (ft.Compute{}).Sub(usageOf(&h).Free).Max(ft.Compute{}); !short.IsZero() && h.State != ft.StateDead {
+		notes = append(notes, short.String()+" short")
 	}
 	if h.Detail != "" {
 		notes = append(notes, h.Detail)

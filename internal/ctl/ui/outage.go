@@ -62,6 +62,7 @@ func (p *Page) describeOutage(outage *ft.Outage, failover *ft.FailoverTerms) []s
 		add(outage.Wait, "replicated pair stays down "+summary.UnlessPromoted, "replicated pairs stay down "+summary.UnlessPromoted)
 		add(outage.Unconfirmed, "guest has a replica that its host has yet to confirm", "guests have replicas that their hosts have yet to confirm")
 	}
+	add(outage.NoMemory, "guest may stay down for lack of memory", "guests may stay down for lack of memory")
 	add(outage.Down, "guest has no replica elsewhere and stays down", "guests have no replica elsewhere and stay down")
 	if outage.Unpaired != nil {
 		add(*outage.Unpaired, "unprotected guest stays down", "unprotected guests stay down")

@@ -32,7 +32,7 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 		p.Parf(4, "%s", text)
 	}
 	p.ruleProgress(&s)
-	p.remedies(withoutMajority(&s), incidents)
+	p.remedies(unableToFailOver(&s), incidents)
 	p.Linef("")
 	showsPlacement := p.wide || hasPlacementProblem(&s)
 	if showsPlacement {
@@ -53,6 +53,7 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), summary.FinishUpgrade)
 	}
 	p.worstLoss(&s)
+	p.headroom(&s)
 	p.staleCopies(&s)
 	if showsPlacement {
 		p.placementInFull(&s)
@@ -65,10 +66,14 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 	}
 }
 
-// withoutMajority returns the guests that could not fail over because too few voters would remain, and for which the leader
-// suggests a remedy.
-func withoutMajority(s *ft.Status) []ft.GuestStatus {
-	return slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool { return g.IfLost.Impact != ft.ImpactNoMajority || g.Detail == "" })
+// unableToFailOver returns the guests that could not fail over because too few voters or too little capacity would remain, and
+// for which the leader suggests a remedy.
+func unableToFailOver(s *ft.Status) []ft.GuestStatus {
+	pairs := s.PairsByName()
+	return slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool {
+		isUnable := g.IfLost.Impact == ft.ImpactNoMajority || summary.LacksCapacity(&g, pairs[g.Pair])
+		return !isUnable || g.Detail == ""
+	})
 }
 
 // hasPlacementProblem reports whether the placement of any pair is wrong, or cannot be judged because a label is missing. Guests that are
@@ -392,7 +397,7 @@ func Troubles(s ft.Status) []string {
 		}
 	}
 	incidents := summary.Incidents(&s)
-	covered := summary.PairsIn(incidents)
+	covered, pairs := summary.PairsIn(incidents), s.PairsByName()
 	for _, incident := range incidents {
 		for _, line := range incident.Lines() {
 			add(incident.Severity == ft.SeverityCritical, line)
@@ -406,7 +411,8 @@ func Troubles(s ft.Status) []string {
 		if summary.MissesReplica(g) && !covered[g.Pair] {
 			add(false, fmt.Sprintf("%s is protected by %s", g.Name, g.Reason))
 		}
-		if summary.DisplayStateOf(g) == summary.Degraded && g.IfLost.Impact == ft.ImpactNoMajority && !covered[g.Pair] {
+		lacksMajority := summary.DisplayStateOf(g) == summary.Degraded && g.IfLost.Impact == ft.ImpactNoMajority
+		if (lacksMajority || summary.LacksCapacity(g, pairs[g.Pair])) && !covered[g.Pair] {
 			add(false, fmt.Sprintf("%s degraded: %s", g.Name, g.Reason))
 		}
 	}

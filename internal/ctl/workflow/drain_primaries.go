@@ -40,12 +40,16 @@ func (d *Drain) Announce(ctx context.Context) error {
 		return err
 	}
 	d.Serving = len(d.switchNow)+len(d.switchLater) > 0 || evacuation != nil && len(evacuation.Moves) > 0
+	destinations := d.destinationsIn(s)
 	for i, p := range slices.Concat(d.switchNow, d.switchLater) {
-		to := "the host of its " + phrase.Secondary(p.Mechanism)
-		if i < len(d.switchNow) {
-			to = string(p.Secondary.Host)
+		to, switchesNow := "the host of its "+phrase.Secondary(p.Mechanism), i < len(d.switchNow)
+		if switchesNow {
+			to = string(cmp.Or(destinations[p.Name].to, p.Secondary.Host))
 		}
 		d.Report.Say("%s moves from %s to %s without stopping", p.Called(), p.Primary.Host, to)
+		if switchesNow && destinations[p.Name].replaces != "" {
+			d.Note(p.Called(), destinations[p.Name].String())
+		}
 		p.Protection = cmp.Or(d.leaderViewOf(ctx, p).Protection, p.Protection)
 		keepsOldImages := d.keepsReplicaSets && summary.SetOf(&p).Wanted > 1 // They become a replica that stays on the host.
 		if keepsOldImages {
@@ -80,6 +84,9 @@ func (d *Drain) Everything(ctx context.Context) (err error) {
 		if err := d.findPrimaries(ctx); err != nil {
 			return err
 		}
+	}
+	if err := d.aimAtFreeMemory(ctx); err != nil {
+		return err
 	}
 	switchErr := d.Switchover(ctx, d.switchNow)
 	// If a guest's application has vetoed its switchover, the other guests still move.

@@ -113,6 +113,8 @@ type Takeover struct {
 	SideEffects string `json:"changes,omitempty"`
 	// Notes list what stays behind on the lost host, such as the guest's snapshots.
 	Notes []string `json:"notes,omitempty"`
+
+	priority int
 }
 
 // LostPrimaries returns the pairs whose primaries are lost, each with the leader's assessment of a failover with the options in
@@ -154,6 +156,7 @@ func (r *Runner) LostPrimaries(ctx context.Context, target string, request wire.
 		t.CheckFirst = v.CheckFirst
 		t.SideEffects = v.SideEffects
 		if v.Protection != nil && t.SkipReason == "" {
+			t.priority = v.Protection.Start.Priority
 			t.Notes = v.Protection.LeftOn(t.From)
 		}
 	})
@@ -189,21 +192,33 @@ func whyNoFailover(v wire.FailoverView, r wire.FailoverRequest) string {
 	return ""
 }
 
-// FailoverAll fails over, in parallel, each pair whose SkipReason is empty. It stores the new host in To, or the error in
-// SkipReason.
+// FailoverAll fails over each pair whose SkipReason is empty. It stores the new host in To, or the error in SkipReason. The
+// failovers run in parallel, but begin one at a time, so that guests with a higher priority get their hosts' memory first.
 func (r *Runner) FailoverAll(ctx context.Context, all []Takeover, request wire.FailoverRequest) {
-	inParallel(len(all), func(i int) {
-		t := &all[i]
-		request := request // Each goroutine needs its own copy.
+	var due []*Takeover
+	for i := range all {
+		if all[i].SkipReason == "" {
+			due = append(due, &all[i])
+		}
+	}
+	slices.SortStableFunc(due, func(a, b *Takeover) int { return cmp.Compare(b.priority, a.priority) })
+	request.By = r.By
+	begun := make([]wire.FailoverView, len(due))
+	for i, t := range due {
+		request.Pair = t.Pair
+		var err error
+		if ctx.Err() != nil {
+			t.SkipReason = "interrupted"
+		} else if begun[i], err = r.Cluster.StartFailover(ctx, request); err != nil {
+			t.SkipReason = err.Error()
+		}
+	}
+	inParallel(len(due), func(i int) {
+		t := due[i]
 		if t.SkipReason != "" {
 			return
 		}
-		if ctx.Err() != nil {
-			t.SkipReason = "interrupted"
-			return
-		}
-		request.Pair = t.Pair
-		if v, err := r.Failover(ctx, t.Name, request); err != nil {
+		if v, err := r.awaitFailover(ctx, t.Name, begun[i]); err != nil {
 			t.SkipReason = err.Error()
 		} else {
 			t.To = v.Record.Failover.To

@@ -57,11 +57,9 @@ func Forecast(s ft.Snapshot, singles []string, batches [][]ft.HostID) ([]Exposur
 	for _, batch := range batches {
 		// The pairs whose secondaries are in the batch once their primaries have been switched over.
 		var affected []ft.Pair
-		s.Pairs = slices.Clone(s.Pairs)
+		s = WithSetsPinned(s)
 		for i := range s.Pairs {
 			p := &s.Pairs[i]
-			// If a guest has several replicas, a round does not move them. Pinning the pair tells the planner so.
-			p.Pinned = p.Pinned || p.Replicas > 1
 			if byPair[p.Name] == nil || p.Primary == nil || p.Secondary == nil {
 				continue
 			}

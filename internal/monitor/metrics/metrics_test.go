@@ -29,7 +29,9 @@ func full(context.Context) Sample {
 		Cluster: &Cluster{
 			Status: ft.Status{
 				Level: ft.LevelRack, Matrix: ft.StatusMatrix{Cells: [][]int{{1}}}, Keys: []ft.KeyStatus{{Key: "power", Shared: 1}},
-				Hosts: []ft.HostStatus{{Host: ft.Host{Name: "h1", Labels: ft.Labels{Rack: "r1"}, Free: ft.Resources{CPU: 1, MemoryMiB: 2, DiskGiB: 3, NICMbps: 4}}, FaultDomain: "r1"}},
+				Hosts: []ft.HostStatus{{Host: ft.Host{Name: "h1", Labels: ft.Labels{Rack: "r1"}, Free: ft.Resources{CPU: 1, MemoryMiB: 2, DiskGiB: 3, NICMbps: 4}}, FaultDomain: "r1",
+					Usage: &ft.HostUsage{Used: ft.Compute{MemoryMiB: 5}, Reserved: ft.Compute{MemoryMiB: 1}, Free: ft.Compute{CPU: 1, MemoryMiB: 2}}}},
+				Headroom: &ft.Compute{MemoryMiB: 1},
 				Pairs: []ft.PairStatus{
 					{Name: "a\"b\n\xff", Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionSeeding, Verified: &ft.Verification{Began: time.Unix(2e9, 0), Ended: time.Unix(3e9, 0), DifferentBytes: 512}}},
 					{Name: "p", Mechanism: ft.MechanismCOLO, Primary: &ft.InstanceStatus{}, Secondary: &ft.InstanceStatus{}, Protection: &ft.PairProtection{}},
@@ -73,6 +75,9 @@ func TestUnits(t *testing.T) {
 		`ftagent_fault_domain_free_memory_bytes{fault_domain="rack=r1"} 2.097152e+06`,
 		`ftagent_fault_domain_free_disk_bytes{fault_domain="rack=r1"} 3.221225472e+09`,
 		`ftagent_fault_domain_free_network_bytes_per_second{fault_domain="rack=r1"} 500000`,
+		`ftagent_host_memory_bytes{host="h1",state="used"} 5.24288e+06`,
+		`ftagent_host_memory_bytes{host="h1",state="reserved"} 1.048576e+06`,
+		`ftagent_headroom_memory_bytes 1.048576e+06`,
 		`ftagent_pair_unprotected_seconds_total{pair="p"} 2.5`,
 		`ftagent_pairs_in_one_domain{by="power"} 1`,
 		`ftagent_pairs{mechanism="colo",status="unprotected"} 0`,

@@ -193,10 +193,12 @@ var table = []metric{
 	},
 	{
 		name: "ftagent_pair_exposed", labels: []string{"pair"},
-		help: "1 if the loss of the primary's host would take the guest down now, although the pair is compliant; for example, while its disks are being copied.",
+		help: "1 if the loss of the primary's host would take the guest down now, although the pair is compliant; for example, while its disks are being copied, or if its replica's host is short of capacity.",
 		ofCluster: func(c *Cluster, put put) {
+			lacksCapacity := pairsLackingCapacity(&c.Status)
 			for i := range c.Status.Pairs {
-				put(boolValue(c.Status.Pairs[i].Exposed()), c.Status.Pairs[i].Name)
+				p := &c.Status.Pairs[i]
+				put(boolValue(p.Exposed() || lacksCapacity[p.Name]), p.Name)
 			}
 		},
 	},
@@ -315,6 +317,8 @@ var table = []metric{
 			}
 		},
 	},
+	hostMemoryMetric,
+	headroomMetric,
 	domainTotalMetric("cpus", "vCPUs", func(r ft.Resources) int64 { return r.CPU }, 1),
 	domainFreeMetric("cpus", "vCPUs", func(r ft.Resources) int64 { return r.CPU }, 1),
 	domainTotalMetric("memory_bytes", "memory", func(r ft.Resources) int64 { return r.MemoryMiB }, 1<<20),
@@ -488,7 +492,7 @@ func collectPairCounts(c *Cluster, put put) {
 // domainFreeMetric returns a metric for the free amount of a resource in each fault domain. scale converts the resource to the metric's
 // unit.
 func domainFreeMetric(unit, what string, of func(ft.Resources) int64, scale float64) metric {
-	return capacity("ftagent_fault_domain_free_"+unit, "Free "+what+" for guests", func(h *ft.HostStatus) float64 { return float64(of(h.Free)) * scale })
+	return capacity("ftagent_fault_domain_free_"+unit, "Free "+what+" for guests", func(h *ft.HostStatus) float64 { return float64(max(0, of(h.Unreserved()))) * scale })
 }
 
 // domainTotalMetric returns a metric for the total amount of a resource in each fault domain. scale converts the resource to the

@@ -26,20 +26,20 @@ func AddCapacity(s *ft.Status, snapshot ft.Snapshot) {
 	s.Headroom = new(reserves.Headroom())
 }
 
-// Headroom says in a sentence how much more the cluster can hold and still survive any one failure. It returns an empty string
+// Headroom says how much more the cluster can hold and still survive any one failure. It returns an empty string
 // if the status does not say.
 func Headroom(s *ft.Status) string {
 	if s.Headroom == nil {
 		return ""
 	}
 	if s.Headroom.MemoryMiB <= 0 || s.Headroom.CPU <= 0 {
-		return fmt.Sprintf("no more guests fit if all must survive the loss of any one %v", s.Level)
+		return fmt.Sprintf("nothing left for more guests that survive the loss of any one %v", s.Level)
 	}
 	shown := *s.Headroom
 	if shown.MemoryMiB > 10<<10 {
 		shown.MemoryMiB -= shown.MemoryMiB % 1024
 	}
-	return fmt.Sprintf("up to %v more can be protected against the loss of any one %v", shown, s.Level)
+	return fmt.Sprintf("up to %v for more guests that survive the loss of any one %v", shown, s.Level)
 }
 
 // LacksCapacity reports whether a guest is degraded, and a host of its replicas could not start it. p is the guest's pair, and

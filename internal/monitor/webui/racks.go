@@ -29,6 +29,20 @@ type host struct {
 	Replicas []*ft.GuestStatus // Replicas are the guests that have a replica on this host.
 }
 
+// hostMemory is the template data for the memory of a host. Short is zero unless running guests have taken a part of the reserve.
+type hostMemory struct{ Used, Reserved, Free, Short ft.MiB }
+
+// Memory returns how the host's memory is divided, or nil if that is unknown or the host is dead.
+func (h *host) Memory() *hostMemory {
+	if h.Usage == nil || h.State == ft.StateDead {
+		return nil
+	}
+	return &hostMemory{
+		Used: ft.MiB(h.UsedMiB()), Reserved: ft.MiB(h.Usage.Reserved.MemoryMiB),
+		Free: ft.MiB(max(0, h.Unreserved().MemoryMiB)), Short: ft.MiB(max(0, -h.Usage.Free.MemoryMiB)),
+	}
+}
+
 // hostsShown is the largest cluster size for which all hosts are shown. A larger cluster shows only the hosts of the selected
 // fault domain.
 const hostsShown = 48

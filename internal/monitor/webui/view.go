@@ -92,7 +92,8 @@ const conditionsShown = 8
 
 // functions are the functions that the templates can call.
 var functions = template.FuncMap{
-	"percent": percent, "displayState": summary.DisplayStateOf, "why": summary.Why, "replicas": summary.SetOfGuest, "protection": summary.Protection, "verified": summary.VerifiedOn,
+	"headroom": summary.Headroom,
+	"percent":  percent, "displayState": summary.DisplayStateOf, "why": summary.Why, "replicas": summary.SetOfGuest, "protection": summary.Protection, "verified": summary.VerifiedOn,
 	"verdict": summary.Verdict, "critical": summary.Critical, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock,
 	"prose": text.Unchained, "line": text.Line, "pausedBy": phrase.PausedBy, "contains": strings.Contains,
 	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding,

@@ -1,0 +1,72 @@
+package ui
+
+import (
+	"fmt"
+
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/monitor/summary"
+)
+
+// This file prints the memory that hosts keep free for failovers, and what a shortage of it does.
+
+// shortageNamesMax is the maximum number of guests that a forecast names for one batch of hosts.
+const shortageNamesMax = 20
+
+// headroom prints how much more the cluster can hold and still survive any one failure.
+func (p *Page) headroom(s *ft.Status) {
+	if text := summary.Headroom(s); text != "" {
+		p.Parf(10, "%s  %s", p.paint(styleHead, "CAPACITY"), text)
+	}
+}
+
+// Shortages prints which guests a drain or a maintenance will degrade, and which it cannot move for lack of memory.
+func (p *Page) Shortages(all []workflow.Shortage) {
+	hasDegraded := false
+	for _, s := range all {
+		hosts := phrase.SomeHosts(s.Hosts)
+		if len(s.Degraded) > 0 {
+			hasDegraded = true
+			p.Parf(4, "%s without %s: %s", p.paint(styleWarn, "DEGRADED"), hosts, phrase.List(s.Degraded, shortageNamesMax))
+		}
+		if len(s.Stuck) > 0 {
+			p.Parf(4, "%s to move off %s: %s", p.paint(styleWarn, "NOT ENOUGH MEMORY"), hosts, phrase.List(s.Stuck, shortageNamesMax))
+		}
+	}
+	if hasDegraded {
+		p.Parf(4, "    A degraded guest keeps its replica, but no host would have the capacity to start it after another failure.")
+	}
+}
+
+// usedMemory returns the USED cell of a host.
+func usedMemory(_ *Page, h *ft.HostStatus) string {
+	if h.Usage == nil {
+		return "-"
+	}
+	return formatMemoryAmount(h.UsedMiB(), h.Capacity.MemoryMiB)
+}
+
+// reservedMemory returns the RESERVED cell of a host.
+func reservedMemory(_ *Page, h *ft.HostStatus) string {
+	if h.Usage == nil {
+		return "-"
+	}
+	return formatMemoryAmount(h.Usage.Reserved.MemoryMiB, h.Capacity.MemoryMiB)
+}
+
+// formatMemoryAmount formats an amount of memory in the unit that formatMemory uses for the capacity.
+func formatMemoryAmount(mib, capacity int64) string {
+	if capacity < 1024 {
+		return fmt.Sprintf("%d MiB", mib)
+	}
+	return scaled(mib, 1024) + " GiB"
+}
+
+// usageOf returns the usage of a host for sorting. It is the zero value if the status has none.
+func usageOf(h *ft.HostStatus) ft.HostUsage {
+	if h.Usage == nil {
+		return ft.HostUsage{}
+	}
+	return *h.Usage
+}
