@@ -20,6 +20,7 @@ type placeFlags struct {
 	separation, group string
 	separateBy        ft.SeparateBy
 	replicas          int
+	allowed           ft.AllowedHosts
 	hugePages, colo   bool
 }
 
@@ -60,6 +61,7 @@ func (a *app) placeCommand() *cobra.Command {
 	fl.StringVar(&f.group, "group", "", "place new members of the group with this `NAME`, or all members of a new group")
 	fl.BoolVar(&a.useExitCode, "exit-code", false, "exit with 3 if not all guests fit")
 	separateByFlag(c, &f.separateBy, "`LABELS` in which guest and replica differ, instead of policy.separation: host, or rack,power")
+	allowedHostsFlag(c, &f.allowed, "use only the hosts that match one of these `SELECTORS`: host-a,licence=windows")
 	completeFlag(c, "separation", levelNames())
 	return a.setAction(c, func(ctx context.Context, _ []string) error {
 		demand, o, err := f.parse(c)
@@ -76,6 +78,9 @@ func (a *app) placeCommand() *cobra.Command {
 				return err
 			}
 			o.Replicas = status.DefaultReplicas
+		}
+		if selector := f.allowed.Unmatched(s.Hosts); selector != "" {
+			return usage(c, "--allowed-hosts: %q matches no host", selector)
 		}
 		v, err := planner.Place(s, demand, o)
 		if errors.As(err, new(*ft.Fault)) {
@@ -132,6 +137,7 @@ func (f *placeFlags) parse(c *cobra.Command) (ft.Resources, planner.PlaceOptions
 		return r, o, err
 	}
 	o.SeparateBy = f.separateBy
+	o.AllowedHosts = f.allowed
 	if c.Flags().Changed("separation") {
 		if o.Separation, err = ft.ParseLevel(f.separation); err != nil {
 			return r, o, usage(c, "--separation: %v", err)

@@ -29,6 +29,7 @@ func (a *app) whatIfCommand() *cobra.Command {
 	var add, hosts, remove []string
 	var failAny string
 	var replicas int
+	var allowed ft.AllowedHosts
 	c := &cobra.Command{
 		Use:   "whatif [--add SIZE] [--new-host SIZE@LABELS] [--remove HOST|LEVEL=NAME]",
 		Short: "Show whether more guests would fit, or fewer hosts would suffice",
@@ -43,6 +44,7 @@ func (a *app) whatIfCommand() *cobra.Command {
 	f.SortFlags = false
 	f.StringArrayVar(&add, "add", nil, "new guests: `SIZE`, such as 20x4cpu,8GiB; may be repeated")
 	f.IntVar(&replicas, "replicas", 0, "`NUMBER` of replicas of each new guest, 1 to 3 (default: protect.replicas)")
+	allowedHostsFlag(c, &allowed, "keep the new guests on the hosts that match one of these `SELECTORS`: host-a,licence=windows")
 	f.StringArrayVar(&hosts, "new-host", nil, "new hosts: `SIZE`, such as 2x64cpu,512GiB@rack=r4; may be repeated")
 	f.StringArrayVar(&remove, "remove", nil, "remove a `HOST` or a fault domain; may be repeated")
 	f.StringVar(&failAny, "fail-any", "", "any one domain of this `LEVEL`, or of another label, may fail (default: all in policy.separation)")
@@ -51,7 +53,7 @@ func (a *app) whatIfCommand() *cobra.Command {
 		if err := checkReplicas(c, replicas, ft.MechanismMirror); err != nil {
 			return err
 		}
-		o := planner.WhatIfOptions{Remove: remove, FailAny: failAny}
+		o := planner.WhatIfOptions{Remove: remove, FailAny: failAny, AllowedHosts: allowed}
 		for _, text := range add {
 			n, size, err := parseSize(text)
 			if err != nil {
@@ -78,6 +80,10 @@ func (a *app) whatIfCommand() *cobra.Command {
 		status, err := a.status(ctx)
 		if err != nil {
 			return err
+		}
+		// A selector may be meant for a new host.
+		if selector := allowed.Unmatched(s.Hosts); selector != "" && len(o.Hosts) == 0 {
+			return usage(c, "--allowed-hosts: %q matches no host", selector)
 		}
 		o.Replicas = cmp.Or(replicas, status.DefaultReplicas, 1)
 		// Guests that were deliberately paused or shut off are inactive.

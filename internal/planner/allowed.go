@@ -106,3 +106,6 @@ func restrictedTo(s ft.Snapshot, allowed ft.AllowedHosts) ft.Snapshot {
 	}
 	return s
 }
+
+// isAllowed reports whether the restriction of the new guests permits host h.
+func (x *placer) isAllowed(h int) bool { return x.allowed.Permits(&x.table.Snapshot.Hosts[h]) }

@@ -411,7 +411,7 @@ func (d *drill) cacheLoad(p int) *load {
 func (d *drill) failInstances(p int) (loss Loss, why string) {
 	c := d.scene
 	survives := func(h int) bool { return h >= 0 && !c.down[h] }
-	prim, replicas := c.primaryHost[p], c.table.Rows[p].Secondaries()
+	prim, replicas := c.primaryHost[p], allowedFirst(c.table, p, c.table.Rows[p].Secondaries())
 	status := d.assessed[c.table.Snapshot.Pairs[p].Name]
 	// A dead host no longer reports the state of its guest's replicas, so they are all assumed to be usable.
 	died := status != nil && status.Stopped == ft.ServiceDown && status.Lost == ft.LostPrimary

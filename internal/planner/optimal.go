@@ -98,7 +98,7 @@ func (w *world) mayGo(p, h int) bool {
 // mayWaitOn reports whether a non-compliant pair's secondary may wait on a host in its primary's fault domain.
 func (w *world) mayWaitOn(p, h int) bool {
 	row := w.table.Rows[p]
-	if len(row.Others) > 0 || !w.open[h] || h == row.Primary {
+	if !w.mayStopBesideGuest(p) || !w.open[h] || h == row.Primary {
 		return false
 	}
 	return w.nonCompliant(p) && w.domainOf[p][h] == w.domainOf[p][row.Primary]

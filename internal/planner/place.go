@@ -31,6 +31,8 @@ type PlaceOptions struct {
 	// SeparateBy lists the level and the labels in which the hosts must differ. If it is set, both the policy's level and the
 	// Separation field are ignored.
 	SeparateBy ft.SeparateBy
+	// AllowedHosts restricts the new guests and their replicas to some hosts. If it is empty, all hosts are allowed.
+	AllowedHosts ft.AllowedHosts
 	// Group is the name of a new or existing group, which is a set of guests that elect their own leader and must be spread
 	// over fault domains. If it is set, Place places members of that group instead of pairs.
 	Group string
@@ -112,10 +114,11 @@ func Place(s ft.Snapshot, demand ft.Resources, o PlaceOptions) (Placement, error
 		return Placement{}, fmt.Errorf("place: huge_mib %d must be between 0 and memory_mib (%d)", demand.HugeMiB, demand.MemoryMiB)
 	}
 	// The table gives each host's fault domains. Its hosts are in natural order (host-9 before host-10), which breaks ties.
-	table, reserves := searchTable(s.Natural(), keepingReserve)
+	table, reserves := searchTable(restrictedTo(s, o.AllowedHosts).Natural(), keepingReserve)
 	// The separation is that of an existing pair with the same setting: the wider of the requested level and the policy's.
 	level := ft.Pair{Separation: o.Separation}.Level(s.Policy)
 	x := placer{table: table, separation: table.PolicyNeed(level), scene: newScene(table, reserves)}
+	x.allowed = o.AllowedHosts
 	if len(o.SeparateBy) > 0 {
 		if err := o.SeparateBy.Check(); err != nil {
 			return Placement{}, fmt.Errorf("place: %w", err)
@@ -186,6 +189,8 @@ func (o *PlaceOptions) check() error {
 		return fmt.Errorf("%d replicas: must be between 1 and %d", o.Replicas, ft.MaxReplicas)
 	case o.Replicas > 1 && (o.COLO || o.Group != ""):
 		return errors.New("only a mirrored guest can have several replicas")
+	case len(o.AllowedHosts) > 0 && o.Group != "":
+		return errors.New("the members of a group have no allowed hosts")
 	}
 	return nil
 }
@@ -196,6 +201,7 @@ type placer struct {
 	separation fdmatrix.Need   // what the instances must differ in
 	demand     [2]ft.Resources // the resources of the primary, and of the secondary, which needs at least as much
 	load       [2]load         // demand, converted for the ranking; load.need has the same amounts as an array
+	allowed    ft.AllowedHosts // the restriction of the new guests; the table shows all other hosts as cordoned
 	// the model of the hosts' free capacity, after the pairs placed so far
 	scene    *scene
 	domainOf []int // per host: its fault domain, or -1 if it is missing a label
@@ -235,6 +241,9 @@ func (x *placer) price(role, h int) float64 {
 // exclusionOf returns why host h cannot take an instance in the given role. It returns ExcludedNot if the host can take it.
 func (x *placer) exclusionOf(role, h int) (ft.Exclusion, string) {
 	host := &x.table.Snapshot.Hosts[h]
+	if !x.isAllowed(h) {
+		return ft.ExcludedNotAllowed, notAllowedText
+	}
 	// The other instance has no host yet. hostExclusion therefore returns ExcludedUnknown ("the other instance's fault
 	// domain is unknown") if h itself has passed all checks. Any other result is a problem with h.
 	const noOtherHost = -1
@@ -466,8 +475,13 @@ func (x *placer) whyNone(hosts []hostPrice) (reason, remedy string) {
 		outside = fmt.Sprintf(" outside %v %s", x.separation.Level, layer.Domains[onlyDomain])
 	}
 	if nearest < 0 {
-		return fmt.Sprintf("%s, and no other host%s is open and has a %v label", problem, outside, x.separation.Level),
-			adviseOpeningHost(x.table, x.separation, hostInDomain, func(h int) bool { return demand.Fits(x.scene.free[h].resources()) })
+		wouldDo := func(h int) bool { return x.isAllowed(h) && demand.Fits(x.scene.free[h].resources()) }
+		other := "other host"
+		if len(x.allowed) > 0 {
+			other = "other allowed host"
+		}
+		return fmt.Sprintf("%s, and no %s%s is open and has a %v label", problem, other, outside, x.separation.Level),
+			adviseOpeningHost(x.table, x.separation, hostInDomain, wouldDo)
 	}
 	name := x.table.Snapshot.Hosts[nearest].Name
 	free := x.scene.free[nearest].resources()

@@ -139,7 +139,7 @@ func (x *placer) explainNoPlaceWithReserve(guest *ft.Pair, replicas int, out *Pl
 	nearest := nearestOf(len(r.Hosts), guest.Demand, isApart, left)
 	if nearest < 0 {
 		out.Reason = noOpenHost(x.table, x.separation, primary)
-		out.Remedy = adviseOpeningHost(x.table, x.separation, primary, func(h int) bool { return guest.Demand.Fits(left(h)) })
+		out.Remedy = adviseOpeningHost(x.table, x.separation, primary, func(h int) bool { return x.isAllowed(h) && guest.Demand.Fits(left(h)) })
 		return
 	}
 	name := r.Hosts[nearest].Name()

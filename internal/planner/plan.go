@@ -134,7 +134,7 @@ func planPairs(s ft.Snapshot, o Options) (ft.Plan, error) {
 			plan.Steps = append(plan.Steps, step)
 		}
 	}
-	plan.Unresolved = w.unresolved(plan.Approach, added, afterPlan)
+	plan.Unresolved = w.withDisallowedGuests(w.unresolved(plan.Approach, added, afterPlan), o)
 	if !o.Protect.Only && !o.DrainOnly {
 		plan.Unresolved = w.withShortages(plan.Unresolved, added, plan.Approach)
 	}

@@ -256,7 +256,8 @@ func (x *protection) whyNoHost(p int) ft.Problem {
 			out.Reason = prefix + ", and " + why
 			out.Remedy = adviseMissingLabel(x.world.table, row.Need, row.Primary)
 			return out
-		case ft.ExcludedNot, ft.ExcludedHere, ft.ExcludedDown, ft.ExcludedCordoned, ft.ExcludedDraining, ft.ExcludedUnlabelled, ft.ExcludedPrimary, ft.ExcludedDomain, ft.ExcludedUnable:
+		case ft.ExcludedNot, ft.ExcludedHere, ft.ExcludedDown, ft.ExcludedCordoned, ft.ExcludedDraining, ft.ExcludedUnlabelled, ft.ExcludedPrimary, ft.ExcludedDomain, ft.ExcludedUnable,
+			ft.ExcludedNotAllowed:
 		}
 	}
 	switch cannot, remedy := explainUnableHost(x.world.table, p, row.Primary); {

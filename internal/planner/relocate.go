@@ -46,7 +46,8 @@ func RouteTo(s ft.Snapshot, pair, target string) (Route, error) {
 	}
 	for _, h := range row.Secondaries() {
 		canStart := c.reserves == nil || len(hosts) == 1 || c.reserves.Hosts[h].MissingToStart(&c.reserves.pairs[p]).IsZero()
-		if slices.Contains(hosts, h) && c.world.open[h] && canStart {
+		takesGuest := c.world.open[h] && !c.table.Disallows(p, h)
+		if slices.Contains(hosts, h) && takesGuest && canStart {
 			return c.world.switchover(p, h), nil
 		}
 	}
@@ -54,7 +55,7 @@ func RouteTo(s ft.Snapshot, pair, target string) (Route, error) {
 	needsDetour := func(h int) bool {
 		return c.world.open[h] && (cannotRun(c.table, p, h) || c.copiesOf(p).compareWithGuest(h) != ft.StandingApart)
 	}
-	if slices.ContainsFunc(hosts, needsDetour) {
+	if slices.ContainsFunc(hosts, needsDetour) && !c.table.Disallows(p, c.world.standbyHost(p)) {
 		// Try switching to a replica first, and then moving the copy on the guest's old host to the target.
 		if via := c.relocateCopy(p, c.world.standbyHost(p), row.Primary, hosts); best.err != nil || len(row.Others) > 0 && via.closenessChange < best.closenessChange {
 			best = via
@@ -77,11 +78,11 @@ func (w *world) switchover(p, to int) Route {
 	return Route{Pair: pair.Name, Guest: pair.Called(), From: pair.Primary.Host, To: w.snap.Hosts[to].Name}
 }
 
-// standbyHost returns the host of the first replica that is on an open host. If there is none, it returns the host of the first
+// standbyHost returns the host of the first replica that is on an open and allowed host. If there is none, it returns the host of the first
 // replica.
 func (w *world) standbyHost(p int) int {
-	all := append([]int{w.secondaryHost[p]}, w.table.Rows[p].Others...)
-	return all[max(0, slices.IndexFunc(all, func(h int) bool { return w.open[h] }))]
+	all := allowedFirst(w.table, p, append([]int{w.secondaryHost[p]}, w.table.Rows[p].Others...))
+	return all[max(0, slices.IndexFunc(all, func(h int) bool { return w.open[h] && !w.table.Disallows(p, h) }))]
 }
 
 // relocation is the move of a replica while its guest runs on some host.

@@ -130,7 +130,8 @@ func (w *world) confine(p int, settle bool, l *domainViews) {
 	limit := r.lowestCloseness(func(h int) bool { return w.demand(p).Fits(w.snap.Hosts[h].Capacity) })
 	currentCloseness := r.closeness(current)
 	exposed := w.table.Rows[p].Placed == ft.PairNonCompliant
-	mayStay := !exposed && !w.evacuate[current]
+	mustLeave := exposed || w.onDisallowedHost(p)
+	mayStay := !mustLeave && !w.evacuate[current]
 	// A replica that may stay is not worth a shortage of the reserve.
 	affordable := func(h int) bool { return !mayStay || h == current || w.reserves.fits(p, h) }
 	if settle {
@@ -147,7 +148,7 @@ func (w *world) confine(p int, settle bool, l *domainViews) {
 			fit[h] = hostFit
 		}
 	}
-	if !exposed && (w.evacuate[current] || currentCloseness <= limit) {
+	if !mustLeave && (w.evacuate[current] || currentCloseness <= limit) {
 		fit[current] = hostFit
 	}
 	i, known := l.confined[string(fit)]

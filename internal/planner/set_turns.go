@@ -156,6 +156,8 @@ func (x *turn) replicasToMove(t *fdmatrix.Table, p int, o Options) (hosts []int)
 		case o.Protect.Only || host.Name == x.fixedHost[pair.Name]:
 		case host.Draining && o.usesOptimal():
 			urgency[h] = anywhere
+		case blocksDrain(t, p, h), t.Disallows(p, h) && !o.DrainOnly:
+			urgency[h] = anywhere
 		case o.DrainOnly || row.Primary < 0:
 		case r.closeness(h) > 0:
 			urgency[h] = max(r.closeness(h)-r.idealCloseness(), boolToInt(row.Placed == ft.PairNonCompliant))

@@ -106,7 +106,7 @@ func (w *world) switchWithinReserve(cluster *reserve.Cluster, c hop) bool {
 // guest with several replicas must also keep one outside its new fault domain.
 func (w *world) maySwitch(p, to int) bool {
 	pair, row := &w.snap.Pairs[p], w.table.Rows[p]
-	if row.Primary < 0 || !w.open[to] {
+	if row.Primary < 0 || !w.open[to] || w.table.Disallows(p, to) {
 		return false
 	}
 	if w.isTiedToRoles(p) || w.snap.GroupOf(pair.Primary.UUID) != nil {

@@ -20,6 +20,8 @@ type WhatIfOptions struct {
 	Add    []NewPairs // guests to add, each with a secondary
 	// Replicas is how many replicas each new guest has; 0 means 1.
 	Replicas int
+	// AllowedHosts restricts the new guests and their replicas to some hosts. If it is empty, all hosts are allowed.
+	AllowedHosts ft.AllowedHosts
 	// FailAny is a level or another label, any one of whose domains may fail. If it is empty, the policy's level and labels
 	// apply.
 	FailAny string
@@ -102,7 +104,7 @@ func Suppose(s ft.Snapshot, o WhatIfOptions) (WhatIf, error) {
 		size = o.Add[len(o.Add)-1].Demand
 	}
 	if size != (ft.Resources{}) {
-		placed, err := Place(changed, size, PlaceOptions{Copies: placeCopiesMax, Replicas: o.Replicas})
+		placed, err := Place(changed, size, PlaceOptions{Copies: placeCopiesMax, Replicas: o.Replicas, AllowedHosts: o.AllowedHosts})
 		if err != nil {
 			return out, err
 		}
@@ -147,11 +149,12 @@ func applyChanges(s ft.Snapshot, o WhatIfOptions, verdictOnly bool) (ft.Snapshot
 	}
 	unplaced := 0 // new guests without a place
 	for _, add := range o.Add {
-		placed, err := Place(s, add.Demand, PlaceOptions{Copies: add.Count, Replicas: o.Replicas})
+		placed, err := Place(s, add.Demand, PlaceOptions{Copies: add.Count, Replicas: o.Replicas, AllowedHosts: o.AllowedHosts})
 		if err != nil {
 			return s, out, err
 		}
 		s = withPairs(s, add.Demand, placed.Places)
+		restrictLast(s.Pairs, len(placed.Places), o.AllowedHosts)
 		out.Added = append(out.Added, AddedGuests{add, len(placed.Places), placed.Reason})
 		unplaced += add.Count - len(placed.Places)
 	}
@@ -253,7 +256,7 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 		}
 	}
 	for _, p := range withoutSecondary {
-		placed, err := Place(s, p.Demand, PlaceOptions{Separation: p.Separation, SeparateBy: p.SeparateBy})
+		placed, err := Place(s, p.Demand, PlaceOptions{Separation: p.Separation, SeparateBy: p.SeparateBy, AllowedHosts: p.AllowedHosts})
 		if err != nil {
 			return s, nil, err
 		}

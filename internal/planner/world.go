@@ -190,7 +190,7 @@ func (w *world) mayMove(p int) bool {
 		return false
 	}
 	// A drain-only plan leaves a violation alone unless its secondary is on a draining host.
-	return !w.drainOnly || !w.nonCompliant(p) || w.onDrainingHost(p)
+	return !w.drainOnly || !w.nonCompliant(p) || w.isPartOfDrain(p)
 }
 
 // whyImmovable returns the reason, other than a pin, why a pair's secondary cannot be live-migrated to any host. It returns

@@ -103,7 +103,17 @@ func (d *Drain) Everything(ctx context.Context) (err error) {
 		return err
 	}
 	name := d.switchLater[0].Called()
-	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: its replica is also being drained", name, d.Target), "ftctl explain "+text.Shell(name))
+	why := "its replica is also being drained"
+	if allowedDestination(d.switchLater[0]) == "" {
+		why = "it has no replica on an allowed host"
+	}
+	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: %s", name, d.Target, why), "ftctl explain "+text.Shell(name))
+}
+
+// needsOtherReplica reports whether a guest cannot be switched over to its first secondary, because that is on a drained host or
+// on a host that is not allowed.
+func (d *Drain) needsOtherReplica(p ft.PairStatus) bool {
+	return isOn(p.Secondary, d.hosts) || p.Disallows(firstReplica(p))
 }
 
 // findPrimaries finds the pairs whose primaries are on the drained hosts, and sorts them into d.switchNow and d.switchLater.
@@ -115,7 +125,7 @@ func (d *Drain) findPrimaries(ctx context.Context) error {
 		p = WithBestDestination(s, p, d.hosts...)
 		switch {
 		case !p.Mechanism.IsMirroredOrCOLO() || !isOn(p.Primary, d.hosts) || p.Secondary == nil: // This pair needs no switchover, or cannot have one.
-		case isOn(p.Secondary, d.hosts):
+		case d.needsOtherReplica(p):
 			d.switchLater = append(d.switchLater, p)
 		default:
 			d.switchNow = append(d.switchNow, p)

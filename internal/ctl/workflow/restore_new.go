@@ -32,11 +32,20 @@ func (r *Runner) HostFor(ctx context.Context, job Restoration) (ft.HostID, error
 	}
 	var host ft.HostID
 	for _, avoided := range job.hostsToAvoid(status) {
-		if host, err = job.place(s, avoided); err == nil {
+		if host, err = job.place(s, avoided, job.allowedHosts(status)); err == nil {
 			break
 		}
 	}
 	return host, err
+}
+
+// allowedHosts returns the restriction of the guest whose restore point is used, if the cluster still knows that guest.
+func (job Restoration) allowedHosts(s ft.Status) ft.AllowedHosts {
+	uuid := job.Request.Source.UUID
+	if i := slices.IndexFunc(s.Deleted, func(g ft.DeletedGuest) bool { return g.UUID == uuid }); i >= 0 {
+		return s.Deleted[i].AllowedHosts
+	}
+	return GuestWithUUID(s, uuid).AllowedHosts
 }
 
 // hostsToAvoid returns, for each attempt to place a new guest, the hosts to exclude. The first attempt excludes every host with
@@ -63,12 +72,12 @@ func (job Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
 
 // place returns the best host for a new guest, other than the avoided ones. It prefers a host for which a replica can also be
 // placed.
-func (job Restoration) place(s ft.Snapshot, avoided []ft.HostID) (ft.HostID, error) {
+func (job Restoration) place(s ft.Snapshot, avoided []ft.HostID, allowed ft.AllowedHosts) (ft.HostID, error) {
 	s.Hosts = slices.Clone(s.Hosts)
 	for i, h := range s.Hosts {
 		s.Hosts[i].Cordoned = h.Cordoned || slices.Contains(avoided, h.Name)
 	}
-	found, err := planner.Place(s, job.Archived.Demand, planner.PlaceOptions{Copies: 1})
+	found, err := planner.Place(s, job.Archived.Demand, planner.PlaceOptions{Copies: 1, AllowedHosts: allowed})
 	switch {
 	case err != nil:
 		return "", err
@@ -77,6 +86,10 @@ func (job Restoration) place(s ft.Snapshot, avoided []ft.HostID) (ft.HostID, err
 	// No replica can be placed, but the best host can run the guest itself.
 	case len(found.Hosts) > 0 && found.Hosts[0].Rank > 0:
 		return found.Hosts[0].Host, nil
+	}
+	if len(allowed) > 0 {
+		hint := fmt.Sprintf("%s; or lift the restriction with ftctl protect %s --allowed-hosts ''", found.Remedy, text.Shell(job.Archived.Name))
+		return "", exit.New(exit.Refused, fmt.Sprintf("none of the allowed hosts of %s is open and has enough capacity", job.Archived.Name), hint)
 	}
 	return "", exit.New(exit.Refused, fmt.Sprintf("no host has enough capacity for %s: %s", job.Request.Guest, found.Reason), found.Remedy)
 }
@@ -146,6 +159,9 @@ func (r *Runner) protectRestored(ctx context.Context, job Restoration) error {
 		return err
 	}
 	request := wire.ProtectRequest{Guest: g.Name, Host: g.Host, Kind: ft.MechanismMirror, Start: startSpecOf(s, job.Archived.Start)}
+	if job.Deleted != nil {
+		request.Hosts = wire.InheritedHosts(ft.GuestHosts{Allowed: job.Deleted.AllowedHosts})
+	}
 	pair, err := step.protect(ctx, request, ft.ReplicaSpec{Count: min(max(job.Archived.Wanted, 0), ft.MaxReplicas)})
 	if pair != "" && job.Archived.Autostart {
 		_, autostartErr := retry(ctx, pollFast, pairChangeTimeout, IsBusy, func() (wire.PowerResponse, error) {

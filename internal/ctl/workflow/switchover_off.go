@@ -54,15 +54,15 @@ func (d *Drain) offGuests(ctx context.Context) (all []ft.PairStatus, err error) 
 func (d *Drain) announceOffGuests(ctx context.Context) error {
 	all, err := d.offGuests(ctx)
 	for _, p := range all {
-		replicaIsDrained := isOn(p.Secondary, d.hosts)
-		if err := d.announceOff(ctx, p, !replicaIsDrained); err != nil {
+		replicaMovesFirst := d.needsOtherReplica(p)
+		if err := d.announceOff(ctx, p, !replicaMovesFirst); err != nil {
 			d.Report.Say("%s cannot be moved: %v", p.Called(), err)
 			continue
 		}
 		p.Primary = p.Off
 		d.NoteEmptying(p, d.hosts)
 		d.Serving = true
-		if replicaIsDrained {
+		if replicaMovesFirst {
 			d.hasOffGuestForLater = true
 			d.Report.Say("%s moves from %s to the next host of its replica, and stays off", p.Called(), p.Off.Host)
 		}
@@ -75,7 +75,7 @@ func (d *Drain) announceOffGuests(ctx context.Context) error {
 func (d *Drain) switchOffGuests(ctx context.Context) error {
 	all, err := d.offGuests(ctx)
 	for _, p := range all {
-		if isOn(p.Secondary, d.hosts) {
+		if d.needsOtherReplica(p) {
 			continue
 		}
 		if err := d.Switchover(ctx, []ft.PairStatus{p}); ctx.Err() != nil {
