@@ -98,23 +98,24 @@ func (a *app) changeHosts(ctx context.Context, r *workflow.Runner, request wire.
 
 // previewRebalance implements "ftctl rebalance --dry-run".
 func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, preflight bool) error {
-	s, err := a.status(ctx)
-	if err != nil {
-		return err
-	}
-	guests := workflow.OutsideAllowedHosts(s)
-	if len(guests) > 0 && a.dumpFile == "" {
+	var guests []ft.PairStatus
+	if a.dumpFile == "" && a.waitForPlan {
 		cl, err := a.cluster()
 		if err != nil {
 			return err
 		}
+		s, _ := cl.Status(ctx) // If the status is unavailable, the request for a plan says why.
+		guests = workflow.OutsideAllowedHosts(s)
 		a.runner(cl).AnnounceAllowedMoves(guests)
 	}
 	const primariesLeave = false
-	if err := a.previewPlan(ctx, request, preflight, primariesLeave); err != nil || len(guests) == 0 || !a.useExitCode {
+	if err := a.previewPlan(ctx, request, preflight, primariesLeave); err != nil {
 		return err
 	}
-	return exit.Silent(exit.No)
+	if len(guests) > 0 && a.useExitCode {
+		return exit.Silent(exit.No)
+	}
+	return nil
 }
 
 // rebalance executes the plan for a request. It first switches over the guests that are outside their allowed hosts, unless the
@@ -133,7 +134,8 @@ func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanReques
 		}
 		step := *r
 		step.Report = stepsOnly{r.Report}
-		if switchErr = step.SwitchToAllowedHosts(ctx, guests, request); ctx.Err() != nil {
+		switchErr = step.SwitchToAllowedHosts(ctx, guests, request)
+		if ctx.Err() != nil {
 			return switchErr
 		}
 	}
