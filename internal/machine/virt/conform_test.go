@@ -115,7 +115,9 @@ func conform(t *testing.T, p place) {
 	t.Run("facts", func(t *testing.T) { conformFacts(t, p) })
 	t.Run("needs", func(t *testing.T) { conformNeeds(t, p) })
 	t.Run("events", func(t *testing.T) { conformEvents(t, p) })
+	t.Run("networks", func(t *testing.T) { conformNetworks(t, p) })
 	if !p.mock {
+		t.Run("common CPU", func(t *testing.T) { conformCommonCPU(t, p) })
 		t.Run("colo", func(t *testing.T) { conformProtection(t, p) })
 		t.Run("holes", func(t *testing.T) { conformHoles(t, p) })
 		t.Run("snapshots", func(t *testing.T) { conformSnapshots(t, p) })

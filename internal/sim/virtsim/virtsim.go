@@ -78,6 +78,7 @@ type Host struct {
 	stubborn      int // how many more aborts are refused
 	needs         map[string]ft.GuestNeeds
 	offer         ft.HostOffer
+	attachments   []ft.Attachment
 	noPostCopy    bool
 	postCopyTakes time.Duration
 	deleted       []string
