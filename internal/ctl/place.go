@@ -29,7 +29,8 @@ const othersShown = 3
 
 const placeLong = `Finds the best two hosts for a new guest and its replica, and lists the next-best alternatives. The
 hosts are in different fault domains, have enough free capacity, and leave the load most even. The
-command does not reserve or start anything.
+command does not reserve or start anything. If policy.reserve is "one-failure", it assumes a mirrored
+guest, whose replica shares the reserve of its host with the replicas from other fault domains.
 
 With --group, it places new members of a group instead, each on a single host. It places them so that
 as many members as the group must keep survive the loss of any one fault domain.

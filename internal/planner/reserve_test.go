@@ -171,11 +171,12 @@ func TestDrillCountsDegradedGuests(t *testing.T) {
 
 func TestWhatIfAHostIsRemoved(t *testing.T) {
 	placements := []string{"ab", "bc", "cd", "da", "ac", "bd"}
+	// The three remaining hosts survive a failure only if each can run three guests.
 	for size, want := range map[int64]bool{7: true, 5: false} {
-		s := guestsOnRacks(ft.ReserveOneFailure, []int64{size, size, size, size}, placements...)
+		s := guestsOnRacks(ft.ReserveOneFailure, []int64{7, size, size, 7}, placements...)
 		got, err := planner.Suppose(s, planner.WhatIfOptions{Remove: []string{"d"}})
 		if err != nil || got.NPlusOne != want || len(got.Homeless) > 0 || (got.Buy == nil) != want {
-			t.Errorf("hosts with %d GiB: got %+v (%v), want N+1 to be %v", size, got, err, want)
+			t.Errorf("b and c with %d GiB: got %+v (%v), want N+1 to be %v", size, got, err, want)
 		}
 	}
 }
