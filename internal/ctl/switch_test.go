@@ -80,7 +80,13 @@ func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
 			synced := ends(ft.MoveDone)
 			synced[0].Run.Plan = protects().plan
 			f.follow = streams(ends(ft.MoveDone), ends(phase), synced)
+			f.status.Pairs[0].Protection.Hosts = ft.GuestHosts{Allowed: ft.AllowedHosts{"host-a", "host-b"}, Preferred: "host-a"}
 			r := &roaming{fake: f}
+			f.status.Pairs[0].DisallowedHosts = []ft.HostID{"host-b"}
+			if got := ftctl(t.Context(), r, "switch", "web", "--yes"); got.code != exit.Refused || len(r.log) > 0 {
+				t.Errorf("to a host that is not allowed: %+v after %q; want a refusal", got, r.log)
+			}
+			f.status.Pairs[0].DisallowedHosts = nil
 			got := ftctl(t.Context(), r, "switch", "web", "--yes")
 			want := "unprotect web, migrate web to host-b for mirror, protect web"
 			if is := strings.Join(r.log, ", "); is != want || got.code != code {
@@ -88,6 +94,10 @@ func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
 			}
 			if last := f.protections[len(f.protections)-1]; last.Separation != ft.LevelPod || last.Kind != ft.MechanismMirror {
 				t.Errorf("%v: it is protected as %+v", phase, last)
+			}
+			preferred := map[ft.MovePhase]ft.HostID{ft.MoveDone: "host-b", ft.MoveFailed: "host-a"}[phase]
+			if hosts := f.protections[len(f.protections)-1].Hosts; len(hosts.AllowedHosts()) != 2 || *hosts.Preferred != preferred {
+				t.Errorf("%v: got %v and %s, want both allowed hosts and %s", phase, hosts.AllowedHosts(), *hosts.Preferred, preferred)
 			}
 		})
 	}

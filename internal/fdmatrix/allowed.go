@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 )
@@ -40,14 +39,14 @@ func (t *Table) disallowedProblem(p int) problem {
 	if t.Disallows(p, row.Primary) {
 		places = append(places, "it is on "+string(t.Snapshot.Hosts[row.Primary].Name))
 	}
-	var replicas []ft.HostID
+	var replicas []string
 	for _, h := range row.Secondaries() {
 		if t.Disallows(p, h) {
-			replicas = append(replicas, t.Snapshot.Hosts[h].Name)
+			replicas = append(replicas, string(t.Snapshot.Hosts[h].Name))
 		}
 	}
 	if len(replicas) > 0 {
-		places = append(places, "it has a "+phrase.Secondary(t.Snapshot.Pairs[p].Mechanism)+" on "+text.List(replicas))
+		places = append(places, "it has a "+phrase.Secondary(t.Snapshot.Pairs[p].Mechanism)+" on "+strings.Join(replicas, " and "))
 	}
 	const outside = "outside its allowed hosts"
 	full := strings.Join(places, " and ") + ", " + outside

@@ -32,7 +32,7 @@ func applyAllowedHosts(v *ft.View, records []ft.FailoverRecord) {
 		}
 		// A running guest is shown as degraded instead.
 		if outside := p.DisallowedHosts(hosts); p.Off != nil && len(outside) > 0 {
-			message := fmt.Sprintf("%s has a copy on %s, outside its allowed hosts; run ftctl rebalance", p.Called(), text.List(outside))
+			message := fmt.Sprintf("%s is outside its allowed hosts on %s; run ftctl rebalance", p.Called(), text.List(outside))
 			v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmRule, Pair: p.Name, Text: message})
 		}
 	}

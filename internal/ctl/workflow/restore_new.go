@@ -32,20 +32,21 @@ func (r *Runner) HostFor(ctx context.Context, job Restoration) (ft.HostID, error
 	}
 	var host ft.HostID
 	for _, avoided := range job.hostsToAvoid(status) {
-		if host, err = job.place(s, avoided, job.allowedHosts(status)); err == nil {
+		if host, err = job.place(s, avoided, job.original(status)); err == nil {
 			break
 		}
 	}
 	return host, err
 }
 
-// allowedHosts returns the restriction of the guest whose restore point is used, if the cluster still knows that guest.
-func (job Restoration) allowedHosts(s ft.Status) ft.AllowedHosts {
+// original returns the name and the allowed hosts of the guest whose restore point is used. It returns the zero value if the
+// cluster no longer knows that guest.
+func (job Restoration) original(s ft.Status) ft.GuestStatus {
 	uuid := job.Request.Source.UUID
 	if i := slices.IndexFunc(s.Deleted, func(g ft.DeletedGuest) bool { return g.UUID == uuid }); i >= 0 {
-		return s.Deleted[i].AllowedHosts
+		return ft.GuestStatus{Name: s.Deleted[i].Name, AllowedHosts: s.Deleted[i].AllowedHosts}
 	}
-	return GuestWithUUID(s, uuid).AllowedHosts
+	return GuestWithUUID(s, uuid)
 }
 
 // hostsToAvoid returns, for each attempt to place a new guest, the hosts to exclude. The first attempt excludes every host with
@@ -72,12 +73,12 @@ func (job Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
 
 // place returns the best host for a new guest, other than the avoided ones. It prefers a host for which a replica can also be
 // placed.
-func (job Restoration) place(s ft.Snapshot, avoided []ft.HostID, allowed ft.AllowedHosts) (ft.HostID, error) {
+func (job Restoration) place(s ft.Snapshot, avoided []ft.HostID, original ft.GuestStatus) (ft.HostID, error) {
 	s.Hosts = slices.Clone(s.Hosts)
 	for i, h := range s.Hosts {
 		s.Hosts[i].Cordoned = h.Cordoned || slices.Contains(avoided, h.Name)
 	}
-	found, err := planner.Place(s, job.Archived.Demand, planner.PlaceOptions{Copies: 1, AllowedHosts: allowed})
+	found, err := planner.Place(s, job.Archived.Demand, planner.PlaceOptions{Copies: 1, AllowedHosts: original.AllowedHosts})
 	switch {
 	case err != nil:
 		return "", err
@@ -87,9 +88,9 @@ func (job Restoration) place(s ft.Snapshot, avoided []ft.HostID, allowed ft.Allo
 	case len(found.Hosts) > 0 && found.Hosts[0].Rank > 0:
 		return found.Hosts[0].Host, nil
 	}
-	if len(allowed) > 0 {
-		hint := fmt.Sprintf("%s; or lift the restriction with ftctl protect %s --allowed-hosts ''", found.Remedy, text.Shell(job.Archived.Name))
-		return "", exit.New(exit.Refused, fmt.Sprintf("none of the allowed hosts of %s is open and has enough capacity", job.Archived.Name), hint)
+	if len(original.AllowedHosts) > 0 {
+		hint := fmt.Sprintf("%s; or lift the restriction with ftctl protect %s --allowed-hosts ''", found.Remedy, text.Shell(original.Name))
+		return "", exit.New(exit.Refused, fmt.Sprintf("none of the allowed hosts of %s is open and has enough capacity", original.Name), hint)
 	}
 	return "", exit.New(exit.Refused, fmt.Sprintf("no host has enough capacity for %s: %s", job.Request.Guest, found.Reason), found.Remedy)
 }

@@ -135,7 +135,7 @@ func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) s
 	if len(hosts) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("it has a copy on %s, outside its allowed hosts; run ftctl rebalance to move it", text.List(hosts))
+	return fmt.Sprintf("it is outside its allowed hosts on %s; run ftctl rebalance to move it", text.List(hosts))
 }
 
 // firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest is not

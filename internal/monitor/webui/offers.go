@@ -156,7 +156,7 @@ func destinations(s *ft.Status, g *ft.GuestStatus) []choice {
 	replicas := summary.SetOfGuest(g)
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
-		if h.Name == g.Host || !h.Open() {
+		if h.Name == g.Host || !h.Open() || !g.AllowedHosts.Permits(&h.Host) {
 			continue
 		}
 		description := string(h.Name)
