@@ -30,18 +30,38 @@ func Draw(seed uint64) List {
 	if d.random.IntN(5) == 0 {
 		d.add(withConfirm)
 	}
+	if isCrowded(seed) {
+		d.chooseReserve(seed)
+		d.drawCrowded()
+		return d.list
+	}
 	switch cluster := d.random.IntN(6); {
 	case rollsBack(seed), cluster < 4:
 		d.add(withArchive)
 	case cluster == 4:
 		d.add(withOlderLedger)
 	}
+	d.chooseReserve(seed)
 	guests := d.oneOf("g1|g1|g1 g2")
 	for guest := range strings.FieldsSeq(guests) {
 		d.add(d.fill("guest G ANY; ftctl protect G --replicas 1|1|2", guest))
 	}
+	d.addRounds(guests, d.plot(seed))
+	d.addDisaster(d.oneOf(strings.ReplaceAll(guests, " ", "|")))
+	return d.list
+}
+
+// chooseReserve appends the step that sets policy.reserve, if the scenario of a seed has one.
+func (d *generator) chooseReserve(seed uint64) {
+	if reservesForOneFailure(seed) && !d.list.has(withOlderLedger) {
+		d.add(setOneFailure)
+	}
+}
+
+// addRounds appends one choice for each round of a plot. Each is about one of the guests, whose names are separated by spaces.
+func (d *generator) addRounds(guests string, plot [][]choice) {
 	later := map[int][]string{}
-	for round, choices := range d.plot(seed) {
+	for round, choices := range plot {
 		guest := d.oneOf(strings.ReplaceAll(guests, " ", "|"))
 		now, then, found := strings.Cut(d.fill(d.choose(choices), guest), " ... ")
 		if found {
@@ -55,8 +75,6 @@ func Draw(seed uint64) List {
 			}
 		}
 	}
-	d.addDisaster(d.oneOf(strings.ReplaceAll(guests, " ", "|")))
-	return d.list
 }
 
 // addDisaster appends a disaster and the recovery from it. Half of the disasters hit a cluster that has converged first.

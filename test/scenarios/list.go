@@ -40,7 +40,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	`kill GUEST HOST`,
 	`(off|halt|cut|kill-agent|restart-agent|restart-libvirt|kill-relay|damage-logs|mend) HOST`,
 	`without (pool|bridge|memory) HOST|fill-pool HOST|regain( HOST)?`,
-	`(advice|prove) GUEST`,
+	`(advice|prove) GUEST|prove-rack HOST`,
 	`wait SECONDS`,
 	`disaster( (lose|wipe|reinstall)=HOST)+`,
 	`lose-majority HOST HOST HOST|sole-voter HOST`,

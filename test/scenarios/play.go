@@ -112,6 +112,8 @@ func (p *player) play(s Step) {
 		p.followStatus(p.guest(s[1]))
 	case "prove":
 		p.prove(p.guest(s[1]))
+	case "prove-rack":
+		p.proveRack(ft.HostID(s[1]))
 	case "wait":
 		p.sleep(seconds(s[1]))
 	case "sweep":

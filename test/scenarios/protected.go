@@ -10,8 +10,8 @@ import (
 // restartsWithin is how long a protected guest may be down after the loss of its host.
 const restartsWithin = 100 * time.Second
 
-// checkProtected checks that the replicas which the status reports as current have all writes that their guests have flushed.
-// It retries for a while, because the status may lag.
+// checkProtected checks that the replicas which the status reports as current have all writes that their guests have flushed,
+// and that protected guests have the memory to start. It retries for a while, because the status may lag.
 func (p *player) checkProtected() {
 	p.fail(p.within(noticedWithin, func() error {
 		s := p.status()
@@ -22,7 +22,7 @@ func (p *player) checkProtected() {
 				return err
 			}
 		}
-		return nil
+		return p.checkCapacity(s)
 	}))
 }
 

@@ -30,6 +30,9 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 	case Create:
 		def := qemusim.Ordinary(uuid, argument, 1, 1).In(h.KVM().GuestDir())
 		def.Demand = ft.Resources{CPU: 1, MemoryMiB: 2048, DiskGiB: 1}
+		if isLarge(argument) {
+			def.Demand.MemoryMiB = 24 << 10
+		}
 		return h.Create(def)
 	case Start:
 		return h.startGuest(ctx, uuid)
@@ -172,7 +175,7 @@ func (w *simWorld) Copies(uuid string) (all []Copy) {
 			g := d.Guest()
 			lacksImage := slices.ContainsFunc(d.Definition().Disks, func(k ft.DiskSpec) bool { return !w.hosts[name].KVM().Images[k.Image] })
 			complete := !lacksImage && (!g.IsReplica() || g.Pair.State().WasInSync())
-			all = append(all, Copy{Host: name, Active: d.QEMU != nil, Marked: g.Pair != nil, Replica: g.IsReplica(), Complete: complete, Versions: versionsOf(d)})
+			all = append(all, Copy{Host: name, Active: d.QEMU != nil, Marked: g.Pair != nil, Replica: g.IsReplica(), MemoryMiB: g.Demand.MemoryMiB, Complete: complete, Versions: versionsOf(d)})
 		}
 	}
 	return all

@@ -83,6 +83,8 @@ type Copy struct {
 	Active  bool // the domain has a QEMU process
 	Marked  bool // the domain has ftagent's metadata
 	Replica bool // the metadata says that the domain is a replica
+	// MemoryMiB is the guest's memory. It is 0 in a world whose hosts are never short of memory.
+	MemoryMiB int64
 	// Complete is true if all images exist and, for a replica, the initial copy has finished.
 	Complete bool
 	// Versions maps the file name of each image to its version. It is nil if the world cannot inspect images.
