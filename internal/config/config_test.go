@@ -95,6 +95,7 @@ func TestPackagedExamples(t *testing.T) {
 	want.Libvirt.Socket, want.Libvirt.MigrateURI = "/run/libvirt/libvirt-sock", "tcp://10.0.1.11"
 	want.Libvirt.MigrationPorts = Ports{49152, 49215}
 	want.Libvirt.SharedPaths = []string{"/srv/shared"}
+	want.Libvirt.ReplicaPool = "tank"
 	want.Migration.DowntimeMax = 300 * time.Millisecond
 	want.Migration.AutoConvergeInitial, want.Migration.AutoConvergeIncrement = 20, 10
 	want.Replication.Address = "10.0.1.11"

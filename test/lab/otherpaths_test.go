@@ -102,13 +102,13 @@ func TestHostsWithDifferentStoragePaths(t *testing.T) {
 	must(t, p.protection(realName)...)
 	g := &idleGuest{farSite: newFarSite(t, "--all"), t: t}
 	g.restart(rarePoints...)
+	g.nextPoint(realName)
 	g.awaitProtection()
 	wantPhrases(t, must(t, "status", realName), "vda on host-c is "+renamed, "vdb on host-c is "+tankDir+"/data.raw")
 
 	must(t, "resize", realName, "vda", "16MiB", "--yes")
 	g.write(0, 1, "12M 1M")
 	must(t, "verify", realName)
-	g.nextPoint(realName)
 	point, data := pointNow(t).Number, g.data()
 	g.rollBackTo(point, data)
 	g.wantOn("host-a", firstDir+"/db.qcow2", "data.raw")

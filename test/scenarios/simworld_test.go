@@ -69,6 +69,16 @@ programs = "/nonexistent/promote.d"
 programs = "/nonexistent/move.d"
 `
 
+// simPools has the storage pool of each host. A replica keeps its guest's path between host-a and host-b or host-e, finds the pool
+// by its name on host-c, and by the setting libvirt.replica_pool on host-d.
+var simPools = map[ft.HostID]ft.ImagePool{
+	"host-a": {Name: "default", Dir: "/images", Kind: ft.PoolOfFiles},
+	"host-b": {Name: "default", Dir: "/images", Kind: ft.PoolOfFiles},
+	"host-c": {Name: "default", Dir: "/tank/guests", Kind: ft.PoolOfFiles},
+	"host-d": {Name: "nvme", Dir: "/srv/nvme", Kind: ft.PoolOfFiles},
+	"host-e": {Name: "vms", Dir: "/images", Kind: ft.PoolOfFiles},
+}
+
 // copySpeed lets the copy of a guest take two seconds.
 const copySpeed = 1024
 
@@ -95,6 +105,8 @@ func newSimWorld(t *testing.T, list List, log zerolog.Logger) *simWorld {
 		must(t, err)
 		h.config, err = config.Parse(string(name), fmt.Appendf(nil, simConfig, name, i/2+1, root+"/var/lib/ftagent", h.ip, ca.File(), cert, key, list.FailoverMode()))
 		must(t, err)
+		h.KVM().Pools = []ft.ImagePool{simPools[name]}
+		h.config.Libvirt.ReplicaPool = simPools[name].Name
 		h.dialer, err = w.net.Listen(h.ip + ":0")
 		must(t, err)
 		must(t, prepareData(h.config.Cluster.DataDir, list))

@@ -142,7 +142,7 @@ func TestAReplicaGetsUEFIVariablesOfItsOwn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for guest, want := range map[string]string{taken: taken + ".ftagent-h2", "/no/such/web.fd": "/no/such/web.fd"} {
+	for guest, want := range map[string]string{taken: taken + ".ftagent-h2", "/no-such-web.fd": "/no-such-web.fd"} {
 		doc, err := c.PlaceNVRAM(t.Context(), definitionWith("<nvram>"+guest+"</nvram>", ""), "h2")
 		if err != nil || !strings.Contains(doc, "<nvram>"+want+"</nvram>") {
 			t.Errorf("%v: want the variables in %s:\n%s", err, want, doc)
