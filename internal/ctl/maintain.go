@@ -182,7 +182,10 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 		return nil, nil
 	}
 	if !m.temporaryReplicas {
-		return nil, m.showUnprotectedTimes(ctx, snapshot, singleReplicaPairs, batches)
+		exposures, err := workflow.Forecast(snapshot, singleReplicaPairs, batches)
+		workflow.MarkDegraded(exposures, shortages)
+		m.Show(func(p *ui.Page) { p.Exposures(exposures, m.lastRun(ctx), snapshot.Policy.SyncBandwidthMiB) })
+		return nil, err
 	}
 	var want wire.WantReplicas
 	var names []string
@@ -192,13 +195,6 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 	}
 	m.Say("TEMPORARY REPLICA for %s: %s", phrase.Count(len(names), "guest"), phrase.SomeOf(names))
 	return singleReplicaPairs, m.checkWithDryRun(ctx, bindRequest(round.Cluster.WantReplicas, want))
-}
-
-// showUnprotectedTimes prints how long a round leaves each guest with a single replica unprotected.
-func (m *maintain) showUnprotectedTimes(ctx context.Context, s ft.Snapshot, singleReplicaPairs []string, batches [][]ft.HostID) error {
-	all, err := workflow.Forecast(s, singleReplicaPairs, batches)
-	m.Show(func(p *ui.Page) { p.Exposures(all, m.lastRun(ctx), s.Policy.SyncBandwidthMiB) })
-	return err
 }
 
 // loadRound returns the cluster's current or last round, and the cluster's status. The round's State is nil if there has been none.

@@ -39,6 +39,7 @@ func (p *Page) Exposures(all []workflow.Exposure, last ft.Run, limit int64) {
 	var exposed []workflow.Exposure
 	var moved []string
 	var gib int64
+	label := "PROTECTED"
 	for _, e := range all {
 		// Away lists the hosts during whose maintenance the guest has no replica.
 		if len(e.UnprotectedDuring) > 0 {
@@ -47,9 +48,12 @@ func (p *Page) Exposures(all []workflow.Exposure, last ft.Run, limit int64) {
 			moved = append(moved, e.Guest)
 			gib += e.CopyGiB
 		}
+		if e.Degraded {
+			label = "REPLICATED"
+		}
 	}
 	if len(moved) > 0 {
-		p.Parf(4, "PROTECTED THROUGHOUT by copying up to %s to other hosts: %s", dataSize(1024*gib), phrase.SomeOf(moved))
+		p.Parf(4, "%s THROUGHOUT by copying up to %s to other hosts: %s", label, dataSize(1024*gib), phrase.SomeOf(moved))
 	}
 	if len(exposed) == 0 {
 		return

@@ -76,6 +76,19 @@ func degradedWithout(s ft.Snapshot, hosts []ft.HostID) (names []string) {
 	return names
 }
 
+// MarkDegraded sets Degraded in the exposures of the guests that the shortages name.
+func MarkDegraded(exposures []Exposure, shortages []Shortage) {
+	degraded := map[string]bool{}
+	for _, s := range shortages {
+		for _, name := range s.Degraded {
+			degraded[name] = true
+		}
+	}
+	for i := range exposures {
+		exposures[i].Degraded = degraded[exposures[i].Guest]
+	}
+}
+
 // WithSetsPinned returns the snapshot as a maintenance sees it, which leaves the replicas of a guest that has several in place.
 func WithSetsPinned(s ft.Snapshot) ft.Snapshot {
 	s.Pairs = slices.Clone(s.Pairs)

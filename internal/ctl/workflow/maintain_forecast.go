@@ -19,6 +19,8 @@ type Exposure struct {
 	// ResyncGiB is the total data that is resynced when the hosts in UnprotectedDuring return. It assumes the worst case, in
 	// which each resync copies all of the guest's data.
 	ResyncGiB int64
+	// Degraded is true if the guest is short of capacity for a while, although it has a replica. See MarkDegraded.
+	Degraded bool
 }
 
 // AssumedDown is the downtime per host that a forecast assumes. The real time depends on the program that the operator gives
