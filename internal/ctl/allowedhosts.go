@@ -109,7 +109,7 @@ func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, pr
 		a.runner(cl).AnnounceAllowedMoves(guests)
 	}
 	const primariesLeave = false
-	if err := a.previewPlan(ctx, request, preflight, primariesLeave); err != nil {
+	if err := a.previewPlan(ctx, request, preflight, primariesLeave, guests...); err != nil {
 		return err
 	}
 	if len(guests) > 0 && a.useExitCode {
@@ -129,9 +129,11 @@ func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanReques
 			return err
 		}
 		r.AnnounceAllowedMoves(guests)
+		yesGiven := a.Yes
 		if err := a.askToConfirm(ctx, nothingDone, "Continue?"); err != nil {
 			return err
 		}
+		a.Yes = yesGiven // The operator has not seen the plan yet, so it needs a confirmation of its own.
 		step := *r
 		step.Report = stepsOnly{r.Report}
 		switchErr = step.SwitchToAllowedHosts(ctx, guests, request)

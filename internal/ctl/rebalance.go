@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
@@ -135,12 +136,14 @@ func (a *app) checkPreflight(c *cobra.Command, preflight bool) error {
 }
 
 // previewPlan prints the plan for a request. If preflight is true, the hosts check each move. primariesLeave is true if the
-// primaries on draining hosts will be moved as well, so that they are not listed as staying.
-func (a *app) previewPlan(ctx context.Context, request wire.PlanRequest, preflight, primariesLeave bool) error {
+// primaries on draining hosts will be moved as well, so that they are not listed as staying. switched lists the
+// guests that the command will switch over to their allowed hosts.
+func (a *app) previewPlan(ctx context.Context, request wire.PlanRequest, preflight, primariesLeave bool, switched ...ft.PairStatus) error {
 	d, err := a.draftPlan(ctx, request, preflight)
 	if err != nil {
 		return err
 	}
+	d.plan = workflow.WithoutSwitchedGuests(d.plan, switched)
 	if primariesLeave {
 		d.plan.Staying = nil
 	} else if len(d.plan.Moves) == 0 {

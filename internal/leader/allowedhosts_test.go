@@ -77,6 +77,20 @@ func TestAReplicaOutsideTheAllowedHostsIsNeitherBootedNorResynced(t *testing.T) 
 	}
 }
 
+func TestAGuestAndItsCopiesAreRestoredOnlyOnAllowedHosts(t *testing.T) {
+	w := restrictedTo(t, "host-b", "host-c")
+	w.ledger.ArchiveReports.Archives = map[string]*ft.Archive{"vault": {Opened: ft.OpenedGuests{All: true}}}
+	w.state.Ledger = w.ledger
+	for host, wantRefusal := range map[ft.HostID]bool{"host-c": false, "host-e": true} {
+		r := wire.RestoreRequest{ID: "1", Do: wire.RestorePrepare, New: true, Guest: "copy", UUID: "01010101-0000-4000-8000-000000000000", Host: host}
+		r.Source.Archive, r.Source.UUID = "vault", uuidOf("web")
+		err := CheckRestore(w.now, w.state, new(w.view()), r)
+		if (err != nil) != wantRefusal || wantRefusal && !strings.Contains(err.Error(), "allowed hosts of web") {
+			t.Errorf("on %s: got %v, want a refusal: %v", host, err, wantRefusal)
+		}
+	}
+}
+
 func TestAutomaticModeMovesAReplicaToAnAllowedHost(t *testing.T) {
 	w := restrictedTo(t, "host-b", "host-d", "host-e")
 	w.with.Auto = Auto{On: true, After: time.Minute, MovesPerHour: 20}

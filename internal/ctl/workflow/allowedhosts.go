@@ -55,6 +55,20 @@ func (r *Runner) AnnounceAllowedMoves(guests []ft.PairStatus) {
 	}
 }
 
+// WithoutSwitchedGuests returns a plan for display that does not list a guest's own host as an unsolved problem if the guest will
+// be switched over afterwards.
+func WithoutSwitchedGuests(plan ft.Plan, guests []ft.PairStatus) ft.Plan {
+	willSwitch := map[string]bool{}
+	for _, p := range guests {
+		getsReplica := slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.Pair == p.Name })
+		willSwitch[p.Name] = getsReplica || allowedDestination(p) != ""
+	}
+	// The planner reports such a guest as breaking a rule that has no name.
+	isSolved := func(u ft.Problem) bool { return willSwitch[u.Pair] && u.Code == ft.ProblemRule && u.Rule == "" }
+	plan.Unresolved = slices.DeleteFunc(slices.Clone(plan.Unresolved), isSolved)
+	return plan
+}
+
 // SwitchToAllowedHosts switches the guests that OutsideAllowedHosts has returned over to allowed hosts. If one of them has no
 // replica there, it first executes the plan for request. A guest that still has none stays, and the next plan says why. If one
 // switchover fails, the other guests still move.
@@ -64,7 +78,7 @@ func (r *Runner) SwitchToAllowedHosts(ctx context.Context, guests []ft.PairStatu
 		destinations[p.Name] = allowedDestination(p)
 	}
 	if slices.ContainsFunc(guests, func(p ft.PairStatus) bool { return destinations[p.Name] == "" }) {
-		plan, err := r.moveReplicasFirst(ctx, request)
+		plan, err := r.moveReplicasFirst(ctx, guests, request)
 		if err != nil {
 			return err
 		}
@@ -92,12 +106,12 @@ func (r *Runner) SwitchToAllowedHosts(ctx context.Context, guests []ft.PairStatu
 }
 
 // moveReplicasFirst executes the plan for a request, and returns it. A plan without moves is not shown.
-func (r *Runner) moveReplicasFirst(ctx context.Context, request wire.PlanRequest) (plan ft.Plan, err error) {
+func (r *Runner) moveReplicasFirst(ctx context.Context, guests []ft.PairStatus, request wire.PlanRequest) (plan ft.Plan, err error) {
 	err = r.Replanning(ctx, func() (err error) {
 		if plan, err = r.Propose(ctx, request); err != nil || len(plan.Moves) == 0 {
 			return err
 		}
-		if err := r.Preview(ctx, plan); err != nil {
+		if err := r.Preview(ctx, WithoutSwitchedGuests(plan, guests)); err != nil {
 			return err
 		}
 		return r.Execute(ctx, plan)
