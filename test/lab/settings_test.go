@@ -16,13 +16,13 @@ import (
 // A cluster setting is still in effect after the leader's host has lost power, and when that host is the leader again.
 func TestASettingSurvivesTheLossOfTheLeader(t *testing.T) {
 	const key = "failover.mode"
+	emptyLab(t)
 	eventually(t, time.Minute, "the setting is accepted", func() error {
 		if _, errs, code := ftctl(t, "host-b", "config", "set", key, "off"); code != 0 {
 			return errors.New(errs)
 		}
 		return nil
 	})
-	t.Cleanup(func() { must(t, "config", "unset", key) })
 	lost := leaderOf(t, "host-b")
 	lab(t, "crash", string(lost))
 	wantOff := func(isLeader func(ft.HostID) bool) {
@@ -41,22 +41,16 @@ func TestASettingSurvivesTheLossOfTheLeader(t *testing.T) {
 	}
 	wantOff(func(h ft.HostID) bool { return h != lost })
 
-	lab(t, "up")
+	powerOn(t, lost)
 	lead(t, lost)
 	wantOff(func(h ft.HostID) bool { return h == lost })
 }
 
 // A cluster that was started without scheduled test boots begins them when the setting is changed.
 func TestASettingSchedulesTestBoots(t *testing.T) {
-	settled(t, "host-a")
-	w := startWriter(t, "boots", "host-b")
-	t.Cleanup(func() {
-		must(t, "config", "unset", "verify.boot_every", "verify.boot_wait")
-		must(t, "unprotect", w.name, "--yes")
-		lab(t, "virsh", "host-b", "destroy", w.name)
-		lab(t, "virsh", "host-b", "undefine", w.name)
-	})
-	w.must(t)("protect", soon(func() error { return w.protectOn("host-d") }))
+	emptyLab(t)
+	w := startWriter(t, "web", firstHost)
+	w.must(t)("protect", soon(func() error { return w.protectOn(replicaHost) }))
 	must(t, "config", "set", "verify.boot_every", "1h", "verify.boot_wait", "2s")
 	eventually(t, 2*time.Minute, "a test boot", func() error {
 		s, err := status(t, "host-a")
