@@ -250,6 +250,9 @@ func (m *Machine) finishSetup(ctx context.Context, d clusterDir, creds credentia
 		m.sayTLSCommands()
 	}
 	if replaceState {
+		if err := d.forgetClusterSettings(); err != nil {
+			return err
+		}
 		old, err := d.setAsideRaftDir(time.Now())
 		if err != nil {
 			return fmt.Errorf("the old cluster state could not be set aside: %w", err)
@@ -326,9 +329,6 @@ func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) error {
 		return err
 	}
 	m.say("%s is in the cluster of %v, at %s.", h.Name, welcome.Voters, address)
-	if err := d.forgetClusterSettings(); err != nil {
-		return err
-	}
 	// A host that joins always replaces its own cluster state.
 	if err := m.finishSetup(ctx, d, creds, h, welcome.Cluster, true); err != nil {
 		return err

@@ -24,8 +24,8 @@ func withClusterSettings(file *config.Config) *config.Config {
 	return config.OpenLive(file, statefile.Dir(file.Cluster.DataDir), zerolog.Nop()).Get()
 }
 
-// forgetClusterSettings removes the cluster settings that this host had before it joined, so that it cannot bring them into its
-// new cluster.
+// forgetClusterSettings removes the cluster settings that this host had as a standalone host, so that it cannot bring them into
+// its new cluster.
 func (d clusterDir) forgetClusterSettings() error {
 	c, err := d.readConfig()
 	if err != nil {
