@@ -41,6 +41,12 @@ func TestParseDomain(t *testing.T) {
 			},
 			pairXML: pairXML{pair: &ft.PairMetadata{Name: "vm-1", Role: ft.RoleSecondary, Separation: ft.LevelPod, Pinned: true}},
 			uplinks: []string{"br0", "virbr0"}, loadedDrives: []string{"sdd", "fda"},
+			attachments: []attachment{
+				{Attachment: ft.Attachment{Name: "the bridge br0", Bridge: "br0"}},
+				{Attachment: ft.Attachment{Name: "the network default", Bridge: "virbr0"}},
+				{Attachment: ft.Attachment{Name: "the user-mode network", IsLocal: true}},
+			},
+			macs: []string{"52:54:00:00:00:01"},
 		}},
 		{file: "plain.xml", want: domain{uuid: "92eb5ffe-e6ae-4fec-8ad7-1c777531578f", name: "builder", cpu: 4, memoryMiB: 2048}},
 		{
@@ -69,7 +75,7 @@ func TestParseDomain(t *testing.T) {
 			if text != tt.mark {
 				t.Errorf("metadata: got %s\nwant %s", text, tt.mark)
 			}
-			if diff := cmp.Diff(tt.want, got, cmp.AllowUnexported(domain{}, writableDisk{}, pairXML{})); diff != "" {
+			if diff := cmp.Diff(tt.want, got, cmp.AllowUnexported(domain{}, attachment{}, writableDisk{}, pairXML{})); diff != "" {
 				t.Errorf("-want +got:\n%s", diff)
 			}
 		})
