@@ -14,6 +14,7 @@ func initialSettings() []config.Edit {
 		{Key: "protect.kind", Value: config.Text("mirror")},
 		{Key: "failover.mode", Value: config.Text("auto")},
 		{Key: "policy.reserve", Value: config.Text("one-failure")},
+		{Key: "protect.keep_stale", Value: config.Text("72h")},
 		{Key: "verify.every", Value: config.Text("7d")},
 		{Key: "verify.windows", Value: config.List([]string{"* 1-4 * * *"})},
 	}

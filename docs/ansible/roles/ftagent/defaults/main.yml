@@ -1,6 +1,6 @@
 ftagent_files: "files/{{ inventory_hostname }}"
 ftagent_join: []
-ftagent_reserve_one_failure: true # sets policy.reserve; use false while hosts run version 0.6, or may be rolled back to it
+ftagent_new_defaults: true # sets policy.reserve and protect.keep_stale as for a new cluster; use false while hosts run version 0.6, or may be rolled back to it
 ftagent_qemu_group: libvirt-qemu # on RHEL and Fedora: qemu
 
 # Removing an entry from these lists does not change the cluster. Use ftctl unprotect or ftctl rule remove instead.
