@@ -89,8 +89,6 @@ type DrillResult struct {
 	// A loss of two hosts or fault domains that the replicas of a guest would survive, but the voters would not. Left out if
 	// there is none.
 	VoterRisk string `json:"voter_risk,omitempty"`
-
-	restarts int // the number of mirrored guests that start from a replica
 }
 
 // DrillGroup is a group of which too few members are left.
@@ -359,7 +357,6 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 		if line.Loses == LossPrimary && !d.missingToStart(p, c.primaryHost[p]).IsZero() {
 			out.Summary.OverCPU++
 		}
-		out.restarts += boolToInt(line.Loses == LossPrimary && c.isMirrored(p))
 		if from := c.table.Rows[p].Primary; from >= 0 && c.down[from] {
 			d.countFailover(p, c.primaryHost[p], c.others[p])
 		}

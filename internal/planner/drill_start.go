@@ -122,7 +122,8 @@ func (d *drill) countShortOfReserve(pairs []int) int {
 	return len(short)
 }
 
-// discountUnstarted corrects Outage and Starts, which come from the status, for the guests that have no capacity to start.
+// discountUnstarted corrects Outage and Starts, which come from the status, for the guests that have no memory to start. The
+// status knows only of those that are short after a single failure.
 func (d *DrillResult) discountUnstarted() {
 	if d.Summary.LostCapacity == 0 {
 		return
@@ -131,8 +132,8 @@ func (d *DrillResult) discountUnstarted() {
 		return slices.ContainsFunc(d.Pairs, func(p DrillPair) bool { return p.Pair == s.Pair && p.Loses == LossCapacity })
 	})
 	o := d.Outage
-	unstarted := max(0, o.StartAgain-d.restarts)
+	unstarted := min(o.StartAgain, max(0, d.Summary.LostCapacity-o.NoMemory))
 	o.StartAgain -= unstarted
-	o.Down += unstarted
+	o.NoMemory += unstarted
 	o.Confirm = min(o.Confirm, o.StartAgain)
 }

@@ -17,8 +17,10 @@ func (w *world) evenOutMemory(o Options) *ft.MemoryUse {
 	if o.Even <= 0 {
 		return nil
 	}
-	use := &ft.MemoryUse{Bound: o.Even, Before: w.memorySpread()}
-	s := w.snapshot()
+	o.reserves = nil
+	before := w.inFull(o)
+	use := &ft.MemoryUse{Bound: o.Even, Before: before.memorySpread()}
+	s := before.snapshot()
 	s.Policy.Weights = ft.Weights{Memory: 1}
 	trial := newLevelling(newWorld(fdmatrix.Build(s), o))
 	var made []hop
@@ -35,9 +37,12 @@ func (w *world) evenOutMemory(o Options) *ft.MemoryUse {
 	}
 	first, used := len(w.hops), make([]float64, len(w.free))
 	for h := range used {
-		used[h] = 100 * w.memoryUsed(h)
+		used[h] = 100 * before.memoryUsed(h)
 	}
 	for _, h := range trial.world.dropUnneeded(made, max(o.Even, trial.world.memorySpread())) {
+		if !w.fits(h.pair, h.to) { // A projection may have a little less capacity, because of the overhead of replicas.
+			break
+		}
 		w.round = max(w.round, 1)
 		w.addHop(h.pair, h.to, ft.KindMove, -1, because(w.snap.Pairs[h.pair].Name, "evens out the use of memory: %.0f %% on %s, %.0f %% on %s",
 			used[h.from], w.snap.Hosts[h.from].Name, used[h.to], w.snap.Hosts[h.to].Name))
@@ -46,7 +51,7 @@ func (w *world) evenOutMemory(o Options) *ft.MemoryUse {
 		w.mergeRepeatedHops(first)
 		w.setKinds(w.hops)
 	}
-	use.After = w.memorySpread()
+	use.After = w.inFull(o).memorySpread()
 	return use
 }
 

@@ -177,17 +177,17 @@ func (x *explainer) explanation() Explanation {
 			e.Moves = append(e.Moves, x.explainMove(i, e.Hosts))
 		}
 	}
-	if e.Problem == nil && len(x.plan.Moves) == 0 {
-		e.Problem = x.shortage()
+	if e.Problem == nil {
+		e.Problem = x.shortageIn(Apply(x.snapshot, *x.plan))
 	}
 	e.Outcome, e.Now = x.outcome(&e)
 	return e
 }
 
-// shortage returns the problem that the guest could not start after a failure, or nil if it could. Plans do not list that problem
-// with "each-replica", or during a drain.
-func (x *explainer) shortage() *ft.Problem {
-	for _, s := range reserve.Of(x.snapshot).Shortages() {
+// shortageIn returns the problem that the guest could not start after a failure of the given cluster, or nil if it could. Plans do
+// not list that problem with "each-replica", or during a drain.
+func (x *explainer) shortageIn(cluster ft.Snapshot) *ft.Problem {
+	for _, s := range reserve.Of(cluster).Shortages() {
 		if s.Pair == x.snapshot.Pairs[x.pair].Name {
 			return new(shortageProblem(s))
 		}
@@ -210,6 +210,9 @@ func (x *explainer) outcome(e *Explanation) (Outcome, string) {
 		if s.Pair == e.Pair {
 			return OutcomeFine, fmt.Sprintf("its replica can stay; the guest is on %s, which is draining: %s", s.Host, s.Remedy)
 		}
+	}
+	if short := x.shortageIn(x.snapshot); short != nil {
+		return OutcomeFine, short.Reason + ", until the plan has moved other replicas"
 	}
 	if x.world.snap.Pairs[x.pair].Pinned {
 		return OutcomeFine, "it is placed correctly, and it is pinned"

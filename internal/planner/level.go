@@ -28,13 +28,14 @@ func (w *world) levelOutLoad(o Options) {
 		return
 	}
 	first := len(w.hops)
-	then := newWorld(fdmatrix.Build(w.snapshot()), o)
+	o.reserves = nil
+	then := newWorld(fdmatrix.Build(w.inFull(o).snapshot()), o)
 	l := newLevelling(then)
 	part := min(1, levelHosts/float64(max(1, len(l.order))))
 	for range levelMoves * len(w.free) {
 		now := l.total()
 		p, to, gain := l.best(max(minGain, o.LevelGain*part*now))
-		if p < 0 {
+		if p < 0 || !w.fits(p, to) { // A projection may have a little less capacity, because of the overhead of replicas.
 			break
 		}
 		l.move(p, to)
@@ -140,9 +141,7 @@ func (l *levelling) scan(threshold float64) (pair, to int, gain float64) {
 			if relief <= threshold {
 				continue
 			}
-			h := l.ranking.best(&x, from, func(h int) bool {
-				return l.world.suits(p, h) && l.world.rules.forbids(p, h) == "" && l.world.reserves.fits(p, h)
-			})
+			h := l.ranking.best(&x, from, func(h int) bool { return l.world.suits(p, h) && l.world.rules.forbids(p, h) == "" })
 			if h < 0 {
 				continue
 			}
@@ -167,9 +166,6 @@ func (l *levelling) scan(threshold float64) (pair, to int, gain float64) {
 func (l *levelling) move(p, to int) {
 	from, x := l.world.secondaryHost[p], loadOf(l.world.need[p])
 	l.world.put(p, to)
-	if r := l.world.reserves; r != nil {
-		r.put(p, to)
-	}
 	l.give(from, &x)
 	l.take(to, &x)
 	at, _ := slices.BinarySearch(l.pairsOn[from], p)

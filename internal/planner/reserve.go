@@ -178,6 +178,26 @@ func (w *world) demand(p int) ft.Resources {
 	return w.reserves.pairs[p].Demand
 }
 
+// inFull returns the cluster after the hops so far with every replica counted as its running guest, which is how the load is
+// evened out. Free amounts may be negative. A secondary that fits on a host there also keeps that host's reserve. inFull returns w
+// itself if that is not a projection.
+func (w *world) inFull(o Options) *world {
+	r := w.reserves
+	if r == nil {
+		return w
+	}
+	r.follow(w.secondaryHost)
+	s := w.snapshot()
+	for h := range s.Hosts {
+		s.Hosts[h].Free = withCompute(s.Hosts[h].Free, r.Hosts[h].FreeIfAllStart())
+	}
+	for p := range s.Pairs {
+		s.Pairs[p].Demand = r.pairs[p].Demand
+	}
+	o.reserves = nil
+	return newWorld(fdmatrix.Build(s), o)
+}
+
 // withUsed returns the snapshot with ft.Host.Used set on all hosts, if their replicas share a reserve. Free is then often zero,
 // so that the use could not be calculated from it after a change. The caller may modify the hosts of the result.
 func withUsed(s ft.Snapshot) ft.Snapshot {

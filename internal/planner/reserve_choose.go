@@ -24,7 +24,8 @@ type rating struct {
 
 // rate rates host h for a secondary of a pair whose guest runs on the host from.
 func (r *reserves) rate(pair *ft.Pair, from *reserve.Host, h int) rating {
-	trial, spare, demand := r.Hosts[h].Try(pair, from), r.Hosts[h].Spare(), pair.Demand.Compute()
+	trial := r.Hosts[h].Try(pair, from)
+	spare, demand := r.Hosts[h].Spare(), pair.Demand.Compute()
 	x := rating{host: h, fits: trial.Missing.IsZero()}
 	count := func(demand, spare, left int64) {
 		if demand > 0 {

@@ -57,7 +57,10 @@ func (w *world) redirectHops() {
 	slices.SortFunc(open, func(a, b *hop) int { return r.placementOrder(a.pair, b.pair) })
 	for _, x := range open {
 		p := x.pair
-		may := func(h int) bool { return h == x.to || h != x.from && w.suits(p, h) && w.need[p].Fits(sure[h]) }
+		may := func(h int) bool {
+			isAlternative := h != x.from && w.suits(p, h) && w.need[p].Fits(sure[h])
+			return h == x.to || isAlternative
+		}
 		to := r.bestFitting(&r.pairs[p], r.source(p), may)
 		if to < 0 {
 			to = r.leastShort(p, may)
@@ -160,7 +163,8 @@ func (x *repair) run() {
 // the moves that were needed for that, because each move copies disks.
 func (x *repair) relieve(h int) bool {
 	host := &x.reserves.Hosts[h]
-	first, needed, fewest := len(x.hops), len(x.hops), len(host.Shortages())
+	first := len(x.hops)
+	needed, fewest := first, len(host.Shortages())
 	for fewest > 0 {
 		burdens := x.burdens(h)
 		if !slices.ContainsFunc(burdens, x.moveAway) && !slices.ContainsFunc(burdens, x.exchange) {

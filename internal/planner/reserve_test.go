@@ -181,6 +181,15 @@ func TestWhatIfAHostIsRemoved(t *testing.T) {
 	}
 }
 
+func TestEveningOutMovesReplicasToAnEmptyHost(t *testing.T) {
+	s := guestsOnRacks(ft.ReserveOneFailure, []int64{16, 16, 16}, "ab", "ab", "ab", "ba", "ba", "ba")
+	for _, o := range []planner.Options{{Even: 0.2}, {LevelGain: planner.DefaultLevelGain}} {
+		if _, moves, short := plannedWithReserve(t, s, o); strings.Count(moves, "-> c") != 4 || short != "" {
+			t.Errorf("%+v: got the moves %q and the shortages %q, want four replicas on c", o, moves, short)
+		}
+	}
+}
+
 func TestEveningOutKeepsTheReserve(t *testing.T) {
 	// If vm1 or vm2 ran on b, then b could no longer start vm3 after the loss of c.
 	s := guestsOnRacks(ft.ReserveOneFailure, []int64{8, 8, 8}, "ab", "ab", "cb", "ac")

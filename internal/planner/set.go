@@ -142,9 +142,12 @@ func (w *world) confine(p int, settle bool, l *domainViews) {
 		limit = min(limit, currentCloseness)
 	}
 	fit := make([]byte, len(w.free))
+	movesFarther := currentCloseness > limit
 	for h := range fit {
-		movesFarther := currentCloseness > limit
-		if r.closeness(h) <= limit && r.admits(h) && (!movesFarther || affordable(h)) {
+		if movesFarther && !affordable(h) {
+			continue
+		}
+		if r.closeness(h) <= limit && r.admits(h) {
 			fit[h] = hostFit
 		}
 	}

@@ -78,7 +78,10 @@ func (h *Host) IsBurdenedBy(p *ft.Pair) bool {
 		return !h.covers(h.toStartWorst)
 	}
 	i := h.replicaOf(p)
-	return i >= 0 && slices.ContainsFunc(h.loads, func(x load) bool {
+	if i < 0 {
+		return false
+	}
+	return slices.ContainsFunc(h.loads, func(x load) bool {
 		f, sends := h.failureOf(x.label, h.replicas[i].from)
 		return sends && f == x.failure && !h.covers(x.need)
 	})
