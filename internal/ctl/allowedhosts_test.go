@@ -19,7 +19,7 @@ func TestProtectSendsOnlyTheHostsThatWereGiven(t *testing.T) {
 	} {
 		inTime(t, func(t *testing.T) {
 			f := protects()
-			if got := ftctl(t.Context(), f, append(command, "--dry-run")...); got.code != 0 {
+			if got := ftctl(t.Context(), f, append(command, "--to", "host-b", "--dry-run")...); got.code != 0 {
 				t.Fatalf("%q: %+v", command, got)
 			}
 			if got, err := json.Marshal(f.protections[0].Hosts); err != nil || string(got) != want {

@@ -45,6 +45,7 @@ func (p *player) disaster(words []string) {
 		p.repair(p.outages[0].host)
 	}
 	p.regain()
+	p.liftRestrictions()
 	for _, g := range p.living() {
 		g.runs.request(false, false)
 	}

@@ -9,7 +9,7 @@ import (
 // mustWork reports whether nothing could justify a refusal of the command. It returns true only for commands without flags, in
 // a calm cluster.
 func (p *player) mustWork(args Step) bool {
-	if len(args) != 2 || !p.calm() || len(p.missingResource) > 0 || time.Since(p.switchInterruptedAt) < noticedWithin {
+	if len(args) != 2 || !p.calm() || len(p.missingResource) > 0 || p.isSwitchPending() {
 		return false
 	}
 	g := p.guest(args[1])
@@ -34,6 +34,9 @@ func (p *player) mustWork(args Step) bool {
 	}
 	return false
 }
+
+// isSwitchPending reports whether the switchover of an interrupted ftctl switch may still be in progress.
+func (p *player) isSwitchPending() bool { return time.Since(p.switchInterruptedAt) < noticedWithin }
 
 // surelyRuns reports whether the status shows g as running, and g really has a process that has just accessed its disks.
 func (p *player) surelyRuns(g *guest, status ft.GuestStatus) bool {

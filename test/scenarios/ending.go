@@ -46,6 +46,7 @@ func (p *player) converge() {
 	p.join()
 	p.until(noticedWithin, p.calm)
 	p.liftControls()
+	p.liftRestrictions()
 	p.dissolve()
 	p.until(restartsWithin, func() bool { return !slices.ContainsFunc(p.guests, p.isReturning) })
 	for _, g := range p.living() {

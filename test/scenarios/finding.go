@@ -21,6 +21,7 @@ const (
 	Advice       Check = "advice helps"
 	Lossless     Check = "advice that loses data comes last, and says how much"
 	DeadEnd      Check = "advice recovers a guest with the newest surviving data"
+	Allowed      Check = "a guest keeps to its allowed hosts, and keeps its preferred host"
 	Expectation  Check = "a command does what is expected"
 )
 

@@ -25,6 +25,7 @@ type guest struct {
 	runs     desiredState[bool]
 	replicas desiredState[int]
 	exempt   desiredState[bool] // whether the guest is exempt from standing rules
+	hosts    hostsModel
 
 	// flushed maps the file name of each of the guest's images to the last version that the guest has flushed.
 	flushed map[string]uint64
@@ -109,6 +110,7 @@ func (g *guest) isIntactIn(c Copy) bool {
 
 // begins updates the model with the effects that a command for this guest may have as soon as it starts.
 func (g *guest) begins(args Step) {
+	g.hosts.begins(args)
 	switch args[0] {
 	case "start", "failover":
 		g.runs.request(false, true)
@@ -134,6 +136,7 @@ func (g *guest) ended(c *command) {
 	if c.Code == exit.Usage {
 		return
 	}
+	g.hosts.ended(c)
 	sure := c.Code == exit.Done && !c.overlapped && !c.args.has("--all")
 	switch c.args[0] {
 	case "protect":
