@@ -104,6 +104,12 @@ func (s *Sim) checkAligned(before, after ledger.Ledger) {
 	before.Leader = after.Leader
 	before.Term = after.Term
 	before.New = after.New
+	for i := range before.FailoverRecords { // from this version on, a guest prefers its current host unless it prefers another
+		r := &before.FailoverRecords[i]
+		if after.Version >= ft.LedgerSettings && !r.Replicated && r.Hosts.Preferred == "" {
+			r.Hosts.Preferred = r.Host
+		}
+	}
 	if !reflect.DeepEqual(before, after) {
 		s.fail(checkLedger, "what was in the ledger is lost: voters %v, then %v; %d notices, then %d", before.Voters, after.Voters, len(before.Notified), len(after.Notified))
 	}
