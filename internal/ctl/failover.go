@@ -208,7 +208,8 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 			if t.SkipReason == "" {
 				p.Linef("%s is running on %s", t.Name, t.To)
 			} else {
-				p.Linef("%s was not failed over: %s", t.Name, t.SkipReason)
+				reason := strings.TrimPrefix(t.SkipReason, t.Name+" was not failed over; ") // The leader's refusal begins with these words.
+				p.Linef("%s was not failed over: %s", t.Name, reason)
 			}
 		}
 		p.Linef("%d of %s failed over; ftctl status shows when they are protected again", countAccepted(), phrase.Count(len(all), "guest"))
