@@ -164,7 +164,7 @@ type Policy struct {
 	Attempts, Replan int
 }
 
-// Auto is the [auto] table. It holds the limits of policy.mode = "auto" and the thresholds of the mass-failure brake.
+// Auto is the [auto] table. It holds the limits of policy.mode = "auto", the automatic failback, and the thresholds of the mass-failure brake.
 type Auto struct {
 	After        time.Duration
 	MovesPerHour int
@@ -174,6 +174,8 @@ type Auto struct {
 	BrakeWithin  time.Duration
 	// Even is how much memory utilization may differ between hosts, as a fraction. Zero means no limit.
 	Even float64 `json:",omitempty"` // omitted when 0, because older agents do not know it
+	// Failback is how long a host must be healthy before its guests return to it automatically. Zero means that they do not.
+	Failback time.Duration `json:",omitempty"` // omitted when 0, because older agents do not know it
 }
 
 // Verify is the [verify] table, which schedules the comparison of mirrored guests with their replicas, and test boots.

@@ -179,9 +179,10 @@ func (c *Config) keys() []key {
 
 		{"auto.after", "How long a guest's placement must be non-compliant before the automatic mode corrects it", duration(&c.Auto.After, "m", 0, 30*24*time.Hour)},
 		{"auto.moves_per_hour", "Maximum number of moves per hour, including moves that operators started. Automatic plans wait when the limit is reached", integer(&c.Auto.MovesPerHour, 1, 10000)},
-		{"auto.windows", "Time windows in which automatic plans may start, each as five cron fields (minute, hour, day, month, weekday). An empty list means at any time", windows(&c.Auto.Windows)},
+		{"auto.windows", "Time windows in which automatic plans and the steps of automatic failbacks may start, each as five cron fields (minute, hour, day, month, weekday). An empty list means at any time", windows(&c.Auto.Windows)},
 		{"auto.cooldown", "How long the automatic mode leaves a guest alone after a move of its replica, even if the move failed", duration(&c.Auto.Cooldown, "h", 0, 30*24*time.Hour)},
 		{"auto.even", "Balance the hosts when their memory utilization differs by more than this fraction, such as 0.2, and there is nothing else to do. 0 disables balancing", number(&c.Auto.Even, 0, 1)},
+		{"auto.failback", "How long a host must be healthy before the guests that prefer it return to it automatically. This does not depend on `policy.mode`. 0s leaves it to `ftctl failback`", duration(&c.Auto.Failback, "m", 0, 30*24*time.Hour)},
 		{"auto.brake_share", "Threshold of the mass-failure brake. If more than this fraction of the hosts, and at least two hosts, are lost at once, automatic plans stop and running plans pause for a while", number(&c.Auto.BrakeShare, 0.01, 1)},
 		{"auto.brake_within", "Period within which host losses count as simultaneous for the mass-failure brake", duration(&c.Auto.BrakeWithin, "s", time.Second, time.Hour)},
 

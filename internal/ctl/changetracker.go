@@ -132,6 +132,11 @@ func (t changeTracker) StartFailover(ctx context.Context, r wire.FailoverRequest
 	return answer, t.countChange(ctx, true, err)
 }
 
+func (t changeTracker) Failback(ctx context.Context, r wire.FailbackRequest) (wire.FailbackPlan, error) {
+	answer, err := t.Cluster.Failback(ctx, r)
+	return answer, t.countChange(ctx, len(answer.Moves) > 0, err)
+}
+
 func (t changeTracker) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error) {
 	answer, err := t.Cluster.Resize(ctx, r)
 	return answer, t.countChange(ctx, true, err)

@@ -197,7 +197,7 @@ func (a *app) addCommands(root *cobra.Command) {
 	add("Show the cluster's state", a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.eventsCommand(), a.webCommand())
 	add("Protect guests", a.protectCommand(), a.unprotectCommand(), a.drillCommand())
 	add("Work with a guest", a.startCommand(), a.stopCommand(), a.rebootCommand(), a.consoleCommand(), a.switchCommand(), a.resizeCommand())
-	add("Recover a guest", a.failoverCommand(), a.pointsCommand(), a.restoreCommand())
+	add("Recover a guest", a.failoverCommand(), a.failbackCommand(), a.pointsCommand(), a.restoreCommand())
 	add("Maintain hosts", a.drainCommand(), a.maintainCommand(), a.doctorCommand())
 
 	add("Advanced, for guests and their copies", a.autostartCommand(), a.discardCommand(), a.ruleCommand(), a.suspendMirrorCommand(),

@@ -174,6 +174,10 @@ func (f *fake) ChangeArchive(context.Context, wire.ArchiveChange) (wire.ArchiveC
 	return wire.ArchiveChangeResponse{}, nil
 }
 
+func (f *fake) Failback(context.Context, wire.FailbackRequest) (wire.FailbackPlan, error) {
+	return wire.FailbackPlan{}, f.err
+}
+
 func (f *fake) Discard(context.Context, wire.DiscardRequest) (ft.StaleCopy, error) {
 	return ft.StaleCopy{}, f.err
 }

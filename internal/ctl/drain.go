@@ -33,7 +33,8 @@ drain only has to wait, for example for another plan, it is postponed. The exit 
 but the hosts are closed, and the leader moves the replicas as soon as it can. "ftctl status" shows
 what remains, and when the hosts can be powered off.
 
---abort reopens the hosts and cancels the drain's plan. Running migrations finish.`
+--abort reopens the hosts and cancels the drain's plan. Running migrations finish. To return the
+guests afterwards, run "ftctl failback --all HOST".`
 
 func (a *app) drainCommand() *cobra.Command {
 	var preflight, primaries, abort, abortRunning bool

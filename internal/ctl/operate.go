@@ -123,7 +123,9 @@ rebalance".
 With ID, the command takes effect only if that plan is the running or the most recent one.
 
 If no plan is running, the command cancels all switchovers. --switchover cancels only the switchover
-of one guest. The guest stays where it is and runs at full speed, and its replica is resynced.`,
+of one guest. The guest stays where it is and runs at full speed, and its replica is resynced.
+
+The command also cancels all failbacks, or with --switchover only the failback of that guest.`,
 		Example: "  ftctl cancel\n  ftctl cancel --abort-running --reason \"the network is slow\"",
 		Args:    maybeArg,
 	}

@@ -22,7 +22,7 @@ var otherNames = map[string][]string{
 	"protect":      {"add", "enable", "mirror", "replicate", "resync", "sync"},
 	"unprotect":    {"remove", "rm", "delete", "disable"},
 	"discard":      {"prune", "purge", "cleanup"},
-	"switch":       {"migrate", "move", "mv", "relocate", "switchover", "failback"},
+	"switch":       {"migrate", "move", "mv", "relocate", "switchover"},
 	"failover":     {"promote", "takeover"},
 	"stop":         {"shutdown", "destroy", "poweroff"},
 	"reboot":       {"restart", "reset"},

@@ -44,7 +44,7 @@ the pair gets a new secondary.
 A member of a group stays where it is if its application refuses the move, for example because the
 member is the application's leader. The switchover is then retried up to two times.
 
-The destination becomes the guest's preferred host.
+The destination becomes the guest's preferred host, to which "ftctl failback" returns it.
 
 Plans move only replicas. To move all guests off a host, use "ftctl drain --primaries".`
 

@@ -68,6 +68,11 @@ type FailoverRecord struct {
 	Start StartOrder `json:"start,omitzero"`
 	// Hosts names the guest's allowed hosts and its preferred host. Omitted until the cluster's upgrade is finished.
 	Hosts GuestHosts `json:"hosts,omitzero"`
+	// Failback is the latest request to return the guest to its preferred host. Omitted if there was none.
+	Failback Failback `json:"failback,omitzero"`
+	// FailedOn is the guest's preferred host if the guest's disk or start has failed there, and the guest has not been there since.
+	// The guest does not return there automatically. Omitted otherwise.
+	FailedOn HostID `json:"failed_on,omitempty"`
 	// StoppedWithAll is true if `ftctl stop --all` stopped the guest and it has not been started since. Voters with older
 	// agents do not store this field.
 	StoppedWithAll bool `json:"stopped_with_all,omitempty"`

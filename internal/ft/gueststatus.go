@@ -22,6 +22,11 @@ type GuestStatus struct {
 	// PreferredHost is where the guest should normally run. Omitted unless the guest is mirrored or a COLO pair, and the
 	// cluster's upgrade is finished.
 	PreferredHost HostID `json:"preferred_host,omitempty"`
+	// Failback is the latest request to return the guest to its preferred host. Omitted if there was none.
+	Failback Failback `json:"failback,omitzero"`
+	// FailbackDetail is what an open failback is doing, or why `auto.failback` does not return the guest now, in a sentence.
+	// Omitted if the guest is only waiting for its turn, or if no failback is expected.
+	FailbackDetail string `json:"failback_detail,omitempty"`
 	// AllowedHosts lists the hosts and labels to which the guest and its replicas are restricted. Omitted if all hosts are allowed.
 	AllowedHosts AllowedHosts `json:"allowed_hosts,omitempty"`
 	// Method is how QEMU mirrors the guest's writes: `quorum`, or `job` where the quorum driver is not allowed. Omitted if

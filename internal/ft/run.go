@@ -23,6 +23,8 @@ type Run struct {
 	Drain  []string  `json:"drain,omitempty"`  // the hosts and fault domains that the plan was asked to drain
 	Moves  []MoveRun `json:"moves"`            // the state of each move, in the plan's order
 	Cancel *Cancel   `json:"cancel,omitempty"` // who cancelled the run, if it was cancelled
+	// Failback is true if the leader started the run to move replicas to their guests' preferred hosts.
+	Failback bool `json:"failback,omitempty"`
 	// `done`: every move was made; `partly`: some moves failed or were skipped; `cancelled`: an operator ended the run.
 	Outcome RunOutcome `json:"outcome"`
 	Started time.Time  `json:"started,omitzero"` // when the run began, by the leader's clock

@@ -134,6 +134,8 @@ type AutoStatus struct {
 	Mode string `json:"mode"` // `manual` or `auto` (policy.mode)
 	// Held is why no automatic plan starts, such as "3 of 12 hosts lost in 20s (rack fd3)". Omitted if nothing prevents it.
 	Held string `json:"held,omitempty"`
+	// FailbackS is the setting `auto.failback`, in seconds. Omitted if guests do not return to their preferred hosts automatically.
+	FailbackS float64 `json:"failback_s,omitempty"`
 }
 
 // KeyStatus is how the pairs are placed with respect to another label, such as power.

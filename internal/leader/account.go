@@ -138,6 +138,8 @@ func (c *statusBuilder) recordReplication() {
 	c.guestStatus.ReplicaImages = c.replicaImages()
 	c.guestStatus.Verified = pair.Verified()
 	c.guestStatus.PreferredHost = c.assessment.record.Hosts.Preferred
+	c.guestStatus.Failback = c.assessment.record.Failback
+	c.guestStatus.FailbackDetail = state.Failbacks[pair.Name].Detail
 	c.guestStatus.AllowedHosts = c.assessment.record.Hosts.Allowed
 	c.guestStatus.LagS = max(health.DisconnectedFor, health.Checkpoint).Round(time.Millisecond).Seconds()
 }

@@ -39,6 +39,9 @@ type Auto struct {
 	Cooldown time.Duration
 	// Even is how much the used share of memory may differ between hosts, from 0 to 1. Zero means no limit.
 	Even float64
+	// Failback is how long a host must be healthy before the guests that prefer it return. It applies even if On is false. Zero
+	// means that guests do not return automatically.
+	Failback time.Duration
 }
 
 // Brake configures the mass-failure brake: how many hosts must be lost within what time for the leader to suspect the network

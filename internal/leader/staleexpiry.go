@@ -8,7 +8,7 @@ import "time"
 // isSafeToDelete reports whether a stale copy is known to hold no acknowledged write that its guest is missing, and no snapshot.
 // A copy on a failed disk is never safe, because that copy keeps the guest's replicas off the disk until it is repaired.
 func (d *decision) isSafeToDelete(s staleCopy, outcome disposal) bool {
-	if outcome.isDueForRemoval() || outcome == awaitExpiry {
+	if outcome.isDueForRemoval() || outcome == awaitExpiry || outcome == awaitFailback {
 		return true
 	}
 	if s.metadata().LocalDiskFailure != "" {
@@ -29,6 +29,8 @@ func (d *decision) disposalOfRedundant(s staleCopy) disposal {
 	switch {
 	case expiry.IsZero():
 		return keepRedundant
+	case d.failbackIsPending(s.ownership.Pair): // The failback reuses old images, and would otherwise have to copy everything.
+		return awaitFailback
 	case d.now.Before(expiry), !d.isReplaced(s):
 		return awaitExpiry
 	}

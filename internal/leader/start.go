@@ -123,8 +123,13 @@ func (d *decision) withinLimits(m ft.Move) bool {
 	if d.isCatchUp(m) {
 		return d.hasCatchUpSlot(m)
 	}
+	return d.fitsBeside(d.openMoves, m) && !d.tooManyUnprotected(m)
+}
+
+// fitsBeside reports whether a move stays within policy.limits if it runs at the same time as the given moves.
+func (d *decision) fitsBeside(underWay []ft.Move, m ft.Move) bool {
 	limits, level := d.view.Snapshot.Policy.Limits, d.view.Snapshot.Policy.Separation
-	if len(d.openMoves) >= limits.Cluster {
+	if len(underWay) >= limits.Cluster {
 		return false // checked first, without any look-up, because most moves of a long plan wait here
 	}
 	var hostOut, hostIn, domainOut, domainIn int
@@ -135,7 +140,7 @@ func (d *decision) withinLimits(m ft.Move) bool {
 		return m.From
 	}
 	domainOfHost := func(h ft.HostID) ft.Domain { return domainOf(d.view, h, level) }
-	for _, o := range d.openMoves {
+	for _, o := range underWay {
 		hostOut += oneIf(sourceOf(o) == sourceOf(m))
 		hostIn += oneIf(o.To == m.To && m.To != "")
 		domainOut += oneIf(domainOfHost(sourceOf(o)) == domainOfHost(sourceOf(m)))
@@ -143,7 +148,7 @@ func (d *decision) withinLimits(m ft.Move) bool {
 	}
 	sourceIsFree := hostOut < limits.HostOut && (limits.DomainOut == nil || domainOut < *limits.DomainOut)
 	destIsFree := hostIn < limits.HostIn && (limits.DomainIn == nil || domainIn < *limits.DomainIn)
-	return !d.tooManyUnprotected(m) && sourceIsFree && destIsFree
+	return sourceIsFree && destIsFree
 }
 
 // tooManyUnprotected reports whether a move would leave a pair unprotected while moves under way have

@@ -68,6 +68,13 @@ type State struct {
 	// again.
 	UnevenSince, EvenNext time.Time
 
+	// Failbacks has the guests whose failback is open or may begin automatically, by pair. FailbackNext is when automatic failbacks
+	// may be planned again, after a plan in which some guest could not return.
+	Failbacks    map[string]FailbackProgress
+	FailbackNext time.Time
+	// Healthy says since when each healthy host has been healthy.
+	Healthy map[ft.HostID]HostHealth
+
 	// MajoritySince is since when this leader has had a majority without interruption.
 	MajoritySince time.Time
 	// GoneSince is since when each primary's host has reported that the primary is not running, by pair.
@@ -210,6 +217,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.drainHosts()
 	d.reprotect()
 	d.removeSurplusReplicas()
+	d.failBack()
 	d.startDueVerifications()
 	d.dropStaleCopies()
 	d.cleanUpDeletedGuests()

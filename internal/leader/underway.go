@@ -92,7 +92,7 @@ func (c *statusBuilder) lastFailure(run ft.MoveRun) (why string) {
 
 // awaitsSwitchover reports whether a move has made a replica for a switchover, which has not begun since.
 func (c *statusBuilder) awaitsSwitchover(m ft.Move, run ft.MoveRun) bool {
-	if run.Phase != ft.MoveDone || !m.BeforeSwitchover {
+	if run.Phase != ft.MoveDone || !m.BeforeSwitchover || c.assessment.record.Failback.Open() {
 		return false
 	}
 	if c.guestStatus.Host == m.To || !summary.SetOf(c.pairStatus).On(m.To) {

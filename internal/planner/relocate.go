@@ -31,12 +31,22 @@ type Route struct {
 // RouteTo returns the route of a mirrored guest to a host, or to the best host in a fault domain (see Select). It prefers a
 // route without a copy, then one switchover to two, and then the host that leaves the load most even.
 func RouteTo(s ft.Snapshot, pair, target string) (Route, error) {
+	return routeTo(s, pair, target, (*world).mirroredPair)
+}
+
+// RouteBack returns the route of a failback to the guest's preferred host. Unlike RouteTo, it also accepts a COLO pair.
+func RouteBack(s ft.Snapshot, pair string, preferred ft.HostID) (Route, error) {
+	return routeTo(s, pair, string(preferred), (*world).switchablePair)
+}
+
+// routeTo implements RouteTo. findPair returns the index of the pair, or an error if its guest cannot be moved.
+func routeTo(s ft.Snapshot, pair, target string, findPair func(*world, string) (int, error)) (Route, error) {
 	c := newScene(searchTable(s.Natural(), usingReserve))
 	hosts, err := Select(c.table.Snapshot, target)
 	if err != nil {
 		return Route{}, &ft.Fault{Code: ft.FaultInput, Text: err.Error()}
 	}
-	p, err := c.world.mirroredPair(pair)
+	p, err := findPair(c.world, pair)
 	if err != nil {
 		return Route{}, err
 	}
@@ -120,13 +130,25 @@ func (c *scene) relocateCopy(p, guestHost, from int, hosts []int) relocation {
 // mirroredPair returns the index of the named pair. It returns an error unless the pair is a mirrored guest that runs and has a
 // replica.
 func (w *world) mirroredPair(name string) (int, error) {
+	if p, found := w.pair(name); found && !w.snap.Pairs[p].Mechanism.Has(ft.Switchover) {
+		return p, notMirrored(&w.snap.Pairs[p])
+	}
+	return w.switchablePair(name)
+}
+
+func notMirrored(pair *ft.Pair) error {
+	return &ft.Fault{Code: ft.FaultInput, Text: pair.Called() + " is not mirrored, and only mirrored guests can move to a third host"}
+}
+
+// switchablePair is like mirroredPair, but also accepts a COLO pair.
+func (w *world) switchablePair(name string) (int, error) {
 	p, found := w.pair(name)
 	if !found {
 		return p, noPair(name)
 	}
 	switch pair, row := &w.snap.Pairs[p], w.table.Rows[p]; {
-	case !pair.Mechanism.Has(ft.Switchover):
-		return p, &ft.Fault{Code: ft.FaultInput, Text: pair.Called() + " is not mirrored, and only mirrored guests can move to a third host"}
+	case !pair.Mechanism.IsMirroredOrCOLO():
+		return p, notMirrored(pair)
 	case row.Primary < 0 || row.Secondary < 0 || pair.Conflict != "":
 		return p, &ft.Fault{
 			Code: ft.FaultRefused, Cause: ft.CauseCatchingUp,
@@ -182,7 +204,7 @@ func (c *scene) obstacleToRun(p, h int, constraints []constraint) (ft.Exclusion,
 
 // planRelocation returns the plan that moves one replica to a host.
 func (w *world) planRelocation(plan ft.Plan, o Options) (ft.Plan, error) {
-	p, err := w.mirroredPair(o.Relocate.Pair)
+	p, err := w.switchablePair(o.Relocate.Pair)
 	if err != nil {
 		return ft.Plan{}, err
 	}

@@ -61,6 +61,7 @@ var outputs = []output{
 	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`, `cluster finish-upgrade`", "wire.OperationResponse"},
 	{"Failover", "`ftctl failover GUEST`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
+	{"Failback", "`ftctl failback`; after a real run, `moves` has only the guests that have returned", "wire.FailbackPlan"},
 	{"Ways", "`ftctl switch --to`, `ftctl rebalance --switch`", "ctl.routesAnswer"},
 	{"Archive change", "`ftctl archive invite`, `ftctl archive join`, `ftctl archive remove`, `ftctl archive acknowledge`", "ctl.archiveChangeAnswer"},
 	{"Points", "`ftctl points`", "ui.PointsAnswer"},

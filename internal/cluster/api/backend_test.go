@@ -342,6 +342,10 @@ func (b *backend) ChangeArchive(_ context.Context, r wire.ArchiveChange) (wire.A
 	return wire.ArchiveChangeResponse{}, b.got("archive", "", r)
 }
 
+func (b *backend) Failback(_ context.Context, r wire.FailbackRequest) (wire.FailbackPlan, error) {
+	return wire.FailbackPlan{Version: 1}, b.got("failback", "", r)
+}
+
 func (b *backend) Discard(_ context.Context, r wire.DiscardRequest) (ft.StaleCopy, error) {
 	return ft.StaleCopy{UUID: r.UUID}, b.got("discard", "", r)
 }

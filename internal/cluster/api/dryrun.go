@@ -22,7 +22,7 @@ var dryRunnable = []string{
 	"POST /v1/protections", "POST /v1/voters", "POST /v1/keys/ring", "POST /v1/verifications", "POST /v1/testboots", "POST /v1/power",
 	"PUT /v1/pairs/{name}", "DELETE /v1/pairs/{name}", "PUT /v1/groups/{name}", "DELETE /v1/groups/{name}", "POST /v1/wishes", "POST /v1/archives",
 	"POST /v1/resizes", "POST /v1/settings", "POST /v1/upgrade", "POST /v1/protections/end", "POST /v1/discards", "POST /v1/rules",
-	"POST /v1/points", "POST /v1/restores", "POST /v1/config",
+	"POST /v1/points", "POST /v1/restores", "POST /v1/config", "POST /v1/failbacks",
 }
 
 type dryRunKey struct{}
@@ -31,7 +31,7 @@ type dryRunKey struct{}
 // as the real one would.
 //
 // The responses of Operate, FinishUpgrade and ChangeProtection say whether anything would change. Those of Resize, Unprotect,
-// ChangeRules and ChangeConfig say what would change. All other responses are meaningless.
+// ChangeRules, ChangeConfig and Failback say what would change. All other responses are meaningless.
 func DryRun(ctx context.Context) context.Context { return context.WithValue(ctx, dryRunKey{}, true) }
 
 var errWouldChange = errors.New("dry run: nothing was changed")

@@ -76,6 +76,9 @@ type Operator interface {
 	// StartFailover returns when the failover is committed to the ledger, without waiting for it to finish.
 	StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error)
 	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
+	// Failback returns when the guests' failbacks are committed to the ledger, and Status shows their progress. The response is
+	// complete even in a dry run.
+	Failback(ctx context.Context, r wire.FailbackRequest) (wire.FailbackPlan, error)
 	// Fence starts to power off a host, and Fencing returns the result. For a test, Fence waits for the responses of the fence
 	// devices.
 	Fence(ctx context.Context, r wire.FenceRequest) (wire.FenceView, error)
@@ -130,6 +133,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 		"POST /v1/plans/{id}/apply": operator("apply plan", withBody(decodeStrict, g.apply)),
 		"POST /v1/operations":       operator(operation, withAuthor(g.operate, func(q *wire.Operation) *string { return &q.By })),
 		"POST /v1/failovers":        operator("failover", withAuthor(g.failover, func(q *wire.FailoverRequest) *string { return &q.By })),
+		"POST /v1/failbacks":        operator("failback", withAuthor(b.Failback, func(q *wire.FailbackRequest) *string { return &q.By })),
 		"POST /v1/suspensions":      operator("suspend mirroring", withAuthor(b.Suspend, func(q *wire.SuspendRequest) *string { return &q.By })),
 		"POST /v1/power":            operator("power", withAuthor(b.Power, func(q *wire.PowerRequest) *string { return &q.By })),
 		"POST /v1/verifications":    operator("verify", withAuthor(b.Verify, func(q *wire.VerifyRequest) *string { return &q.By })),

@@ -116,6 +116,11 @@ func (c *Client) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.U
 	return post[wire.Unprotected](ctx, c, "/v1/protections/end", r)
 }
 
+// Failback begins to return guests to their preferred hosts, and says what that takes.
+func (c *Client) Failback(ctx context.Context, r wire.FailbackRequest) (wire.FailbackPlan, error) {
+	return post[wire.FailbackPlan](ctx, c, "/v1/failbacks", r)
+}
+
 // Discard removes a stale copy of a guest, and returns its description.
 func (c *Client) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, error) {
 	return post[ft.StaleCopy](ctx, c, "/v1/discards", r)

@@ -66,6 +66,7 @@ var callers = map[string]any{
 	"POST /v1/disks/grow":             (*Client).GrowDisk,
 	"POST /v1/protections/end":        (*Client).Unprotect,
 	"POST /v1/archives":               (*Client).ChangeArchive,
+	"POST /v1/failbacks":              (*Client).Failback,
 	"POST /v1/discards":               (*Client).Discard,
 	"POST /v1/resizes":                (*Client).Resize,
 	"POST /v1/settings":               (*Client).ChangeProtection,

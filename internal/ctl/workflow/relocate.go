@@ -69,7 +69,11 @@ func (r *Runner) awaitRejoined(ctx context.Context, p ft.PairStatus) {
 func (r *Runner) BalancingRoutes(ctx context.Context, s ft.Status) ([]planner.Route, error) {
 	ready := map[string]bool{}
 	for i := range s.Guests {
-		ready[s.Guests[i].Pair] = s.Guests[i].State == ft.ServiceRunning && s.Guests[i].Protection == ft.ProtectionLevelProtected
+		g := &s.Guests[i]
+		// An automatic failback would undo the switchover.
+		staysOnPreferred := s.Auto != nil && s.Auto.FailbackS > 0 && g.Host == g.PreferredHost
+		isHealthy := g.State == ft.ServiceRunning && g.Protection == ft.ProtectionLevelProtected
+		ready[g.Pair] = isHealthy && !staysOnPreferred && !g.Failback.Open()
 	}
 	for _, p := range s.Pairs {
 		if p.Protection != nil && len(p.Protection.FailoverOnly) > 0 {

@@ -42,6 +42,8 @@ type Cluster interface {
 	// StartFailover begins a failover or a switchover. FailoverStatus returns its progress.
 	StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error)
 	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
+	// Failback begins to return guests to their preferred hosts. The response describes the work, even for a dry run.
+	Failback(ctx context.Context, r wire.FailbackRequest) (wire.FailbackPlan, error)
 	// Power starts a mirrored guest, or begins to stop it.
 	Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse, error)
 	// Suspend suspends the mirroring of a guest, or extends or ends a suspension.

@@ -101,6 +101,9 @@ type Entry struct {
 	// Hosts changes a guest's allowed or preferred hosts (EntryObserved). It can also accompany Protect, so that the guest is
 	// never protected without its restriction.
 	Hosts *HostsChange `json:"hosts,omitempty"`
+	// Failbacks opens or ends the failbacks of guests, and HostFailures replaces the failure counts of hosts (EntryObserved).
+	Failbacks    []FailbackChange  `json:"failbacks,omitempty"`
+	HostFailures []ft.HostFailures `json:"host_failures,omitempty"`
 	// Rule accompanies Protect if a standing rule, and not an operator, begins the protection. It is the rule's pattern.
 	Rule string `json:"rule,omitempty"`
 	// Rules changes the standing rules, or what they remember about guests (EntryObserved).

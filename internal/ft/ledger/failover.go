@@ -82,6 +82,7 @@ func (l *Ledger) applyServe(e Entry) error {
 		record.LastKnown = ft.LastKnownGuest{}
 		record.Start = ft.StartOrder{}
 		record.Hosts = ft.GuestHosts{}
+		record.Failback, record.FailedOn = ft.Failback{}, ""
 		record.Diskless = false
 		record.Unprotected = false
 		record.StoppedWithAll = false
@@ -211,6 +212,7 @@ func (l *Ledger) beginFailover(e Entry, record ft.FailoverRecord) error {
 		l.recordEnded(record)
 		record.Unprotected = false
 		record.Hosts = ft.GuestHosts{}
+		record.Failback, record.FailedOn = ft.Failback{}, ""
 	}
 	record.Replicated = f.Replicated
 	begin := func(g ownership.Guest) (ownership.Guest, error) { return g.BeginTakeover(takeoverOf(f)) }
@@ -226,7 +228,7 @@ func (l *Ledger) beginFailover(e Entry, record ft.FailoverRecord) error {
 	record.Bound = 0
 	record.Failover = &f
 	record.Revision++
-	l.setRecord(record)
+	l.setRecord(withFaultRecorded(record, f))
 	l.addEvent(e, failoverEvent(f))
 	return nil
 }
@@ -260,6 +262,7 @@ func (l *Ledger) endFailover(e Entry, record ft.FailoverRecord) error {
 	f.Clean = f.Clean && e.Failover.Clean
 	f.Deleted = e.Failover.Deleted
 	l.recordLeftClean(f)
+	record = withFaultRecorded(record, f)
 	record.Failover = &f
 	record.Revision++
 	ev := failoverEvent(f)

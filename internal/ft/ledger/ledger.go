@@ -46,6 +46,8 @@ type Ledger struct {
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
 	// Settings are the values that operators have set for the whole cluster. They exist from ft.LedgerSettings on.
 	Settings ft.ClusterSettings `json:"settings,omitempty"`
+	// HostFailures counts the recent failures of each host while auto.failback is on. It exists from ft.LedgerSettings on.
+	HostFailures []ft.HostFailures `json:"host_failures,omitempty"`
 	// Version is the newest ledger version whose entries may be written. 0 means ft.LedgerReleased.
 	Version int          `json:"version,omitempty"`
 	Cluster ft.ClusterID `json:"cluster,omitempty"` // Cluster identifies the cluster. Once it is set, it never changes.
@@ -140,6 +142,8 @@ func (l *Ledger) apply(e Entry) error {
 		l.recordCompliance(e)
 		l.recordGuests(e)
 		l.recordRequests(e)
+		l.changeFailbacks(e)
+		l.recordHostFailures(e)
 		l.recordUnset(e)
 		l.changeRules(e)
 		l.changeSettings(e)

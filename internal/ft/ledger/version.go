@@ -21,7 +21,7 @@ func (e Entry) Needs() int {
 	if len(e.Settings) > 0 {
 		return ft.LedgerSettings
 	}
-	if e.needsGuestHosts() {
+	if e.needsGuestHosts() || len(e.Failbacks)+len(e.HostFailures) > 0 {
 		return ft.LedgerSettings
 	}
 	// This is the switchover of a guest that is shut off.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/leader"
 	"ftagent/internal/planner"
 )
@@ -13,8 +13,11 @@ import (
 func TestFaultsNameTheirCause(t *testing.T) {
 	unsettled := &ft.View{Unsettled: "no report from host-a"}
 	drill := func(v *ft.View, to ft.HostID, state ft.Protection, generation int) error {
-		is := wire.FailoverView{Protection: &ft.PairProtection{State: state, Generation: generation}}
-		_, err := runningFailover(v, ft.Failover{To: to, Generation: 1}, leader.Verdict{Alive: true}, is)
+		view := *v
+		view.Snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismCOLO}}
+		view.Protected = []ft.PairView{{Pair: "web", Protection: ft.PairProtection{State: state, Generation: generation}}}
+		verdict := leader.Verdict{Alive: true, Failover: ft.Failover{To: to, Generation: 1}}
+		_, err := leader.PlannedFailover(&ledger.Ledger{}, &view, "web", verdict, false)
 		return err
 	}
 	_, noPair := planner.Plan(ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy(), Hosts: []ft.Host{{Name: "host-a", State: ft.StateAlive}}}, planner.Options{Protect: planner.ProtectOptions{Pairs: []string{"web"}}})
@@ -24,7 +27,7 @@ func TestFaultsNameTheirCause(t *testing.T) {
 	}{
 		"plan, unsettled":     {checkSettled(unsettled), ft.CauseUnsettled},
 		"apply, unsettled":    {leader.CheckPlan(unsettled, ft.Plan{}, nil), ft.CauseUnsettled},
-		"apply, another runs": {busyFault(&ft.Run{}), ft.CauseInPlan},
+		"apply, another runs": {leader.BusyFault(&ft.Run{}), ft.CauseInPlan},
 		"plan, no pair":       {noPair, ft.CauseNoPair},
 		"drill, unsettled":    {drill(unsettled, "host-b", ft.ProtectionProtected, 1), ft.CauseUnsettled},
 		"drill, no secondary": {drill(&ft.View{}, "", ft.ProtectionProtected, 1), ft.CauseCatchingUp},

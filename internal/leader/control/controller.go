@@ -262,7 +262,7 @@ func (l *Controller) settings() leader.Settings {
 		},
 		Verify:   leader.Verify{Every: cfg.Verify.Every, Windows: cfg.Verify.Windows},
 		Attempts: policy.Attempts, Replan: policy.Replan, Brake: leader.Brake{Share: auto.BrakeShare, Within: auto.BrakeWithin},
-		Auto: leader.Auto{On: policy.Mode == "auto", After: auto.After, MovesPerHour: auto.MovesPerHour, Windows: auto.Windows, Cooldown: auto.Cooldown, Even: auto.Even},
+		Auto: leader.Auto{On: policy.Mode == "auto", After: auto.After, MovesPerHour: auto.MovesPerHour, Windows: auto.Windows, Cooldown: auto.Cooldown, Even: auto.Even, Failback: auto.Failback},
 	}
 }
 

@@ -130,6 +130,9 @@ func (l *Controller) endControl(ctx context.Context, o wire.Operation) (wire.Ope
 			resp.Note += "\nthe other drains continue with a new plan"
 		}
 	}
+	if drainCovering(list, v.Snapshot, target) == "" {
+		resp.Note = strings.TrimSpace(resp.Note + "\n" + l.failbackAdvice(&v, target))
+	}
 	return resp, nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"ftagent/internal/ft"
@@ -163,135 +162,13 @@ func (c *Core) BeginFailover(ctx context.Context, judgement Judgement, r wire.Fa
 	return nil
 }
 
-// plannedFailover returns the failover of a guest whose host is alive, or the reason why it is refused. The result is a
-// switchover if the operator wants one and the pair's mechanism supports it, and otherwise a drill.
+// plannedFailover returns the switchover or drill that a judgement allows, or the reason why it is refused.
 func (c *Core) plannedFailover(judgement Judgement, switchover bool) (ft.Failover, error) {
-	f := judgement.Verdict.Failover
-	name := judgement.Status.Pair
-	pair := ft.PairByName(judgement.View.Snapshot.Pairs, name)
-	if pair == nil {
-		return f, noPair(&judgement.View, name)
+	pair := judgement.Status.Pair
+	if ft.PairByName(judgement.View.Snapshot.Pairs, pair) == nil {
+		return judgement.Verdict.Failover, noPair(&judgement.View, pair)
 	}
-	f.Switch = switchover && pair.Mechanism.Has(ft.Switchover)
-	if err := leader.CheckSwitchoverAllowed(&judgement.View, pair, judgement.Status.Record, f); err != nil {
-		return f, err
-	}
-	if refusal := leader.CheckUpgraded(&judgement.View, pair, f.To); refusal != nil && f.Switch {
-		return f, refusal
-	}
-	if err := judgement.Status.Protection.CheckCPU(pair.Called(), f.To); err != nil && f.Switch {
-		return f, err
-	}
-	var err error
-	if f.Switch && pair.Off != nil {
-		f, err = stoppedSwitchover(&judgement.View, f, pair, judgement.Status)
-	} else {
-		f, err = runningFailover(&judgement.View, f, judgement.Verdict, judgement.Status)
-	}
-	if err == nil {
-		err = c.checkNotMoving(name)
-	}
-	if err == nil && !f.Off {
-		err = c.checkMemory(&judgement.View, f)
-	}
-	if err == nil {
-		err = c.checkGroupNotMoving(&judgement.View.Snapshot, name)
-	}
-	return f, err
-}
-
-// runningFailover returns the planned failover of a running guest: a drill, which pauses the primary first, or a switchover. It
-// returns a fault unless the guest is fully protected by the target, because a planned failover must not lose a write. The
-// exception is a guest whose own disk has failed, which never counts as protected.
-//
-// Released programs match several of these texts. See compat/peer/text.go.
-func runningFailover(v *ft.View, f ft.Failover, verdict leader.Verdict, status wire.FailoverView) (ft.Failover, error) {
-	f.Planned = true
-	what := "drill"
-	if f.Switch {
-		what = "switch"
-	}
-	pair := ft.PairByName(v.Snapshot.Pairs, status.Pair)
-	why := ""
-	cause := ft.Cause("")
-	switch {
-	case v.Unsettled != "":
-		why, cause = "the view is not settled ("+v.Unsettled+")", ft.CauseUnsettled
-	case status.Protection == nil:
-		why = "it is a replicated pair. To test its promotion, shut down its primary, then use ftctl failover " + status.Pair
-	case pair != nil && pair.Mechanism.Has(ft.DiskReplica) && !f.Switch:
-		why = "a failover reboots a mirrored guest on its replica's host. To test that, cut the power to the guest's host"
-	case status.Protection.Suspended != nil:
-		why = status.Protection.Suspended.String()
-	case !verdict.Alive || f.To == "":
-		why, cause = "its primary or its secondary is missing: "+verdict.WhyUnsafe(), ft.CauseCatchingUp
-	case status.Protection.Unready != "":
-		why = status.Protection.Unready
-	case status.Protection.State != ft.ProtectionProtected && !status.Record.Diskless:
-		why, cause = fmt.Sprintf("it is %v, not protected", status.Protection.State), unprotectedCause(status.Protection.State)
-	case status.Protection.ReplicaOn(f.To).Reason != "" && !status.Record.Diskless: // Another replica protects the guest, but the target does not.
-		why, cause = status.Protection.ReplicaOn(f.To).Reason, ft.CauseCatchingUp
-	// The target is not the replica that currently protects the guest.
-	case f.ReplicaGeneration == 0 && f.Generation != status.Protection.Generation:
-		why, cause = "its replica is being moved", ft.CauseInPlan
-	}
-	if why != "" {
-		return f, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: fmt.Sprintf("cannot %s %s: %s", what, v.Snapshot.Called(status.Pair), why), Hint: "a " + what + " needs a protected guest; see ftctl status"}
-	}
-	return f, nil
-}
-
-// unprotectedCause returns the cause code for refusing a pair in the given state. The code tells clients that waiting will
-// help. It is empty if waiting will not.
-func unprotectedCause(p ft.Protection) ft.Cause {
-	switch p {
-	case ft.ProtectionSeeding, ft.ProtectionMoving:
-		return ft.CauseInPlan
-	case ft.ProtectionUnknown:
-		return ft.CauseCatchingUp
-	case ft.ProtectionProtected, ft.ProtectionUnprotected, ft.ProtectionDegraded:
-	}
-	return ""
-}
-
-// checkMemory refuses a switchover to a host that does not have the memory to run the guest.
-func (c *Core) checkMemory(v *ft.View, f ft.Failover) error {
-	err := leader.CheckSwitchoverMemory(c.o.Raft.Ledger().FailoverRecords, v, f)
-	if err == nil {
-		return nil
-	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Text: fmt.Sprintf("cannot switch %s: %v", v.Snapshot.Called(f.Pair), err),
-		Hint: "stop or move a guest there, or choose another host with --to; ftctl hosts shows the used memory",
-	}
-}
-
-// checkGroupNotMoving returns an error while another member of the pair's group is being moved. That member may pause for a
-// moment, and two members must not be paused at once.
-func (c *Core) checkGroupNotMoving(s *ft.Snapshot, pair string) error {
-	p := ft.PairByName(s.Pairs, pair)
-	committed := c.o.Raft.Ledger()
-	if p == nil || p.Primary == nil {
-		return nil
-	}
-	if other := leader.MemberOnTheWay(s, committed.Run, committed.FailoverRecords, p.Primary.UUID); other != "" {
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: fmt.Sprintf("%s of the same group is being moved", other), Hint: "try again when that move has finished"}
-	}
-	return nil
-}
-
-// checkNotMoving returns an error if the running plan has a move of the pair that has not ended.
-func (c *Core) checkNotMoving(pair string) error {
-	run := c.o.Raft.Ledger().Run
-	if run == nil || run.Outcome != ft.RunRunning {
-		return nil
-	}
-	for i, m := range run.Plan.Moves {
-		if m.Pair == pair && !run.Moves[i].Phase.Ended() {
-			return busyFault(run)
-		}
-	}
-	return nil
+	return leader.PlannedFailover(new(c.o.Raft.Ledger()), &judgement.View, pair, judgement.Verdict, switchover)
 }
 
 // failoverModeNames has the value of the setting failover.mode for each mode.

@@ -41,7 +41,7 @@ func (b API) Operate(ctx context.Context, o wire.Operation) (wire.OperationRespo
 	case ledger.EntryUncordon, ledger.EntryUndrain:
 		resp, err = l.endControl(ctx, o)
 	case ledger.EntryCancel:
-		resp, err = l.cancelWork(ctx, o)
+		resp, err = l.cancelWithFailbacks(ctx, o)
 	case ledger.EntryForgetHost:
 		resp, err = l.forget(ctx, o)
 	case ledger.EntryMaintain:

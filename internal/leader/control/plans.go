@@ -9,7 +9,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/planner"
@@ -155,7 +154,7 @@ func (b API) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
 	run := &ft.Run{Plan: p.Plan, Pairs: p.Pairs, By: r.By, Drain: p.Drain}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryRun, AuditInfo: ft.AuditInfo{By: r.By}, Run: run}); err != nil {
 		if errors.Is(err, ledger.ErrBusy) {
-			return busyFault(l.Voter.Ledger().Run)
+			return leader.BusyFault(l.Voter.Ledger().Run)
 		}
 		return writeFault(err, "the plan starts")
 	}
@@ -167,24 +166,13 @@ func (b API) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
 // longer fits the view.
 func (l *Controller) mayStart(committed ledger.Ledger, p ft.StoredPlan) error {
 	if run := committed.Run; run != nil && run.Outcome == ft.RunRunning {
-		return busyFault(run)
+		return leader.BusyFault(run)
 	}
 	if why := pauseReason(committed, time.Now()); why != "" {
 		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "run ftctl resume to end the pause"}
 	}
 	v := l.View()
 	return leader.CheckPlan(&v, p.Plan, p.Pairs)
-}
-
-// busyFault returns the fault for a request that must wait for a run, which may be nil. Older versions of ftctl match the words
-// "is being carried out already".
-func busyFault(run *ft.Run) error {
-	if run == nil {
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ledger.ErrBusy.Error(), Hint: "ftctl plan show"}
-	}
-	s := run.Summary()
-	text := fmt.Sprintf("plan %s%s is being carried out already: %d of %s done", s.Plan, byWhom(s.By), s.Done, phrase.Count(s.Moves, "move"))
-	return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: text, Hint: "to watch it: ftctl plan show --follow; to stop it: ftctl cancel"}
 }
 
 // byWhom returns " by NAME" for use in a message, or an empty string if the name is empty.

@@ -53,7 +53,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	status.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
 	status.Settled = v.Unsettled == ""
 	status.Unsettled = v.Unsettled
-	status.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held}
+	status.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held, FailbackS: state.Settings.Auto.Failback.Seconds()}
 	status.Failover = l.failoverTerms(len(v.Hosts))
 	status.DefaultReplicas = l.defaultReplicas(&v)
 	status.DefaultKind, _ = l.kindOrDefault(ft.MechanismReplicated) // The setting was validated when the configuration was loaded.

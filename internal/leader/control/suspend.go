@@ -39,7 +39,7 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	}
 	if r.ForS > 0 {
 		suspension.Until = time.Now().Add(time.Duration(r.ForS) * time.Second).Truncate(time.Second)
-		if err := b.checkNotMoving(r.Pair); err != nil {
+		if err := leader.CheckNotMoving(b.Voter.Ledger().Run, r.Pair); err != nil {
 			return suspension, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("the replica of %s is being created or moved: %v", r.Pair, err)}
 		}
 	}

@@ -17,5 +17,5 @@ func hostChoices(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus) []Detail {
 	if allowed != "" && p != nil && len(p.DisallowedHosts) > 0 {
 		allowed += "; ftctl rebalance moves it off " + text.List(p.DisallowedHosts)
 	}
-	return []Detail{{"preferred host", preferred}, {"allowed hosts", allowed}}
+	return []Detail{{"preferred host", preferred}, {"failback", failbackText(g)}, {"allowed hosts", allowed}}
 }

@@ -1,0 +1,142 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+)
+
+const failbackLong = `Returns guests to their preferred hosts without stopping them, for example after a host has been
+repaired or drained. A guest's preferred host is the one on which you protected it, or to which you
+last moved it with "ftctl switch". With --all HOST, only the guests that prefer HOST return.
+
+Each guest moves as with "ftctl switch --to". If it has no replica on its preferred host, a replica is
+moved there first. Old images on that host are reused, so that only the blocks that differ are sent.
+A mirrored guest with local disks is protected throughout. A guest that is shut off stays off.
+
+The guests move in start order, and as many at a time as policy.limits allows. The leader does the
+work, so Ctrl-C only stops the progress display. To stop the failback, run "ftctl cancel". Guests whose
+disks are all on shared storage move last, and only while the command runs.
+
+If a guest that you have named cannot return, nothing is moved, and the exit code is 5. With --all,
+the other guests return, and the exit code is 1.
+
+To return guests automatically, set auto.failback.`
+
+func (a *app) failbackCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:     "failback GUEST... | --all [HOST|LEVEL=NAME]",
+		Short:   "Return guests to their preferred hosts without stopping them",
+		Long:    failbackLong,
+		Example: "  ftctl failback web\n  ftctl failback --all --dry-run\n  ftctl failback --all host-b --yes",
+	}
+	all := c.Flags().Bool("all", false, "return all guests, or all that prefer the given host or fault domain")
+	c.Args = func(c *cobra.Command, args []string) error {
+		switch {
+		case *all && len(args) > 1:
+			return usage(c, "--all takes at most one HOST or LEVEL=NAME")
+		case !*all && len(args) == 0:
+			return usage(c, "name a GUEST, or use --all")
+		}
+		return nil
+	}
+	c.ValidArgsFunction = a.completeArgs(pairNames)
+	a.changeFlags(c)
+	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, args []string) error { return a.failback(ctx, cl, args, *all) })
+}
+
+// failback implements "ftctl failback". It shows the leader's plan, and then requests exactly the failbacks that it has shown.
+func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool) error {
+	s, err := cl.Status(ctx)
+	if err != nil {
+		return err
+	}
+	request, err := failbackRequest(s, args, all)
+	if err != nil {
+		return err
+	}
+	r := a.runner(cl)
+	plan, err := r.PlanFailback(ctx, request)
+	if err != nil {
+		return err
+	}
+	if len(plan.Staying) > 0 && !all {
+		return exit.New(exit.Refused, workflow.StaysText(plan.Staying[0]), "")
+	}
+	if len(plan.Moves)+len(plan.Staying) == 0 {
+		return a.Result(plan, nothingToFailBack(args, all))
+	}
+	a.Show(func(p *ui.Page) { p.FailbackPlan(plan) })
+	if len(plan.Moves) == 0 {
+		return exit.New(exit.Refused, "no guest can return to its preferred host", "")
+	}
+	r.NoteFailback(s, plan)
+	if a.isDryRun {
+		return a.Result(plan, "dry run: nothing was moved")
+	}
+	if err := a.askToConfirm(ctx, nothingDone, "Move %s?", phrase.Count(len(plan.Moves), "guest")); err != nil {
+		return err
+	}
+	r.Report = stepsOnly{r.Report}
+	result, err := r.Failback(ctx, plan)
+	if err != nil {
+		return err
+	}
+	if err := a.Result(result, ""); err != nil {
+		return err
+	}
+	return failbackError(result.Staying)
+}
+
+// failbackRequest converts the arguments of "ftctl failback" to a request.
+func failbackRequest(s ft.Status, args []string, all bool) (wire.FailbackRequest, error) {
+	request := wire.FailbackRequest{All: all}
+	if all {
+		if len(args) > 0 {
+			request.Target = args[0]
+		}
+		if slices.Contains(args, "") { // An unset shell variable must not select every guest.
+			return request, exit.New(exit.Usage, "the HOST is empty", "omit it to return all guests")
+		}
+		return request, nil
+	}
+	pairs, err := workflow.LookupPairs(s, args)
+	for _, p := range pairs {
+		request.Pairs = append(request.Pairs, p.Name)
+	}
+	return request, err
+}
+
+// nothingToFailBack returns the message for a request whose guests are all on their preferred hosts.
+func nothingToFailBack(args []string, all bool) string {
+	switch {
+	case all && len(args) > 0:
+		return fmt.Sprintf("nothing to do: every guest that prefers %s is on its preferred host", args[0])
+	case all:
+		return "nothing to do: every guest is on its preferred host"
+	case len(args) == 1:
+		return fmt.Sprintf("nothing to do: %s is on its preferred host", args[0])
+	}
+	return "nothing to do: these guests are on their preferred hosts"
+}
+
+// failbackError returns the error for the guests whose failbacks were not completed, or nil if there are none.
+func failbackError(staying []wire.FailbackStays) error {
+	var guests []string
+	for _, stays := range staying {
+		guests = append(guests, stays.Guest)
+	}
+	if len(guests) == 0 {
+		return nil
+	}
+	return exit.New(exit.Failed, "the failback of "+phrase.SomeOf(guests)+" was not completed", "see ftctl status")
+}

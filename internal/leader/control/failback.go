@@ -1,0 +1,122 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
+)
+
+// This file opens and cancels failbacks, which return guests to their preferred hosts. The requests are only committed to the ledger
+// (the replicated cluster state) here. The leader's steps execute them.
+
+// Failback begins to return guests to their preferred hosts, and says what that takes, also in a dry run. Guests that cannot
+// return do not keep the others from returning.
+func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.FailbackPlan, error) {
+	l, err := b.leading()
+	if err != nil {
+		return wire.FailbackPlan{}, err
+	}
+	v, state := l.View(), l.stateWith(l.Voter.Ledger())
+	if err := checkFailbackRequest(&state.Ledger, &v, r); err != nil {
+		return wire.FailbackPlan{}, err
+	}
+	plan, requests, err := leader.PlanFailback(time.Now(), state, &v, r)
+	if err != nil || len(plan.Moves) == 0 {
+		return plan, err
+	}
+	if why := pauseReason(state.Ledger, time.Now()); why != "" {
+		return plan, &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "run ftctl resume to end the pause"}
+	}
+	if state.Brake != nil {
+		return plan, &ft.Fault{Code: ft.FaultRefused, Text: "the mass-failure brake is on: " + state.Brake.Text, Hint: "run ftctl resume to confirm the loss"}
+	}
+	if dryRun := api.StopDryRun(ctx) != nil; dryRun || len(requests) == 0 {
+		return plan, nil
+	}
+	entry := ledger.Entry{Kind: ledger.EntryObserved, Failbacks: requests, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}}
+	if err := l.Write(ctx, entry); err != nil {
+		return plan, writeFault(err, "the failback has begun")
+	}
+	l.log.Info().Int("guests", len(requests)).Str("by", r.By).Msg("failback requested")
+	return plan, nil
+}
+
+// checkFailbackRequest returns an error if a request is malformed, or if the leader cannot plan a failback now.
+func checkFailbackRequest(committed *ledger.Ledger, v *ft.View, r wire.FailbackRequest) error {
+	if r.All == (len(r.Pairs) > 0) || r.Target != "" && !r.All {
+		return badInput("failback: want either pairs, or all with an optional target")
+	}
+	if err := checkFinishedUpgrade(committed, ft.LedgerSettings, "a failback"); err != nil {
+		return err
+	}
+	if err := checkSettled(v); err != nil {
+		return err
+	}
+	for _, pair := range r.Pairs {
+		if ft.PairByName(v.Snapshot.Pairs, pair) == nil {
+			return noPair(v, pair)
+		}
+		if v.ProtectedPair(pair) == nil {
+			return badInput("%s is a replicated pair, which has no preferred host", pair)
+		}
+	}
+	return nil
+}
+
+// cancelWithFailbacks is cancelWork, but first cancels the failbacks that would otherwise begin new work.
+func (l *Controller) cancelWithFailbacks(ctx context.Context, o wire.Operation) (wire.OperationResponse, error) {
+	cancelled, err := l.cancelFailbacks(ctx, o)
+	if err != nil {
+		return wire.OperationResponse{}, err
+	}
+	resp, err := l.cancelWork(ctx, o)
+	switch {
+	case cancelled == "" || err != nil:
+	case resp.Changed:
+		resp.Text = cancelled + "; " + resp.Text
+	default:
+		resp = wire.OperationResponse{Changed: true, Text: cancelled}
+	}
+	return resp, err
+}
+
+// cancelFailbacks cancels the open failbacks that an operator's cancellation covers: all of them, or the one of the guest whose
+// switchover is cancelled. The result describes what it has done, and is empty if no such failback is open.
+func (l *Controller) cancelFailbacks(ctx context.Context, o wire.Operation) (string, error) {
+	committed := l.Voter.Ledger()
+	if run := committed.Run; o.Target != "" && (run == nil || !run.Failback || !refersToRun(o, run)) {
+		return "", nil
+	}
+	var changes []ledger.FailbackChange
+	for _, record := range committed.FailoverRecords {
+		if record.Failback.Open() && slices.Contains([]string{"", record.Pair}, o.Switchover) {
+			change := ledger.EndFailback(record, ft.FailbackCancelled, "an operator has cancelled it")
+			change.Failback.Failures = record.Failback.Failures + 1 // Otherwise auto.failback would begin again at once.
+			changes = append(changes, change)
+		}
+	}
+	if len(changes) == 0 {
+		return "", nil
+	}
+	err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Failbacks: changes, AuditInfo: auditInfo(o)})
+	return phrase.CountOf(len(changes), "failback is", "failbacks are") + " cancelled", writeFault(err, "the failback is cancelled")
+}
+
+// failbackAdvice returns the command that returns guests to a host or fault domain, or an empty string if no guest that prefers it is
+// elsewhere.
+func (l *Controller) failbackAdvice(v *ft.View, target string) string {
+	away, _ := leader.AwayFromPreferred(new(l.Voter.Ledger()), v, target) // A host that has left the cluster gets no guests.
+	if len(away) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("to move %s back, run ftctl failback --all %s", phrase.Count(len(away), "guest"), text.Shell(target))
+}

@@ -1,0 +1,166 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+)
+
+// With the setting auto.failback, the leader itself requests the failback of guests that are not on their preferred hosts. This
+// file decides when. From then on, such a request is executed like an operator's.
+
+const (
+	// failbackRetryFirst is the delay after a guest's first failed failback. Each further delay is three times as long, up to
+	// failbackDelayMax.
+	failbackRetryFirst = 5 * time.Minute
+	failbackDelayMax   = 24 * time.Hour
+	// switchQuietPeriod is how long a guest is left alone after a step of ftctl switch. That command may take several steps, and
+	// changes the preferred host only with the last one.
+	switchQuietPeriod = time.Minute
+)
+
+// openAutomaticFailbacks requests the failbacks that are due, and records what the other guests are waiting for. before is
+// State.Failbacks of the previous Step.
+func (d *decision) openAutomaticFailbacks(before map[string]FailbackProgress) {
+	if d.state.Settings.Auto.Failback == 0 {
+		return
+	}
+	var due []string
+	for _, record := range d.state.Ledger.FailoverRecords {
+		if !isAway(record) || record.Failback.Open() || d.view.ProtectedPair(record.Pair) == nil {
+			continue
+		}
+		why := cmp.Or(d.whyNeverAutomatic(record), d.whyFailbackIsNotDue(record))
+		if why == "" {
+			due = append(due, record.Pair)
+			why = before[record.Pair].Detail // The last plan's reason stands until the next plan.
+		}
+		d.state.Failbacks[record.Pair] = FailbackProgress{Detail: why}
+	}
+	if len(due) == 0 || d.now.Before(d.state.FailbackNext) || d.hasUrgentWork() {
+		return
+	}
+	plan := d.planFailbacks(due)
+	for _, stays := range plan.Staying {
+		d.state.Failbacks[stays.Pair] = FailbackProgress{Detail: stays.Reason}
+		d.state.FailbackNext = d.now.Add(autoPlanInterval)
+	}
+	if requests := d.failbackRequests(plan, true); len(requests) > 0 {
+		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Failbacks: requests, AuditInfo: ft.AuditInfo{By: AutoBy}})
+	}
+}
+
+// failbackIsPending reports whether a guest's failback is open, or the leader will request one when the conditions are met.
+func (d *decision) failbackIsPending(pair string) bool {
+	record := d.state.Ledger.FailoverRecord(pair)
+	if record.Failback.Open() {
+		return true
+	}
+	if d.state.Settings.Auto.Failback == 0 || !isAway(record) || d.view.ProtectedPair(pair) == nil {
+		return false
+	}
+	return d.whyNeverAutomatic(record) == ""
+}
+
+// whyNeverAutomatic returns why a guest does not return to its preferred host without an operator, however long it waits.
+// Otherwise it returns an empty string.
+func (d *decision) whyNeverAutomatic(record ft.FailoverRecord) string {
+	p, pairView, to := d.pairNow(record.Pair), d.view.ProtectedPair(record.Pair), record.Hosts.Preferred
+	switch {
+	case !p.Mechanism.Has(ft.DiskReplica) || pairView.OnSharedStorage || pairView.Protection.Shared:
+		return "only mirrored guests with local disks return automatically"
+	case record.FailedOn == to:
+		return fmt.Sprintf("its disk or its start has failed on %s; after the repair, run ftctl failback %s", to, text.Shell(p.Called()))
+	case d.isForgotten(to):
+		return fmt.Sprintf("%s is gone for good", to)
+	case !isAllowed(d.view, p, to):
+		return fmt.Sprintf("%s is not among its allowed hosts", to)
+	}
+	return ""
+}
+
+// whyFailbackIsNotDue returns what a guest's automatic failback is waiting for, or an empty string if it is due.
+func (d *decision) whyFailbackIsNotDue(record ft.FailoverRecord) string {
+	p, to := d.pairNow(record.Pair), record.Hosts.Preferred
+	if err := d.checkFailbackHost(p, to); err != nil {
+		return err.Error()
+	}
+	if why := d.whyFailbackIsHeld(ft.Failback{To: to, Auto: true}); why != "" {
+		return why
+	}
+	switch wait := d.failbackRetryWait(record); {
+	case wait > 0:
+		return fmt.Sprintf("the next attempt is in %v; %s", wait.Round(time.Second), record.Failback.Why)
+	case p.Off != nil:
+		return "it returns automatically only while it is running"
+	case p.Pinned:
+		return "its replica is pinned"
+	case record.FailoverInProgress() || d.inRun(p.Name) || d.wasJustSwitched(record):
+		return "it is being moved, or has just been moved"
+	case !d.isProtected(d.view.ProtectedPair(p.Name)):
+		return "it must be protected first"
+	}
+	return d.whyOldImagesAreKept(record)
+}
+
+// whyNoAutomaticFailback returns why no step of an automatic failback to a host may begin now, or an empty string.
+func (d *decision) whyNoAutomaticFailback(to ft.HostID) string {
+	windows := d.state.Settings.Auto.Windows
+	switch {
+	case !d.state.Ledger.Controls.Maintenance.Over():
+		return "a rolling maintenance is in progress"
+	case d.whyHostIsUnproven(to) != "":
+		return d.whyHostIsUnproven(to)
+	case len(windows) > 0 && !slices.ContainsFunc(windows, func(w ft.Window) bool { return w.Contains(d.now) }):
+		return "it is waiting for a maintenance window"
+	}
+	return ""
+}
+
+// failbackRetryWait returns how much longer a guest is left alone after a failback that has failed, or that an operator has
+// cancelled. The result is zero or negative if there is no such wait.
+func (d *decision) failbackRetryWait(record ft.FailoverRecord) time.Duration {
+	last := record.Failback
+	if last.Failures == 0 || last.To != record.Hosts.Preferred {
+		return 0
+	}
+	delay := tripledDelay(failbackRetryFirst, last.Failures, failbackDelayMax)
+	if last.State == ft.FailbackCancelled {
+		delay = max(delay, d.state.Settings.Auto.Cooldown)
+	}
+	return delay - d.ago(last.Ended)
+}
+
+// wasJustSwitched reports whether a switchover of a guest, or a move that prepares one, has ended within switchQuietPeriod.
+func (d *decision) wasJustSwitched(record ft.FailoverRecord) bool {
+	if f := record.Failover; f != nil && f.Kind().Planned() && d.ago(f.Ended) < switchQuietPeriod {
+		return true
+	}
+	run := d.state.Ledger.Run
+	for i := 0; run != nil && i < len(run.Moves); i++ {
+		if m := run.Plan.Moves[i]; m.Pair == record.Pair && m.BeforeSwitchover && d.ago(run.Moves[i].Ended) < switchQuietPeriod {
+			return true
+		}
+	}
+	return false
+}
+
+// whyOldImagesAreKept returns why an automatic failback must not overwrite the guest's old images on its preferred host, or an empty
+// string. A copy that may hold unique data, or that has snapshots, is given up only by an operator.
+func (d *decision) whyOldImagesAreKept(record ft.FailoverRecord) string {
+	to := record.Hosts.Preferred
+	if d.pairNow(record.Pair).HasSecondaryOn(to) {
+		return ""
+	}
+	for _, s := range d.staleCopiesOn(to, record.UUID) {
+		if outcome := d.disposalOf(s); !d.isSafeToDelete(s, outcome) {
+			return fmt.Sprintf("only ftctl failback overwrites its stale copy on %s; %s", to, disposalReasons[outcome])
+		}
+	}
+	return ""
+}

@@ -1,0 +1,187 @@
+package leader
+
+import (
+	"cmp"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/planner"
+)
+
+// This file begins the steps of failbacks. A guest switches over to its replica on its preferred host. If it has none there, a
+// replica is moved there first. If the preferred host is in the guest's own fault domain, the guest begins with a switchover to
+// a replica elsewhere.
+//
+// A step begins only when it fits into policy.limits, so no move of a failback is queued in a plan. Moves that protect guests
+// therefore never wait behind such a queue, and a failback that ends leaves nothing behind.
+
+// failbackQueue holds the state with which one Step decides whose turn it is. The guests are visited in start order.
+type failbackQueue struct {
+	*decision
+	// ahead has the guests that were visited and have yet to reach their preferred hosts. aheadPriority is the highest of their
+	// priorities.
+	ahead         map[string]bool
+	aheadPriority int
+	// isFull has the preferred hosts for which an earlier guest is waiting to get a replica.
+	isFull map[ft.HostID]bool
+}
+
+func (d *decision) newFailbackQueue() *failbackQueue {
+	return &failbackQueue{decision: d, ahead: map[string]bool{}, aheadPriority: -ft.PriorityMax, isFull: map[ft.HostID]bool{}}
+}
+
+// keepAhead records that a guest has yet to reach its preferred host.
+func (q *failbackQueue) keepAhead(record ft.FailoverRecord) {
+	q.ahead[record.Pair] = true
+	q.aheadPriority = max(q.aheadPriority, record.Start.Priority)
+}
+
+// yields reports whether a guest must let a guest with a higher priority, or one that it starts after, arrive first.
+func (q *failbackQueue) yields(order ft.StartOrder) bool {
+	return order.Priority < q.aheadPriority || slices.ContainsFunc(order.After, func(pair string) bool { return q.ahead[pair] })
+}
+
+// beginNextStep begins the next step of a protected guest's failback, if it is the guest's turn. One Step begins at most one, so
+// that the checks of the next one see it in the ledger.
+func (q *failbackQueue) beginNextStep(record ft.FailoverRecord, progress *FailbackProgress) failbackResult {
+	p, to := q.pairNow(record.Pair), record.Failback.To
+	if q.hasActions() || q.missesHost() || q.startsGuests() {
+		return failbackResult{}
+	}
+	if p.HasSecondaryOn(to) {
+		if q.yields(record.Start) {
+			return failbackResult{}
+		}
+		return q.beginSwitchover(record, to, progress)
+	}
+	if !q.mayAddMove() {
+		return q.awaitsPlan()
+	}
+	// Finding a route takes much longer than these checks.
+	if q.isFull[to] || !q.fitsLimits(ft.Move{From: p.Primary.Host, To: to}) {
+		return failbackResult{}
+	}
+	q.isFull[to] = true
+	if record.Failback.Auto && q.whyOldImagesAreKept(record) != "" {
+		return failbackFails(q.whyOldImagesAreKept(record))
+	}
+	snapshot := q.capacityLeft()
+	route, err := planner.RouteBack(snapshot, p.Name, to)
+	if err != nil {
+		return failbackFails(refusalText(err))
+	}
+	hasTakenDetour := lastSwitchover(record) != nil && lastSwitchover(record).Phase == ft.FailoverDone
+	if route.Via != "" && !hasTakenDetour {
+		return q.beginSwitchover(record, route.Via, progress)
+	}
+	return q.beginRelocation(record, snapshot)
+}
+
+// beginSwitchover begins the switchover of a guest to its replica on a host, if the limits allow it.
+func (q *failbackQueue) beginSwitchover(record ft.FailoverRecord, to ft.HostID, progress *FailbackProgress) failbackResult {
+	if !q.fitsLimits(ft.Move{From: record.Host, To: to}) || q.leavesTooManyUnprotected(record.Pair) {
+		return failbackResult{}
+	}
+	f, err := q.switchoverTo(record.Pair, to)
+	switch {
+	case ft.CauseOf(err) == ft.CauseInPlan: // For example, another member of its group is being moved.
+		return failbackResult{}
+	case err != nil:
+		return failbackIsStuck(refusalText(err))
+	}
+	progress.Switchovers++
+	q.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: failbackAuthor(record.Failback)})
+	return failbackWaits("it is moving to %s", to)
+}
+
+// beginRelocation moves one of a guest's replicas to its preferred host, if the limits allow it.
+func (q *failbackQueue) beginRelocation(record ft.FailoverRecord, snapshot ft.Snapshot) failbackResult {
+	options := planner.Options{Approach: snapshot.Policy.Approach, Relocate: &wire.Relocation{Pair: record.Pair, Host: record.Failback.To}}
+	plan, err := planner.Plan(snapshot, options)
+	if err != nil {
+		return failbackFails(refusalText(err))
+	}
+	if len(plan.Moves) > 0 && q.fitsLimits(plan.Moves[0]) {
+		q.beginRun(plan, nil, ft.Run{By: record.Failback.By, Failback: true})
+	}
+	return failbackResult{}
+}
+
+// mayAddMove reports whether a failback may start a plan, or add a move to the running one. It joins only a plan of failbacks, and
+// lets that plan end if a drain is waiting.
+func (d *decision) mayAddMove() bool {
+	if d.run == nil {
+		return true
+	}
+	if !d.run.Failback || d.run.Cancel != nil || d.whyRunIsClosed() != "" {
+		return false
+	}
+	return len(d.state.Ledger.Controls.Drains) == 0 || len(d.pairsToDrain()) == 0
+}
+
+// awaitsPlan returns the result for a guest whose replica cannot be moved until the running plan has ended.
+func (d *decision) awaitsPlan() failbackResult {
+	if d.run.Failback {
+		return failbackResult{}
+	}
+	return failbackWaits("it is waiting for plan %s", d.run.Plan.ID)
+}
+
+// fitsLimits reports whether a move or a switchover fits into policy.limits, in addition to all moves and switchovers that are under
+// way. In a plan of failbacks, the moves that have not started yet count too.
+func (q *failbackQueue) fitsLimits(m ft.Move) bool {
+	underWay := slices.Clone(q.openMoves)
+	for i := 0; q.run != nil && q.run.Failback && i < len(q.run.Moves); i++ {
+		if q.run.Moves[i].Phase == ft.MoveWaiting {
+			underWay = append(underWay, q.run.Plan.Moves[i])
+		}
+	}
+	for i := range q.state.Ledger.FailoverRecords {
+		if f := q.state.Ledger.FailoverRecords[i].Failover; f != nil && f.Phase == ft.FailoverIntent && f.Kind().Planned() {
+			underWay = append(underWay, ft.Move{From: f.From, To: f.To})
+		}
+	}
+	return q.fitsBeside(underWay, m)
+}
+
+// leavesTooManyUnprotected reports whether the switchover of a COLO pair, which loses its secondary, must wait until other pairs
+// with an open failback are protected again.
+func (d *decision) leavesTooManyUnprotected(pair string) bool {
+	if !d.pairNow(pair).Mechanism.Has(ft.LockStep) {
+		return false
+	}
+	unprotected := 0
+	for i := range d.view.Protected {
+		other := &d.view.Protected[i]
+		record := d.state.Ledger.FailoverRecord(other.Pair)
+		if record.Failback.Open() && lastSwitchover(record) != nil && d.pairNow(other.Pair).Mechanism.Has(ft.LockStep) {
+			unprotected += oneIf(record.FailoverInProgress() || !d.isProtected(other))
+		}
+	}
+	return unprotected >= d.state.Settings.maxUnprotected()
+}
+
+// requestSecondary requests a new secondary for a COLO pair that has lost its own in a switchover of its failback, as ftctl switch
+// does.
+func (d *decision) requestSecondary(record ft.FailoverRecord, progress *FailbackProgress) {
+	f, p := lastSwitchover(record), d.pairNow(record.Pair)
+	if f == nil || f.End() != ft.EndPromoted || progress.AskedForSecondary == f.RecordRevision {
+		return
+	}
+	if p.Primary == nil || p.Secondary != nil || d.openRequest(record.Pair).Open() {
+		return
+	}
+	spec := ft.ReplicaSpec{Pair: record.Pair}
+	if record.Host != record.Failback.To {
+		spec.Host = record.Failback.To
+	}
+	progress.AskedForSecondary = f.RecordRevision
+	d.propose(ledger.Entry{Kind: ledger.EntryObserved, Specs: []ft.ReplicaSpec{spec}, AuditInfo: failbackAuthor(record.Failback)})
+}
+
+// failbackAuthor returns to whom and to what the events attribute a step of a failback.
+func failbackAuthor(request ft.Failback) ft.AuditInfo {
+	return ft.AuditInfo{By: request.By, Reason: cmp.Or(request.Reason, "failback")}
+}
