@@ -222,7 +222,7 @@ func conformLifecycle(t *testing.T, p place) {
 		return nil
 	}
 	await(t, c, "defined", func() bool { return find() != nil })
-	want := &ft.Guest{UUID: uuid, Name: "virt-test-life", State: ft.GuestShutOff, Demand: ft.Resources{CPU: 1, MemoryMiB: 97, NICMbps: 10}}
+	want := &ft.Guest{UUID: uuid, Name: "virt-test-life", State: ft.GuestShutOff, Demand: ft.Resources{CPU: 1, MemoryMiB: 97, NICMbps: 10}, MACs: []string{"52:54:00:00:00:01"}}
 	if diff := cmp.Diff(want, find()); diff != "" {
 		t.Fatalf("-want +got:\n%s", diff)
 	}
