@@ -108,6 +108,19 @@ func TestARollbackMatchesDisksAcrossHosts(t *testing.T) {
 	}
 }
 
+// The restore point names the disk by its pool, which the guest's present host does not have.
+func TestARollbackMatchesAVolumeOfAnUnknownPool(t *testing.T) {
+	c := new(Client)
+	point := guestWith(t, nil, volume)
+	guest, err := c.WithLocations(point, []ft.DiskLocation{{Target: "vdd", Path: "/big/vg0-web-data.img", Origin: ft.DiskOrigin{Path: "/dev/vg0/web-data", Pool: "lvm"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if match, err := c.MatchHardware(t.Context(), guest, point, point, nil); err != nil || match.Disks["vdd"] != "vdd" || len(match.OtherImages) > 0 {
+		t.Errorf("got %+v, %v, want the same image", match, err)
+	}
+}
+
 func TestVariablesInADirectoryThatTheHostDoesNotHave(t *testing.T) {
 	c, err := New(Options{})
 	if err != nil {

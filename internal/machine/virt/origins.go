@@ -101,14 +101,38 @@ func (s storageInfo) useLocalPaths(point, guest *libvirtxml.Domain) {
 	guestOrigins := originsIn(guest)
 	for _, disk := range hardDisks(point) {
 		image := s.file(disk)
-		if image == "" {
+		original := cmp.Or(pointOrigins[image].Path, image)
+		if disk.Source != nil && disk.Source.Volume != nil {
+			original = cmp.Or(originOfVolume(disk.Source.Volume, pointOrigins, guestOrigins), original)
+		}
+		if original == "" {
 			continue
 		}
-		original := cmp.Or(pointOrigins[image].Path, image)
 		if local := s.localPath(original, guest, guestOrigins); local != image {
 			disk.Source = sourceAt(disk.Source, local)
 		}
 	}
+}
+
+// originOfVolume returns the original path of a disk that a restore point names by its pool and volume. This host may have that
+// pool in another directory, or not at all. The result is empty unless exactly one record fits.
+func originOfVolume(volume *libvirtxml.DomainDiskSourceVolume, pointOrigins, guestOrigins map[string]ft.DiskOrigin) string {
+	var candidates []string
+	for image, origin := range pointOrigins { // The restore point was taken on a host where the disk had another path.
+		if path.Base(image) == volume.Volume && origin.Pool == volume.Pool {
+			candidates = append(candidates, origin.Path)
+		}
+	}
+	for _, origin := range guestOrigins { // The disk has another path on this host.
+		if path.Base(origin.Path) == volume.Volume && origin.Pool == volume.Pool {
+			candidates = append(candidates, origin.Path)
+		}
+	}
+	slices.Sort(candidates)
+	if candidates = slices.Compact(candidates); len(candidates) != 1 {
+		return ""
+	}
+	return candidates[0]
 }
 
 // localPath returns the path that a disk with the given original path has on a guest's host. For a disk that the guest no
