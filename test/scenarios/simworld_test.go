@@ -90,6 +90,7 @@ func newSimWorld(t *testing.T, list List, log zerolog.Logger) *simWorld {
 		archived: map[string]string{}, mixtures: map[uint64]bool{}, points: map[string]simPoint{}, isolated: map[ft.HostID]bool{},
 	}
 	machines.Rewritten = w.rewritten
+	machines.CheckDisks()
 	w.net.SetAll(memnet.Link{Delay: time.Millisecond})
 	w.watchGuests()
 	w.watchAddresses(machines)

@@ -23,12 +23,12 @@ func (h *Host) GuestDir() string { return h.Pools[0].Dir }
 
 // ImagePools returns the host's active pools.
 func (h *Host) ImagePools(ctx context.Context) (pools []ft.ImagePool, err error) {
-	err = h.files(ctx, func() { pools = slices.Clone(h.activePools()) })
+	err = h.files(ctx, func() { pools = slices.Clone(h.ActivePools()) })
 	return pools, err
 }
 
-// activePools returns the pools that the host has not lost. The world must be locked.
-func (h *Host) activePools() []ft.ImagePool {
+// ActivePools returns the pools that the host has not lost. The world must be locked.
+func (h *Host) ActivePools() []ft.ImagePool {
 	if h.lacks == Pool {
 		return nil
 	}
@@ -37,7 +37,7 @@ func (h *Host) activePools() []ft.ImagePool {
 
 // poolOf returns the pool whose directory has an image. The world must be locked.
 func (h *Host) poolOf(image string) (ft.ImagePool, error) {
-	for _, pool := range h.activePools() {
+	for _, pool := range h.ActivePools() {
 		if pool.Dir == path.Dir(image) {
 			return pool, nil
 		}

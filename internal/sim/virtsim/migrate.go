@@ -86,6 +86,9 @@ func (h *Host) begin(ctx context.Context, m ft.Migration) (*job, *Host, Script, 
 	case dest.kvm.Domain(m.UUID) != nil:
 		return nil, nil, Script{}, fmt.Errorf("guest %s exists on %s already", d.Definition().Name, dest.name)
 	}
+	if err := dest.checkPools(d.Definition()); err != nil {
+		return nil, nil, Script{}, err
+	}
 	j = &job{
 		guest: d.Definition(), state: d.State(), total: uint64(d.Definition().Demand.MemoryMiB) << 20, started: time.Now(),
 		abort: make(chan struct{}), inQEMU: m.InQEMU, postCopy: m.PostCopy, switched: make(chan struct{}),

@@ -37,10 +37,11 @@ type Cluster struct {
 	world *qemusim.World // its lock also guards the cluster and its hosts
 	hosts map[ft.HostID]*Host
 	// speed is how much memory a migration copies per second.
-	speed    ft.MiB
-	slower   time.Duration // see SlowCopies
-	versions ft.Versions   // the default for guests and hosts
-	moves    []string      // "guest from -> to", in the order of their switch-overs
+	speed       ft.MiB
+	slower      time.Duration // see SlowCopies
+	versions    ft.Versions   // the default for guests and hosts
+	checksDisks bool          // see CheckDisks
+	moves       []string      // "guest from -> to", in the order of their switch-overs
 }
 
 // NewCluster makes a cluster whose migrations copy this much memory per second.
@@ -427,6 +428,9 @@ func (h *Host) Needs(ctx context.Context, uuid string) (ft.GuestNeeds, error) {
 	}
 	defer h.c.world.Unlock()
 	n := h.needs[uuid]
+	if h.c.checksDisks {
+		n.Disks = diskNeeds(d.Definition())
+	}
 	n.Autostart = d.Autostart
 	n.Locations = h.kvm.LocationsOf(d.Definition())
 	n.MemoryMiB = d.Definition().Demand.MemoryMiB
@@ -450,12 +454,15 @@ func (h *Host) SetNeeds(uuid string, n ft.GuestNeeds) {
 }
 
 // Offer returns what was set with SetOffer. By default the versions fit, and there is nothing else.
-func (h *Host) Offer(ctx context.Context, _ ft.GuestNeeds) (ft.HostOffer, error) {
+func (h *Host) Offer(ctx context.Context, needs ft.GuestNeeds) (ft.HostOffer, error) {
 	if err := h.enter(ctx); err != nil {
 		return ft.HostOffer{}, err
 	}
 	defer h.c.world.Unlock()
 	o := h.offer
+	if h.c.checksDisks {
+		o = h.withStorage(o, needs)
+	}
 	o.PortsAll = 64
 	o.PortsFree = 64
 	o.Unable = h.facts.Unable
