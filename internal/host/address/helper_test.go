@@ -147,6 +147,7 @@ func TestFailuresOfAHook(t *testing.T) {
 		{name: "hang", script: "sleep 600", mode: 0o755, timeout: 100 * time.Millisecond, want: "did not finish within 0.1 s"},
 		{name: "not executable", mode: 0o644, want: "run chmod 755"},
 		{name: "writable by others", mode: 0o757, want: "is writable by other users"},
+		{name: "writable by others, and sticky", mode: 0o757 | os.ModeSticky, want: "is writable by other users"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h := newTestHost(t)

@@ -91,7 +91,8 @@ func checkOwnership(path string) error {
 				return fmt.Errorf("%s was not run: %s belongs to another user; run chown root %s", path, p, text.Shell(p))
 			}
 			// In a sticky directory, such as /tmp, nobody can replace another user's files.
-			if info.Mode().Perm()&0o022 != 0 && info.Mode()&os.ModeSticky == 0 {
+			isStickyDir := info.IsDir() && info.Mode()&os.ModeSticky != 0
+			if info.Mode().Perm()&0o022 != 0 && !isStickyDir {
 				return fmt.Errorf("%s was not run: %s is writable by other users; run chmod go-w %s", path, p, text.Shell(p))
 			}
 			if p == filepath.Dir(p) {
