@@ -140,6 +140,20 @@ func TestMemoryIsKeptForAHigherPriorityThatIsAboutToFailOver(t *testing.T) {
 	}
 }
 
+func TestAGuestWhoseReplicaHasItsMemoryStartsOnAFullHost(t *testing.T) {
+	orders := ft.StartOrders{"locked": {}, "plain": {}}
+	w := orderedWorld(t, orders)
+	w.fillUpTo("host-b", 0)
+	w.losesHostE(orders)
+	w.namedInstance("locked", "host-b", ft.RoleSecondary, 3, withPeer("host-e"), viaRelay, noHeartbeats, func(g *ft.Guest) {
+		g.Health.PeerSilent = true
+		g.Resident = true
+	})
+	if got := w.failsOver(); got != "locked" {
+		t.Errorf("%q fails over, want locked", got)
+	}
+}
+
 func TestTheTargetIsAReplicaWithEnoughMemory(t *testing.T) {
 	for full, want := range map[ft.HostID]ft.HostID{"host-d": "host-f", "host-f": "host-d"} {
 		w := twoReplicas(t)

@@ -79,9 +79,10 @@ func (m *startMemory) take(replica reportedInstance) {
 }
 
 // missing returns how much memory the host of a replica is missing to start the guest now. It is zero for a secondary that
-// already runs.
+// already runs, and for a replica whose process already occupies all of the guest's memory.
 func (m *startMemory) missing(replica reportedInstance) ft.MiB {
-	if !reserve.IsWaiting(&replica.guest) || m.host(replica.host.Host) == nil {
+	hasItsMemory := replica.guest.Resident && replica.guest.State.Active()
+	if hasItsMemory || !reserve.IsWaiting(&replica.guest) || m.host(replica.host.Host) == nil {
 		return 0
 	}
 	return ft.MiB(m.host(replica.host.Host).MissingToStart(reserve.PairOf(&replica.guest)).MemoryMiB)
