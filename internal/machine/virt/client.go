@@ -96,6 +96,7 @@ type Client struct {
 	fileSystems           map[string]string // fileSystems holds the last known file system ID of each pool directory.
 	statLocal, statShared chan struct{}     // Each of these semaphores admits one stat call at a time. See syscallWithTimeout.
 	statfs                func(string, *syscall.Statfs_t) error
+	mountTable            string   // mountTable is the path of the kernel's list of mounts.
 	clusterDirs           sync.Map // clusterDirs says for each directory whether it was last seen on a cluster file system.
 
 	bridges sync.Map // bridges holds a knownBridge for each libvirt network, by name.
@@ -153,6 +154,7 @@ func New(o Options) (*Client, error) {
 
 		fileSystems: map[string]string{},
 		statfs:      syscall.Statfs,
+		mountTable:  "/proc/self/mounts",
 		statLocal:   make(chan struct{}, 1),
 		trials:      trials{byDisk: map[string]trial{}},
 		dirAccess:   make(chan struct{}, 1),

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -20,6 +21,27 @@ var clusterFSMagic = map[uint32]bool{
 
 // clusterTypes holds the names of the file systems in clusterFSMagic, as they appear in the mount table.
 var clusterTypes = []string{"nfs", "nfs4", "ceph", "gfs2", "ocfs2", "gpfs", "cifs", "smb3"}
+
+// otherNetworkTypes holds the names of further file systems that several hosts mount. A guest's disk on one of them is mirrored like
+// a local one, but a replica there would depend on the same servers as its guest. libvirt's own list is in virFileIsSharedFSType.
+var otherNetworkTypes = []string{"fuse.glusterfs", "fuse.quobyte", "fuse.ceph-fuse", "fuse.sshfs", "afs", "acfs", "lustre", "beegfs"}
+
+// isNetworkMount reports whether the mount table puts a directory on a file system that several hosts mount. Unlike statfs, the
+// table tells FUSE file systems apart, and is readable while a server hangs. Call onClusterFS for the directory first.
+func (c *Client) isNetworkMount(ctx context.Context, dir string) bool {
+	if c.isLocal(dir) { // The directory has answered, so its symbolic links can be followed.
+		target, err := syscallWithTimeout(ctx, c.statLocal, statTimeout, dir, func(dir string, target *string) (err error) {
+			*target, err = filepath.EvalSymlinks(dir)
+			return err
+		})
+		if err == nil {
+			dir = target
+		}
+	}
+	mounts, _ := os.ReadFile(c.mountTable) // Without the table, only statfs decides.
+	typ := mountType(string(mounts), dir)
+	return slices.Contains(clusterTypes, typ) || slices.Contains(otherNetworkTypes, typ)
+}
 
 // onClusterFS reports whether a file is on a file system that several hosts mount. If the file system does not respond, it
 // returns the last known result.
@@ -37,7 +59,7 @@ func (c *Client) onClusterFS(ctx context.Context, file string) bool {
 	case err == nil:
 		c.clusterDirs.Store(dir, clusterFSMagic[uint32(s.Type)])
 	case errors.Is(err, fs.ErrPermission): // The agent may not enter /var/lib/libvirt/qemu, for example.
-		if mounts, err := os.ReadFile("/proc/self/mounts"); err == nil {
+		if mounts, err := os.ReadFile(c.mountTable); err == nil {
 			c.clusterDirs.Store(dir, slices.Contains(clusterTypes, mountType(string(mounts), dir)))
 		}
 	}

@@ -27,7 +27,8 @@ func (c *Client) ImagePools(ctx context.Context) ([]ft.ImagePool, error) {
 	for i, pool := range pools {
 		anyFile := path.Join(pool.Dir, "image")
 		// A pool of the type "dir" may be on NFS, or below the directory of a shared pool.
-		pools[i].Shared = pool.Shared || storage.isSharedPath(anyFile) || c.onClusterFS(ctx, anyFile)
+		isDeclared := pool.Shared || storage.isSharedPath(anyFile)
+		pools[i].Shared = isDeclared || c.onClusterFS(ctx, anyFile) || c.isNetworkMount(ctx, pool.Dir)
 	}
 	return pools, nil
 }
@@ -124,21 +125,34 @@ func setFormat(x *libvirtxml.DomainDisk, format string) bool {
 
 // IsImageOfOtherGuest reports whether a guest other than uuid has a writable disk with this path.
 func (c *Client) IsImageOfOtherGuest(ctx context.Context, uuid, image string) (bool, error) {
+	others, err := c.otherGuests(ctx, uuid)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, other := range others {
+		if slices.ContainsFunc(other.dom.disks, func(disk writableDisk) bool { return c.pools.fileOf(disk) == image }) {
+			return true, nil
+		}
+	}
+	return false, err
+}
+
+// otherGuests returns all guests except uuid, including those that were defined a moment ago.
+func (c *Client) otherGuests(ctx context.Context, uuid string) (others []*cachedGuest, err error) {
 	k, all, err := c.list(ctx)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	if _, err := c.describe(ctx, k, all, func(*cachedGuest) bool { return false }); err != nil { // This updates the cache.
-		return false, err
+		return nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for other, cached := range c.cache {
-		if other != uuid && slices.ContainsFunc(cached.dom.disks, func(disk writableDisk) bool { return c.pools.fileOf(disk) == image }) {
-			return true, nil
+		if other != uuid {
+			others = append(others, cached)
 		}
 	}
-	return false, nil
+	return others, nil
 }
 
 // mirroredImages returns the images of an instance of a protected guest, without those on shared storage.

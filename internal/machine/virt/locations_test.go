@@ -1,9 +1,12 @@
 package virt
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -121,12 +124,43 @@ func TestARollbackMatchesAVolumeOfAnUnknownPool(t *testing.T) {
 	}
 }
 
-func TestVariablesInADirectoryThatTheHostDoesNotHave(t *testing.T) {
-	c, err := New(Options{})
+// A disk that was removed since the restore point must not be mistaken for another disk that has its file name on this host.
+func TestARollbackDoesNotMatchADiskByAGuessedPath(t *testing.T) {
+	c := new(Client)
+	point := guestWith(t, nil, fileDisk("vda", "/srv/a.raw")+fileDisk("vdb", "/srv/data.raw"))
+	later := guestWith(t, nil, fileDisk("vda", "/srv/a.raw")+fileDisk("vdc", "/slow/data.raw"))
+	for _, dir := range []string{"/big", "/srv"} {
+		guest := moved(t, c, later, [3]string{"vda", dir + "/a-1.raw", "/srv/a.raw"}, [3]string{"vdc", dir + "/data.raw", "/slow/data.raw"})
+		match, err := c.MatchHardware(t.Context(), guest, point, point, nil)
+		if diff := cmp.Diff(map[string]string{"vda": "vda"}, match.Disks); err != nil || diff != "" {
+			t.Errorf("in %s: %v (-want +got):\n%s", dir, err, diff)
+		}
+	}
+}
+
+func TestPoolsOnNetworkFileSystemsAreShared(t *testing.T) {
+	dir := t.TempDir()
+	gluster := filepath.Join(dir, "gluster")
+	link := filepath.Join(dir, "link")
+	merged := filepath.Join(dir, "merged")
+	table := filepath.Join(dir, "mounts")
+	mounts := "/dev/vda / ext4 rw 0 0\nfiler:/vms " + gluster + " fuse.glusterfs rw 0 0\na:b " + merged + " fuse.mergerfs rw 0 0\n"
+	err := errors.Join(os.Mkdir(gluster, 0o700), os.Mkdir(merged, 0o700), os.Symlink(gluster, link), os.WriteFile(table, []byte(mounts), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if usable, err := c.mayUseNVRAMPath(t.Context(), "uuid", filepath.Join("/nonexistent", "web_VARS.fd")); err != nil || usable {
-		t.Errorf("got %v, %v, want an unusable path", usable, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d := hosting()
+		d.set(procListPools, func([]byte) reply { return reply{code: 1, message: "no storage daemon"} }) // The known pools stay.
+		c := start(t, d)
+		c.mountTable = table
+		c.mu.Lock()
+		c.pools = storageInfo{poolDirs: map[string]string{}, imagePools: []ft.ImagePool{{Dir: gluster}, {Dir: link}, {Dir: merged}}}
+		c.mu.Unlock()
+		got, err := c.ImagePools(t.Context())
+		want := []ft.ImagePool{{Dir: gluster, Shared: true}, {Dir: link, Shared: true}, {Dir: merged}}
+		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+			t.Errorf("%v (-want +got):\n%s", err, diff)
+		}
+	})
 }

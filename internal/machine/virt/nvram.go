@@ -21,38 +21,60 @@ import (
 const hostSuffix = ".ftagent-"
 
 // PlaceNVRAM returns the definition of a new replica. Its NVRAM file is in libvirt's own directory if this host does not have
-// the guest's directory, or if another guest here names such a file. If the file already exists on this host, the definition
-// gets a host-specific file name instead.
+// the guest's directory, or if another guest here names the same file. If that file is in use too, or already exists on this
+// host, the definition gets a host-specific file name instead.
 func (c *Client) PlaceNVRAM(ctx context.Context, doc string, host ft.HostID) (string, error) {
 	d, err := readDomain(doc)
 	if err != nil || nvramOf(d) == "" {
 		return doc, err
 	}
 	file := nvramOf(d)
-	if isUsable, err := c.mayUseNVRAMPath(ctx, d.UUID, file); err != nil {
-		return "", err
-	} else if !isUsable {
-		file = nvramDir + d.Name + "_VARS" + path.Ext(file)
-	}
-	taken, err := c.hasFile(ctx, file)
+	ofOthers, err := c.nvramOfOtherGuests(ctx, d.UUID)
 	if err != nil {
 		return "", err
 	}
-	if !taken {
+	hasDir, err := c.hasNVRAMDir(ctx, path.Dir(file))
+	if err != nil {
+		return "", err
+	}
+	if !hasDir || ofOthers[file] {
+		file = nvramDir + d.Name + "_VARS" + path.Ext(withoutHostSuffix(file))
+	}
+	exists, err := c.hasFile(ctx, file)
+	if err != nil {
+		return "", err
+	}
+	if !exists && !ofOthers[file] {
 		return withNVRAM(doc, file)
 	}
-	name, _, _ := strings.Cut(path.Base(file), hostSuffix)
-	hostFile := path.Join(path.Dir(file), name+hostSuffix+string(host))
-	if hostFile == file { // The guest ran on this host before, and still uses the file that it got here.
+	hostFile := withoutHostSuffix(file) + hostSuffix + string(host)
+	for hostFile == file || ofOthers[hostFile] { // A guest that ran on this host before still uses the file that it got here.
 		hostFile += hostSuffix + string(host)
 	}
 	return withNVRAM(doc, hostFile)
 }
 
-// mayUseNVRAMPath reports whether a replica can have its UEFI variables in the directory and under the name that its guest uses.
-// Files in libvirt's own directory are named after their guests, so they need no check.
-func (c *Client) mayUseNVRAMPath(ctx context.Context, uuid, file string) (bool, error) {
-	dir := path.Dir(file)
+func withoutHostSuffix(file string) string {
+	dir, name := path.Split(file)
+	name, _, _ = strings.Cut(name, hostSuffix)
+	return dir + name
+}
+
+// nvramOfOtherGuests returns the set of NVRAM files that the guests other than uuid name. Such a file may not exist yet, because
+// libvirt creates it at the guest's first start. It may also be named after another guest, because virsh domrename keeps the path.
+func (c *Client) nvramOfOtherGuests(ctx context.Context, uuid string) (map[string]bool, error) {
+	others, err := c.otherGuests(ctx, uuid)
+	files := map[string]bool{}
+	for _, other := range others {
+		if d, err := readDomain(other.xml); err == nil { // Unusual XML of one guest must not prevent the replicas of others.
+			files[nvramOf(d)] = true
+		}
+	}
+	return files, err
+}
+
+// hasNVRAMDir reports whether this host has a directory for NVRAM files. libvirt creates only its own.
+func (c *Client) hasNVRAMDir(ctx context.Context, dir string) (bool, error) {
 	if dir == path.Clean(nvramDir) {
 		return true, nil
 	}
@@ -63,17 +85,7 @@ func (c *Client) mayUseNVRAMPath(ctx context.Context, uuid, file string) (bool, 
 	if errors.Is(err, errNoFile) || isCode(err, libvirt.ErrNoStoragePool) {
 		return false, nil
 	}
-	if err != nil {
-		return false, err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for other, cached := range c.cache {
-		if other != uuid && strings.Contains(cached.xml, file) { // This also finds the file with a host-specific suffix.
-			return false, nil
-		}
-	}
-	return true, nil
+	return err == nil, err
 }
 
 // nvramDir is where libvirt keeps the variables of a guest whose definition names no file.

@@ -136,21 +136,31 @@ func originOfVolume(volume *libvirtxml.DomainDiskSourceVolume, pointOrigins, gue
 }
 
 // localPath returns the path that a disk with the given original path has on a guest's host. For a disk that the guest no
-// longer has, it assumes the directory in which the host keeps other disks of the same origin.
+// longer has, it assumes the directory in which the host keeps other disks of the same origin. It never returns the path of
+// another of the guest's disks, which the rollback would then overwrite, and returns an empty string if no other path is left.
 func (s storageInfo) localPath(original string, guest *libvirtxml.Domain, origins map[string]ft.DiskOrigin) string {
+	isInUse := map[string]bool{}
+	for _, disk := range hardDisks(guest) {
+		image := s.file(disk)
+		if cmp.Or(origins[image].Path, image) == original {
+			return image
+		}
+		isInUse[image] = true
+	}
 	images := slices.Sorted(maps.Keys(origins))
 	for _, image := range images {
-		if origins[image].Path == original {
+		if origins[image].Path == original { // A snapshot has turned the image into a backing file.
 			return image
 		}
 	}
-	if slices.ContainsFunc(hardDisks(guest), func(disk *libvirtxml.DomainDisk) bool { return s.file(disk) == original }) {
-		return original
-	}
 	for _, image := range images {
-		if path.Dir(origins[image].Path) == path.Dir(original) {
-			return path.Join(path.Dir(image), path.Base(original))
+		guess := path.Join(path.Dir(image), path.Base(original))
+		if path.Dir(origins[image].Path) == path.Dir(original) && !isInUse[guess] {
+			return guess
 		}
+	}
+	if isInUse[original] {
+		return ""
 	}
 	return original
 }

@@ -132,21 +132,38 @@ func TestTheImageOfAGuestWithSnapshotsIsSpared(t *testing.T) {
 	}
 }
 
-// A file that the replica's host sees under the guest's path may be the guest's own, on shared storage.
 func TestAReplicaGetsUEFIVariablesOfItsOwn(t *testing.T) {
-	taken := filepath.Join(t.TempDir(), "web.fd")
-	if err := os.WriteFile(taken, nil, 0o600); err != nil {
+	dir := t.TempDir()
+	existing := filepath.Join(dir, "web.fd")
+	free := filepath.Join(dir, "free.fd")
+	if err := os.WriteFile(existing, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, err := New(Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for guest, want := range map[string]string{taken: taken + ".ftagent-h2", "/no-such-web.fd": "/no-such-web.fd"} {
-		doc, err := c.PlaceNVRAM(t.Context(), definitionWith("<nvram>"+guest+"</nvram>", ""), "h2")
-		if err != nil || !strings.Contains(doc, "<nvram>"+want+"</nvram>") {
-			t.Errorf("%v: want the variables in %s:\n%s", err, want, doc)
-		}
+	const standard = nvramDir + "web_VARS.fd"
+	for _, tt := range []struct{ name, file, ofOtherGuest, want string }{
+		{"the path is free", free, existing, free},
+		{"the file may be the guest's own, on shared storage", existing, free, existing + ".ftagent-h2"},
+		{"another replica has the host-specific name", existing, existing + ".ftagent-h2", existing + ".ftagent-h2.ftagent-h2"},
+		{"the directory is missing", "/nonexistent/vars.fd.ftagent-h1", free, standard},
+		{"a guest that has never started names the file", free, free, standard},
+		{"two guests were renamed from one name", nvramDir + "new_VARS.fd", nvramDir + "new_VARS.fd", standard},
+		{"another guest had this guest's name", standard, standard, standard + ".ftagent-h2"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := hosting()
+			d.set(procGetXML, func(args []byte) reply {
+				other := strings.Replace(small("other", args[len(args)-9]), "<devices>", "<os><nvram>"+tt.ofOtherGuest+"</nvram></os><devices>", 1)
+				return reply{payload: str(nil, other)}
+			})
+			const procRefreshPool, procPoolByPath, procVolumeByName = 83, 391, 95 // needed where libvirt's directory is not accessible
+			d.set(procPoolByPath, func([]byte) reply { return reply{payload: append(str(nil, "nvram"), make([]byte, 16)...)} })
+			d.set(procRefreshPool, func([]byte) reply { return reply{} })
+			d.set(procVolumeByName, func([]byte) reply { return reply{code: uint32(libvirt.ErrNoStorageVol), message: "no such volume"} })
+			doc, err := start(t, d).PlaceNVRAM(t.Context(), definitionWith("<nvram>"+tt.file+"</nvram>", ""), "h2")
+			if err != nil || !strings.Contains(doc, "<nvram>"+tt.want+"</nvram>") {
+				t.Errorf("%s: %v, want the variables in %s:\n%s", tt.name, err, tt.want, doc)
+			}
+		})
 	}
 }
 

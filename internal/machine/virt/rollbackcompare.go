@@ -213,7 +213,7 @@ func (m *comparison) compareDisks() {
 		m.recordRestored("the sector size of "+disk, describeSectors(old), describeSectors(current))
 		m.recordRestored("the geometry of "+disk, describeGeometry(old), describeGeometry(current))
 		if image := m.storage.imageID(old); image != m.storage.imageID(current) {
-			m.OtherImages[name] = text.Line(image)
+			m.OtherImages[name] = cmp.Or(text.Line(image), "another image")
 		}
 		m.compareAddress(old, current)
 	}
