@@ -111,6 +111,16 @@ func TestObserve(t *testing.T) {
 			free:     ft.Resources{CPU: 53, MemoryMiB: 6 << 10, DiskGiB: 250, NICMbps: 9700},
 		},
 		{
+			name: "ZFS would shrink its cache by 18 GiB",
+			set: func(hv *hypervisor, root fstest.MapFS, _ *Options) {
+				hv.guests = two
+				put(root, "proc/meminfo", "MemAvailable:   10485760 kB\n")
+				put(root, "proc/spl/kstat/zfs/arcstats", "9 1 0x01 123 33456 5 7\nname type data\nc_min 4 2147483648\nc_max 4 34359738368\nsize 4 21474836480\n")
+			},
+			capacity: full,
+			free:     ft.Resources{CPU: 53, MemoryMiB: 24 << 10, DiskGiB: 250, NICMbps: 9700},
+		},
+		{
 			name:     "meminfo missing",
 			set:      func(hv *hypervisor, root fstest.MapFS, _ *Options) { hv.guests = two; delete(root, "proc/meminfo") },
 			capacity: full,

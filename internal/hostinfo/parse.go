@@ -10,9 +10,10 @@ import (
 
 // These files are parsed by hand, because the parsers of prometheus/procfs need a real directory instead of an fs.FS.
 const (
-	meminfoPath = "proc/meminfo"
-	route4Path  = "proc/net/route"
-	route6Path  = "proc/net/ipv6_route"
+	meminfoPath  = "proc/meminfo"
+	arcstatsPath = "proc/spl/kstat/zfs/arcstats"
+	route4Path   = "proc/net/route"
+	route6Path   = "proc/net/ipv6_route"
 )
 
 // parseAvailable returns MemAvailable from /proc/meminfo in MiB. This is the amount of memory that new programs can use without
@@ -33,6 +34,26 @@ func parseAvailable(meminfo []byte) (int64, error) {
 		return int64(n / 1024), nil
 	}
 	return 0, errors.New("meminfo: no MemAvailable")
+}
+
+// parseShrinkableARC returns by how many MiB ZFS's cache, the ARC, exceeds its minimum size. It returns 0 if the file does not
+// have both sizes.
+func parseShrinkableARC(arcstats []byte) int64 {
+	bytes := map[string]int64{}
+	for line := range strings.Lines(string(arcstats)) {
+		f := strings.Fields(line) // name, type and value
+		if len(f) != 3 {
+			continue
+		}
+		if n, err := strconv.ParseInt(f[2], 10, 64); err == nil {
+			bytes[f[0]] = n
+		}
+	}
+	minimum, known := bytes["c_min"]
+	if !known {
+		return 0
+	}
+	return max(0, bytes["size"]-minimum) >> 20
 }
 
 // DefaultInterface returns the interface of the IPv4 default route or, if there is none, of the IPv6 default route. Like the

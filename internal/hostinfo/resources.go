@@ -79,12 +79,18 @@ func (h *Observer) SpareMemory() (mib int64, known bool) {
 	return h.usableMiB(available), err == nil && h.o.Override.MemoryMiB == nil
 }
 
+// memAvailable returns MemAvailable in MiB, plus the part of ZFS's cache that ZFS frees on demand, which the kernel does not count.
 func (h *Observer) memAvailable() (mib int64, err error) {
 	b, err := fs.ReadFile(h.o.FS, meminfoPath)
 	if err != nil {
 		return 0, err
 	}
-	return parseAvailable(b)
+	mib, err = parseAvailable(b)
+	if err != nil {
+		return 0, err
+	}
+	arcstats, _ := fs.ReadFile(h.o.FS, arcstatsPath) // a host without ZFS has no such file
+	return mib + parseShrinkableARC(arcstats), nil
 }
 
 // disk returns the total and the free space, in GiB, of the file systems that contain active storage pools. Each file system
