@@ -418,6 +418,10 @@ func (b *backend) Config(context.Context) (wire.Config, error) {
 	return wire.Config{Leader: "host-a"}, b.got("config", "", nil)
 }
 
+func (b *backend) Configuration(context.Context) (wire.Configuration, error) {
+	return wire.Configuration{Incomplete: "why"}, b.got("configuration", "", nil)
+}
+
 func (b *backend) ChangeConfig(_ context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error) {
 	return wire.ConfigChanged{Changed: true}, b.got("change config", "", r)
 }

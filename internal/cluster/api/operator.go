@@ -95,6 +95,8 @@ type Operator interface {
 	// ChangeConfig makes either all of the requested changes to the cluster settings or none. The response is complete even in a
 	// dry run.
 	ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error)
+	// Configuration returns what operators have requested: the cluster settings, the standing rules and each guest's protection.
+	Configuration(ctx context.Context) (wire.Configuration, error)
 	// FinishUpgrade raises the ledger to the newest version.
 	FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.OperationResponse, error)
 	// ChangeKeyring changes the gossip key. It returns when the change is complete or has to wait for other hosts.
@@ -121,6 +123,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 		"GET /v1/fences/{host}":       view(byPath("host", b.Fencing)),
 		"GET /v1/leader":              view(noArgs(b.Leader)),
 		"GET /v1/config":              view(noArgs(b.Config)),
+		"GET /v1/configuration":       view(noArgs(b.Configuration)),
 		"GET /v1/voters":              view(noArgs(b.Voters)),
 		"POST /v1/preflight":          view(byBody(decodeStrict, b.Preflight)),
 		"POST /v1/protections/all":    view(byBody(decodeStrict, b.ProtectAll)),

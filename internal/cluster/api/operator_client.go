@@ -186,6 +186,11 @@ func (c *Client) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.C
 	return post[wire.ConfigChanged](ctx, c, "/v1/config", r)
 }
 
+// Configuration returns what operators have requested of the cluster.
+func (c *Client) Configuration(ctx context.Context) (wire.Configuration, error) {
+	return get[wire.Configuration](ctx, c, "/v1/configuration")
+}
+
 // FinishUpgrade makes the leader raise the ledger to the newest version.
 func (c *Client) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.OperationResponse, error) {
 	return post[wire.OperationResponse](ctx, c, "/v1/upgrade", r)

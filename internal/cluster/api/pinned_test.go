@@ -119,6 +119,7 @@ var callers = map[string]any{
 	"POST /v1/visits":                 (*Client).Probe,
 	"POST /v1/rules":                  (*Client).ChangeRules,
 	"GET /v1/config":                  (*Client).Config,
+	"GET /v1/configuration":           (*Client).Configuration,
 	"POST /v1/config":                 (*Client).ChangeConfig,
 	"POST /v1/upgrade":                (*Client).FinishUpgrade,
 	"POST /v1/voters":                 (*Client).ChangeVoters,

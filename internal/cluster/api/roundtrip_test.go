@@ -498,6 +498,10 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Config(ctx) },
 		},
 		{
+			name: "configuration", want: call{Name: "configuration"}, gives: wire.Configuration{Incomplete: "why"},
+			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Configuration(ctx) },
+		},
+		{
 			name: "change config", want: call{Name: "change config", Arg: wire.ConfigRequest{Unset: []string{"auto.even"}, By: by("ann@ws")}}, gives: wire.ConfigChanged{Changed: true},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return c.ChangeConfig(ctx, wire.ConfigRequest{Unset: []string{"auto.even"}, By: "ann@ws"})
