@@ -91,10 +91,10 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 	if err != nil {
 		return err
 	}
-	if err := a.Result(result, ""); err != nil {
+	if err := a.Result(result, ""); err != nil || len(result.Staying) == 0 {
 		return err
 	}
-	return failbackError(result.Staying)
+	return exit.New(exit.Failed, phrase.CountOf(len(result.Staying), "failback was", "failbacks were")+" not completed", "see ftctl status")
 }
 
 // failbackRequest converts the arguments of "ftctl failback" to a request.
@@ -127,16 +127,4 @@ func nothingToFailBack(args []string, all bool) string {
 		return fmt.Sprintf("nothing to do: %s is on its preferred host", args[0])
 	}
 	return "nothing to do: these guests are on their preferred hosts"
-}
-
-// failbackError returns the error for the guests whose failbacks were not completed, or nil if there are none.
-func failbackError(staying []wire.FailbackStays) error {
-	var guests []string
-	for _, stays := range staying {
-		guests = append(guests, stays.Guest)
-	}
-	if len(guests) == 0 {
-		return nil
-	}
-	return exit.New(exit.Failed, "the failback of "+phrase.SomeOf(guests)+" was not completed", "see ftctl status")
 }

@@ -123,6 +123,8 @@ func (q *failbackQueue) advance(record ft.FailoverRecord, progress *FailbackProg
 	switch {
 	case record.FailoverInProgress():
 		return failbackWaits("it is moving to %s", record.Failover.To)
+	case q.inRun(record.Pair) && record.Host == request.To: // Its replicas are rejoining, which takes seconds.
+		return failbackResult{detail: q.pauseText()}
 	case q.inRun(record.Pair):
 		return failbackWaits("%s", cmp.Or(q.pauseText(), q.copyingText(record.Pair)))
 	}

@@ -70,10 +70,11 @@ func (d *decision) failbackIsPending(pair string) bool {
 // whyNeverAutomatic returns why a guest does not return to its preferred host without an operator, however long it waits.
 // Otherwise it returns an empty string.
 func (d *decision) whyNeverAutomatic(record ft.FailoverRecord) string {
-	p, pairView, to := d.pairNow(record.Pair), d.view.ProtectedPair(record.Pair), record.Hosts.Preferred
+	p, pairView := d.pairNow(record.Pair), d.view.ProtectedPair(record.Pair)
+	to := record.Hosts.Preferred
 	switch {
 	case !p.Mechanism.Has(ft.DiskReplica) || pairView.OnSharedStorage || pairView.Protection.Shared:
-		return "only mirrored guests with local disks return automatically"
+		return "it needs ftctl failback, because only mirrored guests with local disks return automatically"
 	case record.FailedOn == to:
 		return fmt.Sprintf("its disk or its start has failed on %s; after the repair, run ftctl failback %s", to, text.Shell(p.Called()))
 	case d.isForgotten(to):

@@ -146,7 +146,9 @@ func (f *failbackForecast) add(record ft.FailoverRecord) (wire.FailbackMove, err
 	if err := f.takeMemory(p, to); err != nil {
 		return move, err
 	}
-	move.Via, move.Leaves, move.CopyGiB = route.Via, route.Leaves, route.CopyGiB
+	move.Via = route.Via
+	move.Leaves = route.Leaves
+	move.CopyGiB = route.CopyGiB
 	if route.Leaves != "" {
 		move.OldImages = p.Mechanism.Has(ft.DiskReplica) && len(f.staleCopiesOn(to, record.UUID)) > 0
 		f.snapshot = planner.Apply(f.snapshot, ft.Plan{Moves: []ft.Move{{Pair: p.Name, Domain: route.Guest, From: route.Leaves, To: to}}})

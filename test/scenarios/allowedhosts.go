@@ -86,6 +86,9 @@ func (p *player) checkHosts(g *guest, s ft.Status) error {
 // isAtRest reports whether no move or switchover that began earlier can still change where a guest's copies are.
 func isAtRest(s ft.Status, status ft.GuestStatus) bool {
 	isPlanRunning := s.Run != nil && s.Run.Outcome == ft.RunRunning
+	if status.Failback.Open() {
+		return false
+	}
 	return !isPlanRunning && status.State == ft.ServiceRunning && status.SwitchingTo == ""
 }
 

@@ -222,6 +222,7 @@ func (p *player) collect() {
 		p.logf("  ftctl %s: exit %d after %.1f s%s", c.args, c.Code, c.took.Seconds(), quote(c.Stdout+c.Stderr))
 		p.fail(c.check())
 		p.checkRefusalLoses(c)
+		p.checkFailback(c)
 		for _, g := range p.subjects(c.args) {
 			g.ended(c)
 		}

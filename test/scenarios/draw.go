@@ -16,10 +16,12 @@ func (d *generator) plot(seed uint64) [][]choice {
 	if rollsBack(seed) {
 		return rollbackPlot()
 	}
-	anything := slices.Concat(anything, missingParts, fullPools)
+	anything := slices.Concat(anything, missingParts, fullPools, cleanups)
 	if d.random.IntN(2) == 0 {
 		return slices.Repeat([][]choice{slices.Concat(anything, withLogs)}, 12)
 	}
+	meanwhile := slices.Concat(meanwhile, cleanupsWhileAway)
+	returns := slices.Concat(returns, cleanupsAfterReturn)
 	return slices.Concat([][]choice{departures}, slices.Repeat([][]choice{meanwhile}, 2+d.random.IntN(4)), [][]choice{returns, anything, anything})
 }
 

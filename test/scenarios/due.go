@@ -21,6 +21,9 @@ func (p *player) mustWork(args Step) bool {
 	if !s.Settled || status.Host != g.primaryHost || status.Kind != "" && status.Kind != ft.MechanismMirror.String() {
 		return false
 	}
+	if mayFailBack(s, status) {
+		return false
+	}
 	runs := p.surelyRuns(g, status)
 	switch args[0] {
 	case "unprotect":

@@ -145,6 +145,8 @@ func (p *player) checkDesiredStates() error {
 		switch {
 		case status.State != ft.ServiceRunning, status.Protection != want, len(current) < max(len(all), status.Wanted):
 			return found(Converges, "%s", brief(status))
+		case status.Failback.Open():
+			return found(Converges, "%s, and its failback does not end; %s", brief(status), status.FailbackDetail)
 		case time.Since(g.ranAt) > reportedWithin:
 			return found(Converges, "%s, but does not write", brief(status))
 		case !g.replicas.allows(len(all)):

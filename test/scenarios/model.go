@@ -125,7 +125,9 @@ func (g *guest) begins(args Step) {
 		g.restoring = true
 		g.runs.request(false, true, false)
 	case "discard":
-		delete(g.retired, ft.HostID(args[2]))
+		if !args.has("--all") { // a retired copy is deleted only by name
+			delete(g.retired, ft.HostID(args[2]))
+		}
 	case "autostart":
 		g.autostart = true
 	}

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"ftagent/internal/ft/phrase"
@@ -20,7 +21,7 @@ func (p *Page) FailbackPlan(plan wire.FailbackPlan) {
 		}
 		table.print()
 		copied := "no disks are copied"
-		if totalGiB > 0 {
+		if totalGiB > 0 || slices.ContainsFunc(plan.Moves, movesReplica) {
 			copied = fmt.Sprintf("up to %d GiB are copied", totalGiB)
 		}
 		p.Linef("%s, and %s", phrase.CountOf(len(plan.Moves), "guest returns", "guests return"), copied)
@@ -30,6 +31,8 @@ func (p *Page) FailbackPlan(plan wire.FailbackPlan) {
 	}
 }
 
+func movesReplica(m wire.FailbackMove) bool { return m.Leaves != "" && !m.Shared }
+
 // failbackWork describes the steps of one guest's failback, in their order.
 func failbackWork(m wire.FailbackMove) string {
 	var steps []string
@@ -37,7 +40,7 @@ func failbackWork(m wire.FailbackMove) string {
 		steps = append(steps, "switch to "+string(m.Via))
 	}
 	switch {
-	case m.Leaves == "" || m.Shared:
+	case !movesReplica(m):
 	case m.OldImages:
 		steps = append(steps, "update its old images", "delete its replica on "+string(m.Leaves))
 	default:

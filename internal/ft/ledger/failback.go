@@ -49,7 +49,8 @@ func (l *Ledger) changeFailbacks(e Entry) {
 // openFailback stores a request. An operator's request replaces an automatic one, because fewer conditions apply to it.
 func (l *Ledger) openFailback(e Entry, record ft.FailoverRecord, request ft.Failback) {
 	previous := record.Failback
-	isRepeated := previous.Open() && previous.To == request.To && (request.Auto || !previous.Auto)
+	replacesAutomatic := previous.Auto && !request.Auto
+	isRepeated := previous.Open() && previous.To == request.To && !replacesAutomatic
 	if isRepeated || request.To != record.Hosts.Preferred {
 		return
 	}

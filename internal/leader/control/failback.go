@@ -93,7 +93,9 @@ func (l *Controller) cancelWithFailbacks(ctx context.Context, o wire.Operation) 
 // switchover is cancelled. The result describes what it has done, and is empty if no such failback is open.
 func (l *Controller) cancelFailbacks(ctx context.Context, o wire.Operation) (string, error) {
 	committed := l.Voter.Ledger()
-	if run := committed.Run; o.Target != "" && (run == nil || !run.Failback || !refersToRun(o, run)) {
+	run := committed.Run
+	namesFailbackPlan := run != nil && run.Failback && refersToRun(o, run)
+	if o.Target != "" && !namesFailbackPlan {
 		return "", nil
 	}
 	var changes []ledger.FailbackChange

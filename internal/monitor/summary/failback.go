@@ -14,7 +14,7 @@ func failbackText(g *ft.GuestStatus) string {
 	case g.PreferredHost == "" || g.PreferredHost == g.Host:
 		return ""
 	case g.FailbackDetail != "":
-		return "not yet; " + g.FailbackDetail
+		return g.FailbackDetail
 	case last.State == ft.FailbackFailed && last.To == g.PreferredHost:
 		return "failed at " + phrase.Clock(last.Ended) + "; " + last.Why
 	}

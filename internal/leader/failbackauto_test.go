@@ -1,0 +1,80 @@
+package leader
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+func TestAHostMustBeHealthyLongerAfterEachFailure(t *testing.T) {
+	tests := []struct {
+		name     string
+		failures int
+		lastWas  time.Duration
+		want     time.Duration
+	}{
+		{name: "it has never failed", want: 10 * time.Minute},
+		{name: "one failure", failures: 1, want: 10 * time.Minute},
+		{name: "two failures", failures: 2, want: 70 * time.Minute},
+		{name: "four failures", failures: 4, want: 250 * time.Minute},
+		{name: "very many failures", failures: 500, want: 24*time.Hour + 10*time.Minute},
+		{name: "failures of last week", failures: 4, lastWas: 7 * 24 * time.Hour, want: 10 * time.Minute},
+	}
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, test := range tests {
+		d := &decision{now: now}
+		d.state.Settings.Auto.Failback = 10 * time.Minute
+		d.state.Ledger.HostFailures = []ft.HostFailures{{Host: "host-a", Count: test.failures, At: now.Add(-test.lastWas)}}
+		for healthyFor, wantDue := range map[time.Duration]bool{test.want - time.Second: false, test.want: true} {
+			d.state.Healthy = map[ft.HostID]HostHealth{"host-a": {Since: now.Add(-healthyFor)}}
+			if why := d.whyHostIsUnproven("host-a"); (why == "") != wantDue {
+				t.Errorf("%s, healthy for %v: got %q, want a wait of %v", test.name, healthyFor, why, test.want)
+			}
+		}
+	}
+}
+
+func TestTheBrakeAndAMaintenanceHoldAutomaticFailbacks(t *testing.T) {
+	tests := []struct {
+		name   string
+		change func(*State)
+		want   string
+	}{
+		{name: "nothing", change: func(*State) {}},
+		{name: "the brake", change: func(s *State) { s.Brake = &Braked{Text: "2 of 6 hosts lost"} }, want: "2 of 6 hosts lost"},
+		{
+			name: "a maintenance", want: "a rolling maintenance is in progress",
+			change: func(s *State) { s.Ledger.Controls.Maintenance = &ft.Maintenance{Phase: ft.MaintenanceReturning} },
+		},
+	}
+	for _, test := range tests {
+		d := &decision{now: time.Unix(3600, 0)}
+		d.state.Settings.Auto.Failback = time.Minute
+		d.state.Healthy = map[ft.HostID]HostHealth{"host-a": {Since: time.Unix(0, 0)}}
+		test.change(&d.state)
+		if got := d.whyFailbackIsHeld(ft.Failback{To: "host-a", Auto: true}); got != test.want {
+			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
+func TestAFailedFailbackIsRetriedLessAndLessOften(t *testing.T) {
+	tests := []struct {
+		last ft.Failback
+		want time.Duration
+	}{
+		{last: ft.Failback{State: ft.FailbackDone, To: "host-a"}},
+		{last: ft.Failback{State: ft.FailbackFailed, To: "host-a", Failures: 1}, want: 5 * time.Minute},
+		{last: ft.Failback{State: ft.FailbackFailed, To: "host-a", Failures: 3}, want: 45 * time.Minute},
+		{last: ft.Failback{State: ft.FailbackFailed, To: "host-b", Failures: 3}},
+		{last: ft.Failback{State: ft.FailbackCancelled, To: "host-a", Failures: 1}, want: DefaultCooldown},
+	}
+	d := &decision{now: time.Unix(3600, 0), state: State{Settings: Settings{Auto: Auto{Cooldown: DefaultCooldown}}}}
+	for _, test := range tests {
+		test.last.Ended = d.now
+		if got := d.failbackRetryWait(ft.FailoverRecord{Hosts: ft.GuestHosts{Preferred: "host-a"}, Failback: test.last}); got != test.want {
+			t.Errorf("after %+v: got %v, want %v", test.last, got, test.want)
+		}
+	}
+}
