@@ -170,7 +170,7 @@ func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.G
 		request.Host = ""
 		request.Networks = r.keptNetworks(g)
 	}
-	if request.New && previous.New {
+	if request.New && previous.New && previous.Stage != ft.RestoreDone { // That host has fetched some of the data.
 		request.Host = previous.Host
 	}
 	switch {
@@ -279,6 +279,10 @@ func (r *clusterRestore) choosePoint(g *guestRestore, previous ft.RestoreProgres
 		}
 	}
 	point, found := restore.At(h.Points, r.atTime)
+	if !found && continues {
+		what := fmt.Sprintf("the unfinished restore of %s cannot continue, because restore point %d has expired or is damaged", h.Name, previous.Source.Point)
+		return exit.New(exit.Refused, what, "choose another one with --at; ftctl points "+text.Shell(g.Archived.Name)+" lists them")
+	}
 	if !found {
 		return exit.New(exit.Usage, "every restore point is newer than the requested time, or damaged", "ftctl points "+text.Shell(g.Archived.Name)+" lists them")
 	}

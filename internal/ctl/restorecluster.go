@@ -166,6 +166,10 @@ func (r *clusterRestore) checkRestore(ctx context.Context, g *guestRestore) (err
 		if request.Host, err = r.runner(r.cl).HostFor(ctx, g.Restoration); err == nil {
 			err = r.checkWithDryRun(ctx, bindRequest(r.cl.Restore, request))
 		}
+		keepsEarlierHost := g.Request.New && g.Request.Host != ""
+		if keepsEarlierHost && ft.HasCode(err, ft.FaultRefused) {
+			r.Warn("an unfinished restore has chosen %s for %s; to choose a host again, first run %s", request.Host, request.Guest, cancelCommand(request.Guest))
+		}
 	}
 	// With --all, the restore itself waits for a cluster that is temporarily unavailable, for example because it has just started.
 	waitsForCluster := r.all && !r.isDryRun && g.Lost == nil
@@ -197,6 +201,9 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 	switch {
 	case g.continuesEarlier():
 		r.Say("An earlier command started restoring %s from %s.\n  This command only completes that restore.", g.Request.Guest, phrase.RestoreSource(g.Request.Source))
+		if g.Earlier.Stage == ft.RestoreDone {
+			r.Say("  To begin a new restore instead, first run %s.", cancelCommand(g.Request.Guest))
+		}
 	case g.Copy:
 		r.Say("%s will be created from %s.\n  It will start without a network, and will not be protected.", g.Request.Guest, source)
 	case g.Request.New && g.Request.StayOff:
@@ -284,6 +291,9 @@ func (r *clusterRestore) archiveFlag(source ft.RestoreSource) string {
 	}
 	return ""
 }
+
+// cancelCommand returns the command that makes the cluster forget a guest's unfinished restore.
+func cancelCommand(guest string) string { return "ftctl restore " + text.Shell(guest) + " --cancel" }
 
 // cancelAll implements "ftctl restore --cancel", for the guest named in args or, with --all, for every open restore.
 func (r *clusterRestore) cancelAll(ctx context.Context, args []string) error {

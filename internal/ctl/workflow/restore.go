@@ -63,6 +63,9 @@ func (r *Runner) Restore(ctx context.Context, job Restoration) (progress ft.Rest
 		// The operator may have started the guest since the earlier failure.
 		progress.Halted = false
 		progress.Error = ""
+		if err = r.closeUnlessRunning(ctx, job); err != nil {
+			progress.Halted = true
+		}
 	default:
 		progress, err = r.transfer(ctx, job)
 	}

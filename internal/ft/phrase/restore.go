@@ -48,6 +48,8 @@ func RestoreStage(r ft.RestoreProgress) string {
 		return "its disks are being written"
 	case ft.RestoreStarting:
 		return "it is starting"
+	case ft.RestoreDone:
+		return "it was restored from " + RestoreSource(r.Source)
 	default:
 		return "it is being restored from " + RestoreSource(r.Source)
 	}
