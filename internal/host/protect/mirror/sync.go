@@ -121,8 +121,8 @@ func (r *replacement) sync(ctx context.Context) error {
 // resume continues the resync of an interrupted order, and commits its replica.
 func (r *replacement) resume(ctx context.Context) error {
 	r.Log.Info().Int("generation", r.generation).Msg("the resync continues where it stopped")
-	r.reusesImages = r.mayReuse() // mayReuse reads r.resumed, so the order of these lines matters.
 	r.resumed = true
+	r.reusesImages = r.mayReuse() // mayReuse reads r.resumed, so the order of these lines matters.
 	r.basis = earlierOrder
 	disks, err := datapath.WithVariables(ctx, r.primary.QEMU, r.Definition.Guest().Disks)
 	if err != nil {
@@ -139,6 +139,7 @@ func (r *replacement) resume(ctx context.Context) error {
 func (r *replacement) mayReuse() bool {
 	m := r.Metadata.Replication
 	if r.hasSet() && r.Order.Move.From == "" {
+		// A resumed job has not seen the new host's answer, so only the metadata can show that the host had old images.
 		return !r.resumed || m.Replicas().On(r.host).Host != ""
 	}
 	return r.old == nil && m.Generation > 0 && r.host == cmp.Or(m.Peer.Host, r.host)
