@@ -144,12 +144,16 @@ func (s *Status) IfLost(hosts map[HostID]*HostStatus, p *PairStatus, lost func(H
 // OutageOf returns what the loss of some hosts would do, in addition to the hosts that are dead
 // already.
 func (s *Status) OutageOf(hosts []HostID) Outage {
-	return s.OutagesOf([][]HostID{hosts})[0]
+	return s.OutagesOf([][]HostID{hosts}, nil)[0]
 }
+
+// MemoryCheck reports whether no surviving host has the memory to start a pair's guest after the loss with the given index. If
+// it is nil, the shortages in the status decide, and they assume the loss of the guest's whole fault domain.
+type MemoryCheck func(loss int, pair string) (isShort bool)
 
 // OutagesOf returns OutageOf for each of several independent losses. To save time, it evaluates consecutive losses that share
 // no host in a single pass over the pairs.
-func (s *Status) OutagesOf(losses [][]HostID) (all []Outage) {
+func (s *Status) OutagesOf(losses [][]HostID, isShort MemoryCheck) (all []Outage) {
 	for len(all) < len(losses) {
 		lossOf := map[HostID]int{}
 		n := 0
@@ -162,13 +166,17 @@ func (s *Status) OutagesOf(losses [][]HostID) (all []Outage) {
 			}
 			n++
 		}
-		all = append(all, s.outages(n, lossOf)...)
+		var isShortInPass MemoryCheck
+		if first := len(all); isShort != nil {
+			isShortInPass = func(loss int, pair string) bool { return isShort(first+loss, pair) }
+		}
+		all = append(all, s.outages(n, lossOf, isShortInPass)...)
 	}
 	return all
 }
 
 // outages returns the effect of several independent losses. lossOf maps a host to the index of the loss that includes it.
-func (s *Status) outages(lossCount int, lossOf map[HostID]int) []Outage {
+func (s *Status) outages(lossCount int, lossOf map[HostID]int, isShort MemoryCheck) []Outage {
 	results := make([]Outage, lossCount)
 	unpaired := make([]int, lossCount)
 	unpairedUnknown := make([]bool, lossCount)
@@ -210,7 +218,7 @@ func (s *Status) outages(lossCount int, lossOf map[HostID]int) []Outage {
 			gone := func(h HostID) bool { return dead[h] || lostWithPrimary(h) }
 			// This guest is lost itself, so take it out of the count that is added below.
 			results[index].Paused -= btoi(needsLeader)
-			results[index].addLostPrimary(p, gone, cmp.Or(p.StartsAfterS, s.Failover.startDelay(startsAfter[p.Primary.Host])))
+			results[index].addLostPrimary(p, gone, isShort.correct(p.impactWithout(gone), index, p.Name), cmp.Or(p.StartsAfterS, s.Failover.startDelay(startsAfter[p.Primary.Host])))
 		}
 	}
 	for i := range s.Groups {
@@ -264,9 +272,21 @@ func (f *FailoverTerms) startDelay(hostDelay float64) float64 {
 	return max(f.LostAfterS, f.PromoteAfterS, hostDelay)
 }
 
+// correct returns the impact of a loss on a pair, with the question of memory decided by the check instead of by the status.
+func (isShort MemoryCheck) correct(impact FailureImpact, loss int, pair string) FailureImpact {
+	needsMemory := impact == ImpactRestarts || impact == ImpactNoMemory
+	switch {
+	case isShort == nil || !needsMemory:
+		return impact
+	case isShort(loss, pair):
+		return ImpactNoMemory
+	}
+	return ImpactRestarts
+}
+
 // addLostPrimary adds a pair whose primary is lost to the outage. gone is true for the hosts that do not survive, and waitS is the
 // number of seconds until a mirrored guest could start elsewhere.
-func (o *Outage) addLostPrimary(p *PairStatus, gone func(HostID) bool, waitS float64) {
+func (o *Outage) addLostPrimary(p *PairStatus, gone func(HostID) bool, impact FailureImpact, waitS float64) {
 	if p.Protection != nil && p.Protection.CrashCost != nil {
 		o.CrashCost = o.CrashCost.Plus(*p.Protection.CrashCost)
 	}
@@ -274,7 +294,7 @@ func (o *Outage) addLostPrimary(p *PairStatus, gone func(HostID) bool, waitS flo
 		o.Unconfirmed++
 		return
 	}
-	switch p.impactWithout(gone) {
+	switch impact {
 	case ImpactRestarts:
 		if o.StartAgain == 0 || waitS < o.StartAgainS {
 			o.StartAgainS = waitS
@@ -376,7 +396,7 @@ func (s *Status) worstBy(name string, domainOf []Domain) *Outage {
 		}
 	}
 	var worst *Outage
-	all := s.outages(len(domains), lossOf)
+	all := s.outages(len(domains), lossOf, nil)
 	for index := range all {
 		if o := &all[index]; o.Harmed() && (worst == nil || o.compareHarm(worst) > 0) {
 			worst = o

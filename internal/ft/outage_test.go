@@ -132,7 +132,7 @@ func TestManyLossesAtOnce(t *testing.T) {
 	instance := func(h HostID) *InstanceStatus { return &InstanceStatus{Instance: Instance{Host: h}} }
 	s := Status{Pairs: []PairStatus{{Primary: instance("a"), Secondary: instance("b")}, {Primary: instance("b"), Secondary: instance("c")}, {Primary: instance("b")}}}
 	losses := [][]HostID{{"a"}, {"b"}, {"a", "b"}, {"c"}, {}}
-	for i, got := range s.OutagesOf(losses) {
+	for i, got := range s.OutagesOf(losses, nil) {
 		if diff := cmp.Diff(got, s.OutageOf(losses[i])); diff != "" {
 			t.Errorf("%v (-got +want):\n%s", losses[i], diff)
 		}

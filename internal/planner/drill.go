@@ -219,10 +219,10 @@ func Drill(s ft.Snapshot, selectors []string, o DrillOptions) (DrillResult, erro
 	slices.Sort(unsure)
 	out.Unsure = slices.DeleteFunc(slices.Compact(unsure), func(h ft.HostID) bool { return slices.Contains(out.Hosts, h) })
 	if o.Status != nil {
-		out.Outage, out.Starts = new(o.Status.OutageOf(out.Hosts)), o.Status.StartsAfterLossOf(out.Hosts)
+		out.Starts = o.Status.StartsAfterLossOf(out.Hosts)
 		out.VoterRisk = o.Status.VoterRisk(o.Status.Pairs...)
 		out.Stopped = stoppedUnprotected(o.Status, out.Hosts)
-		out.discountUnstarted()
+		applyShortages([]*DrillResult{&out}, o.Status)
 	}
 	return out, nil
 }

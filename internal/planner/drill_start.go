@@ -122,18 +122,22 @@ func (d *drill) countShortOfReserve(pairs []int) int {
 	return len(short)
 }
 
-// discountUnstarted corrects Outage and Starts, which come from the status, for the guests that have no memory to start. The
-// status knows only of those that are short after a single failure.
-func (d *DrillResult) discountUnstarted() {
-	if d.Summary.LostCapacity == 0 {
-		return
+// applyShortages sets Outage in each drill, and removes the guests that have no memory to start from Starts. The drill
+// decides which guests those are, because the status knows only the shortages after the loss of one whole fault domain.
+func applyShortages(drills []*DrillResult, s *ft.Status) {
+	losses := make([][]ft.HostID, len(drills))
+	unstarted := make([]map[string]bool, len(drills))
+	for i, d := range drills {
+		losses[i] = d.Hosts
+		unstarted[i] = map[string]bool{}
+		for _, p := range d.Pairs {
+			if p.Loses == LossCapacity {
+				unstarted[i][p.Pair] = true
+			}
+		}
+		d.Starts = slices.DeleteFunc(d.Starts, func(start ft.GuestStart) bool { return unstarted[i][start.Pair] })
 	}
-	d.Starts = slices.DeleteFunc(d.Starts, func(s ft.GuestStart) bool {
-		return slices.ContainsFunc(d.Pairs, func(p DrillPair) bool { return p.Pair == s.Pair && p.Loses == LossCapacity })
-	})
-	o := d.Outage
-	unstarted := min(o.StartAgain, max(0, d.Summary.LostCapacity-o.NoMemory))
-	o.StartAgain -= unstarted
-	o.NoMemory += unstarted
-	o.Confirm = min(o.Confirm, o.StartAgain)
+	for i, outage := range s.OutagesOf(losses, func(loss int, pair string) bool { return unstarted[loss][pair] }) {
+		drills[i].Outage = &outage
+	}
 }

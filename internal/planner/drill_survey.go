@@ -293,16 +293,14 @@ func addOutages(drills []DrillResult, s *ft.Status) {
 			serving[p.Primary.Host] = append(serving[p.Primary.Host], p)
 		}
 	}
-	losses := make([][]ft.HostID, len(drills))
+	all := make([]*DrillResult, len(drills))
 	for i := range drills {
 		var there ft.Status
 		for _, h := range drills[i].Hosts {
 			there.Pairs = append(there.Pairs, serving[h]...)
 		}
-		losses[i], drills[i].Starts = drills[i].Hosts, there.StartsAfterLossOf(drills[i].Hosts)
+		drills[i].Starts = there.StartsAfterLossOf(drills[i].Hosts)
+		all[i] = &drills[i]
 	}
-	for i, outage := range s.OutagesOf(losses) {
-		drills[i].Outage = &outage
-		drills[i].discountUnstarted()
-	}
+	applyShortages(all, s)
 }
