@@ -37,6 +37,7 @@ func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
 			c.findRemedy()
 		}
 		c.recordUnderWay()
+		c.judgeRecoveryInstances()
 	case ft.ServiceDown:
 		c.findRecovery()
 	case ft.ServiceOff:

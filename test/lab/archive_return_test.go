@@ -66,9 +66,9 @@ func TestASiteReturnsFromTheArchive(t *testing.T) {
 	}
 	g.wantAlarm(ft.AlarmRecoveryInstance, true)
 	eventually(t, 2*time.Minute, "the archive's alarm", func() error { return labErr("exec", string(archiveHost), "grep", "is running twice", archiveLog) })
-	g.awaitProtection()
+	g.awaitReplicaWhileRunningTwice()
 	g.loseHost()
-	g.awaitProtection()
+	g.awaitReplicaWhileRunningTwice()
 	wantFailure(t, "--home", "restore", realName, "--in-place")
 	wantFailure(t, "did not shut down", "restore", realName, "--home", "--shutdown-wait", "1s")
 	g.refuses("exists only here", "restore", realName, "--remove", "--yes")
@@ -158,4 +158,17 @@ func TestARealGuestComesBack(t *testing.T) {
 		s.ftctl("restore", realName, "--remove", "--yes")
 	}
 	g.ssh("cd /; runuser -u postgres -- /usr/lib/postgresql/15/bin/pg_amcheck --install-missing --heapallindexed --all")
+}
+
+// awaitReplicaWhileRunningTwice waits until the guest is degraded only because of its recovery instance.
+func (g *idleGuest) awaitReplicaWhileRunningTwice() {
+	g.t.Helper()
+	eventually(g.t, 15*time.Minute, "a guest whose replica is in sync", func() error {
+		l, err := realLine()
+		if err == nil && !strings.Contains(l.Reason, "also running as a recovery instance") {
+			err = fmt.Errorf("%+v", l)
+		}
+		g.host = l.Host
+		return err
+	})
 }

@@ -1,0 +1,23 @@
+package leader
+
+import (
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+func TestAGuestThatRunsAtBothSitesIsDegraded(t *testing.T) {
+	for running, want := range map[bool]ft.ProtectionLevel{true: ft.ProtectionLevelDegraded, false: ft.ProtectionLevelProtected} {
+		w := orderedWorld(t, ft.StartOrders{"a": {}, "b": {}})
+		instance := ft.RecoveryInstance{Of: uuidOf("a"), Name: "ftagent-restored-a", Connected: true, Running: running}
+		w.ledger.ArchiveReports.Archives = map[string]*ft.Archive{"far": {Name: "far", RecoveryInstances: []ft.RecoveryInstance{instance}}}
+		lines := w.guestLines()
+		if lines["a"].Protection != want || lines["b"].Protection != ft.ProtectionLevelProtected {
+			t.Errorf("running %v: a is %s and b is %s, want %s and protected", running, lines["a"].Protection, lines["b"].Protection, want)
+		}
+		if running {
+			wantText(t, "the reason", lines["a"].Reason, "also running as a recovery instance on the archive far")
+			wantText(t, "the advice", lines["a"].Detail, "ftctl restore a --home")
+		}
+	}
+}
