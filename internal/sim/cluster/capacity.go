@@ -74,12 +74,18 @@ func (s *Sim) waitsForMemory(g *guest) bool {
 	return to.occupied().Add(toStart(g)).MemoryMiB > to.capacity.MemoryMiB
 }
 
-// checkCapacityToStart checks, once the cluster has settled, that the mirrored guests which the status shows as protected could
-// all start after the loss of any one rack.
-func (s *Sim) checkCapacityToStart(l *lead, v *ft.View) {
+// statusOf returns what ftctl status shows about the guests in a leader's view.
+func (s *Sim) statusOf(l *lead, v *ft.View) ft.Status {
 	status := fdmatrix.Status(v.Snapshot.Shown())
 	summary.AddCapacity(&status, v.Snapshot)
 	leader.Publish(&status, l.a.clock(), leader.State{Ledger: s.truth.ledger}, v)
+	return status
+}
+
+// checkCapacityToStart checks, once the cluster has settled, that the mirrored guests which the status shows as protected could
+// all start after the loss of any one rack.
+func (s *Sim) checkCapacityToStart(l *lead, v *ft.View) {
+	status := s.statusOf(l, v)
 	byRack := map[string][]*guest{}
 	for _, g := range status.Guests {
 		if g.Kind == ft.MechanismMirror.String() && summary.DisplayStateOf(&g) == summary.Protected {

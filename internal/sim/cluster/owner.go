@@ -214,6 +214,9 @@ func (p *operator) repair(l *lead, g *guest) (wait bool) {
 				s.fig.count(countSplitBrain)
 				_ = x.at.kvm.Destroy(ctx, g.uuid) // no call fails here
 			}
+		case x.serves() && x.ownersDoing() && isReplica(m) && l.advisesShutdown(x):
+			s.trace.add("%s: operator shuts down %s, which runs in its replica", x.at.name, g.name)
+			_, wait = x.at.kvm.Quit(ctx, g.uuid), true // it runs
 		case other && x.serves() && x.ownersDoing() && l.alarmsStaleStart(x):
 			s.trace.add("%s: operator destroys the stale %s", x.at.name, g.name)
 			_, wait = x.at.kvm.Destroy(ctx, g.uuid), true // no call fails here
@@ -294,5 +297,13 @@ func (l *lead) alarmsSplitBrain() bool {
 func (l *lead) alarmsStaleStart(x *instance) bool {
 	return slices.ContainsFunc(l.View().Alarms, func(a ft.Alarm) bool {
 		return a.Host == x.at.name && a.Pair == x.d.g.protected.pair && strings.Contains(a.Text, "Run virsh destroy")
+	})
+}
+
+// advisesShutdown reports whether ftctl status tells the operator to shut the instance down.
+func (l *lead) advisesShutdown(x *instance) bool {
+	v := l.View()
+	return slices.ContainsFunc(x.s.statusOf(l, &v).Guests, func(g ft.GuestStatus) bool {
+		return g.UUID == x.d.g.uuid && g.Help.On == x.at.name && strings.HasPrefix(g.Help.Line, "virsh shutdown")
 	})
 }
