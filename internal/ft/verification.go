@@ -12,10 +12,10 @@ type Verification struct {
 	// it identifies this one.
 	Began   time.Time `json:"began"`
 	Ended   time.Time `json:"ended,omitzero"`    // Ended is when the verification ended. Omitted if it had not ended.
-	Replica HostID    `json:"replica,omitempty"` // the replica's host
+	Replica HostID    `json:"replica,omitempty"` // the replica's host; if the two were equal and have swapped roles, the guest's old host
 	// The generation of the replica. Older agents omit it.
 	Generation int `json:"generation,omitempty"`
-	// The replica has since been recreated on its host, so the verification was of different images.
+	// The replica has since been recreated or moved to another host, so the verification was of different images.
 	Replaced bool `json:"replaced,omitempty"`
 	// Why the verification ended before it had compared everything, in a sentence. Omitted if it did not end early.
 	Error string `json:"error,omitempty"`

@@ -217,7 +217,7 @@ func (d *decision) nextLastKnown(record pairOwnership, guest *reportedInstance, 
 	lastKnown.RollingBack = guest.guest.RollingBack
 	lastKnown.Name = nameIfDifferent(guest.guest.Name, record.Pair)
 	lastKnown.Unwatched = unwatchedAfter(lastKnown, *guest)
-	lastKnown = guest.withVerification(lastKnown)
+	lastKnown = guest.withVerification(record, lastKnown, d.instances(record.Pair))
 	stop := lastKnown.StopOf(guest.guest)
 	lastKnown.StoppedWithHost = isStoppedWithHost(lastKnown, stop, guest.host)
 	if stop != lastKnown.Stopped || lastKnown.Host != guest.host.Host {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -224,77 +223,4 @@ func Bootable(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire.Secondar
 		return "", wire.SecondaryRef{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: why}
 	}
 	return host, ref, refusal
-}
-
-// reportedVerification returns the verification that a guest's host reports. It returns nil if there is none, or if its
-// replica's generation shows that it is from before the current protection began.
-func (s reportedInstance) reportedVerification(lastKnown ft.LastKnownGuest) *ft.Verification {
-	if v := s.guest.Verification; v != nil && (v.Generation == 0 || v.Generation > lastKnown.BeganGeneration) {
-		return v
-	}
-	return nil
-}
-
-// verificationToStore returns the verification that the ledger should store: the newest one that is complete or has found a difference. A
-// difference is stored at once, because the guest's host forgets it when its agent restarts.
-func verificationToStore(recorded ft.Verification, reported *ft.Verification) ft.Verification {
-	if !reported.Complete() && !reported.Differed() {
-		return recorded
-	}
-	hasEnded := reported.Began.Equal(recorded.Began) && recorded.Running() && !reported.Running()
-	if hasEnded || reported.Began.After(recorded.Began) {
-		return *reported
-	}
-	return recorded
-}
-
-// withVerification adds the verification that a guest's host reports to the guest's last known state. It keeps the last results
-// of the other replicas, so that a matching replica does not clear the alarm about one that differs.
-func (s reportedInstance) withVerification(lastKnown ft.LastKnownGuest) ft.LastKnownGuest {
-	earlier := append([]ft.Verification{lastKnown.Verified}, lastKnown.OthersVerified...)
-	lastKnown.Verified = verificationToStore(lastKnown.Verified, s.reportedVerification(lastKnown))
-	if lastKnown.Verified.Began.Equal(earlier[0].Began) {
-		return lastKnown
-	}
-	lastKnown.OthersVerified = nil
-	for _, v := range earlier {
-		// Keep only the results of replicas that the guest still has.
-		if v.Replica != lastKnown.Verified.Replica && s.metadata().Set.On(v.Replica).Host != "" {
-			lastKnown.OthersVerified = append(lastKnown.OthersVerified, v)
-		}
-	}
-	return lastKnown
-}
-
-// recordVerification adds the pair's verifications to its view, and returns the alarms about differences.
-func (c pairMaker) recordVerification(view *ft.PairView, all []reportedInstance, primary *reportedInstance) (alarms []ft.Alarm) {
-	lastKnown := c.record.LastKnown
-	protection := &view.Protection
-	name := c.name
-	if primary != nil {
-		name = primary.guest.Name
-	}
-	if primary != nil && primary.hostIsAlive() {
-		v := primary.reportedVerification(lastKnown)
-		lastKnown = primary.withVerification(lastKnown)
-		if v != nil && !v.Complete() && !v.Began.Before(lastKnown.Verified.Began) {
-			protection.Verifying = v
-		}
-	}
-	if lastKnown.Verified.Began.IsZero() {
-		return nil
-	}
-	for _, last := range append([]ft.Verification{lastKnown.Verified}, lastKnown.OthersVerified...) {
-		last.Replaced = findInstance(all, ft.Instance{Host: last.Replica, UUID: view.UUID}).metadata().MadeAfter(last.Generation)
-		protection.Verified = cmp.Or(protection.Verified, &last)
-		if i := slices.IndexFunc(protection.Replicas, func(r ft.ReplicaStatus) bool { return r.Host == last.Replica }); i >= 0 && !last.Void() {
-			protection.Replicas[i].Verified = &last
-		}
-		if last.Differed() {
-			alarms = append(alarms, ft.Alarm{Code: ft.AlarmDiffered, Pair: c.name, Text: fmt.Sprintf(
-				"the replica of %s on %s differed from the guest's disks (%s). Check the disks and the memory of both hosts, then run ftctl verify %s",
-				name, last.Replica, last.Result(), text.Shell(name))})
-		}
-	}
-	return alarms
 }

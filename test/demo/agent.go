@@ -12,7 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ftagent/internal/agent"
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/config"
+	"ftagent/internal/ft"
 	"ftagent/internal/sim/virtsim"
 )
 
@@ -90,7 +92,7 @@ func (p *poweredAgent) build(boot uint64) (*agent.Agent, error) {
 		return nil, err
 	}
 	return agent.New(agent.Options{
-		Config: c, Hypervisor: p.host, Keys: [][]byte{r.key}, Version: "demo", Epoch: boot, BootID: fmt.Sprint("boot-", boot), Root: p.root,
+		Config: c, Hypervisor: hostWithFiles{p.host}, Keys: [][]byte{r.key}, Version: "demo", Epoch: boot, BootID: fmt.Sprint("boot-", boot), Root: p.root,
 		Log: zerolog.New(r.log).With().Timestamp().Str("host", string(c.Host.Name)).Logger(),
 		Net: &agent.Network{
 			Gossip:        gossip,
@@ -100,6 +102,18 @@ func (p *poweredAgent) build(boot uint64) (*agent.Agent, error) {
 			ListenPage:    func() (net.Listener, error) { return duplicate(r.page) },
 		},
 	})
+}
+
+// hostWithFiles is a simulated host that has a runtime directory and timestamps of images. Its agent needs both to keep shutdown
+// records, without which every start of a guest would create its replica anew.
+type hostWithFiles struct{ *virtsim.Host }
+
+// RunFiles returns an empty runtime directory, because each agent belongs to a new boot.
+func (hostWithFiles) RunFiles() statefile.Store { return new(statefile.Memory) }
+
+// Stat returns the timestamps of an image.
+func (h hostWithFiles) Stat(ctx context.Context, file string) (ft.FileStat, error) {
+	return h.KVM().Stat(ctx, file)
 }
 
 // duplicate returns a second listener on the same socket. It avoids ln.File, which would briefly put the socket into blocking
