@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
@@ -98,13 +99,33 @@ func ReductionEvents(before, after ft.Archive, catalog []wire.CatalogGuest) []ft
 }
 
 // IsReportDue reports whether an archive's updated record should be written to the ledger. It is written once per backup
-// interval, and sooner if a reduction has begun or ended.
+// interval, and sooner if a reduction has begun or ended. It is also written sooner if a guest has a new restore point, because a
+// new leader would otherwise show the one before.
 func IsReportDue(stored, reported ft.Archive) bool {
 	passed := reported.Heard.Sub(stored.Heard).Abs()
 	if passed.Seconds() >= float64(reported.EveryS) {
 		return true
 	}
+	// Large records are written less often, which limits the growth of the Raft log.
+	pause := archiveIntervalMin * time.Duration(1+len(reported.Guests)/guestsPerReportPause)
+	if passed >= pause && hasNewRestorePoint(stored, reported) {
+		return true
+	}
 	return passed >= archiveIntervalMin && !hasSameReductions(stored, reported)
+}
+
+// guestsPerReportPause is the number of guests for which the pause between two stored reports grows by archiveIntervalMin.
+const guestsPerReportPause = 100
+
+func hasNewRestorePoint(stored, reported ft.Archive) bool {
+	// The conversion to the leader's clock makes the time of one restore point vary between reports.
+	const jitter = 2 * time.Second
+	for uuid, archived := range reported.Guests {
+		if archived.Last.Sub(stored.Guests[uuid].Last) > jitter {
+			return true
+		}
+	}
+	return false
 }
 
 func hasSameReductions(stored, reported ft.Archive) bool {

@@ -63,3 +63,22 @@ func TestManyReducedGuestsAreOneEvent(t *testing.T) {
 		t.Errorf("got %+v, want one event about two guests", events)
 	}
 }
+
+func TestANewRestorePointIsStoredForTheNextLeader(t *testing.T) {
+	start := time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC)
+	report := func(heard, last time.Duration) ft.Archive {
+		return ft.Archive{EveryS: 3600, Heard: start.Add(heard), Guests: map[string]ft.Archived{"web": {Last: start.Add(last)}}}
+	}
+	for name, tt := range map[string]struct {
+		reported ft.Archive
+		want     bool
+	}{
+		"a new restore point":       {report(time.Minute, 50*time.Second), true},
+		"the same one, a bit later": {report(time.Minute, time.Second), false},
+		"too soon after the last":   {report(5*time.Second, 4*time.Second), false},
+	} {
+		if got := IsReportDue(report(0, 0), tt.reported); got != tt.want {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}
