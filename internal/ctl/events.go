@@ -3,12 +3,14 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/incident"
 	"ftagent/internal/ft/wire"
 )
 
@@ -20,13 +22,19 @@ var kindOfLabel = map[string]string{"status": "pair", "switch": "failover"}
 func (a *app) eventsCommand() *cobra.Command {
 	var filter wire.EventFilter
 	var kinds []string
+	var onlyIncidents bool
 	c := &cobra.Command{
 		Use:   "events",
 		Short: "Show what has happened in the cluster",
-		Long: `Shows the most recent 2048 events, oldest first: leader changes, plans, moves, operators' commands
-and changes of guests. --follow prints new events until you press Ctrl-C, even if the leader changes
-or the connection breaks. -o json prints one event per line.`,
-		Example: "  ftctl events --since 1h\n  ftctl events -f --kind operator --kind status\n  ftctl events -o json | jq 'select(.kind == \"move\")'",
+		Long: `Shows the most recent 2048 events, oldest first: leader changes, plans, moves, operators' commands,
+changes of settings, and changes of hosts and guests.
+
+The loss of a host is shown as one incident with its timeline: when the host was lost, when its guests
+were restarted and protected again, and when it was online again. --incidents shows only incidents.
+
+-o wide, --kind and --follow list the individual events instead, and -o json prints one per line.
+--follow prints new events until you press Ctrl-C, even if the leader changes or the connection breaks.`,
+		Example: "  ftctl events --since 1h\n  ftctl events --incidents\n  ftctl events -f --kind operator --kind status\n  ftctl events -o json | jq 'select(.kind == \"move\")'",
 		Args:    noArgs,
 	}
 	f := c.Flags()
@@ -35,7 +43,12 @@ or the connection breaks. -o json prints one event per line.`,
 	sinceFlag(c, &filter.Since, "events")
 	f.StringArrayVar(&kinds, "kind", nil, "only events of this `KIND`: leader, plan, move, operator, status or failover, which includes switch; may be repeated")
 	completeFlag(c, "kind", eventKinds)
+	f.BoolVar(&onlyIncidents, "incidents", false, "only the losses of hosts, each with its timeline")
 	return a.setAction(c, func(ctx context.Context, _ []string) error {
+		wantsEachEvent := filter.Follow || len(kinds) > 0
+		if onlyIncidents && wantsEachEvent {
+			return usage(c, "--incidents cannot be combined with --follow or --kind")
+		}
 		for _, text := range kinds {
 			var k ft.EventKind
 			if err := k.UnmarshalText([]byte(cmp.Or(kindOfLabel[text], text))); err != nil {
@@ -47,8 +60,41 @@ or the connection breaks. -o json prints one event per line.`,
 		if err != nil {
 			return err
 		}
+		isBrief := a.Format.ForPeople() && a.Format != ui.FormatWide
+		if onlyIncidents || isBrief && !wantsEachEvent {
+			return a.printIncidents(ctx, cl, filter, onlyIncidents)
+		}
 		return a.tail(ctx, cl, filter)
 	})
+}
+
+// printIncidents prints the incidents that are open or have an event that the filter selects. Unless onlyIncidents is set, it also
+// prints the selected events that are not part of an incident.
+func (a *app) printIncidents(ctx context.Context, c Cluster, f wire.EventFilter, onlyIncidents bool) error {
+	all, err := collect(c.Events(ctx, wire.EventFilter{})) // An incident can begin before the period that the filter selects.
+	selected := all
+	if err == nil && f.Since > 0 {
+		selected, err = collect(c.Events(ctx, f))
+	}
+	if err != nil {
+		return err
+	}
+	incidents := slices.DeleteFunc(incident.Of(all), func(in incident.Incident) bool {
+		return !in.Open() && (len(selected) == 0 || in.Ended.Before(selected[0].At))
+	})
+	switch {
+	case !onlyIncidents:
+		a.Show(func(p *ui.Page) { p.EventsWithIncidents(selected, incidents) })
+		return a.Err()
+	case len(incidents) == 0 && a.Format.ForPeople():
+		return a.Result(nil, "the events include no loss of a host")
+	}
+	for _, in := range incidents {
+		if err := a.Stream(in, func(p *ui.Page) { p.Incident(&in) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // tail prints events. With --follow, it reopens a broken stream after the last printed event, and keeps retrying indefinitely.

@@ -32,6 +32,8 @@ type PairChange struct {
 	Called string `json:"called,omitempty"`
 	// Mirrored is true if the event should use the terms for a mirrored guest: guest and replica.
 	Mirrored bool `json:"mirrored,omitempty"`
+	// Stopped is true if the status is unknown only because an administrator has shut the guest off.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // PairExposure is the time that a pair has spent in each status, counted up to Since. The pair has had its current status from

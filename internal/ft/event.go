@@ -16,7 +16,7 @@ const (
 	EventPlan               // a plan starts or ends
 	EventMove               // a move starts, ends, is retried or given up
 	EventOperator           // an operator paused, cordoned, drained or cancelled, or started or stopped a guest
-	EventPair               // the status of a pair has changed, or a host with replicas is lost or online again
+	EventPair               // the status of a pair has changed, or a host is lost or online again
 	EventFailover           // a pair can be failed over, is being failed over, or was; a crashed guest is restarted
 )
 
@@ -55,9 +55,31 @@ type Event struct {
 	Remedy Remedy `json:"remedy,omitempty"`
 	Guest  string `json:"guest,omitempty"` // the guest to which `remedy` applies
 	From   HostID `json:"from,omitempty"`  // the host on which `guest` failed
-	// `lost` if a host with replicas is lost, and `back` if the host is online again. Omitted for other events.
+	// `lost` if a host is lost, and `back` if the host is online again. Omitted for other events.
 	Presence string `json:"presence,omitempty"`
+	// The guests that ran on a lost host or had a replica there. Omitted if there were none, and for other events.
+	Affected []AffectedGuest `json:"affected,omitempty"`
+	// How the effect of a host's loss has ended: `protected` if `pair` has all of its replicas again, `unprotected` if an operator
+	// has ended its protection or deleted its guest, and `forgotten` if `host` is forgotten. Omitted for other events.
+	Milestone string `json:"milestone,omitempty"`
+	// Caveat is true if the text reports a problem although the work succeeds or continues, such as a failover without one of the
+	// guest's disks, or a move that has failed.
+	Caveat bool `json:"caveat,omitempty"`
 }
+
+// AffectedGuest is a guest that the loss of a host has affected.
+type AffectedGuest struct {
+	Guest string `json:"guest"`          // the guest's name
+	Pair  string `json:"pair,omitempty"` // The guest's pair. Omitted if the guest has no protection.
+	Ran   bool   `json:"ran,omitempty"`  // The guest ran on the host. Omitted if the host had only a copy of its disks.
+}
+
+// The values of Event.Milestone.
+const (
+	MilestoneProtected   = "protected"
+	MilestoneUnprotected = "unprotected"
+	MilestoneForgotten   = "forgotten"
+)
 
 // The outcomes used in events and in the audit log. The outcome of a refused request is its fault code instead.
 const (

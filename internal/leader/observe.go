@@ -44,11 +44,29 @@ func (d *decision) recordCompliance() {
 		record := d.state.Ledger.FailoverRecord(c.Pair)
 		return record.FailoverInProgress() && record.Failover.Switch && c.Status == ft.PairUnknown
 	})
+	for i := range changes {
+		if c := &changes[i]; c.Status == ft.PairUnknown && d.isStoppedOnPurpose(c.Pair) {
+			c.Stopped = true
+			c.Reason = ""
+		}
+	}
 	samples := d.state.Ledger.Compliance.Samples
 	if len(changes) == 0 && len(samples) > 0 && samples[len(samples)-1].Compliance == summary {
 		return
 	}
 	d.propose(ledger.Entry{Kind: ledger.EntryObserved, Pairs: changes, Summary: &summary})
+}
+
+// isStoppedOnPurpose reports whether an administrator has shut a guest off, and all hosts with a copy of it are alive.
+func (d *decision) isStoppedOnPurpose(pair string) bool {
+	record := d.state.Ledger.FailoverRecord(pair)
+	instances := d.instances(pair)
+	own := findInstance(instances, ft.Instance{Host: record.Host, UUID: record.UUID})
+	if !own.isReported() || slices.ContainsFunc(instances, func(s reportedInstance) bool { return !s.hostIsAlive() }) {
+		return false
+	}
+	stop := record.LastKnown.StopOf(own.guest)
+	return stop.IsOff() && stop.Intentional() && !stop.Accidental()
 }
 
 // recordCrowded updates State.CrowdedSince, which lists the pairs whose replicas could be farther apart. The ledger does not store

@@ -38,6 +38,7 @@ var outputs = []output{
 	{"Plans", "`ftctl plan list`; `ftctl plan show ID` prints a single entry for a finished plan", "ctl.plansAnswer"},
 	{"Migrations", "`ftctl migrations`", "ui.MigrationsAnswer"},
 	{"Event", "`ftctl events`, one object per line", "ft.Event"},
+	{"Incident", "`ftctl events --incidents`, one object per line", "incident.Incident"},
 	{"Audit", "`ftctl audit`, one object per line; also an agent's `audit.jsonl`", "wire.AuditedRequest"},
 	{"History", "`ftctl history`", "ui.HistoryAnswer"},
 	{"Bundle", "`ftctl bundle`", "ctl.bundleAnswer"},

@@ -1,11 +1,52 @@
 package ui
 
 import (
+	"fmt"
 	"strings"
+	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/incident"
 )
+
+// EventsWithIncidents prints events, oldest first. Each incident is printed at its beginning, in place of the events that it
+// summarises.
+func (p *Page) EventsWithIncidents(events []ft.Event, incidents []incident.Incident) {
+	summarised := map[uint64]bool{}
+	for _, in := range incidents {
+		for _, seq := range in.Events {
+			summarised[seq] = true
+		}
+	}
+	for _, e := range events {
+		for ; len(incidents) > 0 && incidents[0].ID <= e.Seq; incidents = incidents[1:] {
+			p.Incident(&incidents[0])
+		}
+		if !summarised[e.Seq] {
+			p.Event(e)
+		}
+	}
+	for i := range incidents {
+		p.Incident(&incidents[i])
+	}
+}
+
+// Incident prints an incident with its timeline, and what it is still waiting for.
+func (p *Page) Incident(in *incident.Incident) {
+	since := func(t time.Time) time.Duration { return t.Sub(in.Began).Round(time.Second) }
+	state := "still open"
+	if !in.Open() {
+		state = fmt.Sprintf("resolved after %v", since(in.Ended))
+	}
+	p.Linef("%s  %-8s  %s", in.Began.Local().Format(time.DateTime), "incident", p.paint(styleWarn, in.Title+", "+state))
+	for _, step := range in.Timeline {
+		p.Linef("%29s  %s", "+"+since(step.At).String(), step.Text)
+	}
+	for _, line := range in.Remaining() {
+		p.Linef("%29s  %s", "now", p.paint(styleWarn, line))
+	}
+}
 
 // Event prints one event as a line.
 func (p *Page) Event(e ft.Event) {
@@ -42,6 +83,8 @@ func eventStyle(e ft.Event) style {
 	switch {
 	case e.Kind == ft.EventOperator:
 		return styleHead
+	case e.Milestone == ft.MilestoneProtected:
+		return ""
 	case e.Kind == ft.EventPair, e.Kind == ft.EventFailover && (!e.Switch || e.Outcome == ft.OutcomeFailed):
 		return styleWarn
 	}

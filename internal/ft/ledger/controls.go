@@ -53,7 +53,12 @@ func (l *Ledger) applyControl(e Entry) error {
 		}
 	}
 	l.Controls = controls
-	l.addEvent(e, ft.Event{Kind: ft.EventOperator, Text: eventText})
+	event := ft.Event{Kind: ft.EventOperator, Text: eventText}
+	if e.Kind == EntryForgetHost {
+		event.Host = ft.HostID(e.Target)
+		event.Milestone = ft.MilestoneForgotten
+	}
+	l.addEvent(e, event)
 	return nil
 }
 

@@ -50,7 +50,8 @@ func moveEvent(run *ft.Run, m ft.Move, progress ft.MoveRun) ft.Event {
 	if progress.Detail != "" && progress.Phase != ft.MoveIntent {
 		text += "; " + progress.Detail
 	}
-	return ft.Event{Kind: ft.EventMove, Plan: run.Plan.ID, Pair: m.Pair, Host: m.From, Text: text}
+	wentWell := progress.Phase == ft.MoveIntent || progress.Phase == ft.MoveDone
+	return ft.Event{Kind: ft.EventMove, Plan: run.Plan.ID, Pair: m.Pair, Host: m.From, Text: text, Caveat: !wentWell}
 }
 
 // moveSubject returns how events refer to a move. A move of a mirrored guest's replica is described by what happens to the

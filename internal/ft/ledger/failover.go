@@ -270,6 +270,7 @@ func (l *Ledger) endFailover(e Entry, record ft.FailoverRecord) error {
 		ev.Text = fmt.Sprintf("%s continues on %s without a restart, after its disk on %s has failed", f.Called(), f.To, f.From)
 	}
 	if f.Deleted {
+		ev.Caveat = true
 		ev.Text += fmt.Sprintf(", although it was deleted on %s meanwhile", f.From)
 	}
 	switch end {
@@ -343,6 +344,7 @@ func failoverEvent(f ft.Failover) ft.Event {
 	case ft.FailoverDone:
 		ev.Outcome, ev.Text = ft.OutcomeDone, fmt.Sprintf("%s serves on %s after a failover%s", f.Called(), f.To, f.FromText())
 		if len(f.Without) > 0 {
+			ev.Caveat = true
 			ev.Text += ", without the " + ft.NameDisks(f.Without)
 		}
 		switchoverText = fmt.Sprintf("%s continues on %s without a restart; its replica is now on %s", f.Called(), f.To, f.From)

@@ -72,6 +72,8 @@ func (l *Ledger) withStatusChanges(list []ft.PairExposure, changes []ft.PairChan
 // called protected, because its replica may still be resyncing.
 func statusPhrase(c ft.PairChange) string {
 	switch {
+	case c.Stopped:
+		return "is shut off"
 	case c.Status == ft.PairConflict:
 		return "is in conflict"
 	case c.Mirrored && c.Status == ft.PairCompliant:

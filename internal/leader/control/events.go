@@ -8,46 +8,55 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/incident"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 )
 
-// This file writes the events that do not result from a decision of the leader: an operator's start or stop of a guest, and the
-// loss or return of a host.
+// This file writes the events that do not result from a decision of the leader: an operator's command for a guest, the loss or
+// return of a host, and the recovery of the guests that the loss has affected.
 
 // presenceCheckInterval is how often the leader checks for hosts that have been lost or have returned.
 const presenceCheckInterval = 2 * time.Second
+
+// quietCheckInterval is how often the leader checks whether guests have recovered if there has been no event for that long. Such a
+// check builds the whole status, and a guest can wait for days.
+const quietCheckInterval = 30 * time.Second
 
 // powerEvents maps each power action that is recorded as an event to the words that describe it.
 var powerEvents = map[wire.PowerAction]string{
 	wire.PowerStart: "started", wire.PowerShutdown: "asked to shut down", wire.PowerDestroy: "switched off", wire.PowerReboot: "asked to reboot",
 }
 
-// recordPower records that a host has executed an operator's start, stop or reboot of a guest. A failure is only logged,
-// because the command has succeeded even if its event is lost.
+// recordPower records that a host has executed an operator's start, stop or reboot of a guest.
 func (l *Controller) recordPower(ctx context.Context, r wire.PowerRequest, guest string, at ft.HostID) {
-	event := ft.Event{Kind: ft.EventOperator, Pair: r.Pair, Host: at, Text: fmt.Sprintf("%s is %s on %s", guest, powerEvents[r.Do], at)}
-	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: ft.AuditInfo{By: r.By}, Events: []ft.Event{event}}); err != nil {
+	l.recordCommand(ctx, r.By, ft.Event{Pair: r.Pair, Host: at, Text: fmt.Sprintf("%s is %s on %s", guest, powerEvents[r.Do], at)})
+}
+
+// recordCommand records an event about an operator's command. A failure is only logged, because the command has succeeded even if
+// its event is lost.
+func (l *Controller) recordCommand(ctx context.Context, by string, event ft.Event) {
+	event.Kind = ft.EventOperator
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: ft.AuditInfo{By: by}, Events: []ft.Event{event}}); err != nil {
 		l.log.Warn().Err(err).Str("event", event.Text).Msg("could not store the event in the cluster state")
 	}
 }
 
-// watchPresence records an event whenever a host with replicas is lost or returns. It runs until ctx ends, and acts only while
-// this host leads.
+// watchPresence records an event whenever a host is lost or returns, and whenever an affected guest has recovered. It runs until
+// ctx ends, and acts only while this host leads.
 func (l *Controller) watchPresence(ctx context.Context) error {
+	var recoveryChecked time.Time
 	for clock.Sleep(ctx, presenceCheckInterval) == nil {
 		if !l.Leading() || !l.allVotersKeepEvents() {
 			continue
 		}
 		committed := l.Voter.Ledger()
-		lost := leader.KnownAsLost(committed.Events)
-		hasChanged := func(member ft.Member) bool { return (member.State == ft.StateDead) != lost[member.Host] }
-		// Check gossip first, because building a view costs much more.
-		if len(committed.FailoverRecords) == 0 || !slices.ContainsFunc(l.Gossip.Members(), hasChanged) {
-			continue
+		events := l.presenceEvents(&committed)
+		if len(events) == 0 && (hasRecentEvent(&committed) || time.Since(recoveryChecked) >= quietCheckInterval) {
+			recoveryChecked = time.Now()
+			events = l.recoveryEvents(&committed)
 		}
-		events := leader.PresenceEvents(&committed, new(l.View()))
 		if len(events) == 0 {
 			continue
 		}
@@ -56,4 +65,29 @@ func (l *Controller) watchPresence(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func hasRecentEvent(committed *ledger.Ledger) bool {
+	n := len(committed.Events)
+	return n > 0 && time.Since(committed.Events[n-1].At) < quietCheckInterval
+}
+
+func (l *Controller) presenceEvents(committed *ledger.Ledger) []ft.Event {
+	lost := leader.KnownAsLost(committed.Events)
+	hasChanged := func(member ft.Member) bool {
+		return (member.State == ft.StateDead) != lost[member.Host] && !committed.Controls.Forgot(member.Host)
+	}
+	// Check gossip first, because building a view costs much more.
+	if !slices.ContainsFunc(l.Gossip.Members(), hasChanged) {
+		return nil
+	}
+	return leader.PresenceEvents(time.Now(), committed, new(l.View()))
+}
+
+func (l *Controller) recoveryEvents(committed *ledger.Ledger) []ft.Event {
+	awaited := incident.Awaited(committed.Events)
+	if len(awaited) == 0 {
+		return nil
+	}
+	return leader.RecoveryEvents(awaited, committed, new(l.status(l.View(), *committed)))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
@@ -50,11 +51,33 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		}
 		resp.Changed = true
 	}
+	if resp.Changed {
+		message := fmt.Sprintf("the settings of %s are changed to %s", v.Snapshot.Called(protected.Pair), describeSettings(r))
+		l.recordCommand(ctx, r.By, ft.Event{Pair: protected.Pair, Text: message})
+	}
 	l.awaitReports(ctx, func(v *ft.View) bool { return settingsToChange(v, protected.Pair, r) == nil })
 	changedSettings := resp.Changed
 	resp, err = l.changeHosts(ctx, &v, protected.Pair, r)
 	resp.Changed = resp.Changed || changedSettings
 	return resp, err
+}
+
+// describeSettings returns the settings of a pair that a request changes, as the flags of ftctl protect.
+func describeSettings(r wire.ProtectRequest) string {
+	var flags []string
+	if r.Separation != ft.LevelUnset {
+		flags = append(flags, "--separation "+r.Separation.String())
+	}
+	if len(r.SeparateBy) > 0 {
+		flags = append(flags, "--separate-by "+strings.Join(r.SeparateBy, ","))
+	}
+	if r.RequireWatchdog {
+		flags = append(flags, "--require-watchdog")
+	}
+	if r.ActivityLog != "" {
+		flags = append(flags, "--activity-log "+string(r.ActivityLog))
+	}
+	return strings.Join(flags, " ")
 }
 
 // checkLogMode returns an error if a guest with this kind of protection cannot use the requested mode of the activity log.

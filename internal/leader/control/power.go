@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/monitor/summary"
 )
 
 // Power starts, stops or reboots a mirrored guest, or sets its autostart, at an operator's request. The order is sent even if
@@ -42,7 +43,12 @@ func (b API) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse
 	l.log.Info().Str("pair", r.Pair).Str("host", string(host)).Str("by", r.By).Str("do", string(r.Do)).Msg("an operator has requested a change of the guest's power state or autostart")
 	o := wire.PowerOrder{Do: r.Do, SecondaryRef: wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: r.Pair, UUID: guest.UUID}}
 	if r.Do.SetsAutostart() {
-		return l.setAutostart(ctx, host, guest, o)
+		resp, err := l.setAutostart(ctx, host, guest, o)
+		if resp.Changed {
+			message := fmt.Sprintf("autostart of %s is turned %s", guest.Called(), summary.OnOff(r.Do == wire.PowerAutostart))
+			l.recordCommand(ctx, r.By, ft.Event{Pair: r.Pair, Host: host, Text: message})
+		}
+		return resp, err
 	}
 	err = l.orderPower(ctx, host, guest, o, r.All)
 	// If libvirt refuses a start, the host withdraws it. The replica then stays current, and can take over.

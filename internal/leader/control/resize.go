@@ -2,8 +2,11 @@ package control
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
 
@@ -17,8 +20,34 @@ func (b API) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, er
 	if h := v.Host(r.Host); h == nil || h.Guest(r.UUID) == nil {
 		return wire.Resized{}, badInput("%q has no guest %q", r.Host, r.Guest)
 	}
-	return l.peers.GrowDisk(ctx, r.Host, wire.GrowDisk{
+	isDryRun := api.StopDryRun(ctx) != nil
+	resized, err := l.peers.GrowDisk(ctx, r.Host, wire.GrowDisk{
 		SecondaryRef: wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: r.Guest, UUID: r.UUID},
-		Growth:       r.Growth, Check: api.StopDryRun(ctx) != nil,
+		Growth:       r.Growth, Check: isDryRun,
 	})
+	if err == nil && !isDryRun && r.Bytes > 0 {
+		l.recordResize(ctx, &v, r, resized)
+	}
+	return resized, err
+}
+
+// recordResize records the event for a disk that has grown. If the request is a retry, the disk may already have had its new size,
+// and the first attempt may or may not have recorded the event.
+func (l *Controller) recordResize(ctx context.Context, v *ft.View, r wire.ResizeRequest, resized wire.Resized) {
+	event := ft.Event{Host: r.Host, Text: fmt.Sprintf("disk %s of %s is resized to %s", resized.Disk, r.Guest, exactSize(resized.Bytes))}
+	if pair := v.Host(r.Host).Guest(r.UUID).Pair; pair != nil {
+		event.Pair = pair.Name
+	}
+	isRecorded := func(e ft.Event) bool { return e.Text == event.Text }
+	if resized.FromBytes != resized.Bytes || !slices.ContainsFunc(l.Voter.Ledger().Events, isRecorded) {
+		l.recordCommand(ctx, r.By, event)
+	}
+}
+
+// exactSize formats the size of a disk in GiB if that is a whole number, and otherwise in MiB, rounded up.
+func exactSize(bytes uint64) string {
+	if bytes%(1<<30) == 0 {
+		return fmt.Sprintf("%d GiB", bytes>>30)
+	}
+	return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20)
 }

@@ -69,5 +69,11 @@ func (l *Controller) changeStartOrder(ctx context.Context, v *ft.View, pair stri
 	if resp.Start, err = l.wantedStart(v, pair, record.Start, r.Start); err != nil || r.Check {
 		return resp, err
 	}
-	return resp, l.setStart(ctx, pair, resp.Start)
+	if err := l.setStart(ctx, pair, resp.Start); err != nil {
+		return resp, err
+	}
+	if order := resp.Start.Text(v.Snapshot.Called); order != record.Start.Text(v.Snapshot.Called) {
+		l.recordCommand(ctx, r.By, ft.Event{Pair: pair, Text: fmt.Sprintf("%s starts with %s", v.Snapshot.Called(pair), order)})
+	}
+	return resp, nil
 }
