@@ -108,8 +108,13 @@ func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, pr
 		guests = workflow.OutsideAllowedHosts(s)
 		a.runner(cl).AnnounceAllowedMoves(guests)
 	}
-	const primariesLeave = false
-	if err := a.previewPlan(ctx, request, preflight, primariesLeave, guests...); err != nil {
+	preview := planPreview{request: request, preflight: preflight, switched: guests}
+	if len(guests) > 0 {
+		preview.forecast = func(s ft.Snapshot, first ft.Plan) ([]ft.Work, []ft.Problem, error) {
+			return workflow.WorkForAllowedHosts(s, first, request, guests)
+		}
+	}
+	if err := a.previewPlan(ctx, preview); err != nil {
 		return err
 	}
 	if len(guests) > 0 && a.useExitCode {

@@ -254,6 +254,9 @@ func (f *fake) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protectin
 
 func (f *fake) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error) {
 	f.alls = append(f.alls, r)
+	if f.all == nil {
+		return wire.ProtectAll{}, f.err
+	}
 	return f.all(r), f.err
 }
 

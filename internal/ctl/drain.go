@@ -107,7 +107,11 @@ func (a *app) drain(ctx context.Context, d *workflow.Drain, moveGuests, prefligh
 	}
 	a.Show(func(p *ui.Page) { p.Shortages(shortages) })
 	if a.isDryRun {
-		return a.previewPlan(ctx, request, preflight, d.Serving)
+		preview := planPreview{request: request, preflight: preflight, primariesLeave: d.Serving}
+		if d.Serving {
+			preview.forecast = d.WorkAfter
+		}
+		return a.previewPlan(ctx, preview)
 	}
 	if err := d.MayBegin(ctx); err != nil {
 		return err

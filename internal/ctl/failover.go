@@ -128,7 +128,11 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, request wir
 		if err := a.checkWithDryRun(ctx, bindRequest(cl.StartFailover, request)); err != nil {
 			return err
 		}
-		return a.Print(view, func(p *ui.Page) { p.WouldFailOver(name, view, request) })
+		return a.Print(view, func(p *ui.Page) {
+			p.WouldFailOver(name, view, request)
+			a.showOtherWork(ctx, p, a.replacements(ctx, request.Pair))
+			p.Linef(ui.DryRun)
+		})
 	// No failover is running yet, and this one would be accepted. The leader explains a refusal below.
 	case !view.Record.FailoverInProgress() && view.Refusal(name, request) == nil:
 		canAsk := !a.Yes && ui.Terminal(a.Stdin)
@@ -195,6 +199,13 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 		return len(slices.DeleteFunc(slices.Clone(all), func(t workflow.Takeover) bool { return t.SkipReason != "" }))
 	}
 	if a.isDryRun {
+		var accepted []string
+		for _, t := range all {
+			if t.SkipReason == "" {
+				accepted = append(accepted, t.Pair)
+			}
+		}
+		a.Show(func(p *ui.Page) { a.showOtherWork(ctx, p, a.replacements(ctx, accepted...)) })
 		return cmp.Or(a.Result(takeoversAnswer{1, all}, ui.DryRun), notFailedOver(len(all)-countAccepted()))
 	}
 	if countAccepted() > 0 {

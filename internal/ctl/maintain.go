@@ -142,7 +142,7 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	}
 	next := &ft.Maintenance{Each: m.program, On: thisProcess(), Batches: batches, Restart: m.restartGuests, Temporary: temporary, Between: m.between, WaitS: int64(m.healthyTimeout / time.Second)}
 	if m.isDryRun {
-		return m.Result(next, ui.DryRun)
+		return m.previewRound(ctx, round, next)
 	}
 	if err := m.Confirm(ctx, "Begin?", nothingDone, "use --yes to start without confirmation"); err != nil {
 		return err
@@ -151,6 +151,23 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 		return err
 	}
 	return m.runRound(ctx, round)
+}
+
+// previewRound ends the dry run of a round with the total of its work, which includes the moves that even out the load.
+func (m *maintain) previewRound(ctx context.Context, round *workflow.Round, next *ft.Maintenance) error {
+	snapshot, err := round.Cluster.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	work, err := workflow.WorkOfRound(snapshot, next.Batches, next.Temporary)
+	if err != nil {
+		return err
+	}
+	m.Show(func(p *ui.Page) {
+		p.TotalWork(work)
+		p.EstimateLine(m.workEstimate(ctx, work))
+	})
+	return m.Result(next, ui.DryRun)
 }
 
 // announceEffects prints how a round affects the protected guests, and returns the pairs that get a temporary replica.

@@ -238,13 +238,20 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	case checked.Secondary != nil && p != nil && workflow.NeedsReplicaCountChange(p, replicas):
 		return a.confirmReplicaCount(ctx, r, *p, checked, ft.ReplicaSpec{Pair: p.Name, Count: replicas, Host: request.To})
 	case a.isDryRun:
-		var all wire.ProtectAll
-		if request.To == "" { // An older leader cannot answer this request, so its error is ignored.
-			all, _ = r.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{
-				Guest: request.Guest, Kind: checked.Kind, Separation: request.Separation, SeparateBy: request.SeparateBy, AllowedHosts: request.Hosts.AllowedHosts(),
-			})
+		// An older leader cannot answer this request, so its error is ignored.
+		all, _ := r.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{
+			Guest: request.Guest, Stopped: true, Kind: checked.Kind,
+			Separation: request.Separation, SeparateBy: request.SeparateBy, AllowedHosts: request.Hosts.AllowedHosts(),
+		})
+		wanted := wantedReplicas(s, p, checked.Kind, replicas)
+		var work []ft.Work
+		if len(all.Guests) == 1 {
+			work = workflow.ReplicasOf(&all.Guests[0], wanted)
 		}
-		return a.Print(checked, func(p *ui.Page) { p.WouldProtect(request, checked, all.Guests, replicas) })
+		return a.Print(checked, func(p *ui.Page) {
+			p.WouldProtect(request, checked, all.Guests, wanted)
+			p.EndDryRun(a.workEstimate(ctx, work))
+		})
 	case checked.Restart:
 		return a.askToConfirm(ctx, nothingChanged, "Restart %s on %s, and make it a COLO pair?", request.Guest, checked.Host)
 	case replicas > 1:
@@ -303,7 +310,11 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *workflow.Runner, p ft.
 		}
 	}
 	if a.isDryRun {
-		return a.Print(checked, func(page *ui.Page) { page.WouldPlace(checked.Images, "this would give %s %s", p.Called(), change) })
+		work := a.newReplicas(ctx, count-len(p.Secondaries()), p.Name)
+		return a.Print(checked, func(page *ui.Page) {
+			page.WouldPlace(checked.Images, "this would give %s %s", p.Called(), change)
+			page.EndDryRun(a.workEstimate(ctx, work))
+		})
 	}
 	return a.askToConfirm(ctx, nothingChanged, "Give %s %s?", p.Called(), change)
 }

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
@@ -47,13 +48,11 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *w
 		return err
 	}
 	eligible := len(bulk.Guests(wire.Eligible))
-	s, _ := cl.Snapshot(ctx)    // Without the snapshot, the estimate assumes no bandwidth limit.
 	status, _ := cl.Status(ctx) // If this fails, the next request reports the error.
 	for _, g := range bulk.Guests(wire.Eligible) {
 		bulk.NoteKeptCopies(status, g.Guest, "") // Any host may get the replica, because the leader chooses again.
 	}
-	total, serial := bulk.Volume()
-	estimate := ui.Estimate(total, serial, a.lastRun(ctx), s.Policy.SyncBandwidthMiB, "colo.bandwidth")
+	estimate := a.surveyEstimate(ctx, bulk, status)
 	showSurvey := func(p *ui.Page) {
 		p.Protectable(bulk.All.Guests)
 		if estimate != "" {
@@ -91,6 +90,14 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *w
 	}
 	bulk.Report = reporter{a, a.SyncProgress(eligible)}
 	return a.reportProtected(ctx, bulk, bulk.Run(ctx))
+}
+
+// surveyEstimate returns a sentence that says how much data is copied to protect the guests of a survey, or an empty string.
+func (a *app) surveyEstimate(ctx context.Context, bulk *workflow.ProtectAll, status ft.Status) string {
+	s, _ := a.currentSnapshot(ctx) // Without the snapshot, the estimate assumes no bandwidth limit.
+	total, serial := bulk.Volume()
+	furtherTotal, furtherSerial := ui.WorkVolume(bulk.FurtherWork(status), s.Policy.Limits.Cluster)
+	return ui.Estimate(total+furtherTotal, serial+furtherSerial, a.lastRun(ctx), s.Policy.SyncBandwidthMiB, "colo.bandwidth")
 }
 
 // reportProtected prints the results of "ftctl protect --all", whose run has ended with err. It returns an error if any guest

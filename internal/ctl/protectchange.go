@@ -73,6 +73,7 @@ func (a *app) moveReplica(ctx context.Context, r *workflow.Runner, name string, 
 		images := r.PreviewMovedImages(ctx, plan.Moves[0])
 		return a.Print(plan, func(p *ui.Page) {
 			p.WouldPlace(images, "the replica of %s would move from %s to %s", name, plan.Moves[0].From, to)
+			p.EndDryRun(a.estimate(ctx, plan))
 		})
 	}
 	if err := a.askToConfirm(ctx, nothingChanged, "Move the replica of %s from %s to %s?", name, plan.Moves[0].From, to); err != nil {

@@ -111,6 +111,7 @@ func (a *app) execute(ctx context.Context, cl Cluster, plan ft.Plan) error {
 		return err
 	}
 	if a.isDryRun {
+		a.Show(func(p *ui.Page) { p.EstimateLine(a.estimate(ctx, plan)) })
 		return a.previewRequest(ctx, applyRequest(cl, plan), plan, "plan %s would be executed", plan.ID)
 	}
 	return r.Execute(ctx, plan)
@@ -136,16 +137,29 @@ func (a *app) checkPreflight(c *cobra.Command, preflight bool) error {
 	return nil
 }
 
-// previewPlan prints the plan for a request. If preflight is true, the hosts check each move. primariesLeave is true if the
-// primaries on draining hosts will be moved as well, so that they are not listed as staying. switched lists the
-// guests that the command will switch over to their allowed hosts.
-func (a *app) previewPlan(ctx context.Context, request wire.PlanRequest, preflight, primariesLeave bool, switched ...ft.PairStatus) error {
-	d, err := a.draftPlan(ctx, request, preflight)
+// planPreview describes the dry run of a command that executes a plan.
+type planPreview struct {
+	request   wire.PlanRequest
+	preflight bool // preflight makes the hosts check each move.
+	// primariesLeave is true if the primaries on draining hosts will be moved as well, so that they are not listed as staying.
+	primariesLeave bool
+	switched       []ft.PairStatus // switched lists the guests that the command will switch over to their allowed hosts.
+	forecast       forecaster      // forecast is nil if the plan is all that the command does.
+}
+
+// previewPlan prints the plan for a request, followed by the command's other work.
+func (a *app) previewPlan(ctx context.Context, preview planPreview) error {
+	d, err := a.draftPlan(ctx, preview.request, preview.preflight)
 	if err != nil {
 		return err
 	}
-	d.plan = workflow.WithoutSwitchedGuests(d.plan, switched)
-	if primariesLeave {
+	d.plan = workflow.WithoutSwitchedGuests(d.plan, preview.switched)
+	if preview.forecast != nil {
+		if d.plan, err = a.addOtherWork(ctx, d.plan, preview.forecast); err != nil {
+			return err
+		}
+	}
+	if preview.primariesLeave {
 		d.plan.Staying = nil
 	} else if len(d.plan.Moves) == 0 {
 		d.pause = nil // A plan without moves is not affected by the pause.
@@ -153,10 +167,9 @@ func (a *app) previewPlan(ctx context.Context, request wire.PlanRequest, preflig
 	refused := slices.ContainsFunc(d.plan.Preflight, func(f ft.Preflight) bool { return f.Fails() })
 	err = a.printAnswer(d.plan, len(d.plan.Moves) > 0 && !refused, func(p *ui.Page) {
 		a.showProposal(p, d.plan, d.hosts, d.pause)
-		if len(d.plan.Moves) > 0 {
-			if text := a.estimate(ctx, d.plan); text != "" {
-				p.Linef("%s", text)
-			}
+		if len(d.plan.Moves)+len(d.plan.OtherWork) > 0 {
+			p.OtherWork(d.plan.OtherWork)
+			p.EstimateLine(a.estimate(ctx, d.plan))
 			p.Refusals(&d.plan)
 			p.Linef("dry run: nothing was moved")
 		}

@@ -122,7 +122,7 @@ func (a *app) estimate(ctx context.Context, plan ft.Plan) string {
 
 // estimateFromRun is like estimate, but bases the throughput on the given run.
 func (a *app) estimateFromRun(ctx context.Context, plan ft.Plan, last ft.Run) string {
-	if len(plan.Moves) == 0 {
+	if len(plan.Moves)+len(plan.OtherWork) == 0 {
 		return ""
 	}
 	s, err := a.currentSnapshot(ctx)

@@ -112,6 +112,10 @@ func (a *app) setRule(ctx context.Context, rule ft.StandingRule) error {
 	survey.CheckListed(ctx)
 	a.Show(func(p *ui.Page) { p.RulePreview(&preview) })
 	if a.isDryRun {
+		status, _ := cl.Status(ctx) // Without the status, the estimate assumes one replica.
+		survey.Replicas = rule.Replicas
+		survey.All.Limits = ft.DefaultLimits
+		a.Show(func(p *ui.Page) { p.EstimateLine(a.surveyEstimate(ctx, survey, status)) })
 		return a.printDryRun(preview, "%v would be set", rule)
 	}
 	if !preview.Changed {

@@ -6,7 +6,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
@@ -100,6 +102,13 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 		}
 	}
 	if a.isDryRun {
+		var colo []string // The switchover of a COLO pair is a failover, after which the pair needs a new secondary.
+		for _, p := range pairs {
+			if p.Mechanism.Has(ft.LockStep) {
+				colo = append(colo, p.Name)
+			}
+		}
+		a.Show(func(p *ui.Page) { a.showOtherWork(ctx, p, a.newReplicas(ctx, 1, colo...)) })
 		return a.Result(pairsAnswer{s.Version, s.Level, pairs}, "dry run: nothing was moved")
 	}
 	if err := a.askToConfirm(ctx, nothingDone, "Continue?"); err != nil {

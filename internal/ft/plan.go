@@ -36,7 +36,26 @@ type Plan struct {
 	MemoryUse *MemoryUse `json:"memory_use,omitempty"`
 	// Preflight is the hosts' checks of each move, if the dry run asked for them.
 	Preflight []Preflight `json:"preflight,omitempty"`
+	// The work that the command does in addition to `moves`. Omitted if there is none, and unless this is a dry run.
+	OtherWork []Work `json:"other_work,omitempty"`
 }
+
+// Work is a transfer of data between hosts that a dry run predicts.
+type Work struct {
+	Guest string `json:"guest"` // the guest's name
+	// `replica` if a replica or secondary is created on another host, `move` if the guest itself changes hosts.
+	Kind    WorkKind `json:"kind"`
+	CopyMiB int64    `json:"copy_mib"` // the data to transfer in MiB; for a `move`, the memory of a running guest
+}
+
+// WorkKind says what a Work transfers.
+type WorkKind string
+
+// The kinds of work.
+const (
+	WorkReplica WorkKind = "replica"
+	WorkMove    WorkKind = "move"
+)
 
 // MemoryUse is the spread of the used share of memory between hosts, 0 to 1: the highest share minus
 // the lowest, among the hosts that can take guests.

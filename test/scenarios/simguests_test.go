@@ -30,6 +30,7 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 	case Create:
 		def := qemusim.Ordinary(uuid, argument, 1, 1).In(h.KVM().GuestDir())
 		def.Demand = ft.Resources{CPU: 1, MemoryMiB: 2048, DiskGiB: 1}
+		def.CopyGiB = w.copyGiB
 		if isLarge(argument) {
 			def.Demand.MemoryMiB = 24 << 10
 		}

@@ -29,6 +29,7 @@ type simWorld struct {
 	hosts     map[ft.HostID]*simHost
 	log       zerolog.Logger
 	addresses *addresssim.Network
+	copyGiB   int64 // the amount of data that each new guest reports
 
 	qemus    *qemusim.World // its lock guards the rest
 	booting  map[*qemusim.QEMU]time.Time

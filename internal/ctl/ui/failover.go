@@ -37,7 +37,6 @@ func (p *Page) WouldFailOver(name string, v wire.FailoverView, r wire.FailoverRe
 	if mayFail {
 		p.Parf(4, "The failover of %s may fail, because %s.", name, v.Protection.Unready)
 	}
-	p.Linef(DryRun)
 }
 
 // Cautions returns the warnings about a failover, which say what it changes for the guest. If withAdvice is true, they also

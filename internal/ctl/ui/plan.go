@@ -23,6 +23,7 @@ func (p *Page) PlanText(plan ft.Plan, hosts []ft.HostStatus) {
 	compliance := plan.Compliance
 	if len(plan.Moves) == 0 {
 		switch {
+		case len(plan.OtherWork) > 0: // The caller prints the work.
 		case compliance.Before.Compliant < compliance.Before.Pairs && len(plan.Unresolved) == 0: // The request was limited to other pairs.
 			p.Linef("nothing to move: %s", phrase.Compliant(compliance.Before))
 		case compliance.Before.Compliant < compliance.Before.Pairs:
@@ -269,20 +270,19 @@ func domainsOf(hosts []ft.HostStatus) map[ft.HostID]ft.Domain {
 // assumedSpeed is the throughput of a move in MiB/s that estimates use if none was measured. Drills assume the same value.
 const assumedSpeed = 1024
 
-// PlanEstimate returns a sentence that says how much data a plan copies and how long that takes. The moves of one wave run in
-// parallel, so only the largest move of each wave counts for the time. The throughput comes from the last run, or from the
-// migration bandwidth limit (0 for no limit).
+// PlanEstimate returns a sentence that says how much data a plan and its other work copy, and how long that takes.
+// The moves of one wave run in parallel, so only the largest move of each wave counts for the time. The throughput comes from the
+// last run, or from the migration bandwidth limit (0 for no limit).
 func PlanEstimate(plan ft.Plan, pairs []ft.Pair, last ft.Run, limitMiBps int64) string {
 	data := moveMiBByPair(pairs)
-	total := int64(0)
+	total, serial := WorkVolume(plan.OtherWork, ft.DefaultLimits.HostOut)
 	longest := map[int]int64{} // the size of the largest move, by wave
 	for _, m := range plan.Moves {
-		if m.To != "" { // A move without a destination removes protection and copies nothing.
+		if m.Destination() != "" { // Any other move only removes a replica.
 			total += data[m.Pair]
 			longest[m.Wave] = max(longest[m.Wave], data[m.Pair])
 		}
 	}
-	serial := int64(0)
 	for _, n := range longest {
 		serial += n
 	}
@@ -298,6 +298,13 @@ func Estimate(totalMiB, serialMiB int64, last ft.Run, limitMiBps int64, limitSet
 	}
 	speed, from := estimatedThroughput(last, limitMiBps, limitSetting)
 	return fmt.Sprintf("up to %s to copy: about %s %s", dataSize(totalMiB), formatSeconds(float64(serialMiB)/float64(speed)), from)
+}
+
+// EstimateLine prints the result of Estimate or PlanEstimate, unless it is empty.
+func (p *Page) EstimateLine(estimate string) {
+	if estimate != "" {
+		p.Linef("%s", estimate)
+	}
 }
 
 // estimatedThroughput returns the expected throughput of a move in MiB/s, and a phrase that names the source of the figure. It

@@ -129,13 +129,17 @@ func (p *Page) WouldProtect(r wire.ProtectRequest, response wire.Protecting, pla
 		p.Parf(4, "it would then get %s, if there is enough capacity", phrase.Count(replicas-1, "more replica"))
 	}
 	p.plannedImages(response.Images)
-	p.Linef(DryRun)
 }
 
 // WouldPlace prints the dry run of a change that gives a guest new replicas, followed by the images that they would have.
 func (p *Page) WouldPlace(images []ft.ReplicaImage, format string, args ...any) {
 	p.Linef(format, args...)
 	p.plannedImages(images)
+}
+
+// EndDryRun prints the estimate of a dry run, which may be empty, and the notice that nothing was changed.
+func (p *Page) EndDryRun(estimate string) {
+	p.EstimateLine(estimate)
 	p.Linef(DryRun)
 }
 

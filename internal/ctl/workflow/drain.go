@@ -36,6 +36,8 @@ type Drain struct {
 	switchNow           []ft.PairStatus // The pairs whose primaries can be switched over now.
 	switchLater         []ft.PairStatus // The pairs whose secondaries are also on the hosts, and must be moved first.
 	hasOffGuestForLater bool            // A guest that is shut off also has its replica on the hosts.
+	movableOffGuests    []string        // The pairs of the shut-off guests that Announce has found, and that can move.
+	migrations          []ft.Move       // The live migrations that Announce has found.
 	unmovedGuests       []ft.Problem    // The guests that could not be migrated.
 }
 

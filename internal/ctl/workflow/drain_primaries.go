@@ -61,6 +61,7 @@ func (d *Drain) Announce(ctx context.Context) error {
 	if err := d.announceOffGuests(ctx); err != nil || evacuation == nil {
 		return err
 	}
+	d.migrations = evacuation.Moves
 	for _, m := range evacuation.Moves {
 		d.Report.Say("%s moves from %s to %s without stopping", m.Domain, m.From, m.To)
 	}

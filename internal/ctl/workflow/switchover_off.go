@@ -62,6 +62,7 @@ func (d *Drain) announceOffGuests(ctx context.Context) error {
 		p.Primary = p.Off
 		d.NoteEmptying(p, d.hosts)
 		d.Serving = true
+		d.movableOffGuests = append(d.movableOffGuests, p.Name)
 		if replicaMovesFirst {
 			d.hasOffGuestForLater = true
 			d.Report.Say("%s moves from %s to the next host of its replica, and stays off", p.Called(), p.Off.Host)
