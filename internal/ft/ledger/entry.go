@@ -108,6 +108,8 @@ type Entry struct {
 	Rule string `json:"rule,omitempty"`
 	// Rules changes the standing rules, or what they remember about guests (EntryObserved).
 	Rules *RuleChange `json:"rules,omitempty"`
+	// Tasks adds or updates tasks of the published API (EntryObserved).
+	Tasks []Task `json:"tasks,omitempty"`
 	// Settings changes the cluster settings (EntryObserved, EntryLedger). An empty value removes a setting.
 	Settings ft.ClusterSettings `json:"settings,omitempty"`
 	// The next four fields change ownership records (EntryObserved). Unprotect ends a guest's protection. Imported stores

@@ -44,6 +44,8 @@ type Ledger struct {
 	LeftClean []LeftClean `json:"left_clean,omitempty"`
 	// ArchiveReports holds the latest reports of backup servers and test boots. It is empty below ft.LedgerOwnership.
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
+	// Tasks are the running and the most recent tasks of the published API, oldest first. They exist from ft.LedgerSettings on.
+	Tasks []Task `json:"tasks,omitempty"`
 	// Settings are the values that operators have set for the whole cluster. They exist from ft.LedgerSettings on.
 	Settings ft.ClusterSettings `json:"settings,omitempty"`
 	// HostFailures counts the recent failures of each host while auto.failback is on. It exists from ft.LedgerSettings on.
@@ -146,6 +148,7 @@ func (l *Ledger) apply(e Entry) error {
 		l.recordHostFailures(e)
 		l.recordUnset(e)
 		l.changeRules(e)
+		l.recordTasks(e)
 		l.changeSettings(e)
 		l.recordArchiveReports(e)
 		l.resetAfterRecovery(e)

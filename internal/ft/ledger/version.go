@@ -18,7 +18,7 @@ var ErrLedgerVersion = errors.New("not every voter can store this in the cluster
 // Needs returns the ledger version that every voter must support for all of them to apply the entry in the same way. Fields
 // that only add information do not count, because a later EntryLedger makes all ledgers equal again.
 func (e Entry) Needs() int {
-	if len(e.Settings) > 0 {
+	if len(e.Settings)+len(e.Tasks) > 0 {
 		return ft.LedgerSettings
 	}
 	if e.needsGuestHosts() || len(e.Failbacks)+len(e.HostFailures) > 0 {
