@@ -3,14 +3,12 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
@@ -67,8 +65,8 @@ func (n *pointNow) take(ctx context.Context, name string) (firstErr error) {
 		return err
 	}
 	g := workflow.GuestOf(s, p.Name)
-	if len(g.Archived) == 0 {
-		return exit.New(exit.Refused, fmt.Sprintf("%s gets no restore points, because %s", g.Name, cmp.Or(g.NoPoints, "the cluster has no archive")), "ftctl archive invite adds one")
+	if err := workflow.CheckArchived(g); err != nil {
+		return err
 	}
 	answer := ui.PointsAnswer{Version: 1}
 	for _, archived := range g.Archived {
@@ -88,10 +86,10 @@ func (n *pointNow) take(ctx context.Context, name string) (firstErr error) {
 // restore point was taken. If --freeze has failed, takeAt returns both the restore point and an error.
 func (n *pointNow) takeAt(ctx context.Context, cl Cluster, g ft.GuestStatus, archive string) ([]ui.PointSummary, error) {
 	request := n.request
-	request.ID = "dry-run"
 	request.Archive = archive
 	request.UUID = g.UUID
 	if n.isDryRun {
+		request.ID = "dry-run"
 		return nil, n.checkWithDryRun(ctx, bindRequest(cl.RequestPoint, request))
 	}
 	point, err := n.runner(cl).TakePoint(ctx, request)
@@ -101,11 +99,7 @@ func (n *pointNow) takeAt(ctx context.Context, cl Cluster, g ft.GuestStatus, arc
 	if point.KeepS < request.KeepS {
 		n.Warn("the archive %s keeps the restore point for less than %s, because of its setting max_keep", archive, n.keep)
 	}
-	// Unfrozen is the reason why the freeze has failed.
-	if request.Freeze && point.Unfrozen != "" {
-		err = exit.New(exit.Failed, "the file systems were not frozen, so the restore point is only crash-consistent", "")
-	}
-	return []ui.PointSummary{point}, err
+	return []ui.PointSummary{point}, workflow.CheckFrozen(request.Freeze, point)
 }
 
 func (n *pointNow) show(p *ui.Page, all []ui.GuestPoints) {

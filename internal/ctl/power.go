@@ -26,9 +26,6 @@ Several guests are started in their start order (see --priority and --after in "
 starts exactly the guests that "ftctl stop --all" has stopped. It waits up to a minute for a guest
 that is still shutting down.`
 
-// startTimeout is how long ftctl waits for a guest to run after libvirt has started it.
-const startTimeout = time.Minute
-
 func (a *app) startCommand() *cobra.Command {
 	var all bool
 	c := &cobra.Command{
@@ -48,9 +45,9 @@ func (a *app) startCommand() *cobra.Command {
 			if *force || *outdated {
 				return usage(c, "--force and --outdated apply to a single guest")
 			}
-			return a.powerMany(ctx, cl, args, wire.PowerStart, startTimeout)
+			return a.powerMany(ctx, cl, args, wire.PowerStart, workflow.StartTimeout)
 		}
-		p, err := a.power(ctx, cl, args[0], wire.PowerStart, startTimeout)
+		p, err := a.power(ctx, cl, args[0], wire.PowerStart, workflow.StartTimeout)
 		if ft.CauseOf(err) != ft.CauseNoPrimaryHost {
 			return err
 		}
@@ -82,7 +79,7 @@ func (a *app) stopCommand() *cobra.Command {
 		ValidArgsFunction: a.completeArgs(pairNames),
 	}
 	force := c.Flags().Bool("force", false, "power the guest off without a shutdown")
-	timeout := c.Flags().Duration("wait", 5*time.Minute, "exit with 1 if the guest is still running after this `TIME`")
+	timeout := c.Flags().Duration("wait", workflow.StopTimeout, "exit with 1 if the guest is still running after this `TIME`")
 	c.Flags().BoolVar(&all, "all", false, "stop all mirrored guests")
 	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
 		if *timeout < time.Second {

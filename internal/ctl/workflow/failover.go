@@ -32,6 +32,18 @@ func (r *Runner) Failover(ctx context.Context, name string, request wire.Failove
 	return r.awaitFailover(ctx, name, v)
 }
 
+// AwaitFailoverInProgress waits for the end of a pair's failover or switchover, if one is in progress, whatever its result.
+func (r *Runner) AwaitFailoverInProgress(ctx context.Context, p ft.PairStatus) (wire.FailoverView, error) {
+	v, err := r.Cluster.FailoverStatus(ctx, p.Name)
+	if err != nil || !v.Record.FailoverInProgress() {
+		return v, err
+	}
+	if v, err = r.awaitFailover(ctx, p.Called(), v); failure(v) != nil {
+		return v, nil
+	}
+	return v, err
+}
+
 // awaitFailover polls until a failover or switchover has ended, and returns an error if it has failed. The wait is limited to
 // failoverTimeout, with two exceptions in which the hosts enforce their own time limits: a switchover (a planned live move),
 // and the promotion of a replicated pair (two separate guests that replicate their own data, such as a database and its

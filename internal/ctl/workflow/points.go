@@ -1,8 +1,10 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -23,10 +25,26 @@ type Archives interface {
 // transferProgressInterval is how often the progress of a transfer to or from an archive is shown.
 const transferProgressInterval = 10 * time.Second
 
+// CheckArchived returns an error if no archive takes restore points of a guest.
+func CheckArchived(g ft.GuestStatus) error {
+	if len(g.Archived) > 0 {
+		return nil
+	}
+	return exit.New(exit.Refused, fmt.Sprintf("%s gets no restore points, because %s", g.Name, cmp.Or(g.NoPoints, "the cluster has no archive")), "ftctl archive invite adds one")
+}
+
+// CheckFrozen returns an error if a freeze of the guest's file systems was requested for a restore point, and has failed.
+func CheckFrozen(requested bool, point wire.PointSummary) error {
+	if requested && point.Unfrozen != "" {
+		return exit.New(exit.Failed, "the file systems were not frozen, so the restore point is only crash-consistent", "")
+	}
+	return nil
+}
+
 // TakePoint asks an archive to create a restore point now, and waits until it is complete. It polls by repeating the request
-// with the same ID. Temporary errors are retried, except on the first request.
+// with the same ID, which is random unless the request has one. Temporary errors are retried, except on the first request.
 func (r *Runner) TakePoint(ctx context.Context, requested wire.PointRequest) (wire.PointSummary, error) {
-	requested.ID = rand.Text()
+	requested.ID = cmp.Or(requested.ID, rand.Text())
 	request := requested
 	lastShown := time.Now()
 	for retryFor := time.Duration(0); ; retryFor = pairChangeTimeout {

@@ -14,6 +14,13 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
+const (
+	// StartTimeout is how long a start waits for a guest to run after libvirt has started it.
+	StartTimeout = time.Minute
+	// StopTimeout is how long a stop waits for a guest to shut down, unless the operator chooses another time.
+	StopTimeout = 5 * time.Minute
+)
+
 // Power starts, stops or reboots a mirrored guest, and waits for at most timeout until the status shows the result. It does not
 // wait for a reboot, because no host can see when a reboot has finished.
 func (r *Runner) Power(ctx context.Context, p ft.PairStatus, action wire.PowerAction, timeout time.Duration) (resp wire.PowerResponse, err error) {

@@ -59,9 +59,14 @@ func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest, 
 // for it, a newly created pair is removed again, so the guest stays as it was.
 func (r *Runner) Protect(ctx context.Context, request wire.ProtectRequest, spec ft.ReplicaSpec) error {
 	before, statusErr := r.Cluster.Status(ctx)
+	return r.ProtectOrUndo(ctx, request, spec, func(pair string) bool { return statusErr == nil && PairOf(before, pair) == nil })
+}
+
+// ProtectOrUndo is Protect for a caller that knows whether the pair is new, for example because an earlier attempt has created it.
+func (r *Runner) ProtectOrUndo(ctx context.Context, request wire.ProtectRequest, spec ft.ReplicaSpec, isNew func(pair string) bool) error {
 	pair, err := r.protect(ctx, request, spec)
 	_, hasNoPlace := errors.AsType[*noPlaceError](err)
-	isNewPair := pair != "" && statusErr == nil && PairOf(before, pair) == nil
+	isNewPair := pair != "" && isNew(pair)
 	if isNewPair && (hasNoPlace || IsPermanent(err)) {
 		cleanupCtx, done := cleanupContext(ctx)
 		defer done()

@@ -37,13 +37,18 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairStatus) error {
 	if err != nil {
 		return err
 	}
+	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
+	request.Start = startSpecOf(s, p.Protection.Start)
+	request.Hosts = wire.InheritedHosts(p.Protection.Hosts)
+	saved := SharedSwitch{Protection: request, Replicas: pair.Replicas, To: move.Host, SecondaryHost: secondaryHost, Prefer: r.Prefer}
+	if r.SaveSharedSwitch != nil {
+		if err := r.SaveSharedSwitch(ctx, saved); err != nil {
+			return err
+		}
+	}
 	if err := r.removePair(ctx, p); err != nil {
 		return err
 	}
-	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
-	request.Start = startSpecOf(s, p.Protection.Start)
-	hosts := p.Protection.Hosts
-	request.Hosts = wire.InheritedHosts(hosts)
 	plan, migrateErr := r.PlanMigration(ctx, move)
 	if migrateErr == nil {
 		_, pause := r.HostsAndPause(ctx)
@@ -52,17 +57,54 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairStatus) error {
 	if migrateErr == nil {
 		migrateErr = r.Migrate(ctx, plan, p.Primary.Host, request)
 	}
-	if migrateErr != nil {
-		secondaryHost = ""
-	} else if r.Prefer && hosts.Preferred != "" {
-		hosts.Preferred = move.Host
-		request.Hosts = wire.InheritedHosts(hosts)
+	return errors.Join(migrateErr, r.protectAfterSwitch(ctx, saved, migrateErr == nil))
+}
+
+// SharedSwitch describes how a guest on shared storage is protected again after its switchover.
+type SharedSwitch struct {
+	Protection wire.ProtectRequest `json:"protection"` // the guest's protection before the switchover
+	Replicas   int                 `json:"replicas,omitempty"`
+	To         ft.HostID           `json:"to"`
+	// SecondaryHost and Prefer apply only if the guest has reached To.
+	SecondaryHost ft.HostID `json:"secondary_host"`
+	Prefer        bool      `json:"prefer,omitempty"`
+}
+
+// RecoverSharedSwitch makes sure that a guest is protected after an interrupted switchover, wherever the guest is now. It first waits
+// for the running plan, which may still be removing the guest's pair or migrating the guest.
+func (r *Runner) RecoverSharedSwitch(ctx context.Context, saved SharedSwitch) error {
+	s, err := r.Cluster.Status(ctx)
+	if err == nil && runningPlan(s) != "" {
+		_, err = r.Follow(ctx, runningPlan(s), discard{})
 	}
-	_, done, err := r.CheckProtect(ctx, request, pair.Replicas)
+	if err != nil {
+		return err
+	}
+	check := saved.Protection
+	check.Check = true
+	// The hosts' reports lag behind the plan, so the leader may refuse at first.
+	found, err := retry(ctx, pollFast, pairChangeTimeout, IsPermanent, func() (wire.Protecting, error) { return r.Cluster.Protect(ctx, check) })
+	if err != nil {
+		return err
+	}
+	return r.protectAfterSwitch(ctx, saved, found.Host == saved.To)
+}
+
+// protectAfterSwitch gives a guest on shared storage its earlier protection, unless it already has a secondary.
+func (r *Runner) protectAfterSwitch(ctx context.Context, saved SharedSwitch, hasArrived bool) error {
+	request := saved.Protection
+	spec := ft.ReplicaSpec{Count: saved.Replicas}
+	if hasArrived {
+		spec.Host = saved.SecondaryHost
+	}
+	if hasArrived && saved.Prefer && request.Hosts.Preferred != nil {
+		request.Hosts.Preferred = &saved.To
+	}
+	_, done, err := r.CheckProtect(ctx, request, saved.Replicas)
 	if err == nil && !done {
-		_, err = r.protect(ctx, request, ft.ReplicaSpec{Host: secondaryHost, Count: pair.Replicas})
+		_, err = r.protect(ctx, request, spec)
 	}
-	return errors.Join(migrateErr, err)
+	return err
 }
 
 // secondaryAfter returns the host for a guest's secondary after the guest has been migrated.

@@ -1,8 +1,8 @@
 // Package workflow implements the ftctl commands that take several API requests, such as a drain or a switchover.
 //
-// An operation runs in the ftctl process. It sends requests to the cluster through [Cluster], and shows its progress through
-// [Reporter]. All state is kept by the cluster, so an operation can be interrupted at any step and continued by running the
-// command again.
+// An operation runs in the ftctl process, or on the leader if it was requested through the published API. It sends requests to
+// the cluster through [Cluster], and shows its progress through [Reporter]. All state is kept by the cluster, so an operation can be
+// interrupted at any step and continued by running the command again.
 package workflow
 
 import (
@@ -116,6 +116,9 @@ type Runner struct {
 	Detach  bool          // Detach makes operations start their plans without waiting for them.
 	// Prefer makes the destination of each switchover the guest's preferred host. Only an explicit ftctl switch sets it.
 	Prefer bool
+	// SaveSharedSwitch, if not nil, is called before a guest on shared storage loses its protection for a switchover. With the saved
+	// value, RecoverSharedSwitch can protect the guest again after an interruption.
+	SaveSharedSwitch func(context.Context, SharedSwitch) error
 
 	// printNote, if not nil, prints the notes about guests instead of Report.Say.
 	printNote func(format string, args ...any)
