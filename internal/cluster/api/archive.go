@@ -40,8 +40,3 @@ func (d Dialer) DialAsArchive(ctx context.Context, addr string, host ft.HostID, 
 	}
 	return conn, nil
 }
-
-// ChangeArchive tells the leader that an archive is invited or removed, and returns the addresses of the hosts.
-func (c *Client) ChangeArchive(ctx context.Context, r wire.ArchiveChange) (wire.ArchiveChangeResponse, error) {
-	return post[wire.ArchiveChangeResponse](ctx, c, "/v1/archives", r)
-}

@@ -55,6 +55,9 @@ type auditTrail struct {
 // startAudit starts to record a request. The server must use the returned request in place of r, because it has the request ID
 // and captures the body.
 func (s *Server) startAudit(w *writer, r *http.Request, auditName string) (*auditTrail, *http.Request) {
+	if isPublishedDryRun(r) {
+		auditName = ""
+	}
 	c := callerFrom(r.Context())
 	trail := &auditTrail{server: s, auditName: auditName, from: "socket", id: rand.Text()}
 	if !c.local {
@@ -97,6 +100,9 @@ func (q *auditTrail) end(w *writer) {
 	if given, err := url.QueryUnescape(q.request.Header.Get(headerReason)); err == nil && reason == "" {
 		reason = sanitizeText(given)
 	}
+	if reason == "" && isPublished(q.request) {
+		reason = sanitizeText(q.request.URL.Query().Get("reason"))
+	}
 	rec := wire.AuditedRequest{ID: q.id, At: time.Now(), Who: c.authorName(by), Host: q.server.o.Host, From: q.from, What: what, Reason: reason}
 	if c.forwardedBy != "" {
 		rec.Host = c.forwardedBy
@@ -138,7 +144,7 @@ func (q *auditTrail) describeRequest() (text, by, reason string) {
 		return sanitizeText(q.request.Method + " " + q.request.URL.Path), "", ""
 	}
 	words := []string{q.auditName}
-	for _, name := range []string{"id", "name"} {
+	for _, name := range []string{"id", "name", "guest", "pattern"} {
 		if v := q.request.PathValue(name); v != "" {
 			words = append(words, quoteIfNeeded(v))
 		}

@@ -6,7 +6,10 @@
 // code does not deal with HTTP.
 //
 // Backend lists the requests, grouped by sender. The route tables give each request its path, its required role and its name in
-// the audit log. The main tables are in local.go and operator.go for operators, and in hosts.go for hosts.
+// the audit log. The main tables are in endpoints.go for the requests that the leader answers, in local.go for the other requests
+// of operators, and in hosts.go for hosts.
+//
+// The endpoints under /v1/cluster are published, and described by the OpenAPI document. All others are internal.
 //
 // The response to a failed request is an ft.Fault.
 package api

@@ -16,15 +16,6 @@ const (
 	dryRunPath = "/v1/dry-run/"
 )
 
-// dryRunnable lists the routes that support dry runs. Their backend methods must call StopDryRun before they change anything.
-var dryRunnable = []string{
-	"POST /v1/plans/{id}/apply", "POST /v1/operations", "POST /v1/failovers", "POST /v1/suspensions", "POST /v1/leader", "POST /v1/fences",
-	"POST /v1/protections", "POST /v1/voters", "POST /v1/keys/ring", "POST /v1/verifications", "POST /v1/testboots", "POST /v1/power",
-	"PUT /v1/pairs/{name}", "DELETE /v1/pairs/{name}", "PUT /v1/groups/{name}", "DELETE /v1/groups/{name}", "POST /v1/wishes", "POST /v1/archives",
-	"POST /v1/resizes", "POST /v1/settings", "POST /v1/upgrade", "POST /v1/protections/end", "POST /v1/discards", "POST /v1/rules",
-	"POST /v1/points", "POST /v1/restores", "POST /v1/config", "POST /v1/failbacks",
-}
-
 type dryRunKey struct{}
 
 // DryRun returns a context in which an operator's request is only checked, not executed. The request fails with the same error
@@ -45,15 +36,13 @@ func StopDryRun(ctx context.Context) error {
 	return nil
 }
 
-// addDryRuns adds a dry-run route for each entry of dryRunnable. It requires the same role as the real route, but is not
-// audited.
-func addDryRuns(all map[string]route) {
-	for _, pattern := range dryRunnable {
-		realRoute := all[pattern]
-		all[strings.Replace(pattern, rootPath, dryRunPath, 1)] = route{role: realRoute.role, serve: func(w http.ResponseWriter, r *http.Request) {
-			realRoute.serve(w, r.WithContext(DryRun(r.Context())))
-		}}
-	}
+// addDryRun adds the dry-run route for the route with the given pattern, whose backend method must call StopDryRun before it
+// changes anything. The dry run requires the same role as the real route, but is not audited.
+func addDryRun(all map[string]route, pattern string) {
+	realRoute := all[pattern]
+	all[strings.Replace(pattern, rootPath, dryRunPath, 1)] = route{role: realRoute.role, serve: func(w http.ResponseWriter, r *http.Request) {
+		realRoute.serve(w, r.WithContext(DryRun(r.Context())))
+	}}
 }
 
 // dryRunResult replaces the error from StopDryRun with a response saying that something would change. It returns any other result

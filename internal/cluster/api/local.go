@@ -38,8 +38,8 @@ func (s *Server) localRoutes(b Local) map[string]route {
 		"PUT /v1/keys/certificate": admin("give a certificate", byBody(decodeLenient, noResult(b.TakeCertificate))),
 		"PUT /v1/keys/trust":       admin("change whose certificates count", byBody(decodeLenient, b.TakeTrust)),
 		"POST /v1/recovery":        admin("recover: continue as the only voter", socketOnly("is to become the only voter", b.Recover)),
-		"POST /v1/standalone":      admin("standalone", withAuthor(b.Standalone, func(q *wire.StandaloneRequest) *string { return &q.By })),
-		"POST /v1/free":            admin("free", withAuthor(b.FreeCopy, func(q *wire.FreeRequest) *string { return &q.By })),
+		"POST /v1/standalone":      admin("standalone", withAuthor(b.Standalone)),
+		"POST /v1/free":            admin("free", withAuthor(b.FreeCopy)),
 		"POST /v1/shutdown":        admin("prepare the host's shutdown", socketOnly("is shutting down", b.PrepareShutdown)),
 	}
 }

@@ -104,75 +104,12 @@ type Operator interface {
 	TestNotify(ctx context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error)
 }
 
-// operatorRoutes returns the endpoints for the methods of Operator. Operators use the unix socket, or TCP with a certificate
-// from the cluster's CA.
-func (s *Server) operatorRoutes(b Operator) map[string]route {
-	// Each helper makes a route that requires the role of its name. The string is the request's name in the audit log.
-	view := func(do action) route { return route{wire.AccessViewer, "", s.onLeader(do)} }
-	operator := func(does string, do action) route { return route{wire.AccessOperator, does, s.onLeader(do)} }
-	admin := func(auditName string, do action) route { return route{wire.AccessAdmin, auditName, s.onLeader(do)} }
-	g := guardedOperator{b}
+// streamRoutes returns the endpoints for the methods of Operator that respond with a stream. endpoints.go has the others.
+func (s *Server) streamRoutes() map[string]route {
 	return map[string]route{
-		"GET /v1/status":              view(noArgs(b.Status)),
-		"GET /v1/snapshot":            view(g.snapshot),
-		"GET /v1/history":             view(noArgs(b.History)),
-		"GET /v1/plans":               view(noArgs(b.Plans)),
-		"GET /v1/plans/{id}":          view(byPath("id", b.Run)),
-		"GET /v1/plans/{id}/proposal": view(byPath("id", b.Plan)),
-		"GET /v1/failovers/{pair}":    view(byPath("pair", b.FailoverStatus)),
-		"GET /v1/fences/{host}":       view(byPath("host", b.Fencing)),
-		"GET /v1/leader":              view(noArgs(b.Leader)),
-		"GET /v1/config":              view(noArgs(b.Config)),
-		"GET /v1/configuration":       view(noArgs(b.Configuration)),
-		"GET /v1/voters":              view(noArgs(b.Voters)),
-		"POST /v1/preflight":          view(byBody(decodeStrict, b.Preflight)),
-		"POST /v1/protections/all":    view(byBody(decodeStrict, b.ProtectAll)),
-		"POST /v1/wishes/progress":    view(byBody(decodeStrict, b.ReplicaProgress)),
-
 		"GET /v1/events":            {role: wire.AccessViewer, serve: s.events},
 		"GET /v1/plans/{id}/events": {role: wire.AccessViewer, serve: s.runEvents},
-
-		"POST /v1/plans":            operator("make a plan", withAuthor(g.propose, func(q *wire.PlanRequest) *string { return &q.By })),
-		"POST /v1/plans/{id}/apply": operator("apply plan", withBody(decodeStrict, g.apply)),
-		"POST /v1/operations":       operator(operation, withAuthor(g.operate, func(q *wire.Operation) *string { return &q.By })),
-		"POST /v1/failovers":        operator("failover", withAuthor(g.failover, func(q *wire.FailoverRequest) *string { return &q.By })),
-		"POST /v1/failbacks":        operator("failback", withAuthor(b.Failback, func(q *wire.FailbackRequest) *string { return &q.By })),
-		"POST /v1/suspensions":      operator("suspend mirroring", withAuthor(b.Suspend, func(q *wire.SuspendRequest) *string { return &q.By })),
-		"POST /v1/power":            operator("power", withAuthor(b.Power, func(q *wire.PowerRequest) *string { return &q.By })),
-		"POST /v1/verifications":    operator("verify", withAuthor(b.Verify, func(q *wire.VerifyRequest) *string { return &q.By })),
-		"POST /v1/testboots":        operator("test boot", withAuthor(b.StartTestBoot, func(q *wire.TestBootRequest) *string { return &q.By })),
-		"GET /v1/testboots/{host}":  operator("", byPath("host", b.TestBootOn)), // not for viewers: it shows a guest's screen
-		"POST /v1/leader":           operator("hand leadership over", withAuthor(b.Transfer, func(q *wire.TransferRequest) *string { return &q.By })),
-		"POST /v1/notify/test":      operator("notify test", withAuthor(b.TestNotify, func(q *wire.NotifyTest) *string { return &q.By })),
-
-		"POST /v1/fences":          admin("fence", withAuthor(g.fence, func(q *wire.FenceRequest) *string { return &q.By })),
-		"POST /v1/protections":     admin("protect", withAuthor(b.Protect, func(q *wire.ProtectRequest) *string { return &q.By })),
-		"POST /v1/protections/end": admin("unprotect", withAuthor(b.Unprotect, func(q *wire.UnprotectRequest) *string { return &q.By })),
-		"POST /v1/discards":        admin("discard", withAuthor(b.Discard, func(q *wire.DiscardRequest) *string { return &q.By })),
-		"POST /v1/wishes":          admin("request replicas", withAuthor(b.WantReplicas, func(q *wire.WantReplicas) *string { return &q.By })),
-		"POST /v1/rules":           admin("change the rules", withAuthor(b.ChangeRules, func(q *wire.RuleRequest) *string { return &q.By })),
-		"POST /v1/archives":        admin("archive", withAuthor(b.ChangeArchive, func(q *wire.ArchiveChange) *string { return &q.By })),
-		"POST /v1/resizes":         admin("resize", withAuthor(b.Resize, func(q *wire.ResizeRequest) *string { return &q.By })),
-		"POST /v1/settings":        admin("change protection", withAuthor(b.ChangeProtection, func(q *wire.ProtectRequest) *string { return &q.By })),
-		"POST /v1/voters":          admin("voters", withAuthor(b.ChangeVoters, func(q *wire.VotersChange) *string { return &q.By })),
-		"POST /v1/config":          admin("config", withAuthor(b.ChangeConfig, func(q *wire.ConfigRequest) *string { return &q.By })),
-		"POST /v1/upgrade":         admin("finish the upgrade", withAuthor(b.FinishUpgrade, func(q *wire.UpgradeRequest) *string { return &q.By })),
-		"POST /v1/keys/ring":       admin("change the gossip key", byBody(decodeLenient, b.ChangeKeyring)),
-		"PUT /v1/pairs/{name}":     admin("pair set", withBody(decodeStrict, g.setPair)),
-		"DELETE /v1/pairs/{name}":  admin("pair unset", byPath("name", noResult(b.UnsetPair))),
-		"PUT /v1/groups/{name}":    admin("group set", withBody(decodeStrict, g.setGroup)),
-		"DELETE /v1/groups/{name}": admin("group unset", byPath("name", noResult(b.UnsetGroup))),
 	}
-}
-
-// withAuthor returns the action for a request that names its author. authorField returns a pointer to that field. Before
-// calling do, the action replaces the claimed name with the result of caller.authorName, which is based on the authenticated
-// caller.
-func withAuthor[Q, A any](do func(context.Context, Q) (A, error), authorField func(*Q) *string) action {
-	return withBody(decodeStrict, func(r *http.Request, q Q) (any, error) {
-		*authorField(&q) = callerFrom(r.Context()).authorName(*authorField(&q))
-		return do(r.Context(), q)
-	})
 }
 
 // guardedOperator wraps the Operator methods that need extra handling. Some require a higher role than their route for certain

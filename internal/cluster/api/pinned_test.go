@@ -178,6 +178,9 @@ func TestPinned(t *testing.T) {
 		if route == "/" || strings.Contains(route, dryRunPath) { // no JSON, or that of another route
 			continue
 		}
+		if route == "GET "+openAPIPath { // oasdiff checks the document, and the published routes that it describes
+			continue
+		}
 		if callers[route] == nil {
 			t.Errorf("%s is not pinned: add it to callers, and run go test -run TestPinned -pin", route)
 			continue

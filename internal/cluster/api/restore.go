@@ -41,16 +41,14 @@ func (s *Server) restoreRoutes(b Backend) map[string]route {
 	progress := func(r *http.Request) (any, error) {
 		return b.RequestPoint(r.Context(), wire.PointRequest{Archive: r.PathValue("archive"), UUID: r.PathValue("uuid"), ID: r.PathValue("id")})
 	}
-	// withAuthor replaces the request's By field with a name that is based on the authenticated caller.
-	restore := withAuthor(b.Restore, func(q *wire.RestoreRequest) *string { return &q.By })
 	// Each route has the required user role, the name in the audit log (empty if it is not audited) and the handler.
-	return map[string]route{
+	all := map[string]route{
 		"GET /v1/archives/{archive}/guests":                      {wire.AccessViewer, "", s.onLeader(byPath("archive", b.ArchivedNames))},
 		"GET /v1/archives/{archive}/guests/{uuid}":               {wire.AccessViewer, "", s.onLeader(guest)},
 		"GET /v1/archives/{archive}/guests/{uuid}/requests/{id}": {wire.AccessViewer, "", s.onLeader(progress)},
 
 		"POST /v1/points":   {wire.AccessOperator, "point", s.onLeader(byBody(decodeStrict, b.RequestPoint))},
-		"POST /v1/restores": {wire.AccessAdmin, "restore", s.onLeader(restore)},
+		"POST /v1/restores": {wire.AccessAdmin, "restore", s.onLeader(withAuthor(b.Restore))},
 
 		// A preview is also sent from host to host. Unknown keys are ignored, because the sender may be a newer agent.
 		"POST /v1/restores/preview": {wire.AccessAdmin, "", s.onThisHost(byBody(decodeLenient, b.PreviewRestore))},
@@ -61,6 +59,9 @@ func (s *Server) restoreRoutes(b Backend) map[string]route {
 		"POST /v1/replicas/freeze":  {wire.AccessNone, "", s.onThisHost(sentBy(noAnswer(b.FreezeGuest), func(q wire.FreezeRequest) ft.HostID { return q.By }))},
 		"POST /v1/replicas/pending": {wire.AccessNone, "", s.onThisHost(sentBy(b.PendingChange, func(q wire.PendingChangeRequest) ft.HostID { return q.By }))},
 	}
+	addDryRun(all, "POST /v1/points")
+	addDryRun(all, "POST /v1/restores")
+	return all
 }
 
 func archivedPath(archive string) string { return "/v1/archives/" + segment(archive) + "/guests" }

@@ -30,10 +30,10 @@ type action func(r *http.Request) (body any, err error)
 // allRoutes returns every endpoint by its pattern.
 func (s *Server) allRoutes() map[string]route {
 	all := s.localRoutes(s.o.Backend)
-	maps.Copy(all, s.operatorRoutes(s.o.Backend))
+	maps.Copy(all, s.endpointRoutes())
+	maps.Copy(all, s.streamRoutes())
 	maps.Copy(all, s.selftestRoutes(s.o.Backend))
 	maps.Copy(all, s.restoreRoutes(s.o.Backend))
-	addDryRuns(all)
 	for _, hosts := range []map[string]action{leaderRoutes(s.o.Backend), hostRoutes(s.o.Backend)} {
 		for pattern, do := range hosts {
 			all[pattern] = route{role: wire.AccessNone, serve: s.onThisHost(do)}
@@ -42,6 +42,7 @@ func (s *Server) allRoutes() map[string]route {
 	if s.o.Metrics != nil {
 		all[metricsPath] = route{role: wire.AccessViewer, serve: s.metrics}
 	}
+	all["GET "+openAPIPath] = route{role: wire.AccessViewer, serve: s.onThisHost(serveOpenAPI)}
 	all["/"] = route{role: wire.AccessViewer, serve: s.onThisHost(noEndpoint)}
 	return all
 }

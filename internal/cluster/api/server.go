@@ -14,6 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -23,6 +24,8 @@ type ServerOptions struct {
 	// Host is this agent's own name.
 	Host    ft.HostID
 	Backend Backend
+	// Published answers the requests of the published API. If it is nil, the server does not have those endpoints.
+	Published published.Service
 	// Leader returns the leader that this host knows of, and self is true if that is this host. An empty host without an error
 	// means that no leader is known. On a newly elected leader, the function may block briefly until the leader is ready.
 	Leader func(ctx context.Context) (addr string, host ft.HostID, self bool, err error)
@@ -95,7 +98,7 @@ func (s *Server) Serve(ctx context.Context, unix, tcp net.Listener) error {
 			continue
 		}
 		wg.Go(func() {
-			if err := s.serve(inner, at.ln, s.handler(at.local)); err != nil && inner.Err() == nil {
+			if err := s.serve(inner, at.ln, s.waitingForTasks(s.handler(at.local))); err != nil && inner.Err() == nil {
 				failed <- fmt.Errorf("serve %s: %w", at.name, err)
 			}
 		})
@@ -202,10 +205,10 @@ const headerBegun = "X-Ftagent-Begun"
 
 // answer writes the response for the result of an action: a fault if err is not nil, and otherwise the body.
 func (s *Server) answer(w http.ResponseWriter, body any, err error) {
-	code := http.StatusOK
+	code := successStatus(body)
 	if err != nil {
 		f := toFault(err)
-		code, body = httpStatus(f.Code), f
+		code, body = faultStatus(f), f
 	}
 	switch result := body.(type) {
 	case begunResult:
