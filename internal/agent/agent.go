@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"ftagent/internal/agent/automation"
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/cluster/api"
@@ -123,6 +124,7 @@ type Agent struct {
 	peers        *peers
 	promotions   *promote.Runner
 	server       *api.Server
+	automation   *automation.Service
 	audit        *audit.Log
 	metrics      *metrics.Metrics
 	keys         *keysAPI
@@ -322,11 +324,16 @@ func (a *Agent) buildServer() (err error) {
 		return err
 	}
 	c := a.cfg.API
+	a.automation = automation.New(a.lead, a.component("automation"))
 	a.server, err = api.NewServer(api.ServerOptions{
-		Host: a.Host, Backend: newBackend(a), Metrics: a.metrics.Text, Audit: a.recordAudit, Rewrite: peer.Rewrite,
+		Host: a.Host, Backend: newBackend(a), Published: a.automation, Metrics: a.metrics.Text, Audit: a.recordAudit, Rewrite: peer.Rewrite,
 		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Waiting: a.blockedGuestsMessage, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	a.automation.Cluster = a.server.InProcess()
+	return nil
 }
 
 // Run runs the agent until ctx is cancelled or one of its parts fails. Guests and running migrations continue without the agent
@@ -375,7 +382,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		parts = append(parts, part{"metrics", a.serveMetrics})
 	}
 	parts = append(parts, part{"api", func(ctx context.Context) error { return a.server.Serve(ctx, unix, http) }})
-	parts = append(parts, part{"consensus", a.Voter.Run}, part{"leader", a.lead.Run})
+	parts = append(parts, part{"consensus", a.Voter.Run}, part{"leader", a.lead.Run}, part{"automation", a.automation.Run})
 	if a.cfg.Page.Bind != "" {
 		parts = append(parts, part{"page", a.servePage})
 	}

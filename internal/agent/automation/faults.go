@@ -1,0 +1,43 @@
+package automation
+
+import (
+	"errors"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api/published"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+)
+
+// faultOf converts the error of a workflow, which must not be nil, into the API's error object.
+func faultOf(err error) *ft.Fault {
+	fault := ft.Fault{Code: ft.FaultFailed}
+	if refusal, isRefusal := errors.AsType[*ft.Refusal](err); isRefusal {
+		fault = ft.Fault{Code: ft.FaultRefused, Refusal: refusal}
+	}
+	if original, isFault := errors.AsType[*ft.Fault](err); isFault {
+		fault = *original
+	}
+	if e, hasExitCode := errors.AsType[*exit.Error](err); hasExitCode {
+		fault = ft.Fault{Code: faultCodes[e.Code], Hint: e.Hint}
+	}
+	fault.Text = text.Line(text.Unchained(err.Error()))
+	return &fault
+}
+
+// faultCodes maps the exit codes of workflows to fault codes. All others mean ft.FaultFailed, which is the zero value.
+var faultCodes = map[int]ft.FaultCode{exit.Usage: ft.FaultInput, exit.Unavailable: ft.FaultUnavailable, exit.Refused: ft.FaultRefused}
+
+// isTemporary reports whether an attempt that has failed with this fault may succeed later without an operator's help.
+func isTemporary(f *ft.Fault) bool {
+	switch f.Cause {
+	case ft.CauseUnsettled, ft.CauseInPlan, ft.CauseCatchingUp, ft.CauseStalePlan:
+		return true
+	default:
+		return f.Code == ft.FaultUnavailable
+	}
+}
+
+func notFound(what string) error {
+	return &ft.Fault{Code: ft.FaultInput, Cause: published.CauseNotFound, Text: what, NotApplied: true}
+}

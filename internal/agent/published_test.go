@@ -1,0 +1,157 @@
+package agent_test
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/cluster/api/published"
+	"ftagent/internal/ft"
+)
+
+// These tests use the published API through the socket of host-b, which is no voter.
+
+// request sends a request such as "GET /guests" below /v1/cluster. It requires a status, and a text in the response, which it
+// also decodes as a task.
+func (c *cluster) request(request, body string, status int, contains string) (task published.Task) {
+	c.t.Helper()
+	n := c.nodes["b"]
+	from := c.listen(n.ip + ":0")
+	transport := &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return from.Dial(ctx, socketOf(n)) },
+	}
+	method, path, _ := strings.Cut(request, " ")
+	r, err := http.NewRequestWithContext(c.t.Context(), method, "http://localhost/v1/cluster"+path, strings.NewReader(body))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	response, err := transport.RoundTrip(r)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode != status || !strings.Contains(string(text), contains) {
+		c.t.Fatalf("%s %s: got %d %s%v, want %d with %s", request, body, response.StatusCode, text, err, status, contains)
+	}
+	_ = json.Unmarshal(text, &task) // Other responses leave the task empty.
+	return task
+}
+
+// changes makes a change three times: as a dry run, which must not make it; for real; and once more, which must change nothing.
+func (c *cluster) changes(request, body string) {
+	c.t.Helper()
+	c.request(request+"?dry_run=true", body, http.StatusOK, `"state":"done","changed":true,"dry_run":true`)
+	c.request(request+"?wait_s=300", body, http.StatusOK, `"state":"done","changed":true`)
+	c.request(request, body, http.StatusOK, `"state":"done","changed":false`)
+}
+
+func withPublishedAPI(t *testing.T, f func(t *testing.T, c *cluster)) {
+	t.Helper()
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.awaitLedgerVersion("ace", ft.LedgerNewest)
+		c.changes("PATCH /settings", `{"set": {"protect.kind": "mirror"}}`)
+		f(t, c)
+	})
+}
+
+func TestPublishedChangesAreIdempotent(t *testing.T) {
+	withPublishedAPI(t, func(t *testing.T, c *cluster) {
+		const protection = "PUT /guests/web/protection"
+		c.request("PUT /guests/wbe/protection", "", http.StatusNotFound, `"cause":"not-found"`)
+		c.request("POST /guests/web/stop", "", http.StatusConflict, "web is not protected")
+		c.request(protection, `{"allowed_hosts": ["host-f"]}`, http.StatusBadRequest, `"error"`)
+		c.changes(protection, "")
+		c.request("GET /guests/"+uuidOf("web"), "", http.StatusOK, `"protection":"protected"`)
+		c.request(protection, `{"kind": "colo"}`, http.StatusBadRequest, "another kind of protection")
+		c.changes(protection, `{"replicas": 2, "priority": 5, "preferred_host": "host-b"}`)
+		c.request("GET /guests/web", "", http.StatusOK, `"in_sync":true}],"replicas_wanted":2,"priority":5,"start_after":[],"allowed_hosts":[],"preferred_host":"host-b"`)
+		c.changes(protection, `{"replicas": 1}`)
+
+		c.changes("POST /guests/web/switchover", `{"to": "host-e"}`) // This host is in the guest's own rack.
+		c.changes("POST /guests/web/stop", "")
+		c.request("GET /guests/web", "", http.StatusOK, `"in_sync":true}],"replicas_wanted":1`)
+		c.changes(protection, `{"priority": 0}`)
+		c.changes("POST /guests/web/start", "")
+		c.webIsWhole()
+		c.changes("POST /guests/web/switchover", `{"to": "host-d"}`)
+
+		c.request("POST /guests/web/failover", `{"from": "host-d"}`, http.StatusConflict, `"code":"refused"`)
+		c.losePower("d")
+		c.awaitLine(time.Minute, "web", "can be failed over", func(g *ft.GuestStatus) bool { return g.Recovery == ft.RecoveryConfirm })
+		c.request("POST /guests/web/failover", `{"from": "host-f"}`, http.StatusConflict, "web is on host-d")
+		c.changes("POST /guests/web/failover", `{"from": "host-d"}`)
+		c.request("GET /guests/web", "", http.StatusOK, `"state":"running"`)
+		c.changes("DELETE /guests/web/protection", "")
+
+		c.changes("PUT /rules/sh*", `{"delay_s": 600}`)
+		c.awaitLine(time.Minute, "shop", "matches the rule", func(g *ft.GuestStatus) bool { return g.Rule != nil })
+		c.changes("DELETE /guests/shop/protection", "")
+		c.onA("rule list", 0, "exempt")
+		c.changes("DELETE /rules/sh*", "")
+	})
+}
+
+func TestPublishedTasksOfOneGuest(t *testing.T) {
+	withPublishedAPI(t, func(t *testing.T, c *cluster) {
+		first := c.request("PUT /guests/web/protection", "", http.StatusAccepted, `"state":"running"`)
+		c.request("PUT /guests/web/protection", "", http.StatusAccepted, first.ID)
+		c.request("DELETE /guests/web/protection?wait_s=300", "", http.StatusOK, `"changed":true`)
+		c.request("GET /tasks/"+first.ID, "", http.StatusOK, `"cause":"replaced"`)
+		c.throughout(20*time.Second, func() { c.request("GET /guests/web", "", http.StatusOK, `"protection":"none"`) })
+
+		c.request("PUT /guests/web/protection?wait_s=300", "", http.StatusOK, `"state":"done"`)
+		c.request("DELETE /guests/web/protection", "", http.StatusAccepted, "")
+		c.request("PUT /guests/web/protection?wait_s=300", "", http.StatusOK, `"state":"done"`)
+		c.webIsWhole()
+		move := c.request("POST /guests/web/switchover", `{"to": "host-e"}`, http.StatusAccepted, "")
+		c.request("POST /guests/web/switchover", `{"to": "host-d"}`, http.StatusConflict, `"cause":"in-progress"`)
+		c.request("DELETE /guests/web/protection", "", http.StatusConflict, move.ID)
+		c.request("GET /tasks/"+move.ID+"?wait_s=300", "", http.StatusOK, `"state":"done"`)
+		c.request("GET /tasks/t-0", "", http.StatusNotFound, "no task")
+	})
+}
+
+// The client sends each request once, and disconnects. The leader is killed some time later.
+func TestTheNextLeaderCompletesAPublishedTask(t *testing.T) {
+	for _, delay := range []time.Duration{0, 30 * time.Millisecond, 400 * time.Millisecond, 2 * time.Second, 5 * time.Second} {
+		t.Run(delay.String(), func(t *testing.T) {
+			withPublishedAPI(t, func(t *testing.T, c *cluster) {
+				interrupted := func(request, body string) {
+					t.Helper()
+					leader := c.leader("b")
+					task := c.request(request, body, http.StatusAccepted, "")
+					elapse(delay, "the task gets this far")
+					c.kill(leader)
+					elapse(10*time.Second, "the leader stays offline")
+					c.isolate(leader, false)
+					c.run(leader)
+					c.settled("b", 6)
+					c.request("GET /tasks/"+task.ID+"?wait_s=600", "", http.StatusOK, `"state":"done"`)
+				}
+				interrupted("PUT /guests/web/protection", `{"allowed_hosts": ["host-b", "host-d", "host-f"]}`)
+				c.webIsWhole()
+				// The guest has to move to the host without a replica, which takes a copy and a switchover.
+				pair, err := c.pairStatus("b")
+				if err != nil {
+					t.Fatal(err)
+				}
+				to := map[ft.HostID]ft.HostID{"host-b": "host-d", "host-d": "host-b"}[pair.Secondary.Host]
+				interrupted("POST /guests/web/switchover", `{"to": "`+string(to)+`"}`)
+				c.webIsWhole()
+				if at := c.sim.Serving(uuidOf("web")); !slices.Equal(at, []ft.HostID{to}) {
+					t.Errorf("web serves on %v, want %s", at, to)
+				}
+				interrupted("DELETE /guests/web/protection", "")
+				c.request("GET /guests/web", "", http.StatusOK, `"state":"running","host":"`+string(to)+`","protection":"none"`)
+			})
+		})
+	}
+}
