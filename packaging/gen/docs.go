@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
 )
 
@@ -13,7 +14,10 @@ import (
 // repository.
 const configFile = "configuration.md"
 
-// writeDocs writes the generated pages of the manual, and the JSON Schema, to dir.
+// openAPIFile is the OpenAPI document of the published API, as the agents serve it.
+const openAPIFile = "openapi.json"
+
+// writeDocs writes the generated pages of the manual, the JSON Schema and the OpenAPI document to dir.
 func writeDocs(dir string) error {
 	formats, err := formatsDoc(".")
 	if err != nil {
@@ -23,7 +27,7 @@ func writeDocs(dir string) error {
 	if err != nil {
 		return err
 	}
-	for name, text := range map[string]string{configFile: configDoc(), metricsFile: metricsDoc(), formatsFile: formats, schemaFile: schema} {
+	for name, text := range map[string]string{configFile: configDoc(), metricsFile: metricsDoc(), formatsFile: formats, schemaFile: schema, openAPIFile: string(api.OpenAPI())} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err
 		}

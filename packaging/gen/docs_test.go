@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -20,7 +21,7 @@ import (
 
 // The committed references match the code.
 func TestReferences(t *testing.T) {
-	for file, want := range map[string]string{configFile: configDoc(), metricsFile: metricsDoc()} {
+	for file, want := range map[string]string{configFile: configDoc(), metricsFile: metricsDoc(), openAPIFile: string(api.OpenAPI())} {
 		got, err := os.ReadFile(filepath.Join("..", "..", "docs", file))
 		if err != nil {
 			t.Fatal(err)
