@@ -103,7 +103,7 @@ func (s *Service) compareWithStored(task ledger.Task) (others related, err error
 	}
 	action := actions()[task.Action]
 	for _, other := range all {
-		if other.UUID != task.UUID {
+		if !isSameGuest(other, task) {
 			continue
 		}
 		// The state of a guest does not show that a restore point was taken, so only the task can make that request idempotent.
@@ -122,6 +122,11 @@ func (s *Service) compareWithStored(task ledger.Task) (others related, err error
 		}
 	}
 	return others, err
+}
+
+// isSameGuest reports whether two tasks are about the same guest. If its UUID is unknown, its pair identifies it.
+func isSameGuest(a, b ledger.Task) bool {
+	return a.UUID == b.UUID && (a.UUID != "" || a.Pair == b.Pair)
 }
 
 // joined returns the response to a request that already has a task. It returns the zero value for nil.

@@ -76,7 +76,7 @@ func (s *scheduler) mayStart(task ledger.Task) bool {
 	action := actions()[task.Action]
 	sameAction := 0
 	for _, e := range s.executions {
-		isReplaced := e.task.UUID == task.UUID && slices.Contains(action.replaces, e.task.Action)
+		isReplaced := isSameGuest(e.task, task) && slices.Contains(action.replaces, e.task.Action)
 		if e.task.ID == task.ID || isReplaced {
 			return false
 		}

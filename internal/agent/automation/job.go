@@ -77,8 +77,9 @@ func (j *job) refresh(ctx context.Context) error {
 		return err
 	}
 	i := slices.IndexFunc(status.Guests, func(g ft.GuestStatus) bool {
-		if g.Kind == ft.MechanismReplicated.String() { // A failover makes another guest the primary of such a pair.
-			return g.Pair == j.task.Pair
+		// A failover makes another guest the primary of a replicated pair, and the UUID of a lost primary may be unknown.
+		if g.Kind == ft.MechanismReplicated.String() || j.task.UUID == "" {
+			return g.Pair != "" && g.Pair == j.task.Pair
 		}
 		return g.Pair != "" && g.UUID == j.task.UUID
 	})
