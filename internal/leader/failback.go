@@ -31,6 +31,16 @@ type FailbackProgress struct {
 	AskedForSecondary uint64    // the revision of the switchover after which this leader has requested a COLO secondary
 }
 
+// HasPendingFailbacks reports whether any open failback may take its next step, or end, at any moment.
+func (s State) HasPendingFailbacks() bool {
+	for _, progress := range s.Failbacks {
+		if !progress.Requested.IsZero() && progress.Detail == "" {
+			return true
+		}
+	}
+	return false
+}
+
 // failbackResult is what one Step has found out about an open failback. The zero value means that the guest waits for its turn.
 type failbackResult struct {
 	end     ft.FailbackState // the outcome, or empty if the failback stays open

@@ -27,6 +27,8 @@ type poweredAgent struct {
 	root     fs.FS
 	off      bool // guarded by cluster.powerMu
 	switched chan powerChange
+	// listenLocal replaces the agent's Unix socket. It is nil except in tests that run in virtual time.
+	listenLocal func() (net.Listener, error)
 }
 
 // powerChange tells Run that the host's power was switched off or on. Run closes done once it has stopped or created the agent.
@@ -97,6 +99,7 @@ func (p *poweredAgent) build(boot uint64) (*agent.Agent, error) {
 		Net: &agent.Network{
 			Gossip:        gossip,
 			Listen:        func() (net.Listener, error) { return r.net.Listen(c.API.Bind) },
+			ListenLocal:   p.listenLocal,
 			Dial:          func(ctx context.Context, _, to string) (net.Conn, error) { return gossip.Dial(ctx, to) },
 			ListenMetrics: func() (net.Listener, error) { return net.Listen("tcp", c.Metrics.Bind) },
 			ListenPage:    func() (net.Listener, error) { return duplicate(r.page) },

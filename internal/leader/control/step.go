@@ -42,7 +42,7 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) {
 	// or work under way, steps run only at intervals.
 	hasNews := ledgerChanged || urgent || confirmed
 	interval := leader.LookEvery
-	if len(c.state.Probing)+len(c.state.StartSlots) > 0 || c.state.HasPendingRepairs() {
+	if len(c.state.Probing)+len(c.state.StartSlots) > 0 || c.state.HasPendingRepairs() || c.state.HasPendingFailbacks() {
 		interval = leader.StepEvery
 	}
 	if !hasNews && !hasWorkUnderWay(committed) && c.o.Now().Sub(c.lastStepAt) < interval {
