@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reserve"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host"
 	"ftagent/internal/host/lease"
@@ -60,7 +61,13 @@ func (l localHost) ReserveCapacity(ctx context.Context, o ft.Order) error {
 func (l localHost) SpareMemory() (mib int64, known bool) { return l.info.observer.SpareMemory() }
 
 func (l localHost) Lacks(ctx context.Context, replica ft.Guest, doc string) (string, error) {
-	return l.info.missingForStart(ctx, replica, doc)
+	return l.info.missingForStart(ctx, replica, doc, l.guests.protection.KeptByOthers(replica.UUID))
+}
+
+func (l localHost) UnusedMemory(ctx context.Context) (mib int64, known bool) {
+	space, err := l.info.FreeSpace(ctx)
+	used, _ := reserve.UsedBy(space.Guests, func(*ft.Guest) bool { return false })
+	return space.Capacity.Ordinary() - used.MemoryMiB, err == nil
 }
 
 func (l localHost) MayLeave(ctx context.Context, uuid string, to ft.HostID) error {

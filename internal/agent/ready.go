@@ -21,8 +21,8 @@ type startNeeds interface {
 }
 
 // missingForStart describes what this host is missing to start a replica's guest with the definition doc. It returns an empty
-// string if nothing is missing. It implements mirror.ReplicaOptions.Lacks.
-func (h *hostInfo) missingForStart(ctx context.Context, replica ft.Guest, doc string) (string, error) {
+// string if nothing is missing. keptMiB is the memory that the host would free for the guest.
+func (h *hostInfo) missingForStart(ctx context.Context, replica ft.Guest, doc string, keptMiB int64) (string, error) {
 	hv, ok := h.hypervisor.(startNeeds)
 	if !ok {
 		return "", nil
@@ -36,6 +36,7 @@ func (h *hostInfo) missingForStart(ctx context.Context, replica ft.Guest, doc st
 		ordinaryMiB -= p.MemoryMiB
 	}
 	freeMiB, known := h.observer.SpareMemory()
+	freeMiB += keptMiB
 	if known && freeMiB < ordinaryMiB && replica.State.Active() { // a takeover frees or reuses the memory of the replica's QEMU
 		held, _, err := hv.ProcessMemory(ctx, replica.UUID)
 		if err != nil {

@@ -51,10 +51,19 @@ func TestWhatTheHostOfAReplicaLacks(t *testing.T) {
 		{"a bridge", ft.GuestNeeds{Networks: on("br2")}, "there is no active bridge or interface br2"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got, err := replicaHost(t, tt.needs).missingForStart(t.Context(), ft.Guest{State: ft.GuestPaused}, ""); err != nil || got != tt.want {
+			if got, err := replicaHost(t, tt.needs).missingForStart(t.Context(), ft.Guest{State: ft.GuestPaused}, "", 0); err != nil || got != tt.want {
 				t.Errorf("got %q, %v; want %q", got, err, tt.want)
 			}
 		})
+	}
+}
+
+func TestTheMemoryOfOldProcessesCountsAsFree(t *testing.T) {
+	host := replicaHost(t, ft.GuestNeeds{MemoryMiB: 3072})
+	for keptMiB, isShort := range map[int64]bool{511: true, 512: false} {
+		if got, err := host.missingForStart(t.Context(), ft.Guest{State: ft.GuestPaused}, "", keptMiB); err != nil || (got != "") != isShort {
+			t.Errorf("with %d MiB kept: got %q, %v; want a shortage: %v", keptMiB, got, err, isShort)
+		}
 	}
 }
 

@@ -94,6 +94,12 @@ type Guest struct {
 	Demand Resources `json:"demand"`
 	// Resident is true if the guest's memory is locked or preallocated, so that even a waiting replica occupies all of it.
 	Resident bool `json:"resident,omitempty"`
+	// BootSize is set for a replica. It is the size with which a failover would boot the guest, according to the guest's
+	// persistent definition. Older agents do not report it.
+	BootSize Compute `json:"boot_size,omitzero"`
+	// KeptMiB is the memory that a replica's process has kept since the guest left it in a switchover. The host frees it as soon
+	// as an arriving guest needs it.
+	KeptMiB int64 `json:"kept_mib,omitempty"`
 	// CopyGiB is the amount of storage that a move must copy: the data on the disks that are not shared.
 	CopyGiB int64 `json:"copy_gib,omitempty"`
 	// DataGiB is the amount of data on the disks that are not shared, to a tenth of a GiB, for display.

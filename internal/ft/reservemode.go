@@ -88,7 +88,7 @@ func (s Snapshot) WithoutReserveFacts() Snapshot {
 	}
 	shared := true // whether s.Pairs is still the caller's slice
 	for i := range s.Pairs {
-		if !s.Pairs[i].Resident && !s.Pairs[i].FirstCopy {
+		if !s.Pairs[i].Resident && !s.Pairs[i].FirstCopy && s.Pairs[i].BootExtra.IsZero() {
 			continue
 		}
 		if shared {
@@ -97,6 +97,7 @@ func (s Snapshot) WithoutReserveFacts() Snapshot {
 		}
 		s.Pairs[i].Resident = false
 		s.Pairs[i].FirstCopy = false
+		s.Pairs[i].BootExtra = Compute{}
 	}
 	return s
 }

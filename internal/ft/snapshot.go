@@ -239,6 +239,12 @@ type Pair struct {
 	Priority int `json:"priority,omitempty"`
 	// The memory of a mirrored guest is locked or preallocated, so it counts in full on the hosts of its replicas.
 	Resident bool `json:"resident,omitempty"`
+	// What a mirrored guest needs in addition to `demand` when a failover boots it, because its persistent definition is larger
+	// than the running guest. Omitted if it is not.
+	BootExtra Compute `json:"boot_extra,omitzero"`
+	// LostOn is the host of a running guest that has no Primary only because that host has never reported to this leader. It is
+	// set only on the leader.
+	LostOn HostID `json:"-"`
 	// The missing secondary has been newly requested, and does not replace a lost one. With the reserve `one-failure`, it is
 	// then placed only on a host that can reserve the capacity to start the guest.
 	FirstCopy bool `json:"first_copy,omitempty"`

@@ -262,6 +262,10 @@ func appendPair(b []byte, p *Pair) []byte {
 	if p.Resident {
 		b = append(b, `, "resident": true`...)
 	}
+	if !p.BootExtra.IsZero() {
+		b = appendInt(b, `, "boot_extra": {"cpu": `, p.BootExtra.CPU)
+		b = append(appendInt(b, `, "memory_mib": `, p.BootExtra.MemoryMiB), '}')
+	}
 	if p.FirstCopy {
 		b = append(b, `, "first_copy": true`...)
 	}

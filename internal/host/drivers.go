@@ -39,6 +39,7 @@ func (h *Host) buildMirror() *mirror.Driver {
 			Kernel: o.Kernel, Relay: o.Relay, RelayName: relayName, Identity: o.TLS.Identity, Agent: o.TLS.Agent, Certificates: o.TLS.Certificates,
 			ShutdownRecords: shutdownRecords, Medium: o.Peers.Medium, Lacks: o.Local.Lacks, Wanted: h.LeaseToPromote, Commit: h.commitTakeover, ClaimArrival: timedLeases{h.leases, h.workers}.ClaimArrival,
 			OnChange: o.Leader.ReportSoon, WouldResync: h.wouldResync, Logs: logs,
+			UnusedMemory: o.Local.UnusedMemory, SpareMemory: o.Local.SpareMemory, AgentIsUp: o.Peers.AgentIsUp,
 		}))
 	}
 	h.buildVerifiers()
@@ -125,6 +126,15 @@ func (h *Host) WithEarlierCertificates(ctx context.Context) ([]string, error) {
 		return nil, nil
 	}
 	return h.replicas.WithEarlierCertificates(ctx)
+}
+
+// KeptByOthers returns how many MiB the host would free for an arriving guest, by terminating the processes that other guests
+// have left in switchovers.
+func (h *Host) KeptByOthers(uuid string) int64 {
+	if h.replicas == nil {
+		return 0
+	}
+	return h.replicas.KeptByOthers(uuid)
 }
 
 // WithMisnamedThreads returns the names of the COLO primaries that have an I/O thread which an older agent created under a name

@@ -117,7 +117,9 @@ type Local interface {
 	// Lacks describes what this host is missing to start a replica's guest with the domain XML doc, such as a bridge or memory.
 	// It returns an empty string if nothing is missing.
 	Lacks(ctx context.Context, replica ft.Guest, doc string) (string, error)
-	// SpareMemory returns how much free memory a test boot may use.
+	// UnusedMemory returns how many MiB of the host's capacity are left beside the running guests and the waiting replicas.
+	UnusedMemory(ctx context.Context) (mib int64, known bool)
+	// SpareMemory returns how much free memory a test boot or an arriving guest may use, according to the kernel.
 	SpareMemory() (mib int64, known bool)
 	// MayLeave returns a *ft.Refusal if the guest's application does not allow a move to the given host.
 	MayLeave(ctx context.Context, uuid string, to ft.HostID) error

@@ -192,3 +192,57 @@ func TestOnlyANewlyRequestedReplicaMustFitIntoTheReserve(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailoverNeedsTheSizeWithWhichTheGuestBoots(t *testing.T) {
+	orders := ft.StartOrders{"a": {}}
+	grown := func(g *ft.Guest) { g.BootSize = ft.Compute{CPU: 1, MemoryMiB: 3072} }
+	for _, mode := range reserveModes {
+		w := orderedWorld(t, orders)
+		w.policy.Reserve = mode
+		w.namedInstance("a", "host-b", ft.RoleSecondary, 3, withPeer("host-e"), viaRelay, grown)
+		w.fillUpTo("host-b", oneStart)
+		wantText(t, "the reason", w.guestLines()["a"].Reason, "host-b would be 2 GiB of memory short to start it after the loss of rack fd3")
+		v := w.view()
+		if err := CheckSwitchoverMemory(w.ledger.FailoverRecords, &v, ft.Failover{UUID: uuidOf("a"), To: "host-b", Switch: true}); err != nil {
+			t.Errorf("%v: a switchover, which keeps the guest's size, gives %v", mode, err)
+		}
+		w.losesHostE(orders)
+		w.namedInstance("a", "host-b", ft.RoleSecondary, 3, withPeer("host-e"), viaRelay, noHeartbeats, grown, func(g *ft.Guest) { g.Health.PeerSilent = true })
+		w.fillUpTo("host-b", oneStart+2047)
+		if got := w.failsOver(); got != "" {
+			t.Errorf("%v: %q fails over although 1 MiB is missing", mode, got)
+		}
+		w.fillUpTo("host-b", oneStart+2048)
+		if got := w.failsOver(); got != "a" {
+			t.Errorf("%v: %q fails over once the memory is free, want a", mode, got)
+		}
+	}
+}
+
+func TestGuestsThatWaitForMemoryKeepTheirReserveUnderANewLeader(t *testing.T) {
+	for _, hasNeverReported := range []bool{false, true} {
+		w := orderedWorld(t, threePriorities)
+		w.policy.Reserve = ft.ReserveOneFailure
+		w.fillUpTo("host-b", 0)
+		w.losesHostE(threePriorities)
+		w.hosts["host-e"].mute = hasNeverReported
+		if got := reserve.Of(w.view().Snapshot).Host("host-b").Usage().Free.MemoryMiB; got != -3*oneStart {
+			t.Errorf("host-e has never reported: %v; got %d MiB free, want %d", hasNeverReported, got, -3*oneStart)
+		}
+	}
+}
+
+func TestTheMemoryOfAnOldProcessIsNoShortage(t *testing.T) {
+	replica := ft.Guest{
+		Name: "a", State: ft.GuestPaused, Demand: size, KeptMiB: oneStart,
+		Pair: &ft.PairMetadata{Name: "a", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror},
+	}
+	v := ft.View{
+		Hosts:    []ft.HostView{{Host: "host-b", Guests: []ft.Guest{replica}}},
+		Snapshot: ft.Snapshot{Hosts: []ft.Host{{Name: "host-b", Capacity: ft.Resources{MemoryMiB: 4096}}}},
+	}
+	Inputs{}.recordUse(&v, map[ft.HostID]Received{"host-b": {Report: ft.Report{SpareMiB: new(int64(3072))}}})
+	if got := v.Snapshot.Hosts[0].Used.MemoryMiB; got != reserve.OverheadMiB {
+		t.Errorf("got %d MiB used, want only the overhead of a waiting replica", got)
+	}
+}

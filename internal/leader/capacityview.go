@@ -1,40 +1,39 @@
 package leader
 
 import (
-	"time"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/reserve"
 )
 
 // This file is the part of BuildView that gives the snapshot what the package reserve needs: the memory and vCPUs that are in
-// use on each host, and two facts about each pair.
+// use on each host, and a few facts about each pair.
 
-// oldProcessKeptMax is the longest time for which the process that a guest has left in a switchover normally keeps the guest's
-// memory, before its host replaces it with a new one.
-const oldProcessKeptMax = 5 * time.Minute
-
-// recordUse sets Used for each host of the snapshot that has reported its guests, and Resident and FirstCopy for each pair.
+// recordUse sets Used for each host of the snapshot that has reported its guests, and Resident, BootExtra, LostOn and FirstCopy for
+// each pair.
 func (in Inputs) recordUse(v *ft.View, reports map[ft.HostID]Received) {
 	pairs := pairsByName(v.Snapshot.Pairs)
 	for i := range v.Hosts {
 		hv, h := &v.Hosts[i], &v.Snapshot.Hosts[i]
 		for n := range hv.Guests {
-			g := &hv.Guests[n]
-			if g.Resident && g.Pair != nil && pairs[g.Pair.Name] != nil {
-				pairs[g.Pair.Name].Resident = g.Pair.Mechanism.Has(ft.DiskReplica)
+			if g := &hv.Guests[n]; g.Pair != nil {
+				recordNeeds(pairs[g.Pair.Name], g, hv.Host)
 			}
 		}
 		used, listed := usedOn(hv, pairs)
 		spareMiB := reports[h.Name].Report.SpareMiB
 		if spareMiB != nil {
-			spareMiB = new(*spareMiB + in.keptByOldProcesses(hv))
+			spareMiB = new(*spareMiB + keptByOldProcesses(hv))
 		}
 		h.Used = reserve.Measured(used, listed, h.Capacity, spareMiB)
 	}
 	for i := range v.Protected {
-		if p := pairs[v.Protected[i].Pair]; p != nil && missingSecondaries(p) > 0 {
+		p := pairs[v.Protected[i].Pair]
+		if p == nil {
+			continue
+		}
+		p.LostOn = in.lostOn(v, p)
+		if missingSecondaries(p) > 0 {
 			p.FirstCopy = in.isNewlyRequested(p, &v.Protected[i])
 		}
 	}
@@ -56,21 +55,37 @@ func usedOn(hv *ft.HostView, pairs map[string]*ft.Pair) (used, listed ft.Compute
 	})
 }
 
-// keptByOldProcesses returns the memory, in MiB, of the guests that a switchover has recently taken away from a host. Their
-// replicas still occupy it, but free it for a takeover or within minutes, so it must not be reported as a shortage.
-func (in Inputs) keptByOldProcesses(hv *ft.HostView) (mib int64) {
+// keptByOldProcesses returns the memory, in MiB, that the replicas on a host have kept since their guests left in a switchover.
+// The host frees it for any guest that arrives, so it must not be reported as a shortage.
+func keptByOldProcesses(hv *ft.HostView) (mib int64) {
 	for i := range hv.Guests {
-		g := &hv.Guests[i]
-		if !g.State.Active() || !reserve.IsWaiting(g) {
-			continue
-		}
-		f := ft.FailoverRecordOf(in.Records, g.Pair.Name).Failover
-		hasLeft := f != nil && f.Switch && f.From == hv.Host
-		if hasLeft && in.Now.Sub(f.Ended).Abs() < oldProcessKeptMax {
-			mib += reserve.ToStart(reserve.PairOf(g)).MemoryMiB
-		}
+		mib += hv.Guests[i].KeptMiB
 	}
 	return mib
+}
+
+// recordNeeds adds to a mirrored guest's pair what one of its instances reports about the memory and vCPUs that it needs.
+func recordNeeds(p *ft.Pair, g *ft.Guest, on ft.HostID) {
+	if p == nil || !g.Pair.Mechanism.Has(ft.DiskReplica) {
+		return
+	}
+	p.Resident = p.Resident || g.Resident
+	if p.Off == nil && p.HasSecondaryOn(on) {
+		p.BootExtra = p.BootExtra.Max(reserve.BootExtra(g, p.Demand))
+	}
+}
+
+// lostOn returns the value of ft.Pair.LostOn. The guests of a host that died together with the previous leader are waiting to
+// start, like those of a host whose last report this leader has.
+func (in Inputs) lostOn(v *ft.View, p *ft.Pair) ft.HostID {
+	record := ft.FailoverRecordOf(in.Records, p.Name)
+	if p.Primary != nil || p.Off != nil || record.LastKnown.Stopped.Intentional() {
+		return ""
+	}
+	if hv := v.Host(record.Host); hv == nil || hv.Known {
+		return ""
+	}
+	return record.Host
 }
 
 // isNewlyRequested reports whether the secondary that a guest is missing is its first one, or an additional one that an

@@ -165,7 +165,7 @@ func (f *failbackForecast) takeMemory(p *ft.Pair, to ft.HostID) error {
 	if host == nil || p.Off != nil || !p.Mechanism.Has(ft.DiskReplica) {
 		return nil
 	}
-	if missing := ft.MiB(host.MissingToStart(p).MemoryMiB); missing > 0 {
+	if missing := ft.MiB(host.MissingToSwitch(p).MemoryMiB); missing > 0 {
 		return fmt.Errorf("%s is %v of memory short to run it", to, missing)
 	}
 	host.Remove(p)

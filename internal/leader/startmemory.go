@@ -11,7 +11,8 @@ import (
 // A failover or switchover of a mirrored guest begins only if the target has the memory to run the guest, because a host that
 // runs out of memory kills guests that were healthy. The limit is the host's capacity, with its overcommit setting. The reserve
 // for other guests counts as available. So does memory that other processes occupy, because an attempt is then better than
-// none. A shortage of vCPUs only slows guests down, and prevents nothing.
+// none. A shortage of vCPUs only slows guests down, and prevents nothing. The process that a guest has left in a switchover
+// counts as a waiting replica, because the target frees its memory before it starts a guest that needs it.
 //
 // The check comes before the failover is committed. A guest that does not fit therefore stays with its old host, and can run
 // there again as soon as that host returns.
@@ -65,27 +66,40 @@ func (m *startMemory) countOpenFailovers() {
 			continue
 		}
 		if g.IsReplica() || !g.State.Active() {
-			m.take(reportedInstance{to, *g})
+			m.take(reportedInstance{to, *g}, record.Failover.Switch)
 		}
 	}
 }
 
+// arrivingPair returns the pair of a replica as it arrives. In a switchover, the guest keeps its present size.
+func arrivingPair(replica *ft.Guest, isSwitchover bool) *ft.Pair {
+	p := reserve.PairOf(replica)
+	if isSwitchover {
+		p.BootExtra = ft.Compute{}
+	}
+	return p
+}
+
 // take counts the guest of a replica as running on the replica's host.
-func (m *startMemory) take(replica reportedInstance) {
+func (m *startMemory) take(replica reportedInstance, isSwitchover bool) {
 	if h := m.host(replica.host.Host); h != nil {
-		h.Remove(reserve.PairOf(&replica.guest))
-		h.Run(replica.guest.Demand.Compute())
+		p := arrivingPair(&replica.guest, isSwitchover)
+		h.Remove(p)
+		h.Run(reserve.Booted(p))
 	}
 }
 
 // missing returns how much memory the host of a replica is missing to start the guest now. It is zero for a secondary that
 // already runs, and for a replica whose process already occupies all of the guest's memory.
-func (m *startMemory) missing(replica reportedInstance) ft.MiB {
-	hasItsMemory := replica.guest.Resident && replica.guest.State.Active()
-	if hasItsMemory || !reserve.IsWaiting(&replica.guest) || m.host(replica.host.Host) == nil {
+func (m *startMemory) missing(replica reportedInstance, isSwitchover bool) ft.MiB {
+	if !reserve.IsWaiting(&replica.guest) || m.host(replica.host.Host) == nil {
 		return 0
 	}
-	return ft.MiB(m.host(replica.host.Host).MissingToStart(reserve.PairOf(&replica.guest)).MemoryMiB)
+	p := arrivingPair(&replica.guest, isSwitchover)
+	if p.Resident && replica.guest.State.Active() && p.BootExtra.MemoryMiB == 0 {
+		return 0
+	}
+	return ft.MiB(m.host(replica.host.Host).MissingToStart(p).MemoryMiB)
 }
 
 // isReserved reports whether the host of a replica can start the guest without taking capacity from a guest that fails together
@@ -105,7 +119,7 @@ func (d *decision) startMemory() *startMemory {
 
 // checkMemory returns an error if the target's host does not have the memory to start the guest.
 func (a *Assessment) checkMemory() error {
-	if missing := a.memory.missing(*a.target); missing > 0 {
+	if missing := a.memory.missing(*a.target, false); missing > 0 {
 		return fmt.Errorf("%s is %v of memory short to start it; stop or move a guest there", a.target.host.Host, missing)
 	}
 	return nil
@@ -128,7 +142,7 @@ func CheckSwitchoverMemory(records []ft.FailoverRecord, v *ft.View, f ft.Failove
 		return nil
 	}
 	memory := &startMemory{view: v, records: records}
-	if missing := memory.missing(reportedInstance{to, *to.Guest(f.UUID)}); missing > 0 {
+	if missing := memory.missing(reportedInstance{to, *to.Guest(f.UUID)}, f.Switch); missing > 0 {
 		return fmt.Errorf("%s is %v of memory short to run it", f.To, missing)
 	}
 	return nil
@@ -159,7 +173,7 @@ func (d *decision) promiseMemory(a *Assessment, verdict Verdict, hasBegun bool) 
 		return
 	}
 	if reserve.IsWaiting(&a.target.guest) && a.checkMemory() == nil {
-		d.startMemory().take(*a.target)
+		d.startMemory().take(*a.target, false)
 		d.startMemory().hasChanged = true
 	}
 }

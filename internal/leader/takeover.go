@@ -103,7 +103,7 @@ func (a *Assessment) targetRank(s reportedInstance) []int {
 	return []int{
 		oneIf(hasReported(s.host)),
 		oneIf(a.whyBarred(s) == ""),
-		oneIf(a.memory.missing(s) == 0),
+		oneIf(a.memory.missing(s, false) == 0),
 		oneIf(s.guest.State.Active()),
 		oneIf(len(missingDisks) == 0),
 		oneIf(s.isReady()),
@@ -159,7 +159,7 @@ func (d *decision) whyTryNextReplica(f ft.Failover) string {
 		if !isSibling || !a.isCurrent(r) {
 			return false
 		}
-		if a.memory.missing(r.reportedInstance) > 0 {
+		if a.memory.missing(r.reportedInstance, false) > 0 {
 			return false
 		}
 		return hasReported(r.host) && r.isReady() && a.whyBarred(r.reportedInstance) == ""

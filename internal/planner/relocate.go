@@ -55,7 +55,7 @@ func routeTo(s ft.Snapshot, pair, target string, findPair func(*world, string) (
 		return c.world.switchover(p, row.Primary), nil
 	}
 	for _, h := range row.Secondaries() {
-		canStart := c.reserves == nil || len(hosts) == 1 || c.reserves.Hosts[h].MissingToStart(&c.reserves.pairs[p]).IsZero()
+		canStart := c.reserves == nil || len(hosts) == 1 || c.reserves.Hosts[h].MissingToSwitch(&c.reserves.pairs[p]).IsZero()
 		takesGuest := c.world.open[h] && !c.table.Disallows(p, h)
 		if slices.Contains(hosts, h) && takesGuest && canStart {
 			return c.world.switchover(p, h), nil

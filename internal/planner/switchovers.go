@@ -76,7 +76,7 @@ func Switchovers(s ft.Snapshot, ready func(pair string) bool) []Route {
 // would have more guests afterwards that could not start after a failure. It reports whether it has counted the switchover.
 func (w *world) switchWithinReserve(cluster *reserve.Cluster, c hop) bool {
 	pair := &w.snap.Pairs[c.pair]
-	if !cluster.Hosts[c.to].MissingToStart(pair).IsZero() {
+	if !cluster.Hosts[c.to].MissingToSwitch(pair).IsZero() {
 		return false
 	}
 	copies := append(w.table.Rows[c.pair].Secondaries(), c.from)

@@ -72,7 +72,7 @@ func (m *drainModel) hasMemory(host ft.HostID, p *ft.Pair) bool {
 	if h == nil || slices.Contains(m.drained, host) {
 		return false
 	}
-	return h.Usage().Capacity.MemoryMiB == 0 || h.MissingToStart(p).MemoryMiB == 0
+	return h.Usage().Capacity.MemoryMiB == 0 || h.MissingToSwitch(p).MemoryMiB == 0
 }
 
 // replicaWithMemory returns the host of one of the guest's replicas that could run it, or an empty string.

@@ -4,12 +4,18 @@ import "ftagent/internal/ft"
 
 // This file answers whether a host can take one more guest or secondary.
 
-// MissingToStart returns what the host is missing to run a pair's guest now, in a failover or a switchover. The reserve for
-// other guests counts as available. The result is zero if the guest fits.
-func (h *Host) MissingToStart(p *ft.Pair) ft.Compute {
-	need := p.Demand.Compute()
+// MissingToStart returns what the host is missing to boot a pair's guest now, in a failover. The reserve for other guests
+// counts as available. The result is zero if the guest fits.
+func (h *Host) MissingToStart(p *ft.Pair) ft.Compute { return h.missingToTakeOver(p, Booted(p)) }
+
+// MissingToSwitch is like MissingToStart for a switchover, in which the guest keeps its present size.
+func (h *Host) MissingToSwitch(p *ft.Pair) ft.Compute {
+	return h.missingToTakeOver(p, p.Demand.Compute())
+}
+
+func (h *Host) missingToTakeOver(p *ft.Pair, need ft.Compute) ft.Compute {
 	if h.replicaOf(p) >= 0 {
-		need = ToStart(p)
+		need = need.Sub(Waiting(p))
 	}
 	return missingFor(p.Demand.Compute(), h.Spare().Sub(need))
 }

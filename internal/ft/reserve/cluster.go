@@ -56,6 +56,8 @@ func (c *Cluster) addPair(p *ft.Pair) {
 	from := c.HostOf(p.Primary)
 	if from != nil {
 		from.used = from.used.Add(p.Demand.Compute().Sub(ft.Compute{MemoryMiB: p.CacheMiB}))
+	} else if p.LostOn != "" {
+		from = c.Host(p.LostOn)
 	}
 	if h := c.HostOf(p.Secondary); h != nil {
 		h.Add(p, from)

@@ -22,8 +22,11 @@ func Waiting(p *ft.Pair) ft.Compute {
 	return ft.Compute{MemoryMiB: min(all.MemoryMiB, OverheadMiB)}
 }
 
-// ToStart returns what a secondary of a pair needs in addition to Waiting when it takes over.
-func ToStart(p *ft.Pair) ft.Compute { return p.Demand.Compute().Sub(Waiting(p)) }
+// Booted returns what a pair's guest occupies after a failover, which boots it with its persistent definition.
+func Booted(p *ft.Pair) ft.Compute { return p.Demand.Compute().Add(p.BootExtra) }
+
+// ToStart returns what a secondary of a pair needs in addition to Waiting when it takes over in a failover.
+func ToStart(p *ft.Pair) ft.Compute { return Booted(p).Sub(Waiting(p)) }
 
 // Host is the reserve of one host. In its methods, from is the host on which the pair's guest runs. If from is nil, no failure
 // sends the guest to this host.

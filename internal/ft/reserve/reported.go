@@ -11,7 +11,15 @@ func IsWaiting(g *ft.Guest) bool { return g.IsReplica() && g.Pair.Mechanism.Has(
 // PairOf returns what the calculation needs to know about the pair of a waiting replica. It has no instances.
 func PairOf(replica *ft.Guest) *ft.Pair {
 	m := replica.Pair
-	return &ft.Pair{Name: m.Name, Mechanism: m.Mechanism, Separation: m.Separation, SeparateBy: m.SeparateBy, Demand: replica.Demand, Resident: replica.Resident}
+	return &ft.Pair{
+		Name: m.Name, Mechanism: m.Mechanism, Separation: m.Separation, SeparateBy: m.SeparateBy,
+		Demand: replica.Demand, Resident: replica.Resident, BootExtra: BootExtra(replica, replica.Demand),
+	}
+}
+
+// BootExtra returns the value of ft.Pair.BootExtra for a guest with the given demand, according to one of its replicas.
+func BootExtra(replica *ft.Guest, demand ft.Resources) ft.Compute {
+	return replica.BootSize.Sub(demand.Compute()).Max(ft.Compute{})
 }
 
 // UsedBy returns the value of ft.Host.Used for a host with the given guests. isInPair selects the replicas that the snapshot's

@@ -160,6 +160,7 @@ type pairWire struct {
 	Waits      string         `json:"waits"`
 	Resident   bool           `json:"resident"`
 	FirstCopy  bool           `json:"first_copy"`
+	BootExtra  ft.Compute     `json:"boot_extra"`
 
 	AllowedHosts ft.AllowedHosts `json:"allowed_hosts"`
 }
@@ -297,6 +298,7 @@ func (w *pairWire) toPair(p *ft.Pair) (err error) {
 		Priority:   w.Priority,
 		Resident:   w.Resident,
 		FirstCopy:  w.FirstCopy,
+		BootExtra:  w.BootExtra.Max(ft.Compute{}),
 	}
 	p.AllowedHosts = w.AllowedHosts
 	if p.Primary, err = w.Primary.instance.toInstance("primary"); err != nil {

@@ -137,6 +137,8 @@ type Hypervisor interface {
 	WithImagesOf(doc, localDoc string) (string, error)
 	// Disks returns the names and images of the disks in doc, excluding those that Media returns.
 	Disks(doc string) ([]ft.DiskSpec, error)
+	// SizeOf returns the vCPUs, and the memory outside of huge pages, with which doc boots.
+	SizeOf(doc string) (ft.Compute, error)
 	// WithoutDisks removes the disks with the given target names from doc, and also returns the removed disks. Disks on shared
 	// storage are not removed.
 	WithoutDisks(doc string, targets []string) (without string, gone []ft.DiskSpec, err error)

@@ -89,6 +89,9 @@ func (a *agent) observe() ft.Report {
 	r.Availability.Capacity, r.Availability.Held = h.capacity, a.product.Protects() && leader.HoldsWrites(r.Guests, a.accepted, a.product.RequiredReplicas().HasPendingOutdates())
 	r.Availability.Free = h.capacity.Sub(h.used()).Clamp(h.capacity)
 	r.SpareMiB = h.space().SpareMiB
+	for i := range r.Guests { // A kernel does not count the memory of an old process as available.
+		*r.SpareMiB -= r.Guests[i].KeptMiB
+	}
 	a.last = &r
 	return r
 }

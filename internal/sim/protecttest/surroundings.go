@@ -73,6 +73,7 @@ func (s surroundings) Unanswered(address string, port int) (bool, error) {
 
 func (surroundings) ReserveCapacity(context.Context, ft.Order) error         { return nil }
 func (surroundings) Lacks(context.Context, ft.Guest, string) (string, error) { return "", nil }
+func (surroundings) UnusedMemory(context.Context) (int64, bool)              { return 0, false }
 func (surroundings) MayLeave(context.Context, string, ft.HostID) error       { return nil }
 func (surroundings) CheckCPU(context.Context, string, ft.HostID) error       { return nil }
 func (surroundings) Hangs(context.Context, ft.HostID, string) (bool, error)  { return false, nil }

@@ -61,6 +61,8 @@ func (d *Driver) WithReadiness(g ft.Guest) ft.Guest {
 	g.HoldsResources = check.needsRenewal
 	g.LeftOut = check.leftOut
 	g.Heavy = &check.heavy
+	g.BootSize = check.bootSize
+	g.KeptMiB = d.Replicas.keptMiB(g)
 	if check.loadedDrives != nil {
 		g.LoadedDrives = check.loadedDrives
 	}

@@ -111,6 +111,9 @@ func (r *Replicas) takeOver(ctx context.Context, ref wire.SecondaryRef, g ft.Gue
 	if err == nil {
 		err = r.Store().Redefine(ctx, g.UUID, func() error { return define(primary) }, &primary, r.Store().AfterEnd(ctx, g))
 	}
+	if err == nil {
+		r.freeMemoryToBoot(ctx, g)
+	}
 	if err == nil && mayHaveLease {
 		err = r.awaitLeaseEnd(ctx, ref)
 	}

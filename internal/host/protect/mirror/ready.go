@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,13 +33,14 @@ const (
 type lastCheck struct {
 	// unreadyReason is why the guest could not be started from the replica, or empty.
 	unreadyReason string
-	loadedDrives  []string // loadedDrives lists the drives that have a medium in the replica's definition, even if its process does not. It is nil if not known.
-	leftOut       []string // leftOut lists the replica's disks that the definition for a failover does not have.
-	needsReopen   bool     // needsReopen asks the guest's host to have the exports reopened, to load new certificates.
-	adapted       []string // adapted describes the parts of the definition that this host would substitute.
-	needsRenewal  bool     // needsRenewal means that the process is due for a restart: see isRenewalDue.
-	heavy         bool     // heavy means that the process has so much memory that its restart may be slow.
-	failures      int      // failures counts consecutive checks that ended in an error instead of a result.
+	loadedDrives  []string   // loadedDrives lists the drives that have a medium in the replica's definition, even if its process does not. It is nil if not known.
+	leftOut       []string   // leftOut lists the replica's disks that the definition for a failover does not have.
+	needsReopen   bool       // needsReopen asks the guest's host to have the exports reopened, to load new certificates.
+	adapted       []string   // adapted describes the parts of the definition that this host would substitute.
+	needsRenewal  bool       // needsRenewal means that the process is due for a restart: see isRenewalDue.
+	heavy         bool       // heavy means that the process has so much memory that its restart may be slow.
+	bootSize      ft.Compute // bootSize is the size with which a failover would boot the guest.
+	failures      int        // failures counts consecutive checks that ended in an error instead of a result.
 }
 
 // Unready returns why, at the last check, this host could not have started a guest from its replica. It returns an empty string
@@ -56,6 +58,27 @@ func (r *Replicas) recordLoaded(uuid string, media []ft.Medium) {
 		}
 	}
 	memoryOf(r.Workers, uuid).lastCheck.Change(func(c *lastCheck) { c.loadedDrives = drives })
+}
+
+// recordBootSize remembers the size of the guest's own definition, which a replica's definition contains.
+func (r *Replicas) recordBootSize(g ft.Guest, def protect.Definition) error {
+	original, err := def.OriginalDefinition(g.Pair.AsPrimary())
+	if err != nil {
+		return err
+	}
+	size, err := r.Hypervisor.SizeOf(original.Definition)
+	if err != nil {
+		return err
+	}
+	var previous ft.Compute
+	memoryOf(r.Workers, g.UUID).lastCheck.Change(func(c *lastCheck) {
+		previous = c.bootSize
+		c.bootSize = size
+	})
+	if size != cmp.Or(previous, g.Demand.Compute()) {
+		r.OnChange()
+	}
+	return nil
 }
 
 // checkReadiness is the worker routine that checks whether a replica is ready for a failover. An error may be transient, as
@@ -142,6 +165,9 @@ func (r *Replicas) missingRequirement(ctx context.Context, g ft.Guest) (string, 
 	}
 	def, err := hv.ReadSpec(stored.Definition)
 	if err != nil {
+		return "", err
+	}
+	if err := r.recordBootSize(g, def); err != nil {
 		return "", err
 	}
 	if running, err := r.RunningDefinition(ctx, g.UUID); err != nil || len(running.Guest().Disks) == len(def.Guest().Disks) && !sameImages(running, def) {

@@ -173,6 +173,9 @@ func senderOf(req wire.SwitchoverRequest) client {
 // repeated request does not restart it again, because a restart may take longer than the sender waits for an answer.
 func (r *Replicas) awaitMemory(ctx context.Context, req wire.SwitchoverRequest, g ft.Guest, fresh bool) (ft.Ports, error) {
 	ports := g.Pair.Replication.Ports
+	if err := r.freeMemoryToReceive(ctx, g); err != nil {
+		return ports, err
+	}
 	if err := r.prepareProcess(ctx, req, g, fresh); err != nil {
 		return ports, err
 	}

@@ -23,6 +23,9 @@ func (r *Replicas) update(ctx context.Context, req wire.CreateSecondary, def pro
 		return wire.Endpoint{}, err
 	}
 	change, err := r.compareDefinitions(ctx, &req, def, g)
+	if change.doc != "" { // The guest may boot with another size.
+		defer r.Workers.Hurry(g.UUID, readinessRoutine)
+	}
 	if err == nil && change.otherDevices {
 		return r.changeDevices(ctx, req, g, change)
 	}

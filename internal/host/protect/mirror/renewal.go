@@ -7,15 +7,14 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
-	"ftagent/internal/host/protect"
-	"ftagent/internal/machine/qmp"
 )
 
 // A replica should look the same however it was created. After a switchover, the process that the guest has left still holds
 // the guest's memory, including its keys, and still has the guest's I/O mode. So that process is replaced with a fresh one. So
 // is a process that holds a resource that other guests on its host may need (see adapt.go).
 //
-// The replica stays in sync during the restart, unless the restart turns out to be slow (see slowrestart.go).
+// The replica stays in sync during the restart, unless the restart turns out to be slow (see slowrestart.go). If another guest
+// needs the memory, the process is terminated without waiting for a renewal (see oldprocess.go).
 
 // renewAfter is how long the process that a guest has left is kept. During that time a drain or a switch back may terminate it
 // anyway.
@@ -32,7 +31,7 @@ func (r *Replicas) isRenewalDue(ctx context.Context, g ft.Guest) bool {
 	}
 	why, err := r.Hypervisor.RestartReason(ctx, g.UUID, ft.UseWait)
 	holdsPart := err == nil && why != ""
-	if !holdsPart && !r.wasLeftLongAgo(ctx, g.UUID) {
+	if !holdsPart && !r.wasLeftLongAgo(ctx, g) {
 		return false
 	}
 	ordinaryMiB, hugePagesMiB, err := r.Hypervisor.ProcessMemory(ctx, g.UUID)
@@ -50,16 +49,11 @@ func (r *Replicas) isRenewalDue(ctx context.Context, g ft.Guest) bool {
 
 // wasLeftLongAgo reports whether the guest migrated out of the replica's process at least renewAfter ago, counted from when
 // this agent first noticed.
-func (r *Replicas) wasLeftLongAgo(ctx context.Context, uuid string) bool {
-	var st qmp.Status
-	err := r.WithMonitor(ctx, uuid, func(m protect.Monitor) (err error) {
-		st, err = qmp.On(m).QueryStatus(ctx)
-		return err
-	})
-	if err != nil || st.State != qmp.RunPostMigrate {
+func (r *Replicas) wasLeftLongAgo(ctx context.Context, g ft.Guest) bool {
+	if age, err := r.recordAge(ctx, g); err != nil || age != ageOld {
 		return false
 	}
 	now := clock.Now(ctx)
-	past := memoryOf(r.Workers, uuid).history.Change(func(past *history) { past.guestLeftAt = cmp.Or(past.guestLeftAt, now) })
+	past := memoryOf(r.Workers, g.UUID).history.Change(func(past *history) { past.guestLeftAt = cmp.Or(past.guestLeftAt, now) })
 	return now.Sub(past.guestLeftAt) >= renewAfter
 }

@@ -45,6 +45,12 @@ type ReplicaOptions struct {
 	// Lacks describes what this host is missing to start a replica's guest with the definition doc, such as a bridge or memory.
 	// It returns an empty string if nothing is missing.
 	Lacks func(ctx context.Context, replica ft.Guest, doc string) (string, error)
+	// UnusedMemory returns how many MiB of this host's capacity are left beside the running guests and the waiting replicas.
+	UnusedMemory func(ctx context.Context) (mib int64, known bool)
+	// SpareMemory returns how many MiB a guest could still get according to the kernel.
+	SpareMemory func() (mib int64, known bool)
+	// AgentIsUp reports whether the agent of another host is running.
+	AgentIsUp func(at ft.HostID) bool
 	// Identity returns the name in the certificate of this host's QEMU processes. If it is nil, replication is not encrypted.
 	Identity func() (string, error)
 	// Certificates returns an identifier, in letters and digits, of the current content of QEMU's certificates and certificate
@@ -85,6 +91,11 @@ type history struct {
 	postponedGeneration int
 	// guestLeftAt is when the agent first noticed that the guest had migrated out of the process. It is zero if it has not.
 	guestLeftAt time.Time
+	// age says whether the guest has left the process, and keptMiB is the memory that the end of the process would free.
+	age     processAge
+	keptMiB int64
+	// arrivesUntil is in the future if a switchover to this replica has been announced.
+	arrivesUntil time.Time
 }
 
 // NewReplicas returns the manager of the replicas among a host's secondaries. It starts nothing.
@@ -312,6 +323,12 @@ func (r *Replicas) endProcess(ctx context.Context, uuid string) error {
 		r.Log.Warn().Err(err).Str("uuid", uuid).Msg("the relay could not be queried about a process that is being terminated")
 	}
 	err = r.Hypervisor.Quit(ctx, uuid)
+	if err == nil {
+		memoryOf(r.Workers, uuid).history.Change(func(past *history) {
+			past.age = ageFresh
+			past.keptMiB = 0
+		})
+	}
 	if err == nil && attached {
 		_ = r.Relay.Detach(ctx, uuid) // If this fails, Driver.KeepRelay detaches the process later.
 	}

@@ -33,6 +33,7 @@ func (r *Replicas) FinishSwitchover(ctx context.Context, uuid string) error {
 			return err
 		}
 		r.recordIfHeavy(ctx, g)
+		_, _ = r.recordAge(ctx, g) // The readiness check tries again.
 		// This is not part of finishSwitchover, which also runs when the guest's host may be dead. QEMU would then wait for the
 		// rest of that host's last request.
 		if err := r.setCache(ctx, uuid, datapath.BypassCache); err != nil {
