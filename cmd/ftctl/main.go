@@ -20,9 +20,9 @@ func main() {
 	os.Exit(run(ctl.Options{}.WithInstalledPaths()))
 }
 
-// run runs the command in the process's arguments and returns its exit code. paths supplies the defaults of --config and
-// --socket.
-func run(paths ctl.Options) int {
+// run runs the command in the process's arguments and returns its exit code. base supplies the defaults of --config and
+// --socket, and the hook for tests.
+func run(base ctl.Options) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // so that a second Ctrl-C ends the process immediately
 	return ctl.Run(ctx, ctl.Options{
@@ -35,13 +35,14 @@ func run(paths ctl.Options) int {
 		By:      caller(),
 		Start:   setup.StartService,
 
-		ConfigFile:    paths.ConfigFile,
-		ArchiveFile:   paths.ArchiveFile,
-		Socket:        paths.Socket,
+		ConfigFile:    base.ConfigFile,
+		ArchiveFile:   base.ArchiveFile,
+		Socket:        base.Socket,
 		StartArchive:  setup.StartArchive,
 		ReloadLibvirt: setup.ReloadLibvirt,
 		Journal:       ctl.ReadJournal,
 		IgnoreHangUp:  ctl.IgnoreHangUp,
+		OnResult:      base.OnResult,
 	})
 }
 

@@ -116,6 +116,15 @@ func decodeValue(value string) (any, error) {
 	return doc["value"], nil
 }
 
+// DecodeClusterValue converts a stored cluster value from TOML notation to a string, a number, a boolean or a list. Anything that
+// is not TOML is returned unchanged.
+func DecodeClusterValue(value string) any {
+	if v, err := decodeValue(value); err == nil {
+		return v
+	}
+	return value
+}
+
 // plainValue returns a value in TOML notation as "ftctl config" shows it, which is without quotes if it is a string.
 func plainValue(value string) string {
 	v, _ := decodeValue(value) // The empty value of a limit that is not set is returned unchanged.

@@ -36,7 +36,7 @@ func eachCommand(do func(c *cobra.Command, words []string)) {
 
 // onlyLook are the commands that change nothing on any host, other than a file that they are asked to write.
 var onlyLook = []string{
-	"audit", "bundle", "check", "doctor", "drill", "events", "explain", "group list", "group show", "guests", "history", "hosts", "leader",
+	"audit", "bundle", "check", "doctor", "drill", "events", "explain", "export", "group list", "group show", "guests", "history", "hosts", "leader",
 	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "pairs", "place", "plan list", "plan show", "points", "preflight",
 	"rule list", "config list", "config get", "cluster dump", "snapshot save", "status", "version", "voters", "whatif",
 	"console", "virsh", // they only start a client of libvirt
@@ -137,7 +137,7 @@ func TestTheFirstInterruptEndsWhatDoesNotNoticeIt(t *testing.T) {
 }
 
 func TestAnEndlessFileIsRefused(t *testing.T) {
-	for _, line := range []string{"labels /dev/zero", "ca install --config /dev/zero", "cluster init --rack r1 --config /dev/zero --dry-run"} {
+	for _, line := range []string{"labels /dev/zero", "apply -f /dev/zero", "ca install --config /dev/zero", "cluster init --rack r1 --config /dev/zero --dry-run"} {
 		if got := ftctl(t.Context(), &fake{}, strings.Fields(line)...); got.code == 0 || !strings.Contains(got.stderr, "larger than 32 MiB") {
 			t.Errorf("%s: %+v", line, got)
 		}

@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -52,6 +53,9 @@ type Options struct {
 	IgnoreHangUp func()
 	// Connect returns a client for a target. If it is nil, the real API client is used.
 	Connect func(Target) (Cluster, error)
+	// OnResult, if not nil, is called with each result as -o json would print it, whatever the output format is. command is the
+	// command's name, such as "rule set". Tests use it to validate all results against the published JSON Schema.
+	OnResult func(command string, result []byte)
 
 	// embedded is true for a command that "ftctl web" runs inside its own process. Such a command registers no shell
 	// completions, because cobra keeps them in a global map, which would leak every command.
@@ -111,6 +115,9 @@ type app struct {
 func newApp(o Options) *app {
 	a := &app{o: o}
 	a.Console = &ui.Console{Stdin: o.Stdin, Stdout: o.Stdout, Stderr: o.Stderr, Getenv: o.Getenv, DisplayName: a.displayName, HostWithDomain: a.hostWithFaultDomain, DataGiB: a.dataGiBOf}
+	if o.OnResult != nil {
+		a.OnResult = func(result []byte) { o.OnResult(strings.TrimPrefix(a.command.CommandPath(), "ftctl "), result) }
+	}
 	return a
 }
 
@@ -208,8 +215,8 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.explainCommand(), a.preflightCommand(), a.placeCommand(), a.whatIfCommand(), a.matrixCommand(), a.pairCommand(), a.pairsCommand(), a.groupCommand())
 	add("Advanced, for monitoring", a.auditCommand(), a.bundleCommand(), a.checkCommand(), a.historyCommand(), a.notifyCommand())
 	const setUp = "Advanced, for setup"
-	add(setUp, a.clusterCommand(), a.configCommand(), a.joinCommand(), a.selftestCommand(), a.archiveCommand(), a.labelsCommand(), a.leaderCommand(), a.votersCommand(),
-		a.caCommand(), a.keyringCommand(), a.versionCommand())
+	add(setUp, a.clusterCommand(), a.configCommand(), a.exportCommand(), a.applyCommand(), a.joinCommand(), a.selftestCommand(), a.archiveCommand(),
+		a.labelsCommand(), a.leaderCommand(), a.votersCommand(), a.caCommand(), a.keyringCommand(), a.versionCommand())
 	root.SetHelpCommandGroupID(setUp)
 	root.SetCompletionCommandGroupID(setUp)
 }

@@ -45,7 +45,9 @@ func (a *app) reportError(ctx context.Context, err error) int {
 	for _, part := range ui.SplitMessage(e.Hint) {
 		a.Warn("hint: %s", part)
 	}
-	return e.AfterChanges(int(a.changes.Load()))
+	code := e.AfterChanges(int(a.changes.Load()))
+	a.printErrorObject(err, e, code)
+	return code
 }
 
 // toExitError converts any error into an exit.Error, which has an exit code and possibly a hint.

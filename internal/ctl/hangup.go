@@ -75,7 +75,7 @@ func continuesWhenRepeated(c *cobra.Command) bool {
 		return given("primaries")
 	case "rebalance":
 		return given("switch")
-	case "ca rotate", "keyring rotate":
+	case "apply", "ca rotate", "keyring rotate":
 		return true
 	}
 	return false

@@ -19,6 +19,8 @@ var anything = []choice{
 	{6, "ftctl protect G --allowed-hosts rack=fd1,host-e|rack=fd2,host-a|host-b,host-d,host-e; wait 2|20; ftctl rebalance|rebalance|status"},
 	{2, "ftctl protect G --allowed-hosts rack=fd1,rack=fd3|host-a,host-c ... ftctl protect G --allowed-hosts="},
 	{2, "ftctl protect G --prefer ANY"},
+	{3, "ftctl protect G --replicas 1|2|3 --priority 0|5 --by-apply; ftctl export"},
+	{2, "ftctl unprotect G --by-apply ... ftctl protect G --replicas 1|2 --by-apply"},
 	{1, "ftctl protect --all"},
 	{4, "ftctl rule set g* --delay 10s --replicas 1|1|2; guest g3 NEAR; wait 4|14|18"},
 	{2, "ftctl rule set g* --delay 10s; virsh G undefine; guest G NEAR; wait 4|14|18"},

@@ -100,7 +100,7 @@ func (p *player) begin(args Step) *command {
 	go func() {
 		defer close(c.done)
 		began := time.Now()
-		c.Result = p.world.Ftctl(ctx, on, args)
+		c.Result = p.ftctl(ctx, on, args)
 		c.took = time.Since(began)
 	}()
 	return c

@@ -67,3 +67,16 @@ func Of(c ft.FaultCode) int {
 	}
 	return Failed
 }
+
+// FaultCode returns the fault code that corresponds to an exit code.
+func FaultCode(code int) ft.FaultCode {
+	switch code {
+	case Usage:
+		return ft.FaultInput
+	case Unavailable:
+		return ft.FaultUnavailable
+	case Refused:
+		return ft.FaultRefused
+	}
+	return ft.FaultFailed
+}

@@ -41,6 +41,8 @@ type Console struct {
 	Changed *atomic.Bool
 	// SurvivesHangUp makes the command continue when its terminal hangs up or the reader of its output exits.
 	SurvivesHangUp bool
+	// OnResult, if not nil, is called with the JSON of each result, in every output format.
+	OnResult func(result []byte)
 
 	writeErr         atomic.Pointer[error] // writeErr is the error of the first failed write.
 	noReaderErr      atomic.Pointer[error] // noReaderErr is the error of the first write that had no reader. It is set only if SurvivesHangUp is true.
@@ -69,8 +71,12 @@ func (c *Console) Write(out []byte) error { return c.writeTo(c.Stdout, out) }
 
 // Print writes v to stdout in the format that -o selects. For the human-readable formats, it calls text instead.
 func (c *Console) Print(v any, text func(*Page)) error {
+	hasResult := v != nil // Some messages exist only in the human-readable formats.
 	if c.Changed != nil {
 		v = withChanged{v, c.Changed.Load()}
+	}
+	if hasResult {
+		c.notify(v)
 	}
 	switch c.Format {
 	case formatJSON:
@@ -85,6 +91,14 @@ func (c *Console) Print(v any, text func(*Page)) error {
 	}
 	c.Show(text)
 	return c.Err()
+}
+
+// notify passes a result to OnResult.
+func (c *Console) notify(v any) {
+	if c.OnResult != nil {
+		out, _ := EncodeJSON(v) // If this fails, OnResult gets no valid JSON, and can report that.
+		c.OnResult(out)
+	}
 }
 
 // stdout adapts Console.Write to io.Writer.
@@ -106,6 +120,7 @@ func (c *Console) Stream(v any, text func(*Page)) error {
 	if c.Format.ForPeople() {
 		return c.Print(v, text)
 	}
+	c.notify(v)
 	b, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("encode as %v: %w", c.Format, err)

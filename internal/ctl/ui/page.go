@@ -51,6 +51,9 @@ func (f *Format) Set(s string) error {
 // ForPeople reports whether the format is human-readable, which means table or wide.
 func (f Format) ForPeople() bool { return f == formatTable || f == FormatWide }
 
+// IsJSON reports whether the format is json.
+func (f Format) IsJSON() bool { return f == formatJSON }
+
 // EncodeJSON encodes a value the way ftctl prints all JSON. The output is indented by two spaces and ends with a newline.
 // Terminal control characters are escaped, but HTML characters are not.
 func EncodeJSON(v any) ([]byte, error) {

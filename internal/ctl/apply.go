@@ -1,0 +1,167 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ctl/desired"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+)
+
+const applyLong = `Makes the cluster match a file in the format of "ftctl export". The command validates the whole file,
+shows the differences, and asks for confirmation before it changes anything. It requires the admin
+role. If the cluster already matches the file, nothing changes.
+
+Anything that is missing from the file is left alone. To remove a guest's protection or a rule, add
+"state: absent" to its entry. To remove a setting, write "{state: absent}" as its value.
+
+The command never restarts or moves a guest. It waits until the new replicas are complete. If the
+change for one guest fails, the others are still made, and the exit code is 1.`
+
+func (a *app) applyCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "Make the settings, rules and protected guests match a file",
+		Long:  applyLong,
+		Example: `  ftctl apply -f cluster.yaml --dry-run
+  ftctl apply -f cluster.yaml --dry-run --exit-code
+  ftctl apply -f cluster.yaml --yes`,
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return exit.New(exit.Usage, fmt.Sprintf("%q takes no arguments: %q", c.CommandPath(), args[0]), "run ftctl apply -f FILE for a file, or ftctl plan apply ID for a plan")
+			}
+			return nil
+		},
+	}
+	f := c.Flags()
+	f.SortFlags = false
+	files := f.StringArrayP("file", "f", nil, "the YAML `FILE` to apply; - is standard input")
+	a.changeFlags(c)
+	f.BoolVar(&a.useExitCode, "exit-code", false, "with --dry-run: exit with 3 if the cluster differs from the file")
+	f.BoolVar(&a.waitForPlan, "wait", true, "wait until the new replicas are complete; --wait=false only requests them")
+	return a.setAction(c, func(ctx context.Context, _ []string) error {
+		switch {
+		case len(*files) != 1 || (*files)[0] == "":
+			return usage(c, "give exactly one file with -f FILE")
+		case a.useExitCode && !a.isDryRun:
+			return usage(c, "--exit-code requires --dry-run")
+		}
+		return a.apply(ctx, (*files)[0])
+	})
+}
+
+// apply implements "ftctl apply" for the file at path.
+func (a *app) apply(ctx context.Context, path string) error {
+	name, data, err := a.readInput(path)
+	if err != nil {
+		return exit.New(exit.Usage, fmt.Sprintf("%s: %v", name, text.WithoutPath(err)), "")
+	}
+	file, problems := desired.Parse(data)
+	if len(problems) > 0 {
+		return invalidFile(name, problems)
+	}
+	cl, err := a.cluster()
+	if err != nil {
+		return err
+	}
+	// The agents check the role of each request. This check makes the result independent of whether anything differs.
+	if role, err := cl.OwnRole(ctx); err == nil && role != wire.AccessNone && role < wire.AccessAdmin {
+		return &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("ftctl apply requires the admin role, but you have the %v role", role)}
+	}
+	current, err := fetchConfiguration(ctx, cl)
+	if err != nil {
+		return err
+	}
+	work := &workflow.Apply{Runner: a.runner(cl), Config: cl, File: file}
+	if problems, err = work.Prepare(ctx, current); err != nil {
+		return err
+	} else if len(problems) > 0 {
+		return invalidFile(name, problems)
+	}
+	return a.applyPlan(ctx, name, work)
+}
+
+// readInput returns the content of a file, or of standard input if path is "-". name is what messages call it.
+func (a *app) readInput(path string) (name string, data []byte, err error) {
+	if path != "-" {
+		data, err = text.ReadFile(path)
+		return path, data, err
+	}
+	if data, err = io.ReadAll(io.LimitReader(a.Stdin, text.FileMax+1)); len(data) > text.FileMax {
+		err = text.ErrTooLong
+	}
+	return "stdin", data, err
+}
+
+// applyPlan shows the differences between a valid file and the cluster. Unless this is a dry run, it then removes them.
+func (a *app) applyPlan(ctx context.Context, name string, work *workflow.Apply) error {
+	result := desired.Applied{Version: 1, Changes: work.Plan.Changes, Warnings: work.Plan.Warnings}
+	a.Show(func(p *ui.Page) { p.Changes(result.Changes) })
+	work.ShowNotes(ctx)
+	for _, warning := range result.Warnings {
+		a.Warn("%s", warning)
+	}
+	changes := phrase.Count(len(result.Changes), "change")
+	switch {
+	case len(result.Changes) == 0:
+		return a.Result(result, "nothing to do: the cluster matches "+name)
+	case a.isDryRun:
+		const differs = true
+		return a.printAnswer(result, differs, func(p *ui.Page) { p.Linef("%s would be made\n"+ui.DryRun, changes) })
+	}
+	if err := a.askToConfirm(ctx, nothingChanged, "Make %s?", changes); err != nil {
+		return err
+	}
+	copied := slices.DeleteFunc(slices.Clone(work.Plan.Guests), func(step desired.GuestStep) bool { return !step.RequestsReplicas })
+	work.Report = reporter{a, a.SyncProgress(len(copied))}
+	runErr := work.Run(ctx)
+	result.Failed = work.Failed.Sorted()
+	if runErr != nil {
+		for _, problem := range result.Failed {
+			a.Warn("%s:%d: %s", name, problem.Line, problem.Text)
+		}
+		return runErr
+	}
+	if len(result.Failed) > 0 {
+		failure := problemsError(exit.Failed, name, result.Failed, "the other changes were made")
+		return cmp.Or(a.Result(result, ""), error(failure))
+	}
+	return a.Result(result, changes+" made")
+}
+
+// invalidFile returns the error for a file that was not applied because of problems.
+func invalidFile(name string, problems desired.Problems) error {
+	if slices.ContainsFunc(problems, func(p desired.Problem) bool { return !p.IsRefusal }) {
+		return problemsError(exit.Usage, name, problems, nothingChanged)
+	}
+	return problemsError(exit.Refused, name, problems, nothingChanged)
+}
+
+// problemsShownMax limits the problems in an error message, because a file in another format can have one on every line.
+const problemsShownMax = 20
+
+// problemsError returns an error with one line for each problem, followed by outcome. It has the first problem's hint.
+func problemsError(code int, name string, problems desired.Problems, outcome string) *exit.Error {
+	var lines []string
+	hint := ""
+	for _, p := range problems[:min(len(problems), problemsShownMax)] {
+		lines = append(lines, fmt.Sprintf("%s:%d: %s", name, p.Line, p.Text))
+		hint = cmp.Or(hint, p.Hint)
+	}
+	if hidden := len(problems) - len(lines); hidden > 0 {
+		lines = append(lines, "and "+phrase.Count(hidden, "more problem"))
+	}
+	return exit.New(code, strings.Join(append(lines, outcome), "\n"), hint)
+}

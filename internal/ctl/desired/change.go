@@ -1,0 +1,74 @@
+package desired
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// The values of Change.Action.
+const (
+	Add    = "add"
+	Modify = "change"
+	Remove = "remove"
+)
+
+// Change is a difference between a file and the cluster.
+type Change struct {
+	Type   string `json:"type"`   // `setting`, `rule`, `exemption` or `guest`
+	Name   string `json:"name"`   // the key of the setting, the pattern of the rule, or the name of the guest
+	Action string `json:"action"` // `add`, `change` or `remove`. For a guest, this refers to its protection.
+	Line   int    `json:"line"`   // the line in the file, from 1
+	// The values that differ. A setting has a single one, with the key `value`.
+	Values []ValueChange `json:"values,omitempty"`
+	Note   string        `json:"note,omitempty"` // a consequence of the change, such as the deletion of replicas
+}
+
+// ValueChange is one value that differs between a file and the cluster.
+type ValueChange struct {
+	Key    string `json:"key"`              // the key in the file
+	Before string `json:"before,omitempty"` // the value in the cluster, as text. Omitted if there is none.
+	After  string `json:"after,omitempty"`  // the value in the file, as text. Omitted if the value is removed.
+}
+
+// compare records a value if it differs, and reports whether it does. For something new, every value counts as different.
+func (c *Change) compare(key string, before, after any) bool {
+	value := ValueChange{Key: key, Before: valueText(before), After: valueText(after)}
+	if c.Action == Add {
+		value.Before = ""
+	}
+	if value.Before == value.After {
+		return false
+	}
+	c.Values = append(c.Values, value)
+	return true
+}
+
+// valueText returns a value in a form that differs for different values of one type.
+func valueText(value any) string {
+	switch value := value.(type) {
+	case ft.AllowedHosts:
+		return valueText([]string(value))
+	case []string:
+		var items []string
+		for _, item := range value {
+			if strings.ContainsAny(item, `,"`) {
+				item = strconv.Quote(item)
+			}
+			items = append(items, item)
+		}
+		return "[" + strings.Join(items, ", ") + "]"
+	}
+	return fmt.Sprint(value)
+}
+
+// Applied is the result of `ftctl apply`.
+type Applied struct {
+	Version int      `json:"version"`
+	Changes []Change `json:"changes"` // the differences between the file and the cluster before the command; empty if there were none
+	// The lines whose changes have failed. Omitted if there are none.
+	Failed   []Problem `json:"failed,omitempty"`
+	Warnings []string  `json:"warnings,omitempty"` // anything else that is worth checking
+}

@@ -1,0 +1,61 @@
+package desired
+
+import (
+	"slices"
+
+	"ftagent/internal/ft/wire"
+)
+
+// guestIndex finds the guests of a cluster by the names that a file uses for them. A file normally uses a guest's name in libvirt,
+// so that it also fits a cluster in which the guest has another UUID.
+type guestIndex struct {
+	byUUID map[string]*wire.ConfiguredGuest
+	byName map[string][]*wire.ConfiguredGuest
+}
+
+func indexGuests(guests []wire.ConfiguredGuest) guestIndex {
+	index := guestIndex{map[string]*wire.ConfiguredGuest{}, map[string][]*wire.ConfiguredGuest{}}
+	for i := range guests {
+		g := &guests[i]
+		index.byUUID[g.UUID] = g
+		index.byName[g.Name] = append(index.byName[g.Name], g)
+	}
+	return index
+}
+
+// find returns the guests that a name or a UUID can refer to. As in other commands, protected guests take precedence.
+func (x guestIndex) find(name string) []*wire.ConfiguredGuest {
+	if g := x.byUUID[name]; g != nil {
+		return []*wire.ConfiguredGuest{g}
+	}
+	all := x.byName[name]
+	protected := slices.DeleteFunc(slices.Clone(all), func(g *wire.ConfiguredGuest) bool { return !g.IsProtected() })
+	if len(protected) > 0 {
+		return protected
+	}
+	return all
+}
+
+// isFoundByName reports whether a guest's name refers to this guest and no other.
+func (x guestIndex) isFoundByName(g *wire.ConfiguredGuest) bool {
+	found := x.find(g.Name)
+	return len(found) == 1 && found[0] == g
+}
+
+// nameOf returns the name that a file uses for the guest with a UUID. That is the UUID itself if the guest's name is ambiguous.
+func (x guestIndex) nameOf(uuid string) string {
+	if g := x.byUUID[uuid]; g != nil && x.isFoundByName(g) {
+		return g.Name
+	}
+	return uuid
+}
+
+// namesOf returns the sorted results of nameOf. The list is never nil.
+func (x guestIndex) namesOf(uuids []string) []string {
+	names := []string{}
+	for _, uuid := range uuids {
+		names = append(names, x.nameOf(uuid))
+	}
+	slices.Sort(names)
+	return names
+}

@@ -1,0 +1,221 @@
+package desired
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+)
+
+// GuestStep is what changes for one guest.
+type GuestStep struct {
+	Entry   Guest                // Entry is the guest's entry in the file.
+	Current wire.ConfiguredGuest // Current is the guest before the change.
+	Kind    ft.Mechanism
+	// RequestsReplicas is true if the guest needs a request for Entry.Replicas, or for the default number if that is not set.
+	RequestsReplicas bool
+	// Start and Hosts have only the values that change.
+	Start wire.StartSpec
+	Hosts wire.HostsSpec
+}
+
+// RemovesReplicas reports whether the step lowers the guest's number of replicas.
+func (s GuestStep) RemovesReplicas() bool {
+	return s.Entry.Replicas.Or(s.Current.Replicas) < s.Current.Replicas
+}
+
+// findGuest returns the one guest that a name in the file refers to. It returns nil if it has added a problem.
+func (c *comparison) findGuest(name string, line int) *wire.ConfiguredGuest {
+	switch found := c.index.find(name); {
+	case len(found) == 1:
+		return found[0]
+	case len(found) > 1:
+		c.problems.addf(line, "%d guests are named %q; write a UUID instead, such as %s for the one on %s", len(found), name, found[0].UUID, found[0].Host)
+	case c.current.Incomplete != "":
+		c.problems.addf(line, "no guest %q is known, because %s", name, c.current.Incomplete)
+	default:
+		c.problems.addf(line, "there is no guest %q; %s", name, text.Suggest(name, slices.Sorted(maps.Keys(c.index.byName)), "ftctl guests lists them"))
+	}
+	return nil
+}
+
+// findListedGuests fills c.listed.
+func (c *comparison) findListedGuests() {
+	c.listed = map[string]Guest{}
+	for _, entry := range c.file.Guests {
+		if entry.Absent && len(c.index.find(entry.Name)) == 0 { // The entry may stay in the file after the guest has been deleted.
+			c.warnf("no guest %q is known, so line %d has no effect", entry.Name, entry.Line)
+			continue
+		}
+		g := c.findGuest(entry.Name, entry.Line)
+		if g == nil {
+			continue
+		}
+		if first, isRepeated := c.listed[g.UUID]; isRepeated {
+			c.problems.addf(entry.Line, "%s is already on line %d", g.Name, first.Line)
+			continue
+		}
+		c.listed[g.UUID] = entry
+	}
+}
+
+func (c *comparison) compareGuests() {
+	orders := c.wantedStartOrders()
+	for _, uuid := range slices.Concat(orders.Rounds()...) {
+		if entry, isListed := c.listed[uuid]; isListed {
+			c.compareProtection(entry, c.index.byUUID[uuid], orders)
+		}
+	}
+	for i := range c.current.Guests {
+		g := &c.current.Guests[i]
+		if entry := c.listed[g.UUID]; entry.Absent {
+			c.unprotect(entry, g)
+		}
+	}
+}
+
+// willBeProtected reports whether a guest is protected after the change.
+func (c *comparison) willBeProtected(g *wire.ConfiguredGuest) bool {
+	if entry, isListed := c.listed[g.UUID]; isListed {
+		return !entry.Absent
+	}
+	return g.IsProtected()
+}
+
+// wantedStartOrders returns the start order of every guest that is protected after the change. It identifies guests by UUID.
+func (c *comparison) wantedStartOrders() ft.StartOrders {
+	orders := ft.StartOrders{}
+	for i := range c.current.Guests {
+		g := &c.current.Guests[i]
+		if !c.willBeProtected(g) {
+			continue
+		}
+		entry := c.listed[g.UUID]
+		order := ft.StartOrder{Priority: entry.Priority.Or(g.Priority), After: g.After}
+		if entry.After.IsSet() {
+			order.After = c.findAwaited(entry.After)
+		}
+		orders[g.UUID] = order
+	}
+	return orders
+}
+
+// findAwaited returns the UUIDs of the guests that the key "after" names.
+func (c *comparison) findAwaited(after Field[[]string]) (uuids []string) {
+	for _, name := range after.Value {
+		switch g := c.findGuest(name, after.Line); {
+		case g == nil, slices.Contains(uuids, g.UUID):
+		case !c.willBeProtected(g):
+			c.problems.addf(after.Line, "a guest can start only after protected guests, and %s would not be protected", name)
+		default:
+			uuids = append(uuids, g.UUID)
+		}
+	}
+	return uuids
+}
+
+// unprotect plans what "ftctl unprotect" would do.
+func (c *comparison) unprotect(entry Guest, g *wire.ConfiguredGuest) {
+	if g.IsProtected() {
+		c.Unprotected = append(c.Unprotected, GuestStep{Entry: entry, Current: *g})
+		c.Changes = append(c.Changes, Change{Type: "guest", Name: entry.Name, Action: Remove, Line: entry.Line, Note: "its protection ends, and its replicas are deleted"})
+	} else if _, matches := c.rules.For(g.Name); matches {
+		c.exempt(g, entry.Line)
+	}
+}
+
+// compareProtection plans the beginning or the change of a guest's protection.
+func (c *comparison) compareProtection(entry Guest, g *wire.ConfiguredGuest, orders ft.StartOrders) {
+	step := GuestStep{Entry: entry, Current: *g, Kind: entry.Kind.Or(cmp.Or(g.Kind, ft.MechanismMirror))}
+	change := Change{Type: "guest", Name: entry.Name, Action: Modify, Line: entry.Line}
+	if !g.IsProtected() {
+		change.Action = Add
+		change.compare("kind", "", step.Kind)
+	} else if step.Kind != g.Kind {
+		c.problems.addf(entry.Kind.Line, "%s is %s; for another kind of protection, first run ftctl unprotect %s", entry.Name, phrase.Kind(g.Kind), text.Shell(g.Name))
+	}
+	c.compareReplicas(&step, &change)
+	c.compareStart(&step, &change, orders)
+	c.compareHosts(&step, &change)
+	if len(change.Values) == 0 {
+		return
+	}
+	// Requests to protect a guest, or to change its start order or its hosts, can identify it only by its name.
+	needsName := !g.IsProtected() || step.Start != (wire.StartSpec{}) || step.Hosts != (wire.HostsSpec{})
+	if needsName && !c.index.isFoundByName(g) {
+		c.problems.addf(entry.Line, "another guest is also named %q; rename one of them before you change the protection", g.Name)
+	}
+	c.Guests = append(c.Guests, step)
+	c.Changes = append(c.Changes, change)
+}
+
+func (c *comparison) compareReplicas(step *GuestStep, change *Change) {
+	g, replicas := step.Current, step.Entry.Replicas
+	switch {
+	case replicas.Value > 1 && !step.Kind.Has(ft.DiskReplica):
+		c.problems.addf(replicas.Line, "%s can have only one replica, because it is %s", step.Entry.Name, phrase.Kind(step.Kind))
+	case !g.IsProtected():
+		step.RequestsReplicas = true
+		if replicas.IsSet() {
+			change.compare("replicas", 0, replicas.Value)
+		}
+	case g.Unrequested:
+		step.RequestsReplicas = change.compare("replicas", 0, replicas.Or(g.Replicas))
+	default:
+		step.RequestsReplicas = change.compare("replicas", g.Replicas, replicas.Or(g.Replicas))
+		if step.RemovesReplicas() {
+			change.Note = fmt.Sprintf("it keeps %s, and any others are deleted", phrase.Count(replicas.Value, "replica"))
+		}
+	}
+}
+
+func (c *comparison) compareStart(step *GuestStep, change *Change, orders ft.StartOrders) {
+	g := step.Current
+	order := orders[g.UUID]
+	if order.Priority != g.Priority {
+		change.compare("priority", g.Priority, order.Priority)
+		step.Start.Priority = &order.Priority
+	}
+	before, after := c.index.namesOf(g.After), c.index.namesOf(order.After)
+	if slices.Equal(before, after) {
+		return
+	}
+	if err := orders.Check(g.UUID, order, c.index.nameOf); err != nil {
+		c.problems.addf(step.Entry.After.Line, "%v", err)
+	}
+	for _, uuid := range order.After {
+		if awaited := c.index.byUUID[uuid]; !c.index.isFoundByName(awaited) {
+			c.problems.addf(step.Entry.After.Line, "several guests are named %q; rename one of them before you change the start order", awaited.Name)
+		}
+	}
+	change.compare("after", before, after)
+	step.Start.After = &after
+}
+
+func (c *comparison) compareHosts(step *GuestStep, change *Change) {
+	entry, before := step.Entry, step.Current.Hosts
+	allowed := entry.AllowedHosts.Or(before.Allowed)
+	if !slices.Equal(allowed, before.Allowed) {
+		change.compare("allowed_hosts", before.Allowed, allowed)
+		step.Hosts.Allowed = new(append(ft.AllowedHosts{}, allowed...)) // A nil list would be sent as null, which changes nothing.
+	}
+	preferred := entry.PreferredHost.Or(before.Preferred)
+	if preferred == before.Preferred {
+		return
+	}
+	change.compare("preferred_host", before.Preferred, preferred)
+	step.Hosts.Preferred = &preferred
+	switch i := slices.IndexFunc(c.hosts, func(h ft.Host) bool { return h.Name == preferred && !h.Witness }); {
+	case i < 0:
+		c.problems.addf(entry.PreferredHost.Line, "the preferred host %q is not a host that can run guests; see ftctl hosts", preferred)
+	// A new restriction can exclude a guest's preferred host, so an export can have this combination, and must be accepted.
+	case !allowed.Permits(&c.hosts[i]):
+		c.warnf("%s prefers %s, which is not among its allowed hosts, so it cannot fail back", entry.Name, preferred)
+		step.Hosts.Inherited = true
+	}
+}

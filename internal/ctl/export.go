@@ -1,0 +1,55 @@
+package ctl
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/ctl/desired"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+const exportLong = `Prints the cluster's configuration as YAML, for "ftctl apply": the settings that were set for the whole
+cluster, the standing rules and their exemptions, and each protected guest's number of replicas, start
+order, allowed hosts and preferred host.
+
+This backs up the configuration only. It contains neither the disks and definitions of the guests, nor
+the hosts' ftagent.toml, certificates and keys.`
+
+func (a *app) exportCommand() *cobra.Command {
+	return a.setClusterAction(&cobra.Command{
+		Use:     "export",
+		Short:   "Print the settings, rules and protected guests as YAML",
+		Long:    exportLong,
+		Example: "  ftctl export > cluster.yaml",
+		Args:    noArgs,
+	}, func(ctx context.Context, cl Cluster, _ []string) error {
+		current, err := fetchConfiguration(ctx, cl)
+		if err != nil {
+			return err
+		}
+		if current.Incomplete != "" {
+			a.Warn("exemptions may be missing, because %s", current.Incomplete)
+		}
+		export := desired.ExportOf(current)
+		if a.Format.IsJSON() {
+			return a.Result(export, "")
+		}
+		file, err := export.YAML()
+		if err != nil {
+			return err
+		}
+		return a.Write(file)
+	})
+}
+
+// fetchConfiguration returns what operators have requested of the cluster.
+func fetchConfiguration(ctx context.Context, cl Cluster) (wire.Configuration, error) {
+	current, err := cl.Configuration(ctx)
+	if ft.CauseOf(err) == ft.CauseNoEndpoint {
+		return current, exit.New(exit.Refused, "this agent or the leader is too old for ftctl export and ftctl apply", "upgrade ftagent on all hosts")
+	}
+	return current, err
+}
