@@ -18,7 +18,7 @@ var rewrite = flag.Bool("rewrite", false, "renew the expected output in testdata
 
 func TestMain(m *testing.M) {
 	version = "dev" // normally set by make
-	testscript.Main(m, map[string]func(){"ftctl": func() { os.Exit(run(ctl.Options{})) }})
+	testscript.Main(m, map[string]func(){"ftctl": func() { os.Exit(run(ctl.Options{OnResult: saveResult})) }})
 }
 
 // TestScripts runs testdata/script. In addition to testscript's own commands there are
@@ -30,7 +30,15 @@ func TestMain(m *testing.M) {
 //	prints FILE ftctl ARGS…  checks the output against the file, as for documents
 //	stepped                  advances the running plan by one step
 func TestScripts(t *testing.T) {
-	testscript.Run(t, scripts("testdata/script", *rewrite))
+	results := t.TempDir()
+	t.Cleanup(func() { validateResults(t, results) }) // The scripts run in parallel, after this function has returned.
+	params := scripts("testdata/script", *rewrite)
+	setup := params.Setup
+	params.Setup = func(env *testscript.Env) error {
+		env.Setenv(resultsVariable, results)
+		return setup(env)
+	}
+	testscript.Run(t, params)
 }
 
 func scripts(dir string, rewrite bool) testscript.Params {

@@ -58,6 +58,8 @@ var outputs = []output{
 	{"Settings", "`ftctl config list`", "wire.Config"},
 	{"One setting", "`ftctl config get`", "ctl.configValueAnswer"},
 	{"Change of settings", "`ftctl config set`, `ftctl config unset`", "wire.ConfigChanged"},
+	{"Export", "`ftctl export`", "desired.Export"},
+	{"Applied", "`ftctl apply`", "desired.Applied"},
 	{"Voters", "`ftctl voters`", "wire.Voters"},
 	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`, `cluster finish-upgrade`", "wire.OperationResponse"},
 	{"Failover", "`ftctl failover GUEST`", "wire.FailoverView"},
@@ -129,6 +131,8 @@ type library struct {
 	enumValues    map[string][]string        // the values of enums, by package.Type
 	stringLists   map[string][]string        // the strings in each composite literal, by package.variable
 	enumVariables map[string]string          // maps an enum's package.Type to the variable that lists its values
+	unknown       []string                   // the types that an output refers to, but that are in none of the packages
+	isText        map[string]bool            // the types that have the method MarshalText, by package.Type
 	seen          []string                   // the structs to describe, in order of first appearance
 }
 
@@ -147,6 +151,7 @@ func read(root string, packages ...string) (*library, error) {
 		enumValues:    map[string][]string{},
 		stringLists:   map[string][]string{},
 		enumVariables: map[string]string{},
+		isText:        map[string]bool{},
 	}
 	for _, name := range packages {
 		files, err := filepath.Glob(filepath.Join(root, "internal", name, "*.go"))
@@ -172,7 +177,7 @@ func read(root string, packages ...string) (*library, error) {
 	return l, nil
 }
 
-// addDecl records a declaration of the package pkg if it is a type, a list of strings, or the String method of an enum.
+// addDecl records a declaration of the package pkg if it is a type, a list of strings, or a method that gives a type its text.
 func (l *library) addDecl(pkg string, d ast.Decl) {
 	switch d := d.(type) {
 	case *ast.GenDecl:
@@ -193,6 +198,9 @@ func (l *library) addDecl(pkg string, d ast.Decl) {
 			}
 		}
 	case *ast.FuncDecl:
+		if d.Name.Name == "MarshalText" && d.Recv != nil {
+			l.isText[pkg+"."+source(d.Recv.List[0].Type)] = true
+		}
 		if d.Name.Name != "String" || d.Recv == nil || len(d.Body.List) != 1 {
 			return
 		}
@@ -363,6 +371,8 @@ func qualified(pkg, name string) string {
 var publishedNames = map[string]string{
 	"ctl.powerResultsAnswer": "PoweredGuests",
 	"ctl.routesAnswer":       "Ways",
+	"desired.Change":         "FileChange",
+	"desired.Problem":        "FileProblem",
 	"ft.ArchiveSpace":        "ArchiveRoom",
 	"ft.AuditInfo":           "Stamped",
 	"ft.FailoverRecord":      "ServeRecord",
@@ -404,7 +414,8 @@ func formName(name string) string {
 // forms parses the types of all outputs, and of everything that they contain. It lists them in the library's seen field, in the
 // order in which formats.md describes them.
 func forms(root string) (*library, error) {
-	l, err := read(root, "ft", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "ctl/workflow", "ctl/selftest", "monitor/notify", "archive/restore")
+	l, err := read(root, "ft", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "ctl/workflow", "ctl/selftest", "monitor/notify", "archive/restore",
+		"ctl/desired", "ft/incident", "monitor/summary")
 	if err != nil {
 		return nil, err
 	}
@@ -414,8 +425,17 @@ func forms(root string) (*library, error) {
 		}
 		l.see(o.root)
 	}
+	for _, name := range append(commandTypes(), "ft.Fault") {
+		if l.structs[name] == nil {
+			return nil, fmt.Errorf("commandOutputs: there is no type %s", name)
+		}
+		l.see(name)
+	}
 	for i := 0; i < len(l.seen); i++ { // fields appends to l.seen, so this cannot be a range loop
 		l.fields(l.seen[i])
+	}
+	if len(l.unknown) > 0 { // Guessing such a type would make the schema reject real output.
+		return nil, fmt.Errorf("the types %v are unknown: add their packages to forms", l.unknown)
 	}
 	return l, nil
 }

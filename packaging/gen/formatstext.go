@@ -93,7 +93,14 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 // formatsTypes is the part of formats.md between the table of commands and the descriptions of the types.
 var formatsTypes = markdown(`
 For a guest that is not in a pair, ´ftctl unprotect´ prints ´{"unprotected": NAME}´. ´ftctl discard´ prints the stale copy that it deleted, as
-an object of the type ` + value{kind: "form", form: formName("ft.StaleCopy")}.String() + `. With ´--all´, it prints two lists of such objects, ´deleted´ and ´kept´. Errors are printed as text on standard error, and ´ftctl help´ lists the exit codes.
+an object of the type ` + value{kind: "form", form: formName("ft.StaleCopy")}.String() + `. With ´--all´, it prints two lists of such objects, ´deleted´ and ´kept´.
+
+The JSON Schema also has a definition that accepts all results of a command, such as ´#/$defs/ftctl-rule-set´.
+
+## Errors
+
+Errors are printed as text on standard error, and ´ftctl help´ lists the exit codes. With ´-o json´, the last line on standard error is the same error
+as an object of the type ` + value{kind: "form", form: formName("ft.Fault")}.String() + `, which the agents' API also returns. Exit code 3 is an answer, not an error, so it has no such line.
 
 ## Whether a command has changed something
 

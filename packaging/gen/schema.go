@@ -2,10 +2,12 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 )
 
-// schemaFile is the JSON Schema of ftctl's output. Each type is under $defs, by its published name.
+// schemaFile is the JSON Schema of ftctl's output. Each type is under $defs, by its published name, and so is the
+// output of each command.
 const schemaFile = "formats.schema.json"
 
 type object = map[string]any
@@ -18,7 +20,13 @@ func schemaDoc(root string) (string, error) {
 	}
 	defs := object{}
 	for _, name := range l.seen {
+		if defs[formName(name)] != nil {
+			return "", fmt.Errorf("two types are published as %s: add %s to publishedNames", formName(name), name)
+		}
 		defs[formName(name)] = l.schema(name)
+	}
+	for command := range commandOutputs {
+		defs[commandSchemaName(command)] = commandSchema(command)
 	}
 	text, err := json.MarshalIndent(object{
 		"$schema":     "https://json-schema.org/draft/2020-12/schema",
@@ -45,10 +53,14 @@ func (l *library) schema(name string) object {
 	if _, has := keys["changed"]; !has && isOutput(name) {
 		keys["changed"] = object{"type": "boolean", "description": "Whether the command changed anything. Omitted if the command is read-only or a dry run."}
 	}
-	return object{"type": "object", "properties": keys, "required": required}
+	schema := object{"type": "object", "properties": keys, "required": required}
+	if name == "ft.Labels" { // Its MarshalJSON adds the custom labels.
+		schema["additionalProperties"] = object{"type": []string{"string", "array"}, "items": object{"type": "string"}}
+	}
+	return schema
 }
 
 // isOutput reports whether a type is the top-level output of some command.
 func isOutput(name string) bool {
-	return slices.ContainsFunc(outputs, func(o output) bool { return o.root == name })
+	return slices.ContainsFunc(outputs, func(o output) bool { return o.root == name }) || slices.Contains(commandTypes(), name)
 }

@@ -25,6 +25,9 @@ func (l *library) value(pkg string, e ast.Expr) value {
 	case *ast.StarExpr:
 		return within("null", e.X)
 	case *ast.ArrayType:
+		if source(e.Elt) == "byte" && e.Len == nil { // JSON has a []byte in base64.
+			return within("null", ast.NewIdent("string"))
+		}
 		return within("list", e.Elt)
 	case *ast.MapType:
 		return within("object", e.Value)
@@ -37,13 +40,15 @@ func (l *library) value(pkg string, e ast.Expr) value {
 // named returns the JSON type of a named Go type. name includes the package, and short is the name as written in the source.
 func (l *library) named(name, short string) value {
 	switch short {
+	case "any":
+		return value{kind: "any"}
 	case "string":
 		return value{kind: "string"}
 	case "time.Duration":
 		return value{kind: "nanoseconds"}
 	case "bool":
 		return value{kind: "boolean"}
-	case "int", "int64", "uint64", "float64", "uint16", "uint32":
+	case "int", "int64", "uint64", "float64", "uint8", "uint16", "uint32":
 		return value{kind: "number"}
 	case "time.Time":
 		return value{kind: "time"}
@@ -55,11 +60,15 @@ func (l *library) named(name, short string) value {
 	if len(l.enumValues[name]) > 0 {
 		return value{kind: "words", words: l.enumValues[name]}
 	}
+	if l.isText[name] {
+		return value{kind: "string"}
+	}
 	if t, ok := l.others[name]; ok {
 		pkg, _, _ := strings.Cut(name, ".")
 		return l.value(pkg, t)
 	}
-	return value{kind: "string"}
+	l.unknown = append(l.unknown, name)
+	return value{kind: "any"}
 }
 
 // String returns the type for the document.
