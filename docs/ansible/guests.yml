@@ -1,5 +1,5 @@
-# Protects the guests in ftagent_guests, and sets the standing rules in ftagent_rules. The tasks run on one host and apply
-# to the whole cluster.
+# Applies ftagent_cluster_settings, ftagent_rules, ftagent_exemptions and ftagent_guests with ftctl apply. The task runs on one
+# host and applies to the whole cluster.
 - hosts: hypervisors
   become: true
   gather_facts: false

@@ -5,8 +5,8 @@
 #   ftctl cluster init --config cluster/ftagent.toml --name lab --rack none --no-start
 #   ftctl ca issue host-e --config cluster/ftagent.toml --address 10.88.0.15 --out files/host-e
 #   ftctl ca issue host-e --config cluster/ftagent.toml --address 10.88.0.15 --libvirt --out files/host-e/libvirt
-# Repeat the two ftctl ca issue commands for each host, and copy cluster/gossip.key to files/. Encrypt files/ with
-# ansible-vault.
+# Repeat the two ftctl ca issue commands for each host, and copy cluster/gossip.key to files/. Encrypt the keys with
+# ansible-vault. Save the package as files/ftagent.deb.
 - hosts: hypervisors
   become: true
   serial: 1

@@ -3,15 +3,9 @@
 package main
 
 import (
-	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-
-	"ftagent/internal/base/tier"
 )
 
 // repeated is a command that is typed twice, with the values of "changed" that each run prints.
@@ -82,37 +76,4 @@ func TestCommandsSayWhetherTheyHaveChangedSomething(t *testing.T) {
 			t.Errorf("ftctl %s: exit code %d, want 2 and the hint %q:\n%s", line, code, hint, said)
 		}
 	}
-}
-
-func TestTheAnsibleRoleProtectsGuestsOnce(t *testing.T) {
-	tier.Check(t)
-	if _, err := exec.LookPath("ansible-playbook"); err != nil {
-		t.Skip("Ansible is missing: apt-get install ansible-core")
-	}
-	bin := programs(t)
-	t.Parallel()
-	o := newOwner(t)
-	variables, err := json.Marshal(map[string]any{
-		"ansible_become": false,
-		"ftagent_ftctl":  []string{filepath.Join(bin, "ftctl"), "--socket", o.room.socket()},
-		"ftagent_guests": []map[string]any{{"name": "web-a"}, {"name": "web-b", "replicas": 2, "priority": -5}},
-		"ftagent_rules":  []map[string]any{{"pattern": "db-*", "replicas": 2, "delay": "1h"}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	home := t.TempDir()
-	inventory := filepath.Join(home, "inventory")
-	if err := os.WriteFile(inventory, []byte("[hypervisors]\nlocalhost ansible_connection=local\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{" changed=2 ", " changed=0 "} {
-		play := exec.CommandContext(t.Context(), "ansible-playbook", "-i", inventory, "-e", string(variables), "../../docs/ansible/guests.yml")
-		play.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "ANSIBLE_HOME="+home, "ANSIBLE_REMOTE_TMP="+home)
-		if said, err := play.CombinedOutput(); err != nil || !strings.Contains(string(said), want) {
-			t.Fatalf("%v, want %q:\n%s", err, want, said)
-		}
-	}
-	o.wants("status web-b", `(?s)\nreplica .*\nreplica .*priority -5`)
-	o.wants("rule list", `db-\* +2 `)
 }

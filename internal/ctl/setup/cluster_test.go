@@ -1,8 +1,12 @@
 package setup
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,6 +14,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"sigs.k8s.io/yaml"
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
@@ -36,15 +41,8 @@ func TestSettingsOfANewCluster(t *testing.T) {
 		t.Errorf("the reserve is %v, want one-failure", first.Policy.Reserve)
 	}
 
-	afterTLS := regexp.MustCompile("host.key\"\n([^`]*)") // what is before that is the host's own
-	jinjaStatement := regexp.MustCompile(`\{%.*%\}`)
-	for _, example := range []string{"setup.md", "ansible/roles/ftagent/templates/ftagent.toml.j2"} {
-		page, err := os.ReadFile("../../../docs/" + example)
-		tables := afterTLS.FindSubmatch(page)
-		if tables == nil {
-			t.Fatalf("%s has no configuration: %v", example, err)
-		}
-		other, err := config.Parse(example, jinjaStatement.ReplaceAll(tables[1], nil))
+	for example, tables := range map[string][]byte{"setup.md": settingsInManual(t), "the Ansible example": settingsInAnsibleExample(t)} {
+		other, err := config.Parse(example, tables)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,4 +50,42 @@ func TestSettingsOfANewCluster(t *testing.T) {
 			t.Errorf("%s protects by %v, want %v (-got +want):\n%s", example, other.Protect.Kind, first.Protect.Kind, diff)
 		}
 	}
+}
+
+func settingsInManual(t *testing.T) []byte {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/setup.md")
+	tables := regexp.MustCompile("host.key\"\n([^`]*)").FindSubmatch(page) // what is before that is the host's own
+	if tables == nil {
+		t.Fatalf("setup.md has no configuration: %v", err)
+	}
+	return tables[1]
+}
+
+// settingsInAnsibleExample returns the settings that the role and the example inventory give every host, as TOML.
+func settingsInAnsibleExample(t *testing.T) (tables []byte) {
+	t.Helper()
+	var role struct {
+		Settings map[string]json.RawMessage `json:"ftagent_base_settings"`
+	}
+	var inventory struct {
+		Hypervisors struct {
+			Vars struct {
+				Settings map[string]json.RawMessage `json:"ftagent_settings"`
+			}
+		}
+	}
+	for file, into := range map[string]any{"roles/ftagent/vars/main.yml": &role, "inventory.example.yml": &inventory} {
+		content, err := os.ReadFile("../../../docs/ansible/" + file)
+		if err := errors.Join(err, yaml.Unmarshal(content, into)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	maps.Copy(role.Settings, inventory.Hypervisors.Vars.Settings)
+	for key, value := range role.Settings {
+		if !bytes.Contains(value, []byte("{{")) {
+			tables = fmt.Appendf(tables, "%s = %s\n", key, value)
+		}
+	}
+	return tables
 }

@@ -11,6 +11,7 @@
   register: archive_settings
 - name: Copy the invitation
   ansible.builtin.copy: {src: "{{ ftagent_invitation }}", dest: "{{ ftagent_archive_etc }}/last.invitation", mode: "0600"}
+  diff: false
   register: archive_invitation
 - name: Join the cluster and start the service
   when: archive_invitation.changed
