@@ -156,6 +156,9 @@ type Guest struct {
 	// just not be mounted yet, so the copy is not outdated for this reason. Agents before version 0.7 report this only for a
 	// replica that was in sync.
 	ImageMissing bool `json:"image_missing,omitempty"`
+	// ImageCheck says whether the images of a replica or former primary may be deleted. It is nil for a copy that runs and is not
+	// outdated, and from agents before version 0.7.
+	ImageCheck *ImageCheck `json:"image_check,omitempty"`
 	// RollingBack is true if a rollback has stopped the guest and will start it again. The guest is meant to be running.
 	RollingBack bool `json:"rolling_back,omitempty"`
 	// StartFailure is set if libvirt has refused to start a mirrored or COLO primary that should be running. It is nil
