@@ -19,14 +19,11 @@ func faultOf(err error) *ft.Fault {
 		fault = *original
 	}
 	if e, hasExitCode := errors.AsType[*exit.Error](err); hasExitCode {
-		fault = ft.Fault{Code: faultCodes[e.Code], Hint: e.Hint}
+		fault = ft.Fault{Code: exit.FaultCode(e.Code), Hint: e.Hint}
 	}
 	fault.Text = text.Line(text.Unchained(err.Error()))
 	return &fault
 }
-
-// faultCodes maps the exit codes of workflows to fault codes. All others mean ft.FaultFailed, which is the zero value.
-var faultCodes = map[int]ft.FaultCode{exit.Usage: ft.FaultInput, exit.Unavailable: ft.FaultUnavailable, exit.Refused: ft.FaultRefused}
 
 // isTemporary reports whether an attempt that has failed with this fault may succeed later without an operator's help.
 func isTemporary(f *ft.Fault) bool {

@@ -26,6 +26,7 @@ var demoDir = os.Getenv("DEMO_DIR")
 // validator is an http.RoundTripper that fails the test if a request or a response does not match the OpenAPI document.
 type validator struct {
 	t         *testing.T
+	mismatch  func(format string, args ...any)
 	router    routers.Router
 	transport http.RoundTripper
 	unused    map[string]bool // the IDs of the operations that have not been requested
@@ -45,7 +46,7 @@ func connect(t *testing.T) (*ClientWithResponses, *validator) {
 	for _, schema := range document.Components.Schemas {
 		schema.Value.AdditionalProperties.Has = new(false)
 	}
-	v := &validator{t: t, unused: map[string]bool{}, transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	v := &validator{t: t, mismatch: t.Errorf, unused: map[string]bool{}, transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(demoDir, "b.sock"))
 	}}}
 	for _, path := range document.Paths.Map() {
@@ -72,7 +73,7 @@ func (v *validator) RoundTrip(r *http.Request) (*http.Response, error) {
 	options := &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, IncludeResponseStatus: true}
 	request := &openapi3filter.RequestValidationInput{Request: r, PathParams: parameters, Route: route, Options: options}
 	if err := openapi3filter.ValidateRequest(r.Context(), request); err != nil {
-		v.t.Errorf("%s %s: %v", r.Method, r.URL, err)
+		v.mismatch("%s %s: %v", r.Method, r.URL, err)
 	}
 	response, err := v.transport.RoundTrip(r)
 	if err != nil {
@@ -84,9 +85,32 @@ func (v *validator) RoundTrip(r *http.Request) (*http.Response, error) {
 	v.t.Logf("%s %s: %d %.400s", r.Method, r.URL.RequestURI(), response.StatusCode, bytes.TrimSpace(body))
 	input := &openapi3filter.ResponseValidationInput{RequestValidationInput: request, Status: response.StatusCode, Header: response.Header, Options: options}
 	if err := openapi3filter.ValidateResponse(r.Context(), input.SetBodyBytes(body)); err != nil {
-		v.t.Errorf("%s %s: %v", r.Method, r.URL, err)
+		v.mismatch("%s %s: %v", r.Method, r.URL, err)
 	}
 	return response, err
+}
+
+// fixedResponse is an agent that answers every request with this JSON.
+type fixedResponse string
+
+func (body fixedResponse) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(string(body)))}, nil
+}
+
+func TestTheValidatorFindsWrongResponses(t *testing.T) {
+	client, v := connect(t)
+	for body, isValid := range map[fixedResponse]bool{
+		`{"rules": [{"pattern": "*"}]}`:             true,
+		`{"rules": null}`:                           false,
+		`{"rules": [{}]}`:                           false,
+		`{"rules": [{"pattern": "*", "wait": 10}]}`: false,
+	} {
+		accepted := true
+		v.transport, v.mismatch = body, func(string, ...any) { accepted = false }
+		if _, err := client.ListRulesWithResponse(t.Context()); err != nil || accepted != isValid {
+			t.Errorf("%s: accepted is %v, want %v (%v)", body, accepted, isValid, err)
+		}
+	}
 }
 
 // send repeats a request while the cluster is unavailable, as the manual advises, and then requires the given status.
