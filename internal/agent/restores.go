@@ -65,7 +65,7 @@ func (b archivesAPI) ArchivedGuest(ctx context.Context, archive, uuid string) (w
 
 // RequestPoint implements api.Restores.
 func (b archivesAPI) RequestPoint(ctx context.Context, r wire.PointRequest) (wire.PointProgress, error) {
-	if api.StopDryRun(ctx) != nil {
+	if api.IsDryRun(ctx) {
 		// makes the request only a poll, so a dry run takes no restore point
 		r.KeepS = 0
 	}

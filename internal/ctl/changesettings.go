@@ -31,7 +31,7 @@ func (t changeTracker) SetGroup(ctx context.Context, set ft.GroupSet) error {
 // read.
 func (t changeTracker) snapshotBefore(ctx context.Context) (s ft.Snapshot) {
 	// This is not a dry run.
-	if api.StopDryRun(ctx) == nil {
+	if !api.IsDryRun(ctx) {
 		s, _ = t.Snapshot(ctx) // After an error, the request counts as a change.
 	}
 	return s

@@ -23,7 +23,7 @@ type changeTracker struct {
 // countChange counts a request as a change if isChange is true, the request has succeeded, and it was not a dry run. It returns
 // err, the request's error. The methods below pass true for requests that change something whenever they succeed.
 func (t changeTracker) countChange(ctx context.Context, isChange bool, err error) error {
-	isReal := api.StopDryRun(ctx) == nil
+	isReal := !api.IsDryRun(ctx)
 	if isChange && isReal && err == nil {
 		t.noteChange()
 	}
@@ -34,7 +34,7 @@ func (t changeTracker) countChange(ctx context.Context, isChange bool, err error
 // the status cannot be read.
 func (t changeTracker) pairBefore(ctx context.Context, name string) *ft.PairStatus {
 	// StopDryRun returns an error only in a dry run.
-	if api.StopDryRun(ctx) != nil {
+	if api.IsDryRun(ctx) {
 		return nil
 	}
 	s, err := t.Status(ctx)
@@ -155,7 +155,7 @@ func (t changeTracker) ChangeArchive(ctx context.Context, r wire.ArchiveChange) 
 func (t changeTracker) ChangeVoters(ctx context.Context, r wire.VotersChange) (wire.Voters, error) {
 	changes := true // The leader refuses to add an existing voter or to remove a non-voter, so an accepted request is a change.
 	// The request only switches the automatic choice of voters, and is not a dry run.
-	if len(r.Add)+len(r.Remove) == 0 && api.StopDryRun(ctx) == nil {
+	if len(r.Add)+len(r.Remove) == 0 && !api.IsDryRun(ctx) {
 		before, err := t.Voters(ctx)
 		changes = err != nil || before.Auto != r.Auto
 	}

@@ -11,7 +11,7 @@ import (
 // withDryRuns accepts every dry run, so that a fake cluster sees only real requests.
 type withDryRuns struct{ Cluster }
 
-func isDry(ctx context.Context) bool { return api.StopDryRun(ctx) != nil }
+func isDry(ctx context.Context) bool { return api.IsDryRun(ctx) }
 
 func (c withDryRuns) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
 	if isDry(ctx) {

@@ -24,7 +24,7 @@ type growing struct {
 
 func (c *growing) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error) {
 	is := wire.Resized{FromBytes: c.bytes, Bytes: max(c.bytes, r.Bytes)}
-	if api.StopDryRun(ctx) != nil || is.Bytes == c.bytes {
+	if api.IsDryRun(ctx) || is.Bytes == c.bytes {
 		return is, nil //nolint:nilerr // the API answers a dry run like this
 	}
 	c.bytes = is.Bytes

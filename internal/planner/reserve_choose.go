@@ -121,7 +121,7 @@ func (c *scene) bestHostWithReserve(p int, x *load, suitable func(h int) bool, t
 	r := c.reserves
 	holds := func(h int) bool { return x.need.fits(&c.free[h]) && suitable(h) }
 	may := c.farthestOf(p, func(h int) bool { return holds(h) && r.fits(p, h) }, holds)
-	best := -1
+	var best int
 	if tight {
 		best = c.fullest(x, func(h int) bool { return may(h) && r.fits(p, h) })
 	} else {

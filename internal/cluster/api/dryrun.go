@@ -25,12 +25,15 @@ type dryRunKey struct{}
 // ChangeRules, ChangeConfig and Failback say what would change. All other responses are meaningless.
 func DryRun(ctx context.Context) context.Context { return context.WithValue(ctx, dryRunKey{}, true) }
 
+// IsDryRun reports whether ctx belongs to a dry run.
+func IsDryRun(ctx context.Context) bool { return ctx.Value(dryRunKey{}) != nil }
+
 var errWouldChange = errors.New("dry run: nothing was changed")
 
 // StopDryRun returns an error in a dry run, and nil otherwise. A backend calls it before making a change and returns the error,
 // which the server turns into a successful response.
 func StopDryRun(ctx context.Context) error {
-	if ctx.Value(dryRunKey{}) != nil {
+	if IsDryRun(ctx) {
 		return errWouldChange
 	}
 	return nil

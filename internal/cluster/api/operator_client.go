@@ -11,7 +11,7 @@ import (
 
 // WantReplicas implements [Operator.WantReplicas].
 func (c *Client) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
-	if StopDryRun(ctx) != nil { // The response to a dry run is not a list, so it is not decoded.
+	if IsDryRun(ctx) { // The response to a dry run is not a list, so it is not decoded.
 		return nil, c.call(ctx, http.MethodPost, "/v1/wishes", r, nil)
 	}
 	return post[[]wire.ReplicaProgress](ctx, c, "/v1/wishes", r)

@@ -47,7 +47,7 @@ func (o *oneTask) GetTask(_ context.Context, r published.TaskRequest) (published
 	case time.Now().Before(o.endsAt):
 		return published.Task{ID: r.ID, State: published.TaskRunning}, nil
 	case o.failure != nil:
-		return published.Task{ID: r.ID, State: published.TaskFailed, Error: published.ErrorOf(o.failure)}, nil
+		return published.Task{ID: r.ID, State: published.TaskFailed, Error: published.ErrorOf(o.failure)}, nil //nolint:nilerr // the task has failed, not this request
 	}
 	return published.Task{ID: r.ID, State: published.TaskDone}, nil
 }

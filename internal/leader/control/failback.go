@@ -39,7 +39,7 @@ func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.Failbac
 	if state.Brake != nil {
 		return plan, &ft.Fault{Code: ft.FaultRefused, Text: "the mass-failure brake is on: " + state.Brake.Text, Hint: "run ftctl resume to confirm the loss"}
 	}
-	if dryRun := api.StopDryRun(ctx) != nil; dryRun || len(requests) == 0 {
+	if api.IsDryRun(ctx) || len(requests) == 0 {
 		return plan, nil
 	}
 	entry := ledger.Entry{Kind: ledger.EntryObserved, Failbacks: requests, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}}

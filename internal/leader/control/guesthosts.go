@@ -37,7 +37,7 @@ func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r
 	if p := ft.PairByName(v.Snapshot.Pairs, pair); p != nil {
 		resp.Note = outsideAllowedNote(&v.Snapshot, *p, hosts.Allowed)
 	}
-	if dryRun := api.StopDryRun(ctx) != nil; dryRun {
+	if api.IsDryRun(ctx) {
 		return resp, nil
 	}
 	return resp, l.storeHosts(ctx, v, change, r.By)

@@ -51,7 +51,7 @@ func (b API) Operate(ctx context.Context, o wire.Operation) (wire.OperationRespo
 		ledger.EntryFence, ledger.EntryFenceResult, ledger.EntryLedger, ledger.EntryNotified, ledger.EntryVoters, ledger.EntryCommit:
 		err = badInput("%q is not a valid operation: want pause, resume, cordon, uncordon, drain, undrain, cancel, forget-host or maintain", o.Do)
 	}
-	if err == nil && api.StopDryRun(ctx) == nil {
+	if err == nil && !api.IsDryRun(ctx) {
 		l.log.Info().Stringer("do", o.Do).Str("target", resp.Target).Str("by", o.By).Str("reason", o.Reason).Bool("changed", resp.Changed).Msg("operator")
 	}
 	return resp, err

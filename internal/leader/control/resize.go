@@ -20,7 +20,7 @@ func (b API) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, er
 	if h := v.Host(r.Host); h == nil || h.Guest(r.UUID) == nil {
 		return wire.Resized{}, badInput("%q has no guest %q", r.Host, r.Guest)
 	}
-	isDryRun := api.StopDryRun(ctx) != nil
+	isDryRun := api.IsDryRun(ctx)
 	resized, err := l.peers.GrowDisk(ctx, r.Host, wire.GrowDisk{
 		SecondaryRef: wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: r.Guest, UUID: r.UUID},
 		Growth:       r.Growth, Check: isDryRun,

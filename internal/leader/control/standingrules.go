@@ -25,7 +25,7 @@ func (b API) ChangeRules(ctx context.Context, r wire.RuleRequest) (wire.RuleChan
 		r.Set.AllowedHosts = r.Set.AllowedHosts.Sorted()
 	}
 	resp, err := l.previewRules(r)
-	dryRun := api.StopDryRun(ctx) != nil
+	dryRun := api.IsDryRun(ctx)
 	if err != nil || dryRun || !resp.Changed {
 		return resp, err
 	}
@@ -143,7 +143,7 @@ func (l *Controller) exemptFromRules(ctx context.Context, uuid string) error {
 	if ft.IsSelftest(uuid) { // No rule matches a self-test's guest, and it must leave no record behind.
 		return nil
 	}
-	dryRun := api.StopDryRun(ctx) != nil
+	dryRun := api.IsDryRun(ctx)
 	if dryRun || l.Voter.Ledger().Version < ft.LedgerOwnership {
 		return nil //nolint:nilerr // the caller ends a dry run after its own checks
 	}

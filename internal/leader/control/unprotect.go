@@ -40,7 +40,7 @@ func (b API) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unpro
 	resp := l.describeUnprotected(&v, r)
 	resp.Run = unprotectAsRun(&v, r)
 	resp.Orders = []ft.OrderStatus{}
-	if dryRun := api.StopDryRun(ctx) != nil; dryRun {
+	if api.IsDryRun(ctx) {
 		_, err := leader.Unprotect(time.Now(), new(l.Voter.Ledger()), &v, r.Pair)
 		return resp, err
 	}

@@ -321,7 +321,7 @@ func (s *voterChanger) renew(ctx context.Context, h ft.HostID) error {
 		return notReported
 	case !voters.HasMajorityWithout(h):
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("without %s, too few voters would be up", h), Hint: "see ftctl voters"}
-	case api.StopDryRun(ctx) != nil:
+	case api.IsDryRun(ctx):
 		return api.StopDryRun(ctx)
 	case h == s.Host:
 		if err := s.Voter.Transfer(ctx, ""); err != nil {
