@@ -44,6 +44,10 @@ func TestConfigCommands(t *testing.T) {
 		before := c.state()
 		c.onA("config set policy.attempts 5 --dry-run", 0, "would be 5 for the whole cluster, instead of 1 from ftagent.toml")
 		c.onA("config set policy.separation rack,power --dry-run", 0, "missing a label of policy.separation: host-a")
+		c.onA("config set policy.separation rack,power --dry-run", 0, "protected guests keep their replicas")
+		c.onA("config set protect.replicas -1", exit.Usage, "-1 is not a flag")
+		c.onA("config set protect.replicas 99999999999999999999", exit.Usage, "99999999999999999999 is out of range")
+		c.onA("config set failover.mode bad", exit.Usage, `failover.mode: "bad" is not one of off, confirm, auto`)
 		c.onA("config set policy.attempts 5 protect.replicas 9", exit.Usage, "out of range")
 		c.onA("config set policy.weights.cpu 0 policy.weights.memory 0 policy.weights.disk 0 policy.weights.nic 0", exit.Usage, "all weights are 0")
 		c.onA("config set failover.fence_after 20s", exit.Usage, "without a leader")
@@ -79,6 +83,7 @@ func TestConfigCommands(t *testing.T) {
 		}
 
 		c.onA("config unset policy.attempts replication.activity_log", 0, "policy.attempts is 1 from ftagent.toml, instead of 5")
+		c.onA("audit", 0, "config unset policy.attempts")
 		c.awaitActivityLog(everyone, "auto")
 	})
 }

@@ -19,3 +19,12 @@ func TestTheStatusNamesTheSwitchoverThatARelocationLacks(t *testing.T) {
 		c.awaitLine(time.Minute, "web", "awaits its switchover", func(g *ft.GuestStatus) bool { return g.Help.Line == "ftctl switch web --to host-d" })
 	})
 }
+
+func TestAMovedReplicaAwaitsNoSwitchover(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		c.answers("protect web --to host-d --move --yes", 0, "has a replica on host-d")
+		c.awaitLine(time.Minute, "web", "is protected, with nothing to do", func(g *ft.GuestStatus) bool {
+			return g.Protection == ft.ProtectionLevelProtected && g.Replica == "host-d" && g.Detail == "" && g.Help.Line == ""
+		})
+	})
+}

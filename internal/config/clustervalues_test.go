@@ -23,9 +23,9 @@ func TestClusterValue(t *testing.T) {
 		{key: "policy.separation", typed: "rack,power", want: `["rack", "power"]`},
 		{key: "policy.limits.domain_in", typed: "3", want: "3"},
 
-		{key: "failover.mode", typed: "always", wantErr: "want off, confirm, auto"},
-		{key: "failover.mode", typed: "", wantErr: "want off, confirm, auto"},
-		{key: "failover.mode", typed: "\"off\"\nother = 1", wantErr: "want off, confirm, auto"},
+		{key: "failover.mode", typed: "always", wantErr: "is not one of off, confirm, auto"},
+		{key: "failover.mode", typed: "", wantErr: "is not one of off, confirm, auto"},
+		{key: "failover.mode", typed: "\"off\"\nother = 1", wantErr: "is not one of off, confirm, auto"},
 		{key: "policy.reserve", typed: "some", wantErr: "one-failure"},
 		{key: "protect.replicas", typed: "9", wantErr: "out of range"},
 		{key: "protect.replicas", typed: "two", wantErr: "want a whole number"},

@@ -74,7 +74,7 @@ func TestNewerFile(t *testing.T) {
 	if err != nil || c.Failover.Mode != "confirm" || c.Policy.Approach != ft.ApproachAuto || c.Log.Level != "warn" {
 		t.Fatalf("words that are not known: got %+v, %v", c, err)
 	}
-	if got := c.Warnings()[0]; got != `ignored: f:1: failover.mode: "later": want off, confirm, auto` {
+	if got := c.Warnings()[0]; got != `ignored: f:1: failover.mode: "later" is not one of off, confirm, auto` {
 		t.Errorf("got %q", got)
 	}
 	if _, err := Parse("f", []byte("policy.separation = \"room\"")); err == nil {

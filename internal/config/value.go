@@ -136,7 +136,7 @@ func choice(p *string, of ...string) value {
 	want := strings.Join(of, ", ")
 	return str(p, want, func(s string) error {
 		if !slices.Contains(of, s) {
-			return unknownValueError{fmt.Errorf("%q: want %s", s, want)}
+			return unknownValueError{fmt.Errorf("%q is not one of %s", s, want)}
 		}
 		return nil
 	})
@@ -176,6 +176,9 @@ func boolean(p *bool) value {
 func integer[I int | int64](p *I, low, high I) value {
 	want := fmt.Sprintf("%d to %d", low, high)
 	return value{accepted: want, show: func() string { return strconv.FormatInt(int64(*p), 10) }, set: func(v any) error {
+		if _, err := strconv.ParseInt(fmt.Sprint(v), 10, 64); errors.Is(err, strconv.ErrRange) {
+			return fmt.Errorf("%v is out of range: want %s", v, want)
+		}
 		n, ok := v.(int64)
 		if !ok {
 			return mismatch("a whole number", v)

@@ -105,7 +105,9 @@ func (a *app) drain(ctx context.Context, d *workflow.Drain, moveGuests, prefligh
 	if err != nil {
 		return err
 	}
-	a.Show(func(p *ui.Page) { p.Shortages(shortages) })
+	a.Show(func(p *ui.Page) {
+		p.Shortages(shortages, "Such a guest stays, and the drain fails after it has moved the rest.")
+	})
 	if a.isDryRun {
 		preview := planPreview{request: request, preflight: preflight, primariesLeave: d.Serving}
 		if d.Serving {

@@ -193,7 +193,11 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 	if err != nil {
 		return nil, err
 	}
-	m.Show(func(p *ui.Page) { p.Shortages(shortages) })
+	ifStuck := "The round stops before the maintenance of such a guest's host."
+	if m.restartGuests {
+		ifStuck = "Such a guest stays on its host during the maintenance, because of --restart-guests."
+	}
+	m.Show(func(p *ui.Page) { p.Shortages(shortages, ifStuck) })
 	singleReplicaPairs := workflow.SingleReplicaPairs(s, hosts)
 	if len(singleReplicaPairs) == 0 {
 		return nil, nil

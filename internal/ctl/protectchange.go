@@ -61,7 +61,7 @@ func (a *app) moveReplica(ctx context.Context, r *workflow.Runner, name string, 
 	if p.MovablePrimary() == nil {
 		return exit.New(exit.Refused, name+" is not running, so its replica cannot be moved", "ftctl status "+text.Shell(name))
 	}
-	plan, err := r.Propose(ctx, wire.PlanRequest{Relocate: &wire.Relocation{Pair: p.Name, Host: to}})
+	plan, err := r.ProposeRelocation(ctx, wire.Relocation{Pair: p.Name, Host: to, ReplicaOnly: true})
 	result := fmt.Sprintf("%s has a replica on %s", name, to)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (a *app) moveReplica(ctx context.Context, r *workflow.Runner, name string, 
 	if err := a.askToConfirm(ctx, nothingChanged, "Move the replica of %s from %s to %s?", name, plan.Moves[0].From, to); err != nil {
 		return err
 	}
-	if err := r.Relocate(ctx, planner.Route{Pair: p.Name, Guest: name, To: to}, p.MovablePrimary().Host); err != nil {
+	if err := r.RelocateOnly(ctx, planner.Route{Pair: p.Name, Guest: name, To: to}, p.MovablePrimary().Host); err != nil {
 		return err
 	}
 	return a.Result(plan, result)

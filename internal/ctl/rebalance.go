@@ -171,6 +171,8 @@ func (a *app) previewPlan(ctx context.Context, preview planPreview) error {
 			p.OtherWork(d.plan.OtherWork)
 			p.EstimateLine(a.estimate(ctx, d.plan))
 			p.Refusals(&d.plan)
+		}
+		if len(d.plan.Moves)+len(d.plan.OtherWork) > 0 || preview.primariesLeave {
 			p.Linef("dry run: nothing was moved")
 		}
 	})

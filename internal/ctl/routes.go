@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"slices"
 
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/workflow"
@@ -49,13 +50,20 @@ func (a *app) rebalanceBySwitching(ctx context.Context) error {
 		return err
 	}
 	if len(routes) == 0 {
-		return a.Result(routesAnswer{1, routes}, "nothing to do: no switchover would balance the hosts better")
+		if slices.ContainsFunc(s.Guests, isAwayFromPreferredHost) {
+			defer a.Say("To return guests to their preferred hosts, run ftctl failback --all.")
+		}
+		return a.Result(routesAnswer{1, routes}, "nothing to do: no switchover would balance the hosts better without degrading a guest")
 	}
 	if err := a.followRoutes(ctx, a.runner(cl), s, routes); err != nil || !a.useExitCode {
 		return err
 	}
 	// The dry run has found something to move, and --exit-code was given.
 	return exit.Silent(exit.No)
+}
+
+func isAwayFromPreferredHost(g ft.GuestStatus) bool {
+	return g.PreferredHost != "" && g.PreferredHost != g.Host
 }
 
 // followRoutes shows the guests' routes, asks for confirmation, and then moves one guest at a time. A route is the sequence of

@@ -72,6 +72,9 @@ func unknownFlag(c *cobra.Command, err error) *exit.Error {
 		return out
 	}
 	name := unknown.GetSpecifiedName()
+	if _, err := strconv.ParseFloat(unknown.GetSpecifiedShortnames(), 64); err == nil {
+		return usage(c, "-%s is not a flag; to give a negative number, put -- before it", unknown.GetSpecifiedShortnames())
+	}
 	if slices.Contains(ui.FormatNames, name) {
 		out.Hint = "did you mean -o " + name + "?"
 		if c.Name() == "check" { // "ftctl check" has only one output format.

@@ -246,3 +246,39 @@ func TestTheMemoryOfAnOldProcessIsNoShortage(t *testing.T) {
 		t.Errorf("got %d MiB used, want only the overhead of a waiting replica", got)
 	}
 }
+
+func TestAShortageHasOneEventPerChange(t *testing.T) {
+	w := orderedWorld(t, threePriorities)
+	var log ShortageLog
+	wantEvents := func(want ...string) {
+		t.Helper()
+		var got []string
+		for check := range 3 {
+			for _, e := range log.Events(new(w.view())) {
+				got = append(got, e.Text)
+			}
+			if check == 0 && len(got) > 0 {
+				t.Errorf("got %q after a single view", got)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	wantEvents()
+	w.fillUpTo("host-b", oneStart)
+	wantEvents("host-b would have too little capacity for a, b after a failure")
+	w.losesHostE(threePriorities)
+	wantEvents("host-b has too little free memory to fail over a, b")
+	w.hosts["host-b"].drop(uuidOf("big-host-b"))
+	w.fillUpTo("host-b", 3*oneStart)
+	wantEvents("host-b has enough capacity for the guests of its replicas again")
+}
+
+func TestAShortageOfCPUsSaysThatTheGuestWouldStart(t *testing.T) {
+	w := orderedWorld(t, ft.StartOrders{"a": {}})
+	b := w.hosts["host-b"]
+	w.fillUpTo("host-b", oneStart)
+	b.guests[len(b.guests)-1].Demand.CPU += 16 - w.view().Snapshot.Hosts[1].Used.CPU
+	wantText(t, "the reason", w.guestLines()["a"].Reason, "it would start, but host-b would be 1 vCPU short after the loss of rack fd3")
+}

@@ -27,16 +27,33 @@ func (c *statusBuilder) judgeCapacity() {
 		return
 	}
 	guest.Protection = ft.ProtectionLevelDegraded
+	isShared := c.decision.view.Snapshot.Policy.Reserve == ft.ReserveOneFailure
 	switch other := c.hostWithCapacity(); {
 	case other == "":
-		guest.Detail = "its data is safe; stop or move a guest on " + string(shortage.Host) + ", or add or reopen a host"
-	case c.decision.view.Snapshot.Policy.Reserve == ft.ReserveOneFailure:
-		guest.Detail = "its data is safe, and another host has the capacity for its replica"
+		guest.Detail = "no data is at risk; stop or move a guest on " + string(shortage.Host) + ", or add or reopen a host"
+	case isShared && c.awaitsGuests(other):
+		guest.Detail = "no data is at risk, and the guests of " + string(other) + " can return to it"
+		guest.Help.Line = summary.Command("ftctl failback --all", string(other), "")
+	case isShared:
+		guest.Detail = "no data is at risk, and another host has enough capacity"
 		guest.Help.Line = "ftctl rebalance"
 	default:
-		guest.Detail = "its data is safe, and another host has the capacity for its replica"
+		guest.Detail = "no data is at risk, and another host has enough capacity"
 		guest.Help.Line = summary.Command("ftctl protect", guest.Name, " --to "+string(other)+" --move")
 	}
+}
+
+// awaitsGuests reports whether a guest that prefers a host is elsewhere, and has no open or failed failback. Such guests should
+// return first. A rebalance would fill the host with replicas, whose reserve then keeps the guests away.
+func (c *statusBuilder) awaitsGuests(host ft.HostID) bool {
+	return slices.ContainsFunc(c.decision.state.Ledger.FailoverRecords, func(r ft.FailoverRecord) bool {
+		if r.Hosts.Preferred != host || r.Host == host || !r.LastKnown.Protected() {
+			return false
+		}
+		p := ft.PairByName(c.decision.view.Snapshot.Pairs, r.Pair)
+		mayReturn := p != nil && p.Primary != nil && isAllowed(c.decision.view, p, host)
+		return mayReturn && !r.Failback.Open() && r.Failback.Failures == 0
+	})
 }
 
 // hostWithCapacity returns a host to which the guest's replica could move and which could then start the guest, or an empty

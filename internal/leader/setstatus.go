@@ -3,6 +3,7 @@ package leader
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
@@ -46,5 +47,5 @@ func (c *statusBuilder) shortfallText(inSync int) string {
 	if why == "" {
 		return count
 	}
-	return count + "; " + why
+	return count + "; " + strings.TrimPrefix(why, "it has "+count+", and ") // The planner's reason repeats the count.
 }

@@ -46,3 +46,17 @@ func TestTheOutageOfADrillCountsOnlyItsOwnShortages(t *testing.T) {
 		t.Errorf("in a drill of all hosts, b has the outage %+v, want its guest to start", got)
 	}
 }
+
+func TestAGuestStartsWhereTheDrillFindsMemory(t *testing.T) {
+	// Both guests have replicas on b and c, each of which has the memory for only one.
+	s := guestsOnRacks(ft.ReserveOneFailure, []int64{7, 3, 3}, "abc", "abc")
+	s.Pairs[0].Priority = 1
+	status := fdmatrix.Status(s)
+	for i := range status.Pairs {
+		status.Pairs[i].Protection = &ft.PairProtection{State: ft.ProtectionProtected, Start: ft.StartOrder{Priority: s.Pairs[i].Priority}}
+	}
+	d, err := planner.Drill(s, []string{"host=a"}, planner.DrillOptions{Status: &status})
+	if err != nil || len(d.Starts) != 2 || d.Starts[0].Host != "b" || d.Starts[1].Host != "c" {
+		t.Errorf("got %+v, %v; want vm1 on b and vm2 on c", d.Starts, err)
+	}
+}

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -54,7 +55,7 @@ func (d *drill) whyNotStarted(p, h int) string {
 func (d *drill) countFailover(p, to int, keeps []int) {
 	r := d.starts
 	pair, from := &r.pairs[p], r.primaryHost[p]
-	guest := pair.Demand.Compute().Sub(ft.Compute{MemoryMiB: pair.CacheMiB})
+	guest := reserve.Booted(pair).Sub(ft.Compute{MemoryMiB: pair.CacheMiB})
 	if pair.Off != nil {
 		return
 	}
@@ -123,17 +124,23 @@ func (d *drill) countShortOfReserve(pairs []int) int {
 }
 
 // applyShortages sets Outage in each drill, and removes the guests that have no memory to start from Starts. The drill
-// decides which guests those are, because the status knows only the shortages after the loss of one whole fault domain.
+// decides which guests those are and where the others start, because the status knows only the shortages after the loss of one
+// whole fault domain.
 func applyShortages(drills []*DrillResult, s *ft.Status) {
 	losses := make([][]ft.HostID, len(drills))
 	unstarted := make([]map[string]bool, len(drills))
 	for i, d := range drills {
 		losses[i] = d.Hosts
 		unstarted[i] = map[string]bool{}
+		runsOn := map[string]ft.HostID{}
 		for _, p := range d.Pairs {
+			runsOn[p.Pair] = p.RunsOn
 			if p.Loses == LossCapacity {
 				unstarted[i][p.Pair] = true
 			}
+		}
+		for n := range d.Starts {
+			d.Starts[n].Host = cmp.Or(runsOn[d.Starts[n].Pair], d.Starts[n].Host)
 		}
 		d.Starts = slices.DeleteFunc(d.Starts, func(start ft.GuestStart) bool { return unstarted[i][start.Pair] })
 	}

@@ -284,6 +284,9 @@ func planID(plan ft.Plan, o Options) string {
 	if o.DrainOnly {
 		options += " drains only"
 	}
+	if o.Relocate != nil && o.Relocate.ReplicaOnly {
+		options += " replica only"
+	}
 	if o.Even > 0 {
 		options += fmt.Sprintf(" even %v", o.Even)
 	}

@@ -226,7 +226,7 @@ func (w *world) planRelocation(plan ft.Plan, o Options) (ft.Plan, error) {
 	plan.Steps = steps(w.table, w.hops, w.hops)
 	plan.Unresolved = []ft.Problem{}
 	for i := range plan.Moves {
-		plan.Moves[i].BeforeSwitchover = true
+		plan.Moves[i].BeforeSwitchover = !o.Relocate.ReplicaOnly
 	}
 	plan.Compliance, plan.Matrix = beforeAndAfter(w.table, w.tableAfter(nil))
 	plan.ID = planID(plan, o)

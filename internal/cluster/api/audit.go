@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -77,6 +78,13 @@ func (s *Server) startAudit(w *writer, r *http.Request, auditName string) (*audi
 	}
 	trail.request = r
 	return trail, r
+}
+
+// readBody captures the body of a request that no handler will read, so that the audit log says what was refused.
+func (q *auditTrail) readBody() {
+	if body, ok := q.request.Body.(*capturingBody); ok {
+		_, _ = io.CopyN(io.Discard, body, auditBodyMax) // A shorter or broken body is described as far as it was read.
+	}
 }
 
 type requestIDKey struct{}
@@ -164,6 +172,10 @@ func (q *auditTrail) describeRequest() (text, by, reason string) {
 			words[0] = quoteIfNeeded(s)
 			continue
 		}
+		if q.auditName == "config" && (key == "set" || key == "unset") {
+			words = append(append(words, key.(string)), settingWords(v)...)
+			continue
+		}
 		switch key {
 		case "by":
 			by = s
@@ -181,6 +193,19 @@ func (q *auditTrail) describeRequest() (text, by, reason string) {
 		}
 	}
 	return sanitizeText(strings.Join(words, " ")), by, reason
+}
+
+// settingWords describes the settings that a request sets, as KEY=VALUE, or the keys that it unsets.
+func settingWords(v any) (words []string) {
+	values, _ := v.(map[string]any)
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		words = append(words, quoteIfNeeded(key)+"="+formatValue(values[key]))
+	}
+	keys, _ := v.([]any)
+	for _, key := range keys {
+		words = append(words, formatValue(key))
+	}
+	return words
 }
 
 // quoteIfNeeded returns s in quotes if it is empty, or contains spaces, quotes or unprintable characters.

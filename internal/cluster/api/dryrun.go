@@ -48,6 +48,9 @@ func addDryRun(all map[string]route, pattern string) {
 	}}
 }
 
+// realPattern returns the pattern of the route that a dry-run route checks. It returns any other pattern unchanged.
+func realPattern(pattern string) string { return strings.Replace(pattern, dryRunPath, rootPath, 1) }
+
 // dryRunResult replaces the error from StopDryRun with a response saying that something would change. It returns any other result
 // unchanged.
 func dryRunResult(body any, err error) (any, error) {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httputil"
@@ -98,7 +99,16 @@ func (s *Server) proxy(to *Client) *httputil.ReverseProxy {
 		ErrorLog:       s.httpLog,
 		ModifyResponse: func(resp *http.Response) error { return s.checkDeposedLeader(to, resp) },
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			s.answer(w, nil, to.connectionFault(r.Context(), err))
+			s.answer(w, nil, withLeaderHint(to, to.connectionFault(r.Context(), err), err))
 		},
 	}
+}
+
+// withLeaderHint explains a fault for which the connection to the leader has failed with the error cause.
+func withLeaderHint(leader *Client, fault, cause error) error {
+	f, ok := errors.AsType[*ft.Fault](fault)
+	if ok && isDialError(cause) {
+		f.Hint = leader.name + " was the leader, and another is elected within seconds; try again, and run ftctl doctor if this persists"
+	}
+	return fault
 }

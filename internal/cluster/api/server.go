@@ -168,7 +168,8 @@ func (s *Server) handler(local bool) http.Handler {
 			s.answer(w, nil, err)
 			return
 		}
-		if err := callerFrom(r.Context()).authorize(matched, cmp.Or(matched.auditName, r.Method+" "+r.URL.Path)); err != nil {
+		if err := callerFrom(r.Context()).authorize(matched, cmp.Or(s.routes[realPattern(pattern)].auditName, r.Method+" "+r.URL.Path)); err != nil {
+			trail.readBody()
 			s.answer(w, nil, err)
 			return
 		}

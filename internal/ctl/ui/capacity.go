@@ -21,21 +21,27 @@ func (p *Page) headroom(s *ft.Status) {
 	}
 }
 
-// Shortages prints which guests a drain or a maintenance will degrade, and which it cannot move for lack of memory.
-func (p *Page) Shortages(all []workflow.Shortage) {
-	hasDegraded := false
+// Shortages prints which guests a drain or a maintenance will degrade, and which it cannot move for lack of memory. ifStuck
+// says what the command does about a guest that it cannot move.
+func (p *Page) Shortages(all []workflow.Shortage, ifStuck string) {
+	hasDegraded, hasStuck := false, false
 	for _, s := range all {
-		hosts := phrase.SomeHosts(s.Hosts)
 		if len(s.Degraded) > 0 {
 			hasDegraded = true
-			p.Parf(4, "%s without %s: %s", p.paint(styleWarn, "DEGRADED"), hosts, phrase.List(s.Degraded, shortageNamesMax))
-		}
-		if len(s.Stuck) > 0 {
-			p.Parf(4, "%s to move off %s: %s", p.paint(styleWarn, "NOT ENOUGH MEMORY"), hosts, phrase.List(s.Stuck, shortageNamesMax))
+			p.Parf(4, "%s without %s: %s", p.paint(styleWarn, "DEGRADED"), phrase.SomeHosts(s.Hosts), phrase.List(s.Degraded, shortageNamesMax))
 		}
 	}
 	if hasDegraded {
 		p.Parf(4, "    A degraded guest keeps its replica, but no host would have the capacity to start it after another failure.")
+	}
+	for _, s := range all {
+		if len(s.Stuck) > 0 {
+			hasStuck = true
+			p.Parf(4, "%s to move off %s: %s", p.paint(styleWarn, "NOT ENOUGH MEMORY"), phrase.SomeHosts(s.Hosts), phrase.List(s.Stuck, shortageNamesMax))
+		}
+	}
+	if hasStuck {
+		p.Parf(4, "    %s To make it fit, stop some guests or reopen a host.", ifStuck)
 	}
 }
 

@@ -60,7 +60,7 @@ func (p *Page) Drill(result *planner.DrillResult, failover *ft.FailoverTerms) {
 	if totals.Lost == 0 {
 		p.Parf(4, "%s", p.serviceVerdict(result, "NO SERVICE IS LOST"))
 	}
-	p.Parf(4, "%s the host, %s a replica, %s not affected", phrase.CountOf(totals.LosePrimary, "protected guest loses", "protected guests lose"), phrase.CountOf(totals.LoseSecondary, "loses", "lose"), phrase.CountOf(totals.Unharmed, "is", "are"))
+	p.Parf(4, "%s the host, %s a replica, %s not affected", phrase.CountOf(totals.LosePrimary+totals.LostCapacity, "protected guest loses", "protected guests lose"), phrase.CountOf(totals.LoseSecondary, "loses", "lose"), phrase.CountOf(totals.Unharmed, "is", "are"))
 	p.drillOutage(result.Outage, failover)
 	p.starts(result.Starts)
 	if totals.Unclear > 0 {
@@ -74,7 +74,7 @@ func (p *Page) Drill(result *planner.DrillResult, failover *ft.FailoverTerms) {
 		p.Parf(8, "    %s fewer replicas than requested", phrase.CountOf(totals.Fewer, "guest has", "guests have"))
 	}
 	if totals.ShortOfReserve > 0 {
-		p.Parf(8, "    %s degraded, because there is no capacity to start them after another failure", phrase.CountOf(totals.ShortOfReserve, "guest is", "guests are"))
+		p.Parf(8, "    %s then degraded in the whole cluster, because there is too little capacity for another failure", countIs(totals.ShortOfReserve, "guest"))
 	}
 	p.missingCapacity("", result.MissingOn, result.Missing)
 	p.Parf(8, "    assumed: %s", result.Assumed)
@@ -129,6 +129,8 @@ func (p *Page) protectedAgain(s *planner.DrillSummary) {
 	survivors := s.ProtectedAgain + s.NotProtected
 	switch {
 	case survivors == 0:
+	case s.NotProtected == 0 && s.ShortOfReserve > 0:
+		p.Parf(4, "%s: %s, all within %s", p.paint(styleWarn, "CAN GET A REPLICA AGAIN"), phrase.Count(survivors, "guest"), formatSeconds(s.ProtectedAgainS))
 	case s.NotProtected == 0:
 		p.Parf(4, "%s: %s, all within %s", p.paint(styleGood, "CAN BE PROTECTED AGAIN"), phrase.Count(survivors, "guest"), formatSeconds(s.ProtectedAgainS))
 	case s.ProtectedAgain == 0:
@@ -271,6 +273,9 @@ func (p *Page) Survey(survey *planner.Survey, s *ft.Status) {
 	if losesUnprotected {
 		p.Parf(8, "    unprotected guests stay down with their hosts: ftctl guests --only at-risk")
 	}
+	if slices.ContainsFunc(survey.Drills, func(d planner.DrillResult) bool { return d.Summary.LostCapacity > 0 }) {
+		p.Parf(8, "    LOST includes guests whose data is safe, and that stay down until there is memory to start them")
+	}
 	p.voterRisk(survey.VoterRisk)
 	p.missingCapacity(", to cover any single loss", survey.MissingOn, survey.Missing)
 	p.Parf(4, "WORST %s   ASSUMED %s", survey.Worst, survey.Assumed)
@@ -310,7 +315,7 @@ func (p *Page) surveyRow(g *grid, d *planner.DrillResult) {
 		within = formatSeconds(s.ProtectedAgainS)
 	}
 	lost := s.Lost + s.DataLost
-	g.row(d.Domains[0], strconv.Itoa(len(d.Hosts)), strconv.Itoa(s.LosePrimary), strconv.Itoa(s.LoseSecondary),
+	g.row(d.Domains[0], strconv.Itoa(len(d.Hosts)), strconv.Itoa(s.LosePrimary+s.LostCapacity), strconv.Itoa(s.LoseSecondary),
 		p.paint(styleIfAny(styleLoud, lost), strconv.Itoa(lost)),
 		p.paint(styleIfAny(styleLoud, len(d.Groups)), strconv.Itoa(len(d.Groups))),
 		p.paint(styleIfAny(styleWarn, s.Unclear), strconv.Itoa(s.Unclear)),

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/planner"
 )
@@ -65,6 +67,9 @@ func simulateSwitchovers(s ft.Snapshot, drained []ft.HostID, preferred map[strin
 	}
 	return m
 }
+
+// isStuck reports whether no host has the memory for a pair's guest.
+func (m *drainModel) isStuck(p ft.PairStatus) bool { return slices.Contains(m.stuck, p.Called()) }
 
 // hasMemory reports whether a host that is not drained could run a pair's guest. A host whose capacity is unknown could.
 func (m *drainModel) hasMemory(host ft.HostID, p *ft.Pair) bool {
@@ -139,42 +144,62 @@ func (m *drainModel) move(p *ft.Pair, d destination) {
 	p.Primary = &guest
 }
 
-// destinationsIn returns the destination of each guest in d.switchNow for which a host has enough memory.
-func (d *Drain) destinationsIn(s ft.Snapshot) map[string]destination {
+// modelIn simulates the switchovers of the guests in d.switchNow.
+func (d *Drain) modelIn(s ft.Snapshot) *drainModel {
 	preferred := map[string]ft.HostID{}
 	for _, p := range d.switchNow {
 		preferred[p.Name] = p.Secondary.Host
 	}
-	return simulateSwitchovers(s, d.hosts, preferred).destinations
+	return simulateSwitchovers(s, d.hosts, preferred)
 }
 
 // aimAtFreeMemory points each switchover in d.switchNow at a host that has enough memory, and moves the guest's replica there if
-// necessary. The guests that fit nowhere come last, so that their refusal does not keep the others from moving.
-func (d *Drain) aimAtFreeMemory(ctx context.Context) error {
+// necessary. It removes the guests that fit nowhere from d.switchNow, and returns them.
+func (d *Drain) aimAtFreeMemory(ctx context.Context) (stuck []ft.PairStatus, err error) {
 	if len(d.switchNow) == 0 {
-		return nil
+		return nil, nil
 	}
 	s, err := d.Cluster.Snapshot(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	destinations := d.destinationsIn(s)
-	var aimed, others []ft.PairStatus
+	model := d.modelIn(s)
+	var aimed []ft.PairStatus
 	for _, p := range d.switchNow {
-		to, fits := destinations[p.Name]
-		if !fits && p.Mechanism.Has(ft.DiskReplica) {
-			others = append(others, p)
+		if model.isStuck(p) {
+			stuck = append(stuck, p)
 			continue
 		}
+		to := model.destinations[p.Name]
 		if to.replaces != "" {
 			if p, err = d.moveReplica(ctx, p, to); err != nil {
-				return err
+				return nil, err
 			}
 		}
 		aimed = append(aimed, withDestination(p, to.to))
 	}
-	d.switchNow = append(aimed, others...)
-	return nil
+	d.switchNow = aimed
+	return stuck, nil
+}
+
+// switchStuck tries to switch over the guests that seemed to fit nowhere, because only the leader can decide that. It returns an
+// error that names those that stay.
+func (d *Drain) switchStuck(ctx context.Context, stuck []ft.PairStatus) error {
+	var staying []string
+	for _, p := range stuck {
+		err := d.Switchover(ctx, []ft.PairStatus{p})
+		if err != nil && ctx.Err() != nil {
+			return err
+		}
+		if err != nil {
+			staying = append(staying, p.Called())
+		}
+	}
+	if len(staying) == 0 {
+		return nil
+	}
+	message := fmt.Sprintf("there is not enough memory to move %s off %s", phrase.SomeOf(staying), d.Target)
+	return exit.New(exit.Failed, message, "stop some guests or reopen a host, then repeat the command; ftctl hosts shows the used memory")
 }
 
 // moveReplica moves a guest's replica to the destination of its switchover, and returns the pair as it is afterwards.

@@ -40,8 +40,13 @@ func (d *Drain) Announce(ctx context.Context) error {
 		return err
 	}
 	d.Serving = len(d.switchNow)+len(d.switchLater) > 0 || evacuation != nil && len(evacuation.Moves) > 0
-	destinations := d.destinationsIn(s)
+	model := d.modelIn(s)
+	destinations := model.destinations
 	for i, p := range slices.Concat(d.switchNow, d.switchLater) {
+		if model.isStuck(p) {
+			d.Report.Say("%s cannot be moved: no other host has enough free memory", p.Called())
+			continue
+		}
 		to, switchesNow := "the host of its "+phrase.Secondary(p.Mechanism), i < len(d.switchNow)
 		if switchesNow {
 			to = string(cmp.Or(destinations[p.Name].to, p.Secondary.Host))
@@ -86,12 +91,17 @@ func (d *Drain) Everything(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := d.aimAtFreeMemory(ctx); err != nil {
+	stuck, err := d.aimAtFreeMemory(ctx)
+	if err != nil {
 		return err
 	}
 	switchErr := d.Switchover(ctx, d.switchNow)
 	// If a guest's application has vetoed its switchover, the other guests still move.
 	if _, veto := errors.AsType[*vetoError](switchErr); switchErr != nil && !veto {
+		return switchErr
+	}
+	switchErr = cmp.Or(switchErr, d.switchStuck(ctx, stuck))
+	if ctx.Err() != nil && switchErr != nil {
 		return switchErr
 	}
 	if d.unmovedGuests, err = d.evacuate(ctx, d.hosts); err != nil {

@@ -151,12 +151,21 @@ func (r *Runner) MoveAlongRoute(ctx context.Context, route planner.Route) (err e
 // Relocate moves the replica of a guest to the destination of its route, unless the running plan already does so. currentHost
 // is the host on which the guest must be running.
 func (r *Runner) Relocate(ctx context.Context, route planner.Route, currentHost ft.HostID) error {
+	return r.relocate(ctx, route, currentHost, wire.Relocation{Pair: route.Pair, Host: route.To})
+}
+
+// RelocateOnly is like Relocate if no switchover is to follow.
+func (r *Runner) RelocateOnly(ctx context.Context, route planner.Route, currentHost ft.HostID) error {
+	return r.relocate(ctx, route, currentHost, wire.Relocation{Pair: route.Pair, Host: route.To, ReplicaOnly: true})
+}
+
+func (r *Runner) relocate(ctx context.Context, route planner.Route, currentHost ft.HostID, request wire.Relocation) error {
 	var plan ft.Plan
 	err := r.afterPlan(ctx, func() (err error) {
 		if _, err = r.pairOn(ctx, route, currentHost, ""); err != nil {
 			return err
 		}
-		plan, err = r.Propose(ctx, wire.PlanRequest{Relocate: &wire.Relocation{Pair: route.Pair, Host: route.To}})
+		plan, err = r.ProposeRelocation(ctx, request)
 		if err != nil || len(plan.Moves) == 0 {
 			return err
 		}
@@ -170,6 +179,16 @@ func (r *Runner) Relocate(ctx context.Context, route planner.Route, currentHost 
 		return err
 	}
 	return exit.New(exit.Failed, fmt.Sprintf("%s did not get a replica on %s; %s", route.Guest, route.To, v.Run.Moves[0].Detail), "")
+}
+
+// ProposeRelocation returns the leader's plan for moving one replica.
+func (r *Runner) ProposeRelocation(ctx context.Context, request wire.Relocation) (ft.Plan, error) {
+	plan, err := r.Propose(ctx, wire.PlanRequest{Relocate: &request})
+	if ft.UnknownField(err) != "replica_only" {
+		return plan, err
+	}
+	request.ReplicaOnly = false // An older leader rejects the key.
+	return r.Propose(ctx, wire.PlanRequest{Relocate: &request})
 }
 
 // switchBetween switches a guest over from one host to another, once the status shows it on from with a replica on to.

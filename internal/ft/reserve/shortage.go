@@ -20,6 +20,9 @@ type Shortage struct {
 
 // Reason describes the shortage in a clause that has no colon.
 func (s Shortage) Reason() string {
+	if s.Missing.MemoryMiB == 0 { // A failover starts the guest all the same.
+		return fmt.Sprintf("it would start, but %s would be %v short after the loss of %s", s.Host, s.Missing, s.Domain)
+	}
 	return fmt.Sprintf("%s would be %v short to start it after the loss of %s", s.Host, s.Missing, s.Domain)
 }
 

@@ -62,6 +62,8 @@ type ProtectSpec struct {
 type Relocation struct {
 	Pair string    `json:"pair"`
 	Host ft.HostID `json:"host"`
+	// ReplicaOnly is true if no switchover is to follow. A leader before version 0.7 rejects this key.
+	ReplicaOnly bool `json:"replica_only,omitempty"`
 }
 
 // MigrateSpec asks for the live migration of a guest that is not in a pair, so that it can be protected afterwards. See

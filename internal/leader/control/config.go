@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/reserve"
 	"ftagent/internal/ft/wire"
 )
 
@@ -139,6 +140,8 @@ func (l *Controller) changeWarnings(before, after *config.Config) (all []string)
 		text  string
 	}{
 		{unlabelled, "no replica is moved to a host that is missing a label of policy.separation"},
+		{unlabelled, "protected guests keep their replicas, but their placement is unknown if a copy is on such a host"},
+		{l.overbookedBy(before.Policy.Reserve, after.Policy.Reserve), "hosts that cannot reserve for all of their replicas take no new one, so a drain or a rebuild may fail"},
 		{older, "an older agent keeps using the settings in its own ftagent.toml"},
 	} {
 		if len(problem.hosts) > 0 {
@@ -147,6 +150,22 @@ func (l *Controller) changeWarnings(before, after *config.Config) (all []string)
 		}
 	}
 	return all
+}
+
+// overbookedBy returns the hosts that would have less capacity than they must reserve after a change to ft.ReserveEachReplica.
+func (l *Controller) overbookedBy(before, after ft.ReserveMode) (hosts []string) {
+	if after == before || after != ft.ReserveEachReplica {
+		return nil
+	}
+	snapshot := l.View().Snapshot
+	snapshot.Policy.Reserve = after
+	reserves := reserve.Of(snapshot)
+	for i := range reserves.Hosts {
+		if free := reserves.Hosts[i].Usage().Free; free.MemoryMiB < 0 || free.CPU < 0 {
+			hosts = append(hosts, string(reserves.Hosts[i].Name()))
+		}
+	}
+	return hosts
 }
 
 // hasLabelsFor reports whether a host has all the labels by which a policy separates guests from their replicas.

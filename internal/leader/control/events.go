@@ -24,6 +24,9 @@ const presenceCheckInterval = 2 * time.Second
 // check builds the whole status, and a guest can wait for days.
 const quietCheckInterval = 30 * time.Second
 
+// shortageCheckInterval is how often the leader checks for changes in the hosts' shortages of capacity.
+const shortageCheckInterval = 4 * time.Second
+
 // powerEvents maps each power action that is recorded as an event to the words that describe it.
 var powerEvents = map[wire.PowerAction]string{
 	wire.PowerStart: "started", wire.PowerShutdown: "asked to shut down", wire.PowerDestroy: "switched off", wire.PowerReboot: "asked to reboot",
@@ -43,12 +46,14 @@ func (l *Controller) recordCommand(ctx context.Context, by string, event ft.Even
 	}
 }
 
-// watchPresence records an event whenever a host is lost or returns, and whenever an affected guest has recovered. It runs until
-// ctx ends, and acts only while this host leads.
+// watchPresence records an event whenever a host is lost or returns, and whenever an affected guest has recovered. It also
+// records shortages of capacity. It runs until ctx ends, and acts only while this host leads.
 func (l *Controller) watchPresence(ctx context.Context) error {
-	var recoveryChecked time.Time
+	var recoveryChecked, shortagesChecked time.Time
+	var shortages leader.ShortageLog
 	for clock.Sleep(ctx, presenceCheckInterval) == nil {
 		if !l.Leading() || !l.allVotersKeepEvents() {
+			shortages = leader.ShortageLog{}
 			continue
 		}
 		committed := l.Voter.Ledger()
@@ -56,6 +61,10 @@ func (l *Controller) watchPresence(ctx context.Context) error {
 		if len(events) == 0 && (hasRecentEvent(&committed) || time.Since(recoveryChecked) >= quietCheckInterval) {
 			recoveryChecked = time.Now()
 			events = l.recoveryEvents(&committed)
+		}
+		if time.Since(shortagesChecked) >= shortageCheckInterval {
+			shortagesChecked = time.Now()
+			events = append(events, shortages.Events(new(l.View()))...)
 		}
 		if len(events) == 0 {
 			continue
