@@ -146,6 +146,17 @@ func (d *decision) lastCompleteReplica(pair string) ft.HostID {
 	return complete.host.Host
 }
 
+// mayHaveJustStarted reports whether the replica of a guest that seems to be off was outdated so recently that a start may be the
+// cause. A start outdates the replica before the host reports that the guest runs. A plan made in between would spare that replica
+// (see lastCompleteReplica), and copy the whole guest to another host.
+func (d *decision) mayHaveJustStarted(pair string) bool {
+	if d.lastCompleteReplica(pair) == "" {
+		return false
+	}
+	outdatedAt := d.state.Ledger.FailoverRecord(pair).OutdatedAt(d.assess(pair).newestOutdated().generation())
+	return d.ago(outdatedAt).Abs() < reportLagMax
+}
+
 // overwriteRefusalText explains why the leader does not copy a guest to the host of its last complete replica.
 func overwriteRefusalText(guest string, host ft.HostID) string {
 	return fmt.Sprintf("a copy to %[2]s would overwrite its last complete replica; ftctl protect %[1]s --to %[2]s allows that", text.Shell(guest), host)

@@ -63,21 +63,12 @@ type RepairState struct {
 	// sync.
 	Newest ft.HostID
 	Joined time.Time
-
-	// WasOff is true if the guest was shut off when the state was last updated.
-	WasOff bool
 }
 
 // nextRepairState returns the updated repair state of a guest, and false if the state can be discarded.
 func (d *decision) nextRepairState(pairView *ft.PairView) (RepairState, bool) {
 	repair, known := d.state.Repairs[pairView.Pair]
 	p := d.pairNow(pairView.Pair)
-	// A start outdates the guest's replicas. That is not the loss of a new replica, which would make the leader avoid its host and
-	// copy the guest to another one.
-	if repair.WasOff && p.Runs() {
-		repair, known = RepairState{}, false
-	}
-	repair.WasOff = p.Off != nil
 	request := d.openRequest(pairView.Pair)
 	isRequested := request.Open() && d.canAddSecondary(pairView)
 	repair.NeedsSecondary = isRequested || d.lacksSecondary(pairView) && d.shouldReplaceSecondary(pairView)

@@ -148,6 +148,8 @@ func (d *decision) repairWaitReason(pair string, repair RepairState, holdReason 
 		return fmt.Sprintf("resyncing to %s next", repair.ResyncsTo), time.Time{}
 	case d.inRun(pair):
 		return cmp.Or(holdReason, "it gets a "+phrase.Secondary(p.Mechanism)+" in plan "+d.run.Plan.ID), time.Time{}
+	case d.mayHaveJustStarted(pair):
+		return "its replica has just been outdated, and its host has not reported why", time.Time{}
 	case voterFreezingSet(d.view, p) != "":
 		return tooOldForSetsText(voterFreezingSet(d.view, p)), time.Time{}
 	case p.Secondary != nil && metadata.Uncompared:

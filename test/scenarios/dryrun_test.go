@@ -39,6 +39,8 @@ guest g3 host-c
 ftctl protect g1 --to host-c --replicas 2
 ftctl protect g2
 ftctl protect g3 --to host-a
+ftctl stop --all --wait 40s
+ftctl start --all
 ftctl stop g2 --wait 40s
 ftctl drain host-a --primaries
 ftctl drain host-a --abort
@@ -131,7 +133,8 @@ func compareRuns(t *testing.T, list List) {
 
 // compare runs a command as a dry run and then for real, and checks the prediction.
 func (p *player) compare(args Step) {
-	if !p.truthful(args) {
+	// The player would run the dry run of standalone on another host than the real command.
+	if !p.truthful(args) || args[0] == "standalone" {
 		return
 	}
 	p.until(noticedWithin, func() bool { return len(p.status().Guests) >= len(p.guests) })
@@ -177,8 +180,10 @@ func (p *player) placement() map[string]string {
 	return all
 }
 
+// lastEvent returns the newest event, other than a change of status. The leader records those with a delay.
 func (p *player) lastEvent() string {
-	lines := strings.Split(strings.TrimSpace(p.query("events", "-o", "json").Stdout), "\n")
+	events := p.query("events", "-o", "json", "--kind", "operator", "--kind", "plan", "--kind", "move", "--kind", "failover")
+	lines := strings.Split(strings.TrimSpace(events.Stdout), "\n")
 	return lines[len(lines)-1]
 }
 
