@@ -144,3 +144,21 @@ guests: [{name: web-a, state: absent}]
 	o.awaitGuest("web-b", "its loss", func(g *ft.GuestStatus) bool { return g.State == ft.ServiceDown })
 	o.wantsExport(got)
 }
+
+func TestApplyWhenAReplicaHasNoHost(t *testing.T) {
+	t.Parallel()
+	o := newOwnerWho(t, func(*owner) {})
+	o.await("a leader", settled)
+	empty := o.export()
+	const inOneRack = "guests:\n- {name: web-c}\n- {name: web-a, allowed_hosts: [rack=fd1]}\n"
+	o.applies(inOneRack, "--yes", 5, `(?s)stdin:3: .*nothing was changed`)
+	o.wantsExport(empty)
+
+	// The dry run cannot tell whether another policy helps, so the command tries. A failure does not affect the other guest.
+	o.applies(inOneRack+"settings: {policy.weights.cpu: 0.5}", "--yes", 1, `(?s)line 3 fails unless .*stdin:3: .*the other changes were made`)
+	if got := o.export(); !strings.Contains(got, "name: web-c") || strings.Contains(got, "web-a") {
+		t.Errorf("after the failure:\n%s", got)
+	}
+	o.applies(inOneRack+"settings: {policy.separation: host}", "--yes", 0, `2 changes made`)
+	o.wants("status web-a", `\nreplica +host-b`)
+}
