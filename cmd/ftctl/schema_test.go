@@ -39,7 +39,7 @@ var validatedElsewhere = []string{
 	"start", "suspend-mirror", "voters-add",
 }
 
-// validateResults validates the results in a directory. If all scripts have run, every command must have at least one.
+// validateResults validates the results in a directory. If all scripts have passed, every command must have at least one.
 func validateResults(t *testing.T, dir string) {
 	schema := schematest.Load(t, "../..")
 	files, err := os.ReadDir(dir)
@@ -59,7 +59,7 @@ func validateResults(t *testing.T, dir string) {
 			t.Error(err)
 		}
 	}
-	if strings.Contains(flag.Lookup("test.run").Value.String(), "/") {
+	if t.Failed() || strings.Contains(flag.Lookup("test.run").Value.String(), "/") {
 		return
 	}
 	for _, command := range schema.Commands {

@@ -104,6 +104,8 @@ func TestProblemsNameTheirLines(t *testing.T) {
 		{"guests:\n  - name: web\n\treplicas: 2", "3: not valid YAML"},
 		{"rules:\n  - pattern: a\n  - pattern: *-ci\n  - pattern: b", "3: not valid YAML (unknown anchor '-ci' referenced) put the pattern in quotes"},
 		{"guests:\n  - name: web\n  - name: M\xfcller\n", "3: not valid YAML"},
+		{"version:\u00a01\nguests: []", "2: not valid YAML (mapping values are not allowed in this context) replace the no-break space on line 1"},
+		{"```yaml\nguests: []\n```", "1: not valid YAML (found character that cannot start any token) remove the lines with backquotes"},
 		{"guests: []\nguests: []", `2: "guests" is already on line 1`},
 		{"guests:\n- name: web\n  replica: 2", `3: "replica" is not a key of a guest; did you mean replicas?`},
 		{"guests:\n- name: web\n  replicas: 0\n  state: gone", `3: replicas must be a whole number from 1 to 3, but is "0" | 4: state must be present or absent`},

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"sort"
@@ -59,6 +60,8 @@ var libraryPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
 // unquotedPattern matches a value that begins with a character of a pattern that YAML reserves.
 var unquotedPattern = regexp.MustCompile(`pattern: *[*[]`)
 
+const noBreakSpace = "\u00a0"
+
 // syntaxProblem describes a syntax error. The library names no line for some errors, and the beginning of the enclosing block for
 // others. The faulty line is therefore found as the last line of the shortest beginning of the file that has the same error.
 func syntaxProblem(source string, syntaxErr error) Problem {
@@ -71,10 +74,15 @@ func syntaxProblem(source string, syntaxErr error) Problem {
 	switch line := lines[i]; {
 	case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
 		problem.Hint = "indent with spaces instead of tabs"
+	case strings.HasPrefix(line, "```"):
+		problem.Hint = "remove the lines with backquotes, which belong to Markdown"
 	case unquotedPattern.MatchString(line):
 		problem.Hint = "put the pattern in quotes"
 	case strings.ToValidUTF8(line, "") != line, strings.Contains(line, "\x00"):
 		problem.Hint = "save the file as UTF-8"
+	case strings.Contains(source, noBreakSpace): // It looks like a space, and its effect can be an error on a later line.
+		before, _, _ := strings.Cut(source, noBreakSpace)
+		problem.Hint = fmt.Sprintf("replace the no-break space on line %d with an ordinary space", strings.Count(before, "\n")+1)
 	}
 	return problem
 }
