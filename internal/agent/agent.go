@@ -326,7 +326,7 @@ func (a *Agent) buildServer() (err error) {
 	c := a.cfg.API
 	a.automation = automation.New(a.lead, a.component("automation"))
 	a.server, err = api.NewServer(api.ServerOptions{
-		Host: a.Host, Backend: newBackend(a), Published: a.automation, Metrics: a.metrics.Text, Audit: a.recordAudit, Rewrite: peer.Rewrite,
+		Host: a.Host, Backend: a.automation.Backend(newBackend(a)), Published: a.automation, Metrics: a.metrics.Text, Audit: a.recordAudit, Rewrite: peer.Rewrite,
 		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Waiting: a.blockedGuestsMessage, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
 	})
 	if err != nil {

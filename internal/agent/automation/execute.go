@@ -50,17 +50,20 @@ func (s *Service) Run(ctx context.Context) error {
 
 // update cancels the executions that must not continue, and starts those whose turn has come.
 func (s *scheduler) update(ctx context.Context) {
+	// Forget the finished executions before reading the tasks. In the other order, a task that ends in between would start again.
+	for id, e := range s.executions {
+		select {
+		case <-e.done:
+			delete(s.executions, id)
+		default:
+		}
+	}
 	term := s.ledger.Term()
 	tasks, _ := s.ledger.Tasks() // A host that does not lead has no tasks to execute.
 	running := slices.DeleteFunc(slices.Clone(tasks), func(t ledger.Task) bool { return !t.Running() })
 	for id, e := range s.executions {
 		if e.term != term || !slices.ContainsFunc(running, func(t ledger.Task) bool { return t.ID == id }) {
 			e.cancel()
-		}
-		select {
-		case <-e.done:
-			delete(s.executions, id)
-		default:
 		}
 	}
 	for _, task := range running {
@@ -88,7 +91,7 @@ func (s *scheduler) mayStart(task ledger.Task) bool {
 }
 
 func (s *scheduler) start(ctx context.Context, task ledger.Task, term ft.Term) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(asTaskStep(ctx))
 	e := execution{task: task, term: term, cancel: cancel, done: make(chan struct{})}
 	s.executions[task.ID] = e
 	s.goroutines.Go(func() {
