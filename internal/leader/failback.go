@@ -125,6 +125,8 @@ func (q *failbackQueue) advance(record ft.FailoverRecord, progress *FailbackProg
 		return failbackIsObsolete("auto.failback was turned off")
 	case q.view.ProtectedPair(record.Pair) == nil:
 		return failbackIsStuck("no host reports it")
+	case request.Auto && record.FailedOn == request.To:
+		return failbackFails(q.whyNeverAutomatic(record))
 	}
 	held := q.whyFailbackIsHeld(request)
 	if record.Host != request.To && held == "" {

@@ -8,16 +8,24 @@ import "time"
 // isSafeToDelete reports whether a stale copy is known to hold no acknowledged write that its guest is missing, and no snapshot.
 // A copy on a failed disk is never safe, because that copy keeps the guest's replicas off the disk until it is repaired.
 func (d *decision) isSafeToDelete(s staleCopy, outcome disposal) bool {
-	if outcome.isDueForRemoval() || outcome == awaitExpiry || outcome == awaitFailback {
+	if outcome.isDueForRemoval() {
 		return true
 	}
-	if s.metadata().LocalDiskFailure != "" {
+	if s.metadata().LocalDiskFailure != "" || d.guestMayHaveLostDisks(s) {
 		return false
 	}
 	if outcome == awaitReplacement {
 		return isReporting(d.ownerships().currentPrimary(s.ownership).host) // otherwise this may be the last copy
 	}
-	return outcome == keepRedundant
+	return outcome == keepRedundant || outcome == awaitExpiry || outcome == awaitFailback
+}
+
+// guestMayHaveLostDisks reports whether the disk or the start of a stale copy's guest has failed. The stale copy may then be the
+// last one that can be read.
+func (d *decision) guestMayHaveLostDisks(s staleCopy) bool {
+	primary := d.ownerships().currentPrimary(s.ownership)
+	hasFailed := primary.metadata().LocalDiskFailure != "" || primary.guest.StartFailure != nil
+	return hasFailed || d.state.Ledger.FailoverRecord(s.ownership.Pair).Diskless
 }
 
 // disposalOfRedundant decides what happens to the copy that a guest left behind in a clean failover.

@@ -1,0 +1,22 @@
+package leader
+
+import (
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+// The request is still open if the guest fails on its preferred host before it is protected there.
+func TestAnOpenAutomaticFailbackEndsWhenTheGuestHasFailedOnItsHost(t *testing.T) {
+	w := twoReplicas(t)
+	d := outsideStep(&w.ledger, new(w.view()))
+	d.state.Settings.Auto.Failback = 1
+	record := w.ledger.FailoverRecord("web")
+	record.Hosts.Preferred, record.FailedOn = "host-d", "host-d"
+	record.Failback = ft.Failback{State: ft.FailbackOpen, To: "host-d", Auto: true}
+	got := d.newFailbackQueue().advance(record, &FailbackProgress{})
+	if got.end != ft.FailbackFailed || !strings.Contains(got.detail, "has failed on host-d") {
+		t.Errorf("got %+v, want the failback to fail", got)
+	}
+}
