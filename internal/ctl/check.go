@@ -48,6 +48,7 @@ the state and the performance data, and further lines list the problems. The exi
 
 The state is CRITICAL if a protected guest is down, has no replica or is in conflict; if a group has
 fewer running members than it must keep; if there is a critical alarm; or if there is no leader.
+A guest that is getting its first replica causes only a WARNING.
 
 The state is WARNING in these cases:
 

@@ -37,6 +37,8 @@ type HostUsage struct {
 	// The fault domain whose loss would start the most memory on the host, such as `rack r1`. Omitted if no failure would start
 	// a guest there.
 	WorstDomain string `json:"worst_domain,omitempty"`
+	// The storage, in GiB, that is kept for the growth of thin disks. It is not part of the host's `free`. Omitted if there is none.
+	ReservedDiskGiB int64 `json:"reserved_disk_gib,omitempty"`
 }
 
 // Unreserved returns the resources of a host that are neither used nor reserved. Its memory and vCPUs may be negative.
@@ -50,6 +52,20 @@ func (h *HostStatus) Unreserved() Resources {
 // UsedMiB returns the memory that is in use on a host, including huge pages. It requires Usage.
 func (h *HostStatus) UsedMiB() int64 {
 	return h.Usage.Used.MemoryMiB + h.Capacity.HugeMiB - h.Free.HugeMiB
+}
+
+// CountDiskReserve sets Usage.ReservedDiskGiB from the guests and replicas that the host has reported.
+func (h *HostStatus) CountDiskReserve(guests []Guest) {
+	if h.Usage == nil {
+		return
+	}
+	var reserved int64
+	for i := range guests {
+		if guests[i].State.Active() {
+			reserved += guests[i].ReserveGiB()
+		}
+	}
+	h.Usage.ReservedDiskGiB = max(0, min(reserved, h.Capacity.DiskGiB-h.Free.DiskGiB))
 }
 
 // ReplicaShortage says that the host of a replica would not have the capacity to start the guest.

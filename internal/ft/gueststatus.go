@@ -48,6 +48,8 @@ type GuestStatus struct {
 	// Rule is the progress of the standing rule that matches the guest. Omitted if no rule matches, or if the guest has already
 	// had a replica.
 	Rule *RuleProgress `json:"rule,omitempty"`
+	// FirstCopy is true while the first replica of a newly protected guest is being created. The guest has lost no protection.
+	FirstCopy bool `json:"first_copy,omitempty"`
 	// SwitchingTo is the destination of a switchover, until both hosts have reported their new roles. Omitted if there is no
 	// switchover or its replication is not healthy.
 	SwitchingTo HostID `json:"switching_to,omitempty"`

@@ -11,6 +11,10 @@ type HostFacts struct {
 	// The URI at which other hosts reach the host's libvirt, without parameters. Omitted if it is `qemu+tls://HOST/system` or
 	// unknown.
 	Libvirt string `json:"libvirt,omitempty"`
+	// The version of the host's agent. Omitted if the host has not reported to this leader.
+	AgentVersion string `json:"agent_version,omitempty"`
+	// The versions of libvirt and QEMU on the host, such as `libvirt 9.0.0, QEMU 7.2.22`. Omitted if unknown.
+	HypervisorVersion string `json:"hypervisor_version,omitempty"`
 }
 
 // DriverNone is the driver of a witness: a host without libvirt, which votes and has no guests.

@@ -75,6 +75,8 @@ type Observation struct {
 	Unable ft.Unable      // Unable lists the kinds of protection that this host cannot run, according to the hypervisor's latest answer.
 	CPU    ft.CPUFeatures // from the hypervisor's latest answer
 	Pools  []ft.PoolUse
+	// HypervisorVersion names the versions of libvirt and QEMU. It is empty until the hypervisor has answered.
+	HypervisorVersion string
 }
 
 // Filling returns the warnings of all storage pools that are running out of free space.
@@ -125,6 +127,7 @@ func (h *Observer) Observe(ctx context.Context) (Observation, error) {
 		}
 	}
 	ob := Observation{Guests: slices.Clone(h.guests), GuestsKnown: h.guestsKnown, Detail: detail, CPU: h.facts.CPU, Unable: h.facts.Unable}
+	ob.HypervisorVersion = h.facts.Hypervisor
 	ob.Capacity.CPU, ob.Free.CPU = h.cpu(used.CPU)
 	h.memory(used, &ob.Capacity, &ob.Free)
 	if mib, known := h.SpareMemory(); known {

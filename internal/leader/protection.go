@@ -19,6 +19,7 @@ func (c *statusBuilder) findProtection() {
 	guest.Since = c.protection.Since
 	guest.IfLost = c.status.IfLost(c.hosts, pair, func(h ft.HostID) bool { return h == guest.Host })
 	guest.Sync = c.syncProgress()
+	guest.FirstCopy = c.isGettingFirstCopy()
 	if !c.protection.NextAttempt.IsZero() && !c.status.Paused() {
 		guest.Recovery, guest.Until = ft.RecoveryResync, c.protection.NextAttempt
 	}
@@ -46,6 +47,32 @@ func (c *statusBuilder) findProtection() {
 		c.setLevelByTakeover()
 	}
 	c.judgeCapacity()
+}
+
+// firstRequestWait is how long after the start of a guest's protection the request for its first replica may still arrive.
+const firstRequestWait = time.Minute
+
+// isGettingFirstCopy reports whether a guest has had no secondary since its protection began, and one is being created. It
+// returns false once the leader has given up, because the guest then needs an operator.
+func (c *statusBuilder) isGettingFirstCopy() bool {
+	name := c.pairStatus.Name
+	view := c.views[name]
+	if view == nil || c.pairStatus.Status == ft.PairConflict {
+		return false
+	}
+	lastKnown := c.assessment.record.LastKnown
+	secondaryIsRecorded := lastKnown.Generation > max(lastKnown.BeganGeneration, lastKnown.EndedGeneration)
+	if secondaryIsRecorded || hadSecondarySince(lastKnown, view) {
+		return false
+	}
+	clusterState := &c.decision.state.Ledger
+	request := clusterState.Request(name)
+	if request.Open() || c.orders[name] != nil {
+		return true
+	}
+	stored, _ := clusterState.StoredGuest(view.UUID)
+	awaitsRequest := request.At.Before(stored.Spec.Since)
+	return awaitsRequest && c.decision.now.Sub(stored.Spec.Since).Abs() < firstRequestWait
 }
 
 // reportLagMax is how long the reports of a guest's host and its replica's host may disagree about a change, such as the

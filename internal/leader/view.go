@@ -310,6 +310,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.ReportVersion = r.Report.Availability.ReportVersion
 		hv.Age = now.Sub(r.At)
 		hv.HostFacts = r.Report.HostFacts
+		hv.AgentVersion = r.Report.Version // Older agents report their version only in this field.
 		hv.ResetAfter = r.Report.ResetAfter
 		hv.HighestTerm = r.Report.HighestTerm
 		hv.Guests = r.Report.Guests

@@ -55,6 +55,7 @@ groups:
           max by (cluster, pair) (ftagent_pair_status{status="unprotected"}) == 1
           unless on (cluster, pair) max by (cluster, pair) (ftagent_pair_suspended) == 1
           unless on (cluster, pair) ftagent_pair_off == 1
+          unless on (cluster, pair) ftagent_first_copy == 1
           unless on (cluster, pair) ftagent_rule_first_copy == 1
         for: 5m
         keep_firing_for: 2m
@@ -97,12 +98,12 @@ groups:
           description: Run ftctl status {{ $labels.pair }} to see which hosts have the guest's data.
 
       - alert: FtagentFirstCopyLasts
-        expr: max by (cluster, pair) (ftagent_rule_first_copy) == 1
+        expr: max by (cluster, pair) (ftagent_first_copy or ftagent_rule_first_copy) == 1
         for: 6h
         keep_firing_for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Guest {{ $labels.pair }} matches a standing rule but does not have its first replica yet
+          summary: Guest {{ $labels.pair }} does not have its first replica yet
           description: Run ftctl status {{ $labels.pair }} to see the progress of the initial copy.
 
       - alert: FtagentRuleCannotProtect

@@ -20,15 +20,14 @@ import (
 func (p *Page) guestCount(s *ft.Status) {
 	n := s.GuestCount
 	parts := []string{fmt.Sprintf("GUESTS %d", n.Guests)}
-	for _, x := range summary.StateCounts(n) {
-		// Partial is the reason why only protected guests were counted, and is empty if all were.
-		showZero := x.DisplayState == summary.Protected || x.DisplayState == summary.Unprotected && n.Partial == ""
+	for _, x := range summary.ShownCounts(n, s.Guests) {
 		if x.N > 0 && isProtectionUnknown(s, x.DisplayState) {
 			parts = append(parts, fmt.Sprintf("%s %d", strings.ToUpper(withStandby), x.N))
-		} else if x.N > 0 || showZero {
+		} else {
 			parts = append(parts, p.paint(styleIfAny(displayStyle(x.DisplayState, n.Warn), x.N), fmt.Sprintf("%s %d", strings.ToUpper(string(x.DisplayState)), x.N)))
 		}
 	}
+	// Partial is the reason why only protected guests were counted, and is empty if all were.
 	if n.Partial != "" && n.Unprotected == 0 {
 		parts = append(parts, "(unprotected guests not counted)")
 	}

@@ -403,8 +403,12 @@ func Troubles(s ft.Status) []string {
 			add(incident.Severity == ft.SeverityCritical, line)
 		}
 	}
+	syncing := map[string]*ft.GuestStatus{} // by pair
 	for i := range s.Guests {
 		g := &s.Guests[i]
+		if summary.DisplayStateOf(g) == summary.Syncing {
+			syncing[g.Pair] = g
+		}
 		// Guests that were deliberately paused or shut off are not reported.
 		covered[g.Pair] = covered[g.Pair] || g.State.Rests()
 		// The guest has fewer replicas in sync than requested.
@@ -427,6 +431,9 @@ func Troubles(s ft.Status) []string {
 			add(false, fmt.Sprintf("%s is not protected now: %v", p.Called(), p.Protection.Suspended))
 		case p.Exposed():
 			add(false, fmt.Sprintf("%s is not protected now: %s", p.Called(), p.Protection.Reason))
+		case p.Status == ft.PairUnprotected && syncing[p.Name] != nil:
+			g := syncing[p.Name]
+			add(summary.CriticalPair(g, &p), fmt.Sprintf("%s %s: %s", p.Called(), summary.PairState(g, &p), p.Reason))
 		case p.Status != ft.PairCompliant || p.Reason != "":
 			add(p.Critical(), fmt.Sprintf("%s %v: %s", p.Called(), p.Status, p.Reason))
 		}

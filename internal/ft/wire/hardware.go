@@ -6,6 +6,9 @@ type GuestHardware struct {
 	MemoryMiB  int64            `json:"memory_mib"`           // the memory in MiB
 	Disks      []GuestDisk      `json:"disks,omitempty"`      // the writable disks
 	Interfaces []GuestInterface `json:"interfaces,omitempty"` // the network interfaces
+	// WrittenBytes is how much the guest has written to its disks since its QEMU process started. Omitted if the guest has no
+	// process, or if libvirt does not say.
+	WrittenBytes *uint64 `json:"written_bytes,omitempty"`
 	// OpenScreen is true if the guest's VNC or SPICE server listens on an address that other machines can reach.
 	OpenScreen bool `json:"open_screen,omitempty"`
 }

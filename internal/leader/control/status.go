@@ -62,6 +62,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 		if hv := v.Host(status.Hosts[i].Name); hv != nil {
 			status.Hosts[i].Detail = hv.Detail
 			status.Hosts[i].HostFacts = hv.HostFacts
+			status.Hosts[i].CountDiskReserve(hv.Guests)
 		}
 		if after := state.Settings.StartsAfter(&v, status.Hosts[i].Name); after > state.Settings.Failover.PromoteAfter {
 			status.Hosts[i].StartsAfterS = after.Seconds()

@@ -19,6 +19,8 @@ import (
 const (
 	// addressesTimeout limits the wait for each source of a guest's IP addresses, because a user is waiting for the result.
 	addressesTimeout = time.Second
+	// writesTimeout limits the wait for a guest's write counters, for the same reason.
+	writesTimeout = time.Second
 	// addressesMax limits the number of addresses per interface, because the guest controls how many it reports.
 	addressesMax = 8
 )
@@ -47,6 +49,9 @@ func (c *Client) GuestHardware(ctx context.Context, uuid string) (wire.GuestHard
 			h.Interfaces = append(h.Interfaces, wire.GuestInterface{MAC: nic.MAC.Address, Network: connectedTo(nic.Source)})
 		}
 	}
+	if g.State.HasProcess() {
+		h.WrittenBytes = c.writtenBytes(ctx, uuid)
+	}
 	if g.State != ft.GuestRunning || len(h.Interfaces) == 0 {
 		return h, nil
 	}
@@ -57,6 +62,35 @@ func (c *Client) GuestHardware(ctx context.Context, uuid string) (wire.GuestHard
 	table, _ := os.ReadFile("/proc/net/arp") // libvirt 9 cannot read the ARP table of a recent kernel.
 	addAddresses(h.Interfaces, parseARP(string(table)))
 	return h, nil
+}
+
+// writtenBytes returns how much a guest has written to its disks, or nil if libvirt does not say, as while the guest is busy.
+func (c *Client) writtenBytes(ctx context.Context, uuid string) *uint64 {
+	var records []libvirt.DomainStatsRecord
+	err := c.onGuest(ctx, uuid, "disk writes of guest", writesTimeout, func(lv link, dom libvirt.Domain) (err error) {
+		records, err = lv.ConnectGetAllDomainStats([]libvirt.Domain{dom}, uint32(libvirt.DomainStatsBlock), uint32(libvirt.ConnectGetAllDomainsStatsNowait))
+		return err
+	})
+	if err != nil || len(records) != 1 {
+		return nil
+	}
+	return sumOfWrites(records[0].Params)
+}
+
+// sumOfWrites adds up the bytes written to all disks. It returns nil if no disk has this counter.
+func sumOfWrites(ps params) *uint64 {
+	var sum uint64
+	found := false
+	for _, p := range ps {
+		if strings.HasPrefix(p.Field, libvirt.DomainStatsBlockPrefix) && strings.HasSuffix(p.Field, libvirt.DomainStatsBlockSuffixWrBytes) {
+			sum += ps.number(p.Field)
+			found = true
+		}
+	}
+	if !found {
+		return nil
+	}
+	return &sum
 }
 
 // addressesFromAgent asks the guest agent for the guest's IP addresses, and returns them by MAC address. libvirt's own call for

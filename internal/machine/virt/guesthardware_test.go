@@ -26,3 +26,14 @@ func TestAGuestsOwnAddressesComeFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestTheWritesOfAllDisksAreAdded(t *testing.T) {
+	busy := params{numberParam("block.count", 2), numberParam("block.0.capacity", 1<<30)}
+	if got := sumOfWrites(busy); got != nil {
+		t.Errorf("got %d without a counter, want nil", *got)
+	}
+	counted := append(busy, numberParam("block.0.wr.bytes", 4096), numberParam("block.0.rd.bytes", 7), numberParam("block.1.wr.bytes", 512))
+	if got := sumOfWrites(counted); got == nil || *got != 4608 {
+		t.Errorf("got %v, want 4608", got)
+	}
+}

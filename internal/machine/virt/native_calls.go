@@ -135,6 +135,9 @@ func statsParams(s lib.DomainStats) (ps params) {
 			numberParam(prefix+libvirt.DomainStatsBlockSuffixAllocation, b.Allocation),
 			numberParam(prefix+libvirt.DomainStatsBlockSuffixPhysical, b.Physical),
 			numberParam(prefix+libvirt.DomainStatsBlockSuffixCapacity, b.Capacity))
+		if b.WrBytesSet {
+			ps = append(ps, numberParam(prefix+libvirt.DomainStatsBlockSuffixWrBytes, b.WrBytes))
+		}
 	}
 	return ps
 }

@@ -275,10 +275,19 @@ var table = []metric{
 		ofCluster: ofStopped(summary.CopiesWanted),
 	},
 	{
-		name: "ftagent_rule_first_copy", labels: []string{"pair"},
-		help: "1 while a standing rule creates the first replica of the pair's guest. The guest has lost no protection, so this needs no critical alert.",
+		name: "ftagent_first_copy", labels: []string{"pair"},
+		help: "1 while the first replica of the pair's guest is being created. The guest has lost no protection, so this needs no critical alert.",
 		ofCluster: func(c *Cluster, put put) {
 			for _, g := range summary.Where(&c.Status, summary.FirstCopy) {
+				put(1, g.Pair)
+			}
+		},
+	},
+	{
+		name: "ftagent_rule_first_copy", labels: []string{"pair"},
+		help: "1 while a standing rule creates the first replica of the pair's guest.",
+		ofCluster: func(c *Cluster, put put) {
+			for _, g := range summary.Where(&c.Status, summary.FirstCopyByRule) {
 				put(1, g.Pair)
 			}
 		},

@@ -134,16 +134,25 @@ func ofPair(g *ft.GuestStatus, p *ft.PairStatus) (c ft.Condition, hasProblem boo
 	case p.Exposed():
 		keySuffix = p.Protection.State.String()
 	case p.Status != ft.PairCompliant:
-		state = p.Status.String()
+		state = PairState(g, p)
 		why = phrase.ByKind(p.Mechanism, cmp.Or(g.Reason, p.Reason), p.Reason)
 		keySuffix = joined(p.Status.String(), "-", p.Lost.String())
 	}
 	c.Key = key(ft.ConditionPair, p.Name, keySuffix)
 	c.Text = joined(name+" is "+state, ": ", why)
-	if p.Critical() && !FirstCopy(g) {
+	if CriticalPair(g, p) {
 		c.Severity = ft.SeverityCritical
 	}
 	return c, true
+}
+
+// PairState returns the word for a pair that is not compliant. A pair's status "unprotected" or "unknown" is also the name of a
+// counter of guests, with another meaning. These two are replaced by the display state under which the guest is counted.
+func PairState(g *ft.GuestStatus, p *ft.PairStatus) string {
+	if p.Status == ft.PairUnprotected || p.Status == ft.PairUnknown {
+		return string(DisplayStateOf(g))
+	}
+	return p.Status.String()
 }
 
 // ofGroups returns a condition for each group that is not compliant.

@@ -106,9 +106,8 @@ func Incidents(s *ft.Status) []Incident {
 		}
 		n, caused := incidentOfHost[g.Cause]
 		p := pairs[g.Pair]
-		pairCritical := p != nil && p.Critical()
 		switch {
-		case caused && (Critical(g) || pairCritical):
+		case caused && (Critical(g) || CriticalPair(g, p)):
 			all[n].Severity = ft.SeverityCritical
 			all[n].addGuest(g)
 		case caused:

@@ -18,9 +18,8 @@ func AtStage(s *ft.Status, stage ft.RuleStage) []*ft.GuestStatus {
 	return Where(s, func(g *ft.GuestStatus) bool { return StageOf(g) == stage })
 }
 
-// FirstCopy reports whether a standing rule is creating the first replica of a guest. The guest has lost no protection, so this
-// raises no critical alert.
-func FirstCopy(g *ft.GuestStatus) bool { return StageOf(g) == ft.RuleCopying }
+// FirstCopyByRule reports whether a standing rule is creating the first replica of a guest.
+func FirstCopyByRule(g *ft.GuestStatus) bool { return StageOf(g) == ft.RuleCopying }
 
 // refusedByRules returns a warning for each guest that matches a rule and cannot be protected.
 func refusedByRules(s *ft.Status) (all []ft.Condition) {

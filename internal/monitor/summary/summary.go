@@ -16,7 +16,8 @@ import (
 // counted.
 func Fill(s *ft.Status, guests []ft.GuestStatus, unheard []ft.UnheardHost) {
 	s.Guests = guests
-	s.GuestCount = &ft.GuestCount{Guests: len(guests), Unheard: unheard}
+	s.GuestCount = Count(guests)
+	s.GuestCount.Unheard = unheard
 	pairs := s.PairsByName()
 	named := make(map[string]int, len(s.Guests)) // the number of guests with each name
 	for i := range s.Guests {
@@ -27,7 +28,6 @@ func Fill(s *ft.Status, guests []ft.GuestStatus, unheard []ft.UnheardHost) {
 		if g.Help == (ft.Command{}) {
 			g.Help = suggestedCommand(s, g, pairs[g.Pair], named[g.Name] == 1)
 		}
-		*counter(s.GuestCount, DisplayStateOf(g))++
 	}
 	for _, u := range unheard {
 		*counter(s.GuestCount, DisplayStateOf(&ft.GuestStatus{State: u.State})) += u.Guests
@@ -111,8 +111,44 @@ func StateCounts(n *ft.GuestCount) []StateCount {
 	return all
 }
 
+// ShownCounts returns the counters to display for some guests, the worst first. n holds their numbers. A zero is shown only for
+// protected guests, and for unprotected guests unless a guest that is down or unknown has no protection either. "0 unprotected"
+// would contradict the message about that guest.
+func ShownCounts(n *ft.GuestCount, guests []ft.GuestStatus) []StateCount {
+	isIncomplete := n.Partial != "" || countUnnamed(n.Unheard) > 0
+	isDownUnprotected := slices.ContainsFunc(guests, func(g ft.GuestStatus) bool {
+		return g.Protection == ft.ProtectionLevelNone && (g.State == ft.ServiceDown || g.State == ft.ServiceUnknown)
+	})
+	mayLackProtection := isIncomplete || isDownUnprotected
+	return slices.DeleteFunc(StateCounts(n), func(c StateCount) bool {
+		showsZero := c.DisplayState == Protected || c.DisplayState == Unprotected && !mayLackProtection
+		return c.N == 0 && !showsZero
+	})
+}
+
+// Count counts guests by display state.
+func Count(guests []ft.GuestStatus) *ft.GuestCount {
+	n := &ft.GuestCount{Guests: len(guests)}
+	for i := range guests {
+		*counter(n, DisplayStateOf(&guests[i]))++
+	}
+	return n
+}
+
 // Critical reports whether a guest is down although it should be protected.
 func Critical(g *ft.GuestStatus) bool { return g.State == ft.ServiceDown && g.Pair != "" }
+
+// FirstCopy reports whether the first replica of a guest is being created. The guest has lost no protection, so this raises no
+// critical alert.
+func FirstCopy(g *ft.GuestStatus) bool { return g.FirstCopy || FirstCopyByRule(g) }
+
+// CriticalPair reports whether the state of a guest's pair needs an operator immediately. p may be nil.
+func CriticalPair(g *ft.GuestStatus, p *ft.PairStatus) bool {
+	if p == nil || p.Status == ft.PairUnprotected && FirstCopy(g) {
+		return false
+	}
+	return p.Critical()
+}
 
 // AtRisk reports whether a guest is running, and ftagent would not restart it if its host failed now.
 func AtRisk(g *ft.GuestStatus) bool {

@@ -218,6 +218,8 @@ tests:
       - {series: 'ftagent_stopped_guest_copies_wanted{pair="vm-1"}', values: '2x40'}
       - {series: 'ftagent_pair_status{pair="vm-2",status="unprotected"}', values: '1x370'}
       - {series: 'ftagent_rule_first_copy{pair="vm-2"}', values: '1x370'}
+      - {series: 'ftagent_pair_status{pair="vm-3",status="unprotected"}', values: '1x40'}
+      - {series: 'ftagent_first_copy{pair="vm-3"}', values: '1x40'}
       - {series: 'ftagent_rule_guests{stage="refused"}', values: '1x40'}
     alert_rule_test:
       - eval_time: 31m
@@ -241,7 +243,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, pair: vm-2}
             exp_annotations:
-              summary: Guest vm-2 matches a standing rule but does not have its first replica yet
+              summary: Guest vm-2 does not have its first replica yet
               description: Run ftctl status vm-2 to see the progress of the initial copy.
 
   - name: a guest with some of its replicas
