@@ -35,7 +35,6 @@ type backend struct {
 }
 
 func newBackend(a *Agent) *backend {
-	hostRequests := &hostAPI{Cluster: a.Cluster, version: a.o.Version, hypervisor: a.o.Hypervisor, audit: a.audit, peers: a.peers}
 	collector := &checkup.Collector{
 		Cluster: a.Cluster, Settings: a.live, AgentVersion: a.o.Version, Root: a.info.root, Hypervisor: a.o.Hypervisor, Hook: a.hook, Peers: a.peers.Peers,
 		Promotions: a.promotions, Leave: a.moveCheck(), Watchdog: a.watchdog, Ports: a.probePorts, Labels: func() ft.Labels { return a.place.get().labels },
@@ -46,7 +45,11 @@ func newBackend(a *Agent) *backend {
 		collector.Relay = a.relay
 		collector.Silences = p.RequiredReplicas().Silences
 	}
-	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, a.guests.protection, moveAPI{a.executor, a.destination, a.guests}, a.keys, hostRequests, shutdownAPI{a.guests, a.peers}, detourAPI{a.Cluster, a.lead.API(), a.peers}, collector, newSelftestAPI(a), a.notify, archivesAPI{&a.reverseConns}}
+	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, a.guests.protection, moveAPI{a.executor, a.destination, a.guests}, a.keys, newHostAPI(a), shutdownAPI{a.guests, a.peers}, detourAPI{a.Cluster, a.lead.API(), a.peers}, collector, newSelftestAPI(a), a.notify, archivesAPI{&a.reverseConns}}
+}
+
+func newHostAPI(a *Agent) *hostAPI {
+	return &hostAPI{Cluster: a.Cluster, version: a.o.Version, hypervisor: a.o.Hypervisor, audit: a.audit, peers: a.peers}
 }
 
 // Version describes this agent.

@@ -46,7 +46,7 @@ func (a *Agent) showPage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o := webui.Options{Host: a.Host, Source: pageSource{a.Cluster, a.lead.API(), a.peers}, Token: token, Names: a.ownNames()}
+	o := webui.Options{Host: a.Host, Source: pageSource{a.Cluster, a.lead.API(), a.peers, newHostAPI(a)}, Token: token, Names: a.ownNames()}
 	if !a.cfg.Page.Local() {
 		o.TLS = a.keys.serverTLS.Clone()
 		ca, err := a.keys.store.Authorities()
@@ -85,9 +85,10 @@ type pageSource struct {
 	*membership.Cluster
 	lead  control.API
 	peers *peers
+	hosts *hostAPI
 }
 
-func (s pageSource) leader() (webui.Source, error) {
+func (s pageSource) leader() (webui.Leader, error) {
 	switch l := s.Leadership(); l.Leader {
 	case "":
 		return nil, errors.New("none is known")
@@ -138,4 +139,8 @@ func (s pageSource) Run(ctx context.Context, plan string) (wire.RunView, error) 
 		return wire.RunView{}, err
 	}
 	return from.Run(ctx, plan)
+}
+
+func (s pageSource) GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error) {
+	return s.hosts.GuestHardware(ctx, at, uuid)
 }

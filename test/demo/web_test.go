@@ -127,6 +127,32 @@ func TestBrowserActsOnAGuest(t *testing.T) {
 	ann.Examines("overview")
 }
 
+func TestBrowserActsOnSeveralGuests(t *testing.T) {
+	o, browser := ownerWithBrowser(t)
+	ann := pagetest.NewPerson(browser, t, o.web(wire.AccessAdmin))
+	ann.Clicks("[name=selected][value=web-b]")
+	ann.Clicks("[name=selected][value=other-b]")
+	ann.Does("Protect the selected guests")
+	o.protectedOn("host-b")
+	o.wants("status other-b", "is protected")
+
+	ann.Visits("?guest=web-b")
+	ann.Sees("#rate", "iB/s")
+	ann.Does("Reboot web-b")
+	ann.Begins("Resize web-b")
+	ann.Chooses("vda +10GiB")
+	ann.Finishes()
+	o.types("protect web-b --prefer host-f --yes")
+	ann.Does("Fail back web-b")
+	o.protectedOn("host-f")
+	ann.Begins("Unprotect web-b")
+	ann.Types("#typed", "web-b")
+	ann.Finishes()
+	o.wants("status web-b", "runs without protection")
+	ann.Visits("?host=host-f")
+	ann.Sees("#table", "web-b")
+}
+
 func verifiesByKeyboard(t *testing.T, ann *pagetest.Person) {
 	pagetest.Press(ann.Tab, t, kb.Tab, "[data-key=Verify]")
 	pagetest.Do(ann.Tab, t, chromedp.KeyEvent(kb.Enter))

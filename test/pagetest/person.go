@@ -59,7 +59,7 @@ func (p *Person) Begins(title string) {
 	p.Sees("#job:not([data-busy])", "")
 }
 
-// Chooses selects the dialog's option with the given flags, and waits until its dry run has finished.
+// Chooses selects the dialog's option with the given flags or operands, and waits until its dry run has finished.
 func (p *Person) Chooses(flags string) {
 	p.t.Helper()
 	Eval[any](p.Tab, p.t, fmt.Sprintf(`byId("choice").value = %q; byId("choice").dispatchEvent(new Event("change", {bubbles: true}))`, flags))

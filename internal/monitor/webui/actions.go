@@ -41,6 +41,7 @@ type actions struct {
 	background func(work func(context.Context))
 	jobs       jobs
 	points     pointLists
+	site       *site // site renders the views, and has the hardware of the guests that they have shown.
 }
 
 // ServeInteractive prints a login link, and serves the interactive web UI until ctx is done or o.Closed is closed. The listener
@@ -71,11 +72,12 @@ func ServeInteractive(ctx context.Context, ln net.Listener, o ActionOptions) err
 	return err
 }
 
-// formMax is the maximum size of a request body in bytes. A form holds only a name and a reason.
+// formMax is the maximum size of a request body in bytes. A form holds only the names of one page of guests, and a reason.
 const formMax = 64 << 10
 
 func (a *actions) handler() http.Handler {
-	mux := (&site{host: a.Host, source: a.Source, actions: a}).routes()
+	a.site = &site{host: a.Host, source: a.Source, actions: a}
+	mux := a.site.routes()
 	mux.HandleFunc("POST /preview", a.preview)
 	mux.HandleFunc("POST /confirm", a.confirm)
 	return http.MaxBytesHandler(mux, formMax)
@@ -105,12 +107,20 @@ func (a *actions) preview(w http.ResponseWriter, r *http.Request) {
 		showJob(w, r, a.jobs.refuse("This action is no longer available, because the cluster has changed."))
 		return
 	}
-	chosen, found := offers[i].findChoice(r.PostFormValue("choice"))
+	o := offers[i]
+	if slices.ContainsFunc(selectionOffers(&s), func(other offer) bool { return other.Key() == key }) {
+		o = o.forSelection(&s, r.PostForm["selected"])
+		if len(o.several) == 0 {
+			showJob(w, r, a.jobs.refuse("“"+o.Label+"” applies to none of the selected guests."))
+			return
+		}
+	}
+	chosen, found := o.findChoice(r.PostFormValue("choice"))
 	if !found {
 		showJob(w, r, a.jobs.refuse("This choice is no longer available, because the cluster has changed."))
 		return
 	}
-	j := a.jobs.add(job{offer: offers[i], Chosen: chosen, State: jobChecking, globalFlags: a.Flags})
+	j := a.jobs.add(job{offer: o, Chosen: chosen, State: jobChecking, globalFlags: a.Flags})
 	a.startDryRun(j)
 	showJob(w, r, j)
 }
@@ -123,7 +133,8 @@ func (a *actions) offersForKey(ctx context.Context, s *ft.Status, key string) []
 		shared := sharedNames(s)
 		for i := range s.Guests {
 			if g := &s.Guests[i]; keyOf(g, shared) == name {
-				return append(guestOffers(s, g, name), rollbackOffers(g, name, a.pointsOf(g, name).Points)...)
+				hardware := a.site.hardware.of(ctx, a.Source, s, g)
+				return append(guestOffers(s, g, name, hardware.Found), rollbackOffers(g, name, a.pointsOf(g, name).Points)...)
 			}
 		}
 		return nil
@@ -131,7 +142,7 @@ func (a *actions) offersForKey(ctx context.Context, s *ft.Status, key string) []
 	if h := s.HostsByName()[ft.HostID(about.Get("host"))]; h != nil {
 		return hostOffers(s, h)
 	}
-	return append(planOffers(s, findPlan(ctx, a.Source, s)), resumeOffer())
+	return slices.Concat(planOffers(s, findPlan(ctx, a.Source, s)), selectionOffers(s), []offer{resumeOffer()})
 }
 
 // confirm handles the confirmation of a job. It runs the job's command, or repeats the dry run if that has expired.

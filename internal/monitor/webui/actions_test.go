@@ -155,7 +155,7 @@ func TestAnOldDryRunIsRepeated(t *testing.T) {
 }
 
 func TestWhatMayLoseDataNeedsTheName(t *testing.T) {
-	for label, line := range map[string]string{"Power off": "stop web --force", "Roll back": "restore web --at 40 --in-place --archive far"} {
+	for label, line := range map[string]string{"Power off": "stop web --force", "Unprotect": "unprotect web", "Roll back": "restore web --at 40 --in-place --archive far"} {
 		d := newTestActions(t, wire.AccessAdmin)
 		d.view("?guest=web") // asks for the points
 		d.click("?guest=web", label, "")
@@ -168,9 +168,9 @@ func TestWhatMayLoseDataNeedsTheName(t *testing.T) {
 }
 
 func TestARoleSeesOnlyItsButtons(t *testing.T) {
-	const all = "Add replicas,Back up,Drain,Move,Pause,Power off,Protect,Rebalance,Roll back,Shut down,Verify"
+	const all = "Add replicas,Back up,Drain,Fail back,Move,Pause,Power off,Protect,Rebalance,Reboot,Resize,Roll back,Shut down,Start,Unprotect,Verify"
 	for role, want := range map[wire.Access]string{
-		wire.AccessViewer: "", wire.AccessOperator: "Back up,Drain,Move,Pause,Power off,Rebalance,Shut down,Verify", wire.AccessAdmin: all, wire.AccessNone: all,
+		wire.AccessViewer: "", wire.AccessOperator: "Back up,Drain,Fail back,Move,Pause,Power off,Rebalance,Reboot,Shut down,Start,Verify", wire.AccessAdmin: all, wire.AccessNone: all,
 	} {
 		d := newTestActions(t, role)
 		d.view("?guest=web")

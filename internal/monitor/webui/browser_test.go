@@ -7,6 +7,7 @@ import (
 	"errors"
 	"iter"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -39,6 +40,7 @@ func TestBrowser(t *testing.T) {
 		{"placement", cluster(12, 4, 60).moving(t), "/?tab=placement"},
 		{"hostile-placement", nasty.moving(t), "/?tab=placement"},
 		{"leaderless", made{err: errors.New("none is known")}, "/"},
+		{"hostile-host", nasty, "/?host=" + url.QueryEscape(hostile("host-1"))},
 		{"hostile", nasty.moving(t), "/"},
 		{"thousand", cluster(1000, 40, 5000).moving(t), "/?tab=placement"},
 	}
@@ -92,7 +94,7 @@ func TestBrowserKeyboard(t *testing.T) {
 	if got := pagetest.Eval[string](ctx, t, "location.search + byId('q').value"); got != "?q=w&only=downw" {
 		t.Errorf("the address and the search are %q", got)
 	}
-	pagetest.Press(ctx, t, kb.Tab, ".guests a")
+	pagetest.Press(ctx, t, kb.Tab, ".guests tbody th a")
 	if _, err := chromedp.RunResponse(ctx, chromedp.KeyEvent(kb.Enter)); err != nil {
 		t.Fatal(err)
 	}
@@ -115,6 +117,10 @@ func (c *changing) History(ctx context.Context) (wire.History, error) { return c
 func (c *changing) Plans(ctx context.Context) (wire.PlanList, error)  { return c.Load().Plans(ctx) }
 func (c *changing) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error] {
 	return c.Load().Events(ctx, f)
+}
+
+func (c *changing) GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error) {
+	return c.Load().GuestHardware(ctx, at, uuid)
 }
 
 func (c *changing) Run(ctx context.Context, p string) (wire.RunView, error) {
@@ -163,7 +169,7 @@ func TestBrowserWithoutScripts(t *testing.T) {
 	if _, err := chromedp.RunResponse(ctx, chromedp.Click(chromedp.CSS("#show"))); err != nil {
 		t.Fatal(err)
 	}
-	if html, err = chromedp.Run(ctx, chromedp.OuterHTML(chromedp.CSS("#table"))); err != nil || strings.Count(html, "</a></th>") != 1 {
+	if html, err = chromedp.Run(ctx, chromedp.OuterHTML(chromedp.CSS("#table"))); err != nil || len(listedGuests(html)) != 1 {
 		t.Errorf("the search: %v, %s", err, html)
 	}
 	if _, err := chromedp.RunResponse(ctx, chromedp.Click(chromedp.CSS("#d1"))); err != nil {
@@ -173,7 +179,7 @@ func TestBrowserWithoutScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantAll(t, html, "If rack=r2 were lost")
-	if _, err := chromedp.RunResponse(ctx, chromedp.Click(chromedp.CSS("nav a + a"))); err != nil {
+	if _, err := chromedp.RunResponse(ctx, chromedp.Click(chromedp.CSS("#to-placement"))); err != nil {
 		t.Fatal(err)
 	}
 	if html, err = chromedp.Run(ctx, chromedp.OuterHTML(chromedp.CSS("main"))); err != nil {

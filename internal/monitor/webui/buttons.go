@@ -1,6 +1,9 @@
 package webui
 
-import "ftagent/internal/ft"
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
 
 // The templates get all their buttons from the methods in this file. Each role therefore sees only the buttons that it may use,
 // and an agent's read-only web UI has none.
@@ -10,8 +13,15 @@ func (v *view) ForGuest(g *ft.GuestStatus) []offer {
 	if !v.Acts {
 		return nil
 	}
-	return v.actions.permitted(guestOffers(&v.S, g, keyOf(g, v.sharedNames)))
+	var hardware *wire.GuestHardware
+	if v.One != nil {
+		hardware = v.One.Hardware.Found
+	}
+	return v.actions.permitted(guestOffers(&v.S, g, keyOf(g, v.sharedNames), hardware))
 }
+
+// ForSelection returns the buttons for the guests that are selected in a table.
+func (v *view) ForSelection() []offer { return v.actions.permitted(selectionOffers(&v.S)) }
 
 // ForPoint returns the buttons of a restore point of the guest that is shown.
 func (v *view) ForPoint(p Point) []offer {

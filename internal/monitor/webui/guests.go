@@ -1,108 +1,110 @@
 package webui
 
 import (
-	"context"
+	"cmp"
 	"slices"
 	"strings"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
 
-// list is one page of the list of guests that a query selects.
-type list struct {
-	Rows           []*ft.GuestStatus
-	From, To, All  int    // The rows are numbers From to To, counted from 1, out of All selected guests.
-	Previous, Next string // These are the URLs of the adjacent pages, or empty if there is no such page.
+// guestTable is the template data for a table of guests with its filters.
+type guestTable struct {
+	list[*ft.GuestStatus]
+	Columns []column
+	// Total, Counts and AtRisk count the guests before the search and the filter are applied.
+	Total  int
+	Counts []summary.StateCount
+	AtRisk int
 }
 
-// guestsShown is the number of guests in one page of the list.
+// column is the heading of a column by which the guests can be sorted.
+type column struct {
+	Name  string
+	Order string // Order is "ascending" or "descending" if the table is sorted by this column.
+	To    string // To is the URL that sorts by this column, or reverses its order.
+}
+
+// guestsShown is the number of guests in one page of the table.
 const guestsShown = 50
 
-// listOf filters the guests by the search text, host and state in a query, and returns the requested page.
-func listOf(s *ft.Status, q query) list {
-	var all []*ft.GuestStatus
-	search := strings.ToLower(strings.TrimSpace(q.Search))
-	for i := range s.Guests {
-		g := &s.Guests[i]
-		named := slices.ContainsFunc([]string{g.Name, g.Pair, g.Group, string(g.Host)}, func(name string) bool {
-			return strings.Contains(strings.ToLower(name), search)
-		})
-		onHost := q.Host == "" || q.Host == string(g.Host) || summary.SetOfGuest(g).On(ft.HostID(q.Host))
+// sortKeys has the name of each sortable column from left to right, and the text by which the column is sorted.
+var sortKeys = []struct {
+	name string
+	of   func(*ft.GuestStatus) string
+}{
+	{"guest", (*ft.GuestStatus).Called},
+	{"state", func(g *ft.GuestStatus) string { return string(g.State) }},
+	{"protection", summary.Protection},
+	{"kind", func(g *ft.GuestStatus) string { return g.Kind }},
+	{"host", func(g *ft.GuestStatus) string { return string(g.Host) }},
+	{"replica", func(g *ft.GuestStatus) string { return string(g.Replica) }},
+	{"verified", verifiedKey},
+}
+
+// verifiedKey sorts the guests that were never verified before all others that can be verified.
+func verifiedKey(g *ft.GuestStatus) string {
+	if on := summary.VerifiedOn(g); on != "never" {
+		return on
+	}
+	return "0"
+}
+
+// newGuestTable filters and sorts guests as a query says, and returns the requested page. guests is sorted with the worst first,
+// and n has their numbers.
+func newGuestTable(guests []ft.GuestStatus, n *ft.GuestCount, q query) guestTable {
+	t := guestTable{Total: n.Guests, Counts: filterCounts(guests, n, q.Only)}
+	var rows []*ft.GuestStatus
+	for i := range guests {
+		g := &guests[i]
+		if summary.AtRisk(g) {
+			t.AtRisk++
+		}
 		inState := q.Only == "" || summary.Matches(g, q.Only)
-		if named && onHost && inState {
-			all = append(all, g)
+		if inState && q.finds(g.Name, g.Pair, g.Group, string(g.Host)) {
+			rows = append(rows, g)
 		}
 	}
-	page := min(q.Page, max(0, len(all)-1)/guestsShown)
-	l := list{From: page*guestsShown + 1, To: min(len(all), (page+1)*guestsShown), All: len(all)}
-	l.Rows = all[l.From-1 : l.To]
-	if page > 0 {
-		l.Previous = q.at(page - 1)
-	}
-	if l.To < l.All {
-		l.Next = q.at(page + 1)
-	}
-	return l
-}
-
-// at returns the URL of another page of the same list.
-func (q query) at(page int) string {
-	q.Page = page
-	return "./" + q.WithJob("") + "#guests"
-}
-
-// oneGuest is the template data for the view of a single guest.
-type oneGuest struct {
-	*ft.GuestStatus
-	Details  []summary.Detail
-	Alarms   []ft.Alarm
-	Timeline *timeline // Timeline is nil if the guest has no archive, or the web UI is read-only and cannot query one.
-	// Exposure says how long the guest was not protected. It is nil if nothing is recorded.
-	Exposure *ft.PairExposure
-	Events   []ft.Event // the newest first
-	NoEvents string     // NoEvents is the reason why the events could not be read.
-}
-
-// eventsShown is the maximum number of events that are shown for a guest.
-const eventsShown = 100
-
-// findGuest returns the view of the guest that a name refers to, or nil if there is no such guest.
-func findGuest(ctx context.Context, from Source, s *ft.Status, name string) *oneGuest {
-	found := summary.Find(s, name)
-	if len(found) == 0 {
-		return nil
-	}
-	g := found[0]
-	one := &oneGuest{GuestStatus: g, Details: summary.Details(s, g), Alarms: summary.AlarmsOf(s, g)}
-	if g.Pair == "" && g.Group == "" {
-		return one
-	}
-	if h, err := from.History(ctx); err == nil {
-		if x, recorded := h.Record.Of(g.Pair); recorded {
-			one.Exposure = new(x.At(h.Now))
+	sortName, descending := strings.CutPrefix(q.Sort, "-")
+	for _, key := range sortKeys {
+		c := column{Name: key.name, To: q.SortedBy(key.name)}
+		if key.name == sortName {
+			sortGuests(rows, key.of, descending)
+			c.Order = "descending"
 		}
-	}
-	for e, err := range from.Events(ctx, wire.EventFilter{}) {
-		if err != nil {
-			one.NoEvents = err.Error()
-			continue
+		if key.name == q.Sort {
+			c.Order = "ascending"
+			c.To = q.SortedBy("-" + key.name)
 		}
-		aboutPair := g.Pair != "" && e.Pair == g.Pair
-		aboutGroup := g.Group != "" && e.Group == g.Group
-		if aboutPair || aboutGroup {
-			one.Events = append(one.Events, e)
-		}
+		t.Columns = append(t.Columns, c)
 	}
-	slices.Reverse(one.Events)
-	one.Events = one.Events[:min(len(one.Events), eventsShown)]
-	return one
+	t.list = pageOf(rows, q, guestsShown)
+	return t
 }
 
-// Exposed returns three formatted durations, for which the guest had no replica, shared a fault domain with its replica, and
-// was in an unknown state.
-func (g *oneGuest) Exposed() [3]string {
-	x := g.Exposure
-	return [3]string{summary.Seconds(float64(x.UnprotectedS)), summary.Seconds(float64(x.NonCompliantS)), summary.Seconds(float64(x.UnknownS))}
+// sortGuests sorts guests by a key, and those with the same key by name. It ignores the case.
+func sortGuests(all []*ft.GuestStatus, keyOf func(*ft.GuestStatus) string, descending bool) {
+	keys := make(map[*ft.GuestStatus]string, len(all))
+	names := make(map[*ft.GuestStatus]string, len(all))
+	for _, g := range all {
+		names[g] = strings.ToLower(g.Called())
+		keys[g] = strings.ToLower(keyOf(g))
+	}
+	slices.SortStableFunc(all, func(a, b *ft.GuestStatus) int {
+		order := text.CompareNatural(keys[a], keys[b])
+		if descending {
+			order = -order
+		}
+		return cmp.Or(order, text.CompareNatural(names[a], names[b]))
+	})
+}
+
+// filterCounts returns the counters that ftctl status shows, and the one that is selected as a filter even if it is zero.
+func filterCounts(guests []ft.GuestStatus, n *ft.GuestCount, only string) []summary.StateCount {
+	shown := summary.ShownCounts(n, guests)
+	return slices.DeleteFunc(summary.StateCounts(n), func(c summary.StateCount) bool {
+		return string(c.DisplayState) != only && !slices.Contains(shown, c)
+	})
 }

@@ -54,14 +54,15 @@ func (j job) args(more ...string) []string {
 	if j.Reason != "" {
 		flags = append(flags, "--reason", j.Reason)
 	}
-	switch command := strings.Fields(j.command); {
-	case j.operand == "":
-		return slices.Concat(command, flags)
-	case strings.HasPrefix(j.operand, "-"):
-		return slices.Concat(command, flags, []string{"--", j.operand})
-	default:
-		return slices.Concat(command, []string{j.operand}, flags)
+	operands := slices.Concat(j.several, j.Chosen.operands)
+	if j.operand != "" {
+		operands = slices.Insert(operands, 0, j.operand)
 	}
+	command := strings.Fields(j.command)
+	if slices.ContainsFunc(operands, func(operand string) bool { return strings.HasPrefix(operand, "-") }) {
+		return slices.Concat(command, flags, []string{"--"}, operands)
+	}
+	return slices.Concat(command, operands, flags)
 }
 
 // Line returns the job's command line, quoted for a shell.

@@ -19,6 +19,28 @@ type chart struct {
 	Low   int64 // Low is the lowest share in percent.
 	// LowOn is the day of the lowest share. It is empty if the share was always 100 %.
 	LowOn string
+	Times []timeTick // Times label the horizontal axis, from left to right.
+}
+
+// timeTick is a label on the time axis. X is its position as a percentage.
+type timeTick struct{ X, Label string }
+
+// timeTicks returns labels for the start, the end and two points in between of a period.
+func timeTicks(from time.Time, span time.Duration) (all []timeTick) {
+	const steps = 3
+	layout := "2 Jan"
+	if span < steps*time.Minute {
+		layout = "15:04:05"
+	} else if span < 24*time.Hour {
+		layout = "15:04"
+	} else if span < steps*24*time.Hour {
+		layout = "Mon 15:04"
+	}
+	for i := range steps + 1 {
+		at := from.Add(span / steps * time.Duration(i)).Round(time.Second)
+		all = append(all, timeTick{X: fmt.Sprintf("%.1f%%", 100*float64(i)/steps), Label: at.Local().Format(layout)})
+	}
+	return all
 }
 
 const (
@@ -41,6 +63,7 @@ func newChart(h wire.History) *chart {
 	}
 	out := &chart{Since: day(from), Low: 100}
 	span := max(h.Now.Sub(from), time.Minute)
+	out.Times = timeTicks(from, span)
 	var b strings.Builder
 	x, y := 0.0, 0.0
 	for i, s := range samples {
@@ -67,4 +90,4 @@ func newChart(h wire.History) *chart {
 	return out
 }
 
-func day(t time.Time) string { return t.Format("2 January") }
+func day(t time.Time) string { return t.Local().Format("2 January") }

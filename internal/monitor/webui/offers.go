@@ -2,17 +2,12 @@ package webui
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/monitor/summary"
 )
 
 // offer is a button, together with the ftctl command that it runs. The lists of offers omit only actions that make no sense.
@@ -25,6 +20,8 @@ type offer struct {
 	Typed   string // Typed is the text that the user must enter to confirm an action that may lose data. If it is empty, a click is enough.
 	Asks    string // Asks is the label of the list of Choices.
 	Choices []choice
+	// Selected has the keys of the guests that the user has selected for one action. It is empty for other offers.
+	Selected []string
 
 	// role is the lowest role that sees the button.
 	role    wire.Access
@@ -32,20 +29,28 @@ type offer struct {
 	host    ft.HostID // host is the host that the button belongs to, if any.
 	command string
 	operand string
+	// several has the keys of the selected guests to which the command applies. They are its operands.
+	several []string
 	flags   []string
 }
 
-// choice is one option in the dialog of an offer, with the flags that it adds to the command. An offer's first choice is its
-// default.
-type choice struct {
-	Text  string
-	flags []string
+// concerns reports whether the offer acts on the guest with the given key.
+func (o offer) concerns(guest string) bool {
+	return guest != "" && (guest == o.guest || slices.Contains(o.several, guest))
 }
 
-func choiceOf(text string, flags ...string) choice { return choice{text, flags} }
+// choice is one option in the dialog of an offer, with the flags and operands that it adds to the command. An offer's first choice is its
+// default.
+type choice struct {
+	Text     string
+	flags    []string
+	operands []string
+}
+
+func choiceOf(text string, flags ...string) choice { return choice{Text: text, flags: flags} }
 
 // Key identifies the choice within its offer.
-func (c choice) Key() string { return strings.Join(c.flags, " ") }
+func (c choice) Key() string { return strings.Join(slices.Concat(c.operands, c.flags), " ") }
 
 // Key identifies the offer in a request.
 func (o offer) Key() string {
@@ -71,121 +76,6 @@ func (o offer) findChoice(key string) (c choice, found bool) {
 		}
 	}
 	return choice{}, key == ""
-}
-
-// guestOffers returns the actions for a guest, the most commonly used first. key is an unambiguous name of the guest.
-func guestOffers(s *ft.Status, g *ft.GuestStatus, key string) (all []offer) {
-	add := func(role wire.Access, o offer) {
-		o.role = role
-		o.guest = key
-		o.operand = key
-		o.Title = cmp.Or(o.Title, o.Label) + " " + g.Called()
-		all = append(all, o)
-	}
-	mirrored := g.Kind == ft.MechanismMirror.String()
-	runs := g.State == ft.ServiceRunning
-	present := runs || g.State == ft.ServiceOff
-	if g.Kind == "" && present {
-		add(wire.AccessAdmin, offer{
-			Label: "Protect", About: "Its disks are mirrored to other hosts. If its own host is lost, it boots there.",
-			command: "protect", flags: []string{"--kind", "mirror"}, Asks: "Replicas", Choices: replicaChoices(1, s.DefaultReplicas),
-		})
-	}
-	if g.Kind == ft.MechanismCOLO.String() && runs {
-		add(wire.AccessOperator, offer{Label: "Move", About: "The secondary of the COLO pair takes over, with memory and connections.", command: "switch"})
-	}
-	if !mirrored {
-		return all
-	}
-	if g.State == ft.ServiceOff || g.Recovery == ft.RecoveryRepair {
-		add(wire.AccessOperator, offer{Label: "Start", About: "The guest starts on the host that has its newest data.", command: "start"})
-	}
-	if g.Recovery == ft.RecoveryConfirm {
-		add(wire.AccessOperator, offer{Label: "Fail over", About: "The guest boots from a replica. Its memory contents are lost.", command: "failover", Typed: g.Called()})
-	}
-	if present && g.Replica == "" && g.Sync == nil {
-		add(wire.AccessAdmin, offer{Label: "Protect", About: "The guest gets a new replica now.", command: "protect"})
-	} else if present {
-		add(wire.AccessOperator, offer{
-			Label: "Move", About: "A running guest keeps its connections. Its disks are copied first, unless the host has a replica.",
-			command: "switch", Asks: "To", Choices: destinations(s, g),
-		})
-	}
-	if wanted := max(1, g.Wanted); present && wanted < ft.MaxReplicas {
-		add(wire.AccessAdmin, offer{
-			Label: "Add replicas", Title: "Add replicas to", About: "The guest stays protected while one of its replicas is in sync.",
-			command: "protect", Asks: "Total replicas", Choices: replicaChoices(wanted+1, 0),
-		})
-	}
-	if present && len(g.Archived) > 0 {
-		add(wire.AccessOperator, offer{
-			Label: "Back up", About: "The archive takes a restore point now, for example before an upgrade.",
-			command: "points", flags: []string{"--now"}, Asks: "Keep it",
-			Choices: []choice{choiceOf("for a week", "--keep", "7d"), choiceOf("for a day", "--keep", "1d"), choiceOf("for 30 days", "--keep", "30d")},
-		})
-	}
-	if runs {
-		add(wire.AccessOperator, offer{Label: "Verify", About: "Each replica is compared with the guest's disks, and repaired if it differs.", command: "verify"})
-		add(wire.AccessOperator, offer{Label: "Shut down", About: "The guest is asked to shut down. It keeps its replicas, and is not failed over.", command: "stop"})
-	}
-	if runs || g.State == ft.ServicePaused {
-		add(wire.AccessOperator, offer{
-			Label: "Power off", About: "The guest is switched off immediately, and loses what it has not written to its disks.",
-			command: "stop", flags: []string{"--force"}, Typed: g.Called(),
-		})
-	}
-	return all
-}
-
-// replicaChoices returns a choice for each number of replicas from least to the maximum. The number usual comes first, which
-// makes it the default.
-func replicaChoices(least, usual int) (all []choice) {
-	for n := least; n <= ft.MaxReplicas; n++ {
-		at := len(all)
-		if n == usual {
-			at = 0
-		}
-		all = slices.Insert(all, at, choiceOf(phrase.Count(n, "replica"), "--replicas", strconv.Itoa(n)))
-	}
-	return all
-}
-
-// destinations returns the hosts to which a guest can be moved. The default choice is the host of its replica.
-func destinations(s *ft.Status, g *ft.GuestStatus) []choice {
-	var hosts []choice
-	replicas := summary.SetOfGuest(g)
-	for i := range s.Hosts {
-		h := &s.Hosts[i]
-		if h.Name == g.Host || !h.Open() || !g.AllowedHosts.Permits(&h.Host) {
-			continue
-		}
-		description := string(h.Name)
-		if h.FaultDomain != "" && s.Level != ft.LevelHost {
-			description += fmt.Sprintf(" in %v %s", s.Level, h.FaultDomain)
-		}
-		if replicas.On(h.Name) {
-			description += ", which has a replica"
-		}
-		hosts = append(hosts, choiceOf(description, "--to", string(h.Name)))
-	}
-	slices.SortFunc(hosts, func(a, b choice) int { return text.CompareNatural(a.Text, b.Text) })
-	return slices.Insert(hosts, 0, choiceOf("the host of its replica"))
-}
-
-// rollbackOffers returns a rollback action for each undamaged restore point. The command names the archive, because each
-// archive numbers its restore points independently.
-func rollbackOffers(g *ft.GuestStatus, key string, points []Point) (all []offer) {
-	for _, p := range points {
-		if p.Damaged {
-			continue
-		}
-		all = append(all, offer{
-			Label: "Roll back", Title: fmt.Sprintf("Roll back %s to restore point %d", g.Called(), p.Number), Typed: g.Called(),
-			About: fmt.Sprintf("The guest is stopped, and its disks are reverted to %s. Its current state is first saved as a restore point.", clock(p.Taken)),
-			role:  wire.AccessAdmin, guest: key, command: "restore", operand: key, flags: []string{"--at", strconv.Itoa(p.Number), "--in-place", "--archive", p.Archive},
-		})
-	}
-	return all
 }
 
 // hostOffers returns the actions for a host. If the host is drained as part of a fault domain, Reopen applies to that whole

@@ -16,7 +16,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"ftagent/internal/base/connlimit"
@@ -30,6 +29,13 @@ var files embed.FS
 
 // Source provides the data for the web UI. It is the same data that ftctl status, ftctl history and ftctl plan show.
 type Source interface {
+	Leader
+	// GuestHardware asks a guest's host for the guest's hardware.
+	GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error)
+}
+
+// Leader is the part of a Source that the cluster's leader answers.
+type Leader interface {
 	Status(ctx context.Context) (ft.Status, error)
 	History(ctx context.Context) (wire.History, error)
 	Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error]
@@ -96,11 +102,11 @@ func New(o Options) http.Handler {
 
 // site renders the views. All URLs in them are relative, because the interactive web UI is served below a secret path.
 type site struct {
-	host    ft.HostID
-	source  Source
-	actions *actions // actions is nil if the web UI is read-only.
-	// newestEvent is the sequence number of the newest event that has been read.
-	newestEvent atomic.Uint64
+	host     ft.HostID
+	source   Source
+	actions  *actions // actions is nil if the web UI is read-only.
+	events   eventLog
+	hardware hardwareCache
 }
 
 func (s *site) routes() *http.ServeMux {
@@ -120,7 +126,7 @@ func (s *site) routes() *http.ServeMux {
 		w.Header().Set("Cache-Control", "no-store")
 		if v.Error != "" {
 			w.WriteHeader(http.StatusServiceUnavailable)
-		} else if v.Query.Guest != "" && v.One == nil {
+		} else if v.Missing != "" {
 			w.WriteHeader(http.StatusNotFound)
 		}
 		_, _ = io.WriteString(w, text.Visible(b.String())) // The write fails only if the client has disconnected.

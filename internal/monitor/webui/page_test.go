@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -133,18 +132,31 @@ func (m made) without(rack string) made {
 	return m
 }
 
-func (m made) Events(context.Context, wire.EventFilter) iter.Seq2[ft.Event, error] {
+func (m made) Events(_ context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error] {
 	return func(yield func(ft.Event, error) bool) {
 		for i, e := range []ft.Event{
 			{Pair: "web", Text: "web is compliant"},
 			{Pair: "shop", Text: "shop is compliant"},
 			{Pair: "web", Text: "web serves on host-1", By: "ann@host-1", Reason: "<b>new power supply"},
 		} {
-			if e.Seq, e.At = uint64(i+1), today.Add(time.Duration(i-9)*time.Hour); !yield(e, nil) {
+			if e.Seq, e.At = uint64(i+1), today.Add(time.Duration(i-9)*time.Hour); f.Wants(e, today) && !yield(e, nil) {
 				return
 			}
 		}
 	}
+}
+
+func (m made) GuestHardware(_ context.Context, _ ft.HostID, uuid string) (wire.GuestHardware, error) {
+	written := uint64(time.Since(time.Unix(0, 0)).Seconds() * 3.5 * (1 << 20))
+	h := wire.GuestHardware{
+		CPUs: 4, MemoryMiB: 8192, WrittenBytes: &written,
+		Disks:      []wire.GuestDisk{{Target: "vda", Source: "/var/lib/libvirt/images/" + uuid + ".qcow2", Bytes: 40 << 30}, {Target: "vdb", Source: "/dev/vg/data", Bytes: 200 << 30}},
+		Interfaces: []wire.GuestInterface{{MAC: "52:54:00:aa:00:01", Network: "br0", Addresses: []string{"192.0.2.10"}}},
+	}
+	if m.say != nil {
+		h.Disks[0].Source = m.say("image")
+	}
+	return h, m.err
 }
 
 func (m made) rename(s *ft.Status) {
@@ -336,10 +348,10 @@ func TestGuestsWithoutProtectionAreNamed(t *testing.T) {
 }
 
 func TestSearchAndFilter(t *testing.T) {
-	row := regexp.MustCompile(`>([^<>]*)</a></th>`)
+	row := guestRow
 	for query, want := range map[string]string{
 		"q=M%C3%9CLLER": "müller-db", "only=unprotected": "build-1 scratch", "only=at-risk": "mail build-1 scratch", "only=protected&q=w": "Windows 10 web wiki",
-		"host=host-6": "mail shop база template", "q=nobody": "", "only=off&page=-3": "template", "only=off&page=9223372036854775807": "template",
+		"host=host-6&only=off": "template", "q=nobody": "", "only=off&page=-3": "template", "only=off&page=9223372036854775807": "template",
 	} {
 		_, _, page := get(t, Options{Source: guests(6, 3, 12)}, "/?"+query, "")
 		var got []string
@@ -363,8 +375,10 @@ func (m twice) Status(ctx context.Context) (ft.Status, error) {
 }
 
 func TestEveryReplicaIsListed(t *testing.T) {
-	_, _, page := get(t, Options{Source: twice{guests(6, 3, 1)}}, "/?host=host-6", "")
+	_, _, page := get(t, Options{Source: twice{guests(6, 3, 1)}}, "/", "")
 	wantAll(t, page, `host-4</span>, <span class="warning">host-6 (not in sync)</span>`, "1 replica: web", "web is protected: 1 of 2 replicas")
+	_, _, page = get(t, Options{Source: twice{guests(6, 3, 1)}}, "/?host=host-6", "")
+	wantAll(t, page, `>web</a></th><td><a href="./?host=host-1">host-1</a></td><td><span class="warning">not in sync`)
 }
 
 func TestTheViewOfAGuest(t *testing.T) {
@@ -457,6 +471,13 @@ func TestHostileNames(t *testing.T) {
 		_, _, page := get(t, Options{Host: "host-2", Source: source}, "/", "")
 		_, _, plan := get(t, Options{Source: source}, placement, "")
 		page += plan
+		for _, view := range []string{"tab=hosts", "host=" + url.QueryEscape(hostile("host-1")), "tab=events&q=" + url.QueryEscape(hostile(""))} {
+			code, _, more := get(t, Options{Source: source}, "/?"+view, "")
+			if code != http.StatusOK {
+				t.Errorf("%.20s: %d", view, code)
+			}
+			page += more
+		}
 		for _, bad := range []string{"<script>doc", "<img src=x", "\u202e", "\u200f", "\x1b", "\x00"} {
 			if strings.Contains(page, bad) {
 				t.Errorf("a name has become a part of the page: %q", bad)
@@ -502,7 +523,7 @@ func TestLargePage(t *testing.T) {
 	if code != http.StatusOK || len(page) > 6<<20 {
 		t.Errorf("%d, %d bytes", code, len(page))
 	}
-	wantAll(t, page, "25 hosts; 500 guests", "1 to 50 of 20000", `href="./?page=2#guests"`)
+	wantAll(t, page, "25 hosts; 500 guests", "1 to 50 of 20000", `href="./?page=2#table"`)
 	_, _, page = get(t, Options{Host: "host-2", Source: cluster(1000, 40, 20000)}, "/?lose=rack%3Dr40&page=999", "")
 	wantAll(t, page, ">host-1000</a>", "19951 to 20000 of 20000")
 }

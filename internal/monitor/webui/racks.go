@@ -25,22 +25,9 @@ type domain struct {
 
 type host struct {
 	*ft.HostStatus
-	Guests   []*ft.GuestStatus
+	Guests   []*ft.GuestStatus // Guests are those that are not deliberately stopped.
+	Stopped  int               // Stopped is the number of the other guests.
 	Replicas []*ft.GuestStatus // Replicas are the guests that have a replica on this host.
-}
-
-// hostMemory is the template data for the memory of a host. Short is zero unless running guests have taken a part of the reserve.
-type hostMemory struct{ Used, Reserved, Free, Short ft.MiB }
-
-// Memory returns how the host's memory is divided, or nil if that is unknown or the host is dead.
-func (h *host) Memory() *hostMemory {
-	if h.Usage == nil || h.State == ft.StateDead {
-		return nil
-	}
-	return &hostMemory{
-		Used: ft.MiB(h.UsedMiB()), Reserved: ft.MiB(h.Usage.Reserved.MemoryMiB),
-		Free: ft.MiB(max(0, h.Unreserved().MemoryMiB)), Short: ft.MiB(max(0, -h.Usage.Free.MemoryMiB)),
-	}
 }
 
 // hostsShown is the largest cluster size for which all hosts are shown. A larger cluster shows only the hosts of the selected
@@ -50,21 +37,7 @@ const hostsShown = 48
 // domains groups the hosts by fault domain, with the guests on each host. lose is the key of the domain whose loss is
 // simulated. Hosts without a label come last.
 func domains(s *ft.Status, lose string) (all []domain) {
-	hosts := make(map[ft.HostID]*host, len(s.Hosts))
-	for i := range s.Hosts {
-		hosts[s.Hosts[i].Name] = &host{HostStatus: &s.Hosts[i]}
-	}
-	for i := range s.Guests {
-		g := &s.Guests[i]
-		if h := hosts[g.Host]; h != nil && !g.State.Rests() {
-			h.Guests = append(h.Guests, g)
-		}
-		for _, r := range summary.SetOfGuest(g).All {
-			if h := hosts[r.Host]; h != nil {
-				h.Replicas = append(h.Replicas, g)
-			}
-		}
-	}
+	hosts := hostsWithGuests(s)
 	index := map[ft.Domain]int{}
 	for i, name := range s.KnownDomains() { // ftctl drill uses the same fault domains.
 		if _, seen := index[name]; !seen {
@@ -92,6 +65,28 @@ func domains(s *ft.Status, lose string) (all []domain) {
 	}
 	slices.SortFunc(all, func(a, b domain) int { return cmp.Or(unlabelled(a)-unlabelled(b), text.CompareNatural(a.Name, b.Name)) })
 	return all
+}
+
+// hostsWithGuests returns each host by name, with its guests and replicas.
+func hostsWithGuests(s *ft.Status) map[ft.HostID]*host {
+	hosts := make(map[ft.HostID]*host, len(s.Hosts))
+	for i := range s.Hosts {
+		hosts[s.Hosts[i].Name] = &host{HostStatus: &s.Hosts[i]}
+	}
+	for i := range s.Guests {
+		g := &s.Guests[i]
+		if h := hosts[g.Host]; h != nil && g.State.Rests() {
+			h.Stopped++
+		} else if h != nil {
+			h.Guests = append(h.Guests, g)
+		}
+		for _, r := range summary.SetOfGuest(g).All {
+			if h := hosts[r.Host]; h != nil {
+				h.Replicas = append(h.Replicas, g)
+			}
+		}
+	}
+	return hosts
 }
 
 func (d *domain) add(h *host) {

@@ -7,7 +7,6 @@ import (
 	"html/template"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,36 +16,6 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
-
-// query holds the URL parameters that select a view.
-type query struct {
-	Guest  string // Guest selects the view of one guest instead of the cluster.
-	Search string // Search lists only guests whose name, pair, group or host contains this text.
-	Only   string // Only lists only guests that match this filter. See summary.Filters.
-	Host   string // Host lists only guests that run on this host or have a replica there.
-	Page   int    // Page is the number of a page in the guest list, counted from 0.
-	Lose   string // Lose is the fault domain whose loss is simulated, such as rack=r1.
-	Tab    string // Tab is "placement" for the placement view. Any other value selects the overview.
-	Job    string // Job is the ID of the job whose dialog is open.
-}
-
-func queryOf(v url.Values) query {
-	page, _ := strconv.Atoi(v.Get("page")) // An invalid number selects the first page.
-	return query{
-		Guest: v.Get("guest"), Search: v.Get("q"), Only: v.Get("only"), Host: v.Get("host"), Page: max(1, page) - 1, Lose: v.Get("lose"),
-		Tab: v.Get("tab"), Job: v.Get("job"),
-	}
-}
-
-// WithJob returns the query string of the same view, including its question mark. The dialog of the job with the given ID is
-// open, or no dialog if the ID is empty.
-func (q query) WithJob(id string) string {
-	values := map[string]string{"guest": q.Guest, "q": q.Search, "only": q.Only, "host": q.Host, "lose": q.Lose, "tab": q.Tab, "job": id}
-	if q.Page > 0 {
-		values["page"] = strconv.Itoa(q.Page + 1)
-	}
-	return strings.TrimSuffix("?"+encode(values), "?")
-}
 
 // view is the data that the templates render. Only the fields of the selected view are filled in.
 type view struct {
@@ -67,20 +36,24 @@ type view struct {
 	Pause *ft.Pause
 	work  []task
 
-	One *oneGuest // One is the guest that is shown. It is nil in the views of the cluster, and if the guest does not exist.
+	// Missing names the guest or host that the query selects, if it does not exist.
+	Missing string
+	One     *oneGuest // One is set in the view of a guest.
+	OneHost *oneHost  // OneHost is set in the view of a host.
 
-	Numbers        []summary.StateCount
-	AtRisk         int
 	Incidents      []summary.Incident
 	Conditions     []ft.Condition // Conditions are the problems that no incident describes.
 	MoreConditions int
-	Guests         list
+	Guests         guestTable
 	Domains        []domain
 	Loss           *loss
 	Work           []task
 	MoreWork       int
-	Events         []ft.Event // the newest first
-	NoEvents       string     // NoEvents is the reason why the events could not be read.
+
+	Failures []failure  // Failures are the latest incidents in the event log, which may have ended.
+	Events   []ft.Event // the newest first
+	Log      *eventTable
+	NoEvents string // NoEvents is the reason why the events could not be read.
 
 	Matrix *matrix
 	Month  *chart
@@ -93,20 +66,13 @@ const conditionsShown = 8
 // functions are the functions that the templates can call.
 var functions = template.FuncMap{
 	"headroom": summary.Headroom,
-	"percent":  percent, "displayState": summary.DisplayStateOf, "why": summary.Why, "replicas": summary.SetOfGuest, "protection": summary.Protection, "verified": summary.VerifiedOn,
+	"hostURL":  hostURL, "eventKind": eventKind, "memoryBar": memoryBar, "diskBar": diskBar,
+	"displayState": summary.DisplayStateOf, "why": summary.Why, "replicas": summary.SetOfGuest, "protection": summary.Protection, "verified": summary.VerifiedOn,
 	"verdict": summary.Verdict, "critical": summary.Critical, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock,
 	"prose": text.Unchained, "line": text.Line, "pausedBy": phrase.PausedBy, "contains": strings.Contains,
 	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding,
 	"unlessPromoted": func() string { return summary.UnlessPromoted },
 	"command":        func(line string) ft.Command { return ft.Command{Line: line} },
-}
-
-// percent returns how much of a resource is in use, in percent.
-func percent(free, all int64) int64 {
-	if all <= 0 {
-		return 0
-	}
-	return 100 - 100*free/all
 }
 
 func clock(t time.Time) string { return t.Local().Format("2 Jan 15:04:05") }
@@ -130,31 +96,31 @@ func (s *site) buildView(ctx context.Context, q query) *view {
 	v.sharedNames = sharedNames(&v.S)
 	v.Pause = pauseOf(&v.S)
 	v.work = v.findWork()
-	switch {
-	case q.Guest != "":
-		v.showGuest(ctx, s.source)
-	case q.Tab == "placement":
+	switch q.View() {
+	case "guest":
+		s.showGuest(ctx, v)
+	case "host":
+		v.showHost(s.readEvents(ctx, v))
+	case "hosts":
+		v.Domains = domains(&v.S, "")
+	case "events":
+		v.Log = newEventTable(s.readEvents(ctx, v), q, time.Now())
+	case "placement":
 		v.showPlacement(ctx, s.source)
 	default:
 		v.showOverview()
-		v.Events, v.NoEvents = s.recentEvents(ctx)
+		v.Failures, v.Events = recentHistory(s.readEvents(ctx, v))
 	}
 	return v
 }
 
-func (v *view) showGuest(ctx context.Context, from Source) {
-	v.One = findGuest(ctx, from, &v.S, v.Query.Guest)
-	if v.One == nil {
-		return
+// readEvents returns the event log, oldest first. If it cannot be read, the view gets the reason.
+func (s *site) readEvents(ctx context.Context, v *view) []ft.Event {
+	all, err := s.events.read(ctx, s.source)
+	if err != nil {
+		v.NoEvents = err.Error()
 	}
-	g := v.One.GuestStatus
-	key := keyOf(g, v.sharedNames)
-	v.Title = fmt.Sprintf("%s %s", g.Called(), summary.Verdict(g))
-	v.Jobs = slices.DeleteFunc(v.Jobs, func(j job) bool { return j.guest != key })
-	v.Work = slices.DeleteFunc(slices.Clone(v.work), func(t task) bool { return t.guest != key })
-	if v.Acts && len(g.Archived) > 0 {
-		v.One.Timeline = newTimeline(v.actions.pointsOf(g, key), time.Now())
-	}
+	return all
 }
 
 func (v *view) showPlacement(ctx context.Context, from Source) {
@@ -168,14 +134,8 @@ func (v *view) showPlacement(ctx context.Context, from Source) {
 
 func (v *view) showOverview() {
 	s := &v.S
-	for i := range s.Guests {
-		if summary.AtRisk(&s.Guests[i]) {
-			v.AtRisk++
-		}
-	}
 	v.findTrouble()
-	v.Numbers = summary.StateCounts(s.GuestCount)
-	v.Guests = listOf(s, v.Query)
+	v.Guests = newGuestTable(s.Guests, s.GuestCount, v.Query)
 	v.Domains = domains(s, v.Query.Lose)
 	v.Loss = lossOf(s, v.Domains)
 	v.Work = v.work[:min(len(v.work), tasksShown)]
@@ -206,12 +166,14 @@ func (v *view) findTrouble() {
 // link is the name of a guest, with the URL of its view.
 type link struct {
 	Name, To     string
+	Key          string // Key is the guest's unambiguous name.
 	DisplayState summary.DisplayState
 }
 
 // Link returns the link to a guest's view. The link remains valid when the guest moves to another host.
 func (v *view) Link(g *ft.GuestStatus) link {
-	return link{g.Called(), "./?guest=" + url.QueryEscape(keyOf(g, v.sharedNames)), summary.DisplayStateOf(g)}
+	key := keyOf(g, v.sharedNames)
+	return link{Name: g.Called(), To: "./?guest=" + url.QueryEscape(key), Key: key, DisplayState: summary.DisplayStateOf(g)}
 }
 
 // sharedNames returns a map that is true for each name that several guests have.

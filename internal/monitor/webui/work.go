@@ -1,14 +1,12 @@
 package webui
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
-	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -21,13 +19,7 @@ type task struct {
 	guest   string // guest is the key of the affected guest. It is empty if the task affects several.
 }
 
-const (
-	tasksShown  = 8
-	recentShown = 8
-	// recentRead is how many already known events are read again for each view. It avoids reading all events, of which the
-	// cluster state holds thousands.
-	recentRead = 200
-)
+const tasksShown = 8
 
 // findWork returns all tasks: the running plan, maintenance, restores, and the work on individual guests.
 func (v *view) findWork() (all []task) {
@@ -35,7 +27,7 @@ func (v *view) findWork() (all []task) {
 	if planRuns(s) {
 		offers := append(pauseOffers(s), cancelOffer(s))
 		all = append(all, task{
-			Subject: link{Name: "Plan " + s.Run.Plan, To: "./?tab=placement"}, Percent: 100 * s.Run.Done / max(1, s.Run.Moves),
+			Subject: link{Name: "The running plan", To: "./?tab=placement"}, Percent: 100 * s.Run.Done / max(1, s.Run.Moves),
 			Text: fmt.Sprintf("has completed %d of %s", s.Run.Done, phrase.Count(s.Run.Moves, "move")), Offers: v.actions.permitted(offers),
 		})
 	}
@@ -88,27 +80,10 @@ func tasksOf(g *ft.GuestStatus, p *ft.PairStatus) (all []task) {
 	return all
 }
 
-// WorkOf returns the tasks that show the progress of a job. These are the tasks of the job's guest, or all tasks if the job has
+// WorkOf returns the tasks that show the progress of a job. These are the tasks of the job's guests, or all tasks if the job has
 // no guest.
 func (v *view) WorkOf(j *job) []task {
-	own := slices.DeleteFunc(slices.Clone(v.work), func(t task) bool { return j.guest != "" && t.guest != j.guest })
+	hasGuests := j.guest != "" || len(j.Selected) > 0
+	own := slices.DeleteFunc(slices.Clone(v.work), func(t task) bool { return hasGuests && !j.concerns(t.guest) })
 	return own[:min(len(own), tasksShown)]
-}
-
-// recentEvents returns the latest events, the newest first. It omits the individual moves of plans. failure is the error text
-// if the events cannot be read.
-func (s *site) recentEvents(ctx context.Context) (recent []ft.Event, failure string) {
-	var newest uint64
-	for e, err := range s.source.Events(ctx, wire.EventFilter{After: max(s.newestEvent.Load(), recentRead) - recentRead}) {
-		if err != nil {
-			return nil, err.Error()
-		}
-		newest = e.Seq
-		if e.Kind != ft.EventMove {
-			recent = append(recent, e)
-		}
-	}
-	s.newestEvent.Store(newest)
-	slices.Reverse(recent)
-	return recent[:min(len(recent), recentShown)], ""
 }

@@ -1,4 +1,4 @@
-// Refreshes the view periodically, searches as the user types, and copies commands to the clipboard.
+// Refreshes the view periodically, searches as the user types, selects all guests, and copies commands to the clipboard.
 // Everything else works without JavaScript.
 "use strict";
 document.documentElement.classList.add("scripted");
@@ -36,6 +36,29 @@ function find(e) {
   searchTimer = setTimeout(renew, 150);
 }
 for (const event of ["input", "submit"]) document.addEventListener(event, find);
+
+// Sorts without loading the page again, which would clear the selection.
+document.addEventListener("click", (e) => {
+  const link = e.target.closest("a.inplace");
+  if (!link || e.ctrlKey || e.metaKey) return;
+  e.preventDefault();
+  history.replaceState(null, "", link.pathname + link.search);
+  byId("rows").scrollTop = 0;
+  renew();
+});
+
+// Keeps the number of selected guests, and the box that selects all of them, in step with the rows.
+function showSelection(e) {
+  const all = byId("select-all");
+  if (!all) return;
+  const boxes = [...document.querySelectorAll("#table [name=selected]")];
+  if (e.target === all) for (const box of boxes) box.checked = all.checked;
+  const selected = boxes.filter((box) => box.checked).length;
+  all.checked = selected === boxes.length;
+  all.indeterminate = selected > 0 && !all.checked;
+  byId("selected").textContent = selected;
+}
+for (const event of ["change", "renewed", "DOMContentLoaded"]) document.addEventListener(event, showSelection);
 
 // update patches the DOM node old to match next. It changes only what differs, which preserves the focus, typed text,
 // selections and scroll positions. Children are matched by their key.

@@ -1,0 +1,76 @@
+package webui
+
+import (
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+const (
+	// eventsShown is the number of events in one page of the full list.
+	eventsShown = 100
+	// historyShown is the maximum number of events in the view of a guest.
+	historyShown = 12
+	// recentShown is the maximum number of events in the overview, and in the view of a host.
+	recentShown = 6
+)
+
+// eventTable is the template data for the full list of events with its filters.
+type eventTable struct {
+	list[ft.Event]
+	Kinds   []string
+	Ages    []eventAge
+	Failure *failure // Failure is the incident whose events are listed, or nil.
+}
+
+// eventKinds are the results of eventKind.
+var eventKinds = []string{"failover", "switch", "status", "operator", "plan", "move", "leader"}
+
+// eventKind returns the kind under which an event is shown, as in ftctl events.
+func eventKind(e ft.Event) string {
+	switch {
+	case e.Switch:
+		return "switch"
+	case e.Kind == ft.EventPair:
+		return "status"
+	}
+	return e.Kind.String()
+}
+
+// eventAge is a choice of the maximum age of events. Key is its value in a URL.
+type eventAge struct {
+	Key, Text string
+	limit     time.Duration
+}
+
+var eventAges = []eventAge{{"1h", "the last hour", time.Hour}, {"24h", "the last day", 24 * time.Hour}, {"7d", "the last week", 7 * 24 * time.Hour}}
+
+// newEventTable filters the event log as a query says, and returns the requested page, the newest first.
+func newEventTable(all []ft.Event, q query, now time.Time) *eventTable {
+	t := &eventTable{Kinds: eventKinds, Ages: eventAges}
+	var oldest time.Time
+	if i := slices.IndexFunc(eventAges, func(a eventAge) bool { return a.Key == q.Since }); i >= 0 {
+		oldest = now.Add(-eventAges[i].limit)
+	}
+	if q.Incident != "" {
+		t.Failure = findFailure(all, q.Incident)
+	}
+	t.list = pageOf(newest(all, len(all), func(e ft.Event) bool {
+		if q.Incident != "" && !t.Failure.covers(e) {
+			return false
+		}
+		if q.Kind != "" && q.Kind != eventKind(e) {
+			return false
+		}
+		return !e.At.Before(oldest) && q.finds(e.Text, e.Pair, e.Guest, e.Group, string(e.Host), e.Plan, e.By, e.Reason)
+	}), q, eventsShown)
+	return t
+}
+
+// isAboutGuest reports whether an event belongs to the history of a guest.
+func isAboutGuest(e ft.Event, g *ft.GuestStatus) bool {
+	aboutPair := g.Pair != "" && e.Pair == g.Pair
+	aboutGroup := g.Group != "" && e.Group == g.Group
+	return aboutPair || aboutGroup || e.Guest == g.Name
+}

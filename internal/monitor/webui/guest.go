@@ -1,0 +1,71 @@
+package webui
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/monitor/summary"
+)
+
+// oneGuest is the template data for the view of a single guest.
+type oneGuest struct {
+	*ft.GuestStatus
+	Details  []summary.Detail
+	Alarms   []ft.Alarm
+	Hardware hardware
+	Console  ft.Command // Console opens the guest's console. It is the zero value if the guest has no process.
+	Timeline *timeline  // Timeline is nil if the guest has no archive, or the web UI is read-only and cannot query one.
+	// Exposure says how long the guest was not protected. It is nil if nothing is recorded.
+	Exposure *ft.PairExposure
+}
+
+// showGuest fills in the view of the guest that the query names.
+func (s *site) showGuest(ctx context.Context, v *view) {
+	found := summary.Find(&v.S, v.Query.Guest)
+	if len(found) == 0 {
+		v.Missing = "guest “" + v.Query.Guest + "”"
+		return
+	}
+	g := found[0]
+	key := keyOf(g, v.sharedNames)
+	v.One = &oneGuest{GuestStatus: g, Details: summary.Details(&v.S, g), Alarms: summary.AlarmsOf(&v.S, g)}
+	v.Title = fmt.Sprintf("%s %s", g.Called(), summary.Verdict(g))
+	v.Jobs = slices.DeleteFunc(v.Jobs, func(j job) bool { return !j.concerns(key) })
+	v.Work = slices.DeleteFunc(slices.Clone(v.work), func(t task) bool { return t.guest != key })
+	if g.State == ft.ServiceRunning || g.State == ft.ServicePaused {
+		v.One.Console = v.consoleCommand(key)
+	}
+	if v.Acts && len(g.Archived) > 0 {
+		v.One.Timeline = newTimeline(v.actions.pointsOf(g, key), time.Now())
+	}
+	if h, err := s.source.History(ctx); err == nil {
+		if x, recorded := h.Record.Of(g.Pair); recorded {
+			v.One.Exposure = new(x.At(h.Now))
+		}
+	}
+	v.Events = newest(s.readEvents(ctx, v), historyShown, func(e ft.Event) bool { return isAboutGuest(e, g) })
+	v.One.Hardware = s.hardware.of(ctx, s.source, &v.S, g) // This comes last, because a host that hangs uses up the time.
+}
+
+// consoleCommand returns the command that opens a guest's console. It reaches the cluster as ftctl web does.
+func (v *view) consoleCommand(guest string) ft.Command {
+	var flags strings.Builder
+	if v.Acts {
+		for _, flag := range v.actions.Flags {
+			flags.WriteString(" " + text.Shell(flag))
+		}
+	}
+	return ft.Command{Line: summary.Command("ftctl console", guest, flags.String())}
+}
+
+// Exposed returns three formatted durations, for which the guest had no replica, shared a fault domain with its replica, and
+// was in an unknown state.
+func (g *oneGuest) Exposed() [3]string {
+	x := g.Exposure
+	return [3]string{summary.Seconds(float64(x.UnprotectedS)), summary.Seconds(float64(x.NonCompliantS)), summary.Seconds(float64(x.UnknownS))}
+}
