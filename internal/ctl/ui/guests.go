@@ -151,7 +151,7 @@ func (p *Page) Guests(s *ft.Status, chosen []ft.GuestStatus) {
 
 // risks names the guests that would not restart automatically if their host failed now.
 func (p *Page) risks(s *ft.Status, all []ft.GuestStatus) {
-	var lost, manual, confirm []string
+	var lost, short, manual, confirm []string
 	protect := ft.Command{}
 	for i := range all {
 		switch g := &all[i]; {
@@ -159,6 +159,8 @@ func (p *Page) risks(s *ft.Status, all []ft.GuestStatus) {
 		case g.IfLost.Impact == ft.ImpactManual && isBareSnapshot(s):
 		case g.IfLost.Impact == ft.ImpactManual:
 			manual = append(manual, g.Called())
+		case g.IfLost.Impact == ft.ImpactNoMemory:
+			short = append(short, g.Called())
 		case summary.AtRisk(g):
 			lost = append(lost, g.Called())
 			if summary.DisplayStateOf(g) == summary.Unprotected {
@@ -176,6 +178,7 @@ func (p *Page) risks(s *ft.Status, all []ft.GuestStatus) {
 	}
 	report("AT RISK", lost, "guest would stay down if its host died now", "guests would stay down if their host died now", "")
 	p.command(9, protect)
+	report("AT RISK", short, "guest", "guests", " may stay down for lack of memory after a failure (see ftctl drill --all)")
 	report("AT RISK", manual, "guest", "guests", " would stay down "+summary.UnlessPromoted)
 	if len(manual) > 0 {
 		p.Parf(9, "         %s", summary.SeePromotion)
