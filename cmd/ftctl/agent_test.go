@@ -98,6 +98,8 @@ func startAgent(ts *testscript.TestScript, neg bool, args []string) {
 			a.insist = value
 		case "past":
 			ts.Check(a.past())
+		case "outage":
+			a.outage()
 		case "upgrades":
 			ts.Check(a.upgrades())
 		case "no-leader":
