@@ -15,8 +15,8 @@ import (
 
 // discardedCopies is the result of ftctl discard --all.
 type discardedCopies struct {
-	Deleted []ft.StaleCopy `json:"deleted"`
-	Kept    []ft.StaleCopy `json:"kept"`
+	Deleted []ft.StaleCopy `json:"deleted"` // the copies that were deleted, or that a dry run would delete
+	Kept    []ft.StaleCopy `json:"kept"`    // the copies that were left alone
 }
 
 // discardAll deletes the stale copies that are safe to delete. args may name a host. The leader checks each copy again, because

@@ -80,5 +80,5 @@ type LeaderInfo struct {
 // TransferRequest asks the leader to transfer leadership to another voter.
 type TransferRequest struct {
 	To ft.HostID `json:"to,omitempty"` // a voter, or empty for the voter whose ledger is most up to date
-	By string    `json:"by,omitempty"`
+	By string    `json:"by,omitempty"` // who made the request
 }

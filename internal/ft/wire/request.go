@@ -52,7 +52,7 @@ type PlanRequest struct {
 
 // ProtectSpec asks for a secondary for a protected guest.
 type ProtectSpec struct {
-	Pair string    `json:"pair"`
+	Pair string    `json:"pair"`           // the name of the guest's pair
 	Host ft.HostID `json:"host,omitempty"` // if empty, the planner chooses
 	// Restart allows the guest to be restarted, if that is necessary.
 	Restart bool `json:"restart,omitempty"`

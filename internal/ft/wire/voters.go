@@ -14,12 +14,12 @@ type UpgradeRequest struct {
 
 // VotersChange is an operator's request to change the voters.
 type VotersChange struct {
-	Add    []ft.HostID `json:"add,omitempty"`
-	Remove []ft.HostID `json:"remove,omitempty"`
+	Add    []ft.HostID `json:"add,omitempty"`    // the hosts that become voters
+	Remove []ft.HostID `json:"remove,omitempty"` // the hosts that stop being voters
 	// Auto lets the leader change the voters automatically from now on. A request with Add or Remove turns this off.
 	Auto   bool   `json:"auto,omitempty"`
-	Reason string `json:"reason,omitempty"`
-	By     string `json:"by,omitempty"`
+	Reason string `json:"reason,omitempty"` // the operator's reason
+	By     string `json:"by,omitempty"`     // who made the request
 }
 
 // Voters describes the hosts that elect the leader and store the cluster state.
