@@ -62,10 +62,13 @@ func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {
 	}
 	runner, description := a.runner(cl), phrase.StaleCopy(staleCopy)
 	discardRequest := bindRequest(cl.Discard, wire.DiscardRequest{UUID: staleCopy.UUID, Host: staleCopy.Host, By: runner.By})
+	if staleCopy.ForeignFile != "" {
+		description = fmt.Sprintf("the old copy of %s on %s (but not the file %s)", staleCopy.Name, staleCopy.Host, staleCopy.ForeignFile)
+	}
 	if err := a.checkWithDryRun(ctx, discardRequest); err != nil {
 		return err
 	}
-	runner.Note(description, staleCopy.Reason)
+	runner.Note(phrase.StaleCopy(staleCopy), staleCopy.Reason)
 	if staleCopy.Snapshots {
 		runner.Note(staleCopy.Name, "the images that have snapshots are not deleted, and ftctl status lists them afterwards")
 	}

@@ -23,12 +23,14 @@ type StaleCopy struct {
 	DataGiB float64 `json:"data_gib"`
 	// Kept is true if the copy stays until an operator removes it. Otherwise the leader removes or resyncs it.
 	Kept bool `json:"kept,omitempty"`
-	// Safe is true if the copy is known to hold no snapshot, and no acknowledged write that the guest is missing.
-	// `ftctl discard --all` deletes such copies.
+	// Safe is true if the copy is known to hold no snapshot, and no acknowledged write that the guest is missing, and if its
+	// images are known to be its own. `ftctl discard --all` deletes such copies.
 	Safe bool `json:"safe,omitempty"`
 	// Until is the earliest time at which `protect.keep_stale` deletes the copy. It is omitted if that setting does not apply.
 	Until  time.Time `json:"until,omitzero"`
 	Reason string    `json:"reason"` // why the copy is kept, or when it will be removed
+	// ForeignFile is a path at which another file has replaced an image of the copy. That file stays when the copy is removed.
+	ForeignFile string `json:"foreign_file,omitempty"`
 	// The copy's images have snapshots, so they are kept when its definition is removed.
 	Snapshots bool    `json:"snapshots,omitempty"`
 	Help      Command `json:"help"` // the command that removes the copy immediately

@@ -81,6 +81,9 @@ func New(now time.Time, o Options) (*Host, error) {
 		Budget: budget.New(o.Settings.ResyncBandwidth, h.guestsWaits),
 	}))
 	h.buildDrivers()
+	if h.secondaries != nil {
+		h.workers.Add(h.secondaries.ImageRoutines(o.Leader.ReportSoon)...)
+	}
 	h.guardDefinitions()
 	h.buildFreezer()
 	h.buildRestorer()
@@ -113,6 +116,9 @@ func (h *Host) WithHealth(g ft.Guest) ft.Guest {
 		return g
 	}
 	g = h.leases.AsReported(h.workers.WithCrash(g))
+	if h.secondaries != nil {
+		g = h.secondaries.WithImageCheck(g)
+	}
 	if g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
 		if d, ok := h.drivers[g.Pair.Mechanism].(protect.Replicator); ok {
 			return d.WithReadiness(g)
@@ -149,11 +155,20 @@ func (h *Host) buildSecondaries() (err error) {
 	h.secondaries, err = protect.NewSecondaries(tapped(h, protect.SecondariesOptions{
 		Drivers: h.drivers, Workers: h.workers, Host: o.Name, Hypervisor: o.Libvirt, Record: h.failoverRecord, Space: o.Local.ReserveCapacity, Log: log,
 		Address: s.Address, Bridge: s.Bridge, CanListen: o.Kernel.CanListen, PortFirst: s.PortFirst, PortLast: s.PortLast,
-		Gate: h.gate, Promised: h.promises.Longest, ReplicaPool: s.ReplicaPool,
+		Gate: h.gate, Promised: h.promises.Longest, ReplicaPool: s.ReplicaPool, StatAtShutdown: h.statAtShutdown,
 		// adds the image to the list
 		Kept: func(image string) { h.keptImages.set(image, true) },
 	}))
 	return err
+}
+
+// statAtShutdown implements protect.SecondariesOptions.StatAtShutdown.
+func (h *Host) statAtShutdown(g ft.Guest, image string) ft.FileStat {
+	if h.shutdownRecords == nil {
+		return ft.FileStat{}
+	}
+	record, _ := h.shutdownRecords.Get(g.UUID, g.Pair.Role) // A record from another role describes the same files.
+	return record.Files[image]
 }
 
 func (h *Host) addPart(name string, run func(context.Context) error) {

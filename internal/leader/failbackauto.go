@@ -160,7 +160,7 @@ func (d *decision) whyOldImagesAreKept(record ft.FailoverRecord) string {
 	}
 	for _, s := range d.staleCopiesOn(to, record.UUID) {
 		if outcome := d.disposalOf(s); !d.isSafeToDelete(s, outcome) {
-			return fmt.Sprintf("only ftctl failback overwrites its stale copy on %s; %s", to, disposalReasons[outcome])
+			return fmt.Sprintf("only ftctl failback overwrites its stale copy on %s; %s", to, d.reasonFor(s, outcome))
 		}
 	}
 	return ""

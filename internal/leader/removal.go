@@ -92,6 +92,9 @@ func Discard(l *ledger.Ledger, v *ft.View, r wire.DiscardRequest) (ft.StaleCopy,
 			continue
 		}
 		status := d.describeStaleCopy(s)
+		if check := d.imageCheckOf(s); check.ForbidsRemoval() {
+			return status, InstanceRequest{}, &ft.Fault{Code: ft.FaultRefused, Text: check.Reason(r.Host)}
+		}
 		if r.OnlySafe && !status.Safe {
 			return status, InstanceRequest{}, &ft.Fault{Code: ft.FaultRefused, Text: status.Reason}
 		}

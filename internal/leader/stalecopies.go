@@ -26,7 +26,9 @@ const (
 	keepRedundant
 	keepPassedOver
 	keepFailedDisk
+	keepDoubtfulImages
 	keepSnapshots
+	awaitImageCheck
 	awaitPrimaryHost
 	awaitReplacement
 	awaitExpiry
@@ -103,6 +105,42 @@ func (s reportedInstance) mayHaveOwnWrites(l *ledger.Ledger) bool {
 
 // disposalOf decides what happens to a stale copy. When in doubt, it keeps the copy.
 func (d *decision) disposalOf(s staleCopy) disposal {
+	outcome := d.disposalOfData(s)
+	switch finding := d.imageCheckOf(s).Finding; {
+	case finding == ft.ImageOwn, outcome.needsOperator() && outcome != keepRedundant:
+		return outcome
+	case finding == ft.ImagePending:
+		return awaitImageCheck
+	}
+	return keepDoubtfulImages
+}
+
+// imageCheckOf returns what the host of a stale copy has found out about its images. A host reports nothing for a replica that still
+// runs, and an older agent reports nothing at all. Their replicas are removed nevertheless, but the former guest is not.
+func (d *decision) imageCheckOf(s staleCopy) ft.ImageCheck {
+	switch {
+	case s.guest.ImageCheck != nil:
+		return *s.guest.ImageCheck
+	case s.storedState() == ft.FormerPrimary:
+		return ft.ImageCheck{Finding: ft.ImageUnverified}
+	}
+	return ft.ImageCheck{Finding: ft.ImageOwn}
+}
+
+// reasonFor says why a stale copy is kept, or when it is removed.
+func (d *decision) reasonFor(s staleCopy, outcome disposal) string {
+	check := d.imageCheckOf(s)
+	switch {
+	case outcome == keepDoubtfulImages, outcome == awaitImageCheck:
+		return check.Reason(s.host.Host)
+	case check.IsForeign(), check.ForbidsRemoval():
+		return disposalReasons[outcome] + "; " + check.Reason(s.host.Host)
+	}
+	return disposalReasons[outcome]
+}
+
+// disposalOfData decides what happens to a stale copy whose images are its own.
+func (d *decision) disposalOfData(s staleCopy) disposal {
 	record := s.ownership
 	guestHasMetadata := d.ownerships().currentPrimary(record).isReported()
 	switch {
@@ -197,10 +235,13 @@ func (d *decision) describeStaleCopy(s staleCopy) ft.StaleCopy {
 	status := ft.StaleCopy{
 		Name: s.guest.Name, UUID: s.guest.UUID, Host: s.host.Host, Kind: ft.StaleReplica, DataGiB: s.dataGiB(),
 		Kept: outcome.needsOperator(), Safe: d.isSafeToDelete(s, outcome),
-		Reason: disposalReasons[outcome], Snapshots: s.hasSnapshots(), Help: ft.Command{Line: discardCommand(s)},
+		Reason: d.reasonFor(s, outcome), Snapshots: s.hasSnapshots(), Help: ft.Command{Line: discardCommand(s)},
 	}
 	if s.storedState() == ft.FormerPrimary {
 		status.Kind = ft.StaleGuest
+	}
+	if check := d.imageCheckOf(s); check.Finding == ft.ImageReplaced {
+		status.ForeignFile = check.Image
 	}
 	if outcome == awaitExpiry {
 		status.Until = d.expiryOf(s)

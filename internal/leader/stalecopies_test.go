@@ -63,6 +63,34 @@ func TestWhatBecomesOfAStaleReplica(t *testing.T) {
 	}
 }
 
+func TestAStaleCopyIsRemovedOnlyIfItsImagesAreItsOwn(t *testing.T) {
+	for _, tt := range []struct {
+		finding         ft.ImageFinding
+		kept, isRefused bool
+	}{
+		{finding: ft.ImageOwn},
+		{finding: ft.ImagePending},
+		{finding: ft.ImageUnverified, kept: true},
+		{finding: ft.ImageModified, kept: true},
+		{finding: ft.ImageReplaced, kept: true},
+		{finding: ft.ImageUnreadable, kept: true, isRefused: true},
+		{finding: ft.ImageInUse, kept: true, isRefused: true},
+		{finding: "of a newer agent", kept: true},
+	} {
+		w := twoReplicas(t)
+		check := ft.ImageCheck{Finding: tt.finding, Image: "/images/web.qcow2", User: "other"}
+		w.putInstance("host-c", ft.RoleSecondary, 2, viaRelay, withPeer("host-b"), func(g *ft.Guest) { g.ImageCheck = &check })
+		got, _, err := Discard(&w.ledger, new(w.view()), wire.DiscardRequest{UUID: uuidOf("web"), Host: "host-c"})
+		isOwn := tt.finding == ft.ImageOwn
+		if (err != nil) != tt.isRefused || got.Kept != tt.kept || got.Safe != isOwn || !isOwn && got.Reason != check.Reason("host-c") {
+			t.Errorf("%+v: got %+v, %v", tt, got, err)
+		}
+		if did := w.step(); slices.Contains(did, "drop web at host-c") != isOwn {
+			t.Errorf("%s: got %q, want it removed: %v", tt.finding, did, isOwn)
+		}
+	}
+}
+
 func TestNoCurrentCopyIsDiscarded(t *testing.T) {
 	w := twoReplicas(t)
 	for _, at := range []ft.HostID{"host-b", "host-d", "host-f", "host-z"} {

@@ -15,7 +15,9 @@ type Request struct {
 	// Fixed lists the images that the replica already uses and must keep.
 	Fixed []ft.DiskLocation
 	// Own lists the images of the guest's earlier copy on this host, which may be reused or deleted.
-	Own         []ft.DiskLocation
+	Own []ft.DiskLocation
+	// Foreign lists the paths at which an unrelated file has replaced an image of that copy.
+	Foreign     []string
 	Pools       []ft.ImagePool
 	ReplicaPool string // ReplicaPool is the setting libvirt.replica_pool, or empty.
 	// SamePathsOnly means that the guest's host has an older agent. Files then keep their paths, and so do volumes unless they
@@ -30,7 +32,7 @@ type Use uint8
 const (
 	Free     Use = iota
 	Orphaned     // an image exists, but no other guest has it as a disk
-	Taken        // another guest has the path as a disk, or is about to get it
+	Taken        // another guest has the path as a disk or a backing file, or is about to get it
 )
 
 // Choose returns the location of the replica's image for each disk, in the order of r.Disks. useOf inspects a path on the
@@ -123,7 +125,7 @@ func (c *chooser) choose(disk ft.DiskLocation) (string, error) {
 
 // useOf returns what a path is used for, from the point of view of one disk.
 func (c *chooser) useOf(image string, disk ft.DiskLocation) (Use, error) {
-	if slices.Contains(c.chosen, image) {
+	if slices.Contains(c.chosen, image) || slices.Contains(c.Foreign, image) {
 		return Taken, nil
 	}
 	i := slices.IndexFunc(c.Own, func(own ft.DiskLocation) bool { return own.Path == image })

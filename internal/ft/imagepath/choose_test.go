@@ -85,6 +85,8 @@ func TestChoose(t *testing.T) {
 		{"the original path is free", Request{Disks: list(movedWeb), Pools: list(tank, samePath)}, nil, web.Path},
 		{"it holds the guest's own copy", Request{Disks: list(movedWeb), Own: list(web), Pools: list(tank, samePath)}, map[string]Use{web.Path: Orphaned}, web.Path},
 		{"it holds another file", Request{Disks: list(movedWeb), Pools: list(samePath)}, map[string]Use{web.Path: Orphaned}, "/srv/vms/web-1f0c2a9e.qcow2"},
+		{"a file has replaced its own copy", Request{Disks: list(web), Foreign: list(web.Path), Pools: list(samePath)}, map[string]Use{web.Path: Orphaned}, "/srv/vms/web-1f0c2a9e.qcow2"},
+		{"a refusal names the original pool too", Request{Disks: list(movedWeb), Pools: list(defaultPool)}, nil, "there is no active storage pool at /tank, or named tank or vms,"},
 		{"a third host has a pool like the first", Request{Disks: list(movedWeb), Pools: list(sameName)}, nil, "/data/guests/web.qcow2"},
 		{"a file becomes a volume again", Request{Disks: list(movedVolume), Pools: list(defaultPool, group("lvm", "/dev/vg0"))}, nil, volume.Path},
 		{"unless LVM would round its size", Request{Disks: list(oddSize), Pools: list(defaultPool, group("lvm", "/dev/vg0"))}, nil, movedVolume.Path},

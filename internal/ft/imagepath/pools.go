@@ -130,7 +130,10 @@ func (c *chooser) noPlace(disk ft.DiskLocation) error {
 	}
 	switch {
 	case c.ReplicaPool != "":
-		return refuse("the replica of %s needs the storage pool %s, which libvirt.replica_pool names, but that pool is not active", disk.Target, c.ReplicaPool)
+		return refuse("the replica of %s needs the storage pool %s, which libvirt.replica_pool names, but no active pool has that name", disk.Target, c.ReplicaPool)
+	case disk.Origin.Pool != "" && disk.Origin.Pool != disk.Pool && disk.Pool != "":
+		return refuse("there is no active storage pool at %s, or named %s or %s, for the replica of %s. Define one, or set libvirt.replica_pool",
+			dir, disk.Pool, disk.Origin.Pool, disk.Target)
 	case disk.Pool != "":
 		return refuse("there is no active storage pool at %s or named %s for the replica of %s. Define one, or set libvirt.replica_pool", dir, disk.Pool, disk.Target)
 	}

@@ -25,6 +25,8 @@ type LocalCopyState struct {
 	// Overridden is the generation of the copy when an operator last let the guest continue without a replica. It is 0 if that
 	// has never happened.
 	Overridden int `json:"overridden,omitempty"`
+	// ImageRecords identifies the copy's images, by path. It is cleared when the copy is gone.
+	ImageRecords map[string]ImageRecord `json:"image_records,omitempty"`
 }
 
 // Copy describes the definition and the images that this host has of a guest. It is zero if the host has none.

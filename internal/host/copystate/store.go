@@ -170,6 +170,9 @@ func (s *Store) dropIfEmpty(uuid string, e *entry) {
 // setCopy replaces the Copy of an entry in memory, and wakes Run if it has changed. The caller holds s.mu.
 func (s *Store) setCopy(e *entry, asOf time.Time, c Copy) {
 	e.asOf = asOf
+	if c.Metadata == nil {
+		e.state.ImageRecords = nil
+	}
 	if c.Metadata == nil || c.Metadata.Role != ft.RolePrimary {
 		s.dropDown(e)
 	}

@@ -45,9 +45,9 @@ func copiedImages(before, after ft.Replication, disks []ft.DiskSpec) []string {
 	return slices.DeleteFunc(all, func(d string) bool { return !slices.Contains(before.Images, d) })
 }
 
-// OwnDisks sorts the disks in the running and persistent definitions of a secondary or former primary into two groups. own has
-// the disks whose images ftagent may delete or overwrite, and others has the rest.
-func (h *Secondaries) OwnDisks(ctx context.Context, g ft.Guest) (own, others []ft.DiskSpec, err error) {
+// ListedDisks sorts the disks in the running and persistent definitions of a secondary or former primary into two groups. own has
+// the disks whose paths the metadata list, and others has the rest. Only OwnDisks says which images may be touched.
+func (h *Secondaries) ListedDisks(ctx context.Context, g ft.Guest) (own, others []ft.DiskSpec, err error) {
 	hv, m := h.Hypervisor, g.Pair.Replication
 	doc, err := hv.DomainXML(ctx, g.UUID)
 	if err != nil {
@@ -115,25 +115,6 @@ func IsCopied(m ft.Replication, k ft.DiskSpec) bool {
 // HasImage reports whether one of the disks has the same image as k.
 func HasImage(disks []ft.DiskSpec, k ft.DiskSpec) bool {
 	return slices.ContainsFunc(disks, func(o ft.DiskSpec) bool { return o.Image == k.Image })
-}
-
-// Unused reports whether an image exists and no guest on this host has it as a disk. Guests that cannot be protected are
-// ignored, because ReadSpec cannot parse their definitions.
-func Unused(ctx context.Context, hv Hypervisor, image string) (bool, error) {
-	if exists, err := hv.HasImage(ctx, image); err != nil || !exists {
-		return false, err
-	}
-	guests, err := hv.Guests(ctx)
-	for _, g := range guests {
-		doc, err := hv.DomainXML(ctx, g.UUID)
-		if err != nil {
-			return false, err
-		}
-		if def, err := hv.ReadSpec(doc); err == nil && slices.ContainsFunc(def.Guest().Disks, func(k ft.DiskSpec) bool { return k.Image == image }) {
-			return false, nil
-		}
-	}
-	return err == nil, err
 }
 
 // Image is a disk image that belongs to a secondary.

@@ -20,8 +20,11 @@ type Locator interface {
 	Locations(doc string) ([]ft.DiskLocation, error)
 	// WithLocations returns doc with the paths, formats and origins of the given disks.
 	WithLocations(doc string, disks []ft.DiskLocation) (string, error)
-	// IsImageOfOtherGuest reports whether a guest other than uuid has a disk with this path, whether or not the image exists.
-	IsImageOfOtherGuest(ctx context.Context, uuid, image string) (bool, error)
+	// UsesByOtherGuests reports which of the images a guest other than uuid depends on, whether or not they exist.
+	UsesByOtherGuests(ctx context.Context, uuid string, images []string) (ft.ImageUses, error)
+	// FileIdentity returns what tells an image from another one at the same path. The error is fs.ErrNotExist only if the image
+	// certainly does not exist.
+	FileIdentity(ctx context.Context, file string) (ft.FileIdentity, error)
 }
 
 // LocationsOf returns where the given disks of the definition doc are on this host, for wire.CreateSecondary. It leaves out the
@@ -43,7 +46,7 @@ func (h *Secondaries) PlanImages(ctx context.Context, uuid string, kind ft.Mecha
 	request := imagepath.Request{UUID: uuid, Disks: disks}
 	existing, err := h.Hypervisor.Guest(ctx, uuid)
 	if err == nil {
-		request.Own, err = h.ownLocations(ctx, existing)
+		err = h.addEarlierCopy(ctx, &request, existing)
 	}
 	if err != nil && !h.Hypervisor.IsNoGuest(err) {
 		return nil, err
@@ -100,7 +103,7 @@ func (h *Secondaries) describeDisks(ctx context.Context, c Creation) (request im
 	case c.Found == FindSame && c.Existing.Pair.Mechanism.Has(ft.DiskReplica):
 		request.Fixed, err = h.fixedLocations(ctx, guest.UUID, request.Disks)
 	default:
-		request.Own, err = h.ownLocations(ctx, WithImageList(c.Existing, c.Definition))
+		err = h.addEarlierCopy(ctx, &request, WithImageList(c.Existing, c.Definition))
 	}
 	return request, err
 }
@@ -126,14 +129,20 @@ func (h *Secondaries) fixedLocations(ctx context.Context, uuid string, disks []f
 	return fixed, err
 }
 
-// ownLocations returns the images of an earlier copy of a guest that ftagent may overwrite.
-func (h *Secondaries) ownLocations(ctx context.Context, g ft.Guest) (own []ft.DiskLocation, err error) {
+// addEarlierCopy adds to a request the images of the guest's earlier copy g that ftagent may overwrite, and the paths at which
+// other files have replaced its images.
+func (h *Secondaries) addEarlierCopy(ctx context.Context, request *imagepath.Request, g ft.Guest) error {
 	if g.Pair == nil || g.Pair.Replication == nil {
-		return nil, nil
+		return nil
 	}
-	disks, _, err := h.OwnDisks(ctx, g)
+	disks, others, err := h.OwnDisks(ctx, g)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	for _, disk := range others {
+		if h.IsReplaced(ctx, g, disk.Image) {
+			request.Foreign = append(request.Foreign, disk.Image)
+		}
 	}
 	running, err := h.locationsIn(ctx, g.UUID, h.Hypervisor.RunningXML)
 	for _, disk := range disks {
@@ -141,9 +150,9 @@ func (h *Secondaries) ownLocations(ctx context.Context, g ft.Guest) (own []ft.Di
 		if location.Path != disk.Image { // Only the persistent definition has this image.
 			location = ft.DiskLocation{Target: disk.Target, Path: disk.Image, Format: disk.Format}
 		}
-		own = append(own, location)
+		request.Own = append(request.Own, location)
 	}
-	return own, err
+	return err
 }
 
 // locationsIn returns the locations of the disks in one of a guest's definitions, such as Hypervisor.RunningXML.
@@ -179,7 +188,7 @@ func (h *Secondaries) chooseLocations(ctx context.Context, request imagepath.Req
 
 // useOf finds out what a path is used for. The path of a COLO secondary's image is free only if those of its overlays are.
 func (h *Secondaries) useOf(ctx context.Context, uuid string, kind ft.Mechanism, image string) (imagepath.Use, error) {
-	if isTaken, err := h.Hypervisor.IsImageOfOtherGuest(ctx, uuid, image); err != nil || isTaken {
+	if uses, err := h.Hypervisor.UsesByOtherGuests(ctx, uuid, []string{image}); err != nil || uses.Users[image] != "" {
 		return imagepath.Taken, err
 	}
 	files := []string{image}

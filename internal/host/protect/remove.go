@@ -3,7 +3,6 @@ package protect
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -11,7 +10,7 @@ import (
 
 // This file marks secondaries on this host as outdated, so that they are never promoted, and removes them. A request names a
 // generation, a number that grows with each new secondary of a guest, so a delayed request cannot harm a newer secondary. Only
-// the secondary's own images are deleted (see images.go).
+// the secondary's own images are deleted (see imagecheck.go).
 
 // Outdate ensures that a secondary is never promoted. It succeeds if the secondary does not exist, but refuses if this host has
 // begun to take the guest over from the requesting host.
@@ -30,40 +29,15 @@ func (h *Secondaries) Drop(ctx context.Context, r wire.SecondaryRef) error {
 func (h *Secondaries) DropStaleCopy(ctx context.Context, r wire.SecondaryRef) error {
 	r.By = "" // The leader is not acting as a primary's host, so it does not matter whether the guest was once taken over from the leader's host.
 	return h.withNamedSecondary(ctx, r, func(ctx context.Context, g ft.Guest) error {
-		if err := h.checkImagesUnused(ctx, g); err != nil {
+		check, err := h.CheckCopy(ctx, g)
+		if err != nil {
 			return err
+		}
+		if check.ForbidsRemoval() {
+			return Refuse(ft.RefusedClash, "%s", check.Reason(h.Host))
 		}
 		return h.removeViaDriver(ctx, r, g)
 	})
-}
-
-// checkImagesUnused refuses if another guest on this host, other than a replica, uses one of g's own images. It searches the
-// text of the definitions, because ReadSpec can parse only guests that can be protected.
-func (h *Secondaries) checkImagesUnused(ctx context.Context, g ft.Guest) error {
-	hv := h.Hypervisor
-	own, _, err := h.OwnDisks(ctx, g)
-	if err != nil {
-		return err
-	}
-	guests, err := hv.Guests(ctx)
-	if err != nil {
-		return err
-	}
-	for _, other := range guests {
-		if other.UUID == g.UUID || other.IsReplica() {
-			continue
-		}
-		doc, err := hv.RunningXML(ctx, other.UUID)
-		if err != nil && !hv.IsNoGuest(err) {
-			return err
-		}
-		for _, k := range own {
-			if strings.Contains(doc, "'"+k.Image+"'") || strings.Contains(doc, `"`+k.Image+`"`) {
-				return Refuse(ft.RefusedClash, "guest %s on %s uses the image %s; detach it there first", other.Name, h.Host, k.Image)
-			}
-		}
-	}
-	return nil
 }
 
 // withNamedSecondary calls work with exclusive access to the secondary that r names, if that secondary has the requested generation or
@@ -103,7 +77,7 @@ func (h *Secondaries) Delete(ctx context.Context, g ft.Guest) error {
 	defer h.RetirePorts(g)
 	own, others, err := h.OwnDisks(ctx, g)
 	if err == nil {
-		err = h.SpareImages(ctx, g.UUID, others)
+		err = h.SpareImages(ctx, g, others)
 	}
 	if err != nil {
 		if h.Hypervisor.IsNoGuest(err) {
@@ -121,7 +95,19 @@ func (h *Secondaries) Discard(ctx context.Context, uuid string, images []Image) 
 	if err := hv.Destroy(ctx, uuid); err != nil {
 		return err
 	}
+	var paths []string
 	for _, i := range images {
+		paths = append(paths, i.Path)
+	}
+	uses, err := hv.UsesByOtherGuests(ctx, uuid, paths) // OwnDisks does not cover the overlays.
+	if err != nil {
+		return err
+	}
+	for _, i := range images {
+		if user := uses.Users[i.Path]; user != "" {
+			h.Log.Warn().Str("uuid", uuid).Str("image", i.Path).Str("user", user).Msg("an image of a removed replica is kept, because another guest uses it")
+			continue
+		}
 		if err := h.DeleteImage(ctx, uuid, i); err != nil {
 			return err
 		}
@@ -147,14 +133,22 @@ func (h *Secondaries) DeleteImage(ctx context.Context, uuid string, i Image) err
 			return nil
 		}
 	}
-	return hv.DeleteImage(ctx, i.Path)
+	if err := hv.DeleteImage(ctx, i.Path); err != nil {
+		return err
+	}
+	h.forgetImage(uuid, i.Path)
+	return nil
 }
 
 // SpareImages logs and records as kept the images of the given disks, which ftagent must not delete. It is called before the
 // definition that names them is removed.
-func (h *Secondaries) SpareImages(ctx context.Context, uuid string, disks []ft.DiskSpec) error {
-	hv := h.Hypervisor
+func (h *Secondaries) SpareImages(ctx context.Context, g ft.Guest, disks []ft.DiskSpec) error {
+	hv, uuid := h.Hypervisor, g.UUID
 	for _, k := range disks {
+		if h.IsReplaced(ctx, g, k.Image) { // No alarm may ask an administrator to delete this file.
+			h.Log.Warn().Str("uuid", uuid).Str("image", k.Image).Msg("a file is left alone, because it has replaced the image of a removed replica")
+			continue
+		}
 		exists, err := hv.HasImage(ctx, k.Image)
 		if err == nil && !exists {
 			continue
@@ -164,7 +158,7 @@ func (h *Secondaries) SpareImages(ctx context.Context, uuid string, disks []ft.D
 				return err
 			}
 		}
-		h.Log.Warn().Err(err).Str("uuid", uuid).Str("image", k.Image).Msg("an image of a removed replica is kept, because it is not known to have been mirrored")
+		h.Log.Warn().Err(err).Str("uuid", uuid).Str("image", k.Image).Msg("an image of a removed replica is kept, because another guest uses it or it was not mirrored")
 		if h.Kept != nil {
 			h.Kept(k.Image)
 		}

@@ -43,7 +43,9 @@ type SecondariesOptions struct {
 	// Kept is called for each image that is not deleted with its secondary, because it has snapshots or was not mirrored. It
 	// may be nil.
 	Kept func(image string)
-	Log  zerolog.Logger
+	// StatAtShutdown returns an image of the copy g according to its shutdown record, or the zero value. It may be nil.
+	StatAtShutdown func(g ft.Guest, image string) ft.FileStat
+	Log            zerolog.Logger
 }
 
 // Secondaries creates, removes, outdates and promotes the secondaries on this host. A secondary is the copy of a protected

@@ -112,6 +112,8 @@ type fakeHost struct {
 	thinFree map[string]int
 	// hasForgottenServer says that an image server still locks the images.
 	hasForgottenServer bool
+	// otherUsers has the name of the other guest that uses each image.
+	otherUsers map[string]string
 	// failedDefines is the number of definitions that libvirt stores without answering.
 	failedDefines int
 	tpm           []byte
@@ -318,6 +320,10 @@ func (h *fakeHost) BlocksDifferingFromReplicas(context.Context, string, ft.DiskS
 func (h *fakeHost) OutdateReplicas(context.Context, ft.Guest) error {
 	h.locked(func() { h.replicasAreCurrent = false })
 	return nil
+}
+
+func (h *fakeHost) UsesByOtherGuests(context.Context, string, []string) (ft.ImageUses, error) {
+	return ft.ImageUses{Users: h.otherUsers}, nil
 }
 
 func (h *fakeHost) IsUnused(_ context.Context, name string) (isUnused bool, _ error) {

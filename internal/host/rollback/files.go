@@ -45,11 +45,32 @@ func (j *job) unusedPath(ctx context.Context, d disk, dir, guestXML string) (str
 	for n, file := 2, path.Join(dir, name+extension); ; n++ {
 		// A name that the definition mentions is avoided too. The guest must not find a half-written file in place of an image
 		// that it has lost.
-		if taken, err := j.o.Libvirt.HasImage(ctx, file); err != nil || !taken && !strings.Contains(guestXML, path.Base(file)) {
+		if taken, err := j.isTaken(ctx, file); err != nil || !taken && !strings.Contains(guestXML, path.Base(file)) {
 			return file, err
 		}
 		file = path.Join(dir, fmt.Sprint(name, "-", n, extension))
 	}
+}
+
+// isTaken reports whether a file exists, or another guest expects one at its path.
+func (j *job) isTaken(ctx context.Context, file string) (bool, error) {
+	if exists, err := j.o.Libvirt.HasImage(ctx, file); err != nil || exists {
+		return exists, err
+	}
+	uses, err := j.o.Libvirt.UsesByOtherGuests(ctx, j.UUID, []string{file})
+	return uses.Users[file] != "", err
+}
+
+// checkNoOtherUser fails if the restore would overwrite an image that another guest has as a disk or as a backing file.
+func (j *job) checkNoOtherUser(ctx context.Context, d disk) error {
+	if d.isNew() {
+		return nil
+	}
+	uses, err := j.o.Libvirt.UsesByOtherGuests(ctx, j.UUID, []string{d.Own.Image})
+	if user := uses.Users[d.Own.Image]; user != "" {
+		return fmt.Errorf("guest %s also uses the image %s; detach it there first", user, d.Own.Image)
+	}
+	return err
 }
 
 // isInPlace reports whether the file of each disk is already in its directory from dirs, which is keyed by disk name.

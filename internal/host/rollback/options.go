@@ -65,6 +65,7 @@ type Libvirt interface {
 	Overwritable(ctx context.Context, doc, target string, parts extent.Set) (extent.Set, error)
 	EndImageServer(ctx context.Context, guestUUID string) error
 	FindSecret(ctx context.Context, secret string) (uuid string, err error)
+	UsesByOtherGuests(ctx context.Context, uuid string, images []string) (ft.ImageUses, error)
 	HasImage(ctx context.Context, image string) (bool, error)
 	CreateImage(ctx context.Context, image, format string, bytes uint64) error
 	CreateEncryptedImage(ctx context.Context, k ft.DiskSpec, bytes uint64) error
@@ -81,7 +82,7 @@ type Ownership interface {
 	// OutdateReplicas has the guest's replicas marked as outdated, and returns once the cluster state lists no other copy of the
 	// guest as current. It must be called within Locked.
 	OutdateReplicas(ctx context.Context, g ft.Guest) error
-	// IsUnused reports whether an image exists and no guest uses it as a disk.
+	// IsUnused reports whether an image exists and no guest uses it as a disk or as a backing file.
 	IsUnused(ctx context.Context, image string) (bool, error)
 	// KeepOff cancels an automatic start that is due, as after a crash.
 	KeepOff(ctx context.Context, g ft.Guest)

@@ -238,6 +238,9 @@ func (p *planner) addDisk(ctx context.Context, offered stream.Disk) error {
 		p.addNote("%s %s, and is left unchanged", describeDisk(d.Name), whyUnchanged)
 		return nil
 	}
+	if err := p.checkNoOtherUser(ctx, d); err != nil {
+		return err
+	}
 	d.Format, d.Secret = "qcow2", guestImage.Secret
 	if d.isNew() && d.isVariables() {
 		d.Format = cmp.Or(guestImage.Format, p.original.VariablesFormat())

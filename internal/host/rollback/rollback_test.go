@@ -164,6 +164,16 @@ func TestARemovedTPMReturnsWithItsState(t *testing.T) {
 	})
 }
 
+func TestAnImageThatAnotherGuestUsesIsNotOverwritten(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.oneDisk("abc")
+		w.write("root", "XYZ")
+		w.otherUsers = map[string]string{imagePath("root"): "child"}
+		w.wantRefusal(point, "guest child also uses the image "+imagePath("root"))
+		w.wantRunning("vda=XYZ")
+	})
+}
+
 func TestAnotherChipsetIsRefusedBeforeAnyChange(t *testing.T) {
 	inWorld(t, func(w *world) {
 		point := w.oneDisk("abc")

@@ -101,8 +101,9 @@ type Client struct {
 
 	bridges sync.Map // bridges holds a knownBridge for each libvirt network, by name.
 
-	mediumSums sync.Map      // mediumSums holds a knownSum for each CD-ROM image or other medium, by path.
-	dirAccess  chan struct{} // dirAccess is a semaphore that admits one call of inDir at a time.
+	backingFiles sync.Map      // backingFiles holds a knownBacking for each image whose header was read, by path.
+	mediumSums   sync.Map      // mediumSums holds a knownSum for each CD-ROM image or other medium, by path.
+	dirAccess    chan struct{} // dirAccess is a semaphore that admits one call of inDir at a time.
 
 	// undefining holds the UUIDs whose next "undefined" event is caused by this client, and not by a user.
 	undefining sync.Map

@@ -123,19 +123,6 @@ func setFormat(x *libvirtxml.DomainDisk, format string) bool {
 	return true
 }
 
-// IsImageOfOtherGuest reports whether a guest other than uuid has a writable disk with this path.
-func (c *Client) IsImageOfOtherGuest(ctx context.Context, uuid, image string) (bool, error) {
-	others, err := c.otherGuests(ctx, uuid)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, other := range others {
-		if slices.ContainsFunc(other.dom.disks, func(disk writableDisk) bool { return c.pools.fileOf(disk) == image }) {
-			return true, nil
-		}
-	}
-	return false, err
-}
-
 // otherGuests returns all guests except uuid, including those that were defined a moment ago.
 func (c *Client) otherGuests(ctx context.Context, uuid string) (others []*cachedGuest, err error) {
 	k, all, err := c.list(ctx)

@@ -145,12 +145,20 @@ func withNVRAM(doc, file string) (string, error) {
 	return marshal(d, doc)
 }
 
-// othersUseNVRAM reports whether a guest's UEFI variables are in a file that the same guest may use on another host.
+// othersUseNVRAM reports whether a guest's UEFI variables are in a file that the same guest may use on another host, or
+// that another guest on this host names.
 func (c *Client) othersUseNVRAM(ctx context.Context, doc string) (bool, error) {
 	d, err := readDomain(doc)
 	if err != nil {
 		return false, err
 	}
 	file := nvramOf(d)
-	return !strings.Contains(path.Base(file), hostSuffix) && c.isOnSharedStorage(ctx, file), nil
+	if file == "" {
+		return false, nil
+	}
+	if !strings.Contains(path.Base(file), hostSuffix) && c.isOnSharedStorage(ctx, file) {
+		return true, nil
+	}
+	ofOthers, err := c.nvramOfOtherGuests(ctx, d.UUID)
+	return ofOthers[file] || err != nil, nil // In case of doubt the file is kept, because a failover may be waiting.
 }

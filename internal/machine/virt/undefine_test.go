@@ -21,6 +21,7 @@ func TestUndefineKeepsWhatARunningGuestUses(t *testing.T) {
 		{1, "/srv", "/nvram/web.fd", keepNVRAM | keepTPM},
 		{0, "/nvram", "/nvram/web.fd", keepNVRAM | tpm},
 		{0, "/nvram", "/nvram/web.fd.ftagent-h2", nvram | tpm},
+		{0, "/srv", "/nvram/other.fd", keepNVRAM | tpm},
 		{0, tpmStateDir, "/nvram/web.fd", nvram | keepTPM},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -28,8 +29,11 @@ func TestUndefineKeepsWhatARunningGuestUses(t *testing.T) {
 			var flags byte
 			d.set(procIsPersistent, func([]byte) reply { return reply{payload: u32(nil, 1)} })
 			d.set(procIsActive, func([]byte) reply { return reply{payload: u32(nil, test.active)} })
-			d.set(procGetXML, func([]byte) reply {
-				return reply{payload: str(nil, "<domain><os><nvram>"+test.vars+"</nvram></os></domain>")}
+			d.set(procAllStats, func([]byte) reply { return reply{payload: record(u32(nil, 1), "other", 2, -1, 5, 0, false)} })
+			d.set(procGetXML, func(args []byte) reply {
+				n := args[len(args)-9]
+				vars := map[byte]string{1: test.vars, 2: "/nvram/other.fd"}[n]
+				return reply{payload: str(nil, "<domain><name>g</name><uuid>"+uuidN(n)+"</uuid><os><nvram>"+vars+"</nvram></os></domain>")}
 			})
 			d.set(procUndefine, func(args []byte) reply { flags = args[len(args)-1]; return reply{} })
 			c := start(t, d)

@@ -24,6 +24,9 @@ type Host struct {
 	Sizes map[string]uint64
 	// Version2 has the images in version 2 of qcow2. Replaced has the images whose files were replaced after QEMU opened them.
 	Version2, Replaced map[string]bool
+	// Backing has the backing file of each image that an administrator has created on top of another.
+	Backing   map[string]string
+	creations map[string]int // how often a file was created at each path
 	// Unsearchable says that the agent may not search the directory of the images.
 	Unsearchable bool
 	// OnZFS says that the images are on ZFS, with its default settings.
@@ -107,6 +110,8 @@ func (w *World) Host(name ft.HostID, address string) *Host {
 	h.Sizes = map[string]uint64{}
 	h.Version2 = map[string]bool{}
 	h.Replaced = map[string]bool{}
+	h.Backing = map[string]string{}
+	h.creations = map[string]int{}
 	h.Files = map[string]string{}
 	h.Fetched = map[string]bool{}
 	h.born, h.relay = time.Now(), &Relay{Fail: map[string]error{}, h: h, guests: map[string]*attached{}}

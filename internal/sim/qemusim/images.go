@@ -39,6 +39,7 @@ func (h *Host) CreateImage(ctx context.Context, image, format string, bytes uint
 		return err
 	}
 	h.Images[image], h.Sizes[image] = true, bytes
+	h.creations[image]++
 	delete(h.Version2, image)
 	delete(h.Passphrases, image)
 	h.empty(image)

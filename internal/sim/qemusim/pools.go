@@ -79,18 +79,6 @@ func (h *Host) checkUnlocked(def *Definition) error {
 	return nil
 }
 
-// IsImageOfOtherGuest reports whether a guest other than uuid has a disk with this path.
-func (h *Host) IsImageOfOtherGuest(ctx context.Context, uuid, image string) (isUsed bool, err error) {
-	err = h.files(ctx, func() {
-		for other, d := range h.domains {
-			if other != uuid && slices.ContainsFunc(d.Definition().Disks, func(disk ft.DiskSpec) bool { return disk.Image == image }) {
-				isUsed = true
-			}
-		}
-	})
-	return isUsed, err
-}
-
 // Locations returns where the local disks of a definition are.
 func (h *Host) Locations(doc string) ([]ft.DiskLocation, error) {
 	d, err := Read(doc)

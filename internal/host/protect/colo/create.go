@@ -83,6 +83,7 @@ func (d *Driver) create(ctx context.Context, c protect.Creation) (endpoint wire.
 		}
 		return d.Define(ctx, c, &m)
 	})
+	d.RecordCreated(ctx, g.UUID, createdImages)
 	if err == nil {
 		err = d.StartSecondary(ctx, g.UUID, ft.UseReceive) // After a promotion, this process continues as the guest without a restart.
 	}

@@ -58,6 +58,9 @@ func (r *Replicas) create(ctx context.Context, creation protect.Creation, dial D
 	}
 	req := creation.Request
 	if creation.Found == protect.FindSame && inSync(g) && req.Original != nil {
+		if err := r.outdateIfForeign(ctx, g); err != nil {
+			return endpoint, err
+		}
 		if req.Off && !g.State.Active() {
 			if g, err = r.revive(ctx, req, g); err != nil {
 				return endpoint, err
@@ -155,6 +158,7 @@ func (r *Replicas) build(ctx context.Context, creation protect.Creation, kept re
 		}
 		return err
 	})
+	r.RecordCreated(ctx, g.UUID, created)
 	if err == nil && len(ownImages) > 0 {
 		r.upgradeImages(ctx, creation.Definition)
 	}

@@ -105,7 +105,7 @@ func (r *Replicas) checkUntouchedSinceCrash(ctx context.Context, use wire.LogUse
 	if record := r.ensureShutdownRecord(ctx, g); len(record.Files) > 0 {
 		return r.ShutdownRecords.Check(ctx, record)
 	}
-	disks, _, err := r.OwnDisks(ctx, g)
+	disks, _, err := r.ListedDisks(ctx, g)
 	if err != nil {
 		return err
 	}

@@ -56,6 +56,11 @@ func (r *Replicas) checkResting(ctx context.Context, g ft.Guest) (string, error)
 		if memoryOf(r.Workers, g.UUID).restingImages.Get().fileStats == nil {
 			memoryOf(r.Workers, g.UUID).restingImages.Set(restingImages{fileStats: r.ShutdownRecords.KnownFileStats(ctx, images)})
 		}
+		for _, image := range images { // The image may have been replaced while no agent was running.
+			if r.IsReplaced(ctx, g, image) {
+				return r.outdateSelf(ctx, g, image+" was replaced")
+			}
+		}
 		return r.outdateIfWritten(ctx, g)
 	})
 	if hasCode(err, ft.RefusedOutdated) {
@@ -96,6 +101,19 @@ func (r *Replicas) outdateIfWritten(ctx context.Context, g ft.Guest) error {
 		return r.outdateSelf(ctx, g, image+" was changed")
 	}
 	return nil
+}
+
+// outdateIfForeign outdates a replica without a process, and returns a refusal, if a new process would write to a file that is not
+// only the replica's. The caller has exclusive access to the replica.
+func (r *Replicas) outdateIfForeign(ctx context.Context, g ft.Guest) error {
+	if g.State.Active() {
+		return nil
+	}
+	check, err := r.CheckCopy(ctx, g)
+	if err == nil && check.IsForeign() {
+		return r.outdateSelf(ctx, g, check.Reason(r.Host))
+	}
+	return err
 }
 
 // revive starts the process of a replica whose guest is shut off, and returns the updated description. The replica is still in

@@ -43,7 +43,7 @@ func (r *Replicas) reuseOrRemove(ctx context.Context, req wire.CreateSecondary, 
 	if decision.Strategy == resync.Copy {
 		return decision, r.Delete(ctx, g)
 	}
-	if err := r.SpareImages(ctx, g.UUID, others); err != nil {
+	if err := r.SpareImages(ctx, g, others); err != nil {
 		return decision, err
 	}
 	err = r.Hypervisor.Destroy(ctx, g.UUID)
