@@ -262,6 +262,30 @@ func TestAddressSurvivesTheEndOfProtection(t *testing.T) {
 	})
 }
 
+func TestAddressGenerationGrowsAcrossTheEndOfProtection(t *testing.T) {
+	withAddressHooks(t, ft.MechanismMirror, func(t *testing.T, c addressCluster) {
+		var highest uint64
+		switchTo := func(letter string) {
+			c.exits(0, "switch web --yes")
+			c.awaitAddress(2*time.Second, letter)
+			calls := c.changes(letter)
+			if last := calls[len(calls)-1]; last.Generation <= highest {
+				t.Errorf("got %+v, want a generation above %d", last, highest)
+			}
+			highest = calls[len(calls)-1].Generation
+			c.awaitProtection(ft.ProtectionLevelProtected)
+		}
+		switchTo("b")
+		switchTo("f")
+		c.exits(0, "unprotect web --yes")
+		c.awaitProtection(ft.ProtectionLevelNone)
+		elapse(time.Minute, "the leader forgets the guest's record")
+		c.protect("web", ft.MechanismMirror, "host-b")
+		c.awaitProtection(ft.ProtectionLevelProtected)
+		switchTo("b")
+	})
+}
+
 func TestBrokenAddressHooksDegradeButDoNotBlock(t *testing.T) {
 	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		for _, letter := range []string{"b", "f"} {
@@ -292,6 +316,8 @@ func TestBrokenAddressHooksDegradeButDoNotBlock(t *testing.T) {
 func TestHangingUpIsCancelledWhenTheGuestLeaves(t *testing.T) {
 	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
 		c.hook("f").Set(ft.AddressUp, addresssim.Behaviour{Takes: time.Hour})
+		c.awaitCall("f", ft.AddressUp)
+		c.awaitSaid(30*time.Second, "status web", "on host-f, up has been running for 20 s")
 		c.awaitAlarms("address the address hook of web fails on host-f, where up did not finish within 60 s")
 		c.awaitCall("f", ft.AddressUp)
 		c.exits(0, "switch web --yes")

@@ -77,6 +77,9 @@ func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryR
 	if note := ft.LocalNetworksText(b.localNetworks(ctx, r.UUID, spec.Name)); note != "" {
 		spec.Notes = append(spec.Notes, note)
 	}
+	if !ft.IsNameForAddressHook(spec.Name) && b.addresses.HasHook(spec.Name) {
+		spec.Notes = append(spec.Notes, "its address hook cannot be called, because "+ft.UnfitHookName+"; rename the guest")
+	}
 	return spec, nil
 }
 

@@ -1,5 +1,10 @@
 package ft
 
+import (
+	"strings"
+	"unicode"
+)
+
 // An address hook is an administrator's program that makes a guest's network address follow the guest from host to host. This
 // file defines what hosts report about their hooks. Package host/address calls the hooks.
 
@@ -28,6 +33,10 @@ type AddressHook struct {
 	Action AddressAction `json:"action,omitempty"`
 	// Error says how that call failed, and includes its last line of output. Omitted if the call succeeded.
 	Error string `json:"error,omitempty"`
+	// Running is a call that has not finished after 5 seconds. Omitted if there is none.
+	Running AddressAction `json:"running,omitempty"`
+	// RunningS is how long that call has been running, in seconds, rounded down to a multiple of 5.
+	RunningS float64 `json:"running_s,omitempty"`
 }
 
 // Fails reports whether the hook's last call with the given argument has failed.
@@ -39,4 +48,21 @@ type AddressFailure struct {
 	Pair   string        `json:"pair,omitempty"` // the guest's pair, if the host has a protected copy of the guest
 	Action AddressAction `json:"action"`         // `up`, `down` or `check`
 	Error  string        `json:"error"`          // how the call failed, with its last line of output
+}
+
+// UnfitHookName explains why no address hook is called for a guest whose name IsNameForAddressHook rejects.
+const UnfitHookName = "the guest's name begins with a dot or a hyphen, or has a slash or an unprintable character"
+
+// fileNameMax is the longest name of a file, in bytes.
+const fileNameMax = 255
+
+// IsNameForAddressHook reports whether a guest's name can be the name of a hook, and cannot be mistaken for an option.
+func IsNameForAddressHook(name string) bool {
+	if name == "" || len(name) > fileNameMax {
+		return false
+	}
+	if name[0] == '.' || name[0] == '-' {
+		return false
+	}
+	return !strings.ContainsFunc(name, func(r rune) bool { return r == '/' || !unicode.IsPrint(r) })
 }

@@ -51,6 +51,9 @@ type FailoverRecord struct {
 	// cancels it.
 	Revision uint64    `json:"count"`
 	Failover *Failover `json:"failover,omitempty"` // the most recent failover
+	// FailoverSerial numbers the most recent failover. Unlike `count`, it keeps increasing when the guest is unprotected and
+	// protected again. Omitted if that failover began before the cluster's upgrade was finished.
+	FailoverSerial uint64 `json:"failover_serial,omitempty"`
 	// Unprotected is true if an operator has ended the guest's protection. Voters with older agents do not store this field.
 	Unprotected bool `json:"unprotected,omitempty"`
 	// Offered is true if operators were notified that the pair can be failed over.

@@ -49,6 +49,9 @@ func (c *statusBuilder) recordAddressHooks() {
 		hook := guest.AddressHooks[failing]
 		reason = fmt.Sprintf("its address hook fails on %s, where check %s", hook.Host, hook.Error)
 		guest.Detail = fmt.Sprintf("fix %s on %s; a failover is still possible, but clients might not find the guest", hook.Program, hook.Host)
+		if !ft.IsNameForAddressHook(guest.Name) {
+			guest.Detail = "rename the guest, because address hooks are not called for its name"
+		}
 	default:
 		return
 	}

@@ -228,8 +228,11 @@ func (l *Ledger) beginFailover(e Entry, record ft.FailoverRecord) error {
 	record.Bound = 0
 	record.Failover = &f
 	record.Revision++
-	l.setRecord(withFaultRecorded(record, f))
 	l.addEvent(e, failoverEvent(f))
+	if l.Version >= ft.LedgerSettings { // The numbers of the events outlast every record. Until this version, the revision served.
+		record.FailoverSerial = max(l.Events[len(l.Events)-1].Seq, record.Revision)
+	}
+	l.setRecord(withFaultRecorded(record, f))
 	return nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"ftagent/internal/ft"
 )
@@ -73,9 +72,6 @@ var reasonsFor = map[ft.AddressAction][]Reason{
 	ft.AddressCheck: {ReasonPeriodic},
 }
 
-// nameMax is the longest name of a file, in bytes.
-const nameMax = 255
-
 var validUUID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // Validate returns an error unless every value has the form that the manual promises to hooks. This prevents a compromised agent
@@ -84,8 +80,8 @@ func (c Call) Validate() error {
 	switch {
 	case !slices.Contains(reasonsFor[c.Action], c.Reason):
 		return fmt.Errorf("%q with the reason %q is not a valid call", c.Action, c.Reason)
-	case !isValidGuestName(c.Guest):
-		return fmt.Errorf("the guest's name %q begins with a dot or a hyphen, or contains a slash or an unprintable character", c.Guest)
+	case !ft.IsNameForAddressHook(c.Guest):
+		return errors.New(ft.UnfitHookName)
 	case !validUUID.MatchString(c.UUID):
 		return fmt.Errorf("%q is not a UUID", c.UUID)
 	case ft.CheckName(string(c.Host)) != nil:
@@ -99,17 +95,6 @@ func (c Call) Validate() error {
 		}
 	}
 	return nil
-}
-
-// isValidGuestName reports whether a name can be the name of a hook, and cannot be mistaken for an option.
-func isValidGuestName(name string) bool {
-	if name == "" || len(name) > nameMax {
-		return false
-	}
-	if name[0] == '.' || name[0] == '-' {
-		return false
-	}
-	return !strings.ContainsFunc(name, func(r rune) bool { return r == '/' || !unicode.IsPrint(r) })
 }
 
 // environment returns the variables that describe the call.

@@ -18,7 +18,8 @@ const InstalledHooks Directory = "/etc/ftagent/address.d"
 // one, which might configure a different address.
 func (d Directory) Find(guest string) Hook {
 	names := []string{"default"}
-	if isValidGuestName(guest) {
+	isFileName := filepath.IsLocal(guest) && guest == filepath.Base(guest) && guest != "."
+	if isFileName { // This includes names that the helper refuses, so that their hooks fail visibly.
 		names = []string{guest, "default"}
 	}
 	for _, name := range names {

@@ -21,6 +21,8 @@ const (
 	Timeout = time.Minute
 	// requestMax limits the size of a request in bytes. It is enough for a guest with several hundred interfaces.
 	requestMax = 16 << 10
+	// quotedMax is how many characters of a hook's output appear in the status. The journal has the rest.
+	quotedMax = 100
 )
 
 // answer is the helper's reply to a Call.
@@ -90,7 +92,7 @@ func (h Helper) run(ctx context.Context, c Call) error {
 	if path == "" {
 		return notRun(fmt.Errorf("%s has no hook for the guest", h.Hooks))
 	}
-	if err := program.Check(path); err != nil {
+	if err := checkFile(path); err != nil {
 		return notRun(err)
 	}
 	output, err := program.Run(ctx, program.Command{Path: path, Args: []string{string(c.Action)}, Env: c.environment(), Home: "/root"})
@@ -100,7 +102,7 @@ func (h Helper) run(ctx context.Context, c Call) error {
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case !exited:
-		return notRun(err)
+		return notRun(explainStart(path, err))
 	case exit.Exited():
 		err = fmt.Errorf("exited with status %d", exit.ExitCode())
 	default:
@@ -109,7 +111,11 @@ func (h Helper) run(ctx context.Context, c Call) error {
 	if !errors.Is(err, ErrObsolete) {
 		fmt.Fprintf(h.Log, "%s %s for %s %v\n%s", path, c.Action, c.Guest, err, output)
 	}
-	if last := program.LastLine(output); last != "" {
+	last := program.LastLine(output)
+	if characters := []rune(last); len(characters) > quotedMax {
+		last = string(characters[:quotedMax]) + "…"
+	}
+	if last != "" {
 		return fmt.Errorf("%w and printed %q", err, last)
 	}
 	return err

@@ -145,7 +145,9 @@ func TestFailuresOfAHook(t *testing.T) {
 		{name: "output", script: "echo first; printf 'no\\033 token\\n\\n' >&2; exit 3", mode: 0o755, want: `exited with status 3 and printed "no token"`},
 		{name: "signal", script: "kill -KILL $$", mode: 0o755, want: "was terminated (signal: killed)"},
 		{name: "hang", script: "sleep 600", mode: 0o755, timeout: 100 * time.Millisecond, want: "did not finish within 0.1 s"},
-		{name: "not executable", mode: 0o644, want: "run chmod 755"},
+		{name: "not executable", mode: 0o644, want: "run chmod u+x"},
+		{name: "colours", script: `printf '\033[1;31mno token\033[0m'; exit 1`, mode: 0o755, want: `printed "no token"`},
+		{name: "long line", script: "printf %0400d 0; exit 1", mode: 0o755, want: `printed "` + strings.Repeat("0", quotedMax) + `…"`},
 		{name: "writable by others", mode: 0o757, want: "is writable by other users"},
 		{name: "writable by others, and sticky", mode: 0o757 | os.ModeSticky, want: "is writable by other users"},
 	} {
@@ -160,6 +162,37 @@ func TestFailuresOfAHook(t *testing.T) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 		})
+	}
+}
+
+func TestAHookThatCannotBeStartedIsExplained(t *testing.T) {
+	for content, want := range map[string]string{
+		"#!/bin/sh\r\ntrue\r\n": "(it has Windows line ends; run sed",
+		"#!/no/such/shell\n":    `(its interpreter "/no/such/shell" does not exist`,
+		"true\n":                "(its first line names no interpreter",
+		"":                      "is a link to a file that does not exist",
+	} {
+		h := newTestHost(t)
+		path := h.install("web", "")
+		if content == "" {
+			must(t, os.Remove(path))
+			must(t, os.Symlink("missing", path))
+		} else {
+			must(t, os.WriteFile(path, []byte(content), 0o700))
+		}
+		if err := h.Run(t.Context(), upCall); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestAHookWithAnUnfitNameIsFound(t *testing.T) {
+	path := newTestHost(t).install("-dash", "true")
+	hooks := Directory(filepath.Dir(path))
+	for name, want := range map[string]string{"-dash": path, "..": "", ".": "", "x/../-dash": ""} {
+		if got := hooks.Find(name).Program; got != want {
+			t.Errorf("%q: got %q, want %q", name, got, want)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package address
 import (
 	"context"
 	"maps"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"sync"
@@ -133,6 +134,7 @@ func (r *Reconciler) round(ctx context.Context, calls *sync.WaitGroup) {
 		}
 		// The record is read after the copy, so that it includes the move whose lease the copy holds.
 		t.observe(c, r.find(t.hookName(c.Guest)), r.clusterRecord(uuid))
+		r.followRename(t, listing.Guests)
 		if t.hook != (Hook{}) && t.desired.action == ft.AddressUp && t.From != "" {
 			t.observeOldHost(epochs()[t.From])
 		}
@@ -146,7 +148,23 @@ func (r *Reconciler) round(ctx context.Context, calls *sync.WaitGroup) {
 	for _, call := range due {
 		r.begin(ctx, calls, call)
 	}
-	r.publish()
+	r.publish(now)
+}
+
+// followRename notices that a guest has been renamed, and that its own hook still has the old name. That no longer counts as a
+// mistake once another guest has the old name.
+func (r *Reconciler) followRename(t *tracker, guests []ft.Guest) {
+	hasOwnHook := func(name string) bool { return name != "" && filepath.Base(r.find(name).Program) == name }
+	name := t.copy.Guest.Name
+	t.lostHook = ""
+	switch {
+	case hasOwnHook(name):
+		t.HookName = name
+	case !hasOwnHook(t.HookName), slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.Name == t.HookName }):
+		t.HookName = ""
+	case t.desired.action == ft.AddressUp:
+		t.lostHook = r.find(t.HookName).Program
+	}
 }
 
 // trackProtectedGuests adds a tracker for each protected guest and replica that has none.
@@ -193,7 +211,7 @@ func (r *Reconciler) store() {
 // begin runs a call in the background.
 func (r *Reconciler) begin(ctx context.Context, calls *sync.WaitGroup, c Call) {
 	callCtx, cancel := context.WithCancelCause(ctx)
-	r.trackers[c.UUID].running = &runningCall{Call: c, cancel: cancel}
+	r.trackers[c.UUID].running = &runningCall{Call: c, beganAt: time.Now(), cancel: cancel}
 	calls.Go(func() {
 		defer cancel(nil)
 		err := r.o.Hooks.Run(callCtx, c)

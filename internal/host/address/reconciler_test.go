@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -22,9 +23,21 @@ type fakeHost struct {
 	mu     sync.Mutex
 	copies []Copy
 	calls  []string
+	// onlyFor, unless it is empty, replaces the default hook with the own hook of the guest with that name.
+	onlyFor string
 }
 
-func (*fakeHost) Find(string) Hook { return Hook{Program: "default"} }
+func (h *fakeHost) Find(guest string) Hook {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch h.onlyFor {
+	case "":
+		return Hook{Program: "default"}
+	case guest:
+		return Hook{Program: "/hooks/" + guest}
+	}
+	return Hook{}
+}
 
 func (h *fakeHost) Run(_ context.Context, c Call) error {
 	h.mu.Lock()
@@ -95,6 +108,7 @@ func TestCallsForASequenceOfStates(t *testing.T) {
 			name: "new interface", states: []Copy{primary(), primary(func(c *Copy) { c.Guest.MACs = []string{"52:54:00:00:00:02"} })},
 			want: []string{"up web start", "up web repeat"},
 		},
+		{name: "a name that the helper refuses", states: []Copy{primary(named("-dash")), {}}, want: []string{"up -dash start"}},
 		{name: "lost state", damaged: true, states: []Copy{primary(off)}, want: []string{"down web stopped"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -121,20 +135,52 @@ func TestNewGuestWithTheNameOfADeletedOne(t *testing.T) {
 	})
 }
 
-// play shows a Reconciler one state after another, and returns its calls.
-func play(t *testing.T, store statefile.Store, states []Copy) []string {
-	h := &fakeHost{copies: states[:1]}
+func TestAHookThatKeepsTheOldNameOfItsGuestIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &fakeHost{onlyFor: "web", copies: []Copy{primary()}}
+		r := h.reconcile(t, statefile.Dir(t.TempDir()))
+		h.show(r, primary(func(c *Copy) { c.Guest.State = ft.GuestShutOff }))
+		renamed := primary(func(c *Copy) { c.Guest.Name = "shop" })
+		h.show(r, renamed)
+		if got := r.Failures(); len(got) != 1 || got[0].Action != ft.AddressUp || !strings.Contains(got[0].Error, "/hooks/web has the guest's old name") {
+			t.Errorf("got %+v, want a failure of up that names the hook", got)
+		}
+		h.mu.Lock()
+		h.onlyFor = "shop"
+		h.mu.Unlock()
+		h.show(r, renamed)
+		if got := r.Failures(); len(got) > 0 || !slices.Contains(h.calls, "up shop start") {
+			t.Errorf("got %+v and the calls %q after the hook was renamed", got, h.calls)
+		}
+	})
+}
+
+// reconcile starts a Reconciler for the host, and waits until it is idle.
+func (h *fakeHost) reconcile(t *testing.T, store statefile.Store) *Reconciler {
 	r := NewReconciler(Options{
 		Host: "host-a", Hooks: h, Store: store, Listing: h.listing, Describe: h.describe,
 		Epochs: func() map[ft.HostID]uint64 { return nil }, Changed: func() {}, Log: zerolog.Nop(),
 	})
 	go r.Run(t.Context())
+	synctest.Wait()
+	return r
+}
+
+// show gives the host one copy, and waits until the Reconciler has reacted.
+func (h *fakeHost) show(r *Reconciler, state Copy) {
+	h.mu.Lock()
+	h.copies = []Copy{state}
+	h.mu.Unlock()
+	r.Wake()
+	synctest.Wait()
+}
+
+// play shows a Reconciler one state after another, and returns its calls.
+func play(t *testing.T, store statefile.Store, states []Copy) []string {
+	h := &fakeHost{copies: states[:1]}
+	r := h.reconcile(t, store)
 	for _, state := range states {
-		h.mu.Lock()
-		h.copies = []Copy{state}
-		h.mu.Unlock()
-		r.Wake()
-		synctest.Wait()
+		h.show(r, state)
 	}
 	return h.calls
 }

@@ -19,22 +19,27 @@ type record struct {
 	// zero if the guest has never moved.
 	Generation uint64    `json:"generation,omitempty"`
 	From       ft.HostID `json:"from,omitempty"`
+	// HookName is the last name under which the guest had a hook of its own, rather than the default one.
+	HookName string `json:"hook_name,omitempty"`
 	// NextReason is the reason for the next call of up. It is empty for ReasonStart.
 	NextReason Reason `json:"next_reason,omitempty"`
 }
 
-// followMoves takes the number and the kind of the guest's last move from the cluster state. The revision of the guest's
-// failover record serves as the number, because the generation of its replicas does not change in a switchover.
+// followMoves takes the number and the kind of the guest's last move from the cluster state. The generation of the guest's
+// replicas cannot serve as the number, because it does not change in a switchover.
 func (r *record) followMoves(self ft.HostID, cluster ft.FailoverRecord) {
 	move := cluster.Failover
+	if move == nil {
+		return
+	}
+	serial := max(cluster.FailoverSerial, move.RecordRevision+1) // There is no serial number until the cluster's upgrade is finished.
 	switch {
-	case move == nil:
-	case move.To == self && r.Generation != move.RecordRevision+1:
-		r.Generation = move.RecordRevision + 1
+	case move.To == self && r.Generation != serial:
+		r.Generation = serial
 		r.From = move.From
 		r.NextReason = reasonOf(*move)
 	case cluster.Host == self && r.Generation == 0 && move.Phase == ft.FailoverFailed:
-		r.Generation = move.RecordRevision // A failed attempt has replaced the record of the move to this host.
+		r.Generation = serial - 1 // A failed attempt has replaced the record of the move to this host.
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"time"
 
 	"ftagent/internal/ft"
 )
@@ -14,6 +15,20 @@ import (
 type hookState struct {
 	lastAction ft.AddressAction
 	failures   []ft.AddressFailure
+	running    ft.AddressAction // a call that has run for at least runningStep, or empty
+	runningFor time.Duration
+}
+
+// runningStep is the precision with which the duration of a running call is reported. Quick calls therefore cause no reports.
+const runningStep = 5 * time.Second
+
+func (t *tracker) state(now time.Time) hookState {
+	state := hookState{lastAction: t.lastAction, failures: t.failures()}
+	if t.running != nil && now.Sub(t.running.beganAt) >= runningStep {
+		state.running = t.running.Action
+		state.runningFor = now.Sub(t.running.beganAt).Truncate(runningStep)
+	}
+	return state
 }
 
 // find returns the hook of the guest with the given name. The guest of ftctl selftest has none, because a default hook would
@@ -39,6 +54,7 @@ func (r *Reconciler) Annotate(guests []ft.Guest) []ft.Guest {
 			continue
 		}
 		hook := ft.AddressHook{Host: r.o.Host, Program: r.find(g.Name).Program, Action: state.lastAction}
+		hook.Running, hook.RunningS = state.running, state.runningFor.Seconds()
 		if len(state.failures) > 0 {
 			hook.Action = state.failures[0].Action
 			hook.Error = state.failures[0].Error
@@ -67,11 +83,11 @@ func (r *Reconciler) currentStates() map[string]hookState {
 }
 
 // publish makes the result of a round available to other goroutines, and forgets the leader's records of untracked guests.
-func (r *Reconciler) publish() {
+func (r *Reconciler) publish(now time.Time) {
 	states := map[string]hookState{}
 	for uuid, t := range r.trackers {
-		if t.hook != (Hook{}) {
-			states[uuid] = hookState{lastAction: t.lastAction, failures: t.failures()}
+		if t.hook != (Hook{}) || t.lostHook != "" {
+			states[uuid] = t.state(now)
 		}
 	}
 	r.mu.Lock()

@@ -3,6 +3,7 @@ package address
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -12,11 +13,12 @@ import (
 // tracker compares the desired state of one guest's address with the calls that have been made, and chooses the next call.
 type tracker struct {
 	record
-	self    ft.HostID
-	copy    Copy
-	hook    Hook
-	newHost ft.HostID // the host that runs the guest according to the cluster state, if known
-	desired goal
+	self     ft.HostID
+	copy     Copy
+	hook     Hook
+	lostHook string    // the path of the guest's own hook if that has the name from before a rename, and otherwise empty
+	newHost  ft.HostID // the host that runs the guest according to the cluster state, if known
+	desired  goal
 	// change schedules the action changeTo, which is AddressUp or AddressDown. check schedules AddressCheck.
 	change, check schedule
 	changeTo      ft.AddressAction
@@ -28,6 +30,7 @@ type tracker struct {
 // runningCall is a call whose hook has not exited yet.
 type runningCall struct {
 	Call
+	beganAt     time.Time
 	cancel      context.CancelCauseFunc
 	isCancelled bool
 }
@@ -57,6 +60,9 @@ func (t *tracker) observe(c Copy, hook Hook, cluster ft.FailoverRecord) {
 	}
 	if hook == (Hook{}) && t.desired.action == ft.AddressDown {
 		t.Up = nil // there is no program that could undo it
+	}
+	if t.needsDown() && !ft.IsNameForAddressHook(t.Up.Guest) {
+		t.Up = nil // the helper has refused up, and would refuse down forever
 	}
 	if t.running != nil && !t.stillNeeds(t.running.Action) {
 		t.cancelRunning()
@@ -107,6 +113,7 @@ func (t *tracker) takeDueCall(now time.Time) (Call, bool) {
 	case t.copy.isReplica() && t.check.isDue(now):
 		c.Action = ft.AddressCheck
 		c.Reason = ReasonPeriodic
+		c.Generation = 0 // A replica's host does not learn of the moves between other hosts.
 	default:
 		return Call{}, false
 	}
@@ -171,13 +178,17 @@ func (t *tracker) hookName(current ft.Guest) string {
 
 // failures returns the calls that are being retried. A failing check comes first, because it determines the guest's protection.
 func (t *tracker) failures() (all []ft.AddressFailure) {
-	if t.hook == (Hook{}) {
-		return nil
-	}
 	g := t.copy.Guest
 	var pair string
 	if g.Pair != nil {
 		pair = g.Pair.Name
+	}
+	if t.lostHook != "" {
+		problem := fmt.Sprintf("is not called, because %s has the guest's old name; rename that file on every host", t.lostHook)
+		all = append(all, ft.AddressFailure{Guest: g.Name, Pair: pair, Action: ft.AddressUp, Error: problem})
+	}
+	if t.hook == (Hook{}) {
+		return all
 	}
 	if t.check.failure != "" {
 		all = append(all, ft.AddressFailure{Guest: g.Name, Pair: pair, Action: ft.AddressCheck, Error: t.check.failure})
@@ -190,7 +201,8 @@ func (t *tracker) failures() (all []ft.AddressFailure) {
 
 // isWorthStoring reports whether the next agent needs the record.
 func (t *tracker) isWorthStoring() bool {
-	return t.Up != nil || t.hook != Hook{} && t.record != record{}
+	hasHook := t.hook != Hook{} || t.HookName != ""
+	return t.Up != nil || hasHook && t.record != record{}
 }
 
 // isFinished reports whether the guest needs no further calls on this host.
@@ -198,6 +210,6 @@ func (t *tracker) isFinished() bool {
 	if t.running != nil || t.Up != nil {
 		return false
 	}
-	keepsItsHook := t.WasPrimary && t.hook != Hook{}
+	keepsItsHook := t.WasPrimary && (t.hook != Hook{} || t.HookName != "")
 	return roleOf(t.copy.Guest) == ft.RoleUnset && !keepsItsHook
 }

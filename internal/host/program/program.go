@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -74,6 +75,11 @@ func Check(path string) error {
 	return checkOwnership(path)
 }
 
+// UnsafeError means that other users can change a program. Problem says how, and names the command that corrects it.
+type UnsafeError struct{ Path, Problem string }
+
+func (e *UnsafeError) Error() string { return e.Path + " was not run: " + e.Problem }
+
 // checkOwnership returns an error unless only root and the calling user can change the file at path, its directory and every
 // directory above. Otherwise another user could run arbitrary code with the caller's rights.
 func checkOwnership(path string) error {
@@ -88,12 +94,12 @@ func checkOwnership(path string) error {
 				return err
 			}
 			if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Uid != 0 && int(st.Uid) != os.Geteuid() {
-				return fmt.Errorf("%s was not run: %s belongs to another user; run chown root %s", path, p, text.Shell(p))
+				return &UnsafeError{path, fmt.Sprintf("%s belongs to another user; run chown root %s", p, text.Shell(p))}
 			}
 			// In a sticky directory, such as /tmp, nobody can replace another user's files.
 			isStickyDir := info.IsDir() && info.Mode()&os.ModeSticky != 0
 			if info.Mode().Perm()&0o022 != 0 && !isStickyDir {
-				return fmt.Errorf("%s was not run: %s is writable by other users; run chmod go-w %s", path, p, text.Shell(p))
+				return &UnsafeError{path, fmt.Sprintf("%s is writable by other users; run chmod go-w %s", p, text.Shell(p))}
 			}
 			if p == filepath.Dir(p) {
 				break
@@ -115,6 +121,9 @@ func (c *tailBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// controlSequence matches the sequences that set a terminal's colours or move its cursor.
+var controlSequence = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]`)
+
 // PrintableLine turns a text into a single printable line, and cuts it off after lineMax characters.
 func PrintableLine(s string) string {
 	s = strings.TrimSpace(strings.Map(func(r rune) rune {
@@ -125,7 +134,7 @@ func PrintableLine(s string) string {
 			return -1
 		}
 		return r
-	}, s))
+	}, controlSequence.ReplaceAllString(s, "")))
 	if r := []rune(s); len(r) > lineMax {
 		return string(r[:lineMax]) + "…"
 	}

@@ -11,6 +11,10 @@ func addressHooks(g *ft.GuestStatus) (all []Detail) {
 	for _, hook := range g.AddressHooks {
 		var state string
 		switch {
+		case hook.Running != "" && hook.Error != "":
+			state = fmt.Sprintf("%s has been running for %g s; the last %s %s", hook.Running, hook.RunningS, hook.Action, hook.Error)
+		case hook.Running != "":
+			state = fmt.Sprintf("%s has been running for %g s", hook.Running, hook.RunningS)
 		case hook.Error != "":
 			state = fmt.Sprintf("%s %s", hook.Action, hook.Error)
 		case hook.Action != "":
