@@ -38,7 +38,7 @@ func (c *statusBuilder) recordUnderWay() {
 		guest.Detail = ""
 		guest.Help = ft.Command{}
 	case guest.Protection == ft.ProtectionLevelSyncing, guest.Protection == ft.ProtectionLevelDegraded && c.pairStatus.Secondary == nil:
-		if why := c.lastFailure(run); !c.protection.Uncompared && !strings.Contains(guest.Reason, why) {
+		if why := c.lastFailure(run); !c.protection.Uncompared && !mentionsFailure(guest.Reason, why, m.To) {
 			guest.Reason += ". The last attempt failed: " + why
 		}
 	case guest.Protection != ft.ProtectionLevelProtected:
@@ -52,6 +52,11 @@ func (c *statusBuilder) recordUnderWay() {
 		guest.Detail = fmt.Sprintf("its disks have been copied to %s, but it has not been switched over yet", m.To)
 		guest.Help.Line = summary.Command("ftctl switch", guest.Name, " --to "+string(m.To))
 	}
+}
+
+// mentionsFailure reports whether a reason already says why an attempt on a host has failed.
+func mentionsFailure(reason, why string, host ft.HostID) bool {
+	return strings.Contains(reason, strings.TrimPrefix(why, "on "+string(host)+", "))
 }
 
 // healthLags reports whether the health that the guest's host reports is from before the guest got its replica.

@@ -2,6 +2,8 @@ package livemigrate
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -32,5 +34,9 @@ func TestFreeSpaceIsCheckedWhereTheImagesWillBe(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"storage pool tank has 10 GiB free, but 11 GiB must be copied into it"}, failures); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
+	}
+	offer.Pools[0].FreeGiB = 0
+	if got := JudgeNeeds("host-c", needs, offer); !slices.ContainsFunc(got, func(c ft.Check) bool { return strings.Contains(c.Text, "has less than 1 GiB free") }) {
+		t.Errorf("got %+v, want a full pool not to be described as having exactly 0 GiB", got)
 	}
 }

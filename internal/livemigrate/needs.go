@@ -276,7 +276,11 @@ func (c *checks) capacity(n ft.GuestNeeds, offer ft.HostOffer) {
 		}
 	}
 	for _, p := range offer.Pools { // in a fixed order, unlike the map
-		if need := gibByDir[path.Clean(p.Path)]; p.Path != "" && need > p.FreeGiB {
+		switch need := gibByDir[path.Clean(p.Path)]; {
+		case p.Path == "" || need <= p.FreeGiB:
+		case p.FreeGiB == 0:
+			c.fail(ft.RefusedDisk, "storage pool %s has less than 1 GiB free, but the copy needs %d GiB, because each disk is rounded up to whole GiB", p.Name, need)
+		default:
 			c.fail(ft.RefusedDisk, "storage pool %s has %d GiB free, but %d GiB must be copied into it", p.Name, p.FreeGiB, need)
 		}
 	}

@@ -108,7 +108,7 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 			c.Sees = append(c.Sees, m.Host)
 		}
 	}
-	c.Warnings = warnings(b.config(), len(c.Sees))
+	c.Warnings = append(warnings(b.config(), len(c.Sees)), replicaPoolWarnings(ctx, b.Hypervisor, b.config().Libvirt.ReplicaPool)...)
 	chassis, err := hostinfo.Chassis(b.Root, credentials())
 	c.Chassis = chassis
 	if err != nil {

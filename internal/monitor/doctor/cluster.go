@@ -286,7 +286,11 @@ func checkAlarms(r *examination) (all []Finding) {
 		if al.Pair != "" && !strings.Contains(text, al.Pair) {
 			text = al.Pair + ": " + text
 		}
-		all = append(all, Finding{"alarm-" + al.Code, Warning, al.Host, text, "ftctl status shows it until it is resolved.", "see \"Alarms\" in man 7 ftagent"})
+		severity := Warning
+		if al.Code == ft.AlarmAddress { // The other critical alarms were released as warnings, and scripts rely on the exit code.
+			severity = Error
+		}
+		all = append(all, Finding{"alarm-" + al.Code, severity, al.Host, text, "ftctl status shows it until it is resolved.", "see \"Alarms\" in man 7 ftagent"})
 	}
 	return all
 }

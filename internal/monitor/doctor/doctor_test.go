@@ -614,6 +614,12 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning alarm-rule"}, text: "vm-77",
 		},
 		{
+			name: "a guest without its address", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
+				r.Status.Alarms = []ft.Alarm{{Code: ft.AlarmAddress, Host: "host-c", Text: "the address hook of web fails"}}
+			},
+			want: []string{"error alarm-address host-c"}, text: "the address hook of web fails",
+		},
+		{
 			name: "a voter whose ledger is damaged", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
 				r.Status.Alarms = []ft.Alarm{{Code: ft.AlarmVoters, Host: "host-c", Text: "it does not vote, because its copy of the cluster state cannot be used"}}
 			},
