@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
@@ -12,15 +13,23 @@ import (
 // must wait for it, and "outdated" if it is known to be missing writes.
 
 // isClean reports whether the failover target is known to have every write that the guest has acknowledged. A replica whose
-// process has exited does not qualify, because it has only the flushed writes.
+// process has exited does not qualify, because it has only the flushed writes. The result decides only whether the copy that the
+// guest leaves behind is safe to delete, so it is also false if the guest could lose those writes later without notice.
 func (a *Assessment) isClean(verdict Verdict) bool {
 	if !a.targetIsRequired() || !a.target.guest.State.Active() {
 		return false
 	}
-	if verdict.Alive || len(verdict.Failover.Without) > 0 {
+	if verdict.Alive || len(verdict.Failover.Without) > 0 || a.hasReplicaWithSnapshots() {
 		return false
 	}
 	return verdict.ForceReason == "" || !a.mayLoseData() // either no --force is needed, or not because of lost data
+}
+
+// hasReplicaWithSnapshots reports whether a replica has libvirt snapshots from a time when the guest ran on its images. Once the
+// guest runs there again, virsh snapshot-revert discards writes that only the stale copy then has. libvirt reverts a guest that
+// is shut off without calling any hook, so the revert itself cannot be relied on to be noticed.
+func (a *Assessment) hasReplicaWithSnapshots() bool {
+	return slices.ContainsFunc(a.Replicas, func(r Replica) bool { return r.hasSnapshots() })
 }
 
 // mayLoseData reports whether a mirrored guest may have data that its current replica does not, either on its disks or in saved

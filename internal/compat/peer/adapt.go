@@ -43,7 +43,7 @@ func simplifyRequest(body any, err error) (_ any, changed bool) {
 		if key != "" {
 			return withoutDetail(r, key)
 		}
-	case wire.CreateSecondary: // release 0.6 and earlier give a replica's images the guest's paths
+	case wire.CreateSecondary: // release 1b37d48 rejects the key, whereas later ones up to 0.6 ignore it
 		if key == "locations" && r.Locations != nil {
 			r.Locations = nil
 			return r, true

@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// An agent of version 0.6 does not know where a guest's host has its disks, and gives a replica the same paths.
+// An agent of release 1b37d48 rejects the key that says where a guest's host has its disks.
 func TestAReplicaIsRequestedWithoutLocationsFromOlderAgents(t *testing.T) {
 	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), `"locations"`) {
