@@ -72,7 +72,7 @@ func (h *Host) checkUnlocked(def *Definition) error {
 	}
 	for _, disk := range def.Disks {
 		if slices.Contains(open, disk.Image) {
-			return errors.New(`Failed to get "write" lock. Is another process using the image [` + disk.Image + "]?") //nolint:staticcheck // QEMU's message
+			return errors.New(`Failed to get "write" lock. Is another process using the image [` + disk.Image + "]?") // QEMU's message
 		}
 		open = append(open, disk.Image)
 	}
