@@ -11,7 +11,13 @@ import (
 type LibvirtSnapshots struct {
 	Snapshots   Listed `json:"snapshots,omitzero"`   // the snapshots, as in virsh snapshot-list, if there are any
 	Checkpoints Listed `json:"checkpoints,omitzero"` // the checkpoints, as in virsh checkpoint-list, if there are any
+	// Layered is true if there are snapshots and an image has a backing file, as after an external snapshot. Once such images are
+	// stale, they can be neither compared with the guest's disks nor replaced.
+	Layered bool `json:"layered,omitempty"`
 }
+
+// IsLayered is like the field Layered, but returns false if r is nil.
+func (r *LibvirtSnapshots) IsLayered() bool { return r != nil && r.Layered }
 
 // Listed is a truncated list of names, which keeps a report small.
 type Listed struct {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"path"
@@ -52,7 +53,25 @@ func libvirtSnapshots(lv link, dom libvirt.Domain) (*ft.LibvirtSnapshots, error)
 	for _, one := range checkpoints {
 		checkpointNames = append(checkpointNames, one.Name)
 	}
-	return ft.NewLibvirtSnapshots(snapshotNames, checkpointNames), nil
+	points := ft.NewLibvirtSnapshots(snapshotNames, checkpointNames)
+	if len(snapshots) == 0 {
+		return points, nil
+	}
+	doc, err := lv.DomainGetXMLDesc(dom, libvirt.DomainXMLInactive)
+	if err != nil {
+		return nil, err
+	}
+	points.Layered, err = namesBackingFile(doc)
+	return points, err
+}
+
+// namesBackingFile reports whether a definition names a backing file of a disk. libvirt adds one with each external snapshot.
+func namesBackingFile(doc string) (bool, error) {
+	var parsed struct {
+		Sources []struct{} `xml:"devices>disk>backingStore>source"`
+	}
+	err := xml.Unmarshal([]byte(doc), &parsed)
+	return len(parsed.Sources) > 0, err
 }
 
 func snapshotsOf(lv link, dom libvirt.Domain) ([]libvirt.DomainSnapshot, error) {

@@ -351,6 +351,9 @@ func (d *Domain) guest() ft.Guest {
 	g.Transient = d.Config == nil && def.Pair == nil
 	g.BootsWithHost = d.Autostart && !protected && d.QEMU == nil
 	mirrored := protected && def.Pair.Mechanism == ft.MechanismMirror
+	if mirrored {
+		g.LibvirtSnapshots = d.libvirtSnapshots()
+	}
 	waits := d.QEMU != nil && (d.QEMU.Run == "inmigrate" || d.QEMU.Run == "postmigrate" && mirrored && def.Pair.Role == ft.RoleSecondary)
 	switch {
 	case d.QEMU == nil && d.Killed && protected && def.Pair.Role == ft.RolePrimary:

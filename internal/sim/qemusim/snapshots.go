@@ -11,10 +11,18 @@ import (
 // LibvirtSnapshots returns the snapshots and checkpoints that libvirt has of a guest.
 func (h *Host) LibvirtSnapshots(ctx context.Context, uuid string) (points *ft.LibvirtSnapshots, err error) {
 	err = h.on(ctx, uuid, func(d *Domain) error {
-		points = ft.NewLibvirtSnapshots(d.Snapshots, d.Checkpoints)
+		points = d.libvirtSnapshots()
 		return nil
 	})
 	return points, err
+}
+
+func (d *Domain) libvirtSnapshots() *ft.LibvirtSnapshots {
+	points := ft.NewLibvirtSnapshots(d.Snapshots, d.Checkpoints)
+	if len(d.Snapshots) > 0 && d.Config != nil {
+		points.Layered = d.Config.Chain
+	}
+	return points
 }
 
 // RunningJob returns the job of a guest.

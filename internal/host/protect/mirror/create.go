@@ -32,6 +32,12 @@ func (r *Replicas) create(ctx context.Context, creation protect.Creation, dial D
 		return endpoint, refuseRewritten(g.Name, r.Host)
 	}
 	defer r.Workers.Hurry(uuid, readinessRoutine)
+	wasPrimary := isReplica(g) && g.Pair.State() == ft.FormerPrimary
+	defer func() {
+		if err != nil && wasPrimary { // It may have writes of its own, and a failed order must not cost them.
+			r.spareInCleanup(uuid, creation.Request.Metadata.Replication.Generation)
+		}
+	}()
 	if creation.Found == protect.FindSame {
 		if err := r.checkOpen(ctx, g); err != nil {
 			return endpoint, err
@@ -291,8 +297,13 @@ func (r *Replicas) markInSync(ctx context.Context, req wire.CreateSecondary, uui
 // postpone gives up an attempt to create a replica from old images. It terminates the process and leaves the replica outdated,
 // but keeps the images for the next attempt.
 func (r *Replicas) postpone(ctx context.Context, uuid string, generation int) error {
-	memoryOf(r.Workers, uuid).history.Change(func(past *history) { past.postponedGeneration = generation })
+	r.spareInCleanup(uuid, generation)
 	return r.endAndOutdate(ctx, uuid, r.Hypervisor.Destroy)
+}
+
+// spareInCleanup keeps the old images when the order that has failed to create a generation asks for its removal.
+func (r *Replicas) spareInCleanup(uuid string, generation int) {
+	memoryOf(r.Workers, uuid).history.Change(func(past *history) { past.postponedGeneration = generation })
 }
 
 // takePostponed reports whether the attempt to create a generation was postponed, and forgets that it was.

@@ -39,6 +39,9 @@ func (r *Replicas) reuseOrRemove(ctx context.Context, req wire.CreateSecondary, 
 	evidence := resync.Evidence{Request: req, Old: g, Unfit: !fit, OtherDisks: !slices.EqualFunc(own, disks, sameImage), CannotCompare: r.Agent == nil}
 	evidence.Findings = r.examineClaims(ctx, evidence, own, dial)
 	decision = resync.Decide(evidence)
+	if err := r.checkSnapshotsSurvive(ctx, g, decision, disks); err != nil {
+		return decision, err
+	}
 	r.logDecision(g.Name, decision)
 	if decision.Strategy == resync.Copy {
 		return decision, r.Delete(ctx, g)
@@ -53,6 +56,29 @@ func (r *Replicas) reuseOrRemove(ctx context.Context, req wire.CreateSecondary, 
 		}
 	}
 	return decision, err
+}
+
+// checkSnapshotsSurvive refuses a new replica that could not reuse the images of a former primary g with snapshots. Such images are
+// never deleted and would still block the paths of the new disks, so removing g would lose its definition and its list of
+// snapshots for nothing.
+func (r *Replicas) checkSnapshotsSurvive(ctx context.Context, g ft.Guest, decision resync.Decision, disks []ft.DiskSpec) error {
+	if g.Pair.State() != ft.FormerPrimary {
+		return nil
+	}
+	points, err := r.Hypervisor.LibvirtSnapshots(ctx, g.UUID)
+	if err != nil || decision.SuitsSnapshots(points) {
+		return err
+	}
+	for _, disk := range disks {
+		exists, err := r.Hypervisor.HasImage(ctx, disk.Image)
+		if err != nil {
+			return err
+		}
+		if exists {
+			return protect.Refuse(ft.RefusedClash, "the old copy of %s on %s has snapshots and cannot be updated; move or delete %s there", g.Name, r.Host, disk.Image)
+		}
+	}
+	return nil
 }
 
 // imagesFit reports whether a replica with the definition def could be built from own, the images that belong to the old

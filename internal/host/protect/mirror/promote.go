@@ -40,7 +40,7 @@ func judgeTakeOver(host ft.HostID, ref wire.SecondaryRef, g ft.Guest, st protect
 	case ref.Outdated > 0:
 		return false, judgeOutdated(host, ref, g, st)
 	case g.Pair.State().Outdated():
-		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is outdated, because another replica has replaced it", g.Name, host)
+		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is outdated, because the guest has continued without it", g.Name, host)
 	case have.Generation != ref.TargetGeneration():
 		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s has generation %d, not %d", g.Name, host, have.Generation, ref.TargetGeneration())
 	case !g.Pair.State().CanTakeOver():

@@ -87,7 +87,7 @@ type history struct {
 	// They are kept because a primary that missed the answer asks again.
 	createdGeneration int
 	images            resync.Decision
-	// postponedGeneration is a generation that could not be created from old images only because libvirt did not answer.
+	// postponedGeneration is a generation that could not be created, and whose cleanup must leave the old images alone.
 	postponedGeneration int
 	// guestLeftAt is when the agent first noticed that the guest had migrated out of the process. It is zero if it has not.
 	guestLeftAt time.Time
