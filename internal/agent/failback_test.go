@@ -44,6 +44,7 @@ func TestFailbackAfterAFailover(t *testing.T) {
 		c.onA("status web", 0, "ftctl failback web returns it to host-f")
 		c.onA("failback", exit.Usage, "name a GUEST, or use --all")
 		c.onA("failback --all nowhere", exit.Usage, "is not a host")
+		c.onA("failback host-f", exit.Usage, "run ftctl failback --all host-f")
 		c.onA("failback vm-1", exit.Usage, "no preferred host")
 		c.onA("failback --all rack=fd1", 0, "nothing to do")
 		c.onA("failback web --dry-run", 0, "update its old images")
@@ -166,6 +167,7 @@ func TestFailbackOfAGuestThatIsOff(t *testing.T) {
 		c.onA("stop web --yes", 0, "")
 		c.onA("protect web --prefer host-c --yes", 0, "")
 		c.onA("failback web --yes", 0, "web is back on host-c")
+		c.onA("events", 0, "web is now on host-c, and stays shut off")
 		c.onA("start web", 0, "web runs on host-c")
 	})
 }

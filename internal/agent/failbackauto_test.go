@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
 )
@@ -31,7 +32,8 @@ func TestAGuestReturnsAutomatically(t *testing.T) {
 		c.awaitSaid(time.Minute, "status web", "it is waiting for a maintenance window")
 		c.onA("cordon host-f", 0, "")
 		c.onA("config unset auto.windows --yes", 0, "")
-		c.awaitSaid(10*time.Second, "status web", "host-f is cordoned")
+		c.awaitSaid(10*time.Second, "status web", "waiting to return automatically; host-f is cordoned")
+		c.onA("status -o json", 0, `"awaits_failback": true`)
 		c.onA("pause", 0, "")
 		c.onA("uncordon host-f", 0, "")
 		c.webStaysOn("b", 15*time.Second)
@@ -73,7 +75,8 @@ func TestAnAutomaticFailbackOverwritesNoUniqueData(t *testing.T) {
 		c.losePower("f")
 		c.webIsOn("b", "")
 		c.regainPower("f")
-		c.awaitSaid(2*time.Minute, "status web", "only ftctl failback overwrites its stale copy")
+		c.awaitSaid(2*time.Minute, "status web", "only ftctl failback web overwrites its stale copy")
+		c.onA("failback --all --yes", exit.Refused, "only ftctl failback web overwrites its stale copy")
 		c.webStaysOn("b", 20*time.Second)
 		c.onA("failback web --yes", 0, "overwrites the old copy of web")
 		c.webIsOn("f", "b")
@@ -85,6 +88,7 @@ func TestAGuestDoesNotReturnAutomaticallyToItsFailedDisk(t *testing.T) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.FailDisks() })
 		c.webIsOn("b", "")
 		c.awaitSaid(time.Minute, "failback --all --dry-run", "its disk on host-f has failed")
+		c.awaitSaid(time.Minute, "discard --all --dry-run", "web on host-f") // It is listed once web has a new replica.
 		c.onA("discard web host-f --yes", 0, "was deleted")
 		c.webStaysOn("b", 90*time.Second)
 		c.onA("status web", 0, "its disk or its start has failed on host-f")

@@ -27,7 +27,7 @@ func TestDiscardAllDeletesASafeCopy(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, keepAMinute, func(t *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()
 		c.onA("discard --all nowhere", exit.Usage, "there is no host")
-		c.onA("discard --all host-b --yes", 0, "there are no stale copies")
+		c.onA("discard --all host-b --yes", 0, "there are no stale copies on host-b")
 		c.onA("discard --all --dry-run", 0, "would delete the old guest web on host-f")
 		c.onA("discard --all", exit.Usage, "nothing was changed")
 		c.onA("discard --all host-f --yes", 0, "deleted the old guest web on host-f")

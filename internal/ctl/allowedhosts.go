@@ -32,7 +32,9 @@ func (v *allowedHosts) Type() string { return "SELECTORS" }
 
 func (v *allowedHosts) Set(s string) error {
 	if s != "" {
-		*v = append(*v, strings.Split(s, ",")...)
+		for selector := range strings.SplitSeq(s, ",") {
+			*v = append(*v, strings.TrimSpace(selector))
+		}
 	}
 	return ft.AllowedHosts(*v).Check()
 }
@@ -106,6 +108,7 @@ func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, pr
 		}
 		s, _ := cl.Status(ctx) // If the status is unavailable, the request for a plan says why.
 		guests = workflow.OutsideAllowedHosts(s)
+		a.runner(cl).NotePausedOutside(s)
 		a.runner(cl).AnnounceAllowedMoves(guests)
 	}
 	preview := planPreview{request: request, preflight: preflight, switched: guests}
@@ -128,6 +131,7 @@ func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, pr
 func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanRequest) error {
 	r := a.runner(cl)
 	s, _ := cl.Status(ctx) // If the status is unavailable, the request for a plan says why.
+	r.NotePausedOutside(s)
 	var switchErr error
 	if guests := workflow.OutsideAllowedHosts(s); len(guests) > 0 && !r.Detach {
 		if err := workflow.ErrorIfPaused(workflow.PauseOf(s)); err != nil {

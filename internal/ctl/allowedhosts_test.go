@@ -13,7 +13,7 @@ func TestProtectSendsOnlyTheHostsThatWereGiven(t *testing.T) {
 	for want, command := range map[string][]string{
 		`{}`:                            {"protect", "web"},
 		`{"allowed":[]}`:                {"protect", "web", "--allowed-hosts", ""},
-		`{"allowed":["a","b","x=y"]}`:   {"protect", "web", "--allowed-hosts", "a,b", "--allowed-hosts", "x=y"},
+		`{"allowed":["a","b","x=y"]}`:   {"protect", "web", "--allowed-hosts", "a, b", "--allowed-hosts", "x=y"},
 		`{"preferred":"host-a"}`:        {"protect", "web", "--prefer", "host-a"},
 		`{"allowed":[],"preferred":""}`: {"protect", "web", "--prefer", "", "--allowed-hosts", ""},
 	} {

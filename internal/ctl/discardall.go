@@ -17,6 +17,7 @@ import (
 type discardedCopies struct {
 	Deleted []ft.StaleCopy `json:"deleted"` // the copies that were deleted, or that a dry run would delete
 	Kept    []ft.StaleCopy `json:"kept"`    // the copies that were left alone
+	host    ft.HostID      // the host to which the command is limited, if any
 }
 
 // discardAll deletes the stale copies that are safe to delete. args may name a host. The leader checks each copy again, because
@@ -44,7 +45,7 @@ func (a *app) discardAll(ctx context.Context, cl Cluster, args []string) error {
 	}
 	if a.isDryRun {
 		return a.Print(planned, func(p *ui.Page) {
-			p.DiscardedCopies("would delete", planned.Deleted, planned.Kept)
+			p.DiscardedCopies("would delete", planned.host, planned.Deleted, planned.Kept)
 			p.Linef(ui.DryRun)
 		})
 	}
@@ -80,23 +81,23 @@ func (a *app) discardEach(ctx context.Context, planned discardedCopies, request 
 }
 
 func (a *app) printDiscarded(result discardedCopies) error {
-	return a.Print(result, func(p *ui.Page) { p.DiscardedCopies("deleted", result.Deleted, result.Kept) })
+	return a.Print(result, func(p *ui.Page) { p.DiscardedCopies("deleted", result.host, result.Deleted, result.Kept) })
 }
 
 // planDiscards divides the stale copies into those that are safe to delete and the others. If args names a host, it considers only
 // that host's copies.
 func planDiscards(s *ft.Status, args []string) (discardedCopies, error) {
 	planned := discardedCopies{Deleted: []ft.StaleCopy{}, Kept: []ft.StaleCopy{}}
-	var host ft.HostID
 	if len(args) > 0 {
-		host = ft.HostID(args[0])
+		host := ft.HostID(args[0])
+		planned.host = host
 		if !slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == host }) {
 			return planned, exit.New(exit.Usage, fmt.Sprintf("there is no host %q", host), "ftctl hosts lists the hosts")
 		}
 	}
 	for _, c := range s.StaleCopies {
 		switch {
-		case host != "" && c.Host != host:
+		case planned.host != "" && c.Host != planned.host:
 		case c.Safe:
 			planned.Deleted = append(planned.Deleted, c)
 		default:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,8 +28,11 @@ The guests move in start order, and as many at a time as policy.limits allows. T
 work, so Ctrl-C only stops the progress display. To stop the failback, run "ftctl cancel". Guests whose
 disks are all on shared storage move last, and only while the command runs.
 
-If a guest that you have named cannot return, nothing is moved, and the exit code is 5. With --all,
-the other guests return, and the exit code is 1.
+A guest's stale copy on its preferred host is overwritten. If that copy may have writes or snapshots
+that the guest does not have, --all leaves the guest where it is. Name the guest to overwrite the copy.
+
+If a guest that you have named cannot return, for example because it is paused, nothing is moved, and
+the exit code is 5. With --all, the other guests return, and the exit code is 1, or 5 if there are none.
 
 To return guests automatically, set auto.failback.`
 
@@ -94,7 +98,19 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 	if err := a.Result(result, ""); err != nil || len(result.Staying) == 0 {
 		return err
 	}
-	return exit.New(exit.Failed, phrase.CountOf(len(result.Staying), "failback was", "failbacks were")+" not completed", "see ftctl status")
+	return exit.New(exit.Failed, unfinishedFailbacks(len(result.Staying)-len(plan.Staying), len(plan.Staying)), "see ftctl status")
+}
+
+// unfinishedFailbacks counts the failbacks that were not completed, and the guests for which none was requested.
+func unfinishedFailbacks(failed, staying int) string {
+	var parts []string
+	if failed > 0 {
+		parts = append(parts, phrase.CountOf(failed, "failback was", "failbacks were")+" not completed")
+	}
+	if staying > 0 {
+		parts = append(parts, phrase.Count(staying, "guest")+" cannot return")
+	}
+	return strings.Join(parts, ", and ")
 }
 
 // failbackRequest converts the arguments of "ftctl failback" to a request.
@@ -110,9 +126,13 @@ func failbackRequest(s ft.Status, args []string, all bool) (wire.FailbackRequest
 		return request, nil
 	}
 	pairs, err := workflow.LookupPairs(s, args)
+	if err != nil && len(args) == 1 && s.HostsByName()[ft.HostID(args[0])] != nil {
+		return request, exit.New(exit.Usage, args[0]+" is a host, not a guest", "to return its guests, run ftctl failback --all "+args[0])
+	}
 	for _, p := range pairs {
 		request.Pairs = append(request.Pairs, p.Name)
 	}
+	request.Overwrite = request.Pairs
 	return request, err
 }
 

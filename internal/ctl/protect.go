@@ -230,6 +230,7 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	}
 	p := workflow.PairOf(s, checked.Pair)
 	noteOverwrites(r, s, p, request, replicas)
+	r.NoteTooFewAllowedHosts(s, request, wantedReplicas(s, p, checked.Kind, replicas))
 	if a.isDryRun {
 		checked.Images = r.PreviewImages(ctx, request, wantedReplicas(s, p, checked.Kind, replicas))
 	}

@@ -46,7 +46,7 @@ type Event struct {
 	Group  string `json:"group,omitempty"`  // the group concerned
 	// The host concerned; for a move, the source host.
 	Host HostID `json:"host,omitempty"`
-	// `begun`, `done` or `failed`, for a plan, a failover or the fencing of a host. Omitted for other events.
+	// `begun`, `done` or `failed`, for a plan, a failover, a failback or the fencing of a host. Omitted for other events.
 	Outcome string `json:"outcome,omitempty"`
 	Switch  bool   `json:"switch,omitempty"` // Switch is true if an event of the kind `failover` is about a switchover.
 	Text    string `json:"text"`             // what happened, in one line

@@ -26,6 +26,8 @@ type StaleCopy struct {
 	// Safe is true if the copy is known to hold no snapshot, and no acknowledged write that the guest is missing, and if its
 	// images are known to be its own. `ftctl discard --all` deletes such copies.
 	Safe bool `json:"safe,omitempty"`
+	// AwaitsFailback is true if `protect.keep_stale` spares the copy, because a failback of its guest is running or pending.
+	AwaitsFailback bool `json:"awaits_failback,omitempty"`
 	// Until is the earliest time at which `protect.keep_stale` deletes the copy. It is omitted if that setting does not apply.
 	Until  time.Time `json:"until,omitzero"`
 	Reason string    `json:"reason"` // why the copy is kept, or when it will be removed

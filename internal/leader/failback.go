@@ -27,6 +27,7 @@ type FailbackProgress struct {
 	// Detail says what is being done, or what the guest is waiting for. It is empty while the guest only waits for its turn.
 	Detail            string
 	StuckSince        time.Time // since when the guest has been unable to move; zero if it is able
+	NextPlan          time.Time // when an automatic failback may be planned again, after a plan in which the guest could not return
 	Switchovers       int       // the number of switchovers that this leader has begun for the request
 	AskedForSecondary uint64    // the revision of the switchover after which this leader has requested a COLO secondary
 }
@@ -133,6 +134,8 @@ func (q *failbackQueue) advance(record ft.FailoverRecord, progress *FailbackProg
 		defer q.keepAhead(record)
 	}
 	switch {
+	case record.FailoverInProgress() && !record.Failover.Kind().Planned():
+		return failbackWaits("it is being failed over to %s", record.Failover.To)
 	case record.FailoverInProgress():
 		return failbackWaits("it is moving to %s", record.Failover.To)
 	case q.inRun(record.Pair) && record.Host == request.To: // Its replicas are rejoining, which takes seconds.

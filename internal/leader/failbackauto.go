@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -22,6 +21,7 @@ const (
 	// switchQuietPeriod is how long a guest is left alone after a step of ftctl switch. That command may take several steps, and
 	// changes the preferred host only with the last one.
 	switchQuietPeriod = time.Minute
+	waitingToReturn   = "waiting to return automatically; "
 )
 
 // openAutomaticFailbacks requests the failbacks that are due, and records what the other guests are waiting for. before is
@@ -35,24 +35,38 @@ func (d *decision) openAutomaticFailbacks(before map[string]FailbackProgress) {
 		if !isAway(record) || record.Failback.Open() || d.view.ProtectedPair(record.Pair) == nil {
 			continue
 		}
-		why := cmp.Or(d.whyNeverAutomatic(record), d.whyFailbackIsNotDue(record))
-		if why == "" {
+		progress := before[record.Pair] // The last plan's reason stands until the next plan.
+		if why := d.whyNotAutomaticNow(record); why != "" {
+			progress = FailbackProgress{Detail: why}
+		} else if !d.now.Before(progress.NextPlan) {
 			due = append(due, record.Pair)
-			why = before[record.Pair].Detail // The last plan's reason stands until the next plan.
 		}
-		d.state.Failbacks[record.Pair] = FailbackProgress{Detail: why}
+		d.state.Failbacks[record.Pair] = FailbackProgress{Detail: progress.Detail, NextPlan: progress.NextPlan}
 	}
-	if len(due) == 0 || d.now.Before(d.state.FailbackNext) || d.hasUrgentWork() {
+	if len(due) == 0 || d.hasUrgentWork() {
 		return
 	}
-	plan := d.planFailbacks(due)
+	plan := d.planFailbacks(due, nil)
 	for _, stays := range plan.Staying {
-		d.state.Failbacks[stays.Pair] = FailbackProgress{Detail: stays.Reason}
-		d.state.FailbackNext = d.now.Add(autoPlanInterval)
+		d.state.Failbacks[stays.Pair] = FailbackProgress{Detail: waitingToReturn + stays.Reason, NextPlan: d.now.Add(autoPlanInterval)}
 	}
 	if requests := d.failbackRequests(plan, true); len(requests) > 0 {
 		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Failbacks: requests, AuditInfo: ft.AuditInfo{By: AutoBy}})
 	}
+}
+
+// whyNotAutomaticNow returns why a guest's automatic failback is not planned now, or an empty string.
+func (d *decision) whyNotAutomaticNow(record ft.FailoverRecord) string {
+	if why := d.whyNeverAutomatic(record); why != "" {
+		return why
+	}
+	if why := d.whyFailbackIsNotDue(record); why != "" {
+		return waitingToReturn + why
+	}
+	if _, err := d.checkOldCopy(record, false); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 // failbackIsPending reports whether a guest's failback is open, or the leader will request one when the conditions are met.
@@ -94,11 +108,14 @@ func (d *decision) whyFailbackIsNotDue(record ft.FailoverRecord) string {
 	if why := d.whyFailbackIsHeld(ft.Failback{To: to, Auto: true}); why != "" {
 		return why
 	}
+	guestErr := d.checkFailbackGuest(record)
 	switch wait := d.failbackRetryWait(record); {
 	case wait > 0:
 		return fmt.Sprintf("the next attempt is in %v; %s", wait.Round(time.Second), record.Failback.Why)
 	case p.Off != nil:
-		return "it returns automatically only while it is running"
+		return "it is shut off"
+	case guestErr != nil:
+		return guestErr.Error()
 	case p.Pinned:
 		return "its replica is pinned"
 	case record.FailoverInProgress() || d.inRun(p.Name) || d.wasJustSwitched(record):
@@ -106,7 +123,7 @@ func (d *decision) whyFailbackIsNotDue(record ft.FailoverRecord) string {
 	case !d.isProtected(d.view.ProtectedPair(p.Name)):
 		return "it must be protected first"
 	}
-	return d.whyOldImagesAreKept(record)
+	return ""
 }
 
 // whyNoAutomaticFailback returns why no step of an automatic failback to a host may begin now, or an empty string.
@@ -149,19 +166,4 @@ func (d *decision) wasJustSwitched(record ft.FailoverRecord) bool {
 		}
 	}
 	return false
-}
-
-// whyOldImagesAreKept returns why an automatic failback must not overwrite the guest's old images on its preferred host, or an empty
-// string. A copy that may hold unique data, or that has snapshots, is given up only by an operator.
-func (d *decision) whyOldImagesAreKept(record ft.FailoverRecord) string {
-	to := record.Hosts.Preferred
-	if d.pairNow(record.Pair).HasSecondaryOn(to) {
-		return ""
-	}
-	for _, s := range d.staleCopiesOn(to, record.UUID) {
-		if outcome := d.disposalOf(s); !d.isSafeToDelete(s, outcome) {
-			return fmt.Sprintf("only ftctl failback overwrites its stale copy on %s; %s", to, d.reasonFor(s, outcome))
-		}
-	}
-	return ""
 }

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/summary"
 	"ftagent/internal/planner"
 )
 
@@ -30,7 +31,7 @@ func PlanFailback(now time.Time, s State, v *ft.View, r wire.FailbackRequest) (w
 	if !r.All {
 		pairs = slices.DeleteFunc(pairs, func(pair string) bool { return !slices.Contains(r.Pairs, pair) })
 	}
-	plan := d.planFailbacks(pairs)
+	plan := d.planFailbacks(pairs, r.Overwrite)
 	return plan, d.failbackRequests(plan, false), nil
 }
 
@@ -69,7 +70,7 @@ func isAway(record ft.FailoverRecord) bool {
 func (d *decision) failbackRequests(plan wire.FailbackPlan, isAutomatic bool) (changes []ledger.FailbackChange) {
 	for _, m := range plan.Moves {
 		if !m.Shared {
-			request := ft.Failback{State: ft.FailbackOpen, To: m.To, Auto: isAutomatic}
+			request := ft.Failback{State: ft.FailbackOpen, To: m.To, Auto: isAutomatic, Overwrite: m.Overwrites != ""}
 			changes = append(changes, ledger.FailbackChange{Pair: m.Pair, UUID: d.state.Ledger.FailoverRecord(m.Pair).UUID, Failback: request})
 		}
 	}
@@ -93,13 +94,14 @@ type failbackForecast struct {
 }
 
 // planFailbacks plans the failbacks of guests that are not on their preferred hosts. Guests that come earlier in the start order
-// get the capacity first.
-func (d *decision) planFailbacks(pairs []string) wire.FailbackPlan {
+// get the capacity first. overwrite is wire.FailbackRequest.Overwrite.
+func (d *decision) planFailbacks(pairs, overwrite []string) wire.FailbackPlan {
 	plan := wire.FailbackPlan{Version: 1, Moves: []wire.FailbackMove{}, Staying: []wire.FailbackStays{}}
 	forecast := &failbackForecast{decision: d, snapshot: d.snapshotAfterRun(), running: &startMemory{view: d.view, records: d.state.Ledger.FailoverRecords}}
 	for _, pair := range d.inFailbackOrder(pairs) {
 		record := d.state.Ledger.FailoverRecord(pair)
-		move, err := forecast.add(record)
+		isPermitted := record.Failback.Open() && record.Failback.Overwrite
+		move, err := forecast.add(record, isPermitted || slices.Contains(overwrite, pair))
 		if err != nil {
 			plan.Staying = append(plan.Staying, wire.FailbackStays{Pair: pair, Guest: d.view.Snapshot.Called(pair), To: record.Hosts.Preferred, Reason: err.Error()})
 			continue
@@ -122,7 +124,7 @@ func (d *decision) snapshotAfterRun() ft.Snapshot {
 }
 
 // add returns the work for one guest's failback and counts it in the forecast, or returns why the guest cannot return.
-func (f *failbackForecast) add(record ft.FailoverRecord) (wire.FailbackMove, error) {
+func (f *failbackForecast) add(record ft.FailoverRecord, mayOverwrite bool) (wire.FailbackMove, error) {
 	p, to := f.pairNow(record.Pair), record.Hosts.Preferred
 	move := wire.FailbackMove{Pair: p.Name, Guest: p.Called(), From: record.Host, To: to, Shared: f.view.ProtectedPair(p.Name).Protection.Shared}
 	if record.FailoverInProgress() && record.Failback.Open() && record.Failover.To == to {
@@ -132,6 +134,10 @@ func (f *failbackForecast) add(record ft.FailoverRecord) (wire.FailbackMove, err
 		return move, err
 	}
 	if err := f.checkFailbackGuest(record); err != nil {
+		return move, err
+	}
+	loss, err := f.checkOldCopy(record, mayOverwrite)
+	if err != nil {
 		return move, err
 	}
 	route, err := planner.RouteBack(f.snapshot, p.Name, to)
@@ -146,6 +152,7 @@ func (f *failbackForecast) add(record ft.FailoverRecord) (wire.FailbackMove, err
 	if err := f.takeMemory(p, to); err != nil {
 		return move, err
 	}
+	move.Overwrites = loss
 	move.Via = route.Via
 	move.Leaves = route.Leaves
 	move.CopyGiB = route.CopyGiB
@@ -179,7 +186,7 @@ func (d *decision) checkFailbackHost(p *ft.Pair, to ft.HostID) error {
 		return errors.New(why)
 	}
 	if !isAllowed(d.view, p, to) {
-		return fmt.Errorf("%s is not among its allowed hosts", to)
+		return errors.New(summary.PreferredHostIsExcluded(p.Called(), to))
 	}
 	if slices.Contains(d.failedDisks(p.Name), to) {
 		return fmt.Errorf("its disk on %s has failed; repair the disk, and run ftctl discard %s %[1]s", to, text.Shell(p.Called()))
@@ -198,7 +205,7 @@ func (d *decision) checkFailbackGuest(record ft.FailoverRecord) error {
 	case stateOf(d.view, p.Primary.Host) != ft.StateAlive:
 		return fmt.Errorf("its host, %s, is %v", p.Primary.Host, stateOf(d.view, p.Primary.Host))
 	case stopped == ft.StopPaused, stopped == ft.StopSuspended, stopped == ft.StopSaved:
-		return fmt.Errorf("it is %s", stopped)
+		return fmt.Errorf("it is %s, and must be resumed first", stopped)
 	case p.Suspended != "":
 		return errors.New(p.Suspended)
 	}
@@ -208,11 +215,6 @@ func (d *decision) checkFailbackGuest(record ft.FailoverRecord) error {
 // switchoverTo returns the switchover of a guest to its replica on a host, or the reason why ftctl switch would refuse it.
 func (d *decision) switchoverTo(pair string, to ft.HostID) (ft.Failover, error) {
 	return PlannedFailover(&d.state.Ledger, d.view, pair, JudgeTo(d.now, d.state, d.view, pair, to), true)
-}
-
-// staleCopiesOn returns the stale copies of a guest on a host.
-func (d *decision) staleCopiesOn(host ft.HostID, uuid string) []staleCopy {
-	return slices.DeleteFunc(d.ownerships().staleCopies(), func(s staleCopy) bool { return s.host.Host != host || s.guest.UUID != uuid })
 }
 
 // refusalText returns the text of a refusal, without its hint.

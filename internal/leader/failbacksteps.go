@@ -63,10 +63,10 @@ func (q *failbackQueue) beginNextStep(record ft.FailoverRecord, progress *Failba
 	if q.isFull[to] || !q.fitsLimits(ft.Move{From: p.Primary.Host, To: to}) {
 		return failbackResult{}
 	}
-	q.isFull[to] = true
-	if record.Failback.Auto && q.whyOldImagesAreKept(record) != "" {
-		return failbackFails(q.whyOldImagesAreKept(record))
+	if _, err := q.checkOldCopy(record, record.Failback.Overwrite); err != nil { // The copy may have changed since the request.
+		return failbackIsStuck(err.Error())
 	}
+	q.isFull[to] = true
 	snapshot := q.capacityLeft()
 	route, err := planner.RouteBack(snapshot, p.Name, to)
 	if err != nil {

@@ -68,7 +68,7 @@ func (d *decision) continueFailover(f ft.Failover, attempt *Attempt) {
 	case d.mustAwaitTarget(f, attempt):
 		attempt.TargetLost, attempt.WaitReason = true, lostTargetText(f)
 	case d.isLostLongEnough(f.To) && d.releasedSharedDisks(f): // a promoted target has paused its guest by now, so the old primary may continue
-		d.endAsFailed(f, attempt, fmt.Sprintf("%s is lost, too", f.To))
+		d.endAsFailed(f, attempt, fmt.Sprintf("%s is lost", f.To))
 	case d.isLostLongEnough(f.To) && d.endedBeforeHandOver(f):
 		d.endAsFailed(f, attempt, fmt.Sprintf("%s is lost, and the guest has stopped on %s", f.To, f.From))
 	case kind == ft.FailoverSwitchover && d.isLostLongEnough(f.From): // an ordinary failover can then start the replica

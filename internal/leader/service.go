@@ -24,6 +24,10 @@ func (c *statusBuilder) findState() {
 	switch {
 	case c.assessment.record.FailoverInProgress() && f.Off:
 		guest.State, guest.Reason = ft.ServiceOff, fmt.Sprintf("it is off, and is being moved from %s to %s", f.From, f.To)
+	case c.wasHandedToSilentHost():
+		guest.State = ft.ServiceUnknown
+		guest.Reason = fmt.Sprintf("it was switching to %s, which is %v", f.To, c.stateOf(f.To))
+		guest.Detail = fmt.Sprintf("ftagent is waiting until %s responds again, or cannot be running the guest", f.To)
 	case c.pairStatus.Status == ft.PairConflict, c.assessment.record.FailoverInProgress() && (f.Switch || f.Planned): // the guest counts as running
 	case c.assessment.record.FailoverInProgress() && !c.runsOn(f.To):
 		guest.State, guest.Reason = ft.ServiceDown, "it is being failed over"+f.FromText()
@@ -52,6 +56,16 @@ func (c *statusBuilder) findState() {
 	case c.domain.isReported():
 		c.findStateOnLiveHost(stop, since)
 	}
+}
+
+// wasHandedToSilentHost reports whether a switchover has taken the guest from its host, and the destination has stopped responding
+// before it has reported the guest.
+func (c *statusBuilder) wasHandedToSilentHost() bool {
+	record := c.assessment.record
+	if !record.FailoverInProgress() || !record.Failover.Switch || c.pairStatus.Status == ft.PairConflict {
+		return false
+	}
+	return c.pairStatus.Primary == nil && c.stateOf(record.Failover.To) != ft.StateAlive
 }
 
 // runsOn reports whether the guest is the primary on a host, and not paused. A failover starts a guest paused.

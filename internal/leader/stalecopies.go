@@ -129,14 +129,20 @@ func (d *decision) imageCheckOf(s staleCopy) ft.ImageCheck {
 
 // reasonFor says why a stale copy is kept, or when it is removed.
 func (d *decision) reasonFor(s staleCopy, outcome disposal) string {
+	reason := disposalReasons[outcome]
+	if outcome == keepSnapshots {
+		reason += fmt.Sprintf(" (%v)", s.guest.LibvirtSnapshots.Snapshots)
+	} else if s.hasSnapshots() {
+		reason += fmt.Sprintf("; it also has snapshots (%v)", s.guest.LibvirtSnapshots.Snapshots)
+	}
 	check := d.imageCheckOf(s)
 	switch {
 	case outcome == keepDoubtfulImages, outcome == awaitImageCheck:
 		return check.Reason(s.host.Host)
 	case check.IsForeign(), check.ForbidsRemoval():
-		return disposalReasons[outcome] + "; " + check.Reason(s.host.Host)
+		return reason + "; " + check.Reason(s.host.Host)
 	}
-	return disposalReasons[outcome]
+	return reason
 }
 
 // disposalOfData decides what happens to a stale copy whose images are its own.
@@ -144,6 +150,8 @@ func (d *decision) disposalOfData(s staleCopy) disposal {
 	record := s.ownership
 	guestHasMetadata := d.ownerships().currentPrimary(record).isReported()
 	switch {
+	case d.isRedundant(s) && s.hasSnapshots():
+		return keepSnapshots
 	case d.isRedundant(s):
 		return d.disposalOfRedundant(s)
 	case s.storedState() == ft.FormerPrimary:
@@ -178,7 +186,7 @@ func (d *decision) isRedundant(s staleCopy) bool {
 	if !s.guest.NeverAlone || !records.WasLeftClean(s.guest.UUID, s.host.Host, s.generation()) {
 		return false
 	}
-	if s.hasSnapshots() || records.WasPassedOver(s.guest.UUID, s.guest.Pair.Name, s.generation()) {
+	if records.WasPassedOver(s.guest.UUID, s.guest.Pair.Name, s.generation()) {
 		return false
 	}
 	return isReporting(d.ownerships().currentPrimary(s.ownership).host) || d.isSeenOrdinary(s.ownership) // otherwise this may be the last copy
@@ -234,7 +242,7 @@ func (d *decision) describeStaleCopy(s staleCopy) ft.StaleCopy {
 	outcome := d.disposalOf(s)
 	status := ft.StaleCopy{
 		Name: s.guest.Name, UUID: s.guest.UUID, Host: s.host.Host, Kind: ft.StaleReplica, DataGiB: s.dataGiB(),
-		Kept: outcome.needsOperator(), Safe: d.isSafeToDelete(s, outcome),
+		Kept: outcome.needsOperator(), Safe: d.isSafeToDelete(s, outcome), AwaitsFailback: outcome == awaitFailback,
 		Reason: d.reasonFor(s, outcome), Snapshots: s.hasSnapshots(), Help: ft.Command{Line: discardCommand(s)},
 	}
 	if s.storedState() == ft.FormerPrimary {

@@ -25,7 +25,7 @@ func TestWhatBecomesOfAStaleReplica(t *testing.T) {
 	}{
 		{"it was replaced", func(*world) {}, removeReplaced},
 		{"it has snapshots", func(w *world) {
-			w.webOn("host-c").LibvirtSnapshots = &ft.LibvirtSnapshots{Snapshots: ft.Listed{Count: 1}}
+			w.webOn("host-c").LibvirtSnapshots = &ft.LibvirtSnapshots{Snapshots: ft.ListOf("old")}
 		}, keepSnapshots},
 		{"its disk has failed", func(w *world) { withoutDisks(w.webOn("host-c")) }, keepFailedDisk},
 		{"its guest is off", func(w *world) { w.webOn("host-b").State = ft.GuestShutOff }, awaitReplacement},
@@ -48,8 +48,12 @@ func TestWhatBecomesOfAStaleReplica(t *testing.T) {
 			w.putInstance("host-c", ft.RoleSecondary, 2, viaRelay, withPeer("host-b"), func(g *ft.Guest) { g.DataGiB = 1.5 })
 			tt.change(w)
 			got, _, err := Discard(&w.ledger, new(w.view()), wire.DiscardRequest{UUID: uuidOf("web"), Host: "host-c"})
-			if err != nil || got.Reason != disposalReasons[tt.want] || got.DataGiB != 1.5 {
-				t.Errorf("got %+v, %v, want 1.5 GiB and %q", got, err, disposalReasons[tt.want])
+			wantReason := disposalReasons[tt.want]
+			if tt.want == keepSnapshots {
+				wantReason += ` ("old")`
+			}
+			if err != nil || got.Reason != wantReason || got.DataGiB != 1.5 {
+				t.Errorf("got %+v, %v, want 1.5 GiB and %q", got, err, wantReason)
 			}
 			wantSafe := tt.want == removeReplaced || tt.want == removeUnprotected || tt.want == awaitReplacement
 			_, _, err = Discard(&w.ledger, new(w.view()), wire.DiscardRequest{UUID: uuidOf("web"), Host: "host-c", OnlySafe: true})

@@ -68,10 +68,8 @@ type State struct {
 	// again.
 	UnevenSince, EvenNext time.Time
 
-	// Failbacks has the guests whose failback is open or may begin automatically, by pair. FailbackNext is when automatic failbacks
-	// may be planned again, after a plan in which some guest could not return.
-	Failbacks    map[string]FailbackProgress
-	FailbackNext time.Time
+	// Failbacks has the guests whose failback is open or may begin automatically, by pair.
+	Failbacks map[string]FailbackProgress
 	// Healthy says since when each healthy host has been healthy.
 	Healthy map[ft.HostID]HostHealth
 

@@ -183,3 +183,13 @@ func TestTheOwnDisksOfABrokenSwitchoverLackNothing(t *testing.T) {
 		t.Errorf("got %+v, want a start on host-e without --force", p)
 	}
 }
+
+func TestAGuestThatWasHandedToASilentHostIsNotShownAsRunning(t *testing.T) {
+	for _, state := range []ft.HostState{ft.StateSuspect, ft.StateDead} {
+		w := beginSwitchover(t)
+		w.hosts["host-b"].state = state
+		if got := w.webLine(); got.State != ft.ServiceUnknown || got.Help.Line != "" {
+			t.Errorf("host-b is %v: got %v (%s) and the advice %q, want an unknown state and no command", state, got.State, got.Reason, got.Help.Line)
+		}
+	}
+}

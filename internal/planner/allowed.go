@@ -43,7 +43,7 @@ func (w *world) disallowedGuestProblem(p int) ft.Problem {
 	pair := &w.snap.Pairs[p]
 	return ft.Problem{
 		Pair: pair.Name, Code: ft.ProblemRule, Reason: fmt.Sprintf("it is on %s, outside its allowed hosts", pair.Primary.Host),
-		Remedy: fmt.Sprintf("ftctl rebalance switches it over once it has a %s on an allowed host that is open", w.noun(p)),
+		Remedy: fmt.Sprintf("ftctl rebalance switches it over once it has a %s on an allowed host that is open, unless it is paused", w.noun(p)),
 	}
 }
 

@@ -22,7 +22,7 @@ func (p *Page) FailbackPlan(plan wire.FailbackPlan) {
 		table.print()
 		copied := "no disks are copied"
 		if totalGiB > 0 || slices.ContainsFunc(plan.Moves, movesReplica) {
-			copied = fmt.Sprintf("up to %d GiB are copied", totalGiB)
+			copied = fmt.Sprintf("up to %d GiB of data is copied", totalGiB)
 		}
 		p.Linef("%s, and %s", phrase.CountOf(len(plan.Moves), "guest returns", "guests return"), copied)
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // staleCopies lists the replicas of deleted guests and the stale copies, which use disk space but protect no guest. Each line is
-// followed by the command that removes them. Without -o wide, the stale copies of a host share one line.
+// followed by the command that deals with them. Without -o wide, the stale copies of a host share one line.
 func (p *Page) staleCopies(s *ft.Status) {
 	deleted, more := firstRows(p, s.Deleted, causesMax)
 	for _, g := range deleted {
@@ -25,16 +25,20 @@ func (p *Page) staleCopies(s *ft.Status) {
 	lines, more = firstRows(p, lines, causesMax)
 	for _, line := range lines {
 		p.Linef("")
-		p.Parf(9, "STALE    %s. To free the space now:", line.Text)
+		p.Parf(9, "STALE    %s. %s:", line.Text, line.Purpose)
 		p.command(9, line.Command)
 	}
 	p.omittedRows(more, "host")
 }
 
 // DiscardedCopies lists the stale copies that ftctl discard --all has deleted or would delete, and those that it leaves alone.
-// verb is "deleted" or "would delete".
-func (p *Page) DiscardedCopies(verb string, deleted, kept []ft.StaleCopy) {
-	if len(deleted)+len(kept) == 0 {
+// verb is "deleted" or "would delete". host is empty unless the command was limited to one host.
+func (p *Page) DiscardedCopies(verb string, host ft.HostID, deleted, kept []ft.StaleCopy) {
+	switch {
+	case len(deleted)+len(kept) > 0:
+	case host != "":
+		p.Linef("there are no stale copies on %s", host)
+	default:
 		p.Linef("there are no stale copies")
 	}
 	for _, staleCopy := range deleted {

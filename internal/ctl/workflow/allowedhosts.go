@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/summary"
 	"ftagent/internal/planner"
 )
 
@@ -20,11 +22,42 @@ import (
 // as its first secondary.
 func OutsideAllowedHosts(s ft.Status) (guests []ft.PairStatus) {
 	for _, p := range s.Pairs {
-		if at := p.MovablePrimary(); at != nil && p.Disallows(at.Host) && p.Stopped != ft.ServiceDown {
+		if isOutside(p) && p.Stopped != ft.ServiceDown && p.Stopped != ft.ServicePaused {
 			guests = append(guests, WithBestDestination(s, p))
 		}
 	}
 	return guests
+}
+
+func isOutside(p ft.PairStatus) bool {
+	at := p.MovablePrimary()
+	return at != nil && p.Disallows(at.Host)
+}
+
+// NotePausedOutside names the guests that stay on hosts that are not allowed, because a switchover would unpause them.
+func (r *Runner) NotePausedOutside(s ft.Status) {
+	for _, p := range s.Pairs {
+		if isOutside(p) && p.Stopped == ft.ServicePaused {
+			r.Note(p.Called(), fmt.Sprintf("it is paused, so it stays on %s, which is not allowed; resume it, and run ftctl rebalance again", p.MovablePrimary().Host))
+		}
+	}
+}
+
+// NoteTooFewAllowedHosts warns if a guest's allowed hosts, as they are after a request, cannot hold the guest and all of its replicas.
+func (r *Runner) NoteTooFewAllowedHosts(s ft.Status, request wire.ProtectRequest, replicas int) {
+	allowed := request.Hosts.AllowedHosts()
+	if guests := summary.Find(&s, request.Guest); request.Hosts.Allowed == nil && len(guests) == 1 {
+		allowed = guests[0].AllowedHosts
+	}
+	hosts := 0
+	for i := range s.Hosts {
+		if h := &s.Hosts[i].Host; !h.Witness && allowed.Permits(h) {
+			hosts++
+		}
+	}
+	if len(allowed) > 0 && hosts > 0 && hosts <= replicas {
+		r.Report.Warn("%s is allowed on only %s, so it cannot have %s; allow more hosts", request.Guest, phrase.Count(hosts, "host"), phrase.Count(replicas, "replica"))
+	}
 }
 
 // allowedDestination returns the host of a guest's first secondary, or an empty string if it has none or that host is not allowed.

@@ -29,7 +29,6 @@ func StaysText(stays wire.FailbackStays) string {
 
 // NoteFailback tells the operator what a plan does to snapshots, and to stale copies that may hold data of their own.
 func (r *Runner) NoteFailback(s ft.Status, plan wire.FailbackPlan) {
-	s.StaleCopies = slices.DeleteFunc(slices.Clone(s.StaleCopies), func(c ft.StaleCopy) bool { return c.Safe })
 	for _, m := range plan.Moves {
 		p := PairOf(s, m.Pair)
 		if p == nil {
@@ -40,12 +39,25 @@ func (r *Runner) NoteFailback(s ft.Status, plan wire.FailbackPlan) {
 			r.NoteEmptying(*p, []ft.HostID{m.From})
 		}
 		if m.Leaves != "" {
-			r.NoteRemoval(*p, ft.Move{From: m.Leaves, To: m.To})
-			r.NoteKeptCopies(s, m.Pair, m.To)
+			r.NoteRemoval(*p, ft.Move{From: m.Leaves})
+		}
+		if m.Overwrites != "" {
+			r.noteOverwrite(p, m)
 		}
 		if !p.Mechanism.Has(ft.Switchover) {
 			r.Note(m.Guest, "it is unprotected after each switchover, until it has a new secondary")
 		}
+	}
+}
+
+// noteOverwrite warns that a failback overwrites a stale copy that may still be needed.
+func (r *Runner) noteOverwrite(p *ft.PairStatus, m wire.FailbackMove) {
+	r.Report.Warn("the failback overwrites the old copy of %s on %s; %s", m.Guest, m.To, m.Overwrites)
+	if p.Protection == nil {
+		return
+	}
+	if points := p.Protection.SnapshotsElsewhere[m.To]; points != nil && points.Snapshots.Count > 0 {
+		r.Note(m.Guest, fmt.Sprintf("its snapshots on %s (%v) stay in the updated images", m.To, points.Snapshots))
 	}
 }
 
@@ -55,6 +67,9 @@ func (r *Runner) Failback(ctx context.Context, shown wire.FailbackPlan) (wire.Fa
 	request := wire.FailbackRequest{By: r.By, Reason: r.Reason}
 	for _, m := range shown.Moves {
 		request.Pairs = append(request.Pairs, m.Pair)
+		if m.Overwrites != "" {
+			request.Overwrite = append(request.Overwrite, m.Pair)
+		}
 	}
 	plan, err := retry(ctx, pollFast, settleTimeout, unsettled, func() (wire.FailbackPlan, error) { return r.Cluster.Failback(ctx, request) })
 	if err != nil {

@@ -60,6 +60,14 @@ func TestOf(t *testing.T) {
 			},
 		},
 		{
+			name: "a failback to the lost host",
+			events: []ft.Event{
+				at(0, ft.Event{Kind: ft.EventPair, Pair: "db", Outcome: ft.OutcomeBegun}), at(9, lost("a", db)),
+				at(12, ft.Event{Kind: ft.EventPair, Pair: "db", Outcome: ft.OutcomeFailed}),
+			},
+			want: []string{"loss of a, open true, events [2]", "9 a is lost, and had a replica of db", "db is not fully protected", "a is offline"},
+		},
+		{
 			name:   "a rack, with a failover that ends before the loss is recorded",
 			events: []ft.Event{at(0, failover("web", "a", "c", ft.OutcomeDone)), at(1, lost("a", web)), at(5, lost("b", db)), at(50, back("b"))},
 			want: []string{

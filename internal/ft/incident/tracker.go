@@ -155,6 +155,10 @@ func isRoutine(e ft.Event) bool {
 	if e.Remedy != ft.RemedyNone || e.Outcome == ft.OutcomeFailed {
 		return false
 	}
+	isFailback := e.Kind == ft.EventPair && e.Outcome != ""
+	if isFailback {
+		return false
+	}
 	return e.Kind == ft.EventPair || e.Kind == ft.EventMove || e.Kind == ft.EventFailover
 }
 

@@ -46,11 +46,13 @@ func (l *Ledger) changeFailbacks(e Entry) {
 	}
 }
 
-// openFailback stores a request. An operator's request replaces an automatic one, because fewer conditions apply to it.
+// openFailback stores a request. An operator's request replaces an automatic one, because fewer conditions apply to it. So does
+// a request that permits an overwrite.
 func (l *Ledger) openFailback(e Entry, record ft.FailoverRecord, request ft.Failback) {
 	previous := record.Failback
 	replacesAutomatic := previous.Auto && !request.Auto
-	isRepeated := previous.Open() && previous.To == request.To && !replacesAutomatic
+	permitsMore := replacesAutomatic || request.Overwrite && !previous.Overwrite
+	isRepeated := previous.Open() && previous.To == request.To && !permitsMore
 	if isRepeated || request.To != record.Hosts.Preferred {
 		return
 	}
@@ -82,7 +84,16 @@ func (l *Ledger) endFailback(e Entry, record ft.FailoverRecord, ended ft.Failbac
 
 func (l *Ledger) addFailbackEvent(e Entry, record ft.FailoverRecord, what string) {
 	text := fmt.Sprintf("the failback of %s to %s %s", cmp.Or(record.LastKnown.Name, record.Pair), record.Failback.To, what)
-	l.addEvent(e, ft.Event{Kind: ft.EventPair, Pair: record.Pair, Host: record.Failback.To, Text: text})
+	event := ft.Event{Kind: ft.EventPair, Pair: record.Pair, Host: record.Failback.To, Text: text}
+	switch record.Failback.State {
+	case ft.FailbackOpen:
+		event.Outcome = ft.OutcomeBegun
+	case ft.FailbackFailed:
+		event.Outcome = ft.OutcomeFailed
+	case ft.FailbackCancelled, ft.FailbackDone:
+		event.Caveat = true
+	}
+	l.addEvent(e, event)
 }
 
 // withFaultRecorded returns a record that remembers if a failover has shown that the guest cannot run on its preferred host. It is

@@ -62,3 +62,20 @@ func TestAnOperatorsFailbackOutlivesTheAutomaticOneThatItReplaces(t *testing.T) 
 		}
 	}
 }
+
+func TestARepeatedFailbackMayPermitAnOverwrite(t *testing.T) {
+	l := &Ledger{Version: ft.LedgerSettings}
+	protectOn(t, l, "web", "host-a")
+	takeOver(t, l, ft.Failover{To: "host-b"}, ft.EndPromoted)
+	for _, overwrite := range []bool{false, true, false} {
+		change := FailbackChange{Pair: "web", UUID: "web", Failback: ft.Failback{State: ft.FailbackOpen, To: "host-a", Overwrite: overwrite}}
+		l.changeFailbacks(Entry{Failbacks: []FailbackChange{change}})
+	}
+	if got := l.FailoverRecord("web").Failback; !got.Overwrite {
+		t.Errorf("got %+v, want the permission to overwrite", got)
+	}
+	l.changeFailbacks(Entry{Failbacks: []FailbackChange{EndFailback(l.FailoverRecord("web"), ft.FailbackFailed, "host-a is dead")}})
+	if last := l.Events[len(l.Events)-2:]; last[0].Outcome != ft.OutcomeBegun || last[1].Outcome != ft.OutcomeFailed {
+		t.Errorf("got the events %+v, want outcomes, without which an incident hides them", last)
+	}
+}

@@ -351,6 +351,9 @@ func failoverEvent(f ft.Failover) ft.Event {
 			ev.Text += ", without the " + ft.NameDisks(f.Without)
 		}
 		switchoverText = fmt.Sprintf("%s continues on %s without a restart; its replica is now on %s", f.Called(), f.To, f.From)
+		if f.Off {
+			switchoverText = fmt.Sprintf("%s is now on %s, and stays shut off; its replica is now on %s", f.Called(), f.To, f.From)
+		}
 	case ft.FailoverFailed:
 		ev.Outcome, ev.Text = ft.OutcomeFailed, fmt.Sprintf("failover of %s to %s failed: %s", f.Called(), f.To, f.Detail)
 		switchoverText = fmt.Sprintf("%s stays on %s: %s", f.Called(), f.From, f.Detail)

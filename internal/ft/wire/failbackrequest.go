@@ -10,8 +10,11 @@ type FailbackRequest struct {
 	All bool `json:"all,omitempty"`
 	// Target limits All to the guests that prefer this host, or a host in this fault domain, given as LEVEL=NAME.
 	Target string `json:"target,omitempty"`
-	Reason string `json:"reason,omitempty"`
-	By     string `json:"by,omitempty"`
+	// Overwrite lists the pairs whose stale copies may be overwritten although they may hold unique data. Any other guest that has
+	// such a copy on its preferred host stays where it is.
+	Overwrite []string `json:"overwrite,omitempty"`
+	Reason    string   `json:"reason,omitempty"`
+	By        string   `json:"by,omitempty"`
 }
 
 // FailbackPlan says how guests return to their preferred hosts. Guests that are already there are not listed.
@@ -36,6 +39,9 @@ type FailbackMove struct {
 	CopyGiB int64 `json:"copy_gib,omitempty"`
 	// OldImages is true if `to` has old images of the guest, so that only the blocks that differ are sent to it.
 	OldImages bool `json:"old_images,omitempty"`
+	// Why the stale copy on `to`, which is overwritten, may still be needed. Omitted if there is no such copy, or if it is safe to
+	// delete.
+	Overwrites string `json:"overwrites,omitempty"`
 	// Shared is true if all disks of the guest are on shared storage. The guest is unprotected during its live migration.
 	Shared bool `json:"shared,omitempty"`
 }

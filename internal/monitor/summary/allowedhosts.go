@@ -10,12 +10,14 @@ import (
 // hostChoices describes where a guest should run, and where it may run. p is nil for a guest that is in no pair.
 func hostChoices(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus) []Detail {
 	preferred := placeOf(s, g.PreferredHost)
-	if h := s.HostsByName()[g.PreferredHost]; h != nil && !g.AllowedHosts.Permits(&h.Host) {
+	h := s.HostsByName()[g.PreferredHost]
+	isExcluded := h != nil && !g.AllowedHosts.Permits(&h.Host)
+	if isExcluded {
 		preferred += ", which is not allowed"
 	}
 	allowed := strings.Join(g.AllowedHosts, ", ")
 	if allowed != "" && p != nil && len(p.DisallowedHosts) > 0 {
 		allowed += "; ftctl rebalance moves it off " + text.List(p.DisallowedHosts)
 	}
-	return []Detail{{"preferred host", preferred}, {"failback", failbackText(g)}, {"allowed hosts", allowed}}
+	return []Detail{{"preferred host", preferred}, {"failback", failbackText(g, isExcluded)}, {"allowed hosts", allowed}}
 }

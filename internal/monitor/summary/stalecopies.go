@@ -15,7 +15,10 @@ import (
 type StaleLine struct {
 	Text    string
 	Command ft.Command
+	Purpose string // what the command does, as in "To free the space now"
 }
+
+const freesSpace = "To free the space now"
 
 // StaleByHost returns one line for each host that has stale copies, in the order of the hosts' names.
 func StaleByHost(all []ft.StaleCopy) (lines []StaleLine) {
@@ -33,7 +36,7 @@ func StaleByHost(all []ft.StaleCopy) (lines []StaleLine) {
 
 // StaleCopy returns the line about a single stale copy.
 func StaleCopy(c ft.StaleCopy) StaleLine {
-	line := StaleLine{Text: fmt.Sprintf("%s is left over; %s", phrase.StaleCopy(c), c.Reason), Command: c.Help}
+	line := StaleLine{Text: fmt.Sprintf("%s is left over; %s", phrase.StaleCopy(c), c.Reason), Command: c.Help, Purpose: freesSpace}
 	if !c.Until.IsZero() {
 		line.Text += ". It is kept at least until " + phrase.Clock(c.Until)
 	}
@@ -45,10 +48,14 @@ func staleOnHost(all []ft.StaleCopy) StaleLine {
 	if len(all) == 1 {
 		return StaleCopy(all[0])
 	}
-	safe, automatic := 0, 0
+	var safe, automatic, forFailback int
 	gib := 0.0
 	for _, c := range all {
 		gib += c.DataGiB
+		if c.AwaitsFailback {
+			forFailback++
+			continue
+		}
 		if c.Safe {
 			safe++
 		}
@@ -59,11 +66,19 @@ func staleOnHost(all []ft.StaleCopy) StaleLine {
 	host := all[0].Host
 	line := StaleLine{
 		Text:    phrase.WithSize(fmt.Sprintf("%s has %d stale copies", host, len(all)), math.Round(gib*10)/10),
-		Command: ft.Command{Line: "ftctl discard --all " + text.Shell(string(host))},
+		Command: ft.Command{Line: "ftctl status -o wide"}, Purpose: "To list them",
 	}
-	line.Text += fmt.Sprintf("; %d can be deleted safely", safe)
+	if forFailback > 0 {
+		line.Text += "; " + phrase.CountOf(forFailback, "is", "are") + " kept for a failback"
+	}
+	if forFailback < len(all) {
+		line.Text += fmt.Sprintf("; %d can be deleted safely", safe)
+	}
 	if automatic > 0 {
 		line.Text += fmt.Sprintf(", and %d will be deleted automatically", automatic)
+	}
+	if safe > 0 && forFailback == 0 { // The command would also delete the images that a failback reuses.
+		line.Command.Line, line.Purpose = "ftctl discard --all "+text.Shell(string(host)), freesSpace
 	}
 	return line
 }
