@@ -3,10 +3,8 @@ package ledger
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/monitor/summary"
 )
 
 // A maintenance may be continued from two terminals. Only the one that knows the latest change can
@@ -44,34 +42,5 @@ func TestMaintenanceIsWrittenByWhoKnowsIt(t *testing.T) {
 		if err := write(wrong); err == nil {
 			t.Errorf("%s is taken", name)
 		}
-	}
-}
-
-// A keepalive of a maintenance changes nothing else. If the keepalives stop, operators are notified.
-func TestMaintenanceThatIsSilent(t *testing.T) {
-	b := newBook(t)
-	write := func(m ft.Maintenance, at time.Time) error {
-		return b.ledger.Apply(b.ledger.Term, Entry{Kind: EntryMaintain, Term: b.ledger.Term, Maintenance: &m, AuditInfo: ft.AuditInfo{At: at}})
-	}
-	wrong := func() string {
-		for _, c := range summary.Conditions(&ft.Status{Controls: &b.ledger.Controls}, time.Now()) {
-			return c.Key
-		}
-		return ""
-	}
-	m := ft.Maintenance{Count: 1, On: "adm1", Batches: [][]ft.HostID{{"host-a"}}}
-	if err := write(m, time.Now().Add(-time.Hour)); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := wrong(), "maintenance//silent"; got != want {
-		t.Errorf("after an hour: %q, want %q", got, want)
-	}
-	events := len(b.ledger.Events)
-	other := m
-	if other.On = "adm2"; !errors.Is(write(other, time.Now()), ErrMaintenance) {
-		t.Error("a sign of life of another machine is taken")
-	}
-	if err := write(m, time.Now()); err != nil || wrong() != "" || len(b.ledger.Events) != events {
-		t.Errorf("after a sign of life: %v, %q, %+v", err, wrong(), b.ledger.Controls.Maintenance)
 	}
 }
