@@ -32,7 +32,7 @@ func TestAVerificationGivesWayToALateComparison(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		engine := new(protect.Engine)
 		engine.Workers = worker.NewPool(nil)
-		v := NewVerifier(VerifierOptions{Engine: engine, Relay: reconnecting{}, Files: new(statefile.Memory), Changed: func() {}})
+		v := NewVerifier(VerifierOptions{Bandwidth: func() int64 { return 0 }, Engine: engine, Relay: reconnecting{}, Files: new(statefile.Memory), Changed: func() {}})
 		go func() { _ = v.Run(t.Context()) }()
 		web := wire.SecondaryRef{UUID: "u", Pair: "web"}
 		verify := func() error {

@@ -25,7 +25,7 @@ func (h replicaHost) Guest(context.Context, ft.HostID, string) (ft.Guest, error)
 func TestABookmarkHoldsOnlyForTheSameImages(t *testing.T) {
 	for made, want := range map[int]uint64{1: 4096, 2: 0} {
 		r, peer := &settling{}, replicaHost{has: ft.Replication{Generation: 2, ImagesCreatedFor: made}}
-		v := NewVerifier(VerifierOptions{Engine: &protect.Engine{Peers: peer}, Relay: r, Files: new(statefile.Memory)})
+		v := NewVerifier(VerifierOptions{Bandwidth: func() int64 { return 0 }, Engine: &protect.Engine{Peers: peer}, Relay: r, Files: new(statefile.Memory)})
 		open := func(generation int) bookmark {
 			r.replica = relay.Replica{Required: true}
 			r.replica.Generation = generation
