@@ -116,6 +116,9 @@ func (q *auditTrail) end(w *writer) {
 		rec.Host = c.forwardedBy
 	}
 	rec.Outcome, rec.Detail = outcome(w)
+	if rec.Outcome == ft.FaultUnavailable.String() && hasClientGone(q.request.Context()) {
+		rec.Detail = "the client disconnected before it got a response"
+	}
 	q.server.o.Audit(rec, w.code >= http.StatusMultipleChoices)
 }
 

@@ -85,6 +85,8 @@ func (s *Server) proxy(to *Client) *httputil.ReverseProxy {
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme = "http"
 			p.Out.URL.Host = urlHost
+			// ReverseProxy drops the parameters that it cannot parse. Without its dry_run, a request would make a real change.
+			p.Out.URL.RawQuery = p.In.URL.RawQuery
 			p.Out.Host = ""
 			p.Out.Close = true // this connection is used only once
 			p.Out.Header.Del(headerHost)

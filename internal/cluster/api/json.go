@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"reflect"
 	"strings"
+
+	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/snapshot"
@@ -66,6 +70,15 @@ func decodeLenient(r *http.Request, v any) error {
 	return badRequest(err)
 }
 
+// jsonTypes says what a request must contain for each kind of Go value.
+var jsonTypes = map[reflect.Kind]string{
+	reflect.String: "a string", reflect.Bool: "true or false", reflect.Int: "a whole number", reflect.Int64: "a whole number",
+	reflect.Slice: "a list", reflect.Map: "an object", reflect.Struct: "an object",
+}
+
 func badRequest(err error) *ft.Fault {
+	if e, ok := errors.AsType[*jsonv1.UnmarshalTypeError](err); ok && e.Field != "" && e.Type != nil && jsonTypes[e.Type.Kind()] != "" {
+		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("request: %s must be %s, but is a JSON %s", e.Field, jsonTypes[e.Type.Kind()], e.Value)}
+	}
 	return &ft.Fault{Code: ft.FaultInput, Text: "request: " + strings.TrimPrefix(err.Error(), "json: ")}
 }

@@ -6,9 +6,11 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -141,6 +143,8 @@ func TestInvalidPublishedRequests(t *testing.T) {
 		{protectWeb, `{"dry_run": true}`, "dry_run"},
 		{protectWeb, `{"replicas": 0}`, "at least 1"},
 		{protectWeb, `{"kind": "raid"}`, "mirror, colo"},
+		{protectWeb, `{"replicas": "2"}`, "replicas must be a whole number, but is a JSON string"},
+		{"PATCH /v1/cluster/settings", `{"set": {"protect.replicas": 2}}`, "set.protect.replicas must be a string, but is a JSON number"},
 		{protectWeb, `{"replicas": `, "unexpected EOF"},
 		{"POST /v1/cluster/guests/web/switchover", "", `no value for "to"`},
 	} {
@@ -150,6 +154,63 @@ func TestInvalidPublishedRequests(t *testing.T) {
 		err := json.Unmarshal(got.Body.Bytes(), &fault)
 		if err != nil || got.Code != http.StatusBadRequest || !strings.Contains(fault.Text, tt.want) || len(leader.requests) > 0 {
 			t.Errorf("%s %s: got %d %s, want 400 with %q", tt.request, tt.body, got.Code, got.Body, tt.want)
+		}
+	}
+}
+
+func TestAWrongMethodIsNotBlamedOnTheVersion(t *testing.T) {
+	if got := new(oneTask).ask(t, wire.AccessAdmin, "DELETE /v1/cluster/guests/web", ""); !strings.Contains(got.Body.String(), "check the method and the path") {
+		t.Errorf("got %s", got.Body)
+	}
+}
+
+// neverAnswers is a leader that is still checking a request when it is cancelled.
+type neverAnswers struct {
+	published.Service
+	cancel func()
+}
+
+func (n *neverAnswers) StartGuest(ctx context.Context, _ published.GuestChange[struct{}]) (published.Task, error) {
+	n.cancel()
+	<-ctx.Done()
+	return published.Task{}, ctx.Err()
+}
+
+func TestTheAuditLogSaysWhoEndedARequest(t *testing.T) {
+	const disconnected, stopping = "the client disconnected before it got a response", "the agent is stopping; retry"
+	for _, want := range []string{disconnected, stopping} {
+		serving, stop := context.WithCancel(t.Context())
+		request, disconnect := context.WithCancel(t.Context())
+		details := make(chan string, 1)
+		s, err := NewServer(ServerOptions{
+			Host: "host-a", Backend: struct{ Backend }{},
+			Published: &neverAnswers{cancel: map[string]func(){disconnected: disconnect, stopping: stop}[want]},
+			Audit:     func(r wire.AuditedRequest, _ bool) { details <- r.Detail },
+			Leader:    func(context.Context) (string, ft.HostID, bool, error) { return "", "host-a", true, nil },
+		})
+		socket := filepath.Join(t.TempDir(), "s")
+		unix, listenErr := ListenUnix(socket, "")
+		c, clientErr := NewClient(Options{Socket: socket})
+		if err := errors.Join(err, listenErr, clientErr); err != nil {
+			t.Fatal(err)
+		}
+		served := make(chan error, 1)
+		go func() { served <- s.Serve(serving, unix, nil) }()
+		r, err := http.NewRequestWithContext(request, http.MethodPost, "http://"+urlHost+"/v1/cluster/guests/web/start", http.NoBody)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if response, err := c.http.Do(r); err == nil {
+			_ = response.Body.Close()
+		}
+		if got := <-details; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		c.Close()
+		disconnect()
+		stop()
+		if err := <-served; err != nil {
+			t.Error(err)
 		}
 	}
 }

@@ -48,10 +48,11 @@ func (s *Server) allRoutes() map[string]route {
 }
 
 func noEndpoint(r *http.Request) (any, error) {
-	return nil, &ft.Fault{
-		Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: fmt.Sprintf("no such endpoint: %s %s", r.Method, r.URL.Path),
-		Hint: "this agent may be older than the client; run ftctl version to compare them",
+	hint := "this agent may be older than the client; run ftctl version to compare them"
+	if isPublished(r) {
+		hint = "check the method and the path; GET " + openAPIPath + " lists those that this agent supports"
 	}
+	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: fmt.Sprintf("no such endpoint: %s %s", r.Method, r.URL.Path), Hint: hint}
 }
 
 // onThisHost returns a handler that runs the action on this host, whether or not it is the leader.

@@ -117,7 +117,7 @@ func (s *Server) Serve(ctx context.Context, unix, tcp net.Listener) error {
 func (s *Server) serve(ctx context.Context, ln net.Listener, to http.Handler) error {
 	h := &http.Server{
 		Handler:           to,
-		BaseContext:       func(net.Listener) context.Context { return ctx },
+		BaseContext:       func(net.Listener) context.Context { return context.WithValue(ctx, servingKey{}, ctx) },
 		ConnContext:       withConnInfo,
 		ReadHeaderTimeout: connectTimeout,
 		ReadTimeout:       readTimeout,
@@ -143,6 +143,15 @@ func (s *Server) serve(ctx context.Context, ln net.Listener, to http.Handler) er
 	close(ended)
 	wg.Wait()
 	return err
+}
+
+// servingKey is the key under which a request's context has the context of its listener.
+type servingKey struct{}
+
+// hasClientGone reports whether a request was cancelled by its client, and not because the agent is stopping.
+func hasClientGone(request context.Context) bool {
+	serving, isKnown := request.Value(servingKey{}).(context.Context)
+	return isKnown && request.Err() != nil && serving.Err() == nil
 }
 
 // handler returns the handler for one listener. It identifies, audits and authorizes each request before routing it. local is
