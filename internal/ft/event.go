@@ -46,7 +46,7 @@ type Event struct {
 	Group  string `json:"group,omitempty"`  // the group concerned
 	// The host concerned; for a move, the source host.
 	Host HostID `json:"host,omitempty"`
-	// `begun`, `done` or `failed`, for a plan, a failover, a failback or the fencing of a host. Omitted for other events.
+	// `begun`, `done` or `failed`, for a plan, a failover, a failback, a task or the fencing of a host. Omitted for other events.
 	Outcome string `json:"outcome,omitempty"`
 	Switch  bool   `json:"switch,omitempty"` // Switch is true if an event of the kind `failover` is about a switchover.
 	Text    string `json:"text"`             // what happened, in one line
@@ -63,7 +63,7 @@ type Event struct {
 	// has ended its protection or deleted its guest, and `forgotten` if `host` is forgotten. Omitted for other events.
 	Milestone string `json:"milestone,omitempty"`
 	// Caveat is true if the text reports a problem although the work succeeds or continues, such as a failover without one of the
-	// guest's disks, or a move that has failed.
+	// guest's disks, a move that has failed, or a guest that has its replicas again but is shut off.
 	Caveat bool `json:"caveat,omitempty"`
 }
 

@@ -77,6 +77,9 @@ func guestsAffectedBy(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.Host
 		}
 	}
 	for _, pair := range slices.Sorted(maps.Keys(ranThere)) {
+		if !l.FailoverRecord(pair).LastKnown.Deleted.IsZero() { // The host has only kept the replica of a deleted guest.
+			continue
+		}
 		all = append(all, ft.AffectedGuest{Guest: v.Snapshot.Called(pair), Pair: pair, Ran: ranThere[pair]})
 	}
 	slices.SortStableFunc(all, func(a, b ft.AffectedGuest) int { return cmp.Compare(a.Guest, b.Guest) })
@@ -102,6 +105,9 @@ func RecoveryEvents(awaited map[string]string, l *ledger.Ledger, s *ft.Status) (
 	for _, pair := range slices.Sorted(maps.Keys(awaited)) {
 		event := ft.Event{Kind: ft.EventPair, Pair: pair}
 		switch g := guests[pair]; {
+		case g != nil && isFullyProtected(g, lost) && g.State == ft.ServiceOff:
+			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" is shut off, with all replicas complete again"
+			event.Caveat = true
 		case g != nil && isFullyProtected(g, lost):
 			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" is protected again"
 		case g == nil && s.Settled && !l.FailoverRecord(pair).LastKnown.Protected(), !l.FailoverRecord(pair).LastKnown.Deleted.IsZero():

@@ -95,6 +95,14 @@ func TestOf(t *testing.T) {
 			want: []string{"loss of a, open false, events [1 3]", "0 a is lost, and had a replica of db", "70 a is forgotten", "80 db is unprotected or deleted by an operator"},
 		},
 		{
+			name:   "a guest that is shut off",
+			events: []ft.Event{at(0, lost("a", db, web)), at(5, back("a")), at(8, protected("web")), at(9, ft.Event{Kind: ft.EventPair, Pair: "db", Milestone: ft.MilestoneProtected, Caveat: true})},
+			want: []string{
+				"loss of a, open false, events [1 2 3 4]", "0 a is lost, and ran web and had a replica of db", "5 a is online again",
+				"9 web is protected again; db is shut off, with all replicas complete again",
+			},
+		},
+		{
 			name:   "no host is lost",
 			events: []ft.Event{at(0, back("a")), at(1, failover("web", "a", "b", ft.OutcomeDone))},
 		},

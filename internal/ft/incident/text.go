@@ -67,7 +67,7 @@ func (t *tracker) describe(s *Step) string {
 	case Restarted:
 		return subject(s.Guests) + " restarted on " + phrase.SomeHosts(s.Hosts)
 	case Protected:
-		return subject(s.Guests) + " protected again"
+		return t.describeProtected(s.Guests)
 	case Unprotected:
 		return subject(s.Guests) + " unprotected or deleted by an operator"
 	case Back:
@@ -76,6 +76,18 @@ func (t *tracker) describe(s *Step) string {
 		return hosts + " forgotten"
 	}
 	return ""
+}
+
+// describeProtected names the guests that have all of their replicas again. Only a running guest counts as protected.
+func (t *tracker) describeProtected(guests []string) string {
+	var parts []string
+	if running := slices.DeleteFunc(slices.Clone(guests), func(g string) bool { return slices.Contains(t.shutOff, g) }); len(running) > 0 {
+		parts = append(parts, subject(running)+" protected again")
+	}
+	if len(t.shutOff) > 0 {
+		parts = append(parts, subject(phrase.InOrder(t.shutOff))+" shut off, with all replicas complete again")
+	}
+	return strings.Join(parts, "; ")
 }
 
 // Remaining says what an open incident is waiting for, in one line each. It returns nil for an incident that has ended.

@@ -25,6 +25,7 @@ type tracker struct {
 	awaited   map[string]ft.AffectedGuest // by pair: the guests that are not protected again
 	recovered map[string]time.Time        // by pair: when the other guests were protected again
 	restarted map[string]bool             // by pair
+	shutOff   []string                    // the guests that got their replicas again while they were shut off
 	covered   map[uint64]bool             // the numbers of the events that the timeline summarises
 }
 
@@ -102,6 +103,9 @@ func (t *tracker) add(e ft.Event) {
 		}
 	case isAwaited && e.Milestone == ft.MilestoneProtected:
 		t.endWait(Protected, e, guest)
+		if e.Caveat {
+			t.shutOff = appendNew(t.shutOff, guest.Guest)
+		}
 	case isAwaited && e.Milestone == ft.MilestoneUnprotected:
 		t.endWait(Unprotected, e, guest)
 	case t.isRestart(e):

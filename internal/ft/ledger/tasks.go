@@ -46,11 +46,20 @@ func (l *Ledger) recordTasks(e Entry) {
 			continue
 		}
 		l.Tasks = withoutOldestEnded(all)
-		if task.Error != nil {
-			author := Entry{AuditInfo: ft.AuditInfo{At: e.At, By: task.By, Reason: task.Reason}}
-			l.addEvent(author, ft.Event{Kind: ft.EventOperator, Pair: task.Pair, Text: "the request to " + task.Text + " was not completed; " + task.Error.Text})
+		if !task.Running() {
+			l.addEvent(Entry{AuditInfo: ft.AuditInfo{At: e.At, By: task.By, Reason: task.Reason}}, task.resultEvent())
 		}
 	}
+}
+
+// resultEvent returns the event for a task that has ended. Its outcome makes ftctl audit show it as the result of the request.
+func (t Task) resultEvent() ft.Event {
+	event := ft.Event{Kind: ft.EventOperator, Pair: t.Pair, Outcome: ft.OutcomeDone, Text: "the request to " + t.Text + " was completed"}
+	if t.Error != nil {
+		event.Outcome = ft.OutcomeFailed
+		event.Text = "the request to " + t.Text + " was not completed; " + t.Error.Text
+	}
+	return event
 }
 
 // withoutOldestEnded removes the task that ended first, if there are more than endedTasksMax ended ones.

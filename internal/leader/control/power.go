@@ -59,11 +59,23 @@ func (b API) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse
 	if withdrawn || err == nil && guest.StartFailure != nil { // Wait for the report, or the next status would show the result of an earlier start.
 		l.awaitReports(ctx, func(v *ft.View) bool { return leader.HasWithdrawn(v, host, guest.UUID) == withdrawn })
 	}
+	if err == nil && isStart && !guest.State.Active() {
+		l.awaitReports(ctx, func(v *ft.View) bool { return isStartReported(guestOn(v, host, guest.UUID)) })
+	}
 	resp := wire.PowerResponse{Pair: r.Pair, Host: host, Changed: guest.State.Active() != isStart}
 	if err == nil && resp.Changed {
 		l.recordPower(ctx, r, guest.Called(), host)
 	}
 	return resp, err
+}
+
+// isStartReported reports whether the status can tell if a guest that was just started is serving. Such a guest is paused at first,
+// but counts as running until its health shows the pause. g may be nil.
+func isStartReported(g *ft.Guest) bool {
+	if g == nil || !g.State.Active() {
+		return false
+	}
+	return g.State != ft.GuestPaused || g.Health != nil && g.Health.Paused
 }
 
 // orderPower sends a power order to a guest's host. It also maintains the flag ft.FailoverRecord.StoppedWithAll, which makes

@@ -52,6 +52,7 @@ func (b API) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unpro
 			return wire.Unprotected{}, err
 		}
 		l.log.Info().Str("pair", r.Pair).Str("by", r.By).Msg("removal of the protection requested")
+		l.recordCommand(ctx, r.By, ft.Event{Pair: r.Pair, Text: "the protection of " + v.Snapshot.Called(r.Pair) + " is ended"})
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishUnprotectTimeout)
 	defer cancel()
