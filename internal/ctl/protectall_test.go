@@ -79,7 +79,7 @@ func TestProtectAll(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			m := fleet()
 			got := ftctl(t.Context(), m, "protect", "--all", "--yes")
-			if got.code != 0 || !strings.Contains(got.stdout, "a is protected on h3 (5 of 5)\n5 guests protected\n") {
+			if got.code != 0 || !strings.Contains(got.stdout, "a is protected, with a copy on h3 (5 of 5)\n5 guests protected\n") {
 				t.Errorf("%+v", got)
 			}
 			if diff := cmp.Diff(m.batches, [][]string{{"e", "d", "b"}, {"c", "a"}}); diff != "" {

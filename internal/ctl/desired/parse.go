@@ -28,7 +28,7 @@ func Parse(data []byte) (File, Problems) {
 		"version":    r.version,
 		"settings":   func(e entry) { file.Settings = r.settings(e) },
 		"rules":      func(e entry) { file.Rules = readSection(r, e, r.rule) },
-		"exemptions": func(e entry) { file.Exemptions = readSection(r, e, r.text) },
+		"exemptions": func(e entry) { file.Exemptions = readSection(r, e, r.exemption) },
 		"guests":     func(e entry) { file.Guests = readSection(r, e, r.guest) },
 	})
 	refuseRepeated(r, file.Settings, func(s Setting) (string, int) { return s.Key, s.Line })
@@ -65,6 +65,15 @@ func (r *reader) version(e entry) {
 	if e.value.Value != strconv.Itoa(Version) {
 		r.problems.addf(e.line, "version is %s, but this ftctl reads only version %d", describe(e.value), Version)
 	}
+}
+
+func (r *reader) exemption(e entry) Field[string] {
+	if e.value.Kind == yaml.MappingNode {
+		r.problems = append(r.problems, Problem{Line: e.line, Text: "an exemption must be only the name of a guest", Hint: "to end an exemption, list the guest under guests, which protects it"})
+		return Field[string]{}
+	}
+	e.key = "an exemption"
+	return r.text(e)
 }
 
 // isAbsent reads the key "state".

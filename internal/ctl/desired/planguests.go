@@ -75,8 +75,24 @@ func (c *comparison) compareGuests() {
 		g := &c.current.Guests[i]
 		if entry := c.listed[g.UUID]; entry.Absent {
 			c.unprotect(entry, g)
+		} else if !entry.After.IsSet() {
+			c.showEndedWaits(g)
 		}
 	}
+}
+
+// showEndedWaits adds the change of a start order that names guests whose protection ends. The leader makes that change automatically,
+// so it needs no request.
+func (c *comparison) showEndedWaits(g *wire.ConfiguredGuest) {
+	isAbsent := func(uuid string) bool { return c.listed[uuid].Absent }
+	first := slices.IndexFunc(g.After, isAbsent)
+	if first < 0 {
+		return
+	}
+	change := Change{Type: "guest", Name: c.index.nameOf(g.UUID), Action: Modify, Line: c.listed[g.After[first]].Line}
+	change.Note = "it can start only after protected guests"
+	change.compare("after", c.index.namesOf(g.After), c.index.namesOf(slices.DeleteFunc(slices.Clone(g.After), isAbsent)))
+	c.Changes = append(c.Changes, change)
 }
 
 // willBeProtected reports whether a guest is protected after the change.
@@ -123,7 +139,7 @@ func (c *comparison) findAwaited(after Field[[]string]) (uuids []string) {
 func (c *comparison) unprotect(entry Guest, g *wire.ConfiguredGuest) {
 	if g.IsProtected() {
 		c.Unprotected = append(c.Unprotected, GuestStep{Entry: entry, Current: *g})
-		c.Changes = append(c.Changes, Change{Type: "guest", Name: entry.Name, Action: Remove, Line: entry.Line, Note: "its protection ends, and its replicas are deleted"})
+		c.Changes = append(c.Changes, Change{Type: "guest", Name: entry.Name, Action: Remove, Line: entry.Line, Note: "its protection ends, its replicas are deleted, and it becomes exempt from rules"})
 	} else if _, matches := c.rules.For(g.Name); matches {
 		c.exempt(g, entry.Line)
 	}

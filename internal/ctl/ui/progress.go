@@ -194,7 +194,7 @@ func (c *Console) SyncProgress(guests int) func() workflow.Progress {
 	formatMove := func(s moveProgress) string {
 		if s.phase == ft.MoveDone && s.syncText == "" {
 			done[s.move.Pair] = true
-			return fmt.Sprintf("%s is protected on %s (%d of %d)", s.move.Domain, s.move.To, len(done), guests)
+			return fmt.Sprintf("%s is protected, with a copy on %s (%d of %d)", s.move.Domain, s.move.To, len(done), guests)
 		}
 		return fmt.Sprintf("%s to %s: %s", s.move.Domain, s.move.To, cmp.Or(s.syncText, s.text))
 	}

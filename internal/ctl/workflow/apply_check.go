@@ -204,8 +204,15 @@ func (a *Apply) ShowNotes(ctx context.Context) {
 		a.NoteRestarts(a.pairOf(step))
 		a.NoteUnprotect(ctx, a.status, a.pairOf(step))
 	}
+	var shared sharedNotes
 	for _, step := range a.Plan.Guests {
-		a.Note(step.Current.Name, a.notes[step.Current.UUID]...)
+		shared.add(step.Current.Name, a.notes[step.Current.UUID])
+		if note := TooFewHosts(a.status, step.Entry.Replicas.Value); note != "" && step.RequestsReplicas {
+			shared.add(step.Current.Name, []string{note})
+		}
+	}
+	shared.show(a.Note)
+	for _, step := range a.Plan.Guests {
 		if step.RemovesReplicas() {
 			a.NoteShrinking(ctx, a.pairOf(step), replicaSpec(step, step.Current.Pair))
 		} else if step.RequestsReplicas {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"ftagent/internal/base/clock"
@@ -90,25 +89,13 @@ func (p *ProtectAll) CheckListed(ctx context.Context) {
 
 // showNotes shows each distinct note once, together with all guests that it applies to.
 func (p *ProtectAll) showNotes() {
-	var distinct []string
-	guests := map[string][]string{}
+	var shared sharedNotes
 	for _, g := range p.Guests(wire.Eligible) {
 		stored, _ := p.notes.Load(g.Guest)
 		notes, _ := stored.([]string)
-		for _, note := range notes {
-			guests[note] = append(guests[note], g.Guest)
-			if len(guests[note]) == 1 {
-				distinct = append(distinct, note)
-			}
-		}
+		shared.add(g.Guest, notes)
 	}
-	for _, note := range distinct {
-		who := strings.Join(guests[note], ", ")
-		if len(guests[note]) > 1 {
-			who = "each of " + who
-		}
-		p.Note(who, note)
-	}
+	shared.show(p.Note)
 }
 
 // checkWithHosts asks each guest's host whether the guest can be protected without a restart. If not, it marks the guest as
