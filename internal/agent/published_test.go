@@ -68,6 +68,7 @@ func TestPublishedChangesAreIdempotent(t *testing.T) {
 		c.request("PUT /guests/wbe/protection", "", http.StatusNotFound, `"cause":"not-found"`)
 		c.request("POST /guests/web/stop", "", http.StatusConflict, "web is not protected")
 		c.request(protection, `{"allowed_hosts": ["host-f"]}`, http.StatusBadRequest, `"error"`)
+		c.request(protection+"?dry_run=true", "", http.StatusOK, "web: it gets the kind mirror, from the setting protect.kind")
 		c.changes(protection, "")
 		c.request("GET /guests/"+uuidOf("web"), "", http.StatusOK, `"protection":"protected"`)
 		c.request(protection, `{"kind": "colo"}`, http.StatusBadRequest, "another kind of protection")
@@ -80,6 +81,8 @@ func TestPublishedChangesAreIdempotent(t *testing.T) {
 		c.request("GET /guests/web", "", http.StatusOK, `"in_sync":true}],"replicas_wanted":1`)
 		c.changes(protection, `{"priority": 0}`)
 		c.changes("POST /guests/web/start", "")
+		c.request("GET /guests/web", "", http.StatusOK, `"state":"running"`)
+		c.onA("audit", 0, "done       the request to start web was completed")
 		c.webIsWhole()
 		c.changes("POST /guests/web/switchover", `{"to": "host-d"}`)
 
@@ -90,12 +93,22 @@ func TestPublishedChangesAreIdempotent(t *testing.T) {
 		c.changes("POST /guests/web/failover", `{"from": "host-d"}`)
 		c.request("GET /guests/web", "", http.StatusOK, `"state":"running"`)
 		c.changes("DELETE /guests/web/protection", "")
+		c.request("GET /events", "", http.StatusOK, "the protection of web is ended")
 
 		c.changes("PUT /rules/sh*", `{"delay_s": 600}`)
 		c.awaitLine(time.Minute, "shop", "matches the rule", func(g *ft.GuestStatus) bool { return g.Rule != nil })
 		c.changes("DELETE /guests/shop/protection", "")
 		c.onA("rule list", 0, "exempt")
 		c.changes("DELETE /rules/sh*", "")
+	})
+}
+
+func TestAMalformedQueryIsNotRepairedOnItsWayToTheLeader(t *testing.T) {
+	withPublishedAPI(t, func(t *testing.T, c *cluster) {
+		for _, query := range []string{"dry_run=true;wait_s=1", "dry_run=true&reason=100%", "dry_run=true%"} {
+			c.request("PUT /rules/zz*?"+query, "{}", http.StatusBadRequest, "the query is malformed")
+		}
+		c.request("GET /rules", "", http.StatusOK, `"rules":[]`)
 	})
 }
 

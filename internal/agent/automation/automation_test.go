@@ -143,3 +143,40 @@ func TestTheNextLeaderProtectsAGuestOnSharedStorageAgain(t *testing.T) {
 		}
 	})
 }
+
+// deleting is a leader whose guest is deleted while it is being started.
+type deleting struct{ *fakeLeader }
+
+func (d deleting) Power(context.Context, wire.PowerRequest) (wire.PowerResponse, error) {
+	d.status.Guests, d.status.Pairs = nil, nil
+	return wire.PowerResponse{}, &ft.Fault{Code: ft.FaultInput, Text: "no such guest"}
+}
+
+func TestATaskSaysThatItsGuestWasDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, s := newFakeLeader()
+		s.Cluster = deleting{f}
+		fault := s.newJob(ledger.Task{Action: actionStart, Guest: "web", UUID: "u-1"}, func(string) {}).complete(t.Context(), false)
+		if fault == nil || fault.Code != ft.FaultFailed || !strings.HasPrefix(fault.Text, "web was deleted") {
+			t.Errorf("got %+v", fault)
+		}
+	})
+}
+
+func TestADeadHostHasNoFreeCapacity(t *testing.T) {
+	for state, want := range map[ft.HostState]bool{ft.StateAlive: true, ft.StateDead: false} {
+		h := ft.HostStatus{Usage: &ft.HostUsage{}}
+		h.State = state
+		if got := hostOf(&ft.Status{}, &h); (got.MemoryMiB != nil) != want {
+			t.Errorf("%v: got the memory %+v", state, got.MemoryMiB)
+		}
+	}
+}
+
+func TestAFlagIsExplainedForTheAPI(t *testing.T) {
+	for hint, want := range map[string]string{"use --force": "use --force; set force", "wait": "wait"} {
+		if got := faultOf(explainFlag(&ft.Fault{Code: ft.FaultRefused, Text: "no", Hint: hint}, "--force", "set force")); got.Hint != want || got.Code != ft.FaultRefused {
+			t.Errorf("got %+v, want the hint %q", got, want)
+		}
+	}
+}

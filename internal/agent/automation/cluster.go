@@ -70,7 +70,7 @@ func hostOf(status *ft.Status, h *ft.HostStatus) published.Host {
 	for _, key := range h.Labels.More.Keys() {
 		host.Labels[key] = h.Labels.More.Values(key)
 	}
-	if u := h.Usage; u != nil {
+	if u := h.Usage; u != nil && h.State != ft.StateDead {
 		host.MemoryMiB = &published.Usage{Used: u.Used.MemoryMiB, Reserved: u.Reserved.MemoryMiB, Free: u.Free.MemoryMiB}
 		host.VCPUs = &published.Usage{Used: u.Used.CPU, Reserved: u.Reserved.CPU, Free: u.Free.CPU}
 	}

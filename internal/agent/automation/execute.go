@@ -106,7 +106,12 @@ func (s *scheduler) start(ctx context.Context, task ledger.Task, term ft.Term) {
 // isResumed is true if the task was accepted in an earlier term.
 func (s *Service) execute(ctx context.Context, task ledger.Task, isResumed bool) {
 	defer s.progress.Delete(task.ID)
-	j := s.newJob(task, func(remark string) { s.progress.Store(task.ID, remark) })
+	notes := task.Notes
+	j := s.newJob(task, func(remark string) {
+		if !slices.Contains(notes, remark) { // The workflows repeat the notes from the request's check.
+			s.progress.Store(task.ID, remark)
+		}
+	})
 	fault := j.complete(ctx, isResumed)
 	task = j.task
 	task.State = toJSON(j.saved)
@@ -148,11 +153,26 @@ func (j *job) complete(ctx context.Context, isResumed bool) *ft.Fault {
 			firstFailedAt = time.Now()
 		}
 		fault := faultOf(err)
+		if fault.Code == ft.FaultInput {
+			fault = j.explainInputFault(ctx, fault)
+		}
 		if !isTemporary(fault) || time.Since(firstFailedAt) > retryFor || clock.Sleep(ctx, retryDelay) != nil {
 			return finalFault(fault)
 		}
 		j.Report.Say("retrying, because %s", fault.Text)
 	}
+}
+
+// explainInputFault returns the error for a step that was rejected as invalid, although the task's request has been checked. The
+// usual cause is that the guest was deleted, which its host reports a moment later.
+func (j *job) explainInputFault(ctx context.Context, fault *ft.Fault) *ft.Fault {
+	if isTemporary(fault) {
+		return fault
+	}
+	if err := j.await(ctx, protectionReportTimeout, func() bool { return false }); ft.HasCode(err, ft.FaultFailed) {
+		return faultOf(err)
+	}
+	return fault
 }
 
 // finalFault returns the error of a failed task. Earlier steps may have changed something, and the retries are over.

@@ -2,6 +2,7 @@ package automation
 
 import (
 	"errors"
+	"strings"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
@@ -23,6 +24,20 @@ func faultOf(err error) *ft.Fault {
 	}
 	fault.Text = text.Line(text.Unchained(err.Error()))
 	return &fault
+}
+
+// explainFlag adds a hint to an error that advises a flag of ftctl, which a caller of the API cannot use. It returns any other error
+// unchanged, including nil.
+func explainFlag(err error, flag, hint string) error {
+	if err == nil {
+		return nil
+	}
+	fault := faultOf(err)
+	if !strings.Contains(fault.Text+fault.Hint, flag) {
+		return err
+	}
+	fault.Hint = strings.TrimPrefix(fault.Hint+"; "+hint, "; ")
+	return fault
 }
 
 // isTemporary reports whether an attempt that has failed with this fault may succeed later without an operator's help.

@@ -54,6 +54,33 @@ func (o overruling) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wir
 	return o.Backend.Unprotect(ctx, r)
 }
 
+// StartFailover implements api.Backend. Only ftctl switch sets Prefer, so the switchovers of a drain end no task.
+func (o overruling) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	began := time.Now()
+	view, err := o.Backend.StartFailover(ctx, r)
+	if err == nil && r.Switch && r.Prefer {
+		o.service.overrule(ctx, began, movesElsewhere(r.Pair, r.To))
+	}
+	return view, err
+}
+
+// Protect implements api.Backend. A guest on shared storage is switched by a live migration, which ends with a request for its
+// earlier protection.
+func (o overruling) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+	began := time.Now()
+	response, err := o.Backend.Protect(ctx, r)
+	if err == nil && r.Hosts.Inherited && !r.Check {
+		o.service.overrule(ctx, began, movesElsewhere(response.Pair, response.Host))
+	}
+	return response, err
+}
+
+// movesElsewhere returns a test for the switchover tasks of a pair that do not name the given host as their destination.
+func movesElsewhere(pair string, host ft.HostID) func(ledger.Task) bool {
+	toHost := toJSON(published.Switchover{To: string(host)})
+	return func(t ledger.Task) bool { return t.Action == actionSwitchover && t.Pair == pair && t.Request != toHost }
+}
+
 // overrule ends the running tasks that would undo a command, if they were accepted before the command began. A failure is only
 // logged, because it must not fail the command.
 func (s *Service) overrule(ctx context.Context, began time.Time, wouldUndo func(ledger.Task) bool) {
@@ -65,7 +92,7 @@ func (s *Service) overrule(ctx context.Context, began time.Time, wouldUndo func(
 	for _, task := range all {
 		if task.Running() && !task.At.After(began) && wouldUndo(task) {
 			task.Ended = time.Now().Truncate(time.Millisecond)
-			task.Error = &ft.Fault{Code: ft.FaultRefused, Cause: published.CauseReplaced, Text: "a later command has done the opposite"}
+			task.Error = &ft.Fault{Code: ft.FaultRefused, Cause: published.CauseReplaced, Text: "a later command has replaced it"}
 			ended = append(ended, task)
 		}
 	}

@@ -26,7 +26,7 @@ func (l *oneTask) StoreTasks(_ context.Context, tasks ...ledger.Task) error {
 	return nil
 }
 
-// powerBackend answers each power request with err.
+// powerBackend answers each request with err.
 type powerBackend struct {
 	api.Backend
 	err error
@@ -58,6 +58,47 @@ func TestOnlyAnOppositePowerCommandEndsATask(t *testing.T) {
 			ctx = asTaskStep(ctx)
 		}
 		_, err := New(l, zerolog.Nop()).Backend(powerBackend{err: test.refusal}).Power(ctx, wire.PowerRequest{Pair: test.pair, Do: test.command})
+		if l.task.Running() == test.wantEnded || (err == nil) != (test.refusal == nil) {
+			t.Errorf("%s: got %+v and %v, want the task ended: %v", test.name, l.task, err, test.wantEnded)
+		}
+	}
+}
+
+func (b powerBackend) StartFailover(context.Context, wire.FailoverRequest) (wire.FailoverView, error) {
+	return wire.FailoverView{}, b.err
+}
+
+func (b powerBackend) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+	return wire.Protecting{Pair: r.Guest, Host: r.Host}, b.err
+}
+
+func TestOnlyASwitchToAnotherHostEndsASwitchoverTask(t *testing.T) {
+	inherited := wire.HostsSpec{Inherited: true}
+	tests := []struct {
+		name      string
+		request   any
+		refusal   error
+		wantEnded bool
+	}{
+		{name: "another host", request: wire.FailoverRequest{Pair: "web", Switch: true, Prefer: true, To: "host-c"}, wantEnded: true},
+		{name: "the same host", request: wire.FailoverRequest{Pair: "web", Switch: true, Prefer: true, To: "host-b"}},
+		{name: "another guest", request: wire.FailoverRequest{Pair: "db", Switch: true, Prefer: true, To: "host-c"}},
+		{name: "a drain", request: wire.FailoverRequest{Pair: "web", Switch: true, To: "host-c"}},
+		{name: "a refusal", request: wire.FailoverRequest{Pair: "web", Switch: true, Prefer: true, To: "host-c"}, refusal: &ft.Fault{Code: ft.FaultRefused}},
+		{name: "shared storage", request: wire.ProtectRequest{Guest: "web", Host: "host-c", Hosts: inherited}, wantEnded: true},
+		{name: "a check", request: wire.ProtectRequest{Guest: "web", Host: "host-c", Hosts: inherited, Check: true}},
+		{name: "an ordinary protect", request: wire.ProtectRequest{Guest: "web", Host: "host-c"}},
+	}
+	for _, test := range tests {
+		l := &oneTask{task: ledger.Task{Action: actionSwitchover, Pair: "web", Request: `{"to":"host-b"}`}}
+		backend := New(l, zerolog.Nop()).Backend(powerBackend{err: test.refusal})
+		var err error
+		switch r := test.request.(type) {
+		case wire.FailoverRequest:
+			_, err = backend.StartFailover(t.Context(), r)
+		case wire.ProtectRequest:
+			_, err = backend.Protect(t.Context(), r)
+		}
 		if l.task.Running() == test.wantEnded || (err == nil) != (test.refusal == nil) {
 			t.Errorf("%s: got %+v and %v, want the task ended: %v", test.name, l.task, err, test.wantEnded)
 		}

@@ -117,7 +117,7 @@ func (j *job) checkFailover(ctx context.Context, how published.Failover) (change
 	if needed {
 		_, err = j.Cluster.StartFailover(api.DryRun(ctx), request)
 	}
-	return needed, err
+	return needed, explainFlag(err, "--force", fmt.Sprintf(`in the API, request a failover with "from" set to %q and "force" set to true`, how.From))
 }
 
 func (j *job) failOver(ctx context.Context, how published.Failover) error {

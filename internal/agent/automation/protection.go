@@ -3,6 +3,7 @@ package automation
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"ftagent/internal/cluster/api"
@@ -74,7 +75,10 @@ func (j *job) checkProtect(ctx context.Context, want published.Protection) (chan
 		return changes, err
 	}
 	if hasReplicas, err := j.checkReplicas(ctx, request, replicas); err != nil || hasReplicas {
-		return changes, err
+		return changes, explainFlag(err, "--kind mirror", `in the API, set "kind" to "mirror"`)
+	}
+	if note := workflow.TooFewHosts(j.status, replicas); note != "" {
+		j.Note(request.Guest, note)
 	}
 	if j.pair == nil {
 		_, err = j.Cluster.Protect(api.DryRun(ctx), request)
@@ -111,6 +115,9 @@ func (j *job) checkReplicas(ctx context.Context, request wire.ProtectRequest, re
 	checked, hasReplicas, err := j.CheckProtect(ctx, request, replicas)
 	if err == nil && checked.Restart {
 		return false, workflow.NeedsNewProcess(request.Guest, checked)
+	}
+	if err == nil && j.pair == nil && request.Kind == 0 {
+		j.Note(request.Guest, fmt.Sprintf("it gets the kind %v, from the setting protect.kind", checked.Kind))
 	}
 	return hasReplicas, err
 }
