@@ -62,6 +62,8 @@ func TestTheViewOfAHost(t *testing.T) {
 	if wantAll(t, page, "rack r1 is dead"); strings.Contains(page, "GiB free") {
 		t.Error("a dead host has free capacity")
 	}
+	_, _, page = get(t, Options{Source: guests(6, 3, 0).without("r1")}, "/?host=host-1", "")
+	wantAll(t, page, "it is not known which replicas it still has")
 }
 
 func TestAFailoverStaysInTheOverview(t *testing.T) {
