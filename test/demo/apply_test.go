@@ -132,7 +132,7 @@ settings: {protect.ignore: {state: absent}}
 rules: [{pattern: db-*, state: absent}]
 guests: [{name: web-a, state: absent}]
 `
-	o.applies(removals, "--yes", 0, `(?s)- guest web-a \(its protection ends.*3 changes made\n`)
+	o.applies(removals, "--yes", 0, `(?s)- guest web-a \(its protection ends.*~ guest web-b .*after: \[web-a\] -> \[\].*4 changes made\n`)
 	o.applies(removals, "--yes", 0, `^nothing to do`)
 	got := o.export()
 	if regexp.MustCompile(`protect.ignore|db-\*|name: web-a`).MatchString(got) || !strings.Contains(got, "  - web-a\n") || !strings.Contains(got, "name: web-b") {
