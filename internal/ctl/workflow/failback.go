@@ -45,7 +45,7 @@ func (r *Runner) NoteFailback(s ft.Status, plan wire.FailbackPlan) {
 			r.noteOverwrite(p, m)
 		}
 		if !p.Mechanism.Has(ft.Switchover) {
-			r.Note(m.Guest, "it is unprotected after each switchover, until it has a new secondary")
+			r.Note(m.Guest, "as a COLO pair, it is unprotected after each switchover until it has a new secondary")
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.Failbac
 // checkFailbackRequest returns an error if a request is malformed, or if the leader cannot plan a failback now.
 func checkFailbackRequest(committed *ledger.Ledger, v *ft.View, r wire.FailbackRequest) error {
 	if r.All == (len(r.Pairs) > 0) || r.Target != "" && !r.All {
-		return badInput("failback: want either pairs, or all with an optional target")
+		return badInput("failback: name either some guests, or all of them with an optional target")
 	}
 	if err := checkFinishedUpgrade(committed, ft.LedgerSettings, "a failback"); err != nil {
 		return err
