@@ -34,5 +34,8 @@ func (p *player) ftctl(ctx context.Context, on ft.HostID, args Step) Result {
 		return Result{Code: exit.Failed, Stderr: err.Error()}
 	}
 	answer := slices.DeleteFunc(slices.Clone(args), func(word string) bool { return word != "--yes" && word != "--dry-run" })
-	return p.world.Ftctl(ctx, on, append(Step{"apply", "-f", file.Name()}, answer...))
+	return p.world.Ftctl(ctx, on, append(applyCommand(file.Name()), answer...))
 }
+
+// applyCommand returns the arguments with which ftctl applies a file.
+func applyCommand(file string) Step { return Step{"apply", "-f", file} }

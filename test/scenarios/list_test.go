@@ -21,6 +21,14 @@ func TestADrawnScenarioIsReadBack(t *testing.T) {
 	}
 }
 
+// asRun returns the arguments that ftctl gets for a step.
+func asRun(args Step) Step {
+	if args.has(byApply) {
+		return applyCommand("cluster.yaml")
+	}
+	return args
+}
+
 // A scenario would mistake a mistyped command for one that is refused.
 func TestFtctlKnowsEachDrawnCommand(t *testing.T) {
 	seen := map[string]bool{}
@@ -30,7 +38,7 @@ func TestFtctlKnowsEachDrawnCommand(t *testing.T) {
 				continue
 			}
 			seen[step.String()] = true
-			c, rest, err := ctl.Command().Find(step[1:])
+			c, rest, err := ctl.Command().Find(asRun(step[1:]))
 			must(t, err)
 			must(t, c.ParseFlags(rest))
 			if err := c.ValidateArgs(c.Flags().Args()); err != nil || !changes(step[1:]) {
@@ -48,7 +56,7 @@ func TestEachCommandThatChangesSomethingIsDrawn(t *testing.T) {
 	root := ctl.Command()
 	for seed := range uint64(500) {
 		for _, step := range Draw(seed) {
-			if c, _, err := root.Find(step[1:]); err == nil && (step[0] == "ftctl" || step[0] == "&") {
+			if c, _, err := root.Find(asRun(step[1:])); err == nil && (step[0] == "ftctl" || step[0] == "&") {
 				drawn[c.CommandPath()] = true
 			}
 		}

@@ -55,7 +55,7 @@ func parseDocuments(source string) (roots []*yaml.Node, _ error) {
 }
 
 // libraryPrefix matches what the YAML library puts before the reason for an error.
-var libraryPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
+var libraryPrefix = regexp.MustCompile(`^yaml:\s(line \d+:\s)?`)
 
 // unquotedPattern matches a value that begins with a character of a pattern that YAML reserves.
 var unquotedPattern = regexp.MustCompile(`pattern: *[*[]`)
