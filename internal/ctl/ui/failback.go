@@ -20,11 +20,11 @@ func (p *Page) FailbackPlan(plan wire.FailbackPlan) {
 			totalGiB += m.CopyGiB
 		}
 		table.print()
-		copied := "no disks are copied"
+		copied := "no disks to copy"
 		if totalGiB > 0 || slices.ContainsFunc(plan.Moves, movesReplica) {
-			copied = fmt.Sprintf("up to %d GiB of data is copied", totalGiB)
+			copied = fmt.Sprintf("up to %d GiB to copy", totalGiB)
 		}
-		p.Linef("%s, and %s", phrase.CountOf(len(plan.Moves), "guest returns", "guests return"), copied)
+		p.Linef("%s, with %s", phrase.CountOf(len(plan.Moves), "guest returns", "guests return"), copied)
 	}
 	for _, stays := range plan.Staying {
 		p.Parf(9, "STAYS    %s cannot return to %s; %s", stays.Guest, stays.To, stays.Reason)
