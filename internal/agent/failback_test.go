@@ -140,7 +140,7 @@ func TestFailbackStaysWithinTheLimits(t *testing.T) {
 		c.onA("config set policy.limits.host_in 1 --yes", 0, "")
 		c.onA("protect mail --prefer host-d --yes", 0, "")
 		c.onA("protect db --prefer host-d --yes", 0, "")
-		c.onA("failback --all --yes", 0, "no disks are copied")
+		c.onA("failback --all --yes", 0, "no disks to copy")
 		var got []string
 		for _, e := range c.eventsWhere(func(e ft.Event) bool { return e.Switch }) {
 			got = append(got, e.Outcome)

@@ -28,7 +28,7 @@ const dryRun Check = "a dry run predicts the real run"
 const quietFor = 8 * time.Second
 
 // promisedCopies matches the amounts of data that a dry run announces.
-var promisedCopies = regexp.MustCompile(`up to (\d+) GiB to copy`)
+var promisedCopies = regexp.MustCompile(`up to (\d+) GiB (?:to copy|are copied)`)
 
 // everyKindOfWork has commands that copy data or move guests, in situations in which they do.
 const everyKindOfWork = `
