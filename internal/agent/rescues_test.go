@@ -96,7 +96,7 @@ func TestARestartALostReplicaAndAStopAreEvents(t *testing.T) {
 		c.ftctl(desk, "stop", "web", "--force", "--dry-run")
 		c.ftctl(desk, "stop", "web", "--force", "--yes")
 		events := c.ftctl(desk, "events")
-		for _, want := range []string{restart, "host-b is lost, and had a replica of web", "host-b is online again", "web is switched off on host-f ("} {
+		for _, want := range []string{restart, "host-b is lost, and ran vm-2 and had a replica of vm-1, web", "host-b is online again", "web is switched off on host-f ("} {
 			c.wantOnce(events, want)
 		}
 	})
