@@ -25,7 +25,7 @@ type growing struct {
 func (c *growing) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error) {
 	is := wire.Resized{FromBytes: c.bytes, Bytes: max(c.bytes, r.Bytes)}
 	if api.IsDryRun(ctx) || is.Bytes == c.bytes {
-		return is, nil //nolint:nilerr // the API answers a dry run like this
+		return is, nil // the API answers a dry run like this
 	}
 	c.bytes = is.Bytes
 	return wire.Resized{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer"}

@@ -77,7 +77,9 @@ var jsonTypes = map[reflect.Kind]string{
 }
 
 func badRequest(err error) *ft.Fault {
-	if e, ok := errors.AsType[*jsonv1.UnmarshalTypeError](err); ok && e.Field != "" && e.Type != nil && jsonTypes[e.Type.Kind()] != "" {
+	e, isTypeError := errors.AsType[*jsonv1.UnmarshalTypeError](err)
+	namesField := isTypeError && e.Field != "" && e.Type != nil
+	if namesField && jsonTypes[e.Type.Kind()] != "" {
 		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("request: %s must be %s, but is a JSON %s", e.Field, jsonTypes[e.Type.Kind()], e.Value)}
 	}
 	return &ft.Fault{Code: ft.FaultInput, Text: "request: " + strings.TrimPrefix(err.Error(), "json: ")}

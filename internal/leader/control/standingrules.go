@@ -145,7 +145,7 @@ func (l *Controller) exemptFromRules(ctx context.Context, uuid string) error {
 	}
 	dryRun := api.IsDryRun(ctx)
 	if dryRun || l.Voter.Ledger().Version < ft.LedgerOwnership {
-		return nil //nolint:nilerr // the caller ends a dry run after its own checks
+		return nil // the caller ends a dry run after its own checks
 	}
 	return writeFault(l.writeRules(ctx, ledger.RuleChange{Exempt: uuid}, ft.AuditInfo{}), "the guest is exempt from rules")
 }

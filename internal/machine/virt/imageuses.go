@@ -226,5 +226,5 @@ func (s *useSearch) backingOf(ctx context.Context, image, version string, statEr
 	default:
 		return "", err
 	}
-	return backing, nil
+	return backing, nil //nolint:nilerr // libvirt has answered for an image that the agent itself could not stat
 }
