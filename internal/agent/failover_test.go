@@ -327,12 +327,12 @@ func TestFailoverByAnOperator(t *testing.T) {
 func TestNoFailoverOfADeadAgent(t *testing.T) {
 	withWeb(t, "auto", func(t *testing.T, c *cluster) {
 		c.kill(c.nodes["f"])
+		c.isolate(c.nodes["f"], false) // The host's kernel still answers. A host that is cut off may be failed over between two checkpoints.
 		c.throughout(2*time.Minute, func() {
 			if err := c.serves("f"); err != nil {
 				t.Error(err)
 			}
 		})
-		c.isolate(c.nodes["f"], false)
 		c.start("f")
 		c.again("a", "f")
 	})
