@@ -11,6 +11,18 @@ import (
 	"ftagent/internal/planner"
 )
 
+func TestADrainListsItsUnsolvedProblemsOnce(t *testing.T) {
+	inTime(t, func(t *testing.T) {
+		c := withPoints()
+		c.plan.Unresolved = []ft.Problem{{Pair: "db", Code: ft.ProblemNoCapacity, Reason: "no host is large enough"}}
+		c.applyErr = &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseStalePlan, Text: "the plan is out of date"}
+		got := ftctl(t.Context(), c, "drain", "host-b", "--primaries", "--yes")
+		if len(c.applied) < 2 || strings.Count(got.stdout, "NOT SOLVED") != 1 {
+			t.Errorf("got %d plans, want several and one list of problems:\n%s%s", len(c.applied), got.stdout, got.stderr)
+		}
+	})
+}
+
 // A drain that leaves a member of a group on the host fails and names it, unless the plan moves it or it does not run.
 func TestDrainWithMembersOfGroups(t *testing.T) {
 	for _, tt := range []struct {

@@ -39,6 +39,7 @@ type Drain struct {
 	movableOffGuests    []string        // The pairs of the shut-off guests that Announce has found, and that can move.
 	migrations          []ft.Move       // The live migrations that Announce has found.
 	unmovedGuests       []ft.Problem    // The guests that could not be migrated.
+	shownProblems       []ft.Problem    // The unsolved problems of the last plan that was shown.
 }
 
 // DrainRequest returns the request for a plan that moves the secondaries away from target, and the hosts that target selects.
@@ -89,8 +90,8 @@ func (d *Drain) moveSecondaries(ctx context.Context) error {
 		return err
 	}
 	plan, err := d.Propose(ctx, request)
-	if err == nil && d.worthShowing(plan) {
-		err = d.Preview(ctx, plan)
+	if err == nil {
+		err = d.showPlan(ctx, plan)
 	}
 	if refused(err) || exit.Is(err, exit.Refused) { // The leader's view is not settled, or a pause has begun.
 		if declined := d.Report.ConfirmLater(ctx, d.Target, err); declined != nil {
@@ -130,6 +131,21 @@ func (d *Drain) close(ctx context.Context) error {
 	}
 	d.hostsClosed = true
 	return nil
+}
+
+// showPlan shows a plan, without its unsolved problems if the last plan had the same ones. A drain can need several plans, for example
+// after it has waited for the leader's own plan.
+func (d *Drain) showPlan(ctx context.Context, plan ft.Plan) error {
+	isSame := func(a, b ft.Problem) bool { return a.Pair == b.Pair && a.Code == b.Code }
+	isRepeated := slices.EqualFunc(plan.Unresolved, d.shownProblems, isSame)
+	d.shownProblems = plan.Unresolved
+	if isRepeated {
+		plan.Unresolved = nil
+	}
+	if !d.worthShowing(plan) {
+		return nil
+	}
+	return d.Preview(ctx, plan)
 }
 
 // worthShowing reports whether the operator should see a plan. Once the drain is under way, an empty plan only confirms that
