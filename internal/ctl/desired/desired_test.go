@@ -136,6 +136,19 @@ func TestProblemsNameTheirLines(t *testing.T) {
 	}
 }
 
+func TestARenamedGuestIsNamedAsTheCause(t *testing.T) {
+	current := testCluster()
+	current.Guests[0].Name = "shop"
+	for file, want := range map[string]string{
+		"guests: [{name: web}]": `1: the guest "web" has been renamed to "shop"`,
+		"exemptions: [scratch]": `1: there is no guest "scratch"; it may have been renamed or deleted`,
+	} {
+		if got := outcome(file, current); !strings.HasPrefix(got, want) {
+			t.Errorf("%q:\n got %s\nwant %s", file, got, want)
+		}
+	}
+}
+
 func TestAGuestWhoseRequestHasFailedStillDiffers(t *testing.T) {
 	current := testCluster()
 	current.Guests[0].Unrequested = true

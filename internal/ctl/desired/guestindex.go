@@ -11,14 +11,19 @@ import (
 type guestIndex struct {
 	byUUID map[string]*wire.ConfiguredGuest
 	byName map[string][]*wire.ConfiguredGuest
+	// renamed maps the name under which a guest was protected, which its pair keeps, to the different name that it has now.
+	renamed map[string]string
 }
 
 func indexGuests(guests []wire.ConfiguredGuest) guestIndex {
-	index := guestIndex{map[string]*wire.ConfiguredGuest{}, map[string][]*wire.ConfiguredGuest{}}
+	index := guestIndex{map[string]*wire.ConfiguredGuest{}, map[string][]*wire.ConfiguredGuest{}, map[string]string{}}
 	for i := range guests {
 		g := &guests[i]
 		index.byUUID[g.UUID] = g
 		index.byName[g.Name] = append(index.byName[g.Name], g)
+		if g.IsProtected() && g.Pair != g.Name {
+			index.renamed[g.Pair] = g.Name
+		}
 	}
 	return index
 }

@@ -36,10 +36,13 @@ func (c *comparison) findGuest(name string, line int) *wire.ConfiguredGuest {
 		return found[0]
 	case len(found) > 1:
 		c.problems.addf(line, "%d guests are named %q; write a UUID instead, such as %s for the one on %s", len(found), name, found[0].UUID, found[0].Host)
+	case c.index.renamed[name] != "":
+		c.problems.addf(line, "the guest %q has been renamed to %q; change its name in the file", name, c.index.renamed[name])
 	case c.current.Incomplete != "":
 		c.problems.addf(line, "no guest %q is known, because %s", name, c.current.Incomplete)
 	default:
-		c.problems.addf(line, "there is no guest %q; %s", name, text.Suggest(name, slices.Sorted(maps.Keys(c.index.byName)), "ftctl guests lists them"))
+		const otherCause = "it may have been renamed or deleted, so compare with ftctl guests"
+		c.problems.addf(line, "there is no guest %q; %s", name, text.Suggest(name, slices.Sorted(maps.Keys(c.index.byName)), otherCause))
 	}
 	return nil
 }
@@ -49,7 +52,11 @@ func (c *comparison) findListedGuests() {
 	c.listed = map[string]Guest{}
 	for _, entry := range c.file.Guests {
 		if entry.Absent && len(c.index.find(entry.Name)) == 0 { // The entry may stay in the file after the guest has been deleted.
-			c.warnf("no guest %q is known, so line %d has no effect", entry.Name, entry.Line)
+			if now := c.index.renamed[entry.Name]; now != "" {
+				c.warnf("the guest %q has been renamed to %q, so line %d has no effect", entry.Name, now, entry.Line)
+			} else {
+				c.warnf("no guest %q is known, so line %d has no effect", entry.Name, entry.Line)
+			}
 			continue
 		}
 		g := c.findGuest(entry.Name, entry.Line)
