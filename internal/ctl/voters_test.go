@@ -2,9 +2,11 @@ package ctl
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"ftagent/internal/ctl/exit"
+	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -36,5 +38,16 @@ func TestReplaceTheLeader(t *testing.T) {
 				t.Errorf("%v: %+v, want exit %d", tt.args, got, tt.code)
 			}
 		})
+	}
+}
+
+func TestTheStatusNamesDeadVoters(t *testing.T) {
+	s := numbered(3, 3, 0)
+	s.Hosts[2].State = ft.StateDead
+	c := &fake{status: fdmatrix.Status(s), snapshot: s}
+	c.status.Failover = &ft.FailoverTerms{Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
+	const want = "VOTERS  2 of 3 are up, and a failover needs 2; dead: host-3"
+	if got := ftctl(t.Context(), c, "status"); !strings.Contains(got.stdout, want) {
+		t.Errorf("got %+v, want %q", got, want)
 	}
 }

@@ -172,6 +172,20 @@ func (s *Status) DomainsByHost() map[HostID]Domain {
 	return all
 }
 
+// DeadVoters returns the voters that are dead or forgotten.
+func (s *Status) DeadVoters() (dead []HostID) {
+	if s.Failover == nil {
+		return nil
+	}
+	hosts := s.HostsByName()
+	for _, h := range s.Failover.Voters {
+		if hosts[h] != nil && hosts[h].State == StateDead {
+			dead = append(dead, h)
+		}
+	}
+	return dead
+}
+
 // HostsByName returns the hosts by name. It includes a forgotten voter as a dead host, even if the status does not list it.
 func (s *Status) HostsByName() map[HostID]*HostStatus {
 	all := make(map[HostID]*HostStatus, len(s.Hosts))

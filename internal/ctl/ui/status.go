@@ -52,6 +52,7 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 	if s.CanFinishUpgrade {
 		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), summary.FinishUpgrade)
 	}
+	p.deadVoters(&s)
 	p.worstLoss(&s)
 	p.headroom(&s)
 	p.staleCopies(&s)
@@ -64,6 +65,16 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 		p.Linef("")
 		p.groupsOverview(s.Groups)
 	}
+}
+
+// deadVoters names the voters that are dead, because fewer further failures then leave the cluster without a majority.
+func (p *Page) deadVoters(s *ft.Status) {
+	dead := s.DeadVoters()
+	if len(dead) == 0 {
+		return
+	}
+	voters := len(s.Failover.Voters)
+	p.Parf(8, "%s  %d of %d are up, and a failover needs %d; dead: %s", p.paint(styleWarn, "VOTERS"), voters-len(dead), voters, ft.Majority(voters), phrase.SomeHosts(phrase.InOrder(dead)))
 }
 
 // unableToFailOver returns the guests that could not fail over because too few voters or too little capacity would remain, and

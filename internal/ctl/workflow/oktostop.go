@@ -67,6 +67,9 @@ func JudgeStop(s *ft.Status, hosts []ft.HostID, run *ft.Run, restart bool) MaySt
 	if why := VotersLost(s, hosts); why != "" {
 		v.addObstacle("%s", why)
 	}
+	if dead := slices.DeleteFunc(s.DeadVoters(), func(h ft.HostID) bool { return slices.Contains(hosts, h) }); len(dead) > 0 {
+		v.addEffect("%s down already: %s", phrase.CountOf(len(dead), "other voter is", "other voters are"), phrase.SomeOf(dead))
+	}
 	if other := SoleRemainingVoter(s, hosts); other != "" {
 		v.addEffect("%s becomes the only voter after a clean shutdown; if the power is cut instead, run ftagent recover on it", other)
 	}

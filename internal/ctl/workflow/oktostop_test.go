@@ -83,6 +83,19 @@ func TestOKToStop(t *testing.T) {
 	}
 }
 
+func TestTheAnswerNamesDeadVoters(t *testing.T) {
+	s := ft.Status{Settled: true, Failover: &ft.FailoverTerms{Voters: []ft.HostID{"host-a", "host-b", "host-c"}}}
+	for _, h := range s.Failover.Voters {
+		s.Hosts = append(s.Hosts, ft.HostStatus{Host: ft.Host{Name: h}, Others: new(0)})
+	}
+	s.Hosts[2].State = ft.StateDead
+	for host, want := range map[ft.HostID]string{"host-b": "1 other voter is down already: host-c", "host-c": ""} {
+		if got := strings.Join(JudgeStop(&s, []ft.HostID{host}, nil, false).Meanwhile, "\n"); got != want {
+			t.Errorf("%s: got %q, want %q", host, got, want)
+		}
+	}
+}
+
 // --restart-guests lets only those guests go down that cannot leave.
 func TestWhatMayGoDown(t *testing.T) {
 	instance := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
