@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"ftagent/internal/ctl/exit"
@@ -27,9 +28,35 @@ func TestOnlyANamedFailbackMayUpdateACopyWithSnapshots(t *testing.T) {
 		c.awaitSaid(time.Minute, "discard --all --dry-run", `it has snapshots that the guest does not have ("late")`)
 		c.onA("failback --all --yes", exit.Refused, "only ftctl failback web overwrites")
 		c.onA("failback web --dry-run", 0, `its snapshots on host-f ("late") stay`)
+		if said := c.exits(0, "switch web --to host-f --dry-run"); !strings.Contains(said, "host-f refuses the replica") || strings.Contains(said, "libvirt forgets") {
+			c.t.Errorf("the dry run does not say that the snapshots stay: %s", said)
+		}
 		// These agents have no certificate with which to compare images, so host-f can only refuse.
 		c.onA("failback web --yes", exit.Failed, "the failback overwrites the old copy of web on host-f")
+		c.onA("switch web --to host-f --yes", exit.Failed, "has snapshots and cannot be updated")
 		c.wantSnapshotsOnF("late")
+	})
+}
+
+// qemu-img snapshot creates snapshots that libvirt does not list.
+func TestACopyWithSnapshotsOnlyInItsImageIsKept(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, keepAMinute+"keep_stale = \"1m\"\n", func(t *testing.T, c *cluster) {
+		c.onWeb("f", func(d *qemusim.Domain) {
+			c.nodes["f"].KVM().Internal = map[string][]string{d.Config.Disks[0].Image: {"old"}}
+		})
+		c.losePower("f")
+		c.within(time.Minute, "web is failed over", func() error { return c.serves("b") })
+		c.within(time.Minute, "web is protected", func() error { return c.protection("a", ft.ProtectionProtected) })
+		c.nodes["f"].files["etc/libvirt/hooks/qemu.d/50-ftagent"] = &fstest.MapFile{Mode: 0o755}
+		c.regainPower("f")
+		const reason = "it has snapshots that the guest does not have (see qemu-img snapshot -l"
+		c.awaitSaid(time.Minute, "discard --all --dry-run", reason)
+		elapse(3*time.Minute, "protect.keep_stale passes")
+		c.onA("discard --all --yes", 0, reason)
+		c.onA("failback --all --yes", exit.Refused, "only ftctl failback web overwrites")
+		// These agents have no certificate with which to compare images, so host-f can only refuse.
+		c.onA("switch web --to host-f --yes", exit.Failed, "has snapshots and cannot be updated")
+		c.onA("discard web host-f --yes", 0, "the images that have snapshots are not deleted")
 	})
 }
 
@@ -39,7 +66,8 @@ func TestAnOldGuestWithAnExternalSnapshotIsLeftAlone(t *testing.T) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.Snapshots, d.Config.Chain = []string{"e1"}, true })
 		c.awaitSaid(time.Minute, "failback --all --dry-run", `has external snapshots ("e1")`)
 		c.onA("failback web --yes", exit.Refused, "run ftctl discard web host-f")
-		c.onA("switch web --to host-f --yes", exit.Failed, "has snapshots and cannot be updated")
+		c.onA("switch web --to host-f --dry-run", exit.Refused, `has external snapshots ("e1") and cannot be updated`)
+		c.onA("switch web --to host-f --yes", exit.Refused, "run ftctl discard web host-f")
 		c.wantSnapshotsOnF("e1")
 		c.onA("status web --exit-code", 0, "")
 	})

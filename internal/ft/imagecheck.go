@@ -45,6 +45,8 @@ type ImageCheck struct {
 	// Image is the path that the finding is about. For `unreadable`, it is the image of the other guest.
 	Image string `json:"image,omitempty"`
 	User  string `json:"user,omitempty"` // the name of the guest that uses the image, for `in-use`
+	// WithSnapshots is an image of the copy that has internal snapshots, whether or not libvirt lists them.
+	WithSnapshots string `json:"with_snapshots,omitempty"`
 }
 
 // ForbidsRemoval reports whether even an operator may not remove the copy.

@@ -14,6 +14,9 @@ type LibvirtSnapshots struct {
 	// Layered is true if there are snapshots and an image has a backing file, as after an external snapshot. Once such images are
 	// stale, they can be neither compared with the guest's disks nor replaced.
 	Layered bool `json:"layered,omitempty"`
+	// OldGuest is true if the images are those that the guest ran from until a failover. If they have snapshots, their host refuses a
+	// new replica for which it cannot reuse them.
+	OldGuest bool `json:"old_guest,omitempty"`
 }
 
 // IsLayered is like the field Layered, but returns false if r is nil.

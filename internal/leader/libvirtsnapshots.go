@@ -34,7 +34,9 @@ func libvirtSnapshotsOf(all []reportedInstance, primary *reportedInstance) (own 
 			if others == nil {
 				others = map[ft.HostID]*ft.LibvirtSnapshots{}
 			}
-			others[s.host.Host] = points
+			elsewhere := *points
+			elsewhere.OldGuest = s.storedState() == ft.FormerPrimary
+			others[s.host.Host] = &elsewhere
 		}
 	}
 	return own, others

@@ -131,9 +131,9 @@ func (d *decision) imageCheckOf(s staleCopy) ft.ImageCheck {
 func (d *decision) reasonFor(s staleCopy, outcome disposal) string {
 	reason := disposalReasons[outcome]
 	if outcome == keepSnapshots {
-		reason += fmt.Sprintf(" (%v)", s.guest.LibvirtSnapshots.Snapshots)
+		reason += fmt.Sprintf(" (%s)", s.snapshotNames())
 	} else if s.hasSnapshots() {
-		reason += fmt.Sprintf("; it also has snapshots (%v)", s.guest.LibvirtSnapshots.Snapshots)
+		reason += fmt.Sprintf("; it also has snapshots (%s)", s.snapshotNames())
 	}
 	check := d.imageCheckOf(s)
 	switch {
@@ -192,8 +192,18 @@ func (d *decision) isRedundant(s staleCopy) bool {
 	return isReporting(d.ownerships().currentPrimary(s.ownership).host) || d.isSeenOrdinary(s.ownership) // otherwise this may be the last copy
 }
 
-func (s reportedInstance) hasSnapshots() bool {
-	return s.guest.LibvirtSnapshots != nil && s.guest.LibvirtSnapshots.Snapshots.Count > 0
+func (s reportedInstance) hasSnapshots() bool { return s.snapshotNames() != "" }
+
+// snapshotNames lists the snapshots of an instance or, if libvirt does not know them, says how to list them. It returns an empty
+// string if there are none.
+func (s reportedInstance) snapshotNames() string {
+	if points := s.guest.LibvirtSnapshots; points != nil && points.Snapshots.Count > 0 {
+		return points.Snapshots.String()
+	}
+	if check := s.guest.ImageCheck; check != nil && check.WithSnapshots != "" {
+		return "see qemu-img snapshot -l " + text.Shell(check.WithSnapshots)
+	}
+	return ""
 }
 
 // isReplaced reports whether the guest of a stale replica is protected by its full number of other replicas.

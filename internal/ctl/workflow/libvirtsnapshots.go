@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
@@ -75,7 +76,7 @@ func (r *Runner) NoteRemoval(p ft.PairStatus, m ft.Move) {
 			continue // The move does not affect this replica.
 		}
 		if h == m.To {
-			r.noteRemoved(p.Called(), h, p.Protection.SnapshotsElsewhere[h], unlessResynced(h))
+			r.noteOldImages(p.Called(), h, p.Protection.SnapshotsElsewhere[h])
 		} else if h == m.From || m.From == "" {
 			r.noteRemoved(p.Called(), h, p.Protection.SnapshotsElsewhere[h], "")
 		}
@@ -91,7 +92,7 @@ func (r *Runner) noteNewReplica(s ft.Status, pair string, to ft.HostID) {
 		r.NoteRemoval(*p, ft.Move{To: to})
 	default:
 		for _, h := range phrase.InOrder(slices.Collect(maps.Keys(p.Protection.SnapshotsElsewhere))) {
-			r.noteRemoved(p.Called(), h, p.Protection.SnapshotsElsewhere[h], unlessResynced(h))
+			r.noteOldImages(p.Called(), h, p.Protection.SnapshotsElsewhere[h])
 		}
 	}
 }
@@ -106,10 +107,31 @@ func (r *Runner) NoteShrinking(ctx context.Context, p ft.PairStatus, spec ft.Rep
 	return planner.SurplusReplicaHosts(s, p.Protection, spec)
 }
 
-// unlessResynced returns the condition that precedes a note about a host that may get the guest's next replica. Only that host
-// can tell whether its old images can be reused.
-func unlessResynced(h ft.HostID) string {
-	return fmt.Sprintf("unless its old replica on %s can be resynced, ", h)
+// noteOldImages tells the operator what happens to the snapshots and checkpoints on a host that may get the guest's next replica.
+// Only that host can tell whether its old images can be reused. points may be nil.
+func (r *Runner) noteOldImages(pair string, host ft.HostID, points *ft.LibvirtSnapshots) {
+	if points != nil && points.OldGuest && points.Snapshots.Count > 0 {
+		r.Note(pair, fmt.Sprintf("its snapshots on %s (%v) stay in the old images; if these cannot be updated, %s refuses the replica", host, points.Snapshots, host))
+		return
+	}
+	r.noteRemoved(pair, host, points, fmt.Sprintf("unless its old replica on %s can be resynced, ", host))
+}
+
+// checkOldImages returns a refusal if a guest's replica cannot move to a host, because the guest's stale copy there has external
+// snapshots. The host would refuse too, but only after the move has begun.
+func checkOldImages(p ft.PairStatus, host ft.HostID) error {
+	if p.Protection == nil || sharesDisks(p) {
+		return nil
+	}
+	points := p.Protection.SnapshotsElsewhere[host]
+	if !points.IsLayered() || !points.OldGuest {
+		return nil
+	}
+	return &ft.Fault{
+		Code: ft.FaultRefused,
+		Text: fmt.Sprintf("the stale copy of %s on %s has external snapshots (%v) and cannot be updated", p.Called(), host, points.Snapshots),
+		Hint: fmt.Sprintf("run ftctl discard %s %s, and then move or delete the images", text.Shell(p.Called()), host),
+	}
 }
 
 // NoteEmptying tells the operator what happens to a guest's snapshots and checkpoints when the hosts are drained. The guest

@@ -47,6 +47,9 @@ func (r *Runner) Routes(ctx context.Context, pairs []ft.PairStatus, target strin
 		}
 		all = append(all, route)
 		if route.Leaves != "" {
+			if err := checkOldImages(p, route.To); err != nil {
+				return nil, err
+			}
 			s = planner.Apply(s, ft.Plan{Moves: []ft.Move{{Pair: route.Pair, Domain: route.Guest, From: route.Leaves, To: route.To}}})
 		}
 	}

@@ -201,6 +201,8 @@ type Snapshotter interface {
 	RunningJob(ctx context.Context, uuid string) (string, error)
 	// SnapshotsBelowQuorum reports whether libvirt can take an internal snapshot of a mirrored guest.
 	SnapshotsBelowQuorum(ctx context.Context) (bool, error)
+	// HasInternalSnapshots reports whether an image exists and contains snapshots, including those that libvirt does not list.
+	HasInternalSnapshots(ctx context.Context, image, format string) (bool, error)
 	// MustKeepImage reports whether a guest's image must be kept because it belongs to a snapshot. If so, it also saves libvirt's
 	// descriptions of the snapshots, which would be lost when the guest is undefined.
 	MustKeepImage(ctx context.Context, uuid, image, format string) (bool, error)

@@ -97,6 +97,13 @@ func (h *Secondaries) refreshImageCheck(ctx context.Context, g ft.Guest, changed
 	checkCtx, cancel := clock.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	check, err := h.CheckCopy(checkCtx, g)
+	switch {
+	case err != nil, check.Finding != ft.ImageOwn: // The leader keeps such a copy anyway.
+	case next.basis == last.basis && last.Finding == ft.ImageOwn: // A new snapshot would have modified the image.
+		check.WithSnapshots = last.WithSnapshots
+	default:
+		check.WithSnapshots, err = h.findSnapshots(checkCtx, g)
+	}
 	if ctx.Err() != nil {
 		return
 	}
@@ -109,6 +116,15 @@ func (h *Secondaries) refreshImageCheck(ctx context.Context, g ft.Guest, changed
 	if next.ImageCheck != last.ImageCheck {
 		changed()
 	}
+}
+
+// findSnapshots returns an image of the copy g that has internal snapshots, or an empty string if there is none.
+func (h *Secondaries) findSnapshots(ctx context.Context, g ft.Guest) (string, error) {
+	listed, _, err := h.ListedDisks(ctx, g)
+	if err != nil {
+		return "", err
+	}
+	return ImageWithSnapshots(ctx, h.Hypervisor, listed)
 }
 
 // basisOf returns a digest that changes when a guest is defined or undefined on this host, or a file of the copy g changes.

@@ -31,6 +31,9 @@ func conformSnapshots(t *testing.T, p place) {
 		if got, err := c.MustKeepImage(ctx, uuid, image, "qcow2"); err != nil || got != want {
 			t.Errorf("%s: the image is spared: %v, %v; want %v", when, got, err, want)
 		}
+		if got, err := c.HasInternalSnapshots(ctx, image, "qcow2"); err != nil || got != want {
+			t.Errorf("%s: the image has snapshots: %v, %v; want %v", when, got, err, want)
+		}
 	}
 	must(nil, c.CreateImage(ctx, image, "qcow2", 5<<20))
 	dom, err := lv.DomainDefineXMLFlags(doc, 0)

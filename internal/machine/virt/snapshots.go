@@ -193,11 +193,26 @@ func (c *Client) MustKeepImage(ctx context.Context, uuid, image, format string) 
 		return false, err
 	case len(docs) > 0:
 		return true, c.saveSnapshots(ctx, image, docs)
-	case format != "qcow2":
+	}
+	return c.headerHasSnapshots(ctx, image, format)
+}
+
+// HasInternalSnapshots reports whether an image exists and contains snapshots, including those that libvirt does not list.
+func (c *Client) HasInternalSnapshots(ctx context.Context, image, format string) (bool, error) {
+	has, err := c.headerHasSnapshots(ctx, image, format)
+	if errors.Is(err, errNoFile) {
+		return false, nil
+	}
+	return has, err
+}
+
+// headerHasSnapshots reports whether the header of an image counts any snapshots. It returns errNoFile if libvirt cannot find the image.
+func (c *Client) headerHasSnapshots(ctx context.Context, image, format string) (bool, error) {
+	if format != "qcow2" {
 		return false, nil
 	}
 	var header []byte
-	err = c.onFile(ctx, image, func(lv link, v libvirt.StorageVol) (err error) {
+	err := c.onFile(ctx, image, func(lv link, v libvirt.StorageVol) (err error) {
 		header, err = download(lv, v, 0, sector)
 		return err
 	})

@@ -37,6 +37,16 @@ func (h *Host) RunningJob(ctx context.Context, uuid string) (name string, err er
 // SnapshotsBelowQuorum always returns false, like the libvirt of Debian 12.
 func (h *Host) SnapshotsBelowQuorum(ctx context.Context) (bool, error) { return false, h.answers(ctx) }
 
+// HasInternalSnapshots reports whether an image has snapshots that libvirt does not list.
+func (h *Host) HasInternalSnapshots(ctx context.Context, image, _ string) (bool, error) {
+	if err := h.answers(ctx); err != nil {
+		return false, err
+	}
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	return h.Images[image] && len(h.Internal[image]) > 0, nil
+}
+
 // MustKeepImage reports whether libvirt has snapshots of the guest, or the image has internal ones.
 func (h *Host) MustKeepImage(ctx context.Context, uuid, image, _ string) (spared bool, err error) {
 	err = h.on(ctx, uuid, func(d *Domain) error {
