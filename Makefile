@@ -12,7 +12,7 @@ TIERS := $(GO) run ./test/tiers
 
 include packaging/targets.mk test/targets.mk test/lab/targets.mk test/scenarios/targets.mk test/bench.mk
 
-.PHONY: help build install uninstall packages demo demo-pairs lab-demo docs fmt lint test check check-long check-release
+.PHONY: help build install uninstall packages release demo demo-pairs lab-demo docs fmt lint test check check-long check-release
 
 help: ## list the main targets; ALL=1 also lists the specialised tests and the benchmarks
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(if $(ALL),$(MAKEFILE_LIST),Makefile)
@@ -26,8 +26,11 @@ install: ## install ftagent, ftctl, manual pages, shell completions and systemd 
 uninstall: ## remove the files that make install created; use the same PREFIX and DESTDIR
 	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' packaging/uninstall
 
-packages: ## build reproducible deb and rpm packages for amd64 and arm64 in dist/
-	packaging/build dist
+packages: ## build reproducible deb and rpm packages for amd64 and arm64 in dist/; ARCHES=amd64 selects the architectures
+	packaging/build dist $(ARCHES)
+
+release: ## build the packages, a source archive, an SBOM and SHA256SUMS in dist/; SIGNING_KEY=FINGERPRINT adds signed apt and dnf repositories
+	@SIGNING_KEY='$(SIGNING_KEY)' REPOSITORY='$(REPOSITORY)' packaging/release dist $(ARCHES)
 
 demo: ## run six simulated hosts without root, protect a guest and cut its rack's power; KEEP=1 leaves the hosts running, MONITORING=1 adds Prometheus
 	@echo 'Compiling the demo. The first build can take a few minutes.'

@@ -3,7 +3,7 @@ name: ftagent
 arch: ${ARCH}
 platform: linux
 version: ${VERSION}
-version_schema: semver
+version_schema: none # packaging/version already prints the form that dpkg and rpm sort correctly
 release: "1"
 section: admin
 priority: optional
@@ -18,6 +18,7 @@ vendor: The ftagent authors
 license: Apache-2.0
 umask: 0o022
 changelog: dist/changelog.yaml
+# packaging/build adds the manual pages and the documentation to this list.
 contents:
   - {src: dist/ftagent, dst: /usr/sbin/ftagent, file_info: {mode: 0755}}
   - {src: dist/ftctl, dst: /usr/bin/ftctl, file_info: {mode: 0755}}
@@ -57,7 +58,6 @@ contents:
   - {src: firewall/ftagent.xml, dst: /usr/lib/firewalld/services/ftagent.xml}
   - {src: firewall/ftagent-migration.xml, dst: /usr/lib/firewalld/services/ftagent-migration.xml}
   - {src: firewall/ftagent.ufw, dst: /etc/ufw/applications.d/ftagent, type: config, packager: deb}
-  # The man pages and documentation, which packaging/build generates.
   - {src: dist/completions/ftctl, dst: /usr/share/bash-completion/completions/ftctl}
   - {src: dist/completions/_ftctl, dst: /usr/share/zsh/vendor-completions/_ftctl, packager: deb}
   - {src: dist/completions/_ftctl, dst: /usr/share/zsh/site-functions/_ftctl, packager: rpm}
@@ -75,6 +75,8 @@ contents:
   - {src: systemd/watchdog.conf, dst: /usr/share/doc/ftagent/examples/watchdog.conf, packager: deb}
   - {src: systemd/watchdog.conf, dst: /usr/share/doc/ftagent/examples/watchdog.conf, type: doc, packager: rpm}
   - {src: ../LICENSE, dst: /usr/share/licenses/ftagent/LICENSE, type: license, packager: rpm}
+  - {src: dist/third-party-licenses.txt, dst: /usr/share/doc/ftagent/third-party-licenses.txt, packager: deb}
+  - {src: dist/third-party-licenses.txt, dst: /usr/share/licenses/ftagent/third-party-licenses.txt, type: license, packager: rpm}
 scripts:
   postinstall: scripts/postinstall.sh
   preremove: scripts/preremove.sh

@@ -20,6 +20,7 @@ const compiler = `case $1 in
 build) while [ "$1" != -o ]; do shift; done
 	printf '#!/bin/sh\nls "$DESTDIR/run/ftagent-relay"\n' >"$2/ftagent"; printf '#!/bin/sh\n' >"$2/ftctl"; chmod +x "$2/ftagent" "$2/ftctl" ;;
 run) mkdir -p "$4/man" "$4/completions"; cd "$4"; touch "man/$PAGE" completions/ftctl completions/_ftctl completions/ftctl.fish ;;
+*) exec go "$@" ;;
 esac`
 
 // machine is a root directory to install into.
