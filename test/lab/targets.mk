@@ -130,7 +130,7 @@ lvm-test: build ## list, create and remove thin volumes with real LVM and libvir
 acceptance: ## boot six hosts, install ftagent with apt and systemd, and test it from cluster init to package purge: make acceptance [SYSTEM=debian12] (root, half an hour)
 	test/acceptance/run
 
-acceptance-upgrade: ## upgrade booted hosts, with a running guest and an archive, from the last release's deb package, and then downgrade them (root)
+acceptance-upgrade: ## upgrade booted hosts, with a running guest and an archive, from the last release through a signed apt repository, roll them back, and finish the upgrade (root)
 	STEPS=last_release test/acceptance/run
 
 machines: ## protect guests on virtual machines that have KVM, vhost and AppArmor: make machines [SYSTEM=debian12] [STEPS="install mirror"] (root, an hour)
