@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"ftagent/internal/cluster/api"
@@ -74,7 +75,11 @@ func writeSetting(b *strings.Builder, name string, s config.Setting) {
 	if s.Default != "" {
 		defaultValue = "`" + cell(s.Default) + "`"
 	}
-	fmt.Fprintf(b, "| `%s` | %s | %s | %s. |\n", name, cell(s.Values), defaultValue, cell(sentence(s.Text)))
+	mark := ""
+	if slices.Contains(config.ClusterKeys(), s.Key) {
+		mark = " (cluster)"
+	}
+	fmt.Fprintf(b, "| `%s`%s | %s | %s | %s. |\n", name, mark, cell(s.Values), defaultValue, cell(sentence(s.Text)))
 }
 
 // cell escapes a text for a cell of a Markdown table.
@@ -101,7 +106,7 @@ var tables = map[string]string{
 	"verify":         "Scheduled verification, which compares mirrored guests with their replicas as `ftctl verify` does, and scheduled test boots. Use the same values on all voters, or `ftctl config set`.",
 	"colo":           "COLO pairs, which QEMU runs in lock-step. `bandwidth` also applies to mirrored guests.",
 	"replication":    "The network over which guests reach their replicas and COLO secondaries on this host.",
-	"failover":       "What happens when the host of a protected guest is lost. Use the same values on all hosts. `ftctl config set` accepts `mode` and `require_watchdog`.",
+	"failover":       "What happens when the host of a protected guest is lost. Use the same values on all hosts.",
 	"promotion":      "How this host promotes the secondary of a replicated pair. See [Replicated pairs and groups](pairs.md#provide-a-promotion-program).",
 	"group":          "Programs that decide whether a member of a group may be moved. See [Replicated pairs and groups](pairs.md#transfer-the-applications-leadership-before-a-move).",
 	"policy":         "The placement policy. The current leader applies it, so use the same values on all voters, or `ftctl config set`.",
@@ -131,8 +136,8 @@ such as those of a newer version, and logs a warning for each.
 To apply changes to the labels, the notification receivers or ´host.cordoned´, run ´systemctl reload ftagent´, which sends SIGHUP. For any other
 setting, restart the agent. A restart does not affect running guests.
 
-A value that you [set for the whole cluster](setup.md#change-a-setting-for-the-whole-cluster) with ´ftctl config set´ overrides the file, and needs no
-restart. ´ftctl config list´ shows the settings for which this is possible.
+Settings marked **(cluster)** can also be [set for the whole cluster](setup.md#change-a-setting-for-the-whole-cluster) with ´ftctl config set´.
+Such a value overrides the file, and needs no restart. All other settings can be changed only in each host's file.
 
 ## Values
 

@@ -222,6 +222,23 @@ func TestEveryAnswerIsAnOutput(t *testing.T) {
 	}
 }
 
+// The reference marks exactly the settings that ftctl config set accepts.
+func TestClusterSettingsAreMarked(t *testing.T) {
+	var marked []string
+	table := ""
+	for line := range strings.Lines(configDoc()) {
+		if heading, ok := strings.CutPrefix(line, "## "); ok {
+			table = strings.Trim(heading, "[]\n")
+		}
+		if name, _, ok := strings.Cut(line, "` (cluster) |"); ok {
+			marked = append(marked, table+"."+strings.TrimPrefix(name, "| `"))
+		}
+	}
+	if d := cmp.Diff(config.ClusterKeys(), marked); d != "" {
+		t.Errorf("wrong settings are marked (-accepted +marked):\n%s", d)
+	}
+}
+
 // Every table of the configuration has an introduction.
 func TestEveryTableIsExplained(t *testing.T) {
 	known := map[string]bool{}

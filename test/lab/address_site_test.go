@@ -69,7 +69,7 @@ func newRoutedSite(t *testing.T, at ft.HostID) *routedSite {
 	})
 	s := &routedSite{protectedGuest{at: "host-a"}}
 	provider := exec.Command("./lab", "client", "python3", "lib/provider.py", "10.78.0.1")
-	network := strings.Replace(codeInManual(t, "xml"), "</network>", "<dns enable='no'/></network>", 1) // The lab has no dnsmasq.
+	network := codeInManual(t, "xml")
 	for _, h := range hosts {
 		shellOn(t, h, `mkdir -p /var/lib/libvirt/dnsmasq; echo "$1" >/run/routed.xml; virsh -q net-define /run/routed.xml`, network)
 		s.connect(t, h)
