@@ -100,8 +100,8 @@ func TestTheCommandsOfTheAPIManual(t *testing.T) {
 	script := strings.ReplaceAll(blocks[0][1]+blocks[2][1], "/run/ftagent/ftagent.sock", o.room.socket())
 	out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput()
 	t.Logf("%s", out)
-	if done := bytes.Count(out, []byte(`"state":"done","changed":true`)); err != nil || done != 4 {
-		t.Errorf("%d of the 4 changes are done: %v", done, err)
+	if done := bytes.Count(out, []byte(`"state":"done","changed":true`)); err != nil || done != 5 {
+		t.Errorf("%d of the 5 changes are done: %v", done, err)
 	}
 	o.wants("audit", `switchover web-b to=host-d \(new rack\)`)
 }
