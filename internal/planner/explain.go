@@ -295,7 +295,7 @@ func (w *world) obstacle(p, h int) (ft.Exclusion, string) {
 		return ft.ExcludedCapacity, why
 	}
 	if !w.reserves.fits(p, h) && !w.misplaced(p) { // Only a secondary that must leave its host may cause a shortage of the reserve.
-		return ft.ExcludedCapacity, describeShortage(w.demand(p), w.reserves.leftFor(p, h, w.free[h]), w.snap.Hosts[h].Capacity)
+		return ft.ExcludedCapacity, w.reserves.describeShortage(p, h)
 	}
 	if name := w.rules.forbids(p, h); name != "" {
 		return ft.ExcludedRule, w.ruleText(p, h, name)

@@ -92,8 +92,11 @@ func (c *scene) obstacle(p, h int, constraints []constraint) (ft.Exclusion, stri
 
 // shortage returns the reason why a host cannot take a new secondary, considering only capacity and placement rules.
 func (c *scene) shortage(p, h int, constraints []constraint) (ft.Exclusion, string) {
-	if why := describeShortage(c.needOf(p), c.capacityFor(p, h), c.table.Snapshot.Hosts[h].Capacity); why != "" {
+	if why := describeShortage(c.world.need[p], c.free[h].resources(), c.table.Snapshot.Hosts[h].Capacity); why != "" {
 		return ft.ExcludedCapacity, why
+	}
+	if c.reserves.mustFit(p) && !c.reserves.fits(p, h) {
+		return ft.ExcludedCapacity, c.reserves.describeShortage(p, h)
 	}
 	for i := range constraints {
 		if constraints[i].forbids(h) {

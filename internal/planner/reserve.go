@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"fmt"
 	"slices"
 
 	"ftagent/internal/fdmatrix"
@@ -157,6 +158,25 @@ func (r *reserves) fits(p, h int) bool {
 // mustFit reports whether the new secondary of pair p may go only to a host that keeps its whole reserve. The replacement of a
 // lost secondary may go elsewhere, because data redundancy comes first.
 func (r *reserves) mustFit(p int) bool { return r != nil && r.pairs[p].FirstCopy }
+
+// describeShortage says why host h cannot take a secondary of pair p and keep its whole reserve. The free amount is that of
+// ftctl hosts. The secondary needs less than its guest's size if it shares the reserve with replicas from other fault domains.
+func (r *reserves) describeShortage(p, h int) string {
+	free := r.Hosts[h].Usage().Free
+	trial := r.Hosts[h].Try(&r.pairs[p], r.source(p))
+	more := free.Sub(trial.Free)
+	describe := func(name string, more, free int64, text func(int64) string) string {
+		left := text(free) + " free"
+		if free < 0 {
+			left = text(-free) + " short already"
+		}
+		return fmt.Sprintf("%s %s short: needs %s more reserve, %s", name, text(more-free), text(more), left)
+	}
+	if trial.Missing.MemoryMiB > 0 {
+		return describe("memory", more.MemoryMiB, free.MemoryMiB, func(v int64) string { return ft.MiB(v).String() })
+	}
+	return describe("cpu", more.CPU, free.CPU, func(v int64) string { return fmt.Sprint(v) })
+}
 
 // leftFor returns free, the projected free capacity of host h, with the memory and vCPUs that the host could reserve for pair
 // p. So the pair's real demand fits into the result exactly if the host can take it and keep its whole reserve.

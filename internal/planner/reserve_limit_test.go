@@ -161,8 +161,20 @@ func BenchmarkPlanningReserve(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/%v", q.name, mode), func(b *testing.B) { timePlan(b, q.s, q.o) })
 		}
 	}
-	// These hosts are too full for "each-replica". Their replicas are placed at random, so that many hosts are short.
-	full, guests, _ := withRunningGuests(emptyCluster(1000, 100, ft.ReserveOneFailure), 85, 1)
+	// These hosts are too full for "each-replica". At 97 %, the repair cannot help every guest.
+	for _, percent := range []int{85, 97} {
+		full := withRandomReplicas(percent)
+		b.Run(fmt.Sprintf("repair/one-failure/full=%d", percent), func(b *testing.B) {
+			timePlan(b, full, Options{})
+			b.ReportMetric(float64(len(reserve.Of(full).Shortages())), "short")
+		})
+	}
+}
+
+// withRandomReplicas returns 1,000 hosts whose guests use a percentage of the memory. The replicas are placed at random, so that
+// many hosts are short.
+func withRandomReplicas(percent int) ft.Snapshot {
+	full, guests, _ := withRunningGuests(emptyCluster(1000, 100, ft.ReserveOneFailure), percent, 1)
 	rnd := rand.New(rand.NewPCG(1, 1))
 	for i := range guests {
 		guests[i].Secondary = &ft.Instance{Domain: guests[i].Name, Host: guests[i].Primary.Host}
@@ -171,10 +183,7 @@ func BenchmarkPlanningReserve(b *testing.B) {
 		}
 	}
 	full.Pairs = guests
-	b.Run("repair/one-failure", func(b *testing.B) {
-		timePlan(b, full, Options{})
-		b.ReportMetric(float64(len(reserve.Of(full).Shortages())), "short")
-	})
+	return full
 }
 
 func timePlan(b *testing.B, s ft.Snapshot, o Options) {

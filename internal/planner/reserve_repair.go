@@ -115,8 +115,8 @@ const (
 	repairChecksMin = 400
 )
 
-// repair is a local search for moves that reduce the number of guests that could not start. It never makes a host short that
-// was not. Each pass depends only on the placement at its beginning, and the last pass changes nothing.
+// repair searches for moves that reduce the number of guests that could not start. After them, no guest is short that was not
+// before. Each pass depends only on the placement at its beginning, and the last pass changes nothing.
 type repair struct {
 	world      *world
 	reserves   *reserves
@@ -137,14 +137,63 @@ func newRepair(w *world) *repair {
 	return x
 }
 
+// run repairs as much as it can.
 func (x *repair) run() {
-	for improved := true; improved; {
-		var short []int
-		for h := range x.reserves.Hosts {
-			if len(x.reserves.Hosts[h].Shortages()) > 0 {
-				short = append(short, h)
-			}
+	short := x.shortHosts()
+	x.moveGreedily()
+	x.replaceGreedyMoves(short)
+	for x.reassignAny() {
+		x.moveGreedily()
+	}
+}
+
+// replaceGreedyMoves replaces the hops so far if it finds a better repair of the hosts that were short before them. Greedy moves
+// may use up the capacity that a complete repair needs, or be more than necessary.
+func (x *repair) replaceGreedyMoves(short []int) {
+	if len(x.hops) == 0 || len(short) > reassignMovesMax {
+		return
+	}
+	greedy := slices.Clone(x.hops)
+	movesMax, checks := reassignMovesMax, reassignChecks
+	if !x.reserves.AnyShortage() {
+		movesMax, checks = len(greedy)-1, shortenChecks
+	}
+	x.takeBack(0)
+	if !x.reassign(short, movesMax, checks) {
+		x.replay(greedy)
+	}
+}
+
+// reassignAny searches for a repair of all short hosts, or else of each one alone. It reports whether it has repaired any.
+func (x *repair) reassignAny() (repaired bool) {
+	short := x.shortHosts()
+	if len(short) > 1 && x.reassign(short, reassignMovesMax, reassignChecks) {
+		return true
+	}
+	for _, h := range short {
+		if x.isShort(h) && x.reassign([]int{h}, reassignMovesMax, reassignChecks/len(short)) {
+			repaired = true
 		}
+	}
+	return repaired
+}
+
+func (x *repair) isShort(h int) bool { return len(x.reserves.Hosts[h].Shortages()) > 0 }
+
+// shortHosts returns the hosts on which some guest could not start, in ascending order.
+func (x *repair) shortHosts() (short []int) {
+	for h := range x.reserves.Hosts {
+		if x.isShort(h) {
+			short = append(short, h)
+		}
+	}
+	return short
+}
+
+// moveGreedily relieves one short host after another, until a pass over all of them changes nothing.
+func (x *repair) moveGreedily() {
+	for improved := true; improved; {
+		short := x.shortHosts()
 		x.targets = x.targets[:0]
 		for _, h := range x.reserves.ranking.order {
 			if _, isShort := slices.BinarySearch(short, int(h)); !isShort {
@@ -163,15 +212,18 @@ func (x *repair) run() {
 // the moves that were needed for that, because each move copies disks.
 func (x *repair) relieve(h int) bool {
 	host := &x.reserves.Hosts[h]
-	first := len(x.hops)
-	needed, fewest := first, len(host.Shortages())
+	first, before := len(x.hops), host.Shortages()
+	isNew := func(s reserve.Shortage) bool {
+		return !slices.ContainsFunc(before, func(o reserve.Shortage) bool { return o.Pair == s.Pair })
+	}
+	needed, fewest := first, len(before)
 	for fewest > 0 {
 		burdens := x.burdens(h)
 		if !slices.ContainsFunc(burdens, x.moveAway) && !slices.ContainsFunc(burdens, x.exchange) {
 			break
 		}
-		if n := len(host.Shortages()); n < fewest {
-			needed, fewest = len(x.hops), n
+		if now := host.Shortages(); len(now) < fewest && !slices.ContainsFunc(now, isNew) {
+			needed, fewest = len(x.hops), len(now)
 		}
 	}
 	x.takeBack(needed)
@@ -233,6 +285,12 @@ func (x *repair) leavesShortHost(p int) reason {
 	return because(w.snap.Pairs[p].Name, "leaves %s, which could not start all of its guests after a failure", w.snap.Hosts[w.secondaryHost[p]].Name)
 }
 
+// makesWay returns the reason why the secondary of pair q leaves its host for that of pair p.
+func (x *repair) makesWay(q, p int) reason {
+	w := x.world
+	return because(w.snap.Pairs[q].Name, "frees the reserve of %s for %s", w.snap.Hosts[w.secondaryHost[q]].Name, w.snap.Pairs[p].Name)
+}
+
 // exchange moves the secondary of pair p to a host on which another secondary makes way for it, and reports whether it has.
 func (x *repair) exchange(p int) bool {
 	for _, g := range x.targets {
@@ -273,7 +331,7 @@ func (x *repair) displace(p, q, g int) bool {
 		return false
 	}
 	first, before := len(x.hops), x.reserves.Hosts[h].Overflow()
-	x.move(q, to, because(w.snap.Pairs[q].Name, "frees the reserve of %s for %s", w.snap.Hosts[g].Name, w.snap.Pairs[p].Name))
+	x.move(q, to, x.makesWay(q, p))
 	if w.fits(p, g) && w.rules.forbids(p, g) == "" {
 		x.move(p, g, x.leavesShortHost(p))
 		if compareCompute(x.reserves.Hosts[h].Overflow(), before) < 0 {
@@ -287,6 +345,13 @@ func (x *repair) displace(p, q, g int) bool {
 func (x *repair) move(p, to int, why reason) {
 	x.hops = append(x.hops, hop{pair: p, from: x.world.secondaryHost[p], to: to, reason: why})
 	x.put(p, to)
+}
+
+// replay makes the given hops.
+func (x *repair) replay(hops []hop) {
+	for _, h := range hops {
+		x.move(h.pair, h.to, h.reason)
+	}
 }
 
 // takeBack undoes all hops from index first on.
@@ -325,7 +390,9 @@ func (w *world) withShortages(problems []ft.Problem, added *protection, approach
 		}
 		listed[s.Pair] = true
 		problem := shortageProblem(s)
-		if approach != ft.ApproachOptimal {
+		if approach == ft.ApproachOptimal { // The search is bounded, so the text must not say that no repair exists.
+			problem.Remedy = "the search found no moves of replicas that help; " + problem.Remedy
+		} else {
 			problem.Remedy = "run ftctl rebalance --approach auto, which moves replicas to hosts with more reserve"
 		}
 		problems = append(problems, problem)

@@ -67,6 +67,14 @@ type Usage struct {
 // Name returns the host's name.
 func (h *Host) Name() ft.HostID { return h.facts.Name }
 
+// Clone returns a copy of the host, whose changes affect neither the host nor its cluster's results.
+func (h *Host) Clone() *Host {
+	clone := *h
+	clone.replicas = slices.Clone(h.replicas)
+	clone.loads = slices.Clone(h.loads)
+	return &clone
+}
+
 // Usage returns the host's used, reserved and free capacity under the snapshot's policy.
 func (h *Host) Usage() Usage {
 	u := Usage{Capacity: h.facts.Capacity.Compute(), Used: h.used, Reserved: h.waiting.Add(h.reservedToStart())}
