@@ -109,7 +109,7 @@ func TestPlanThatSolvesLittle(t *testing.T) {
 	plan.Unresolved = []ft.Problem{{Pair: "vm-9", Code: ft.ProblemNoCapacity, Reason: "host-c lacks memory 2 GiB", Remedy: "add memory to rack fd2"}}
 	p := &Page{}
 	p.PlanText(plan, []ft.HostStatus{{Host: ft.Host{Name: "host-b"}, FaultDomain: "fd1"}, {Host: ft.Host{Name: "host-c"}, FaultDomain: "fd2"}})
-	want := `PLAN p-1   APPROACH swap   MOVES 2   COMPLIANT 0 → 2 of 2
+	want := `PLAN p-1   APPROACH swap   MOVES 2   COMPLIANT 0 → 2 of 2   NOT SOLVED 1
 auto: swap, the spread of RA is 4 %
 
 ID   PAIR   GUEST   MOVE                          AFTER   WAVE   WHY
@@ -129,6 +129,12 @@ vm-9 (no-capacity): host-c lacks memory 2 GiB
 	p.PlanText(plan, nil)
 	if got := p.String(); !strings.HasPrefix(got, "no move helps: 0 of 2 guests compliant\n\nNOT SOLVED") {
 		t.Errorf("got\n%s", got)
+	}
+	plan.Compliance.Before.Compliant = plan.Compliance.Before.Pairs
+	p.Reset()
+	p.PlanText(plan, nil)
+	if got := p.String(); !strings.HasPrefix(got, "no moves were found that solve the problems below\n\nNOT SOLVED") {
+		t.Errorf("with all guests compliant: got\n%s", got)
 	}
 }
 

@@ -28,8 +28,8 @@ func (p *Page) PlanText(plan ft.Plan, hosts []ft.HostStatus) {
 			p.Linef("nothing to move: %s", phrase.Compliant(compliance.Before))
 		case compliance.Before.Compliant < compliance.Before.Pairs:
 			p.Linef("no move helps: %s", phrase.Compliant(compliance.Before))
-		case len(plan.Unresolved) > 0: // The problems come from a drain or a placement rule.
-			p.Linef("no move helps: %s", allCompliant(compliance.Before.Pairs))
+		case len(plan.Unresolved) > 0: // The problems come from a drain, a placement rule or a shortage of the reserve.
+			p.Linef("no moves were found that solve the problems below")
 		case slices.ContainsFunc(plan.Groups, func(g ft.GroupOutcome) bool { return g.After != ft.PairCompliant }):
 			p.Linef("nothing for a plan to move, but a group needs the remedy below")
 		case len(plan.Staying) > 0: // An operator has to act, because no plan can move these guests.
@@ -115,6 +115,10 @@ func (p *Page) planHead(plan ft.Plan) {
 	parts := []string{"PLAN " + plan.ID, "APPROACH " + plan.Approach.String(), fmt.Sprintf("MOVES %d", len(plan.Moves))}
 	if c := plan.Compliance; c.After.Pairs > 0 { // Otherwise the plan concerns only groups.
 		parts = append(parts, p.paint(styleGood, fmt.Sprintf("COMPLIANT %d → %d of %d", c.Before.Compliant, c.After.Compliant, c.After.Pairs)))
+		// A compliant guest can still have a problem, such as a shortage of the reserve, so the count alone would suggest success.
+		if c.After.Compliant == c.After.Pairs && len(plan.Unresolved) > 0 {
+			parts = append(parts, p.paint(styleWarn, fmt.Sprintf("NOT SOLVED %d", len(plan.Unresolved))))
+		}
 	}
 	p.items(parts)
 	if plan.Reason != "" {
