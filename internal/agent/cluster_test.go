@@ -91,6 +91,7 @@ type cluster struct {
 	autoVoters bool
 	joins      map[string]string       // cluster.join of single machines, by letter
 	policy     string                  // [policy] and the rest of the configuration
+	memory     string                  // the capacity of each host
 	own        map[string]string       // additional configuration of single machines
 	cert       apitest.Cert            // of each host
 	ends       map[ft.HostID]time.Time // for hosts whose certificate expires at another time
@@ -133,7 +134,7 @@ func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{
 		t: t, net: memnet.New(rand.New(rand.NewPCG(5, 6))), sim: virtsim.NewCluster(copySpeed), dir: t.TempDir(),
-		log: &lines{}, voters: "ace", policy: oneTry, nodes: map[string]*node{}, ends: map[ft.HostID]time.Time{},
+		log: &lines{}, voters: "ace", policy: oneTry, memory: "80GiB", nodes: map[string]*node{}, ends: map[ft.HostID]time.Time{},
 	}
 	c.sim.OnDataLoss(func(host ft.HostID, text string) { t.Errorf("%s: %s", host, text) })
 	c.net.SetAll(memnet.Link{Delay: time.Millisecond})
@@ -324,7 +325,7 @@ name = %q
 rack = %q
 [host.capacity]
 cpu = 40
-memory = "80GiB"
+memory = %q
 disk = "400GiB"
 nic = "4Gbit"
 [cluster]
@@ -343,7 +344,7 @@ ca = %q
 cert = %q
 key = %q
 %s
-`, n.name, n.rack, strings.Join(voters, ", "), c.autoVoters, join, filepath.Join(c.dir, n.ip), n.ip, n.ip, c.ca.File(), cert, key, c.policy+c.own[n.letter])
+`, n.name, n.rack, c.memory, strings.Join(voters, ", "), c.autoVoters, join, filepath.Join(c.dir, n.ip), n.ip, n.ip, c.ca.File(), cert, key, c.policy+c.own[n.letter])
 }
 
 // operator returns a client on a machine that uses its agent's socket.
