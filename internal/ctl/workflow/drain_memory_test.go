@@ -65,3 +65,18 @@ func TestTheForecastNamesTheDegradedGuests(t *testing.T) {
 		}
 	}
 }
+
+// Host a has the memory for g0 only until the drain has moved the replica of g3 there. The real run switches g0 over first.
+func TestTheWorkOfADrainIncludesAGuestThatJustFits(t *testing.T) {
+	s := threeHosts("ca", "ab", "ab", "bc")
+	s.Hosts[0].Capacity.MemoryMiB = 3*1024 + 32
+	s.Hosts[1].Capacity.MemoryMiB = 2 * 1024
+	s.Hosts[0].Free.MemoryMiB = 32
+	d := &Drain{hosts: []ft.HostID{"c"}}
+	first := ft.Plan{Moves: []ft.Move{{Pair: "g3", Domain: "g3", From: "c", To: "a"}}}
+	work, _, err := d.WorkAfter(s, first)
+	want := []ft.Work{{Guest: "g0", Kind: ft.WorkMove, CopyMiB: 1024}, NewReplicas(&s.Pairs[0], 1)[0]}
+	if diff := cmp.Diff(want, work); err != nil || diff != "" {
+		t.Errorf("%v (-want +got):\n%s", err, diff)
+	}
+}

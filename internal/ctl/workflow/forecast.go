@@ -40,12 +40,19 @@ func ReplicasOf(g *wire.Protectable, count int) []ft.Work {
 // WorkAfter predicts what Everything does in addition to the moves of the drain's first plan. Announce must be called first. The
 // problems are the replicas of moved guests that no other host can take.
 func (d *Drain) WorkAfter(s ft.Snapshot, first ft.Plan) ([]ft.Work, []ft.Problem, error) {
-	f := newForecast(s, first)
+	f := &forecast{snapshot: s.ForPlans()}
 	preferred := map[string]ft.HostID{}
 	for _, p := range d.switchNow {
 		preferred[p.Name] = p.Secondary.Host
 	}
-	f.switchAway(d.hosts, preferred, d.movableOffGuests)
+	// Keep the order of Everything. The replicas that the first plan moves use memory, so the order decides which guests fit.
+	if len(d.switchLater) > 0 || d.hasOffGuestForLater {
+		f.applyRemaining(first)
+		f.switchAway(d.hosts, preferred, d.movableOffGuests)
+	} else {
+		f.switchAway(d.hosts, preferred, d.movableOffGuests)
+		f.applyRemaining(first)
+	}
 	for _, m := range d.migrations {
 		f.work = append(f.work, ft.Work{Guest: m.Domain, Kind: ft.WorkMove})
 	}
@@ -148,6 +155,19 @@ func (f *forecast) addMove(p *ft.Pair) {
 		move.CopyMiB = p.GuestMiB()
 	}
 	f.work = append(f.work, move)
+}
+
+// applyRemaining applies the moves of an earlier plan that the switchovers since then have left possible. They do not count as work.
+func (f *forecast) applyRemaining(plan ft.Plan) {
+	plan.Moves = slices.DeleteFunc(slices.Clone(plan.Moves), func(m ft.Move) bool {
+		p := ft.PairByName(f.snapshot.Pairs, m.Pair)
+		if p == nil || p.Primary == nil {
+			return false
+		}
+		hasLeft := m.From != "" && !p.HasSecondaryOn(m.From)
+		return hasLeft || p.Primary.Host == m.To
+	})
+	f.snapshot = planner.Apply(f.snapshot, plan)
 }
 
 // execute applies a plan, and counts each move that has a destination.
