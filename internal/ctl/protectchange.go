@@ -69,6 +69,7 @@ func (a *app) moveReplica(ctx context.Context, r *workflow.Runner, name string, 
 		return a.Result(plan, result+" (already)")
 	}
 	r.NoteRemovals(ctx, plan)
+	r.WarnIfPlanDegrades(ctx, plan)
 	if a.isDryRun {
 		images := r.PreviewMovedImages(ctx, plan.Moves[0])
 		return a.Print(plan, func(p *ui.Page) {

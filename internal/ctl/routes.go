@@ -81,6 +81,7 @@ func (a *app) followRoutes(ctx context.Context, r *workflow.Runner, s ft.Status,
 		}
 		anyGuestMoves = anyGuestMoves || route.To != route.From
 	}
+	r.WarnIfRoutesDegrade(ctx, routes...)
 	switch {
 	case !anyGuestMoves:
 		return a.Result(routesAnswer{1, routes}, "")

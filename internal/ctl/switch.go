@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/planner"
 )
 
 const switchLong = `Performs a switchover: a guest and its replica swap places while the guest keeps running.
@@ -92,6 +93,7 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 	}
 	r := a.runner(cl)
 	r.Prefer = true
+	var routes []planner.Route
 	for _, p := range pairs {
 		err := a.checkWithDryRun(ctx, bindRequest(cl.StartFailover, wire.FailoverRequest{Pair: p.Name, Switch: true, To: workflow.Target(p)}))
 		if workflow.StopsSwitchover(p, err) {
@@ -100,7 +102,9 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 		if err := r.AnnounceSwitchover(ctx, p, a.Yes, a.isDryRun); err != nil {
 			return err
 		}
+		routes = append(routes, planner.Route{Pair: p.Name, To: p.Secondary.Host})
 	}
+	r.WarnIfRoutesDegrade(ctx, routes...)
 	if a.isDryRun {
 		var colo []string // The switchover of a COLO pair is a failover, after which the pair needs a new secondary.
 		for _, p := range pairs {

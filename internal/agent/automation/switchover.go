@@ -58,6 +58,7 @@ func (j *job) checkSwitchover(ctx context.Context, where published.Switchover) (
 		return false, err
 	}
 	j.NoteKeptCopies(j.status, route.Pair, route.To)
+	j.WarnIfRoutesDegrade(ctx, route)
 	return true, j.AnnounceRoute(ctx, *j.pair, route)
 }
 

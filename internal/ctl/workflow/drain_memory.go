@@ -36,12 +36,10 @@ type drainModel struct {
 // choose first, and guests that fit on a replica's host come before those that need a copy. preferred names, by pair, the
 // replica to try first. It may be nil.
 func simulateSwitchovers(s ft.Snapshot, drained []ft.HostID, preferred map[string]ft.HostID) *drainModel {
-	s.Hosts = slices.Clone(s.Hosts)
-	s.Pairs = slices.Clone(s.Pairs)
-	m := &drainModel{snapshot: s, reserves: reserve.Of(s), drained: drained, destinations: map[string]destination{}}
+	m := newDrainModel(s, drained)
 	var leaving, needCopy []*ft.Pair
-	for i := range s.Pairs {
-		p := &s.Pairs[i]
+	for i := range m.snapshot.Pairs {
+		p := &m.snapshot.Pairs[i]
 		canSwitch := p.Mechanism.Has(ft.DiskReplica) && p.Runs() && p.Secondary != nil
 		if canSwitch && slices.Contains(drained, p.Primary.Host) {
 			leaving = append(leaving, p)
@@ -62,10 +60,21 @@ func simulateSwitchovers(s ft.Snapshot, drained []ft.HostID, preferred map[strin
 			m.stuck = append(m.stuck, p.Called())
 		}
 	}
-	for i := range s.Hosts {
-		s.Hosts[i].Used = m.reserves.Hosts[i].Usage().Used.Max(ft.Compute{})
-	}
+	m.storeUsed()
 	return m
+}
+
+func newDrainModel(s ft.Snapshot, drained []ft.HostID) *drainModel {
+	s.Hosts = slices.Clone(s.Hosts)
+	s.Pairs = slices.Clone(s.Pairs)
+	return &drainModel{snapshot: s, reserves: reserve.Of(s), drained: drained, destinations: map[string]destination{}}
+}
+
+// storeUsed writes the hosts' use after the simulated moves into the model's snapshot.
+func (m *drainModel) storeUsed() {
+	for i := range m.snapshot.Hosts {
+		m.snapshot.Hosts[i].Used = m.reserves.Hosts[i].Usage().Used.Max(ft.Compute{})
+	}
 }
 
 // isStuck reports whether no host has the memory for a pair's guest.
