@@ -24,6 +24,12 @@ func isClusterKey(name string) bool {
 	return name == "protect.kind" || isShared(name) && !slices.Contains(neededWithoutLeader, name)
 }
 
+// IsFileKey reports whether a name is that of a setting that can be set only in ftagent.toml.
+func IsFileKey(name string) bool {
+	_, known := defaults().key(name)
+	return known && !isClusterKey(name)
+}
+
 // ClusterKeys returns the names of the settings that can be set for the whole cluster, in the order of the packaged file.
 func ClusterKeys() (names []string) {
 	for _, k := range defaults().keys() {

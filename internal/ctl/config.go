@@ -86,6 +86,9 @@ With -o json, it also prints where the value comes from.`,
 
 // noSuchSetting returns the error for a key that is not among the leader's cluster settings.
 func noSuchSetting(key string) error {
+	if config.IsFileKey(key) {
+		return exit.New(exit.Usage, key+" is not a cluster setting, so ftctl cannot read it", "look in the ftagent.toml of each host; a setting that is not there has its default")
+	}
 	if err := config.CheckClusterKey(key); err != nil {
 		return exit.New(exit.Usage, err.Error(), "ftctl config list")
 	}

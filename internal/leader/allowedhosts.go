@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
@@ -32,10 +33,19 @@ func applyAllowedHosts(v *ft.View, records []ft.FailoverRecord) {
 		}
 		// A running guest is shown as degraded instead.
 		if outside := p.DisallowedHosts(hosts); p.Off != nil && len(outside) > 0 {
-			message := fmt.Sprintf("%s is outside its allowed hosts on %s; run ftctl rebalance", p.Called(), text.List(outside))
+			message := fmt.Sprintf("%s %s; run ftctl rebalance", p.Called(), DescribeOutside(p, outside))
 			v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmRule, Pair: p.Name, Text: message})
 		}
 	}
+}
+
+// DescribeOutside says which copies of a guest are outside its allowed hosts, in words that can follow the guest's name. outside is
+// the result of ft.Pair.DisallowedHosts, and must not be empty.
+func DescribeOutside(p *ft.Pair, outside []ft.HostID) string {
+	if p.HasSecondaryOn(outside[0]) { // The guest's own host would come first.
+		return fmt.Sprintf("has a %s outside its allowed hosts on %s", phrase.Secondary(p.Mechanism), text.List(outside))
+	}
+	return "is outside its allowed hosts on " + text.List(outside)
 }
 
 // isAllowed reports whether the guest of a pair may be on a host. p is nil for a pair that the view does not have.

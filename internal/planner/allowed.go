@@ -13,7 +13,7 @@ import (
 // every search respects it. p is the index of a pair. See "Allowed hosts" in DESIGN.md.
 
 // notAllowedText is the verdict on a host that a guest's restriction excludes.
-const notAllowedText = "is not among the allowed hosts"
+const notAllowedText = "not among the allowed hosts"
 
 // onDisallowedHost reports whether the secondary of pair p is on a host that its guest's restriction excludes.
 func (w *world) onDisallowedHost(p int) bool { return w.table.Disallows(p, w.secondaryHost[p]) }

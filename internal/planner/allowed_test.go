@@ -115,8 +115,8 @@ func TestNoPlanBreaksARestriction(t *testing.T) {
 
 func TestARouteUsesOnlyAllowedHosts(t *testing.T) {
 	for _, test := range []struct{ cluster, allowed, target, want string }{
-		{"ac", "ae", "c", "c cannot take it (is not among the allowed hosts)"},
-		{"ac", "ac", "e", "e cannot take it (is not among the allowed hosts)"},
+		{"ac", "ae", "c", "c cannot take it (not among the allowed hosts)"},
+		{"ac", "ac", "e", "e cannot take it (not among the allowed hosts)"},
 		{"ac", "abe", "b", "b cannot take it (in rack r1, like the guest)"},
 		{"ac", "af", "rack=r3", "to f via  leaves c"},
 		{"ace", "abe", "b", "to b via e leaves a"},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
@@ -81,7 +82,12 @@ func (p *Page) ineligible(all []wire.Protectable) {
 	})
 	causes, more := firstRows(p, causes, causesMax)
 	for _, c := range causes {
-		p.Parf(4, "%s: %s", p.paint(styleHead, phrase.SomeOf(c.names)), c.first.Why)
+		why := c.first.Why
+		// The rest of the reason has the figures of only the first guest.
+		if own, hasFigures := strings.CutPrefix(why, c.first.Common+"; "); hasFigures && len(c.names) > 1 {
+			why = fmt.Sprintf("%s; for %s, %s", c.first.Common, c.first.Guest, own)
+		}
+		p.Parf(4, "%s: %s", p.paint(styleHead, phrase.SomeOf(c.names)), why)
 		if c.first.Remedy != "" {
 			p.Parf(8, "    remedy: %s", c.first.Remedy)
 		}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
@@ -36,6 +35,10 @@ func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r
 	resp := wire.OperationResponse{Changed: change != nil, Target: pair, Text: r.Guest + " " + describeHostsChange(&all)}
 	if p := ft.PairByName(v.Snapshot.Pairs, pair); p != nil {
 		resp.Note = outsideAllowedNote(&v.Snapshot, *p, hosts.Allowed)
+	}
+	isExcluded := func(h ft.Host) bool { return h.Name == hosts.Preferred && !hosts.Allowed.Permits(&h) }
+	if slices.ContainsFunc(v.Snapshot.Hosts, isExcluded) {
+		resp.Note = strings.TrimPrefix(fmt.Sprintf("%s; its preferred host, %s, is not allowed, so choose another one", resp.Note, hosts.Preferred), "; ")
 	}
 	if api.IsDryRun(ctx) {
 		return resp, nil
@@ -135,7 +138,7 @@ func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) s
 	if len(hosts) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("it is outside its allowed hosts on %s; run ftctl rebalance to move it", text.List(hosts))
+	return fmt.Sprintf("it %s; run ftctl rebalance to move it", leader.DescribeOutside(&pair, hosts))
 }
 
 // firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest is not

@@ -33,13 +33,17 @@ func Headroom(s *ft.Status) string {
 		return ""
 	}
 	if s.Headroom.MemoryMiB <= 0 || s.Headroom.CPU <= 0 {
-		return fmt.Sprintf("nothing left for more guests that survive the loss of any one %v", s.Level)
+		return fmt.Sprintf("nothing left for new guests that survive the loss of any one %v", s.Level)
 	}
 	shown := *s.Headroom
 	if shown.MemoryMiB > 10<<10 {
 		shown.MemoryMiB -= shown.MemoryMiB % 1024
 	}
-	return fmt.Sprintf("up to %v for more guests that survive the loss of any one %v", shown, s.Level)
+	text := fmt.Sprintf("up to %v for new guests that survive the loss of any one %v", shown, s.Level)
+	if len(Where(s, func(g *ft.GuestStatus) bool { return DisplayStateOf(g) == Unprotected })) > 0 {
+		text += "; nothing is reserved for unprotected guests"
+	}
+	return text
 }
 
 // LacksCapacity reports whether a guest is degraded, and a host of its replicas could not start it. p is the guest's pair, and

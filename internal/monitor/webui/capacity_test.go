@@ -37,5 +37,5 @@ func TestTheMemoryOfEachHostIsShown(t *testing.T) {
 	_, _, page := get(t, Options{Source: newCrowded()}, "/", "")
 	wantAll(t, page,
 		"Memory: 96 GiB used, 64 GiB reserved, 96 GiB free", "Memory: 208 GiB used, 64 GiB reserved, <b>16 GiB short</b>",
-		"Capacity: nothing left for more guests", "host-4 would be 16 GiB of memory short to start it after the loss of rack r1")
+		"Capacity: nothing left for new guests", "host-4 would be 16 GiB of memory short to start it after the loss of rack r1")
 }
