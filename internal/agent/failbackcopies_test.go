@@ -97,7 +97,7 @@ func TestAdviceAboutAllowedHosts(t *testing.T) {
 		c.sim.World().Lock()
 		c.sim.World().ReportsStops = true
 		c.sim.World().Unlock()
-		c.onA("protect web --allowed-hosts host-b,host-f --replicas 2 --dry-run", 0, "web is allowed on only 2 hosts, so it cannot have 2 replicas")
+		c.onA("protect web --allowed-hosts host-b,host-f --replicas 2 --dry-run", exit.Failed, "web is allowed on only 2 hosts, so it cannot have 2 replicas")
 		c.onA("protect web --prefer host-c --yes", 0, "")
 		c.onA("protect web --allowed-hosts host-b,host-d --yes", 0, "")
 		c.onA("status web", 0, "run ftctl protect web --prefer ''")

@@ -168,3 +168,21 @@ func TestTheNextLeaderCompletesAPublishedTask(t *testing.T) {
 		})
 	}
 }
+
+func TestReplicasThatHaveNoHostAreRefused(t *testing.T) {
+	withPublishedAPI(t, func(t *testing.T, c *cluster) {
+		const protection = "PUT /guests/web/protection"
+		const tooMany = `{"replicas": 2, "allowed_hosts": ["host-b", "host-f"]}`
+		refuses := func() {
+			for _, query := range []string{"?dry_run=true", "?wait_s=300"} {
+				c.request(protection+query, tooMany, http.StatusConflict, "web can have only 1 replica, because no other open host")
+			}
+		}
+		refuses()
+		c.request("GET /guests/web", "", http.StatusOK, `"protection":"none"`)
+		c.changes(protection, `{"allowed_hosts": ["host-b", "host-f"]}`)
+		refuses()
+		c.request("GET /guests/web", "", http.StatusOK, `"replicas_wanted":1`)
+		c.changes(protection, `{"replicas": 2, "allowed_hosts": []}`)
+	})
+}

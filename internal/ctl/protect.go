@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/help"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
@@ -230,9 +231,10 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	}
 	p := workflow.PairOf(s, checked.Pair)
 	noteOverwrites(r, s, p, request, replicas)
-	r.NoteTooFewAllowedHosts(s, request, wantedReplicas(s, p, checked.Kind, replicas))
+	wanted := workflow.WantedReplicas(s, p, checked.Kind, replicas)
+	r.NoteTooFewAllowedHosts(s, request, wanted)
 	if a.isDryRun {
-		checked.Images = r.PreviewImages(ctx, request, wantedReplicas(s, p, checked.Kind, replicas))
+		checked.Images, checked.Shortfall = r.PreviewReplicas(ctx, s, p, request, replicas)
 	}
 	switch {
 	// The guest is already protected, and only its number of replicas changes.
@@ -244,12 +246,14 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 			Guest: request.Guest, Stopped: true, Kind: checked.Kind,
 			Separation: request.Separation, SeparateBy: request.SeparateBy, AllowedHosts: request.Hosts.AllowedHosts(),
 		})
-		wanted := wantedReplicas(s, p, checked.Kind, replicas)
+		if checked.Shortfall != nil {
+			wanted = checked.Shortfall.Replicas
+		}
 		var work []ft.Work
 		if len(all.Guests) == 1 {
 			work = workflow.ReplicasOf(&all.Guests[0], wanted)
 		}
-		return a.Print(checked, func(p *ui.Page) {
+		return a.printProtectDryRun(request.Guest, checked, func(p *ui.Page) {
 			p.WouldProtect(request, checked, all.Guests, wanted)
 			p.EndDryRun(a.workEstimate(ctx, work))
 		})
@@ -263,16 +267,12 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	return a.askToConfirm(ctx, nothingChanged, "Make %s on %s a COLO pair?", request.Guest, checked.Host)
 }
 
-// wantedReplicas returns how many replicas a guest is to have. p is nil for a guest without protection, and count is 0 unless
-// --replicas was given.
-func wantedReplicas(s ft.Status, p *ft.PairStatus, kind ft.Mechanism, count int) int {
-	switch {
-	case !kind.Has(ft.DiskReplica):
-		return 1
-	case p != nil:
-		return cmp.Or(count, summary.SetOf(p).Wanted)
+// printProtectDryRun prints the result of a dry run. Like the real run, it fails if the guest would not get all of its replicas.
+func (a *app) printProtectDryRun(guest string, checked wire.Protecting, show func(*ui.Page)) error {
+	if err := a.Print(checked, show); err != nil || checked.Shortfall == nil {
+		return err
 	}
-	return cmp.Or(count, s.DefaultReplicas, 1)
+	return exit.New(exit.Failed, workflow.DescribeShortfall(guest, checked.Shortfall), checked.Shortfall.Remedy)
 }
 
 // noteOverwrites warns that a new replica may overwrite an old copy of the guest that a host has kept. p is nil for a guest
@@ -310,9 +310,13 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *workflow.Runner, p ft.
 			a.Say("%s keeps %s; deleting %s", p.Called(), phrase.Count(count, "replica"), deleted)
 		}
 	}
+	if checked.Shortfall != nil {
+		count = checked.Shortfall.Replicas
+		change = fmt.Sprintf("only %d of %s", count, change)
+	}
 	if a.isDryRun {
 		work := a.newReplicas(ctx, count-len(p.Secondaries()), p.Name)
-		return a.Print(checked, func(page *ui.Page) {
+		return a.printProtectDryRun(p.Called(), checked, func(page *ui.Page) {
 			page.WouldPlace(checked.Images, "this would give %s %s", p.Called(), change)
 			page.EndDryRun(a.workEstimate(ctx, work))
 		})

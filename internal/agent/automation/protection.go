@@ -77,9 +77,6 @@ func (j *job) checkProtect(ctx context.Context, want published.Protection) (chan
 	if hasReplicas, err := j.checkReplicas(ctx, request, replicas); err != nil || hasReplicas {
 		return changes, explainFlag(err, "--kind mirror", `in the API, set "kind" to "mirror"`)
 	}
-	if note := workflow.TooFewHosts(j.status, replicas); note != "" {
-		j.Note(request.Guest, note)
-	}
 	if j.pair == nil {
 		_, err = j.Cluster.Protect(api.DryRun(ctx), request)
 	} else {
@@ -88,7 +85,22 @@ func (j *job) checkProtect(ctx context.Context, want published.Protection) (chan
 	if ft.CauseOf(err) == ft.CauseNoPair { // A running task has just unprotected the guest, so the new task begins a new protection.
 		err = nil
 	}
-	return true, cmp.Or(err, workflow.ErrorIfPaused(workflow.PauseOf(j.status)))
+	if err := cmp.Or(err, workflow.ErrorIfPaused(workflow.PauseOf(j.status))); err != nil {
+		return true, err
+	}
+	return true, j.checkReplicasFit(ctx, request, replicas)
+}
+
+// checkReplicasFit refuses a request for more replicas than the hosts can take, whose task would fail after it has changed the guest.
+func (j *job) checkReplicasFit(ctx context.Context, request wire.ProtectRequest, replicas int) error {
+	if workflow.WantedReplicas(j.status, j.pair, ft.MechanismMirror, replicas) <= 1 {
+		return nil
+	}
+	_, shortfall := j.PreviewReplicas(ctx, j.status, j.pair, request, replicas)
+	if shortfall == nil {
+		return nil
+	}
+	return &ft.Fault{Code: ft.FaultRefused, Text: workflow.DescribeShortfall(request.Guest, shortfall), Hint: shortfall.Remedy, NotApplied: true}
 }
 
 // checkOptions reports whether a request changes the hosts or the start order of a guest that is already protected.

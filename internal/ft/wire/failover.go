@@ -155,6 +155,15 @@ type Protecting struct {
 	Start ft.StartOrder `json:"start,omitzero"`
 	// Images lists the images that the guest's new replicas would have. Omitted unless this is a dry run.
 	Images []ft.ReplicaImage `json:"images,omitempty"`
+	// Shortfall says why the guest would get fewer replicas than requested. Omitted unless this is a dry run.
+	Shortfall *ReplicaShortfall `json:"shortfall,omitempty"`
 	// Notes lists what the protection changes for the guest's administrator, one sentence per change.
 	Notes []string `json:"notes,omitempty"`
+}
+
+// ReplicaShortfall says that no host can take one of the further replicas of a guest.
+type ReplicaShortfall struct {
+	Replicas int    `json:"replicas"`         // how many replicas the guest would have
+	Why      string `json:"why"`              // why no host can take another one
+	Remedy   string `json:"remedy,omitempty"` // how to fix the problem
 }

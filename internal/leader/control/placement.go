@@ -56,7 +56,7 @@ func checkPlacement(v *ft.View, guest ft.Pair, onlyHost ft.HostID) error {
 		guest.Demand = guest.Demand.OfSecondary()
 	}
 	snapshot.Pairs = append(slices.Clip(snapshot.Pairs), guest)
-	plan, err := planner.Plan(snapshot.Sorted(), planner.Options{Protect: planner.ProtectOptions{Pairs: []string{guest.Name}, Host: onlyHost, Only: true}})
+	plan, err := planSecondary(snapshot, guest.Name, onlyHost)
 	switch {
 	case err == nil && (len(plan.Moves) > 0 || len(plan.Unresolved) == 0):
 		return nil
@@ -66,13 +66,41 @@ func checkPlacement(v *ft.View, guest ft.Pair, onlyHost ft.HostID) error {
 		return badInput("%v", err)
 	}
 	unresolved := plan.Unresolved[0]
-	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be protected: %s", guest.Primary.Domain, unresolved.Reason), Hint: unresolved.Remedy, NotApplied: true}
+	hint := withReserveHint(unresolved.Remedy, snapshot, guest.Name, onlyHost)
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be protected: %s", guest.Primary.Domain, unresolved.Reason), Hint: hint, NotApplied: true}
+}
+
+// sharedReserveSetting names the setting with which the replicas on a host share its reserve.
+const sharedReserveSetting = "the setting policy.reserve = one-failure"
+
+// withSharedReserve returns the snapshot as it would be with sharedReserveSetting. A new secondary then gets only a host that
+// could also start its guest.
+func withSharedReserve(s ft.Snapshot) ft.Snapshot {
+	s.Policy.Reserve = ft.ReserveOneFailure
+	s.Pairs = slices.Clone(s.Pairs)
+	for i := range s.Pairs {
+		s.Pairs[i].FirstCopy = true
+	}
+	return s
+}
+
+// withReserveHint adds sharedReserveSetting to the remedy for a secondary that has no host, if it would then have one.
+func withReserveHint(remedy string, s ft.Snapshot, pair string, onlyHost ft.HostID) string {
+	if s.Policy.Reserve != ft.ReserveEachReplica || plannedHost(withSharedReserve(s), pair, onlyHost) == "" {
+		return remedy
+	}
+	return remedy + "; it would also fit with " + sharedReserveSetting
+}
+
+// planSecondary returns the plan that gives a pair a new secondary, and does nothing else.
+func planSecondary(snapshot ft.Snapshot, pair string, onlyHost ft.HostID) (ft.Plan, error) {
+	return planner.Plan(snapshot.Sorted(), planner.Options{Protect: planner.ProtectOptions{Pairs: []string{pair}, Host: onlyHost, Only: true}})
 }
 
 // plannedHost returns the host that the planner chooses for a pair's new secondary. It returns an empty string if there is
 // none.
 func plannedHost(snapshot ft.Snapshot, pair string, onlyHost ft.HostID) ft.HostID {
-	plan, err := planner.Plan(snapshot.Sorted(), planner.Options{Protect: planner.ProtectOptions{Pairs: []string{pair}, Host: onlyHost, Only: true}})
+	plan, err := planSecondary(snapshot, pair, onlyHost)
 	if err != nil || len(plan.Moves) == 0 {
 		return ""
 	}

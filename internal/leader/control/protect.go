@@ -107,7 +107,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		if resp.Restart {
 			resp.Migrate, resp.Stays = l.offerMigration(ctx, &v, pair)
 		}
-		resp.Images = l.previewImages(ctx, &v, pair, r)
+		resp.Images, resp.Shortfall = l.previewReplicas(ctx, &v, pair, r)
 		return resp, nil
 	}
 	if err := checkPlacement(&v, pair, r.To); err != nil && existing == nil && blockedHost == "" {
@@ -240,7 +240,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		if protected := v.ProtectedPair(p.Name); protected != nil && protected.Protection.State == ft.ProtectionUnprotected {
 			resp.Secondary = nil // The ledger has marked the secondary as outdated, but the guest's host has not reported that yet.
 		}
-		resp.Images = l.previewImages(ctx, v, p, r)
+		resp.Images, resp.Shortfall = l.previewReplicas(ctx, v, p, r)
 		if resp.Secondary != nil {
 			return resp, nil
 		}

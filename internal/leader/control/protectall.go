@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/planner"
 )
@@ -174,6 +175,7 @@ func (x *protectSurvey) placeReplicas() (wire.ProtectAll, error) {
 	for _, h := range x.view.Snapshot.Hosts {
 		domains[h.Name] = h.Domain(x.view.Snapshot.Policy.Separation)
 	}
+	reserveHint := x.reserveHint(slots)
 	for i := range x.candidates {
 		g := &x.candidates[i]
 		if g.State != wire.Eligible {
@@ -187,9 +189,37 @@ func (x *protectSurvey) placeReplicas() (wire.ProtectAll, error) {
 		if slot.Host == "" {
 			g.State = wire.Ineligible
 		}
+		// Only a shortage of capacity has a common part.
+		if slot.Common != "" {
+			g.Remedy = reserveHint
+		}
 	}
 	slices.SortFunc(x.candidates, func(a, b wire.Protectable) int {
 		return cmp.Or(cmp.Compare(a.Guest, b.Guest), cmp.Compare(a.Host, b.Host))
 	})
 	return wire.ProtectAll{Version: wire.ProtectAllVersion, Guests: append([]wire.Protectable{}, x.candidates...), Limits: x.view.Snapshot.Policy.Limits}, nil
+}
+
+// reserveHint returns a remedy that names sharedReserveSetting, if more guests would then get a replica than in slots. Otherwise
+// it returns an empty string.
+func (x *protectSurvey) reserveHint(slots map[string]planner.SecondaryHost) string {
+	placed := countPlaced(slots)
+	if x.view.Snapshot.Policy.Reserve != ft.ReserveEachReplica || placed == len(slots) {
+		return ""
+	}
+	shared, err := planner.SecondaryHosts(withSharedReserve(x.view.Snapshot), x.existing, x.planned)
+	if err != nil || countPlaced(shared) <= placed {
+		return ""
+	}
+	return fmt.Sprintf("with %s, there would be capacity for %d of %s instead of %d", sharedReserveSetting, countPlaced(shared), phrase.Count(len(slots), "guest"), placed)
+}
+
+// countPlaced returns the number of guests that have a host for their replica.
+func countPlaced(slots map[string]planner.SecondaryHost) (n int) {
+	for _, slot := range slots {
+		if slot.Host != "" {
+			n++
+		}
+	}
+	return n
 }
