@@ -94,6 +94,49 @@ func TestAptAndDnfUseTheSignedRepository(t *testing.T) {
 	w.must(`$PACKAGING/check-repository www 0.6.0+92.g7afa955b 0.7.0~dev+1.gabcdef12`)
 }
 
+func TestAFailureLeavesTheRepositoryUnchanged(t *testing.T) {
+	w := newWorkshop(t)
+	w.must(`key owner ed25519 never; key successor ed25519 never; tiny 0.6.0 old; tiny 0.6.0 changed; tiny 0.7.0 new`)
+	w.must(`$PACKAGING/repository www owner old/*.deb old/*/*.rpm; cp -R www before`)
+	w.must(`head -c -20 new/*.deb >short.deb; head -c -20 new/*/*.rpm >short.rpm; cp changed/*.deb renamed.deb`)
+	// This gpg fails at the last signature, as it does if the owner cancels the prompt for the passphrase.
+	w.must(`mkdir bin; printf '#!/bin/sh\ncase "$*" in *repomd.xml) echo cancelled; exit 2;; esac\nexec %s "$@"\n' $(type -P gpg) >bin/gpg; chmod +x bin/gpg`)
+	for script, reason := range map[string]string{
+		`$PACKAGING/repository www owner short.deb`:                       "is damaged",
+		`$PACKAGING/repository www owner new/*.deb short.rpm`:             "is damaged",
+		`$PACKAGING/repository www owner renamed.deb`:                     "already has a different",
+		`$PACKAGING/repository typo owner`:                                "has no repository",
+		`PATH=$PWD/bin:$PATH $PACKAGING/repository www successor`:         "cancelled",
+		`PATH=$PWD/bin:$PATH $PACKAGING/repository www owner new/*/*.rpm`: "cancelled",
+	} {
+		w.refuses(script, reason)
+		w.must(`diff -r before www; test ! -e typo`)
+	}
+
+	// Of two simultaneous runs, the second waits for the first.
+	w.must(`$PACKAGING/repository www owner new/*.deb & $PACKAGING/repository www owner new/*/*.rpm; wait $!`)
+	w.must(`grep -q '^Version: 0.7.0' www/apt/Packages; zgrep -q 'ver="0.7.0"' www/rpm/repodata/*primary.xml.gz`)
+}
+
+func TestThePassphraseIsRequestedOnTheTerminal(t *testing.T) {
+	w := newWorkshop(t)
+	w.must(`key owner ed25519 never --passphrase secret; tiny 0.7.0 new`)
+	// Like a real pinentry, this one gets a passphrase only if it is told which terminal to use.
+	w.must(`cat >pinentry <<'END'
+#!/bin/sh
+echo OK
+while read -r line; do
+  case $line in
+    'OPTION ttyname=/dev/pts/'*) answer='D secret' ;;
+    GETPIN) echo "${answer:-D none}" ;;
+  esac
+  echo OK
+done
+END
+chmod +x pinentry; echo "pinentry-program $PWD/pinentry" >$GNUPGHOME/gpg-agent.conf; gpgconf --kill gpg-agent`)
+	w.must(`unset GPG_TTY; script -qec "$PACKAGING/repository www owner $(echo new/*.deb new/*/*.rpm)" /dev/null`)
+}
+
 // The tree of this test has no packaging/build, so each refusal comes before the build.
 func TestReleaseRefusesEarly(t *testing.T) {
 	w := newWorkshop(t)
