@@ -29,6 +29,9 @@ func (r *Replicas) FinishSwitchover(ctx context.Context, uuid string) error {
 		if err != nil {
 			return err
 		}
+		if !hasReplicationMetadata(g) { // Someone has just redefined the domain. It is no replica any more, but must not disturb the guest.
+			return r.disconnectOldProcess(ctx, g)
+		}
 		if err := r.finishSwitchover(ctx, g); err != nil || !g.State.Active() || g.Pair.Replication.LocalDiskFailure != "" {
 			return err
 		}
@@ -53,6 +56,15 @@ func (r *Replicas) finishSwitchover(ctx context.Context, g ft.Guest) error {
 	if g.Pair.Replication.LocalDiskFailure != "" { // The guest left because its disk here has failed.
 		return r.endDiskless(ctx, g)
 	}
+	return r.disconnectOldProcess(ctx, g)
+}
+
+// hasReplicationMetadata reports whether a domain still has the metadata of a mirrored guest or a replica.
+func hasReplicationMetadata(g ft.Guest) bool { return g.Pair != nil && g.Pair.Replication != nil }
+
+// disconnectOldProcess disconnects the process that a guest has left from the network, the relay and shared disks. It changes
+// nothing in any other process.
+func (r *Replicas) disconnectOldProcess(ctx context.Context, g ft.Guest) error {
 	if err := r.unplug(ctx, g); err != nil {
 		r.Log.Warn().Err(err).Str("guest", g.Name).Msg("the guest's old process still has its network interfaces")
 	}
@@ -163,7 +175,8 @@ func (r *Replicas) redefineAsReplica(ctx context.Context, g ft.Guest) error {
 
 // closeSharedDisks closes the disks on shared storage in the process that a guest has left.
 func (r *Replicas) closeSharedDisks(ctx context.Context, g ft.Guest) error {
-	if !g.State.Active() || len(g.Pair.Replication.Shared) == 0 {
+	isKnownToHaveNone := hasReplicationMetadata(g) && len(g.Pair.Replication.Shared) == 0
+	if !g.State.Active() || isKnownToHaveNone {
 		return nil
 	}
 	return r.WithMonitor(ctx, g.UUID, func(m protect.Monitor) error {

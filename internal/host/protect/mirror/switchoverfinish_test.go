@@ -74,6 +74,29 @@ func TestWhatAGuestHasLeftIsAReplica(t *testing.T) {
 	}
 }
 
+// Someone redefines the domain on the old host at the moment when the guest continues on the new one.
+func TestWhatAGuestHasLeftIsDisconnectedWithoutItsMetadata(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := mirroredOnShared(t)
+		p := w.Hosts["p"]
+		p.Answers = func(context.Context) error {
+			if w.Hosts["x"].Metadata().Role == ft.RolePrimary {
+				p.Dom().Config.Pair, p.Dom().Live.Pair = nil, nil
+			}
+			return nil
+		}
+		if err := switchOver(t.Context(), t, w, "p", "x"); err != nil {
+			t.Fatal(err)
+		}
+		if got := w.Hosts["x"].QEMU().Run; got != "running" {
+			t.Errorf("it is %s on x, want it running", got)
+		}
+		if !p.QEMU().Unplugged {
+			t.Error("the old process on p still has its network interfaces")
+		}
+	})
+}
+
 // The process that a guest has left is ended only when the guest keeps its files on shared storage. The world checks that.
 func TestWhatAGuestHasLeftIsEnded(t *testing.T) {
 	order := func(from, to ft.HostID) func(*testing.T, *protecttest.World) error {
