@@ -262,10 +262,21 @@ func (d *decision) failoverRequest(f ft.Failover, host ft.HostID) *InstanceReque
 // endAsSucceeded ends a failover whose target serves the guest.
 func (d *decision) endAsSucceeded(f ft.Failover) {
 	end := ft.EndPromoted
-	if f.Kind() == ft.FailoverSwitchover {
+	if f.Kind() == ft.FailoverSwitchover && !arrivedWithoutReplica(d.view.Host(f.To), f) {
 		end = ft.EndSwapped
 	}
 	d.endFailover(f, end, "")
+}
+
+// arrivedWithoutReplica reports whether the guest of a switchover has written on the target before the source's disks became its
+// replica. That happens if someone resumes it there too early. The source may never hear of it, so the entry that ends the
+// switchover must also outdate those disks.
+func arrivedWithoutReplica(to *ft.HostView, f ft.Failover) bool {
+	if !hasReported(to) {
+		return false
+	}
+	g := to.Guest(f.UUID)
+	return isPrimary(g) && g.Pair.State() == ft.NeedsResync
 }
 
 // endAsFailed ends a failover whose target does not serve. The failover normally ends as failed, which outdates the target because it

@@ -55,6 +55,28 @@ func TestASwitchoverEndsAlthoughItsGuestDoesNotRun(t *testing.T) {
 	}
 }
 
+// If the guest has written on the target before it had a replica, the source may never hear that its disks are outdated. No
+// failover may use them once the ledger says that the guest has moved.
+func TestASwitchoverOutdatesTheSourceIfTheGuestArrivedWithoutAReplica(t *testing.T) {
+	for state, wantOutdated := range map[ft.ReplicationState]bool{ft.Protected: false, ft.NeedsResync: true} {
+		w := beginSwitchover(t)
+		w.putInstance("host-b", ft.RolePrimary, 3, withPeer("host-e"), asMirror, func(g *ft.Guest) {
+			g.Pair.Replication.State = state.Protection()
+			if state == ft.NeedsResync {
+				g.Pair.Replication.Suspended = &ft.Suspension{}
+			}
+		})
+		w.step()
+		record := w.ledger.FailoverRecord("web")
+		if record.Failover.Phase != ft.FailoverDone || record.Host != "host-b" {
+			t.Errorf("%v: the switchover is %v with the guest on %s, want it done on host-b", state, record.Failover.Phase, record.Host)
+		}
+		if got := record.Outdated(3); got != wantOutdated {
+			t.Errorf("%v: the disks on host-e are outdated: %v, want %v", state, got, wantOutdated)
+		}
+	}
+}
+
 // A switchover has failed with a replica on both hosts. The connection that is left between them does not mean that the guest runs.
 func TestFailoverBetweenTwoReplicas(t *testing.T) {
 	for _, outdated := range []bool{false, true} {

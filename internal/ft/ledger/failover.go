@@ -354,6 +354,9 @@ func failoverEvent(f ft.Failover) ft.Event {
 		if f.Off {
 			switchoverText = fmt.Sprintf("%s is now on %s, and stays shut off; its replica is now on %s", f.Called(), f.To, f.From)
 		}
+		if !f.Swapped {
+			switchoverText = fmt.Sprintf("%s is now on %s; its replica on %s needs a resync", f.Called(), f.To, f.From)
+		}
 	case ft.FailoverFailed:
 		ev.Outcome, ev.Text = ft.OutcomeFailed, fmt.Sprintf("failover of %s to %s failed: %s", f.Called(), f.To, f.Detail)
 		switchoverText = fmt.Sprintf("%s stays on %s: %s", f.Called(), f.From, f.Detail)
