@@ -146,6 +146,7 @@ func (e *Enforcer) interrupt(ctx context.Context, uuid string) {
 func (e *Enforcer) pauseProcess(ctx context.Context, uuid string, isNewPause bool) bool {
 	quick, cancel := clock.WithTimeout(ctx, stopTimeout)
 	defer cancel()
+	e.noticeOperatorPause(ctx, uuid)
 	var asleep, operatorPaused bool
 	var name string
 	e.with(uuid, func(p *primary) {
@@ -188,6 +189,21 @@ func (e *Enforcer) pauseProcess(ctx context.Context, uuid string, isNewPause boo
 		e.o.Report()
 	}
 	return err == nil
+}
+
+// noticeOperatorPause asks libvirt whether an operator has paused a guest since the last listing. The agent's own pause is urgent,
+// so an answer that takes longer than stateQueryTimeout is not awaited.
+func (e *Enforcer) noticeOperatorPause(ctx context.Context, uuid string) {
+	var seemsToRun bool
+	e.with(uuid, func(p *primary) { seemsToRun = p.listed.State == ft.GuestRunning && !p.agentPaused })
+	if !seemsToRun {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, stateQueryTimeout)
+	defer cancel()
+	if g, err := e.o.Host.Guest(ctx, uuid); err == nil && g.Stopped == ft.StopPaused {
+		e.with(uuid, func(p *primary) { p.listed.State, p.listed.Stopped = g.State, g.Stopped })
+	}
 }
 
 // unpause undoes pauseProcess. A guest that an operator has paused stays paused. It returns errArriving while a takeover is

@@ -273,6 +273,18 @@ func TestAGuestThatItsOwnerHasPausedStaysSo(t *testing.T) {
 	})
 }
 
+// The owner pauses the guest after the last listing, and just before the guard pauses it.
+func TestAnOwnersPauseJustBeforeTheLeaseEndsIsKept(t *testing.T) {
+	withRelayed(t, func(t *testing.T, h *relayed) {
+		h.do(func() { h.silent = time.Now() })
+		h.after(ft.DefaultTolerance.Lease()+lastTryTimeout-time.Millisecond, ft.GuestRunning)
+		_ = h.Pause(t.Context(), "u-1")
+		h.after(time.Minute, ft.GuestPaused)
+		h.do(func() { h.silent = time.Time{} })
+		h.after(time.Minute, ft.GuestPaused)
+	})
+}
+
 // libvirt keeps a request that it has not answered, and may carry it out when the lease is back.
 func TestALatePauseIsUndone(t *testing.T) {
 	for _, restart := range []bool{false, true} {

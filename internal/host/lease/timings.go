@@ -27,6 +27,8 @@ const (
 	// renewEvery is the longest time between two reports of a host with primaries. Each accepted report renews the leader's
 	// lease for all guests.
 	renewEvery = 2 * time.Second
+	// stateQueryTimeout limits the query for a guest's state that precedes a pause.
+	stateQueryTimeout = 50 * time.Millisecond
 	// stopTimeout limits pausing or destroying a guest.
 	stopTimeout = 2 * CallTimeout
 	// slowPauseThreshold is the longest that a pause takes if libvirt answers each call. After a slower pause, a call may be pending.
