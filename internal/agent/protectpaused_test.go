@@ -58,3 +58,18 @@ func TestAGuestThatStartsSlowlyIsProtected(t *testing.T) {
 		c.expects(t.Context(), "protect db --kind mirror --yes", 0, "db is protected")
 	})
 }
+
+// ftctl protect --all also waits for a guest that is starting. If that takes too long, it says what to do.
+func TestProtectAllWaitsForAGuestThatIsStarting(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		db := guest("db", ft.RolePrimary)
+		db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
+		starting := db
+		starting.State = ft.GuestIncoming
+		c.nodes["f"].Start(starting)
+		c.awaitReported("db")
+		c.expects(t.Context(), "protect --all host-f --kind mirror --dry-run", 0, "it is still starting")
+		time.AfterFunc(5*time.Second, func() { c.nodes["f"].Start(db) })
+		c.expects(t.Context(), "protect --all host-f --kind mirror --yes", 0, "db is protected")
+	})
+}

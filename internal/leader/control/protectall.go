@@ -18,12 +18,12 @@ import (
 
 // ProtectAll lists the guests that have no replica on another host, and where each would get one. It changes nothing. It does
 // not check the guests' definitions either, because their hosts do that when Protect is called.
-func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error) {
+func (b API) ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error) {
 	l, err := b.leading()
 	if err != nil {
 		return wire.ProtectAll{}, err
 	}
-	v := l.View().WithoutSelftests()
+	v := l.awaitStartedGuests(ctx, r).WithoutSelftests()
 	if err := checkSettled(&v); err != nil {
 		return wire.ProtectAll{}, err
 	}
@@ -144,6 +144,8 @@ func (x *protectSurvey) ineligibleReason(host *ft.Host, g *ft.Guest) (why, remed
 		}
 	case g.State == ft.GuestShutOff && x.request.Kind.Has(ft.DiskReplica):
 		return fmt.Sprintf("it is %v", g.State), "start it, or add --stopped"
+	case isStarting(*g):
+		return "it is still starting, or is being migrated to this host", "try again when it runs"
 	case g.State != ft.GuestRunning:
 		return fmt.Sprintf("it is %v", g.State), "start it"
 	case len(activeHosts) > 1:

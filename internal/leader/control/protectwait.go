@@ -22,21 +22,47 @@ const transitionTimeout = 8 * time.Second
 // awaitSteadyView returns the current view. If the guest of the request is in a transient state, it first waits for that state to
 // end, for up to briefPauseTimeout or transitionTimeout.
 func (l *Controller) awaitSteadyView(ctx context.Context, r wire.ProtectRequest) ft.View {
+	return l.awaitView(ctx, func(v *ft.View) time.Duration {
+		switch {
+		case !l.isTransient(v, r):
+			return 0
+		case findProtected(v, r.Guest) != nil, hasGuestThat(v, r, isStarting):
+			return transitionTimeout
+		}
+		return briefPauseTimeout
+	})
+}
+
+// awaitStartedGuests returns the current view. If an unprotected guest that the request may include is starting, it first waits
+// for that guest to run, for up to transitionTimeout.
+func (l *Controller) awaitStartedGuests(ctx context.Context, r wire.ProtectAllRequest) ft.View {
+	isAwaited := func(g ft.Guest) bool {
+		isIncluded := (r.Guest == "" || r.Guest == g.Name) && !slices.Contains(r.Without, g.Name)
+		return isIncluded && g.Pair == nil && isStarting(g)
+	}
+	return l.awaitView(ctx, func(v *ft.View) time.Duration {
+		if slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool { return slices.ContainsFunc(hv.Guests, isAwaited) }) {
+			return transitionTimeout
+		}
+		return 0
+	})
+}
+
+// awaitView returns the first view for which no further wait is needed. timeoutFor says how long the wait may last in total,
+// given the current view.
+func (l *Controller) awaitView(ctx context.Context, timeoutFor func(*ft.View) time.Duration) ft.View {
 	changed, done := l.watch()
 	defer done()
 	began := time.Now()
 	for {
 		v := l.View()
-		if !l.isTransient(&v, r) {
+		remaining := timeoutFor(&v) - time.Since(began)
+		if remaining <= 0 {
 			return v
-		}
-		timeout := briefPauseTimeout
-		if findProtected(&v, r.Guest) != nil || hasGuestThat(&v, r, isStarting) {
-			timeout = transitionTimeout
 		}
 		select {
 		case <-changed:
-		case <-time.After(timeout - time.Since(began)):
+		case <-time.After(remaining):
 			return v
 		case <-ctx.Done():
 			return v
