@@ -127,7 +127,7 @@ func (d *decision) isUsable(record ownership.Guest, s reportedInstance) bool {
 		return false
 	case isPrimary(&s.guest) && !isStale:
 		return true
-	case !record.Spec.Protected, s.isRetired(&d.state.Ledger): // an operator has already abandoned this copy
+	case !record.Spec.Protected && !d.isKeptAsLastResort(record, s), s.isRetired(&d.state.Ledger): // an operator has already abandoned this copy
 		return false
 	}
 	pair := pairOwnership{d.state.Ledger.FailoverRecord(record.Pair), record}
@@ -144,6 +144,16 @@ func (d *decision) isUsable(record ownership.Guest, s reportedInstance) bool {
 		return d.newestPoint(record.UUID).Last.IsZero()
 	}
 	return !d.hasNewerPoint(record.UUID, pair.outdatedBy(s.generation()))
+}
+
+// isKeptAsLastResort reports whether ftctl failover --outdated could still start a guest from a copy, although the guest's
+// protection has ended. Its replicas are kept until its own host has confirmed that end.
+func (d *decision) isKeptAsLastResort(record ownership.Guest, s reportedInstance) bool {
+	if isReporting(d.view.Host(record.PrimaryHost)) {
+		return false
+	}
+	a := d.assess(record.Pair)
+	return a.pairInView != nil && a.record.UUID == record.UUID && a.isLastResort(s)
 }
 
 // outdatedBy returns the earliest time at which a copy of the given generation is known to have been outdated, or zero. The ledger keeps
