@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -193,6 +194,19 @@ func NextRetirement(now time.Time, s State, v *ft.View, r wire.RestoreRequest, p
 		return entries, false, err
 	}
 	return takeoverByRestore(now, failoverRecord, record.HighestGeneration, r), true, nil
+}
+
+// RetireAbandonedCopies returns the entry that must be committed before an unprotected guest is rolled back, if another host may
+// still have a copy from an earlier protection. Such a rollback has no undo point, and the guest's images may have been lost, so
+// that copy may be the only one with writes that are newer than the restore point. Without the entry, the leader would remove it.
+func RetireAbandonedCopies(s State, v *ft.View, r wire.RestoreRequest) (entry ledger.Entry, needed bool) {
+	domains := domainsOf(v, r.UUID)
+	record := (&decision{state: s, view: v}).ownerships().guest(r.UUID, pairNameIn(domains))
+	if r.New || record.Spec.Protected || record.HighestGeneration == 0 {
+		return ledger.Entry{}, false
+	}
+	isOtherHost := func(host ft.HostID) bool { return host != r.Host }
+	return retirement(r.UUID, record.HighestGeneration), slices.ContainsFunc(hostsWithCopies(record, domains), isOtherHost)
 }
 
 // givenUpForRestore returns the entry that ends an open failover because the guest is being restored instead.

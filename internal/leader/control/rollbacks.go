@@ -70,6 +70,11 @@ func (l *Controller) makeWayFor(ctx context.Context, v *ft.View, r wire.RestoreR
 				return writeFault(err, "the old copies are recorded as newer than the restore point")
 			}
 		}
+		if entry, needed := leader.RetireAbandonedCopies(l.stateWithRestorePoints(l.Voter.Ledger()), v, r); needed {
+			if err := l.Write(ctx, entry); err != nil {
+				return writeFault(err, "the old copies are retired")
+			}
+		}
 		return l.retireCopies(ctx, v, r)
 	}
 	if removals := leader.EmptyReplicaInTheWay(new(l.Voter.Ledger()), v, r); len(removals) > 0 {
