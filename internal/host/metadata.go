@@ -34,6 +34,9 @@ func (h *Host) ReplacePair(ctx context.Context, g ft.Guest, meta *ft.PairMetadat
 
 // replacePair implements ReplacePair. The caller must have exclusive access to the guest.
 func (h *Host) replacePair(ctx context.Context, g ft.Guest, meta *ft.PairMetadata) error {
+	if h.Protects() {
+		meta = h.gate.CopyStates.Of(g.UUID).WithKnownImages(meta)
+	}
 	if h.Protects() && g.Pair == nil {
 		h.gate.CopyStates.Written(clock.Now(ctx), g.UUID, nil) // The leader has decided that this copy is the guest, so forget what it was before.
 		h.engine.NewPair(g.UUID)

@@ -37,6 +37,20 @@ func (c Copy) LastMetadata() *ft.PairMetadata {
 	return withImages(*c.Metadata, c.Images)
 }
 
+// WithKnownImages returns the metadata m, which the leader has recreated for a primary, with the list of images from the copy's
+// last metadata. The leader does not know that list, and without it ftctl discard would keep the copy's images after a failover.
+// It returns m unchanged, which may be nil, unless the copy was the primary of the same pair and is not retired.
+func (c Copy) WithKnownImages(m *ft.PairMetadata) *ft.PairMetadata {
+	if !isInstance(m) || !isInstance(c.Metadata) || c.IsRetired() {
+		return m
+	}
+	isSamePrimary := m.Name == c.Metadata.Name && m.Role == ft.RolePrimary && c.Metadata.Role == ft.RolePrimary
+	if !isSamePrimary || len(m.Replication.Images) > 0 {
+		return m
+	}
+	return withImages(*m, c.Images)
+}
+
 // afterWrite returns the state of the copy after the agent has written the metadata m, or has removed the metadata if m is nil.
 // A retired copy stays retired if Bars is true for m.
 func (c Copy) afterWrite(now time.Time, m *ft.PairMetadata) Copy {
