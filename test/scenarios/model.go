@@ -114,9 +114,10 @@ func (g *guest) begins(args Step) {
 	switch args[0] {
 	case "start", "failover":
 		g.runs.request(false, true)
-		g.mayReturn = g.mayReturn || g.deleted && args[0] == "failover" && args.has("--force")
+		insists := args.has("--force") || args.has("--outdated")
+		g.mayReturn = g.mayReturn || g.deleted && args[0] == "failover" && insists
 		g.lossAccepted = g.lossAccepted || args.has("--outdated")
-		if args.has("--force") || args.has("--outdated") { // the replica may not have a recently attached disk
+		if insists { // the replica may not have a recently attached disk
 			delete(g.flushed, g.data)
 		}
 	case "unprotect", "pair": // a concurrent protect may exit earlier, yet take effect later
