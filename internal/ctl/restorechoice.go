@@ -211,6 +211,8 @@ func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress) bool {
 	switch {
 	case !isDone && !previous.IsFinishing(), previous.IsStuck():
 		return false
+	case isDone && leftRestoredData(inCluster, previous):
+		return false
 	case r.all:
 		return true
 	// Without --at, the kind of source must be the same. With --home, the previous restore must also not have halted.
@@ -218,6 +220,16 @@ func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress) bool {
 		return r.fromRecoveryInstance == (previous.Source.RecoveryInstance != "") && !(r.fromRecoveryInstance && previous.Halted)
 	}
 	return r.atNumber == previous.Source.Point && (previous.New || !isDone)
+}
+
+// leftRestoredData reports whether a guest has left the host of a finished restore in a failover to an outdated replica. That
+// replica may have the data from before the restore, so a repeated command must restore the guest again.
+func leftRestoredData(guest ft.GuestStatus, finished ft.RestoreProgress) bool {
+	failover := guest.FailedOver
+	if failover == nil || !failover.Outdated || failover.Restored {
+		return false
+	}
+	return failover.From == finished.Host && guest.Host != finished.Host
 }
 
 // chooseRecoveryInstance returns the name of the recovery instance that --home takes its data from. That is the one named with
