@@ -184,7 +184,11 @@ func (o *observer) goStandalone(ctx context.Context, s Session, why string) erro
 		o.probe.Replaced(clock.Now(ctx))
 		return nil
 	}
-	err = o.Leases.Confirm(ctx, o.UUID, *meta, true) // true makes the leader outdate the secondary.
+	leaving, err := o.withUnrecordedReplica(*meta)
+	if err != nil {
+		return err
+	}
+	err = o.Leases.Confirm(ctx, o.UUID, leaving, true) // true makes the leader outdate the secondary.
 	if !errors.As(err, new(*ft.Refusal)) && !ft.NotApplied(err) {
 		o.probe.Outdated() // The ledger has, or may have, outdated the secondary. Keep trying to drop it even if it recovers.
 	}
@@ -198,11 +202,21 @@ func (o *observer) goStandalone(ctx context.Context, s Session, why string) erro
 	level().Str("why", why).Msg("the guest continues without its replica")
 	ctx, cancel := clock.WithTimeout(ctx, CleanupTimeout)
 	defer cancel()
-	departure, err := o.probe.Leave(ctx, s, LinkOf(o.UUID, *meta.Replication), why)
+	departure, err := o.probe.Leave(ctx, s, LinkOf(o.UUID, *leaving.Replication), why)
 	if err != nil {
 		return err
 	}
 	defer o.Leader.ReportSoon()
 	_, err = o.Store().Update(ctx, o.UUID, *meta, ft.GoStandalone{Generation: departure.Newest, Resync: departure.Resync})
 	return err
+}
+
+// withUnrecordedReplica raises the generation in meta to that of a replica which a failed order has made required, but has not
+// recorded. Such a replica must be outdated and dropped with the others. The metadata of a standalone guest do not show that it
+// exists, so after a restart of the guest it would miss writes and could still take over.
+func (o *observer) withUnrecordedReplica(meta ft.PairMetadata) (ft.PairMetadata, error) {
+	if !meta.Replication.ReplicaRequired || o.health.Joined <= meta.Replication.Generation {
+		return meta, nil
+	}
+	return meta.Apply(ft.SkipGenerations{UpTo: o.health.Joined})
 }

@@ -165,3 +165,37 @@ func TestAnUncommittedReplicaThatLacksADisk(t *testing.T) {
 		wantMirror(t, w, "x", 2, "made again")
 	})
 }
+
+// A move fails after the leader has outdated the old replica, and before the metadata name the new one. The guest then continues
+// without a replica. The new one must be outdated too, because it would miss all writes after a restart of the guest.
+func TestAStandaloneGuestKeepsNoUnrecordedReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withReplica(t, protecttest.MirrorShapes["one disk"])
+		p := w.Hosts["p"]
+		w.Told = func() error {
+			p.Fail["set-pair"] = errors.New("libvirt does not answer")
+			return nil
+		}
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err == nil {
+			t.Fatal("want the order to fail")
+		}
+		clear(p.Fail)
+		dropLost(t, w, 1)
+		outdatedUpTo := 0
+		watch := w.Engine(t, "p").Watching(protecttest.Watch{Drop: func(m ft.PairMetadata) error {
+			outdatedUpTo = m.Replication.Generation
+			return nil
+		}})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := watch.Run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if m := p.Metadata(); m.State() != ft.Unprotected || m.Replication.Generation != 2 {
+			t.Errorf("%+v: want the guest standalone after generation 2", m.Replication)
+		}
+		if all := written(w.Primary(), 1); outdatedUpTo != 2 || len(all) > 0 {
+			t.Errorf("outdated up to %d, and writes go to %v: want both replicas outdated and dropped", outdatedUpTo, all)
+		}
+	})
+}
