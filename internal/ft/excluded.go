@@ -69,7 +69,7 @@ func (e Exclusion) Remedy(h Host) string {
 	case ExcludedCordoned:
 		return fmt.Sprintf("ftctl uncordon %s", h.Name)
 	case ExcludedDraining:
-		return fmt.Sprintf("end the drain of %s with ftctl drain --abort", h.Name)
+		return fmt.Sprintf("end the drain with ftctl drain --abort %s", h.Name)
 	case ExcludedNot, ExcludedHere, ExcludedUnlabelled, ExcludedUnknown, ExcludedPrimary, ExcludedDomain, ExcludedCapacity, ExcludedRule, ExcludedUnable, ExcludedNotAllowed:
 	}
 	return ""

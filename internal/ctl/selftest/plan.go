@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
@@ -87,7 +88,8 @@ func (t *Test) checkNoPlan(ctx context.Context, s ft.Status) error {
 		return exit.New(exit.Unavailable, "the leader is still working on plan "+v.Run.Plan.ID, "try again when ftctl plan show reports that it has finished")
 	}
 	if s.Controls != nil && len(s.Controls.Drains) > 0 && v.Run.HoldsDrains(*s.Controls) {
-		return exit.New(exit.Refused, "a drain was cancelled, and would continue after the test's first copy", "finish it, or end it with ftctl drain --abort")
+		hint := "finish it, or end it with ftctl drain --abort " + text.Shell(s.Controls.Drains[0].Target)
+		return exit.New(exit.Refused, "a drain was cancelled, and would continue after the test's first copy", hint)
 	}
 	return nil
 }
