@@ -20,6 +20,8 @@ var (
 	virshFirst = regexp.MustCompile(`virsh (start|resume) (\S+) on \S+, and then`)
 	// resumeFirst matches the refusal of a switchover that would work once the operator has resumed the guest.
 	resumeFirst = regexp.MustCompile(`(\S+) is paused on .* Resume it there first`)
+	// startFirst matches a hint whose ftctl command works only after the operator has started the guest on the given host.
+	startFirst = regexp.MustCompile(`virsh start (\S+) on (\S+), and then ftctl`)
 	// argument matches the words that are command-line arguments rather than prose.
 	argument = regexp.MustCompile(`^(--?[a-z-]*(=.*)?|host-[a-e]|vd[a-z]|.*\d.*|mirror)$`)
 	// setsUp matches the commands that write keys or settings to the local machine. The player never follows advice to run
@@ -145,7 +147,13 @@ func (p *player) follow(advice Step, source string) Step {
 		}
 		next := advised(c.errorOutput())
 		paused := resumeFirst.FindStringSubmatch(c.errorOutput())
+		stopped := startFirst.FindStringSubmatch(c.errorOutput())
 		switch {
+		case stopped != nil && p.isOff(ft.HostID(stopped[2])): // the operator cannot run virsh there
+			return nil
+		case stopped != nil && detours < detoursMax:
+			p.virsh(p.guest(stopped[1]), Start)
+			p.sleep(reportedWithin)
 		case paused != nil && detours < detoursMax:
 			p.virsh(p.guest(paused[1]), Resume)
 		case len(next) > 0 && detours < detoursMax:
