@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ctl"
 	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
 )
 
 // detoursMax is the number of times that a suggested command may be refused with a further suggestion.
