@@ -41,9 +41,9 @@ type guest struct {
 	restoring bool
 	// surviving is the guest's data that has survived a disaster. It is cleared when the guest runs again.
 	surviving survivingData
-	// retired maps each host whose copy was retired by a restore to that copy's version. An entry is removed when the copy is
+	// retired maps each host whose copy was retired by a restore to that copy's state. An entry is removed when the copy is
 	// discarded.
-	retired map[ft.HostID]uint64
+	retired map[ft.HostID]retiredCopy
 }
 
 // desiredState is the set of acceptable values of one property. It has several values after a command that may or may not have

@@ -215,7 +215,7 @@ func (p *player) restoredOn(g *guest, host ft.HostID) error {
 	}
 	g.primaryHost = host
 	g.surviving = survivingData{}
-	g.retired = map[ft.HostID]uint64{}
+	g.retired = map[ft.HostID]retiredCopy{}
 	delete(g.flushed, g.data) // the simulated restore points have only the first disk
 	g.data = ""
 	g.replicas.request(false, 1)
@@ -225,17 +225,29 @@ func (p *player) restoredOn(g *guest, host ft.HostID) error {
 		}
 		p.skipFinalPhase = p.skipFinalPhase || !c.Marked // only the operator can remove a definition that has no metadata
 		if c.Complete && c.Versions != nil {
-			g.retired[c.Host] = c.Versions[g.firstImage()]
+			g.retired[c.Host] = retiredCopy{version: c.Versions[g.firstImage()], hasGuestProcess: c.Active && !c.Replica}
 		}
 	}
 	return nil
 }
 
+// retiredCopy is the state of an old copy at the time when a restore retired it.
+type retiredCopy struct {
+	version         uint64 // the version of its first image
+	hasGuestProcess bool   // the guest's old process still existed
+}
+
 // checkRetired checks that nothing has deleted or overwritten a copy that a restore has retired.
 func (p *player) checkRetired(g *guest) error {
-	for host, version := range g.retired {
-		if c, _ := p.copyOn(g, host); !c.Complete || c.Versions[g.firstImage()] != version {
-			return found(StaleCopy, "the retired copy of %s on %s was deleted or overwritten without ftctl discard", g.name, host)
+	for host, was := range g.retired {
+		c, _ := p.copyOn(g, host)
+		version := c.Versions[g.firstImage()]
+		if was.hasGuestProcess && !c.Active && version <= was.version { // Ending the process loses the writes that the guest had not flushed.
+			was = retiredCopy{version: version}
+			g.retired[host] = was
+		}
+		if !c.Complete || version != was.version {
+			return found(StaleCopy, "the retired copy of %s on %s was deleted or overwritten without ftctl discard: it had version %d", g.name, host, was.version)
 		}
 	}
 	return nil
