@@ -15,6 +15,7 @@ import (
 
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/membership"
@@ -106,6 +107,9 @@ type Controller struct {
 	changingConfig sync.Mutex
 	// adoptingSettings is held while the settings are read from the ledger and put into effect, so that older ones never win.
 	adoptingSettings sync.Mutex
+	// deciding is held by each step of the leader, and by a request whose entries a step must not see, or overwrite, before all of
+	// them are committed. See betweenSteps.
+	deciding *semaphore.Weighted
 
 	verifications recentVerifications
 	archives      archiveReports
@@ -136,6 +140,7 @@ func New(o Options) *Controller {
 		reportSoon:             o.Report,
 		queryRecoveryInstances: o.RecoveryInstances,
 		wake:                   newSignal(),
+		deciding:               semaphore.NewWeighted(1),
 		watchers:               map[chan struct{}]bool{},
 		certificates:           map[ft.HostID]*x509.Certificate{},
 	}
@@ -206,12 +211,26 @@ func (l *Controller) lead(ctx context.Context) error {
 			}
 			l.align(ctx, l.Term())
 			l.adoptSettings()
-			l.Step(ctx, ledgerChanged)
+			if err := l.deciding.Acquire(ctx, 1); err == nil { // It fails only if ctx has ended.
+				l.Step(ctx, ledgerChanged)
+				l.deciding.Release(1)
+			}
 		} else if ledgerChanged {
 			l.requestNewSettings()
 		}
 		l.signalWatchers()
 	}
+}
+
+// betweenSteps calls decide while no step of the leader is running. A step commits entries that it has derived from the ledger as
+// it was when the step began, so it could otherwise undo what decide has written. decide delays every failover, and must
+// therefore wait for nothing but its own commits.
+func (l *Controller) betweenSteps(ctx context.Context, decide func() error) error {
+	if err := l.deciding.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer l.deciding.Release(1)
+	return decide()
 }
 
 // followRaft begins or ends a term when Raft's leadership has changed, and reports whether this host leads. It settles a new

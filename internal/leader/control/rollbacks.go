@@ -96,11 +96,17 @@ func (l *Controller) retireCopies(ctx context.Context, v *ft.View, r wire.Restor
 	}
 	pair := newPairNames(v).nameFor(ft.Guest{Name: r.Guest, UUID: r.UUID})
 	for range retirementRounds {
-		entries, done, err := leader.NextRetirement(time.Now(), l.stateWithRestorePoints(l.Voter.Ledger()), v, r, pair)
-		if err != nil {
-			return err
-		}
-		switch err := l.writeAll(ctx, entries); {
+		var entries []ledger.Entry
+		var done bool
+		// A step that saw only the first of these entries would overwrite the guest's last known state, and no round would succeed.
+		err := l.betweenSteps(ctx, func() (err error) {
+			entries, done, err = leader.NextRetirement(time.Now(), l.stateWithRestorePoints(l.Voter.Ledger()), v, r, pair)
+			if err != nil {
+				return err
+			}
+			return l.writeAll(ctx, entries)
+		})
+		switch {
 		case errors.Is(err, ledger.ErrSuperseded):
 			return errTryAgain
 		case err != nil:
