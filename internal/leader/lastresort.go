@@ -9,9 +9,10 @@ import (
 
 // A host that returns with an empty disk is alive, so nothing waits for it and no failover is offered. This file adds advice to
 // the status of its guests. They get the same last resort as the guests of a dead host: a start from an outdated copy on
-// another host, which is missing the newest writes.
+// another host, which is missing the newest writes. In both cases, that copy may first have to be freed from a paused process.
 
-// findLastResort advises the use of an outdated copy if the live host that should start the guest has lost its images.
+// findLastResort advises the use of an outdated copy if the live host that should start the guest has lost its images, or
+// if the guest's host is dead and the only other copy is a paused old primary.
 func (c *statusBuilder) findLastResort() {
 	guest, a := &c.guestStatus, c.assessment
 	if guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused || !c.pairStatus.Mechanism.Has(ft.DiskReplica) {
@@ -22,11 +23,14 @@ func (c *statusBuilder) findLastResort() {
 		return
 	}
 	hasReplica := a.target != nil && !c.isHostLost(a.target.host.Host)
-	if hasReplica || !a.primaryHostHasNoImages() {
+	if hasReplica {
 		return
 	}
 	if a.newestOutdated() == nil {
 		c.findPausedCopy()
+		return
+	}
+	if !a.primaryHostHasNoImages() {
 		return
 	}
 	if guest.State == ft.ServiceUnknown {
@@ -39,6 +43,15 @@ func (c *statusBuilder) findLastResort() {
 // findPausedCopy advises destroying the process of a paused old primary, so that its disks can be used as a last resort. Its
 // agent keeps that process until the guest runs elsewhere, and no failover uses a copy that still has such a process.
 func (c *statusBuilder) findPausedCopy() {
+	var lossless string
+	switch host := c.assessment.primaryHost; {
+	case c.assessment.primaryHostHasNoImages():
+		lossless = fmt.Sprintf("make its images available again on %s", host)
+	case host != "" && c.isHostLost(host) && c.guestStatus.State != ft.ServiceUnknown:
+		lossless = fmt.Sprintf("bring %s back online", host)
+	default:
+		return
+	}
 	for _, old := range c.assessment.instances {
 		onceDestroyed := old
 		onceDestroyed.guest.State = ft.GuestShutOff
@@ -50,7 +63,7 @@ func (c *statusBuilder) findPausedCopy() {
 		}
 		c.guestStatus.RecoveryStatus = ft.RecoveryStatus{
 			Recovery: ft.RecoveryRepair,
-			Detail:   fmt.Sprintf("make its images available again on %s; or, to use the older copy that is paused on %s", c.assessment.primaryHost, old.host.Host),
+			Detail:   fmt.Sprintf("%s; or, to use the older copy that is paused on %s", lossless, old.host.Host),
 		}
 		c.guestStatus.Help = ft.Command{Line: "virsh destroy " + text.Shell(old.guest.Name), On: old.host.Host}
 		return

@@ -21,6 +21,9 @@ func lackOfCopies(g *ft.GuestStatus) ft.Condition {
 	if g.Recovery == ft.RecoveryRestore {
 		text += ". To restore it, run " + g.Help.Line
 	}
+	if g.Recovery == ft.RecoveryRepair && g.Help.Line != "" {
+		text += ": " + FormatCommand(g.Help)
+	}
 	return ft.Condition{Key: key(ft.ConditionPair, g.Pair, "copies"), Kind: ft.ConditionPair, Pair: g.Pair, Text: text}
 }
 
