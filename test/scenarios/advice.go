@@ -18,11 +18,9 @@ var (
 	// mention matches an ftctl command in a sentence, including the words that follow it up to the next punctuation mark.
 	mention = regexp.MustCompile(`ftctl ([^,;:"()\n]+?)(\. |\.?$|\.?[,;:"()\n])`)
 	// virshFirst matches advice to run virsh start or virsh resume before an ftctl command.
-	virshFirst = regexp.MustCompile(`virsh (start|resume) (\S+) on \S+, and then`)
+	virshFirst = regexp.MustCompile(`virsh (start|resume) (\S+) on (\S+), and then`)
 	// resumeFirst matches the refusal of a switchover that would work once the operator has resumed the guest.
 	resumeFirst = regexp.MustCompile(`(\S+) is paused on .* Resume it there first`)
-	// startFirst matches a hint whose ftctl command works only after the operator has started the guest on the given host.
-	startFirst = regexp.MustCompile(`virsh start (\S+) on (\S+), and then ftctl`)
 	// argument matches the words that are command-line arguments rather than prose.
 	argument = regexp.MustCompile(`^(--?[a-z-]*(=.*)?|host-[a-e]|vd[a-z]|.*\d.*|mirror)$`)
 	// setsUp matches the commands that write keys or settings to the local machine. The player never follows advice to run
@@ -34,6 +32,7 @@ var (
 
 // advised returns the ftctl commands in text that change something and can be run exactly as written.
 func advised(text string) (all []Step) {
+	text = strings.ReplaceAll(text, " ''", "=") // a step has no quotes, so an empty value is joined to its flag
 	for _, match := range mention.FindAllStringSubmatch(strings.ReplaceAll(text, " ftctl ", ", ftctl "), -1) {
 		if args := commandIn(strings.Fields(match[1])); changes(args) && !setsUp.MatchString(args.String()) {
 			all = append(all, args)
@@ -148,13 +147,10 @@ func (p *player) follow(advice Step, source string) Step {
 		}
 		next := advised(c.errorOutput())
 		paused := resumeFirst.FindStringSubmatch(c.errorOutput())
-		stopped := startFirst.FindStringSubmatch(c.errorOutput())
+		first := virshFirst.FindStringSubmatch(c.errorOutput())
 		switch {
-		case stopped != nil && p.isOff(ft.HostID(stopped[2])): // the operator cannot run virsh there
+		case first != nil && p.isOff(ft.HostID(first[3])): // the operator cannot run virsh there
 			return nil
-		case stopped != nil && detours < detoursMax:
-			p.virsh(p.guest(stopped[1]), Start)
-			p.sleep(reportedWithin)
 		case paused != nil && detours < detoursMax:
 			p.virsh(p.guest(paused[1]), Resume)
 		case len(next) > 0 && detours < detoursMax:
