@@ -198,6 +198,7 @@ func (h *simHost) killAgent() error {
 	defer h.world.net.Reset(h.ip)
 	h.dying.Store(true)
 	defer h.dying.Store(false)
+	synctest.Wait() // The agent reacts to its lost connections, and must not rename a file while the directory is copied.
 	root := filepath.Dir(string(h.tmpfs))
 	return errors.Join(os.CopyFS(root+".kept", os.DirFS(root)), h.stop(), os.RemoveAll(root), os.Rename(root+".kept", root))
 }
