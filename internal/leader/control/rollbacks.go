@@ -96,28 +96,38 @@ func (l *Controller) retireCopies(ctx context.Context, v *ft.View, r wire.Restor
 	}
 	pair := newPairNames(v).nameFor(ft.Guest{Name: r.Guest, UUID: r.UUID})
 	for range retirementRounds {
-		var entries []ledger.Entry
-		var done bool
-		// A step that saw only the first of these entries would overwrite the guest's last known state, and no round would succeed.
-		err := l.betweenSteps(ctx, func() (err error) {
-			entries, done, err = leader.NextRetirement(time.Now(), l.stateWithRestorePoints(l.Voter.Ledger()), v, r, pair)
-			if err != nil {
-				return err
-			}
-			return l.writeAll(ctx, entries)
-		})
-		switch {
+		switch round, err := l.writeRetirementRound(ctx, v, r, pair); {
 		case errors.Is(err, ledger.ErrSuperseded):
 			return errTryAgain
 		case err != nil:
 			return writeFault(err, "the old copies are retired")
-		case done && len(entries) == 0:
+		case round.isLast && round.entries == 0:
 			return nil
-		case done && l.awaitPrimaryHost(ctx, r):
+		case round.isLast && l.awaitPrimaryHost(ctx, r):
 			return l.forgetOldReplicas(ctx, r)
 		}
 	}
 	return errTryAgain
+}
+
+// retirementRound is the result of one round of retireCopies.
+type retirementRound struct {
+	entries int  // the number of entries that the round has written
+	isLast  bool // no further entries are needed
+}
+
+// writeRetirementRound decides and commits the entries of one round between two steps of the leader. A step that saw only the first
+// of them would overwrite the guest's last known state, and no round would succeed.
+func (l *Controller) writeRetirementRound(ctx context.Context, v *ft.View, r wire.RestoreRequest, pair string) (round retirementRound, err error) {
+	err = l.betweenSteps(ctx, func() error {
+		entries, done, err := leader.NextRetirement(time.Now(), l.stateWithRestorePoints(l.Voter.Ledger()), v, r, pair)
+		if err != nil {
+			return err
+		}
+		round = retirementRound{entries: len(entries), isLast: done}
+		return l.writeAll(ctx, entries)
+	})
+	return round, err
 }
 
 // forgetOldReplicas rewrites the metadata of a lost guest that is restored on its own host, so that they list no replicas.
