@@ -36,12 +36,19 @@ func TestAGuestThatPausesForAMomentIsProtected(t *testing.T) {
 	})
 }
 
+// unprotectedDB returns the guest db without protection, in the given state.
+func unprotectedDB(state ft.GuestState) ft.Guest {
+	db := guest("db", ft.RolePrimary)
+	db.Name, db.UUID = "db", uuidOf("db")
+	db.Pair = nil
+	db.State = state
+	return db
+}
+
 // A script creates a guest and protects it. The leader hears of the guest after the request.
 func TestAGuestThatHasJustStartedIsProtected(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
-		db := guest("db", ft.RolePrimary)
-		db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
-		time.AfterFunc(500*time.Millisecond, func() { c.nodes["f"].Start(db) })
+		time.AfterFunc(500*time.Millisecond, func() { c.nodes["f"].Start(unprotectedDB(ft.GuestRunning)) })
 		c.expects(t.Context(), "protect db --kind mirror --yes", 0, "db is protected")
 	})
 }
@@ -49,12 +56,8 @@ func TestAGuestThatHasJustStartedIsProtected(t *testing.T) {
 // libvirt takes seconds to start a large guest, which is incoming meanwhile.
 func TestAGuestThatStartsSlowlyIsProtected(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
-		db := guest("db", ft.RolePrimary)
-		db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
-		starting := db
-		starting.State = ft.GuestIncoming
-		c.nodes["f"].Start(starting)
-		time.AfterFunc(5*time.Second, func() { c.nodes["f"].Start(db) })
+		c.nodes["f"].Start(unprotectedDB(ft.GuestIncoming))
+		time.AfterFunc(5*time.Second, func() { c.nodes["f"].Start(unprotectedDB(ft.GuestRunning)) })
 		c.expects(t.Context(), "protect db --kind mirror --yes", 0, "db is protected")
 	})
 }
@@ -62,14 +65,10 @@ func TestAGuestThatStartsSlowlyIsProtected(t *testing.T) {
 // ftctl protect --all also waits for a guest that is starting. If that takes too long, it says what to do.
 func TestProtectAllWaitsForAGuestThatIsStarting(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
-		db := guest("db", ft.RolePrimary)
-		db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
-		starting := db
-		starting.State = ft.GuestIncoming
-		c.nodes["f"].Start(starting)
+		c.nodes["f"].Start(unprotectedDB(ft.GuestIncoming))
 		c.awaitReported("db")
 		c.expects(t.Context(), "protect --all host-f --kind mirror --dry-run", 0, "it is still starting")
-		time.AfterFunc(5*time.Second, func() { c.nodes["f"].Start(db) })
+		time.AfterFunc(5*time.Second, func() { c.nodes["f"].Start(unprotectedDB(ft.GuestRunning)) })
 		c.expects(t.Context(), "protect --all host-f --kind mirror --yes", 0, "db is protected")
 	})
 }
