@@ -21,7 +21,10 @@ import (
 	"ftagent/internal/host/worker"
 )
 
-var errNoLibvirt = errors.New("no libvirt")
+var (
+	errNoLibvirt = errors.New("no libvirt")
+	errNoGuest   = errors.New("no such guest")
+)
 
 // newEnforcer returns an enforcer whose host has just been in contact with a leader.
 func newEnforcer(o Options) *Enforcer {
@@ -38,7 +41,7 @@ func newEnforcer(o Options) *Enforcer {
 	return k
 }
 
-// fakeHost has one guest at most.
+// fakeHost describes all its guests in one call. listing derives the other queries from that call.
 type fakeHost interface {
 	Host
 	Guests(context.Context) ([]ft.Guest, error)
@@ -54,9 +57,17 @@ func (h listing) List(ctx context.Context) (worker.Listing, error) {
 	return worker.Listing{At: at, Guests: all}, err
 }
 
-func (h listing) Guest(ctx context.Context, _ string) (ft.Guest, error) {
+func (h listing) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 	all, err := h.List(ctx)
-	return append(all.Guests, ft.Guest{})[0], err
+	if err != nil {
+		return ft.Guest{}, err
+	}
+	for _, g := range all.Guests {
+		if g.UUID == uuid {
+			return g, nil
+		}
+	}
+	return ft.Guest{}, errNoGuest
 }
 
 func (k *Enforcer) checkAndWait(ctx context.Context) { k.check(ctx, time.Now().Add(time.Minute)) }
