@@ -443,7 +443,7 @@ type PairProtection struct {
 	Log *LogStatus `json:"activity_log,omitempty"`
 	// The work needed to protect the guest again if its host crashed now.
 	CrashCost *CrashCost `json:"crash_cost,omitempty"`
-	// When a replica was last resynced from the activity log. A verification follows within a day.
+	// When a replica was last resynced from the activity log, or taken over from version 0.2. A verification follows within a day.
 	LogResync time.Time `json:"log_resync,omitzero"`
 	// The latest verification of the replica that completed or found a difference. Omitted if there was none.
 	Verified *Verification `json:"verified,omitempty"`

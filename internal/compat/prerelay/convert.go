@@ -26,6 +26,9 @@ import (
 //	   unless someone resumed the guest and it wrote in the meantime.
 //	3  The guest is resumed. ReplicaRequired is set in its metadata, and then in the metadata of the replica.
 //
+// A write may have failed on the replica while no agent received QEMU's events, and every upgrade has such a gap. So step 3 also
+// sets LogResync, which makes the leader verify and repair the replica.
+//
 // If the agent is stopped during step 1, the next one starts again. If step 2 has begun, the next agent finds a guest that writes to
 // no replica, and asks the leader to mark the replica as outdated.
 
@@ -174,7 +177,10 @@ func (t *conversion) swap(ctx context.Context) error {
 		return errors.Join(err, retrySteps(ctx, t.giveUp, resume))
 	}
 	return retrySteps(ctx, resume, func(ctx context.Context) error {
-		return t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.ReplicaRequired = true }))
+		return t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) {
+			m.ReplicaRequired = true
+			m.LogResync = clock.Now(ctx).Unix()
+		}))
 	})
 }
 

@@ -70,7 +70,7 @@ func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
 		if v := p.Protection.Verifying; v != nil {
 			all = append(all, Detail{"verifying", v.Result()})
 		} else if at := p.Protection.LogResync; !at.IsZero() && (g.Verified == nil || g.Verified.Began.Before(at)) {
-			all = append(all, Detail{"to be verified", "within a day of its resync from the activity log at " + phrase.Clock(at)})
+			all = append(all, Detail{"to be verified", "within a day of " + phrase.Clock(at) + ", when its replica was accepted without a full comparison"})
 		}
 		if order := p.Protection.Start; !order.IsZero() {
 			all = append(all, Detail{"start order", order.Text(s.Called)})

@@ -23,6 +23,7 @@ const (
 	limitChanged         limit = "An image that is changed while its guest is off"
 	limitChangedReplica  limit = "the check of a replica misses an image overwritten in place"
 	limitUnflushed       limit = "the replica is missing the writes that the guest had not flushed"
+	limitMissedUnheard   limit = "Its replica may be missing writes that failed there while the agent or libvirtd was not running"
 	limitForgotten       limit = "`ftctl forget`, which gives up what the guest wrote there"
 	limitResumedTarget   limit = "a `virsh resume` on the target of a switchover"
 	limitResumedInTrim   limit = "A `virsh resume` during a pause for TRIM"

@@ -296,7 +296,7 @@ func (p *operator) finish() {
 		p.giveUp(l, r)
 		return
 	}
-	if len(s.unprotectedYet(l)) > 0 || len(s.unrepairedYet()) > 0 || len(s.replaysLeft()) > 0 || s.suspendedYet(l) {
+	if len(s.unprotectedYet(l)) > 0 || s.awaitsVerification() || len(s.replaysLeft()) > 0 || s.suspendedYet(l) {
 		return
 	}
 	plan, pairs, ok := p.propose(l)

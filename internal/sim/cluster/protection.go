@@ -64,7 +64,7 @@ func (a *agent) startProtection() {
 				return nil
 			})
 		case "verifications":
-			if s.shape.settings.Verify.Every > 0 {
+			if s.shape.settings.Verify.Every > 0 || s.shape.upgradeAt > 0 { // a converted guest is verified without a schedule
 				a.start(0, p.Name, p.Run)
 			}
 		case "labels":

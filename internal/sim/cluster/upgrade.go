@@ -1,5 +1,7 @@
 package cluster
 
+import "ftagent/internal/sim/qemusim"
+
 // In some seeds the guests were mirrored by a version without the relay. The agents apply the old rules to them until all hosts
 // report relay support, and then convert them.
 
@@ -13,4 +15,10 @@ func (x *instance) failsOpen() bool {
 		return false
 	}
 	return x.d.g.protected.diskFailed || !x.at.couldPause()
+}
+
+// convertedWithMissedWrite records that a converted guest's replica differs from its disks until a verification repairs it.
+func (s *Sim) convertedWithMissedWrite(replica *qemusim.QEMU) {
+	s.excuse(limitMissedUnheard)
+	s.guest(replica.UUID()).protected.damaged = s.now
 }

@@ -82,6 +82,12 @@ func (x *instance) differs() (on []ft.HostID) {
 	return on
 }
 
+// awaitsVerification reports whether a scheduled verification has yet to repair a replica. Without a schedule, only the replica of a
+// converted guest can differ, and its verification begins later than a random run ends.
+func (s *Sim) awaitsVerification() bool {
+	return s.shape.settings.Verify.Every > 0 && len(s.unrepairedYet()) > 0
+}
+
 // unrepairedYet describes the guests whose replicas wait for a verification.
 func (s *Sim) unrepairedYet() (why []string) {
 	for _, g := range s.guests {

@@ -141,6 +141,7 @@ func (s *Sim) build() {
 		Epoch:        vtime.At(0),
 		Written:      s.checkWrite,
 		Zeroed:       s.zeroed,
+		Damaged:      s.convertedWithMissedWrite,
 		Wrong:        func(q *qemusim.QEMU, text string) { s.fail(checkData, "%s on %s: %s", q.UUID(), q.Host().Name, text) },
 	}
 	for i := range n {
