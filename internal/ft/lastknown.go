@@ -189,6 +189,9 @@ type LastKnownChange struct {
 	Pair      string         `json:"pair"`
 	UUID      string         `json:"uuid"`
 	LastKnown LastKnownGuest `json:"note"`
+	// EarlierOutdatings is set only when a new protection begins. It says when the copies of the previous protection were outdated,
+	// so that they can still be compared with the guest's restore points. Voters with older agents ignore it.
+	EarlierOutdatings []Outdating `json:"earlier_outdated,omitempty"`
 }
 
 // RecreatedMetadata recreates the metadata of a primary that has lost its pair metadata. It has nothing to do with restoring a backup.

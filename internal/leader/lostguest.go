@@ -138,9 +138,9 @@ func (d *decision) isUsable(record ownership.Guest, s reportedInstance) bool {
 	if !state.WasInSync() {
 		return false
 	}
-	// The copy is from before the current protection began, and may be far older than any restore point. It is usable only if
+	// A copy of unknown age from before the current protection may be far older than any restore point. It is usable only if
 	// there is no restore point at all.
-	if s.generation() <= pair.LastKnown.BeganGeneration {
+	if s.generation() <= pair.LastKnown.BeganGeneration && pair.OutdatedAt(s.generation()).IsZero() {
 		return d.newestPoint(record.UUID).Last.IsZero()
 	}
 	return !d.hasNewerPoint(record.UUID, pair.outdatedBy(s.generation()))

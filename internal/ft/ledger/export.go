@@ -17,7 +17,11 @@ import (
 // failover records with the same pair name or UUID are deleted first, so that the new pair inherits nothing from another guest
 // of the same name.
 func (l *Ledger) ExportProtect(g ownership.Guest) (entries []Entry) {
+	var outdatings []ft.Outdating
 	for _, record := range l.FailoverRecords {
+		if record.UUID == g.UUID {
+			outdatings = record.Outdatings
+		}
 		wasUsed := record.Revision > 0 // A primary has asked to serve under this record, or a failover has begun.
 		if wasUsed && (record.Pair == g.Pair || record.UUID == g.UUID) {
 			entries = append(entries, Entry{Kind: EntryForget, Target: record.Pair})
@@ -33,6 +37,7 @@ func (l *Ledger) ExportProtect(g ownership.Guest) (entries []Entry) {
 		// earlier replicas for lost ones and replace them automatically, ignoring the host that the operator is about to
 		// request for the first replica.
 		began := ft.LastKnownChange{Pair: g.Pair, UUID: g.UUID, LastKnown: ft.LastKnownGuest{BeganGeneration: g.HighestGeneration}}
+		began.EarlierOutdatings = outdatings
 		entries = append(entries, Entry{Kind: EntryObserved, LastKnown: []ft.LastKnownChange{began}})
 	}
 	return entries

@@ -36,6 +36,9 @@ func (l *Ledger) recordGuests(e Entry) {
 				update.EndRevision = stored.EndRevision
 			}
 			l.FailoverRecords[i].LastKnown = change.LastKnown
+			if len(l.FailoverRecords[i].Outdatings) == 0 {
+				l.FailoverRecords[i].Outdatings = change.EarlierOutdatings
+			}
 			// The guest was shut off and is running again.
 			if stored.Stopped.IsOff() && change.LastKnown.Stopped == ft.StopNone {
 				l.FailoverRecords[i].StoppedWithAll = false
