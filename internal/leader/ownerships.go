@@ -140,10 +140,23 @@ func (c *ownerships) pairOf(s reportedInstance) string {
 	case record.Spec.Protected && ownsPairName:
 	case !record.Spec.Protected && !ownsPairName:
 		return ""
+	case !record.Spec.Protected && c.awaitsUnreportedHost(record, s):
 	case record.Takeover == nil && !c.currentPrimary(record).isReported():
 		return ""
 	}
 	return record.Pair
+}
+
+// awaitsUnreportedHost reports whether s is a replica of a guest whose host is dead, and has never reported to this leader. That
+// host may not have removed the guest's metadata yet. Like a leader that has the host's last report, this one must then offer the
+// replica as a last resort.
+func (c *ownerships) awaitsUnreportedHost(record ownership.Guest, s reportedInstance) bool {
+	if s.sourceHost() != record.PrimaryHost || s.mayHaveOwnWrites(c.ledger) {
+		return false
+	}
+	return slices.ContainsFunc(c.hosts, func(host ft.HostView) bool {
+		return host.Host == record.PrimaryHost && host.State == ft.StateDead && !host.Known
+	})
 }
 
 func isOfNewerVersion(metadata *ft.PairMetadata) bool {
