@@ -107,7 +107,11 @@ func (a *app) readInput(path string) (name string, data []byte, err error) {
 
 // applyPlan shows the differences between a valid file and the cluster. Unless this is a dry run, it then removes them.
 func (a *app) applyPlan(ctx context.Context, name string, work *workflow.Apply) error {
-	result := desired.Applied{Version: 1, Changes: work.Plan.Changes, Warnings: work.Plan.Warnings}
+	var predicted desired.Problems
+	if a.isDryRun {
+		predicted = work.PredictFailures(ctx)
+	}
+	result := desired.Applied{Version: 1, Changes: work.Plan.Changes, Warnings: work.Plan.Warnings, Failed: predicted}
 	a.Show(func(p *ui.Page) { p.Changes(result.Changes) })
 	work.ShowNotes(ctx)
 	for _, warning := range result.Warnings {
@@ -117,6 +121,9 @@ func (a *app) applyPlan(ctx context.Context, name string, work *workflow.Apply) 
 	switch {
 	case len(result.Changes) == 0:
 		return a.Result(result, "nothing to do: the cluster matches "+name)
+	case len(predicted) > 0:
+		failure := problemsError(exit.Failed, name, predicted, ui.DryRun)
+		return cmp.Or(a.Result(result, ""), error(failure))
 	case a.isDryRun:
 		const differs = true
 		return a.printAnswer(result, differs, func(p *ui.Page) { p.Linef("%s would be made\n"+ui.DryRun, changes) })

@@ -66,6 +66,7 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *w
 	}
 	if a.isDryRun {
 		err := a.Print(bulk.All, showSurvey)
+		bulk.WarnOfShortfalls(ctx, status)
 		if _, pause := bulk.HostsAndPause(ctx); eligible > 0 {
 			err = cmp.Or(err, workflow.ErrorIfPaused(pause))
 		}

@@ -68,7 +68,7 @@ func valueText(value any) string {
 type Applied struct {
 	Version int      `json:"version"`
 	Changes []Change `json:"changes"` // the differences between the file and the cluster before the command; empty if there were none
-	// The lines whose changes have failed. Omitted if there are none.
+	// The lines whose changes have failed or, in a dry run, would fail. Omitted if there are none.
 	Failed   []Problem `json:"failed,omitempty"`
 	Warnings []string  `json:"warnings,omitempty"` // anything else that is worth checking
 }

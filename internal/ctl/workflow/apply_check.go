@@ -198,6 +198,49 @@ func (a *Apply) checkProtection(ctx context.Context, step desired.GuestStep) ([]
 	return resp.Notes, err
 }
 
+// PredictFailures returns the lines that Run would add to Failed, because no host can take a guest's second or third replica.
+// If Run may succeed nevertheless, it adds a warning to Plan instead. Each guest is checked separately. Call Prepare first.
+func (a *Apply) PredictFailures(ctx context.Context) (failures desired.Problems) {
+	steps := a.Plan.Guests
+	shortfalls := make([]*wire.ReplicaShortfall, len(steps))
+	inParallel(len(steps), func(i int) { shortfalls[i] = a.shortfallOf(ctx, steps[i]) })
+	for i, shortfall := range shortfalls {
+		if shortfall == nil {
+			continue
+		}
+		entry := steps[i].Entry
+		text := DescribeShortfall(entry.Name, shortfall)
+		switch {
+		case a.changesPlacement():
+			a.Plan.Warnings = append(a.Plan.Warnings, fmt.Sprintf("line %d fails unless the other changes help; %s", entry.Line, text))
+		case a.Detach: // Run only requests the replicas, so it does not fail.
+			a.Plan.Warnings = append(a.Plan.Warnings, fmt.Sprintf("line %d: %s", entry.Line, text))
+		default:
+			failures = append(failures, desired.Problem{Line: entry.Line, Text: text, Hint: shortfall.Remedy})
+		}
+	}
+	return failures.Sorted()
+}
+
+// shortfallOf returns why the guest of a step would not get its second or third replica. It returns nil if the replicas fit, or if
+// that is unknown.
+func (a *Apply) shortfallOf(ctx context.Context, step desired.GuestStep) *wire.ReplicaShortfall {
+	if !step.RequestsReplicas {
+		return nil
+	}
+	changesDefault := func(c desired.Change) bool { return c.Type == "setting" && c.Name == "protect.replicas" }
+	if !step.Entry.Replicas.IsSet() && slices.ContainsFunc(a.Plan.Changes, changesDefault) {
+		return nil // The status still has the old default number of replicas.
+	}
+	var pair *ft.PairStatus
+	if step.Current.IsProtected() {
+		pair = new(a.pairOf(step))
+	}
+	request := a.protectRequest(step)
+	request.Hosts = checkedHosts(step)
+	return a.findShortfall(ctx, a.status, pair, request, step.Entry.Replicas.Value)
+}
+
 // ShowNotes tells the operator about the side effects of the plan, such as the replicas and old copies that it deletes.
 func (a *Apply) ShowNotes(ctx context.Context) {
 	for _, step := range a.Plan.Unprotected {

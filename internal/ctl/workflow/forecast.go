@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -187,12 +188,7 @@ func (f *forecast) execute(plan ft.Plan) {
 
 // FurtherWork returns the replicas that Run creates in addition to one for each eligible guest, which Volume counts.
 func (p *ProtectAll) FurtherWork(s ft.Status) (work []ft.Work) {
-	byGuest := map[ft.Instance]*ft.PairStatus{}
-	for i := range s.Pairs {
-		if at := s.Pairs[i].MovablePrimary(); at != nil {
-			byGuest[ft.Instance{Domain: at.Domain, Host: at.Host}] = &s.Pairs[i]
-		}
-	}
+	byGuest := pairsByGuest(s)
 	for _, g := range p.Guests(wire.Eligible) {
 		if g.Kind.Has(ft.DiskReplica) {
 			pair := byGuest[ft.Instance{Domain: g.Guest, Host: g.Host}]
@@ -200,6 +196,55 @@ func (p *ProtectAll) FurtherWork(s ft.Status) (work []ft.Work) {
 		}
 	}
 	return work
+}
+
+// WarnOfShortfalls names the eligible guests whose second or third replica no host can take. Survey places only the first replica.
+// Each guest is checked separately, so the further replicas of all guests together may still not fit.
+func (p *ProtectAll) WarnOfShortfalls(ctx context.Context, s ft.Status) {
+	byGuest := pairsByGuest(s)
+	guests := p.Guests(wire.Eligible)
+	shortfalls := make([]*wire.ReplicaShortfall, len(guests))
+	inParallel(len(guests), func(i int) {
+		g := guests[i]
+		pair := byGuest[ft.Instance{Domain: g.Guest, Host: g.Host}]
+		request := p.requestFor(g, true)
+		request.To = g.To
+		shortfalls[i] = p.findShortfall(ctx, s, pair, request, p.Replicas)
+	})
+	var remedies []string
+	for i, shortfall := range shortfalls {
+		if shortfall == nil {
+			continue
+		}
+		p.Report.Warn("%s", DescribeShortfall(guests[i].Guest, shortfall))
+		if shortfall.Remedy != "" && !slices.Contains(remedies, shortfall.Remedy) {
+			remedies = append(remedies, shortfall.Remedy)
+		}
+	}
+	for _, remedy := range remedies {
+		p.Report.Warn("hint: %s", remedy)
+	}
+}
+
+// findShortfall returns why a guest would not get its second or third replica, or nil. It sends no request for a guest that needs
+// no such replica. p and count are as in WantedReplicas.
+func (r *Runner) findShortfall(ctx context.Context, s ft.Status, p *ft.PairStatus, request wire.ProtectRequest, count int) *wire.ReplicaShortfall {
+	if WantedReplicas(s, p, request.Kind, count) < 2 || MissingReplicas(s, p, count) < 1 {
+		return nil
+	}
+	_, shortfall := r.PreviewReplicas(ctx, s, p, request, count)
+	return shortfall
+}
+
+// pairsByGuest returns the pairs of a status by the name and the host of their guests.
+func pairsByGuest(s ft.Status) map[ft.Instance]*ft.PairStatus {
+	byGuest := map[ft.Instance]*ft.PairStatus{}
+	for i := range s.Pairs {
+		if at := s.Pairs[i].MovablePrimary(); at != nil {
+			byGuest[ft.Instance{Domain: at.Domain, Host: at.Host}] = &s.Pairs[i]
+		}
+	}
+	return byGuest
 }
 
 // MissingReplicas returns how many replicas must be created for a mirrored guest to have count of them. p is nil for a guest
