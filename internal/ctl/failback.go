@@ -84,6 +84,7 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 		return exit.New(exit.Refused, "no guest can return to its preferred host", "")
 	}
 	r.NoteFailback(s, plan)
+	r.WarnIfFailbackDegrades(ctx, plan)
 	if a.isDryRun {
 		return a.Result(plan, "dry run: nothing was moved")
 	}

@@ -50,6 +50,20 @@ func (r *Runner) NoteFailback(s ft.Status, plan wire.FailbackPlan) {
 	}
 }
 
+// WarnIfFailbackDegrades names the guests that would be degraded after the failbacks of a plan.
+func (r *Runner) WarnIfFailbackDegrades(ctx context.Context, plan wire.FailbackPlan) {
+	var routes []planner.Route
+	for _, m := range plan.Moves {
+		routes = append(routes, routeOfFailback(m))
+	}
+	r.WarnIfRoutesDegrade(ctx, routes...)
+}
+
+// routeOfFailback returns the route along which a guest returns to its preferred host.
+func routeOfFailback(m wire.FailbackMove) planner.Route {
+	return planner.Route{Pair: m.Pair, Guest: m.Guest, From: m.From, To: m.To, Via: m.Via, Leaves: m.Leaves}
+}
+
 // noteOverwrite warns that a failback overwrites a stale copy that may still be needed.
 func (r *Runner) noteOverwrite(p *ft.PairStatus, m wire.FailbackMove) {
 	r.Report.Warn("the failback overwrites the old copy of %s on %s; %s", m.Guest, m.To, m.Overwrites)
@@ -87,7 +101,7 @@ func (r *Runner) Failback(ctx context.Context, shown wire.FailbackPlan) (wire.Fa
 		if !m.Shared {
 			continue
 		}
-		switch err := r.MoveAlongRoute(ctx, planner.Route{Pair: m.Pair, Guest: m.Guest, From: m.From, To: m.To, Via: m.Via, Leaves: m.Leaves}); {
+		switch err := r.MoveAlongRoute(ctx, routeOfFailback(m)); {
 		case err == nil:
 			result.Moves = append(result.Moves, m)
 		case ctx.Err() != nil:
