@@ -149,14 +149,27 @@ func (c *ownerships) pairOf(s reportedInstance) string {
 
 // awaitsUnreportedHost reports whether s is a replica of a guest whose host is dead, and has never reported to this leader. That
 // host may not have removed the guest's metadata yet. Like a leader that has the host's last report, this one must then offer the
-// replica as a last resort.
+// replica as a last resort, unless the guest runs on another host.
 func (c *ownerships) awaitsUnreportedHost(record ownership.Guest, s reportedInstance) bool {
 	if s.sourceHost() != record.PrimaryHost || s.mayHaveOwnWrites(c.ledger) {
 		return false
 	}
-	return slices.ContainsFunc(c.hosts, func(host ft.HostView) bool {
+	hostIsUnreported := slices.ContainsFunc(c.hosts, func(host ft.HostView) bool {
 		return host.Host == record.PrimaryHost && host.State == ft.StateDead && !host.Known
 	})
+	return hostIsUnreported && !c.isActiveAsOrdinaryGuest(record.UUID)
+}
+
+// isActiveAsOrdinaryGuest reports whether a host has reported the guest as active without pair metadata, for example after a
+// migration that followed the end of its protection.
+func (c *ownerships) isActiveAsOrdinaryGuest(uuid string) bool {
+	for i := range c.hosts {
+		guest := c.hosts[i].Guest(uuid)
+		if guest != nil && guest.Pair == nil && guest.State.Active() {
+			return true
+		}
+	}
+	return false
 }
 
 func isOfNewerVersion(metadata *ft.PairMetadata) bool {

@@ -103,3 +103,25 @@ func TestNoCurrentCopyIsDiscarded(t *testing.T) {
 		}
 	}
 }
+
+// An unprotected guest can be migrated. Its old replica must not make it look down when its former host dies.
+func TestAnOldReplicaIsNoLastResortForAGuestThatRunsElsewhere(t *testing.T) {
+	w := twoReplicas(t)
+	w.unprotects()
+	migrated := *w.webOn("host-b")
+	migrated.Pair = nil
+	migrated.Health = nil
+	w.hosts["host-b"].state = ft.StateDead
+	w.hosts["host-b"].mute = true
+	if v := w.view(); v.ProtectedPair("web") == nil {
+		t.Error("the replicas are not offered, although no host reports the guest")
+	}
+
+	w.hosts["host-c"].guests = append(w.hosts["host-c"].guests, migrated)
+	if v := w.view(); v.ProtectedPair("web") != nil {
+		t.Error("the old replicas form a pair, so that ftctl protect refuses the guest")
+	}
+	if got := w.webLine(); got.State != ft.ServiceRunning || got.Host != "host-c" {
+		t.Errorf("got %v on %s, want the guest running on host-c", got.State, got.Host)
+	}
+}
