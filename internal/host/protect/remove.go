@@ -76,8 +76,9 @@ func (h *Secondaries) Delete(ctx context.Context, g ft.Guest) error {
 	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("removing the replica")
 	defer h.RetirePorts(g)
 	own, others, err := h.OwnDisks(ctx, g)
+	var kept []string
 	if err == nil {
-		err = h.SpareImages(ctx, g, others)
+		kept, err = h.imagesToSpare(ctx, g, others)
 	}
 	if err != nil {
 		if h.Hypervisor.IsNoGuest(err) {
@@ -85,12 +86,17 @@ func (h *Secondaries) Delete(ctx context.Context, g ft.Guest) error {
 		}
 		return err
 	}
-	return h.Discard(ctx, g.UUID, imagesOf(ft.GuestSpec{Disks: own}, nil))
+	return h.discard(ctx, g.UUID, imagesOf(ft.GuestSpec{Disks: own}, nil), kept)
 }
 
 // Discard stops a secondary and deletes the given images and its definition. The definition is deleted last, because a retry
 // needs it to find the images.
 func (h *Secondaries) Discard(ctx context.Context, uuid string, images []Image) error {
+	return h.discard(ctx, uuid, images, nil)
+}
+
+// discard implements Discard. kept lists further images of the secondary that stay and must be reported.
+func (h *Secondaries) discard(ctx context.Context, uuid string, images []Image, kept []string) error {
 	hv := h.Hypervisor
 	if err := hv.Destroy(ctx, uuid); err != nil {
 		return err
@@ -108,41 +114,71 @@ func (h *Secondaries) Discard(ctx context.Context, uuid string, images []Image) 
 			h.Log.Warn().Str("uuid", uuid).Str("image", i.Path).Str("user", user).Msg("an image of a removed replica is kept, because another guest uses it")
 			continue
 		}
-		if err := h.DeleteImage(ctx, uuid, i); err != nil {
+		isKept, err := h.deleteOrKeep(ctx, uuid, i)
+		if err != nil {
 			return err
 		}
+		if isKept {
+			kept = append(kept, i.Path)
+		}
 	}
+	// The host stops reporting a kept image if a definition still names the image some seconds later. Deleting a large image can
+	// take longer than that, so the kept images are reported only now.
+	h.reportKept(kept...)
 	return hv.Undefine(ctx, uuid)
+}
+
+// reportKept passes each image to Secondaries.Kept, which raises an alarm for it.
+func (h *Secondaries) reportKept(images ...string) {
+	if h.Kept == nil {
+		return
+	}
+	for _, image := range images {
+		h.Kept(image)
+	}
 }
 
 // DeleteImage deletes an image of a secondary, unless the image belongs to a snapshot. Such an image is one that the guest
 // itself ran on before it moved, and no other copy has its snapshots. It keeps its path, because libvirt cannot rename an
 // image.
 func (h *Secondaries) DeleteImage(ctx context.Context, uuid string, i Image) error {
+	isKept, err := h.deleteOrKeep(ctx, uuid, i)
+	if isKept {
+		h.reportKept(i.Path)
+	}
+	return err
+}
+
+// deleteOrKeep is like DeleteImage, but the caller must report an image that is kept.
+func (h *Secondaries) deleteOrKeep(ctx context.Context, uuid string, i Image) (isKept bool, err error) {
 	hv := h.Hypervisor
 	if !i.Overlay {
 		spared, err := hv.MustKeepImage(ctx, uuid, i.Path, i.Format)
 		if err != nil {
-			return fmt.Errorf("snapshots in %s: %w", i.Path, err)
+			return false, fmt.Errorf("snapshots in %s: %w", i.Path, err)
 		}
 		if spared {
 			h.Log.Warn().Str("uuid", uuid).Str("image", i.Path).Msg("the image of a removed replica is kept, because it has snapshots: delete it when they are not needed")
-			if h.Kept != nil {
-				h.Kept(i.Path)
-			}
-			return nil
+			return true, nil
 		}
 	}
 	if err := hv.DeleteImage(ctx, i.Path); err != nil {
-		return err
+		return false, err
 	}
 	h.forgetImage(uuid, i.Path)
-	return nil
+	return false, nil
 }
 
 // SpareImages logs and records as kept the images of the given disks, which ftagent must not delete. It is called before the
 // definition that names them is removed.
 func (h *Secondaries) SpareImages(ctx context.Context, g ft.Guest, disks []ft.DiskSpec) error {
+	kept, err := h.imagesToSpare(ctx, g, disks)
+	h.reportKept(kept...)
+	return err
+}
+
+// imagesToSpare is like SpareImages, but returns the kept images, which the caller must report.
+func (h *Secondaries) imagesToSpare(ctx context.Context, g ft.Guest, disks []ft.DiskSpec) (kept []string, err error) {
 	hv, uuid := h.Hypervisor, g.UUID
 	for _, k := range disks {
 		if h.IsReplaced(ctx, g, k.Image) { // No alarm may ask an administrator to delete this file.
@@ -155,13 +191,11 @@ func (h *Secondaries) SpareImages(ctx context.Context, g ft.Guest, disks []ft.Di
 		}
 		if exists { // Otherwise the check has failed, perhaps because the image is in no storage pool.
 			if _, err := hv.MustKeepImage(ctx, uuid, k.Image, k.Format); err != nil { // This saves the descriptions of the image's snapshots.
-				return err
+				return kept, err
 			}
 		}
 		h.Log.Warn().Err(err).Str("uuid", uuid).Str("image", k.Image).Msg("an image of a removed replica is kept, because another guest uses it or it was not mirrored")
-		if h.Kept != nil {
-			h.Kept(k.Image)
-		}
+		kept = append(kept, k.Image)
 	}
-	return nil
+	return kept, nil
 }

@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/sim/protecttest"
@@ -166,4 +168,42 @@ func TestANewReplicaKeepsTheSnapshotsOfItsHost(t *testing.T) {
 			r.t.Errorf("snapshots %v, replica in %s: want both as they were", d.Snapshots, d.Live.Disks[0].Image)
 		}
 	})
+}
+
+// slowDeletion is a hypervisor that needs 12 seconds to delete an image.
+type slowDeletion struct{ protect.Hypervisor }
+
+func (s slowDeletion) DeleteImage(ctx context.Context, image string) error {
+	time.Sleep(12 * time.Second)
+	return s.Hypervisor.DeleteImage(ctx, image)
+}
+
+// The host stops reporting a kept image if a definition still names the image some seconds later. A slow deletion of the replica's
+// other images must not have that effect.
+func TestAKeptImageIsReportedAfterTheOtherImagesAreDeleted(t *testing.T) {
+	for name, keep := range map[string]func(*protecttest.Host){
+		"it has snapshots": func(h *protecttest.Host) { withInternal(h, h.Dom().Config.Disks[0].Image) },
+		"it was not mirrored": func(h *protecttest.Host) {
+			extra := ft.DiskSpec{Target: "vdx", Device: "virtio-disk9", Image: "/images/extra.raw", Format: "raw"}
+			h.Images[extra.Image] = true
+			h.Dom().Config.Disks = append(slices.Clone(h.Dom().Config.Disks), extra)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				x := withCopy(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 2, 1)).Hosts["x"]
+				keep(x)
+				var reportedAt []time.Time
+				x.Secondaries.Kept = func(string) { reportedAt = append(reportedAt, time.Now()) }
+				x.Secondaries.Hypervisor = slowDeletion{x.Secondaries.Hypervisor}
+				err := x.Secondaries.DropStaleCopy(t.Context(), wire.SecondaryRef{Pair: "web", UUID: protecttest.GuestUUID, Generation: 1})
+				if err != nil || x.Dom() != nil || len(reportedAt) != 1 {
+					t.Fatalf("got %v and %d reports, want the replica removed and one image reported", err, len(reportedAt))
+				}
+				if early := time.Since(reportedAt[0]); early > time.Second {
+					t.Errorf("the image was reported %v before its definition was removed", early)
+				}
+			})
+		})
+	}
 }
