@@ -1,0 +1,72 @@
+package control
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"ftagent/internal/cluster/consensus"
+	"ftagent/internal/cluster/membership"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
+)
+
+// watchedRaft is a cluster with one voter that calls a function for each proposed entry.
+type watchedRaft struct {
+	Raft
+	onPropose func()
+}
+
+func (watchedRaft) Ledger() ledger.Ledger { return ledger.Ledger{Version: ft.LedgerNewest} }
+func (watchedRaft) Voters() []ft.HostID   { return []ft.HostID{"host-a"} }
+
+func (r watchedRaft) Propose(context.Context, ledger.Entry) error {
+	r.onPropose()
+	return nil
+}
+
+// The restore of a lost, unprotected guest protects it again with several entries. A step of the leader that saw only some of
+// them would overwrite the others.
+func TestNoStepRunsWhileARestoreRetiresOldCopies(t *testing.T) {
+	voter, err := consensus.New(consensus.Options{Host: "host-a", Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		l := &Controller{Cluster: &membership.Cluster{Voter: voter}, deciding: semaphore.NewWeighted(1)}
+		proposed := 0
+		raft := watchedRaft{onPropose: func() {
+			proposed++
+			if l.deciding.TryAcquire(1) {
+				l.deciding.Release(1)
+				t.Errorf("a step could begin while entry %d is written", proposed)
+			}
+		}}
+		l.Core = NewCore(CoreOptions{Host: "host-a", Raft: raft, Now: time.Now, Wake: func() {}, Settings: func() leader.Settings { return leader.Settings{} }})
+		guest := ft.Guest{Name: "web", UUID: "uuid-web", State: ft.GuestRunning}
+		view := &ft.View{Hosts: []ft.HostView{{Host: "host-b", State: ft.StateDead, Known: true, Guests: []ft.Guest{guest}}}}
+		request := wire.RestoreRequest{Do: wire.RestoreFinish, Guest: guest.Name, UUID: guest.UUID, Host: "host-a", New: true}
+
+		if !l.deciding.TryAcquire(1) { // A step begins.
+			t.Fatal("no step can begin")
+		}
+		done := make(chan error)
+		go func() {
+			_, err := l.writeRetirementRound(t.Context(), view, request, "web")
+			done <- err
+		}()
+		synctest.Wait()
+		if proposed > 0 {
+			t.Errorf("%d entries were written during a step", proposed)
+		}
+		l.deciding.Release(1) // The step ends.
+		if err := <-done; err != nil || proposed < 2 {
+			t.Errorf("got %v and %d entries, want several entries", err, proposed)
+		}
+	})
+}
