@@ -56,7 +56,10 @@ func TestACopyWithSnapshotsOnlyInItsImageIsKept(t *testing.T) {
 		c.onA("failback --all --yes", exit.Refused, "only ftctl failback web overwrites")
 		// These agents have no certificate with which to compare images, so host-f can only refuse.
 		c.onA("switch web --to host-f --yes", exit.Failed, "has snapshots and cannot be updated")
-		c.onA("discard web host-f --yes", 0, "the images that have snapshots are not deleted")
+		said := c.onA("discard web host-f --yes", 0, "the images that have snapshots are not deleted")
+		if want := "was deleted, except for the image /images/web.qcow2, which stays on host-f"; !strings.Contains(said, want) {
+			t.Errorf("got %q, want %q", said, want)
+		}
 	})
 }
 

@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -63,6 +64,27 @@ func TestAReplacedReplicaGoesByItself(t *testing.T) {
 		c.within(time.Minute, "host-b is rid of it", func() error { return c.lacks("b", "web") })
 		c.onA("status web --exit-code", 0, "")
 	})
+}
+
+// A disk that was added only to the old copy's definition is never deleted, and nothing announces that before the removal.
+func TestDiscardNamesTheImagesThatStay(t *testing.T) {
+	const image = "/images/extra.raw"
+	for command, want := range map[string]string{
+		"discard web host-f --yes":         "was deleted, except for the image " + image + ", which stays on host-f",
+		"discard --all --yes":              "except for the image " + image + ", which stays on host-f",
+		"discard web host-f --yes -o json": `"kept_images"`,
+	} {
+		t.Run(command, func(t *testing.T) {
+			withWebAs(t, ft.MechanismMirror, keepAMinute, func(_ *testing.T, c *cluster) {
+				c.leavesCleanCopyOnF()
+				c.onWeb("f", func(d *qemusim.Domain) {
+					c.nodes["f"].KVM().Images[image] = true
+					d.Config.Disks = append(slices.Clone(d.Config.Disks), ft.DiskSpec{Target: "vdx", Image: image, Format: "raw"})
+				})
+				c.onA(command, 0, want)
+			})
+		})
+	}
 }
 
 func TestAFormerPrimaryIsKept(t *testing.T) {

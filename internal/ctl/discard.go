@@ -61,11 +61,11 @@ func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {
 		return err
 	}
 	runner, description := a.runner(cl), phrase.StaleCopy(staleCopy)
-	discardRequest := bindRequest(cl.Discard, wire.DiscardRequest{UUID: staleCopy.UUID, Host: staleCopy.Host, By: runner.By})
+	request := wire.DiscardRequest{UUID: staleCopy.UUID, Host: staleCopy.Host, By: runner.By}
 	if staleCopy.ForeignFile != "" {
 		description = fmt.Sprintf("the old copy of %s on %s (but not the file %s)", staleCopy.Name, staleCopy.Host, staleCopy.ForeignFile)
 	}
-	if err := a.checkWithDryRun(ctx, discardRequest); err != nil {
+	if err := a.checkWithDryRun(ctx, bindRequest(cl.Discard, request)); err != nil {
 		return err
 	}
 	runner.Note(phrase.StaleCopy(staleCopy), staleCopy.Reason)
@@ -78,10 +78,12 @@ func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {
 	if err := a.askToConfirm(ctx, nothingChanged, "Delete %s?", description); err != nil {
 		return err
 	}
-	if err := discardRequest(ctx); err != nil {
+	removed, err := cl.Discard(ctx, request)
+	if err != nil {
 		return err
 	}
-	return a.Result(staleCopy, description+" was deleted")
+	staleCopy.KeptImages = removed.KeptImages
+	return a.Result(staleCopy, description+" was deleted"+phrase.ExceptKeptImages(staleCopy))
 }
 
 // staleCopyNamed returns the stale copy on host that has the given name or UUID. There is at most one, because libvirt requires

@@ -35,11 +35,11 @@ func (a *app) discardAll(ctx context.Context, cl Cluster, args []string) error {
 		return a.printDiscarded(planned)
 	}
 	runner := a.runner(cl)
-	request := func(c ft.StaleCopy) func(context.Context) error {
-		return bindRequest(cl.Discard, wire.DiscardRequest{UUID: c.UUID, Host: c.Host, OnlySafe: true, By: runner.By})
+	discard := func(ctx context.Context, c ft.StaleCopy) (ft.StaleCopy, error) {
+		return cl.Discard(ctx, wire.DiscardRequest{UUID: c.UUID, Host: c.Host, OnlySafe: true, By: runner.By})
 	}
 	if len(planned.Deleted) > 0 { // This checks the caller's role.
-		if err := a.checkWithDryRun(ctx, request(planned.Deleted[0])); err != nil {
+		if err := a.checkWithDryRun(ctx, bindRequest(discard, planned.Deleted[0])); err != nil {
 			return err
 		}
 	}
@@ -53,14 +53,14 @@ func (a *app) discardAll(ctx context.Context, cl Cluster, args []string) error {
 	if err := a.askToConfirm(ctx, nothingChanged, "Delete %s? No acknowledged write is lost.", count); err != nil {
 		return err
 	}
-	return a.discardEach(ctx, planned, request)
+	return a.discardEach(ctx, planned, discard)
 }
 
 // discardEach deletes the planned copies, and continues if a host refuses one. Such a copy is reported as kept.
-func (a *app) discardEach(ctx context.Context, planned discardedCopies, request func(ft.StaleCopy) func(context.Context) error) error {
+func (a *app) discardEach(ctx context.Context, planned discardedCopies, discard func(context.Context, ft.StaleCopy) (ft.StaleCopy, error)) error {
 	result := discardedCopies{Deleted: []ft.StaleCopy{}, Kept: planned.Kept}
 	for _, c := range planned.Deleted {
-		err := request(c)(ctx)
+		removed, err := discard(ctx, c)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -68,6 +68,7 @@ func (a *app) discardEach(ctx context.Context, planned discardedCopies, request 
 			c.Reason = text.Unchained(err.Error())
 			result.Kept = append(result.Kept, c)
 		default:
+			c.KeptImages = removed.KeptImages
 			result.Deleted = append(result.Deleted, c)
 		}
 	}

@@ -1,6 +1,9 @@
 package ft
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // StaleCopyKind says what a stale copy used to be.
 type StaleCopyKind string
@@ -33,7 +36,27 @@ type StaleCopy struct {
 	Reason string    `json:"reason"` // why the copy is kept, or when it will be removed
 	// ForeignFile is a path at which another file has replaced an image of the copy. That file stays when the copy is removed.
 	ForeignFile string `json:"foreign_file,omitempty"`
+	// KeptImages lists the images that the host has kept although it has removed the copy. It is set only in the result of
+	// `ftctl discard`, and only if the host has reported the removal in time.
+	KeptImages []string `json:"kept_images,omitempty"`
 	// The copy's images have snapshots, so they are kept when its definition is removed.
 	Snapshots bool    `json:"snapshots,omitempty"`
 	Help      Command `json:"help"` // the command that removes the copy immediately
+}
+
+// backingFilesNote follows the path in an item of Report.KeptImages if the image has backing files.
+const backingFilesNote = " (it needs its backing files, which other guests may also use: "
+
+// DescribeKeptImage returns the item of Report.KeptImages for an image.
+func DescribeKeptImage(path string, backingFiles []string) string {
+	if len(backingFiles) == 0 {
+		return path
+	}
+	return path + backingFilesNote + strings.Join(backingFiles, ", ") + ")"
+}
+
+// KeptImagePath returns the path in an item of Report.KeptImages.
+func KeptImagePath(item string) string {
+	path, _, _ := strings.Cut(item, backingFilesNote)
+	return path
 }

@@ -3,11 +3,11 @@ package host
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"ftagent/internal/base/statefile"
+	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 
 	"github.com/rs/zerolog"
@@ -74,9 +74,7 @@ func (k *keptImages) shown() []string {
 	all := k.list()
 	for i, image := range all {
 		k.mu.Lock()
-		if files := k.backingFiles[image]; len(files) > 0 {
-			all[i] += " (it needs its backing files, which other guests may also use: " + strings.Join(files, ", ") + ")"
-		}
+		all[i] = ft.DescribeKeptImage(image, k.backingFiles[image])
 		k.mu.Unlock()
 	}
 	return all

@@ -42,7 +42,7 @@ func (p *Page) DiscardedCopies(verb string, host ft.HostID, deleted, kept []ft.S
 		p.Linef("there are no stale copies")
 	}
 	for _, staleCopy := range deleted {
-		p.Linef("%s %s", verb, phrase.StaleCopy(staleCopy))
+		p.Linef("%s %s%s", verb, phrase.StaleCopy(staleCopy), phrase.ExceptKeptImages(staleCopy))
 	}
 	for _, staleCopy := range kept {
 		p.Parf(9, "KEPT     %s; %s. To delete it anyway:", phrase.StaleCopy(staleCopy), staleCopy.Reason)

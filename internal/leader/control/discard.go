@@ -23,11 +23,27 @@ func (b API) Discard(ctx context.Context, r wire.DiscardRequest) (ft.StaleCopy, 
 	if err != nil {
 		return staleCopy, err
 	}
+	keptBefore := l.keptImagesOn(r.Host)
 	if err := l.removeCopies(ctx, removal); err != nil {
 		return staleCopy, err
 	}
+	for _, image := range l.keptImagesOn(r.Host) {
+		if !slices.Contains(keptBefore, image) {
+			staleCopy.KeptImages = append(staleCopy.KeptImages, image)
+		}
+	}
 	l.log.Info().Str("guest", staleCopy.Name).Str("host", string(r.Host)).Str("by", r.By).Msg("stale copy discarded")
 	return staleCopy, nil
+}
+
+// keptImagesOn returns the paths of the images that a host has kept after removing their copies, according to its last report.
+func (c *Core) keptImagesOn(host ft.HostID) (paths []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, item := range c.reports[host].Report.KeptImages {
+		paths = append(paths, ft.KeptImagePath(item))
+	}
+	return paths
 }
 
 // removeCopies tells hosts to remove copies of guests. It then waits briefly for their reports, so that the next status shows the
