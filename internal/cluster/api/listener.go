@@ -115,9 +115,11 @@ func (l *Listener) Run(ctx context.Context) error {
 	defer l.raft.shut()
 	defer l.archives.shut()
 	defer l.http.shut()
-	stop := context.AfterFunc(inner, func() { _ = l.ln.Close() }) // this ends Accept
+	// A second Close would return at once, while the first may not have closed the port yet. A second call of closePort waits.
+	closePort := sync.OnceFunc(func() { _ = l.ln.Close() })
+	stop := context.AfterFunc(inner, closePort) // this ends Accept
 	defer stop()
-	defer func() { _ = l.ln.Close() }() // closing twice is harmless
+	defer closePort()
 
 	for {
 		conn, err := l.ln.Accept()
