@@ -16,8 +16,8 @@ type guest struct {
 	uuid, name string
 	first      ft.HostID // the host on which the guest was created
 	deleted    bool
-	// mayReturn is true if the guest was deleted during a failover. If the failover starts the guest, it counts as existing
-	// again.
+	// mayReturn is true if the guest was deleted during a failover, or if the status has not shown the deletion. If a failover
+	// starts the guest, it counts as existing again.
 	mayReturn bool
 	// autostart is true if autostart may have been enabled for the guest at any time.
 	autostart bool

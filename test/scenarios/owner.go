@@ -113,7 +113,8 @@ func (p *player) stop(g *guest, action Action) {
 }
 
 // undefine deletes a guest, which must never run again once the leader has learned of the deletion. The exception is a failover
-// that is already in progress. It continues, because its target may have started the guest.
+// that is already in progress. It continues, because its target may have started the guest. A failover may also start the guest
+// as long as the status does not show the deletion, for example during a switchover whose outcome is unknown.
 func (p *player) undefine(g *guest) {
 	before := p.status()
 	pair := guestStatusIn(before, g).Pair
@@ -121,12 +122,13 @@ func (p *player) undefine(g *guest) {
 	if !p.act(g, g.primaryHost, Undefine, "") {
 		return
 	}
-	g.deleted, g.mayReturn = true, failingOver
+	g.deleted, g.mayReturn = true, true
 	alone := len(p.running) == 0 && !failingOver
 	reported := p.until(reportedWithin, func() bool {
 		s := p.status()
 		return s.Settled && guestStatusIn(s, g).Host != g.primaryHost
 	})
+	g.mayReturn = g.deleted && (failingOver || !reported)
 	g.runs.request(alone && reported, false)
 }
 
