@@ -48,6 +48,9 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operation
 	if err := l.peers.Restore(ctx, wire.RestoreOrder{RestoreRequest: r, Leader: l.Host, Term: v.Leadership.Term}); err != nil {
 		return wire.OperationResponse{}, err
 	}
+	if r.Do == wire.RestoreClose {
+		l.awaitClosed(ctx, r)
+	}
 	// Refresh the list now, so that the next status does not warn of a recovery instance that has returned from the archive.
 	if r.Do == wire.RestoreClose && r.Source.RecoveryInstance != "" {
 		l.recordRecoveryInstances(ctx, r.Source.Archive)
@@ -59,6 +62,14 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operation
 		}
 	}
 	return wire.OperationResponse{Changed: true}, nil
+}
+
+// awaitClosed waits briefly until a host no longer reports the restore that it has closed. Otherwise a command that follows at
+// once would find the closed restore in the status, and try to complete it instead of beginning its own.
+func (l *Controller) awaitClosed(ctx context.Context, r wire.RestoreRequest) {
+	l.awaitReports(ctx, func(v *ft.View) bool {
+		return !slices.ContainsFunc(l.restores(v), func(open ft.RestoreProgress) bool { return open.UUID == r.UUID && open.Host == r.Host })
+	})
 }
 
 // makeWayFor deals with a guest's old copies before a restore request is sent to its host. It retires them before the restore

@@ -70,3 +70,51 @@ func TestNoStepRunsWhileARestoreRetiresOldCopies(t *testing.T) {
 		}
 	})
 }
+
+// majorityRaft is a watchedRaft that has a majority.
+type majorityRaft struct{ watchedRaft }
+
+func (majorityRaft) HasMajority() bool { return true }
+
+// acceptingHosts accepts every step of a restore.
+type acceptingHosts struct{ Hosts }
+
+func (acceptingHosts) Restore(context.Context, wire.RestoreOrder) error { return nil }
+
+// A host answers a request to close a restore before it sends its next report. A command that follows at once must not find the
+// closed restore, or it would try to complete that one instead of beginning its own.
+func TestAClosedRestoreIsNoLongerListed(t *testing.T) {
+	voter, err := consensus.New(consensus.Options{Host: "host-a", Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		const uuid = "6f0c2a54-6d5e-4b0b-9d57-0a1b2c3d4e5f"
+		l := &Controller{Cluster: &membership.Cluster{Voter: voter}, peers: acceptingHosts{}}
+		l.Core = NewCore(CoreOptions{
+			Host: "host-a", Raft: majorityRaft{}, Now: time.Now, Wake: func() {},
+			Settings: func() leader.Settings { return leader.Settings{} },
+			Inputs: func() leader.Inputs {
+				return leader.Inputs{Members: []ft.Member{{Host: "host-a", State: ft.StateAlive}}, MaxAge: time.Minute}
+			},
+		})
+		l.Begin(1)
+		report := func(seq uint64, restores ...ft.RestoreProgress) {
+			availability := ft.Availability{Host: "host-a", ReportVersion: ft.ReportVersion{Epoch: 1, Seq: seq}}
+			if err := l.AcceptReport(ft.Report{Availability: availability, GuestsKnown: true, Restores: restores}); err != nil {
+				t.Error(err)
+			}
+		}
+		report(1, ft.RestoreProgress{Guest: "web", UUID: uuid, Host: "host-a", Stage: ft.RestoreDone})
+		lateReport := time.AfterFunc(time.Second, func() { report(2) })
+		defer lateReport.Stop()
+
+		request := wire.RestoreRequest{ID: "close", Do: wire.RestoreClose, Guest: "web", UUID: uuid, Host: "host-a"}
+		if _, err := (API{l}).Restore(t.Context(), request); err != nil {
+			t.Fatal(err)
+		}
+		if open := l.restores(new(l.View())); len(open) > 0 {
+			t.Errorf("the leader still lists %+v", open)
+		}
+	})
+}
