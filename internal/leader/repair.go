@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 )
 
 // A repair gives a protected guest a new secondary after it has lost one, or after an operator has requested one. reprotect.go
@@ -251,6 +252,7 @@ func (s State) Explain(pair string, p ft.PairProtection) ft.PairProtection {
 	}
 	p.NextAttempt = repair.Until.Round(time.Second)
 	switch {
+	case phrase.IsBlockedByReplica(p.Reason): // the guest must be released first, so its next replica does not matter yet
 	case repair.ResyncsTo != "": // the reason for the missing replica is irrelevant by now
 		p.Reason = "no replica; " + repair.WaitReason
 	case p.Reason == "", p.Unexplained:

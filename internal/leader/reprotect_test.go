@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/phrase"
 )
 
 const rebuildAfter = 10 * time.Minute
@@ -55,6 +56,26 @@ func (w *world) waits(why string) ft.PairProtection {
 		w.t.Errorf("reason %q: want %q", p.Reason, why)
 	}
 	return p
+}
+
+// A guest that cannot write matters more than its next replica, and both reasons together are too long for one message.
+func TestTheReasonOfABlockedGuestIsNotExtended(t *testing.T) {
+	const waitReason = "a host is not responding"
+	blocked := phrase.BlockedByReplica("its replica on host-d does not answer", "web", "host-b")
+	for name, test := range map[string]struct {
+		repair         RepairState
+		reported, want string
+	}{
+		"blocked":                 {RepairState{WaitReason: waitReason}, blocked, blocked},
+		"blocked before a resync": {RepairState{WaitReason: waitReason, ResyncsTo: "host-c"}, blocked, blocked},
+		"not blocked":             {RepairState{WaitReason: waitReason}, "its replica was lost", "its replica was lost; " + waitReason},
+	} {
+		state := State{Repairs: map[string]RepairState{"web": test.repair}}
+		got := state.Explain("web", ft.PairProtection{State: ft.ProtectionUnprotected, Reason: test.reported})
+		if got.Reason != test.want {
+			t.Errorf("%s: got %q, want %q", name, got.Reason, test.want)
+		}
+	}
 }
 
 func TestAReplicaIsRestoredInEveryMode(t *testing.T) {

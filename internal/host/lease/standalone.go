@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/host/syncrep"
 )
 
@@ -211,7 +211,7 @@ func (e *Enforcer) AsReported(g ft.Guest) ft.Guest {
 		h.Tolerance = e.o.ReplicaMonitor.Status(g.UUID).Tolerance
 	}
 	if w := e.waitOf(g.UUID); w.Why != "" && g.Pair != nil {
-		h.Reason = fmt.Sprintf("%s. It waits until a leader outdates the replica, or until ftctl standalone %s is run on %s", w.Why, text.Shell(g.Called()), e.o.Name)
+		h.Reason = phrase.BlockedByReplica(w.Why, g.Called(), e.o.Name)
 	}
 	return h.Shown(g)
 }
