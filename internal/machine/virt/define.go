@@ -393,7 +393,7 @@ func (c *Client) DeleteImage(ctx context.Context, image string) error {
 		return c.askLVM(ctx, imageTimeout, lvm.Request{Remove: image})
 	}
 	return c.inPool(ctx, image, "delete image", func(lv link, p libvirt.StoragePool) error {
-		return deleteVolume(lv, p, path.Base(image))
+		return deleteBusyVolume(ctx, lv, p, path.Base(image))
 	})
 }
 

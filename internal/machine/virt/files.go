@@ -11,9 +11,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	libvirt "github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
+
+	"ftagent/internal/base/clock"
 )
 
 // The agent has no permission to open guests' files. libvirt gives access to the files in storage pools, so a directory that
@@ -184,6 +187,26 @@ func deleteVolume(lv link, p libvirt.StoragePool, name string) error {
 		err = lv.StorageVolDelete(v, 0)
 	}
 	return ignoreNoVolume(err)
+}
+
+const (
+	// busyVolumeAttempts is how often deleteBusyVolume tries to delete a volume, and busyVolumeDelay is the time between two
+	// attempts.
+	busyVolumeAttempts = 50
+	busyVolumeDelay    = 100 * time.Millisecond
+)
+
+// deleteBusyVolume is deleteVolume for a file that another task may be reading. libvirt refuses to delete a volume while it
+// opens a download or an upload of that volume, which takes only a moment.
+func deleteBusyVolume(ctx context.Context, lv link, p libvirt.StoragePool, name string) error {
+	for attempt := 1; ; attempt++ {
+		err := deleteVolume(lv, p, name)
+		refusal, refused := errors.AsType[libvirt.Error](err)
+		isBusy := refused && refusal.Code == uint32(libvirt.ErrOperationInvalid)
+		if !isBusy || attempt == busyVolumeAttempts || clock.Sleep(ctx, busyVolumeDelay) != nil {
+			return err
+		}
+	}
 }
 
 // ignoreNoVolume returns nil if err says that a volume does not exist, and otherwise err.

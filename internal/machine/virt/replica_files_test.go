@@ -115,6 +115,31 @@ func TestImagesInABusyPool(t *testing.T) {
 	}
 }
 
+// libvirt refuses to delete a volume while it opens a download of it, or while an owner clones it.
+func TestDeletingAnImageThatIsInUse(t *testing.T) {
+	const procDeleteVolume, procVolumeByName = 94, 95
+	for _, tt := range []struct {
+		refusals int
+		deleted  bool
+	}{{refusals: 3, deleted: true}, {refusals: 1000}} {
+		synctest.Test(t, func(t *testing.T) {
+			d, attempts := withImagePool(), 0
+			d.set(procVolumeByName, func([]byte) reply { return someVolume() })
+			d.set(procDeleteVolume, func([]byte) reply {
+				if attempts++; attempts <= tt.refusals {
+					return reply{code: uint32(libvirt.ErrOperationInvalid), message: "volume 'web' is still in use."}
+				}
+				return reply{}
+			})
+			err := start(t, d).DeleteImage(t.Context(), "/images/web")
+			synctest.Wait()
+			if (err == nil) != tt.deleted || err != nil && !strings.Contains(err.Error(), "still in use") {
+				t.Errorf("%+v: got %v after %d attempts", tt, err, attempts)
+			}
+		})
+	}
+}
+
 func TestTheImageOfAGuestWithSnapshotsIsSpared(t *testing.T) {
 	const procVolumeByName, procSnapshotXML, procListSnapshots = 95, 186, 274
 	for count, list := range [][]byte{nil, dom(str(nil, "old"), "g", 1, 7)} {
