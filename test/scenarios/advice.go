@@ -110,7 +110,8 @@ func (p *player) followStatus(g *guest) {
 		if done == nil {
 			return
 		}
-		if onlyRemovedObstacle := done[0] == "resume"; onlyRemovedObstacle {
+		forgotHostFirst := done[0] == "forget" && advice[0][0] != "forget"
+		if onlyRemovedObstacle := done[0] == "resume" || forgotHostFirst; onlyRemovedObstacle {
 			p.run(advice[0])
 		}
 	case len(words) > 1 && words[0] == "virsh" && p.healthy(status.Help.On):
