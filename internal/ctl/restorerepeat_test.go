@@ -158,6 +158,18 @@ func TestAGuestWithoutImagesNeedsNoUndoBeforeAnythingIsFetched(t *testing.T) {
 	wantRestore(t, f, "db --dry-run", exit.Done, "The guest is restored on host-a, which has lost the guest's images")
 }
 
+func TestTheForecastSaysWhatHappensToAnOldCopy(t *testing.T) {
+	for protection, want := range map[ft.ProtectionLevel]string{
+		ft.ProtectionLevelDegraded: "An old copy that returns is stopped",
+		ft.ProtectionLevelNone:     "If host-a returns, remove the guest's definition there",
+	} {
+		f := restoreCluster(acceptAll)
+		f.status.Guests[0].Protection = protection
+		f.status.Guests[0].Lost = &ft.LostGuest{}
+		wantRestore(t, f, "db --dry-run", exit.Done, want)
+	}
+}
+
 func TestTheForecastNamesADiskWithoutData(t *testing.T) {
 	f := restoreCluster(acceptAll)
 	f.status.Guests = nil
