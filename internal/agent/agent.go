@@ -237,7 +237,7 @@ func (a *Agent) buildHost() (err error) {
 	if a.info, err = a.newHostInfo(); err != nil {
 		return err
 	}
-	a.guests = &guestAPI{Cluster: a.Cluster, hypervisor: a.o.Hypervisor, info: a.info, terms: a.terms, reportSoon: a.reportSoon, log: a.log}
+	a.guests = &guestAPI{Cluster: a.Cluster, hypervisor: a.o.Hypervisor, settings: a.live, info: a.info, terms: a.terms, reportSoon: a.reportSoon, log: a.log}
 	peerOptions := api.PeersOptions{Self: a.Host, Cluster: a.ID, TLS: a.keys.clientTLS, Resolve: a.resolve, Adapt: peer.Adapt, Dial: a.dialer()}
 	if a.peers, err = newPeers(peerOptions, a.guests); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/cluster/membership"
+	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host"
@@ -21,6 +22,7 @@ import (
 type guestAPI struct {
 	*membership.Cluster
 	hypervisor Hypervisor
+	settings   *config.Live
 	terms      *livemigrate.TermGate
 	reportSoon signal
 	log        zerolog.Logger
@@ -74,9 +76,7 @@ func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryR
 	if err != nil {
 		return spec, err
 	}
-	if note := ft.LocalNetworksText(b.localNetworks(ctx, r.UUID, spec.Name)); note != "" {
-		spec.Notes = append(spec.Notes, note)
-	}
+	spec.LocalNetworks, _ = b.localNetworks(ctx, r.UUID, spec.Name)
 	if !ft.IsNameForAddressHook(spec.Name) && b.addresses.HasHook(spec.Name) {
 		spec.Notes = append(spec.Notes, "its address hook cannot be called, because "+ft.UnfitHookName+"; rename the guest")
 	}

@@ -13,32 +13,37 @@ type attachmentLister interface {
 	Attachments(ctx context.Context, uuid string) []ft.Attachment
 }
 
-// withLocalNetworks returns the guests with ft.Guest.LocalNetworks set. It does not modify its argument.
+// withLocalNetworks returns the guests with ft.Guest.LocalNetworks and ft.Guest.NoClients set. It does not modify its argument.
 func (b *guestAPI) withLocalNetworks(ctx context.Context, guests []ft.Guest) []ft.Guest {
 	guests = slices.Clone(guests)
 	for i := range guests {
 		g := &guests[i]
 		isProtected := g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO()
 		if isProtected && g.Pair.Role == ft.RolePrimary {
-			g.LocalNetworks = b.localNetworks(ctx, g.UUID, g.Name)
+			g.LocalNetworks, g.NoClients = b.localNetworks(ctx, g.UUID, g.Name)
 		}
 	}
 	return guests
 }
 
-// localNetworks names the networks of a guest that end at this host. It returns nil for a guest with an address hook.
-func (b *guestAPI) localNetworks(ctx context.Context, uuid, name string) (names []string) {
+// localNetworks names the networks on which clients would lose a guest that leaves this host. It returns none for a guest with an
+// address hook. noClients is true if all of the guest's networks are in the setting protect.no_clients.
+func (b *guestAPI) localNetworks(ctx context.Context, uuid, name string) (names []string, noClients bool) {
 	hypervisor, ok := b.hypervisor.(attachmentLister)
 	if !ok {
-		return nil
+		return nil, false
 	}
-	for _, a := range hypervisor.Attachments(ctx, uuid) {
+	all := hypervisor.Attachments(ctx, uuid)
+	withClients := slices.DeleteFunc(slices.Clone(all), func(a ft.Attachment) bool {
+		return slices.Contains(b.settings.Get().Protect.NoClients, a.Source)
+	})
+	for _, a := range withClients {
 		if a.IsLocal || a.Bridge != "" && hostinfo.EndsAtHost(b.info.root, a.Bridge) {
 			names = append(names, a.Name)
 		}
 	}
-	if len(names) == 0 || b.addresses.HasHook(name) {
-		return nil
+	if len(names) > 0 && b.addresses.HasHook(name) {
+		return nil, false
 	}
-	return names
+	return names, len(all) > 0 && len(withClients) == 0
 }

@@ -100,6 +100,7 @@ func TestPackagedExamples(t *testing.T) {
 	want.Migration.AutoConvergeInitial, want.Migration.AutoConvergeIncrement = 20, 10
 	want.Replication.Address = "10.0.1.11"
 	want.Protect.Ignore = []string{"build-1"}
+	want.Protect.NoClients = []string{"default"}
 	want.Protect.ResetAfter = 2 * time.Minute
 	want.Promotion.InGuest = "/usr/local/sbin/promote"
 	want.Group.InGuest = "/usr/local/sbin/may-move"

@@ -52,6 +52,8 @@ type Protect struct {
 	// WarnUnprotected raises a warning for each running guest without protection, unless Ignore lists the guest.
 	WarnUnprotected bool
 	Ignore          []string
+	// NoClients names the libvirt networks and bridges on which no client needs the address of a guest.
+	NoClients []string
 }
 
 // Failover is the [failover] table.

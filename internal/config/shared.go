@@ -12,7 +12,7 @@ var sharedTables = []string{"policy", "auto", "failover", "verify"}
 // alsoShared lists the settings of other tables that apply to the whole cluster.
 var alsoShared = []string{
 	"protect.replicas", "protect.restore", "protect.rebuild_after", "protect.keep_deleted", "protect.warn_unprotected", "protect.ignore",
-	"protect.keep_stale", "protect.after_delay", "protect.after_timeout", "replication.activity_log",
+	"protect.no_clients", "protect.keep_stale", "protect.after_delay", "protect.after_timeout", "replication.activity_log",
 }
 
 // notShared lists the settings in sharedTables that a new host does not inherit, because they depend on devices that it may not

@@ -42,8 +42,12 @@ failure. "ftctl drill" shows the order.
 If a copy is on another host, "ftctl rebalance" moves it. --prefer sets the host on which the guest
 should normally run. By default, that is the host on which it is protected.
 
+A guest on a NAT or routed network is degraded until it has an address hook, because its clients
+would lose it in a failover. --no-clients states that no client needs its address. The command asks
+for that statement on a terminal, and --yes does not make it.
+
 For a guest that is already protected, you can change --priority, --after, --allowed-hosts, --prefer,
---separation and --separate-by, and you can add --require-watchdog.
+--no-clients, --separation and --separate-by, and you can add --require-watchdog.
 
 The leader creates the replica, and retries if an attempt fails. Ctrl-C only stops the progress
 display; to end the attempts, run "ftctl cancel" or "ftctl unprotect". Run the command again to watch
@@ -200,14 +204,24 @@ func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.Prot
 		}
 	}
 	checked, done, err := r.CheckProtect(ctx, request, spec.Count)
-	switch {
-	case err != nil || done:
+	if err != nil || done {
 		return err
-	case checked.Restart && migrate != nil:
-		err = a.migrateFirst(ctx, r, request, checked, *migrate)
-	case checked.Restart && !spec.Restart:
+	}
+	if checked.Restart && migrate == nil && !spec.Restart {
 		return workflow.NeedsNewProcess(request.Guest, checked)
-	default:
+	}
+	if len(checked.LocalNetworks) > 0 && request.Hosts.NoClients == nil {
+		noClients, err := a.askNoClients(ctx, request.Guest)
+		if err != nil {
+			return err
+		}
+		if noClients {
+			request.Hosts.NoClients = &noClients
+		}
+	}
+	if checked.Restart && migrate != nil {
+		err = a.migrateFirst(ctx, r, request, checked, *migrate)
+	} else {
 		err = a.confirmProtect(ctx, r, request, checked, spec.Count)
 	}
 	if err != nil || a.isDryRun {

@@ -82,6 +82,10 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *w
 	if _, pause := bulk.HostsAndPause(ctx); pause != nil {
 		return workflow.ErrorIfPaused(pause)
 	}
+	var err error
+	if bulk.NoClients, err = a.askNoClients(ctx, bulk.OnLocalNetworks()...); err != nil {
+		return err
+	}
 	each := ""
 	if bulk.Replicas > 0 {
 		each = fmt.Sprintf(" with %s each, and delete any further ones", phrase.Count(bulk.Replicas, "replica"))

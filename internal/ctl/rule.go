@@ -65,7 +65,7 @@ rules match a guest, the rule whose pattern has the most literal characters appl
 		Example: `  ftctl rule set --all --dry-run
   ftctl rule set 'db-*' --replicas 2 --priority 10
   ftctl rule set 'win-*' --allowed-hosts licence=windows
-  ftctl rule set 'ci-*' --delay 2h`,
+  ftctl rule set 'ci-*' --delay 2h --no-clients`,
 		Args: cobra.ArbitraryArgs,
 	}
 	var rule ft.StandingRule
@@ -75,6 +75,7 @@ rules match a guest, the rule whose pattern has the most literal characters appl
 	f.IntVar(&rule.Replicas, "replicas", 0, "give each guest `N` replicas, 1 to 3 (default: protect.replicas)")
 	f.IntVar(&rule.Priority, "priority", 0, "a guest with a higher `NUMBER` (-1000 to 1000) starts earlier, and gets capacity first")
 	allowedHostsFlag(c, &rule.AllowedHosts, "keep each guest and its replicas on the hosts that match one of these `SELECTORS`: host-a,licence=windows")
+	f.BoolVar(&rule.NoClients, noClientsName, false, "no client needs the addresses of these guests, so they are protected without an address hook")
 	delay := f.Duration("delay", ft.DefaultRuleWait, "wait for this `TIME` after a guest is first seen running, before protecting it")
 	return a.setAction(a.changeFlags(c), func(ctx context.Context, args []string) (err error) {
 		if rule.Pattern, err = pattern(args); err != nil {

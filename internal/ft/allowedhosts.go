@@ -15,6 +15,8 @@ type GuestHosts struct {
 	// The host on which the guest was protected, or that an operator has chosen since. Omitted until the cluster's upgrade is
 	// finished.
 	Preferred HostID `json:"preferred,omitempty"`
+	// The owner has stated that no client needs the guest's address, so the guest may change hosts without it.
+	NoClients bool `json:"no_clients,omitempty"`
 }
 
 // AllowedHosts restricts a guest and its replicas to the hosts that match at least one of its selectors. A selector is the name

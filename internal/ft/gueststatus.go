@@ -97,8 +97,10 @@ type GuestStatus struct {
 	// cluster has no archive.
 	NoPoints string `json:"no_points,omitempty"`
 	// LocalNetworks names the networks of a protected guest that end at its host, such as `the network default`. Omitted if
-	// there are none, or if the guest has an address hook.
+	// there are none, if the guest has an address hook, or if no client needs its address there.
 	LocalNetworks []string `json:"local_networks,omitempty"`
+	// NoClients is true if the owner has stated that no client needs the guest's address, for the guest or for all of its networks.
+	NoClients bool `json:"no_clients,omitempty"`
 	// AddressHooks has the state of the guest's address hook on its host and on the hosts of its replicas. Omitted if none of
 	// these hosts has a hook for the guest.
 	AddressHooks []AddressHook `json:"address_hooks,omitempty"`

@@ -12,6 +12,8 @@ import (
 type Attachment struct {
 	// Name describes the connection for messages, such as "the network default" or "the bridge br0".
 	Name string
+	// Source is the name of the libvirt network or the bridge that the interface names, or empty for other types of interfaces.
+	Source string
 	// Bridge is the host's bridge, or an empty string if the interface uses none or the bridge is unknown.
 	Bridge string
 	// IsLocal is true if the type of the interface shows that the network ends at the host.
@@ -31,5 +33,5 @@ func LocalNetworksText(networks []string) string {
 	if len(networks) > 1 {
 		verb = "end"
 	}
-	return fmt.Sprintf("%s %s at the host, so clients will lose the guest when it moves; %s", strings.Join(networks, " and "), verb, SeeAddressHooks)
+	return fmt.Sprintf("%s %s at the host, so clients will lose the guest when it moves", strings.Join(networks, " and "), verb)
 }

@@ -255,6 +255,8 @@ type GuestSpec struct {
 	// such as "a backup".
 	LibvirtSnapshots *LibvirtSnapshots `json:"restore_points,omitempty"`
 	Job              string            `json:"job,omitempty"`
+	// LocalNetworks is the value that Guest.LocalNetworks will have once the guest is protected.
+	LocalNetworks []string `json:"local_networks,omitempty"`
 	// Notes describe the other effects that protection has on the guest, one sentence each.
 	Notes []string `json:"notes,omitempty"`
 }

@@ -34,11 +34,20 @@ type StandingRule struct {
 	WaitS    int64  `json:"wait_s"`             // seconds from when a guest is first seen running until its protection begins
 	// The hosts and labels to which each guest and its replicas are restricted. Omitted if all hosts are allowed.
 	AllowedHosts AllowedHosts `json:"allowed_hosts,omitempty"`
+	NoClients    bool         `json:"no_clients,omitempty"` // no client needs the addresses of the guests that the rule protects
 	AuditInfo
 }
 
 // Wait returns how long the rule waits before it protects a new guest.
 func (r StandingRule) Wait() time.Duration { return time.Duration(r.WaitS) * time.Second }
+
+// Hosts returns the values that the rule gives each guest that it protects.
+func (r StandingRule) Hosts() GuestHosts {
+	return GuestHosts{Allowed: r.AllowedHosts, NoClients: r.NoClients}
+}
+
+// SetsHosts reports whether Hosts differs from the defaults.
+func (r StandingRule) SetsHosts() bool { return len(r.AllowedHosts) > 0 || r.NoClients }
 
 // String names the rule in a sentence.
 func (r StandingRule) String() string {
@@ -66,7 +75,8 @@ func (r StandingRule) Check() error {
 
 // HasSettingsOf reports whether two rules protect the same guests in the same way, whoever has set them.
 func (r StandingRule) HasSettingsOf(other StandingRule) bool {
-	sameProtection := r.Replicas == other.Replicas && r.Priority == other.Priority && slices.Equal(r.AllowedHosts, other.AllowedHosts)
+	sameHosts := slices.Equal(r.AllowedHosts, other.AllowedHosts) && r.NoClients == other.NoClients
+	sameProtection := r.Replicas == other.Replicas && r.Priority == other.Priority && sameHosts
 	return r.Pattern == other.Pattern && r.WaitS == other.WaitS && sameProtection
 }
 

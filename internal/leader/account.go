@@ -95,7 +95,10 @@ func (c *statusBuilder) locate() {
 	if pair.Mechanism.Has(ft.DiskReplica) {
 		guest.DataGiB = c.domain.guest.DataGiB
 	}
-	guest.LocalNetworks = c.domain.guest.LocalNetworks
+	guest.NoClients = hasNoClients(a.record.Hosts, c.domain.guest)
+	if !guest.NoClients {
+		guest.LocalNetworks = c.domain.guest.LocalNetworks
+	}
 	guest.FailedOver = c.lastFailover()
 	c.isListed[guest.UUID] = true
 }

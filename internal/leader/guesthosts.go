@@ -21,6 +21,9 @@ func WantedHosts(s *ft.Snapshot, current ft.GuestHosts, guestHost ft.HostID, spe
 	if spec.Preferred != nil {
 		wanted.Preferred = *spec.Preferred
 	}
+	if spec.NoClients != nil {
+		wanted.NoClients = *spec.NoClients
+	}
 	if wanted.Preferred == "" {
 		wanted.Preferred = guestHost
 	}
@@ -81,4 +84,10 @@ func permittedHosts(s *ft.Snapshot, allowed ft.AllowedHosts) (names []ft.HostID)
 
 func badAllowedHosts(why, hint string) error {
 	return &ft.Fault{Code: ft.FaultInput, Text: "allowed hosts: " + why, Hint: hint}
+}
+
+// hasNoClients reports whether the owner has stated that no client needs the address of a guest, either for the guest or for all
+// of its networks. primary is the guest as its host reports it.
+func hasNoClients(hosts ft.GuestHosts, primary ft.Guest) bool {
+	return hosts.NoClients || primary.NoClients
 }

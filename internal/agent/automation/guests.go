@@ -89,6 +89,7 @@ func guestOf(status *ft.Status, g *ft.GuestStatus, pair *ft.PairStatus) publishe
 		guest.Replicas = append(guest.Replicas, published.Replica{Host: string(r.Host), InSync: inSync})
 	}
 	if pair.Protection != nil {
+		guest.NoClients = pair.Protection.Hosts.NoClients
 		guest.Priority = pair.Protection.Start.Priority
 		for _, earlier := range pair.Protection.Start.After {
 			guest.StartAfter = append(guest.StartAfter, status.Called(earlier))

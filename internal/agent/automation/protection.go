@@ -29,7 +29,7 @@ func (j *job) protectRequest(want published.Protection) wire.ProtectRequest {
 	request := wire.ProtectRequest{
 		Guest: j.guest.Name, By: j.By,
 		Start: wire.StartSpec{Priority: want.Priority, After: want.StartAfter},
-		Hosts: wire.HostsSpec{Allowed: (*ft.AllowedHosts)(want.AllowedHosts), Preferred: (*ft.HostID)(want.PreferredHost)},
+		Hosts: wire.HostsSpec{Allowed: (*ft.AllowedHosts)(want.AllowedHosts), Preferred: (*ft.HostID)(want.PreferredHost), NoClients: want.NoClients},
 	}
 	switch {
 	case want.Kind == ft.MechanismCOLO.String():

@@ -43,7 +43,7 @@ func (s *Service) ListRules(ctx context.Context, _ struct{}) (published.RuleList
 	status, err := s.Cluster.Status(ctx)
 	list := published.RuleList{Rules: []published.Rule{}}
 	for _, rule := range status.Rules {
-		options := published.RuleOptions{Priority: rule.Priority, DelayS: &rule.WaitS, AllowedHosts: rule.AllowedHosts}
+		options := published.RuleOptions{Priority: rule.Priority, DelayS: &rule.WaitS, AllowedHosts: rule.AllowedHosts, NoClients: rule.NoClients}
 		if rule.Replicas > 0 {
 			options.Replicas = &rule.Replicas
 		}
@@ -55,7 +55,7 @@ func (s *Service) ListRules(ctx context.Context, _ struct{}) (published.RuleList
 // SetRule implements published.Service.
 func (s *Service) SetRule(ctx context.Context, r published.RuleChange[published.RuleOptions]) (published.Task, error) {
 	rule := ft.StandingRule{
-		Pattern: r.Pattern, Replicas: valueOf(r.Body.Replicas), Priority: r.Body.Priority, AllowedHosts: r.Body.AllowedHosts,
+		Pattern: r.Pattern, Replicas: valueOf(r.Body.Replicas), Priority: r.Body.Priority, AllowedHosts: r.Body.AllowedHosts, NoClients: r.Body.NoClients,
 		WaitS: cmp.Or(valueOf(r.Body.DelayS), int64(ft.DefaultRuleWait/time.Second)),
 	}
 	result, err := s.Cluster.ChangeRules(withOptions(ctx, r.ChangeOptions), wire.RuleRequest{Set: &rule, By: api.Author(ctx), Reason: r.Reason})

@@ -33,6 +33,7 @@ type ExportedRule struct {
 	Priority     int      `json:"priority" yaml:"priority"`                // the priority that each guest gets
 	Delay        string   `json:"delay" yaml:"delay"`                      // how long the rule waits before it protects a new guest, such as `5m`
 	AllowedHosts []string `json:"allowed_hosts" yaml:"allowed_hosts,flow"` // the allowed hosts and labels; an empty list allows all hosts
+	NoClients    bool     `json:"no_clients" yaml:"no_clients"`            // no client needs the addresses of the guests
 }
 
 // ExportedGuest is the protection of a guest in an export.
@@ -43,6 +44,7 @@ type ExportedGuest struct {
 	Priority     int      `json:"priority" yaml:"priority"`                // a guest with a higher priority starts earlier
 	After        []string `json:"after" yaml:"after,flow"`                 // the guests that must be up before this one starts
 	AllowedHosts []string `json:"allowed_hosts" yaml:"allowed_hosts,flow"` // the allowed hosts and labels; an empty list allows all hosts
+	NoClients    bool     `json:"no_clients" yaml:"no_clients"`            // no client needs the guest's address
 	// The host on which the guest should normally run. Omitted until the cluster's upgrade is finished.
 	PreferredHost ft.HostID `json:"preferred_host,omitempty" yaml:"preferred_host,omitempty"`
 }
@@ -77,6 +79,7 @@ func ExportOf(c wire.Configuration) Export {
 func exportRule(rule ft.StandingRule) ExportedRule {
 	exported := ExportedRule{Pattern: rule.Pattern, Replicas: rule.Replicas, Priority: rule.Priority, Delay: delayText(rule.Wait())}
 	exported.AllowedHosts = append([]string{}, rule.AllowedHosts...)
+	exported.NoClients = rule.NoClients
 	if rule.Replicas == 0 {
 		exported.Replicas = defaultReplicas
 	}
@@ -86,7 +89,7 @@ func exportRule(rule ft.StandingRule) ExportedRule {
 func exportGuest(g wire.ConfiguredGuest, index guestIndex) ExportedGuest {
 	return ExportedGuest{
 		Name: index.nameOf(g.UUID), Kind: g.Kind.String(), Replicas: g.Replicas, Priority: g.Priority, After: index.namesOf(g.After),
-		AllowedHosts: append([]string{}, g.Hosts.Allowed...), PreferredHost: g.Hosts.Preferred,
+		AllowedHosts: append([]string{}, g.Hosts.Allowed...), NoClients: g.Hosts.NoClients, PreferredHost: g.Hosts.Preferred,
 	}
 }
 

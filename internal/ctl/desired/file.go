@@ -55,6 +55,7 @@ type Rule struct {
 	Priority     Field[int]
 	Delay        Field[time.Duration]
 	AllowedHosts Field[ft.AllowedHosts]
+	NoClients    Field[bool]
 }
 
 // Guest is the desired protection of a guest.
@@ -68,6 +69,7 @@ type Guest struct {
 	After         Field[[]string]
 	AllowedHosts  Field[ft.AllowedHosts]
 	PreferredHost Field[ft.HostID]
+	NoClients     Field[bool]
 }
 
 // Problem is a reason why a line of a file cannot be applied.

@@ -143,6 +143,7 @@ func (r *reader) rule(e entry) Rule {
 		"priority":      func(e entry) { rule.Priority = r.number(e, -ft.PriorityMax, ft.PriorityMax) },
 		"delay":         func(e entry) { rule.Delay = r.delay(e) },
 		"allowed_hosts": func(e entry) { rule.AllowedHosts = r.allowedHosts(e) },
+		"no_clients":    func(e entry) { rule.NoClients = r.boolean(e) },
 	})
 	if !hasPattern && e.value.Kind == yaml.MappingNode {
 		r.problems.addf(e.line, "the rule has no pattern")
@@ -202,6 +203,7 @@ func (r *reader) guest(e entry) Guest {
 		"after":          func(e entry) { guest.After = r.names(e) },
 		"allowed_hosts":  func(e entry) { guest.AllowedHosts = r.allowedHosts(e) },
 		"preferred_host": func(e entry) { guest.PreferredHost = Field[ft.HostID]{ft.HostID(r.text(e).Value), e.line} },
+		"no_clients":     func(e entry) { guest.NoClients = r.boolean(e) },
 	})
 	if !hasName && e.value.Kind == yaml.MappingNode {
 		r.problems.addf(e.line, "the guest has no name")

@@ -124,12 +124,16 @@ func (c *comparison) compareRule(rule Rule, before ft.StandingRule, exists bool)
 	after := ft.StandingRule{
 		Pattern: rule.Pattern, Replicas: rule.Replicas.Or(before.Replicas), Priority: rule.Priority.Or(before.Priority),
 		WaitS: int64(rule.Delay.Or(before.Wait()) / time.Second), AllowedHosts: rule.AllowedHosts.Or(before.AllowedHosts),
+		NoClients: rule.NoClients.Or(before.NoClients),
 	}
 	old, wanted := exportRule(before), exportRule(after)
 	change.compare("replicas", old.Replicas, wanted.Replicas)
 	change.compare("priority", old.Priority, wanted.Priority)
 	change.compare("delay", old.Delay, wanted.Delay)
 	change.compare("allowed_hosts", old.AllowedHosts, wanted.AllowedHosts)
+	if old.NoClients != wanted.NoClients {
+		change.compare("no_clients", old.NoClients, wanted.NoClients)
+	}
 	if len(change.Values) == 0 {
 		return
 	}

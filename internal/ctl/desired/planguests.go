@@ -227,6 +227,10 @@ func (c *comparison) compareHosts(step *GuestStep, change *Change) {
 		change.compare("allowed_hosts", before.Allowed, allowed)
 		step.Hosts.Allowed = new(append(ft.AllowedHosts{}, allowed...)) // A nil list would be sent as null, which changes nothing.
 	}
+	if noClients := entry.NoClients.Or(before.NoClients); noClients != before.NoClients {
+		change.compare("no_clients", before.NoClients, noClients)
+		step.Hosts.NoClients = &noClients
+	}
 	preferred := entry.PreferredHost.Or(before.Preferred)
 	if preferred == before.Preferred {
 		return

@@ -161,6 +161,16 @@ func (r *reader) number(e entry, lowest, highest int) Field[int] {
 	return Field[int]{n, e.line}
 }
 
+// boolean returns true or false.
+func (r *reader) boolean(e entry) Field[bool] {
+	var value bool
+	if e.value.ShortTag() != "!!bool" || e.value.Decode(&value) != nil {
+		r.problems.addf(e.line, "%s must be true or false, but is %s", e.key, describe(e.value))
+		return Field[bool]{}
+	}
+	return Field[bool]{value, e.line}
+}
+
 // word returns one of two words, or an empty string if there is a problem.
 func (r *reader) word(e entry, one, other string) string {
 	if word := e.value.Value; word == one || word == other {

@@ -229,12 +229,25 @@ func (c *Console) confirm(ctx context.Context, question, declinedMessage, hint s
 	case err != nil:
 		return err
 	}
-	switch strings.ToLower(line) {
-	case "y", "yes":
+	if isYes(line) {
 		c.Yes = true
 		return nil
 	}
 	return exit.New(exit.Failed, declinedMessage+": the answer was not yes", "")
+}
+
+// Affirm asks whether a statement is true, and reports whether the user has answered yes. Unlike Confirm, it does not take --yes
+// for an answer. It asks nothing and returns false with --yes, or if there is no terminal.
+func (c *Console) Affirm(ctx context.Context, question string) (bool, error) {
+	if c.Yes || !Terminal(c.Stdin) {
+		return false, nil
+	}
+	line, err := c.prompt(ctx, question+" [y/N] ")
+	return isYes(line), err
+}
+
+func isYes(answer string) bool {
+	return strings.EqualFold(answer, "y") || strings.EqualFold(answer, "yes")
 }
 
 // Question prompts for a one-line answer. If there is no terminal or the answer is empty, it returns a usage error with the

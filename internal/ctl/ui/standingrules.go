@@ -36,12 +36,19 @@ func (p *Page) StandingRules(s *ft.Status, guests []ft.GuestStatus) {
 	if restricts {
 		columns = append(columns, "ALLOWED HOSTS")
 	}
+	namesClients := slices.ContainsFunc(s.Rules, func(r ft.StandingRule) bool { return r.NoClients })
+	if namesClients {
+		columns = append(columns, "NO CLIENTS")
+	}
 	t := p.grid(columns...)
 	t.alignRight("REPLICAS", "PRIORITY", "DELAY")
 	for _, r := range s.Rules {
 		cells := []string{r.Pattern, strconv.Itoa(cmp.Or(r.Replicas, s.DefaultReplicas, 1)), strconv.Itoa(r.Priority), r.Wait().String(), r.By, phrase.Clock(r.At)}
 		if restricts {
 			cells = append(cells, cmp.Or(r.AllowedHosts.String(), "all"))
+		}
+		if namesClients {
+			cells = append(cells, strconv.FormatBool(r.NoClients))
 		}
 		t.row(cells...)
 	}

@@ -149,7 +149,7 @@ func (a *Apply) guestChecks() (all []check) {
 			continue
 		}
 		if hosts := checkedHosts(step); hosts != (wire.HostsSpec{}) {
-			add(cmp.Or(entry.AllowedHosts.Line, entry.PreferredHost.Line), func(ctx context.Context) error {
+			add(cmp.Or(entry.AllowedHosts.Line, entry.PreferredHost.Line, entry.NoClients.Line), func(ctx context.Context) error {
 				_, err := a.Cluster.ChangeProtection(ctx, wire.ProtectRequest{Guest: step.Current.Name, Hosts: hosts})
 				return err
 			})
@@ -174,11 +174,11 @@ func (a *Apply) guestChecks() (all []check) {
 	return all
 }
 
-// checkedHosts returns the hosts of a step for a dry run. The leader validates no inherited values, so the allowed hosts are then
-// sent alone. Compare has already validated the preferred host.
+// checkedHosts returns the hosts of a step for a dry run. The leader validates no inherited values, so the preferred host is then
+// omitted. Compare has already validated the preferred host.
 func checkedHosts(step desired.GuestStep) wire.HostsSpec {
 	if step.Hosts.Inherited {
-		return wire.HostsSpec{Allowed: step.Hosts.Allowed}
+		return wire.HostsSpec{Allowed: step.Hosts.Allowed, NoClients: step.Hosts.NoClients}
 	}
 	return step.Hosts
 }

@@ -24,13 +24,15 @@ type ProtectAll struct {
 	Replicas int
 	// Stopped includes the guests that are shut off.
 	Stopped bool
+	// NoClients states that no client needs the addresses of the guests that OnLocalNetworks returns.
+	NoClients bool
 	// ShowCheckProgress displays the progress of the checks. It is called with the number of guests to check. The function that it
 	// returns is called after each response, from any goroutine, and finally once with end set.
 	ShowCheckProgress func(of int) func(end bool)
 	// All holds the state of each guest. After Survey it says what can be done, and after Run what was done.
 	All wire.ProtectAll
 
-	notes             sync.Map // notes maps the name of each guest to the side effects of protecting it ([]string).
+	checks            sync.Map // checks maps the name of each guest to the leader's answer to its check (wire.Protecting).
 	multiReplicaPairs []string // multiReplicaPairs lists the pairs that have been given more than one replica.
 }
 
@@ -91,11 +93,27 @@ func (p *ProtectAll) CheckListed(ctx context.Context) {
 func (p *ProtectAll) showNotes() {
 	var shared sharedNotes
 	for _, g := range p.Guests(wire.Eligible) {
-		stored, _ := p.notes.Load(g.Guest)
-		notes, _ := stored.([]string)
-		shared.add(g.Guest, notes)
+		shared.add(g.Guest, p.checkOf(g).Notes)
 	}
 	shared.show(p.Note)
+}
+
+// checkOf returns the result of a guest's check, or the zero value if the guest has not been checked.
+func (p *ProtectAll) checkOf(g *wire.Protectable) wire.Protecting {
+	stored, _ := p.checks.Load(g.Guest)
+	checked, _ := stored.(wire.Protecting)
+	return checked
+}
+
+// OnLocalNetworks names the guests of the survey whose clients would lose them in a failover. It returns nil if the request
+// already says whether they have clients.
+func (p *ProtectAll) OnLocalNetworks() (names []string) {
+	for _, g := range p.Guests(wire.Eligible) {
+		if len(p.checkOf(g).LocalNetworks) > 0 && p.Request.Hosts.NoClients == nil {
+			names = append(names, g.Guest)
+		}
+	}
+	return names
 }
 
 // checkWithHosts asks each guest's host whether the guest can be protected without a restart. If not, it marks the guest as
@@ -107,7 +125,7 @@ func (p *ProtectAll) checkWithHosts(ctx context.Context, all []*wire.Protectable
 		defer answered(false) // Count one response.
 		g := all[i]
 		resp, err := p.Cluster.Protect(ctx, p.requestFor(g, true))
-		p.notes.Store(g.Guest, resp.Notes)
+		p.checks.Store(g.Guest, resp)
 		switch {
 		case err != nil:
 			g.Why, g.Remedy = reasonOf(err)
@@ -136,6 +154,9 @@ func (p *ProtectAll) requestFor(g *wire.Protectable, checkOnly bool) wire.Protec
 	r.Kind = g.Kind
 	r.Check = checkOnly
 	r.By = p.By
+	if p.NoClients && len(p.checkOf(g).LocalNetworks) > 0 {
+		r.Hosts.NoClients = new(true)
+	}
 	return r
 }
 

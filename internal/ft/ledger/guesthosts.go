@@ -11,14 +11,15 @@ import (
 // The preferred host starts as the guest's own host. Afterwards only an operator changes it, with a HostsChange or with a
 // switchover that has ft.Failover.Prefer set.
 
-// HostsChange changes the allowed hosts of a guest, its preferred host, or both.
+// HostsChange changes one or more fields of a guest's ft.GuestHosts.
 type HostsChange struct {
 	Pair string `json:"pair"`
 	UUID string `json:"uuid"`
 	// SetsAllowed is true if Allowed replaces the guest's allowed hosts. An empty list then allows all hosts.
 	SetsAllowed bool            `json:"sets_allowed,omitempty"`
 	Allowed     ft.AllowedHosts `json:"allowed,omitempty"`
-	Preferred   ft.HostID       `json:"preferred,omitempty"` // Preferred is empty if the preferred host does not change.
+	Preferred   ft.HostID       `json:"preferred,omitempty"`  // Preferred is empty if the preferred host does not change.
+	NoClients   *bool           `json:"no_clients,omitempty"` // NoClients is nil if ft.GuestHosts.NoClients does not change.
 }
 
 // Applied returns a guest's hosts after the change.
@@ -28,6 +29,9 @@ func (c *HostsChange) Applied(hosts ft.GuestHosts) ft.GuestHosts {
 	}
 	if c.Preferred != "" {
 		hosts.Preferred = c.Preferred
+	}
+	if c.NoClients != nil {
+		hosts.NoClients = *c.NoClients
 	}
 	return hosts
 }
@@ -65,7 +69,7 @@ func (l *Ledger) preferCurrentHosts() {
 
 // needsGuestHosts reports whether an entry changes allowed or preferred hosts.
 func (e Entry) needsGuestHosts() bool {
-	if e.Rules != nil && e.Rules.Set != nil && len(e.Rules.Set.AllowedHosts) > 0 {
+	if e.Rules != nil && e.Rules.Set != nil && e.Rules.Set.SetsHosts() {
 		return true
 	}
 	return e.Hosts != nil || e.Failover != nil && e.Failover.Prefer

@@ -157,6 +157,9 @@ type Protecting struct {
 	Images []ft.ReplicaImage `json:"images,omitempty"`
 	// Shortfall says why the guest would get fewer replicas than requested. Omitted unless this is a dry run.
 	Shortfall *ReplicaShortfall `json:"shortfall,omitempty"`
+	// LocalNetworks names the guest's networks that end at its host. Omitted if there are none, if the guest has an address hook,
+	// or if no client needs its address.
+	LocalNetworks []string `json:"local_networks,omitempty"`
 	// Notes lists what the protection changes for the guest's administrator, one sentence per change.
 	Notes []string `json:"notes,omitempty"`
 }

@@ -8,6 +8,8 @@ type HostsSpec struct {
 	Allowed *ft.AllowedHosts `json:"allowed,omitempty"`
 	// Preferred is the guest's preferred host. An empty name stands for the guest's current host.
 	Preferred *ft.HostID `json:"preferred,omitempty"`
+	// NoClients states that no client needs the guest's address. False withdraws that statement.
+	NoClients *bool `json:"no_clients,omitempty"`
 	// Inherited is true if the values come from an earlier protection of the same guest. They are then accepted even if the
 	// hosts that they name have left the cluster.
 	Inherited bool `json:"inherited,omitempty"`
@@ -20,6 +22,9 @@ func InheritedHosts(earlier ft.GuestHosts) (spec HostsSpec) {
 	}
 	if earlier.Preferred != "" {
 		spec.Preferred = &earlier.Preferred
+	}
+	if earlier.NoClients {
+		spec.NoClients = &earlier.NoClients
 	}
 	spec.Inherited = spec != HostsSpec{}
 	return spec

@@ -32,6 +32,9 @@ func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r
 		hosts = change.Applied(hosts)
 	}
 	all := ledger.HostsChange{SetsAllowed: true, Allowed: hosts.Allowed, Preferred: hosts.Preferred}
+	if r.Hosts.NoClients != nil {
+		all.NoClients = &hosts.NoClients
+	}
 	resp := wire.OperationResponse{Changed: change != nil, Target: pair, Text: r.Guest + " " + describeHostsChange(&all)}
 	if p := ft.PairByName(v.Snapshot.Pairs, pair); p != nil {
 		resp.Note = outsideAllowedNote(&v.Snapshot, *p, hosts.Allowed)
@@ -68,7 +71,11 @@ func (l *Controller) wantedHosts(v *ft.View, current ft.GuestHosts, guestHost ft
 	if spec == (wire.HostsSpec{}) {
 		return current, nil
 	}
-	if err := checkFinishedUpgrade(new(l.Voter.Ledger()), ft.LedgerSettings, "allowed and preferred hosts"); err != nil {
+	feature := "allowed and preferred hosts"
+	if spec.NoClients != nil {
+		feature = "guests without clients"
+	}
+	if err := checkFinishedUpgrade(new(l.Voter.Ledger()), ft.LedgerSettings, feature); err != nil {
 		return current, err
 	}
 	return leader.WantedHosts(&v.Snapshot, current, guestHost, spec)
@@ -102,7 +109,10 @@ func hostsChangeBetween(current, wanted ft.GuestHosts) *ledger.HostsChange {
 	if current.Preferred != wanted.Preferred {
 		change.Preferred = wanted.Preferred
 	}
-	if !change.SetsAllowed && change.Preferred == "" {
+	if current.NoClients != wanted.NoClients {
+		change.NoClients = &wanted.NoClients
+	}
+	if !change.SetsAllowed && change.Preferred == "" && change.NoClients == nil {
 		return nil
 	}
 	return &change
@@ -127,6 +137,11 @@ func describeHostsChange(change *ledger.HostsChange) string {
 	if change.Preferred != "" {
 		parts = append(parts, "prefers "+string(change.Preferred))
 	}
+	if change.NoClients != nil && *change.NoClients {
+		parts = append(parts, "has no clients that need its address")
+	} else if change.NoClients != nil {
+		parts = append(parts, "may have clients that need its address")
+	}
 	return strings.Join(parts, " and ")
 }
 
@@ -141,10 +156,11 @@ func outsideAllowedNote(s *ft.Snapshot, pair ft.Pair, allowed ft.AllowedHosts) s
 	return fmt.Sprintf("it %s; run ftctl rebalance to move it", leader.DescribeOutside(&pair, hosts))
 }
 
-// firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest is not
-// restricted and prefers its own host, which is the ledger's default.
+// firstHostsChange returns the change that accompanies the beginning of a guest's protection. It returns nil if the guest has the
+// ledger's defaults: it is not restricted, prefers its own host, and may have clients.
 func firstHostsChange(pair string, guest ft.Instance, validated wire.HostsSpec) *ledger.HostsChange {
 	wanted := ft.GuestHosts{Allowed: validated.AllowedHosts(), Preferred: *cmp.Or(validated.Preferred, &guest.Host)}
+	wanted.NoClients = validated.NoClients != nil && *validated.NoClients
 	change := hostsChangeBetween(ft.GuestHosts{Preferred: guest.Host}, wanted)
 	if change != nil {
 		change.Pair, change.UUID = pair, guest.UUID

@@ -97,6 +97,11 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if resp.Start, err = l.wantedStart(&v, pair.Name, ft.StartOrder{}, r.Start); err != nil {
 		return resp, err
 	}
+	if !hosts.NoClients && len(spec.LocalNetworks) > 0 {
+		resp.LocalNetworks = spec.LocalNetworks
+		resp.Notes = append(resp.Notes, ft.LocalNetworksText(spec.LocalNetworks),
+			"it will be degraded unless it has an address hook, or you state with --no-clients that no client needs its address")
+	}
 	if note := outsideAllowedNote(&v.Snapshot, pair, hosts.Allowed); note != "" {
 		resp.Notes = append(resp.Notes, note)
 	}

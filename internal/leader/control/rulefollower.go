@@ -109,7 +109,7 @@ func (f ruleFollower) protectByRule(ctx context.Context, match leader.RuleMatch)
 		return "", fault
 	}
 	request := wire.ProtectRequest{Kind: ft.MechanismMirror, By: leader.RuleBy, Rule: match.Rule.Pattern}
-	request.Hosts = wire.InheritedHosts(ft.GuestHosts{Allowed: match.Rule.AllowedHosts})
+	request.Hosts = wire.InheritedHosts(match.Rule.Hosts())
 	pair := pairOfMatch(&v, newPairNames(&v), match)
 	spec, err := f.checkProtectable(ctx, &v, pair, "")
 	if err != nil {

@@ -81,8 +81,10 @@ func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) 
 	if err := l.checkRule(&v, &committed, rule); err != nil {
 		return resp, err
 	}
-	if len(rule.AllowedHosts) > 0 {
-		if _, err := l.wantedHosts(&v, ft.GuestHosts{Allowed: previous.AllowedHosts}, "", wire.HostsSpec{Allowed: &rule.AllowedHosts}); err != nil {
+	if rule.SetsHosts() {
+		spec := wire.InheritedHosts(rule.Hosts())
+		spec.Inherited = false // The operator has just typed these values, so they are validated.
+		if _, err := l.wantedHosts(&v, previous.Hosts(), "", spec); err != nil {
 			return resp, err
 		}
 	}

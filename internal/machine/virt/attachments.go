@@ -48,12 +48,14 @@ func attachmentOf(x *libvirtxml.DomainInterface) (a attachment) {
 	case s == nil, x.Link != nil && x.Link.State == "down":
 	case s.Network != nil:
 		a.Name = "the network " + s.Network.Network
+		a.Source = s.Network.Network
 		a.Bridge = s.Network.Bridge
 		if a.Bridge == "" {
 			a.network = s.Network.Network
 		}
 	case s.Bridge != nil:
 		a.Name = "the bridge " + s.Bridge.Bridge
+		a.Source = s.Bridge.Bridge
 		a.Bridge = s.Bridge.Bridge
 	case s.User != nil:
 		a.Name = "the user-mode network"

@@ -26,3 +26,11 @@ func addressHooks(g *ft.GuestStatus) (all []Detail) {
 	}
 	return all
 }
+
+// networkText says what a change of host means for the clients of a guest that has no address hook.
+func networkText(g *ft.GuestStatus) string {
+	if g.NoClients {
+		return "no client needs its address, as its owner has stated"
+	}
+	return ft.LocalNetworksText(g.LocalNetworks)
+}

@@ -56,7 +56,7 @@ func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
 	}
 	all = append(all, hostChoices(s, g, p)...)
 	all = slices.Concat(all, replicas(s, g), replicaImages(g), []Detail{{"last verified", verified(g, p)}}, addressHooks(g), backupDetails(g), failureDetails(s, g), transientDisks(p))
-	all = append(all, Detail{"network", ft.LocalNetworksText(g.LocalNetworks)})
+	all = append(all, Detail{"network", networkText(g)})
 	if g.Autostart != nil {
 		all = append(all, Detail{"autostart", OnOff(*g.Autostart)})
 	}

@@ -34,6 +34,7 @@ type Guest struct {
 	StartAfter     []string  `json:"start_after" doc:"The guests that start before this one."`
 	AllowedHosts   []string  `json:"allowed_hosts" doc:"The hosts and labels to which the guest and its replicas are restricted. An empty list allows all hosts."`
 	PreferredHost  string    `json:"preferred_host,omitempty" doc:"The host on which the guest should normally run."`
+	NoClients      bool      `json:"no_clients,omitempty" doc:"Whether the guest's protection states that no client needs its address."`
 	Problem        string    `json:"problem,omitempty" doc:"Why the guest is not running, or what is wrong with its protection, in a sentence."`
 }
 
@@ -51,6 +52,7 @@ type Protection struct {
 	StartAfter    *[]string `json:"start_after,omitempty" doc:"The protected guests that start before this one. An empty list removes them."`
 	AllowedHosts  *[]string `json:"allowed_hosts,omitempty" doc:"Host names, and labels such as rack=r1, to which the guest and its replicas are restricted. An empty list allows all hosts."`
 	PreferredHost *string   `json:"preferred_host,omitempty" doc:"The host on which the guest should normally run. An empty string selects its current host."`
+	NoClients     *bool     `json:"no_clients,omitempty" doc:"Whether no client needs the guest's address. Otherwise a guest on a NAT or routed network is degraded until it has an address hook."`
 }
 
 // Stop says how a guest is stopped.

@@ -41,6 +41,7 @@ type RuleOptions struct {
 	Priority     int      `json:"priority,omitempty" min:"-1000" max:"1000" doc:"The priority that each guest gets. The default is 0."`
 	DelayS       *int64   `json:"delay_s,omitempty" min:"10" max:"604800" doc:"Seconds from when a guest is first seen running until its protection begins. The default is 300."`
 	AllowedHosts []string `json:"allowed_hosts,omitempty" doc:"Host names, and labels such as rack=r1, to which the guests are restricted. By default, all hosts are allowed."`
+	NoClients    bool     `json:"no_clients,omitempty" doc:"Whether no client needs the addresses of the guests, so that they are protected without an address hook."`
 }
 
 // RuleChange is a request that changes a standing rule. B is its body, or an empty struct if it has none.
