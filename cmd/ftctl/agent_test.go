@@ -258,7 +258,7 @@ func (a *agent) leaves(hosts []ft.HostID) (ft.Plan, error) {
 	var all []planner.Leaver
 	for _, p := range a.snapshot.Pairs {
 		if p.Primary != nil && slices.Contains(hosts, p.Primary.Host) && !p.Mechanism.IsMirroredOrCOLO() {
-			guest := ft.Pair{Name: string(p.Primary.Host) + "/" + p.Primary.Domain, Secondary: p.Primary, Demand: p.Demand}
+			guest := ft.Pair{Name: string(p.Primary.Host) + "/" + p.Primary.Domain, Secondaries: []ft.Instance{*p.Primary}, Demand: p.Demand}
 			all = append(all, planner.Leaver{Guest: guest, PrimaryOf: p.Name, ImmovableReason: "its disks are not on shared storage"})
 		}
 	}
@@ -377,7 +377,7 @@ func (a *agent) arrive(m ft.Move) {
 	a.snapshot.Pairs = slices.Clone(a.snapshot.Pairs)
 	for i, p := range a.snapshot.Pairs {
 		if p.Name == m.Pair {
-			a.snapshot.Pairs[i].Secondary = &ft.Instance{Domain: m.Domain, Host: m.To}
+			a.snapshot.Pairs[i].Secondaries = []ft.Instance{{Domain: m.Domain, Host: m.To}}
 		}
 	}
 	if m.To == "" { // the pair is ended

@@ -32,7 +32,7 @@ func (a *agent) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) 
 		v.Refused = &ft.Fault{Code: ft.FaultRefused, Text: "host-a was not switched off: it is the leader, and cannot switch off its own host", Hint: "ftctl leader transfer"}
 	}
 	for _, p := range a.snapshot.Pairs {
-		for role, instance := range map[ft.Role]*ft.Instance{ft.RolePrimary: p.Primary, ft.RoleSecondary: p.Secondary} {
+		for role, instance := range map[ft.Role]*ft.Instance{ft.RolePrimary: p.Primary, ft.RoleSecondary: p.FirstSecondary()} {
 			if instance != nil && instance.Host == h && host.State == ft.StateAlive {
 				v.Guests = append(v.Guests, ft.FencedGuest{Name: instance.Domain, Pair: p.Name, Role: role})
 			}

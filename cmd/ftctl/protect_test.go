@@ -40,7 +40,7 @@ func (a *agent) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protec
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if p := a.pair(r.Guest); p != nil {
-		return wire.Protecting{Pair: p.Name, Host: p.Primary.Host, Secondary: p.Secondary}, nil
+		return wire.Protecting{Pair: p.Name, Host: p.Primary.Host, Secondary: p.FirstSecondary()}, nil
 	}
 	i := slices.IndexFunc(a.guests, func(g string) bool { return strings.HasPrefix(g, r.Guest+"@") })
 	if i < 0 {
@@ -104,7 +104,7 @@ func (a *agent) FailoverStatus(_ context.Context, pair string) (wire.FailoverVie
 		if a.fenced != "" {
 			f.Phase, f.Detail = ft.FailoverFailed, a.fenced
 		} else {
-			p.Primary, p.Secondary = p.Secondary, nil
+			p.Primary, p.Secondaries = p.FirstSecondary(), nil
 		}
 		if err := a.write(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f}); err != nil {
 			return wire.FailoverView{}, err
@@ -115,8 +115,8 @@ func (a *agent) FailoverStatus(_ context.Context, pair string) (wire.FailoverVie
 
 func (a *agent) stands(p ft.Pair) wire.FailoverView {
 	v := wire.FailoverView{Pair: p.Name, Mode: "confirm", Record: a.ledger.FailoverRecord(p.Name), PrimaryIsServing: a.host(p.Primary.Host).State == ft.StateAlive, CheckFirst: a.look}
-	if p.Secondary != nil {
-		v.To = p.Secondary.Host
+	if len(p.Secondaries) > 0 {
+		v.To = p.FirstSecondary().Host
 	}
 	return v
 }
@@ -138,7 +138,7 @@ func (a *agent) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire
 		return v, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf(format, args...), Hint: "ftctl status"}
 	}
 	switch {
-	case p.Secondary == nil:
+	case len(p.Secondaries) == 0:
 		return refused("%s was not failed over: it has no secondary", p.Name)
 	case !r.Drill && v.PrimaryIsServing:
 		return refused("%s was not failed over: its primary is running on %s", p.Name, p.Primary.Host)
@@ -147,7 +147,7 @@ func (a *agent) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire
 	case a.insist != "" && !r.Force:
 		return refused("%s was not failed over: %s", p.Name, a.insist)
 	}
-	f := ft.Failover{Pair: p.Name, Domain: p.Primary.Domain, UUID: "u-" + p.Name, From: p.Primary.Host, To: p.Secondary.Host, Generation: 1, Planned: r.Drill}
+	f := ft.Failover{Pair: p.Name, Domain: p.Primary.Domain, UUID: "u-" + p.Name, From: p.Primary.Host, To: p.FirstSecondary().Host, Generation: 1, Planned: r.Drill}
 	err := a.write(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, AuditInfo: ft.AuditInfo{By: who(r.By) + "@host-a", Reason: r.Reason}})
 	return a.stands(*p), err
 }

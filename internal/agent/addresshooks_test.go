@@ -162,7 +162,7 @@ func TestAddressFollowsEveryMove(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					from, to := c.machineOf(pair.Primary.Host).letter, c.machineOf(pair.Secondary.Host).letter
+					from, to := c.machineOf(pair.Primary.Host).letter, c.machineOf(pair.FirstSecondary().Host).letter
 					begin(from)
 					c.within(time.Minute, "web has moved", func() error { return c.serves(to) })
 					c.awaitAddress(2*time.Second, to)

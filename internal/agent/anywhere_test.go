@@ -20,8 +20,8 @@ func (c *cluster) webIsOn(guest, replica string) {
 			return err
 		}
 		p, err := c.pairStatus(guest)
-		if at := c.sim.Serving(uuidOf("web")); err != nil || !slices.Equal(at, []ft.HostID{hostOf(guest)}) || replica != "" && p.Secondary.Host != hostOf(replica) {
-			return fmt.Errorf("it runs on %v, with the replica %+v: %w", at, p.Secondary, err)
+		if at := c.sim.Serving(uuidOf("web")); err != nil || !slices.Equal(at, []ft.HostID{hostOf(guest)}) || replica != "" && p.FirstSecondary().Host != hostOf(replica) {
+			return fmt.Errorf("it runs on %v, with the replica %+v: %w", at, p.FirstSecondary(), err)
 		}
 		return nil
 	})

@@ -81,8 +81,8 @@ func TestDrainEmptiesAHost(t *testing.T) {
 		c.apply("b", p)
 		c.ended("b", 2*time.Minute)
 		for _, pl := range c.settled("b", 6).Pairs {
-			if pl.Secondary.Host == "host-e" {
-				t.Errorf("%s is still on host-e", pl.Secondary.Domain)
+			if pl.FirstSecondary().Host == "host-e" {
+				t.Errorf("%s is still on host-e", pl.FirstSecondary().Domain)
 			}
 		}
 	})
@@ -112,7 +112,7 @@ func TestTheOtherDrainGoesOn(t *testing.T) {
 		}
 		c.within(5*time.Minute, "host-e empty of secondaries", func() error {
 			for _, p := range c.pairsAt("b") {
-				if p.Secondary != nil && p.Secondary.Host == "host-e" {
+				if len(p.Secondaries) > 0 && p.FirstSecondary().Host == "host-e" {
 					return errors.New(p.Name + " is there")
 				}
 			}

@@ -140,8 +140,8 @@ func (c *cluster) again(at, primary string) {
 		switch {
 		case err != nil:
 			return err
-		case p.Primary == nil || p.Secondary == nil || p.Primary.Host != hostOf(primary) || p.Protection.State != ft.ProtectionProtected || p.Status != ft.PairCompliant:
-			return fmt.Errorf("web: %+v %+v %+v %v", p.Primary, p.Secondary, p.Protection, p.Status)
+		case p.Primary == nil || len(p.Secondaries) == 0 || p.Primary.Host != hostOf(primary) || p.Protection.State != ft.ProtectionProtected || p.Status != ft.PairCompliant:
+			return fmt.Errorf("web: %+v %+v %+v %v", p.Primary, p.FirstSecondary(), p.Protection, p.Status)
 		}
 		return nil
 	})

@@ -72,16 +72,16 @@ func (c *cluster) webStaysUnprotected() {
 	c.t.Helper()
 	c.nodes["b"].FailStarts(nil)
 	elapse(40*time.Second, "the leader's next attempt would be due")
-	if p, _ := c.pairStatus("f"); p.Secondary != nil {
-		c.t.Errorf("web has got a secondary on %s", p.Secondary.Host)
+	if p, _ := c.pairStatus("f"); len(p.Secondaries) > 0 {
+		c.t.Errorf("web has got a secondary on %s", p.FirstSecondary().Host)
 	}
 }
 
 func (c *cluster) webGetsProtected() {
 	c.t.Helper()
 	c.within(time.Minute, "web is protected", func() error { return c.protection("f", ft.ProtectionProtected) })
-	if p, _ := c.pairStatus("f"); p.Secondary.Host != "host-b" {
-		c.t.Errorf("its secondary is on %s, want host-b", p.Secondary.Host)
+	if p, _ := c.pairStatus("f"); p.FirstSecondary().Host != "host-b" {
+		c.t.Errorf("its secondary is on %s, want host-b", p.FirstSecondary().Host)
 	}
 }
 

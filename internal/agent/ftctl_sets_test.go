@@ -169,7 +169,7 @@ func TestATemporaryReplicaIsRemoved(t *testing.T) {
 		if err := c.roundOf("f", []string{"web"}, c.rebootBesideWeb).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if p, err := c.pairStatus("a"); err != nil || len(p.Secondaries()) != 1 || p.Protection.Wanted != 1 {
+		if p, err := c.pairStatus("a"); err != nil || len(p.Secondaries) != 1 || p.Protection.Wanted != 1 {
 			t.Errorf("got %+v, %v; want one replica", p.Protection, err)
 		}
 	})

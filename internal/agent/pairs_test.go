@@ -100,7 +100,7 @@ func TestUnsetWhileAHostIsUnheard(t *testing.T) {
 		c.run(f) // its guests are not known since it started
 		s := c.settledWith("b", func(s ft.Status) bool { return s.Settled && len(s.Alarms) > 0 })
 		i := slices.IndexFunc(s.Pairs, func(l ft.PairStatus) bool {
-			return l.Primary != nil && l.Secondary != nil && l.Primary.Host != "host-f" && l.Secondary.Host != "host-f"
+			return l.Primary != nil && len(l.Secondaries) > 0 && l.Primary.Host != "host-f" && l.FirstSecondary().Host != "host-f"
 		})
 		name := s.Pairs[i].Name
 		if err := c.nodes["b"].client.UnsetPair(t.Context(), name); err != nil {

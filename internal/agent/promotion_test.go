@@ -51,8 +51,8 @@ func (c *cluster) primaryOf(at, pair, letter string) error {
 		return err
 	}
 	for _, p := range s.Pairs {
-		if p.Name == pair && (p.Primary == nil || p.Primary.Host != hostOf(letter) || p.Secondary != nil) {
-			return fmt.Errorf("%s: primary %+v, secondary %+v", pair, p.Primary, p.Secondary)
+		if p.Name == pair && (p.Primary == nil || p.Primary.Host != hostOf(letter) || len(p.Secondaries) > 0) {
+			return fmt.Errorf("%s: primary %+v, secondary %+v", pair, p.Primary, p.FirstSecondary())
 		}
 	}
 	return nil
@@ -198,7 +198,7 @@ func TestRolesChangeThereAndBack(t *testing.T) {
 		c.within(time.Minute, "vm-6 has the halves that it was given", func() error {
 			s, err := cl.Status(t.Context())
 			for _, p := range s.Pairs {
-				if p.Name == "vm-6" && (p.Status == ft.PairConflict || p.Primary == nil || p.Primary.Host != "host-e" || p.Secondary == nil) {
+				if p.Name == "vm-6" && (p.Status == ft.PairConflict || p.Primary == nil || p.Primary.Host != "host-e" || len(p.Secondaries) == 0) {
 					return fmt.Errorf("%+v", p)
 				}
 			}

@@ -61,7 +61,7 @@ func TestAGuestIsProtectedAgainAfterItsReplicaWasLost(t *testing.T) {
 		c.settled("f", 6)
 		c.within(time.Minute, "web is protected by its new replica", func() error {
 			p, err := c.pairStatus("f")
-			if err == nil && (p.Protection.State != ft.ProtectionProtected || p.Secondary == nil || p.Secondary.Host != next.name) {
+			if err == nil && (p.Protection.State != ft.ProtectionProtected || len(p.Secondaries) == 0 || p.FirstSecondary().Host != next.name) {
 				err = fmt.Errorf("%+v", p)
 			}
 			return err

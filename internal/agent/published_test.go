@@ -156,7 +156,7 @@ func TestTheNextLeaderCompletesAPublishedTask(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				to := map[ft.HostID]ft.HostID{"host-b": "host-d", "host-d": "host-b"}[pair.Secondary.Host]
+				to := map[ft.HostID]ft.HostID{"host-b": "host-d", "host-d": "host-b"}[pair.FirstSecondary().Host]
 				interrupted("POST /guests/web/switchover", `{"to": "`+string(to)+`"}`)
 				c.webIsWhole()
 				if at := c.sim.Serving(uuidOf("web")); !slices.Equal(at, []ft.HostID{to}) {

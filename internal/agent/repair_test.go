@@ -63,7 +63,7 @@ func TestProtectionIsKeptInEveryMode(t *testing.T) {
 		protected := func(there bool) func() error {
 			return func() error {
 				p, err := c.pairStatus("a")
-				if err == nil && (p.Secondary == nil || (p.Secondary.Host == old.name) != there) {
+				if err == nil && (len(p.Secondaries) == 0 || (p.FirstSecondary().Host == old.name) != there) {
 					err = fmt.Errorf("%+v", p)
 				}
 				return errors.Join(err, c.protection("a", ft.ProtectionProtected))

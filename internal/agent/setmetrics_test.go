@@ -34,8 +34,8 @@ func TestMetricsAndKeysOfAPairNameItsFirstReplica(t *testing.T) {
 			t.Helper()
 			c.within(time.Minute, "the keys name "+string(first), func() error {
 				p, err := c.pairStatus("a")
-				if err == nil && (p.Secondary.Host != first || p.Protection.Replicas[0].Host != first || ft.CountInSync(p.Protection.Replicas) != inSync) {
-					err = fmt.Errorf("they name %s of %+v", p.Secondary.Host, p.Protection.Replicas)
+				if err == nil && (p.FirstSecondary().Host != first || p.Protection.Replicas[0].Host != first || ft.CountInSync(p.Protection.Replicas) != inSync) {
+					err = fmt.Errorf("they name %s of %+v", p.FirstSecondary().Host, p.Protection.Replicas)
 				}
 				return err
 			})

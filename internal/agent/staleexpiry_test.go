@@ -55,7 +55,7 @@ func TestASafeCopyDoesNotExpireWhileItsGuestIsDegraded(t *testing.T) {
 			t.Fatal(err)
 		}
 		web := s.Pairs[slices.IndexFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Name == "web" })]
-		replica := string(web.Secondary.Host)
+		replica := string(web.FirstSecondary().Host)
 		letter := replica[len(replica)-1:]
 		c.losePower(letter)
 		elapse(3*time.Minute, "protect.keep_stale runs out")

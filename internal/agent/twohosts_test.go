@@ -93,7 +93,7 @@ func (c twoHosts) whole(web, db string) {
 	c.within(3*time.Minute, "both guests are protected", func() error {
 		s, err := c.nodes[web].client.Status(c.t.Context())
 		for _, name := range []string{"web", "db"} {
-			if p := workflow.PairOf(s, name); p == nil || p.Secondary == nil || p.Protection == nil || p.Protection.State != ft.ProtectionProtected {
+			if p := workflow.PairOf(s, name); p == nil || len(p.Secondaries) == 0 || p.Protection == nil || p.Protection.State != ft.ProtectionProtected {
 				return errors.Join(err, fmt.Errorf("%s: %+v", name, p))
 			}
 		}

@@ -42,7 +42,7 @@ func TestWhatIsSaidOfManyHostsIsSaidOnce(t *testing.T) {
 func TestAHostIsNotTakenForALongerName(t *testing.T) {
 	s := numbered(20, 10, 60)
 	for i := range s.Pairs {
-		s.Pairs[i].Primary.Host, s.Pairs[i].Secondary.Host = "host-1", "host-12"
+		s.Pairs[i].Primary.Host, s.Pairs[i].FirstSecondary().Host = "host-1", "host-12"
 	}
 	s.Hosts[11].State = ft.StateDead
 	out := ftctl(t.Context(), &fake{status: fdmatrix.Status(s)}, "status", "-o", "wide").stdout

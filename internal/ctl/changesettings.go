@@ -42,7 +42,7 @@ func pairHasSettings(p ft.Pair, set wire.PairSet) bool {
 	isInstance := func(current *ft.Instance, want ft.Instance) bool {
 		return current != nil && current.Host == want.Host && current.Domain == want.Domain
 	}
-	sameInstances := p.Name == set.Name && isInstance(p.Primary, set.Primary) && isInstance(p.Secondary, set.Secondary)
+	sameInstances := p.Name == set.Name && isInstance(p.Primary, set.Primary) && isInstance(p.FirstSecondary(), set.Secondary)
 	sameSeparation := p.Separation == set.Separation && slices.Equal(p.SeparateBy, set.SeparateBy)
 	sameOptions := p.Mechanism == set.Mechanism && p.Pinned == set.Pinned
 	return sameInstances && sameSeparation && sameOptions

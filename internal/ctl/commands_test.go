@@ -84,7 +84,7 @@ func withWindows() *fake {
 	status := lineOf("Windows-10", "Windows 10")
 	f := &fake{status: ft.Status{Pairs: []ft.PairStatus{status}}, snapshot: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}
 	f.snapshot.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
-	f.snapshot.Pairs = []ft.Pair{{Name: status.Name, Mechanism: status.Mechanism, Primary: &status.Primary.Instance, Secondary: &status.Secondary.Instance}}
+	f.snapshot.Pairs = []ft.Pair{{Name: status.Name, Mechanism: status.Mechanism, Primary: &status.Primary.Instance, Secondaries: []ft.Instance{status.FirstSecondary().Instance}}}
 	f.status.Hosts = []ft.HostStatus{{Host: f.snapshot.Hosts[0]}, {Host: f.snapshot.Hosts[1]}}
 	f.events = func(wire.EventFilter) ([]ft.Event, error) { return nil, nil }
 	return f

@@ -118,8 +118,8 @@ func (a *app) locateGuest(ctx context.Context, name string) (ft.GuestStatus, *ft
 	switch p := summary.PairOf(&s, g); {
 	// The name refers to the guest that was found.
 	case p == nil || p.Mechanism.IsMirroredOrCOLO() || name == g.Name:
-	case p.Secondary != nil && p.Secondary.Domain == name:
-		g = &ft.GuestStatus{Name: name, UUID: p.Secondary.UUID, Host: p.Secondary.Host}
+	case len(p.Secondaries) > 0 && p.FirstSecondary().Domain == name:
+		g = &ft.GuestStatus{Name: name, UUID: p.FirstSecondary().UUID, Host: p.FirstSecondary().Host}
 	case g.FailedOver != nil && g.FailedOver.OldPrimary == name:
 		g = &ft.GuestStatus{Name: name, Host: g.FailedOver.From}
 	}

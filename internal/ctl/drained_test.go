@@ -68,7 +68,7 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 		},
 		{
 			name: "the primary is there", do: func(s *ft.Snapshot) {
-				s.Pairs[0].Primary, s.Pairs[0].Secondary = s.Pairs[0].Secondary, s.Pairs[0].Primary
+				s.Pairs[0].Primary, s.Pairs[0].Secondaries = s.Pairs[0].FirstSecondary(), []ft.Instance{*s.Pairs[0].Primary}
 			},
 			want: "1 protected guest runs here: ftctl drain host-2 --primaries, or move them manually",
 		},
@@ -76,7 +76,7 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 			name: "that of a mirrored guest", want: "1 protected guest runs here: ftctl drain host-2 --primaries moves such guests without stopping them",
 			do: func(s *ft.Snapshot) {
 				p := &s.Pairs[0]
-				p.Primary, p.Secondary, p.Mechanism = p.Secondary, p.Primary, ft.MechanismMirror
+				p.Primary, p.Secondaries, p.Mechanism = p.FirstSecondary(), []ft.Instance{*p.Primary}, ft.MechanismMirror
 			},
 		},
 		{
@@ -95,7 +95,7 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 			s := numbered(3, 3, 2)
 			s.Hosts[1].Draining = true
 			s.Pairs = s.Pairs[:1]
-			s.Pairs[0].Primary.Host, s.Pairs[0].Secondary.Host = "host-1", "host-2"
+			s.Pairs[0].Primary.Host, s.Pairs[0].FirstSecondary().Host = "host-1", "host-2"
 			if tt.do != nil {
 				tt.do(&s)
 			}

@@ -48,7 +48,7 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 func TestAnUnreadyReplicaIsShown(t *testing.T) {
 	const why = "no client would reach the guest on host-b, which has no link on br0"
 	web := ft.PairStatus{
-		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: &ft.InstanceStatus{}, Secondary: &ft.InstanceStatus{},
+		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: &ft.InstanceStatus{}, Secondaries: []ft.InstanceStatus{{}},
 		Protection: &ft.PairProtection{State: ft.ProtectionDegraded, Reason: why, Unready: why},
 	}
 	s := ft.Status{Pairs: []ft.PairStatus{web}}

@@ -24,7 +24,7 @@ func withPoints() *fake {
 	done := standing(ft.FailoverDone, "")
 	done.Protection, done.To, done.Mode = protection, "host-b", "confirm"
 	f := &fake{standing: []wire.FailoverView{done}}
-	f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b"), Protection: protection, Lost: ft.LostPrimary}}
+	f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}, Protection: protection, Lost: ft.LostPrimary}}
 	f.snapshot = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}
 	for _, h := range []ft.HostID{"host-a", "host-b"} {
 		f.snapshot.Hosts = append(f.snapshot.Hosts, ft.Host{Name: h, Labels: ft.Labels{Rack: string(h)}})
@@ -127,7 +127,7 @@ func TestCommandsNameWhatANewReplicaMayRemove(t *testing.T) {
 		for _, more := range []string{"", " --dry-run"} {
 			inTime(t, func(t *testing.T) {
 				f := withPoints()
-				f.status.Pairs[0].Secondary, f.plan.Moves[0].From, f.plan.Moves[0].To = nil, "", "host-b"
+				f.status.Pairs[0].Secondaries, f.plan.Moves[0].From, f.plan.Moves[0].To = nil, "", "host-b"
 				got := ftctl(t.Context(), f, strings.Fields(command+more)...)
 				for _, name := range []string{`snapshots ("there")`, `backup checkpoints on host-b ("sunday")`} {
 					if strings.Count(got.stdout, name) != 1 {

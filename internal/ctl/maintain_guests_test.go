@@ -26,11 +26,11 @@ func (l *lockstep) StartFailover(_ context.Context, r wire.FailoverRequest) (wir
 	l.lock.Lock()
 	defer l.lock.Unlock()
 	p := l.pair()
-	l.did = append(l.did, "switch to "+string(p.Secondary.Host))
+	l.did = append(l.did, "switch to "+string(p.FirstSecondary().Host))
 	if !r.Switch || r.Pair != p.Name {
 		l.did = append(l.did, "no switch")
 	}
-	p.Primary, p.Secondary = p.Secondary, nil
+	p.Primary, p.Secondaries = p.FirstSecondary(), nil
 	return standing(ft.FailoverDone, ""), nil
 }
 
@@ -45,7 +45,7 @@ func (l *lockstep) Apply(_ context.Context, plan string, _ wire.ApplyRequest) er
 	l.lock.Lock()
 	defer l.lock.Unlock()
 	l.did = append(l.did, plan)
-	l.pair().Secondary = &ft.Instance{Domain: "web", Host: "host-3"}
+	l.pair().Secondaries = []ft.Instance{{Domain: "web", Host: "host-3"}}
 	return nil
 }
 
@@ -54,7 +54,7 @@ func TestRoundWithACOLOPair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &lockstep{fleet: &fleet{}}
 		l.snapshot = numbered(3, 3, 1)
-		*l.pair() = ft.Pair{Name: "web", Mechanism: ft.MechanismCOLO, Demand: l.pair().Demand, Primary: &ft.Instance{Domain: "web", Host: "host-2"}, Secondary: &ft.Instance{Domain: "web", Host: "host-1"}}
+		*l.pair() = ft.Pair{Name: "web", Mechanism: ft.MechanismCOLO, Demand: l.pair().Demand, Primary: &ft.Instance{Domain: "web", Host: "host-2"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-1"}}}
 		l.view = wire.RunView{Run: ft.Run{Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
 		l.follow = streams([]wire.RunView{l.view})
 		l.before = func(_ *fleet, o wire.Operation) {

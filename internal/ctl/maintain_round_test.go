@@ -278,7 +278,7 @@ func TestRoundWithASecondaryThatStays(t *testing.T) {
 		f := &fleet{}
 		f.snapshot = numbered(2, 2, 1)
 		p := &f.snapshot.Pairs[0]
-		p.Primary.Host, p.Secondary.Host = "host-1", "host-2"
+		p.Primary.Host, p.FirstSecondary().Host = "host-1", "host-2"
 		f.plan = ft.Plan{Unresolved: []ft.Problem{{Pair: p.Name, Code: ft.ProblemNoFaultDomain, Reason: "no other rack"}}}
 		got := ftctl(t.Context(), f, "maintain", "host-2", "--each", "true", "--yes")
 		if is := f.ledger.Controls.Maintenance; got.code != 0 || is.Phase != ft.MaintenanceDone || !strings.Contains(got.stdout, "run without these replicas during its maintenance") {

@@ -35,7 +35,7 @@ func TestRoundThatWouldStop(t *testing.T) {
 			name: "a replica is not in sync", args: "--all --restart-guests", code: exit.Refused, says: "web cannot be moved off host-2 now, because its replica is not in sync",
 			do: func(f *fleet) {
 				half := func(h ft.HostID) *ft.Instance { return &ft.Instance{Domain: "web", Host: h} }
-				f.snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-2"), Secondary: half("host-1")}}
+				f.snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-2"), Secondaries: []ft.Instance{*half("host-1")}}}
 				f.copies = ft.ProtectionSeeding
 			},
 		},

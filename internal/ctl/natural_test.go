@@ -128,8 +128,8 @@ func numbered(hosts, racks, pairs int) ft.Snapshot {
 		name := fmt.Sprintf("vm-%d", p+1)
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: name, Demand: need,
-			Primary:   &ft.Instance{Domain: name + "p", Host: s.Hosts[primary].Name},
-			Secondary: &ft.Instance{Domain: name + "s", Host: s.Hosts[secondary].Name},
+			Primary:     &ft.Instance{Domain: name + "p", Host: s.Hosts[primary].Name},
+			Secondaries: []ft.Instance{{Domain: name + "s", Host: s.Hosts[secondary].Name}},
 		})
 	}
 	return s

@@ -15,7 +15,7 @@ func lineOf(pair, guest string) ft.PairStatus {
 	half := func(h ft.HostID) *ft.InstanceStatus {
 		return &ft.InstanceStatus{Instance: ft.Instance{Host: h, Domain: guest}}
 	}
-	return ft.PairStatus{Name: pair, Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b")}
+	return ft.PairStatus{Name: pair, Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}}
 }
 
 // asked writes down the pairs that requests name.
@@ -68,7 +68,7 @@ func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 			c := &asked{fake: &fake{status: ft.Status{Pairs: pairs}, snapshot: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}}
 			c.snapshot.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
 			for _, p := range pairs {
-				c.snapshot.Pairs = append(c.snapshot.Pairs, ft.Pair{Name: p.Name, Mechanism: p.Mechanism, Primary: &p.Primary.Instance, Secondary: &p.Secondary.Instance})
+				c.snapshot.Pairs = append(c.snapshot.Pairs, ft.Pair{Name: p.Name, Mechanism: p.Mechanism, Primary: &p.Primary.Instance, Secondaries: []ft.Instance{p.FirstSecondary().Instance}})
 			}
 			args := strings.Fields(command)
 			args[slices.Index(args, "X")] = "my vm"

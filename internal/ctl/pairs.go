@@ -103,7 +103,7 @@ func choosePairs(s ft.Status, place, statuses []string) ([]ft.PairStatus, error)
 	out := []ft.PairStatus{}
 	for _, p := range s.Pairs {
 		hasPrimaryThere := p.Primary != nil && isSelected[p.Primary.Host]
-		hasSecondaryThere := slices.ContainsFunc(p.Secondaries(), func(h ft.InstanceStatus) bool { return isSelected[h.Host] })
+		hasSecondaryThere := slices.ContainsFunc(p.Secondaries, func(h ft.InstanceStatus) bool { return isSelected[h.Host] })
 		matchesPlace := len(place) == 0 || hasPrimaryThere || hasSecondaryThere
 		if matchesPlace && (len(statuses) == 0 || slices.Contains(statuses, p.Status.String())) {
 			out = append(out, p)

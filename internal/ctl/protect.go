@@ -329,7 +329,7 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *workflow.Runner, p ft.
 		change = fmt.Sprintf("only %d of %s", count, change)
 	}
 	if a.isDryRun {
-		work := a.newReplicas(ctx, count-len(p.Secondaries()), p.Name)
+		work := a.newReplicas(ctx, count-len(p.Secondaries), p.Name)
 		return a.printProtectDryRun(p.Called(), checked, func(page *ui.Page) {
 			page.WouldPlace(checked.Images, "this would give %s %s", p.Called(), change)
 			page.EndDryRun(a.workEstimate(ctx, work))

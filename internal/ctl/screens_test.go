@@ -165,7 +165,7 @@ func TestAnswersFit(t *testing.T) {
 	}
 	for i := range long.Pairs {
 		full(long.Pairs[i].Primary)
-		full(long.Pairs[i].Secondary)
+		full(long.Pairs[i].FirstSecondary())
 	}
 	for columns, s := range map[int]ft.Snapshot{80: short, 100: long} {
 		s.Hosts[10].State, s.Hosts[11].Cordoned, s.Hosts[2].Draining = ft.StateDead, true, true

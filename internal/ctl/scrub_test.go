@@ -69,7 +69,7 @@ func numberedPairs() ft.Snapshot {
 	for p := range 24 {
 		name, at := fmt.Sprintf("vm-%d", p+1), p%12
 		s.Pairs = append(s.Pairs, ft.Pair{
-			Name: name, Primary: &ft.Instance{Domain: name, Host: s.Hosts[at].Name}, Secondary: &ft.Instance{Domain: name + "-s", Host: s.Hosts[at^1].Name},
+			Name: name, Primary: &ft.Instance{Domain: name, Host: s.Hosts[at].Name}, Secondaries: []ft.Instance{{Domain: name + "-s", Host: s.Hosts[at^1].Name}},
 			Demand: ft.Resources{CPU: 2, MemoryMiB: 4096},
 		})
 	}

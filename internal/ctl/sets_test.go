@@ -23,7 +23,7 @@ func withTwoReplicas(inSync bool) *fake {
 	f := &fake{snapshot: numbered(3, 3, 0), standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
 	f.protecting = wire.Protecting{Pair: "web", Kind: ft.MechanismMirror, Host: "host-1", Secondary: &half("host-2").Instance}
 	f.status = ft.Status{Settled: true, Leader: new(ft.HostID("host-1")), Failover: &ft.FailoverTerms{}, Summary: ft.Compliance{Pairs: 1, Compliant: 1}, Pairs: []ft.PairStatus{{
-		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: half("host-1"), Secondary: half("host-2"), Others: []ft.InstanceStatus{*half("host-3")},
+		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: half("host-1"), Secondaries: []ft.InstanceStatus{*half("host-2"), *half("host-3")},
 		Protection: &ft.PairProtection{State: ft.ProtectionProtected, Wanted: 2, Replicas: replicas},
 	}}}
 	for _, h := range f.snapshot.Hosts {
@@ -116,7 +116,7 @@ func TestARoundSaysWhoWillBeUnprotected(t *testing.T) {
 	for hosts, want := range map[int]string{2: "web: about 20m40s, during the work on host-2, host-1; resyncs add up to 3m20s\n", 3: "PROTECTED THROUGHOUT by copying"} {
 		f := &fleet{copies: ft.ProtectionProtected}
 		f.snapshot = numbered(hosts, hosts, 0)
-		f.snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror, Primary: &ft.Instance{Domain: "web", Host: "host-1"}, Secondary: &ft.Instance{Domain: "web", Host: "host-2"}}}
+		f.snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror, Primary: &ft.Instance{Domain: "web", Host: "host-1"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-2"}}}}
 		f.snapshot.Pairs[0].CopyGiB, f.snapshot.Policy.SyncBandwidthMiB = 25, 256
 		if got := ftctl(t.Context(), f, "maintain", "--all", "--each", "true", "--dry-run"); got.code != 0 || !strings.Contains(got.stdout, want) {
 			t.Errorf("%d hosts: got %+v, want %q", hosts, got, want)

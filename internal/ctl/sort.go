@@ -44,7 +44,7 @@ var pairKeys = sortKeys[ft.PairStatus]{
 	{"name", byNatural(func(l *ft.PairStatus) string { return l.Name })},
 	{"status", byValue(func(l *ft.PairStatus) int { return ui.Urgency(*l) })},
 	{"primary", byNatural(func(l *ft.PairStatus) ft.HostID { return hostOf(l.Primary) })},
-	{"secondary", byNatural(func(l *ft.PairStatus) ft.HostID { return hostOf(l.Secondary) })},
+	{"secondary", byNatural(func(l *ft.PairStatus) ft.HostID { return hostOf(l.FirstSecondary()) })},
 }
 
 func hostOf(h *ft.InstanceStatus) ft.HostID {

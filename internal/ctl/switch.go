@@ -102,7 +102,7 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 		if err := r.AnnounceSwitchover(ctx, p, a.Yes, a.isDryRun); err != nil {
 			return err
 		}
-		routes = append(routes, planner.Route{Pair: p.Name, To: p.Secondary.Host})
+		routes = append(routes, planner.Route{Pair: p.Name, To: p.FirstSecondary().Host})
 	}
 	r.WarnIfRoutesDegrade(ctx, routes...)
 	if a.isDryRun {

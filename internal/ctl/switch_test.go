@@ -31,7 +31,7 @@ func TestSwitchWaitsForTheLeader(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
 			f := &fake{standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
-			f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b")}}
+			f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}}}
 			got := ftctl(t.Context(), &hasty{f, refusals}, "switch", "web", "--yes")
 			if got.code != code || code == 0 && !strings.Contains(got.stdout, "web is running on host-b") {
 				t.Errorf("%d refusals: %+v, want exit %d", refusals, got, code)
@@ -66,9 +66,9 @@ func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
 				return &ft.InstanceStatus{Instance: ft.Instance{Host: h, Domain: "web"}}
 			}
 			f := &fake{protecting: wire.Protecting{Pair: "web", Host: "host-b", Kind: ft.MechanismMirror}}
-			f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b"), Protection: &ft.PairProtection{Shared: true}}}
+			f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondaries: []ft.InstanceStatus{*half("host-b")}, Protection: &ft.PairProtection{Shared: true}}}
 			f.snapshot = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy(), Pairs: []ft.Pair{{
-				Name: "web", Mechanism: ft.MechanismMirror, Separation: ft.LevelPod, Primary: &ft.Instance{Domain: "web", Host: "host-a"}, Secondary: &ft.Instance{Domain: "web", Host: "host-b"},
+				Name: "web", Mechanism: ft.MechanismMirror, Separation: ft.LevelPod, Primary: &ft.Instance{Domain: "web", Host: "host-a"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-b"}},
 			}}}
 			for _, h := range []ft.HostID{"host-a", "host-b"} {
 				f.snapshot.Hosts = append(f.snapshot.Hosts, ft.Host{Name: h, Labels: ft.Labels{Pod: string(h), Rack: string(h)}})
@@ -142,7 +142,7 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 			f.follow = streams([]wire.RunView{f.view})
 			for _, name := range []string{"pg-1", "pg-2"} {
 				f.status.Pairs = append(f.status.Pairs, ft.PairStatus{
-					Name: name, Mechanism: ft.MechanismMirror, Primary: &ft.InstanceStatus{Instance: ft.Instance{Host: "host-1"}}, Secondary: &ft.InstanceStatus{Instance: ft.Instance{Host: "host-2"}},
+					Name: name, Mechanism: ft.MechanismMirror, Primary: &ft.InstanceStatus{Instance: ft.Instance{Host: "host-1"}}, Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Host: "host-2"}}},
 				})
 			}
 			l := &led{fake: f, leads: map[string]int{"pg-1": tt.refusals}}
@@ -192,7 +192,7 @@ func TestSwitchWaitsForThePlan(t *testing.T) {
 			inTime(t, func(t *testing.T) {
 				half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
 				f := &fake{snapshot: numbered(2, 2, 0), standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
-				f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-1"), Secondary: half("host-2")}}
+				f.status.Pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-1"), Secondaries: []ft.InstanceStatus{*half("host-2")}}}
 				c := &copying{f, refusal, time.Now().Add(3 * time.Hour)}
 				f.follow = func(_ context.Context, each func(wire.RunView) error) error {
 					time.Sleep(time.Until(c.until))

@@ -97,7 +97,7 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
 	if err := t.checkWithDryRun(ctx, bindRequest(cl.StartTestBoot, wire.TestBootRequest{Pair: p.Name, WaitS: int64(t.timeout / time.Second)})); err != nil {
 		return err
 	}
-	if p.Secondary == nil {
+	if len(p.Secondaries) == 0 {
 		return exit.New(exit.Refused, fmt.Sprintf("cannot test-boot %s: it has no replica", name), "a test boot needs a protected guest; see ftctl status")
 	}
 	var all []savedBoot
@@ -123,7 +123,7 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
 // boot test-boots the replica on the given host, and saves the screenshot and the console output. An empty host means the
 // guest's only replica.
 func (t *testBoot) boot(ctx context.Context, cl Cluster, p ft.PairStatus, replica ft.HostID) (savedBoot, error) {
-	at := cmp.Or(replica, p.Secondary.Host)
+	at := cmp.Or(replica, p.FirstSecondary().Host)
 	t.Say("%s boots a temporary guest from the replica of %s, without a network. %s is not affected.", at, p.Called(), p.Called())
 	if t.isDryRun {
 		return savedBoot{TestBoot: wire.TestBoot{Pair: p.Name, Host: at}}, nil

@@ -105,7 +105,7 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 		}
 		return a.previewUnprotect(*p, preview)
 	}
-	if err := a.confirmUnprotect(ctx, *p, p.Secondary != nil); err != nil {
+	if err := a.confirmUnprotect(ctx, *p, len(p.Secondaries) > 0); err != nil {
 		return err
 	}
 	return r.Unprotect(ctx, *p)

@@ -48,9 +48,9 @@ func TestUnprotectAll(t *testing.T) {
 		}
 		half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
 		e.status.Pairs = []ft.PairStatus{
-			{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("h1"), Secondary: half("h2")},
-			{Name: "db", Mechanism: ft.MechanismReplicated, Primary: half("h1"), Secondary: half("h2")},
-			{Name: "app", Mechanism: ft.MechanismCOLO, Primary: half("h2"), Secondary: half("h1")},
+			{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("h1"), Secondaries: []ft.InstanceStatus{*half("h2")}},
+			{Name: "db", Mechanism: ft.MechanismReplicated, Primary: half("h1"), Secondaries: []ft.InstanceStatus{*half("h2")}},
+			{Name: "app", Mechanism: ft.MechanismCOLO, Primary: half("h2"), Secondaries: []ft.InstanceStatus{*half("h1")}},
 		}
 		return e
 	}

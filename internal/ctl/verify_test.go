@@ -43,7 +43,7 @@ func newProving() *proving {
 			return &ft.InstanceStatus{Instance: ft.Instance{Domain: string(g[0]), Host: h}}
 		}
 		c.status.Pairs = append(c.status.Pairs, ft.PairStatus{
-			Name: string(g[0]), Mechanism: ft.MechanismMirror, Primary: on(g[1]), Secondary: on(g[2]), Protection: &ft.PairProtection{State: ft.ProtectionProtected},
+			Name: string(g[0]), Mechanism: ft.MechanismMirror, Primary: on(g[1]), Secondaries: []ft.InstanceStatus{*on(g[2])}, Protection: &ft.PairProtection{State: ft.ProtectionProtected},
 		})
 	}
 	return c
@@ -132,7 +132,7 @@ func TestEveryReplicaIsProved(t *testing.T) {
 	for _, command := range []string{"verify web", "test-boot web", "drill pair web"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newProving()
-			c.status.Pairs[2].Others = []ft.InstanceStatus{{Instance: ft.Instance{Domain: "web", Host: "e"}}}
+			c.status.Pairs[2].Secondaries = append(c.status.Pairs[2].Secondaries, ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: "e"}})
 			c.booted = wire.TestBoot{Pair: "web", Result: wire.TestBootAnswered}
 			got := ftctl(t.Context(), c, strings.Fields(command)...)
 			if got.code != exit.Done || !slices.Equal(c.asked[max(0, len(c.asked)-2):], []ft.HostID{"c", "e"}) { // a dry run may come first

@@ -124,7 +124,10 @@ func TestStatusOfPairs(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			s := paths()
 			s.Policy.Separation = tt.policy
-			s.Pairs = []ft.Pair{{Name: "p", Primary: half(tt.primary), Secondary: half(tt.secondary), Separation: tt.own, Conflict: tt.conflict}}
+			s.Pairs = []ft.Pair{{Name: "p", Primary: half(tt.primary), Separation: tt.own, Conflict: tt.conflict}}
+			if tt.secondary != "" {
+				s.Pairs[0].SetFirstSecondary(*half(tt.secondary))
+			}
 			table := fdmatrix.Build(s)
 			if got := table.Rows[0].Status; got != tt.want {
 				t.Errorf("got %v, want %v", got, tt.want)
@@ -140,8 +143,8 @@ func TestStatusOfPairs(t *testing.T) {
 func TestStatus(t *testing.T) {
 	s := paths()
 	s.Pairs = []ft.Pair{
-		{Name: "z", Primary: &ft.Instance{Domain: "z", Host: "h1"}, Secondary: &ft.Instance{Domain: "z", Host: "h3"}, Separation: ft.LevelPod},
-		{Name: "a", Primary: &ft.Instance{Domain: "a", Host: "h5"}, Secondary: &ft.Instance{Domain: "a", Host: "h6"}},
+		{Name: "z", Primary: &ft.Instance{Domain: "z", Host: "h1"}, Secondaries: []ft.Instance{{Domain: "z", Host: "h3"}}, Separation: ft.LevelPod},
+		{Name: "a", Primary: &ft.Instance{Domain: "a", Host: "h5"}, Secondaries: []ft.Instance{{Domain: "a", Host: "h6"}}},
 		{Name: "m", Primary: &ft.Instance{Domain: "m", Host: "h1"}},
 	}
 	got := fdmatrix.Status(s)
@@ -155,7 +158,7 @@ func TestStatus(t *testing.T) {
 	wantPairs := []ft.PairStatus{
 		{
 			Name: "a", Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: "a", Host: "h5"}, FaultDomain: "dc2"},
-			Secondary: &ft.InstanceStatus{Instance: ft.Instance{Domain: "a", Host: "h6"}}, Status: ft.PairUnknown, Reason: "host h6 has no rack label and none above it",
+			Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Domain: "a", Host: "h6"}}}, Status: ft.PairUnknown, Reason: "host h6 has no rack label and none above it",
 			Short: &ft.ShortReason{Brief: "h6 has no rack label and none above it", Common: "a host has no rack label and none above it"},
 		},
 		{
@@ -164,8 +167,8 @@ func TestStatus(t *testing.T) {
 		},
 		{
 			Name: "z", Primary: &ft.InstanceStatus{Instance: ft.Instance{Domain: "z", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
-			Secondary: &ft.InstanceStatus{Instance: ft.Instance{Domain: "z", Host: "h3"}, FaultDomain: "dc1/p1/r2"},
-			Status:    ft.PairNonCompliant, Reason: "both instances in pod dc1/p1; the pair itself requires separation by pod",
+			Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Domain: "z", Host: "h3"}, FaultDomain: "dc1/p1/r2"}},
+			Status:      ft.PairNonCompliant, Reason: "both instances in pod dc1/p1; the pair itself requires separation by pod",
 			Short: &ft.ShortReason{
 				Brief: "both instances in pod dc1/p1; the pair itself requires separation by pod", Common: "both instances in one pod; the pair itself requires separation by pod", Shared: "dc1/p1",
 			},
@@ -227,7 +230,7 @@ func BenchmarkStatus(b *testing.B) {
 		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(fmt.Sprintf("h%05d", h)), Labels: ft.Labels{Rack: fmt.Sprintf("r%03d", h/20)}})
 	}
 	for p := range pairs {
-		s.Pairs = append(s.Pairs, ft.Pair{Name: fmt.Sprintf("vm%06d", p), Primary: &ft.Instance{Host: s.Hosts[p%hosts].Name}, Secondary: &ft.Instance{Host: s.Hosts[p*7%hosts].Name}})
+		s.Pairs = append(s.Pairs, ft.Pair{Name: fmt.Sprintf("vm%06d", p), Primary: &ft.Instance{Host: s.Hosts[p%hosts].Name}, Secondaries: []ft.Instance{{Host: s.Hosts[p*7%hosts].Name}}})
 	}
 	b.Run("build", func(b *testing.B) {
 		for b.Loop() {
@@ -248,7 +251,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(h)}) // without a label, each is a rack of its own
 	}
 	for i, p := range []string{"p1", "p10"} {
-		s.Pairs = append(s.Pairs, ft.Pair{Name: p, Primary: &ft.Instance{Domain: p, Host: s.Hosts[1+i].Name}, Secondary: &ft.Instance{Domain: p, Host: "h1"}, Separation: ft.LevelHost})
+		s.Pairs = append(s.Pairs, ft.Pair{Name: p, Primary: &ft.Instance{Domain: p, Host: s.Hosts[1+i].Name}, Secondaries: []ft.Instance{{Domain: p, Host: "h1"}}, Separation: ft.LevelHost})
 	}
 	s.Policy.Separation = ft.LevelHost
 	for _, name := range []string{"r10", "r2"} {

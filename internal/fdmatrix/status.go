@@ -1,8 +1,6 @@
 package fdmatrix
 
 import (
-	"slices"
-
 	"ftagent/internal/ft"
 )
 
@@ -37,17 +35,15 @@ func Status(s ft.Snapshot) ft.Status {
 		why := t.problems(p)
 		out.Pairs[p] = ft.PairStatus{
 			Name: pair.Name, Mechanism: pair.Mechanism, Defined: pair.Defined,
-			Primary:   t.instanceStatus(pair.Primary, row.Primary),
-			Secondary: t.instanceStatus(pair.Secondary, row.Secondary),
-			Status:    row.Status, Reason: why.full, Lost: row.Lost,
+			Primary: t.instanceStatus(pair.Primary, row.Primary),
+			Status:  row.Status, Reason: why.full, Lost: row.Lost,
 		}
 		out.Pairs[p].DisallowedHosts = pair.DisallowedHosts(s.Hosts)
 		if pair.Off != nil {
-			out.Pairs[p].Off = t.instanceStatus(pair.Off, slices.IndexFunc(s.Hosts, func(h ft.Host) bool { return h.Name == pair.Off.Host }))
+			out.Pairs[p].Off = t.instanceStatus(pair.Off, t.hostOf(pair.Off))
 		}
-		for _, h := range row.Others {
-			i := slices.IndexFunc(pair.Others, func(o ft.Instance) bool { return o.Host == s.Hosts[h].Name })
-			out.Pairs[p].Others = append(out.Pairs[p].Others, *t.instanceStatus(&pair.Others[i], h))
+		for _, secondary := range pair.Secondaries {
+			out.Pairs[p].Secondaries = append(out.Pairs[p].Secondaries, *t.instanceStatus(&secondary, t.hostOf(&secondary)))
 		}
 		if why.Common != why.full {
 			out.Pairs[p].Short = new(why.ShortReason)

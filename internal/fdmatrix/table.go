@@ -7,10 +7,11 @@ import "ftagent/internal/ft"
 // distribution list ([0047], [0095]). It must not be modified after Build returns.
 type Table struct {
 	// Snapshot is the input of Build. Hosts and pairs are identified by their index in it.
-	Snapshot ft.Snapshot
-	Rows     []Row // in the order of Snapshot.Pairs
-	layers   [ft.LevelDatacenter + 1]Layer
-	columns  columns // of the matrix at the policy's level
+	Snapshot  ft.Snapshot
+	Rows      []Row             // in the order of Snapshot.Pairs
+	hostIndex map[ft.HostID]int // the index of each host in the snapshot
+	layers    [ft.LevelDatacenter + 1]Layer
+	columns   columns // of the matrix at the policy's level
 	// the hosts, grouped by each label in the policy that is not a level
 	keys     []Key
 	breaches map[int]breach   // by pair
@@ -43,24 +44,16 @@ func Build(s ft.Snapshot) *Table {
 		t.keys = append(t.keys, NewKey(t.Snapshot.Hosts, name))
 	}
 	t.keyCache = map[string][]Key{}
-	index := make(map[ft.HostID]int, len(s.Hosts))
+	t.hostIndex = make(map[ft.HostID]int, len(s.Hosts))
 	for h := range t.Snapshot.Hosts {
-		index[t.Snapshot.Hosts[h].Name] = h
-	}
-	hostOf := func(instance *ft.Instance) int {
-		if instance != nil {
-			if h, ok := index[instance.Host]; ok {
-				return h
-			}
-		}
-		return -1
+		t.hostIndex[t.Snapshot.Hosts[h].Name] = h
 	}
 	t.Rows = make([]Row, len(s.Pairs))
 	for p := range t.Rows {
 		pair := &t.Snapshot.Pairs[p]
-		row := Row{Primary: hostOf(pair.Primary), Secondary: hostOf(pair.Secondary), Need: t.needOf(pair)}
-		for i := range pair.Others {
-			if h := hostOf(&pair.Others[i]); h >= 0 {
+		row := Row{Primary: t.hostOf(pair.Primary), Secondary: t.hostOf(pair.FirstSecondary()), Need: t.needOf(pair)}
+		for _, fixed := range pair.FixedSecondaries() {
+			if h := t.hostOf(&fixed); h >= 0 {
 				row.Others = append(row.Others, h)
 			}
 		}
@@ -74,6 +67,16 @@ func Build(s ft.Snapshot) *Table {
 		t.Rows[p].Status = t.status(p)
 	}
 	return t
+}
+
+// hostOf returns the index of an instance's host. It returns -1 if the instance is nil, or if its host is not in the snapshot.
+func (t *Table) hostOf(instance *ft.Instance) int {
+	if instance != nil {
+		if h, ok := t.hostIndex[instance.Host]; ok {
+			return h
+		}
+	}
+	return -1
 }
 
 // placementStatus computes Row.Placed.

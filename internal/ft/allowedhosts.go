@@ -101,7 +101,7 @@ func (p *Pair) DisallowedHosts(hosts []Host) (names []HostID) {
 	if len(p.AllowedHosts) == 0 {
 		return nil
 	}
-	copies := p.Secondaries()
+	copies := slices.Clone(p.Secondaries)
 	if guest := cmp.Or(p.Primary, p.Off); guest != nil {
 		copies = slices.Insert(copies, 0, *guest)
 	}

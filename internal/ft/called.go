@@ -22,12 +22,12 @@ func displayName(pair string, oneGuest bool, libvirtNames ...string) string {
 // Called returns the name that messages use for the pair: the libvirt name of a mirrored or COLO guest, and otherwise the pair
 // name.
 func (p *Pair) Called() string {
-	return displayName(p.Name, p.Mechanism.IsMirroredOrCOLO(), cmp.Or(p.Primary, &Instance{}).Domain, p.Defined, cmp.Or(p.Secondary, &Instance{}).Domain)
+	return displayName(p.Name, p.Mechanism.IsMirroredOrCOLO(), cmp.Or(p.Primary, &Instance{}).Domain, p.Defined, cmp.Or(p.FirstSecondary(), &Instance{}).Domain)
 }
 
 // Called returns the name that messages use for the pair. See Pair.Called.
 func (l *PairStatus) Called() string {
-	return displayName(l.Name, l.Mechanism.IsMirroredOrCOLO(), cmp.Or(l.Primary, &InstanceStatus{}).Domain, l.Defined, cmp.Or(l.Secondary, &InstanceStatus{}).Domain)
+	return displayName(l.Name, l.Mechanism.IsMirroredOrCOLO(), cmp.Or(l.Primary, &InstanceStatus{}).Domain, l.Defined, cmp.Or(l.FirstSecondary(), &InstanceStatus{}).Domain)
 }
 
 // Called returns the name that messages use for the pair that is failed over. See Pair.Called.

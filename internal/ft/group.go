@@ -112,7 +112,7 @@ func memberKey[M any](group string, members []M, i int, name func(M) string) str
 func (g *Group) AsPair(i int) Pair {
 	m := &g.Members[i]
 	instance := m.Instance
-	return Pair{Name: g.Key(i), Secondary: &instance, Demand: m.Demand, CopyGiB: m.CopyGiB, Pinned: m.Pinned}
+	return Pair{Name: g.Key(i), Secondaries: []Instance{instance}, Demand: m.Demand, CopyGiB: m.CopyGiB, Pinned: m.Pinned}
 }
 
 // GroupOutcome is the status of a group before and after a plan.

@@ -50,7 +50,7 @@ func (o Order) ExecutingHost() HostID {
 // GuestUUID returns the UUID of the secondary that the order is about, or an empty string if it is unknown. In a mirrored or
 // COLO pair the primary has the same UUID.
 func (o Order) GuestUUID() string {
-	instance := o.Pair.Secondary
+	instance := o.Pair.FirstSecondary()
 	if o.Pair.Mechanism.IsMirroredOrCOLO() {
 		instance = o.Pair.Primary
 	}

@@ -9,7 +9,7 @@ package ft
 func (s *Status) CountOthers(v *View) {
 	shown := make(map[Instance]bool, 2*len(s.Pairs))
 	for i := range s.Pairs {
-		for _, instance := range []*InstanceStatus{s.Pairs[i].Primary, s.Pairs[i].Secondary} {
+		for _, instance := range []*InstanceStatus{s.Pairs[i].Primary, s.Pairs[i].FirstSecondary()} {
 			if instance != nil {
 				shown[Instance{Host: instance.Host, UUID: instance.UUID}] = true
 			}

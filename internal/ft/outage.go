@@ -257,7 +257,7 @@ func lossesOf(hosts []HostID, lossOf map[HostID]int) (all []int) {
 
 // dependsOnReplica reports whether the pair is a mirrored guest with a replica that could take over.
 func (l *PairStatus) dependsOnReplica() bool {
-	return l.Mechanism.Has(DiskReplica) && l.Secondary != nil && l.Protection.canTakeOver()
+	return l.Mechanism.Has(DiskReplica) && len(l.Secondaries) > 0 && l.Protection.canTakeOver()
 }
 
 // replicaRequired reports whether the guest's writes go through the relay, and so wait for its replica.

@@ -14,7 +14,7 @@ func burning() *Status {
 	pair := func(name string, m Mechanism, primary, secondary HostID) PairStatus {
 		l := PairStatus{Name: name, Mechanism: m, Primary: &InstanceStatus{Instance: Instance{Host: primary}}}
 		if secondary != "" {
-			l.Secondary = &InstanceStatus{Instance: Instance{Host: secondary}}
+			l.Secondaries = []InstanceStatus{{Instance: Instance{Host: secondary}}}
 		}
 		if m.IsMirroredOrCOLO() {
 			l.Protection = &PairProtection{State: ProtectionProtected}
@@ -130,7 +130,7 @@ func TestAForgottenVoterMakesNoMajority(t *testing.T) {
 
 func TestManyLossesAtOnce(t *testing.T) {
 	instance := func(h HostID) *InstanceStatus { return &InstanceStatus{Instance: Instance{Host: h}} }
-	s := Status{Pairs: []PairStatus{{Primary: instance("a"), Secondary: instance("b")}, {Primary: instance("b"), Secondary: instance("c")}, {Primary: instance("b")}}}
+	s := Status{Pairs: []PairStatus{{Primary: instance("a"), Secondaries: []InstanceStatus{*instance("b")}}, {Primary: instance("b"), Secondaries: []InstanceStatus{*instance("c")}}, {Primary: instance("b")}}}
 	losses := [][]HostID{{"a"}, {"b"}, {"a", "b"}, {"c"}, {}}
 	for i, got := range s.OutagesOf(losses, nil) {
 		if diff := cmp.Diff(got, s.OutageOf(losses[i])); diff != "" {

@@ -11,7 +11,7 @@ import (
 
 // SecondaryHosts returns the hosts of all secondaries of a pair.
 func (l *PairStatus) SecondaryHosts() (all []HostID) {
-	for _, o := range l.Secondaries() {
+	for _, o := range l.Secondaries {
 		all = append(all, o.Host)
 	}
 	return all
@@ -65,7 +65,7 @@ func (s *Status) voterRisk(guests []PairStatus, includeDomains bool) string {
 	for _, unitOf := range failureUnits {
 		for i := range guests {
 			g := &guests[i]
-			if g.Primary == nil || len(g.Others) == 0 {
+			if g.Primary == nil || len(g.Secondaries) < 2 {
 				continue
 			}
 			replicas := g.SecondaryHosts()

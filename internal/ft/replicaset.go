@@ -2,10 +2,10 @@ package ft
 
 import "slices"
 
-// A mirrored guest can have several replicas, which are called its set. Each has a generation, a serial number that
-// distinguishes it from earlier replicas on the same host. The guest's pair metadata (Replication) has two forms. A single
-// replica is described by the fields Generation, Peer and Ports, which older agents also read. Otherwise the field Set lists
-// all replicas. The methods here hide that difference.
+// A mirrored guest can have several replicas. Each has a generation, a serial number that distinguishes it from earlier replicas
+// on the same host. The guest's pair metadata (Replication) is stored in two forms. A single replica is described by the fields
+// Generation, Peer and Ports. Otherwise the field Set lists all replicas. Only this file, the events that change the metadata and
+// the XML codec use Set. All other code reads one list, from Replicas or Listed.
 
 // MaxReplicas is how many replicas a mirrored guest can have.
 const MaxReplicas = 3
@@ -81,12 +81,16 @@ func (all Replicas) withChange(change func(*Replica)) Replicas {
 // are all returned as outdated.
 func (m Replication) Replicas() Replicas {
 	// m.State is the stored Protection, and its method State converts it to a ReplicationState.
-	return m.storedReplicas().withChange(func(r *Replica) { r.Outdated = r.Outdated || !m.State.State().HasReplica() })
+	return m.Listed().withChange(func(r *Replica) { r.Outdated = r.Outdated || !m.State.State().HasReplica() })
 }
 
-// storedReplicas returns the replicas as they are stored: either Set, or the single replica that Peer and Ports describe.
-func (m Replication) storedReplicas() Replicas {
-	if m.Set != nil || m.Peer.Host == "" {
+// HasSet reports whether the guest has, or has had, several replicas, which are called its set. Such a guest loses and gains each
+// replica separately, whereas a new replica of any other guest replaces the old one.
+func (m Replication) HasSet() bool { return m.Set != nil }
+
+// Listed is like Replicas, but does not mark the replicas of a standalone guest as outdated. The caller must not modify the result.
+func (m Replication) Listed() Replicas {
+	if m.HasSet() || m.Peer.Host == "" {
 		return m.Set
 	}
 	return Replicas{{Generation: m.Generation, Peer: m.Peer, Ports: m.Ports, Uncompared: m.Uncompared}}
@@ -94,7 +98,7 @@ func (m Replication) storedReplicas() Replicas {
 
 // NewestReplica returns the highest generation among the replicas that a primary has, or had when it went standalone.
 func (m Replication) NewestReplica() int {
-	if generations := m.Set.Current().Generations(); generations != nil {
+	if generations := m.Listed().Current().Generations(); generations != nil {
 		return slices.Max(generations)
 	}
 	return m.Generation
@@ -122,22 +126,6 @@ func outdatedReplicasOn(hosts []HostID, generation int) (all Replicas) {
 	}
 	return all
 }
-
-// Secondaries returns all secondaries of a pair. The first is Secondary.
-func (p *Pair) Secondaries() []Instance {
-	if p.Secondary == nil {
-		return nil
-	}
-	return append([]Instance{*p.Secondary}, p.Others...)
-}
-
-// HasSecondaryOn reports whether any secondary of the pair is on host h.
-func (p *Pair) HasSecondaryOn(h HostID) bool {
-	return p.Secondary != nil && (p.Secondary.Host == h || slices.ContainsFunc(p.Others, func(o Instance) bool { return o.Host == h }))
-}
-
-// Wanted returns the desired number of secondaries of the pair.
-func (p *Pair) Wanted() int { return max(1, p.Replicas) }
 
 // ReplicaStatus is the status of one replica of a mirrored guest.
 type ReplicaStatus struct {

@@ -55,7 +55,7 @@ type Replication struct {
 	Peer       Peer       `json:"peer"`
 	Ports      Ports      `json:"ports"`
 	// Set lists the replicas of a mirrored guest that has, or has had, more than one. Generation is then the highest generation
-	// used so far, and Peer and Ports belong to the first replica that is in sync. Use the method Replicas to read it.
+	// used so far, and Peer and Ports belong to the first replica that is in sync. Use the methods Replicas and Listed to read it.
 	Set Replicas `json:"set,omitempty"`
 	// Next is the host on which the primary's next secondary is being created, during a move.
 	Next   HostID `json:"next,omitempty"`

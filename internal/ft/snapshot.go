@@ -179,13 +179,15 @@ type Pair struct {
 	Mechanism Mechanism `json:"mechanism"` // how the primary and the secondary are kept in sync
 	// The instance that serves. It is nil if it was not seen on any host, in which case the pair's status is unknown.
 	Primary *Instance `json:"primary"`
-	// The instance that can take over. It is nil if there is none, in which case the pair is unprotected.
-	Secondary *Instance `json:"secondary"`
+	// Secondaries lists the instances that can take over, the best first. Only a mirrored guest can have several, each on a
+	// different host. If the list is empty, the pair is unprotected. Copies of a Pair share the list, so replace it instead of
+	// writing to it. pairJSON has its JSON form.
+	Secondaries []Instance `json:"-"`
+	// Adding is true while the planner looks for a host for one more secondary, and leaves all of Secondaries where they are.
+	Adding bool `json:"-"`
 	// The location of a mirrored guest that an administrator has stopped, if it can be copied and moved while shut off. Omitted
 	// for other guests.
 	Off *Instance `json:"off,omitempty"`
-	// Others lists the additional replicas of a mirrored guest, each on a different host. Omitted if there are none.
-	Others []Instance `json:"others,omitempty"`
 	// Replicas is the desired number of replicas of a mirrored guest, 1 to 3. Omitted if the number is one and has never been
 	// higher.
 	Replicas int `json:"replicas,omitempty"`

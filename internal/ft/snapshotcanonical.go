@@ -209,11 +209,12 @@ func appendPair(b []byte, p *Pair) []byte {
 	b = appendText(b, `{"name": `, p.Name)
 	b = appendText(b, `, "mechanism": `, p.Mechanism.String())
 	b = appendInstance(b, `, "primary": `, p.Primary)
-	b = appendInstance(b, `, "secondary": `, p.Secondary)
-	if len(p.Others) > 0 {
+	secondary, others := splitSecondaries(p.Secondaries)
+	b = appendInstance(b, `, "secondary": `, secondary)
+	if len(others) > 0 {
 		prefix := `, "others": [`
-		for i := range p.Others {
-			b = appendInstance(b, prefix, &p.Others[i])
+		for i := range others {
+			b = appendInstance(b, prefix, &others[i])
 			prefix = ", "
 		}
 		b = append(b, ']')

@@ -1,26 +1,55 @@
 package ft
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
-// This file has the methods of Pair, the planner's description of a protected guest, for a mirrored guest with several replicas
-// (a "set"). The first replica is in Pair.Secondary, and the rest are in Pair.Others.
+// This file has the methods of Pair, the planner's description of a protected guest, that concern its secondaries. The replicas
+// of a mirrored guest that has several are called its set.
+
+// Wanted returns the desired number of secondaries of the pair.
+func (p *Pair) Wanted() int { return max(1, p.Replicas) }
 
 // HasSet reports whether the guest has, or should have, more than one replica.
-func (p *Pair) HasSet() bool { return p.Replicas > 1 || len(p.Others) > 0 }
+func (p *Pair) HasSet() bool { return p.Replicas > 1 || len(p.Secondaries) > 1 }
 
-// SetSecondaries is the inverse of Secondaries. The pair keeps a reference to the slice.
-func (p *Pair) SetSecondaries(all []Instance) {
-	p.Secondary = nil
-	p.Others = nil
-	if len(all) > 0 {
-		p.Secondary = &all[0]
+// HasSecondaryOn reports whether any secondary of the pair is on host h.
+func (p *Pair) HasSecondaryOn(h HostID) bool {
+	return slices.ContainsFunc(p.Secondaries, func(o Instance) bool { return o.Host == h })
+}
+
+// SecondariesNotOn returns a new list of the pair's secondaries that are on none of the given hosts.
+func (p *Pair) SecondariesNotOn(hosts ...HostID) []Instance {
+	return slices.DeleteFunc(slices.Clone(p.Secondaries), func(o Instance) bool { return slices.Contains(hosts, o.Host) })
+}
+
+// FirstSecondary returns the first of the pair's secondaries, which is the one that the planner's searches move. It returns nil
+// if the pair has none, or if the planner is adding one.
+func (p *Pair) FirstSecondary() *Instance {
+	if p.Adding {
+		return nil
 	}
-	if len(all) > 1 {
-		p.Others = all[1:]
+	return firstOf(p.Secondaries)
+}
+
+// FixedSecondaries returns the secondaries that the planner's searches leave where they are: all except FirstSecondary.
+func (p *Pair) FixedSecondaries() []Instance {
+	if p.FirstSecondary() == nil {
+		return p.Secondaries
 	}
+	return p.Secondaries[1:]
+}
+
+// SetFirstSecondary replaces the pair's FirstSecondary, or adds one if there is none.
+func (p *Pair) SetFirstSecondary(instance Instance) {
+	p.Secondaries = append([]Instance{instance}, p.FixedSecondaries()...)
+	p.Adding = false
+}
+
+// firstOf returns a pointer to the first element of a list, or nil if the list is empty.
+func firstOf[T any](list []T) *T {
+	if len(list) == 0 {
+		return nil
+	}
+	return &list[0]
 }
 
 // Formers returns a new slice of the hosts that may have old images of a guest that is missing a replica. The first is Former.
@@ -41,12 +70,11 @@ func (p *Pair) Allows(m Move, isApart func(HostID) bool) bool {
 	if p.Primary == nil || p.Primary.Host == m.To || p.HasSecondaryOn(m.To) {
 		return false
 	}
-	secondaries := p.Secondaries()
-	moreWillFollow := m.From == "" && len(secondaries)+1 < p.Wanted()
+	moreWillFollow := m.From == "" && len(p.Secondaries)+1 < p.Wanted()
 	if isApart(m.To) || moreWillFollow {
 		return true
 	}
-	return slices.ContainsFunc(secondaries, func(o Instance) bool { return o.Host != m.From && isApart(o.Host) })
+	return slices.ContainsFunc(p.Secondaries, func(o Instance) bool { return o.Host != m.From && isApart(o.Host) })
 }
 
 // validateSet checks the number of replicas, and that no additional replica shares a host with another copy of the guest.
@@ -56,14 +84,13 @@ func (p *Pair) validateSet() error {
 		return SnapshotErrorf("replicas", "%d: want 1 to %d", p.Replicas, MaxReplicas)
 	case p.HasSet() && !p.Mechanism.Has(DiskReplica):
 		return SnapshotErrorf("mechanism", "%v, but only a mirrored guest can have several replicas", p.Mechanism)
-	case len(p.Others) > 0 && p.Secondary == nil:
-		return SnapshotErrorf("others", "there is no secondary, which is the first replica")
 	}
-	for i, o := range p.Others {
-		sameHost := func(other Instance) bool { return other.Host == o.Host }
+	for i := 1; i < len(p.Secondaries); i++ {
+		host := p.Secondaries[i].Host
+		sameHost := func(other Instance) bool { return other.Host == host }
 		onPrimaryHost := p.Primary != nil && sameHost(*p.Primary)
-		if sameHost(*p.Secondary) || onPrimaryHost || slices.ContainsFunc(p.Others[:i], sameHost) {
-			return SnapshotErrorf(fmt.Sprintf("others[%d].host", i), "%q already has a copy of the guest", o.Host)
+		if onPrimaryHost || slices.ContainsFunc(p.Secondaries[:i], sameHost) {
+			return SnapshotErrorf(secondaryPath(i)+".host", "%q already has a copy of the guest", host)
 		}
 	}
 	return nil

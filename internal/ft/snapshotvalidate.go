@@ -30,8 +30,8 @@ func (s Snapshot) Validate() error {
 	}
 	maxInstances := 0
 	for i := range s.Pairs {
-		// Primary, Secondary and Off, plus the additional replicas.
-		maxInstances += 3 + len(s.Pairs[i].Others)
+		// Primary and Off, plus the secondaries.
+		maxInstances += 2 + len(s.Pairs[i].Secondaries)
 	}
 	pairs := newNameTable(len(s.Pairs))
 	guests := newNameTable(maxInstances)
@@ -199,7 +199,7 @@ func (p *Pair) validate() error {
 	if err := p.SeparateBy.Check(); err != nil {
 		return SnapshotErrorf("separate_by", "%v", err)
 	}
-	if primary, secondary := p.Primary, p.Secondary; primary != nil && secondary != nil {
+	if primary, secondary := p.Primary, p.FirstSecondary(); primary != nil && secondary != nil {
 		if primary.Domain == secondary.Domain && primary.Host == secondary.Host {
 			return SnapshotErrorf("secondary", "is the primary itself: domain %q on host %q", secondary.Domain, secondary.Host)
 		}
@@ -226,11 +226,11 @@ func (p *Pair) validate() error {
 // known hosts and belong to no other pair.
 func (s *Snapshot) registerInstances(pair int, hosts map[HostID]int32, guests *nameTable) error {
 	p := &s.Pairs[pair]
-	instances := []*Instance{p.Primary, p.Secondary, p.Off}
-	paths := []string{"primary", "secondary", "off"}
-	for i := range p.Others {
-		instances = append(instances, &p.Others[i])
-		paths = append(paths, fmt.Sprintf("others[%d]", i))
+	instances := []*Instance{p.Primary, p.Off}
+	paths := []string{"primary", "off"}
+	for i := range p.Secondaries {
+		instances = append(instances, &p.Secondaries[i])
+		paths = append(paths, secondaryPath(i))
 	}
 	for i, instance := range instances {
 		if instance == nil {

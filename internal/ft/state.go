@@ -173,7 +173,7 @@ func (r Replication) allReplicasOutdatedIn(record FailoverRecord) bool {
 	if !record.Outdated(r.NewestReplica()) {
 		return false
 	}
-	return !slices.ContainsFunc(r.Set.Current(), func(o Replica) bool { return !record.Outdated(o.Generation) })
+	return !slices.ContainsFunc(r.Listed().Current(), func(o Replica) bool { return !record.Outdated(o.Generation) })
 }
 
 // secondaryState is StateOf for a secondary. It starts from the metadata and refines that state with the observation. If stale

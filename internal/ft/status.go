@@ -278,7 +278,7 @@ func (s *Status) CountInstances() {
 		if p := s.Pairs[i].Primary; p != nil && hosts[p.Host] != nil {
 			hosts[p.Host].Primaries++
 		}
-		for _, p := range s.Pairs[i].Secondaries() {
+		for _, p := range s.Pairs[i].Secondaries {
 			if hosts[p.Host] != nil {
 				hosts[p.Host].Secondaries++
 			}
@@ -298,9 +298,9 @@ type PairStatus struct {
 	Name      string          `json:"name"`      // the pair's name
 	Mechanism Mechanism       `json:"mechanism"` // how the primary and the secondary are kept in sync
 	Primary   *InstanceStatus `json:"primary"`   // the instance that serves, or null if it was not seen on any host
-	Secondary *InstanceStatus `json:"secondary"` // the instance that can take over, or null if there is none
-	// The additional replicas of a mirrored guest. Omitted if there are none.
-	Others []InstanceStatus `json:"others,omitempty"`
+	// Secondaries lists the instances that can take over, the best first. Copies of a PairStatus share the list, so replace it
+	// instead of writing to it. pairStatusJSON has its JSON form.
+	Secondaries []InstanceStatus `json:"-"`
 	// The location of a mirrored guest that an administrator has stopped, if it can be copied and moved while shut off. Omitted
 	// for other guests.
 	Off *InstanceStatus `json:"off,omitempty"`
@@ -343,13 +343,8 @@ type ShortReason struct {
 	Shared string `json:"shared,omitempty"` // the host or fault domain that contains both instances
 }
 
-// Secondaries returns all secondaries of a pair. The first is Secondary.
-func (l *PairStatus) Secondaries() []InstanceStatus {
-	if l.Secondary == nil {
-		return nil
-	}
-	return append([]InstanceStatus{*l.Secondary}, l.Others...)
-}
+// FirstSecondary returns the first of the pair's secondaries, or nil if it has none.
+func (l *PairStatus) FirstSecondary() *InstanceStatus { return firstOf(l.Secondaries) }
 
 // Suspended reports whether the pair is unprotected only because an operator has suspended its mirroring.
 func (l *PairStatus) Suspended() bool {

@@ -129,7 +129,7 @@ func (m PairMetadata) applyEvent(e ReplicationEvent) (PairMetadata, error) {
 		return m, fmt.Errorf("%w: %s from %v to %v", ErrTransition, event.Name(), from, to)
 	case before.Uncompared && needsComparison(e):
 		return m, fmt.Errorf("%w: %s before the replica is compared", ErrTransition, event.Name())
-	case to.HasReplica() && after.Set != nil && after.Set.Current() == nil:
+	case to.HasReplica() && after.HasSet() && after.Listed().Current() == nil:
 		return m, fmt.Errorf("%w: %s leaves no replica", ErrTransition, event.Name())
 	case after.Generation < before.Generation && !demoted:
 		return m, fmt.Errorf("%w: %s from replica %d back to %d", ErrTransition, event.Name(), before.Generation, after.Generation)

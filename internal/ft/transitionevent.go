@@ -61,7 +61,7 @@ func (e AbortReplacement) apply(_ *PairMetadata, r *Replication) {
 	r.State = ProtectionProtected
 	r.Next = ""
 	if e.Generation > r.Generation {
-		r.Set = r.storedReplicas()
+		r.Set = r.Listed()
 		r.Generation = e.Generation
 	}
 }
@@ -70,14 +70,14 @@ func (e AbortReplacement) apply(_ *PairMetadata, r *Replication) {
 type LoseReplica struct{ Generation int }
 
 func (e LoseReplica) apply(_ *PairMetadata, r *Replication) {
-	r.setReplicas(r.storedReplicas().withChange(func(o *Replica) { o.Outdated = o.Outdated || o.Generation == e.Generation }))
+	r.setReplicas(r.Listed().withChange(func(o *Replica) { o.Outdated = o.Outdated || o.Generation == e.Generation }))
 }
 
 // ForgetReplica removes the outdated replica on a host from the metadata, so that no resync will reuse its images.
 type ForgetReplica struct{ On HostID }
 
 func (e ForgetReplica) apply(_ *PairMetadata, r *Replication) {
-	r.setReplicas(r.storedReplicas().Where(func(o Replica) bool { return !o.Outdated || o.Host != e.On }))
+	r.setReplicas(r.Listed().Where(func(o Replica) bool { return !o.Outdated || o.Host != e.On }))
 }
 
 // AbortSync abandons the replica that was being created, and leaves the primary without a replica.
@@ -169,7 +169,7 @@ type MarkCompared struct{ Generation int }
 
 func (e MarkCompared) apply(m *PairMetadata, r *Replication) {
 	r.Uncompared = false
-	if m.Role == RolePrimary && r.Set != nil {
+	if m.Role == RolePrimary && r.HasSet() {
 		r.setReplicas(r.Set.withChange(func(o *Replica) { o.Uncompared = o.Uncompared && o.Generation != e.Generation }))
 	}
 }
@@ -259,7 +259,7 @@ func (e TakeBack) apply(m *PairMetadata, r *Replication) {
 	r.Peer = e.Peer
 	r.Ports = e.Ports
 	r.Outdated = false
-	if replicas := r.storedReplicas(); e.Generation > r.Generation {
+	if replicas := r.Listed(); e.Generation > r.Generation {
 		r.Generation = e.Generation
 		r.setReplicas(replicas)
 	}

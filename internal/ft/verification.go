@@ -76,7 +76,7 @@ func (l *PairStatus) Verified() *Verification {
 		return nil
 	}
 	onVerifiedHost := func(replica InstanceStatus) bool { return replica.Host == v.Replica }
-	if v.Differed() || l.Secondary == nil || slices.ContainsFunc(l.Secondaries(), onVerifiedHost) {
+	if v.Differed() || len(l.Secondaries) == 0 || slices.ContainsFunc(l.Secondaries, onVerifiedHost) {
 		return v
 	}
 	return nil

@@ -58,7 +58,7 @@ func (c *statusBuilder) locate() {
 	guest := &c.guestStatus
 	pair := c.pairStatus
 	a := c.assessment
-	if h := pair.Secondary; h != nil {
+	if h := pair.FirstSecondary(); h != nil {
 		guest.Replica = h.Host
 		c.replica = findInstance(a.instances, h.Instance)
 		c.isListed[h.UUID] = true
@@ -81,7 +81,7 @@ func (c *statusBuilder) locate() {
 		guest.Host = c.domain.host.Host
 	} else {
 		guest.Host = cmp.Or(a.primaryHost, a.record.Host, a.record.LastKnown.Host, c.replica.metadata().Peer.Host)
-		if pair.Secondary == nil {
+		if len(pair.Secondaries) == 0 {
 			guest.Name = cmp.Or(pair.Defined, guest.Name)
 		}
 		if guest.Host != "" && c.hosts[guest.Host] == nil { // the host was forgotten, or is unknown to this leader

@@ -84,7 +84,7 @@ func checkRestoreAllowed(l *ledger.Ledger, v *ft.View, r wire.RestoreRequest) er
 
 // firstAllowedReplica returns the host of a guest's first replica that is on an allowed host, or an empty string.
 func firstAllowedReplica(v *ft.View, p *ft.Pair) ft.HostID {
-	for _, replica := range p.Secondaries() {
+	for _, replica := range p.Secondaries {
 		if isAllowed(v, p, replica.Host) {
 			return replica.Host
 		}

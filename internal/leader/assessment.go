@@ -105,7 +105,7 @@ func (a *Assessment) findReplicatedInstances(instances []reportedInstance) {
 		} else if isPrimary(&instance.guest) && (a.primary == nil || instance.likelihood() > a.primary.likelihood()) {
 			a.primary = &instances[i]
 		}
-		if at := a.pairInView.Secondary; at != nil && *instanceOf(instance) == *at {
+		if at := a.pairInView.FirstSecondary(); at != nil && *instanceOf(instance) == *at {
 			a.target = &instances[i]
 		}
 	}

@@ -96,6 +96,6 @@ func (in Inputs) isNewlyRequested(p *ft.Pair, pairView *ft.PairView) bool {
 		return true
 	}
 	request := (&ledger.Ledger{Requests: in.Requests}).Request(p.Name)
-	asksForMore := request.Open() && request.Count > 1 && p.Secondary != nil
+	asksForMore := request.Open() && request.Count > 1 && len(p.Secondaries) > 0
 	return asksForMore && in.Controls.Maintenance.Over()
 }

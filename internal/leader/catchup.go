@@ -33,7 +33,7 @@ func (d *decision) isCatchUp(m ft.Move) bool {
 	primary := findInstance(d.instances(m.Pair), *p.Primary)
 	health := primary.health()
 	// "Tracked" means that the guest's host knows which blocks the replica on the destination is missing.
-	tracksFormer := health.Tracked && m.To == p.Former && primary.metadata().Set == nil
+	tracksFormer := health.Tracked && m.To == p.Former && !primary.metadata().HasSet()
 	if slices.Contains(health.TrackedOn, m.To) || tracksFormer {
 		return slices.ContainsFunc(d.instances(m.Pair), func(s reportedInstance) bool { return s.host.Host == m.To })
 	}
@@ -117,7 +117,7 @@ func (d *decision) whyReplan(m ft.Move) string {
 	case p.Replicas == 0 || p.Primary == nil:
 	case !sameInstance(p.Primary, planned.Primary):
 		return fmt.Sprintf("%s is now running on %s", m.Domain, p.Primary.Host)
-	case m.Kind == ft.KindProtect && p.Secondary == nil && planned.Secondary != nil:
+	case m.Kind == ft.KindProtect && len(p.Secondaries) == 0 && len(planned.Secondaries) > 0:
 		return m.Domain + " has lost its other replicas, which may catch up sooner"
 	}
 	return ""

@@ -35,7 +35,7 @@ func CheckPlan(v *ft.View, plan ft.Plan, pairs []ft.Pair) error {
 func checkMove(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 	if m.Unpaired {
 		if m.Group != "" && planned != nil {
-			if g := v.Snapshot.GroupOf(planned.Secondary.UUID); g == nil || g.Name != m.Group {
+			if g := v.Snapshot.GroupOf(planned.FirstSecondary().UUID); g == nil || g.Name != m.Group {
 				return ft.RefusedNotHere, fmt.Sprintf("%s is no longer in group %s", m.Domain, m.Group)
 			}
 		}
@@ -55,13 +55,13 @@ func checkMove(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 	case m.Kind == ft.KindShrink:
 		return checkShrink(v, pair, m)
 	case m.Kind == ft.KindProtect && missingSecondaries(pair) <= 0:
-		return ft.RefusedNotHere, fmt.Sprintf("%s already has a %s, on %s", m.Pair, phrase.Secondary(pair.Mechanism), pair.Secondary.Host)
+		return ft.RefusedNotHere, fmt.Sprintf("%s already has a %s, on %s", m.Pair, phrase.Secondary(pair.Mechanism), pair.FirstSecondary().Host)
 	case m.Kind == ft.KindProtect:
 		return checkNewSecondary(v, *pair, m)
-	case pair.Secondary == nil:
+	case len(pair.Secondaries) == 0:
 		return ft.RefusedNotHere, fmt.Sprintf("%s has no running %s", m.Pair, phrase.Secondary(pair.Mechanism))
-	case !pair.HasSecondaryOn(m.From) || pair.Secondary.UUID != planned.Secondary.UUID:
-		return ft.RefusedNotHere, fmt.Sprintf("%s is on %s, not on %s as planned", pair.Secondary.Domain, pair.Secondary.Host, m.From)
+	case !pair.HasSecondaryOn(m.From) || pair.FirstSecondary().UUID != planned.FirstSecondary().UUID:
+		return ft.RefusedNotHere, fmt.Sprintf("%s is on %s, not on %s as planned", pair.FirstSecondary().Domain, pair.FirstSecondary().Host, m.From)
 	case pair.Primary == nil:
 		return ft.RefusedPrimary, fmt.Sprintf("%s was not found on any host", phrase.PrimaryOf(pair))
 	case pair.Pinned:
@@ -81,10 +81,10 @@ func checkMove(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 // checkMove.
 func checkUnpaired(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 	from, to := v.Host(m.From), hostByName(v, m.To)
-	if planned == nil || planned.Secondary == nil || from == nil {
+	if planned == nil || len(planned.Secondaries) == 0 || from == nil {
 		return ft.RefusedNotHere, fmt.Sprintf("%s or %s no longer exists", m.Domain, m.From)
 	}
-	g, whyClosed := from.Guest(planned.Secondary.UUID), whyClosed(to, m.To)
+	g, whyClosed := from.Guest(planned.FirstSecondary().UUID), whyClosed(to, m.To)
 	switch {
 	case from.State != ft.StateAlive:
 		return codeHostDown, fmt.Sprintf("%s, where %s runs, is %v", m.From, m.Domain, from.State)
@@ -111,10 +111,10 @@ func checkPrimary(v *ft.View, to *ft.Host, m ft.Move) (code, why string) {
 		return ft.RefusedNotHere, fmt.Sprintf("%s on %s is no longer the primary of %s", m.Domain, m.From, m.Primary)
 	case p.Conflict != "":
 		return codeConflict, fmt.Sprintf("%s is in conflict, because %s", m.Primary, p.Conflict)
-	case p.Secondary == nil:
+	case len(p.Secondaries) == 0:
 		return "", ""
 	}
-	other := hostByName(v, p.Secondary.Host)
+	other := hostByName(v, p.FirstSecondary().Host)
 	if other == nil || other.Name == to.Name {
 		return ft.RefusedFaultDomain, fmt.Sprintf("%s has the secondary of %s", m.To, m.Primary)
 	}
@@ -172,7 +172,7 @@ func apartFromGuest(v *ft.View, p *ft.Pair) func(ft.HostID) bool {
 // Replaced returns the host of the existing secondary that a new secondary on newHost should replace. It prefers a secondary in
 // the same fault domain as newHost, and otherwise takes the last one.
 func Replaced(v *ft.View, p *ft.Pair, newHost ft.HostID) (replaced ft.HostID) {
-	for _, instance := range p.Secondaries() {
+	for _, instance := range p.Secondaries {
 		replaced = instance.Host
 		if !planner.AreApart(v.Snapshot.Policy, p, hostByName(v, replaced), hostByName(v, newHost)) {
 			break

@@ -79,7 +79,7 @@ func (in Inputs) setDeletedApart(v *ft.View) {
 	v.Alarms = slices.DeleteFunc(v.Alarms, func(a ft.Alarm) bool { return gone[a.Pair] })
 }
 
-func hasInstance(p *ft.Pair) bool { return p != nil && (p.Primary != nil || p.Secondary != nil) }
+func hasInstance(p *ft.Pair) bool { return p != nil && (p.Primary != nil || len(p.Secondaries) > 0) }
 
 // cleanUpDeletedGuests records when each deleted guest was deleted. After the retention period, it removes the guest's replicas, and
 // then its record.

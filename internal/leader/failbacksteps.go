@@ -170,7 +170,7 @@ func (d *decision) requestSecondary(record ft.FailoverRecord, progress *Failback
 	if f == nil || f.End() != ft.EndPromoted || progress.AskedForSecondary == f.RecordRevision {
 		return
 	}
-	if p.Primary == nil || p.Secondary != nil || d.openRequest(record.Pair).Open() {
+	if p.Primary == nil || len(p.Secondaries) > 0 || d.openRequest(record.Pair).Open() {
 		return
 	}
 	spec := ft.ReplicaSpec{Pair: record.Pair}

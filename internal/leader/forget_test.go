@@ -29,7 +29,7 @@ func TestBothHostsForgotten(t *testing.T) {
 	w.hosts["host-b"].state, w.hosts["host-c"].state = ft.StateAlive, ft.StateSuspect
 	w.want("host-back", "host-back")
 	w.want()
-	if v := w.view(); len(v.Hosts) != 6 || len(v.Alarms) > 0 || ft.PairByName(v.Snapshot.Pairs, "vm-1").Secondary.Host != "host-b" {
+	if v := w.view(); len(v.Hosts) != 6 || len(v.Alarms) > 0 || ft.PairByName(v.Snapshot.Pairs, "vm-1").FirstSecondary().Host != "host-b" {
 		t.Errorf("alarms %+v, pairs %+v: want all as before", v.Alarms, v.Snapshot.Pairs)
 	}
 }

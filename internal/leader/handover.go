@@ -92,8 +92,7 @@ func (r swappedRoles) shownIn(v ft.View, f ft.Failover) ft.View {
 	v.Snapshot.Pairs, v.Protected = slices.Clone(v.Snapshot.Pairs), slices.Clone(v.Protected)
 	p, view := ft.PairByName(v.Snapshot.Pairs, f.Pair), v.ProtectedPair(f.Pair)
 	p.Primary = instanceOf(r.guest)
-	p.Secondary = instanceOf(r.replica)
-	p.Others = nil
+	p.Secondaries = []ft.Instance{*instanceOf(r.replica)}
 	p.Lagging = nil
 	p.Conflict = ""
 	p.SplitBrain = false

@@ -78,10 +78,18 @@ func (s reportedInstance) inSyncWith(host ft.HostID) bool {
 	return s.storedState() == ft.Protected && listsReplica && s.health().Mode == "primary"
 }
 
+// setMembers returns the replicas that a primary's metadata list, or nil if the guest has no replica set.
+func (s reportedInstance) setMembers() ft.Replicas {
+	if !s.metadata().HasSet() {
+		return nil
+	}
+	return s.metadata().Listed()
+}
+
 // listsInSet reports whether the primary's metadata list the given replica as a current member of its replica set.
 func (s reportedInstance) listsInSet(replica reportedInstance) bool {
-	r := s.metadata().Set.On(replica.host.Host) // the zero value if the set has no replica on that host
-	return r.Host != "" && !r.Outdated && r.Generation == replica.generation()
+	r := s.setMembers().Current().On(replica.host.Host) // the zero value if the set has no current replica on that host
+	return r.Host != "" && r.Generation == replica.generation()
 }
 
 // isMirroredOrCOLO reports whether a domain belongs to a mirrored guest or a COLO pair. All instances of such a pair are the same

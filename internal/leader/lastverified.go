@@ -80,7 +80,7 @@ func (s reportedInstance) withReportedVerification(lastKnown ft.LastKnownGuest) 
 	lastKnown.OthersVerified = nil
 	for _, v := range earlier {
 		// Keep only the results of replicas that the guest still has.
-		if v.Replica != lastKnown.Verified.Replica && s.metadata().Set.On(v.Replica).Host != "" {
+		if v.Replica != lastKnown.Verified.Replica && s.setMembers().On(v.Replica).Host != "" {
 			lastKnown.OthersVerified = append(lastKnown.OthersVerified, v)
 		}
 	}

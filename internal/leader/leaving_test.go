@@ -13,7 +13,7 @@ func (w *world) leaves(to ft.HostID) {
 	w.t.Helper()
 	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
 	m := ft.Move{ID: 1, Pair: "host-b/vm-2p", Domain: "vm-2p", From: "host-b", To: to, Kind: ft.KindDrain, Unpaired: true, Primary: "vm-2"}
-	guest := ft.Pair{Name: m.Pair, Demand: size, Secondary: &ft.Instance{Domain: "vm-2p", Host: "host-b", UUID: uuidOf("vm-2p")}}
+	guest := ft.Pair{Name: m.Pair, Demand: size, Secondaries: []ft.Instance{{Domain: "vm-2p", Host: "host-b", UUID: uuidOf("vm-2p")}}}
 	w.commit(ledger.Entry{Kind: ledger.EntryRun, Run: &ft.Run{Plan: ft.Plan{ID: "p-1", Moves: []ft.Move{m}}, By: "test", Pairs: []ft.Pair{guest}}})
 }
 

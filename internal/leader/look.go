@@ -85,5 +85,5 @@ func isDraining(h *ft.Host) bool { return h.Draining }
 
 // hasSecondaryAmong reports whether a pair has a secondary on any of the given hosts.
 func hasSecondaryAmong(p *ft.Pair, hosts map[ft.HostID]bool) bool {
-	return p.Secondary != nil && (hosts[p.Secondary.Host] || slices.ContainsFunc(p.Others, func(h ft.Instance) bool { return hosts[h.Host] }))
+	return slices.ContainsFunc(p.Secondaries, func(h ft.Instance) bool { return hosts[h.Host] })
 }

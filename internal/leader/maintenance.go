@@ -32,7 +32,7 @@ func (d *decision) awaitedMaintenanceHost(p *ft.Pair) ft.HostID {
 	if maintenance.Over() || maintenance.Phase == ft.MaintenanceStopped || maintenance.Silent(d.now) {
 		return ""
 	}
-	if p.Secondary == nil {
+	if len(p.Secondaries) == 0 {
 		return ""
 	}
 	// Of the hosts that used to have a replica of the guest, keep those that are under maintenance.

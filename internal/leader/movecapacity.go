@@ -119,8 +119,7 @@ func placeReplica(p *ft.Pair, m ft.Move, to *ft.Host, hasArrived bool) {
 	}
 	replica := *p.Primary
 	replica.Host = to.Name
-	staying := slices.DeleteFunc(p.Secondaries(), func(o ft.Instance) bool { return o.Host == m.From })
-	p.SetSecondaries(append(staying, replica))
+	p.Secondaries = append(p.SecondariesNotOn(m.From), replica)
 	p.Former, p.OtherFormers = "", nil
 	if hasArrived {
 		to.Used = to.Used.Sub(reserve.Waiting(p)).Max(ft.Compute{})

@@ -125,8 +125,8 @@ func (d *decision) isCopiedOff(p *ft.Pair, host ft.HostID) bool {
 
 // isProtected reports whether a guest has a replica in sync, whether it runs or is off.
 func (d *decision) isProtected(pairView *ft.PairView) bool {
-	if p := d.pairNow(pairView.Pair); p.Off != nil && p.Secondary != nil {
-		return d.isCopiedOff(p, p.Secondary.Host)
+	if p := d.pairNow(pairView.Pair); p.Off != nil && len(p.Secondaries) > 0 {
+		return d.isCopiedOff(p, p.FirstSecondary().Host)
 	}
 	return pairView.Protection.State == ft.ProtectionProtected
 }
@@ -135,7 +135,7 @@ func (d *decision) isProtected(pairView *ft.PairView) bool {
 // Copying into that replica's images would leave the guest without any complete replica until the copy ends. So it is
 // overwritten only if an operator names that host.
 func (d *decision) lastCompleteReplica(pair string) ft.HostID {
-	if p := d.pairNow(pair); p == nil || p.Off == nil || p.Secondary != nil {
+	if p := d.pairNow(pair); p == nil || p.Off == nil || len(p.Secondaries) > 0 {
 		return ""
 	}
 	complete, desired := d.assess(pair).newestOutdated(), d.requestedSpec(pair)

@@ -48,7 +48,7 @@ func buildPairs(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, pairViews []ft
 			current, oldPrimaryAlarms := withoutOldPrimaries(name, all, record.FailoverRecord)
 			p = buildReplicatedPair(name, current, in.Run)
 			alarms = append(alarms, oldPrimaryAlarms...)
-			if p.Secondary == nil {
+			if len(p.Secondaries) == 0 {
 				p.Unseen = unseenReason
 				if secondaryMoveInProgress(in.Run, name) != nil {
 					p.Unseen = "its secondary is in transit between hosts" // for an instant, neither host has it
@@ -114,7 +114,7 @@ func buildReplicatedPair(name string, all []reportedInstance, run *ft.Run) ft.Pa
 		p.Demand, p.CopyGiB = primaries[0].guest.Demand, primaries[0].guest.CopyGiB
 	}
 	if len(secondaries) > 0 { // plans move the secondary, so its resources count if it exists
-		p.Secondary = instanceOf(secondaries[0])
+		p.Secondaries = []ft.Instance{*instanceOf(secondaries[0])}
 		p.Demand, p.CopyGiB = secondaries[0].guest.Demand, secondaries[0].guest.CopyGiB
 	}
 	return p

@@ -81,9 +81,9 @@ func (c pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Ala
 	}
 	// Without a secondary, a guest is due for a resync when its suspension of replication is over, or its metadata were rewritten.
 	switch lastKnown := c.record.LastKnown; {
-	case p.Off != nil && p.Secondary == nil:
+	case p.Off != nil && len(p.Secondaries) == 0:
 		view.Resync = findInstance(all, *p.Off).metadata().Suspended != nil
-	case primary == nil || p.Secondary != nil:
+	case primary == nil || len(p.Secondaries) > 0:
 	case metadata.Suspended == nil:
 		view.Resync = lastKnown.MetadataRecreated && lastKnown.Protected()
 	case metadata.Suspended.Over(c.inputs.Now):
@@ -173,12 +173,14 @@ func (c pairMaker) place(p *ft.Pair, primary, secondary *reportedInstance) {
 		p.Demand, p.CacheMiB = p.Demand.OfSecondary(), p.Demand.MemoryMiB
 	}
 	if secondary != nil {
-		p.Secondary = instanceOf(*secondary)
+		p.Secondaries = []ft.Instance{*instanceOf(*secondary)}
 	}
 	switch {
 	case primary == nil || p.Conflict != "", secondary == nil && p.Replicas > 0:
 	case secondary == nil:
-		p.Secondary = c.unreportedSecondary(*primary)
+		if unreported := c.unreportedSecondary(*primary); unreported != nil {
+			p.Secondaries = []ft.Instance{*unreported}
+		}
 	case secondary.guest.UUID != primary.guest.UUID:
 		p.Conflict = fmt.Sprintf("%s on %s and %s on %s are two guests, with different UUIDs. Use ftctl pair unset, then ftctl protect",
 			primary.guest.Name, primary.host.Host, secondary.guest.Name, secondary.host.Host)
@@ -378,10 +380,10 @@ func (c pairMaker) reportedProtection(p ft.Pair, primary, secondary *reportedIns
 	} else if primary.guest.State == ft.GuestPaused {
 		out.Reason = fmt.Sprintf("it is paused on %s", primary.host.Host)
 	}
-	if p.Secondary == nil && (out.State == ft.ProtectionUnknown || out.State == ft.ProtectionProtected) {
+	if len(p.Secondaries) == 0 && (out.State == ft.ProtectionUnknown || out.State == ft.ProtectionProtected) {
 		out.State = ft.ProtectionUnprotected
 	}
-	if p.Secondary == nil && out.Reason == "" && out.State == ft.ProtectionUnprotected {
+	if len(p.Secondaries) == 0 && out.Reason == "" && out.State == ft.ProtectionUnprotected {
 		out.Reason, out.Unexplained = "it has no "+phrase.Secondary(p.Mechanism), true
 	}
 	return out

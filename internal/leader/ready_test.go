@@ -88,7 +88,7 @@ func TestAReplicaThatIsBeingMadeDoesNotProtect(t *testing.T) {
 		if p := v.ProtectedPair("web").Protection; p.State != ft.ProtectionSeeding || p.Reason != "its replica on host-b is not in sync yet" {
 			t.Errorf("%+v", p)
 		}
-		if s := ft.PairByName(v.Snapshot.Pairs, "web").Secondary; s != nil {
+		if s := ft.PairByName(v.Snapshot.Pairs, "web").FirstSecondary(); s != nil {
 			t.Errorf("it has the secondary %+v", s)
 		}
 	}

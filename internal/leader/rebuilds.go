@@ -25,7 +25,7 @@ func (d *decision) rebuildOf(i int) rebuild {
 	m := d.run.Plan.Moves[i]
 	r := rebuild{index: i, from: d.executingHost(m), to: m.To}
 	if p := d.pairNow(m.Pair); p != nil {
-		r.replicas = len(p.Secondaries())
+		r.replicas = len(p.Secondaries)
 		r.priority = p.Priority
 		r.mib = p.MoveMiB()
 	}

@@ -24,7 +24,7 @@ func (c *statusBuilder) findRecovery() {
 		guest.Recovery = ft.RecoveryAutomatic
 	case stoppedOnLiveHost && c.isStartedByFtctl():
 		guest.Recovery, guest.Help.Line = ft.RecoveryRepair, startCommand(guest.Name)
-	case stoppedOnLiveHost && (c.pairStatus.Mechanism.Has(ft.DiskReplica) || c.pairStatus.Secondary == nil):
+	case stoppedOnLiveHost && (c.pairStatus.Mechanism.Has(ft.DiskReplica) || len(c.pairStatus.Secondaries) == 0):
 		guest.Recovery, guest.Help = ft.RecoveryRepair, virshStart(c.domain)
 	case c.status.Leader != nil && !c.assessment.record.FailoverInProgress() && c.pairStatus.FailureImpact(c.hasSecondary()) == ft.ImpactManual:
 		guest.Recovery = ft.RecoveryManual

@@ -134,7 +134,7 @@ func (d *decision) recordSuccess(m ft.Move) {
 // It returns the zero time if that wait would be long over. The guest or the cluster was then off in the meantime, and the wait
 // starts again to give the host time to boot.
 func (d *decision) replicaLostAt(pairView *ft.PairView) time.Time {
-	lost := findInstance(d.instances(pairView.Pair), *d.pairNow(pairView.Pair).Primary).metadata().Set.On(d.offlineFormerHost(pairView.Pair))
+	lost := findInstance(d.instances(pairView.Pair), *d.pairNow(pairView.Pair).Primary).setMembers().On(d.offlineFormerHost(pairView.Pair))
 	at := d.state.Ledger.FailoverRecord(pairView.Pair).OutdatedAt(cmp.Or(lost.Generation, pairView.Protection.Generation))
 	if at.After(d.now) || d.ago(at) > d.state.Settings.Reprotect.RebuildAfter+electionTimeMax { // the clock of another leader may be ahead
 		return time.Time{}

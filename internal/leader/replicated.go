@@ -28,7 +28,7 @@ func (d *decision) lostPrimaries() (lost []*ft.Pair) {
 	}
 	for i := range d.view.Snapshot.Pairs {
 		p := &d.view.Snapshot.Pairs[i]
-		if p.Mechanism.IsMirroredOrCOLO() || p.Secondary == nil {
+		if p.Mechanism.IsMirroredOrCOLO() || len(p.Secondaries) == 0 {
 			continue
 		}
 		if p.Primary == nil || !alive[p.Primary.Host] {
@@ -80,12 +80,12 @@ func (a *Assessment) judgeReplicated() (verdict Verdict) {
 	from := a.primaryHost
 	fromView := v.Host(from)
 	verdict.Alive = p.Primary != nil && fromView != nil && fromView.State == ft.StateAlive
-	if p.Secondary == nil {
+	if len(p.Secondaries) == 0 {
 		verdict.Safety = safetyBy(errors.New("it has no secondary that is known to be running"))
 		return verdict
 	}
 	verdict.Failover = ft.Failover{
-		Pair: p.Name, Domain: p.Secondary.Domain, UUID: p.Secondary.UUID, From: from, To: p.Secondary.Host,
+		Pair: p.Name, Domain: p.FirstSecondary().Domain, UUID: p.FirstSecondary().UUID, From: from, To: p.FirstSecondary().Host,
 		Generation: record.OutdatedUpTo + 1, RecordRevision: record.Revision, Replicated: true,
 	}
 	verdict.Safety = safetyBy(checkStandby(s, v, p, record.FailoverRecord), checkNotServing(a.now, s, p, fromView))
@@ -99,7 +99,7 @@ func (a *Assessment) judgeReplicated() (verdict Verdict) {
 
 // checkStandby returns an error if the state of the cluster or of the secondary prevents the failover of a replicated pair.
 func checkStandby(s State, v *ft.View, p *ft.Pair, record ft.FailoverRecord) error {
-	to := v.Host(p.Secondary.Host)
+	to := v.Host(p.FirstSecondary().Host)
 	switch {
 	case !v.Majority:
 		return errors.New("the leader has no majority")
@@ -108,19 +108,19 @@ func checkStandby(s State, v *ft.View, p *ft.Pair, record ft.FailoverRecord) err
 	case p.Conflict != "":
 		return errors.New("ftagent takes no action on it: " + p.Conflict)
 	case to == nil || !isReporting(to):
-		return fmt.Errorf("%s, the host of its secondary, is not responding", p.Secondary.Host)
+		return fmt.Errorf("%s, the host of its secondary, is not responding", p.FirstSecondary().Host)
 	case secondaryMoveInProgress(s.Ledger.Run, p.Name) != nil:
 		return errors.New("its secondary is being moved; wait until the move has finished")
 	case primaryMoveInProgress(s.Ledger.Run, p.Name) != nil:
 		return errors.New("its primary is being moved; wait until it is known where it runs")
 	}
-	switch g := to.Guest(p.Secondary.UUID); {
+	switch g := to.Guest(p.FirstSecondary().UUID); {
 	case g == nil || g.State != ft.GuestRunning:
-		return fmt.Errorf("its secondary is paused on %s; resume it first", p.Secondary.Host)
+		return fmt.Errorf("its secondary is paused on %s; resume it first", p.FirstSecondary().Host)
 	case g.PromotionError != "":
 		return errors.New(g.PromotionError)
 	case g.Promotion == "":
-		return fmt.Errorf("%s has no promotion program for it; see \"Provide a promotion program\" in man 7 ftagent", p.Secondary.Host)
+		return fmt.Errorf("%s has no promotion program for it; see \"Provide a promotion program\" in man 7 ftagent", p.FirstSecondary().Host)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func TestPromotionOfAReplicatedPair(t *testing.T) {
 	w.step()
 	v := w.view()
 	p := ft.PairByName(v.Snapshot.Pairs, "vm-3")
-	if p.Conflict != "" || p.Primary == nil || p.Primary.Host != "host-e" || p.Secondary != nil {
+	if p.Conflict != "" || p.Primary == nil || p.Primary.Host != "host-e" || len(p.Secondaries) > 0 {
 		t.Errorf("%+v: want its primary on host-e alone", p)
 	}
 	told := ""

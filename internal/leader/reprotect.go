@@ -152,7 +152,7 @@ func (d *decision) repairWaitReason(pair string, repair RepairState, holdReason 
 		return "its replica has just been outdated, and its host has not reported why", time.Time{}
 	case voterFreezingSet(d.view, p) != "":
 		return tooOldForSetsText(voterFreezingSet(d.view, p)), time.Time{}
-	case p.Secondary != nil && metadata.Uncompared:
+	case len(p.Secondaries) > 0 && metadata.Uncompared:
 		return fmt.Sprintf("it gets its next replica when the one on %s has been compared", metadata.Peer.Host), time.Time{}
 	case d.awaitedMaintenanceHost(p) != "" && !d.openRequest(pair).Open():
 		return fmt.Sprintf("it is waiting for the maintenance of %s to finish", d.awaitedMaintenanceHost(p)), time.Time{}

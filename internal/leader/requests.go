@@ -114,7 +114,7 @@ func (d *decision) closeUnplacedRequest(u ft.Problem, avoided []ft.HostID) {
 	case !request.Open():
 	case request.Code == "" && len(avoided) == 0:
 		request.Why, request.Remedy = u.Reason, u.Remedy
-		if d.pairNow(u.Pair).Secondary == nil {
+		if len(d.pairNow(u.Pair).Secondaries) == 0 {
 			d.updateRequest(request, ft.RequestUnplaced)
 		} else { // the guest is protected, and the state "unplaced" would make ftctl end its pair
 			d.updateRequest(request, ft.RequestWithdrawn)

@@ -328,7 +328,7 @@ func HasUrgentChanges(before, now ft.Report) bool {
 					withdrawn:   g.StartFailure != nil,
 					rollingBack: g.RollingBack,
 					generation:  generationOf(&g),
-					current:     len(reportedInstance{guest: g}.metadata().Set.Current()),
+					current:     len(reportedInstance{guest: g}.setMembers().Current()),
 					standalone:  g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected,
 					verified:    g.Verification.Complete(),
 					differed:    g.Verification.Differed(),

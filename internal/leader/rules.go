@@ -75,7 +75,7 @@ func checkRules(v *ft.View, inProgress []ft.Move, m ft.Move) string {
 			if p == nil || name == m.Pair || !fdmatrix.AppliesToSecondaries(&r, p) {
 				continue
 			}
-			for _, instance := range p.Secondaries() {
+			for _, instance := range p.Secondaries {
 				count(instance.Host)
 			}
 			if p.Primary != nil && r.Scope == ft.ScopeBoth {

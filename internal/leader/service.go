@@ -147,7 +147,7 @@ const restartRelayCommand = "systemctl restart ftagent-relay"
 // get another.
 func (c *statusBuilder) findOutdating() {
 	guest := &c.guestStatus
-	if s := c.domain.metadata().Suspended; c.pairStatus.Secondary == nil && s != nil && s.Why != "" {
+	if s := c.domain.metadata().Suspended; len(c.pairStatus.Secondaries) == 0 && s != nil && s.Why != "" {
 		guest.Reason += "; its replica is outdated: " + s.Why
 		if c.pairStatus.Off == nil && !c.isHostLost(guest.Host) {
 			guest.Detail, guest.Help = "at its next start its disks will be compared, and it will be protected again", virshStart(c.domain)

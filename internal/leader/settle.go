@@ -24,7 +24,7 @@ func (d *decision) settleMove(m ft.Move, progress ft.MoveRun) {
 	case pair.Mechanism.IsMirroredOrCOLO() && pair.Primary != nil:
 		d.settleProtected(m, progress, *pair)
 		return
-	case pair.Secondary == nil:
+	case len(pair.Secondaries) == 0:
 		return
 	}
 	sourceIsUnknown := source == nil
@@ -35,7 +35,7 @@ func (d *decision) settleMove(m ft.Move, progress ft.MoveRun) {
 		// A host that no current member knows died before the others started.
 		source, dest = orDead(source, m.From), orDead(dest, m.To)
 	}
-	uuid := pair.Secondary.UUID
+	uuid := pair.FirstSecondary().UUID
 	id := ft.OrderID(d.run, m.ID, progress.Attempt)
 	orderStatus := source.Order(id)
 	reports := migrationReports{source: source, dest: dest, uuid: uuid, order: orderStatus}

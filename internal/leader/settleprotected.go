@@ -87,8 +87,8 @@ func isUndone(g *ft.Guest) bool {
 	case g.Pair == nil:
 		return true
 	}
-	metadata := reportedInstance{guest: *g}.metadata()
-	return g.Pair.State().Standalone() && metadata.Peer.Host == "" && len(metadata.Set) == 0
+	listed := reportedInstance{guest: *g}.metadata().Listed()
+	return g.Pair.State().Standalone() && len(listed) == 0
 }
 
 // executingHostWaitMax is the longest wait for an unreachable host that was executing a copy. The move keeps its slot during the

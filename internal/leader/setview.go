@@ -33,7 +33,7 @@ func (c pairMaker) wantedReplicas(p *ft.Pair, primary *reportedInstance) int {
 	case c.record.Replicas > 0 || primary == nil:
 		return c.record.Replicas
 	}
-	return min(len(primary.metadata().Set), ft.MaxReplicas)
+	return min(len(primary.setMembers()), ft.MaxReplicas)
 }
 
 // members returns the members of a guest's replica set, the best first. A replica stays a member as long as the guest's
@@ -142,9 +142,9 @@ func placeSet(p *ft.Pair, set []member) {
 			instance = ft.Instance{Domain: p.Primary.Domain, Host: m.Host, UUID: p.Primary.UUID}
 		}
 		if i == 0 {
-			p.Secondary = &instance
+			p.Secondaries = []ft.Instance{instance}
 		} else if !m.isJoining {
-			p.Others = append(p.Others, instance)
+			p.Secondaries = append(p.Secondaries, instance)
 		}
 	}
 }
@@ -190,5 +190,5 @@ func (c pairMaker) reportLags(m member, primary *reportedInstance) bool {
 
 // missingSecondaries returns how many secondaries a pair is missing. The result is negative if the pair has too many.
 func missingSecondaries(p *ft.Pair) int {
-	return p.Wanted() - oneIf(p.Secondary != nil) - len(p.Others)
+	return p.Wanted() - len(p.Secondaries)
 }

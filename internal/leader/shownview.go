@@ -63,7 +63,7 @@ func (d *decision) hostsOfPair(p *ft.Pair) []ft.HostID {
 			hosts = append(hosts, instance.Host)
 		}
 	}
-	for _, h := range p.Secondaries() {
+	for _, h := range p.Secondaries {
 		hosts = append(hosts, h.Host)
 	}
 	return hosts

@@ -93,7 +93,7 @@ func (d *decision) replicaSetIsBusy(m ft.Move) bool {
 	if p == nil || p.Replicas == 0 || p.Primary == nil { // Replicas is zero unless several replicas were requested
 		return false
 	}
-	addsReplica := p.Secondary != nil && m.To != ""
+	addsReplica := len(p.Secondaries) > 0 && m.To != ""
 	uncompared := addsReplica && stateOf(d.view, p.Primary.Host) == ft.StateAlive && findInstance(d.instances(m.Pair), *p.Primary).metadata().Uncompared
 	return uncompared || slices.ContainsFunc(d.openMoves, func(o ft.Move) bool { return o.Pair == m.Pair })
 }

@@ -51,7 +51,7 @@ func TestNoOrderWithoutCommittedIntent(t *testing.T) {
 	}
 	w.want("intent 1")
 	w.want("order p-1#3.1/1.1")
-	if o := w.orders[0]; o.Term != w.term || o.Leader != "host-a" || o.Pair.Secondary.UUID != uuidOf("vm-1s") {
+	if o := w.orders[0]; o.Term != w.term || o.Leader != "host-a" || o.Pair.FirstSecondary().UUID != uuidOf("vm-1s") {
 		t.Errorf("order %+v: want the term, the leader and the guest's uuid in it", o)
 	}
 }

@@ -109,7 +109,7 @@ func TestAReplicaWithoutAProcessCanStart(t *testing.T) {
 	p := w.verdict()
 	wantText(t, "Unsafe", p.WhyUnsafe(), "")
 	wantText(t, "Insist", p.ForceReason, "the replica on host-b has stopped")
-	if s := ft.PairByName(w.pairs(), "web").Secondary; s == nil || s.Host != "host-b" {
+	if s := ft.PairByName(w.pairs(), "web").FirstSecondary(); s == nil || s.Host != "host-b" {
 		t.Errorf("the view shows the secondary %+v", s)
 	}
 

@@ -30,7 +30,7 @@ func countImages(v *ft.View) {
 			switch {
 			case isFormerHost && g.State.Active() && g.Pair.State().Synced(): // the old replica's process is replaced too, which frees its memory
 				h.Free = h.Free.Add(g.Demand)
-			case p.Secondary == nil, needsReplicaHere && (!g.State.Active() || g.Pair.State().Outdated()):
+			case len(p.Secondaries) == 0, needsReplicaHere && (!g.State.Active() || g.Pair.State().Outdated()):
 				h.Free.DiskGiB += g.Demand.DiskGiB
 			default:
 				h.Free.DiskGiB -= g.PendingGiB(p.Demand)

@@ -177,7 +177,7 @@ func (d *decision) hostsWorthFencing(filter func(ft.HostID) bool) []lostHost {
 	}
 	for i := range d.view.Snapshot.Pairs {
 		p := &d.view.Snapshot.Pairs[i]
-		if p.Mechanism.IsMirroredOrCOLO() || p.Secondary == nil {
+		if p.Mechanism.IsMirroredOrCOLO() || len(p.Secondaries) == 0 {
 			continue
 		}
 		record, h := d.state.Ledger.FailoverRecord(p.Name), entryOf(lastPrimary(d.state, p))

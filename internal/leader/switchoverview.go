@@ -20,7 +20,7 @@ func (c pairMaker) recordSwitchover(p *ft.Pair, protection *ft.PairProtection, p
 		return
 	}
 	lacking := map[ft.HostID]ft.CPUFeatures{}
-	for _, replica := range p.Secondaries() {
+	for _, replica := range p.Secondaries {
 		host := c.host(replica.Host)
 		if host == nil {
 			continue

@@ -99,7 +99,7 @@ func (a *Assessment) targetRank(s reportedInstance) []int {
 	host := s.host.Host
 	_, missingDisks := diskChanges(a.record.LastKnown.Disks, a.primary, a.instances).For(s.metadata())
 	takesGuests := whyClosed(hostByName(a.view, host), host) == ""
-	isFirstReplica := a.pairInView != nil && a.pairInView.Secondary != nil && a.pairInView.Secondary.Host == host
+	isFirstReplica := a.pairInView != nil && len(a.pairInView.Secondaries) > 0 && a.pairInView.FirstSecondary().Host == host
 	return []int{
 		oneIf(hasReported(s.host)),
 		oneIf(a.whyBarred(s) == ""),

@@ -57,7 +57,7 @@ func bootableReplicas(v *ft.View, pair ft.PairView) (all []DueBoot) {
 	if p == nil || ft.IsSelftest(pair.UUID) {
 		return nil
 	}
-	for _, replica := range p.Secondaries() {
+	for _, replica := range p.Secondaries {
 		if _, _, refusal := Bootable(v, pair.Pair, replica.Host); refusal == nil {
 			all = append(all, DueBoot{Pair: pair.Pair, UUID: pair.UUID, Host: replica.Host})
 		}

@@ -37,7 +37,7 @@ func (c *statusBuilder) recordUnderWay() {
 		guest.Reason = "its backup has finished, and its resync is starting"
 		guest.Detail = ""
 		guest.Help = ft.Command{}
-	case guest.Protection == ft.ProtectionLevelSyncing, guest.Protection == ft.ProtectionLevelDegraded && c.pairStatus.Secondary == nil:
+	case guest.Protection == ft.ProtectionLevelSyncing, guest.Protection == ft.ProtectionLevelDegraded && len(c.pairStatus.Secondaries) == 0:
 		if why := c.lastFailure(run); !c.protection.Uncompared && !mentionsFailure(guest.Reason, why, m.To) {
 			guest.Reason += ". The last attempt failed: " + why
 		}

@@ -35,7 +35,7 @@ func tooOldForSetsText(h ft.HostID) string {
 // voterFreezingSet returns an older voter that prevents any change to a guest's replica set, or an empty string. With such a voter a
 // switchover cannot be committed, and the entry that precedes another replica would outdate the existing ones.
 func voterFreezingSet(v *ft.View, p *ft.Pair) ft.HostID {
-	if p.Replicas == 0 || p.Secondary == nil {
+	if p.Replicas == 0 || len(p.Secondaries) == 0 {
 		return ""
 	}
 	return hostBlockingCommit(v.Hosts, "") // without a target, only the voters are checked
@@ -75,8 +75,8 @@ func (c pairMaker) recordRelay(p *ft.Pair, view *ft.PairView, primary *reportedI
 	protection.RequireWatchdog = metadata.RequireWatchdog
 	view.OnSharedStorage = onSharedStorage(&primary.guest)
 	switch {
-	case p.Secondary != nil && primary.guest.Pair.AwaitsRelay() && primary.storedState().HasReplica():
-		protection.AwaitsRelay = &ft.RelayWait{Hosts: c.hostsWithoutRelay(append([]ft.HostID{host, p.Secondary.Host}, c.inputs.Voters...)...)}
+	case len(p.Secondaries) > 0 && primary.guest.Pair.AwaitsRelay() && primary.storedState().HasReplica():
+		protection.AwaitsRelay = &ft.RelayWait{Hosts: c.hostsWithoutRelay(append([]ft.HostID{host, p.FirstSecondary().Host}, c.inputs.Voters...)...)}
 		p.Waits = fmt.Sprintf("it is waiting %v", protection.AwaitsRelay)
 	case primary.host.Older:
 		p.Waits = fmt.Sprintf("it is waiting until ftagent is upgraded on %s, which has no relay", host)

@@ -47,7 +47,7 @@ func TestMirroredGuestsWaitForTheUpgrade(t *testing.T) {
 				t.Errorf("it waits for %+v, want %v", got, tt.awaits)
 			}
 			pair, m := ft.PairByName(v.Snapshot.Pairs, "web"), secondaryMove(1, "web", "host-b", "host-c", ft.KindMove)
-			if pair.Secondary == nil {
+			if len(pair.Secondaries) == 0 {
 				m = secondaryMove(1, "web", "", "host-c", ft.KindProtect)
 			}
 			if code, why := checkMove(&v, pair, m); !strings.Contains(why, tt.refusal) || (code == ft.RefusedVersion) != (tt.refusal != "") {

@@ -85,7 +85,7 @@ type dueReplica struct {
 func (d *decision) verificationsDue() (due []dueReplica) {
 	for i := range d.view.Protected {
 		pairView := &d.view.Protected[i]
-		if p := d.pairNow(pairView.Pair); p.Mechanism.Has(ft.DiskReplica) && p.Runs() && p.Secondary != nil {
+		if p := d.pairNow(pairView.Pair); p.Mechanism.Has(ft.DiskReplica) && p.Runs() && len(p.Secondaries) > 0 {
 			if r := nextToVerify(p, pairView.Protection); d.state.Settings.Verify.isDue(d.now, r.lastVerifiedAt, pairView.Protection.LogResync) {
 				due = append(due, r)
 			}
@@ -99,7 +99,7 @@ func (d *decision) verificationsDue() (due []dueReplica) {
 // also counts for the replica that has replaced the faulty one. Otherwise the next verification would follow at once, find no
 // difference, and clear the alarm.
 func nextToVerify(p *ft.Pair, protection ft.PairProtection) (next dueReplica) {
-	for i, instance := range p.Secondaries() {
+	for i, instance := range p.Secondaries {
 		r, m := dueReplica{pair: p, host: instance.Host}, protection.ReplicaOn(instance.Host)
 		if v := cmp.Or(m.Verified, protection.Verified); !v.Void() {
 			replacedAfterDifference := v.Differed() && !p.HasSecondaryOn(v.Replica)
@@ -122,9 +122,9 @@ func verifyingHosts(v *ft.View, asked func(pair string) bool) map[ft.HostID]stri
 		if protection := pairView.Protection; !protection.Verifying.Running() && !asked(pairView.Pair) {
 			continue
 		}
-		if p := ft.PairByName(v.Snapshot.Pairs, pairView.Pair); p != nil && p.Runs() && p.Secondary != nil {
+		if p := ft.PairByName(v.Snapshot.Pairs, pairView.Pair); p != nil && p.Runs() && len(p.Secondaries) > 0 {
 			busy[p.Primary.Host] = pairView.Pair
-			for _, instance := range p.Secondaries() {
+			for _, instance := range p.Secondaries {
 				if x := pairView.Protection.Verifying; !x.Running() || x.Replica == instance.Host || !p.HasSecondaryOn(x.Replica) {
 					busy[instance.Host] = pairView.Pair
 				}
@@ -181,14 +181,14 @@ func verifiableReplica(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire
 		return refuse(ft.RefusedNotSecondary, "has no replica in sync during its backup; try again when the backup has finished")
 	case pairView.Protection.State == ft.ProtectionMoving:
 		return refuse(ft.RefusedNotSecondary, "is moving or adding a replica; try again when the replica is in sync")
-	case p.Secondary == nil || pairView.Protection.State != ft.ProtectionProtected:
+	case len(p.Secondaries) == 0 || pairView.Protection.State != ft.ProtectionProtected:
 		return refuse(ft.RefusedNotSecondary, "has no replica in sync: it is "+pairView.Protection.State.String())
 	case pairView.Protection.Shared:
 		return refuse(ft.RefusedDisk, "has no replica, because all its disks are on shared storage")
 	case !pairView.Protection.Required:
 		return refuse(ft.RefusedVersion, "was protected by an older version, and is waiting for its relay; see ftctl status")
 	}
-	host = cmp.Or(host, p.Secondary.Host)
+	host = cmp.Or(host, p.FirstSecondary().Host)
 	m := pairView.Protection.ReplicaOn(host)
 	if !p.HasSecondaryOn(host) || m.Reason != "" {
 		return refuse(ft.RefusedNotSecondary, joinReasons("has no replica in sync on "+string(host), m.Reason))

@@ -93,7 +93,7 @@ func told(v ft.View) []string {
 		return string(h.Host)
 	}
 	for _, p := range v.Snapshot.Pairs {
-		line := fmt.Sprintf("%s %s %s", p.Name, where(p.Primary), where(p.Secondary))
+		line := fmt.Sprintf("%s %s %s", p.Name, where(p.Primary), where(p.FirstSecondary()))
 		if p.Conflict != "" {
 			line += " frozen"
 		}
@@ -306,8 +306,8 @@ func TestPairIsBuiltFromItsInstances(t *testing.T) {
 	v := BuildView(s.in)
 	want := []ft.Pair{{
 		Name: "vm-1", Pinned: true, Separation: ft.LevelPod, Demand: size, CopyGiB: 7,
-		Primary:   &ft.Instance{Domain: "vm-1p", Host: "host-a", UUID: uuidOf("vm-1p")},
-		Secondary: &ft.Instance{Domain: "vm-1s", Host: "host-b", UUID: uuidOf("vm-1s")},
+		Primary:     &ft.Instance{Domain: "vm-1p", Host: "host-a", UUID: uuidOf("vm-1p")},
+		Secondaries: []ft.Instance{{Domain: "vm-1s", Host: "host-b", UUID: uuidOf("vm-1s")}},
 	}}
 	if diff := cmp.Diff(v.Snapshot.Pairs, want); diff != "" {
 		t.Errorf("pairs (-got +want):\n%s", diff)
@@ -336,7 +336,7 @@ func TestNewerAvailabilityCounts(t *testing.T) {
 			if got := v.Snapshot.Hosts[1].Free.CPU; got != tt.want {
 				t.Errorf("free CPU %d, want %d", got, tt.want)
 			}
-			if len(v.Snapshot.Pairs) != 1 || v.Snapshot.Pairs[0].Secondary == nil {
+			if len(v.Snapshot.Pairs) != 1 || len(v.Snapshot.Pairs[0].Secondaries) == 0 {
 				t.Errorf("pairs %+v, want those of the report", v.Snapshot.Pairs)
 			}
 		})

@@ -62,7 +62,7 @@ func (e *Executor) checkMigration(ctx context.Context, o ft.Order) (ft.Guest, er
 func (e *Executor) checkedGuest(ctx context.Context, o ft.Order) (ft.Guest, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.o.LibvirtTimeout)
 	defer cancel()
-	g, err := e.o.Hypervisor.Guest(ctx, o.Pair.Secondary.UUID)
+	g, err := e.o.Hypervisor.Guest(ctx, o.Pair.FirstSecondary().UUID)
 	if err != nil && !e.o.NoGuest(err) {
 		return g, refuse(ft.RefusedHypervisor, "on %s, %s", e.o.Host, describeFailure(err, e.o.LibvirtTimeout))
 	}

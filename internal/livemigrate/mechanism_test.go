@@ -32,7 +32,7 @@ func coloOrder(r *rig) ft.Order {
 	o.Move.Pair, o.Move.Domain, o.Move.From = "web", "web", "pri"
 	o.Pair = ft.Pair{
 		Name: "web", Mechanism: ft.MechanismCOLO, Demand: demand,
-		Primary: &ft.Instance{Domain: "web", Host: "src", UUID: uuid}, Secondary: &ft.Instance{Domain: "web", Host: "pri", UUID: uuid},
+		Primary: &ft.Instance{Domain: "web", Host: "src", UUID: uuid}, Secondaries: []ft.Instance{{Domain: "web", Host: "pri", UUID: uuid}},
 	}
 	return o
 }
@@ -91,7 +91,7 @@ func TestCOLORefusals(t *testing.T) {
 		{"the primary is not here", func(r *rig, _ *ft.Order) { r.hosts["src"].Remove("uuid-web") }, ft.RefusedNotHere},
 		{"it is a secondary", func(_ *rig, o *ft.Order) {
 			o.Move.Pair = "vm-1"
-			o.Pair.Primary.UUID, o.Pair.Secondary.UUID = "uuid-vm-1s", "uuid-vm-1s"
+			o.Pair.Primary.UUID, o.Pair.FirstSecondary().UUID = "uuid-vm-1s", "uuid-vm-1s"
 		}, ft.RefusedPrimary},
 		{"in the primary's fault domain", func(r *rig, _ *ft.Order) { m := r.members["dst"]; m.Labels.Rack = "r1"; r.members["dst"] = m }, ft.RefusedFaultDomain},
 		{"to the primary's host", func(_ *rig, o *ft.Order) { o.Move.To = "src" }, ft.RefusedFaultDomain},

@@ -227,7 +227,7 @@ const maxAutostartRequests = 3
 func (e *Executor) requestAutostart(ctx context.Context, o ft.Order) bool {
 	ctx, cancel := context.WithTimeout(ctx, e.o.LibvirtTimeout)
 	defer cancel()
-	err := e.o.Peers.Autostart(ctx, o.Move.To, o.Pair.Secondary.UUID)
+	err := e.o.Peers.Autostart(ctx, o.Move.To, o.Pair.FirstSecondary().UUID)
 	if err == nil {
 		return true
 	}
@@ -240,7 +240,7 @@ func (e *Executor) requestAutostart(ctx context.Context, o ft.Order) bool {
 func (e *Executor) locateHere(ctx context.Context, o ft.Order) Sighting {
 	ctx, cancel := context.WithTimeout(ctx, e.o.LibvirtTimeout)
 	defer cancel()
-	uuid := o.Pair.Secondary.UUID
+	uuid := o.Pair.FirstSecondary().UUID
 	g, err := e.o.Hypervisor.Guest(ctx, uuid)
 	if err != nil {
 		return Sighting{Answered: e.o.NoGuest(err)}
@@ -256,7 +256,7 @@ func (e *Executor) locateHere(ctx context.Context, o ft.Order) Sighting {
 func (e *Executor) locateThere(ctx context.Context, o ft.Order) Sighting {
 	ctx, cancel := context.WithTimeout(ctx, e.o.LibvirtTimeout)
 	defer cancel()
-	g, err := e.o.Peers.Guest(ctx, o.Move.To, o.Pair.Secondary.UUID)
+	g, err := e.o.Peers.Guest(ctx, o.Move.To, o.Pair.FirstSecondary().UUID)
 	if err != nil {
 		var refusal *ft.Refusal
 		return Sighting{Answered: errors.As(err, &refusal) && refusal.Code == ft.RefusedNotHere}

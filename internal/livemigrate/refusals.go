@@ -25,7 +25,7 @@ func refuse(code, format string, a ...any) *ft.Refusal {
 func JudgeInstances(o ft.Order) error {
 	named := func(h *ft.Instance) bool { return h != nil && h.UUID != "" }
 	namesPrimary := named(o.Pair.Primary)
-	namesSecondary := named(o.Pair.Secondary)
+	namesSecondary := named(o.Pair.FirstSecondary())
 	oneGuest := o.Pair.Mechanism.IsMirroredOrCOLO()
 	namesOnlyGuest := !namesPrimary && namesSecondary && !oneGuest
 	namesBothHosts := o.Move.From != "" && o.Move.To != ""
@@ -50,7 +50,7 @@ func JudgeInstances(o ft.Order) error {
 // in no pair, therefore moves only if the order explicitly says so. found is false if the source's hypervisor has no such
 // guest.
 func JudgeGuest(host ft.HostID, o ft.Order, g ft.Guest, found bool) error {
-	want := o.Pair.Secondary
+	want := o.Pair.FirstSecondary()
 	switch {
 	case !found:
 		return refuse(ft.RefusedNotHere, "%s (%s) is not on %s", want.Domain, want.UUID, host)

@@ -179,8 +179,8 @@ func order() ft.Order {
 		Move: ft.Move{ID: 1, Pair: "vm-1", Domain: "vm-1s", From: "src", To: "dst", Kind: ft.KindMove},
 		Pair: ft.Pair{
 			Name: "vm-1", Demand: demand,
-			Primary:   &ft.Instance{Domain: "vm-1p", Host: "pri", UUID: "uuid-vm-1p"},
-			Secondary: &ft.Instance{Domain: "vm-1s", Host: "src", UUID: "uuid-vm-1s"},
+			Primary:     &ft.Instance{Domain: "vm-1p", Host: "pri", UUID: "uuid-vm-1p"},
+			Secondaries: []ft.Instance{{Domain: "vm-1s", Host: "src", UUID: "uuid-vm-1s"}},
 		},
 	}
 }

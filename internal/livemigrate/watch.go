@@ -21,7 +21,7 @@ func (e *Executor) watch(ctx context.Context, o ft.Order, result <-chan error) e
 	if w.Timeout == (Timeout{}) { // we did not start this migration, so it cannot use post-copy
 		w.Timeout = e.o.Limits.For(o.Pair.Demand.MemoryMiB, o.Pair.CopyGiB, ft.Migration{})
 	}
-	uuid := o.Pair.Secondary.UUID
+	uuid := o.Pair.FirstSecondary().UUID
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	var abortAcceptedAt time.Time // when libvirt accepted the abort
@@ -87,7 +87,7 @@ func (e *Executor) switchToPostCopy(ctx context.Context, o ft.Order, w *Watcher)
 		return // it is being aborted
 	}
 	log.Warn().Dur("after", w.Timeout.Within).Msg("the migration is not converging: switching to post-copy")
-	err := e.o.Hypervisor.StartPostCopy(ctx, o.Pair.Secondary.UUID)
+	err := e.o.Hypervisor.StartPostCopy(ctx, o.Pair.FirstSecondary().UUID)
 	if err == nil {
 		w.Switched = true
 		return

@@ -41,7 +41,7 @@ func clusterOfSets(hosts, racks int, headroom float64) ft.Snapshot {
 			all, used[h] = append(all, ft.Instance{Domain: g.Name, Host: s.Hosts[h].Name}), used[h].Add(g.Demand)
 		}
 		g.Mechanism, g.Replicas, g.CopyGiB, g.Primary = ft.MechanismMirror, 2, g.Demand.DiskGiB, &all[0]
-		g.SetSecondaries(all[1:])
+		g.Secondaries = all[1:]
 	}
 	for h := range s.Hosts {
 		capacity := amountsOf(used[h])

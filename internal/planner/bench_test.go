@@ -83,7 +83,7 @@ func clusterOf(demand func(*rand.Rand) ft.Resources, hosts, racks int, headroom 
 		name := fmt.Sprintf("vm%06d", p)
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: name, Demand: need[p],
-			Primary: &ft.Instance{Domain: name + "p", Host: s.Hosts[primary[p]].Name}, Secondary: &ft.Instance{Domain: name + "s", Host: s.Hosts[secondary[p]].Name},
+			Primary: &ft.Instance{Domain: name + "p", Host: s.Hosts[primary[p]].Name}, Secondaries: []ft.Instance{{Domain: name + "s", Host: s.Hosts[secondary[p]].Name}},
 		})
 	}
 	return s

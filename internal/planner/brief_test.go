@@ -11,7 +11,7 @@ import (
 // A brief reason leaves out what the move's other fields say.
 func TestBriefReasons(t *testing.T) {
 	pair := func(primary, secondary ft.HostID) []ft.Pair {
-		return []ft.Pair{{Name: "vm", Primary: &ft.Instance{Domain: "p", Host: primary}, Secondary: &ft.Instance{Domain: "s", Host: secondary}, Demand: ft.Resources{CPU: 1}}}
+		return []ft.Pair{{Name: "vm", Primary: &ft.Instance{Domain: "p", Host: primary}, Secondaries: []ft.Instance{{Domain: "s", Host: secondary}}, Demand: ft.Resources{CPU: 1}}}
 	}
 	group := []ft.Group{{Name: "db", Keep: 2}}
 	for i, h := range []ft.HostID{"h1", "h2", "h3"} {

@@ -71,11 +71,11 @@ func (c *checked) moves(t failer) {
 			c.newSecondary(t, i, m)
 			continue
 		}
-		if m.ID != i+1 || p == nil || p.Secondary == nil || p.Primary == nil || c.hosts[m.To] == nil || m.Domain != p.Secondary.Domain {
+		if m.ID != i+1 || p == nil || len(p.Secondaries) == 0 || p.Primary == nil || c.hosts[m.To] == nil || m.Domain != p.FirstSecondary().Domain {
 			t.Fatalf("move %d: %+v makes no sense", i, m)
 		}
 		if at[m.Pair] == "" {
-			at[m.Pair] = p.Secondary.Host
+			at[m.Pair] = p.FirstSecondary().Host
 		}
 		level, to, primary := p.Level(c.s.Policy), c.hosts[m.To], c.hosts[p.Primary.Host]
 		switch {
@@ -139,7 +139,7 @@ func (c *checked) waits(t failer, m ft.Move, wait []int) {
 // newSecondary checks a move that creates the secondary of a COLO pair.
 func (c *checked) newSecondary(t failer, i int, m ft.Move) {
 	p, to := c.pairs[m.Pair], c.hosts[m.To]
-	if m.ID != i+1 || p == nil || p.Primary == nil || p.Secondary != nil || p.Mechanism != ft.MechanismCOLO || p.Conflict != "" || to == nil ||
+	if m.ID != i+1 || p == nil || p.Primary == nil || len(p.Secondaries) > 0 || p.Mechanism != ft.MechanismCOLO || p.Conflict != "" || to == nil ||
 		m.From != "" || m.Domain != p.Primary.Domain {
 		t.Fatalf("move %d: %+v makes no sense", i, m)
 	}
@@ -224,8 +224,8 @@ func (c *checked) rules(t failer) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		on := map[string]map[ft.HostID]bool{} // the host of each secondary; two while it moves
 		for name, p := range c.pairs {
-			if p.Secondary != nil {
-				on[name] = map[ft.HostID]bool{p.Secondary.Host: true}
+			if len(p.Secondaries) > 0 {
+				on[name] = map[ft.HostID]bool{p.FirstSecondary().Host: true}
 			}
 		}
 		started, ended := map[int]bool{}, map[int]bool{}
@@ -291,9 +291,9 @@ func (c *checked) instances(r ft.Rule, on map[string]map[ft.HostID]bool, f func(
 			add(p.Primary.Host)
 		}
 		switch {
-		case p.Secondary == nil:
+		case len(p.Secondaries) == 0:
 		case on == nil:
-			add(p.Secondary.Host)
+			add(p.FirstSecondary().Host)
 		default:
 			for h := range on[name] {
 				add(h)
@@ -331,7 +331,7 @@ func (c *checked) end(t failer, o planner.Options) {
 	for p, row := range table.Rows {
 		name := table.Snapshot.Pairs[p].Name
 		switch {
-		case row.Status != ft.PairCompliant, best && c.hosts[table.Snapshot.Pairs[p].Secondary.Host].Draining:
+		case row.Status != ft.PairCompliant, best && c.hosts[table.Snapshot.Pairs[p].FirstSecondary().Host].Draining:
 			must[name] = true
 		default:
 			compliant[name] = true

@@ -187,7 +187,7 @@ func large(hosts, pairs int) ft.Snapshot {
 		}
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: name, Demand: ft.Resources{CPU: 1 + rnd.Int64N(4), MemoryMiB: 2048, DiskGiB: 40, NICMbps: 100},
-			Primary: &ft.Instance{Domain: name + "p", Host: s.Hosts[a].Name}, Secondary: &ft.Instance{Domain: name + "s", Host: s.Hosts[b].Name},
+			Primary: &ft.Instance{Domain: name + "p", Host: s.Hosts[a].Name}, Secondaries: []ft.Instance{{Domain: name + "s", Host: s.Hosts[b].Name}},
 		})
 	}
 	return s

@@ -157,14 +157,14 @@ func (x *explainer) explanation() Explanation {
 	pair := &t.Snapshot.Pairs[x.pair]
 	e := Explanation{
 		Version: ExplanationVersion, Pair: pair.Name, Level: row.Level, Keys: row.Keys(), Status: row.Status, Reason: t.Why(x.pair),
-		Primary: pair.Primary, Secondary: pair.Secondary,
+		Primary: pair.Primary, Secondary: pair.FirstSecondary(),
 		PrimaryDomain: t.Layer(row.Level).Name(row.Primary), SecondaryDomain: t.Layer(row.Level).Name(row.Secondary),
 		Demand: x.world.demand(x.pair), CacheMiB: pair.CacheMiB,
 		Plan:  PlanRef{ID: x.plan.ID, Approach: x.plan.Approach, Reason: x.plan.Reason, Moves: len(x.plan.Moves)},
 		Moves: []PairMove{},
 	}
 	for i, h := range row.Others {
-		e.Others = append(e.Others, ft.InstanceStatus{Instance: pair.Others[i], FaultDomain: t.Layer(row.Level).Name(h)})
+		e.Others = append(e.Others, ft.InstanceStatus{Instance: pair.FixedSecondaries()[i], FaultDomain: t.Layer(row.Level).Name(h)})
 	}
 	e.Hosts, e.RankedBy = x.candidates()
 	for i := range x.plan.Unresolved {

@@ -35,7 +35,7 @@ var families = []family{
 				host := &s.Hosts[h]
 				host.Capacity = host.Free.Add(cube(1))
 				for _, p := range s.Pairs {
-					if p.Secondary.Host == host.Name {
+					if p.FirstSecondary().Host == host.Name {
 						host.Capacity = host.Capacity.Add(p.Demand)
 					}
 				}
@@ -103,7 +103,7 @@ var families = []family{
 			for i := range s.Pairs {
 				p := &s.Pairs[i]
 				p.Primary.Host = s.Hosts[len(s.Hosts)-1-rnd.IntN(min(2, len(s.Hosts)))].Name
-				p.Secondary.Host = s.Hosts[rnd.IntN(max(1, len(s.Hosts)-1))].Name
+				p.FirstSecondary().Host = s.Hosts[rnd.IntN(max(1, len(s.Hosts)-1))].Name
 			}
 		},
 	},
@@ -150,7 +150,7 @@ func (f *family) make(rnd *rand.Rand, ruled bool) ft.Snapshot {
 		instance := func(kind string) *ft.Instance {
 			return &ft.Instance{Domain: fmt.Sprint("vm", i, kind), Host: s.Hosts[rnd.IntN(len(s.Hosts))].Name}
 		}
-		p := ft.Pair{Name: fmt.Sprint("vm", i), Primary: instance("p"), Secondary: instance("s")}
+		p := ft.Pair{Name: fmt.Sprint("vm", i), Primary: instance("p"), Secondaries: []ft.Instance{*instance("s")}}
 		f.pair(rnd, &p)
 		s.Pairs = append(s.Pairs, p)
 	}
@@ -248,7 +248,7 @@ func TestTruthOfEveryHole(t *testing.T) {
 			return &ft.Instance{Domain: fmt.Sprint(i, kind), Host: s.Hosts[digit(4)].Name}
 		}
 		for i := range 3 {
-			p := ft.Pair{Name: fmt.Sprint("vm", i), Demand: cube(1), Primary: at("p", i), Secondary: at("s", i)}
+			p := ft.Pair{Name: fmt.Sprint("vm", i), Demand: cube(1), Primary: at("p", i), Secondaries: []ft.Instance{*at("s", i)}}
 			if i == 0 {
 				p.Demand = cube(int64(1 + large))
 			}

@@ -132,7 +132,7 @@ func (m *groupSearch) toPlanMoves(before []ft.Move, found []groupMove) []ft.Move
 			move.Unpaired = guest.pair < 0
 		}
 		if guest.pair >= 0 {
-			move.Pair, move.Domain = w.snap.Pairs[guest.pair].Name, w.snap.Pairs[guest.pair].Secondary.Domain
+			move.Pair, move.Domain = w.snap.Pairs[guest.pair].Name, w.snap.Pairs[guest.pair].FirstSecondary().Domain
 		}
 		if w.evacuate[planned.from] {
 			move.Kind = ft.KindDrain

@@ -93,7 +93,7 @@ func (w *world) pairOfSecondary(m *ft.GroupMember) int {
 	if !known || !w.snap.Pairs[p].Mechanism.Has(ft.Migratable) {
 		return -1
 	}
-	if instance := w.snap.Pairs[p].Secondary; instance == nil || instance.Domain != m.Domain || instance.Host != m.Host {
+	if instance := w.snap.Pairs[p].FirstSecondary(); instance == nil || instance.Domain != m.Domain || instance.Host != m.Host {
 		return -1
 	}
 	return p

@@ -31,7 +31,7 @@ func newCrew(s ft.Snapshot) *crew {
 		c.start, c.demand, c.fixed = append(c.start, byte(c.host[h])), append(c.demand, demand), append(c.fixed, fixed)
 	}
 	for _, p := range s.Pairs {
-		add(p.Secondary.Host, p.Demand, p.Pinned)
+		add(p.FirstSecondary().Host, p.Demand, p.Pinned)
 	}
 	for _, g := range s.Groups {
 		var of []int
@@ -174,7 +174,7 @@ func withGroupsOf(rnd *rand.Rand, s ft.Snapshot, sizes ...int) ft.Snapshot {
 		for i := range n {
 			m := ft.GroupMember{Instance: ft.Instance{Domain: fmt.Sprintf("g%d-%d", g, i), Host: s.Hosts[rnd.IntN(len(s.Hosts))].Name}, Demand: demand, Pinned: rnd.IntN(20) == 0}
 			if p := rnd.IntN(8); p < len(s.Pairs) && !slices.Contains(taken, s.Pairs[p].Name) {
-				instance := s.Pairs[p].Secondary                                                                                                     // This guest is also an instance of a pair.
+				instance := s.Pairs[p].FirstSecondary()                                                                                              // This guest is also an instance of a pair.
 				m.Instance, m.Pair, m.Demand, m.Pinned, taken = *instance, s.Pairs[p].Name, s.Pairs[p].Demand, false, append(taken, s.Pairs[p].Name) // the pair may be pinned
 			}
 			group.Members = append(group.Members, m)
@@ -345,7 +345,7 @@ func TestASecondaryInAGroupMovesForItsPair(t *testing.T) {
 		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID("abcd"[i : i+1]), Labels: ft.Labels{Rack: rack}, Capacity: capacity, Free: capacity})
 	}
 	instance := ft.Instance{Domain: "vm-s", Host: "b"}
-	s.Pairs = []ft.Pair{{Name: "vm", Primary: &ft.Instance{Domain: "vm-p", Host: "a"}, Secondary: &instance, Demand: size}}
+	s.Pairs = []ft.Pair{{Name: "vm", Primary: &ft.Instance{Domain: "vm-p", Host: "a"}, Secondaries: []ft.Instance{instance}, Demand: size}}
 	s.Groups = []ft.Group{{Name: "db", Keep: 1, Members: []ft.GroupMember{
 		{Instance: instance, Demand: size, Pair: "vm"}, {Instance: ft.Instance{Domain: "x", Host: "d"}, Demand: size},
 	}}}

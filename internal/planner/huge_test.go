@@ -17,7 +17,7 @@ func TestHugePagesAreASeparateCapacity(t *testing.T) {
 	}
 	pair := func(name string, huge int64) ft.Pair {
 		return ft.Pair{
-			Name: name, Primary: &ft.Instance{Domain: name + "p", Host: "host-a"}, Secondary: &ft.Instance{Domain: name + "s", Host: "host-b"},
+			Name: name, Primary: &ft.Instance{Domain: name + "p", Host: "host-a"}, Secondaries: []ft.Instance{{Domain: name + "s", Host: "host-b"}},
 			Demand: ft.Resources{CPU: 1, MemoryMiB: 4096, HugeMiB: huge},
 		}
 	}

@@ -24,7 +24,7 @@ func TestTooFewPieces(t *testing.T) {
 			name := fmt.Sprint("vm", len(s.Pairs))
 			s.Pairs = append(s.Pairs, ft.Pair{
 				Name: name, Primary: &ft.Instance{Domain: name + "p", Host: "x"},
-				Secondary: &ft.Instance{Domain: name + "s", Host: secondary}, Demand: ft.Resources{MemoryMiB: need},
+				Secondaries: []ft.Instance{{Domain: name + "s", Host: secondary}}, Demand: ft.Resources{MemoryMiB: need},
 			})
 		}
 		host("x", "r1", 0)

@@ -34,7 +34,7 @@ func nearlyFull(rnd *rand.Rand) ft.Snapshot {
 			return &ft.Instance{Domain: fmt.Sprint("vm", i, kind), Host: s.Hosts[rnd.IntN(hosts)].Name}
 		}
 		s.Pairs = append(s.Pairs, ft.Pair{
-			Name: fmt.Sprint("vm", i), Primary: instance("p"), Secondary: instance("s"),
+			Name: fmt.Sprint("vm", i), Primary: instance("p"), Secondaries: []ft.Instance{*instance("s")},
 			Demand: sizes[rnd.IntN(len(sizes))], Pinned: rnd.IntN(20) == 0,
 		})
 	}
@@ -102,7 +102,7 @@ func scatteredPlace() ft.Snapshot {
 		s.Hosts = append(s.Hosts, ft.Host{Name: name, Labels: ft.Labels{Rack: rack}, Capacity: ft.Resources{CPU: 90, MemoryMiB: 90}, Free: free})
 	}
 	pair := func(name string, primary, secondary ft.HostID, need ft.Resources) {
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Instance{Domain: name + "p", Host: primary}, Secondary: &ft.Instance{Domain: name + "s", Host: secondary}, Demand: need})
+		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Instance{Domain: name + "p", Host: primary}, Secondaries: []ft.Instance{{Domain: name + "s", Host: secondary}}, Demand: need})
 	}
 	pair("big", "x", "y", ft.Resources{CPU: 4, MemoryMiB: 8})
 	for i, on := range []ft.HostID{"a", "a", "a", "b", "b", "b", "a", "b", "a", "b"} {

@@ -52,7 +52,7 @@ func (w *world) shortOn(p, h int) string {
 	var takers []string
 	for q, at := range w.secondaryHost {
 		if at == h && w.table.Rows[q].Secondary != h {
-			takers = append(takers, w.snap.Pairs[q].Secondary.Domain)
+			takers = append(takers, w.snap.Pairs[q].FirstSecondary().Domain)
 		}
 	}
 	if len(takers) == 0 || !w.need[p].Fits(w.snap.Hosts[h].Free) {
@@ -87,7 +87,7 @@ func (w *world) smallestRemedy(p, nearest int) string {
 		}
 	}
 	if best >= 0 {
-		remedy += fmt.Sprintf(", or %s moved off %s", w.snap.Pairs[best].Secondary.Domain, w.snap.Hosts[w.secondaryHost[best]].Name)
+		remedy += fmt.Sprintf(", or %s moved off %s", w.snap.Pairs[best].FirstSecondary().Domain, w.snap.Hosts[w.secondaryHost[best]].Name)
 	}
 	return remedy
 }

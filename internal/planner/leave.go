@@ -44,7 +44,7 @@ func Leave(s ft.Snapshot, hosts []ft.HostID, guests []Leaver) (ft.Plan, error) {
 	plan.Moves, plan.Unresolved = []ft.Move{}, []ft.Problem{}
 	for i := range guests {
 		g := &guests[i]
-		instance := g.Guest.Secondary
+		instance := g.Guest.FirstSecondary()
 		if at[i] < 0 {
 			plan.Unresolved = append(plan.Unresolved, g.problem(t))
 			continue
@@ -175,7 +175,7 @@ func (g *Leaver) mayGo(t *fdmatrix.Table, to int) bool {
 	if slices.Contains(g.RefusingHosts, s.Hosts[to].Name) {
 		return false
 	}
-	group := s.GroupOf(g.Guest.Secondary.UUID)
+	group := s.GroupOf(g.Guest.FirstSecondary().UUID)
 	if g.PrimaryOf == "" && group == nil {
 		return true
 	}
@@ -196,7 +196,7 @@ func (g *Leaver) mayGo(t *fdmatrix.Table, to int) bool {
 // tableAfterMove returns the table after the guest has gone to a host. Guests in no pair and no group are not in it.
 func (g *Leaver) tableAfterMove(t *fdmatrix.Table, to int) *fdmatrix.Table {
 	s := t.Snapshot
-	instance := g.Guest.Secondary
+	instance := g.Guest.FirstSecondary()
 	if g.PrimaryOf == "" && s.GroupOf(instance.UUID) == nil {
 		return t
 	}

@@ -31,10 +31,10 @@ func TestLeave(t *testing.T) {
 		for g := range 2 + r.IntN(4) {
 			name := fmt.Sprintf("g%d", g)
 			instance := ft.Instance{Domain: name, Host: "h0", UUID: "u" + name}
-			x := Leaver{Guest: ft.Pair{Name: "h0/" + name, Secondary: &instance, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024 * int64(1+r.IntN(5))}}}
+			x := Leaver{Guest: ft.Pair{Name: "h0/" + name, Secondaries: []ft.Instance{instance}, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024 * int64(1+r.IntN(5))}}}
 			if r.IntN(3) == 0 {
 				x.PrimaryOf = name
-				s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: new(instance), Secondary: &ft.Instance{Domain: name, Host: ft.HostID(fmt.Sprintf("h%d", 1+r.IntN(4))), UUID: "v" + name}, Demand: x.Guest.Demand})
+				s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: new(instance), Secondaries: []ft.Instance{{Domain: name, Host: ft.HostID(fmt.Sprintf("h%d", 1+r.IntN(4))), UUID: "v" + name}}, Demand: x.Guest.Demand})
 			}
 			if r.IntN(4) == 0 {
 				x.RefusingHosts, x.Why = []ft.HostID{"h1"}, "it says no"
@@ -124,17 +124,17 @@ func TestLeaveRespectsRulesAndGroups(t *testing.T) {
 	}
 	db, x := at("db", 0), at("x", 3)
 	s.Pairs = []ft.Pair{
-		{Name: "db", Primary: &db, Secondary: new(at("db2", 1)), Demand: demand},
-		{Name: "x", Primary: &x, Secondary: new(at("x2", 1)), Demand: demand},
+		{Name: "db", Primary: &db, Secondaries: []ft.Instance{at("db2", 1)}, Demand: demand},
+		{Name: "x", Primary: &x, Secondaries: []ft.Instance{at("x2", 1)}, Demand: demand},
 	}
 	s.Rules = []ft.Rule{{Name: "apart", Type: ft.RuleAntiAffinity, Scope: ft.ScopePrimary, Level: ft.LevelHost, Members: []string{"db", "x"}}}
 	s.Groups = []ft.Group{{Name: "pg", Keep: 2, Members: []ft.GroupMember{member("db", "db", 0), member("pg-2", "", 4), member("pg-3", "", 1)}}}
-	plan, err := Leave(s, []ft.HostID{"h0"}, []Leaver{{Guest: ft.Pair{Name: "h0/db", Secondary: &db, Demand: demand}, PrimaryOf: "db"}})
+	plan, err := Leave(s, []ft.HostID{"h0"}, []Leaver{{Guest: ft.Pair{Name: "h0/db", Secondaries: []ft.Instance{db}, Demand: demand}, PrimaryOf: "db"}})
 	if err != nil || len(plan.Moves) != 1 || plan.Moves[0].To != "h2" {
 		t.Errorf("%+v %+v, %v: want h2: h1 has its secondary, h3 breaks the rule, h4 has a member of its group", plan.Moves, plan.Unresolved, err)
 	}
 	s.Hosts[2].Cordoned = true
-	plan, err = Leave(s, []ft.HostID{"h0"}, []Leaver{{Guest: ft.Pair{Name: "h0/db", Secondary: &db, Demand: demand}, PrimaryOf: "db"}})
+	plan, err = Leave(s, []ft.HostID{"h0"}, []Leaver{{Guest: ft.Pair{Name: "h0/db", Secondaries: []ft.Instance{db}, Demand: demand}, PrimaryOf: "db"}})
 	if err != nil || len(plan.Moves) != 0 || len(plan.Unresolved) != 1 || !strings.Contains(plan.Unresolved[0].Reason, "no other open host") {
 		t.Errorf("%+v %+v, %v: want it to stay", plan.Moves, plan.Unresolved, err)
 	}

@@ -56,10 +56,10 @@ func (w *world) snapshot() ft.Snapshot {
 		s.Hosts[h].Free = w.free[h]
 	}
 	for p := range s.Pairs {
-		if instance := s.Pairs[p].Secondary; instance != nil && w.secondaryHost[p] >= 0 {
+		if instance := s.Pairs[p].FirstSecondary(); instance != nil && w.secondaryHost[p] >= 0 {
 			moved := *instance
 			moved.Host = s.Hosts[w.secondaryHost[p]].Name
-			s.Pairs[p].Secondary = &moved
+			s.Pairs[p].SetFirstSecondary(moved)
 		}
 	}
 	return s

@@ -125,7 +125,7 @@ func TestRetimeSplitsAChain(t *testing.T) {
 			vm := fmt.Sprintf("vm%02d", p)
 			s.Pairs = append(s.Pairs, ft.Pair{
 				Name: vm, Demand: need(size),
-				Primary: &ft.Instance{Domain: vm + "p", Host: name(hosts - 2 + from%2)}, Secondary: &ft.Instance{Domain: vm + "s", Host: name(from)},
+				Primary: &ft.Instance{Domain: vm + "p", Host: name(hosts - 2 + from%2)}, Secondaries: []ft.Instance{{Domain: vm + "s", Host: name(from)}},
 			})
 			moves = append(moves, step{pair: int32(p), from: int32(from), to: int32(to)})
 		}
@@ -162,7 +162,7 @@ func TestRetimeRepairsAChangedPlan(t *testing.T) {
 	for _, p := range [][3]string{{"v", "a1", "b2"}, {"x", "a1", "a0"}, {"y", "b0", "b1"}, {"z", "a1", "b1"}} {
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: p[0], Demand: need,
-			Primary: &ft.Instance{Domain: p[0] + "p", Host: ft.HostID(p[1])}, Secondary: &ft.Instance{Domain: p[0] + "s", Host: ft.HostID(p[2])},
+			Primary: &ft.Instance{Domain: p[0] + "p", Host: ft.HostID(p[1])}, Secondaries: []ft.Instance{{Domain: p[0] + "s", Host: ft.HostID(p[2])}},
 		})
 	}
 	w := newWorld(fdmatrix.Build(s), Options{})

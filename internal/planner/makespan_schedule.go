@@ -33,7 +33,7 @@ func schedule(t *fdmatrix.Table, hops []hop) []ft.Move {
 func moveOf(t *fdmatrix.Table, h hop, id int, after []int, wave int) ft.Move {
 	pair := &t.Snapshot.Pairs[h.pair]
 	m := ft.Move{
-		ID: id, Pair: pair.Name, Domain: pair.Secondary.Domain,
+		ID: id, Pair: pair.Name, Domain: pair.FirstSecondary().Domain,
 		From: t.Snapshot.Hosts[h.from].Name, To: t.Snapshot.Hosts[h.to].Name,
 		Kind: h.kind, After: make([]int, len(after)), Wave: wave, Reason: h.reason.full, Brief: h.reason.brief,
 	}

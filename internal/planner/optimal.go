@@ -216,7 +216,7 @@ func (w *world) snapshotWith(added *protection) ft.Snapshot {
 	for p, h := range added.newHost {
 		instance := *s.Pairs[p].Primary
 		instance.Host = s.Hosts[h].Name
-		s.Pairs[p].Secondary = &instance
+		s.Pairs[p].SetFirstSecondary(instance)
 		s.Hosts[h].Free = s.Hosts[h].Free.Sub(w.need[p])
 	}
 	return s

@@ -20,7 +20,7 @@ func TestMovesAreInNaturalOrder(t *testing.T) {
 		name := fmt.Sprintf("vm-%d", n)
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: name, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024},
-			Primary: &ft.Instance{Domain: name + "p", Host: "a"}, Secondary: &ft.Instance{Domain: name + "s", Host: "b"},
+			Primary: &ft.Instance{Domain: name + "p", Host: "a"}, Secondaries: []ft.Instance{{Domain: name + "s", Host: "b"}},
 		})
 	}
 	plan, err := Plan(s, Options{})
@@ -44,7 +44,7 @@ func numbered(hosts, pairs []int) ft.Snapshot {
 	s.Hosts[0].Capacity, s.Hosts[0].Free = ft.Resources{CPU: 64, MemoryMiB: 1 << 17}, ft.Resources{}
 	for _, n := range pairs {
 		name := fmt.Sprintf("vm-%d", n)
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Demand: need, Primary: &ft.Instance{Domain: name + "p", Host: "host-0"}, Secondary: &ft.Instance{Domain: name + "s", Host: "host-0"}})
+		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Demand: need, Primary: &ft.Instance{Domain: name + "p", Host: "host-0"}, Secondaries: []ft.Instance{{Domain: name + "s", Host: "host-0"}}})
 	}
 	return s
 }

@@ -78,7 +78,7 @@ func TestAPairThatAsksForLessNeedsNoRackLabel(t *testing.T) {
 	capacity, size := ft.Resources{CPU: 9, MemoryMiB: 9}, ft.Resources{CPU: 1, MemoryMiB: 1}
 	s := ft.Snapshot{Version: 1, Policy: ft.DefaultPolicy(), Pairs: []ft.Pair{{
 		Name: "vm", Demand: size, SeparateBy: ft.SeparateBy{"host"},
-		Primary: &ft.Instance{Domain: "p", Host: "a"}, Secondary: &ft.Instance{Domain: "s", Host: "a"},
+		Primary: &ft.Instance{Domain: "p", Host: "a"}, Secondaries: []ft.Instance{{Domain: "s", Host: "a"}},
 	}}}
 	for _, h := range []ft.HostID{"a", "b"} {
 		s.Hosts = append(s.Hosts, ft.Host{Name: h, Capacity: capacity, Free: capacity})

@@ -242,7 +242,7 @@ func (w *world) tableAfter(x *protection) *fdmatrix.Table {
 	s := w.snapshot()
 	if x != nil {
 		for p, h := range x.newHost {
-			s.Pairs[p].Secondary = &ft.Instance{Domain: w.snap.Pairs[p].Primary.Domain, Host: w.snap.Hosts[h].Name}
+			s.Pairs[p].SetFirstSecondary(ft.Instance{Domain: w.snap.Pairs[p].Primary.Domain, Host: w.snap.Hosts[h].Name})
 		}
 	}
 	return fdmatrix.Build(s)
@@ -320,27 +320,27 @@ func Apply(s ft.Snapshot, plan ft.Plan) ft.Snapshot {
 // applyMove updates a pair and the free resources of the hosts for one move. A move without a destination removes all
 // secondaries.
 func applyMove(policy *ft.Policy, p *ft.Pair, m ft.Move, hosts map[ft.HostID]*ft.Host) {
-	all := p.Secondaries()
+	all := slices.Clone(p.Secondaries)
 	i := slices.IndexFunc(all, func(h ft.Instance) bool { return h.Host == m.From })
 	for j, instance := range all {
 		if h := hosts[instance.Host]; j == i || m.To == "" {
 			vacate(policy, h, p.Demand, secondaryRuns(p))
 		}
 	}
-	member := ft.Instance{Domain: m.Domain, Host: m.To, UUID: cmp.Or(p.Secondary, p.Primary, &ft.Instance{}).UUID}
+	member := ft.Instance{Domain: m.Domain, Host: m.To, UUID: cmp.Or(p.FirstSecondary(), p.Primary, &ft.Instance{}).UUID}
 	switch {
 	case m.To == "":
-		p.SetSecondaries(nil)
+		p.Secondaries = nil
 		return
 	case m.Kind == ft.KindShrink:
-		p.SetSecondaries(slices.DeleteFunc(all, func(h ft.Instance) bool { return h.Host == m.From }))
+		p.Secondaries = slices.DeleteFunc(all, func(h ft.Instance) bool { return h.Host == m.From })
 		return
 	case i >= 0:
 		all[i] = member
 	default:
 		all = append(all, member)
 	}
-	p.SetSecondaries(all)
+	p.Secondaries = all
 	p.FirstCopy = p.FirstCopy && len(all) < p.Wanted()
 	occupy(policy, hosts[m.To], p.Demand, secondaryRuns(p))
 }

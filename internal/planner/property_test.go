@@ -53,11 +53,11 @@ func clusters(t *rapid.T) ft.Snapshot {
 	pairs := rapid.IntRange(1, 10).Draw(t, "pairs")
 	for i := range pairs {
 		name := fmt.Sprint("vm-", i)
-		p := ft.Pair{Name: name, Primary: instance(name + "p"), Secondary: instance(name + "s"), Pinned: rare("pinned")}
+		p := ft.Pair{Name: name, Primary: instance(name + "p"), Secondaries: []ft.Instance{*instance(name + "s")}, Pinned: rare("pinned")}
 		p.Demand = ft.Resources{CPU: rapid.Int64Range(0, 5).Draw(t, "cpu"), MemoryMiB: rapid.Int64Range(1, 6).Draw(t, "memory"), DiskGiB: 1, NICMbps: 1}
 		switch {
 		case rare("no secondary"):
-			p.Secondary = nil
+			p.Secondaries = nil
 			if rapid.Bool().Draw(t, "unseen") {
 				p.Unseen = "its secondary is on its way"
 			}
@@ -192,11 +192,11 @@ func TestPlansThatProtect(t *testing.T) {
 				continue
 			}
 			p.Mechanism, p.Primary.Domain = ft.MechanismCOLO, p.Name
-			if p.Secondary != nil {
-				p.Secondary.Domain = p.Name
+			if len(p.Secondaries) > 0 {
+				p.FirstSecondary().Domain = p.Name
 			}
-			if p.Secondary != nil && p.Secondary.Host == p.Primary.Host || rapid.Bool().Draw(t, "alone") {
-				p.Secondary = nil
+			if len(p.Secondaries) > 0 && p.FirstSecondary().Host == p.Primary.Host || rapid.Bool().Draw(t, "alone") {
+				p.Secondaries = nil
 			}
 		}
 		for _, o := range []planner.Options{{}, {Approach: ft.ApproachOptimal, RepairRules: true}, {Approach: ft.ApproachSwap}} {
@@ -215,7 +215,7 @@ func TestPlansThatProtect(t *testing.T) {
 			}
 		}
 		for _, p := range s.Pairs {
-			if p.Mechanism != ft.MechanismCOLO || p.Secondary != nil {
+			if p.Mechanism != ft.MechanismCOLO || len(p.Secondaries) > 0 {
 				continue
 			}
 			host := rapid.SampledFrom(s.Hosts).Draw(t, "host").Name

@@ -421,11 +421,11 @@ func (w *world) unprotect(name string) ([]ft.Move, error) {
 		return nil, fmt.Errorf("%s is in conflict, because %s", name, pair.Conflict)
 	case pair.Primary == nil:
 		return nil, fmt.Errorf("%s is not running on any host. Start it first; if its host is lost, fail it over", name)
-	case pair.Secondary == nil:
+	case pair.FirstSecondary() == nil:
 		return []ft.Move{}, nil
 	}
 	return []ft.Move{{
-		ID: 1, Pair: name, Domain: pair.Primary.Domain, From: pair.Secondary.Host, Kind: ft.KindUnprotect,
+		ID: 1, Pair: name, Domain: pair.Primary.Domain, From: pair.FirstSecondary().Host, Kind: ft.KindUnprotect,
 		After: []int{}, Wave: 1, Reason: fmt.Sprintf("the protection ends as requested: %s continues as an ordinary guest", pair.Primary.Domain),
 	}}, nil
 }

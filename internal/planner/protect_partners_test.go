@@ -11,7 +11,7 @@ import (
 func TestTheReplicasOfAHostAreSpread(t *testing.T) {
 	s := mirroredOn(slices.Repeat([]string{"ac", "bd", "ce", "df", "ea", "fb"}, 8)...)
 	for i := range s.Pairs {
-		s.Pairs[i].SetSecondaries(nil)
+		s.Pairs[i].Secondaries = nil
 	}
 	for i := range s.Hosts {
 		s.Hosts[i].Free = s.Hosts[i].Capacity

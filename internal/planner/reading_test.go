@@ -62,7 +62,7 @@ func read(t failer, s ft.Snapshot, o planner.Options) *reading {
 	for p := range s.Pairs {
 		pair := &s.Pairs[p]
 		r.pairs[pair.Name] = p
-		r.prim, r.sec = append(r.prim, at(pair.Primary)), append(r.sec, at(pair.Secondary))
+		r.prim, r.sec = append(r.prim, at(pair.Primary)), append(r.sec, at(pair.FirstSecondary()))
 		r.of = append(r.of, r.seen(r.prim[p], pair.Level(s.Policy)))
 		if h := r.sec[p]; h >= 0 {
 			r.capacity[h] = r.capacity[h].Add(pair.Demand)
@@ -357,9 +357,9 @@ func TestReadingOfRules(t *testing.T) {
 		s.Hosts = append(s.Hosts, h)
 	}
 	s.Pairs = []ft.Pair{
-		{Name: "x", Primary: instance("xp", "b1"), Secondary: instance("xs", "a1")},
-		{Name: "y", Primary: instance("yp", "a1"), Secondary: instance("ys", "a2")},
-		{Name: "z", Primary: instance("zp", "none"), Secondary: instance("zs", "b1")},
+		{Name: "x", Primary: instance("xp", "b1"), Secondaries: []ft.Instance{*instance("xs", "a1")}},
+		{Name: "y", Primary: instance("yp", "a1"), Secondaries: []ft.Instance{*instance("ys", "a2")}},
+		{Name: "z", Primary: instance("zp", "none"), Secondaries: []ft.Instance{*instance("zs", "b1")}},
 	}
 	tests := []struct {
 		kind  ft.RuleType

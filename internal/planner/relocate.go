@@ -168,7 +168,7 @@ func (c *scene) hostForReplica(p int, hosts []int) (int, error) {
 		return -1, &ft.Fault{Code: ft.FaultRefused, Text: pair.Called() + " cannot be moved, because " + why, Hint: hint}
 	}
 	if pair.Pinned {
-		return refused("its replica is pinned to "+string(pair.Secondary.Host), "")
+		return refused("its replica is pinned to "+string(pair.FirstSecondary().Host), "")
 	}
 	var able []int
 	var why, hint string
@@ -217,7 +217,7 @@ func (w *world) planRelocation(plan ft.Plan, o Options) (ft.Plan, error) {
 		if r.err != nil {
 			return ft.Plan{}, r.err
 		}
-		o.reserves = nil // They count another replica as the Secondary, and a single hop does not need them.
+		o.reserves = nil // They count another replica as the first secondary, and a single hop does not need them.
 		w = newWorld(withSecondaryOn(w.table, p, r.from), o)
 		w.round++
 		w.addHop(p, to, ft.KindMove, -1, because(o.Relocate.Pair, "is to run on %s", o.Relocate.Host))

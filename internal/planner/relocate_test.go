@@ -21,9 +21,9 @@ func mirroredOn(places ...string) ft.Snapshot {
 			s.Hosts[h-'a'].Free = s.Hosts[h-'a'].Free.Sub(demand)
 			return &ft.Instance{Domain: name, UUID: name, Host: ft.HostID(h)}
 		}
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Mechanism: ft.MechanismMirror, Primary: instance(at[0]), Secondary: instance(at[1]), Demand: demand})
+		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Mechanism: ft.MechanismMirror, Primary: instance(at[0]), Secondaries: []ft.Instance{*instance(at[1])}, Demand: demand})
 		for _, h := range []byte(at[2:]) {
-			s.Pairs[i].Others, s.Pairs[i].Replicas = append(s.Pairs[i].Others, *instance(h)), len(at)-1
+			s.Pairs[i].Secondaries, s.Pairs[i].Replicas = append(s.Pairs[i].Secondaries, *instance(h)), len(at)-1
 		}
 	}
 	return s
@@ -45,7 +45,7 @@ func TestWayTo(t *testing.T) {
 		{target: "b", want: "b cannot take it", change: func(s *ft.Snapshot) { s.Hosts[1].Free.MemoryMiB = 1 }},
 		{target: "d", want: "pinned to c", change: func(s *ft.Snapshot) { s.Pairs[0].Pinned = true }},
 		{target: "d", want: "is not mirrored", change: func(s *ft.Snapshot) { s.Pairs[0].Mechanism = ft.MechanismCOLO }},
-		{target: "d", want: "is not running with a replica", change: func(s *ft.Snapshot) { s.Pairs[0].Secondary = nil }},
+		{target: "d", want: "is not running with a replica", change: func(s *ft.Snapshot) { s.Pairs[0].Secondaries = nil }},
 		{target: "z", want: `"z"`},
 	} {
 		s := mirroredOn("ac", "ea")

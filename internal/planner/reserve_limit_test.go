@@ -80,7 +80,7 @@ func protectsAll(t testing.TB, s ft.Snapshot, guests []ft.Pair) bool {
 		if found[guests[i].Name].Host == "" {
 			return false
 		}
-		guests[i].Secondary = &ft.Instance{Domain: guests[i].Name, Host: found[guests[i].Name].Host}
+		guests[i].Secondaries = []ft.Instance{{Domain: guests[i].Name, Host: found[guests[i].Name].Host}}
 	}
 	if short := reserve.Of(s).Shortages(); sharesReserve(&s) && len(short) > 0 {
 		t.Fatalf("all guests got a replica, but %v could not start", short)
@@ -144,7 +144,7 @@ func BenchmarkPlanningReserve(b *testing.B) {
 	unprotected.Hosts, unprotected.Pairs = slices.Clone(misplaced.Hosts), slices.Clone(misplaced.Pairs)
 	for p, row := range fdmatrix.Build(misplaced).Rows {
 		vacate(&unprotected.Policy, &unprotected.Hosts[row.Secondary], unprotected.Pairs[p].Demand, false)
-		unprotected.Pairs[p].Secondary = nil
+		unprotected.Pairs[p].Secondaries = nil
 	}
 	questions := []struct {
 		name string
@@ -177,9 +177,9 @@ func withRandomReplicas(percent int) ft.Snapshot {
 	full, guests, _ := withRunningGuests(emptyCluster(1000, 100, ft.ReserveOneFailure), percent, 1)
 	rnd := rand.New(rand.NewPCG(1, 1))
 	for i := range guests {
-		guests[i].Secondary = &ft.Instance{Domain: guests[i].Name, Host: guests[i].Primary.Host}
-		for guests[i].Secondary.Host[3:] == guests[i].Primary.Host[3:] { // The last two digits are the rack.
-			guests[i].Secondary.Host = full.Hosts[rnd.IntN(len(full.Hosts))].Name
+		guests[i].Secondaries = []ft.Instance{{Domain: guests[i].Name, Host: guests[i].Primary.Host}}
+		for guests[i].FirstSecondary().Host[3:] == guests[i].Primary.Host[3:] { // The last two digits are the rack.
+			guests[i].FirstSecondary().Host = full.Hosts[rnd.IntN(len(full.Hosts))].Name
 		}
 	}
 	full.Pairs = guests

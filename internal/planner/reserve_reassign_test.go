@@ -60,7 +60,7 @@ func checkedRepair(t *testing.T, s ft.Snapshot) (ft.Plan, []string) {
 	now := s
 	for _, m := range plan.Moves {
 		pair := ft.PairByName(now.Pairs, m.Pair)
-		if pair.Pinned || m.From != pair.Secondary.Host {
+		if pair.Pinned || m.From != pair.FirstSecondary().Host {
 			fail("a move takes the wrong replica")
 		}
 		if m.To == "" || m.To == pair.Primary.Host {
@@ -103,7 +103,7 @@ func fewestRepairMoves(s ft.Snapshot) int {
 			return
 		}
 		p := &s.Pairs[i]
-		own, current := int(p.Primary.Host[0]-'a'), int(p.Secondary.Host[0]-'a')
+		own, current := int(p.Primary.Host[0]-'a'), int(p.FirstSecondary().Host[0]-'a')
 		for h := range s.Hosts {
 			if h == own || p.Pinned && h != current {
 				continue

@@ -29,7 +29,7 @@ func guestsOnRacks(mode ft.ReserveMode, gib []int64, placements ...string) ft.Sn
 			copies = append(copies, ft.Instance{Domain: p.Name, Host: host.Name})
 		}
 		p.Primary = &copies[0]
-		p.SetSecondaries(copies[1:])
+		p.Secondaries = copies[1:]
 		if len(copies) > 2 {
 			p.Replicas = len(copies) - 1
 		}
@@ -106,7 +106,7 @@ func TestADrainProceedsWithoutReserve(t *testing.T) {
 			t.Errorf("got the moves %q, the shortages %q and the problems %v", moves, short, plan.Unresolved)
 		}
 	}
-	guest := ft.Pair{Name: "c/plain", Demand: twoGiB, Secondary: &ft.Instance{Domain: "plain", Host: "c"}}
+	guest := ft.Pair{Name: "c/plain", Demand: twoGiB, Secondaries: []ft.Instance{{Domain: "plain", Host: "c"}}}
 	if plan, err := planner.Leave(s, []ft.HostID{"c"}, []planner.Leaver{{Guest: guest}}); err != nil || len(plan.Moves) != 1 {
 		t.Errorf("got %v, %v and %v, want the unprotected guest to use a reserve", plan.Moves, plan.Unresolved, err)
 	}

@@ -109,13 +109,13 @@ func ruled(rnd *rand.Rand) ft.Snapshot {
 		instance := func(kind string) *ft.Instance {
 			return &ft.Instance{Domain: fmt.Sprint("vm", i, kind), Host: s.Hosts[rnd.IntN(hosts)].Name}
 		}
-		p := ft.Pair{Name: fmt.Sprint("vm", i), Primary: instance("p"), Secondary: instance("s"), Pinned: rare(12)}
+		p := ft.Pair{Name: fmt.Sprint("vm", i), Primary: instance("p"), Secondaries: []ft.Instance{*instance("s")}, Pinned: rare(12)}
 		p.Demand = ft.Resources{CPU: rnd.Int64N(most + 1), MemoryMiB: 1 + rnd.Int64N(2*most), DiskGiB: 1, NICMbps: 1}
 		if rare(8) {
 			p.Separation = pick(ft.LevelPod, ft.LevelRack)
 		}
 		if rare(30) {
-			p.Secondary = nil
+			p.Secondaries = nil
 		}
 		if rare(40) {
 			p.Conflict = "two primaries"
@@ -265,7 +265,7 @@ func crowded(s ft.Snapshot) ft.Snapshot {
 	for i := range 10 {
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: fmt.Sprint("zz", i), Primary: &ft.Instance{Domain: fmt.Sprint("zz", i, "p"), Host: "yonder"},
-			Secondary: &ft.Instance{Domain: fmt.Sprint("zz", i, "s"), Host: "beyond"},
+			Secondaries: []ft.Instance{{Domain: fmt.Sprint("zz", i, "s"), Host: "beyond"}},
 		})
 	}
 	return s
@@ -282,9 +282,9 @@ func TestRepairingDrainsAsWell(t *testing.T) {
 	s.Hosts[2].Free = cube(1)
 	rule := ft.Rule{Name: "together", Type: ft.RuleAffinity, Scope: ft.ScopeSecondary, Level: ft.LevelHost}
 	for _, p := range []ft.Pair{{Name: "x"}, {Name: "y", Pinned: true}, {Name: "z", Pinned: true}} {
-		p.Primary, p.Secondary = &ft.Instance{Domain: p.Name + "p", Host: "a"}, &ft.Instance{Domain: p.Name + "s", Host: "e"}
+		p.Primary, p.Secondaries = &ft.Instance{Domain: p.Name + "p", Host: "a"}, []ft.Instance{{Domain: p.Name + "s", Host: "e"}}
 		if p.Demand = cube(1); p.Name == "x" {
-			p.Secondary.Host = "c"
+			p.FirstSecondary().Host = "c"
 		}
 		s.Pairs, rule.Members = append(s.Pairs, p), append(rule.Members, p.Name)
 	}

@@ -137,7 +137,10 @@ func parseCluster(d *datadriven.TestData) (ft.Snapshot, error) {
 		case "host":
 			host.Name, host.Capacity = ft.HostID(words[1]), ft.Resources{CPU: 1000, MemoryMiB: 2048000, DiskGiB: 10000, NICMbps: 100000}
 		case "pair":
-			pair.Name, pair.Primary, pair.Secondary = words[1], instance(words[1]+"p", words[2]), instance(words[1]+"s", words[3])
+			pair.Name, pair.Primary = words[1], instance(words[1]+"p", words[2])
+			if secondary := instance(words[1]+"s", words[3]); secondary != nil {
+				pair.SetFirstSecondary(*secondary)
+			}
 			rest = words[4:]
 		case "rule":
 			rule.Name = words[1]
@@ -181,7 +184,7 @@ func parseCluster(d *datadriven.TestData) (ft.Snapshot, error) {
 				pair.Demand = pair.Demand.OfSecondary()
 			case "colo": // both instances are the same guest
 				pair.Mechanism = ft.MechanismCOLO
-				for _, h := range []*ft.Instance{pair.Primary, pair.Secondary} {
+				for _, h := range []*ft.Instance{pair.Primary, pair.FirstSecondary()} {
 					if h != nil {
 						h.Domain = pair.Name
 					}
@@ -222,7 +225,7 @@ func printPairs(s ft.Snapshot) string {
 			}
 			return fmt.Sprintf("%s (%s)", h.Host, h.FaultDomain)
 		}
-		fmt.Fprintf(&b, "%s: %s, %s: %v", p.Name, where(p.Primary), where(p.Secondary), p.Status)
+		fmt.Fprintf(&b, "%s: %s, %s: %v", p.Name, where(p.Primary), where(p.FirstSecondary()), p.Status)
 		if p.Reason != "" {
 			fmt.Fprintf(&b, ": %s", p.Reason)
 		}

@@ -26,7 +26,7 @@ func TestFewPlacements(t *testing.T) {
 			s.Hosts = append(s.Hosts, h)
 		}
 		pair := func(name string, primary, secondary ft.HostID, cpu int64) {
-			s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Instance{Domain: name + "p", Host: primary}, Secondary: &ft.Instance{Domain: name + "s", Host: secondary}, Demand: ft.Resources{CPU: cpu}})
+			s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Instance{Domain: name + "p", Host: primary}, Secondaries: []ft.Instance{{Domain: name + "s", Host: secondary}}, Demand: ft.Resources{CPU: cpu}})
 		}
 		pair("big", "a", "b", 2)
 		pair("small", "e", "a", 1)

@@ -69,7 +69,7 @@ func TestFreeingCapacityKeepsToTheSlack(t *testing.T) {
 	pair := func(name string, need int64, primary, secondary int) {
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: name, Demand: amount(need),
-			Primary: &ft.Instance{Domain: name + "p", Host: s.Hosts[primary].Name}, Secondary: &ft.Instance{Domain: name + "s", Host: s.Hosts[secondary].Name},
+			Primary: &ft.Instance{Domain: name + "p", Host: s.Hosts[primary].Name}, Secondaries: []ft.Instance{{Domain: name + "s", Host: s.Hosts[secondary].Name}},
 		})
 	}
 	pair("x", 4, 0, 1)

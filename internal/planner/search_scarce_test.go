@@ -25,13 +25,13 @@ func traded(rnd *rand.Rand, hosts, racks int, free ft.Resources) ft.Snapshot {
 		on := (at + 1 + rnd.IntN(racks-1)) % hosts
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: fmt.Sprintf("vm%03d", i), Demand: ft.Resources{CPU: n, MemoryMiB: n * (2 + rnd.Int64N(2))},
-			Primary: &ft.Instance{Domain: fmt.Sprint("p", i), Host: s.Hosts[on].Name}, Secondary: &ft.Instance{Domain: fmt.Sprint("s", i), Host: s.Hosts[at].Name},
+			Primary: &ft.Instance{Domain: fmt.Sprint("p", i), Host: s.Hosts[on].Name}, Secondaries: []ft.Instance{{Domain: fmt.Sprint("s", i), Host: s.Hosts[at].Name}},
 		})
 	}
 	for range 20 * hosts {
 		a, b := &s.Pairs[rnd.IntN(len(s.Pairs))], &s.Pairs[rnd.IntN(len(s.Pairs))]
-		if a.Demand == b.Demand && a.Primary.Host != b.Secondary.Host && b.Primary.Host != a.Secondary.Host {
-			a.Secondary.Host, b.Secondary.Host = b.Secondary.Host, a.Secondary.Host
+		if a.Demand == b.Demand && a.Primary.Host != b.FirstSecondary().Host && b.Primary.Host != a.FirstSecondary().Host {
+			a.FirstSecondary().Host, b.FirstSecondary().Host = b.FirstSecondary().Host, a.FirstSecondary().Host
 		}
 	}
 	return s

@@ -49,7 +49,7 @@ func TestShorten(t *testing.T) {
 		s.Hosts = append(s.Hosts, ft.Host{Name: name, Labels: ft.Labels{Rack: rack}, Capacity: ft.Resources{CPU: 9}, Free: ft.Resources{CPU: free}})
 	}
 	for name, on := range map[string]ft.HostID{"bad": "a", "ok": "b", "wide": "a"} {
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Instance{Domain: name + "p", Host: "a"}, Secondary: &ft.Instance{Domain: name + "s", Host: on}, Demand: ft.Resources{CPU: 2}})
+		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Instance{Domain: name + "p", Host: "a"}, Secondaries: []ft.Instance{{Domain: name + "s", Host: on}}, Demand: ft.Resources{CPU: 2}})
 	}
 	table := fdmatrix.Build(s.Natural())
 	const a, b, c, d = 0, 1, 2, 3

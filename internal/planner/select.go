@@ -198,6 +198,6 @@ func (w *world) remedyOfStaying(p int) string {
 	case pair.Mechanism.IsMirroredOrCOLO():
 		return fmt.Sprintf("run ftctl switch %s to move it to %s without stopping it", text.Shell(pair.Called()), at.Name)
 	default:
-		return fmt.Sprintf("fail over to %s on %s, or move %s manually", pair.Secondary.Domain, at.Name, pair.Primary.Domain)
+		return fmt.Sprintf("fail over to %s on %s, or move %s manually", pair.FirstSecondary().Domain, at.Name, pair.Primary.Domain)
 	}
 }

@@ -216,8 +216,8 @@ func (c *scene) whyNoHost(p int) ft.Problem {
 
 // describeReplicaCount describes how many replicas a guest has that is to get one more: "no secondary", or "1 of 2 replicas".
 func describeReplicaCount(p *ft.Pair) string {
-	if len(p.Others) == 0 {
+	if len(p.FixedSecondaries()) == 0 {
 		return "no " + phrase.Secondary(p.Mechanism)
 	}
-	return fmt.Sprintf("%d of %d replicas", len(p.Others), p.Wanted())
+	return fmt.Sprintf("%d of %d replicas", len(p.FixedSecondaries()), p.Wanted())
 }

@@ -31,7 +31,7 @@ func clustersWithSets(t *rapid.T) ft.Snapshot {
 			}
 		}
 		p.Mechanism, p.Replicas = ft.MechanismMirror, rapid.SampledFrom([]int{2, 2, 3, 1}).Draw(t, "wanted")
-		p.SetSecondaries(all[:min(len(all), rapid.SampledFrom([]int{2, 2, 3, 1, 0}).Draw(t, "has"))])
+		p.Secondaries = all[:min(len(all), rapid.SampledFrom([]int{2, 2, 3, 1, 0}).Draw(t, "has"))]
 	}
 	return s
 }
@@ -107,7 +107,7 @@ func (r *replay) start(m ft.Move) {
 		r.t.Fatalf("%v breaks a rule", m)
 	case m.From != "" && !r.hosts[m.From].Draining && r.safe(p, "") && r.shares(p, m.To, m.From) > r.shares(p, m.From, m.From):
 		// A replica that has left a draining host may still be on its way.
-		if !slices.ContainsFunc(p.Secondaries(), func(h ft.Instance) bool { return r.hosts[h.Host].Draining }) {
+		if !slices.ContainsFunc(p.Secondaries, func(h ft.Instance) bool { return r.hosts[h.Host].Draining }) {
 			r.t.Fatalf("%v brings %v closer together", m, has)
 		}
 	}
@@ -131,7 +131,7 @@ func carryOut(t *rapid.T, s ft.Snapshot, plan ft.Plan) *replay {
 		r.hosts[h.Name] = &h
 	}
 	for _, p := range s.Pairs {
-		for _, h := range p.Secondaries() {
+		for _, h := range p.Secondaries {
 			r.on[p.Name] = append(r.on[p.Name], h.Host)
 		}
 	}
@@ -200,7 +200,7 @@ func TestPlansForSetsAreRight(t *testing.T) {
 			}
 			resized = slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.Kind == ft.KindProtect || m.Kind == ft.KindShrink })
 			s = planner.Apply(s, plan)
-			complete = !slices.ContainsFunc(s.Pairs, func(p ft.Pair) bool { return len(p.Secondaries()) != p.Wanted() })
+			complete = !slices.ContainsFunc(s.Pairs, func(p ft.Pair) bool { return len(p.Secondaries) != p.Wanted() })
 		}
 	})
 }

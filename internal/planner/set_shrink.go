@@ -57,7 +57,7 @@ func surplus(t *fdmatrix.Table, p int, desired ft.HostID) (m ft.Move, removedHos
 	keptHost, removedHost = hosts[0], hosts[len(hosts)-1]
 	why := because(pair.Called(), "has %d replicas, and is to have %d", len(hosts), pair.Wanted())
 	return ft.Move{
-		Pair: pair.Name, Domain: pair.Secondary.Domain, Kind: ft.KindShrink,
+		Pair: pair.Name, Domain: pair.FirstSecondary().Domain, Kind: ft.KindShrink,
 		From: t.Snapshot.Hosts[removedHost].Name, To: t.Snapshot.Hosts[keptHost].Name, Reason: why.full, Brief: why.brief,
 	}, removedHost, keptHost
 }

@@ -23,17 +23,16 @@ func SurplusReplicaHosts(s ft.Snapshot, protection *ft.PairProtection, spec ft.R
 			return hosts
 		}
 		hosts = append(hosts, m.From)
-		p.SetSecondaries(slices.DeleteFunc(p.Secondaries(), func(h ft.Instance) bool { return h.Host == m.From }))
+		p.Secondaries = p.SecondariesNotOn(m.From)
 	}
 }
 
 // Lagging returns the hosts of the replicas that are not in sync. It returns nil unless the guest has too many replicas.
 func Lagging(p *ft.Pair, protection *ft.PairProtection) (hosts []ft.HostID) {
-	// The guest has 1 + len(p.Others) replicas, so this means that it has no surplus.
-	if len(p.Others) < p.Wanted() {
+	if len(p.Secondaries) <= p.Wanted() {
 		return nil
 	}
-	for _, h := range p.Secondaries() {
+	for _, h := range p.Secondaries {
 		if !protection.ReplicaOn(h.Host).InSync {
 			hosts = append(hosts, h.Host)
 		}

@@ -30,7 +30,7 @@ func setsOn(text string) ft.Snapshot {
 			case "wants":
 				s.Pairs[0].Replicas = int(v - '0')
 			case "bare":
-				s.Pairs[v-'0'].SetSecondaries(nil)
+				s.Pairs[v-'0'].Secondaries = nil
 			case "former":
 				s.Pairs[0].OtherFormers = append(s.Pairs[0].OtherFormers, ft.HostID(v))
 			case "full":

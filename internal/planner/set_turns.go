@@ -16,8 +16,8 @@ import (
 // pair (a protected guest), and h that of a host. See "Sets of replicas" in DESIGN.md.
 
 // turn is one pass of the search in a plan for guests with several replicas. The searches handle one secondary per pair, so a
-// turn presents one replica of each guest as the pair's Secondary, or none if one is to be added. The replicas in Others stay
-// in place.
+// turn presents one replica of each guest as the pair's FirstSecondary, or none if one is to be added. The other replicas
+// stay in place.
 type turn struct {
 	// idleTurns counts the turns since the last one that found a move. Each such turn tries different replicas.
 	idleTurns int
@@ -38,7 +38,7 @@ const turnsMax = 64
 func planSets(s ft.Snapshot, o Options, earlier []ft.Move) (ft.Plan, error) {
 	maxReplicas := 1
 	for i := range s.Pairs {
-		maxReplicas = max(maxReplicas, s.Pairs[i].Replicas, 1+len(s.Pairs[i].Others))
+		maxReplicas = max(maxReplicas, s.Pairs[i].Replicas, len(s.Pairs[i].Secondaries))
 	}
 	if maxReplicas == 1 || o.Unprotect != "" || o.Relocate != nil {
 		return planPairs(s, o)
@@ -170,7 +170,7 @@ func (x *turn) replicasToMove(t *fdmatrix.Table, p int, o Options) (hosts []int)
 	return hosts
 }
 
-// snapshotForTurn returns the snapshot for this turn, in which each guest's Secondary is the replica that the turn may move.
+// snapshotForTurn returns the snapshot for this turn, in which each guest's first secondary is the replica that the turn may move.
 func (x *turn) snapshotForTurn(t *fdmatrix.Table, o Options) ft.Snapshot {
 	s := t.Snapshot
 	s.Pairs = slices.Clone(s.Pairs)
@@ -184,29 +184,29 @@ func (x *turn) snapshotForTurn(t *fdmatrix.Table, o Options) ft.Snapshot {
 				hosts = append(hosts, h)
 			}
 		}
-		makeSecondary(&s.Pairs[p], slices.Index(row.Secondaries(), hosts[x.idleTurns%len(hosts)]))
+		moveToFront(&s.Pairs[p], slices.Index(row.Secondaries(), hosts[x.idleTurns%len(hosts)]))
 	}
 	return s
 }
 
-// makeSecondary makes the i-th replica of a guest its Secondary, and all the rest its Others. If i is -1, the guest has no Secondary.
-func makeSecondary(p *ft.Pair, i int) {
-	p.Secondary, p.Others = nil, p.Secondaries()
-	if i >= 0 {
-		p.Secondary = new(p.Others[i])
-		p.Others = slices.Delete(p.Others, i, i+1)
+// moveToFront makes the i-th replica of a guest its first secondary. If i is -1, all replicas stay, and one is to be added.
+func moveToFront(p *ft.Pair, i int) {
+	p.Adding = i < 0
+	if i > 0 {
+		all := p.Secondaries
+		p.Secondaries = slices.Concat(all[i:i+1], all[:i], all[i+1:])
 	}
 }
 
-// withSecondaryOn returns a table in which the replica of pair p on the given host is the Secondary. If host is -1, the pair has no
-// Secondary, so that a new one can be placed.
+// withSecondaryOn returns a table in which the replica of pair p on the given host is the first secondary. If host is -1,
+// a new secondary is to be placed.
 func withSecondaryOn(t *fdmatrix.Table, p, host int) *fdmatrix.Table {
 	if host == t.Rows[p].Secondary {
 		return t
 	}
 	s := t.Snapshot
 	s.Pairs = slices.Clone(s.Pairs)
-	makeSecondary(&s.Pairs[p], slices.Index(t.Rows[p].Secondaries(), host))
+	moveToFront(&s.Pairs[p], slices.Index(t.Rows[p].Secondaries(), host))
 	return fdmatrix.Build(s)
 }
 

@@ -29,7 +29,7 @@ func roomy(rnd *rand.Rand, hosts, pairs int) ft.Snapshot {
 		}
 		p := ft.Pair{
 			Name: fmt.Sprintf("vm%03d", i), Demand: ft.Resources{CPU: n, MemoryMiB: 2048 * n * (1 + rnd.Int64N(3)), DiskGiB: 10 * n, NICMbps: 100},
-			Primary: &ft.Instance{Domain: fmt.Sprint("p", i), Host: s.Hosts[a].Name}, Secondary: &ft.Instance{Domain: fmt.Sprint("s", i), Host: s.Hosts[b].Name},
+			Primary: &ft.Instance{Domain: fmt.Sprint("p", i), Host: s.Hosts[a].Name}, Secondaries: []ft.Instance{{Domain: fmt.Sprint("s", i), Host: s.Hosts[b].Name}},
 		}
 		for _, h := range []int{a, b} {
 			s.Hosts[h].Free = s.Hosts[h].Free.Sub(p.Demand)

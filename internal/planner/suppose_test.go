@@ -20,7 +20,7 @@ func racks(hosts int, used int64) ft.Snapshot {
 			name := fmt.Sprintf("vm-%d-%d", i, n)
 			p := ft.Pair{
 				Name: name, Demand: ft.Resources{CPU: 1, MemoryMiB: 1, DiskGiB: 1, NICMbps: 1},
-				Primary: &ft.Instance{Domain: name, Host: s.Hosts[i].Name}, Secondary: &ft.Instance{Domain: name + "-s", Host: s.Hosts[(i+1)%hosts].Name},
+				Primary: &ft.Instance{Domain: name, Host: s.Hosts[i].Name}, Secondaries: []ft.Instance{{Domain: name + "-s", Host: s.Hosts[(i+1)%hosts].Name}},
 			}
 			for _, h := range []int{i, (i + 1) % hosts} {
 				s.Hosts[h].Free = s.Hosts[h].Free.Sub(p.Demand)
@@ -134,7 +134,7 @@ func TestSupposeEmptiesRemovedHosts(t *testing.T) {
 	if err != nil || !v.NPlusOne || len(v.Homeless) > 0 || v.Hosts != 3 {
 		t.Errorf("%+v, %v: want all guests on 3 hosts, and N+1", v, err)
 	}
-	s.Pairs[0].Secondary = nil // a pair without a secondary goes elsewhere without one
+	s.Pairs[0].Secondaries = nil // a pair without a secondary goes elsewhere without one
 	v, err = planner.Suppose(s, planner.WhatIfOptions{Remove: []string{"h0", "h1"}})
 	if err != nil || v.NPlusOne || len(v.Homeless) > 0 || fmt.Sprint(v.Why) != "[1 guest is without a replica that could take over: vm-0-0]" {
 		t.Errorf("%+v, %v: want all guests on 3 hosts, and one without a secondary", v, err)

@@ -19,7 +19,7 @@ func truth(s ft.Snapshot) (left, moves int) {
 	}
 	start := make([]byte, len(s.Pairs))
 	for i, p := range s.Pairs {
-		start[i] = byte(host[p.Secondary.Host])
+		start[i] = byte(host[p.FirstSecondary().Host])
 	}
 	separate := func(i, h int) bool {
 		p := s.Pairs[i]
@@ -102,7 +102,7 @@ func tiny(rnd *rand.Rand) ft.Snapshot {
 		instance := func(kind string) *ft.Instance {
 			return &ft.Instance{Domain: fmt.Sprint("vm", i, kind), Host: s.Hosts[rnd.IntN(hosts)].Name}
 		}
-		p := ft.Pair{Name: fmt.Sprint("vm", i), Primary: instance("p"), Secondary: instance("s"), Pinned: rnd.IntN(20) == 0}
+		p := ft.Pair{Name: fmt.Sprint("vm", i), Primary: instance("p"), Secondaries: []ft.Instance{*instance("s")}, Pinned: rnd.IntN(20) == 0}
 		p.Demand = ft.Resources{CPU: rnd.Int64N(most + 1), MemoryMiB: 1 + rnd.Int64N(2*most), DiskGiB: 1, NICMbps: 1}
 		if rnd.IntN(8) == 0 {
 			p.Separation = ft.LevelPod
@@ -187,7 +187,7 @@ func TestTruthOfEveryPlacement(t *testing.T) {
 			s.Hosts = append(s.Hosts, h)
 		}
 		for i := range 3 {
-			p := ft.Pair{Name: fmt.Sprint("vm", i), Demand: one, Secondary: &ft.Instance{Domain: fmt.Sprint(i, "s"), Host: s.Hosts[digit(4)].Name}}
+			p := ft.Pair{Name: fmt.Sprint("vm", i), Demand: one, Secondaries: []ft.Instance{{Domain: fmt.Sprint(i, "s"), Host: s.Hosts[digit(4)].Name}}}
 			on := 0
 			if i > 0 {
 				on = 2 * digit(2)

@@ -28,7 +28,7 @@ func TestNoSecondaryGoesToAHostThatCannotRunIt(t *testing.T) {
 			at := r.Perm(len(s.Hosts))
 			p := toBe(fmt.Sprint("g", i), s.Hosts[at[0]].Name, 1024<<r.IntN(3))
 			if p.Mechanism = ft.Mechanism(r.IntN(3)); !p.Mechanism.IsMirroredOrCOLO() || r.IntN(3) > 0 {
-				p.Secondary = &ft.Instance{Domain: p.Name + "s", Host: s.Hosts[at[1]].Name}
+				p.Secondaries = []ft.Instance{{Domain: p.Name + "s", Host: s.Hosts[at[1]].Name}}
 			}
 			s.Pairs = append(s.Pairs, p)
 		}
@@ -61,7 +61,7 @@ func TestAPlanSaysThatNoHostCanRunASecondary(t *testing.T) {
 	s := racksOf(8192, 8192, 8192)
 	s.Hosts[2].Unable = noQuorum
 	beside := toBe("beside", "h1", 1024)
-	beside.Secondary = &ft.Instance{Domain: "beside", Host: "h2"}
+	beside.Secondaries = []ft.Instance{{Domain: "beside", Host: "h2"}}
 	s.Pairs = []ft.Pair{toBe("alone", "h1", 1024), beside}
 	const want = "h3 cannot run mirrored guests or COLO pairs: no quorum"
 	plan, err := planner.Plan(s, planner.Options{})

@@ -204,7 +204,7 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 	moved := map[ft.Instance]ft.HostID{} // the new host of each instance of an affected pair
 	for _, d := range failure.Pairs {
 		p := ft.PairByName(s.Pairs, d.Pair)
-		if d.RunsOn == "" || len(d.Keeps)+len(d.NewHosts()) < min(1+len(p.Others), p.Wanted()) {
+		if d.RunsOn == "" || len(d.Keeps)+len(d.NewHosts()) < min(max(1, len(p.Secondaries)), p.Wanted()) {
 			homeless = append(homeless, d.Pair)
 		}
 		if d.Loses == LossPrimary && !secondaryRuns(p) {
@@ -213,7 +213,7 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 		if d.Loses == LossOnly {
 			withoutSecondary = append(withoutSecondary, *p)
 		}
-		primary, secondary := p.Primary, p.Secondary
+		primary, secondary := p.Primary, p.FirstSecondary()
 		p.Primary = nil
 		if d.RunsOn != "" {
 			p.Primary = &ft.Instance{Domain: p.Name, Host: d.RunsOn}
@@ -223,7 +223,7 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 		for _, host := range slices.Concat(d.Keeps, d.NewHosts()) {
 			all = append(all, ft.Instance{Domain: cmp.Or(secondary, primary).Domain + "-new", Host: host})
 		}
-		p.SetSecondaries(all)
+		p.Secondaries = all
 		if d.NewSecondary != "" && secondary != nil {
 			moved[ft.Instance{Domain: secondary.Domain, Host: secondary.Host}] = d.NewSecondary
 		}
@@ -311,7 +311,7 @@ func withPairs(s ft.Snapshot, demand ft.Resources, places []PlacedPair) ft.Snaps
 		name := fmt.Sprintf("new-guest-%d", len(s.Pairs)+1)
 		p := ft.Pair{
 			Name: name, Demand: demand,
-			Primary: &ft.Instance{Domain: name, Host: place.Primary}, Secondary: &ft.Instance{Domain: name + "-copy", Host: place.Secondary},
+			Primary: &ft.Instance{Domain: name, Host: place.Primary}, Secondaries: []ft.Instance{{Domain: name + "-copy", Host: place.Secondary}},
 		}
 		if sharesReserve(&s) {
 			p.Mechanism = ft.MechanismMirror
@@ -319,10 +319,10 @@ func withPairs(s ft.Snapshot, demand ft.Resources, places []PlacedPair) ft.Snaps
 		for _, r := range place.Further {
 			p.Mechanism = ft.MechanismMirror
 			p.Replicas = 1 + len(place.Further)
-			p.Others = append(p.Others, ft.Instance{Domain: p.Secondary.Domain, Host: r.Host})
+			p.Secondaries = append(p.Secondaries, ft.Instance{Domain: p.FirstSecondary().Domain, Host: r.Host})
 		}
 		occupy(&s.Policy, at[place.Primary], demand, true)
-		for _, h := range p.Secondaries() {
+		for _, h := range p.Secondaries {
 			occupy(&s.Policy, at[h.Host], demand, secondaryRuns(&p))
 		}
 		s.Pairs = append(s.Pairs, p)

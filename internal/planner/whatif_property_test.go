@@ -60,7 +60,7 @@ func (n byName) others(r ft.Rule, pair string, host ft.HostID) int {
 		if own && r.Type == ft.RuleAffinity && level <= q.Level(n.s.Policy) {
 			continue
 		}
-		if !own && q.Secondary != nil && n.at(q.Secondary.Host, level) == d {
+		if !own && len(q.Secondaries) > 0 && n.at(q.FirstSecondary().Host, level) == d {
 			count++
 		}
 		if r.Scope == ft.ScopeBoth && q.Primary != nil && n.at(q.Primary.Host, level) == d {
@@ -73,7 +73,7 @@ func (n byName) others(r ft.Rule, pair string, host ft.HostID) int {
 // mayMove reports whether a pair's secondary may move to a host now.
 func (n byName) mayMove(p *ft.Pair, host ft.HostID) bool {
 	to, level := n.hosts[host], p.Level(n.s.Policy)
-	if p.Primary == nil || host == p.Secondary.Host || !to.Open() || !p.Demand.Fits(to.Free) {
+	if p.Primary == nil || host == p.FirstSecondary().Host || !to.Open() || !p.Demand.Fits(to.Free) {
 		return false
 	}
 	if !separate(to, n.hosts[p.Primary.Host], level) {
@@ -87,13 +87,13 @@ func (n byName) mayMove(p *ft.Pair, host ft.HostID) bool {
 		if !member || r.Scope == ft.ScopePrimary {
 			continue
 		}
-		if len(r.Members) > 1 && n.hidden(host, r.Level) && !n.hidden(p.Secondary.Host, r.Level) {
+		if len(r.Members) > 1 && n.hidden(host, r.Level) && !n.hidden(p.FirstSecondary().Host, r.Level) {
 			return false
 		}
-		now, then := n.others(r, p.Name, p.Secondary.Host), n.others(r, p.Name, host)
+		now, then := n.others(r, p.Name, p.FirstSecondary().Host), n.others(r, p.Name, host)
 		// Joining or leaving its own primary must not make up for the effect on other members.
 		level := max(r.Level, ft.LevelHost)
-		prim, here, there := n.at(p.Primary.Host, level), n.at(p.Secondary.Host, level), n.at(host, level)
+		prim, here, there := n.at(p.Primary.Host, level), n.at(p.FirstSecondary().Host, level), n.at(host, level)
 		switch {
 		case r.Scope != ft.ScopeBoth || here == there:
 		case r.Type == ft.RuleAntiAffinity && here == prim:
@@ -133,7 +133,7 @@ func TestExplainAgreesWithTheMoves(t *testing.T) {
 				if ok && c.Rank != i+1 || !ok && (c.Rank != 0 || c.Why == "") {
 					t.Errorf("%s: host %d: %+v", name, i, c)
 				}
-				if p.Secondary != nil && ok != n.mayMove(p, c.Host) {
+				if len(p.Secondaries) > 0 && ok != n.mayMove(p, c.Host) {
 					t.Errorf("%s to %s: explain says %v %q, the move itself %v", name, c.Host, c.Excluded, c.Why, !ok)
 				}
 				if ok {
@@ -232,7 +232,7 @@ func TestDrillAgainstEveryAssignment(t *testing.T) {
 		}
 		for i := range s.Pairs {
 			if rnd.IntN(8) == 0 {
-				s.Pairs[i].Secondary = nil
+				s.Pairs[i].Secondaries = nil
 			}
 			if d := &s.Pairs[i].Demand; rnd.IntN(3) == 0 {
 				s.Pairs[i].Mechanism, s.Pairs[i].CacheMiB, *d = ft.MechanismCOLO, d.MemoryMiB, d.OfSecondary()
@@ -249,13 +249,13 @@ func TestDrillAgainstEveryAssignment(t *testing.T) {
 		}
 		var survivors []string
 		for _, p := range s.Pairs {
-			a, b := p.Primary.Host != victim, p.Secondary != nil && p.Secondary.Host != victim
-			hurt := !a || p.Secondary != nil && !b
+			a, b := p.Primary.Host != victim, len(p.Secondaries) > 0 && p.FirstSecondary().Host != victim
+			hurt := !a || len(p.Secondaries) > 0 && !b
 			switch {
 			case hurt && a:
 				x.runs[p.Name] = p.Primary.Host
 			case hurt && b:
-				h := p.Secondary.Host
+				h := p.FirstSecondary().Host
 				x.runs[p.Name] = h
 				x.free[h] = x.free[h].Add(ft.Resources{MemoryMiB: p.CacheMiB})
 			}

@@ -37,7 +37,7 @@ func TestExplainWithRepairsAndDrains(t *testing.T) {
 		now := r.measures(r.sec)
 		for p := range s.Pairs {
 			pair := &s.Pairs[p]
-			if pair.Secondary == nil {
+			if len(pair.Secondaries) == 0 {
 				continue
 			}
 			e, err := planner.Explain(s, pair.Name, o)
@@ -70,7 +70,7 @@ func TestExplainWithRepairsAndDrains(t *testing.T) {
 				if r.movable(p) {
 					checkEveryOrder(t, s, planner.Options{Approach: o.Approach, Drain: o.Drain}, ft.Plan{Moves: []ft.Move{{
 						ID: 1, Pair: pair.Name,
-						From: pair.Secondary.Host, To: c.Host,
+						From: pair.FirstSecondary().Host, To: c.Host,
 					}}})
 				}
 			}
@@ -82,7 +82,7 @@ func TestExplainWithRepairsAndDrains(t *testing.T) {
 				switch x := verdict[m.To]; {
 				case x == ft.ExcludedNot, x == ft.ExcludedRule && (o.RepairRules || len(m.After) > 0),
 					x == ft.ExcludedCapacity && len(m.After) > 0:
-				case x == ft.ExcludedHere && m.From != pair.Secondary.Host: // it returns from an intermediate stop
+				case x == ft.ExcludedHere && m.From != pair.FirstSecondary().Host: // it returns from an intermediate stop
 				default:
 					t.Fatalf("seed %d: %v goes where explain excludes it: %v", seed, m, x)
 				}

@@ -113,7 +113,7 @@ func newWorld(t *fdmatrix.Table, o Options) *world {
 		switch pair := &w.snap.Pairs[p]; {
 		// An instance is missing, so there is nothing to move.
 		case row.Primary < 0 || row.Secondary < 0:
-		case o.turn != nil && o.turn.fixedHost[pair.Name] == pair.Secondary.Host, len(row.Others) > 0 && (o.turn == nil || o.Protect.Only):
+		case o.turn != nil && o.turn.fixedHost[pair.Name] == pair.FirstSecondary().Host, len(row.Others) > 0 && (o.turn == nil || o.Protect.Only):
 			w.frozen[p] = true
 		case len(row.Others) > 0:
 			w.confine(p, o.turn.settle, views)

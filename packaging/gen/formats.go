@@ -243,8 +243,31 @@ func source(e ast.Expr) string {
 	return ""
 }
 
-// fields returns the keys of a struct, with the keys of embedded structs in their place.
+// jsonForms maps a type with its own JSON methods to the struct that those methods encode. That struct declares the first keys,
+// and the type itself declares the rest.
+var jsonForms = map[string]string{"ft.Pair": "ft.pairJSON", "ft.PairStatus": "ft.pairStatusJSON"}
+
+// fields returns the keys of a type in the order in which they are written.
 func (l *library) fields(name string) []field {
+	if jsonForms[name] == "" {
+		return l.declaredFields(name)
+	}
+	out := l.declaredFields(jsonForms[name])
+	for _, own := range l.declaredFields(name) {
+		if i := slices.IndexFunc(out, func(f field) bool { return f.key == own.key }); i >= 0 {
+			out[i] = own
+		} else {
+			out = append(out, own)
+		}
+	}
+	return out
+}
+
+// declaredFields returns the keys of a struct, with the keys of embedded structs in their place.
+func (l *library) declaredFields(name string) []field {
+	if l.structs[name] == nil { // The struct of a JSON form embeds a type that is defined as another one.
+		return nil
+	}
 	pkg, _, _ := strings.Cut(name, ".")
 	keys := l.keys(name)
 	var out []field

@@ -162,10 +162,10 @@ func (s *routedSite) replicaHost(t *testing.T, primary ft.HostID) (replica ft.Ho
 	t.Helper()
 	eventually(t, 3*time.Minute, "a current replica of the guest on "+string(primary), func() error {
 		pair := s.line(t, "web")
-		if pair.Primary.Host != primary || pair.Secondary == nil || pair.Protection.State != ft.ProtectionProtected {
+		if pair.Primary.Host != primary || len(pair.Secondaries) == 0 || pair.Protection.State != ft.ProtectionProtected {
 			return fmt.Errorf("%+v %+v", pair, pair.Protection)
 		}
-		replica = pair.Secondary.Host
+		replica = pair.FirstSecondary().Host
 		return nil
 	})
 	return replica

@@ -71,11 +71,11 @@ func (c *chaos) check(t *testing.T) {
 		}
 	}
 	for _, p := range s.Pairs {
-		if p.Primary == nil || p.Secondary == nil {
+		if p.Primary == nil || len(p.Secondaries) == 0 {
 			t.Errorf("pair %s: %+v, want both halves", p.Name, p)
 			continue
 		}
-		for _, instance := range []*ft.InstanceStatus{p.Primary, p.Secondary} {
+		for _, instance := range []*ft.InstanceStatus{p.Primary, p.FirstSecondary()} {
 			if got := at[instance.Domain]; len(got) != 1 || got[0] != instance.Host {
 				t.Errorf("%s is on %v, and ftctl says on %s", instance.Domain, got, instance.Host)
 			}

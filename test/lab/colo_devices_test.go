@@ -38,7 +38,7 @@ func TestCOLODevices(t *testing.T) {
 	p.failover(t, w)
 	steady(t, w.seen())
 	now := p.protected(t)
-	for _, at := range []ft.HostID{now.Primary.Host, now.Secondary.Host} {
+	for _, at := range []ft.HostID{now.Primary.Host, now.FirstSecondary().Host} {
 		if has := variables(t, at); has != had {
 			t.Errorf("the variables of its firmware on %s are %s, not %s", at, has, had)
 		}

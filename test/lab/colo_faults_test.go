@@ -210,7 +210,7 @@ func (f coloFault) test(t *testing.T, p *protectedGuest) {
 	p.repaired(t)
 	after := p.protected(t)
 	w.goesOn(t)
-	t.Logf("protected again: %s, %s; longest silence %d ms", after.Primary.Host, after.Secondary.Host, gap(w.seen(), "udp-gap", began).MS)
+	t.Logf("protected again: %s, %s; longest silence %d ms", after.Primary.Host, after.FirstSecondary().Host, gap(w.seen(), "udp-gap", began).MS)
 	over()
 	if seen := w.stop(); !f.lost {
 		steady(t, seen)
@@ -222,7 +222,7 @@ func (p *protectedGuest) start(t *testing.T) *coloMove {
 	t.Helper()
 	p.repaired(t)
 	l := p.protected(t)
-	m := &coloMove{protectedGuest: p, primary: l.Primary.Host, old: l.Secondary.Host}
+	m := &coloMove{protectedGuest: p, primary: l.Primary.Host, old: l.FirstSecondary().Host}
 	eventually(t, 2*time.Minute, "a leader that has no half", func() error {
 		s, err := status(t, p.at)
 		if err != nil {

@@ -61,12 +61,12 @@ func TestCOLOPairOfTheReleasedVersion(t *testing.T) {
 		lab(t, "agent", string(h), "restart")
 	}
 	p.settled(t)
-	if l := p.protected(t); l.Secondary.Host != "host-c" {
-		t.Errorf("after the upgrade its secondary is on %s, want host-c", l.Secondary.Host)
+	if l := p.protected(t); l.FirstSecondary().Host != "host-c" {
+		t.Errorf("after the upgrade its secondary is on %s, want host-c", l.FirstSecondary().Host)
 	}
 	p.ftctl(t, "rebalance", "--yes", "--drain", "host-c")
-	if l := p.protected(t); l.Secondary.Host == "host-c" || l.Primary.Host != ft.HostID("host-b") {
-		t.Errorf("after the move: %+v, %+v", l.Primary, l.Secondary)
+	if l := p.protected(t); l.FirstSecondary().Host == "host-c" || l.Primary.Host != ft.HostID("host-b") {
+		t.Errorf("after the move: %+v, %+v", l.Primary, l.FirstSecondary())
 	}
 	w.goesOn(t)
 	p.failover(t, w)

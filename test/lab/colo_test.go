@@ -67,7 +67,7 @@ func coloStory(t *testing.T, moves int) (*protectedGuest, *prober) {
 		status := p.protected(t)
 		m := moveOf(t, "web")
 		pause := max(gap(w.seen(), "tcp-gap", began).MS, gap(w.seen(), "udp-gap", began).MS)
-		t.Logf("move %d, to %s: unprotected for %d ms, longest silence %d ms, the whole plan %v", n+1, status.Secondary.Host, m.UnprotectedMS, pause, took[n].Round(100*time.Millisecond))
+		t.Logf("move %d, to %s: unprotected for %d ms, longest silence %d ms, the whole plan %v", n+1, status.FirstSecondary().Host, m.UnprotectedMS, pause, took[n].Round(100*time.Millisecond))
 		if m.Phase != ft.MoveDone || m.UnprotectedMS <= 0 {
 			t.Errorf("%+v", m)
 		}
@@ -145,16 +145,16 @@ func (p *protectedGuest) oneRack(t *testing.T) {
 func (p *protectedGuest) drain(t *testing.T) {
 	t.Helper()
 	web, rep := p.line(t, "web"), p.line(t, "rep")
-	from := []string{"rebalance", "--yes", "--drain", string(web.Secondary.Host), "--drain", string(rep.Secondary.Host)}
+	from := []string{"rebalance", "--yes", "--drain", string(web.FirstSecondary().Host), "--drain", string(rep.FirstSecondary().Host)}
 	p.ftctl(t, from...)
-	p.bothMoved(t, web.Secondary.Host, rep.Secondary.Host)
+	p.bothMoved(t, web.FirstSecondary().Host, rep.FirstSecondary().Host)
 }
 
 // bothMoved checks that both secondaries have left their hosts, and that both pairs are compliant.
 func (p *protectedGuest) bothMoved(t *testing.T, web, rep ft.HostID) {
 	t.Helper()
 	for pair, from := range map[string]ft.HostID{"web": web, "rep": rep} {
-		if l := p.line(t, pair); l.Status != ft.PairCompliant || l.Secondary.Host == from {
+		if l := p.line(t, pair); l.Status != ft.PairCompliant || l.FirstSecondary().Host == from {
 			t.Fatalf("%s was to leave %s: %+v", pair, from, l)
 		}
 	}
@@ -184,14 +184,14 @@ func (p *protectedGuest) crashed(t *testing.T, w *prober, was ft.PairStatus) {
 	answered := w.answered(t, asked)
 	t.Logf("crash -> failover is allowed %v; asked -> first answer %v, -> ftctl's last line %v",
 		asked.Sub(crashed).Round(100*time.Millisecond), answered.Sub(asked).Round(10*time.Millisecond), ended.Sub(asked).Round(10*time.Millisecond))
-	p.is(t, was.Secondary.Host, "a primary")
+	p.is(t, was.FirstSecondary().Host, "a primary")
 	began := time.Now()
 	p.ftctl(t, "protect", "web", "--yes")
 	took := time.Since(began)
 	now := p.protected(t)
-	t.Logf("protected again on %s after %v", now.Secondary.Host, took.Round(10*time.Millisecond))
-	if now.Primary.Host != was.Secondary.Host || now.Secondary.Host == was.Primary.Host || now.Secondary.FaultDomain == now.Primary.FaultDomain {
-		t.Errorf("after the failover: %+v, %+v: want a third host, in another rack", now.Primary, now.Secondary)
+	t.Logf("protected again on %s after %v", now.FirstSecondary().Host, took.Round(10*time.Millisecond))
+	if now.Primary.Host != was.FirstSecondary().Host || now.FirstSecondary().Host == was.Primary.Host || now.FirstSecondary().FaultDomain == now.Primary.FaultDomain {
+		t.Errorf("after the failover: %+v, %+v: want a third host, in another rack", now.Primary, now.FirstSecondary())
 	}
 	w.goesOn(t)
 }
@@ -232,8 +232,8 @@ func (p *protectedGuest) drill(t *testing.T, w *prober) {
 	now := p.protected(t)
 	all := w.seen()
 	t.Logf("drill: %v; longest silence: TCP %d ms, UDP %d ms", took.Round(10*time.Millisecond), gap(all, "tcp-gap", began).MS, gap(all, "udp-gap", began).MS)
-	if now.Primary.Host != was.Secondary.Host || now.Secondary.FaultDomain == now.Primary.FaultDomain {
-		t.Errorf("after the drill: %+v, %+v", now.Primary, now.Secondary)
+	if now.Primary.Host != was.FirstSecondary().Host || now.FirstSecondary().FaultDomain == now.Primary.FaultDomain {
+		t.Errorf("after the drill: %+v, %+v", now.Primary, now.FirstSecondary())
 	}
 	w.goesOn(t)
 }
@@ -254,7 +254,7 @@ func (p *protectedGuest) unprotect(t *testing.T) {
 	for _, h := range hosts {
 		defined := strings.Contains(lab(t, "virsh", string(h), "list", "--all", "--name"), "web")
 		images := strings.TrimSpace(lab(t, "exec", string(h), "sh", "-c", "ls /var/lib/libvirt/images"))
-		if h == was.Secondary.Host && (defined || strings.Contains(images, "web")) || strings.Contains(images, "web.qcow2.") {
+		if h == was.FirstSecondary().Host && (defined || strings.Contains(images, "web")) || strings.Contains(images, "web.qcow2.") {
 			t.Errorf("%s: still there: %v, %s", h, defined, images)
 		}
 		eventually(t, time.Minute, "no bridge for secondaries on "+string(h), func() error {

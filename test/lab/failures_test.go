@@ -276,7 +276,7 @@ func (f failure) test(t *testing.T) {
 	})
 	at := places(t, "--state-running")
 	for _, p := range s.Pairs {
-		for _, instance := range []*ft.InstanceStatus{p.Primary, p.Secondary} {
+		for _, instance := range []*ft.InstanceStatus{p.Primary, p.FirstSecondary()} {
 			if got := at[instance.Domain]; len(got) != 1 || got[0] != instance.Host {
 				t.Errorf("%s runs on %v, and ftctl says on %s", instance.Domain, got, instance.Host)
 			}
@@ -309,7 +309,7 @@ func resetSwapExample(t *testing.T) {
 			err = fmt.Errorf("%+v settled %v %s %+v", s.Summary, s.Settled, s.Unsettled, alarms(s))
 		}
 		for _, p := range s.Pairs {
-			if err == nil && (p.Secondary == nil || p.Secondary.Host != swapPlacement[p.Secondary.Domain]) {
+			if err == nil && (len(p.Secondaries) == 0 || p.FirstSecondary().Host != swapPlacement[p.FirstSecondary().Domain]) {
 				err = fmt.Errorf("%+v is not at home", p)
 			}
 		}

@@ -63,7 +63,7 @@ func TestMaintenanceOfACOLOPair(t *testing.T) {
 	w.goesOn(t)
 	steady(t, w.seen())
 	if now := p.protected(t); now.Primary.Host != "host-c" || !strings.Contains(out, "host-b is empty") {
-		t.Errorf("%+v, %+v", now.Primary, now.Secondary)
+		t.Errorf("%+v, %+v", now.Primary, now.FirstSecondary())
 	}
 }
 

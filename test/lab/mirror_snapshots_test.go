@@ -90,7 +90,7 @@ func (o *owned) on(at ft.HostID) {
 	o.t.Helper()
 	eventually(o.t, time.Minute, "the protected guest on "+string(at), func() error {
 		l := o.line(o.t, "shop")
-		if l.Primary == nil || l.Primary.Host != at || l.Secondary == nil || l.Protection == nil || l.Protection.State != ft.ProtectionProtected {
+		if l.Primary == nil || l.Primary.Host != at || len(l.Secondaries) == 0 || l.Protection == nil || l.Protection.State != ft.ProtectionProtected {
 			return fmt.Errorf("%+v", l)
 		}
 		return nil

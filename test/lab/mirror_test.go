@@ -265,13 +265,13 @@ func (p *protectedGuest) copied(t *testing.T, name string, at ft.HostID) ft.Host
 	var status ft.PairStatus
 	eventually(t, 2*time.Minute, "a current replica of "+name, func() error {
 		status = p.line(t, name)
-		if status.Status != ft.PairCompliant || status.Mechanism != ft.MechanismMirror || status.Secondary == nil || at != "" && status.Secondary.Host != at ||
+		if status.Status != ft.PairCompliant || status.Mechanism != ft.MechanismMirror || len(status.Secondaries) == 0 || at != "" && status.FirstSecondary().Host != at ||
 			status.Protection == nil || status.Protection.State != ft.ProtectionProtected {
 			return fmt.Errorf("%+v %+v", status, status.Protection)
 		}
 		return nil
 	})
-	return status.Secondary.Host
+	return status.FirstSecondary().Host
 }
 
 // lastState returns the newest state that the guest has reported.

@@ -107,10 +107,10 @@ func (r *row) checkRests() error {
 		return errors.New("ftctl status does not show it")
 	}
 	l := s.Pairs[i]
-	if l.Off == nil || l.Off.Host != r.host || l.Secondary == nil || l.Protection.DefinitionChanges != "" {
+	if l.Off == nil || l.Off.Host != r.host || len(l.Secondaries) == 0 || l.Protection.DefinitionChanges != "" {
 		return fmt.Errorf("want it off on %s with a replica: %+v %+v", r.host, l, l.Protection)
 	}
-	r.replica = l.Secondary.Host
+	r.replica = l.FirstSecondary().Host
 	return nil
 }
 

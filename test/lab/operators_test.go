@@ -58,8 +58,8 @@ func TestOperators(t *testing.T) {
 	}
 	must(t, "drain", "rack=fd2", "--yes")
 	for _, p := range settled(t, "host-b").Pairs {
-		if p.Secondary.FaultDomain == "fd2" {
-			t.Errorf("%s is still on %s", p.Secondary.Domain, p.Secondary.Host)
+		if p.FirstSecondary().FaultDomain == "fd2" {
+			t.Errorf("%s is still on %s", p.FirstSecondary().Domain, p.FirstSecondary().Host)
 		}
 	}
 	must(t, "drain", "--abort", "rack=fd2")

@@ -150,7 +150,7 @@ func (p *protectedGuest) protected(t *testing.T) (status ft.PairStatus) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "the pair protected", func() error {
 		status = p.line(t, "web")
-		if status.Status != ft.PairCompliant || status.Secondary == nil || status.Protection == nil || status.Protection.State != ft.ProtectionProtected {
+		if status.Status != ft.PairCompliant || len(status.Secondaries) == 0 || status.Protection == nil || status.Protection.State != ft.ProtectionProtected {
 			return fmt.Errorf("%+v %+v", status, status.Protection)
 		}
 		return inLockStep(t, status)
@@ -163,12 +163,12 @@ func inLockStep(t *testing.T, status ft.PairStatus) error {
 	t.Helper()
 	all := instances(t)
 	for h, instance := range all { // a secondary that still waits for a lost primary: an alarm reports it
-		if h != status.Secondary.Host && strings.Contains(instance.Status, "inmigrate") {
+		if h != status.FirstSecondary().Host && strings.Contains(instance.Status, "inmigrate") {
 			delete(all, h)
 		}
 	}
-	if s := all[status.Primary.Host]; s.Mode != "primary" || all[status.Secondary.Host].Mode != "secondary" || len(all) != 2 {
-		return fmt.Errorf("%s and %s, but QEMU says %+v", status.Primary.Host, status.Secondary.Host, all)
+	if s := all[status.Primary.Host]; s.Mode != "primary" || all[status.FirstSecondary().Host].Mode != "secondary" || len(all) != 2 {
+		return fmt.Errorf("%s and %s, but QEMU says %+v", status.Primary.Host, status.FirstSecondary().Host, all)
 	}
 	return nil
 }

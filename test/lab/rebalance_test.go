@@ -60,8 +60,8 @@ func TestDrainRack(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range s.Pairs {
-		if p.Secondary.FaultDomain == "fd3" {
-			t.Errorf("%s is still on %s", p.Secondary.Domain, p.Secondary.Host)
+		if p.FirstSecondary().FaultDomain == "fd3" {
+			t.Errorf("%s is still on %s", p.FirstSecondary().Domain, p.FirstSecondary().Host)
 		}
 	}
 	after(t, before, guestHosts{"vm-2s": "host-d", "vm-4s": "host-a"})

@@ -161,7 +161,7 @@ func TestSwitchOnSharedStorage(t *testing.T) {
 	p.mirrored(t, "host-c")
 	from := p.line(t, "web").Primary.Host
 	for range 2 {
-		to := p.line(t, "web").Secondary.Host
+		to := p.line(t, "web").Secondaries[0].Host
 		began := time.Now()
 		p.ftctl(t, "switch", "web", "--yes")
 		p.mirrored(t, "")

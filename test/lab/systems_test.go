@@ -37,8 +37,8 @@ func TestOldAndNewHosts(t *testing.T) {
 	alive := func() error { return labErr("verify", "old-s") }
 	eventually(t, 2*time.Minute, "the guest's first ticks", alive)
 	must(t, "rebalance", "--yes", "--drain", "host-c")
-	if l := p.line(t, "old"); l.Secondary.Host != "host-e" {
-		t.Errorf("the secondary went to %v, want host-e", l.Secondary.Host)
+	if l := p.line(t, "old"); l.FirstSecondary().Host != "host-e" {
+		t.Errorf("the secondary went to %v, want host-e", l.FirstSecondary().Host)
 	}
 	eventually(t, time.Minute, "the guest whole", alive)
 	f, code := preflight(t, "old", "host-c")

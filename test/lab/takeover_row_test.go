@@ -146,7 +146,7 @@ func (r *row) inSync(above int) error {
 		if err != nil {
 			return err
 		}
-		if l.Status != ft.PairCompliant || l.Primary.Host != r.host || l.Secondary == nil ||
+		if l.Status != ft.PairCompliant || l.Primary.Host != r.host || len(l.Secondaries) == 0 ||
 			l.Protection.State != ft.ProtectionProtected || l.Protection.Generation <= above {
 			return fmt.Errorf("want it protected on %s, above generation %d: on %s it is %s %s %+v", r.host, above, l.Primary.Host, l.Status, l.Reason, *l.Protection)
 		}
@@ -161,7 +161,7 @@ func (r *row) recordReplicas(l ft.PairStatus) error {
 		return fmt.Errorf("%s has %v: %+v", r.name, set, set.All)
 	}
 	if r.replicas, r.generation = set.Hosts(), l.Protection.Generation; !set.On(r.replica) {
-		r.replica = l.Secondary.Host
+		r.replica = l.FirstSecondary().Host
 	}
 	return nil
 }

@@ -158,7 +158,7 @@ func (u *upgrade) busiest() ft.HostID {
 	s := settled(u.t, "host-b")
 	n := map[ft.HostID]int{}
 	for _, p := range s.Pairs {
-		n[p.Secondary.Host]++
+		n[p.FirstSecondary().Host]++
 	}
 	n[*s.Leader] = 0
 	return slices.MaxFunc(hosts, func(a, b ft.HostID) int { return n[a] - n[b] })

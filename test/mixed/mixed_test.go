@@ -103,7 +103,7 @@ func (c *cluster) reach() {
 	c.t.Helper()
 	for _, p := range c.status().Pairs {
 		for _, h := range strings.Split(hosts, "") {
-			if ft.HostID("host-"+h) == p.Secondary.Host {
+			if ft.HostID("host-"+h) == p.FirstSecondary().Host {
 				continue
 			}
 			out, err := "", error(nil)
@@ -112,7 +112,7 @@ func (c *cluster) reach() {
 				return out != ""
 			})
 			if strings.Contains(out, "unknown") || strings.Contains(out, "unreachable") {
-				c.t.Errorf("%s from %s (%s) to host-%s (%s): %v\n%s", p.Name, p.Secondary.Host, c.versions[strings.TrimPrefix(string(p.Secondary.Host), "host-")], h, c.versions[h], err, out)
+				c.t.Errorf("%s from %s (%s) to host-%s (%s): %v\n%s", p.Name, p.FirstSecondary().Host, c.versions[strings.TrimPrefix(string(p.FirstSecondary().Host), "host-")], h, c.versions[h], err, out)
 			}
 		}
 	}
@@ -165,7 +165,7 @@ func (c *cluster) pairs() {
 	c.t.Helper()
 	has := func() bool {
 		return slices.ContainsFunc(c.status().Pairs, func(p ft.PairStatus) bool {
-			return p.Name == "extra" && p.Secondary != nil && p.Secondary.Host == "host-c"
+			return p.Name == "extra" && len(p.Secondaries) > 0 && p.FirstSecondary().Host == "host-c"
 		})
 	}
 	c.must(older, "pair", "set", "extra", "--primary", "host-a/other-a", "--secondary", "host-c/other-c", "--pinned", "--bandwidth", "200MiB/s")
@@ -218,7 +218,7 @@ func (c *cluster) lose(leader string) {
 	c.must(older, "drain", h, "--yes", "--wait=false")
 	c.until("a migration begins", func() bool { return c.migrations() > n })
 	for _, p := range c.status().Pairs { // a move does not begin without an answer from its primary's host
-		if p.Primary.Host == ft.HostID("host-"+leader) && p.Secondary != nil && p.Secondary.Host == ft.HostID(h) {
+		if p.Primary.Host == ft.HostID("host-"+leader) && len(p.Secondaries) > 0 && p.FirstSecondary().Host == ft.HostID(h) {
 			c.until(p.Name+" migrates", func() bool {
 				_, running, err := c.machines[strings.TrimPrefix(h, "host-")].Job(c.t.Context(), guest(p.Name+"s", nil, ft.Resources{}).UUID)
 				return running || errors.Is(err, virtsim.ErrNoGuest)
@@ -242,7 +242,7 @@ func (c *cluster) busiest() string {
 	c.until("a settled leader", func() bool { s = c.status(); return s.Settled }) // on a busy machine, leaders come and go
 	n, most := map[ft.HostID]int{}, ft.HostID("")
 	for _, p := range s.Pairs {
-		if h := p.Secondary.Host; h != *s.Leader {
+		if h := p.FirstSecondary().Host; h != *s.Leader {
 			if n[h]++; n[h] > n[most] {
 				most = h
 			}

@@ -146,7 +146,7 @@ func (j *job) protect(ctx context.Context, want published.Protection) error {
 		return err
 	}
 	// An earlier attempt may have created the pair. It is removed again only if that attempt gave it no replica.
-	isNew := !j.saved.WasProtected && (j.pair == nil || j.pair.Secondary == nil)
+	isNew := !j.saved.WasProtected && (j.pair == nil || len(j.pair.Secondaries) == 0)
 	return j.ProtectOrUndo(ctx, request, ft.ReplicaSpec{Count: replicas}, func(string) bool { return isNew })
 }
 

@@ -77,6 +77,13 @@ func (f *filler) fields(v reflect.Value) {
 	if l, ok := v.Addr().Interface().(*ft.Labels); ok { // Labels serialises its additional labels with custom code
 		l.More, _ = l.More.With("power", "a", "b") // a valid label
 	}
+	switch v.Addr().Interface().(type) {
+	case *ft.Pair, *ft.PairStatus: // They write the first secondary under one key, and the rest under another.
+		list := v.FieldByName("Secondaries")
+		list.Set(reflect.MakeSlice(list.Type(), 2, 2))
+		f.fill(list.Index(0), "secondary")
+		f.fill(list.Index(1), "others")
+	}
 }
 
 // zeroLeaves sets all leaf values in v to zero, but keeps the structs that contain them.

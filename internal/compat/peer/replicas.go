@@ -153,7 +153,7 @@ func progressInStatus(ctx context.Context, l Leader, pair string) wire.ReplicaPr
 	s, _ := l.Status(ctx) // without a status, the request stays open
 	hasSecondary := func(status ft.PairStatus) bool {
 		unprotected := status.Protection != nil && status.Protection.State == ft.ProtectionUnprotected
-		return status.Name == pair && status.Secondary != nil && !unprotected
+		return status.Name == pair && len(status.Secondaries) > 0 && !unprotected
 	}
 	if slices.ContainsFunc(s.Pairs, hasSecondary) {
 		p.State = ft.RequestMet

@@ -102,7 +102,7 @@ func TestAPowerCutMustHarmNobody(t *testing.T) {
 	} {
 		s := ft.Status{
 			Guests: []ft.GuestStatus{c.guest}, Failover: &ft.FailoverTerms{Voters: []ft.HostID{"a", "b", "c"}},
-			Pairs: []ft.PairStatus{{Name: "db", Secondary: new(on("b")), Others: []ft.InstanceStatus{on("c")}}},
+			Pairs: []ft.PairStatus{{Name: "db", Secondaries: []ft.InstanceStatus{on("b"), on("c")}}},
 		}
 		for _, name := range s.Failover.Voters {
 			h := ft.Host{Name: name, State: ft.StateAlive}

@@ -43,7 +43,7 @@ func causeOf(pair ft.PairStatus) (c cause, host, domain string) {
 	case pair.Short != nil:
 		c.reason = pair.Short.Common
 	}
-	for _, h := range []*ft.InstanceStatus{pair.Secondary, pair.Primary} {
+	for _, h := range []*ft.InstanceStatus{pair.FirstSecondary(), pair.Primary} {
 		// The reason mentions this host.
 		if h != nil && maskHost(pair.Reason, string(h.Host)) != pair.Reason {
 			host, domain = string(h.Host), string(h.FaultDomain)

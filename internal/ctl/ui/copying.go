@@ -16,7 +16,7 @@ import (
 // announcement returns the line that announces a move of a mirrored guest's replica.
 func (c *Console) announcement(s moveProgress) string {
 	switch m := s.move; {
-	case m.To == "" && len(s.mirrored.Others) > 0:
+	case m.To == "" && len(s.mirrored.Secondaries) > 1:
 		return "Deleting the replicas of " + m.Domain
 	case m.Destination() == "":
 		return fmt.Sprintf("Deleting the replica of %s on %s", m.Domain, m.From)

@@ -99,7 +99,7 @@ const reasonsMax = 2
 func (d drainStatus) describeRemaining(all []ft.PairStatus, isDrained map[ft.HostID]bool, one, many string) (string, int) {
 	var here []ft.PairStatus
 	for _, p := range all {
-		if slices.ContainsFunc(p.Secondaries(), func(h ft.InstanceStatus) bool { return isDrained[h.Host] }) {
+		if slices.ContainsFunc(p.Secondaries, func(h ft.InstanceStatus) bool { return isDrained[h.Host] }) {
 			here = append(here, p)
 		}
 	}
@@ -137,7 +137,7 @@ func (d drainStatus) describeRunning(isDrained map[ft.HostID]bool, unprotectedCo
 	for _, p := range d.pairs {
 		if p.Primary != nil && isDrained[p.Primary.Host] {
 			protected++
-			if p.Mechanism.IsMirroredOrCOLO() && p.Secondary != nil {
+			if p.Mechanism.IsMirroredOrCOLO() && len(p.Secondaries) > 0 {
 				switchable++
 			}
 		}

@@ -58,11 +58,11 @@ func cluster(n, racks int) ft.Status {
 	for i := range n {
 		l := ft.PairStatus{
 			Name: fmt.Sprintf("vm-%d", i), Status: ft.PairCompliant,
-			Primary:   &ft.InstanceStatus{Instance: ft.Instance{Host: "host-a", Domain: "p"}, FaultDomain: "r00"},
-			Secondary: &ft.InstanceStatus{Instance: ft.Instance{Host: "host-b", Domain: "s"}, FaultDomain: "r01"},
+			Primary:     &ft.InstanceStatus{Instance: ft.Instance{Host: "host-a", Domain: "p"}, FaultDomain: "r00"},
+			Secondaries: []ft.InstanceStatus{{Instance: ft.Instance{Host: "host-b", Domain: "s"}, FaultDomain: "r01"}},
 		}
 		if i == 0 {
-			l.Status, l.Reason, l.Secondary.FaultDomain = ft.PairNonCompliant, "both instances in rack r00", "r00"
+			l.Status, l.Reason, l.FirstSecondary().FaultDomain = ft.PairNonCompliant, "both instances in rack r00", "r00"
 			l.Short = &ft.ShortReason{Brief: "same rack", Common: "both instances in one rack", Shared: "r00"}
 		}
 		s.Pairs = append(s.Pairs, l)

@@ -105,7 +105,7 @@ func (p *Page) pairsWide(all []ft.PairStatus) {
 	g := p.grid("PAIR", "MECHANISM", "PRIMARY", "DOMAIN", "UUID", "SECONDARY", "DOMAIN", "UUID", "STATUS", "WHY")
 	for _, pair := range all {
 		primaryDomain, primaryUUID := identity(pair.Primary)
-		secondaryDomain, secondaryUUID := identity(pair.Secondary)
+		secondaryDomain, secondaryUUID := identity(pair.FirstSecondary())
 		g.row(pair.Name, pair.Mechanism.String(), instancePlace(pair.Primary), primaryDomain, primaryUUID, secondaryPlaces(pair), secondaryDomain, secondaryUUID,
 			p.pairStatus(pair), pair.Why())
 	}
@@ -114,9 +114,9 @@ func (p *Page) pairsWide(all []ft.PairStatus) {
 
 // secondaryPlaces returns where the secondaries of a pair are.
 func secondaryPlaces(pair ft.PairStatus) string {
-	all := instancePlace(pair.Secondary)
-	for i := range pair.Others {
-		all += ", " + instancePlace(&pair.Others[i])
+	all := instancePlace(pair.FirstSecondary())
+	for i := 1; i < len(pair.Secondaries); i++ {
+		all += ", " + instancePlace(&pair.Secondaries[i])
 	}
 	return all
 }

@@ -95,7 +95,7 @@ func hasPlacementProblem(s *ft.Status) bool {
 		return h != nil && hosts[h.Host] != nil && hosts[h.Host].State == ft.StateAlive
 	}
 	return slices.ContainsFunc(s.Pairs, func(pair ft.PairStatus) bool {
-		unlabelled := pair.Status == ft.PairUnknown && alive(pair.Primary) && alive(pair.Secondary)
+		unlabelled := pair.Status == ft.PairUnknown && alive(pair.Primary) && alive(pair.FirstSecondary())
 		return pair.Status == ft.PairNonCompliant || pair.Status == ft.PairConflict || unlabelled
 	})
 }

@@ -42,7 +42,7 @@ func (r *Runner) awaitCompared(ctx context.Context, p ft.PairStatus) error {
 			return err
 		}
 		current := PairOf(s, p.Name)
-		hasBothInstances := current != nil && current.Primary != nil && current.Secondary != nil
+		hasBothInstances := current != nil && current.Primary != nil && len(current.Secondaries) > 0
 		if !hasBothInstances || current.Protection == nil {
 			return exit.New(exit.Failed, fmt.Sprintf("%s is not protected: the comparison of its replica stopped early", p.Called()), "see ftctl status")
 		}

@@ -190,7 +190,7 @@ func (d *Drain) checkRemaining(plan ft.Plan, s ft.Snapshot, hosts []ft.HostID) e
 	}
 	d.keptReplicas = 0
 	for _, p := range s.Pairs {
-		for _, h := range p.Secondaries() {
+		for _, h := range p.Secondaries {
 			movesIt := func(m ft.Move) bool { return m.Pair == p.Name && m.From == h.Host }
 			switch {
 			case !slices.Contains(hosts, h.Host) || slices.ContainsFunc(plan.Moves, movesIt): // The secondary is elsewhere, or will move.

@@ -40,7 +40,7 @@ func simulateSwitchovers(s ft.Snapshot, drained []ft.HostID, preferred map[strin
 	var leaving, needCopy []*ft.Pair
 	for i := range m.snapshot.Pairs {
 		p := &m.snapshot.Pairs[i]
-		canSwitch := p.Mechanism.Has(ft.DiskReplica) && p.Runs() && p.Secondary != nil
+		canSwitch := p.Mechanism.Has(ft.DiskReplica) && p.Runs() && len(p.Secondaries) > 0
 		if canSwitch && slices.Contains(drained, p.Primary.Host) {
 			leaving = append(leaving, p)
 		}
@@ -55,7 +55,7 @@ func simulateSwitchovers(s ft.Snapshot, drained []ft.HostID, preferred map[strin
 	}
 	for _, p := range needCopy {
 		if to := m.emptiestHost(p); to != "" {
-			m.move(p, destination{to: to, replaces: p.Secondary.Host})
+			m.move(p, destination{to: to, replaces: p.FirstSecondary().Host})
 		} else {
 			m.stuck = append(m.stuck, p.Called())
 		}
@@ -94,7 +94,7 @@ func (m *drainModel) replicaWithMemory(p *ft.Pair, preferred ft.HostID) ft.HostI
 	if p.HasSecondaryOn(preferred) && m.hasMemory(preferred, p) {
 		return preferred
 	}
-	for _, replica := range p.Secondaries() {
+	for _, replica := range p.Secondaries {
 		if m.hasMemory(replica.Host, p) {
 			return replica.Host
 		}
@@ -140,7 +140,7 @@ func (m *drainModel) acceptsReplica(i int, p *ft.Pair) bool {
 func (m *drainModel) move(p *ft.Pair, d destination) {
 	m.destinations[p.Name] = d
 	from, to := m.reserves.HostOf(p.Primary), m.reserves.Host(d.to)
-	replicas := slices.DeleteFunc(p.Secondaries(), func(r ft.Instance) bool { return r.Host == d.to || r.Host == d.replaces })
+	replicas := p.SecondariesNotOn(d.to, d.replaces)
 	if old := m.reserves.Host(d.replaces); old != nil {
 		old.Remove(p)
 	}
@@ -148,7 +148,7 @@ func (m *drainModel) move(p *ft.Pair, d destination) {
 	to.Run(p.Demand.Compute())
 	from.Stop(p.Demand.Compute())
 	guest := *p.Primary
-	p.SetSecondaries(append(replicas, guest))
+	p.Secondaries = append(replicas, guest)
 	guest.Host = d.to
 	p.Primary = &guest
 }
@@ -157,7 +157,7 @@ func (m *drainModel) move(p *ft.Pair, d destination) {
 func (d *Drain) modelIn(s ft.Snapshot) *drainModel {
 	preferred := map[string]ft.HostID{}
 	for _, p := range d.switchNow {
-		preferred[p.Name] = p.Secondary.Host
+		preferred[p.Name] = p.FirstSecondary().Host
 	}
 	return simulateSwitchovers(s, d.hosts, preferred)
 }

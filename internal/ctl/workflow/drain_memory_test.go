@@ -23,7 +23,7 @@ func threeHosts(placements ...string) ft.Snapshot {
 		name := fmt.Sprint("g", i)
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: name, Mechanism: ft.MechanismMirror, Demand: demand,
-			Primary: &ft.Instance{Domain: name, Host: ft.HostID(at[:1])}, Secondary: &ft.Instance{Domain: name, Host: ft.HostID(at[1:])},
+			Primary: &ft.Instance{Domain: name, Host: ft.HostID(at[:1])}, Secondaries: []ft.Instance{{Domain: name, Host: ft.HostID(at[1:])}},
 		})
 		own, replica := &s.Hosts[at[0]-'a'], &s.Hosts[at[1]-'a']
 		own.Used = own.Used.Add(demand.Compute())

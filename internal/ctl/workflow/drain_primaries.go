@@ -49,7 +49,7 @@ func (d *Drain) Announce(ctx context.Context) error {
 		}
 		to, switchesNow := "the host of its "+phrase.Secondary(p.Mechanism), i < len(d.switchNow)
 		if switchesNow {
-			to = string(cmp.Or(destinations[p.Name].to, p.Secondary.Host))
+			to = string(cmp.Or(destinations[p.Name].to, p.FirstSecondary().Host))
 		}
 		d.Report.Say("%s moves from %s to %s without stopping", p.Called(), p.Primary.Host, to)
 		if switchesNow && destinations[p.Name].replaces != "" {
@@ -124,7 +124,7 @@ func (d *Drain) Everything(ctx context.Context) (err error) {
 // needsOtherReplica reports whether a guest cannot be switched over to its first secondary, because that is on a drained host or
 // on a host that is not allowed.
 func (d *Drain) needsOtherReplica(p ft.PairStatus) bool {
-	return isOn(p.Secondary, d.hosts) || p.Disallows(firstReplica(p))
+	return isOn(p.FirstSecondary(), d.hosts) || p.Disallows(firstReplica(p))
 }
 
 // findPrimaries finds the pairs whose primaries are on the drained hosts, and sorts them into d.switchNow and d.switchLater.
@@ -135,7 +135,7 @@ func (d *Drain) findPrimaries(ctx context.Context) error {
 		// Make the best replica outside the drained hosts the destination.
 		p = WithBestDestination(s, p, d.hosts...)
 		switch {
-		case !p.Mechanism.IsMirroredOrCOLO() || !isOn(p.Primary, d.hosts) || p.Secondary == nil: // This pair needs no switchover, or cannot have one.
+		case !p.Mechanism.IsMirroredOrCOLO() || !isOn(p.Primary, d.hosts) || len(p.Secondaries) == 0: // This pair needs no switchover, or cannot have one.
 		case d.needsOtherReplica(p):
 			d.switchLater = append(d.switchLater, p)
 		default:

@@ -64,7 +64,7 @@ func degradedWithout(s ft.Snapshot, hosts []ft.HostID) (names []string) {
 	var degraded []*ft.Pair
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
-		elsewhere := slices.DeleteFunc(p.Secondaries(), func(r ft.Instance) bool { return slices.Contains(hosts, r.Host) })
+		elsewhere := p.SecondariesNotOn(hosts...)
 		if len(elsewhere) > 0 && shortReplicas[p.Name] == len(elsewhere) {
 			degraded = append(degraded, p)
 		}

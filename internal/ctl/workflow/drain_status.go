@@ -26,7 +26,7 @@ func WhyStaying(ctx context.Context, c Cluster, s *ft.Status, snapshot func(cont
 	}
 	var remaining []string
 	for _, p := range slices.Concat(s.Pairs, members) {
-		if !slices.ContainsFunc(p.Secondaries(), func(h ft.InstanceStatus) bool { return draining[h.Host] }) {
+		if !slices.ContainsFunc(p.Secondaries, func(h ft.InstanceStatus) bool { return draining[h.Host] }) {
 			continue
 		}
 		if set := summary.SetOf(&p); set.Wanted > 1 && s.Controls != nil && set.On(s.Controls.Maintenance.Batch()...) {
@@ -102,7 +102,7 @@ func UnpairedMembers(groups []ft.GroupStatus) (out []ft.PairStatus) {
 		g := &groups[i]
 		for j := range g.Members {
 			if m := &g.Members[j]; m.Runs && m.Pair == "" {
-				status := ft.PairStatus{Name: g.Key(j), Secondary: &m.InstanceStatus}
+				status := ft.PairStatus{Name: g.Key(j), Secondaries: []ft.InstanceStatus{m.InstanceStatus}}
 				if m.Pinned {
 					status.Reason = "it is pinned"
 				}

@@ -44,7 +44,7 @@ func (d *Drain) WorkAfter(s ft.Snapshot, first ft.Plan) ([]ft.Work, []ft.Problem
 	f := &forecast{snapshot: s.ForPlans()}
 	preferred := map[string]ft.HostID{}
 	for _, p := range d.switchNow {
-		preferred[p.Name] = p.Secondary.Host
+		preferred[p.Name] = p.FirstSecondary().Host
 	}
 	// Keep the order of Everything. The replicas that the first plan moves use memory, so the order decides which guests fit.
 	if len(d.switchLater) > 0 || d.hasOffGuestForLater {
@@ -132,7 +132,7 @@ func (f *forecast) switchAway(hosts []ft.HostID, preferred map[string]ft.HostID,
 // switchOver lets a guest change places with its replica on the preferred host, or else with the first one whose host is suitable.
 // It does nothing if there is no such replica.
 func (f *forecast) switchOver(p *ft.Pair, preferred ft.HostID, isSuitable func(ft.HostID) bool) {
-	replicas := p.Secondaries()
+	replicas := slices.Clone(p.Secondaries)
 	i := slices.IndexFunc(replicas, func(r ft.Instance) bool { return r.Host == preferred })
 	if i < 0 {
 		i = slices.IndexFunc(replicas, func(r ft.Instance) bool { return isSuitable(r.Host) })
@@ -146,7 +146,7 @@ func (f *forecast) switchOver(p *ft.Pair, preferred ft.HostID, isSuitable func(f
 	if p.Off != nil {
 		p.Off = &guest
 	}
-	p.SetSecondaries(replicas)
+	p.Secondaries = replicas
 	f.addMove(p)
 }
 
@@ -253,5 +253,5 @@ func MissingReplicas(s ft.Status, p *ft.PairStatus, count int) int {
 	if p == nil {
 		return cmp.Or(count, s.DefaultReplicas, 1)
 	}
-	return cmp.Or(count, summary.SetOf(p).Wanted) - len(p.Secondaries())
+	return cmp.Or(count, summary.SetOf(p).Wanted) - len(p.Secondaries)
 }

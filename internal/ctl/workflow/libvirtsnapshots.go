@@ -87,7 +87,7 @@ func (r *Runner) NoteRemoval(p ft.PairStatus, m ft.Move) {
 // pair's old replicas. to is the requested host, or empty for any host.
 func (r *Runner) noteNewReplica(s ft.Status, pair string, to ft.HostID) {
 	switch p := PairOf(s, pair); {
-	case p == nil || p.Protection == nil || p.Secondary != nil:
+	case p == nil || p.Protection == nil || len(p.Secondaries) > 0:
 	case to != "":
 		r.NoteRemoval(*p, ft.Move{To: to})
 	default:
@@ -137,7 +137,7 @@ func checkOldImages(p ft.PairStatus, host ft.HostID) error {
 // NoteEmptying tells the operator what happens to a guest's snapshots and checkpoints when the hosts are drained. The guest
 // moves without them, and the replica that contains them is removed.
 func (r *Runner) NoteEmptying(p ft.PairStatus, hosts []ft.HostID) {
-	if p.Protection == nil || p.Primary == nil || p.Secondary == nil {
+	if p.Protection == nil || p.Primary == nil || len(p.Secondaries) == 0 {
 		return
 	}
 	if isOn(p.Primary, hosts) {

@@ -10,7 +10,7 @@ import (
 func TestLookup(t *testing.T) {
 	line := func(pair, guest, replica string) ft.PairStatus {
 		instance := func(name string) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Domain: name}} }
-		return ft.PairStatus{Name: pair, Mechanism: ft.MechanismMirror, Primary: instance(guest), Secondary: instance(replica)}
+		return ft.PairStatus{Name: pair, Mechanism: ft.MechanismMirror, Primary: instance(guest), Secondaries: []ft.InstanceStatus{*instance(replica)}}
 	}
 	off, db := line("off-vm", "", "off vm"), line("db", "db-p", "db-s")
 	off.Primary, db.Mechanism = nil, ft.MechanismReplicated

@@ -62,14 +62,16 @@ func Forecast(s ft.Snapshot, singles []string, batches [][]ft.HostID) ([]Exposur
 		s = WithSetsPinned(s)
 		for i := range s.Pairs {
 			p := &s.Pairs[i]
-			if byPair[p.Name] == nil || p.Primary == nil || p.Secondary == nil {
+			if byPair[p.Name] == nil || p.Primary == nil || len(p.Secondaries) == 0 {
 				continue
 			}
 			byPair[p.Name].Guest = p.Called()
 			if slices.Contains(batch, p.Primary.Host) {
-				p.Primary, p.Secondary = p.Secondary, p.Primary
+				former := *p.Primary
+				p.Primary = p.FirstSecondary()
+				p.SetFirstSecondary(former)
 			}
-			if slices.Contains(batch, p.Secondary.Host) {
+			if slices.Contains(batch, p.FirstSecondary().Host) {
 				affected = append(affected, *p)
 			}
 		}
@@ -85,7 +87,7 @@ func Forecast(s ft.Snapshot, singles []string, batches [][]ft.HostID) ([]Exposur
 			if slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.Pair == p.Name }) {
 				e.CopyGiB += p.CopyGiB
 			} else {
-				e.UnprotectedDuring = append(e.UnprotectedDuring, p.Secondary.Host)
+				e.UnprotectedDuring = append(e.UnprotectedDuring, p.FirstSecondary().Host)
 				e.ResyncGiB += p.CopyGiB
 			}
 		}

@@ -173,7 +173,7 @@ func (o *Obstacles) addPairs(pairs []ft.PairStatus, hosts []ft.HostID) {
 		switch p := &pairs[i]; {
 		// The primary is elsewhere, or belongs to a replicated pair, which planEvacuation covers.
 		case !isOn(p.Primary, hosts) || !p.Mechanism.IsMirroredOrCOLO():
-		case p.Secondary == nil:
+		case len(p.Secondaries) == 0:
 			o.Staying = append(o.Staying, ft.Problem{Pair: string(p.Primary.Host) + "/" + p.Primary.Domain, Reason: "it has no replica to which it could move (ftctl protect creates one)"})
 		case p.Protection == nil:
 		case p.Protection.Unready != "":

@@ -31,7 +31,7 @@ func isRestored(p *ft.PairStatus, batch []ft.HostID) bool {
 	if set := summary.SetOf(p); set.Wanted > 1 {
 		return !set.Short() || len(set.InSync()) == len(set.All) && set.On(batch...)
 	}
-	return p.Secondary != nil && p.Protection != nil && p.Protection.State == ft.ProtectionProtected
+	return len(p.Secondaries) > 0 && p.Protection != nil && p.Protection.State == ft.ProtectionProtected
 }
 
 // protectAgain waits until the guests whose secondaries went down with the batch are protected again, because until then they

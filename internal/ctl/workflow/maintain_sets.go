@@ -83,7 +83,7 @@ func (m *Round) awaitCaughtUp(ctx context.Context, batch []ft.HostID, pairs []st
 			if p == nil {
 				continue
 			}
-			stillSwitching := p.Primary == nil || p.Secondary == nil || isOn(p.Primary, batch)
+			stillSwitching := p.Primary == nil || len(p.Secondaries) == 0 || isOn(p.Primary, batch)
 			if stillSwitching && time.Since(began) < pairChangeTimeout {
 				names = append(names, p.Called())
 			}

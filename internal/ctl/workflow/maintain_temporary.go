@@ -21,7 +21,7 @@ import (
 func SingleReplicaPairs(s *ft.Status, hosts []ft.HostID) (pairs []string) {
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
-		hasDiskReplica := p.Mechanism.Has(ft.DiskReplica) && !sharesDisks(*p) && p.Secondary != nil
+		hasDiskReplica := p.Mechanism.Has(ft.DiskReplica) && !sharesDisks(*p) && len(p.Secondaries) > 0
 		if hasDiskReplica && summary.SetOf(p).Wanted == 1 && usesHosts(p, hosts) {
 			pairs = append(pairs, p.Name)
 		}
@@ -108,7 +108,7 @@ func (m *Round) replicaToKeep(p *ft.PairStatus) ft.HostID {
 	}
 	set := summary.SetOf(p)
 	batch := m.State.Batches[m.State.Done]
-	for _, r := range p.Secondaries() {
+	for _, r := range p.Secondaries {
 		if set.On(batch...) && slices.Contains(set.InSync(batch...), r.Host) && r.FaultDomain != p.Primary.FaultDomain {
 			return r.Host
 		}

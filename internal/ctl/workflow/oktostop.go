@@ -187,10 +187,10 @@ func pairsOn(s *ft.Status, hosts []ft.HostID, restart bool) (out pairsAtStake) {
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
 		set := summary.SetOf(p)
-		hasReplicaThere := slices.ContainsFunc(p.Secondaries(), func(h ft.InstanceStatus) bool { return isOn(&h, hosts) && isOnLiveHost(&h) })
+		hasReplicaThere := slices.ContainsFunc(p.Secondaries, func(h ft.InstanceStatus) bool { return isOn(&h, hosts) && isOnLiveHost(&h) })
 		isInSyncElsewhere := slices.ContainsFunc(set.InSync(hosts...), func(h ft.HostID) bool { return !dead[h] })
 		runsThere := isOn(p.Primary, hosts) && isOnLiveHost(p.Primary)
-		canSwitch := p.Mechanism.IsMirroredOrCOLO() && p.Secondary != nil
+		canSwitch := p.Mechanism.IsMirroredOrCOLO() && len(p.Secondaries) > 0
 		switch {
 		case runsThere && restart && canSwitch:
 			out.movable = append(out.movable, p.Called())

@@ -72,7 +72,7 @@ func TestOKToStop(t *testing.T) {
 		for _, h := range []ft.HostID{"host-a", "host-b", "host-c", "host-d"} {
 			s.Hosts = append(s.Hosts, ft.HostStatus{Host: ft.Host{Name: h}, Others: &none})
 		}
-		s.Pairs = []ft.PairStatus{{Name: "web", Primary: instance("host-a"), Secondary: instance("host-b")}}
+		s.Pairs = []ft.PairStatus{{Name: "web", Primary: instance("host-a"), Secondaries: []ft.InstanceStatus{*instance("host-b")}}}
 		if tt.change != nil {
 			tt.change(&s)
 		}
@@ -100,13 +100,13 @@ func TestTheAnswerNamesDeadVoters(t *testing.T) {
 func TestWhatMayGoDown(t *testing.T) {
 	instance := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
 	s := ft.Status{Settled: true, Hosts: []ft.HostStatus{{Host: ft.Host{Name: "host-1"}, Others: new(1)}, {Host: ft.Host{Name: "host-2"}, Others: new(0)}}, Pairs: []ft.PairStatus{
-		{Name: "db", Mechanism: ft.MechanismReplicated, Primary: instance("host-1"), Secondary: instance("host-2")},
+		{Name: "db", Mechanism: ft.MechanismReplicated, Primary: instance("host-1"), Secondaries: []ft.InstanceStatus{*instance("host-2")}},
 		{Name: "alone", Mechanism: ft.MechanismMirror, Primary: instance("host-1")},
 	}}
 	if is := JudgeStop(&s, []ft.HostID{"host-1"}, nil, true); !is.OK {
 		t.Errorf("not OK: %q", is.Why)
 	}
-	s.Pairs[1].Secondary = instance("host-2")
+	s.Pairs[1].Secondaries = []ft.InstanceStatus{*instance("host-2")}
 	if is := JudgeStop(&s, []ft.HostID{"host-1"}, nil, true); is.OK || fmt.Sprint(is.Why) != "[1 guest runs there, and can be moved: alone]" {
 		t.Errorf("OK %v, %q: want it refused for the guest that can leave", is.OK, is.Why)
 	}

@@ -33,7 +33,7 @@ func (r *Runner) Routes(ctx context.Context, pairs []ft.PairStatus, target strin
 	}
 	s = s.ForPlans()
 	for _, p := range pairs {
-		if p.MovablePrimary() == nil || p.Secondary == nil {
+		if p.MovablePrimary() == nil || len(p.Secondaries) == 0 {
 			return nil, MaySwitch(p)
 		}
 		route, err := planner.RouteTo(s, p.Name, target)
@@ -107,7 +107,9 @@ func (r *Runner) AnnounceRoute(ctx context.Context, p ft.PairStatus, route plann
 		r.Report.Say("%s %s on %s already", route.Guest, verb, route.To)
 		return nil
 	}
-	p.Secondary = &ft.InstanceStatus{Instance: ft.Instance{Host: route.To}}
+	// The replica on the destination takes the place of the first secondary.
+	kept := p.Secondaries[min(1, len(p.Secondaries)):]
+	p.Secondaries = append([]ft.InstanceStatus{{Instance: ft.Instance{Host: route.To}}}, kept...)
 	// Announce it as an unconfirmed dry run, which also reports refusals.
 	if err := r.AnnounceSwitchover(ctx, p, false, true); err != nil || route.Leaves == "" {
 		return err
@@ -215,8 +217,8 @@ func (r *Runner) pairOn(ctx context.Context, route planner.Route, guestHost, rep
 		return ft.PairStatus{}, err
 	}
 	p := PairOf(s, route.Pair)
-	if p != nil && isOn(p.MovablePrimary(), []ft.HostID{guestHost}) && p.Secondary != nil {
-		if aimed := withDestination(*p, replicaHost); replicaHost == "" || aimed.Secondary.Host == replicaHost {
+	if p != nil && isOn(p.MovablePrimary(), []ft.HostID{guestHost}) && len(p.Secondaries) > 0 {
+		if aimed := withDestination(*p, replicaHost); replicaHost == "" || aimed.FirstSecondary().Host == replicaHost {
 			return aimed, nil
 		}
 	}

@@ -183,5 +183,5 @@ func (p *ProtectAll) needsCountChange(pair *ft.PairStatus) bool {
 	if pair == nil || !pair.Mechanism.Has(ft.DiskReplica) {
 		return false
 	}
-	return pair.Primary != nil && pair.Secondary != nil && NeedsReplicaCountChange(pair, p.Replicas)
+	return pair.Primary != nil && len(pair.Secondaries) > 0 && NeedsReplicaCountChange(pair, p.Replicas)
 }

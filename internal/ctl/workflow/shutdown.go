@@ -60,7 +60,9 @@ func (r *Runner) LeaveHost(ctx context.Context, host ft.HostID) error {
 }
 
 // firstReplica returns the host of a pair's first secondary, or an empty string if it has none.
-func firstReplica(p ft.PairStatus) ft.HostID { return cmp.Or(p.Secondary, &ft.InstanceStatus{}).Host }
+func firstReplica(p ft.PairStatus) ft.HostID {
+	return cmp.Or(p.FirstSecondary(), &ft.InstanceStatus{}).Host
+}
 
 // switchWithoutWaiting switches one guest over. It returns an error instead of waiting for a backup or a resync.
 func (r *Runner) switchWithoutWaiting(ctx context.Context, s ft.Status, p ft.PairStatus) error {
@@ -70,8 +72,8 @@ func (r *Runner) switchWithoutWaiting(ctx context.Context, s ft.Status, p ft.Pai
 	switch job := r.leaderViewOf(ctx, p).Job; {
 	case p.Protection.State != ft.ProtectionProtected:
 		return fmt.Errorf("it is %v", p.Protection.State)
-	case isClosed(s, p.Secondary.Host):
-		return fmt.Errorf("%s accepts no guests: it is cordoned, drained or shutting down", p.Secondary.Host)
+	case isClosed(s, p.FirstSecondary().Host):
+		return fmt.Errorf("%s accepts no guests: it is cordoned, drained or shutting down", p.FirstSecondary().Host)
 	case job != "":
 		return ft.BusyWith(p.Called(), job)
 	case sharesDisks(p):

@@ -34,7 +34,7 @@ func MaySwitch(p ft.PairStatus) error {
 	case p.Stopped == ft.ServiceDown && (p.Lost == ft.LostPrimary || p.Lost == ft.LostBoth):
 		why := fmt.Sprintf("%s cannot be switched, because its host, %s, is dead", p.Called(), p.Primary.Host)
 		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl failover " + text.Shell(p.Called())}
-	case p.Secondary == nil:
+	case len(p.Secondaries) == 0:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: "ftctl protect " + text.Shell(p.Called())}
 	case p.Protection != nil && p.Protection.AwaitsRelay != nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: it is waiting %v", p.Called(), p.Protection.AwaitsRelay), Hint: "see ftctl status"}
@@ -85,7 +85,7 @@ func (r *Runner) AnnounceSwitchover(ctx context.Context, p ft.PairStatus, confir
 		if sharesDisks(p) {
 			meanwhile = "; it is unprotected during the move"
 		}
-		r.Report.Say("%s moves from %s to %s without stopping%s", p.Called(), p.Primary.Host, p.Secondary.Host, meanwhile)
+		r.Report.Say("%s moves from %s to %s without stopping%s", p.Called(), p.Primary.Host, p.FirstSecondary().Host, meanwhile)
 	}
 	p.Protection = cmp.Or(v.Protection, p.Protection)
 	r.NoteLeaving(p)

@@ -18,7 +18,7 @@ func (r *Runner) announceOff(ctx context.Context, p ft.PairStatus, say bool) err
 		return ft.KeepsSavedMemory(p.Called(), p.Off.Host)
 	}
 	if say {
-		r.Report.Say("%s moves from %s to %s, and stays off; its disks are compared first", p.Called(), p.Off.Host, p.Secondary.Host)
+		r.Report.Say("%s moves from %s to %s, and stays off; its disks are compared first", p.Called(), p.Off.Host, p.FirstSecondary().Host)
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (d *Drain) offGuests(ctx context.Context) (all []ft.PairStatus, err error) 
 	}
 	s, err := d.Cluster.Status(ctx)
 	for _, p := range s.Pairs {
-		if isOn(p.Off, d.hosts) && p.Secondary != nil {
+		if isOn(p.Off, d.hosts) && len(p.Secondaries) > 0 {
 			all = append(all, WithBestDestination(s, p, d.hosts...))
 		}
 	}

@@ -32,7 +32,7 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairStatus) error {
 	if pair == nil {
 		return fmt.Errorf("%s is no longer protected", p.Called())
 	}
-	move := wire.MigrateSpec{Guest: p.Primary.Domain, Host: p.Secondary.Host, Kind: p.Mechanism, Separation: pair.Separation, SeparateBy: pair.SeparateBy}
+	move := wire.MigrateSpec{Guest: p.Primary.Domain, Host: p.FirstSecondary().Host, Kind: p.Mechanism, Separation: pair.Separation, SeparateBy: pair.SeparateBy}
 	secondaryHost, err := secondaryAfter(s, *pair, move)
 	if err != nil {
 		return err
@@ -110,8 +110,7 @@ func (r *Runner) protectAfterSwitch(ctx context.Context, saved SharedSwitch, has
 // secondaryAfter returns the host for a guest's secondary after the guest has been migrated.
 func secondaryAfter(s ft.Snapshot, guest ft.Pair, move wire.MigrateSpec) (ft.HostID, error) {
 	s.Pairs = slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.Pair) bool { return p.Name == guest.Name })
-	guest.Secondary = nil
-	guest.Others = nil
+	guest.Secondaries = nil
 	guest.Replicas = 0
 	options, why, err := planner.NewProcesses(s, guest, move)
 	if err == nil && len(options) == 0 {

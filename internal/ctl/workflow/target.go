@@ -14,7 +14,7 @@ import (
 // is not on one of the avoided hosts, is on an allowed host, has a compatible CPU, is in sync, is on a host that accepts guests,
 // and is in another fault domain than the primary.
 func WithBestDestination(s ft.Status, p ft.PairStatus, avoided ...ft.HostID) ft.PairStatus {
-	if len(p.Others) == 0 {
+	if len(p.Secondaries) < 2 {
 		return p
 	}
 	inSync := summary.SetOf(&p).InSync()
@@ -35,30 +35,29 @@ func WithBestDestination(s ft.Status, p ft.PairStatus, avoided ...ft.HostID) ft.
 		}
 		return 0
 	}
-	return withDestination(p, slices.MinFunc(p.Secondaries(), func(a, b ft.InstanceStatus) int { return penalty(a) - penalty(b) }).Host)
+	return withDestination(p, slices.MinFunc(p.Secondaries, func(a, b ft.InstanceStatus) int { return penalty(a) - penalty(b) }).Host)
 }
 
 // withDestination returns the pair with its replica on host as the first secondary. If there is no replica on host, it returns
 // the pair unchanged.
 func withDestination(p ft.PairStatus, host ft.HostID) ft.PairStatus {
-	all := p.Secondaries()
+	all := slices.Clone(p.Secondaries)
 	i := slices.IndexFunc(all, func(h ft.InstanceStatus) bool { return h.Host == host })
 	if i <= 0 {
 		return p
 	}
 	all[0], all[i] = all[i], all[0]
-	p.Secondary = &all[0]
-	p.Others = all[1:]
+	p.Secondaries = all
 	return p
 }
 
 // Target returns the destination host for a switchover request. It is empty for a guest with one replica, so that older leaders
 // accept the request.
 func Target(p ft.PairStatus) ft.HostID {
-	if len(p.Others) == 0 {
+	if len(p.Secondaries) < 2 {
 		return ""
 	}
-	return p.Secondary.Host
+	return p.FirstSecondary().Host
 }
 
 func isClosed(s ft.Status, host ft.HostID) bool {

@@ -88,16 +88,16 @@ func Unprotected(name string) any { return wire.Unprotected{Pair: name} }
 // DescribeDeletion describes what is deleted when a guest's protection ends.
 func DescribeDeletion(p ft.PairStatus) string {
 	switch {
-	case p.Secondary == nil:
+	case len(p.Secondaries) == 0:
 		return fmt.Sprintf("the protection of %s, and any outdated replica with its disks", p.Called())
-	case len(p.Others) > 0 && sharesDisks(p):
+	case len(p.Secondaries) > 1 && sharesDisks(p):
 		return fmt.Sprintf("the definitions of %s on %s, which have no disks of their own", p.Called(), phrase.SomeHosts(summary.SetOf(&p).Hosts()))
-	case len(p.Others) > 0:
+	case len(p.Secondaries) > 1:
 		return fmt.Sprintf("the replicas of %s on %s, with their disks", p.Called(), phrase.SomeHosts(summary.SetOf(&p).Hosts()))
 	case sharesDisks(p):
-		return fmt.Sprintf("the second definition of %s on %s, which has no disks of its own", p.Called(), p.Secondary.Host)
+		return fmt.Sprintf("the second definition of %s on %s, which has no disks of its own", p.Called(), p.FirstSecondary().Host)
 	}
-	return fmt.Sprintf("the replica of %s on %s, with its disks", p.Called(), p.Secondary.Host)
+	return fmt.Sprintf("the replica of %s on %s, with its disks", p.Called(), p.FirstSecondary().Host)
 }
 
 // NoteUnprotect tells the operator what remains, and what stops working, when a guest's protection ends.

@@ -78,7 +78,7 @@ func ToVerify(pairs []ft.PairStatus) []Verified {
 // ReplicasToVerify returns the hosts of a guest's replicas. For a guest with a single replica it returns one empty name, which
 // older leaders accept too.
 func ReplicasToVerify(p ft.PairStatus) []ft.HostID {
-	if len(p.Others) == 0 {
+	if len(p.Secondaries) < 2 {
 		return []ft.HostID{""}
 	}
 	return p.SecondaryHosts()

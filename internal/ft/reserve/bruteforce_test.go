@@ -42,7 +42,7 @@ func randomPair(rnd *rand.Rand, hosts []ft.Host, name string) ft.Pair {
 		Name: name, Mechanism: ft.MechanismMirror, Primary: &copies[0], Priority: rnd.IntN(3),
 		Demand: ft.Resources{CPU: 1 + rnd.Int64N(4), MemoryMiB: 512 << rnd.IntN(4)},
 	}
-	p.SetSecondaries(copies[1:])
+	p.Secondaries = copies[1:]
 	switch rnd.IntN(12) {
 	case 0:
 		p.Resident = true
@@ -53,7 +53,7 @@ func randomPair(rnd *rand.Rand, hosts []ft.Host, name string) ft.Pair {
 	case 3:
 		p.Off = p.Primary
 	case 4:
-		p.Mechanism, p.Others = ft.MechanismReplicated, nil
+		p.Mechanism, p.Secondaries = ft.MechanismReplicated, p.Secondaries[:min(1, len(p.Secondaries))]
 	}
 	return p
 }
@@ -180,7 +180,7 @@ func TestChangesMatchBruteForce(t *testing.T) {
 		p := randomPair(rnd, s.Hosts, "new")
 		p.Mechanism, p.Off = ft.MechanismMirror, nil
 		c := reserve.Of(s)
-		h, from := c.HostOf(p.Secondary), c.HostOf(p.Primary)
+		h, from := c.HostOf(p.FirstSecondary()), c.HostOf(p.Primary)
 		facts := s.Hosts[slices.IndexFunc(s.Hosts, func(x ft.Host) bool { return x.Name == h.Name() })]
 		before := h.Usage()
 		s.Pairs = append(slices.Clip(s.Pairs), p)

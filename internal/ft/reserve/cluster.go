@@ -59,11 +59,8 @@ func (c *Cluster) addPair(p *ft.Pair) {
 	} else if p.LostOn != "" {
 		from = c.Host(p.LostOn)
 	}
-	if h := c.HostOf(p.Secondary); h != nil {
-		h.Add(p, from)
-	}
-	for i := range p.Others {
-		if h := c.HostOf(&p.Others[i]); h != nil {
+	for i := range p.Secondaries {
+		if h := c.HostOf(&p.Secondaries[i]); h != nil {
 			h.Add(p, from)
 		}
 	}

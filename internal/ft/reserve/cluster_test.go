@@ -20,7 +20,7 @@ func threeHosts(mode ft.ReserveMode, placements ...string) ft.Snapshot {
 		name := "vm" + string(rune('1'+i))
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: name, Mechanism: ft.MechanismMirror, Demand: guest,
-			Primary: &ft.Instance{Domain: name, Host: ft.HostID(at[:1])}, Secondary: &ft.Instance{Domain: name, Host: ft.HostID(at[1:])},
+			Primary: &ft.Instance{Domain: name, Host: ft.HostID(at[:1])}, Secondaries: []ft.Instance{{Domain: name, Host: ft.HostID(at[1:])}},
 		})
 		for _, h := range at {
 			s.Hosts[h-'a'].Free = s.Hosts[h-'a'].Free.Sub(guest).Clamp(whole)

@@ -304,8 +304,14 @@ func (w *pairWire) toPair(p *ft.Pair) (err error) {
 	if p.Primary, err = w.Primary.instance.toInstance("primary"); err != nil {
 		return err
 	}
-	if p.Secondary, err = w.Secondary.toInstance("secondary"); err != nil {
+	secondary, err := w.Secondary.toInstance("secondary")
+	switch {
+	case err != nil:
 		return err
+	case secondary != nil:
+		p.Secondaries = []ft.Instance{*secondary}
+	case len(w.Others) > 0:
+		return ft.SnapshotErrorf("others", "there is no secondary, which is the first replica")
 	}
 	if p.Off, err = w.Off.toInstance("off"); err != nil {
 		return err
@@ -317,7 +323,7 @@ func (w *pairWire) toPair(p *ft.Pair) (err error) {
 		if err != nil {
 			return err
 		}
-		p.Others = append(p.Others, *instance)
+		p.Secondaries = append(p.Secondaries, *instance)
 	}
 	return w.Demand.toResources("demand", &p.Demand)
 }

@@ -52,7 +52,7 @@ func TestDecodeDefaults(t *testing.T) {
 		Hosts: []ft.Host{host("h1"), host("h2")},
 		Pairs: []ft.Pair{{
 			Name: "p1", Mechanism: ft.MechanismReplicated, Primary: &ft.Instance{Domain: "p1p", Host: "h1"},
-			Secondary: &ft.Instance{Domain: "p1s", Host: "h2"}, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024, DiskGiB: 10, NICMbps: 10},
+			Secondaries: []ft.Instance{{Domain: "p1s", Host: "h2"}}, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024, DiskGiB: 10, NICMbps: 10},
 		}},
 	}
 	if d := cmp.Diff(want, got); d != "" {
@@ -290,7 +290,7 @@ func cluster(hosts, pairs int) ft.Snapshot {
 		name := fmt.Sprintf("vm%06d", i)
 		s.Pairs = append(s.Pairs, ft.Pair{
 			Name: name, Demand: ft.Resources{CPU: 2, MemoryMiB: 2048, DiskGiB: 40, NICMbps: 100},
-			Primary: &ft.Instance{Domain: name + "p", Host: s.Hosts[i%hosts].Name}, Secondary: &ft.Instance{Domain: name + "s", Host: s.Hosts[(i+1)%hosts].Name},
+			Primary: &ft.Instance{Domain: name + "p", Host: s.Hosts[i%hosts].Name}, Secondaries: []ft.Instance{{Domain: name + "s", Host: s.Hosts[(i+1)%hosts].Name}},
 		})
 	}
 	return s

@@ -19,6 +19,13 @@ func keysOf(v any) (keys []string) {
 	return keys
 }
 
+// pairKeys has the keys that ft.Pair writes.
+type pairKeys struct {
+	ft.Pair   `json:"-"`
+	Secondary any `json:"secondary"`
+	Others    any `json:"others"`
+}
+
 func TestEachKeyThatIsWrittenIsRead(t *testing.T) {
 	for _, tt := range []struct{ written, read any }{
 		{ft.Snapshot{}, snapshotWire{}},
@@ -27,7 +34,7 @@ func TestEachKeyThatIsWrittenIsRead(t *testing.T) {
 		{ft.Limits{}, snapshotWire{}.Policy.Limits},
 		{ft.Host{}, hostWire{}},
 		{ft.Resources{}, resourcesWire{}},
-		{ft.Pair{}, pairWire{}},
+		{pairKeys{}, pairWire{}},
 		{ft.Instance{}, instanceWire{}},
 		{ft.Rule{}, ruleWire{}},
 	} {

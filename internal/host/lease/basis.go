@@ -191,7 +191,7 @@ func (l *Lease) boundInLockStep(o Observation) bool {
 func replicasOf(g ft.Guest) []syncrep.Replica {
 	meta := g.Pair.Replication
 	all := []syncrep.Replica{{Pair: g.Pair.Name, UUID: g.UUID, Generation: meta.Generation, Host: meta.Peer.Host}}
-	for _, other := range meta.Set.Current().NotOn(meta.Peer.Host) {
+	for _, other := range meta.Listed().Current().NotOn(meta.Peer.Host) {
 		all = append(all, syncrep.Replica{Pair: g.Pair.Name, UUID: g.UUID, Generation: meta.Generation, Host: other.Host})
 	}
 	// Next is the host of a replica that is being created

@@ -60,7 +60,7 @@ func leavers(v *ft.View, committed *ledger.Ledger, hosts []ft.HostID) (out []pla
 		if p.Primary != nil {
 			primaries[ft.Instance{Host: p.Primary.Host, UUID: p.Primary.UUID}] = p
 		}
-		for _, h := range p.Secondaries() {
+		for _, h := range p.Secondaries {
 			secondaries[ft.Instance{Host: h.Host, UUID: h.UUID}] = true
 		}
 	}
@@ -80,7 +80,7 @@ func leavers(v *ft.View, committed *ledger.Ledger, hosts []ft.HostID) (out []pla
 			// The planner moves only secondaries, so the guest is presented as the secondary of a pair without a primary.
 			leaver := planner.Leaver{Guest: ft.Pair{
 				Name: string(h) + "/" + g.Name, Mechanism: ft.MechanismReplicated, Demand: g.Demand, CopyGiB: g.CopyGiB,
-				Secondary: &ft.Instance{Domain: g.Name, Host: h, UUID: g.UUID},
+				Secondaries: []ft.Instance{{Domain: g.Name, Host: h, UUID: g.UUID}},
 			}}
 			if pair != nil {
 				leaver.PrimaryOf = pair.Name

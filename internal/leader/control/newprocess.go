@@ -37,7 +37,7 @@ func asPair(name string, host ft.HostID, g ft.Guest, separation ft.Level, by ft.
 // secondary, so the guest becomes the secondary of a pair without a primary.
 func asMoved(p ft.Pair) ft.Pair {
 	p.Mechanism = ft.MechanismReplicated
-	p.Secondary = p.Primary
+	p.Secondaries = []ft.Instance{*p.Primary}
 	p.Primary = nil
 	p.AllowedHosts = nil
 	return p

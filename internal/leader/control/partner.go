@@ -151,5 +151,5 @@ func waitsFor(g ft.Guest, thisHost, lostHost ft.HostID) bool {
 // hasPeerOn reports whether an instance has its peer or a current replica on a host. m.Replication must not be nil.
 func hasPeerOn(m *ft.PairMetadata, host ft.HostID) bool {
 	// On returns the zero value if the host has no replica.
-	return m.Replication.Peer.Host == host || m.Replication.Set.Current().On(host).Host != ""
+	return m.Replication.Peer.Host == host || m.Replication.Listed().Current().On(host).Host != ""
 }

@@ -25,7 +25,7 @@ func (b API) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflig
 			continue
 		}
 		isGroupMember := i >= len(v.Snapshot.Pairs) // Movable lists the members of groups after the pairs.
-		if p.Primary == nil && !isGroupMember || p.Secondary == nil {
+		if p.Primary == nil && !isGroupMember || len(p.Secondaries) == 0 {
 			return ft.Preflight{}, badInput("%s or its %s was not found: there is nothing to move", p.Name, phrase.Secondary(p.Mechanism))
 		}
 		if v.Host(r.To) == nil {
@@ -35,7 +35,7 @@ func (b API) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflig
 		if !p.HasSecondaryOn(from) {
 			return ft.Preflight{}, badInput("%s has no replica on %s", p.Called(), from)
 		}
-		o := preflightOrder(&v, p, ft.Move{Pair: p.Name, Domain: p.Secondary.Domain, From: from, To: r.To, Kind: ft.KindMove, Unpaired: isGroupMember})
+		o := preflightOrder(&v, p, ft.Move{Pair: p.Name, Domain: p.FirstSecondary().Domain, From: from, To: r.To, Kind: ft.KindMove, Unpaired: isGroupMember})
 		list, err := b.peers.Preflight(ctx, o)
 		if err != nil {
 			return ft.Preflight{}, fmt.Errorf("preflight on %s: %w", o.Move.From, err)

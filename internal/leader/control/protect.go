@@ -229,7 +229,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		if p.Conflict != "" {
 			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is in conflict: %s", name, p.Conflict), Hint: "see ftctl status"}
 		}
-		resp := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
+		resp := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.FirstSecondary()}
 		// MechanismReplicated means "not set" here.
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {
 			return resp, badInput("%s is %s. For another kind of protection, first run ftctl unprotect %s", name, phrase.Kind(p.Mechanism), quoted)

@@ -124,7 +124,7 @@ func (x *protectSurvey) addHost(h int) {
 // lacksSecondary reports whether a protected guest is known to have a primary and no secondary.
 func lacksSecondary(p *ft.Pair) bool {
 	known := p.Conflict == "" && p.Unseen == ""
-	hasOnlyPrimary := p.Primary != nil && p.Secondary == nil
+	hasOnlyPrimary := p.Primary != nil && len(p.Secondaries) == 0
 	return known && p.Mechanism.IsMirroredOrCOLO() && hasOnlyPrimary
 }
 

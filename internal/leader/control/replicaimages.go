@@ -38,7 +38,7 @@ func (l *Controller) previewReplicas(ctx context.Context, v *ft.View, guest ft.P
 	}
 	isCertain := v.Unsettled == ""
 	for range snapshot.Hosts {
-		count := len(planned.Secondaries())
+		count := len(planned.Secondaries)
 		if count >= wanted {
 			break
 		}
@@ -75,7 +75,7 @@ func shortfallOf(snapshot ft.Snapshot, p ft.Pair, onlyHost ft.HostID) *wire.Repl
 	if err != nil || len(plan.Unresolved) == 0 {
 		return nil
 	}
-	problem, count := plan.Unresolved[0], len(p.Secondaries())
+	problem, count := plan.Unresolved[0], len(p.Secondaries)
 	// The guest may not have the replicas yet that the planner's reason begins with.
 	why := strings.TrimPrefix(problem.Reason, fmt.Sprintf("it has %d of %d replicas, and ", count, p.Wanted()))
 	return &wire.ReplicaShortfall{Replicas: count, Why: why, Remedy: withReserveHint(problem.Remedy, snapshot, p.Name, onlyHost)}
@@ -83,11 +83,7 @@ func shortfallOf(snapshot ft.Snapshot, p ft.Pair, onlyHost ft.HostID) *wire.Repl
 
 // withSecondary returns a pair with one more secondary.
 func withSecondary(p ft.Pair, secondary ft.Instance) ft.Pair {
-	if p.Secondary == nil {
-		p.Secondary = &secondary
-	} else {
-		p.Others = append(slices.Clip(p.Others), secondary)
-	}
+	p.Secondaries = append(slices.Clip(p.Secondaries), secondary)
 	return p
 }
 

@@ -71,7 +71,7 @@ func mirroring(r *wire.Round, voters ...ft.HostID) {
 		r.Status.Hosts = append(r.Status.Hosts, ft.HostStatus{Host: ft.Host{Name: h.Host, Labels: h.Checkup.Labels}})
 	}
 	a, c := &ft.InstanceStatus{Instance: ft.Instance{Host: "host-a"}}, &ft.InstanceStatus{Instance: ft.Instance{Host: "host-c"}}
-	r.Status.Pairs = []ft.PairStatus{{Name: "db", Mechanism: ft.MechanismMirror, Primary: c, Secondary: a}, {Name: "web", Mechanism: ft.MechanismMirror, Primary: a, Secondary: c}}
+	r.Status.Pairs = []ft.PairStatus{{Name: "db", Mechanism: ft.MechanismMirror, Primary: c, Secondaries: []ft.InstanceStatus{*a}}, {Name: "web", Mechanism: ft.MechanismMirror, Primary: a, Secondaries: []ft.InstanceStatus{*c}}}
 	r.Status.Failover = &ft.FailoverTerms{Voters: voters}
 }
 
@@ -708,7 +708,7 @@ func TestADrainThatIsDone(t *testing.T) {
 	} {
 		r := six()
 		instance := &ft.InstanceStatus{Instance: ft.Instance{Host: "host-a"}}
-		r.Status.Pairs = []ft.PairStatus{{Name: "x", Primary: instance}, {Name: "y", Secondary: instance}}
+		r.Status.Pairs = []ft.PairStatus{{Name: "x", Primary: instance}, {Name: "y", Secondaries: []ft.InstanceStatus{*instance}}}
 		r.Status.Hosts = []ft.HostStatus{{Host: ft.Host{Name: ft.HostID(tt.host)}, Others: tt.other}}
 		r.Status.Controls = &ft.Controls{Drains: []ft.Control{{Target: tt.host}}}
 		var got []string

@@ -99,10 +99,10 @@ func checkVotersWithReplicas(r *examination) (all []Finding) {
 	}
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
-		if !p.Mechanism.Has(ft.DiskReplica) || p.Primary == nil || p.Secondary == nil {
+		if !p.Mechanism.Has(ft.DiskReplica) || p.Primary == nil || len(p.Secondaries) == 0 {
 			continue
 		}
-		for _, h := range p.Secondaries() {
+		for _, h := range p.Secondaries {
 			if d := domain[h.Host]; d != "" && d != domain[p.Primary.Host] && 2*votes[d] >= len(voters) {
 				replicas[d] = append(replicas[d], p.Name)
 			}

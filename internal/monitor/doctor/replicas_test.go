@@ -33,7 +33,7 @@ func TestTheAdviceOnVotersNamesWhatTheClusterLacks(t *testing.T) {
 			}
 		}
 		on := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }
-		s.Pairs = []ft.PairStatus{{Name: "web", Primary: on("a"), Secondary: on("b"), Others: []ft.InstanceStatus{*on("c")}}}
+		s.Pairs = []ft.PairStatus{{Name: "web", Primary: on("a"), Secondaries: []ft.InstanceStatus{*on("b"), *on("c")}}}
 		if got := checkReplicaSets(&examination{Round: wire.Round{Status: &s}}); len(got) != 1 || !strings.Contains(got[0].Do, tt.want) {
 			t.Errorf("%+v: got %+v", tt, got)
 		}

@@ -34,7 +34,7 @@ func full(context.Context) Sample {
 				Headroom: &ft.Compute{MemoryMiB: 1},
 				Pairs: []ft.PairStatus{
 					{Name: "a\"b\n\xff", Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionSeeding, Verified: &ft.Verification{Began: time.Unix(2e9, 0), Ended: time.Unix(3e9, 0), DifferentBytes: 512}}},
-					{Name: "p", Mechanism: ft.MechanismCOLO, Primary: &ft.InstanceStatus{}, Secondary: &ft.InstanceStatus{}, Protection: &ft.PairProtection{}},
+					{Name: "p", Mechanism: ft.MechanismCOLO, Primary: &ft.InstanceStatus{}, Secondaries: []ft.InstanceStatus{{}}, Protection: &ft.PairProtection{}},
 					{Name: "gone", Lost: ft.LostBoth},
 					{Name: "backup", Mechanism: ft.MechanismMirror, Primary: &ft.InstanceStatus{}, Status: ft.PairUnprotected, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}},
 				},
@@ -181,8 +181,8 @@ func TestAVerificationEndsWithItsReplica(t *testing.T) {
 		want      bool
 	}{{"host-b", 0, true}, {"host-c", 0, false}, {"host-c", 512, true}}
 	for _, tt := range tests {
-		p := ft.PairStatus{Name: "web", Secondary: new(ft.InstanceStatus), Protection: &ft.PairProtection{Verified: &ft.Verification{Replica: "host-b", DifferentBytes: tt.different}}}
-		p.Secondary.Host = tt.replica
+		p := ft.PairStatus{Name: "web", Secondaries: []ft.InstanceStatus{{}}, Protection: &ft.PairProtection{Verified: &ft.Verification{Replica: "host-b", DifferentBytes: tt.different}}}
+		p.FirstSecondary().Host = tt.replica
 		var c Cluster
 		c.Status.Pairs = []ft.PairStatus{p}
 		got := false

@@ -421,11 +421,11 @@ func inOneDomain(s *ft.Status) (n int) {
 	domains := s.DomainsByHost()
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
-		if len(p.Others) == 0 || p.Primary == nil || domains[p.Primary.Host] == "" {
+		if len(p.Secondaries) < 2 || p.Primary == nil || domains[p.Primary.Host] == "" {
 			continue
 		}
 		beside := slices.DeleteFunc(p.SecondaryHosts(), func(h ft.HostID) bool { return domains[h] != domains[p.Primary.Host] })
-		n -= min(len(beside), len(p.Others)) // The guest still counts once if all its replicas are in its domain.
+		n -= min(len(beside), len(p.Secondaries)-1) // The guest still counts once if all its replicas are in its domain.
 	}
 	return n
 }
@@ -438,7 +438,7 @@ func collectLags(c *Cluster, put put) {
 		g := &c.Status.Guests[i]
 		switch p := pairs[g.Pair]; {
 		case p == nil || p.Protection == nil:
-		case p.Primary == nil || p.Secondary == nil:
+		case p.Primary == nil || len(p.Secondaries) == 0:
 		case g.LagS > 0, p.Mechanism.Has(ft.DiskReplica) && p.Protection.State != ft.ProtectionUnknown:
 			put(g.LagS, p.Name)
 		}

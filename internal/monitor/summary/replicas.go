@@ -28,7 +28,7 @@ func SetOf(p *ft.PairStatus) Set {
 	if HasReplicaCount(p) {
 		set.Wanted = p.Protection.Wanted
 	}
-	for _, h := range p.Secondaries() {
+	for _, h := range p.Secondaries {
 		set.All = append(set.All, ft.ReplicaStatus{Host: h.Host, InSync: !HasReplicaCount(p) && p.FailureImpact(true) != ft.ImpactLost})
 	}
 	return set

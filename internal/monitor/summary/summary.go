@@ -211,7 +211,7 @@ func Where(s *ft.Status, matches func(*ft.GuestStatus) bool) (all []*ft.GuestSta
 func Find(s *ft.Status, name string) (found []*ft.GuestStatus) {
 	pairs := map[string]bool{name: true}
 	for i := range s.Pairs {
-		if p := &s.Pairs[i]; p.Secondary != nil && p.Secondary.Domain == name {
+		if p := &s.Pairs[i]; len(p.Secondaries) > 0 && p.FirstSecondary().Domain == name {
 			pairs[p.Name] = true
 		}
 	}

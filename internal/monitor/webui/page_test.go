@@ -64,8 +64,8 @@ func (m made) fill(s *ft.Status) {
 		p.StartsAfterS, p.Protection = 5, &ft.PairProtection{State: ft.ProtectionProtected}
 		if p.Name != "ldap" && p.Name != "mail" {
 			p.Protection.Verified = &ft.Verification{Ended: today.Add(-time.Duration(i%7) * 24 * time.Hour)}
-			if p.Secondary != nil {
-				p.Protection.Verified.Replica = p.Secondary.Host
+			if len(p.Secondaries) > 0 {
+				p.Protection.Verified.Replica = p.FirstSecondary().Host
 			}
 		}
 		if p.Name == "mail" {
@@ -116,7 +116,7 @@ func guests(hosts, racks, n int) made {
 		instance := func(at int) *ft.Instance {
 			return &ft.Instance{Domain: name, UUID: fmt.Sprint("uuid-", i), Host: m.s.Hosts[at%hosts].Name}
 		}
-		m.s.Pairs = append(m.s.Pairs, ft.Pair{Name: cmp.Or(ft.PairName(name), "guest-1"), Mechanism: ft.MechanismMirror, Primary: instance(at), Secondary: instance(at + hosts/2)})
+		m.s.Pairs = append(m.s.Pairs, ft.Pair{Name: cmp.Or(ft.PairName(name), "guest-1"), Mechanism: ft.MechanismMirror, Primary: instance(at), Secondaries: []ft.Instance{*instance(at + hosts/2)}})
 	}
 	return m
 }
@@ -170,7 +170,7 @@ func (m made) rename(s *ft.Status) {
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
 		p.Name, p.Reason, p.Primary.Domain = m.say(p.Name), m.say(p.Reason), m.say(p.Primary.Domain)
-		p.Primary.Host, p.Secondary.Host = ft.HostID(m.say(string(p.Primary.Host))), ft.HostID(m.say(string(p.Secondary.Host)))
+		p.Primary.Host, p.FirstSecondary().Host = ft.HostID(m.say(string(p.Primary.Host))), ft.HostID(m.say(string(p.FirstSecondary().Host)))
 	}
 }
 
@@ -225,7 +225,7 @@ func (m made) moving(t *testing.T) made {
 	m.s.Pairs = slices.Clone(m.s.Pairs)
 	for i := range m.s.Pairs {
 		if q := &m.s.Pairs[i]; q.Name == p.Moves[0].Pair {
-			q.Secondary = &ft.Instance{Domain: q.Secondary.Domain, Host: p.Moves[0].To}
+			q.Secondaries = []ft.Instance{{Domain: q.FirstSecondary().Domain, Host: p.Moves[0].To}}
 		}
 	}
 	m.renamePlan(&p)
@@ -267,7 +267,7 @@ func cluster(hosts, racks, pairs int) made {
 		if p%10 == 0 {
 			to = (p%hosts + 1) % hosts
 		}
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Instance{Domain: name, Host: s.Hosts[p%hosts].Name}, Secondary: &ft.Instance{Domain: name + "-s", Host: s.Hosts[to].Name}})
+		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Instance{Domain: name, Host: s.Hosts[p%hosts].Name}, Secondaries: []ft.Instance{{Domain: name + "-s", Host: s.Hosts[to].Name}}})
 	}
 	return made{s: s}
 }

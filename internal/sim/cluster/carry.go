@@ -244,7 +244,7 @@ func (a *agent) grant(r wire.ReservationRequest) error {
 
 // found adopts a migration job that is already running, and waits until it has ended.
 func (c *carried) found() {
-	uuid := c.o.Pair.Secondary.UUID
+	uuid := c.o.Pair.FirstSecondary().UUID
 	// Ignore the error, because the job must be watched even if the order was told to stop.
 	c.a.orders.Change(c.o.ID, func(r *livemigrate.StoredOrder) { _ = r.Begin() })
 	c.a.keep()
@@ -275,7 +275,7 @@ func (c *carried) watch() {
 		if c.over {
 			return
 		}
-		if r, ok := a.orders.Get(c.o.ID); ok && r.Stop != nil && a.abort(c.o.Pair.Secondary.UUID) {
+		if r, ok := a.orders.Get(c.o.ID); ok && r.Stop != nil && a.abort(c.o.Pair.FirstSecondary().UUID) {
 			return
 		}
 		a.after(2*progressEvery, "watch", tick)
@@ -287,7 +287,7 @@ func (c *carried) watch() {
 func (c *carried) conclude(cause error) {
 	a, s := c.a, c.a.s
 	search := livemigrate.Locator{Order: c.o, Cause: cause}
-	uuid := c.o.Pair.Secondary.UUID
+	uuid := c.o.Pair.FirstSecondary().UUID
 	var look func()
 	look = func() {
 		here := a.lookHere(uuid)
@@ -349,12 +349,12 @@ func (c *carried) resume(r livemigrate.StoredOrder) {
 		c.resumeReplace(r)
 		return
 	}
-	here := c.a.lookHere(c.o.Pair.Secondary.UUID)
+	here := c.a.lookHere(c.o.Pair.FirstSecondary().UUID)
 	st, ended := r.ResultAfterRestart(here)
 	switch {
 	case ended:
 		c.release()
-		c.a.orders.Unclaim(c.o.Pair.Secondary.UUID)
+		c.a.orders.Unclaim(c.o.Pair.FirstSecondary().UUID)
 		c.update(func(now *ft.OrderStatus) {
 			now.Phase = st.Phase
 			now.Code = st.Code

@@ -36,7 +36,7 @@ func (s *Sim) unprotectedYet(l *lead) (why []string) {
 			plan, _ := planner.Plan(v.Snapshot, planner.Options{Protect: planner.ProtectOptions{Only: true}}) // checkPlan finds an error
 			could = plan.Moves
 		}
-		if s.repaired || p.Secondary != nil || p.Primary == nil || slices.ContainsFunc(could, func(m ft.Move) bool { return m.Pair == p.Name }) {
+		if s.repaired || len(p.Secondaries) > 0 || p.Primary == nil || slices.ContainsFunc(could, func(m ft.Move) bool { return m.Pair == p.Name }) {
 			why = append(why, fmt.Sprintf("%s is %v (%s): %s", g.name, c.Protection.State, l.Newest().Explain(p.Name, c.Protection).Reason, s.whereInstances(g)))
 		}
 	}

@@ -88,7 +88,7 @@ func (x *instance) runsEarly() bool {
 
 // mayShare reports whether an order may put a replica into its guest's fault domain: another one is outside, or is still to be made.
 func (s *Sim) mayShare(o ft.Order, own ft.Domain) bool {
-	others := slices.DeleteFunc(o.Pair.Secondaries(), func(h ft.Instance) bool { return h.Host == o.Move.From })
+	others := o.Pair.SecondariesNotOn(o.Move.From)
 	return o.Move.From == "" && len(others)+1 < o.Pair.Replicas ||
 		slices.ContainsFunc(others, func(h ft.Instance) bool { return s.host(h.Host).labelsNow().Domain(h.Host, o.Level) != own })
 }
@@ -102,7 +102,7 @@ func (s *Sim) miscountedYet(v *ft.View) (why []string) {
 			continue
 		}
 		plan, _ := planner.Plan(v.Snapshot, planner.Options{Protect: planner.ProtectOptions{Only: true}}) // checkPlan finds an error
-		seen := len(ft.PairByName(v.Snapshot.Pairs, c.Pair).Secondaries())
+		seen := len(ft.PairByName(v.Snapshot.Pairs, c.Pair).Secondaries)
 		if s.repaired || has > want || has != seen || slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.Pair == c.Pair }) {
 			why = append(why, fmt.Sprintf("%s has %d of %d replicas, and the leader sees %d: %s", g.name, has, want, seen, s.whereInstances(g)))
 		}

@@ -161,7 +161,7 @@ func (s *Sim) checkBegin(l *lead, in leader.Inputs, v *ft.View, run *ft.Run, m f
 			pair = &v.Snapshot.Pairs[i]
 		}
 	}
-	if pair == nil || pair.Primary == nil || m.From == "" && len(pair.Secondaries()) >= pair.Wanted() || m.From != "" && !pair.HasSecondaryOn(m.From) {
+	if pair == nil || pair.Primary == nil || m.From == "" && len(pair.Secondaries) >= pair.Wanted() || m.From != "" && !pair.HasSecondaryOn(m.From) {
 		s.fail(checkApart, "%s starts move %d of %s, whose pair it does not see", l.a.name, m.ID, run.Name())
 		return
 	}

@@ -24,7 +24,7 @@ func COLOOrder(from, to ft.HostID) ft.Order {
 		Pair: ft.Pair{Name: "web", Mechanism: ft.MechanismCOLO, Primary: &ft.Instance{Domain: "web", Host: "p", UUID: GuestUUID}},
 	}
 	if from != "" {
-		o.Pair.Secondary = &ft.Instance{Domain: "web", Host: from, UUID: GuestUUID}
+		o.Pair.Secondaries = []ft.Instance{{Domain: "web", Host: from, UUID: GuestUUID}}
 	}
 	return o
 }

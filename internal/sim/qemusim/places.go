@@ -51,7 +51,7 @@ func (q *QEMU) reach(o *QEMU, disk string) {
 // scatter delivers a different part of the in-flight write to each required replica, if there are several.
 func (q *QEMU) scatter() {
 	g, m := q.attached(), q.host.domains[q.uuid].Metadata()
-	if g == nil || len(g.replicas) < 2 || m == nil || m.Replication == nil || m.Replication.Set == nil {
+	if g == nil || len(g.replicas) < 2 || m == nil || m.Replication == nil || !m.Replication.HasSet() {
 		return
 	}
 	for _, l := range g.replicas {

@@ -91,8 +91,8 @@ func (d *Driver) RecordRefusal(uuid string, generation int, answer error) (outda
 	if !refused || refusal.Code != ft.RefusedOutdated {
 		return false
 	}
-	if m := d.Workers.Guest(uuid).Pair; isRelayedPrimary(m) && m.Replication.Set != nil { // The guest has a set of several replicas: lose only this one.
-		others := m.Replication.Set.Where(func(r ft.Replica) bool { return r.Generation != generation })
+	if m := d.Workers.Guest(uuid).Pair; isRelayedPrimary(m) && m.Replication.HasSet() { // The guest has a set of several replicas: lose only this one.
+		others := m.Replication.Listed().Where(func(r ft.Replica) bool { return r.Generation != generation })
 		d.ReplicaMonitor.MarkLost(uuid, ft.OutdatedSet{UpTo: generation, Keep: others.Generations()}, refusal.Detail)
 	} else {
 		d.changeUpdates(uuid, generation, func(u *updates) { u.outdatedReason = refusal.Detail })

@@ -188,7 +188,7 @@ func (r *replacement) formerImages() *wire.OwnImages {
 	former := memoryOf(r.Workers, r.Order.GuestUUID()).formerPrimaryImages.Get()
 	m := r.Metadata.Replication
 	known := former.appliesTo(*m)
-	if m.Set != nil {
+	if m.HasSet() {
 		known = r.catchUpFrom == former.generation
 	}
 	if former.host != r.host || !known {

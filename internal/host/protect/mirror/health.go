@@ -186,14 +186,18 @@ func (h *health) SetMetadata(m ft.PairMetadata) {
 		h.relayRecord = nil
 		h.relayDownSince = time.Time{}
 	}
-	if len(m.Replication.Set.Current()) < len(h.set) {
+	var set ft.Replicas
+	if m.Replication.HasSet() {
+		set = m.Replication.Listed().Current()
+	}
+	if len(set) < len(h.set) {
 		h.LeftBecause = ""
 	}
 	if h.Generation != m.Replication.Generation {
 		h.OwnDisk = ""
 		h.LeftBecause = ""
 	}
-	h.set = m.Replication.Set.Current()
+	h.set = set
 	h.Health.SetMetadata(m)
 }
 

@@ -144,7 +144,10 @@ func (d *Driver) askToAdopt(ctx context.Context, ref wire.SecondaryRef, start bo
 		return fmt.Errorf("%s was redefined on %s during its switchover", g.Name, d.Host)
 	}
 	m := g.Pair.Replication
-	req := wire.SwitchoverRequest{SecondaryRef: ref, Started: start, Siblings: m.Set.Current().NotOn(ref.To)}
+	req := wire.SwitchoverRequest{SecondaryRef: ref, Started: start}
+	if m.HasSet() {
+		req.Siblings = m.Listed().Current().NotOn(ref.To)
+	}
 	req.By = d.Host
 	req.Back = &wire.Endpoint{Address: d.Replicas.Address, Ports: m.Ports}
 	_, err = d.sendToTarget(ctx, ref.To, req)

@@ -27,7 +27,7 @@ func (p *probe) refreshTracking(ctx context.Context, q protect.QEMU) {
 	meta := p.Metadata()
 	now := clock.Now(ctx)
 	switch {
-	case isRelayedPrimary(meta) && meta.Replication.Set != nil:
+	case isRelayedPrimary(meta) && meta.Replication.HasSet():
 		p.refreshSetTracking(ctx, q, meta.Replication.Replicas().Where(func(r ft.Replica) bool { return r.Outdated }))
 	case meta == nil || !meta.State().Standalone(): // The guest is not waiting for a replica.
 		p.tracking = tracking{}

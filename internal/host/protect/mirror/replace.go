@@ -73,7 +73,7 @@ func (j *Job) observe(ctx context.Context) (facts replaceFacts, err error) {
 	}
 	m := j.Metadata.Replication
 	facts = replaceFacts{
-		To: j.Order.Move.To, Generation: m.Generation, Set: m.Set.Current().Generations(), Next: m.Next, Attached: g.UUID != "",
+		To: j.Order.Move.To, Generation: m.Generation, Current: m.Listed().Current().Generations(), Next: m.Next, Attached: g.UUID != "",
 		Protected: j.Metadata.State().HasReplica() && m.Suspended == nil, // Even the shortest suspension needs a resync.
 		Suspended: m.Suspended != nil && !m.Suspended.Over(clock.Now(ctx)),
 	}

@@ -17,8 +17,8 @@ type replaceFacts struct {
 	To ft.HostID // To is the host on which the order wants a replica. It is empty if the order ends the protection.
 
 	// These facts come from the metadata.
-	Generation int       // Generation is that of the replica that the metadata name. It is 0 if there never was one.
-	Set        []int     // Set lists the generations of the current replicas if the guest has several, and then replaces Generation. Otherwise it is nil.
+	Generation int       // Generation is the highest one that the guest has used. It is 0 if there never was a replica.
+	Current    []int     // Current lists the generations of the replicas that the metadata name as current.
 	Protected  bool      // Protected means that the guest relies on those replicas.
 	Next       ft.HostID // Next is the host on which an order was creating a new replica, or empty.
 	Suspended  bool      // Suspended means that an operator has suspended the mirroring.
@@ -90,13 +90,7 @@ func (f replaceFacts) find(matches func(joinedReplica) bool) *joinedReplica {
 
 // protects reports whether the guest relies on a replica: it is required, and the metadata name it as current.
 func (f replaceFacts) protects(r joinedReplica) bool {
-	if !f.Protected || !r.Required {
-		return false
-	}
-	if f.Set != nil {
-		return slices.Contains(f.Set, r.Generation)
-	}
-	return r.Generation == f.Generation
+	return f.Protected && r.Required && slices.Contains(f.Current, r.Generation)
 }
 
 // wanted reports whether a replica is the new one that the order is creating, which the metadata do not list as current yet.

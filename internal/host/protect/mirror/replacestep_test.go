@@ -46,7 +46,7 @@ func TestNextReplaceStep(t *testing.T) {
 		{"the end, in a resync", func(f *facts) { syncing(f); f.To = "" }, stepUnprotect},
 		{"the end, protected by a released version", func(f *facts) { restarted(f); f.To, f.AwaitsRelay = "", true }, stepUnprotect},
 	} {
-		f := facts{To: "y", Generation: 2, Protected: true, Attached: true, Replicas: []joinedReplica{{2, "x", true, false}}}
+		f := facts{To: "y", Generation: 2, Current: []int{2}, Protected: true, Attached: true, Replicas: []joinedReplica{{2, "x", true, false}}}
 		tt.is(&f)
 		if got := nextReplaceStep(f); got != tt.want {
 			t.Errorf("%s: got %q, want %q; facts %+v", tt.name, got, tt.want, f)

@@ -29,7 +29,7 @@ import (
 // hasSet reports whether the guest has or is to have a replica set, and so keeps its other replicas when it gets a new one.
 func (j *Job) hasSet() bool {
 	setRequested := j.Order.Pair.Replicas > 0 // 0 means a single replica and no set.
-	return setRequested || j.Metadata.Replication.Set != nil
+	return setRequested || j.Metadata.Replication.HasSet()
 }
 
 // currentReplicas returns the replicas that the guest relies on, according to its metadata.
@@ -37,8 +37,8 @@ func (j *Job) currentReplicas() ft.Replicas { return j.Metadata.Replication.Repl
 
 // trackedGenerations returns the generations for which QEMU may have a bitmap of the guest's changes.
 func (j *Job) trackedGenerations() []int {
-	if m := j.Metadata.Replication; m.Set != nil {
-		return m.Set.Generations()
+	if generations := j.Metadata.Replication.Listed().Generations(); generations != nil {
+		return generations
 	}
 	return []int{j.Metadata.Replication.Generation}
 }
@@ -251,7 +251,7 @@ func respondingIn(g relay.Guest, all ft.Replicas) ft.Replicas {
 // the replica has declared itself outdated is not returned. RecordRefusal instead has that one replica dropped.
 func (j *Job) eachReplica(do func(ft.Replica) error) (errs error) {
 	for _, r := range j.currentReplicas() {
-		if err := do(r); j.Metadata.Replication.Set == nil || !j.driver.RecordRefusal(j.Order.GuestUUID(), r.Generation, err) {
+		if err := do(r); !j.Metadata.Replication.HasSet() || !j.driver.RecordRefusal(j.Order.GuestUUID(), r.Generation, err) {
 			errs = errors.Join(errs, err)
 		}
 	}

@@ -37,7 +37,7 @@ func (f formerPrimaryImages) hosts() (all []ft.HostID) {
 // only once, in the first order after the failover of a guest with a replica set.
 func (r *replacement) adoptInheritedImages(ctx context.Context) {
 	former := memoryOf(r.Workers, r.Order.GuestUUID()).formerPrimaryImages.Get()
-	if former.missing == nil || r.Metadata.Replication.Set == nil {
+	if former.missing == nil || !r.Metadata.Replication.HasSet() {
 		return
 	}
 	if err := r.adoptFormerImages(ctx); err != nil {

@@ -86,7 +86,7 @@ func (s *switchover) run(ctx context.Context) (err error) {
 	if s.Metadata.Mechanism != ft.MechanismMirror || !hasTarget {
 		return protect.Refuse(ft.RefusedMechanism, "%s has no in-sync replica on %s", s.Metadata.Name, to)
 	}
-	hasSet := s.leaderRequest.Replica > 0 || m.Set != nil
+	hasSet := s.leaderRequest.Replica > 0 || m.HasSet()
 	if hasSet && (s.leaderRequest.Replica != target.Generation || s.leaderRequest.Generation <= m.Generation) {
 		return protect.Refuse(ft.RefusedBusy, "the replicas of %s have just changed; try again", s.Metadata.Name)
 	}

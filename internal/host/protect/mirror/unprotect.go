@@ -23,7 +23,7 @@ func (j *Job) unprotect(ctx context.Context) error {
 	m := j.Metadata.Replication
 	newest := j.maxPossibleGeneration()
 	hosts := []ft.HostID{m.Peer.Host, m.Next} // Include Next, because an interrupted order may have left a second replica there.
-	for _, r := range m.Set.NotOn(m.Peer.Host) {
+	for _, r := range m.Listed().NotOn(m.Peer.Host) {
 		hosts = append(hosts, r.Host)
 	}
 	for _, host := range hosts {

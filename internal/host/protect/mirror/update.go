@@ -59,7 +59,7 @@ func (d *Driver) update(ctx context.Context, lease protect.Lease, uuid string) e
 // RefOf returns a reference to the first replica of a guest on this host.
 func (d *Driver) RefOf(g ft.Guest) wire.SecondaryRef {
 	m := g.Pair.Replication
-	return d.refTo(g, ft.Replica{Generation: cmp.Or(m.Set.On(m.Peer.Host).Generation, m.Generation), Peer: m.Peer})
+	return d.refTo(g, ft.Replica{Generation: cmp.Or(m.Listed().On(m.Peer.Host).Generation, m.Generation), Peer: m.Peer})
 }
 
 func (d *Driver) refTo(g ft.Guest, r ft.Replica) wire.SecondaryRef {
