@@ -47,7 +47,7 @@ func (a *agent) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protec
 		return wire.Protecting{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no guest %q was found on any host", r.Guest), Hint: "see virsh list on its host"}
 	}
 	where, restart, _ := strings.Cut(strings.TrimPrefix(a.guests[i], r.Guest+"@"), "+")
-	kind := ft.MechanismCOLO
+	kind := ft.MechanismMirror
 	if r.Kind.IsMirroredOrCOLO() {
 		kind = r.Kind
 	}

@@ -3,10 +3,6 @@ hypervisors:
     ftagent_package: files/ftagent.deb
     ftagent_voters: [host-a, host-c, host-e]
     ftagent_join: ["10.88.0.11:7946", "10.88.0.13:7946", "10.88.0.15:7946"]
-    # ftctl cluster init gives a new cluster these settings. Omit them to leave an existing cluster as it is.
-    ftagent_settings:
-      policy.reserve: one-failure
-      protect.keep_stale: 72h
     ftagent_cluster_settings:
       protect.warn_unprotected: true
     ftagent_guests:

@@ -309,7 +309,7 @@ func (a *Agent) buildLead() (err error) {
 	}
 	a.notify = newNotifyAPI(a)
 	a.lead = control.New(control.Options{
-		Cluster: a.Cluster, Config: a.live, Hosts: a.peers, Terms: a.terms, Keys: a.keys, Metrics: a.metrics, Receivers: a.notify.receivers,
+		Cluster: a.Cluster, Config: a.live, Release: a.o.Version, Hosts: a.peers, Terms: a.terms, Keys: a.keys, Metrics: a.metrics, Receivers: a.notify.receivers,
 		Guests: a.guests.allWithHealth, Report: a.reportSoon.kick, DiskFull: a.diskFullMessage, Silent: a.kernelSilent, RecoveryInstances: a.recoveryInstancesAt, Log: a.log,
 	})
 	a.reporter = newReporter(a)

@@ -72,7 +72,7 @@ func TestAHostDiesWhileAGuestMoves(t *testing.T) {
 }
 
 func TestAGuestIsStoppedAndStartedFromAnyHost(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
 		ctx := t.Context()
 		c.expects(ctx, "switch web --yes", 0, "")
 		c.webIsOn("b", "f")

@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -108,6 +109,7 @@ type node struct {
 	ip        string
 	epoch     uint64
 	bootID    string // empty until the machine boots for the second time
+	version   string // the agent's version; empty means "test"
 	rack      string
 	key       []byte
 	device    *fakeWatchdog
@@ -225,7 +227,7 @@ func (c *cluster) run(n *node) {
 		hypervisor = virt.None{}
 	}
 	a, err := agent.New(agent.Options{
-		Config: cfg, Hypervisor: hypervisor, Keys: [][]byte{n.key}, Version: "test", Epoch: n.epoch, BootID: n.bootID, Root: n.files, Watchdog: n.watchdog, Free: n.free,
+		Config: cfg, Hypervisor: hypervisor, Keys: [][]byte{n.key}, Version: cmp.Or(n.version, "test"), Epoch: n.epoch, BootID: n.bootID, Root: n.files, Watchdog: n.watchdog, Free: n.free,
 		AddressHooks: n.addressHooks,
 		Log:          zerolog.New(c.log).With().Timestamp().Str("host", n.letter).Uint64("epoch", n.epoch).Logger(),
 		Net: &agent.Network{

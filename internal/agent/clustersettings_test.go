@@ -160,7 +160,7 @@ func TestSettingsSurviveTheLossOfTheClusterState(t *testing.T) {
 func TestSettingsNeedAFinishedUpgrade(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		const hint = "ftctl cluster finish-upgrade"
-		c.policy = oneTry + "reserve = \"one-failure\"\n"
+		c.policy = oneTry + "[auto]\nfailback = \"1m\"\n"
 		c.beginWithOlderLedger()
 		c.up()
 		c.awaitLedgerVersion("ace", ft.LedgerMirrors)
@@ -168,18 +168,12 @@ func TestSettingsNeedAFinishedUpgrade(t *testing.T) {
 			c.onA("config "+command, exit.Refused, hint)
 		}
 		c.onA("config list", 0, hint)
-		c.onA("config get policy.reserve", 0, hint)
+		c.onA("config get auto.failback", 0, hint)
 		if _, doctor := c.types("doctor"); !strings.Contains(strings.Join(strings.Fields(doctor), " "), "no effect until you run "+hint) {
 			t.Errorf("the doctor has no hint:\n%s", doctor)
 		}
-		if got := c.policyAt("b").Reserve; got != ft.ReserveEachReplica {
-			t.Errorf("before the upgrade is finished, the reserve is %v", got)
-		}
 
 		c.onA(finishUpgrade+" --yes", 0, "version 5")
-		if got := c.policyAt("b").Reserve; got != ft.ReserveOneFailure {
-			t.Errorf("after the upgrade is finished, the reserve is %v", got)
-		}
 		c.onA("config set failover.mode off", 0, "")
 	})
 }

@@ -60,7 +60,7 @@ func TestFtctlChangesTheNumberOfReplicas(t *testing.T) {
 }
 
 func TestFtctlChoosesAmongReplicas(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
 		ctx := t.Context()
 		c.expects(ctx, "protect web --replicas 2 --to host-d --yes", 0, "")
 		c.expects(ctx, "switch web --to host-d --yes", 0, "web is running on host-d")

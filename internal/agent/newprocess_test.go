@@ -40,7 +40,7 @@ func TestAGuestWithVhostIsMigratedAndProtected(t *testing.T) {
 		t.Run(fmt.Sprint("and back: ", back), func(t *testing.T) {
 			withVhost(t, func(t *testing.T, c *cluster) {
 				ask := c.nodes["a"].client
-				is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true})
+				is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO, Check: true})
 				if err != nil || !is.Restart || is.Migrate == "" || is.Migrate == "host-f" || is.Stays != "" {
 					t.Fatalf("%+v, %v: want a host that it can be migrated to", is, err)
 				}
@@ -65,13 +65,13 @@ func TestAGuestWithVhostIsMigratedAndProtected(t *testing.T) {
 					t.Errorf("shop no longer starts with its host")
 				}
 				c.within(time.Minute, "shop can be protected as it runs", func() error {
-					is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true})
+					is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO, Check: true})
 					if err == nil && (is.Restart || is.Host != now) {
 						err = fmt.Errorf("%+v", is)
 					}
 					return err
 				})
-				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop"}); err != nil {
+				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO}); err != nil {
 					t.Fatal(err)
 				}
 				c.within(time.Minute, "shop gets a secondary", func() error {
@@ -85,10 +85,10 @@ func TestAGuestWithVhostIsMigratedAndProtected(t *testing.T) {
 				if rv := c.ended("a", 5*time.Minute); rv.Run.Outcome != ft.RunDone {
 					t.Fatalf("%v, %+v", rv.Run.Outcome, rv.Run.Moves)
 				}
-				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Separation: ft.LevelHost}); err == nil || !strings.Contains(err.Error(), "keeps its separation") {
+				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO, Separation: ft.LevelHost}); err == nil || !strings.Contains(err.Error(), "keeps its separation") {
 					t.Errorf("%v: want another separation refused", err)
 				}
-				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop"}); err != nil {
+				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO}); err != nil {
 					t.Errorf("protect again: %v", err)
 				}
 				_, err = ask.Propose(t.Context(), wire.PlanRequest{Migrate: &wire.MigrateSpec{Guest: "shop", Host: "host-c"}})
@@ -124,7 +124,7 @@ func TestAGuestWithVhostStaysWhereItsMigrationFails(t *testing.T) {
 			t.Errorf("%v, %+v", rv.Run.Outcome, rv.Run.Moves)
 		}
 		c.shopAt("host-f")
-		is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true})
+		is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO, Check: true})
 		if err != nil || !is.Restart || is.Host != "host-f" {
 			t.Errorf("%+v, %v: want it as it was", is, err)
 		}

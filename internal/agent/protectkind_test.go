@@ -7,10 +7,9 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// Without --kind, a guest gets the kind of pair in protect.kind. A configuration without that key is of the released version,
-// which made COLO pairs.
+// Without --kind, a guest gets the kind of pair in protect.kind.
 func TestKindOfAPair(t *testing.T) {
-	for setting, want := range map[string]ft.Mechanism{"": ft.MechanismCOLO, "[protect]\nkind = \"mirror\"\n": ft.MechanismMirror} {
+	for setting, want := range map[string]ft.Mechanism{"": ft.MechanismMirror, "[protect]\nkind = \"colo\"\n": ft.MechanismCOLO} {
 		t.Run(want.String(), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
 				c.policy += setting

@@ -57,7 +57,6 @@ func withPublishedAPI(t *testing.T, f func(t *testing.T, c *cluster)) {
 	t.Helper()
 	withOrdinary(t, func(t *testing.T, c *cluster) {
 		c.awaitLedgerVersion("ace", ft.LedgerNewest)
-		c.changes("PATCH /settings", `{"set": {"protect.kind": "mirror"}}`)
 		f(t, c)
 	})
 }
@@ -87,6 +86,7 @@ func TestPublishedChangesAreIdempotent(t *testing.T) {
 		c.changes("POST /guests/web/switchover", `{"to": "host-d"}`)
 
 		c.request("POST /guests/web/failover", `{"from": "host-d"}`, http.StatusConflict, `"code":"refused"`)
+		c.changes("PATCH /settings", `{"set": {"failover.mode": "confirm"}}`)
 		c.losePower("d")
 		c.awaitLine(time.Minute, "web", "can be failed over", func(g *ft.GuestStatus) bool { return g.Recovery == ft.RecoveryConfirm })
 		c.request("POST /guests/web/failover", `{"from": "host-f"}`, http.StatusConflict, "web is on host-d")

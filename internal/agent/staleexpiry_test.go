@@ -47,6 +47,23 @@ func TestASafeCopyExpires(t *testing.T) {
 	})
 }
 
+// An upgrade may turn protect.keep_stale on, and must not delete at once what was kept until then.
+func TestAStaleCopyIsKeptForTheWholeTimeAfterAnUpgrade(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "[protect]\nkeep_stale = '0s'\n", func(t *testing.T, c *cluster) {
+		c.leavesCleanCopyOnF()
+		elapse(2*time.Minute, "the copy becomes older than the next version keeps it")
+		c.policy = oneTry + keepStaleTwoMinutes
+		for _, letter := range []string{"a", "c", "e"} {
+			c.nodes[letter].version = "next"
+			c.restartAgent(c.nodes[letter])
+			c.settled(letter, 6)
+		}
+		elapse(45*time.Second, "the new leader could delete the copy")
+		c.onA("status", 0, "until")
+		c.within(3*time.Minute, "host-f has no copy", func() error { return c.lacks("f", "web") })
+	})
+}
+
 func TestASafeCopyDoesNotExpireWhileItsGuestIsDegraded(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, keepStaleTwoMinutes, func(t *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()

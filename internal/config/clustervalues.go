@@ -21,7 +21,7 @@ const clusterValueMax = 8 << 10
 
 // isClusterKey reports whether a known setting can be set for the whole cluster.
 func isClusterKey(name string) bool {
-	return name == "protect.kind" || isShared(name) && !slices.Contains(neededWithoutLeader, name)
+	return isShared(name) && !slices.Contains(neededWithoutLeader, name)
 }
 
 // IsFileKey reports whether a name is that of a setting that can be set only in ftagent.toml.

@@ -216,23 +216,29 @@ func Default() *Config {
 }
 
 func defaults() *Config {
+	policy := ft.DefaultPolicy()
+	policy.Reserve = ft.ReserveOneFailure     // A dump omits "each-replica", so that value has to remain the default of a snapshot.
+	night, _ := ft.ParseWindow("* 1-4 * * *") // The text is valid.
 	return &Config{
 		Host:      Host{CPUOvercommit: 4, MemoryOvercommit: 1, MemoryReserve: 4096},
 		Cluster:   Cluster{DataDir: "/var/lib/ftagent", Interval: 5 * time.Second},
 		API:       API{Socket: "/run/ftagent/ftagent.sock"},
 		Libvirt:   Libvirt{Driver: "rpc", MigrationURI: "qemu+tls://{host}/system", Timeout: 5 * time.Second},
 		Migration: Migration{AutoConverge: true, Connections: 1, Timeout: time.Hour, TimeoutPerGiB: 5 * time.Minute, StallTimeout: time.Minute},
-		Protect:   Protect{Kind: "colo", Replicas: 1, TLS: true, Restore: true, RebuildAfter: 10 * time.Minute, KeepDeleted: 72 * time.Hour, OnShutdown: "stop", AfterDelay: 30 * time.Second, AfterTimeout: 3 * time.Minute},
+		Protect: Protect{
+			Kind: "mirror", Replicas: 1, TLS: true, Restore: true, RebuildAfter: 10 * time.Minute, KeepDeleted: 72 * time.Hour, KeepStale: 72 * time.Hour,
+			OnShutdown: "stop", AfterDelay: 30 * time.Second, AfterTimeout: 3 * time.Minute,
+		},
 		Replication: Replication{
 			ActivityLog: "auto", Mode: "available", CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second,
 			Bridge: ft.COLOBridge, MaxUnprotectedPairs: 1, Ports: Ports{49300, 51299},
 		},
-		Failover:  Failover{Mode: "confirm", FenceAfter: ft.DefaultFenceAfter, PromoteAfter: ft.DefaultPromoteAfter, TolerateSilence: ft.DefaultTolerance.HeartbeatTimeout()},
-		Verify:    Verify{Bandwidth: 50, BootWait: 2 * time.Minute},
+		Failover:  Failover{Mode: "auto", FenceAfter: ft.DefaultFenceAfter, PromoteAfter: ft.DefaultPromoteAfter, TolerateSilence: ft.DefaultTolerance.HeartbeatTimeout()},
+		Verify:    Verify{Every: 7 * 24 * time.Hour, Windows: []ft.Window{night}, Bandwidth: 50, BootWait: 2 * time.Minute},
 		Group:     Group{Programs: "/etc/ftagent/move.d", Timeout: 10 * time.Second},
 		Promotion: Promotion{Programs: "/etc/ftagent/promote.d", Timeout: 5 * time.Minute},
 		Audit:     Audit{Keep: 180 * 24 * time.Hour, Size: 32},
-		Policy:    Policy{Policy: ft.DefaultPolicy(), Mode: "manual", Attempts: 3, Replan: 2},
+		Policy:    Policy{Policy: policy, Mode: "manual", Attempts: 3, Replan: 2},
 		Auto:      Auto{After: 5 * time.Minute, MovesPerHour: 20, Cooldown: time.Hour, BrakeShare: 0.25, BrakeWithin: 30 * time.Second},
 		Log:       Log{Level: "info", Format: "auto"},
 	}

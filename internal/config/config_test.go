@@ -110,7 +110,7 @@ func TestPackagedExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want.Auto.Windows, want.Verify.Windows = []ft.Window{night}, []ft.Window{night}
+	want.Auto.Windows = []ft.Window{night}
 	want.Policy.Limits.DomainIn, want.Policy.Limits.DomainOut = &two, &two
 	if d := cmp.Diff(want, c, ignoreLines); d != "" {
 		t.Errorf("-want +got:\n%s", d)

@@ -105,13 +105,13 @@ func (c *Config) keys() []key {
 		{"migration.timeout_per_gib", "Timeout for each GiB of memory and copied storage", duration(&c.Migration.TimeoutPerGiB, "m", time.Second, 24*time.Hour)},
 		{"migration.stall_timeout", "Abort a migration that has sent nothing for this long", duration(&c.Migration.StallTimeout, "s", 5*time.Second, 24*time.Hour)},
 
-		{"protect.kind", "Kind of protection that `ftctl protect` uses without `--kind`. `mirror` mirrors the guest's disks. `colo` runs the guest twice, in lock-step. `ftctl cluster init` sets this to `mirror`", choice(&c.Protect.Kind, "colo", "mirror")},
+		{"protect.kind", "Kind of protection that `ftctl protect` uses without `--kind`. `mirror` mirrors the guest's disks. `colo` runs the guest twice, in lock-step", choice(&c.Protect.Kind, "colo", "mirror")},
 		{"protect.replicas", "Number of replicas that `ftctl protect` gives a newly mirrored guest without `--replicas`", integer(&c.Protect.Replicas, 1, ft.MaxReplicas)},
 		{"protect.tls", "Encrypt disk mirroring with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
 		{"protect.restore", "Let the leader rebuild a protected guest's replica whenever it is lost. If this is false, the leader does so only if `policy.mode` or `failover.mode` is `auto`, or if the old replica still exists", boolean(&c.Protect.Restore)},
 		{"protect.rebuild_after", "How long to wait for the host of a replica to come back online before the guest gets a new replica in another fault domain", duration(&c.Protect.RebuildAfter, "m", 0, 7*24*time.Hour)},
 		{"protect.keep_deleted", "How long the replicas of a guest are kept after `virsh undefine`", duration(&c.Protect.KeepDeleted, "h", time.Minute, 365*24*time.Hour)},
-		{"protect.keep_stale", "How long after a clean failover the guest's old copy is kept. The leader deletes it only while the guest is fully protected. 0s keeps it until `ftctl discard`. `ftctl cluster init` sets this to 72h", duration(&c.Protect.KeepStale, "h", 0, 365*24*time.Hour)},
+		{"protect.keep_stale", "How long after a clean failover the guest's old copy is kept. The leader deletes it only while the guest is fully protected. 0s keeps it until `ftctl discard`", duration(&c.Protect.KeepStale, "h", 0, 365*24*time.Hour)},
 		{"protect.on_shutdown", "What happens to this host's protected guests when the host is shut down or rebooted. With `stop`, they stop, and start again with the host. With `move`, they first move to the hosts of their replicas", choice(&c.Protect.OnShutdown, "stop", "move")},
 		{"protect.reset_after", "Reset a mirrored guest on this host if its guest agent is connected but has not responded for this long. Applies only if `failover.mode` is `auto`. Disabled by default", duration(&c.Protect.ResetAfter, "s", 10*time.Second, 24*time.Hour)},
 		{"protect.after_delay", "For the start order of `ftctl protect --after`, a guest counts as up once its guest agent has connected, or otherwise this long after its start", duration(&c.Protect.AfterDelay, "s", time.Second, time.Hour)},
@@ -120,7 +120,7 @@ func (c *Config) keys() []key {
 		{"protect.ignore", "Guests that need no protection, by their names in libvirt. They cause no warning", stringList(&c.Protect.Ignore, "list of names", func(string) error { return nil })},
 		{"protect.no_clients", "libvirt networks and bridges on which no client needs the address of a guest, such as a NAT network whose guests make only outgoing connections. A guest on such a network is protected without an address hook", stringList(&c.Protect.NoClients, "list of names", func(string) error { return nil })},
 
-		{"verify.every", "How often the leader verifies each mirrored guest against its replica. 0s disables scheduled verification. `ftctl cluster init` sets this to 7d", duration(&c.Verify.Every, "d", 0, 365*24*time.Hour)},
+		{"verify.every", "How often the leader verifies each mirrored guest against its replica. 0s disables scheduled verification", duration(&c.Verify.Every, "d", 0, 365*24*time.Hour)},
 		{"verify.windows", "Time windows in which scheduled verifications may start, each as five cron fields (minute, hour, day, month, weekday). An empty list means at any time", windows(&c.Verify.Windows)},
 		{"verify.boot_every", "How often the leader test-boots a replica of each mirrored guest, within `verify.windows`. 0s disables scheduled test boots", duration(&c.Verify.BootEvery, "d", 0, 365*24*time.Hour)},
 		{"verify.boot_wait", "How long a scheduled test boot waits for the guest agent", duration(&c.Verify.BootWait, "m", time.Second, 30*time.Minute)},
@@ -139,7 +139,7 @@ func (c *Config) keys() []key {
 		{"colo.max_unprotected_pairs", "Maximum number of COLO pairs that may be unprotected at the same time because of moves", integer(&c.Replication.MaxUnprotectedPairs, 1, inFlightMax)},
 		{"colo.bandwidth", "Bandwidth limit for one copy of memory or disks to a COLO secondary or to the replica of a mirrored guest, such as 400MiB/s", amount(&c.Replication.Bandwidth, "MiB/s", 0, 1<<20, ParseMiBps, MiBps.String)},
 
-		{"failover.mode", "What the leader does when the host of a protected guest is lost. `auto` fails the guest over, `confirm` waits for `ftctl failover`, and `off` does nothing. `ftctl cluster init` sets this to `auto`", choice(&c.Failover.Mode, "off", "confirm", "auto")},
+		{"failover.mode", "What the leader does when the host of a protected guest is lost. `auto` fails the guest over, `confirm` waits for `ftctl failover`, and `off` does nothing", choice(&c.Failover.Mode, "off", "confirm", "auto")},
 		{"failover.require_watchdog", "In `auto` mode, fail over a mirrored guest only after a watchdog or a fence device has stopped its host, and otherwise wait for `ftctl failover`. To require this for individual guests, use `ftctl protect --require-watchdog`", boolean(&c.Failover.RequireWatchdog)},
 		{"failover.tolerate_silence", "How long a mirrored guest and its replica may be out of contact. The guest's writes wait during this time. When it expires, the replica is outdated. If that is not possible, the guest is paused 2 s after the expiry, and started on the replica's host 3 s after the expiry. Raising this value also delays declaring a host dead by the same amount", duration(&c.Failover.TolerateSilence, "s", ft.DefaultTolerance.HeartbeatTimeout(), ft.MaxTolerance.HeartbeatTimeout())},
 		{"failover.fence_after", "How long a host may be without a leader before it pauses the guests that depend on the leader's lease. These are COLO guests that are not in lock-step, and mirrored guests that do not use the relay yet. The leader also waits at least this long before it powers off a lost host", duration(&c.Failover.FenceAfter, "s", 2*time.Second, time.Hour)},

@@ -71,7 +71,7 @@ func TestNewerFile(t *testing.T) {
 		t.Errorf("-want +got:\n%s", d)
 	}
 	c, err = Parse("f", []byte("failover.mode = \"later\"\npolicy.approach = \"best\"\nlog.level = \"warn\""))
-	if err != nil || c.Failover.Mode != "confirm" || c.Policy.Approach != ft.ApproachAuto || c.Log.Level != "warn" {
+	if err != nil || c.Failover.Mode != "auto" || c.Policy.Approach != ft.ApproachAuto || c.Log.Level != "warn" {
 		t.Fatalf("words that are not known: got %+v, %v", c, err)
 	}
 	if got := c.Warnings()[0]; got != `ignored: f:1: failover.mode: "later" is not one of off, confirm, auto` {

@@ -15,7 +15,7 @@ import (
 
 // needFinishedUpgrade lists the settings that keep their default until the cluster state has the version ft.LedgerSettings,
 // even if the file sets them. Until then, an agent that does not know these settings may become the leader.
-var needFinishedUpgrade = []string{"policy.reserve", "auto.failback"}
+var needFinishedUpgrade = []string{"auto.failback"}
 
 // untilFinished explains why a setting in needFinishedUpgrade is not in effect.
 const untilFinished = "no effect until you run ftctl cluster finish-upgrade"

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -68,12 +69,12 @@ func TestAHostLeavesOutTheValuesThatItCannotUse(t *testing.T) {
 	}
 }
 
-func TestOneFailureWaitsForTheEndOfTheUpgrade(t *testing.T) {
-	file := fileWith(t, "[policy]\nreserve = \"one-failure\"\n")
-	for finished, want := range map[bool]ft.ReserveMode{false: ft.ReserveEachReplica, true: ft.ReserveOneFailure} {
+func TestAutomaticFailbackWaitsForTheEndOfTheUpgrade(t *testing.T) {
+	file := fileWith(t, "[auto]\nfailback = \"1m\"\n")
+	for finished, want := range map[bool]time.Duration{false: 0, true: time.Minute} {
 		got := file.InEffect(ft.SettingsState{UpgradeFinished: finished})
-		if got.Policy.Reserve != want || warnsOf(got, "finish-upgrade") == finished {
-			t.Errorf("finished %v: got %v and %q, want %v", finished, got.Policy.Reserve, got.Warnings(), want)
+		if got.Auto.Failback != want || warnsOf(got, "finish-upgrade") == finished {
+			t.Errorf("finished %v: got %v and %q, want %v", finished, got.Auto.Failback, got.Warnings(), want)
 		}
 	}
 }

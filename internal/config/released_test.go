@@ -65,11 +65,11 @@ func TestEarlierNames(t *testing.T) {
 
 // The new host may have a released version, or be rolled back to one.
 func TestANewHostInheritsOnlyReleasedSpellings(t *testing.T) {
-	c, err := Parse("ftagent.toml", []byte("verify = {every = '7 days', bandwidth = '1gbit'}\nreplication.ports = '2000-2099'"))
+	c, err := Parse("ftagent.toml", []byte("verify = {every = '6 days', bandwidth = '1gbit'}\nreplication.ports = '2000-2099'"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := c.Shared(), (map[string]string{"verify.every": `"168h"`, "verify.bandwidth": `"119MiB/s"`}); !maps.Equal(got, want) {
+	if got, want := c.Shared(), (map[string]string{"verify.every": `"144h"`, "verify.bandwidth": `"119MiB/s"`}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -11,7 +11,7 @@ var sharedTables = []string{"policy", "auto", "failover", "verify"}
 
 // alsoShared lists the settings of other tables that apply to the whole cluster.
 var alsoShared = []string{
-	"protect.replicas", "protect.restore", "protect.rebuild_after", "protect.keep_deleted", "protect.warn_unprotected", "protect.ignore",
+	"protect.kind", "protect.replicas", "protect.restore", "protect.rebuild_after", "protect.keep_deleted", "protect.warn_unprotected", "protect.ignore",
 	"protect.no_clients", "protect.keep_stale", "protect.after_delay", "protect.after_timeout", "replication.activity_log",
 }
 
@@ -53,7 +53,7 @@ func Inherited() (names []string) {
 		}
 		names = append(names, name)
 	}
-	return slices.Concat(names, []string{"protect.kind"}, alsoShared) // protect.kind is inherited too, through its own field in the join response
+	return append(names, alsoShared...)
 }
 
 func isShared(key string) bool {

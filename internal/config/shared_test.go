@@ -27,12 +27,15 @@ after = "90s"
 windows = ["0 22 * * 1-5"]
 even = 0.2
 [failover]
-mode = "auto"
+mode = "confirm"
 fence_after = "30s"
 promote_after = "1m"
 fence = true
 watchdog = "/dev/watchdog0"
+[verify]
+windows = []
 [protect]
+kind = "colo"
 after_delay = "7s"
 after_timeout = "7m"
 [promotion]
@@ -47,7 +50,7 @@ programs = "/srv/promote.d"
 		t.Fatal(err)
 	}
 	all := from.Shared()
-	if len(all) != 15 {
+	if len(all) != 17 {
 		t.Errorf("%d settings are shared: %v", len(all), all)
 	}
 	all["promotion.programs"], all["policy.newer"] = `"/tmp"`, "1" // not to be taken from others, and not known
@@ -68,6 +71,9 @@ programs = "/srv/promote.d"
 	}
 	if diff := cmp.Diff(shared{to.Policy, to.Auto, to.Failover}, shared{want.Policy, want.Auto, want.Failover}, cmp.Comparer(func(a, b ft.Window) bool { return a.String() == b.String() })); diff != "" {
 		t.Errorf("on the new host (-got +want):\n%s", diff)
+	}
+	if to.Protect.Kind != "colo" || len(to.Verify.Windows) > 0 {
+		t.Errorf("the new host has the kind %q and the windows %v, want colo and none", to.Protect.Kind, to.Verify.Windows)
 	}
 	if to.Host.Name != "" || to.Promotion.Programs != defaults().Promotion.Programs {
 		t.Errorf("it took more: %+v %+v", to.Host, to.Promotion)

@@ -266,9 +266,8 @@ func TestClusterBesideARelativeConfiguration(t *testing.T) {
 	}
 	if c := loaded(t, file); !filepath.IsAbs(c.TLS.Key) {
 		t.Errorf("tls.key = %q", c.TLS.Key)
-	} else if !c.Cluster.AutoVoters || c.Protect.Kind != "mirror" || c.Failover.Mode != "auto" {
-		t.Errorf("auto_voters %v, protect.kind %q, failover.mode %q: want a new cluster to choose its voters, to mirror guests, and to fail them over",
-			c.Cluster.AutoVoters, c.Protect.Kind, c.Failover.Mode)
+	} else if !c.Cluster.AutoVoters {
+		t.Error("auto_voters is not set: want a new cluster to choose its voters")
 	}
 }
 

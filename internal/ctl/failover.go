@@ -22,7 +22,7 @@ import (
 // the cluster's record of a protected guest (the primary) and its replicas.
 
 const failoverLong = `Starts a guest on another host after its own host is lost. A mirrored guest boots from its replica.
-With failover.mode = "auto", the leader does this automatically.
+By default (failover.mode = "auto"), the leader does this automatically.
 
 The command is refused, with exit code 5 and the reason, if the guest could run twice or lose
 writes. That is the case if its host still responds, if there is no majority of voters, or if the

@@ -28,7 +28,7 @@ domain, such as another rack. The guest keeps running, or stays off, and its def
 change. ftagent chooses the replica's host, unless you use --to. If you name several guests, they are
 protected one after another with the same flags, and the first failure ends the command.
 
---kind mirror mirrors the guest's disks: QEMU writes each block to both hosts. If the guest's host is
+By default, the guest's disks are mirrored: QEMU writes each block to both hosts. If the guest's host is
 lost, the guest boots on the other host with all the data that it had written.
 
 --replicas gives a mirrored guest up to three replicas, each in a separate fault domain if there are
@@ -75,12 +75,12 @@ func (a *app) protectCommand() *cobra.Command {
 		Use:     "protect GUEST... | --all [HOST|LEVEL=NAME]",
 		Short:   "Protect a guest against the loss of its host",
 		Long:    protectLong,
-		Example: "  ftctl protect web --kind mirror\n  ftctl protect web --replicas 2\n  ftctl protect web --to host-c --yes\n  ftctl protect --all --dry-run\n  ftctl protect --all rack=fd2 --yes\n  ftctl protect web --kind colo --migrate host-b --back",
+		Example: "  ftctl protect web\n  ftctl protect web --replicas 2\n  ftctl protect web --to host-c --yes\n  ftctl protect --all --dry-run\n  ftctl protect --all rack=fd2 --yes\n  ftctl protect web --kind colo --migrate host-b --back",
 		Args:    someOrAll("GUEST", &all),
 	}
 	f := c.Flags()
 	f.SortFlags = false
-	f.StringVar(&kind, "kind", "", "`KIND` of protection: mirror replicates the disks; colo runs a second instance in lock-step (default: protect.kind of the leader)")
+	f.StringVar(&kind, "kind", "", "`KIND` of protection: mirror replicates the disks; colo runs a second instance in lock-step (default: mirror, or protect.kind)")
 	f.IntVar(&spec.Count, "replicas", 0, "`NUMBER` of replicas of a mirrored guest, 1 to 3 (default: as before, or protect.replicas of the leader)")
 	f.BoolVar(&all, "all", false, "protect every guest without a replica, or those on a host or in a fault domain")
 	f.BoolVar(&stopped, "stopped", false, "with --all: also protect guests that are shut off, including templates")

@@ -23,7 +23,9 @@ type Settings struct {
 	Verify         Verify
 	// KeepStale is how long a stale copy that is safe to delete is kept. Zero means until an operator discards it.
 	KeepStale time.Duration
-	Ignore    []string // the guests that need no protection
+	// Release is the version of this leader's agent.
+	Release string
+	Ignore  []string // the guests that need no protection
 }
 
 // Auto is the automatic mode ([auto] in ftagent.toml).

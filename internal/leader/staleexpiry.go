@@ -47,7 +47,8 @@ func (d *decision) disposalOfRedundant(s staleCopy) disposal {
 
 // expiryOf returns the earliest time at which the leader may delete the copy that a guest left behind in a clean failover, or
 // the zero time if the copy does not expire. The time counts from the guest's last failover or switchover, which the ledger
-// records, so a change of leader does not restart it.
+// records, so a change of leader does not restart it. An upgrade does, because it may bring a shorter default, and the owner
+// must have the time to keep an old copy.
 func (d *decision) expiryOf(s staleCopy) time.Time {
 	keep := d.state.Settings.KeepStale
 	if keep == 0 || !s.ownership.Spec.Protected {
@@ -57,5 +58,9 @@ func (d *decision) expiryOf(s staleCopy) time.Time {
 	if record.UUID != s.guest.UUID || record.Failover == nil || record.Failover.Ended.IsZero() {
 		return time.Time{}
 	}
-	return record.Failover.Ended.Add(keep)
+	since := record.Failover.Ended
+	if d.state.Ledger.Release != d.state.Settings.Release { // This leader's first entry is about to record the upgrade.
+		since = d.now
+	}
+	return laterOf(since, d.state.Ledger.ReleaseSince).Add(keep)
 }

@@ -112,13 +112,6 @@ key_file = "%[1]s/gossip.key"
 ca = "%[1]s/ca.pem"
 cert = "%[1]s/host.pem"
 key = "%[1]s/host.key"
-[failover]
-mode = "auto"
-[protect]
-kind = "mirror"
-[verify]
-every = "7d"
-windows = ["* 1-4 * * *"]
 `
 
 func TestTheAnsibleRoleInstallsAHostOnce(t *testing.T) {
@@ -163,8 +156,8 @@ func TestTheAnsibleRoleInstallsAHostOnce(t *testing.T) {
 	}
 
 	p.variables["ftagent_settings"] = map[string]any{
-		"failover.mode": "confirm", "verify.every": nil, "host": map[string]any{"labels": map[string]any{"power": []string{"a", "b"}}},
+		"failover.mode": "confirm", "gossip.advertise": nil, "host": map[string]any{"labels": map[string]any{"power": []string{"a", "b"}}},
 		"policy.limits.cluster": 2, "notify": []map[string]any{{"name": "chat", "program": "/bin/true"}},
 	}
-	p.wants(`(?s)\+power = \["a", "b"\]\n.*\+mode = "confirm"\n.*-every = "7d"\n.*\+\[policy.limits\]\n\+cluster = 2\n\+\[\[notify\]\]\n.* changed=1 .* failed=0 `, "site.yml", "--diff")
+	p.wants(`(?s)\+power = \["a", "b"\]\n.*-advertise = "10.88.0.15:7946"\n.*\+mode = "confirm"\n.*\+\[policy.limits\]\n\+cluster = 2\n\+\[\[notify\]\]\n.* changed=1 .* failed=0 `, "site.yml", "--diff")
 }

@@ -170,7 +170,7 @@ func (l lab) lab(ctx context.Context, args ...string) (string, error) {
 func (l lab) run(ctx context.Context, program string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "FTLAB_DIR="+filepath.Join(l.dir, "lab"), "FTLAB_CACHE="+filepath.Join(l.dir, "cache"),
-		"FTLAB_BIN="+l.bin, "FTLAB_SYSTEM=own", "FTLAB_FAILOVER=auto", "FTLAB_BRAKE_WITHIN="+brakeWithin)
+		"FTLAB_BIN="+l.bin, "FTLAB_SYSTEM=own", "FTLAB_BRAKE_WITHIN="+brakeWithin)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	var stderr strings.Builder

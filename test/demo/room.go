@@ -103,10 +103,6 @@ bind = %q
 ca = %q
 cert = %q
 key = %q
-[protect]
-kind = "mirror"
-[failover]
-mode = "auto"
 [promotion]
 programs = %q
 [group]

@@ -86,13 +86,13 @@ func (s story) protect(ctx context.Context) error {
 		return err
 	}
 	known := func() error {
-		_, err := s.ask(ctx, "protect "+shop+" --kind mirror --dry-run")
+		_, err := s.ask(ctx, "protect "+shop+" --dry-run")
 		return err
 	}
 	if err := until(ctx, "the leader to see "+shop, known); err != nil {
 		return err
 	}
-	if err := s.show(ctx, "protect "+shop+" --kind mirror --to "+firstReplica+" --yes"); err != nil {
+	if err := s.show(ctx, "protect "+shop+" --to "+firstReplica+" --yes"); err != nil {
 		return err
 	}
 	if err := s.await(ctx, shop+" to be protected", protected); err != nil {

@@ -17,6 +17,7 @@ import (
 //
 //test:long
 func TestAnActivityLogOfEachKindOfImage(t *testing.T) {
+	confirmFailovers(t)
 	emptyLab(t)
 	if err := giveSecret(firstHost, replicaHost); err != nil {
 		t.Fatal(err)

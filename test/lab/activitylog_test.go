@@ -39,6 +39,7 @@ func newLoggedGuest(t *testing.T, create func(*row) error) *row {
 //
 //test:long
 func TestAnActivityLogSparesTheComparison(t *testing.T) {
+	confirmFailovers(t)
 	r := newLoggedGuest(t, (*row).createLarge)
 	must := r.must(t)
 	for _, crash := range []struct {
@@ -85,6 +86,7 @@ func TestAnActivityLogSparesTheComparison(t *testing.T) {
 //
 //test:long
 func TestAnImageThatWasChangedAfterACrashIsCompared(t *testing.T) {
+	confirmFailovers(t)
 	r := newLoggedGuest(t, (*row).create)
 	must := r.must(t)
 	for n, changed := range []ft.HostID{r.replica, r.host} {
@@ -104,6 +106,7 @@ func TestAnImageThatWasChangedAfterACrashIsCompared(t *testing.T) {
 //
 //test:long
 func TestAnImageThatWasRestoredAfterACrashIsCompared(t *testing.T) {
+	confirmFailovers(t)
 	r := newLoggedGuest(t, (*row).create)
 	must := r.must(t)
 	setMode := func(mode ft.LogMode) error { return typed("protect", r.name, "--activity-log", string(mode), "--yes") }

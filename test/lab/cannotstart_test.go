@@ -113,6 +113,7 @@ func TestAFailedStartOnSharedStorageKeepsTheReplica(t *testing.T) {
 
 //test:long
 func TestACOLOPrimaryStartsWhenItsHostIsRepaired(t *testing.T) {
+	confirmFailovers(t)
 	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")
 	p.ftctl(t, "autostart", "web", "on")

@@ -38,6 +38,7 @@ const (
 //test:long
 //test:long-debian13
 func TestACleanEndCostsNothing(t *testing.T) {
+	confirmFailovers(t)
 	clearProtected()
 	lab(t, "mend")
 	stand(t)

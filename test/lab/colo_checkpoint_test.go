@@ -18,6 +18,7 @@ const stopWhileSending = `read -r qemu </run/libvirt/qemu/web.pid; read -r was <
 // The primary's host loses power in the middle of a checkpoint. The secondary's QEMU waits for the rest of the memory,
 // and its monitor does not answer meanwhile. It takes over even so. The test needs a QEMU up to 10.0: that of 11.1 answers.
 func TestCOLOCrashInACheckpoint(t *testing.T) {
+	confirmFailovers(t)
 	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")
 	w := probe(t)
@@ -31,6 +32,7 @@ func TestCOLOCrashInACheckpoint(t *testing.T) {
 //
 //test:long
 func TestCOLOCrashInAnUnseenCheckpoint(t *testing.T) {
+	confirmFailovers(t)
 	t.Cleanup(func() { lab(t, "configure") })
 	t.Setenv("FTLAB_COLO_BANDWIDTH", "8MiB/s") // so that the copy of the memory can be seen
 	p := newProtectedGuest(t, "host-b", false)

@@ -15,6 +15,7 @@ import (
 //
 //test:long
 func TestCOLODevices(t *testing.T) {
+	confirmFailovers(t)
 	const more = "/var/lib/libvirt/images/more.img"
 	remove := func() {
 		for _, h := range hosts {

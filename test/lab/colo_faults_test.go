@@ -177,6 +177,7 @@ func failoverRefused(t *testing.T, m *coloMove) {
 //
 //test:long
 func TestCOLOFaults(t *testing.T) {
+	confirmFailovers(t)
 	t.Cleanup(func() { lab(t, "configure") })
 	t.Setenv("FTLAB_COLO_BANDWIDTH", "8MiB/s") // so that each stage lasts long enough
 	t.Setenv("FTLAB_RESTORE", "false")         // the table says where an operator is needed then

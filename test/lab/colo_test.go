@@ -25,6 +25,7 @@ import (
 //test:backports
 //test:story
 func TestCOLOMovesAndFailsOver(t *testing.T) {
+	confirmFailovers(t)
 	p, _ := coloStory(t, 3)
 	p.comesBack(t, "host-b")
 	p.unprotect(t)
@@ -35,6 +36,7 @@ func TestCOLOMovesAndFailsOver(t *testing.T) {
 //
 //test:long
 func TestCOLOTwentyMoves(t *testing.T) {
+	confirmFailovers(t)
 	p, w := coloStory(t, 20)
 	t.Run("the old primary's host comes back", func(t *testing.T) { p.comesBack(t, "host-b") })
 	t.Run("drill", func(t *testing.T) { p.drill(t, w) })
@@ -300,6 +302,7 @@ func TestCOLOSecondaryHangs(t *testing.T) {
 //
 //test:long
 func TestCOLOGuestReboots(t *testing.T) {
+	confirmFailovers(t)
 	withoutRestoring(t)
 	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")

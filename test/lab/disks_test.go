@@ -20,6 +20,7 @@ const imagesFolder = "/var/lib/libvirt/images"
 //test:long
 //test:long-debian13
 func TestTrimsAndFullDisks(t *testing.T) {
+	confirmFailovers(t)
 	withSettings(t)
 	lab(t, "exec", "host-b", "mount", "-t", "tmpfs", "-o", "size=270M", "tmpfs", imagesFolder)
 	t.Cleanup(func() { clearProtected(); _ = labErr("exec", "host-b", "umount", imagesFolder) })

@@ -19,6 +19,7 @@ import (
 //
 //test:long
 func TestFailback(t *testing.T) {
+	confirmFailovers(t)
 	emptyLab(t)
 	withSettings(t, "FTLAB_RESTORE=false", "FTLAB_COLO_BANDWIDTH=1MiB/s")
 	raw := drive{target: "sda", bus: "scsi", device: "scsi0-0-0-0", format: "raw"}

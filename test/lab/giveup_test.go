@@ -17,6 +17,7 @@ import (
 //test:long
 //test:long-debian13
 func TestAFailoverIsGivenUp(t *testing.T) {
+	confirmFailovers(t)
 	emptyLab(t)
 	r := &row{name: "web", host: firstHost, shape: &shape{
 		drives:  []drive{vda("qcow2")},

@@ -36,6 +36,7 @@ const hostParts = `
 //test:long
 //test:long-debian13
 func TestPartsOfOneHost(t *testing.T) {
+	confirmFailovers(t)
 	const dir, pipe = "/run/web-own", "<serial type='pipe'><source path='/run/web-own/pipe'/><target port='3'/></serial>"
 	// The replica must outlast several restarts of its process. Six hosts share this machine's processors, so a restart can take longer
 	// than the guest's writes wait by default.

@@ -19,6 +19,7 @@ import (
 //
 //test:long
 func TestMirrorCacheModes(t *testing.T) {
+	confirmFailovers(t)
 	p := newProtectedGuest(t, "host-b", false)
 	lab(t, "exec", "host-b", "sh", "-c", `virsh -q destroy web && virsh dumpxml web | sed "/type='qcow2'/s/cache='none'/cache='unsafe'/; s/ cache='none'//" >/run/web.xml &&
 		virsh -q define /run/web.xml && virsh -q start web`)

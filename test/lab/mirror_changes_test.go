@@ -18,6 +18,7 @@ import (
 //
 //test:long
 func TestMirrorChanges(t *testing.T) {
+	confirmFailovers(t)
 	const more, bus = "/var/lib/libvirt/images/web-later.img", "/var/lib/libvirt/images/bus.img"
 	remove := func() {
 		for _, h := range hosts {

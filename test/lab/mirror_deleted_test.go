@@ -17,6 +17,7 @@ import (
 //
 //test:long
 func TestMirrorDeleted(t *testing.T) {
+	confirmFailovers(t)
 	p := newProtectedGuest(t, "host-c", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-f", "--yes")
 	p.mirrored(t, "host-f")

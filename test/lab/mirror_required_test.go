@@ -59,6 +59,15 @@ func withSettings(t *testing.T, settings ...string) {
 	lab(t, "configure")
 }
 
+// confirmFailovers makes failovers wait for ftctl failover until the test ends. It is for tests that run that command
+// themselves, or that examine the cluster while a guest is down.
+func confirmFailovers(t *testing.T) {
+	t.Helper()
+	t.Cleanup(func() { lab(t, "configure") })
+	t.Setenv("FTLAB_FAILOVER", "confirm")
+	lab(t, "configure")
+}
+
 // withoutRestoring gives the test an empty lab in which guests stay unprotected until somebody types ftctl protect.
 func withoutRestoring(t *testing.T) {
 	t.Helper()
@@ -199,6 +208,7 @@ func TestMirrorWithoutAMajority(t *testing.T) {
 //
 //test:long
 func TestCOLOWithoutAMajority(t *testing.T) {
+	confirmFailovers(t)
 	p := newProtectedGuest(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "colo", "--to", "host-d", "--yes")
 	p.protected(t)
@@ -221,6 +231,7 @@ func TestCOLOWithoutAMajority(t *testing.T) {
 //test:long
 //test:long-debian13
 func TestAReplicaIsLost(t *testing.T) {
+	confirmFailovers(t)
 	withSettings(t)
 	g := newRequiredGuest(t, "host-d")
 	paused := pausesOf(t, g.host, upgradedName)

@@ -18,6 +18,7 @@ import (
 //
 //test:long
 func TestDisksGrowAndGo(t *testing.T) {
+	confirmFailovers(t)
 	const goes, grows = "/var/lib/libvirt/images/goes.img", "/var/lib/libvirt/images/grows.img"
 	remove := func() {
 		for _, h := range hosts {

@@ -17,6 +17,7 @@ import (
 //
 //test:long
 func TestADiskIsSwapped(t *testing.T) {
+	confirmFailovers(t)
 	const old, next = "/var/lib/libvirt/images/old.img", "/var/lib/libvirt/images/next.img"
 	remove := func() {
 		for _, h := range hosts {

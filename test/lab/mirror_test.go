@@ -313,6 +313,7 @@ func hasTick(t *testing.T, at ft.HostID, image string, last sight) {
 //test:long
 //test:long-debian13
 func TestMirrorAcrossACut(t *testing.T) {
+	confirmFailovers(t)
 	p := newProtectedGuest(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")

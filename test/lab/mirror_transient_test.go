@@ -13,6 +13,7 @@ import (
 //
 //test:long
 func TestMirrorTransient(t *testing.T) {
+	confirmFailovers(t)
 	p := newProtectedGuest(t, "host-b", false)
 	lab(t, "virsh", "host-b", "undefine", "web")
 	w := probe(t)

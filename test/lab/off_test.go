@@ -25,7 +25,7 @@ func TestAGuestThatIsOff(t *testing.T) {
 	for _, method := range []ft.Method{ft.MethodQuorum, ft.MethodJob} {
 		t.Run(string(method), func(t *testing.T) {
 			emptyLab(t)
-			withSettings(t, "FTLAB_KIND=mirror", "FTLAB_REBUILD_AFTER=5s", "FTLAB_COLO_BANDWIDTH=2MiB/s") // so that each step has a middle
+			withSettings(t, "FTLAB_FAILOVER=confirm", "FTLAB_REBUILD_AFTER=5s", "FTLAB_COLO_BANDWIDTH=2MiB/s") // so that each step has a middle
 			if method == ft.MethodJob {
 				for _, h := range hosts {
 					withoutQuorum(t, h)

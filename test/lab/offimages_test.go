@@ -21,7 +21,7 @@ import (
 //test:long-debian13
 func TestUnusualGuestsThatAreOff(t *testing.T) {
 	emptyLab(t)
-	withSettings(t, "FTLAB_KIND=mirror", "FTLAB_COLO_BANDWIDTH=2MiB/s")
+	withSettings(t, "FTLAB_COLO_BANDWIDTH=2MiB/s")
 	if err := giveSecret(firstHost, replicaHost); err != nil {
 		t.Fatal(err)
 	}

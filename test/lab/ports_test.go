@@ -26,7 +26,7 @@ func TestAHostWithManyReplicas(t *testing.T) {
 	onlyHosts(t, 3, "")
 	emptyLab(t)
 	t.Cleanup(func() { tell(t) })
-	t.Setenv("FTLAB_FAILOVER", "")
+	t.Setenv("FTLAB_FAILOVER", "confirm")
 	spaceForAll(t)
 	if err := os.WriteFile(filepath.Join(dir, "capacity", string(full)), []byte("256 65536 1000 100000\n"), 0o644); err != nil {
 		t.Fatal(err)

@@ -136,11 +136,11 @@ func (p *protectedGuest) settled(t *testing.T) {
 	})
 }
 
-// protect makes the guest a pair.
+// protect makes the guest a COLO pair.
 func (p *protectedGuest) protect(t *testing.T, to ft.HostID) {
 	t.Helper()
 	began := time.Now()
-	p.ftctl(t, "protect", "web", "--to", string(to), "--yes")
+	p.ftctl(t, "protect", "web", "--kind", "colo", "--to", string(to), "--yes")
 	t.Logf("protected on %s after %v", to, time.Since(began).Round(10*time.Millisecond))
 	p.protected(t)
 }

@@ -87,6 +87,7 @@ func TestReplicaIsChecked(t *testing.T) {
 //
 //test:long
 func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
+	confirmFailovers(t)
 	emptyLab(t)
 	r := &row{name: "web", host: firstHost, shape: &shape{drives: []drive{vda("qcow2")}}}
 	must := r.must(t)

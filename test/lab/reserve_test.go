@@ -23,7 +23,6 @@ func TestMaintenanceOfHostsThatAreMoreThanHalfFull(t *testing.T) {
 	t.Cleanup(func() { tell(t) })
 	limitMemory(t, hostMiB)
 	settled(t, "host-a")
-	eventually(t, time.Minute, "the setting", func() error { return typed("config", "set", "policy.reserve", "one-failure", "--yes") })
 	m := &manyGuests{t: t, bootSector: idleSector(t), boots: map[string]int{}}
 	for _, h := range hosts {
 		for range guestsPerHost {

@@ -18,6 +18,7 @@ import (
 //
 //test:story
 func TestTwoReplicas(t *testing.T) {
+	confirmFailovers(t)
 	emptyLab(t)
 	w := startWriter(t, "web", firstHost)
 	w.watch(t)
@@ -46,6 +47,7 @@ func TestTwoReplicas(t *testing.T) {
 //
 //test:long
 func TestAKilledSiblingIsCompared(t *testing.T) {
+	confirmFailovers(t)
 	emptyLab(t)
 	w := startWriter(t, "web", firstHost)
 	w.watch(t)
@@ -72,6 +74,7 @@ func TestAKilledSiblingIsCompared(t *testing.T) {
 //
 //test:long
 func TestTwoReplicasAcrossAShutdown(t *testing.T) {
+	confirmFailovers(t)
 	emptyLab(t)
 	r := &row{name: "web", host: firstHost, shape: &shape{drives: []drive{vda("qcow2")}}}
 	must := r.must(t)
@@ -93,6 +96,7 @@ func TestTwoReplicasAcrossAShutdown(t *testing.T) {
 //
 //test:long
 func TestHostsComeBackAfterUnprotect(t *testing.T) {
+	confirmFailovers(t)
 	emptyLab(t)
 	w := startWriter(t, "web", firstHost)
 	must := w.must(t)

@@ -51,7 +51,7 @@ func TestASettingSchedulesTestBoots(t *testing.T) {
 	emptyLab(t)
 	w := startWriter(t, "web", firstHost)
 	w.must(t)("protect", soon(func() error { return w.protectOn(replicaHost) }))
-	must(t, "config", "set", "verify.boot_every", "1h", "verify.boot_wait", "2s")
+	must(t, "config", "set", "verify.boot_every", "1h", "verify.boot_wait", "2s", "verify.windows", "[]")
 	eventually(t, 2*time.Minute, "a test boot", func() error {
 		s, err := status(t, "host-a")
 		if slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == w.name && g.TestBoot != nil }) {

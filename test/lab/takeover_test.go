@@ -47,6 +47,7 @@ var ways = []way{{name: "switch", do: bySwitch}, {name: "failover", do: byFailov
 //
 //test:long-debian13
 func TestTakeover(t *testing.T) {
+	confirmFailovers(t)
 	rows := someRows()
 	if expr := os.Getenv("FTLAB_TAKEOVER"); expr != "" {
 		want, err := regexp.Compile(expr)

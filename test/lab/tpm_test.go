@@ -52,6 +52,7 @@ func endorsement(t *testing.T, state []byte) string {
 //
 //test:long
 func TestMirrorTPM(t *testing.T) {
+	confirmFailovers(t)
 	withoutRestoring(t)
 	p := newProtectedGuest(t, "host-b", false, "--tpm")
 	w := probe(t)

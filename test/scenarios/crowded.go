@@ -17,12 +17,6 @@ func isLarge(name string) bool { return name >= "g4" }
 // isCrowded reports whether the random scenario of a seed is about hosts that are short of memory.
 func isCrowded(seed uint64) bool { return seed%8 == 2 }
 
-// reservesForOneFailure reports whether the random scenario of a seed sets policy.reserve to one-failure. That is true for half
-// of the scenarios of each plot.
-func reservesForOneFailure(seed uint64) bool { return (seed+seed/8)%2 == 0 }
-
-const setOneFailure = "ftctl config set policy.reserve one-failure"
-
 // crowding lists the choices for five large guests, of which G is one. The ordinary guest g9 takes memory behind ftagent's back.
 var crowding = []choice{
 	{4, "guest g9 @G.1; wait 8 ... virsh g9 undefine"},

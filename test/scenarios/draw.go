@@ -33,7 +33,6 @@ func Draw(seed uint64) List {
 		d.add(withConfirm)
 	}
 	if isCrowded(seed) {
-		d.chooseReserve(seed)
 		d.drawCrowded()
 		return d.list
 	}
@@ -43,7 +42,6 @@ func Draw(seed uint64) List {
 	case cluster == 4:
 		d.add(withOlderLedger)
 	}
-	d.chooseReserve(seed)
 	guests := d.oneOf("g1|g1|g1 g2")
 	for guest := range strings.FieldsSeq(guests) {
 		d.add(d.fill("guest G ANY; ftctl protect G --replicas 1|1|2", guest))
@@ -51,13 +49,6 @@ func Draw(seed uint64) List {
 	d.addRounds(guests, d.plot(seed))
 	d.addDisaster(d.oneOf(strings.ReplaceAll(guests, " ", "|")))
 	return d.list
-}
-
-// chooseReserve appends the step that sets policy.reserve, if the scenario of a seed has one.
-func (d *generator) chooseReserve(seed uint64) {
-	if reservesForOneFailure(seed) && !d.list.has(withOlderLedger) {
-		d.add(setOneFailure)
-	}
 }
 
 // addRounds appends one choice for each round of a plot. Each is about one of the guests, whose names are separated by spaces.

@@ -92,7 +92,6 @@ func drawCommands(seed uint64) List {
 	hasOtherSteps := regexp.MustCompile(`(^|; |\.\.\. )(virsh|off|cut|halt|kill|restart|mend|prove|advice|sweep|guest|&)`)
 	choices := slices.DeleteFunc(slices.Concat(anything, movesGuests), func(c choice) bool { return hasOtherSteps.MatchString(c.steps) })
 	d := generator{random: rand.New(rand.NewPCG(seed, 1))}
-	d.chooseReserve(seed)
 	for _, guest := range []string{"g1", "g2", "g3"} {
 		d.add(d.fill("guest G host-a|host-a|ANY", guest))
 	}

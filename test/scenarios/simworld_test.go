@@ -62,7 +62,6 @@ key = %q
 [failover]
 mode = %q
 [protect]
-kind = "mirror"
 rebuild_after = "60s"
 [promotion]
 programs = "/nonexistent/promote.d"

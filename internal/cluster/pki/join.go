@@ -47,8 +47,7 @@ type Welcome struct {
 	GossipKey string      `json:"gossip_key"`
 	Join      []string    `json:"join"`
 	Voters    []ft.HostID `json:"voters"`
-	Protect   string      `json:"protect,omitempty"` // Protect is the setting protect.kind, which is the same on all hosts.
-	// Settings holds the other settings that are the same on all hosts, as TOML values by key.
+	// Settings holds the settings that are the same on all hosts, as TOML values by key.
 	Settings map[string]string `json:"settings,omitempty"`
 	// Cluster is the ID of the cluster. If it is empty, the new host learns the ID from the leader.
 	Cluster ft.ClusterID `json:"cluster,omitempty"`

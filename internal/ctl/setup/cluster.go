@@ -97,7 +97,6 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 	edits := append(h.edits(),
 		config.Edit{Key: "cluster.voters", Value: config.List(voters)},
 		config.Edit{Key: "gossip.advertise", Value: config.Text(net.JoinHostPort(address.String(), gossipPort))})
-	edits = append(edits, initialSettings()...)
 	if auto {
 		edits = append(edits, config.Edit{Key: "cluster.auto_voters", Value: "true"})
 	}
@@ -159,7 +158,7 @@ func (m *Machine) Invite(ctx context.Context, lifetime time.Duration, hosts int,
 			if len(voters) == 0 {
 				voters = []ft.HostID{c.Host.Name}
 			}
-			return pki.Welcome{Cluster: m.clusterID(ctx), GossipKey: gossipKey, Join: []string{net.JoinHostPort(ip.String(), gossipPort)}, Voters: voters, Protect: c.Protect.Kind, Settings: c.Shared()}, nil
+			return pki.Welcome{Cluster: m.clusterID(ctx), GossipKey: gossipKey, Join: []string{net.JoinHostPort(ip.String(), gossipPort)}, Voters: voters, Settings: c.Shared()}, nil
 		},
 	}
 	m.say("%s", server.Token)
@@ -313,9 +312,6 @@ func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) error {
 		config.Edit{Key: "cluster.join", Value: config.List(welcome.Join)},
 		config.Edit{Key: "cluster.voters", Value: config.List(welcome.Voters)},
 		config.Edit{Key: "gossip.advertise", Value: config.Text(net.JoinHostPort(address, gossipPort))})
-	if welcome.Protect != "" {
-		edits = append(edits, config.Edit{Key: "protect.kind", Value: config.Text(welcome.Protect)})
-	}
 	if shared := config.SharedEdits(welcome.Settings); len(shared) > 0 {
 		if _, err := d.editedConfig(shared...); err != nil { // The inviting host may be newer, and have settings that this version rejects.
 			m.warn("the cluster's settings were not copied: %v", err)

@@ -11,16 +11,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
-	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
 	"ftagent/internal/config"
-	"ftagent/internal/ft"
 )
 
-// A new cluster verifies its replicas weekly, at night. A host that is installed by hand or by Ansible gets the same settings as the first.
+// A cluster has the default settings, whether ftctl, the manual or Ansible has set it up.
 func TestSettingsOfANewCluster(t *testing.T) {
 	dir := t.TempDir()
 	m := Machine{ConfigFile: filepath.Join(dir, "ftagent.toml"), Stdout: io.Discard, Stderr: io.Discard}
@@ -30,24 +27,17 @@ func TestSettingsOfANewCluster(t *testing.T) {
 	if err := m.Init(t.Context(), Host{Name: "host-a", Address: "127.0.0.1"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	first, err := m.dir().readConfig()
+	first, err := os.ReadFile(m.ConfigFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := first.Verify; v.Every != 7*24*time.Hour || fmt.Sprint(v.Windows) != "[* 1-4 * * *]" {
-		t.Errorf("it verifies every %v within %v, want weekly from 1:00 to 4:59", v.Every, v.Windows)
-	}
-	if first.Policy.Reserve != ft.ReserveOneFailure {
-		t.Errorf("the reserve is %v, want one-failure", first.Policy.Reserve)
-	}
-
-	for example, tables := range map[string][]byte{"setup.md": settingsInManual(t), "the Ansible example": settingsInAnsibleExample(t)} {
-		other, err := config.Parse(example, tables)
+	for source, file := range map[string][]byte{"ftctl cluster init": first, "setup.md": settingsInManual(t), "the Ansible example": settingsInAnsibleExample(t)} {
+		c, err := config.Parse(source, file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(other.Shared(), first.Shared()); diff != "" || other.Protect.Kind != first.Protect.Kind {
-			t.Errorf("%s protects by %v, want %v (-got +want):\n%s", example, other.Protect.Kind, first.Protect.Kind, diff)
+		if got := c.Shared(); len(got) > 0 {
+			t.Errorf("%s sets %v, want the defaults", source, got)
 		}
 	}
 }
@@ -55,7 +45,7 @@ func TestSettingsOfANewCluster(t *testing.T) {
 func settingsInManual(t *testing.T) []byte {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/setup.md")
-	tables := regexp.MustCompile("host.key\"\n([^`]*)").FindSubmatch(page) // what is before that is the host's own
+	tables := regexp.MustCompile("```toml\n(\\[host\\][^`]*)").FindSubmatch(page)
 	if tables == nil {
 		t.Fatalf("setup.md has no configuration: %v", err)
 	}

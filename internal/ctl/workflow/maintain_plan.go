@@ -132,7 +132,7 @@ func (o Obstacles) Refusal(restart bool) error {
 		return exit.New(exit.Refused, "nothing was done\n"+strings.Join(o.Fatal, "\n"), "solve this first, or leave these hosts out; --restart-guests does not help")
 	case len(o.Staying) > 0 && !restart:
 		return exit.New(exit.Refused, "nothing was done: guests that cannot be moved would go down with their hosts",
-			"protect them (ftctl protect GUEST --kind mirror), or allow it with --restart-guests")
+			"protect them (ftctl protect GUEST), or allow it with --restart-guests")
 	}
 	return nil
 }

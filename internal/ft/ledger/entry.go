@@ -73,6 +73,8 @@ type Entry struct {
 	// Applies is the newest ledger version that the proposer can apply. It is 0 if the proposer is older than
 	// ft.LedgerOwnership.
 	Applies int `json:"applies,omitempty"`
+	// Release is the version of the proposer's agent. Stored entries may have none.
+	Release string `json:"release,omitempty"`
 	ft.AuditInfo
 	Run     *ft.Run `json:"run,omitempty"`
 	RunName string  `json:"of,omitempty"` // the name of the run that an intent, result, cancel or end belongs to

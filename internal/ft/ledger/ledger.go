@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
@@ -60,6 +61,10 @@ type Ledger struct {
 	Voters []ft.HostID `json:"voters,omitempty"`
 	// AutoVoters lets the leader keep the voters in different fault domains and replace lost ones.
 	AutoVoters bool `json:"auto_voters,omitempty"`
+	// Release is the agent version that has proposed the newest entry. ReleaseSince is the time of the cluster's last upgrade,
+	// from which on that version has proposed all entries.
+	Release      string    `json:"release,omitempty"`
+	ReleaseSince time.Time `json:"release_since,omitzero"`
 	// Leader and Term are those of the newest entry.
 	Leader ft.HostID `json:"leader,omitempty"`
 	Term   ft.Term   `json:"term,omitempty"`
@@ -117,6 +122,9 @@ func (l *Ledger) Apply(committed ft.Term, e Entry) error {
 	}
 	if err := next.changeHosts(e); err != nil {
 		return err
+	}
+	if e.Release != next.Release {
+		next.Release, next.ReleaseSince = e.Release, e.At
 	}
 	next.Leader, next.Term = e.Leader, e.Term
 	*l = next

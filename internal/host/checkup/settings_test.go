@@ -23,7 +23,7 @@ func TestDigest(t *testing.T) {
 	}{
 		{"the host's name", "[host]\nname = \"host-b\"\n", true},
 		{"separation", "[policy]\nseparation = \"host\"\n", false},
-		{"failover", "[failover]\nmode = \"auto\"\n", false},
+		{"failover", "[failover]\nmode = \"confirm\"\n", false},
 		{"the schedule of verifications", "[verify]\nevery = \"24h\"\n", false},
 		{"the wait for a replica", "[protect]\nrebuild_after = \"1m\"\n", false},
 		{"a setting that released agents leave out", "[protect]\nafter_delay = \"7s\"\n", true},

@@ -65,6 +65,8 @@ type Options struct {
 	Terms   Terms
 	Keys    Keys
 	Metrics *metrics.Metrics
+	// Release is the version of this agent.
+	Release string
 	// Receivers are this host's receivers of notifications.
 	Receivers *notify.Receivers
 	// Guests returns the guests of this host, with their health.
@@ -124,6 +126,8 @@ type Controller struct {
 	// Only the goroutine that runs lead uses the fields of this group.
 	leadingSince       time.Time
 	voterWasRolledBack bool // voterWasRolledBack is true if a voter has run an agent too old for the ledger since the ledgers were last aligned.
+	// release is the version of this agent.
+	release string
 }
 
 // New returns a controller. It does nothing until Run is called.
@@ -144,6 +148,7 @@ func New(o Options) *Controller {
 		watchers:               map[chan struct{}]bool{},
 		certificates:           map[ft.HostID]*x509.Certificate{},
 	}
+	l.release = o.Release
 	l.Core = NewCore(CoreOptions{
 		Host: l.Host, Raft: l.Voter, Agents: o.Hosts, Settings: l.settings,
 		Inputs: l.gossipInputs, Decide: leader.Step, PowerOff: l.fenceHost, Silent: o.Silent, Committed: l.countEntry, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
@@ -272,6 +277,7 @@ func (l *Controller) settings() leader.Settings {
 		MaxUnprotected: cfg.Replication.MaxUnprotectedPairs,
 		Ignore:         cfg.Protect.Ignore,
 		KeepStale:      cfg.Protect.KeepStale,
+		Release:        l.release,
 		Reprotect:      leader.Reprotection{Always: cfg.Protect.Restore, RebuildAfter: cfg.Protect.RebuildAfter},
 		Start:          leader.StartSettings{Delay: cfg.Protect.AfterDelay, Timeout: cfg.Protect.AfterTimeout},
 		Failover: leader.FailoverSettings{

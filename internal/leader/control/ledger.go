@@ -87,6 +87,7 @@ func (c *Core) propose(ctx context.Context, e ledger.Entry) error {
 	ctx, cancel := clock.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
 	e.Applies = ft.LedgerNewest
+	e.Release = c.o.Settings().Release
 	return c.o.Raft.Propose(ctx, c.compatibleEntry(e))
 }
 

@@ -103,7 +103,7 @@ func (l *Controller) shareLedger(ctx context.Context, term ft.Term, version int,
 	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
 	audit.At = time.Now().Truncate(time.Millisecond)
-	e := ledger.Entry{Term: term, Leader: l.Host, Applies: ft.LedgerNewest, AuditInfo: audit, Version: version, Target: string(l.NewID())}
+	e := ledger.Entry{Term: term, Leader: l.Host, Applies: ft.LedgerNewest, Release: l.release, AuditInfo: audit, Version: version, Target: string(l.NewID())}
 	if version >= ft.LedgerSettings && l.Voter.Ledger().Version < ft.LedgerSettings {
 		e.Settings = l.live.State().Values // These are empty unless an earlier ledger was lost. See adoptSettings.
 	}

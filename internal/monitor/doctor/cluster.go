@@ -140,6 +140,9 @@ func checkSettings(r *examination) []Finding {
 	votes := func(c wire.Checkup) bool {
 		return slices.ContainsFunc(lists, func(l string) bool { return slices.Contains(strings.Split(l, ", "), string(c.Host)) })
 	}
+	// Each version has its own settings and defaults, so the digests of different versions say nothing about the files.
+	versions, _ := groupHosts(slices.DeleteFunc(slices.Clone(r.reports), func(c wire.Checkup) bool { return !votes(c) }), func(c wire.Checkup) string { return c.Version })
+	isUpgrading := len(versions) > 1
 	tables := "[[fence]] or [[rules]]"
 	digest := func(c wire.Checkup) string { return c.LeaderSettings }
 	if slices.ContainsFunc(r.reports, func(c wire.Checkup) bool { return votes(c) && c.LeaderSettings == "" }) {
@@ -148,7 +151,7 @@ func checkSettings(r *examination) []Finding {
 		digest = func(c wire.Checkup) string { return c.Settings }
 	}
 	all := reportIfDifferent(r, func(c wire.Checkup) string {
-		if !votes(c) {
+		if !votes(c) || isUpgrading {
 			return ""
 		}
 		return digest(c)

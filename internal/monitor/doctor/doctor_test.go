@@ -347,6 +347,7 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		{name: "another policy on a voter", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).Settings = "6a" }, want: []string{"warning settings"}, text: "6a on host-c"},
+		{name: "the digest of another version", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).Settings, c(2).Version = "6a", "9.9.0" }, want: []string{"warning version-agent"}},
 		{name: "another policy on a host that does not vote", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).Settings = "6a" }},
 		{name: "a released agent beside the default tolerance", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).ToleranceS = 2 }},
 		{name: "another tolerance", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).ToleranceS = 10 }, want: []string{"warning tolerance"}, text: "10s on host-b"},

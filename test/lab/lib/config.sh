@@ -121,6 +121,7 @@ agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
 
 [verify]
 every = \"${FTLAB_VERIFY_EVERY:-0s}\"
+windows = []
 bandwidth = \"${FTLAB_VERIFY_BANDWIDTH:-50MiB/s}\""
   [ -z "${FTLAB_BOOT_EVERY:-}" ] || verify+="
 boot_every = \"$FTLAB_BOOT_EVERY\"
@@ -130,7 +131,7 @@ boot_wait = \"5s\""
 [replication]
 address = \"${REPLICATION[$host]}\""
   # only if they are set, because released agents do not know them
-  [ -z "${FTLAB_RESTORE:-}${FTLAB_REBUILD_AFTER:-}${FTLAB_ON_SHUTDOWN:-}${FTLAB_AFTER_DELAY:-}${FTLAB_AFTER_TIMEOUT:-}${FTLAB_RESET_AFTER:-}${FTLAB_KIND:-}" ] || protect="
+  [ -z "${FTLAB_RESTORE:-}${FTLAB_REBUILD_AFTER:-}${FTLAB_ON_SHUTDOWN:-}${FTLAB_AFTER_DELAY:-}${FTLAB_AFTER_TIMEOUT:-}${FTLAB_RESET_AFTER:-}" ] || protect="
 
 [protect]
 restore = ${FTLAB_RESTORE:-true}
@@ -140,8 +141,6 @@ after_timeout = \"${FTLAB_AFTER_TIMEOUT:-3m}\"
 rebuild_after = \"${FTLAB_REBUILD_AFTER:-10m}\""
   [ -z "${FTLAB_RESET_AFTER:-}" ] || protect+="
 reset_after = \"$FTLAB_RESET_AFTER\""
-  [ -z "${FTLAB_KIND:-}" ] || protect+="
-kind = \"$FTLAB_KIND\""
   # the capacity that "guests" has chosen for this host
   if read -r cpu memory disk nic 2>/dev/null <"$DIR/capacity/$host"; then
     capacity="cpu = $cpu

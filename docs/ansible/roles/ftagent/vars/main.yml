@@ -1,5 +1,4 @@
-# The settings that every host's ftagent.toml has, unless ftagent_settings overrides them. Do not add new defaults here, because
-# they would change existing clusters. Add them to inventory.example.yml instead.
+# The settings that every host's ftagent.toml has, unless ftagent_settings overrides them.
 ftagent_base_settings:
   host.name: "{{ inventory_hostname | string }}"
   host.labels.rack: "{{ ftagent_rack | string }}"
@@ -10,10 +9,6 @@ ftagent_base_settings:
   tls.ca: "{{ ftagent_etc }}/ca.pem"
   tls.cert: "{{ ftagent_etc }}/host.pem"
   tls.key: "{{ ftagent_etc }}/host.key"
-  failover.mode: auto
-  protect.kind: mirror
-  verify.every: 7d
-  verify.windows: ["* 1-4 * * *"]
 
 # With --check, a new package is not installed, so its files and its service may not exist.
 ftagent_package_is_pending: "{{ ansible_check_mode and ftagent_package_copy.changed | default(false) }}"
