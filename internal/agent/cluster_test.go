@@ -118,10 +118,11 @@ type node struct {
 	files     fstest.MapFS
 	fileStats bool // its agent sees the times of images, and so looks after guests that are off
 	// addressHooks is nil if the machine has no address hooks.
-	addressHooks address.Hooks
-	cancel       context.CancelFunc
-	reload       func(*config.Config) error
-	end          chan error // receives the result of Run once; nil while no agent runs
+	addressHooks     address.Hooks
+	hasNoLibvirtHook bool
+	cancel           context.CancelFunc
+	reload           func(*config.Config) error
+	end              chan error // receives the result of Run once; nil while no agent runs
 }
 
 // inBubble runs f with six machines in fake time. No agent runs yet.
@@ -225,6 +226,9 @@ func (c *cluster) run(n *node) {
 	}
 	if strings.Contains(c.witness, n.letter) {
 		hypervisor = virt.None{}
+	}
+	if n.hasNoLibvirtHook {
+		hypervisor = hookless{n.Host}
 	}
 	a, err := agent.New(agent.Options{
 		Config: cfg, Hypervisor: hypervisor, Keys: [][]byte{n.key}, Version: cmp.Or(n.version, "test"), Epoch: n.epoch, BootID: n.bootID, Root: n.files, Watchdog: n.watchdog, Free: n.free,

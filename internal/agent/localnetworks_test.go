@@ -1,37 +1,101 @@
 package agent_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
-func TestANetworkThatEndsAtTheHostIsPointedOut(t *testing.T) {
-	withAddressHooks(t, ft.MechanismMirror, func(t *testing.T, c addressCluster) {
-		c.nodes["f"].SetAttachments(ft.Attachment{Name: "the network inner", IsLocal: true}, ft.Attachment{Name: "the bridge br0", Bridge: "br0"})
-		const note = "the network inner ends at the host"
-		elapse(time.Minute, "the next reports arrive")
-		for _, command := range []string{"status web", "doctor"} {
-			if _, said := c.types(command); strings.Contains(said, note) {
-				t.Errorf("ftctl %s has the note although the guest has a hook:\n%s", command, said)
-			}
-		}
+const endsAtHost = "the network inner ends at the host"
 
+// withNAT runs f while web is on a network that ends at its host, and has no address hook.
+func withNAT(t *testing.T, f func(t *testing.T, c addressCluster)) {
+	t.Helper()
+	withAddressHooks(t, ft.MechanismMirror, func(t *testing.T, c addressCluster) {
+		for _, n := range c.nodes {
+			n.SetAttachments(ft.Attachment{Name: "the network inner", Source: "inner", IsLocal: true})
+		}
+		elapse(time.Minute, "the next reports arrive")
+		c.awaitFlaw("")
 		for letter := range c.nodes {
 			c.hook(letter).Remove()
 		}
-		c.awaitLine(time.Minute, "web", "is protected on a local network", func(g *ft.GuestStatus) bool {
-			return g.Protection == ft.ProtectionLevelProtected && len(g.LocalNetworks) == 1
-		})
-		for _, command := range []string{"status web", "doctor"} {
-			if _, said := c.types(command); !strings.Contains(said, note) {
-				t.Errorf("ftctl %s has no note:\n%s", command, said)
+		c.awaitFlaw(ft.FlawAddress)
+		f(t, c)
+	})
+}
+
+func (c addressCluster) unprotectWeb() {
+	c.t.Helper()
+	c.answers("unprotect web --yes", 0, "")
+	c.awaitProtection(ft.ProtectionLevelNone)
+}
+
+func (c addressCluster) changeSettings(r wire.ConfigRequest) {
+	c.t.Helper()
+	if _, err := c.nodes["b"].client.ChangeConfig(c.t.Context(), r); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func TestANetworkThatEndsAtTheHostDegradesItsGuest(t *testing.T) {
+	withNAT(t, func(t *testing.T, c addressCluster) {
+		for _, command := range []string{"status", "status web", "guests", "doctor"} {
+			if _, said := c.types(command); !strings.Contains(said, endsAtHost) || !strings.Contains(said, "--no-clients") {
+				t.Errorf("ftctl %s does not give the reason and the remedy:\n%s", command, said)
 			}
 		}
-		c.answers("unprotect web --yes", 0, "")
-		c.awaitProtection(ft.ProtectionLevelNone)
-		c.answers(protectWeb, 0, note)
+		c.answers("check", 1, "web degraded: "+endsAtHost)
+
+		c.answers("protect web --no-clients --yes", 0, "has no clients that need its address")
+		c.awaitFlaw("")
+		c.answers("export", 0, "no_clients: true")
+		c.answers("switch web --yes", 0, "")
+		c.awaitFlaw("")
+		c.answers("protect web --no-clients=false --yes", 0, "it is degraded, because "+endsAtHost)
+
+		c.changeSettings(wire.ConfigRequest{Set: map[string]string{"protect.no_clients": "outer,inner"}})
+		c.awaitFlaw("")
+		c.changeSettings(wire.ConfigRequest{Unset: []string{"protect.no_clients"}})
+		c.awaitFlaw(ft.FlawAddress)
+
+		file := filepath.Join(t.TempDir(), "cluster.yaml")
+		if err := os.WriteFile(file, []byte("guests: [{name: web, no_clients: true}]"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c.answers("apply --yes -f "+file, 0, "no_clients")
+		c.awaitFlaw("")
+	})
+}
+
+func TestOnlyTheOwnerSaysThatAGuestHasNoClients(t *testing.T) {
+	withNAT(t, func(_ *testing.T, c addressCluster) {
+		c.unprotectWeb()
+		c.answers(protectWeb, 0, "web is replicated")
+		c.awaitFlaw(ft.FlawAddress)
+
+		c.unprotectWeb()
+		c.answers("protect --all --kind mirror --yes", 0, "1 replicated but degraded")
+
+		c.unprotectWeb()
+		c.answers(protectWeb+" --no-clients", 0, "web is protected")
+		c.awaitFlaw("")
+	})
+}
+
+func TestARuleSaysThatItsGuestsHaveNoClients(t *testing.T) {
+	inBubble(t, func(_ *testing.T, c *cluster) {
+		web := guest("web", ft.RolePrimary)
+		web.Name, web.UUID, web.Pair = "web", uuidOf("web"), nil
+		c.nodes["f"].Start(web)
+		c.nodes["f"].SetAttachments(ft.Attachment{Name: "the network inner", Source: "inner", IsLocal: true})
+		c.up()
+		c.answers("rule set web --delay 10s --no-clients --yes", 0, "")
+		c.awaitLine(2*time.Minute, "web", "is protected", func(g *ft.GuestStatus) bool { return lineIsProtected(g) && g.NoClients })
 	})
 }

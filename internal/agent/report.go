@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -217,6 +218,10 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 			guests[i].NeverAlone = false
 		}
 	}
+	hookFault := ""
+	if slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() }) {
+		hookFault = r.hook.Fault()
+	}
 	return ft.Report{
 		Availability: ft.Availability{
 			Host: r.Host, ReportVersion: ft.ReportVersion{Epoch: r.epoch, Seq: r.seq},
@@ -229,7 +234,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		HugeApart: true, Receivers: r.notify.receivers.Public(),
 		Full: r.diskFullMessage(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
 		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
-		SpareMiB: observed.SpareMiB,
+		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault,
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
 	}, nil
 }

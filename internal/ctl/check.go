@@ -282,6 +282,8 @@ func (t thresholds) evaluate(s ft.Status, fromDump bool) (verdict, []string) {
 	if s.Paused() {
 		findings = append(findings, "paused"+phrase.PausedBy(s.Controls.Pause))
 	}
+	waits := summary.FailoversWait(&s)
+	report(checkOK, waits != "", "%s", waits)
 	report(checkOK, counts.suspended > 0, "mirroring suspended for %s", phrase.Count(counts.suspended, "guest"))
 	return worst, append(findings, ui.ClosedHosts(s.Hosts)...)
 }

@@ -111,7 +111,10 @@ func (a *app) reportProtected(ctx context.Context, bulk *workflow.ProtectAll, er
 	for _, g := range bulk.Guests(wire.EligibilityFailed) {
 		a.Say("%s on %s was not protected: %s", g.Guest, g.Host, g.Why)
 	}
-	text := phrase.Count(len(bulk.Guests(wire.EligibilityProtected)), "guest") + " protected"
+	text := phrase.Count(len(bulk.Guests(wire.EligibilityProtected))-bulk.Degraded, "guest") + " protected"
+	if bulk.Degraded > 0 {
+		text += fmt.Sprintf(", %d replicated but degraded", bulk.Degraded)
+	}
 	unprotected := false
 	for _, x := range []struct {
 		state wire.Eligibility

@@ -16,8 +16,7 @@ type DiskChanges struct {
 	Generation int      `json:"generation"`         // the generation of the replica
 	Detached   []string `json:"detached,omitempty"` // disks that only the replica still has, such as `vdb`
 	Added      []string `json:"added,omitempty"`    // disks that the replica does not have yet
-	// Spare lists the disks in `added` that the guest can start without, because it has not written to them or they are not in
-	// its persistent definition.
+	// Spare lists the disks in `added` that the guest can start without, because it has not written to them.
 	Spare []string `json:"spare,omitempty"`
 	// Moved is true if a disk on shared storage was detached or has a different image, so that the replica would start with the
 	// old one.
@@ -50,6 +49,14 @@ func (g Guest) DiskChanges(earlier *DiskChanges) *DiskChanges {
 	c.Added = c.missingOn(metadata, g.Disks)
 	c.Spare = filterDisks(c.Added, func(disk string) bool { return slices.Contains(earlier.Spare, disk) })
 	return c.OrNil()
+}
+
+// LiveOnlyDisks returns the value for Guest.LiveOnly: the mirrored disks that a primary has lost together with its process.
+func (g Guest) LiveOnlyDisks() []string {
+	if g.State.Active() || g.Pair == nil || !g.Pair.Mechanism.Has(DiskReplica) {
+		return nil
+	}
+	return filterDisks(g.Pair.replication().CopiedDisks(), func(disk string) bool { return !slices.Contains(g.Disks, disk) })
 }
 
 // SharedMoved reports whether a mirrored guest uses different disks on shared storage than its replica would start with.

@@ -188,8 +188,13 @@ type Guest struct {
 	// Adapted lists the settings of a protected guest that were replaced to fit its host, or that would be replaced on the host
 	// of its secondary.
 	Adapted []string `json:"adapted,omitempty"`
-	// LeftOut lists the disks of a replica that are not in the guest's persistent definition.
+	// LeftOut lists the disks of a replica that are not in the definition that a failover would use.
 	LeftOut []string `json:"left_out,omitempty"`
+	// LiveOnly lists the mirrored disks of a primary without a process that its persistent definition does not have. A restart on
+	// this host would leave them out.
+	LiveOnly []string `json:"live_only,omitempty"`
+	// Unfit is why ftctl protect would now refuse a running mirrored or COLO primary. It is empty if the guest would be accepted.
+	Unfit string `json:"unfit,omitempty"`
 	// HoldsResources is true if a replica's process occupies something that other guests on the host may need, such as a port or memory,
 	// and is waiting to be restarted.
 	HoldsResources bool `json:"holds,omitempty"`

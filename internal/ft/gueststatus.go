@@ -11,7 +11,7 @@ type GuestStatus struct {
 	// purpose; `down`: it should be running but is not; `unknown`: no host reports it, and its host is not lost.
 	State Service `json:"state"`
 	// `none`: no protection was requested; `syncing`: the replica is being created; `protected`; `standby-only`: the guest has
-	// a secondary, but no program is known to promote it; `degraded`: the loss of a host or a fault domain may stop the guest;
+	// a secondary, but no program is known to promote it; `degraded`: it may not come back automatically and complete;
 	// `suspended`: it has no replica for a set time; `inactive`: it is paused or shut off, so it is not failed over.
 	Protection ProtectionLevel `json:"protection"`
 	Kind       string          `json:"kind,omitempty"`    // `mirror`, `colo`, `replicated` or `group`. Omitted if the guest has no protection.
@@ -235,6 +235,12 @@ type IfLost struct {
 	Confirm bool          `json:"confirm,omitempty"` // Confirm is true if the failover is not automatic, so that an operator must run ftctl failover.
 	// Seconds from the loss of the host until the failover can begin. Omitted if unknown.
 	AfterS float64 `json:"after_s,omitempty"`
+	// What would be wrong with the failover, which makes the guest `degraded`. `replica`: the secondary is behind or not ready;
+	// `placement`: it is misplaced; `capacity`: its host has too little capacity; `recovery-instance`: the guest also runs on an
+	// archive; `device`: a device or its data would be missing; `address`: clients would lose the guest; `libvirt-hook`: nothing
+	// would keep a stale copy from starting; `operator`: the failover would wait for a person, although `mode` of `failover` is
+	// not `confirm`. Omitted if nothing would be wrong, or if the guest would stay down.
+	Flaw Flaw `json:"flaw,omitempty"`
 }
 
 // FailureImpact is what happens to a guest whose host is lost. IfLost explains the values.

@@ -119,6 +119,9 @@ func (s *Status) Paused() bool { return s.Controls != nil && s.Controls.Pause !=
 func (s *Status) IfLost(hosts map[HostID]*HostStatus, p *PairStatus, lost func(HostID) bool) IfLost {
 	gone := func(h HostID) bool { return lost(h) || hosts[h] != nil && hosts[h].State == StateDead }
 	result := IfLost{Impact: p.impactWithout(gone)}
+	if result.Impact != ImpactLost && result.Impact != ImpactNoMemory {
+		result.Flaw = p.Flaw
+	}
 	terms := s.Failover
 	if terms == nil || result.Impact == ImpactLost || result.Impact == ImpactManual {
 		return result

@@ -246,7 +246,7 @@ type GuestSpec struct {
 	// guest.
 	NoLockStep string `json:"NoLockStep,omitempty"`
 	// Unfit is why the guest cannot become a new pair, and Unfit.Mirror is why it cannot get a new replica. An existing pair
-	// continues to work, and can still be failed over and unprotected.
+	// is degraded but continues to work, and can still be failed over and unprotected.
 	Unfit Unfit `json:"-"`
 	// Restart is true if the guest needs a new QEMU process before it can be a primary. Why holds the reason.
 	Restart bool   `json:"Restart"`

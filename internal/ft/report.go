@@ -77,6 +77,8 @@ type Report struct {
 	KeptImages []string `json:"kept_images,omitempty"`
 	// AddressFailures lists the calls of address hooks that are failing on this host.
 	AddressFailures []AddressFailure `json:"address_failures,omitempty"`
+	// LibvirtHookFault says how ftagent's libvirt hook has failed its test. Only a host with a protected guest or a replica tests it.
+	LibvirtHookFault string `json:"libvirt_hook_fault,omitempty"`
 	// Receivers lists the receivers to which this host delivers the leader's notifications.
 	Receivers []Receiver `json:"receivers,omitempty"`
 	// ResetAfter is the longest time until the host's watchdog resets it, counted from the last report that a leader accepted.

@@ -331,6 +331,8 @@ type PairStatus struct {
 	// requires a watchdog or a fence device that its host does not have, so an operator must check that the host is powered
 	// off.
 	Confirm bool `json:"confirm,omitempty"`
+	// What would be wrong with a failover of the running guest, as in `flaw` of `if_host_dies`. Omitted if nothing would.
+	Flaw Flaw `json:"flaw,omitempty"`
 	// Seconds from the loss of the guest's host until the guest can start elsewhere, for a guest on local disks whose writes go
 	// through the relay. If it is omitted, the host's value applies.
 	StartsAfterS float64 `json:"starts_after_s,omitempty"`
@@ -454,8 +456,8 @@ type PairProtection struct {
 	// The CD and floppy drives, such as hdc, that would be empty after a failover, because the replica's host does not have
 	// their media. Omitted if there are none.
 	EmptyDrives []string `json:"empty_drives,omitempty"`
-	// The disks, such as vdb, that a failover would leave out, because they are not in the guest's persistent definition.
-	// Omitted if there are none.
+	// The disks, such as vdb, that the replica has but that a failover would leave out, because the guest's host has an older
+	// agent and they are not in the guest's persistent definition. Omitted if there are none.
 	LeftOut []string `json:"left_out_disks,omitempty"`
 	// The settings that were replaced to fit the guest's host, such as the port of its console, with one sentence each. Omitted
 	// if there are none.

@@ -68,16 +68,18 @@ type HostView struct {
 	// ResetAfter is the longest time until the host's watchdog resets it (see Report.ResetAfter). It comes from the host's last
 	// report to this leader or, if there is none, from its last gossip message.
 	ResetAfter time.Duration
-	Older      bool // the host's agent is too old to have a relay
-	Sets       bool // the host's agent supports several replicas per guest
-	Votes      bool
-	ShutsDown  bool
-	Guests     []Guest
-	Deleted    []string // the UUIDs of the guests that a user has recently undefined
-	Ordinary   int      // the number of running guests in no pair or group; it is set even if the host has not reported
-	Orders     []OrderStatus
-	Detail     string // the problem with the host's hypervisor, if any
-	CPU        CPUFeatures
+	// LibvirtHookFault says how the host's libvirt hook has failed its test. It is empty if no fault is known.
+	LibvirtHookFault string
+	Older            bool // the host's agent is too old to have a relay
+	Sets             bool // the host's agent supports several replicas per guest
+	Votes            bool
+	ShutsDown        bool
+	Guests           []Guest
+	Deleted          []string // the UUIDs of the guests that a user has recently undefined
+	Ordinary         int      // the number of running guests in no pair or group; it is set even if the host has not reported
+	Orders           []OrderStatus
+	Detail           string // the problem with the host's hypervisor, if any
+	CPU              CPUFeatures
 	// ReportsTransient is true if the host's agent reports Guest.Transient.
 	ReportsTransient bool
 }

@@ -85,6 +85,7 @@ func New(now time.Time, o Options) (*Host, error) {
 		h.workers.Add(h.secondaries.ImageRoutines(o.Leader.ReportSoon)...)
 	}
 	h.guardDefinitions()
+	h.watchFitness()
 	h.buildFreezer()
 	h.buildRestorer()
 	h.addPart("workers", h.workers.Run)
@@ -126,6 +127,10 @@ func (h *Host) WithHealth(g ft.Guest) ft.Guest {
 	}
 	if isProtectedPrimary(g) {
 		g.RollingBack = !g.State.Active() && h.restorer != nil && h.restorer.KeepsGuestOff(g.UUID)
+		if g.State.Active() {
+			g.Unfit = h.fitnessOf(g.UUID).Get().unfit
+		}
+		g.LiveOnly = g.LiveOnlyDisks()
 		if d, ok := h.drivers[g.Pair.Mechanism].(protect.Switcher); ok {
 			g.Switchover = d.SwitchProgress(g.UUID)
 		}

@@ -28,6 +28,7 @@ func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
 	c.guestStatus = ft.GuestStatus{Name: pair.Name, Pair: pair.Name, Kind: pair.Mechanism.String(), State: ft.ServiceRunning, Protection: ft.ProtectionLevelDegraded}
 	c.locate()
 	c.recordReplication()
+	c.recordAddressHooks()
 	c.findState()
 	switch c.guestStatus.State {
 	case ft.ServiceRunning:
@@ -37,14 +38,12 @@ func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
 			c.findRemedy()
 		}
 		c.recordUnderWay()
-		c.judgeRecoveryInstances()
 	case ft.ServiceDown:
 		c.findRecovery()
 	case ft.ServiceOff:
 		c.findOutdating()
 	case ft.ServicePaused, ft.ServiceUnknown:
 	}
-	c.recordAddressHooks()
 	c.findLastResort()
 	c.recordLoss(&c.guestStatus)
 	c.correctPair()

@@ -3,9 +3,9 @@ package leader
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/monitor/summary"
 )
 
 // This file shows the state of the guests' address hooks, which are the programs that make a guest's network address follow it.
@@ -24,41 +24,39 @@ func addressAlarms(host ft.HostID, failures []ft.AddressFailure) (alarms []ft.Al
 	return alarms
 }
 
-// recordAddressHooks lists the address hooks on the hosts of a mirrored guest or a COLO pair. It marks a protected guest as
-// degraded if its clients might not find it after a failover.
+// recordAddressHooks lists the address hooks on the hosts of a mirrored guest or a COLO pair.
 func (c *statusBuilder) recordAddressHooks() {
-	guest := &c.guestStatus
-	var without []ft.HostID
 	for _, instance := range c.currentInstances() {
 		if hook := instance.guest.AddressHook; hook != nil {
-			guest.AddressHooks = append(guest.AddressHooks, *hook)
-		} else {
-			without = append(without, instance.host.Host)
+			c.guestStatus.AddressHooks = append(c.guestStatus.AddressHooks, *hook)
 		}
 	}
-	if len(guest.AddressHooks) == 0 || guest.Protection != ft.ProtectionLevelProtected {
-		return
-	}
-	var reason string
-	switch failing := slices.IndexFunc(guest.AddressHooks, func(h ft.AddressHook) bool { return h.Fails(ft.AddressCheck) }); {
-	case len(without) > 0:
-		existing := guest.AddressHooks[0]
-		reason = fmt.Sprintf("its address hook is missing on %s", without[0])
-		guest.Detail = fmt.Sprintf("copy %s from %s to %s, and upgrade ftagent there if it is older", existing.Program, existing.Host, without[0])
+}
+
+// addressFlaw says why the guest's clients might not find it after a failover.
+func (c *statusBuilder) addressFlaw() (f setupFlaw) {
+	guest, instances := &c.guestStatus, c.currentInstances()
+	without := slices.IndexFunc(instances, func(s reportedInstance) bool { return s.guest.AddressHook == nil })
+	failing := slices.IndexFunc(guest.AddressHooks, func(h ft.AddressHook) bool { return h.Fails(ft.AddressCheck) })
+	switch {
+	case guest.NoClients:
+	case len(guest.AddressHooks) > 0 && without >= 0:
+		existing, host := guest.AddressHooks[0], instances[without].host.Host
+		f.reason = fmt.Sprintf("its address hook is missing on %s", host)
+		f.remedy = fmt.Sprintf("copy %s from %s to %s, and upgrade ftagent there if it is older", existing.Program, existing.Host, host)
 	case failing >= 0:
 		hook := guest.AddressHooks[failing]
-		reason = fmt.Sprintf("its address hook fails on %s, where check %s", hook.Host, hook.Error)
-		guest.Detail = fmt.Sprintf("fix %s on %s; a failover is still possible, but clients might not find the guest", hook.Program, hook.Host)
+		f.reason = fmt.Sprintf("its address hook fails on %s, where check %s", hook.Host, hook.Error)
+		f.remedy = fmt.Sprintf("fix %s on %s; a failover is still possible, but clients might not find the guest", hook.Program, hook.Host)
 		if !ft.IsNameForAddressHook(guest.Name) {
-			guest.Detail = "rename the guest, because address hooks are not called for its name"
+			f.remedy = "rename the guest, because address hooks are not called for its name"
 		}
-	default:
-		return
+	case len(guest.LocalNetworks) > 0:
+		f.reason = ft.LocalNetworksText(guest.LocalNetworks)
+		f.remedy = "add an address hook (" + ft.SeeAddressHooks + "), or state that no client needs its address"
+		f.command.Line = summary.Command("ftctl protect", guest.Name, " --no-clients")
 	}
-	guest.Protection = ft.ProtectionLevelDegraded
-	guest.Reason = joinReasons(reason, guest.Reason)
-	guest.Help = ft.Command{}
-	guest.Since = time.Time{}
+	return f
 }
 
 // currentInstances returns the guest's domain and its replicas that are not outdated, as far as hosts have reported them.

@@ -14,19 +14,18 @@ import (
 //
 // The state of the pair's protection is left alone. Its replica is in sync, so a shortage prevents no switchover or maintenance.
 
-// judgeCapacity degrades a protected guest if none of the replicas that protect it has the capacity to start it.
-func (c *statusBuilder) judgeCapacity() {
+// judgeCapacity returns a flaw if none of the replicas that protect the guest has the capacity to start it.
+func (c *statusBuilder) judgeCapacity() ft.Flaw {
 	guest, pair := &c.guestStatus, c.pairStatus
-	if len(pair.Shortages) == 0 || guest.Protection != ft.ProtectionLevelProtected {
-		return
+	if len(pair.Shortages) == 0 {
+		return ""
 	}
 	shortage := pair.Shortages[0]
 	guest.Reason = joinReasons(shortage.Reason, guest.Reason)
 	hasCapacity := func(r ft.ReplicaStatus) bool { return c.isUsefulReplica(r) && pair.ShortageOn(r.Host) == nil }
 	if slices.ContainsFunc(c.protection.Replicas, hasCapacity) { // only a guest with a replica set lists its replicas
-		return
+		return ""
 	}
-	guest.Protection = ft.ProtectionLevelDegraded
 	isShared := c.decision.view.Snapshot.Policy.Reserve == ft.ReserveOneFailure
 	switch other := c.hostWithCapacity(); {
 	case other == "":
@@ -41,6 +40,7 @@ func (c *statusBuilder) judgeCapacity() {
 		guest.Detail = "no data is at risk, and another host has enough capacity"
 		guest.Help.Line = summary.Command("ftctl protect", guest.Name, " --to "+string(other)+" --move")
 	}
+	return ft.FlawCapacity
 }
 
 // awaitsGuests reports whether a guest that prefers a host is elsewhere, and has no open or failed failback. Such guests should

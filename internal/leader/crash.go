@@ -107,12 +107,12 @@ func (d *decision) chooseCrashRemedy(record pairOwnership, guest *reportedInstan
 	return ft.RemedyRestart, true
 }
 
-// shouldFailOver reports whether a crashed guest should be failed over instead of restarted, because it has crashed repeatedly
-// or a guest with a higher priority needs the memory. After repeated crashes it is enough that the replica may be current,
-// because the last report of its host may predate the crash. That host then has remedyTimeout to confirm it, before a restart
-// outdates the replica.
+// shouldFailOver reports whether a crashed guest should be failed over instead of restarted, because it has crashed repeatedly,
+// a restart would leave out a disk, or a guest with a higher priority needs the memory. In the first two cases it is enough that
+// the replica may be current, because the last report of its host may predate the crash. That host then has remedyTimeout to
+// confirm it, before a restart outdates the replica.
 func (d *decision) shouldFailOver(record pairOwnership, guest *reportedInstance, repeated bool) bool {
-	if repeated {
+	if repeated || len(guest.guest.LiveOnly) > 0 {
 		return guest.storedState().HasReplica() && !record.Outdated(guest.generation()) && !onSharedStorage(&guest.guest)
 	}
 	return d.takesMemoryFromHigherPriority(record, guest) && d.assess(record.Pair).replicaCanStart()

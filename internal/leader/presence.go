@@ -108,6 +108,8 @@ func RecoveryEvents(awaited map[string]string, l *ledger.Ledger, s *ft.Status) (
 		case g != nil && isFullyProtected(g, lost) && g.State == ft.ServiceOff:
 			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" is shut off, with all replicas complete again"
 			event.Caveat = true
+		case g != nil && isFullyProtected(g, lost) && g.Protection == ft.ProtectionLevelDegraded:
+			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" has all of its replicas again, but is still degraded"
 		case g != nil && isFullyProtected(g, lost):
 			event.Milestone, event.Text = ft.MilestoneProtected, g.Called()+" is protected again"
 		case g == nil && s.Settled && !l.FailoverRecord(pair).LastKnown.Protected(), !l.FailoverRecord(pair).LastKnown.Deleted.IsZero():
@@ -126,7 +128,7 @@ func isFullyProtected(g *ft.GuestStatus, lost map[ft.HostID]bool) bool {
 	switch {
 	case g.State == ft.ServiceOff:
 		copies = slices.Clone(g.Copies)
-	case g.Protection != ft.ProtectionLevelProtected && g.Protection != ft.ProtectionLevelStandbyOnly:
+	case !g.IsReplicated() && g.Protection != ft.ProtectionLevelStandbyOnly:
 	case len(g.Replicas) == 0:
 		copies = []ft.HostID{g.Host, g.Replica}
 	default:

@@ -8,45 +8,69 @@ import (
 	"ftagent/internal/ft"
 )
 
-// This file decides for the status whether a running guest is protected, syncing, suspended or degraded, and why. It starts
-// from the replication health that the guest's host reports, and also checks that the secondary is well placed and could really
-// take over. remedy.go then adds what would fix a degraded guest.
+// This file decides for the status whether a running guest is protected, syncing, suspended or degraded, and why. Its functions
+// only look for a flaw in the failover that the loss of the guest's host would cause, and describe it. ft.IfLost.Protection then
+// derives the level. remedy.go adds what would fix a degraded guest.
 
-// findProtection sets the protection level of a running guest, and the reason if it is not fully protected. The guest stays
-// degraded unless one of the cases raises its level.
+// findProtection sets the protection level of a running guest, and the reason if it is not fully protected.
 func (c *statusBuilder) findProtection() {
 	guest, pair := &c.guestStatus, c.pairStatus
 	guest.Since = c.protection.Since
-	guest.IfLost = c.status.IfLost(c.hosts, pair, func(h ft.HostID) bool { return h == guest.Host })
+	guest.IfLost = c.ifHostIsLost()
 	guest.Sync = c.syncProgress()
 	guest.FirstCopy = c.isGettingFirstCopy()
 	if !c.protection.NextAttempt.IsZero() && !c.status.Paused() {
 		guest.Recovery, guest.Until = ft.RecoveryResync, c.protection.NextAttempt
 	}
-	// A replicated pair has no Protection, because only its application knows the state of its replication.
-	healthy := pair.Protection == nil || c.protection.State == ft.ProtectionProtected || c.protection.State == ft.ProtectionMoving
-	switch replica := cmp.Or(guest.Replica, c.domain.metadata().Peer.Host, c.formerPrimaryHost()); {
+	switch {
 	case guest.Reason != "": // findState has already found a problem
+		pair.Flaw = ft.FlawReplica
 	case pair.Suspended():
 		guest.Protection = ft.ProtectionLevelSuspended
 		guest.Reason = c.protection.Suspended.String()
 		guest.Until = c.protection.Suspended.Until
+		return
 	case c.protection.State == ft.ProtectionSeeding && pair.Lost == ft.LostNothing:
 		guest.Protection, guest.Reason = ft.ProtectionLevelSyncing, cmp.Or(c.protection.Reason, "its replica is not in sync yet")
 		guest.Replica = cmp.Or(c.domain.metadata().Next, guest.Replica)
+		return
+	default:
+		pair.Flaw = c.judgeSecondaries()
+	}
+	guest.IfLost = c.ifHostIsLost()
+	guest.Protection = guest.IfLost.Protection()
+	pair.Flaw = guest.IfLost.Flaw
+}
+
+// ifHostIsLost predicts the loss of the guest's host, with the flaw that has been found so far.
+func (c *statusBuilder) ifHostIsLost() ft.IfLost {
+	return c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return h == c.guestStatus.Host })
+}
+
+// judgeSecondaries returns the first flaw of the guest's failover, and sets the reason. It begins with the replication health that
+// the guest's host reports, and the placement.
+func (c *statusBuilder) judgeSecondaries() ft.Flaw {
+	guest, pair := &c.guestStatus, c.pairStatus
+	// A replicated pair has no Protection, because only its application knows the state of its replication.
+	healthy := pair.Protection == nil || c.protection.State == ft.ProtectionProtected || c.protection.State == ft.ProtectionMoving
+	switch replica := cmp.Or(guest.Replica, c.domain.metadata().Peer.Host, c.formerPrimaryHost()); {
 	case healthy && pair.Status != ft.PairConflict && ft.CountInSync(c.protection.Replicas) > 0: // only a guest with a replica set lists its replicas
-		c.judgeSet()
+		return c.judgeSet()
 	case pair.Status != ft.PairConflict && c.stateOf(replica) == ft.StateDead:
 		guest.Reason, guest.Cause = fmt.Sprintf("the host of its replica, %s, is dead", replica), replica
 	case !healthy && pair.Status != ft.PairConflict:
 		c.protectionIsUnreported = c.protection.Reason == "" && pair.Reason == ""
 		guest.Reason = cmp.Or(c.protection.Reason, pair.Reason, "its host has not reported yet how it is protected")
+		c.blameUnfitDevice()
+	case pair.Status == ft.PairNonCompliant:
+		guest.Reason = pair.Reason
+		return ft.FlawPlacement
 	case pair.Status != ft.PairCompliant || pair.Reason != "":
 		guest.Reason = pair.Reason
 	default:
-		c.setLevelByTakeover()
+		return c.judgeTakeover()
 	}
-	c.judgeCapacity()
+	return ft.FlawReplica
 }
 
 // firstRequestWait is how long after the start of a guest's protection the request for its first replica may still arrive.
@@ -103,28 +127,44 @@ func (c *statusBuilder) formerPrimaryHost() ft.HostID {
 	return ""
 }
 
-// setLevelByTakeover sets the protection level of a guest whose secondary is correctly placed. The level depends on whether the
-// secondary would take over automatically.
-func (c *statusBuilder) setLevelByTakeover() {
+// judgeTakeover returns the first flaw of the failover of a guest whose secondary is in sync and correctly placed, and sets the
+// reason. It returns no flaw if there would be no failover at all, which the guest's IfLost already says.
+func (c *statusBuilder) judgeTakeover() ft.Flaw {
 	guest, standby := &c.guestStatus, &c.replica.guest
 	switch impact := guest.IfLost.Impact; {
 	case c.standbyIsPaused():
 		guest.Reason = fmt.Sprintf("its secondary is paused on %s", guest.Replica)
+		return ft.FlawReplica
 	case standby.PromotionError != "":
 		guest.Reason, guest.Detail = standby.PromotionError, "correct its promotion program on "+string(guest.Replica)
+		return ft.FlawReplica
+	case impact == ft.ImpactLost:
+		guest.Reason = cmp.Or(c.protection.Unready, c.protection.Reason, "no secondary could take over now")
 	case impact == ft.ImpactNoMajority:
 		guest.Reason = fmt.Sprintf("without %s, too few voters are left for a failover", guest.Host)
 	case impact == ft.ImpactManual && c.status.Leader == nil:
-		guest.Protection, guest.Reason = ft.ProtectionLevelStandbyOnly, "a snapshot names no promotion program"
+		guest.Reason = "a snapshot names no promotion program"
 	case impact == ft.ImpactManual:
-		guest.Protection, guest.Reason = ft.ProtectionLevelStandbyOnly, fmt.Sprintf("no promotion program on %s", guest.Replica)
+		guest.Reason = fmt.Sprintf("no promotion program on %s", guest.Replica)
 	default:
-		guest.Protection = ft.ProtectionLevelProtected
-		domain := c.domains[guest.Host]
-		if domain != "" && c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return c.domains[h] == domain }).Impact == ft.ImpactNoMajority {
-			guest.Reason = fmt.Sprintf("not protected against the loss of %v %s, which has most of the live voters", c.status.Level, domain)
+		return c.judgeFailover()
+	}
+	return ""
+}
+
+// judgeFailover returns the first flaw of a failover that would take place, and sets the reason.
+func (c *statusBuilder) judgeFailover() ft.Flaw {
+	guest := &c.guestStatus
+	domain := c.domains[guest.Host]
+	if domain != "" && c.status.IfLost(c.hosts, c.pairStatus, func(h ft.HostID) bool { return c.domains[h] == domain }).Impact == ft.ImpactNoMajority {
+		guest.Reason = fmt.Sprintf("not protected against the loss of %v %s, which has most of the live voters", c.status.Level, domain)
+	}
+	for _, judge := range []func() ft.Flaw{c.judgeCapacity, c.judgeRecoveryInstances, c.judgeSetup} {
+		if flaw := judge(); flaw != "" {
+			return flaw
 		}
 	}
+	return ""
 }
 
 // standbyIsPaused reports whether the secondary of a replicated pair is paused. It returns false for other kinds of pairs, in

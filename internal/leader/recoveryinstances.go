@@ -61,23 +61,20 @@ func WhyNoAutomaticStart(l *ledger.Ledger, uuid string) string {
 	return ""
 }
 
-// judgeRecoveryInstances degrades a protected guest while a recovery instance runs with its addresses. Clients may then write
+// judgeRecoveryInstances returns a flaw while a recovery instance runs with the guest's addresses. Clients may then write
 // to the recovery instance, and no replica has that data.
-func (c *statusBuilder) judgeRecoveryInstances() {
+func (c *statusBuilder) judgeRecoveryInstances() ft.Flaw {
 	guest, archives := &c.guestStatus, c.assessment.state.Ledger.ArchiveReports.Archives
-	if guest.Protection != ft.ProtectionLevelProtected || len(archives) == 0 {
-		return
-	}
 	for _, name := range slices.Sorted(maps.Keys(archives)) {
 		for _, instance := range archives[name].RecoveryInstances {
 			if instance.Of == guest.UUID && instance.Running {
-				guest.Protection = ft.ProtectionLevelDegraded
 				guest.Reason = "it is also running as a recovery instance on the archive " + name
 				guest.Detail = phrase.ReturnCommands(guest.Name, instance.Name)
-				return
+				return ft.FlawRecoveryInstance
 			}
 		}
 	}
+	return ""
 }
 
 // publishRecoveryInstances adds an alarm for each of an archive's recovery instances whose original exists in the cluster.

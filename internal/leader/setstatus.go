@@ -9,10 +9,11 @@ import (
 	"ftagent/internal/planner"
 )
 
-// judgeSet sets the protection level in the status of a guest with a replica set, which means that more than one replica was
-// requested for it. At least one replica must be in sync. The guest is protected if such a replica is outside its fault domain
-// and could take over. Missing replicas are only mentioned in the reason.
-func (c *statusBuilder) judgeSet() {
+// judgeSet is judgeSecondaries for a guest with a replica set, which means that more than one replica was requested for it. At
+// least one replica must be in sync. It is enough that one such replica is outside the guest's fault domain and could take over.
+// Missing replicas are only mentioned in the reason.
+func (c *statusBuilder) judgeSet() ft.Flaw {
+	flaw := ft.FlawPlacement
 	guest, inSync := &c.guestStatus, ft.CountInSync(c.protection.Replicas)
 	switch {
 	case !slices.ContainsFunc(c.protection.Replicas, c.isUsefulReplica):
@@ -20,13 +21,14 @@ func (c *statusBuilder) judgeSet() {
 	case c.pairStatus.Status == ft.PairNonCompliant: // the placement violates a rule
 		guest.Reason = c.pairStatus.Reason
 	default:
-		c.setLevelByTakeover()
+		flaw = c.judgeTakeover()
 	}
 	if inSync < c.protection.Wanted {
 		guest.Reason = joinReasons(c.shortfallText(inSync), guest.Reason)
 	} else if _, crowded := c.decision.state.CrowdedSince[c.pairStatus.Name]; crowded && guest.Reason == "" {
 		guest.Reason = "two of its hosts share a fault domain, and could be farther apart; see ftctl rebalance"
 	}
+	return flaw
 }
 
 // isUsefulReplica reports whether a replica could take over after the loss of the guest's fault domain.

@@ -76,7 +76,7 @@ func (w *world) webLine() ft.GuestStatus {
 		w.t.Fatal(err)
 	}
 	s := fdmatrix.Status(v.Snapshot)
-	s.Failover = &ft.FailoverTerms{Voters: []ft.HostID{"host-a", "host-c", "host-e"}}
+	s.Failover = &ft.FailoverTerms{Mode: "auto", Voters: []ft.HostID{"host-a", "host-c", "host-e"}}
 	s.Controls = &w.ledger.Controls
 	Publish(&s, w.now, w.state, &v)
 	return s.Guests[slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == "web" })]

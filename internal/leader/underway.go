@@ -19,29 +19,39 @@ func (c *statusBuilder) recordUnderWay() {
 	guest, f := &c.guestStatus, c.assessment.record.Failover
 	m, run := c.lastMove()
 	isCreatingReplica := run.Phase == ft.MoveIntent && m.From == "" // MoveIntent: the move is in progress
+	isDegraded := guest.Protection == ft.ProtectionLevelDegraded && !guest.IsReplicated()
 	switch {
 	case !c.pairStatus.Mechanism.Has(ft.DiskReplica):
-	case guest.Protection == ft.ProtectionLevelDegraded && c.assessment.record.FailoverInProgress() && f.Switch:
+	case isDegraded && c.assessment.record.FailoverInProgress() && f.Switch:
 		guest.Reason = summary.SwitchingTo + string(f.To) + "; " + guest.Reason
-	case guest.Protection == ft.ProtectionLevelDegraded && run.Phase == ft.MoveIntent && m.Kind == ft.KindUnprotect:
+	case isDegraded && run.Phase == ft.MoveIntent && m.Kind == ft.KindUnprotect:
 		guest.Reason = "its protection is being removed"
 		guest.Detail = "its replicas are being deleted, as requested"
 		guest.Help = ft.Command{}
-	case guest.Protection == ft.ProtectionLevelDegraded && isCreatingReplica && c.healthLags():
+	case isDegraded && isCreatingReplica && c.healthLags():
 		guest.Protection = ft.ProtectionLevelSyncing
 		guest.Reason = "its host has not confirmed the new replica yet"
 		guest.Detail = ""
 		guest.Help = ft.Command{}
-	case guest.Protection == ft.ProtectionLevelDegraded && c.resumesAfterBackup() && c.lastFailure(run) == "":
+	case isDegraded && c.resumesAfterBackup() && c.lastFailure(run) == "":
 		guest.Protection = ft.ProtectionLevelSyncing
 		guest.Reason = "its backup has finished, and its resync is starting"
 		guest.Detail = ""
 		guest.Help = ft.Command{}
-	case guest.Protection == ft.ProtectionLevelSyncing, guest.Protection == ft.ProtectionLevelDegraded && len(c.pairStatus.Secondaries) == 0:
+	case guest.Protection == ft.ProtectionLevelSyncing, isDegraded && len(c.pairStatus.Secondaries) == 0:
 		if why := c.lastFailure(run); !c.protection.Uncompared && !mentionsFailure(guest.Reason, why, m.To) {
 			guest.Reason += ". The last attempt failed: " + why
 		}
-	case guest.Protection != ft.ProtectionLevelProtected:
+	case guest.IsReplicated():
+		c.recordHarmlessWork(m, run)
+	}
+}
+
+// recordHarmlessWork names an operation during which the guest keeps a replica in sync. It replaces any other advice.
+func (c *statusBuilder) recordHarmlessWork(m ft.Move, run ft.MoveRun) {
+	guest, f := &c.guestStatus, c.assessment.record.Failover
+	var help ft.Command
+	switch {
 	case c.domain.guest.Saving:
 		guest.Detail = "libvirt has paused it to save its memory"
 	case c.assessment.record.FailoverInProgress() && f.Switch, c.assessment.isSwappingRoles():
@@ -50,8 +60,11 @@ func (c *statusBuilder) recordUnderWay() {
 		guest.Detail = fmt.Sprintf("its replica is moving from %s to %s", m.From, m.To)
 	case c.awaitsSwitchover(m, run):
 		guest.Detail = fmt.Sprintf("its disks have been copied to %s, but it has not been switched over yet", m.To)
-		guest.Help.Line = summary.Command("ftctl switch", guest.Name, " --to "+string(m.To))
+		help.Line = summary.Command("ftctl switch", guest.Name, " --to "+string(m.To))
+	default:
+		return
 	}
+	guest.Help = help
 }
 
 // mentionsFailure reports whether a reason already says why an attempt on a host has failed.

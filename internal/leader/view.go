@@ -316,6 +316,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.Guests = r.Report.Guests
 		hv.Orders = r.Report.Orders
 		hv.Deleted = r.Report.Deleted
+		hv.LibvirtHookFault = r.Report.LibvirtHookFault
 	}
 	return h, hv
 }

@@ -92,8 +92,8 @@ func TestADiskThatEndsWithTheGuestsProcess(t *testing.T) {
 	g := newIdle(t, withSCSI)
 	lab(t, "exec", "host-b", "truncate", "--size", "8M", image)
 	lab(t, "virsh", "host-b", "attach-disk web "+image+" sda --targetbus scsi --subdriver raw --live")
-	eventually(t, time.Minute, "its status names the disk that a failover leaves out", func() error {
-		if out, _, _ := ftctl(t, g.at, "status", "web"); !regexp.MustCompile(`(?s)is protected.*but without +disk sda`).MatchString(out) {
+	eventually(t, time.Minute, "it is protected with the new disk", func() error {
+		if out, _, _ := ftctl(t, g.at, "status", "web"); !regexp.MustCompile(`(?s)is protected.*web-live\.img`).MatchString(out) {
 			return errors.New(out)
 		}
 		return nil

@@ -97,7 +97,7 @@ func (r *round) awaitRequest(ctx context.Context) error {
 func (r *round) awaitProtected(ctx context.Context) (pair ft.PairStatus, err error) {
 	err = r.awaitStatus(ctx, func(g ft.GuestStatus, p *ft.PairStatus) error {
 		switch {
-		case p == nil || g.Protection != ft.ProtectionLevelProtected:
+		case p == nil || !g.IsReplicated():
 			return notYet{fmt.Errorf("the test guest is not protected; %s", cmp.Or(g.Reason, string(g.Protection)))}
 		case g.Host != r.primaryHost || g.Replica != r.standbyHost:
 			return notYet{fmt.Errorf("the test guest is on %s with its replica on %s, which is not where the test placed them", g.Host, g.Replica)}

@@ -89,6 +89,7 @@ func (p *Page) warnings(s *ft.Status) {
 		p.sentences(4, p.paint(styleWarn, "WARNING")+"  ", c.Text)
 	}
 	p.omittedRows(more, "warning")
+	p.sentences(4, p.paint(styleWarn, "CONFIRM")+"  ", summary.FailoversWait(s))
 }
 
 // sentences prints a text after a prefix, or nothing if the text is empty. A long text is split between sentences into several
@@ -166,7 +167,7 @@ func (p *Page) risks(s *ft.Status, all []ft.GuestStatus) {
 			if summary.DisplayStateOf(g) == summary.Unprotected {
 				protect.Line = "ftctl protect --all" + summary.MirrorFlag(s)
 			}
-		case g.IfLost.Confirm:
+		case g.IfLost.Confirm && !s.Failover.WaitsForOperator(): // Otherwise one line at the top covers all guests.
 			confirm = append(confirm, g.Called())
 		}
 	}

@@ -35,10 +35,11 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 	p.remedies(unableToFailOver(&s), incidents)
 	p.Linef("")
 	showsPlacement := p.wide || hasPlacementProblem(&s)
-	if showsPlacement {
+	if showsPlacement { // The table of pairs explains all problems but those of a guest's setup.
+		p.otherTroubledGuests(&s, slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool { return !g.IfLost.Flaw.IsOfSetup() }), incidents)
 		p.items(p.appendSource(p.header(s), s, dumpFile))
 	} else {
-		p.otherTroubledGuests(&s, incidents)
+		p.otherTroubledGuests(&s, s.Guests, incidents)
 		p.items(p.appendSource([]string{fmt.Sprintf("PLACEMENT %d of %d compliant by %s", s.Summary.Compliant, s.Summary.Pairs, separation(&s))}, s, dumpFile))
 		if s.Run != nil && s.Run.Outcome == ft.RunDone {
 			s.Run = nil
@@ -77,12 +78,12 @@ func (p *Page) deadVoters(s *ft.Status) {
 	p.Parf(8, "%s  %d of %d are up, and a failover needs %d; dead: %s", p.paint(styleWarn, "VOTERS"), voters-len(dead), voters, ft.Majority(voters), phrase.SomeHosts(phrase.InOrder(dead)))
 }
 
-// unableToFailOver returns the guests that could not fail over because too few voters or too little capacity would remain, and
-// for which the leader suggests a remedy.
+// unableToFailOver returns the guests that could not fail over because too few voters or too little capacity would remain, or
+// whose setup has a flaw, and for which the leader suggests a remedy.
 func unableToFailOver(s *ft.Status) []ft.GuestStatus {
 	pairs := s.PairsByName()
 	return slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool {
-		isUnable := g.IfLost.Impact == ft.ImpactNoMajority || summary.LacksCapacity(&g, pairs[g.Pair])
+		isUnable := g.IfLost.Impact == ft.ImpactNoMajority || summary.LacksCapacity(&g, pairs[g.Pair]) || g.IfLost.Flaw.IsOfSetup()
 		return !isUnable || g.Detail == ""
 	})
 }
@@ -100,8 +101,8 @@ func hasPlacementProblem(s *ft.Status) bool {
 	})
 }
 
-// otherTroubledGuests lists the guests that should be protected and have a problem that no incident or other warning covers.
-func (p *Page) otherTroubledGuests(s *ft.Status, incidents []summary.Incident) {
+// otherTroubledGuests lists those of the guests that should be protected and have a problem that no incident or other warning covers.
+func (p *Page) otherTroubledGuests(s *ft.Status, guests []ft.GuestStatus, incidents []summary.Incident) {
 	inIncident := summary.PairsIn(incidents)
 	omit := func(g ft.GuestStatus) bool {
 		if g.Pair == "" || inIncident[g.Pair] {
@@ -109,7 +110,7 @@ func (p *Page) otherTroubledGuests(s *ft.Status, incidents []summary.Incident) {
 		}
 		return summary.LacksCopy(&g) || summary.Why(&g) == "" || summary.DisplayStateOf(&g) == summary.StandbyOnly
 	}
-	all, more := firstRows(p, slices.DeleteFunc(slices.Clone(s.Guests), omit), problemPairsMax)
+	all, more := firstRows(p, slices.DeleteFunc(slices.Clone(guests), omit), problemPairsMax)
 	if len(all) == 0 {
 		return
 	}
@@ -427,7 +428,8 @@ func Troubles(s ft.Status) []string {
 			add(false, fmt.Sprintf("%s is protected by %s", g.Name, g.Reason))
 		}
 		lacksMajority := summary.DisplayStateOf(g) == summary.Degraded && g.IfLost.Impact == ft.ImpactNoMajority
-		if (lacksMajority || summary.LacksCapacity(g, pairs[g.Pair])) && !covered[g.Pair] {
+		cannotFailOver := lacksMajority || summary.LacksCapacity(g, pairs[g.Pair]) || g.IfLost.Flaw.IsOfSetup()
+		if cannotFailOver && !covered[g.Pair] {
 			add(false, fmt.Sprintf("%s degraded: %s", g.Name, g.Reason))
 		}
 	}

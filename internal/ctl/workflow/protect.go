@@ -44,9 +44,10 @@ func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest, 
 	if syncing && cmp.Or(request.To, resp.Secondary.Host) == resp.Secondary.Host {
 		return resp, false, nil // The requested replica is still in its initial sync, which the caller should watch.
 	}
+	r.NoteFailovers(s, resp.Pair)
 	if set := summary.SetOf(p); set.Wanted > 1 {
 		r.NoteVoters(s, resp.Pair)
-		return resp, true, r.Report.Result(resp, protectedByMessage(request.Guest, set)+" (already)")
+		return resp, true, r.Report.Result(resp, protectedByMessage(s, resp.Pair, request.Guest, set)+" (already)")
 	}
 	line := fmt.Sprintf("%s has its %s on %s (already)", request.Guest, phrase.Secondary(resp.Kind), resp.Secondary.Host)
 	if to := request.To; to != "" && to != resp.Secondary.Host && resp.Kind.Has(ft.DiskReplica) {
@@ -132,16 +133,19 @@ func (r *Runner) AddSecondary(ctx context.Context, spec ft.ReplicaSpec) error {
 	case len(w.sets[p.Pair].All) > 0: // The guest has or had several replicas.
 		return w.reportReplicaCount(ctx, w.sets[p.Pair])
 	case w.isMet(p) && w.placedOn[p.Pair] == "": // No move was needed.
-		return r.Report.Result(wire.ProtectSpec{Pair: spec.Pair, Host: spec.Host, Restart: spec.Restart}, r.displayName(ctx, p.Pair)+" is protected (already)")
+		return r.Report.Result(wire.ProtectSpec{Pair: spec.Pair, Host: spec.Host, Restart: spec.Restart}, r.noteProtected(ctx, p.Pair)+" (already)")
 	case w.lastAttempt != nil && ft.OnlyMirrored(w.lastAttempt.Run.Pairs, w.lastAttempt.Run.Plan.Moves...):
 		line := ""
 		if w.isMet(p) {
-			line = r.displayName(ctx, p.Pair) + " is protected" + w.took()
+			line = r.noteProtected(ctx, p.Pair) + w.took()
 		}
 		if err := r.Report.Result(*w.lastAttempt, line); err != nil || w.isMet(p) {
 			return err
 		}
 	case w.lastAttempt != nil:
+		if w.isMet(p) {
+			r.noteProtected(ctx, p.Pair)
+		}
 		if err := r.reportRun(ctx, *w.lastAttempt); err != nil || w.isMet(p) {
 			return err
 		}

@@ -31,8 +31,11 @@ type ProtectAll struct {
 	ShowCheckProgress func(of int) func(end bool)
 	// All holds the state of each guest. After Survey it says what can be done, and after Run what was done.
 	All wire.ProtectAll
+	// Degraded is the number of guests that Run has given their replicas, but that are degraded by their setup.
+	Degraded int
 
 	checks            sync.Map // checks maps the name of each guest to the leader's answer to its check (wire.Protecting).
+	protectedPairs    []string // protectedPairs lists the pairs that have been given their replicas.
 	multiReplicaPairs []string // multiReplicaPairs lists the pairs that have been given more than one replica.
 }
 
@@ -232,9 +235,11 @@ func (p *ProtectAll) Run(ctx context.Context) (err error) {
 	for _, g := range p.Guests(wire.Eligible) {
 		g.State = wire.EligibilitySkipped
 	}
-	if len(p.multiReplicaPairs) > 0 {
-		s, _ := p.Cluster.Status(ctx) // If the status is unavailable, ftctl doctor gives the same warning.
+	if len(p.protectedPairs) > 0 {
+		s, _ := p.Cluster.Status(ctx) // If the status is unavailable, ftctl doctor gives the same warnings.
 		p.NoteVoters(s, p.multiReplicaPairs...)
+		p.NoteFailovers(s, p.protectedPairs...)
+		p.Degraded = len(slices.DeleteFunc(p.protectedPairs, func(pair string) bool { return flawedGuest(s, pair) == nil }))
 	}
 	return err
 }
@@ -284,6 +289,7 @@ func (p *ProtectAll) protectBatch(ctx context.Context, batch []*wire.Protectable
 		case w.isMet(progress):
 			g.State = wire.EligibilityProtected
 			g.To = cmp.Or(cmp.Or(w.sets[pair].Hosts()...), w.placedOn[pair], g.To)
+			p.protectedPairs = append(p.protectedPairs, pair)
 			if w.sets[pair].Wanted > 1 {
 				p.multiReplicaPairs = append(p.multiReplicaPairs, pair)
 			}

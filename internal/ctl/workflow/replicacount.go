@@ -3,14 +3,12 @@ package workflow
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -112,11 +110,8 @@ func (w *requestWatch) reportReplicaCount(ctx context.Context, set summary.Set) 
 	if w.lastAttempt != nil {
 		result = *w.lastAttempt
 	}
-	return w.Report.Result(result, protectedByMessage(s.Called(p.Pair), set)+w.took())
-}
-
-func protectedByMessage(guest string, set summary.Set) string {
-	return fmt.Sprintf("%s is protected by %s, on %s", guest, phrase.Count(len(set.All), "replica"), phrase.SomeHosts(set.Hosts()))
+	w.NoteFailovers(s, p.Pair)
+	return w.Report.Result(result, protectedByMessage(s, p.Pair, s.Called(p.Pair), set)+w.took())
 }
 
 // NoteVoters warns if the replicas of one of the guests would survive a failure that the majority of the voters would not. It

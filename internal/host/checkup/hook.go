@@ -34,10 +34,12 @@ const (
 const (
 	// hookTestTimeout limits one test. It is shorter than the leader's timeout for a checkup or for a restore request.
 	hookTestTimeout = 5 * time.Second
-	// hookResultLifetime is how long RecordsStarts relies on a test before it requests another. Each test leaves an error in
+	// hookResultLifetime is how long a test is relied on before another is requested. Each test leaves an error in
 	// libvirt's log, so tests are rare.
 	hookResultLifetime = time.Hour
-	// hookTestPause is the minimum time between two tests that RecordsStarts has requested.
+	// hookRetestAfter is how long Fault relies on a test that has failed or was inconclusive, so that a repair is noticed soon.
+	hookRetestAfter = time.Minute
+	// hookTestPause is the minimum time between two tests that Run performs.
 	hookTestPause = 10 * time.Second
 )
 
@@ -61,10 +63,12 @@ type Hook struct {
 	testRequested chan struct{} // signals Run to perform a test
 	testMu        sync.Mutex    // held during a test, because all tests use the same guest
 
-	mu       sync.Mutex
-	last     hookResult
-	testedAt time.Time
-	listed   []string // the hooks that the last test has listed
+	mu        sync.Mutex
+	last      hookResult
+	testedAt  time.Time
+	triedAt   time.Time // when the last test ended, even if it was inconclusive
+	wasAbsent bool      // whether the hook's file was missing at triedAt
+	listed    []string  // the hooks that the last test has listed
 }
 
 // hookResult is the result of a test. The zero value means that the test was inconclusive.
@@ -76,8 +80,8 @@ type hookResult struct {
 func (r hookResult) isKnown() bool { return r != hookResult{} }
 func (r hookResult) passed() bool  { return r.guardsRollbacks && r.fault == "" }
 
-// NewHook returns the tester for this host's hook. files is the agent's data directory, and changed is called when the result
-// of RecordsStarts changes. libvirt is nil for a simulated hypervisor, which calls no hooks; only the hook's file is checked
+// NewHook returns the tester for this host's hook. files is the agent's data directory, and changed is called when a test has
+// a new result. libvirt is nil for a simulated hypervisor, which calls no hooks; only the hook's file is checked
 // then.
 func NewHook(root fs.FS, libvirt Starter, files statefile.Store, changed func()) *Hook {
 	return &Hook{root: root, libvirt: libvirt, files: files, onChange: changed, testRequested: make(chan struct{}, 1)}
@@ -106,15 +110,38 @@ func (h *Hook) RecordsStarts() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.last.isKnown() || time.Since(h.testedAt) > hookResultLifetime {
-		select {
-		case h.testRequested <- struct{}{}:
-		default:
-		}
+		h.requestTest()
 	}
 	return h.last.passed()
 }
 
-// Run performs the tests that RecordsStarts requests, until ctx is cancelled.
+// Fault says how the hook has failed its last test, or returns an empty string if it has passed or no result is known. It does
+// not block: it asks Run for a test if the result is old, or if the hook's file has appeared or disappeared since.
+func (h *Hook) Fault() string {
+	if h.libvirt == nil {
+		return ""
+	}
+	isAbsent := h.isAbsent()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	lifetime := hookResultLifetime
+	if !h.last.passed() || !h.triedAt.Equal(h.testedAt) { // The last test has failed, or was inconclusive.
+		lifetime = hookRetestAfter
+	}
+	if isAbsent != h.wasAbsent || time.Since(h.triedAt) > lifetime {
+		h.requestTest()
+	}
+	return h.last.fault
+}
+
+func (h *Hook) requestTest() {
+	select {
+	case h.testRequested <- struct{}{}:
+	default:
+	}
+}
+
+// Run performs the tests that RecordsStarts and Fault request, until ctx is cancelled.
 func (h *Hook) Run(ctx context.Context) error {
 	for {
 		select {
@@ -161,17 +188,17 @@ func (h *Hook) test(ctx context.Context) hookResult {
 	defer cancel()
 	h.testMu.Lock()
 	defer h.testMu.Unlock()
+	isAbsent := h.isAbsent()
 	result := h.startBarredGuest(ctx)
 	h.takeListedHooks()
-	if !result.isKnown() {
-		return result
-	}
 	h.mu.Lock()
 	before := h.last
-	h.last = result
-	h.testedAt = time.Now()
+	h.triedAt, h.wasAbsent = time.Now(), isAbsent
+	if result.isKnown() {
+		h.last, h.testedAt = result, h.triedAt
+	}
 	h.mu.Unlock()
-	if before.passed() != result.passed() {
+	if result.isKnown() && result != before {
 		h.onChange()
 	}
 	return result

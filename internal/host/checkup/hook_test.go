@@ -96,3 +96,29 @@ func TestAReportHasTheHookTested(t *testing.T) {
 		t.Errorf("the hook is not trusted after its test: %v", err)
 	}
 }
+
+func TestFaultAsksForATestWhenTheHooksFileChanges(t *testing.T) {
+	visible := fstest.MapFS{hookPath[1:]: {Mode: 0o755}}
+	h := hookWith(t, visible, `$hook "$@"`, func() {})
+	want := func(fault string, asks bool) {
+		t.Helper()
+		if got := h.Fault(); got != fault || (len(h.testRequested) > 0) != asks {
+			t.Fatalf("fault %q with %d requests, want %q and a request: %v", got, len(h.testRequested), fault, asks)
+		}
+		if asks {
+			<-h.testRequested
+			h.test(t.Context())
+		}
+	}
+	want("", true)
+	want("", false)
+
+	clear(visible)
+	h.libvirt = scriptedLibvirt{script: "true"}
+	want("", true)
+	const fault = "libvirt started a test guest that the hook should have refused"
+	want(fault, false)
+
+	h.triedAt = h.triedAt.Add(-2 * hookRetestAfter)
+	want(fault, true)
+}

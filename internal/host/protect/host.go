@@ -139,6 +139,8 @@ type Hypervisor interface {
 	Disks(doc string) ([]ft.DiskSpec, error)
 	// SizeOf returns the vCPUs, and the memory outside of huge pages, with which doc boots.
 	SizeOf(doc string) (ft.Compute, error)
+	// WithLiveDisks adds to the persistent definition doc the disks that only the live definition of the same guest has.
+	WithLiveDisks(doc, live string) (string, error)
 	// WithoutDisks removes the disks with the given target names from doc, and also returns the removed disks. Disks on shared
 	// storage are not removed.
 	WithoutDisks(doc string, targets []string) (without string, gone []ft.DiskSpec, err error)

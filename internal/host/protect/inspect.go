@@ -1,7 +1,9 @@
 package protect
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -74,6 +76,22 @@ func checkFits(g ft.GuestSpec, kind ft.Mechanism) error {
 		return Refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s", g.Name, why)
 	}
 	return nil
+}
+
+// WhyUnfit returns why Read would refuse a guest because of the definition doc, or an empty string if it would not.
+func WhyUnfit(hv Hypervisor, doc string, kind ft.Mechanism) string {
+	def, err := hv.ReadSpec(doc)
+	if err != nil {
+		return cmp.Or(errors.Unwrap(err), err).Error() // The outer error only adds that the guest cannot be protected.
+	}
+	if def.InArguments() {
+		return ""
+	}
+	g := def.Guest()
+	if kind.Has(ft.LockStep) {
+		return cmp.Or(g.Unfit.Why(kind), g.NoLockStep)
+	}
+	return g.Unfit.Why(kind)
 }
 
 // ReadOwned adds to the result of Read the guest's snapshots, any job that the operator is running on it, and remarks about

@@ -23,9 +23,9 @@ func TestAttachments(t *testing.T) {
 		</devices></domain>`
 	const procNetworkXML, procNetworkByName = 43, 46
 	want := []ft.Attachment{
-		{Name: "the network default", Bridge: "virbr0"},
-		{Name: "the network inner", Bridge: "virbr7"},
-		{Name: "the bridge br0", Bridge: "br0"},
+		{Name: "the network default", Source: "default", Bridge: "virbr0"},
+		{Name: "the network inner", Source: "inner", Bridge: "virbr7"},
+		{Name: "the bridge br0", Source: "br0", Bridge: "br0"},
 		{Name: "the user-mode network", IsLocal: true},
 		{Name: "the routed tap device", IsLocal: true},
 	}

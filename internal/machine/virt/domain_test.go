@@ -42,8 +42,8 @@ func TestParseDomain(t *testing.T) {
 			pairXML: pairXML{pair: &ft.PairMetadata{Name: "vm-1", Role: ft.RoleSecondary, Separation: ft.LevelPod, Pinned: true}},
 			uplinks: []string{"br0", "virbr0"}, loadedDrives: []string{"sdd", "fda"},
 			attachments: []attachment{
-				{Attachment: ft.Attachment{Name: "the bridge br0", Bridge: "br0"}},
-				{Attachment: ft.Attachment{Name: "the network default", Bridge: "virbr0"}},
+				{Attachment: ft.Attachment{Name: "the bridge br0", Source: "br0", Bridge: "br0"}},
+				{Attachment: ft.Attachment{Name: "the network default", Source: "default", Bridge: "virbr0"}},
 				{Attachment: ft.Attachment{Name: "the user-mode network", IsLocal: true}},
 			},
 			macs: []string{"52:54:00:00:00:01"},

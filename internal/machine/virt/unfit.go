@@ -13,7 +13,6 @@ import (
 // unfitXML is the part of a running guest's definition that can prevent its protection. In the live XML, an interface on a
 // libvirt network shows the type and the port that the network has given it.
 type unfitXML struct {
-	VarStore   *struct{} `xml:"os>varstore"`
 	Interfaces []struct {
 		Type string `xml:"type,attr"`
 		MAC  struct {
@@ -28,16 +27,16 @@ type unfitXML struct {
 	} `xml:"devices>interface"`
 }
 
-// unfitReasons returns the reasons why a guest cannot be newly protected. Unlike the errors of ReadSpec, they do not end an
-// existing protection. root is this host's file system.
+// unfitReasons returns the reasons why a guest cannot be newly protected. Unlike the errors of ReadSpec, they only degrade
+// a guest that is already protected. root is this host's file system.
 //
 // A mirrored guest's replica is a paused QEMU process on another host. It has the same network interfaces as the guest, so it
 // must not have one that would take an address or a switch port away from the running guest.
 func unfitReasons(doc string, root fs.FS) (u ft.Unfit) {
 	var x unfitXML
 	_ = xml.Unmarshal([]byte(doc), &x) // the caller has parsed it
-	if x.VarStore != nil {
-		u.Any = "its UEFI variables are in a <varstore>, which is not replicated; only <nvram> is"
+	if errs := unreplicatedStorage(doc); len(errs) > 0 {
+		u.Any = joinLine(errs).Error()
 	}
 	var errs []error
 	for _, i := range x.Interfaces {

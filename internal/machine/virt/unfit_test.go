@@ -1,9 +1,13 @@
 package virt
 
 import (
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"libvirt.org/go/libvirtxml"
 
 	"ftagent/internal/ft"
 )
@@ -37,6 +41,15 @@ func TestGuestsThatGetNoNewPair(t *testing.T) {
 		{name: "OVN in a container", device: ovs("br-int"), file: "sys/class/net/genev_sys_6081", want: "OVN"},
 		{name: "VEPA", device: "<interface type='direct'>" + mac + "<source dev='eth0' mode='vepa'/><virtualport type='802.1Qbg'><parameters managerid='11'/></virtualport></interface>", want: "802.1Qbg"},
 		{name: "varstore", os: "<varstore path='/var/lib/libvirt/qemu/varstore/web.json'/>", want: "<varstore>", colo: true},
+		{name: "NVDIMM", device: "<memory model='nvdimm'><source><path>/var/lib/log</path></source><target><size>1024</size></target></memory>", want: "(nvdimm /var/lib/log) stores data", colo: true},
+		{name: "a read-only NVDIMM", device: "<memory model='nvdimm'><source><path>/var/lib/log</path></source><target><size>1024</size><readonly/></target></memory>"},
+		{name: "virtio-pmem", device: "<memory model='virtio-pmem'><source><path>/var/lib/log</path></source></memory>", want: "virtio-pmem", colo: true},
+		{name: "memory of a later libvirt", device: "<memory model='flash'/>", want: "(flash) stores data", colo: true},
+		{name: "a device of a later libvirt", device: "<tape file='/var/lib/tape'/>", want: "<tape>", colo: true},
+		{name: "volatile memory", device: "<memory model='dimm'/><memory model='virtio-mem'/>"},
+		{name: "the devices of virt-install", device: `<emulator>/usr/bin/kvm</emulator><controller type='usb'/><serial type='pty'/><console type='pty'/><channel type='unix'/>
+			<input type='tablet'/><graphics type='vnc'/><sound model='ich9'/><audio id='1' type='none'/><video/><redirdev bus='usb' type='spicevmc'/>
+			<watchdog model='itco'/><memballoon model='virtio'/><rng model='virtio'/><!-- a comment -->`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			doc, root := definitionWith(tt.os, tt.device), fstest.MapFS{}
@@ -58,5 +71,14 @@ func TestGuestsThatGetNoNewPair(t *testing.T) {
 				t.Errorf("protect is told %+v, want %+v", def.Guest().Unfit, got)
 			}
 		})
+	}
+}
+
+// A new version of libvirtxml brings the devices of a newer libvirt. Each must be examined before it is listed.
+func TestEveryDeviceOfLibvirtIsKnown(t *testing.T) {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[libvirtxml.DomainDeviceList]()) {
+		if name, _, _ := strings.Cut(field.Tag.Get("xml"), ","); !slices.Contains(knownDevices, name) {
+			t.Errorf("<%s> is not in knownDevices; add it if it stores no data of the guest", name)
+		}
 	}
 }

@@ -36,7 +36,7 @@ func TestNotesAboutCPUsNetworksAndHooks(t *testing.T) {
 		{name: "a libvirt hook", want: []string{"note hook-other"}, text: "/etc/libvirt/hooks/qemu on host-f", change: func(_ *wire.Round, last *wire.Checkup) {
 			last.OtherHooks = []string{"/etc/libvirt/hooks/qemu"}
 		}},
-		{name: "a NAT network", want: []string{"note network"}, text: "have no address hook: blog, web", change: func(r *wire.Round, _ *wire.Checkup) {
+		{name: "a NAT network", want: []string{"warning network"}, text: "have no address hook: blog, web", change: func(r *wire.Round, _ *wire.Checkup) {
 			nat := []string{"the network default"}
 			r.Status.Guests = []ft.GuestStatus{{Name: "blog", LocalNetworks: nat}, {Name: "db"}, {Name: "web", LocalNetworks: nat}}
 		}},

@@ -8,8 +8,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// checkLocalNetworks reports the protected guests that have no address hook although their network ends at their host. This is
-// only a note, because some guests make only outgoing connections.
+// checkLocalNetworks reports the protected guests that have no address hook although their network ends at their host. It omits
+// those whose owner has stated that they have no clients.
 func checkLocalNetworks(r *examination) (all []Finding) {
 	if r.Status == nil {
 		return nil
@@ -23,9 +23,9 @@ func checkLocalNetworks(r *examination) (all []Finding) {
 	}
 	for _, network := range slices.Sorted(maps.Keys(guestsOn)) {
 		all = append(all, Finding{
-			Code: "network", Severity: Note, What: fmt.Sprintf("%s ends at the host, and these guests on it have no address hook: %s", network, listFew(guestsOn[network])),
-			Why: "Clients cannot follow such a guest to another host. That does not matter if the guest makes only outgoing connections.",
-			Do:  ft.SeeAddressHooks,
+			Code: "network", Severity: Warning, What: fmt.Sprintf("%s ends at the host, and these guests on it have no address hook: %s", network, listFew(guestsOn[network])),
+			Why: "Clients cannot follow such a guest to another host. It is therefore degraded.",
+			Do:  ft.SeeAddressHooks + "; if no client needs them, run ftctl protect GUEST --no-clients, or set protect.no_clients",
 		})
 	}
 	return all

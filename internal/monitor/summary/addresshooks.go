@@ -2,6 +2,7 @@ package summary
 
 import (
 	"fmt"
+	"strings"
 
 	"ftagent/internal/ft"
 )
@@ -27,10 +28,14 @@ func addressHooks(g *ft.GuestStatus) (all []Detail) {
 	return all
 }
 
-// networkText says what a change of host means for the clients of a guest that has no address hook.
+// networkText says what a change of host means for the clients of a guest that has no address hook, unless the
+// reason for its state already does.
 func networkText(g *ft.GuestStatus) string {
 	if g.NoClients {
 		return "no client needs its address, as its owner has stated"
 	}
-	return ft.LocalNetworksText(g.LocalNetworks)
+	if text := ft.LocalNetworksText(g.LocalNetworks); !strings.Contains(g.Reason, text) {
+		return text
+	}
+	return ""
 }

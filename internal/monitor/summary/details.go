@@ -55,7 +55,7 @@ func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
 		{"failed over", failedOver(g.FailedOver)},
 	}
 	all = append(all, hostChoices(s, g, p)...)
-	all = slices.Concat(all, replicas(s, g), replicaImages(g), []Detail{{"last verified", verified(g, p)}}, addressHooks(g), backupDetails(g), failureDetails(s, g), transientDisks(p))
+	all = slices.Concat(all, replicas(s, g), replicaImages(g), []Detail{{"last verified", verified(g, p)}}, addressHooks(g), backupDetails(g), failureDetails(s, g))
 	all = append(all, Detail{"network", networkText(g)})
 	if g.Autostart != nil {
 		all = append(all, Detail{"autostart", OnOff(*g.Autostart)})
@@ -181,15 +181,6 @@ func failureDetails(s *ft.Status, g *ft.GuestStatus) []Detail {
 		}
 	}
 	return all
-}
-
-// transientDisks names the disks that are attached to a guest only until its next start, because its persistent definition does not
-// have them.
-func transientDisks(p *ft.PairStatus) []Detail {
-	if p == nil || p.Protection == nil || len(p.Protection.LeftOut) == 0 {
-		return nil
-	}
-	return []Detail{{"but without", ft.NameDisks(p.Protection.LeftOut) + ", missing from its persistent definition; see virsh attach-disk --config"}}
 }
 
 // VerifiedOn returns, for a table cell, the date on which a guest's replica was last compared with its disks, or "never". It

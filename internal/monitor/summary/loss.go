@@ -68,6 +68,21 @@ func survivors(s *ft.Status, lost map[ft.HostID]bool) map[string]bool {
 // FailureImpact describes what would happen to a guest if its host failed. to is the host of its replica, or empty if the text
 // should name no host.
 func FailureImpact(outcome ft.IfLost, to ft.HostID) string {
+	return joined(impactText(outcome, to), "; ", flawTexts[outcome.Flaw])
+}
+
+// flawTexts says what each flaw means for a failover. The impact's own text already says if the failover waits for an operator.
+var flawTexts = map[ft.Flaw]string{
+	ft.FlawReplica:          "but its secondary may be behind or not ready",
+	ft.FlawPlacement:        "but its secondary is misplaced",
+	ft.FlawCapacity:         "but it may be short of capacity",
+	ft.FlawRecoveryInstance: "but it also runs on an archive",
+	ft.FlawDevice:           "but the data of a device that is not replicated is lost",
+	ft.FlawAddress:          "but its clients may lose it",
+	ft.FlawLibvirtHook:      "but libvirt could start a stale copy beside it",
+}
+
+func impactText(outcome ft.IfLost, to ft.HostID) string {
 	on, when := "", ""
 	if to != "" {
 		on = " on " + string(to)

@@ -124,10 +124,14 @@ func Verdict(g *ft.GuestStatus) string {
 	case Unknown:
 		return "may be down"
 	case Protected:
-		if Short(g) {
-			return "runs, and is protected by " + SetOfGuest(g).String()
+		waits := ""
+		if g.IfLost.Confirm {
+			waits = "its failover waits for an operator"
 		}
-		return joined("runs, and is protected", ", but ", g.Reason)
+		if Short(g) {
+			return joined("runs, and is protected by "+SetOfGuest(g).String(), ", but ", waits)
+		}
+		return joined("runs, and is protected", ", but ", joined(waits, "; ", g.Reason))
 	case StandbyOnly:
 		return "runs and has a secondary, but ftagent would not promote it"
 	case Degraded:
@@ -153,10 +157,19 @@ func Replica(g *ft.GuestStatus) string {
 		return "in lock-step, the last checkpoint was " + Seconds(g.LagS) + " ago"
 	case g.LagS > 0:
 		return "it has not responded for " + Seconds(g.LagS)
-	case g.IfLost.Impact == ft.ImpactRestarts && g.Protection == ft.ProtectionLevelProtected:
+	case g.IfLost.Impact == ft.ImpactRestarts && g.IsReplicated():
 		return "in sync, no lag; it has every acknowledged write"
 	}
 	return ""
+}
+
+// FailoversWait is what every view says if the operator has chosen to confirm each failover. It returns an empty string
+// otherwise, and for a cluster without protected guests.
+func FailoversWait(s *ft.Status) string {
+	if !s.Failover.WaitsForOperator() || len(s.Pairs) == 0 {
+		return ""
+	}
+	return "failovers wait for an operator, because failover.mode is confirm"
 }
 
 // SeePromotion says where to learn how a pair gets a promotion program.

@@ -71,6 +71,7 @@ var functions = template.FuncMap{
 	"verdict": summary.Verdict, "critical": summary.Critical, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock,
 	"prose": text.Unchained, "line": text.Line, "pausedBy": phrase.PausedBy, "contains": strings.Contains,
 	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding,
+	"failoversWait":  func(s ft.Status) string { return summary.FailoversWait(&s) },
 	"unlessPromoted": func() string { return summary.UnlessPromoted },
 	"command":        func(line string) ft.Command { return ft.Command{Line: line} },
 }

@@ -32,6 +32,7 @@ type Definition struct {
 	Origins   map[string]ft.DiskOrigin `json:",omitempty"` // the original locations of images that have other paths here
 	Media     []ft.Medium              `json:",omitempty"`
 	Chain     bool                     `json:",omitempty"` // it names a backing chain for its disks
+	Unfit     string                   `json:",omitempty"` // why it cannot be protected, such as an NVDIMM; empty if it can
 	Other     string                   `json:",omitempty"` // anything else that a user has defined
 	Group     *ft.GroupMetadata        `json:",omitempty"` // the metadata of its group
 	Demand    ft.Resources             `json:",omitzero"`
@@ -124,6 +125,7 @@ type document struct {
 // Guest returns what the drivers need to know about the guest.
 func (d Definition) Guest() ft.GuestSpec {
 	g := ft.GuestSpec{UUID: d.UUID, Name: d.Name, Disks: d.ordered(), UEFI: d.UEFI, Shared: d.Shared}
+	g.Unfit.Any = d.Unfit
 	if d.Discards && len(g.Disks) > 0 {
 		g.Disks = slices.Clone(g.Disks)
 		g.Disks[0].Discard = true

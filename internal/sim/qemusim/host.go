@@ -145,9 +145,19 @@ func (h *Host) Attach(uuid string, k ft.DiskSpec, place int) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	d := h.domains[uuid]
-	for _, def := range []*Definition{d.Config, d.Live} {
-		def.Disks = slices.Insert(slices.Clone(def.Disks), place, k)
-	}
+	d.Config.Disks = slices.Insert(slices.Clone(d.Config.Disks), place, k)
+	h.plug(d, k, place)
+}
+
+// AttachLive is like Attach, but leaves the guest's persistent definition alone.
+func (h *Host) AttachLive(uuid string, k ft.DiskSpec, place int) {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	h.plug(h.domains[uuid], k, place)
+}
+
+func (h *Host) plug(d *Domain, k ft.DiskSpec, place int) {
+	d.Live.Disks = slices.Insert(slices.Clone(d.Live.Disks), place, k)
 	h.Images[k.Image] = true
 	d.QEMU.plug(k)
 	d.fill(k.Target, h.w.newContent(d.QEMU, unordered))

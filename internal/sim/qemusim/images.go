@@ -137,6 +137,29 @@ func (*Host) WithoutDisks(doc string, targets []string) (without string, gone []
 	return d.Doc(), gone, err
 }
 
+// WithLiveDisks returns the persistent definition doc with the disks that only the live definition has.
+func (*Host) WithLiveDisks(doc, live string) (string, error) {
+	d, err := Read(doc)
+	if err != nil {
+		return "", err
+	}
+	running, err := Read(live)
+	var targets []string
+	for _, k := range d.Disks {
+		targets = append(targets, k.Target)
+	}
+	for _, k := range d.Shared {
+		targets = append(targets, k.Target)
+	}
+	for _, m := range d.Media {
+		targets = append(targets, m.Target)
+	}
+	d.Disks = append(d.Disks, slices.DeleteFunc(running.Disks, func(k ft.DiskSpec) bool { return slices.Contains(targets, k.Target) })...)
+	d.Shared = append(d.Shared, slices.DeleteFunc(running.Shared, func(k ft.SharedDisk) bool { return slices.Contains(targets, k.Target) })...)
+	d.Media = append(d.Media, slices.DeleteFunc(running.Media, func(m ft.Medium) bool { return m.Drive || slices.Contains(targets, m.Target) })...)
+	return d.Doc(), err
+}
+
 // WithoutMedia returns the definition unchanged, because a simulated drive is simply empty if its medium is missing.
 func (*Host) WithoutMedia(doc string) (string, []string, error) { return doc, nil, nil }
 

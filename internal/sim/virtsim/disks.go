@@ -10,6 +10,12 @@ func (h *Host) Attach(uuid string, k ft.DiskSpec) {
 	h.changed()
 }
 
+// AttachLive is like Attach, but leaves the guest's persistent definition alone.
+func (h *Host) AttachLive(uuid string, k ft.DiskSpec) {
+	h.kvm.AttachLive(uuid, k, len(h.Disks(uuid)))
+	h.changed()
+}
+
 // Detach takes a disk away from a running guest.
 func (h *Host) Detach(uuid, target string) {
 	h.kvm.Detach(uuid, target)

@@ -106,6 +106,9 @@ func (j *Job) Describe(ctx context.Context, generation int, state ft.Protection)
 		req.Drop = j.detached
 		req.Definition, _, err = j.Hypervisor.WithoutDisks(req.Definition, j.omitted)
 	}
+	if err == nil && req.Original != nil { // A failover must boot the guest with the disks that it is running with.
+		req.Original.Definition, err = j.Hypervisor.WithLiveDisks(req.Original.Definition, req.Definition)
+	}
 	var g relay.Guest
 	if m := j.Metadata.Replication; err == nil && m.ReplicaRequired && generation <= m.Generation {
 		g, err = relayRecord(ctx, j.driver.Relay, j.Order.GuestUUID())

@@ -146,20 +146,20 @@ func (r *Replicas) readOnlyDiskProblem(ctx context.Context, g ft.Guest, def prot
 	return fmt.Sprintf("%s does not exist, but the guest's persistent definition uses it as the read-only disk %s", missing[0].Path, missing[0].Target), nil
 }
 
-// recordLeftOut remembers which of a replica's disks are not in failoverDoc, the definition that a failover would use. That
-// happens after virsh attach-disk --live.
-func (r *Replicas) recordLeftOut(uuid string, def protect.Definition, failoverDoc string) error {
+// recordLeftOut remembers which of the disks that the replica g has in full are not in failoverDoc, the definition that a failover
+// would use. That happens after virsh attach-disk --live on a host with an older agent.
+func (r *Replicas) recordLeftOut(g ft.Guest, def protect.Definition, failoverDoc string) error {
 	kept, err := r.Hypervisor.Disks(failoverDoc)
 	if err != nil {
 		return err
 	}
 	var leftOut []string
 	for _, disk := range def.Guest().Disks {
-		if diskNamed(kept, disk.Target) < 0 {
+		if diskNamed(kept, disk.Target) < 0 && protect.IsCopied(*g.Pair.Replication, disk) {
 			leftOut = append(leftOut, disk.Target)
 		}
 	}
-	memoryOf(r.Workers, uuid).lastCheck.Change(func(c *lastCheck) { c.leftOut = leftOut })
+	memoryOf(r.Workers, g.UUID).lastCheck.Change(func(c *lastCheck) { c.leftOut = leftOut })
 	return nil
 }
 

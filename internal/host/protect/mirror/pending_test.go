@@ -97,21 +97,27 @@ func TestAReplicaReportsTheMediaOfItsDefinition(t *testing.T) {
 }
 
 // virsh attach-disk --live, as Cockpit sends it unless "Always attach" is checked
-func TestAReplicaReportsTheDisksThatAFailoverLeavesOut(t *testing.T) {
-	onReplicated(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 2, 1), nil, func(r replicated) {
-		both := r.p.Dom().Config.Disks
-		for _, step := range []struct {
-			persistent []ft.DiskSpec
-			want       string
-		}{{both, ""}, {both[:1], both[1].Target}, {both, ""}} {
-			r.p.Dom().Config.Disks = step.persistent
-			r.update()
-			r.unready()
-			if got := r.x.World.Engine(r.t, "x").WithReadiness(ft.Guest{UUID: protecttest.GuestUUID}).LeftOut; strings.Join(got, " ") != step.want {
-				r.t.Errorf("with %d persistent disks: got %q, want %q", len(step.persistent), got, step.want)
-			}
-		}
-	})
+func TestAFailoverKeepsADiskThatOnlyTheRunningGuestHas(t *testing.T) {
+	for name, d := range map[string]qemusim.Definition{"local disks": qemusim.Ordinary(protecttest.GuestUUID, "web", 2, 1), "shared disks": onShared(2)} {
+		t.Run(name, func(t *testing.T) {
+			before := func(p, _ *protecttest.Host) { p.World.Shared = map[string]bool{lunImage: true} }
+			onReplicated(t, d, before, func(r replicated) {
+				r.p.Dom().Config.Disks = r.p.Dom().Config.Disks[:1]
+				r.p.Dom().Config.Shared = nil
+				r.update()
+				r.unready()
+				if got := r.x.World.Engine(r.t, "x").WithReadiness(ft.Guest{UUID: protecttest.GuestUUID}).LeftOut; len(got) > 0 {
+					r.t.Errorf("the replica would leave out %q", got)
+				}
+				if err := r.failOver(); err != nil {
+					r.t.Fatal(err)
+				}
+				if live := r.x.Dom().Live; !slices.Equal(live.Disks, d.Disks) || !slices.Equal(live.Shared, d.Shared) {
+					r.t.Errorf("it has %+v and %+v: want the disks that it ran with", live.Disks, live.Shared)
+				}
+			})
+		})
+	}
 }
 
 // virsh edit gives a disk on shared storage a local file.

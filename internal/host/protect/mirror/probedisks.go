@@ -37,7 +37,7 @@ func (p *probe) refreshDiskChanges(ctx context.Context, q protect.QEMU) {
 	changes.Detached = slices.Concat(changes.Detached, detached)
 	changes.Spare = nil
 	if err == nil && len(changes.Added) > 0 {
-		changes.Spare, err = p.omittableDisks(ctx, q, changes.Added)
+		changes.Spare, err = p.unwrittenDisks(ctx, q)
 	}
 	if err != nil {
 		p.Log.Debug().Err(err).Msg("the guest's disks could not be checked: trying again")
@@ -65,24 +65,8 @@ func (p *probe) detachedOf(ctx context.Context, q protect.QEMU, generation int, 
 	return detached, nil
 }
 
-// omittableDisks returns those of the guest's new disks that a failover can omit: disks that are not in the persistent
-// definition, or that the guest has not written to. See ft.DiskChanges.
-func (p *probe) omittableDisks(ctx context.Context, q protect.QEMU, added []string) ([]string, error) {
-	hv := p.Hypervisor
-	original, err := hv.OriginalDefinition(ctx, p.UUID)
-	if err != nil {
-		return nil, err
-	}
-	persistent, err := hv.Disks(original.Definition)
-	if err != nil {
-		return nil, err
-	}
-	spare := slices.DeleteFunc(slices.Clone(added), func(disk string) bool { return diskNamed(persistent, disk) >= 0 })
-	unwritten, err := p.unwrittenDisks(ctx, q)
-	return ft.AllDisks(spare, unwritten), err
-}
-
-// unwrittenDisks returns the disks that the guest has neither written to nor trimmed since they were attached.
+// unwrittenDisks returns the disks that the guest has neither written to nor trimmed since they were attached. A failover can
+// omit such a disk if it is new. See ft.DiskChanges.
 func (p *probe) unwrittenDisks(ctx context.Context, q protect.QEMU) (disks []string, err error) {
 	doc, err := p.Hypervisor.RunningXML(ctx, p.UUID)
 	if err != nil {

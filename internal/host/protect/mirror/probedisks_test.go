@@ -44,10 +44,9 @@ func TestTheProbeFindsChangedDisks(t *testing.T) {
 			r.Primary().Wrote++
 		}, &ft.DiskChanges{Generation: 1, Added: vdb}},
 		"attached to the running guest alone, and written to": {func(r replicated) {
-			r.p.Attach(uuid, added, 2)
-			r.p.Dom().Config.Disks = r.p.Dom().Config.Disks[:2]
+			r.p.AttachLive(uuid, added, 2)
 			r.Primary().Wrote++
-		}, &ft.DiskChanges{Generation: 1, Added: vdb, Spare: vdb}},
+		}, &ft.DiskChanges{Generation: 1, Added: vdb}},
 		"swapped, and written to": {func(r replicated) {
 			k := r.p.Dom().Live.Disks[1]
 			r.p.Detach(uuid, k.Target)

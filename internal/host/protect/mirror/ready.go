@@ -195,7 +195,7 @@ func (r *Replicas) missingRequirement(ctx context.Context, g ft.Guest) (string, 
 	if err = errors.Join(err, originalErr); err != nil {
 		return "", err
 	}
-	if err := r.recordLeftOut(g.UUID, def, original.Definition); err != nil {
+	if err := r.recordLeftOut(g, def, original.Definition); err != nil {
 		return "", err
 	}
 	if why, err := r.secretProblem(ctx, def.Guest(), original.Definition); err != nil || why != "" {

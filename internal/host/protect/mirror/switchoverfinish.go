@@ -163,6 +163,9 @@ func (r *Replicas) redefineAsReplica(ctx context.Context, g ft.Guest) error {
 			return err
 		}
 	}
+	if original.Definition, err = hv.WithLiveDisks(original.Definition, doc); err != nil {
+		return err
+	}
 	original.Autostart = original.Autostart || m.Autostart
 	if doc, err = def.Secondary(*g.Pair, &original, r.Bridge, r.Address, m.Ports); err != nil {
 		return err

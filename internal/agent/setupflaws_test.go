@@ -1,0 +1,93 @@
+package agent_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/virtsim"
+)
+
+// awaitFlaw waits until web is degraded by the given flaw, or protected if that is empty.
+func (c *cluster) awaitFlaw(want ft.Flaw) {
+	c.t.Helper()
+	level := ft.ProtectionLevelDegraded
+	if want == "" {
+		level = ft.ProtectionLevelProtected
+	}
+	c.awaitLine(2*time.Minute, "web", "is "+string(level)+" "+string(want), func(g *ft.GuestStatus) bool {
+		return g.Protection == level && g.IfLost.Flaw == want
+	})
+}
+
+// hookless is a libvirt that starts any guest, because ftagent's hook is not installed.
+type hookless struct{ *virtsim.Host }
+
+func (hookless) TryStart(context.Context, string, string) (string, error) { return "", nil }
+
+func TestAGuestThatIsDegradedByItsSetupStillMovesAndFailsOver(t *testing.T) {
+	const nvdimm = "its memory device (nvdimm) stores data that is not replicated"
+	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+		awaitBothReplicas := func() {
+			c.awaitLine(2*time.Minute, "web", "is degraded with both replicas", func(g *ft.GuestStatus) bool {
+				return g.IfLost.Flaw == ft.FlawDevice && ft.CountInSync(g.Replicas) == 2
+			})
+		}
+		c.answers("protect web --replicas 2 --yes", 0, "web is protected by 2 replicas")
+		c.webOn("f", func(d *qemusim.Domain) { d.Config.Unfit = nvdimm })
+		c.awaitFlaw(ft.FlawDevice)
+		c.answers("status web", 0, nvdimm)
+		c.answers("drain host-f --primaries --yes", 0, "")
+		c.answers("drain host-f --abort --yes", 0, "")
+		c.answers("switch web --to host-e --yes", 0, "")
+		awaitBothReplicas()
+		c.answers("maintain host-e --each true --yes", 0, "")
+		c.answers("switch web --to host-e --yes", 0, "")
+		awaitBothReplicas()
+
+		c.powerOff("e")
+		c.awaitLine(2*time.Minute, "web", "is failed over", func(g *ft.GuestStatus) bool {
+			return g.State == ft.ServiceRunning && g.Host != "host-e" && g.IsReplicated() && strings.Contains(g.Reason, nvdimm)
+		})
+	})
+}
+
+func TestAFailoverThatWouldWaitForAnOperator(t *testing.T) {
+	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+		for _, tt := range []struct{ begin, reason, end string }{
+			{"pause", "the cluster is paused", "resume"},
+			{"config set failover.mode off", "failover.mode is off", "config set failover.mode auto"},
+		} {
+			c.answers(tt.begin, 0, "")
+			c.awaitFlaw(ft.FlawOperator)
+			c.answers("check", 1, tt.reason+", so its failover would wait for an operator")
+			c.answers("status web", 0, "ftctl "+tt.end)
+			c.answers(tt.end, 0, "")
+			c.awaitFlaw("")
+		}
+		c.answers("protect web --require-watchdog --yes", 0, "")
+		c.awaitFlaw(ft.FlawOperator)
+
+		c.answers("config set failover.mode confirm", 0, "")
+		c.awaitFlaw("")
+		for _, command := range []string{"status", "guests", "protect web --yes"} {
+			c.answers(command, 0, "failovers wait for an operator")
+		}
+		c.answers("check", 1, "failovers wait for an operator") // Other pairs of this cluster are misplaced.
+		c.answers("status web", 0, "its failover waits for an operator")
+	})
+}
+
+func TestALibvirtHookThatDoesNotWorkDegradesTheGuest(t *testing.T) {
+	withAddressHooks(t, ft.MechanismMirror, func(_ *testing.T, c addressCluster) {
+		n := c.nodes["f"]
+		n.hasNoLibvirtHook = true
+		c.stop(n)
+		c.start("f")
+		c.awaitFlaw(ft.FlawLibvirtHook)
+		c.answers("status web", 0, "libvirt hook does not work on host-f")
+	})
+}

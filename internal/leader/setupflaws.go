@@ -1,0 +1,113 @@
+package leader
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// A guest whose replicas are in sync may still not come back automatically and as it was, because of the way in which it, its
+// hosts or the cluster are set up. This file finds such flaws. They change only the guest's status: the protection of its pair
+// stays "protected", so the guest keeps its replicas and its failover, and holds up no plan, drain or maintenance.
+
+// setupFlaw describes one flaw of a guest's setup. Its reason is empty if the guest does not have the flaw.
+type setupFlaw struct {
+	reason  string
+	remedy  string
+	command ft.Command // command is zero if no single command removes the flaw.
+}
+
+// judgeSetup returns the first flaw of the guest's setup. It sets the reasons of all of them, and the remedy for the first.
+func (c *statusBuilder) judgeSetup() (first ft.Flaw) {
+	guest := &c.guestStatus
+	var reasons string
+	for _, found := range []struct {
+		kind ft.Flaw
+		setupFlaw
+	}{
+		{ft.FlawDevice, c.deviceFlaw()},
+		{ft.FlawOperator, c.operatorFlaw()},
+		{ft.FlawAddress, c.addressFlaw()},
+		{ft.FlawLibvirtHook, c.libvirtHookFlaw()},
+	} {
+		reasons = joinReasons(reasons, found.reason)
+		if first == "" && found.reason != "" {
+			first = found.kind
+			guest.Detail, guest.Help = found.remedy, found.command
+			guest.Since = time.Time{}
+		}
+	}
+	guest.Reason = joinReasons(reasons, guest.Reason)
+	return first
+}
+
+// deviceFlaw says which device of the guest, or which data, a failover would not bring along.
+func (c *statusBuilder) deviceFlaw() (f setupFlaw) {
+	switch {
+	case c.domain.guest.Unfit != "":
+		f.reason = c.domain.guest.Unfit
+		f.remedy = "remove or replace that part of its definition; until then, a failover may lose its data or fail to start the guest"
+	case len(c.protection.LeftOut) > 0:
+		f.reason = "a failover would leave out its " + ft.NameDisks(c.protection.LeftOut)
+		f.remedy = fmt.Sprintf("upgrade ftagent on %s, or repeat virsh attach-disk with --config", c.guestStatus.Host)
+	}
+	return f
+}
+
+// blameUnfitDevice puts an unsupported device first in the reason of a guest whose replica is not ready, because the device may be
+// the cause. Its owner would otherwise supply what the replica's host is missing, such as an empty file for an NVDIMM.
+func (c *statusBuilder) blameUnfitDevice() {
+	guest, unfit := &c.guestStatus, c.domain.guest.Unfit
+	if unfit == "" {
+		return
+	}
+	if !strings.Contains(guest.Reason, unfit) {
+		guest.Reason = joinReasons(unfit, guest.Reason)
+	}
+	guest.Detail = c.deviceFlaw().remedy
+}
+
+// operatorFlaw says why the guest's failover would wait for a person. It is no flaw that the operator has chosen to confirm failovers.
+func (c *statusBuilder) operatorFlaw() (f setupFlaw) {
+	const setUpFencing = `set up a fence device and failover.fence; see "Fencing" in man 7 ftagent`
+	guest, terms := &c.guestStatus, c.status.Failover
+	if terms == nil || terms.WaitsForOperator() {
+		return f
+	}
+	switch restored := WhyNoAutomaticStart(&c.assessment.state.Ledger, guest.UUID); {
+	case restored != "":
+		f.reason, f.remedy = restored, "remove its recovery instance there"
+	case !guest.IfLost.Confirm:
+		return f
+	case terms.Mode != "auto":
+		f.reason, f.command.Line = "failover.mode is "+terms.Mode, "ftctl config set failover.mode auto"
+		f.remedy = "turn automatic failovers on"
+	case c.status.Paused():
+		f.reason, f.command.Line = "the cluster is paused", "ftctl resume"
+		f.remedy = "end the pause"
+	case !c.pairStatus.Mechanism.IsMirroredOrCOLO():
+		f.reason, f.remedy = "no fence device powers off a lost host", setUpFencing
+	case onSharedStorage(&c.domain.guest):
+		f.reason, f.remedy = fmt.Sprintf("it has shared disks and %s has no fence device", guest.Host), setUpFencing
+	default:
+		f.reason = fmt.Sprintf("%s has neither a watchdog nor a fence device", guest.Host)
+		f.remedy = `set up one of them; see "Use a watchdog" in man 7 ftagent`
+	}
+	f.reason += ", so its failover would wait for an operator"
+	return f
+}
+
+// libvirtHookFlaw names a host of the guest or of its replicas on which nothing would keep libvirt from starting a stale copy.
+func (c *statusBuilder) libvirtHookFlaw() (f setupFlaw) {
+	for _, instance := range c.currentInstances() {
+		if host := instance.host; host.LibvirtHookFault != "" {
+			f.reason = fmt.Sprintf("ftagent's libvirt hook does not work on %s, where %s", host.Host, host.LibvirtHookFault)
+			f.remedy = fmt.Sprintf("repair the hook on %s, because libvirt could otherwise start a stale copy of the guest there", host.Host)
+			f.command.Line = doctorCommand
+			break
+		}
+	}
+	return f
+}
