@@ -77,6 +77,9 @@ var anything = []choice{
 	{2, "virsh G shutdown; wait 2; virsh G domrename; virsh G start"},
 	{3, "virsh G attach ... virsh G detach"},
 	{2, "virsh G attach; off|halt @G.1; wait 2|20; virsh G detach ... mend @away.1"},
+	{3, "virsh G attach-live; wait 20; off|cut|halt @G; survive ... mend @away.1"},
+	{2, "virsh G attach-live; wait 20; kill G @G; survive"},
+	{2, "virsh G attach-live ... virsh G detach"},
 	{3, "virsh G undefine ... guest G NEAR; ftctl protect G"},
 	{3, "ftctl unprotect G; virsh G undefine; guest G NEAR; ftctl protect G"},
 

@@ -75,6 +75,7 @@ func (p *player) run(args Step) *command {
 // begin starts an ftctl command in the background, and adds --yes if the command changes something. If confirming would vouch
 // for something untrue (see truthful), it adds --dry-run instead.
 func (p *player) begin(args Step) *command {
+	p.promises = nil
 	on, answer := p.operatorHost(), "--yes"
 	if !p.truthful(args) {
 		answer = "--dry-run"

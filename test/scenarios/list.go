@@ -35,7 +35,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	withArchive,
 	`guest GUEST HOST`,
 	`(ftctl|&|ctrl-c SECONDS|expect|simulated expect|await) .+`,
-	`virsh GUEST (start|shutdown|destroy|managedsave|suspend|resume|autostart|define|domrename|undefine|attach|detach)`,
+	`virsh GUEST (start|shutdown|destroy|managedsave|suspend|resume|autostart|define|domrename|undefine|attach|attach-live|detach)`,
 	`virsh GUEST (attach-config|detach-config|setmaxmem|write-image)`,
 	`kill GUEST HOST`,
 	`(off|halt|cut|kill-agent|restart-agent|restart-libvirt|kill-relay|damage-logs|mend) HOST`,
@@ -44,7 +44,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	`wait SECONDS`,
 	`disaster( (lose|wipe|reinstall)=HOST)+`,
 	`lose-majority HOST HOST HOST|sole-voter HOST`,
-	`join|sweep|converge|recover`,
+	`join|survive|sweep|converge|recover`,
 }, "|") + `)$`))
 
 // Parse parses the text form of a scenario. A # begins a comment.

@@ -31,6 +31,8 @@ type guest struct {
 	flushed map[string]uint64
 	// data is the file name of the image of the guest's second disk. It is empty if there is no second disk.
 	data string
+	// hasLiveOnlyDisk is true if the second disk was attached without changing the persistent definition.
+	hasLiveOnlyDisk bool
 	// primaryHost is the host on which the guest last ran. ranAt is when the guest was last seen to access its disks.
 	primaryHost ft.HostID
 	ranAt       time.Time

@@ -59,9 +59,10 @@ func (p *player) virsh(g *guest, action Action) {
 		if p.act(g, g.primaryHost, Rename, g.name+"x") {
 			g.name += "x"
 		}
-	case Attach:
+	case Attach, AttachLive:
 		p.disks++
-		if image := fmt.Sprintf("data%d.raw", p.disks); p.act(g, g.primaryHost, Attach, image) {
+		if image := fmt.Sprintf("data%d.raw", p.disks); p.act(g, g.primaryHost, action, image) {
+			g.hasLiveOnlyDisk = action == AttachLive
 			g.data, g.flushed[image] = image, 0
 			p.sleep(reportedWithin) // a failover in the first seconds after an attach would omit the new disk
 		}
@@ -73,6 +74,19 @@ func (p *player) virsh(g *guest, action Action) {
 	default:
 		g.autostart = g.autostart || action == Autostart
 		p.act(g, g.primaryHost, action, "")
+	}
+}
+
+// forgetEndedDisk removes a disk that was attached only to the running guest from the model, once the guest's process has ended.
+// If a failure has ended it, the step "survive" checks that the guest gets the disk back.
+func (p *player) forgetEndedDisk(g *guest) {
+	if !g.hasLiveOnlyDisk {
+		return
+	}
+	own, _ := p.copyOn(g, g.primaryHost)
+	if _, isAttached := own.Versions[g.data]; own.Versions != nil && !isAttached {
+		delete(g.flushed, g.data)
+		g.data, g.hasLiveOnlyDisk = "", false
 	}
 }
 
@@ -93,7 +107,7 @@ func (p *player) operatorMay(g *guest, action Action) bool {
 		return !own.Active && status.Host == g.primaryHost && p.healthy(g.primaryHost)
 	case Resume: // the operator does not resume a guest that the agent has paused
 		return status.State == ft.ServicePaused && status.Host == g.primaryHost && p.healthy(g.primaryHost)
-	case Attach, Detach, Rename, Undefine: // a failover would undo a change that no other host has learned of
+	case Attach, AttachLive, Detach, Rename, Undefine: // a failover would undo a change that no other host has learned of
 		return status.Host == g.primaryHost && p.healthy(g.primaryHost)
 	default:
 		return true

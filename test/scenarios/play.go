@@ -28,6 +28,8 @@ type player struct {
 	disturbedAt time.Time
 	// switchInterruptedAt is when ftctl switch was last interrupted. The switchover continues, and may block the next command.
 	switchInterruptedAt time.Time
+	// promises lists the guests that must survive the last fault. It is empty once anything else has happened.
+	promises []promise
 	// fewerVoters is true if a host may have been removed from the voters.
 	fewerVoters bool
 	running     []*command
@@ -57,7 +59,7 @@ func Play(world World, list List, skips Skips, transcript io.Writer) (List, erro
 		p.step, p.played = step, i
 		p.logf("> %s", step)
 		if resolved, ok := p.resolve(step); ok {
-			p.play(resolved)
+			p.playWithPromises(resolved)
 			p.checkProtected()
 		} else {
 			p.skip(step[0], "it names a guest or a role that does not exist")
@@ -112,6 +114,8 @@ func (p *player) play(s Step) {
 		p.followStatus(p.guest(s[1]))
 	case "prove":
 		p.prove(p.guest(s[1]))
+	case "survive":
+		p.survive()
 	case "prove-rack":
 		p.proveRack(ft.HostID(s[1]))
 	case "wait":
@@ -173,6 +177,7 @@ func (p *player) observe() {
 			p.fail(g.access(a))
 		}
 		p.fail(p.checkRetired(g))
+		p.forgetEndedDisk(g)
 	}
 	if err := p.world.Damage(); err != nil {
 		p.fail(found(Damage, "%v", err))

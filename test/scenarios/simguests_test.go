@@ -58,7 +58,7 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 		return errors.Join(h.KVM().Destroy(ctx, uuid), h.KVM().Undefine(ctx, uuid))
 	case AttachOff, DetachOff, AddMemory, WriteOff:
 		return h.changeOff(uuid, action, argument)
-	case Attach, Detach:
+	case Attach, AttachLive, Detach:
 		return h.changeDisks(uuid, action, argument)
 	}
 	return fmt.Errorf("no action %q", action)
@@ -84,9 +84,12 @@ func (h *simHost) changeDisks(uuid string, action Action, image string) error {
 	if err := h.Responds(uuid); err != nil {
 		return err
 	}
+	disk := ft.DiskSpec{Target: "vdb", Device: "virtio-disk1", Image: h.KVM().GuestDir() + "/" + image, Format: "raw"}
 	switch has := h.HasDisk(uuid, "vdb"); {
 	case action == Attach && !has:
-		h.Attach(uuid, ft.DiskSpec{Target: "vdb", Device: "virtio-disk1", Image: h.KVM().GuestDir() + "/" + image, Format: "raw"})
+		h.Attach(uuid, disk)
+	case action == AttachLive && !has:
+		h.AttachLive(uuid, disk)
 	case action == Detach && has:
 		h.Detach(uuid, "vdb")
 	default:

@@ -44,20 +44,21 @@ type Action string
 
 // These are the basic actions.
 const (
-	Create    Action = "create" // the argument is the guest's name; the image is NAME.qcow2
-	Start     Action = "start"
-	Shutdown  Action = "shutdown"
-	Destroy   Action = "destroy"
-	Save      Action = "managedsave"
-	Suspend   Action = "suspend"
-	Resume    Action = "resume"
-	Autostart Action = "autostart"
-	Define    Action = "define"    // redefines the guest without ftagent's metadata
-	Rename    Action = "domrename" // the argument is the new name
-	Undefine  Action = "undefine"  // destroys the guest first, and deletes its images
-	Attach    Action = "attach"    // adds a second disk; the argument is the file name of a new image
-	Detach    Action = "detach"    // removes the second disk
-	Kill      Action = "kill"      // kills the QEMU process
+	Create     Action = "create" // the argument is the guest's name; the image is NAME.qcow2
+	Start      Action = "start"
+	Shutdown   Action = "shutdown"
+	Destroy    Action = "destroy"
+	Save       Action = "managedsave"
+	Suspend    Action = "suspend"
+	Resume     Action = "resume"
+	Autostart  Action = "autostart"
+	Define     Action = "define"      // redefines the guest without ftagent's metadata
+	Rename     Action = "domrename"   // the argument is the new name
+	Undefine   Action = "undefine"    // destroys the guest first, and deletes its images
+	Attach     Action = "attach"      // adds a second disk; the argument is the file name of a new image
+	AttachLive Action = "attach-live" // like Attach, but leaves the persistent definition alone
+	Detach     Action = "detach"      // removes the second disk
+	Kill       Action = "kill"        // kills the QEMU process
 )
 
 // Event is something that happens to a host.

@@ -1,0 +1,99 @@
+package scenarios
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// This file checks the product's main promise: a guest that was protected just before any one failure runs again without a command,
+// with all of its disks and flushed writes. The player notes the protected guests before each fault, and the step "survive" waits
+// for them. A command, a repair or a second fault in between ends the promise, because the outcome then depends on it.
+
+// survivesWithin is how long a protected guest may be down. The longest wait follows a shutdown whose guest could not be moved.
+const survivesWithin = 13 * time.Minute
+
+// These lists name the steps that are not a single failure. Every other step counts as one, so a new fault is checked automatically.
+var (
+	// passiveSteps change nothing in the cluster. If "advice" runs a command, that command ends the promises.
+	passiveSteps = []string{"with", "wait", "expect", "await", "join", "advice", "survive"}
+	// activeSteps are commands, repairs, and steps that consist of several events.
+	activeSteps = []string{
+		"guest", "ftctl", "&", "ctrl-c", "virsh", "sweep", "converge", "recover", "mend", "regain",
+		"without", "prove", "prove-rack", "disaster", "lose-majority", "sole-voter",
+	}
+)
+
+func (s Step) isPassive() bool { return slices.Contains(passiveSteps, s[0]) }
+
+func (s Step) isFault() bool { return !s.isPassive() && !slices.Contains(activeSteps, s[0]) }
+
+// promise is a guest that was protected just before a fault.
+type promise struct {
+	guest *guest
+	fault Step
+	// flushed is the guest's model of its disks at that time.
+	flushed map[string]uint64
+}
+
+// playWithPromises plays a step, and records which guests must survive it.
+func (p *player) playWithPromises(s Step) {
+	if s.isPassive() {
+		p.play(s)
+		return
+	}
+	var promises []promise
+	if s.isFault() {
+		promises = p.promisesBefore(s)
+	}
+	disturbedAt := p.disturbedAt
+	p.promises = nil
+	p.play(s)
+	if p.disturbedAt != disturbedAt { // The fault was not skipped.
+		p.promises = promises
+	}
+}
+
+// promisesBefore returns the guests that must survive a fault. There are none unless the cluster is calm, so that the status is
+// current, and would keep its majority.
+func (p *player) promisesBefore(fault Step) (all []promise) {
+	if !p.calm() || !p.hasMajority(1) {
+		return nil
+	}
+	s := p.status()
+	p.observe()
+	for _, g := range p.living() {
+		status := guestStatusIn(s, g)
+		isPromised := isMirrored(status) && !s.Failover.WaitsForOperator()
+		// An interrupted command may still stop the guest or end its protection.
+		mayEnd := g.restoring || g.replicas.allows(0)
+		if isPromised && !mayEnd && p.surelyRuns(g, status) {
+			all = append(all, promise{g, fault, maps.Clone(g.flushed)})
+		}
+	}
+	return all
+}
+
+// survive waits until the last fault has had its effect, and checks that each guest that was protected before it runs.
+func (p *player) survive() {
+	promises := p.promises
+	p.promises = nil
+	if len(promises) == 0 {
+		return
+	}
+	p.sleep(noticedWithin - time.Since(p.disturbedAt))
+	for _, promised := range promises {
+		g := promised.guest
+		if !p.writes(g, survivesWithin) {
+			p.fail(found(Protected, "%s was protected before %q, and has not come back: %s", g.name, promised.fault, brief(p.guestStatus(g))))
+			return
+		}
+		own, _ := p.copyOn(g, g.primaryHost)
+		for image, version := range promised.flushed {
+			if has, isAttached := own.Versions[image]; own.Versions != nil && (!isAttached || has < version) {
+				p.fail(found(Protected, "%s was protected before %q, and runs on %s without its data on %s", g.name, promised.fault, g.primaryHost, image))
+			}
+		}
+		p.logf("  %s has survived %q", g.name, promised.fault)
+	}
+}
