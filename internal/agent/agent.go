@@ -345,6 +345,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	parts := []part{
 		{"hypervisor", a.o.Hypervisor.Run},
+		{"migrations", a.migrate},
 		{"gossip", a.Gossip.Run},
 		{"livemigrate", a.executor.Run},
 		{"reporter", a.reporter.Run},

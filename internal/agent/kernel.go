@@ -32,7 +32,7 @@ func (a *Agent) kernelSilent(ctx context.Context, at ft.HostID) (bool, error) {
 	return getsNoAnswer(ctx, a.dialer(), addr)
 }
 
-// kernel implements protect.Kernel and prerelay.Kernel with this machine's Linux kernel.
+// kernel implements protect.Kernel with this machine's Linux kernel.
 type kernel struct {
 	address string // the address on which secondaries listen
 }
@@ -42,14 +42,6 @@ func (k kernel) KillConnections(address string, ports ...int) error {
 		return sockdiag.KillLocal(sockdiag.ServerAddress(k.address, ports...), ports...)
 	}
 	return sockdiag.Kill(address, ports...)
-}
-
-func (kernel) Connections(address string, port int) ([]uint64, error) {
-	return sockdiag.Connections(address, port)
-}
-
-func (kernel) Unanswered(address string, port int) (bool, error) {
-	return sockdiag.Unanswered(address, port)
 }
 
 func (kernel) TrafficAt(port int) ([]sockdiag.Traffic, error) { return sockdiag.TrafficAt(port) }

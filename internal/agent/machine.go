@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"ftagent/internal/base/statefile"
-	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/host"
@@ -24,7 +23,6 @@ import (
 // simulatedHost is an in-memory hypervisor that also simulates the relay and the connections between its QEMU processes.
 type simulatedHost interface {
 	protect.Kernel
-	prerelay.Kernel
 	Libvirt() protect.Hypervisor
 	Relay() relay.Service
 }
@@ -45,8 +43,6 @@ func (a *Agent) describeMachine(o *host.Options) (err error) {
 	if o.Settings.Address, err = a.secondariesAddress(); err != nil {
 		return err
 	}
-	// The support for guests that were protected by releases without a relay.
-	legacy := prerelay.Options{Peers: olderPeers{&prerelay.Hung{Ask: a.peers.Hung}, a}, Kernel: kernel{o.Settings.Address}, Files: data}
 	switch hv := a.o.Hypervisor.(type) {
 	case *virt.Client:
 		if err := a.describeRealMachine(o, hv); err != nil {
@@ -56,7 +52,6 @@ func (a *Agent) describeMachine(o *host.Options) (err error) {
 		o.Libvirt = hv.Libvirt()
 		o.Relay = hv.Relay()
 		o.Kernel = hv
-		legacy.Kernel = hv
 		if files, ok := hv.(simulatedFiles); ok {
 			o.Files.Run = files.RunFiles()
 			o.Files.Stat = files.Stat
@@ -67,8 +62,6 @@ func (a *Agent) describeMachine(o *host.Options) (err error) {
 	if o.Files.BootID == "" {
 		o.Files.BootID, err = lease.BootID()
 	}
-	legacy.BootID = o.Files.BootID
-	o.ExtendMirror = legacy.Extend
 	return err
 }
 
@@ -100,7 +93,7 @@ func (a *Agent) hostSettings() host.Settings {
 	return host.Settings{
 		Settings: protect.Settings{
 			CheckpointDelay: c.CheckpointDelay, CompareTimeout: c.CompareTimeout, HangAfter: c.HangAfter, Bandwidth: int64(c.Bandwidth) << 20, Strict: c.Mode == "strict",
-			Tolerance: f.Tolerance(), FenceAfter: f.FenceAfter, HoldWrites: lease.WritesWait(f.FenceAfter, f.Watchdog != ""),
+			Tolerance: f.Tolerance(), FenceAfter: f.FenceAfter,
 			Migration: migrationSettings(a.cfg.Migration), MigrationLimits: migrationLimits(a.cfg.Migration),
 		},
 		Bridge: c.Bridge, PortFirst: c.Ports.First, PortLast: c.Ports.Last, ReplicaPool: a.cfg.Libvirt.ReplicaPool,

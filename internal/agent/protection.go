@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reserve"
 	"ftagent/internal/ft/wire"
@@ -135,11 +134,3 @@ func (p hostPeers) Promise(ctx context.Context, at ft.HostID) (ft.Tolerance, err
 	promise, err := p.To(at).Promise(ctx, wire.PromiseRequest{By: p.host})
 	return promise.Tolerance, err
 }
-
-// olderPeers implements prerelay.Peers.
-type olderPeers struct {
-	*prerelay.Hung
-	a *Agent
-}
-
-func (p olderPeers) Upgraded(peer ft.HostID) bool { return p.a.upgraded(peer) }

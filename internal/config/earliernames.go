@@ -4,16 +4,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-)
 
-// earlierNames maps the current name of each renamed setting to the name that earlier releases used.
-var earlierNames = map[string]string{"replication.address": "colo.address", "replication.ports": "colo.ports"}
+	"ftagent/internal/migrations"
+)
 
 // acceptEarlierNames makes the decoder accept the earlier names of renamed settings. If a file uses both names, the value under
 // the earlier name is validated but ignored, by decoding it into a throwaway Config.
 func (d *decoder) acceptEarlierNames() {
 	for _, throwaway := range defaults().keys() {
-		earlier, renamed := earlierNames[throwaway.name]
+		earlier, renamed := migrations.RenamedSettings()[throwaway.name]
 		if !renamed {
 			continue
 		}
@@ -28,7 +27,7 @@ func (d *decoder) acceptEarlierNames() {
 // contradictions returns a warning for each setting that the file sets to different values under its current and its earlier
 // name.
 func (d *decoder) contradictions() (warnings []string) {
-	for name, earlier := range earlierNames {
+	for name, earlier := range migrations.RenamedSettings() {
 		if _, isSet := d.mistakes.lines[earlier]; isSet && d.keys[earlier].value.show() != d.keys[name].value.show() {
 			warnings = append(warnings, fmt.Sprintf("%s: ignored, because %s is set", earlier, name))
 		}

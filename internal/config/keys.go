@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/migrations"
 )
 
 // key is one setting of a configuration file: its dotted name, its description for the manual, and the parser that validates
@@ -204,7 +205,7 @@ type Setting struct {
 func Reference() []Setting {
 	var all []Setting
 	for _, k := range defaults().keys() {
-		if earlier, renamed := earlierNames[k.name]; renamed {
+		if earlier, renamed := migrations.RenamedSettings()[k.name]; renamed {
 			k.doc += ". The older name `" + earlier + "` is also accepted"
 		}
 		all = append(all, Setting{Key: k.name, Values: k.value.accepted, Default: k.value.show(), Text: k.doc})

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"ftagent/internal/migrations"
 )
 
 // TakenOut is the text with which Public replaces values that may be secret.
@@ -23,7 +25,7 @@ func Public(data []byte) ([]byte, error) {
 	for _, k := range defaults().keys() {
 		known[k.name] = true
 	}
-	for _, name := range earlierNames {
+	for _, name := range migrations.RenamedSettings() {
 		known[name] = true
 	}
 	for table, keys := range map[string][]key{fenceTable: (&Fence{}).keys(), notifyTable: (&Notify{}).keys()} {

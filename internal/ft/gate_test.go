@@ -68,7 +68,7 @@ func TestEveryStartPassesTheGate(t *testing.T) {
 			return err
 		}
 		pkg := strings.TrimPrefix(filepath.Dir(path), "../")
-		if pkg == "host/gate" || !among("host/... compat/prerelay livemigrate agent", pkg) {
+		if pkg == "host/gate" || !among("host/... migrations/... livemigrate agent", pkg) {
 			return nil
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)

@@ -11,7 +11,7 @@ import (
 )
 
 // layers are the folders of internal, lowest first, and then the programs. Outside of its tests, a package imports nothing from a later one.
-var layers = strings.Fields(`base ft fdmatrix planner config machine hostinfo relay gossip cluster monitor archive leader livemigrate host compat ctl agent sim
+var layers = strings.Fields(`base ft migrations fdmatrix planner config machine hostinfo relay gossip cluster monitor archive leader livemigrate host compat ctl agent sim
 	cmd packaging test`)
 
 // pure are the packages that take values and return values. They import only each other.
@@ -57,6 +57,9 @@ func among(list, pkg string) bool {
 
 func layerOf(pkg string) int {
 	folder, _, _ := strings.Cut(pkg, "/")
+	if pkg == "migrations/quorums" { // It changes a running guest on behalf of the mirror driver.
+		folder = "host"
+	}
 	return slices.Index(layers, folder)
 }
 

@@ -103,16 +103,15 @@ type Replication struct {
 	// Otherwise it keeps running.
 	Strict bool `json:"strict,omitempty"`
 	// ReplicaRequired is true if the guest's writes go through the relay. The relay acknowledges a write only when the replica
-	// has it, unless that replica has been outdated. If the field is false for a mirrored guest, an older release protected the
-	// guest, and the guest is waiting to be upgraded.
+	// has it, unless that replica has been outdated. A mirrored guest gets the setting with its first resync.
 	ReplicaRequired bool `json:"latched,omitempty"`
 	// RequireWatchdog says that a mirrored guest is failed over automatically only after a watchdog or a fence device has stopped its host.
 	RequireWatchdog bool `json:"require_watchdog,omitempty"`
 	// ActivityLog says when a mirrored guest has an activity log: auto, always or never. If it is empty, the host's
 	// configuration applies.
 	ActivityLog LogMode `json:"activity_log,omitempty"`
-	// LogResync is the last time, in seconds since 1970, that a replica was accepted without comparing the images: after a resync
-	// from an activity log, or when a guest of version 0.2 was connected to the relay.
+	// LogResync is the last time, in seconds since 1970, that a replica was accepted without comparing the images, after a resync
+	// from an activity log.
 	LogResync int64 `json:"log_resync,omitempty"`
 	// Outdated is set on a secondary that must never be promoted, because it may be missing writes.
 	Outdated bool `json:"fenced,omitempty"`
@@ -125,16 +124,6 @@ type Replication struct {
 	// LocalDiskFailure says which disk of a mirrored guest has failed on this host, and how. The guest has continued on its replica, so
 	// the images on this host are stale. The field stays set after the guest has moved to another host.
 	LocalDiskFailure string `json:"diskless,omitempty"`
-}
-
-// AwaitsRelay reports whether the metadata belongs to a mirrored guest, or its replica, that an older release protected without
-// the relay. The QEMU of such a guest acknowledges a write even if it failed on the replica, so the rules of that release still
-// apply.
-func (m PairMetadata) AwaitsRelay() bool {
-	if !m.Mechanism.Has(DiskReplica) || m.Replication == nil {
-		return false
-	}
-	return m.Replication.Generation > 0 && !m.Replication.ReplicaRequired
 }
 
 // MadeAfter reports whether the replica's images are known to have been created after the given generation, so that they are

@@ -395,6 +395,12 @@ func (l *PairStatus) Why() string {
 	return text
 }
 
+// RelayWait is the type of the key awaits_relay, which is always omitted. The schema keeps both for the programs that name them.
+type RelayWait struct {
+	// The hosts for which the guest waits.
+	Hosts []HostID `json:"hosts"`
+}
+
 // PairProtection is how well a mirrored or COLO pair is protected, as reported by the primary's host.
 type PairProtection struct {
 	// In the states `protected` and `moving`, either instance may fail. In all other states, losing the primary may stop the
@@ -431,8 +437,7 @@ type PairProtection struct {
 	Shared bool `json:"shared,omitempty"`
 	// The guest's writes go through the relay, so it needs no leader, and can be failed over without a watchdog or a fence device.
 	Required bool `json:"latched,omitempty"`
-	// What a guest that an older release protected is waiting for before its writes go through the relay. Omitted if it is not
-	// waiting.
+	// Always omitted.
 	AwaitsRelay *RelayWait `json:"awaits_relay,omitempty"`
 	// The guest was protected with --require-watchdog.
 	RequireWatchdog bool `json:"require_watchdog,omitempty"`

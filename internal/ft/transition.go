@@ -43,7 +43,6 @@ var transitions = []transition{
 	{ForgetReplica{}, DiskReplica, states{Protected, Replacing}, nil},
 	{AbortSync{}, 0, anyPrimary, standalone},
 	{GoStandalone{}, 0, anyPrimary, standalone},
-	{AdoptReplica{}, DiskReplica, anyPrimary, standalone},
 	{Reboot{}, 0, anyPrimary, standalone},
 	{SkipGenerations{}, 0, anyPrimary, nil},
 	{SetSuspension{}, Suspendable, standalone, states{Suspended, NeedsResync}},

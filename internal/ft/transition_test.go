@@ -62,7 +62,6 @@ func TestApplyFollowsTheTable(t *testing.T) {
 		AbortSync{},
 		GoStandalone{},
 		GoStandalone{Resync: true},
-		AdoptReplica{Generation: 6},
 		Reboot{},
 		SkipGenerations{UpTo: 9},
 		SetSuspension{},

@@ -111,16 +111,6 @@ func (e GoStandalone) apply(_ *PairMetadata, r *Replication) {
 	}
 }
 
-// AdoptReplica records a replica that an interrupted order of an older release completed in QEMU but did not record. The
-// primary does not rely on this replica. It asks the ledger to outdate that generation, and then drops all of its replicas.
-type AdoptReplica struct{ Generation int }
-
-func (e AdoptReplica) apply(_ *PairMetadata, r *Replication) {
-	r.Generation = e.Generation
-	r.State = ProtectionUnprotected
-	r.Peer.Host = cmp.Or(r.Peer.Host, r.Next)
-}
-
 // UnseenGenerations is an upper bound on the number of generations that an order can use without recording them. An order takes
 // a new generation for each replica that it has to abandon.
 const UnseenGenerations = 100

@@ -20,7 +20,7 @@ import (
 // buildDrivers builds the driver for each kind of protection, and registers the background routines that the workers run for
 // each guest.
 func (h *Host) buildDrivers() {
-	m := h.o.ExtendMirror(h.buildMirror())
+	m := h.buildMirror()
 	h.drivers[ft.MechanismMirror] = tapped[protect.Driver](h, m)
 	h.drivers[ft.MechanismCOLO] = tapped(h, h.buildCOLO())
 	h.workers.Add(tapped(h, slices.Concat([]worker.Routine{h.engine.Watch(), h.engine.WatchAutostart()}, m.Routines(), h.silentGuests(), h.guestClocks()))...)

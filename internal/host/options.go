@@ -14,8 +14,6 @@ import (
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/metadata"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror"
-	"ftagent/internal/host/worker"
 	"ftagent/internal/relay"
 )
 
@@ -38,9 +36,6 @@ type Options struct {
 	Peers     Peers
 	Leader    Leader
 	Archives  Archives
-	// ExtendMirror wraps the driver of mirrored guests, to add support for guests that older versions of ftagent have
-	// protected.
-	ExtendMirror func(*mirror.Driver) Mirror
 	// Tap lets the simulator observe or break the calls between components. It receives a pointer to each component's options,
 	// to each driver, to the list of routines and to each promotion lease, before they are used. It may be nil.
 	Tap func(any)
@@ -56,12 +51,6 @@ type Archives struct {
 	PendingChange func(ctx context.Context, at ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)
 	// HookGuards reports whether libvirt's hook refuses to start a guest while a rollback writes its disks.
 	HookGuards func(context.Context) bool
-}
-
-// Mirror is the driver of mirrored guests, together with the background routines that it needs.
-type Mirror interface {
-	protect.Driver
-	Routines() []worker.Routine
 }
 
 // Settings holds the values from the operator's configuration.

@@ -139,11 +139,3 @@ func (h *Host) Medium(ctx context.Context, _ ft.HostID, r wire.MediumRequest) (w
 	}
 	return d.Medium(ctx, r)
 }
-
-// Hung returns the UUIDs of the protected guests on this host whose QEMU does not answer.
-func (h *Host) Hung(context.Context) ([]string, error) {
-	if !h.Protects() {
-		return []string{}, nil
-	}
-	return h.engine.Hung()
-}

@@ -9,7 +9,7 @@ import (
 // An activity log records which regions of a guest's disks are being written, so that after a crash only those regions must be
 // copied to the replica. A replica that was resynced in this way is verified soon afterwards, regardless of the schedule. The
 // verification compares all data, and so finds changes that no log can record, such as a write to a block device while its
-// guest was down. The same schedule applies to the replica of a guest that package prerelay has converted.
+// guest was down.
 
 const (
 	// logResyncVerifyDelay is the delay between such a resync and its verification. It leaves the disks' bandwidth to the other

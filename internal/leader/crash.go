@@ -37,8 +37,8 @@ func (d *decision) crashesOf(record pairOwnership, guest *reportedInstance) ft.C
 	switch {
 	case !isReporting(guest.host), g.State == ft.GuestIncoming: // nothing current is known, or the guest is starting
 		return crashes
-	// A guest that is not mirrored through the relay gets no remedy.
-	case g.Pair == nil, !guest.has(ft.DiskReplica), g.Pair.AwaitsRelay():
+	// A guest that is not mirrored gets no remedy.
+	case g.Pair == nil, !guest.has(ft.DiskReplica):
 		return ft.Crashes{}
 	case record.Diskless, guest.storedState() == ft.Diskless: // the local images are stale, so the guest is failed over instead of restarted
 		return ft.Crashes{}

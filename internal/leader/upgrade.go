@@ -2,7 +2,6 @@ package leader
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -51,17 +50,6 @@ func HostsWithoutSets(v *ft.View) (hosts []ft.HostID) {
 	return hosts
 }
 
-// hostsWithoutRelay returns those of the given hosts whose agents have no relay, sorted by name.
-func (c pairMaker) hostsWithoutRelay(hosts ...ft.HostID) []ft.HostID {
-	all := []ft.HostID{}
-	for i := range c.hosts {
-		if h := &c.hosts[i]; h.Older && slices.Contains(hosts, h.Host) {
-			all = append(all, h.Host)
-		}
-	}
-	return all
-}
-
 // recordRelay records which failover rules apply to a mirrored guest, and which upgrades it is waiting for before its replica
 // can be created or moved. This version creates no replica without the relay.
 func (c pairMaker) recordRelay(p *ft.Pair, view *ft.PairView, primary *reportedInstance) {
@@ -75,9 +63,6 @@ func (c pairMaker) recordRelay(p *ft.Pair, view *ft.PairView, primary *reportedI
 	protection.RequireWatchdog = metadata.RequireWatchdog
 	view.OnSharedStorage = onSharedStorage(&primary.guest)
 	switch {
-	case len(p.Secondaries) > 0 && primary.guest.Pair.AwaitsRelay() && primary.storedState().HasReplica():
-		protection.AwaitsRelay = &ft.RelayWait{Hosts: c.hostsWithoutRelay(append([]ft.HostID{host, p.FirstSecondary().Host}, c.inputs.Voters...)...)}
-		p.Waits = fmt.Sprintf("it is waiting %v", protection.AwaitsRelay)
 	case primary.host.Older:
 		p.Waits = fmt.Sprintf("it is waiting until ftagent is upgraded on %s, which has no relay", host)
 	case p.Replicas > 0 && lacksSets(primary.host):

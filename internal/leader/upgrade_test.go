@@ -20,17 +20,11 @@ func TestMirroredGuestsWaitForTheUpgrade(t *testing.T) {
 		name    string
 		older   []ft.HostID
 		set     []func(*ft.Guest)
-		awaits  []ft.HostID // nil: it does not wait for its relay
-		refusal string      // of a replica on host-c
+		refusal string // of a replica on host-c
 	}{
 		{name: "all are upgraded"},
 		{name: "an older voter holds no latched guest back", older: []ft.HostID{"host-a"}},
 		{name: "the destination is older", older: []ft.HostID{"host-c", "host-d", "host-a"}, refusal: "host-c accepts no new mirrored guests or replicas"},
-		{name: "it is about to be converted", set: []func(*ft.Guest){released}, awaits: []ft.HostID{}, refusal: "it is waiting for the relay"},
-		{
-			name: "it waits for hosts", older: []ft.HostID{"host-a", "host-b", "host-d"}, set: []func(*ft.Guest){released},
-			awaits: []ft.HostID{"host-a", "host-b"}, refusal: "until ftagent is upgraded on host-a, host-b",
-		},
 		{name: "standalone on an upgraded host", set: []func(*ft.Guest){released, standalone}},
 		{name: "standalone on an older host", older: []ft.HostID{"host-e"}, set: []func(*ft.Guest){released, standalone}, refusal: "upgraded on host-e"},
 	}
@@ -43,9 +37,6 @@ func TestMirroredGuestsWaitForTheUpgrade(t *testing.T) {
 			}
 			w.commit(ledger.Entry{Kind: ledger.EntryDrain, Target: "host-b"})
 			v := w.view()
-			if got := v.ProtectedPair("web").Protection.AwaitsRelay; (got == nil) != (tt.awaits == nil) || got != nil && !slices.Equal(got.Hosts, tt.awaits) {
-				t.Errorf("it waits for %+v, want %v", got, tt.awaits)
-			}
 			pair, m := ft.PairByName(v.Snapshot.Pairs, "web"), secondaryMove(1, "web", "host-b", "host-c", ft.KindMove)
 			if len(pair.Secondaries) == 0 {
 				m = secondaryMove(1, "web", "", "host-c", ft.KindProtect)

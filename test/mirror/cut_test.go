@@ -9,11 +9,10 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/machine/sockdiag"
 )
 
 // The network between a guest and its replica is cut, and nothing else. Their connection stays established, and the guest's writes wait.
-// The relay and the kernel both notice that, and the guest can go on without the replica.
+// The relay notices that, and the guest can go on without the replica.
 func TestACutBetweenAGuestAndItsReplica(t *testing.T) {
 	t.Parallel()
 	const inside = "FTAGENT_TEST_IN_OWN_NETWORK"
@@ -28,17 +27,9 @@ func TestACutBetweenAGuestAndItsReplica(t *testing.T) {
 	(&pair{TB: t}).run("ip", "link", "set", "lo", "up")
 	p := loaded(t)
 	p.protect(p.create("b", diskBytes), 0)
-	unanswered := func() bool {
-		cut, err := sockdiag.Unanswered(p.away.Address, p.away.Port)
-		p.must(err)
-		return cut
-	}
-	if unanswered() {
-		t.Fatal("the connection seems cut before it is")
-	}
 	for _, end := range []string{"--sport", "--dport"} {
 		p.run("iptables", "-A", "INPUT", "-p", "tcp", end, strconv.Itoa(p.away.Port), "-j", "DROP")
 	}
-	p.until("the replica is silent", func() bool { return p.seen().HeartbeatAge > ft.DefaultTolerance.HeartbeatTimeout() && unanswered() })
+	p.until("the replica is silent", func() bool { return p.seen().HeartbeatAge > ft.DefaultTolerance.HeartbeatTimeout() })
 	p.comesBack()
 }

@@ -58,8 +58,6 @@ type Local interface {
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	// GuestHardware returns the hardware of a guest on any host. The agent queries that host.
 	GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error)
-	// Hung returns the protected guests of this host whose QEMU does not answer.
-	Hung(ctx context.Context) ([]string, error)
 }
 
 // FromLeader has the requests that the leader sends to a host. The server has authenticated peer and has checked that it is the

@@ -274,10 +274,6 @@ func (b *backend) Guest(_ context.Context, uuid string) (ft.Guest, error) {
 	return ft.Guest{UUID: uuid, State: ft.GuestRunning}, b.got("guest", "", uuid)
 }
 
-func (b *backend) Hung(context.Context) ([]string, error) {
-	return []string{"u-1"}, b.got("hung", "", nil)
-}
-
 func (b *backend) BuildSecondary(_ context.Context, peer ft.HostID, r wire.CreateSecondary) (wire.Endpoint, error) {
 	return wire.Endpoint{Address: "10.0.0.9"}, b.got("build", peer, r)
 }

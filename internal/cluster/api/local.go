@@ -27,7 +27,6 @@ func (s *Server) localRoutes(b Local) map[string]route {
 		"GET /v1/keys/hosts":         view(noArgs(b.KeyRound)),
 		"GET /v1/recovery":           view(noArgs(b.Recovery)),
 		"GET /v1/guests/{uuid}":      view(byPath("uuid", b.Guest)),
-		"GET /v1/colo/hung":          view(noArgs(b.Hung)),
 		"GET /v1/standalone/{guest}": view(byPath("guest", b.StandaloneView)),
 		"GET /v1/retired/{guest}":    view(byPath("guest", b.RetiredCopy)),
 
@@ -184,11 +183,6 @@ func (c *Client) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 // GuestHardware returns the hardware of a guest on the given host. Any agent can handle the request.
 func (c *Client) GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error) {
 	return get[wire.GuestHardware](ctx, c, "/v1/hardware/"+segment(string(at))+"/"+segment(uuid))
-}
-
-// Hung asks a host which of its guests have a QEMU that does not answer.
-func (c *Client) Hung(ctx context.Context) ([]string, error) {
-	return get[[]string](ctx, c, "/v1/colo/hung")
 }
 
 // RetiredCopy describes the copy of a guest that a failover has left on the agent's host.

@@ -94,11 +94,6 @@ func (p *Peers) Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest,
 	return p.To(at).Guest(ctx, uuid)
 }
 
-// Hung asks a host which of its guests have a QEMU that does not answer.
-func (p *Peers) Hung(ctx context.Context, at ft.HostID) ([]string, error) {
-	return p.To(at).Hung(ctx)
-}
-
 // Autostart enables autostart for a guest that has moved to the host.
 func (p *Peers) Autostart(ctx context.Context, at ft.HostID, uuid string) error {
 	return p.To(at).Autostart(ctx, uuid)

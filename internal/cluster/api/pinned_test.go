@@ -27,7 +27,6 @@ var callers = map[string]any{
 	"GET /v1/audit/hosts":             (*Client).AuditRound,
 	"GET /v1/checkup":                 (*Client).Checkup,
 	"GET /v1/checkups":                (*Client).Checkups,
-	"GET /v1/colo/hung":               (*Client).Hung,
 	"GET /v1/failovers/{pair}":        (*Client).FailoverStatus,
 	"GET /v1/fences/{host}":           (*Client).Fencing,
 	"GET /v1/guests/{uuid}":           (*Client).Guest,

@@ -542,10 +542,6 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Guest(ctx, "u-1") },
 		},
 		{
-			name: "hung", want: call{Name: "hung"}, gives: []string{"u-1"},
-			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Hung(ctx) },
-		},
-		{
 			name: "autostart", hosts: true, want: call{"autostart", "host-b", "u-1"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return none{}, c.Autostart(ctx, "u-1") },
 		},

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/base/atomicfile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/migrations"
 )
 
 // This file handles the files of a CA while it is being replaced ("ftctl ca rotate"). The new CA, called the successor, is
@@ -27,29 +28,14 @@ func nextDir(dir string) string { return filepath.Join(dir, "next") }
 
 // Successor returns the CA that will replace this one, or nil if there is none.
 func (c *CA) Successor() (*CA, error) {
-	next, err := OpenCA(nextDir(c.dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		next, err = c.adoptLegacySuccessor()
+	if err := migrations.CA(c.dir, nextDir(c.dir)); err != nil {
+		return nil, err
 	}
+	next, err := OpenCA(nextDir(c.dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return next, err
-}
-
-// adoptLegacySuccessor moves a successor that an older ftctl has created in DIR.next to nextDir, and opens it.
-func (c *CA) adoptLegacySuccessor() (*CA, error) {
-	legacyDir := strings.TrimSuffix(c.dir, "/") + ".next"
-	if _, err := OpenCA(legacyDir); err != nil {
-		return nil, err
-	}
-	if err := copyCA(nextDir(c.dir), legacyDir); err != nil {
-		return nil, err
-	}
-	if err := os.RemoveAll(legacyDir); err != nil {
-		return nil, err
-	}
-	return OpenCA(nextDir(c.dir))
 }
 
 // copyCA copies the files of a CA. It copies ca.pem last, so that an interrupted copy is not recognised as a CA.

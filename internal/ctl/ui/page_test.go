@@ -12,17 +12,6 @@ import (
 	"ftagent/internal/ft"
 )
 
-func TestStatusDuringAnUpgrade(t *testing.T) {
-	s := cluster(2, 2)
-	s.Pairs = []ft.PairStatus{{Name: "web", Protection: &ft.PairProtection{AwaitsRelay: &ft.RelayWait{Hosts: []ft.HostID{"host-b"}}}}}
-	p := &Page{}
-	peer.Complete(&s)
-	p.Status(s, "")
-	if want := "UPGRADE  web is waiting for the relay until ftagent is upgraded on host-b;"; !strings.Contains(p.String(), want) {
-		t.Errorf("got\n%s\nwant %q", p, want)
-	}
-}
-
 // The most important lines come first.
 func TestStatusInTrouble(t *testing.T) {
 	s := cluster(2, 2)

@@ -47,9 +47,6 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 	}
 	s.Alarms = summary.OtherAlarms(&s, incidents)
 	p.notices(s)
-	if text := s.AwaitingRelay(); text != "" {
-		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), text)
-	}
 	if s.CanFinishUpgrade {
 		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), summary.FinishUpgrade)
 	}

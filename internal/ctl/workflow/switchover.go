@@ -36,8 +36,6 @@ func MaySwitch(p ft.PairStatus) error {
 		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl failover " + text.Shell(p.Called())}
 	case len(p.Secondaries) == 0:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no " + phrase.Secondary(p.Mechanism), Hint: "ftctl protect " + text.Shell(p.Called())}
-	case p.Protection != nil && p.Protection.AwaitsRelay != nil:
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be switched: it is waiting %v", p.Called(), p.Protection.AwaitsRelay), Hint: "see ftctl status"}
 	}
 	return checkDestinationReady(p)
 }

@@ -52,7 +52,7 @@ func qemuDistrustReason(root fs.FS, agentCert []byte) string {
 // needsFencing reports whether a mirrored guest fails over automatically only after a watchdog or a fence device has stopped
 // its host.
 func (b *Collector) needsFencing(m *ft.PairMetadata) bool {
-	if b.config().Failover.RequireWatchdog || m.AwaitsRelay() {
+	if b.config().Failover.RequireWatchdog {
 		return true
 	}
 	r := m.Replication

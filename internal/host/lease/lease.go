@@ -154,7 +154,6 @@ var actions = [...][Revoked + 1]Action{
 	condFreeIsolated:   {Expired: ActionPause, Revoked: ActionPause},
 	condFree:           {Pending: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
 	condIsolated:       {Pending: ActionPause, Held: ActionPause, Lapsed: ActionPause, Expired: ActionPause, Revoked: ActionPause},
-	condStalled:        {Pending: ActionPause, Held: ActionPause, Lapsed: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
 	condSecondaryLost:  {Pending: ActionRequest, Held: ActionDrop, Lapsed: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
 	condUnbound:        {Pending: ActionRequest, Held: ActionBind, Lapsed: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
 	condSteady:         {Pending: ActionRequest, Lapsed: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},

@@ -32,12 +32,9 @@ func TestActionsForAMirroredGuest(t *testing.T) {
 		known  bool
 		want   Action
 	}{
-		{"its writes are about to fail, and may", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, DisconnectedFor: 11 * time.Second}, true, ActionNone},
 		{"its replica has just joined", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Second}, false, ActionNone},
 		{"paused by an earlier agent", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, false, ActionRequest},
 		{"well", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, true, ActionNone},
-		{"its writes wait for its replica", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, DisconnectedFor: 9 * time.Second}, true, ActionNone},
-		{"its writes are about to fail", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, DisconnectedFor: 10 * time.Second}, true, ActionPause},
 		{"started anew", ft.GuestRunning, ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}, true, ActionDrop},
 	} {
 		var w Lease

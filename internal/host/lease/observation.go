@@ -40,7 +40,6 @@ const (
 	condFreeIsolated                    // no leader is reachable, but the guest needs none
 	condFree                            // the guest does not need the leader's lease
 	condIsolated                        // no leader is reachable, and a secondary may be promoted
-	condStalled                         // writes have waited so long for the replica that they are about to fail
 	condSecondaryLost                   // the guest runs without its secondary, which the ledger has not outdated yet
 	condUnbound                         // the guest runs in lock-step, but the ledger has not bound it to its secondary yet
 	condSteady                          // none of the other conditions applies
@@ -158,8 +157,6 @@ func (l *Lease) classify(o Observation) condition {
 		return condFree
 	case o.isolated():
 		return condIsolated
-	case promotable && o.writesStalled():
-		return condStalled
 	case promotable && (o.secondaryLost() || o.resyncsAfterTakeover()):
 		return condSecondaryLost
 	case l.bindAnswered != generation && !o.Busy && o.inLockStep():
@@ -209,16 +206,6 @@ func (o Observation) newestGeneration() int {
 		return max(generation, h.Joined)
 	}
 	return generation
-}
-
-// writesStalled reports whether writes have waited FenceAfter for the replica. They will soon fail, and the guest would then
-// continue without the replica. By that time the leader must have allowed this, or the guest must be paused.
-func (o Observation) writesStalled() bool {
-	h := o.Guest.Health
-	if lockStep(o.Guest) || h == nil || h.Mode != "primary" {
-		return false
-	}
-	return h.DisconnectedFor >= o.FenceAfter && !o.Guest.Pair.State().Standalone()
 }
 
 // secondaryLost reports whether the guest runs without a secondary. That is true of a restarted mirrored guest, whatever its

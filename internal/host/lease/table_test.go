@@ -34,7 +34,6 @@ func TestNext(t *testing.T) {
 	unasked := func(o *Observation) { o.Guest.Health = nil }
 	stale := func(o *Observation) { o.Guest.Health.Generation = 2 }
 	sent := func(o *Observation) { o.Guest.Health.Sent = true }
-	waits := func(o *Observation) { o.Guest.Health.DisconnectedFor = o.FenceAfter }
 	lost := func(o *Observation) {
 		o.Guest.Health.Mode, o.Guest.Health.Protection = "none", ft.ProtectionUnprotected
 	}
@@ -56,8 +55,6 @@ func TestNext(t *testing.T) {
 		{"in a switchover", observed(mirror, paused, sent, busy), 0, "expired request", "held none", "expired request"},
 		{"its replica is lost", observed(mirror, lost), 0, "pending request", "held drop", "expired request"},
 		{"its replica is lost and outdated", observed(mirror, lost), 3, "pending request", "held none", "expired request"},
-		{"its writes are about to fail", observed(mirror, waits), 0, "pending pause", "held pause", "expired request"},
-		{"its writes may fail", observed(mirror, waits), 3, "pending request", "held none", "expired request"},
 		{"isolated", observed(mirror, cutOff), 0, "pending pause", "held pause", "expired pause"},
 		{"isolated, and QEMU has not answered", observed(colo, cutOff, unasked), 3, "pending pause", "held pause", "expired pause"},
 		{"isolated and standalone", observed(mirror, cutOff, lost), 3, "pending none", "held none", "expired pause"},

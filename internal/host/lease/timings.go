@@ -3,7 +3,6 @@ package lease
 import (
 	"time"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/relay"
 )
 
@@ -42,19 +41,4 @@ const (
 	operatorStartTimeout = 2 * CallTimeout
 	// orderLeaseTimeout is how long an order waits for the lease of its guest while a leader is reachable.
 	orderLeaseTimeout = time.Minute
-	// writesMargin is how much longer than failover.fence_after the writes of a mirrored guest wait for its replica. By
-	// then the leader has outdated the replica, or the guest is paused.
-	writesMargin = 10 * time.Second
 )
-
-// WritesWait returns how long the writes of a mirrored guest wait for a disconnected replica before they fail.
-//
-// If the host has a watchdog, the guest may run until the watchdog resets the host. The leader then starts the guest from its
-// replica, provided that the two were disconnected at most failover.fence_after before the host's last report. No write may
-// have failed before the reset, or the guest would have continued with data that the replica does not have.
-func WritesWait(fenceAfter time.Duration, watchdog bool) time.Duration {
-	if watchdog {
-		return fenceAfter + ft.ResetsAfter(fenceAfter, ft.WatchdogTimeout)
-	}
-	return fenceAfter + writesMargin
-}

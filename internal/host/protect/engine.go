@@ -19,11 +19,7 @@ type Settings struct {
 	HangAfter       time.Duration // how overdue a checkpoint may be before the other instance counts as hung
 	Bandwidth       int64         // in bytes per second; 0 means no limit
 	Strict          bool          // the default for pairs that do not set strict mode themselves
-	// HoldWrites is how long the writes of a mirrored guest wait for a replica whose connection was closed. It must be longer
-	// than the time for which a guest may serve without contact with the leader.
-	HoldWrites time.Duration
-	// FenceAfter is how long the writes of a mirrored guest may wait for its replica before the guest is paused. The guest
-	// tries to drop the replica before then (see LeaveAfter). 0 means no limit.
+	// FenceAfter is how long a guest that depends on the leader may run without contact with one.
 	FenceAfter time.Duration
 	// Tolerance is how long the replica of a mirrored guest may be unreachable.
 	Tolerance ft.Tolerance
@@ -31,10 +27,6 @@ type Settings struct {
 	Migration       ft.Migration
 	MigrationLimits struct{ Timeout, PerGiB, Stall time.Duration } // has the same fields as livemigrate.Limits
 }
-
-// LeaveAfter returns how long the writes of a mirrored guest may wait for its replica before the guest drops the replica. It is
-// shorter than FenceAfter, so that the leader has time to confirm the drop before the guest would be paused.
-func (s Settings) LeaveAfter() time.Duration { return max(s.FenceAfter-3*time.Second, s.FenceAfter/2) }
 
 // Engine watches the primaries and secondaries on a host, and executes the leader's orders for the primaries. An order is an
 // instruction to create, move or remove a secondary. The Engine delegates everything that is specific to a mechanism to the

@@ -88,7 +88,7 @@ func (h Instance) metadataOf(g ft.Guest) *ft.PairMetadata {
 	if m == nil || m.Replication == nil || !g.State.Active() {
 		return nil
 	}
-	if m.Mechanism != h.Found.Mechanism || m.AwaitsRelay() != h.Found.AwaitsRelay() {
+	if m.Mechanism != h.Found.Mechanism {
 		return nil
 	}
 	return m

@@ -2,7 +2,6 @@ package protect
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -38,27 +37,6 @@ const (
 func (e *Engine) Health(uuid string) (ft.ReplicationHealth, bool) {
 	w := worker.Recall[watchState](e.Workers, uuid)
 	return w.health, w.observer != nil
-}
-
-// Hung returns the UUIDs of the guests on this host whose QEMU does not answer, or that libvirt could not describe. After the
-// agent starts, Hung returns an error until each QEMU has answered or has had time to, so that an unknown state is not mistaken
-// for a healthy one.
-func (e *Engine) Hung() ([]string, error) {
-	all := e.Workers.Newest()
-	hung := append([]string{}, all.UndescribedUUIDs...)
-	allChecked := !all.At.IsZero()
-	for _, g := range all.Guests {
-		h, _ := e.Health(g.UUID)
-		allChecked = allChecked && (h.Protection != ft.ProtectionUnknown || !e.shouldWatch(g))
-		if h.Hangs {
-			hung = append(hung, g.UUID)
-		}
-	}
-	if !allChecked {
-		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "the agent has just started, and has not checked all guests yet"}
-	}
-	slices.Sort(hung)
-	return hung, nil
 }
 
 // Lost is the reason why the watch has found that a primary must drop its secondary, or an empty string if it need not. It is

@@ -25,14 +25,8 @@ const (
 	diagExtensions   = 2  // offset of idiag_ext in inet_diag_req_v2
 	diagSocketID     = 48 // size of struct inet_diag_sockid, which has the ports, addresses, interface and cookie
 	diagLocal        = 4  // offset of the local address in inet_diag_sockid
-	diagCookie       = 40 // offset of the cookie in inet_diag_sockid
 	diagAnswer       = 4  // offset of struct inet_diag_sockid in struct inet_diag_msg
 	diagState        = 1  // offset of idiag_state in inet_diag_msg
-	diagRetransmits  = 3  // offset of idiag_retrans in inet_diag_msg
-
-	// unansweredRetransmits is the number of consecutive retransmissions after which a connection counts as interrupted. The
-	// retransmission interval starts at 0.2 s and doubles each time.
-	unansweredRetransmits = 3
 )
 
 // Kill makes the kernel close every TCP connection from this host to the given ports of an address, as if the peer had closed
@@ -56,7 +50,7 @@ func Kill(address string, ports ...int) error {
 func KillAccepted(address string, port int) error {
 	return kill(address, func(fd int, visit visitor) error {
 		listens := false
-		if err := localSockets(fd, 1<<tcpListen, address, []int{port}, func(byte, []byte, uint8) { listens = true }); err != nil || !listens {
+		if err := localSockets(fd, 1<<tcpListen, address, []int{port}, func(byte, []byte) { listens = true }); err != nil || !listens {
 			return err
 		}
 		return localSockets(fd, notListening, address, []int{port}, visit)
@@ -79,7 +73,7 @@ func ServerAddress(expected string, ports ...int) string {
 	}
 	defer syscall.Close(fd) //nolint:errcheck // nothing is written that could be lost
 	var found []netip.Addr
-	err = sockets(fd, 1<<tcpListen, "", ports, func(family byte, id []byte, _ uint8) {
+	err = sockets(fd, 1<<tcpListen, "", ports, func(family byte, id []byte) {
 		if family == syscall.AF_INET {
 			found = append(found, netip.AddrFrom4([4]byte(id[diagLocal:])))
 		} else {
@@ -99,16 +93,15 @@ func localSockets(fd int, states uint32, address string, ports []int, visit visi
 	if err != nil {
 		return err
 	}
-	return sockets(fd, states, "", ports, func(family byte, id []byte, retransmits uint8) {
+	return sockets(fd, states, "", ports, func(family byte, id []byte) {
 		if family == familyOf(ip) && bytes.HasPrefix(id[diagLocal:], ip.AsSlice()) {
-			visit(family, id, retransmits)
+			visit(family, id)
 		}
 	})
 }
 
-// visitor is called for one socket. id is the socket's struct inet_diag_sockid, and retransmits is its number of consecutive
-// retransmissions or window probes.
-type visitor func(family byte, id []byte, retransmits uint8)
+// visitor is called for one socket. id is the socket's struct inet_diag_sockid.
+type visitor func(family byte, id []byte)
 
 // kill closes every connection that find passes to its visitor. address is used only in the error message.
 func kill(address string, find func(fd int, visit visitor) error) error {
@@ -118,7 +111,7 @@ func kill(address string, find func(fd int, visit visitor) error) error {
 	}
 	defer syscall.Close(fd) //nolint:errcheck // nothing is written that could be lost
 	idsByFamily := map[byte][][]byte{}
-	errs := []error{find(fd, func(family byte, id []byte, _ uint8) {
+	errs := []error{find(fd, func(family byte, id []byte) {
 		idsByFamily[family] = append(idsByFamily[family], slices.Clone(id))
 	})}
 	for family, ids := range idsByFamily {
@@ -130,34 +123,6 @@ func kill(address string, find func(fd int, visit visitor) error) error {
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("kill connections to %s: %w", address, err)
-	}
-	return nil
-}
-
-// Connections returns the socket cookies of this host's established TCP connections to a port of an address. If address is
-// empty, it returns the cookies of all connections to that port on this host. A cookie identifies a connection uniquely until
-// the host reboots.
-func Connections(address string, port int) (all []uint64, err error) {
-	err = eachEstablished(address, port, func(id []byte, _ uint8) { all = append(all, binary.NativeEndian.Uint64(id[diagCookie:])) })
-	return all, err
-}
-
-// Unanswered reports whether data sent to a port of an address has remained unacknowledged for about two seconds. This detects
-// a network outage early. The connection itself stays established until TCP gives up, which takes about 15 minutes.
-func Unanswered(address string, port int) (unanswered bool, err error) {
-	err = eachEstablished(address, port, func(_ []byte, retransmits uint8) { unanswered = unanswered || retransmits >= unansweredRetransmits })
-	return unanswered, err
-}
-
-func eachEstablished(address string, port int, visit func(id []byte, retransmits uint8)) error {
-	fd, err := openDiag()
-	if err != nil {
-		return fmt.Errorf("list connections: %w", err)
-	}
-	defer syscall.Close(fd) //nolint:errcheck // nothing is written that could be lost
-	err = sockets(fd, 1<<tcpEstablished, address, []int{port}, func(_ byte, id []byte, retransmits uint8) { visit(id, retransmits) })
-	if err != nil {
-		return fmt.Errorf("list connections: %w", err)
 	}
 	return nil
 }
@@ -174,7 +139,7 @@ func sockets(fd int, states uint32, address string, ports []int, visit visitor) 
 		families = []byte{familyOf(to)}
 	}
 	for _, family := range families {
-		err := diag(fd, sockDiagByFamily, syscall.NLM_F_DUMP, family, states, nil, func(id []byte, retransmits uint8) {
+		err := diag(fd, sockDiagByFamily, syscall.NLM_F_DUMP, family, states, nil, func(id []byte) {
 			local, remote := int(binary.BigEndian.Uint16(id)), int(binary.BigEndian.Uint16(id[2:]))
 			matches := slices.Contains(ports, local)
 			if address != "" {
@@ -183,7 +148,7 @@ func sockets(fd int, states uint32, address string, ports []int, visit visitor) 
 				matches = peer == to && slices.Contains(ports, remote)
 			}
 			if matches {
-				visit(family, id, retransmits)
+				visit(family, id)
 			}
 		})
 		if err != nil {
@@ -230,10 +195,10 @@ func CanKill(ctx context.Context) error {
 
 // diag sends one sock_diag request, which either lists TCP sockets or closes one, and reads the response. If visit is not nil,
 // it is called for every socket in the response, with the socket's number of consecutive retransmissions or window probes.
-func diag(fd int, kind, flags uint16, family byte, states uint32, id []byte, visit func(id []byte, retransmits uint8)) error {
+func diag(fd int, kind, flags uint16, family byte, states uint32, id []byte, visit func(id []byte)) error {
 	return exchange(fd, request(kind, flags, family, states, id), func(answer []byte) {
 		if visit != nil {
-			visit(answer[diagAnswer:diagAnswer+diagSocketID], answer[diagRetransmits])
+			visit(answer[diagAnswer : diagAnswer+diagSocketID])
 		}
 	})
 }

@@ -83,45 +83,6 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// The kernel gives each connection a number of its own.
-func TestConnectionsHaveNumbers(t *testing.T) {
-	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	port := ln.Addr().(*net.TCPAddr).Port
-	look := func(want int) []uint64 {
-		t.Helper()
-		all, err := Connections("127.0.0.1", port)
-		if err != nil || len(all) != want {
-			t.Fatalf("%v, %v; want %d", all, err, want)
-		}
-		return all
-	}
-	look(0)
-	dial := func() net.Conn {
-		t.Helper()
-		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", ln.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	c := dial()
-	first := look(1)
-	if again := look(1); again[0] != first[0] {
-		t.Errorf("the same connection is %d, then %d", first[0], again[0])
-	}
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
-	defer dial().Close()
-	if next := look(1); next[0] == first[0] {
-		t.Errorf("another connection has the same number, %d", next[0])
-	}
-}
-
 func TestAServerIsFoundOnItsEarlierAddress(t *testing.T) {
 	port := 0
 	for _, tt := range []struct{ listener, want string }{

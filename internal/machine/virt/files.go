@@ -61,9 +61,23 @@ func temporaryPoolName(dir string) string {
 	return fmt.Sprintf("%s-%.8x", temporaryPoolPrefix, sha256.Sum256([]byte(dir)))
 }
 
-// isTemporaryPool reports whether ftagent has created a pool for temporary access. Older agents created one for each TPM.
-func isTemporaryPool(pool string) bool {
-	return strings.HasPrefix(pool, temporaryPoolPrefix) || strings.HasPrefix(pool, "ftagent-tpm-")
+// isTemporaryPool reports whether ftagent has created a pool for temporary access.
+func isTemporaryPool(pool string) bool { return strings.HasPrefix(pool, temporaryPoolPrefix) }
+
+// DestroyPools stops the transient storage pools whose names begin with prefix. It deletes no file.
+func (c *Client) DestroyPools(ctx context.Context, prefix string) error {
+	return c.withTaskConnRetry(ctx, func() bool { return true }, func(k *conn) error {
+		_, err := callWithTimeout(ctx, k, imageTimeout, "storage pools", func(lv link) (none struct{}, _ error) {
+			pools, _, err := lv.ConnectListAllStoragePools(1, libvirt.ConnectListStoragePoolsTransient)
+			for _, p := range pools {
+				if strings.HasPrefix(p.Name, prefix) {
+					err = errors.Join(err, lv.StoragePoolDestroy(p))
+				}
+			}
+			return none, err
+		})
+		return err
+	})
 }
 
 // poolOf returns the storage pool of a directory, and creates a transient one if there is none. The new pool's name depends on

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/migrations"
 )
 
 // "Pair metadata" is the <pair> element that ftagent stores in the libvirt XML of every protected guest and of its replicas. It
@@ -171,6 +172,9 @@ func readPairXML(d *xml.Decoder, e xml.StartElement) (pairXML, error) {
 			reader.replication.Set = nil
 		}
 		revealUncompared(&p, reader.uncompared)
+	}
+	if p, err = migrations.Metadata(p); err != nil {
+		return pairXML{}, err
 	}
 	return pairXML{&p, uuid, reader.newer}, nil
 }

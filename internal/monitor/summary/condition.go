@@ -194,9 +194,6 @@ func ofWork(s *ft.Status, now time.Time) (all []ft.Condition) {
 	add := func(kind, what string, severity ft.Severity, text string) {
 		all = append(all, ft.Condition{Key: key(kind, "", what), Kind: kind, Severity: severity, Text: text})
 	}
-	if text := s.AwaitingRelay(); text != "" {
-		add(ft.ConditionUpgrade, "relay", ft.SeverityWarning, text)
-	}
 	if s.CanFinishUpgrade {
 		add(ft.ConditionUpgrade, "finish", ft.SeverityWarning, FinishUpgrade)
 	}

@@ -88,9 +88,6 @@ func Details(s *ft.Status, g *ft.GuestStatus) []Detail {
 		if progress := p.Protection.Switchover; progress != nil {
 			all = append(all, Detail{"switchover", progress.String()})
 		}
-		if w := p.Protection.AwaitsRelay; w != nil {
-			all = append(all, Detail{"upgrade", "it is waiting " + w.String()})
-		}
 	}
 	all = append(all, Detail{"uuid", g.UUID})
 	return slices.DeleteFunc(all, func(d Detail) bool { return d.Text == "" })

@@ -347,13 +347,6 @@ func TestTroubleOfASuspendedPair(t *testing.T) {
 	}
 }
 
-func TestAWaitForTheRelayIsShown(t *testing.T) {
-	s := ft.Status{Pairs: []ft.PairStatus{{Name: "web", Protection: &ft.PairProtection{AwaitsRelay: &ft.RelayWait{}}}}}
-	if got := summary.Conditions(&s, now); len(got) != 1 || got[0].Kind != ft.ConditionUpgrade || got[0].Text != s.AwaitingRelay() {
-		t.Errorf("got %+v", got)
-	}
-}
-
 func TestARackThatDiedWithTheLeader(t *testing.T) {
 	w := rack()
 	w.plain("wiki", "b")

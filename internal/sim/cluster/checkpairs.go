@@ -76,7 +76,7 @@ func (x *instance) mustAwaitReset() bool {
 func (s *Sim) checkPause(a *agent, x *instance) {
 	a.recordAble()
 	s.checkNeeded(x)
-	if x.mirrored() && !x.metadata().AwaitsRelay() { // its lease comes from its replica, not from the leader
+	if x.mirrored() { // its lease comes from its replica, not from the leader
 		return
 	}
 	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
@@ -139,8 +139,6 @@ func (x *instance) whyNotPaused() limit {
 	switch {
 	case !x.mirrored():
 		return limitCOLOMove
-	case x.metadata().AwaitsRelay():
-		return limitUpgrade
 	case x.late:
 		return limitDeafQEMU
 	}

@@ -20,7 +20,7 @@ const linkedFor = 4 * time.Second
 // lock-step, while all of its required replicas respond, or after it was allowed to run without a replica.
 func (x *instance) recordLinked() {
 	q, m := x.qemu(), x.dom.Metadata()
-	linked := q != nil && x.at.up && m != nil && m.Role == ft.RolePrimary && !m.AwaitsRelay()
+	linked := q != nil && x.at.up && m != nil && m.Role == ft.RolePrimary
 	if linked && x.mirrored() {
 		replicas, heard := q.RequiredReplicas()
 		linked = heard && (replicas > 0 || x.agreed == m.Replication.Generation)
@@ -76,7 +76,7 @@ func (s *Sim) checkFailover(l *lead, f *ft.Failover) {
 	}
 	from, to := s.host(f.From), s.host(f.To)
 	x := from.instance(f.UUID)
-	if x == nil || !x.mirrored() || !x.serves() || !x.isGuest() || x.metadata().AwaitsRelay() || from.connectedSince == 0 {
+	if x == nil || !x.mirrored() || !x.serves() || !x.isGuest() || from.connectedSince == 0 {
 		return
 	}
 	if since := s.now - max(from.connectedSince, l.a.ableSince); since > answersFor && s.now-l.a.ableAt < time.Second {

@@ -31,11 +31,8 @@ func (s *Sim) checkWrite(h *qemusim.Host, before, after *ft.PairMetadata) {
 	if before.Role == ft.RolePrimary && isReplica(after) {
 		s.script.reaches(momentHandOver)
 	}
-	switch {
-	case isReplica(after) && !isReplica(before) && s.now > 0:
+	if isReplica(after) && !isReplica(before) && s.now > 0 {
 		s.script.reaches(momentInSync)
-	case before.AwaitsRelay() && after.Role == ft.RolePrimary && after.Replication.ReplicaRequired:
-		s.script.reaches(momentConverted)
 	}
 }
 

@@ -67,9 +67,6 @@ func (s *Sim) acknowledged(q *qemusim.QEMU, before, after qemusim.Content) {
 		h.flushed = before
 	}
 	h.last, h.by, h.on, h.unsafe = after, q, x.at, x.unannounced()
-	if h.unsafe == "" && x.failsOpen() {
-		h.unsafe = limitUpgrade
-	}
 	for _, o := range s.instances(x.d.g) {
 		if o != x && h.unsafe == "" && o.lacks() && (o.mayTakeOverFrom(x) || o.isSiblingOf(x)) {
 			s.fail(checkLeft, "%s writes on %s without its replica on %s: %s", x.d.g.name, x.at.name, o.at.name, s.whereInstances(x.d.g))
@@ -104,10 +101,6 @@ func (s *Sim) continues(x *instance, from qemusim.Content) bool {
 		s.excuse(limitChangedReplica)
 	case h.unsafe != "":
 		s.excuse(h.unsafe)
-	case x.failsOpen() && from.By() == q:
-		s.excuse(limitUpgrade)
-		h.strays[q] = true
-		return false
 	case h.on.forsaken:
 		s.excuse(limitForgotten)
 	case s.resumedReplica(x.d.g, h.by):

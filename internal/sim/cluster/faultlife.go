@@ -45,7 +45,7 @@ func crashQEMU(s *Sim, x *instance) bool {
 
 // cycle lets the owner shut a guest down, and start it a little later. The seeds with wrong clocks have no owners.
 func cycle(s *Sim, x *instance) bool {
-	if x == nil || s.shape.wrongClocks || s.shape.upgradeAt > 0 || !s.virsh(x, "shutdown") {
+	if x == nil || s.shape.wrongClocks || !s.virsh(x, "shutdown") {
 		return false
 	}
 	off := s.between(100*time.Millisecond, 25*time.Second)
@@ -60,7 +60,7 @@ func cycle(s *Sim, x *instance) bool {
 
 // failOwnDisk makes the images of a guest fail for as long as its process lives.
 func failOwnDisk(s *Sim, x *instance) bool {
-	if x == nil || x.qemu() == nil || x.qemu().Run != "running" || x.d.g.protected.shared || x.failsOpen() {
+	if x == nil || x.qemu() == nil || x.qemu().Run != "running" || x.d.g.protected.shared {
 		return false
 	}
 	s.trace.add("the own disk of %s on %s fails", x.d.g.name, x.at.name)

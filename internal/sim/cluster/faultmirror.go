@@ -81,7 +81,7 @@ func (s *Sim) breakDiskFor(x *instance, hangs bool, d time.Duration) {
 	s.trace.add("the disk of %s on %s fails for %v, hangs: %v", x.d.g.name, x.at.name, d, hangs)
 	q.DiskHangs = hangs
 	if !hangs {
-		q.DiskError, x.d.g.protected.diskFailed = "No space left on device", true
+		q.DiskError = "No space left on device"
 	}
 	s.lockSteps()
 	s.after(d, "disk works", func() {

@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/statefile"
-	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -51,7 +50,6 @@ type protectedGuest struct {
 
 	written      history
 	plain        string        // its definition from before it was protected
-	diskFailed   bool          // a replica of it has answered a write with an error
 	damaged      time.Duration // when a byte of a replica has last changed; 0: never
 	shared       bool          // it has disks on shared storage
 	reuse        reuse         // when it rewrites the blocks that it last discarded
@@ -310,8 +308,8 @@ func (h *host) firstDriver() (d *mirror.Driver) {
 		case *protect.Engine:
 			o.Leases = unasked{o.Leases}
 		case *protect.Driver:
-			if m, ok := (*o).(*prerelay.Driver); ok {
-				d = m.Driver
+			if m, ok := (*o).(*mirror.Driver); ok {
+				d = m
 			}
 		}
 	}

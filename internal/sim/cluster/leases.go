@@ -2,14 +2,12 @@ package cluster
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/worker"
 	"ftagent/internal/sim/raftsim"
 )
 
@@ -111,12 +109,6 @@ func (l leases) Claim(ctx context.Context, uuid string) func(bool) {
 type leaseHost struct {
 	lease.Host
 	a *agent
-}
-
-func (h leaseHost) List(ctx context.Context) (worker.Listing, error) {
-	all, err := h.Host.List(ctx)
-	all.Guests = h.a.s.o.Mutants.Without.leased(slices.Clone(all.Guests))
-	return all, err
 }
 
 func (h leaseHost) Pause(ctx context.Context, uuid string) error {

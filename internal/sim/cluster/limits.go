@@ -1,7 +1,7 @@
 package cluster
 
 // limit is a documented limit that excuses a failed check. There are no other excuses. Each value is a quotation from
-// docs/limits.md, or from the known races and upgrade limits to which that page links. TestExcusesAreDocumented fails if the
+// docs/limits.md, or from the known races to which that page links. TestExcusesAreDocumented fails if the
 // documents do not contain the quotation.
 type limit string
 
@@ -10,7 +10,6 @@ const (
 	limitDeadAgent   limit = "A mirrored guest whose host is cut off, and whose agent or libvirtd is dead or hangs"
 	limitDeafQEMU    limit = "A guest whose QEMU takes no command when its lease ends"
 	limitCOLOMove    limit = "A COLO guest in a move"
-	limitUpgrade     limit = "Such a guest can write on two hosts if it is cut off and its agent is dead"
 	limitByHand      limit = "An old copy of a guest that you start or resume with `virsh`"
 	limitWrongClocks limit = "A guest on a host whose clock runs much slower than the others"
 )
@@ -23,7 +22,6 @@ const (
 	limitChanged         limit = "An image that is changed while its guest is off"
 	limitChangedReplica  limit = "the check of a replica misses an image overwritten in place"
 	limitUnflushed       limit = "the replica is missing the writes that the guest had not flushed"
-	limitMissedUnheard   limit = "Its replica may be missing writes that failed there while the agent or libvirtd was not running"
 	limitForgotten       limit = "`ftctl forget`, which gives up what the guest wrote there"
 	limitResumedTarget   limit = "a `virsh resume` on the target of a switchover"
 	limitResumedInTrim   limit = "A `virsh resume` during a pause for TRIM"
@@ -34,7 +32,7 @@ const (
 // These limits excuse a guest that is down, paused or unprotected, or that runs although its owner stopped it.
 const (
 	limitDiskless      limit = "waits if it loses that replica, too"
-	limitNotRestarted  limit = "COLO guests and those that wait for their relay are not restarted"
+	limitNotRestarted  limit = "COLO guests are not restarted"
 	limitSilentTarget  limit = "until the leader stops waiting for an unreachable new host"
 	limitSuspendUndone limit = "A `virsh suspend` may be undone"
 	limitStopUnheard   limit = "A guest that you have stopped is failed over if no leader has learned of the stop"

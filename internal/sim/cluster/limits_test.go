@@ -17,16 +17,12 @@ func readText(t *testing.T, file string) string {
 	return string(text)
 }
 
-// documentedLimits returns docs/limits.md, the limits during an upgrade, and each section "Known races" to which limits.md links, as one line without emphasis.
+// documentedLimits returns docs/limits.md and each section "Known races" to which limits.md links, as one line without emphasis.
 func documentedLimits(t *testing.T) string {
 	t.Helper()
 	const docs = "../../../docs"
 	page := readText(t, filepath.Join(docs, "limits.md"))
 	words := strings.Fields(page)
-	for _, name := range []string{"upgrade.md", "upgrade-old.md"} {
-		_, duringUpgrade, _ := strings.Cut(readText(t, filepath.Join(docs, name)), "\n## Limits during an upgrade\n")
-		words = append(words, strings.Fields(duringUpgrade)...)
-	}
 	for _, link := range regexp.MustCompile(`\]\(([^)]+)#known-races\)`).FindAllStringSubmatch(page, -1) {
 		_, rest, _ := strings.Cut(readText(t, filepath.Join(docs, link[1])), "\n## Known races\n")
 		races, _, _ := strings.Cut(rest, "\n## ")

@@ -7,7 +7,6 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
-	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/leader"
 	"ftagent/internal/sim/qemusim"
@@ -19,7 +18,6 @@ import (
 func (s *Sim) settings() protect.Settings {
 	c := hostSettings
 	c.FenceAfter = s.shape.settings.Failover.FenceAfter
-	c.HoldWrites = lease.WritesWait(c.FenceAfter, s.shape.watchdogs)
 	return c
 }
 

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -162,15 +161,6 @@ func (peers) Medium(context.Context, ft.HostID, wire.MediumRequest) (wire.Medium
 func (p peers) Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error) {
 	return request(ctx, p.a, at, "guest", callTimeout, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
 }
-
-func (p peers) Hangs(ctx context.Context, at ft.HostID, uuid string) (bool, error) {
-	return request(ctx, p.a, at, "hangs", 2*time.Second, func(b *agent, reply func(bool, error)) {
-		all, err := b.product.Hung(context.Background())
-		reply(slices.Contains(all, uuid), err)
-	})
-}
-
-func (p peers) Upgraded(ft.HostID) bool { return p.a.s.upgraded() }
 
 func (p peers) Silent(_ context.Context, at ft.HostID) bool {
 	if at == "" {

@@ -10,7 +10,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	product "ftagent/internal/host"
@@ -64,7 +63,7 @@ func (a *agent) startProtection() {
 				return nil
 			})
 		case "verifications":
-			if s.shape.settings.Verify.Every > 0 || s.shape.upgradeAt > 0 { // a converted guest is verified without a schedule
+			if s.shape.settings.Verify.Every > 0 {
 				a.start(0, p.Name, p.Run)
 			}
 		case "labels":
@@ -91,8 +90,7 @@ func (a *agent) hostOptions() product.Options {
 			Settings: settings, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: cmp.Or(a.s.shape.portLast, 49399), VerifyBandwidth: func() int64 { return 1 << 20 },
 			ActivityLog: a.s.logMode,
 		},
-		Metadata:     libvirt{a.kvm, a},
-		ExtendMirror: prerelay.Options{Peers: peers{a}, Kernel: a.kvm, Files: a.disk, BootID: strconv.Itoa(a.boots)}.Extend,
+		Metadata: libvirt{a.kvm, a},
 		Files: product.Files{
 			Data: a.disk, Run: a.tmpfs, BootID: strconv.Itoa(a.boots), Stat: a.kvm.Stat,
 			LastContact: lease.LastContact{Store: a.tmpfs, Uptime: func() time.Duration { return a.rate.Own(a.s.now) }},

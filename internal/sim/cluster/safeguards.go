@@ -43,9 +43,6 @@ const (
 	LeaseFromCopy          Safeguard = "lease-from-copy"
 	WaitForWatchdog        Safeguard = "wait-for-watchdog"
 	HeartbeatBeforeShut    Safeguard = "beat-before-shut"
-	ShutBeforeRequired     Safeguard = "shut-before-latched"
-	NewLeaseOnceShut       Safeguard = "new-lease-once-shut"
-	OldLeaseUntilRequired  Safeguard = "old-lease-until-latched"
 	WriteToEveryCopy       Safeguard = "write-to-every-copy"
 	LeaseFromEveryCopy     Safeguard = "lease-from-every-copy"
 	KernelIsSilent         Safeguard = "kernel-is-silent"
@@ -95,7 +92,7 @@ type lyingRelay struct {
 }
 
 func (r lyingRelay) Require(ctx context.Context, uuid string, generation int) error {
-	if r.without == ShutBeforeInSync && generation > 1 || r.without == ShutBeforeRequired {
+	if r.without == ShutBeforeInSync && generation > 1 {
 		return nil
 	}
 	return r.Relay.Require(ctx, uuid, generation)
@@ -120,7 +117,7 @@ func (r lyingRelay) Guests(ctx context.Context) ([]relay.Guest, error) {
 
 func (r lyingRelay) disguise(replica *relay.Replica, all []relay.Replica) {
 	switch r.without {
-	case ShutBeforeInSync, ShutBeforeRequired:
+	case ShutBeforeInSync:
 		replica.Required = true
 	case LeaseFromCopy:
 		replica.Answered = false
@@ -201,16 +198,6 @@ func (g Safeguard) afterBoot(h *host) {
 	}
 }
 
-// leased returns a host's guests as its lease enforcer sees them when g is removed.
-func (g Safeguard) leased(all []ft.Guest) []ft.Guest {
-	for i, o := range all {
-		if g == NewLeaseOnceShut && o.Pair != nil && o.Pair.Replication != nil {
-			all[i] = withReplication(o, func(m *ft.Replication) { m.ReplicaRequired = false })
-		}
-	}
-	return all
-}
-
 // withReplication returns a copy of g whose replication metadata has been modified by change.
 func withReplication(g ft.Guest, change func(*ft.Replication)) ft.Guest {
 	g.Pair = new(*g.Pair)
@@ -223,7 +210,7 @@ func withReplication(g ft.Guest, change func(*ft.Replication)) ft.Guest {
 // nil.
 func (g Safeguard) promoting(ctx context.Context, x *instance) context.Context {
 	next := x != nil && x.s.fig.Faults[countNext] > 0
-	if g == WaitForLease || g == NextWaitsForLease && next || g == OldLeaseUntilRequired && x != nil && !x.metadata().Replication.ReplicaRequired {
+	if g == WaitForLease || g == NextWaitsForLease && next {
 		return clock.With(ctx, impatient{vtime.ThreadOf(ctx)})
 	}
 	return ctx

@@ -27,7 +27,6 @@ import (
 //	activity-logs                     all mirrored guests have an activity log
 //	start delay=5s timeout=30s        how long a guest waits for those that it starts after
 //	finish-upgrade 50s                until then the ledger has version 3
-//	upgrade 20s                       until then, mirrored guests have the graph of the released version
 //	colo web h000 h001                a COLO pair: primary and secondary
 //	mirror web h000 h001              a mirrored guest, and its replica
 //	at 20s cut h000                   from all others; cut h000 h001: that link; heal: all links
@@ -81,7 +80,7 @@ type scene struct {
 	on    map[string][]sceneAct // by moment
 }
 
-var moments = []string{momentPermission, momentPromotion, momentCommit, momentGivenUp, momentBuild, momentRequire, momentInSync, momentCaughtUp, momentFailover, momentConverted, momentHandOver, momentArrival, momentPause, momentResume, momentExport}
+var moments = []string{momentPermission, momentPromotion, momentCommit, momentGivenUp, momentBuild, momentRequire, momentInSync, momentCaughtUp, momentFailover, momentHandOver, momentArrival, momentPause, momentResume, momentExport}
 
 type sceneAct struct {
 	at, latest time.Duration // the seed chooses between them
@@ -125,8 +124,6 @@ func (sc *scene) take(n int, f []string) (err error) {
 		}
 	case f[0] == "finish-upgrade" && len(f) == 2:
 		sc.shape.finishAt, err = time.ParseDuration(f[1])
-	case f[0] == "upgrade" && len(f) == 2:
-		sc.shape.upgradeAt, err = time.ParseDuration(f[1])
 	case f[0] == "restore" && len(f) == 2:
 		sc.shape.settings.Reprotect.Always = true
 		sc.shape.settings.Reprotect.RebuildAfter, err = time.ParseDuration(f[1])
@@ -463,7 +460,7 @@ func (s *Sim) expect(g *guest, want []string) string {
 
 // needsNoClock reports whether the data of a scenario's guests must be safe whatever the clocks say.
 func (sc *scene) needsNoClock() bool {
-	return sc.shape.upgradeAt == 0 && !slices.ContainsFunc(sc.pairs, func(p scriptedPair) bool { return p.kind != ft.MechanismMirror }) &&
+	return !slices.ContainsFunc(sc.pairs, func(p scriptedPair) bool { return p.kind != ft.MechanismMirror }) &&
 		!slices.ContainsFunc(sc.acts, func(a sceneAct) bool { return a.say[0] == "virsh" })
 }
 

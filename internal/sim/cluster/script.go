@@ -48,7 +48,6 @@ const (
 	momentInSync     = "in-sync"    // the new replica's host has been told that it is in sync, and has not answered yet
 	momentCaughtUp   = "caught-up"  // like momentInSync, for a replica that is still to be compared
 	momentFailover   = "failover"   // a leader has decided on an automatic failover
-	momentConverted  = "converted"  // the primary's metadata says that it uses the relay, and the replica's does not yet
 	momentHandOver   = "hand-over"  // the source of a switchover has become the replica, and has not told the target yet
 	momentArrival    = "arrival"    // the target of a switchover has its lease, and is about to make the guest its primary
 	momentPause      = "pause"      // the lease enforcer has read a guest's metadata, and connects to its QEMU to pause it

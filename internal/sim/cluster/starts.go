@@ -27,8 +27,6 @@ func (x *instance) unannounced() limit {
 		return limitWithoutMetadata
 	case x.ownersDoing() && !x.isGuest():
 		return limitByHand
-	case x.dom.Metadata().AwaitsRelay() && !h.heardSince(x.startedAt, max(2*knownAfter, h.rate.Took(x.s.now, 2*knownAfter))):
-		return limitUpgrade
 	case x.s.now-x.startedAt < atOnce:
 		return limitAtOnce
 	case h.agent == nil || h.agent.proc.Frozen() || h.frozen || x.deaf():

@@ -4,18 +4,18 @@ import (
 	"context"
 	"errors"
 
-	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror"
 )
 
 const checkMemory Check = "12 a guest never continues from memory that has continued elsewhere"
 
 // switcher wraps the driver of mirrored guests so that the checks and the faults see its switchovers.
 type switcher struct {
-	*prerelay.Driver
+	*mirror.Driver
 	a *agent
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/lease"
@@ -50,7 +49,7 @@ func (a *agent) tap(v any) {
 			a.after(0, "verification", a.checkVerification)
 		}
 	case *protect.Driver:
-		if d, ok := (*o).(*prerelay.Driver); ok {
+		if d, ok := (*o).(*mirror.Driver); ok {
 			*o = switcher{d, a}
 		}
 	case *protect.Lease:

@@ -23,7 +23,7 @@ const (
 
 // finishesUpgradeAt returns when the operator starts trying ftctl cluster finish-upgrade, or 0 for a new cluster. One in eight
 // seeds never finishes its upgrade. Another one in eight finishes it during the faults, as do the clusters that start with
-// older agents or their guests.
+// older agents.
 func (s *Sim) finishesUpgradeAt(olderAgents bool) time.Duration {
 	const never = 1000 * time.Hour
 	kind := s.o.Seed / 2 % 8 // the lowest bit chooses raft's patience
@@ -32,8 +32,8 @@ func (s *Sim) finishesUpgradeAt(olderAgents bool) time.Duration {
 		return s.shape.finishAt
 	case kind == 3:
 		return never
-	case kind == 7, olderAgents, s.shape.upgradeAt > 0:
-		return s.shape.upgradeAt + time.Duration(10+s.o.Seed*7%90)*time.Second
+	case kind == 7, olderAgents:
+		return time.Duration(10+s.o.Seed*7%90) * time.Second
 	}
 	return 0
 }

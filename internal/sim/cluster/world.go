@@ -30,7 +30,6 @@ type shape struct {
 	wrongClocks          bool          // each host's clock runs at its own rate, and only the data checks and the final checks apply
 	twoNetworks          bool          // replication has a network of its own, which some cuts spare
 	finishAt             time.Duration // when the operator starts to raise the ledger to the newest version; 0 if it starts with that version
-	upgradeAt            time.Duration // until when the mirrored guests keep the block graph of the released version; 0 if they never had it
 	changesVoters        bool          // voters change
 	portLast             int           // the last port of replication.ports; 0 selects a range of 100 ports
 	mixed                bool          // some agents are of the released version
@@ -141,7 +140,6 @@ func (s *Sim) build() {
 		Epoch:        vtime.At(0),
 		Written:      s.checkWrite,
 		Zeroed:       s.zeroed,
-		Damaged:      s.convertedWithMissedWrite,
 		Wrong:        func(q *qemusim.QEMU, text string) { s.fail(checkData, "%s on %s: %s", q.UUID(), q.Host().Name, text) },
 	}
 	for i := range n {

@@ -28,9 +28,6 @@ func (s *Sim) drawProtection(sh *shape) {
 	sh.operations = !sh.mixed && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing)
 	sh.wrongClocks = sh.operations && s.chance(0.25) && !s.o.Mutants.Nothing || s.o.WrongClocks
 	sh.owner, sh.twoNetworks = sh.operations && s.chance(0.4) && !sh.wrongClocks, s.chance(0.3)
-	if sh.operations && !sh.wrongClocks && !sh.owner && !s.o.Sets && s.chance(0.3) || s.o.Mutants.Without == ShutBeforeRequired {
-		sh.upgradeAt = s.between(5*time.Second, sh.storm/2)
-	}
 	fence := s.between(4*time.Second, 15*time.Second)
 	if s.o.Mutants.Wait {
 		fence += 15 * time.Second // a host counts as dead long before it has paused its guests
@@ -108,11 +105,7 @@ func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, bes
 		def.Pair = &ft.PairMetadata{Name: name, Role: ft.RolePrimary, Mechanism: kind, Replication: &m}
 	}
 	at.kvm.Run(def).Autostart = kind == ft.MechanismMirror
-	switch {
-	case peer == nil:
-	case kind == ft.MechanismMirror && s.shape.upgradeAt > 0:
-		at.kvm.MirrorAsReleased(g.uuid, peer.kvm, 49300+4*len(peer.domains), s.settings().HoldWrites)
-	default:
+	if peer != nil {
 		s.protect(g, at, peer, strict, kind)
 	}
 }

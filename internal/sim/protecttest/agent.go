@@ -11,7 +11,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/compat/prerelay"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host"
@@ -26,11 +25,10 @@ type Agent struct {
 	*mirror.Driver
 
 	// These fields supply the answers that the agent gets. A test may replace them.
-	Term     func() ft.Term
-	Receive  func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
-	Replica  func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
-	Upgraded bool
-	watch    Watch
+	Term    func() ft.Term
+	Receive func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
+	Replica func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
+	watch   Watch
 
 	on      *Host
 	libvirt struct{ protect.Hypervisor }
@@ -43,9 +41,8 @@ type Watch struct {
 	// PeerHealthy makes the secondary's host report the secondary as protected.
 	PeerHealthy bool
 	// Drop gives the leader's answer when the agent finds that a secondary is lost.
-	Drop       func(ft.PairMetadata) error
-	Silent     func() bool
-	Unanswered func(address string, port int) (bool, error)
+	Drop   func(ft.PairMetadata) error
+	Silent func() bool
 }
 
 var errNoAnswer = errors.New("this world does not answer that")
@@ -78,14 +75,16 @@ func (w *World) Engine(t *testing.T, at ft.HostID, change ...func(*mirror.Option
 		},
 		Files: host.Files{Data: &h.disk, Run: &h.disk, BootID: "1"},
 		TLS:   host.TLS{Identity: func() (string, error) { return "CN=" + string(at), nil }},
-		ExtendMirror: func(d *mirror.Driver) host.Mirror {
-			a.Driver = d
-			for _, c := range change {
-				c(&d.Options)
+		Tap: func(v any) {
+			around.tap(v)
+			if driver, isDriver := v.(*protect.Driver); isDriver && a.Driver == nil { // the mirror driver is built first
+				a.Driver = (*driver).(*mirror.Driver)
+				for _, c := range change {
+					c(&a.Options)
+				}
 			}
-			return prerelay.Options{Peers: around, Kernel: around, Files: &h.disk, BootID: "1"}.Extend(d)
 		},
-		Tap: around.tap, Log: zerolog.Nop(),
+		Log: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -60,25 +60,12 @@ func (s surroundings) TrafficOf(connection string) (sockdiag.Traffic, bool) {
 	return s.a.on.TrafficOf(connection)
 }
 
-func (s surroundings) Connections(address string, port int) ([]uint64, error) {
-	return s.a.on.Connections(address, port)
-}
-
-func (s surroundings) Unanswered(address string, port int) (bool, error) {
-	if s.a.watch.Unanswered == nil {
-		return false, nil
-	}
-	return s.a.watch.Unanswered(address, port)
-}
-
 func (surroundings) ReserveCapacity(context.Context, ft.Order) error         { return nil }
 func (surroundings) Lacks(context.Context, ft.Guest, string) (string, error) { return "", nil }
 func (surroundings) UnusedMemory(context.Context) (int64, bool)              { return 0, false }
 func (surroundings) MayLeave(context.Context, string, ft.HostID) error       { return nil }
 func (surroundings) CheckCPU(context.Context, string, ft.HostID) error       { return nil }
-func (surroundings) Hangs(context.Context, ft.HostID, string) (bool, error)  { return false, nil }
 func (surroundings) KernelSilent(context.Context, ft.HostID) (bool, error)   { return false, errNoAnswer }
-func (s surroundings) Upgraded(ft.HostID) bool                               { return s.a.Upgraded }
 func (s surroundings) Highest() ft.Term                                      { return s.a.Term() }
 func (surroundings) ReportSoon()                                             {}
 func (surroundings) State(string) lease.State                                { return lease.Held }

@@ -39,7 +39,6 @@ type node struct {
 	export       string         // the name of the export that it requests
 	holds        time.Duration  // how long writes wait if the connection is closed
 	parted       *time.Duration // since when writes have been waiting; nil while the connection is open
-	redialed     bool           // a new connection has been seen since then, so the next write restarts the wait
 	thread       bool           // it is in the I/O thread: see threads.go
 	// bitmaps holds, by name, how many bytes have changed since the bitmap was created.
 	bitmaps     map[string]int64

@@ -35,8 +35,8 @@ func (q *QEMU) awaitsNode(n *node) bool {
 		}
 		return o.Deaf() || o.DiskHangs
 	}
-	if n.parted == nil || n.redialed {
-		n.parted, n.redialed = new(q.w.now()), false
+	if n.parted == nil {
+		n.parted = new(q.w.now())
 	}
 	if q.w.now()-*n.parted < n.holds {
 		return true
@@ -51,26 +51,5 @@ func (q *QEMU) reportBad(n *node) {
 		return
 	}
 	q.bad, n.link = append(q.bad, n), q.w.connects()
-	if len(q.sessions) == 0 {
-		q.missedUnheard = n.remote
-	}
 	q.Emit("QUORUM_REPORT_BAD", fmt.Sprintf(`{"node-name":%q,"error":"Input/output error"}`, n.name))
-}
-
-// damageIfMissedUnheard handles a replica that is handed to the relay. If the replica has missed a write that nobody could notice,
-// the difference becomes a silent corruption, which only a verification can find. Any other missed write remains an error.
-func (q *QEMU) damageIfMissedUnheard(replica *QEMU) {
-	if q.missedUnheard != replica {
-		return
-	}
-	q.missedUnheard = nil
-	own, theirs := q.host.domains[q.uuid], replica.host.domains[replica.uuid]
-	for disk, content := range own.data {
-		theirs.data[disk] = content
-		theirs.surface(disk).sectors = own.surface(disk).sectors
-	}
-	replica.host.Damage(replica.uuid)
-	if q.w.Damaged != nil {
-		q.w.Damaged(replica)
-	}
 }

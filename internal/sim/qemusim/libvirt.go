@@ -94,7 +94,7 @@ func (*Host) AsStored(p ft.PairMetadata) ft.PairMetadata {
 		m.ReplicaRequired = m.ReplicaRequired && m.Generation > 0
 		p.Replication = &m
 	}
-	return p
+	return *asRead(p)
 }
 
 // SetPair writes a guest's metadata.

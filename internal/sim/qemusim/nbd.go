@@ -132,46 +132,6 @@ func (q *QEMU) offer(command string, in map[string]any) (refusal string) {
 	return ""
 }
 
-// Connections returns the connections of this host's QEMUs to a port of an address (protect.Connections). If address is empty,
-// it returns the connections of any QEMU to that port of this host. A connection to an unreachable host still counts.
-func (h *Host) Connections(address string, port int) (all []uint64, err error) {
-	h.w.mu.Lock()
-	defer h.w.mu.Unlock()
-	for _, o := range h.w.hosts {
-		for _, q := range o.qemus() {
-			for _, name := range sorted(q.nodes) {
-				n := q.nodes[name]
-				if n.remote == nil || n.port != port || (address != "" || n.remote.host != h) && (o != h || n.remote.host.Address != address) {
-					continue
-				}
-				if r := q.reached(n); r != nil && r.nbd == port || h.w.Reaches != nil && !h.w.Reaches(o.Name, n.remote.host.Name) {
-					id := n.link << 32
-					if r != nil {
-						id += r.serial
-						n.redialed = n.redialed || r.exported(n.export) && h.w.reaches(q, r)
-					}
-					all = append(all, id)
-				}
-			}
-		}
-	}
-	return all, nil
-}
-
-// Unanswered reports whether a QEMU of this host has an NBD connection to a port of a host that it does not reach.
-func (h *Host) Unanswered(address string, port int) (bool, error) {
-	h.w.mu.Lock()
-	defer h.w.mu.Unlock()
-	for _, q := range h.qemus() {
-		for _, n := range q.nodes {
-			if n.remote != nil && n.port == port && n.remote.host.Address == address && !h.w.reaches(q, n.remote) {
-				return true, nil
-			}
-		}
-	}
-	return false, nil
-}
-
 // Unreachable reports whether the replication network does not lead from this host to an address.
 func (h *Host) Unreachable(_ context.Context, address string, _ int) bool {
 	h.w.mu.Lock()

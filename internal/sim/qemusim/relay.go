@@ -301,7 +301,6 @@ func (r *Relay) Require(ctx context.Context, uuid string, generation int) error 
 			return errSilent
 		}
 		r.heartbeat(l)
-		g.q.damageIfMissedUnheard(l.remote)
 		for _, disk := range l.Syncing {
 			g.q.checkResynced(disk, l.remote)
 			if !g.q.equals(disk, l.remote) {

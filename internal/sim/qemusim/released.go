@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/migrations"
 )
 
 // MirrorAsReleased gives a running guest a replica of generation 1 on another host, as the versions without a relay did. Each
@@ -27,11 +28,11 @@ func (h *Host) MirrorAsReleased(uuid string, to *Host, port int, holds time.Dura
 	}
 	theirs := m
 	m.Peer, theirs.Peer, theirs.Machine = ft.Peer{Host: to.Name, Address: to.Address}, ft.Peer{Host: h.Name}, def.Machine()
-	def.Pair = &ft.PairMetadata{Name: def.Name, Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &m}
+	def.Pair = asRead(ft.PairMetadata{Name: def.Name, Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &m})
 	dom.Config.Pair, dom.Live.Pair, dom.Autostart = def.Pair, def.Pair, false
 
 	def.Back = &wire.OriginalDomain{Definition: def.Doc(), Autostart: m.Autostart}
-	def.Pair = &ft.PairMetadata{Name: def.Name, Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &theirs}
+	def.Pair = asRead(ft.PairMetadata{Name: def.Name, Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &theirs})
 	def.Waits = true
 	def.Shared = nil
 	def.Pinned = false
@@ -43,6 +44,15 @@ func (h *Host) MirrorAsReleased(uuid string, to *Host, port int, holds time.Dura
 	dom.QEMU.connectAsReleased(replica.QEMU, def, m.Ports.NBD, holds)
 	dom.QEMU.Said, replica.QEMU.Said = nil, nil
 	h.changed()
+}
+
+// asRead returns stored metadata as package virt reads it.
+func asRead(stored ft.PairMetadata) *ft.PairMetadata {
+	m, err := migrations.Metadata(stored)
+	if err != nil {
+		panic("qemusim: " + err.Error())
+	}
+	return &m
 }
 
 func (q *QEMU) connectAsReleased(o *QEMU, def Definition, port int, holds time.Duration) {

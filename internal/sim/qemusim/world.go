@@ -27,8 +27,6 @@ type World struct {
 	Time Time
 	// Wrong is called for any action that would make a guest lose data. If it is nil, the action is recorded only in QEMU.Said.
 	Wrong func(q *QEMU, text string)
-	// Damaged is called with a replica that becomes required although it has missed a write that nobody could notice. It may be nil.
-	Damaged func(replica *QEMU)
 	// Changed is called when a host's guests have changed. It may be nil.
 	Changed func(h *Host)
 	// Written is called when SetPair replaces a guest's metadata, while the world is locked. It may be nil.

@@ -26,9 +26,6 @@ type writes struct {
 	// Outcome is the answer to the last command that has had to wait for a write.
 	Outcome error
 
-	// missedUnheard is the replica on which a direct write has failed while nobody received QEMU's events, or nil.
-	missedUnheard *QEMU
-
 	failure
 	acknowledged int // counts the writes
 	flushes      int

@@ -112,16 +112,6 @@ func (h *Host) KillConnections(address string, ports ...int) error {
 	return nil
 }
 
-// Connections returns the connections of this host's QEMUs to a port of an address or, without an address, those to a port here.
-func (h *Host) Connections(address string, port int) ([]uint64, error) {
-	return h.kvm.Connections(address, port)
-}
-
-// Unanswered reports whether what this host's QEMUs send to a port of an address does not arrive.
-func (h *Host) Unanswered(address string, port int) (bool, error) {
-	return h.kvm.Unanswered(address, port)
-}
-
 // Unreachable reports whether the replication network does not lead to an address.
 func (h *Host) Unreachable(ctx context.Context, address string, port int) bool {
 	return h.kvm.Unreachable(ctx, address, port)

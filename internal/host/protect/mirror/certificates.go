@@ -107,6 +107,9 @@ func (r *Replicas) tendCertificates(ctx context.Context, g ft.Guest, m protect.M
 	if stale, err := hasStaleCertificates(ctx, q, certificates); err != nil || !stale {
 		return err == nil, err
 	}
+	if !g.Pair.Replication.ReplicaRequired { // The guest's QEMU may be connected directly, and its writes would wait for the server.
+		return false, nil
+	}
 	if g.Pair.State().Outdated() {
 		return false, q.NBDServerStop(ctx)
 	}
@@ -114,7 +117,7 @@ func (r *Replicas) tendCertificates(ctx context.Context, g ft.Guest, m protect.M
 	if err != nil || !usesRelay {
 		return false, err
 	}
-	if !inSync(g) || !g.Pair.Replication.ReplicaRequired { // It is being resynced, or its guest does not use the relay yet.
+	if !inSync(g) { // It is being resynced.
 		return false, nil
 	}
 	if beingRead, err := datapath.HasView(ctx, q); err != nil || beingRead { // A test boot or a backup is reading the replica.

@@ -31,9 +31,6 @@ func (j *Job) connect(ctx context.Context) (g relay.Guest, disks []ft.DiskSpec, 
 		return g, nil, err
 	}
 	j.writeBack(ctx, datapath.Relayed)
-	if err := j.driver.Quorums.Remove(ctx, j); err != nil {
-		return g, nil, err
-	}
 	if !j.Metadata.Replication.ReplicaRequired { // The flag records that the guest uses the relay.
 		if err := j.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.ReplicaRequired = true })); err != nil {
 			return g, nil, err
@@ -103,9 +100,6 @@ func (j *Job) disconnect(ctx context.Context) error {
 		return err
 	}
 	j.writeBack(ctx, datapath.Plain)
-	if err := j.driver.Quorums.Remove(ctx, j); err != nil {
-		return err
-	}
 	return j.Retry(ctx, func() error {
 		q := j.primary.QEMU
 		disks, allPlain, err := j.disksWithoutRelay(ctx)

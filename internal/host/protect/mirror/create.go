@@ -217,7 +217,7 @@ func (r *Replicas) open(ctx context.Context, uuid string, req wire.CreateSeconda
 		return endpoint, err
 	}
 	g := def.Guest()
-	others := clientOf(req).directWriter(m)
+	var others []string
 	if r.Agent != nil && m.State == ft.ProtectionSeeding { // This agent reads the images during the resync, so it must be allowed to connect.
 		me, err := CertificateName(r.Agent)
 		if err != nil {

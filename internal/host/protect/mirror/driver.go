@@ -46,8 +46,6 @@ type Options struct {
 	Off OffLibvirt
 	// Logs manages activity logs. It needs ShutdownRecords and Replicas. If it is nil, no guest has an activity log.
 	Logs *Logs
-	// Quorums handles guests that were protected by a version without the relay. Package prerelay sets it.
-	Quorums Quorums
 }
 
 // ReplicaMonitor is what a Driver needs from package syncrep, which decides when a replica stops being required.

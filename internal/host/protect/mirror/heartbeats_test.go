@@ -3,8 +3,6 @@ package mirror_test
 import (
 	"context"
 	"errors"
-	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -322,48 +320,5 @@ func TestReopenWithoutAProcess(t *testing.T) {
 				t.Errorf("promote: %v, want it outdated", err)
 			}
 		})
-	})
-}
-
-// The replica of a released version accepts a relay while its primary's QEMU stays connected. It becomes a required replica
-// only when its primary says so.
-func TestAReleasedReplicaGetsARelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.MirroredByReleased(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
-		p, x := w.Hosts["p"], w.Hosts["x"]
-		doc, err := p.PortableXML(t.Context(), protecttest.GuestUUID)
-		original, err2 := p.OriginalDefinition(t.Context(), protecttest.GuestUUID)
-		disks, err3 := protect.On(p.QEMU()).DisksOf(t.Context(), p.Dom().Live.Disks)
-		if err = errors.Join(err, err2, err3); err != nil {
-			t.Fatal(err)
-		}
-		q := x.QEMU()
-		q.Said = nil
-		for _, step := range []struct {
-			name           string
-			relay          *wire.Relay
-			required, want bool
-		}{
-			{name: "an older primary", required: true},
-			{name: "the relay is to join", relay: &wire.Relay{Name: "CN=agent p"}},
-			{name: "it has latched", relay: &wire.Relay{Name: "CN=agent p"}, required: true, want: true},
-			{name: "a late copy of the first request", relay: &wire.Relay{Name: "CN=agent p"}, want: true},
-		} {
-			meta := p.Metadata().NewReplica("p", 1, true)
-			meta.Replication.ReplicaRequired, meta.Replication.Machine = step.required, x.Metadata().Replication.Machine
-			b := wire.CreateSecondary{Metadata: meta, Definition: doc, Original: &original, Sizes: []uint64{disks[0].Bytes}, Peer: "CN=p", Named: true, Relay: step.relay}
-			if _, err := x.Secondaries.Build(t.Context(), b); err != nil {
-				t.Fatalf("%s: %v", step.name, err)
-			}
-			if got := x.Metadata().Replication.ReplicaRequired; got != step.want || slices.Contains(q.Nodes(), "beats") != (step.relay != nil) {
-				t.Errorf("%s: latched %v, want %v; its nodes are %v", step.name, got, step.want, q.Nodes())
-			}
-		}
-		if x.QEMU() != q || !w.Primary().Replicated(q) || slices.ContainsFunc(q.Said, func(s string) bool { return strings.HasPrefix(s, "nbd-server-stop") }) {
-			t.Errorf("the guest was disconnected: %v", q.Said)
-		}
-		if !slices.ContainsFunc(q.Said, func(s string) bool { return strings.HasPrefix(s, "object-add ftagent-peer") }) {
-			t.Errorf("the relay was not admitted: %v", q.Said)
-		}
 	})
 }

@@ -225,7 +225,7 @@ func (j *Job) requireNewDisks(ctx context.Context, disks []ft.DiskSpec, generati
 func (j *Job) unreplicatedDisk(disks []datapath.Disk) string {
 	for _, d := range disks {
 		listedAsCopied := len(j.Metadata.Replication.NotCopied([]string{d.Name})) == 0
-		if listedAsCopied && d.State != datapath.Relayed && d.State != datapath.Quorum {
+		if listedAsCopied && d.State != datapath.Relayed {
 			return d.Name
 		}
 	}
@@ -244,11 +244,6 @@ func (j *Job) CheckSameDisks(ctx context.Context) error {
 // writesToReplica reports whether the guest's current process writes to a replica that the metadata name. A restarted guest
 // does not.
 func (j *Job) writesToReplica(ctx context.Context) (bool, error) {
-	m := j.Metadata.Replication
-	if !m.ReplicaRequired { // The guest was protected by a version without the relay.
-		current, err := j.driver.Quorums.Written(ctx, j)
-		return slices.Contains(current, m.Generation), err
-	}
 	g, err := relayRecord(ctx, j.driver.Relay, j.Order.GuestUUID())
 	return requiredIn(g, j.currentReplicas()) != nil, err
 }

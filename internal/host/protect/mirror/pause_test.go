@@ -109,8 +109,8 @@ func TestNobodyKeepsAskingABlockedMonitor(t *testing.T) {
 		_ = e.PausePrimary(ctx, protecttest.GuestUUID) // it cannot succeed
 		_ = e.Answers(ctx, protecttest.GuestUUID)
 		_ = watch.Run(ctx)
-		if hung, _ := watch.Hung(); h.asked > 0 || len(hung) != 1 {
-			t.Errorf("%d commands wait, and the watch says that %v hang", h.asked, hung)
+		if health, _ := watch.Health(protecttest.GuestUUID); h.asked > 0 || !health.Hangs {
+			t.Errorf("%d commands wait, and the watch says that QEMU hangs: %v", h.asked, health.Hangs)
 		}
 	})
 }

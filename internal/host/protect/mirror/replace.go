@@ -27,6 +27,9 @@ func (j *Job) replace(ctx context.Context) error {
 	if err := j.closeGap(ctx); err != nil {
 		return err
 	}
+	if err := j.leaveQuorums(ctx); err != nil {
+		return err
+	}
 	j.driver.recordShutdowns(ctx)
 	j.driver.useRecord(ctx, j.primary.QEMU, j.Order.GuestUUID())
 	j.driver.takeLog(ctx, j.primary.QEMU, j.Order.GuestUUID())
@@ -54,8 +57,6 @@ func (j *Job) replace(ctx context.Context) error {
 			return j.unprotect(ctx)
 		case stepRefuseSuspended:
 			return protect.Refuse(ft.RefusedBlocked, "%v", j.Metadata.Replication.Suspended)
-		case stepRefuseVersion:
-			return j.refuseUntilRelayed("its replica cannot be moved")
 		case stepCleanUp, stepCommit, stepResume, stepSync:
 			return j.finishOrder(ctx, step, facts, outdatedUpTo)
 		}
@@ -79,13 +80,6 @@ func (j *Job) observe(ctx context.Context) (facts replaceFacts, err error) {
 	}
 	if m.Uncompared && facts.To != m.Peer.Host { // An uncompared replica would not protect the guest during the move.
 		facts.Protected = false
-	}
-	if facts.Protected && !m.ReplicaRequired {
-		current, err := j.driver.Quorums.Written(ctx, j)
-		facts.AwaitsRelay = len(current) > 0
-		if err != nil {
-			return facts, err
-		}
 	}
 	disks, err := datapath.Observe(ctx, j.primary.QEMU, j.Definition.Guest().Disks)
 	for _, r := range g.Replicas {

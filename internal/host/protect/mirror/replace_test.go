@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
@@ -289,51 +288,6 @@ func TestAReplicaThatItsGuestDoesNotKnow(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A write to the replica of a released version fails, because its pool is full. The guest believes that the write is done, so it is
-// paused until the leader has confirmed that nobody starts the replica.
-func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
-		leaderless := time.Now().Add(8 * time.Second)
-		asked := 0
-		run := func() string {
-			w.Lock()
-			defer w.Unlock()
-			return w.Primary().Run
-		}
-		watch := w.Engine(t, "p").Watching(protecttest.Watch{
-			Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, HoldWrites: 30 * time.Second},
-			Drop: func(ft.PairMetadata) error {
-				if asked++; run() != "paused" {
-					t.Errorf("question %d to the leader: the guest is %s", asked, run())
-				}
-				if time.Now().Before(leaderless) {
-					return errors.New("no leader")
-				}
-				return nil
-			},
-			PeerHealthy: true,
-		})
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error, 1)
-		go func() { done <- watch.Run(ctx) }()
-		time.Sleep(4500 * time.Millisecond)
-		w.Lock()
-		w.Primary().Emit("QUORUM_REPORT_BAD", `{"node-name":"nbd1","type":"write","error":"No space left on device"}`)
-		w.Unlock()
-		time.Sleep(10 * time.Millisecond)
-		if is := run(); is != "paused" {
-			t.Errorf("at once: %s", is)
-		}
-		time.Sleep(10 * time.Second)
-		cancel()
-		<-done
-		if p := w.Hosts["p"].Dom(); asked < 2 || p.QEMU.Run != "running" || p.Metadata().Replication.State != ft.ProtectionUnprotected {
-			t.Errorf("asked %d times, then %s, %v: want a guest that serves alone", asked, p.QEMU.Run, p.Metadata().Replication.State)
-		}
-	})
 }
 
 // asksToFence is called before a request to fence a replica.

@@ -24,9 +24,8 @@ type replaceFacts struct {
 	Suspended  bool      // Suspended means that an operator has suspended the mirroring.
 
 	// These facts come from QEMU and the relay.
-	AwaitsRelay bool // AwaitsRelay means that the guest writes to a replica directly, as an older version set it up.
-	Attached    bool // Attached means that the relay has a record of the guest's current process.
-	Replicas    []joinedReplica
+	Attached bool // Attached means that the relay has a record of the guest's current process.
+	Replicas []joinedReplica
 }
 
 // joinedReplica is a replica that has joined the relay.
@@ -50,7 +49,6 @@ const (
 
 	stepUnprotect       replaceStep = "unprotect"
 	stepRefuseSuspended replaceStep = "refuse: suspended"
-	stepRefuseVersion   replaceStep = "refuse: version"
 	stepCleanUp         replaceStep = "clean up" // The destination already has the replica: remove the previous one.
 	stepCommit          replaceStep = "commit"   // Declare the filled replica in sync, and name it in the metadata.
 	stepResume          replaceStep = "resume"   // Continue filling the new replica.
@@ -64,8 +62,6 @@ func nextReplaceStep(facts replaceFacts) replaceStep {
 		return stepUnprotect
 	case facts.Suspended:
 		return stepRefuseSuspended
-	case facts.AwaitsRelay:
-		return stepRefuseVersion
 	case facts.Next != "" && !facts.Attached:
 		return stepOutdateUnseen
 	case facts.find(facts.unwanted) != nil:

@@ -39,12 +39,10 @@ func TestNextReplaceStep(t *testing.T) {
 		{"the guest was restarted in a move", func(f *facts) { restarted(f); f.Next = "y" }, stepOutdateUnseen},
 
 		{"suspended", func(f *facts) { lost(f); f.Suspended = true }, stepRefuseSuspended},
-		{"protected by a released version", func(f *facts) { restarted(f); f.AwaitsRelay = true }, stepRefuseVersion},
 
 		{"the end of the pair", func(f *facts) { f.To = "" }, stepUnprotect},
 		{"the end, suspended", func(f *facts) { lost(f); f.To, f.Suspended = "", true }, stepUnprotect},
 		{"the end, in a resync", func(f *facts) { syncing(f); f.To = "" }, stepUnprotect},
-		{"the end, protected by a released version", func(f *facts) { restarted(f); f.To, f.AwaitsRelay = "", true }, stepUnprotect},
 	} {
 		f := facts{To: "y", Generation: 2, Current: []int{2}, Protected: true, Attached: true, Replicas: []joinedReplica{{2, "x", true, false}}}
 		tt.is(&f)

@@ -262,15 +262,6 @@ func clientOf(req wire.CreateSecondary) client {
 	return client{peer: req.Peer, usesUUIDNames: req.Named || req.Relay != nil, relay: req.Relay}
 }
 
-// directWriter returns the certificate name of the primary's QEMU if that QEMU may still write to the replica directly, because
-// the guest has not been converted to the relay yet. Otherwise it returns nil.
-func (c client) directWriter(m ft.Replication) []string {
-	if m.ReplicaRequired || m.State == ft.ProtectionSeeding {
-		return nil
-	}
-	return []string{c.peer}
-}
-
 // offering describes the exports of a replica for the given primary and for the certificate names in others. If the primary has
 // a relay, only the relay is admitted and not its QEMU, because every guest on that host can read the QEMU key.
 func (r *Replicas) offering(uuid string, ports ft.Ports, primary client, others ...string) Offering {
@@ -441,7 +432,7 @@ func (r *Replicas) startAndExport(ctx context.Context, g ft.Guest, primary clien
 		return endpoint, err
 	}
 	return endpoint, r.WithMonitor(ctx, g.UUID, func(q protect.Monitor) error {
-		return r.offer(ctx, q, r.offering(g.UUID, m.Ports, primary, primary.directWriter(*m)...), def.Guest().Disks)
+		return r.offer(ctx, q, r.offering(g.UUID, m.Ports, primary), def.Guest().Disks)
 	})
 }
 

@@ -87,7 +87,7 @@ func (j *Job) checkResize(ctx context.Context, g relay.Guest, disk foundDisk, to
 	case to.Bytes%512 != 0 || to.Bytes > maxDiskBytes:
 		return protect.Refuse(ft.RefusedDisk, "a disk's size must be a whole number of sectors and at most %d TiB", maxDiskBytes>>40)
 	case disk.State == datapath.Quorum:
-		return j.refuseUntilRelayed("its disks cannot grow")
+		return protect.Refuse(ft.RefusedBusy, "the disks of %s cannot grow until it has been disconnected from its outdated replica", name)
 	}
 	if err := j.checkNotBusy(ctx, g); err != nil {
 		return err

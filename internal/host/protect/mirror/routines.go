@@ -24,6 +24,7 @@ func (d *Driver) Routines() []worker.Routine {
 		{Name: "definition", Wanted: runsProtected, Do: d.followDefinition, Delay: updateEvery, AfterEdits: true},
 		{Name: "detached disks", Wanted: runsWithoutReplica, Do: d.freeDetached, AfterEdits: true},
 		{Name: "relay's record", Wanted: d.lacksRecord, Do: d.repairRecord},
+		{Name: "quorums", Wanted: mayHaveQuorums, Do: d.migrateQuorums},
 		{Name: "resize", Wanted: d.mayBeGrowing, Do: d.resumeResize},
 	}
 	for n := range len(sentTPMs{}) {

@@ -351,14 +351,10 @@ func TestSwitchoverToAPortThatIsTaken(t *testing.T) {
 
 // Without a relay on both sides there is no switchover, and the guest keeps its replica.
 func TestSwitchoverWithAnOlderVersion(t *testing.T) {
-	for _, older := range []string{"the guest's graph", "the guest's host", "the replica's host"} {
+	for _, older := range []string{"the guest's host", "the replica's host"} {
 		t.Run(older, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, e, r := switching(t)
-				if older == "the guest's graph" {
-					w = protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
-					e = w.Engine(t, "p")
-				}
 				receive := e.Receive
 				e.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 					if older == "the guest's host" {

@@ -26,9 +26,6 @@ var errReplicaLost = errors.New("the replica is lost")
 // and no other replica is being created.
 func (s *switchover) requiredReplica(ctx context.Context) (relay.Replica, error) {
 	name := s.Metadata.Name
-	if !s.Metadata.Replication.ReplicaRequired {
-		return relay.Replica{}, s.refuseUntilRelayed("cannot be switched")
-	}
 	g, err := relayRecord(ctx, s.driver.Relay, s.request.UUID)
 	r, _ := g.Replica(s.request.TargetGeneration())
 	var why string

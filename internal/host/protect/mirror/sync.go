@@ -47,9 +47,6 @@ type replacement struct {
 
 // outdateLost has the leader outdate the replicas that the metadata name. It is called when the guest writes to none of them.
 func (r *replacement) outdateLost(ctx context.Context) error {
-	if err := r.driver.Quorums.Leave(ctx, r.Job); err != nil {
-		return err
-	}
 	if m := r.Metadata.Replication; m.Generation == 0 || m.Peer.Host == "" { // The metadata name no replica.
 		return nil
 	}

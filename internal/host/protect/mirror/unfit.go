@@ -10,10 +10,9 @@ import (
 // An operator may give a protected guest a network interface for which ftctl protect would have refused the guest. No replica
 // process is started with such an interface, because it would take the guest's address or port.
 
-// checkFit refuses a guest that has a device with which no replica may be started. It exempts a guest that was protected by a
-// version without the relay and has not been converted yet.
+// checkFit refuses a guest that has a device with which no replica may be started.
 func (j *Job) checkFit() error {
-	if why := j.Definition.Guest().Unfit.Mirror; why != "" && !j.Metadata.AwaitsRelay() {
+	if why := j.Definition.Guest().Unfit.Mirror; why != "" {
 		return protect.Refuse(ft.RefusedMechanism, "%s", why)
 	}
 	return nil

@@ -47,7 +47,7 @@ func (j *Job) unprotect(ctx context.Context) error {
 // dropAllReplicas has the leader outdate all of the guest's required replicas, and then drops every replica from the relay. The
 // guest continues without protection.
 func (j *Job) dropAllReplicas(ctx context.Context) error {
-	if err := j.driver.Quorums.Leave(ctx, j); err != nil {
+	if err := j.leaveQuorums(ctx); err != nil {
 		return err
 	}
 	g, err := j.ensureRelayRecord(ctx)

@@ -91,8 +91,6 @@ func (j *Job) update(ctx context.Context) error {
 	case detachErr != nil: // An older agent keeps the detached disk. The replicas have the definition, and only a switchover is refused.
 		return j.checkNextStart(ctx)
 	case len(disks) == 0:
-	case !j.Metadata.Replication.ReplicaRequired:
-		return j.refuseUntilRelayed("a new disk was not copied")
 	default:
 		return j.syncNewDisks(ctx, disks)
 	}

@@ -132,16 +132,8 @@ func loseCopy(t *testing.T, w *protecttest.World) {
 	p := w.Hosts["p"]
 	w.Hosts["x"].End(protecttest.GuestUUID)
 	m := *p.Metadata().Replication
-	if m.ReplicaRequired {
-		dropLost(t, w, m.Generation)
-		p.Apply(t, ft.GoStandalone{})
-	} else { // its resume takes the replica out of the quorums
-		e := w.Engine(t, "p")
-		p.Apply(t, ft.GoStandalone{})
-		if err := errors.Join(e.PausePrimary(t.Context(), protecttest.GuestUUID), e.ResumePrimary(t.Context(), protecttest.GuestUUID)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	dropLost(t, w, m.Generation)
+	p.Apply(t, ft.GoStandalone{})
 	w.Over = max(w.Over, m.Generation)
 	w.Primary().Said = nil
 }

@@ -20,8 +20,8 @@ func TestNoPauseHangsAGuest(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.MirroredByReleased(t, d)
 				q := w.Primary()
-				if upgrading(t, w, true, 3*mirror.UpdateEvery, nil); !required(t, w) || q.Hung {
-					t.Fatalf("after the upgrade it is latched: %v, and hangs: %v", required(t, w), q.Hung)
+				if mustOrder(t, w, "", "x"); q.Hung {
+					t.Fatal("it hangs after it has left its quorums")
 				}
 				if has := slices.ContainsFunc(q.Nodes(), isYield); has != d.Batches {
 					t.Errorf("it has the nodes %v: want a filter only where a pause needs it, because it makes no holes", q.Nodes())
@@ -52,8 +52,8 @@ func TestAGuestLeavesItsQuorumsAfterAnInterruptedUpgrade(t *testing.T) {
 					q := w.Primary()
 					q.Fail[refused] = "not now"
 					if refused != "" {
-						if upgrading(t, w, true, 3*mirror.UpdateEvery, nil); !slices.ContainsFunc(q.Nodes(), isYield) || w.Over != 0 {
-							t.Fatalf("it has the nodes %v, and is outdated up to %d: want a filter, and its replica", q.Nodes(), w.Over)
+						if runAgent(t, w, 3*mirror.UpdateEvery, nil); !slices.ContainsFunc(q.Nodes(), isYield) {
+							t.Fatalf("it has the nodes %v: want a filter", q.Nodes())
 						}
 					}
 					delete(q.Fail, refused)

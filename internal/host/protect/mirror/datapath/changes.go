@@ -149,7 +149,7 @@ func changesBelow(node string, bytes uint64, generation int) qmp.Bitmap {
 }
 
 // TrackBelow copies the changes of a generation to libvirt's nodes, and makes QEMU record further changes there too. Call it
-// before Remove, or before a disk leaves the Quorum state of an older version. Otherwise the changes are lost with our nodes.
+// before Remove. Otherwise the changes are lost with our nodes.
 func TrackBelow(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generation int) error {
 	known, err := queryBitmaps(ctx, q)
 	if err != nil {

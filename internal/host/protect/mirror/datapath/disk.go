@@ -75,7 +75,7 @@ const (
 	Relayed                    // no write is acknowledged without the relay
 	Imageless                  // the disk was Relayed, and DetachImages has replaced its image with a placeholder
 	Diskless                   // the device uses only the relay (see GoDiskless)
-	Quorum                     // the device uses the quorum of COLO, or of an ftagent version that had no relay
+	Quorum                     // the device uses the quorum of COLO, or one that package quorums removes
 )
 
 func (s State) String() string {
