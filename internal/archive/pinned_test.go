@@ -3,8 +3,8 @@ package archive
 import (
 	"testing"
 
-	"ftagent/internal/compat/golden"
 	"ftagent/internal/ft/wire"
+	"ftagent/test/golden"
 )
 
 // The state files of the archive service have the names and the content that they were released with.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/compat/golden"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/test/golden"
 )
 
 // Every enum name that the released version reads is still read, and is written in the same way. The formats that contain the

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ftagent/internal/compat/golden"
+	"ftagent/test/golden"
 )
 
 // Messages and node metadata have the form that they were released with. A state contains the three other messages.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/compat/golden"
+	"ftagent/test/golden"
 )
 
 // The files of an archive's directory have the names and the content that they were released with.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"ftagent/internal/compat/golden"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/test/golden"
 )
 
 // Archives and hosts are upgraded separately, so their messages keep the released form. Both ends ignore unknown keys.

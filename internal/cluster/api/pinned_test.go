@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/compat/golden"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/test/golden"
 )
 
 // callers has the client's method for each route. Its last argument is the request if that is a struct or a pointer,

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ftagent/internal/compat/golden"
 	"ftagent/internal/ft/ledger"
+	"ftagent/test/golden"
 )
 
 // entryKeys lists the keys that each kind of entry has besides kind, term, leader, by, at and reason. -pin makes the

@@ -3,7 +3,7 @@ package pki
 import (
 	"testing"
 
-	"ftagent/internal/compat/golden"
+	"ftagent/test/golden"
 )
 
 // The exchange with a new host, and the trust that hosts pass on, have the form that they were released with.

@@ -3,7 +3,7 @@ package lease
 import (
 	"testing"
 
-	"ftagent/internal/compat/golden"
+	"ftagent/test/golden"
 )
 
 func TestStateFilesOf4385de97(t *testing.T) {

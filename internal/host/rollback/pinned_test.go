@@ -3,8 +3,8 @@ package rollback
 import (
 	"testing"
 
-	"ftagent/internal/compat/golden"
 	"ftagent/internal/ft"
+	"ftagent/test/golden"
 )
 
 // An agent that is upgraded or rolled back during a restore must find and read the job file of its predecessor.

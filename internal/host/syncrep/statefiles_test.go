@@ -3,8 +3,8 @@ package syncrep
 import (
 	"testing"
 
-	"ftagent/internal/compat/golden"
 	"ftagent/internal/ft"
+	"ftagent/test/golden"
 )
 
 func TestStateFilesOf4385de97(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
-	"ftagent/internal/compat/golden"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
+	"ftagent/test/golden"
 )
 
 // A guest's metadata have the form that they were released with: each value is written as its pinned element, and
