@@ -87,6 +87,20 @@ func (x newerXML) String() string {
 // tolerates attributes and elements of newer versions. It returns an error if the pair's name, role or mechanism is unclear,
 // because such a guest must not be moved.
 func parsePairXML(metadata string) (pairXML, error) {
+	m, err := decodePairXML(metadata)
+	if err != nil || m.pair == nil {
+		return m, err
+	}
+	current, err := migrations.Metadata(*m.pair)
+	if err != nil {
+		return pairXML{}, err
+	}
+	m.pair = &current
+	return m, nil
+}
+
+// decodePairXML is like parsePairXML, but returns the metadata as they are stored, without migrating them.
+func decodePairXML(metadata string) (pairXML, error) {
 	var m pairXML
 	err := eachElement(metadata, pairNamespace, func(d *xml.Decoder, e xml.StartElement) (err error) {
 		if e.Name.Local != "pair" {
@@ -172,9 +186,6 @@ func readPairXML(d *xml.Decoder, e xml.StartElement) (pairXML, error) {
 			reader.replication.Set = nil
 		}
 		revealUncompared(&p, reader.uncompared)
-	}
-	if p, err = migrations.Metadata(p); err != nil {
-		return pairXML{}, err
 	}
 	return pairXML{&p, uuid, reader.newer}, nil
 }

@@ -24,7 +24,7 @@ func TestAReleasedAgentTrustsNoUncomparedReplica(t *testing.T) {
 		{name: "it has made another replica", role: ft.RoleSecondary, old: `generation="3"`, new: `generation="4"`, want: ft.ReplicaInvalid},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			r := &ft.Replication{Generation: 3, State: ft.ProtectionProtected, Outdated: tt.outdated, Uncompared: true}
+			r := &ft.Replication{Generation: 3, State: ft.ProtectionProtected, Outdated: tt.outdated, Uncompared: true, ReplicaRequired: true}
 			doc, err := formatPairXML(ft.PairMetadata{Name: "web", Role: tt.role, Mechanism: ft.MechanismMirror, Replication: r}, newerXML{})
 			if err != nil {
 				t.Fatal(err)

@@ -41,7 +41,7 @@ func TestPinned(t *testing.T) {
 			element, err := formatPairXMLOf(uuid, p, newerXML{})
 			return inSpace(element, pairNamespace), err
 		}, func(element string) (*ft.PairMetadata, error) {
-			m, err := parsePairXML(element)
+			m, err := decodePairXML(element)
 			if m.newer.String() != "" || !m.belongsTo(uuid) {
 				t.Errorf("pair, %s: unknown: %v; it is of guest %q", name, m.newer, m.uuid)
 			}

@@ -56,9 +56,6 @@ func (p primary) removeQuorums(ctx context.Context, j *protect.Job, steps Steps)
 	if err != nil || !slices.ContainsFunc(disks, func(d datapath.Disk) bool { return d.State == datapath.Quorum }) {
 		return err
 	}
-	if err := p.CheckNoJob(ctx); err != nil {
-		return err
-	}
 	steps.WriteBack()
 	if err := p.QEMU.YieldAboveQuorums(ctx); err != nil {
 		return err

@@ -44,7 +44,7 @@ func TestNoPauseHangsAGuest(t *testing.T) {
 
 // The next agent goes on with a filter that the last one has made, or has given to the device.
 func TestAGuestLeavesItsQuorumsAfterAnInterruptedUpgrade(t *testing.T) {
-	for _, refused := range []string{"", "qom-set", "stop"} {
+	for _, refused := range []string{"", "qom-set", "x-blockdev-change"} {
 		for _, shape := range []string{"by an I/O thread of QEMU 10", "by the I/O thread of a SCSI controller of QEMU 10"} {
 			t.Run(shape+"/"+refused, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
