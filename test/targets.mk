@@ -61,5 +61,5 @@ page-test: ## test the web UI in headless Chromium: make page-test [RUN=regexp] 
 	$(if $(SHOTS),@mkdir -p $(SHOTS))
 	$(GO) test -tags lab -count=1 -p 1 -timeout $(UNIT_TIMEOUT) -run 'TestBrowser.*$(RUN)' ./internal/monitor/webui ./test/demo $(if $(SHOTS),-shots $(abspath $(SHOTS)))
 
-mixed: ## run agents of each release together with the current code in one cluster, upgrade it host by host and roll it back (needs the git history)
+mixed: ## run agents of the previous release together with the current code in one cluster, upgrade it host by host and roll it back (needs the git history)
 	$(GO) test -tags lab -v -count=1 -timeout 40m ./test/mixed

@@ -16,11 +16,11 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// This is the data of the released version (test/mixed/testdata) whose agents were all killed during a plan. It is read
+// This is the data of a cluster of version 0.1 whose agents were all killed during a plan. It is read
 // completely: the plan ends, and nothing from before is lost.
 func TestReleasedDataIsOpened(t *testing.T) {
 	data := t.TempDir()
-	if out, err := exec.Command("tar", "-xzf", "../../test/mixed/testdata/released/data.tar.gz", "-C", data).CombinedOutput(); err != nil {
+	if out, err := exec.Command("tar", "-xzf", "../../test/stored/testdata/0.1-plan/data.tar.gz", "-C", data).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	inBubble(t, func(t *testing.T, c *cluster) {

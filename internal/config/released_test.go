@@ -10,7 +10,7 @@ import (
 // Files written by the released version, or shipped with it, are still valid.
 func TestReleasedFiles(t *testing.T) {
 	for _, name := range []string{"ftagent.toml", "packaged.toml"} {
-		b, err := os.ReadFile("../../test/mixed/testdata/released/" + name)
+		b, err := os.ReadFile("../../test/stored/testdata/0.1-plan/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAnEarlierNameDoesAndSaysTheSame(t *testing.T) {
-	const dump = "../../test/mixed/testdata/released/snapshot.json"
+	const dump = "../../test/stored/testdata/0.1-plan/snapshot.json"
 	mirrored := func() Cluster { return mirroredWeb(ft.MechanismMirror) }
 	for _, test := range []struct {
 		earlier, now string

@@ -2,25 +2,53 @@ package ctl
 
 import (
 	"encoding/json"
-	"errors"
+	"flag"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ftagent/internal/ft"
 )
 
-// Scripts for the first and the latest release still find their commands and flags.
+var pinCommands = flag.Bool("pin-commands", false, "write today's commands and flags to "+releasedCommands)
+
+// releasedCommands has a line for each command of the last release that its help shows, with the command's flags.
+const releasedCommands = "testdata/commands-0.7.txt"
+
+func listCommands(c *cobra.Command) string {
+	list := c.CommandPath()
+	c.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			list += fmt.Sprintf(" --%s:%s:%s", f.Name, f.Shorthand, f.Value.Type())
+		}
+	})
+	list += "\n"
+	for _, sub := range c.Commands() {
+		if !sub.Hidden {
+			list += listCommands(sub)
+		}
+	}
+	return list
+}
+
+// Scripts for the last release still find their commands and flags.
 func TestReleasedCommandsAreThere(t *testing.T) {
-	first, err1 := os.ReadFile("../../test/mixed/testdata/released/commands.txt")
-	latest, err2 := os.ReadFile("testdata/commands-0.6.txt")
-	if err := errors.Join(err1, err2); err != nil {
+	root := Command()
+	if *pinCommands {
+		if err := os.WriteFile(releasedCommands, []byte(listCommands(root)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	released, err := os.ReadFile(releasedCommands)
+	if err != nil {
 		t.Fatal(err)
 	}
-	root := Command()
-	for line := range strings.Lines(string(first) + string(latest)) {
+	for line := range strings.Lines(string(released)) {
 		parts := strings.Split(strings.TrimSpace(line), " --")
 		path := parts[0]
 		c, rest, err := root.Find(strings.Fields(path)[1:])
@@ -28,13 +56,13 @@ func TestReleasedCommandsAreThere(t *testing.T) {
 			t.Errorf("%s is gone, or warns: %v", path, err)
 			continue
 		}
-		for _, flag := range parts[1:] {
-			was := strings.Split(flag, ":") // name, letter and type
+		for _, option := range parts[1:] {
+			was := strings.Split(option, ":") // name, letter and type
 			switch f := c.Flag(was[0]); {
 			case f == nil || f.Deprecated != "":
-				t.Errorf("%s: --%s is gone, or warns", path, flag)
+				t.Errorf("%s: --%s is gone, or warns", path, option)
 			case !strings.HasPrefix(f.Value.Type(), was[2]), was[1] != "" && f.Shorthand != was[1]: // a string may have become a stringArray
-				t.Errorf("%s: --%s is now %s:%s", path, flag, f.Shorthand, f.Value.Type())
+				t.Errorf("%s: --%s is now %s:%s", path, option, f.Shorthand, f.Value.Type())
 			}
 		}
 	}
@@ -42,9 +70,9 @@ func TestReleasedCommandsAreThere(t *testing.T) {
 
 // A snapshot of the released version gives the plan that it gave then.
 func TestReleasedSnapshotIsPlannedAlike(t *testing.T) {
-	const released = "../../test/mixed/testdata/released/"
+	const released = "../../test/stored/testdata/0.1-plan/"
 	var was, is ft.Plan
-	b, err := os.ReadFile(released + "answers/rebalance.json")
+	b, err := os.ReadFile(released + "rebalance.json")
 	if err == nil {
 		err = json.Unmarshal(b, &was)
 	}

@@ -4,56 +4,28 @@ package archive
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
-	"flag"
-	"math/rand/v2"
+	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"ftagent/internal/archive/store"
 	"ftagent/internal/archive/stream"
+	"ftagent/test/stored"
 )
 
-// chainRelease is the last commit that keeps the points of a guest as one chain.
-const chainRelease = "5e5d5052"
-
-var chainPrograms = flag.String("released", "", "a directory with ftagent and ftctl of "+chainRelease+"; default: build them")
-
-func (r *rig) buildChainRelease() (dir string) {
-	if *chainPrograms != "" {
-		return *chainPrograms
-	}
-	dir = r.TempDir()
-	run(r, "bash", "-eo", "pipefail", "-c", "git -C ../.. archive $1 | tar -x -C $0; cd $0; CGO_ENABLED=0 go build -trimpath -buildvcs=false -o . ./cmd/ftagent ./cmd/ftctl", dir, chainRelease)
-	return dir
-}
-
-// serveChanging writes to the disk before each pass.
-func (r *rig) serveChanging(conn *stream.Conn, request stream.Pass) error {
-	r.passes.Add(1)
-	defer r.passes.Add(-1)
-	r.write(rand.Int64N(mib/block)*block, noise(block/2))
-	return r.serveReplica(conn, request)
-}
-
-// writeChain has the released service take so many points.
-func (r *rig) writeChain(programs string, count int) {
+// recordedRig returns a rig with a directory that the archive service of version 0.5 has written. That version keeps the restore
+// points of a guest as one chain. test/stored/README.md describes the recordings.
+func recordedRig(t *testing.T, name string) *rig {
+	r := newRig(t)
 	r.name = "db"
+	must(t, os.RemoveAll(r.store.Dir))
+	run(t, "cp", "-a", stored.Unpack(t, "0.5-archive/"+name)+"/.", r.dir)
 	r.start(mib)
-	must(r, os.WriteFile(filepath.Join(r.store.Dir, "format.json"), []byte(`{"version": 1}`), 0o600))
-	r.join(r.serveChanging, `every = "1s"`, `keep_all = "190s"`, `keep_daily = "0s"`)
-	must(r, store.MakeDir(r.guest.Dir))
-	release, err := r.guest.Hold() // that version refuses a longer retention
-	must(r, err)
-	defer release()
-	defer r.startArchive(exec.Command(programs+"/ftagent", "archive", "--config", r.file("archive.toml")))()
-	r.await("the points", func() bool { return len(r.points()) >= count })
+	return r
 }
 
 func (r *rig) contents() map[int][]byte {
@@ -71,31 +43,16 @@ func (r *rig) dueMerges() []store.Merge {
 	return due
 }
 
-// withProgram returns a PATH that begins with a script.
-func (r *rig) withProgram(name, script string) string {
-	dir := r.TempDir()
-	must(r, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script), 0o755))
-	return "PATH=" + dir + ":" + os.Getenv("PATH")
-}
-
-func TestAChainOfTheLastReleaseIsConverted(t *testing.T) {
-	r := newRig(t)
-	programs := r.buildChainRelease()
-	r.writeChain(programs, 127)
-	points := r.points()
-	for i, p := range points { // 30 days, and then a point every 15 minutes
-		p.Taken = monday.AddDate(0, 0, min(i, 30)).Add(time.Duration(max(i-30, 0)) * 15 * time.Minute)
-		manifest, _ := json.Marshal(p)
-		must(t, os.WriteFile(r.guest.File(p.Number, ".json"), manifest, 0o600))
-	}
-	want := r.contents()
-	const booted = 20
-	run(t, "env", r.withProgram("virsh", ""), programs+"/ftctl", "restore", "db", "--at", "2024-01-20T00:00:00Z", "--yes", "--config", r.file("archive.toml"))
+func TestAChainOfVersion05IsConverted(t *testing.T) {
+	r := recordedRig(t, "chain")
+	points, want := r.points(), r.contents()
+	const booted = 20 // the restore point of the recovery instance
 	doc, err := os.ReadFile(r.guest.RestoredDir("ftagent-restored-db") + "/guest.xml")
-	must(t, err)
+	recordedIn, err2 := os.ReadFile(r.file("recorded-in"))
+	must(t, errors.Join(err, err2))
 	var defined store.Chain
 	for _, source := range regexp.MustCompile(`<source file="([^"]+)"`).FindAllStringSubmatch(string(doc), -1) {
-		defined.Files = append(defined.Files, source[1])
+		defined.Files = append(defined.Files, strings.Replace(source[1], string(recordedIn), r.dir, 1))
 	}
 
 	r.join(func(*stream.Conn, stream.Pass) error { return errors.New("the guest has no replica") }, `keep_all = "100d"`)
@@ -124,27 +81,22 @@ func TestAChainOfTheLastReleaseIsConverted(t *testing.T) {
 	if r.tidy(store.Rule{}); len(defined.Files) != booted+1 || !bytes.Equal(r.asDefined(defined), want[booted]) {
 		t.Errorf("the restored guest on %v has another disk", defined.Files)
 	}
-	r.join(r.serveReplica)
-	said, err := exec.Command("timeout", "60", programs+"/ftagent", "archive", "--config", r.file("archive.toml")).CombinedOutput()
-	if err == nil || !strings.Contains(string(said), "has version 2") {
-		t.Errorf("the released service does not refuse the tree: %v: %s", err, said)
+	if format, err := os.ReadFile(filepath.Join(r.store.Dir, "format.json")); err != nil || !bytes.Contains(format, []byte("2")) {
+		t.Errorf("the directory has the format %s, which the service of 0.5 would not refuse: %v", format, err)
 	}
 }
 
-// The released service is stopped after it has written to the lower image of a merge, and after it has renamed that image.
-func TestAnUnfinishedMergeOfTheLastRelease(t *testing.T) {
-	qemuImg, err := exec.LookPath("qemu-img")
-	must(t, err)
-	programs := newRig(t).buildChainRelease()
+// The service of 0.5 was stopped after it had written to the lower image of a merge, or after it had renamed that image.
+func TestAnUnfinishedMergeOfVersion05(t *testing.T) {
 	for _, renamed := range []bool{false, true} {
-		r := newRig(t)
-		r.writeChain(programs, 4)
-		want := r.contents()
-		r.join(r.serveReplica, `every = "1h"`, `keep_all = "1s"`, `keep_daily = "0s"`)
-		path := r.withProgram("qemu-img", qemuImg+` "$@" || exit; [ $1 != commit ] || { touch `+r.file("merged")+`; exec sleep 600; }`)
-		kill := r.startArchive(exec.Command("env", path, programs+"/ftagent", "archive", "--config", r.file("archive.toml")))
-		r.await("a merge", func() bool { return os.Remove(r.file("merged")) == nil })
-		if kill(); renamed {
+		r := recordedRig(t, "merging")
+		want := map[int][]byte{}
+		for _, number := range []int{1, 2, 3, 4} {
+			var err error
+			want[number], err = os.ReadFile(r.file(fmt.Sprint("content-", number)))
+			must(t, err)
+		}
+		if renamed {
 			must(t, os.Rename(r.guest.File(1, "-vda.qcow2"), r.guest.File(2, "-vda.qcow2")))
 		}
 		must(t, r.guest.Verify(t.Context(), r.points()[0]))

@@ -73,12 +73,6 @@ func TestSecretsOfEncryptedDisks(t *testing.T) {
 	check("define", defineSecret("host-c"))
 	refused("host-c", command)
 	check("set", setSecret("host-c", passphrase))
-
-	u := &upgrade{t: t}
-	lead(t, "host-a")
-	u.replace(build(t, thirdRelease), "host-c")
-	refused("host-c", "too old for encrypted disks")
-	u.replace("", "host-c")
 	check("protect", r.protectOn("host-c"))
 
 	_, err := virshOn("host-c", "secret-undefine", secretUUID)

@@ -18,7 +18,7 @@ import (
 //test:long-debian13
 func TestNoPauseHangsAGuestWithAnIOThread(t *testing.T) {
 	const image = "/var/lib/libvirt/images/web.qcow2"
-	u, p := newReleasedCluster(t, secondRelease), &protectedGuest{at: "host-a"}
+	u, p := newReleasedCluster(t, releaseWithoutRelay), &protectedGuest{at: "host-a"}
 	at, replica := ft.HostID("host-b"), ft.HostID("host-d")
 	lab(t, "exec", string(at), "sh", "-ec", "qemu-img create -q -f qcow2 $0 64M; qemu-io -c 'write -q -P 7 16M 48M' $0; virsh -q pool-refresh default", image)
 	define(t, at, "web", "--memory", "128", "--serve", guestAddress+"/24", "--disk", image+":qcow2", "--threads", "1", "--append", "lab.read=512k")
@@ -42,8 +42,8 @@ func TestNoPauseHangsAGuestWithAnIOThread(t *testing.T) {
 	serves(t)
 	reads("its start")
 
-	u.replace("", hosts...)
-	p.awaitRelay(t, "web")
+	lab(t, "agent", "all", "restart")
+	p.copied(t, "web", replica)
 	reads("the upgrade")
 	for range 2 {
 		lab(t, "exec", string(at), "sh", "-ec", "for n in $(seq 250); do virsh -q 'suspend web; resume web'; sleep 0.02; done")

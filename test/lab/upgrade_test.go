@@ -3,11 +3,11 @@
 package lab
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,69 +16,178 @@ import (
 	"ftagent/internal/ft"
 )
 
-// The released commits, with which every later version must work.
+// The commits of the releases from which the tests upgrade.
 const (
-	firstRelease  = "1b37d48"
-	secondRelease = "99d470b"  // has mirrored guests
-	thirdRelease  = "4385de97" // has the relay
-	fourthRelease = "766b3a25" // has several replicas
-	fifthRelease  = "5e5d5052" // has activity logs
-	sixthRelease  = "7afa955b" // has rollbacks
+	previousRelease     = "197f6451" // 0.7
+	releaseWithArchives = "5e5d5052" // 0.5
+	releaseWithoutRelay = "99d470b"  // 0.2
 )
 
-// A cluster of the released version is upgraded host by host, and rolled back. In between it loses a new leader to an old one
-// and an old leader to a new one, each in the middle of a plan. No guest notices, and the ledger continues.
+// A cluster of the previous release is upgraded in part. A guest with an activity log is switched from a new host to an old one and
+// back. The new hosts are rolled back, and upgraded again. Then a guest of a new host fails over to an old one, and a guest of an old
+// host to a new one. Both have every write, also when the remaining hosts are upgraded and the upgrade is finished.
 //
 //test:long
 func TestUpgradeAndRollback(t *testing.T) {
-	u := &upgrade{t: t, released: build(t, firstRelease), began: time.Now()}
-	lab(t, "mend")
-	stand(t)
+	const newHome, newReplica, oldHome, oldReplica = ft.HostID("host-b"), ft.HostID("host-c"), ft.HostID("host-f"), ft.HostID("host-d")
+	u, p := newReleasedCluster(t, previousRelease), &protectedGuest{at: "host-a"}
+	db, writer := startUpgradedGuest(t, oldHome), startWriter(t, "web-log", newHome)
+	writer.watch(t)
+	db.write(t, oldHome)
+	u.releasedCtl("protect", upgradedName, "--kind", "mirror", "--to", string(newReplica), "--yes")
+	u.releasedCtl("protect", writer.name, "--kind", "mirror", "--to", string(oldReplica), "--activity-log", "always", "--yes")
+	generations := func() [2]int {
+		p.copied(t, upgradedName, newReplica)
+		p.copied(t, writer.name, oldReplica)
+		return [2]int{p.line(t, upgradedName).Protection.Generation, p.line(t, writer.name).Protection.Generation}
+	}
+	installUnnoticed := func(programs string) {
+		t.Helper()
+		before := generations()
+		for _, h := range []ft.HostID{"host-a", newHome, newReplica} {
+			u.install(programs, h)
+			db.write(t, oldHome)
+			writer.writesOn(t, newHome)
+			if got := generations(); got != before {
+				fatalf(t, "the replicas have the generations %v, want still %v", got, before)
+			}
+		}
+	}
+	installUnnoticed(bin(""))
+
+	u.log("switchovers, under an old leader and under a new one")
+	lead(t, "host-e")
+	must(t, "switch", writer.name, "--yes")
+	writer.writesOn(t, oldReplica)
+	lead(t, "host-a")
+	p.copied(t, writer.name, newHome)
+	u.releasedCtl("switch", writer.name, "--yes")
+	writer.writesOn(t, newHome)
+
+	u.log("the rollback, and the second upgrade")
+	installUnnoticed(u.released)
+	installUnnoticed(bin(""))
+
+	u.log("the hosts of both guests crash")
+	lab(t, "crash", string(newHome), string(oldHome))
+	t.Cleanup(func() { lab(t, "up") })
+	p.failOverTo(t, writer.name, oldReplica)
+	p.failOverTo(t, upgradedName, newReplica)
+	writer.writesOn(t, oldReplica)
+	u.install(bin(""), oldReplica)
+	u.install(bin(""), "host-e")
+	eventually(t, time.Minute, "the end of the upgrade", func() error { return typed("cluster", "finish-upgrade", "--yes") })
+	writer.writesOn(t, oldReplica)
+	db.check(t, newReplica)
+}
+
+// Version 0.2 has no relay, so its replicas may be missing writes. They are compared and repaired after the upgrade.
+//
+//test:long
+func TestUpgradeWithAllAgentsStoppedFrom02(t *testing.T) {
+	upgradeWithAllAgentsStopped(t, releaseWithoutRelay)
+}
+
+//test:long
+func TestUpgradeWithAllAgentsStoppedFrom05(t *testing.T) {
+	upgradeWithAllAgentsStopped(t, releaseWithArchives)
+}
+
+// upgradeWithAllAgentsStopped follows the manual for a cluster that is older than the previous release. The running guests keep
+// their processes, and end up protected with equal replicas, as does a guest that is shut off. They have every write when their host crashes.
+func upgradeWithAllAgentsStopped(t *testing.T, release string) {
+	t.Helper()
+	const home, replica, off = ft.HostID("host-f"), ft.HostID("host-d"), "web-off"
+	u, p := newReleasedCluster(t, release), &protectedGuest{at: "host-a"}
+	db, writer := startUpgradedGuest(t, home), startWriter(t, "web-log", home)
+	startWriter(t, off, "host-b")
+	db.write(t, home)
+	for _, name := range []string{upgradedName, writer.name, off} {
+		u.releasedCtl("protect", name, "--kind", "mirror", "--to", string(replica), "--yes")
+	}
+	db.write(t, home)
+	lab(t, "virsh", "host-b", "destroy", off)
+	processes := func() string {
+		return lab(t, "exec", string(home), "cat", "/run/libvirt/qemu/"+upgradedName+".pid", "/run/libvirt/qemu/"+writer.name+".pid")
+	}
+	before := processes()
+
+	u.log("all agents are stopped")
 	lab(t, "agent", "all", "stop")
+	db.write(t, home)
+	writer.writesOn(t, home)
+	if release == releaseWithoutRelay { // The replica loses a write, which no bitmap of changes records.
+		lab(t, "exec", string(replica), "sh", "-ec", `offset=$(qemu-img map -U $0 | awk '$1 == "0x100000" { print $3 }')
+			dd if=/dev/zero of=$0 bs=4096 seek=$((offset / 4096)) count=1 conv=notrunc,fsync`, upgradedImage)
+	}
+	for _, h := range hosts {
+		lab(t, "relay", string(h), "stop")
+		lab(t, "relay", string(h), "start")
+	}
+	lab(t, "agent", "all", "start")
+	for _, name := range []string{upgradedName, writer.name} {
+		p.copied(t, name, replica)
+		u.log(name + " is protected")
+	}
+	eventually(t, 3*time.Minute, "the protection of "+off, func() error {
+		s, err := status(t, p.at)
+		if !slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == off && g.Protection == ft.ProtectionLevelProtected }) {
+			return errors.Join(err, fmt.Errorf("%+v", s.Guests))
+		}
+		return nil
+	})
+	db.write(t, home)
+	writer.writesOn(t, home)
+	if after := processes(); after != before {
+		errorf(t, "the guests' processes have changed from %s to %s", before, after)
+	}
+	if out, err := outputOf("qemu-img", "compare", "-U", outside(home, upgradedImage), outside(replica, upgradedImage)); err != nil {
+		errorf(t, "the replica differs: %v: %s", err, out)
+	}
+	must(t, "verify", writer.name)
+	must(t, "config", "set", "verify.every", "14d") // This needs version 5 of the ledger.
+	t.Log(must(t, "guests"))
+
+	u.log("the guests' host crashes")
+	lab(t, "crash", string(home))
+	t.Cleanup(func() { lab(t, "up") })
+	p.failOverTo(t, writer.name, replica)
+	p.failOverTo(t, upgradedName, replica)
+	writer.writesOn(t, replica) // It has read its last minute of writes back.
+	db.check(t, replica)
+}
+
+// upgrade is a cluster that began with the programs of a release.
+type upgrade struct {
+	t        *testing.T
+	released string // the directory of those programs
+	began    time.Time
+}
+
+// newReleasedCluster starts the agents and relays of a release, without any state or guest.
+func newReleasedCluster(t *testing.T, release string) *upgrade {
+	t.Helper()
+	u := &upgrade{t: t, released: build(t, release), began: time.Now()}
+	clearProtected()
+	lab(t, "mend")
+	lab(t, "guests", "clear")
+	spaceForAll(t)
+	stopAll := func() {
+		lab(t, "agent", "all", "stop")
+		for _, h := range hosts {
+			lab(t, "relay", string(h), "stop")
+		}
+	}
+	t.Cleanup(func() { stopAll(); lab(t, "agent", "all", "start") }) // in today's version
+	t.Cleanup(clearProtected)
+	t.Cleanup(func() { tell(t) })
+	stopAll()
 	for _, h := range hosts {
 		lab(t, "exec", string(h), "sh", "-c", "rm -rf /var/lib/ftagent/*")
 	}
-	t.Cleanup(func() { lab(t, "agent", "all", "restart") }) // in today's version
-	t.Cleanup(func() { tell(t) })
-	u.log("all are old")
 	u.start(u.released, hosts...)
-	lab(t, "guests", "swap")
-	u.compliant(3)
-	must(t, "rebalance", "--yes")
-	must(t, "cordon", "host-d", "--reason", "from the first day")
-	u.whole()
-
-	u.log("a new leader among old hosts")
-	u.replace("", "host-a")
-	lead(u.t, "host-a")
-	u.log("it is lost in the middle of a plan: an old one goes on")
-	u.loseLeader()
-	u.replace("", "host-c")
-	lead(u.t, "host-e")
-	u.log("an old leader is lost in the middle of a plan: a new one goes on")
-	u.loseLeader()
-	u.replace("", "host-b", "host-d", "host-f")
-	u.log("all are new")
-	u.drain()
-
-	u.log("and back, host by host")
-	u.replace(u.released, "host-f", "host-d", "host-b", "host-e")
-	lead(u.t, "host-e")
-	u.drain()
-	u.replace(u.released, "host-c", "host-a")
-	u.log("all are old")
-	u.drain()
-	if s := settled(t, "host-b"); s.Controls == nil || len(s.Controls.Cordons) != 1 || s.Controls.Cordons[0].Reason != "from the first day" {
-		t.Errorf("the cordon of the first day is now %+v", s.Controls)
-	}
-	must(t, "uncordon", "host-d")
-	t.Logf("\n%s", lab(t, "verify"))
-}
-
-type upgrade struct {
-	t        *testing.T
-	released string // the directory of its programs
-	began    time.Time
+	settled(t, "host-a")
+	return u
 }
 
 func (u *upgrade) log(text string) {
@@ -86,12 +195,16 @@ func (u *upgrade) log(text string) {
 	u.t.Logf("%4.0f s: %s", time.Since(u.began).Seconds(), text)
 }
 
-// start starts agents with the programs of a directory; empty: today's.
+func (u *upgrade) releasedCtl(args ...string) {
+	u.t.Helper()
+	if out, errs, code := command(u.t, exec.Command(filepath.Join(u.released, "ftctl"), append([]string{"--socket", socket("host-a")}, args...)...)); code != 0 {
+		fatalf(u.t, "released ftctl %s: exit %d\n%s%s", strings.Join(args, " "), code, out, errs)
+	}
+}
+
+// start starts agents with the programs of a directory.
 func (u *upgrade) start(programs string, hosts ...ft.HostID) {
 	u.t.Helper()
-	if programs == "" {
-		programs = bin("")
-	}
 	for _, h := range hosts {
 		cmd := exec.Command("./lab", "agent", string(h), "start")
 		cmd.Env = append(cmd.Environ(), "FTLAB_BIN="+programs)
@@ -101,14 +214,33 @@ func (u *upgrade) start(programs string, hosts ...ft.HostID) {
 	}
 }
 
-// replace installs another version on one host after the other.
-func (u *upgrade) replace(programs string, hosts ...ft.HostID) {
+// install restarts the relay and the agent of a host with the programs of a directory, and waits until a leader has its report.
+func (u *upgrade) install(programs string, host ft.HostID) {
 	u.t.Helper()
-	for _, h := range hosts {
-		lab(u.t, "agent", string(h), "stop")
-		u.start(programs, h)
-		settled(u.t, h)
-	}
+	u.log(string(host) + " gets " + programs)
+	lab(u.t, "agent", string(host), "stop")
+	lab(u.t, "relay", string(host), "stop")
+	u.start(programs, host)
+	eventually(u.t, 2*time.Minute, "a report of "+string(host), func() error {
+		s, err := status(u.t, host)
+		alive := slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == host && h.State == ft.StateAlive })
+		if !s.Settled || !alive {
+			return errors.Join(err, fmt.Errorf("alive: %v; %s", alive, s.Unsettled))
+		}
+		return nil
+	})
+}
+
+// failOverTo runs ftctl failover until a guest runs on the given host.
+func (p *protectedGuest) failOverTo(t *testing.T, name string, host ft.HostID) {
+	t.Helper()
+	eventually(t, 2*time.Minute, "the failover of "+name, func() error {
+		if strings.TrimSpace(lab(t, "virsh", string(host), "domstate", name)) == "running" {
+			return nil
+		}
+		out, errs, _ := ftctl(t, p.at, "failover", name)
+		return errors.New(out + errs)
+	})
 }
 
 // lead makes a host the leader.
@@ -121,84 +253,6 @@ func lead(t *testing.T, h ft.HostID) {
 		}
 		return nil
 	})
-}
-
-// loseLeader kills the leader's agent while a secondary migrates: another leader ends the plan. The agent comes back in
-// today's version.
-func (u *upgrade) loseLeader() {
-	u.t.Helper()
-	leader, from := leaderOf(u.t, "host-b"), u.busiest()
-	must(u.t, "drain", string(from), "--yes", "--wait=false")
-	eventually(u.t, time.Minute, "a migration runs", migrates)
-	lab(u.t, "agent", string(leader), "kill")
-	eventually(u.t, 2*time.Minute, "the end of the plan under another leader", func() error {
-		s, err := status(u.t, "host-b")
-		if err == nil && (s.Leader == nil || *s.Leader == leader || s.Run == nil || s.Run.Outcome != ft.RunDone) {
-			err = fmt.Errorf("%+v", s.Run)
-		}
-		return err
-	})
-	must(u.t, "drain", "--abort", string(from))
-	u.start("", leader)
-	u.whole()
-}
-
-// drain moves the secondaries off the host that has the most.
-func (u *upgrade) drain() {
-	u.t.Helper()
-	from := string(u.busiest())
-	must(u.t, "drain", from, "--yes")
-	must(u.t, "drain", "--abort", from)
-	u.whole()
-}
-
-// busiest returns the host with the most secondaries, except the leader.
-func (u *upgrade) busiest() ft.HostID {
-	u.t.Helper()
-	s := settled(u.t, "host-b")
-	n := map[ft.HostID]int{}
-	for _, p := range s.Pairs {
-		n[p.FirstSecondary().Host]++
-	}
-	n[*s.Leader] = 0
-	return slices.MaxFunc(hosts, func(a, b ft.HostID) int { return n[a] - n[b] })
-}
-
-func (u *upgrade) compliant(want int) {
-	u.t.Helper()
-	eventually(u.t, time.Minute, "the pairs", func() error {
-		s, err := status(u.t, "host-b")
-		if err == nil && (s.Summary.Pairs != 6 || s.Summary.Compliant != want) {
-			err = fmt.Errorf("%+v, want %d compliant", s.Summary, want)
-		}
-		return err
-	})
-}
-
-// whole checks that every pair is compliant, that every guest runs on one host, and that no event is missing.
-func (u *upgrade) whole() {
-	u.t.Helper()
-	settled(u.t, "host-b")
-	u.compliant(6)
-	at := places(u.t)
-	for guest, hosts := range at {
-		if len(hosts) != 1 {
-			u.t.Errorf("%s runs on %v", guest, hosts)
-		}
-	}
-	if len(at) != 12 {
-		u.t.Errorf("%d guests run, want 12: %v", len(at), at)
-	}
-	seq := uint64(0)
-	for line := range strings.Lines(must(u.t, "events", "-o", "json")) {
-		var e ft.Event
-		if err := json.Unmarshal([]byte(line), &e); err != nil {
-			u.t.Fatalf("%s: %v", line, err)
-		}
-		if seq++; e.Seq != seq {
-			u.t.Fatalf("event %d is followed by event %d", seq-1, e.Seq)
-		}
-	}
 }
 
 // build builds a released commit from the repository's history, and returns the directory of its programs.

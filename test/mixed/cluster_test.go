@@ -17,29 +17,19 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/virtsim"
 	"ftagent/test/mixed/remote"
 )
 
-// releases are the commits with which every later version must work, oldest first.
-var releases = []string{"1b37d48", "99d470b", "4385de97", "766b3a25", "5e5d5052", "7afa955b"}
-
-// hasSets reports whether a release lets a guest have several replicas.
-func hasSets(release string) bool {
-	return slices.Index(releases, release) >= slices.Index(releases, "766b3a25")
-}
-
-// hasOwnership reports whether a new cluster of a release starts with ft.LedgerOwnership.
-func hasOwnership(release string) bool {
-	return slices.Index(releases, release) >= slices.Index(releases, "5e5d5052")
-}
+// previousRelease is the commit of version 0.7, from which a cluster can be upgraded one host at a time.
+const previousRelease = "197f6451"
 
 // The versions that a host may run.
 const (
@@ -81,20 +71,7 @@ func archive(t *testing.T, released string) string {
 	if err := errors.Join(os.RemoveAll(here), os.CopyFS(here, os.DirFS("."))); err != nil {
 		t.Fatal(err)
 	}
-	addTodaysNames(t, then)
 	return then
-}
-
-// addTodaysNames lets package remote compile in a released tree. Up to version 0.6, ft.PairMetadata is called PairMark.
-func addTodaysNames(t *testing.T, tree string) {
-	t.Helper()
-	if _, err := command(t, tree, "grep", "-rq", "^type PairMetadata ", "internal/ft"); err == nil {
-		return
-	}
-	alias := "package ft\n\ntype PairMetadata = PairMark\n"
-	if err := os.WriteFile(filepath.Join(tree, "internal/ft/alias.go"), []byte(alias), 0o600); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // programs builds host and ftctl of a source tree, and returns their directory.
@@ -131,7 +108,6 @@ type cluster struct {
 	agents   map[string]*exec.Cmd
 	versions map[string]string
 	began    time.Time
-	waitMax  time.Duration
 }
 
 // log logs a step of the test, with the time since its start.
@@ -140,9 +116,9 @@ func (c *cluster) log(text string) {
 	c.t.Logf("%4.0f s: %s", time.Since(c.began).Seconds(), text)
 }
 
-func newCluster(t *testing.T, programs map[string]string, speed ft.MiB) *cluster {
+func newCluster(t *testing.T, programs map[string]string) *cluster {
 	t.Helper()
-	c := &cluster{t, t.TempDir(), programs, virtsim.NewCluster(speed), map[string]*virtsim.Host{}, "", map[string]*exec.Cmd{}, map[string]string{}, time.Now(), waitMax}
+	c := &cluster{t, t.TempDir(), programs, virtsim.NewCluster(copySpeed), map[string]*virtsim.Host{}, "", map[string]*exec.Cmd{}, map[string]string{}, time.Now()}
 	ca, err := apitest.NewCA(c.dir)
 	if err != nil {
 		t.Fatal(err)
@@ -165,9 +141,6 @@ func newCluster(t *testing.T, programs map[string]string, speed ft.MiB) *cluster
 	}
 	for n, p := range placement {
 		pair := fmt.Sprintf("vm-%d", n+1)
-		for _, m := range c.machines { // the released version does not know about media
-			m.SetNeeds(guest(pair+"s", nil, ft.Resources{}).UUID, ft.GuestNeeds{Reads: []ft.DiskNeed{{Target: "sda", Path: "/iso/" + pair, Optional: true}}})
-		}
 		for r, role := range []ft.Role{ft.RolePrimary, ft.RoleSecondary} {
 			c.machines[p[r]].Start(guest(pair+role.String()[:1], &ft.PairMetadata{Name: pair, Role: role}, ft.Resources{CPU: 3, MemoryMiB: 6144, DiskGiB: 30, NICMbps: 300}))
 		}
@@ -217,18 +190,11 @@ func guest(name string, meta *ft.PairMetadata, demand ft.Resources) ft.Guest {
 	return ft.Guest{UUID: "uuid-" + name, Name: name, Demand: demand, Pair: meta}
 }
 
-// Clusters that run side by side take their ports from one sequence.
-var (
-	firstPort  = 16384 + mathrand.IntN(8192)
-	portsTried atomic.Int32
-)
-
 // freePorts returns ports that nobody uses. Outgoing connections get theirs above 32768 and could take those of an
 // agent while it restarts.
 func freePorts(t *testing.T, n int) (ports []int) {
 	t.Helper()
-	for len(ports) < n {
-		port := firstPort + int(portsTried.Add(1))
+	for port := 16384 + mathrand.IntN(8192); len(ports) < n; port++ {
 		if port >= 32768 {
 			t.Fatal("no ports are free")
 		}
@@ -338,7 +304,7 @@ func (c *cluster) ends() string {
 // until waits until a condition is true.
 func (c *cluster) until(what string, is func() bool) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), c.waitMax)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitMax)
 	defer cancel()
 	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
@@ -346,7 +312,7 @@ func (c *cluster) until(what string, is func() bool) {
 		select {
 		case <-ctx.Done():
 			out, err := c.ask(today, "status")
-			c.t.Fatalf("not within %v: %s\n%s%v\n%s", c.waitMax, what, out, err, c.ends())
+			c.t.Fatalf("not within %v: %s\n%s%v\n%s", waitMax, what, out, err, c.ends())
 		case <-again.C:
 		}
 	}
@@ -376,24 +342,28 @@ func (c *cluster) settled() {
 }
 
 // lead makes a host the leader.
-//
-// A released agent that takes the lead may gossip its new term with the name of the last leader. Hosts that do not vote then report to
-// that one until the next election, so it is restarted. On a busy machine that happens several times in a row.
 func (c *cluster) lead(h string) {
 	c.t.Helper()
-	const restartsMax = 5
-	leads := false
-	for restarts := 0; !leads; restarts++ {
-		if restarts > 0 {
-			c.start(older, h)
+	c.until("host-"+h+" leads", func() bool {
+		_, _ = c.ask(today, "leader", "transfer", "host-"+h) // repeated if it was refused
+		s := c.status()
+		return s.Settled && s.Leader != nil && *s.Leader == ft.HostID("host-"+h)
+	})
+}
+
+// awaitLedger waits until the ledger of each voter has a version.
+func (c *cluster) awaitLedger(version int) {
+	c.t.Helper()
+	for _, h := range voters {
+		client, err := api.NewClient(api.Options{Socket: c.socket(h)})
+		if err != nil {
+			c.t.Fatal(err)
 		}
-		began, mayRestart := time.Now(), c.versions[h] == older && restarts < restartsMax
-		c.until("host-"+h+" leads", func() bool {
-			_, _ = c.ask(today, "leader", "transfer", "host-"+h) // repeated if it was refused
-			s := c.status()
-			leads = s.Settled && s.Leader != nil && *s.Leader == ft.HostID("host-"+h)
-			return leads || mayRestart && time.Since(began) > c.waitMax/4
+		c.until(fmt.Sprintf("the ledger of host-%s has version %d", h, version), func() bool {
+			answer, err := client.Version(c.t.Context())
+			return err == nil && answer.Ledger.Has == version
 		})
+		client.Close()
 	}
 }
 

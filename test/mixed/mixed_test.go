@@ -3,12 +3,11 @@
 package mixed
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -19,42 +18,24 @@ import (
 	"ftagent/internal/sim/virtsim"
 )
 
-// A cluster of each released version plans and migrates, and is upgraded host by host. It loses a new leader to an old
-// one and an old leader to a new one, and is rolled back. Throughout, each guest runs exactly once, and the ledger
-// continues. A second cluster of each version with an older ledger has its upgrade finished.
+// A cluster of the previous release plans and migrates, and is upgraded host by host. It loses a new leader to an old one and an
+// old leader to a new one, and is rolled back. Then it is upgraded again, and the upgrade is finished. Throughout, each guest runs
+// exactly once, and the ledger continues.
 func TestMixedVersions(t *testing.T) {
-	now := programs(t, "../..")
-	for _, release := range releases {
-		then := programs(t, archive(t, release)) // before any cluster runs: the compiler would starve its timers
-		t.Run(release, func(t *testing.T) {
-			t.Parallel() // they mostly wait
-			newCluster(t, map[string]string{older: then, today: now}, copySpeed).upgradeAndRollBack(release)
-		})
-		if hasOwnership(release) {
-			continue // see TestSettingsAfterAnUpgrade
-		}
-		t.Run(release+" is finished", func(t *testing.T) {
-			t.Parallel()
-			newCluster(t, map[string]string{older: then, today: now}, copySpeed).finishUpgrade()
-		})
-	}
-}
-
-func (c *cluster) upgradeAndRollBack(release string) {
+	c := newCluster(t, map[string]string{older: programs(t, archive(t, previousRelease)), today: programs(t, "../..")})
 	c.start(older, "a", "b", "c", "d", "e", "f")
 	c.must(older, "rebalance", "--yes")
 	c.whole()
 	c.must(older, "cordon", "host-d", "--reason", "from the first day")
+	released := c.answers(older)
 
 	c.log("a new leader among old hosts")
 	c.start(today, "b", "a")
 	c.lead("a")
-	if !hasSets(release) {
-		c.refusesTwo("c")
+	if alarms := c.status().Alarms; slices.ContainsFunc(alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmVersion }) {
+		t.Errorf("got the alarms %+v, although nothing needs newer voters", alarms)
 	}
-	if release != releases[0] && c.alarmsOfVersion() {
-		c.t.Errorf("got the alarms %+v, although no guest needs newer voters", c.status().Alarms)
-	}
+	c.must(older, "config", "set", "failover.mode", "off")
 	c.reach()
 	c.drain(older)
 	c.log("it is lost in the middle of a plan: an old one goes on")
@@ -63,18 +44,19 @@ func (c *cluster) upgradeAndRollBack(release string) {
 	c.log("an old leader is lost: a new one goes on")
 	c.start(today, "e")
 	c.lead("c")
-	if !hasSets(release) {
-		c.refusesTwo("c")
-	}
 	c.lose("c")
 	c.start(today, "d", "f")
 
 	c.log("all are new")
 	c.must(today, "rebalance", "--yes", "--even")
-	if hasOwnership(release) {
-		c.awaitLedger(ft.LedgerOwnership)
+	required := requiredKeys(t)
+	for _, version := range []string{today, older} {
+		for command, answer := range c.answers(version) {
+			if lost := lacks(required, "", released[command], answer); len(lost) > 0 {
+				t.Errorf("ftctl %s of %s does not print %v any more", command, version, lost)
+			}
+		}
 	}
-	c.answers()
 	c.pairs()
 
 	c.log("and back, host by host")
@@ -88,13 +70,18 @@ func (c *cluster) upgradeAndRollBack(release string) {
 	c.log("all are old")
 	c.start(older, "c", "b", "a")
 	c.drain(older)
-	if !hasSets(release) {
-		c.rollBackFromSets()
-	}
 
+	c.log("the upgrade is finished")
+	c.start(today, "b", "d", "f", "a", "c", "e")
+	c.must(today, "cluster", "finish-upgrade", "--yes")
+	c.awaitLedger(ft.LedgerNewest)
+	c.drain(today)
 	s := c.status()
 	if s.Controls == nil || len(s.Controls.Cordons) != 1 || s.Controls.Cordons[0].Reason != "from the first day" {
-		c.t.Errorf("the cordon of the first day is now %+v", s.Controls)
+		t.Errorf("the cordon of the first day is now %+v", s.Controls)
+	}
+	if s.Failover.Mode != "off" {
+		t.Errorf("failover.mode is %s, want off", s.Failover.Mode)
 	}
 }
 
@@ -127,37 +114,37 @@ func (c *cluster) drain(version string) {
 	c.whole()
 }
 
-// answers runs ftctl of both versions while a plan runs, and checks that it still prints every key that the released one
-// printed with released agents, in the same form. So today's API has all that the released ftctl reads.
-func (c *cluster) answers() {
+// questions are the commands whose answers are compared. The first needs a running migration.
+var questions = []string{
+	"migrations", "status", "hosts", "pairs", "matrix", "events", "history", "leader", "version", "plan list", "plan show", "explain vm-1",
+	"drill rack=fd2", "drill --all", "place --cpu 2 --memory 4GiB", "preflight vm-2 host-e", "cordon host-f",
+}
+
+// answers returns the JSON that ftctl of the given version prints for each of the questions while a plan runs.
+func (c *cluster) answers(version string) map[string]any {
 	c.t.Helper()
 	n, h := c.migrations(), c.busiest()
-	c.must(today, "drain", h, "--yes", "--wait=false")
+	c.must(version, "drain", h, "--yes", "--wait=false")
 	c.until("a migration begins", func() bool { return c.migrations() > n })
-	for _, name := range slices.Backward(slices.Sorted(maps.Keys(answers))) { // migrations early, before they end
-		then, err := os.ReadFile("testdata/released/answers/" + name + ".json")
-		if err != nil {
-			c.t.Fatal(err)
+	all := map[string]any{}
+	for _, question := range questions {
+		var out string
+		c.until("an answer to "+question, func() bool {
+			out, _ = c.ask(version, append(strings.Fields(question), "-o", "json")...) // Some answers come with an exit code.
+			// At the end of a migration, no host reports the secondary for an instant.
+			return out != "" && (question != "explain vm-1" || !strings.Contains(out, `"secondary": null`))
+		})
+		var answer any
+		if err := json.NewDecoder(strings.NewReader(out)).Decode(&answer); err != nil {
+			c.t.Fatalf("ftctl %s of %s: %v", question, version, err)
 		}
-		for _, version := range []string{today, older} {
-			var out string
-			c.until("an answer that has each secondary", func() bool { // at the end of a migration, no host reports it for an instant
-				out, err = c.ask(version, append(strings.Fields(answers[name]), "-o", "json")...)
-				return name != "explain" || !strings.Contains(out, `"secondary": null`)
-			})
-			var was, is any
-			if err := errors.Join(json.NewDecoder(bytes.NewReader(then)).Decode(&was), json.NewDecoder(strings.NewReader(out)).Decode(&is)); err != nil {
-				c.t.Errorf("%s, by ftctl of %s: %v", name, version, err)
-			}
-			if lost := lacks(name, was, is); len(lost) > 0 {
-				c.t.Errorf("ftctl %s of %s lacks %v, %v:\n%s", answers[name], version, lost, err, out)
-			}
-		}
+		all[question] = answer
 	}
 	c.until("the plan ends", func() bool { s := c.status(); return s.Run != nil && s.Run.Outcome == ft.RunDone })
-	c.must(today, "uncordon", "host-f")
-	c.must(today, "drain", "--abort", h)
+	c.must(version, "uncordon", "host-f")
+	c.must(version, "drain", "--abort", h)
 	c.whole()
+	return all
 }
 
 // pairs makes a pair of two guests and ends it, with the released ftctl and today's agents.
@@ -175,11 +162,32 @@ func (c *cluster) pairs() {
 	c.whole()
 }
 
-// optional are keys that are left out when they have no value: see docs/formats.md.
-var optional = []string{"switches", "held", "unsettled", "reason", "detail", "code", "follows", "with", "until", "by", "why"}
+// requiredKeys returns the keys that no object leaves out when they have no value, according to the schema of the JSON formats.
+func requiredKeys(t *testing.T) map[string]bool {
+	t.Helper()
+	var schema struct {
+		Types map[string]struct {
+			Properties map[string]any
+			Required   []string
+		} `json:"$defs"`
+	}
+	text, err := os.ReadFile(filepath.Join(archive(t, previousRelease), "docs/formats.schema.json"))
+	if err := errors.Join(err, json.Unmarshal(text, &schema)); err != nil {
+		t.Fatal(err)
+	}
+	required := map[string]bool{}
+	for _, object := range schema.Types {
+		for key := range object.Properties {
+			elsewhere, seen := required[key]
+			required[key] = slices.Contains(object.Required, key) && (elsewhere || !seen)
+		}
+	}
+	return required
+}
 
-// lacks lists what an answer had and no longer has. Of a list, it compares the first elements.
-func lacks(at string, was, is any) (lost []string) {
+// lacks lists the required keys that an answer had and no longer has, and the values whose type has changed.
+// Of a list, it compares the first elements.
+func lacks(required map[string]bool, at string, was, is any) (lost []string) {
 	switch was := was.(type) {
 	case map[string]any:
 		now, ok := is.(map[string]any)
@@ -188,8 +196,8 @@ func lacks(at string, was, is any) (lost []string) {
 		}
 		for key, value := range was {
 			if got, ok := now[key]; ok {
-				lost = append(lost, lacks(at+"."+key, value, got)...)
-			} else if !slices.Contains(optional, key) {
+				lost = append(lost, lacks(required, at+"."+key, value, got)...)
+			} else if required[key] {
 				lost = append(lost, at+"."+key)
 			}
 		}
@@ -199,7 +207,7 @@ func lacks(at string, was, is any) (lost []string) {
 			return []string{at}
 		}
 		if len(was) > 0 && len(now) > 0 {
-			return lacks(at+"[]", was[0], now[0])
+			return lacks(required, at+"[]", was[0], now[0])
 		}
 	case nil:
 	default:

@@ -48,6 +48,12 @@ type Definition struct {
 // Guest returns the facts that are needed to protect the guest.
 func (g *Definition) Guest() ft.GuestSpec { return g.guest }
 
+// ReadPair returns the pair metadata in a guest's definition as a Client reports them, or nil if the guest has none.
+func ReadPair(doc string) (*ft.PairMetadata, error) {
+	d, err := parseDomain(doc)
+	return d.pairXML.pair, errors.Join(err, d.pairErr)
+}
+
 // ReadSpec parses the definition of an ordinary guest, or of one instance of a protected guest. If the guest cannot be
 // protected, the error lists its unsupported features.
 func ReadSpec(doc string) (*Definition, error) { return readDefinition(doc, storageInfo{}) }

@@ -132,7 +132,7 @@ func TestNewerMarkIsKept(t *testing.T) {
 
 // The metadata that the released version has written can be read, and is written in the same way.
 func TestReleasedMarks(t *testing.T) {
-	b, err := os.ReadFile("../../../test/mixed/testdata/released/metadata.xml")
+	b, err := os.ReadFile("../../../test/stored/testdata/0.1-plan/metadata.xml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
 // Command host is ftagent run with an in-memory hypervisor that belongs to another process. The test of mixed versions
-// also builds it with the agents of the released commits, so it may only use what those have.
+// also builds it with the agent of the previous release, so it may only use what that has.
 package main
 
 import (
