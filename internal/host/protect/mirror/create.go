@@ -275,8 +275,7 @@ func (r *Replicas) reuseDecision(uuid string, generation int) resync.Decision {
 }
 
 // markInSync records in the replica's metadata that it is in sync, if the request says so. From then on the replica receives
-// every write and can be promoted. markInSync also records that the primary's relay waits for the replica, which is never
-// undone.
+// every write and can be promoted.
 func (r *Replicas) markInSync(ctx context.Context, req wire.CreateSecondary, uuid string) error {
 	want := req.Metadata.Replication
 	if want.State != ft.ProtectionProtected {
@@ -286,12 +285,10 @@ func (r *Replicas) markInSync(ctx context.Context, req wire.CreateSecondary, uui
 	if err != nil {
 		return err
 	}
-	have := g.Pair.Replication
-	required := have.ReplicaRequired || want.ReplicaRequired && req.Relay != nil
-	if have.State == ft.ProtectionProtected && have.ReplicaRequired == required {
+	if g.Pair.Replication.State == ft.ProtectionProtected {
 		return nil
 	}
-	return r.Apply(ctx, g, ft.MarkInSync{}, ft.Reconfigure(func(m *ft.Replication) { m.ReplicaRequired = required }))
+	return r.Apply(ctx, g, ft.MarkInSync{})
 }
 
 // postpone gives up an attempt to create a replica from old images. It terminates the process and leaves the replica outdated,

@@ -68,8 +68,6 @@ func (r *Replicas) Receive(ctx context.Context, req wire.SwitchoverRequest) (res
 		}
 		switch step := nextReceiveStep(facts); step {
 		case stepReportRuns, stepReportReady:
-		case stepRefuseOlder:
-			err = protect.Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, which cannot take over a running guest from it; upgrade it", req.By, r.Host)
 		case stepRefuseOutdated:
 			err = protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s with number %d", r.Host, g.Name, req.TargetGeneration())
 		case stepRefuseNoMemory:
@@ -129,7 +127,7 @@ func (r *Replicas) arrivedBeforeRedefinition(req wire.SwitchoverRequest, g ft.Gu
 // observeArrival gathers the facts for nextReceiveStep, and changes nothing. It refuses a domain that does not belong to the
 // pair in the request.
 func (r *Replicas) observeArrival(req wire.SwitchoverRequest, g ft.Guest, st protect.State) (receiveFacts, error) {
-	facts := receiveFacts{Older: req.Relay == nil, Process: processOf(st)}
+	facts := receiveFacts{Process: processOf(st)}
 	if req.Back != nil { // Back is where the old host exports its disks, now that it is a replica.
 		facts.Asked = askedToTakeOver
 	} else if req.Sent {
@@ -212,7 +210,7 @@ func (r *Replicas) prepareProcess(ctx context.Context, req wire.SwitchoverReques
 		return err
 	}
 	if fresh {
-		if err := r.outdateIfUntrusted(ctx, g, senderOf(req)); err != nil {
+		if err := r.outdateIfUntrusted(ctx, g); err != nil {
 			return err
 		}
 		restart, err := r.needsRestart(ctx, def)

@@ -4,7 +4,6 @@ package mirror
 // migrates the guest's memory into the replica's QEMU on the target host, and the two swap roles. The facts are observed anew
 // for each request, so a restarted agent reaches the same decision.
 type receiveFacts struct {
-	Older    bool // Older means that the old host runs an early version of ftagent, without the relay process.
 	Asked    receiveRequest
 	Instance receivingInstance
 	Process  receivingProcess
@@ -44,7 +43,6 @@ type receiveStep string
 
 const (
 	stepReportRuns     receiveStep = "report that it runs"
-	stepRefuseOlder    receiveStep = "refuse: older"
 	stepRefuseOutdated receiveStep = "refuse: outdated"
 	stepListen         receiveStep = "listen"
 	stepRestart        receiveStep = "restart and listen"
@@ -60,8 +58,6 @@ func nextReceiveStep(facts receiveFacts) receiveStep {
 	switch {
 	case facts.Instance == instancePrimary: // If the guest is paused, the lease enforcer or an operator resumes it.
 		return stepReportRuns
-	case facts.Older:
-		return stepRefuseOlder
 	case facts.Instance == instanceOutdated:
 		return stepRefuseOutdated
 	case facts.Asked == askedToListen && facts.Process == processWaiting:

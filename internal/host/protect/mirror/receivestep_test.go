@@ -20,12 +20,6 @@ func TestNextReceiveStep(t *testing.T) {
 				if got := nextReceiveStep(f); got != want {
 					t.Errorf("%s, %+v: got %q, want %q", tt.name, f, got, want)
 				}
-				if f.Older = true; f.Instance != instancePrimary {
-					want = stepRefuseOlder
-				}
-				if got := nextReceiveStep(f); got != want {
-					t.Errorf("%s, %+v: got %q, want %q", tt.name, f, got, want)
-				}
 			}
 		}
 	}

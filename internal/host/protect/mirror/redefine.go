@@ -19,7 +19,7 @@ func (r *Replicas) update(ctx context.Context, req wire.CreateSecondary, def pro
 	if err := r.finishSwitchover(ctx, g); err != nil {
 		return wire.Endpoint{}, err
 	}
-	if err := r.outdateIfUntrusted(ctx, g, clientOf(req)); err != nil {
+	if err := r.outdateIfUntrusted(ctx, g); err != nil {
 		return wire.Endpoint{}, err
 	}
 	change, err := r.compareDefinitions(ctx, &req, def, g)

@@ -43,7 +43,7 @@ func (r *Replicas) trustedReplica(ctx context.Context, req wire.ReopenRequest) (
 		return g, writer, err
 	}
 	writer = client{peer: req.Peer, usesUUIDNames: g.Pair.Replication.ReplicaRequired, relay: &req.Relay}
-	return g, writer, r.outdateIfUntrusted(ctx, g, writer)
+	return g, writer, r.outdateIfUntrusted(ctx, g)
 }
 
 // checkOpen refuses a replica that is outdated or has revoked its primary. Such a replica's images are never exported again

@@ -254,7 +254,7 @@ func (s *Secondary) serve(ctx context.Context, o Offering) error {
 type client struct {
 	peer          string      // peer is the name in the certificate of the primary's QEMU. It is empty without TLS.
 	usesUUIDNames bool        // usesUUIDNames means that the primary uses export names that contain the guest's UUID.
-	relay         *wire.Relay // relay is nil if the primary's agent is an older version, whose QEMU writes to the replica directly.
+	relay         *wire.Relay // relay is nil if no relay connects to the replica, because the guest is shut off.
 	use           ft.Use      // use is what a process that is started for this client must be ready for.
 }
 
@@ -355,7 +355,7 @@ func (r *Replicas) flushAndEndProcess(ctx context.Context, g ft.Guest) error {
 // meanwhile. The new process also opens the disks on shared storage that shared lists. If it cannot, it runs without them and
 // restart returns a refusal.
 func (r *Replicas) restart(ctx context.Context, g ft.Guest, primary client, shared ...string) (wire.Endpoint, error) {
-	if err := r.outdateIfUntrusted(ctx, g, primary); err != nil {
+	if err := r.outdateIfUntrusted(ctx, g); err != nil {
 		return wire.Endpoint{}, err
 	}
 	r.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("restarting a replica's process")
@@ -380,14 +380,7 @@ func (r *Replicas) restart(ctx context.Context, g ft.Guest, primary client, shar
 // outdateIfUntrusted outdates a replica and returns a refusal if its process has exited unexpectedly, or someone has started or
 // resumed it. Its images may then be missing acknowledged writes, because QEMU may cache qcow2 metadata until a flush or a clean
 // exit.
-//
-// For a primary without a relay, the process is started again afterwards, because that primary's QEMU cannot detach a replica
-// while writes are waiting for it.
-func (r *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, primary client) error {
-	// Without copied disks there is nothing to lose, unless a relay writes the firmware variables.
-	if m := g.Pair.Replication; m.Copied() == 0 && !m.ReplicaRequired {
-		return nil
-	}
+func (r *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest) error {
 	why, err := r.whyUntrusted(ctx, g)
 	if err != nil || why == "" {
 		return err
@@ -395,10 +388,7 @@ func (r *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, primary c
 	if err := r.endAndOutdate(ctx, g.UUID, r.endProcess); err != nil {
 		return err
 	}
-	if primary.relay == nil && !g.Pair.Replication.ReplicaRequired {
-		_, err = r.startAndExport(ctx, g, primary)
-	}
-	r.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the replica is outdated, and needs a resync")
+	r.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the replica is outdated, and needs a resync")
 	return protect.Refuse(ft.RefusedOutdated, "the replica's QEMU on %s %s, so the replica may be missing the last writes", r.Host, why)
 }
 

@@ -146,7 +146,7 @@ func (s *switchover) announce(ctx context.Context) (switching.Answer, error) {
 	if err := s.checkRequired(ctx); err != nil {
 		return switching.TargetNotAsked, s.abort(ctx, err)
 	}
-	for began, targetHost := clock.Now(ctx), s.Order.Move.To; ; {
+	for began := clock.Now(ctx); ; {
 		s.targetErr = s.askTarget(ctx)
 		fault, _ := errors.AsType[*ft.Fault](s.targetErr)
 		switch {
@@ -154,9 +154,6 @@ func (s *switchover) announce(ctx context.Context) (switching.Answer, error) {
 			return switching.TargetNotAsked, s.abort(ctx, s.targetErr)
 		case s.targetErr == nil && s.target.Runs:
 			return switching.TargetRuns, nil
-		case s.targetErr == nil && s.target.Relay == nil:
-			s.targetErr = protect.Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, and cannot take over %s while it runs; upgrade it", targetHost, s.Host, s.Metadata.Name)
-			return switching.TargetRefused, nil
 		case s.targetErr == nil:
 			return switching.TargetReady, nil
 		case errors.As(s.targetErr, new(*ft.Refusal)):

@@ -349,31 +349,6 @@ func TestSwitchoverToAPortThatIsTaken(t *testing.T) {
 	})
 }
 
-// Without a relay on both sides there is no switchover, and the guest keeps its replica.
-func TestSwitchoverWithAnOlderVersion(t *testing.T) {
-	for _, older := range []string{"the guest's host", "the replica's host"} {
-		t.Run(older, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w, e, r := switching(t)
-				receive := e.Receive
-				e.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
-					if older == "the guest's host" {
-						a.Relay = nil
-					}
-					there, err := receive(ctx, at, a)
-					if older == "the replica's host" {
-						there.Relay = nil
-					}
-					return there, err
-				}
-				if err := e.Switch(t.Context(), protecttest.Lease(), r); refusalCode(err) != ft.RefusedVersion || w.Primary().Run != "running" || !w.Primary().Replicated(w.Hosts["x"].QEMU()) {
-					t.Errorf("%v, and the guest is %s: want it refused for the version", err, w.Primary().Run)
-				}
-			})
-		})
-	}
-}
-
 // whereItRuns lists the hosts on which the guest runs. The world must be locked.
 func whereItRuns(w *protecttest.World) (all []ft.HostID) {
 	for _, at := range []ft.HostID{"p", "x", "y"} {

@@ -121,8 +121,8 @@ func (s *switchover) comeBackAlone(ctx context.Context, back ft.TakeBack) error 
 
 // reattach gives the guest its images back, and reports whether the target's replica is still required.
 func (s *switchover) reattach(ctx context.Context) (required bool, err error) {
-	if s.handedOver() && !s.Metadata.Replication.ReplicaRequired { // An older agent has detached the disks, and only that version could reattach them.
-		err := errors.New("an older ftagent started the switchover: the guest is stopped, and must be started again")
+	if s.handedOver() && !s.Metadata.Replication.ReplicaRequired { // The switchover began before the guest was migrated to the relay, and has detached its disks.
+		err := errors.New("the switchover began before the upgrade: the guest is stopped, and must be started again")
 		return false, errors.Join(err, s.driver.Replicas.endProcess(ctx, s.request.UUID))
 	}
 	if err := qmp.IgnoreRefusal(s.primary.QEMU.NBDServerStop(ctx)); err != nil {
