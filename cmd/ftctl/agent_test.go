@@ -49,6 +49,7 @@ type agent struct {
 	mu       sync.Mutex
 	snapshot ft.Snapshot
 	ledger   ledger.Ledger
+	unplaced []ft.Problem // the pairs for which the last request for replicas has found no host
 	audit    []wire.AuditedRequest
 	requests []string // the random ids of requests: records have their numbers instead
 	asked    map[string][]string

@@ -15,7 +15,7 @@ func settingsOfAgent(values ft.ClusterSettings) []wire.Setting {
 	if err != nil {
 		panic(err)
 	}
-	return file.Describe(ft.SettingsState{Values: values, UpgradeFinished: true})
+	return file.Describe(ft.SettingsState{Values: values})
 }
 
 func (a *agent) Config(context.Context) (wire.Config, error) {

@@ -52,6 +52,9 @@ func (a *agent) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protec
 		kind = r.Kind
 	}
 	is := wire.Protecting{Pair: r.Guest, Host: ft.HostID(where), Kind: kind, Restart: restart != ""}
+	if is.Restart {
+		is.Why = "its disk comes from libvirt, not from a quorum"
+	}
 	if r.Check {
 		return is, nil
 	}
@@ -152,11 +155,50 @@ func (a *agent) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire
 	return a.stands(*p), err
 }
 
-// WantReplicas answers as a released leader does. The tests of package agent run ftctl against today's.
-func (*agent) WantReplicas(context.Context, wire.WantReplicas) ([]wire.ReplicaProgress, error) {
-	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
+// WantReplicas starts one plan for all of the requests, as a leader does in its next step.
+func (a *agent) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	request := wire.PlanRequest{By: r.By}
+	var query wire.ReplicaQuery
+	for _, spec := range r.Specs {
+		request.ProtectAll = append(request.ProtectAll, wire.ProtectSpec{Pair: spec.Pair, Host: spec.Host, Restart: spec.Restart})
+		query.Pairs = append(query.Pairs, spec.Pair)
+	}
+	if len(r.Specs) == 1 && r.Specs[0].HostRequired {
+		request.Protect, request.ProtectAll = &request.ProtectAll[0], nil
+	}
+	plan, err := a.Propose(ctx, request)
+	if err == nil && len(plan.Moves) > 0 {
+		err = a.Apply(ctx, plan.ID, wire.ApplyRequest{By: r.By})
+	}
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	a.unplaced = plan.Unresolved
+	a.mu.Unlock()
+	return a.ReplicaProgress(ctx, query)
 }
 
-func (*agent) ReplicaProgress(context.Context, wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
-	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
+// ReplicaProgress derives the progress from the current run. A failed move is not repeated.
+func (a *agent) ReplicaProgress(_ context.Context, q wire.ReplicaQuery) (all []wire.ReplicaProgress, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	run := a.ledger.Run
+	for _, pair := range q.Pairs {
+		var p wire.ReplicaProgress
+		p.Pair, p.State = pair, ft.RequestMet
+		if i := run.NewReplica(pair); i >= 0 {
+			p.Plan, p.Move = run.Plan.ID, run.Ref(i)
+			switch move := run.Moves[i]; {
+			case !move.Phase.Ended():
+				p.State = ft.RequestOpen
+			case move.Phase != ft.MoveDone:
+				p.State, p.Code, p.Why = ft.RequestWithdrawn, move.Code, move.Detail
+			}
+		} else if i := slices.IndexFunc(a.unplaced, func(u ft.Problem) bool { return u.Pair == pair }); i >= 0 {
+			p.State, p.Why, p.Remedy = ft.RequestUnplaced, a.unplaced[i].Reason, a.unplaced[i].Remedy
+		}
+		all = append(all, p)
+	}
+	return all, nil
 }

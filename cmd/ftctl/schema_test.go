@@ -35,7 +35,7 @@ func saveResult(command string, result []byte) {
 // validatedElsewhere lists the commands that the scripts' agent cannot serve, or whose results bypass ctl.Options.OnResult.
 // TestResultsFitTheSchema in test/demo validates them.
 var validatedElsewhere = []string{
-	"backup", "cluster-dump", "discard", "failback", "keyring-rotate", "maintain", "maintain-abort", "maintain-pause", "maintain-resume", "reboot", "snapshot-save",
+	"cluster-dump", "discard", "failback", "keyring-rotate", "maintain", "maintain-abort", "maintain-pause", "maintain-resume", "reboot",
 	"start", "suspend-mirror", "voters-add",
 }
 

@@ -25,7 +25,6 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/consensus"
 	"ftagent/internal/cluster/membership"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -238,7 +237,7 @@ func (a *Agent) buildHost() (err error) {
 		return err
 	}
 	a.guests = &guestAPI{Cluster: a.Cluster, hypervisor: a.o.Hypervisor, settings: a.live, info: a.info, terms: a.terms, reportSoon: a.reportSoon, log: a.log}
-	peerOptions := api.PeersOptions{Self: a.Host, Cluster: a.ID, TLS: a.keys.clientTLS, Resolve: a.resolve, Adapt: peer.Adapt, Dial: a.dialer()}
+	peerOptions := api.PeersOptions{Self: a.Host, Cluster: a.ID, TLS: a.keys.clientTLS, Resolve: a.resolve, Dial: a.dialer()}
 	if a.peers, err = newPeers(peerOptions, a.guests); err != nil {
 		return err
 	}
@@ -326,7 +325,7 @@ func (a *Agent) buildServer() (err error) {
 	c := a.cfg.API
 	a.automation = automation.New(a.lead, a.component("automation"))
 	a.server, err = api.NewServer(api.ServerOptions{
-		Host: a.Host, Backend: a.automation.Backend(newBackend(a)), Published: a.automation, Metrics: a.metrics.Text, Audit: a.recordAudit, Rewrite: peer.Rewrite,
+		Host: a.Host, Backend: a.automation.Backend(newBackend(a)), Published: a.automation, Metrics: a.metrics.Text, Audit: a.recordAudit,
 		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Waiting: a.blockedGuestsMessage, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
 	})
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -55,10 +54,7 @@ func (b *hostAPI) AuditRound(ctx context.Context, since time.Duration) (wire.Aud
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		switch {
-		case api.IsTooOld(err):
-			result.Missing = append(result.Missing, wire.AuditHost{Host: m.Host, Error: "its agent is too old; upgrade it"})
-		case err != nil:
+		if err != nil {
 			result.Missing = append(result.Missing, wire.AuditHost{Host: m.Host, Error: err.Error()})
 		}
 		result.Records = append(result.Records, theirs.Records...)

@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/membership"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -137,7 +136,7 @@ func (b moveAPI) CheckArrival(ctx context.Context, _ ft.HostID, r wire.Reservati
 
 // Local returns an API client for this host's own agent, for use by the subcommands of ftagent.
 func Local(c *config.Config) (*api.Client, error) {
-	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: 3 * control.VoterTimeout, Adapt: peer.Adapt})
+	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: 3 * control.VoterTimeout})
 }
 
 // inputError returns the API error for an invalid request.

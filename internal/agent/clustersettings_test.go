@@ -148,32 +148,9 @@ func TestSettingsSurviveTheLossOfTheClusterState(t *testing.T) {
 		}
 		c.start(everyone)
 		c.settled("a", 6)
-		c.awaitLedgerVersion("ace", ft.LedgerMirrors)
+		c.awaitLedgerVersion("ace", ft.LedgerMinimum)
 		c.onA("config get replication.activity_log", 0, "never")
-		c.onA(finishUpgrade+" --yes", 0, "")
-		elapse(5*time.Second, "the leader takes the settings from its ledger")
 		c.onA("config unset replication.activity_log", 0, "instead of never for the whole cluster")
 		c.awaitActivityLog(everyone, "auto")
-	})
-}
-
-func TestSettingsNeedAFinishedUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		const hint = "ftctl cluster finish-upgrade"
-		c.policy = oneTry + "[auto]\nfailback = \"1m\"\n"
-		c.beginWithOlderLedger()
-		c.up()
-		c.awaitLedgerVersion("ace", ft.LedgerMirrors)
-		for _, command := range []string{"set failover.mode off", "set failover.mode off --dry-run", "unset failover.mode"} {
-			c.onA("config "+command, exit.Refused, hint)
-		}
-		c.onA("config list", 0, hint)
-		c.onA("config get auto.failback", 0, hint)
-		if _, doctor := c.types("doctor"); !strings.Contains(strings.Join(strings.Fields(doctor), " "), "no effect until you run "+hint) {
-			t.Errorf("the doctor has no hint:\n%s", doctor)
-		}
-
-		c.onA(finishUpgrade+" --yes", 0, "version 5")
-		c.onA("config set failover.mode off", 0, "")
 	})
 }

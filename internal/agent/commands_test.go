@@ -66,7 +66,7 @@ func TestDryRunsAndRefusalsChangeNothing(t *testing.T) {
 		letLeaderLook()
 		before := c.state()
 		for _, line := range []string{
-			"protect db-1 --kind mirror", "unprotect web", "unprotect --all", "switch web", "backup web --begin", "backup web --end", "pair unset web",
+			"protect db-1 --kind mirror", "unprotect web", "unprotect --all", "switch web", "suspend-mirror web --begin", "suspend-mirror web --end", "pair unset web",
 			"pair set db --primary host-a/db-1 --secondary host-d/db-2", "pair unset vm-1", "group set db --member db-1 --member db-2 --member db-3",
 			"group unset old", "pause", "resume", "cordon host-c", "uncordon host-c", "drain host-c", "drain host-c --abort", "cancel", "rebalance",
 			"leader transfer", "voters add host-d host-f", "voters remove host-e", "voters replace host-c", "voters auto", "keyring rotate",
@@ -138,7 +138,7 @@ func TestAGuestIsCalledByItsName(t *testing.T) {
 			must("protect "+word, name+" has its replica")
 			must("pairs "+word, name)
 			must("switch "+word+" --dry-run", name+" moves from host-f")
-			must("backup "+word+" --begin --dry-run", name+" would be unprotected")
+			must("suspend-mirror "+word+" --begin --dry-run", name+" would be unprotected")
 			must("unprotect "+word+" --dry-run", "delete the replica of "+name+" on host-")
 		}
 		must("drain host-f --primaries --dry-run", "Windows 10 moves from host-f")

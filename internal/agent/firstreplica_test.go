@@ -96,7 +96,7 @@ func TestFirstReplicaIsMadeByTheLeader(t *testing.T) {
 		if err != nil || v.Run.Outcome != ft.RunDone || !v.Run.Replenishes() || v.Run.By == "auto" {
 			t.Errorf("got %+v, %v: want the leader's run in the operator's name", v.Run, err)
 		}
-		c.expects(ctx, "drill pair shop --yes", 0, "1 move done")
+		c.expects(ctx, "switch shop --yes", 0, "1 move done")
 		c.expects(ctx, "unprotect --all --yes", 0, "")
 		c.expects(ctx, "protect --all --kind mirror --yes", 0, "(2 of 2)\n2 guests protected")
 	})
@@ -105,7 +105,7 @@ func TestFirstReplicaIsMadeByTheLeader(t *testing.T) {
 // A guest reads as protected a moment before the host of its new replica has reported that. The next command must not be refused.
 func TestACommandWaitsForTheReportOfANewReplica(t *testing.T) {
 	for _, tt := range []struct{ kind, command string }{
-		{"colo", "drill pair shop --yes"},
+		{"colo", "switch shop --yes"},
 		{"colo", "switch shop --yes"},
 		{"colo", "unprotect shop --yes"},
 		{"mirror", "switch shop --yes"},
@@ -191,29 +191,5 @@ func TestFirstReplicaIsCalledOffDuringItsCopy(t *testing.T) {
 			c.expects(t.Context(), "unprotect web --yes", 0, "")
 			c.webStaysUnprotected()
 		}
-	})
-}
-
-// withoutRequests is a leader that lacks these endpoints, as the released ones do.
-type withoutRequests struct{ ctl.Cluster }
-
-func (withoutRequests) WantReplicas(context.Context, wire.WantReplicas) ([]wire.ReplicaProgress, error) {
-	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}
-}
-
-func (withoutRequests) ReplicaProgress(context.Context, wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
-	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}
-}
-
-func TestFirstReplicaUnderAnOlderLeader(t *testing.T) {
-	withOrdinary(t, func(t *testing.T, c *cluster) {
-		ctx, old := t.Context(), withoutRequests{c.nodes["f"].client}
-		c.nodes["b"].FailStarts(errors.New("out of luck"))
-		c.expectsOf(ctx, old, protectWeb, 1, "web cannot be protected")
-		c.webStaysUnprotected()
-		c.expectsOf(ctx, old, protectWeb+" --wait=false", 0, " is running; watch it")
-		c.expectsOf(ctx, old, protectWeb, 0, " is protected (")
-		c.expectsOf(ctx, old, "unprotect web --yes", 0, "")
-		c.expectsOf(ctx, old, "protect --all --kind mirror --yes", 0, "2 guests protected")
 	})
 }

@@ -11,7 +11,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/relay"
 )
 
 // The agent uses new certificates immediately, but the certificate files, the libvirt daemon and the replicas pick them up
@@ -41,9 +40,6 @@ func (b *keysAPI) oldCertificateUser(ctx context.Context) string {
 		if err := b.store.CheckLibvirtLoaded(ctx, b.libvirtURI, c); err != nil {
 			return fmt.Sprintf("libvirt %v; run ftctl ca install, or restart the libvirt daemon", err)
 		}
-	}
-	if r, ok := b.relay.(*relay.Client); ok && pki.QEMUAuthorities(c.CA) != nil && r.IsOlder(ctx) {
-		return "its relay is older than its agent; run systemctl restart ftagent-relay"
 	}
 	names, err := b.replicas.WithEarlierCertificates(ctx)
 	switch {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -44,11 +43,6 @@ func (b *keysAPI) ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wir
 		return wire.KeyringChange{}, errNoKeys
 	}
 	isNewChange := b.ring().Step == wire.KeySettled
-	if isNewChange {
-		if err := b.checkAgentVersions(ctx); err != nil {
-			return wire.KeyringChange{}, err
-		}
-	}
 	if err := api.StopDryRun(ctx); err != nil {
 		return wire.KeyringChange{}, err
 	}
@@ -61,28 +55,6 @@ func (b *keysAPI) ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wir
 	}
 	pendingHosts := b.changeKey(ctx, r.Without)
 	return wire.KeyringChange{Step: b.ring().Step, Waits: pendingHosts}, nil
-}
-
-// checkAgentVersions returns an error if any agent is too old to support a change of the gossip key, because that agent would
-// lose contact with the cluster.
-func (b *keysAPI) checkAgentVersions(ctx context.Context) error {
-	r, err := b.KeyRound(ctx)
-	if err != nil {
-		return err
-	}
-	var old []ft.HostID
-	for _, h := range r.Hosts {
-		if h.TooOld {
-			old = append(old, h.Host)
-		}
-	}
-	if len(old) > 0 {
-		return &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("agents are too old for this (%s); nothing was changed", text.List(old)),
-			Hint: "upgrade them first",
-		}
-	}
-	return nil
 }
 
 // changeKey advances a change of the gossip key as far as possible. Each step begins only when all hosts, except those in

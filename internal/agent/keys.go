@@ -144,7 +144,6 @@ func (b *keysAPI) KeyRound(ctx context.Context) (wire.KeyRound, error) {
 			return
 		}
 		h.Error = err.Error()
-		h.TooOld = api.IsTooOld(err)
 	})
 	return r, nil
 }

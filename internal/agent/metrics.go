@@ -76,7 +76,7 @@ func (a *Agent) sample(ctx context.Context) metrics.Sample {
 		}
 	}
 	if a.Voter.ServerID() != "" {
-		s.Voter = &metrics.Voter{Majority: a.Voter.HasMajority(), LedgerVersion: max(a.Voter.Ledger().Version, ft.LedgerReleased)}
+		s.Voter = &metrics.Voter{Majority: a.Voter.HasMajority(), LedgerVersion: max(a.Voter.Ledger().Version, 1)}
 	}
 	if a.relay != nil {
 		guests, err := a.relay.Guests(ctx)

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/notify"
 )
@@ -102,33 +101,6 @@ func TestPeopleAreToldOnce(t *testing.T) {
 		}
 		if _, err := c.nodes["b"].client.TestNotify(t.Context(), wire.NotifyTest{Name: "nobody"}); err == nil {
 			t.Error("a test for nobody")
-		}
-	})
-}
-
-// While a voter has an older agent, the ledger cannot store who was notified. The pager still gets each message once.
-func TestPeopleAreToldOnceDuringAnUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		folder := t.TempDir()
-		pager, out := filepath.Join(folder, "pager"), filepath.Join(folder, "out")
-		if err := os.WriteFile(pager, []byte("#!/bin/sh\ncat >> "+out+"\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		c.policy += fmt.Sprintf("[[notify]]\nname = \"pager\"\nprogram = %q\nkinds = [\"host\"]\n", pager)
-		c.up()
-		old := c.other(c.leader("b"), c.nodes["b"], c.nodes["d"], c.nodes["f"])
-		c.kill(old)
-		r := ft.Report{Version: "1.0", Availability: ft.Availability{Host: old.name, ReportVersion: ft.ReportVersion{Epoch: old.epoch, Seq: 1 << 40}}}
-		if _, err := c.pretend(old, c.leader("b")).Report(t.Context(), r); err != nil {
-			t.Fatal(err)
-		}
-		elapse(3*time.Minute, "the notification would have been repeated")
-		b, err := os.ReadFile(out)
-		if n := strings.Count(string(b), "\n"); err != nil || n != 1 || !strings.Contains(string(b), "host/"+string(old.name)+"/dead") {
-			t.Errorf("%d messages, want 1 about %s: %s (%v)", n, old.name, b, err)
-		}
-		if n := strings.Count(c.log.String(), "the notification is not recorded in the cluster state"); n != 1 {
-			t.Errorf("the log says %d times that the ledger has no room, want once", n)
 		}
 	})
 }

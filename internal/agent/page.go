@@ -13,7 +13,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/membership"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader/control"
@@ -104,9 +103,7 @@ func (s pageSource) Status(ctx context.Context) (ft.Status, error) {
 	if err != nil {
 		return ft.Status{}, err
 	}
-	status, err := from.Status(ctx)
-	peer.Complete(&status)
-	return status, err
+	return from.Status(ctx)
 }
 
 func (s pageSource) History(ctx context.Context) (wire.History, error) {

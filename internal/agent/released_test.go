@@ -91,8 +91,7 @@ func TestReleasedDataIsOpened(t *testing.T) {
 			t.Errorf("%d events, want those of the released version too", next-1)
 		}
 
-		c.awaitLedgerVersion("ace", ft.LedgerMirrors)
-		c.wantAdviceToFinish(true)
+		c.awaitLedgerVersion("ace", ft.LedgerMinimum)
 
 		// The voters, which come from the configuration of then, change like those of a new cluster.
 		c.voting("b", "ace")

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/checkup"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/leader"
@@ -47,6 +48,8 @@ type reporter struct {
 	log             zerolog.Logger
 	seq             uint64     // the sequence number of the last report
 	acceptedGuests  []ft.Guest // the guests in the last report that a leader accepted
+	// unsupportedLeader is the last leader about whose version this agent has warned.
+	unsupportedLeader ft.Leadership
 }
 
 func newReporter(a *Agent) *reporter {
@@ -166,10 +169,22 @@ func (r *reporter) send(ctx context.Context, l ft.Leadership, rep ft.Report, beg
 		return false
 	}
 	r.onAccepted(rep, begunAt)
-	if answer.Settings != nil && !r.lead.Leading() { // A leader takes the settings from its own ledger.
+	if answer.IsFromUnsupported() {
+		r.warnOfUnsupported(l)
+	} else if !r.lead.Leading() { // A leader takes the settings from its own ledger.
 		r.settings.Adopt(*answer.Settings)
 	}
 	return true
+}
+
+// warnOfUnsupported logs, once in each term, that this version does not support the leader's agent.
+func (r *reporter) warnOfUnsupported(l ft.Leadership) {
+	if r.unsupportedLeader == l {
+		return
+	}
+	r.unsupportedLeader = l
+	fault := wire.Unsupported(l.Leader)
+	r.log.Error().Err(fault).Str("hint", fault.Hint).Msg("the leader's agent is not supported")
 }
 
 // onAccepted renews this host's leases after a leader has accepted a report. The leases run from the time at which the report
@@ -222,10 +237,10 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	if slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() }) {
 		hookFault = r.hook.Fault()
 	}
-	return ft.Report{
+	return wire.MarkReport(ft.Report{
 		Availability: ft.Availability{
 			Host: r.Host, ReportVersion: ft.ReportVersion{Epoch: r.epoch, Seq: r.seq},
-			Capacity: observed.Capacity, Free: observed.Free, Hypervisor: observed.Detail, ResetAfter: resetAfter, Relay: true, Ordinary: ft.CountOrdinary(guests),
+			Capacity: observed.Capacity, Free: observed.Free, Hypervisor: observed.Detail, ResetAfter: resetAfter, Ordinary: ft.CountOrdinary(guests),
 			Held: r.guests.protection.Protects() && leader.HoldsWrites(guests, r.acceptedGuests, r.guests.protection.RequiredReplicas().HasPendingOutdates()),
 		},
 		Labels: place.labels, Guests: guests, GuestsKnown: observed.GuestsKnown, Orders: orders,
@@ -236,7 +251,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
 		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault,
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
-	}, nil
+	}), nil
 }
 
 // deleted returns the value for ft.Report.Deleted, or nil if the hypervisor does not track deleted guests.

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/ft"
@@ -142,7 +141,6 @@ func (b *keysAPI) shareWithAll(ctx context.Context) (missing wire.KeyRound) {
 				return
 			}
 			failure.Error = err.Error()
-			failure.TooOld = api.IsTooOld(err)
 		}
 		mu.Lock()
 		defer mu.Unlock()

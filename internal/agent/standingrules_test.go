@@ -89,12 +89,3 @@ func TestAGuestThatARuleCannotProtectIsAWarning(t *testing.T) {
 		c.within(10*time.Second, "web is an ordinary guest again", func() error { return c.webIsOrdinaryOn("f") })
 	})
 }
-
-func TestARuleNeedsAFinishedUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		c.beginWithOlderLedger()
-		c.up()
-		c.awaitLedgerVersion("ace", ft.LedgerMirrors)
-		c.onA("rule set --all --yes", exit.Refused, "ftctl cluster finish-upgrade")
-	})
-}

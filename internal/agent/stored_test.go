@@ -227,7 +227,7 @@ func (r recording) checkCluster() {
 	}
 	c.start("ab")
 	c.settledWith("a", func(s ft.Status) bool { return s.Settled })
-	c.awaitLedgerVersion("ab", ft.LedgerSettings)
+	c.awaitLedgerVersion("ab", ft.LedgerMinimum)
 	client := c.nodes["a"].client
 
 	var got []ft.Event

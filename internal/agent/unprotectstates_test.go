@@ -53,7 +53,7 @@ func TestUnprotectInEveryState(t *testing.T) {
 		{"saved", func(c *cluster) { c.nodes["f"].Stop(uuidOf("web"), ft.StopSaved) }, "it stays off"},
 		{"paused", func(c *cluster) { c.nodes["f"].Suspend(uuidOf("web")) }, "it stays paused"},
 		{"during a pause", func(c *cluster) { c.onA("pause", 0, "") }, runs},
-		{"during a backup", func(c *cluster) { c.onA("backup web --begin --yes", 0, "") }, runs},
+		{"during a backup", func(c *cluster) { c.onA("suspend-mirror web --begin --yes", 0, "") }, runs},
 		{"during a resync", func(c *cluster) {
 			c.sim.SlowCopies(time.Hour)
 			c.onA("protect web --replicas 2 --to host-d --yes --wait=false", 0, "")

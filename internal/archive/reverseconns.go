@@ -23,7 +23,7 @@ const (
 	requestsPerHost = 8
 )
 
-// errOldHost means that a host has answered the offer of a reverse connection with its list of guests, as older versions do.
+// errOldHost means that a host has answered the offer of a reverse connection with its list of guests.
 var errOldHost = errors.New("the host does not support reverse connections")
 
 // keepReverseConns keeps an idle connection, called a reverse connection, open to each host until ctx is done. A host uses that

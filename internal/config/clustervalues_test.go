@@ -1,7 +1,6 @@
 package config
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
@@ -56,11 +55,6 @@ func TestEachDefaultCanBeSet(t *testing.T) {
 		}
 		if got, err := ClusterValue(name, plainValue(want)); got != want {
 			t.Errorf("%s: got %s, %v; want %s", name, got, err, want)
-		}
-	}
-	for _, name := range needFinishedUpgrade {
-		if !slices.Contains(ClusterKeys(), name) {
-			t.Errorf("%s waits for the end of an upgrade, but is not a cluster setting", name)
 		}
 	}
 }

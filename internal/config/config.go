@@ -173,9 +173,9 @@ type Auto struct {
 	BrakeShare   float64
 	BrakeWithin  time.Duration
 	// Even is how much memory utilization may differ between hosts, as a fraction. Zero means no limit.
-	Even float64 `json:",omitempty"` // omitted when 0, because older agents do not know it
+	Even float64 `json:",omitempty"` // omitted when 0, which keeps the digest of the settings
 	// Failback is how long a host must be healthy before its guests return to it automatically. Zero means that they do not.
-	Failback time.Duration `json:",omitempty"` // omitted when 0, because older agents do not know it
+	Failback time.Duration `json:",omitempty"` // omitted when 0, which keeps the digest of the settings
 }
 
 // Verify is the [verify] table, which schedules the comparison of mirrored guests with their replicas, and test boots.

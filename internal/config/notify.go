@@ -14,8 +14,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// The names of the two lists of tables whose entries are notification receivers. Mail receivers have their own list, which
-// older agents ignore. Such an agent would refuse to start with a [[notify]] entry that has neither program nor url.
+// The names of the two lists of tables whose entries are notification receivers. Mail receivers have their own list.
 const (
 	notifyTable = "notify"
 	mailTable   = "mail"

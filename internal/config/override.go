@@ -13,36 +13,13 @@ import (
 // This file combines a host's ftagent.toml with the values that operators have set for the whole cluster. Its methods are
 // called on the configuration from the file, which they do not modify.
 
-// needFinishedUpgrade lists the settings that keep their default until the cluster state has the version ft.LedgerSettings,
-// even if the file sets them. Until then, an agent that does not know these settings may become the leader.
-var needFinishedUpgrade = []string{"auto.failback"}
-
-// untilFinished explains why a setting in needFinishedUpgrade is not in effect.
-const untilFinished = "no effect until you run ftctl cluster finish-upgrade"
-
 // InEffect returns the configuration that results from the file and the cluster settings. A cluster value that this host cannot
 // use, for example one from a newer version, is left out and causes a warning (see Warnings).
 func (c *Config) InEffect(s ft.SettingsState) *Config {
-	next, err := c.overridden(s.Values)
-	if err != nil {
-		next = c.overriddenLeniently(s.Values)
+	if next, err := c.overridden(s.Values); err == nil {
+		return next
 	}
-	for _, name := range needFinishedUpgrade {
-		if !next.awaitsUpgrade(name, s) {
-			continue
-		}
-		next.ignored = append(next.ignored, fmt.Sprintf("%s: %s has %s", name, next.shown(name), untilFinished))
-		_ = next.override(name, defaults().shown(name)) // A default is always valid.
-	}
-	return next
-}
-
-// awaitsUpgrade reports whether a setting has a value that must not take effect yet.
-func (c *Config) awaitsUpgrade(name string, s ft.SettingsState) bool {
-	if s.UpgradeFinished || !slices.Contains(needFinishedUpgrade, name) {
-		return false
-	}
-	return c.shown(name) != defaults().shown(name)
+	return c.overriddenLeniently(s.Values)
 }
 
 // CheckClusterSettings returns an error if the cluster values, together with the file, break a rule about several settings. It
@@ -108,7 +85,7 @@ func (c *Config) override(name, value string) error {
 
 // Describe returns the value and the source of each setting that can be set for the whole cluster.
 func (c *Config) Describe(s ft.SettingsState) (all []wire.Setting) {
-	wanted := c.InEffect(ft.SettingsState{Values: s.Values, UpgradeFinished: true})
+	wanted := c.InEffect(s)
 	for _, name := range ClusterKeys() {
 		value := wanted.shown(name)
 		setting := wire.Setting{Key: name, Value: plainValue(value), Source: wire.SourceDefault}
@@ -120,9 +97,6 @@ func (c *Config) Describe(s ft.SettingsState) (all []wire.Setting) {
 			}
 		case c.fileSets(name):
 			setting.Source = wire.SourceFile
-		}
-		if wanted.awaitsUpgrade(name, s) {
-			setting.Inactive = untilFinished
 		}
 		all = append(all, setting)
 	}

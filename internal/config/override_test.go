@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rs/zerolog"
 
@@ -69,16 +68,6 @@ func TestAHostLeavesOutTheValuesThatItCannotUse(t *testing.T) {
 	}
 }
 
-func TestAutomaticFailbackWaitsForTheEndOfTheUpgrade(t *testing.T) {
-	file := fileWith(t, "[auto]\nfailback = \"1m\"\n")
-	for finished, want := range map[bool]time.Duration{false: 0, true: time.Minute} {
-		got := file.InEffect(ft.SettingsState{UpgradeFinished: finished})
-		if got.Auto.Failback != want || warnsOf(got, "finish-upgrade") == finished {
-			t.Errorf("finished %v: got %v and %q, want %v", finished, got.Auto.Failback, got.Warnings(), want)
-		}
-	}
-}
-
 // fullStore is a store whose disk can be full.
 type fullStore struct {
 	statefile.Memory
@@ -94,7 +83,7 @@ func (s *fullStore) Write(name string, data []byte) error {
 
 func TestSettingsApplyOnAFullDiskAndAreStoredLater(t *testing.T) {
 	store := &fullStore{err: errors.New("no space left")}
-	state := ft.SettingsState{Values: ft.ClusterSettings{"failover.mode": `"off"`}, UpgradeFinished: true}
+	state := ft.SettingsState{Values: ft.ClusterSettings{"failover.mode": `"off"`}}
 	live := OpenLive(Default(), store, zerolog.Nop())
 	live.Adopt(state)
 	if got := live.Get().Failover.Mode; got != "off" {

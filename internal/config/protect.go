@@ -62,7 +62,7 @@ type Failover struct {
 	FenceAfter   time.Duration
 	PromoteAfter time.Duration
 	// Fence lets the leader power off lost hosts automatically.
-	Fence bool `json:",omitempty"` // omitted when false, because older agents do not know it
+	Fence bool `json:",omitempty"` // omitted when false, which keeps the digest of the settings
 	// RequireWatchdog allows an automatic failover of mirrored guests only after a watchdog or a fence device has stopped their
 	// host.
 	RequireWatchdog bool `json:",omitempty"`

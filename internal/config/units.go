@@ -12,7 +12,7 @@ import (
 )
 
 // This file and times.go parse every size, speed, duration and time that a user writes in a setting or on a command line. The
-// formatters must only produce spellings that all released versions can parse, because formatted settings are sent to hosts
+// formatters must only produce spellings that every agent in the cluster can parse, because formatted settings are sent to hosts
 // that join.
 
 // unit is a suffix of an amount, and its size in terms of the smallest unit.

@@ -69,8 +69,6 @@ func (a *app) changeHosts(ctx context.Context, r *workflow.Runner, request wire.
 	change := wire.ProtectRequest{Guest: request.Guest, Hosts: request.Hosts, By: r.By}
 	result, err := r.Cluster.ChangeProtection(api.DryRun(ctx), change)
 	switch {
-	case ft.CauseOf(err) == ft.CauseNoEndpoint, ft.UnknownField(err) == "hosts":
-		return false, exit.New(exit.Refused, "this agent or the leader is too old for --allowed-hosts and --prefer", "upgrade ftagent on all hosts")
 	// Without a target, the guest is not protected yet.
 	case err != nil || result.Target == "":
 		return false, err

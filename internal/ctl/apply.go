@@ -80,7 +80,7 @@ func (a *app) apply(ctx context.Context, path string) error {
 	if role, err := cl.OwnRole(ctx); err == nil && role != wire.AccessNone && role < wire.AccessAdmin {
 		return &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("ftctl apply requires the admin role, but you have the %v role", role)}
 	}
-	current, err := fetchConfiguration(ctx, cl)
+	current, err := cl.Configuration(ctx)
 	if err != nil {
 		return err
 	}

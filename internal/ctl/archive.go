@@ -67,7 +67,7 @@ used, the archive's earlier invitations become invalid.`,
 		answer := archiveChangeAnswer{Archive: request.Name, File: cmp.Or(file, request.Name+".invitation")}
 		err = a.machine().InviteArchive(request, answer.File, func() (wire.Addresses, error) {
 			if a.isDryRun {
-				return nil, a.checkWithDryRun(ctx, bindRequest(cl.ChangeArchive, request))
+				return nil, checkWithDryRun(ctx, bindRequest(cl.ChangeArchive, request))
 			}
 			response, err := cl.ChangeArchive(ctx, request)
 			return response.Hosts, err
@@ -132,7 +132,7 @@ The cluster warns that these backups have stopped until you run "ftctl archive a
 		if a.isDryRun {
 			return a.previewRequest(ctx, request, archiveChangeAnswer{Archive: name}, "backups to the archive %s would be stopped", name)
 		}
-		if err := a.checkWithDryRun(ctx, request); err != nil {
+		if err := checkWithDryRun(ctx, request); err != nil {
 			return err
 		}
 		if err := a.askToConfirm(ctx, nothingChanged, "Stop all backups to the archive %s?", name); err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -126,9 +125,7 @@ func (a *app) printAudit(response wire.Audit, o auditOptions, printedAt map[stri
 			continue
 		}
 		printedAt[r.ID] = time.Now()
-		shown := r
-		shown.Detail = peer.Reworded(r.Detail)
-		if err := a.Stream(r, func(p *ui.Page) { p.AuditedRequest(shown) }); err != nil {
+		if err := a.Stream(r, func(p *ui.Page) { p.AuditedRequest(r) }); err != nil {
 			return err
 		}
 	}

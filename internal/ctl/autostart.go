@@ -62,8 +62,6 @@ func (a *app) autostart(ctx context.Context, cl Cluster, args []string) error {
 	// The pair consists of two separate guests that replicate their own data.
 	case !pair.Mechanism.IsMirroredOrCOLO():
 		return exit.New(exit.Usage, name+" replicates itself, so libvirt starts it", "use virsh autostart")
-	case current == nil && pair.Primary != nil && s.Leader != nil:
-		return exit.New(exit.Refused, fmt.Sprintf("ftagent on %s, the leader, is too old for this command", *s.Leader), "upgrade it")
 	case current == nil:
 		return exit.New(exit.Refused, "the leader does not know whether "+name+" starts with its host", "ftctl status "+text.Shell(name))
 	}

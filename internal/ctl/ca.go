@@ -58,7 +58,7 @@ func (a *app) caRotateCommand() *cobra.Command {
 		Use:   "rotate",
 		Short: "Replace the cluster's CA, without a restart",
 		Long: `Replaces the cluster's certificate authority (CA). Use this command before the CA expires, or if the
-key of the CA or of a host may be compromised. In a cluster that an older version has set up, it
+key of the CA or of a host may be compromised. If QEMU still uses its host's key, the command
 also gives QEMU a key of its own.
 
 The rotation has three steps. All hosts first trust the new CA in addition to the old one, then get

@@ -2,10 +2,10 @@ package ctl
 
 import (
 	"bytes"
-	"crypto"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"io"
 	"os"
 	"path/filepath"
@@ -77,24 +77,19 @@ func TestAJoiningHostsQEMUHasItsOwnKey(t *testing.T) {
 // is asked for its keys.
 type releasedCluster struct {
 	*keyed
-	dir      string
-	released ft.HostID // a host that has not been upgraded
-	behind   func(wire.HostKeys) string
+	dir    string
+	behind func(wire.HostKeys) string
 }
 
 func newReleasedCluster(t *testing.T) *releasedCluster {
 	t.Helper()
 	c := &releasedCluster{keyed: &keyed{hosts: map[ft.HostID]*pki.Store{}}, dir: t.TempDir()}
-	ca, err := pki.CreateCA(filepath.Join(c.dir, "ca"), "lab")
-	if err != nil {
+	if _, err := pki.CreateCA(filepath.Join(c.dir, "ca"), "lab"); err != nil {
 		t.Fatal(err)
 	}
-	next, err := ca.CreateReleasedSuccessor()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ca := withoutQEMUAuthority(t, filepath.Join(c.dir, "ca"))
 	for _, h := range []ft.HostID{"host-a", "host-b", "host-c", "host-d"} {
-		c.hosts[h] = deployed(t, next, c.dir, h)
+		c.hosts[h] = deployed(t, ca, c.dir, h)
 		root := filepath.Join(c.dir, string(h))
 		id, err := c.hosts[h].Credentials()
 		if err != nil {
@@ -116,16 +111,9 @@ func newReleasedCluster(t *testing.T) *releasedCluster {
 			}
 		}
 	}
-	if _, err := ca.ReplaceWithSuccessor(); err != nil {
-		t.Fatal(err)
-	}
 	c.change = func(k *wire.HostKeys) {
 		if out, code := c.run(t, filepath.Join(c.dir, string(k.Host)), "install"); code != 0 {
 			t.Errorf("install on %s: exit %d: %s", k.Host, code, out)
-		}
-		if k.Host == c.released {
-			k.Request, _ = pki.Split(k.Request)
-			k.Proof = proofOf(t, c.hosts[k.Host], k.Request)
 		}
 		if c.behind != nil {
 			k.Behind = c.behind(*k)
@@ -134,22 +122,26 @@ func newReleasedCluster(t *testing.T) *releasedCluster {
 	return c
 }
 
-// proofOf signs a request with a host's key.
-func proofOf(t *testing.T, s *pki.Store, request []byte) []byte {
+// withoutQEMUAuthority replaces the certificate of the CA in dir with one that embeds no CA for QEMU, and opens the CA.
+func withoutQEMUAuthority(t *testing.T, dir string) *pki.CA {
 	t.Helper()
-	cert, key, err := s.Identity()
+	file := filepath.Join(dir, "ca.pem")
+	pair, err := tls.LoadX509KeyPair(file, filepath.Join(dir, "ca.key"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	pair, err := tls.X509KeyPair(cert, key)
+	der, err := x509.CreateCertificate(rand.Reader, pair.Leaf, pair.Leaf, pair.Leaf.PublicKey, pair.PrivateKey) // omits unknown extensions
 	if err != nil {
 		t.Fatal(err)
 	}
-	proof, err := crypto.SignMessage(pair.PrivateKey.(crypto.Signer), rand.Reader, request, crypto.SHA256)
+	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	ca, err := pki.OpenCA(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return proof
+	return ca
 }
 
 // run runs ftctl ca on the machine whose files are below root.
@@ -199,46 +191,6 @@ func TestARotationRepairsAReleasedCluster(t *testing.T) {
 					}
 				}
 			}
-		}
-	})
-}
-
-// The relay of a released version trusts no authority for QEMU, so no QEMU gets a certificate from one.
-func TestARotationWithAReleasedHost(t *testing.T) {
-	cert, key := pki.QEMUFiles("server")
-	t.Run("it says what is left", func(t *testing.T) {
-		c := newReleasedCluster(t)
-		c.released = "host-d"
-		if out, code := c.run(t, c.dir, "rotate"); code != 0 || !strings.Contains(out, "too old: host-d") || !strings.Contains(out, "QEMU has the host's key") {
-			t.Errorf("exit %d, %q", code, out)
-		}
-		if b := filepath.Join(c.dir, "host-b"); !accepts(t, filepath.Join(c.dir, "host-d", "ca.pem"), pairIn(t, b, cert, key)) {
-			t.Error("the relay of host-d does not accept the QEMU of host-b")
-		}
-	})
-	t.Run("it waits for one that was away", func(t *testing.T) {
-		c := newReleasedCluster(t)
-		away := c.hosts["host-d"]
-		c.hosts["host-d"] = nil
-		if out, code := c.run(t, c.dir, "rotate"); code != exit.Failed || !strings.Contains(out, "host-d: it is offline") {
-			t.Errorf("exit %d, %q", code, out)
-		}
-		c.hosts["host-d"], c.released = away, "host-d"
-		if err := away.TakeTrust(c.trust); err != nil {
-			t.Fatal(err)
-		}
-		if out, code := c.run(t, c.dir, "rotate"); code != exit.Failed || !strings.Contains(out, "host-d: its agent is too old") || len(c.gave) > 0 {
-			t.Errorf("exit %d, %q, renewed %v", code, out, c.gave)
-		}
-	})
-	t.Run("it does not take QEMU's key away again", func(t *testing.T) {
-		c := newReleasedCluster(t)
-		if out, code := c.run(t, c.dir, "rotate"); code != 0 {
-			t.Fatalf("exit %d, %q", code, out)
-		}
-		c.released = "host-d"
-		if out, code := c.run(t, c.dir, "rotate"); code != exit.Refused || !strings.Contains(out, "too old for this (host-d)") {
-			t.Errorf("exit %d, %q", code, out)
 		}
 	})
 }

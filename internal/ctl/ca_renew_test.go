@@ -23,7 +23,7 @@ import (
 type keyed struct {
 	fake
 	hosts map[ft.HostID]*pki.Store // nil: the host does not answer
-	old   ft.HostID                // a host whose agent does not support this yet
+	deaf  ft.HostID                // a host that is alive, but whose agent does not answer
 	gave  []ft.HostID
 	// change, if set, may change what a host answers.
 	change func(*wire.HostKeys)
@@ -39,15 +39,15 @@ func (k *keyed) GiveTrust(_ context.Context, t wire.SignedTrust) (wire.KeyRound,
 			}
 		}
 	}
-	return wire.KeyRound{Hosts: []wire.KeyAnswer{{Host: "host-c", State: ft.StateAlive, TooOld: true}}}, nil
+	return wire.KeyRound{Hosts: []wire.KeyAnswer{{Host: "host-c", State: ft.StateAlive, Error: "it does not answer"}}}, nil
 }
 
 func (k *keyed) KeyRound(context.Context) (r wire.KeyRound, err error) {
 	r.Trust = k.trust
 	for _, h := range []ft.HostID{"host-a", "host-b", "host-c", "host-d"} {
 		switch s := k.hosts[h]; {
-		case h == k.old:
-			r.Hosts = append(r.Hosts, wire.KeyAnswer{Host: h, State: ft.StateAlive, Error: "no such endpoint", TooOld: true})
+		case h == k.deaf:
+			r.Hosts = append(r.Hosts, wire.KeyAnswer{Host: h, State: ft.StateAlive, Error: "it does not answer"})
 		case s == nil:
 			r.Hosts = append(r.Hosts, wire.KeyAnswer{Host: h, State: ft.StateDead, Error: "it is offline\x1b[2J"})
 		default:
@@ -83,7 +83,7 @@ func TestCARenew(t *testing.T) {
 		s, _ := pki.OpenStore(c.Host.Name, pki.Files{CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key}, c.Cluster.DataDir)
 		return s
 	}
-	k := &keyed{hosts: map[ft.HostID]*pki.Store{"host-a": store(a)}, old: "host-c"}
+	k := &keyed{hosts: map[ft.HostID]*pki.Store{"host-a": store(a)}}
 	run := func(args ...string) (out, errs string, code int) {
 		var o, e bytes.Buffer
 		code = Run(t.Context(), Options{
@@ -95,11 +95,12 @@ func TestCARenew(t *testing.T) {
 	if out, errs, code := run("ca", "renew", "--due"); code != 0 || out+errs != "" || k.gave != nil {
 		t.Errorf("--due on the first day: exit %d, %q %q, renewed %v: want nothing", code, out, errs, k.gave)
 	}
+	k.deaf = "host-c"
 	out, errs, code := run("ca", "renew")
 	if code != exit.Failed || !strings.HasPrefix(out, "host-a: new certificate, valid until ") || !slices.Equal(k.gave, []ft.HostID{"host-a"}) {
 		t.Errorf("exit %d, %q, renewed %v", code, out, k.gave)
 	}
-	for _, want := range []string{`host-b: it is offline\x1b[2J`, "host-c: its agent is too old", "3 hosts without a new certificate"} {
+	for _, want := range []string{`host-b: it is offline\x1b[2J`, "host-c: it does not answer", "3 hosts without a new certificate"} {
 		if !strings.Contains(errs, want) {
 			t.Errorf("%q does not say %q", errs, want)
 		}
@@ -171,7 +172,7 @@ func TestInvitationsByName(t *testing.T) {
 	}
 
 	// host-b is alive, and another machine is to get its name.
-	k.old = "host-b"
+	k.deaf = "host-b"
 	token, _ = inviteTo(t, k, first, "host-b")
 	if errs := join(token, "host-b"); !strings.Contains(errs, "host-b is in the cluster") {
 		t.Errorf("under the name of a host that is there: %q", errs)

@@ -65,7 +65,7 @@ func TestCARotate(t *testing.T) {
 		t.Fatal(err)
 	}
 	host := func(h ft.HostID) *pki.Store { return deployed(t, ca, dir, h) }
-	k := &keyed{hosts: map[ft.HostID]*pki.Store{"host-a": host("host-a"), "host-b": host("host-b"), "host-c": nil, "host-d": host("host-d")}, old: "host-d"}
+	k := &keyed{hosts: map[ft.HostID]*pki.Store{"host-a": host("host-a"), "host-b": host("host-b"), "host-c": nil, "host-d": host("host-d")}}
 	if _, err := ca.Issue("anna", must(pki.NewKey("anna")), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -83,10 +83,6 @@ func TestCARotate(t *testing.T) {
 		return bytes.Count(b, []byte("BEGIN CERTIFICATE"))
 	}
 
-	if out, code := run("rotate"); code != exit.Refused || !strings.Contains(out, "too old for this (host-d)") || authorities("host-a") != 1 {
-		t.Errorf("with an agent that is too old: exit %d, %q, %d authorities", code, out, authorities("host-a"))
-	}
-	k.old = ""
 	out, code := run("rotate")
 	if code != exit.Failed || !strings.Contains(out, `host-c: it is offline\x1b[2J`) || authorities("host-a") != 2 || len(k.gave) > 0 {
 		t.Errorf("while host-c is away: exit %d, %q, %d authorities, renewed %v", code, out, authorities("host-a"), k.gave)

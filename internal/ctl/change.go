@@ -8,7 +8,6 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ft"
 )
 
 // This file has the helpers of all commands that change something. Such a command typically builds its request with
@@ -31,16 +30,8 @@ func (a *app) planRunFlags(c *cobra.Command) {
 }
 
 // checkWithDryRun sends a request as a dry run, which changes nothing, and returns the error that the real request would get.
-// It returns nil if an agent is too old to support the dry run.
-func (a *app) checkWithDryRun(ctx context.Context, request func(context.Context) error) error {
-	err := request(api.DryRun(ctx))
-	if ft.CauseOf(err) != ft.CauseNoEndpoint {
-		return err
-	}
-	if a.isDryRun {
-		a.Warn("an agent is too old to check this: the real command may be refused")
-	}
-	return nil
+func checkWithDryRun(ctx context.Context, request func(context.Context) error) error {
+	return request(api.DryRun(ctx))
 }
 
 // sendChange sends a request and prints result as JSON or YAML, or doneMessage as text. With --dry-run, it only checks the
@@ -58,7 +49,7 @@ func (a *app) sendChange(ctx context.Context, request func(context.Context) erro
 // previewRequest performs the dry run of a command that consists of one request. If the request would be accepted, it prints
 // the result as printDryRun does.
 func (a *app) previewRequest(ctx context.Context, request func(context.Context) error, result any, format string, args ...any) error {
-	if err := a.checkWithDryRun(ctx, request); err != nil {
+	if err := checkWithDryRun(ctx, request); err != nil {
 		return err
 	}
 	return a.printDryRun(result, format, args...)

@@ -38,7 +38,7 @@ func eachCommand(do func(c *cobra.Command, words []string)) {
 var onlyLook = []string{
 	"audit", "bundle", "check", "doctor", "drill", "events", "explain", "export", "group list", "group show", "guests", "history", "hosts", "leader",
 	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "pairs", "place", "plan list", "plan show", "points", "preflight",
-	"rule list", "config list", "config get", "cluster dump", "snapshot save", "status", "version", "voters", "whatif",
+	"rule list", "config list", "config get", "cluster dump", "status", "version", "voters", "whatif",
 	"console", "virsh", // they only start a client of libvirt
 	"web",                                                                                                      // its buttons run other commands
 	"", "archive", "ca", "cluster", "config", "group", "keyring", "notify", "pair", "plan", "rule", "snapshot", // they only contain others
@@ -63,7 +63,7 @@ func TestHelpFits(t *testing.T) {
 				t.Errorf("%s: %s", c.CommandPath(), line)
 			}
 		}
-		if !strings.Contains(got.stdout, "Usage:") || strings.Contains(got.stdout, "plan cancel") && !c.Hidden {
+		if !strings.Contains(got.stdout, "Usage:") {
 			t.Errorf("%s: no help, or a second spelling in it:\n%s", c.CommandPath(), got.stdout)
 		}
 	})
@@ -165,7 +165,7 @@ func TestNamesBeginNoLineAndHaveNoColour(t *testing.T) {
 
 // A guest in no pair exists, and is told from a name that does not.
 func TestAnUnknownNameIsAnErrorInEveryCommand(t *testing.T) {
-	rest := map[string][]string{"virsh": {"--", "list"}, "suspend-mirror": {"--", "true"}, "backup": {"--", "true"}, "resize": {"vda", "+1GiB"}, "preflight": {"host-b"}, "discard": {"host-b"}}
+	rest := map[string][]string{"virsh": {"--", "list"}, "suspend-mirror": {"--", "true"}, "resize": {"vda", "+1GiB"}, "preflight": {"host-b"}, "discard": {"host-b"}}
 	eachCommand(func(c *cobra.Command, words []string) {
 		leaderDecides := c.Name() == "protect" || c.Name() == "standalone"
 		if !regexp.MustCompile(`^\S+ \[?(GUEST|PAIR)`).MatchString(c.Use) || leaderDecides {

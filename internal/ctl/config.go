@@ -10,7 +10,6 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
 
@@ -19,7 +18,7 @@ cluster state, takes effect on all hosts without a restart, and overrides the va
 ftagent.toml. The files are not changed, and apply again when you unset the value.
 
 "man ftagent.toml" describes the settings. Those that "ftctl config list" does not show can be set
-only in the files. An upgraded cluster needs "ftctl cluster finish-upgrade" before you can set a value.`
+only in the files.`
 
 func (a *app) configCommand() *cobra.Command {
 	c := a.commandGroup(&cobra.Command{
@@ -46,7 +45,7 @@ with "ftctl config set", "file" if it is in the leader's ftagent.toml, and other
 	}, func(ctx context.Context, cl Cluster, _ []string) error {
 		all, err := cl.Config(ctx)
 		if err != nil {
-			return explainNoConfig(err)
+			return err
 		}
 		return a.Print(all, func(p *ui.Page) { p.Config(all) })
 	})
@@ -70,16 +69,13 @@ With -o json, it also prints where the value comes from.`,
 	}, func(ctx context.Context, cl Cluster, args []string) error {
 		all, err := cl.Config(ctx)
 		if err != nil {
-			return explainNoConfig(err)
+			return err
 		}
 		i := slices.IndexFunc(all.Settings, func(s wire.Setting) bool { return s.Key == args[0] })
 		if i < 0 {
 			return noSuchSetting(args[0])
 		}
 		setting := all.Settings[i]
-		if setting.Inactive != "" {
-			a.Warn("%s has %s", setting.Key, setting.Inactive)
-		}
 		return a.Print(configValueAnswer{Version: 1, Setting: setting}, func(p *ui.Page) { p.Linef("%s", setting.Value) })
 	})
 }
@@ -92,7 +88,7 @@ func noSuchSetting(key string) error {
 	if err := config.CheckClusterKey(key); err != nil {
 		return exit.New(exit.Usage, err.Error(), "ftctl config list")
 	}
-	return exit.New(exit.Refused, "the leader is too old for "+key, "upgrade ftagent on all hosts")
+	return exit.New(exit.Refused, "the leader does not know the setting "+key, "upgrade ftagent on all hosts")
 }
 
 func (a *app) configSetCommand() *cobra.Command {
@@ -160,20 +156,12 @@ func (a *app) changeConfig(ctx context.Context, cl Cluster, r wire.ConfigRequest
 	r.By, r.Reason = a.o.By, a.target.Reason
 	response, err := cl.ChangeConfig(ctx, r)
 	if err != nil {
-		return explainNoConfig(err)
+		return err
 	}
 	for _, warning := range response.Warnings {
 		a.Warn("%s", warning)
 	}
 	return a.Print(response, func(p *ui.Page) { p.ConfigChange(response, a.isDryRun) })
-}
-
-// explainNoConfig replaces the error from an agent that does not know cluster settings. It returns any other error unchanged.
-func explainNoConfig(err error) error {
-	if ft.CauseOf(err) == ft.CauseNoEndpoint {
-		return exit.New(exit.Refused, "this agent or the leader is too old for cluster settings", "upgrade ftagent on all hosts, then run ftctl cluster finish-upgrade")
-	}
-	return err
 }
 
 // completeSettingKey offers the names of the cluster settings as the first argument.

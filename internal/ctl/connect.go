@@ -11,7 +11,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
@@ -76,7 +75,7 @@ const certificatesHint = "give --tls-ca, --tls-cert and --tls-key, or run on a h
 
 // connect returns a client for the target's agent. It does not connect yet.
 func connect(t Target) (Cluster, error) {
-	o := api.Options{Socket: t.Socket, Timeout: t.Timeout, Reason: t.Reason, Adapt: peer.Adapt}
+	o := api.Options{Socket: t.Socket, Timeout: t.Timeout, Reason: t.Reason}
 	if t.Host != "" {
 		o.Socket = ""
 		o.Addr, o.Host = t.address()

@@ -182,7 +182,6 @@ func (a *app) root() *cobra.Command {
 	completeFlag(root, "output", ui.FormatNames)
 
 	a.addCommands(root)
-	a.addEarlierNames(root)
 	extendDurationFlags(root)
 	if !a.o.embedded {
 		a.registerCompletions(root)

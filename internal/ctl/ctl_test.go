@@ -12,10 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/selftest"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
 )
 
 // fake is a cluster that returns the values of its fields.
@@ -53,6 +55,8 @@ type fake struct {
 	set     []wire.PairSet
 	groups  []ft.GroupSet
 	unset   []string
+	wanted  []ft.ReplicaSpec
+	ended   []string // the pairs whose protection was ended
 
 	failovers   []wire.FailoverRequest
 	standing    []wire.FailoverView // results of FailoverStatus; the last one is repeated
@@ -67,7 +71,21 @@ type fake struct {
 	alls        []wire.ProtectAllRequest
 }
 
-func (f *fake) Status(context.Context) (ft.Status, error)     { return f.status, f.err }
+func (f *fake) Status(context.Context) (ft.Status, error) { return withGuestList(f.status), f.err }
+
+// withGuestList completes a status as a leader does, unless the test has given its own list of guests.
+func withGuestList(s ft.Status) ft.Status {
+	switch {
+	case s.GuestCount != nil:
+	case s.Guests != nil:
+		s.GuestCount = &ft.GuestCount{}
+	default:
+		s.Pairs, s.Hosts = slices.Clone(s.Pairs), slices.Clone(s.Hosts)
+		leader.PublishFromPairs(&s)
+	}
+	return s
+}
+
 func (f *fake) Snapshot(context.Context) (ft.Snapshot, error) { return f.snapshot, f.err }
 
 func (f *fake) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
@@ -165,9 +183,11 @@ func (f *fake) SetPair(_ context.Context, s wire.PairSet) error {
 	return f.err
 }
 
-// Unprotect answers as a released leader does. The tests of package agent have a current one.
-func (*fake) Unprotect(context.Context, wire.UnprotectRequest) (wire.Unprotected, error) {
-	return wire.Unprotected{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}
+func (f *fake) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unprotected, error) {
+	if !api.IsDryRun(ctx) {
+		f.ended = append(f.ended, r.Pair)
+	}
+	return wire.Unprotected{Pair: r.Pair}, f.err
 }
 
 func (f *fake) ChangeArchive(context.Context, wire.ArchiveChange) (wire.ArchiveChangeResponse, error) {

@@ -65,7 +65,7 @@ func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {
 	if staleCopy.ForeignFile != "" {
 		description = fmt.Sprintf("the old copy of %s on %s (but not the file %s)", staleCopy.Name, staleCopy.Host, staleCopy.ForeignFile)
 	}
-	if err := a.checkWithDryRun(ctx, bindRequest(cl.Discard, request)); err != nil {
+	if err := checkWithDryRun(ctx, bindRequest(cl.Discard, request)); err != nil {
 		return err
 	}
 	runner.Note(phrase.StaleCopy(staleCopy), staleCopy.Reason)

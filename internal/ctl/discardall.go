@@ -39,7 +39,7 @@ func (a *app) discardAll(ctx context.Context, cl Cluster, args []string) error {
 		return cl.Discard(ctx, wire.DiscardRequest{UUID: c.UUID, Host: c.Host, OnlySafe: true, By: runner.By})
 	}
 	if len(planned.Deleted) > 0 { // This checks the caller's role.
-		if err := a.checkWithDryRun(ctx, bindRequest(discard, planned.Deleted[0])); err != nil {
+		if err := checkWithDryRun(ctx, bindRequest(discard, planned.Deleted[0])); err != nil {
 			return err
 		}
 	}

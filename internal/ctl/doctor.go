@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
@@ -67,9 +66,6 @@ func (a *app) doctor(ctx context.Context, _ []string) error {
 	checkups, err := c.Checkups(ctx)
 	if err != nil {
 		return a.handleAgentDown(ctx, err)
-	}
-	if checkups.Status != nil {
-		peer.Complete(checkups.Status)
 	}
 	checkups = doctor.WithoutForgotten(checkups)
 	answer := ui.DoctorAnswer{Version: 1, By: checkups.By, Hosts: []ft.HostID{}, Findings: doctor.Examine(checkups)}

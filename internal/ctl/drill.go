@@ -60,7 +60,6 @@ func (a *app) drillCommand() *cobra.Command {
 	f.StringVar(&d.bandwidth, "bandwidth", "", "`SPEED` of one sync, to estimate times (default: migration.bandwidth, or 1GiB/s)")
 	f.BoolVar(&a.useExitCode, "exit-code", false, "exit with 3 if guests would be down or could not be protected again")
 	completeFlag(c, "level", levelNames())
-	c.AddCommand(a.drillPairCommand())
 	return a.setAction(c, func(ctx context.Context, args []string) error { return d.run(ctx, c, args) })
 }
 
@@ -83,6 +82,8 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	switch {
 	case err != nil || speed == 0 && d.bandwidth != "":
 		return usage(c, "--bandwidth %q: want the bandwidth of one sync, such as 400MiB/s", d.bandwidth)
+	case len(args) > 1 && args[0] == "pair":
+		return unknownCommand(c, args[0])
 	case d.all && len(args) > 0:
 		return usage(c, "--all takes no arguments: %q", args[0])
 	case !d.all && len(args) == 0:

@@ -10,13 +10,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 )
 
 // With -o json, a failed command ends its output on stderr with one line that has the API's error object (ft.Fault). The messages
-// before that line are the same as without -o json, because scripts for released versions may search them.
+// before that line are the same as without -o json.
 
 // printErrorObject prints the error object for err, which the command has reported as e and with the given exit code.
 func (a *app) printErrorObject(err error, e *exit.Error, code int) {
@@ -31,7 +30,7 @@ func (a *app) printErrorObject(err error, e *exit.Error, code int) {
 	if exit.Of(fault.Code) != code {
 		fault.Code = exit.FaultCode(code)
 	}
-	fault.Text = cmp.Or(peer.Reworded(e.Text), fmt.Sprintf("the command exited with code %d; its output says why", code))
+	fault.Text = cmp.Or(e.Text, fmt.Sprintf("the command exited with code %d; its output says why", code))
 	fault.Hint = e.Hint
 	fault.NotApplied = fault.NotApplied && a.changes.Load() == 0 // An earlier request of the command may have changed something.
 	line, _ := json.Marshal(fault)                               // A Fault has only strings, numbers and booleans.

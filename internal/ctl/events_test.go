@@ -9,10 +9,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
 )
 
 var noLeader = &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known; retry"}
@@ -90,12 +90,12 @@ func TestVerdicts(t *testing.T) {
 	guest := func(state ft.Service) func(*ft.Status) {
 		return func(s *ft.Status) {
 			set(s, 1, ft.PairUnprotected)
-			peer.Complete(s)
+			leader.PublishFromPairs(s)
 			s.Guests[0].State, s.Guests[0].Name = state, "web"
 		}
 	}
 	bare := func(warn bool) func(*ft.Status) {
-		return func(s *ft.Status) { peer.Complete(s); s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn }
+		return func(s *ft.Status) { leader.PublishFromPairs(s); s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn }
 	}
 	strict := thresholds{critical: -1, maxAgeS: 60}
 	for _, tt := range []struct {
@@ -133,14 +133,16 @@ func TestVerdicts(t *testing.T) {
 	} {
 		s := fine()
 		tt.change(&s)
-		peer.Complete(&s)
+		if s.GuestCount == nil {
+			leader.PublishFromPairs(&s)
+		}
 		if got, why := tt.limits.evaluate(s, false); got != tt.want || strings.Join(why, ", ") != tt.text {
 			t.Errorf("%s: %v %q, want %v %q", tt.name, got, why, tt.want, tt.text)
 		}
 	}
 	s := fine()
 	s.Leader = nil
-	peer.Complete(&s)
+	leader.PublishFromPairs(&s)
 	if got, _ := strict.evaluate(s, true); got != checkOK {
 		t.Errorf("a file has no leader: %v, want OK", got)
 	}
@@ -176,7 +178,7 @@ func TestOperateUnsure(t *testing.T) {
 func TestCancelByTheFirstLetters(t *testing.T) {
 	plans := wire.PlanList{Stored: []ft.StoredPlan{{Plan: ft.Plan{ID: "p-3f2a"}}, {Plan: ft.Plan{ID: "p-77aa"}}, {Plan: ft.Plan{ID: "p-77bb"}}}}
 	for _, tt := range []struct{ line, sent string }{
-		{"cancel 3f", "p-3f2a"}, {"plan cancel p-3", "p-3f2a"}, {"cancel p-77aa", "p-77aa"}, {"cancel 77", "none"}, {"cancel", ""}, {"cancel p-0", "p-0"},
+		{"cancel 3f", "p-3f2a"}, {"cancel p-3", "p-3f2a"}, {"cancel p-77aa", "p-77aa"}, {"cancel 77", "none"}, {"cancel", ""}, {"cancel p-0", "p-0"},
 	} {
 		c := &fake{plans: plans}
 		got := ftctl(t.Context(), c, strings.Fields(tt.line)...)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
@@ -37,7 +36,7 @@ func (a *app) reportError(ctx context.Context, err error) int {
 	}
 	e := a.toExitError(ctx, err)
 	// Compact drops repeated lines, because two steps may have failed for the same reason.
-	for _, line := range slices.Compact(strings.Split(peer.Reworded(e.Text), "\n")) {
+	for _, line := range slices.Compact(strings.Split(e.Text, "\n")) {
 		for _, part := range ui.SplitMessage(line) {
 			a.Warn("%s", part)
 		}

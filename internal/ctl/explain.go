@@ -8,7 +8,6 @@ import (
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
-	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
@@ -50,7 +49,7 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		pair, err := workflow.LookupPair(fdmatrix.Status(s), args[0])
+		pair, err := workflow.LookupPair(statusOfSnapshot(s), args[0])
 		if err != nil {
 			return err
 		}

@@ -6,9 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ctl/desired"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 )
 
 const exportLong = `Prints the cluster's configuration as YAML, for "ftctl apply": the settings that were set for the whole
@@ -26,7 +23,7 @@ func (a *app) exportCommand() *cobra.Command {
 		Example: "  ftctl export > cluster.yaml",
 		Args:    noArgs,
 	}, func(ctx context.Context, cl Cluster, _ []string) error {
-		current, err := fetchConfiguration(ctx, cl)
+		current, err := cl.Configuration(ctx)
 		if err != nil {
 			return err
 		}
@@ -43,13 +40,4 @@ func (a *app) exportCommand() *cobra.Command {
 		}
 		return a.Write(file)
 	})
-}
-
-// fetchConfiguration returns what operators have requested of the cluster.
-func fetchConfiguration(ctx context.Context, cl Cluster) (wire.Configuration, error) {
-	current, err := cl.Configuration(ctx)
-	if ft.CauseOf(err) == ft.CauseNoEndpoint {
-		return current, exit.New(exit.Refused, "this agent or the leader is too old for ftctl export and ftctl apply", "upgrade ftagent on all hosts")
-	}
-	return current, err
 }

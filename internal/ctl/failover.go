@@ -125,7 +125,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, request wir
 	case a.isDryRun && view.Refusal(name, request) != nil:
 		return withRestoreAdvice(ctx, cl, request.Pair, view.Refusal(name, request))
 	case a.isDryRun:
-		if err := a.checkWithDryRun(ctx, bindRequest(cl.StartFailover, request)); err != nil {
+		if err := checkWithDryRun(ctx, bindRequest(cl.StartFailover, request)); err != nil {
 			return err
 		}
 		return a.Print(view, func(p *ui.Page) {
@@ -154,7 +154,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, request wir
 
 // applyTarget applies --to to a failover's view and request. If the leader can choose among replicas, the view is changed to
 // show the requested host. Otherwise, applyTarget checks that --to names the only possible host, and removes it from the
-// request, because an older leader does not accept a target.
+// request, because that host may have only an outdated replica, which a request cannot name.
 func applyTarget(name string, view *wire.FailoverView, request *wire.FailoverRequest) error {
 	onlyHost := view.For(*request).To
 	switch {

@@ -54,7 +54,7 @@ const (
 // immediately.
 func (a *app) awaitForgettable(ctx context.Context, cl Cluster, o wire.Operation) error {
 	for began, isFirst := time.Now(), true; ; isFirst = false {
-		err := a.checkWithDryRun(ctx, bindRequest(cl.Operate, o))
+		err := checkWithDryRun(ctx, bindRequest(cl.Operate, o))
 		if ft.CauseOf(err) != ft.CauseTooEarly || time.Since(began) > forgetTimeout {
 			return err
 		}

@@ -215,7 +215,7 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 		names = append(names, s.Called(pair))
 	}
 	m.Say("TEMPORARY REPLICA for %s: %s", phrase.Count(len(names), "guest"), phrase.SomeOf(names))
-	return singleReplicaPairs, m.checkWithDryRun(ctx, bindRequest(round.Cluster.WantReplicas, want))
+	return singleReplicaPairs, checkWithDryRun(ctx, bindRequest(round.Cluster.WantReplicas, want))
 }
 
 // loadRound returns the cluster's current or last round, and the cluster's status. The round's State is nil if there has been none.

@@ -34,19 +34,12 @@ func (l *lockstep) StartFailover(_ context.Context, r wire.FailoverRequest) (wir
 	return standing(ft.FailoverDone, ""), nil
 }
 
-func (l *lockstep) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
-	if r.Protect == nil {
-		return l.fleet.Propose(ctx, r)
-	}
-	return ft.Plan{ID: "p-protect", Moves: []ft.Move{{ID: 1, Kind: ft.KindProtect, Pair: r.Protect.Pair, Domain: "web", To: "host-3"}}}, nil
-}
-
-func (l *lockstep) Apply(_ context.Context, plan string, _ wire.ApplyRequest) error {
+func (l *lockstep) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
 	l.lock.Lock()
 	defer l.lock.Unlock()
-	l.did = append(l.did, plan)
+	l.did = append(l.did, "protect")
 	l.pair().Secondaries = []ft.Instance{{Domain: "web", Host: "host-3"}}
-	return nil
+	return l.fleet.WantReplicas(ctx, r)
 }
 
 // The guest of a COLO pair leaves the host by a switch, and gets a new secondary before the host is worked on.
@@ -63,7 +56,7 @@ func TestRoundWithACOLOPair(t *testing.T) {
 			}
 		}
 		got := ftctl(t.Context(), l, "maintain", "host-2", "--each", "true", "--yes")
-		if want := []string{"switch to host-1", "p-protect", "work"}; got.code != 0 || !slices.Equal(slices.Compact(l.did), want) || !strings.Contains(got.stdout, "host-2 is empty") {
+		if want := []string{"switch to host-1", "protect", "work"}; got.code != 0 || !slices.Equal(slices.Compact(l.did), want) || !strings.Contains(got.stdout, "host-2 is empty") {
 			t.Errorf("exit %d, %q, want %q\n%s%s", got.code, l.did, want, got.stdout, got.stderr)
 		}
 	})

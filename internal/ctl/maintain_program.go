@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"time"
 
@@ -33,15 +32,14 @@ func (c bestEffortWriter) Write(b []byte) (int, error) {
 // ssh's ControlPersist master, may hold the output open forever.
 const outputDrainTimeout = 2 * time.Second
 
-// runProgram runs program, the operator's shell command, with the host's name as its last argument and in FTCTL_HOST. If
-// concurrent is true, other programs run at the same time, and each line of output is prefixed with the host's name.
+// runProgram runs program, the operator's shell command, with the host's name as its last argument. If concurrent is true, other
+// programs run at the same time, and each line of output is prefixed with the host's name.
 func runProgram(ctx context.Context, program string, h ft.HostID, out io.Writer, concurrent bool) error {
 	lines := &hostLines{to: out, name: string(h)}
 	if concurrent {
 		out = lines
 	}
 	c := exec.CommandContext(ctx, "/bin/sh", "-c", program+` "$@"`, "sh", string(h))
-	c.Env = append(os.Environ(), "FTCTL_HOST="+string(h))
 	c.Stdout = out
 	c.Stderr = out
 	c.WaitDelay = outputDrainTimeout

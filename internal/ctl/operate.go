@@ -33,7 +33,7 @@ func (a *app) operate(ctx context.Context, o wire.Operation, dryRunMessage strin
 // previewOperation is the dry run of operate.
 func (a *app) previewOperation(ctx context.Context, c Cluster, o wire.Operation, dryRunMessage string) error {
 	var response wire.OperationResponse
-	err := a.checkWithDryRun(ctx, func(ctx context.Context) (err error) {
+	err := checkWithDryRun(ctx, func(ctx context.Context) (err error) {
 		response, err = c.Operate(ctx, o)
 		return err
 	})
@@ -109,7 +109,7 @@ func (a *app) cordonLikeCommand(kind ledger.EntryKind, short, long, example stri
 	})
 }
 
-// cancelCommand builds "ftctl cancel", which is also available under its earlier name "ftctl plan cancel".
+// cancelCommand builds "ftctl cancel".
 func (a *app) cancelCommand() *cobra.Command {
 	o := wire.Operation{Do: ledger.EntryCancel}
 	c := &cobra.Command{

@@ -181,7 +181,7 @@ func (a *app) unsetPair(ctx context.Context, cl Cluster, args []string) error {
 		return a.sendChange(ctx, unset, unsetAnswer{pair}, "pair "+pair+" was removed; its guests keep running", "pair "+pair+" would be removed; its guests would keep running")
 	}
 	name, deleted := p.Called(), workflow.DescribeDeletion(*p)
-	if err := a.checkWithDryRun(ctx, unset); err != nil {
+	if err := checkWithDryRun(ctx, unset); err != nil {
 		return err
 	}
 	a.runner(cl).NoteUnprotect(ctx, s, *p)

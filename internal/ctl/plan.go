@@ -27,9 +27,7 @@ the running plan.`,
   ftctl plan show p-7f3a2c
   ftctl plan apply p-7f3a2c`,
 	})
-	cancel := a.cancelCommand() // This is the earlier name of "ftctl cancel".
-	cancel.Hidden = true
-	c.AddCommand(a.planListCommand(), a.planShowCommand(), a.planApplyCommand(), cancel)
+	c.AddCommand(a.planListCommand(), a.planShowCommand(), a.planApplyCommand())
 	return c
 }
 

@@ -90,7 +90,7 @@ func (n *pointNow) takeAt(ctx context.Context, cl Cluster, g ft.GuestStatus, arc
 	request.UUID = g.UUID
 	if n.isDryRun {
 		request.ID = "dry-run"
-		return nil, n.checkWithDryRun(ctx, bindRequest(cl.RequestPoint, request))
+		return nil, checkWithDryRun(ctx, bindRequest(cl.RequestPoint, request))
 	}
 	point, err := n.runner(cl).TakePoint(ctx, request)
 	if err != nil {

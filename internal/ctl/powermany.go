@@ -8,8 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/cluster/api"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
@@ -55,10 +53,7 @@ func (a *app) powerMany(ctx context.Context, cl Cluster, names []string, action 
 		return a.Result(answer, "nothing to do: no mirrored guest is running")
 	}
 	// Each turn is a set of guests that are started or stopped together.
-	operation := workflow.PowerMany{Do: action, Turns: workflow.PowerTurns(s, pairs, action), TurnTimeout: timeout}
-	if len(names) == 0 {
-		operation.All = action == wire.PowerStart || a.leaderRemembers(ctx, cl, pairs[0], action)
-	}
+	operation := workflow.PowerMany{Do: action, Turns: workflow.PowerTurns(s, pairs, action), TurnTimeout: timeout, All: len(names) == 0}
 	operation.OnGuestDone = func(p ft.PairStatus, response wire.PowerResponse, err error) {
 		if err != nil {
 			a.reportError(ctx, err)
@@ -97,7 +92,7 @@ func (a *app) runPowerSteps(ctx context.Context, cl Cluster, s ft.Status, operat
 		if operation.All && workflow.IsShuttingDown(workflow.GuestOf(s, p.Name)) { // The start would wait until the guest is off, and then start it.
 			expected.Changed = true
 		}
-		operation.OnGuestDone(p, expected, a.checkWithDryRun(ctx, bindRequest(cl.Power, wire.PowerRequest{Pair: p.Name, Do: operation.Do})))
+		operation.OnGuestDone(p, expected, checkWithDryRun(ctx, bindRequest(cl.Power, wire.PowerRequest{Pair: p.Name, Do: operation.Do})))
 	}
 	if a.isDryRun {
 		a.Say(ui.DryRun)
@@ -118,7 +113,6 @@ func (a *app) guestsToPower(s ft.Status, names []string, action wire.PowerAction
 	if len(names) > 0 {
 		return workflow.LookupPairs(s, names)
 	}
-	peer.Complete(&s)
 	byName := s.PairsByName()
 	var notMirrored []string
 	for _, g := range s.Guests {
@@ -135,15 +129,4 @@ func (a *app) guestsToPower(s ft.Status, names []string, action wire.PowerAction
 		a.Warn("guests that are not mirrored keep running until their hosts shut down: %s", phrase.SomeOf(phrase.InOrder(notMirrored)))
 	}
 	return pairs, nil
-}
-
-// leaderRemembers reports whether the leader can remember the guests that "ftctl stop --all" stops. If the leader is too old
-// for that, it prints a warning. The guests are still stopped, because the power may be about to fail.
-func (a *app) leaderRemembers(ctx context.Context, cl Cluster, p ft.PairStatus, action wire.PowerAction) bool {
-	_, err := cl.Power(api.DryRun(ctx), wire.PowerRequest{Pair: p.Name, Do: action, All: true})
-	if ft.UnknownField(err) == "all" {
-		a.Warn("the leader is too old to remember these guests; start them by name")
-		return false
-	}
-	return true
 }

@@ -233,7 +233,7 @@ func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.Prot
 // confirmProtect checks in advance whether the request would be refused, so that a refusal changes nothing. It then asks for
 // confirmation, or prints the result of the dry run. checked is the leader's response to CheckProtect.
 func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest, checked wire.Protecting, replicas int) error {
-	if err := a.checkWithDryRun(ctx, bindRequest(r.Cluster.Protect, request)); workflow.IsPermanent(err) {
+	if err := checkWithDryRun(ctx, bindRequest(r.Cluster.Protect, request)); workflow.IsPermanent(err) {
 		return err
 	}
 	if err := r.MayStart(ctx, checked.Pair); err != nil {
@@ -255,7 +255,7 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	case checked.Secondary != nil && p != nil && workflow.NeedsReplicaCountChange(p, replicas):
 		return a.confirmReplicaCount(ctx, r, *p, checked, ft.ReplicaSpec{Pair: p.Name, Count: replicas, Host: request.To})
 	case a.isDryRun:
-		// An older leader cannot answer this request, so its error is ignored.
+		// After an error, the dry run names no host for the replica.
 		all, _ := r.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{
 			Guest: request.Guest, Stopped: true, Kind: checked.Kind,
 			Separation: request.Separation, SeparateBy: request.SeparateBy, AllowedHosts: request.Hosts.AllowedHosts(),
@@ -310,7 +310,7 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *workflow.Runner, p ft.
 	set := summary.SetOf(&p)
 	spec.Count = cmp.Or(spec.Count, set.Wanted)
 	count := spec.Count
-	if err := a.checkWithDryRun(ctx, bindRequest(r.Cluster.WantReplicas, wire.WantReplicas{Specs: []ft.ReplicaSpec{{Pair: p.Name, Count: count}}})); workflow.IsPermanent(err) {
+	if err := checkWithDryRun(ctx, bindRequest(r.Cluster.WantReplicas, wire.WantReplicas{Specs: []ft.ReplicaSpec{{Pair: p.Name, Count: count}}})); workflow.IsPermanent(err) {
 		return err
 	}
 	change := phrase.Count(count, "replica")

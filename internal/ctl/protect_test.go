@@ -95,18 +95,6 @@ func TestASwitchEndsWhenItsGuestIsUnprotected(t *testing.T) {
 	})
 }
 
-// A pair without a secondary is refused before anything is announced or begun.
-func TestDrillWithoutSecondary(t *testing.T) {
-	inTime(t, func(t *testing.T) {
-		c := &fake{standing: []wire.FailoverView{{Pair: "web", PrimaryIsServing: true, UnsafeReason: "no secondary is seen"}}}
-		got := ftctl(t.Context(), c, "drill", "pair", "web", "--yes")
-		want := "ftctl: cannot run a drill for web: no secondary is seen\n"
-		if got.code != exit.Refused || got.stdout != "" || !strings.HasPrefix(got.stderr, want) || len(c.failovers) > 0 {
-			t.Errorf("%d, %q, %q, began %v; want %d, nothing, %q", got.code, got.stdout, got.stderr, c.failovers, exit.Refused, want)
-		}
-	})
-}
-
 // protects returns a cluster that plans web's secondary, and makes it immediately.
 func protects() *fake {
 	plan := ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", To: "host-c", Kind: ft.KindProtect, After: []int{}, Reason: "web has no secondary"}}}
@@ -140,9 +128,8 @@ func TestProtectCommand(t *testing.T) {
 			if got.code != 0 || len(c.protections) != 2 || !c.protections[0].Check || c.protections[1].Check || !c.protections[1].Strict {
 				t.Fatalf("%+v, asked %+v: want it checked, then marked", got, c.protections)
 			}
-			want := []wire.PlanRequest{{Protect: &wire.ProtectSpec{Pair: "web", Host: "host-c"}, By: "ann@host-a"}}
-			if diff := cmp.Diff(c.asked, want); diff != "" || len(c.applied) != 1 {
-				t.Errorf("asked (-got +want):\n%s\napplied %q", diff, c.applied)
+			if diff := cmp.Diff(c.wanted, []ft.ReplicaSpec{{Pair: "web", Host: "host-c", HostRequired: true}}); diff != "" {
+				t.Errorf("requested (-got +want):\n%s", diff)
 			}
 			if !strings.Contains(got.stdout, " + host-c ") {
 				t.Errorf("%q does not show where the secondary goes", got.stdout)
@@ -152,7 +139,7 @@ func TestProtectCommand(t *testing.T) {
 	t.Run("a host that answers late", func(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			c := late{protects(), new(int)}
-			if got := ftctl(t.Context(), c, "protect", "web", "--yes"); got.code != 0 || *c.lost != 3 || len(c.applied) != 1 {
+			if got := ftctl(t.Context(), c, "protect", "web", "--yes"); got.code != 0 || *c.lost != 3 || len(c.wanted) != 1 {
 				t.Errorf("%+v after %d lost answers: want it protected", got, *c.lost)
 			}
 		})
@@ -171,11 +158,11 @@ func TestProtectCommand(t *testing.T) {
 			c := protects()
 			c.protecting.Restart = true
 			got := ftctl(t.Context(), c, "protect", "web", "--yes")
-			if got.code != 5 || len(c.protections) != 1 || len(c.applied) > 0 || !strings.Contains(got.stderr, "needs a new QEMU process") || !strings.Contains(got.stderr, "ftctl protect web --restart") {
+			if got.code != 5 || len(c.protections) != 1 || len(c.wanted) > 0 || !strings.Contains(got.stderr, "needs a new QEMU process") || !strings.Contains(got.stderr, "ftctl protect web --restart") {
 				t.Errorf("%+v, asked %+v: want it said, and nothing changed", got, c.protections)
 			}
 			got = ftctl(t.Context(), c, "protect", "web", "--yes", "--restart")
-			if got.code != 0 || !c.asked[len(c.asked)-1].Protect.Restart {
+			if got.code != 0 || !c.wanted[len(c.wanted)-1].Restart {
 				t.Errorf("%+v: want it allowed", got)
 			}
 		})
@@ -183,7 +170,7 @@ func TestProtectCommand(t *testing.T) {
 	t.Run("one that is", func(t *testing.T) {
 		c := protects()
 		c.protecting.Secondary = &ft.Instance{Host: "host-b"}
-		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 0 || got.stdout != "web has its secondary on host-b (already)\n" || len(c.applied) > 0 {
+		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 0 || got.stdout != "web has its secondary on host-b (already)\n" || len(c.wanted) > 0 {
 			t.Errorf("%+v: want nothing done", got)
 		}
 		c.protecting.Kind = ft.MechanismMirror
@@ -239,7 +226,7 @@ func TestProtectByMigration(t *testing.T) {
 		{name: "nobody said how", args: "--yes", code: 5, says: "ftctl protect web --migrate host-b migrates it live; ftctl protect web --restart shuts it down"},
 		{name: "dry run", args: "--migrate host-b --dry-run", says: "nothing was changed"},
 		{name: "nobody said yes", args: "--migrate host-b", code: 2, says: "nothing was changed"},
-		{name: "done", args: "--migrate host-b --yes -o json", phase: ft.MoveDone, applied: 2, marked: true, says: `"outcome": "done"`},
+		{name: "done", args: "--migrate host-b --yes -o json", phase: ft.MoveDone, applied: 1, marked: true, says: `"outcome": "done"`},
 		{name: "it stays", args: "--migrate host-b --yes", phase: ft.MoveFailed, code: 1, applied: 1, says: "web was not migrated to host-b: connection reset; it is on host-a and unprotected"},
 		{name: "two ways", args: "--migrate host-b --restart", code: 2, says: "cannot be combined"},
 		{name: "only back", args: "--back", code: 2, says: "--migrate HOST"},
@@ -268,39 +255,19 @@ func TestUnprotectCommand(t *testing.T) {
 		t.Errorf("%+v: want a pair that is none to be no error", got)
 	}
 	c.status.Pairs = []ft.PairStatus{status}
-	if got := ftctl(t.Context(), c, "unprotect", "web", "--dry-run"); got.code != 0 || len(c.applied) > 0 || !strings.HasSuffix(got.stdout, "dry run: nothing was changed\n") {
-		t.Errorf("%+v, applied %q", got, c.applied)
+	if got := ftctl(t.Context(), c, "unprotect", "web", "--dry-run"); got.code != 0 || len(c.ended) > 0 || !strings.HasSuffix(got.stdout, "dry run: nothing was changed\n") {
+		t.Errorf("%+v, ended %q", got, c.ended)
 	}
-	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || len(c.applied) != 1 || c.asked[0].Unprotect != "web" {
-		t.Errorf("%+v, asked %+v", got, c.asked)
+	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || !slices.Equal(c.ended, []string{"web"}) {
+		t.Errorf("%+v, ended %q", got, c.ended)
 	}
-	c.status.Pairs[0].Protection = &ft.PairProtection{RestartAfter: true} // the released version made it
+	c.status.Pairs[0].Protection = &ft.PairProtection{RestartAfter: true} // its disk is in QEMU's arguments
 	const restart = "Afterwards, shut down and start web"
 	for _, args := range [][]string{{"web"}, {"--all"}} { // it is said before the question, which nobody answers
 		if got := ftctl(t.Context(), c, append([]string{"unprotect"}, args...)...); got.code == 0 || !strings.Contains(got.stdout, restart) {
 			t.Errorf("%q: %+v, want %q", args, got, restart)
 		}
 	}
-	c.plan = ft.Plan{}
-	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || len(c.unset) != 1 || !strings.Contains(got.stdout, restart) {
-		t.Errorf("%+v: want the mark taken from a pair without a secondary", got)
-	}
-}
-
-// A drill explains what it does, asks, fails over, and gives the pair a new secondary.
-func TestDrillPairCommand(t *testing.T) {
-	inTime(t, func(t *testing.T) {
-		c := protects()
-		c.standing = []wire.FailoverView{{Pair: "web", To: "host-b", PrimaryIsServing: true, UnsafeReason: "its primary is running on host-a"}, standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}
-		got := ftctl(t.Context(), c, "drill", "pair", "web")
-		if got.code != 2 || len(c.failovers) > 0 || !strings.Contains(got.stdout, "It will be paused there, continue on host-b") {
-			t.Fatalf("%+v: want it to say what it would do, and nothing done without a yes", got)
-		}
-		got = ftctl(t.Context(), c, "drill", "pair", "web", "--yes")
-		if got.code != 0 || len(c.failovers) != 1 || !c.failovers[0].Drill || len(c.applied) != 1 {
-			t.Errorf("%+v, asked %+v, applied %q", got, c.failovers, c.applied)
-		}
-	})
 }
 
 func TestWhyOfACOLOPair(t *testing.T) {
@@ -321,11 +288,31 @@ func TestWhyOfACOLOPair(t *testing.T) {
 	}
 }
 
-// WantReplicas answers as a released leader does. The tests of package agent run ftctl against today's.
-func (*fake) WantReplicas(context.Context, wire.WantReplicas) ([]wire.ReplicaProgress, error) {
-	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
+// WantReplicas answers from the fake's plan: a request is unplaced if the plan cannot resolve its pair, and otherwise its move has
+// begun.
+func (f *fake) WantReplicas(_ context.Context, r wire.WantReplicas) (all []wire.ReplicaProgress, err error) {
+	f.wanted = append(f.wanted, r.Specs...)
+	for _, spec := range r.Specs {
+		all = append(all, f.progressOf(spec.Pair, ft.RequestOpen))
+	}
+	return all, f.err
 }
 
-func (*fake) ReplicaProgress(context.Context, wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
-	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
+// ReplicaProgress reports that every request with a move is met.
+func (f *fake) ReplicaProgress(_ context.Context, q wire.ReplicaQuery) (all []wire.ReplicaProgress, err error) {
+	for _, pair := range q.Pairs {
+		all = append(all, f.progressOf(pair, ft.RequestMet))
+	}
+	return all, f.err
+}
+
+func (f *fake) progressOf(pair string, state ft.RequestState) (p wire.ReplicaProgress) {
+	p.Pair = pair
+	if i := slices.IndexFunc(f.plan.Unresolved, func(u ft.Problem) bool { return u.Pair == pair }); i >= 0 {
+		p.State, p.Why, p.Remedy = ft.RequestUnplaced, f.plan.Unresolved[i].Reason, f.plan.Unresolved[i].Remedy
+		return p
+	}
+	p.State, p.Plan = state, f.plan.ID
+	p.Move.Move = 1 + slices.IndexFunc(f.plan.Moves, func(m ft.Move) bool { return m.Pair == pair })
+	return p
 }

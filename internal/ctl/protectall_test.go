@@ -43,26 +43,39 @@ func (m *many) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protectin
 	return wire.Protecting{Pair: r.Guest, Host: r.Host, Kind: r.Kind, Notes: m.notes[r.Guest]}, m.refuse[r.Guest]
 }
 
-func (m *many) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
-	plan := ft.Plan{ID: "p-1"}
+// WantReplicas begins one plan for the requests.
+func (m *many) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	m.plan = ft.Plan{ID: "p-1"}
 	run := ft.Run{Outcome: ft.RunDone}
 	var names []string
-	for i, w := range r.ProtectAll {
+	for i, w := range r.Specs {
 		names = append(names, w.Pair)
-		plan.Moves = append(plan.Moves, ft.Move{ID: i + 1, Pair: w.Pair, Domain: w.Pair, To: w.Host, Kind: ft.KindProtect})
+		m.plan.Moves = append(m.plan.Moves, ft.Move{ID: i + 1, Pair: w.Pair, Domain: w.Pair, To: w.Host, Kind: ft.KindProtect})
 		is := ft.MoveRun{Move: i + 1, Phase: ft.MoveDone}
 		if w.Pair == m.fail {
-			is.Phase, is.Detail = ft.MoveFailed, "no space left on device"
+			is.Phase, is.Detail = ft.MoveFailed, noSpace
 		}
 		run.Moves = append(run.Moves, is)
 	}
-	run.Plan = plan
+	run.Plan = m.plan
 	m.view = wire.RunView{Run: run, Orders: []ft.OrderStatus{}}
 	m.batches = append(m.batches, names)
 	if m.started != nil {
 		m.started()
 	}
-	return plan, nil
+	return m.fake.WantReplicas(ctx, r)
+}
+
+const noSpace = "no space left on device"
+
+func (m *many) ReplicaProgress(ctx context.Context, q wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
+	all, err := m.fake.ReplicaProgress(ctx, q)
+	for i := range all {
+		if all[i].Pair == m.fail {
+			all[i].State, all[i].Why = ft.RequestWithdrawn, noSpace
+		}
+	}
+	return all, err
 }
 
 func unpairedOn(name string, on, to ft.HostID, disk int64) wire.Protectable {

@@ -28,8 +28,6 @@ func (a *app) changeSettings(ctx context.Context, r *workflow.Runner, request wi
 	request.Hosts = wire.HostsSpec{} // changeHosts has dealt with them.
 	preview, err := r.Cluster.ChangeProtection(api.DryRun(ctx), request)
 	switch {
-	case ft.CauseOf(err) == ft.CauseNoEndpoint: // An older leader cannot change settings, and refuses differing ones in a later step.
-		return false, nil
 	case err != nil || !preview.Changed:
 		return false, err
 	case a.isDryRun:

@@ -79,7 +79,7 @@ func TestReleasedSnapshotIsPlannedAlike(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := ftctl(t.Context(), nil, "rebalance", "--dry-run", "--approach", "swap", "--snapshot", released+"snapshot.json", "-o", "json")
+	got := ftctl(t.Context(), nil, "rebalance", "--dry-run", "--approach", "swap", "--from-dump", released+"snapshot.json", "-o", "json")
 	if err := json.Unmarshal([]byte(got.stdout), &is); err != nil {
 		t.Fatalf("%v: %s", err, got.stderr)
 	}

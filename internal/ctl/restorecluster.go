@@ -164,7 +164,7 @@ func (r *clusterRestore) checkRestore(ctx context.Context, g *guestRestore) (err
 		request.ID = "dry-run"
 		request.Do = wire.RestorePrepare
 		if request.Host, err = r.runner(r.cl).HostFor(ctx, g.Restoration); err == nil {
-			err = r.checkWithDryRun(ctx, bindRequest(r.cl.Restore, request))
+			err = checkWithDryRun(ctx, bindRequest(r.cl.Restore, request))
 		}
 		keepsEarlierHost := g.Request.New && g.Request.Host != ""
 		if keepsEarlierHost && ft.HasCode(err, ft.FaultRefused) {

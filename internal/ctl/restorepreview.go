@@ -28,8 +28,6 @@ func (r *clusterRestore) previewDifferences(ctx context.Context, g guestRestore)
 	case ft.HasCode(err, ft.FaultRefused):
 		r.predictedFailures++
 		r.Warn("%v", err)
-	case ft.CauseOf(err) == ft.CauseNoEndpoint:
-		r.Warn("an agent is too old to list how %s differs from its restore point; an agent of version 0.6 matches disks only by their names", g.Request.Guest)
 	case err != nil:
 		r.Warn("%s could not be compared with its restore point (%v)", g.Request.Guest, err)
 	}

@@ -36,7 +36,7 @@ func TestARollbackListsItsDifferencesBeforeItAsks(t *testing.T) {
 		"a dry run as JSON": {flags: "--dry-run -o json", says: `"` + difference + `"`},
 		"the question":      {code: exit.Usage, says: "db: " + difference}, // without a terminal, the question ends the command
 		"a refusal":         {flags: "--yes", err: &ft.Fault{Code: ft.FaultRefused, Text: "no space"}, code: exit.Refused, says: "no space"},
-		"an older agent":    {flags: "--dry-run", err: &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}, says: "too old"},
+		"no answer":         {flags: "--dry-run", err: &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer"}, says: "could not be compared"},
 	} {
 		f := &fake{
 			status:       ft.Status{Archives: []ft.Archive{{Name: "far"}}, Guests: []ft.GuestStatus{guest}, GuestCount: &ft.GuestCount{Guests: 1}},

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
@@ -133,9 +132,8 @@ func (a *app) setRule(ctx context.Context, rule ft.StandingRule) error {
 
 func (a *app) ruleRemoveCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:     "remove PATTERN|--all",
-		Aliases: []string{"unset"},
-		Short:   "Remove a rule; its guests stay protected",
+		Use:   "remove PATTERN|--all",
+		Short: "Remove a rule; its guests stay protected",
 		Long: `Removes one rule. The guests that it has protected keep their replicas, and a sync that has already
 begun continues. Guests that were exempted stay exempt from the other rules.`,
 		Example: "  ftctl rule remove 'db-*'",
@@ -221,9 +219,5 @@ func (a *app) changeRules(ctx context.Context, cl Cluster, r wire.RuleRequest) (
 		ctx = api.DryRun(ctx)
 	}
 	r.By, r.Reason = a.o.By, a.target.Reason
-	response, err := cl.ChangeRules(ctx, r)
-	if ft.CauseOf(err) == ft.CauseNoEndpoint {
-		return response, exit.New(exit.Refused, "this agent or the leader is too old for rules", "upgrade ftagent on all hosts")
-	}
-	return response, err
+	return cl.ChangeRules(ctx, r)
 }

@@ -31,8 +31,6 @@ func TestCommandsWaitForASettledView(t *testing.T) {
 		after time.Duration
 		code  int
 	}{
-		{"unprotect web --yes", 5 * time.Second, 0},
-		{"unprotect web --yes", time.Hour, exit.Refused},
 		{"protect web --migrate host-b --dry-run", 5 * time.Second, 0},
 		{"protect web --migrate host-b --dry-run", time.Hour, exit.Refused},
 	}

@@ -8,7 +8,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/selftest"
 	"ftagent/internal/ctl/setup"
@@ -41,7 +40,7 @@ type Cluster interface {
 	GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error)
 	// PreviewRestore asks a guest's host what a restore would do.
 	PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wire.RestorePreview, error)
-	// OwnRole returns the caller's role, or wire.AccessNone if the agent is too old to report it.
+	// OwnRole returns the caller's role.
 	OwnRole(ctx context.Context) (wire.Access, error)
 	// Checkups makes the agent ask every host for a checkup. It needs no leader.
 	Checkups(ctx context.Context) (wire.Round, error)
@@ -69,7 +68,6 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 	}
 	s, err := c.Status(ctx)
 	s.WorstLoss = s.WorstOutage()
-	peer.Complete(&s)
 	if err == nil {
 		a.cacheNames(&s)
 	}

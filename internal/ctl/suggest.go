@@ -33,11 +33,22 @@ var otherNames = map[string][]string{
 	"cluster init": {"init", "setup"},
 }
 
+// replacedCommands maps each command that no longer exists to its replacement.
+var replacedCommands = map[string]string{
+	"ftctl backup":      "ftctl suspend-mirror",
+	"ftctl snapshot":    "ftctl cluster dump",
+	"ftctl drill pair":  "ftctl test-boot, or ftctl switch for a COLO pair",
+	"ftctl plan cancel": "ftctl cancel",
+	"ftctl rule unset":  "ftctl rule remove",
+}
+
 // unknownCommand returns the usage error for a word that is not a subcommand of c. Its hint suggests the command that was
 // probably meant.
 func unknownCommand(c *cobra.Command, word string) *exit.Error {
 	err := usage(c, "unknown command %q for %q", word, c.CommandPath())
-	if meant := meantCommand(c, word); meant != "" {
+	if replacement := replacedCommands[c.CommandPath()+" "+word]; replacement != "" {
+		err.Hint = "did you mean " + replacement + "?"
+	} else if meant := meantCommand(c, word); meant != "" {
 		err.Hint = "did you mean " + c.CommandPath() + " " + meant + "?"
 	}
 	return err
@@ -60,7 +71,9 @@ func meantCommand(c *cobra.Command, word string) string {
 // unknownFlag converts an error from parsing the flags into a usage error. For an unknown flag, the hint suggests what was
 // probably meant.
 func unknownFlag(c *cobra.Command, err error) *exit.Error {
-	if !c.HasParent() && c.Flags().NArg() > 0 { // In "ftctl list --all", for example, the mistake is the command and not the flag.
+	// In "ftctl list --all", for example, the mistake is the command and not the flag.
+	isReplaced := replacedCommands[c.CommandPath()+" "+c.Flags().Arg(0)] != ""
+	if isReplaced || !c.HasParent() && c.Flags().NArg() > 0 {
 		return unknownCommand(c, c.Flags().Arg(0))
 	}
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok && errors.Is(err, strconv.ErrSyntax) {
@@ -80,6 +93,10 @@ func unknownFlag(c *cobra.Command, err error) *exit.Error {
 		if c.Name() == "check" { // "ftctl check" has only one output format.
 			out.Hint = "did you mean ftctl status -o " + name + "?"
 		}
+		return out
+	}
+	if name == "snapshot" {
+		out.Hint = "did you mean --from-dump?"
 		return out
 	}
 	if instead := insteadOfWatch(c, name); instead != "" {

@@ -108,7 +108,7 @@ func (a *app) suspend(ctx context.Context, cl Cluster, p ft.PairStatus, command 
 	case a.isDryRun && p.Stopped == ft.ServiceOff:
 		return a.previewRequest(ctx, request, ft.Suspension{}, "%s is shut off, so nothing would be suspended", name)
 	case a.isDryRun && len(command) > 0:
-		if err := a.checkWithDryRun(ctx, request); err != nil && !workflow.IsBusy(err) { // A busy guest is not an error, because the real run waits for it.
+		if err := checkWithDryRun(ctx, request); err != nil && !workflow.IsBusy(err) { // A busy guest is not an error, because the real run waits for it.
 			return err
 		}
 		return a.printDryRun(ft.Suspension{}, "%s would be unprotected while %s runs, and then be resynced", name, command[0])

@@ -95,7 +95,7 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 	r.Prefer = true
 	var routes []planner.Route
 	for _, p := range pairs {
-		err := a.checkWithDryRun(ctx, bindRequest(cl.StartFailover, wire.FailoverRequest{Pair: p.Name, Switch: true, To: workflow.Target(p)}))
+		err := checkWithDryRun(ctx, bindRequest(cl.StartFailover, wire.FailoverRequest{Pair: p.Name, Switch: true, To: workflow.Target(p)}))
 		if workflow.StopsSwitchover(p, err) {
 			return err
 		}

@@ -52,10 +52,13 @@ func (r *roaming) Propose(ctx context.Context, q wire.PlanRequest) (ft.Plan, err
 		r.log, r.status.Pairs = append(r.log, "unprotect "+q.Unprotect), nil
 	case q.Migrate != nil:
 		r.log = append(r.log, "migrate "+q.Migrate.Guest+" to "+string(q.Migrate.Host)+" for "+q.Migrate.Kind.String())
-	case q.Protect != nil:
-		r.log = append(r.log, "protect "+q.Protect.Pair)
 	}
 	return r.fake.Propose(ctx, q)
+}
+
+func (r *roaming) WantReplicas(ctx context.Context, q wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	r.log = append(r.log, "protect "+q.Specs[0].Pair)
+	return r.fake.WantReplicas(ctx, q)
 }
 
 // A guest without a copy is live-migrated. Whether that works or not, it is protected again, with its own level of separation.
@@ -175,7 +178,7 @@ func (c *copying) Status(context.Context) (ft.Status, error) {
 	if c.running() {
 		s.Run.Outcome = ft.RunRunning
 	}
-	return s, nil
+	return withGuestList(s), nil
 }
 
 func (c *copying) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
@@ -187,7 +190,7 @@ func (c *copying) StartFailover(ctx context.Context, r wire.FailoverRequest) (wi
 
 // A guest changes its host when the plan that makes its copy has ended, however long that takes.
 func TestSwitchWaitsForThePlan(t *testing.T) {
-	for _, refusal := range []string{"web cannot be switched: it is seeding, not protected", "plan p-copy is being carried out already: 0 of 1 moves done"} {
+	for _, refusal := range []string{"web cannot be switched: it is seeding, not protected", "plan p-copy is already running: 0 of 1 moves done"} {
 		for _, command := range []string{"switch web --yes", "drain host-1 --primaries --yes"} {
 			inTime(t, func(t *testing.T) {
 				half := func(h ft.HostID) *ft.InstanceStatus { return &ft.InstanceStatus{Instance: ft.Instance{Host: h}} }

@@ -58,7 +58,10 @@ func (a *app) testBootCommand() *cobra.Command {
 
 		ValidArgsFunction: a.completeArgs(pairNames),
 	}
-	boot := a.testBootFlags(a.changeFlags(c))
+	boot := &testBoot{app: a}
+	a.changeFlags(c)
+	c.Flags().DurationVar(&boot.timeout, "wait", 2*time.Minute, "`TIME` to wait for the guest agent, at most 30m")
+	c.Flags().StringVar(&boot.dir, "dir", ".", "`DIRECTORY` for the screenshot and the console")
 	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, args []string) error {
 		s, err := cl.Status(ctx)
 		if err != nil {
@@ -77,13 +80,6 @@ func (a *app) testBootCommand() *cobra.Command {
 	})
 }
 
-func (a *app) testBootFlags(c *cobra.Command) *testBoot {
-	t := &testBoot{app: a}
-	c.Flags().DurationVar(&t.timeout, "wait", 2*time.Minute, "`TIME` to wait for the guest agent, at most 30m")
-	c.Flags().StringVar(&t.dir, "dir", ".", "`DIRECTORY` for the screenshot and the console")
-	return t
-}
-
 // run test-boots each replica of a guest in turn, and prints the results. An error for the first replica ends the command. For
 // later replicas, an error becomes that replica's result.
 func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
@@ -94,7 +90,7 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
 	if info, err := os.Stat(t.dir); err != nil || !info.IsDir() {
 		return exit.New(exit.Usage, fmt.Sprintf("--dir %q: no such directory", t.dir), "")
 	}
-	if err := t.checkWithDryRun(ctx, bindRequest(cl.StartTestBoot, wire.TestBootRequest{Pair: p.Name, WaitS: int64(t.timeout / time.Second)})); err != nil {
+	if err := checkWithDryRun(ctx, bindRequest(cl.StartTestBoot, wire.TestBootRequest{Pair: p.Name, WaitS: int64(t.timeout / time.Second)})); err != nil {
 		return err
 	}
 	if len(p.Secondaries) == 0 {

@@ -23,13 +23,13 @@ func TestNoOtherNameIsSuggestedForAGuestThatASilentHostMayHave(t *testing.T) {
 
 // A switchover leaves all replicas but one behind, and they catch up at once.
 func TestASwitchingGuestIsNotSaidToLackAReplica(t *testing.T) {
-	for detail, want := range map[string]int{"": int(checkWarning), summary.SwitchingTo + "host-a": int(checkOK)} {
+	for to, want := range map[ft.HostID]int{"": int(checkWarning), "host-a": int(checkOK)} {
 		s := ft.Status{Version: 1, Level: ft.LevelRack, Leader: new(ft.HostID("host-a"))}
 		g := ft.GuestStatus{Name: "web", Pair: "web", Host: "host-a", State: ft.ServiceRunning, Protection: ft.ProtectionLevelProtected}
-		g.Detail, g.Wanted, g.Replicas = detail, 2, []ft.ReplicaStatus{{Host: "host-b", InSync: true}}
+		g.SwitchingTo, g.Wanted, g.Replicas = to, 2, []ft.ReplicaStatus{{Host: "host-b", InSync: true}}
 		summary.Fill(&s, []ft.GuestStatus{g}, nil)
 		if got := ftctl(t.Context(), &fake{status: s}, "check"); got.code != want {
-			t.Errorf("%q: exit code %d, want %d:\n%s", detail, got.code, want, got.stdout)
+			t.Errorf("%q: exit code %d, want %d:\n%s", to, got.code, want, got.stdout)
 		}
 	}
 }

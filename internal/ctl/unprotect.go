@@ -89,9 +89,7 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 	}
 	r := a.runner(cl)
 	preview, err := cl.Unprotect(api.DryRun(ctx), wire.UnprotectRequest{Pair: p.Name})
-	if workflow.NeedsPlan(err) {
-		return a.unprotectByPlan(ctx, cl, s, *p)
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	r.NoteRestarts(*p)
@@ -109,36 +107,6 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 		return err
 	}
 	return r.Unprotect(ctx, *p)
-}
-
-// unprotectByPlan removes a guest's protection with a plan. It is for agents of older releases, which do not support the
-// Unprotect request.
-func (a *app) unprotectByPlan(ctx context.Context, cl Cluster, s ft.Status, p ft.PairStatus) error {
-	r := a.runner(cl)
-	plan, err := r.PlanUnprotect(ctx, p)
-	if err != nil {
-		return err
-	}
-	deletes := len(plan.Moves) > 0
-	if deletes {
-		err = a.checkWithDryRun(ctx, applyRequest(cl, plan))
-	}
-	// Remove the pair directly if there is no replica to delete, or if another plan is in the way.
-	if !deletes || workflow.EndsBesidePlan(p, err) {
-		plan.Moves = []ft.Move{}
-		err = a.checkWithDryRun(ctx, func(ctx context.Context) error { return cl.UnsetPair(ctx, p.Name) })
-	}
-	if err != nil {
-		return err
-	}
-	r.NoteUnprotect(ctx, s, p)
-	if a.isDryRun {
-		return a.previewUnprotect(p, wire.Unprotected{Run: ft.Run{Plan: plan}})
-	}
-	if err := a.confirmUnprotect(ctx, p, deletes); err != nil {
-		return err
-	}
-	return r.UnprotectByPlan(ctx, p, plan)
 }
 
 // previewUnprotect prints the result of a dry run of "ftctl unprotect".
@@ -179,12 +147,6 @@ func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status,
 		r.NoteEndOfPoints(s, pair)
 	}
 	r.NoteUnreachable(ctx, s, pairs...)
-	// A pause prevents the command only if the leader is so old that it needs a plan.
-	if pausedErr := workflow.ErrorIfPaused(workflow.PauseOf(s)); pausedErr != nil {
-		if _, err := r.Cluster.Unprotect(api.DryRun(ctx), wire.UnprotectRequest{Pair: pairs[0].Name}); workflow.NeedsPlan(err) {
-			return pausedErr
-		}
-	}
 	if a.isDryRun {
 		return a.Result(pairsAnswer{s.Version, s.Level, pairs}, ui.DryRun)
 	}

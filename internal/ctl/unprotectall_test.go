@@ -15,34 +15,19 @@ import (
 // ending is a cluster that ends the pairs that it is asked to end, except for one.
 type ending struct {
 	*fake
-	fail  string // the pair whose copy cannot be deleted
-	alone string // the pair without a copy
-	busy  int    // how often the leader refuses a plan first
-	ended []string
+	fail string // the pair whose protection cannot be ended
 }
 
-func (e *ending) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
-	if e.busy--; e.busy >= 0 {
-		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Text: "another plan is being carried out"}
+func (e *ending) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unprotected, error) {
+	if r.Pair == e.fail {
+		return wire.Unprotected{}, &ft.Fault{Code: ft.FaultRefused, Text: "it is being switched over"}
 	}
-	plan := ft.Plan{ID: "p-" + r.Unprotect}
-	if r.Unprotect == e.alone {
-		return plan, nil
-	}
-	e.ended = append(e.ended, r.Unprotect)
-	plan.Moves = []ft.Move{{ID: 1, Pair: r.Unprotect, Kind: ft.KindUnprotect}}
-	is := ft.MoveRun{Move: 1, Phase: ft.MoveDone}
-	if r.Unprotect == e.fail {
-		is.Phase, is.Detail = ft.MoveFailed, "host-c does not answer"
-	}
-	e.view = wire.RunView{Run: ft.Run{Plan: plan, Moves: []ft.MoveRun{is}, Outcome: ft.RunDone}}
-	return plan, nil
+	return e.fake.Unprotect(ctx, r)
 }
 
 func TestUnprotectAll(t *testing.T) {
 	cluster := func() *ending {
 		e := &ending{fake: &fake{}}
-		e.follow = func(_ context.Context, yield func(wire.RunView) error) error { return yield(e.view) }
 		for _, h := range []ft.HostID{"h1", "h2"} {
 			e.status.Hosts = append(e.status.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r" + string(h[1:])}}})
 		}
@@ -66,10 +51,9 @@ func TestUnprotectAll(t *testing.T) {
 		{name: "an unknown host", args: "h3 --yes", code: 2, says: "h3"},
 		{name: "dry run", args: "--dry-run", says: "dry run: nothing was changed\n"},
 		{name: "nobody says yes", code: 2, says: "nothing was changed"},
-		{name: "a pause", args: "--yes", change: func(e *ending) { e.status.Controls = &ft.Controls{Pause: &ft.Pause{}} }, code: 5, says: "ftctl resume"},
-		{name: "one fails", args: "--yes", change: func(e *ending) { e.fail = "app" }, code: 1, ended: []string{"app", "web"}, says: "app is still protected: host-c does not answer\nweb is an ordinary guest again (2 of 2)\n1 of 2 guests no longer protected\n"},
-		{name: "the leader is busy for a moment", args: "--yes", change: func(e *ending) { e.busy = 3 }, ended: []string{"app", "web"}, says: "2 of 2 guests no longer protected\n"},
-		{name: "the leader is busy for long", args: "--yes", change: func(e *ending) { e.busy = 1 << 20 }, code: 1, says: "web is still protected: another plan is being carried out\n"},
+		{name: "a pause", args: "--yes", change: func(e *ending) { e.status.Controls = &ft.Controls{Pause: &ft.Pause{}} }, ended: []string{"app", "web"}, says: "2 of 2 guests"},
+		{name: "one fails", args: "--yes", change: func(e *ending) { e.fail = "app" }, code: 1, ended: []string{"web"}, says: "app is still protected: it is being switched over\nweb is an ordinary guest again (2 of 2)\n1 of 2 guests no longer protected\n"},
+		{name: "as JSON", args: "--yes -o json", ended: []string{"app", "web"}, says: `"pairs": []`},
 		{name: "nothing to do", args: "--yes", change: func(e *ending) { e.status.Pairs = nil }, says: "nothing to do: no guest is protected\n"},
 	}
 	for _, tt := range tests {
@@ -89,12 +73,4 @@ func TestUnprotectAll(t *testing.T) {
 			})
 		})
 	}
-	t.Run("one without a copy", func(t *testing.T) {
-		e := cluster()
-		e.alone = "web"
-		got := ftctl(t.Context(), e, "unprotect", "--all", "--yes", "-o", "json")
-		if got.code != 0 || !slices.Equal(e.unset, []string{"web"}) || !strings.Contains(got.stdout, `"pairs": []`) {
-			t.Errorf("%+v, unset %q", got, e.unset)
-		}
-	})
 }

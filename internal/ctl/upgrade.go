@@ -18,7 +18,7 @@ previous version can read, so that you can roll any host back. This command swit
 format, which features such as "ftctl config set" need. Guests keep running.
 
 The command cannot be undone, so do not roll a voter back afterwards. It is refused while a voter is
-down or runs an older agent. "ftctl status" tells you when to run it. A new cluster does not need it.`,
+down or has not been upgraded. "ftctl status" tells you when to run it. A new cluster does not need it.`,
 		Example: `  ftctl cluster finish-upgrade --dry-run   check that all voters are ready
   ftctl cluster finish-upgrade`,
 		Args: noArgs,
@@ -41,7 +41,7 @@ func (a *app) finishUpgrade(ctx context.Context, c Cluster, _ []string) error {
 		preview.Text = "the upgrade would be finished, after which no voter can be rolled back"
 		return a.printDryRun(preview, "%s", preview.Text)
 	}
-	if err := a.askToConfirm(ctx, nothingChanged, "No voter can be rolled back to an older ftagent afterwards. Finish the upgrade?"); err != nil {
+	if err := a.askToConfirm(ctx, nothingChanged, "No voter can be rolled back afterwards. Finish the upgrade?"); err != nil {
 		return err
 	}
 	done, err := c.FinishUpgrade(ctx, request)

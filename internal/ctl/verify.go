@@ -127,7 +127,7 @@ func (v *verify) pairs(ctx context.Context, cl Cluster, args []string) ([]ft.Pai
 // previewAll is the dry run of "ftctl verify". A busy host does not count as a refusal, because the real run would wait for it.
 func (v *verify) previewAll(ctx context.Context, cl Cluster, all []workflow.Verified) error {
 	for i := range all {
-		err := v.checkWithDryRun(ctx, bindRequest(cl.Verify, wire.VerifyRequest{Pair: all[i].Pair, Replica: all[i].Replica, Stop: v.stop}))
+		err := checkWithDryRun(ctx, bindRequest(cl.Verify, wire.VerifyRequest{Pair: all[i].Pair, Replica: all[i].Replica, Stop: v.stop}))
 		switch {
 		case err == nil || workflow.IsBusy(err):
 		case !v.all:

@@ -70,7 +70,7 @@ func (c *proving) Status(context.Context) (ft.Status, error) {
 			p.Protection.Verifying, p.Protection.Verified = nil, v
 		}
 	}
-	return c.status, nil
+	return withGuestList(c.status), nil
 }
 
 func TestVerify(t *testing.T) {
@@ -129,7 +129,7 @@ func TestATestBootSavesWhatItHasSeen(t *testing.T) {
 }
 
 func TestEveryReplicaIsProved(t *testing.T) {
-	for _, command := range []string{"verify web", "test-boot web", "drill pair web"} {
+	for _, command := range []string{"verify web", "test-boot web"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newProving()
 			c.status.Pairs[2].Secondaries = append(c.status.Pairs[2].Secondaries, ft.InstanceStatus{Instance: ft.Instance{Domain: "web", Host: "e"}})

@@ -18,11 +18,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/webui"
 )
 
@@ -69,9 +67,6 @@ func (a *app) web(ctx context.Context, port uint16) error {
 	if err != nil {
 		return err
 	}
-	if role == wire.AccessNone {
-		a.Warn("the agent is too old to report your role, so the web UI shows all buttons, and some may be refused")
-	}
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
 		return exit.New(exit.Failed, fmt.Sprintf("port %d cannot be used: %v", port, errors.Unwrap(err)), "without --port, a free one is chosen")
@@ -83,7 +78,7 @@ func (a *app) web(ctx context.Context, port uint16) error {
 	defer stop()
 	var printing sync.Mutex
 	return webui.ServeInteractive(ctx, ln, webui.ActionOptions{
-		Host: ft.HostID(cmp.Or(a.target.Host, "this host")), Source: webSource{cl}, Role: role, Closed: terminalCtx.Done(),
+		Host: ft.HostID(cmp.Or(a.target.Host, "this host")), Source: cl, Role: role, Closed: terminalCtx.Done(),
 		Flags: a.targetFlags(), Points: a.pointsForWebUI,
 		Run: func(ctx context.Context, args []string, out io.Writer) bool {
 			return a.runEmbedded(ctx, args, out, out)
@@ -141,14 +136,4 @@ func (a *app) pointsForWebUI(ctx context.Context, guest string) (points []webui.
 		}
 	}
 	return points, err
-}
-
-// webSource is the web UI's source of data. It fills in the parts of the status that a leader of an older release omits, as an
-// agent does for its own web UI.
-type webSource struct{ Cluster }
-
-func (w webSource) Status(ctx context.Context) (ft.Status, error) {
-	s, err := w.Cluster.Status(ctx)
-	peer.Complete(&s)
-	return s, err
 }

@@ -31,7 +31,6 @@ func TestWebSaysWhyItCannotStart(t *testing.T) {
 		code       int
 	}{
 		{line: "web --port " + port, want: "address already in use", code: exit.Failed},
-		{line: "web --port " + port, want: "too old to report your role", code: exit.Failed},
 		{line: "web --port 70000", want: "--port", code: exit.Usage},
 		{line: "web -o json", want: "prints only text", code: exit.Usage},
 		{line: "web --from-dump now.json", want: "needs a cluster", code: exit.Usage},

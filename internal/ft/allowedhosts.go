@@ -7,13 +7,11 @@ import (
 	"strings"
 )
 
-// GuestHosts says where a mirrored or COLO guest may run, and where it should normally run. The cluster state stores it from
-// LedgerSettings on.
+// GuestHosts says where a mirrored or COLO guest may run, and where it should normally run. It is part of the cluster state.
 type GuestHosts struct {
 	// The hosts to which the guest and its replicas are restricted. Omitted if all hosts are allowed.
 	Allowed AllowedHosts `json:"allowed,omitempty"`
-	// The host on which the guest was protected, or that an operator has chosen since. Omitted until the cluster's upgrade is
-	// finished.
+	// The host on which the guest was protected, or that an operator has chosen since.
 	Preferred HostID `json:"preferred,omitempty"`
 	// The owner has stated that no client needs the guest's address, so the guest may change hosts without it.
 	NoClients bool `json:"no_clients,omitempty"`

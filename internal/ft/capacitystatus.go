@@ -6,7 +6,7 @@ import "slices"
 // reserve does the calculation.
 
 // ReservePolicy is the part of the Policy that a host needs to calculate its own reserve. It is the zero value with
-// ReserveEachReplica, which is also what an older leader implies.
+// ReserveEachReplica.
 type ReservePolicy struct {
 	Mode       ReserveMode `json:"mode"`           // policy.reserve
 	Separation Level       `json:"separation"`     // the level of the fault domains that can fail

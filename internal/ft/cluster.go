@@ -9,7 +9,7 @@ import (
 )
 
 // ClusterID identifies a cluster regardless of its name and members. It is stored in the ledger (the replicated cluster state).
-// It is empty if it is unknown, as with older agents.
+// It is empty if it is unknown.
 //
 // A new cluster's ID is a random stem. If the ledger is lost and recreated, the ID becomes STEM-COUNT-RANDOM, so that hosts can
 // tell the successor of their cluster from an unrelated one.
@@ -28,8 +28,8 @@ func NewClusterID(previous ClusterID) ClusterID {
 	return ClusterID(id)
 }
 
-// parts returns the stem of an ID, and the number of times that the ledger was recreated. Older agents wrote no number, so an
-// ID with two fields counts as recreated once.
+// parts returns the stem of an ID, and the number of times that the ledger was recreated. An ID with two fields has no number, and
+// counts as recreated once.
 func (c ClusterID) parts() (stem string, recreations int) {
 	fields := strings.Split(string(c), "-")
 	if len(fields) > 1 {

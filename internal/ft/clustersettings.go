@@ -23,11 +23,11 @@ func (s ClusterSettings) With(changes ClusterSettings) ClusterSettings {
 type SettingsState struct {
 	// Values are the settings that operators have set for the whole cluster.
 	Values ClusterSettings `json:"values,omitempty"`
-	// UpgradeFinished is true if the cluster state has at least the version LedgerSettings, which some settings require.
+	// UpgradeFinished is always true in a leader's answer.
 	UpgradeFinished bool `json:"upgrade_finished,omitempty"`
 }
 
 // Equal reports whether two states result in the same settings.
 func (s SettingsState) Equal(other SettingsState) bool {
-	return s.UpgradeFinished == other.UpgradeFinished && maps.Equal(s.Values, other.Values)
+	return maps.Equal(s.Values, other.Values)
 }

@@ -43,8 +43,7 @@ type FailoverRecord struct {
 	// the primary is unreachable, and no clock is needed to prevent both from serving. Omitted if the primary is not bound.
 	Bound int `json:"bound,omitempty"`
 	// Diskless is true if the guest's disk on `host` has failed, so that only its replica may have its latest writes. No leader
-	// outdates that replica at the request of the guest's host, and the stale local images are never started. Voters with older
-	// agents do not store this field.
+	// outdates that replica at the request of the guest's host, and the stale local images are never started.
 	Diskless bool `json:"diskless,omitempty"`
 	// The revision of the record, which increases with every entry about the pair. It is 0 until a primary has asked to serve
 	// or a failover has begun. A failover carries the revision on which it was decided, so that any entry made in between
@@ -52,32 +51,29 @@ type FailoverRecord struct {
 	Revision uint64    `json:"count"`
 	Failover *Failover `json:"failover,omitempty"` // the most recent failover
 	// FailoverSerial numbers the most recent failover. Unlike `count`, it keeps increasing when the guest is unprotected and
-	// protected again. Omitted if that failover began before the cluster's upgrade was finished.
+	// protected again. It may be omitted for a failover from before an upgrade.
 	FailoverSerial uint64 `json:"failover_serial,omitempty"`
-	// Unprotected is true if an operator has ended the guest's protection. Voters with older agents do not store this field.
+	// Unprotected is true if an operator has ended the guest's protection.
 	Unprotected bool `json:"unprotected,omitempty"`
 	// Offered is true if operators were notified that the pair can be failed over.
 	Offered bool `json:"offered,omitempty"`
 	// Replicated is true for a replicated pair, which consists of two separate guests. UUID then identifies the current
 	// primary, and any other instance that claims to be the primary is superseded.
 	Replicated bool `json:"replicated,omitempty"`
-	// Outdatings records when the most recent generations were outdated, oldest first. Voters with older agents do not store
-	// this field.
+	// Outdatings records when the most recent generations were outdated, oldest first.
 	Outdatings []Outdating `json:"outdated,omitempty"`
 	// The last state of a mirrored or COLO guest that its own host reported to a leader.
 	LastKnown LastKnownGuest `json:"guest,omitzero"`
-	// Start is the guest's position in the start order, for when several guests start together. Voters with older agents do not
-	// store this field.
+	// Start is the guest's position in the start order, for when several guests start together.
 	Start StartOrder `json:"start,omitzero"`
-	// Hosts names the guest's allowed hosts and its preferred host. Omitted until the cluster's upgrade is finished.
+	// Hosts names the guest's allowed hosts and its preferred host.
 	Hosts GuestHosts `json:"hosts,omitzero"`
 	// Failback is the latest request to return the guest to its preferred host. Omitted if there was none.
 	Failback Failback `json:"failback,omitzero"`
 	// FailedOn is the guest's preferred host if the guest's disk or start has failed there, and the guest has not been there since.
 	// The guest does not return there automatically. Omitted otherwise.
 	FailedOn HostID `json:"failed_on,omitempty"`
-	// StoppedWithAll is true if `ftctl stop --all` stopped the guest and it has not been started since. Voters with older
-	// agents do not store this field.
+	// StoppedWithAll is true if `ftctl stop --all` stopped the guest and it has not been started since.
 	StoppedWithAll bool `json:"stopped_with_all,omitempty"`
 }
 
@@ -232,7 +228,7 @@ func FailoverRecordIndex(all []FailoverRecord, pair string) (int, bool) {
 }
 
 // Stale reports whether a primary with the given generation on host is superseded, because another host has taken over the
-// pair. Older voters base their decisions on this method. The leader uses ownership.Guest instead.
+// pair. The ledger uses it for a pair without an ownership record.
 func (record FailoverRecord) Stale(host HostID, generation int) bool {
 	if record.Host == "" || record.Host == host || generation <= 0 {
 		return false

@@ -40,7 +40,7 @@ const (
 	CauseNoPair        Cause = "no-pair"     // the leader knows no such pair; a new pair is known only after its host has reported it
 	CauseNoPrimaryHost Cause = "no-home"     // the guest's primary host or its images are lost, so only a failover can start it
 	CauseTooEarly      Cause = "too-early"   // the host has not been unreachable for long enough; retry
-	CauseNoEndpoint    Cause = "no-endpoint" // the agent is too old to support the request
+	CauseNoEndpoint    Cause = "no-endpoint" // the agent does not know the request
 
 	CauseCannotStart Cause = "cannot-start" // libvirt refused to start the guest; the status shows whether a replica takes over
 )
@@ -64,8 +64,8 @@ type Fault struct {
 	NotApplied bool      `json:"undone,omitempty"`  // the request certainly changed nothing
 	Refusal    *Refusal  `json:"refusal,omitempty"` // the answer of the host that refused an order or a reservation
 	// Cause is a machine-readable reason. `unsettled`, `in-plan` or `catching-up`: the same request may succeed later;
-	// `cannot-start`: libvirt refused to start the guest; `no-pair`: the leader knows no such pair; `no-endpoint`: the agent is
-	// too old to support the request.
+	// `cannot-start`: libvirt refused to start the guest; `no-pair`: the leader knows no such pair; `no-endpoint`: the agent does
+	// not know the request.
 	Cause Cause  `json:"cause,omitempty"`
 	Field string `json:"field,omitempty"` // the key of the request that the agent does not know
 }
@@ -82,12 +82,4 @@ func HasCode(err error, code FaultCode) bool {
 func NotApplied(err error) bool {
 	f, ok := errors.AsType[*Fault](err)
 	return ok && f.NotApplied
-}
-
-// UnknownField returns the JSON key that made an older agent reject a request. It returns an empty string for any other error.
-func UnknownField(err error) string {
-	if f, ok := errors.AsType[*Fault](err); ok {
-		return f.Field
-	}
-	return ""
 }

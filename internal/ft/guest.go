@@ -95,7 +95,7 @@ type Guest struct {
 	// Resident is true if the guest's memory is locked or preallocated, so that even a waiting replica occupies all of it.
 	Resident bool `json:"resident,omitempty"`
 	// BootSize is set for a replica. It is the size with which a failover would boot the guest, according to the guest's
-	// persistent definition. Older agents do not report it.
+	// persistent definition.
 	BootSize Compute `json:"boot_size,omitzero"`
 	// KeptMiB is the memory that a replica's process has kept since the guest left it in a switchover. The host frees it as soon
 	// as an arriving guest needs it.
@@ -120,7 +120,7 @@ type Guest struct {
 	// Disks lists the disks of a mirrored guest, such as vda. It is used only on the guest's own host, to find disks that are
 	// not mirrored.
 	Disks []string `json:"-"`
-	// Images lists the images of the replicated disks of an instance of a mirrored or COLO pair. Older agents do not report it.
+	// Images lists the images of the replicated disks of an instance of a mirrored or COLO pair.
 	Images []DiskImage `json:"disk_images,omitempty"`
 	// LoadedDrives names the CD and floppy drives of a mirrored guest, or of its replica, that have a medium.
 	LoadedDrives []string `json:"loaded,omitempty"`
@@ -153,11 +153,10 @@ type Guest struct {
 	// permission.
 	StartDue bool `json:"due,omitempty"`
 	// ImageMissing is true if a copy of a mirrored guest has no process and one of its images does not exist. The storage may
-	// just not be mounted yet, so the copy is not outdated for this reason. Agents before version 0.7 report this only for a
-	// replica that was in sync.
+	// just not be mounted yet, so the copy is not outdated for this reason.
 	ImageMissing bool `json:"image_missing,omitempty"`
 	// ImageCheck says whether the images of a replica or former primary may be deleted. It is nil for a copy that runs and is not
-	// outdated, and from agents before version 0.7.
+	// outdated.
 	ImageCheck *ImageCheck `json:"image_check,omitempty"`
 	// RollingBack is true if a rollback has stopped the guest and will start it again. The guest is meant to be running.
 	RollingBack bool `json:"rolling_back,omitempty"`
@@ -198,10 +197,9 @@ type Guest struct {
 	// HoldsResources is true if a replica's process occupies something that other guests on the host may need, such as a port or memory,
 	// and is waiting to be restarted.
 	HoldsResources bool `json:"holds,omitempty"`
-	// Heavy is true if a replica's process occupies so much memory that restarting it may be slow. It is nil if the agent is
-	// too old to report this.
+	// Heavy is true if a replica's process occupies so much memory that restarting it may be slow. It is nil for any other guest.
 	Heavy *bool `json:"heavy,omitempty"`
-	// ReplicationAddress is the current replication address of the host of an outdated replica. Older agents do not report it.
+	// ReplicationAddress is the current replication address of the host of an outdated replica.
 	ReplicationAddress string `json:"listens,omitempty"`
 	// Verification is the latest verification that the agent of a mirrored guest has started, or nil if there is none.
 	Verification *Verification `json:"verification,omitempty"`

@@ -19,8 +19,7 @@ type GuestStatus struct {
 	Group      string          `json:"group,omitempty"`   // the guest's group, if it is not in a pair
 	Host       HostID          `json:"host,omitempty"`    // the host on which the guest runs or was last seen, if known
 	Replica    HostID          `json:"replica,omitempty"` // the host of the guest's replica or secondary, if it has one
-	// PreferredHost is where the guest should normally run. Omitted unless the guest is mirrored or a COLO pair, and the
-	// cluster's upgrade is finished.
+	// PreferredHost is where the guest should normally run. Omitted unless the guest is mirrored or a COLO pair.
 	PreferredHost HostID `json:"preferred_host,omitempty"`
 	// Failback is the latest request to return the guest to its preferred host. Omitted if there was none.
 	Failback Failback `json:"failback,omitzero"`
@@ -37,7 +36,7 @@ type GuestStatus struct {
 	// Replicas lists the replicas of a guest that has `replicas_wanted`, including one that is being created. The first is on
 	// the host `replica`. The guest is `protected` as long as one replica is in sync.
 	Replicas []ReplicaStatus `json:"replicas,omitempty"`
-	// ReplicaImages lists the images of the guest's replicas. Omitted if it has none, or if their hosts have older agents.
+	// ReplicaImages lists the images of the guest's replicas. Omitted if it has none.
 	ReplicaImages []ReplicaImage `json:"replica_images,omitempty"`
 	// DataGiB is the amount of data that a new replica of a mirrored guest must receive, in GiB. Omitted if it is zero or
 	// unknown.
@@ -293,8 +292,8 @@ type GuestCount struct {
 	Off         int `json:"off"`          // guests that were shut off or saved on purpose
 	// Warn is true if guests without protection cause a warning (protect.warn_unprotected).
 	Warn bool `json:"warn_unprotected,omitempty"`
-	// Partial is the reason why `guests` counts only guests in pairs and groups: the data comes from a snapshot or from an
-	// older leader. Omitted if all guests are counted.
+	// Partial is the reason why `guests` counts only guests in pairs and groups: the data comes from a snapshot. Omitted if all
+	// guests are counted.
 	Partial string `json:"partial,omitempty"`
 	// Unheard lists the hosts that have not reported to the current leader, for example because they were lost together with
 	// the previous leader. Of their guests, `guests` includes only those in pairs. Omitted if there are no such hosts.

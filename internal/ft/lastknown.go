@@ -58,8 +58,7 @@ func (s Stop) Accidental() bool {
 	}
 }
 
-// Stop returns why the guest is not running. Older agents report no reason, so a guest that is shut off without one gets
-// StopShutOff.
+// Stop returns why the guest is not running. A guest that is shut off without a known reason gets StopShutOff.
 func (g Guest) Stop() Stop {
 	if g.Stopped == StopNone && g.State == GuestShutOff {
 		return StopShutOff
@@ -68,8 +67,8 @@ func (g Guest) Stop() Stop {
 }
 
 // LastKnownGuest is the last state of a mirrored or COLO guest that its own host reported to a leader. It is stored in the
-// cluster state, so it survives the loss of that host, of the leader, and of the guest's metadata. Voters with older agents do
-// not store it, so it may be missing.
+// cluster state, so it survives the loss of that host, of the leader, and of the guest's metadata. It is missing until the host
+// has reported the guest.
 type LastKnownGuest struct {
 	Name       string    `json:"name,omitempty"`       // Name is the guest's name in libvirt. Omitted if it equals the pair name.
 	Host       HostID    `json:"host,omitempty"`       // the guest's host
@@ -190,7 +189,7 @@ type LastKnownChange struct {
 	UUID      string         `json:"uuid"`
 	LastKnown LastKnownGuest `json:"note"`
 	// EarlierOutdatings is set only when a new protection begins. It says when the copies of the previous protection were outdated,
-	// so that they can still be compared with the guest's restore points. Voters with older agents ignore it.
+	// so that they can still be compared with the guest's restore points.
 	EarlierOutdatings []Outdating `json:"earlier_outdated,omitempty"`
 }
 

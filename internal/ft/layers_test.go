@@ -11,19 +11,17 @@ import (
 )
 
 // layers are the folders of internal, lowest first, and then the programs. Outside of its tests, a package imports nothing from a later one.
-var layers = strings.Fields(`base ft migrations fdmatrix planner config machine hostinfo relay gossip cluster monitor archive leader livemigrate host compat ctl agent sim
+var layers = strings.Fields(`base ft migrations fdmatrix planner config machine hostinfo relay gossip cluster monitor archive leader livemigrate host ctl agent sim
 	cmd packaging test`)
 
 // pure are the packages that take values and return values. They import only each other.
 const pure = "base/enum base/extent base/text ft/... fdmatrix planner leader monitor/summary monitor/doctor"
 
-// compatUsers may import the code for older releases, so that it can be deleted without a change to the others.
-const compatUsers = "compat/... agent ctl/... sim/... cmd/... test/..."
-
 // forbidden are the imports that the layers would allow, but the design does not.
 var forbidden = []struct{ from, to, why string }{
 	{"host/... livemigrate", "leader/... planner fdmatrix", "a host does not decide for the cluster"},
-	{"ctl/... cmd/ftctl", "host/... machine/... hostinfo livemigrate leader/... agent", "ftctl only asks an agent"},
+	{"ctl/... cmd/ftctl", "host/... machine/... hostinfo livemigrate leader/control agent", "ftctl only asks an agent"},
+	{"ctl/workflow ctl/ui", "leader", "only a dump is assessed without an agent"},
 	{"host/... livemigrate", "machine/virt", "the simulator must be able to stand in for libvirt"},
 	{"host/syncrep relay/...", "machine/... hostinfo host/protect/...", "a held write can block libvirt and QEMU"},
 	{"host/protect host/protect/colo", "host/protect/mirror/...", "only a driver knows its kind of protection"},
@@ -76,8 +74,6 @@ func objection(pkg, path string) string {
 		return "its own folder is in no layer"
 	case !ours:
 		return ""
-	case among("compat/...", path) && !among(compatUsers, pkg):
-		return "only what assembles a program knows of older releases"
 	case layerOf(path) > layerOf(pkg):
 		return "it is in a higher layer"
 	case among(pure, pkg) && !among(pure, path):
@@ -127,7 +123,6 @@ func TestWrongImportsAreFound(t *testing.T) {
 		"host/lease":     "ftagent/internal/planner",
 		"ctl":            "ftagent/internal/machine/virt",
 		"agent":          "net/http",
-		"packaging/x":    "ftagent/internal/compat/peer",
 		"util":           "fmt",
 	} {
 		if objection(pkg, path) == "" {

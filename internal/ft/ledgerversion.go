@@ -1,35 +1,26 @@
 package ft
 
 // The versions of the ledger, the cluster state that the voters replicate with Raft. An agent can apply all entries of its own
-// version and of older ones. It would ignore newer entries, and its copy of the ledger would then diverge from the others.
+// version and of lower ones. It would ignore other entries, and its copy of the ledger would then diverge from the others.
 const (
-	// LedgerReleased is the version of agents that do not report one.
-	LedgerReleased = 1
-	// LedgerMirrors adds mirrored guests, fencing, groups and changes of voters.
-	LedgerMirrors = 2
-	// LedgerSets adds the ability to outdate one replica of a guest and keep an older one.
-	LedgerSets = 3
-	// LedgerOwnership adds an ownership record for each guest, which lists the copies of its disks.
-	LedgerOwnership = 4
-	// LedgerSettings adds the settings that operators store for the whole cluster.
-	LedgerSettings = 5
-	// LedgerNewest is the newest version that this agent can apply.
-	LedgerNewest = LedgerSettings
+	// LedgerMinimum is the lowest version at which a leader works. A leader that finds a lower one raises it first.
+	LedgerMinimum = 5
+	// LedgerNewest is the newest version that this agent can apply. An upgraded cluster gets it from ftctl cluster finish-upgrade.
+	LedgerNewest = 5
 )
 
 // LedgerOf is what a host reports about its copy of the cluster state (the Raft log).
 type LedgerOf struct {
-	// The newest version of the cluster state that the host's agent can apply. Omitted for the first version.
+	// The newest version of the cluster state that the host's agent can apply.
 	Applies  int    `json:"applies,omitempty"`
 	Has      int    `json:"has,omitempty"`   // The version of the host's copy. Omitted for the first version, or if the host has no copy.
 	ServerID string `json:"seat,omitempty"`  // the host's Raft server ID, if it has one
 	Index    uint64 `json:"index,omitempty"` // the index of the last entry that the host has applied
 	// The index of the last entry that the host has stored, whether committed or not.
 	Stored uint64 `json:"stored,omitempty"`
-	// The term in which the last stored entry was written. Omitted if there is no entry, or if the agent is too old to report
-	// it.
+	// The term in which the last stored entry was written. Omitted if there is no entry.
 	StoredTerm Term `json:"stored_term,omitempty"`
-	// KeepsEvents is true if the host's agent stores the events that a leader attaches to an entry.
+	// KeepsEvents is always true.
 	KeepsEvents bool `json:"keeps_events,omitempty"`
 	// Unused is true if the host's copy contains no decisions yet.
 	Unused bool `json:"unused,omitempty"`
@@ -50,6 +41,3 @@ func (o LedgerOf) KnowsMore(other LedgerOf) bool {
 	}
 	return o.Stored > other.Stored
 }
-
-// CanApply returns the newest version that the host's agent can apply.
-func (o LedgerOf) CanApply() int { return max(o.Applies, LedgerReleased) }

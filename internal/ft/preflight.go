@@ -29,7 +29,7 @@ type GuestNeeds struct {
 	Disks     []DiskNeed    `json:"disks,omitempty"`
 	Networks  []NetworkNeed `json:"networks,omitempty"`
 	// Locations says where the disks are that a replica would have. The destination may give their images other paths. It is
-	// empty for a live migration, and if the source has an older agent.
+	// empty for a live migration.
 	Locations []DiskLocation `json:"locations,omitempty"`
 	// Reads lists the files that the guest only reads: CD images, read-only disks, its kernel and its firmware. A move does not
 	// copy them.

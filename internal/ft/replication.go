@@ -91,8 +91,8 @@ type Replication struct {
 	// TPM is the version of a mirrored guest's emulated TPM, 1.2 or 2.0. The TPM's state is also copied to the replica's host.
 	// It is empty if the guest has no TPM.
 	TPM string `json:"tpm,omitempty"`
-	// DiskGiB is the size of a disk that is defined in QEMU's arguments and is unknown to libvirt. Only pairs created by an
-	// older release have such a disk.
+	// DiskGiB is the size of a disk that is defined in QEMU's arguments and is unknown to libvirt. Only the first COLO pairs have
+	// such a disk.
 	DiskGiB int64 `json:"disk_gib,omitempty"`
 	// VHost says that the guest's network interfaces used vhost before the pair was made.
 	VHost bool `json:"vhost,omitempty"`
@@ -189,7 +189,7 @@ type Ports struct {
 }
 
 // PreferredPorts is the number of ports at the start of replication.ports that are used first for connections from other hosts.
-// Older releases had only this many by default, so an existing firewall may allow only these.
+// An existing firewall may allow only these.
 const PreferredPorts = 100
 
 // All returns all ports.

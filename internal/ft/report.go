@@ -25,11 +25,10 @@ type Availability struct {
 	// ResetAfter repeats Report.ResetAfter, so that a new leader knows it even if the host was lost together with the previous
 	// leader.
 	ResetAfter time.Duration `json:"reset_after,omitempty"`
-	// Relay says that the agent mirrors guests through the relay. Older agents do not.
+	// Relay is always true.
 	Relay bool `json:"relay,omitempty"`
 	// Ordinary is the number of running guests that are in neither a pair nor a group. If the host was lost together with the
-	// previous leader, this is all that a new leader knows about them. It is also 0 if an older agent sent or forwarded the
-	// message.
+	// previous leader, this is all that a new leader knows about them.
 	Ordinary int `json:"ordinary,omitempty"`
 	// Held is true if the writes of a mirrored guest are waiting for its replica. Gossip delivers this to the leader even if no
 	// report gets through.
@@ -54,10 +53,10 @@ type Report struct {
 	HostFacts
 	// Unable says which kinds of pairs the host's QEMU or libvirt cannot run.
 	Unable Unable `json:"unable,omitzero"`
-	// CPU lists the features that the host's QEMU can provide to a guest. Older agents do not report it.
+	// CPU lists the features that the host's QEMU can provide to a guest.
 	CPU CPUFeatures `json:"cpu_features,omitempty"`
 	// HugeApart says that the host counts memory in huge pages separately, and counts all the memory that
-	// a COLO secondary uses. Older agents do neither.
+	// a COLO secondary uses.
 	HugeApart bool `json:"huge_apart,omitempty"`
 	// SpareMiB is the memory outside of huge pages that guests could still get according to the host's kernel. Unlike
 	// Availability.Free, it does not count memory that is only reserved. It is nil if the host does not measure its memory.

@@ -15,7 +15,7 @@ type Resources struct {
 }
 
 // DiskUnlimited is the storage, in GiB, of a host whose storage pools are unknown and therefore do not limit its guests. It is
-// a large number instead of a flag, so that older agents also let guests move to such a host.
+// a large number instead of a flag, so that comparisons need no special case.
 const DiskUnlimited = 1 << 40
 
 // DiskKnown reports whether the storage is a measured or configured amount, as opposed to DiskUnlimited or what remains of it

@@ -22,7 +22,7 @@ type Rollback struct {
 	// Planned is the guest's definition before the rollback. Detached and HardwareMatch use its disk names.
 	Planned  string
 	Detached []string
-	// Hardware is the sanitized definition of the restore point, without images. It is empty in a plan of version 0.6.
+	// Hardware is the sanitized definition of the restore point, without images. It may be empty in a stored plan.
 	Hardware string
 	// NewImages is Hardware reduced to the disks that get new images.
 	NewImages string

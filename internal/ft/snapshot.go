@@ -130,8 +130,8 @@ type Host struct {
 	Unable Unable `json:"unable,omitzero"`
 	// CPU lists the features that the host's QEMU can provide to a guest. It is set only on the leader.
 	CPU CPUFeatures `json:"-"`
-	// Witness is true if the host is Cordoned because it has no libvirt. The field is not serialised, because older releases
-	// reject unknown keys in a snapshot. Outside the leader, use HostFacts instead.
+	// Witness is true if the host is Cordoned because it has no libvirt. The field is not serialised. Outside the leader, use
+	// HostFacts instead.
 	Witness bool `json:"-"`
 }
 

@@ -197,7 +197,7 @@ func appendHost(b []byte, h *Host) []byte {
 			b = appendText(b, comma+`"colo": `, u.COLO)
 			comma = ", "
 		}
-		if u.Older {
+		if u.Unsupported {
 			b = append(b, comma+`"older": true`...)
 		}
 		b = append(b, '}')

@@ -85,7 +85,7 @@ type Status struct {
 	Keys  []KeyStatus  `json:"keys,omitempty"`
 	Hosts []HostStatus `json:"hosts"` // every host that the leader knows, by name
 	Pairs []PairStatus `json:"pairs"` // every pair, by name
-	// The number of guests by state and protection. Omitted if the leader runs an older version that does not report it.
+	// The number of guests by state and protection.
 	GuestCount *GuestCount   `json:"guest_count,omitempty"`
 	Guests     []GuestStatus `json:"guests,omitempty"` // every guest, the worst first
 	// The protected guests that an administrator has deleted, and whose replicas are still kept. They are not included in any
@@ -123,7 +123,7 @@ type Status struct {
 	// True if all voters are upgraded, so that `ftctl cluster finish-upgrade` can move the cluster state to the new version.
 	CanFinishUpgrade bool `json:"can_finish_upgrade,omitempty"`
 	// The total size of the additional mirrored guests, with one replica each, that the cluster can hold and still survive the
-	// loss of any one fault domain. Omitted if the leader is too old to report it.
+	// loss of any one fault domain.
 	Headroom *Compute `json:"headroom,omitempty"`
 	// WorstLoss is the effect of losing the fault domain whose loss would be worst. Omitted if no guest would stop.
 	WorstLoss *Outage `json:"worst_loss,omitempty"`
@@ -254,7 +254,7 @@ type HostStatus struct {
 	RA float64 `json:"ra"`
 	// Detail is a problem with the host, such as a libvirt that does not answer.
 	Detail string `json:"detail,omitempty"`
-	// How the host's memory and vCPUs are divided. Omitted if its capacity is unknown, or the leader is too old to report this.
+	// How the host's memory and vCPUs are divided. Omitted if its capacity is unknown.
 	Usage *HostUsage `json:"usage,omitempty"`
 	HostFacts
 	Primaries   int `json:"primaries"`   // number of primaries on the host
@@ -455,8 +455,7 @@ type PairProtection struct {
 	Crashes Crashes `json:"crashes,omitzero"`
 	// The guest's position among the guests that start together (--priority, --after). Omitted if neither is set.
 	Start StartOrder `json:"start,omitzero"`
-	// The guest's allowed hosts (--allowed-hosts) and its preferred host (--prefer). Omitted until the cluster's upgrade is
-	// finished.
+	// The guest's allowed hosts (--allowed-hosts) and its preferred host (--prefer).
 	Hosts GuestHosts `json:"hosts,omitzero"`
 	// The CD and floppy drives, such as hdc, that would be empty after a failover, because the replica's host does not have
 	// their media. Omitted if there are none.
@@ -522,7 +521,7 @@ const (
 	AlarmKeptImage  = "kept-image" // the image of a removed replica was kept, because it has snapshots or was not mirrored
 	AlarmStuck      = "stuck"      // both hosts of a move are dead
 	AlarmCluster    = "cluster"    // a message was received from the leader of another cluster
-	AlarmVersion    = "version"    // a voter has an old agent, so that the ledger cannot use newer entries
+	AlarmVersion    = "version"    // a host's agent must be upgraded
 	AlarmRevived    = "revived"    // a failover has started a guest that an administrator had deleted
 	AlarmFailover   = "failover"   // a pair can be failed over, or is being failed over
 	// AlarmPool reports a storage pool that thin disks are about to fill.

@@ -11,12 +11,11 @@ import "time"
 // than that writes wait. The gaps between the timeouts that are derived from it are the time that each step needs, so they do
 // not grow with the tolerance.
 //
-// Any value below DefaultTolerance counts as DefaultTolerance. This includes zero, and therefore also an older agent that
-// reports no tolerance.
+// Any value below DefaultTolerance counts as DefaultTolerance. This includes zero.
 type Tolerance time.Duration
 
 const (
-	// DefaultTolerance is the minimum, and the only value that older agents and relays support.
+	// DefaultTolerance is the minimum.
 	DefaultTolerance = Tolerance(2 * time.Second)
 	// MaxTolerance is the maximum. It covers the 50 s that classic spanning tree needs to converge, plus TCP's retransmission
 	// delay.

@@ -1,7 +1,6 @@
 package ft
 
-// Trait is a capability of a kind of pair. Code outside the drivers checks for a trait instead of comparing mechanisms, except
-// to find out whether an older release supports a mechanism.
+// Trait is a capability of a kind of pair. Code outside the drivers checks for a trait instead of comparing mechanisms.
 type Trait uint8
 
 // The traits. A kind in which the primary and the secondary are the same guest has either LockStep or DiskReplica.

@@ -10,20 +10,20 @@ import (
 type Unable struct {
 	Mirror string `json:"mirror,omitempty"` // why the host can run neither mirrored guests nor COLO pairs
 	COLO   string `json:"colo,omitempty"`   // why the host cannot run COLO pairs, although it can run mirrored guests
-	// The host's ftagent has no relay, so the host receives no new mirrored guests or replicas. Its existing ones continue to
+	// The host's ftagent must be upgraded, so the host receives no new mirrored guests or replicas. Its existing ones continue to
 	// work.
-	Older bool `json:"older,omitempty"`
+	Unsupported bool `json:"older,omitempty"`
 }
 
-const olderText = "its ftagent is older, and must be upgraded first"
+const unsupportedText = "its ftagent must be upgraded first"
 
 // Why returns the reason why the host cannot run the given kind of pair, or an empty string if it can.
 func (u Unable) Why(kind Mechanism) string {
 	switch {
 	case kind.Has(LockStep):
 		return cmp.Or(u.Mirror, u.COLO)
-	case kind.Has(DiskReplica) && u.Older:
-		return cmp.Or(u.Mirror, olderText)
+	case kind.Has(DiskReplica) && u.Unsupported:
+		return cmp.Or(u.Mirror, unsupportedText)
 	case kind.Has(DiskReplica):
 		return u.Mirror
 	}
@@ -36,12 +36,12 @@ func (u Unable) Text() string {
 	switch {
 	case u.Mirror != "":
 		return "cannot run mirrored guests or COLO pairs: " + u.Mirror
-	case u.COLO != "" && u.Older:
-		return Unable{COLO: u.COLO}.Text() + "; it " + Unable{Older: true}.Text()
+	case u.COLO != "" && u.Unsupported:
+		return Unable{COLO: u.COLO}.Text() + "; it " + Unable{Unsupported: true}.Text()
 	case u.COLO != "":
 		return "cannot run COLO pairs: " + u.COLO
-	case u.Older:
-		return "accepts no new mirrored guests or replicas: " + olderText
+	case u.Unsupported:
+		return "accepts no new mirrored guests or replicas: " + unsupportedText
 	}
 	return ""
 }

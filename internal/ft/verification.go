@@ -13,7 +13,7 @@ type Verification struct {
 	Began   time.Time `json:"began"`
 	Ended   time.Time `json:"ended,omitzero"`    // Ended is when the verification ended. Omitted if it had not ended.
 	Replica HostID    `json:"replica,omitempty"` // the replica's host; if the two were equal and have swapped roles, the guest's old host
-	// The generation of the replica. Older agents omit it.
+	// The generation of the replica. It may be omitted in a result from before an upgrade.
 	Generation int `json:"generation,omitempty"`
 	// The replica has since been recreated or moved to another host, so the verification was of different images.
 	Replaced bool `json:"replaced,omitempty"`

@@ -70,8 +70,7 @@ type HostView struct {
 	ResetAfter time.Duration
 	// LibvirtHookFault says how the host's libvirt hook has failed its test. It is empty if no fault is known.
 	LibvirtHookFault string
-	Older            bool // the host's agent is too old to have a relay
-	Sets             bool // the host's agent supports several replicas per guest
+	Unsupported      bool // the host's report shows that its agent must be upgraded to work with this version
 	Votes            bool
 	ShutsDown        bool
 	Guests           []Guest
@@ -80,8 +79,6 @@ type HostView struct {
 	Orders           []OrderStatus
 	Detail           string // the problem with the host's hypervisor, if any
 	CPU              CPUFeatures
-	// ReportsTransient is true if the host's agent reports Guest.Transient.
-	ReportsTransient bool
 }
 
 // Host returns the part of the view for a host, or nil.

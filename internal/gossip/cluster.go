@@ -61,7 +61,7 @@ func (g *Gossip) recheckLeaderLocked() {
 }
 
 // mayFollowLocked returns the cluster of a leader, and whether this host may follow that leader. leaderCluster is the cluster
-// that the message named. It is empty if the message came from an older agent, which does not announce its cluster.
+// that the message named. It is empty if the sender does not know its cluster yet.
 //
 // A host follows a leader of its own cluster, or of a successor of that cluster once no live host has the old ledger. It
 // follows a leader with an unknown cluster only if that is a configured voter. A host that has no cluster yet follows any

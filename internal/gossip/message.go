@@ -54,7 +54,7 @@ type wireAvailability struct {
 	AgeMS      int64     `json:"g,omitempty"` // AgeMS is how long the sender has had this availability. It is set only in a push/pull state.
 	// Huge has the total and the free memory in huge pages, in MiB. It is nil if the host has none.
 	Huge []int64 `json:"p,omitempty"`
-	// ResetAfterMS is omitted if no watchdog is armed. Older agents never send it.
+	// ResetAfterMS is omitted if no watchdog is armed.
 	ResetAfterMS int64 `json:"r,omitempty"`
 	// Relay, Ordinary and Held are the fields of the same names in ft.Availability.
 	Relay    bool `json:"y,omitempty"`

@@ -37,12 +37,6 @@ func newState() state {
 // if hostsMax has been reached.
 func (s *state) mergeAvailability(a ft.Availability, at time.Time) bool {
 	old, known := s.availabilities[a.Host]
-	if known && a.ReportVersion.Epoch == old.ReportVersion.Epoch {
-		// An older agent drops Relay when it forwards an availability, so the flag stays set for the rest of the epoch.
-		old.Relay = old.Relay || a.Relay
-		a.Relay = old.Relay
-		s.availabilities[a.Host] = old
-	}
 	if known && !a.ReportVersion.Newer(old.ReportVersion) {
 		return false
 	}

@@ -132,22 +132,3 @@ func TestMembersTellLeftFromDead(t *testing.T) {
 		t.Error("a sign of life does not end the suspicion")
 	}
 }
-
-// An older agent passes an availability on without the keys that it does not know, and may be quicker than the original.
-func TestTheRelayIsKnownDespiteOlderHosts(t *testing.T) {
-	s := newState()
-	for i, tt := range []struct {
-		reportVersion ft.ReportVersion
-		says, want    bool
-	}{
-		{ft.ReportVersion{Epoch: 1, Seq: 1}, false, false},
-		{ft.ReportVersion{Epoch: 1, Seq: 1}, true, true},
-		{ft.ReportVersion{Epoch: 1, Seq: 2}, false, true},
-		{ft.ReportVersion{Epoch: 2, Seq: 1}, false, false}, // it was downgraded
-	} {
-		heard, err := toWire(ft.Availability{Host: "a", ReportVersion: tt.reportVersion, Relay: tt.says}, 0).check()
-		if s.mergeAvailability(heard.Availability, time.Now()); err != nil || s.availabilities["a"].Relay != tt.want {
-			t.Errorf("message %d: %v, relay %v: want %v", i, err, s.availabilities["a"].Relay, tt.want)
-		}
-	}
-}

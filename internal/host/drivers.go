@@ -137,8 +137,8 @@ func (h *Host) KeptByOthers(uuid string) int64 {
 	return h.replicas.KeptByOthers(uuid)
 }
 
-// WithMisnamedThreads returns the names of the COLO primaries that have an I/O thread which an older agent created under a name
-// that crashes libvirt. It skips a guest whose QEMU does not answer, because the status already reports that.
+// WithMisnamedThreads returns the names of the COLO primaries that have an I/O thread with a name that crashes libvirt. It skips a
+// guest whose QEMU does not answer, because the status already reports that.
 func (h *Host) WithMisnamedThreads(ctx context.Context, guests []ft.Guest) (names []string) {
 	if !h.Protects() {
 		return nil

@@ -33,7 +33,7 @@ type switchover struct {
 	cancel context.CancelFunc
 
 	refusal   *ft.Refusal
-	order     string // the ID of the refused switchover; empty if an older leader sent none
+	order     string // the ID of the refused switchover
 	refusedAt time.Time
 }
 

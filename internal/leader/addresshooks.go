@@ -43,7 +43,7 @@ func (c *statusBuilder) addressFlaw() (f setupFlaw) {
 	case len(guest.AddressHooks) > 0 && without >= 0:
 		existing, host := guest.AddressHooks[0], instances[without].host.Host
 		f.reason = fmt.Sprintf("its address hook is missing on %s", host)
-		f.remedy = fmt.Sprintf("copy %s from %s to %s, and upgrade ftagent there if it is older", existing.Program, existing.Host, host)
+		f.remedy = fmt.Sprintf("copy %s from %s to %s", existing.Program, existing.Host, host)
 	case failing >= 0:
 		hook := guest.AddressHooks[failing]
 		f.reason = fmt.Sprintf("its address hook fails on %s, where check %s", hook.Host, hook.Error)

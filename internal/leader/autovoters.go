@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 // The voters are the hosts that replicate the cluster state with Raft. Unless an operator has chosen them, the leader picks
@@ -28,9 +29,6 @@ type Candidate struct {
 	Domain ft.Domain
 	// Lost is when the host became unreachable. It is zero if the host is alive.
 	Lost time.Time
-	// Relay is true if the host has the relay (ft.Availability.Relay), so that its mirrored guests keep running without a
-	// leader.
-	Relay bool
 }
 
 // Choose returns the hosts that should vote when the leader selects the voters automatically, or nil if no change is needed.
@@ -50,8 +48,7 @@ func (s VoterSet) Choose(now time.Time, all []Candidate) []ft.HostID {
 			continue
 		}
 		domains[c.Domain] = true
-		// An agent that supports only older formats of the cluster state cannot become a voter.
-		if !slices.Contains(s.Want, c.Host) && hostLedger.CanApply() >= ft.LedgerMirrors && s.Cannot[c.Host] == "" {
+		if !slices.Contains(s.Want, c.Host) && !wire.IsUnsupported(hostLedger) && s.Cannot[c.Host] == "" {
 			eligible = append(eligible, c)
 		}
 	}
@@ -79,7 +76,7 @@ func (s VoterSet) Choose(now time.Time, all []Candidate) []ft.HostID {
 	case missing >= 2 && len(eligible) >= 2: // an even number tolerates no more losses than one voter fewer
 		second := slices.IndexFunc(eligible, func(c Candidate) bool { return c.Domain != eligible[0].Domain })
 		return withHostReplaced(append(slices.Clone(s.Want), eligible[max(second, 1)].Host), "", eligible[0].Host)
-	case len(eligible) >= 1 && (missing == 1 || isTwoHostCluster(all)):
+	case len(eligible) >= 1 && (missing == 1 || len(all) == 2):
 		return withHostReplaced(s.Want, "", eligible[0].Host)
 	case len(s.Want) == usualVoterCount+1: // four voters tolerate no more losses than three
 		return s.withoutLeastNeeded(known, votersIn)
@@ -92,9 +89,6 @@ func (s VoterSet) Choose(now time.Time, all []Candidate) []ft.HostID {
 	}
 	return nil
 }
-
-// isTwoHostCluster reports whether the cluster has two hosts, and neither pauses its guests when the other one's agent is stopped.
-func isTwoHostCluster(all []Candidate) bool { return len(all) == 2 && all[0].Relay && all[1].Relay }
 
 // withoutLeastNeeded returns the voters minus the one that is needed least. It prefers to drop a lost voter, and then one that shares a
 // fault domain with another. It never drops the leader.

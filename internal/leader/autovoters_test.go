@@ -19,7 +19,6 @@ func TestChoose(t *testing.T) {
 	}{
 		{"one host votes alone", "a", "a:1", ""},
 		{"both of two hosts vote", "a", "a:1 b:2", "a b"},
-		{"but not with an older agent", "a", "a:1 older:2", ""},
 		{"nor two of three", "a", "a:1 b:2 c:3:1", ""},
 		{"two wait for each other", "a b", "a:1 b:2:99", ""},
 		{"and take a third", "a b", "a:1 b:2 c:3", "a b c"},
@@ -46,7 +45,7 @@ func TestChoose(t *testing.T) {
 			var all []Candidate
 			for _, text := range strings.Fields(tt.hosts) {
 				part := strings.Split(text, ":")
-				c := Candidate{Host: ft.HostID(part[0]), Domain: ft.Domain(part[1]), Relay: part[0] != "older"}
+				c := Candidate{Host: ft.HostID(part[0]), Domain: ft.Domain(part[1])}
 				if len(part) > 3 {
 					s.Cannot = map[ft.HostID]string{c.Host: part[3]}
 				}

@@ -210,9 +210,6 @@ func losesReplicaAfterCancel(t *testing.T, abort bool) *world {
 func TestAResyncJoinsACancelledPlan(t *testing.T) {
 	for _, abort := range []bool{false, true} {
 		w := losesReplicaAfterCancel(t, abort)
-		w.hosts["host-f"].noSets = true
-		w.waits("must finish first")
-		w.hosts["host-f"].noSets = false
 		w.want("run by auto round 0: web protected on host-e")
 		w.want("intent 2")
 		w.want("order " + w.orderID(2))

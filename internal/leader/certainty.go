@@ -30,8 +30,7 @@ func certaintyOf(s State, host ft.HostID, hostView *ft.HostView) certainty {
 	return hostSilent
 }
 
-// riskText returns why the guest may still run on the host, or an empty string if it is certainly off. Do not reword the last
-// message: ftctl 0.5 matches its text.
+// riskText returns why the guest may still run on the host, or an empty string if it is certainly off.
 func (c certainty) riskText(host ft.HostID) string {
 	switch c {
 	case certainlyOff:

@@ -10,7 +10,7 @@ import (
 
 // The ledger (the replicated cluster state) has an ownership record for each guest, which lists the copies of its disks and
 // says which of them may run. This file keeps those records in step with the hosts' reports. A sighting is what one host
-// reports about its copy. For a guest that an older version has protected, the ledger has no such record yet. The leader then
+// reports about its copy. The ledger may have no such record for a guest, for example after a recovery. The leader then
 // reconstructs one from the reports, and stores ("imports") it once it is reliable.
 
 // copiesMax is the maximum number of guests in one ledger entry about copies. Each guest takes about 300 bytes.
@@ -78,7 +78,7 @@ func (d *decision) removedCopies(record ownership.Guest) (gone []ownership.Sight
 func (d *decision) mayStore(record pairOwnership) bool {
 	guestRecord := record.ownership
 	switch {
-	case d.state.Ledger.Version < ft.LedgerOwnership, d.view.Unsettled != "":
+	case d.view.Unsettled != "":
 		return false
 	case !guestRecord.Spec.Protected, record.LastKnown.ProtectionEnded(), guestRecord.Takeover != nil, guestRecord.PrimaryHost != record.Host, d.inRun(guestRecord.Pair), guestRecord.Check() != nil:
 		return false

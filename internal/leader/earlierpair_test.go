@@ -21,7 +21,7 @@ func TestARefusalAnswersOnlyItsOwnFailover(t *testing.T) {
 	if w.step(); w.ledger.FailoverRecord("web").Failover.End() != ft.EndVoid {
 		t.Fatalf("got %+v, want the switchover refused", w.ledger.FailoverRecord("web").Failover)
 	}
-	w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web", Applies: ft.LedgerSets}) // only an older leader uses a generation again
+	w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web", Applies: 3}) // only a replayed entry lets a generation be used again
 	w.commit(ledger.Entry{Kind: ledger.EntryServe, Instance: &webOnE})
 	if w.live(loss{}) == 0 || w.ledger.FailoverRecord("web").Failover.RecordRevision != refused.RecordRevision {
 		t.Fatalf("got %+v, want a failover with the count %d", w.ledger.FailoverRecord("web").Failover, refused.RecordRevision)

@@ -115,7 +115,7 @@ func (d *decision) mayAddMove() bool {
 	if d.run == nil {
 		return true
 	}
-	if !d.run.Failback || d.run.Cancel != nil || d.whyRunIsClosed() != "" {
+	if !d.run.Failback || d.run.Cancel != nil {
 		return false
 	}
 	return len(d.state.Ledger.Controls.Drains) == 0 || len(d.pairsToDrain()) == 0

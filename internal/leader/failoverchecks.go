@@ -45,9 +45,6 @@ func (a *Assessment) checkCluster() error {
 	if host := a.activeElsewhere(); host != "" {
 		return fmt.Errorf("it is running on %s", host)
 	}
-	if why := a.whyBarred(*target); why != "" {
-		return errors.New(why)
-	}
 	return nil
 }
 

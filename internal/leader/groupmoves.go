@@ -90,9 +90,6 @@ func isMigratingMember(run *ft.Run, g *ft.GroupMember) bool {
 	return false
 }
 
-// mayMoveGroups reports whether every voter can store a plan that moves members of groups.
-func (d *decision) mayMoveGroups() bool { return d.state.Ledger.Version >= ft.LedgerMirrors }
-
 // unrepairedGroups lists the groups that a run should have repaired and did not, if another plan may
 // succeed.
 func (d *decision) unrepairedGroups(run *ft.Run) []string {
@@ -125,9 +122,6 @@ func hasMemberToDrain(table *fdmatrix.Table, g *ft.Group) bool {
 // recent failed move.
 func (d *decision) groupsToDrain() []string {
 	out := []string{}
-	if !d.mayMoveGroups() {
-		return out
-	}
 	table, last := d.placementTable(), d.state.Ledger.Run
 	endedRecently := last != nil && last.Cancel == nil && d.ago(last.Ended) < drainCooldown
 	for i := range table.Snapshot.Groups {

@@ -115,23 +115,6 @@ func TestAutoRepairsGroups(t *testing.T) {
 	}
 }
 
-// Older voters would lose the part of a plan that is about members of groups, so groups are left
-// alone.
-func TestGroupsWaitForTheVoters(t *testing.T) {
-	w := grouped(t, "host-a", "host-b", "host-c")
-	w.ledger.Version = ft.LedgerReleased
-	w.with.Auto = Auto{On: true, MovesPerHour: 10}
-	for range 3 {
-		for _, said := range w.step() {
-			t.Log(said)
-		}
-		w.after(time.Minute)
-	}
-	if r := w.ledger.Run; len(w.ledger.Compliance.Groups) > 0 || r != nil && r.Plan.Moves[0].Group != "" {
-		t.Errorf("record %+v, run %+v", w.ledger.Compliance.Groups, r)
-	}
-}
-
 // A drain takes the members of groups away, too, one of a group at a time. After a failed move it leaves the group alone for
 // a while.
 func TestDrainsOfGroups(t *testing.T) {

@@ -106,13 +106,9 @@ func isSecondary(g *ft.Guest) bool {
 	return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() && g.Pair.Role == ft.RoleSecondary
 }
 
-// groupChanges lists the groups whose compliance differs from what the ledger (the cluster state) has recorded. It returns nil
-// while a voter is too old to store groups. The ledger uses the same types for groups as for pairs, so Pair holds a group's
-// name.
+// groupChanges lists the groups whose compliance differs from what the ledger (the cluster state) has recorded. The ledger uses
+// the same types for groups as for pairs, so Pair holds a group's name.
 func (d *decision) groupChanges(table *fdmatrix.Table) (out []ft.PairChange) {
-	if !d.mayMoveGroups() {
-		return nil
-	}
 	known := map[string]ft.PairCompliance{}
 	for _, x := range d.state.Ledger.Compliance.Groups {
 		known[x.Pair] = x.Status

@@ -194,8 +194,8 @@ func TestAGuestWhoseProtectionWasEndedStaysOrdinary(t *testing.T) {
 			w.want("alone", "intent 1")
 			w.commit(ledger.Entry{Kind: ledger.EntryResult, RunName: w.ledger.Run.Name(), Move: 1, Phase: ft.MoveFailed})
 		},
-		"an older leader has seen it end": func(w *world) {
-			w.commit(ledger.Entry{Kind: ledger.EntryObserved, Applies: ft.LedgerSets, Pairs: []ft.PairChange{{Pair: "web", Gone: true}}})
+		"a replayed entry has ended it": func(w *world) {
+			w.commit(ledger.Entry{Kind: ledger.EntryObserved, Applies: 3, Pairs: []ft.PairChange{{Pair: "web", Gone: true}}})
 		},
 		"the ledger has forgotten it, and the replica's host was away": func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web"}) },
 	} {

@@ -65,7 +65,7 @@ func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
 		return c.decideForTarget()
 	case c.Down && !c.Standalone, c.guest.Superseded(holder.Host, holder.Generation):
 		return c.refuse()
-	case c.Down && c.Rival() != "": // an older agent would start the guest with its host
+	case c.Down && c.Rival() != "": // the host must not start the guest
 		return ft.LeaseWait, nil, nil
 	case !c.guest.Spec.Protected && c.guest.MayRun(holder.Host, holder.Generation) == nil: // the guest is unprotected, so no replica can take over
 		return ft.LeaseGranted, nil, nil

@@ -7,7 +7,7 @@ import (
 )
 
 func TestAnOldDefinitionThatRunsIsAnAlarm(t *testing.T) {
-	inEachVersion(t, func(t *testing.T, w *world) {
+	storedOrImported(t, func(t *testing.T, w *world) {
 		w.primary(stopped)
 		w.putInstance("host-c", ft.RolePrimary, 0, noMetadata)
 		if !w.raises(ft.AlarmStaleCopy) {
@@ -17,7 +17,7 @@ func TestAnOldDefinitionThatRunsIsAnAlarm(t *testing.T) {
 }
 
 func TestAnOldDefinitionIsNotShownAsTheGuest(t *testing.T) {
-	inEachVersion(t, func(t *testing.T, w *world) {
+	storedOrImported(t, func(t *testing.T, w *world) {
 		w.takesOver("host-e", "host-b", 3, ft.EndPromoted)
 		w.unprotects()
 		w.primary(noMetadata, stopped)

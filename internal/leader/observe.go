@@ -36,7 +36,6 @@ func (d *decision) recordCompliance() {
 		table = fdmatrix.Build(table.Snapshot.Shown())
 	}
 	if groups := d.groupChanges(table); len(groups) > 0 {
-		// Deferred, so that it is proposed last: it is rejected if a voter went back to an older agent.
 		defer d.propose(ledger.Entry{Kind: ledger.EntryObserved, Groups: groups})
 	}
 	changes, summary := complianceChanges(d.state.Ledger.Compliance, table), table.Compliance()

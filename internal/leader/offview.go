@@ -19,7 +19,7 @@ import (
 // nil.
 func (c pairMaker) offPrimary(all []reportedInstance) *reportedInstance {
 	primary := findInstance(all, ft.Instance{Host: c.record.Host, UUID: c.record.UUID})
-	if c.inputs.LedgerVersion < ft.LedgerOwnership || primary.guest.Off == nil || !isReporting(primary.host) {
+	if primary.guest.Off == nil || !isReporting(primary.host) {
 		return nil
 	}
 	if c.record.FailoverInProgress() || c.record.Diskless || c.record.protectionEnded() {

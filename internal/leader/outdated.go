@@ -14,8 +14,7 @@ import (
 // start the guest from it. It returns nil if there is no such replica, or if a host that is not dead has a current replica.
 //
 // Each replica has a generation, a number that is higher for newer replicas. The ledger (the replicated cluster state) refuses
-// a failover to an outdated generation, and voters with older agents must reach the same decision. The failover therefore has a
-// new generation, which outdates all other copies of the guest.
+// a failover to an outdated generation. The failover therefore has a new generation, which outdates all other copies of the guest.
 func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.OutdatedReplica, ft.Failover) {
 	a := *(&decision{now: now, state: s, view: v}).assess(pair) // copied, because the target is replaced below
 	if a.target != nil && a.target.host.State != ft.StateDead {

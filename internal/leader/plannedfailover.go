@@ -54,8 +54,6 @@ func PlannedFailover(l *ledger.Ledger, v *ft.View, name string, verdict Verdict,
 // runningFailover returns the planned failover of a running guest: a drill, which pauses the primary first, or a switchover. It
 // returns a fault unless the guest is fully protected by the target, because a planned failover must not lose a write. The
 // exception is a guest whose own disk has failed, which never counts as protected.
-//
-// Released programs match several of these texts. See compat/peer/text.go.
 func runningFailover(v *ft.View, f ft.Failover, verdict Verdict, status wire.FailoverView) (ft.Failover, error) {
 	f.Planned = true
 	what := "drill"
@@ -75,7 +73,7 @@ func runningFailover(v *ft.View, f ft.Failover, verdict Verdict, status wire.Fai
 	case status.Protection.Suspended != nil:
 		why = status.Protection.Suspended.String()
 	case !verdict.Alive || f.To == "":
-		why, cause = "its primary or its secondary is missing: "+verdict.WhyUnsafe(), ft.CauseCatchingUp
+		why, cause = verdict.WhyUnsafe(), ft.CauseCatchingUp
 	case status.Protection.Unready != "":
 		why = status.Protection.Unready
 	case status.Protection.State != ft.ProtectionProtected && !status.Record.Diskless:
@@ -168,8 +166,7 @@ func CheckNotMoving(run *ft.Run, pair string) error {
 	return nil
 }
 
-// BusyFault returns the fault for a request that must wait for a run, which may be nil. Older versions of ftctl match the words
-// "is being carried out already".
+// BusyFault returns the fault for a request that must wait for a run, which may be nil.
 func BusyFault(run *ft.Run) error {
 	if run == nil {
 		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ledger.ErrBusy.Error(), Hint: "ftctl plan show"}
@@ -178,6 +175,6 @@ func BusyFault(run *ft.Run) error {
 	if s.By != "" {
 		by = " by " + s.By
 	}
-	message := fmt.Sprintf("plan %s%s is being carried out already: %d of %s done", s.Plan, by, s.Done, phrase.Count(s.Moves, "move"))
+	message := fmt.Sprintf("plan %s%s is already running: %d of %s done", s.Plan, by, s.Done, phrase.Count(s.Moves, "move"))
 	return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: message, Hint: "to watch it: ftctl plan show --follow; to stop it: ftctl cancel"}
 }

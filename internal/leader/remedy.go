@@ -40,9 +40,6 @@ func (c *statusBuilder) findRemedy() {
 		guest.Detail = "ftagent is about to mark the lost replica as outdated"
 	case c.stateOf(guest.Replica) == ft.StateSuspect:
 		guest.Detail = fmt.Sprintf("ftagent is waiting until %s responds again or is declared dead", guest.Replica)
-	// Wanted is set only for a guest with a replica set.
-	case c.protection.Wanted > 0 && hostBlockingCommit(c.decision.view.Hosts, guest.Replica) != "":
-		guest.Detail = "upgrade ftagent on " + string(hostBlockingCommit(c.decision.view.Hosts, guest.Replica))
 	case c.protection.Unready != "":
 		guest.Detail = "fix the problem on " + string(guest.Replica)
 	case pair.Status == ft.PairNonCompliant && c.assessment.state.Repairs[pair.Name].NoHostReason != "": // a rebalance would not find a host either

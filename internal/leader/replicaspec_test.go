@@ -13,14 +13,16 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// inEachVersion runs a test on a mirrorWorld whose record is stored, and on one in which it is imported.
-func inEachVersion(t *testing.T, test func(*testing.T, *world)) {
-	for _, version := range []int{ft.LedgerSets, ft.LedgerOwnership} {
-		t.Run(fmt.Sprint("ledger ", version), func(t *testing.T) {
+// storedOrImported runs a test on a mirrorWorld whose ownership record is stored, and on one that has lost the record.
+func storedOrImported(t *testing.T, test func(*testing.T, *world)) {
+	for _, stored := range []bool{false, true} {
+		t.Run(fmt.Sprint("stored ", stored), func(t *testing.T) {
 			w := mirrorWorld(t, FailoverAuto)
-			w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: version, Ledger: &w.ledger})
-			if _, stored := w.ledger.StoredGuest(uuidOf("web")); stored != (version == ft.LedgerOwnership) {
-				t.Fatalf("the record is stored: %v", stored)
+			if !stored {
+				w.ledger.Ownership = nil
+			}
+			if _, got := w.ledger.StoredGuest(uuidOf("web")); got != stored {
+				t.Fatalf("the record is stored: %v", got)
 			}
 			test(t, w)
 		})
@@ -83,7 +85,7 @@ func isDrop(said string) bool { return strings.HasPrefix(said, "drop") }
 // The replica's host was cut off, and the host that the replica names is dead. A resync may have given it a generation that no leader has seen.
 func TestAReplicaThatMissedTheUnprotectNeverStarts(t *testing.T) {
 	for _, generation := range []int{2, 9} {
-		inEachVersion(t, func(_ *testing.T, w *world) {
+		storedOrImported(t, func(_ *testing.T, w *world) {
 			w.takesOver("host-e", "host-b", 3, ft.EndSwapped)
 			w.unprotects()
 			w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web"})
@@ -106,7 +108,7 @@ func TestAnOldPrimaryOutlastsTheEndOfItsPair(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inEachVersion(t, func(t *testing.T, w *world) {
+			storedOrImported(t, func(t *testing.T, w *world) {
 				w.takesOver("host-e", "host-b", 3, ft.EndPromoted)
 				w.unprotects()
 				w.putInstance("host-b", ft.RolePrimary, 3, noMetadata, stopped)
@@ -132,7 +134,7 @@ func TestAnOldPrimaryOutlastsTheEndOfItsPair(t *testing.T) {
 
 // The unprotect aborts a resync, which leaves the next generation in the guest's metadata. That is no new beginning.
 func TestUnprotectIsFinal(t *testing.T) {
-	inEachVersion(t, func(_ *testing.T, w *world) {
+	storedOrImported(t, func(_ *testing.T, w *world) {
 		w.hosts["host-e"].state = ft.StateSuspect
 		w.unprotects()
 		w.hosts["host-b"].drop(uuidOf("web"))
@@ -152,7 +154,7 @@ func TestUnprotectIsFinal(t *testing.T) {
 }
 
 func TestUnprotectWaitsForATakeover(t *testing.T) {
-	inEachVersion(t, func(t *testing.T, w *world) {
+	storedOrImported(t, func(t *testing.T, w *world) {
 		w.replica()
 		w.loses()
 		w.want(begins)
@@ -161,7 +163,7 @@ func TestUnprotectWaitsForATakeover(t *testing.T) {
 	})
 }
 
-func TestAnOlderLeadersEndThatHasNotComeAboutIsTakenBack(t *testing.T) {
+func TestAnEndThatHasNotComeAboutIsTakenBack(t *testing.T) {
 	noted := func(n ft.LastKnownGuest) ledger.Entry {
 		return ledger.Entry{Kind: ledger.EntryObserved, LastKnown: []ft.LastKnownChange{{Pair: "web", UUID: uuidOf("web"), LastKnown: n}}}
 	}

@@ -41,7 +41,7 @@ func (d *decision) reprotect() {
 		repair, keep := d.nextRepairState(pairView)
 		if repair.NeedsSecondary {
 			holdReason, rejoins := holdReasons[d.openRequest(pairView.Pair).Open()], d.rejoiningHost(pairView.Pair, repair) != ""
-			if rejoins && d.whyRunIsClosed() == "" {
+			if rejoins {
 				holdReason = ""
 			}
 			repair.Held = holdReason != ""
@@ -150,8 +150,6 @@ func (d *decision) repairWaitReason(pair string, repair RepairState, holdReason 
 		return cmp.Or(holdReason, "it gets a "+phrase.Secondary(p.Mechanism)+" in plan "+d.run.Plan.ID), time.Time{}
 	case d.mayHaveJustStarted(pair):
 		return "its replica has just been outdated, and its host has not reported why", time.Time{}
-	case voterFreezingSet(d.view, p) != "":
-		return tooOldForSetsText(voterFreezingSet(d.view, p)), time.Time{}
 	case len(p.Secondaries) > 0 && metadata.Uncompared:
 		return fmt.Sprintf("it gets its next replica when the one on %s has been compared", metadata.Peer.Host), time.Time{}
 	case d.awaitedMaintenanceHost(p) != "" && !d.openRequest(pair).Open():
@@ -183,8 +181,6 @@ func (d *decision) whyReprotectionHeld(requested bool) string {
 		why = "a host is not responding, but has not been declared dead yet"
 	case !requested && d.startsGuests():
 		why = "guests that are down are started first"
-	case d.whyRunIsClosed() != "":
-		why = d.whyRunIsClosed()
 	default:
 		return ""
 	}
@@ -192,22 +188,6 @@ func (d *decision) whyReprotectionHeld(requested bool) string {
 		return "it will be protected later (" + why + ")"
 	}
 	return "it will be protected again later (" + why + ")"
-}
-
-// whyRunIsClosed returns why no move can join the running plan, or an empty string if moves can.
-func (d *decision) whyRunIsClosed() string {
-	// As a voter, a host without the relay would not understand moves that are added to a run.
-	lacksRelay := func(h ft.HostView) bool { return h.Older }
-	// A voter that does not know replica sets would not add moves to a cancelled run.
-	isOldVoter := func(h ft.HostView) bool { return h.Votes && !h.Sets }
-	cannotJoinCancelled := d.run != nil && d.run.Cancel != nil && slices.ContainsFunc(d.view.Hosts, isOldVoter)
-	switch {
-	case cannotJoinCancelled && !d.run.Cancel.Abort:
-		return "plan " + d.run.Plan.ID + " must finish first; to abort it, run ftctl cancel --abort-running"
-	case cannotJoinCancelled, d.run != nil && slices.ContainsFunc(d.view.Hosts, lacksRelay):
-		return "plan " + d.run.Plan.ID + " must finish first"
-	}
-	return ""
 }
 
 // inRun reports whether the running plan still has a move for a pair.
@@ -261,8 +241,7 @@ func (d *decision) planSecondaries(due []string) {
 	}
 	for i := range snapshot.Hosts {
 		h := &snapshot.Hosts[i]
-		isTooOld := terms.hasSet && lacksSets(&d.view.Hosts[i])
-		h.Cordoned = h.Cordoned || h.Name == terms.sparedHost || isTooOld
+		h.Cordoned = h.Cordoned || h.Name == terms.sparedHost
 	}
 	o := planner.Options{Protect: planner.ProtectOptions{Only: true, Pairs: due, Host: terms.onlyHost, Restart: terms.mayRestart}, Preferred: map[string]ft.HostID{}}
 	wanted := map[string]bool{}

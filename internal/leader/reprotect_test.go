@@ -267,9 +267,6 @@ func TestAResyncJoinsTheRunningPlan(t *testing.T) {
 	w.report("host-b", ft.OrderStatus{ID: w.orderID(1), Phase: ft.OrderMigrating})
 	w.with.Reprotect.Always = true
 	w.standalone("web", "host-a", "host-e")
-	w.hosts["host-f"].older = true
-	w.waits("plan p-1 must finish first")
-	w.hosts["host-f"].older = false
 	before := w.ledger.Clone()
 	w.want("run by auto round 0: web protected on host-e")
 	if len(before.Run.Moves) != 1 || len(before.Run.Plan.Moves) != 1 || w.ledger.Run.Plan.ID != "p-1" {

@@ -138,7 +138,7 @@ func (s State) Progress(l *ledger.Ledger, pair string) wire.ReplicaProgress {
 		p.Plan, p.Move = l.Run.Plan.ID, l.Run.Ref(i)
 	}
 	if p.State == "" {
-		p.State, p.Why = ft.RequestWithdrawn, "the leader has no request for it, because its protection was ended, or an older agent was the leader in the meantime"
+		p.State, p.Why = ft.RequestWithdrawn, "the leader has no request for it, because its protection was ended"
 	}
 	if repair := s.Repairs[pair]; p.Open() && repair.Asked.Equal(p.At) {
 		planIsRunning := l.Run != nil && l.Run.Outcome == ft.RunRunning

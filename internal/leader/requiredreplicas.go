@@ -125,8 +125,8 @@ func (a *Assessment) requiresWatchdog() bool {
 
 // extraStartDelay returns how long after the last heartbeat the target of a failover must wait before it starts the guest, or
 // zero if the target's usual wait is enough. A longer wait is needed in two cases. The watchdog of the guest's host may have to
-// reset that host first. Or the target has been downgraded to an older agent, and has forgotten the longer lease that it
-// granted to the primary.
+// reset that host first. Or the primary's host tolerates a longer silence than the target, which may have forgotten a longer lease
+// that it granted.
 func (d *decision) extraStartDelay(f ft.Failover) (wait time.Duration) {
 	a := *d.assess(f.Pair)
 	a.primaryHost = f.From

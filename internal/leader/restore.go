@@ -150,8 +150,8 @@ func (d *decision) recordGuests() {
 }
 
 // keepsMetadataAfterEnd reports whether the last known state says that the protection has ended, although the guest has kept its metadata
-// for longer than their removal could take. The wait is needed because an older leader may have requested the removal just
-// before it was lost.
+// for longer than their removal could take. The wait is needed because a previous leader may have requested the removal in a plan
+// just before it was lost.
 func (d *decision) keepsMetadataAfterEnd(record pairOwnership, guest *reportedInstance) bool {
 	if !record.LastKnown.ProtectionEnded() || guest.guest.Pair == nil {
 		return false
@@ -227,7 +227,7 @@ func (d *decision) nextLastKnown(record pairOwnership, guest *reportedInstance, 
 	}
 	if metadata := guest.guest.Pair; metadata != nil && !lost {
 		lastKnown.Generation, lastKnown.Settings = max(lastKnown.Generation, metadata.Replication.Generation), metadata.Settings()
-		if record.LastKnown.ProtectionEnded() && lastKnown.EndRevision > 0 { // A resync uses up a generation even if an older leader aborted it by ending the protection.
+		if record.LastKnown.ProtectionEnded() && lastKnown.EndRevision > 0 { // A resync uses up a generation even if the end of the protection has aborted it.
 			lastKnown.EndedGeneration = max(lastKnown.EndedGeneration, lastKnown.Generation)
 		}
 		lastKnown.MetadataRecreated = lastKnown.MetadataRecreated && metadata.State() != ft.Protected

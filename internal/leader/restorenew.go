@@ -171,8 +171,8 @@ func EmptyReplicaInTheWay(l *ledger.Ledger, v *ft.View, r wire.RestoreRequest) [
 // NextRetirement returns the next ledger entries that retire the old copies of a lost guest, before its restore finishes.
 // Commit them, and call it again until done is true. pair is the name under which the guest is protected if it has no record.
 //
-// The entries are those of a failover to an outdated replica, so voters and leaders of version 0.6 also stop each old copy that
-// returns. There are no entries for an ordinary rollback, which overwrites an existing guest and resyncs its replicas.
+// The entries are those of a failover to an outdated replica, so the leader stops each old copy that returns. There are no entries
+// for an ordinary rollback, which overwrites an existing guest and resyncs its replicas.
 func NextRetirement(now time.Time, s State, v *ft.View, r wire.RestoreRequest, pair string) (entries []ledger.Entry, done bool, err error) {
 	d := &decision{now: now, state: s, view: v}
 	survey := d.surveyCopies(r.UUID, domainsOf(v, r.UUID))

@@ -39,6 +39,7 @@ func (w *world) failedOverToD() *world {
 	f := ft.Failover{Pair: "web", UUID: uuidOf("web"), From: "host-b", To: "host-d", ReplicaGeneration: 3, Generation: 5, Phase: ft.FailoverDone, Ended: w.now}
 	r := &w.ledger.FailoverRecords[0]
 	r.Host, r.OutdatedUpTo, r.Kept, r.Failover = "host-d", 5, nil, &f
+	w.ledger.Ownership = nil // The next step imports the record again.
 	w.runsWith("host-d", outdatedOn("host-b", 5), outdatedOn("host-f", 5))
 	w.webOn("host-d").Health.TrackedOn = []ft.HostID{"host-b", "host-f"}
 	w.hosts["host-b"].silent, w.since = true, w.now
@@ -83,7 +84,6 @@ func TestNoReplicaRejoins(t *testing.T) {
 	for name, prevent := range map[string]func(*world){
 		"during a pause":     func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause}) },
 		"on a cordoned host": func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: "host-f"}) },
-		"with an old agent":  func(w *world) { w.hosts["host-f"].noSets = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := twoReplicas(t).failedOverToD()
@@ -142,7 +142,7 @@ func TestARequestIsMetWithItsLastReplica(t *testing.T) {
 	w.plansOn("host-e")
 	w.endsWith("host-b", currentOn("host-d", 3), currentOn("host-e", 5))
 	w.requestIs(ft.RequestOpen)
-	w.hosts["host-c"].noSets = true
+	w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: "host-c"})
 	w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: "host-f"})
 	if w.plansOn("host-a"); w.orders[1].Level != ft.LevelHost {
 		t.Errorf("got an order for the level %v, which its hosts would refuse", w.orders[1].Level)

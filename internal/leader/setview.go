@@ -72,9 +72,6 @@ func (c pairMaker) members(all []reportedInstance, primary *reportedInstance) (s
 	}
 	for i := range set {
 		set[i].Reason = c.whyCannotTakeOver(set[i], primary)
-		if set[i].Reason == "" {
-			set[i].Reason = whyBarred(c.hosts, c.record, all, *set[i].instance)
-		}
 		set[i].InSync = set[i].Reason == ""
 	}
 	rank := func(m member) int {
@@ -108,8 +105,6 @@ func (c pairMaker) whyCannotTakeOver(m member, primary *reportedInstance) string
 		return fmt.Sprintf("the host of its replica, %s, is %v", m.Host, hv.State)
 	case c.record.Outdated(m.Generation):
 		return fmt.Sprintf("its replica on %s is outdated", m.Host)
-	case lacksSets(hv):
-		return tooOldForSetsText(m.Host)
 	case m.instance == nil:
 		return cmp.Or(c.lostReplicaText(*primary, m.Host), fmt.Sprintf("%s has not reported its replica", m.Host))
 	case !m.instance.state(c.record).CanTakeOver():
@@ -174,7 +169,7 @@ func (c pairMaker) withMembers(protection ft.PairProtection, set []member, prima
 // reportLags reports whether a member seems not to be in sync only because the hosts report at different moments.
 func (c pairMaker) reportLags(m member, primary *reportedInstance) bool {
 	switch hv := c.host(m.Host); {
-	case m.isJoining, !isReporting(hv), lacksSets(hv):
+	case m.isJoining, !isReporting(hv):
 		return false
 	case m.instance != nil && m.instance.state(c.record).CanTakeOver():
 		return false

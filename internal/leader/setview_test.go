@@ -25,7 +25,7 @@ func twoReplicas(t *testing.T) *world {
 	t.Helper()
 	w := newWorld(t)
 	w.with.Reprotect = Reprotection{Always: true, RebuildAfter: rebuildAfter}
-	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerSets, Ledger: &w.ledger})
+	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
 	w.commit(ledger.Entry{Kind: ledger.EntryServe, Instance: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 4}})
 	w.asksFor(ft.ReplicaSpec{Count: 2})
 	w.runsWith("host-b", currentOn("host-d", 3), currentOn("host-f", 4))
@@ -109,7 +109,6 @@ func TestStatusOfASet(t *testing.T) {
 		{"the ledger has outdated the newer one", func(w *world) { w.keepsOnly("host-b", 4, 3) }, "host-d", "1 of 2 replicas; its replica on host-f is outdated"},
 		{"the guest has left one", func(w *world) { w.runsWith("host-b", outdatedOn("host-d", 3), currentOn("host-f", 4)) }, "host-f", "1 of 2 replicas"},
 		{"one is not compared", func(w *world) { w.webOn("host-b").Pair.Replication.Set[0].Uncompared = true }, "host-f", "1 of 2 replicas"},
-		{"a host was rolled back", func(w *world) { w.hosts["host-d"].noSets = true }, "host-f", "1 of 2 replicas; the agent of host-d is too old"},
 		{"one is resynced", resyncs, "host-f", "1 of 2 replicas; its replica on host-d is not in sync yet"},
 		{"and the other is outdated", func(w *world) { resyncs(w); w.keepsOnly("host-b", 4) }, "", "host-f is outdated"},
 		{"and the other is gone", func(w *world) { resyncs(w); w.hosts["host-f"].drop(uuidOf("web")) }, "", "host-f is gone"},
@@ -117,14 +116,6 @@ func TestStatusOfASet(t *testing.T) {
 		{"both are outdated", func(w *world) { w.keepsOnly("host-b", 4) }, "", "outdated"},
 		{"and the guest has not noticed", func(w *world) { w.keepsOnly("host-b", 4); w.after(dropReportTimeout) }, "", "outdated"},
 		{"the one that is left shares the rack", func(w *world) { w.webOn("host-d").Unready, w.hosts["host-f"].rack = "no bridge", "fd1" }, "", "outside the fault domain"},
-		{"a voter was rolled back", func(w *world) {
-			w.hosts["host-a"].noSets, w.ledger.FailoverRecords[0].OutdatedUpTo, w.ledger.FailoverRecords[0].Kept = true, 3, []int{3}
-		}, "host-f", "1 of 2 replicas; its replica on host-d cannot take over until ftagent is upgraded on host-a"},
-		{"and the newer one is lost", func(w *world) {
-			w.runsWith("host-b", currentOn("host-d", 3), outdatedOn("host-f", 4))
-			w.hosts["host-a"].noSets = true
-		}, "", "until ftagent is upgraded on host-a"},
-		{"a host without a part in it was rolled back", func(w *world) { w.hosts["host-c"].noSets = true }, "host-d", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := twoReplicas(t)

@@ -37,8 +37,8 @@ func (d *decision) releasedSharedDisks(f ft.Failover) bool {
 }
 
 // hasSharedDisks reports whether the guest of a failover has disks on shared storage. It checks the ledger entry, because this
-// leader may have no report from the target. It also checks the target's report, because an older agent may have written the
-// entry without recording shared disks.
+// leader may have no report from the target. It also checks the target's report, because an entry from before an upgrade may not
+// record shared disks.
 func (d *decision) hasSharedDisks(f ft.Failover) bool {
 	at := d.view.Host(f.To)
 	return f.Shared || at != nil && onSharedStorage(at.Guest(f.UUID))

@@ -63,9 +63,8 @@ func checkShrink(v *ft.View, p *ft.Pair, m ft.Move) (code, why string) {
 	return "", ""
 }
 
-// restoreReplicaCounts writes each guest's requested number of replicas to the ledger again if the ledger has lost it, which
-// happens when a voter with an older agent does not store it. It comes last in a Step, because the entry is refused as long as
-// a voter is too old, and a refused entry drops all later actions.
+// restoreReplicaCounts writes each guest's requested number of replicas to the ledger again if the ledger has lost it, for example
+// in a recovery.
 func (d *decision) restoreReplicaCounts() {
 	var specs []ft.ReplicaSpec
 	for i := range d.view.Protected {

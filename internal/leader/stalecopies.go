@@ -116,7 +116,7 @@ func (d *decision) disposalOf(s staleCopy) disposal {
 }
 
 // imageCheckOf returns what the host of a stale copy has found out about its images. A host reports nothing for a replica that still
-// runs, and an older agent reports nothing at all. Their replicas are removed nevertheless, but the former guest is not.
+// runs. Such a replica is removed nevertheless, but the former guest is not.
 func (d *decision) imageCheckOf(s staleCopy) ft.ImageCheck {
 	switch {
 	case s.guest.ImageCheck != nil:
@@ -267,7 +267,7 @@ func (d *decision) describeStaleCopy(s staleCopy) ft.StaleCopy {
 	return status
 }
 
-// dataGiB returns the amount of data in an instance's images. An older agent reports it only in whole GiB.
+// dataGiB returns the amount of data in an instance's images. If the exact amount is unknown, it is rounded up to whole GiB.
 func (s reportedInstance) dataGiB() float64 { return cmp.Or(s.guest.DataGiB, float64(s.guest.CopyGiB)) }
 
 func discardCommand(s staleCopy) string {

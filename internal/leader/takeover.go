@@ -19,55 +19,6 @@ import (
 // failuresBeforeNext is how many promotions may fail while another replica could take over.
 const failuresBeforeNext = 2
 
-// hostBlockingCommit returns a host whose agent is too old for the commit step of a takeover, or an empty string. Two kinds of hosts
-// matter: the target itself, and voters that have reported within UnheardFor.
-func hostBlockingCommit(hosts []ft.HostView, target ft.HostID) ft.HostID {
-	for i := range hosts {
-		h := &hosts[i]
-		isActiveVoter := h.Votes && h.Age < UnheardFor
-		if lacksSets(h) && (h.Host == target || isActiveVoter) {
-			return h.Host
-		}
-	}
-	return ""
-}
-
-// whyBarred returns why a current replica of a set cannot take over, or an empty string. If an older agent prevents the commit
-// step, the failover outdates only the generations up to its target's. A replica with a higher generation would wrongly stay
-// current, so in that case the target must have the guest's highest generation.
-func whyBarred(hosts []ft.HostView, record pairOwnership, instances []reportedInstance, s reportedInstance) string {
-	if record.Replicas == 0 || hasHighestGeneration(record, instances, s) {
-		return ""
-	}
-	if old := hostBlockingCommit(hosts, s.host.Host); old != "" {
-		return fmt.Sprintf("its replica on %s cannot take over until ftagent is upgraded on %s", s.host.Host, old)
-	}
-	return ""
-}
-
-// hasHighestGeneration reports whether neither the ledger nor a host knows of a complete copy that is newer than a replica.
-func hasHighestGeneration(record pairOwnership, instances []reportedInstance, replica reportedInstance) bool {
-	// record.Generation is the highest outdated generation. The other two are those of the last switchover and last report.
-	if replica.generation() < max(record.OutdatedUpTo+1, record.Served, record.LastKnown.Generation) {
-		return false
-	}
-	return !slices.ContainsFunc(instances, func(other reportedInstance) bool {
-		if other.guest.UUID != replica.guest.UUID || other.generation() <= replica.generation() {
-			return false
-		}
-		return isPrimary(&other.guest) || other.storedState().Synced()
-	})
-}
-
-// whyBarred returns why an older agent keeps a replica from taking over, or an empty string. An outdated replica is never barred,
-// because it starts under a new generation that outdates all other copies.
-func (a *Assessment) whyBarred(s reportedInstance) string {
-	if !a.isCurrent(Replica{s, s.state(a.record)}) {
-		return ""
-	}
-	return whyBarred(a.view.Hosts, a.record, a.instances, s)
-}
-
 // nextGeneration returns a generation above every one that a copy of the guest may have. It leaves a margin, because an
 // unreachable primary host may have used generations that it never reported.
 func (a *Assessment) nextGeneration() int {
@@ -102,7 +53,6 @@ func (a *Assessment) targetRank(s reportedInstance) []int {
 	isFirstReplica := a.pairInView != nil && len(a.pairInView.Secondaries) > 0 && a.pairInView.FirstSecondary().Host == host
 	return []int{
 		oneIf(hasReported(s.host)),
-		oneIf(a.whyBarred(s) == ""),
 		oneIf(a.memory.missing(s, false) == 0),
 		oneIf(s.guest.State.Active()),
 		oneIf(len(missingDisks) == 0),
@@ -162,7 +112,7 @@ func (d *decision) whyTryNextReplica(f ft.Failover) string {
 		if a.memory.missing(r.reportedInstance, false) > 0 {
 			return false
 		}
-		return hasReported(r.host) && r.isReady() && a.whyBarred(r.reportedInstance) == ""
+		return hasReported(r.host) && r.isReady()
 	}
 	switch replies := d.state.Replies.forFailover(f); {
 	case !slices.ContainsFunc(a.Replicas, canFollow):

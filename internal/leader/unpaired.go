@@ -29,8 +29,8 @@ func markCrashed(guest *ft.GuestStatus, domain reportedInstance) {
 	guest.Recovery, guest.Help = ft.RecoveryRepair, virshStart(domain)
 }
 
-// bootsWithHost returns the value of GuestStatus.Autostart for libvirt's own autostart. It returns nil instead of false,
-// because an older agent does not report the setting.
+// bootsWithHost returns the value of GuestStatus.Autostart for libvirt's own autostart. It returns nil instead of false, so that
+// the key is omitted.
 func bootsWithHost(domain reportedInstance) *bool {
 	if domain.guest.BootsWithHost {
 		return new(true)

@@ -196,7 +196,7 @@ func (a *Assessment) proposedFailover() ft.Failover {
 		Copied: a.targetIsDiskReplica() && target.metadata().Copied() > 0, Without: a.disksLeftOut(),
 	}
 	hasReplicaSet := a.record.Replicas > 0
-	if hasReplicaSet && a.targetIsRequired() && hostBlockingCommit(a.view.Hosts, f.To) == "" {
+	if hasReplicaSet && a.targetIsRequired() {
 		f.ReplicaGeneration, f.Generation = f.Generation, a.nextGeneration()
 	}
 	return f

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/wire"
 )
 
 // This file builds the view: the leader's picture of the cluster, on which all its decisions are based. It has three sources.
@@ -42,15 +43,14 @@ type Inputs struct {
 	Alarms         []ft.Alarm           // from the membership
 	// Records are the ledger's records of pairs. COLOStrict is the mode of COLO pairs whose metadata do not
 	// set it.
-	Records       []ft.FailoverRecord
-	COLOStrict    bool
-	Ended         []ledger.EndedPair     // from the ledger
-	PassedOver    []ledger.PassedOver    // from the ledger
-	Ownership     []ownership.Guest      // from the ledger
-	Requests      []ft.ReplicaRequest    // from the ledger
-	Unset         ledger.UnsetGroups     // from the ledger
-	LedgerVersion int                    // from the ledger
-	Archives      map[string]*ft.Archive // from the ledger
+	Records    []ft.FailoverRecord
+	COLOStrict bool
+	Ended      []ledger.EndedPair     // from the ledger
+	PassedOver []ledger.PassedOver    // from the ledger
+	Ownership  []ownership.Guest      // from the ledger
+	Requests   []ft.ReplicaRequest    // from the ledger
+	Unset      ledger.UnsetGroups     // from the ledger
+	Archives   map[string]*ft.Archive // from the ledger
 	// KeepDeleted is how long the replicas of a deleted guest are kept.
 	KeepDeleted time.Duration
 }
@@ -293,12 +293,10 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 	}
 	hv := ft.HostView{Host: m.Host, State: h.State, Left: m.Left, ShutsDown: r.Report.ShutsDown, Detail: a.Hypervisor, ResetAfter: gossiped.ResetAfter}
 	h.CPU, hv.CPU = r.Report.CPU, r.Report.CPU
-	hv.Older = lacksRelayAgent(gossiped, r.Report.Availability)
+	hv.Unsupported = !r.At.IsZero() && wire.IsUnsupported(r.Report.Ledger)
 	hv.Ordinary = a.Ordinary
 	hv.Held = gossiped.Held && gossiped.ReportVersion.Newer(r.Report.Availability.ReportVersion) && !m.Left
-	h.Unable.Older = hv.Older
-	hv.Sets = r.Report.Ledger.CanApply() >= ft.LedgerSets
-	hv.ReportsTransient = r.Report.Ledger.CanApply() >= ft.LedgerOwnership
+	h.Unable.Unsupported = hv.Unsupported
 	switch {
 	case a.Hypervisor != "" && h.State == ft.StateAlive:
 		h.State = ft.StateSuspect // libvirt does not respond, so no guest can be moved to or from the host
@@ -310,7 +308,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.ReportVersion = r.Report.Availability.ReportVersion
 		hv.Age = now.Sub(r.At)
 		hv.HostFacts = r.Report.HostFacts
-		hv.AgentVersion = r.Report.Version // Older agents report their version only in this field.
+		hv.AgentVersion = r.Report.Version
 		hv.ResetAfter = r.Report.ResetAfter
 		hv.HighestTerm = r.Report.HighestTerm
 		hv.Guests = r.Report.Guests

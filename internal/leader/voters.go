@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 // The voters are the hosts that replicate the ledger (the cluster state) with Raft. VoterSet.Next brings Raft's configuration
@@ -54,9 +55,9 @@ func (s VoterSet) Next() VoterChange {
 			if !slices.ContainsFunc(servers, func(server ft.RaftServer) bool { return server.Votes }) {
 				waitReason = fmt.Sprintf("%s is not responding", h)
 			}
-		case hostLedger.CanApply() < ft.LedgerMirrors:
+		case wire.IsUnsupported(hostLedger):
 			if len(servers) == 0 {
-				waitReason = fmt.Sprintf("the agent of %s is too old to become a voter", h)
+				waitReason = wire.Unsupported(h).Text
 			}
 		case at < 0 && s.Cannot[h] != "": // other hosts may still get their votes
 			waitReason = fmt.Sprintf("%s cannot vote yet: %s", h, s.Cannot[h])
@@ -137,14 +138,13 @@ func (s VoterSet) isObsolete(server ft.RaftServer) bool {
 	return slices.ContainsFunc(s.Servers, func(o ft.RaftServer) bool { return o.ID == hostLedger.ServerID && o.Votes })
 }
 
-// isAvailable reports whether a server's host is alive, is still that server and can vote. Older agents do not
-// report their server ID.
+// isAvailable reports whether a server's host is alive, is still that server and can vote.
 func (s VoterSet) isAvailable(server ft.RaftServer) bool {
 	hostLedger, ok := s.Hosts[server.Host]
 	if !ok || hostLedger.NotVotingReason != "" { // something keeps the host from voting
 		return false
 	}
-	return hostLedger.ServerID == server.ID || hostLedger.CanApply() < ft.LedgerMirrors
+	return hostLedger.ServerID == server.ID
 }
 
 // HasMajorityWithout reports whether the available voters would still be a majority without the given host.

@@ -32,24 +32,23 @@ type world struct {
 }
 
 type worldHost struct {
-	rack   string
-	state  ft.HostState
-	free   ft.Resources
-	guests []ft.Guest
-	orders []ft.OrderStatus
-	gone   []string // the UUIDs of the guests that their owners have deleted
-	silent bool     // it has sent no reports since the last one
-	held   bool     // it says by gossip that writes wait
-	dark   bool     // its kernel does not answer the leader
-	older  bool     // its agent has no relay
-	noSets bool     // its agent knows no sets of replicas
-	left   bool
-	mute   bool // it has never reported to this leader
-	fence  ft.Term
-	broken string // the problem with its hypervisor; its guests are then those from before
-	anew   bool   // its agent was restarted after that, and knows no guests
-	heard  time.Time
-	reset  time.Duration // the ResetAfter that it reports, or that others have heard of if it is mute
+	rack        string
+	state       ft.HostState
+	free        ft.Resources
+	guests      []ft.Guest
+	orders      []ft.OrderStatus
+	gone        []string // the UUIDs of the guests that their owners have deleted
+	silent      bool     // it has sent no reports since the last one
+	held        bool     // it says by gossip that writes wait
+	dark        bool     // its kernel does not answer the leader
+	unsupported bool     // its agent must be upgraded
+	left        bool
+	mute        bool // it has never reported to this leader
+	fence       ft.Term
+	broken      string // the problem with its hypervisor; its guests are then those from before
+	anew        bool   // its agent was restarted after that, and knows no guests
+	heard       time.Time
+	reset       time.Duration // the ResetAfter that it reports, or that others have heard of if it is mute
 }
 
 var size = ft.Resources{CPU: 1, MemoryMiB: 1024}
@@ -60,6 +59,7 @@ func newWorld(t *testing.T) *world {
 	t.Helper()
 	w := &world{t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), term: 3, majority: true, policy: ft.DefaultPolicy(), hosts: map[ft.HostID]*worldHost{}}
 	w.since = w.now.Add(-time.Minute)
+	w.ledger.Version = ft.LedgerNewest
 	for i, n := range []ft.HostID{"host-a", "host-b", "host-c", "host-d", "host-e", "host-f"} {
 		w.hosts[n] = &worldHost{rack: fmt.Sprintf("fd%d", i/2+1), free: ft.Resources{CPU: 8, MemoryMiB: 8192}, heard: w.now}
 	}
@@ -123,19 +123,19 @@ func (w *world) view() ft.View {
 		labels := ft.Labels{Rack: h.rack}
 		in.Members = append(in.Members, ft.Member{Host: n, Labels: labels, State: h.state, Left: h.left})
 		if h.held {
-			in.Availabilities = append(in.Availabilities, ft.Availability{Host: n, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 2}, Relay: true, Held: true})
+			in.Availabilities = append(in.Availabilities, ft.Availability{Host: n, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 2}, Held: true})
 		}
 		if h.mute && h.held {
 			continue
 		}
 		if h.mute {
-			in.Availabilities = append(in.Availabilities, ft.Availability{Host: n, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 1}, ResetAfter: h.reset, Relay: !h.older})
+			in.Availabilities = append(in.Availabilities, ft.Availability{Host: n, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 1}, ResetAfter: h.reset})
 			continue
 		}
 		if !h.silent {
 			h.heard = w.now
 		}
-		a := ft.Availability{Host: n, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 1}, Capacity: ft.Resources{CPU: 16, MemoryMiB: 16384}, Free: h.free, Hypervisor: h.broken, Relay: !h.older}
+		a := ft.Availability{Host: n, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 1}, Capacity: ft.Resources{CPU: 16, MemoryMiB: 16384}, Free: h.free, Hypervisor: h.broken}
 		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), Deleted: h.gone, GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: h.applies()}}})
 	}
 	return BuildView(in)
@@ -280,8 +280,8 @@ func move(id int, pair string, from, to ft.HostID, after ...int) ft.Move {
 
 // applies returns the newest version of the ledger that the host's agent can apply.
 func (h *worldHost) applies() int {
-	if h.noSets {
-		return ft.LedgerMirrors
+	if h.unsupported {
+		return ft.LedgerMinimum - 1
 	}
 	return ft.LedgerNewest
 }

@@ -16,7 +16,7 @@ import (
 type ImagePlanner func(ctx context.Context, uuid string, kind ft.Mechanism, disks []ft.DiskLocation) ([]ft.DiskLocation, error)
 
 // withLocalPaths returns the needs of a request with the paths that the disks would have on this host, and a check that reports
-// each path. The source's paths stay if the source has an older agent. Disks whose paths are unknown are left out.
+// each path. The source's paths stay if the request has no locations. Disks whose paths are unknown are left out.
 func (d *Destination) withLocalPaths(ctx context.Context, r wire.ReservationRequest) (ft.GuestNeeds, []ft.Check) {
 	needs := *r.Needs
 	if len(needs.Locations) == 0 || d.o.PlanImages == nil {

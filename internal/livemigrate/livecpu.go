@@ -12,8 +12,8 @@ import (
 // them too, so the guest could crash there. Such a guest is therefore moved live only after the destination's
 // libvirt has compared the two CPUs and confirmed that they are compatible.
 //
-// The comparison is one of the checks that a destination makes before a reservation, which even old agents support. If libvirt
-// cannot compare the CPUs, that check only gives a warning. This file treats such a warning as a refusal.
+// The comparison is one of the checks that a destination makes before a reservation. If libvirt cannot compare the CPUs, that
+// check only gives a warning. This file treats such a warning as a refusal.
 
 // CheckCPU refuses the switchover of a guest on this host, unless the target is known to have all features of the guest's CPU.
 func (e *Executor) CheckCPU(ctx context.Context, g ft.Guest, to ft.HostID) error {

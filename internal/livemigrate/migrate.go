@@ -232,7 +232,7 @@ func (e *Executor) requestAutostart(ctx context.Context, o ft.Order) bool {
 		return true
 	}
 	e.logOf(o).Warn().Err(err).Msg("the guest will not start when its new host boots: run virsh autostart there")
-	var fault *ft.Fault // for example from an older agent that does not know the request
+	var fault *ft.Fault // for example, the destination has rejected the request
 	return errors.As(err, new(*ft.Refusal)) || errors.As(err, &fault) && fault.Code == ft.FaultInput
 }
 

@@ -103,7 +103,7 @@ func inHugePages(r wire.ReservationRequest) int64 {
 		}
 		return min(sum, r.Guest.Demand.MemoryMiB)
 	}
-	return r.Guest.Demand.MemoryMiB // an older source does not list the pages, so assume all of the memory
+	return r.Guest.Demand.MemoryMiB // the source has not listed the pages, so assume all of the memory
 }
 
 // CheckNameClash refuses a guest if the destination already has one with its name or UUID.

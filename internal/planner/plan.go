@@ -215,9 +215,9 @@ func boolToInt(b bool) int {
 	return 0
 }
 
-// noPair returns the error for an unknown pair. Released versions of ftctl match its text.
+// noPair returns the error for an unknown pair.
 func noPair(name string) error {
-	return &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoPair, Text: fmt.Sprintf("there is no pair %q", name)}
+	return &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoPair, Text: fmt.Sprintf("there is no protected guest %q", name)}
 }
 
 // check returns an error if an option makes no sense.

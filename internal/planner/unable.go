@@ -13,7 +13,7 @@ import (
 // They see only a view, which lists the fault domain of each host, so such hosts are given no domain in it. A namesake is
 // another guest with the same name, which libvirt does not allow on one host. p is the index of a pair.
 
-// finishUpgrade is the remedy for a pair that waits for its relay, or for a host that has none.
+// finishUpgrade is the remedy for a pair that waits for the upgrade of an agent.
 const finishUpgrade = "finish the upgrade of ftagent on all hosts"
 
 // cannotRun reports whether a host cannot run an instance of pair p, because of its QEMU, libvirt or agent, because another
@@ -102,7 +102,7 @@ func explainUnableHost(t *fdmatrix.Table, p, primary int) (reason, remedy string
 			if other := t.Snapshot.Pairs[p].NamesakeOn(name); other != nil {
 				return reason, other.Remedy
 			}
-			if u := t.Snapshot.Hosts[h].Unable; u.Older && u.Mirror == "" && t.Snapshot.Pairs[p].Mechanism.Has(ft.DiskReplica) {
+			if u := t.Snapshot.Hosts[h].Unable; u.Unsupported && u.Mirror == "" && t.Snapshot.Pairs[p].Mechanism.Has(ft.DiskReplica) {
 				return reason, finishUpgrade
 			}
 			return reason, fmt.Sprintf("install a suitable QEMU or libvirt on %s, or add a host outside %s", name, domain)

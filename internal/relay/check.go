@@ -63,7 +63,7 @@ type CheckState struct {
 	Unsettled bool `json:"unsettled,omitempty"`
 	// Busy reports that comparisons are still running, so more repairs may follow, even in the part that Done counts.
 	Busy bool `json:"busy,omitempty"`
-	// Repaired is the offset, by disk, below which all repairs have finished. It is at most Done. Older relays omit this field.
+	// Repaired is the offset, by disk, below which all repairs have finished. It is at most Done.
 	Repaired map[string]uint64 `json:"repaired,omitempty"`
 }
 

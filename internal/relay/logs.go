@@ -11,8 +11,7 @@ import (
 // Logger is the part of the relay that maintains activity logs, which record where a guest's images may differ from its
 // replicas after a crash.
 type Logger interface {
-	// Logs returns the status of every log that is not Off, sorted by UUID. It returns none for an older relay without activity
-	// logs.
+	// Logs returns the status of every log that is not Off, sorted by UUID.
 	Logs(ctx context.Context) ([]activity.Status, error)
 	// RequestLog executes a request on the activity log of a guest.
 	RequestLog(ctx context.Context, uuid string, r activity.Request) (activity.Answer, error)

@@ -92,8 +92,7 @@ type Attachment struct {
 	// Secret is the secret prefix of the guest's export names. The caller normally leaves it empty, and the relay generates it.
 	// The caller sets it if QEMU is already requesting the exports of a guest whose state the relay has lost.
 	Secret string `json:"secret,omitempty"`
-	// Tolerance sets the timeouts after which the relay gives up a syncing replica. Older relays ignore it, which at worst
-	// costs a resync.
+	// Tolerance sets the timeouts after which the relay gives up a syncing replica.
 	Tolerance ft.Tolerance `json:"tolerance,omitempty"`
 }
 
@@ -140,7 +139,7 @@ func (g Guest) Export(disk string) string { return g.Secret + "/" + disk }
 const WriteThrough = "/through"
 
 // WriteThroughExport returns the name of the export that replaces Export when QEMU sends no flushes. It acknowledges a write
-// only after the required replicas have flushed it to their disks. Older relays do not offer this export.
+// only after the required replicas have flushed it to their disks.
 func (g Guest) WriteThroughExport(disk string) string { return g.Export(disk) + WriteThrough }
 
 // ResyncExport returns the name of the export to which QEMU's resync job sends a disk's content for a syncing replica. The

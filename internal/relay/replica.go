@@ -19,7 +19,7 @@ import (
 const HeartbeatsDisk = ""
 
 // These are the reasons for giving up a resync after which the data that the replica has confirmed remain valid. The texts are
-// stored and compared, and older relays send the same ones, so they must not change.
+// stored and compared, so they must not change.
 const (
 	ConnectionLost = "the connection was lost"
 	RelayRestarted = "the relay was restarted"

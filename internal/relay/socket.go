@@ -102,13 +102,6 @@ func (c *Client) Guests(ctx context.Context) ([]Guest, error) {
 	return a.Guests, err
 }
 
-// IsOlder reports whether the running relay is an older version that does not trust QEMU's certificate authority. A restart
-// replaces it with this program's version. IsOlder returns false if the relay does not answer.
-func (c *Client) IsOlder(ctx context.Context) bool {
-	_, err := c.send(ctx, call{Method: "trusts_qemu"})
-	return err != nil && !errors.Is(err, ErrDown) && ctx.Err() == nil
-}
-
 // Attach implements Control.
 func (c *Client) Attach(ctx context.Context, at Attachment) (Guest, error) {
 	a, err := c.send(ctx, call{Method: "attach", Attachment: at})
@@ -260,7 +253,7 @@ func (q call) execute(ctx context.Context, c Control) (a answer, err error) {
 	switch q.Method {
 	case "guests":
 		a.Guests, err = c.Guests(ctx)
-	case "trusts_qemu": // There is nothing to do. Client.IsOlder only tests whether the relay knows this call.
+	case "trusts_qemu": // There is nothing to do. See wire/rollingupgrade.go.
 	case "usage":
 		a.Usage, err = ownUsage()
 	case "attach":

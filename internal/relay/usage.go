@@ -15,7 +15,7 @@ type Usage struct {
 	Descriptors int    `json:"descriptors"`
 }
 
-// Usage returns the resource usage of the relay process, which has no metrics port of its own. Older relays refuse the call.
+// Usage returns the resource usage of the relay process, which has no metrics port of its own.
 func (c *Client) Usage(ctx context.Context) (Usage, error) {
 	a, err := c.send(ctx, call{Method: "usage"})
 	return a.Usage, err

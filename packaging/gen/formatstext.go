@@ -23,8 +23,8 @@ Times are in RFC 3339 format, by the clock of the host that was the leader at th
 
 ## Versions
 
-Agents of [all versions](../CHANGELOG.md#versions) work together in one cluster, so you can upgrade one host at a time. Until you
-[finish the upgrade](upgrade.md#finish-the-upgrade), each version can also read what the others have stored.
+Agents of two consecutive [versions](../CHANGELOG.md#versions) work together in one cluster, so you can [upgrade](upgrade.md) one host at a time. Until you
+[finish the upgrade](upgrade.md#finish-the-upgrade), the previous version can also read what this one has stored. This version reads the stored data of every release.
 
 Keys, enumerated values and API routes keep their names and meanings. New keys can appear in any type without a change of its ´version´. The text of
 a message may change, so programs should check codes instead, such as the ´code´ and ´cause´ of an error.
@@ -58,7 +58,7 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 | Reports, orders, reservations, and messages about COLO and mirrored pairs | | None |
 | Gossip | | The first byte of each message, currently 1 |
 | Cluster state (Raft) | ´raft/´ | 1 |
-| Entries in the Raft log | ´raft/´ | 2 initially. 3 once a guest has had several replicas. 4 if version 0.5 or 0.6 has created the cluster or finished its upgrade. 5 in a new cluster, or once [the upgrade is finished](upgrade.md#finish-the-upgrade). A version is written only when every voter can read it. |
+| Entries in the Raft log | ´raft/´ | 5. A leader that finds a lower version raises it before it does anything else. |
 | The latest cluster settings that the host has received | ´settings.json´ | None. An unreadable file is recreated. |
 | ID of the host's cluster | ´cluster´ | None. The file has one line. |
 | Orders that this host executes | ´orders/*.json´. An unreadable file is renamed to ´.damaged´. | None |
@@ -136,7 +136,7 @@ In the following table, "role/generation" is the role and generation for which a
 | ´strict´ | + | Whether the guest is paused while its secondary moves. Mirrored and COLO pairs only. |
 | ´fenced´ | + | Whether the secondary must not be promoted. Mirrored and COLO pairs only. |
 | ´made´ | + | The generation for which this host created the images. Verifications of earlier generations applied to other images. Mirrored guests only. |
-| ´uncompared´ | + | Present if the replica has caught up after a failover but has not been compared with the guest yet. It contains role/generation and the real values of ´state´ and ´fenced´. Those two attributes are then set so that an older agent considers the sync incomplete. Mirrored guests only. |
+| ´uncompared´ | + | Present if the replica has caught up after a failover but has not been compared with the guest yet. It contains role/generation and the real values of ´state´ and ´fenced´. Those two attributes are then set as for an incomplete sync. Mirrored guests only. |
 | ´images´ | + | Contains role/generation, followed by a digest of the path of each image that ftagent may delete. It is ignored if the instance has a different role or generation. Mirrored and COLO pairs only. |
 | ´exports´, ´drops´ | + | Present after a disk was detached. ´exports´ contains role/generation, followed by the number of each of a replica's exports. ´drops´ counts how often a disk was removed from the replicas. Mirrored guests only. |
 | ´uuid´ | + | The guest that this element belongs to. A clone with a different UUID is not part of the pair. Mirrored guests only. |

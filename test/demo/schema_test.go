@@ -63,7 +63,7 @@ func TestResultsFitTheSchema(t *testing.T) {
 	o.protectedOn("host-b")
 	for line := range strings.SplitSeq("status, status web-a, status other-a, guests, hosts, pairs, matrix, explain web-a, drill rack=fd1, drill --all, "+
 		"doctor, ok-to-stop host-a, plan list, plan show, migrations, history, history web-a, events, audit, export, rule list, voters, leader, "+
-		"cluster dump -, snapshot save -, maintain status, maintain --all --each true --restart-guests --dry-run, protect --all --dry-run, rebalance --dry-run, "+
+		"cluster dump -, maintain status, maintain --all --each true --restart-guests --dry-run, protect --all --dry-run, rebalance --dry-run, "+
 		"drain host-d --dry-run, drain host-b --primaries --dry-run, unprotect --all --dry-run, leader transfer --dry-run, voters auto --dry-run, "+
 		"voters add host-b --dry-run, keyring rotate --dry-run, reboot web-b --dry-run, discard --all --dry-run", ", ") {
 		validate(line)
@@ -72,7 +72,7 @@ func TestResultsFitTheSchema(t *testing.T) {
 	o.protectedOn("host-d")
 	change("protect web-b --prefer host-b", "failback web-b")
 	o.protectedOn("host-b")
-	change("suspend-mirror web-a --begin", "backup web-a --end", "stop web-b")
+	change("suspend-mirror web-a --begin", "suspend-mirror web-a --end", "stop web-b")
 	validate("status web-b")
 	change("start web-b", "unprotect web-b", "rule remove db-*", "cordon host-d", "uncordon host-d")
 	o.isRefused("maintain host-f --each false --restart-guests --yes") // The round stays open, because its program fails.

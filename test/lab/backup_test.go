@@ -56,11 +56,11 @@ func TestMirrorAndBackups(t *testing.T) {
 				p.mirrored(t, "host-c")
 			}
 			if err := labErr(append([]string{"virsh", "host-b"}, tt.work...)...); err == nil {
-				t.Error("it works without ftctl backup")
+				t.Error("it works without ftctl suspend-mirror")
 			}
 			before := resyncsByBitmap(t)
 			began := time.Now()
-			p.ftctl(t, append([]string{"backup", "web", "--", "./lab", "virsh", "host-b"}, tt.work...)...)
+			p.ftctl(t, append([]string{"suspend-mirror", "web", "--", "./lab", "virsh", "host-b"}, tt.work...)...)
 			worked := time.Since(began)
 			p.mirrored(t, "host-c")
 			t.Logf("%v, protected again after %v; longest silence %d ms", worked.Round(10*time.Millisecond), time.Since(began).Round(10*time.Millisecond), silence(w, began))
@@ -88,7 +88,7 @@ func TestTheBackupOfAGuestThatIsOff(t *testing.T) {
 	p.mirrored(t, "host-c")
 	whileOff := func(args ...string) (said string) {
 		p.ftctl(t, "stop", "web", "--force", "--yes")
-		said = p.ftctl(t, append([]string{"backup", "web"}, args...)...)
+		said = p.ftctl(t, append([]string{"suspend-mirror", "web"}, args...)...)
 		p.ftctl(t, "start", "web")
 		p.mirrored(t, "host-c")
 		return said
@@ -96,7 +96,7 @@ func TestTheBackupOfAGuestThatIsOff(t *testing.T) {
 	if said := whileOff("--", "echo", "copied"); !strings.Contains(said, "copied") {
 		t.Errorf("the command has not run: %s", said)
 	}
-	p.ftctl(t, "backup", "web", "--begin", "--for", "1h")
+	p.ftctl(t, "suspend-mirror", "web", "--begin", "--for", "1h")
 	whileOff("--end")
 }
 

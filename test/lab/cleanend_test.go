@@ -307,10 +307,10 @@ func (r *row) revertOffline() error {
 	return errors.Join(err, r.start())
 }
 
-// backedUp runs virsh for the guest by ftctl backup.
+// backedUp runs virsh for the guest by ftctl suspend-mirror.
 func backedUp(command string, args ...string) func(*row) error {
 	return func(r *row) error {
-		return typed(append([]string{"backup", r.name, "--", "virsh", "-c", libvirtOf(r.host), command, r.name}, args...)...)
+		return typed(append([]string{"suspend-mirror", r.name, "--", "virsh", "-c", libvirtOf(r.host), command, r.name}, args...)...)
 	}
 }
 

@@ -229,7 +229,7 @@ func (p *protectedGuest) drill(t *testing.T, w *prober) {
 	p.settled(t)
 	was := p.protected(t)
 	began := time.Now()
-	t.Logf("\n%s", p.ftctl(t, "drill", "pair", "web", "--yes"))
+	t.Logf("\n%s", p.ftctl(t, "switch", "web", "--yes"))
 	took := time.Since(began)
 	now := p.protected(t)
 	all := w.seen()

@@ -64,7 +64,7 @@ var differences = map[string]func(*idle){
 		} else {
 			g.needsBackup("snapshot-create-as web inner")
 		}
-		g.types("backup", "web", "--", "./lab", "virsh", "host-b", "snapshot-delete web inner")
+		g.types("suspend-mirror", "web", "--", "./lab", "virsh", "host-b", "snapshot-delete web inner")
 	},
 }
 
@@ -87,7 +87,7 @@ func (g *idle) refuses(command string) string {
 func (g *idle) needsBackup(command string) {
 	g.t.Helper()
 	g.refuses(command)
-	g.resynced(func() { g.types("backup", "web", "--", "./lab", "virsh", "host-b", command) })
+	g.resynced(func() { g.types("suspend-mirror", "web", "--", "./lab", "virsh", "host-b", command) })
 }
 
 // hasAutostart waits until libvirt's autostart is off, and ftctl shows the setting.

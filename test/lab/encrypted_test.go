@@ -139,7 +139,7 @@ func (r *row) bootsWithoutLeaks() error {
 		test.disks = append(test.disks, &model{m.drive, bytes.Clone(m.sectors)})
 	}
 	done := make(chan error, 1)
-	go func() { done <- typed("drill", "pair", r.name, "--wait", "20s", "--dir", dir) }()
+	go func() { done <- typed("test-boot", r.name, "--wait", "20s", "--dir", dir) }()
 	err := soon(func() error {
 		if state, err := test.virsh("domstate", test.name); state != "running" && len(done) == 0 {
 			return errors.Join(errors.New("the test guest is "+state), err)

@@ -30,10 +30,10 @@ func TestHealthyWorkIsQuiet(t *testing.T) {
 		})
 	}
 	quietly(t, "backup begins", "protected degraded suspended", func(t *testing.T) { // the ledger outdates the replica before a report says why
-		p.ftctl(t, "backup", "web", "--begin", "--for", "1h")
+		p.ftctl(t, "suspend-mirror", "web", "--begin", "--for", "1h")
 	})
 	quietly(t, "backup ends", "suspended syncing protected", func(t *testing.T) {
-		p.ftctl(t, "backup", "web", "--end")
+		p.ftctl(t, "suspend-mirror", "web", "--end")
 		p.mirrored(t, "host-c")
 	})
 	quietly(t, "managedsave", "protected off", func(t *testing.T) {

@@ -96,7 +96,7 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 		return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes")
 	}))
 	must("write", errors.Join(r.inSync(0), r.write()))
-	must("suspend", typed("backup", r.name, "--begin", "--for", "1h"))
+	must("suspend", typed("suspend-mirror", r.name, "--begin", "--for", "1h"))
 	_, err := r.qemuIO(r.disks[0], "write -P 0x77 0 65536")
 	must("a write that the replica lacks", err)
 	lab(t, "crash", string(firstHost))

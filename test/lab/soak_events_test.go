@@ -37,7 +37,7 @@ var soakEvents = []soakEvent{
 	{"guest's own disk fails", ownDiskFails},
 	{"verify", func(s *soak, w *soakGuest) { s.must("verify "+w.name, typed("verify", w.name)) }}, // it fails if anything differs
 	{"test boot", func(s *soak, w *soakGuest) {
-		s.must("test boot of "+w.name, typed("drill", "pair", w.name, "--wait", "3s", "--dir", s.t.TempDir()))
+		s.must("test boot of "+w.name, typed("test-boot", w.name, "--wait", "3s", "--dir", s.t.TempDir()))
 	}},
 	{"switch", func(s *soak, w *soakGuest) { s.must("switch "+w.name, typed("switch", w.name, "--yes")) }},
 }

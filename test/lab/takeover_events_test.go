@@ -51,11 +51,11 @@ func (r *row) overlay(options ...string) error {
 	return r.do(args)
 }
 
-// suspended runs virsh for each disk, by ftctl backup.
+// suspended runs virsh for each disk, by ftctl suspend-mirror.
 func (r *row) suspended(command string, options ...string) error {
 	for _, m := range r.writable() {
 		virsh := append([]string{"virsh", "-c", libvirtOf(r.host), command, r.name, m.target}, options...)
-		if err := typed(append([]string{"backup", r.name, "--"}, virsh...)...); err != nil {
+		if err := typed(append([]string{"suspend-mirror", r.name, "--"}, virsh...)...); err != nil {
 			return err
 		}
 		if err := r.inSync(r.generation); err != nil {

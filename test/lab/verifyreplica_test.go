@@ -127,7 +127,7 @@ func (p *proven) hasJob(t *testing.T, at ft.HostID, want bool) {
 // booting begins a long test boot, and returns when its guest runs.
 func (p *proven) booting(t *testing.T, name string) (wait func() (string, int)) {
 	t.Helper()
-	wait = inBackground(t, "drill", "pair", name, "--wait", "10m", "--dir", t.TempDir())
+	wait = inBackground(t, "test-boot", name, "--wait", "10m", "--dir", t.TempDir())
 	p.hasTestGuest(t, true)
 	return wait
 }
@@ -153,7 +153,7 @@ func (p *proven) boots(t *testing.T, letter byte) {
 		Screenshot string `json:"screenshot_file"`
 		Console    string `json:"console_file"`
 	}
-	out := p.ftctl(t, "drill", "pair", upgradedName, "--wait", "8s", "--dir", t.TempDir(), "-o", "json")
+	out := p.ftctl(t, "test-boot", upgradedName, "--wait", "8s", "--dir", t.TempDir(), "-o", "json")
 	err := json.Unmarshal([]byte(out), &is)
 	console, err2 := os.ReadFile(is.Console)
 	screen, err3 := os.ReadFile(is.Screenshot)
@@ -289,7 +289,7 @@ func (p *proven) hasFirmware(t *testing.T) {
 		<channel type="unix"><target type="virtio" name="org.qemu.guest_agent.0"/></channel>
 		<disk type="file"><driver type="qcow2"/><source file="/var/lib/libvirt/images/`+name+`.qcow2"/><target dev="vda"/></disk></devices>`)
 	defer p.ftctl(t, "unprotect", name, "--yes")
-	booting := inBackground(t, "drill", "pair", name, "--wait", "20s", "--dir", t.TempDir())
+	booting := inBackground(t, "test-boot", name, "--wait", "20s", "--dir", t.TempDir())
 	p.hasTestGuest(t, true)
 	if err := (&row{shape: &shape{uefi: true}, name: "ftagent-test-" + name, host: p.replica, boots: 2}).hasVariables(); err != nil {
 		t.Error(err)
@@ -335,7 +335,7 @@ func (r *row) prove() error {
 	}
 	oneTestBoot.Lock()
 	defer oneTestBoot.Unlock()
-	out, err := answerTo("drill", "pair", r.name, "--wait", "1s", "--dir", dir, "-o", "json")
+	out, err := answerTo("test-boot", r.name, "--wait", "1s", "--dir", dir, "-o", "json")
 	if lacksQuorum(replicaHost) && strings.Contains(out, "block driver quorum") { // it is refused, and must leave the replica as it is
 		want = wire.TestBootFailed
 	}

@@ -144,7 +144,7 @@ func TestVirshOnAReplica(t *testing.T) {
 	g.mirrored(t, "host-b")
 	g.switches("host-c")
 	g.write("host-b")
-	g.types("backup", "web", "--", "./lab", "virsh", "host-b", "snapshot-create-as", "web", "own") // it is no replica any more
+	g.types("suspend-mirror", "web", "--", "./lab", "virsh", "host-b", "snapshot-create-as", "web", "own") // it is no replica any more
 	lab(t, "virsh", "host-b", "destroy", "web")
 	lab(t, "virsh", "host-b", "start", "web")
 	g.hasWrites("host-b")
@@ -182,7 +182,7 @@ func TestLeases(t *testing.T) {
 	if _, errs, code := ftctl(t, g.at, "switch", "web", "--yes"); code != 5 || !strings.Contains(errs, "paused") {
 		t.Errorf("the switch of a paused guest: exit %d: %s", code, errs)
 	}
-	g.types("backup", "web", "--", "true")
+	g.types("suspend-mirror", "web", "--", "true")
 	g.mirrored(t, "host-b")
 	g.types("unprotect", "web", "--yes")
 	if is := lab(t, "virsh", "host-c", "domstate", "web", "--reason"); !strings.Contains(is, "paused (user)") {

@@ -31,7 +31,7 @@ func (n *namesakes) record(guest int) ownership.Guest {
 
 func (n *namesakes) write(entries ...ledger.Entry) bool {
 	for _, e := range entries {
-		e.Applies = ft.LedgerOwnership
+		e.Applies = ft.LedgerMinimum
 		if n.ledger.Apply(0, e) != nil {
 			return false
 		}
@@ -132,7 +132,7 @@ func TestNothingPassesToANamesake(t *testing.T) {
 			}
 		}
 	}
-	first := namesakes{ledger: ledger.Ledger{Version: ft.LedgerOwnership}, left: budget{requests: 3, resyncs: 2}}
+	first := namesakes{ledger: ledger.Ledger{Version: ft.LedgerMinimum}, left: budget{requests: 3, resyncs: 2}}
 	states, err := explore(first, actions, (*namesakes).key, checkNamesakes)
 	if t.Logf("%d states", states); err != nil {
 		t.Error(err)

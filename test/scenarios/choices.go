@@ -50,7 +50,7 @@ var anything = []choice{
 	{1, "& maintain NEAR --each true --wait 30s; wait 2; ftctl maintain pause ... ftctl maintain resume|abort"},
 	{2, "ftctl rebalance -|--switch"},
 	{1, "ftctl pause ... ftctl resume"},
-	{1, "ftctl -|plan cancel"},
+	{1, "ftctl cancel"},
 	{1, "& switch G; wait 0.05|0.1|0.3; ftctl cancel --switchover G"},
 	{3, "ftctl leader transfer"},
 	{1, "ftctl voters remove ANY ... ftctl voters add ANY"},

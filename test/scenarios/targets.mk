@@ -1,6 +1,6 @@
 # Tests that inject random faults in virtual time. The Makefile includes this file.
 
-.PHONY: sim sims sim-hard sim-sets scenarios lab-scenarios lives lab-lives
+.PHONY: sim sims sim-hard sim-sets scenarios lab-scenarios
 
 SEEDS ?= 1000
 FROM ?= 1
@@ -30,8 +30,3 @@ endif
 lab-scenarios: build ## play the same scenarios on real libvirt and QEMU: make lab-scenarios [SCENARIOS=10] [FROM=1] [LIST=file] [RUN=regexp] [LOGS=1] (root, 2 minutes each)
 	@test/lab/setup
 	$(GO) test -tags lab ./test/scenarios -v -count=1 -timeout 12h $(call scenarios,TestLabWritten,TestLabRandom,10)
-
-# Aliases: make lives, make lab-lives and LIVES= are equivalent to make scenarios, make lab-scenarios and SCENARIOS=.
-SCENARIOS ?= $(LIVES)
-lives: scenarios
-lab-lives: lab-scenarios

@@ -48,11 +48,6 @@ func submit[B any](ctx context.Context, s *Service, r published.GuestChange[B], 
 	}
 	task.State = toJSON(savedState{WasProtected: j.pair != nil})
 	needsTask := changes || len(others.replaced) > 0
-	if needsTask {
-		if err := s.ledger.CheckCanStoreTasks(); err != nil {
-			return published.Task{}, err
-		}
-	}
 	if needsTask && !r.DryRun {
 		return s.store(ctx, task)
 	}

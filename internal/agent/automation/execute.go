@@ -132,7 +132,7 @@ func (s *Service) execute(ctx context.Context, task ledger.Task, isResumed bool)
 func (j *job) complete(ctx context.Context, isResumed bool) *ft.Fault {
 	action, isKnown := actions()[j.task.Action]
 	if !isKnown {
-		return &ft.Fault{Code: ft.FaultFailed, Text: fmt.Sprintf("the leader's ftagent is too old for the action %q", j.task.Action), Hint: "upgrade ftagent on all hosts"}
+		return &ft.Fault{Code: ft.FaultFailed, Text: fmt.Sprintf("the leader's ftagent does not know the action %q", j.task.Action), Hint: "upgrade ftagent on all hosts"}
 	}
 	if isResumed && action.expires && time.Since(j.task.At) > resumeWithin {
 		return &ft.Fault{Code: ft.FaultFailed, Text: "the task was not resumed, because it was requested too long before the leader changed", Hint: "check the guest, and repeat the request"}

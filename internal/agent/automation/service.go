@@ -31,8 +31,6 @@ type Ledger interface {
 	Tasks() ([]ledger.Task, error)
 	// IsProtected reports whether the ledger says that the guest with this UUID is to be protected.
 	IsProtected(uuid string) bool
-	// CheckCanStoreTasks returns an error if the cluster's upgrade is not finished.
-	CheckCanStoreTasks() error
 	// StoreTasks adds or updates all of the tasks, or none.
 	StoreTasks(ctx context.Context, tasks ...ledger.Task) error
 }

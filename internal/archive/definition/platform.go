@@ -9,7 +9,7 @@ import (
 )
 
 // A guest's libvirt definition names a versioned machine type and a firmware file. A machine that restores the guest often has
-// neither, because it runs another distribution or an older release. This file finds replacements.
+// neither, because it runs another distribution or another release of it. This file finds replacements.
 
 // Platform describes the QEMU and the firmware of the machine that is to run a restored guest.
 type Platform struct {

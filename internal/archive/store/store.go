@@ -100,7 +100,7 @@ func (s Store) Own() (release func(), err error) {
 	return release, nil
 }
 
-// raiseVersion upgrades the directory's format version. That locks out older programs, which know only linear chains and would
+// raiseVersion upgrades the directory's format version. That locks out any program that knows only linear chains, which would
 // delete files that a tree needs.
 func (s Store) raiseVersion() error {
 	var stored format

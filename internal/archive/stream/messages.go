@@ -34,8 +34,7 @@ type Pass struct {
 	CaptureUpTo uint64 `json:"capture_up_to,omitempty"`
 	// Freeze requests a capture while the guest's file systems are frozen, even if nothing has changed.
 	Freeze bool `json:"freeze,omitempty"`
-	// Compare requests the data in a section of each disk in addition to the changes. It cannot be combined with a capture. A
-	// host of version 0.5 ignores it, and only the blocks in which the archive has data are then compared.
+	// Compare requests the data in a section of each disk in addition to the changes. It cannot be combined with a capture.
 	Compare Section `json:"compare,omitzero"`
 	// ReadOnly requests the read-only disks too. Fingerprints holds the fingerprint of each read-only disk that the archive
 	// already has, by name.

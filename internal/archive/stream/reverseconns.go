@@ -20,7 +20,7 @@ const (
 )
 
 // ErrNoReverseConn means that an archive has no connection to this host. The caller may try again later.
-var ErrNoReverseConn = errors.New("is not connected; check its network link and its service, which must be version 0.6 or later")
+var ErrNoReverseConn = errors.New("is not connected; check its network link and its service")
 
 // OfferReverseConn offers the connection to the host, and waits until the host sends a request on it. It is the archive's
 // counterpart of ReverseConns.

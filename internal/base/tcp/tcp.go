@@ -71,7 +71,7 @@ func Dial(ctx context.Context, dialer Dialer, addr string) (net.Conn, error) {
 }
 
 // Listen opens a TCP port whose connections use small segments, which get through a switch port with a wrong MTU. This also
-// applies to connections from released agents, which do not set the option themselves.
+// applies to connections from clients that do not set the option themselves.
 func Listen(addr string) (net.Listener, error) {
 	c := net.ListenConfig{Control: smallSegments}
 	c.SetMultipathTCP(false) // Multipath TCP does not support TCP_MAXSEG.

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// An error message passes through several programs, including older versions, and each may add a prefix and a colon. The result
-// can be a hard-to-read chain such as "a: b: c: d". Only the program that displays the message knows how many colons it has in
-// the end, so that program calls Unchained to replace the surplus ones.
+// An error message passes through several programs, and each may add a prefix and a colon. The result can be a hard-to-read chain
+// such as "a: b: c: d". Only the program that displays the message knows how many colons it has in the end, so that program calls
+// Unchained to replace the surplus ones.
 
 const colon = ": "
 

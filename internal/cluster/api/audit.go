@@ -31,7 +31,7 @@ import (
 const headerRequest = "X-Ftagent-Request"
 
 // headerReason carries the operator's reason for a request, URL-escaped. It is a header because not every request body has a
-// field for the reason, and older agents reject unknown fields.
+// field for the reason.
 const headerReason = "X-Ftagent-Reason"
 
 const (

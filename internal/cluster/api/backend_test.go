@@ -122,7 +122,7 @@ func (b *backend) TakeProbe(_ context.Context, peer ft.HostID, r wire.ProbeReque
 }
 
 func (b *backend) Status(context.Context) (ft.Status, error) {
-	return ft.Status{Version: 1, Leader: &b.host, Term: 4, Level: ft.LevelRack, Pairs: b.pairs}, b.got("status", "", nil)
+	return ft.Status{Version: 1, Leader: &b.host, Term: 4, Level: ft.LevelRack, Pairs: b.pairs, GuestCount: &ft.GuestCount{}}, b.got("status", "", nil)
 }
 
 func (b *backend) Snapshot(context.Context) (ft.Snapshot, error) {

@@ -16,10 +16,14 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 // urlHost is a placeholder for the host name that net/http requires in a URL. The dialer determines the real destination.
 const urlHost = "ftagent"
+
+// userAgent identifies ftagent and ftctl to a server.
+const userAgent = "ftagent"
 
 // Options configure a Client. Set either Socket for the local agent, or Addr and Host for an agent that is reached over TCP.
 type Options struct {
@@ -38,8 +42,6 @@ type Options struct {
 	Reason string
 	// Timeout limits each call, and defaults to 10 s. The caller's context may end a call earlier.
 	Timeout time.Duration
-	// Adapt translates calls for agents of other versions. It may be nil.
-	Adapt Adapter
 	// Dial replaces the network in tests.
 	Dial Dialer
 }
@@ -143,21 +145,12 @@ func post[A any](ctx context.Context, c *Client, path string, in any) (A, error)
 	return ask[A](ctx, c, http.MethodPost, path, in)
 }
 
-// call sends a request through the Adapter, if there is one. in is the request body, and the response is decoded into out.
-// Either may be nil.
+// call performs one request within the client's timeout. in is the request body, and the response is decoded into out. Either
+// may be nil.
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
-	q := Call{From: c.o.Self, To: c.o.Host, Method: method, Path: path, Body: in, Answer: out}
-	if c.o.Adapt == nil {
-		return c.roundTrip(ctx, q)
-	}
-	return c.o.Adapt(ctx, q, c.roundTrip)
-}
-
-// roundTrip performs one call within the client's timeout.
-func (c *Client) roundTrip(ctx context.Context, q Call) error {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
 	defer cancel()
-	resp, err := c.send(ctx, q.Method, q.Path, q.Body)
+	resp, err := c.send(ctx, method, path, in)
 	if err != nil {
 		return err
 	}
@@ -169,11 +162,11 @@ func (c *Client) roundTrip(ctx context.Context, q Call) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return faultFromResponse(c.name, resp.StatusCode, b)
 	}
-	isFromOlderLeader := q.Path == reportsPath && len(b) == 0 // Up to version 0.6, the response to a report is empty.
-	if q.Answer == nil || isFromOlderLeader {
+	isEmptyReportAnswer := path == reportsPath && len(b) == 0 // See wire.ReportAnswer.IsFromUnsupported.
+	if out == nil || isEmptyReportAnswer {
 		return nil
 	}
-	return decodeAnswer(c.name, b, q.Answer)
+	return decodeAnswer(c.name, b, out)
 }
 
 // send sends a request and returns the response, whatever its status. The caller must close the response body.
@@ -257,7 +250,7 @@ func decodeAnswer(name string, b []byte, out any) error {
 	if err := json.Unmarshal(b, out); err != nil {
 		return &ft.Fault{Code: ft.FaultFailed, Text: fmt.Sprintf("cannot parse the response from %s: %v", name, err), Hint: "check that ftctl and the agents have the same version"}
 	}
-	return nil
+	return wire.CheckAnswer(out)
 }
 
 // segment escapes a name for use as one segment of a path.

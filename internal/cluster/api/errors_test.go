@@ -133,7 +133,7 @@ func TestWhatCurlSees(t *testing.T) {
 		},
 		{
 			name: "no endpoint", method: "PATCH", path: "/v1/status", code: 400,
-			want: `{"code":"input","error":"no such endpoint: PATCH /v1/status","hint":"this agent may be older than the client; run ftctl version to compare them","cause":"no-endpoint"}`,
+			want: `{"code":"input","error":"no such endpoint: PATCH /v1/status","hint":"the versions of this agent and the client may differ; run ftctl version to compare them","cause":"no-endpoint"}`,
 		},
 		{name: "a panic", method: "GET", path: "/v1/plans/panic", code: 500, want: `{"code":"failed","error":"internal error in the agent: see its log"}`},
 		{

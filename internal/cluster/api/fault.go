@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
 )
 
 // toFault converts an error of a backend, or of the server itself, into a *ft.Fault.
@@ -57,6 +58,7 @@ func faultFromResponse(name string, code int, body []byte) error {
 	if err := json.Unmarshal(body, &f); err != nil || f.Text == "" {
 		return &ft.Fault{Code: ft.FaultFailed, Text: fmt.Sprintf("%s returned %d %s without an error message", name, code, http.StatusText(code))}
 	}
+	f = wire.ExplainUnknownRequest(name, f)
 	if f.Refusal != nil {
 		return &refusalError{fault: &f}
 	}

@@ -14,7 +14,6 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/apitest"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ft"
 )
 
@@ -148,7 +147,7 @@ func startAs(t *testing.T, id identity, host ft.HostID, dial ...api.Dialer) *age
 		t.Fatal(err)
 	}
 	o := api.ServerOptions{
-		Host: host, Backend: a.backend, TLS: a.id.client, Audit: a.record, Rewrite: peer.Rewrite, Log: zerolog.Nop(),
+		Host: host, Backend: a.backend, TLS: a.id.client, Audit: a.record, Log: zerolog.Nop(),
 		Leader: func(context.Context) (string, ft.HostID, bool, error) {
 			a.mu.Lock()
 			f := a.leader

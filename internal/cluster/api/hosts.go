@@ -11,12 +11,11 @@ import (
 
 // This file has the routes that only hosts may call. Each route maps a path to a Backend method, and says where the request
 // names its sender: in the body (sentBy) or in a header (hostOnly). The server verifies that name against the caller's
-// certificate. The paths must stay as older agents know them, so those under /v1/colo also serve mirrored guests.
+// certificate. The paths under /v1/colo also serve mirrored guests.
 const (
 	reportsPath = "/v1/reports"
 	receivePath = "/v1/colo/receive"
-	// receiveAttachingPath is used for a switchover that has disks to attach. An older agent would silently ignore those disks,
-	// but it rejects this path.
+	// receiveAttachingPath is used for a switchover that has disks to attach.
 	receiveAttachingPath = "/v1/colo/receive-attaching"
 )
 

@@ -155,8 +155,7 @@ func (c *Client) Heartbeat(ctx context.Context, r wire.SecondaryRef) error {
 	return c.call(ctx, http.MethodPost, "/v1/replicas/beat", r, nil)
 }
 
-// Promise asks a host how long it waits without heartbeats before it starts a guest from its replica. Older agents do not have
-// this endpoint.
+// Promise asks a host how long it waits without heartbeats before it starts a guest from its replica.
 func (c *Client) Promise(ctx context.Context, r wire.PromiseRequest) (p wire.Promise, err error) {
 	err = c.call(ctx, http.MethodPost, "/v1/replicas/promise", r, &p)
 	return p, err
@@ -239,8 +238,7 @@ func (c *Client) ShareKeys(ctx context.Context, k wire.SharedKeys) (wire.SharedK
 	return post[wire.SharedKeys](ctx, c, "/v1/keys/shared", k)
 }
 
-// RebootGuest sends a power order with the action wire.PowerReboot. It uses a different path from PowerGuest, because a
-// released agent would treat the unknown action as a shutdown.
+// RebootGuest sends a power order with the action wire.PowerReboot.
 func (c *Client) RebootGuest(ctx context.Context, o wire.PowerOrder) error {
 	return c.call(ctx, http.MethodPost, "/v1/replicas/reboot", o, nil)
 }

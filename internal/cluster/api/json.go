@@ -43,7 +43,7 @@ func decodeStrict(r *http.Request, v any) error {
 }
 
 // decodeLenient decodes a host's request into v, and ignores unknown keys, because the sender may be newer than this agent. A request
-// with a new field that must not be ignored needs a new path, which older agents reject.
+// with a new field that must not be ignored needs a new path, which an agent without that field rejects.
 func decodeLenient(r *http.Request, v any) error {
 	limit := int64(bodyMax)
 	if r.URL.Path == reportsPath {

@@ -7,9 +7,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-
-	"ftagent/internal/cluster/api"
-	"ftagent/internal/ft"
 )
 
 // A host may be newer than the one that it talks to, which ignores what it does not know.
@@ -40,34 +37,5 @@ func TestNewerHostsAreHeard(t *testing.T) {
 		if err != nil || resp.StatusCode/100 != 2 {
 			t.Errorf("%s: %d %s, %v", path, resp.StatusCode, text, err)
 		}
-	}
-}
-
-// The released ftctl refuses a whole answer for a kind of pair that it does not know. It is told of a COLO pair. Other
-// programs, and today's ftctl, get the truth.
-func TestReleasedProgramsReadMirroredPairs(t *testing.T) {
-	a := start(t, nil, "host-a")
-	a.pairs = []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror, Reason: `"mechanism":"mirror"`}}
-	for agent, want := range map[string]ft.Mechanism{"Go-http-client/1.1": ft.MechanismCOLO, "curl/8.5": ft.MechanismMirror} {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+a.addr+"/v1/status", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		req.Header.Set("User-Agent", agent)
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var s ft.Status
-		err = json.NewDecoder(resp.Body).Decode(&s)
-		if err := resp.Body.Close(); err != nil {
-			t.Error(err)
-		}
-		if err != nil || len(s.Pairs) != 1 || s.Pairs[0].Mechanism != want || s.Pairs[0].Reason != `"mechanism":"mirror"` {
-			t.Errorf("%s gets %+v, %v: want %v", agent, s.Pairs, err, want)
-		}
-	}
-	if s, err := client(t, api.Options{Addr: a.addr, Host: "host-a"}).Status(t.Context()); err != nil || s.Pairs[0].Mechanism != ft.MechanismMirror {
-		t.Errorf("today's client gets %+v, %v", s.Pairs, err)
 	}
 }

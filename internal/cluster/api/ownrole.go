@@ -8,8 +8,7 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// withRoleHeader makes a route return the caller's role in headerRole. An existing route is used for this because an older
-// agent would record a request for an unknown route as a refusal in its audit log.
+// withRoleHeader makes a route return the caller's role in headerRole.
 func withRoleHeader(wrapped route) route {
 	serve := wrapped.serve
 	wrapped.serve = func(w http.ResponseWriter, r *http.Request) {

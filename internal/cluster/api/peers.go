@@ -25,8 +25,6 @@ type PeersOptions struct {
 	Resolve func(ft.HostID) (addr string, ok bool)
 	// Timeout limits each call, and defaults to 10 s.
 	Timeout time.Duration
-	// Adapt translates calls for agents of other versions. It may be nil.
-	Adapt Adapter
 	// Dial replaces the network in tests.
 	Dial Dialer
 }
@@ -61,7 +59,7 @@ func (p *Peers) To(host ft.HostID) *Client {
 	defer p.mu.Unlock()
 	c := p.clients[host]
 	if c == nil {
-		c = newClient(Options{Host: host, TLS: p.o.TLS, Self: p.o.Self, Cluster: p.o.Cluster, Timeout: p.o.Timeout, Adapt: p.o.Adapt, Dial: p.o.Dial}, func() (string, error) {
+		c = newClient(Options{Host: host, TLS: p.o.TLS, Self: p.o.Self, Cluster: p.o.Cluster, Timeout: p.o.Timeout, Dial: p.o.Dial}, func() (string, error) {
 			addr, ok := p.o.Resolve(host)
 			if !ok || addr == "" {
 				return "", unavailable("no address of %s is known", host)

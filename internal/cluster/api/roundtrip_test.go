@@ -55,7 +55,7 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Version(ctx) },
 		},
 		{
-			name: "status", want: call{Name: "status"}, gives: ft.Status{Version: 1, Leader: &at, Term: 4, Level: ft.LevelRack},
+			name: "status", want: call{Name: "status"}, gives: ft.Status{Version: 1, Leader: &at, Term: 4, Level: ft.LevelRack, GuestCount: &ft.GuestCount{}},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Status(ctx) },
 		},
 		{

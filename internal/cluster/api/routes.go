@@ -48,7 +48,7 @@ func (s *Server) allRoutes() map[string]route {
 }
 
 func noEndpoint(r *http.Request) (any, error) {
-	hint := "this agent may be older than the client; run ftctl version to compare them"
+	hint := "the versions of this agent and the client may differ; run ftctl version to compare them"
 	if isPublished(r) {
 		hint = "check the method and the path; GET " + openAPIPath + " lists those that this agent supports"
 	}

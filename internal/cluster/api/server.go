@@ -43,8 +43,6 @@ type ServerOptions struct {
 	Metrics func(context.Context) ([]byte, error)
 	// TLS is the client configuration from LoadTLS, which is used to forward requests. It is nil on loopback.
 	TLS *tls.Config
-	// Rewrite adapts each written chunk of a response for a client of another version. It may be nil.
-	Rewrite func(userAgent string, answer []byte) []byte
 	// Dial replaces the network in tests.
 	Dial Dialer
 	Log  zerolog.Logger
@@ -158,7 +156,7 @@ func hasClientGone(request context.Context) bool {
 // true for the unix socket.
 func (s *Server) handler(local bool) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		w := &writer{ResponseWriter: rw, client: r.UserAgent(), rewrite: s.o.Rewrite}
+		w := &writer{ResponseWriter: rw}
 		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, s.callerOf(r, local)))
 		_, pattern := s.mux.Handler(r)
 		matched := s.routes[pattern]

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// writer wraps an http.ResponseWriter. It records the status and the start of the response for the audit log, and applies
-// ServerOptions.Rewrite. For a stream, it sets a deadline for each write instead of one for the entire response.
+// writer wraps an http.ResponseWriter. It records the status and the start of the response for the audit log. For a stream, it
+// sets a deadline for each write instead of one for the entire response.
 type writer struct {
 	http.ResponseWriter
 	hasStarted bool
@@ -15,9 +15,6 @@ type writer struct {
 	code       int  // code is the HTTP status, or 0 if the response has not started.
 	capture    bool // capture makes Write copy the start of the response to captured. Error responses are always copied.
 	captured   prefixBuffer
-
-	client  string // client is the User-Agent header of the request.
-	rewrite func(client string, answer []byte) []byte
 }
 
 // startStream marks the response as a stream, and removes the read deadline that would end the request.
@@ -41,13 +38,7 @@ func (w *writer) Write(b []byte) (int, error) {
 	if w.isStream {
 		_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(writeTimeout)) // Only test recorders do not support deadlines.
 	}
-	if w.rewrite == nil {
-		return w.ResponseWriter.Write(b)
-	}
-	if _, err := w.ResponseWriter.Write(w.rewrite(w.client, b)); err != nil {
-		return 0, err
-	}
-	return len(b), nil
+	return w.ResponseWriter.Write(b)
 }
 
 // Unwrap lets net/http find Flush and the deadlines.

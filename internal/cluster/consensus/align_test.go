@@ -29,7 +29,7 @@ func TestAlignLosesNothing(t *testing.T) {
 				}
 			})
 		}
-		for _, version := range []int{ft.LedgerMirrors, ft.LedgerSets, ft.LedgerNewest, ft.LedgerMirrors} { // the last one is late
+		for _, version := range []int{2, 3, ft.LedgerNewest, 2} { // the last one is late
 			time.Sleep(400 * time.Microsecond)
 			if err := lead.Align(t.Context(), ledger.Entry{Term: term, Version: version}); err != nil {
 				t.Error(err)

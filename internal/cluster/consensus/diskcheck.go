@@ -18,7 +18,7 @@ import (
 // giveway.go). The check is a one-byte request on the Raft port.
 
 // diskCheck is the byte that asks a voter to make a synced write, and also the byte with which the voter confirms it. No Raft
-// request starts with this byte, so an older agent closes the connection.
+// request starts with this byte.
 const diskCheck = 0xfe
 
 // diskCheckFile is the file that a voter writes for a disk check.

@@ -20,15 +20,8 @@ const snapshotVersion = 1
 type snapshot struct {
 	Version int           `json:"version"`
 	Ledger  ledger.Ledger `json:"ledger"`
-	// Complete confirms that a ledger of version ft.LedgerOwnership or later was written by an agent that supports its version.
-	// An older agent keeps the version number in its snapshots, but drops the data that it does not know, and omits this key.
+	// Complete confirms that the ledger was written by an agent that supports its version. See ledger.Ledger.NeedsConfirmation.
 	Complete bool `json:"custody,omitempty"`
-}
-
-// needsConfirmation reports whether snapshot.Complete applies to a ledger version. This agent cannot confirm a version that is
-// newer than its own.
-func needsConfirmation(version int) bool {
-	return version >= ft.LedgerOwnership && version <= ft.LedgerNewest
 }
 
 // fsm is the Raft state machine, which holds the ledger (the cluster state). It applies each committed entry with the term in
@@ -88,8 +81,8 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if s.Version != snapshotVersion {
 		return fmt.Errorf("the cluster state snapshot has version %d, but this agent reads %d; run the same agent version on all voters", s.Version, snapshotVersion)
 	}
-	if needsConfirmation(s.Ledger.Version) && !s.Complete {
-		s.Ledger.Version = ft.LedgerSets // The leader sees the lower version in this voter's report, and sends the complete ledger.
+	if s.Ledger.NeedsConfirmation() && !s.Complete {
+		s.Ledger.MarkIncomplete()
 	}
 	f.mu.Lock()
 	f.ledger = s.Ledger
@@ -102,7 +95,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 type ledgerSnapshot struct{ ledger ledger.Ledger }
 
 func (s ledgerSnapshot) Persist(sink raft.SnapshotSink) error {
-	stored := snapshot{Version: snapshotVersion, Ledger: s.ledger, Complete: needsConfirmation(s.ledger.Version)}
+	stored := snapshot{Version: snapshotVersion, Ledger: s.ledger, Complete: s.ledger.NeedsConfirmation()}
 	if err := json.NewEncoder(sink).Encode(stored); err != nil {
 		_ = sink.Cancel() // the first error is more useful
 		return fmt.Errorf("ledger snapshot: %w", err)

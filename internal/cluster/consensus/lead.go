@@ -118,8 +118,8 @@ func (c *Consensus) Propose(ctx context.Context, e ledger.Entry) error {
 	return nil
 }
 
-// Align replaces every voter's ledger with this leader's, at a version that all of them support. This repairs voters whose
-// older agents have ignored parts of earlier entries. It returns the same errors as Propose.
+// Align replaces every voter's ledger with this leader's, at a version that all of them support. This repairs voters that have
+// ignored parts of earlier entries. It returns the same errors as Propose.
 func (c *Consensus) Align(ctx context.Context, e ledger.Entry) error {
 	if err := c.write(ctx, e, c.submitLedger); err != nil {
 		return fmt.Errorf("synchronise the cluster state of all voters: %w", err)

@@ -131,7 +131,7 @@ func (c *Cluster) AllowsRaftFrom(names []string) bool {
 
 // LedgerState returns what this host reports about its copy of the ledger.
 func (c *Cluster) LedgerState() ft.LedgerOf {
-	state := ft.LedgerOf{Applies: ft.LedgerNewest, KeepsEvents: true, ServerID: c.Voter.ServerID(), Recovering: c.Recovering.Load()}
+	state := ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: c.Voter.ServerID(), Recovering: c.Recovering.Load()}
 	if _, hasPartner := c.Voter.Partner(); hasPartner {
 		state.Leaving = c.IsShuttingDown()
 	}

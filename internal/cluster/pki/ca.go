@@ -50,11 +50,11 @@ const caNamePrefix = "ftagent cluster "
 
 // CreateCA creates a CA in a directory. It fails if the directory already has one, and never replaces existing files.
 func CreateCA(dir, cluster string) (*CA, error) {
-	return create(dir, caNamePrefix+cluster, true)
+	return create(dir, caNamePrefix+cluster)
 }
 
-// create creates a CA with the given common name. If servesQEMU is true, the CA's certificate embeds a second CA for QEMU.
-func create(dir, name string, servesQEMU bool) (*CA, error) {
+// create creates a CA with the given common name. The CA's certificate embeds a second CA for QEMU.
+func create(dir, name string) (*CA, error) {
 	if _, err := os.Stat(filepath.Join(dir, "ca.key")); !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s already contains a CA that its cluster's hosts trust: use that CA, or remove the directory", dir)
 	}
@@ -72,10 +72,8 @@ func create(dir, name string, servesQEMU bool) (*CA, error) {
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
-	if servesQEMU {
-		if err := addQEMUAuthority(tmpl, key); err != nil {
-			return nil, fmt.Errorf("authority: %w", err)
-		}
+	if err := addQEMUAuthority(tmpl, key); err != nil {
+		return nil, fmt.Errorf("authority: %w", err)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)
 	if err != nil {

@@ -24,8 +24,8 @@ import (
 //
 // A renewed certificate keeps the edition of its predecessor, because only the holder of the predecessor's key can obtain it.
 
-// editionID identifies the X.509 extension that holds a certificate's edition. The extension is not critical, so libvirt, QEMU
-// and older agents ignore it. A certificate without it has edition 0.
+// editionID identifies the X.509 extension that holds a certificate's edition. The extension is not critical, so libvirt and QEMU
+// ignore it. A certificate without it has edition 0.
 var editionID = asn1.ObjectIdentifier{2, 25, 1207715203}
 
 func editionOf(c *x509.Certificate) (n int64) {

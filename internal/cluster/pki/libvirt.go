@@ -54,8 +54,8 @@ type File struct {
 // Credentials are a host's certificate and key and the CAs that it trusts, in PEM format.
 type Credentials struct {
 	CA, Cert, Key []byte
-	// QEMUCert is the separate certificate for QEMU. It is nil if the CA was created, or the certificate was requested, by a
-	// released version. QEMU then has to use the host's key.
+	// QEMUCert is the separate certificate for QEMU. It is nil if the CA does not serve QEMU, or the host's certificate was
+	// requested without one. QEMU then has to use the host's key.
 	QEMUCert []byte
 }
 

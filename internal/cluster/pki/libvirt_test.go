@@ -11,7 +11,7 @@ import (
 
 func newAuthority(t *testing.T, name string) *CA {
 	t.Helper()
-	ca, err := create(t.TempDir(), name, true)
+	ca, err := create(t.TempDir(), name)
 	if err != nil {
 		t.Fatal(err)
 	}

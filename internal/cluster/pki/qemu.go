@@ -19,8 +19,8 @@ import (
 // cluster, so its certificate comes from a second CA. QEMU and the relays trust that CA, but the agents' API and libvirt do
 // not. See DESIGN.md.
 
-// qemuAuthorityID identifies the extension of a cluster CA's certificate that holds the certificate of QEMU's CA. CAs created
-// by older versions do not have it.
+// qemuAuthorityID identifies the extension of a cluster CA's certificate that holds the certificate of QEMU's CA. The CA of an
+// upgraded cluster may not have it.
 var qemuAuthorityID = asn1.ObjectIdentifier{2, 25, 1937204518}
 
 // deriveQEMUKey derives QEMU's key from a host's key, or the key of QEMU's CA from that of the cluster CA. The derivation (HKDF) is
@@ -92,7 +92,7 @@ func QEMUAuthorities(cluster []byte) (all []byte) {
 func (c *CA) ServesQEMU() bool { return qemuAuthorityOf(c.cert) != nil }
 
 // NewHostKey creates a host's private key and two certificate requests, all in PEM format. The first request is for the host
-// and the second for its QEMU. Released versions ignore the second.
+// and the second for its QEMU.
 func NewHostKey(host ft.HostID) (key, requests []byte, err error) {
 	if key, requests, err = NewKey(host); err != nil {
 		return nil, nil, err
@@ -106,12 +106,6 @@ func NewHostKey(host ft.HostID) (key, requests []byte, err error) {
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, k)
 	return key, append(requests, encode("CERTIFICATE REQUEST", der)...), err
-}
-
-// AsksForQEMU reports whether a host's requests include one for its QEMU. Those of released versions do not.
-func AsksForQEMU(requests []byte) bool {
-	_, qemu := Split(requests)
-	return qemu != nil
 }
 
 // Split separates a host's PEM requests or certificates into the host's own and QEMU's. qemu is nil if there is only one.

@@ -60,15 +60,9 @@ func copyCA(to, from string) error {
 
 // CreateSuccessor creates the CA that will replace this one. The successor gets a different name, because some TLS libraries
 // look up a CA only by its name.
-func (c *CA) CreateSuccessor() (*CA, error) { return c.successor(true /* servesQEMU */) }
-
-// CreateReleasedSuccessor works like CreateSuccessor, but creates no CA for QEMU. It is for clusters with hosts of a released
-// version, which do not support one.
-func (c *CA) CreateReleasedSuccessor() (*CA, error) { return c.successor(false /* servesQEMU */) }
-
-func (c *CA) successor(servesQEMU bool) (*CA, error) {
+func (c *CA) CreateSuccessor() (*CA, error) {
 	name, _, _ := strings.Cut(c.cert.Subject.CommonName, ", ")
-	return create(nextDir(c.dir), name+", "+time.Now().UTC().Format("2006-01-02 15:04:05"), servesQEMU)
+	return create(nextDir(c.dir), name+", "+time.Now().UTC().Format("2006-01-02 15:04:05"))
 }
 
 // ReplaceWithSuccessor replaces this CA with its successor, and returns the directory in which the old CA is kept.

@@ -109,8 +109,8 @@ func (t Trust) authorityIndex(matches func(*x509.Certificate) bool) int {
 }
 
 // dropsNewerCA reports whether the list next, whose signed form is s, omits a CA of t that is newer than its signer. Such a
-// list comes from an old copy of the CA or from an older ftctl, which does not know that the CA is being replaced. Accepting it
-// would cut off the hosts that have certificates from the newer CA.
+// list comes from an old copy of the CA, which does not know that the CA is being replaced. Accepting it would cut off the hosts
+// that have certificates from the newer CA.
 func (t Trust) dropsNewerCA(next Trust, s wire.SignedTrust) bool {
 	signer := t.authorityIndex(func(ca *x509.Certificate) bool { return hasSigned(ca, s) })
 	for i, ca := range ParseCertificates(t.Authorities) {

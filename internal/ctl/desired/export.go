@@ -45,7 +45,7 @@ type ExportedGuest struct {
 	After        []string `json:"after" yaml:"after,flow"`                 // the guests that must be up before this one starts
 	AllowedHosts []string `json:"allowed_hosts" yaml:"allowed_hosts,flow"` // the allowed hosts and labels; an empty list allows all hosts
 	NoClients    bool     `json:"no_clients" yaml:"no_clients"`            // no client needs the guest's address
-	// The host on which the guest should normally run. Omitted until the cluster's upgrade is finished.
+	// The host on which the guest should normally run.
 	PreferredHost ft.HostID `json:"preferred_host,omitempty" yaml:"preferred_host,omitempty"`
 }
 

@@ -20,9 +20,7 @@ const hostsAtOnce = 8
 // of which tests one guest on two hosts. It adds a failure for each selected host that cannot take part.
 func (t *Test) plan(ctx context.Context) error {
 	status, err := t.cluster.Status(ctx)
-	if ft.CauseOf(err) == ft.CauseNoEndpoint {
-		return exit.New(exit.Refused, "ftagent on the leader, or on this host, is too old for a self-test", "upgrade it")
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	if err := checkClusterReady(status); err != nil {
@@ -176,8 +174,6 @@ func (t *Test) checkHost(h ft.HostStatus, queryErr error) error {
 		return &finding{code: ft.RefusedDestination, cause: fmt.Sprintf("%s does not accept guests (%s)", h.Name, whyNoGuests(h)), remedy: "choose another host; see ftctl hosts"}
 	case h.State != ft.StateAlive:
 		return &finding{code: ft.RefusedUnreachable, cause: fmt.Sprintf("%s is %v", h.Name, h.State), remedy: "start that host and its agent, or select the others with --hosts"}
-	case ft.CauseOf(queryErr) == ft.CauseNoEndpoint:
-		return &finding{code: ft.RefusedVersion, cause: fmt.Sprintf("ftagent on %s is too old for a self-test", h.Name), remedy: "upgrade it"}
 	case queryErr != nil:
 		return queryErr
 	case t.hostReports[h.Name].Hardware.Accelerator == "":

@@ -151,9 +151,6 @@ func (m *Machine) Invite(ctx context.Context, lifetime time.Duration, hosts int,
 				return pki.Welcome{}, err
 			}
 			m.say("%s is joining from %v", r.Host, from)
-			if ca.ServesQEMU() && !pki.AsksForQEMU(r.CSR) {
-				m.warn("%s has an older ftagent, which gives QEMU the host's key and does not trust the other hosts' QEMUs: upgrade it, then run ftctl ca rotate", r.Host)
-			}
 			voters := c.Cluster.Voters
 			if len(voters) == 0 {
 				voters = []ft.HostID{c.Host.Name}

@@ -3,7 +3,6 @@ package setup
 import (
 	"context"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -20,7 +19,7 @@ func (m *Machine) RotateGossipKey(ctx context.Context, without []string) error {
 	}
 	change, err := cl.ChangeKeyring(ctx, r)
 	if err != nil {
-		return explainTooOld(err)
+		return err
 	}
 	if change.Step == wire.KeySettled {
 		m.say("All hosts use the new gossip key, and the old one is no longer accepted.")
@@ -31,13 +30,4 @@ func (m *Machine) RotateGossipKey(ctx context.Context, without []string) error {
 		m.say("  %s: %s", h.Host, h.Error)
 	}
 	return nil
-}
-
-// explainTooOld replaces the error of an agent that does not support a request with advice to upgrade. It returns other errors
-// unchanged.
-func explainTooOld(err error) error {
-	if ft.CauseOf(err) == ft.CauseNoEndpoint {
-		return exit.New(exit.Refused, "the agent on this host or on the leader is too old: nothing was changed", "upgrade all agents first; ftctl hosts -o wide")
-	}
-	return err
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // sharedKeyWarning is the warning for a cluster whose CA issues no separate certificates for QEMU.
-const sharedKeyWarning = "QEMU has the host's key, so a guest that escapes into it controls the cluster. When all hosts are upgraded, ftctl ca rotate gives QEMU a key of its own."
+const sharedKeyWarning = "QEMU has the host's key, so a guest that escapes into it controls the cluster. ftctl ca rotate gives QEMU a key of its own."
 
 // ffdhe2048 is the Diffie-Hellman group of that name from RFC 7919.
 //

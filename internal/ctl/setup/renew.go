@@ -82,13 +82,9 @@ func checkHostNames(names []string, r wire.KeyRound) error {
 }
 
 // renewHost gives a host a new certificate, and returns its expiry time. It returns the zero time if no certificate was issued.
-// If onlyDue is set, it skips a host whose certificate is not due, whose agent is too old, or that is dead.
+// If onlyDue is set, it skips a host whose certificate is not due, or that is dead.
 func (m *Machine) renewHost(ctx context.Context, cluster Cluster, ca *pki.CA, trust pki.Trust, h wire.KeyAnswer, onlyDue bool) (time.Time, error) {
 	switch {
-	case h.TooOld && onlyDue:
-		return time.Time{}, nil // ftctl status warns before this host's certificate expires.
-	case h.TooOld:
-		return time.Time{}, errors.New("its agent is too old; upgrade it, or use ftctl ca issue")
 	// Keys is nil if the host has not answered.
 	case h.Keys == nil && onlyDue && h.State == ft.StateDead:
 		return time.Time{}, nil // The next daily run tries again.

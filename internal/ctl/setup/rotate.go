@@ -57,23 +57,11 @@ func (r *rotation) run(ctx context.Context) error {
 	if r.cluster, err = r.Connect(); err != nil {
 		return err
 	}
-	create := r.oldCA.CreateSuccessor
-	if r.newCA == nil {
-		oldAgents, err := r.checkAgentVersions(ctx)
-		if err != nil {
-			return err
-		}
-		if oldAgents != "" {
-			// This creates a CA as released versions do, without certificates for QEMU.
-			create = r.oldCA.CreateReleasedSuccessor
-			r.warn("QEMU does not get its own key, because these agents are too old: %s. Upgrade them, then run ftctl ca rotate again.", oldAgents)
-		}
-	}
 	if r.dryRun("all hosts would trust a new CA, and get certificates from it; the old one would be retired") {
 		return nil
 	}
 	if r.newCA == nil {
-		if r.newCA, err = create(); err != nil {
+		if r.newCA, err = r.oldCA.CreateSuccessor(); err != nil {
 			return err
 		}
 	}
@@ -84,29 +72,6 @@ func (r *rotation) run(ctx context.Context) error {
 		return err
 	}
 	return r.finish(ctx)
-}
-
-// checkAgentVersions returns an error if an agent is too old for a CA rotation. oldAgents names the agents that can rotate, but
-// do not support a separate key for QEMU. With such agents, the new CA cannot issue QEMU certificates. If the current CA
-// already issues them, these agents count as too old.
-func (r *rotation) checkAgentVersions(ctx context.Context) (oldAgents string, err error) {
-	round, err := r.cluster.KeyRound(ctx)
-	if err != nil {
-		return "", explainTooOld(err)
-	}
-	var old, sharing []string
-	for _, h := range round.Hosts {
-		switch sharesKey := h.Keys != nil && !pki.AsksForQEMU(h.Keys.Request); {
-		case h.TooOld, sharesKey && r.oldCA.ServesQEMU():
-			old = append(old, string(h.Host))
-		case sharesKey:
-			sharing = append(sharing, string(h.Host))
-		}
-	}
-	if len(old) > 0 {
-		return "", exit.New(exit.Refused, "agents are too old for this ("+strings.Join(old, ", ")+"); nothing was changed", "upgrade them first")
-	}
-	return strings.Join(sharing, ", "), nil
 }
 
 // currentState asks all hosts for their keys, and returns the responses together with the cluster's current trust.
@@ -136,9 +101,6 @@ func (r *rotation) introduce(ctx context.Context) error {
 	return r.awaitAll(ctx, "trust the new CA", func(k wire.HostKeys) string {
 		if k.Trust < trust.Number {
 			return "it does not trust the new CA yet"
-		}
-		if r.newCA.ServesQEMU() && !pki.AsksForQEMU(k.Request) { // This host was offline when checkAgentVersions ran.
-			return "its agent is too old to give QEMU a key of its own; upgrade it"
 		}
 		return k.Behind
 	})

@@ -13,9 +13,9 @@ var undecomposed = strings.NewReplacer(
 	"ß", "ss", "æ", "ae", "Æ", "Ae", "œ", "oe", "Œ", "Oe", "ø", "o", "Ø", "O", "ł", "l", "Ł", "L",
 	"đ", "d", "Đ", "D", "ð", "d", "Ð", "D", "þ", "th", "Þ", "Th", "ı", "i")
 
-// labelValue converts a cell of an inventory to a label value, which must be ASCII for released agents. Accents are dropped, as
-// in NetBox's slugs. A letter of another script is replaced by its code point, so that different places keep different names:
-// 東京 becomes u6771u4eac. Spaces and common punctuation become '-'.
+// labelValue converts a cell of an inventory to a label value, which must be ASCII. Accents are dropped, as in NetBox's slugs. A
+// letter of another script is replaced by its code point, so that different places keep different names: 東京 becomes u6771u4eac.
+// Spaces and common punctuation become '-'.
 func labelValue(cell string) string {
 	var out strings.Builder
 	for _, r := range norm.NFKC.String(cell) {

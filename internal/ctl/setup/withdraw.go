@@ -96,11 +96,7 @@ func (m *Machine) withdraw(ctx context.Context, ca *pki.CA, h ft.HostID) error {
 		if unreached.Host == h {
 			continue
 		}
-		why := "learns of the withdrawal when it is online again"
-		if unreached.TooOld {
-			why = "accepts them until it is upgraded"
-		}
-		m.warn("%s %s: %s", unreached.Host, why, unreached.Error)
+		m.warn("%s learns of the withdrawal when it is online again: %s", unreached.Host, unreached.Error)
 	}
 	return nil
 }

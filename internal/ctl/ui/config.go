@@ -21,9 +21,6 @@ func (p *Page) Config(c wire.Config) {
 		if s.Overrides != "" {
 			p.Linef("%s is %s in the file, which the cluster overrides", s.Key, s.Overrides)
 		}
-		if s.Inactive != "" {
-			p.Linef("%s has %s", s.Key, s.Inactive)
-		}
 	}
 }
 

@@ -124,7 +124,7 @@ func (p *Page) Hosts(all []ft.HostStatus, controls *ft.Controls) {
 	if p.wraps {
 		g.setLastResort("FREE CPU", "FREE DISK")
 	}
-	if !slices.ContainsFunc(all, func(h ft.HostStatus) bool { return h.Usage != nil }) { // The leader is too old to report it.
+	if !slices.ContainsFunc(all, func(h ft.HostStatus) bool { return h.Usage != nil }) { // No host's capacity is known.
 		g.onlyWide("USED")
 		g.onlyWide("RESERVED")
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ft"
+	"ftagent/internal/leader"
 )
 
 // The most important lines come first.
@@ -36,7 +36,7 @@ PAIR   PRIMARY   SECONDARY   STATUS     WHY
 db     -         -           conflict   two primaries
 `
 	p := &Page{}
-	peer.Complete(&s)
+	leader.PublishFromPairs(&s)
 	p.Status(s, "")
 	if diff := cmp.Diff(want, p.String()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -48,7 +48,7 @@ func TestColorsKeepTheColumns(t *testing.T) {
 	plain, colored := &Page{}, &Page{color: true}
 	for _, p := range []*Page{plain, colored} {
 		s := cluster(3, 2)
-		peer.Complete(&s)
+		leader.PublishFromPairs(&s)
 		p.Status(s, "")
 		p.PlanText(twoMoves, nil)
 		p.Hosts([]ft.HostStatus{{Host: ft.Host{Name: "host-a", State: ft.StateDead, Cordoned: true}}}, nil)

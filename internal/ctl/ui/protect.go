@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
@@ -114,10 +113,10 @@ func dataSize(mib int64) string {
 }
 
 // WouldProtect prints the dry run of protecting one guest. placed holds the guest with the planned host for its secondary. It
-// is empty if the leader runs a version that does not report this.
+// is empty if the leader has not reported that host.
 func (p *Page) WouldProtect(r wire.ProtectRequest, response wire.Protecting, placed []wire.Protectable, replicas int) {
 	if response.Restart {
-		p.Linef("%s on %s would be shut down and started: %s", r.Guest, response.Host, workflow.WhyNewProcess(response))
+		p.Linef("%s on %s would be shut down and started: %s", r.Guest, response.Host, response.Why)
 	} else {
 		p.Linef("%s on %s can be protected as it is", r.Guest, response.Host)
 	}

@@ -167,7 +167,7 @@ func (d *Drain) postpone(why error) error {
 	text := fmt.Sprintf("%s accepts no new replicas, but its existing replicas have not moved yet; %v", d.Target, why)
 	hint := "they will move as soon as possible, and ftctl status shows when; to undo the drain, run ftctl drain --abort " + d.Target
 	refusal := exit.New(exit.Refused, text, hint)
-	refusal.CoversRequest = true // Released versions document this exit code for a drain that has only closed its hosts.
+	refusal.CoversRequest = true // The manual documents this exit code for a drain that has only closed its hosts.
 	return &postponedError{refusal, why}
 }
 
@@ -230,8 +230,7 @@ func membersStaying(plan ft.Plan, groups []ft.Group, hosts []ft.HostID) (out []m
 			if !runsUnpaired || !slices.Contains(hosts, m.Host) || slices.ContainsFunc(plan.Moves, moves) {
 				continue
 			}
-			// An older leader gives no reason.
-			reason := cmp.Or(why[ft.Instance{Domain: m.Domain, Host: m.Host}], "it is pinned, or no host has enough capacity")
+			reason := why[ft.Instance{Domain: m.Domain, Host: m.Host}]
 			out = append(out, memberStaying{ft.GroupStaying{Domain: m.Domain, Host: m.Host, Reason: reason}, g.Name})
 		}
 	}

@@ -39,7 +39,7 @@ func (d *Drain) Announce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.Serving = len(d.switchNow)+len(d.switchLater) > 0 || evacuation != nil && len(evacuation.Moves) > 0
+	d.Serving = len(d.switchNow)+len(d.switchLater) > 0 || len(evacuation.Moves) > 0
 	model := d.modelIn(s)
 	destinations := model.destinations
 	for i, p := range slices.Concat(d.switchNow, d.switchLater) {
@@ -63,7 +63,7 @@ func (d *Drain) Announce(ctx context.Context) error {
 			d.NoteEmptying(p, d.hosts)
 		}
 	}
-	if err := d.announceOffGuests(ctx); err != nil || evacuation == nil {
+	if err := d.announceOffGuests(ctx); err != nil {
 		return err
 	}
 	d.migrations = evacuation.Moves
@@ -164,25 +164,16 @@ func (d *Drain) secondariesAfterPlan(ctx context.Context) error {
 }
 
 // planEvacuation returns a plan for the guests that neither a drain nor a switchover moves: guests in no pair, and the
-// primaries of replicated pairs. If checkOnly is set, the leader does not store the plan. The plan is nil if the leader is too
-// old to support evacuation.
-func (r *Runner) planEvacuation(ctx context.Context, hosts []ft.HostID, checkOnly bool) (*ft.Plan, error) {
-	plan, err := r.proposeSettled(ctx, wire.PlanRequest{Leave: &wire.EvacuateSpec{Hosts: hosts, Check: checkOnly}})
-	switch {
-	case err == nil:
-		return &plan, nil
-	// An older leader rejects the JSON key of the request.
-	case ft.UnknownField(err) == "leave":
-		return nil, nil
-	}
-	return nil, err
+// primaries of replicated pairs. If checkOnly is set, the leader does not store the plan.
+func (r *Runner) planEvacuation(ctx context.Context, hosts []ft.HostID, checkOnly bool) (ft.Plan, error) {
+	return r.proposeSettled(ctx, wire.PlanRequest{Leave: &wire.EvacuateSpec{Hosts: hosts, Check: checkOnly}})
 }
 
 // evacuate live-migrates the guests that planEvacuation selects, and returns those that cannot move.
 func (r *Runner) evacuate(ctx context.Context, hosts []ft.HostID) ([]ft.Problem, error) {
 	for began := time.Now(); ; {
 		plan, err := r.planEvacuation(ctx, hosts, false)
-		if err != nil || plan == nil {
+		if err != nil {
 			return nil, err
 		}
 		if len(plan.Moves) == 0 {

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/monitor/summary"
@@ -32,8 +31,6 @@ func Lookup(s ft.Status, name string) (*ft.PairStatus, error) {
 	if p := PairOf(s, name); p != nil && !p.Mechanism.IsMirroredOrCOLO() { // The name of a replicated pair was chosen by an operator, so it takes precedence.
 		return p, nil
 	}
-	// Fill in the list of guests if an older leader has omitted it.
-	peer.Complete(&s)
 	found := summary.Find(&s, name)
 	missing := func(g *ft.GuestStatus) bool { return isMissing(s, g) }
 	if defined := slices.DeleteFunc(slices.Clone(found), missing); len(defined) > 0 {
@@ -46,7 +43,7 @@ func Lookup(s ft.Status, name string) (*ft.PairStatus, error) {
 	case len(protected) > 1:
 		return nil, ambiguous(name, protected)
 	// The guest is in no pair, or may be missing from an incomplete list.
-	case len(found) > 0 || s.GuestCount.Partial != "":
+	case len(found) > 0 || s.GuestCount == nil || s.GuestCount.Partial != "":
 		return nil, nil
 	}
 	return nil, unknownGuest(NoGuest(s, name))
@@ -144,7 +141,6 @@ func PairNames(s ft.Status) (names []string) {
 
 // GuestNames returns the names of all guests in the status.
 func GuestNames(s ft.Status) (names []string) {
-	peer.Complete(&s)
 	for i := range s.Guests {
 		names = append(names, s.Guests[i].Name)
 	}

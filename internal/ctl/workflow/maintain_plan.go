@@ -159,9 +159,6 @@ func (r *Runner) Obstacles(ctx context.Context, s *ft.Status, batches [][]ft.Hos
 		if err != nil {
 			return o, err
 		}
-		if plan == nil {
-			return o, exit.New(exit.Refused, "the leader's ftagent is too old to move unprotected guests", "upgrade it")
-		}
 		o.Staying = append(o.Staying, plan.Unresolved...)
 	}
 	return o, nil

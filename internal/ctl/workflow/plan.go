@@ -184,8 +184,8 @@ func (r *Runner) Preflight(ctx context.Context, plan *ft.Plan) {
 	inParallel(len(moves), func(i int) {
 		m := moves[i]
 		request := wire.PreflightRequest{Pair: m.Pair, To: m.To}
-		// Set From only for a guest with several replicas, because an older leader rejects the key.
-		if p := byName[m.Pair]; p != nil && len(p.Secondaries) > 1 && slices.Contains(p.SecondaryHosts(), m.From) {
+		// From tells the leader which replica the move replaces.
+		if p := byName[m.Pair]; p != nil && slices.Contains(p.SecondaryHosts(), m.From) {
 			request.From = m.From
 		}
 		f, err := r.Cluster.Preflight(ctx, request)

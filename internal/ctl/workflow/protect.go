@@ -161,12 +161,6 @@ func (r *Runner) AddSecondary(ctx context.Context, spec ft.ReplicaSpec) error {
 	return exit.New(exit.Failed, message, remedy)
 }
 
-// WhyNewProcess returns the reason why a guest needs a new QEMU process. It has a default for older agents, which give no
-// reason.
-func WhyNewProcess(resp wire.Protecting) string {
-	return cmp.Or(resp.Why, "its disk comes from libvirt, not from a quorum")
-}
-
 // NeedsNewProcess returns the error for a guest that needs a new QEMU process, with a hint on how to get one.
 func NeedsNewProcess(guest string, resp wire.Protecting) error {
 	hint := fmt.Sprintf("ftctl protect %s --restart shuts it down and starts it", text.Shell(guest))
@@ -176,7 +170,7 @@ func NeedsNewProcess(guest string, resp wire.Protecting) error {
 	case resp.Stays != "":
 		hint += "; a live migration is not possible: " + resp.Stays
 	}
-	return exit.New(exit.Refused, fmt.Sprintf("%s on %s needs a new QEMU process: %s; nothing was changed", guest, resp.Host, WhyNewProcess(resp)), hint)
+	return exit.New(exit.Refused, fmt.Sprintf("%s on %s needs a new QEMU process: %s; nothing was changed", guest, resp.Host, resp.Why), hint)
 }
 
 // PlanMigration returns the plan that migrates a guest before it is protected.

@@ -135,7 +135,7 @@ func (p *ProtectAll) checkWithHosts(ctx context.Context, all []*wire.Protectable
 		case p.Replicas > 1 && !g.Kind.Has(ft.DiskReplica):
 			g.Why = onlyMirrors
 		case resp.Restart:
-			g.Why = "it needs a new QEMU process: " + WhyNewProcess(resp)
+			g.Why = "it needs a new QEMU process: " + resp.Why
 			g.Remedy = fmt.Sprintf("ftctl protect %s --restart", text.Shell(g.Guest))
 			if resp.Migrate != "" {
 				g.Remedy = fmt.Sprintf("ftctl protect %s --migrate %s", text.Shell(g.Guest), resp.Migrate)

@@ -188,11 +188,6 @@ func (r *Runner) relocate(ctx context.Context, route planner.Route, currentHost 
 
 // ProposeRelocation returns the leader's plan for moving one replica.
 func (r *Runner) ProposeRelocation(ctx context.Context, request wire.Relocation) (ft.Plan, error) {
-	plan, err := r.Propose(ctx, wire.PlanRequest{Relocate: &request})
-	if ft.UnknownField(err) != "replica_only" {
-		return plan, err
-	}
-	request.ReplicaOnly = false // An older leader rejects the key.
 	return r.Propose(ctx, wire.PlanRequest{Relocate: &request})
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // This file finds out for a dry run whether new replicas would fit, and where their images would be. The result is empty after an
-// error, and if an agent is too old to report it.
+// error.
 
 // WantedReplicas returns how many replicas a guest is to have. p is nil for a guest without protection, and count is 0 unless the
 // request gives a number.

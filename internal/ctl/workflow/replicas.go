@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
@@ -47,11 +46,8 @@ func (r *Runner) requestReplicas(ctx context.Context, specs ...ft.ReplicaSpec) (
 	cleanupCtx, done := cleanupContext(ctx)
 	defer done()
 	all, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() ([]wire.ReplicaProgress, error) {
-		return peer.WantReplicas(cleanupCtx, r.Cluster, wire.WantReplicas{Specs: specs, By: r.By})
+		return r.Cluster.WantReplicas(cleanupCtx, wire.WantReplicas{Specs: specs, By: r.By})
 	})
-	if ft.CauseOf(err) == ft.CauseInPlan && r.awaitRepairPlan(ctx) {
-		return r.requestReplicas(ctx, specs...)
-	}
 	return &requestWatch{Runner: r, began: time.Now(), requests: all, placedOn: map[string]ft.HostID{}, followedMoves: map[ft.MoveRef]bool{}, sets: map[string]summary.Set{}}, err
 }
 
@@ -136,7 +132,7 @@ func (w *requestWatch) refresh(ctx context.Context) error {
 	for _, p := range w.requests {
 		q.Pairs = append(q.Pairs, p.Pair)
 	}
-	all, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() ([]wire.ReplicaProgress, error) { return peer.ReplicaProgress(ctx, w.Cluster, q) })
+	all, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() ([]wire.ReplicaProgress, error) { return w.Cluster.ReplicaProgress(ctx, q) })
 	if err == nil {
 		w.requests = all
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -46,11 +45,7 @@ func (r *Runner) Resize(ctx context.Context, name string, to wire.Growth) (wire.
 			return resp, err
 		}
 		requestSent = true
-		resp, err = r.Cluster.Resize(ctx, wire.ResizeRequest{Guest: g.Name, UUID: g.UUID, Host: g.Host, Growth: to, By: r.By})
-		if ft.CauseOf(err) == ft.CauseNoEndpoint && s.Leader != nil {
-			err = &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("ftagent on the leader %s, or on this host, is too old to resize a disk", *s.Leader), Hint: "upgrade it"}
-		}
-		return resp, err
+		return r.Cluster.Resize(ctx, wire.ResizeRequest{Guest: g.Name, UUID: g.UUID, Host: g.Host, Growth: to, By: r.By})
 	})
 }
 
@@ -58,7 +53,6 @@ func (r *Runner) Resize(ctx context.Context, name string, to wire.Growth) (wire.
 // resize needs its QEMU.
 func runningGuest(s ft.Status, name string) (g ft.GuestStatus, err error) {
 	p, err := Lookup(s, name)
-	peer.Complete(&s)
 	switch found := summary.Find(&s, name); {
 	case err != nil:
 		return g, err

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,12 +13,8 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-const (
-	// bootTimeout is the largest allowed protect.after_delay. After this time, the leader considers any guest to have booted.
-	bootTimeout = time.Hour
-	// defaultAfterTimeout is used for protect.after_timeout if the leader is too old to publish that setting.
-	defaultAfterTimeout = 3 * time.Minute
-)
+// bootTimeout is the largest allowed protect.after_delay. After this time, the leader considers any guest to have booted.
+const bootTimeout = time.Hour
 
 // startRun starts several guests in their configured start order. It gets them in turns, which are groups that may start
 // together, and goes through all turns in repeated passes. A guest that cannot start yet is postponed to the next pass, so that
@@ -85,7 +80,7 @@ func (r *startRun) mustPostpone(s ft.Status, p ft.PairStatus) bool {
 	if other == "" {
 		return isHostMissing(s, p)
 	}
-	timeout := cmp.Or(time.Duration(s.AfterTimeoutS)*time.Second, defaultAfterTimeout)
+	timeout := time.Duration(s.AfterTimeoutS) * time.Second
 	if time.Since(r.began) >= timeout {
 		r.sayOnce("%s no longer waits for %s, because protect.after_timeout has expired", p.Called(), s.Called(other))
 		return isHostMissing(s, p)

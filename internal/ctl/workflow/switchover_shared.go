@@ -126,12 +126,19 @@ func secondaryAfter(s ft.Snapshot, guest ft.Pair, move wire.MigrateSpec) (ft.Hos
 // following migration also blocks the removal.
 func (r *Runner) removePair(ctx context.Context, p ft.PairStatus) error {
 	err := r.afterPlan(ctx, func() error {
-		plan, err := r.PlanUnprotect(ctx, p)
+		plan, err := r.proposeSettled(ctx, wire.PlanRequest{Unprotect: p.Name})
 		if err != nil {
 			return err
 		}
+		r.NoteRestarts(p)
 		r.NoteRemoval(p, ft.Move{})
-		return r.UnprotectByPlan(ctx, p, plan)
+		if _, err := r.awaitJob(ctx, p); err != nil { // The disks cannot be removed from their quorum nodes while libvirt runs a job on them.
+			return err
+		}
+		if len(plan.Moves) > 0 {
+			return r.start(ctx, plan)
+		}
+		return r.Cluster.UnsetPair(ctx, p.Name)
 	})
 	if err != nil {
 		return err

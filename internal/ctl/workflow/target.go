@@ -51,8 +51,8 @@ func withDestination(p ft.PairStatus, host ft.HostID) ft.PairStatus {
 	return p
 }
 
-// Target returns the destination host for a switchover request. It is empty for a guest with one replica, so that older leaders
-// accept the request.
+// Target returns the destination host for a switchover request. It is empty for a guest with one replica, because the leader knows
+// where that replica is now.
 func Target(p ft.PairStatus) ft.HostID {
 	if len(p.Secondaries) < 2 {
 		return ""

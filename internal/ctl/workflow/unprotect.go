@@ -147,7 +147,7 @@ func (r *Runner) NoteRestarts(pairs ...ft.PairStatus) {
 		}
 	}
 	if len(names) > 0 {
-		r.Report.Say("Afterwards, shut down and start %s: until then libvirt does not know the disk, because an earlier version of ftagent protected it.", strings.Join(names, ", "))
+		r.Report.Say("Afterwards, shut down and start %s: until then libvirt does not know the disk, because it is defined in QEMU's arguments.", strings.Join(names, ", "))
 	}
 }
 
@@ -157,9 +157,6 @@ func (r *Runner) UnprotectAll(ctx context.Context, pairs []ft.PairStatus) []ft.P
 	remaining := []ft.PairStatus{}
 	for i, p := range pairs {
 		resp, err := r.endProtection(ctx, p)
-		if NeedsPlan(err) {
-			err = r.unprotectByPlanSilently(ctx, p)
-		}
 		switch {
 		case ctx.Err() != nil:
 			return append(remaining, pairs[i:]...)

@@ -75,8 +75,8 @@ func ToVerify(pairs []ft.PairStatus) []Verified {
 	return all
 }
 
-// ReplicasToVerify returns the hosts of a guest's replicas. For a guest with a single replica it returns one empty name, which
-// older leaders accept too.
+// ReplicasToVerify returns the hosts of a guest's replicas. For a guest with a single replica it returns one empty name, so that
+// the leader chooses it and the result omits it.
 func ReplicasToVerify(p ft.PairStatus) []ft.HostID {
 	if len(p.Secondaries) < 2 {
 		return []ft.HostID{""}

@@ -20,9 +20,6 @@ type Request struct {
 	Foreign     []string
 	Pools       []ft.ImagePool
 	ReplicaPool string // ReplicaPool is the setting libvirt.replica_pool, or empty.
-	// SamePathsOnly means that the guest's host has an older agent. Files then keep their paths, and so do volumes unless they
-	// become files in the default pool.
-	SamePathsOnly bool
 }
 
 // Use says what a path on the replica's host is used for.
@@ -78,7 +75,7 @@ func (c *chooser) existingImage(disk ft.DiskLocation) (ft.DiskLocation, bool) {
 		return fixed, true
 	}
 	own, found := c.ownImage(disk)
-	if !found || c.SamePathsOnly || own.OriginalPath() != disk.OriginalPath() {
+	if !found || own.OriginalPath() != disk.OriginalPath() {
 		return ft.DiskLocation{}, false
 	}
 	return c.movedTo(disk, own.Path), true
@@ -95,9 +92,6 @@ func (c *chooser) ownImage(disk ft.DiskLocation) (ft.DiskLocation, bool) {
 
 // choose returns the path for a disk of which this host has no earlier copy.
 func (c *chooser) choose(disk ft.DiskLocation) (string, error) {
-	if c.SamePathsOnly {
-		return c.pathForOlderAgent(disk)
-	}
 	if origin := disk.Origin.Path; origin != "" && c.canHold(c.poolAt(path.Dir(origin)), disk, origin) {
 		if use, err := c.useOf(origin, disk); err != nil || use == Free {
 			return origin, err
@@ -155,7 +149,7 @@ func (c *chooser) unusedVariant(image string, disk ft.DiskLocation) (string, err
 func (c *chooser) movedTo(disk ft.DiskLocation, image string) ft.DiskLocation {
 	moved := ft.DiskLocation{Target: disk.Target, Path: image, Pool: ft.PoolContaining(c.Pools, image), Format: disk.Format, Bytes: disk.Bytes}
 	switch {
-	case c.SamePathsOnly, image == disk.OriginalPath():
+	case image == disk.OriginalPath():
 	case disk.Origin.Path != "":
 		moved.Origin = disk.Origin
 	default:

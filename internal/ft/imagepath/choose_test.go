@@ -91,9 +91,6 @@ func TestChoose(t *testing.T) {
 		{"a file becomes a volume again", Request{Disks: list(movedVolume), Pools: list(defaultPool, group("lvm", "/dev/vg0"))}, nil, volume.Path},
 		{"unless LVM would round its size", Request{Disks: list(oddSize), Pools: list(defaultPool, group("lvm", "/dev/vg0"))}, nil, movedVolume.Path},
 		{"an earlier copy stays where it is", Request{Disks: list(web), Own: list(movedWeb), Pools: list(samePath, tank)}, nil, movedWeb.Path},
-
-		{"an older agent's file keeps its path", Request{Disks: list(web), Pools: list(sameName, tank), ReplicaPool: "tank", SamePathsOnly: true}, nil, web.Path},
-		{"its volume goes to the default pool", Request{Disks: list(volume), Pools: list(defaultPool, group("lvm", "/dev/vg1")), SamePathsOnly: true}, nil, movedVolume.Path},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.request.UUID = uuid

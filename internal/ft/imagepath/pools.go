@@ -60,18 +60,6 @@ func (c *chooser) canHold(pool *ft.ImagePool, disk ft.DiskLocation, image string
 	return ft.IsDevicePath(disk.Origin.Path) && disk.Format == "raw" && disk.Bytes%extentBytes == 0
 }
 
-// pathForOlderAgent returns the path that the agent of an earlier release expects.
-func (c *chooser) pathForOlderAgent(disk ft.DiskLocation) (string, error) {
-	if !ft.IsDevicePath(disk.Path) || c.poolAt(path.Dir(disk.Path)) != nil {
-		return disk.Path, nil
-	}
-	pool := c.poolNamed(ft.DefaultPool)
-	if pool == nil {
-		return "", refuse("no storage pool of this host has the directory %s, and none is named %s; define one of them", path.Dir(disk.Path), ft.DefaultPool)
-	}
-	return path.Join(pool.Dir, nameIn(ft.PoolOfFiles, disk)), nil
-}
-
 func (c *chooser) poolAt(dir string) *ft.ImagePool {
 	return c.firstPool(func(pool ft.ImagePool) bool { return pool.Dir == dir })
 }

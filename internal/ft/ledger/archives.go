@@ -11,8 +11,7 @@ import (
 type ArchiveReports struct {
 	Archives  map[string]*ft.Archive         `json:"archives,omitempty"`   // by name
 	TestBoots map[string]*ft.TestBootOutcome `json:"test_boots,omitempty"` // by the guest's UUID
-	// Removed holds, by name, the archives whose removal no operator has acknowledged yet. Voters of version 0.6 do not keep
-	// this field.
+	// Removed holds, by name, the archives whose removal no operator has acknowledged yet.
 	Removed map[string]*ft.AuditInfo `json:"removed,omitempty"`
 }
 

@@ -10,9 +10,9 @@ import (
 // record for it, with its host and the generations (serial numbers) of its replicas. That record is deleted at the end, but an
 // offline host may still hold an old copy of the guest. An EndedPair keeps enough to recognise such a copy.
 
-// EndedPair is what the ledger remembers of a guest after its ft.FailoverRecord has been deleted. Import and older voters need
-// it. If the guest is protected again, its generations must continue above Generation. Hosts identify a replica by UUID and
-// generation, so an old replica could otherwise be mistaken for a new one.
+// EndedPair is what the ledger remembers of a guest after its ft.FailoverRecord has been deleted. Import needs it. If the guest is
+// protected again, its generations must continue above Generation. Hosts identify a replica by UUID and generation, so an old
+// replica could otherwise be mistaken for a new one.
 type EndedPair struct {
 	UUID       string `json:"uuid"`
 	Pair       string `json:"pair,omitempty"`
@@ -71,7 +71,6 @@ func (l *Ledger) forgetPair(pair string, e Entry) error {
 	l.recordEnded(record)
 	l.FailoverRecords = slices.DeleteFunc(slices.Clone(l.FailoverRecords), func(w ft.FailoverRecord) bool { return w.Pair == pair })
 	l.Requests = slices.DeleteFunc(slices.Clone(l.Requests), func(r ft.ReplicaRequest) bool { return r.Pair == pair })
-	// Erase a self-test only if no older voter applies this entry, because all voters must keep the same records.
 	if ft.IsSelftest(record.UUID) && l.usesOwnership(e) {
 		l.eraseSelftestGuest(record.UUID)
 	}

@@ -9,8 +9,8 @@ import (
 
 // Every change to the cluster state is one Entry in the Raft log. The entries are about four things: runs (a run is one
 // execution of a plan, which moves replicas between hosts), operators' controls such as a pause, permissions to run a guest and
-// failovers, and the cluster itself. Older agents reject kinds that they do not know but ignore unknown fields, so many later
-// features are optional fields of EntryObserved.
+// failovers, and the cluster itself. An agent rejects a kind that it does not know, so a new kind needs a new ledger version (see
+// Entry.Needs).
 
 // EntryKind is the kind of a ledger entry.
 type EntryKind uint8
@@ -70,8 +70,7 @@ type Entry struct {
 	// that a deposed leader cannot write.
 	Term   ft.Term   `json:"term"`
 	Leader ft.HostID `json:"leader,omitempty"` // the proposer
-	// Applies is the newest ledger version that the proposer can apply. It is 0 if the proposer is older than
-	// ft.LedgerOwnership.
+	// Applies is the newest ledger version that the proposer can apply. It is missing from some replayed entries (see replay.go).
 	Applies int `json:"applies,omitempty"`
 	// Release is the version of the proposer's agent. Stored entries may have none.
 	Release string `json:"release,omitempty"`
@@ -80,7 +79,7 @@ type Entry struct {
 	RunName string  `json:"of,omitempty"` // the name of the run that an intent, result, cancel or end belongs to
 	Move    int     `json:"move,omitempty"`
 	Attempt int     `json:"attempt,omitempty"`
-	// CatchUp is copied from an EntryIntent to its move (ft.MoveRun.CatchUp). Released voters ignore it.
+	// CatchUp is copied from an EntryIntent to its move (ft.MoveRun.CatchUp).
 	CatchUp bool            `json:"catch_up,omitempty"`
 	Phase   ft.MovePhase    `json:"phase,omitempty"`
 	Code    string          `json:"code,omitempty"`
@@ -121,7 +120,7 @@ type Entry struct {
 	Imported  []Imported `json:"imported,omitempty"`
 	Sighted   []Sighted  `json:"sighted,omitempty"`
 	Recovered bool       `json:"recovered,omitempty"`
-	// Retired names the copies of a guest that a restore replaces (EntryObserved). Released voters ignore it.
+	// Retired names the copies of a guest that a restore replaces (EntryObserved).
 	Retired *PassedOver `json:"retired,omitempty"`
 	// Specs opens requests for replicas, and Requests updates requests that are still open (EntryObserved).
 	Specs    []ft.ReplicaSpec    `json:"wishes,omitempty"`
@@ -131,7 +130,7 @@ type Entry struct {
 	Unset   *ft.GroupMetadata `json:"unset,omitempty"`
 	Cleared *ft.GroupMetadata `json:"cleared,omitempty"`
 	// Events are added to the event log as they are (EntryObserved). They record things for which no other kind of entry
-	// exists. Released voters ignore them.
+	// exists.
 	Events []ft.Event `json:"events,omitempty"`
 	// ArchiveReports changes what the ledger stores about archives and test boots (EntryObserved).
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`

@@ -6,12 +6,10 @@ import (
 )
 
 // This file builds the ledger entries for protecting and unprotecting a guest. The leader makes those decisions on the guest's
-// ownership record (ownership.Guest), which lists its copies. During an upgrade, however, older voters know only the pair's
+// ownership record (ownership.Guest), which lists its copies. The functions "export" each decision as entries about the pair's
 // failover record (ft.FailoverRecord), which holds the primary's host and the outdated generations. A generation is the serial
-// number of a replica, and an outdated one may never take over.
-//
-// The functions therefore "export" each decision to kinds of entries that every version can apply, so that the upgrade can
-// still be rolled back. Voters that store ownership records also read Entry.Protect and Entry.Unprotect from the same entries.
+// number of a replica, and an outdated one may never take over. Entry.Protect and Entry.Unprotect in the same entries change the
+// ownership record.
 
 // ExportProtect returns the entries that begin a guest's protection. g is the result of ownership.Guest.Protect. Earlier
 // failover records with the same pair name or UUID are deleted first, so that the new pair inherits nothing from another guest

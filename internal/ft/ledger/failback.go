@@ -8,8 +8,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// From ft.LedgerSettings on, the ledger stores each guest's latest failback, and what an automatic failback must know about
-// earlier failures of guests and hosts.
+// The ledger stores each guest's latest failback, and what an automatic failback must know about earlier failures of guests and
+// hosts.
 
 // FailbackChange opens or ends the failback of a guest.
 type FailbackChange struct {

@@ -18,7 +18,7 @@ func TestAFaultOnThePreferredHostIsRememberedUntilTheGuestReturns(t *testing.T) 
 		{name: "it kept crashing", lastKnown: ft.LastKnownGuest{Stopped: ft.StopCrashed, Crashes: ft.Crashes{Remedy: ft.RemedyFailover}}, want: "host-a"},
 	}
 	for _, test := range tests {
-		l := &Ledger{Version: ft.LedgerSettings}
+		l := &Ledger{Version: ft.LedgerMinimum}
 		protectOn(t, l, "web", "host-a")
 		l.FailoverRecords[0].LastKnown = test.lastKnown
 		takeOver(t, l, ft.Failover{To: "host-b"}, ft.EndPromoted)
@@ -33,14 +33,14 @@ func TestAFaultOnThePreferredHostIsRememberedUntilTheGuestReturns(t *testing.T) 
 }
 
 func TestAnOperatorsFailbackOutlivesTheAutomaticOneThatItReplaces(t *testing.T) {
-	l := &Ledger{Version: ft.LedgerSettings}
+	l := &Ledger{Version: ft.LedgerMinimum}
 	protectOn(t, l, "web", "host-a")
 	takeOver(t, l, ft.Failover{To: "host-b"}, ft.EndPromoted)
 	apply := func(second int64, change FailbackChange) {
 		t.Helper()
 		e := Entry{Kind: EntryObserved, Failbacks: []FailbackChange{change}, AuditInfo: ft.AuditInfo{At: time.Unix(second, 0)}}
-		if err := l.Apply(0, e); err != nil || e.Needs() != ft.LedgerSettings {
-			t.Fatalf("got %v and the version %d, want the version %d", err, e.Needs(), ft.LedgerSettings)
+		if err := l.Apply(0, e); err != nil || e.Needs() != ft.LedgerMinimum {
+			t.Fatalf("got %v and the version %d, want the version %d", err, e.Needs(), ft.LedgerMinimum)
 		}
 	}
 	open := func(isAutomatic bool) FailbackChange {
@@ -64,7 +64,7 @@ func TestAnOperatorsFailbackOutlivesTheAutomaticOneThatItReplaces(t *testing.T) 
 }
 
 func TestARepeatedFailbackMayPermitAnOverwrite(t *testing.T) {
-	l := &Ledger{Version: ft.LedgerSettings}
+	l := &Ledger{Version: ft.LedgerMinimum}
 	protectOn(t, l, "web", "host-a")
 	takeOver(t, l, ft.Failover{To: "host-b"}, ft.EndPromoted)
 	for _, overwrite := range []bool{false, true, false} {

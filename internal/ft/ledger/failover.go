@@ -21,8 +21,8 @@ import (
 // missing writes, and must never be promoted.
 
 // ErrSuperseded means that an entry about a pair was rejected because it contradicts a newer decision. The caller should read
-// the ledger again. Released programs match this text, so it must not change.
-var ErrSuperseded = errors.New("the ledger has a newer decision about the pair")
+// the ledger again.
+var ErrSuperseded = errors.New("the leader has just decided something else about the guest")
 
 // FailoverRecord returns the failover record of a pair. If there is none, the result has only Pair set.
 func (l *Ledger) FailoverRecord(pair string) ft.FailoverRecord {
@@ -229,7 +229,7 @@ func (l *Ledger) beginFailover(e Entry, record ft.FailoverRecord) error {
 	record.Failover = &f
 	record.Revision++
 	l.addEvent(e, failoverEvent(f))
-	if l.Version >= ft.LedgerSettings { // The numbers of the events outlast every record. Until this version, the revision served.
+	if l.numbersFailovers() { // The numbers of the events outlast every record.
 		record.FailoverSerial = max(l.Events[len(l.Events)-1].Seq, record.Revision)
 	}
 	l.setRecord(withFaultRecorded(record, f))
@@ -324,7 +324,7 @@ func (l *Ledger) makeTargetPrimary(record *ft.FailoverRecord, f ft.Failover) {
 		record.Hosts.Preferred = f.To
 	}
 	record.Diskless = false
-	if l.Version < ft.LedgerMirrors || f.Replicated { // Voters below ft.LedgerMirrors do not know former primaries.
+	if !l.keepsHistory() || f.Replicated {
 		return
 	}
 	record.FormerPrimaries = slices.DeleteFunc(slices.Clone(record.FormerPrimaries), func(h ft.HostID) bool { return h == f.To || h == f.From })

@@ -7,9 +7,9 @@ import (
 	"ftagent/internal/ft"
 )
 
-// From ft.LedgerSettings on, the failover record of each mirrored or COLO guest names its allowed hosts and its preferred host.
-// The preferred host starts as the guest's own host. Afterwards only an operator changes it, with a HostsChange or with a
-// switchover that has ft.Failover.Prefer set.
+// The failover record of each mirrored or COLO guest names its allowed hosts and its preferred host. The preferred host starts as
+// the guest's own host. Afterwards only an operator changes it, with a HostsChange or with a switchover that has
+// ft.Failover.Prefer set.
 
 // HostsChange changes one or more fields of a guest's ft.GuestHosts.
 type HostsChange struct {
@@ -53,24 +53,16 @@ func (l *Ledger) changeHosts(e Entry) error {
 
 // withPreferredHost returns a record in which a guest that has no preferred host yet prefers its current host.
 func (l *Ledger) withPreferredHost(record ft.FailoverRecord) ft.FailoverRecord {
-	if l.Version >= ft.LedgerSettings && !record.Replicated && record.Hosts.Preferred == "" {
+	if l.keepsPreferredHosts() && !record.Replicated && record.Hosts.Preferred == "" {
 		record.Hosts.Preferred = record.Host
 	}
 	return record
 }
 
-// preferCurrentHosts gives the guests that an older version has protected their preferred hosts, when the version is raised.
+// preferCurrentHosts gives each guest without a preferred host its current host, when the version is raised.
 func (l *Ledger) preferCurrentHosts() {
 	l.FailoverRecords = slices.Clone(l.FailoverRecords)
 	for i, record := range l.FailoverRecords {
 		l.FailoverRecords[i] = l.withPreferredHost(record)
 	}
-}
-
-// needsGuestHosts reports whether an entry changes allowed or preferred hosts.
-func (e Entry) needsGuestHosts() bool {
-	if e.Rules != nil && e.Rules.Set != nil && e.Rules.Set.SetsHosts() {
-		return true
-	}
-	return e.Hosts != nil || e.Failover != nil && e.Failover.Prefer
 }

@@ -37,7 +37,7 @@ func TestOnlyAnOperatorsSuccessfulSwitchoverChangesThePreferredHost(t *testing.T
 		{name: "ftctl switch that is cancelled", failover: ft.Failover{Planned: true, Switch: true, Prefer: true}, end: ft.EndVoid, want: "host-a"},
 	}
 	for _, test := range tests {
-		l := &Ledger{Version: ft.LedgerSettings}
+		l := &Ledger{Version: ft.LedgerMinimum}
 		protectOn(t, l, "web", "host-a")
 		test.failover.To = "host-b"
 		takeOver(t, l, test.failover, test.end)
@@ -48,11 +48,11 @@ func TestOnlyAnOperatorsSuccessfulSwitchoverChangesThePreferredHost(t *testing.T
 }
 
 func TestAGuestOfAnOlderVersionPrefersItsHostAtTheUpgrade(t *testing.T) {
-	l := &Ledger{Version: ft.LedgerOwnership}
+	l := &Ledger{Version: versionOwnership}
 	protectOn(t, l, "web", "host-a")
 	takeOver(t, l, ft.Failover{To: "host-b"}, ft.EndPromoted)
 	older := l.Clone()
-	if err := applyAll(l, Entry{Kind: EntryLedger, Ledger: &older, Version: ft.LedgerSettings}); err != nil {
+	if err := applyAll(l, Entry{Kind: EntryLedger, Ledger: &older, Version: ft.LedgerMinimum}); err != nil {
 		t.Fatal(err)
 	}
 	if got := older.FailoverRecord("web").Hosts.Preferred; got != "" {
@@ -65,7 +65,7 @@ func TestAGuestOfAnOlderVersionPrefersItsHostAtTheUpgrade(t *testing.T) {
 }
 
 func TestAChangeOfHostsKeepsWhatItDoesNotName(t *testing.T) {
-	l := &Ledger{Version: ft.LedgerSettings}
+	l := &Ledger{Version: ft.LedgerMinimum}
 	protectOn(t, l, "web", "host-a")
 	allowed := ft.AllowedHosts{"licence=windows"}
 	restrict := Entry{Kind: EntryObserved, Hosts: &HostsChange{Pair: "web", UUID: "web", SetsAllowed: true, Allowed: allowed}}
@@ -76,8 +76,8 @@ func TestAChangeOfHostsKeepsWhatItDoesNotName(t *testing.T) {
 	if got := l.FailoverRecord("web").Hosts; got.Preferred != "host-c" || !slices.Equal(got.Allowed, allowed) {
 		t.Errorf("got %+v, want host-c and %v", got, allowed)
 	}
-	if got := restrict.Needs(); got != ft.LedgerSettings {
-		t.Errorf("got the required version %d, want %d", got, ft.LedgerSettings)
+	if got := restrict.Needs(); got != ft.LedgerMinimum {
+		t.Errorf("got the required version %d, want %d", got, ft.LedgerMinimum)
 	}
 	forAnother := Entry{Kind: EntryObserved, Hosts: &HostsChange{Pair: "web", UUID: "another", SetsAllowed: true}}
 	if err := applyAll(l, forAnother); !errors.Is(err, ErrSuperseded) {

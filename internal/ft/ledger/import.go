@@ -8,8 +8,8 @@ import (
 )
 
 // An ownership record lists a guest's copies, and says which are current (have every write), behind (may be resynced) or stale.
-// A ledger below version ft.LedgerOwnership has no such records, and neither has a ledger that was lost or recovered. Import
-// then infers one from the older failover record and from the hosts' reports of their copies (sightings). All guesswork about a
+// A ledger whose version has just been raised may have no such records, and neither has a ledger that was lost or recovered.
+// Import then infers one from the failover record and from the hosts' reports of their copies (sightings). All guesswork about a
 // guest's copies is in this file.
 //
 // The failover record knows replicas only by generation, the serial number that each new replica gets. A generation that it has
@@ -132,9 +132,9 @@ func (in importer) highestGeneration() int {
 	return issued
 }
 
-// wantsProtection infers whether the operator wants the guest to be protected. The ledger alone cannot always tell: an older
-// leader records the end of a protection before it knows that the end will happen, and a recovered ledger may be missing a
-// later "ftctl protect". In those cases, the metadata that the hosts report decide.
+// wantsProtection infers whether the operator wants the guest to be protected. The ledger alone cannot always tell: a plan records
+// the end of a protection before it is known that the end will happen, and a recovered ledger may be missing a later "ftctl
+// protect". In those cases, the metadata that the hosts report decide.
 func (in importer) wantsProtection() bool {
 	record := in.record
 	hasRecord := record.UUID != ""
@@ -221,8 +221,8 @@ func (in importer) withTarget(g ownership.Guest) ownership.Guest {
 }
 
 // withPrimaryHost adds the copy on the primary host. That copy is stale if its disk has failed. It is also stale if the host
-// reports it as a replica of an outdated generation: older voters know a replica only by its generation, so they would refuse
-// those disks too.
+// reports it as a replica of an outdated generation: the failover record knows a replica only by its generation, so it would
+// refuse those disks too.
 func (in importer) withPrimaryHost(g ownership.Guest) ownership.Guest {
 	if g.PrimaryHost == "" {
 		return g

@@ -13,8 +13,8 @@ import (
 
 // recordGuests applies Entry.LastKnown, Entry.StoppedWithAll and Entry.Starts, and ends the protection of pairs that are gone.
 //
-// It never creates a failover record and never changes a record's revision, because older voters ignore these fields and must
-// still accept and reject the same entries.
+// It never creates a failover record and never changes a record's revision, so these fields never decide whether another entry is
+// accepted.
 func (l *Ledger) recordGuests(e Entry) {
 	if len(e.LastKnown) > 0 {
 		l.FailoverRecords = slices.Clone(l.FailoverRecords)
@@ -24,7 +24,7 @@ func (l *Ledger) recordGuests(e Entry) {
 			stored := l.FailoverRecords[i].LastKnown
 			change.LastKnown.BeganGeneration = max(change.LastKnown.BeganGeneration, stored.BeganGeneration)
 			switch update := &change.LastKnown; {
-			// The entry knows of no newer end. Released leaders do not count ends, and send 0.
+			// The entry knows of no newer end. Some replayed entries do not count ends, and have 0.
 			case update.EndRevision == stored.EndRevision, update.EndRevision == 0:
 				update.EndedGeneration = max(update.EndedGeneration, stored.EndedGeneration)
 				update.EndIsFinal = stored.EndIsFinal

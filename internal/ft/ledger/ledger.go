@@ -24,37 +24,35 @@ type Ledger struct {
 	Events          []ft.Event           `json:"events,omitempty"` // oldest first
 	Compliance      ft.ComplianceHistory `json:"record,omitzero"`
 	FailoverRecords []ft.FailoverRecord  `json:"colo,omitempty"` // the failover record of each pair, sorted by pair
-	// Ended lists the guests whose failover records were deleted, oldest first. Voters with older agents do not keep it.
+	// Ended lists the guests whose failover records were deleted, oldest first.
 	Ended    []EndedPair   `json:"ended,omitempty"`
 	Notified []ft.Notified `json:"told,omitempty"` // Notified records what each receiver has been notified of, sorted by target.
-	// Ownership holds the ownership records of mirrored and COLO guests, sorted by UUID. It exists from ft.LedgerOwnership on.
+	// Ownership holds the ownership records of mirrored and COLO guests, sorted by UUID.
 	Ownership []ownership.Guest `json:"custody,omitempty"`
 	// Rules are the standing rules, which protect guests by name pattern, and RuleGuests is what they remember about each
-	// guest, by UUID. Both exist from ft.LedgerOwnership on.
+	// guest, by UUID.
 	Rules      ft.StandingRules     `json:"rules,omitempty"`
 	RuleGuests map[string]RuleGuest `json:"rule_guests,omitempty"`
-	// Requests are the operators' requests for replicas, sorted by pair. Voters with older agents do not keep them.
+	// Requests are the operators' requests for replicas, sorted by pair.
 	Requests []ft.ReplicaRequest `json:"requests,omitempty"`
-	// Unset lists the groups that operators have removed. Voters with older agents do not keep it.
+	// Unset lists the groups that operators have removed.
 	Unset UnsetGroups `json:"unset,omitempty"`
-	// PassedOver lists, oldest first, the guests whose stale replicas may have writes that the guest does not have. Voters with
-	// older agents do not keep it.
+	// PassedOver lists, oldest first, the guests whose stale replicas may have writes that the guest does not have.
 	PassedOver []PassedOver `json:"passed_over,omitempty"`
-	// LeftClean lists the hosts that guests have left in a failover without losing a write. Voters with older agents do not
-	// keep it.
+	// LeftClean lists the hosts that guests have left in a failover without losing a write.
 	LeftClean []LeftClean `json:"left_clean,omitempty"`
-	// ArchiveReports holds the latest reports of backup servers and test boots. It is empty below ft.LedgerOwnership.
+	// ArchiveReports holds the latest reports of backup servers and test boots.
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
-	// Tasks are the running and the most recent tasks of the published API, oldest first. They exist from ft.LedgerSettings on.
+	// Tasks are the running and the most recent tasks of the published API, oldest first.
 	Tasks []Task `json:"tasks,omitempty"`
-	// Settings are the values that operators have set for the whole cluster. They exist from ft.LedgerSettings on.
+	// Settings are the values that operators have set for the whole cluster.
 	Settings ft.ClusterSettings `json:"settings,omitempty"`
-	// HostFailures counts the recent failures of each host while auto.failback is on. It exists from ft.LedgerSettings on.
+	// HostFailures counts the recent failures of each host while auto.failback is on.
 	HostFailures []ft.HostFailures `json:"host_failures,omitempty"`
-	// Version is the newest ledger version whose entries may be written. 0 means ft.LedgerReleased.
+	// Version is the newest ledger version whose entries may be written. It is 0 until a leader has set it.
 	Version int          `json:"version,omitempty"`
 	Cluster ft.ClusterID `json:"cluster,omitempty"` // Cluster identifies the cluster. Once it is set, it never changes.
-	// New is true while the ledger has no version and no leader older than ft.LedgerOwnership has written to it.
+	// New is true while the ledger of a new cluster has no version.
 	New bool `json:"new,omitempty"`
 	// Voters are the hosts that should vote, sorted by name. If it is empty, the current voters stay. The actual voters are in
 	// Raft's own configuration, which the leader changes one server at a time.
@@ -91,9 +89,8 @@ const (
 // ErrStaleTerm means that an entry or order comes from a deposed leader. The caller must drop it, and not retry.
 var ErrStaleTerm = errors.New("stale term")
 
-// ErrBusy means that another plan is running. The caller should wait for it to end. Released programs match this text, so it
-// must not change.
-var ErrBusy = errors.New("a plan is being carried out already")
+// ErrBusy means that another plan is running. The caller should wait for it to end.
+var ErrBusy = errors.New("a plan is already running")
 
 // Apply applies an entry that Raft has committed under the given term. If it returns an error, the ledger is unchanged. The
 // ledger keeps references into the entry, so the caller must not modify the entry afterwards.
@@ -104,7 +101,7 @@ func (l *Ledger) Apply(committed ft.Term, e Entry) error {
 		return fmt.Errorf("ledger entry of term %d committed in term %d: %w", e.Term, committed, ErrStaleTerm)
 	}
 	next := *l // Work on a copy, so that an error leaves l unchanged.
-	next.New = l.IsNew() && e.Applies >= ft.LedgerOwnership
+	next.New = l.staysNew(e)
 	if e.Kind == EntryLedger {
 		if err := next.replaceWith(e); err != nil {
 			return err
@@ -114,7 +111,7 @@ func (l *Ledger) Apply(committed ft.Term, e Entry) error {
 		// The entry's By and Reason belong to its own change, not to the change of leader.
 		next.addEvent(Entry{AuditInfo: ft.AuditInfo{At: e.At}}, ft.Event{Kind: ft.EventLeader, Host: e.Leader, Text: fmt.Sprintf("%s leads (term %d)", e.Leader, e.Term)})
 	}
-	if !next.usesOwnership(e) { // An older leader does not update the ownership records. They would go stale, so drop them and import them again later.
+	if !next.usesOwnership(e) { // The entry does not update the ownership records. They would go stale, so drop them and import them again later.
 		next.Ownership = nil
 	}
 	if err := next.apply(e); err != nil {

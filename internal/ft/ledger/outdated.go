@@ -19,7 +19,7 @@ const outdatingsMax = 4
 // since when the secondaries have been missing writes.
 func (l *Ledger) outdate(record *ft.FailoverRecord, added ft.OutdatedSet, at time.Time) {
 	before := record.OutdatedSet()
-	after := before.Union(compatibleSet(*record, added))
+	after := before.Union(applicableSet(*record, added))
 	var outdatings []ft.Outdating
 	for _, generation := range before.Keep {
 		if after.Has(generation) {
@@ -30,7 +30,7 @@ func (l *Ledger) outdate(record *ft.FailoverRecord, added ft.OutdatedSet, at tim
 		outdatings = append(outdatings, ft.Outdating{After: before.UpTo, UpTo: after.UpTo, At: at})
 	}
 	recordIsNew := record.Revision <= 1
-	keepsTimes := l.Version >= ft.LedgerMirrors && !record.Replicated && !recordIsNew
+	keepsTimes := l.keepsHistory() && !record.Replicated && !recordIsNew
 	if outdatings != nil && keepsTimes {
 		record.Outdatings = keepLast(slices.Concat(record.Outdatings, outdatings), outdatingsMax)
 	}
@@ -38,9 +38,8 @@ func (l *Ledger) outdate(record *ft.FailoverRecord, added ft.OutdatedSet, at tim
 	record.Kept = after.Keep
 }
 
-// compatibleSet returns the set in a form that voters of all versions apply in the same way. Voters below ft.LedgerSets ignore
-// exceptions (Keep), so it removes them unless the guest has been given more than one replica, which requires that version.
-func compatibleSet(record ft.FailoverRecord, set ft.OutdatedSet) ft.OutdatedSet {
+// applicableSet removes the exceptions (Keep) from a set, unless the guest has been given more than one replica.
+func applicableSet(record ft.FailoverRecord, set ft.OutdatedSet) ft.OutdatedSet {
 	alwaysHadOneReplica := record.Replicas == 0
 	if alwaysHadOneReplica {
 		set.Keep = nil

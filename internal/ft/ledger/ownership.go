@@ -11,11 +11,11 @@ import (
 )
 
 // This file maintains the ownership records (ownership.Guest). Such a record lists a guest's copies and says which of them may
-// run. The ledger stores one for each guest from version ft.LedgerOwnership on, and every entry about a guest is a transition
-// of that record. If none is stored, Import infers one.
+// run. The ledger stores one for each guest, and every entry about a guest is a transition of that record. If none is stored,
+// Import infers one.
 //
-// The pair's failover record (ft.FailoverRecord) is the older form of the same information. It is kept in step with the
-// ownership record, because hosts, scripts and older voters read it.
+// The pair's failover record (ft.FailoverRecord) has much of the same information. It is kept in step with the ownership record,
+// because hosts and scripts read it.
 
 // Unprotect is an operator's decision to end the protection of a guest.
 type Unprotect struct {
@@ -52,9 +52,6 @@ func (l *Ledger) ownershipIndex(uuid string) (int, bool) {
 	return slices.BinarySearchFunc(l.Ownership, uuid, func(g ownership.Guest, uuid string) int { return strings.Compare(g.UUID, uuid) })
 }
 
-// usesOwnership reports whether both the ledger and the leader that proposed the entry use stored ownership records.
-func (l *Ledger) usesOwnership(e Entry) bool { return min(l.Version, e.Applies) >= ft.LedgerOwnership }
-
 // storeGuests adds or replaces ownership records. No guest may appear twice among the arguments.
 func (l *Ledger) storeGuests(guests ...ownership.Guest) {
 	if len(guests) == 0 {
@@ -80,8 +77,8 @@ const alwaysAllowed = true
 // changeOwnership applies a transition to the stored ownership record of the guest with the given UUID. It returns
 // ErrSuperseded if the transition is not allowed, or if the failover record belongs to another protected guest.
 //
-// If no ownership record is stored, or the pair is a replicated one, the failover record alone decides, as it does on older
-// voters. The caller passes that decision in failoverRecordAllows, and nothing is changed.
+// If no ownership record is stored, or the pair is a replicated one, the failover record alone decides. The caller passes that
+// decision in failoverRecordAllows, and nothing is changed.
 func (l *Ledger) changeOwnership(record ft.FailoverRecord, uuid string, failoverRecordAllows bool, change transition) error {
 	if record.UUID != uuid && l.belongsToProtectedGuest(record) {
 		return fmt.Errorf("%w, whose name is another guest's", ErrSuperseded)
@@ -124,7 +121,7 @@ func (l *Ledger) syncAndSetRecord(record ft.FailoverRecord, e Entry) {
 func Requested(g ownership.Guest, record ft.FailoverRecord, e Entry) (ownership.Guest, error) {
 	holder := e.Instance
 	if e.Kind == EntryStandalone {
-		return g.MarkStale(holder.Host, compatibleSet(record, ft.OutdatedSet{UpTo: holder.Generation, Keep: holder.Keep}))
+		return g.MarkStale(holder.Host, applicableSet(record, ft.OutdatedSet{UpTo: holder.Generation, Keep: holder.Keep}))
 	}
 	// A COLO primary that binds itself to its newest secondary gives up all earlier ones.
 	if holder.Bound {
@@ -188,7 +185,7 @@ func (l *Ledger) unprotect(e Entry) error {
 	}
 	record.Unprotected = true
 	l.syncAndSetRecord(record, e)
-	if !l.usesOwnership(e) { // Older voters forget no record here, and all voters must keep the same records.
+	if !l.usesOwnership(e) {
 		return nil
 	}
 	return l.forgetOldestUnprotected(e)

@@ -12,7 +12,7 @@ import (
 
 func applyAll(l *Ledger, entries ...Entry) error {
 	for _, e := range entries {
-		e.Applies = ft.LedgerOwnership
+		e.Applies = versionOwnership
 		if err := l.Apply(0, e); err != nil {
 			return err
 		}
@@ -40,7 +40,7 @@ func TestTheLedgerRefusesWhatTheRecordDoesNotList(t *testing.T) {
 		"a failover to that host":   {Kind: EntryFailover, Failover: &ft.Failover{Pair: "web", UUID: "web", From: "host-a", To: "host-b", Generation: 7, RecordRevision: 1}},
 		"the request of a namesake": {Kind: EntryStandalone, Instance: &ft.LeaseHolder{Pair: "web", UUID: "another", Host: "host-b", Generation: 7}},
 	} {
-		for version, want := range map[int]error{ft.LedgerSets: nil, ft.LedgerOwnership: ErrSuperseded} { // older voters accept each
+		for version, want := range map[int]error{versionSets: nil, versionOwnership: ErrSuperseded} { // older voters accept each
 			l := &Ledger{Version: version}
 			protectOn(t, l, "web", "host-a")
 			if err := applyAll(l, e); !errors.Is(err, want) {
@@ -51,7 +51,7 @@ func TestTheLedgerRefusesWhatTheRecordDoesNotList(t *testing.T) {
 }
 
 func TestUnprotectedGuestsDoNotPileUp(t *testing.T) {
-	l := &Ledger{Version: ft.LedgerOwnership}
+	l := &Ledger{Version: versionOwnership}
 	for i := range unprotectedMax + 2 {
 		g := protectOn(t, l, fmt.Sprint("web-", i), "host-a")
 		if err := applyAll(l, l.ExportUnprotect(g, nil)...); err != nil {

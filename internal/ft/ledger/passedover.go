@@ -32,7 +32,7 @@ func (l *Ledger) WasPassedOver(uuid, pair string, generation int) bool {
 }
 
 // recordPassedOver merges an item into l.PassedOver, and ignores the zero value. Whether an entry is accepted must never depend
-// on that list, because older voters do not keep it.
+// on that list, because a replayed log may be missing it.
 func (l *Ledger) recordPassedOver(next PassedOver) {
 	if next.UUID == "" {
 		return

@@ -23,7 +23,7 @@ func (l *Ledger) requestIndex(pair string) (int, bool) {
 }
 
 // recordRequests opens a request for each item of Entry.Specs, and applies Entry.Requests to the requests that are still open.
-// Whether another entry is accepted must never depend on requests, because older voters do not keep them.
+// Whether another entry is accepted must never depend on requests, because a replayed log may be missing them.
 func (l *Ledger) recordRequests(e Entry) {
 	if len(e.Specs)+len(e.Requests) > 0 {
 		l.Requests = slices.Clone(l.Requests)
@@ -32,7 +32,7 @@ func (l *Ledger) recordRequests(e Entry) {
 		record := l.FailoverRecord(spec.Pair)
 		// record.Replicas is 0 unless the guest has been given more than one replica at some time.
 		usesSeveralReplicas := spec.Count > 1 || spec.Count == 1 && record.Replicas > 0
-		if l.Version >= ft.LedgerSets && usesSeveralReplicas {
+		if l.keepsReplicaCounts() && usesSeveralReplicas {
 			record.Replicas = spec.Count
 			l.setRecord(record)
 		}

@@ -17,12 +17,10 @@ func moveIndex(r *ft.Run, move int) int {
 	return slices.IndexFunc(r.Moves, func(m ft.MoveRun) bool { return m.Move == move })
 }
 
-// joinRun appends independent moves to the running run. Released voters refuse such an entry, as they would refuse a second
-// run.
+// joinRun appends independent moves to the running run.
 //
 // If the run was cancelled, the moves are accepted only if the entry's copy of the run also has the cancel, which shows that
-// the leader knew of it. Otherwise either the cancel was committed after the leader's decision, or a released leader wrote the
-// entry.
+// the leader knew of it. Otherwise the cancel was committed after the leader's decision.
 func (l *Ledger) joinRun(e Entry) error {
 	r := l.Run
 	isRunning := r != nil && r.Name() == e.RunName && r.Outcome == ft.RunRunning

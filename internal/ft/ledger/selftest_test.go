@@ -8,7 +8,7 @@ import (
 
 func TestOnlyATestGuestLeavesNoRecord(t *testing.T) {
 	for uuid, want := range map[string]int{"web": 2, ft.SelftestUUID(7): 0} {
-		l := &Ledger{Version: ft.LedgerOwnership}
+		l := &Ledger{Version: versionOwnership}
 		protectOn(t, l, uuid, "host-a")
 		if err := applyAll(l, Entry{Kind: EntryForget, Target: uuid}); err != nil {
 			t.Fatal(err)

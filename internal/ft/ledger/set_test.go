@@ -41,7 +41,7 @@ func TestWhichReplicasOfASetStayCurrent(t *testing.T) {
 		{"but not its target", []Entry{beginSwitch, keeps(3, 5)}, true, []int{3, 4, 5}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			l := Ledger{Version: ft.LedgerSets, FailoverRecords: []ft.FailoverRecord{{Pair: "web", UUID: "u", Host: "host-a", OutdatedUpTo: 2, Revision: 1, Replicas: 3}}}
+			l := Ledger{Version: versionSets, FailoverRecords: []ft.FailoverRecord{{Pair: "web", UUID: "u", Host: "host-a", OutdatedUpTo: 2, Revision: 1, Replicas: 3}}}
 			for i, e := range tt.entries {
 				var want error
 				if tt.refused && i == len(tt.entries)-1 {

@@ -31,10 +31,10 @@ func TestAnOperatorOvertakesARule(t *testing.T) {
 		{"pause", ledger.Entry{Kind: ledger.EntryPause}, ledger.ErrRuleOvertaken, ft.RuleRefused},
 	}
 	for _, tt := range tests {
-		l := ledger.Ledger{Version: ft.LedgerOwnership, Rules: ft.StandingRules{{Pattern: "*"}}}
+		l := ledger.Ledger{Version: ft.LedgerNewest, Rules: ft.StandingRules{{Pattern: "*"}}}
 		var err error
 		for _, e := range []ledger.Entry{note("", ft.RuleWaiting), tt.between, note(ft.RuleWaiting, ft.RuleRefused), protect("*")} {
-			e.Applies = ft.LedgerOwnership
+			e.Applies = ft.LedgerNewest
 			err = errors.Join(err, l.Apply(0, e))
 		}
 		if got := l.RuleGuests["u"].Stage; !errors.Is(err, tt.wantErr) || got != tt.want {

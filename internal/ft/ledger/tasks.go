@@ -8,7 +8,7 @@ import (
 )
 
 // Task is a change of a guest that was requested through the published API. The leader works on it until it ends, and a new leader
-// resumes it. The ledger only stores tasks, from ft.LedgerSettings on. Package automation interprets them.
+// resumes it. The ledger only stores tasks. Package automation interprets them.
 type Task struct {
 	ID     string `json:"id"`
 	Action string `json:"action"`

@@ -37,7 +37,7 @@ func TestTheLedgerKeepsRunningTasksAndTheLatestResults(t *testing.T) {
 	if len(l.Events) != 1 || l.Events[0].Outcome != ft.OutcomeFailed || l.Events[0].Text != "the request to protect web was not completed; replaced" {
 		t.Errorf("got the events %+v, want one about the failure", l.Events)
 	}
-	if got := (Entry{Tasks: []Task{{}}}).Needs(); got != ft.LedgerSettings {
-		t.Errorf("a task needs the version %d, want %d", got, ft.LedgerSettings)
+	if got := (Entry{Tasks: []Task{{}}}).Needs(); got != ft.LedgerMinimum {
+		t.Errorf("a task needs the version %d, want %d", got, ft.LedgerMinimum)
 	}
 }

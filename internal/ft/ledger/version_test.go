@@ -9,8 +9,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// An older agent has ignored an entry. When the leader's ledger replaces its own, it has the same data
-// as the others.
+// A voter has ignored an entry. When the leader's ledger replaces its own, it has the same data as the others.
 func TestLedgerMakesVotersAlike(t *testing.T) {
 	whole, poor := newBook(t), newBook(t)
 	for _, e := range []Entry{
@@ -19,7 +18,7 @@ func TestLedgerMakesVotersAlike(t *testing.T) {
 		{Kind: EntryCordon, Target: "host-b"},
 	} {
 		whole.must(e)
-		if e.Needs() == ft.LedgerReleased {
+		if e.Kind != EntryFence {
 			poor.must(e)
 		}
 	}
@@ -53,31 +52,6 @@ func TestLedgerMakesVotersAlike(t *testing.T) {
 	}
 }
 
-// Entries that an agent of the released commit would ignore, or interpret differently.
-func TestNeeds(t *testing.T) {
-	mirrored := []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror}}
-	for _, tt := range []struct {
-		name string
-		e    Entry
-		want int
-	}{
-		{"an intent", intent(1, 1), ft.LedgerReleased},
-		{"a plan", Entry{Kind: EntryRun, Run: twoMoves()}, ft.LedgerReleased},
-		{"a failover of a COLO pair", Entry{Kind: EntryFailover, Failover: &ft.Failover{Pair: "web"}}, ft.LedgerReleased},
-		{"two replicas", Entry{Kind: EntryObserved, Specs: []ft.ReplicaSpec{{Count: 2}}}, ft.LedgerSets},
-		{"one replica too many", Entry{Kind: EntryRun, Run: &ft.Run{Plan: ft.Plan{Moves: []ft.Move{{Kind: ft.KindShrink}}}}}, ft.LedgerSets},
-		{"one of two replicas is left", Entry{Kind: EntryStandalone, Instance: &ft.LeaseHolder{Keep: []int{4}}}, ft.LedgerReleased},
-		{"a fence", Entry{Kind: EntryFence, Target: "host-a"}, ft.LedgerMirrors},
-		{"a plan for mirrored guests", Entry{Kind: EntryRun, Run: &ft.Run{Pairs: mirrored}}, ft.LedgerMirrors},
-		{"such a plan, stored", Entry{Kind: EntryPlan, Plan: &ft.StoredPlan{Pairs: mirrored}}, ft.LedgerMirrors},
-		{"a promotion", Entry{Kind: EntryOffer, Failover: &ft.Failover{Pair: "db", Replicated: true}}, ft.LedgerMirrors},
-	} {
-		if got := tt.e.Needs(); got != tt.want {
-			t.Errorf("%s needs version %d, want %d", tt.name, got, tt.want)
-		}
-	}
-}
-
 // The term of the last entry counts before the length, as in an election.
 func TestWhichLedgerKnowsMore(t *testing.T) {
 	for _, tt := range []struct {
@@ -100,7 +74,7 @@ func TestWhichLedgerKnowsMore(t *testing.T) {
 func TestALedgerIsNewUntilAnOlderLeaderWrites(t *testing.T) {
 	older := Entry{Kind: EntryObserved, Term: 1}
 	newer := Entry{Kind: EntryObserved, Term: 1, Applies: ft.LedgerNewest}
-	raised := Entry{Kind: EntryLedger, Term: 1, Applies: ft.LedgerNewest, Version: ft.LedgerMirrors, Ledger: &Ledger{New: true}}
+	raised := Entry{Kind: EntryLedger, Term: 1, Applies: ft.LedgerNewest, Version: versionMirrors, Ledger: &Ledger{New: true}}
 	for _, tt := range []struct {
 		name    string
 		entries []Entry

@@ -23,7 +23,7 @@ type Guest struct {
 	UUID string `json:"uuid"`
 	Pair string `json:"pair"` // Pair is the name of the guest's pair. It does not identify the record, because a later guest may reuse the name.
 	Spec Spec   `json:"spec"`
-	// PrimaryHost is the host on which the guest may run. It is empty only in a record that was inferred from older data
+	// PrimaryHost is the host on which the guest may run. It is empty only in a record that was inferred from incomplete data
 	// (ledger.Import), until a host asks to run the guest.
 	PrimaryHost ft.HostID `json:"home,omitempty"`
 	// Copies lists at most one copy per host, including the copy on the primary host. It is sorted by host.

@@ -8,8 +8,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// standaloneCommand is the part of BlockedByReplica's text by which IsBlockedByReplica recognizes it. The agents of earlier
-// versions name the command too.
+// standaloneCommand is the part of BlockedByReplica's text by which IsBlockedByReplica recognizes it. It must not change (see
+// wire/rollingupgrade.go).
 const standaloneCommand = " ftctl standalone "
 
 // BlockedByReplica returns the reason that a host reports for a guest that cannot write until its lost replica is outdated. why

@@ -24,7 +24,7 @@ func ExceptKeptImages(stale ft.StaleCopy) string {
 		return fmt.Sprintf(", except for the image %s, which stays on %s", stale.KeptImages[0], stale.Host)
 	case len(stale.KeptImages) > 1:
 		return fmt.Sprintf(", except for the images %s, which stay on %s", strings.Join(stale.KeptImages, ", "), stale.Host)
-	case stale.Snapshots: // The leader is older, or the host has not reported the images yet.
+	case stale.Snapshots: // The host has not reported the images yet.
 		return fmt.Sprintf(", except for the images that have snapshots, which stay on %s", stale.Host)
 	}
 	return ""

@@ -38,7 +38,7 @@ func ownBasis(r wire.CreateSecondary) Basis {
 }
 
 // BasisOf returns the basis of a resync, given the request for the replica and the answer of the replica's host. It infers the
-// basis from the fields of the answer, so it also works for an answer from an older agent.
+// basis from the fields of the answer.
 func BasisOf(r wire.CreateSecondary, answer wire.Endpoint) Basis {
 	switch {
 	case answer.NeedsComparison:

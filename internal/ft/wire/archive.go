@@ -37,7 +37,7 @@ type ArchiveReport struct {
 	EveryS   int64                  `json:"every_s"`
 	Problems []string               `json:"problems,omitempty"`
 	Guests   map[string]ft.Archived `json:"guests,omitempty"` // by UUID
-	// Names lists the most recent name of each guest that has restore points. An archive of version 0.5 does not send it.
+	// Names lists the most recent name of each guest that has restore points.
 	Names []string         `json:"names,omitempty"`
 	Space *ft.ArchiveSpace `json:"room,omitempty"`
 }
@@ -70,7 +70,7 @@ type CatalogGuest struct {
 }
 
 // ArchiveExtensionID identifies the certificate extension that lists the guests which an archive may back up. The extension is
-// critical, so libvirt, QEMU and older agents reject an archive's certificate.
+// critical, so libvirt and QEMU reject an archive's certificate.
 var ArchiveExtensionID = asn1.ObjectIdentifier{2, 25, 1385602750}
 
 // ArchivePrefix is the prefix of the common name in an archive's certificate.

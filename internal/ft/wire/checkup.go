@@ -35,8 +35,7 @@ type Checkup struct {
 	Sees       []ft.HostID   `json:"sees"` // the hosts that it sees alive, including itself
 	TLS        bool          `json:"tls"`  // [tls] is set
 	Level      ft.Level      `json:"level"`
-	// LeaderSettings is a digest like Settings that excludes the notify settings. An older agent, which notifies only its own
-	// receivers, omits it.
+	// LeaderSettings is a digest like Settings that excludes the notify settings.
 	LeaderSettings string `json:"leader_settings,omitempty"`
 	// Receivers maps the name of each notification receiver to a digest of its settings.
 	Receivers map[string]string `json:"receivers,omitempty"`
@@ -68,8 +67,7 @@ type Checkup struct {
 	StopsInParallel string `json:"stops_in_parallel,omitempty"`
 	// ClosedDir is a directory of QEMU's certificates that only root may enter, or nil if there is none.
 	ClosedDir *FileFact `json:"closed_dir,omitempty"`
-	// CrashLibvirt lists the COLO guests whose QEMU has an I/O thread with a name, given by an older agent, that crashes
-	// libvirt.
+	// CrashLibvirt lists the COLO guests whose QEMU has an I/O thread with a name that crashes libvirt.
 	CrashLibvirt []string `json:"crash_libvirt,omitempty"`
 	// ZFSWaits is true if a mirrored guest or a replica has an image on ZFS while zfs_dmu_offset_next_sync is 1.
 	ZFSWaits bool `json:"zfs_waits,omitempty"`
@@ -89,7 +87,7 @@ type Checkup struct {
 	RelayError string `json:"relay_error,omitempty"`
 	// QEMUDistrust is why the host's QEMU would reject the certificate of a relay.
 	QEMUDistrust string `json:"qemu_distrust,omitempty"`
-	// Keys describes problems with the host's keys. A host without certificates and older agents omit it.
+	// Keys describes problems with the host's keys. A host without certificates omits it.
 	Keys *KeyFacts `json:"keys,omitempty"`
 	// ReplicationAddress is the setting replication.address. It is omitted if that is not set.
 	ReplicationAddress string `json:"replication_address,omitempty"`
@@ -232,7 +230,7 @@ type Round struct {
 	// Status is the leader's status. It is nil if there is no leader, or if StatusError is set.
 	Status      *ft.Status `json:"status,omitempty"`
 	StatusError string     `json:"status_error,omitempty"`
-	// CommonCPU is nil if the querying host is a witness or has an older agent.
+	// CommonCPU is nil if the querying host is a witness.
 	CommonCPU *CommonCPU `json:"common_cpu,omitempty"`
 }
 

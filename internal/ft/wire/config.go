@@ -19,8 +19,6 @@ type Setting struct {
 	Source string `json:"source"`
 	// The value in the leader's ftagent.toml. Omitted unless the cluster overrides it with a different value.
 	Overrides string `json:"overrides,omitempty"`
-	// Why the value has no effect yet. Omitted if the value is in effect.
-	Inactive string `json:"inactive,omitempty"`
 }
 
 // Config lists the settings that apply to the whole cluster.
@@ -57,6 +55,6 @@ type SettingChange struct {
 
 // ReportAnswer is the leader's response to a host's report.
 type ReportAnswer struct {
-	// Settings is what the host must apply on top of its ftagent.toml. It is nil if the leader is too old to know cluster settings.
+	// Settings is what the host must apply on top of its ftagent.toml.
 	Settings *ft.SettingsState `json:"settings,omitempty"`
 }

@@ -31,12 +31,9 @@ type LeaseAnswer struct {
 	// NotYet tells a primary that is down why it must wait before it starts with its host. It is empty if the primary need not
 	// wait.
 	NotYet string `json:"not_yet,omitempty"`
-	// RivalsChecked is true if NotYet also accounts for the guest running on another host. An older leader checks this only for
-	// Standalone requests.
+	// RivalsChecked and CopiesOff are set by MarkStartAnswer.
 	RivalsChecked bool `json:"rivals_checked,omitempty"`
-	// CopiesOff is true if the cluster keeps the replicas of shut-off guests up to date, and tracks which changes they are
-	// still missing.
-	CopiesOff bool `json:"copies_off,omitempty"`
+	CopiesOff     bool `json:"copies_off,omitempty"`
 	// Stalled is true if the guest is being failed over from the requesting host and the target host cannot start it.
 	Stalled bool `json:"stalled,omitempty"`
 	// Fenced is true if the ledger still records the requesting host as powered off, so a failover may open the guest's shared

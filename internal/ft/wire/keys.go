@@ -9,7 +9,7 @@ import "ftagent/internal/ft"
 type HostKeys struct {
 	Host ft.HostID `json:"host"`
 	// Certificate is the current certificate, and Request is the signing request for the next one. Both are PEM-encoded.
-	// Request also contains a second signing request, for QEMU's certificate, unless it comes from an older agent.
+	// Request also contains a second signing request, for QEMU's certificate.
 	Certificate []byte `json:"certificate"`
 	Request     []byte `json:"request"`
 	// Proof is a signature over Request, made with the key of Certificate.
@@ -40,8 +40,6 @@ type KeyAnswer struct {
 	State ft.HostState `json:"state"`
 	Keys  *HostKeys    `json:"keys,omitempty"`
 	Error string       `json:"error,omitempty"` // why there are no keys
-	// TooOld is true if the host's agent does not support this request.
-	TooOld bool `json:"too_old,omitempty"`
 }
 
 // SharedKeys is the key material that all hosts share. A host sends its own, and receives the newer

@@ -20,7 +20,7 @@ type Operation struct {
 	ForS   int64  `json:"for_s,omitempty"` // the duration of a pause in seconds, or 0 to pause until resumed
 	Abort  bool   `json:"abort,omitempty"` // makes a cancel also abort running migrations
 	By     string `json:"by,omitempty"`    // user@host, for the ledger
-	// Switchover makes a cancel apply to the switchover of the named pair instead of a plan. An older leader rejects this key.
+	// Switchover makes a cancel apply to the switchover of the named pair instead of a plan.
 	Switchover string `json:"switchover,omitempty"`
 	// Maintenance is the new state of a rolling maintenance. Its Count must be the next in sequence.
 	Maintenance *ft.Maintenance `json:"maintenance,omitempty"`

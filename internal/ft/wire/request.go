@@ -62,7 +62,7 @@ type ProtectSpec struct {
 type Relocation struct {
 	Pair string    `json:"pair"`
 	Host ft.HostID `json:"host"`
-	// ReplicaOnly is true if no switchover is to follow. A leader before version 0.7 rejects this key.
+	// ReplicaOnly is true if no switchover is to follow.
 	ReplicaOnly bool `json:"replica_only,omitempty"`
 }
 

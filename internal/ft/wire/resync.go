@@ -28,7 +28,7 @@ type DataMap struct {
 type Blocks struct {
 	Offset int64 `json:"offset"` // bytes
 	Length int64 `json:"length"`
-	// More lists further ranges after the first. An agent that is too old to support MapRequest ignores them.
+	// More lists further ranges after the first.
 	More extent.Set `json:"more,omitempty"`
 }
 

@@ -11,7 +11,6 @@ import (
 // This file has the requests to the host of a secondary: the replica of a mirrored guest, or the lock-step copy of a COLO
 // guest. They come from the leader or from the host of the primary (the running guest). Each new secondary gets a higher serial
 // number, its generation. The relay is the process on the primary's host that forwards the guest's writes to the replica.
-// Agents reject keys that they do not know, and several fields rely on that to keep an older agent from doing the wrong thing.
 
 // CreateSecondary asks a host to create and start a secondary that waits for its primary. Repeating the
 // request for the same generation returns the same answer.
@@ -20,8 +19,7 @@ type CreateSecondary struct {
 	Metadata   ft.PairMetadata `json:"mark"`       // the secondary's metadata; the host fills in the ports
 	Definition string          `json:"definition"` // the primary's libvirt XML
 	ImageBytes uint64          `json:"image_bytes"`
-	// Sizes lists the sizes of all disks in the order of the definition, if libvirt knows the disks. An older agent rejects a
-	// request with this field, because it would build a different machine.
+	// Sizes lists the sizes of all disks in the order of the definition, if libvirt knows the disks.
 	Sizes    []uint64        `json:"sizes,omitempty"`
 	Original *OriginalDomain `json:"home,omitempty"` // set and rejected in the same cases as Sizes
 	// Peer is the name in the certificate of the primary's QEMU. Only that QEMU may write to the replica of a mirrored guest.
@@ -34,12 +32,11 @@ type CreateSecondary struct {
 	// use. The receiving host then accepts that replica's images as the base of an incremental resync only if they still match
 	// its shutdown record. Otherwise a change to the images in the meantime would go unnoticed.
 	Restarted bool `json:"restarted,omitempty"`
-	// Thin lists the disks, such as vda, that are LVM thin volumes. An older agent creates thick volumes for them.
+	// Thin lists the disks, such as vda, that are LVM thin volumes.
 	Thin []string `json:"thin,omitempty"`
-	// Locations says where the primary's host has the disks. The receiving host may give their images other paths only if the
-	// field is set. An older agent rejects it, and then gets the request without it.
+	// Locations says where the primary's host has the disks. The receiving host may give their images other paths.
 	Locations []ft.DiskLocation `json:"locations,omitempty"`
-	// Drop names disks that the guest no longer has. Their images are deleted. An older agent rejects a request with this field.
+	// Drop names disks that the guest no longer has. Their images are deleted.
 	Drop []string `json:"drop,omitempty"`
 	// ComparesLater is true if the guest's host accepts a replica whose images still have to be compared with the guest's
 	// disks. See ft.Replication.Uncompared.
@@ -55,11 +52,11 @@ type CreateSecondary struct {
 	// Shared lists the guest's disks on shared storage, which are not copied. The receiving host must see the same disks.
 	Shared []ft.SharedDisk `json:"shared,omitempty"`
 	// Named is true if the primary's QEMU requests the disks by export names that contain the guest's UUID. Otherwise the host
-	// also offers the export names of older agents, which are the same for all guests.
+	// also offers export names without the UUID, which are the same for all guests.
 	Named bool `json:"named,omitempty"`
 	// Off is true if the guest is shut off, so a replica whose process has exited has not missed any writes.
 	Off bool `json:"off,omitempty"`
-	// Relay is set if the guest's relay writes to the replica. An older agent rejects a request with this field.
+	// Relay is set if the guest's relay writes to the replica.
 	Relay *Relay `json:"relay,omitempty"`
 }
 
@@ -124,11 +121,9 @@ type SecondaryRef struct {
 	UUID  string    `json:"uuid"`
 	// Generation is the secondary's generation. The request does not affect a newer secondary.
 	Generation int `json:"generation"`
-	// Outdated is set, to the same value as Generation, if a promotion starts a replica that is missing writes. An older agent
-	// rejects this key.
+	// Outdated is set, to the same value as Generation, if a promotion starts a replica that is missing writes.
 	Outdated int `json:"outdated,omitempty"`
-	// Replica is the generation of the replica that takes over, if the guest has several. Generation is then a new one. An
-	// older agent rejects this key, which is necessary because it would run the guest before the other replicas are outdated.
+	// Replica is the generation of the replica that takes over, if the guest has several. Generation is then a new one.
 	Replica int `json:"replica,omitempty"`
 	// Kind is the kind of pair that is planned for the guest. The zero value, MechanismReplicated, means "not set" and selects
 	// COLO.
@@ -137,14 +132,13 @@ type SecondaryRef struct {
 	Promotion *ft.Promotion `json:"promotion,omitempty"`
 	// To is the host of a mirrored guest's replica, if the guest should continue there instead of being paused.
 	To ft.HostID `json:"to,omitempty"`
-	// Off is true for the switchover of a guest that is shut off. An older target host refuses such a switchover, because the
-	// request names no relay.
+	// Off is true for the switchover of a guest that is shut off.
 	Off bool `json:"off,omitempty"`
 	// Quiet is how long a promotion must wait after the last heartbeat before it starts a guest that wrote through the relay.
 	// It is set only if the wait is longer than usual, to give the watchdog time to reset the guest's old host.
 	Quiet time.Duration `json:"quiet,omitempty"`
-	// Without lists the disks that the guest is started without. It is not sent, because an older agent would reject the key.
-	// The host takes it from the leader's confirmation instead.
+	// Without lists the disks that the guest is started without. It is not sent. The host takes it from the leader's confirmation
+	// instead.
 	Without []string `json:"-"`
 }
 

@@ -32,7 +32,7 @@ func (r *record) followMoves(self ft.HostID, cluster ft.FailoverRecord) {
 	if move == nil {
 		return
 	}
-	serial := max(cluster.FailoverSerial, move.RecordRevision+1) // There is no serial number until the cluster's upgrade is finished.
+	serial := max(cluster.FailoverSerial, move.RecordRevision+1) // A failover from before an upgrade may have no serial number.
 	switch {
 	case move.To == self && r.Generation != serial:
 		r.Generation = serial

@@ -196,8 +196,7 @@ func warnings(c *config.Config, liveHosts int) []string {
 }
 
 // addDigests adds the digests with which ftctl doctor checks that the hosts have the same settings. Settings includes the
-// notification receivers other than mail, so that it matches the digest of an older agent. LeaderSettings includes no
-// receivers.
+// notification receivers other than mail. LeaderSettings includes no receivers.
 func addDigests(checkup *wire.Checkup, c *config.Config, receivers []config.Notify) {
 	var withoutMail []config.Notify
 	checkup.Receivers = map[string]string{}
@@ -213,12 +212,12 @@ func addDigests(checkup *wire.Checkup, c *config.Config, receivers []config.Noti
 	checkup.LeaderSettings = digest(c, nil)
 }
 
-// digest hashes the settings that must be the same on all voters, together with the given receivers. Released agents include
-// the receivers in this digest.
+// digest hashes the settings that must be the same on all voters, together with the given receivers. Hosts compare the digest
+// during a rolling upgrade, so the same settings must keep it.
 func digest(c *config.Config, receivers []config.Notify) string {
-	newer := c.Shared() // Shared returns only the keys that are set, so an older agent with the same file has the same digest.
+	newer := c.Shared() // Shared returns only the keys that are set.
 	maps.DeleteFunc(newer, func(key, _ string) bool {
-		if strings.HasPrefix(key, "protect.after_") { // Released agents know these keys, but leave them out of the digest.
+		if strings.HasPrefix(key, "protect.after_") {
 			return true
 		}
 		return !strings.HasPrefix(key, "verify.") && !strings.HasPrefix(key, "protect.")
@@ -228,8 +227,8 @@ func digest(c *config.Config, receivers []config.Notify) string {
 		Auto     config.Auto
 		Failover config.Failover
 		Rules    []ft.Rule
-		Fence    []config.Fence    `json:",omitempty"` // omitted if empty, because older agents do not have it
-		Notify   []config.Notify   `json:",omitempty"` // omitted if empty, because older agents do not have it
+		Fence    []config.Fence    `json:",omitempty"`
+		Notify   []config.Notify   `json:",omitempty"`
 		Newer    map[string]string `json:",omitempty"`
 	}{c.Policy, c.Auto, c.Failover, c.Rules, c.Fence, receivers, newer})
 }

@@ -26,9 +26,6 @@ const (
 	hookReport = "hook-test"
 	// testRefusal is part of the message with which the hook refuses the test guest.
 	testRefusal = "ftagent is testing its hook"
-	// rollbackRefusal is part of the message with which the hook of version 0.6 refuses the test guest. That hook writes no
-	// report.
-	rollbackRefusal = "a rollback has not finished"
 )
 
 const (
@@ -228,7 +225,7 @@ func (h *Hook) startBarredGuest(ctx context.Context) hookResult {
 	switch missing := strings.Fields(string(report)); {
 	case len(missing) > 0:
 		return hookResult{guardsRollbacks: true, fault: "it cannot run " + text.Line(text.List(missing))}
-	case hasReport, strings.Contains(refusal, rollbackRefusal):
+	case hasReport:
 		return hookResult{guardsRollbacks: true}
 	case strings.Contains(refusal, testRefusal):
 		return hookResult{guardsRollbacks: true, fault: "it cannot write to the agent's directory"}

@@ -48,7 +48,6 @@ func hookWith(t *testing.T, visible fs.FS, script string, changed func()) *Hook 
 
 func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
 	installed := fstest.MapFS{hookPath[1:]: {Mode: 0o755}}
-	const released = `[ ! -e "$data/rewriting-` + testGuestUUID + `" ] || { echo "a rollback has not finished writing the disks of $1" >&2; exit 1; }`
 	for _, tt := range []struct {
 		name            string
 		visible         fs.FS
@@ -57,7 +56,6 @@ func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
 		fault           string
 	}{
 		{"below a closed directory", closedRoot{}, `$hook "$@"`, true, true, ""},
-		{"the hook of 0.6", closedRoot{}, released, true, true, ""},
 		{"libvirt does not call it", installed, "true", false, false, "started a test guest"},
 		{"without its programs", installed, `PATH=/nowhere $hook "$@"`, true, false, "cannot run date"},
 		{"without write access", installed, `$hook "$@"; rm "$data/hook-test"; exit 1`, true, false, "cannot write"},

@@ -45,7 +45,7 @@ func isProgram(root fs.FS, name string) bool {
 
 // takeListedHooks remembers the hooks that a test has listed, and removes the list.
 func (h *Hook) takeListedHooks() {
-	report, _ := h.files.Read(otherHooksReport) // The hook of an older version writes no list.
+	report, _ := h.files.Read(otherHooksReport) // Without the file, no other hook is known.
 	_ = h.files.Remove(otherHooksReport)        // If the list remains, the next test reads it again.
 	var paths []string
 	for line := range strings.Lines(string(report)) {

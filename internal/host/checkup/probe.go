@@ -123,8 +123,7 @@ func tryPort(ctx context.Context, port wire.ProbePort) *wire.Reach {
 }
 
 // dropsLarge reports whether the network drops full-sized packets, which indicates an MTU mismatch. It sends largeBytes and
-// waits for the other side to close the connection, which a current agent does once it has received them. A released agent
-// closes it immediately.
+// waits for the other side to close the connection, which an agent does once it has received them.
 func dropsLarge(conn net.Conn) bool {
 	_ = conn.SetDeadline(time.Now().Add(probeTimeout)) // If the connection is already closed, the write fails too.
 	_, err := conn.Write(make([]byte, largeBytes))

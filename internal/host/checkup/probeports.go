@@ -144,6 +144,6 @@ func (o probePort) serve(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // Close early if the agent exits.
 	_ = conn.SetDeadline(time.Now().Add(2 * probeTimeout))      // The probing host must time out first.
 	_, _ = conn.Write([]byte(o.token))
-	_, _ = io.CopyN(io.Discard, conn, largeBytes) // A released agent sends no data.
+	_, _ = io.CopyN(io.Discard, conn, largeBytes) // The other side may send less.
 	_ = conn.Close()
 }

@@ -1,7 +1,7 @@
 package copystate
 
 // Forget drops this host's Promises about a guest that no host will ever run again, such as a self-test guest. The caller must
-// remove the files in which the promises are also kept for older agents (see promises.go).
+// remove the files in which the promises are also kept (see promises.go).
 func (s *Store) Forget(uuid string) {
 	s.changePromises(uuid, func(p *Promises) { *p = Promises{} })
 	s.save(uuid)

@@ -8,7 +8,8 @@ import (
 
 // This file remembers which files a copy's images are, so that another file at the same path is never deleted or overwritten.
 
-// ImageRecord identifies one image of a copy. The zero value means that there is no record, as for a copy from an older agent.
+// ImageRecord identifies one image of a copy. The zero value means that there is no record, as for a copy that has not run since
+// an upgrade.
 type ImageRecord struct {
 	// FileIdentity has the size and the modification time only while the copy has no process. They are then those that the
 	// image had when the agent first found the copy stopped.

@@ -12,9 +12,8 @@ import (
 // to take over or has declared itself outdated, how far a takeover has got, and which replica is "sole" (has the only current
 // data after a disk failure).
 //
-// Older (released) agents keep their promises in other files, and need those files after a downgrade. Each promise is therefore
-// written to those files first, and to the local copy state afterwards. The older files are thus never behind the copy state,
-// whichever version ran last, and the agent imports them at each start.
+// The durable copy of each promise is in a file of its own kind. A promise is written to that file first, and to the local copy
+// state afterwards. Those files are thus never behind the copy state, and the agent imports them at each start.
 
 const (
 	outcomePrefix = "fate-"              // followed by the guest's UUID, a dot and a host name
@@ -96,9 +95,9 @@ func (s *Store) changePromises(uuid string, change func(*Promises)) {
 	s.changed.Raise()
 }
 
-// importReleased copies the promises from the files of older agents into the local copy states. files has the names of all
-// files in the store.
-func (s *Store) importReleased(files []string) {
+// importPromises copies the promises from their own files into the local copy states. files has the names of all files in the
+// store.
+func (s *Store) importPromises(files []string) {
 	for _, file := range files {
 		if key, ok := keyOf(file, outcomePrefix); ok {
 			uuid, host, _ := strings.Cut(key, ".") // a UUID has no dots, but a host name may
@@ -121,9 +120,8 @@ func (s *Store) importReleased(files []string) {
 	}
 }
 
-// applyImported applies imported promises to a guest's state. If they differ from the stored ones, an older agent has run since the
-// state was written, and a retirement may be out of date too. The retired copy is then forgotten, and the guest's metadata
-// decide.
+// applyImported applies imported promises to a guest's state. If they differ from the stored ones, the state was not written after
+// the last promise, and a retirement may be out of date too. The retired copy is then forgotten, and the guest's metadata decide.
 func (s *Store) applyImported(uuid string, change func(*Promises)) {
 	e := s.entry(uuid)
 	before := e.state.Promises

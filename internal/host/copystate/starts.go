@@ -88,7 +88,8 @@ func (s *Store) dropDown(e *entry) {
 }
 
 // hasRun reports whether libvirt's description g shows that the guest has had a process since its state was written. In the
-// first listing, a different generation also counts, because an older agent may have run the guest and given it new replicas.
+// first listing, a different generation also counts, because the guest may have run and got new replicas without a record of that
+// here.
 func (e *entry) hasRun(g ft.Guest) bool {
 	if g.State.HasProcess() {
 		return true

@@ -55,7 +55,7 @@ type entry struct {
 	removeStartLog bool // the next save removes the hook's log of starts
 }
 
-// Open reads the local copy states of a host, and imports the promises of older agents. It writes nothing.
+// Open reads the local copy states of a host, and imports the promises from their own files. It writes nothing.
 func Open(files statefile.Store, host ft.HostID, log zerolog.Logger) (*Store, error) {
 	s := &Store{files: files, host: host, log: log, entries: map[string]*entry{}}
 	names, err := files.Names()
@@ -73,7 +73,7 @@ func Open(files statefile.Store, host ft.HostID, log zerolog.Logger) (*Store, er
 		}
 		s.entries[uuid] = &entry{state: state, unsaved: err != nil}
 	}
-	s.importReleased(names)
+	s.importPromises(names)
 	s.importRewriting(names)
 	s.dropOvertakenFailures()
 	return s, nil
@@ -215,7 +215,7 @@ func (s *Store) save(uuid string) {
 // write stores a state in its file, or removes the file if the state is empty.
 //
 // A full disk must not keep a guest from starting, so an old file that cannot be replaced is removed, unless the new state is
-// retired. No promise is lost by that, because the promises are also in the files for older agents.
+// retired. No promise is lost by that, because the promises are also in their own files.
 func (s *Store) write(file string, state LocalCopyState) error {
 	if state.empty() {
 		return s.files.Remove(file)

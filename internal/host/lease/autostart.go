@@ -46,8 +46,7 @@ func (e *Enforcer) autostart(ctx context.Context, all worker.Listing, startable 
 // started paused. Any other guest gets no process until it has a lease.
 func (e *Enforcer) beginAutostart(ctx context.Context, g ft.Guest, why startCause) *task {
 	answer := e.lastAnswer(g)
-	// An older leader does not set RivalsChecked (see wire.LeaseAnswer).
-	if answer.RivalsChecked && e.o.Gate.IsPrimaryHost(g.UUID, answer) {
+	if e.o.Gate.IsPrimaryHost(g.UUID, answer) {
 		onPrimaryHost := func(ctx context.Context) error { return e.startOnPrimaryHost(ctx, g, answer) }
 		return e.startPaused(ctx, g, why, onPrimaryHost)
 	}
@@ -107,13 +106,12 @@ func (e *Enforcer) startOnPrimaryHost(ctx context.Context, g ft.Guest, answer wi
 // startUnderLease handles a guest that cannot be started paused yet. It asks the leader to record this host as the guest's
 // primary host, after which the next check starts the guest paused.
 //
-// Under an older leader, or if the ledger keeps no record of the guest, it instead has the secondaries outdated and starts the
-// guest at once.
+// If the ledger keeps no record of the guest, it instead has the secondaries outdated and starts the guest at once.
 func (e *Enforcer) startUnderLease(ctx context.Context, g ft.Guest, lastAnswer wire.LeaseAnswer) error {
 	if err := e.checkStart(ctx, g); err != nil {
 		return err
 	}
-	if lastAnswer.RivalsChecked {
+	if Needed(g) { // The leader is not asked about a guest that has never had a secondary.
 		if lastAnswer.Record.FailoverInProgress() {
 			return errNoLease
 		}

@@ -27,8 +27,8 @@ func (e *Enforcer) lostMetadata(g ft.Guest) *ft.PairMetadata {
 }
 
 // retireWithoutMetadata marks a guest that has lost its metadata as a former primary, if the leader confirms that the guest is
-// protected on another host. The local copy state alone is not enough, because an older agent may have removed the guest's
-// protection here without updating that state.
+// protected on another host. The local copy state alone is not enough, because that state may not show that the guest's protection
+// was removed here.
 func (e *Enforcer) retireWithoutMetadata(ctx context.Context, g ft.Guest) {
 	last := e.lostMetadata(g)
 	if last == nil {

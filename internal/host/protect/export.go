@@ -12,7 +12,7 @@ import (
 type Names struct {
 	UUID string // the guest's UUID, which is part of each name (see OwnName)
 	// Known is true if the primary's QEMU uses the names that contain the UUID. Otherwise the secondary also exports each disk
-	// under the name that older agents expect, which is the same for all guests.
+	// under a name without the UUID, to which a QEMU that has been running since before an upgrade may reconnect.
 	Known bool
 }
 
@@ -46,7 +46,7 @@ func NumberOf(export string) (disk int, ok bool) {
 }
 
 // OwnName prefixes an export name with the guest's UUID. This keeps a reconnecting primary from writing to another guest's
-// secondary that has since been given the same port. Older agents know only the names without the UUID.
+// secondary that has since been given the same port.
 func OwnName(uuid, export string) string { return uuid + "." + export }
 
 // VariablesExport is the export name for a guest's UEFI variables. It is also the prefix of the IDs of the jobs that replicate

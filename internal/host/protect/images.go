@@ -15,7 +15,7 @@ import (
 // attached other disks or swapped images.
 //
 // So the metadata of each primary and secondary list its own images (Replication.Images), and every other image is kept and
-// reported. Older agents wrote no such list; it is added the next time the instance is seen replicating.
+// reported. If the list is missing, it is added the next time the instance is seen replicating.
 
 // DigestOf returns the entry for a disk's image in Replication.Images. The entry is a hash of the path, because a path may be
 // long and contain spaces.
@@ -65,7 +65,7 @@ func (h *Secondaries) ListedDisks(ctx context.Context, g ft.Guest) (own, others 
 				continue
 			}
 			ours := slices.Contains(m.Images, DigestOf(k))
-			// An older agent wrote the metadata, without a list of images.
+			// The metadata have no list of images yet.
 			if len(m.Images) == 0 {
 				ours = IsCopied(*m, k) && h.bootsFrom(g, def, k)
 			}

@@ -87,9 +87,9 @@ func (h *Secondaries) placeDisks(ctx context.Context, c *Creation) error {
 // describeDisks returns the guest's disks, and the images that this host already has for them.
 func (h *Secondaries) describeDisks(ctx context.Context, c Creation) (request imagepath.Request, err error) {
 	guest := c.Definition.Guest()
-	request = imagepath.Request{UUID: guest.UUID, SamePathsOnly: len(c.Request.Locations) == 0}
+	request = imagepath.Request{UUID: guest.UUID}
 	for i, disk := range guest.Disks {
-		location, _ := ft.LocationOf(c.Request.Locations, disk.Target) // An older agent sends neither pools nor origins.
+		location, _ := ft.LocationOf(c.Request.Locations, disk.Target) // A disk without a location has neither a pool nor an origin.
 		location.Target = disk.Target
 		location.Path = disk.Image
 		location.Format = disk.Format

@@ -39,9 +39,6 @@ func (t *Job) CreateSecondary(ctx context.Context, host ft.HostID, stillProtecte
 			return endpoint, refusal
 		}
 		if f := new(ft.Fault); errors.As(err, &f) && f.Code != ft.FaultUnavailable {
-			if ft.UnknownField(f) != "" {
-				return endpoint, Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, and cannot create this replica; upgrade it", host, t.Host)
-			}
 			return endpoint, fmt.Errorf("on %s, %w", host, err)
 		}
 		if why := t.Cancelled(); why != nil {
@@ -65,7 +62,7 @@ func (t *Job) StillBusy(ctx context.Context, host ft.HostID, err error) bool {
 // or to update it. state is ft.ProtectionProtected if the secondary is already in sync.
 func (t *Job) DescribeSecondary(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
 	request, err := t.describeGuest(ctx)
-	if err == nil && !t.Definition.InArguments() { // Otherwise the other host may run the first release, which rejects this key.
+	if err == nil {
 		request.Named, err = t.primary.UsesOwnNames(ctx, t.Link(generation, wire.Endpoint{}))
 	}
 	request.Order = t.Order

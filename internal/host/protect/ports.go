@@ -115,8 +115,8 @@ func (b *portBook) markUsed(ports []int) {
 //
 // The first ft.PreferredPorts ports of the range are preferred if other hosts will connect (remote), and avoided otherwise.
 // Reserved ports come last. Within each class, the least recently used port comes first. The reason is that a QEMU may keep
-// reconnecting to a removed replica for a while. If an older agent set up that connection, another guest's replica on the same
-// port would accept its writes (see OwnName).
+// reconnecting to a removed replica for a while. If that connection uses an export name without the UUID, another guest's replica
+// on the same port would accept its writes (see OwnName).
 func (b *portBook) ranked(first, last int, remote bool) []int {
 	reserved := map[int]bool{}
 	for _, p := range b.reservations {

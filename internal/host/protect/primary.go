@@ -27,17 +27,11 @@ func (p *Primary) Connect(ctx context.Context, l Link, name, export string) erro
 	if l.TLS {
 		node.TLSCreds = l.ID("tls")
 	}
-	err := p.QEMU.BlockdevAdd(ctx, node)
-	if qmp.RefusedWith(err, "export not available") {
-		node.Export = export // An older agent exports the disk without the guest's UUID.
-		err = p.QEMU.BlockdevAdd(ctx, node)
-	}
-	return err
+	return p.QEMU.BlockdevAdd(ctx, node)
 }
 
 // UsesOwnNames reports whether all of QEMU's connections for a link use export names that contain the guest's UUID (see
-// OwnName). QEMU uses the same names when it reconnects. The result is false if an older agent opened a connection, or if the
-// secondary's host runs an older agent.
+// OwnName). QEMU uses the same names when it reconnects. The result can be false only for a connection from before an upgrade.
 func (p *Primary) UsesOwnNames(ctx context.Context, l Link) (bool, error) {
 	nodes, err := p.QEMU.QueryNamedBlockNodes(ctx)
 	for _, n := range nodes {

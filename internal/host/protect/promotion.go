@@ -113,7 +113,7 @@ func judgeWithdraw(host ft.HostID, r wire.SecondaryRef, g ft.Guest, stage copyst
 	if !inPair || m.Replication.Generation > r.Generation {
 		return Refuse(ft.RefusedClash, "%s on %s is not replica %d of %s", g.Name, host, r.Generation, r.Pair)
 	}
-	// A primary without a recorded stage was promoted by a released agent, or has arrived in a switchover.
+	// A primary without a recorded stage was promoted before its copy had a local state, or has arrived in a switchover.
 	promotedWithoutStage := stage == copystate.StageNone && !IsUnpromoted(r, g)
 	runsAsGuest := m.WasPrimary() && g.State.Active()
 	if stage.Started() || promotedWithoutStage || runsAsGuest {

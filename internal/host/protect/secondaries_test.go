@@ -188,15 +188,14 @@ func (l lateImages) HasImage(ctx context.Context, image string) (bool, error) {
 	return there, err
 }
 
-// Guests of two hosts may have disks of one name. If both get their replicas on one host at the same time, one is refused,
-// and the other's image stays.
+// Guests of two hosts may have disks of one name. If both get their replicas on one host at the same time, each gets its own image.
 func TestTwoImagesOfOneName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, one)
 		x := w.Hosts["x"]
 		x.Secondaries.Hypervisor = lateImages{x.Secondaries.Hypervisor}
 		other := one
-		other.UUID = "other"
+		other.UUID, other.Name = "other", "other"
 		results := make(chan error, 2)
 		for _, d := range []qemusim.Definition{one, other} {
 			go func() {
@@ -205,8 +204,14 @@ func TestTwoImagesOfOneName(t *testing.T) {
 			}()
 		}
 		first, second := <-results, <-results
-		if first != nil || second == nil || !strings.Contains(second.Error(), "which will not be overwritten") || !x.Images[protecttest.WebImage] {
-			t.Errorf("got %v and %v, images %v: want one refused, and the other's images", first, second, x.Images)
+		variants := 0
+		for image := range x.Images {
+			if strings.HasSuffix(image, ".qcow2") && image != protecttest.WebImage {
+				variants++
+			}
+		}
+		if first != nil || second != nil || !x.Images[protecttest.WebImage] || variants != 1 {
+			t.Errorf("got %v and %v, images %v: want an image for each", first, second, x.Images)
 		}
 	})
 }

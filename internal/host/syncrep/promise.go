@@ -2,7 +2,6 @@ package syncrep
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -107,16 +106,13 @@ func (m *Monitor) needsPromise(r *replica, now time.Time) bool {
 	return m.o.Tolerance.Extra() > 0 && now.Sub(r.newestPromise.askedAt) >= promiseRenewInterval
 }
 
-// askPromise asks the host of a replica for a promise. An older agent without that endpoint promises nothing, and does not
-// honour its predecessor's promises either, so its answer resets the tolerance to the default.
+// askPromise asks the host of a replica for a promise.
 func (m *Monitor) askPromise(ctx context.Context, id Replica) {
 	askedAt := clock.Now(ctx)
 	quick, cancel := clock.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	promised, err := m.o.Promise(quick, id.Host)
-	fault, isFault := errors.AsType[*ft.Fault](err)
-	olderAgent := isFault && fault.Cause == ft.CauseNoEndpoint
-	if err != nil && !olderAgent {
+	if err != nil {
 		_ = clock.Sleep(ctx, retryEvery) // the last promise is still valid
 		return
 	}

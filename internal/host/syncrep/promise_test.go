@@ -28,9 +28,7 @@ func (w *world) tolerate(own ft.Tolerance) {
 
 func (w *world) promise(ctx context.Context, _ ft.HostID) (given ft.Tolerance, err error) {
 	err = w.atHost(ctx, "web", 1, func(r *copyOf) error {
-		if given = r.promises; given == 0 {
-			return &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}
-		}
+		given = r.promises
 		return nil
 	})
 	return given, err
@@ -48,9 +46,9 @@ func TestALeaseIsAsLongAsBothHostsAllow(t *testing.T) {
 		{name: "the replica's host has more", own: raised, gives: 2 * raised, want: raised},
 		{name: "it has less", own: 2 * raised, gives: raised, want: raised},
 		{name: "only it has raised it", gives: raised},
-		{name: "it has a released agent", own: raised},
+		{name: "only the guest's host has raised it", own: raised},
 		{name: "it lowers it", own: 2 * raised, gives: 2 * raised, then: func(r *copyOf) { r.promises = raised }, after: 6 * time.Second, want: raised},
-		{name: "it gets a released agent again", own: raised, gives: raised, then: func(r *copyOf) { r.promises = 0 }, after: 6 * time.Second},
+		{name: "it returns to the default", own: raised, gives: raised, then: func(r *copyOf) { r.promises = 0 }, after: 6 * time.Second},
 		{name: "its agent is restarting", own: raised, gives: raised, then: func(r *copyOf) { r.agent = absent }, after: time.Minute, want: raised},
 		{name: "the lease would outlast its promise", own: raised, gives: raised, then: func(r *copyOf) { r.agent = absent }, after: 170 * time.Second},
 	} {

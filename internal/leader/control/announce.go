@@ -19,8 +19,8 @@ import (
 const (
 	// maxGatherDelay is how long a notification about a rescue may wait, so that one message can cover all guests of the same host.
 	maxGatherDelay = 15 * time.Second
-	// rescueMaxAge is the age from which a rescue is no longer notified. Old rescues pile up, for example, while the leader
-	// runs a released version that does not send them.
+	// rescueMaxAge is the age from which a rescue is no longer notified. Old rescues pile up, for example, while the receiver is
+	// unreachable.
 	rescueMaxAge = 24 * time.Hour
 )
 
@@ -62,8 +62,7 @@ type announcer struct {
 	retryAt time.Time
 }
 
-// bookmarkName returns the name under which the ledger stores the receiver's bookmark. No receiver can have such a name, so released
-// agents keep the bookmark and otherwise ignore it.
+// bookmarkName returns the name under which the ledger stores the receiver's bookmark. No receiver can have such a name.
 func (a *announcer) bookmarkName() string { return a.name + "/events" }
 
 // dueRescues returns the rescues to send now. It returns nil during a backoff, and for up to maxGatherDelay while more rescues are likely

@@ -43,11 +43,8 @@ func (b API) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.Confi
 	if err != nil {
 		return wire.ConfigChanged{}, err
 	}
-	if err := checkFinishedUpgrade(&committed, ft.LedgerSettings, "cluster settings"); err != nil {
-		return wire.ConfigChanged{}, err
-	}
-	before := ft.SettingsState{Values: committed.Settings, UpgradeFinished: true}
-	after := ft.SettingsState{Values: committed.Settings.With(changes), UpgradeFinished: true}
+	before := ft.SettingsState{Values: committed.Settings}
+	after := ft.SettingsState{Values: committed.Settings.With(changes)}
 	if err := l.live.File().CheckClusterSettings(after.Values); err != nil {
 		return wire.ConfigChanged{}, badInput("%v", err)
 	}
@@ -55,10 +52,10 @@ func (b API) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.Confi
 	if !response.Changed {
 		return response, nil
 	}
-	entry := ledger.Entry{Kind: ledger.EntryObserved, Settings: changes, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}}
 	if isDryRun := api.StopDryRun(ctx) != nil; isDryRun {
-		return response, l.mayWrite(entry)
+		return response, nil
 	}
+	entry := ledger.Entry{Kind: ledger.EntryObserved, Settings: changes, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}}
 	if err := l.Write(ctx, entry); err != nil {
 		return wire.ConfigChanged{}, writeFault(err, "the settings have changed")
 	}
@@ -122,19 +119,12 @@ func (l *Controller) changeWarnings(before, after *config.Config) (all []string)
 			all = append(all, warning)
 		}
 	}
-	var unlabelled, older []string
+	var unlabelled []string
 	for _, m := range l.Gossip.Members() {
 		if hasLabelsFor(m, before.Policy.Policy) && !hasLabelsFor(m, after.Policy.Policy) {
 			unlabelled = append(unlabelled, string(m.Host))
 		}
 	}
-	l.mu.Lock()
-	for host, received := range l.reports {
-		if received.Report.Ledger.CanApply() < ft.LedgerSettings {
-			older = append(older, string(host))
-		}
-	}
-	l.mu.Unlock()
 	for _, problem := range []struct {
 		hosts []string
 		text  string
@@ -142,7 +132,6 @@ func (l *Controller) changeWarnings(before, after *config.Config) (all []string)
 		{unlabelled, "no replica is moved to a host that is missing a label of policy.separation"},
 		{unlabelled, "protected guests keep their replicas, but their placement is unknown if a copy is on such a host"},
 		{l.overbookedBy(before.Policy.Reserve, after.Policy.Reserve), "hosts that cannot reserve for all of their replicas take no new one, so a drain or a rebuild may fail"},
-		{older, "an older agent keeps using the settings in its own ftagent.toml"},
 	} {
 		if len(problem.hosts) > 0 {
 			slices.SortFunc(problem.hosts, text.CompareNatural)
@@ -175,18 +164,10 @@ func hasLabelsFor(m ft.Member, p ft.Policy) bool {
 }
 
 // adoptSettings puts the ledger's cluster settings into effect on this host, which must be the leader.
-//
-// A ledger below ft.LedgerSettings cannot hold settings. If this host knows some anyway, that ledger has replaced a lost one.
-// They then stay in effect, so that a recovery does not silently change the policy, and shareLedger later stores them again.
 func (l *Controller) adoptSettings() {
 	l.adoptingSettings.Lock()
 	defer l.adoptingSettings.Unlock()
-	committed := l.Voter.Ledger()
-	if committed.Version < ft.LedgerSettings {
-		l.live.Adopt(ft.SettingsState{Values: l.live.State().Values})
-		return
-	}
-	l.live.Adopt(ft.SettingsState{Values: committed.Settings, UpgradeFinished: true})
+	l.live.Adopt(ft.SettingsState{Values: l.Voter.Ledger().Settings})
 }
 
 // requestNewSettings makes a voter that does not lead send a report at once if its ledger has other cluster settings than those

@@ -123,9 +123,8 @@ type Controller struct {
 	certificatesCheckedAt time.Time                       // certificatesCheckedAt is when expiryAlarms was last updated.
 	alignedAt             time.Time                       // alignedAt is when this host last made all voters' ledgers equal, or tried to hand over for that purpose.
 
-	// Only the goroutine that runs lead uses the fields of this group.
-	leadingSince       time.Time
-	voterWasRolledBack bool // voterWasRolledBack is true if a voter has run an agent too old for the ledger since the ledgers were last aligned.
+	// leadingSince is used only by the goroutine that runs lead.
+	leadingSince time.Time
 	// release is the version of this agent.
 	release string
 }
@@ -240,7 +239,7 @@ func (l *Controller) betweenSteps(ctx context.Context, decide func() error) erro
 
 // followRaft begins or ends a term when Raft's leadership has changed, and reports whether this host leads. It settles a new
 // term first, which means waiting until everything that earlier leaders committed is in this host's ledger. Otherwise the new
-// leader could contradict one of their decisions.
+// leader could contradict one of their decisions. The term begins only with a ledger of at least ft.LedgerMinimum.
 func (l *Controller) followRaft(ctx context.Context) bool {
 	leads, term := l.Voter.IsLeader()
 	switch leadingTerm := l.Term(); {
@@ -255,6 +254,10 @@ func (l *Controller) followRaft(ctx context.Context) bool {
 	defer cancel()
 	if err := l.Voter.Settle(ctx); err != nil {
 		l.log.Warn().Err(err).Msg("leadership not settled yet")
+		return false
+	}
+	if err := l.raiseToMinimum(ctx, term); err != nil {
+		l.log.Warn().Err(err).Msg("the version of the cluster state is not raised yet")
 		return false
 	}
 	l.adoptSettings()

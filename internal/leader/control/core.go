@@ -78,9 +78,6 @@ type CoreOptions struct {
 //
 // So that the simulator can control time, Core waits only through package clock, and never while it holds mu.
 type Core struct {
-	// setsNeeded is true if an entry is waiting for the ledger's version to be raised to ft.LedgerSets, which supports several
-	// replicas per guest.
-	setsNeeded atomic.Bool
 	// knowsRecoveryInstances is true once this agent has asked every archive for its recovery instances, or has followed
 	// another leader long enough for that leader to have done so.
 	knowsRecoveryInstances atomic.Bool
@@ -209,7 +206,6 @@ func (c *Core) Inputs() leader.Inputs {
 	in.Record = committed.Compliance
 	in.Records = committed.FailoverRecords
 	in.Controls = committed.Controls
-	in.LedgerVersion = committed.Version
 	in.Archives = committed.ArchiveReports.Archives
 	in.Ended = committed.Ended
 	in.Ownership = committed.Ownership

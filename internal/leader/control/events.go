@@ -52,7 +52,7 @@ func (l *Controller) watchPresence(ctx context.Context) error {
 	var recoveryChecked, shortagesChecked time.Time
 	var shortages leader.ShortageLog
 	for clock.Sleep(ctx, presenceCheckInterval) == nil {
-		if !l.Leading() || !l.allVotersKeepEvents() {
+		if !l.Leading() {
 			shortages = leader.ShortageLog{}
 			continue
 		}

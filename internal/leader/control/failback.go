@@ -26,7 +26,7 @@ func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.Failbac
 		return wire.FailbackPlan{}, err
 	}
 	v, state := l.View(), l.stateWith(l.Voter.Ledger())
-	if err := checkFailbackRequest(&state.Ledger, &v, r); err != nil {
+	if err := checkFailbackRequest(&v, r); err != nil {
 		return wire.FailbackPlan{}, err
 	}
 	plan, requests, err := leader.PlanFailback(time.Now(), state, &v, r)
@@ -51,12 +51,9 @@ func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.Failbac
 }
 
 // checkFailbackRequest returns an error if a request is malformed, or if the leader cannot plan a failback now.
-func checkFailbackRequest(committed *ledger.Ledger, v *ft.View, r wire.FailbackRequest) error {
+func checkFailbackRequest(v *ft.View, r wire.FailbackRequest) error {
 	if r.All == (len(r.Pairs) > 0) || r.Target != "" && !r.All {
 		return badInput("failback: name either some guests, or all of them with an optional target")
-	}
-	if err := checkFinishedUpgrade(committed, ft.LedgerSettings, "a failback"); err != nil {
-		return err
 	}
 	if err := checkSettled(v); err != nil {
 		return err

@@ -54,8 +54,7 @@ func (b API) SetGroup(ctx context.Context, s ft.GroupSet) error {
 }
 
 // UnsetGroup removes a group's metadata from every guest that has them. It first records the removal in the ledger, so that the
-// leader can clean up guests on offline hosts when they return. If a voter is too old to keep that record, such guests are
-// reported as errors instead.
+// leader can clean up guests on offline hosts when they return.
 func (b API) UnsetGroup(ctx context.Context, name string) error {
 	l, err := b.leading()
 	if err != nil {
@@ -66,18 +65,13 @@ func (b API) UnsetGroup(ctx context.Context, name string) error {
 	if len(instances) == 0 {
 		return noGroup(&v, name)
 	}
-	canRecord := len(l.Ledgers(l.Voter.Ledger()).WithoutSets) == 0 // A voter with an older agent would drop the record.
-	if canRecord {
-		if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Unset: newestMetadata(&v, name)}); err != nil {
-			return writeFault(err, "the group is removed")
-		}
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Unset: newestMetadata(&v, name)}); err != nil {
+		return writeFault(err, "the group is removed")
 	}
 	var errs []error
 	for _, instance := range instances {
 		if !instance.hostIsDown {
 			errs = append(errs, l.setGroup(ctx, instance, nil))
-		} else if !canRecord {
-			errs = append(errs, instance.hostOfflineError())
 		}
 	}
 	return errors.Join(errs...)
@@ -113,14 +107,6 @@ type groupInstance struct {
 	host         ft.HostID
 	// hostIsDown is true if the host is not alive.
 	hostIsDown bool
-}
-
-// hostOfflineError returns the error for an instance whose metadata cannot be changed because its host is offline.
-func (s groupInstance) hostOfflineError() error {
-	return &ft.Fault{
-		Code: ft.FaultFailed, Text: fmt.Sprintf("guest %s keeps its old metadata: %s is not alive", s.domain, s.host),
-		Hint: "repeat the command when the host is online again; if it is permanently lost, run ftctl forget " + string(s.host),
-	}
 }
 
 // inGroup returns a predicate for the guests that have a group's metadata. It also matches guests that other members list and
@@ -236,10 +222,4 @@ func (c *Core) setGroup(ctx context.Context, s groupInstance, m *ft.GroupMetadat
 		return fmt.Errorf("guest %s on %s: %w", s.domain, s.host, err)
 	}
 	return nil
-}
-
-// canMoveGroups reports whether every voter can store a plan that moves members of groups.
-func (l *Controller) canMoveGroups() bool {
-	run := &ft.Run{Plan: ft.Plan{Moves: []ft.Move{{Unpaired: true}}}}
-	return l.mayWrite(ledger.Entry{Kind: ledger.EntryRun, Run: run}) == nil
 }

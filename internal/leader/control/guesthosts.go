@@ -71,13 +71,6 @@ func (l *Controller) wantedHosts(v *ft.View, current ft.GuestHosts, guestHost ft
 	if spec == (wire.HostsSpec{}) {
 		return current, nil
 	}
-	feature := "allowed and preferred hosts"
-	if spec.NoClients != nil {
-		feature = "guests without clients"
-	}
-	if err := checkFinishedUpgrade(new(l.Voter.Ledger()), ft.LedgerSettings, feature); err != nil {
-		return current, err
-	}
 	return leader.WantedHosts(&v.Snapshot, current, guestHost, spec)
 }
 

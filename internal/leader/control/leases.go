@@ -54,8 +54,7 @@ func (c *Core) Grant(ctx context.Context, request wire.LeaseRequest) (wire.Lease
 	answer := wire.LeaseAnswer{Decision: decision, Record: claim.Record()}
 	if request.Down {
 		newest := c.Newest()
-		answer.RivalsChecked = true
-		answer.CopiesOff = newest.Ledger.Version >= ft.LedgerOwnership
+		answer = wire.MarkStartAnswer(answer)
 		answer.Stalled = claim.Stalled()
 		answer.Fenced = claim.Fenced()
 		answer.Resyncs = newest.WouldResync(c.o.Now(), view(), claim.Instance)

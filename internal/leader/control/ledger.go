@@ -82,13 +82,13 @@ func (e *diskFullError) Unwrap() error { return e.error }
 
 func (e *diskFullError) Error() string { return e.reason + ": " + e.error.Error() }
 
-// propose submits an entry to Raft, in a form that all voters apply in the same way, and waits until it is committed.
+// propose submits an entry to Raft, and waits until it is committed.
 func (c *Core) propose(ctx context.Context, e ledger.Entry) error {
 	ctx, cancel := clock.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
 	e.Applies = ft.LedgerNewest
 	e.Release = c.o.Settings().Release
-	return c.o.Raft.Propose(ctx, c.compatibleEntry(e))
+	return c.o.Raft.Propose(ctx, e)
 }
 
 // logEntry logs an entry that a step has committed.

@@ -3,96 +3,111 @@ package control
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
-	"ftagent/internal/base/text"
-	"ftagent/internal/cluster/api"
+	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 )
 
 // This file keeps the ledger (the cluster state that Raft replicates) the same on all voters while they run different versions
-// of the agent. The ledger has a format version: ft.LedgerReleased, LedgerMirrors (mirrored guests), LedgerSets (several
-// replicas per guest, called a set), LedgerOwnership and LedgerSettings, in that order. An entry is written only if every voter
-// can apply it (mayWrite).
+// of the agent. The ledger has a format version, from ft.LedgerMinimum to ft.LedgerNewest, and an entry is written only if that
+// version supports it (mayWrite).
 //
-// An older agent silently drops the data that it does not know. To align the ledgers is to replace every voter's copy with the
+// An agent silently drops the data that it does not know. To align the ledgers is to replace every voter's copy with the
 // leader's, which repairs such a loss and is also how the version is raised.
 
-// minAlignInterval is the minimum time between two attempts to align the ledgers, unless the version is being raised. After this
-// time, every voter has reported the effect of the last attempt.
-const minAlignInterval = time.Minute
+const (
+	// minAlignInterval is the minimum time between two attempts to align the ledgers. After this time, every voter has reported the
+	// effect of the last attempt.
+	minAlignInterval = time.Minute
+	// unheardFor is how long the leader waits for the report of a voter, whose ledger may be more complete, before it aligns the
+	// ledgers. The wait must end, because the voter may be gone for good.
+	unheardFor = 5 * time.Minute
+	// versionQueryTimeout limits the questions to the other voters in raiseToMinimum, which delay a failover.
+	versionQueryTimeout = time.Second
+)
 
 // Ledgers summarises what the other voters report about their agents and their copies of the ledger.
 type Ledgers struct {
-	WithoutMirrors   []ft.HostID // the voters whose agents cannot apply entries of ft.LedgerMirrors
-	WithoutSets      []ft.HostID // the voters whose agents cannot apply entries of ft.LedgerSets
-	WithoutOwnership []ft.HostID // the voters whose agents cannot read a ledger of ft.LedgerOwnership
-	WithoutSettings  []ft.HostID // the voters whose agents cannot read a ledger of ft.LedgerSettings
-	WithoutEvents    []ft.HostID // the voters whose agents ignore ledger.Entry.Events
-	Unheard          []ft.HostID // the voters that have not reported to this leader yet
-	// Behind is true if a voter's ledger is missing newer data, because an older agent ran there for a while.
+	Unable  []ft.HostID // the voters whose agents cannot read the version of the leader's ledger
+	Unheard []ft.HostID // the voters that have not reported to this leader yet
+	// Behind is true if a voter's ledger is missing data, because an agent that could not read it ran there for a while.
 	Behind bool
-	// Ahead is a voter whose ledger has data that this leader's is missing, because an older agent ran here. It is empty if there is none.
+	// Ahead is a voter whose ledger has data that this leader's is missing for that reason. It is empty if there is none.
 	Ahead ft.HostID
 }
 
-// versionFor returns the version that the leader gives the ledger automatically. A new cluster starts with the newest version
-// that all voters support. Any other cluster gets ft.LedgerMirrors, and ft.LedgerSets only once an entry needs it, so that its
-// voters can still be rolled back. Only FinishUpgrade raises such a cluster further. The call may clear setsNeeded.
-func (l *Controller) versionFor(own ledger.Ledger, voters Ledgers) int {
-	switch {
-	case l.isNewCluster(own) && len(voters.WithoutSettings) == 0:
-		return ft.LedgerSettings
-	case l.isNewCluster(own) && len(voters.WithoutOwnership) == 0:
-		return ft.LedgerOwnership
-	case l.setsNeeded.Swap(false) && len(voters.WithoutSets) == 0:
-		return max(own.Version, ft.LedgerSets)
+// raiseToMinimum gives the ledger a version at which this host can lead. A new cluster starts with the newest version if its
+// voters support that. It returns an error if the version is still too low, and this host must then write nothing.
+//
+// Leadership goes to another voter instead if raising would overwrite that voter's more complete ledger, or if its agent could
+// not read the result.
+func (l *Controller) raiseToMinimum(ctx context.Context, term ft.Term) error {
+	own := l.Voter.Ledger()
+	if own.Version >= ft.LedgerMinimum {
+		return nil
 	}
-	return max(own.Version, ft.LedgerMirrors)
+	version := ft.LedgerMinimum
+	if l.isNewCluster(own) {
+		version = ft.LedgerNewest
+	}
+	for _, voter := range l.askVoters(ctx) {
+		switch state := voter.info.Ledger; {
+		case voter.err != nil:
+		case wire.IsUnsupported(state):
+			fault := wire.Unsupported(voter.Host)
+			l.log.Error().Err(fault).Str("hint", fault.Hint).Msg("this host cannot lead, because a voter's agent is not supported")
+			l.handOverTo(ctx, voter.Host)
+			return fault
+		case state.Has > own.Version:
+			l.handOverTo(ctx, voter.Host)
+			return fmt.Errorf("%s has a more complete cluster state", voter.Host)
+		default:
+			version = min(version, state.Applies)
+		}
+	}
+	return l.shareLedger(ctx, term, version, ft.AuditInfo{})
 }
 
-// align replaces every voter's ledger with the leader's when that is necessary: to raise the version, to give the cluster its
-// ID, or to repair a voter that has run an older agent for a while. If another voter's ledger is more complete than the
-// leader's, align hands leadership to that voter instead.
+// askVoters asks each other voter for the state of its ledger. A host that does not lead yet has no reports.
+func (l *Controller) askVoters(ctx context.Context) (all []otherHost) {
+	ctx, cancel := context.WithTimeout(ctx, versionQueryTimeout)
+	defer cancel()
+	for _, host := range l.Voter.Voters() {
+		if host != l.Host {
+			all = append(all, otherHost{Member: ft.Member{Host: host}})
+		}
+	}
+	membership.AskEach(all, func(o *otherHost) { o.info, o.err = l.peers.To(o.Host).Version(ctx) })
+	return all
+}
+
+// align replaces every voter's ledger with the leader's if a voter's is incomplete. If another voter's ledger is more complete
+// than the leader's, align hands leadership to that voter instead.
 func (l *Controller) align(ctx context.Context, term ft.Term) {
 	own := l.Voter.Ledger()
 	voters := l.Ledgers(own)
-	version := l.versionFor(own, voters)
-	// An older agent that loads a snapshot drops the sets of replicas, but still reports the snapshot's version. So remember
-	// that such an agent was there, and align again once it has been upgraded.
-	l.voterWasRolledBack = l.voterWasRolledBack || own.Version >= ft.LedgerSets && len(voters.WithoutSets) > 0
-	voters.Behind = voters.Behind || l.voterWasRolledBack && len(voters.WithoutSets) == 0
-	awaitsReports := len(voters.Unheard) > 0 && time.Since(l.leadingSince) < leader.UnheardFor
-	if len(voters.WithoutMirrors) > 0 || awaitsReports {
-		return
-	}
-	raisesVersion := version > own.Version && voters.Ahead == ""
-	if !raisesVersion && l.alignedRecently() {
-		return
-	}
-	if voters.Ahead != "" {
+	awaitsReports := len(voters.Unheard) > 0 && time.Since(l.leadingSince) < unheardFor
+	switch {
+	case awaitsReports, l.alignedRecently():
+	case voters.Ahead != "":
 		l.handOverTo(ctx, voters.Ahead)
-		return
+	case voters.Behind:
+		if err := l.shareLedger(ctx, term, own.Version, ft.AuditInfo{}); err != nil {
+			l.log.Warn().Err(err).Msg("could not send the complete cluster state to the voters")
+		}
 	}
-	if !raisesVersion && own.Cluster != "" && !voters.Behind {
-		return
-	}
-	if err := l.shareLedger(ctx, term, version, ft.AuditInfo{}); err != nil {
-		l.log.Warn().Err(err).Msg("could not upgrade the version of the cluster state")
-		return
-	}
-	l.voterWasRolledBack = false
 }
 
-// handOverTo transfers leadership to a voter whose ledger has data that this leader's is missing.
+// handOverTo transfers leadership to a voter whose ledger this host must not overwrite.
 func (l *Controller) handOverTo(ctx context.Context, voter ft.HostID) {
 	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
 	l.recordAligned()
-	l.log.Warn().Str("to", string(voter)).Msg("an older agent has run here: handing over to a voter with the complete cluster state")
+	l.log.Warn().Str("to", string(voter)).Msg("handing over leadership, to keep the cluster state of that voter")
 	if err := l.Voter.Transfer(ctx, voter); err != nil {
 		l.log.Warn().Err(err).Msg("leadership not handed over")
 	}
@@ -104,13 +119,14 @@ func (l *Controller) shareLedger(ctx context.Context, term ft.Term, version int,
 	defer cancel()
 	audit.At = time.Now().Truncate(time.Millisecond)
 	e := ledger.Entry{Term: term, Leader: l.Host, Applies: ft.LedgerNewest, Release: l.release, AuditInfo: audit, Version: version, Target: string(l.NewID())}
-	if version >= ft.LedgerSettings && l.Voter.Ledger().Version < ft.LedgerSettings {
-		e.Settings = l.live.State().Values // These are empty unless an earlier ledger was lost. See adoptSettings.
+	// A ledger below the minimum has no settings. If this host knows some anyway, that ledger has replaced a lost one. They are
+	// stored again, so that a recovery does not silently change the policy.
+	if l.Voter.Ledger().Version < ft.LedgerMinimum {
+		e.Settings = l.live.State().Values
 	}
 	if err := l.Voter.Align(ctx, e); err != nil {
 		return err
 	}
-	l.adoptSettings()
 	l.recordAligned()
 	l.LearnID()
 	l.log.Info().Int("version", e.Version).Msg("every voter has the same cluster state")
@@ -129,47 +145,17 @@ func (l *Controller) alignedRecently() bool {
 	return time.Since(l.alignedAt) < minAlignInterval
 }
 
-// raiseVersionFor asks the leader's loop to raise the ledger to ft.LedgerSets if an entry needs that, and waits briefly. It is not an
-// error if the version stays as it is, because Write then explains why.
-func (l *Controller) raiseVersionFor(ctx context.Context, e ledger.Entry) error {
-	if e.Needs() < ft.LedgerSets || e.Needs() >= ft.LedgerSettings || l.Voter.Ledger().Version >= ft.LedgerSets {
-		return nil
-	}
-	if err := api.StopDryRun(ctx); err != nil {
-		return err
-	}
-	l.setsNeeded.Store(true)
-	l.Wake()
-	l.awaitReports(ctx, func(*ft.View) bool { return l.Voter.Ledger().Version >= ft.LedgerSets })
-	return nil
-}
-
-// olderVoterAlarms returns an alarm for each voter whose agent is so old that it blocks a feature or cannot read the ledger. A voter
-// that merely does not support several replicas per guest gets an alarm only once a guest has several.
-func (l *Controller) olderVoterAlarms(v *ft.View) (out []ft.Alarm) {
-	own := l.Voter.Ledger()
-	voters := l.Ledgers(own)
-	// Pair.Replicas is 0 unless the guest has a set of replicas.
-	hasSets := slices.ContainsFunc(v.Snapshot.Pairs, func(p ft.Pair) bool { return p.Replicas > 0 })
-	for _, h := range voters.WithoutSettings {
-		var consequence string
-		switch {
-		case slices.Contains(voters.WithoutMirrors, h):
-			consequence = "newer features such as mirrored guests and fencing are not available"
-		case hasSets && slices.Contains(voters.WithoutSets, h):
-			consequence = "only the newest of a guest's replicas can take over"
-		case own.Version >= ft.LedgerSettings, own.Version >= ft.LedgerOwnership && slices.Contains(voters.WithoutOwnership, h):
-			consequence = "its copy of the cluster state is incomplete"
-		default:
-			continue
-		}
+// incompleteVoterAlarms returns an alarm for each voter that was rolled back after the upgrade was finished. It skips the
+// voters that leader.UnsupportedAlarms reports.
+func (l *Controller) incompleteVoterAlarms(own ledger.Ledger) (out []ft.Alarm) {
+	for _, h := range l.Ledgers(own).Unable {
 		l.mu.Lock()
-		version := l.reports[h].Report.Version
+		report := l.reports[h].Report
 		l.mu.Unlock()
-		out = append(out, ft.Alarm{
-			Code: ft.AlarmVersion, Host: h,
-			Text: fmt.Sprintf("it is a voter, and its agent (%s) is older than that of %s, so %s until you upgrade ftagent on this host", version, l.Host, consequence),
-		})
+		if !wire.IsUnsupported(report.Ledger) {
+			why := fmt.Sprintf("it is a voter, and its agent (%s) cannot read all of the cluster state; upgrade ftagent on this host", report.Version)
+			out = append(out, ft.Alarm{Code: ft.AlarmVersion, Host: h, Text: why})
+		}
 	}
 	return out
 }
@@ -202,7 +188,7 @@ func (c *Core) Ledgers(own ledger.Ledger) (summary Ledgers) {
 		case v == c.o.Host:
 		case !reported:
 			summary.Unheard = append(summary.Unheard, v)
-		case c.o.Now().Sub(r.At) >= leader.UnheardFor: // The report is too old to count.
+		case c.o.Now().Sub(r.At) >= unheardFor: // The report is stale.
 		default:
 			summary.compare(v, state, own.Version)
 		}
@@ -212,83 +198,25 @@ func (c *Core) Ledgers(own ledger.Ledger) (summary Ledgers) {
 
 // compare adds one voter to the summary. version is the version of the leader's ledger.
 func (s *Ledgers) compare(voter ft.HostID, state ft.LedgerOf, version int) {
-	if !state.KeepsEvents {
-		s.WithoutEvents = append(s.WithoutEvents, voter)
-	}
-	if state.CanApply() < ft.LedgerSettings {
-		s.WithoutSettings = append(s.WithoutSettings, voter)
-	}
-	if state.CanApply() < ft.LedgerOwnership {
-		s.WithoutOwnership = append(s.WithoutOwnership, voter)
-	}
-	if state.CanApply() < ft.LedgerSets {
-		s.WithoutSets = append(s.WithoutSets, voter)
-	}
+	// Has is the version of the voter's ledger, and Applies the newest version that its agent supports.
 	switch {
-	case state.CanApply() < ft.LedgerMirrors:
-		s.WithoutMirrors = append(s.WithoutMirrors, voter)
-	case state.CanApply() < version: // The voter would refuse the leader's ledger, so aligning would not help.
-	// Has is the version of the voter's ledger, and CanApply the newest version that its agent supports.
+	case state.Applies < version: // The voter would refuse the leader's ledger, so aligning would not help.
+		s.Unable = append(s.Unable, voter)
 	case state.Has < version:
 		s.Behind = true
-	case min(state.Has, state.CanApply()) > version:
+	case min(state.Has, state.Applies) > version:
 		s.Ahead = voter
 	}
 }
 
-// compatibleEntry adjusts an entry so that all voters apply it in the same way. If the entry outdates only some replicas of a guest
-// and a voter cannot represent that, the result outdates all of them. If a voter would ignore the entry's events, they are
-// dropped, because all voters must give each event the same number.
-func (c *Core) compatibleEntry(e ledger.Entry) ledger.Entry {
-	if e.Instance != nil && e.Instance.Keep != nil && len(c.Ledgers(c.o.Raft.Ledger()).WithoutSets) > 0 {
-		e.Instance = new(*e.Instance)
-		e.Instance.Keep = nil
-	}
-	if e.Events != nil && !c.allVotersKeepEvents() {
-		e.Events = nil
-	}
-	return e
-}
-
-// allVotersKeepEvents reports whether every voter that is reporting stores the events of ledger.Entry.Events.
-func (c *Core) allVotersKeepEvents() bool {
-	return len(c.Ledgers(c.o.Raft.Ledger()).WithoutEvents) == 0
-}
-
-// mayWrite returns an error unless every voter will apply an entry in the same way. Otherwise their ledgers would diverge.
-//
-// A voter that is not reporting is assumed to support the ledger's current version, as it did when that version was set. An
-// entry that continues or ends a fence or failover is always allowed, even if a voter has since been rolled back to an older
-// agent.
+// mayWrite returns an error if an entry needs a version that the ledger gets only from FinishUpgrade. Until then, some voter may
+// apply such an entry in another way, and the ledgers would diverge.
 func (c *Core) mayWrite(e ledger.Entry) error {
-	if e.Needs() <= ft.LedgerReleased {
+	if e.Needs() <= ft.LedgerMinimum || e.Needs() <= c.o.Raft.Ledger().Version {
 		return nil
 	}
-	committed := c.o.Raft.Ledger()
-	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.FailoverRecord(e.Failover.Pair).FailoverInProgress() {
-		return nil
+	return &ft.Fault{
+		Code: ft.FaultRefused, Text: "this change can be stored only after the cluster's upgrade is finished",
+		Hint: "once you no longer need to roll back, run ftctl cluster finish-upgrade", NotApplied: true,
 	}
-	voters := c.Ledgers(committed)
-	switch {
-	case e.Needs() >= ft.LedgerSettings:
-		if err := checkFinishedUpgrade(&committed, e.Needs(), "this change"); err != nil {
-			return err
-		}
-		voters.WithoutMirrors = voters.WithoutSettings
-	case e.Needs() >= ft.LedgerSets:
-		voters.WithoutMirrors = voters.WithoutSets
-	}
-	fault := &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state is being upgraded to a new version", Hint: "try again", NotApplied: true}
-	switch {
-	case len(voters.WithoutMirrors) > 0:
-		fault.Code = ft.FaultRefused
-		fault.Hint = "upgrade ftagent on that voter"
-		fault.Text = fmt.Sprintf("the agent of a voter is too old to store this in the cluster state: %s", text.List(voters.WithoutMirrors))
-	case committed.Version >= e.Needs():
-		return nil
-	case len(voters.Unheard) > 0:
-		fault.Hint = fmt.Sprintf("try again when it is online, or after it has been offline for %v", leader.UnheardFor)
-		fault.Text = fmt.Sprintf("it is not known whether every voter can store this in the cluster state, because the agent of %s has not reported", text.List(voters.Unheard))
-	}
-	return fault
 }

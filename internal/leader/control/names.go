@@ -10,8 +10,8 @@ import (
 )
 
 // pairNames chooses names for new pairs. A pair is a protected guest together with its replicas, and its name identifies it in
-// the cluster. A pair cannot always use its guest's name, because older agents accept fewer characters than libvirt does. Also,
-// a pair keeps its name when its guest is renamed, so the name may already be taken.
+// the cluster. A pair cannot always use its guest's name, because a pair's name may contain fewer characters than libvirt allows.
+// Also, a pair keeps its name when its guest is renamed, so the name may already be taken.
 type pairNames struct {
 	// pairs is true for the pair names that are in use.
 	pairs map[string]bool

@@ -187,8 +187,7 @@ func (r *receiver) deliver(m notify.Message, committed []string, send func(notif
 	return nil
 }
 
-// uncommittedKeys lists the conditions that a receiver has been notified of, while that list is not yet in the ledger. This can
-// last long, because the ledger cannot store the list while a voter has an older agent.
+// uncommittedKeys lists the conditions that a receiver has been notified of, while that list is not yet in the ledger.
 type uncommittedKeys struct {
 	keys []string
 	// keysInLedger is the ledger's list at the time of sending. If that list changes, another leader has sent a message, and keys is

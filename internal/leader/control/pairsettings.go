@@ -40,7 +40,7 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		case r.RequireWatchdog && !kind.Has(ft.DiskReplica):
 			return resp, badInput("--require-watchdog is for mirrored guests")
 		}
-		if err := l.checkLogMode(r.ActivityLog, instance.settings.Mechanism); err != nil {
+		if err := checkLogMode(r.ActivityLog, instance.settings.Mechanism); err != nil {
 			return resp, err
 		}
 		if err := api.StopDryRun(ctx); err != nil {
@@ -81,16 +81,12 @@ func describeSettings(r wire.ProtectRequest) string {
 }
 
 // checkLogMode returns an error if a guest with this kind of protection cannot use the requested mode of the activity log.
-func (l *Controller) checkLogMode(mode ft.LogMode, kind ft.Mechanism) error {
+func checkLogMode(mode ft.LogMode, kind ft.Mechanism) error {
 	if err := mode.Check(); err != nil {
 		return badInput("--activity-log: %v", err)
 	}
-	switch {
-	case mode == "":
-	case !kind.Has(ft.DiskReplica):
+	if mode != "" && !kind.Has(ft.DiskReplica) {
 		return badInput("--activity-log is for mirrored guests")
-	case l.Voter.Ledger().Version < ft.LedgerOwnership:
-		return &ft.Fault{Code: ft.FaultRefused, Text: "--activity-log needs a cluster whose upgrade is finished", Hint: "ftctl cluster finish-upgrade"}
 	}
 	return nil
 }

@@ -44,10 +44,6 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if err != nil {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Text: err.Error()}
 	}
-	if !l.canMoveGroups() {
-		// An empty list, unlike nil, selects no group.
-		options.Groups = []string{}
-	}
 	if err := checkNotLastCopy(&v, r.Unprotect); err != nil {
 		return ft.Plan{}, err
 	}

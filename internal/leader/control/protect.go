@@ -63,7 +63,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if r.Kind, err = l.kindOrDefault(r.Kind); err != nil {
 		return wire.Protecting{}, err
 	}
-	if err := l.checkLogMode(r.ActivityLog, r.Kind); err != nil {
+	if err := checkLogMode(r.ActivityLog, r.Kind); err != nil {
 		return wire.Protecting{}, err
 	}
 	if r.RequireWatchdog && !r.Kind.Has(ft.DiskReplica) {
@@ -118,9 +118,6 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if err := checkPlacement(&v, pair, r.To); err != nil && existing == nil && blockedHost == "" {
 		return resp, err
 	}
-	if err := l.checkCanStorePlan(pair); err != nil {
-		return resp, err
-	}
 	if blockedHost != "" {
 		if err := l.removeReplicas(ctx, &v, deleted.Pair, deleted.UUID, blockedHost); err != nil {
 			return resp, err
@@ -166,11 +163,6 @@ func (l *Controller) kindOrDefault(requested ft.Mechanism) (ft.Mechanism, error)
 // checkProtectable asks a guest's host to read the guest's definition, and checks that some host can take its secondary.
 // onlyHost is the only host that the operator allows, or empty for any host.
 func (l *Controller) checkProtectable(ctx context.Context, v *ft.View, pair ft.Pair, onlyHost ft.HostID) (ft.GuestSpec, error) {
-	if g := guestOn(v, pair.Primary.Host, pair.Primary.UUID); g != nil && !g.State.Active() {
-		if err := l.checkCanProtectShutOff(g.Name, pair.Primary.Host); err != nil {
-			return ft.GuestSpec{}, err
-		}
-	}
 	spec, err := l.readGuest(ctx, v, pair.Primary.Host, ft.Guest{Name: pair.Primary.Domain, UUID: pair.Primary.UUID}, pair.Mechanism)
 	refusal, refused := errors.AsType[*ft.Refusal](err)
 	// If COLO is refused because of the QEMU version, prefer the refusal of the placement, which names the versions on both hosts.
@@ -237,10 +229,10 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		otherLevel := r.Separation != ft.LevelUnset && r.Separation != p.Separation
 		otherLabels := len(r.SeparateBy) > 0 && !slices.Equal(r.SeparateBy, p.SeparateBy)
 		if otherLevel || otherLabels {
-			return resp, badInput("%s is already protected, and keeps its separation. To change that, run ftctl protect with a newer ftctl", name)
+			return resp, badInput("%s is already protected, and keeps its separation. To change that, run ftctl protect again", name)
 		}
 		if r.RequireWatchdog && !v.ProtectedPair(p.Name).Protection.RequireWatchdog {
-			return resp, badInput("%s is already protected, without --require-watchdog. To change that, run ftctl protect with a newer ftctl", name)
+			return resp, badInput("%s is already protected, without --require-watchdog. To change that, run ftctl protect again", name)
 		}
 		if protected := v.ProtectedPair(p.Name); protected != nil && protected.Protection.State == ft.ProtectionUnprotected {
 			resp.Secondary = nil // The ledger has marked the secondary as outdated, but the guest's host has not reported that yet.

@@ -81,8 +81,8 @@ func (b VoterAPI) assessRecovery(ctx context.Context) (wire.Recovery, map[ft.Hos
 		}
 		result.There = append(result.There, v)
 		info, err := others[i].info, others[i].err
-		// A voter that does not answer, or whose agent is too old to name its Raft server, is assumed to be able to vote.
-		if err != nil || info.Ledger.CanApply() < ft.LedgerMirrors || info.Ledger.ServerID == servers[v] {
+		// A voter that does not answer, or whose agent is not supported, is assumed to be able to vote.
+		if err != nil || wire.IsUnsupported(info.Ledger) || info.Ledger.ServerID == servers[v] {
 			electors = append(electors, v)
 		}
 		switch {

@@ -2,14 +2,12 @@ package control
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
 )
 
 // This file handles an operator's requests for replicas. A request is only validated here and stored in the ledger, the
@@ -42,9 +40,6 @@ func (b API) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.Repl
 		query.Pairs = append(query.Pairs, spec.Pair)
 		entry.Specs = append(entry.Specs, spec)
 	}
-	if err := l.raiseVersionFor(ctx, entry); err != nil {
-		return nil, err
-	}
 	if err := l.Write(ctx, entry); err != nil {
 		return nil, writeFault(err, "the replicas will be created")
 	}
@@ -62,49 +57,30 @@ func (l *Controller) checkSpec(v *ft.View, spec ft.ReplicaSpec) error {
 	switch {
 	case spec.Count < 0 || spec.Count > ft.MaxReplicas:
 		return badInput("%d replicas of %q: a guest has 1 to %d", spec.Count, spec.Pair, ft.MaxReplicas)
-	case spec.Count > 1 && l.checkSetsSupported(v) != nil:
-		return l.checkSetsSupported(v)
 	case (spec.Host != "" || spec.HostRequired) && v.Host(spec.Host) == nil:
 		return noHost(v, spec.Host)
 	case p == nil && (!hasOwnRecord || l.protectionHasEnded(spec.Pair)):
 		return noPair(v, spec.Pair)
-	case p == nil:
-		return nil
-	case !p.Mechanism.IsMirroredOrCOLO():
+	case p != nil && !p.Mechanism.IsMirroredOrCOLO():
 		return badInput("%s is a %v pair, and only a mirrored guest or a COLO pair gets a replica", p.Name, p.Mechanism)
 	}
-	return l.checkCanStorePlan(*p)
+	return nil
 }
 
-// checkSetsSupported returns nil if the cluster supports guests with several replicas. Otherwise it returns a fault that names the
-// hosts whose agents are too old.
-func (l *Controller) checkSetsSupported(v *ft.View) error {
-	old := append(leader.HostsWithoutSets(v), l.Ledgers(l.Voter.Ledger()).WithoutSets...)
-	slices.Sort(old)
-	if len(old) == 0 {
-		return nil
-	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Text: "a guest can have only one replica, because ftagent is too old for several replicas on " + text.List(slices.Compact(old)),
-		Hint: "upgrade ftagent there", NotApplied: true,
-	}
-}
-
-// defaultReplicas returns the setting protect.replicas. It returns 0 if a new guest gets only one replica, either by that
-// setting or because an agent is too old for more.
-func (l *Controller) defaultReplicas(v *ft.View) int {
-	if l.cfg().Protect.Replicas <= 1 || l.checkSetsSupported(v) != nil {
+// defaultReplicas returns the setting protect.replicas, or 0 if a new guest gets only one replica.
+func (l *Controller) defaultReplicas() int {
+	if l.cfg().Protect.Replicas <= 1 {
 		return 0
 	}
 	return l.cfg().Protect.Replicas
 }
 
 // replicaCount returns the number of replicas for a request. If the request gives no number, a mirrored guest that has not had a
-// replica under its current protection gets protect.replicas, provided that all hosts support it. If the view does not show the
-// pair yet, replicaCount waits for it and updates *v.
+// replica under its current protection gets protect.replicas. If the view does not show the pair yet, replicaCount waits for it
+// and updates *v.
 func (l *Controller) replicaCount(ctx context.Context, v *ft.View, spec ft.ReplicaSpec) (int, error) {
 	record := l.failoverRecord(spec.Pair)
-	byDefault := spec.Count == 0 && record.Replicas == 0 && l.defaultReplicas(v) > 1
+	byDefault := spec.Count == 0 && record.Replicas == 0 && l.defaultReplicas() > 1
 	if spec.Count <= 1 && !byDefault {
 		return spec.Count, nil
 	}
@@ -124,11 +100,6 @@ func (l *Controller) replicaCount(ctx context.Context, v *ft.View, spec ft.Repli
 		return l.cfg().Protect.Replicas, nil
 	}
 	return spec.Count, nil
-}
-
-// checkCanStorePlan returns an error if a voter's agent is too old to store a plan for this kind of pair.
-func (l *Controller) checkCanStorePlan(p ft.Pair) error {
-	return l.mayWrite(ledger.Entry{Kind: ledger.EntryRun, Run: &ft.Run{Pairs: []ft.Pair{p}}})
 }
 
 // ReplicaProgress returns the progress of the requests for replicas of the given pairs. It builds no view, so clients may poll

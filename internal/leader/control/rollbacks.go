@@ -44,7 +44,6 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operation
 	if err := l.makeWayFor(ctx, &v, r); err != nil {
 		return wire.OperationResponse{}, err
 	}
-	r.Force = false // A host with an older agent would reject this JSON key.
 	if err := l.peers.Restore(ctx, wire.RestoreOrder{RestoreRequest: r, Leader: l.Host, Term: v.Leadership.Term}); err != nil {
 		return wire.OperationResponse{}, err
 	}

@@ -118,7 +118,7 @@ func (f ruleFollower) protectByRule(ctx context.Context, match leader.RuleMatch)
 	if spec.Restart {
 		return "", &ft.Fault{Text: "it needs a new QEMU process, because " + spec.Why, Hint: "ftctl protect " + text.Shell(match.Guest.Name) + " --kind mirror --restart"}
 	}
-	if err := cmp.Or(checkPlacement(&v, pair, ""), f.checkCanStorePlan(pair)); err != nil {
+	if err := checkPlacement(&v, pair, ""); err != nil {
 		return "", err
 	}
 	// The guest's stage has changed in the meantime, for example because an operator has exempted it.
@@ -140,8 +140,8 @@ func pairOfMatch(v *ft.View, names pairNames, match leader.RuleMatch) ft.Pair {
 // checkMatch returns why a rule cannot protect a guest, as far as the view shows without asking any host. It returns nil if the
 // view shows no obstacle.
 func checkMatch(v *ft.View, match leader.RuleMatch) *ft.Fault {
-	if host := v.Host(match.Host); host != nil && !host.ReportsTransient {
-		return &ft.Fault{Text: fmt.Sprintf("ftagent on %s is too old for rules", match.Host), Hint: "upgrade ftagent there"}
+	if host := v.Host(match.Host); host != nil && host.Unsupported {
+		return wire.Unsupported(match.Host)
 	}
 	if match.Guest.PairError != "" {
 		return &ft.Fault{Text: "its metadata is malformed", Hint: "correct or remove it with virsh edit"}
@@ -162,7 +162,7 @@ func checkMatch(v *ft.View, match leader.RuleMatch) *ft.Fault {
 // requestReplicas commits a request for replicas with the settings of a pair's rule. From then on, leader.Step plans and paces the
 // copies like any others.
 func (f ruleFollower) requestReplicas(ctx context.Context, pair string, rule ft.StandingRule) error {
-	spec := ft.ReplicaSpec{Pair: pair, Count: cmp.Or(rule.Replicas, f.defaultReplicas(new(f.View())))}
+	spec := ft.ReplicaSpec{Pair: pair, Count: cmp.Or(rule.Replicas, f.defaultReplicas())}
 	e := ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: ft.AuditInfo{By: leader.RuleBy}, Specs: []ft.ReplicaSpec{spec}}
 	if rule.Priority != 0 {
 		e.Starts = []ft.StartChange{{Pair: pair, Start: ft.StartOrder{Priority: rule.Priority}}}

@@ -60,14 +60,9 @@ func (l *Controller) previewRules(r wire.RuleRequest) (wire.RuleChanged, error) 
 		}
 		return wire.RuleChanged{Changed: true, Rule: rule}, nil
 	case [3]bool{false, false, true}:
-		return wire.RuleChanged{Changed: committed.RuleGuests[r.Exempt].Stage != ft.RuleExempt}, checkCanStoreRules(&committed)
+		return wire.RuleChanged{Changed: committed.RuleGuests[r.Exempt].Stage != ft.RuleExempt}, nil
 	}
 	return wire.RuleChanged{}, badInput("a request must set a rule, remove a rule, or exempt a guest")
-}
-
-// checkCanStoreRules returns an error if the ledger's version is too old to store standing rules.
-func checkCanStoreRules(committed *ledger.Ledger) error {
-	return checkFinishedUpgrade(committed, ft.LedgerOwnership, "rules")
 }
 
 // previewRule returns the guests that a rule would protect, each with the host of its first replica, and the matching guests
@@ -78,7 +73,7 @@ func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) 
 	rule.AuditInfo = ft.AuditInfo{}
 	committed.Rules = committed.Rules.With(rule)
 	resp := wire.RuleChanged{Changed: !rule.HasSettingsOf(previous), Rule: rule}
-	if err := l.checkRule(&v, &committed, rule); err != nil {
+	if err := checkRule(&committed, rule); err != nil {
 		return resp, err
 	}
 	if rule.SetsHosts() {
@@ -108,19 +103,15 @@ func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) 
 	return resp, err
 }
 
-// checkRule returns an error if a rule is invalid or the cluster cannot support it. withRule is a copy of the ledger to which
-// the rule has already been added.
-func (l *Controller) checkRule(v *ft.View, withRule *ledger.Ledger, rule ft.StandingRule) error {
+// checkRule returns an error if a rule is invalid. withRule is a copy of the ledger to which the rule has already been added.
+func checkRule(withRule *ledger.Ledger, rule ft.StandingRule) error {
 	if err := rule.Check(); err != nil {
 		return badInput("%v", err)
 	}
 	if len(withRule.Rules) > ft.StandingRulesMax {
 		return badInput("a cluster has at most %d rules", ft.StandingRulesMax)
 	}
-	if err := checkCanStoreRules(withRule); err != nil || rule.Replicas <= 1 {
-		return err
-	}
-	return l.checkSetsSupported(v)
+	return nil
 }
 
 // addMatch adds a guest that a rule would protect. domain is the fault domain of the guest's host.
@@ -145,8 +136,7 @@ func (l *Controller) exemptFromRules(ctx context.Context, uuid string) error {
 	if ft.IsSelftest(uuid) { // No rule matches a self-test's guest, and it must leave no record behind.
 		return nil
 	}
-	dryRun := api.IsDryRun(ctx)
-	if dryRun || l.Voter.Ledger().Version < ft.LedgerOwnership {
+	if api.IsDryRun(ctx) {
 		return nil // the caller ends a dry run after its own checks
 	}
 	return writeFault(l.writeRules(ctx, ledger.RuleChange{Exempt: uuid}, ft.AuditInfo{}), "the guest is exempt from rules")

@@ -21,9 +21,6 @@ func (l *Controller) wantedStart(v *ft.View, pair string, current ft.StartOrder,
 	if spec == (wire.StartSpec{}) {
 		return current, nil
 	}
-	if i := slices.IndexFunc(v.Hosts, func(h ft.HostView) bool { return h.Older }); i >= 0 {
-		return current, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is too old for --priority and --after; upgrade it", v.Hosts[i].Host)}
-	}
 	if spec.After != nil {
 		var pairs []string
 		for _, guest := range *spec.After {

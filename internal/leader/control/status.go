@@ -55,7 +55,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	status.Unsettled = v.Unsettled
 	status.Auto = &ft.AutoStatus{Mode: l.cfg().Policy.Mode, Held: l.Newest().Auto.Held, FailbackS: state.Settings.Auto.Failback.Seconds()}
 	status.Failover = l.failoverTerms(len(v.Hosts))
-	status.DefaultReplicas = l.defaultReplicas(&v)
+	status.DefaultReplicas = l.defaultReplicas()
 	status.DefaultKind, _ = l.kindOrDefault(ft.MechanismReplicated) // The setting was validated when the configuration was loaded.
 	status.Alarms = append(status.Alarms, v.Alarms...)
 	for i := range status.Hosts {
@@ -73,7 +73,8 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	status.CountOthers(&v)
 	status.Brake = state.Braking(now)
 	status.Alarms = append(status.Alarms, failoverAlarms(state, &v.Snapshot)...)
-	status.Alarms = append(status.Alarms, l.olderVoterAlarms(&v)...)
+	status.Alarms = append(status.Alarms, leader.UnsupportedAlarms(&v)...)
+	status.Alarms = append(status.Alarms, l.incompleteVoterAlarms(committed)...)
 	status.Alarms = append(status.Alarms, l.damagedVoterAlarms()...)
 	status.Alarms = append(status.Alarms, orphanedMoveAlarms(committed.Run, &v)...)
 	if run := committed.Run; run != nil {
@@ -171,7 +172,7 @@ func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) (wire.
 		return wire.ReportAnswer{}, err
 	}
 	l.recordCertificate(ctx, peer)
-	return wire.ReportAnswer{Settings: new(l.live.State())}, l.AcceptReport(r)
+	return wire.ReportAnswer{Settings: new(wire.MarkSettings(l.live.State()))}, l.AcceptReport(r)
 }
 
 // failoverAlarms returns the alarms about failovers: those that are waiting or failing, those that need an operator's decision,

@@ -129,13 +129,10 @@ func (c *Core) execute(ctx context.Context, actions []leader.Action) bool {
 	return true
 }
 
-// commit writes an entry of a step to the ledger, and reports whether the step may continue. An entry that an older voter could
-// not apply is skipped.
+// commit writes an entry of a step to the ledger, and reports whether the step may continue. An entry that the ledger's version
+// does not support is skipped.
 func (c *Core) commit(ctx context.Context, e ledger.Entry) bool {
 	if err := c.mayWrite(e); err != nil {
-		if e.Needs() >= ft.LedgerSets {
-			c.setsNeeded.Store(true)
-		}
 		c.log.Debug().Err(err).Stringer("entry", e.Kind).Msg("not written")
 		return true // Nothing else in a step depends on such an entry.
 	}

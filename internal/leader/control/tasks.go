@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 )
 
@@ -21,11 +20,6 @@ func (l *Controller) Tasks() ([]ledger.Task, error) {
 func (l *Controller) IsProtected(uuid string) bool {
 	record, _ := new(l.Voter.Ledger()).StoredGuest(uuid)
 	return record.Spec.Protected
-}
-
-// CheckCanStoreTasks returns an error if the ledger's version is too old for tasks.
-func (l *Controller) CheckCanStoreTasks() error {
-	return checkFinishedUpgrade(new(l.Voter.Ledger()), ft.LedgerSettings, "the tasks of the API")
 }
 
 // StoreTasks adds or updates tasks in one entry.

@@ -149,8 +149,8 @@ func (l *Controller) unsetProtected(ctx context.Context, v *ft.View, pair string
 	return nil
 }
 
-// unprotectAsRun returns a made-up, finished run of a plan that ends the pair, because older leaders ended pairs with a plan.
-// Scripts still read it from the output of "ftctl unprotect".
+// unprotectAsRun returns a made-up, finished run of a plan that ends the pair. Scripts read it from the output of "ftctl
+// unprotect".
 func unprotectAsRun(v *ft.View, r wire.UnprotectRequest) ft.Run {
 	now := time.Now()
 	run := ft.Run{By: r.By, Term: v.Leadership.Term, Pairs: []ft.Pair{}, Moves: []ft.MoveRun{}, Outcome: ft.RunDone, Started: now, Ended: now}

@@ -56,23 +56,23 @@ func MayFinishUpgrade(voters leader.VoterSet, version int) error {
 		hosts = append(hosts, server.Host)
 	}
 	slices.Sort(hosts)
-	var older, absent, ahead []ft.HostID
+	var unable, absent, ahead []ft.HostID
 	for _, host := range slices.Compact(hosts) {
 		switch reported, up := voters.Hosts[host]; {
 		case !up:
 			absent = append(absent, host)
-		case reported.CanApply() < ft.LedgerNewest:
-			older = append(older, host)
+		case reported.Applies < ft.LedgerNewest:
+			unable = append(unable, host)
 		// Has is the version of the voter's ledger.
 		case reported.Has > version:
 			ahead = append(ahead, host)
 		}
 	}
 	switch {
-	case len(older) > 0:
+	case len(unable) > 0:
 		return &ft.Fault{
 			Code: ft.FaultRefused, NotApplied: true, Hint: "upgrade ftagent on that voter",
-			Text: "the upgrade cannot be finished while a voter has an older agent: " + text.List(older),
+			Text: "the upgrade cannot be finished while a voter has not been upgraded: " + text.List(unable),
 		}
 	case len(absent) > 0:
 		remove := "ftctl voters remove"
@@ -92,29 +92,14 @@ func MayFinishUpgrade(voters leader.VoterSet, version int) error {
 	return nil
 }
 
-// checkFinishedUpgrade returns an error if the ledger does not have a version yet that only FinishUpgrade gives an upgraded
-// cluster. The argument what names the data that need this version, such as "rules".
-func checkFinishedUpgrade(committed *ledger.Ledger, version int, what string) error {
-	switch {
-	case committed.Version >= version:
-		return nil
-	case committed.IsNew():
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state is being upgraded to a new version", Hint: "try again", NotApplied: true}
-	}
-	return &ft.Fault{
-		Code: ft.FaultRefused, Text: what + " can be stored only after the cluster's upgrade is finished",
-		Hint: "once you no longer need to roll back, run ftctl cluster finish-upgrade", NotApplied: true,
-	}
-}
-
 // canFinishUpgrade reports whether the only thing left to do in an upgrade is an operator's FinishUpgrade.
 func (l *Controller) canFinishUpgrade(own ledger.Ledger) bool {
-	if own.Version >= ft.LedgerNewest || l.isNewCluster(own) {
+	if own.Version >= ft.LedgerNewest {
 		return false
 	}
 	return MayFinishUpgrade(l.changer.voterSet(), own.Version) == nil
 }
 
-// isNewCluster reports whether the cluster has no older version to roll back to. A ledger that replaces a lost one is new too,
-// but in that case this host already knows a cluster ID.
+// isNewCluster reports whether the cluster has never run another version, so that there is nothing to roll back to. A ledger that
+// replaces a lost one is new too, but in that case this host already knows a cluster ID.
 func (l *Controller) isNewCluster(own ledger.Ledger) bool { return own.IsNew() && l.ID() == "" }

@@ -179,9 +179,9 @@ func (s *voterChanger) voterSet() leader.VoterSet {
 // needed, and chooses new voters if that is automatic.
 func (s *voterChanger) reconcile(ctx context.Context) {
 	committed := s.Voter.Ledger()
-	if !s.hasCertificate || committed.Version < ft.LedgerMirrors || committed.Cluster == "" {
+	if !s.hasCertificate {
 		s.setProgress("")
-		return // A voter with an older agent could not follow a change.
+		return
 	}
 	voters := s.voterSet()
 	if len(voters.Servers) == 0 {
@@ -242,12 +242,8 @@ func (s *voterChanger) chooseVoters(ctx context.Context, committed ledger.Ledger
 			members = append(members, ft.Member{Host: h, State: ft.StateDead})
 		}
 	}
-	relay := map[ft.HostID]bool{}
-	for _, h := range s.Gossip.Availabilities() {
-		relay[h.Host] = h.Relay
-	}
 	for _, m := range members {
-		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, s.cfg().Policy.Separation), Relay: relay[m.Host]}
+		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, s.cfg().Policy.Separation)}
 		alive := m.State == ft.StateAlive && !m.Left
 		state, reported := voters.Hosts[m.Host]
 		// Hurt and Cannot hold the reasons why a host cannot vote.
@@ -272,9 +268,9 @@ func (s *voterChanger) chooseVoters(ctx context.Context, committed ledger.Ledger
 	return s.lead.Write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: true})
 }
 
-// newlyListed returns the voters from the configuration if they differ from the current voters, and all of them are alive and
-// new enough. Otherwise it returns nil. It applies only once, if the configuration was changed before the ledger had a list of
-// voters.
+// newlyListed returns the voters from the configuration if they differ from the current voters, and all of them are alive and have
+// supported agents. Otherwise it returns nil. It applies only once, if the configuration was changed before the ledger had a list
+// of voters.
 func (s *voterChanger) newlyListed(voters leader.VoterSet) []ft.HostID {
 	listed := slices.Clone(s.ConfiguredVoters())
 	slices.Sort(listed)
@@ -282,7 +278,7 @@ func (s *voterChanger) newlyListed(voters leader.VoterSet) []ft.HostID {
 		return nil
 	}
 	for _, h := range listed {
-		if state, reported := voters.Hosts[h]; !reported || state.CanApply() < ft.LedgerMirrors {
+		if state, reported := voters.Hosts[h]; !reported || wire.IsUnsupported(state) {
 			return nil
 		}
 	}

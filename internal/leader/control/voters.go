@@ -50,7 +50,7 @@ func (l *Controller) voterList() wire.Voters {
 		for _, server := range voters.Servers {
 			if server.Host == h && server.Votes {
 				voter.Votes = true
-				if reported && state.CanApply() >= ft.LedgerMirrors && state.ServerID != server.ID {
+				if reported && state.ServerID != server.ID {
 					voter.Note = "it was reinstalled, and has lost its copy of the cluster state"
 				}
 			}
@@ -128,8 +128,8 @@ func (l *Controller) votersAfter(c wire.VotersChange) ([]ft.HostID, error) {
 			return nil, l.checkReported(voters, h)
 		case !reported || m.State != ft.StateAlive || m.Left:
 			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not up, so it cannot get the cluster state", h), Hint: "start its agent"}
-		case state.CanApply() < ft.LedgerMirrors:
-			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the agent of %s is too old to become a voter", h), Hint: "upgrade ftagent there"}
+		case wire.IsUnsupported(state):
+			return nil, wire.Unsupported(h)
 		}
 		want = append(want, h)
 	}

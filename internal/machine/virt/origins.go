@@ -17,7 +17,7 @@ import (
 // original path back, and a rollback can recognize a disk in a restore point that was taken on another host.
 //
 // Each record names the path that it describes. It no longer applies once the disk has another image, for example after a
-// snapshot, or after an older agent has changed the path.
+// snapshot.
 
 // originsNamespace is the XML namespace of the metadata element with the origins.
 const originsNamespace = "https://ftagent.org/xmlns/origins/1"

@@ -233,7 +233,7 @@ func formatPairXML(p ft.PairMetadata, newer newerXML) (string, error) {
 	if err := checkPairMetadata(p); err != nil {
 		return "", err
 	}
-	// An uncompared replica is stored in a form that is safe for older agents. See pairxml_uncompared.go.
+	// An uncompared replica is stored like an interrupted sync. See pairxml_uncompared.go.
 	p, uncompared := hideUncompared(p)
 	x := struct {
 		XMLName         xml.Name   `xml:"pair"`

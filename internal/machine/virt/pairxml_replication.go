@@ -23,7 +23,7 @@ type replicationReader struct {
 	hasReplication bool
 	newer          newerXML
 	// requiredGeneration is the generation of the replica that the guest's writes must wait for, from the attribute "latched".
-	// An older agent keeps the attribute when it creates a new generation, so the value counts only if it equals the current
+	// Stored metadata may have the attribute of an earlier generation, so the value counts only if it equals the current
 	// generation.
 	requiredGeneration int
 	// uncompared is the attribute that revealUncompared evaluates.
@@ -90,9 +90,9 @@ func (c *replicationReader) setAttr(name, value string) (known bool, err error) 
 	return true, err
 }
 
-// roleAndGeneration returns a tag such as "primary/3", which is stored with the lists of images, exports and replicas. An older
-// agent preserves such a list unchanged when the instance gets another role or generation, on this host or another. The list is
-// then out of date, and is ignored because its tag no longer matches.
+// roleAndGeneration returns a tag such as "primary/3", which is stored with the lists of images, exports and replicas. Stored
+// metadata may still have the list of another role or generation. Such a list is out of date, and is ignored because its tag no
+// longer matches.
 func roleAndGeneration(p ft.PairMetadata) string {
 	return fmt.Sprintf("%v/%d", p.Role, p.Replication.Generation)
 }

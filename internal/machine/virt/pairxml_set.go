@@ -3,8 +3,7 @@ package virt
 import "ftagent/internal/ft"
 
 // setXML is the element of the pair metadata that lists the replicas of a guest that has, or has had, more than one
-// (ft.Replication.Set). An older agent preserves the element without understanding it, so it is valid only while Of matches the
-// current role and generation (see roleAndGeneration).
+// (ft.Replication.Set). It is valid only while Of matches the current role and generation (see roleAndGeneration).
 type setXML struct {
 	Of       string       `xml:"of,attr"`
 	Replicas []replicaXML `xml:"replica"`

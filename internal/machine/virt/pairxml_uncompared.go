@@ -9,10 +9,8 @@ import (
 // After a failover, a new replica may reuse the images of the former primary. These can contain writes that were never
 // acknowledged, so the replica is "uncompared" (Replication.Uncompared) until its data has been compared with the guest's.
 //
-// An older agent does not know this flag, and would report the guest as protected. The metadata is therefore stored in a form
-// that an older agent reads as an interrupted sync, with a replica that was never complete. The attribute "uncompared" holds
-// the true state. An older agent preserves that attribute, so it is valid only while the role, the generation and the stored
-// state are unchanged.
+// The metadata is stored in the form of an interrupted sync, with a replica that was never complete. The attribute "uncompared"
+// holds the true state. It is valid only while the role, the generation and the stored state are unchanged.
 
 const uncomparedFormat = "%s %s %t"
 
@@ -30,7 +28,7 @@ func hideUncompared(p ft.PairMetadata) (stored ft.PairMetadata, attribute string
 	return p, attribute
 }
 
-// revealUncompared undoes hideUncompared, unless an older agent has changed the metadata since.
+// revealUncompared undoes hideUncompared, unless the attribute is out of date.
 func revealUncompared(p *ft.PairMetadata, attribute string) {
 	m := *p.Replication
 	if m.State != ft.ProtectionSeeding || m.Next != "" || m.Outdated != (p.Role == ft.RoleSecondary) {

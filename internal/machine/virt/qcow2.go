@@ -8,9 +8,10 @@ import (
 	libvirt "github.com/digitalocean/go-libvirt"
 )
 
-// With libvirt before 10.2, older agents created replicas as qcow2 version 2, in which QEMU cannot store backup checkpoints.
-// libvirt has no call for qemu-img amend. However, if an image has no backing file, encryption, snapshots or header extensions,
-// versions 2 and 3 differ only in the first sector (see docs/interop/qcow2.txt in QEMU), and one sector is written atomically.
+// With libvirt before 10.2, a replica from before an upgrade may be in qcow2 version 2, in which QEMU cannot store backup
+// checkpoints. libvirt has no call for qemu-img amend. However, if an image has no backing file, encryption, snapshots or header
+// extensions, versions 2 and 3 differ only in the first sector (see docs/interop/qcow2.txt in QEMU), and one sector is written
+// atomically.
 
 // These are offsets and lengths in the first sector of a qcow2 image.
 const (

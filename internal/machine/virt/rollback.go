@@ -50,8 +50,8 @@ func (c *Client) DefinitionAfterRollback(current string, r ft.Rollback) (string,
 }
 
 // plannedHardware applies a rollback to the definition with which it was planned. r.Hardware is the restore point's sanitized
-// definition, and is empty in a rollback that version 0.6 has started. r.NewImages is that definition reduced to the disks that
-// get new images.
+// definition, and is empty in a stored rollback that has matched its disks by name. r.NewImages is that definition reduced to the
+// disks that get new images.
 func (c *Client) plannedHardware(r ft.Rollback) (*libvirtxml.Domain, error) {
 	doc, _, err := c.WithoutDisks(r.Planned, r.Detached)
 	if err != nil {
@@ -80,8 +80,7 @@ func (c *Client) plannedHardware(r ft.Rollback) (*libvirtxml.Domain, error) {
 	return d, nil
 }
 
-// sameNames maps each disk's name to itself. Version 0.6 matched disks by name, and this agent may have to complete a rollback
-// that version 0.6 has started.
+// sameNames maps each disk's name to itself. This agent needs it to complete a stored rollback that has no hardware.
 func sameNames(d *libvirtxml.Domain) map[string]string {
 	names := map[string]string{}
 	for _, disk := range hardDisks(d) {

@@ -12,7 +12,7 @@ func checkClusterIDs(r *examination) []Finding {
 	ids, hosts := groupHosts(r.reports, func(c wire.Checkup) string { return string(c.Cluster) })
 	var parts []string
 	for _, id := range ids {
-		if id != "" { // An older agent, or a host that has just joined, reports no cluster ID.
+		if id != "" { // A host that has just joined reports no cluster ID.
 			parts = append(parts, fmt.Sprintf("%s on %s", id, strings.Join(hosts[id], ", ")))
 		}
 	}

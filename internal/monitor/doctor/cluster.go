@@ -143,20 +143,13 @@ func checkSettings(r *examination) []Finding {
 	// Each version has its own settings and defaults, so the digests of different versions say nothing about the files.
 	versions, _ := groupHosts(slices.DeleteFunc(slices.Clone(r.reports), func(c wire.Checkup) bool { return !votes(c) }), func(c wire.Checkup) string { return c.Version })
 	isUpgrading := len(versions) > 1
-	tables := "[[fence]] or [[rules]]"
-	digest := func(c wire.Checkup) string { return c.LeaderSettings }
-	if slices.ContainsFunc(r.reports, func(c wire.Checkup) bool { return votes(c) && c.LeaderSettings == "" }) {
-		// An older agent reports only a digest that also covers [[notify]].
-		tables = "[[fence]], [[rules]] or [[notify]]"
-		digest = func(c wire.Checkup) string { return c.Settings }
-	}
 	all := reportIfDifferent(r, func(c wire.Checkup) string {
 		if !votes(c) || isUpgrading {
 			return ""
 		}
-		return digest(c)
+		return c.LeaderSettings
 	}, Finding{
-		Code: "settings", Severity: Warning, What: "[policy], [auto], [failover], [verify], [protect], " + tables + " differ among the voters (compared by digest)",
+		Code: "settings", Severity: Warning, What: "[policy], [auto], [failover], [verify], [protect], [[fence]] or [[rules]] differ among the voters (compared by digest)",
 		Why: "The cluster uses the settings of the leader, so its policy would change with the leader.",
 		Do:  "use the same tables on all voters and restart their agents one by one, or set the values that differ with ftctl config set",
 	})

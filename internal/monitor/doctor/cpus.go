@@ -13,7 +13,7 @@ func checkCPUs(r *examination) []Finding {
 	finding := Finding{
 		Code: "cpu", Severity: Note, What: "the hosts have different CPUs",
 		Why: "A guest with the CPU mode host-passthrough or host-model may not be able to move between them.",
-		Do:  "run ftctl doctor on an upgraded host that is not a witness, to see the common CPU model",
+		Do:  "run ftctl doctor on a host that is not a witness, to see the common CPU model",
 	}
 	switch common := r.CommonCPU; {
 	case common == nil:

@@ -27,7 +27,7 @@ func six() wire.Round {
 		c := wire.Checkup{
 			Host: h, Version: "1.0.0", Driver: "rpc", Hypervisor: "libvirt 9.0.0, QEMU 7.2.22", CPU: "EPYC", Level: ft.LevelRack,
 			Labels: ft.Labels{Rack: fmt.Sprintf("fd%d", i/2+1)}, Chassis: fmt.Sprintf("chassis serial C%d", i/2),
-			Voters: []ft.HostID{"host-a", "host-c", "host-e"}, Leadership: ft.Leadership{Leader: "host-a", Term: 4}, Sees: all, TLS: true, Settings: "5f",
+			Voters: []ft.HostID{"host-a", "host-c", "host-e"}, Leadership: ft.Leadership{Leader: "host-a", Term: 4}, Sees: all, TLS: true, LeaderSettings: "5f",
 			Files: []wire.FileFact{
 				{Kind: "ca", Path: "/etc/ftagent/ca.pem", Mode: 0o644, NotAfter: now.AddDate(9, 0, 0)},
 				{Kind: "cert", Path: "/etc/ftagent/host.pem", Mode: 0o644, NotAfter: now.AddDate(1, 0, 0)},
@@ -346,10 +346,10 @@ func TestFindings(t *testing.T) {
 				}
 			},
 		},
-		{name: "another policy on a voter", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).Settings = "6a" }, want: []string{"warning settings"}, text: "6a on host-c"},
-		{name: "the digest of another version", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).Settings, c(2).Version = "6a", "9.9.0" }, want: []string{"warning version-agent"}},
-		{name: "another policy on a host that does not vote", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).Settings = "6a" }},
-		{name: "a released agent beside the default tolerance", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).ToleranceS = 2 }},
+		{name: "another policy on a voter", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).LeaderSettings = "6a" }, want: []string{"warning settings"}, text: "6a on host-c"},
+		{name: "the digest of another version", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).LeaderSettings, c(2).Version = "6a", "9.9.0" }, want: []string{"warning version-agent"}},
+		{name: "another policy on a host that does not vote", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).LeaderSettings = "6a" }},
+		{name: "an explicit default tolerance", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).ToleranceS = 2 }},
 		{name: "another tolerance", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).ToleranceS = 10 }, want: []string{"warning tolerance"}, text: "10s on host-b"},
 		{name: "a short silence", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 			c(1).Silences = []wire.Silence{{Of: "host-c", LengthS: 0.9}}

@@ -59,7 +59,7 @@ func checkFiles(r *examination) (all []Finding) {
 
 // These sentences describe the effect of an expired certificate, for the agent's own certificates and for libvirt's.
 const (
-	ownExpiryEffect     = "After that day guests keep running, but ftctl --host, older agents, libvirt and QEMU refuse the host, so no guest can be migrated to it."
+	ownExpiryEffect     = "After that day guests keep running, but ftctl --host, libvirt and QEMU refuse the host, so no guest can be migrated to it."
 	libvirtExpiryEffect = "After that day no guest can be migrated to the host."
 )
 

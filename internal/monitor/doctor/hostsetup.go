@@ -56,14 +56,14 @@ func checkCertificateDirs(r *examination) (all []Finding) {
 	return all
 }
 
-// checkCOLOThreads reports the COLO guests, protected by an older ftagent, for which a request for statistics crashes libvirtd.
+// checkCOLOThreads reports the COLO guests for which a request for statistics crashes libvirtd.
 func checkCOLOThreads(r *examination) (all []Finding) {
 	for _, c := range r.reports {
 		for _, guest := range c.CrashLibvirt {
 			all = append(all, Finding{
-				Code: "colo-thread", Severity: Warning, Host: c.Host, What: fmt.Sprintf("virsh domstats crashes libvirtd, because an older ftagent has protected %s", guest),
+				Code: "colo-thread", Severity: Warning, Host: c.Host, What: fmt.Sprintf("virsh domstats crashes libvirtd, because of the name of an I/O thread of %s", guest),
 				Why: "Monitoring that requests all statistics also crashes it. Migrations then fail, and no guest can be paused meanwhile.",
-				Do:  "ftctl switch " + text.Shell(guest) + ", once all hosts are upgraded",
+				Do:  "ftctl switch " + text.Shell(guest),
 			})
 		}
 	}

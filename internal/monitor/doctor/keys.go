@@ -6,22 +6,17 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 )
 
 // checkQEMUKeys reports keys that QEMU can read and that agents or libvirt accept. An attacker who escapes from a guest into its
 // QEMU could use such a key to control the cluster. It also reports old certificates that are still in use.
 func checkQEMUKeys(r *examination) (all []Finding) {
-	var exposed, older, replacing []ft.HostID
+	var exposed, replacing []ft.HostID
 	var files []string
 	replacingExample := ""
 	for _, c := range r.reports {
 		switch k := c.Keys; {
-		case k == nil: // This agent is too old to give QEMU a separate key.
-			if slices.ContainsFunc(c.Files, func(f wire.FileFact) bool { return f.Kind == "qemu" }) {
-				exposed = append(exposed, c.Host)
-				older = append(older, c.Host)
-			}
+		case k == nil: // The host has no certificates.
 		case len(k.Exposed) > 0:
 			exposed = append(exposed, c.Host)
 			files = append(files, k.Exposed...)
@@ -41,9 +36,6 @@ func checkQEMUKeys(r *examination) (all []Finding) {
 		slices.Sort(files)
 		if len(files) > 0 {
 			f.What += ": " + text.List(slices.Compact(files))
-		}
-		if len(older) > 0 {
-			f.Do = "upgrade " + joinHosts(older) + ", then " + f.Do
 		}
 		all = append(all, f)
 	}

@@ -17,7 +17,6 @@ func TestWhatQEMUsKeyOpens(t *testing.T) {
 	}{
 		{name: "its own", keys: &wire.KeyFacts{}},
 		{name: "the host's", keys: &wire.KeyFacts{Exposed: []string{"/etc/pki/qemu/client-key.pem"}}, code: "qemu-key", says: "on host-b: /etc/pki/qemu/client-key.pem run ftctl ca rotate"},
-		{name: "a released agent", code: "qemu-key", says: "upgrade host-b, then run ftctl ca rotate"},
 		{name: "the old one is still valid", keys: &wire.KeyFacts{Replacing: "it still trusts the old CA"}, code: "old-keys", says: "host-b: it still trusts the old CA"},
 	} {
 		r := six()

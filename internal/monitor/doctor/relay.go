@@ -50,7 +50,7 @@ func checkReplicationNetwork(r *examination) (all []Finding) {
 	if len(with) > 0 && len(without) > 0 {
 		all = append(all, Finding{
 			"replication-address", Warning, "", fmt.Sprintf("replication.address is set on %s, but not on %s", joinHosts(with), joinHosts(without)),
-			"Writes to replicas there, and the memory of switchovers, go through another network.", "set it on all hosts that run guests, and upgrade older agents",
+			"Writes to replicas there, and the memory of switchovers, go through another network.", "set it on all hosts that run guests",
 		})
 	}
 	for _, c := range r.reports {

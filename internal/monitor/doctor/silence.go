@@ -9,7 +9,7 @@ import (
 )
 
 // toleranceOf returns a host's failover.tolerate_silence, which is how long a replica may be unreachable before its guest gives
-// it up. An older agent reports none, and the resulting zero value stands for the default.
+// it up. Zero stands for the default.
 func toleranceOf(c wire.Checkup) ft.Tolerance {
 	return ft.Tolerance(c.ToleranceS * float64(time.Second))
 }
@@ -19,7 +19,7 @@ func checkTolerances(r *examination) []Finding {
 	return reportIfDifferent(r, func(c wire.Checkup) string { return toleranceOf(c).String() }, Finding{
 		Code: "tolerance", Severity: Warning, What: "failover.tolerate_silence differs",
 		Why: "A mirrored guest tolerates only the lower of its two hosts' values, and its failover waits for the value of its replica's host.",
-		Do:  "use the same value on all hosts, and restart their agents; an agent before version 0.4 must be upgraded first",
+		Do:  "use the same value on all hosts, and restart their agents",
 	})
 }
 

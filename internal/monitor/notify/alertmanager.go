@@ -58,8 +58,8 @@ func alerts(m Message) []alert {
 	return all
 }
 
-// earlierSeverities returns the severity labels under which Alertmanager may already have a condition. The empty string stands for an
-// alert from an older agent, which sent no severity label.
+// earlierSeverities returns the severity labels under which Alertmanager may already have a condition. The empty string stands for
+// an alert without a severity label, which may still be open after an upgrade.
 func (m Message) earlierSeverities(key string) []string {
 	if all, known := m.Labelled[key]; known {
 		return all

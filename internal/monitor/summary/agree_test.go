@@ -71,7 +71,7 @@ func conditionsAgree(t *testing.T, _ *world, s *ft.Status) {
 }
 
 func drillAgrees(t *testing.T, w *world, s *ft.Status) {
-	_, v := w.released()
+	_, v := w.bare()
 	survey, err := planner.DrillAll(v.Snapshot, ft.LevelHost, planner.DrillOptions{Status: s})
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func stepAgrees(t *testing.T, w *world, s *ft.Status) {
 		w.kill("b")
 		want = !g.State.Rests()
 	}
-	_, v := w.released()
+	_, v := w.bare()
 	next, _ := leader.Step(now, w.state, v)
 	if got := slices.ContainsFunc(next.Offers, func(p leader.Verdict) bool { return p.ForceReason == "" }); got != want {
 		t.Errorf("got the offers %+v for %+v", next.Offers, g)
@@ -121,7 +121,7 @@ func TestAGuestThatIsShutOffLosesNothing(t *testing.T) {
 	w := newWorld()
 	own, _ := w.mirror("web", "b", "d")
 	stopped(own, ft.StopShutOff)
-	_, v := w.released()
+	_, v := w.bare()
 	s := w.status()
 	got, err := planner.Drill(v.Snapshot, []string{"rack=r2"}, planner.DrillOptions{Status: s})
 	if err != nil || !got.OK() || got.Summary.Inactive != 1 || got.Pairs[0].Loses.String() != "inactive" {
@@ -139,7 +139,7 @@ func TestTheRecordedCrashOfACOLOPrimaryCounts(t *testing.T) {
 		own, secondary := w.mirror("web", "b", "d")
 		own.Pair.Mechanism, secondary.Pair.Mechanism = ft.MechanismCOLO, ft.MechanismCOLO
 		w.forgotten(own, noted)
-		_, v := w.released()
+		_, v := w.bare()
 		insist, reason := leader.Judge(now, w.state, &v, "web").ForceReason, w.status().Guests[0].Reason
 		if (insist != "") != force || strings.Contains(reason, "crashed") == force {
 			t.Errorf("noted %q: the status says %q, and the verdict %q", noted, reason, insist)

@@ -266,7 +266,7 @@ func coveredAlarms(s *ft.Status, incidents []Incident) map[ft.Alarm]string {
 		}
 		for _, p := range incident.Parts {
 			for _, g := range p.Guests {
-				if Critical(g) && s.GuestCount.Partial == "" { // An older leader gives its advice only in the alarm, so the alarm must remain visible.
+				if Critical(g) && s.GuestCount.Partial == "" { // A status from a bare snapshot has its advice only in the alarm, so the alarm must remain visible.
 					pairs[g.Pair] = incident.key
 				}
 			}

@@ -97,7 +97,7 @@ func commonRecovery(guests []*ft.GuestStatus) (common ft.RecoveryStatus, hostsAr
 }
 
 // openers are the words that are capitalized at the start of a sentence. Any other first word may be the name of a guest or
-// host, and must keep its case. The texts come from the leader, which may run an older version.
+// host, and must keep its case.
 var openers = []string{
 	"a", "an", "at", "correct", "fix", "free", "it", "its", "make", "mend", "no", "nobody", "on",
 	"repair", "since", "start", "that", "the", "they", "this", "to", "uncordon", "unless", "upgrade", "wait",
@@ -112,6 +112,5 @@ func sentences(a, b string) string {
 	return joined(a, ". ", b)
 }
 
-// SwitchingTo is the start of the detail of a guest whose switchover is proceeding normally. It must not change, because ftctl
-// 0.5 looks for these words.
+// SwitchingTo is the start of the detail of a guest whose switchover is proceeding normally.
 const SwitchingTo = "switching to "

@@ -37,7 +37,7 @@ func TestAResyncShowsPercentAndTimeLeft(t *testing.T) {
 		for _, g := range []*ft.Guest{own, replica} {
 			g.Pair.Replication.State, g.Health.Protection, g.Health.Reason = ft.ProtectionSeeding, ft.ProtectionSeeding, reason
 		}
-		s, v := w.released()
+		s, v := w.bare()
 		run := &ft.Run{
 			Outcome: ft.RunRunning, Plan: ft.Plan{Moves: []ft.Move{{ID: 1, Pair: "web", To: "d"}}},
 			Pairs: v.Snapshot.Pairs, Moves: []ft.MoveRun{{Phase: ft.MoveIntent}},

@@ -24,7 +24,7 @@ func (w *world) remembers(stage ft.RuleStage, ago time.Duration) {
 }
 
 func (w *world) ruleWork() leader.RuleWork {
-	_, v := w.released()
+	_, v := w.bare()
 	return leader.FollowRules(now, w.state, &v)
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/monitor/summary"
@@ -296,14 +295,14 @@ func TestADeadRackIsOneMessage(t *testing.T) {
 	}
 }
 
-// A released leader names no guests, but its pairs and hosts tell the most important.
-func TestAReleasedLeader(t *testing.T) {
+// A snapshot names no guests, but its pairs and hosts tell the most important.
+func TestGuestsOfABareSnapshot(t *testing.T) {
 	w := rack()
 	w.kill("a")
-	s, _ := w.released()
-	peer.Complete(&s)
+	s, _ := w.bare()
+	leader.PublishFromPairs(&s)
 	n, g := s.GuestCount, &s.Guests[0]
-	if n.Down != 1 || n.Unprotected != 2 || n.Guests != 6 || !strings.Contains(n.Partial, "older ftagent") {
+	if n.Down != 1 || n.Unprotected != 2 || n.Guests != 6 || !strings.Contains(n.Partial, "this snapshot") {
 		t.Errorf("got %+v", n)
 	}
 	if !summary.Critical(g) || g.Help.Line != "ftctl failover web" {
@@ -340,7 +339,7 @@ func TestFind(t *testing.T) {
 func TestTroubleOfASuspendedPair(t *testing.T) {
 	for status, want := range map[ft.PairCompliance]int{ft.PairUnprotected: 0, ft.PairConflict: 1, ft.PairUnknown: 1} {
 		s := ft.Status{Pairs: []ft.PairStatus{{Name: "web", Status: status, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}}}}
-		peer.Complete(&s)
+		leader.PublishFromPairs(&s)
 		if got := summary.Conditions(&s, now); len(got) != want {
 			t.Errorf("%v: %+v, want %d conditions", status, got, want)
 		}

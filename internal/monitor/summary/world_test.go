@@ -70,13 +70,13 @@ func (w *world) vanish(h ft.HostID, ago time.Duration) {
 	w.members[h], w.state.LostSince = ft.Member{State: ft.StateDead}, map[ft.HostID]time.Time{h: now.Add(-ago)}
 }
 
-// released returns the status as a released leader makes it.
-func (w *world) released() (ft.Status, ft.View) {
+// bare returns the status without its list of guests.
+func (w *world) bare() (ft.Status, ft.View) {
 	in := leader.Inputs{Now: now, Policy: ft.DefaultPolicy(), MaxAge: 10 * time.Second, Majority: true, Records: w.state.Ledger.FailoverRecords}
 	for i, h := range []ft.HostID{"a", "b", "c", "d", "e", "f"} {
 		m, away := w.members[h]
 		m.Host, m.Labels = h, ft.Labels{Rack: fmt.Sprintf("r%d", i/2+1)}
-		r := leader.Received{At: now, Report: ft.Report{Availability: ft.Availability{Host: h, ReportVersion: ft.ReportVersion{Epoch: 1}, Relay: true}, GuestsKnown: true}}
+		r := leader.Received{At: now, Report: ft.Report{Availability: ft.Availability{Host: h, ReportVersion: ft.ReportVersion{Epoch: 1}}, GuestsKnown: true, Ledger: ft.LedgerOf{Applies: ft.LedgerNewest}}}
 		if away {
 			r.At = now.Add(-w.silent)
 		}
@@ -103,7 +103,7 @@ func (w *world) released() (ft.Status, ft.View) {
 }
 
 func (w *world) status() *ft.Status {
-	s, v := w.released()
+	s, v := w.bare()
 	leader.Publish(&s, now, w.state, &v)
 	s.GuestCount.Warn = w.warn
 	return &s

@@ -11,7 +11,7 @@ import (
 type bar struct {
 	Name                               string
 	Total, Used, Reserved, Free, Short ft.MiB
-	// ReserveIsUnknown is true if the leader is too old to report the reserve, which Used then includes.
+	// ReserveIsUnknown is true if the status does not have the host's reserve, which Used then includes.
 	ReserveIsUnknown bool
 }
 

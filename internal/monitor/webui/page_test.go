@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/compat/peer"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -39,8 +38,7 @@ func (m made) Status(context.Context) (ft.Status, error) {
 		return ft.Status{}, m.err
 	}
 	s := fdmatrix.Status(m.s)
-	leader := m.s.Hosts[0].Name
-	s.Leader = &leader
+	s.Leader = new(m.s.Hosts[0].Name)
 	s.CountInstances()
 	if m.run != nil {
 		sum := m.run.Run.Summary()
@@ -52,7 +50,9 @@ func (m made) Status(context.Context) (ft.Status, error) {
 	if m.bare != nil {
 		m.fill(&s)
 	}
-	peer.Complete(&s)
+	if s.GuestCount == nil {
+		leader.PublishFromPairs(&s)
+	}
 	return s, nil
 }
 
@@ -305,7 +305,7 @@ func TestPage(t *testing.T) {
 	if code != http.StatusOK || !strings.HasPrefix(header.Get("Content-Security-Policy"), "default-src 'none';") {
 		t.Errorf("%d, %v", code, header)
 	}
-	wantAll(t, page, "leader host-1", "vm-1 is non-compliant: both instances in rack r1", `href="./?lose=rack%3dr1#racks"`, `<a href="./?guest=vm-10">vm-10</a>`, "has an older ftagent")
+	wantAll(t, page, "leader host-1", "vm-1 is non-compliant: both instances in rack r1", `href="./?lose=rack%3dr1#racks"`, `<a href="./?guest=vm-10">vm-10</a>`, "this snapshot has only the protected guests")
 	if strings.Contains(page, `class="matrix"`) || strings.Contains(page, `form="act"`) {
 		t.Error("the first screen of an agent's page has the matrix, or a button")
 	}

@@ -120,8 +120,8 @@ const (
 )
 
 // delayUntilLogsEnd returns a context that is cancelled after ctx, once the activity logs have been given up and their filters have
-// disconnected or filterRemovalTimeout has passed. The next relay may be an older version that would never answer the filters,
-// which would block the guest's writes. With ErrAbort, the context is cancelled immediately.
+// disconnected or filterRemovalTimeout has passed. A filter that stays connected would block the guest's writes until a relay
+// answers it. With ErrAbort, the context is cancelled immediately.
 func (s *Server) delayUntilLogsEnd(ctx context.Context) context.Context {
 	delayed, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.work.Go(func() {

@@ -20,9 +20,9 @@ const checkReserve Check = "3 protected guests can start after the loss of a fau
 // oneFailure reports whether the cluster reserves capacity only for one failure.
 func (s *Sim) oneFailure() bool { return s.policy.Reserve == ft.ReserveOneFailure }
 
-// drawReserve chooses policy.reserve. Half of the seeds reserve for one failure, except those with a mutant or an old agent.
+// drawReserve chooses policy.reserve. Half of the seeds reserve for one failure, except those with a mutant.
 func (s *Sim) drawReserve() {
-	if s.o.Seed/4%2 == 1 && s.o.Mutants == (Mutants{}) && !s.shape.mixed {
+	if s.o.Seed/4%2 == 1 && s.o.Mutants == (Mutants{}) {
 		s.policy.Reserve = ft.ReserveOneFailure
 	}
 }

@@ -55,7 +55,7 @@ func (p *operator) failOver(l *lead, pair string, force bool) bool {
 	return true
 }
 
-// drill corresponds to ftctl drill pair.
+// drill corresponds to ftctl switch for a COLO pair.
 func (p *operator) drill(l *lead, g *guest) bool {
 	if !p.request(l, l.judge(g.protected.pair), wire.FailoverRequest{Drill: true}) {
 		return false

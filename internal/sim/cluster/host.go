@@ -51,8 +51,7 @@ type host struct {
 	kept    []livemigrate.StoredOrder
 	epoch   uint64
 	voter   *raftsim.Server // nil: it has never voted
-	noSets  bool            // its agent says that it knows no sets of replicas
-	old     bool            // its agent is of the released version
+	old     bool            // its agent is of the previous release
 	disk    statefile.Store
 
 	dog   watchdog
@@ -297,9 +296,6 @@ func (h *host) stopAgent(goodbye bool) {
 			h.s.leaderDied()
 		}
 		v.Stop()
-		if h.old && h.votes() && h.s.chance(0.5) {
-			v.Snapshot()
-		}
 	}
 	h.agent, h.left = nil, goodbye
 	if h.s.truth.digest(h) != before {

@@ -81,6 +81,9 @@ func (l *lead) poll() {
 	case !v.Leads, l.Term() != v.Term && !v.Settled():
 		l.StepDown()
 		return // a commit wakes us
+	case v.Ledger.Version < ft.LedgerMinimum:
+		l.raiseToMinimum()
+		return // its commit wakes us
 	case l.Term() != v.Term:
 		l.Begin(v.Term)
 		l.reports = map[ft.HostID]ft.Report{}
@@ -110,8 +113,8 @@ func (l *lead) decide(now time.Time, state leader.State, view ft.View) (leader.S
 		state.Term = l.last.term
 	}
 	next, actions := s.o.Mutants.step(now, state, view)
-	if l.a.old { // the released version has no such entries
-		actions = slices.DeleteFunc(actions, func(a leader.Action) bool { return a.Propose != nil && a.Propose.Needs() > ft.LedgerReleased })
+	if l.a.old { // the previous release has no such entries
+		actions = slices.DeleteFunc(actions, func(a leader.Action) bool { return a.Propose != nil && a.Propose.Needs() > ft.LedgerMinimum })
 	}
 	l.last = step{term: state.Term, acted: len(actions) > 0}
 	for _, w := range state.Ledger.FailoverRecords {
@@ -198,11 +201,8 @@ func (r *leaderRaft) Ledger() ledger.Ledger {
 	return r.ledger
 }
 
-// Voters returns the other voters. With the Newer mutant it returns none, so that the leader ignores older agents.
+// Voters returns the other voters.
 func (r *leaderRaft) Voters() (hosts []ft.HostID) {
-	if r.l.a.s.o.Mutants.Newer {
-		return nil
-	}
 	others, _ := r.l.a.voter.Others()
 	for _, o := range others {
 		hosts = append(hosts, o.Host)
@@ -212,11 +212,11 @@ func (r *leaderRaft) Voters() (hosts []ft.HostID) {
 
 func (r *leaderRaft) Propose(ctx context.Context, e ledger.Entry) error {
 	l := r.l
-	if l.a.old && e.Needs() > ft.LedgerReleased {
+	if l.a.old && e.Needs() > ft.LedgerMinimum {
 		return raftsim.ErrUnread
 	}
 	if l.a.old {
-		e.Applies = 0
+		e.Applies = ft.LedgerMinimum
 	}
 	_, err := vtime.Await(ctx, func(done func(struct{}, error)) { l.a.voter.Propose(e, func(err error) { done(struct{}{}, err) }) })
 	if vtime.ThreadOf(ctx) == l.stepping {

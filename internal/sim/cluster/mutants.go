@@ -41,8 +41,6 @@ type Mutants struct {
 
 	Damaged  bool // a voter whose copy of the ledger is damaged keeps voting
 	Majority bool // a leader that changes the voters counts all as alive
-	Newer    bool // entries are written that an older voter does not know
-	Ahead    bool // a leader gives others its ledger although one of them has more
 
 	Without Safeguard // the safeguard of mirrored guests that is removed
 
@@ -60,8 +58,8 @@ func (b Mutants) watchdogs() bool {
 	return b.Nothing || b.Late || b.Without == WaitForWatchdog
 }
 
-// voters reports whether the mutant concerns changes of the voters, or voters of different versions.
-func (b Mutants) voters() bool { return b.Damaged || b.Majority || b.Newer || b.Ahead }
+// voters reports whether the mutant concerns changes of the voters.
+func (b Mutants) voters() bool { return b.Damaged || b.Majority }
 
 type judges struct {
 	guest          func(ft.HostID, ft.Order, ft.Guest, bool) error

@@ -32,8 +32,6 @@ func TestMutants(t *testing.T) {
 		{name: "a permission to promote never ends", broken: Mutants{Permission: true}, want: []Check{checkStale}},
 		{name: "a voter whose ledger is damaged votes on", broken: Mutants{Damaged: true}, want: []Check{checkRaft, checkLedger, checkLive, checkIntent}},
 		{name: "voters change, whoever is alive", broken: Mutants{Majority: true}, want: []Check{checkVoters}},
-		{name: "an older voter does not know an entry", broken: Mutants{Newer: true}, want: []Check{checkLedger}},
-		{name: "a leader with an older ledger gives it to all", broken: Mutants{Ahead: true}, want: []Check{checkLedger}},
 		{name: "an order that comes twice is taken twice", broken: Mutants{Once: true}, want: []Check{checkOnce, checkOneMove, checkResult, checkKept}},
 	}
 	for _, tt := range tests {

@@ -112,9 +112,6 @@ func (p peers) ReceiveGuest(ctx context.Context, at ft.HostID, r wire.Switchover
 
 func (p peers) Promise(ctx context.Context, at ft.HostID) (ft.Tolerance, error) {
 	return request(ctx, p.a, at, "promise", callTimeout, served("promise", func(ctx context.Context, b *agent) (ft.Tolerance, error) {
-		if b.tolerance == knowsNone {
-			return 0, noEndpoint()
-		}
 		given, err := b.product.Promise(ctx, p.a.name, wire.PromiseRequest{})
 		if given.Tolerance.Extra() > 0 {
 			b.s.fig.count(countPromised)
@@ -126,11 +123,6 @@ func (p peers) Promise(ctx context.Context, at ft.HostID) (ft.Tolerance, error) 
 func (p peers) AgentIsUp(at ft.HostID) bool {
 	m, known := p.a.Member(at)
 	return known && m.State == ft.StateAlive && !m.Left
-}
-
-// noEndpoint is the answer of a released agent to a request that it does not know.
-func noEndpoint() error {
-	return &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
 }
 
 // ReplicaSums simulates only the round trip, because the simulated relay needs no digests.

@@ -74,7 +74,7 @@ func (a *agent) observe() ft.Report {
 	h := a.host
 	a.seq++
 	r := ft.Report{
-		Availability: ft.Availability{Host: h.name, ReportVersion: ft.ReportVersion{Epoch: h.epoch, Seq: a.seq}, Relay: !h.old, ResetAfter: a.watchdog.ResetAfter()},
+		Availability: ft.Availability{Host: h.name, ReportVersion: ft.ReportVersion{Epoch: h.epoch, Seq: a.seq}, ResetAfter: a.watchdog.ResetAfter()},
 		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: h.cordoned || a.shutsDown, ShutsDown: a.shutsDown, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.watchdog.ResetAfter(),
 	}
 	if h.frozen {

@@ -83,9 +83,7 @@ func (l agents) Withdraw(ctx context.Context, at ft.HostID, r wire.SecondaryRef)
 		s.trace.add("%s: withdraw %s on %s, generation %d", l.a.name, r.Pair, at, r.Generation)
 		callLong(l.a, s.host(at), "withdraw", requestTimeout, served("withdraw", func(ctx context.Context, b *agent) (_ struct{}, err error) {
 			worksOn(ctx, s.guest(r.UUID))
-			if b.old {
-				err = &ft.Refusal{Code: ft.RefusedVersion, Detail: "its ftagent is too old to tell whether it has started the guest"}
-			} else if s.o.Mutants.Without != NoWithdrawalAfterStart {
+			if s.o.Mutants.Without != NoWithdrawalAfterStart {
 				err = b.product.WithdrawSecondary(ctx, l.a.name, r)
 			}
 			return struct{}{}, err

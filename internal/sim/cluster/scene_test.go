@@ -26,7 +26,6 @@ import (
 //	verify 30s                        verify.every
 //	activity-logs                     all mirrored guests have an activity log
 //	start delay=5s timeout=30s        how long a guest waits for those that it starts after
-//	finish-upgrade 50s                until then the ledger has version 3
 //	colo web h000 h001                a COLO pair: primary and secondary
 //	mirror web h000 h001              a mirrored guest, and its replica
 //	at 20s cut h000                   from all others; cut h000 h001: that link; heal: all links
@@ -35,7 +34,7 @@ import (
 //	at 20s own-disk-fails web h000    the guest's own disk fails until its process exits
 //	at 20s flaw large h000            a partial failure from the map flaws, until heal
 //	at 20s lead h001                  the leader transfers leadership to this host
-//	at 20s tolerate 5s h000           failover.tolerate_silence, or: released; with a restart of the agent. No host: all
+//	at 20s tolerate 5s h000           failover.tolerate_silence, with a restart of the agent. No host: all
 //	at 20s kill-relay h000            or: start-relay
 //	at 20s log-disk-fails h000        the disk of its activity logs, for 20 s; or: damage-logs
 //	at 20s zfs-waits h000             its images are on ZFS with the default settings, until zfs-is-set
@@ -56,7 +55,6 @@ import (
 //	at 45s keep web protected         must hold from then on; or: unread h003, no full copy or comparison on that host
 //	at 45s keep web distrusted h003   that replica protects again only after its whole disks were read
 //	at 45s unprotect web              ftctl unprotect
-//	at 45s roll-back h004             its agent reports no support for replica sets, until roll-forward
 //	at 45s drain h001                 or: forget, which gives the host up
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
 //	at 45s full h001                  no guest starts from its replica there, until the command roomy
@@ -122,8 +120,6 @@ func (sc *scene) take(n int, f []string) (err error) {
 		if set.FenceAfter, err = time.ParseDuration(strings.TrimPrefix(f[2], "fence=")); err == nil {
 			set.PromoteAfter, err = time.ParseDuration(strings.TrimPrefix(f[3], "promote="))
 		}
-	case f[0] == "finish-upgrade" && len(f) == 2:
-		sc.shape.finishAt, err = time.ParseDuration(f[1])
 	case f[0] == "restore" && len(f) == 2:
 		sc.shape.settings.Reprotect.Always = true
 		sc.shape.settings.Reprotect.RebuildAfter, err = time.ParseDuration(f[1])
@@ -237,7 +233,7 @@ func (s *Sim) act(f []string) string {
 		s.heal()
 		s.net.Changed()
 	case f[0] == "tolerate" && len(f) > 1:
-		d, err := time.ParseDuration(strings.Replace(f[1], "released", time.Duration(knowsNone).String(), 1))
+		d, err := time.ParseDuration(f[1])
 		if err != nil {
 			return err.Error()
 		}
@@ -354,7 +350,6 @@ func (s *Sim) act(f []string) string {
 			"kill-relay": func(h *host) { h.kvm.Relay().Stop(false) }, "start-relay": (*host).startRelay, "lose-ledger": (*host).loseLedger,
 			"log-disk-fails": (*host).failLogDisk, "damage-logs": (*host).damageLogs,
 			"zfs-waits": func(h *host) { h.kvm.OnZFS = true }, "zfs-is-set": func(h *host) { h.kvm.OnZFS = false },
-			"roll-back": func(h *host) { h.noSets = true }, "roll-forward": func(h *host) { h.noSets = false },
 			"restart-libvirt": func(h *host) { h.restartLibvirt(time.Second) },
 			"shutdown":        func(h *host) { shutDown(s, h) },
 			"stall":           func(h *host) { h.agent.freeze(10 * time.Second) },

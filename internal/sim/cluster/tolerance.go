@@ -8,21 +8,15 @@ import (
 
 // Each host has its own failover.tolerate_silence, which its agent reads when it starts.
 
-// knowsNone is the tolerance of a host that runs a released agent, which neither makes nor keeps promises.
-const knowsNone = ft.Tolerance(-1)
-
 const countPromised = "(promises of a longer tolerance)"
 
-// drawTolerance gives the agent that starts on a host a new setting, in one seed of five. Hosts are upgraded, but not downgraded.
+// drawTolerance gives the agent that starts on a host a new setting, in one seed of five.
 func (h *host) drawTolerance() {
 	s := h.s
 	if s.script != nil || s.o.Mutants != (Mutants{}) || s.o.Seed%5 != 0 {
 		return
 	}
 	all := []ft.Tolerance{ft.DefaultTolerance, ft.Tolerance(4 * time.Second), ft.Tolerance(7 * time.Second), ft.Tolerance(7 * time.Second)}
-	if h.tolerance <= 0 {
-		all = append(all, knowsNone)
-	}
 	h.tolerance, _ = pick(s, all)
 }
 

@@ -12,8 +12,8 @@ import (
 	"ftagent/internal/leader/control"
 )
 
-// This file models clusters with agents of different versions. An older agent ignores the ledger entries that it does not know,
-// and may store a ledger without them. Leaders repair this as in control.Controller.align.
+// This file models clusters in which some agents are of the previous release. Such an agent ignores the ledger entries that it
+// does not know. Leaders repair this as in control.Controller.align.
 
 const (
 	// unheardFor and alignAgain have the same values as in the real agent.
@@ -21,15 +21,16 @@ const (
 	alignAgain = time.Minute
 )
 
+// unfinishedVersion is the ledger's version in a cluster that has never finished an upgrade.
+const unfinishedVersion = 3
+
 // finishesUpgradeAt returns when the operator starts trying ftctl cluster finish-upgrade, or 0 for a new cluster. One in eight
 // seeds never finishes its upgrade. Another one in eight finishes it during the faults, as do the clusters that start with
-// older agents.
+// agents of the previous release.
 func (s *Sim) finishesUpgradeAt(olderAgents bool) time.Duration {
 	const never = 1000 * time.Hour
 	kind := s.o.Seed / 2 % 8 // the lowest bit chooses raft's patience
 	switch {
-	case s.shape.finishAt > 0: // a scenario has set it
-		return s.shape.finishAt
 	case kind == 3:
 		return never
 	case kind == 7, olderAgents:
@@ -45,7 +46,14 @@ func (l *lead) wantedVersion() int {
 	if due && control.MayFinishUpgrade(l.voterSet(), version) == nil {
 		return ft.LedgerNewest
 	}
-	return max(version, ft.LedgerMirrors)
+	return version
+}
+
+// raiseToMinimum proposes the ledger's first supported version, as a leader does before its term begins.
+func (l *lead) raiseToMinimum() {
+	if v := l.a.voter; v.Applied == len(v.Log) {
+		l.shareLedger(ft.LedgerMinimum)
+	}
 }
 
 // align gives every voter the same ledger, of the wanted version.
@@ -55,10 +63,10 @@ func (l *lead) align() {
 		return
 	}
 	ledgers := l.Ledgers(v.Ledger)
-	if len(ledgers.WithoutMirrors) > 0 || len(ledgers.Unheard) > 0 && s.now-l.reigns < unheardFor || l.aligned != 0 && s.now-l.aligned < alignAgain {
+	if len(ledgers.Unheard) > 0 && s.now-l.reigns < unheardFor || l.aligned != 0 && s.now-l.aligned < alignAgain {
 		return
 	}
-	if ledgers.Ahead != "" && !s.o.Mutants.Ahead {
+	if ledgers.Ahead != "" {
 		l.aligned = s.now
 		s.fig.count("(handed over to a complete ledger)")
 		_ = v.Transfer(ledgers.Ahead) // tried again
@@ -68,8 +76,14 @@ func (l *lead) align() {
 	if v.Ledger.Version >= version && !ledgers.Behind || v.Applied < len(v.Log) { // nothing may come between reading and writing
 		return
 	}
+	l.shareLedger(version)
+}
+
+// shareLedger proposes to replace every voter's ledger with this one, at the given version.
+func (l *lead) shareLedger(version int) {
+	v, s := l.a.voter, l.a.s
 	all := v.Ledger.Clone()
-	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.Term(), Leader: l.a.name, Applies: ft.LedgerNewest, Version: version, Target: "sim", Ledger: &all}
+	e := ledger.Entry{Kind: ledger.EntryLedger, Term: v.Term, Leader: l.a.name, Applies: ft.LedgerNewest, Version: version, Target: "sim", Ledger: &all}
 	e.At = l.a.clock()
 	l.aligned = s.now
 	s.fig.count("(ledgers aligned)")
@@ -80,7 +94,7 @@ func (l *lead) align() {
 // Proposed checks that every running voter that has reported to the leader understands a proposed entry.
 func (s raftChecks) Proposed(leader ft.HostID, e ledger.Entry) {
 	by := s.host(leader)
-	if e.Needs() <= ft.LedgerReleased || by.agent.lead == nil {
+	if e.Needs() <= ft.LedgerMinimum || by.agent.lead == nil {
 		return
 	}
 	others, _ := by.voter.Others()
@@ -92,21 +106,17 @@ func (s raftChecks) Proposed(leader ft.HostID, e ledger.Entry) {
 	}
 }
 
-// checkAligned is called when a leader's ledger replaces all others. Nothing that was committed may be missing, unless
-// older agents have run on all voters.
+// checkAligned is called when a leader's ledger replaces all others. Nothing that was committed may be missing.
 func (s *Sim) checkAligned(before, after ledger.Ledger) {
-	if !slices.ContainsFunc(s.hosts, func(h *host) bool { return h.votes() && h.voter.Ledger.Version >= before.Version }) {
-		return
-	}
 	before.Version = after.Version
 	before.Cluster = after.Cluster
 	before.Events = after.Events
 	before.Leader = after.Leader
 	before.Term = after.Term
 	before.New = after.New
-	for i := range before.FailoverRecords { // from this version on, a guest prefers its current host unless it prefers another
+	for i := range before.FailoverRecords { // a guest prefers its current host unless it prefers another
 		r := &before.FailoverRecords[i]
-		if after.Version >= ft.LedgerSettings && !r.Replicated && r.Hosts.Preferred == "" {
+		if !r.Replicated && r.Hosts.Preferred == "" {
 			r.Hosts.Preferred = r.Host
 		}
 	}
@@ -118,7 +128,7 @@ func (s *Sim) checkAligned(before, after ledger.Ledger) {
 // changeVersion restarts an agent of another version.
 func changeVersion(s *Sim) bool {
 	older := s.chance(0.4)
-	h := s.some(func(h *host) bool { return running(h) && h.old != older && (older || h.old) && h.released() })
+	h := s.some(func(h *host) bool { return running(h) && h.old != older && (older || h.old) })
 	if h == nil || !s.shape.mixed {
 		return false
 	}
@@ -129,17 +139,7 @@ func changeVersion(s *Sim) bool {
 	return true
 }
 
-// released reports whether the released version can run on a host. It refuses to start if the voters in its log are not
-// those of the configuration.
-func (h *host) released() bool {
-	if h.voter == nil {
-		return true
-	}
-	all := h.voter.Servers()
-	return h.votes() && slices.EqualFunc(all, h.s.first, func(server ft.RaftServer, o *host) bool { return server.Votes && server.ID == string(o.name) })
-}
-
-// notify makes a leader write an entry that older agents do not know.
+// notify makes a leader write an entry while the voters or their versions change.
 func notify(s *Sim) bool {
 	l := s.op.leader()
 	if l == nil {
@@ -168,17 +168,12 @@ func (b Mutants) voterFaults() []faultKind {
 	crashVoter := func(s *Sim) bool {
 		return crash(s, s.some(func(h *host) bool { return running(h) && h.votes() && !h.voter.Leads }))
 	}
-	change, damage, version, write := voterFaults()[0], voterFaults()[1], voterFaults()[2], voterFaults()[3]
+	change, damage, write := voterFaults()[0], voterFaults()[1], voterFaults()[3]
 	dies := faultKind{"leader's host crashes", crashLeader}
 	cut := faultKind{"leader cut off", isolateLeader}
 	crashes := faultKind{"a voter's host crashes", crashVoter}
-	switch {
-	case b.Majority:
+	if b.Majority {
 		return []faultKind{change, change, crashes}
-	case b.Ahead:
-		return []faultKind{version, version, write, dies}
-	case b.Newer:
-		return []faultKind{version, write, dies}
 	}
 	return []faultKind{damage, damage, write, dies, cut, crashes, {"partition", partition}}
 }
@@ -193,7 +188,7 @@ func changeVoters(s *Sim) bool {
 	want, e := slices.Clone(now.Want), ledger.Entry{Kind: ledger.EntryVoters}
 	var free []ft.HostID
 	for _, h := range s.hosts {
-		if of, there := now.Hosts[h.name]; there && !slices.Contains(want, h.name) && of.CanApply() >= ft.LedgerMirrors {
+		if _, there := now.Hosts[h.name]; there && !slices.Contains(want, h.name) {
 			free = append(free, h.name)
 		}
 	}
@@ -252,7 +247,7 @@ func damageLedger(s *Sim) bool {
 			}
 		}
 	}
-	h := s.some(func(h *host) bool { return running(h) && h.votes() && !h.old })
+	h := s.some(func(h *host) bool { return running(h) && h.votes() })
 	if h == nil || !s.shape.changesVoters {
 		return false
 	}

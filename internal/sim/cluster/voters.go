@@ -27,30 +27,27 @@ func (h *host) votes() bool { return h.voter != nil && h.voter.ID != "" }
 // beginLedger gives the first voters their raft servers.
 func (s *Sim) beginLedger() {
 	s.raft = &raftsim.Cluster{Loop: s.loop, Net: s.net, Patience: 500 * time.Millisecond, Lease: s.shape.lease, Observer: raftChecks{s}, Trace: s.trace.add}
-	if s.o.Seed%2 == 0 { // as in the released version, where leaders change more often when messages are lost
+	if s.o.Seed%2 == 0 { // leaders then change more often when messages are lost
 		s.raft.Patience = time.Second
 	}
 	var all []ft.RaftServer
 	for _, h := range s.first {
 		all = append(all, ft.RaftServer{ID: string(h.name), Host: h.name, Votes: true})
 	}
-	var first []*ledger.Entry
 	older := 0.0
-	if s.shape.mixed && !s.o.Mutants.Ahead {
+	if s.shape.mixed {
 		older = []float64{0, 0.3, 0.6}[s.rng.IntN(3)]
 	}
 	for _, h := range s.hosts {
 		h.old = s.chance(older)
 	}
 	s.shape.finishAt = s.finishesUpgradeAt(older > 0)
-	if older == 0 {
-		version := ft.LedgerNewest
-		if s.shape.finishAt > 0 {
-			version = ft.LedgerSets
-		}
-		first = append(first, &ledger.Entry{Kind: ledger.EntryLedger, Applies: ft.LedgerNewest, Version: version, Target: "sim", Ledger: &ledger.Ledger{}})
+	version := ft.LedgerNewest
+	if s.shape.finishAt > 0 {
+		version = unfinishedVersion
 	}
-	log := raftsim.Bootstrap(all, first...)
+	first := &ledger.Entry{Kind: ledger.EntryLedger, Applies: ft.LedgerNewest, Version: version, Target: "sim", Ledger: &ledger.Ledger{}}
+	log := raftsim.Bootstrap(all, first)
 	for _, h := range s.first {
 		h.voter = s.raft.Add(h.name, h, string(h.name), log)
 	}
@@ -83,12 +80,9 @@ func (a *agent) startVoting() {
 
 // ledgerOf returns what a host reports about its copy of the ledger.
 func (a *agent) ledgerOf() (of ft.LedgerOf) {
-	if a.old {
-		return of
-	}
 	of.Applies = ft.LedgerNewest
-	if a.noSets {
-		of.Applies = ft.LedgerMirrors
+	if a.old {
+		of.Applies = ft.LedgerMinimum
 	}
 	if v := a.voter; a.votes() {
 		of.ServerID = v.ID
@@ -128,7 +122,7 @@ func (l *lead) voterSet() leader.VoterSet {
 // arrange makes the next change of the voters.
 func (l *lead) arrange() {
 	v, s := l.a.voter, l.a.s
-	if !l.Leading() || !v.Leads || l.arranging || l.a.old || v.Ledger.Version < ft.LedgerMirrors {
+	if !l.Leading() || !v.Leads || l.arranging {
 		return
 	}
 	l.arranging = true

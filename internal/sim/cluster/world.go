@@ -32,7 +32,7 @@ type shape struct {
 	finishAt             time.Duration // when the operator starts to raise the ledger to the newest version; 0 if it starts with that version
 	changesVoters        bool          // voters change
 	portLast             int           // the last port of replication.ports; 0 selects a range of 100 ports
-	mixed                bool          // some agents are of the released version
+	mixed                bool          // some agents are of the previous release
 }
 
 // settleWithin is how long the cluster may take to settle after the last fault.
@@ -90,7 +90,7 @@ func (s *Sim) drawShape() shape {
 	}
 	sh.changesVoters, sh.mixed = s.chance(0.4), s.chance(0.25)
 	if b := s.o.Mutants; b != (Mutants{}) {
-		sh.changesVoters, sh.mixed = b.Damaged || b.Majority || b.Newer, b.Newer || b.Ahead
+		sh.changesVoters, sh.mixed = b.Damaged || b.Majority, false
 		if b.Majority {
 			sh.hosts, sh.voters = max(sh.hosts, 5), 5
 		}

@@ -13,7 +13,7 @@ func (s *Sim) mirrors() float64 {
 	switch {
 	case s.o.Mutants.Mirrored, s.o.Mutants.Without != "", s.shape.wrongClocks, s.o.Sets:
 		return 1
-	case s.o.Mutants.protection() || s.shape.mixed: // the released version cannot mirror guests
+	case s.o.Mutants.protection():
 		return 0
 	}
 	return 0.4
@@ -25,7 +25,7 @@ func (s *Sim) drawProtection(sh *shape) {
 	if !sh.protects {
 		return
 	}
-	sh.operations = !sh.mixed && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing)
+	sh.operations = s.o.Mutants == Mutants{} || s.o.Mutants.Nothing
 	sh.wrongClocks = sh.operations && s.chance(0.25) && !s.o.Mutants.Nothing || s.o.WrongClocks
 	sh.owner, sh.twoNetworks = sh.operations && s.chance(0.4) && !sh.wrongClocks, s.chance(0.3)
 	fence := s.between(4*time.Second, 15*time.Second)
@@ -50,11 +50,11 @@ func (s *Sim) drawProtection(sh *shape) {
 		sh.discards = s.chance(0.4)
 		sh.settings.Verify.Every = []time.Duration{0, 20 * time.Second, time.Minute}[s.rng.IntN(3)]
 	}
-	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.Fenced // the released version has no fencing
+	sh.fences = s.chance(0.5) && !s.o.Mutants.protection() || s.o.Mutants.Fenced
 	if sh.fences {
 		sh.settings.Failover.Mode, sh.settings.Failover.HasFence = leader.FailoverAuto, func(ft.HostID) bool { return true }
 	}
-	sh.watchdogs = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.watchdogs() // the released version has no watchdog support
+	sh.watchdogs = s.chance(0.5) && !s.o.Mutants.protection() || s.o.Mutants.watchdogs()
 	sh.settings.Failover.RequireWatchdog = sh.watchdogs && s.chance(0.5) || s.o.Mutants.watchdogs() && !s.o.Mutants.Nothing
 	if s.o.Mutants.protection() {
 		sh.settings.Failover.Mode = leader.FailoverAuto

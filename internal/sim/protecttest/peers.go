@@ -44,9 +44,6 @@ func (w *World) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateS
 			return wire.Endpoint{}, err
 		}
 	}
-	if w.First == at && b.Sizes != nil {
-		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`, Field: "sizes"}
-	}
 	place, err := h.Build(ctx, b)
 	if w.Late > 0 && err == nil {
 		w.Late--

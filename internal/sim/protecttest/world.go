@@ -44,9 +44,8 @@ type World struct {
 	Hosts map[ft.HostID]*Host
 	Mu    sync.Mutex // for Cut and Asked
 	Cut   map[ft.HostID]bool
-	First ft.HostID // this host's agent is of the released version
-	Asked []string  // requests to peers and to the leader, abbreviated
-	Freed error     // the error with which the leader answers; nil grants each request
+	Asked []string // requests to peers and to the leader, abbreviated
+	Freed error    // the error with which the leader answers; nil grants each request
 	// Told is called when a host is about to be told that its replica is in sync. If it returns an error, the message is lost.
 	// It may be nil.
 	Told func() error

@@ -172,36 +172,10 @@ func (v *Server) committed(n int) {
 	v.node.RoleChanged()
 }
 
-// kept is a snapshot of the ledger that an older agent has stored.
-type kept struct {
-	ledger  ledger.Ledger
-	applied int
-}
-
 // apply applies an entry as this voter's agent understands it.
 func (v *Server) apply(e Entry) error {
-	if v.node.Old() && e.Data.Needs() > ft.LedgerReleased {
+	if v.node.Old() && e.Data.Needs() > ft.LedgerMinimum {
 		return ErrUnread
 	}
 	return v.Ledger.Apply(e.Term, *e.Data)
-}
-
-// Snapshot stores the snapshot that an older agent writes when it exits. The fields that such an agent does not know are lost.
-func (v *Server) Snapshot() {
-	l := v.Ledger.Clone()
-	l.Version = 0
-	l.Cluster = ""
-	l.Voters = nil
-	l.AutoVoters = false
-	l.Notified = nil
-	v.kept = &kept{l, v.Applied}
-}
-
-// restore loads the newest snapshot, if there is one.
-func (v *Server) restore() {
-	if v.kept != nil {
-		v.Ledger = v.kept.ledger.Clone()
-		v.Applied = v.kept.applied
-		v.Commit = v.kept.applied
-	}
 }

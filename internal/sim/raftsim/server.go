@@ -18,7 +18,7 @@ import (
 // Node is the host of a server.
 type Node interface {
 	netsim.Node
-	Old() bool    // its agent is of the released version, and ignores the entries that it does not know
+	Old() bool    // its agent is of the previous release, and ignores the entries that it does not know
 	RoleChanged() // called when its leader, its role or its ledger may have changed
 }
 
@@ -58,7 +58,6 @@ type Server struct {
 	ID   string // empty if the host is not a member
 	Term ft.Term
 	Log  []Entry
-	kept *kept // the snapshot that an older agent has stored, or nil
 
 	// In memory, lost with the agent.
 	Leads   bool
@@ -115,7 +114,6 @@ var (
 func (v *Server) Start(term ft.Term) {
 	v.Leads, v.Leader, v.Commit, v.Applied, v.Ledger, v.asking = false, "", 0, 0, ledger.Ledger{}, nil
 	v.gaveWay, v.storing = 0, 0
-	v.restore()
 	v.heard, v.timeout = v.c.Loop.Now(), v.c.Loop.Between(v.c.Patience, 2*v.c.Patience)
 	v.Term = max(v.Term, term)
 	if len(v.Servers()) == 1 {

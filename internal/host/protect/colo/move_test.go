@@ -466,22 +466,3 @@ func TestStrictPausesOnlyWhileMemoryIsCopied(t *testing.T) {
 		}
 	})
 }
-
-// An agent of the released version cannot make the secondary of a guest whose disks libvirt manages, and reports that in
-// its own way.
-func TestAnOlderAgentIsReported(t *testing.T) {
-	for name, d := range protecttest.Shapes {
-		synctest.Test(t, func(t *testing.T) {
-			w := protecttest.NewWorld(t, d)
-			w.First = "x"
-			_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false)
-			if d.Arguments {
-				w.WantProtectedOn(t, "x")
-				return
-			}
-			if protecttest.WantCode(t, err, ft.RefusedVersion); !strings.Contains(err.Error(), "upgrade it") || w.Primary().Run != "running" {
-				t.Errorf("%s: %v", name, err)
-			}
-		})
-	}
-}

@@ -24,7 +24,7 @@ const (
 	fromComparerFilter   = "ri"               // the filter that sends the guest's packets on after the comparison
 	comparer             = "comp"             // the colo-compare object
 	comparerThread       = protect.OwnThreads // the comparers' I/O thread, shared by all interfaces
-	legacyComparerThread = "iot"              // the name that older agents gave the comparers' thread
+	legacyComparerThread = "iot"              // the name that the comparers' thread of a long-running guest may still have
 
 	// the connection that carries the clients' packets to the secondary
 	toSecondary = "mirror"
@@ -171,8 +171,8 @@ func (p *Primary) RemoveFilters(ctx context.Context, l protect.Link) error {
 	return nil
 }
 
-// HasMisnamedThread reports whether a QEMU has an I/O thread that an older agent created under a name that crashes libvirt (see
-// protect.OwnThreads). A comparer cannot move to another thread, so that thread remains until the guest gets a new secondary.
+// HasMisnamedThread reports whether a QEMU has an I/O thread with a name that crashes libvirt (see protect.OwnThreads). A comparer
+// cannot move to another thread, so that thread remains until the guest gets a new secondary.
 func HasMisnamedThread(ctx context.Context, m protect.Monitor) (bool, error) {
 	objects, err := qmp.On(m).QOMList(ctx, qmp.ObjectsPath)
 	return slices.ContainsFunc(objects, func(id string) bool { return protect.GenerationOf(id, legacyComparerThread) > 0 }), err

@@ -10,8 +10,8 @@ import (
 // While a replica waits, its QEMU process runs without the parts of the definition that other guests on the host may need, such
 // as the fixed port of the guest's console. The process is restarted with these parts when the guest is about to move into it.
 //
-// A waiting process can end up holding such parts: the guest has just left it, a switchover did not complete, or an older agent
-// started it. It is then restarted without them (see renewal.go).
+// A waiting process can end up holding such parts: the guest has just left it, a switchover did not complete, or it has been
+// running since before an upgrade. It is then restarted without them (see renewal.go).
 
 // startProcess starts a replica's QEMU process, configured for the given use. If the process cannot start with everything that
 // an arriving guest needs, it is started as a plain waiting replica instead, so that the guest stays protected.

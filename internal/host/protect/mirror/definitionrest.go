@@ -67,13 +67,9 @@ func (d *Driver) definitionDigest(ctx context.Context, uuid string) (digest [sha
 // replicasNeedNothing reports whether every replica's host answers and needs neither the guest's definition nor a reopen.
 // Job.checkReplicaNeeds would then have nothing to do.
 func (d *Driver) replicasNeedNothing(ctx context.Context, g ft.Guest) bool {
-	older := memoryOf(d.Workers, g.UUID).olderAgents.Get()
 	for _, replica := range g.Pair.Replication.Replicas().Current() {
 		r, err := d.Peers.Guest(ctx, replica.Host, g.UUID)
 		if err != nil || needsDefinition(r) || r.Reopen {
-			return false
-		}
-		if older[replica.Host] != hasOlderAgent(r) { // The host's agent was upgraded or downgraded.
 			return false
 		}
 	}

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -18,7 +17,7 @@ import (
 // A refusal with the code RefusedOutdated makes the guest drop the replica and get a new one.
 
 // followDetach removes the guest's detached disks from the relay, the replicas and the metadata. This ends a running
-// verification. A refusal with the code RefusedVersion means that a replica's agent is too old, and keeps the disk.
+// verification.
 func (j *Job) followDetach(ctx context.Context) error {
 	m := j.Metadata.Replication
 	if !m.ReplicaRequired { // The guest does not use the relay.
@@ -64,9 +63,6 @@ func (j *Job) followDetach(ctx context.Context) error {
 
 // dropFromReplicas sends each replica the guest's definition without the disks in gone, and without new disks that the replicas
 // do not know yet. drop is the matching change of the metadata.
-//
-// An older agent rejects the request to drop a disk. Its replica then keeps the disk, or is refused as outdated if it would
-// have to take a new disk as well.
 func (j *Job) dropFromReplicas(ctx context.Context, gone []string, drop ft.Reconfigure) (err error) {
 	reduced := &Job{Job: new(*j.Job), driver: j.driver, primary: j.primary, detached: gone}
 	if reduced.Metadata, err = j.Metadata.Apply(drop); err != nil {
@@ -89,28 +85,13 @@ func (j *Job) dropFromReplicas(ctx context.Context, gone []string, drop ft.Recon
 				return err
 			}
 		}
-		if err := reduced.sendDefinitionTo(ctx, r); ft.UnknownField(err) == "" {
-			return err
-		}
-		if len(gone) > len(j.detached) || len(j.newDisks()) > 0 { // A disk was swapped or attached.
-			return protect.Refuse(ft.RefusedOutdated, "its replica on %s still has the detached %s, and cannot accept a new one", r.Host, ft.NameDisks(gone))
-		}
-		if err := j.sendDefinitionTo(ctx, r); err != nil {
-			return err
-		}
-		return protect.Refuse(ft.RefusedVersion, "ftagent on %s is too old to remove the detached %s from the replica; upgrade it", r.Host, ft.NameDisks(gone))
+		return reduced.sendDefinitionTo(ctx, r)
 	})
 }
 
-// isTooOld reports whether an error says that a peer must be upgraded.
-func isTooOld(err error) bool {
-	refusal, refused := errors.AsType[*ft.Refusal](err)
-	return refused && refusal.Code == ft.RefusedVersion
-}
-
 // checkNamesAreFree fails while the cluster state still lists the name of a new disk as detached, because a failover would then
-// start the guest without the new disk. An older leader never clears that entry, so after maxFailuresInARow failures the
-// replica is refused as outdated, and the guest gets a new one.
+// start the guest without the new disk. If the entry is still there after maxFailuresInARow failures, the replica is refused as
+// outdated, and the guest gets a new one.
 func (j *Job) checkNamesAreFree(ctx context.Context, disks []ft.DiskSpec) error {
 	m := j.Metadata.Replication
 	uuid := j.Order.GuestUUID()

@@ -83,7 +83,7 @@ func (j *Job) relyOnReplica(ctx context.Context, diskFault string) error {
 	case err != nil:
 		return fmt.Errorf("no leader has recorded the disk failure: %w", err)
 	case answer.Decision != ft.LeaseGranted || !answer.Record.Diskless:
-		return errors.New("the leader has not recorded the disk failure. The replica is outdated or is taking over, or the leader is too old")
+		return errors.New("the leader has not recorded the disk failure. The replica is outdated or is taking over")
 	}
 	return j.driver.Relay.PinReplica(ctx, uuid, generation)
 }

@@ -29,8 +29,8 @@ func (r *Replicas) foreignImage(ctx context.Context, uuid string) (string, error
 	return "", nil
 }
 
-// listImages adds the list of images to the metadata of a replica that an older agent created without one. It does so only if
-// the replica's process is still trusted. The caller has exclusive access to the replica.
+// listImages adds the list of images to the metadata of a replica that has none. It does so only if the replica's process is still
+// trusted. The caller has exclusive access to the replica.
 func (r *Replicas) listImages(ctx context.Context, uuid string) error {
 	g, err := r.Hypervisor.Guest(ctx, uuid)
 	if err != nil || !inSync(g) || len(g.Pair.Replication.Images) > 0 {

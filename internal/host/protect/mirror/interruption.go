@@ -39,8 +39,7 @@ func isTransient(err error) bool {
 	return protect.OutcomeUnknown(err) || protect.Unanswered(err) || errors.Is(err, relay.ErrDown)
 }
 
-// checkAnswers returns a transient error unless the agent on a host responds. Any response counts, even an older agent's
-// refusal of the request.
+// checkAnswers returns a transient error unless the agent on a host responds. Any response counts, even a refusal of the request.
 func (j *Job) checkAnswers(ctx context.Context, host ft.HostID) error {
 	requestCtx, cancel := clock.WithTimeout(ctx, answerTimeout)
 	defer cancel()

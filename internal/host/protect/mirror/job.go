@@ -98,7 +98,7 @@ func (j *Job) Describe(ctx context.Context, generation int, state ft.Protection)
 		return wire.CreateSecondary{}, err
 	}
 	req, err := j.DescribeSecondary(ctx, generation, state)
-	// An older agent must refuse an encrypted disk, but it notices encryption only in the top image, not in a backing file.
+	// A replica's image has no backing file, so it must itself have the encryption of one.
 	if err == nil && j.Definition.Guest().Encrypted() {
 		req.Definition, err = j.Hypervisor.Flattened(req.Definition)
 	}

@@ -17,9 +17,8 @@ const endLogsTimeout = 10 * time.Second
 
 var errStopping = errors.New("its agent is stopping")
 
-// EndLogs ends all activity logs before the agent stops. Call it while libvirt and the workers are still available. The next
-// agent may be an older version, which cannot remove a log's filter nodes. Also, while no agent runs, nothing could switch off
-// a log that slows a guest down.
+// EndLogs ends all activity logs before the agent stops. Call it while libvirt and the workers are still available. While no agent
+// runs, nothing could switch off a log that slows a guest down.
 func (d *Driver) EndLogs(ctx context.Context) {
 	if d.Logs == nil {
 		return
@@ -34,7 +33,7 @@ func (d *Driver) EndLogs(ctx context.Context) {
 		}
 		work = append(work, func(ctx context.Context) {
 			if err := d.endLogForStop(ctx, g); err != nil {
-				d.Log.Warn().Err(err).Str("guest", g.Name).Msg("the guest may keep the filters of its activity log, which an older agent cannot remove")
+				d.Log.Warn().Err(err).Str("guest", g.Name).Msg("the guest may keep the filters of its activity log until an agent runs again")
 			}
 		})
 	}

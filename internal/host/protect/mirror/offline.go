@@ -128,7 +128,7 @@ func (d *Driver) nextDefinition(ctx context.Context, uuid string) (string, prote
 // copy such disks while a guest is shut off.
 func (d *Driver) disksToHave(ctx context.Context, g ft.GuestSpec, m *ft.Replication) []ft.DiskSpec {
 	added, _ := diskDifference(m, g.Disks)
-	if len(added) > 0 && !d.addsDisks(ctx, g.UUID) {
+	if len(added) > 0 && !d.addsDisks(g.UUID) {
 		added = nil
 	}
 	return slices.DeleteFunc(slices.Clone(g.Disks), func(disk ft.DiskSpec) bool { return slices.Contains(added, disk.Target) })
@@ -146,14 +146,9 @@ func recordedImage(record shutdownrecord.Record, m *ft.Replication, disk string)
 	return recordedFile(record, m.Images[i])
 }
 
-// addsDisks reports whether the cluster copies disks that are added to a guest while it is shut off.
-func (d *Driver) addsDisks(ctx context.Context, uuid string) bool {
-	m := d.Workers.Guest(uuid).Pair
-	if d.Off == nil || !isRelayedPrimary(m) {
-		return false
-	}
-	answer, err := d.readLedger(ctx, uuid, *m)
-	return err != nil || answer.CopiesOff // Without a leader, assume so. Nothing could be outdated in that case anyway.
+// addsDisks reports whether this host copies disks that are added to a guest while it is shut off.
+func (d *Driver) addsDisks(uuid string) bool {
+	return d.Off != nil && isRelayedPrimary(d.Workers.Guest(uuid).Pair)
 }
 
 // hasExchangedDisks reports whether a replica would have to give up one disk for another. An image that was only moved does not

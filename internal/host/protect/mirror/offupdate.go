@@ -66,7 +66,7 @@ func (d *Driver) isWorkDue(uuid string) bool {
 // mayUpdate reports whether the leader's answer allows updating a shut-off guest's replicas: the guest belongs on this host, is
 // not being moved, and was stopped on purpose.
 func (d *Driver) mayUpdate(answer wire.LeaseAnswer) bool {
-	if !answer.CopiesOff || answer.Record.Host != d.Host || answer.Record.FailoverInProgress() {
+	if answer.Record.Host != d.Host || answer.Record.FailoverInProgress() {
 		return false
 	}
 	stop := answer.Record.LastKnown.Stopped

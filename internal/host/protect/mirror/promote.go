@@ -45,7 +45,7 @@ func judgeTakeOver(host ft.HostID, ref wire.SecondaryRef, g ft.Guest, st protect
 		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s has generation %d, not %d", g.Name, host, have.Generation, ref.TargetGeneration())
 	case !g.Pair.State().CanTakeOver():
 		return false, protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never fully synchronized", g.Name, host)
-	case have.Uncompared: // An older leader does not know about uncompared replicas, so this host must refuse.
+	case have.Uncompared: // The leader may not have had this host's report yet.
 		return false, refuseUncompared(ft.RefusedOutdated, g.Name, host)
 	}
 	return false, nil
@@ -154,8 +154,7 @@ func (r *Replicas) markPrepared(ref wire.SecondaryRef, g ft.Guest) (copystate.St
 // failed. A guest with a replica set (ref.Replica > 0) is started paused, and resumed only after the leader has outdated its
 // other replicas.
 //
-// boot asks the leader again before it starts, because an operator may have given up on this host during the wait, and an older
-// leader does not ask the host to withdraw.
+// boot asks the leader again before it starts, because an operator may have given up on this host during the wait.
 func (r *Replicas) boot(ctx context.Context, ref wire.SecondaryRef, g ft.Guest, previousStage copystate.Stage, former formerPrimaryImages) error {
 	resumed := false
 	endClaim := func(bool) {}

@@ -139,7 +139,7 @@ func (r *Replicas) whyUnready(ctx context.Context, uuid string) (string, error) 
 		}
 		return "", err
 	}
-	if m := g.Pair.Replication; len(m.Images) == 0 && m.Copied() > 0 && g.State.Active() { // An older agent created it without a list of images.
+	if m := g.Pair.Replication; len(m.Images) == 0 && m.Copied() > 0 && g.State.Active() { // Its metadata have no list of images yet.
 		if err := r.Locked(ctx, uuid, func(ctx context.Context) error { return r.listImages(ctx, uuid) }); err != nil {
 			return "", err
 		}

@@ -72,7 +72,7 @@ func (r *Replicas) compareDefinitions(ctx context.Context, req *wire.CreateSecon
 	}
 	original := *req.Original
 	diskCount := len(def.Guest().Disks)
-	if len(desired.DiskOrder) > diskCount { // A disk was detached, and an older agent on the guest's host wants the process to keep it.
+	if len(desired.DiskOrder) > diskCount { // A disk was detached, but the request does not drop it yet.
 		req.Sizes = nil
 		desired.Machine = current.Machine
 		desired.Exports = current.Exports

@@ -183,7 +183,7 @@ func (j *Job) dropAfterwards(all ft.Replicas) {
 
 // trackOnly makes QEMU and the relay stop recording the guest's changes for all generations except those in keep.
 func (j *Job) trackOnly(ctx context.Context, keep ...int) error {
-	_ = j.driver.Relay.Forget(ctx, j.Order.GuestUUID(), keep) // An older relay does not know this call. It then only records more than necessary.
+	_ = j.driver.Relay.Forget(ctx, j.Order.GuestUUID(), keep) // After a failure, the relay only records more than necessary.
 	return j.Retry(ctx, func() error { return datapath.Forget(ctx, j.primary.QEMU, keep...) })
 }
 

@@ -36,7 +36,7 @@ func (r remoteImages) askForMap(ctx context.Context, disk string, from uint64) (
 	return r.Peers.ReplicaMap(ctx, r.host, wire.MapRequest{SecondaryRef: r.Ref(r.generation), Export: export, Offset: from, Idle: r.idle})
 }
 
-// dataMap implements Comparison.Map. If the host cannot provide a map, as with an older agent, the whole disk counts as data.
+// dataMap implements Comparison.Map. If the host cannot provide a map, the whole disk counts as data.
 func (r remoteImages) dataMap(ctx context.Context, d datapath.Disk, from uint64) (m wire.DataMap, err error) {
 	answered, err := r.tryTwice(ctx, func() (err error) { m, err = r.askForMap(ctx, d.Name, from); return err })
 	if !answered {

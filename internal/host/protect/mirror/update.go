@@ -74,9 +74,8 @@ func (j *Job) update(ctx context.Context) error {
 	if writes, err := j.writesToReplica(ctx); err != nil || !writes {
 		return err // The guest was restarted or has just dropped its replica. The probe reports that.
 	}
-	detachErr := j.followDetach(ctx)
-	if detachErr != nil && !isTooOld(detachErr) {
-		return detachErr
+	if err := j.followDetach(ctx); err != nil {
+		return err
 	}
 	if err := j.CheckSameDisks(ctx); err != nil {
 		return err
@@ -88,8 +87,6 @@ func (j *Job) update(ctx context.Context) error {
 		j.checkReplicaNeeds(ctx, r)
 	}
 	switch disks := j.newDisks(); {
-	case detachErr != nil: // An older agent keeps the detached disk. The replicas have the definition, and only a switchover is refused.
-		return j.checkNextStart(ctx)
 	case len(disks) == 0:
 	default:
 		return j.syncNewDisks(ctx, disks)
@@ -107,9 +104,6 @@ func (j *Job) checkReplicaNeeds(ctx context.Context, replica ft.Replica) {
 	if err == nil && needsDefinition(remote) {
 		j.driver.ResendDefinition(j.Order.GuestUUID()) // The host repairs the replica with the guest's definition, or refuses.
 	}
-	if err == nil {
-		j.noticeVersionChange(replica.Host, hasOlderAgent(remote))
-	}
 	if err == nil && remote.Reopen && inSync(remote) {
 		if err := j.reopenForCertificates(ctx, replica.Generation); err != nil {
 			j.Log.Warn().Err(err).Msg("the replica has not loaded its host's new certificates: trying again")
@@ -121,25 +115,6 @@ func (j *Job) checkReplicaNeeds(ctx context.Context, replica ft.Replica) {
 // means that the replica's process is due for a restart, which needs the definition.
 func needsDefinition(replica ft.Guest) bool {
 	return replica.Unready != "" || replica.HoldsResources || !inSync(replica)
-}
-
-// hasOlderAgent reports whether a replica's description comes from an older agent, which does not set the field Heavy.
-func hasOlderAgent(replica ft.Guest) bool { return replica.Heavy == nil }
-
-// olderAgents records, for each host of a guest's replicas, whether it ran an older agent when it was last asked.
-type olderAgents map[ft.HostID]bool
-
-// noticeVersionChange schedules resending the definition if a host's agent has been downgraded or upgraded. Each version stores
-// the definition in its own way, and an older agent would not find the cookies of the guest's disks.
-func (j *Job) noticeVersionChange(host ft.HostID, older bool) {
-	uuid := j.Order.GuestUUID()
-	known := olderAgents{}
-	maps.Copy(known, memoryOf(j.Workers, uuid).olderAgents.Get())
-	if known[host] != older {
-		known[host] = older
-		memoryOf(j.Workers, uuid).olderAgents.Set(known)
-		j.driver.ResendDefinition(uuid)
-	}
 }
 
 // SendDefinition sends the guest's definition to the hosts of its replicas, if it has changed since it was last sent.

@@ -388,24 +388,3 @@ func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 		})
 	}
 }
-
-func TestAnAgentThatWasRolledBackGetsTheDefinitionAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := withCopy(t, protecttest.MirrorShapes["one disk"])
-		e := w.Engine(t, "p")
-		for step, tt := range []struct{ older, wantSent bool }{{wantSent: true}, {}, {older: true, wantSent: true}, {older: true}} {
-			e.Replica = func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error) {
-				g, err := w.Hosts[at].Guest(ctx, uuid)
-				if !tt.older {
-					g.Heavy = new(false)
-				}
-				return g, err
-			}
-			w.Asked = nil
-			err := e.Update(t.Context(), protecttest.Lease(), protecttest.GuestUUID)
-			if sent := len(w.Asked) > 0; err != nil || sent != tt.wantSent {
-				t.Errorf("step %d: got the requests %q, %v; want one: %v", step, w.Asked, err, tt.wantSent)
-			}
-		}
-	})
-}

@@ -54,9 +54,7 @@ func insertJob(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk, thre
 	}
 	target := relayConnection(relayPrefix, to, d)
 	target.Export = to.WriteThroughExport(d.Name) // the job does not forward flushes
-	if err := q.BlockdevAdd(ctx, target); qmp.Refused(err) {
-		return fmt.Errorf("%w; if the relay is older than the agent, run systemctl restart ftagent-relay", err)
-	} else if err != nil {
+	if err := q.BlockdevAdd(ctx, target); err != nil {
 		return err
 	}
 	bothNode := qmp.Raw{Name: bothPrefix + d.Name, Of: target.Name, NoDiscard: true}

@@ -12,7 +12,7 @@ import (
 
 // A replica bypasses the page cache of its host, so that reads from the replica show what is really on its disk. The cache mode
 // is changed in the running QEMU and not in the domain definition, for three reasons: a file system may not support O_DIRECT,
-// an older agent may have started the process, and the guest itself may later run in the process.
+// the process may already be running, and the guest itself may later run in the process.
 
 // directAlignment is the alignment in bytes that QEMU assumes for a file that it has reopened with O_DIRECT. If an image's size
 // is not a multiple of it, QEMU could not write the end of the image.

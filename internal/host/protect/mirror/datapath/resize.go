@@ -55,7 +55,7 @@ func MarkEnds(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generati
 // is less than the disk's size only if the disk has grown.
 func (all dirtyBytes) recordedBelow(d Disk, generation int) (found []qmp.Bitmap, coveredBytes uint64) {
 	if b := changesBelow(d.Image, d.Bytes, generation); all.has(b) && !all.has(endMarkerOf(b)) {
-		return []qmp.Bitmap{b}, d.Bytes // no end marker: from a guest start, an older version, or the base of a blockcommit
+		return []qmp.Bitmap{b}, d.Bytes // no end marker: from a guest start or the base of a blockcommit
 	}
 	for b := range all {
 		// The name ends with the disk's size at the time. If it does not, the size is 0, which never matches.

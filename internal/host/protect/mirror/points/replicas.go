@@ -64,8 +64,7 @@ func (h OnHost) InSync(ctx context.Context, g wire.CatalogGuest) error {
 }
 
 // CheckCurrent implements Replicas. If the guest's host does not answer, the replica counts as current, because that host may
-// have failed and the replica may be the only remaining copy. The same applies to an agent of version 0.6, which does not
-// support the request.
+// have failed and the replica may be the only remaining copy.
 func (h OnHost) CheckCurrent(ctx context.Context, wanted wire.CatalogGuest) error {
 	g, err := h.find(ctx, wanted)
 	if err != nil {

@@ -239,7 +239,7 @@ func (s *Store) differs(ctx context.Context, record Record, file, recordedAs str
 		return record.Files[file].Device != "" && !sameContent(recorded, current)
 	case !showsChanges(current, err), current == recorded:
 		return false
-	case err != nil && len(record.Files) == 0: // older agents did not record times in whole seconds
+	case err != nil && len(record.Files) == 0: // a record may have no files if their times are in whole seconds
 		return false
 	}
 	// Two disks can have the same size and modification time, because the kernel's clock for files is coarse. If such disks

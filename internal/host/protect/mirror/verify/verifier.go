@@ -235,7 +235,7 @@ func (v *Verifier) relayedGuests(ctx context.Context) (uuids []string, err error
 // sweepGuest ends a guest's check. It ends the check in the relay first, so that QEMU does not wait for the relay to answer the
 // jobs' requests. It takes exclusive access to the guest only if QEMU still has nodes of a check.
 func (v *Verifier) sweepGuest(ctx context.Context, uuid string) error {
-	_ = v.o.Relay.EndCheck(ctx, uuid) // a relay that is down or too old has no check to end
+	_ = v.o.Relay.EndCheck(ctx, uuid) // a relay that is down has no check to end
 	if all, err := v.relayedGuests(ctx); err == nil && !slices.Contains(all, uuid) {
 		return nil
 	}

@@ -10,17 +10,17 @@ import (
 )
 
 // An older agent keeps the number 4 or 5 in its snapshot, but not the records that belong to that version.
-func TestTheSnapshotOfAnOlderAgentHasAnOlderVersion(t *testing.T) {
+func TestAnUnconfirmedSnapshotHasALowerVersion(t *testing.T) {
 	var own textSink
-	if err := (ledgerSnapshot{ledger.Ledger{Version: ft.LedgerSettings}}).Persist(&own); err != nil {
+	if err := (ledgerSnapshot{ledger.Ledger{Version: ft.LedgerMinimum}}).Persist(&own); err != nil {
 		t.Fatal(err)
 	}
 	for stored, want := range map[string]int{
-		own.String(): ft.LedgerSettings,
-		`{"version":1,"ledger":{"version":4},"custody":true}`: ft.LedgerOwnership,
-		`{"version":1,"ledger":{"version":5}}`:                ft.LedgerSets,
-		`{"version":1,"ledger":{"version":4}}`:                ft.LedgerSets,
-		`{"version":1,"ledger":{"version":2}}`:                ft.LedgerMirrors,
+		own.String(): ft.LedgerMinimum,
+		`{"version":1,"ledger":{"version":4},"custody":true}`: 4,
+		`{"version":1,"ledger":{"version":5}}`:                3,
+		`{"version":1,"ledger":{"version":4}}`:                3,
+		`{"version":1,"ledger":{"version":2}}`:                2,
 	} {
 		machine := &fsm{changed: func() {}}
 		err := machine.Restore(io.NopCloser(strings.NewReader(stored)))

@@ -2,7 +2,6 @@ package agent_test
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -17,44 +16,6 @@ func (c *cluster) wantsReplicas(want int) error {
 		err = fmt.Errorf("got %+v, want %d replicas", p.Protection, want)
 	}
 	return err
-}
-
-func TestAVoterWithoutSetsForbidsOnlySets(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		c.beginWithOlderLedger()
-		c.single("f", "web")
-		c.up()
-		c.expects(t.Context(), "protect web --kind mirror --yes", 0, "")
-		ctx, cl := t.Context(), c.nodes["b"].client
-		asks := func(count int) error {
-			_, err := cl.WantReplicas(ctx, wire.WantReplicas{Specs: []ft.ReplicaSpec{{Pair: "web", Count: count}}})
-			return err
-		}
-		old := c.other(c.leader("b"), c.nodes["b"], c.nodes["d"], c.nodes["f"])
-		c.kill(old)
-		if _, err := c.pretend(old, c.leader("b")).Report(ctx, ft.Report{
-			Availability: ft.Availability{Host: old.name, ReportVersion: ft.ReportVersion{Epoch: old.epoch, Seq: 1 << 40}, Relay: true},
-			Ledger:       ft.LedgerOf{Applies: ft.LedgerMirrors, Has: ft.LedgerMirrors},
-		}); err != nil {
-			t.Fatal(err)
-		}
-		if s, err := cl.Status(ctx); err != nil || slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmVersion }) {
-			t.Errorf("got %+v, %v; want no alarm about a version", s.Alarms, err)
-		}
-		if err := asks(1); err != nil {
-			t.Errorf("one replica: %v", err)
-		}
-		wantFault(t, "two replicas", asks(2), ft.FaultRefused, "too old for several replicas on "+string(old.name))
-
-		c.isolate(old, false)
-		old.epoch++
-		c.run(old)
-		c.within(20*time.Second, "two replicas can be asked for", func() error { return asks(2) })
-		c.awaitLedgerVersion("ace", ft.LedgerSets)
-		if err := c.wantsReplicas(2); err != nil {
-			t.Error(err)
-		}
-	})
 }
 
 func TestTheDefaultNumberOfReplicas(t *testing.T) {

@@ -1,0 +1,57 @@
+package wire
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+// The previous release takes an agent that omits one of these keys for an older one.
+func TestTheKeysThatThePreviousReleaseExpects(t *testing.T) {
+	for key, message := range map[string]any{
+		"relay":            MarkReport(ft.Report{}),
+		"keeps_events":     MarkReport(ft.Report{}),
+		"rivals_checked":   MarkStartAnswer(LeaseAnswer{}),
+		"copies_off":       MarkStartAnswer(LeaseAnswer{}),
+		"upgrade_finished": MarkSettings(ft.SettingsState{}),
+	} {
+		if b, err := json.Marshal(message); err != nil || !strings.Contains(string(b), `"`+key+`":true`) {
+			t.Errorf("%T is missing the key %s: %s, %v", message, key, b, err)
+		}
+	}
+}
+
+func TestAStatusWithoutGuestsNamesTheLeader(t *testing.T) {
+	bare := ft.Status{Leader: new(ft.HostID("host-a"))}
+	for _, answer := range []any{&bare, &Round{Status: &bare}} {
+		if err := CheckAnswer(answer); !ft.HasCode(err, ft.FaultRefused) || !strings.Contains(err.Error(), "host-a is older than 0.7") {
+			t.Errorf("%T: got %v, want a refusal that names the leader", answer, err)
+		}
+	}
+	for _, answer := range []any{&ft.Status{Leader: bare.Leader, GuestCount: &ft.GuestCount{}}, &Round{}, &ft.Plan{}} {
+		if err := CheckAnswer(answer); err != nil {
+			t.Errorf("%T: %v", answer, err)
+		}
+	}
+}
+
+func TestAnUnknownRequestAsksForAnUpgrade(t *testing.T) {
+	tests := []struct {
+		name        string
+		fault       ft.Fault
+		wantRefusal bool
+	}{
+		{name: "a route", fault: ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}, wantRefusal: true},
+		{name: "a key", fault: ft.Fault{Code: ft.FaultInput, Field: "colour"}, wantRefusal: true},
+		{name: "another mistake", fault: ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoPair}},
+	}
+	for _, tt := range tests {
+		got := ExplainUnknownRequest("host-a", tt.fault)
+		isRefusal := got.Code == ft.FaultRefused && strings.HasPrefix(got.Hint, "upgrade ftagent")
+		if isRefusal != tt.wantRefusal || got.Cause != tt.fault.Cause || got.Field != tt.fault.Field {
+			t.Errorf("%s: got %+v", tt.name, got)
+		}
+	}
+}
