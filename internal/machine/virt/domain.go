@@ -33,6 +33,7 @@ type domainXML struct {
 		Disks      []libvirtxml.DomainDisk      `xml:"disk"`
 		Interfaces []libvirtxml.DomainInterface `xml:"interface"`
 		Channels   []channelXML                 `xml:"channel>target"`
+		Memory     []memoryDeviceXML            `xml:"memory"`
 	} `xml:"devices"`
 }
 
@@ -98,7 +99,7 @@ func (doc document) parse() (domain, error) {
 		if _, ok := unitBytes(x.Memory.Unit); !ok {
 			return domain{}, fmt.Errorf("domain %s: memory: unknown unit %q", d.name, x.Memory.Unit)
 		}
-		d.memoryMiB = mib(x.Memory.Value, x.Memory.Unit)
+		d.memoryMiB = usableMiB(*x.Memory, x.Devices.Memory)
 	}
 	d.resident = x.Locked != nil || x.Allocation.Mode == "immediate"
 	if x.Huge != nil {

@@ -33,9 +33,7 @@ type needsXML struct {
 		Hostdevs    []hostdevXML                  `xml:"hostdev"`
 		Filesystems []libvirtxml.DomainFilesystem `xml:"filesystem"`
 		Shmems      []libvirtxml.DomainShmem      `xml:"shmem"`
-		Memory      []struct {
-			Cells string `xml:"source>nodemask"`
-		} `xml:"memory"`
+		Memory      []memoryDeviceXML             `xml:"memory"`
 	} `xml:"devices"`
 }
 
@@ -98,7 +96,7 @@ func parseNeeds(doc string, storage storageInfo) (n ft.GuestNeeds, err error) {
 		n.CPU = string(b)
 	}
 	if x.Memory != nil {
-		n.MemoryMiB = mib(x.Memory.Value, x.Memory.Unit)
+		n.MemoryMiB = usableMiB(*x.Memory, x.Devices.Memory)
 	}
 	n.Pages = x.hugePageNeeds(n.MemoryMiB, int64(os.Getpagesize()>>10))
 	if len(n.Pages) > 0 { // for hosts that only know a single page size

@@ -58,6 +58,13 @@ func testDomain(g wire.TestGuest) (*libvirtxml.Domain, error) {
 		Memory: original.Memory, VCPU: &libvirtxml.DomainVCPU{Current: original.VCPU.Current, Value: original.VCPU.Value}, CPU: original.CPU,
 		OS: original.OS, Features: original.Features, Clock: original.Clock, PM: original.PM, Devices: testDevices(original.Devices),
 	}
+	if len(original.Devices.Memorydevs) > 0 { // The test guest has no memory devices, and gets as much ordinary memory instead.
+		parsed, err := parseDomain(g.Definition)
+		if err != nil {
+			return nil, err
+		}
+		d.Memory = &libvirtxml.DomainMemory{Value: uint(parsed.memoryMiB), Unit: "MiB"}
+	}
 	if d.CPU != nil {
 		d.CPU.Numa = nil
 	}
