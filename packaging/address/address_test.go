@@ -11,14 +11,17 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"ftagent/internal/base/tier"
 )
 
 // hook is an example that is installed on a host.
 type hook struct {
-	host *machine
-	path string
+	host   *machine
+	path   string
+	state  string // the directory in which the hook remembers what it has done
+	reason string // the value of FTAGENT_REASON
 }
 
 // install copies an example, and changes its settings as an administrator would.
@@ -28,16 +31,23 @@ func install(t *testing.T, host *machine, example string, settings map[string]st
 	if err != nil {
 		t.Fatal(err)
 	}
+	h := hook{host: host, path: filepath.Join(t.TempDir(), "web"), state: filepath.Join(t.TempDir(), "state"), reason: "start"}
+	write(t, h.path, strings.Replace(string(script), "state=/run/ftagent-hooks", "state="+h.state, 1))
 	for name, value := range settings {
-		setting := regexp.MustCompile(`(?m)^` + name + `=\S+`)
-		if !setting.Match(script) {
-			t.Fatalf("%s has no setting %s", example, name)
-		}
-		script = setting.ReplaceAllLiteral(script, []byte(name+"="+value))
+		h.edit(t, name, value)
 	}
-	h := hook{host, filepath.Join(t.TempDir(), "web")}
-	write(t, h.path, string(script))
 	return h
+}
+
+// edit changes a setting of the installed hook.
+func (h hook) edit(t *testing.T, name, value string) {
+	t.Helper()
+	script, err := os.ReadFile(h.path)
+	setting := regexp.MustCompile(`(?m)^` + name + `=\S+`)
+	if err != nil || !setting.Match(script) {
+		t.Fatalf("the hook has no setting %s (%v)", name, err)
+	}
+	write(t, h.path, setting.ReplaceAllLiteralString(string(script), name+"="+value))
 }
 
 func write(t *testing.T, path, content string) {
@@ -49,7 +59,7 @@ func write(t *testing.T, path, content string) {
 
 func (h hook) call(action string) (output string, err error) {
 	cmd := exec.Command("sh", h.path, action)
-	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "FTAGENT_HOST=host-a", "FTAGENT_UUID=0b5e7a3c-1d2f-4a6b-8c9d-0e1f2a3b4c5d"}
+	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "FTAGENT_HOST=host-a", "FTAGENT_UUID=0b5e7a3c-1d2f-4a6b-8c9d-0e1f2a3b4c5d", "FTAGENT_REASON=" + h.reason}
 	return h.host.run(cmd)
 }
 
@@ -131,7 +141,11 @@ type provider struct {
 	mu     sync.Mutex
 	server string
 	moves  int
+	reads  int
 }
+
+// readsMax is how many reads the provider answers in an hour.
+const readsMax = 100
 
 func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
@@ -146,6 +160,11 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPost:
 		p.server = r.PostFormValue("server")
 		p.moves++
+	case p.reads >= readsMax:
+		w.WriteHeader(http.StatusForbidden)
+		return
+	default:
+		p.reads++
 	}
 	_, _ = fmt.Fprintf(w, "{\n  \"server\": %q\n}\n", p.server)
 }
@@ -159,14 +178,31 @@ func (p *provider) want(t *testing.T, server string, moves int) {
 	}
 }
 
+// set changes the provider's state, and returns how many reads it had answered.
+func (p *provider) set(server string, reads int) (before int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before = p.reads
+	p.server = server
+	p.reads = reads
+	return before
+}
+
+// withProvider installs the example for a failover IP that is on another host. token is the path of its valid token.
+func withProvider(t *testing.T, s site) (h hook, api *provider, token string) {
+	t.Helper()
+	api = &provider{server: "host-a2"}
+	listener := s.client.listen("192.0.2.1:8080")
+	go func() { _ = http.Serve(listener, api) }()
+	token = filepath.Join(t.TempDir(), "token")
+	write(t, token, "Authorization: Bearer valid\n")
+	return install(t, s.host, "address-failover-ip", map[string]string{"api": "http://192.0.2.1:8080/v1", "headers": token}), api, token
+}
+
 func TestTheFailoverIPExample(t *testing.T) {
 	tier.Check(t)
 	s := newSite(t, "203.0.113.10")
-	api := &provider{server: "host-a2"}
-	listener := s.client.listen("192.0.2.1:8080")
-	go func() { _ = http.Serve(listener, api) }()
-	token := filepath.Join(t.TempDir(), "token")
-	h := install(t, s.host, "address-failover-ip", map[string]string{"api": "http://192.0.2.1:8080/v1", "headers": token})
+	h, api, token := withProvider(t, s)
 
 	write(t, token, "Authorization: Bearer expired\n")
 	h.fails(t, "check", "401")
@@ -179,4 +215,96 @@ func TestTheFailoverIPExample(t *testing.T) {
 	opensOnlyWhileUp(t, s, h, "203.0.113.10:80")
 	api.want(t, "host-a", 1)
 	checkFindsFaults(t, h, "virbr-routed")
+}
+
+// age makes files look a minute older.
+func age(t *testing.T, paths ...string) {
+	t.Helper()
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err == nil {
+			err = os.Chtimes(path, time.Time{}, info.ModTime().Add(-time.Minute))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestTheFailoverIPExampleStaysWithinTheRequestLimit(t *testing.T) {
+	tier.Check(t)
+	h, api, token := withProvider(t, newSite(t, "203.0.113.10"))
+	age(t, h.path, token)
+	callFor := func(minutes int, action, reason string) {
+		t.Helper()
+		h.reason = reason
+		for range minutes {
+			if output, err := h.call(action); err != nil {
+				t.Fatalf("%s: %v\n%s", action, err, output)
+			}
+			remembered, _ := filepath.Glob(filepath.Join(h.state, "*"))
+			age(t, append(remembered, h.path, token)...)
+		}
+	}
+	callFor(60, "check", "periodic")
+	if reads := api.set("host-a2", readsMax); reads < 6 || reads > 7 {
+		t.Errorf("an hour of checks has made %d requests, want one in ten minutes", reads)
+	}
+
+	callFor(1, "up", "failover") // The provider refuses the read.
+	api.want(t, "host-a", 1)
+
+	api.set("host-a2", 0) // The request of the old host arrives late.
+	callFor(1, "up", "repeat")
+	api.want(t, "host-a", 2)
+	callFor(60, "up", "repeat")
+	if reads := api.set("host-a2", 0); reads > 9 {
+		t.Errorf("an hour of repeats has made %d requests, want one in ten minutes after the first", reads)
+	}
+	callFor(11, "up", "repeat")
+	api.want(t, "host-a", 3)
+
+	write(t, token, "Authorization: Bearer mistyped\n")
+	h.fails(t, "check", "401")
+}
+
+func TestAnEditedAddressLeavesNoRouteBehind(t *testing.T) {
+	tier.Check(t)
+	for _, example := range []string{"address-route", "address-failover-ip"} {
+		s := newSite(t, "203.0.113.10")
+		h := install(t, s.host, example, nil)
+		if example == "address-failover-ip" {
+			h, _, _ = withProvider(t, s)
+		}
+		wantRoutes := func(action, want string) {
+			t.Helper()
+			_, _ = h.call(action) // The provider knows only the first address, but the route comes before the request.
+			if got := s.host.must("for f in -4 -6; do ip $f route show proto static; done | cut -d' ' -f1"); strings.TrimSpace(got) != want {
+				t.Errorf("%s %s: got the routes %q, want %q", example, action, got, want)
+			}
+		}
+		wantRoutes("up", "203.0.113.10")
+		h.edit(t, "address", "2001:db8:5:6::10")
+		wantRoutes("up", "2001:db8:5:6::10")
+		h.fails(t, "check", "net.ipv6.conf.all.forwarding")
+		h.edit(t, "address", "203.0.113.20")
+		wantRoutes("down", "")
+	}
+}
+
+func TestTheNftablesExampleWithIPv6(t *testing.T) {
+	tier.Check(t)
+	s := newSite(t, "192.168.100.10")
+	h := install(t, s.host, "address-nftables", nil)
+	h.succeeds(t, "up")
+	h.edit(t, "address", "fd00:100::10")
+	h.fails(t, "check", "net.ipv6.conf.all.forwarding")
+	h.succeeds(t, "up")
+	if rules := s.host.must("nft list ruleset"); !strings.Contains(rules, "dnat to fd00:100::10") || strings.Contains(rules, "192.168.100.10") {
+		t.Errorf("got these rules, want only those for the IPv6 address:\n%s", rules)
+	}
+	h.succeeds(t, "down")
+	if rules := s.host.must("nft list ruleset"); rules != "" {
+		t.Errorf("down has left rules:\n%s", rules)
+	}
 }

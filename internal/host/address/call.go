@@ -32,6 +32,9 @@ var ErrObsolete = errors.New("was cancelled in favour of a newer call")
 type Hook struct {
 	Program string // the path
 	Version string // changes whenever the file's content, owner or permissions change
+	// LookupError says why it is unknown whether the guest has a hook, with the remedy. Program is then the directory. The helper
+	// is still asked, because root may be able to find the hook.
+	LookupError string
 }
 
 // Call is one call of a guest's address hook. It contains everything that the unprivileged agent can pass to the hook.

@@ -58,6 +58,9 @@ func (c Client) Run(ctx context.Context, call Call) error {
 	if err := json.NewDecoder(conn).Decode(&reply); err != nil {
 		return fmt.Errorf("got no answer from ftagent-address.socket (%w)", err)
 	}
+	if reply.NoHook && c.Find(call.Guest).LookupError != "" { // The agent has only asked because it could not look for itself.
+		return nil
+	}
 	if reply.Error != "" {
 		return errors.New(reply.Error)
 	}

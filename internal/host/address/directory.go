@@ -1,10 +1,14 @@
 package address
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"ftagent/internal/base/text"
 )
 
 // Directory is a directory of address hooks. Each hook is named after its guest, and the one named default serves all other guests.
@@ -25,8 +29,13 @@ func (d Directory) Find(guest string) Hook {
 	for _, name := range names {
 		path := filepath.Join(string(d), name)
 		info, err := os.Lstat(path)
-		if err != nil {
+		switch {
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENAMETOOLONG):
 			continue
+		case errors.Is(err, fs.ErrPermission):
+			return Hook{Program: string(d), LookupError: fmt.Sprintf("the agent cannot search the hooks' directory; run chmod 755 %s", text.Shell(string(d)))}
+		case err != nil:
+			return Hook{Program: string(d), LookupError: err.Error()}
 		}
 		if target, err := os.Stat(path); err == nil {
 			info = target

@@ -27,8 +27,11 @@ const (
 
 // answer is the helper's reply to a Call.
 type answer struct {
-	Error string `json:"error,omitempty"` // empty if the hook has succeeded
+	Error  string `json:"error,omitempty"`   // empty if the hook has succeeded
+	NoHook bool   `json:"no_hook,omitempty"` // the error is that the guest has no hook
 }
+
+var errNoHook = errors.New("has no hook for the guest")
 
 // Helper runs address hooks with root's rights. It trusts nothing that the agent sends.
 type Helper struct {
@@ -49,6 +52,7 @@ func (h Helper) Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	var reply answer
 	if err := h.serve(ctx, json.NewDecoder(io.LimitReader(in, requestMax))); err != nil {
 		reply.Error = err.Error()
+		reply.NoHook = errors.Is(err, errNoHook)
 	}
 	return json.NewEncoder(out).Encode(reply)
 }
@@ -88,9 +92,13 @@ func (h Helper) serve(ctx context.Context, requests *json.Decoder) error {
 
 // run checks the file of a guest's hook, and runs it.
 func (h Helper) run(ctx context.Context, c Call) error {
-	path := h.Hooks.Find(c.Guest).Program
+	hook := h.Hooks.Find(c.Guest)
+	path := hook.Program
+	if hook.LookupError != "" {
+		return notRun(errors.New(hook.LookupError))
+	}
 	if path == "" {
-		return notRun(fmt.Errorf("%s has no hook for the guest", h.Hooks))
+		return notRun(fmt.Errorf("%s %w", h.Hooks, errNoHook))
 	}
 	if err := checkFile(path); err != nil {
 		return notRun(err)

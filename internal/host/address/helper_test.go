@@ -7,8 +7,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -257,5 +259,38 @@ func TestFindNoticesARepairedHook(t *testing.T) {
 	must(t, os.Chmod(path, 0o700))
 	if after := h.Find("web"); after.Program != path || after == before {
 		t.Errorf("got %+v and then %+v, want two versions of %s", before, after, path)
+	}
+}
+
+func TestAFailedLookupIsNotTakenForAMissingHook(t *testing.T) {
+	h := newTestHost(t)
+	if got := h.Find(strings.Repeat("x", 300)); got != (Hook{}) {
+		t.Errorf("got %+v for a name that no file can have", got)
+	}
+	// The agent's lookup fails, even as root, while the helper's succeeds.
+	agent := Client{Directory: Directory(h.install("other", "")), Connect: h.Connect}
+	if got := agent.Find("web"); got.LookupError == "" {
+		t.Errorf("got %+v, want the error of the lookup", got)
+	}
+	must(t, agent.Run(t.Context(), upCall))
+	h.install("web", "echo $1 >log")
+	must(t, agent.Run(t.Context(), upCall))
+	h.awaitLog("up\n")
+}
+
+func TestAClosedDirectoryIsReportedWithItsRemedy(t *testing.T) {
+	h := newTestHost(t)
+	h.install("web", "")
+	must(t, os.Chmod(string(h.Directory), 0))
+	defer os.Chmod(string(h.Directory), 0o755)
+	found := make(chan Hook)
+	go func() {
+		runtime.LockOSThread()      // The thread is never unlocked, so it ends with the goroutine.
+		_ = syscall.Setfsuid(65534) // Root could search the directory. For any other user, the call has no effect.
+		found <- h.Find("web")
+	}()
+	failures := (&tracker{hook: <-found}).failures()
+	if len(failures) != 1 || failures[0].Action != ft.AddressCheck || !strings.Contains(failures[0].Error, "run chmod 755 "+string(h.Directory)) {
+		t.Errorf("got %+v, want a failed check with the remedy", failures)
 	}
 }

@@ -3,6 +3,7 @@ package address
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -190,7 +191,9 @@ func (t *tracker) failures() (all []ft.AddressFailure) {
 	if t.hook == (Hook{}) {
 		return all
 	}
-	if t.check.failure != "" {
+	if t.hook.LookupError != "" {
+		all = append(all, ft.AddressFailure{Guest: g.Name, Pair: pair, Action: ft.AddressCheck, Error: notRun(errors.New(t.hook.LookupError)).Error()})
+	} else if t.check.failure != "" {
 		all = append(all, ft.AddressFailure{Guest: g.Name, Pair: pair, Action: ft.AddressCheck, Error: t.check.failure})
 	}
 	if t.change.failure != "" && t.Up != nil {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -73,41 +72,6 @@ func Check(path string) error {
 		return fmt.Errorf("%s is not executable: run chmod 755 %s", path, text.Shell(path))
 	}
 	return checkOwnership(path)
-}
-
-// UnsafeError means that other users can change a program. Problem says how, and names the command that corrects it.
-type UnsafeError struct{ Path, Problem string }
-
-func (e *UnsafeError) Error() string { return e.Path + " was not run: " + e.Problem }
-
-// checkOwnership returns an error unless only root and the calling user can change the file at path, its directory and every
-// directory above. Otherwise another user could run arbitrary code with the caller's rights.
-func checkOwnership(path string) error {
-	real, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return err
-	}
-	for _, p := range []string{path, real} {
-		for {
-			info, err := os.Stat(p)
-			if err != nil {
-				return err
-			}
-			if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Uid != 0 && int(st.Uid) != os.Geteuid() {
-				return &UnsafeError{path, fmt.Sprintf("%s belongs to another user; run chown root %s", p, text.Shell(p))}
-			}
-			// In a sticky directory, such as /tmp, nobody can replace another user's files.
-			isStickyDir := info.IsDir() && info.Mode()&os.ModeSticky != 0
-			if info.Mode().Perm()&0o022 != 0 && !isStickyDir {
-				return &UnsafeError{path, fmt.Sprintf("%s is writable by other users; run chmod go-w %s", p, text.Shell(p))}
-			}
-			if p == filepath.Dir(p) {
-				break
-			}
-			p = filepath.Dir(p)
-		}
-	}
-	return nil
 }
 
 // tailBuffer is a writer that keeps only the last outputMax bytes, because the last lines say what went wrong.
