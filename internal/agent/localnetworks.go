@@ -22,6 +22,9 @@ func (b *guestAPI) withLocalNetworks(ctx context.Context, guests []ft.Guest) []f
 		if isProtected && g.Pair.Role == ft.RolePrimary {
 			g.LocalNetworks, g.NoClients = b.localNetworks(ctx, g.UUID, g.Name)
 		}
+		if g.Pair != nil && !isProtected && g.Pair.Role == ft.RoleSecondary {
+			g.LocalNetworks, _ = b.localNetworks(ctx, g.UUID, "") // Without a name it has no hook, and none is ever called for it.
+		}
 	}
 	return guests
 }

@@ -111,7 +111,7 @@ func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, pr
 		s, _ := cl.Status(ctx) // If the status is unavailable, the request for a plan says why.
 		guests = workflow.OutsideAllowedHosts(s)
 		a.runner(cl).NotePausedOutside(s)
-		a.runner(cl).AnnounceAllowedMoves(guests)
+		a.runner(cl).AnnounceAllowedMoves(s, guests)
 	}
 	preview := planPreview{request: request, preflight: preflight, switched: guests}
 	if len(guests) > 0 {
@@ -139,9 +139,9 @@ func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanReques
 		if err := workflow.ErrorIfPaused(workflow.PauseOf(s)); err != nil {
 			return err
 		}
-		r.AnnounceAllowedMoves(guests)
+		unreachable := r.AnnounceAllowedMoves(s, guests)
 		yesGiven := a.Yes
-		if err := a.askToConfirm(ctx, nothingDone, "Continue?"); err != nil {
+		if err := a.askToConfirm(ctx, nothingDone, "%s", unreachable.Ask("Continue?")); err != nil {
 			return err
 		}
 		a.Yes = yesGiven // The operator has not seen the plan yet, so it needs a confirmation of its own.

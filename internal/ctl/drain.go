@@ -120,7 +120,7 @@ func (a *app) drain(ctx context.Context, d *workflow.Drain, moveGuests, prefligh
 	}
 	move := d.Secondaries
 	if moveGuests {
-		if err := a.askToConfirm(ctx, nothingDone, "Move the listed guests and all replicas?"); err != nil {
+		if err := a.askToConfirm(ctx, nothingDone, "%s", d.Unreachable.Ask("Move the listed guests and all replicas?")); err != nil {
 			return err
 		}
 		move = d.Everything

@@ -84,11 +84,13 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 		return exit.New(exit.Refused, "no guest can return to its preferred host", "")
 	}
 	r.NoteFailback(s, plan)
-	r.WarnIfFailbackDegrades(ctx, plan)
+	routes := workflow.RoutesOfFailback(plan)
+	r.WarnIfRoutesDegrade(ctx, routes...)
+	unreachable := r.WarnIfAddressesStay(s, routes...)
 	if a.isDryRun {
 		return a.Result(plan, "dry run: nothing was moved")
 	}
-	if err := a.askToConfirm(ctx, nothingDone, "Move %s?", phrase.Count(len(plan.Moves), "guest")); err != nil {
+	if err := a.askToConfirm(ctx, nothingDone, "%s", unreachable.Ask("Move "+phrase.Count(len(plan.Moves), "guest")+"?")); err != nil {
 		return err
 	}
 	r.Report = stepsOnly{r.Report}

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/planner"
 )
 
 // This file implements "ftctl failover". It fetches the leader's view of the failover (wire.FailoverView), which says where the
@@ -128,6 +129,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, request wir
 		if err := checkWithDryRun(ctx, bindRequest(cl.StartFailover, request)); err != nil {
 			return err
 		}
+		a.runner(cl).WarnOfFailover(ctx, request.Pair, view.For(request).To)
 		return a.Print(view, func(p *ui.Page) {
 			p.WouldFailOver(name, view, request)
 			a.showOtherWork(ctx, p, a.replacements(ctx, request.Pair))
@@ -140,6 +142,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, request wir
 		for _, text := range ui.Cautions(name, expected, canAsk) {
 			a.Say("%s.", text)
 		}
+		a.runner(cl).WarnOfFailover(ctx, request.Pair, expected.To)
 		isRiskFree := expected.CheckFirst == "" && expected.SideEffects == "" // There is nothing to check first, and no side effect.
 		a.Yes = !canAsk || isRiskFree
 		if err := a.askToConfirm(ctx, nothingDone, "Start %s on %s?", name, expected.To); err != nil {
@@ -192,6 +195,9 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 	s, _ := r.Cluster.Status(ctx) // The status is needed only for warnings.
 	for _, t := range all {
 		a.warnOfRecoveryInstance(s, t.Pair)
+		if t.SkipReason == "" {
+			r.WarnIfAddressesStay(s, planner.Route{Pair: t.Pair, To: t.To})
+		}
 	}
 	// Why is the reason why a guest is not failed over. FailoverAll sets it for further guests, so they are counted again
 	// afterwards.

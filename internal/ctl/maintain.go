@@ -137,6 +137,7 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	if err != nil {
 		return err
 	}
+	unreachable := round.WarnIfAddressesStay(*s, workflow.RoutesOff(*s, slices.Concat(batches...))...)
 	if err := obstacles.Refusal(m.restartGuests); err != nil {
 		return err
 	}
@@ -144,7 +145,7 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	if m.isDryRun {
 		return m.previewRound(ctx, round, next)
 	}
-	if err := m.Confirm(ctx, "Begin?", nothingDone, "use --yes to start without confirmation"); err != nil {
+	if err := m.Confirm(ctx, unreachable.Ask("Begin?"), nothingDone, "use --yes to start without confirmation"); err != nil {
 		return err
 	}
 	if err := round.Begin(ctx, next); err != nil {

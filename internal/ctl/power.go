@@ -22,6 +22,10 @@ powered off.
 If that host is alive but cannot start the guest, a replica takes over. If automatic failover is off,
 the error message shows the command for the failover.
 
+A guest that does not fit into its host's memory limit is refused, unless it has crashed, or you use
+--overcommit or --all. A start may use the memory that is reserved for failovers. The command then
+names the guests that will be degraded.
+
 Several guests are started in their start order (see --priority and --after in "ftctl protect"). --all
 starts exactly the guests that "ftctl stop --all" has stopped. It waits up to a minute for a guest
 that is still shutting down.`
@@ -39,20 +43,23 @@ func (a *app) startCommand() *cobra.Command {
 	}
 	force := c.Flags().Bool("force", false, "if its host is lost: override some refusals, as in ftctl failover")
 	outdated := c.Flags().Bool("outdated", false, "if its host is lost: accept a replica that is missing writes, or changes to the guest's definition")
+	overcommit := c.Flags().Bool("overcommit", false, "start the guest even if that takes its host beyond the memory limit")
 	c.Flags().BoolVar(&all, "all", false, "start the guests that were stopped by ftctl stop --all")
 	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
+		r := a.runner(cl)
+		r.Overcommit = *overcommit || all // The guests of --all have run together before.
 		if len(args) != 1 {
 			if *force || *outdated {
 				return usage(c, "--force and --outdated apply to a single guest")
 			}
-			return a.powerMany(ctx, cl, args, wire.PowerStart, workflow.StartTimeout)
+			return a.powerMany(ctx, r, args, wire.PowerStart, workflow.StartTimeout)
 		}
-		p, err := a.power(ctx, cl, args[0], wire.PowerStart, workflow.StartTimeout)
+		p, err := a.power(ctx, r, args[0], wire.PowerStart, workflow.StartTimeout)
 		if ft.CauseOf(err) != ft.CauseNoPrimaryHost {
 			return err
 		}
 		a.Say("%v, so only a failover can start it.", err)
-		a.runner(cl).NoteLeaving(*p)
+		r.NoteLeaving(*p)
 		return a.failover(ctx, cl, p.Called(), wire.FailoverRequest{Pair: p.Name, Force: *force, Outdated: *outdated, Reason: a.target.Reason})
 	})
 }
@@ -90,9 +97,9 @@ func (a *app) stopCommand() *cobra.Command {
 			action = wire.PowerDestroy
 		}
 		if len(args) != 1 {
-			return a.powerMany(ctx, cl, args, action, *timeout)
+			return a.powerMany(ctx, a.runner(cl), args, action, *timeout)
 		}
-		_, err := a.power(ctx, cl, args[0], action, *timeout)
+		_, err := a.power(ctx, a.runner(cl), args[0], action, *timeout)
 		return err
 	})
 }
@@ -107,7 +114,7 @@ func (a *app) rebootCommand() *cobra.Command {
 		Example: "  ftctl reboot web", Args: oneArg("GUEST"), ValidArgsFunction: a.completeArgs(pairNames),
 	}
 	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
-		_, err := a.power(ctx, cl, args[0], wire.PowerReboot, 0)
+		_, err := a.power(ctx, a.runner(cl), args[0], wire.PowerReboot, 0)
 		return err
 	})
 }
@@ -122,8 +129,8 @@ var powerWords = map[wire.PowerAction]struct{ done, state, question string }{
 }
 
 // power starts, stops or reboots the named guest. Even with an error, it returns the guest's pair if it has found one.
-func (a *app) power(ctx context.Context, cl Cluster, name string, action wire.PowerAction, timeout time.Duration) (*ft.PairStatus, error) {
-	s, err := cl.Status(ctx)
+func (a *app) power(ctx context.Context, r *workflow.Runner, name string, action wire.PowerAction, timeout time.Duration) (*ft.PairStatus, error) {
+	s, err := r.Cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -136,20 +143,35 @@ func (a *app) power(ctx context.Context, cl Cluster, name string, action wire.Po
 	}
 	words := powerWords[action]
 	response := predictPowerResponse(s, *p, action)
-	switch request := bindRequest(cl.Power, wire.PowerRequest{Pair: p.Name, Do: action}); {
-	case a.isDryRun && response.Changed:
-		return p, a.previewRequest(ctx, request, response, "%s would be %s on %s", p.Called(), words.done, response.Host)
-	case a.isDryRun:
-		return p, a.previewRequest(ctx, request, response, "%s %s on %s already", p.Called(), words.state, response.Host)
-	case response.Changed && words.question != "":
+	before := snapshotBeforeStart(ctx, r, action)
+	if a.isDryRun {
+		if err := checkWithDryRun(ctx, bindRequest(r.SendPower, wire.PowerRequest{Pair: p.Name, Do: action})); err != nil {
+			return p, err
+		}
+		r.WarnOfStarts(before, response)
+		if response.Changed {
+			return p, a.printDryRun(response, "%s would be %s on %s", p.Called(), words.done, response.Host)
+		}
+		return p, a.printDryRun(response, "%s %s on %s already", p.Called(), words.state, response.Host)
+	}
+	if response.Changed && words.question != "" {
 		if err := a.askToConfirm(ctx, nothingDone, words.question, p.Called()); err != nil {
 			return p, err
 		}
 	}
-	if response, err = a.runner(cl).Power(ctx, *p, action, timeout); err != nil {
+	if response, err = r.Power(ctx, *p, action, timeout); err != nil {
 		return p, err
 	}
+	r.WarnOfStarts(before, response)
 	return p, a.Result(response, powerResultLine(*p, action, response))
+}
+
+// snapshotBeforeStart returns the snapshot for Runner.WarnOfStarts. It is empty for any other action than a start.
+func snapshotBeforeStart(ctx context.Context, r *workflow.Runner, action wire.PowerAction) (s ft.Snapshot) {
+	if action == wire.PowerStart {
+		s, _ = r.Cluster.Snapshot(ctx) // If this fails, the start's own request reports the problem.
+	}
+	return s
 }
 
 func powerResultLine(p ft.PairStatus, action wire.PowerAction, response wire.PowerResponse) string {

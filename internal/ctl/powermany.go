@@ -34,8 +34,8 @@ func guestsOrAll(all *bool) cobra.PositionalArgs {
 }
 
 // powerMany starts or stops the named guests in their start order. If names is empty, it acts on the guests that --all selects.
-func (a *app) powerMany(ctx context.Context, cl Cluster, names []string, action wire.PowerAction, timeout time.Duration) error {
-	s, err := cl.Status(ctx)
+func (a *app) powerMany(ctx context.Context, r *workflow.Runner, names []string, action wire.PowerAction, timeout time.Duration) error {
+	s, err := r.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -67,8 +67,13 @@ func (a *app) powerMany(ctx context.Context, cl Cluster, names []string, action 
 			a.Say("%s", powerResultLine(p, action, response))
 		}
 	}
-	if err := a.runPowerSteps(ctx, cl, s, operation); err != nil {
+	before := snapshotBeforeStart(ctx, r, action)
+	if err := a.runPowerSteps(ctx, r, s, operation); err != nil {
 		return err
+	}
+	r.WarnOfStarts(before, answer.Guests...)
+	if a.isDryRun {
+		a.Say(ui.DryRun)
 	}
 	if ctx.Err() != nil {
 		return exit.New(exit.Interrupted, fmt.Sprintf("interrupted after %d of %s; operations already started will continue", len(answer.Guests), phrase.Count(len(pairs), "guest")), "")
@@ -81,7 +86,7 @@ func (a *app) powerMany(ctx context.Context, cl Cluster, names []string, action 
 
 // runPowerSteps asks for confirmation and starts or stops the guests. With --dry-run, it only checks each request. It reports
 // each guest's result through operation.Ended.
-func (a *app) runPowerSteps(ctx context.Context, cl Cluster, s ft.Status, operation workflow.PowerMany) error {
+func (a *app) runPowerSteps(ctx context.Context, r *workflow.Runner, s ft.Status, operation workflow.PowerMany) error {
 	var names []string
 	for _, p := range slices.Concat(operation.Turns...) {
 		names = append(names, p.Called())
@@ -92,10 +97,9 @@ func (a *app) runPowerSteps(ctx context.Context, cl Cluster, s ft.Status, operat
 		if operation.All && workflow.IsShuttingDown(workflow.GuestOf(s, p.Name)) { // The start would wait until the guest is off, and then start it.
 			expected.Changed = true
 		}
-		operation.OnGuestDone(p, expected, checkWithDryRun(ctx, bindRequest(cl.Power, wire.PowerRequest{Pair: p.Name, Do: operation.Do})))
+		operation.OnGuestDone(p, expected, checkWithDryRun(ctx, bindRequest(r.SendPower, wire.PowerRequest{Pair: p.Name, Do: operation.Do})))
 	}
 	if a.isDryRun {
-		a.Say(ui.DryRun)
 		return nil
 	}
 	if question := powerWords[operation.Do].question; question != "" {
@@ -103,7 +107,7 @@ func (a *app) runPowerSteps(ctx context.Context, cl Cluster, s ft.Status, operat
 			return err
 		}
 	}
-	a.runner(cl).PowerInTurns(ctx, operation)
+	r.PowerInTurns(ctx, operation)
 	return nil
 }
 

@@ -49,7 +49,7 @@ any pair non-compliant.
 --switch evens out the running guests instead, for example after a failover has overloaded one host.
 Mirrored guests swap places with their replicas one at a time, as with "ftctl switch", so no disk is
 copied. If you interrupt ftctl, it stops after the current guest. While auto.failback is set, guests
-that are on their preferred hosts stay there.`
+that are on their preferred hosts stay there. So does any guest whose address would stay behind.`
 
 func (a *app) rebalanceCommand() *cobra.Command {
 	var flags planFlags

@@ -82,13 +82,14 @@ func (a *app) followRoutes(ctx context.Context, r *workflow.Runner, s ft.Status,
 		anyGuestMoves = anyGuestMoves || route.To != route.From
 	}
 	r.WarnIfRoutesDegrade(ctx, routes...)
+	unreachable := r.WarnIfAddressesStay(s, routes...)
 	switch {
 	case !anyGuestMoves:
 		return a.Result(routesAnswer{1, routes}, "")
 	case a.isDryRun:
 		return a.Result(routesAnswer{1, routes}, "dry run: nothing was moved")
 	}
-	if err := a.askToConfirm(ctx, nothingDone, "Continue?"); err != nil {
+	if err := a.askToConfirm(ctx, nothingDone, "%s", unreachable.Ask("Continue?")); err != nil {
 		return err
 	}
 	r.Report = stepsOnly{r.Report}

@@ -105,6 +105,7 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 		routes = append(routes, planner.Route{Pair: p.Name, To: p.FirstSecondary().Host})
 	}
 	r.WarnIfRoutesDegrade(ctx, routes...)
+	unreachable := r.WarnIfAddressesStay(s, routes...)
 	if a.isDryRun {
 		var colo []string // The switchover of a COLO pair is a failover, after which the pair needs a new secondary.
 		for _, p := range pairs {
@@ -115,7 +116,7 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 		a.Show(func(p *ui.Page) { a.showOtherWork(ctx, p, a.newReplicas(ctx, 1, colo...)) })
 		return a.Result(pairsAnswer{s.Version, s.Level, pairs}, "dry run: nothing was moved")
 	}
-	if err := a.askToConfirm(ctx, nothingDone, "Continue?"); err != nil {
+	if err := a.askToConfirm(ctx, nothingDone, "%s", unreachable.Ask("Continue?")); err != nil {
 		return err
 	}
 	return r.Switchover(ctx, pairs)

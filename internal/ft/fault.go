@@ -43,6 +43,7 @@ const (
 	CauseNoEndpoint    Cause = "no-endpoint" // the agent does not know the request
 
 	CauseCannotStart Cause = "cannot-start" // libvirt refused to start the guest; the status shows whether a replica takes over
+	CauseNoMemory    Cause = "no-memory"    // the start would take the guest's host beyond its memory limit
 )
 
 // CauseOf returns the cause of the Fault in err. It returns an empty Cause if err is not a Fault or has no cause.
@@ -64,8 +65,8 @@ type Fault struct {
 	NotApplied bool      `json:"undone,omitempty"`  // the request certainly changed nothing
 	Refusal    *Refusal  `json:"refusal,omitempty"` // the answer of the host that refused an order or a reservation
 	// Cause is a machine-readable reason. `unsettled`, `in-plan` or `catching-up`: the same request may succeed later;
-	// `cannot-start`: libvirt refused to start the guest; `no-pair`: the leader knows no such pair; `no-endpoint`: the agent does
-	// not know the request.
+	// `cannot-start`: libvirt refused to start the guest; `no-memory`: the guest does not fit into its host's memory limit;
+	// `no-pair`: the leader knows no such pair; `no-endpoint`: the agent does not know the request.
 	Cause Cause  `json:"cause,omitempty"`
 	Field string `json:"field,omitempty"` // the key of the request that the agent does not know
 }

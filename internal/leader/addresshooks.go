@@ -9,7 +9,7 @@ import (
 )
 
 // This file shows the state of the guests' address hooks, which are the programs that make a guest's network address follow it.
-// The hooks affect only the status and the alarms. No decision depends on them, so a broken hook cannot block a failover.
+// Apart from the status and the alarms, they affect only automatic failbacks. A broken hook must never block a failover.
 
 // addressAlarms returns an alarm for each call of an address hook that fails on a host.
 func addressAlarms(host ft.HostID, failures []ft.AddressFailure) (alarms []ft.Alarm) {
@@ -26,45 +26,58 @@ func addressAlarms(host ft.HostID, failures []ft.AddressFailure) (alarms []ft.Al
 
 // recordAddressHooks lists the address hooks on the hosts of a mirrored guest or a COLO pair.
 func (c *statusBuilder) recordAddressHooks() {
-	for _, instance := range c.currentInstances() {
-		if hook := instance.guest.AddressHook; hook != nil {
-			c.guestStatus.AddressHooks = append(c.guestStatus.AddressHooks, *hook)
-		}
-	}
+	c.guestStatus.AddressHooks = c.assessment.address(c.domain).Hooks
 }
 
-// addressFlaw says why the guest's clients might not find it after a failover.
+// addressFlaw says why the guest's clients might not find it after a failover, or after its return to its present host.
 func (c *statusBuilder) addressFlaw() (f setupFlaw) {
-	guest, instances := &c.guestStatus, c.currentInstances()
-	without := slices.IndexFunc(instances, func(s reportedInstance) bool { return s.guest.AddressHook == nil })
-	failing := slices.IndexFunc(guest.AddressHooks, func(h ft.AddressHook) bool { return h.Fails(ft.AddressCheck) })
-	switch {
-	case guest.NoClients:
-	case len(guest.AddressHooks) > 0 && without >= 0:
-		existing, host := guest.AddressHooks[0], instances[without].host.Host
-		f.reason = fmt.Sprintf("its address hook is missing on %s", host)
-		f.remedy = fmt.Sprintf("copy %s from %s to %s", existing.Program, existing.Host, host)
-	case failing >= 0:
-		hook := guest.AddressHooks[failing]
-		f.reason = fmt.Sprintf("its address hook fails on %s, where check %s", hook.Host, hook.Error)
-		f.remedy = fmt.Sprintf("fix %s on %s; a failover is still possible, but clients might not find the guest", hook.Program, hook.Host)
-		if !ft.IsNameForAddressHook(guest.Name) {
-			f.remedy = "rename the guest, because address hooks are not called for its name"
-		}
-	case len(guest.LocalNetworks) > 0:
-		f.reason = ft.LocalNetworksText(guest.LocalNetworks)
+	name, address := c.guestStatus.Name, c.assessment.address(c.domain)
+	affected := slices.DeleteFunc(slices.Clone(address.Hosts), func(h ft.HostID) bool { return address.WhyItStaysBehind(h) == "" })
+	if len(affected) == 0 {
+		return f
+	}
+	// A hook that fails comes first, because a host that cannot look for hooks makes them seem missing on all others.
+	host := affected[max(0, slices.IndexFunc(affected, func(h ft.HostID) bool { return address.HookOn(h) != nil }))]
+	f.reason = address.WhyItStaysBehind(host)
+	switch hook := address.HookOn(host); {
+	case hook != nil && !ft.IsNameForAddressHook(name):
+		f.remedy = "rename the guest, because address hooks are not called for its name"
+	case hook != nil:
+		f.remedy = fmt.Sprintf("fix %s on %s; a failover is still possible, but clients might not find the guest", hook.Program, host)
+	case len(address.Hooks) > 0:
+		f.remedy = fmt.Sprintf("copy %s from %s to %s", address.Hooks[0].Program, address.Hooks[0].Host, host)
+	default:
 		f.remedy = "add an address hook (" + ft.SeeAddressHooks + "), or state that no client needs its address"
-		f.command.Line = summary.Command("ftctl protect", guest.Name, " --no-clients")
+		f.command.Line = summary.Command("ftctl protect", name, " --no-clients")
 	}
 	return f
 }
 
-// currentInstances returns the guest's domain and its replicas that are not outdated, as far as hosts have reported them.
-func (c *statusBuilder) currentInstances() (all []reportedInstance) {
-	if c.domain.isReported() && isMirroredOrCOLO(c.domain.guest) {
-		all = append(all, c.domain)
+// addressOf returns the facts about the address of a pair's guest.
+func (d *decision) addressOf(pair string) ft.GuestAddress {
+	a := d.assess(pair)
+	return a.address(a.primaryOrZero())
+}
+
+// address returns what is known about the address of a mirrored guest or a COLO pair. domain is as in currentInstances.
+func (a *Assessment) address(domain reportedInstance) ft.GuestAddress {
+	address := ft.GuestAddress{NoClients: hasNoClients(a.record.Hosts, domain.guest), LocalNetworks: domain.guest.LocalNetworks}
+	for _, instance := range a.currentInstances(domain) {
+		address.Hosts = append(address.Hosts, instance.host.Host)
+		if hook := instance.guest.AddressHook; hook != nil {
+			address.Hooks = append(address.Hooks, *hook)
+		}
 	}
-	for _, r := range c.assessment.Replicas {
+	return address
+}
+
+// currentInstances returns domain, which is the instance that runs the guest or should run it, and the guest's replicas that are not
+// outdated, as far as hosts have reported them.
+func (a *Assessment) currentInstances(domain reportedInstance) (all []reportedInstance) {
+	if domain.isReported() && isMirroredOrCOLO(domain.guest) {
+		all = append(all, domain)
+	}
+	for _, r := range a.Replicas {
 		if isMirroredOrCOLO(r.guest) && !r.State.Outdated() {
 			all = append(all, r.reportedInstance)
 		}

@@ -33,6 +33,25 @@ func TestHostsAreEvenedOut(t *testing.T) {
 	w.want("run by auto round 0: vm-4s host-a -> host-b")
 }
 
+func TestBalancingMigratesNoGuestWhoseAddressWouldStayBehind(t *testing.T) {
+	a := plain()
+	a.Even = 0.2
+	w := ripening(t, a)
+	w.after(5 * time.Minute)
+	w.want(allThree)
+	w.carry()
+	for _, h := range w.hosts {
+		for i := range h.guests {
+			h.guests[i].LocalNetworks = []string{"the network routed"}
+		}
+	}
+	w.hosts["host-a"].free = ft.Resources{CPU: 8, MemoryMiB: 2048}
+	for range 3 {
+		w.after(time.Hour)
+		w.want()
+	}
+}
+
 func TestUnevenHostsAreLeftAlone(t *testing.T) {
 	w := ripening(t, plain())
 	w.after(5 * time.Minute)

@@ -96,6 +96,15 @@ func (d *decision) whyNeverAutomatic(record ft.FailoverRecord) string {
 	case !isAllowed(d.view, p, to):
 		return fmt.Sprintf("%s is not among its allowed hosts", to)
 	}
+	return d.whyClientsWouldLose(record.Pair, to)
+}
+
+// whyClientsWouldLose returns why a guest is not moved to a host automatically although it could run there, or an empty string if its
+// address is not known to stay behind. The guest works where it is, so the move could only do harm.
+func (d *decision) whyClientsWouldLose(pair string, to ft.HostID) string {
+	if why := d.addressOf(pair).WhyItStaysBehind(to); why != "" {
+		return "it does not return automatically, because its address would stay behind; " + why
+	}
 	return ""
 }
 

@@ -81,6 +81,14 @@ func (q *failbackQueue) beginNextStep(record ft.FailoverRecord, progress *Failba
 
 // beginSwitchover begins the switchover of a guest to its replica on a host, if the limits allow it.
 func (q *failbackQueue) beginSwitchover(record ft.FailoverRecord, to ft.HostID, progress *FailbackProgress) failbackResult {
+	if record.Failback.Auto { // A host checks the guest's address hook only once it has a replica, which may be new.
+		if why := q.whyClientsWouldLose(record.Pair, to); why != "" {
+			return failbackFails(why)
+		}
+		if q.addressOf(record.Pair).IsUnchecked(to) {
+			return failbackIsStuck("its address hook has not passed its check on " + string(to))
+		}
+	}
 	if !q.fitsLimits(ft.Move{From: record.Host, To: to}) || q.leavesTooManyUnprotected(record.Pair) {
 		return failbackResult{}
 	}

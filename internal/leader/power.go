@@ -34,6 +34,34 @@ func PrimaryHost(now time.Time, s State, v *ft.View, pair string, action wire.Po
 	return a.primaryHost, a.primary.guest, nil
 }
 
+// CheckStartMemory returns an error if a guest that is shut off does not fit into the memory limit of its host, which might then kill
+// guests that were healthy. As in a failover, the reserve counts as available. A guest that has crashed always fits, because its start
+// only restores the previous state. starting has the UUIDs of other guests that the host has been ordered to start.
+func CheckStartMemory(records []ft.FailoverRecord, v *ft.View, host ft.HostID, guest ft.Guest, starting []string) error {
+	stop := ft.FailoverRecordOf(records, guest.Pair.Name).LastKnown.StopOf(guest)
+	hasCrashed := stop == ft.StopCrashed || stop == ft.StopCrashedInPause
+	if guest.State.Active() || hasCrashed {
+		return nil
+	}
+	h := (&startMemory{view: v, records: records}).host(host)
+	if h == nil {
+		return nil
+	}
+	for _, uuid := range starting {
+		if other := v.Host(host).Guest(uuid); other != nil && !other.State.Active() {
+			h.Run(other.Demand.Compute())
+		}
+	}
+	missing := ft.MiB(h.MissingToBoot(guest.Demand.Compute()).MemoryMiB)
+	if missing == 0 {
+		return nil
+	}
+	return &ft.Fault{
+		Code: ft.FaultRefused, Cause: ft.CauseNoMemory, Text: fmt.Sprintf("cannot start %s: %s is %v of memory short to run it", guest.Called(), host, missing),
+		Hint: "stop or move a guest there, or add --overcommit; a host that runs out of memory kills guests",
+	}
+}
+
 // OffAt returns the instance of a mirrored guest that was shut off on purpose and whose host is reporting, and otherwise nil.
 // Only in this state does the host notice a change to the guest's images.
 func OffAt(now time.Time, s State, v *ft.View, pair string) *ft.Instance {

@@ -101,7 +101,7 @@ func (c *statusBuilder) operatorFlaw() (f setupFlaw) {
 
 // libvirtHookFlaw names a host of the guest or of its replicas on which nothing would keep libvirt from starting a stale copy.
 func (c *statusBuilder) libvirtHookFlaw() (f setupFlaw) {
-	for _, instance := range c.currentInstances() {
+	for _, instance := range c.assessment.currentInstances(c.domain) {
 		if host := instance.host; host.LibvirtHookFault != "" {
 			f.reason = fmt.Sprintf("ftagent's libvirt hook does not work on %s, where %s", host.Host, host.LibvirtHookFault)
 			f.remedy = fmt.Sprintf("repair the hook on %s, because libvirt could otherwise start a stale copy of the guest there", host.Host)

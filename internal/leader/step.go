@@ -70,6 +70,8 @@ type State struct {
 
 	// Failbacks has the guests whose failback is open or may begin automatically, by pair.
 	Failbacks map[string]FailbackProgress
+	// ReserveRepair says whether the reserve may still need a repair after automatic failbacks.
+	ReserveRepair ReserveRepair
 	// Healthy says since when each healthy host has been healthy.
 	Healthy map[ft.HostID]HostHealth
 
@@ -216,6 +218,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.reprotect()
 	d.removeSurplusReplicas()
 	d.failBack()
+	d.repairReserve()
 	d.startDueVerifications()
 	d.dropStaleCopies()
 	d.cleanUpDeletedGuests()

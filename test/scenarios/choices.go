@@ -30,7 +30,7 @@ var anything = []choice{
 	{8, "ftctl switch G"},
 	{5, "ftctl switch G --to ANY"},
 	{5, "ftctl stop G --wait 40s -|--force ... ftctl start G"},
-	{2, "ftctl start G -|--force"},
+	{2, "ftctl start G -|--force|--overcommit"},
 	{2, "ftctl stop --all --wait 40s -|--force ... ftctl start --all"},
 	{1, "ftctl stop g1 g2 --wait 40s ... ftctl start g2 g1"},
 	{2, "ftctl reboot G"},

@@ -43,7 +43,7 @@ func actions() map[string]action {
 	return map[string]action{
 		actionProtect:    {check: checker((*job).checkProtect), run: runner((*job).protect), replaces: protection, refusedDuring: switchover, atOnce: 8},
 		actionUnprotect:  {check: (*job).checkUnprotect, run: (*job).unprotect, replaces: protection, refusedDuring: switchover, atOnce: 8},
-		actionStart:      {check: (*job).checkStart, run: (*job).start, replaces: power, atOnce: 16, expires: true},
+		actionStart:      {check: checker((*job).checkStart), run: runner((*job).start), replaces: power, atOnce: 16, expires: true},
 		actionStop:       {check: checker((*job).checkStop), run: runner((*job).stop), replaces: power, atOnce: 16, expires: true},
 		actionSwitchover: {check: checker((*job).checkSwitchover), run: runner((*job).switchOver), refusedDuring: []string{actionSwitchover, actionUnprotect}, atOnce: 4},
 		actionFailover:   {check: checker((*job).checkFailover), run: runner((*job).failOver), replaces: []string{actionFailover}, atOnce: 16, expires: true},

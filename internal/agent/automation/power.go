@@ -12,7 +12,7 @@ import (
 )
 
 // StartGuest implements published.Service.
-func (s *Service) StartGuest(ctx context.Context, r published.GuestChange[struct{}]) (published.Task, error) {
+func (s *Service) StartGuest(ctx context.Context, r published.GuestChange[published.Start]) (published.Task, error) {
 	return submit(ctx, s, r, actionStart, func(guest string) string { return "start " + guest })
 }
 
@@ -40,23 +40,35 @@ func (j *job) checkPower(ctx context.Context, action wire.PowerAction) error {
 	if err := j.requirePair(); err != nil {
 		return err
 	}
-	_, err := j.Cluster.Power(api.DryRun(ctx), wire.PowerRequest{Pair: j.pair.Name, Do: action})
+	_, err := j.SendPower(api.DryRun(ctx), wire.PowerRequest{Pair: j.pair.Name, Do: action})
 	if ft.CauseOf(err) == ft.CauseInPlan {
 		return nil
 	}
 	return err
 }
 
-func (j *job) checkStart(ctx context.Context) (changes bool, err error) {
+func (j *job) checkStart(ctx context.Context, how published.Start) (changes bool, err error) {
+	j.Overcommit = how.Overcommit
 	err = j.checkPower(ctx, wire.PowerStart)
 	if ft.CauseOf(err) == ft.CauseNoPrimaryHost {
 		return j.checkFailover(ctx, published.Failover{From: string(j.guest.Host)})
 	}
-	return j.guest.State != ft.ServiceRunning, err
+	if err != nil {
+		return false, explainOvercommit(err)
+	}
+	changes = j.guest.State != ft.ServiceRunning
+	before, err := j.Cluster.Snapshot(ctx)
+	j.WarnOfStarts(before, wire.PowerResponse{Pair: j.pair.Name, Host: j.guest.Host, Changed: changes})
+	return changes, err
+}
+
+func explainOvercommit(err error) error {
+	return explainFlag(err, "--overcommit", `in the API, set "overcommit" to true`)
 }
 
 // start starts the guest. Like ftctl start, it fails the guest over if its host is lost.
-func (j *job) start(ctx context.Context) error {
+func (j *job) start(ctx context.Context, how published.Start) error {
+	j.Overcommit = how.Overcommit
 	if err := j.requirePair(); err != nil {
 		return err
 	}
@@ -64,7 +76,7 @@ func (j *job) start(ctx context.Context) error {
 	if ft.CauseOf(err) == ft.CauseNoPrimaryHost {
 		return j.failOver(ctx, published.Failover{From: string(j.guest.Host)})
 	}
-	return err
+	return explainOvercommit(err)
 }
 
 func stopAction(how published.Stop) wire.PowerAction {
@@ -108,6 +120,7 @@ func (j *job) failoverRequest(ctx context.Context, how published.Failover) (requ
 	}
 	if !view.Record.FailoverInProgress() {
 		j.NoteLeaving(*j.pair)
+		j.WarnOfFailover(ctx, j.pair.Name, view.For(request).To)
 	}
 	return request, true, nil
 }

@@ -59,6 +59,7 @@ func (j *job) checkSwitchover(ctx context.Context, where published.Switchover) (
 	}
 	j.NoteKeptCopies(j.status, route.Pair, route.To)
 	j.WarnIfRoutesDegrade(ctx, route)
+	j.WarnIfAddressesStay(j.status, route)
 	return true, j.AnnounceRoute(ctx, *j.pair, route)
 }
 

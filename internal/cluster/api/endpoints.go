@@ -34,7 +34,7 @@ func publishedEndpoints() []Endpoint {
 		publish("DELETE /v1/cluster/guests/{guest}/protection", service.UnprotectGuest,
 			"Unprotect a guest. This deletes its replicas, and exempts it from standing rules. The guest keeps running.").as(adminRole, "unprotect"),
 		publish("POST /v1/cluster/guests/{guest}/start", service.StartGuest,
-			"Start a mirrored guest. If its host is lost, it is failed over.").as(operatorRole, "start"),
+			"Start a mirrored guest. If its host is lost, it is failed over. A start beyond the host's memory limit is refused by default.").as(operatorRole, "start"),
 		publish("POST /v1/cluster/guests/{guest}/stop", service.StopGuest,
 			"Stop a mirrored guest. The task fails if the guest is still running after five minutes.").as(operatorRole, "stop"),
 		publish("POST /v1/cluster/guests/{guest}/switchover", service.SwitchOverGuest,

@@ -170,7 +170,7 @@ type neverAnswers struct {
 	cancel func()
 }
 
-func (n *neverAnswers) StartGuest(ctx context.Context, _ published.GuestChange[struct{}]) (published.Task, error) {
+func (n *neverAnswers) StartGuest(ctx context.Context, _ published.GuestChange[published.Start]) (published.Task, error) {
 	n.cancel()
 	<-ctx.Done()
 	return published.Task{}, ctx.Err()

@@ -77,15 +77,18 @@ func checkDestinationAllowed(p ft.PairStatus) error {
 	return nil
 }
 
-// AnnounceAllowedMoves reports what SwitchToAllowedHosts would do.
-func (r *Runner) AnnounceAllowedMoves(guests []ft.PairStatus) {
+// AnnounceAllowedMoves reports what SwitchToAllowedHosts would do, and returns the guests whose addresses would stay behind.
+func (r *Runner) AnnounceAllowedMoves(s ft.Status, guests []ft.PairStatus) Unreachable {
+	var routes []planner.Route
 	for _, p := range guests {
+		routes = append(routes, planner.Route{Pair: p.Name, To: allowedDestination(p)})
 		from := p.MovablePrimary().Host
 		to := cmp.Or(string(allowedDestination(p)), "an allowed host")
 		r.Report.Say("%s moves from %s, which is not allowed, to %s; it then gets a new %s on an allowed host", p.Called(), from, to, phrase.Secondary(p.Mechanism))
 		p.Primary = p.MovablePrimary()
 		r.NoteEmptying(p, []ft.HostID{from})
 	}
+	return r.WarnIfAddressesStay(s, routes...)
 }
 
 // WithoutSwitchedGuests returns a plan for display that does not list a guest's own host as an unsolved problem if the guest will

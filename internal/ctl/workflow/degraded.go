@@ -28,8 +28,13 @@ func (r *Runner) warnIfDegrades(ctx context.Context, change func(ft.Snapshot) ft
 	if err != nil { // The command's next request reports the error.
 		return
 	}
+	r.warnOfDegraded(s, change(s))
+}
+
+// warnOfDegraded names the guests that have the capacity for a failover in the snapshot s, but not in after.
+func (r *Runner) warnOfDegraded(s, after ft.Snapshot) {
 	before := degradedWithout(s, nil)
-	names := slices.DeleteFunc(degradedWithout(change(s), nil), func(name string) bool { return slices.Contains(before, name) })
+	names := slices.DeleteFunc(degradedWithout(after, nil), func(name string) bool { return slices.Contains(before, name) })
 	if len(names) > 0 {
 		r.Report.Warn("%s will be degraded, because there will be too little capacity for a failover; the replicas stay in sync", phrase.SomeOf(names))
 	}

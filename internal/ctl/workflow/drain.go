@@ -24,6 +24,8 @@ type Drain struct {
 	Reason string
 	// Serving is set by Announce if the drain would move running guests, and not only replicas.
 	Serving bool
+	// Unreachable is set by Announce to the guests whose addresses would stay behind.
+	Unreachable Unreachable
 
 	// keepsReplicaSets means that the leader does not move the replicas of guests with several replicas, as during a
 	// maintenance.

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/planner"
 )
 
 // This file is the part of a drain that moves the guests themselves. A protected guest moves by a switchover: a live move to
@@ -42,15 +43,19 @@ func (d *Drain) Announce(ctx context.Context) error {
 	d.Serving = len(d.switchNow)+len(d.switchLater) > 0 || len(evacuation.Moves) > 0
 	model := d.modelIn(s)
 	destinations := model.destinations
+	var routes []planner.Route
 	for i, p := range slices.Concat(d.switchNow, d.switchLater) {
 		if model.isStuck(p) {
 			d.Report.Say("%s cannot be moved: no other host has enough free memory", p.Called())
 			continue
 		}
 		to, switchesNow := "the host of its "+phrase.Secondary(p.Mechanism), i < len(d.switchNow)
+		route := planner.Route{Pair: p.Name}
 		if switchesNow {
-			to = string(cmp.Or(destinations[p.Name].to, p.FirstSecondary().Host))
+			route.To = cmp.Or(destinations[p.Name].to, p.FirstSecondary().Host)
+			to = string(route.To)
 		}
+		routes = append(routes, route)
 		d.Report.Say("%s moves from %s to %s without stopping", p.Called(), p.Primary.Host, to)
 		if switchesNow && destinations[p.Name].replaces != "" {
 			d.Note(p.Called(), destinations[p.Name].String())
@@ -66,6 +71,14 @@ func (d *Drain) Announce(ctx context.Context) error {
 	if err := d.announceOffGuests(ctx); err != nil {
 		return err
 	}
+	for _, pair := range d.movableOffGuests {
+		routes = append(routes, planner.Route{Pair: pair})
+	}
+	status, err := d.Cluster.Status(ctx)
+	if err != nil {
+		return err
+	}
+	d.Unreachable = d.WarnIfAddressesStay(status, routes...)
 	d.migrations = evacuation.Moves
 	for _, m := range evacuation.Moves {
 		d.Report.Say("%s moves from %s to %s without stopping", m.Domain, m.From, m.To)

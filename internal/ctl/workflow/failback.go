@@ -50,13 +50,12 @@ func (r *Runner) NoteFailback(s ft.Status, plan wire.FailbackPlan) {
 	}
 }
 
-// WarnIfFailbackDegrades names the guests that would be degraded after the failbacks of a plan.
-func (r *Runner) WarnIfFailbackDegrades(ctx context.Context, plan wire.FailbackPlan) {
-	var routes []planner.Route
+// RoutesOfFailback returns the routes of the guests that return in a plan.
+func RoutesOfFailback(plan wire.FailbackPlan) (routes []planner.Route) {
 	for _, m := range plan.Moves {
 		routes = append(routes, routeOfFailback(m))
 	}
-	r.WarnIfRoutesDegrade(ctx, routes...)
+	return routes
 }
 
 // routeOfFailback returns the route along which a guest returns to its preferred host.

@@ -31,10 +31,21 @@ func (r *Runner) Power(ctx context.Context, p ft.PairStatus, action wire.PowerAc
 	return r.awaitPower(ctx, p, action, resp, time.Now(), timeout)
 }
 
+// SendPower sends one power request. It uses r.Overcommit only after a refusal, because a leader of the previous release rejects
+// that key, and never refuses.
+func (r *Runner) SendPower(ctx context.Context, request wire.PowerRequest) (wire.PowerResponse, error) {
+	resp, err := r.Cluster.Power(ctx, request)
+	if !r.Overcommit || ft.CauseOf(err) != ft.CauseNoMemory {
+		return resp, err
+	}
+	request.Overcommit = true
+	return r.Cluster.Power(ctx, request)
+}
+
 // requestPower sends a power request, after waiting for any plan that blocks it.
 func (r *Runner) requestPower(ctx context.Context, request wire.PowerRequest) (resp wire.PowerResponse, err error) {
 	err = r.afterPlan(ctx, func() (err error) {
-		resp, err = r.Cluster.Power(ctx, request)
+		resp, err = r.SendPower(ctx, request)
 		return err
 	})
 	if ft.CauseOf(err) == ft.CauseCannotStart { // The guest's host cannot start it, but a replica may take over, so the caller should wait.

@@ -108,7 +108,7 @@ func (r *Runner) requestTurn(ctx context.Context, m PowerMany, turn []ft.PairSta
 				continue
 			}
 			requests.Go(func() error {
-				answers[i], errs[i] = r.Cluster.Power(ctx, wire.PowerRequest{Pair: p.Name, Do: m.Do, By: r.By, All: m.All && m.Do != wire.PowerStart})
+				answers[i], errs[i] = r.SendPower(ctx, wire.PowerRequest{Pair: p.Name, Do: m.Do, By: r.By, All: m.All && m.Do != wire.PowerStart})
 				if ft.CauseOf(errs[i]) == ft.CauseCannotStart { // A replica may take over, so the caller should wait for the result.
 					answers[i], errs[i] = wire.PowerResponse{Pair: p.Name, Changed: true}, nil
 				}

@@ -75,7 +75,7 @@ func (r *Runner) BalancingRoutes(ctx context.Context, s ft.Status) ([]planner.Ro
 		g := &s.Guests[i]
 		// An automatic failback would undo the switchover.
 		staysOnPreferred := s.Auto != nil && s.Auto.FailbackS > 0 && g.Host == g.PreferredHost
-		isHealthy := g.State == ft.ServiceRunning && g.IsReplicated()
+		isHealthy := g.State == ft.ServiceRunning && g.IsReplicated() && addressFollowsToReplicas(g)
 		ready[g.Pair] = isHealthy && !staysOnPreferred && !g.Failback.Open()
 	}
 	for _, p := range s.Pairs {

@@ -116,6 +116,8 @@ type Runner struct {
 	Detach  bool          // Detach makes operations start their plans without waiting for them.
 	// Prefer makes the destination of each switchover the guest's preferred host. Only an explicit ftctl switch sets it.
 	Prefer bool
+	// Overcommit allows a start that takes the guest's host beyond its memory limit.
+	Overcommit bool
 	// SaveSharedSwitch, if not nil, is called before a guest on shared storage loses its protection for a switchover. With the saved
 	// value, RecoverSharedSwitch can protect the guest again after an interruption.
 	SaveSharedSwitch func(context.Context, SharedSwitch) error

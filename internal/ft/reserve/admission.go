@@ -20,6 +20,11 @@ func (h *Host) missingToTakeOver(p *ft.Pair, need ft.Compute) ft.Compute {
 	return missingFor(p.Demand.Compute(), h.Spare().Sub(need))
 }
 
+// MissingToBoot is like MissingToStart for a guest that is shut off on this host, and so has no replica here.
+func (h *Host) MissingToBoot(demand ft.Compute) ft.Compute {
+	return missingFor(demand, h.Spare().Sub(demand))
+}
+
 // MissingToRun returns what the host is missing to run one more guest without using its reserve. The result is zero if the guest
 // fits.
 func (h *Host) MissingToRun(demand ft.Compute) ft.Compute {

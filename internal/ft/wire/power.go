@@ -26,6 +26,8 @@ type PowerRequest struct {
 	By   string      `json:"by,omitempty"`
 	// All is true if the guest is stopped by ftctl stop --all. The leader records this in the ledger.
 	All bool `json:"all,omitempty"`
+	// Overcommit allows a start that the leader would refuse with ft.CauseNoMemory.
+	Overcommit bool `json:"overcommit,omitempty"`
 }
 
 // PowerOrder is the leader's order to the host with a guest's newest data to execute a PowerRequest.

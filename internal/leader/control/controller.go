@@ -103,6 +103,7 @@ type Controller struct {
 	wake                   signal
 	// requests counts the requests to hosts that are running in the background.
 	requests sync.WaitGroup
+	starts   startsUnderWay
 
 	// changingConfig is held from the validation of new cluster settings until they are committed, so that two requests that are
 	// valid on their own cannot add up to invalid settings.

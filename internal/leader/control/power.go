@@ -34,6 +34,11 @@ func (b API) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse
 	if err == nil && r.Do == wire.PowerReboot && !guest.State.Active() {
 		err = &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is off on %s", guest.Called(), host), Hint: "ftctl start " + text.Shell(guest.Called())}
 	}
+	if err == nil && isStart {
+		var done func()
+		done, err = l.admitStart(r, host, guest, api.IsDryRun(ctx))
+		defer done()
+	}
 	if err == nil {
 		err = api.StopDryRun(ctx)
 	}

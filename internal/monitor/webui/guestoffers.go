@@ -45,7 +45,7 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 		return all
 	}
 	if g.State == ft.ServiceOff || g.Recovery == ft.RecoveryRepair {
-		add(wire.AccessOperator, offer{Label: "Start", About: "The guest starts on the host that has its newest data.", command: "start"})
+		add(wire.AccessOperator, startOffer("The guest starts on the host that has its newest data."))
 	}
 	if g.Recovery == ft.RecoveryConfirm {
 		add(wire.AccessOperator, offer{Label: "Fail over", About: "The guest boots from a replica. Its memory contents are lost.", command: "failover", Typed: g.Called()})
@@ -103,6 +103,13 @@ func mayFailBack(s *ft.Status, g *ft.GuestStatus) bool {
 		return false
 	}
 	return slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == g.PreferredHost && h.State == ft.StateAlive })
+}
+
+func startOffer(about string) offer {
+	return offer{
+		Label: "Start", About: about, role: wire.AccessOperator, command: "start",
+		Asks: "Beyond a host's memory limit", Choices: []choice{choiceOf("do not start"), choiceOf("start anyway", "--overcommit")},
+	}
 }
 
 func failbackOffer(g *ft.GuestStatus) offer {

@@ -18,7 +18,7 @@ func selectionOffers(s *ft.Status) []offer {
 		},
 		{Label: "Move", About: "Running guests keep their connections.", role: wire.AccessOperator, command: "switch"},
 		{Label: "Fail back", About: "Each guest returns to its preferred host without stopping.", role: wire.AccessOperator, command: "failback"},
-		{Label: "Start", About: "The guests start in their start order.", role: wire.AccessOperator, command: "start"},
+		startOffer("The guests start in their start order."),
 		{Label: "Shut down", About: "The guests are asked to shut down, in the reverse of their start order.", role: wire.AccessOperator, command: "stop"},
 	}
 	for i := range all {

@@ -55,6 +55,11 @@ type Protection struct {
 	NoClients     *bool     `json:"no_clients,omitempty" doc:"Whether no client needs the guest's address. Otherwise a guest on a NAT or routed network is degraded until it has an address hook."`
 }
 
+// Start says how a guest is started.
+type Start struct {
+	Overcommit bool `json:"overcommit,omitempty" doc:"Start the guest even if that takes its host beyond the memory limit. A host that runs out of memory kills guests."`
+}
+
 // Stop says how a guest is stopped.
 type Stop struct {
 	Force bool `json:"force,omitempty" doc:"Power the guest off without a shutdown. It loses the data that it has not written to its disks."`

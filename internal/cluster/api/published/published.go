@@ -33,7 +33,7 @@ type Service interface {
 
 	ProtectGuest(context.Context, GuestChange[Protection]) (Task, error)
 	UnprotectGuest(context.Context, GuestChange[struct{}]) (Task, error)
-	StartGuest(context.Context, GuestChange[struct{}]) (Task, error)
+	StartGuest(context.Context, GuestChange[Start]) (Task, error)
 	StopGuest(context.Context, GuestChange[Stop]) (Task, error)
 	SwitchOverGuest(context.Context, GuestChange[Switchover]) (Task, error)
 	FailOverGuest(context.Context, GuestChange[Failover]) (Task, error)

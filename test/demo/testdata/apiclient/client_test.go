@@ -79,7 +79,7 @@ func (s session) useTheOtherOperations() {
 		t.Errorf("got %+v, want a guest with the priority 5 that is off", g)
 	}
 	send(t, http.StatusOK, func() (*StartGuestResponse, error) {
-		return s.StartGuestWithResponse(ctx, guest, &StartGuestParams{WaitS: waitS})
+		return s.StartGuestWithResponse(ctx, guest, &StartGuestParams{WaitS: waitS}, Start{Overcommit: new(true)})
 	})
 	send(t, http.StatusConflict, func() (*FailOverGuestResponse, error) {
 		return s.FailOverGuestWithResponse(ctx, guest, &FailOverGuestParams{DryRun: new(true)}, Failover{From: *s.guest().Host})

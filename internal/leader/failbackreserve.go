@@ -1,0 +1,110 @@
+package leader
+
+import (
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/reserve"
+	"ftagent/internal/planner"
+)
+
+// The replicas that are rebuilt while a host is lost go to hosts whose reserve is short, and a failback returns only the guests. On
+// full hosts, some guests then stay degraded until their replicas move too. After ftctl failback, the status advises ftctl rebalance.
+// After an automatic failback, this file makes that plan. As for any repair, the maintenance windows and the move budget of the
+// automatic mode do not apply.
+
+const (
+	// reserveRepairPeriod is for how long after an automatic failback the leader may repair the reserve. A much later leader must not
+	// start moves that nobody expects any more.
+	reserveRepairPeriod = 24 * time.Hour
+	// reserveRetryDelay is how long the leader waits after a plan in which a move has failed.
+	reserveRetryDelay = 10 * time.Minute
+)
+
+// ReserveRepair is the leader's memory of the repair that follows automatic failbacks.
+type ReserveRepair struct {
+	DoneFor  time.Time // the end of the latest automatic failback after which no move was left that would help
+	NextPlan time.Time // when the next plan may be made
+}
+
+// repairReserve starts a plan that moves replicas away from the hosts that could not start them, once automatic failbacks have ended.
+func (d *decision) repairReserve() {
+	repair := &d.state.ReserveRepair
+	ended := d.endOfAutomaticFailbacks()
+	if ended.IsZero() || ended.Equal(repair.DoneFor) || d.now.Before(repair.NextPlan) {
+		return
+	}
+	hasSettled := d.ago(ended) >= reportLagMax
+	if !hasSettled || d.ago(ended) > reserveRepairPeriod || !d.mayRepairReserve() {
+		return
+	}
+	repair.NextPlan = d.now.Add(autoPlanInterval)
+	if !reserve.Of(d.view.Snapshot).AnyShortage() {
+		repair.DoneFor = ended
+		return
+	}
+	snapshot, awaitsHost := d.reserveRepairSnapshot()
+	// The empty lists keep the plan from also repairing groups or creating secondaries.
+	plan, err := planner.Plan(snapshot, planner.Options{Groups: []string{}, Protect: planner.ProtectOptions{Pairs: []string{}}})
+	switch {
+	case err != nil:
+	case len(plan.Moves) > 0:
+		d.beginRun(plan, nil, ft.Run{By: AutoBy})
+	case !awaitsHost:
+		repair.DoneFor = ended
+	}
+}
+
+// endOfAutomaticFailbacks returns when the latest automatic failback was completed. It returns the zero time if there was none, while
+// any failback is open, and if auto.failback is off.
+func (d *decision) endOfAutomaticFailbacks() (ended time.Time) {
+	if d.state.Settings.Auto.Failback == 0 {
+		return time.Time{}
+	}
+	for i := range d.state.Ledger.FailoverRecords {
+		f := &d.state.Ledger.FailoverRecords[i].Failback
+		if f.Open() {
+			return time.Time{}
+		}
+		if f.Auto && f.State == ft.FailbackDone && f.Ended.After(ended) {
+			ended = f.Ended
+		}
+	}
+	return ended
+}
+
+// mayRepairReserve reports whether nothing more important is under way, and the last plan gives no reason to wait.
+func (d *decision) mayRepairReserve() bool {
+	if !d.mayPlan() || d.state.HasPendingRepairs() || !d.state.Ledger.Controls.Maintenance.Over() {
+		return false
+	}
+	switch last := d.state.Ledger.Run; {
+	case last == nil:
+	case last.Outcome == ft.RunCancelled:
+		return d.ago(last.Ended) >= d.state.Settings.Auto.Cooldown
+	case last.Outcome == ft.RunPartly:
+		return d.ago(last.Ended) >= reserveRetryDelay
+	}
+	return true
+}
+
+// reserveRepairSnapshot returns the snapshot for the plan. Only replicas may move in it, because the move of any other secondary
+// migrates a guest or interrupts its protection. A host that has not been healthy for long enough is cordoned, so that replicas do not
+// take the capacity of the guests that will return to it. awaitsHost is true if there is such a host that is online.
+func (d *decision) reserveRepairSnapshot() (s ft.Snapshot, awaitsHost bool) {
+	s, _ = d.pinnedSnapshot(nil, nil)
+	for i := range s.Pairs {
+		if !s.Pairs[i].Mechanism.Has(ft.DiskReplica) {
+			s.Pairs[i].Pinned = true
+		}
+	}
+	s.Hosts = slices.Clone(s.Hosts)
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; h.Open() && d.whyHostIsUnproven(h.Name) != "" {
+			h.Cordoned = true
+			awaitsHost = true
+		}
+	}
+	return s, awaitsHost
+}
