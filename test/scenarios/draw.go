@@ -118,8 +118,8 @@ func (d *generator) disturb(steps string) string {
 	return []string{"ftctl ", "ftctl ", "ftctl ", "& ", "& ", "ctrl-c 0.01|0.3|1|3 "}[d.random.IntN(6)] + command
 }
 
-// add appends semicolon-separated steps to the scenario, and picks one alternative of each word. After a third of the faults,
-// the scenario first waits for the protected guests.
+// add appends semicolon-separated steps to the scenario, and picks one alternative of each word. A third of the faults hit a cluster
+// that has had time to calm down, and the scenario then waits for the protected guests.
 func (d *generator) add(steps string) {
 	for line := range strings.SplitSeq(steps, ";") {
 		var step Step
@@ -128,9 +128,10 @@ func (d *generator) add(steps string) {
 				step = append(step, word)
 			}
 		}
-		d.list = append(d.list, step)
 		if step.isFault() && d.random.IntN(3) == 0 {
-			d.list = append(d.list, Step{"survive"})
+			d.list = append(d.list, Step{"join"}, Step{"wait", "20"}, step, Step{"survive"})
+		} else {
+			d.list = append(d.list, step)
 		}
 	}
 }
