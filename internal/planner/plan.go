@@ -94,7 +94,10 @@ func planPairs(s ft.Snapshot, o Options) (ft.Plan, error) {
 	if o.DrainOnly {
 		o.Protect.Pairs = []string{}
 	}
-	plan := ft.Plan{Version: ft.PlanVersion, Snapshot: s.Fingerprint(), Approach: o.Approach}
+	plan := ft.Plan{Version: ft.PlanVersion, Approach: o.Approach}
+	if o.turn == nil { // The plan of a turn is only a part of the plan that gets the fingerprint.
+		plan.Snapshot = s.Fingerprint()
+	}
 	s, err := withDrains(s, o.Drain)
 	if err != nil {
 		return ft.Plan{}, fmt.Errorf("plan: %w", err)
