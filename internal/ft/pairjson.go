@@ -59,12 +59,17 @@ func (p *Pair) UnmarshalJSON(b []byte) error {
 }
 
 // UnmarshalJSONFrom is like UnmarshalJSON, but keeps the options of the decoder, so that a strict decoder also rejects an
-// unknown key inside a pair.
+// unknown key inside a pair. It reads what users have written, so it also rejects additional replicas without a first one.
 func (p *Pair) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	var j pairJSON
-	err := jsonv2.UnmarshalDecode(d, &j)
+	if err := jsonv2.UnmarshalDecode(d, &j); err != nil {
+		return err
+	}
+	if j.Secondary == nil && len(j.Others) > 0 {
+		return SnapshotErrorf("others", "there is no secondary, which is the first replica")
+	}
 	*p = j.toPair()
-	return err
+	return nil
 }
 
 // pairStatusJSON is the JSON form of a PairStatus.

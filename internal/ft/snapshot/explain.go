@@ -38,6 +38,9 @@ func explainJSON(data []byte, err error) error {
 	case errors.Is(err, strconv.ErrRange):
 		return ft.SnapshotErrorf(path, "%s is too large", semanticErr.JSONValue)
 	}
+	if inner, ok := errors.AsType[*ft.SnapshotError](err); ok {
+		return ft.SnapshotErrorf(path+"."+inner.Path, "%s", inner.Text)
+	}
 	if labelErr, ok := errors.AsType[*ft.LabelError](err); ok {
 		return ft.SnapshotErrorf(path+"."+labelErr.Key, "%v", labelErr.Err)
 	}
@@ -77,7 +80,7 @@ func kindText(t reflect.Type) (text string, isEnum bool) {
 		return "an object", false
 	case reflect.Pointer:
 		return kindText(t.Elem())
-	default: // The wire types contain no other kinds.
+	default: // A snapshot has no other kinds that a user would write.
 		return "", false
 	}
 }
