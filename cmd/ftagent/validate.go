@@ -138,8 +138,8 @@ func checkToken(path string) error {
 		return err
 	case token == "":
 		return errors.New(path + " is empty")
-	case text.Line(token) != token || strings.HasPrefix(token, string(text.ByteOrderMark)):
-		return errors.New(path + ": want one line of plain text, without a byte order mark")
+	case text.Line(token) != token:
+		return errors.New(path + ": want one line of plain text")
 	}
 	return nil
 }

@@ -30,20 +30,17 @@ func (s Site) EnsurePassphrase(ctx context.Context) ([]store.Guest, error) {
 // AdoptPassphrase installs the passphrase from the operator's saved copy in file, if it opens the restore points of one of the
 // locked guests. The previous passphrase file is kept with a timestamp suffix, because other restore points may need it.
 func (s Site) AdoptPassphrase(ctx context.Context, file string, locked []store.Guest) error {
-	saved, err := text.ReadFile(file)
+	saved, err := text.ReadBinaryFile(file)
 	if err != nil { // The message omits the file name, because the operator may have entered the passphrase instead.
 		return fmt.Errorf("that file cannot be read (%w); give the full path of your copy", text.WithoutPath(err))
 	}
-	plain, err := text.PlainText(saved)
-	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
+	candidates, textErr := passphrasesIn(saved)
 	current := s.configPath(passphraseFile)
 	trial := s.Store()
 	trial.Passphrase += ".new"
 	defer func() { _ = os.Remove(trial.Passphrase) }() // it may not have been written
 
-	for _, passphrase := range [][]byte{bytes.TrimSpace(plain), saved} { // Try the trimmed text first, because editors add a line break.
+	for _, passphrase := range candidates {
 		if err := atomicfile.Write(trial.Passphrase, passphrase, 0o600); err != nil {
 			return err
 		}
@@ -55,5 +52,19 @@ func (s Site) AdoptPassphrase(ctx context.Context, file string, locked []store.G
 		}
 		return atomicfile.Write(current, passphrase, 0o600)
 	}
+	if textErr != nil {
+		return fmt.Errorf("%s does not open the restore points: %w", file, textErr)
+	}
 	return fmt.Errorf("the passphrase in %s does not open the restore points", file)
+}
+
+// passphrasesIn returns what the saved copy of a passphrase may stand for. The first is its text without white space, because
+// editors add a line break or change the encoding. The last is its exact bytes, because an operator's own passphrase may be any
+// bytes. textErr says why the copy is not text.
+func passphrasesIn(saved []byte) (candidates [][]byte, textErr error) {
+	plain, textErr := text.Decode(saved)
+	if textErr != nil {
+		return [][]byte{saved}, textErr
+	}
+	return [][]byte{bytes.TrimSpace(plain), saved}, nil
 }

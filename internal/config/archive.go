@@ -187,10 +187,6 @@ func IsArchive(data []byte) bool {
 // applying a default in place of a misspelled setting could expire restore points.
 func ParseArchive(file string, data []byte) (Archive, error) {
 	a := DefaultArchive()
-	data, err := text.PlainText(data)
-	if err != nil {
-		return a, fmt.Errorf("%s: %w", file, err)
-	}
 	var given map[string]any
 	if _, err := toml.Decode(string(data), &given); err != nil {
 		return a, fmt.Errorf("%s: %w", file, err)

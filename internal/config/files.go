@@ -35,10 +35,6 @@ func (c *Config) checkFiles(root fs.FS, requireKeyPair bool) error {
 			m.add(key, "%v", pathError(path, err))
 			return nil
 		}
-		if b, err = text.PlainText(b); err != nil {
-			m.add(key, "%s: %v", path, err)
-			return nil
-		}
 		// 0o007 means every user of the machine. Access by a group is fine, because it may be ftagent's own.
 		if st, err := fs.Stat(root, name); secret && err == nil && st.Mode().Perm()&0o007 != 0 {
 			m.add(key, "%s is accessible to all users of the machine: run chmod o= %s", path, text.Shell(path))
@@ -86,10 +82,6 @@ const ringMax = 16
 // one encrypts; all of them decrypt. Empty lines and lines that start with # are ignored. Errors never
 // contain a key.
 func Keyring(data []byte) ([][]byte, error) {
-	data, err := text.PlainText(data)
-	if err != nil {
-		return nil, err
-	}
 	var ring [][]byte
 	n := 0
 	for line := range strings.Lines(string(data)) {

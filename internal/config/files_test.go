@@ -48,6 +48,7 @@ func TestCheckFiles(t *testing.T) {
 		return fstest.MapFS{"e/ca": file(cert, 0o644), "e/cert": file(cert, 0o644), "e/key": file(key, 0o640), "e/gossip": file(ring, 0o600)}
 	}
 	bom := func(b []byte) []byte { return append([]byte("\ufeff"), b...) }
+	wide := func(ascii []byte) []byte { return append(bytes.Join(bytes.Split(ascii, nil), []byte{0}), 0) }
 	tests := []struct {
 		name   string
 		change func(fstest.MapFS)
@@ -61,12 +62,11 @@ func TestCheckFiles(t *testing.T) {
 		}, ""},
 		{"UTF-16", func(m fstest.MapFS) {
 			for _, f := range m {
-				f.Data = bytes.Join([][]byte{nil, f.Data}, []byte("\xff\xfe"))
+				f.Data = append([]byte("\xff\xfe"), wide(f.Data)...)
 			}
-		}, `f.toml:2: tls.ca: /e/ca: it is UTF-16: save it as UTF-8
-f.toml:3: tls.cert: /e/cert: it is UTF-16: save it as UTF-8
-f.toml:4: tls.key: /e/key: it is UTF-16: save it as UTF-8
-f.toml:6: gossip.key_file: /e/gossip: it is UTF-16: save it as UTF-8`},
+		}, ""},
+		{"UTF-16 without a byte order mark", func(m fstest.MapFS) { m["e/gossip"].Data = wide(ring) },
+			`f.toml:6: gossip.key_file: /e/gossip: it is binary, or UTF-16 without a byte order mark; save it as UTF-8`},
 		{"missing", func(m fstest.MapFS) { clear(m) }, `f.toml:2: tls.ca: /e/ca: file does not exist
 f.toml:3: tls.cert: /e/cert: file does not exist
 f.toml:4: tls.key: /e/key: file does not exist
@@ -103,7 +103,6 @@ func TestKeyring(t *testing.T) {
 		wantErr    string
 	}{
 		{name: "three", file: "# new\n" + b64(32, 'a') + "\n\n " + b64(16, 'b') + "\r\n" + b64(24, 'c'), want: []int{32, 16, 24}},
-		{name: "byte-order marks", file: "\ufeff" + b64(32, 'a') + "\n\ufeff" + b64(32, 'b'), want: []int{32, 32}},
 		{name: "no base64", file: b64(32, 'a') + "\nsecret!\n", wantErr: "line 2: not valid base64"},
 		{name: "length", file: b64(31, 'a'), wantErr: "line 1: a key of 31 bytes: want 16, 24 or 32"},
 		{name: "twice", file: b64(16, 'a') + "\n" + b64(16, 'a'), wantErr: "line 2: this key appears twice"},

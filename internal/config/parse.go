@@ -6,7 +6,6 @@ import (
 
 	"github.com/BurntSushi/toml"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
 
@@ -30,10 +29,6 @@ func Parse(name string, data []byte) (*Config, error) {
 	m := &mistakes{file: name, lines: c.lines}
 	if len(data) > fileMax {
 		m.add("", "too large (%d bytes): the limit is %d", len(data), fileMax)
-		return nil, m.err()
-	}
-	if _, err := text.PlainText(data); err != nil {
-		m.add("", "%v", err)
 		return nil, m.err()
 	}
 	var root map[string]toml.Primitive

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -99,9 +98,7 @@ func (a *app) readInput(path string) (name string, data []byte, err error) {
 		data, err = text.ReadFile(path)
 		return path, data, err
 	}
-	if data, err = io.ReadAll(io.LimitReader(a.Stdin, text.FileMax+1)); len(data) > text.FileMax {
-		err = text.ErrTooLong
-	}
+	data, err = text.Read(a.Stdin)
 	return "stdin", data, err
 }
 

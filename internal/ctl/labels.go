@@ -24,8 +24,8 @@ The output lists the columns that were ignored.
 
 Separate two values of one label with ';' or '+'. Spaces in values become '-', and accents are
 dropped, so München becomes Munchen. A host may be listed under its full or its short name. Empty
-cells change nothing, and machines that are not in the cluster are ignored. The file can be up to
-32 MiB in size.
+cells change nothing, and machines that are not in the cluster are ignored. The file must be in
+UTF-8, which Excel calls "CSV UTF-8", and can be up to 32 MiB in size.
 
 --write writes this host's labels to its ftagent.toml. Run the command on each host, followed by
 "systemctl reload ftagent".`

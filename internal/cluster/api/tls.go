@@ -254,5 +254,8 @@ func readFile(what, name string) ([]byte, error) {
 		return nil, fmt.Errorf("tls: %s: no file is configured", what)
 	}
 	b, err := text.ReadFile(name)
-	return text.PEMText(what, name, b, err)
+	if err != nil {
+		return nil, fmt.Errorf("tls: %s %s: %w", what, name, text.WithoutPath(err))
+	}
+	return b, nil
 }

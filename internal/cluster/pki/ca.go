@@ -224,10 +224,6 @@ func (c *CA) issue(name string, request []byte, tmpl *x509.Certificate, edition 
 
 // parseRequest parses the first request of a PEM text, and checks its signature.
 func parseRequest(request []byte) (*x509.CertificateRequest, error) {
-	request, err := text.PlainText(request)
-	if err != nil {
-		return nil, fmt.Errorf("certificate: the request: %w", err)
-	}
 	block, _ := pem.Decode(request)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
 		return nil, errors.New("certificate: the request is not a PEM certificate request")
@@ -273,10 +269,6 @@ func encode(kind string, der []byte) []byte {
 func ParseCertificate(b []byte) (*x509.Certificate, error) { return parseCert(b) }
 
 func parseCert(b []byte) (*x509.Certificate, error) {
-	b, err := text.PlainText(b)
-	if err != nil {
-		return nil, err
-	}
 	block, _ := pem.Decode(b)
 	if block == nil {
 		return nil, errors.New("no PEM certificate")
@@ -285,10 +277,6 @@ func parseCert(b []byte) (*x509.Certificate, error) {
 }
 
 func parseKey(b []byte) (*ecdsa.PrivateKey, error) {
-	b, err := text.PlainText(b)
-	if err != nil {
-		return nil, err
-	}
 	block, _ := pem.Decode(b)
 	if block == nil {
 		return nil, errors.New("no PEM key")

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"sync"
@@ -43,8 +44,8 @@ func (c *fileCache) readPEM(what, name string) ([]byte, error) {
 	if err == nil {
 		b, err = text.ReadFile(name)
 	}
-	if b, err = text.PEMText(what, name, b, err); err != nil {
-		return nil, err
+	if err != nil {
+		return nil, fmt.Errorf("tls: %s %s: %w", what, name, text.WithoutPath(err))
 	}
 	delete(c.files, name)
 	if time.Since(info.ModTime()).Abs() >= minCacheAge {

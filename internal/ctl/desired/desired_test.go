@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"golang.org/x/text/encoding/unicode"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -54,9 +53,8 @@ func TestAnExportHasNoDifferences(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	utf16, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(string(file))
 	for name, source := range map[string]string{
-		"as written": string(file), "CRLF": strings.ReplaceAll(string(file), "\n", "\r\n"), "BOM": "\ufeff" + string(file), "UTF-16": utf16,
+		"as written": string(file), "CRLF": strings.ReplaceAll(string(file), "\n", "\r\n"),
 		"document markers": "---\n" + string(file) + "---\n",
 	} {
 		if got := outcome(source, testCluster()); got != "" {

@@ -9,21 +9,13 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 )
 
 // This file turns the bytes of a file into a tree of YAML nodes.
 
 // parseYAML returns the root of the file's only document. It returns nil if it has added a problem.
 func parseYAML(data []byte, problems *Problems) *yaml.Node {
-	// Windows PowerShell saves the output of a command as UTF-16.
-	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		problems.addf(1, "the file is not text; save it as UTF-8")
-		return nil
-	}
-	source := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(decoded))
+	source := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data))
 	roots, err := parseDocuments(source)
 	switch {
 	case err != nil:

@@ -75,7 +75,7 @@ func (m *Machine) installLibvirt(ctx context.Context, c *config.Config, creds pk
 // writeChanged writes the files whose content has changed.
 func (m *Machine) writeChanged(files []pki.File) error {
 	for _, f := range files {
-		if b, err := text.ReadFile(f.Path); err == nil && bytes.Equal(b, f.Content) {
+		if b, err := text.ReadBinaryFile(f.Path); err == nil && bytes.Equal(b, f.Content) {
 			continue
 		}
 		if m.DryRun {

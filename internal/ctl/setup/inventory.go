@@ -12,17 +12,13 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 )
 
 // This file imports the labels of hosts, such as their racks, from an inventory: a table with one row per machine, as a
-// spreadsheet or an asset database exports it. The parser is tolerant about encodings, separators, column names and DNS
+// spreadsheet or an asset database exports it. The parser is tolerant about separators, column names and DNS
 // domains, because people maintain such tables.
 
 // tableColumns maps common column names in an inventory to "host" or to a fault-domain level.
@@ -73,19 +69,12 @@ func readHeader(r *csv.Reader, keys []string) (columns, ignored []string, err er
 // ReadLabels reads the labels of hosts from a table that a spreadsheet has saved, separated by commas, semicolons or tabs. Rows
 // for other machines are skipped. ignored has the names of the columns that are neither fault-domain levels nor in keys.
 func ReadLabels(file []byte, keys []string, hosts []ft.HostID) (out map[ft.HostID]ft.Labels, ignored []string, err error) {
-	file, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), file) // Excel's "Unicode text" format is UTF-16.
-	if err == nil {
-		file, err = text.PlainText(file)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	if !utf8.Valid(file) { // Excel's plain "CSV" format is Windows-1252 in western Europe and America.
-		if file, err = charmap.Windows1252.NewDecoder().Bytes(file); err != nil {
-			return nil, nil, err
+	file = bytes.ReplaceAll(bytes.ReplaceAll(file, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+	for i, line := range bytes.Split(file, []byte("\n")) {
+		if !utf8.Valid(line) { // Excel's plain "CSV" format is in the code page of the machine that saved it.
+			return nil, nil, fmt.Errorf("line %d is not UTF-8; save the file as \"CSV UTF-8\"", i+1)
 		}
 	}
-	file = bytes.ReplaceAll(bytes.ReplaceAll(file, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 	if bytes.HasPrefix(file, []byte("sep=")) { // Skip the line in which Excel declares the separator.
 		_, file, _ = bytes.Cut(file, []byte("\n"))
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
 
@@ -25,18 +26,21 @@ func TestReadLabels(t *testing.T) {
 		"other machines":    "name,site,rack,power\nPrinter (old),?,=,\n,,,\nhost-a,Basel 1,r1,feed-A+feed-B\nPrinter (old),,,\n",
 		"old line ends":     "host,site,rack,power\rhost-a,Basel 1,r1,feed-A+feed-B\r",
 	} {
-		got, _, err := ReadLabels([]byte(table), []string{"rack", "power"}, []ft.HostID{"host-a.example.com"})
+		file, err := text.Read(strings.NewReader(table))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, _, err := ReadLabels(file, []string{"rack", "power"}, []ft.HostID{"host-a.example.com"})
 		if err != nil || len(got) != 1 || got["host-a.example.com"] != want {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
 	for table, says := range map[string]string{
-		"":                           "there is no column named host",
-		"rack,site\nr1,b\n":          `"rack" "site"`,
-		"host,rack\na,r1\na,r2\n":    "line 3: a is listed twice",
-		"host,rack\na,r\"1\n":        "line 2",
-		"host,rack\na,r=1\n":         "line 2: rack: ",
-		"h\x00o\x00s\x00t\x00\n\x00": "UTF-16",
+		"":                        "there is no column named host",
+		"rack,site\nr1,b\n":       `"rack" "site"`,
+		"host,rack\na,r1\na,r2\n": "line 3: a is listed twice",
+		"host,rack\na,r\"1\n":     "line 2",
+		"host,rack\na,r=1\n":      "line 2: rack: ",
 	} {
 		if _, _, err := ReadLabels([]byte(table), nil, []ft.HostID{"a"}); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %v, not %q", table, err, says)
@@ -53,7 +57,7 @@ func TestNamesAndPlacesOfAnInventory(t *testing.T) {
 		{"two hosts", "a,r1", "a.x a.y", `line 2: "a" could match any of a.x, a.y: use the full name`},
 		{"an umlaut", "a,München", "a", "Munchen"},
 		{"as a Mac writes it", "a,Mu\u0308nchen", "a", "Munchen"},
-		{"as Excel writes it", "a,M\xfcnchen", "a", "Munchen"},
+		{"as Excel writes it", "a,M\xfcnchen", "a", `line 2 is not UTF-8; save the file as "CSV UTF-8"`},
 		{"other letters", "a,Łódź Straße", "a", "Lodz-Strasse"},
 		{"brackets", "a,Frankfurt (Oder)", "a", "Frankfurt-Oder"},
 		{"another script", "a,東京 1", "a", "u6771u4eac-1"},

@@ -292,9 +292,6 @@ func fileFact(root fs.FS, kind, path string) wire.FileFact {
 		f.Mode = uint32(st.Mode().Perm())
 		data, err = text.ReadFileIn(root, name)
 	}
-	if err == nil {
-		data, err = text.PlainText(data)
-	}
 	isCertificate := kind == "ca" || kind == "cert" || kind == "qemu"
 	if err == nil && isCertificate {
 		f.NotBefore, f.NotAfter, err = validity(data)

@@ -149,7 +149,7 @@ func ReadSecrets(path string) ([]string, error) {
 // never contain a value.
 func ParseSecrets(path string, data []byte) (all []string, err error) {
 	n := 0
-	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) {
+	for line := range strings.Lines(string(data)) {
 		n++
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {

@@ -186,8 +186,8 @@ func readAuthorities(file string) (*x509.CertPool, error) {
 		return nil, nil
 	}
 	content, err := text.ReadFile(file)
-	if content, err = text.PEMText("CA", file, content, err); err != nil {
-		return nil, err
+	if err != nil {
+		return nil, fmt.Errorf("tls: CA %s: %w", file, text.WithoutPath(err))
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(content) {

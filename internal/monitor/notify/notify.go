@@ -129,9 +129,6 @@ func ReadSecret(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if content, err = text.PlainText(content); err != nil {
-		return "", fmt.Errorf("%s: %w", file, err)
-	}
 	secret := strings.TrimSpace(string(content))
 	if secret == "" {
 		return "", errors.New(file + " is empty")

@@ -98,7 +98,7 @@ var mailer = regexp.MustCompile(`(?m)^([^#\n]*[ \t/|;("'])?(sendmail|mailx?|s-na
 
 // callsMailer reports whether a program is a local mailer such as sendmail, or a script that mentions one.
 func callsMailer(program string) bool {
-	content, _ := text.ReadFile(program) // If the program cannot be read, the attempt to run it reports the error.
+	content, _ := text.ReadBinaryFile(program) // If the program cannot be read, the attempt to run it reports the error.
 	return mailer.MatchString(program) || bytes.HasPrefix(content, []byte("#!")) && mailer.Match(content)
 }
 
