@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/workflow"
-	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
@@ -77,8 +77,8 @@ func parseDiskSize(s string) (bytes uint64, adds bool, err error) {
 func (a *app) resize(ctx context.Context, r *workflow.Runner, name string, growth wire.Growth) error {
 	plan, err := r.Resize(api.DryRun(ctx), name, growth)
 	disk := "disk " + growth.Disk + " of " + name
-	from := diskSize(plan.FromBytes, growth.Bytes)
-	size := diskSize(growth.Bytes, plan.FromBytes)
+	from := phrase.DiskSize(plan.FromBytes, growth.Bytes)
+	size := phrase.DiskSize(growth.Bytes, plan.FromBytes)
 	switch {
 	case err != nil:
 		return err
@@ -100,15 +100,6 @@ func (a *app) resize(ctx context.Context, r *workflow.Runner, name string, growt
 	}
 	resized.FromBytes = plan.FromBytes // If the request was retried, the response has the new size as the old one.
 	return a.Result(resized, fmt.Sprintf("%s has grown from %s to %s%s", disk, from, size, replicasSuffix(resized)))
-}
-
-// diskSize formats a size for display next to another size. If both are whole numbers of GiB, it uses a large unit. Otherwise,
-// it rounds up to whole MiB, so that the difference is visible.
-func diskSize(bytes, other uint64) string {
-	if (bytes|other)%(1<<30) == 0 {
-		return ft.MiB(bytes >> 20).String()
-	}
-	return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20)
 }
 
 func replicasSuffix(resized wire.Resized) string {

@@ -37,7 +37,7 @@ func (c *Console) copySize(p *ft.Pair) string {
 			return fmt.Sprintf("%g GiB", gib)
 		}
 	}
-	return dataSize(p.MoveMiB())
+	return phrase.Size(p.MoveMiB() << 20)
 }
 
 func (c *Console) hostWithDomain(h ft.HostID) string {

@@ -53,7 +53,7 @@ func (p *Page) Exposures(all []workflow.Exposure, last ft.Run, limit int64) {
 		}
 	}
 	if len(moved) > 0 {
-		p.Parf(4, "%s THROUGHOUT by copying up to %s to other hosts: %s", label, dataSize(1024*gib), phrase.SomeOf(moved))
+		p.Parf(4, "%s THROUGHOUT by copying up to %s to other hosts: %s", label, phrase.Size(gib<<30), phrase.SomeOf(moved))
 	}
 	if len(exposed) == 0 {
 		return

@@ -301,7 +301,7 @@ func Estimate(totalMiB, serialMiB int64, last ft.Run, limitMiBps int64, limitSet
 		return ""
 	}
 	speed, from := estimatedThroughput(last, limitMiBps, limitSetting)
-	return fmt.Sprintf("up to %s to copy: about %s %s", dataSize(totalMiB), formatSeconds(float64(serialMiB)/float64(speed)), from)
+	return fmt.Sprintf("up to %s to copy: about %s %s", phrase.Size(totalMiB<<20), formatSeconds(float64(serialMiB)/float64(speed)), from)
 }
 
 // EstimateLine prints the result of Estimate or PlanEstimate, unless it is empty.

@@ -60,7 +60,7 @@ func (p *Page) GuestsWithPoints(all []GuestPoints) {
 		if guest.TestBoot != nil {
 			boot = guest.TestBoot.Result
 		}
-		g.row(guest.Guest, guest.UUID, cmp.Or(guest.Archive, "here"), strconv.Itoa(guest.Points), newest, pointSize(guest.Bytes), boot, guest.Note())
+		g.row(guest.Guest, guest.UUID, cmp.Or(guest.Archive, "here"), strconv.Itoa(guest.Points), newest, phrase.Size(guest.Bytes), boot, guest.Note())
 	}
 	g.print()
 }
@@ -93,7 +93,7 @@ func (p *Page) ArchiveSpace(all []PointsSpace) {
 		if space.FullInS > 0 {
 			outlook = " At the recent rate, that lasts about " + summary.PointAge(space.FullInS) + "."
 		}
-		p.Linef("%s use %s, and %s is still available.%s", subject, pointSize(space.UsedBytes), pointSize(space.FreeBytes), outlook)
+		p.Linef("%s use %s, and %s is still available.%s", subject, phrase.Size(space.UsedBytes), phrase.Size(space.FreeBytes), outlook)
 	}
 }
 
@@ -102,7 +102,7 @@ func (p *Page) Points(all []PointSummary) {
 	g := p.grid("POINT", "TAKEN", "AGE", "SIZE", "NOTE")
 	g.alignRight("POINT", "AGE", "SIZE")
 	for _, point := range all {
-		g.row(strconv.Itoa(point.Number), point.Taken.Local().Format(time.DateTime), pointAge(point.Taken, point.AgeS), pointSize(point.Bytes), PointNote(point))
+		g.row(strconv.Itoa(point.Number), point.Taken.Local().Format(time.DateTime), pointAge(point.Taken, point.AgeS), phrase.Size(point.Bytes), PointNote(point))
 	}
 	g.print()
 }
@@ -146,20 +146,13 @@ func pointAge(taken time.Time, seconds int64) string {
 	return summary.PointAge(seconds)
 }
 
-func pointSize(bytes uint64) string {
-	if bytes < 1<<30 {
-		return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
-	}
-	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
-}
-
 // restoreProgress prints the line of ftctl status about an unfinished restore.
 func (p *Page) restoreProgress(r ft.RestoreProgress) {
 	progress := phrase.RestoreStage(r)
 	if r.Halted {
 		progress = "the restore has stopped (" + r.Error + "); run ftctl restore again, or abandon it with --cancel"
 	} else if r.LeftBytes > 0 {
-		progress += fmt.Sprintf(", %s of %s", pointSize(r.DoneBytes), pointSize(r.DoneBytes+r.LeftBytes))
+		progress += fmt.Sprintf(", %s of %s", phrase.Size(r.DoneBytes), phrase.Size(r.DoneBytes+r.LeftBytes))
 	}
 	p.Parf(9, "%s  %s: %s", p.paint(styleHead, "RESTORE"), r.Guest, progress)
 }

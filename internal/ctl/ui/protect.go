@@ -104,14 +104,6 @@ func (p *Page) notRunning(names []string) {
 	}
 }
 
-// dataSize formats an amount of data in MiB. From 10 TiB, it rounds to whole TiB.
-func dataSize(mib int64) string {
-	if tib := float64(mib) / (1 << 20); tib >= 10 {
-		return fmt.Sprintf("%.0f TiB", tib)
-	}
-	return ft.MiB(mib).String()
-}
-
 // WouldProtect prints the dry run of protecting one guest. placed holds the guest with the planned host for its secondary. It
 // is empty if the leader has not reported that host.
 func (p *Page) WouldProtect(r wire.ProtectRequest, response wire.Protecting, placed []wire.Protectable, replicas int) {

@@ -255,19 +255,16 @@ func (p *Page) Migrations(v wire.RunView) {
 		rate := "-"
 		if m.Progress.TotalBytes > 0 && m.Percent != nil {
 			sent = fmt.Sprintf("%d %%", *m.Percent)
-			remaining = bytesOf(m.Progress.RemainingBytes)
+			remaining = phrase.Size(m.Progress.RemainingBytes)
 		}
 		if m.Progress.BytesPerSecond > 0 {
-			rate = bytesOf(m.Progress.BytesPerSecond) + "/s"
+			rate = phrase.Size(m.Progress.BytesPerSecond) + "/s"
 		}
 		g.row(strconv.Itoa(m.Move), m.Pair, m.Domain, describeRoute(string(m.From), string(m.To), ft.Move{From: m.From, To: m.To}), formatAttempts(m.Attempt), sent, remaining, rate,
 			m.Progress.Elapsed.Round(time.Second).String(), m.State)
 	}
 	g.print()
 }
-
-// bytesOf formats a number of bytes, such as "512 MiB" or "1.5 GiB".
-func bytesOf(n uint64) string { return ft.MiB(n >> 20).String() }
 
 // ProgressLines returns the progress display for scripts, which prints one JSON object per update.
 func (c *Console) ProgressLines() workflow.Progress { return &migrationLines{c.Stdout} }

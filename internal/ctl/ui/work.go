@@ -17,14 +17,14 @@ func (p *Page) work(label string, all []ft.Work) {
 	if guests, count, mib := sumOf(all, ft.WorkMove); count > 0 {
 		memory := ""
 		if mib > 0 {
-			memory = ", with " + dataSize(mib) + " of memory"
+			memory = ", with " + phrase.Size(mib<<20) + " of memory"
 		}
 		p.Parf(4, "%s  %s%s: %s", p.paint(styleHead, label), phrase.CountOf(count, "move of a guest", "moves of guests"), memory, phrase.SomeOf(guests))
 	}
 	if guests, count, mib := sumOf(all, ft.WorkReplica); count > 0 {
 		data := ""
 		if mib > 0 {
-			data = ", with " + dataSize(mib) + " of data"
+			data = ", with " + phrase.Size(mib<<20) + " of data"
 		}
 		p.Parf(4, "%s  %s%s: %s", p.paint(styleHead, label), phrase.Count(count, "new replica"), data, phrase.SomeOf(guests))
 	}

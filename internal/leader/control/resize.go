@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
@@ -34,7 +35,7 @@ func (b API) Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, er
 // recordResize records the event for a disk that has grown. If the request is a retry, the disk may already have had its new size,
 // and the first attempt may or may not have recorded the event.
 func (l *Controller) recordResize(ctx context.Context, v *ft.View, r wire.ResizeRequest, resized wire.Resized) {
-	event := ft.Event{Host: r.Host, Text: fmt.Sprintf("disk %s of %s is resized to %s", resized.Disk, r.Guest, exactSize(resized.Bytes))}
+	event := ft.Event{Host: r.Host, Text: fmt.Sprintf("disk %s of %s is resized to %s", resized.Disk, r.Guest, phrase.DiskSize(resized.Bytes))}
 	if pair := v.Host(r.Host).Guest(r.UUID).Pair; pair != nil {
 		event.Pair = pair.Name
 	}
@@ -42,12 +43,4 @@ func (l *Controller) recordResize(ctx context.Context, v *ft.View, r wire.Resize
 	if resized.FromBytes != resized.Bytes || !slices.ContainsFunc(l.Voter.Ledger().Events, isRecorded) {
 		l.recordCommand(ctx, r.By, event)
 	}
-}
-
-// exactSize formats the size of a disk in GiB if that is a whole number, and otherwise in MiB, rounded up.
-func exactSize(bytes uint64) string {
-	if bytes%(1<<30) == 0 {
-		return fmt.Sprintf("%d GiB", bytes>>30)
-	}
-	return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20)
 }
