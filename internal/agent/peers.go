@@ -71,7 +71,7 @@ func (p *peers) Promote(ctx context.Context, at ft.HostID, r wire.SecondaryRef) 
 	if at == p.host {
 		return p.guests.PromoteSecondary(ctx, at, r)
 	}
-	return p.PromoteSecondary(ctx, at, r)
+	return p.To(at).PromoteSecondary(ctx, r)
 }
 
 // Withdraw tells a host to abandon a failover to its secondary.
@@ -109,11 +109,6 @@ func (p *peers) Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error) {
 // ReceiveGuest asks the host of a guest's replica to take over the running guest in a switchover.
 func (p *peers) ReceiveGuest(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	return p.To(at).ReceiveGuest(ctx, r)
-}
-
-// StoreTPM gives the host of a guest's replica the state of the guest's TPM.
-func (p *peers) StoreTPM(ctx context.Context, at ft.HostID, s wire.TPMState) error {
-	return p.To(at).StoreTPM(ctx, s)
 }
 
 // ImageSums asks the host of an old image for the digests of its blocks.
@@ -204,11 +199,6 @@ func (p *peers) SetSettings(ctx context.Context, at ft.HostID, uuid string, s ft
 		return p.guests.SetGuestSettings(ctx, at, uuid, s)
 	}
 	return p.To(at).SetGuestSettings(ctx, uuid, s)
-}
-
-// Medium asks the host of a mirrored guest about one of its read-only images.
-func (p *peers) Medium(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
-	return p.To(at).Medium(ctx, r)
 }
 
 // Verify asks the guest's host to begin or end a verification.

@@ -32,8 +32,8 @@ type Hypervisor interface {
 // Peers sends requests to the agents of other hosts.
 type Peers interface {
 	Reserve(ctx context.Context, at ft.HostID, r wire.ReservationRequest) (wire.Reservation, error)
-	// Checks returns the result of every check that Reserve makes, but reserves nothing.
-	Checks(ctx context.Context, at ft.HostID, r wire.ReservationRequest) ([]ft.Check, error)
+	// CheckArrival returns the result of every check that Reserve makes, but reserves nothing.
+	CheckArrival(ctx context.Context, at ft.HostID, r wire.ReservationRequest) ([]ft.Check, error)
 	Release(ctx context.Context, at ft.HostID, orderID string) error
 	Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
 	// Autostart makes a guest that has moved to a host start whenever that host boots.

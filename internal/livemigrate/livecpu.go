@@ -44,7 +44,7 @@ func (e *Executor) compareCPU(ctx context.Context, g ft.Guest, needs ft.GuestNee
 	defer cancel()
 	// There is no separate endpoint for comparing CPUs. So ask for the checks of a made-up order to protect the guest
 	// (KindProtect) that needs only this CPU. Nothing is reserved, and the results of all other checks are ignored.
-	checks, err := e.o.Peers.Checks(ctx, to, wire.ReservationRequest{
+	checks, err := e.o.Peers.CheckArrival(ctx, to, wire.ReservationRequest{
 		Order:  ft.Order{Move: ft.Move{Kind: ft.KindProtect, From: e.o.Host, To: to}, Level: ft.LevelHost},
 		Source: e.o.Host,
 		Guest:  ft.Guest{UUID: g.UUID, Name: g.Name, State: ft.GuestRunning},

@@ -61,7 +61,7 @@ func (e *Executor) Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.o.LibvirtTimeout+answerMargin)
 	defer cancel()
-	destinationChecks, err := e.o.Peers.Checks(ctx, o.Move.To, r)
+	destinationChecks, err := e.o.Peers.CheckArrival(ctx, o.Move.To, r)
 	if err != nil {
 		c.host = o.Move.To
 		c.fail(ft.RefusedUnreachable, "its agent does not answer: %v", err)

@@ -125,7 +125,7 @@ func (r *rig) Reserve(ctx context.Context, at ft.HostID, q wire.ReservationReque
 	return r.destinations[at].Reserve(ctx, q)
 }
 
-func (r *rig) Checks(ctx context.Context, at ft.HostID, q wire.ReservationRequest) ([]ft.Check, error) {
+func (r *rig) CheckArrival(ctx context.Context, at ft.HostID, q wire.ReservationRequest) ([]ft.Check, error) {
 	if r.isCut(at) {
 		return nil, errNoRoute
 	}

@@ -9,8 +9,7 @@ import (
 )
 
 // Backend implements the API of an agent. Its methods are grouped by who calls them. The server only checks that arguments are
-// well-formed JSON, so the backend must validate them. Each request type in package wire explains its request in detail, and
-// the Client method of the same name summarises it.
+// well-formed JSON, so the backend must validate them. Each request type in package wire explains its request in detail.
 //
 // The server converts errors to faults. A *ft.Fault is sent unchanged, a *ft.Refusal gets the code ft.FaultRefused, and most
 // other errors get ft.FaultFailed.
@@ -63,7 +62,8 @@ type Local interface {
 // FromLeader has the requests that the leader sends to a host. The server has authenticated peer and has checked that it is the
 // sender named in the request. The backend must check that peer is the leader.
 type FromLeader interface {
-	// TakeOrder accepts an order to execute one move of a plan, such as creating a replica.
+	// TakeOrder accepts an order to execute one move of a plan, such as creating a replica. After any error other than a
+	// refusal, the caller does not know whether the host has accepted the order.
 	TakeOrder(ctx context.Context, peer ft.HostID, o ft.Order) (ft.OrderStatus, error)
 	AbortOrder(ctx context.Context, peer ft.HostID, a wire.OrderAbort) (ft.OrderStatus, error)
 	// CheckOrder runs the checks for an order and returns all results, without changing anything.
@@ -72,11 +72,16 @@ type FromLeader interface {
 	SetVoter(ctx context.Context, peer ft.HostID, o wire.VoterOrder) (wire.VoterAnswer, error)
 	// RunFence starts to fence (power off) a host, or reports the progress. It returns without waiting for the fence.
 	RunFence(ctx context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error)
+	// ReadGuest returns the properties of a guest's definition that matter for its protection.
 	ReadGuest(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error)
+	// PausePrimary pauses a primary for a drill, or switches it over.
 	PausePrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	CancelSwitchover(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	// PromoteSecondary promotes a secondary to primary. When it returns nil, the secondary is serving.
 	PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	// WithdrawSecondary permanently refuses to promote a secondary, unless this host may already have started the guest.
 	WithdrawSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	// SuspendGuest suspends a guest's mirroring, or extends or ends a suspension.
 	SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error
 	GrowDisk(ctx context.Context, peer ft.HostID, r wire.GrowDisk) (wire.Resized, error)
 	VerifyGuest(ctx context.Context, peer ft.HostID, o wire.VerifyOrder) (ft.Verification, error)
@@ -99,7 +104,7 @@ type FromHost interface {
 	// lease, which is the permission to run a guest.
 	TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) (wire.ReportAnswer, error)
 	MayServe(ctx context.Context, peer ft.HostID, a wire.LeaseRequest) (wire.LeaseAnswer, error)
-	// PassOnLease is sent to the leader, or to any other host, which forwards it to the leader.
+	// PassOnLease is a lease request about a lost replica. It is sent to the leader, or to any other host, which forwards it to the leader.
 	PassOnLease(ctx context.Context, peer ft.HostID, r wire.PassedLease) (wire.LeaseAnswer, error)
 
 	// CheckArrival, Reserve, Release and Autostart are sent to the destination of a move. CheckArrival runs the checks of
@@ -112,14 +117,19 @@ type FromHost interface {
 
 	// The requests from BuildSecondary to ReplicaSums are exchanged between the host of a protected guest (the primary) and the
 	// hosts of its replicas (the secondaries).
+	//
+	// BuildSecondary creates a secondary that waits for its primary to connect. This takes seconds. If the call times out,
+	// repeating it returns the secondary that was created.
 	BuildSecondary(ctx context.Context, peer ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
 	DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	// OutdateSecondary marks a secondary as outdated, so that its host never promotes it.
 	OutdateSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
-	// Heartbeat renews the primary's lease.
+	// Heartbeat grants the same lease as a heartbeat through the relay. ft.RefusedOutdated means that the replica has declared
+	// itself outdated.
 	Heartbeat(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	// Promise returns how long this host waits without heartbeats before it starts the guest from its replica.
 	Promise(ctx context.Context, peer ft.HostID, r wire.PromiseRequest) (wire.Promise, error)
+	// ReopenReplica prepares a replica for a new connection from the relay. ft.RefusedOutdated means the same as for Heartbeat.
 	ReopenReplica(ctx context.Context, peer ft.HostID, r wire.ReopenRequest) error
 	GrowReplica(ctx context.Context, peer ft.HostID, r wire.GrowReplica) (wire.Grown, error)
 	// RotateRecent starts or ends the periods in which a replica tracks its recent writes. MarkCompared records that a replica
@@ -129,6 +139,7 @@ type FromHost interface {
 	// LogAttestation sets, withdraws or returns the attestation with which a replica's host confirms that an activity log is
 	// valid.
 	LogAttestation(ctx context.Context, peer ft.HostID, r wire.AttestationRequest) (wire.LogAttestation, error)
+	// DropReplica makes a mirrored guest stop using the replica on peer. It returns when the guest continues without that replica.
 	DropReplica(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	// ReceiveGuest prepares the replica's host to take over the running guest in a switchover.
 	ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
@@ -136,9 +147,11 @@ type FromHost interface {
 	// Medium returns information about one of the guest's read-only images.
 	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
 	ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error)
+	// ReplicaMap returns the ranges of a replica's image that contain data.
 	ReplicaMap(ctx context.Context, peer ft.HostID, r wire.MapRequest) (wire.DataMap, error)
 	// BudgetShare returns the bandwidth that this host allows for a resync or verification of the replica.
 	BudgetShare(ctx context.Context, peer ft.HostID, r wire.ShareRequest) (wire.Share, error)
+	// ReplicaSums returns a digest of each block in a part of a replica that is in sync.
 	ReplicaSums(ctx context.Context, peer ft.HostID, r wire.SumsRequest) (wire.Digests, error)
 
 	// TakeProbe briefly opens a port, so that peer can test whether a migration could reach this host.

@@ -7,7 +7,7 @@
 //
 // Backend lists the requests, grouped by sender. The route tables give each request its path, its required role and its name in
 // the audit log. The main tables are in endpoints.go for the requests that the leader answers, in local.go for the other requests
-// of operators, and in hosts.go for hosts.
+// of operators, and in hostendpoints.go for hosts.
 //
 // The endpoints under /v1/cluster are published, and described by the OpenAPI document. All others are internal.
 //

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 )
 
 // PeersOptions configure Peers. Self and Resolve are required.
@@ -30,8 +29,8 @@ type PeersOptions struct {
 }
 
 // Peers sends requests to the agents of other hosts, addressed by host name. It keeps one Client per host. These clients may
-// resend a request, so all requests between agents must be idempotent. The methods after To only call the corresponding method
-// of that host's Client.
+// resend a request, so all requests between agents must be idempotent. The methods that take a host only call the corresponding
+// method of that host's Client. Most of them are generated.
 type Peers struct {
 	o       PeersOptions
 	mu      sync.Mutex
@@ -72,16 +71,6 @@ func (p *Peers) To(host ft.HostID) *Client {
 	return c
 }
 
-// Reserve asks the destination of a move to reserve capacity for the guest.
-func (p *Peers) Reserve(ctx context.Context, at ft.HostID, r wire.ReservationRequest) (wire.Reservation, error) {
-	return p.To(at).Reserve(ctx, r)
-}
-
-// Checks asks the destination of a move to run the checks for a reservation without making it.
-func (p *Peers) Checks(ctx context.Context, at ft.HostID, r wire.ReservationRequest) ([]ft.Check, error) {
-	return p.To(at).CheckArrival(ctx, r)
-}
-
 // Release releases the reservation of an order.
 func (p *Peers) Release(ctx context.Context, at ft.HostID, orderID string) error {
 	return p.To(at).Release(ctx, orderID)
@@ -95,66 +84,6 @@ func (p *Peers) Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest,
 // Autostart enables autostart for a guest that has moved to the host.
 func (p *Peers) Autostart(ctx context.Context, at ft.HostID, uuid string) error {
 	return p.To(at).Autostart(ctx, uuid)
-}
-
-// BuildSecondary asks a host to create a secondary that waits for its primary to connect.
-func (p *Peers) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
-	return p.To(at).BuildSecondary(ctx, b)
-}
-
-// DropSecondary makes a host remove one of its secondaries.
-func (p *Peers) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.To(at).DropSecondary(ctx, r)
-}
-
-// OutdateSecondary marks a secondary (a replica) as outdated, so that its host never promotes it.
-func (p *Peers) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.To(at).OutdateSecondary(ctx, r)
-}
-
-// Heartbeat asks a replica's host for the same lease that a heartbeat through the relay grants.
-func (p *Peers) Heartbeat(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.To(at).Heartbeat(ctx, r)
-}
-
-// LogAttestation sets, withdraws or returns the attestation with which a replica's host confirms that an activity log is valid.
-func (p *Peers) LogAttestation(ctx context.Context, at ft.HostID, r wire.AttestationRequest) (wire.LogAttestation, error) {
-	return p.To(at).LogAttestation(ctx, r)
-}
-
-// RotateRecent starts or ends the periods in which a replica tracks its recent writes.
-func (p *Peers) RotateRecent(ctx context.Context, at ft.HostID, r wire.RecentRequest) (wire.RecentAnswer, error) {
-	return p.To(at).RotateRecent(ctx, r)
-}
-
-// MarkCompared records that a replica that has caught up is identical to its guest's disks.
-func (p *Peers) MarkCompared(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.To(at).MarkCompared(ctx, r)
-}
-
-// ReopenReplica prepares a replica for a new connection of the relay.
-func (p *Peers) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
-	return p.To(at).ReopenReplica(ctx, r)
-}
-
-// GrowReplica asks the host of a replica to grow one of its images.
-func (p *Peers) GrowReplica(ctx context.Context, at ft.HostID, r wire.GrowReplica) (wire.Grown, error) {
-	return p.To(at).GrowReplica(ctx, r)
-}
-
-// ReplicaMap returns the ranges of a replica's image that contain data.
-func (p *Peers) ReplicaMap(ctx context.Context, at ft.HostID, r wire.MapRequest) (wire.DataMap, error) {
-	return p.To(at).ReplicaMap(ctx, r)
-}
-
-// BudgetShare returns the bandwidth that a replica's host allows for the replica's resync or verification.
-func (p *Peers) BudgetShare(ctx context.Context, at ft.HostID, r wire.ShareRequest) (wire.Share, error) {
-	return p.To(at).BudgetShare(ctx, r)
-}
-
-// PromoteSecondary promotes a secondary on the given host to primary.
-func (p *Peers) PromoteSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.To(at).PromoteSecondary(ctx, r)
 }
 
 // Close closes the connections that are not in use.

@@ -29,11 +29,12 @@ type RestoringHost interface {
 	RestoreGuest(ctx context.Context, peer ft.HostID, o wire.RestoreOrder) error
 	// FreezeGuest freezes or thaws the file systems of a guest on this host, for a consistent backup.
 	FreezeGuest(ctx context.Context, peer ft.HostID, r wire.FreezeRequest) error
-	// PendingChange reports whether a guest on this host was changed while it was shut off.
+	// PendingChange reports whether a guest on this host was changed while it was shut off, in a way that its replicas do not have
+	// yet. It is called before a replica is read for a backup. It is not about the writes of a running guest.
 	PendingChange(ctx context.Context, peer ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)
 }
 
-// restoreRoutes returns the endpoints for the methods of Restores and RestoringHost.
+// restoreRoutes returns the endpoints for the methods of Restores.
 func (s *Server) restoreRoutes(b Backend) map[string]route {
 	guest := func(r *http.Request) (any, error) {
 		return b.ArchivedGuest(r.Context(), r.PathValue("archive"), r.PathValue("uuid"))
@@ -52,12 +53,6 @@ func (s *Server) restoreRoutes(b Backend) map[string]route {
 
 		// A preview is also sent from host to host. Unknown keys are ignored, because the sender may be a newer agent.
 		"POST /v1/restores/preview": {wire.AccessAdmin, "", s.onThisHost(byBody(decodeLenient, b.PreviewRestore))},
-
-		// Only hosts may call these routes: AccessNone means that no user role is sufficient. sentBy also checks that the
-		// caller is the host that the body names, and noAnswer adapts a method that returns only an error.
-		"POST /v1/restores/order":   {wire.AccessNone, "", s.onThisHost(sentBy(noAnswer(b.RestoreGuest), func(q wire.RestoreOrder) ft.HostID { return q.Leader }))},
-		"POST /v1/replicas/freeze":  {wire.AccessNone, "", s.onThisHost(sentBy(noAnswer(b.FreezeGuest), func(q wire.FreezeRequest) ft.HostID { return q.By }))},
-		"POST /v1/replicas/pending": {wire.AccessNone, "", s.onThisHost(sentBy(b.PendingChange, func(q wire.PendingChangeRequest) ft.HostID { return q.By }))},
 	}
 	addDryRun(all, "POST /v1/points")
 	addDryRun(all, "POST /v1/restores")
@@ -95,20 +90,9 @@ func (c *Client) PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wir
 	return post[wire.RestorePreview](ctx, c.withDeadlineOf(ctx), "/v1/restores/preview", r)
 }
 
-// RestoreGuest passes a restore on to the guest's host.
-func (c *Client) RestoreGuest(ctx context.Context, o wire.RestoreOrder) error {
-	return c.call(ctx, http.MethodPost, "/v1/restores/order", o, nil)
-}
-
 // FreezeGuest asks a guest's host to freeze or thaw the guest's file systems, which may take the guest a while.
 func (c *Client) FreezeGuest(ctx context.Context, r wire.FreezeRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, handlerTimeout)
 	defer cancel()
-	return c.withDeadlineOf(ctx).call(ctx, http.MethodPost, "/v1/replicas/freeze", r, nil)
-}
-
-// PendingChange asks a guest's host whether the guest was changed while it was shut off, in a way that its replicas do not have
-// yet. It is called before a replica is read for a backup. It is not about the writes of a running guest.
-func (c *Client) PendingChange(ctx context.Context, r wire.PendingChangeRequest) (wire.PendingChange, error) {
-	return post[wire.PendingChange](ctx, c, "/v1/replicas/pending", r)
+	return c.withDeadlineOf(ctx).call(ctx, http.MethodPost, freezePath, r, nil)
 }

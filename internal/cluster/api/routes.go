@@ -34,10 +34,8 @@ func (s *Server) allRoutes() map[string]route {
 	maps.Copy(all, s.streamRoutes())
 	maps.Copy(all, s.selftestRoutes(s.o.Backend))
 	maps.Copy(all, s.restoreRoutes(s.o.Backend))
-	for _, hosts := range []map[string]action{leaderRoutes(s.o.Backend), hostRoutes(s.o.Backend)} {
-		for pattern, do := range hosts {
-			all[pattern] = route{role: wire.AccessNone, serve: s.onThisHost(do)}
-		}
+	for pattern, do := range hostRoutes(s.o.Backend) {
+		all[pattern] = route{role: wire.AccessNone, serve: s.onThisHost(do)} // No user's role is sufficient.
 	}
 	if s.o.Metrics != nil {
 		all[metricsPath] = route{role: wire.AccessViewer, serve: s.metrics}

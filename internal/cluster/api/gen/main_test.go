@@ -9,12 +9,14 @@ import (
 )
 
 func TestTheClientIsUpToDate(t *testing.T) {
-	want, err := clientSource()
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := os.ReadFile(filepath.Join("..", clientFile))
-	if d := cmp.Diff(string(want), string(got)); err != nil || d != "" {
-		t.Errorf("run go generate ./internal/cluster/api (-table +file): %v\n%s", err, d)
+	for name, generate := range files {
+		want, err := generate()
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := os.ReadFile(filepath.Join("..", name))
+		if d := cmp.Diff(string(want), string(got)); err != nil || d != "" {
+			t.Errorf("%s: run go generate ./internal/cluster/api (-table +file): %v\n%s", name, err, d)
+		}
 	}
 }
