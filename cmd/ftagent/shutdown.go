@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,8 +16,9 @@ func shutdownCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "prepare-shutdown", Short: "Prepare the cluster for the shutdown of this host", Args: usageArgs(cobra.NoArgs),
 		Long: "Lets the guests on other hosts continue without their replicas on this host, so that their writes do not wait.\n" +
-			"If this host is one of two voters, the other one becomes the only voter. With protect.on_shutdown = \"move\", this\n" +
-			"host's protected guests then move to the hosts of their replicas. Guests that are not moved start again when the host boots.\n" +
+			"If this host is one of two voters, the other one becomes the only voter. Unless protect.on_shutdown is \"stop\", this\n" +
+			"host's protected guests then move to the hosts of their replicas. Guests that are not moved start again when the host boots,\n" +
+			"or are failed over if it stays offline for ten minutes.\n" +
 			"The packages run this command when the host shuts down, before its guests are stopped.\n" +
 			"The effect lasts until the agent is restarted, or for 15 minutes.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -29,9 +28,6 @@ func shutdownCommand() *cobra.Command {
 	c.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the configuration `file`")
 	return c
 }
-
-// moveTimeout is the timeout for moving all guests away. The timeout of ftagent-shutdown.service is slightly longer.
-const moveTimeout = 10 * time.Minute
 
 func prepareShutdown(ctx context.Context, path string, out io.Writer) error {
 	c, err := load(path)
@@ -43,14 +39,5 @@ func prepareShutdown(ctx context.Context, path string, out io.Writer) error {
 		return err
 	}
 	defer client.Close()
-	// Prepare before moving any guest, so that no guest moves here from a host that is shutting down at the same time. If
-	// guests are to be moved, an error is ignored, because the request is repeated afterwards.
-	err = client.PrepareShutdown(ctx)
-	if c.Protect.OnShutdown != "move" {
-		return err
-	}
-	moving, cancel := context.WithTimeout(ctx, moveTimeout)
-	defer cancel()
-	r := &workflow.Runner{Cluster: client, Report: workflow.Lines{To: out}, By: "the shutdown of " + string(c.Host.Name), Timeout: time.Minute}
-	return errors.Join(r.LeaveHost(moving, c.Host.Name), client.PrepareShutdown(ctx))
+	return workflow.PrepareShutdown(ctx, client, c, out)
 }

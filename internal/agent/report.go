@@ -244,7 +244,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 			Held: r.guests.protection.Protects() && leader.HoldsWrites(guests, r.acceptedGuests, r.guests.protection.RequiredReplicas().HasPendingOutdates()),
 		},
 		Labels: place.labels, Guests: guests, GuestsKnown: observed.GuestsKnown, Orders: orders,
-		HighestTerm: highest, Cordoned: place.cordoned, ShutsDown: r.IsShuttingDown(), Version: r.version,
+		HighestTerm: highest, Cordoned: place.cordoned, ShutsDown: r.IsShuttingDown(), LeftBehind: r.leftBehind(), Version: r.version,
 		HostFacts: ft.HostFacts{Driver: r.hypervisor.Driver(), Metrics: r.metricsAddr, Libvirt: r.libvirtAddr, HypervisorVersion: observed.HypervisorVersion},
 		HugeApart: true, Receivers: r.notify.receivers.Public(),
 		Full: r.diskFullMessage(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
@@ -252,6 +252,14 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault,
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
 	}), nil
+}
+
+// leftBehind returns the value for ft.Report.LeftBehind.
+func (r *reporter) leftBehind() []string {
+	if !r.IsShuttingDown() || !r.settings.Get().Protect.MovesOnShutdown() || !r.guests.protection.Protects() {
+		return nil
+	}
+	return r.guests.protection.Leases().StoppedByShutdown()
 }
 
 // deleted returns the value for ft.Report.Deleted, or nil if the hypervisor does not track deleted guests.

@@ -2,13 +2,11 @@ package agent_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/monitor/summary"
 )
@@ -40,30 +38,14 @@ func (c *cluster) webIsWhole() {
 	})
 }
 
-// lateStatus answers the first request for the status with an old one.
-type lateStatus struct {
-	workflow.Cluster
-	old *ft.Status
-}
-
-func (l *lateStatus) Status(ctx context.Context) (ft.Status, error) {
-	if old := l.old; old != nil {
-		l.old = nil
-		return *old, nil
-	}
-	return l.Cluster.Status(ctx)
-}
-
-// The host of the first replica shuts down, too, and the status does not show that yet.
+// The host of the first replica accepts no guests.
 func TestASetLeavesAHostThatShutsDown(t *testing.T) {
 	withTwoReplicas(t, func(t *testing.T, c *cluster) {
-		ctx, ask := t.Context(), c.nodes["f"].client
-		before, err := ask.Status(ctx)
-		r := &workflow.Runner{Cluster: &lateStatus{ask, &before}, Report: workflow.Lines{To: t.Output()}}
-		if err := errors.Join(err, c.nodes["b"].client.PrepareShutdown(ctx), ask.PrepareShutdown(ctx), r.LeaveHost(ctx, "host-f"), c.serves("d"), ask.PrepareShutdown(ctx)); err != nil {
+		c.onA("cordon host-b", 0, "")
+		c.shutDown("f")
+		if err := c.serves("d"); err != nil {
 			t.Fatal(err)
 		}
-		c.losePower("f")
 		c.webIsWhole()
 	})
 }

@@ -42,6 +42,7 @@ func (b shutdownAPI) recordRunning(ctx context.Context) error {
 	}
 	guests, err := b.guests.hypervisor.Guests(ctx)
 	b.guests.protection.Leases().RecordRunning(guests)
+	b.guests.reportSoon.kick()
 	return err
 }
 

@@ -3,14 +3,11 @@ package agent_test
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 	"time"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
 
@@ -86,35 +83,4 @@ func TestGuestsAreFailedOverInTheirOrder(t *testing.T) {
 		}
 		c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
 	})
-}
-
-func TestGuestsLeaveAHostThatShutsDown(t *testing.T) {
-	for name, tt := range map[string]struct {
-		before func(*cluster) error
-		on     string
-		fails  bool
-	}{
-		"alone":              {before: func(*cluster) error { return nil }, on: "b"},
-		"with its replica's": {before: func(c *cluster) error { return c.nodes["b"].client.PrepareShutdown(c.t.Context()) }, on: "f", fails: true},
-		"during a pause": {on: "f", before: func(c *cluster) error {
-			_, err := c.nodes["a"].client.Operate(c.t.Context(), wire.Operation{Do: ledger.EntryPause})
-			return err
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withRequired(t, func(t *testing.T, c *cluster) {
-				ask := c.nodes["f"].client
-				if err := errors.Join(tt.before(c), ask.PrepareShutdown(t.Context())); err != nil {
-					t.Fatal(err)
-				}
-				r := &workflow.Runner{Cluster: ask, Report: workflow.Lines{To: io.Discard}}
-				if err := r.LeaveHost(t.Context(), "host-f"); (err != nil) != tt.fails || c.serves(tt.on) != nil {
-					t.Errorf("got %v, and %v", err, c.serves(tt.on))
-				}
-				if err := ask.PrepareShutdown(t.Context()); err != nil {
-					t.Error(err)
-				}
-			})
-		})
-	}
 }

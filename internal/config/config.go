@@ -227,7 +227,7 @@ func defaults() *Config {
 		Migration: Migration{AutoConverge: true, Connections: 1, Timeout: time.Hour, TimeoutPerGiB: 5 * time.Minute, StallTimeout: time.Minute},
 		Protect: Protect{
 			Kind: "mirror", Replicas: 1, TLS: true, Restore: true, RebuildAfter: 10 * time.Minute, KeepDeleted: 72 * time.Hour, KeepStale: 72 * time.Hour,
-			OnShutdown: "stop", AfterDelay: 30 * time.Second, AfterTimeout: 3 * time.Minute,
+			OnShutdown: "move", AfterDelay: 30 * time.Second, AfterTimeout: 3 * time.Minute,
 		},
 		Replication: Replication{
 			ActivityLog: "auto", Mode: "available", CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second,

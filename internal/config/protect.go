@@ -56,6 +56,9 @@ type Protect struct {
 	NoClients []string
 }
 
+// MovesOnShutdown reports whether the protected guests of this host continue on other hosts when it shuts down.
+func (p Protect) MovesOnShutdown() bool { return p.OnShutdown == "move" }
+
 // Failover is the [failover] table.
 type Failover struct {
 	Mode         string // off, confirm, auto

@@ -77,6 +77,8 @@ type LastKnownGuest struct {
 	Since      time.Time `json:"since,omitzero"`       // when a leader first learned of this state, by that leader's clock
 	// The guest stopped while its host was shutting down, and will start with that host.
 	StoppedWithHost bool `json:"with_host,omitempty"`
+	// The guest was running when its host began to shut down, and has not moved. It is failed over if that host stays offline.
+	LeftBehind bool `json:"left_behind,omitempty"`
 	// A rollback, and not an administrator, has stopped the guest. It is therefore failed over if its host is lost.
 	RollingBack bool `json:"rolling_back,omitempty"`
 	// When a leader first learned that an administrator had deleted the guest on its host. Omitted if the guest exists or the

@@ -50,6 +50,9 @@ type Report struct {
 	Version     string `json:"version"`
 	// ShutsDown is true if the host is shutting down. It counts as cordoned in the meantime.
 	ShutsDown bool `json:"shuts_down,omitempty"`
+	// LeftBehind has the UUIDs of the guests that were running when the shutdown began, and that are to be failed over if the host
+	// stays offline. It is empty with protect.on_shutdown = "stop".
+	LeftBehind []string `json:"left_behind,omitempty"`
 	HostFacts
 	// Unable says which kinds of pairs the host's QEMU or libvirt cannot run.
 	Unable Unable `json:"unable,omitzero"`

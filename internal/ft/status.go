@@ -252,6 +252,8 @@ type HostStatus struct {
 	FaultDomain Domain `json:"fault_domain"`
 	// The host's free resources as one number, weighted by policy.weights. A higher value means more free capacity.
 	RA float64 `json:"ra"`
+	// The host is shutting down, or has gone offline in a shutdown during the last two minutes.
+	ShutsDown bool `json:"shuts_down,omitempty"`
 	// Detail is a problem with the host, such as a libvirt that does not answer.
 	Detail string `json:"detail,omitempty"`
 	// How the host's memory and vCPUs are divided. Omitted if its capacity is unknown.

@@ -73,12 +73,15 @@ type HostView struct {
 	Unsupported      bool // the host's report shows that its agent must be upgraded to work with this version
 	Votes            bool
 	ShutsDown        bool
-	Guests           []Guest
-	Deleted          []string // the UUIDs of the guests that a user has recently undefined
-	Ordinary         int      // the number of running guests in no pair or group; it is set even if the host has not reported
-	Orders           []OrderStatus
-	Detail           string // the problem with the host's hypervisor, if any
-	CPU              CPUFeatures
+	// RecentShutdown is true if the host is shutting down, or has just done so and is still offline.
+	RecentShutdown bool
+	LeftBehind     []string // see Report.LeftBehind
+	Guests         []Guest
+	Deleted        []string // the UUIDs of the guests that a user has recently undefined
+	Ordinary       int      // the number of running guests in no pair or group; it is set even if the host has not reported
+	Orders         []OrderStatus
+	Detail         string // the problem with the host's hypervisor, if any
+	CPU            CPUFeatures
 }
 
 // Host returns the part of the view for a host, or nil.

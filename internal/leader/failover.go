@@ -61,6 +61,9 @@ func (s FailoverSettings) promoteAfter() time.Duration {
 // Without a majority it begins nothing, because another leader may exist.
 func (d *decision) advanceFailovers() {
 	d.trackMajority()
+	if d.pauseText() != "" {
+		d.state.PausedAt = d.now
+	}
 	d.fenceLostHosts()
 	lastProbed := d.state.Probing
 	d.state.Offers = nil

@@ -17,8 +17,11 @@ import (
 
 // riskOfStoppedAgent returns a warning if the agent of the primary's host was stopped cleanly before the host became
 // unreachable. Guests keep running without their agent, so a failover could cause split brain. The failover is not refused
-// outright, because a host also stops its agent when it shuts down, and may never return.
+// outright, because the host may never return. There is no such risk if the agent has stopped as part of the host's shutdown.
 func (a *Assessment) riskOfStoppedAgent() string {
+	if a.isDownWithHost() {
+		return ""
+	}
 	if primaryHost := a.view.Host(a.primaryHost); primaryHost != nil && primaryHost.Left && !primaryHost.Off {
 		return fmt.Sprintf("the agent of %s was stopped before it was lost, so the guest may still be running there", a.primaryHost)
 	}

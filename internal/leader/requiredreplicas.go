@@ -177,7 +177,7 @@ func (a *Assessment) mayHaveRunUnwatched() bool {
 	if watchedUntil.After(lastHeartbeatAt) && a.reportedAlone() {
 		return true
 	}
-	return upUntil.Sub(laterOf(lastHeartbeatAt, watchedUntil)) > unwatchedMax && !a.isStranded() // the agent of a stranded guest is alive, and would have noticed a restart
+	return upUntil.Sub(laterOf(lastHeartbeatAt, watchedUntil)) > a.upTimeTolerated() && !a.isStranded() // the agent of a stranded guest is alive, and would have noticed a restart
 }
 
 // reportedAlone reports whether the guest ran without a replica when its host last reported.

@@ -219,6 +219,7 @@ func (d *decision) nextLastKnown(record pairOwnership, guest *reportedInstance, 
 	lastKnown.Unwatched = unwatchedAfter(lastKnown, *guest)
 	lastKnown = guest.withVerification(record, lastKnown, d.instances(record.Pair))
 	stop := lastKnown.StopOf(guest.guest)
+	lastKnown.LeftBehind = isLeftBehind(lastKnown, guest)
 	lastKnown.StoppedWithHost = isStoppedWithHost(lastKnown, stop, guest.host)
 	if stop != lastKnown.Stopped || lastKnown.Host != guest.host.Host {
 		lastKnown.Host = guest.host.Host
@@ -301,13 +302,14 @@ func (d *decision) restoreMetadata(record pairOwnership, guest *reportedInstance
 }
 
 // HasUrgentChanges reports whether a host's report has changes that must reach the ledger before that host or the leader is lost. Such
-// changes are: a protected guest has stopped, is waiting to start or runs again; its secondaries or disks have changed; it has
+// changes are: a protected guest has stopped, is waiting to start or runs again; its host shuts down; its secondaries or disks have changed; it has
 // lost its metadata; a verification has a result; or a replica has begun to miss heartbeats.
 func HasUrgentChanges(before, now ft.Report) bool {
 	type urgentFacts struct {
 		stop                ft.Stop
 		due, withdrawn      bool
 		rollingBack         bool
+		leftBehind          bool
 		generation, current int
 		standalone          bool
 		verified, differed  bool
@@ -325,6 +327,7 @@ func HasUrgentChanges(before, now ft.Report) bool {
 				all[g.UUID] = urgentFacts{
 					stop:        g.Stop(),
 					due:         g.StartDue,
+					leftBehind:  slices.Contains(r.LeftBehind, g.UUID),
 					withdrawn:   g.StartFailure != nil,
 					rollingBack: g.RollingBack,
 					generation:  generationOf(&g),

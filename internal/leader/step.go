@@ -77,6 +77,8 @@ type State struct {
 
 	// MajoritySince is since when this leader has had a majority without interruption.
 	MajoritySince time.Time
+	// PausedAt is when this leader last found the cluster paused, or the zero time if it never has.
+	PausedAt time.Time
 	// GoneSince is since when each primary's host has reported that the primary is not running, by pair.
 	GoneSince map[string]time.Time
 	// LastHeartbeats is when a replica last received a heartbeat from each host that has not reported since. Only the status

@@ -112,7 +112,7 @@ func (d *decision) whyAbortFencing(h ft.HostID) string {
 		return "the leader's configuration does not allow it"
 	case hv == nil:
 		return "it is no longer a member of the cluster"
-	case hv.Left:
+	case d.mayBeUpWithoutAgent(hv):
 		return "its agent was stopped"
 	case hv.State != ft.StateDead:
 		return "it is responding again"
@@ -153,7 +153,7 @@ type lostHost struct {
 func (d *decision) hostsWorthFencing(filter func(ft.HostID) bool) []lostHost {
 	var all []lostHost
 	for _, hv := range d.view.Hosts {
-		if hv.State != ft.StateDead || hv.Off || hv.Left {
+		if hv.State != ft.StateDead || hv.Off || d.mayBeUpWithoutAgent(&hv) {
 			continue
 		}
 		if filter(hv.Host) {
@@ -209,7 +209,7 @@ func joinFirst(names []string, most int) string {
 // fenceAllowsFailover reports whether fencing the primary's host would allow an automatic failover. A bound primary needs no
 // fencing.
 func (a *Assessment) fenceAllowsFailover() bool {
-	if a.target == nil || a.primaryIsBound() {
+	if a.target == nil || a.primaryIsBound() || a.hostReturnWait() > 0 {
 		return false
 	}
 	return a.checkTarget() == nil && a.riskOfLostWrites() == "" && a.intendedStopText() == ""

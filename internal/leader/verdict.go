@@ -130,6 +130,7 @@ func (a *Assessment) verdict() (verdict Verdict) {
 	default:
 		verdict = a.judgeStopped(verdict)
 	}
+	verdict = a.withHostReturnWait(verdict)
 	verdict.Failover.Clean = a.isClean(verdict)
 	verdict = a.withMemoryChecked(verdict)
 	if verdict.ForceReason != "" && a.mayLoseData() {

@@ -295,6 +295,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 	h.CPU, hv.CPU = r.Report.CPU, r.Report.CPU
 	hv.Unsupported = !r.At.IsZero() && wire.IsUnsupported(r.Report.Ledger)
 	hv.Ordinary = a.Ordinary
+	hv.RecentShutdown = hasRecentShutdown(m, r, now)
 	hv.Held = gossiped.Held && gossiped.ReportVersion.Newer(r.Report.Availability.ReportVersion) && !m.Left
 	h.Unable.Unsupported = hv.Unsupported
 	switch {
@@ -314,6 +315,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.Guests = r.Report.Guests
 		hv.Orders = r.Report.Orders
 		hv.Deleted = r.Report.Deleted
+		hv.LeftBehind = r.Report.LeftBehind
 		hv.LibvirtHookFault = r.Report.LibvirtHookFault
 	}
 	return h, hv

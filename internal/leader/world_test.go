@@ -38,6 +38,7 @@ type worldHost struct {
 	guests      []ft.Guest
 	orders      []ft.OrderStatus
 	gone        []string // the UUIDs of the guests that their owners have deleted
+	leftBehind  []string // see ft.Report.LeftBehind
 	silent      bool     // it has sent no reports since the last one
 	held        bool     // it says by gossip that writes wait
 	dark        bool     // its kernel does not answer the leader
@@ -136,7 +137,7 @@ func (w *world) view() ft.View {
 			h.heard = w.now
 		}
 		a := ft.Availability{Host: n, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 1}, Capacity: ft.Resources{CPU: 16, MemoryMiB: 16384}, Free: h.free, Hypervisor: h.broken}
-		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), Deleted: h.gone, GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: h.applies()}}})
+		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), Deleted: h.gone, LeftBehind: h.leftBehind, GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: h.applies()}}})
 	}
 	return BuildView(in)
 }

@@ -97,8 +97,8 @@ It runs as *ftagent-relay.service*. The agent's service starts the relay, but do
 reads */etc/ftagent-archive/archive.toml*.
 
 **prepare-shutdown** lets the guests of other hosts continue without their replicas on this host. If this host is one of two voters, the other
-one becomes the only voter. This host's protected guests start again when it boots or, depending on **protect.on_shutdown**, first move to the hosts
-of their replicas. *ftagent-shutdown.service* runs this command when the host shuts down.
+one becomes the only voter. This host's protected guests then move to the hosts of their replicas, unless **protect.on_shutdown** is *stop*.
+The guests that stay start again when it boots. *ftagent-shutdown.service* runs this command when the host shuts down.
 
 To manage the cluster, use **ftctl**(1).
 

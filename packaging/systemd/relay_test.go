@@ -50,6 +50,8 @@ func TestOrderOfAShutdown(t *testing.T) {
 		{"ftagent.service", "After", "virtsecretd.service"},
 		{"ftagent-shutdown.service", "After", "ftagent.service"},
 		{"ftagent-shutdown.service", "After", "libvirt-guests.service"},
+		{"ftagent-shutdown.service", "After", "virt-guest-shutdown.target"},
+		{"ftagent-shutdown.service", "Wants", "virt-guest-shutdown.target"},
 		{"ftagent.service", "Before", "libvirt-guests.service"},
 		{"ftagent-relay.service", "Before", "libvirt-guests.service"},
 		{"ftagent-relay.service", "After", "network.target"},

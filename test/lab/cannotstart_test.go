@@ -61,6 +61,7 @@ func awaitStartError(t *testing.T, reason string) (entry ft.GuestStatus) {
 //test:long-debian13
 //test:rhel9
 func TestAGuestLeavesAHostThatCannotStartIt(t *testing.T) {
+	keepGuestsAtShutdown(t)
 	onlyHosts(t, 3, "")
 	g := newIdle(t, onBridge)
 	g.types("cordon", "host-a")
@@ -97,6 +98,7 @@ func TestAGuestLeavesAHostThatCannotStartIt(t *testing.T) {
 
 //test:long
 func TestAFailedStartOnSharedStorageKeepsTheReplica(t *testing.T) {
+	keepGuestsAtShutdown(t)
 	p := newProtectedGuest(t, "host-b", false)
 	share(t, "--disk", dataImage)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
@@ -113,6 +115,7 @@ func TestAFailedStartOnSharedStorageKeepsTheReplica(t *testing.T) {
 
 //test:long
 func TestACOLOPrimaryStartsWhenItsHostIsRepaired(t *testing.T) {
+	keepGuestsAtShutdown(t)
 	confirmFailovers(t)
 	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")

@@ -68,6 +68,14 @@ func confirmFailovers(t *testing.T) {
 	lab(t, "configure")
 }
 
+// keepGuestsAtShutdown makes guests stop with their hosts until the test ends. It is for tests of a guest's start after the boot.
+func keepGuestsAtShutdown(t *testing.T) {
+	t.Helper()
+	t.Cleanup(func() { lab(t, "configure") })
+	t.Setenv("FTLAB_ON_SHUTDOWN", "stop")
+	lab(t, "configure")
+}
+
 // withoutRestoring gives the test an empty lab in which guests stay unprotected until somebody types ftctl protect.
 func withoutRestoring(t *testing.T) {
 	t.Helper()

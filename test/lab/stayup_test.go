@@ -160,14 +160,15 @@ func (g *requiredGuest) isRestarted(t *testing.T) {
 
 // The guest has no autostart.
 func (g *requiredGuest) startsWithItsHost(t *testing.T) {
+	keepGuestsAtShutdown(t)
+	g.settled(t)
+	g.protectedOn(t, g.host)
 	lab(t, "shutdown", string(g.host))
 	g.reboot(t, g.host)
 	g.protectedOn(t, g.host)
 }
 
 func (g *requiredGuest) leavesItsHost(t *testing.T) {
-	t.Setenv("FTLAB_ON_SHUTDOWN", "move")
-	lab(t, "configure")
 	g.settled(t)
 	g.protectedOn(t, g.host)
 	from, to := g.host, g.replica

@@ -122,7 +122,6 @@ func TestTwoHostsAndAWitness(t *testing.T) {
 //
 //test:long
 func TestTwoHostsAlone(t *testing.T) {
-	t.Setenv("FTLAB_ON_SHUTDOWN", "move")
 	p := withHosts(t, 2)
 	w := probe(t)
 	for _, h := range []string{"host-a", "host-b"} {

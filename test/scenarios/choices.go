@@ -90,6 +90,8 @@ var anything = []choice{
 	{6, "restart-agent|restart-libvirt|kill-relay NEAR"},
 	{4, "kill G @G|@G.1|@G.1|@G.2"},
 	{5, "prove G ... mend @away.1"},
+	{3, "halt @G; survive ... mend @away.1"},
+	{1, "ftctl cordon @G.1; halt @G; survive; converge"},
 	{4, "advice G"},
 }
 

@@ -78,6 +78,7 @@ func newLabWorld(t *testing.T, list List) *labWorld {
 	t.Setenv("FTLAB_DIR", w.dir)
 	t.Setenv("FTLAB_VOTERS", "host-a,host-b,host-c,host-d,host-e")
 	t.Setenv("FTLAB_FAILOVER", list.FailoverMode())
+	t.Setenv("FTLAB_ON_SHUTDOWN", list.OnShutdown())
 	t.Setenv("FTLAB_REBUILD_AFTER", "60s")
 	t.Cleanup(func() { must(t, lab("down")) })
 	must(t, lab("up", "5"))

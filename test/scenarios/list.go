@@ -15,9 +15,10 @@ type Step []string
 
 // These steps select a cluster that differs from the default one.
 const (
-	withConfirm     = "with confirm"      // failover is not automatic
-	withOlderLedger = "with older-ledger" // the cluster's upgrade is not finished
-	withArchive     = "with archive"      // the cluster has an archive, as the lab always does
+	withConfirm     = "with confirm"          // failover is not automatic
+	withStop        = "with on-shutdown-stop" // guests stay on a host that shuts down
+	withOlderLedger = "with older-ledger"     // the cluster's upgrade is not finished
+	withArchive     = "with archive"          // the cluster has an archive, as the lab always does
 )
 
 // simulated is the prefix of a step that the lab omits, because the step depends on exact timing or on something that only the
@@ -31,6 +32,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	"SECONDS", `\d+(\.\d+)?`,
 ).Replace(`^(` + strings.Join([]string{
 	withConfirm,
+	withStop,
 	withOlderLedger,
 	withArchive,
 	`guest GUEST HOST`,
@@ -75,6 +77,14 @@ func (l List) FailoverMode() string {
 		return "confirm"
 	}
 	return "auto"
+}
+
+// OnShutdown returns the value of the setting protect.on_shutdown for the scenario's cluster.
+func (l List) OnShutdown() string {
+	if l.has(withStop) {
+		return "stop"
+	}
+	return "move"
 }
 
 func (l List) has(line string) bool {

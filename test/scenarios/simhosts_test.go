@@ -19,6 +19,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/memnet"
 	"ftagent/internal/sim/virtsim"
@@ -137,7 +138,7 @@ func (h *simHost) halt() error {
 		return err
 	}
 	defer client.Close()
-	client.PrepareShutdown(ctx)
+	workflow.PrepareShutdown(ctx, client, h.config, h.world.log)
 	guests, _ := h.Guests(ctx)
 	for _, g := range guests {
 		if !g.IsReplica() {

@@ -62,6 +62,7 @@ key = %q
 [failover]
 mode = %q
 [protect]
+on_shutdown = %q
 rebuild_after = "60s"
 [promotion]
 programs = "/nonexistent/promote.d"
@@ -104,7 +105,7 @@ func newSimWorld(t *testing.T, list List, log zerolog.Logger) *simWorld {
 		h.KVM().Relay().Answers = h.reachesRelay
 		cert, key, err := ca.Issue(string(name), apitest.Cert{})
 		must(t, err)
-		h.config, err = config.Parse(string(name), fmt.Appendf(nil, simConfig, name, i/2+1, root+"/var/lib/ftagent", h.ip, ca.File(), cert, key, list.FailoverMode()))
+		h.config, err = config.Parse(string(name), fmt.Appendf(nil, simConfig, name, i/2+1, root+"/var/lib/ftagent", h.ip, ca.File(), cert, key, list.FailoverMode(), list.OnShutdown()))
 		must(t, err)
 		h.KVM().Pools = []ft.ImagePool{simPools[name]}
 		h.config.Libvirt.ReplicaPool = simPools[name].Name

@@ -78,6 +78,9 @@ func (e *Enforcer) RecordRunning(guests []ft.Guest) {
 	}
 }
 
+// StoppedByShutdown returns the UUIDs of the guests that RecordRunning has stored for this host's current shutdown.
+func (e *Enforcer) StoppedByShutdown() []string { return e.o.Boot.stoppedByShutdown() }
+
 // errNoLease means that the leader has refused the lease for a start.
 var errNoLease = errors.New("it is running on another host, or is about to")
 

@@ -111,6 +111,16 @@ func (b *Boot) recordRunning(guests []ft.Guest, shutsDown bool) error {
 	return b.write(ranFile, running)
 }
 
+// stoppedByShutdown returns the list that recordRunning has stored.
+func (b *Boot) stoppedByShutdown() []string {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.runningAtShutdown)
+}
+
 // observe updates the stored state from a listing of the guests. withheld has the UUIDs of the guests that libvirt could not
 // describe. The boot is done once no guest is due to start or withheld.
 func (b *Boot) observe(guests []ft.Guest, withheld []string) (err error) {

@@ -61,6 +61,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	for i := range status.Hosts {
 		if hv := v.Host(status.Hosts[i].Name); hv != nil {
 			status.Hosts[i].Detail = hv.Detail
+			status.Hosts[i].ShutsDown = hv.RecentShutdown
 			status.Hosts[i].HostFacts = hv.HostFacts
 			status.Hosts[i].CountDiskReserve(hv.Guests)
 		}

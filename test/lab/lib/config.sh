@@ -135,7 +135,7 @@ address = \"${REPLICATION[$host]}\""
 
 [protect]
 restore = ${FTLAB_RESTORE:-true}
-on_shutdown = \"${FTLAB_ON_SHUTDOWN:-stop}\"
+on_shutdown = \"${FTLAB_ON_SHUTDOWN:-move}\"
 after_delay = \"${FTLAB_AFTER_DELAY:-30s}\"
 after_timeout = \"${FTLAB_AFTER_TIMEOUT:-3m}\"
 rebuild_after = \"${FTLAB_REBUILD_AFTER:-10m}\""

@@ -1,0 +1,112 @@
+package agent_test
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"ftagent/internal/config"
+	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft"
+)
+
+// shutDown shuts a host down in the order of the packaged units, which continue after a failure. It returns how long the
+// preparation took.
+func (c *cluster) shutDown(letter string) time.Duration {
+	n, began := c.nodes[letter], time.Now()
+	settings := config.Default()
+	settings.Host.Name = n.name
+	if err := workflow.PrepareShutdown(c.t.Context(), n.client, settings, io.Discard); err != nil {
+		c.t.Logf("%s: %v", n.name, err)
+	}
+	took := time.Since(began)
+	guests, _ := n.Guests(c.t.Context())
+	if slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.Name == "web" && !g.IsReplica() }) {
+		n.Stop(uuidOf("web"), ft.StopShutOff)
+	}
+	elapse(time.Second, "the guests shut down")
+	c.stop(n)
+	n.PowerOff()
+	c.isolate(n, true)
+	return took
+}
+
+func TestAGuestLeavesAHostThatShutsDown(t *testing.T) {
+	withRequired(t, func(t *testing.T, c *cluster) {
+		c.shutDown("f")
+		if err := c.serves("b"); err != nil {
+			t.Fatal(err)
+		}
+		c.regainPower("f")
+		c.awaitSaid(2*time.Minute, "status", "ftctl failback")
+	})
+}
+
+func TestAGuestThatCannotLeaveStartsWithItsHost(t *testing.T) {
+	for name, before := range map[string]func(*cluster){
+		"during a pause":          func(c *cluster) { c.onA("pause", 0, "") },
+		"after another host":      func(c *cluster) { c.shutDown("d") },
+		"after the leader's host": func(c *cluster) { c.onA("leader transfer host-c", 0, ""); c.shutDown("c") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(t *testing.T, c *cluster) {
+				before(c)
+				c.shutDown("f")
+				c.throughout(30*time.Second, func() {
+					if at := c.sim.Serving(uuidOf("web")); len(at) > 0 {
+						t.Fatalf("web serves on %v, want it to wait for its host", at)
+					}
+				})
+				c.awaitSaid(time.Minute, "status web", "may be rebooting")
+				c.regainPower("f")
+				c.within(time.Minute, "web starts with its host", func() error { return c.serves("f") })
+			})
+		})
+	}
+}
+
+// web runs on host-f, and has its replica on host-b. The voters are host-a, host-c and host-e.
+func TestAllHostsShutDownOnAUPS(t *testing.T) {
+	tests := []struct {
+		order  string
+		apart  time.Duration
+		wantOn string
+	}{
+		{"fbaced", 0, "f"},
+		{"fbaced", 5 * time.Second, "f"},
+		{"acebdf", 5 * time.Second, "f"},
+		{"fbaced", 7100 * time.Millisecond, ""}, // The destination shuts down during the switchover.
+		{"fbaced", time.Minute, "b"},
+		{"acfebd", time.Minute, "f"},
+	}
+	for _, tt := range tests {
+		t.Run(fmt.Sprint(tt.order, " ", tt.apart), func(t *testing.T) {
+			withRequired(t, func(t *testing.T, c *cluster) {
+				var hosts sync.WaitGroup
+				for _, letter := range strings.Split(tt.order, "") {
+					hosts.Go(func() {
+						if took := c.shutDown(letter); took > time.Minute {
+							t.Errorf("host-%s used the battery for %v", letter, took)
+						}
+					})
+					elapse(tt.apart, "the next host learns of the outage")
+				}
+				hosts.Wait()
+				for _, letter := range strings.Split(everyone, "") {
+					c.regainPower(letter)
+				}
+				c.within(2*time.Minute, "web runs again", func() error {
+					if at := c.sim.Serving(uuidOf("web")); len(at) != 1 || tt.wantOn != "" && at[0] != hostOf(tt.wantOn) {
+						return fmt.Errorf("it serves on %v", at)
+					}
+					return nil
+				})
+				c.webIsWhole()
+			})
+		})
+	}
+}
