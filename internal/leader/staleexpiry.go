@@ -1,6 +1,10 @@
 package leader
 
-import "time"
+import (
+	"time"
+
+	"ftagent/internal/ft/ledger"
+)
 
 // This file decides which stale copies are safe to delete without a closer look, which is what ftctl discard --all does, and when
 // protect.keep_stale makes the leader delete them.
@@ -45,6 +49,15 @@ func (d *decision) disposalOfRedundant(s staleCopy) disposal {
 	return removeExpired
 }
 
+// recordUpgrade writes an entry if the ledger has none from this leader's version. Every entry records the version, but an idle
+// cluster might write none, and its stale copies would then never expire.
+func (d *decision) recordUpgrade() {
+	committed := &d.state.Ledger
+	if d.view.Majority && len(committed.FailoverRecords) > 0 && committed.Release != d.state.Settings.Release {
+		d.propose(ledger.Entry{Kind: ledger.EntryObserved})
+	}
+}
+
 // expiryOf returns the earliest time at which the leader may delete the copy that a guest left behind in a clean failover, or
 // the zero time if the copy does not expire. The time counts from the guest's last failover or switchover, which the ledger
 // records, so a change of leader does not restart it. An upgrade does, because it may bring a shorter default, and the owner
@@ -59,7 +72,7 @@ func (d *decision) expiryOf(s staleCopy) time.Time {
 		return time.Time{}
 	}
 	since := record.Failover.Ended
-	if d.state.Ledger.Release != d.state.Settings.Release { // This leader's first entry is about to record the upgrade.
+	if d.state.Ledger.Release != d.state.Settings.Release { // recordUpgrade is about to store this time.
 		since = d.now
 	}
 	return laterOf(since, d.state.Ledger.ReleaseSince).Add(keep)

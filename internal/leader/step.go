@@ -222,6 +222,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.failBack()
 	d.repairReserve()
 	d.startDueVerifications()
+	d.recordUpgrade()
 	d.dropStaleCopies()
 	d.cleanUpDeletedGuests()
 	d.unsetMetadata()
