@@ -49,6 +49,9 @@ func (c *statusBuilder) findState() {
 		if c.pairStatus.Lost == ft.LostBoth {
 			guest.State = ft.ServiceDown
 		}
+	case c.assessment.isDownWithHost():
+		guest.State, guest.Cause = ft.ServiceDown, guest.Host
+		guest.Reason = fmt.Sprintf("its host, %s, has shut down and may be rebooting", guest.Host)
 	case c.stateOf(guest.Host) != ft.StateAlive:
 		c.findStateOnSilentHost()
 	case missingOnLiveHost && c.pairStatus.Primary == nil: // the guest was deleted, perhaps on purpose, or its host has not reported yet

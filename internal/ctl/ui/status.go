@@ -50,6 +50,9 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 	if s.CanFinishUpgrade {
 		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), summary.FinishUpgrade)
 	}
+	if offer := summary.FailbackOffer(&s); offer != "" {
+		p.Parf(10, "%s  %s", p.paint(styleHead, "FAILBACK"), offer)
+	}
 	p.deadVoters(&s)
 	p.worstLoss(&s)
 	p.headroom(&s)

@@ -1,6 +1,8 @@
 package summary
 
 import (
+	"fmt"
+
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 )
@@ -22,6 +24,31 @@ func failbackText(g *ft.GuestStatus, isExcluded bool) string {
 		return "failed at " + phrase.Clock(last.Ended) + "; " + last.Why
 	}
 	return command + " returns it to " + string(g.PreferredHost)
+}
+
+// FailbackOffer says how many running guests could return to their preferred hosts, and how. It returns an empty string if there
+// are none. It leaves out the guests whose failback is in progress or automatic, and those whose preferred hosts accept no guests.
+func FailbackOffer(s *ft.Status) string {
+	hosts, count := s.HostsByName(), 0
+	for i := range s.Guests {
+		g := &s.Guests[i]
+		preferred := hosts[g.PreferredHost]
+		if preferred == nil || g.PreferredHost == g.Host || g.State != ft.ServiceRunning {
+			continue
+		}
+		acceptsGuests := preferred.State == ft.StateAlive && !preferred.Cordoned && !preferred.Draining
+		isUnderWay := g.Failback.Open() || g.FailbackDetail != ""
+		if acceptsGuests && !isUnderWay && g.AllowedHosts.Permits(&preferred.Host) {
+			count++
+		}
+	}
+	switch count {
+	case 0:
+		return ""
+	case 1:
+		return "1 guest is not on its preferred host; ftctl failback returns it"
+	}
+	return fmt.Sprintf("%d guests are not on their preferred hosts; ftctl failback returns them", count)
 }
 
 // PreferredHostIsExcluded says that a guest's allowed hosts exclude its preferred host, and how to choose another one.
