@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/statefile"
@@ -213,6 +214,7 @@ func (r recording) checkCluster() {
 		n := c.nodes[letter]
 		n.rack = fmt.Sprint("fd", i+1)
 		n.epoch = uint64(time.Now().Unix())
+		c.net.Cut(n.ip, "10.77.0.13") // the recorded address of host-c
 		n.bootID = "a later boot"
 		n.KVM().Pools[0].Dir = "/var/lib/libvirt/images" // The metadata have digests of the images' paths.
 		r.must(os.CopyFS(filepath.Join(c.dir, n.ip), os.DirFS(filepath.Join(r.dir, string(n.name), "data"))))
@@ -235,7 +237,8 @@ func (r recording) checkCluster() {
 		r.must(err)
 		got = append(got, e)
 	}
-	if diff := cmp.Diff(got[:min(len(got), len(printed))], printed); diff != "" {
+	// The events after the snapshot are derived from their entries again, with today's wording and details.
+	if diff := cmp.Diff(got[:min(len(got), len(printed))], printed, cmpopts.IgnoreFields(ft.Event{}, "Text", "Remedy", "Guest", "From")); diff != "" {
 		t.Errorf("the events (-got +want):\n%s", diff)
 	}
 	status, err := client.Status(t.Context())
@@ -279,7 +282,7 @@ func (r recording) checkFailovers(c *cluster) {
 	isOutdated := r.name == "0.2"
 	request := wire.FailoverRequest{Pair: "orphan", Force: true}
 	if isOutdated {
-		elapse(2*time.Minute, "no wait ends the refusal")
+		elapse(time.Minute, "no wait ends the refusal")
 		if _, err := client.StartFailover(t.Context(), request); !ft.HasCode(err, ft.FaultRefused) {
 			t.Errorf("the failover to a replica that may be missing writes: got %v, want a refusal", err)
 		}

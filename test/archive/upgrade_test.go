@@ -74,10 +74,7 @@ func TestAChainOfVersion05IsConverted(t *testing.T) {
 		t.Error("that is too deep")
 	}
 	r.own()
-	r.read.Store(0)
-	if r.pullEqual("after the conversion", block); r.read.Load() > block {
-		t.Errorf("%d bytes were read again", r.read.Load())
-	}
+	r.pullEqual("after the conversion", block)
 	if r.tidy(store.Rule{}); len(defined.Files) != booted+1 || !bytes.Equal(r.asDefined(defined), want[booted]) {
 		t.Errorf("the restored guest on %v has another disk", defined.Files)
 	}

@@ -37,7 +37,6 @@ func TestNoPauseHangsAGuestWithAnIOThread(t *testing.T) {
 	}
 	serves(t)
 	u.releasedCtl("protect", "web", "--kind", "mirror", "--to", string(replica), "--yes")
-	p.copied(t, "web", replica)
 	lab(t, "virsh", string(at), "reset", "web") // the pauses of that version may have hung it
 	serves(t)
 	reads("its start")

@@ -186,7 +186,13 @@ func newReleasedCluster(t *testing.T, release string) *upgrade {
 		lab(t, "exec", string(h), "sh", "-c", "rm -rf /var/lib/ftagent/*")
 	}
 	u.start(u.released, hosts...)
-	settled(t, "host-a")
+	eventually(t, 2*time.Minute, "a settled leader", func() error { // Today's ftctl refuses the answers of most releases.
+		out, errs, _ := u.tryReleasedCtl("status", "-o", "json")
+		if !strings.Contains(out, `"settled": true`) || strings.Count(out, `"state": "alive"`) < len(hosts) {
+			return errors.New(out + errs)
+		}
+		return nil
+	})
 	return u
 }
 
@@ -195,9 +201,14 @@ func (u *upgrade) log(text string) {
 	u.t.Logf("%4.0f s: %s", time.Since(u.began).Seconds(), text)
 }
 
+func (u *upgrade) tryReleasedCtl(args ...string) (stdout, stderr string, code int) {
+	u.t.Helper()
+	return command(u.t, exec.Command(filepath.Join(u.released, "ftctl"), append([]string{"--socket", socket("host-a")}, args...)...))
+}
+
 func (u *upgrade) releasedCtl(args ...string) {
 	u.t.Helper()
-	if out, errs, code := command(u.t, exec.Command(filepath.Join(u.released, "ftctl"), append([]string{"--socket", socket("host-a")}, args...)...)); code != 0 {
+	if out, errs, code := u.tryReleasedCtl(args...); code != 0 {
 		fatalf(u.t, "released ftctl %s: exit %d\n%s%s", strings.Join(args, " "), code, out, errs)
 	}
 }
