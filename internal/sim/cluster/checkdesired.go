@@ -29,7 +29,11 @@ func (s *Sim) unprotectedYet(l *lead) (why []string) {
 			continue
 		}
 		c, p := v.ProtectedPair(g.protected.pair), ft.PairByName(v.Snapshot.Pairs, g.protected.pair)
-		if c != nil && c.Protection.State == ft.ProtectionProtected || whyUnprotected(c) != "" {
+		if c == nil {
+			why = append(why, fmt.Sprintf("%s is not known as a protected guest: %s", g.name, s.whereInstances(g)))
+			continue
+		}
+		if c.Protection.State == ft.ProtectionProtected || whyUnprotected(c) != "" {
 			continue
 		}
 		if could == nil {
@@ -46,10 +50,7 @@ func (s *Sim) unprotectedYet(l *lead) (why []string) {
 // whyUnprotected returns the documented limit that explains why a guest stays unprotected until ftctl protect is run, or an
 // empty limit. c may be nil.
 func whyUnprotected(c *ft.PairView) limit {
-	switch {
-	case c == nil || c.Protection.Generation == 0:
-		return limitNeverNoted
-	case c.DeletedOn != "":
+	if c != nil && c.DeletedOn != "" {
 		return limitDeleted
 	}
 	return ""

@@ -36,7 +36,6 @@ const (
 	limitSilentTarget  limit = "until the leader stops waiting for an unreachable new host"
 	limitSuspendUndone limit = "A `virsh suspend` may be undone"
 	limitStopUnheard   limit = "A guest that you have stopped is failed over if no leader has learned of the stop"
-	limitNeverNoted    limit = "if it loses its metadata before a leader has recorded that metadata"
 	limitDeleted       limit = "if you delete it on its host and start it on another"
 )
 
