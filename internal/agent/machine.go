@@ -94,7 +94,7 @@ func (a *Agent) hostSettings() host.Settings {
 		Settings: protect.Settings{
 			CheckpointDelay: c.CheckpointDelay, CompareTimeout: c.CompareTimeout, HangAfter: c.HangAfter, Bandwidth: int64(c.Bandwidth) << 20, Strict: c.Mode == "strict",
 			Tolerance: f.Tolerance(), FenceAfter: f.FenceAfter,
-			Migration: migrationSettings(a.cfg.Migration), MigrationLimits: migrationLimits(a.cfg.Migration),
+			Migration: migrationSettings(a.cfg), MigrationLimits: migrationLimits(a.cfg.Migration),
 		},
 		Bridge: c.Bridge, PortFirst: c.Ports.First, PortLast: c.Ports.Last, ReplicaPool: a.cfg.Libvirt.ReplicaPool,
 		ResetAfter: a.cfg.Protect.ResetAfter, ResyncBandwidth: int64(c.ResyncBandwidth) << 20,
@@ -145,11 +145,12 @@ func (h protectLibvirt) ReadSpec(doc string) (protect.Definition, error) {
 	return d, nil
 }
 
-func migrationSettings(c config.Migration) ft.Migration {
+func migrationSettings(cfg *config.Config) ft.Migration {
+	c := cfg.Migration
 	return ft.Migration{
 		BandwidthMiB: int64(c.Bandwidth), DowntimeMax: c.DowntimeMax,
 		AutoConverge: c.AutoConverge, ConvergeInitial: c.AutoConvergeInitial, ConvergeIncrement: c.AutoConvergeIncrement,
-		Connections: c.Connections, PostCopy: c.PostCopy, TLS: c.TLS, Unsafe: c.Unsafe,
+		Connections: c.Connections, PostCopy: c.PostCopy, TLS: cfg.EncryptsMigrations(), Unsafe: c.Unsafe,
 	}
 }
 

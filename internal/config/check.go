@@ -33,11 +33,11 @@ func (c *Config) check(errs *mistakes) {
 		switch {
 		case c.Migration.PostCopy:
 			errs.add("migration.connections", "QEMU cannot use post-copy with parallel connections: use connections = 1, or post_copy = false")
-		case strings.HasPrefix(c.Libvirt.MigrateURI, "rdma:"):
+		case c.migratesOverRDMA():
 			errs.add("migration.connections", "QEMU supports only one connection over rdma: use a tcp libvirt.migrate_uri, or connections = 1")
 		}
 	}
-	if c.Libvirt.MigrateURI != "" && c.Migration.TLS && strings.HasPrefix(c.Libvirt.MigrateURI, "rdma:") {
+	if c.EncryptsMigrations() && c.migratesOverRDMA() {
 		errs.add("migration.tls", "QEMU cannot encrypt over rdma: use a tcp libvirt.migrate_uri, or migration.tls = false")
 	}
 }

@@ -148,12 +148,23 @@ type Migration struct {
 	AutoConvergeIncrement int // percent; 0 means QEMU's default
 	PostCopy              bool
 	Connections           int // 1 disables multifd
-	TLS                   bool
+	TLS                   *bool // nil means that the file does not set it; see Config.EncryptsMigrations
 	Unsafe                bool
 	Timeout               time.Duration
 	TimeoutPerGiB         time.Duration
 	StallTimeout          time.Duration
 }
+
+// EncryptsMigrations reports whether live migrations use TLS. Unless migration.tls is set, they are encrypted if disk mirroring is.
+// The exception is RDMA, which QEMU cannot encrypt, and for which Warnings has a line.
+func (c *Config) EncryptsMigrations() bool {
+	if c.Migration.TLS != nil {
+		return *c.Migration.TLS
+	}
+	return c.Protect.TLS && !c.migratesOverRDMA()
+}
+
+func (c *Config) migratesOverRDMA() bool { return strings.HasPrefix(c.Libvirt.MigrateURI, "rdma:") }
 
 // Policy is the [policy] table. The embedded ft.Policy is the part that is included in a cluster snapshot.
 type Policy struct {

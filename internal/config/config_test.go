@@ -97,6 +97,7 @@ func TestPackagedExamples(t *testing.T) {
 	want.Libvirt.SharedPaths = []string{"/srv/shared"}
 	want.Libvirt.ReplicaPool = "tank"
 	want.Migration.DowntimeMax = 300 * time.Millisecond
+	want.Migration.TLS = new(true)
 	want.Migration.AutoConvergeInitial, want.Migration.AutoConvergeIncrement = 20, 10
 	want.Replication.Address = "10.0.1.11"
 	want.Protect.Ignore = []string{"build-1"}

@@ -100,7 +100,7 @@ func (c *Config) keys() []key {
 		{"migration.auto_converge_increment", "Percentage by which the throttling increases at each step. QEMU's default is 10", percent(&c.Migration.AutoConvergeIncrement)},
 		{"migration.post_copy", "Switch a migration to post-copy when it reaches its timeout, instead of aborting it. If the network fails during post-copy, the guest stops until the migration is resumed. QEMU 7.2 needs the sysctl `vm.unprivileged_userfaultfd = 1` on the destination", boolean(&c.Migration.PostCopy)},
 		{"migration.connections", "Number of parallel connections for one guest's memory", integer(&c.Migration.Connections, 1, 64)},
-		{"migration.tls", "Encrypt migrations with QEMU's certificates. Before QEMU 10.1, encrypted migrations use at least two connections and cannot use post-copy", boolean(&c.Migration.TLS)},
+		{"migration.tls", "Encrypt live migrations with QEMU's certificates. By default, they are encrypted if `protect.tls` is true, except over RDMA and, before QEMU 10.1, with `post_copy`. The value true turns `post_copy` off there instead", optionalBoolean(&c.Migration.TLS)},
 		{"migration.unsafe", "Also migrate guests whose shared disks libvirt does not consider safe to share", boolean(&c.Migration.Unsafe)},
 		{"migration.timeout", "Timeout for one migration", duration(&c.Migration.Timeout, "h", time.Second, 48*time.Hour)},
 		{"migration.timeout_per_gib", "Timeout for each GiB of memory and copied storage", duration(&c.Migration.TimeoutPerGiB, "m", time.Second, 24*time.Hour)},
@@ -108,7 +108,7 @@ func (c *Config) keys() []key {
 
 		{"protect.kind", "Kind of protection that `ftctl protect` uses without `--kind`. `mirror` mirrors the guest's disks. `colo` runs the guest twice, in lock-step", choice(&c.Protect.Kind, "colo", "mirror")},
 		{"protect.replicas", "Number of replicas that `ftctl protect` gives a newly mirrored guest without `--replicas`", integer(&c.Protect.Replicas, 1, ft.MaxReplicas)},
-		{"protect.tls", "Encrypt disk mirroring with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
+		{"protect.tls", "Encrypt disk mirroring, switchovers and, by default, live migrations with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
 		{"protect.restore", "Let the leader rebuild a protected guest's replica whenever it is lost. If this is false, the leader does so only if `policy.mode` or `failover.mode` is `auto`, or if the old replica still exists", boolean(&c.Protect.Restore)},
 		{"protect.rebuild_after", "How long to wait for the host of a replica to come back online before the guest gets a new replica in another fault domain", duration(&c.Protect.RebuildAfter, "m", 0, 7*24*time.Hour)},
 		{"protect.keep_deleted", "How long the replicas of a guest are kept after `virsh undefine`", duration(&c.Protect.KeepDeleted, "h", time.Minute, 365*24*time.Hour)},

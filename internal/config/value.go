@@ -173,6 +173,27 @@ func boolean(p *bool) value {
 	}}
 }
 
+// optionalBoolean is a boolean whose default depends on other settings. *p stays nil unless the file sets it.
+func optionalBoolean(p **bool) value {
+	return value{
+		accepted: "true, false",
+		show: func() string {
+			if *p == nil {
+				return ""
+			}
+			return strconv.FormatBool(**p)
+		},
+		set: func(v any) error {
+			b := new(bool)
+			if err := boolean(b).set(v); err != nil {
+				return err
+			}
+			*p = b
+			return nil
+		},
+	}
+}
+
 func integer[I int | int64](p *I, low, high I) value {
 	want := fmt.Sprintf("%d to %d", low, high)
 	return value{accepted: want, show: func() string { return strconv.FormatInt(int64(*p), 10) }, set: func(v any) error {

@@ -43,6 +43,9 @@ func (c *Config) Warnings() []string {
 	}
 	all = append(all, c.contradictions...)
 	all = append(all, c.ignored...)
+	if c.Migration.TLS == nil && c.Protect.TLS && c.migratesOverRDMA() {
+		warn("libvirt.migrate_uri: QEMU cannot encrypt live migrations over rdma. Use tcp, or accept this with migration.tls = false")
+	}
 	if c.Migration.Unsafe {
 		warn("migration.unsafe: libvirt no longer checks that shared disks are safe to share")
 	}

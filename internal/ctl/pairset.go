@@ -54,7 +54,7 @@ already exists with the same guests, its settings are replaced.`,
 		{"bandwidth", "maximum `SPEED` of the pair's migrations, such as 200MiB/s or unlimited (default for all migration flags: the host's configuration)"},
 		{"downtime-max", "maximum `TIME` that the guest may pause at the end of a migration, such as 500ms"},
 		{"auto-converge", "`yes` or no: slow the guest down if it writes faster than the network copies"},
-		{"post-copy", "`yes` or no: use post-copy if a migration takes too long; a network failure then stops the guest"},
+		{"post-copy", "`yes` or no: use post-copy if a migration takes too long; a network failure then stops the guest, and QEMU before 10.1 cannot encrypt it"},
 		{"timeout-per-gib", "`TIME` limit of a migration for each GiB, such as 30s"},
 	} {
 		tuning[t.name] = f.String(t.name, "", t.text)

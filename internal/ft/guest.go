@@ -297,6 +297,9 @@ type Migration struct {
 	CopyStorage bool     `json:"copy_storage,omitempty"` // copies disks that are not shared
 	Shared      []string `json:"shared,omitempty"`       // more disks that are shared: see Reservation
 	Unsafe      bool     `json:"unsafe,omitempty"`       // VIR_MIGRATE_UNSAFE: the operator guarantees that the disks are shared
+	// TLSName is the name that the certificate of the destination's QEMU must have. If it is empty, libvirt expects the name
+	// or address to which it sends the memory.
+	TLSName string `json:"tls_name,omitempty"`
 	// InQEMU makes QEMU itself handle the guest's packets at the destination, instead of vhost.
 	InQEMU bool `json:"in_qemu,omitempty"`
 	// Resume continues an interrupted post-copy. The other fields are as in the first attempt.

@@ -61,15 +61,19 @@ func (e migrationRunner) execute(ctx context.Context, o ft.Order) {
 		return
 	}
 	defer e.release(context.WithoutCancel(ctx), o)
-	migration := safeForTLS(migrationOptions(g).Apply(e.o.Migration), needs.Versions.QEMU)
-	migration.UUID = uuid
-	migration.DestURI = reservation.DestURI
-	migration.MigrateURI = reservation.MigrateURI
+	wanted := migrationOptions(g).Apply(e.o.Migration)
+	wanted.UUID = uuid
+	wanted.DestURI = reservation.DestURI
+	wanted.MigrateURI = reservation.MigrateURI
 	g = g.CountedAs(ft.MechanismReplicated)
 	g.CopyGiB += unsharedGiB(needs.Disks, reservation.Shared)
-	migration.CopyStorage = g.CopyGiB > 0
-	migration.Shared = reservation.Shared
-	migration.InQEMU = o.Move.ForProtection()
+	wanted.CopyStorage = g.CopyGiB > 0
+	wanted.Shared = reservation.Shared
+	wanted.InQEMU = o.Move.ForProtection()
+	migration := e.withEncryption(wanted, o.Move.To, needs.Versions.QEMU)
+	if wanted.TLS && !migration.TLS {
+		log.Warn().Str("problem", UnencryptedPostCopy()).Msg("migrating without TLS")
+	}
 	err = e.begin(o, func(r *StoredOrder) {
 		r.Timeout = e.timeoutFor(g, migration)
 		r.Migration = migration
@@ -84,7 +88,8 @@ func (e migrationRunner) execute(ctx context.Context, o ft.Order) {
 	postCopyRefused := migration.PostCopy && isPostCopyUnsupported(cause)
 	if postCopyRefused && stored.Stop == nil && ctx.Err() == nil {
 		log.Warn().Err(cause).Msg("QEMU on the destination cannot use post-copy (vm.unprivileged_userfaultfd is 0): migrating without it")
-		migration.PostCopy = false
+		wanted.PostCopy = false
+		migration = e.withEncryption(wanted, o.Move.To, needs.Versions.QEMU)
 		e.persistBestEffort(o.ID, func(r *StoredOrder) {
 			r.Timeout = e.timeoutFor(g, migration)
 			r.Migration = migration

@@ -57,7 +57,9 @@ func (e *Executor) Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error
 	if r.Needs, err = e.guestNeeds(ctx, o, g); err != nil {
 		c.warn(ft.RefusedHypervisor, "it is not known what the guest needs: %v", err)
 	} else if !o.Pair.Mechanism.IsMirroredOrCOLO() {
-		c.postCopy(migrationOptions(g).Apply(e.o.Migration), r.Needs.Versions.QEMU)
+		wanted := migrationOptions(g).Apply(e.o.Migration)
+		wanted.CopyStorage = g.CountedAs(ft.MechanismReplicated).CopyGiB > 0
+		c.encryption(wanted, e.withEncryption(wanted, o.Move.To, r.Needs.Versions.QEMU))
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.o.LibvirtTimeout+answerMargin)
 	defer cancel()

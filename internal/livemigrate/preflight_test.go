@@ -65,24 +65,3 @@ func TestOnlyAGuestThatMovesLiveNeedsItsHostsCPU(t *testing.T) {
 	}
 }
 
-func TestTLSOnAQEMUThatCannotChangeItsKeySafely(t *testing.T) {
-	for _, tt := range []struct {
-		tls               bool
-		qemu              uint64
-		connections, want int
-		wantPostCopy      bool
-	}{
-		{tls: true, qemu: 10000003, connections: 1, want: 2},
-		{tls: true, qemu: 7002000, connections: 4, want: 4},
-		{tls: true, qemu: 10001000, connections: 1, want: 1, wantPostCopy: true},
-		{qemu: 7002000, connections: 1, want: 1, wantPostCopy: true},
-	} {
-		m, c := ft.Migration{TLS: tt.tls, Connections: tt.connections, PostCopy: true}, &checks{}
-		if got := safeForTLS(m, tt.qemu); got.Connections != tt.want || got.PostCopy != tt.wantPostCopy {
-			t.Errorf("%+v: got %+v", tt, got)
-		}
-		if c.postCopy(m, tt.qemu); (len(c.list) == 0) != tt.wantPostCopy {
-			t.Errorf("%+v: the preflight says %+v", tt, c.list)
-		}
-	}
-}

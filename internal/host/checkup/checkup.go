@@ -121,7 +121,7 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 	c.ResumesGuests = hostinfo.ResumesGuests(b.Root)
 	c.SavesGuests = hostinfo.SavesGuests(b.Root)
 	c.StopsInParallel = hostinfo.StopsInParallel(b.Root)
-	if b.config().Protect.TLS || b.config().Migration.TLS {
+	if b.config().Protect.TLS || b.config().EncryptsMigrations() {
 		c.ClosedDir = protect.ClosedCertificatesDir(b.Root)
 	}
 	c.Hook, c.HookFault = b.Hook.facts(ctx)
@@ -140,6 +140,7 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 		}
 	}
 	b.countInstances(&c, guests)
+	c.Warnings = append(c.Warnings, postCopyWarnings(ctx, b.Hypervisor, b.config(), guests)...)
 	c.CrashLibvirt = b.WithMisnamedThreads(ctx, guests)
 	c.ZFSWaits = b.HasSlowHoles(ctx, guests)
 	if b.Ports != nil { // In a simulation, no QEMU has a real socket.

@@ -115,6 +115,9 @@ func migrateArgs(m ft.Migration, disks []string) (libvirt.DomainMigrateFlags, []
 	if m.MigrateURI != "" {
 		ps = append(ps, textParam(libvirt.MigrateParamURI, m.MigrateURI))
 	}
+	if m.TLSName != "" {
+		ps = append(ps, textParam(libvirt.MigrateParamTLSDestination, m.TLSName))
+	}
 	if m.BandwidthMiB > 0 {
 		ps = append(ps, numberParam(libvirt.MigrateParamBandwidth, uint64(m.BandwidthMiB)))
 	}

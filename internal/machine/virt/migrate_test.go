@@ -165,6 +165,7 @@ func TestMigrateArgs(t *testing.T) {
 			name: "auto-converge in other steps", m: ft.Migration{AutoConverge: true, ConvergeInitial: 30, ConvergeIncrement: 15},
 			flags: base | 8192, params: map[string]any{"auto_converge.initial": int32(30), "auto_converge.increment": int32(15)},
 		},
+		{name: "the name in the destination's certificate", m: ft.Migration{TLS: true, TLSName: "host-b"}, flags: base | 65536, params: map[string]any{"tls.destination": "host-b"}},
 		{name: "steps without auto-converge", m: ft.Migration{ConvergeInitial: 30, ConvergeIncrement: 15}, flags: base, params: map[string]any{}},
 		{name: "parallel", m: ft.Migration{Connections: 4}, flags: base | 131072, params: map[string]any{"parallel.connections": int32(4)}},
 		{name: "one connection", m: ft.Migration{Connections: 1}, flags: base, params: map[string]any{}},
