@@ -29,7 +29,7 @@ Each link works once, and the command then prints a new one.
 
 Each button runs an ftctl command with your own socket or certificate, so your role applies, and the
 action appears in the audit log. The web UI first shows the command and its dry run, and asks for
-confirmation. Anyone who has the web UI's address can act as you, so keep the address secret.
+confirmation. Only a browser that has opened a link is logged in, so keep the unused link secret.
 
 On your own machine, use --host with your certificate. On a cluster host, use --port, and forward that
 port with ssh. Choose a new port each time, because another user of your machine could listen on a

@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"net"
-	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/webui/webuitest"
 )
 
 // OwnRole answers as a released agent does.
@@ -57,17 +57,8 @@ func TestAButtonUsesTheCertificateOfWeb(t *testing.T) {
 	}()
 	link, _ := bufio.NewReader(terminal).ReadString('\n')
 	terminal.Close()
-	home, err := http.Get(strings.TrimSpace(strings.TrimPrefix(link, "In a browser: ")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	home.Body.Close()
-	dialog, err := http.PostForm(home.Request.URL.String()+"preview", url.Values{"do": {"run=pause+"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dialog.Body.Close()
-	if shown, _ := io.ReadAll(dialog.Body); !strings.Contains(string(shown), "ftctl pause --for 1h --host host-b") {
+	session := webuitest.LogIn(t, strings.TrimSpace(strings.TrimPrefix(link, "In a browser: ")))
+	if shown := session.Post("preview", url.Values{"do": {"run=pause+"}}); !strings.Contains(shown, "ftctl pause --for 1h --host host-b") {
 		t.Fatalf("the dialog lacks its command:\n%s", shown)
 	}
 	if page, button := <-targets, <-targets; button != page {

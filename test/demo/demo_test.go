@@ -17,6 +17,8 @@ import (
 	"testing"
 
 	"ftagent/internal/base/tier"
+
+	"ftagent/internal/monitor/webui/webuitest"
 )
 
 // This is make demo-pairs KEEP=1 MONITORING=1, until somebody has looked at the page and ends it.
@@ -52,7 +54,11 @@ func TestDemoWithPrometheus(t *testing.T) {
 				continue
 			}
 			delete(looked, what)
-			if page, err := get(url); err != nil || !strings.Contains(page, want) {
+			page, err := get(url)
+			if what == "In a browser: " {
+				page = webuitest.LogIn(t, url).Get("")
+			}
+			if err != nil || !strings.Contains(page, want) {
 				t.Errorf("%s: %v, want a page with %q: %s", url, err, want, page)
 			}
 		}

@@ -221,8 +221,8 @@ func TestBrowserOfAViewerAndOfStrangers(t *testing.T) {
 	link := o.web(wire.AccessAdmin)
 	ann := pagetest.NewPerson(browser, t, link)
 	ann.Begins("Move web-b")
-	for _, address := range []string{link, link[:strings.LastIndex(link, "/")]} { // all that another user can learn
-		if page, err := get(address); err != nil || !strings.Contains(page, "This link is invalid") {
+	for _, address := range []string{link, ann.Home} { // all that another user can learn
+		if page, err := get(address); err != nil || strings.Contains(page, "web-b") {
 			t.Errorf("another user gets %v: %s", err, page)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // Person simulates a user of ftctl web in one browser tab.
 type Person struct {
 	Tab  context.Context
-	Home string // the URL to which the login link redirected
+	Home string // the address of the overview
 	t    *testing.T
 }
 

@@ -157,9 +157,7 @@ func (a *actions) confirm(w http.ResponseWriter, r *http.Request) {
 	showJob(w, r, j)
 }
 
-// showJob redirects the browser to its current view, with the dialog of a job open. It does not use http.Redirect, which would
-// drop the secret from the path.
+// showJob redirects the browser to its current view, with the dialog of a job open.
 func showJob(w http.ResponseWriter, r *http.Request, j job) {
-	w.Header().Set("Location", "./"+queryOf(r.URL.Query()).WithJob(j.ID))
-	w.WriteHeader(http.StatusSeeOther)
+	http.Redirect(w, r, "/"+queryOf(r.URL.Query()).WithJob(j.ID), http.StatusSeeOther)
 }

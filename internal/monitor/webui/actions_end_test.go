@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 	"testing"
+
+	"ftagent/internal/monitor/webui/webuitest"
 )
 
 // closingListener tells when it accepts no more.
@@ -45,20 +46,10 @@ func TestTheEndOfADesk(t *testing.T) {
 	go func() {
 		ended <- ServeInteractive(ctx, ln, ActionOptions{Source: guests(6, 3, 1), Run: run, Say: func(line string) { said <- line }, Closed: hangUp})
 	}()
-	first, err := http.Get(strings.TrimPrefix(<-said, "In a browser: "))
-	if err != nil {
-		t.Fatal(err)
-	}
-	first.Body.Close()
+	session := webuitest.LogIn(t, strings.TrimPrefix(<-said, "In a browser: "))
 	<-said // the next link
 	post := func(path string) string {
-		answer, err := http.PostForm(first.Request.URL.String()+path, url.Values{"do": {"guest=web&run=verify+web"}, "job": {"1"}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer answer.Body.Close()
-		page, _ := io.ReadAll(answer.Body)
-		return string(page)
+		return session.Post(path, url.Values{"do": {"guest=web&run=verify+web"}, "job": {"1"}})
 	}
 	for page := post("preview"); !strings.Contains(page, `data-state="running"`); page = post("confirm") {
 		if !strings.Contains(page, `id="yes"`) {

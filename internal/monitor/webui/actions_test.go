@@ -78,12 +78,12 @@ func (d *testActions) ask(method, path string, form url.Values, header ...string
 }
 
 func (d *testActions) view(query string) string {
-	return d.ask(http.MethodGet, "/"+d.auth.secret+"/"+query, nil).Body.String()
+	return d.ask(http.MethodGet, "/"+query, nil, SessionHeader, d.auth.secret).Body.String()
 }
 
 // post sends a form, and returns the view to which that leads.
 func (d *testActions) post(path string, form url.Values) string {
-	return d.view(strings.TrimPrefix(d.ask(http.MethodPost, "/"+d.auth.secret+"/"+path, form).Header().Get("Location"), "./"))
+	return d.view(strings.TrimPrefix(d.ask(http.MethodPost, "/"+path, form, SessionHeader, d.auth.secret).Header().Get("Location"), "/"))
 }
 
 var button = regexp.MustCompile(`<button form="act" name="do" value="([^"]*)" data-key="([^"]*)"`)

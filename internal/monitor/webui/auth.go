@@ -3,6 +3,7 @@ package webui
 import (
 	"crypto/rand"
 	"crypto/subtle"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
@@ -10,43 +11,61 @@ import (
 	"ftagent/internal/ft"
 )
 
-// auth admits only the user who has started ftctl web. It uses two secrets, because the printed link may be visible to other
-// users in a browser's command line. The link holds a one-time ticket, and redirects to a path that holds the lasting secret.
-// DESIGN.md lists the threats.
+// SessionHeader is the HTTP header in which a browser presents the secret of the interactive web UI.
+const SessionHeader = "Ftagent-Session"
+
+// auth admits only the user who has started ftctl web. The printed link holds a one-time ticket, which static/login.js exchanges
+// for the lasting secret. The secret is never part of a URL or a cookie. DESIGN.md lists the threats.
 type auth struct {
 	address string // http://127.0.0.1:PORT
 	say     func(string)
-	secret  string // secret is the first path segment of every URL of the web UI.
+	secret  string // secret is the value of SessionHeader that gives access.
 	next    http.Handler
 
 	mu     sync.Mutex
-	ticket string // ticket is the path of the printed link. It can be exchanged for the secret only once.
+	ticket string // ticket is in the query of the printed link. It can be exchanged for the secret only once.
 }
 
 // newAuth wraps the handler of the web UI, and prints the first login link.
 func newAuth(address string, say func(string), page http.Handler) *auth {
 	a := &auth{address: address, say: say, secret: rand.Text(), ticket: rand.Text()}
-	a.next = http.NewCrossOriginProtection().Handler(http.StripPrefix("/"+a.secret, page))
-	say("In a browser: " + address + "/" + a.ticket)
+	a.next = http.NewCrossOriginProtection().Handler(page)
+	say("In a browser: " + a.link())
 	return a
 }
+
+// link returns the login link with the current ticket.
+func (a *auth) link() string { return a.address + "/?ticket=" + a.ticket }
 
 func (a *auth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	setSecurityHeaders(w.Header())
 	w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
-	first, _, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	w.Header().Set("Cache-Control", "no-store")
+	presented := r.Header.Get(SessionHeader)
+	isGet := r.Method == http.MethodGet
 	switch {
 	case !ft.OwnName(r.Host, nil):
 		http.Error(w, "This web UI is served only at 127.0.0.1 and localhost.", http.StatusMisdirectedRequest)
 	case isForeign(r):
 		http.Error(w, "This web UI refuses requests from other sites.", http.StatusForbidden)
-	case equal(first, a.secret) && hasSlash:
+	case r.Method == http.MethodPost && a.redeems(r.URL.Query().Get("ticket")):
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		_, _ = io.WriteString(w, a.secret) // The write fails only if the client has disconnected.
+	case equal(presented, a.secret), isGet && strings.HasPrefix(r.URL.Path, "/static/"):
 		a.next.ServeHTTP(w, r)
-	case equal(first, a.secret), a.redeems(r, first):
-		http.Redirect(w, r, "/"+a.secret+"/", http.StatusSeeOther)
+	case isGet && presented == "" && r.URL.Path == "/": // A browser cannot add the header when it loads a page.
+		serveFile(w, http.StatusOK, "static/login.html")
 	default:
-		http.Error(w, "This link is invalid, or has already been used. Open the last link that ftctl web has printed.", http.StatusForbidden)
+		serveFile(w, http.StatusForbidden, "static/refused.html")
 	}
+}
+
+// serveFile responds with an embedded HTML page, which contains nothing about the cluster.
+func serveFile(w http.ResponseWriter, status int, name string) {
+	page, _ := files.ReadFile(name) // The file is embedded.
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = w.Write(page) // The write fails only if the client has disconnected.
 }
 
 // isForeign reports whether a request comes from another site and must be refused. Following a link from another site is
@@ -59,19 +78,15 @@ func isForeign(r *http.Request) bool {
 	return r.Method != http.MethodGet || r.Header.Get("Sec-Fetch-Dest") != "document"
 }
 
-// redeems reports whether a request presents the current ticket. If so, it invalidates the ticket and prints a link with a new
-// one. A browser's prefetch does not use up the ticket.
-func (a *auth) redeems(r *http.Request, ticket string) bool {
-	if r.Method != http.MethodGet || r.Header.Get("Sec-Purpose") != "" {
-		return false
-	}
+// redeems reports whether a ticket is the current one. If so, it invalidates the ticket and prints a link with a new one.
+func (a *auth) redeems(ticket string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !equal(ticket, a.ticket) {
 		return false
 	}
 	a.ticket = rand.Text()
-	a.say("That link has already been used. To open the web UI again: " + a.address + "/" + a.ticket)
+	a.say("That link has already been used. To open the web UI again: " + a.link())
 	return true
 }
 

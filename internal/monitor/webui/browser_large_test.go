@@ -19,7 +19,7 @@ func adminOfLarge(t *testing.T) *pagetest.Person {
 	d.auth = newAuth("", d.Say, d.handler())
 	s := httptest.NewServer(d.auth)
 	t.Cleanup(s.Close)
-	return pagetest.NewPerson(pagetest.NewBrowser(t), t, s.URL+"/"+d.auth.ticket)
+	return pagetest.NewPerson(pagetest.NewBrowser(t), t, s.URL+d.auth.link())
 }
 
 func TestBrowserViewsOf200Guests(t *testing.T) {

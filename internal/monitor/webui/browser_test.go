@@ -193,7 +193,7 @@ func TestBrowserTimeline(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
 	s := httptest.NewServer(d.auth)
 	defer s.Close()
-	ann := pagetest.NewPerson(pagetest.NewBrowser(t), t, s.URL+"/"+d.auth.ticket)
+	ann := pagetest.NewPerson(pagetest.NewBrowser(t), t, s.URL+d.auth.link())
 	ann.Visits("?guest=web")
 	ann.Sees("#points", "point 40")
 	ann.Examines("points")

@@ -100,7 +100,7 @@ func New(o Options) http.Handler {
 	return guard(o, next)
 }
 
-// site renders the views. All URLs in them are relative, because the interactive web UI is served below a secret path.
+// site renders the views. All URLs in them are relative, so that a proxy can serve the web UI below any path.
 type site struct {
 	host     ft.HostID
 	source   Source

@@ -1,5 +1,5 @@
 // Refreshes the view periodically, searches as the user types, selects all guests, and copies commands to the clipboard.
-// Everything else works without JavaScript.
+// Everything else in an agent's read-only web UI works without JavaScript.
 "use strict";
 document.documentElement.classList.add("scripted");
 const byId = (id) => document.getElementById(id);
@@ -89,7 +89,8 @@ async function renew(address = location.href, form) {
   const request = ++asked;
   const stale = byId("stale");
   try {
-    const answer = await fetch(address, { method: form ? "POST" : "GET", body: form, cache: "no-store", signal: AbortSignal.timeout(30000) });
+    const headers = globalThis.sessionHeaders?.(); // login.js defines it for ftctl web.
+    const answer = await fetch(address, { method: form ? "POST" : "GET", body: form, headers, cache: "no-store", signal: AbortSignal.timeout(30000) });
     const next = new DOMParser().parseFromString(await answer.text(), "text/html");
     if (request !== asked) return; // A newer request has started.
     const main = next.getElementById("all");
