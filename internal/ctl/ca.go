@@ -89,7 +89,12 @@ func (a *app) caWithdrawCommand() *cobra.Command {
 		Short: "Revoke all certificates of a host",
 		Long: `Revokes all certificates that have been issued to a host so far. Use this command if the host was
 stolen, or if its key may be compromised. Within an hour, no agent accepts these certificates.
-libvirt and QEMU still accept them.
+
+libvirt and QEMU trust every certificate of the cluster's certificate authority (CA), so the command
+then replaces the CA, like "ftctl ca rotate". No agent or guest is restarted, but users and archives
+need new certificates afterwards. If the rotation cannot finish, the command fails and says why.
+
+You can also name a user who has a certificate with a role. The CA is then not replaced.
 
 To return to the cluster, the host needs a new certificate. Either use "ftctl ca issue", or stop the
 host's agent, delete its old files, and run "ftctl join".`,
@@ -97,7 +102,9 @@ host's agent, delete its old files, and run "ftctl join".`,
 		Args:    oneArg("HOST"),
 	}
 	authorityFlag(c, &dir)
-	return a.setAction(a.changeFlags(c), func(ctx context.Context, args []string) error { return a.machine().Withdraw(ctx, dir, args[0]) })
+	return a.setAction(a.changeFlags(c), func(ctx context.Context, args []string) error {
+		return a.machineWithLongTimeout().Withdraw(ctx, dir, args[0])
+	})
 }
 
 func authorityFlag(c *cobra.Command, dir *string) {
@@ -130,7 +137,7 @@ ca.pem, NAME.pem and NAME.key. A viewer has read-only access. An operator can al
 plans, drain, pause and fail over. An admin can do everything.
 
 Run the command as root on the host that has the CA. Earlier certificates for NAME become invalid as
-soon as the new one is used, but libvirt and QEMU accept them until they expire.`,
+soon as the new one is used, but libvirt and QEMU accept them until you run "ftctl ca rotate".`,
 		Example: `  ftctl ca issue host-b --address 10.0.0.12 --out /root/host-b
   ftctl ca issue host-a --address 10.0.0.11 --libvirt --out /    for this host itself
   ftctl ca issue ann --role operator --out /root/ann             for a user`,

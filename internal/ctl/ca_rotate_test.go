@@ -137,9 +137,17 @@ func TestARotationWaitsForNoWithdrawnCertificate(t *testing.T) {
 		}
 		deployed(t, ca, dir, "gone")
 		deployed(t, ca, dir, "back")
-		<-time.After(time.Second) // certificates count in seconds
-		run(0, "withdraw", "gone")
-		run(0, "withdraw", "back")
+		<-time.After(time.Second)                          // certificates count in seconds
+		for _, name := range []ft.HostID{"gone", "back"} { // This is what a host's second join does, which starts no rotation.
+			trust, _ := pki.ReadTrust(k.trust, ca.PEM())
+			next, err := ca.Withdraw(trust, name)
+			if err == nil {
+				_, err = k.GiveTrust(t.Context(), next)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
 		deployed(t, ca, t.TempDir(), "back")
 		if out := run(exit.Failed, "rotate"); !strings.Contains(out, "still have old ones: back\n") {
 			t.Errorf("got %q, want only the holder of a later certificate", out)

@@ -223,5 +223,8 @@ func (a *app) machine() *setup.Machine {
 	return &setup.Machine{
 		ConfigFile: a.o.ConfigFile, Root: a.o.Root, Version: a.o.Version, Stdout: a.Stdout, Stderr: a.Stderr, DryRun: a.isDryRun,
 		Connect: func() (setup.Cluster, error) { return a.cluster() }, Start: a.o.Start, ReloadLibvirt: a.o.ReloadLibvirt,
+		Confirm: func(ctx context.Context, question, declined string) error {
+			return a.askToConfirm(ctx, declined, "%s", question)
+		},
 	}
 }

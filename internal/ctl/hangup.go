@@ -75,7 +75,7 @@ func continuesWhenRepeated(c *cobra.Command) bool {
 		return given("primaries")
 	case "rebalance":
 		return given("switch")
-	case "apply", "ca rotate", "keyring rotate":
+	case "apply", "ca rotate", "ca withdraw", "keyring rotate":
 		return true
 	}
 	return false

@@ -103,7 +103,7 @@ func TestQEMUsUserOpensNothing(t *testing.T) {
 	}
 
 	began := time.Now()
-	p.rotates(t)
+	p.rotates(t, "rotate")
 	t.Logf("the CA is replaced after %v; longest silence %d ms", time.Since(began).Round(time.Second), silence(w, began))
 
 	now := copyKeys(t, from, "/run/new")
@@ -130,6 +130,41 @@ func TestQEMUsUserOpensNothing(t *testing.T) {
 	p.switches(t, w, from)
 }
 
+// After ftctl ca withdraw, libvirt refuses the key of a stolen host. A mirrored guest keeps its replica meanwhile.
+//
+//test:long
+func TestAWithdrawnHostCannotOpenLibvirt(t *testing.T) {
+	const from, replica, stolen = ft.HostID("host-c"), ft.HostID("host-b"), "host-d"
+	all := hosts
+	t.Cleanup(func() { // runs last, without the settings below
+		hosts = all
+		lab(t, "down")
+		lab(t, "up")
+	})
+	hosts = all[:4]
+	t.Setenv("FTLAB_VOTERS", "host-a,host-b,host-c")
+	t.Setenv("FTLAB_PER_RACK", "1")
+	lab(t, "down")
+	lab(t, "up", "4")
+	giveAuthority(t, "host-a")
+	p := newProtectedGuest(t, from, false)
+	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", string(replica), "--yes")
+	p.mirrored(t, replica)
+	open := func() error { // no_verify leaves the decision to the server.
+		return labErr("exec", stolen, "virsh", "-c", "qemu+tls://host-b/system?no_verify=1", "hostname")
+	}
+	if err := open(); err != nil {
+		fatalf(t, "before the withdrawal: %v", err)
+	}
+	lab(t, "agent", stolen, "kill")
+	p.rotates(t, "withdraw", stolen)
+	if open() == nil {
+		errorf(t, "the withdrawn certificate opens libvirt")
+	}
+	lab(t, "exec", string(from), "virsh", "-c", "qemu+tls://host-b/system", "hostname")
+	p.mirrored(t, replica)
+}
+
 // giveAuthority puts the lab's CA where ftctl cluster init would have.
 func giveAuthority(t *testing.T, at ft.HostID) {
 	t.Helper()
@@ -146,11 +181,11 @@ func giveAuthority(t *testing.T, at ft.HostID) {
 	}
 }
 
-// rotates runs ftctl ca rotate on host-a. Meanwhile it does what ftagent-install.path would, and checks that the guest keeps its replica.
-func (p *protectedGuest) rotates(t *testing.T) {
+// rotates runs a subcommand of ftctl ca that replaces the CA, on host-a. Meanwhile it does what ftagent-install.path would, and checks that the guest keeps its replica.
+func (p *protectedGuest) rotates(t *testing.T, args ...string) {
 	t.Helper()
 	var out bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), "./lab", "exec", "host-a", bin("ftctl"), "ca", "rotate")
+	cmd := exec.CommandContext(t.Context(), "./lab", append([]string{"exec", "host-a", bin("ftctl"), "ca"}, args...)...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -292,7 +292,7 @@ func parseKey(b []byte) (*ecdsa.PrivateKey, error) {
 	return key, nil
 }
 
-// issuedFile has a line for each certificate that was issued: its name, serial number, expiry and edition.
+// issuedFile has a line for each certificate that was issued: its name, serial number, expiry, edition and kind.
 const issuedFile = "issued"
 
 // recordIssued appends a certificate to issuedFile.
@@ -304,7 +304,7 @@ func (c *CA) recordIssued(name string, t *x509.Certificate, edition int64) error
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(f, "%s %x %s %d\n", name, t.SerialNumber, t.NotAfter.UTC().Format(time.RFC3339), edition)
+	_, err = fmt.Fprintf(f, "%s %x %s %d %s\n", name, t.SerialNumber, t.NotAfter.UTC().Format(time.RFC3339), edition, kindWord(t))
 	return errors.Join(err, f.Sync(), f.Close()) // The line must be durable, or the next certificate for the name would not get a higher edition.
 }
 

@@ -66,7 +66,7 @@ func signRequest(request, key []byte) ([]byte, error) {
 // revoke it.
 func (c *CA) Renew(keys wire.HostKeys, trust Trust) (Certificate, error) {
 	old, err := c.verifyRenewal(keys, slices.Concat(c.PEM(), trust.Authorities))
-	if err == nil && trust.withdraws(old) {
+	if err == nil && trust.Withdraws(old) {
 		err = errors.New("its certificate was withdrawn: it must join again")
 	}
 	if err != nil {

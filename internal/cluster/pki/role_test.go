@@ -55,10 +55,10 @@ func TestWithdrawAPerson(t *testing.T) {
 		t.Fatal(err)
 	}
 	later := c.NotBefore.Add(time.Second)
-	if !(Trust{Since: map[ft.HostID]time.Time{"ann": later}}).withdraws(c) {
+	if !(Trust{Since: map[ft.HostID]time.Time{"ann": later}}).Withdraws(c) {
 		t.Error("it still counts")
 	}
-	if (Trust{Since: map[ft.HostID]time.Time{"berta": later}}).withdraws(c) {
+	if (Trust{Since: map[ft.HostID]time.Time{"berta": later}}).Withdraws(c) {
 		t.Error("another's was withdrawn, and this one does not count")
 	}
 	if names, err := ca.Names(time.Now()); err != nil || len(names) != 1 || names[0] != "ann" {

@@ -121,8 +121,8 @@ func (t Trust) dropsNewerCA(next Trust, s wire.SignedTrust) bool {
 	return false
 }
 
-// withdraws reports whether a certificate is revoked.
-func (t Trust) withdraws(c *x509.Certificate) bool {
+// Withdraws reports whether a certificate is revoked.
+func (t Trust) Withdraws(c *x509.Certificate) bool {
 	names := c.DNSNames
 	if len(names) == 0 { // The certificate belongs to a user or a program.
 		names = []string{c.Subject.CommonName}
@@ -139,7 +139,7 @@ func (t Trust) withdraws(c *x509.Certificate) bool {
 func (s *Store) Withdrawn(c *x509.Certificate) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.trust.withdraws(c) {
+	if s.trust.Withdraws(c) {
 		return true
 	}
 	newest := s.newest(c)

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,15 +21,18 @@ const installTimeout = 90 * time.Second
 // Rotate replaces the certificate authority (CA) in dir, or continues an unfinished rotation. It does not wait for the hosts
 // and operators in without.
 func (m *Machine) Rotate(ctx context.Context, dir string, without []string) error {
-	ca, err := m.openCA(dir)
-	if err != nil {
+	return m.rotate(ctx, dir, rotation{without: without})
+}
+
+// rotate runs a rotation of the CA in dir. r says whom the rotation does not wait for.
+func (m *Machine) rotate(ctx context.Context, dir string, r rotation) (err error) {
+	r.Machine = m
+	if r.oldCA, err = m.openCA(dir); err != nil {
 		return err
 	}
-	next, err := ca.Successor()
-	if err != nil {
+	if r.newCA, err = r.oldCA.Successor(); err != nil {
 		return err
 	}
-	r := rotation{Machine: m, oldCA: ca, newCA: next, without: without}
 	return r.run(ctx)
 }
 
@@ -43,7 +47,10 @@ type rotation struct {
 	*Machine
 	oldCA, newCA *pki.CA // oldCA is replaced by newCA. newCA is nil until it has been created.
 	// without lists the hosts and operators not to wait for.
-	without    []string
+	without []string
+	// withdrawn is the host whose withdrawal has started the rotation, or empty. Its key opens libvirt until the rotation is
+	// complete, so such a rotation does not wait for users and archives either.
+	withdrawn  string
 	forceRenew []string // forceRenew lists hosts that get a new certificate even if they already have one from the new CA.
 	cluster    Cluster
 }
@@ -74,12 +81,33 @@ func (r *rotation) run(ctx context.Context) error {
 	return r.finish(ctx)
 }
 
-// currentState asks all hosts for their keys, and returns the responses together with the cluster's current trust.
+// currentState asks all hosts for their keys, and returns the responses together with the cluster's current trust. It leaves out
+// the hosts whose certificates are withdrawn, so that the rotation neither waits for them nor renews them.
 func (r *rotation) currentState(ctx context.Context) (round wire.KeyRound, trust pki.Trust, err error) {
-	if round, err = r.cluster.KeyRound(ctx); err == nil {
-		trust, err = pki.ReadTrust(round.Trust, slices.Concat(r.oldCA.PEM(), r.newCA.PEM()))
+	if round, err = r.cluster.KeyRound(ctx); err != nil {
+		return round, trust, err
 	}
-	return round, trust, err
+	if trust, err = pki.ReadTrust(round.Trust, slices.Concat(r.oldCA.PEM(), r.newCA.PEM())); err != nil {
+		return round, trust, err
+	}
+	oldHolders, oldErr := r.oldCA.Holders(trust, time.Time{})
+	newHolders, newErr := r.newCA.Holders(trust, time.Time{})
+	holders := slices.Concat(oldHolders, newHolders)
+	round.Hosts = slices.DeleteFunc(round.Hosts, func(h wire.KeyAnswer) bool {
+		return string(h.Host) == r.withdrawn || isWithdrawn(h, trust, holders)
+	})
+	return round, trust, errors.Join(oldErr, newErr)
+}
+
+// isWithdrawn reports whether a host's certificate is withdrawn. For a host that has not answered, it relies on holders, the names
+// for which the CAs have recorded a valid certificate.
+func isWithdrawn(h wire.KeyAnswer, trust pki.Trust, holders []string) bool {
+	if h.Keys != nil {
+		certificate, err := pki.ParseCertificate(h.Keys.Certificate)
+		return err == nil && trust.Withdraws(certificate)
+	}
+	_, wasWithdrawn := trust.Since[h.Host]
+	return wasWithdrawn && !slices.Contains(holders, string(h.Host))
 }
 
 // introduce makes all hosts trust the new CA in addition to the old one.
@@ -139,7 +167,8 @@ func (r *rotation) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkAbsentHolders(round, trust); err != nil {
+	clients, err := r.checkAbsentHolders(round, trust)
+	if err != nil {
 		return err
 	}
 	if trust.Knows(r.oldCA) {
@@ -166,6 +195,9 @@ func (r *rotation) finish(ctx context.Context) error {
 		return err
 	}
 	r.say("All hosts have certificates from the new CA and trust no other. Keep a copy of it in a safe place. The old one is in %s.", old)
+	if len(clients) > 0 {
+		r.warn("these users and archives need a new certificate, from ftctl ca issue or ftctl archive invite: %s", strings.Join(clients, ", "))
+	}
 	if !r.newCA.ServesQEMU() {
 		r.warn(sharedKeyWarning)
 	}
@@ -173,21 +205,35 @@ func (r *rotation) finish(ctx context.Context) error {
 }
 
 // checkAbsentHolders returns an error if valid certificates from the old CA belong to holders that the cluster cannot see now,
-// unless they are in r.without. These are operators, and hosts that have been offline for more than a day.
-func (r *rotation) checkAbsentHolders(round wire.KeyRound, trust pki.Trust) error {
-	names, err := r.oldCA.Holders(trust, time.Now())
+// unless they are in r.without. These are operators, and hosts that have been offline for more than a day. After a withdrawal, it
+// returns the users and archives among them instead of waiting for them.
+func (r *rotation) checkAbsentHolders(round wire.KeyRound, trust pki.Trust) (clients []string, err error) {
+	holders, err := r.oldCA.Holders(trust, time.Now())
 	if err != nil {
-		return err
+		return nil, err
 	}
-	names = slices.DeleteFunc(names, func(n string) bool {
-		return slices.Contains(r.without, n) || slices.ContainsFunc(round.Hosts, func(h wire.KeyAnswer) bool { return string(h.Host) == n })
-	})
+	var names []string
+	for _, name := range holders {
+		isSeen := slices.ContainsFunc(round.Hosts, func(h wire.KeyAnswer) bool { return string(h.Host) == name })
+		if isSeen || name == r.withdrawn || slices.Contains(r.without, name) {
+			continue
+		}
+		kind, err := r.oldCA.KindOf(name)
+		if err != nil {
+			return nil, err
+		}
+		if r.withdrawn != "" && kind == pki.KindClient {
+			clients = append(clients, name)
+		} else {
+			names = append(names, name)
+		}
+	}
 	if len(names) == 0 {
-		return nil
+		return clients, nil
 	}
-	return exit.New(
+	return nil, exit.New(
 		exit.Failed, "all hosts have certificates from the new CA, but these are offline and still have old ones: "+strings.Join(names, ", "),
-		"start these hosts; for operators and lost hosts use ftctl ca rotate --without "+text.Shell(strings.Join(append(names, r.without...), ",")))
+		"start these hosts; for operators and lost hosts use ftctl ca rotate --without "+text.Shell(strings.Join(slices.Concat(names, clients, r.without), ",")))
 }
 
 // awaitAll waits until every host has completed a step. pending returns why a host has not, or an empty string. awaitAll waits
@@ -196,7 +242,7 @@ func (r *rotation) checkAbsentHolders(round wire.KeyRound, trust pki.Trust) erro
 func (r *rotation) awaitAll(ctx context.Context, what string, pending func(wire.HostKeys) string) error {
 	end := time.Now().Add(installTimeout)
 	for {
-		round, err := r.cluster.KeyRound(ctx)
+		round, _, err := r.currentState(ctx)
 		if err != nil {
 			return err
 		}
@@ -217,7 +263,7 @@ func (r *rotation) awaitAll(ctx context.Context, what string, pending func(wire.
 			return nil
 		}
 		if !onlyInstalling || time.Now().After(end) {
-			return exit.New(exit.Failed, fmt.Sprintf("not all hosts %s:\n%s", what, strings.Join(lines, "\n")), "both CAs are valid until then; run this again, or let the daily ftctl ca renew --due finish it")
+			return exit.New(exit.Failed, fmt.Sprintf("not all hosts %s:\n%s", what, strings.Join(lines, "\n")), "both CAs are valid until then; run this again, or let the daily ftctl ca renew --due finish it; ftctl ca rotate --without skips a lost host")
 		}
 		if err := clock.Sleep(ctx, time.Second); err != nil {
 			return err

@@ -32,6 +32,8 @@ type Machine struct {
 	Stdout, Stderr io.Writer
 	DryRun         bool // DryRun makes operations print what they would do, and return before their first change.
 	Connect        func() (Cluster, error)
+	// Confirm asks the operator a question, and returns an error that includes declined unless the answer is yes.
+	Confirm func(ctx context.Context, question, declined string) error
 	// Start starts the agent as a service. If it is nil, the operator is shown the command instead.
 	Start func(context.Context) error
 	// ReloadLibvirt makes libvirt reload its certificates. If it is nil, libvirt is not reloaded.

@@ -23,7 +23,8 @@ func (m *Machine) openCA(dir string) (*pki.CA, error) {
 	return pki.OpenCA(dir)
 }
 
-// Withdraw revokes all existing certificates of a host or an operator. dir is the CA's directory, or empty for the default.
+// Withdraw revokes all existing certificates of a host, a user or an archive. dir is the CA's directory, or empty for the default.
+// The agents learn of that from the trust list. libvirt and QEMU know only CAs, so for a host Withdraw also replaces the CA.
 func (m *Machine) Withdraw(ctx context.Context, dir, name string) error {
 	ca, err := m.openCA(dir)
 	if err != nil {
@@ -32,11 +33,16 @@ func (m *Machine) Withdraw(ctx context.Context, dir, name string) error {
 	if err := m.checkHadCertificate(ctx, ca, name); err != nil {
 		return err
 	}
-	if err := m.withdraw(ctx, ca, ft.HostID(name)); err != nil || m.dryRun("the existing certificates of %s would be withdrawn", name) {
+	if err := m.withdraw(ctx, ca, ft.HostID(name)); err != nil {
 		return err
 	}
-	m.say("the existing certificates of %s have been withdrawn", name)
-	return nil
+	defer m.endDryRun()
+	if m.DryRun {
+		m.say("the existing certificates of %s would be withdrawn", name)
+	} else {
+		m.say("the existing certificates of %s have been withdrawn", name)
+	}
+	return m.closeLibvirtTo(ctx, dir, ca, name)
 }
 
 // checkHadCertificate returns an error if no certificate was ever issued for this name. The name is then probably misspelt, and
@@ -48,6 +54,10 @@ func (m *Machine) checkHadCertificate(ctx context.Context, ca *pki.CA, name stri
 	}
 	_, r, err := m.queryKeys(ctx)
 	if err != nil {
+		return err
+	}
+	trust, _, err := readTrust(r, ca)
+	if _, wasWithdrawn := trust.Since[ft.HostID(name)]; err != nil || wasWithdrawn { // The CA that issued it has been replaced.
 		return err
 	}
 	known, err := ca.Names(time.Time{})
@@ -80,11 +90,11 @@ func (m *Machine) withdraw(ctx context.Context, ca *pki.CA, h ft.HostID) error {
 	if err != nil {
 		return err
 	}
-	current, err := pki.ReadTrust(r.Trust, ca.PEM())
+	current, signer, err := readTrust(r, ca)
 	if err != nil || m.DryRun {
 		return err
 	}
-	next, err := ca.Withdraw(current, h)
+	next, err := signer.Withdraw(current, h)
 	if err != nil {
 		return err
 	}
@@ -99,6 +109,24 @@ func (m *Machine) withdraw(ctx context.Context, ca *pki.CA, h ft.HostID) error {
 		m.warn("%s learns of the withdrawal when it is online again: %s", unreached.Host, unreached.Error)
 	}
 	return nil
+}
+
+// readTrust returns the cluster's trust list, and the CA that can sign the next one. In the last step of a rotation, that is the
+// successor of ca.
+func readTrust(r wire.KeyRound, ca *pki.CA) (trust pki.Trust, signer *pki.CA, err error) {
+	next, err := ca.Successor()
+	if err != nil {
+		return trust, nil, err
+	}
+	if next == nil {
+		trust, err = pki.ReadTrust(r.Trust, ca.PEM())
+		return trust, ca, err
+	}
+	trust, err = pki.ReadTrust(r.Trust, slices.Concat(ca.PEM(), next.PEM()))
+	if trust.Knows(next) && !trust.Knows(ca) {
+		return trust, next, err
+	}
+	return trust, ca, err
 }
 
 // claimName ensures that only one host has valid certificates for the name h, before a host joins with it. It returns an error
