@@ -45,8 +45,8 @@ type Archive struct {
 	// Only Run uses these fields.
 	guestsOverLimit int // number of guests in the last catalog that exceeded max_guests
 	status          Status
-	// notifiedTwice holds, by receiver, the text of the last notification about guests that run both here and in the cluster.
-	notifiedTwice map[string]string
+	// notified holds the text of the last notification that each receiver has got about each localAlarm.
+	notified map[notification]string
 }
 
 // New returns an Archive, which does nothing until Run is called.
@@ -55,7 +55,7 @@ func New(site Site, cluster *Cluster, log zerolog.Logger) *Archive {
 	directory.Log = log
 	return &Archive{
 		site: site, store: directory, cluster: cluster, limits: newLimits(), log: log,
-		guestWorkers: map[string]*guestWorker{}, wakeReports: make(wakeup, 1), notifiedTwice: map[string]string{},
+		guestWorkers: map[string]*guestWorker{}, wakeReports: make(wakeup, 1), notified: map[notification]string{},
 		puller: Puller{Hosts: cluster, Settings: site.Archive, Limit: &pace.Limit{BytesPerS: site.BytesPerS}, Now: time.Now},
 	}
 }
@@ -104,6 +104,7 @@ func (a *Archive) Run(ctx context.Context) error {
 			a.recordTwice(ctx, a.runningTwice(ctx, catalog))
 		}
 		a.writeStatus(report, err)
+		a.notifyOf(ctx, damagedBootAlarm(), a.bootedProblems())
 	}
 	return nil
 }
@@ -172,7 +173,7 @@ func (a *Archive) report() *wire.ArchiveReport {
 	if expires := a.cluster.expiresAt; time.Until(expires) < ft.CertificateEndsSoon {
 		r.Problems = append(r.Problems, "the certificate expires on "+expires.Format(time.DateOnly)+"; renew it with ftctl archive invite")
 	}
-	usedBytes := uint64(0)
+	usedBytes, hasTPM := uint64(0), false
 	for _, uuid := range slices.Sorted(maps.Keys(a.guestWorkers)) {
 		summary, problems := a.guestWorkers[uuid].report()
 		r.Guests[uuid] = summary
@@ -181,6 +182,10 @@ func (a *Archive) report() *wire.ArchiveReport {
 		if summary.Points > 0 {
 			r.Names = append(r.Names, a.guestWorkers[uuid].name())
 		}
+		hasTPM = hasTPM || a.guestWorkers[uuid].currentState().hasTPM
+	}
+	if hasTPM {
+		r.PassphraseID = a.store.PassphraseID()
 	}
 	r.Space = a.status.Space(a.store, usedBytes)
 	return r

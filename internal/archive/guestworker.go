@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,9 +20,9 @@ import (
 // --all leaves it out.
 const retiredAfter = time.Hour
 
-// guestWorker maintains the restore points of one guest, and is the only writer of the guest's directory. It runs four loops
-// concurrently: backups (called pulls), upkeep (expiry and merges), checks of the stored files, and test boots. They block each
-// other only briefly.
+// guestWorker maintains the restore points of one guest, and is the only writer of the guest's directory. It runs five loops
+// concurrently: backups (called pulls), upkeep (expiry and merges), checks of the stored files, checks of booted restore points,
+// and test boots. They block each other only briefly.
 //
 // Backups run only while the cluster offers the guest, which means that the guest is in the leader's catalog of guests to back
 // up.
@@ -49,10 +50,14 @@ type workerState struct {
 	unbootable string          // why this machine cannot boot the newest restore point, or empty
 	progress   ft.PullProgress // the progress of the next restore point
 
+	bootedProblems []string // a sentence for each recovery instance whose restore point is damaged or cannot be checked
+	hasTPM         bool     // a restore point has a TPM state
+	isTPMLeftOut   bool     // the newest restore point is missing its TPM state
+
 	// nextIsEarly and lastWasEarly report whether pullEarly has brought forward the next restore point, or the previous one.
 	nextIsEarly, lastWasEarly bool
 
-	pullErr, upkeepErr, checkErr error
+	pullErr, upkeepErr, checkErr, tpmErr error
 }
 
 // wakeup is a channel that wakes a loop. It buffers one signal, and is never closed.
@@ -73,7 +78,7 @@ func newGuestWorker(a *Archive, g store.Guest) *guestWorker {
 }
 
 func (w *guestWorker) run(ctx context.Context) {
-	clock.All(ctx, []func(context.Context){w.runPulls, w.runUpkeep, w.runChecks, w.runTestBoots})
+	clock.All(ctx, []func(context.Context){w.runPulls, w.runUpkeep, w.runChecks, w.runBootedChecks, w.runTestBoots})
 }
 
 // currentState returns a copy of the worker's state.
@@ -142,6 +147,13 @@ func (w *guestWorker) report() (summary ft.Archived, problems []string) {
 	if state.offeredAs != "" && state.progress != (ft.PullProgress{}) {
 		summary.Pull = &state.progress
 	}
+	problems = append(problems, state.bootedProblems...)
+	if state.isTPMLeftOut {
+		problems = append(problems, fmt.Sprintf("the newest restore point of %s has no TPM state; put the passphrase back in %s", w.name(), w.archive.store.Passphrase))
+	}
+	if state.tpmErr != nil {
+		problems = append(problems, fmt.Sprintf("older TPM states of %s are still unencrypted (%v)", w.name(), state.tpmErr))
+	}
 	if state.damage != "" {
 		problems = append(problems, state.damage)
 	}
@@ -196,6 +208,8 @@ func (w *guestWorker) refreshSummary() (store.Inventory, error) {
 		state.name = name
 		state.summary = summary
 		state.damage = damage
+		state.hasTPM = slices.ContainsFunc(points, store.Point.HasTPM)
+		state.isTPMLeftOut = len(points) > 0 && points[len(points)-1].TPMLeftOut
 	})
 	return inventory, nil
 }

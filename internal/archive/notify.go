@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -24,6 +25,58 @@ func (a *Archive) newOutageNotifier() *notify.Leaderless {
 			return fmt.Sprintf("the archive %s has not reached a leader since %s, so the cluster's site may be down (%.200s)", name, since.Format("15:04:05 MST"), why)
 		},
 	})
+}
+
+// localAlarm is a critical alarm that the archive sends to its own receivers, because the cluster may be down.
+type localAlarm struct {
+	code  string
+	title string // the title when the alarm is raised, which the archive's name completes
+	over  string // the title when the alarm is cleared
+}
+
+func twiceAlarm() localAlarm {
+	return localAlarm{code: ft.AlarmRecoveryInstance, title: "a guest is running both in the cluster and on the archive", over: "over: no guest is running twice"}
+}
+
+func damagedBootAlarm() localAlarm {
+	return localAlarm{code: ft.AlarmArchive, title: "a restored guest may have wrong data on the archive", over: "over: no restored guest has a damaged restore point"}
+}
+
+// notification identifies the messages about one localAlarm to one receiver.
+type notification struct{ code, receiver string }
+
+// notifyOf tells the receivers if the problems behind an alarm have changed. No problems clear the alarm. A failed notification is
+// retried by the next call.
+func (a *Archive) notifyOf(ctx context.Context, alarm localAlarm, problems []string) {
+	name := a.site.sender()
+	receivers := notify.NewReceivers(a.site.Receivers, a.log)
+	condition := ft.Condition{
+		Key: fmt.Sprintf("%s/%s/%s", ft.ConditionAlarm, name, alarm.code), Kind: ft.ConditionAlarm, Severity: ft.SeverityCritical, Text: strings.Join(problems, ". "),
+	}
+	for _, r := range receivers.Public() {
+		key := notification{code: alarm.code, receiver: r.Name}
+		if a.notified[key] == condition.Text || !r.Wants(condition) {
+			continue
+		}
+		if receivers.Deliver(ctx, r.Name, alarm.message(name, condition)).Error == "" {
+			a.notified[key] = condition.Text
+		}
+	}
+}
+
+// message returns the notification that raises the condition or, if the condition has no text, clears it.
+func (alarm localAlarm) message(archive ft.HostID, condition ft.Condition) notify.Message {
+	m := notify.Message{
+		Version: 1, By: archive, At: time.Now().UTC().Truncate(time.Second), Labelled: map[string][]string{condition.Key: {condition.Severity.String()}},
+		Began: []ft.Condition{}, Over: []string{condition.Key}, Title: alarm.over,
+	}
+	if condition.Text != "" {
+		m.Began = []ft.Condition{condition}
+		m.Over = []string{}
+		m.Severity = condition.Severity
+		m.Title = fmt.Sprintf("%s %s", alarm.title, archive)
+	}
+	return m
 }
 
 // TestNotify sends a test message to the named receiver, or to all of the archive's receivers if name is empty.

@@ -16,15 +16,15 @@ import (
 	"ftagent/internal/base/text"
 )
 
-// EnsurePassphrase generates the passphrase with which the archive encrypts restore points, if it has none. If existing restore
-// points need a different passphrase, it generates none, and returns the locked guests: those whose restore points cannot be
-// opened.
+// EnsurePassphrase generates the passphrase with which the archive encrypts restore points, if it has none. It returns the locked
+// guests: those whose existing restore points need a different passphrase. If that affects their disks, it generates none. Locked
+// TPM states alone do not prevent a new passphrase, without which new restore points would have no TPM state either.
 func (s Site) EnsurePassphrase(ctx context.Context) ([]store.Guest, error) {
 	locked, err := s.Store().Locked(ctx)
-	if err != nil || len(locked) > 0 {
+	if err != nil || slices.ContainsFunc(locked, store.Guest.HasEncryptedDisks) {
 		return locked, err
 	}
-	return nil, writeOnce(s.configPath(passphraseFile), rand.Text()+rand.Text())
+	return locked, writeOnce(s.configPath(passphraseFile), rand.Text()+rand.Text())
 }
 
 // AdoptPassphrase installs the passphrase from the operator's saved copy in file, if it opens the restore points of one of the

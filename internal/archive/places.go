@@ -19,7 +19,9 @@ const (
 // slots. Long-running work has its own lanes, so that it cannot delay short work.
 type limits struct {
 	pulls, slowPulls, fullPulls, checks, boots *semaphore.Weighted
-	merges                                     []mergeLane // in ascending order of size
+	// bootedChecks has one slot, so that the checks leave most of the disk's throughput to the guests that are booting.
+	bootedChecks *semaphore.Weighted
+	merges       []mergeLane // in ascending order of size
 }
 
 // mergeLane has the slots for merges that read at most the given number of bytes.
@@ -32,7 +34,8 @@ func newLimits() limits {
 	slots := semaphore.NewWeighted
 	return limits{
 		pulls: slots(pullsAtOnce), slowPulls: slots(slowPullsAtOnce), fullPulls: slots(fullPullsAtOnce), checks: slots(checksAtOnce), boots: slots(1),
-		merges: []mergeLane{{1 << 30, slots(2)}, {32 << 30, slots(1)}, {math.MaxUint64, slots(1)}},
+		bootedChecks: slots(1),
+		merges:       []mergeLane{{1 << 30, slots(2)}, {32 << 30, slots(1)}, {math.MaxUint64, slots(1)}},
 	}
 }
 

@@ -248,14 +248,18 @@ func (p *pull) publish(ctx context.Context, taken time.Time, guest wire.CatalogG
 		return nil, err
 	}
 	files := map[string][]byte{store.Definition: []byte(doc), store.Original: []byte(offer.Definition)}
-	if len(offer.TPM) > 0 {
-		files[store.TPM] = offer.TPM
-	}
 	point := store.Point{
 		Taken: taken.UTC(), Guest: guest.Name, Pair: guest.Pair, Start: guest.Start, Autostart: guest.Autostart, Wanted: guest.Wanted,
 		Shared: offer.Shared, Unread: offer.Unread, Occasion: wire.Occasion{KeepS: p.Request.KeepS, Reason: p.Request.Reason, Frozen: end.Frozen},
 	}
 	point.Stopped = guest.Stopped
+	if len(offer.TPM) > 0 {
+		if encrypted, err := p.guest.EncryptTPM(offer.TPM); err == nil {
+			files[store.EncryptedTPM] = encrypted
+		} else { // The disks are backed up even without the passphrase. The archive's report has the problem.
+			point.TPMLeftOut = true
+		}
+	}
 	if point.Dropped, err = p.findDroppedDisks(); err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/clock"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/bootlog"
 )
 
@@ -46,7 +47,8 @@ func (w *guestWorker) testBootIsDue() bool {
 	return last == nil || time.Since(last.At).Abs() >= interval
 }
 
-// testBoot boots the newest intact restore point, records the result, and removes the test guest.
+// testBoot boots the newest intact restore point, and checks its checksums meanwhile. It then removes the test guest, and records
+// the result.
 func (w *guestWorker) testBoot(ctx context.Context) error {
 	release, err := w.guest.Hold()
 	if err != nil {
@@ -60,10 +62,18 @@ func (w *guestWorker) testBoot(ctx context.Context) error {
 	}
 	site := w.archive.site
 	began := time.Now()
+	checked := make(chan error, 1) // receives the result of the check, and is never closed
+	go func() { checked <- w.guest.CheckPoint(ctx, point) }()
 	result := restore.TestBoot(ctx, restore.Request{Guest: w.guest, Point: point, BootFiles: site.BootFiles}, site.BootWait, w.log)
+	sweepErr := restore.SweepTestBoot(context.WithoutCancel(ctx), w.guest)
+	if err := <-checked; err != nil {
+		result.Result = wire.TestBootFailed
+		result.Error = err.Error()
+		w.wakeUpkeep.signal() // It refreshes the summary, which raises the alarm about damage.
+	}
 	if ctx.Err() == nil {
 		w.log.Info().Str("guest", point.Guest).Str("result", result.Result).Str("error", result.Error).Msg("test boot finished")
 		_, err = BootLog(w.guest).Add(began, fmt.Sprint("restore point ", point.Number), result)
 	}
-	return errors.Join(err, restore.SweepTestBoot(context.WithoutCancel(ctx), w.guest))
+	return errors.Join(err, sweepErr)
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/clock"
 )
@@ -36,16 +37,19 @@ type mergeOutcome struct {
 	retryAt time.Time // the earliest time for a retry
 }
 
-// runUpkeep expires restore points and starts merges whenever it is woken or a merge ends, until ctx is done.
+// runUpkeep expires restore points and starts merges whenever it is woken or a merge ends, until ctx is done. It also encrypts
+// the TPM states that an earlier version has stored.
 func (w *guestWorker) runUpkeep(ctx context.Context) {
 	u := upkeep{guestWorker: w, merging: map[*semaphore.Weighted]string{}, failedMerges: map[string]mergeOutcome{}, outcomes: make(chan mergeOutcome)}
 	for ctx.Err() == nil {
+		tpmErr := cmp.Or(w.guest.EncryptOldTPMStates(), restore.RemoveOldTPMCopies(w.guest))
 		err := cmp.Or(w.guest.Expire(w.archive.site.Retention()), u.startMerges(ctx))
 		w.updateState(func(state *workerState) {
 			if err != nil && state.upkeepErr == nil {
 				w.log.Error().Err(err).Msg("cannot expire or merge the restore points of a guest")
 			}
 			state.upkeepErr = err
+			state.tpmErr = tpmErr
 		})
 		select {
 		case outcome := <-u.outcomes:

@@ -14,10 +14,13 @@ import (
 
 func (a *app) archiveAcknowledgeCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "acknowledge NAME", Short: "Confirm that stopped or reduced backups are intended", Args: oneArg("NAME"),
+		Use: "acknowledge NAME", Short: "Confirm reduced backups, or your copy of the passphrase", Args: oneArg("NAME"),
 		Long: `Clears the warnings about stopped or reduced backups for one archive. The cluster raises such a
 warning when an archive is removed, and when a guest's restore points lose a disk or get a shorter
-retention, for example after the guest is renamed.`,
+retention, for example after the guest is renamed.
+
+The command also confirms that you have a copy of the archive's passphrase outside the archive. The
+cluster asks for that once the archive has TPM states, which cannot be restored without it.`,
 		Example: "  ftctl archive acknowledge far",
 	}
 	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
@@ -27,7 +30,9 @@ retention, for example after the guest is renamed.`,
 		if err != nil {
 			return err
 		}
-		warnings := slices.DeleteFunc(slices.Clone(s.Alarms), func(alarm ft.Alarm) bool { return alarm.Code != ft.AlarmBackupReduced || alarm.Archive != name })
+		warnings := slices.DeleteFunc(slices.Clone(s.Alarms), func(alarm ft.Alarm) bool {
+			return alarm.Archive != name || alarm.Code != ft.AlarmBackupReduced && alarm.Code != ft.AlarmPassphrase
+		})
 		if len(warnings) == 0 {
 			return a.Result(answer, "There is no warning to acknowledge for the archive "+text.Line(name)+".")
 		}
@@ -35,11 +40,22 @@ retention, for example after the guest is renamed.`,
 			a.Say("%s", text.Line(strings.TrimSuffix(warning.Text, ft.AcknowledgeAdvice(name))))
 		}
 		if !a.isDryRun {
-			if err := a.askToConfirm(ctx, nothingChanged, "Acknowledge this as intended?"); err != nil {
+			if err := a.askToConfirm(ctx, nothingChanged, "%s", acknowledgeQuestion(warnings)); err != nil {
 				return err
 			}
 		}
 		request := bindRequest(cl.ChangeArchive, wire.ArchiveChange{Name: name, Acknowledge: true, By: a.o.By})
 		return a.sendChange(ctx, request, answer, "the warnings about the archive "+name+" are acknowledged", "the warnings about the archive "+name+" would be acknowledged")
 	})
+}
+
+// acknowledgeQuestion returns the question with which the operator confirms an archive's warnings.
+func acknowledgeQuestion(warnings []ft.Alarm) string {
+	switch {
+	case !slices.ContainsFunc(warnings, func(alarm ft.Alarm) bool { return alarm.Code == ft.AlarmPassphrase }):
+		return "Acknowledge this as intended?"
+	case len(warnings) == 1:
+		return "Do you have a copy of the passphrase outside the archive?"
+	}
+	return "Do you have a copy of the passphrase outside the archive, and is the rest intended?"
 }

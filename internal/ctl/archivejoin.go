@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -146,12 +147,17 @@ func (a *app) unlockPoints(ctx context.Context, site archive.Site) ([]store.Gues
 // showPassphrase reminds the user to save the passphrase or, if guests are locked, explains how to unlock them.
 func showPassphrase(p *ui.Page, site archive.Site, locked []store.Guest) {
 	if len(locked) == 0 {
-		p.Linef("Keep a copy of %s elsewhere, because the restore points of encrypted disks need it.", site.Store().Passphrase)
+		p.Linef("Keep a copy of %s elsewhere, because the restore points of encrypted disks and TPM states need it.", site.Store().Passphrase)
 		return
 	}
 	p.Linef("The encrypted restore points in these directories need their saved passphrase:")
 	for _, g := range locked {
 		p.Linef("  %s", g.Dir)
+	}
+	if !slices.ContainsFunc(locked, store.Guest.HasEncryptedDisks) {
+		p.Linef("Their disks can be restored without it, but their TPM states cannot. New TPM states are encrypted with %s.", site.Store().Passphrase)
+		p.Linef("If you find the saved passphrase, put it in that file.")
+		return
 	}
 	p.Linef("Copy it to %s, without a trailing newline.\nUntil then they cannot be restored, and encrypted guests get no restore points.", site.Store().Passphrase)
 	p.Linef("If the passphrase is lost, so are all these restore points. In that case, move these directories elsewhere, and run ftctl archive join again.")

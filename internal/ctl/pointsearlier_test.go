@@ -75,6 +75,13 @@ func TestANewInvitationKeepsAnEarlierGuestOnlyIfItWasOpened(t *testing.T) {
 	}
 }
 
+func TestAcknowledgeConfirmsTheCopyOfThePassphrase(t *testing.T) {
+	f := &fake{status: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmPassphrase, Archive: "far", Text: "keep a copy"}}}}
+	if got := ftctl(t.Context(), f, "archive", "acknowledge", "far"); got.code == 0 || !strings.Contains(got.stdout+got.stderr, "keep a copy") {
+		t.Errorf("got %+v, want the warning and a question", got)
+	}
+}
+
 func TestAcknowledgeShowsTheWarningsOfItsArchive(t *testing.T) {
 	f := &fake{status: ft.Status{Alarms: []ft.Alarm{{Code: ft.AlarmBackupReduced, Archive: "far", Text: "far was removed" + ft.AcknowledgeAdvice("far")}}}}
 	for name, want := range map[string]string{"far": "far was removed\n", "near": "no warning to acknowledge"} {

@@ -163,10 +163,39 @@ func (r *restoreRun) restoreAll(ctx context.Context, requests []restore.Request,
 		}
 		answer.Guests = append(answer.Guests, outcome)
 	}
-	if err := r.Print(answer, func(p *ui.Page) { r.show(p, answer.Guests) }); err != nil || !failed {
+	if err := r.Print(answer, func(p *ui.Page) { r.show(p, answer.Guests) }); err != nil {
+		return err
+	}
+	if err := r.checkBooted(ctx, requests); err != nil || !failed {
 		return err
 	}
 	return exit.Silent(exit.Failed)
+}
+
+// checkBooted verifies the restore points of the guests that have been booted, while they run. If the archive's service is running
+// on the directory, the check is left to that service.
+func (r *restoreRun) checkBooted(ctx context.Context, requests []restore.Request) (err error) {
+	if r.isDryRun || r.outputDir != "" {
+		return nil
+	}
+	if r.site.Store().IsOwned() {
+		r.Say("The archive now verifies the checksums in the background. If it finds damage, ftctl points shows a warning.")
+		return nil
+	}
+	for _, request := range requests {
+		for _, instance := range restore.Unchecked(request.Guest) {
+			r.Say("Verifying the checksums for %s, which keeps running if you interrupt this.", instance.Name)
+			checkErr := instance.Check(ctx)
+			switch {
+			case errors.Is(checkErr, store.ErrDamaged):
+				r.Warn("%s may have wrong data, because %v", instance.Name, checkErr)
+				err = exit.New(exit.Failed, "a guest was booted from a damaged restore point", "remove it with --remove, and choose an earlier restore point with --at")
+			case checkErr != nil:
+				return checkErr
+			}
+		}
+	}
+	return err
 }
 
 // awaitGuests waits until the guests that the start order lists as dependencies are up. It removes them from the map starting,

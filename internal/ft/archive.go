@@ -14,6 +14,9 @@ const (
 	// AlarmBackupReduced reports that an archive was removed, or that new restore points have fewer disks or a shorter
 	// retention than earlier ones. It lasts until an operator acknowledges it.
 	AlarmBackupReduced = "backup-reduced"
+	// AlarmPassphrase reports that an archive has TPM states, and that no operator has confirmed having a copy of the passphrase
+	// with which they are encrypted.
+	AlarmPassphrase = "archive-passphrase"
 )
 
 // AcknowledgeAdvice returns the advice that is appended to the text of an AlarmBackupReduced.
@@ -41,9 +44,19 @@ type Archive struct {
 	Ended []string `json:"ended,omitempty"`
 	// Acknowledged holds, by guest UUID, the `reduced` text that an operator has acknowledged. Omitted in a status.
 	Acknowledged map[string]string `json:"acknowledged,omitempty"`
+	// PassphraseID identifies the passphrase with which the archive encrypts TPM states, without revealing it. Omitted if the
+	// archive has no TPM states, and in a status.
+	PassphraseID string `json:"passphrase_id,omitempty"`
+	// SavedPassphraseID identifies the passphrase of which an operator has confirmed having a copy. Omitted in a status.
+	SavedPassphraseID string `json:"saved_passphrase_id,omitempty"`
 	// RecoveryInstances lists the restored guests on the archive that are connected to their networks. Omitted if there are
 	// none.
 	RecoveryInstances []RecoveryInstance `json:"twins,omitempty"`
+}
+
+// AwaitsPassphraseCopy reports whether an operator has yet to confirm having a copy of the archive's current passphrase.
+func (a Archive) AwaitsPassphraseCopy() bool {
+	return a.PassphraseID != "" && a.PassphraseID != a.SavedPassphraseID
 }
 
 // ArchiveSpace is the used and free space in an archive's directory.

@@ -113,6 +113,7 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 	archive.Heard = now
 	archive.Problems = nil
 	archive.Space = r.Space
+	archive.PassphraseID = shortLine(r.PassphraseID)
 	archive.Guests = map[string]ft.Archived{}
 	archive.Acknowledged = stillAcknowledged(archive.Acknowledged, r)
 	archive.EveryS = min(max(r.EveryS, int64(archiveIntervalMin.Seconds())), int64(archiveIntervalMax.Seconds()))
@@ -195,6 +196,9 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 		}
 	}
 	publishRecoveryInstances(s, archive)
+	publishPassphrase(s, archive)
+	archive.PassphraseID = ""
+	archive.SavedPassphraseID = ""
 	archive.Guests = nil
 	archive.Ended = nil
 	archive.Acknowledged = nil

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -35,6 +36,15 @@ func publishReduction(s *ft.Status, guest *ft.GuestStatus, archive ft.Archive) {
 	}
 }
 
+// publishPassphrase adds the warning that nobody has confirmed having a copy of an archive's passphrase. If the archive's system disk
+// were lost, its TPM states could not be decrypted, and a disk that is sealed to a TPM would be lost with them.
+func publishPassphrase(s *ft.Status, archive ft.Archive) {
+	if archive.AwaitsPassphraseCopy() {
+		message := fmt.Sprintf("the TPM states at the archive %s cannot be restored without its passphrase; keep a copy elsewhere, then run ftctl archive acknowledge %[1]s", archive.Name)
+		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmPassphrase, Archive: archive.Name, Text: message})
+	}
+}
+
 func reducedAlarm(archive, pair, message string) ft.Alarm {
 	return ft.Alarm{Code: ft.AlarmBackupReduced, Archive: archive, Pair: pair, Text: message + ft.AcknowledgeAdvice(archive)}
 }
@@ -53,8 +63,8 @@ func unacknowledgedReduction(archive ft.Archive, uuid string) string {
 	return reduced
 }
 
-// Acknowledge returns an archive's record with all current reductions acknowledged, and the number of newly acknowledged
-// reductions.
+// Acknowledge returns an archive's record with all current reductions and the copy of its passphrase acknowledged, and the number
+// of newly acknowledged reductions.
 func Acknowledge(archive ft.Archive) (_ ft.Archive, count int) {
 	acknowledged := map[string]string{}
 	maps.Copy(acknowledged, archive.Acknowledged)
@@ -65,6 +75,7 @@ func Acknowledge(archive ft.Archive) (_ ft.Archive, count int) {
 		}
 	}
 	archive.Acknowledged = acknowledged
+	archive.SavedPassphraseID = cmp.Or(archive.PassphraseID, archive.SavedPassphraseID)
 	return archive, count
 }
 
@@ -99,7 +110,7 @@ func ReductionEvents(before, after ft.Archive, catalog []wire.CatalogGuest) []ft
 }
 
 // IsReportDue reports whether an archive's updated record should be written to the ledger. It is written once per backup
-// interval, and sooner if a reduction has begun or ended. It is also written sooner if a guest has a new restore point, because a
+// interval, and sooner if a reduction or the passphrase has changed. It is also written sooner if a guest has a new restore point, because a
 // new leader would otherwise show the one before.
 func IsReportDue(stored, reported ft.Archive) bool {
 	passed := reported.Heard.Sub(stored.Heard).Abs()
@@ -111,7 +122,8 @@ func IsReportDue(stored, reported ft.Archive) bool {
 	if passed >= pause && hasNewRestorePoint(stored, reported) {
 		return true
 	}
-	return passed >= archiveIntervalMin && !hasSameReductions(stored, reported)
+	hasSameWarnings := hasSameReductions(stored, reported) && stored.PassphraseID == reported.PassphraseID
+	return passed >= archiveIntervalMin && !hasSameWarnings
 }
 
 // guestsPerReportPause is the number of guests for which the pause between two stored reports grows by archiveIntervalMin.

@@ -82,3 +82,27 @@ func TestANewRestorePointIsStoredForTheNextLeader(t *testing.T) {
 		}
 	}
 }
+
+func TestEachPassphraseIsAWarningUntilItsCopyIsConfirmed(t *testing.T) {
+	stored, now := ft.Archive{Name: "far"}, time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC)
+	report := func(passphraseID string, wantAlarm bool) {
+		t.Helper()
+		now = now.Add(30 * time.Second)
+		if record := WithReport(stored, now, wire.ArchiveReport{Now: now, EveryS: 3600, PassphraseID: passphraseID}, nil); IsReportDue(stored, record) {
+			stored = record
+		}
+		var s ft.Status
+		PublishArchive(&s, &ft.View{}, now, stored) // A new leader has only the stored record.
+		if got := len(s.Alarms) == 1 && s.Alarms[0].Code == ft.AlarmPassphrase; got != wantAlarm {
+			t.Errorf("after a report of %q: got %+v, want an alarm: %v", passphraseID, s.Alarms, wantAlarm)
+		}
+	}
+	report("", false)
+	stored, _ = Acknowledge(stored)
+	report("first", true)
+	stored, _ = Acknowledge(stored)
+	report("first", false)
+	report("", false)
+	report("first", false)
+	report("second", true)
+}

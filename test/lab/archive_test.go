@@ -238,6 +238,9 @@ func TestAnArchiveWithSecretsAndTestBoots(t *testing.T) {
 	s.restart(`every = "20s"`, `keep_all = "15m"`)
 	s.nextPoint(name)
 	s.nextPoint(name)
+	s.wantAlarm(ft.AlarmPassphrase, true)
+	must(t, "archive", "acknowledge", "far", "--yes")
+	s.wantAlarm(ft.AlarmPassphrase, false)
 	s.age(name)
 	must(t, "stop", name, "--force", "--yes")
 	lab(t, "shutdown", string(w.replica)) // so the point that is restored below is from images that no QEMU has open

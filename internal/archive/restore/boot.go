@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -124,16 +123,10 @@ func (g Restored) installSecret(ctx context.Context) error {
 }
 
 func (g Restored) installTPM() error {
-	root := os.DirFS(g.file(tpmDir))
-	names, err := fs.Glob(root, "*/*/*.permall")
-	if err != nil || len(names) == 0 {
-		return err
+	if g.tpmState == nil {
+		return nil
 	}
-	state, err := fs.ReadFile(root, names[0])
-	if err != nil {
-		return err
-	}
-	return writePrivate(filepath.Join(tpmStateDir, names[0]), state)
+	return writePrivate(g.tpmPath, g.tpmState)
 }
 
 // uninstall reverts install. The guest must not be defined in libvirt.
@@ -141,7 +134,7 @@ func (g Restored) uninstall(ctx context.Context) error {
 	if _, err := os.Stat(g.file(secretFile)); err == nil {
 		_, _ = virsh(ctx, "secret-undefine", g.UUID) // it may not have been defined
 	}
-	if _, err := os.Stat(g.file(tpmDir)); err == nil {
+	if g.gotTPMState() {
 		if err := os.RemoveAll(filepath.Join(tpmStateDir, g.UUID)); err != nil {
 			return err
 		}

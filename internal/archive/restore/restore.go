@@ -24,7 +24,9 @@ const (
 	DefinitionFile = "guest.xml"
 	secretFile     = "secret.xml"
 	variablesFile  = "vars.fd"
-	tpmDir         = "swtpm" // holds the files for libvirt's directory of the same name
+	// tpmDir exists if the guest got its TPM state. In an export, it holds the files for libvirt's directory of the same name. On
+	// the archive it is empty, because the state must not be stored unencrypted next to the disks.
+	tpmDir = "swtpm"
 )
 
 // Request names a restore point, and describes the guest to create from it. The caller must have called store.Guest.Hold, which
@@ -53,6 +55,8 @@ type Restored struct {
 
 	hasGuestAgent bool
 	passphrase    string // the path of the passphrase file, or empty if no disk is encrypted
+	tpmState      []byte // the TPM state that a boot must write to tpmPath, or nil
+	tpmPath       string
 }
 
 // Image is the file of a restored guest's disk.
@@ -178,7 +182,7 @@ func (r Request) writeGuestFiles(ctx context.Context, guest *Restored, create ma
 	}
 	guest.Notes = slices.Concat(original.Notes, notes)
 	guest.hasGuestAgent = original.HasGuestAgent()
-	return errors.Join(r.writeTPM(*guest, original.TPMVersion()), guest.writeSecret(), atomicfile.Write(guest.file(DefinitionFile), []byte(doc), 0o600))
+	return errors.Join(r.writeTPM(guest, original.TPMVersion(), place.OnArchive), guest.writeSecret(), atomicfile.Write(guest.file(DefinitionFile), []byte(doc), 0o600))
 }
 
 // PlaceIn returns a Place whose images are in dir. secret is the UUID of libvirt's secret for the encrypted images.
@@ -200,15 +204,41 @@ func PlaceIn(dir string, disks []store.Disk, secret string) definition.Place {
 
 func (g Restored) file(name string) string { return filepath.Join(g.Dir, name) }
 
-func (r Request) writeTPM(guest Restored, version string) error {
-	if _, has := r.Point.Sums[store.TPM]; !has {
+// writeTPM gives a restored guest its TPM state. If the passphrase for that is missing, it only adds a note, because the disks may
+// be usable without the TPM.
+func (r Request) writeTPM(guest *Restored, version string, onArchive bool) error {
+	state, err := r.Guest.TPMState(r.Point)
+	switch {
+	case errors.Is(err, store.ErrTPMPassphrase):
+		guest.Notes = append(guest.Notes, "its TPM is empty, because "+err.Error())
 		return nil
-	}
-	state, err := os.ReadFile(r.Guest.File(r.Point.Number, store.TPM))
-	if err != nil {
+	case err != nil || state == nil:
 		return err
+	case onArchive:
+		guest.tpmState = state
+		guest.tpmPath = tpmFile(tpmStateDir, guest.UUID, version)
+		return store.MakeDir(guest.file(tpmDir))
 	}
 	return writePrivate(tpmFile(guest.file(tpmDir), guest.UUID, version), state)
+}
+
+// RemoveOldTPMCopies deletes the unencrypted TPM states that version 0.7 or earlier has left in the directories of booted guests.
+// libvirt has its own copy.
+func RemoveOldTPMCopies(g store.Guest) (err error) {
+	for _, name := range g.Booted() {
+		dir := filepath.Join(g.RestoredDir(name), tpmDir)
+		entries, _ := os.ReadDir(dir) // Most guests have no TPM.
+		for _, entry := range entries {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
+		}
+	}
+	return err
+}
+
+// gotTPMState reports whether the guest was given the TPM state of its restore point.
+func (g Restored) gotTPMState() bool {
+	_, err := os.Stat(g.file(tpmDir))
+	return err == nil
 }
 
 // tpmFile returns the path of a guest's TPM state below dir, in libvirt's layout.

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ftagent/internal/base/opensslenc"
 	"ftagent/internal/monitor/bootlog"
 )
 
@@ -26,7 +27,7 @@ func (g Restored) screenshot(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return bootlog.Encrypt(screen, string(passphrase))
+	return opensslenc.Encrypt(screen, passphrase)
 }
 
 func (g Restored) screenThroughFile(ctx context.Context) ([]byte, error) {

@@ -95,18 +95,34 @@ func (s Source) Describe(ctx context.Context) (d stream.Description, err error) 
 		}
 		d.Disks = append(d.Disks, stream.Disk{Name: disk.Name, Bytes: bytes, Encrypted: disk.Encrypted})
 	}
-	tpm := s.Guest.File(s.Point.Number, store.TPM)
 	if s.RecoveryInstance == nil {
 		d.Skipped = s.Point.Skipped()
 	} else {
 		d.Mark = s.RecoveryInstance.fingerprint()
-		tpm = tpmFile(tpmStateDir, s.RecoveryInstance.UUID, original.TPMVersion())
-		err = s.RecoveryInstance.checkImages(ctx)
+		if err := s.RecoveryInstance.checkImages(ctx); err != nil {
+			return d, err
+		}
 	}
-	if _, has := s.Point.Sums[store.TPM]; has && err == nil {
-		d.TPM, err = os.ReadFile(tpm)
+	d.TPM, err = s.tpmState(original.TPMVersion())
+	if errors.Is(err, store.ErrTPMPassphrase) {
+		d.TPMLeftOut = true
+		return d, nil
 	}
 	return d, err
+}
+
+// tpmState returns the source's TPM state, or nil if it has none. A recovery instance that was booted without its state has a new
+// TPM, which must not overwrite the original's. In that case, tpmState returns store.ErrTPMPassphrase.
+func (s Source) tpmState(version string) ([]byte, error) {
+	switch {
+	case s.RecoveryInstance == nil:
+		return s.Guest.TPMState(s.Point)
+	case s.RecoveryInstance.gotTPMState():
+		return os.ReadFile(tpmFile(tpmStateDir, s.RecoveryInstance.UUID, version))
+	case s.Point.HasTPM() || s.Point.TPMLeftOut:
+		return nil, store.ErrTPMPassphrase
+	}
+	return nil, nil
 }
 
 // chain returns the files and the size of a disk of the source.

@@ -92,6 +92,9 @@ func (g Guest) recordSums(point int, found map[string]string, checkedAt time.Tim
 			if found[suffix] == missingSum && m.state != stateListed {
 				continue
 			}
+			if suffix == PlainTPM && !m.has(PlainTPM) { // The file was encrypted during the check.
+				continue
+			}
 			if damage := m.describeDamage(suffix, found[suffix]); damage != "" {
 				m.Damaged = damage
 				m.Rotten = append(m.Rotten, suffix)
@@ -122,16 +125,9 @@ var ErrDamaged = errors.New("the restore point is damaged")
 // Verify compares all files that a restore point needs, including its backing files, with their checksums. The caller must have
 // called Hold. Verify changes no manifest, so it can run while the archive service is running.
 func (g Guest) Verify(ctx context.Context, p Point) error {
-	var files []string
-	for _, suffix := range p.suffixes() {
-		files = append(files, g.File(p.Number, suffix))
-	}
-	for _, disk := range p.Disks {
-		chain, err := g.Chain(p.Number, disk)
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrDamaged, err)
-		}
-		files = append(files, chain.Files[1:]...)
+	files, err := g.neededFiles(p)
+	if err != nil {
+		return err
 	}
 	for _, file := range files {
 		found, err := g.examineFile(ctx, file)
@@ -145,9 +141,34 @@ func (g Guest) Verify(ctx context.Context, p Point) error {
 	return nil
 }
 
-// checkImages compares the given images with their checksums. It records the first damaged image in its manifest, and returns
+// CheckPoint is like Verify, but also records the damage in the manifests, so that the archive raises an alarm and stops using the
+// affected restore points.
+func (g Guest) CheckPoint(ctx context.Context, p Point) error {
+	files, err := g.neededFiles(p)
+	if err != nil {
+		return err
+	}
+	return g.checkFiles(ctx, files)
+}
+
+// neededFiles returns the paths of a restore point's files and of their backing files.
+func (g Guest) neededFiles(p Point) (files []string, err error) {
+	for _, suffix := range p.suffixes() {
+		files = append(files, g.File(p.Number, suffix))
+	}
+	for _, disk := range p.Disks {
+		chain, err := g.Chain(p.Number, disk)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
+		files = append(files, chain.Files[1:]...)
+	}
+	return files, nil
+}
+
+// checkFiles compares the given files with their checksums. It records the first damaged file in its manifest, and returns
 // ErrDamaged.
-func (g Guest) checkImages(ctx context.Context, files []string) error {
+func (g Guest) checkFiles(ctx context.Context, files []string) error {
 	for _, file := range files {
 		found, err := g.examineFile(ctx, file)
 		if err != nil {

@@ -92,7 +92,7 @@ func (d *Draft) CheckBacking(ctx context.Context, now time.Time) error {
 		if err != nil {
 			return err
 		}
-		if err := d.guest.checkImages(ctx, chain.Files[1:]); err != nil {
+		if err := d.guest.checkFiles(ctx, chain.Files[1:]); err != nil {
 			return err
 		}
 	}

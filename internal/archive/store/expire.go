@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 )
 
 // This file expires restore points in two steps. It first unlists a restore point by renaming its manifest, which changes its state from
@@ -26,14 +25,9 @@ func (g Guest) Expiring(retention Retention) ([]Point, error) {
 // Expire unlists the expired restore points that are not pinned, and deletes the files that nothing needs any more. It copies
 // no data, so it works on a full disk. It does nothing while a reader holds the restore points; see Hold.
 func (g Guest) Expire(retention Retention) error {
-	release, err := lock(filepath.Join(g.Dir, holdLock), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil
-	} else if err != nil {
-		return ignoreMissing(err)
-	}
-	defer release()
-	return g.withChangeLock(func() error { return g.expire(retention) })
+	return g.unlessHeld(func() error {
+		return g.withChangeLock(func() error { return g.expire(retention) })
+	})
 }
 
 func (g Guest) expire(retention Retention) error {

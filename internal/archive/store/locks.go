@@ -31,6 +31,19 @@ func (g Guest) Hold() (release func(), err error) {
 	return release, err
 }
 
+// unlessHeld runs work, which may delete files, and keeps readers waiting meanwhile. It does nothing if a reader has called Hold, or
+// if the guest has no directory.
+func (g Guest) unlessHeld(work func() error) error {
+	release, err := lock(filepath.Join(g.Dir, holdLock), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil
+	} else if err != nil {
+		return ignoreMissing(err)
+	}
+	defer release()
+	return work()
+}
+
 // WhileUnchanged runs work, which must be short, while no image can be replaced. Starting a guest needs this: libvirt changes
 // the owner of the images before it starts QEMU, and QEMU could not open an image that a merge replaced in between.
 func (g Guest) WhileUnchanged(work func() error) error {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"syscall"
@@ -29,14 +30,21 @@ const (
 // restore point.
 var states = []state{stateExpired, stateMerging, stateListed}
 
-// unknownSum replaces the checksum of an image that an unfinished merge of format version 1 may have changed. The next check
-// records the actual checksum.
+// unknownSum replaces the checksum of an image that an unfinished merge of format version 1 may have changed, or a checksum that
+// is lost. The next check records the actual checksum.
 const unknownSum = ""
 
 // manifest is a restore point together with its state.
 type manifest struct {
 	Point
 	state state
+}
+
+// storedPoint is the content of a manifest's file. The checksum of the encrypted TPM state is stored apart from Sums, because
+// version 0.7 considers a restore point damaged if Sums has a suffix that it does not know.
+type storedPoint struct {
+	Point
+	TPMSum string `json:"tpm_sha256,omitempty"`
 }
 
 // accepts reports whether sum is a valid checksum for the restore point's file with the given suffix. Checksums from before a
@@ -66,8 +74,10 @@ func (g Guest) readManifest(number int) (manifest, error) {
 		if err != nil && !errors.Is(err, syscall.EIO) {
 			return m, err
 		}
-		isValid := json.Unmarshal(content, &m.Point) == nil && m.Number == number
-		if !isValid {
+		var stored storedPoint
+		if json.Unmarshal(content, &stored) == nil && stored.Number == number {
+			m.Point = g.withTPMSum(stored)
+		} else {
 			m.Point = Point{Number: number, Damaged: fileName(number, string(s)) + " cannot be read"}
 		}
 		if g.knownIntact[number] {
@@ -78,6 +88,21 @@ func (g Guest) readManifest(number int) (manifest, error) {
 		return m, nil
 	}
 	return manifest{}, fs.ErrNotExist
+}
+
+// withTPMSum returns a stored restore point whose Sums include the encrypted TPM state, if it has one. Version 0.7 drops that
+// checksum when it rewrites a manifest, so a file without a checksum counts too.
+func (g Guest) withTPMSum(stored storedPoint) Point {
+	p := stored.Point
+	if p.Sums == nil || p.HasTPM() {
+		return p
+	}
+	if stored.TPMSum != "" {
+		p.Sums[EncryptedTPM] = stored.TPMSum
+	} else if _, err := os.Stat(g.File(p.Number, EncryptedTPM)); err == nil {
+		p.Sums[EncryptedTPM] = unknownSum
+	}
+	return p
 }
 
 // forgetMergedSums discards the checksums that an unfinished merge of format version 1 may have invalidated. Such a merge wrote
@@ -94,7 +119,10 @@ func (g Guest) forgetMergedSums(m *manifest) {
 
 // writeManifest stores a manifest atomically. The caller must hold changeLock.
 func (g Guest) writeManifest(m manifest) error {
-	return writeJSON(g.File(m.Number, string(m.state)), m.Point)
+	stored := storedPoint{Point: m.Point, TPMSum: m.Sums[EncryptedTPM]}
+	stored.Sums = maps.Clone(m.Sums)
+	delete(stored.Sums, EncryptedTPM)
+	return writeJSON(g.File(m.Number, string(m.state)), stored)
 }
 
 // abandonMerges marks each restore point in stateMerging as expired. It first stores the affected manifests, so that their

@@ -68,7 +68,7 @@ func (g Guest) writeMerge(ctx context.Context, merge Merge, file string) error {
 	if err := g.store.checkSpaceFor(min(merge.Bytes, merge.Disk.Bytes)); err != nil {
 		return err
 	}
-	if err := g.checkImages(ctx, upper.Files); err != nil {
+	if err := g.checkFiles(ctx, upper.Files); err != nil {
 		return err
 	}
 	blocks, err := g.store.planCopy(ctx, upper)

@@ -55,17 +55,27 @@ func (s Store) readPassphrase() ([]byte, error) {
 	return passphrase, err
 }
 
-// Locked returns the guests whose newest encrypted restore point cannot be opened with the archive's passphrase.
+// Locked returns the guests whose newest encrypted disks cannot be opened with the archive's passphrase. For a guest without
+// encrypted disks, it tries the newest TPM state.
 func (s Store) Locked(ctx context.Context) ([]Guest, error) {
 	guests, err := s.Guests()
-	locked := slices.DeleteFunc(guests, func(g Guest) bool { return !errors.Is(g.openLastEncrypted(ctx), ErrPassphrase) })
+	locked := slices.DeleteFunc(guests, func(g Guest) bool {
+		err := g.openLastEncrypted(ctx)
+		return !errors.Is(err, ErrPassphrase) && !errors.Is(err, ErrTPMPassphrase)
+	})
 	return locked, errors.Join(err, ctx.Err())
 }
 
-// Unlocks reports whether the archive's passphrase opens a guest's newest encrypted restore point.
+// Unlocks reports whether the archive's passphrase opens what Locked tries for a guest.
 func (s Store) Unlocks(ctx context.Context, uuid string) bool {
 	g, err := s.Guest(uuid)
 	return err == nil && g.openLastEncrypted(ctx) == nil
+}
+
+// HasEncryptedDisks reports whether any restore point of the guest has an encrypted disk.
+func (g Guest) HasEncryptedDisks() bool {
+	points, _ := g.Points() // A guest whose directory cannot be read is not locked.
+	return slices.ContainsFunc(points, func(p Point) bool { return p.encryptedDisk() != nil })
 }
 
 func (g Guest) openLastEncrypted(ctx context.Context) error {
@@ -73,6 +83,12 @@ func (g Guest) openLastEncrypted(ctx context.Context) error {
 	for _, p := range slices.Backward(points) {
 		if p.encryptedDisk() != nil {
 			return g.CheckPassphrase(ctx, p)
+		}
+	}
+	for _, p := range slices.Backward(points) {
+		if p.has(EncryptedTPM) && p.Damaged == "" {
+			_, err := g.TPMState(p)
+			return err
 		}
 	}
 	return err

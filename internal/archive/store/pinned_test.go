@@ -18,7 +18,7 @@ func TestPinned(t *testing.T) {
 	f.JSON("manifest", new(Point))
 
 	var names []string
-	for _, suffix := range []string{string(stateListed), string(stateExpired), string(stateMerging), Definition, Original, TPM, imageSuffix("vda")} {
+	for _, suffix := range []string{string(stateListed), string(stateExpired), string(stateMerging), Definition, Original, PlainTPM, imageSuffix("vda")} {
 		names = append(names, fileName(7, suffix))
 	}
 	f.Text("files of a restore point", strings.Join(names, " "))

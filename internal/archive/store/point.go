@@ -19,7 +19,9 @@ const (
 	// host sent.
 	Definition = ".xml"
 	Original   = ".original"
-	TPM        = ".tpm"
+	// EncryptedTPM is the TPM state. PlainTPM is the TPM state as version 0.7 and earlier stored it; see EncryptOldTPMStates.
+	EncryptedTPM = ".tpm.enc"
+	PlainTPM     = ".tpm"
 )
 
 func imageSuffix(disk string) string { return "-" + disk + ".qcow2" }
@@ -42,6 +44,8 @@ type Point struct {
 	Wanted    int      `json:"replicas_wanted,omitempty"` // the number of replicas that the guest was configured to have; left out: one
 	// The disks that `skip_disks` leaves empty in this restore point, although an earlier one had their data.
 	Dropped []string `json:"dropped,omitempty"`
+	// The guest has a TPM state, which is not included because the archive had no passphrase to encrypt it with.
+	TPMLeftOut bool `json:"tpm_left_out,omitempty"`
 	wire.Occasion
 	// The SHA-256 of each of its files. The key is the part of the file name after the number.
 	Sums    map[string]string `json:"sha256"`

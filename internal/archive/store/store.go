@@ -40,7 +40,7 @@ type format struct {
 // Store is the directory of an archive. Only one process writes to it, and any number may read.
 type Store struct {
 	Dir string
-	// Passphrase is the path of the file with the passphrase for all encrypted restore points.
+	// Passphrase is the path of the file with the passphrase for all encrypted disks and TPM states.
 	Passphrase string
 	// KeepFree is the number of bytes that backups must leave free on the file system.
 	KeepFree uint64

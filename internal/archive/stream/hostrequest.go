@@ -67,6 +67,8 @@ type Description struct {
 	Offer
 	Skipped []string `json:"skipped,omitempty"` // the disks whose data were not backed up
 	Newest  int      `json:"newest"`            // the number of the guest's newest restore point
+	// TPMLeftOut is true if the guest had a TPM state, which the archive cannot send because its passphrase is or was missing.
+	TPMLeftOut bool `json:"tpm_left_out,omitempty"`
 }
 
 // Selection lists the blocks of a disk that a host should compare with its own.

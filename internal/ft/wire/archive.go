@@ -40,6 +40,8 @@ type ArchiveReport struct {
 	// Names lists the most recent name of each guest that has restore points.
 	Names []string         `json:"names,omitempty"`
 	Space *ft.ArchiveSpace `json:"room,omitempty"`
+	// PassphraseID identifies the passphrase with which the archive encrypts TPM states. It is empty if the archive has none.
+	PassphraseID string `json:"passphrase_id,omitempty"`
 }
 
 // Catalog tells an archive which guests it may back up and where it can read them. Only the leader's catalog includes Guests.

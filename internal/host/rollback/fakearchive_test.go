@@ -16,10 +16,13 @@ type restorePoint struct {
 	disks      map[string]content
 	order      []string
 	tpm        []byte
+	tpmLeftOut bool
 }
 
 // fakeArchive speaks the archive's protocol. Like the real one, it compares the disks that have the same name in two restore points.
 type fakeArchive struct {
+	hasNoPassphrase bool
+
 	host *fakeHost
 
 	mu     sync.Mutex
@@ -31,6 +34,9 @@ func (a *fakeArchive) takePoint() int {
 	h, p := a.host, restorePoint{disks: map[string]content{}}
 	h.locked(func() {
 		p.definition, p.tpm = h.definition, h.tpm
+		if a.hasNoPassphrase {
+			p.tpm, p.tpmLeftOut = nil, true
+		}
 		for _, disk := range h.disksOf(h.definition) {
 			p.disks[disk.Target] = h.files[disk.Image].content
 			p.order = append(p.order, disk.Target)
@@ -75,7 +81,7 @@ func (a *fakeArchive) answer(conn *stream.Conn, e stream.HostRequest) error {
 	source, newest := a.point(e.Source.Point)
 	switch e.Task {
 	case stream.Describe:
-		description := stream.Description{Newest: newest, Offer: stream.Offer{Definition: source.definition, TPM: source.tpm}}
+		description := stream.Description{Newest: newest, TPMLeftOut: source.tpmLeftOut, Offer: stream.Offer{Definition: source.definition, TPM: source.tpm}}
 		for _, name := range source.order {
 			description.Disks = append(description.Disks, stream.Disk{Name: name, Bytes: diskBytes})
 		}

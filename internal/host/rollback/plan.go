@@ -153,6 +153,9 @@ func (p *planner) readInputs(ctx context.Context) (err error) {
 	if len(p.source.TPM) > 0 {
 		p.newPlan.TPM, p.newPlan.TPMVersion = p.source.TPM, p.original.TPMVersion()
 	}
+	if p.source.TPMLeftOut {
+		p.addNote("its TPM state is not restored, because the archive's passphrase for it is missing")
+	}
 	switch g, err := p.guest(ctx); {
 	case p.New && g.UUID != "":
 		return finalError{errors.New("the guest was defined in the meantime")}

@@ -164,6 +164,19 @@ func TestARemovedTPMReturnsWithItsState(t *testing.T) {
 	})
 }
 
+func TestTheDisksAreRestoredWithoutTheTPMState(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.define(diskXML("vda", "root", ""), `<tpm model="tpm-crb"><backend type="emulator" version="2.0"/></tpm>`)
+		w.write("root", "a")
+		w.tpm = []byte("keys")
+		w.archive.hasNoPassphrase = true
+		point := w.archive.takePoint()
+		w.write("root", "b")
+		done := w.rollBack(point)
+		wantText(t, strings.Join(done.Notes, "\n")+string(w.tpm), "its TPM state is not restored", "keys")
+	})
+}
+
 func TestAnImageThatAnotherGuestUsesIsNotOverwritten(t *testing.T) {
 	inWorld(t, func(w *world) {
 		point := w.oneDisk("abc")

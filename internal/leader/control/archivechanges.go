@@ -104,10 +104,14 @@ func (r *archiveReports) acknowledgementEntry(name string, reports ledger.Archiv
 	}
 	entry := ledger.Entry{Kind: ledger.EntryObserved}
 	if stored != nil {
-		record, count := leader.Acknowledge(r.newestRecord(*stored))
+		newest := r.newestRecord(*stored)
+		record, count := leader.Acknowledge(newest)
 		entry = archiveEntry(name, &record)
 		if count > 0 {
 			entry.Events = operatorEvent("the reduction in restore points of %s at the archive %s is acknowledged", phrase.Count(count, "guest"), name)
+		}
+		if newest.AwaitsPassphraseCopy() {
+			entry.Events = append(entry.Events, operatorEvent("a copy of the passphrase of the archive %s is confirmed", name)...)
 		}
 	}
 	if isRemoved {

@@ -3,7 +3,6 @@
 package bootlog
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/atomicfile"
+	"ftagent/internal/base/opensslenc"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -57,7 +57,7 @@ func (d Dir) Add(began time.Time, source string, result wire.TestBoot) (ft.TestB
 }
 
 func extensionOf(screenshot []byte) string {
-	if bytes.HasPrefix(screenshot, []byte(encryptedMagic)) {
+	if opensslenc.IsEncrypted(screenshot) {
 		return encryptedScreenshot
 	}
 	return plainScreenshot

@@ -7,13 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/base/opensslenc"
 	"ftagent/internal/ft/wire"
 )
 
 // The lab's TestAnArchiveWithSecretsAndTestBoots decrypts such a file with openssl.
 func TestAnEncryptedScreenshotIsKeptUnderItsOwnName(t *testing.T) {
 	plain := []byte("\x89PNG with a login prompt")
-	encrypted, err := Encrypt(plain, "passphrase")
+	encrypted, err := opensslenc.Encrypt(plain, []byte("passphrase"))
 	if err != nil || bytes.Contains(encrypted, []byte("login")) {
 		t.Fatalf("got %q, %v: want no plain text", encrypted, err)
 	}

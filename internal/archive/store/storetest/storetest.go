@@ -76,3 +76,10 @@ func Tidy(ctx context.Context, g store.Guest, retention store.Retention) error {
 		}
 	}
 }
+
+// Boot creates the directory that a guest has after it was booted from a restore point, without any images.
+func Boot(g store.Guest, name string, point int) error {
+	dir := g.RestoredDir(name)
+	doc := `<domain><uuid>` + g.UUID + `</uuid><os><type>hvm</type></os><devices/></domain>`
+	return errors.Join(store.MakeDir(dir), g.Pin(name, point, nil), os.WriteFile(filepath.Join(dir, "guest.xml"), []byte(doc), 0o600))
+}
