@@ -150,8 +150,10 @@ func TestAWithdrawnHostCannotOpenLibvirt(t *testing.T) {
 	p := newProtectedGuest(t, from, false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", string(replica), "--yes")
 	p.mirrored(t, replica)
-	open := func() error { // no_verify leaves the decision to the server.
-		return labErr("exec", stolen, "virsh", "-c", "qemu+tls://host-b/system?no_verify=1", "hostname")
+	// libvirt sends the byte 1 to a client that it admits. virsh would not even present a certificate from another CA.
+	open := func() error {
+		return labErr("exec", stolen, "sh", "-c", `cd /etc/pki/libvirt
+			timeout 5 openssl s_client -quiet -connect host-b:16514 -cert clientcert.pem -key private/clientkey.pem </dev/null | od -An -tu1 | grep -w 1`)
 	}
 	if err := open(); err != nil {
 		fatalf(t, "before the withdrawal: %v", err)
