@@ -39,7 +39,7 @@ var only = map[string]string{
 	"go.etcd.io/bbolt":                   "cluster/consensus",
 	"github.com/digitalocean/go-libvirt": "machine/virt",
 	"libvirt.org/":                       "machine/virt",
-	"net/http":                           "cluster/api monitor/notify monitor/webui",
+	"net/http":                           "cluster/api monitor/notify monitor/webui monitor/webui/webuitest",
 	"github.com/BurntSushi/toml":         "config",
 	"github.com/wneessen/go-mail":        "monitor/notify",
 	"github.com/prometheus/":             "monitor/metrics",

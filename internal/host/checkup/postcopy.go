@@ -28,9 +28,10 @@ func postCopyWarnings(ctx context.Context, hypervisor Hypervisor, c *config.Conf
 	return []string{"migration.post_copy: in a live migration of " + guests[i].Name + ", " + livemigrate.UnencryptedPostCopy()}
 }
 
-// mayUsePostCopy reports whether a guest is running, is moved by live migrations, and has post-copy turned on.
+// mayUsePostCopy reports whether a guest is running, is moved by live migrations, and has post-copy turned on. A migration
+// that copies storage never uses post-copy.
 func mayUsePostCopy(c *config.Config, g ft.Guest) bool {
-	if g.State != ft.GuestRunning {
+	if g.State != ft.GuestRunning || g.CountedAs(ft.MechanismReplicated).CopyGiB > 0 {
 		return false
 	}
 	if g.Pair == nil {

@@ -24,12 +24,14 @@ func TestAnUnencryptedPostCopyIsAWarning(t *testing.T) {
 		name, file string
 		pair       *ft.PairMetadata
 		qemu       uint64
+		copyGiB    int64
 		want       int
 	}{
 		{name: "the defaults", qemu: old},
 		{name: "the host's setting", file: postCopy, qemu: old, want: 1},
 		{name: "the pair's setting", pair: &ft.PairMetadata{Migration: &ft.MigrationOptions{PostCopy: new(true)}}, qemu: old, want: 1},
 		{name: "a mirrored guest", file: postCopy, pair: &ft.PairMetadata{Mechanism: ft.MechanismMirror}, qemu: old},
+		{name: "local disks", file: postCopy, qemu: old, copyGiB: 1},
 		{name: "a newer QEMU", file: postCopy, qemu: fixed},
 		{name: "the operator has chosen", file: postCopy + "migration.tls = false", qemu: old},
 	} {
@@ -37,7 +39,7 @@ func TestAnUnencryptedPostCopyIsAWarning(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		guests := []ft.Guest{{Name: "db", State: ft.GuestRunning, Pair: tt.pair}}
+		guests := []ft.Guest{{Name: "db", State: ft.GuestRunning, Pair: tt.pair, CopyGiB: tt.copyGiB}}
 		if got := postCopyWarnings(t.Context(), withQEMU{version: tt.qemu}, c, guests); len(got) != tt.want {
 			t.Errorf("%s: got %q, want %d warnings", tt.name, got, tt.want)
 		}
