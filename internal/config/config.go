@@ -147,7 +147,7 @@ type Migration struct {
 	AutoConvergeInitial   int // percent; 0 means QEMU's default
 	AutoConvergeIncrement int // percent; 0 means QEMU's default
 	PostCopy              bool
-	Connections           int // 1 disables multifd
+	Connections           int   // 1 disables multifd
 	TLS                   *bool // nil means that the file does not set it; see Config.EncryptsMigrations
 	Unsafe                bool
 	Timeout               time.Duration

@@ -64,4 +64,3 @@ func TestOnlyAGuestThatMovesLiveNeedsItsHostsCPU(t *testing.T) {
 		}
 	}
 }
-
