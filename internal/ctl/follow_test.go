@@ -22,8 +22,8 @@ var twoMoves = ft.Plan{
 	Version: 1, ID: "p-1", Approach: ft.ApproachSwap,
 	Compliance: ft.BeforeAfter{Before: ft.Compliance{Pairs: 2, NonCompliant: 2}, After: ft.Compliance{Pairs: 2, Compliant: 2}},
 	Moves: []ft.Move{
-		{ID: 1, Pair: "vm-1", Domain: "vm-1s", From: "host-b", To: "host-c", Kind: ft.KindSwap, With: "vm-2", Wave: 1, Reason: "vm-1 has both halves in fd1", Brief: "both instances there"},
-		{ID: 2, Pair: "vm-2", Domain: "vm-2s", From: "host-c", To: "host-b", Kind: ft.KindSwap, With: "vm-1", After: []int{1}, Wave: 2, Reason: "vm-2 has both halves in fd2", Brief: "both instances there"},
+		{ID: 1, Pair: "vm-1", Domain: "vm-1s", From: "host-b", To: "host-c", Kind: ft.KindSwap, With: "vm-2", Wave: 1, Reason: "vm-1 has both instances in fd1", Brief: "both instances there"},
+		{ID: 2, Pair: "vm-2", Domain: "vm-2s", From: "host-c", To: "host-b", Kind: ft.KindSwap, With: "vm-1", After: []int{1}, Wave: 2, Reason: "vm-2 has both instances in fd2", Brief: "both instances there"},
 	},
 }
 

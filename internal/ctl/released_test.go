@@ -83,8 +83,9 @@ func TestReleasedSnapshotIsPlannedAlike(t *testing.T) {
 	if err := json.Unmarshal([]byte(got.stdout), &is); err != nil {
 		t.Fatalf("%v: %s", err, got.stderr)
 	}
-	for i, m := range is.Moves {
-		is.Moves[i] = m.Bare()
+	for i := range min(len(is.Moves), len(was.Moves)) {
+		is.Moves[i] = is.Moves[i].Bare()
+		is.Moves[i].Reason = was.Moves[i].Reason // The wording may change.
 	}
 	if diff := cmp.Diff(was.Moves, is.Moves); diff != "" || len(is.Moves) == 0 {
 		t.Errorf("moves (-then +now):\n%s", diff)

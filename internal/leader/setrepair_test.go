@@ -105,6 +105,7 @@ func TestASetWaitsForARebootingHost(t *testing.T) {
 		w.lacksOne("1 of 2 replicas; it is waiting for host-d until")
 		if back {
 			w.hosts["host-d"].state = ft.StateAlive
+			w.want() // the ledger records what the host reports
 			w.plansOn("host-d")
 		} else {
 			w.after(time.Second)
@@ -139,6 +140,7 @@ func TestARequestIsMetWithItsLastReplica(t *testing.T) {
 	w.hosts["host-f"].drop(uuidOf("web"))
 	w.runsWith("host-b", currentOn("host-d", 3))
 	w.asksFor(ft.ReplicaSpec{Count: 3, Host: "host-e", HostRequired: true})
+	w.want() // the ledger records that the replica on host-f is gone
 	w.plansOn("host-e")
 	w.endsWith("host-b", currentOn("host-d", 3), currentOn("host-e", 5))
 	w.requestIs(ft.RequestOpen)

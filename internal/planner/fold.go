@@ -126,7 +126,7 @@ func relabelFolded(t *fdmatrix.Table, hops, folded []hop, merge map[int]bool) []
 		if last[h.pair] != i {
 			h.kind, h.with = ft.KindRelay, -1
 			route := fmt.Sprintf("on %s and moves on from %s later", t.Snapshot.Hosts[h.from].Name, t.Snapshot.Hosts[h.to].Name)
-			h.reason = reason{fmt.Sprintf("%s makes %s %s", name(h.pair), releasedCapacity, route), "frees capacity " + route}
+			h.reason = because(name(h.pair), "frees capacity %s", route)
 			continue
 		}
 		if !group.merged[group.of(h.round)] {

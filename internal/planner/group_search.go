@@ -367,9 +367,9 @@ func (m *groupSearch) explore(bound violations, moves int) ([]groupMove, bool) {
 // reason says why a guest is moved. It must be called before the move is made in the model.
 func (m *groupSearch) reason(l groupMove) reason {
 	x, w := &m.guests[l.guest], m.world
-	to := fmt.Sprintf("%s has %s", w.snap.Hosts[l.to].Name, releasedCapacity)
+	to := fmt.Sprintf("%s has capacity", w.snap.Hosts[l.to].Name)
 	if d := w.table.Policy().Name(l.to); d != "" && w.table.Policy().Level != ft.LevelHost {
-		to = fmt.Sprintf("%s in %s has %s", w.snap.Hosts[l.to].Name, d, releasedCapacity)
+		to = fmt.Sprintf("%s in %s has capacity", w.snap.Hosts[l.to].Name, d)
 	}
 	switch {
 	case w.evacuate[l.from]:

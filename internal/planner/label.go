@@ -107,7 +107,7 @@ func explainMoves(t *fdmatrix.Table, hops []hop, order []int, after [][]int, mov
 		if policy.Level != ft.LevelHost {
 			m.Reason += " in " + string(policy.Name(h.to))
 		}
-		m.Reason += " has " + releasedCapacity
+		m.Reason += " has capacity"
 		if freedBy[i] >= 0 {
 			m.Reason += fmt.Sprintf(" when %s has left", name(freedBy[i]))
 		}

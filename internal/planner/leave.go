@@ -52,7 +52,7 @@ func Leave(s ft.Snapshot, hosts []ft.HostID, guests []Leaver) (ft.Plan, error) {
 		to := t.Snapshot.Hosts[at[i]].Name
 		plan.Moves = append(plan.Moves, ft.Move{
 			ID: len(plan.Moves) + 1, Pair: g.Guest.Name, Domain: instance.Domain, From: instance.Host, To: to, Kind: ft.KindDrain,
-			After: []int{}, Wave: 1, Unpaired: true, Primary: g.PrimaryOf, Reason: fmt.Sprintf("%s makes way for maintenance; %s has %s", instance.Host, to, releasedCapacity),
+			After: []int{}, Wave: 1, Unpaired: true, Primary: g.PrimaryOf, Reason: fmt.Sprintf("%s makes way for maintenance; %s has capacity", instance.Host, to),
 			Brief: "makes way for maintenance",
 		})
 	}

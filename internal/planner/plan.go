@@ -258,44 +258,21 @@ func beforeAndAfter(before, then *fdmatrix.Table) (ft.BeforeAfter, ft.PlanMatrix
 }
 
 // planID derives the ID of a plan from its inputs and its moves. The moves are included so that two versions that plan
-// differently never use the same ID for different plans.
-//
-// The hash covers the text of each move's Reason and, through %+v, the field names of ProtectOptions. Changing either changes
-// plan IDs.
+// differently never use the same ID for different plans. Their reasons are left out, so that those can be reworded.
 func planID(plan ft.Plan, o Options) string {
-	bare := slices.Clone(plan.Moves)
-	for i := range bare {
-		bare[i] = bare[i].Bare()
+	moves := make([]ft.Move, len(plan.Moves))
+	for i, m := range plan.Moves {
+		moves[i] = m.Bare()
+		moves[i].Reason = ""
 	}
-	moves, err := json.Marshal(bare)
+	encoded, err := json.Marshal(moves)
 	if err != nil {
 		panic(fmt.Sprintf("planner: cannot encode moves as JSON: %v", err))
 	}
-	options := fmt.Sprint(o.Approach)
-	if len(o.Drain) > 0 || o.RepairRules || o.LevelGain > 0 {
-		options = fmt.Sprintf("%+v", struct {
-			Approach    ft.Approach
-			Drain       []string
-			RepairRules bool
-			LevelGain   float64
-		}{o.Approach, o.Drain, o.RepairRules, o.LevelGain})
-	}
-	restrictsProtection := o.Protect.Pairs != nil || o.Protect.Only || o.Protect.Host != ""
-	if o.Unprotect != "" || restrictsProtection || o.Protect.Restart {
-		options += fmt.Sprintf(" %+v %s", o.Protect, o.Unprotect)
-	}
-	if o.DrainOnly {
-		options += " drains only"
-	}
-	if o.Relocate != nil && o.Relocate.ReplicaOnly {
-		options += " replica only"
-	}
-	if o.Even > 0 {
-		options += fmt.Sprintf(" even %v", o.Even)
-	}
+	replicaOnly := o.Relocate != nil && o.Relocate.ReplicaOnly
 	sum := sha256.New()
-	fmt.Fprintf(sum, "%s %s ", plan.Snapshot, options)
-	sum.Write(moves)
+	fmt.Fprintln(sum, plan.Snapshot, o.Approach, o.Drain, o.DrainOnly, o.RepairRules, o.LevelGain, o.Even, o.Protect, o.Unprotect, replicaOnly)
+	sum.Write(encoded)
 	return "p-" + hex.EncodeToString(sum.Sum(nil)[:6])
 }
 

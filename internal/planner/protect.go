@@ -303,7 +303,7 @@ func (x *protection) moves(moves []ft.Move) []ft.Move {
 		if w.table.Policy().Level != ft.LevelHost {
 			m.Reason += " in " + string(w.table.Policy().Name(h))
 		}
-		m.Reason += " has " + releasedCapacity
+		m.Reason += " has capacity"
 		if slices.Contains(pair.Formers(), m.To) {
 			m.Reason += ", and its disks from before"
 		}

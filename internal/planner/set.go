@@ -166,8 +166,7 @@ func (w *world) confine(p int, settle bool, l *domainViews) {
 	w.domainOf[p], w.viewID[p] = l.all[i], i+1
 }
 
-// describeNeighbour names the copy of the guest with which host h shares a fault domain: "in rack r1, as the guest". The text is part
-// of the reasons of moves, so changing it changes plan IDs.
+// describeNeighbour names the copy of the guest with which host h shares a fault domain: "in rack r1, as the guest".
 func (r *otherCopies) describeNeighbour(h int) string {
 	need := r.table.Rows[r.pair].Need
 	for _, o := range r.others {

@@ -32,7 +32,7 @@ func (x *turns) redirect() {
 		instead.To = move.To
 		instead.After = move.After
 		instead.Wave = move.Wave
-		instead.Reason = fmt.Sprintf("%s has %s; %s has %s by then", added.Pair, added.Brief, move.To, releasedCapacity)
+		instead.Reason = fmt.Sprintf("%s has %s; %s has capacity by then", added.Pair, added.Brief, move.To)
 		*move = instead
 		dropMove(&x.plan, added)
 	}

@@ -158,7 +158,7 @@ func (w *world) violation(p int) reason {
 	row, name := w.table.Rows[p], w.snap.Pairs[p].Name
 	domain := w.table.Layer(row.Level).Name(row.Primary)
 	kind := w.snap.Pairs[p].Mechanism
-	problem, briefProblem := phrase.ByKind(kind, "its replica beside it", "both "+releasedInstances), phrase.Both(kind)+" there"
+	problem, briefProblem := phrase.ByKind(kind, "its replica beside it", "both instances"), phrase.Both(kind)+" there"
 	var place string
 	switch {
 	case w.onDisallowedHost(p):

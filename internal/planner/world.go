@@ -61,8 +61,7 @@ type hop struct {
 	repairsReserve bool
 }
 
-// reason says why a guest is moved. Its fields become Reason and Brief of ft.Move. The full text is hashed into the plan ID, so
-// its wording must not change.
+// reason says why a guest is moved. Its fields become Reason and Brief of ft.Move.
 type reason struct{ full, brief string }
 
 // because returns a reason that begins with the name of a pair.
@@ -73,12 +72,6 @@ func because(pair, format string, args ...any) reason {
 
 // leavesDrained is the brief reason for leaving a host that is draining.
 const leavesDrained = "leaves a draining host"
-
-// These released words occur in ft.Move.Reason, which planID hashes. Replacing them would change the IDs of plans.
-const (
-	releasedCapacity  = "room"
-	releasedInstances = "halves"
-)
 
 func newWorld(t *fdmatrix.Table, o Options) *world {
 	w := &world{
