@@ -66,7 +66,7 @@ func (b *guestAPI) withHealth(guests []ft.Guest) []ft.Guest {
 // ReadGuest examines the definition of a guest on this host for the requested kind of protection. It returns a refusal if the
 // guest's QEMU does not support that kind.
 func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error) {
-	kind := cmp.Or(r.Kind, ft.MechanismCOLO)      // the first release sends no kind
+	kind := cmp.Or(r.Kind, ft.MechanismCOLO)
 	if c, ok := b.hypervisor.(*virt.Client); ok { // the guest may use a different QEMU binary than the one this host reports
 		if refusal := c.UnableFor(ctx, r.UUID).Refusal(b.Host, kind); refusal != nil {
 			return ft.GuestSpec{}, refusal

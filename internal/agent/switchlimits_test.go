@@ -106,7 +106,7 @@ func TestAGuestWithItsHostsCPUOnlyFailsOverToALesserOne(t *testing.T) {
 	})
 }
 
-// The leader knows no features here, as with older agents.
+// The leader knows no features here.
 func TestACPUThatWasNotComparedAllowsNoSwitchover(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
 		c.webOn("f", func(d *qemusim.Domain) { d.Live.HostCPU = &ft.HostCPU{} })

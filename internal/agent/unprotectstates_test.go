@@ -166,7 +166,7 @@ func TestUnprotectSaysThatAHostHasNotFinished(t *testing.T) {
 	})
 }
 
-// Released versions print a plan for the dry run, and its run for the real one.
+// The dry run prints a plan, and the real one prints its run.
 func TestUnprotectPrintsAPlanAndARun(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
 		c.onA(protectWeb, 0, "")

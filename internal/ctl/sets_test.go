@@ -99,7 +99,6 @@ func TestASwitchoverPrefersAnOpenHostInSync(t *testing.T) {
 	}
 }
 
-// An older leader would refuse the key.
 func TestFailoverToTheOnlyReplicaNamesNoHost(t *testing.T) {
 	inTime(t, func(t *testing.T) {
 		f := &fake{standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}

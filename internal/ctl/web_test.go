@@ -15,7 +15,6 @@ import (
 	"ftagent/internal/monitor/webui/webuitest"
 )
 
-// OwnRole answers as a released agent does.
 func (f *fake) OwnRole(context.Context) (wire.Access, error) { return wire.AccessNone, f.err }
 
 func TestWebSaysWhyItCannotStart(t *testing.T) {

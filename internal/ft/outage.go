@@ -209,7 +209,7 @@ func (s *Status) outages(lossCount int, lossOf map[HostID]int, isShort MemoryChe
 			loss, included := lossOf[h]
 			return lost && included && loss == index
 		}
-		// A mirrored guest from an older release, which does not use the relay, pauses while there is no leader.
+		// A guest whose writes do not go through the relay pauses while there is no leader.
 		needsLeader := p.dependsOnReplica() && !p.replicaRequired()
 		pausedWithoutLeader += btoi(needsLeader)
 		if p.dependsOnReplica() && p.replicaRequired() { // Without a majority, a lost replica cannot be outdated, so the guest's writes wait.

@@ -58,8 +58,7 @@ type Report struct {
 	Unable Unable `json:"unable,omitzero"`
 	// CPU lists the features that the host's QEMU can provide to a guest.
 	CPU CPUFeatures `json:"cpu_features,omitempty"`
-	// HugeApart says that the host counts memory in huge pages separately, and counts all the memory that
-	// a COLO secondary uses.
+	// HugeApart is always true.
 	HugeApart bool `json:"huge_apart,omitempty"`
 	// SpareMiB is the memory outside of huge pages that guests could still get according to the host's kernel. Unlike
 	// Availability.Free, it does not count memory that is only reserved. It is nil if the host does not measure its memory.

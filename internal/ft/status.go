@@ -433,7 +433,7 @@ type PairProtection struct {
 	// Set while an operator has suspended mirroring, for example during a backup.
 	Suspended *Suspension `json:"suspended,omitempty"`
 	// The guest must be shut down and started again after the pair is ended, because libvirt does not know its disk until then.
-	// This applies to pairs that ftagent 0.1 created.
+	// This applies to a COLO pair whose disk is defined in QEMU's arguments.
 	RestartAfter bool `json:"restart_after,omitempty"`
 	// All disks of the guest are on storage that both hosts see, so none is replicated.
 	Shared bool `json:"shared,omitempty"`
@@ -447,7 +447,8 @@ type PairProtection struct {
 	Log *LogStatus `json:"activity_log,omitempty"`
 	// The work needed to protect the guest again if its host crashed now.
 	CrashCost *CrashCost `json:"crash_cost,omitempty"`
-	// When a replica was last resynced from the activity log, or taken over from version 0.2. A verification follows within a day.
+	// When a replica was last resynced from the activity log, or adopted without a comparison. A verification follows within a
+	// day.
 	LogResync time.Time `json:"log_resync,omitzero"`
 	// The latest verification of the replica that completed or found a difference. Omitted if there was none.
 	Verified *Verification `json:"verified,omitempty"`

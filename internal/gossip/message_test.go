@@ -42,7 +42,7 @@ func TestAvailabilityRoundTrip(t *testing.T) {
 	}
 }
 
-// Memory in huge pages is sent separately from the four amounts that older agents know.
+// Memory in huge pages is sent separately from the other four amounts.
 func TestHugePagesRoundTrip(t *testing.T) {
 	a := sample
 	a.Capacity.HugeMiB, a.Free.HugeMiB = a.Capacity.MemoryMiB/2, a.Free.MemoryMiB/4

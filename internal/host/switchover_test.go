@@ -23,8 +23,8 @@ func TestARefusalAnswersOnlyItsOwnSwitchover(t *testing.T) {
 	}{
 		{name: "the same", first: "s-1", next: "s-1", refused: true},
 		{name: "the next", first: "s-1", next: "s-2"},
-		{name: "a released leader asks again", after: time.Second, refused: true},
-		{name: "a released leader asks much later", after: time.Minute},
+		{name: "a request without an ID is repeated", after: time.Second, refused: true},
+		{name: "it is repeated much later", after: time.Minute},
 	}
 	for _, tt := range tests {
 		synctest.Test(t, func(t *testing.T) {

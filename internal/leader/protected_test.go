@@ -211,25 +211,15 @@ func secondaryMove(id int, name string, from, to ft.HostID, kind ft.MoveKind) ft
 	return ft.Move{ID: id, Pair: name, Domain: name, From: from, To: to, Kind: kind}
 }
 
-// A COLO secondary needs twice its guest's memory. A host with an agent of the released version counts it
-// once, and would not understand an order with the additional fields.
+// A COLO secondary needs twice its guest's memory.
 func TestCapacityOfACOLOSecondary(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		s := newScene()
-		s.colo("host-a", ft.RolePrimary, 1, withPeer("host-b"))
-		s.colo("host-b", ft.RoleSecondary, 1)
-		for i := range s.in.Reports {
-			s.in.Reports[i].Report.HugeApart = !old || i != 2
-		}
-		p := BuildView(s.in).Snapshot.Pairs[0]
-		got := [3]int64{p.Demand.MemoryMiB, p.CacheMiB, p.GuestMiB()}
-		want := [3]int64{2 * size.MemoryMiB, size.MemoryMiB, size.MemoryMiB}
-		if old {
-			want = [3]int64{size.MemoryMiB, 0, size.MemoryMiB}
-		}
-		if got != want {
-			t.Errorf("with an older agent %v: got %v, want %v", old, got, want)
-		}
+	s := newScene()
+	s.colo("host-a", ft.RolePrimary, 1, withPeer("host-b"))
+	s.colo("host-b", ft.RoleSecondary, 1)
+	p := BuildView(s.in).Snapshot.Pairs[0]
+	got := [3]int64{p.Demand.MemoryMiB, p.CacheMiB, p.GuestMiB()}
+	if want := [3]int64{2 * size.MemoryMiB, size.MemoryMiB, size.MemoryMiB}; got != want {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -453,9 +443,6 @@ func TestWhatAReplicaTakes(t *testing.T) {
 	mirror := func(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
 	s.colo("host-a", ft.RolePrimary, 3, withPeer("host-b"), mirror)
 	s.colo("host-b", ft.RoleSecondary, 3, mirror)
-	for i := range s.in.Reports {
-		s.in.Reports[i].Report.HugeApart = true
-	}
 	v := BuildView(s.in)
 	if p := v.Snapshot.Pairs[0]; p.Demand.MemoryMiB != size.MemoryMiB || p.CacheMiB != 0 {
 		t.Errorf("it takes %d MiB, of which %d beside the guest: want %d, and none", p.Demand.MemoryMiB, p.CacheMiB, size.MemoryMiB)

@@ -20,7 +20,7 @@ func stoppedAs(s ft.Stop) func(*ft.Guest) {
 // A guest that was stopped on purpose stays so when its host dies, also under a leader that has never heard that host.
 func TestAStoppedGuestIsLeftToItsOwner(t *testing.T) {
 	for stop, want := range map[ft.Stop]string{
-		ft.StopNone:      "was shut off on host-e at 00:00:00 (1 Jan), and a failover would start it", // an older agent
+		ft.StopNone:      "was shut off on host-e at 00:00:00 (1 Jan), and a failover would start it", // the cause is unknown
 		ft.StopShutOff:   "was shut off on host-e",
 		ft.StopDestroyed: "was destroyed on host-e",
 		ft.StopSaved:     "would boot it without its memory contents",

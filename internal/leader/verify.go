@@ -186,7 +186,7 @@ func verifiableReplica(v *ft.View, pair string, host ft.HostID) (ft.HostID, wire
 	case pairView.Protection.Shared:
 		return refuse(ft.RefusedDisk, "has no replica, because all its disks are on shared storage")
 	case !pairView.Protection.Required:
-		return refuse(ft.RefusedVersion, "was protected by an older version, and is waiting for its relay; see ftctl status")
+		return refuse(ft.RefusedVersion, "does not use the relay yet; see ftctl status")
 	}
 	host = cmp.Or(host, p.FirstSecondary().Host)
 	m := pairView.Protection.ReplicaOn(host)

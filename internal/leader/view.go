@@ -130,10 +130,6 @@ func BuildView(in Inputs) ft.View {
 	recordNamesakes(&v)
 	applyAllowedHosts(&v, in.Records)
 	in.recordRetiredCopies(&v)
-	// An agent that does not report huge pages separately is of the first version.
-	if slices.ContainsFunc(in.Reports, func(r Received) bool { return !r.Report.HugeApart }) {
-		useOldMemoryAccounting(&v.Snapshot)
-	}
 	countImages(&v)
 	in.recordUse(&v, reports)
 	v.Snapshot.Groups, alarms = groupsOf(v.Hosts, in.Unset)
@@ -325,22 +321,6 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 // off. Gossip may deliver old messages late, so in gossip only a new start of the agent counts.
 func seenSince(f ft.FencedHost, hv ft.HostView, gossiped ft.Availability) bool {
 	return hv.ReportVersion.Newer(f.Seen) || gossiped.ReportVersion.Epoch > f.Seen.Epoch
-}
-
-// useOldMemoryAccounting switches the snapshot to the memory accounting of the first agent version: huge pages count like other memory,
-// and a COLO secondary needs only the guest's own memory. This is needed while any host runs such an agent. Otherwise no guest
-// with huge pages would fit on that host, and the host would not understand its orders.
-func useOldMemoryAccounting(s *ft.Snapshot) {
-	for i := range s.Hosts {
-		s.Hosts[i].Capacity.HugeMiB, s.Hosts[i].Free.HugeMiB = 0, 0
-	}
-	for i := range s.Pairs {
-		p := &s.Pairs[i]
-		guestMiB := p.GuestMiB()
-		p.Demand.HugeMiB = 0
-		p.Demand.MemoryMiB = guestMiB
-		p.CacheMiB = 0
-	}
 }
 
 func silentAlarm(hv ft.HostView) ft.Alarm {

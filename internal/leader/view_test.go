@@ -343,25 +343,20 @@ func TestNewerAvailabilityCounts(t *testing.T) {
 	}
 }
 
-// Huge pages are counted separately if every host does so. Older agents report none, so no guest in
-// huge pages could move there.
 func TestHugePagesCountApart(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		s := newScene()
-		s.pair("host-a", "host-b")
-		for i := range s.in.Reports {
-			r := &s.in.Reports[i].Report
-			r.HugeApart = !old || i != 3
-			r.Availability.Capacity.HugeMiB, r.Availability.Free.HugeMiB = 4096, 1024
-			for g := range r.Guests {
-				r.Guests[g].Demand.HugeMiB = 512
-			}
+	s := newScene()
+	s.pair("host-a", "host-b")
+	for i := range s.in.Reports {
+		r := &s.in.Reports[i].Report
+		r.Availability.Capacity.HugeMiB, r.Availability.Free.HugeMiB = 4096, 1024
+		for g := range r.Guests {
+			r.Guests[g].Demand.HugeMiB = 512
 		}
-		v := BuildView(s.in)
-		got := [3]int64{v.Snapshot.Hosts[1].Capacity.HugeMiB, v.Snapshot.Hosts[1].Free.HugeMiB, v.Snapshot.Pairs[0].Demand.HugeMiB}
-		if want := map[bool][3]int64{false: {4096, 1024, 512}}[old]; got != want {
-			t.Errorf("with an older agent %v: got %v, want %v", old, got, want)
-		}
+	}
+	v := BuildView(s.in)
+	got := [3]int64{v.Snapshot.Hosts[1].Capacity.HugeMiB, v.Snapshot.Hosts[1].Free.HugeMiB, v.Snapshot.Pairs[0].Demand.HugeMiB}
+	if want := [3]int64{4096, 1024, 512}; got != want {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

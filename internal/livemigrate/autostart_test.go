@@ -74,10 +74,10 @@ func TestAutostartIsKept(t *testing.T) {
 			}
 		})
 	})
-	t.Run("an older agent is asked once", func(t *testing.T) {
+	t.Run("a destination that rejects the request is asked once", func(t *testing.T) {
 		inBubble(t, func(t *testing.T, r *rig) {
 			set(t, r)
-			r.old = true
+			r.rejects = true
 			began := time.Now()
 			if s := r.take(t, order()); s.Phase != ft.OrderDone || time.Since(began) > 12*time.Second {
 				t.Errorf("%+v after %v", s, time.Since(began))

@@ -30,7 +30,7 @@ type rig struct {
 	migration ft.Migration
 	limits    Limits
 	way       Mechanism
-	old       bool // the other hosts' agents do not know autostart
+	rejects   bool // the other hosts' agents reject the request for autostart
 
 	mu          sync.Mutex
 	unreachable map[ft.HostID]bool // hosts whose agent does not answer
@@ -153,7 +153,7 @@ func (r *rig) Autostart(ctx context.Context, at ft.HostID, uuid string) error {
 	if r.isCut(at) {
 		return errNoRoute
 	}
-	if r.old {
+	if r.rejects {
 		return &ft.Fault{Code: ft.FaultInput, Text: "no such address"}
 	}
 	if !r.destinations[at].CameFrom("src", uuid) {

@@ -51,11 +51,7 @@ func (g Guest) CheckLoggable(h activity.Header) error {
 // Logs implements Logger.
 func (c *Client) Logs(ctx context.Context) ([]activity.Status, error) {
 	a, err := c.send(ctx, call{Method: "logs"})
-	if errors.Is(err, ErrDown) {
-		return nil, err
-	}
-	// Only a relay that predates activity logs refuses this call, and it has no logs.
-	return a.Logs, nil
+	return a.Logs, err
 }
 
 // RequestLog implements Logger.

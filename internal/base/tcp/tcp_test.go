@@ -26,7 +26,7 @@ func segment(t *testing.T, c net.Conn) (bytes int) {
 	return bytes
 }
 
-// One end is enough, so it also works with a released agent at the other.
+// One end is enough.
 func TestBothEndsSendSmallPackets(t *testing.T) {
 	tests := []struct {
 		name   string

@@ -43,7 +43,7 @@ func roleOf(c *x509.Certificate) (role wire.Access, hasRole bool) {
 }
 
 // roleFor returns the caller's role, and whether its certificate belongs to a user or a program. An agent that forwards a
-// request can lower the role with headerRole, but never raise it. Agents that predate roles do not send the header.
+// request can lower the role with headerRole, but never raise it.
 func (c caller) roleFor(r *http.Request, groups Groups) (role wire.Access, hasRole bool) {
 	role = wire.AccessAdmin
 	switch {

@@ -18,7 +18,8 @@ const (
 	adminRole    = wire.AccessAdmin
 )
 
-// publishedEndpoints returns the endpoints of the OpenAPI document. They must stay compatible with every released version of it.
+// publishedEndpoints returns the endpoints of the OpenAPI document. They must stay compatible with every edition of it that was
+// published.
 func publishedEndpoints() []Endpoint {
 	type service = published.Service
 	return []Endpoint{

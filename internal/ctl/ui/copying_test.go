@@ -13,7 +13,7 @@ func TestTheSizeOfACopy(t *testing.T) {
 		want     string
 	}{
 		{ft.MiB(690).TenthsOfGiB(), 1, "0.7 GiB"},
-		{0, 1, "1 GiB"}, // by an older agent
+		{0, 1, "1 GiB"}, // the host has not reported a size
 		{499.3, 500, "500 GiB"},
 	} {
 		c := Console{DataGiB: func(string) float64 { return tt.reported }}

@@ -31,8 +31,7 @@ func (r *Runner) Power(ctx context.Context, p ft.PairStatus, action wire.PowerAc
 	return r.awaitPower(ctx, p, action, resp, time.Now(), timeout)
 }
 
-// SendPower sends one power request. It uses r.Overcommit only after a refusal, because a leader of the previous release rejects
-// that key, and never refuses.
+// SendPower sends one power request. It uses r.Overcommit only after a refusal, for the reason in wire/rollingupgrade.go.
 func (r *Runner) SendPower(ctx context.Context, request wire.PowerRequest) (wire.PowerResponse, error) {
 	resp, err := r.Cluster.Power(ctx, request)
 	if !r.Overcommit || ft.CauseOf(err) != ft.CauseNoMemory {

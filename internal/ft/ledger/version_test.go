@@ -63,7 +63,7 @@ func TestWhichLedgerKnowsMore(t *testing.T) {
 		{"equal", ft.LedgerOf{Stored: 9, StoredTerm: 2}, ft.LedgerOf{Stored: 9, StoredTerm: 2}, false},
 		{"longer, but of a leader that was cut off", ft.LedgerOf{Stored: 12, StoredTerm: 1}, ft.LedgerOf{Stored: 9, StoredTerm: 2}, false},
 		{"shorter, but of the newest leader", ft.LedgerOf{Stored: 9, StoredTerm: 2}, ft.LedgerOf{Stored: 12, StoredTerm: 1}, true},
-		{"an older agent's", ft.LedgerOf{Stored: 12}, ft.LedgerOf{Stored: 9, StoredTerm: 2}, true},
+		{"without a term", ft.LedgerOf{Stored: 12}, ft.LedgerOf{Stored: 9, StoredTerm: 2}, true},
 	} {
 		if got := tt.o.KnowsMore(tt.than); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)

@@ -22,15 +22,17 @@ import (
 //   - The words of phrase.BlockedByReplica, by which a leader recognizes a guest that waits for its lost replica.
 //   - The relay's call "trusts_qemu". Without it, an agent that was rolled back asks for a restart of the relay.
 //
-// Version 0.7 also rejects unknown kinds of ledger entries and events, and unknown keys in an operator's request.
+// Version 0.7 also rejects unknown kinds of ledger entries and events, and unknown keys in an operator's request. So
+// PowerRequest.Overcommit is sent only after a refusal that version 0.7 never gives.
 
 // previousRelease is the oldest release whose agents can be in one cluster with this version.
 const previousRelease = "0.7"
 
 // MarkReport sets the constant fields of a host's report. Without them, a leader of version 0.7 gives the host no replicas, does
-// not move its guests, and drops events.
+// not move its guests, counts memory wrongly, and drops events.
 func MarkReport(r ft.Report) ft.Report {
 	r.Availability.Relay = true
+	r.HugeApart = true
 	r.Ledger.KeepsEvents = true
 	return r
 }

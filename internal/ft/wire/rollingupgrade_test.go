@@ -13,6 +13,7 @@ func TestTheKeysThatThePreviousReleaseExpects(t *testing.T) {
 	for key, message := range map[string]any{
 		"relay":            MarkReport(ft.Report{}),
 		"keeps_events":     MarkReport(ft.Report{}),
+		"huge_apart":       MarkReport(ft.Report{}),
 		"rivals_checked":   MarkStartAnswer(LeaseAnswer{}),
 		"copies_off":       MarkStartAnswer(LeaseAnswer{}),
 		"upgrade_finished": MarkSettings(ft.SettingsState{}),

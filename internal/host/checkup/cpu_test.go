@@ -30,7 +30,7 @@ func TestTheCommonCPUCoversEveryHost(t *testing.T) {
 		want wire.CommonCPU
 	}{
 		{name: "a witness", last: &wire.Checkup{Driver: "none"}, want: wire.CommonCPU{Model: "old+new"}},
-		{name: "an older agent", last: &wire.Checkup{Driver: "rpc"}, want: unknown},
+		{name: "a host that names no model", last: &wire.Checkup{Driver: "rpc"}, want: unknown},
 		{name: "a dead host", want: unknown},
 	} {
 		b := &Collector{Hypervisor: joiningHypervisor{}}

@@ -26,7 +26,7 @@ func TestDigest(t *testing.T) {
 		{"failover", "[failover]\nmode = \"confirm\"\n", false},
 		{"the schedule of verifications", "[verify]\nevery = \"24h\"\n", false},
 		{"the wait for a replica", "[protect]\nrebuild_after = \"1m\"\n", false},
-		{"a setting that released agents leave out", "[protect]\nafter_delay = \"7s\"\n", true},
+		{"a setting that the digest leaves out", "[protect]\nafter_delay = \"7s\"\n", true},
 		{"a fence device", "[[fence]]\nagent = \"fence_ipmilan\"\noptions = { ip = \"{host}-ipmi\" }\n", false},
 		{"a receiver of notifications", "[[notify]]\nname = \"pager\"\nprogram = \"/etc/ftagent/pager\"\n", false},
 	} {

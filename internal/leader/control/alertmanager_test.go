@@ -58,9 +58,8 @@ func TestAlertmanagerHasExactlyTheCurrentAlerts(t *testing.T) {
 		{name: "it passes", steps: "warning warning over"},
 		{name: "it gets worse, and better", steps: "warning critical warning over"},
 		{name: "an answer is lost", steps: "warning critical! warning over"},
-		{name: "an older leader has sent it", before: []string{""}, steps: "critical over"},
+		{name: "another leader has sent it", before: []string{"warning"}, steps: "critical over"},
 		{name: "it is over when the leader changes", before: []string{"critical"}, steps: "over"},
-		{name: "it is over when an older leader goes", before: []string{""}, steps: "over"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			at := time.Unix(1e9, 0)

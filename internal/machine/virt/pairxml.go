@@ -36,8 +36,7 @@ const uuidAttribute = "uuid"
 // belongsTo reports whether the metadata is that of the guest with this UUID, not of one that it was cloned from.
 func (m pairXML) belongsTo(uuid string) bool { return m.uuid == "" || strings.EqualFold(m.uuid, uuid) }
 
-// formatPairXMLOf returns the pair element for the guest with this UUID. Only mirrored guests get the UUID attribute. Agents of
-// the first release would report the attribute as unknown, but they have no mirrored guests.
+// formatPairXMLOf returns the pair element for the guest with this UUID. Only mirrored guests get the UUID attribute.
 func formatPairXMLOf(uuid string, p ft.PairMetadata, newer newerXML) (string, error) {
 	if p.Mechanism.Has(ft.DiskReplica) {
 		newer.Attrs = append(slices.Clip(newer.Attrs), xml.Attr{Name: xml.Name{Local: uuidAttribute}, Value: uuid})

@@ -14,7 +14,7 @@ import (
 // primary writes to both its own image and its secondary. A quorum is first built with a placeholder (a null node) in place of
 // the image, and the image is filled in after the device has been attached to the quorum.
 //
-// The code that moves the disks off again is in package protect, because guests that an older version has mirrored need it too.
+// The code that moves the disks off again is in package protect, because package migrations/quorums needs it too.
 
 // insertQuorum creates the quorum of a disk, and attaches the device to it. The quorum still has a placeholder instead of the
 // image (see protect.QEMU.Fill).

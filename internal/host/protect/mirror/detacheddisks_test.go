@@ -76,7 +76,7 @@ func TestEachReplicaLosesADetachedDisk(t *testing.T) {
 	})
 }
 
-// A released leader would start the guest without the new disk.
+// A failover would start the guest without the new disk.
 func TestANameThatTheLedgerTakesForDetachedIsNotProtected(t *testing.T) {
 	onReplicated(t, protecttest.MirrorShapes["one disk"], nil, func(r replicated) {
 		r.p.Secondaries.Record = func(context.Context, ft.LeaseHolder) (ft.FailoverRecord, error) {

@@ -147,7 +147,7 @@ func (r *Replicas) readOnlyDiskProblem(ctx context.Context, g ft.Guest, def prot
 }
 
 // recordLeftOut remembers which of the disks that the replica g has in full are not in failoverDoc, the definition that a failover
-// would use. That happens after virsh attach-disk --live on a host with an older agent.
+// would use.
 func (r *Replicas) recordLeftOut(g ft.Guest, def protect.Definition, failoverDoc string) error {
 	kept, err := r.Hypervisor.Disks(failoverDoc)
 	if err != nil {
