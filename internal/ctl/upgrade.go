@@ -15,10 +15,10 @@ func (a *app) finishUpgradeCommand() *cobra.Command {
 		Short: "Switch an upgraded cluster to the newest format of its state",
 		Long: `Completes an upgrade of ftagent. After an upgrade, the cluster state stays in a format that the
 previous version can read, so that you can roll any host back. This command switches to the newest
-format, which features such as "ftctl config set" need. Guests keep running.
+format, which new features may need. Guests keep running.
 
 The command cannot be undone, so do not roll a voter back afterwards. It is refused while a voter is
-down or has not been upgraded. "ftctl status" tells you when to run it. A new cluster does not need it.`,
+down or has not been upgraded. "ftctl status" shows when to run it. A new cluster does not need it.`,
 		Example: `  ftctl cluster finish-upgrade --dry-run   check that all voters are ready
   ftctl cluster finish-upgrade`,
 		Args: noArgs,
