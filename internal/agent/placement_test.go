@@ -85,7 +85,7 @@ func TestNoMigrationToAQEMUWithoutCOLO(t *testing.T) {
 			c.nodes[at].SetOffer(ft.HostOffer{Versions: ft.Versions{Libvirt: 11003000, QEMU: 10000002}})
 		}
 		ask := c.nodes["a"].client
-		is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true})
+		is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO, Check: true})
 		if err != nil || is.Migrate != "host-d" && is.Migrate != "host-e" {
 			t.Errorf("%+v, %v: want host-d or host-e offered", is, err)
 		}

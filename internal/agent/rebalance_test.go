@@ -131,7 +131,7 @@ func TestApplyIsRefused(t *testing.T) {
 		c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == 3 })
 
 		p := c.begin("b")
-		wantFault(t, "apply again", at.Apply(t.Context(), p.ID, wire.ApplyRequest{By: "test"}), ft.FaultRefused, "being carried out already")
+		wantFault(t, "apply again", at.Apply(t.Context(), p.ID, wire.ApplyRequest{By: "test"}), ft.FaultRefused, "already running")
 		c.ended("b", time.Minute)
 		if got := len(c.sim.Moves()); got != len(p.Moves) {
 			t.Errorf("%d moves were made, want %d: %v", got, len(p.Moves), c.sim.Moves())

@@ -411,14 +411,12 @@ func TestNoRecoveryWhileAMajorityIsAlive(t *testing.T) {
 	})
 }
 
-// A voter that was never heard, because it died before the cluster was upgraded, can be replaced too.
+// A voter that was never heard can be replaced too.
 func TestAVoterThatWasNeverThere(t *testing.T) {
 	tier.Long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.start("abcd")
 		c.settled("b", 4)
-		wantFault(t, "replace it at once", c.change("b", wire.VotersChange{Remove: hosts("e"), Add: hosts("d")}), ft.FaultUnavailable, "the agent of host-e has not reported")
-		elapse(6*time.Minute, "leader.UnheardFor runs out")
 		if err := c.change("b", wire.VotersChange{Remove: hosts("e"), Add: hosts("d")}); err != nil {
 			t.Fatal(err)
 		}

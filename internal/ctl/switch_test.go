@@ -178,6 +178,9 @@ func (c *copying) Status(context.Context) (ft.Status, error) {
 	if c.running() {
 		s.Run.Outcome = ft.RunRunning
 	}
+	if len(c.failovers) > 0 { // web has left
+		s.Pairs = nil
+	}
 	return withGuestList(s), nil
 }
 
