@@ -133,3 +133,9 @@ const (
 Starts a twin. // want
 `
 )
+
+// These are mentions of other releases.
+const (
+	Refusal = "the agent is too old for this request" // want
+	Other   = "the report is too old, and QEMU is older than 9.0"
+)
