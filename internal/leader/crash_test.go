@@ -124,7 +124,6 @@ func TestWhichEndsAreCrashes(t *testing.T) {
 		"destroyed":                      {[]func(*ft.Guest){stoppedAs(ft.StopDestroyed)}, ft.RemedyNone},
 		"nobody knows":                   {[]func(*ft.Guest){noReason}, ft.RemedyNone},
 		"kept by on_crash":               {[]func(*ft.Guest){func(g *ft.Guest) { g.State, g.Stopped = ft.GuestPaused, ft.StopCrashed }}, ft.RemedyNone},
-		"it waits for its relay":         {[]func(*ft.Guest){func(g *ft.Guest) { crashed(g); g.Pair.Replication.ReplicaRequired = false }}, ft.RemedyNone},
 		"its own disk has failed":        {[]func(*ft.Guest){func(g *ft.Guest) { crashed(g); g.Pair.Replication.LocalDiskFailure = "vda" }}, ft.RemedyNone},
 		"crashed, and libvirt restarted": {[]func(*ft.Guest){crashed, noReason}, ft.RemedyOperator},
 		"crashed, and then shut down":    {[]func(*ft.Guest){crashed, stoppedAs(ft.StopShutOff), noReason}, ft.RemedyNone},

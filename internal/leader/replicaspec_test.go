@@ -181,7 +181,9 @@ func TestAnEndThatHasNotComeAboutIsTakenBack(t *testing.T) {
 			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Instance: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}})
 			w.want()
 			w.commit(ledger.Entry{Kind: ledger.EntryResume})
-			w.ledger.Ownership = nil // as in a ledger whose records have not been imported yet
+			if tt.over { // The end is then imported from the failover record.
+				w.ledger.Ownership = nil
+			}
 			w.commit(tt.end)
 			w.after(UnsetTimeout + time.Second)
 			w.want()
