@@ -145,6 +145,12 @@ type Guest struct {
 	Stopped Stop `json:"stopped,omitempty"`
 	// StopUnknown is true if libvirt has no reason for `shut off`, because libvirt was restarted since or a start has failed.
 	StopUnknown bool `json:"stop_unknown,omitempty"`
+	// Breakdown is why a mirrored guest needs a new QEMU process: `hung` or `io-error`. It stays set after the agent has terminated
+	// the process, when the guest is reported as `crashed`.
+	Breakdown Breakdown `json:"breakdown,omitempty"`
+	// Lingers is true if the agent has killed the guest's QEMU, which cannot exit because it waits for a disk. Such a guest is
+	// reported as `crashed`, unless it has shared disks.
+	Lingers bool `json:"lingers,omitempty"`
 	// Saving is true if libvirt has paused the guest to write its memory to disk, as for virsh managedsave or a snapshot.
 	Saving bool `json:"saving,omitempty"`
 	// Off is set for a mirrored guest that is shut off, if its host can copy and move it without starting it.
@@ -171,7 +177,7 @@ type Guest struct {
 	Autostart bool `json:"autostart,omitempty"`
 	// BootsWithHost is true if libvirt's autostart is enabled for any other guest that is shut off.
 	BootsWithHost bool `json:"boots_with_host,omitempty"`
-	// Transient is true for a guest that is not in a pair and that libvirt forgets when it stops.
+	// Transient is true for a guest that libvirt forgets when it stops. It is not reported for replicas or replicated pairs.
 	Transient bool `json:"transient,omitempty"`
 	// AgentConnected is true if the QEMU guest agent in a mirrored or COLO primary has opened its channel.
 	AgentConnected bool `json:"agent_connected,omitempty"`

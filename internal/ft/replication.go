@@ -256,10 +256,10 @@ type DiskSpec struct {
 	Device string `json:"Device"` // QEMU's ID of the device: virtio-disk0
 	Image  string `json:"Image"`  // its path on the host that describes the guest
 	Format string `json:"Format"` // qcow2 or raw
-	// Discard is true if the disk's definition lets the guest trim it. ReportsErrors is true if some failed writes are reported
-	// to the guest instead of pausing it. Both are used only on the guest's own host.
-	Discard       bool `json:"-"`
-	ReportsErrors bool `json:"-"`
+	// Discard is true if the disk's definition lets the guest trim it. ErrorPolicy is the disk's error_policy, or empty for
+	// libvirt's default. Both are used only on the guest's own host.
+	Discard     bool   `json:"-"`
+	ErrorPolicy string `json:"-"`
 	// Direct is true if the disk is configured to bypass the host's page cache.
 	Direct bool `json:"-"`
 	// Secret is the UUID or the usage name of the libvirt secret with which the disk is encrypted. It is empty for an

@@ -501,6 +501,8 @@ func (a Alarm) Severity() Severity {
 	switch a.Code {
 	case AlarmSplitBrain, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink, AlarmAddress, AlarmRelay, AlarmRecoveryInstance, AlarmRestore:
 		return SeverityCritical
+	case AlarmHung, AlarmIOError:
+		return SeverityCritical
 	}
 	return SeverityWarning
 }

@@ -23,7 +23,7 @@ func (h *Host) buildDrivers() {
 	m := h.buildMirror()
 	h.drivers[ft.MechanismMirror] = tapped[protect.Driver](h, m)
 	h.drivers[ft.MechanismCOLO] = tapped(h, h.buildCOLO())
-	h.workers.Add(tapped(h, slices.Concat([]worker.Routine{h.engine.Watch(), h.engine.WatchAutostart()}, m.Routines(), h.silentGuests(), h.guestClocks()))...)
+	h.workers.Add(tapped(h, slices.Concat([]worker.Routine{h.engine.Watch(), h.engine.WatchAutostart(), h.breakdowns()}, m.Routines(), h.silentGuests(), h.guestClocks()))...)
 }
 
 // buildMirror builds the driver for mirrored guests, together with the components that manage and verify replicas.

@@ -69,6 +69,9 @@ func (h leaseHost) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 func (h leaseHost) Start(ctx context.Context, uuid string) error { return h.o.Libvirt.Start(ctx, uuid) }
 
 func (h leaseHost) StartPaused(ctx context.Context, uuid string) error {
+	if h.workers.Guest(uuid).Lingers {
+		return errLingers
+	}
 	return h.o.Libvirt.StartPaused(ctx, uuid)
 }
 
@@ -92,6 +95,10 @@ func (h leaseHost) Restore(ctx context.Context, uuid string) error {
 func (h leaseHost) Answers(ctx context.Context, uuid string) bool { return h.engine.Answers(ctx, uuid) }
 
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
+	if h.workers.Guest(uuid).Lingers {
+		<-ctx.Done() // The enforcer logs each failure and tries again at once.
+		return errLingers
+	}
 	return protect.Retire(ctx, h.o.Libvirt, uuid)
 }
 

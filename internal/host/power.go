@@ -31,6 +31,7 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 	if err != nil {
 		return err
 	}
+	g = h.workers.WithCrash(g)
 	refuse := func(why, hint string) error {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s %s on %s", g.Name, why, h.o.Name), Hint: hint}
 	}
@@ -60,10 +61,8 @@ func (h *Host) PowerGuest(ctx context.Context, peer ft.HostID, o wire.PowerOrder
 	if !g.State.Active() {
 		return nil
 	}
-	switch original, err := h.o.Libvirt.OriginalDefinition(ctx, o.UUID); {
-	case err != nil:
-		return err
-	case original.Transient:
+	switch {
+	case g.Transient:
 		return refuse("is transient, so stopping it would delete its definition", "use virsh there")
 	case o.Do == wire.PowerDestroy:
 		return h.runPowerAction(ctx, g, h.o.Libvirt.Destroy)

@@ -97,7 +97,7 @@ func (d *decision) chooseCrashRemedy(record pairOwnership, guest *reportedInstan
 		return ft.RemedyOperator, crashes.Remedy != ft.RemedyOperator
 	case (crashes.Remedy == ft.RemedyRestart || crashes.Remedy == ft.RemedyFailover) && d.ago(crashes.At) < remedyTimeout:
 		return crashes.Remedy, false
-	case repeated && crashes.Host != guest.host.Host: // a failover has not helped either
+	case hasCrashedEverywhere(crashes, guest.host.Host):
 		return ft.RemedyGivenUp, true
 	case crashes.Remedy != ft.RemedyFailover && d.shouldFailOver(record, guest, repeated):
 		return ft.RemedyFailover, true
@@ -107,13 +107,26 @@ func (d *decision) chooseCrashRemedy(record pairOwnership, guest *reportedInstan
 	return ft.RemedyRestart, true
 }
 
+// hasCrashedEverywhere reports whether a guest, which is now on the given host, was restarted repeatedly and then failed over. The
+// leader gives up on such a guest at its next crash.
+func hasCrashedEverywhere(crashes ft.Crashes, host ft.HostID) bool {
+	return crashes.Restarts >= restartsBeforeFailover && crashes.Host != host
+}
+
+// staysForSharedDisks reports whether a crashed guest must be restarted on its live host because of the shared disks that the
+// instance g lists. After a failover, virsh start would open those disks there without asking the leader. A guest that has broken
+// down leaves nevertheless, because its host may be at fault. The host reports it as crashed only once its process has exited.
+func (s reportedInstance) staysForSharedDisks(g *ft.Guest) bool {
+	return onSharedStorage(g) && s.guest.Breakdown == ft.BreakdownNone
+}
+
 // shouldFailOver reports whether a crashed guest should be failed over instead of restarted, because it has crashed repeatedly,
-// a restart would leave out a disk, or a guest with a higher priority needs the memory. In the first two cases it is enough that
-// the replica may be current, because the last report of its host may predate the crash. That host then has remedyTimeout to
-// confirm it, before a restart outdates the replica.
+// its host has terminated it after a breakdown, a restart would leave out a disk, or a guest with a higher priority needs the
+// memory. In the first three cases it is enough that the replica may be current, because the last report of its host may predate
+// the crash. That host then has remedyTimeout to confirm it, before a restart outdates the replica.
 func (d *decision) shouldFailOver(record pairOwnership, guest *reportedInstance, repeated bool) bool {
-	if repeated || len(guest.guest.LiveOnly) > 0 {
-		return guest.storedState().HasReplica() && !record.Outdated(guest.generation()) && !onSharedStorage(&guest.guest)
+	if repeated || guest.guest.Breakdown != ft.BreakdownNone || len(guest.guest.LiveOnly) > 0 {
+		return guest.storedState().HasReplica() && !record.Outdated(guest.generation()) && !guest.staysForSharedDisks(&guest.guest)
 	}
 	return d.takesMemoryFromHigherPriority(record, guest) && d.assess(record.Pair).replicaCanStart()
 }
@@ -154,8 +167,7 @@ func (a *Assessment) replicaCanStart() bool {
 
 // crashedWithCurrentReplica reports whether the guest's host says that the guest has crashed, and a replica with all of its writes can take over.
 // A failover from the live host is safe because that host lets no new process write until the ledger has outdated the replica,
-// and the ledger accepts either that or the failover. A guest with shared disks does not qualify, because virsh start would
-// open those disks without asking the leader.
+// and the ledger accepts either that or the failover.
 func (a *Assessment) crashedWithCurrentReplica() bool {
 	if a.primary == nil || a.primaryActive() || !isReporting(a.primary.host) {
 		return false
@@ -165,7 +177,7 @@ func (a *Assessment) crashedWithCurrentReplica() bool {
 	}
 	target := a.target
 	stop, _ := a.lastStop()
-	if stop != ft.StopCrashed || onSharedStorage(&target.guest) {
+	if stop != ft.StopCrashed || a.primary.staysForSharedDisks(&target.guest) {
 		return false
 	}
 	return target.guest.State.Active() && target.state(a.record).CanTakeOver()

@@ -148,6 +148,9 @@ func (d *decision) beginOrOfferFailover(verdict Verdict, record pairOwnership) (
 	if hv := d.view.Host(verdict.Failover.From); hv != nil && hv.State != ft.StateDead && !verdict.Lost {
 		verdict.Ended = true
 		cause = fmt.Sprintf("it has stopped on %s", verdict.Failover.From)
+		if g := hv.Guest(verdict.Failover.UUID); g != nil && g.Breakdown != ft.BreakdownNone {
+			cause = g.Breakdown.Text(verdict.Failover.From)
+		}
 	}
 	if verdict.StartFailure != nil {
 		cause = verdict.StartFailure.Text(verdict.Failover.From)

@@ -121,6 +121,9 @@ func (a *Assessment) riskOfEarlyDisconnect() string {
 	if a.target.metadata().Copied() == 0 {
 		return "" // no disk is mirrored
 	}
+	if a.record.Diskless {
+		return "" // a guest whose own disk has failed cannot write without its replica
+	}
 	disconnectedFor := a.target.disconnectedFor()
 	silence, heard := a.knownSilence()
 	if disconnectedFor <= silence+a.state.Settings.Failover.fenceAfter() {

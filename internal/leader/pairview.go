@@ -87,8 +87,8 @@ func guestAlarms(hosts []ft.HostView) (alarms []ft.Alarm) {
 			if g.PromotionError != "" {
 				alarms = append(alarms, ft.Alarm{Code: ft.AlarmFailover, Host: host, Pair: pairName, Text: fmt.Sprintf("%s cannot be promoted on %s: %s", pairName, host, g.PromotionError)})
 			}
-			if text := diskAlarmText(host, g); text != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmDisk, Host: host, Pair: pairName, Text: text})
+			if alarm := diskAlarm(host, g); alarm.Text != "" {
+				alarms = append(alarms, alarm)
 			}
 		}
 	}

@@ -34,6 +34,7 @@ func Publish(status *ft.Status, now time.Time, s State, v *ft.View) {
 	status.Rebuilding = b.rebuilding()
 	summary.Fill(status, guests, b.unreportedHosts())
 	status.Alarms = append(status.Alarms, b.relayAlarms()...)
+	status.Alarms = append(status.Alarms, b.breakdownAlarms...)
 	status.Alarms = append(status.Alarms, b.startAlarms(guests)...)
 	status.Alarms = append(status.Alarms, b.decision.revivedAlarms()...)
 }
@@ -50,8 +51,9 @@ type publisher struct {
 	moves    map[string]int                // by pair, the index of its last move that has begun in the newest run
 	isListed map[string]bool               // the UUIDs of the guests that are already listed through a pair or a group
 	// by host, the guests whose writes are blocked because the relay, which forwards them to the replicas, does not respond
-	blockedByRelay map[ft.HostID][]string
-	reserves       *reserve.Cluster // of the view; built on first use
+	blockedByRelay  map[ft.HostID][]string
+	breakdownAlarms []ft.Alarm       // about the guests that have broken down and need an operator
+	reserves        *reserve.Cluster // of the view; built on first use
 }
 
 func newPublisher(s *ft.Status, d *decision) *publisher {

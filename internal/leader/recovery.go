@@ -16,6 +16,9 @@ import (
 func (c *statusBuilder) findRecovery() {
 	guest := &c.guestStatus
 	stoppedOnLiveHost := c.domain.isReported() && c.stateOf(guest.Host) == ft.StateAlive && !c.assessment.record.FailoverInProgress()
+	if c.assessment.record.Diskless { // the guest cannot be started on its host, whose images are stale
+		stoppedOnLiveHost = false
+	}
 	switch failure := startFailureOn(c.assessment.view.Host(c.assessment.record.Host), guest.UUID); {
 	case failure != nil:
 		c.findStartRecovery(*failure)

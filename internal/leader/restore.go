@@ -133,6 +133,7 @@ func (d *decision) recordGuests() {
 		}
 		if record.UUID == guest.guest.UUID && !reflect.DeepEqual(lastKnown, record.LastKnown) && len(changes) < pairsPerEntryMax {
 			changes = append(changes, ft.LastKnownChange{Pair: record.Pair, UUID: record.UUID, LastKnown: lastKnown})
+			events = append(events, terminationEvents(record, guest, lastKnown.Stopped)...)
 			events = append(events, restartEvents(record, guest, lastKnown.Crashes)...)
 		}
 		if isLost {

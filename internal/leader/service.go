@@ -122,6 +122,10 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 		guest.Reason, guest.Since = fmt.Sprintf("it was found off on %s, possibly after a power failure; no shutdown was observed", guest.Host), since
 	case stop == ft.StopCrashedInPause:
 		guest.Reason, guest.Since = fmt.Sprintf("it crashed on %s while it was paused, so it is not restarted", guest.Host), since
+	case c.assessment.hasBrokenDown():
+		c.describeBreakdown()
+	case stop == ft.StopCrashed && c.domain.guest.Breakdown != ft.BreakdownNone:
+		guest.Reason, guest.Since = "it was terminated, because "+c.domain.guest.Breakdown.Text(guest.Host), since
 	case stop == ft.StopCrashed:
 		guest.Reason, guest.Since = cmp.Or(c.protection.Crashes.Text(guest.Host), fmt.Sprintf("it crashed on %s", guest.Host)), since
 	case !c.domain.guest.State.Active():
@@ -133,7 +137,7 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 	case health.LocalDiskError != "" && c.domain.guest.State == ft.GuestPaused:
 		guest.Reason = fmt.Sprintf("it is paused, because its disk on %s is not accepting writes (%s)", guest.Host, health.LocalDiskError)
 		guest.Recovery = ft.RecoveryRepair
-		guest.Detail = "free up space on that host first"
+		guest.Detail = "repair that disk or free up space first"
 		guest.Help = virsh("resume", c.domain)
 	case health.Paused && !pauseIsExpected():
 		guest.Reason, guest.Recovery = fmt.Sprintf("the agent of %s has paused it", guest.Host), ft.RecoveryBlocked

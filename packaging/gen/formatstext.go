@@ -51,6 +51,7 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 | The definition that a secondary gets when it becomes the primary | The secondary's XML | In the namespace, ´…/home/1´ |
 | The original paths of images that have other paths on a host | The guest's XML | In the namespace, ´…/origins/1´ |
 | Settings that were replaced to make a guest fit a host | The guest's XML | In the namespace, ´…/adapted/1´ |
+| The disks whose error policy ftagent has set | The guest's XML | In the namespace, ´…/errorpolicy/1´ |
 | The network drivers that a guest uses without COLO | The guest's XML | In the namespace, ´…/drivers/1´ |
 | Configuration | ´/etc/ftagent/ftagent.toml´ | None |
 | Join token | Printed by ´ftctl cluster invite´ | The prefix, ´ft1-´ |

@@ -53,7 +53,7 @@ func (p *protectedGuest) trims(t *testing.T) {
 	p.settled(t)
 	lab(t, "exec", "host-b", "sh", "-ec", `qemu-img create -q -f qcow2 "$1" 256M; qemu-io -c 'write -q -P 7 0 256M' "$1"; virsh -q pool-refresh default
 		echo "$2" >/run/$0.xml; virsh -q define /run/$0.xml; virsh -q start $0`, upgradedName, upgradedImage, definition)
-	eventually(t, time.Minute, "it is protected, with a word about its error policy", func() error {
+	eventually(t, time.Minute, "it is protected, and gets an error policy", func() error {
 		if out, errs, code := ftctl(t, p.at, "protect", upgradedName, "--kind", "mirror", "--to", "host-c", "--yes"); code != 0 || !strings.Contains(out+errs, "error_policy='stop'") {
 			return fmt.Errorf("exit %d: %s%s", code, out, errs)
 		}

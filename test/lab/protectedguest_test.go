@@ -57,10 +57,13 @@ func newProtectedGuest(t *testing.T, at ft.HostID, data bool, more ...string) *p
 	return p
 }
 
-// ownXML returns the definition of web without its metadata.
+// ownXML returns the definition of web without its metadata, and without the error policy that the metadata list as ftagent's.
 func ownXML(t *testing.T, at ft.HostID) string {
 	t.Helper()
 	doc := lab(t, "virsh", string(at), "dumpxml", "web", "--inactive")
+	if strings.Contains(doc, "https://ftagent.org/xmlns/errorpolicy/1") {
+		doc = strings.ReplaceAll(doc, " error_policy='stop'", "")
+	}
 	return regexp.MustCompile(`(?s)\s*<metadata(/>|.*</metadata>)`).ReplaceAllString(doc, "")
 }
 

@@ -16,7 +16,7 @@ func (d *generator) plot(seed uint64) [][]choice {
 	if rollsBack(seed) {
 		return rollbackPlot()
 	}
-	anything := slices.Concat(anything, missingParts, fullPools, cleanups)
+	anything := slices.Concat(anything, missingParts, fullPools, breakdowns, cleanups)
 	if d.random.IntN(2) == 0 {
 		return slices.Repeat([][]choice{slices.Concat(anything, withLogs)}, 12)
 	}

@@ -42,6 +42,7 @@ func (p *player) converge() {
 		p.repair(p.outages[0].host)
 	}
 	p.regain()
+	p.release()
 	p.awaitLeader()
 	p.join()
 	p.until(noticedWithin, p.calm)

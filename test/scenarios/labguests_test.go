@@ -21,6 +21,7 @@ import (
 // prelude begins each script of an owner.
 const prelude = `set -e; uuid=$1 argument=$2 images=/var/lib/libvirt/images
 v() { timeout 45 virsh -q "$@"; }
+pid() { cat /run/libvirt/qemu/$(v domname $uuid).pid; }
 is_off() { v list --inactive --without-managed-save --uuid | grep -q $uuid; }
 `
 
@@ -52,7 +53,14 @@ v start $uuid`,
 	AttachLive:       `v domstate $uuid | grep -q running; qemu-img create -q $images/$argument 8M; v attach-disk $uuid $images/$argument sdb --live --cache none`,
 	Detach:           `v domstate $uuid | grep -q running; v detach-disk $uuid sdb --persistent || v detach-disk $uuid sdb --live`,
 	RemoveDefinition: `v destroy $uuid || true; v undefine $uuid --keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata`,
-	Kill:             `name=$(v domname $uuid); pid=$(cat /run/libvirt/qemu/$name.pid); kill -9 $pid`,
+	Kill:             `kill -9 $(pid)`,
+
+	Hang:     `kill -STOP $(pid)`,
+	Release:  `kill -CONT $(pid)`,
+	HangDisk: `echo "the lab cannot make the disk of one guest hang"; exit 1`,
+	// The guest would report an error that it receives as damage, so its process must have the error policy.
+	FailDisk: `v dumpxml $uuid | grep -q "error_policy='stop'"; p=$(pid)
+setpriv --reuid $(stat -c %u /proc/$p) --regid $(stat -c %g /proc/$p) --clear-groups prlimit --pid $p --fsize=300000`,
 
 	AttachOff: `is_off; if v domblklist $uuid | grep -q sdb; then exit 1; fi
 qemu-img create -q $images/$argument 8M; qemu-io -f raw -c 'write -q -P 7 1M 1M' $images/$argument; v attach-disk $uuid $images/$argument sdb --config --cache none`,

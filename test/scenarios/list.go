@@ -40,6 +40,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	`virsh GUEST (start|shutdown|destroy|managedsave|suspend|resume|autostart|define|domrename|undefine|attach|attach-live|detach)`,
 	`virsh GUEST (attach-config|detach-config|setmaxmem|write-image)`,
 	`kill GUEST HOST`,
+	`(simulated )?(hang|hang-disk|fail-disk) GUEST|release`,
 	`(off|halt|cut|kill-agent|restart-agent|restart-libvirt|kill-relay|damage-logs|mend) HOST`,
 	`without (pool|bridge|memory) HOST|fill-pool HOST|regain( HOST)?`,
 	`(advice|prove) GUEST|prove-rack HOST`,

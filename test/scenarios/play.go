@@ -24,6 +24,8 @@ type player struct {
 	outages []outage
 	// missingResource lists the hosts that have booted without a resource that guests need, or whose pool is full.
 	missingResource []ft.HostID
+	// hung lists the processes that hang, or whose disks do.
+	hung []hungProcess
 	// disturbedAt is the time of the last fault or repair.
 	disturbedAt time.Time
 	// switchInterruptedAt is when ftctl switch was last interrupted. The switchover continues, and may block the next command.
@@ -110,6 +112,12 @@ func (p *player) play(s Step) {
 		p.virsh(p.guest(s[1]), Action(s[2]))
 	case "kill":
 		p.kill(p.guest(s[1]), ft.HostID(s[2]))
+	case "hang", "hang-disk":
+		p.hang(p.guest(s[1]), Action(s[0]))
+	case "release":
+		p.release()
+	case "fail-disk":
+		p.failDisk(p.guest(s[1]))
 	case "advice":
 		p.followStatus(p.guest(s[1]))
 	case "prove":

@@ -39,6 +39,8 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 		return h.startGuest(ctx, uuid)
 	case Shutdown, Destroy, Save, Kill:
 		return h.Stop(uuid, stops[action])
+	case Hang, HangDisk, FailDisk, Release:
+		return h.breakDown(uuid, action)
 	case Suspend:
 		return h.Suspend(uuid)
 	case Resume:
@@ -62,6 +64,21 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 		return h.changeDisks(uuid, action, argument)
 	}
 	return fmt.Errorf("no action %q", action)
+}
+
+var qemuFaults = map[Action]func(*qemusim.QEMU){
+	Hang: (*qemusim.QEMU).Freeze, HangDisk: (*qemusim.QEMU).HangDisks, FailDisk: (*qemusim.QEMU).BreakDisks, Release: (*qemusim.QEMU).Recover,
+}
+
+func (h *simHost) breakDown(uuid string, action Action) (err error) {
+	h.WithDomain(uuid, func(d *qemusim.Domain) {
+		if d == nil || d.QEMU == nil {
+			err = errors.New("the guest has no process")
+			return
+		}
+		qemuFaults[action](d.QEMU)
+	})
+	return err
 }
 
 // startGuest is virsh start, which libvirt's hook refuses for a retired copy.

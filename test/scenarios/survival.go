@@ -19,7 +19,7 @@ var (
 	passiveSteps = []string{"with", "wait", "expect", "await", "join", "advice", "survive"}
 	// activeSteps are commands, repairs, and steps that consist of several events.
 	activeSteps = []string{
-		"guest", "ftctl", "&", "ctrl-c", "virsh", "sweep", "converge", "recover", "mend", "regain",
+		"guest", "ftctl", "&", "ctrl-c", "virsh", "sweep", "converge", "recover", "mend", "regain", "release",
 		"without", "prove", "prove-rack", "disaster", "lose-majority", "sole-voter",
 	}
 )

@@ -43,6 +43,8 @@ type LeaseAnswer struct {
 	Automatic bool `json:"automatic,omitempty"`
 	// Resyncs is true if a replica on the requesting host would be resynced there immediately if it became outdated now.
 	Resyncs bool `json:"resyncs,omitempty"`
+	// Terminate is true if the requesting host may terminate the guest's process, which it has reported as broken down.
+	Terminate bool `json:"terminate,omitempty"`
 }
 
 // FailoverRequest asks the leader to fail a pair over.

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -49,10 +50,15 @@ func (v *Health) Event(now time.Time, e qmp.Event) qmp.Details {
 	ownDisk := !IsReplicaNode(data.Node) && !strings.HasPrefix(data.Node, Placeholders)
 	writeFailed := e.Event == qmp.EventQuorumBad && data.Type != "read"
 	if writeFailed && ownDisk && v.Role == ft.RolePrimary {
-		v.OwnDisk = data.Error
-		v.ownDiskFailedAt = now
+		v.OwnDiskFailed(now, data.Error)
 	}
 	return data
+}
+
+// OwnDiskFailed records that a request to a primary's own disk has failed with the given error.
+func (v *Health) OwnDiskFailed(now time.Time, why string) {
+	v.OwnDisk = why
+	v.ownDiskFailedAt = now
 }
 
 // WriteFailure returns the reason to report for a qmp.EventQuorumBad event about a disk of the secondary.
@@ -69,7 +75,11 @@ func JobFailure(d qmp.Details) string {
 // returns it. The probe leaves h.Protection unknown if the instance is not replicating, and leaves h.Mode empty if QEMU has not
 // answered in the current role.
 func (v *Health) Conclude(now time.Time, h ft.ReplicationHealth) ft.ReplicationHealth {
-	if v.Role == ft.RolePrimary && (v.QEMU.Run == qmp.RunIOError || now.Sub(v.ownDiskFailedAt) < OwnDiskFor) {
+	switch {
+	case v.Role != ft.RolePrimary:
+	case v.QEMU.Run == qmp.RunIOError: // An earlier agent may have received the event with the error.
+		h.LocalDiskError = cmp.Or(v.OwnDisk, "I/O error")
+	case now.Sub(v.ownDiskFailedAt) < OwnDiskFor:
 		h.LocalDiskError = v.OwnDisk
 	}
 	switch {

@@ -72,6 +72,13 @@ type Hypervisor interface {
 	OpenSession(ctx context.Context, uuid string) (Session, error)
 	// MonitorBusyFor returns how long QEMU has been executing a monitor command without answering, or 0 if no command is pending.
 	MonitorBusyFor(ctx context.Context, uuid string) (time.Duration, error)
+	// WaitsForQEMU reports whether libvirt is waiting for a guest's QEMU to answer. It returns false during a job such as a dump, a
+	// save, a snapshot or a migration.
+	WaitsForQEMU(ctx context.Context, uuid string) (bool, error)
+	// AddErrorPolicy sets ft.ErrorPolicyStop on those of the given disks that have no error policy in a guest's persistent
+	// definition. RemoveErrorPolicy undoes that. Both do nothing for a transient guest.
+	AddErrorPolicy(ctx context.Context, uuid string, targets []string) error
+	RemoveErrorPolicy(ctx context.Context, uuid string) error
 	// ProcessMemory returns how much memory a guest's QEMU currently occupies, in ordinary pages and in huge pages.
 	ProcessMemory(ctx context.Context, uuid string) (ordinary, huge ft.MiB, err error)
 	// ReadSpec parses domain XML. If the guest cannot be protected, the error lists every obstacle.

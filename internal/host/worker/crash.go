@@ -35,7 +35,8 @@ func (p *Pool) Crashed(uuid string) {
 	}
 }
 
-// WithCrash returns g, marked as crashed if the guest has crashed and libvirt has forgotten that in a restart.
+// WithCrash returns g, marked as crashed if the guest has crashed and libvirt has forgotten that in a restart, or if the agent
+// has terminated it after a breakdown.
 func (p *Pool) WithCrash(g ft.Guest) ft.Guest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -46,5 +47,5 @@ func (w *worker) withCrash(g ft.Guest) ft.Guest {
 	if g.StopUnknown && w.end == endCrash {
 		g.Stopped, g.StopUnknown = ft.StopCrashed, false
 	}
-	return g
+	return w.breakdown.applyTo(g)
 }

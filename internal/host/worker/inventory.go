@@ -72,8 +72,12 @@ func (p *Pool) Read(ctx context.Context, uuid string) (ft.Guest, error) {
 // storeDescription stores libvirt's description of the guest, unless the worker already has a newer one. It returns g, marked as
 // crashed if libvirt has forgotten a crash. The caller holds Pool.mu.
 func (w *worker) storeDescription(askedAt time.Time, g ft.Guest) ft.Guest {
+	isNewest := !askedAt.Before(w.describedAt)
+	if isNewest {
+		w.breakdown = w.breakdown.after(g)
+	}
 	g = w.withCrash(g)
-	if !askedAt.Before(w.describedAt) {
+	if isNewest {
 		if !reflect.DeepEqual(g, w.guest) {
 			w.changes++
 		}

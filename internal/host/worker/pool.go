@@ -42,6 +42,7 @@ type worker struct {
 	guest       ft.Guest  // libvirt's last description; zero if there is none, or the guest is gone
 	describedAt time.Time // when libvirt was asked for that description
 	end         ending    // how the guest's last process ended; see crash.go
+	breakdown   breakdown // why the guest needs a new process; see breakdown.go
 	changes     uint64    // the number of signs that the guest may have changed; see Revision
 
 	queue  []*turn // the running and the waiting turns, in the order of their arrival

@@ -59,6 +59,7 @@ func (c *Core) Grant(ctx context.Context, request wire.LeaseRequest) (wire.Lease
 		answer.Fenced = claim.Fenced()
 		answer.Resyncs = newest.WouldResync(c.o.Now(), view(), claim.Instance)
 		answer.NotYet = cmp.Or(newest.NotYet(claim.Instance.Pair), claim.Rival(), c.awaitsRecoveryInstance(claim.Instance.UUID))
+		answer.Terminate = newest.MayTerminate(c.o.Now(), view(), claim.Instance)
 		answer.Automatic = newest.Automatic(c.o.Now())
 	}
 	return answer, nil

@@ -212,7 +212,7 @@ var commands = []struct {
 	},
 	{
 		method: "QueryBlockstats", want: `query-blockstats`,
-		answer: `[{"qdev":"d","stats":{"wr_operations":1,"wr_bytes":5,"flush_operations":6,"failed_wr_operations":2,"failed_flush_operations":4,"unmap_operations":3}}]`, result: `[{QDev:d Stats:{Writes:1 WrittenBytes:5 Flushes:6 FailedWrites:2 FailedFlushes:4 Discards:3}}]`,
+		answer: `[{"qdev":"d","node-name":"n","stats":{"failed_rd_operations":7,"idle_time_ns":8000000000,"wr_operations":1,"wr_bytes":5,"flush_operations":6,"failed_wr_operations":2,"failed_flush_operations":4,"unmap_operations":3}}]`, result: `[{QDev:d Node:n Stats:{Writes:1 WrittenBytes:5 Flushes:6 FailedReads:7 FailedWrites:2 FailedFlushes:4 Discards:3 Idle:8s}}]`,
 	},
 	{
 		method: "QueryBlockGraph", want: `x-debug-query-block-graph`,
@@ -238,6 +238,7 @@ var commands = []struct {
 	},
 	{method: "BlockJobCancel", args: list{"j", false}, want: `block-job-cancel {"device":"j","force":false}`},
 	{method: "ReopenCache", args: list{"n", true}, want: `human-monitor-command {"command-line":"qemu-io n \"reopen -o cache.no-flush=off,cache.direct=on\""}`, answer: `""`},
+	{method: "Drain", args: list{"n"}, want: `human-monitor-command {"command-line":"qemu-io n length"}`, answer: `""`},
 	{method: "ReopenSparse", args: list{"n", true}, want: `human-monitor-command {"command-line":"qemu-io n \"reopen -o detect-zeroes=unmap\""}`, answer: `""`},
 	{
 		method: "BlockdevTee", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t"}, "f"},

@@ -42,6 +42,13 @@ func (c Client) ReopenSparse(ctx context.Context, node string, sparse bool) erro
 	return c.reopenWith(ctx, node, "detect-zeroes="+map[bool]string{true: "unmap", false: "off"}[sparse])
 }
 
+// Drain returns when the requests that are in flight on a node have completed. QEMU's monitor does not answer until then. QMP has
+// no such command, but qemu-io drains a node when it releases it, and its command length does no I/O.
+func (c Client) Drain(ctx context.Context, node string) error {
+	_, err := c.HumanMonitorCommand(ctx, "qemu-io "+node+" length")
+	return err
+}
+
 // reopenWith changes some options of a node with the qemu-io command of the human monitor. The command prints something only if
 // it fails.
 func (c Client) reopenWith(ctx context.Context, node, options string) error {
@@ -314,10 +321,13 @@ type BlockDevice struct {
 	IOStatus string    `json:"io-status"` // see Fault
 }
 
+// FaultNoSpace is the result of BlockDevice.Fault for a full disk.
+const FaultNoSpace = "No space left on device"
+
 // Fault returns the I/O error on this drive that has paused the guest, or an empty string if there is none. Cont clears the
 // error.
 func (b BlockDevice) Fault() string {
-	return map[string]string{"nospace": "No space left on device", "failed": "Input/output error"}[b.IOStatus]
+	return map[string]string{"nospace": FaultNoSpace, "failed": "Input/output error"}[b.IOStatus]
 }
 
 // QueryBlock returns the drives.
@@ -327,14 +337,18 @@ func (c Client) QueryBlock(ctx context.Context) ([]BlockDevice, error) {
 
 // BlockStats counts the requests to a drive since QEMU started.
 type BlockStats struct {
-	QDev  string `json:"qdev"` // the device's ID or QOM path
+	QDev  string `json:"qdev"`      // the device's ID or QOM path
+	Node  string `json:"node-name"` // the node that the device uses
 	Stats struct {
 		Writes        int64 `json:"wr_operations"`
 		WrittenBytes  int64 `json:"wr_bytes"`
 		Flushes       int64 `json:"flush_operations"`
+		FailedReads   int64 `json:"failed_rd_operations"`
 		FailedWrites  int64 `json:"failed_wr_operations"`
 		FailedFlushes int64 `json:"failed_flush_operations"`
 		Discards      int64 `json:"unmap_operations"`
+		// Idle is the time since the drive has completed a request, or 0 if it has completed none.
+		Idle time.Duration `json:"idle_time_ns"`
 	} `json:"stats"`
 }
 

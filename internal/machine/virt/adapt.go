@@ -321,6 +321,9 @@ func restartReason(running, next string, h *thisHost, use ft.Use) (string, error
 		if withPasswords(running, next) != running {
 			return "its console has a different password", nil
 		}
+		if hasOtherErrorPolicy(running, next) {
+			return "a disk has a different error policy", nil
+		}
 		return "", nil
 	}
 	h.process = &current

@@ -128,10 +128,10 @@ func (g *Definition) readDisks() (errs []error) {
 			}
 			continue
 		}
-		spec := ft.DiskSpec{Format: formatOf(disk), ReportsErrors: true, Secret: secretOf(encryptionOf(disk))}
+		spec := ft.DiskSpec{Format: formatOf(disk), Secret: secretOf(encryptionOf(disk))}
 		if d := disk.Driver; d != nil {
 			spec.Discard = d.Discard == "unmap" && !isRawLUKS(disk)
-			spec.ReportsErrors = d.ErrorPolicy != "stop"
+			spec.ErrorPolicy = d.ErrorPolicy
 			spec.Direct = isDirect(d)
 		}
 		if disk.Target != nil {
@@ -280,6 +280,9 @@ func (g *Definition) Secondary(meta ft.PairMetadata, original *wire.OriginalDoma
 		replica := *g
 		devices := *g.domain.Devices
 		devices.Disks = forReplica(devices.Disks)
+		if original != nil {
+			setReplicaErrorPolicies(devices.Disks, original.Definition)
+		}
 		devices.Controllers = withoutThreads(devices.Controllers)
 		replica.domain.Devices = &devices
 		return replica.instanceXML(meta, original, "", []string{"-incoming", "defer"})

@@ -57,8 +57,8 @@ func TestCOLOReadsARunningGuest(t *testing.T) {
 	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
 		Disks: []ft.DiskSpec{
-			{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2", Discard: true, ReportsErrors: true},
-			{Target: "sdb", Device: "scsi0-0-0-1", Image: "/dev/vg/web-data", Format: "raw", ReportsErrors: true},
+			{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2", Discard: true},
+			{Target: "sdb", Device: "scsi0-0-0-1", Image: "/dev/vg/web-data", Format: "raw"},
 		},
 		NICs:       []ft.NICSpec{{NetDev: "hostnet0", Virtio: true}, {NetDev: "hostnet1"}},
 		NoLockStep: "its disk sdb is a block device, and the secondary needs files next to its image",
@@ -158,7 +158,7 @@ func TestOrdinaryGuestOfTheFirstVersion(t *testing.T) {
 	g := readSpec(t, doc)
 	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
-		Disks: []ft.DiskSpec{{Target: "vda", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2", ReportsErrors: true}},
+		Disks: []ft.DiskSpec{{Target: "vda", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"}},
 		NICs:  []ft.NICSpec{{NetDev: "hostnet0", Virtio: true}},
 	}
 	if diff := cmp.Diff(g.Guest(), want); diff != "" || g.InArguments() || strings.Contains(doc, "-blockdev") {

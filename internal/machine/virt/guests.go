@@ -267,6 +267,7 @@ func (c *Client) guest(ctx context.Context, listed listedDomain, cached *cachedG
 		g.StopUnknown = listed.isStopReasonUnknown()
 		g.AgentConnected = dom.agentConnected
 		g.Saving = listed.isSaving()
+		g.Transient = transient
 		g.HostCPU = dom.hostCPU
 	} else if !protected && listed.stopReason() == ft.StopCrashed {
 		g.Stopped = ft.StopCrashed

@@ -13,27 +13,44 @@ import (
 // During a long job, such as a backup, libvirt reports only that it is busy with the guest, and not for how long. The result is
 // then the time since QEMU was last seen idle.
 func (c *Client) MonitorBusyFor(ctx context.Context, uuid string) (time.Duration, error) {
+	switch control, lasted, err := c.controlState(ctx, uuid); {
+	case err != nil:
+		return 0, err
+	case control == libvirt.DomainControlOccupied:
+		return lasted, nil
+	case control == libvirt.DomainControlJob:
+		return c.sinceIdle(uuid), nil
+	}
+	c.recordMonitorIdle(uuid)
+	return 0, nil
+}
+
+// WaitsForQEMU reports whether libvirt is waiting for a guest's QEMU to answer a command (virDomainGetControlInfo). It returns false
+// during a long job, such as a dump, a save, a snapshot, a backup or a migration, in which QEMU may have good reason to be slow.
+func (c *Client) WaitsForQEMU(ctx context.Context, uuid string) (bool, error) {
+	control, _, err := c.controlState(ctx, uuid)
+	return err == nil && control == libvirt.DomainControlOccupied, err
+}
+
+// controlState returns the state of libvirt's connection to a guest's monitor, and how long that state has lasted.
+func (c *Client) controlState(ctx context.Context, uuid string) (libvirt.DomainControlState, time.Duration, error) {
 	k, err := c.mainConn(ctx)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	dom, err := lookup(ctx, k, uuid)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	return call(ctx, k, "monitor of guest "+uuid, func(lv link) (time.Duration, error) {
-		state, _, stateMillis, err := lv.DomainGetControlInfo(dom, 0)
-		switch control := libvirt.DomainControlState(state); {
-		case err != nil:
-			return 0, err
-		case control == libvirt.DomainControlOccupied:
-			return time.Duration(stateMillis) * time.Millisecond, nil
-		case control == libvirt.DomainControlJob:
-			return c.sinceIdle(uuid), nil
-		}
-		c.recordMonitorIdle(uuid)
-		return 0, nil
+	type info struct {
+		state  uint32
+		millis uint64
+	}
+	control, err := call(ctx, k, "monitor of guest "+uuid, func(lv link) (control info, err error) {
+		control.state, _, control.millis, err = lv.DomainGetControlInfo(dom, 0)
+		return control, err
 	})
+	return libvirt.DomainControlState(control.state), time.Duration(control.millis) * time.Millisecond, err
 }
 
 func (c *Client) recordMonitorIdle(uuid string) {

@@ -49,8 +49,8 @@ func TestDisksOnSharedStorage(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantDisks := []ft.DiskSpec{
-		{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2", ReportsErrors: true},
-		{Target: "vdd", Device: "virtio-disk3", Image: "/dev/vg0/web-data", Format: "raw", ReportsErrors: true},
+		{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"},
+		{Target: "vdd", Device: "virtio-disk3", Image: "/dev/vg0/web-data", Format: "raw"},
 	}
 	if diff := cmp.Diff(g.Guest().Disks, wantDisks); diff != "" {
 		t.Errorf("copied (-got +want):\n%s", diff)
@@ -77,7 +77,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if now := g.ReplicationMetadata(); now.Copied() != 2 || !cmp.Equal(now.Shared, []string{"vdb", "vdc"}) || !cmp.Equal(g.Guest().Disks, wantDisks, cmpopts.IgnoreFields(ft.DiskSpec{}, "Discard")) {
+		if now := g.ReplicationMetadata(); now.Copied() != 2 || !cmp.Equal(now.Shared, []string{"vdb", "vdc"}) || !cmp.Equal(g.Guest().Disks, wantDisks, cmpopts.IgnoreFields(ft.DiskSpec{}, "Discard", "ErrorPolicy")) {
 			t.Errorf("with its mark: %+v, %+v: want the same disks shared", now, g.Guest().Disks)
 		}
 	}

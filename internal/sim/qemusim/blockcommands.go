@@ -163,7 +163,8 @@ func (q *QEMU) queryBlockstats(ofNodes bool) any {
 		return all
 	}
 	for _, d := range q.devices {
-		all = append(all, jsonObject{"qdev": d.path(), "stats": jsonObject{
+		all = append(all, jsonObject{"qdev": d.path(), "node-name": d.node, "stats": jsonObject{
+			"idle_time_ns":         q.w.now() - q.completedAt + 1,
 			"failed_wr_operations": q.WritesFailed, "failed_flush_operations": q.FlushesFailed, "wr_operations": q.Wrote, "wr_latency_histogram": q.histogram(),
 			"flush_operations": q.flushes,
 		}})
@@ -176,7 +177,7 @@ func (q *QEMU) queryBlock() any {
 	for _, d := range q.drives() {
 		status := "ok"
 		if q.faulted && !d.shared {
-			status = "nospace"
+			status = q.failure.status
 		}
 		all = append(all, jsonObject{"device": "", "qdev": d.path(), "io-status": status, "inserted": jsonObject{
 			"node-name": d.node, "image": jsonObject{"virtual-size": q.nodes[d.node].bytes},

@@ -38,6 +38,9 @@ type Definition struct {
 	Demand    ft.Resources             `json:",omitzero"`
 	HostCPU   *ft.HostCPU              `json:",omitempty"`
 	CopyGiB   int64                    `json:",omitempty"`
+
+	ErrorPolicies map[string]string `json:",omitempty"` // the error policies of its disks, by target
+	AddedPolicies []string          `json:",omitempty"` // the disks whose error policy ftagent has set
 }
 
 // NIC is a network interface.
@@ -126,8 +129,11 @@ type document struct {
 func (d Definition) Guest() ft.GuestSpec {
 	g := ft.GuestSpec{UUID: d.UUID, Name: d.Name, Disks: d.ordered(), UEFI: d.UEFI, Shared: d.Shared}
 	g.Unfit.Any = d.Unfit
+	g.Disks = slices.Clone(g.Disks)
+	for i := range g.Disks {
+		g.Disks[i].ErrorPolicy = d.ErrorPolicies[g.Disks[i].Target]
+	}
 	if d.Discards && len(g.Disks) > 0 {
-		g.Disks = slices.Clone(g.Disks)
 		g.Disks[0].Discard = true
 	}
 	for _, n := range d.NICs {
@@ -208,6 +214,9 @@ func (d Definition) Secondary(meta ft.PairMetadata, original *wire.OriginalDomai
 		d.Shared = nil
 		d.Pinned = false
 		d.Chain = false
+		if original != nil {
+			d.setReplicaErrorPolicies(original.Definition)
+		}
 		return d.Doc(), nil
 	}
 	d = d.onBridge(isolated)

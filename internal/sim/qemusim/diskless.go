@@ -1,20 +1,49 @@
 package qemusim
 
+import (
+	"time"
+
+	"ftagent/internal/machine/qmp"
+)
+
 // failure is the state of a guest whose own disks have failed.
 type failure struct {
-	faulted bool               // the failure has paused the guest, and it has not been resumed
-	broken  bool               // its images fail all writes
-	ahead   map[string]Content // by disk: the content that it has written to the relay only
+	faulted  bool               // the failure has paused the guest, and it has not been resumed
+	broken   bool               // its images fail all writes
+	status   string             // QEMU's io-status for the failure: nospace or failed
+	failedAt time.Duration      // when the last write failed
+	ahead    map[string]Content // by disk: the content that it has written to the relay only
 }
 
-// FailDisks makes the images of a running guest fail permanently, which pauses the guest. The world must be locked.
-func (q *QEMU) FailDisks() {
+// FailDisks makes the images of a running guest permanently full, which pauses the guest. The world must be locked.
+func (q *QEMU) FailDisks() { q.failDisks("nospace") }
+
+// BreakDisks makes every write to the images of a running guest fail with an I/O error. That pauses the guest if its error policy
+// says so, and otherwise the guest receives the errors. The world must be locked.
+func (q *QEMU) BreakDisks() { q.failDisks("failed") }
+
+func (q *QEMU) failDisks(status string) {
 	q.settle()
-	q.faulted, q.broken = true, true
-	q.become("io-error")
+	q.broken, q.failure.status = true, status
+	q.failWrite()
+}
+
+// failWrite lets one write to the guest's images fail.
+func (q *QEMU) failWrite() {
+	q.failedAt = q.w.now()
+	reason := qmp.BlockDevice{IOStatus: q.failure.status}.Fault()
 	for _, d := range q.devices {
-		q.Emit("QUORUM_REPORT_BAD", `{"type": "write", "error": "No space left on device", "node-name": "foot-`+d.target+`"}`)
+		if q.toRelay(d) != nil {
+			q.Emit("QUORUM_REPORT_BAD", `{"type": "write", "error": "`+reason+`", "node-name": "foot-`+d.target+`"}`)
+		}
+		q.Emit("BLOCK_IO_ERROR", `{"operation": "write", "reason": "`+reason+`", "node-name": "`+d.node+`"}`)
 	}
+	if q.failure.status == "failed" && !q.stopsOnErrors() {
+		q.WritesFailed++
+		return
+	}
+	q.faulted = true
+	q.become("io-error")
 }
 
 // diskless reports whether a device uses the relay alone.
@@ -28,12 +57,13 @@ func (q *QEMU) hasDisk(d *device) bool {
 	return q.stored(d.node)
 }
 
-// failsAgain pauses a guest that was resumed on images that have failed, and reports whether it has.
+// failsAgain lets the next write of a guest fail if it goes to images that have failed, and reports whether it has.
 func (q *QEMU) failsAgain() bool {
 	for _, d := range q.devices {
 		if q.broken && !d.shared && !q.diskless(d) {
-			q.faulted = true
-			q.become("io-error")
+			if q.w.now()-q.failedAt >= time.Second || q.stopsOnErrors() || q.failure.status == "nospace" { // A guest that receives errors writes less often.
+				q.failWrite()
+			}
 			return true
 		}
 	}

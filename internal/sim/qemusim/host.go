@@ -172,6 +172,7 @@ func (h *Host) Detach(uuid, target string) {
 	id := d.Live.Disks[i].Device
 	for _, def := range []*Definition{d.Config, d.Live} {
 		def.Disks = slices.DeleteFunc(slices.Clone(def.Disks), func(k ft.DiskSpec) bool { return k.Target == target })
+		def.setErrorPolicy(target, "")
 	}
 	d.QEMU.devices = slices.DeleteFunc(d.QEMU.devices, func(d *device) bool { return d.id == id })
 }
@@ -358,7 +359,7 @@ func (d *Domain) guest() ft.Guest {
 		g.Images = def.images()
 	}
 	g.Autostart = protected && d.Autostart
-	g.Transient = d.Config == nil && def.Pair == nil
+	g.Transient = d.Config == nil && (def.Pair == nil || protected && def.Pair.Role == ft.RolePrimary)
 	g.BootsWithHost = d.Autostart && !protected && d.QEMU == nil
 	mirrored := protected && def.Pair.Mechanism == ft.MechanismMirror
 	if mirrored {
@@ -373,6 +374,8 @@ func (d *Domain) guest() ft.Guest {
 		g.State = ft.GuestPaused
 	case waits:
 		g.State = ft.GuestIncoming
+	case d.QEMU.Run == "io-error":
+		g.State = ft.GuestPaused
 	case d.QEMU.Run == "paused" && !protected, d.QEMU.ByOwner, d.QEMU.Run == "paused" && d.QEMU.unused: // it was started paused
 		g.State = ft.GuestPaused
 	default: // libvirt shows a paused instance as running, as during a checkpoint

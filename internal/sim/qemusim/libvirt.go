@@ -311,6 +311,9 @@ func (h *Host) Destroy(ctx context.Context, uuid string) error {
 	if err := h.answers(ctx); err != nil {
 		return err
 	}
+	if err := h.killStuck(ctx, uuid); err != nil {
+		return err
+	}
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	err := h.call("destroy")

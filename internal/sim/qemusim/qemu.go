@@ -58,6 +58,7 @@ type QEMU struct {
 	crashed  string
 	serial   uint64 // unique for each process
 
+	hang
 	cpus
 	blocks
 	writes
@@ -154,7 +155,7 @@ func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 	var out any
 	switch {
 	case fails:
-	case q.pending && Drains(command) && command != "stop":
+	case q.pending && Drains(command) && command != "stop", q.pending && strings.HasSuffix(str(in, "command-line"), " length"):
 		q.block(func() {
 			if _, refusal := q.answer(command, in); refusal != "" {
 				q.Outcome = &qmp.Error{Command: command, Class: "GenericError", Desc: refusal}

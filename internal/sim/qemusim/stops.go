@@ -15,6 +15,9 @@ func (h *Host) Stop(uuid string, how ft.Stop) {
 		d.saved = d.Live
 		d.saved.Waits = false // libvirt gives its memory to the next process
 	}
+	if d.QEMU.isStuck() { // libvirt has to kill it
+		d.QEMU.crashed = "killed"
+	}
 	d.stop = how
 	h.ends(d)
 }

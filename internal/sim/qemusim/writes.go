@@ -30,6 +30,7 @@ type writes struct {
 	acknowledged int // counts the writes
 	flushes      int
 	wroteAt      time.Duration      // the time of the last write; used only with a Load
+	completedAt  time.Duration      // when the last write was acknowledged
 	found        map[string]Content // what the disks had before its first write
 	partial      sectorSet          // the parts of the pending write that some image has
 	bad          []*node            // the nodes on which a write has failed
@@ -98,7 +99,7 @@ func (q *QEMU) write() {
 			q.beginWrite()
 		}
 	}
-	if !q.pending || q.UsesRelay() && q.relayHolds() {
+	if !q.pending || q.UsesRelay() && q.relayHolds() || q.disksHang {
 		return
 	}
 	q.pending = false
@@ -138,6 +139,7 @@ func (q *QEMU) relayHolds() bool {
 // acknowledge completes a write. A replica's content advances only if the replica had all earlier writes.
 func (q *QEMU) acknowledge() {
 	q.acknowledged++
+	q.completedAt = q.w.now()
 	if g := q.attached(); g != nil && q.UsesRelay() {
 		g.counters.Writes++
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -103,6 +102,7 @@ func (j *Job) switchToReplica(ctx context.Context, diskFault string) error {
 			err = j.Apply(ctx, ft.LoseDisks{Why: diskFault})
 		}
 	}
+	wasDiskless := datapath.AllInState(all, datapath.Diskless)
 	if err == nil { // A resync's block jobs read the local images.
 		err = datapath.EndResync(ctx, j.primary.QEMU, 0)
 	}
@@ -111,6 +111,9 @@ func (j *Job) switchToReplica(ctx context.Context, diskFault string) error {
 	}
 	if err == nil {
 		all, err = datapath.Observe(ctx, j.primary.QEMU, disks)
+	}
+	if err == nil && !wasDiskless {
+		err = j.recordReceivedErrors(ctx, all)
 	}
 	if err == nil && faultOf(all) != "" { // On resume, QEMU repeats the request that failed.
 		err = j.primary.QEMU.Cont(ctx)
@@ -159,20 +162,4 @@ func (r *Replicas) endDiskless(ctx context.Context, g ft.Guest) error {
 		_ = r.WithMonitor(ctx, g.UUID, func(m protect.Monitor) error { return datapath.Sever(ctx, protect.On(m)) })
 	}
 	return r.Hypervisor.Destroy(ctx, g.UUID)
-}
-
-// errorPolicyNotes returns a warning for the operator about disks whose error policy lets the guest see write errors before it
-// continues from its replica. It returns nil if there are none.
-func errorPolicyNotes(disks []ft.DiskSpec) []string {
-	var names []string
-	for _, disk := range disks {
-		if disk.ReportsErrors {
-			names = append(names, disk.Target)
-		}
-	}
-	if names == nil {
-		return nil
-	}
-	return []string{"if " + strings.Join(names, " or ") + " fails, the guest may see write errors before it continues from its replica. " +
-		"To prevent that, set error_policy='stop' in its <driver>"}
 }

@@ -183,3 +183,13 @@ func TestAMoveGivesWayToAFailedDisk(t *testing.T) {
 		}
 	})
 }
+
+// withErrorPolicy returns a guest's definition as its protection leaves it.
+func withErrorPolicy(d qemusim.Definition) qemusim.Definition {
+	d.ErrorPolicies = map[string]string{}
+	for _, disk := range d.Disks {
+		d.ErrorPolicies[disk.Target] = ft.ErrorPolicyStop
+		d.AddedPolicies = append(d.AddedPolicies, disk.Target)
+	}
+	return d
+}

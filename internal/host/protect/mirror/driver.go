@@ -102,11 +102,11 @@ func (d *Driver) Check(ctx context.Context, hv protect.Hypervisor, _ protect.Mon
 	return g, err
 }
 
-// Notes returns warnings for the operator who protects a guest: drives that may be empty after a failover, disks that would
-// show write errors, and libvirt operations that do not work while the guest is mirrored.
+// Notes returns warnings for the operator who protects a guest: drives that may be empty after a failover, the error policies
+// of its disks, and libvirt operations that do not work while the guest is mirrored.
 func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec) ([]string, error) {
 	notes, err := mediaNotes(ctx, hv, g.UUID)
-	notes = append(notes, errorPolicyNotes(g.Disks)...)
+	notes = append(notes, errorPolicyNotes(nextDisks(ctx, hv, g.UUID))...)
 	if err != nil || !slices.ContainsFunc(g.Disks, func(spec ft.DiskSpec) bool { return spec.Format == "qcow2" }) {
 		return notes, err
 	}

@@ -26,6 +26,10 @@ import (
 // ReplaceOff creates, moves or removes a replica of a guest that is shut off. If someone starts the guest meanwhile, it returns
 // worker.ErrInterrupted, and the same order continues with the running guest.
 func (d *Driver) ReplaceOff(ctx context.Context, base *protect.Job) error {
+	if base.Stored == nil { // The guest is about to be protected. The job must read its definition with the error policy.
+		addErrorPolicy(ctx, d.Hypervisor, d.Log, base.Order.GuestUUID())
+		defer d.removeUnusedErrorPolicy(ctx, base.Order.GuestUUID())
+	}
 	job, err := d.openOff(ctx, base)
 	if err == nil {
 		err = job.execute(ctx)

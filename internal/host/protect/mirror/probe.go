@@ -64,7 +64,10 @@ func (*probe) Replaced(time.Time) {}
 // Event handles an event from QEMU, and reports whether the probe must poll at once.
 func (p *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
 	p.driver.processes.event(p.UUID, e)
-	p.health.Event(clock.Now(ctx), e)
+	details := p.health.Event(clock.Now(ctx), e)
+	if isErrorOfDisk(e, details) { // No quorum reports the errors of a disk that has no relay, or that has a mirror job.
+		p.health.OwnDiskFailed(clock.Now(ctx), cmp.Or(p.health.OwnDisk, details.Reason))
+	}
 	if e.OfBlockJob() && p.path.Method == ft.MethodJob {
 		p.path.nextCheckAt = time.Time{}
 		return true
@@ -81,6 +84,12 @@ func (p *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urge
 		p.health.OwnDisk = p.diskFault
 	}
 	return true
+}
+
+// isErrorOfDisk reports whether an event is about a request that has failed on the device of a disk. A failed read counts only on
+// a disk that uses the relay, because any other device may be a CD drive.
+func isErrorOfDisk(e qmp.Event, details qmp.Details) bool {
+	return e.Event == qmp.EventIOError && (details.Operation == "write" || datapath.IsTop(details.Node))
 }
 
 // Reconcile takes the one corrective action that a primary needs most. It releases writes that a failed mirror job holds, makes

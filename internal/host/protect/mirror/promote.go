@@ -112,6 +112,7 @@ func (r *Replicas) takeOver(ctx context.Context, ref wire.SecondaryRef, g ft.Gue
 		err = r.Store().Redefine(ctx, g.UUID, func() error { return define(primary) }, &primary, r.Store().AfterEnd(ctx, g))
 	}
 	if err == nil {
+		addErrorPolicy(ctx, r.Hypervisor, r.Log, g.UUID) // The old host may have been lost before it set the policy of a new disk.
 		r.freeMemoryToBoot(ctx, g)
 	}
 	if err == nil && mayHaveLease {

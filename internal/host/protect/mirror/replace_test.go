@@ -201,8 +201,8 @@ func TestReplicaTakesOver(t *testing.T) {
 			t.Errorf("%s, %+v, on %v: want the guest, on its own disks", q.Run, m, q.Drives())
 		}
 		def := *x.Dom().Config
-		if def.Pair = nil; def.Doc() != d.Doc() {
-			t.Errorf("its definition is %s, want %s", def.Doc(), d.Doc())
+		if def.Pair = nil; def.Doc() != withErrorPolicy(d).Doc() {
+			t.Errorf("its definition is %s, want %s", def.Doc(), withErrorPolicy(d).Doc())
 		}
 	})
 }

@@ -25,6 +25,8 @@ func (d *Driver) Routines() []worker.Routine {
 		{Name: "detached disks", Wanted: runsWithoutReplica, Do: d.freeDetached, AfterEdits: true},
 		{Name: "relay's record", Wanted: d.lacksRecord, Do: d.repairRecord},
 		{Name: "quorums", Wanted: mayHaveQuorums, Do: d.migrateQuorums},
+		{Name: "error policy", Wanted: needsErrorPolicy, Do: d.followErrorPolicy, AfterEdits: true},
+		{Name: "stalled disks", Wanted: runsRelayed, Do: d.awaitStalledDisks, Delay: stalledAfter},
 		{Name: "resize", Wanted: d.mayBeGrowing, Do: d.resumeResize},
 	}
 	for n := range len(sentTPMs{}) {

@@ -224,7 +224,7 @@ func (s *switchover) prepare(ctx context.Context) error {
 	if err := s.checkRequired(ctx); err != nil && !interrupted { // Check this before any step waits for the replica's host.
 		return asRefusal(err)
 	}
-	for _, check := range []func(context.Context) error{s.checkNotPaused, s.checkNoOperatorJob, s.checkNotGrowing, s.checkNextStart, s.checkImagesExist} {
+	for _, check := range []func(context.Context) error{s.checkNoBreakdown, s.checkNotPaused, s.checkNoOperatorJob, s.checkNotGrowing, s.checkNextStart, s.checkImagesExist} {
 		// After an interrupted migration, a refusal here would leave part of the guest's memory on the target.
 		if err := check(ctx); err != nil && !interrupted {
 			return err

@@ -74,8 +74,8 @@ func TestSwitchover(t *testing.T) {
 					t.Errorf("what changes there is not noted: %v", err)
 				}
 				def := *w.Hosts["x"].Dom().Config
-				if def.Pair = nil; def.Doc() != d.Doc() {
-					t.Errorf("there its definition is %s, want %s", def.Doc(), d.Doc())
+				if def.Pair = nil; def.Doc() != withErrorPolicy(d).Doc() {
+					t.Errorf("there its definition is %s, want %s", def.Doc(), withErrorPolicy(d).Doc())
 				}
 				if err := switchOver(t.Context(), t, w, "x", "p"); err != nil {
 					t.Fatal(err)

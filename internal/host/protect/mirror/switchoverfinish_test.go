@@ -66,8 +66,8 @@ func TestWhatAGuestHasLeftIsAReplica(t *testing.T) {
 					t.Fatal(err)
 				}
 				def := *w.Hosts["p"].Dom().Live
-				if def.Pair = nil; w.Primary().Run != "running" || def.Doc() != d.Doc() {
-					t.Errorf("it is %s as %s, want it running as %s", w.Primary().Run, def.Doc(), d.Doc())
+				if def.Pair = nil; w.Primary().Run != "running" || def.Doc() != withErrorPolicy(d).Doc() {
+					t.Errorf("it is %s as %s, want it running as %s", w.Primary().Run, def.Doc(), withErrorPolicy(d).Doc())
 				}
 			})
 		})

@@ -109,6 +109,7 @@ func (r *replacement) sync(ctx context.Context) error {
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
+	addErrorPolicy(ctx, r.Hypervisor, r.Log, r.Order.GuestUUID()) // The guest now has metadata, so ftctl unprotect would remove the policy.
 	if err := r.resync(ctx); err != nil {
 		return r.rollBack(ctx, err)
 	}

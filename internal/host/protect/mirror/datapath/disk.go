@@ -55,6 +55,9 @@ func nodesOf(g protect.Graph, disk string) []string {
 // Top returns the name of the node that the device of a Relayed disk uses. That node receives both writes and discards.
 func Top(disk string) string { return topPrefix + disk }
 
+// IsTop reports whether a node is the one that Top returns for some disk.
+func IsTop(node string) bool { return strings.HasPrefix(node, topPrefix) }
+
 // Both returns the name of the node of a Relayed disk that receives every write, but no discards.
 func Both(disk string) string { return bothPrefix + disk }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
@@ -49,6 +50,30 @@ func FailedWrites(ctx context.Context, q protect.QEMU) (map[string]int64, error)
 		}
 	}
 	return all, err
+}
+
+// HasReportedErrors reports whether the guest has received an I/O error from one of the disks, which must have libvirt's default
+// error policy. That policy pauses the guest only for a full disk. A SCSI disk counts such a request as failed too, so a disk that
+// has paused the guest for that reason is left out.
+func HasReportedErrors(ctx context.Context, q protect.QEMU, disks []Disk) (bool, error) {
+	all, err := q.QueryBlockstats(ctx)
+	return slices.ContainsFunc(all, func(b qmp.BlockStats) bool {
+		counts := slices.ContainsFunc(disks, func(d Disk) bool { return d.Drive == b.QDev && d.Fault != qmp.FaultNoSpace })
+		return counts && b.Stats.FailedReads+b.Stats.FailedWrites+b.Stats.FailedFlushes > 0
+	}), err
+}
+
+// DrainQuiet waits for the requests in flight on each Relayed disk that has completed no request for the given time. If such a
+// disk hangs, QEMU's monitor is blocked until the disk responds. The relay must not be holding a write.
+func DrainQuiet(ctx context.Context, q protect.QEMU, quietFor time.Duration) error {
+	all, err := q.QueryBlockstats(ctx)
+	for _, b := range all {
+		isQuiet := b.Stats.Idle == 0 || b.Stats.Idle >= quietFor
+		if err == nil && isQuiet && IsTop(b.Node) {
+			err = q.Drain(ctx, b.Node)
+		}
+	}
+	return err
 }
 
 // GoDiskless permanently switches Relayed disks to the relay alone, so that their images receive no more requests. The relay

@@ -1,0 +1,188 @@
+package agent_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/base/tier"
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+// pastHang is long enough to detect a hang and to fail the guest over.
+const pastHang = 3 * time.Minute
+
+// processOfWeb returns the QEMU of web on a host, or nil.
+func (c *cluster) processOfWeb(host string) (q *qemusim.QEMU) {
+	c.onWeb(host, func(d *qemusim.Domain) {
+		if d != nil {
+			q = d.QEMU
+		}
+	})
+	return q
+}
+
+func (c *cluster) freezeWeb() { c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Freeze() }) }
+
+// criticalAlarms returns the critical alarms, each as "CODE TEXT".
+func (c *cluster) criticalAlarms() (all []string) {
+	s, _ := c.nodes["a"].client.Status(c.t.Context())
+	for _, alarm := range s.Alarms {
+		if alarm.Severity() == ft.SeverityCritical {
+			all = append(all, alarm.Code+" "+alarm.Text)
+		}
+	}
+	return all
+}
+
+func (c *cluster) awaitCriticalAlarm(limit time.Duration, code, text string) {
+	c.t.Helper()
+	c.within(limit, "there is an alarm", func() error {
+		all := c.criticalAlarms()
+		if !slices.ContainsFunc(all, func(a string) bool { return strings.HasPrefix(a, code+" ") && strings.Contains(a, text) }) {
+			return fmt.Errorf("got the critical alarms %q, want %s with %q", all, code, text)
+		}
+		return nil
+	})
+}
+
+// wantNotKilled lets the time for a hang pass, and checks that web keeps its process.
+func (c *cluster) wantNotKilled(q *qemusim.QEMU) {
+	c.t.Helper()
+	elapse(pastHang, "a hang would have been detected")
+	c.onWeb("f", func(d *qemusim.Domain) {
+		if d.QEMU != q || q.Ended() {
+			c.t.Error("the guest's process was terminated")
+		}
+	})
+}
+
+func TestAHungGuestIsFailedOver(t *testing.T) {
+	tier.Quick(t)
+	withRequired(t, func(t *testing.T, c *cluster) {
+		c.freezeWeb()
+		took := c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") })
+		if took < 2*time.Minute || c.processOfWeb("f") != nil {
+			t.Errorf("it was failed over after %v, and has the old process %v: want two minutes, and none", took, c.processOfWeb("f"))
+		}
+		c.again("a", "b")
+		c.onA("events", 0, "its QEMU or its disk on host-f has not responded for two minutes")
+	})
+}
+
+// A new leader on the guest's host, or on the replica's, does not start the two minutes again.
+func TestAHungGuestIsFailedOverByANewLeader(t *testing.T) {
+	for _, leader := range []string{"f", "b"} {
+		t.Run(leader, func(t *testing.T) {
+			withRequired(t, func(t *testing.T, c *cluster) {
+				c.freezeWeb()
+				elapse(100*time.Second, "the old leader sees most of the hang")
+				c.onA("voters add host-"+leader+" --yes", 0, "")
+				c.leads(leader)
+				c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+			})
+		})
+	}
+}
+
+// The process of a guest whose disk hangs cannot exit, which must not delay the failover or look like a split brain.
+func TestAGuestWhoseDiskHangsIsFailedOver(t *testing.T) {
+	withRequired(t, func(t *testing.T, c *cluster) {
+		old := c.processOfWeb("f")
+		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.HangDisks() })
+		c.within(4*time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+		c.again("a", "b")
+		if alarms := c.criticalAlarms(); c.processOfWeb("f") != old || alarms != nil {
+			t.Errorf("got the alarms %q, want none while the old process lingers", alarms)
+		}
+		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Recover() })
+		c.webStaysOn("b", 20*time.Second)
+	})
+}
+
+func TestAGuestThatIsNotHung(t *testing.T) {
+	tests := map[string]func(*cluster){
+		"its owner has paused it": func(c *cluster) {
+			c.onWeb("f", func(*qemusim.Domain) { c.sim.World().ReportsStops = true })
+			c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Pause(); d.QEMU.Freeze() })
+		},
+		"it is being dumped": func(c *cluster) {
+			c.onWeb("f", func(d *qemusim.Domain) { d.Job = "a dump"; d.QEMU.Freeze() })
+		},
+		"it waits for the relay": func(c *cluster) { c.nodes["f"].StopRelay(false); c.freezeWeb() },
+		"libvirt hangs":          func(c *cluster) { c.nodes["f"].Freeze(true) },
+		"it is idle":             func(c *cluster) { c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Idle = true }) },
+		"QEMU answers now and then": func(c *cluster) {
+			c.freezeWeb()
+			elapse(100*time.Second, "QEMU hangs")
+			c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Recover() })
+			elapse(5*time.Second, "QEMU answers")
+			c.freezeWeb()
+			elapse(100*time.Second, "QEMU hangs again")
+			c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Recover() })
+		},
+	}
+	for name, happens := range tests {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(t *testing.T, c *cluster) {
+				q := c.processOfWeb("f")
+				happens(c)
+				c.wantNotKilled(q)
+				if alarms := c.criticalAlarms(); slices.ContainsFunc(alarms, func(a string) bool { return strings.HasPrefix(a, ft.AlarmHung) }) {
+					t.Errorf("got the alarms %q", alarms)
+				}
+			})
+		})
+	}
+}
+
+func TestAHungGuestThatCannotBeFailedOverIsLeftAlone(t *testing.T) {
+	tests := map[string]func(*cluster){
+		"it has no replica in sync": func(c *cluster) { c.losePower("b") },
+		"the cluster is paused":     func(c *cluster) { c.onA("pause", 0, "") },
+		"it is transient":           func(c *cluster) { c.onWeb("f", func(d *qemusim.Domain) { d.Config = nil }) },
+	}
+	for why, happens := range tests {
+		t.Run(why, func(t *testing.T) {
+			withRequired(t, func(t *testing.T, c *cluster) {
+				q := c.processOfWeb("f")
+				c.freezeWeb()
+				happens(c)
+				c.wantNotKilled(q)
+				c.awaitCriticalAlarm(time.Second, ft.AlarmHung, why)
+				c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Recover() })
+				c.until(time.Minute, "the alarm has ended", func() bool { return c.criticalAlarms() == nil && c.serves("f") == nil })
+			})
+		})
+	}
+}
+
+func TestAHungGuestWithSharedDisksIsFailedOverOnceItsProcessHasExited(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.policy = oneTry + "[failover]\nmode = 'auto'\n"
+		def := qemusim.Ordinary(uuidOf("web"), "web", 1, 1).In(c.nodes["f"].KVM().GuestDir())
+		def.Demand = guest("web", ft.RolePrimary).Demand
+		def.Shared = []ft.SharedDisk{{Target: "vdz", Path: "/shared/web"}}
+		c.sim.World().Shared = map[string]bool{"/shared/web": true}
+		if err := c.nodes["f"].Create(def); err != nil {
+			t.Fatal(err)
+		}
+		c.up()
+		c.settled("a", 6)
+		c.protect("web", ft.MechanismMirror, "host-b")
+		c.webIsOn("f", "b")
+
+		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.HangDisks() })
+		c.awaitCriticalAlarm(4*time.Minute, ft.AlarmHung, "may still write to its shared disks")
+		c.throughout(time.Minute, func() {
+			if c.serves("b") == nil {
+				t.Fatal("web runs on host-b while its old process has the shared disk open")
+			}
+		})
+		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Recover() })
+		c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+	})
+}
