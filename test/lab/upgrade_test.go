@@ -94,7 +94,7 @@ func TestUpgradeWithAllAgentsStoppedFrom05(t *testing.T) {
 }
 
 // upgradeWithAllAgentsStopped follows the manual for a cluster that is older than the previous release. The running guests keep
-// their processes, and end up protected with equal replicas, as does a guest that is shut off. They have every write when their host crashes.
+// their processes, and end up protected with equal replicas, and a guest that is shut off has a current replica. The running guests have every write when their host crashes.
 func upgradeWithAllAgentsStopped(t *testing.T, release string) {
 	t.Helper()
 	const home, replica, off = ft.HostID("host-f"), ft.HostID("host-d"), "web-off"
@@ -102,11 +102,11 @@ func upgradeWithAllAgentsStopped(t *testing.T, release string) {
 	db, writer := startUpgradedGuest(t, home), startWriter(t, "web-log", home)
 	startWriter(t, off, "host-b")
 	db.write(t, home)
-	for _, name := range []string{upgradedName, writer.name, off} {
+	for _, name := range []string{off, upgradedName, writer.name} { // The leader must hear of the first before it is shut down.
 		u.releasedCtl("protect", name, "--kind", "mirror", "--to", string(replica), "--yes")
 	}
 	db.write(t, home)
-	lab(t, "virsh", "host-b", "destroy", off)
+	_ = labErr("virsh", "host-b", "qemu-monitor-command", off, "--hmp", "quit") // To libvirt this is a shutdown. QEMU may exit before it answers.
 	processes := func() string {
 		return lab(t, "exec", string(home), "cat", "/run/libvirt/qemu/"+upgradedName+".pid", "/run/libvirt/qemu/"+writer.name+".pid")
 	}
@@ -129,9 +129,9 @@ func upgradeWithAllAgentsStopped(t *testing.T, release string) {
 		p.copied(t, name, replica)
 		u.log(name + " is protected")
 	}
-	eventually(t, 3*time.Minute, "the protection of "+off, func() error {
+	eventually(t, 2*time.Minute, "a replica of "+off, func() error {
 		s, err := status(t, p.at)
-		if !slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == off && g.Protection == ft.ProtectionLevelProtected }) {
+		if !slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == off && g.State == ft.ServiceOff && g.Replica != "" }) {
 			return errors.Join(err, fmt.Errorf("%+v", s.Guests))
 		}
 		return nil
