@@ -65,6 +65,8 @@ func TestAStartBeyondTheMemoryLimitIsRefused(t *testing.T) {
 func TestAStartNamesTheGuestsThatItDegrades(t *testing.T) {
 	withStoppedBatch(t, func(t *testing.T, c *cluster) {
 		const warning = "shop will be degraded"
+		c.startSized("e", "filler", 384) // The replica's host has exactly the memory to take over.
+		c.awaitReported("filler")
 		if said := c.onA("start batch --dry-run", 0, ""); strings.Contains(said, "ftctl:") {
 			t.Errorf("a start that fits causes a warning:\n%s", said)
 		}

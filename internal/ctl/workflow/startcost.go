@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/reserve"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/planner"
 )
@@ -20,6 +21,12 @@ func (r *Runner) WarnOfStarts(before ft.Snapshot, starts ...wire.PowerResponse) 
 		p, host := ft.PairByName(m.snapshot.Pairs, start.Pair), m.reserves.Host(start.Host)
 		if p == nil || host == nil || !start.Changed {
 			continue
+		}
+		for _, replica := range p.Secondaries {
+			// The replica of a guest that is off counts as used memory, and becomes a part of the reserve again.
+			if h := m.reserves.Host(replica.Host); h != nil && p.Off != nil {
+				h.Stop(reserve.Waiting(p))
+			}
 		}
 		if p.HasSecondaryOn(start.Host) { // A replica takes over.
 			host.Remove(p)
