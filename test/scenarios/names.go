@@ -134,7 +134,7 @@ func guestStatusIn(s ft.Status, g *guest) (status ft.GuestStatus) {
 func replicasOf(l ft.GuestStatus) (all, current []ft.HostID) {
 	replicas := l.Replicas
 	if len(replicas) == 0 && l.Replica != "" {
-		replicas = []ft.ReplicaStatus{{Host: l.Replica, InSync: l.Protection == ft.ProtectionLevelProtected}}
+		replicas = []ft.ReplicaStatus{{Host: l.Replica, InSync: l.IsReplicated()}}
 	}
 	for _, r := range replicas {
 		all = append(all, r.Host)

@@ -61,7 +61,7 @@ func (p *player) protectedOn(h ft.HostID) (all []*guest) {
 		return nil
 	}
 	for _, g := range p.living() {
-		if status := p.guestStatus(g); g.primaryHost == h && status.Protection == ft.ProtectionLevelProtected && p.surelyRuns(g, status) {
+		if status := p.guestStatus(g); g.primaryHost == h && status.IsReplicated() && p.surelyRuns(g, status) {
 			all = append(all, g)
 		}
 	}

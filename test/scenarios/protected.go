@@ -26,10 +26,10 @@ func (p *player) checkProtected() {
 	}))
 }
 
-// isMirrored reports whether the status shows a guest as protected by replicas. It is false for a member of a group or a
-// replicated pair, which its application protects.
+// isMirrored reports whether the status shows a guest with a replica that could take over, even if only on request. It is false for
+// a member of a group or a replicated pair, which its application protects.
 func isMirrored(status ft.GuestStatus) bool {
-	return status.Protection == ft.ProtectionLevelProtected && status.Kind == ft.MechanismMirror.String()
+	return status.IsReplicated() && status.Kind == ft.MechanismMirror.String()
 }
 
 // checkReplicas checks that the copies and in-sync replicas listed in status have all flushed writes of g.

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"ftagent/internal/ft"
 )
 
 // This file checks the product's main promise: a guest that was protected just before any one failure runs again without a command,
@@ -64,7 +66,7 @@ func (p *player) promisesBefore(fault Step) (all []promise) {
 	p.observe()
 	for _, g := range p.living() {
 		status := guestStatusIn(s, g)
-		isPromised := isMirrored(status) && !s.Failover.WaitsForOperator()
+		isPromised := isMirrored(status) && status.Protection == ft.ProtectionLevelProtected && !s.Failover.WaitsForOperator()
 		// An interrupted command may still stop the guest or end its protection.
 		mayEnd := g.restoring || g.replicas.allows(0)
 		if isPromised && !mayEnd && p.surelyRuns(g, status) {

@@ -128,7 +128,8 @@ func (r *Replicas) checkUntouched(ctx context.Context, g ft.Guest, restarted boo
 
 // PrepareShutdown prepares this host for an orderly shutdown. It marks the shutdown records as still valid after the next boot.
 // It also terminates each replica that no guest relies on, and records the state of its images if it can. Otherwise
-// libvirt-guests would treat the replica as a guest, and wait in vain for it to shut down.
+// libvirt-guests would treat the replica as a guest, and wait in vain for it to shut down. A running guest keeps
+// the disks that it has now.
 func (d *Driver) PrepareShutdown(ctx context.Context) error {
 	var recordErr error
 	if d.ShutdownRecords != nil {
@@ -145,6 +146,9 @@ func (d *Driver) PrepareShutdown(ctx context.Context) error {
 			all = append(all, func(ctx context.Context) {
 				errs[i] = d.Replicas.Workers.Do(ctx, g.UUID, worker.Replica, func(ctx context.Context) error { return d.Replicas.stopIfUnused(ctx, g.UUID) })
 			})
+		}
+		if isRelayedPrimary(g.Pair) && g.State.Active() {
+			all = append(all, func(ctx context.Context) { errs[i] = d.keepLiveDisks(ctx, g.UUID) })
 		}
 	}
 	clock.All(ctx, all)
