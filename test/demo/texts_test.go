@@ -23,7 +23,7 @@ const otherKindsFile = "testdata/other-kinds.txt"
 
 var (
 	// forOwners are the folders that write what an owner reads. Errors from the others begin with what they were doing, as usual in Go.
-	forOwners = []string{"agent", "compat", "ctl", "fdmatrix", "ft", "host", "leader", "livemigrate", "monitor", "planner"}
+	forOwners = []string{"agent", "ctl", "fdmatrix", "ft", "host", "leader", "livemigrate", "monitor", "planner"}
 	// notMessages are the files with JSON, the texts of released programs, the help of the metrics, and what the ledger tells the leader.
 	notMessages = regexp.MustCompile(`snapshotcanonical|peer/text|metrics/table|ledger/(failover|run)|ownership/invariants|_test\.go`)
 	// otherKind finds a file or a message that is not about mirrored guests.
