@@ -139,7 +139,7 @@ func (c *statusBuilder) judgeTakeover() ft.Flaw {
 		guest.Reason, guest.Detail = standby.PromotionError, "correct its promotion program on "+string(guest.Replica)
 		return ft.FlawReplica
 	case impact == ft.ImpactLost:
-		guest.Reason = cmp.Or(c.protection.Unready, c.protection.Reason, "no secondary could take over now")
+		guest.Reason = cmp.Or(c.protection.Unready, c.protection.Reason, "nothing could take over now")
 	case impact == ft.ImpactNoMajority:
 		guest.Reason = fmt.Sprintf("without %s, too few voters are left for a failover", guest.Host)
 	case impact == ft.ImpactManual && c.status.Leader == nil:

@@ -73,8 +73,8 @@ func FailureImpact(outcome ft.IfLost, to ft.HostID) string {
 
 // flawTexts says what each flaw means for a failover. The impact's own text already says if the failover waits for an operator.
 var flawTexts = map[ft.Flaw]string{
-	ft.FlawReplica:          "but its secondary may be behind or not ready",
-	ft.FlawPlacement:        "but its secondary is misplaced",
+	ft.FlawReplica:          "but the other copy may be behind or not ready",
+	ft.FlawPlacement:        "but its placement breaks the policy",
 	ft.FlawCapacity:         "but it may be short of capacity",
 	ft.FlawRecoveryInstance: "but it also runs on an archive",
 	ft.FlawDevice:           "but the data of a device that is not replicated is lost",
