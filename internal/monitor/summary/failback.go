@@ -46,9 +46,9 @@ func FailbackOffer(s *ft.Status) string {
 	case 0:
 		return ""
 	case 1:
-		return "1 guest is not on its preferred host; ftctl failback returns it"
+		return "1 guest is not on its preferred host; ftctl failback --all returns it"
 	}
-	return fmt.Sprintf("%d guests are not on their preferred hosts; ftctl failback returns them", count)
+	return fmt.Sprintf("%d guests are not on their preferred hosts; ftctl failback --all returns them", count)
 }
 
 // PreferredHostIsExcluded says that a guest's allowed hosts exclude its preferred host, and how to choose another one.
