@@ -189,7 +189,7 @@ var colors = regexp.MustCompile("\x1b\\[[0-9;]*m")
 func TestWhyAMove(t *testing.T) {
 	for want, m := range map[string]ft.Move{
 		"both instances there":                  {Reason: "vm-1 has both instances in r1", Brief: "both instances there"},
-		"vm-1 has both instances in r1":         {Reason: "vm-1 has both halves in r1"},
+		"vm-1 has both instances in r1":         {Reason: "vm-1 has both instances in r1"},
 		"both instances there; swaps with vm-2": {Reason: "vm-1 has both instances in r1", Brief: "both instances there", With: "vm-2"},
 		"swaps with vm-2":                       {Reason: "vm-1 trades places with vm-2", With: "vm-2"},
 	} {
