@@ -105,6 +105,9 @@ type LastKnownGuest struct {
 	// the guest. Or the cluster state was recovered from a copy that may be old. Until a heartbeat arrives, the replica can
 	// take over only with --force.
 	Unwatched bool `json:"unwatched,omitempty"`
+	// The guest's replica has learned that the guest has stopped, although its host has not reported that. The guest counts as
+	// shut off on purpose until its host responds again.
+	StoppedUnreported bool `json:"stopped_unreported,omitempty"`
 	// The latest verification of the replica that completed or found a difference.
 	Verified Verification `json:"verified,omitzero"`
 	// The latest such verification for each of the other replicas. Omitted if the guest has only one replica.

@@ -314,6 +314,9 @@ type ReplicationHealth struct {
 	// NoHeartbeatSeen is true if no heartbeat has arrived since this agent started. The times since the last heartbeat are then
 	// measured from the agent's start.
 	NoHeartbeatSeen bool `json:"no_beat_seen,omitempty"`
+	// GuestExited is true if the last heartbeat has announced that the guest's process has exited cleanly, as it does in a
+	// shutdown and does not in a crash.
+	GuestExited bool `json:"guest_exited,omitempty"`
 	// Tolerance applies to a replica that the relay writes to. The replica's host promises the guest's host not to take over
 	// before failover.tolerate_silence has passed, and this is the longest such promise that may still be in effect. Zero
 	// stands for the default.

@@ -201,7 +201,8 @@ func (s reportedInstance) hasNoRequiredReplica() bool {
 
 // recordUnwatched stores in the ledger that a guest's host was up after its heartbeats had stopped, so that the replica may be
 // missing writes. The leader and the replica's host would both forget this when they restart. A new heartbeat clears the flag,
-// because it shows that the guest's writes still wait for the replica.
+// because it shows that the guest's writes still wait for the replica. It also stores a stop that only the replica's host has
+// learned of, for the same reason.
 func (d *decision) recordUnwatched(a *Assessment) {
 	if !a.targetIsRequired() || a.record.UUID != a.target.guest.UUID {
 		return
@@ -213,7 +214,8 @@ func (d *decision) recordUnwatched(a *Assessment) {
 	case a.hostIsLost() && !a.hostHoldsWrites() && a.mayHaveRunUnwatched():
 		lastKnown.Unwatched = true
 	}
-	if lastKnown.Unwatched != a.record.LastKnown.Unwatched {
+	lastKnown.StoppedUnreported = a.hasStoppedUnreported()
+	if lastKnown.Unwatched != a.record.LastKnown.Unwatched || lastKnown.StoppedUnreported != a.record.LastKnown.StoppedUnreported {
 		d.propose(ledger.Entry{Kind: ledger.EntryObserved, LastKnown: []ft.LastKnownChange{{Pair: a.pair, UUID: a.record.UUID, LastKnown: lastKnown}}})
 	}
 }

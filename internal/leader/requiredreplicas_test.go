@@ -73,6 +73,7 @@ func TestFailoverOfAGuestWithARequiredReplica(t *testing.T) {
 	shared := func(g *ft.Guest) { g.Pair.Replication.Shared = []string{"vda"} }
 	required := func(g *ft.Guest) { g.Pair.Replication.RequireWatchdog = true }
 	tolerant := func(g *ft.Guest) { g.Health.Tolerance = ft.Tolerance(12 * s) }
+	exited := func(g *ft.Guest) { g.Health.GuestExited = g.Health.DisconnectedFor > 0 }
 	primary := func(set ...func(*ft.Guest)) func(*world) {
 		return func(w *world) {
 			w.putInstance("host-e", ft.RolePrimary, 3, append([]func(*ft.Guest){withPeer("host-b"), viaRelay}, set...)...)
@@ -119,6 +120,10 @@ func TestFailoverOfAGuestWithARequiredReplica(t *testing.T) {
 		{name: "its last report has the health from before a switchover", before: primary(judgedAsReplica), loss: loss{reports: 2 * s}, begins: 5 * s},
 		{name: "and it has arrived without a replica", before: primary(judgedAsReplica, arrivedAlone), loss: loss{reports: 2 * s}, insist: "if the guest was restarted"},
 		{name: "its owner had shut it off", before: primary(stoppedAs(ft.StopShutOff)), insist: "the guest was shut off"},
+		{name: "it has shut itself down after its host's last report", loss: with(exited), insist: "the guest was shut off"},
+		{name: "and its host had the leader", before: newLeader, loss: with(exited), insist: "the guest was shut off"},
+		{name: "its host has terminated it after a breakdown", before: primary(stoppedAs(ft.StopCrashed)), loss: with(exited), begins: 3 * s},
+		{name: "its host's shutdown has stopped it", before: func(w *world) { w.hosts["host-e"].leftBehind = []string{uuidOf("web")}; w.step() }, loss: with(exited), begins: 3 * s},
 		{name: "its agent was stopped", before: func(w *world) { w.hosts["host-e"].left = true }, insist: "was stopped before it was lost"},
 		{name: "the ledger has outdated the replica", before: func(w *world) { w.alone(3) }, unsafe: "is outdated"},
 		{name: "the other replica of a move has taken over, and died as the leader", unsafe: "dates from before the guest ran on host-f", before: func(w *world) {

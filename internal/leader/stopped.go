@@ -31,6 +31,9 @@ func (a *Assessment) stopOf(domain reportedInstance, host ft.HostID) (ft.Stop, t
 	if a.lostDuringRollback(domain, lastKnown) || a.isDownWithHost() {
 		return ft.StopNone, time.Time{}
 	}
+	if host == a.primaryHost && a.hasStoppedUnreported() {
+		return ft.StopShutOff, time.Time{}
+	}
 	if !domain.isReported() {
 		return lastKnown.Stopped, lastKnown.Since
 	}
@@ -42,6 +45,25 @@ func (a *Assessment) stopOf(domain reportedInstance, host ft.HostID) (ft.Stop, t
 		return stop, time.Time{}
 	}
 	return stop, lastKnown.Since
+}
+
+// hasStoppedUnreported reports whether the guest was stopped on purpose after the last report of its host, which is now
+// unreachable. The guest's relay announces a clean exit to the replicas, and needs no agent for that.
+//
+// The process also exits cleanly when its host shuts down, when a switchover ends it, and when it is terminated after a breakdown.
+// The leader knows of those beforehand, and they do not count.
+func (a *Assessment) hasStoppedUnreported() bool {
+	lastKnown := &a.record.LastKnown
+	if !a.targetIsRequired() || a.target.sourceHost() != a.primaryHost {
+		return false
+	}
+	isAnnounced := lastKnown.StoppedUnreported || a.target.health().GuestExited
+	if !isAnnounced || a.target.getsHeartbeats() || !a.hostIsUnreachable() {
+		return false
+	}
+	reported := a.primaryOrZero().guest
+	hasOtherCause := lastKnown.LeftBehind || a.record.FailoverInProgress() || reported.Breakdown != ft.BreakdownNone
+	return !hasOtherCause && !lastKnown.Stopped.IsOff() && !reported.Stop().IsOff()
 }
 
 // lostDuringRollback reports whether the guest's host was lost after a rollback to a restore point had stopped the guest. The

@@ -81,6 +81,13 @@ const HeartbeatsBytes = 1 << 52
 // HeartbeatBytesPerMS is how far the offset of heartbeats advances per millisecond.
 const HeartbeatBytesPerMS = 512
 
+// ExitHeartbeatBytes is the length of the heartbeat that announces the clean exit of a guest's process. All other heartbeats
+// are complete sectors, so the end of the highest write shows whether it was this one.
+const ExitHeartbeatBytes = 1
+
+// AnnouncesExit reports whether the heartbeat that ends at the given offset has announced the clean exit of the guest's process.
+func AnnouncesExit(end int64) bool { return end%HeartbeatBytesPerMS == ExitHeartbeatBytes }
+
 // Attachment describes a guest to the relay.
 type Attachment struct {
 	UUID string `json:"uuid"`

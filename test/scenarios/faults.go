@@ -24,8 +24,11 @@ const (
 	noticedWithin = 20 * time.Second
 )
 
-// fault injects a fault into a healthy host.
+// fault injects a fault into a healthy host. A host whose agent is dead can also lose its power.
 func (p *player) fault(h ft.HostID, event Event) {
+	if event == PowerOff {
+		p.outages = slices.DeleteFunc(p.outages, func(a outage) bool { return a == outage{h, StartAgent} })
+	}
 	if !p.healthy(h) || len(p.outages) == outagesMax {
 		p.skip(string(event), "the host is already offline, or too many hosts are")
 		return

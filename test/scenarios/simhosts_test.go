@@ -53,6 +53,10 @@ func (w *simWorld) Cause(on ft.HostID, event Event) (err error) {
 	case PowerOff:
 		synctest.Wait()
 		h.PowerOff()
+		if h.stop == nil { // The agent is already dead.
+			h.isolate(true)
+			return nil
+		}
 		return h.killAgent()
 	case Halt:
 		return h.halt()

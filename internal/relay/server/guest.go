@@ -37,6 +37,7 @@ type guest struct {
 	heartbeatOffset     uint64      // end offset of the last heartbeat
 	closedConnections   map[int]int // number of closed connections, by generation
 	processExited       bool        // the QEMU process has exited
+	exitAnnounced       bool        // the replicas were told that the process has exited cleanly
 	lastAliveAt         time.Time   // when the process was last known to be running
 	// trackedDrops lists the required replicas that were dropped since the last Require, by generation, in the order of their
 	// drops.

@@ -85,6 +85,8 @@ const fullHeartbeatBytes = 12 << 10
 //
 // A replica's first heartbeat, and one in every second, is large enough to need full-size packets, as the guest's writes do. If
 // the network drops such packets, that heartbeat blocks the later ones, and the replica is detected as unreachable.
+//
+// Only announceExit sends a heartbeat after the guest's process has exited, and the length of that heartbeat says so.
 func (g *guest) newHeartbeat(generation int, done func(*request)) (*request, []span) {
 	sent := sinceBoot()
 	offset := max(g.heartbeatOffset, uint64(sent.Milliseconds())*relay.HeartbeatBytesPerMS)
@@ -94,6 +96,9 @@ func (g *guest) newHeartbeat(generation int, done func(*request)) (*request, []s
 		length = fullHeartbeatBytes
 	}
 	g.heartbeatOffset = offset + uint64(length)
+	if g.processExited {
+		length = relay.ExitHeartbeatBytes
+	}
 	q := &request{Request: nbd.Request{Command: nbd.Write, Offset: offset, Length: length}, data: make([]byte, length), beganAt: time.Now()}
 	q.done = func(q *request) {
 		if q.errno == 0 {
@@ -127,6 +132,20 @@ func (g *guest) checkProcess() {
 		g.processExited = true
 		g.journal.ProcessEnded()
 		g.log.Info().Msg("the guest's process has exited")
+	}
+	if g.exitedCleanly() && !g.exitAnnounced {
+		g.announceExit()
+	}
+}
+
+// announceExit sends each replica a last heartbeat, which says that the guest's process has exited cleanly. If the agent is dead
+// and the host then fails, nothing else would keep a failover from starting a guest that was stopped on purpose.
+func (g *guest) announceExit() {
+	g.exitAnnounced = true
+	for _, l := range g.links {
+		if l.disk == relay.HeartbeatsDisk {
+			l.add(g.newHeartbeat(l.generation, func(*request) {}))
+		}
 	}
 }
 

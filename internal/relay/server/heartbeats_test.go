@@ -1,8 +1,10 @@
 package server_test
 
 import (
+	"os/exec"
 	"testing"
 
+	"ftagent/internal/relay"
 	"ftagent/internal/relay/nbd"
 	"ftagent/internal/relay/nbd/nbdtest"
 )
@@ -31,5 +33,39 @@ func TestHeartbeatsNeedFullPackets(t *testing.T) {
 		if last = next; next.Length > jumbo {
 			return
 		}
+	}
+}
+
+func TestTheLastHeartbeatAnnouncesACleanExit(t *testing.T) {
+	for name, isClean := range map[string]bool{"shutdown": true, "crash": false} {
+		t.Run(name, func(t *testing.T) {
+			l := &guestProcess{rig: newRig(t), replica: replicaOn(nbdtest.Serve(t), 1)}
+			qemu := exec.CommandContext(t.Context(), "sleep", "600")
+			l.must(qemu.Start())
+			l.attach(relay.Attachment{UUID: uuid, Pair: "db", Process: qemu.Process.Pid, Disks: map[string]uint64{"vda": diskBytes}})
+			exits := make(chan nbd.Request, 1024)
+			l.replica.Hook(func(name string, q nbd.Request) nbd.Errno {
+				if name == "beats" && relay.AnnouncesExit(int64(q.Offset)+int64(q.Length)) {
+					exits <- q
+				}
+				return 0
+			})
+			l.must(l.relay.Join(t.Context(), uuid, l.replica.target))
+			l.must(l.relay.Require(t.Context(), uuid, 1))
+			l.disk = l.open("vda")
+			if isClean {
+				l.quit()
+			} else {
+				l.disk.Close()
+			}
+			nothing(l.rig, "the announcement for a process that runs", exits)
+			l.must(qemu.Process.Kill())
+			_ = qemu.Wait() // it was killed
+			l.until("ended", func() bool { return l.state().Ended })
+			if isClean {
+				receive(l.rig, exits)
+			}
+			nothing(l.rig, "a further announcement", exits)
+		})
 	}
 }

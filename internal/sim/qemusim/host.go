@@ -212,6 +212,7 @@ func (h *Host) ends(dom *Domain) {
 	if dom.QEMU != nil {
 		dom.closeImages()
 		dom.recordCleanExit()
+		dom.QEMU.announceExit()
 		dom.leaveLog()
 		dom.restore()
 		dom.QEMU.endSessions()

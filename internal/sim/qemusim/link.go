@@ -97,7 +97,21 @@ func (r *Relay) heartbeat(l *link) {
 	l.heartbeat, l.Answered = r.now(), true
 	l.carry(relay.HeartbeatsDisk)
 	if n := l.remote.nodes[l.remote.export(l.Target.Heartbeats).node]; n != nil {
-		n.highest = max(n.highest+1, uint64(r.now().Milliseconds())*relay.HeartbeatBytesPerMS)
+		n.highest = max(n.highest/relay.HeartbeatBytesPerMS+1, uint64(r.now().Milliseconds())) * relay.HeartbeatBytesPerMS
+	}
+}
+
+// announceExit sends the replicas the last heartbeat of a process that is about to exit, unless the process has crashed.
+func (q *QEMU) announceExit() {
+	g, r := q.attached(), q.host.relay
+	if g == nil || q.crashed != "" || !q.asksFor(g.Secret) {
+		return
+	}
+	for _, l := range g.replicas {
+		if n := l.remote.nodes[l.remote.export(l.Target.Heartbeats).node]; n != nil && r.hears(l) {
+			r.heartbeat(l)
+			n.highest += relay.ExitHeartbeatBytes
+		}
 	}
 }
 

@@ -215,6 +215,7 @@ func newestRequired(g relay.Guest) (generation int) {
 type heartbeatsHeard struct {
 	lastAt time.Time // lastAt is the latest time at which the newest heartbeat can have arrived.
 	seen   bool      // seen means that a heartbeat has arrived since this agent started. Otherwise the newest one may be much older than lastAt.
+	exited bool      // exited means that the newest heartbeat has announced the clean exit of the guest's process.
 
 	tolerance  ft.Tolerance
 	askedAt    time.Time // askedAt is when the kernel of the guest's host was last probed. It is zero while heartbeats arrive.
@@ -234,6 +235,7 @@ const (
 func (b *heartbeatsHeard) record(now time.Time, heard Heartbeats) {
 	b.lastAt = now.Add(-heard.Since)
 	b.seen = heard.Seen
+	b.exited = heard.GuestExited
 	b.tolerance = heard.Tolerance
 	if heard.Since < missedAfter {
 		b.askedAt = time.Time{}
@@ -273,6 +275,7 @@ func (b *heartbeatsHeard) judge(now time.Time, h *ft.ReplicationHealth) {
 		return
 	}
 	h.DisconnectedFor = missing
+	h.GuestExited = b.exited
 	h.PeerSilent = b.askedAt.After(b.answeredAt)
 	if b.answeredAt.After(b.lastAt) {
 		h.PeerAliveFor = b.answeredAt.Sub(b.lastAt)
