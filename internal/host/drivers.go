@@ -34,11 +34,15 @@ func (h *Host) buildMirror() *mirror.Driver {
 	if o.TLS.Agent != nil {
 		relayName = func() (string, error) { return mirror.CertificateName(o.TLS.Agent) }
 	}
+	var setSavedPair func(context.Context, string, ft.PairMetadata) error
+	if libvirt, ok := o.Libvirt.(mirror.OffLibvirt); ok {
+		setSavedPair = libvirt.SetSavedPair
+	}
 	if h.secondaries != nil {
 		h.replicas = mirror.NewReplicas(h.secondaries, tapped(h, mirror.ReplicaOptions{
 			Kernel: o.Kernel, Relay: o.Relay, RelayName: relayName, Identity: o.TLS.Identity, Agent: o.TLS.Agent, Certificates: o.TLS.Certificates,
 			ShutdownRecords: shutdownRecords, Medium: o.Peers.Medium, Lacks: o.Local.Lacks, Wanted: h.LeaseToPromote, Commit: h.commitTakeover, ClaimArrival: timedLeases{h.leases, h.workers}.ClaimArrival,
-			OnChange: o.Leader.ReportSoon, WouldResync: h.wouldResync, Logs: logs,
+			OnChange: o.Leader.ReportSoon, WouldResync: h.wouldResync, Logs: logs, SetSavedPair: setSavedPair,
 			UnusedMemory: o.Local.UnusedMemory, SpareMemory: o.Local.SpareMemory, AgentIsUp: o.Peers.AgentIsUp,
 		}))
 	}

@@ -111,6 +111,9 @@ func (r *Replicas) takeOver(ctx context.Context, ref wire.SecondaryRef, g ft.Gue
 	if err == nil {
 		err = r.Store().Redefine(ctx, g.UUID, func() error { return define(primary) }, &primary, r.Store().AfterEnd(ctx, g))
 	}
+	if err == nil && r.SetSavedPair != nil { // A former primary that was saved would otherwise resume with its old metadata.
+		err = r.SetSavedPair(ctx, g.UUID, primary)
+	}
 	if err == nil {
 		addErrorPolicy(ctx, r.Hypervisor, r.Log, g.UUID) // The old host may have been lost before it set the policy of a new disk.
 		r.freeMemoryToBoot(ctx, g)

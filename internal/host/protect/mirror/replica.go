@@ -67,6 +67,8 @@ type ReplicaOptions struct {
 	ShutdownRecords *shutdownrecord.Store
 	// Logs is the same value as Options.Logs, and may be nil.
 	Logs *Logs
+	// SetSavedPair is the method of OffLibvirt with that name. It is nil if the libvirt client knows no saved memory.
+	SetSavedPair func(ctx context.Context, uuid string, m ft.PairMetadata) error
 	// OnChange is called when the readiness of a replica has changed.
 	OnChange func()
 }
