@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/planner"
 )
 
 // An operator can restrict a guest and its replicas to some hosts (ft.AllowedHosts). This file has the leader's checks that
@@ -34,9 +35,41 @@ func applyAllowedHosts(v *ft.View, records []ft.FailoverRecord) {
 		// A running guest is shown as degraded instead.
 		if outside := p.DisallowedHosts(hosts); p.Off != nil && len(outside) > 0 {
 			message := fmt.Sprintf("%s %s; run ftctl rebalance", p.Called(), DescribeOutside(p, outside))
+			if !hasAllowedHostLeft(&v.Snapshot, p) {
+				message = fmt.Sprintf("%s %s; %s", p.Called(), DescribeOutside(p, outside), noAllowedHostAdvice)
+			}
 			v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmRule, Pair: p.Name, Text: message})
 		}
 	}
+}
+
+// noAllowedHostAdvice is the remedy for a guest outside its allowed hosts that ftctl rebalance could not move.
+const noAllowedHostAdvice = "no other allowed host can take a copy of it, so allow or reopen a host, or request fewer replicas"
+
+// hasAllowedHostLeft reports whether an allowed host could take one of the guest's copies.
+func hasAllowedHostLeft(s *ft.Snapshot, p *ft.Pair) bool {
+	guest := cmp.Or(p.Primary, p.Off, &ft.Instance{})
+	own := slices.IndexFunc(s.Hosts, func(h ft.Host) bool { return h.Name == guest.Host })
+	// Only a guest's sole replica must be outside the fault domain of the host on which the guest stays.
+	mustBeApart := own >= 0 && !p.HasSet() && p.AllowedHosts.Permits(&s.Hosts[own])
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		if i == own || !mayTakeCopy(p, h) {
+			continue
+		}
+		if !mustBeApart || planner.AreApart(s.Policy, p, &s.Hosts[own], h) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayTakeCopy reports whether a host is open, is allowed, and has the disk space and the name for a new replica of a guest.
+func mayTakeCopy(p *ft.Pair, h *ft.Host) bool {
+	if !h.Open() || !p.AllowedHosts.Permits(h) || p.HasSecondaryOn(h.Name) {
+		return false
+	}
+	return p.NamesakeOn(h.Name) == nil && p.Demand.WithoutCompute().Fits(h.Free)
 }
 
 // DescribeOutside says which copies of a guest are outside its allowed hosts, in words that can follow the guest's name. outside is

@@ -69,10 +69,7 @@ func (c *statusBuilder) hostWithCapacity() ft.HostID {
 	own, from := hostByName(c.decision.view, p.Primary.Host), c.reserves.HostOf(p.Primary)
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
-		if !h.Open() || !p.AllowedHosts.Permits(h) || p.HasSecondaryOn(h.Name) {
-			continue
-		}
-		if !p.Demand.WithoutCompute().Fits(h.Free) {
+		if !mayTakeCopy(p, h) {
 			continue
 		}
 		if c.reserves.Hosts[i].MissingToAdd(p, from).IsZero() && planner.AreApart(s.Policy, p, own, h) {

@@ -20,6 +20,7 @@ const doctorCommand = "ftctl doctor"
 // adds the commands that contain the guest's name.
 func (c *statusBuilder) findRemedy() {
 	guest, pair := &c.guestStatus, c.pairStatus
+	inView := c.assessment.pairInView
 	switch {
 	case guest.Recovery != "" || guest.Detail != "": // the guest already has advice
 	case pair.Status == ft.PairConflict:
@@ -44,6 +45,8 @@ func (c *statusBuilder) findRemedy() {
 		guest.Detail = "fix the problem on " + string(guest.Replica)
 	case pair.Status == ft.PairNonCompliant && c.assessment.state.Repairs[pair.Name].NoHostReason != "": // a rebalance would not find a host either
 		guest.Detail = "uncordon or add a host, or free up capacity on one"
+	case len(pair.DisallowedHosts) > 0 && inView != nil && !hasAllowedHostLeft(&c.decision.view.Snapshot, inView):
+		guest.Detail = noAllowedHostAdvice
 	case len(pair.DisallowedHosts) > 0, pair.Status == ft.PairNonCompliant && pair.Short != nil && pair.Short.Shared != "":
 		guest.Help.Line = "ftctl rebalance"
 	case pair.Status == ft.PairNonCompliant:

@@ -17,7 +17,7 @@ func hostChoices(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus) []Detail {
 	}
 	allowed := strings.Join(g.AllowedHosts, ", ")
 	if allowed != "" && p != nil && len(p.DisallowedHosts) > 0 {
-		allowed += "; ftctl rebalance moves it off " + text.List(p.DisallowedHosts)
+		allowed += "; it must still move off " + text.List(p.DisallowedHosts)
 	}
 	return []Detail{{"preferred host", preferred}, {"failback", failbackText(g, isExcluded)}, {"allowed hosts", allowed}}
 }
