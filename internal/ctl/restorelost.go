@@ -27,13 +27,7 @@ func (r *clusterRestore) describeLostWrites(g guestRestore) {
 		loses = "all writes in the cluster since the restore point on which the recovery instance is based are lost"
 	}
 	r.Say("  It has no usable copy left, so %s.", loses)
-	guest := workflow.GuestWithUUID(r.initialStatus, g.Request.UUID)
-	// The definition of an unprotected guest has no metadata by which its host could recognize it as an old copy.
-	if guest.Protection == ft.ProtectionLevelNone && guest.Host != "" && !g.Lost.InPlace {
-		r.Say("  It was not protected, so ftagent cannot stop its old copy. If %s returns, remove the guest's definition there.", guest.Host)
-	} else {
-		r.Say("  An old copy that returns is stopped, and kept until you run ftctl discard.")
-	}
+	r.Say("  An old copy that returns is stopped, and kept until you run ftctl discard.")
 	for _, host := range g.Lost.Empty {
 		if host == g.Request.Host {
 			r.Say("  Its replica on %s has no usable data, and is removed first.", host)

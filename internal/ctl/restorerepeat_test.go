@@ -161,7 +161,7 @@ func TestAGuestWithoutImagesNeedsNoUndoBeforeAnythingIsFetched(t *testing.T) {
 func TestTheForecastSaysWhatHappensToAnOldCopy(t *testing.T) {
 	for protection, want := range map[ft.ProtectionLevel]string{
 		ft.ProtectionLevelDegraded: "An old copy that returns is stopped",
-		ft.ProtectionLevelNone:     "If host-a returns, remove the guest's definition there",
+		ft.ProtectionLevelNone:     "An old copy that returns is stopped",
 	} {
 		f := restoreCluster(acceptAll)
 		f.status.Guests[0].Protection = protection

@@ -64,7 +64,8 @@ func (d *decision) removedCopies(record ownership.Guest) (gone []ownership.Sight
 		}
 		domain := hv.Guest(record.UUID)
 		// An administrator may have turned the stale copy of an unprotected guest into the guest itself.
-		becameGuest := domain != nil && domain.Pair == nil && domain.State == ft.GuestRunning
+		runsAsOrdinary := domain != nil && domain.Pair == nil && domain.State == ft.GuestRunning
+		becameGuest := runsAsOrdinary && !d.awaitsMark(record.UUID, h)
 		if domain == nil || !record.Spec.Protected && becameGuest {
 			gone = append(gone, ownership.Sighting{Host: h})
 		}

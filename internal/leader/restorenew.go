@@ -225,6 +225,11 @@ func (d *decision) protectForRestore(survey copySurvey, r wire.RestoreRequest, p
 	if primaryHost == "" {
 		primaryHost = hostsWithCopies(survey.record, domainsOf(d.view, r.UUID))[0]
 	}
+	for _, domain := range domainsOf(d.view, r.UUID) { // An administrator may have migrated the unprotected guest.
+		if domain.guest.Pair == nil && domain.guest.State.Active() {
+			primaryHost = domain.host.Host
+		}
+	}
 	abandoned, err := survey.record.Abandon(d.now)
 	if err != nil {
 		return nil, err
@@ -237,6 +242,7 @@ func (d *decision) protectForRestore(survey copySurvey, r wire.RestoreRequest, p
 	lastKnown := ft.LastKnownGuest{Host: primaryHost, Generation: record.HighestGeneration + 1, Settings: settings}
 	// The copies are retired first, so that the protection does not make them a reason to refuse a repeated request.
 	entries := []ledger.Entry{retirement(r.UUID, abandoned.HighestGeneration)}
+	entries[0].Retired.Unmarked = primaryHost
 	entries = append(entries, d.state.Ledger.ExportProtect(record)...)
 	return append(entries, lastKnownEntry(pair, r.UUID, lastKnown)), nil
 }

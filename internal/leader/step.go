@@ -105,7 +105,8 @@ type State struct {
 	Waiting []Waiting
 	// Repairs has the state of the guests that need a secondary or have just got one, by pair.
 	Repairs map[string]RepairState
-	// Restoring is when this leader last asked for a guest's metadata to be written again, by pair.
+	// Restoring is when this leader last asked for a guest's metadata to be written again, by pair. The key for a retired
+	// copy is its UUID.
 	Restoring map[string]time.Time
 	// Unsetting is when each unprotected guest was first seen to still have its metadata, or when its host was last asked to
 	// remove them, by UUID.
@@ -204,6 +205,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.findSplitBrain()
 	d.recordCopies()
 	d.recordGuests()
+	d.markRetiredCopies()
 	d.giveTurns()
 	d.advanceFailovers()
 	d.moveDiskless()

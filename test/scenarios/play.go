@@ -179,6 +179,9 @@ func (p *player) observe() {
 				g.rolledBackTo(a.Host, a.Flushed)
 				continue
 			}
+			if g.retired[a.Host].isUnmarked && !p.calm() {
+				continue
+			}
 			if a.Host != g.primaryHost && p.failure == nil {
 				p.logf("  %s runs on %s", g.name, a.Host)
 			}

@@ -176,7 +176,7 @@ func (p *player) followHint(g *guest, refused Step, hint string) (next Step, com
 	flag := addFlag.FindStringSubmatch(hint)
 	offersForget := len(steps) > 0 && steps[0][0] == "forget"
 	switch {
-	case flag != nil && (!offersForget || p.prefersFlags()):
+	case flag != nil && (!offersForget || p.prefersFlags(g)):
 		return append(slices.Clone(refused), flag[1]+flag[2]), 0
 	case len(steps) == 0:
 		p.sleep(noticedWithin)
@@ -191,8 +191,8 @@ func (p *player) followHint(g *guest, refused Step, hint string) (next Step, com
 }
 
 // prefersFlags chooses between --force and ftctl forget where a hint offers both. The choice is the same in every run of a
-// scenario.
-func (p *player) prefersFlags() bool { return p.played%2 == 0 }
+// scenario. After ftctl forget, only the archive knows the name of an unprotected guest, and the simulated archive does not.
+func (p *player) prefersFlags(g *guest) bool { return p.played%2 == 0 || p.guestStatus(g).Pair == "" }
 
 // checkNewest checks that a guest which boots from older data has got the newest data that survived the disaster. It compares
 // with the second newest restore point rather than the newest, because the leader compares times with a margin.
@@ -223,9 +223,11 @@ func (p *player) restoredOn(g *guest, host ft.HostID) error {
 		if c.Host == host {
 			continue
 		}
-		p.skipFinalPhase = p.skipFinalPhase || !c.Marked // only the operator can remove a definition that has no metadata
+		if !c.Marked {
+			g.unmarkedOn = append(g.unmarkedOn, c.Host)
+		}
 		if c.Complete && c.Versions != nil {
-			g.retired[c.Host] = retiredCopy{version: c.Versions[g.firstImage()], hasGuestProcess: c.Active && !c.Replica}
+			g.retired[c.Host] = retiredCopy{version: c.Versions[g.firstImage()], hasGuestProcess: c.Active && !c.Replica, isUnmarked: !c.Marked}
 		}
 	}
 	return nil
@@ -235,6 +237,8 @@ func (p *player) restoredOn(g *guest, host ft.HostID) error {
 type retiredCopy struct {
 	version         uint64 // the version of its first image
 	hasGuestProcess bool   // the guest's old process still existed
+	// isUnmarked is true if the copy had no metadata. libvirt's autostart may then run it until its host has reached the leader.
+	isUnmarked bool
 }
 
 // checkRetired checks that nothing has deleted or overwritten a copy that a restore has retired.
@@ -242,6 +246,9 @@ func (p *player) checkRetired(g *guest) error {
 	for host, was := range g.retired {
 		c, _ := p.copyOn(g, host)
 		version := c.Versions[g.firstImage()]
+		if was.isUnmarked && c.Complete {
+			continue
+		}
 		if was.hasGuestProcess && !c.Active && version <= was.version { // Ending the process loses the writes that the guest had not flushed.
 			was = retiredCopy{version: version}
 			g.retired[host] = was

@@ -13,7 +13,7 @@ func (p *player) checkStaleCopies(s ft.Status) error {
 		used := map[string]bool{}
 		for _, g := range p.guests {
 			c, has := p.copyOn(g, h)
-			used[g.key] = used[g.key] || has
+			used[g.key] = used[g.key] || has || slices.Contains(g.unmarkedOn, h)
 			if isGuest := h == g.primaryHost && !c.Replica; has && !isGuest && !keeps(s, g, h) {
 				return found(StaleCopy, "%s keeps a copy of %s", h, g.name)
 			}

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -18,6 +19,8 @@ type PassedOver struct {
 	UpTo int    `json:"up_to"`
 	// Retired is the generation up to which a restore has replaced the guest's copies. No new replica may overwrite one of them.
 	Retired int `json:"retired,omitempty"`
+	// Unmarked is the host of a retired copy that has no metadata, because the guest was unprotected when that host was lost.
+	Unmarked ft.HostID `json:"unmarked,omitempty"`
 }
 
 // WasRetired reports whether a restore has replaced a guest's copy of the given generation.
@@ -41,6 +44,7 @@ func (l *Ledger) recordPassedOver(next PassedOver) {
 	if i := slices.IndexFunc(all, func(p PassedOver) bool { return p.UUID == next.UUID }); i >= 0 {
 		next.UpTo = max(next.UpTo, all[i].UpTo)
 		next.Retired = max(next.Retired, all[i].Retired)
+		next.Unmarked = cmp.Or(next.Unmarked, all[i].Unmarked)
 		all = slices.Delete(all, i, i+1)
 	}
 	l.PassedOver = keepLast(append(all, next), endedMax)
