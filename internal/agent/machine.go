@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"path/filepath"
 
@@ -9,6 +10,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/host"
+	"ftagent/internal/host/consent"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/livemigrate"
@@ -25,6 +27,7 @@ type simulatedHost interface {
 	protect.Kernel
 	Libvirt() protect.Hypervisor
 	Relay() relay.Service
+	ConnectHook(data statefile.Store) *consent.Channel
 }
 
 // simulatedFiles is a simulated host that also simulates the runtime directory, which a reboot empties, and the timestamps of
@@ -52,6 +55,7 @@ func (a *Agent) describeMachine(o *host.Options) (err error) {
 		o.Libvirt = hv.Libvirt()
 		o.Relay = hv.Relay()
 		o.Kernel = hv
+		o.Hook = hv.ConnectHook(data)
 		if files, ok := hv.(simulatedFiles); ok {
 			o.Files.Run = files.RunFiles()
 			o.Files.Stat = files.Stat
@@ -73,6 +77,11 @@ func (a *Agent) describeRealMachine(o *host.Options, hv *virt.Client) error {
 	o.Settings.MakeBridge = o.Settings.Bridge == ft.COLOBridge // the administrator manages any other bridge
 	o.Files.Run = statefile.Dir(filepath.Dir(a.cfg.API.Socket))
 	o.Files.Stat = hv.FileStat
+	var err error
+	if o.Hook, err = consent.OpenDirectory(filepath.Dir(a.cfg.API.Socket)); err != nil {
+		return fmt.Errorf("api.socket: %w", err)
+	}
+	a.hook.AskThrough(o.Hook)
 	if a.cfg.Failover.Watchdog != "" {
 		o.Files.LastContact = lease.LastContact{Store: o.Files.Run, Uptime: lease.Uptime}
 	}

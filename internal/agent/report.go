@@ -229,9 +229,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	guests = r.guests.withLocalNetworks(ctx, guests)
 	guests = r.guests.addresses.Annotate(guests)
 	for i := range guests {
-		if guests[i].NeverAlone && !r.hook.RecordsStarts() {
-			guests[i].NeverAlone = false
-		}
+		guests[i] = r.withoutUnprovenClaims(guests[i])
 	}
 	hookFault := ""
 	if slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() }) {
@@ -278,4 +276,17 @@ func libvirtURI(c *config.Config) string {
 		return ""
 	}
 	return uri
+}
+
+// withoutUnprovenClaims returns g without the claims that it has not run on this host, unless libvirt's hook is known to work.
+func (r *reporter) withoutUnprovenClaims(g ft.Guest) ft.Guest {
+	claimsNoWrites := g.StartFailure != nil && g.StartFailure.OwnWrites == ft.OwnWritesNone
+	if !g.NeverAlone && !claimsNoWrites || r.hook.Works() {
+		return g
+	}
+	g.NeverAlone = false
+	if claimsNoWrites {
+		g.StartFailure = &ft.StartFailure{Reason: g.StartFailure.Reason}
+	}
+	return g
 }

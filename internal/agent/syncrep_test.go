@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ftagent/internal/base/tier"
@@ -177,7 +178,10 @@ func TestAReplicaOutdatesItself(t *testing.T) {
 		},
 		"the guest is restarted": func(c *cluster) error {
 			ctx, hv := c.t.Context(), c.nodes["f"].Libvirt()
-			return errors.Join(hv.Destroy(ctx, uuidOf("web")), hv.Start(ctx, uuidOf("web")))
+			err := errors.Join(hv.Destroy(ctx, uuidOf("web")), hv.Start(ctx, uuidOf("web")))
+			synctest.Wait()
+			c.within(5*time.Second, "the pause of the new process has ended", func() error { return c.serves("f") })
+			return err
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -75,6 +75,8 @@ type FailoverRecord struct {
 	FailedOn HostID `json:"failed_on,omitempty"`
 	// StoppedWithAll is true if `ftctl stop --all` stopped the guest and it has not been started since.
 	StoppedWithAll bool `json:"stopped_with_all,omitempty"`
+	// StartNote describes the latest start of the guest outside ftagent on `host`. Omitted if there was none.
+	StartNote StartNote `json:"start_note,omitzero"`
 }
 
 // FailoverPhase is the progress of a failover, as recorded in the ledger.
@@ -211,6 +213,8 @@ type LeaseHolder struct {
 	Keep []int `json:"keep,omitempty"`
 	// Diskless is true if the primary is about to continue on its replica alone. See FailoverRecord.Diskless.
 	Diskless bool `json:"diskless,omitempty"`
+	// StartNote is set if the host asks because libvirt is about to start the guest, or reports the end of such a start.
+	StartNote StartNote `json:"start_note,omitzero"`
 }
 
 // FailoverRecordOf returns the record of a pair, or an empty one if there is none.

@@ -21,9 +21,9 @@ type OwnWrites string
 
 // The values of OwnWrites.
 const (
-	OwnWritesUnknown  OwnWrites = ""         // libvirt's hook does not record the starts on this host
-	OwnWritesNone     OwnWrites = "none"     // the guest has had no new process
-	OwnWritesPossible OwnWrites = "possible" // the guest has had a new process, or something else has changed an image
+	OwnWritesUnknown  OwnWrites = ""         // libvirt's hook does not work on this host, so a start may have gone unnoticed
+	OwnWritesNone     OwnWrites = "none"     // the guest has not been started outside the agent
+	OwnWritesPossible OwnWrites = "possible" // the guest was started outside the agent, or something else has changed an image
 )
 
 // Text says that a host cannot start the guest, and why.

@@ -70,7 +70,7 @@ func New(now time.Time, o Options) (*Host, error) {
 	}
 	h.drivers = protect.Drivers{}
 	h.promises = syncrep.OpenPromises(now, o.Settings.Tolerance, o.Files.Data, h.log("latch"))
-	for _, build := range []func() error{h.buildGate, h.buildLeases, h.buildSecondaries} {
+	for _, build := range []func() error{h.buildGate, h.buildConsent, h.buildLeases, h.buildSecondaries} {
 		if err := build(); err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/consent"
 	"ftagent/internal/host/lease"
 	"ftagent/internal/host/metadata"
 	"ftagent/internal/host/protect"
@@ -28,14 +29,16 @@ type Options struct {
 	Metadata metadata.Libvirt
 	// NoLibvirt is the error that Libvirt returns if libvirt is not installed. It may be nil.
 	NoLibvirt error
-	Relay     relay.Service
-	Kernel    protect.Kernel
-	Files     Files
-	TLS       TLS
-	Local     Local
-	Peers     Peers
-	Leader    Leader
-	Archives  Archives
+	// Hook is the channel through which libvirt's hook asks for consent to a start. It is nil if the hypervisor has no hooks.
+	Hook     *consent.Channel
+	Relay    relay.Service
+	Kernel   protect.Kernel
+	Files    Files
+	TLS      TLS
+	Local    Local
+	Peers    Peers
+	Leader   Leader
+	Archives Archives
 	// Tap lets the simulator observe or break the calls between components. It receives a pointer to each component's options,
 	// to each driver, to the list of routines and to each promotion lease, before they are used. It may be nil.
 	Tap func(any)

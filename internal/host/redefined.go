@@ -27,12 +27,14 @@ const redefinedEvery = time.Minute
 // guest's persistent definition. It also maintains the boot list, a file of UUIDs with which libvirt's hook recognises a
 // protected guest until the metadata are restored.
 func (h *Host) guardDefinitions() {
+	if h.o.Hook != nil {
+		h.engine.NoAutostartList = protect.NewNoAutostartList(h.o.Files.Data, h.o.Hook.Announcement())
+		h.addPart("boot list", h.keepBootList)
+	}
 	libvirt, ok := h.o.Libvirt.(redefinable)
 	if !ok {
 		return
 	}
-	h.engine.NoAutostartList = protect.NewNoAutostartList(h.o.Files.Data)
-	h.addPart("boot list", h.keepBootList)
 	h.workers.Add(worker.Routine{Name: "redefinition", Wanted: runsAsPrimary, AfterEdits: true, Do: func(ctx context.Context, g ft.Guest) time.Duration {
 		metadataMissing, err := libvirt.DefinedWithoutPair(ctx, g.UUID)
 		if metadataMissing {
@@ -62,7 +64,7 @@ func (h *Host) keepBootList(ctx context.Context) error {
 	for lastFailed := false; clock.Sleep(ctx, worker.ListEvery/2) == nil; {
 		err := h.engine.NoAutostartList.Follow(h.workers.Newest())
 		if err != nil && !lastFailed {
-			h.o.Log.Warn().Err(err).Msg("the list of protected guests cannot be stored: the libvirt hook can recognize them only by their metadata")
+			h.o.Log.Warn().Err(err).Msg("the list of protected guests cannot be stored: the libvirt hook may start them without the agent's consent")
 		}
 		lastFailed = err != nil
 	}

@@ -76,8 +76,12 @@ func (h *Host) OutdateSecondary(ctx context.Context, peer ft.HostID, r wire.Seco
 	return h.secondaries.Outdate(ctx, r)
 }
 
-// Heartbeat receives a heartbeat for a replica on this host. A successful answer renews the lease of the replica's guest.
+// Heartbeat receives a heartbeat for a replica on this host. A successful answer renews the lease of the replica's guest. A
+// request with the note of a start is not a heartbeat, and only stores that note.
 func (h *Host) Heartbeat(ctx context.Context, _ ft.HostID, r wire.SecondaryRef) error {
+	if r.StartNote != (ft.StartNote{}) {
+		return h.storeStartNote(ctx, r)
+	}
 	d, err := h.replicator(r.UUID)
 	if err != nil {
 		return err

@@ -81,6 +81,7 @@ func (d *decision) advanceFailovers() {
 		if a := d.assessWithMemoryLeft(pair); !a.record.FailoverInProgress() {
 			d.requestProbe(a, lastProbed)
 			d.recordUnwatched(a)
+			d.endForgottenStart(a)
 			verdict := a.verdict()
 			d.recordWaiting(a, verdict)
 			hasBegun := d.beginOrOfferFailover(verdict, a.record)

@@ -154,5 +154,5 @@ func (a *Assessment) riskOfRestart() string {
 		return fmt.Sprintf("the replica on %s may be missing writes, because %s was up without its agent, or the cluster state was recovered",
 			target.host.Host, a.primaryHost)
 	}
-	return ""
+	return a.riskOfOpenStart()
 }

@@ -61,6 +61,10 @@ func (c Claim) Record() ft.FailoverRecord { return c.ledger.Projection(c.guest) 
 func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
 	holder := c.Instance
 	switch {
+	case c.Down && holder.StartNote != ft.StartNote{}:
+		return ft.LeaseWait, []ledger.Entry{ledger.NoteStart(holder)}, nil
+	case holder.StartNote.IsOpen() && (c.guest.Takeover != nil || c.Rival() != ""): // libvirt must not start the guest
+		return ft.LeaseWait, nil, nil
 	case c.guest.IsTarget(holder.Host, holder.Generation) && !c.Standalone:
 		return c.decideForTarget()
 	case c.Down && !c.Standalone, c.guest.Superseded(holder.Host, holder.Generation):

@@ -74,7 +74,8 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 | The last boot after which guests were started | ´boot´ | None. The file has one line. |
 | Guests that had no metadata at that boot and have not run since | ´boot-unclaimed´ | None. The first line is the boot ID. |
 | Shutdown record, which describes the images of a stopped guest or replica | ´note-UUID.json´ | None. An unreadable file is deleted. |
-| Whether libvirt's hook has seen a new QEMU process for a guest | ´starts-UUID´ | None. It only matters whether the file is empty. |
+| Whether a guest may have run without its replicas since a start with virsh | ´starts-UUID´ | None. It only matters whether the file is empty. |
+| Starts with virsh whose end the leader or a replica has yet to confirm | ´consented-starts.json´ | None |
 | Local state of a guest's copy: its generation, images and promises, and whether it is retired | ´copy-UUID.json´ | None. An unreadable file is recreated. |
 | Whether a replica has declared itself outdated, or its promotion has begun | ´fate-UUID.HOST.json´ | None |
 | Replicas that still have to be marked as outdated in the cluster state | ´outdated-replicas.json´ | None |

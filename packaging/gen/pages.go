@@ -148,7 +148,7 @@ To manage the cluster, use **ftctl**(1).
 : The relay's state, and the socket through which the agent controls it. Never delete this directory while mirrored guests are running. QEMU reaches the relay at 127.0.0.1:297.
 
 */etc/libvirt/hooks/qemu.d/50-ftagent*
-: The hook that prevents libvirt from migrating a protected guest or starting it at boot.
+: The hook that prevents libvirt from migrating a protected guest, or from starting it at boot or without the agent's consent.
 
 */usr/share/doc/ftagent/docs/install.md*
 : The installation guide, including the ports to open in the firewall.

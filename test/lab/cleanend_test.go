@@ -103,7 +103,8 @@ func TestACleanEndCostsNothing(t *testing.T) {
 	step("it runs once without an agent", compared, b, paused(func(t *testing.T) {
 		all(b, off, (*row).hasShutdownRecord)(t)
 		lab(t, "agent", string(firstHost), "stop")
-		all(b, on, write, off)(t)
+		allow := func(r *row) error { return labErr("exec", string(r.host), "ftagent", "allow-start", r.name) }
+		all(b, allow, on, write, off)(t)
 		lab(t, "agent", string(firstHost), "start")
 		all(b, on)(t)
 	}))

@@ -104,6 +104,8 @@ func (p *protectedGuest) stopsWithoutDisks(t *testing.T) {
 	if out, errs, code := ftctl(t, p.at, "pair", "unset", upgradedName, "--yes"); !strings.Contains(errs, "only its replica on host-c has its data") {
 		t.Errorf("pair unset: exit %d, want a refusal:\n%s%s", code, out, errs)
 	}
+	wantNoStart(t, "host-b", "stale since a disk failed", "start", upgradedName)
+	lab(t, "exec", "host-b", "ftagent", "allow-start", upgradedName)
 	lab(t, "virsh", "host-b", "start", upgradedName)
 	eventually(t, time.Minute, "its stale images are not used", func() error {
 		if is := lab(t, "virsh", "host-b", "domstate", upgradedName); !strings.Contains(is, "shut off") {

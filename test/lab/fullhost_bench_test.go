@@ -131,6 +131,9 @@ func (m *manyGuests) startByHand(names []string) time.Duration {
 	for _, h := range hosts[:2] {
 		lab(m.t, "exec", string(h), "sh", "-c", "for guest in $(virsh list --name); do virsh -q destroy $guest; done; true")
 	}
+	for _, h := range hosts[:2] {
+		lab(m.t, append([]string{"exec", string(h), "sh", "-ec", `for guest; do ftagent allow-start "$guest"; done`, "sh"}, names...)...)
+	}
 	var starts sync.WaitGroup
 	defer starts.Wait()
 	took := m.bootsAfter(names, func() {

@@ -125,10 +125,7 @@ func TestMirrorStory(t *testing.T) {
 	lab(t, "hostup", "host-b")
 	lab(t, "agent", "host-b", "start")
 	p.settled(t)
-	// Somebody finds it shut off there. The hook refuses that as soon as the host has heard the leader.
-	if err := labErr("virsh", "host-b", "start", "web"); err != nil && !strings.Contains(err.Error(), "ftctl free web") {
-		fatalf(t, "%v", err)
-	}
+	wantNoStart(t, "host-b", "ftctl", "start", "web") // Somebody finds it shut off there.
 	eventually(t, time.Minute, "the guest with the old disks ended", func() error { return gone("host-b") })
 	p.mirrored(t, "")
 

@@ -21,11 +21,17 @@ func awaitRetirement(t *testing.T, at ft.HostID) {
 	})
 }
 
-// wantStale checks that libvirt's hook refuses a command of virsh.
+// wantStale checks that libvirt's hook refuses a command of virsh because the copy is retired.
 func wantStale(t *testing.T, at ft.HostID, args ...string) {
 	t.Helper()
-	if err := labErr(append([]string{"virsh", string(at)}, args...)...); err == nil || !strings.Contains(err.Error(), "ftctl free web") {
-		fatalf(t, "virsh %s on %s: %v; want a refusal that names the command", args[0], at, err)
+	wantNoStart(t, at, "ftctl free web", args...)
+}
+
+// wantNoStart checks that libvirt's hook refuses a command of virsh with a text.
+func wantNoStart(t *testing.T, at ft.HostID, refusal string, args ...string) {
+	t.Helper()
+	if err := labErr(append([]string{"virsh", string(at)}, args...)...); err == nil || !strings.Contains(err.Error(), refusal) {
+		fatalf(t, "virsh %s on %s: %v; want a refusal with %q", args[0], at, err, refusal)
 	}
 }
 
@@ -76,7 +82,7 @@ func TestARetiredCopyStartsOnlyWhenItIsFreed(t *testing.T) {
 	t.Log("the hook needs neither the agent nor the metadata")
 	wantStale(t, "host-c", "start", "web")
 	dropMetadata("host-c")
-	wantStale(t, "host-c", "start", "web")
+	wantNoStart(t, "host-c", "ftagent does not answer", "start", "web")
 
 	t.Log("the command needs no leader")
 	g.hasWrites("host-b")

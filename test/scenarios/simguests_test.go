@@ -7,11 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rs/zerolog"
-
-	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
-	"ftagent/internal/host/copystate"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -36,7 +32,7 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 		}
 		return h.Create(def)
 	case Start:
-		return h.startGuest(ctx, uuid)
+		return h.KVM().Start(ctx, uuid)
 	case Shutdown, Destroy, Save, Kill:
 		return h.Stop(uuid, stops[action])
 	case Hang, HangDisk, FailDisk, Release:
@@ -81,22 +77,6 @@ func (h *simHost) breakDown(uuid string, action Action) (err error) {
 	return err
 }
 
-// startGuest is virsh start, which libvirt's hook refuses for a retired copy.
-func (h *simHost) startGuest(ctx context.Context, uuid string) error {
-	g, err := h.Guest(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	copyStates, err := copystate.Open(statefile.Dir(h.config.Cluster.DataDir), h.name, zerolog.Nop())
-	if err == nil && copyStates.Of(uuid).Bars(g.Pair) {
-		return errors.New("the hook refuses a retired copy")
-	}
-	if err == nil && copyStates.IsBeingRewritten(uuid) {
-		return errors.New("the hook refuses a guest during its rollback")
-	}
-	return h.KVM().Start(ctx, uuid)
-}
-
 func (h *simHost) changeDisks(uuid string, action Action, image string) error {
 	if err := h.Responds(uuid); err != nil {
 		return err
@@ -134,9 +114,7 @@ func (w *simWorld) watchGuests() {
 	w.qemus.ReportsStops = true
 	w.qemus.Flushes = func(*qemusim.QEMU) bool { return time.Now().Second()%2 == 0 }
 	w.qemus.Wrong = func(q *qemusim.QEMU, text string) { w.damage = fmt.Errorf("%s: %s", q.Host().Name, text) }
-	w.qemus.Prepares = func(h *qemusim.Host, uuid string) { w.hosts[h.Name].logStart(uuid, "") }
 	w.qemus.Started = func(q *qemusim.QEMU) {
-		w.hosts[q.Host().Name].logStart(q.UUID(), "started\n")
 		q.Idle = true
 		w.booting[q], w.archived[q.UUID()] = time.Now(), "archived"
 	}

@@ -136,7 +136,7 @@ type Entry struct {
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
 	// UnprotectedMS is for how many milliseconds a COLO move left its pair unprotected, as measured by its host (EntryResult).
 	UnprotectedMS int64 `json:"unprotected_ms,omitempty"`
-	// Instance is the primary that asks to run its guest (EntryServe, EntryStandalone).
+	// Instance is the primary that asks to run its guest (EntryServe, EntryStandalone), or that reports a start (see NoteStart).
 	Instance *ft.LeaseHolder `json:"half,omitempty"`
 	// Called is the name that events use for the pair of Instance. If it is empty, they use the pair's own name.
 	Called   string       `json:"called,omitempty"`

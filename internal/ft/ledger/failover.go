@@ -88,6 +88,7 @@ func (l *Ledger) applyServe(e Entry) error {
 		record.StoppedWithAll = false
 	}
 	record.Diskless = record.Diskless || holder.Diskless && !record.Outdated(holder.Generation)
+	record = withStartNote(record, e)
 	record.UUID = holder.UUID
 	record.Host = holder.Host
 	record.Offered = false
@@ -320,6 +321,7 @@ func (l *Ledger) outdateFailedTarget(record *ft.FailoverRecord, f ft.Failover, a
 // makeTargetPrimary makes the target of a failover the pair's primary host, and lists the source as a former primary.
 func (l *Ledger) makeTargetPrimary(record *ft.FailoverRecord, f ft.Failover) {
 	record.Host = f.To
+	record.StartNote = ft.StartNote{}
 	if f.Prefer {
 		record.Hosts.Preferred = f.To
 	}

@@ -148,6 +148,7 @@ func (l *Ledger) apply(e Entry) error {
 		}
 		l.recordCompliance(e)
 		l.recordGuests(e)
+		l.recordStartNote(e)
 		l.recordRequests(e)
 		l.changeFailbacks(e)
 		l.recordHostFailures(e)

@@ -13,7 +13,8 @@ type LeaseRequest struct {
 	// the primary does not have to pause when it loses contact with the leader.
 	Standalone bool `json:"alone,omitempty"`
 	// Down is true if the instance is not serving, in which case the leader writes nothing to the ledger. A primary uses this
-	// to ask whether it is outdated, and a secondary to ask whether it is the one being promoted.
+	// to ask whether it is outdated, and a secondary to ask whether it is the one being promoted. The only exception is
+	// Instance.StartNote, which the leader stores.
 	Down bool `json:"down,omitempty"`
 }
 

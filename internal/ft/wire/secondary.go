@@ -137,6 +137,9 @@ type SecondaryRef struct {
 	// Quiet is how long a promotion must wait after the last heartbeat before it starts a guest that wrote through the relay.
 	// It is set only if the wait is longer than usual, to give the watchdog time to reset the guest's old host.
 	Quiet time.Duration `json:"quiet,omitempty"`
+	// StartNote turns a heartbeat into a request to store this note. A host that does not know the field still refuses the
+	// heartbeat after a takeover.
+	StartNote ft.StartNote `json:"start_note,omitzero"`
 	// Without lists the disks that the guest is started without. It is not sent. The host takes it from the leader's confirmation
 	// instead.
 	Without []string `json:"-"`

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/consent"
 	"ftagent/internal/host/copystate"
 )
 
@@ -21,9 +22,11 @@ const hookPath = "/etc/libvirt/hooks/qemu.d/50-ftagent"
 // These names and phrases must match those in packaging/libvirt/ftagent-hook.
 const (
 	testGuestName = "ftagent-hook-test"
-	testGuestUUID = "f7a6e017-5ec2-4e70-8000-000000000002"
-	// hookReport is the file in which the hook lists the programs that it cannot run.
-	hookReport = "hook-test"
+	testGuestUUID = consent.TestGuestUUID
+	// hookReport is the file in which the hook lists the programs that it cannot run. It adds hookAnswered if the agent has
+	// answered its request.
+	hookReport   = "hook-test"
+	hookAnswered = "answered\n"
 	// testRefusal is part of the message with which the hook refuses the test guest.
 	testRefusal = "ftagent is testing its hook"
 )
@@ -47,8 +50,8 @@ type Starter interface {
 	TryStart(ctx context.Context, name, uuid string) (refusal string, err error)
 }
 
-// Hook tests whether ftagent's libvirt hook works. libvirt runs that script before it starts a guest. The hook records each
-// start, and refuses to start a guest whose disks are being overwritten from a backup (a rollback).
+// Hook tests whether ftagent's libvirt hook works. libvirt runs that script before it starts a guest. The hook asks for the
+// agent's consent, and refuses to start a guest whose disks are being overwritten from a backup (a rollback).
 //
 // A test asks libvirt to start a temporary guest that the hook must refuse. Checking the hook's file is not enough, because the
 // agent may be unable to see the file, and an installed hook may be unable to run.
@@ -57,6 +60,7 @@ type Hook struct {
 	libvirt       Starter
 	files         statefile.Store
 	onChange      func()
+	announcement  string        // tells the hook where to ask for consent
 	testRequested chan struct{} // signals Run to perform a test
 	testMu        sync.Mutex    // held during a test, because all tests use the same guest
 
@@ -84,6 +88,9 @@ func NewHook(root fs.FS, libvirt Starter, files statefile.Store, changed func())
 	return &Hook{root: root, libvirt: libvirt, files: files, onChange: changed, testRequested: make(chan struct{}, 1)}
 }
 
+// AskThrough makes the tests check that the hook gets an answer through the channel. It must be called before the first test.
+func (h *Hook) AskThrough(channel *consent.Channel) { h.announcement = channel.Announcement() }
+
 // Guards tests whether the hook refuses to start a guest while a rollback writes its disks. If every test so far was
 // inconclusive, Guards returns true unless the hook's file is known to be absent. It trusts a file that the agent may not
 // inspect, because a restore must not be refused on a host whose hook works.
@@ -98,9 +105,9 @@ func (h *Hook) Guards(ctx context.Context) bool {
 	return !h.isAbsent()
 }
 
-// RecordsStarts reports whether the hook is known to record the starts of guests. It does not block: it asks Run for a test if
+// Works reports whether the hook is known to ask for consent to each start. It does not block: it asks Run for a test if
 // it has no recent result, and returns false until the first test has passed.
-func (h *Hook) RecordsStarts() bool {
+func (h *Hook) Works() bool {
 	if h.libvirt == nil {
 		return !h.isAbsent()
 	}
@@ -138,7 +145,7 @@ func (h *Hook) requestTest() {
 	}
 }
 
-// Run performs the tests that RecordsStarts and Fault request, until ctx is cancelled.
+// Run performs the tests that Works and Fault request, until ctx is cancelled.
 func (h *Hook) Run(ctx context.Context) error {
 	for {
 		select {
@@ -149,7 +156,7 @@ func (h *Hook) Run(ctx context.Context) error {
 		h.test(ctx)
 		_ = clock.Sleep(ctx, hookTestPause) // The next iteration notices a cancelled ctx.
 		select {
-		case <-h.testRequested: // Discard a stale request. RecordsStarts repeats it if it still needs a test.
+		case <-h.testRequested: // Discard a stale request. Works repeats it if it still needs a test.
 		default:
 		}
 	}
@@ -205,7 +212,7 @@ func (h *Hook) test(ctx context.Context) hookResult {
 // hook's refusal and report.
 func (h *Hook) startBarredGuest(ctx context.Context) hookResult {
 	markerFile := copystate.RewritingFile(testGuestUUID)
-	if h.files.Remove(hookReport) != nil || h.files.Write(markerFile, nil) != nil {
+	if h.files.Remove(hookReport) != nil || h.files.Write(markerFile, []byte(h.announcement)) != nil {
 		return hookResult{}
 	}
 	defer func() {
@@ -222,9 +229,12 @@ func (h *Hook) startBarredGuest(ctx context.Context) hookResult {
 	}
 	report, err := h.files.Read(hookReport)
 	hasReport := err == nil
-	switch missing := strings.Fields(string(report)); {
+	programs, wasAnswered := strings.CutSuffix(string(report), hookAnswered)
+	switch missing := strings.Fields(programs); {
 	case len(missing) > 0:
 		return hookResult{guardsRollbacks: true, fault: "it cannot run " + text.Line(text.List(missing))}
+	case hasReport && !wasAnswered:
+		return hookResult{guardsRollbacks: true, fault: "it does not ask the agent for consent to a start, or cannot reach the agent"}
 	case hasReport:
 		return hookResult{guardsRollbacks: true}
 	case strings.Contains(refusal, testRefusal):

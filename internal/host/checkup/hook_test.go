@@ -11,7 +11,9 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/base/statefile"
+	"ftagent/internal/host/consent"
 )
 
 // closedRoot is the file system of RHEL, where only root may enter /etc/libvirt.
@@ -43,7 +45,15 @@ func hookWith(t *testing.T, visible fs.FS, script string, changed func()) *Hook 
 	if err := errors.Join(os.MkdirAll(data, 0o700), os.MkdirAll(root+"/usr/sbin", 0o700), os.WriteFile(root+"/usr/sbin/ftagent", nil, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	return NewHook(visible, scriptedLibvirt{root, script}, statefile.Dir(data), changed)
+	channel, err := consent.OpenDirectory(root + "/run")
+	if err != nil {
+		t.Fatal(err)
+	}
+	service := consent.New(consent.Options{Channel: *channel, Data: statefile.Dir(data)})
+	t.Cleanup(clock.Go(t.Context(), func(ctx context.Context) { service.Run(ctx) }))
+	h := NewHook(visible, scriptedLibvirt{root, script}, statefile.Dir(data), changed)
+	h.AskThrough(channel)
+	return h
 }
 
 func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
@@ -57,8 +67,9 @@ func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
 	}{
 		{"below a closed directory", closedRoot{}, `$hook "$@"`, true, true, ""},
 		{"libvirt does not call it", installed, "true", false, false, "started a test guest"},
-		{"without its programs", installed, `PATH=/nowhere $hook "$@"`, true, false, "cannot run date"},
+		{"without its programs", installed, `PATH=/nowhere $hook "$@"`, true, false, "cannot run grep"},
 		{"without write access", installed, `$hook "$@"; rm "$data/hook-test"; exit 1`, true, false, "cannot write"},
+		{"it does not ask for consent", installed, `: >"$data/hook-test"; exit 1`, true, false, "does not ask the agent"},
 		{"a later hook refuses, too", installed, `$hook "$@" 2>/dev/null; exit 1`, true, true, ""},
 		{"only another hook refuses", fstest.MapFS{}, "exit 1", false, false, ""},
 		{"no result below a closed directory", closedRoot{}, "", true, false, ""},
@@ -69,8 +80,8 @@ func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
 			if got := h.Guards(t.Context()); got != tt.guards {
 				t.Errorf("it guards: %v, want %v", got, tt.guards)
 			}
-			if got := h.RecordsStarts(); got != tt.records {
-				t.Errorf("it records starts: %v, want %v", got, tt.records)
+			if got := h.Works(); got != tt.records {
+				t.Errorf("it works: %v, want %v", got, tt.records)
 			}
 			file, fault := h.facts(t.Context())
 			if (fault == "") != (tt.fault == "") || !strings.Contains(fault, tt.fault) || tt.records && file.Error != "" {
@@ -87,10 +98,10 @@ func TestAReportHasTheHookTested(t *testing.T) {
 	ctx, passed := context.WithCancel(t.Context())
 	defer passed()
 	h := hookWith(t, closedRoot{}, `$hook "$@"`, passed)
-	if h.RecordsStarts() {
+	if h.Works() {
 		t.Error("the hook is trusted before its test")
 	}
-	if err := h.Run(ctx); err != nil || !h.RecordsStarts() {
+	if err := h.Run(ctx); err != nil || !h.Works() {
 		t.Errorf("the hook is not trusted after its test: %v", err)
 	}
 }

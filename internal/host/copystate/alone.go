@@ -1,18 +1,13 @@
 package copystate
 
-import (
-	"errors"
-	"io/fs"
-
-	"ftagent/internal/ft"
-)
+import "ftagent/internal/ft"
 
 // After a failover, the old host keeps a "retired" copy of the guest. This file tracks whether that copy may contain writes
 // that its replica never got. A guest can write "alone", without its replica and without the ledger's knowledge, in two ways:
 // in a new process, or after ftctl standalone. Only the guest's own host can rule out both.
 
 // NeverAlone reports whether a retired copy is known to contain no write that its last replica did not get. The result is
-// reliable only if libvirt has the hook, which logs each start.
+// reliable only if libvirt has the hook, without which a start may go unnoticed.
 func (state LocalCopyState) NeverAlone() bool {
 	return state.Mirrored && state.Overridden < state.Generation // no override since the copy got its last replica
 }
@@ -37,14 +32,10 @@ func (c Copy) hasRequiredReplica() bool {
 	return m.Replication.ReplicaRequired && m.State().HasReplica()
 }
 
-// recordStarts clears Copy.Mirrored if the log of starts that libvirt's hook keeps (see StartLog) shows a start, or cannot be
-// read. It blocks while it reads the log.
+// recordStarts clears Copy.Mirrored if the guest has the marker of a start (see StartMarker), or if that cannot be read. It blocks
+// while it reads the marker.
 func (s *Store) recordStarts(uuid string, e *entry) {
-	if !s.Of(uuid).Mirrored {
-		return
-	}
-	starts, err := s.files.Read(StartLog(uuid))
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(starts) == 0 {
+	if !s.Of(uuid).Mirrored || s.OwnWrites(uuid) == ft.OwnWritesNone {
 		return
 	}
 	s.mu.Lock()

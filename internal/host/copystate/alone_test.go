@@ -31,9 +31,9 @@ func TestWhenAHostVouchesForARetiredCopy(t *testing.T) {
 			if tt.overridden {
 				s.Override("u-1")
 			}
-			files.Write(StartLog("u-1"), []byte(tt.startsBefore))
+			files.Write(StartMarker("u-1"), []byte(tt.startsBefore))
 			s.Written(now, "u-1", primary(3, ft.Retire{}))
-			files.Write(StartLog("u-1"), []byte(tt.startsAfter))
+			files.Write(StartMarker("u-1"), []byte(tt.startsAfter))
 			s.save("u-1")
 			if got := open(t, files).Of("u-1").NeverAlone(); got != tt.want {
 				t.Errorf("got %t, want %t", got, tt.want)

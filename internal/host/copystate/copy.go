@@ -71,8 +71,8 @@ func (c Copy) afterWrite(now time.Time, m *ft.PairMetadata) Copy {
 // libvirt shows, so missing or barred metadata change nothing unless the guest runs.
 func (c Copy) afterListing(now time.Time, g ft.Guest) Copy {
 	switch {
-	// A retired copy that runs is not retired any more. libvirt's hook has allowed the start because the definition names other
-	// images, or the guest has returned to this host without a record of that in its copy state.
+	// A retired copy that runs is not retired any more. An operator has started it without the agent's consent,
+	// or the guest has returned to this host without a record of that in its copy state.
 	case c.IsRetired() && runsAsGuest(g):
 		return Copy{}.afterWrite(now, g.Pair)
 	case c.Bars(g.Pair), !isInstance(g.Pair):

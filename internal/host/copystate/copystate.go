@@ -1,6 +1,6 @@
 // Package copystate durably stores what a host knows and has promised about its copy of each protected guest.
 //
-// Package gate and libvirt's hook read this local copy state to refuse the start of a stale copy, even after virsh define has
+// The packages gate and consent read this local copy state to refuse the start of a stale copy, even after virsh define has
 // replaced the guest's metadata. A "generation" is the number that identifies one replica of a guest, and grows with each new
 // replica. A replica that is "outdated" can never be promoted. See ../gate/DESIGN.md.
 package copystate
@@ -25,13 +25,16 @@ type LocalCopyState struct {
 	// Overridden is the generation of the copy when an operator last let the guest continue without a replica. It is 0 if that
 	// has never happened.
 	Overridden int `json:"overridden,omitempty"`
+	// PrimaryStart is the note of a start that the host of this replica's primary has stored here, because it had no leader. It
+	// is cleared when the generation changes.
+	PrimaryStart ft.StartNote `json:"primary_start,omitzero"`
 	// ImageRecords identifies the copy's images, by path. It is cleared when the copy is gone.
 	ImageRecords map[string]ImageRecord `json:"image_records,omitempty"`
 }
 
 // Copy describes the definition and the images that this host has of a guest. It is zero if the host has none.
 //
-// libvirt's hook reads the first three JSON keys, and relies on their order.
+// The order of the first three JSON keys must not change, because a hook that an operator has kept may rely on it.
 type Copy struct {
 	// Generation is the generation in the copy's metadata.
 	Generation int `json:"generation,omitempty"`

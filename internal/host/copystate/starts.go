@@ -1,40 +1,100 @@
 package copystate
 
 import (
+	"cmp"
+	"errors"
+	"io/fs"
 	"time"
 
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 )
 
 // This file records whether a guest was started on this host, and why it is not running. After a failed start, the leader needs
 // both to decide whether a failover would lose writes.
 //
-// libvirt's hook keeps a log of starts for each guest that has a local copy state. The hook creates the log before libvirt
-// attempts a start, and adds a line when the start has succeeded. After a failed start, an empty log therefore proves that the
-// hook works, and that the guest has had no process since the agent last removed the log.
+// A guest that is started outside the agent may write before its replicas are attached or outdated. A marker file exists for that
+// time. The agent writes it before it consents to the start, and libvirt's hook writes it if an operator has waived the consent.
 
-// StartLog returns the name of a guest's log of starts.
-func StartLog(uuid string) string { return "starts-" + uuid }
+// StartMarker returns the name of a guest's marker file. An empty file counts as no marker.
+func StartMarker(uuid string) string { return "starts-" + uuid }
 
-// ForgetStarts schedules the removal of a guest's log of starts. The caller must know that no current replica is missing any of
-// the guest's writes. It does not block.
+// MarkStarted writes the marker of a guest that is about to be started outside the agent. It reports whether the guest may have
+// written without its replicas before. If the marker cannot be written, only this agent knows of the start.
+func (s *Store) MarkStarted(uuid string) (ranBefore bool) {
+	s.mu.Lock()
+	e := s.entry(uuid)
+	s.mu.Unlock()
+	e.writing.Lock()
+	defer e.writing.Unlock()
+	ranBefore = s.OwnWrites(uuid) != ft.OwnWritesNone
+	s.mu.Lock()
+	e.marker = markerSet
+	s.mu.Unlock()
+	if err := s.files.Write(StartMarker(uuid), []byte("started\n")); err != nil {
+		s.log.Warn().Err(err).Str("uuid", uuid).Msg("could not store that the guest is started outside the agent")
+	}
+	return ranBefore
+}
+
+// ForgetStarts schedules the removal of a guest's marker. The caller must know that no current replica is missing any of the
+// guest's writes. It does not block.
 func (s *Store) ForgetStarts(uuid string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.entry(uuid).removeStartLog = true
+	s.entry(uuid).marker = markerDue
 	s.changed.Raise()
 }
 
-// OwnWrites reads the log of starts, and returns whether the guest may have written to its images since the log was last
-// removed. It blocks while it reads the file.
+// OwnWrites returns whether the guest may have written to its images without its replicas. The result is reliable only if libvirt's
+// hook works. It blocks while it reads the marker.
 func (s *Store) OwnWrites(uuid string) ft.OwnWrites {
-	switch starts, err := s.files.Read(StartLog(uuid)); {
-	case err != nil:
-		return ft.OwnWritesUnknown
-	case len(starts) > 0:
+	known := markerOnDisk
+	s.mu.Lock()
+	if e := s.entries[uuid]; e != nil {
+		known = e.marker
+	}
+	s.mu.Unlock()
+	switch marker, err := s.files.Read(StartMarker(uuid)); {
+	case known == markerDue:
+		return ft.OwnWritesNone
+	case known == markerSet, len(marker) > 0:
 		return ft.OwnWritesPossible
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return ft.OwnWritesUnknown
 	}
 	return ft.OwnWritesNone
+}
+
+// markerState is what this agent knows about a guest's marker besides its file.
+type markerState uint8
+
+const (
+	markerOnDisk markerState = iota // only the file counts
+	markerSet                       // this agent has consented to a start, even if the file could not be written
+	markerDue                       // the next save removes the file
+)
+
+// StorePrimaryStart durably stores the note of a start on the host of a replica's primary. The zero note removes an earlier one.
+// The caller must have exclusive access from the guest's worker.
+func (s *Store) StorePrimaryStart(uuid string, note ft.StartNote) error {
+	if s.Of(uuid).PrimaryStart == (ft.StartNote{}) && note == (ft.StartNote{}) {
+		return nil
+	}
+	s.mu.Lock()
+	e := s.entry(uuid)
+	if note != (ft.StartNote{}) {
+		note = e.state.PrimaryStart.Merge(note)
+	}
+	e.state.PrimaryStart = note
+	e.unsaved = true
+	s.mu.Unlock()
+	s.save(uuid)
+	stored, err := statefile.Load[LocalCopyState](s.files, fileOf(statePrefix, uuid))
+	if note.IsOpen() && stored.PrimaryStart.Serial != note.Serial {
+		return cmp.Or(err, errors.New("the start of the guest was not recorded"))
+	}
+	return nil
 }
 
 // Down is why a guest has no process. The zero value means that libvirt's reason applies.

@@ -30,7 +30,7 @@ func TestWhatTheNextAgentMakesOfAWithdrawal(t *testing.T) {
 			s := open(t, files)
 			s.Written(failedAt, "u-1", primary(3))
 			s.SetDown(failedAt, "u-1", Down{Why: StartWithdrawn, Failure: &ft.StartFailure{Reason: "no bridge", OwnWrites: ft.OwnWritesNone}})
-			files.Write(StartLog("u-1"), []byte(tt.starts))
+			files.Write(StartMarker("u-1"), []byte(tt.starts))
 
 			s = open(t, files)
 			s.Follow(failedAt.Add(time.Minute), []ft.Guest{{UUID: "u-1", State: tt.state, Pair: tt.metadata}}, nil)

@@ -52,7 +52,7 @@ type entry struct {
 	unsaved bool      // the file is older than state
 	asOf    time.Time // listings that libvirt was asked for up to this time are stale, and are ignored
 
-	removeStartLog bool // the next save removes the hook's log of starts
+	marker markerState
 }
 
 // Open reads the local copy states of a host, and imports the promises from their own files. It writes nothing.
@@ -93,7 +93,7 @@ func (s *Store) Of(uuid string) LocalCopyState {
 // Written updates the state after the agent has written a guest's metadata. m is nil if the agent has removed them.
 //
 // The guest may be paused during the call. So Written waits for the disk only if the copy is gone, or is or was retired
-// (replaced by a failover), because libvirt's hook reads that from the file. Run writes the other changes.
+// (replaced by a failover), because the next agent must know that before it consents to a start. Run writes the other changes.
 func (s *Store) Written(now time.Time, uuid string, m *ft.PairMetadata) {
 	s.mu.Lock()
 	e := s.entry(uuid)
@@ -173,6 +173,9 @@ func (s *Store) setCopy(e *entry, asOf time.Time, c Copy) {
 	if c.Metadata == nil {
 		e.state.ImageRecords = nil
 	}
+	if c.Generation != e.state.Generation { // the note was about an earlier replica
+		e.state.PrimaryStart = ft.StartNote{}
+	}
 	if c.Metadata == nil || c.Metadata.Role != ft.RolePrimary {
 		s.dropDown(e)
 	}
@@ -183,7 +186,7 @@ func (s *Store) setCopy(e *entry, asOf time.Time, c Copy) {
 	}
 }
 
-// save writes the state of a guest if it has changed, and removes the log of starts if that is due. A failure is logged, and
+// save writes the state of a guest if it has changed, and removes its marker of a start if that is due. A failure is logged, and
 // Run tries again.
 func (s *Store) save(uuid string) {
 	s.mu.Lock()
@@ -195,11 +198,14 @@ func (s *Store) save(uuid string) {
 	s.recordStarts(uuid, e)
 	s.mu.Lock()
 	state, unsaved := e.state, e.unsaved
-	dropsStarts := e.removeStartLog || unsaved && state.Metadata == nil
-	e.unsaved, e.removeStartLog = false, false
+	removesMarker := e.marker == markerDue || unsaved && state.Metadata == nil
+	if removesMarker {
+		e.marker = markerOnDisk
+	}
+	e.unsaved = false
 	s.mu.Unlock()
-	if dropsStarts {
-		_ = s.files.Remove(StartLog(uuid)) // a log that remains only makes a failover ask for --force
+	if removesMarker {
+		_ = s.files.Remove(StartMarker(uuid)) // a marker that remains only makes a failover ask for --force
 	}
 	if !unsaved {
 		return

@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/consent"
 	"ftagent/internal/host/copystate"
 )
 
@@ -31,7 +32,8 @@ type Booter interface {
 type Gate struct {
 	Host       ft.HostID
 	CopyStates *copystate.Store
-	Images     Images // nil if nothing watches the images
+	Images     Images           // nil if nothing watches the images
+	Consent    *consent.Service // nil if the hypervisor has no hooks
 }
 
 // Start starts a guest, which runs at once.

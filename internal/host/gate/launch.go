@@ -31,7 +31,9 @@ func (gate Gate) launch(ctx context.Context, g ft.Guest, start func(ctx context.
 	if gate.Images != nil {
 		imagesChanged, end = gate.Images.BeginStart(ctx, g.UUID)
 	}
+	endOwnStart := gate.Consent.BeginOwnStart(g.UUID)
 	err := start(ctx, g.UUID)
+	endOwnStart()
 	end()
 	if err == nil {
 		// clears the record of any earlier failure
@@ -43,6 +45,9 @@ func (gate Gate) launch(ctx context.Context, g ft.Guest, start func(ctx context.
 	}
 	// OwnWrites tells the leader whether the images here may have writes that the replicas do not have.
 	failure := ft.StartFailure{Reason: reasonOf(err), OwnWrites: gate.CopyStates.OwnWrites(g.UUID)}
+	if gate.Consent == nil && failure.OwnWrites == ft.OwnWritesNone { // Without a hook, a start may have gone unnoticed.
+		failure.OwnWrites = ft.OwnWritesUnknown
+	}
 	if imagesChanged {
 		failure.OwnWrites = ft.OwnWritesPossible
 	}

@@ -153,7 +153,7 @@ func (e *Enforcer) nextAction(ctx context.Context, g ft.Guest, listedAt time.Tim
 		}
 		o := e.observation(clock.Now(ctx), g.UUID, p)
 		action = p.Next(o)
-		e.resetStartLog(p, o)
+		e.settleStart(p, o, listedAt)
 		p.guarded = p.guarded || usesRelay(g)
 		p.pauseFailed = p.pauseFailed && action == ActionPause
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
@@ -113,16 +114,19 @@ func (e *Enforcer) arrivedOff(g ft.Guest) bool {
 	return g.Stopped == ft.StopDestroyed && e.o.Gate.CopyStates.Of(g.UUID).Down.Why == copystate.ArrivedOff
 }
 
-// resetStartLog removes the log in which libvirt's hook records each start of a guest (see copystate.StartLog). It does so when
-// a running guest begins to write to its replicas through the relay, or when all its replicas become outdated. At that moment
-// no current replica is missing any of its writes, so earlier starts no longer matter. The caller holds e.mu.
-func (e *Enforcer) resetStartLog(p *primary, o Observation) {
+// settleStart records that no current replica is missing any write of a running guest, so that its earlier starts no longer matter.
+// That is so once the guest writes to its replicas through the relay, or all its replicas are outdated. listedAt is when libvirt was
+// asked about the guest. The caller holds e.mu.
+func (e *Enforcer) settleStart(p *primary, o Observation, listedAt time.Time) {
 	basis := basisNone
 	if o.Guest.State.HasProcess() && o.ReplicaStatus.Fresh {
 		basis = p.basis(o)
 	}
-	if basis != p.lastBasis && (basis == basisHeartbeats || basis == basisStandalone) {
-		e.o.Gate.CopyStates.ForgetStarts(o.Guest.UUID)
+	if basis == basisHeartbeats || basis == basisStandalone {
+		e.o.Gate.Consent.Settle(o.Guest.UUID, listedAt)
+		if basis != p.lastBasis {
+			e.o.Gate.CopyStates.ForgetStarts(o.Guest.UUID)
+		}
 	}
 	p.lastBasis = basis
 }

@@ -26,6 +26,7 @@ type Adapter interface {
 // the start fails and this host is known to be missing something that the guest needs, StartSecondary returns a refusal that
 // names it.
 func (h *Secondaries) StartSecondary(ctx context.Context, uuid string, use ft.Use, shared ...string) error {
+	defer h.Gate.Consent.BeginOwnStart(uuid)()
 	missing, err := h.StartAdapted(ctx, uuid, use, func() error { return h.Hypervisor.StartWaiting(ctx, uuid, shared...) })
 	if err != nil && missing != "" {
 		return Refuse(ft.RefusedHostDevice, "%s could not start the guest, because %s", h.Host, missing)

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// bootListFile is the state file that holds the boot list, with one UUID per line. packaging/libvirt/ftagent-hook reads it.
+	// bootListFile is the state file that holds the boot list, with the announcement and then one UUID per line.
+	// packaging/libvirt/ftagent-hook reads it.
 	bootListFile = "protected-guests"
 	// relistDelay is how long a guest stays off the list after Unlist. If the guest still has pair metadata after that time, it
 	// is listed again.
@@ -28,17 +29,22 @@ const (
 // ftagent's libvirt hook enforces this. It cannot rely on the metadata in the definitions alone, because a tool such as Ansible
 // may replace a definition and enable autostart in the same moment.
 //
+// The hook also asks for the agent's consent to any other start of these guests, but only if the list has the announcement that the
+// agent answers. An agent that does not know the announcement removes it, so the hook never waits for such an agent.
+//
 // Unlist does nothing on a nil *NoAutostartList.
 type NoAutostartList struct {
-	files statefile.Store
+	files        statefile.Store
+	announcement string
 
 	mu         sync.Mutex
 	unlistedAt map[string]time.Time // when Unlist was called, by guest UUID
 }
 
-// NewNoAutostartList returns the boot list that is stored in files, which is the agent's data directory.
-func NewNoAutostartList(files statefile.Store) *NoAutostartList {
-	return &NoAutostartList{files: files, unlistedAt: map[string]time.Time{}}
+// NewNoAutostartList returns the boot list that is stored in files, which is the agent's data directory. announcement is
+// the list's first line.
+func NewNoAutostartList(files statefile.Store, announcement string) *NoAutostartList {
+	return &NoAutostartList{files: files, announcement: announcement, unlistedAt: map[string]time.Time{}}
 }
 
 // Follow updates the list from a guest listing, so that it contains every primary and secondary. A guest that has lost its
@@ -84,13 +90,14 @@ func (b *NoAutostartList) change(next func(listed []string) []string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	text := strings.Join(slices.Sorted(slices.Values(next(strings.Fields(string(stored))))), "\n")
+	listed := strings.Fields(strings.TrimPrefix(string(stored), b.announcement))
+	text := b.announcement + "\n" + strings.Join(slices.Sorted(slices.Values(next(listed))), "\n")
 	if text == string(stored) {
 		return nil
 	}
 	if err = b.files.Write(bootListFile, []byte(text)); err != nil && len(text) < len(stored) {
 		// The shorter list cannot be written. Remove the file, so that a full disk does not keep a guest from starting. Until a
-		// later call writes the file again, the hook recognises the other protected guests only by their metadata.
+		// later call writes the file again, the hook asks for no consent, and recognises protected guests only by their metadata.
 		return b.files.Remove(bootListFile)
 	}
 	return err

@@ -27,13 +27,13 @@ func TestBootList(t *testing.T) {
 		{name: "not unprotected after all", unlisted: true, next: worker.Listing{At: now.Add(time.Minute), Guests: instance}, want: "u"},
 	} {
 		dir := statefile.Dir(t.TempDir())
-		protect.NewNoAutostartList(dir).Follow(worker.Listing{At: now, Guests: instance})
-		b := protect.NewNoAutostartList(dir)
+		protect.NewNoAutostartList(dir, "consent /a b").Follow(worker.Listing{At: now, Guests: instance})
+		b := protect.NewNoAutostartList(dir, "consent /a b")
 		if tt.unlisted {
 			b.Unlist(now, "u")
 		}
 		b.Follow(tt.next)
-		if got, err := dir.Read("protected-guests"); err != nil || string(got) != tt.want {
+		if got, err := dir.Read("protected-guests"); err != nil || string(got) != "consent /a b\n"+tt.want {
 			t.Errorf("%s: %q, %v, want %q", tt.name, got, err, tt.want)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/copystate"
 )
 
@@ -38,6 +39,13 @@ func (h *Secondaries) RevokePrimary(ctx context.Context, g ft.Guest) error {
 	if err != nil {
 		return err
 	}
+	// The primary's host has started the guest without a leader, and has not confirmed that the guest writes to this replica.
+	if outcome == copystate.Undecided && h.Gate.CopyStates.Of(g.UUID).PrimaryStart.IsOpen() {
+		outcome = copystate.SelfOutdated
+		if err := h.recordOutcome(g, outcome); err != nil {
+			return err
+		}
+	}
 	if outcome == copystate.SelfOutdated {
 		if err := h.Apply(ctx, g, ft.Outdate{}); err != nil { // Bring the metadata up to date, in case the earlier write failed.
 			return err
@@ -65,11 +73,19 @@ func (h *Secondaries) OutdateSelf(ctx context.Context, g ft.Guest) error {
 	return h.Store().UpdateEvenIfStopped(ctx, g, ft.Outdate{})
 }
 
+// StoreStartNote durably stores the note of a start on the host of a replica's primary, or its end. It refuses if this host has
+// begun to take the guest over. While the note is open, the replica declares itself outdated instead of taking over.
+func (h *Secondaries) StoreStartNote(ctx context.Context, r wire.SecondaryRef) error {
+	return h.withNamedSecondary(ctx, r, func(_ context.Context, g ft.Guest) error {
+		return h.Gate.CopyStates.StorePrimaryStart(g.UUID, r.StartNote)
+	})
+}
+
 // ForgetOutcome clears the recorded outcome before an instance on this host becomes a replica of a guest on primaryHost. An old
 // record could otherwise match the new replica, because generations start again each time a guest is protected. The caller must
 // have exclusive access to the instance.
 func (h *Secondaries) ForgetOutcome(uuid string, primaryHost ft.HostID) error {
-	return h.Gate.CopyStates.Decide(uuid, primaryHost, copystate.Decision{})
+	return errors.Join(h.Gate.CopyStates.Decide(uuid, primaryHost, copystate.Decision{}), h.Gate.CopyStates.StorePrimaryStart(uuid, ft.StartNote{}))
 }
 
 // decision returns the recorded decision about this host's replica of a guest whose primary is on primaryHost.

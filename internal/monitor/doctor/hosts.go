@@ -159,7 +159,7 @@ func checkHooks(r *examination) (all []Finding) {
 		case c.HookFault != "" && !c.Hook.Missing:
 			all = append(all, Finding{
 				"hook", Warning, c.Host, "libvirt's hook has failed its test: " + c.HookFault,
-				"The hook keeps libvirt from starting a stale copy, or a guest whose disks a rollback is writing. It also records which guests have run.",
+				"The hook keeps libvirt from starting a stale copy, or a guest whose disks a rollback is writing.",
 				"install the package's hook " + c.Hook.Path + ", reload libvirt, and look for denials by AppArmor or SELinux in the audit log",
 			})
 		case !c.Hook.Missing:

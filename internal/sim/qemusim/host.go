@@ -49,6 +49,9 @@ type Host struct {
 	// Answers is called before each call, while the world is unlocked. It returns an error if libvirt does not answer.
 	// It may be nil.
 	Answers func(ctx context.Context) error
+	// Hook is called before a guest gets a process, while the world is unlocked, and may refuse the start. Otherwise finished is
+	// called with the result. It may be nil.
+	Hook func(ctx context.Context, def Definition) (finished func(started bool), err error)
 	// Hung reports whether the calls about a guest block indefinitely. It may be nil.
 	Hung func(uuid string) bool
 
@@ -177,11 +180,16 @@ func (h *Host) Detach(uuid, target string) {
 	d.QEMU.devices = slices.DeleteFunc(d.QEMU.devices, func(d *device) bool { return d.id == id })
 }
 
-func (h *Host) start(dom *Domain) {
-	live := *dom.Config
-	if dom.saved != nil && !live.Waits {
-		live = *dom.saved
+// nextDefinition returns the definition with which the guest would start now.
+func (d *Domain) nextDefinition() Definition {
+	if d.saved != nil && !d.Config.Waits {
+		return *d.saved
 	}
+	return *d.Config
+}
+
+func (h *Host) start(dom *Domain) {
+	live := dom.nextDefinition()
 	dom.saved, dom.stop = nil, ft.StopShutOff
 	for _, k := range live.Disks {
 		delete(h.Replaced, k.Image)

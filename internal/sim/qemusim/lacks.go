@@ -69,14 +69,17 @@ func (h *Host) Regain() {
 
 // prepare runs the steps that precede the start of a guest's process. If they fail, libvirt forgets why the guest had stopped.
 func (h *Host) prepare(d *Domain) error {
-	if h.w.Prepares != nil {
-		h.w.Prepares(h, d.Config.UUID)
-	}
 	err := h.open(d)
-	if err != nil && h.w.ReportsStops {
-		d.stop, d.Killed = ft.StopNone, false
+	if err != nil {
+		h.forgetStop(d)
 	}
 	return err
+}
+
+func (h *Host) forgetStop(d *Domain) {
+	if h.w.ReportsStops && d.QEMU == nil {
+		d.stop, d.Killed = ft.StopNone, false
+	}
 }
 
 func (h *Host) open(d *Domain) error {

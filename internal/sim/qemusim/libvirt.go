@@ -284,7 +284,34 @@ const (
 	startWaiting
 )
 
+// boot starts a guest if the hook allows it.
 func (h *Host) boot(ctx context.Context, uuid string, mode startMode) error {
+	if h.Hook == nil {
+		return h.launch(ctx, uuid, mode)
+	}
+	var next *Definition
+	err := h.on(ctx, uuid, func(d *Domain) error {
+		if d.QEMU == nil {
+			next = new(d.nextDefinition())
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if next == nil {
+		return h.launch(ctx, uuid, mode)
+	}
+	finished, err := h.Hook(ctx, *next)
+	if err != nil {
+		return errors.Join(err, h.on(ctx, uuid, func(d *Domain) error { h.forgetStop(d); return nil }))
+	}
+	err = h.launch(ctx, uuid, mode)
+	finished(err == nil)
+	return err
+}
+
+func (h *Host) launch(ctx context.Context, uuid string, mode startMode) error {
 	return h.on(ctx, uuid, func(d *Domain) error {
 		if err := h.call("start"); err != nil || d.QEMU != nil {
 			return err

@@ -33,8 +33,6 @@ type World struct {
 	Written func(h *Host, before, after *ft.PairMetadata)
 	// Started is called for each QEMU that starts, while the world is locked. It may be nil.
 	Started func(q *QEMU)
-	// Prepares is called before each attempt to start a guest, while the world is locked. It may be nil.
-	Prepares func(h *Host, uuid string)
 	// Epoch is the date at which the clocks of the hosts begin.
 	Epoch time.Time
 	// Shared are the images that all hosts see.

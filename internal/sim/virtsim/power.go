@@ -30,6 +30,7 @@ func (h *Host) PowerOff() {
 		}
 	}
 	h.kvm.Crash()
+	h.hook.loseMemory()
 }
 
 // PowerOn boots the host: libvirt answers, and starts the guests that have autostart.

@@ -83,6 +83,7 @@ type Host struct {
 	noPostCopy    bool
 	postCopyTakes time.Duration
 	deleted       []string
+	hook          hook
 	journals      map[string][]byte // what was flushed to the images of a rollback, by path
 }
 
@@ -135,6 +136,8 @@ func (c *Cluster) Add(name ft.HostID, facts ft.NodeFacts) *Host {
 	defer c.world.Unlock()
 	h := &Host{name: name, c: c, facts: facts, kvm: c.world.Host(name, ""), jobs: map[string]*job{}, needs: map[string]ft.GuestNeeds{}, changes: make(chan struct{}, 1)}
 	h.kvm.Answers = h.Ping
+	h.kvm.Hook = h.hook.prepare
+	h.hook.allowed = map[string]bool{}
 	c.hosts[name] = h
 	return h
 }

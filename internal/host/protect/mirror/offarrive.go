@@ -63,7 +63,7 @@ func (d *Driver) arriveOff(ctx context.Context, req wire.SwitchoverRequest) erro
 	if err != nil {
 		return err
 	}
-	d.Gate.CopyStates.ForgetStarts(req.UUID) // The recorded starts were those of the replica's process.
+	d.Gate.CopyStates.ForgetStarts(req.UUID) // A marker can only be from before these images became a replica.
 	arrive := ft.Arrive{
 		As: ft.Protected, Peer: ft.Peer{Host: req.By, Address: req.Back.Address}, Ports: req.Back.Ports,
 		Generation: req.Generation, ReusableImagesOn: formerPrimaryImages{siblings: req.Siblings}.hosts(),

@@ -1,0 +1,193 @@
+package consent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// This file decides one request of the hook. The definition that libvirt is starting may be old or may have no metadata, so the
+// decision uses the local copy state, which is this host's own record of the guest.
+
+const (
+	// decideTimeout limits a decision. The hook waits one second longer, and libvirt cannot list its guests until then.
+	decideTimeout = 4 * time.Second
+	// callTimeout limits one attempt, so that a leader that does not answer leaves time to ask the replicas.
+	callTimeout = 2 * time.Second
+	// askAgainAfter is the pause between two attempts, in which an election may end.
+	askAgainAfter = 250 * time.Millisecond
+)
+
+// refusal is the reason why a guest must not start, with the advice that the user of virsh sees. Any other error means that
+// nobody has answered.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+func isFinal(err error) bool { return err == nil || errors.As(err, new(refusal)) }
+
+// refuse returns a refusal that points to the guest's status.
+func (r request) refuse(why string) error {
+	return refusal(fmt.Sprintf("%s must not start on this host, because %s. See ftctl status %s", r.name, why, text.Shell(r.name)))
+}
+
+// decide returns nil if libvirt may start the guest.
+func (s *Service) decide(ctx context.Context, r request) error {
+	state := s.o.CopyStates.Of(r.uuid)
+	m := state.Metadata
+	switch {
+	case state.IsRetired():
+		return refusal(fmt.Sprintf("this copy of %s is stale, because another host has taken over. To avoid data loss, use the guest on that host. ", r.name) +
+			"To start this copy and lose all later writes, first run ftctl free " + text.Shell(r.name))
+	case m == nil && !r.hasMetadata: // The hook's list of protected guests is out of date.
+		return nil
+	case m == nil:
+		return s.untilAnswered(ctx, r, func(ctx context.Context) error { return s.decideUnknownCopy(ctx, r) })
+	case m.Role != ft.RolePrimary:
+		return r.refuse("this host has its replica")
+	case state.Sole > 0 && state.Sole == m.Replication.Generation:
+		return r.refuse("its images have been stale since a disk failed")
+	}
+	return s.untilAnswered(ctx, r, func(ctx context.Context) error {
+		err := s.askLeader(ctx, r, *m)
+		switch {
+		case isFinal(err):
+			return err
+		case m.Replication.Generation == 0: // The guest has never had a replica, so it cannot run anywhere else.
+			return nil
+		case m.Mechanism.Has(ft.DiskReplica):
+			return s.askReplicas(ctx, r, s.holder(r, *m), replicaHosts(*m.Replication))
+		}
+		return err // A COLO primary cannot serve without a leader anyway.
+	})
+}
+
+// untilAnswered repeats attempt until it consents or refuses. It refuses if the time is up.
+func (s *Service) untilAnswered(ctx context.Context, r request, attempt func(context.Context) error) error {
+	ctx, cancel := clock.WithTimeout(ctx, decideTimeout)
+	defer cancel()
+	for {
+		err := attempt(ctx)
+		if isFinal(err) {
+			return err
+		}
+		if clock.Sleep(ctx, askAgainAfter) != nil {
+			s.o.Log.Warn().Err(err).Str("guest", r.name).Msg("neither a leader nor all replicas have confirmed that the guest may start")
+			return refusal(fmt.Sprintf("%s may be running on another host, and neither a leader nor all of its replicas answer. ", r.name) +
+				"If you are sure that it runs nowhere else, first run ftagent allow-start " + text.Shell(r.name))
+		}
+	}
+}
+
+// decideUnknownCopy decides about a definition with metadata of which this host has no record, as for virsh create.
+func (s *Service) decideUnknownCopy(ctx context.Context, r request) error {
+	holder := ft.LeaseHolder{Pair: r.name, UUID: r.uuid, Host: s.o.Host}
+	answer, err := s.o.AskLeader(ctx, wire.LeaseRequest{Instance: holder, Down: true})
+	record := answer.Record
+	if err != nil || record.UUID != r.uuid || !record.LastKnown.Protected() {
+		return err
+	}
+	return s.askLeader(ctx, r, record.LastKnown.Settings.Primary(record.Pair, record.LastKnown.Generation))
+}
+
+// holder identifies this host's copy, which has the metadata m, to the leader and the replicas.
+func (s *Service) holder(r request, m ft.PairMetadata) ft.LeaseHolder {
+	return ft.LeaseHolder{Pair: m.Name, UUID: r.uuid, Host: s.o.Host, Generation: m.Replication.Generation}
+}
+
+// askLeader asks the leader for a lease, with which the ledger stores the note of the start. A query comes first, because the
+// same request from the target of a takeover would commit that takeover.
+func (s *Service) askLeader(ctx context.Context, r request, m ft.PairMetadata) error {
+	holder := s.holder(r, m)
+	ctx, cancel := clock.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	answer, err := s.o.AskLeader(ctx, wire.LeaseRequest{Instance: holder, Down: true})
+	switch {
+	case err != nil:
+		return err
+	case s.isMovingAwayWhileOff(answer.Record):
+		holder.StartNote = s.open(ctx, r, holder, nil)
+		_, err = s.o.AskLeader(ctx, wire.LeaseRequest{Instance: holder, Down: true})
+		return err
+	case answer.Record.FailoverInProgress():
+		return r.refuse("it is being moved or failed over to " + string(answer.Record.Failover.To))
+	case answer.Record.Diskless:
+		return r.refuse("its images have been stale since a disk failed")
+	case answer.Decision == ft.LeaseRevoked:
+		return r.refuse("another host has taken it over")
+	case answer.Fenced && len(m.Replication.Shared) > 0: // A failover could open the shared disks at any moment.
+		return r.refuse("the cluster state still lists this host as powered off")
+	}
+	if m.Mechanism.Has(ft.DiskReplica) { // A COLO secondary gets no writes once its primary's process has ended.
+		holder.StartNote = s.open(ctx, r, holder, nil)
+	}
+	answer, err = s.o.AskLeader(ctx, wire.LeaseRequest{Instance: holder})
+	if err == nil && answer.Decision != ft.LeaseGranted {
+		return r.refuse("it belongs on another host")
+	}
+	return err
+}
+
+// isMovingAwayWhileOff reports whether a guest is being switched over from this host while it is shut off. Comparing its disks can
+// take hours, and the leader grants no lease meanwhile. The start is safe nevertheless, because this host gives up the switchover
+// if the guest gets a process before its definition has become a replica's.
+func (s *Service) isMovingAwayWhileOff(record ft.FailoverRecord) bool {
+	return record.FailoverInProgress() && record.Failover.Off && record.Failover.From == s.o.Host
+}
+
+// askReplicas has the note of the start stored on the given hosts, each of which must answer.
+func (s *Service) askReplicas(ctx context.Context, r request, holder ft.LeaseHolder, hosts []ft.HostID) error {
+	if len(hosts) == 0 {
+		return errors.New("the guest was failed over to this host, and only a leader can confirm that the failover is final")
+	}
+	holder.StartNote = s.open(ctx, r, holder, hosts)
+	errs := s.tellReplicas(ctx, holder, hosts)
+	if i := slices.IndexFunc(errs, func(err error) bool { return refusalCode(err) == ft.RefusedNotSecondary }); i >= 0 {
+		return r.refuse(string(hosts[i]) + " has taken it over")
+	}
+	return errors.Join(errs...)
+}
+
+// tellReplicas sends the holder's note to all hosts at once, and returns their errors in the same order.
+func (s *Service) tellReplicas(ctx context.Context, holder ft.LeaseHolder, hosts []ft.HostID) []error {
+	ctx, cancel := clock.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	ref := wire.SecondaryRef{By: s.o.Host, Pair: holder.Pair, UUID: holder.UUID, Generation: holder.Generation, StartNote: holder.StartNote}
+	errs := make([]error, len(hosts))
+	var work []func(context.Context)
+	for i, host := range hosts {
+		work = append(work, func(ctx context.Context) {
+			if err := s.o.TellReplica(ctx, host, ref); refusalCode(err) != ft.RefusedOutdated { // Such a replica never takes over automatically.
+				errs[i] = err
+			}
+		})
+	}
+	clock.All(ctx, work)
+	return errs
+}
+
+// refusalCode returns the code with which a host has refused a request, or an empty string if err is not a refusal.
+func refusalCode(err error) string {
+	if refused, ok := errors.AsType[*ft.Refusal](err); ok {
+		return refused.Code
+	}
+	return ""
+}
+
+// replicaHosts returns the hosts of all replicas that a primary's metadata name. It includes the outdated ones, because an operator
+// may have started the guest from them.
+func replicaHosts(m ft.Replication) []ft.HostID {
+	hosts := []ft.HostID{m.Peer.Host, m.Next}
+	for _, replica := range m.Listed() {
+		hosts = append(hosts, replica.Host)
+	}
+	slices.Sort(hosts)
+	return slices.DeleteFunc(slices.Compact(hosts), func(host ft.HostID) bool { return host == "" })
+}

@@ -1,0 +1,35 @@
+package host
+
+import (
+	"context"
+
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/consent"
+)
+
+// libvirt starts a protected guest for virsh only with the agent's consent. This file connects package consent to the rest of the
+// host, both on the guest's host and on that of a replica.
+
+// buildConsent builds the service that answers libvirt's hook. It does nothing if the hypervisor has no hooks.
+func (h *Host) buildConsent() error {
+	o := h.o
+	if o.Hook == nil {
+		return nil
+	}
+	h.gate.Consent = consent.New(consent.Options{
+		Host: o.Name, Channel: *o.Hook, Data: o.Files.Data, CopyStates: h.gate.CopyStates, Log: h.log("consent"),
+		AskLeader: o.Leader.Ask, TellReplica: o.Peers.Heartbeat,
+	})
+	h.addPart("consent", h.gate.Consent.Run)
+	h.addPart("notes of starts", h.gate.Consent.SendEnds)
+	return nil
+}
+
+// storeStartNote handles the request of a guest's host that has no leader, and asks this host's replica to store the note of a
+// start or its end.
+func (h *Host) storeStartNote(ctx context.Context, r wire.SecondaryRef) error {
+	if h.secondaries == nil {
+		return h.noSecondaries()
+	}
+	return h.secondaries.StoreStartNote(ctx, r)
+}

@@ -1,0 +1,39 @@
+package leader
+
+import (
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+)
+
+// Before virsh starts a mirrored guest, the guest's host stores a note in the ledger (see ft.StartNote). This file has what the
+// leader does about an open note. The guest's host ends the note when the start has failed, or when it has attached or outdated
+// the replicas.
+
+// startNoteAge is the age after which a heartbeat ends a note. An earlier heartbeat may have come from the guest's previous
+// process.
+const startNoteAge = time.Minute
+
+// riskOfOpenStart returns a warning if the guest was started with virsh, and may have written without the failover target.
+func (a *Assessment) riskOfOpenStart() string {
+	if !a.record.StartNote.IsOpen() {
+		return ""
+	}
+	return fmt.Sprintf("the guest was started outside ftagent on %s, and the replica on %s may be missing its writes since then",
+		a.primaryHost, a.target.host.Host)
+}
+
+// endForgottenStart ends an old note of a guest whose writes wait for its replica again. The request of the guest's host may
+// have been lost, and the guest would then never be failed over automatically.
+func (d *decision) endForgottenStart(a *Assessment) {
+	note := a.record.StartNote
+	if !note.IsOpen() || d.now.Sub(note.At).Abs() < startNoteAge {
+		return
+	}
+	if a.target != nil && a.target.getsHeartbeats() {
+		note.Ended = true
+		d.propose(ledger.NoteStart(ft.LeaseHolder{Pair: a.pair, UUID: a.record.UUID, Host: a.record.Host, StartNote: note}))
+	}
+}
