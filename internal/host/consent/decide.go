@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -63,7 +65,7 @@ func (s *Service) decide(ctx context.Context, r request) error {
 		case m.Replication.Generation == 0: // The guest has never had a replica, so it cannot run anywhere else.
 			return nil
 		case m.Mechanism.Has(ft.DiskReplica):
-			return s.askReplicas(ctx, r, s.holder(r, *m), replicaHosts(*m.Replication))
+			return s.askReplicas(ctx, r, s.holder(r, *m), replicasOf(*m.Replication))
 		}
 		return err // A COLO primary cannot serve without a leader anyway.
 	})
@@ -142,35 +144,42 @@ func (s *Service) isMovingAwayWhileOff(record ft.FailoverRecord) bool {
 	return record.FailoverInProgress() && record.Failover.Off && record.Failover.From == s.o.Host
 }
 
-// askReplicas has the note of the start stored on the given hosts, each of which must answer.
-func (s *Service) askReplicas(ctx context.Context, r request, holder ft.LeaseHolder, hosts []ft.HostID) error {
-	if len(hosts) == 0 {
+// askReplicas has the note of the start stored by the given replicas, each of which must answer.
+func (s *Service) askReplicas(ctx context.Context, r request, holder ft.LeaseHolder, all replicas) error {
+	if len(all) == 0 {
 		return errors.New("the guest was failed over to this host, and only a leader can confirm that the failover is final")
 	}
-	holder.StartNote = s.open(ctx, r, holder, hosts)
-	errs := s.tellReplicas(ctx, holder, hosts)
-	if i := slices.IndexFunc(errs, func(err error) bool { return refusalCode(err) == ft.RefusedNotSecondary }); i >= 0 {
-		return r.refuse(string(hosts[i]) + " has taken it over")
+	holder.StartNote = s.open(ctx, r, holder, all)
+	failures := s.tellReplicas(ctx, holder, all)
+	for host, err := range failures {
+		if refusalCode(err) == ft.RefusedNotSecondary {
+			return r.refuse(string(host) + " has taken it over")
+		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(slices.Collect(maps.Values(failures))...)
 }
 
-// tellReplicas sends the holder's note to all hosts at once, and returns their errors in the same order.
-func (s *Service) tellReplicas(ctx context.Context, holder ft.LeaseHolder, hosts []ft.HostID) []error {
+// tellReplicas sends the holder's note to all replicas at once, and returns the errors of those that have not stored it.
+func (s *Service) tellReplicas(ctx context.Context, holder ft.LeaseHolder, all replicas) map[ft.HostID]error {
 	ctx, cancel := clock.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	ref := wire.SecondaryRef{By: s.o.Host, Pair: holder.Pair, UUID: holder.UUID, Generation: holder.Generation, StartNote: holder.StartNote}
-	errs := make([]error, len(hosts))
+	var mu sync.Mutex
+	failures := map[ft.HostID]error{}
 	var work []func(context.Context)
-	for i, host := range hosts {
+	for host, generation := range all {
+		ref := wire.SecondaryRef{By: s.o.Host, Pair: holder.Pair, UUID: holder.UUID, Generation: generation, StartNote: holder.StartNote}
 		work = append(work, func(ctx context.Context) {
-			if err := s.o.TellReplica(ctx, host, ref); refusalCode(err) != ft.RefusedOutdated { // Such a replica never takes over automatically.
-				errs[i] = err
+			err := s.o.TellReplica(ctx, host, ref)
+			if err == nil || refusalCode(err) == ft.RefusedOutdated { // An outdated replica never takes over automatically.
+				return
 			}
+			mu.Lock()
+			defer mu.Unlock()
+			failures[host] = err
 		})
 	}
 	clock.All(ctx, work)
-	return errs
+	return failures
 }
 
 // refusalCode returns the code with which a host has refused a request, or an empty string if err is not a refusal.
@@ -181,13 +190,16 @@ func refusalCode(err error) string {
 	return ""
 }
 
-// replicaHosts returns the hosts of all replicas that a primary's metadata name. It includes the outdated ones, because an operator
-// may have started the guest from them.
-func replicaHosts(m ft.Replication) []ft.HostID {
-	hosts := []ft.HostID{m.Peer.Host, m.Next}
+// replicas has the generations of a guest's replicas, by host.
+type replicas map[ft.HostID]int
+
+// replicasOf returns all replicas that a primary's metadata name. It includes the outdated ones, because an operator may have
+// started the guest from them.
+func replicasOf(m ft.Replication) replicas {
+	all := replicas{m.Peer.Host: m.Generation, m.Next: m.Generation}
 	for _, replica := range m.Listed() {
-		hosts = append(hosts, replica.Host)
+		all[replica.Host] = replica.Generation
 	}
-	slices.Sort(hosts)
-	return slices.DeleteFunc(slices.Compact(hosts), func(host ft.HostID) bool { return host == "" })
+	delete(all, "")
+	return all
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"reflect"
-	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -27,8 +26,8 @@ const (
 type note struct {
 	Holder  ft.LeaseHolder `json:"holder"` // has the ft.StartNote
 	Request string         `json:"request"`
-	// Replicas are the hosts that may have stored the note, or an earlier one, and have not confirmed its end.
-	Replicas []ft.HostID `json:"replicas,omitempty"`
+	// Replicas are those that may have stored the note, or an earlier one, and have not confirmed its end.
+	Replicas replicas `json:"replicas,omitempty"`
 	// LeaderKnows is true once the leader has confirmed the end.
 	LeaderKnows bool `json:"leader_knows,omitempty"`
 	// RanBefore is true if an earlier process may have written without the replicas. A failure of this start then ends nothing.
@@ -38,7 +37,7 @@ type note struct {
 }
 
 // open returns the note for a request, after it has recorded that the leader and the given replicas are about to get it.
-func (s *Service) open(ctx context.Context, r request, holder ft.LeaseHolder, replicas []ft.HostID) ft.StartNote {
+func (s *Service) open(ctx context.Context, r request, holder ft.LeaseHolder, asked replicas) ft.StartNote {
 	ranBefore := s.o.CopyStates.MarkStarted(r.uuid)
 	s.mu.Lock()
 	n := s.notes[r.uuid]
@@ -48,7 +47,10 @@ func (s *Service) open(ctx context.Context, r request, holder ft.LeaseHolder, re
 		holder.StartNote = ft.StartNote{Serial: s.lastSerial}
 		n = note{Holder: holder, Request: r.id, Replicas: n.Replicas, RanBefore: ranBefore || n.Holder.StartNote.IsOpen(), openedAt: now}
 	}
-	n.Replicas = slices.Compact(slices.Sorted(slices.Values(slices.Concat(n.Replicas, replicas))))
+	all := replicas{} // The old map must not change, because copies of the note share it.
+	maps.Copy(all, n.Replicas)
+	maps.Copy(all, asked)
+	n.Replicas = all
 	s.notes[r.uuid] = n
 	s.mu.Unlock()
 	s.store()
@@ -104,7 +106,7 @@ func (s *Service) SendEnds(ctx context.Context) error {
 // sendEnd makes one attempt to deliver the end of a note, and forgets the note once everyone has confirmed it.
 func (s *Service) sendEnd(ctx context.Context, n note) {
 	leaderKnows := n.LeaderKnows
-	var unconfirmed []ft.HostID
+	unconfirmed := replicas{}
 	clock.All(ctx, []func(context.Context){
 		func(ctx context.Context) {
 			if leaderKnows {
@@ -116,9 +118,9 @@ func (s *Service) sendEnd(ctx context.Context, n note) {
 			leaderKnows = err == nil
 		},
 		func(ctx context.Context) {
-			for i, err := range s.tellReplicas(ctx, n.Holder, n.Replicas) {
-				if code := refusalCode(err); err != nil && (code == "" || code == ft.RefusedBusy) {
-					unconfirmed = append(unconfirmed, n.Replicas[i])
+			for host, err := range s.tellReplicas(ctx, n.Holder, n.Replicas) {
+				if code := refusalCode(err); code == "" || code == ft.RefusedBusy {
+					unconfirmed[host] = n.Replicas[host]
 				}
 			}
 		},
