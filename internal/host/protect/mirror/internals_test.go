@@ -9,9 +9,9 @@ import (
 // What the external tests need of this package.
 
 const (
-	MediumPart  = mediumPart
-	TpmEvery    = tpmEvery
-	UpdateEvery = updateEvery
+	MediumPart   = mediumPart
+	TpmSlowEvery = tpmSlowEvery
+	UpdateEvery  = updateEvery
 )
 
 var (

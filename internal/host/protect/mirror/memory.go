@@ -20,7 +20,6 @@ type memory struct {
 	withoutRelay        worker.Cell[worker.Revision]        // valid only for the stored revision
 	sentDefinitions     worker.Cell[sentDefinitions]        // cleared by ResendDefinition
 	sentDigests         worker.Cell[sentDigests]            // outlives the process, for its shutdown record; cleared with offStatus
-	sentTPMs            worker.Cell[sentTPMs]               // each entry is cleared when the routine for its replica stops
 	newDisksPace        worker.Cell[newDisksPace]           // replaced for each new generation
 	resizes             worker.Cell[resizes]                // cleared when a resize may have begun, so that QEMU is queried again
 	serverStopped       worker.Cell[serverStopped]          // cleared when the probe opens a new session, and when a flush fails

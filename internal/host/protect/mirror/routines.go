@@ -29,7 +29,7 @@ func (d *Driver) Routines() []worker.Routine {
 		{Name: "stalled disks", Wanted: runsRelayed, Do: d.awaitStalledDisks, Delay: stalledAfter},
 		{Name: "resize", Wanted: d.mayBeGrowing, Do: d.resumeResize},
 	}
-	for n := range len(sentTPMs{}) {
+	for n := range ft.MaxReplicas + 1 { // During a move, a guest has one more replica than the maximum.
 		all = append(all, d.tpmRoutine(n))
 	}
 	if d.ShutdownRecords != nil {

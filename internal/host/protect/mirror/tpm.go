@@ -18,8 +18,10 @@ import (
 
 const (
 	// tpmEvery is how often the agent checks whether a TPM's state has changed. The state changes when the guest stores a key,
-	// but not when it uses one.
-	tpmEvery = 2 * time.Second
+	// but not when it uses one. A check is one stat(2). inotify is not available, because the agent may not read the directory.
+	tpmEvery = 10 * time.Millisecond
+	// tpmSlowEvery applies instead after repeated failures, and if each check needs libvirt.
+	tpmSlowEvery = time.Second
 	// tpmTimeout limits reading and sending one TPM state.
 	tpmTimeout = 10 * time.Second
 )
@@ -42,42 +44,55 @@ func (j *Job) SendTPM(ctx context.Context, host ft.HostID, generation int) error
 	return nil
 }
 
-// sentTPMs has one entry for each current replica. During a move, a guest has one more replica than the maximum.
-type sentTPMs [ft.MaxReplicas + 1]sentTPM
-
 // sentTPM identifies the TPM state that a replica's host has received.
 type sentTPM struct {
 	generation int // generation is the number of the replica. It is 0 if nothing has been sent.
 	// fingerprint lets ReadTPM skip a state file that has not changed.
 	fingerprint string
 	sum         [sha256.Size]byte
-	// failed means that the last attempt failed, and that the failure has been logged.
-	failed bool
 }
 
 // tpmRoutine returns the worker routine that sends a guest's TPM state to its nth replica whenever the state changes. Each
 // replica has its own routine, so that a host that does not respond delays no other.
 func (d *Driver) tpmRoutine(n int) worker.Routine {
-	remember := func(uuid string, sent sentTPM) {
-		memoryOf(d.Workers, uuid).sentTPMs.Change(func(all *sentTPMs) { all[n] = sent })
-	}
 	follow := func(ctx context.Context, g ft.Guest) time.Duration {
-		r := g.Pair.Replication.Replicas().Current()[n]
-		previous := memoryOf(d.Workers, g.UUID).sentTPMs.Get()[n]
-		sent, err := d.sendTPMIfChanged(ctx, g, r, previous)
-		if ctx.Err() != nil {
-			return 0
-		}
-		sent.failed = err != nil
-		if sent.failed && !previous.failed {
-			d.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(r.Host)).Msg("the guest's TPM state could not be sent to its replica: trying again")
-		}
-		remember(g.UUID, sent)
-		return tpmEvery
+		d.followTPM(ctx, g.UUID, n)
+		return 0
 	}
 	return worker.Routine{
-		Name: fmt.Sprint("TPM of replica ", n+1), Do: follow, Delay: tpmEvery, End: func(uuid string) { remember(uuid, sentTPM{}) },
-		Wanted: func(g ft.Guest) bool { return hasTPM(g) && len(g.Pair.Replication.Replicas().Current()) > n },
+		Name: fmt.Sprint("TPM of replica ", n+1), Do: follow, End: onlyCancel,
+		Wanted: func(g ft.Guest) bool { return needsTPMSent(g, n) },
+	}
+}
+
+// needsTPMSent reports whether g is a running guest with a TPM and an nth replica.
+func needsTPMSent(g ft.Guest, n int) bool {
+	return g.Pair != nil && hasTPM(g) && len(g.Pair.Replication.Replicas().Current()) > n
+}
+
+// followTPM sends each new TPM state of a guest to its nth replica, for as long as the guest has one. It does not return between two
+// checks, because the worker would call it again only after the next listing.
+func (d *Driver) followTPM(ctx context.Context, uuid string, n int) {
+	var sent sentTPM
+	failures := 0
+	for g := d.Workers.Guest(uuid); needsTPMSent(g, n); g = d.Workers.Guest(uuid) {
+		replica := g.Pair.Replication.Replicas().Current()[n]
+		var err error
+		if sent, err = d.sendTPMIfChanged(ctx, g, replica, sent); err != nil {
+			failures++
+		} else {
+			failures = 0
+		}
+		if failures == 2 && ctx.Err() == nil { // A single read can fail because swtpm is replacing the file.
+			d.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(replica.Host)).Msg("the guest's TPM state could not be sent to its replica: trying again")
+		}
+		delay := tpmEvery
+		if failures > 1 || err == nil && sent.fingerprint == "" {
+			delay = tpmSlowEvery
+		}
+		if clock.Sleep(ctx, delay) != nil {
+			return
+		}
 	}
 }
 
@@ -88,7 +103,7 @@ func (d *Driver) sendTPMIfChanged(ctx context.Context, g ft.Guest, r ft.Replica,
 	defer cancel()
 	m := g.Pair.Replication
 	if previous.generation != r.Generation {
-		previous = sentTPM{failed: previous.failed}
+		previous = sentTPM{}
 	}
 	state, fingerprint, err := d.Hypervisor.ReadTPM(ctx, g.UUID, m.TPM, previous.fingerprint)
 	if err != nil || state == nil {

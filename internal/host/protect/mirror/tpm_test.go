@@ -50,7 +50,7 @@ func keepTPMs(t *testing.T, w *protecttest.World, at ft.HostID) {
 // wantKeptTPM checks that a host has this state for a takeover.
 func wantKeptTPM(t *testing.T, w *protecttest.World, at ft.HostID, want string) {
 	t.Helper()
-	time.Sleep(2 * mirror.TpmEvery)
+	time.Sleep(4 * mirror.TpmSlowEvery)
 	synctest.Wait()
 	w.Lock()
 	defer w.Unlock()
@@ -110,6 +110,24 @@ func TestTheTPMComesAlong(t *testing.T) {
 		}
 		if is := p.TPMs[protecttest.GuestUUID]; is != "keys of x" || p.QEMU().Run != "running" {
 			t.Errorf("the guest is %s with the TPM %q", p.QEMU().Run, is)
+		}
+	})
+}
+
+func TestEachTPMStateIsSentAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withTPM(t, "keys")
+		keepTPMs(t, w, "p")
+		wantKeptTPM(t, w, "x", "keys")
+		for _, state := range []string{"one key", "two keys", "three keys"} {
+			storeInTPM(w, "p", state)
+			time.Sleep(50 * time.Millisecond)
+			synctest.Wait()
+			w.Lock()
+			if kept := w.Hosts["x"].KeptTPMs[protecttest.GuestUUID]; kept != state {
+				t.Errorf("x keeps the TPM %q, want %q", kept, state)
+			}
+			w.Unlock()
 		}
 	})
 }
