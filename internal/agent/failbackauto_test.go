@@ -70,7 +70,7 @@ func TestAHostThatKeepsFailingCausesNoRepeatedMoves(t *testing.T) {
 }
 
 // Without libvirt's hook, host-f cannot confirm that the failover was clean.
-func TestAnAutomaticFailbackOverwritesNoUniqueData(t *testing.T) {
+func TestAnAutomaticFailbackOverwritesOnlyACleanCopy(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, failsBackAfterAMinute, func(t *testing.T, c *cluster) {
 		c.losePower("f")
 		c.webIsOn("b", "")

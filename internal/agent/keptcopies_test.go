@@ -1,18 +1,36 @@
 package agent_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
+const uniqueWrites = "may hold unique writes"
+
+// awaitUniqueCopyOnF waits until the status lists only the old guest on host-f, as a copy that may hold unique writes.
+func (c *cluster) awaitUniqueCopyOnF() {
+	c.t.Helper()
+	c.within(time.Minute, "the copy on host-f is listed", func() error {
+		s, err := c.nodes["a"].client.Status(c.t.Context())
+		if err != nil || len(s.StaleCopies) != 1 {
+			return fmt.Errorf("%+v, %w", s.StaleCopies, err)
+		}
+		if old := s.StaleCopies[0]; old.Host != "host-f" || !old.Unique || old.Safe {
+			return fmt.Errorf("%+v", old)
+		}
+		return nil
+	})
+}
+
 // The old guest on host-f has writes that the failover has given up.
-func TestProtectWarnsBeforeItOverwritesAKeptCopy(t *testing.T) {
+func TestNoCommandOverwritesUniqueWrites(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'confirm'\n", func(t *testing.T, c *cluster) {
-		const warning = "a replica on host-f overwrites the old copy of web there; it may have writes"
 		c.losePower("b")
 		c.awaitLostReplica("b")
 		c.losePower("f")
@@ -22,20 +40,75 @@ func TestProtectWarnsBeforeItOverwritesAKeptCopy(t *testing.T) {
 		c.onA("failover web --outdated --force --yes", 0, "")
 		c.onA("protect web --yes", 0, "")
 		c.regainPower("f")
-		c.awaitSaid(time.Minute, "status", "ftctl discard web host-f")
+		c.awaitUniqueCopyOnF()
 		c.settled("a", 6)
-		for _, command := range []string{"protect web --replicas 2", "protect web --to host-f --move", "switch web --to host-f"} {
-			c.onA(command, exit.Usage, warning) // nobody has confirmed it
-		}
-
-		c.onA("unprotect web --yes", 0, "")
-		for _, command := range []string{"protect web", "protect web --to host-f", "protect --all"} {
-			c.onA(command+" --kind mirror --dry-run", 0, warning)
-		}
-		if said := c.exits(0, "protect web --kind mirror --to host-d --dry-run"); strings.Contains(said, "overwrites") {
+		c.onA("protect web --to host-f --move --yes", exit.Usage, uniqueWrites)
+		c.onA("switch web --to host-f --yes", exit.Usage, uniqueWrites)
+		c.onA("failback web --yes", exit.Refused, uniqueWrites)
+		if said := c.exits(0, "protect web --replicas 2 --yes"); strings.Contains(said, "overwrites") {
 			t.Errorf("a replica on another host: %s", said)
 		}
-		c.onA("protect web --kind mirror --to host-f --yes", 0, warning)
-		c.settledWith("a", func(s ft.Status) bool { return len(s.StaleCopies) == 0 })
+		c.onA("discard --all --yes", 0, "KEPT")
+
+		c.onA("unprotect web --yes", 0, "")
+		c.onA("protect web --kind mirror --to host-f --yes", exit.Refused, uniqueWrites)
+		c.awaitUniqueCopyOnF()
+		c.onA("discard web host-f --yes", 0, "was deleted")
+		c.onA("protect web --kind mirror --to host-f --yes", 0, "")
+	})
+}
+
+// The leader does not know that the guest writes alone, so its failover needs no --force.
+func TestTheCopyOfAStandaloneGuestIsKept(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		f := c.nodes["f"]
+		c.onA("pause", 0, "")
+		c.isolate(f, true)
+		f.Unlink(true)
+		elapse(10*time.Second, "the lease runs out")
+		if v, err := f.client.Standalone(t.Context(), wire.StandaloneRequest{Guest: "web"}); err != nil || !v.Forced {
+			t.Fatalf("%+v, %v", v, err)
+		}
+		c.within(5*time.Second, "web writes alone", c.writes)
+		c.losePower("f")
+		c.onA("resume", 0, "")
+		c.webIsOn("b", "")
+		f.Unlink(false)
+		c.isolate(f, false)
+		c.regainPower("f")
+		c.awaitUniqueCopyOnF()
+		c.awaitSaid(time.Minute, "failback web --dry-run", uniqueWrites)
+	})
+}
+
+// Without libvirt's hook, host-f cannot confirm that the failover was clean.
+func TestProtectWarnsBeforeItReusesAKeptCopy(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(_ *testing.T, c *cluster) {
+		c.losePower("f")
+		c.webIsOn("b", "")
+		c.regainPower("f")
+		c.awaitSaid(time.Minute, "status", "a new replica may reuse it")
+		c.settled("a", 6)
+		c.onA("protect web --to host-f --move --yes", 0, "a replica on host-f overwrites the old copy of web there")
+		c.webIsOn("b", "f")
+	})
+}
+
+func TestTheLastCopyOfAnUnprotectedGuestCanBeFreed(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		c.losePower("f")
+		c.webIsOn("b", "")
+		c.regainPower("f")
+		c.awaitSaid(time.Minute, "status", "the old guest web on host-f")
+		c.onA("unprotect web --yes", 0, "")
+		c.nodes["b"].Remove(uuidOf("web"))
+		c.awaitSaid(time.Minute, "discard --all --yes", "it is the guest's last copy")
+		if said := c.onA("discard --all --yes", 0, "ftctl free web && virsh start web"); strings.Contains(said, "ftctl discard") {
+			t.Errorf("the command that deletes the last copy is suggested: %s", said)
+		}
+		c.ftctl(c.nodes["f"], "free", "web", "--yes")
+		if err := c.nodes["f"].Libvirt().Start(t.Context(), uuidOf("web")); err != nil {
+			t.Error(err)
+		}
 	})
 }

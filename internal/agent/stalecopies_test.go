@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +13,7 @@ import (
 	"ftagent/internal/sim/qemusim"
 )
 
-// keepsUntilDiscarded checks that the only stale copy stays on a host until the command that the status recommends is run.
+// keepsUntilDiscarded checks that the only stale copy stays on a host until it is discarded by name.
 func (c *cluster) keepsUntilDiscarded(letter string, kind ft.StaleCopyKind) {
 	c.t.Helper()
 	var staleCopy ft.StaleCopy
@@ -31,7 +32,7 @@ func (c *cluster) keepsUntilDiscarded(letter string, kind ft.StaleCopyKind) {
 	c.onA(command+" --dry-run", 0, "this would delete")
 	c.onA(command, exit.Usage, "nothing was changed")
 	c.throughout(30*time.Second, func() {
-		c.onA("status", 0, staleCopy.Help.Line)
+		c.onA("status", 0, cmp.Or(staleCopy.Recover.Line, staleCopy.Help.Line))
 	})
 	c.onA(command+" --yes", 0, "was deleted")
 	if err := c.lacks(letter, "web"); err != nil {

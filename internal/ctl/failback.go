@@ -28,8 +28,9 @@ The guests move in start order, and as many at a time as policy.limits allows. T
 work, so Ctrl-C only stops the progress display. To stop the failback, run "ftctl cancel". Guests whose
 disks are all on shared storage move last, and only while the command runs.
 
-A guest's stale copy on its preferred host is overwritten. If that copy may have writes or snapshots
-that the guest does not have, --all leaves the guest where it is. Name the guest to overwrite the copy.
+A guest's stale copy on its preferred host is overwritten. If that copy is not known to be safe to
+delete, --all leaves the guest where it is. Name the guest to overwrite the copy. A copy that may hold
+unique writes is never overwritten, so first remove it with "ftctl discard".
 
 If a guest that you have named cannot return, for example because it is paused, nothing is moved, and
 the exit code is 5. With --all, the other guests return, and the exit code is 1, or 5 if there are none.

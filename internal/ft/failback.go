@@ -22,7 +22,7 @@ type Failback struct {
 	State FailbackState `json:"state"`
 	To    HostID        `json:"to"`             // the guest's preferred host at the time of the request
 	Auto  bool          `json:"auto,omitempty"` // Auto is true if the setting `auto.failback` has caused the request.
-	// Overwrite is true if an operator has accepted the loss of a stale copy on `to` that may hold unique data.
+	// Overwrite is true if an operator has accepted the loss of a stale copy on `to` that is not known to be safe to delete.
 	Overwrite bool `json:"overwrite,omitempty"`
 	AuditInfo
 	// The revision of the guest's failover record at the time of the request. Earlier switchovers have a lower one.

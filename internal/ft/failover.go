@@ -150,6 +150,9 @@ type Failover struct {
 	Without []string `json:"without,omitempty"`
 	// Clean is true if the replica had every acknowledged write of every disk, as far as the leader can know.
 	Clean bool `json:"clean,omitempty"`
+	// Lossless is true if no operator had to accept a loss of data. Unless the failover is also clean, the replica may have been
+	// missing writes that the guest had not flushed.
+	Lossless bool `json:"lossless,omitempty"`
 	// Deleted is true if an administrator deleted the guest on its old host during the failover, too late to cancel the start.
 	Deleted bool `json:"deleted,omitempty"`
 	// Prefer is true if an operator has chosen the target, which therefore becomes the guest's preferred host after a success.

@@ -172,6 +172,8 @@ type Guest struct {
 	// NeverAlone applies to the copy on a former primary host. It is true if the guest never ran from this copy without its
 	// last replica, so that the replica had all of this copy's acknowledged writes.
 	NeverAlone bool `json:"never_alone,omitempty"`
+	// RanAlone is true if an operator has let the guest run from this copy without its last replica, as with `ftctl standalone`.
+	RanAlone bool `json:"ran_alone,omitempty"`
 	// Autostart is true if libvirt's own autostart is enabled for a protected guest or a replica. The agent is about to replace
 	// it with its own autostart.
 	Autostart bool `json:"autostart,omitempty"`

@@ -97,7 +97,7 @@ func (p *Pair) validateSet() error {
 }
 
 // Namesake is a libvirt domain that has the name of a protected guest but must not become its replica. It is either a different
-// guest, or a copy that a restore has retired.
+// guest, or a stale copy that may hold unique writes.
 type Namesake struct {
 	Host   HostID
 	Why    string // Why describes the domain, as text that can follow the host's name. It is empty for a different guest.

@@ -29,6 +29,11 @@ type StaleCopy struct {
 	// Safe is true if the copy is known to hold no snapshot, and no acknowledged write that the guest is missing, and if its
 	// images are known to be its own. `ftctl discard --all` deletes such copies.
 	Safe bool `json:"safe,omitempty"`
+	// Unique is true if the copy may hold writes that no other copy has. Its host gets no replica of the guest until `ftctl discard`
+	// has removed the copy.
+	Unique bool `json:"unique,omitempty"`
+	// Recover is set if no host that responds has a current copy of the guest. It is the command that recovers the guest from this one.
+	Recover Command `json:"recover,omitzero"`
 	// AwaitsFailback is true if `protect.keep_stale` spares the copy, because a failback of its guest is running or pending.
 	AwaitsFailback bool `json:"awaits_failback,omitempty"`
 	// Until is the earliest time at which `protect.keep_stale` deletes the copy. It is omitted if that setting does not apply.

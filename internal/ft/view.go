@@ -21,6 +21,8 @@ type View struct {
 	// StepDownReason is why the leader should step down although it has a majority: the other voters are alive, but none of their
 	// reports gets through. It is empty otherwise.
 	StepDownReason string
+	// UniqueCopies has, by the UUID of their guest, the stale copies that may hold writes that no other copy has.
+	UniqueCopies map[string][]Namesake `json:"-"`
 }
 
 // PairView is the additional information that a view has about a COLO pair or a mirrored guest.

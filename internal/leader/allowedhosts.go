@@ -27,11 +27,7 @@ func applyAllowedHosts(v *ft.View, records []ft.FailoverRecord) {
 			continue
 		}
 		p.AllowedHosts = allowed
-		formers := slices.DeleteFunc(p.Formers(), func(h ft.HostID) bool { return !p.Permits(hosts, h) })
-		p.Former, p.OtherFormers = "", nil
-		if len(formers) > 0 {
-			p.Former, p.OtherFormers = formers[0], append(p.OtherFormers, formers[1:]...)
-		}
+		removeFormers(p, func(h ft.HostID) bool { return !p.Permits(hosts, h) })
 		// A running guest is shown as degraded instead.
 		if outside := p.DisallowedHosts(hosts); p.Off != nil && len(outside) > 0 {
 			message := fmt.Sprintf("%s %s; run ftctl rebalance", p.Called(), DescribeOutside(p, outside))

@@ -9,7 +9,8 @@ import (
 )
 
 // A failback puts a replica on the guest's preferred host, and so overwrites the guest's stale copy there. This file decides whether
-// it may. A copy that ftctl discard --all would keep is given up only by an operator who has named the guest and has been warned.
+// it may. It never overwrites a copy that may hold unique writes. Any other copy that ftctl discard --all would keep is given up
+// only by an operator who has named the guest and has been warned.
 
 // checkOldCopy returns an error if a guest's stale copy on its preferred host prevents its failback. mayOverwrite is the operator's
 // permission. If the failback needs that permission, loss says why the copy may still be needed.
@@ -17,6 +18,9 @@ func (d *decision) checkOldCopy(record ft.FailoverRecord, mayOverwrite bool) (lo
 	p, to := d.pairNow(record.Pair), record.Hosts.Preferred
 	if p.HasSecondaryOn(to) || d.view.ProtectedPair(record.Pair).Protection.Shared {
 		return "", nil
+	}
+	if err := checkNoUniqueCopy(d.view, record.UUID, to); err != nil {
+		return "", err
 	}
 	for _, s := range d.staleCopiesOn(to, record.UUID) {
 		switch outcome := d.disposalOf(s); {

@@ -22,7 +22,13 @@ func (a *Assessment) isClean(verdict Verdict) bool {
 	if verdict.Alive || len(verdict.Failover.Without) > 0 || a.hasReplicaWithSnapshots() {
 		return false
 	}
-	return verdict.ForceReason == "" || !a.mayLoseData() // either no --force is needed, or not because of lost data
+	return a.isLossless(verdict)
+}
+
+// isLossless reports whether a failover needs no --force, or needs it for another reason than lost data. A new replica may then
+// overwrite the copy that the guest leaves behind.
+func (a *Assessment) isLossless(verdict Verdict) bool {
+	return verdict.ForceReason == "" || !a.mayLoseData() && a.riskOfLostWrites() == ""
 }
 
 // hasReplicaWithSnapshots reports whether a replica has libvirt snapshots from a time when the guest ran on its images. Once the

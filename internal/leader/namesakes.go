@@ -8,7 +8,8 @@ import (
 )
 
 // libvirt allows only one domain of each name on a host, and a replica has the name of its guest. A host therefore cannot take
-// a replica if it has a namesake: another guest with the same name, or a copy of such a guest.
+// a replica if it has a namesake: another guest with the same name, or a copy of such a guest. A unique copy of the
+// guest itself counts too (uniquecopies.go).
 
 // recordNamesakes adds each pair's namesakes to the view's snapshot, so that the planner avoids their hosts.
 func recordNamesakes(v *ft.View) {
@@ -34,6 +35,7 @@ func findNamesakes(v *ft.View, pairs []ft.Pair) {
 		if p.Mechanism.IsMirroredOrCOLO() && p.Primary != nil {
 			name := p.Called()
 			byName[name] = append(byName[name], p)
+			spareUniqueCopies(p, v.UniqueCopies[p.Primary.UUID])
 		}
 	}
 	for i := range v.Hosts {

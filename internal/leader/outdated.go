@@ -131,7 +131,7 @@ func (a *Assessment) dataLossText(since time.Time) string {
 		text += ". It opens the guest's disks on shared storage at the paths that they had when it became outdated"
 	}
 	if a.hostIsLost() && !a.hasEveryWrite() {
-		text += fmt.Sprintf(". If %s comes back online after the failover, its newer disks are overwritten when it gets the next replica", a.primaryHost)
+		text += fmt.Sprintf(". If %s comes back online after the failover, its newer disks are kept until you discard them", a.primaryHost)
 	}
 	return text
 }

@@ -17,8 +17,8 @@ import (
 
 // buildPairs returns all pairs, the protection status of those that are mirrored guests or COLO pairs, and the alarms about
 // them. An instance in the last report of an unreachable host still counts, unless a live host reports the same guest.
-func buildPairs(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, pairViews []ft.PairView, alarms []ft.Alarm) {
-	index := newOwnerships(in.ledger(), hosts)
+func buildPairs(in Inputs, index *ownerships) (pairs []ft.Pair, pairViews []ft.PairView, alarms []ft.Alarm) {
+	hosts := index.hosts
 	instances := maps.Clone(index.pairs)
 	alarms = slices.Concat(guestAlarms(hosts), staleCopyAlarms(index), missingMetadataAlarms(index))
 	// A pair without any reported instance is kept if its guest may be lost, or has only lost its metadata.

@@ -203,21 +203,19 @@ func (d *decision) inRun(pair string) bool {
 
 // planTerms are the constraints on a guest's next secondary. Guests with equal constraints can share one plan.
 type planTerms struct {
-	startedBy       string      // who is recorded as having started the plan
-	onlyHost        ft.HostID   // if set, the only allowed destination
-	isRejoin        bool        // true if onlyHost has a replica that rejoins after a takeover
-	hasSet          bool        // true if the guest has a replica set
-	mayRestart      bool        // true if the plan may restart the guest
-	avoidedHosts    []ft.HostID // the hosts on which earlier attempts have failed
-	sparedHost      ft.HostID   // the host of the guest's last complete replica, which must not be overwritten
-	lastChoiceHosts []ft.HostID // the hosts to choose last, because their stale copies hold writes that the guest does not have
+	startedBy    string      // who is recorded as having started the plan
+	onlyHost     ft.HostID   // if set, the only allowed destination
+	isRejoin     bool        // true if onlyHost has a replica that rejoins after a takeover
+	hasSet       bool        // true if the guest has a replica set
+	mayRestart   bool        // true if the plan may restart the guest
+	avoidedHosts []ft.HostID // the hosts on which earlier attempts have failed
+	sparedHost   ft.HostID   // the host of the guest's last complete replica, which must not be overwritten
 }
 
 func (d *decision) planTerms(pair string) planTerms {
 	request := d.requestedSpec(pair)
 	terms := planTerms{startedBy: cmp.Or(request.By, AutoBy), hasSet: d.pairNow(pair).Replicas > 0, mayRestart: request.Restart && d.now.Sub(request.At) < restartPermissionTimeout}
 	terms.sparedHost = d.lastCompleteReplica(pair)
-	terms.lastChoiceHosts = d.passedOverHosts(pair)
 	if avoid := d.state.Repairs[pair].Avoid; request.HostRequired { // the operator allows no other host
 		terms.onlyHost = request.Host
 	} else if host := d.rejoiningHost(pair, d.state.Repairs[pair]); host != "" {
@@ -233,9 +231,6 @@ func (d *decision) planTerms(pair string) planTerms {
 func (d *decision) planSecondaries(due []string) {
 	terms, snapshot := d.planTerms(due[0]), d.capacityLeft()
 	due = slices.DeleteFunc(due, func(pair string) bool { return !reflect.DeepEqual(d.planTerms(pair), terms) })
-	if terms.lastChoiceHosts != nil { // plan for one guest only, so that a guest that fits nowhere else does not cost the others their old copies
-		due = due[:1]
-	}
 	if terms.avoidedHosts != nil {
 		snapshot = d.state.Avoiding(snapshot, due[0])
 	}
@@ -253,7 +248,7 @@ func (d *decision) planSecondaries(due []string) {
 			o.Preferred[pair] = d.requestedSpec(pair).Host
 		}
 	}
-	plan, err := planAvoiding(snapshot, o, terms.lastChoiceHosts)
+	plan, err := planner.Plan(snapshot, o)
 	for i := range plan.Moves {
 		plan.Moves[i].Auto = true
 		planned[plan.Moves[i].Pair] = true

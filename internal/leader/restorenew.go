@@ -280,30 +280,7 @@ func lastKnownEntry(pair, uuid string, lastKnown ft.LastKnownGuest) ledger.Entry
 	return ledger.Entry{Kind: ledger.EntryObserved, LastKnown: []ft.LastKnownChange{{Pair: pair, UUID: uuid, LastKnown: lastKnown}}}
 }
 
-// isRetired reports whether a restore has replaced a copy that may hold newer data than the restore point. Only ftctl discard removes it.
+// isRetired reports whether a restore has replaced a copy that may hold newer data than the restore point.
 func (s reportedInstance) isRetired(l *ledger.Ledger) bool {
 	return isCopy(s.guest) && !s.holdsNoData() && l.WasRetired(s.guest.UUID, s.generation())
-}
-
-// recordRetiredCopies keeps all plans from putting a replica on a host whose retired copy the replica would overwrite. It lists
-// such a copy as a namesake, because the planner already avoids hosts with another guest of the same name.
-func (in Inputs) recordRetiredCopies(v *ft.View) {
-	records := in.ledger()
-	for _, passed := range in.PassedOver {
-		record := OwnershipOf(records, v, passed.UUID, "")
-		pair := ft.PairByName(v.Snapshot.Pairs, record.Pair)
-		if passed.Retired == 0 || pair == nil {
-			continue
-		}
-		for _, s := range copiesOf(v, passed.UUID) {
-			if !s.staleIn(record) || !s.isRetired(records) {
-				continue
-			}
-			pair.Namesakes = append(pair.Namesakes, ft.Namesake{
-				Host:   s.host.Host,
-				Why:    "has a copy from before the guest's restore",
-				Remedy: fmt.Sprintf("copy what you need from it, and then run ftctl discard %s %s", text.Shell(s.guest.Name), s.host.Host),
-			})
-		}
-	}
 }

@@ -23,6 +23,7 @@ type disposal uint8
 const (
 	keepLastCopy disposal = iota
 	keepFormerPrimary
+	keepReusable
 	keepRedundant
 	keepPassedOver
 	keepFailedDisk
@@ -41,6 +42,7 @@ const (
 var disposalReasons = [...]string{
 	keepLastCopy:      "its guest was not found on any host, and it may be the last copy, so first copy what you need",
 	keepFormerPrimary: "it may have writes from before a failover that the guest does not have, so first copy what you need",
+	keepReusable:      "its failover gave up no flushed write, but is not known to be clean; a new replica may reuse it",
 	keepRedundant:     "its failover was clean, and no acknowledged write was lost",
 	keepPassedOver:    "it may have writes that were discarded when the guest used older disks, so first copy what you need",
 	keepFailedDisk:    "its disk has failed, so first repair that disk",
@@ -78,8 +80,7 @@ func (d *decision) hasUseFor(s staleCopy) bool {
 	if record.Takeover != nil {
 		return true
 	}
-	// A copy is retired if a restore from a backup has replaced it.
-	if s.isRetired(&d.state.Ledger) && isReporting(d.ownerships().currentPrimary(record).host) {
+	if s.mayBeUnique(&d.state.Ledger) && isReporting(d.ownerships().currentPrimary(record).host) {
 		return false
 	}
 	if deleted := d.view.DeletedPair(record.Pair); deleted != nil && deleted.UUID == record.UUID {
@@ -154,6 +155,8 @@ func (d *decision) disposalOfData(s staleCopy) disposal {
 		return keepSnapshots
 	case d.isRedundant(s):
 		return d.disposalOfRedundant(s)
+	case s.storedState() == ft.FormerPrimary && !s.mayBeUnique(&d.state.Ledger):
+		return keepReusable
 	case s.storedState() == ft.FormerPrimary:
 		return keepFormerPrimary
 	case s.mayHaveOwnWrites(&d.state.Ledger):
@@ -254,6 +257,10 @@ func (d *decision) describeStaleCopy(s staleCopy) ft.StaleCopy {
 		Name: s.guest.Name, UUID: s.guest.UUID, Host: s.host.Host, Kind: ft.StaleReplica, DataGiB: s.dataGiB(),
 		Kept: outcome.needsOperator(), Safe: d.isSafeToDelete(s, outcome), AwaitsFailback: outcome == awaitFailback,
 		Reason: d.reasonFor(s, outcome), Snapshots: s.hasSnapshots(), Help: ft.Command{Line: discardCommand(s)},
+		Unique: s.mayBeUnique(&d.state.Ledger),
+	}
+	if !status.Safe {
+		d.describeLastCopy(s, &status)
 	}
 	if s.storedState() == ft.FormerPrimary {
 		status.Kind = ft.StaleGuest

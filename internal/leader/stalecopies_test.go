@@ -52,6 +52,16 @@ func TestWhatBecomesOfAStaleReplica(t *testing.T) {
 			if tt.want == keepSnapshots {
 				wantReason += ` ("old")`
 			}
+			if tt.want == keepLastCopy {
+				wantReason = "it may be the guest's last copy, because no host that responds has a current one"
+			}
+			isLast := tt.want == keepLastCopy || w.hosts["host-b"].state == ft.StateDead
+			if isLast {
+				wantReason += "; no command starts this replica, but a new guest can use its images"
+			}
+			if (got.Recover.Line != "") != isLast {
+				t.Errorf("got the command %+v, want one: %v", got.Recover, isLast)
+			}
 			if err != nil || got.Reason != wantReason || got.DataGiB != 1.5 {
 				t.Errorf("got %+v, %v, want 1.5 GiB and %q", got, err, wantReason)
 			}

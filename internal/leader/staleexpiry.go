@@ -24,12 +24,12 @@ func (d *decision) isSafeToDelete(s staleCopy, outcome disposal) bool {
 	return outcome == keepRedundant || outcome == awaitExpiry || outcome == awaitFailback
 }
 
-// guestMayHaveLostDisks reports whether the disk or the start of a stale copy's guest has failed. The stale copy may then be the
-// last one that can be read.
+// guestMayHaveLostDisks reports whether the disk or the start of a stale copy's guest has failed, or an image is missing. The stale
+// copy may then be the last one that can be read.
 func (d *decision) guestMayHaveLostDisks(s staleCopy) bool {
 	primary := d.ownerships().currentPrimary(s.ownership)
 	hasFailed := primary.metadata().LocalDiskFailure != "" || primary.guest.StartFailure != nil
-	return hasFailed || d.state.Ledger.FailoverRecord(s.ownership.Pair).Diskless
+	return hasFailed || primary.guest.ImageMissing || d.state.Ledger.FailoverRecord(s.ownership.Pair).Diskless
 }
 
 // disposalOfRedundant decides what happens to the copy that a guest left behind in a clean failover.

@@ -132,6 +132,7 @@ func (a *Assessment) verdict() (verdict Verdict) {
 	}
 	verdict = a.withHostReturnWait(verdict)
 	verdict.Failover.Clean = a.isClean(verdict)
+	verdict.Failover.Lossless = a.isLossless(verdict)
 	verdict = a.withMemoryChecked(verdict)
 	if verdict.ForceReason != "" && a.mayLoseData() {
 		verdict.LosslessAdvice = a.losslessAdvice()

@@ -51,13 +51,18 @@ type Inputs struct {
 	Requests   []ft.ReplicaRequest    // from the ledger
 	Unset      ledger.UnsetGroups     // from the ledger
 	Archives   map[string]*ft.Archive // from the ledger
+	// LeftClean and LeftLossless are from the ledger.
+	LeftClean, LeftLossless []ledger.LeftClean
 	// KeepDeleted is how long the replicas of a deleted guest are kept.
 	KeepDeleted time.Duration
 }
 
 // ledger returns a partial ledger with the fields that are needed to read ownership records.
 func (in Inputs) ledger() *ledger.Ledger {
-	return &ledger.Ledger{FailoverRecords: in.Records, Ended: in.Ended, Ownership: in.Ownership, PassedOver: in.PassedOver}
+	return &ledger.Ledger{
+		FailoverRecords: in.Records, Ended: in.Ended, Ownership: in.Ownership,
+		PassedOver: in.PassedOver, LeftClean: in.LeftClean, LeftLossless: in.LeftLossless,
+	}
 }
 
 // Received is a report with its time of arrival.
@@ -119,7 +124,9 @@ func BuildView(in Inputs) ft.View {
 	v.Unsettled = whyUnsettled(in, overdueHosts)
 	v.StepDownReason = in.whyStepDown(v.Hosts, reports)
 	v.Alarms = append(v.Alarms, missingLabelAlarms(v.Snapshot.Hosts, in.Policy)...)
-	pairs, protected, alarms := buildPairs(in, v.Hosts)
+	index := newOwnerships(in.ledger(), v.Hosts)
+	v.UniqueCopies = index.uniqueCopies()
+	pairs, protected, alarms := buildPairs(in, index)
 	if len(overdueHosts) == 0 {
 		pairs = withUnreportedPairs(in, pairs, v.Hosts)
 	}
@@ -128,7 +135,6 @@ func BuildView(in Inputs) ft.View {
 	v.Alarms = append(v.Alarms, alarms...)
 	in.setDeletedApart(&v)
 	recordNamesakes(&v)
-	in.recordRetiredCopies(&v)
 	applyAllowedHosts(&v, in.Records)
 	countImages(&v)
 	in.recordUse(&v, reports)

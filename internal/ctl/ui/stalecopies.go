@@ -45,7 +45,11 @@ func (p *Page) DiscardedCopies(verb string, host ft.HostID, deleted, kept []ft.S
 		p.Linef("%s %s%s", verb, phrase.StaleCopy(staleCopy), phrase.ExceptKeptImages(staleCopy))
 	}
 	for _, staleCopy := range kept {
-		p.Parf(9, "KEPT     %s; %s. To delete it anyway:", phrase.StaleCopy(staleCopy), staleCopy.Reason)
-		p.command(9, staleCopy.Help)
+		purpose, command := "To delete it anyway", staleCopy.Help
+		if staleCopy.Recover.Line != "" {
+			purpose, command = summary.RecoversGuest, staleCopy.Recover
+		}
+		p.Parf(9, "KEPT     %s; %s. %s:", phrase.StaleCopy(staleCopy), staleCopy.Reason, purpose)
+		p.command(9, command)
 	}
 }

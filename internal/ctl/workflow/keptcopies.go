@@ -9,10 +9,11 @@ import (
 
 // NoteKeptCopies warns if a new replica of the guest would overwrite a stale copy (the guest's old images, for example from
 // before a failover) that is being kept. destination is the host of the new replica. If it is empty, the leader chooses the
-// host, so every kept copy is at risk.
+// host, so every kept copy is at risk. No replica overwrites a copy that may hold unique writes.
 func (r *Runner) NoteKeptCopies(s ft.Status, guest string, destination ft.HostID) {
 	for _, old := range s.StaleCopies {
-		if !old.Kept || destination != "" && destination != old.Host {
+		isAtRisk := old.Kept && !old.Unique
+		if !isAtRisk || destination != "" && destination != old.Host {
 			continue
 		}
 		if slices.ContainsFunc(summary.Find(&s, guest), func(g *ft.GuestStatus) bool { return g.UUID == old.UUID }) {

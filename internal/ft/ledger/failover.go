@@ -55,7 +55,9 @@ func (l *Ledger) setRecord(record ft.FailoverRecord) {
 		all = slices.Insert(all, i, record)
 	}
 	l.FailoverRecords = all
-	l.recordPassedOver(passedOverIn(record))
+	if !record.FailoverInProgress() { // A failover that fails passes over nothing.
+		l.recordPassedOver(passedOverIn(record))
+	}
 }
 
 // applyServe applies an EntryServe, which lets a primary serve, or an EntryStandalone, which also outdates the primary's
@@ -266,6 +268,7 @@ func (l *Ledger) endFailover(e Entry, record ft.FailoverRecord) error {
 	f.Clean = f.Clean && e.Failover.Clean
 	f.Deleted = e.Failover.Deleted
 	l.recordLeftClean(f)
+	l.recordLeftLossless(f)
 	record = withFaultRecorded(record, f)
 	record.Failover = &f
 	record.Revision++

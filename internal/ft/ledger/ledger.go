@@ -41,6 +41,8 @@ type Ledger struct {
 	PassedOver []PassedOver `json:"passed_over,omitempty"`
 	// LeftClean lists the hosts that guests have left in a failover without losing a write.
 	LeftClean []LeftClean `json:"left_clean,omitempty"`
+	// LeftLossless lists the hosts on which a takeover has left a copy that a new replica may overwrite.
+	LeftLossless []LeftClean `json:"left_lossless,omitempty"`
 	// ArchiveReports holds the latest reports of backup servers and test boots.
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
 	// Tasks are the running and the most recent tasks of the published API, oldest first.

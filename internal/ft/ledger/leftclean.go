@@ -19,7 +19,11 @@ type LeftClean struct {
 // WasLeftClean reports whether the guest's old copy on host, which has the given generation, is known to contain no
 // acknowledged write that the guest is missing.
 func (l *Ledger) WasLeftClean(uuid string, host ft.HostID, generation int) bool {
-	return slices.ContainsFunc(l.LeftClean, func(c LeftClean) bool { return c.UUID == uuid && c.Host == host && generation <= c.UpTo })
+	return listsCopy(l.LeftClean, uuid, host, generation)
+}
+
+func listsCopy(items []LeftClean, uuid string, host ft.HostID, generation int) bool {
+	return slices.ContainsFunc(items, func(c LeftClean) bool { return c.UUID == uuid && c.Host == host && generation <= c.UpTo })
 }
 
 // PassOverLeftClean returns the entry that must be committed before a guest is rolled back to a restore point. The copies that the

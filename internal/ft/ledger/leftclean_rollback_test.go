@@ -13,6 +13,6 @@ func TestARollbackPassesOverTheCopiesOfCleanFailovers(t *testing.T) {
 		t.Error("the old copy still counts as safe to delete")
 	}
 	if l.WasPassedOver("web", "web", 4) || l.WasRetired("web", 3) {
-		t.Error("a newer replica is passed over, or the old images can no longer be reused")
+		t.Error("a newer replica is passed over, or the old copy counts as replaced by a restore")
 	}
 }

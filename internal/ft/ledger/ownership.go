@@ -294,7 +294,7 @@ func (l *Ledger) resetAfterRecovery(e Entry) {
 		return
 	}
 	l.Ownership = nil
-	l.LeftClean = nil
+	l.LeftClean, l.LeftLossless = nil, nil
 	l.FailoverRecords = slices.Clone(l.FailoverRecords)
 	for i := range l.FailoverRecords {
 		l.FailoverRecords[i].Unprotected = false

@@ -56,7 +56,7 @@ func passedOverIn(record ft.FailoverRecord) PassedOver {
 	case record.Unprotected && record.Diskless: // The replica that had the only current data was declared lost, but its host may return.
 		return PassedOver{UUID: record.UUID, UpTo: newestGeneration(record)}
 	// The last failover started the guest from an outdated replica.
-	case record.Failover != nil && record.Failover.OutdatedGeneration > 0:
+	case record.Failover != nil && record.Failover.OutdatedGeneration > 0 && record.Failover.Phase != ft.FailoverFailed:
 		return PassedOver{UUID: record.UUID, UpTo: record.Failover.Generation - 1}
 	}
 	return PassedOver{}

@@ -10,7 +10,7 @@ type FailbackRequest struct {
 	All bool `json:"all,omitempty"`
 	// Target limits All to the guests that prefer this host, or a host in this fault domain, given as LEVEL=NAME.
 	Target string `json:"target,omitempty"`
-	// Overwrite lists the pairs whose stale copies may be overwritten although they may hold unique data. Any other guest that has
+	// Overwrite lists the pairs whose stale copies may be overwritten although they are not safe to delete. Any other guest that has
 	// such a copy on its preferred host stays where it is.
 	Overwrite []string `json:"overwrite,omitempty"`
 	Reason    string   `json:"reason,omitempty"`

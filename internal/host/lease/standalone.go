@@ -186,6 +186,7 @@ func (e *Enforcer) AsReported(g ft.Guest) ft.Guest {
 	}
 	g.StartFailure = e.startFailure(g)
 	g.NeverAlone = !g.State.Active() && e.o.Gate.CopyStates.Of(g.UUID).NeverAlone()
+	g.RanAlone = e.o.Gate.CopyStates.Of(g.UUID).RanAlone()
 	g.StartDue = e.o.Boot.due(g) || g.StartFailure != nil
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -210,6 +210,7 @@ func (c *Core) Inputs() leader.Inputs {
 	in.Ended = committed.Ended
 	in.Ownership = committed.Ownership
 	in.PassedOver = committed.PassedOver
+	in.LeftClean, in.LeftLossless = committed.LeftClean, committed.LeftLossless
 	in.Unset = committed.Unset
 	in.Requests = committed.Requests
 	c.mu.Lock()

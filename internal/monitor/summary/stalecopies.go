@@ -20,6 +20,9 @@ type StaleLine struct {
 
 const freesSpace = "To free the space now"
 
+// RecoversGuest introduces the command ft.StaleCopy.Recover.
+const RecoversGuest = "To recover the guest"
+
 // StaleByHost returns one line for each host that has stale copies, in the order of the hosts' names.
 func StaleByHost(all []ft.StaleCopy) (lines []StaleLine) {
 	all = slices.SortedStableFunc(slices.Values(all), func(a, b ft.StaleCopy) int { return cmp.Compare(a.Host, b.Host) })
@@ -37,6 +40,10 @@ func StaleByHost(all []ft.StaleCopy) (lines []StaleLine) {
 // StaleCopy returns the line about a single stale copy.
 func StaleCopy(c ft.StaleCopy) StaleLine {
 	line := StaleLine{Text: fmt.Sprintf("%s is left over; %s", phrase.StaleCopy(c), c.Reason), Command: c.Help, Purpose: freesSpace}
+	if c.Recover.Line != "" {
+		line.Text += ". If the guest is not needed, discard the copy by name"
+		line.Command, line.Purpose = c.Recover, RecoversGuest
+	}
 	if !c.Until.IsZero() {
 		line.Text += ". It is kept at least until " + phrase.Clock(c.Until)
 	}

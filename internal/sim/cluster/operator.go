@@ -292,6 +292,9 @@ func (p *operator) finish() {
 	if l == nil || s.repaired && s.now < p.waits || len(s.jobs) > 0 || p.clear(l) || p.rescue(l) || p.settleVoters(l) {
 		return
 	}
+	if p.discardUniqueCopies(l) {
+		return
+	}
 	if r := l.a.voter.Ledger.Run; r != nil && r.Outcome == ft.RunRunning {
 		p.giveUp(l, r)
 		return

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
 )
 
 // A run with protected guests settles twice. The first time, some hosts are still offline, and every guest that can serve must
@@ -84,4 +85,31 @@ func (p *operator) revive(l *lead, g *guest) bool {
 	j := l.judge(g.protected.pair)
 	last := j.Status.Outdated // the operator overrides failover.mode, but not doubts about the old host
 	return j.Status.Record.Diskless && last != nil && p.request(l, j, wire.FailoverRequest{Outdated: true, Force: last.ForceReason == ""})
+}
+
+// discardUniqueCopies corresponds to ftctl discard for a stale copy that may hold unique writes, if its guest is still missing a
+// replica after the repairs. It reports whether it has asked for a removal.
+func (p *operator) discardUniqueCopies(l *lead) bool {
+	s := p.s
+	if !s.repaired {
+		return false
+	}
+	v := l.View()
+	for _, g := range s.guests {
+		if g.protected == nil || !s.served(g) || s.isFullyProtected(&v, g) {
+			continue
+		}
+		for _, unique := range v.UniqueCopies[g.uuid] {
+			_, removal, err := leader.Discard(&l.a.voter.Ledger, &v, wire.DiscardRequest{UUID: g.uuid, Host: unique.Host})
+			if err != nil {
+				continue
+			}
+			s.trace.add("%s: operator discards the old copy of %s", unique.Host, g.name)
+			l.a.run(context.Background(), "discard", func(ctx context.Context) {
+				_ = peers{l.a}.DropSecondary(ctx, removal.At, removal.Request) // The operator tries again while the copy is listed.
+			})
+			return true
+		}
+	}
+	return false
 }

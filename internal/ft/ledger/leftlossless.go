@@ -1,0 +1,45 @@
+package ledger
+
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// A takeover leaves a copy of the guest behind, which a new replica may overwrite only if it has no flushed write that the guest
+// is missing. This file lists such copies. A missing item only keeps a copy until an operator discards it. Whether an entry is
+// accepted must never depend on the list, because a replayed log may be missing it.
+
+// WasLeftLossless reports whether a guest's old copy on host, which has the given generation, is from a takeover that has lost no
+// flushed write.
+func (l *Ledger) WasLeftLossless(uuid string, host ft.HostID, generation int) bool {
+	return l.WasLeftClean(uuid, host, generation) || listsCopy(l.LeftLossless, uuid, host, generation)
+}
+
+// recordLeftLossless replaces the items for the two hosts of a failover or switchover that has ended.
+func (l *Ledger) recordLeftLossless(f ft.Failover) {
+	isReplaced := func(c LeftClean) bool { return c.UUID == f.UUID && (c.Host == f.From || c.Host == f.To) }
+	items := slices.DeleteFunc(slices.Clone(l.LeftLossless), isReplaced)
+	for _, host := range hostsLeftLossless(f) {
+		items = append(items, LeftClean{UUID: f.UUID, Host: host, UpTo: f.Generation})
+	}
+	if len(items) == 0 {
+		items = nil // as after the ledger was restored from a snapshot
+	}
+	l.LeftLossless = keepLast(items, endedMax)
+}
+
+// hostsLeftLossless returns the hosts of a takeover whose copies have no flushed write that the guest is missing afterwards.
+func hostsLeftLossless(f ft.Failover) []ft.HostID {
+	neverRanOnTarget := f.Refused != "" || f.AwaitsCommit()
+	switch end := f.End(); {
+	case f.Replicated: // Its two guests are not copies of each other.
+	case f.Phase == ft.FailoverDone && (f.Lossless || f.Switch):
+		return []ft.HostID{f.From}
+	case end == ft.EndVoid && f.Switch: // The guest may continue on either host, and has written to both.
+		return []ft.HostID{f.From, f.To}
+	case end == ft.EndFailed && neverRanOnTarget && f.OutdatedGeneration == 0:
+		return []ft.HostID{f.To}
+	}
+	return nil
+}
