@@ -173,6 +173,9 @@ func (h *Host) statAtShutdown(g ft.Guest, image string) ft.FileStat {
 		return ft.FileStat{}
 	}
 	record, _ := h.shutdownRecords.Get(g.UUID, g.Pair.Role) // A record from another role describes the same files.
+	if record.Crashed {                                     // The files were recorded afterwards, perhaps after a boot.
+		return ft.FileStat{}
+	}
 	return record.Files[image]
 }
 

@@ -33,6 +33,9 @@ func (h *Host) buildLeases() error {
 		Name: o.Name, Host: leaseHost{h}, Workers: h.workers, NoLibvirt: o.NoLibvirt, ReplicaMonitor: h.replicaMonitor, FenceAfter: o.Settings.FenceAfter, Log: h.log("lease"),
 		Store: o.Files.Run, LastContact: o.Files.LastContact, Boot: boot, Gate: h.gate, ShutsDown: o.Local.IsShuttingDown,
 		Ask: o.Leader.Ask, Report: o.Leader.ReportSoon, Peer: o.Peers.Guest,
+		KeepReplicas: func(ctx context.Context, uuid string, pause func(context.Context)) error {
+			return h.mirror.KeepReplicas(ctx, uuid, pause) // The driver is built after the enforcer.
+		},
 	}))
 	h.addPart("latch", h.replicaMonitor.Run)
 	h.addPart("lease", h.leases.Run)

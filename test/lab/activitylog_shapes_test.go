@@ -64,7 +64,7 @@ func TestAnActivityLogOfEachKindOfImage(t *testing.T) {
 		each("write", (*row).logged, (*row).write, (*row).flush)
 		began := time.Now().Truncate(time.Second)
 		crash.do()
-		each("resync", (*row).protectAgain, (*row).compare, func(r *row) error { return typed("verify", r.name) })
+		each("resync", (*row).protectedAfterStart, (*row).compare, func(r *row) error { return typed("verify", r.name) })
 		for _, r := range all {
 			if l, err := r.pair(); err != nil || l.Protection.LogResync.Before(began) {
 				t.Errorf("%s has not used its log after the crash of %s (%v):\n%s", r.name, crash.name, err, r.logs())

@@ -69,11 +69,15 @@ func TestAnActivityLogSparesTheComparison(t *testing.T) {
 		lab(t, "exec", string(r.host), "sh", "-c", stray) // as if a write had reached no replica
 		out, _, _ := ftctl(t, "host-a", "status", r.name)
 		t.Log(out)
+		replicaBefore, _ := readTraffic(r.replica, r.name)
 		crash.do()
-		must("protected without "+crash.name, r.inSync(r.generation))
+		must("protected without "+crash.name, r.protectedAfterStart())
 		own, err := readTraffic(r.host, r.name)
 		other, err2 := readTraffic(r.replica, r.name)
 		must("traffic", errors.Join(err, err2))
+		if other.read >= replicaBefore.read && crash.name == "its QEMU" { // a replica that is kept has the same process
+			other.read -= replicaBefore.read
+		}
 		t.Logf("after the crash of %s, the hosts have read %d and %d MiB", crash.name, own.read>>20, other.read>>20)
 		if own.read+other.read >= 1<<30 {
 			t.Errorf("want less than 1 GiB:\n%s", r.logs())
@@ -155,9 +159,7 @@ func TestAnActivityLogStaysOutOfTheWay(t *testing.T) {
 		do   func() error
 	}{
 		{"a crash of its QEMU", func() error {
-			err := errors.Join(r.flush(), r.kill(), r.runsAgain(), r.inSync(r.generation))
-			lab(t, "exec", string(r.host), "grep", "the resync sends only the changes", "/var/log/ftagent.log")
-			return err
+			return errors.Join(r.flush(), r.kill(), r.runsAgain(), r.hasKeptReplica())
 		}},
 		{"trim", r.trim},
 		{"resize", func() error { return r.growBy(8) }},

@@ -57,7 +57,7 @@ func TestAutostartAndAPowerCut(t *testing.T) {
 	}
 
 	t.Log("virsh start is not refused")
-	g.resynced(func() { lab(t, "virsh", "host-b", "destroy web; autostart web; start web") })
+	g.restarted(func() { lab(t, "virsh", "host-b", "destroy web; autostart web; start web") })
 
 	t.Log("the agent puts back what a define removes")
 	define("host-b")

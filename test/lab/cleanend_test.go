@@ -27,7 +27,8 @@ const (
 type cost int
 
 const (
-	unread   cost = iota // neither host reads the disk
+	kept     cost = iota // the guest keeps its replica
+	unread               // neither host reads the disk
 	compared             // both do, and little is sent
 	noCopy               // little is sent
 )
@@ -82,12 +83,7 @@ func TestACleanEndCostsNothing(t *testing.T) {
 	}
 	write, off, on := (*row).writeSome, (*row).destroy, (*row).start
 
-	step("its owner starts it again", unread, b, all(b, write, off, on))
-	step("it writes before its replica has joined", unread, b, func(t *testing.T) {
-		must(t, "pause", "--reason", "test")
-		all(b, off, (*row).startSeen, write)(t)
-		must(t, "resume")
-	})
+	step("its owner starts it again", kept, b, all(b, write, off, on))
 	step("all hosts are shut down in order", unread, b, func(t *testing.T) {
 		all(b, write)(t)
 		lab(t, "shutdown", string(replicaHost))
@@ -114,7 +110,7 @@ func TestACleanEndCostsNothing(t *testing.T) {
 		lab(t, "hostup", string(firstHost))
 		lab(t, "agent", string(firstHost), "start")
 	})
-	step("it is restarted again", unread, b, all(b, off, on))
+	step("it is restarted again", kept, b, all(b, off, on))
 	step("an outage after much was written", unread, b, func(t *testing.T) {
 		all(b, (*row).writeHalf, (*row).rotated)(t)
 		lab(t, "crash", string(replicaHost))
@@ -122,12 +118,7 @@ func TestACleanEndCostsNothing(t *testing.T) {
 		lab(t, "hostup", string(replicaHost))
 		lab(t, "agent", string(replicaHost), "start")
 	})
-	step("it is restarted after a switchover", unread, b, func(t *testing.T) {
-		all(b, (*row).switchOver, (*row).leaves, (*row).switchOver, (*row).leaves, write)(t)
-		must(t, "pause", "--reason", "the replica's host sees that it is outdated")
-		all(b, off, (*row).startSeen, write)(t)
-		must(t, "resume")
-	})
+	step("it is restarted after a switchover", kept, b, all(b, (*row).switchOver, (*row).leaves, (*row).switchOver, (*row).leaves, write, off, on))
 	qcow2 := b[1:]
 	step("an internal snapshot", noCopy, qcow2, all(qcow2, backedUp("snapshot-create-as", "one")))
 	step("it is reverted while it is off", compared, qcow2, paused(all(qcow2, (*row).revertOffline)))
@@ -184,8 +175,11 @@ func (r *row) imageOn(h ft.HostID) string {
 	return outside(h, r.image(r.disks[0].drive, r.disks[0].format))
 }
 
-// costs waits until the guest is protected again, and checks what that has taken. Its replica's QEMU is always a new process.
+// costs waits until the guest is protected again, and checks what that has taken. After a resync, its replica's QEMU is a new process.
 func (r *row) costs(t *testing.T, want cost) error {
+	if want == kept {
+		return errors.Join(r.hasKeptReplica(), r.equalsItsReplica())
+	}
 	began := time.Now()
 	if err := r.inSync(r.generation); err != nil {
 		return err
@@ -253,11 +247,6 @@ func (r *row) bitmaps(with, without string) error {
 		}
 		return err
 	})
-}
-
-// startSeen starts the guest, and takes as long as a firmware would.
-func (r *row) startSeen() error {
-	return errors.Join(r.start(), r.bitmaps(`"since\d+\.libvirt`, `"since\.start`))
 }
 
 // rotated waits until no bitmap has a MiB.

@@ -189,7 +189,7 @@ func worksAsUsual(g *idle) {
 		"virsh save web /run/web.saved; virsh restore /run/web.saved",
 		`virsh destroy web; virsh undefine web --keep-nvram; echo "$0" | virsh define /dev/fd/0; virsh start web`, // an update by Terraform
 	} {
-		g.resynced(func() { lab(g.t, "exec", "host-b", "sh", "-ec", restart, template) })
+		g.restarted(func() { lab(g.t, "exec", "host-b", "sh", "-ec", restart, template) })
 		g.write("host-b")
 	}
 }

@@ -60,7 +60,7 @@ func TestARetiredCopyStartsOnlyWhenItIsFreed(t *testing.T) {
 	t.Log("the gate's paused start restores a saved guest")
 	g.types("autostart", "web", "on")
 	g.types("pause", "--reason", "no failover")
-	g.resynced(func() {
+	g.restarted(func() {
 		lab(t, "virsh", "host-b", "managedsave", "web")
 		lab(t, "crash", "host-b")
 		boot("host-b")

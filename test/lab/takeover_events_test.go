@@ -26,7 +26,7 @@ type event struct {
 var events = []event{
 	{name: "revert", before: (*row).snapshot, do: (*row).revertUnprotected},
 	{name: "none"},
-	{name: "restart", do: (*row).restartUnprotected},
+	{name: "restart", do: (*row).restartProtected},
 	{name: "snapshot", do: func(r *row) error { return r.overlay() }},
 	{name: "resize", do: (*row).resize},
 	{name: "replica-reboot", replica: rebootedHost, toAll: rebootReplicas},
@@ -84,9 +84,9 @@ func (r *row) resize() error {
 	return r.suspended("blockresize", fmt.Sprintf("%dB", size))
 }
 
-// restartUnprotected gives the guest a new QEMU, which writes without the replica at first.
-func (r *row) restartUnprotected() error {
-	return inTurn((*row).restart, (*row).write, (*row).unprotected, (*row).protectAgain)(r)
+// restartProtected gives the guest a new QEMU, which writes as soon as it can.
+func (r *row) restartProtected() error {
+	return inTurn((*row).restart, (*row).write, (*row).protectedAfterStart)(r)
 }
 
 // killed ends the guest's QEMU, and starts the guest as the alarm says.
@@ -155,12 +155,9 @@ func (r *row) loseDisk() error {
 	return r.switchOver()
 }
 
-// endCleanly gives the guest a new QEMU, which writes before or while it gets its replica again. Nothing is typed.
+// endCleanly gives the guest a new QEMU, which keeps the replica. Nothing is typed.
 func (r *row) endCleanly() error {
-	if err := inTurn((*row).destroy, (*row).start, (*row).write)(r); err != nil {
-		return err
-	}
-	return r.inSync(r.generation)
+	return inTurn((*row).destroy, (*row).start, (*row).hasKeptReplica, (*row).write)(r)
 }
 
 // rebootReplicas cuts the power of the replicas' host, and restores it. The guests write meanwhile.

@@ -193,6 +193,21 @@ func (r *row) unprotected() error {
 // protectAgain waits until a guest that has lost its replica has another. Nothing is typed.
 func (r *row) protectAgain() error { return r.inSync(r.generation) }
 
+// protectedAfterStart waits until the new QEMU of a guest is protected, whether it has kept its replica or got another.
+func (r *row) protectedAfterStart() error {
+	return errors.Join(r.bitmaps(`"top-`, `"target\d`), r.inSync(0))
+}
+
+// hasKeptReplica is like protectedAfterStart, but fails if the guest has needed a resync.
+func (r *row) hasKeptReplica() error {
+	before := r.generation
+	err := r.protectedAfterStart()
+	if err == nil && r.generation != before {
+		err = fmt.Errorf("its replica has the generation %d, want %d", r.generation, before)
+	}
+	return err
+}
+
 // start starts the guest. Its firmware has run when it returns.
 func (r *row) start() error {
 	r.boots++

@@ -74,6 +74,17 @@ func (g *idle) hasWrites(at ft.HostID) {
 	lab(g.t, args...)
 }
 
+// restarted waits until the new QEMU that start gives the guest on host-b is protected, whether it keeps its replica or not.
+func (g *idle) restarted(start func()) {
+	g.t.Helper()
+	start()
+	r := &row{name: "web", host: "host-b"}
+	if err := r.bitmaps(`"top-`, `"target\d`); err != nil {
+		g.t.Fatal(err)
+	}
+	g.mirrored(g.t, "")
+}
+
 // resynced waits for a replica that is newer than the present one.
 func (g *idle) resynced(after func()) {
 	g.t.Helper()

@@ -71,7 +71,7 @@ func ownerClicks(g *idle, c clicks, step func(string)) {
 	shows("host-c", "domblklist web", "sda", false)
 
 	click(c.twoCPUs)
-	g.resynced(func() {
+	g.restarted(func() {
 		click(c.forceOff)
 		click(c.run)
 	})

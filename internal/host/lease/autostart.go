@@ -13,8 +13,8 @@ import (
 
 // libvirt's own autostart is off for protected guests, because the guest may have been failed over while this host was down.
 // This file replaces it. At the end of each check, it starts the guests that are due, once the leader confirms that this host
-// still has their current data (is their "primary host"). Before a guest runs, its secondaries are marked as outdated in the
-// ledger, because they will miss its writes and must not be used for a failover. Every start goes through package gate.
+// still has their current data (is their "primary host"). Before a guest runs, its secondaries are attached to it, or else
+// marked as outdated, because they would miss its writes. Every start goes through package gate.
 
 // autostart starts the primaries that this host should start automatically, for example after a boot. It starts one at a time,
 // and only when the leader does not tell the guest to wait. startable has the UUIDs of the guests that this check may start.

@@ -43,8 +43,9 @@ func (l *Lease) followRequiredReplicas(o Observation) {
 func (l *Lease) followSync(o Observation) { l.endedDuringResync = l.endedDuringResync && o.syncing() }
 
 // recordEnd records that the process of a guest that writes through the relay has ended while a replica could take over or was
-// being created. That replica must be outdated before the next process runs.
+// being created. That replica must be attached or outdated before the next process runs.
 func (l *Lease) recordEnd(o Observation) {
+	l.triedToKeep = false
 	l.followSync(o)
 	meta := o.Guest.Pair.Replication
 	if !meta.ReplicaRequired {
@@ -82,7 +83,7 @@ func (l *Lease) basis(o Observation) basis {
 	switch {
 	case !meta.ReplicaRequired:
 		return basisLeader
-	case l.restartedWithoutReplica(o):
+	case l.restartedWithoutReplica(o), l.attachesReplica(o):
 		return basisNone
 	case status.Fresh && hasRequiredReplica:
 		return basisHeartbeats

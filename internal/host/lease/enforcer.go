@@ -76,6 +76,9 @@ type Options struct {
 	Ask func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)
 	// ReplicaMonitor is required if any guest writes through the relay (ft.Replication.ReplicaRequired).
 	ReplicaMonitor ReplicaMonitor
+	// KeepReplicas makes the replicas of a guest required in its new process, and calls pause before that. If it fails or is nil,
+	// the replicas are outdated instead.
+	KeepReplicas func(ctx context.Context, uuid string, pause func(context.Context)) error
 	// Store keeps what the next agent must know about the guests' processes. It need not survive a boot. If it is nil, nothing
 	// is stored.
 	Store statefile.Store

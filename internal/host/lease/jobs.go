@@ -49,7 +49,7 @@ func (e *Enforcer) awaitMayRun(ctx context.Context, uuid string) error {
 }
 
 // mayRun reports whether a guest is known not to be paused by its lease. That is unknown until a check has seen the guest,
-// because an earlier agent may have paused it. A restarted guest may not run until its old replica is outdated.
+// because an earlier agent may have paused it. A restarted guest may not run until its replica is attached or outdated.
 func (e *Enforcer) mayRun(now time.Time, uuid string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -40,9 +40,11 @@ type Lease struct {
 	// What the Enforcer has seen of the guest's processes.
 
 	// endedGeneration is the generation in the metadata at the time when a process of the guest ended while its replica could
-	// take over. It is 0 if no process has ended that way. No later process writes to that replica, whatever the relay says, so
-	// the replica must be outdated before the guest runs again.
+	// take over. It is 0 if no process has ended that way. The relay's last answer may still describe that process, so the guest
+	// must not run again until this agent has attached or outdated the replica.
 	endedGeneration int
+	// triedToKeep is true from an attempt to attach the replicas to the current process until they are required or outdated.
+	triedToKeep bool
 	// endedDuringResync is true if a new replica was being created when the process of endedGeneration ended.
 	endedDuringResync bool
 	// neverRan is true if the Enforcer has started the current process paused, and has not resumed it yet. That process has no
@@ -135,7 +137,7 @@ const (
 	ActionCheck          // ask whether the guest, which is not serving, was failed over
 	ActionBind           // have the ledger record that the guest serves only together with its COLO secondary
 	ActionDrop           // ask that its secondary be outdated
-	ActionOutdate        // have the ledger or the replicas' hosts outdate the replicas that the guest was started without
+	ActionOutdate        // attach the replicas that the guest was started without, or else have them outdated
 	ActionPause          // pause the guest
 )
 

@@ -10,10 +10,10 @@ import (
 	"ftagent/internal/host/gate"
 )
 
-// A new process of a guest does not write to the guest's old replicas, so they must be marked as outdated (unfit for a
-// failover) before it runs. The Enforcer therefore starts a guest paused, with an expired lease. Its regular checks then treat
-// it like any restarted guest: the replicas are outdated, the leader grants the lease, and the guest is resumed. So a start
-// that fails leaves the replicas current for a failover. If the agent exits halfway, the next agent continues the start.
+// A new process of a guest does not write to the guest's old replicas, so they must be attached to it, or marked as
+// outdated, before it runs. The Enforcer therefore starts a guest paused, with an expired lease. Its regular checks then treat
+// it like any restarted guest: the replicas are attached or outdated, the leader grants the lease, and the guest is resumed. So a
+// start that fails leaves the replicas current for a failover. If the agent exits halfway, the next agent continues the start.
 
 // startCause is the reason why the Enforcer starts a guest, in the wording of the log.
 type startCause string
@@ -48,7 +48,7 @@ func (e *Enforcer) startPaused(ctx context.Context, g ft.Guest, why startCause, 
 			log.Warn().Err(err).Msg("the guest could not be started")
 			return nothingToStart
 		}
-		log.Warn().Msg("the guest was started paused, and will run once its replicas are marked as outdated")
+		log.Warn().Msg("the guest was started paused, and will run once its replicas are attached or outdated")
 		e.checkNow.Raise()
 		return startedPaused
 	})

@@ -19,15 +19,18 @@ import (
 // "lapsed" and the guest is paused, unless an operator overrides that with ftctl standalone. The end of the file reports such
 // pauses and waits to the cluster. A "diskless" guest is one whose own disk has failed, so that only its replica is current.
 
-// outdate handles a guest that was started without its replicas. It has those replicas outdated, so that no failover can
-// discard what the guest writes. If that is not possible, it pauses the guest, and destroys it if the leader says that it
-// serves elsewhere.
+// outdate handles a guest that was started without its replicas. Unless they can be attached, it has them outdated, so that no
+// failover can discard what the guest writes. If that is not possible either, it pauses the guest, and destroys it if the leader
+// says that it serves elsewhere.
 func (e *Enforcer) outdate(ctx context.Context, g ft.Guest) {
 	if !e.qemuAnswers(ctx, g.UUID) {
 		return
 	}
 	if g.Pair.State() == ft.Diskless {
 		e.destroyStale(ctx, g)
+		return
+	}
+	if e.keepReplicas(ctx, g) {
 		return
 	}
 	g, err := e.coverInterruptedSync(ctx, g)
@@ -37,6 +40,7 @@ func (e *Enforcer) outdate(ctx context.Context, g ft.Guest) {
 	if err == nil {
 		e.o.Log.Warn().Str("guest", g.Name).Msg("the guest is not writing to its replica, which is now outdated")
 		e.recordOutdated(g.UUID, g.Pair.Replication.Generation)
+		e.checkNow.Raise() // A guest that was started paused waits for the next check.
 		return
 	}
 	if ctx.Err() != nil {
@@ -111,6 +115,7 @@ func (e *Enforcer) recordOutdated(uuid string, generation int) {
 	e.with(uuid, func(p *primary) {
 		p.outdatedUpTo = max(p.outdatedUpTo, generation)
 		p.endedGeneration = 0
+		p.triedToKeep = false
 		p.Deny()
 		p.wakeGuard.Raise()
 		e.o.Host.Outdated(uuid, generation)

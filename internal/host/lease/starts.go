@@ -11,14 +11,14 @@ import (
 )
 
 // This file catches a mirrored guest that is started outside the agent, as with virsh start. Its new process is not connected
-// to the relay, so its replica must be marked as outdated (unfit for a failover) before the guest writes. Otherwise a failover
+// to the relay, so its replica must be attached, or marked as outdated, before the guest writes. Otherwise a failover
 // would silently lose those writes.
 //
 // The Enforcer's next regular check could come too late, because it may be waiting for a leader. So libvirt's start event makes
 // the guest's guard goroutine (see guard.go) pause it, before its firmware has reached a disk.
 
 // NoticeStarts is called with the listing that follows an event of libvirt. It tells the guard to pause each guest that was
-// started while its replica may take over. The checks then have the replica outdated, and the guard resumes the guest.
+// started while its replica may take over. The checks then attach or outdate the replica, and the guard resumes the guest.
 // NoticeStarts does not block.
 func (e *Enforcer) NoticeStarts(ctx context.Context, all worker.Listing) {
 	for _, g := range all.Guests {
@@ -67,6 +67,6 @@ func (e *Enforcer) pauseNewProcess(ctx context.Context, uuid string) {
 		}
 	}
 	e.with(g.UUID, func(p *primary) { p.listed, p.startedAt = g, clock.Now(ctx) })
-	e.pauseAsLapsed(ctx, g.UUID, zerolog.WarnLevel, "the guest was started without its replica: it is paused until the replica is outdated")
+	e.pauseAsLapsed(ctx, g.UUID, zerolog.InfoLevel, pausedAtStart)
 	e.checkNow.Raise()
 }

@@ -23,6 +23,9 @@ import (
 // It returns ErrTakenOver if another host has taken over the guest, or is about to.
 func (m *Monitor) Outdate(ctx context.Context, all []Replica) error {
 	err := m.askLedger(ctx, outdateRequest{Replica: all[len(all)-1]}, callTimeout) // the newest generation covers all older ones
+	if err == nil {
+		m.dropJoining(ctx, all[len(all)-1])
+	}
 	if err == nil || errors.Is(err, ErrTakenOver) {
 		return err
 	}
@@ -52,7 +55,21 @@ func (m *Monitor) OutdateSelf(ctx context.Context, all []Replica) error {
 	for _, id := range all {
 		m.dropWithoutLedger(ctx, outdateRequest{Replica: id})
 	}
+	m.dropJoining(ctx, all[len(all)-1])
 	return nil
+}
+
+// dropJoining drops the outdated replicas up to newest that a failed attempt to keep them at the guest's start has left in the
+// relay. They may be missing older blocks, so new writes would turn them into a state that the guest's disks never had.
+func (m *Monitor) dropJoining(ctx context.Context, newest Replica) {
+	m.PollRelay(ctx)
+	quick, cancel := clock.WithTimeout(ctx, relayTimeout)
+	defer cancel()
+	for _, generation := range m.Status(newest.UUID).Joining {
+		if generation <= newest.Generation {
+			_ = m.o.Relay.Drop(quick, newest.UUID, generation) // A relay that restarts gives such a replica up.
+		}
+	}
 }
 
 // Override implements ftctl standalone. It tries Outdate, and drops the replicas even if neither a leader nor their hosts
@@ -78,6 +95,7 @@ func (m *Monitor) Override(ctx context.Context, all []Replica) (forced bool, err
 	for _, id := range all {
 		m.dropWithoutLedger(ctx, outdateRequest{Replica: id})
 	}
+	m.dropJoining(ctx, all[len(all)-1])
 	return true, nil
 }
 

@@ -19,6 +19,8 @@ type Status struct {
 	Attached bool
 	// Required are the replicas without which no write is acknowledged, sorted by generation.
 	Required []Replica
+	// Joining has the generations of the replicas that have joined the relay, but are not required.
+	Joining []int
 	// LeaseUntil is when the lease from the heartbeats of the required replicas ends. It is zero if there are none.
 	LeaseUntil time.Time
 	// Presumed is true if a required replica has answered no heartbeat since the relay and this agent started. The lease may then
@@ -53,6 +55,11 @@ func (m *Monitor) Status(uuid string) Status {
 		return s
 	}
 	s.Attached, s.Dropped = true, g.Dropped
+	for _, r := range g.Replicas {
+		if !r.Required {
+			s.Joining = append(s.Joining, r.Generation)
+		}
+	}
 	for i, r := range g.required {
 		s.Required = append(s.Required, g.idOf(r))
 		if i == 0 || r.leaseEnd().Before(s.LeaseUntil) {

@@ -1,6 +1,8 @@
 package virt
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +18,7 @@ import (
 
 // These constants describe a device's stat file. See Documentation/block/stat.rst in Linux.
 const (
+	statReads            = 0
 	statSectorsWritten   = 6
 	statSectorsDiscarded = 13
 	statSectorBytes      = 512
@@ -27,23 +30,67 @@ func deviceStat(root fs.FS, name string) (ft.FileStat, error) {
 	if err != nil {
 		return ft.FileStat{}, err
 	}
-	stat, err := fs.ReadFile(root, path.Join(dir, "stat"))
-	if err != nil {
-		return ft.FileStat{}, err
-	}
-	fields := strings.Fields(string(stat))
-	if len(fields) <= statSectorsDiscarded {
-		return ft.FileStat{}, fmt.Errorf("the statistics of %s have only %d fields", name, len(fields))
-	}
-	written, writtenErr := strconv.ParseInt(fields[statSectorsWritten], 10, 64)
-	discarded, discardedErr := strconv.ParseInt(fields[statSectorsDiscarded], 10, 64)
+	written, wasRead, countErr := deviceCounts(root, dir)
 	boot, err := fs.ReadFile(root, "proc/sys/kernel/random/boot_id")
-	if err := errors.Join(err, writtenErr, discardedErr); err != nil {
+	if err := errors.Join(countErr, err); err != nil {
 		return ft.FileStat{}, err
 	}
 	sequence, _ := fs.ReadFile(root, path.Join(dir, "diskseq")) // Partitions have no diskseq, and neither has any device before Linux 5.15.
 	device := strings.TrimSpace(string(boot)) + "/" + strings.TrimSpace(string(sequence))
-	return ft.FileStat{Device: device, Bytes: (written + discarded) * statSectorBytes}, nil
+	stat := ft.FileStat{Device: device, Bytes: written}
+	if wasRead { // udev reads each new volume, so the kernel keeps no statistics for a device without reads.
+		stat.Inode = lvmIdentity(root, dir)
+	}
+	return stat, nil
+}
+
+// deviceCounts returns how many bytes of a device were written or discarded, and whether the kernel has counted any read. dir is
+// the device's directory in /sys.
+func deviceCounts(root fs.FS, dir string) (written int64, wasRead bool, err error) {
+	stat, err := fs.ReadFile(root, path.Join(dir, "stat"))
+	if err != nil {
+		return 0, false, err
+	}
+	fields := strings.Fields(string(stat))
+	if len(fields) <= statSectorsDiscarded {
+		return 0, false, fmt.Errorf("the statistics in /%s have only %d fields", dir, len(fields))
+	}
+	sectors, writtenErr := strconv.ParseInt(fields[statSectorsWritten], 10, 64)
+	discarded, discardedErr := strconv.ParseInt(fields[statSectorsDiscarded], 10, 64)
+	return (sectors + discarded) * statSectorBytes, fields[statReads] != "0", errors.Join(writtenErr, discardedErr)
+}
+
+// lvmIdentity returns a number that identifies an LVM volume, or 0 for any other device. The content of other devices can change
+// without a write that this kernel counts, as in a rollback of a ZFS volume or on a storage array.
+//
+// The merge of a snapshot writes to a hidden device below a thick volume, and not to the volume. So the number also changes when
+// that device appears, disappears or is written to.
+func lvmIdentity(root fs.FS, dir string) uint64 {
+	uuid, err := fs.ReadFile(root, path.Join(dir, "dm/uuid"))
+	if err != nil || !strings.HasPrefix(string(uuid), "LVM-") {
+		return 0
+	}
+	below, err := fs.ReadDir(root, path.Join(dir, "slaves"))
+	if err != nil {
+		return 0
+	}
+	identity := uuid
+	for _, device := range below {
+		belowDir := path.Join("sys/class/block", device.Name())
+		name, _ := fs.ReadFile(root, path.Join(belowDir, "dm/name")) // A physical volume need not be a mapped device.
+		if !strings.HasSuffix(strings.TrimSpace(string(name)), "-real") {
+			continue
+		}
+		written, _, err := deviceCounts(root, belowDir)
+		sequence, _ := fs.ReadFile(root, path.Join(belowDir, "diskseq"))
+		boot, bootErr := fs.ReadFile(root, "proc/sys/kernel/random/boot_id") // A merge may be due at the next activation.
+		if err != nil || bootErr != nil {
+			return 0
+		}
+		identity = fmt.Appendf(identity, "%s%s%d", boot, sequence, written)
+	}
+	sum := sha256.Sum256(identity)
+	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
 // deviceDir returns the directory of a device in /sys.

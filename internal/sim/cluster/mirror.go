@@ -73,7 +73,7 @@ func (x *instance) follow() {
 	if runs && (!x.runs || x.procs.last != q) {
 		x.begins()
 	}
-	if runs && !q.Unplugged {
+	if runs && !q.Unplugged && !q.Idle {
 		q.Wrote++
 	}
 	if !runs && x.runs && x.procs.byHand == q {

@@ -70,7 +70,7 @@ func (s *Sim) changeImages(x *instance) bool {
 	h.flushed = x.changed
 	h.on = x.at
 	h.unsafe = limitChanged
-	if off := x.d.since; x.stopped == ft.StopShutOff && s.now-off > watchedAfter {
+	if off := x.d.since; (x.stopped == ft.StopShutOff || x.stopped == ft.StopCrashed) && s.now-off > watchedAfter {
 		s.after(watchedAfter, "is the replica outdated", func() { s.checkOutdated(x, off) })
 	}
 	return true

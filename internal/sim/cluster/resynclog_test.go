@@ -12,13 +12,12 @@ import (
 func TestAResyncLogsWhatItRestsOn(t *testing.T) {
 	sized := regexp.MustCompile(`sent_bytes\W+[1-9]`)
 	for scenario, basis := range map[string]resync.Basis{
-		"restored":                resync.NewImages,
-		"replication-network-cut": resync.Bitmap,
-		"clean-end":               resync.ShutdownRecord,
-		"failback":                resync.Failback,
-		"log-after-a-restart":     resync.ActivityLog,
-		"log-after-a-failover":    resync.ActivityLog,
-		"log-with-two-replicas":   resync.Sibling,
+		"restored":                      resync.NewImages,
+		"replication-network-cut":       resync.Bitmap,
+		"clean-end-without-the-replica": resync.ShutdownRecord,
+		"failback":                      resync.Failback,
+		"log-after-a-failover":          resync.ActivityLog,
+		"log-with-two-replicas":         resync.Sibling,
 	} {
 		r := runScene(readScene(t, "testdata/scenarios/"+scenario+".txt"), Options{Trace: true})
 		lines := slices.DeleteFunc(r.Trace, func(line string) bool { return !sized.MatchString(line) })

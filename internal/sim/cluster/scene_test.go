@@ -63,7 +63,7 @@ import (
 //	on promotion +2s heal             this long after that moment
 //	at 50s lose-ledger h004           its copy of the ledger is damaged, and its agent restarts
 //	at 50s voters h000 h002 h004      the requested voters
-//	at 60s expect web serves h001     or: serves nowhere; writes; protected; unprotected; resynced (from shutdown records); repaired; trimmed
+//	at 60s expect web serves h001     or: serves nowhere; writes; protected; unprotected; kept (its first replica); resynced (from shutdown records); repaired; trimmed
 //	at 60s expect web vouched h002    that host has an attestation for its activity log; or: unvouched
 //	at 60s expect web failed-back     it is protected by images that caught up first; or: last-resort, they are offered with every write
 //	at 60s expect web replicas h002   exactly these protect it, also by the status; or their number
@@ -434,6 +434,8 @@ func (s *Sim) expect(g *guest, want []string) string {
 		return "its writes wait: " + s.whereInstances(g)
 	case want[0] == "protected" && !protected, want[0] == "unprotected" && protected:
 		return fmt.Sprintf("it serves %s, protected: %v: %s", where, protected, s.whereInstances(g))
+	case want[0] == "kept" && (!protected || s.truth.ledger.FailoverRecord(g.protected.pair).OutdatedUpTo > 0):
+		return "it has not kept its first replica: " + s.whereInstances(g)
 	case want[0] == "resynced" && (!protected || s.fig.Faults[countNoted] == 0):
 		return "no notes have given it a replica: " + s.whereInstances(g)
 	case want[0] == "failed-back" && (!protected || s.fig.Faults[countCaughtUp] == 0):
@@ -447,7 +449,7 @@ func (s *Sim) expect(g *guest, want []string) string {
 		return "its replica differs, or the ledger does not say that it did"
 	case want[0] == "trimmed" && (!protected || slices.ContainsFunc(s.instances(g), func(x *instance) bool { return !x.dom.Hole })):
 		return "not both of its images have the hole: " + s.whereInstances(g)
-	case !slices.Contains([]string{"serves", "writes", "protected", "unprotected", "resynced", "failed-back", "repaired", "trimmed"}, want[0]):
+	case !slices.Contains([]string{"serves", "writes", "protected", "unprotected", "kept", "resynced", "failed-back", "repaired", "trimmed"}, want[0]):
 		return "not understood"
 	}
 	return ""

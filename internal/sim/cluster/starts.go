@@ -5,7 +5,7 @@ import (
 )
 
 // A new process of a mirrored guest does not write through the relay. Its agent pauses it on libvirt's start event, until its
-// replica has been outdated.
+// replica has been attached or outdated.
 
 // atOnce is how soon after a start or resume a guest must write in order to get ahead of its agent's pause.
 const atOnce = 15 * time.Millisecond

@@ -43,14 +43,19 @@ func (j *Job) connect(ctx context.Context) (g relay.Guest, disks []ft.DiskSpec, 
 		if g, err = attach(ctx, j.driver.Relay, j.primary.QEMU, j.attachment(j.Definition.Guest().UUID), j.Definition.Guest()); err != nil || j.Metadata.State().HasReplica() {
 			return err
 		}
-		for _, generation := range j.trackedGenerations() {
-			if err := datapath.TrackAbove(ctx, j.primary.QEMU, disks, generation); err != nil {
-				return err
-			}
-		}
-		return nil
+		return j.trackAbove(ctx, disks)
 	})
 	return g, disks, err
+}
+
+// trackAbove moves the bitmaps of changes from libvirt's nodes to the relay's, which have just been inserted.
+func (j *Job) trackAbove(ctx context.Context, disks []ft.DiskSpec) error {
+	for _, generation := range j.trackedGenerations() {
+		if err := datapath.TrackAbove(ctx, j.primary.QEMU, disks, generation); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // dropDetached ends all resyncs and closes the images of detached disks, which libvirt cannot close while our nodes use them.

@@ -67,6 +67,9 @@ func (r *Replicas) create(ctx context.Context, creation protect.Creation, dial D
 		if err := r.outdateIfForeign(ctx, g); err != nil {
 			return endpoint, err
 		}
+		if asksToRejoin(req) {
+			return r.rejoin(ctx, req, creation.Definition, g)
+		}
 		if req.Off && !g.State.Active() {
 			if g, err = r.revive(ctx, req, g); err != nil {
 				return endpoint, err
@@ -287,6 +290,9 @@ func (r *Replicas) markInSync(ctx context.Context, req wire.CreateSecondary, uui
 	}
 	if g.Pair.Replication.State == ft.ProtectionProtected {
 		return nil
+	}
+	if req.Off { // The copy sends no heartbeats, and the replica's shutdown record accepts no write after the last one.
+		r.lastHeartbeats.assumeHeartbeat(clock.Now(ctx), uuid)
 	}
 	return r.Apply(ctx, g, ft.MarkInSync{})
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // When a guest shuts down cleanly, its host writes a shutdown record: the state of the image files, and the blocks that the
-// replica is missing. At the next start the record is turned into a dirty bitmap, so the resync reads only those blocks. "A
+// replica is missing. At the next start the record is turned into a dirty bitmap, so only those blocks are sent. "A
 // clean shutdown" in DESIGN.md lists the conditions; if one fails, the disks are compared in full.
 //
 // The record is built from two sources. The relay, which forwards the guest's writes, reports the clean exit (relay.Ending).
@@ -75,7 +75,7 @@ func shutdownRecordOf(ctx context.Context, shutdownRecords *shutdownrecord.Store
 		}
 	}
 	files := filesIn(facts.layouts)
-	if record.Files, err = shutdownRecords.FileStats(ctx, files); err != nil {
+	if record.Files, err = shutdownRecords.ExactStats(ctx, files); err != nil {
 		record.Files = shutdownRecords.KnownFileStats(ctx, files)
 	}
 	for file, stat := range record.Files {
@@ -123,7 +123,7 @@ func (d *Driver) runsWithShutdownRecord(g ft.Guest) bool {
 func (d *Driver) useShutdownRecord(ctx context.Context, g ft.Guest) time.Duration {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupTimeout)
 	defer cancel()
-	_ = d.Workers.Do(ctx, g.UUID, worker.ShutdownRecord, func(ctx context.Context) error { // After an error, the routine runs again.
+	_ = d.Workers.Do(ctx, g.UUID, worker.Start, func(ctx context.Context) error { // After an error, the routine runs again.
 		s, err := d.Hypervisor.OpenSession(ctx, g.UUID)
 		if err == nil {
 			defer s.Close()
@@ -151,6 +151,7 @@ func (d *Driver) useRecord(ctx context.Context, q protect.QEMU, uuid string) {
 	if err != nil {
 		return
 	}
+	record = d.ShutdownRecords.AfterStart(ctx, record) // QEMU has opened the images, but the agent's start may not have ended yet.
 	if err = errors.Join(d.ShutdownRecords.Drop(uuid), checkRecordIsFor(record, g, disks)); err == nil {
 		if err = d.trackFrom(ctx, q, record, disks); err != nil {
 			err = errors.Join(err, datapath.Forget(ctx, q, 0))

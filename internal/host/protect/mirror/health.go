@@ -31,6 +31,7 @@ type health struct {
 	// if the relay does not know this process.
 	relayRecord        *relay.Guest
 	relayDownSince     time.Time // relayDownSince is when the relay stopped answering although QEMU may be using it. It is zero while the relay answers.
+	attaching          bool      // attaching means that the guest has just been started, and relayRecord may not show yet whether it keeps its replicas.
 	outdatedGeneration int       // outdatedGeneration is a replica that the cluster state may have marked as outdated.
 
 	set ft.Replicas // set lists the current members of the guest's replica set. It is nil if the metadata name at most one replica.
@@ -54,7 +55,13 @@ func (h *health) Judge(now time.Time) ft.ReplicationHealth {
 	default:
 		result.Mode = "none"
 	}
-	return h.Conclude(now, result)
+	result = h.Conclude(now, result)
+	// A guest that is reported as unprotected would make the leader plan a resync.
+	if h.attaching && result.Protection == ft.ProtectionUnprotected && h.State.HasReplica() {
+		result.Protection = ft.ProtectionUnknown
+		result.Reason = "it has just been started, and its replica is being attached"
+	}
+	return result
 }
 
 // steady reports whether the last result can change only through an event of the instance's own QEMU, the relay or the
@@ -158,7 +165,7 @@ func problemOf(r relay.Replica) (reason string, duration time.Duration) {
 // DropReason returns why the guest must drop the replica that its metadata name even though it answers, or why the metadata must
 // be updated because the relay has already dropped it. It returns an empty string if there is nothing to do.
 //
-// It also returns an empty string for a restarted guest, whose replica is marked as outdated at the lease enforcer's request,
+// It also returns an empty string for a restarted guest, whose replica the lease enforcer attaches or outdates,
 // and for a guest that depends on its replica because its own disk has failed.
 func (h *health) DropReason() string {
 	switch r, required := h.replica(); {

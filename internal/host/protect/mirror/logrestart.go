@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -20,8 +21,8 @@ import (
 // the writes since the restart. The log is a file that lists the regions in which images and replicas may differ. It is trusted
 // only if a replica's host attests that it was still valid at the crash.
 //
-// takeLog reads the log when the guest has restarted, and adoptLog uses it when the leader orders the resync. This is only an
-// optimization, so no error in this file fails a start or an order. The disks are then compared instead.
+// takeLog reads the log when the guest has restarted, and adoptLog uses it to keep or resync the replicas. No
+// error in this file fails a start or an order. The disks are then compared instead.
 
 // foundLog is the activity log of a guest's previous process, together with the state of the images when the current process
 // started.
@@ -39,7 +40,7 @@ func (d *Driver) hasRetainedLog(g ft.Guest) bool {
 func (d *Driver) takeRetainedLog(ctx context.Context, g ft.Guest) time.Duration {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupTimeout)
 	defer cancel()
-	_ = d.Workers.Do(ctx, g.UUID, worker.ShutdownRecord, func(ctx context.Context) error { // After an error, the routine runs again.
+	_ = d.Workers.Do(ctx, g.UUID, worker.Start, func(ctx context.Context) error { // After an error, the routine runs again.
 		s, err := d.Hypervisor.OpenSession(ctx, g.UUID)
 		if err == nil {
 			defer s.Close()
@@ -53,7 +54,7 @@ func (d *Driver) takeRetainedLog(ctx context.Context, g ft.Guest) time.Duration 
 // takeLog reads and removes the activity log that the guest's previous process left, and remembers it for the next order. It
 // does so only after a QEMU has answered, because libvirt may still be showing the process that has exited.
 func (d *Driver) takeLog(ctx context.Context, q protect.QEMU, uuid string) {
-	if d.Logs == nil || d.Logs.state(uuid) != activity.Retained {
+	if d.Logs == nil || !d.Logs.isRetained(ctx, uuid) {
 		return
 	}
 	g, disks, err := d.disksOf(ctx, q, uuid)
@@ -84,13 +85,18 @@ func (d *Driver) takeLog(ctx context.Context, q protect.QEMU, uuid string) {
 // writes that it does not list. take returns activity.ErrMissing if there is no such log.
 func (l *Logs) take(ctx context.Context, uuid string) (activity.Log, error) {
 	defer l.changed.Raise()
-	all, err := l.Relay.Logs(ctx)
-	if !slices.ContainsFunc(all, func(s activity.Status) bool { return s.UUID == uuid && s.State == activity.Retained }) {
-		return activity.Log{}, errors.Join(activity.ErrMissing, err)
+	if !l.isRetained(ctx, uuid) {
+		return activity.Log{}, activity.ErrMissing
 	}
 	answer, readErr := l.Relay.RequestLog(ctx, uuid, activity.Request{Verb: activity.VerbRead})
-	_, err = l.Relay.RequestLog(ctx, uuid, activity.Request{Verb: activity.VerbEnd})
+	_, err := l.Relay.RequestLog(ctx, uuid, activity.Request{Verb: activity.VerbEnd})
 	return answer.Log, errors.Join(readErr, err)
+}
+
+// isRetained asks the relay whether it has the log of a process that has exited. The result of the last poll may predate the exit.
+func (l *Logs) isRetained(ctx context.Context, uuid string) bool {
+	all, _ := l.Relay.Logs(ctx) // If the relay does not answer, no log can be used.
+	return slices.ContainsFunc(all, func(s activity.Status) bool { return s.UUID == uuid && s.State == activity.Retained })
 }
 
 func (d *Driver) logNotTrusted(guest string, why error) {
@@ -134,16 +140,16 @@ func (f foundLog) awaitsOrder(generation int) bool {
 
 // adoptLog merges the log of the crashed process into the replicas' bitmaps of changes, if a replica's host attests the log and
 // it passes all other checks. An untrusted log is discarded.
-func (r *replacement) adoptLog(ctx context.Context) {
-	uuid := r.Order.GuestUUID()
-	found := memoryOf(r.Workers, uuid).foundLog.Get()
-	generations := r.Metadata.Replication.Replicas().Where(func(replica ft.Replica) bool { return found.awaitsOrder(replica.Generation) }).Generations()
+func (j *Job) adoptLog(ctx context.Context) {
+	uuid := j.Order.GuestUUID()
+	found := memoryOf(j.Workers, uuid).foundLog.Get()
+	generations := j.Metadata.Replication.Replicas().Where(func(replica ft.Replica) bool { return found.awaitsOrder(replica.Generation) }).Generations()
 	if len(generations) == 0 {
 		return
 	}
 	answered := false
 	for _, generation := range generations { // One attestation is enough, because a log that is given up loses the attestations of all hosts.
-		attestation, err := r.driver.askAttestation(ctx, uuid, found.Log.Header, generation, wire.AttestationAsk)
+		attestation, err := j.driver.askAttestation(ctx, uuid, found.Log.Header, generation, wire.AttestationAsk)
 		answered = answered || err == nil
 		found.AttestedLog = attestation.Log
 		found.Generation = attestation.Generation
@@ -156,26 +162,43 @@ func (r *replacement) adoptLog(ctx context.Context) {
 	}
 	err := activity.Trust(found.Evidence)
 	if err == nil {
-		err = r.markLog(ctx, found.Log, generations)
+		err = j.markLog(ctx, found.Log, generations)
 	}
 	found.adopted = true
 	if err != nil {
-		r.driver.logNotTrusted(r.Metadata.Name, err)
+		j.driver.logNotTrusted(j.Metadata.Name, err)
 		found = foundLog{}
 	}
-	memoryOf(r.Workers, uuid).foundLog.Set(found)
+	memoryOf(j.Workers, uuid).foundLog.Set(found)
 }
 
 // markLog adds the blocks that a log lists to the bitmaps of changes of the given generations.
-func (r *replacement) markLog(ctx context.Context, log activity.Log, generations []int) error {
-	disks, err := datapath.Observe(ctx, r.primary.QEMU, r.Definition.Guest().Disks)
+func (j *Job) markLog(ctx context.Context, log activity.Log, generations []int) error {
+	disks, err := datapath.Observe(ctx, j.primary.QEMU, j.Definition.Guest().Disks)
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(disks, func(d datapath.Disk) bool { return d.Bytes != log.Images[d.Name].Bytes }) {
 		return activity.ErrOtherImages
 	}
-	return datapath.AdoptStart(ctx, r.primary.QEMU, disks, generations[0], spansOf(log), r.primary.Marker(r.driver.Replicas.OwnExports), generations[1:]...)
+	return datapath.AdoptStart(ctx, j.primary.QEMU, disks, generations[0], spansOf(log), j.primary.Marker(j.driver.Replicas.OwnExports), generations[1:]...)
+}
+
+// adoptedLogFor identifies the adopted log of the crashed process if it covers a replica, and otherwise returns nil.
+func (j *Job) adoptedLogFor(host ft.HostID, generation int) *wire.LogUse {
+	found := memoryOf(j.Workers, j.Order.GuestUUID()).foundLog.Get()
+	if !found.adopted || found.Log.Replicas[generation] != host {
+		return nil
+	}
+	return &wire.LogUse{LogAttestation: wire.LogAttestation{Log: found.Log.ID, Generation: generation}, Until: found.Log.Until, Wrote: found.Log.WroteAt}
+}
+
+// forgetLogFor records that the log of the crashed process no longer describes a replica, because the guest writes to it again.
+func (j *Job) forgetLogFor(generation int) {
+	memoryOf(j.Workers, j.Order.GuestUUID()).foundLog.Change(func(found *foundLog) {
+		found.Log.Replicas = maps.Clone(found.Log.Replicas)
+		delete(found.Log.Replicas, generation)
+	})
 }
 
 // spansOf returns the blocks that a resync must send for a log. They include each disk's first block, because QEMU flushes only

@@ -22,8 +22,8 @@ func (r *replacement) logUse() *wire.LogUse {
 		return nil
 	}
 	uuid := r.Order.GuestUUID()
-	if found := memoryOf(r.Workers, uuid).foundLog.Get(); found.adopted && found.Log.Replicas[r.catchUpFrom] == r.host {
-		return &wire.LogUse{LogAttestation: wire.LogAttestation{Log: found.Log.ID, Generation: r.catchUpFrom}, Until: found.Log.Until, Wrote: found.Log.WroteAt}
+	if use := r.adoptedLogFor(r.host, r.catchUpFrom); use != nil {
+		return use
 	}
 	atPromotion := memoryOf(r.Workers, uuid).formerPrimaryImages.Get().attestation
 	// The attestation may have been withdrawn since the promotion.
@@ -97,7 +97,7 @@ func (r *Replicas) describeStoppedImages(ctx context.Context, earlier activity.I
 
 // checkUntouchedSinceCrash fails if a replica's images may have been modified by someone else, in the case that its guest has
 // crashed and restarted. It prefers the replica's shutdown record, which is more exact. It falls back on the attestation of the
-// activity log, because block devices have no such record, and no record survives a power failure.
+// activity log, because most block devices have no such record, and no record survives a power failure.
 func (r *Replicas) checkUntouchedSinceCrash(ctx context.Context, use wire.LogUse, g ft.Guest) error {
 	if r.Logs == nil {
 		return activity.ErrNoAttestation

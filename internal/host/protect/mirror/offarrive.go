@@ -9,7 +9,6 @@ import (
 	"ftagent/internal/host/copystate"
 	"ftagent/internal/host/gate"
 	"ftagent/internal/host/protect"
-	"ftagent/internal/host/protect/mirror/shutdownrecord"
 )
 
 // This file is the target host's side of the switchover of a guest that is shut off. No memory has to move: the source host has
@@ -90,9 +89,7 @@ func (d *Driver) arriveOff(ctx context.Context, req wire.SwitchoverRequest) erro
 	_, digests, _ := d.originalDefinition(ctx, req.UUID, primary) // Without the digests, the definition is simply sent again.
 	memoryOf(d.Workers, req.UUID).sentDigests.Set(sentDigests(digests))
 	g.Pair = &primary
-	d.recordImages(ctx, g)
-	// The update starts a process for the disks on the old host, which locks them against other writers.
-	return d.ShutdownRecords.Change(req.UUID, func(record *shutdownrecord.Record) { record.Due = shutdownrecord.UpdateDue })
+	return d.recordArrival(ctx, g)
 }
 
 // startForOwner starts a guest for an operator whose virsh start, during the switchover, started only a replica's process. It

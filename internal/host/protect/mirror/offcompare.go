@@ -92,13 +92,20 @@ func (j *offJob) verifyEqual(ctx context.Context, r ft.Replica) (ft.Replica, err
 	return r, err
 }
 
+// requireComparison changes a shutdown record so that no replica counts as equal to the guest's disks before it was compared.
+func requireComparison(record *shutdownrecord.Record) {
+	record.Due = shutdownrecord.ComparisonDue
+	record.Layouts = nil
+	record.MissingRanges = nil
+}
+
 // outdateDiffering outdates a replica that differs from the guest's disks, and returns a refusal that says so. Either side may
 // have changed, so the other replicas count as up to date again only after they have been compared too.
 func (j *offJob) outdateDiffering(ctx context.Context, r ft.Replica) error {
 	why := fmt.Sprintf("its disks differ from those on %s", r.Host)
 	refusal := protect.Refuse(ft.RefusedBusy, "%s needs a new replica first, because %s", j.Metadata.Name, why)
 	_, recorded := j.driver.ShutdownRecords.Get(j.uuid, ft.RolePrimary)
-	if !recorded || j.driver.ShutdownRecords.Change(j.uuid, func(record *shutdownrecord.Record) { record.Due = shutdownrecord.ComparisonDue }) != nil {
+	if !recorded || j.driver.ShutdownRecords.Change(j.uuid, requireComparison) != nil {
 		return j.outdateReplicas(ctx, why)
 	}
 	j.Workers.Hurry(j.uuid, offlineRoutine)

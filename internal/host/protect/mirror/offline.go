@@ -32,9 +32,8 @@ func (d *Driver) watchOffline(ctx context.Context, g ft.Guest) time.Duration {
 	return recordsEvery
 }
 
-// isOff reports whether g is a mirrored guest that is shut off and whose images are watched for changes. The images of a
-// crashed guest are not watched: a failed restart may write to them, and that must not outdate the replica that a failover
-// needs.
+// isOff reports whether g is a mirrored guest that is shut off and is not known to have crashed. offcrash.go deals with a
+// crashed guest.
 func isOff(g ft.Guest) bool {
 	if !isRelayedPrimary(g.Pair) || g.State.Active() {
 		return false
@@ -47,8 +46,8 @@ func isOff(g ft.Guest) bool {
 func (d *Driver) checkOffline(ctx context.Context, g ft.Guest) error {
 	record, found := d.ShutdownRecords.Get(g.UUID, ft.RolePrimary)
 	if !found {
-		if !g.StopUnknown { // If it is not known how the guest stopped, it may have crashed.
-			d.recordImages(ctx, g)
+		if !mayHaveCrashed(g) {
+			d.recordImages(ctx, g, afterStop)
 		}
 		return nil
 	}
@@ -67,7 +66,7 @@ func (d *Driver) checkOffline(ctx context.Context, g ft.Guest) error {
 // exclusive access to the guest.
 func (d *Driver) outdateIfChanged(ctx context.Context, uuid string) error {
 	g, err := d.Hypervisor.Guest(ctx, uuid)
-	if err != nil || !isOff(g) { // If the guest was started, its own QEMU may have caused the change.
+	if err != nil || !isOff(g) && !mayHaveCrashed(g) { // If the guest was started, its own QEMU may have caused the change.
 		return err
 	}
 	record, _ := d.ShutdownRecords.Get(uuid, ft.RolePrimary)
@@ -84,7 +83,11 @@ func (d *Driver) offlineChange(ctx context.Context, uuid string, m *ft.Replicati
 	if !found {
 		return ""
 	}
-	doc, def := d.nextDefinition(ctx, uuid)
+	var doc string
+	var def protect.Definition
+	if !record.Crashed {
+		doc, def = d.nextDefinition(ctx, uuid)
+	}
 	images := map[string]string{}
 	if def != nil {
 		for _, disk := range d.disksToHave(ctx, def.Guest(), m) {
@@ -181,12 +184,25 @@ func recordedFile(record shutdownrecord.Record, digest string) string {
 	return ""
 }
 
-// recordImages creates a shutdown record from the current file stats, for a guest that was stopped on purpose but has no
-// record. Such a record detects later changes, but does not save a comparison at the next start.
-func (d *Driver) recordImages(ctx context.Context, g ft.Guest) {
-	if _, found := d.ShutdownRecords.Get(g.UUID, ft.RolePrimary); found || !g.Pair.State().HasReplica() {
+// stopKind says how the process of a guest without a shutdown record has ended.
+type stopKind uint8
+
+const (
+	afterStop  stopKind = iota // The guest was stopped on purpose.
+	afterCrash                 // The guest has crashed, or may have.
+)
+
+// recordImages creates a shutdown record from the current file stats, for a guest that has none. Such a record detects later
+// changes, but does not show that the replicas equal the images.
+func (d *Driver) recordImages(ctx context.Context, g ft.Guest, stop stopKind) {
+	record, found := d.ShutdownRecords.Get(g.UUID, ft.RolePrimary)
+	if found && record.Crashed && stop == afterStop {
+		_ = d.ShutdownRecords.Change(g.UUID, func(record *shutdownrecord.Record) { record.Crashed = false }) // After an error, the next call tries again.
+	}
+	if found || !g.Pair.State().HasReplica() {
 		return
 	}
+	starts := d.ShutdownRecords.Starts(g.UUID)
 	doc, def := d.nextDefinition(ctx, g.UUID)
 	if def == nil {
 		return
@@ -198,14 +214,13 @@ func (d *Driver) recordImages(ctx context.Context, g ft.Guest) {
 		}
 		images = append(images, disk.Image)
 	}
-	record := shutdownrecord.Record{Role: ft.RolePrimary, Generation: g.Pair.Replication.Generation, Files: d.ShutdownRecords.KnownFileStats(ctx, images)}
+	record = shutdownrecord.Record{Role: ft.RolePrimary, Generation: g.Pair.Replication.Generation, Crashed: stop == afterCrash}
+	record.Files = d.ShutdownRecords.KnownFileStats(ctx, images)
 	maps.Copy(record.Files, d.ShutdownRecords.KnownFileStats(ctx, d.filesBelow(ctx, doc, def.Guest().Disks)))
 	record.DefinitionDigests = ft.DefinitionDigests(memoryOf(d.Workers, g.UUID).sentDigests.Get())
 	d.recordingMu.Lock()
 	defer d.recordingMu.Unlock()
-	if _, found := d.ShutdownRecords.Get(g.UUID, ft.RolePrimary); !found {
-		_ = d.ShutdownRecords.Put(g.UUID, record) // After an error, the next check tries again.
-	}
+	_ = d.ShutdownRecords.PutUnlessStarted(g.UUID, record, starts) // After an error, the next check tries again.
 }
 
 // filesBelow returns the backing files and external data files of some disks. It skips images that cannot be read quickly.

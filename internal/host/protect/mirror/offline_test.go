@@ -80,7 +80,8 @@ func TestAnImageChangesWhileItsGuestIsOff(t *testing.T) {
 		{name: "written", stat: written, want: true},
 		{name: "resized", stat: ft.FileStat{Inode: 1, Bytes: 9, Modified: 3}, want: true},
 		{name: "restored", stat: ft.FileStat{Inode: 9, Bytes: 2, Modified: 1}, want: true},
-		{name: "written after a crash", stat: written, crashed: true},
+		{name: "read after a crash", stat: ft.FileStat{Inode: 1, Bytes: 2, Modified: 3}, crashed: true},
+		{name: "written after a crash", stat: written, crashed: true, want: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/offcopy"
-	"ftagent/internal/host/protect/mirror/shutdownrecord"
 	"ftagent/internal/host/worker"
 )
 
@@ -21,7 +20,7 @@ import (
 //
 // Each new replica gets a higher number, its generation. To outdate a replica means to mark it as possibly missing writes, so
 // that no failover uses it. A guest with several replicas has a replica set. The lease enforcer notices when the guest is
-// started, and then has all its replicas outdated.
+// started, and has all its replicas outdated if one of them is still being created.
 
 // ReplaceOff creates, moves or removes a replica of a guest that is shut off. If someone starts the guest meanwhile, it returns
 // worker.ErrInterrupted, and the same order continues with the running guest.
@@ -266,10 +265,7 @@ func (j *offJob) commit(ctx context.Context, r ft.Replica, keep ft.Replicas) (er
 	if j.ledgerRecord.Outdated(r.Generation) {
 		return protect.Refuse(ft.RefusedBusy, "the new replica on %s was outdated in the meantime", r.Host)
 	}
-	record := shutdownrecord.Record{Role: ft.RolePrimary, Generation: r.Generation, Files: j.fileStats, DefinitionDigests: j.digests}
-	record.Firmware.Seen = j.shutdownRecord.Firmware.Seen // The next check finds a change that was made during the copy.
-	record.Due = min(j.shutdownRecord.Due, shutdownrecord.UpdateDue)
-	if err := j.driver.ShutdownRecords.Put(j.uuid, record); err != nil {
+	if err := j.driver.ShutdownRecords.Put(j.uuid, j.recordAfterCopy(r.Generation, keep)); err != nil {
 		return err
 	}
 	others := j.Metadata.Replication.Replicas()

@@ -25,7 +25,9 @@ func (d *Driver) BlocksDifferingFromReplicas(ctx context.Context, uuid string, d
 	d.recordShutdowns(ctx)
 	record, _ := d.ShutdownRecords.Get(uuid, ft.RolePrimary)
 	files := record.Layouts[disk.Target].Files
-	return record.MissingRanges[disk.Target], len(files) > 0 && files[0] == disk.Image && d.ShutdownRecords.Check(ctx, record) == nil
+	// The count of a volume's writes can miss a change, and no verification would repair the result of a rollback.
+	isRecordedFile := len(files) > 0 && files[0] == disk.Image && record.Files[disk.Image].Device == ""
+	return record.MissingRanges[disk.Target], isRecordedFile && d.ShutdownRecords.Check(ctx, record) == nil
 }
 
 // OutdateReplicas has the leader outdate all replicas of a shut-off guest. It also deletes the guest's shutdown record and

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
+	"ftagent/internal/host/protect/mirror/shutdownrecord"
 	"ftagent/internal/host/worker"
 )
 
@@ -131,6 +132,10 @@ func (j *offJob) becomeReplica(ctx context.Context, target ft.Replica) error {
 	}
 	err = replicas.resetForNewReplica(j.uuid, target.Host)
 	memoryOf(j.Workers, j.uuid).restingImages.Set(restingImages{fileStats: j.fileStats})
+	if err == nil && hasAllFiles(j.fileStats, layoutsOf(j.disks)) {
+		record := shutdownrecord.Record{Role: ft.RoleSecondary, Generation: replica.Replication.Generation, Files: j.fileStats, Final: true}
+		_ = j.driver.ShutdownRecords.Put(j.uuid, record) // Without the record, the images are compared after the next start.
+	}
 	return err
 }
 

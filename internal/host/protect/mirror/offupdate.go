@@ -32,7 +32,7 @@ func (d *Driver) followOff(ctx context.Context, g ft.Guest) time.Duration {
 	if err != nil || !d.mayUpdate(answer) {
 		return recordsEvery
 	}
-	d.recordImages(ctx, g)
+	d.recordImages(ctx, g, afterStop)
 	err = d.Workers.Do(ctx, g.UUID, worker.Upkeep, func(ctx context.Context) error {
 		job, err := d.openOffFor(ctx, d.RefOf(g))
 		if err != nil || job.usableReplicas() == nil {

@@ -35,6 +35,8 @@ type probe struct {
 	heartbeats    watchedHeartbeats
 	stateRevision worker.Revision // stateRevision is the guest's revision when QEMU was last asked for its run state.
 
+	relayAskedAt time.Time // relayAskedAt is when the relay was asked for health.relayRecord.
+
 	diskFault       string // diskFault names the guest's own disk that has failed a request, and the error, until Reconcile has handled it.
 	rescued         bool   // rescued means that the last Driver.GoDiskless succeeded with a pinned replica.
 	lastWarning     string // lastWarning is the last error of Reconcile, to avoid logging it repeatedly.
@@ -74,8 +76,8 @@ func (p *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urge
 	}
 	failure, onOwnDisk := datapath.FailureIn(e, p.path.Method)
 	if !onOwnDisk {
-		// Poll after a resume. Until then, a new pause by an operator would be mistaken for the agent's own.
-		resumed := e.Event == qmp.EventResume && p.health.QEMU.Run == qmp.RunPaused
+		// Poll after a resume, which also ends a start. Until then, a new pause by an operator would be mistaken for the agent's own.
+		resumed := e.Event == qmp.EventResume && !p.health.QEMU.Running
 		return resumed || e.Event == qmp.EventDeviceDeleted
 	}
 	p.driver.processes.recordFailure(p.UUID)
@@ -222,6 +224,7 @@ func (p *probe) Offline(ctx context.Context) {
 
 // refreshRelayRecord fetches the relay's record of the guest.
 func (p *probe) refreshRelayRecord(ctx context.Context, meta ft.PairMetadata) {
+	askedAt := clock.Now(ctx)
 	g, err := p.fetchRelayRecord(ctx, meta.Replication.NewestReplica())
 	protect.Since(&p.health.relayDownSince, clock.Now(ctx), err != nil)
 	if err != nil {
@@ -235,6 +238,7 @@ func (p *probe) refreshRelayRecord(ctx context.Context, meta ft.PairMetadata) {
 		}
 	}
 	p.health.relayRecord = &g
+	p.relayAskedAt = askedAt
 }
 
 // fetchRelayRecord returns the relay's record of the guest. For an idle guest it uses the replica monitor's recent copy, if
@@ -275,6 +279,8 @@ func (p *probe) Outdated() { p.health.outdatedGeneration = p.health.Generation }
 
 // Verdict returns the instance's replication health, for the report to the leader.
 func (p *probe) Verdict(now time.Time) ft.ReplicationHealth {
+	attempt := memoryOf(p.Workers, p.UUID).keeping.Get()
+	p.health.attaching = attempt.active || p.relayAskedAt.Before(attempt.endedAt)
 	result := p.health.Judge(now)
 	result.Disks = p.diskChanges
 	result.Compared = p.comparedPercent

@@ -65,7 +65,7 @@ func (r *Replicas) ensureShutdownRecord(ctx context.Context, g ft.Guest) shutdow
 	if err != nil { // Store nothing, so that the next call tries again.
 		return record
 	}
-	record.Files, _ = r.ShutdownRecords.FileStats(ctx, files) // Without the stats, the record never matches.
+	record.Files, _ = r.ShutdownRecords.ExactStats(ctx, files) // Without the stats, the record never matches.
 	lastHeartbeatAt := r.lastHeartbeats.change(clock.Now(ctx), g.UUID, func(*lastHeartbeat) {}).lastAt
 	for file, stat := range record.Files {
 		if !resync.Untouched(stat, resync.Known{AnyInode: true, LastWrite: &resync.Period{Until: lastHeartbeatAt.Add(lastWriteMargin)}}) {
@@ -182,7 +182,7 @@ func (r *Replicas) stopIfUnused(ctx context.Context, uuid string) error {
 		return err
 	}
 	if untouched {
-		record.Files, err = r.ShutdownRecords.FileStats(ctx, slices.Collect(maps.Keys(record.Files)))
+		record.Files, err = r.ShutdownRecords.ExactStats(ctx, slices.Collect(maps.Keys(record.Files)))
 	}
 	if err != nil {
 		return err

@@ -35,6 +35,7 @@ func (d *Driver) Routines() []worker.Routine {
 	if d.ShutdownRecords != nil {
 		all = append(all,
 			worker.Routine{Name: shutdownRecordRoutine, Wanted: d.runsWithShutdownRecord, Do: d.useShutdownRecord},
+			worker.Routine{Name: "images after a crash", Wanted: mayHaveCrashed, Do: d.watchCrashed},
 			worker.Routine{Name: offlineRoutine, Wanted: isOff, Do: d.watchOffline, Delay: recordsEvery / 2, AfterEdits: d.Off != nil})
 	}
 	if d.Off != nil {

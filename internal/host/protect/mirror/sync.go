@@ -191,6 +191,11 @@ func (r *replacement) resync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if r.basis == resync.ShutdownRecord && r.recordMayMissChanges(ctx) {
+		if err := r.requestVerification(ctx); err != nil {
+			return err
+		}
+	}
 	if err := r.planResync(ctx, endpoint); err != nil {
 		return err
 	}

@@ -13,17 +13,20 @@ import (
 // layout see the same content.
 type Layout struct {
 	Bytes   uint64   `json:"bytes"`
-	Drivers []string `json:"drivers"` // the drivers of libvirt's nodes, from the top down
+	Drivers []string `json:"drivers"` // the drivers of libvirt's nodes, from the top down; nil if no QEMU has opened the files
 	Files   []string `json:"files"`   // the image, its backing files and its data file
 	// Unsafe means that QEMU ignores flushes, so a power failure can lose data that the files appeared to contain.
 	Unsafe bool `json:"unsafe,omitempty"`
+	// HasCheckpoints means that the image has bitmaps of libvirt's. QEMU marks them as in use when it opens the image.
+	HasCheckpoints bool `json:"checkpoints,omitempty"`
 	// HasDataFile means that a qcow2 image keeps its data in a second file.
 	HasDataFile bool `json:"-"`
 }
 
-// Equal reports whether two layouts have the same size, drivers and files.
+// Equal reports whether two layouts have the same size and files, and the same drivers if both have any.
 func (l Layout) Equal(o Layout) bool {
-	return l.Bytes == o.Bytes && slices.Equal(l.Drivers, o.Drivers) && slices.Equal(l.Files, o.Files)
+	sameDrivers := l.Drivers == nil || o.Drivers == nil || slices.Equal(l.Drivers, o.Drivers)
+	return l.Bytes == o.Bytes && sameDrivers && slices.Equal(l.Files, o.Files)
 }
 
 // Layouts returns the layout of each image. The images are given as the names of libvirt's nodes.
@@ -68,6 +71,9 @@ func layouts(ctx context.Context, q protect.QEMU, g protect.Graph, images []stri
 	for _, image := range images {
 		l := Layout{Bytes: byName[image].Image.Bytes}
 		l.add(g, byName, image)
+		for _, b := range byName[image].Bitmaps {
+			l.HasCheckpoints = l.HasCheckpoints || byName[image].Driver == "qcow2" && !strings.HasPrefix(b.Name, changesPrefix)
+		}
 		all = append(all, l)
 	}
 	return all, nil

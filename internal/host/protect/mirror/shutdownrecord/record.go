@@ -43,6 +43,8 @@ type Record struct {
 	// Final is set for a replica whose process had already exited when the record was made, so that QEMU cannot change the
 	// files afterwards.
 	Final bool `json:"final,omitempty"`
+	// Crashed is set for a guest whose process may have crashed. Only changes to its Files count then, and none to its definition.
+	Crashed bool `json:"crashed,omitempty"`
 	// StartBegun is set for a guest if the agent has begun to start it since Files were recorded. See BeginStart.
 	StartBegun bool `json:"opened,omitempty"`
 	// Unchecked lists the Files that could not be confirmed as unchanged before the start that set StartBegun. A change to one of
@@ -78,6 +80,8 @@ type Store struct {
 	records map[string]Record
 	// starting counts the starts in progress for each guest UUID.
 	starting map[string]int
+	// starts counts all starts since the store was opened, for each guest UUID.
+	starts map[string]int
 }
 
 const filePrefix, fileSuffix = "note-", ".json"
@@ -88,7 +92,7 @@ const filePrefix, fileSuffix = "note-", ".json"
 // A record from another boot means that the host did not shut down cleanly. Open deletes such a record of a replica. From that
 // of a guest it removes Layouts and MissingRanges, so that the record can still reveal changes, but cannot save a comparison.
 func Open(dir statefile.Store, boot string, stat func(ctx context.Context, file string) (ft.FileStat, error)) (*Store, error) {
-	s := &Store{dir: dir, stat: stat, boot: boot, records: map[string]Record{}, starting: map[string]int{}}
+	s := &Store{dir: dir, stat: stat, boot: boot, records: map[string]Record{}, starting: map[string]int{}, starts: map[string]int{}}
 	files, err := dir.Names()
 	for _, f := range files {
 		name, ours := strings.CutPrefix(f, filePrefix)
@@ -98,7 +102,9 @@ func Open(dir statefile.Store, boot string, stat func(ctx context.Context, file 
 		}
 		record, loadErr := statefile.Load[stored](dir, fileOf(uuid))
 		keep := loadErr == nil
-		if record.Boot != boot && record.Boot != "" {
+		if record.Boot == "" {
+			record.Files = s.afterReboot(record.Files)
+		} else if record.Boot != boot {
 			keep = keep && record.Role == ft.RolePrimary
 			record.Layouts = nil
 			record.MissingRanges = nil
@@ -161,6 +167,7 @@ func (s *Store) ShutDown() (err error) {
 	defer s.mu.Unlock()
 	s.boot = ""
 	for uuid, record := range s.records {
+		record.Files = s.beforeReboot(record.Files)
 		err = errors.Join(err, s.put(uuid, record))
 	}
 	return err
@@ -168,10 +175,15 @@ func (s *Store) ShutDown() (err error) {
 
 // FileStats returns the FileStat of each file by path. It fails if the stat of any file fails.
 func (s *Store) FileStats(ctx context.Context, files []string) (map[string]ft.FileStat, error) {
+	return s.statAll(ctx, files, func(ft.FileStat) bool { return false })
+}
+
+// statAll returns the FileStat of each file by path. It fails if a stat comes with an error, unless suffices accepts that stat.
+func (s *Store) statAll(ctx context.Context, files []string, suffices func(ft.FileStat) bool) (map[string]ft.FileStat, error) {
 	all := map[string]ft.FileStat{}
 	for _, file := range files {
 		stat, err := s.stat(ctx, file)
-		if err != nil {
+		if err != nil && !suffices(stat) {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
 		all[file] = stat
@@ -201,7 +213,7 @@ func (s *Store) Check(ctx context.Context, record Record) error {
 		return errors.New("the images could not be recorded")
 	}
 	files := slices.Sorted(maps.Keys(record.Files))
-	current, err := s.FileStats(ctx, files)
+	current, err := s.ExactStats(ctx, files)
 	for _, file := range files {
 		if err == nil && !resync.Untouched(current[file], resync.Known{Stat: record.Files[file]}) {
 			err = fmt.Errorf("%s was changed", file)

@@ -33,6 +33,7 @@ func (s *Store) BeginStart(ctx context.Context, uuid string) (changed bool, end 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.starting[uuid]++
+	s.starts[uuid]++
 	if record, found := s.records[uuid]; found && record.Role == ft.RolePrimary && !record.StartBegun {
 		record.StartBegun = true
 		record.Unchecked = unchecked
@@ -89,11 +90,24 @@ func (s *Store) ChangedWhileOff(ctx context.Context, uuid string, images map[str
 }
 
 // refreshStats updates a record with the stats that the files have after a start, and clears StartBegun. It does nothing while a start
-// is in progress. A file that is missing or does not respond keeps its old stat, because a stat taken later could include a
-// change by the user.
+// is in progress.
 func (s *Store) refreshStats(ctx context.Context, uuid string, record Record) {
 	if s.isStarting(uuid) {
 		return
+	}
+	record = s.AfterStart(ctx, record)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.records[uuid].StartBegun && s.starting[uuid] == 0 && ctx.Err() == nil {
+		s.putBestEffort(uuid, record)
+	}
+}
+
+// AfterStart returns a record with the stats that its files have after the agent's start, if one has begun. A file that is missing
+// or does not respond keeps its old stat, because a stat taken later could include a change by the user.
+func (s *Store) AfterStart(ctx context.Context, record Record) Record {
+	if !record.StartBegun {
+		return record
 	}
 	statCtx, cancel := clock.WithTimeout(ctx, statTimeout)
 	defer cancel()
@@ -106,19 +120,48 @@ func (s *Store) refreshStats(ctx context.Context, uuid string, record Record) {
 			fileStats[file] = stat
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.records[uuid].StartBegun || s.starting[uuid] > 0 || ctx.Err() != nil {
-		return
-	}
-	if !maps.Equal(fileStats, record.Files) { // it is not certain that QEMU made the change, so the next resync must compare the disks
+	if !record.explains(fileStats) { // it is not certain that QEMU made the change, so the next resync must compare the disks
 		record.Layouts = nil
 		record.MissingRanges = nil
 	}
 	record.Files = fileStats
 	record.StartBegun = false
 	record.Unchecked = nil
-	s.putBestEffort(uuid, record)
+	return record
+}
+
+// explains reports whether the stats after a start differ from the recorded ones only for images that QEMU always writes to when it
+// opens them.
+func (record Record) explains(fileStats map[string]ft.FileStat) bool {
+	expected := maps.Clone(record.Files)
+	for _, layout := range record.Layouts {
+		if !layout.HasCheckpoints {
+			continue
+		}
+		image := layout.Files[0]
+		if recorded, found := expected[image]; found && recorded.Inode == fileStats[image].Inode {
+			expected[image] = fileStats[image]
+		}
+	}
+	return maps.Equal(fileStats, expected)
+}
+
+// Starts returns the number of starts of a guest that have ended, for PutUnlessStarted.
+func (s *Store) Starts(uuid string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.starts[uuid] - s.starting[uuid]
+}
+
+// PutUnlessStarted stores a record for a guest that has none. It does nothing if a start has been in progress since Starts
+// returned starts, because the record may predate what that start has written, which would then count as a change.
+func (s *Store) PutUnlessStarted(uuid string, record Record, starts int) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.records[uuid].Role == ft.RolePrimary || s.starts[uuid] != starts {
+		return nil
+	}
+	return s.put(uuid, record)
 }
 
 func (s *Store) isStarting(uuid string) bool {

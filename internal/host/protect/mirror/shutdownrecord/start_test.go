@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/protect/mirror/shutdownrecord"
 )
 
@@ -40,6 +41,22 @@ func TestOnlyWhatAStartHasWrittenIsNoChange(t *testing.T) {
 		t.Error("a start has missed the owner's change")
 	}
 	check("after the owner's change and a start", "image")
+}
+
+func TestOnlyAnImageWithCheckpointsStaysEqualIfAStartWritesToIt(t *testing.T) {
+	for _, checkpoints := range []bool{true, false} {
+		disk := files{"image": {Inode: 1}}
+		s, _ := shutdownrecord.Open(new(statefile.Memory), "1", disk.stat)
+		layouts := map[string]datapath.Layout{"vda": {Files: []string{"image"}, HasCheckpoints: checkpoints}}
+		s.Put("u-1", shutdownrecord.Record{Role: ft.RolePrimary, Generation: 1, Files: files{"image": {Inode: 1}}, Layouts: layouts})
+		_, end := s.BeginStart(t.Context(), "u-1")
+		disk["image"] = ft.FileStat{Inode: 1, Modified: 1}
+		end()
+		record, _ := s.Get("u-1", ft.RolePrimary)
+		if isEqual := record.Layouts != nil && s.Check(t.Context(), record) == nil; isEqual != checkpoints {
+			t.Errorf("with checkpoints: %v, counts as equal: %v", checkpoints, isEqual)
+		}
+	}
 }
 
 func TestAStartExcusesNoChangeOnStorageThatHangs(t *testing.T) {
