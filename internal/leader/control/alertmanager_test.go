@@ -60,6 +60,8 @@ func TestAlertmanagerHasExactlyTheCurrentAlerts(t *testing.T) {
 		{name: "an answer is lost", steps: "warning critical! warning over"},
 		{name: "another leader has sent it", before: []string{"warning"}, steps: "critical over"},
 		{name: "it is over when the leader changes", before: []string{"critical"}, steps: "over"},
+		{name: "it is open without a severity label", before: []string{""}, steps: "critical over"},
+		{name: "it is over, and has no severity label", before: []string{""}, steps: "over"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			at := time.Unix(1e9, 0)

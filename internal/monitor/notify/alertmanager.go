@@ -58,18 +58,22 @@ func alerts(m Message) []alert {
 	return all
 }
 
-// earlierSeverities returns the severity labels under which Alertmanager may already have a condition.
+// earlierSeverities returns the severity labels under which Alertmanager may already have a condition. The empty string stands for
+// an alert without a severity label, which may still be open after an upgrade.
 func (m Message) earlierSeverities(key string) []string {
 	if all, known := m.Labelled[key]; known {
 		return all
 	}
-	return []string{ft.SeverityWarning.String(), ft.SeverityCritical.String()}
+	return []string{"", ft.SeverityWarning.String(), ft.SeverityCritical.String()}
 }
 
 func (m Message) labels(key, severity string) map[string]string {
-	l := map[string]string{"alertname": "ftagent", "condition": key, "severity": severity}
+	l := map[string]string{"alertname": "ftagent", "condition": key}
 	if m.Cluster != "" {
 		l["cluster"] = m.Cluster
+	}
+	if severity != "" {
+		l["severity"] = severity
 	}
 	return l
 }

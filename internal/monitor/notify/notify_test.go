@@ -34,7 +34,7 @@ func TestWebhooks(t *testing.T) {
 		"json":         `"title":"2 problems, the first: web is unprotected: \u003c!channel\u003e \u0026 more"`,
 		"slack":        `critical: web is unprotected: \u0026lt;!channel\u0026gt; \u0026amp; more\nwarning: host-b is dead\nover: guest db non-compliant`,
 		"ntfy":         "critical: web is unprotected: <!channel> & more\nwarning: host-b is dead\nover: guest db non-compliant",
-		"alertmanager": `"labels":{"alertname":"ftagent","condition":"pair/db/non-compliant","severity":"warning"},"endsAt":"2001-09-08T01:46:40Z"`,
+		"alertmanager": `"labels":{"alertname":"ftagent","condition":"pair/db/non-compliant"},"endsAt":"2001-09-08T01:46:40Z"`,
 	} {
 		t.Run(kind, func(t *testing.T) {
 			var got, token string
