@@ -40,8 +40,8 @@ var onlyLook = []string{
 	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "pairs", "place", "plan list", "plan show", "points", "preflight",
 	"rule list", "config list", "config get", "cluster dump", "status", "version", "voters", "whatif",
 	"console", "virsh", // they only start a client of libvirt
-	"web",                                                                                                      // its buttons run other commands
-	"", "archive", "ca", "cluster", "config", "group", "keyring", "notify", "pair", "plan", "rule", "snapshot", // they only contain others
+	"web",                                                                                          // its buttons run other commands
+	"", "archive", "ca", "cluster", "config", "group", "keyring", "notify", "pair", "plan", "rule", // they only contain others
 }
 
 func TestEveryChangeTakesTheSameFlags(t *testing.T) {
@@ -63,7 +63,7 @@ func TestHelpFits(t *testing.T) {
 				t.Errorf("%s: %s", c.CommandPath(), line)
 			}
 		}
-		if !strings.Contains(got.stdout, "Usage:") {
+		if !strings.Contains(got.stdout, "Usage:") || strings.Contains(got.stdout, "plan cancel") && !c.Hidden {
 			t.Errorf("%s: no help, or a second spelling in it:\n%s", c.CommandPath(), got.stdout)
 		}
 	})

@@ -178,7 +178,7 @@ func TestOperateUnsure(t *testing.T) {
 func TestCancelByTheFirstLetters(t *testing.T) {
 	plans := wire.PlanList{Stored: []ft.StoredPlan{{Plan: ft.Plan{ID: "p-3f2a"}}, {Plan: ft.Plan{ID: "p-77aa"}}, {Plan: ft.Plan{ID: "p-77bb"}}}}
 	for _, tt := range []struct{ line, sent string }{
-		{"cancel 3f", "p-3f2a"}, {"cancel p-3", "p-3f2a"}, {"cancel p-77aa", "p-77aa"}, {"cancel 77", "none"}, {"cancel", ""}, {"cancel p-0", "p-0"},
+		{"cancel 3f", "p-3f2a"}, {"plan cancel p-3", "p-3f2a"}, {"cancel p-77aa", "p-77aa"}, {"cancel 77", "none"}, {"cancel", ""}, {"cancel p-0", "p-0"},
 	} {
 		c := &fake{plans: plans}
 		got := ftctl(t.Context(), c, strings.Fields(tt.line)...)

@@ -27,7 +27,9 @@ the running plan.`,
   ftctl plan show p-7f3a2c
   ftctl plan apply p-7f3a2c`,
 	})
-	c.AddCommand(a.planListCommand(), a.planShowCommand(), a.planApplyCommand())
+	cancel := a.cancelCommand() // The JSON Schema documents this second name of "ftctl cancel".
+	cancel.Hidden = true
+	c.AddCommand(a.planListCommand(), a.planShowCommand(), a.planApplyCommand(), cancel)
 	return c
 }
 

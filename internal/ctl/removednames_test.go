@@ -16,7 +16,6 @@ func TestARemovedNameSuggestsTheNewOne(t *testing.T) {
 		"--snapshot now.json hosts": "did you mean --from-dump?",
 		"drill pair web":            "did you mean ftctl test-boot",
 		"drill pair web --yes":      "did you mean ftctl test-boot",
-		"plan cancel":               "did you mean ftctl cancel?",
 		"rule unset db":             "did you mean ftctl rule remove?",
 	} {
 		if got := ftctl(t.Context(), nil, strings.Fields(line)...); got.code != exit.Usage || !strings.Contains(got.stderr, want) {

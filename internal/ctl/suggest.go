@@ -35,11 +35,10 @@ var otherNames = map[string][]string{
 
 // replacedCommands maps each command that no longer exists to its replacement.
 var replacedCommands = map[string]string{
-	"ftctl backup":      "ftctl suspend-mirror",
-	"ftctl snapshot":    "ftctl cluster dump",
-	"ftctl drill pair":  "ftctl test-boot, or ftctl switch for a COLO pair",
-	"ftctl plan cancel": "ftctl cancel",
-	"ftctl rule unset":  "ftctl rule remove",
+	"ftctl backup":     "ftctl suspend-mirror",
+	"ftctl snapshot":   "ftctl cluster dump",
+	"ftctl drill pair": "ftctl test-boot, or ftctl switch for a COLO pair",
+	"ftctl rule unset": "ftctl rule remove",
 }
 
 // unknownCommand returns the usage error for a word that is not a subcommand of c. Its hint suggests the command that was

@@ -64,6 +64,7 @@ var commandOutputs = map[string]string{
 	"pause":                  "wire.OperationResponse",
 	"place":                  "planner.Placement",
 	"plan apply":             "ft.Plan wire.RunView",
+	"plan cancel":            "wire.OperationResponse",
 	"plan list":              "ctl.plansAnswer",
 	"plan show":              "wire.RunView ft.StoredPlan ft.RunSummary",
 	"points":                 "ui.PointsAnswer",
@@ -97,6 +98,14 @@ var commandOutputs = map[string]string{
 	"whatif":                 "planner.WhatIf",
 }
 
+// removedCommandOutputs is like commandOutputs, for the commands that no longer exist. The JSON Schema keeps their definitions,
+// because a program may refer to any name in it.
+var removedCommandOutputs = map[string]string{
+	"backup":        "ft.Suspension",
+	"drill pair":    "wire.FailoverView wire.RunView",
+	"snapshot save": "ft.Snapshot",
+}
+
 // emptyObject stands for {} in commandOutputs.
 const emptyObject = "struct{}"
 
@@ -117,10 +126,10 @@ func commandSchemaName(command string) string {
 	return "ftctl-" + strings.ReplaceAll(command, " ", "-")
 }
 
-// commandSchema returns the JSON Schema that accepts each result of a command.
-func commandSchema(command string) object {
+// commandSchema returns the JSON Schema that accepts each result of a command. types is a value of commandOutputs.
+func commandSchema(description, types string) object {
 	var choices []any
-	for name := range strings.FieldsSeq(commandOutputs[command]) {
+	for name := range strings.FieldsSeq(types) {
 		switch element, isList := strings.CutPrefix(name, "[]"); {
 		case name == emptyObject:
 			choices = append(choices, object{"type": "object", "properties": object{}})
@@ -130,5 +139,5 @@ func commandSchema(command string) object {
 			choices = append(choices, value{kind: "form", form: formName(name)}.schema())
 		}
 	}
-	return object{"description": "One result of ftctl " + command + " -o json.", "anyOf": choices}
+	return object{"description": description, "anyOf": choices}
 }

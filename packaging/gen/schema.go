@@ -25,8 +25,11 @@ func schemaDoc(root string) (string, error) {
 		}
 		defs[formName(name)] = l.schema(name)
 	}
-	for command := range commandOutputs {
-		defs[commandSchemaName(command)] = commandSchema(command)
+	for command, types := range commandOutputs {
+		defs[commandSchemaName(command)] = commandSchema("One result of ftctl "+command+" -o json.", types)
+	}
+	for command, types := range removedCommandOutputs {
+		defs[commandSchemaName(command)] = commandSchema("One result of the removed command "+command+".", types)
 	}
 	text, err := json.MarshalIndent(object{
 		"$schema":     "https://json-schema.org/draft/2020-12/schema",

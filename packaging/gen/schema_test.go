@@ -55,6 +55,29 @@ func TestAnswersFitTheSchema(t *testing.T) {
 	}
 }
 
+// A program may refer to any definition in the schema of the last release.
+func TestTheSchemaKeepsItsNames(t *testing.T) {
+	names, err := os.ReadFile(filepath.Join("testdata", "schema-names.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := schemaDoc(filepath.Join("..", ".."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var schema struct {
+		Defs map[string]object `json:"$defs"`
+	}
+	if err := json.Unmarshal([]byte(text), &schema); err != nil {
+		t.Fatal(err)
+	}
+	for name := range strings.FieldsSeq(string(names)) {
+		if schema.Defs[name] == nil {
+			t.Errorf("#/$defs/%s is gone", name)
+		}
+	}
+}
+
 // withoutMeaning removes the descriptions: a change of wording in a comment may wait for the next make docs.
 func withoutMeaning(t *testing.T, text string) string {
 	t.Helper()
