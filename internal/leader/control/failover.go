@@ -150,7 +150,8 @@ func (c *Core) BeginFailover(ctx context.Context, judgement Judgement, r wire.Fa
 	}
 	switch err := c.Write(ctx, ledger.Entry{Kind: ledger.EntryFailover, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}, Failover: &failover}); {
 	case errors.Is(err, ledger.ErrSuperseded):
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: err.Error(), Hint: "see ftctl status"}
+		c.log.Info().Err(err).Str("pair", r.Pair).Msg("the failover was refused")
+		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: ledger.ErrSuperseded.Error(), Hint: "see ftctl status"}
 	case err != nil:
 		return writeFault(err, "the failover has begun")
 	}
