@@ -463,8 +463,8 @@ type PairProtection struct {
 	// The CD and floppy drives, such as hdc, that would be empty after a failover, because the replica's host does not have
 	// their media. Omitted if there are none.
 	EmptyDrives []string `json:"empty_drives,omitempty"`
-	// The disks, such as vdb, that the replica has but that a failover would leave out, because the guest's host has an older
-	// agent and they are not in the guest's persistent definition. Omitted if there are none.
+	// The disks, such as vdb, that the replica has but that a failover would leave out, because the guest's host has sent a
+	// definition without them. Omitted if there are none.
 	LeftOut []string `json:"left_out_disks,omitempty"`
 	// The settings that were replaced to fit the guest's host, such as the port of its console, with one sentence each. Omitted
 	// if there are none.

@@ -22,7 +22,7 @@ func (s Safety) and(check error) Safety {
 // Safe reports whether the checks were made, and all have passed.
 func (s Safety) Safe() bool { return s.checked && s.firstErr == nil }
 
-// WhyUnsafe returns the reason for an operator. The reason is empty only if the failover is safe; clients of the released API
+// WhyUnsafe returns the reason for an operator. The reason is empty only if the failover is safe; clients of the API
 // rely on this.
 func (s Safety) WhyUnsafe() string {
 	if s.Safe() {

@@ -18,7 +18,7 @@ import (
 //   - ft.Guest.Heavy, even if it is false. Without it, the guest's host sends the replica its definition again.
 //   - ft.Status.GuestCount. Without it, ftctl builds an incomplete list of guests.
 //   - CreateSecondary.Named and CreateSecondary.Locations. Without them, a replica gets other export names and image paths.
-//   - Checkup.LeaderSettings, which ftctl doctor compares between hosts. Its input must not change for the same settings.
+//   - Checkup.LeaderSettings. Without it, ftctl doctor compares a digest that also covers the receivers.
 //   - The words of phrase.BlockedByReplica, by which a leader recognizes a guest that waits for its lost replica.
 //   - The relay's call "trusts_qemu". Without it, an agent that was rolled back asks for a restart of the relay.
 //
