@@ -44,8 +44,8 @@ type Options struct {
 	Start func(context.Context) error
 	// StartArchive starts or restarts the archive's service. If it is nil, ftctl tells the operator how to start the archive.
 	StartArchive func(context.Context) error
-	// ReloadLibvirt makes libvirt reload its certificates. If it is nil, libvirt is not reloaded.
-	ReloadLibvirt func(context.Context)
+	// ReloadLibvirt makes libvirt reload its certificates, and disconnect the given hosts. If it is nil, libvirt is not reloaded.
+	ReloadLibvirt func(ctx context.Context, disconnect []ft.HostID) error
 	// Journal returns the log of this host's agent. If it is nil, "ftctl bundle" omits the log.
 	Journal func(context.Context) ([]byte, error)
 	// IgnoreHangUp makes the process survive the loss of its terminal. It is nil if the command does not have a process of its

@@ -147,6 +147,13 @@ func (s *Store) Withdrawn(c *x509.Certificate) bool {
 	return newest != nil && editionOf(newest) > editionOf(c) && signedBy(c, s.signatureChecks[holder(c)].authorities)
 }
 
+// WithdrawnNames returns the names whose certificates have ever been withdrawn. Some may have newer certificates that are valid.
+func (s *Store) WithdrawnNames() []ft.HostID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.trust.Since))
+}
+
 // Trust returns the current signed trust list, to be passed to other hosts. It returns the zero value if there is none.
 func (s *Store) Trust() wire.SignedTrust {
 	s.mu.Lock()

@@ -89,7 +89,14 @@ func commandsIn(text string) string {
 // virtproxyd has libvirtd's admin socket. virt-admin would look for another socket if the URI named virtproxyd.
 func TestEachTLSDaemonIsReloadedThroughItsAdminSocket(t *testing.T) {
 	for _, daemon := range []string{"libvirtd", "virtproxyd"} {
-		got := reloadArguments(fstest.MapFS{"run/" + daemon + ".pid": {}})
+		var got [][]string
+		err := reloadDaemons(fstest.MapFS{"run/" + daemon + ".pid": {}}, nil, func(args ...string) (string, error) {
+			got = append(got, args)
+			return "", nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 		want := [][]string{{"-c", "libvirtd:///system", "server-update-tls", daemon}}
 		if diff := cmp.Diff(got, want); diff != "" {
 			t.Errorf("%s (-got +want):\n%s", daemon, diff)

@@ -3,12 +3,15 @@ package setup
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
+	"io/fs"
 	"os"
 	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
+	"ftagent/internal/ft"
 )
 
 // Install writes this host's newest certificate and keys to the files of the agent, libvirt and QEMU. The agent receives new
@@ -48,17 +51,21 @@ func (m *Machine) Install(ctx context.Context) error {
 	if err := m.writeChanged(files); err != nil {
 		return err
 	}
-	return s.Exclusively(func() error { return m.installLibvirt(ctx, c, creds) })
+	return s.Exclusively(func() error { return m.installLibvirt(ctx, c, creds, s.WithdrawnNames()) })
 }
 
 // installLibvirt updates the certificate files of libvirt and QEMU, and makes libvirt reload them if it does not use them yet.
-func (m *Machine) installLibvirt(ctx context.Context, c *config.Config, creds pki.Credentials) error {
+// When libvirt stops trusting a CA, it also disconnects the withdrawn hosts.
+func (m *Machine) installLibvirt(ctx context.Context, c *config.Config, creds pki.Credentials, withdrawn []ft.HostID) error {
 	root := os.DirFS(m.root())
 	libvirt, qemu, err := creds.Updates(root, c.Host.Name)
 	if err != nil {
 		return err
 	}
 	filesChanged := slices.ContainsFunc(libvirt, func(f pki.File) bool { return !f.IsIn(root) })
+	if filesChanged && !removesCA(root, creds) {
+		withdrawn = nil // A host with such a name may have a new certificate, and may be migrating a guest here.
+	}
 	if err := m.writeChanged(underDir(m.root(), slices.Concat(libvirt, qemu))); err != nil {
 		return err
 	}
@@ -67,9 +74,16 @@ func (m *Machine) installLibvirt(ctx context.Context, c *config.Config, creds pk
 	}
 	// Even if no file has changed, the previous reload may have failed.
 	if filesChanged || pki.CheckLibvirtLoaded(ctx, c.MigrationURI(), c.Host.Name, creds) != nil {
-		m.ReloadLibvirt(ctx)
+		return m.ReloadLibvirt(ctx, withdrawn)
 	}
 	return nil
+}
+
+// removesCA reports whether libvirt's installed CA file has a CA that creds no longer trusts.
+func removesCA(root fs.FS, creds pki.Credentials) bool {
+	installed, _ := fs.ReadFile(root, pki.LibvirtCA) // A missing file has no CAs.
+	trusted := pki.ParseCertificates(creds.CA)
+	return slices.ContainsFunc(pki.ParseCertificates(installed), func(ca *x509.Certificate) bool { return !slices.ContainsFunc(trusted, ca.Equal) })
 }
 
 // writeChanged writes the files whose content has changed.

@@ -1,17 +1,14 @@
 package setup
 
 import (
-	"context"
 	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/pki"
@@ -88,30 +85,6 @@ func (m *Machine) checkLibvirtFiles(h Host) error {
 		}
 	}
 	return nil
-}
-
-// reloadTimeout limits the wait for libvirt, which may hang.
-const reloadTimeout = 10 * time.Second
-
-// ReloadLibvirt makes libvirt's running daemons reload their certificates. Errors are ignored, because the agent detects a
-// failed reload.
-func ReloadLibvirt(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
-	defer cancel()
-	for _, args := range reloadArguments(os.DirFS("/")) {
-		_ = exec.CommandContext(ctx, "virt-admin", args...).Run()
-	}
-}
-
-// reloadArguments returns the arguments of virt-admin for each daemon that is to reload its certificates. The URI names libvirtd
-// for virtproxyd too, because virt-admin derives the socket from the URI, and both daemons listen on libvirt-admin-sock.
-func reloadArguments(root fs.FS) (all [][]string) {
-	for _, daemon := range []string{"libvirtd", "virtproxyd"} {
-		if mayReload(root, daemon) {
-			all = append(all, []string{"-c", "libvirtd:///system", "server-update-tls", daemon})
-		}
-	}
-	return all
 }
 
 // tlsFile matches the settings in the configuration of a libvirt daemon that name a TLS file.

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
+	"ftagent/internal/ft"
 )
 
 func TestADaemonWithFilesOfItsOwnIsNotReloaded(t *testing.T) {
@@ -26,7 +27,7 @@ func TestADaemonWithFilesOfItsOwnIsNotReloaded(t *testing.T) {
 func TestLibvirtIsReloadedOnlyForNewFiles(t *testing.T) {
 	reloads, c := 0, config.Default()
 	c.Host.Name, c.Libvirt.MigrationURI = "host-a", "qemu+ssh://127.0.0.1/system"
-	m := Machine{Root: t.TempDir(), Stdout: io.Discard, ReloadLibvirt: func(context.Context) { reloads++ }}
+	m := Machine{Root: t.TempDir(), Stdout: io.Discard, ReloadLibvirt: func(context.Context, []ft.HostID) error { reloads++; return nil }}
 	ca, err := pki.CreateCA(filepath.Join(m.Root, "ca"), "lab")
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +38,7 @@ func TestLibvirtIsReloadedOnlyForNewFiles(t *testing.T) {
 		t.Fatal(err, err2)
 	}
 	for range 2 {
-		if err := m.installLibvirt(t.Context(), c, second.Credentials); err != nil || reloads != 1 {
+		if err := m.installLibvirt(t.Context(), c, second.Credentials, nil); err != nil || reloads != 1 {
 			t.Errorf("%d reloads, %v: want 1", reloads, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
 
@@ -36,8 +37,8 @@ type Machine struct {
 	Confirm func(ctx context.Context, question, declined string) error
 	// Start starts the agent as a service. If it is nil, the operator is shown the command instead.
 	Start func(context.Context) error
-	// ReloadLibvirt makes libvirt reload its certificates. If it is nil, libvirt is not reloaded.
-	ReloadLibvirt func(context.Context)
+	// ReloadLibvirt makes libvirt reload its certificates, and disconnect the given hosts. If it is nil, libvirt is not reloaded.
+	ReloadLibvirt func(ctx context.Context, disconnect []ft.HostID) error
 }
 
 // CheckNotInCluster returns an error if this machine is already in a cluster.
