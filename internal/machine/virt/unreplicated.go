@@ -42,5 +42,5 @@ func unreplicatedStorage(doc string) (errs []error) {
 			errs = append(errs, fmt.Errorf("its memory device (%s) stores data that is not replicated; only disks are", name))
 		}
 	}
-	return errs
+	return append(errs, storageInArguments(domain)...)
 }
