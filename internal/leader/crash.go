@@ -116,8 +116,9 @@ func hasCrashedEverywhere(crashes ft.Crashes, host ft.HostID) bool {
 // staysForSharedDisks reports whether a crashed guest must be restarted on its live host because of the shared disks that the
 // instance g lists. After a failover, virsh start would open those disks there without asking the leader. A guest that has broken
 // down leaves nevertheless, because its host may be at fault. The host reports it as crashed only once its process has exited.
+// A guest also leaves if only its replica still has the definition of one of its disks.
 func (s reportedInstance) staysForSharedDisks(g *ft.Guest) bool {
-	return onSharedStorage(g) && s.guest.Breakdown == ft.BreakdownNone
+	return onSharedStorage(g) && s.guest.Breakdown == ft.BreakdownNone && len(s.guest.LiveOnly) == 0
 }
 
 // shouldFailOver reports whether a crashed guest should be failed over instead of restarted, because it has crashed repeatedly,

@@ -188,3 +188,14 @@ func TestACrashedGuestLeavesTheCapacityToAHigherPriority(t *testing.T) {
 		}
 	}
 }
+
+// A restart on its own host would leave out the disk.
+func TestACrashedGuestWithSharedDisksIsFailedOverForALiveOnlyDisk(t *testing.T) {
+	shared := func(g *ft.Guest) { g.Pair.Replication.Shared = []string{"vdz"} }
+	w := crashWorld(t)
+	w.putInstance("host-b", ft.RoleSecondary, 3, withPeer("host-e"), viaRelay, noHeartbeats, shared)
+	w.shows(crashed, shared, func(g *ft.Guest) { g.LiveOnly = []string{"vdb"} })
+	if f := w.ledger.FailoverRecord("web").Failover; f == nil || f.To != "host-b" {
+		t.Errorf("got the failover %+v, want one to host-b", f)
+	}
+}
