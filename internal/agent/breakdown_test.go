@@ -73,6 +73,14 @@ func TestAHungGuestIsFailedOver(t *testing.T) {
 	})
 }
 
+// A backup job cannot end while QEMU hangs.
+func TestAGuestThatHangsDuringABackupIsFailedOver(t *testing.T) {
+	withRequired(t, func(_ *testing.T, c *cluster) {
+		c.onWeb("f", func(d *qemusim.Domain) { d.Job = "a backup"; d.QEMU.Freeze() })
+		c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") })
+	})
+}
+
 // A new leader on the guest's host, or on the replica's, does not start the two minutes again.
 func TestAHungGuestIsFailedOverByANewLeader(t *testing.T) {
 	for _, leader := range []string{"f", "b"} {
@@ -160,12 +168,14 @@ func TestAHungGuestThatCannotBeFailedOverIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAHungGuestWithSharedDisksIsFailedOverOnceItsProcessHasExited(t *testing.T) {
+// withCreatedWeb runs f while web, with a changed definition, is on host-f and has its replica on host-b.
+func withCreatedWeb(t *testing.T, change func(*qemusim.Definition), f func(*testing.T, *cluster)) {
+	t.Helper()
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = oneTry + "[failover]\nmode = 'auto'\n"
 		def := qemusim.Ordinary(uuidOf("web"), "web", 1, 1).In(c.nodes["f"].KVM().GuestDir())
 		def.Demand = guest("web", ft.RolePrimary).Demand
-		def.Shared = []ft.SharedDisk{{Target: "vdz", Path: "/shared/web"}}
+		change(&def)
 		c.sim.World().Shared = map[string]bool{"/shared/web": true}
 		if err := c.nodes["f"].Create(def); err != nil {
 			t.Fatal(err)
@@ -174,7 +184,16 @@ func TestAHungGuestWithSharedDisksIsFailedOverOnceItsProcessHasExited(t *testing
 		c.settled("a", 6)
 		c.protect("web", ft.MechanismMirror, "host-b")
 		c.webIsOn("f", "b")
+		f(t, c)
+	})
+}
 
+func addSharedDisk(def *qemusim.Definition) {
+	def.Shared = []ft.SharedDisk{{Target: "vdz", Path: "/shared/web"}}
+}
+
+func TestAHungGuestWithSharedDisksIsFailedOverOnceItsProcessHasExited(t *testing.T) {
+	withCreatedWeb(t, addSharedDisk, func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.HangDisks() })
 		c.awaitCriticalAlarm(4*time.Minute, ft.AlarmHung, "may still write to its shared disks")
 		c.throughout(time.Minute, func() {

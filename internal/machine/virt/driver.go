@@ -68,6 +68,7 @@ type calls interface {
 	DomainGetState(dom libvirt.Domain, flags uint32) (state, reason int32, err error)
 	// DomainGetControlInfo returns a libvirt.DomainControlState, and how many milliseconds that state has lasted.
 	DomainGetControlInfo(dom libvirt.Domain, flags uint32) (state, details uint32, since uint64, err error)
+	DomainBackupGetXMLDesc(dom libvirt.Domain, flags uint32) (string, error)
 	DomainGetXMLDesc(libvirt.Domain, libvirt.DomainXMLFlags) (string, error)
 	DomainGetMetadata(dom libvirt.Domain, typ int32, uri libvirt.OptString, flags libvirt.DomainModificationImpact) (string, error)
 	DomainIsActive(libvirt.Domain) (int32, error)

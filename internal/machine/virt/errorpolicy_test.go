@@ -94,15 +94,25 @@ func TestAReplicaHasTheErrorPoliciesOfTheNextStart(t *testing.T) {
 	}
 }
 
-func TestLibvirtWaitsForQEMUOnlyOutsideOfJobs(t *testing.T) {
+func TestLibvirtWaitsForQEMUOnlyOutsideOfJobsAndInBackups(t *testing.T) {
+	const procBackupGetXML = 422
+	backup, noBackup := reply{payload: str(nil, "<domainbackup/>")}, reply{code: uint32(libvirt.ErrNoDomainBackup), message: "no domain backup job present"}
 	synctest.Test(t, func(t *testing.T) {
-		for state, want := range map[libvirt.DomainControlState]bool{
-			libvirt.DomainControlOk: false, libvirt.DomainControlJob: false, libvirt.DomainControlOccupied: true,
+		for i, tt := range []struct {
+			state  libvirt.DomainControlState
+			backup reply
+			want   bool
+		}{
+			{libvirt.DomainControlOk, backup, false},
+			{libvirt.DomainControlJob, noBackup, false},
+			{libvirt.DomainControlJob, backup, true},
+			{libvirt.DomainControlOccupied, noBackup, true},
 		} {
 			d := migrating(nil)
-			d.set(procGetControlInfo, func([]byte) reply { return reply{payload: u64(u32(u32(nil, uint32(state)), 0), 1500)} })
-			if got, err := start(t, d).WaitsForQEMU(t.Context(), uuidN(1)); err != nil || got != want {
-				t.Errorf("state %d: got %v, %v, want %v", state, got, err, want)
+			d.set(procGetControlInfo, func([]byte) reply { return reply{payload: u64(u32(u32(nil, uint32(tt.state)), 0), 1500)} })
+			d.set(procBackupGetXML, func([]byte) reply { return tt.backup })
+			if got, err := start(t, d).WaitsForQEMU(t.Context(), uuidN(1)); err != nil || got != tt.want {
+				t.Errorf("case %d: got %v, %v, want %v", i, got, err, tt.want)
 			}
 		}
 	})

@@ -202,6 +202,14 @@ func (l *nativeLink) DomainGetControlInfo(dom libvirt.Domain, _ uint32) (state, 
 	return state, details, since, err
 }
 
+func (l *nativeLink) DomainBackupGetXMLDesc(dom libvirt.Domain, _ uint32) (doc string, err error) {
+	err = l.domain(dom, func(d *lib.Domain) (err error) {
+		doc, err = d.BackupGetXMLDesc(0)
+		return err
+	})
+	return doc, err
+}
+
 func (l *nativeLink) DomainGetXMLDesc(dom libvirt.Domain, flags libvirt.DomainXMLFlags) (doc string, err error) {
 	err = l.domain(dom, func(d *lib.Domain) (err error) {
 		doc, err = d.GetXMLDesc(lib.DomainXMLFlags(flags))

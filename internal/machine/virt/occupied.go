@@ -26,10 +26,29 @@ func (c *Client) MonitorBusyFor(ctx context.Context, uuid string) (time.Duration
 }
 
 // WaitsForQEMU reports whether libvirt is waiting for a guest's QEMU to answer a command (virDomainGetControlInfo). It returns false
-// during a long job, such as a dump, a save, a snapshot, a backup or a migration, in which QEMU may have good reason to be slow.
+// during a long job, such as a dump, a save, a snapshot or a migration, in which QEMU may have good reason to be slow.
+//
+// A backup is no such reason, because QEMU runs it in the background. libvirt reports the state "job" only while a call is in
+// progress, so during a backup that state means the same as "occupied".
 func (c *Client) WaitsForQEMU(ctx context.Context, uuid string) (bool, error) {
 	control, _, err := c.controlState(ctx, uuid)
+	if err == nil && control == libvirt.DomainControlJob {
+		return c.hasBackupJob(ctx, uuid)
+	}
 	return err == nil && control == libvirt.DomainControlOccupied, err
+}
+
+// hasBackupJob reports whether libvirt is backing a guest up (virDomainBackupGetXMLDesc). Unlike the statistics of a job, that
+// call does not wait for QEMU.
+func (c *Client) hasBackupJob(ctx context.Context, uuid string) (bool, error) {
+	err := c.onGuest(ctx, uuid, "read the backup job of", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
+		_, err := lv.DomainBackupGetXMLDesc(dom, 0)
+		return err
+	})
+	if isCode(err, libvirt.ErrNoDomainBackup) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // controlState returns the state of libvirt's connection to a guest's monitor, and how long that state has lasted.

@@ -81,13 +81,13 @@ func (h *Host) killStuck(ctx context.Context, uuid string) error {
 	return errors.Join(errUnkillable, clock.Sleep(ctx, killGivenUpAfter))
 }
 
-// WaitsForQEMU reports whether libvirt is waiting for an answer from a guest's QEMU, outside of any job.
+// WaitsForQEMU reports whether libvirt is waiting for an answer from a guest's QEMU, outside of any job but a backup.
 func (h *Host) WaitsForQEMU(ctx context.Context, uuid string) (waits bool, err error) {
 	err = h.on(ctx, uuid, func(d *Domain) error {
 		if d.QEMU == nil {
 			return errors.New("domain is not running")
 		}
-		waits = d.QEMU.Deaf() && d.Job == ""
+		waits = d.QEMU.Deaf() && (d.Job == "" || d.Job == "a backup")
 		return nil
 	})
 	return waits, err
