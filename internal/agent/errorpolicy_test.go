@@ -72,6 +72,32 @@ func TestAGuestThatHasReceivedAnIOErrorIsBooted(t *testing.T) {
 	})
 }
 
+// QEMU's counters do not show whether a SATA disk has passed an error to the guest.
+func TestAGuestWithASATADiskIsBootedUnlessTheErrorHasPausedIt(t *testing.T) {
+	for name, tt := range map[string]struct {
+		fail       func(*qemusim.QEMU)
+		wantBooted bool
+	}{"broken": {(*qemusim.QEMU).BreakDisks, true}, "full": {(*qemusim.QEMU).FailDisks, false}} {
+		t.Run(name, func(t *testing.T) {
+			withCreatedWeb(t, func(def *qemusim.Definition) { def.SATA = true }, func(t *testing.T, c *cluster) {
+				c.onWeb("f", func(d *qemusim.Domain) { tt.fail(d.QEMU) })
+				c.webIsOn("b", "")
+				if got := c.wasBooted(); got != tt.wantBooted {
+					t.Errorf("booted: %v, want %v", got, tt.wantBooted)
+				}
+			})
+		})
+	}
+}
+
+func TestAGuestThatIsShutOffGetsTheErrorPolicy(t *testing.T) {
+	withRequired(t, func(_ *testing.T, c *cluster) {
+		c.onA("stop web --force --yes", 0, "")
+		c.onWeb("f", func(d *qemusim.Domain) { d.Config.ErrorPolicies, d.Config.AddedPolicies = nil, nil })
+		c.awaitErrorPolicies(time.Minute, "f", map[string]string{"vda": "stop"})
+	})
+}
+
 func TestASwitchoverAppliesTheErrorPolicy(t *testing.T) {
 	withRequired(t, func(t *testing.T, c *cluster) {
 		c.onA("switch web --yes", 0, "")

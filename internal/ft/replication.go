@@ -262,6 +262,8 @@ type DiskSpec struct {
 	ErrorPolicy string `json:"-"`
 	// Direct is true if the disk is configured to bypass the host's page cache.
 	Direct bool `json:"-"`
+	// SATA is true if the disk is on the SATA bus. It is used only on the guest's own host.
+	SATA bool `json:"-"`
 	// Secret is the UUID or the usage name of the libvirt secret with which the disk is encrypted. It is empty for an
 	// unencrypted disk.
 	Secret string `json:"-"`

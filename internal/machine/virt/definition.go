@@ -136,6 +136,7 @@ func (g *Definition) readDisks() (errs []error) {
 		}
 		if disk.Target != nil {
 			spec.Target = disk.Target.Dev
+			spec.SATA = disk.Target.Bus == "sata"
 		}
 		if disk.Alias != nil {
 			spec.Device = disk.Alias.Name

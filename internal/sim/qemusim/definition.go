@@ -41,6 +41,7 @@ type Definition struct {
 
 	ErrorPolicies map[string]string `json:",omitempty"` // the error policies of its disks, by target
 	AddedPolicies []string          `json:",omitempty"` // the disks whose error policy ftagent has set
+	SATA          bool              `json:",omitempty"` // its disks are on the SATA bus, where QEMU does not count failed requests
 }
 
 // NIC is a network interface.
@@ -132,6 +133,7 @@ func (d Definition) Guest() ft.GuestSpec {
 	g.Disks = slices.Clone(g.Disks)
 	for i := range g.Disks {
 		g.Disks[i].ErrorPolicy = d.ErrorPolicies[g.Disks[i].Target]
+		g.Disks[i].SATA = d.SATA
 	}
 	if d.Discards && len(g.Disks) > 0 {
 		g.Disks[0].Discard = true

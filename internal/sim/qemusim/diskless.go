@@ -39,7 +39,9 @@ func (q *QEMU) failWrite() {
 		q.Emit("BLOCK_IO_ERROR", `{"operation": "write", "reason": "`+reason+`", "node-name": "`+d.node+`"}`)
 	}
 	if q.failure.status == "failed" && !q.stopsOnErrors() {
-		q.WritesFailed++
+		if !q.host.domains[q.uuid].Live.SATA {
+			q.WritesFailed++
+		}
 		return
 	}
 	q.faulted = true

@@ -133,6 +133,10 @@ func (j *Job) recordReceivedErrors(ctx context.Context, all []datapath.Disk) err
 		return nil
 	}
 	received, err := datapath.HasReportedErrors(ctx, j.primary.QEMU, exposed)
+	// QEMU counts a queued command of a SATA disk as successful even if it has failed, and its events are rate-limited. So a guest
+	// with such a disk is assumed to have received the error, unless the error has paused it.
+	hasUncountedErrors := slices.ContainsFunc(j.Definition.Guest().Disks, func(d ft.DiskSpec) bool { return d.SATA && d.ErrorPolicy == "" })
+	received = received || hasUncountedErrors && faultOf(all) == ""
 	if received && j.Workers.SetBreakdown(uuid, ft.BreakdownIOError) {
 		j.Leader.ReportSoon()
 	}
