@@ -91,3 +91,21 @@ func TestALibvirtHookThatDoesNotWorkDegradesTheGuest(t *testing.T) {
 		c.answers("status web", 0, "libvirt hook does not work on host-f")
 	})
 }
+
+func TestATransientGuestIsDegradedUntilItIsDefined(t *testing.T) {
+	withRequired(t, func(_ *testing.T, c *cluster) {
+		var definition *qemusim.Definition
+		c.onWeb("f", func(d *qemusim.Domain) { definition, d.Config = d.Config, nil })
+		c.awaitFlaw(ft.FlawTransient)
+		c.onA("status web", 0, "run virsh define on host-f")
+		c.onWeb("f", func(d *qemusim.Domain) { d.Config = definition })
+		c.awaitFlaw("")
+	})
+}
+
+func TestSharedDisksWithoutAFenceDeviceDegradeTheGuest(t *testing.T) {
+	withCreatedWeb(t, addSharedDisk, func(_ *testing.T, c *cluster) {
+		c.awaitFlaw(ft.FlawOperator)
+		c.onA("status web", 0, "it has shared disks and host-f has no fence device")
+	})
+}

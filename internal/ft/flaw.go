@@ -23,12 +23,13 @@ const (
 	FlawAddress     Flaw = "address"
 	FlawLibvirtHook Flaw = "libvirt-hook"
 	FlawOperator    Flaw = "operator"
+	FlawTransient   Flaw = "transient"
 )
 
 // IsOfSetup reports whether only a change to the setup removes the flaw. The leader reports such a flaw only if the guest's
 // secondaries have none.
 func (f Flaw) IsOfSetup() bool {
-	return slices.Contains([]Flaw{FlawDevice, FlawAddress, FlawLibvirtHook, FlawOperator}, f)
+	return slices.Contains([]Flaw{FlawDevice, FlawAddress, FlawLibvirtHook, FlawOperator, FlawTransient}, f)
 }
 
 // Protection returns the protection level of a running guest that is in a pair, and is neither syncing nor suspended.

@@ -31,6 +31,7 @@ func (c *statusBuilder) judgeSetup() (first ft.Flaw) {
 		{ft.FlawOperator, c.operatorFlaw()},
 		{ft.FlawAddress, c.addressFlaw()},
 		{ft.FlawLibvirtHook, c.libvirtHookFlaw()},
+		{ft.FlawTransient, c.transientFlaw()},
 	} {
 		reasons = joinReasons(reasons, found.reason)
 		if first == "" && found.reason != "" {
@@ -108,6 +109,16 @@ func (c *statusBuilder) libvirtHookFlaw() (f setupFlaw) {
 			f.command.Line = doctorCommand
 			break
 		}
+	}
+	return f
+}
+
+// transientFlaw says that the guest survives the loss of its host, but not that of its process. libvirt deletes a transient guest
+// together with its process, so its host can neither report a crash nor end a hang.
+func (c *statusBuilder) transientFlaw() (f setupFlaw) {
+	if c.domain.guest.Transient {
+		f.reason = "it is transient, so it would stay down if its QEMU crashed or hung"
+		f.remedy = fmt.Sprintf("run virsh define on %s with the XML file from which the guest was created", c.guestStatus.Host)
 	}
 	return f
 }

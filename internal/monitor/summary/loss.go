@@ -78,6 +78,7 @@ var flawTexts = map[ft.Flaw]string{
 	ft.FlawCapacity:         "but it may be short of capacity",
 	ft.FlawRecoveryInstance: "but it also runs on an archive",
 	ft.FlawDevice:           "but the data of a device that is not replicated is lost",
+	ft.FlawTransient:        "but it is transient, and does not survive a crash of its QEMU",
 	ft.FlawAddress:          "but its clients may lose it",
 	ft.FlawLibvirtHook:      "but libvirt could start a stale copy beside it",
 }
