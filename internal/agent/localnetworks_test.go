@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -97,5 +98,16 @@ func TestARuleSaysThatItsGuestsHaveNoClients(t *testing.T) {
 		c.up()
 		c.answers("rule set web --delay 10s --no-clients --yes", 0, "")
 		c.awaitLine(2*time.Minute, "web", "is protected", func(g *ft.GuestStatus) bool { return lineIsProtected(g) && g.NoClients })
+	})
+}
+
+func TestTheAPISaysThatAGuestHasNoClients(t *testing.T) {
+	withNAT(t, func(_ *testing.T, c addressCluster) {
+		c.awaitLedgerVersion("ace", ft.LedgerNewest)
+		c.cluster.changes("PUT /guests/web/protection", `{"no_clients": true}`)
+		c.awaitFlaw("")
+		c.request("GET /guests/web", "", http.StatusOK, `"no_clients":true`)
+		c.cluster.changes("PUT /guests/web/protection", `{"no_clients": false}`)
+		c.awaitFlaw(ft.FlawAddress)
 	})
 }
