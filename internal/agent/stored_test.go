@@ -238,7 +238,14 @@ func (r recording) checkCluster() {
 		got = append(got, e)
 	}
 	// The events after the snapshot are derived from their entries again, with today's wording and details.
-	if diff := cmp.Diff(got[:min(len(got), len(printed))], printed, cmpopts.IgnoreFields(ft.Event{}, "Text", "Remedy", "Guest", "From")); diff != "" {
+	derived := []string{"Text", "Remedy", "Guest", "From"}
+	if !r.since("0.2") {
+		derived = append(derived, "Outcome")
+	}
+	if !r.since("0.4") {
+		derived = append(derived, "Switch")
+	}
+	if diff := cmp.Diff(got[:min(len(got), len(printed))], printed, cmpopts.IgnoreFields(ft.Event{}, derived...)); diff != "" {
 		t.Errorf("the events (-got +want):\n%s", diff)
 	}
 	status, err := client.Status(t.Context())

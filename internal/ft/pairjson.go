@@ -66,7 +66,7 @@ func (p *Pair) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 		return err
 	}
 	if j.Secondary == nil && len(j.Others) > 0 {
-		return SnapshotErrorf("others", "there is no secondary, which is the first replica")
+		return SnapshotErrorf("others", "these are additional replicas, but the first replica is missing")
 	}
 	*p = j.toPair()
 	return nil

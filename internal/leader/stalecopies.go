@@ -47,7 +47,7 @@ var disposalReasons = [...]string{
 	keepSnapshots:     "it has snapshots that the guest does not have",
 	awaitPrimaryHost:  "it may be the last copy, and is removed when the guest's host has responded",
 	awaitReplacement:  "it is removed when the guest runs with all of its replicas",
-	awaitExpiry:       "its failover was clean, so it is removed after protect.keep_stale, once the guest is fully protected",
+	awaitExpiry:       "its failover was clean, so it is removed automatically",
 	awaitFailback:     "its failover was clean, and it is kept until the guest has returned to its preferred host",
 	removeExpired:     "the leader will remove it, because its failover was clean and protect.keep_stale has passed",
 	removeUnprotected: "the leader will remove it, because its guest is no longer protected",

@@ -54,11 +54,13 @@ rules:
     priority: 0
     delay: 2h
     allowed_hosts: []
+    no_clients: false
   - pattern: db-*
     replicas: 3
     priority: 7
     delay: 90s
     allowed_hosts: [rack=fd1, rack=fd2]
+    no_clients: false
 exemptions:
   - other-c
   - web-e
@@ -69,6 +71,7 @@ guests:
     priority: 10
     after: [web-b]
     allowed_hosts: []
+    no_clients: false
     preferred_host: host-c
   - name: web-b
     kind: mirror
@@ -76,6 +79,7 @@ guests:
     priority: 0
     after: []
     allowed_hosts: [host-b, rack=fd3]
+    no_clients: false
     preferred_host: host-b
 `
 

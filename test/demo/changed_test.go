@@ -57,7 +57,7 @@ func TestCommandsSayWhetherTheyHaveChangedSomething(t *testing.T) {
 		{"protect web-b --priority 3", "true", "false"},
 		{"protect web-b --replicas 2 --priority 3 --yes", "true", "false"},
 		{"resize web-a vda 40GiB --yes", "true", "false"},
-		{"backup web-a --end", "false", "false"},
+		{"suspend-mirror web-a --end", "false", "false"},
 		{"switch web-a --to host-f --yes", "true", "false"},
 		{"unprotect web-b --yes", "true", "false"},
 		{"cordon host-d", "true", "false"},

@@ -156,7 +156,7 @@ func TestATaskSaysThatItsGuestWasDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, s := newFakeLeader()
 		s.Cluster = deleting{f}
-		fault := s.newJob(ledger.Task{Action: actionStart, Guest: "web", UUID: "u-1"}, func(string) {}).complete(t.Context(), false)
+		fault := s.newJob(ledger.Task{Action: actionStart, Guest: "web", UUID: "u-1", Request: "{}"}, func(string) {}).complete(t.Context(), false)
 		if fault == nil || fault.Code != ft.FaultFailed || !strings.HasPrefix(fault.Text, "web was deleted") {
 			t.Errorf("got %+v", fault)
 		}

@@ -94,7 +94,7 @@ func (p *ProtectAll) CheckListed(ctx context.Context) {
 
 // showNotes shows each distinct note once, together with all guests that it applies to.
 func (p *ProtectAll) showNotes() {
-	var shared sharedNotes
+	shared := sharedNotes{all: len(p.Guests(wire.Eligible))}
 	for _, g := range p.Guests(wire.Eligible) {
 		shared.add(g.Guest, p.checkOf(g).Notes)
 	}

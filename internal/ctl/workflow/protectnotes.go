@@ -13,6 +13,7 @@ import (
 type sharedNotes struct {
 	distinct []string
 	guests   map[string][]string // by note
+	all      int                 // the number of guests that the command deals with, or 0 if every note must name its guests
 }
 
 func (s *sharedNotes) add(guest string, notes []string) {
@@ -27,11 +28,18 @@ func (s *sharedNotes) add(guest string, notes []string) {
 	}
 }
 
+// namedGuestsMax is the number of guests beyond which a note that applies to all of them does not list their names.
+const namedGuestsMax = 4
+
 // show passes each note to say, together with all guests that it applies to.
 func (s *sharedNotes) show(say func(who string, notes ...string)) {
 	for _, note := range s.distinct {
+		count := len(s.guests[note])
 		who := strings.Join(s.guests[note], ", ")
-		if len(s.guests[note]) > 1 {
+		if count == s.all && count > namedGuestsMax {
+			who = fmt.Sprintf("the %d guests", count)
+		}
+		if count > 1 {
 			who = "each of " + who
 		}
 		say(who, note)

@@ -130,7 +130,7 @@ func TestDecodeFaults(t *testing.T) {
 		{"null name", `"name": "h1"`, `"name": null`, `hosts[0].name: missing`},
 		{"no primary", `"primary": {"domain": "p1p", "host": "h1"},`, ``, `pairs[0].primary: missing`},
 		{"no host in half", `"domain": "p1s", "host": "h2"`, `"domain": "p1s"`, `pairs[0].secondary.host: missing`},
-		{"others without a secondary", `"secondary": {"domain": "p1s", "host": "h2"}`, `"others": [{"domain": "p1s", "host": "h2"}]`, `pairs[0].others: there is no secondary, which is the first replica`},
+		{"others without a secondary", `"secondary": {"domain": "p1s", "host": "h2"}`, `"others": [{"domain": "p1s", "host": "h2"}]`, `pairs[0].others: these are additional replicas, but the first replica is missing`},
 		{"no host in others", `"name": "p1",`, `"name": "p1", "others": [{"domain": "x"}],`, `pairs[0].others[0].host: missing`},
 		{"null capacity", `{"cpu": 8, "memory_mib": 8192, "disk_gib": 100, "nic_mbps": 1000}`, `null`, `hosts[0].capacity: missing`},
 		{"no demand", `"demand": {"cpu": 1, "memory_mib": 1024, "disk_gib": 10, "nic_mbps": 10}`, `"pinned": true`, `pairs[0].demand: missing`},

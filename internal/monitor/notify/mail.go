@@ -187,7 +187,7 @@ func readAuthorities(file string) (*x509.CertPool, error) {
 	}
 	content, err := text.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("tls: CA %s: %w", file, text.WithoutPath(err))
+		return nil, fmt.Errorf("the CA %s cannot be read: %w", file, text.WithoutPath(err))
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(content) {

@@ -38,7 +38,7 @@ func StaleByHost(all []ft.StaleCopy) (lines []StaleLine) {
 func StaleCopy(c ft.StaleCopy) StaleLine {
 	line := StaleLine{Text: fmt.Sprintf("%s is left over; %s", phrase.StaleCopy(c), c.Reason), Command: c.Help, Purpose: freesSpace}
 	if !c.Until.IsZero() {
-		line.Text += ". It is kept at least until " + phrase.Clock(c.Until)
+		line.Text += ", not before " + phrase.Clock(c.Until)
 	}
 	return line
 }
