@@ -229,7 +229,7 @@ func (a *agent) grant(r wire.ReservationRequest) error {
 	if err := a.terms.Admit(r.Order.Term); err != nil {
 		return err
 	}
-	if err := s.o.Mutants.judge().arrival(a.name, r, a.host, a.cordoned); err != nil {
+	if err := s.o.Mutants.judge().arrival(a.name, r, a.host, a.isCordoned()); err != nil {
 		return err
 	}
 	if a.frozen {

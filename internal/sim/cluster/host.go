@@ -243,6 +243,9 @@ type agent struct {
 	protection
 }
 
+// isCordoned reports whether the host refuses new guests and replicas. Like the real agent, it also does so during a shutdown.
+func (a *agent) isCordoned() bool { return a.cordoned || a.shutsDown }
+
 // termGate is the part of livemigrate.TermGate that a host uses.
 type termGate interface {
 	Admit(ft.Term) error

@@ -135,7 +135,7 @@ func (a local) ReserveCapacity(_ context.Context, o ft.Order) error {
 		return nil
 	}
 	a.s.fig.count("(reservations that had ended before a secondary was made)")
-	err := a.s.o.Mutants.judge().arrival(a.name, wire.ReservationRequest{Order: o}, a.host, a.cordoned)
+	err := a.s.o.Mutants.judge().arrival(a.name, wire.ReservationRequest{Order: o}, a.host, a.isCordoned())
 	if err == nil {
 		err = a.reservations.Regrant(a.clock(), o, a.space())
 	}

@@ -75,7 +75,7 @@ func (a *agent) observe() ft.Report {
 	a.seq++
 	r := ft.Report{
 		Availability: ft.Availability{Host: h.name, ReportVersion: ft.ReportVersion{Epoch: h.epoch, Seq: a.seq}, ResetAfter: a.watchdog.ResetAfter()},
-		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: h.cordoned || a.shutsDown, ShutsDown: a.shutsDown, Version: "sim", Ledger: a.ledgerOf(), ResetAfter: a.watchdog.ResetAfter(),
+		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: a.isCordoned(), ShutsDown: a.shutsDown, Version: "sim", Ledger: a.ledgerOf(), ResetAfter: a.watchdog.ResetAfter(),
 	}
 	if h.frozen {
 		r.Availability.Hypervisor = "libvirt does not answer within 5s"
