@@ -30,6 +30,8 @@ func (h *Host) buildLeases() error {
 		OutdateSelf: o.Peers.OutdateSecondary, Heartbeat: o.Peers.Heartbeat, Promise: o.Peers.Promise,
 	}))
 	h.leases = lease.NewEnforcer(tapped(h, lease.Options{
+		TrackStart: func(ctx context.Context, g ft.Guest) { h.mirror.TrackStart(ctx, g) }, // The driver is built after the enforcer.
+
 		Name: o.Name, Host: leaseHost{h}, Workers: h.workers, NoLibvirt: o.NoLibvirt, ReplicaMonitor: h.replicaMonitor, FenceAfter: o.Settings.FenceAfter, Log: h.log("lease"),
 		Store: o.Files.Run, LastContact: o.Files.LastContact, Boot: boot, Gate: h.gate, ShutsDown: o.Local.IsShuttingDown,
 		Ask: o.Leader.Ask, Report: o.Leader.ReportSoon, Peer: o.Peers.Guest,

@@ -70,6 +70,8 @@ type Options struct {
 	Host    Host
 	Workers *worker.Pool
 	Gate    gate.Gate
+	// TrackStart begins to record what a guest's new process writes, for the resync of its replicas. It may be nil.
+	TrackStart func(context.Context, ft.Guest)
 	// FenceAfter is failover.fence_after: how long the leader's lease lasts after a report that the leader has accepted.
 	FenceAfter time.Duration
 	// Ask sends a request to the leader.

@@ -36,6 +36,7 @@ func (e *Enforcer) outdate(ctx context.Context, g ft.Guest) {
 	}
 	if err == nil {
 		e.o.Log.Warn().Str("guest", g.Name).Msg("the guest is not writing to its replica, which is now outdated")
+		e.trackStart(ctx, g)
 		e.recordOutdated(g.UUID, g.Pair.Replication.Generation)
 		return
 	}
@@ -45,6 +46,17 @@ func (e *Enforcer) outdate(ctx context.Context, g ft.Guest) {
 	e.o.Log.Debug().Err(err).Str("guest", g.Name).Msg("the replica of a restarted guest could not be outdated: trying again")
 	e.lapse(ctx, g.UUID)
 	e.destroyIfRevoked(ctx, g)
+}
+
+// trackStart has the writes of a guest's new process recorded before the guest is resumed. If that fails, the resync compares
+// the disks.
+func (e *Enforcer) trackStart(ctx context.Context, g ft.Guest) {
+	if e.o.TrackStart == nil {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, resumeTimeout)
+	defer cancel()
+	e.o.TrackStart(ctx, g)
 }
 
 // qemuAnswers reports whether the guest's QEMU answers. That distinguishes a restart from a crash, after which the replica must

@@ -53,7 +53,7 @@ func (d *Driver) takeRetainedLog(ctx context.Context, g ft.Guest) time.Duration 
 // takeLog reads and removes the activity log that the guest's previous process left, and remembers it for the next order. It
 // does so only after a QEMU has answered, because libvirt may still be showing the process that has exited.
 func (d *Driver) takeLog(ctx context.Context, q protect.QEMU, uuid string) {
-	if d.Logs == nil || d.Logs.state(uuid) != activity.Retained {
+	if d.Logs == nil || !d.Logs.isRetained(ctx, uuid) {
 		return
 	}
 	g, disks, err := d.disksOf(ctx, q, uuid)
@@ -84,13 +84,18 @@ func (d *Driver) takeLog(ctx context.Context, q protect.QEMU, uuid string) {
 // writes that it does not list. take returns activity.ErrMissing if there is no such log.
 func (l *Logs) take(ctx context.Context, uuid string) (activity.Log, error) {
 	defer l.changed.Raise()
-	all, err := l.Relay.Logs(ctx)
-	if !slices.ContainsFunc(all, func(s activity.Status) bool { return s.UUID == uuid && s.State == activity.Retained }) {
-		return activity.Log{}, errors.Join(activity.ErrMissing, err)
+	if !l.isRetained(ctx, uuid) {
+		return activity.Log{}, activity.ErrMissing
 	}
 	answer, readErr := l.Relay.RequestLog(ctx, uuid, activity.Request{Verb: activity.VerbRead})
-	_, err = l.Relay.RequestLog(ctx, uuid, activity.Request{Verb: activity.VerbEnd})
+	_, err := l.Relay.RequestLog(ctx, uuid, activity.Request{Verb: activity.VerbEnd})
 	return answer.Log, errors.Join(readErr, err)
+}
+
+// isRetained asks the relay whether it has the log of a process that has exited. The result of the last poll may predate the exit.
+func (l *Logs) isRetained(ctx context.Context, uuid string) bool {
+	all, _ := l.Relay.Logs(ctx) // If the relay does not answer, no log can be used.
+	return slices.ContainsFunc(all, func(s activity.Status) bool { return s.UUID == uuid && s.State == activity.Retained })
 }
 
 func (d *Driver) logNotTrusted(guest string, why error) {

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/worker"
 	"ftagent/internal/relay/activity"
 )
 
@@ -53,5 +54,18 @@ func (d *Driver) BeginStart(ctx context.Context, uuid string) (end func()) {
 		statCtx, cancel := clock.WithTimeout(ctx, statAtStartTimeout)
 		defer cancel()
 		memoryOf(d.Workers, uuid).startFileStats.Set(startFileStats{before: before, after: d.ShutdownRecords.KnownFileStats(statCtx, paths)})
+	}
+}
+
+// TrackStart applies the shutdown record or activity log of a guest that has just been started, or waits for the routine that
+// is doing so. Call it before the guest is resumed, because both are useless once the guest has written.
+func (d *Driver) TrackStart(ctx context.Context, g ft.Guest) {
+	d.recordShutdowns(ctx)
+	if d.Logs != nil && d.Logs.isRetained(ctx, g.UUID) {
+		d.takeRetainedLog(ctx, g)
+	}
+	hasRecord := d.ShutdownRecords != nil && d.runsWithShutdownRecord(g)
+	if hasRecord || d.Workers.Has(g.UUID, worker.ShutdownRecord) {
+		d.useShutdownRecord(ctx, g)
 	}
 }
