@@ -73,6 +73,34 @@ func TestAHungGuestIsFailedOver(t *testing.T) {
 	})
 }
 
+// libvirt completes a destroy whose client has died. The next agent finds the process either gone or about to go.
+func TestAHungGuestIsFailedOverAlthoughItsAgentDiesDuringTheKill(t *testing.T) {
+	for name, restartsFirst := range map[string]bool{"the process exits first": false, "the agent restarts first": true} {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(_ *testing.T, c *cluster) {
+				n := c.nodes["f"]
+				c.freezeWeb()
+				elapse(110*time.Second, "the guest does not count as hung yet")
+				c.awaitSaid(time.Minute, "status web", "it is about to be booted from its replica")
+				elapse(3*time.Second, "the agent asks libvirt to destroy the process")
+				c.stop(n)
+				if restartsFirst {
+					c.run(n)
+					elapse(5*time.Second, "the new agent checks the process")
+				}
+				c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Recover() })
+				if err := n.KVM().Destroy(c.t.Context(), uuidOf("web")); err != nil {
+					c.t.Fatal(err)
+				}
+				if !restartsFirst {
+					c.run(n)
+				}
+				c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+			})
+		})
+	}
+}
+
 // A backup job cannot end while QEMU hangs.
 func TestAGuestThatHangsDuringABackupIsFailedOver(t *testing.T) {
 	withRequired(t, func(_ *testing.T, c *cluster) {

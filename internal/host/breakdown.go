@@ -49,6 +49,9 @@ func (h *Host) checkBreakdown(ctx context.Context, g ft.Guest) time.Duration {
 	if cause != ft.BreakdownIOError {
 		cause = h.hangOf(ctx, g)
 	}
+	if cause == ft.BreakdownNone && clock.Now(ctx).Before(h.gate.CopyStates.Of(g.UUID).Down.ExitsBy) {
+		return hangCheckEvery // libvirt may still be destroying the process for the previous agent.
+	}
 	// Only a change is recorded, so that an I/O error that the driver has just recorded is not overwritten.
 	if cause != g.Breakdown && h.workers.SetBreakdown(g.UUID, cause) {
 		h.o.Leader.ReportSoon()
@@ -105,6 +108,7 @@ func (h *Host) terminate(ctx context.Context, g ft.Guest, cause ft.Breakdown) {
 	log := h.log("protect").With().Str("guest", g.Name).Str("why", cause.Text(h.o.Name)).Logger()
 	log.Error().Msg("terminating the guest's QEMU, so that the guest can be started from its replica")
 	defer h.o.Leader.ReportSoon()
+	h.gate.CopyStates.BeginTermination(clock.Now(ctx), g.UUID, cause)
 	h.workers.SetTermination(g.UUID, worker.Terminating)
 	err := h.o.Libvirt.Destroy(ctx, g.UUID)
 	switch {
@@ -114,5 +118,14 @@ func (h *Host) terminate(ctx context.Context, g ft.Guest, cause ft.Breakdown) {
 		h.workers.SetTermination(g.UUID, worker.Lingering)
 	default:
 		log.Warn().Err(err).Msg("the guest's QEMU could not be terminated: trying again")
+	}
+}
+
+// recallTerminations tells the workers which guests the previous agent has killed. Otherwise these would count as stopped by an
+// operator, and stay down.
+func (h *Host) recallTerminations() {
+	for uuid, cause := range h.gate.CopyStates.Terminations() {
+		h.workers.SetBreakdown(uuid, cause)
+		h.workers.SetTermination(uuid, worker.Terminating)
 	}
 }

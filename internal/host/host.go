@@ -88,6 +88,7 @@ func New(now time.Time, o Options) (*Host, error) {
 	h.watchFitness()
 	h.buildFreezer()
 	h.buildRestorer()
+	h.recallTerminations()
 	h.addPart("workers", h.workers.Run)
 	h.switchovers = newSwitchovers(h.switchOver, h.switchoverEnded)
 	h.addPart("switchovers", h.switchovers.Run)

@@ -42,6 +42,10 @@ type Down struct {
 	Why DownReason `json:"why"`
 	// Failure is set if, and only if, Why is StartWithdrawn.
 	Failure *ft.StartFailure `json:"failure,omitempty"`
+	// Breakdown is set if, and only if, Why is Terminated.
+	Breakdown ft.Breakdown `json:"breakdown,omitempty"`
+	// ExitsBy is until when a process of the guest may be the one that is being terminated. It is zero once that one has exited.
+	ExitsBy time.Time `json:"exits_by,omitzero"`
 }
 
 // DownReason is the reason in a Down.
@@ -52,27 +56,70 @@ const (
 	StartWithdrawn DownReason = "start-withdrawn" // the guest should run, but libvirt has refused to start it
 	KeptOff        DownReason = "kept-off"        // an operator has stopped the guest after a crash, which libvirt still reports
 	ArrivedOff     DownReason = "arrived-off"     // the guest moved here while shut off, and libvirt reports the end of its replica
+	Terminated     DownReason = "terminated"      // the agent has killed the guest after a breakdown, and libvirt reports it as destroyed
 )
 
 // SetDown stores why a guest has no process. If the reason has changed, it blocks while it writes the file.
 func (s *Store) SetDown(now time.Time, uuid string, down Down) {
-	if s.Of(uuid).Down == down {
-		return
+	if s.Of(uuid).Down != down {
+		s.setDown(now, uuid, down)
+		s.save(uuid)
 	}
+}
+
+// terminationTakes is longer than libvirt needs to destroy a process that ignores SIGTERM.
+const terminationTakes = time.Minute
+
+// BeginTermination records that the agent is about to kill a guest's process. It does not block, because the disk that has made the
+// guest hang may also hold the file.
+func (s *Store) BeginTermination(now time.Time, uuid string, cause ft.Breakdown) {
+	s.setDown(now, uuid, Down{Why: Terminated, Breakdown: cause, ExitsBy: now.Add(terminationTakes)})
+	s.changed.Raise()
+}
+
+// Terminations returns the breakdowns for which an agent has killed guests that have not run since, by UUID.
+func (s *Store) Terminations() map[string]ft.Breakdown {
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[string]ft.Breakdown{}
+	for uuid, e := range s.entries {
+		if e.state.Down.Why == Terminated {
+			all[uuid] = e.state.Down.Breakdown
+		}
+	}
+	return all
+}
+
+// followDown updates why a guest has no process from libvirt's description g. The caller holds s.mu.
+func (s *Store) followDown(e *entry, listedAt time.Time, g ft.Guest) {
+	down := &e.state.Down
+	switch {
+	case g.State.HasProcess() && listedAt.Before(down.ExitsBy):
+	case e.hasRun(g):
+		s.dropDown(e)
+	case !down.ExitsBy.IsZero():
+		down.ExitsBy = time.Time{}
+		e.unsaved = true
+		s.changed.Raise()
+	}
+}
+
+// setDown changes in memory why a guest has no process.
+func (s *Store) setDown(now time.Time, uuid string, down Down) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	e := s.entry(uuid)
 	e.state.Down = down
 	e.asOf = now
 	e.unsaved = true
-	s.mu.Unlock()
-	s.save(uuid)
 }
 
-// dropOvertakenFailures forgets the start failures of the guests that were started successfully while no agent was running.
+// dropOvertakenFailures forgets the start failures and terminations of the guests that were started successfully while no agent was running.
 func (s *Store) dropOvertakenFailures() {
 	for uuid, e := range s.entries {
 		failure := e.state.Down.Failure
-		if failure != nil && failure.OwnWrites == ft.OwnWritesNone && s.OwnWrites(uuid) == ft.OwnWritesPossible {
+		hadNoStarts := e.state.Down.Why == Terminated || failure != nil && failure.OwnWrites == ft.OwnWritesNone
+		if hadNoStarts && s.OwnWrites(uuid) == ft.OwnWritesPossible {
 			s.dropDown(e)
 		}
 	}

@@ -40,3 +40,38 @@ func TestWhatTheNextAgentMakesOfAWithdrawal(t *testing.T) {
 		})
 	}
 }
+
+func TestWhatTheNextAgentMakesOfATermination(t *testing.T) {
+	const running, off = ft.GuestRunning, ft.GuestShutOff
+	tests := []struct {
+		name   string
+		starts string
+		states []ft.GuestState // in listings that are 25 s apart
+		holds  bool
+	}{
+		{name: "the process has exited", states: []ft.GuestState{off}, holds: true},
+		{name: "the process exits late", states: []ft.GuestState{running, running, off, off}, holds: true},
+		{name: "the process has survived", states: []ft.GuestState{running, running, running, off}},
+		{name: "its owner starts it", states: []ft.GuestState{off, running}},
+		{name: "its owner has started and stopped it", starts: "started\n", states: []ft.GuestState{off}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			files, now := new(statefile.Memory), time.Unix(1000, 0)
+			s := open(t, files)
+			s.Written(now, "u-1", primary(3))
+			s.BeginTermination(now, "u-1", ft.BreakdownHang)
+			s.save("u-1")
+			files.Write(StartLog("u-1"), []byte(tt.starts))
+
+			s = open(t, files)
+			for _, state := range tt.states {
+				now = now.Add(25 * time.Second)
+				s.Follow(now, []ft.Guest{{UUID: "u-1", State: state, Pair: primary(3)}}, nil)
+			}
+			if got := s.Terminations()["u-1"]; (got == ft.BreakdownHang) != tt.holds {
+				t.Errorf("got %q; want a termination: %t", got, tt.holds)
+			}
+		})
+	}
+}

@@ -118,9 +118,7 @@ func (s *Store) Follow(listedAt time.Time, guests []ft.Guest, withheld []string)
 			continue
 		}
 		if e := s.entry(g.UUID); listedAt.After(e.asOf) {
-			if e.hasRun(g) {
-				s.dropDown(e)
-			}
+			s.followDown(e, listedAt, g)
 			s.setCopy(e, listedAt, e.state.afterListing(listedAt, g))
 		}
 	}
