@@ -41,6 +41,9 @@ func (b *keysAPI) oldCertificateUser(ctx context.Context) string {
 			return fmt.Sprintf("libvirt %v; run ftctl ca install, or restart the libvirt daemon", err)
 		}
 	}
+	if b.store.AwaitsDisconnects() {
+		return "a withdrawn host may still be connected to libvirt; run ftctl ca install"
+	}
 	names, err := b.replicas.WithEarlierCertificates(ctx)
 	switch {
 	case err != nil:

@@ -313,6 +313,32 @@ func TestFilesOfQEMUThatAreBehind(t *testing.T) {
 	})
 }
 
+// A rotation, and so ftctl ca withdraw, waits for each host that is behind.
+func TestAHostIsBehindUntilWithdrawnHostsAreDisconnected(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.authority()
+		c.up()
+		n := c.nodes["a"]
+		cfg, err := c.parseConfig(n, c.configOf(n))
+		if err != nil {
+			t.Fatal(err)
+		}
+		store, err := pki.OpenStore(n.name, pki.Files{}, cfg.Cluster.DataDir)
+		if err := errors.Join(err, store.BeginDisconnects()); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.keys("b")[n.name].Behind; !strings.Contains(got, "may still be connected to libvirt") {
+			t.Errorf("after a failure: got %q", got)
+		}
+		if err := store.EndDisconnects(); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.keys("b")[n.name].Behind; got != "" {
+			t.Errorf("after a success: got %q", got)
+		}
+	})
+}
+
 // A host is given a second certificate by hand. When it uses it, the first one is worthless for whoever has a copy.
 func TestASecondCertificateEndsTheFirst(t *testing.T) {
 	tier.Long(t)

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/url"
 	"os"
@@ -38,6 +39,37 @@ func (s *Store) Exclusively(install func() error) error {
 		return fmt.Errorf("lock %s: %w", dir.Name(), err)
 	}
 	return install()
+}
+
+// disconnectsPath returns the path of a file that exists while withdrawn hosts may still have connections to libvirt.
+func (s *Store) disconnectsPath() string { return filepath.Join(filepath.Dir(s.path), "disconnect") }
+
+// BeginDisconnects records that the connections of withdrawn hosts to libvirt must be closed. Call it before libvirt's files change,
+// so that the agent never reports the change as complete while such a connection is open.
+func (s *Store) BeginDisconnects() error {
+	// O_EXCL keeps root from following a symbolic link in the agent's directory.
+	f, err := os.OpenFile(s.disconnectsPath(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) { // Without the directory, no agent has ever run on this host.
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// EndDisconnects records that no withdrawn host is connected to libvirt.
+func (s *Store) EndDisconnects() error {
+	if !s.AwaitsDisconnects() {
+		return nil
+	}
+	return os.Remove(s.disconnectsPath())
+}
+
+// AwaitsDisconnects reports whether BeginDisconnects was called after the last EndDisconnects, by any process.
+func (s *Store) AwaitsDisconnects() bool {
+	_, err := os.Lstat(s.disconnectsPath())
+	return err == nil
 }
 
 // CheckLibvirtLoaded calls the function CheckLibvirtLoaded for this host. While new files are being installed, it returns an error instead of

@@ -51,32 +51,41 @@ func (m *Machine) Install(ctx context.Context) error {
 	if err := m.writeChanged(files); err != nil {
 		return err
 	}
-	return s.Exclusively(func() error { return m.installLibvirt(ctx, c, creds, s.WithdrawnNames()) })
+	return s.Exclusively(func() error { return m.installLibvirt(ctx, c, s, creds, s.WithdrawnNames()) })
 }
 
 // installLibvirt updates the certificate files of libvirt and QEMU, and makes libvirt reload them if it does not use them yet.
-// When libvirt stops trusting a CA, it also disconnects the withdrawn hosts.
-func (m *Machine) installLibvirt(ctx context.Context, c *config.Config, creds pki.Credentials, withdrawn []ft.HostID) error {
+// When libvirt stops trusting a CA, it also disconnects the withdrawn hosts. The agent reports it until that has succeeded.
+func (m *Machine) installLibvirt(ctx context.Context, c *config.Config, s *pki.Store, creds pki.Credentials, withdrawn []ft.HostID) error {
 	root := os.DirFS(m.root())
 	libvirt, qemu, err := creds.Updates(root, c.Host.Name)
 	if err != nil {
 		return err
 	}
 	filesChanged := slices.ContainsFunc(libvirt, func(f pki.File) bool { return !f.IsIn(root) })
-	if filesChanged && !removesCA(root, creds) {
+	reloads := len(libvirt) > 0 && m.ReloadLibvirt != nil && !m.DryRun
+	if reloads && len(withdrawn) > 0 && removesCA(root, creds) {
+		if err := s.BeginDisconnects(); err != nil {
+			return err
+		}
+	}
+	if filesChanged && !s.AwaitsDisconnects() {
 		withdrawn = nil // A host with such a name may have a new certificate, and may be migrating a guest here.
 	}
 	if err := m.writeChanged(underDir(m.root(), slices.Concat(libvirt, qemu))); err != nil {
 		return err
 	}
-	if len(libvirt) == 0 || m.ReloadLibvirt == nil || m.DryRun {
+	if !reloads {
 		return nil
 	}
 	// Even if no file has changed, the previous reload may have failed.
-	if filesChanged || pki.CheckLibvirtLoaded(ctx, c.MigrationURI(), c.Host.Name, creds) != nil {
-		return m.ReloadLibvirt(ctx, withdrawn)
+	if !filesChanged && !s.AwaitsDisconnects() && pki.CheckLibvirtLoaded(ctx, c.MigrationURI(), c.Host.Name, creds) == nil {
+		return nil
 	}
-	return nil
+	if err := m.ReloadLibvirt(ctx, withdrawn); err != nil {
+		return err
+	}
+	return s.EndDisconnects()
 }
 
 // removesCA reports whether libvirt's installed CA file has a CA that creds no longer trusts.

@@ -38,7 +38,7 @@ func TestLibvirtIsReloadedOnlyForNewFiles(t *testing.T) {
 		t.Fatal(err, err2)
 	}
 	for range 2 {
-		if err := m.installLibvirt(t.Context(), c, second.Credentials, nil); err != nil || reloads != 1 {
+		if err := m.installLibvirt(t.Context(), c, emptyStore(t), second.Credentials, nil); err != nil || reloads != 1 {
 			t.Errorf("%d reloads, %v: want 1", reloads, err)
 		}
 	}

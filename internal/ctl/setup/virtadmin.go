@@ -58,7 +58,7 @@ func reloadDaemons(root fs.FS, disconnect []ft.HostID, run virtAdmin) error {
 			continue
 		}
 		if err := admin.disconnect(daemon, disconnect); err != nil {
-			errs = append(errs, fmt.Errorf("a withdrawn host may be connected to %s until you restart that daemon: %w", daemon, err))
+			errs = append(errs, fmt.Errorf("a withdrawn host may be connected to %s until you restart that daemon and repeat this command: %w", daemon, err))
 		}
 	}
 	return errors.Join(errs...)

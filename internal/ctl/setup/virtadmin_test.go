@@ -46,9 +46,11 @@ func TestOnlyWithdrawnHostsAreDisconnectedFromLibvirt(t *testing.T) {
 
 func TestWithdrawnHostsAreDisconnectedWhenLibvirtLosesACA(t *testing.T) {
 	var got []ft.HostID
+	var failure error
+	store := emptyStore(t)
 	c := config.Default()
 	c.Host.Name, c.Libvirt.MigrationURI = "host-a", "qemu+ssh://127.0.0.1/system"
-	m := Machine{Root: t.TempDir(), Stdout: io.Discard, ReloadLibvirt: func(_ context.Context, hosts []ft.HostID) error { got = hosts; return nil }}
+	m := Machine{Root: t.TempDir(), Stdout: io.Discard, ReloadLibvirt: func(_ context.Context, hosts []ft.HostID) error { got = hosts; return failure }}
 	issue := func(name string) credentials {
 		ca, err := pki.CreateCA(filepath.Join(m.Root, name), name)
 		if err != nil {
@@ -66,10 +68,26 @@ func TestWithdrawnHostsAreDisconnectedWhenLibvirtLosesACA(t *testing.T) {
 	}
 	both, withdrawn := own.Credentials, []ft.HostID{"host-f"}
 	both.CA = slices.Concat(other.CA, own.CA)
-	if err := m.installLibvirt(t.Context(), c, both, withdrawn); err != nil || got != nil {
+	if err := m.installLibvirt(t.Context(), c, store, both, withdrawn); err != nil || got != nil {
 		t.Errorf("after adding a CA: disconnected %v, %v", got, err)
 	}
-	if err := m.installLibvirt(t.Context(), c, own.Credentials, withdrawn); err != nil || !slices.Equal(got, withdrawn) {
-		t.Errorf("after removing a CA: disconnected %v, %v", got, err)
+	// The second attempt changes no file, but must still disconnect them.
+	for _, failure = range []error{errors.New("it failed"), nil} {
+		got = nil
+		if err := m.installLibvirt(t.Context(), c, store, own.Credentials, withdrawn); !errors.Is(err, failure) || !slices.Equal(got, withdrawn) {
+			t.Errorf("after removing a CA: disconnected %v, %v; want %v, %v", got, err, withdrawn, failure)
+		}
+		if got, want := store.AwaitsDisconnects(), failure != nil; got != want {
+			t.Errorf("after the result %v, the agent reports open connections: got %t, want %t", failure, got, want)
+		}
 	}
+}
+
+func emptyStore(t *testing.T) *pki.Store {
+	t.Helper()
+	s, err := pki.OpenStore("host-a", pki.Files{}, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
 }
