@@ -87,7 +87,9 @@ func TestConcurrentStartsDoNotShareTheFreeMemory(t *testing.T) {
 		c.awaitReported("shop")
 		c.onA("protect shop --to host-a --yes", 0, "")
 		c.onA("stop shop --yes", 0, "")
-		c.onA("start batch shop --dry-run", 0, "host-c will be 256 MiB beyond its memory limit")
+		c.onA("start shop --dry-run", 0, "")
+		c.onA("start batch shop --dry-run", exit.Failed, "cannot start shop: host-c is 256 MiB of memory short")
+		c.onA("start batch shop --overcommit --dry-run", 0, "host-c will be 256 MiB beyond its memory limit")
 		var refused atomic.Int32
 		var starts sync.WaitGroup
 		for _, name := range []string{"batch", "shop"} {

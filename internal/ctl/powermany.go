@@ -88,6 +88,7 @@ func (a *app) powerMany(ctx context.Context, r *workflow.Runner, names []string,
 // each guest's result through operation.Ended.
 func (a *app) runPowerSteps(ctx context.Context, r *workflow.Runner, s ft.Status, operation workflow.PowerMany) error {
 	var names []string
+	started := map[ft.HostID][]string{} // The UUIDs of the guests that the dry run has started.
 	for _, p := range slices.Concat(operation.Turns...) {
 		names = append(names, p.Called())
 		if !a.isDryRun {
@@ -97,7 +98,11 @@ func (a *app) runPowerSteps(ctx context.Context, r *workflow.Runner, s ft.Status
 		if operation.All && workflow.IsShuttingDown(workflow.GuestOf(s, p.Name)) { // The start would wait until the guest is off, and then start it.
 			expected.Changed = true
 		}
-		operation.OnGuestDone(p, expected, checkWithDryRun(ctx, bindRequest(r.SendPower, wire.PowerRequest{Pair: p.Name, Do: operation.Do})))
+		err := checkPower(ctx, r, wire.PowerRequest{Pair: p.Name, Do: operation.Do}, started[expected.Host])
+		if err == nil && expected.Changed && operation.Do == wire.PowerStart {
+			started[expected.Host] = append(started[expected.Host], workflow.GuestOf(s, p.Name).UUID)
+		}
+		operation.OnGuestDone(p, expected, err)
 	}
 	if a.isDryRun {
 		return nil
@@ -108,6 +113,20 @@ func (a *app) runPowerSteps(ctx context.Context, r *workflow.Runner, s ft.Status
 		}
 	}
 	r.PowerInTurns(ctx, operation)
+	return nil
+}
+
+// checkPower performs the dry run of one power request. earlier has the UUIDs of the guests that the command would have started on
+// the same host. They are sent in a second request, for the reason in wire/rollingupgrade.go.
+func checkPower(ctx context.Context, r *workflow.Runner, request wire.PowerRequest, earlier []string) error {
+	err := checkWithDryRun(ctx, bindRequest(r.SendPower, request))
+	if err != nil || len(earlier) == 0 || r.Overcommit {
+		return err
+	}
+	request.With = earlier
+	if err := checkWithDryRun(ctx, bindRequest(r.SendPower, request)); ft.CauseOf(err) == ft.CauseNoMemory {
+		return err
+	}
 	return nil
 }
 

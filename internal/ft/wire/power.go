@@ -28,6 +28,8 @@ type PowerRequest struct {
 	All bool `json:"all,omitempty"`
 	// Overcommit allows a start that the leader would refuse with ft.CauseNoMemory.
 	Overcommit bool `json:"overcommit,omitempty"`
+	// With has the UUIDs of the guests that a dry run would have started before this one, so that their memory counts.
+	With []string `json:"with,omitempty"`
 }
 
 // PowerOrder is the leader's order to the host with a guest's newest data to execute a PowerRequest.

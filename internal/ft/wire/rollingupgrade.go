@@ -23,7 +23,8 @@ import (
 //   - The relay's call "trusts_qemu". Without it, an agent that was rolled back asks for a restart of the relay.
 //
 // Version 0.7 also rejects unknown kinds of ledger entries and events, and unknown keys in an operator's request. So
-// PowerRequest.Overcommit is sent only after a refusal that version 0.7 never gives.
+// PowerRequest.Overcommit is sent only after a refusal that version 0.7 never gives, and PowerRequest.With only in an additional
+// dry run, whose other errors are ignored.
 
 // previousRelease is the oldest release whose agents can be in one cluster with this version.
 const previousRelease = "0.7"

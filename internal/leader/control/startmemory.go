@@ -23,7 +23,7 @@ func (l *Controller) admitStart(r wire.PowerRequest, host ft.HostID, guest ft.Gu
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !r.Overcommit {
-		others := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(s.uuids[host]))), func(uuid string) bool { return uuid == guest.UUID })
+		others := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.uuids[host], r.With)))), func(uuid string) bool { return uuid == guest.UUID })
 		// The view is read under the lock, so that it shows every start that has left the list.
 		err = leader.CheckStartMemory(l.Voter.Ledger().FailoverRecords, new(l.View()), host, guest, others)
 	}
