@@ -532,3 +532,21 @@ func TestAnErrorIsNoChainOfColons(t *testing.T) {
 	_, _, page := get(t, Options{Host: "host-2", Source: made{err: errors.New("host-1 does not answer: no route to host")}}, "/", "")
 	wantAll(t, page, "No leader answers: host-1 does not answer; no route to host")
 }
+
+// confirming is a cluster whose failover.mode is confirm.
+type confirming struct{ Source }
+
+func (c confirming) Status(ctx context.Context) (ft.Status, error) {
+	s, err := c.Source.Status(ctx)
+	s.Failover = &ft.FailoverTerms{Mode: "confirm"}
+	return s, err
+}
+
+func TestEveryViewSaysThatFailoversWait(t *testing.T) {
+	o := Options{Host: "host-2", Source: confirming{cluster(6, 3, 10)}}
+	for _, view := range []string{"/", "/?guest=vm-1", "/?host=host-1", "/?tab=hosts", "/?tab=events", placement} {
+		if _, _, page := get(t, o, view, ""); strings.Count(page, "failovers wait for an operator") != 1 {
+			t.Errorf("%s does not say it exactly once", view)
+		}
+	}
+}
