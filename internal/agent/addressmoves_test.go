@@ -75,3 +75,33 @@ func TestCommandsSayThatTheAddressStaysBehind(t *testing.T) {
 		c.webIsOn("f", "b")
 	})
 }
+
+// No hook is called for a guest without a replica. pg-1 and pg-2 are members of a group, and legacy is unprotected.
+func TestCommandsSayThatTheAddressOfAMigratedGuestStaysBehind(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.removeExampleGuests("abcdef")
+		for _, name := range []string{"pg-1", "pg-2", "legacy"} {
+			c.single("c", name)
+		}
+		c.nodes["c"].SetAttachments(ft.Attachment{Name: "the network inner", Source: "inner", IsLocal: true})
+		c.start(everyone)
+		c.settled("a", len(everyone))
+		c.awaitLedgerVersion(c.voters, ft.LedgerNewest)
+		c.awaitReported("legacy")
+		if err := c.nodes["a"].client.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: []string{"pg-1", "pg-2"}}); err != nil {
+			t.Fatal(err)
+		}
+		c.settledWith("a", func(s ft.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
+		for command, guest := range map[string]string{
+			"rebalance": "pg-", "drain host-c": "pg-1", "drain host-c --primaries": "legacy will stay behind, because the network inner ends at the host",
+		} {
+			c.onA(command+" --dry-run", 0, "the address of "+guest)
+			c.onA(command, exit.Usage, "the address of "+guest) // There is no terminal for the question.
+		}
+		for _, guest := range []string{"pg-1", "legacy"} {
+			c.onA("maintain host-c --each /bin/true --dry-run", 0, "the address of "+guest)
+		}
+		c.onA("config set protect.no_clients inner --yes", 0, "")
+		c.settledWith("a", func(s ft.Status) bool { return s.HostsByName()["host-c"].LocalNetworks == nil })
+	})
+}

@@ -76,7 +76,7 @@ func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryR
 	if err != nil {
 		return spec, err
 	}
-	spec.LocalNetworks, _ = b.localNetworks(ctx, r.UUID, spec.Name)
+	spec.LocalNetworks, _ = b.localNetworks(ctx, r.UUID, spec.Name, bridgeChecks{})
 	if !ft.IsNameForAddressHook(spec.Name) && b.addresses.HasHook(spec.Name) {
 		spec.Notes = append(spec.Notes, "its address hook cannot be called, because "+ft.UnfitHookName+"; rename the guest")
 	}

@@ -138,6 +138,7 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 		return err
 	}
 	unreachable := round.WarnIfAddressesStay(*s, workflow.RoutesOff(*s, slices.Concat(batches...))...)
+	unreachable = append(unreachable, round.WarnOfMigrations(s.Hosts, obstacles.Migrations)...)
 	if err := obstacles.Refusal(m.restartGuests); err != nil {
 		return err
 	}

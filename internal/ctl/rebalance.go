@@ -218,6 +218,7 @@ func (a *app) draftPlan(ctx context.Context, request wire.PlanRequest, preflight
 		r.Preflight(ctx, &d.plan)
 	}
 	r.NoteRemovals(ctx, d.plan)
+	r.WarnOfMigrations(d.hosts, d.plan.Moves)
 	return d, ctx.Err()
 }
 

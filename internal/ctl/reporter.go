@@ -83,7 +83,12 @@ func (r reporter) question(ctx context.Context, plan ft.Plan) string {
 	if len(deleted) > 0 {
 		question += ", and delete the old replicas of " + phrase.List(deleted, 4) + ", with their disks"
 	}
-	return question + "?"
+	cl, err := r.cluster()
+	if err != nil {
+		return question + "?"
+	}
+	hosts, _ := r.runner(cl).HostsAndPause(ctx)
+	return workflow.LostByMigrations(hosts, plan.Moves).Ask(question + "?")
 }
 
 // Detached prints the result of a plan that was started with --wait=false.

@@ -212,7 +212,7 @@ type Guest struct {
 	// NoLink lists the host's bridges and interfaces that an instance of a mirrored or COLO pair needs and that have no link.
 	NoLink []string `json:"no_link,omitempty"`
 	// LocalNetworks names the networks of a mirrored or COLO primary that end at its host, unless the guest has an address hook.
-	// It is also set for the secondary of a replicated pair. It omits the networks in the setting protect.no_clients.
+	// It is also set for any other running guest except a replica or a COLO secondary. It omits the networks in the setting protect.no_clients.
 	LocalNetworks []string `json:"local_networks,omitempty"`
 	// NoClients is true if all networks of a mirrored or COLO primary are in the setting protect.no_clients.
 	NoClients bool `json:"no_clients,omitempty"`

@@ -256,6 +256,9 @@ type HostStatus struct {
 	ShutsDown bool `json:"shuts_down,omitempty"`
 	// Detail is a problem with the host, such as a libvirt that does not answer.
 	Detail string `json:"detail,omitempty"`
+	// By name, the running guests without a replica whose networks end at the host, with those networks. Clients lose such a guest
+	// if it is migrated. Omitted if there are none.
+	LocalNetworks map[string][]string `json:"local_networks,omitempty"`
 	// How the host's memory and vCPUs are divided. Omitted if its capacity is unknown.
 	Usage *HostUsage `json:"usage,omitempty"`
 	HostFacts

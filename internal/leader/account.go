@@ -95,7 +95,7 @@ func (c *statusBuilder) locate() {
 		guest.DataGiB = c.domain.guest.DataGiB
 	}
 	guest.NoClients = hasNoClients(a.record.Hosts, c.domain.guest)
-	if !guest.NoClients {
+	if !guest.NoClients && pair.Mechanism.IsMirroredOrCOLO() {
 		guest.LocalNetworks = c.domain.guest.LocalNetworks
 	}
 	guest.FailedOver = c.lastFailover()

@@ -57,7 +57,7 @@ func (d *decision) startAutomaticPlan() {
 	// A plan is executed as a whole, so if it exceeds the budget, plan again for fewer pairs.
 	for n := min(max(len(due), 1), budget); n > 0; n /= 2 {
 		snapshot, wanted := d.pinnedSnapshot(due[:min(n, len(due))], inCooldown)
-		plan, err := planner.Plan(snapshot, o)
+		plan, err := planner.Plan(d.withAddressesPinned(snapshot), o)
 		switch {
 		case err != nil || len(plan.Moves) == 0:
 			return
@@ -120,6 +120,7 @@ func (d *decision) pairsDueForMove() []string {
 		crowdedSince := d.state.CrowdedSince[name]
 		isMisplaced := row.Placed == ft.PairNonCompliant || table.HasDisallowedReplica(p)
 		switch {
+		case d.secondaryMustKeepAddress(&table.Snapshot.Pairs[p], draining):
 		case isMisplaced && known && d.ago(violation.Since) >= auto.After:
 			all = append(all, duePair{name, violation.Since})
 		case hasSecondaryAmong(&table.Snapshot.Pairs[p], draining):

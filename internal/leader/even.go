@@ -22,11 +22,7 @@ func (d *decision) balanceMemory(budget int, inCooldown map[string]bool) {
 	}
 	d.state.EvenNext = d.now.Add(autoPlanInterval)
 	snapshot, _ := d.pinnedSnapshot(nil, inCooldown)
-	for i := range snapshot.Pairs {
-		if p := &snapshot.Pairs[i]; d.secondaryWouldLoseAddress(p) {
-			p.Pinned = true
-		}
-	}
+	snapshot = d.withAddressesPinned(snapshot)
 	// The empty lists keep the plan from also repairing groups or creating secondaries.
 	plan, err := planner.Plan(snapshot, planner.Options{Even: auto.Even, Groups: []string{}, Protect: planner.ProtectOptions{Pairs: []string{}}})
 	switch {
@@ -38,14 +34,4 @@ func (d *decision) balanceMemory(budget int, inCooldown map[string]bool) {
 		d.state.UnevenSince = time.Time{}
 		d.beginRun(plan, nil, ft.Run{By: AutoBy})
 	}
-}
-
-// secondaryWouldLoseAddress reports whether the secondary of a replicated pair, which is a running guest with an address of its own,
-// would leave that address behind if it were migrated.
-func (d *decision) secondaryWouldLoseAddress(p *ft.Pair) bool {
-	if p.Mechanism.IsMirroredOrCOLO() || len(p.Secondaries) == 0 {
-		return false
-	}
-	address := ft.GuestAddress{LocalNetworks: findInstance(d.pairInstances(p.Name), p.Secondaries[0]).guest.LocalNetworks}
-	return address.WhyItStaysBehind("") != ""
 }

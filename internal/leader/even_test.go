@@ -40,11 +40,7 @@ func TestBalancingMigratesNoGuestWhoseAddressWouldStayBehind(t *testing.T) {
 	w.after(5 * time.Minute)
 	w.want(allThree)
 	w.carry()
-	for _, h := range w.hosts {
-		for i := range h.guests {
-			h.guests[i].LocalNetworks = []string{"the network routed"}
-		}
-	}
+	w.putAllOnLocalNetworks()
 	w.hosts["host-a"].free = ft.Resources{CPU: 8, MemoryMiB: 2048}
 	for range 3 {
 		w.after(time.Hour)

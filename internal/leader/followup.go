@@ -72,6 +72,9 @@ func (d *decision) followUp() {
 		snapshot = d.state.Avoiding(snapshot, name)
 		wanted[name] = true
 	}
+	if run.By == AutoBy {
+		snapshot = d.withAddressesPinned(snapshot)
+	}
 	groups := d.unrepairedGroups(run)
 	if len(wanted)+len(groups) == 0 {
 		return

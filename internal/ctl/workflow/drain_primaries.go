@@ -78,7 +78,7 @@ func (d *Drain) Announce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.Unreachable = d.WarnIfAddressesStay(status, routes...)
+	d.Unreachable = append(d.WarnIfAddressesStay(status, routes...), d.WarnOfMigrations(status.Hosts, evacuation.Moves)...)
 	d.migrations = evacuation.Moves
 	for _, m := range evacuation.Moves {
 		d.Report.Say("%s moves from %s to %s without stopping", m.Domain, m.From, m.To)

@@ -422,6 +422,10 @@ func (m *Round) balanceLoad(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, m.waitTimeout()) // After the timeout, the moves continue while the next batch is emptied.
 	defer cancel()
 	plan, err := m.Propose(ctx, wire.PlanRequest{Even: planner.DefaultEven})
+	hosts, _ := m.HostsAndPause(ctx)
+	if lost := LostByMigrations(hosts, plan.Moves); len(lost) > 0 {
+		err = fmt.Errorf("clients would lose %s", phrase.SomeOf(lost))
+	}
 	if err == nil {
 		err = m.quietRunner().Execute(ctx, plan)
 	}

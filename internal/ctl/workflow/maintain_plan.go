@@ -123,6 +123,8 @@ func leavesEnoughMembers(groups []ft.GroupStatus, hosts []ft.HostID) bool {
 type Obstacles struct {
 	Staying []ft.Problem // Staying lists the guests that cannot be moved while they run, named HOST/GUEST as in plans.
 	Fatal   []string     // Fatal lists the reasons why hosts cannot be stopped at all.
+	// Migrations lists the moves that empty the hosts, apart from switchovers. They are no obstacles, but may need a warning.
+	Migrations []ft.Move
 }
 
 // Refusal returns an error if the round may not begin. restart allows guests to go down with their hosts.
@@ -160,6 +162,7 @@ func (r *Runner) Obstacles(ctx context.Context, s *ft.Status, batches [][]ft.Hos
 			return o, err
 		}
 		o.Staying = append(o.Staying, plan.Unresolved...)
+		o.Migrations = append(o.Migrations, plan.Moves...)
 	}
 	return o, nil
 }
@@ -181,15 +184,19 @@ func (o *Obstacles) addPairs(pairs []ft.PairStatus, hosts []ft.HostID) {
 	}
 }
 
-// addMembers adds the group members that no plan can move away from the hosts.
+// addMembers adds the group members that no plan can move away from the hosts, and the moves of that plan.
 func (o *Obstacles) addMembers(s ft.Snapshot, hosts []ft.HostID) error {
-	if len(membersStaying(ft.Plan{}, s.Groups, hosts)) == 0 {
-		return nil // No member runs on these hosts.
+	hasRunningSecondary := slices.ContainsFunc(s.Pairs, func(p ft.Pair) bool {
+		return !p.Mechanism.IsMirroredOrCOLO() && slices.ContainsFunc(hosts, p.HasSecondaryOn)
+	})
+	if len(membersStaying(ft.Plan{}, s.Groups, hosts)) == 0 && !hasRunningSecondary {
+		return nil // The plan would move only replicas.
 	}
 	plan, err := planDrain(s, hosts)
 	if err != nil {
 		return err
 	}
+	o.Migrations = append(o.Migrations, plan.Moves...)
 	for _, m := range membersStaying(plan, s.Groups, hosts) {
 		o.Staying = append(o.Staying, ft.Problem{Pair: string(m.Host) + "/" + m.Domain, Reason: fmt.Sprintf("%s (group %s)", m.Reason, m.group)})
 	}

@@ -97,6 +97,7 @@ func (r *Runner) Preview(ctx context.Context, plan ft.Plan) error {
 		pause = nil
 	}
 	r.Report.ShowPlan(plan, hosts, pause)
+	r.WarnOfMigrations(hosts, plan.Moves)
 	return ErrorIfPaused(pause)
 }
 
