@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 
 	"ftagent/internal/base/text"
@@ -73,7 +74,7 @@ func runningFailover(v *ft.View, f ft.Failover, verdict Verdict, status wire.Fai
 	case status.Protection.Suspended != nil:
 		why = status.Protection.Suspended.String()
 	case !verdict.Alive || f.To == "":
-		why, cause = verdict.WhyUnsafe(), ft.CauseCatchingUp
+		why, cause = cmp.Or(verdict.WhyUnsafe(), "it is not running, or its host is not responding"), ft.CauseCatchingUp
 	case status.Protection.Unready != "":
 		why = status.Protection.Unready
 	case status.Protection.State != ft.ProtectionProtected && !status.Record.Diskless:
