@@ -73,6 +73,42 @@ func TestAHungGuestIsFailedOver(t *testing.T) {
 	})
 }
 
+// libvirt completes a destroy whose client has died. The next agent finds the process either gone or about to go.
+func TestAHungGuestIsFailedOverAlthoughItsAgentDiesDuringTheKill(t *testing.T) {
+	for name, restartsFirst := range map[string]bool{"the process exits first": false, "the agent restarts first": true} {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(_ *testing.T, c *cluster) {
+				n := c.nodes["f"]
+				c.freezeWeb()
+				elapse(110*time.Second, "the guest does not count as hung yet")
+				c.awaitSaid(time.Minute, "status web", "it is about to be booted from its replica")
+				elapse(3*time.Second, "the agent asks libvirt to destroy the process")
+				c.stop(n)
+				if restartsFirst {
+					c.run(n)
+					elapse(5*time.Second, "the new agent checks the process")
+				}
+				c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Recover() })
+				if err := n.KVM().Destroy(c.t.Context(), uuidOf("web")); err != nil {
+					c.t.Fatal(err)
+				}
+				if !restartsFirst {
+					c.run(n)
+				}
+				c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+			})
+		})
+	}
+}
+
+// A backup job cannot end while QEMU hangs.
+func TestAGuestThatHangsDuringABackupIsFailedOver(t *testing.T) {
+	withRequired(t, func(_ *testing.T, c *cluster) {
+		c.onWeb("f", func(d *qemusim.Domain) { d.Job = "a backup"; d.QEMU.Freeze() })
+		c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") })
+	})
+}
+
 // A new leader on the guest's host, or on the replica's, does not start the two minutes again.
 func TestAHungGuestIsFailedOverByANewLeader(t *testing.T) {
 	for _, leader := range []string{"f", "b"} {
@@ -160,12 +196,14 @@ func TestAHungGuestThatCannotBeFailedOverIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAHungGuestWithSharedDisksIsFailedOverOnceItsProcessHasExited(t *testing.T) {
+// withCreatedWeb runs f while web, with a changed definition, is on host-f and has its replica on host-b.
+func withCreatedWeb(t *testing.T, change func(*qemusim.Definition), f func(*testing.T, *cluster)) {
+	t.Helper()
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = oneTry + "[failover]\nmode = 'auto'\n"
 		def := qemusim.Ordinary(uuidOf("web"), "web", 1, 1).In(c.nodes["f"].KVM().GuestDir())
 		def.Demand = guest("web", ft.RolePrimary).Demand
-		def.Shared = []ft.SharedDisk{{Target: "vdz", Path: "/shared/web"}}
+		change(&def)
 		c.sim.World().Shared = map[string]bool{"/shared/web": true}
 		if err := c.nodes["f"].Create(def); err != nil {
 			t.Fatal(err)
@@ -174,7 +212,16 @@ func TestAHungGuestWithSharedDisksIsFailedOverOnceItsProcessHasExited(t *testing
 		c.settled("a", 6)
 		c.protect("web", ft.MechanismMirror, "host-b")
 		c.webIsOn("f", "b")
+		f(t, c)
+	})
+}
 
+func addSharedDisk(def *qemusim.Definition) {
+	def.Shared = []ft.SharedDisk{{Target: "vdz", Path: "/shared/web"}}
+}
+
+func TestAHungGuestWithSharedDisksIsFailedOverOnceItsProcessHasExited(t *testing.T) {
+	withCreatedWeb(t, addSharedDisk, func(t *testing.T, c *cluster) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.HangDisks() })
 		c.awaitCriticalAlarm(4*time.Minute, ft.AlarmHung, "may still write to its shared disks")
 		c.throughout(time.Minute, func() {

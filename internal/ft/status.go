@@ -256,6 +256,9 @@ type HostStatus struct {
 	ShutsDown bool `json:"shuts_down,omitempty"`
 	// Detail is a problem with the host, such as a libvirt that does not answer.
 	Detail string `json:"detail,omitempty"`
+	// By name, the running guests without a replica whose networks end at the host, with those networks. Clients lose such a guest
+	// if it is migrated. Omitted if there are none.
+	LocalNetworks map[string][]string `json:"local_networks,omitempty"`
 	// How the host's memory and vCPUs are divided. Omitted if its capacity is unknown.
 	Usage *HostUsage `json:"usage,omitempty"`
 	HostFacts
@@ -463,8 +466,8 @@ type PairProtection struct {
 	// The CD and floppy drives, such as hdc, that would be empty after a failover, because the replica's host does not have
 	// their media. Omitted if there are none.
 	EmptyDrives []string `json:"empty_drives,omitempty"`
-	// The disks, such as vdb, that the replica has but that a failover would leave out, because the guest's host has an older
-	// agent and they are not in the guest's persistent definition. Omitted if there are none.
+	// The disks, such as vdb, that the replica has but that a failover would leave out, because the guest's host has sent a
+	// definition without them. Omitted if there are none.
 	LeftOut []string `json:"left_out_disks,omitempty"`
 	// The settings that were replaced to fit the guest's host, such as the port of its console, with one sentence each. Omitted
 	// if there are none.

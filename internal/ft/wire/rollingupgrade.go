@@ -18,13 +18,14 @@ import (
 //   - ft.Guest.Heavy, even if it is false. Without it, the guest's host sends the replica its definition again.
 //   - ft.Status.GuestCount. Without it, ftctl builds an incomplete list of guests.
 //   - CreateSecondary.Named and CreateSecondary.Locations. Without them, a replica gets other export names and image paths.
-//   - Checkup.LeaderSettings, which ftctl doctor compares between hosts. Its input must not change for the same settings.
+//   - Checkup.LeaderSettings. Without it, ftctl doctor compares a digest that also covers the receivers.
 //   - The words of phrase.BlockedByReplica, by which a leader recognizes a guest that waits for its lost replica.
 //   - The relay's call "trusts_qemu". Without it, an agent that was rolled back asks for a restart of the relay.
 //
 // Version 0.7 also rejects unknown kinds of ledger entries and events, and unknown keys in an operator's request. So
-// PowerRequest.Overcommit is sent only after a refusal that version 0.7 never gives. For the same reason, the note of a start
-// (ft.StartNote) is part of a lease request or a heartbeat. Version 0.7 does not store it, but refuses both after a takeover.
+// PowerRequest.Overcommit is sent only after a refusal that version 0.7 never gives, and PowerRequest.With only in an additional
+// dry run, whose other errors are ignored. For the same reason, the note of a start (ft.StartNote) is part of a lease request or
+// a heartbeat. Version 0.7 does not store it, but refuses both after a takeover.
 
 // previousRelease is the oldest release whose agents can be in one cluster with this version.
 const previousRelease = "0.7"

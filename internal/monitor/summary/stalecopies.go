@@ -45,7 +45,7 @@ func StaleCopy(c ft.StaleCopy) StaleLine {
 		line.Command, line.Purpose = c.Recover, RecoversGuest
 	}
 	if !c.Until.IsZero() {
-		line.Text += ". It is kept at least until " + phrase.Clock(c.Until)
+		line.Text += ", not before " + phrase.Clock(c.Until)
 	}
 	return line
 }
