@@ -77,7 +77,8 @@ func TestTheCopyOfAStandaloneGuestIsKept(t *testing.T) {
 		c.isolate(f, false)
 		c.regainPower("f")
 		c.awaitUniqueCopyOnF()
-		c.awaitSaid(time.Minute, "failback web --dry-run", uniqueWrites)
+		c.settled("a", 6)
+		c.onA("failback web --yes", exit.Refused, uniqueWrites)
 	})
 }
 
