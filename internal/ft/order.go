@@ -31,6 +31,9 @@ type Order struct {
 	// Strict says that a guest that becomes a COLO pair must never be unprotected during a move. For an
 	// existing pair, see its metadata.
 	Strict bool `json:"strict,omitempty"`
+	// KeepEarlier makes the destination refuse a resync that would destroy the complete copy that it has, because it cannot keep
+	// the copy's content until the resync ends.
+	KeepEarlier bool `json:"keep_earlier,omitempty"`
 	// Reserve is the policy by which the destination decides whether it has enough capacity.
 	Reserve ReservePolicy `json:"reserve,omitzero"`
 }
@@ -151,6 +154,7 @@ const (
 	RefusedMechanism    = "mechanism"     // this version cannot move pairs of this kind
 	RefusedJournal      = "journal"       // the order cannot be saved on the source's disk
 	RefusedDisk         = "disk"          // a disk of the guest is missing and cannot be copied
+	RefusedOverwrite    = "overwrite"     // the resync would destroy the guest's last complete copy
 	RefusedRestarted    = "restarted"     // the source's agent, or a switchover's replica, restarted before anything began; retry
 	RefusedAborted      = "aborted"       // aborted on request
 	RefusedTimeout      = "timeout"       // aborted: it took too long

@@ -59,6 +59,8 @@ var transitions = []transition{
 	{Outdate{}, 0, states{ReplicaSyncing}, states{ReplicaInvalid}},
 	{Outdate{}, 0, states{ReplicaOutdated, ReplicaInvalid, FormerPrimary}, nil},
 	{Invalidate{}, 0, anySecondary, states{ReplicaInvalid}},
+	{BeginResync{}, DiskReplica, states{ReplicaOutdated}, states{ReplicaSyncing}},
+	{RestoreEarlier{}, DiskReplica, states{ReplicaSyncing, ReplicaInvalid}, states{ReplicaOutdated}},
 
 	// Failover.
 	{Promote{}, DiskReplica, append(states{ReplicaInSync}, anyPrimary...), standalone},
@@ -123,6 +125,7 @@ func (m PairMetadata) applyEvent(e ReplicationEvent) (PairMetadata, error) {
 	// A primary that becomes a replica may get a lower generation, because with several replicas the primary carries the
 	// highest number and each replica has its own.
 	demoted := role == RolePrimary && m.Role == RoleSecondary
+	_, isRestored := e.(RestoreEarlier)
 	switch to := m.State(); {
 	case !transitions[row].leadsTo(from, to):
 		return m, fmt.Errorf("%w: %s from %v to %v", ErrTransition, event.Name(), from, to)
@@ -130,7 +133,7 @@ func (m PairMetadata) applyEvent(e ReplicationEvent) (PairMetadata, error) {
 		return m, fmt.Errorf("%w: %s before the replica is compared", ErrTransition, event.Name())
 	case to.HasReplica() && after.HasSet() && after.Listed().Current() == nil:
 		return m, fmt.Errorf("%w: %s leaves no replica", ErrTransition, event.Name())
-	case after.Generation < before.Generation && !demoted:
+	case after.Generation < before.Generation && !demoted && !isRestored:
 		return m, fmt.Errorf("%w: %s from replica %d back to %d", ErrTransition, event.Name(), before.Generation, after.Generation)
 	case isReconfigure && (after.lifeCycle() != before.lifeCycle() || !reflect.DeepEqual(after.Set, before.Set)):
 		return m, fmt.Errorf("%w: Reconfigure changes more than settings", ErrTransition)

@@ -72,6 +72,8 @@ func TestApplyFollowsTheTable(t *testing.T) {
 		MarkCompared{},
 		Outdate{},
 		Invalidate{},
+		BeginResync{Generation: 6},
+		RestoreEarlier{Generation: 4},
 		Promote{Generation: 5},
 		PromoteOutdated{Generation: 105},
 		Retire{},

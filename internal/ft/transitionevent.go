@@ -177,6 +177,33 @@ func (Invalidate) apply(_ *PairMetadata, r *Replication) {
 	r.State = ProtectionSeeding
 }
 
+// RestoreEarlier records that a replica's images have the earlier state from before its resync, and are an outdated replica
+// again. It names no primary, so that the next resync compares the images.
+type RestoreEarlier EarlierState
+
+func (e RestoreEarlier) apply(_ *PairMetadata, r *Replication) {
+	r.Generation = e.Generation
+	r.State = ProtectionProtected
+	r.Outdated = true
+	r.Uncompared = e.Uncompared
+	r.Peer = Peer{}
+}
+
+// BeginResync turns an outdated replica into a new replica with a higher generation, whose resync will overwrite the images.
+type BeginResync struct {
+	Generation int
+	Peer       Peer // the primary
+	Uncompared bool
+}
+
+func (e BeginResync) apply(_ *PairMetadata, r *Replication) {
+	r.Generation = e.Generation
+	r.State = ProtectionSeeding
+	r.Outdated = false
+	r.Uncompared = e.Uncompared
+	r.Peer = e.Peer
+}
+
 // Promote makes a secondary the primary in a failover. If the agent is stopped before the guest has booted, the event is
 // applied again to the instance, which is already a primary by then.
 type Promote struct {

@@ -115,6 +115,7 @@ func (d *decision) isKnownOff(host ft.HostID) bool {
 
 // isUsable reports whether the guest should be recovered from a copy on a live host instead of from its newest restore point.
 func (d *decision) isUsable(record ownership.Guest, s reportedInstance) bool {
+	s = s.restored()
 	host := s.host.Host
 	isStale := isCopy(s.guest) && s.staleIn(record)
 	pausedForGood := isStale && isPausedPrimary(&s.guest)
@@ -201,7 +202,7 @@ func (s copySurvey) restoresInPlace() bool {
 // holdsNoData reports whether a copy is a replica that was never completed. Missing images do not prove that a copy is empty, because its
 // storage may only be unmounted.
 func (s reportedInstance) holdsNoData() bool {
-	return s.guest.IsReplica() && !s.storedState().WasInSync()
+	return s.guest.IsReplica() && !s.restored().storedState().WasInSync()
 }
 
 // describe returns the survey's result for the status.

@@ -143,6 +143,9 @@ func (d *decision) lastCompleteReplica(pair string) ft.HostID {
 	if complete == nil || desired.HostRequired && desired.Host == complete.host.Host {
 		return ""
 	}
+	if complete.guest.Earlier.IsKept() { // a resync has already begun there
+		return ""
+	}
 	return complete.host.Host
 }
 

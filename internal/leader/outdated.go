@@ -53,12 +53,13 @@ func (a *Assessment) newestOutdated() (best *reportedInstance) {
 	rankOf := func(s reportedInstance) []int {
 		return []int{s.generation(), oneIf(s.host.Host != a.primaryHost), oneIf(s.isReady())}
 	}
-	for i, s := range a.instances {
+	for _, reported := range a.instances {
+		s := reported.restored()
 		if !a.isLastResort(s) {
 			continue
 		}
 		if best == nil || cmp.Or(a.compareOutdatings(s, *best), slices.Compare(rankOf(s), rankOf(*best))) > 0 {
-			best = &a.instances[i]
+			best = &s
 		}
 	}
 	return best
@@ -80,6 +81,7 @@ func (a *Assessment) compareOutdatings(x, y reportedInstance) int {
 
 // isLastResort reports whether an operator could start the guest from the disks of an instance with ftctl failover --outdated.
 func (a *Assessment) isLastResort(s reportedInstance) bool {
+	s = s.restored()
 	state := s.state(a.record)
 	switch {
 	case !s.has(ft.DiskReplica) || !state.WasInSync() || s.generation() == 0:

@@ -37,6 +37,7 @@ func (c pairMaker) checkAgainstSecondary(protection ft.PairProtection, primary, 
 	isSyncing := primary.has(ft.DiskReplica) && primary.storedState() == ft.Syncing
 	if isSyncing && metadata.Next != "" && primary.hostIsAlive() { // Next is the host of the replica that is being created
 		protection.State, protection.Reason = ft.ProtectionSeeding, fmt.Sprintf("its replica on %s is not in sync yet", metadata.Next)
+		protection.Reason += earlierLossText(c.host(metadata.Next), primary.guest.UUID)
 	}
 	switch {
 	case secondary != nil:

@@ -59,6 +59,7 @@ type RepairState struct {
 	RetryAt      time.Time   // when to plan again
 	Avoid        []ft.HostID // the hosts on which the repair has failed, sorted
 	Unfit        []ft.HostID // the hosts on which the planner would not let an outdated replica rejoin
+	CannotKeep   []ft.HostID // the hosts that cannot keep the earlier state of the guest's last complete copy during a resync
 
 	// Newest is the host of the most recently added member of the guest's replica set, and Joined is when that replica came in
 	// sync.
@@ -160,6 +161,9 @@ func (d *decision) recordFailure(m ft.Move, phase ft.MovePhase, code, detail str
 	before, p := d.state.Repairs[m.Pair], d.pairNow(m.Pair)
 	why := strings.TrimPrefix(cmp.Or(detail, code), "on "+string(m.To)+", ")
 	repair := before.afterFailure(d.now, m.To, code, fmt.Sprintf("its replica could not be created on %s; %s", m.To, why))
+	if code == ft.RefusedOverwrite {
+		repair.CannotKeep = withHostAdded(repair.CannotKeep, m.To)
+	}
 	hasUsefulImages := p != nil && slices.Contains(p.Formers(), m.To) && d.isWorthWaiting(p)
 	mayRecover := !needsOtherHost(code) && d.ago(repair.FailingSince) < d.state.Settings.Reprotect.RebuildAfter
 	if hasUsefulImages && mayRecover {

@@ -53,7 +53,7 @@ func retryOptionsOf(code string) retryOptions {
 	case ft.RefusedPrimary:
 		return retryOptions{canRepeat: true, canReplan: true} // the primary's host did not answer, or the primary has moved
 	case ft.RefusedClash, ft.RefusedDestination, ft.RefusedCPU, ft.RefusedMachine, ft.RefusedVersion, ft.RefusedPages, ft.RefusedNUMA,
-		ft.RefusedNetwork, ft.RefusedDisk, ft.RefusedPorts:
+		ft.RefusedNetwork, ft.RefusedDisk, ft.RefusedPorts, ft.RefusedOverwrite:
 		return retryOptions{canGoElsewhere: true, canReplan: true} // a problem of the destination that stays until an operator fixes it
 	case ft.RefusedFaultDomain:
 		return retryOptions{canRepeat: true, canReplan: true} // this leader and a host learned of a changed label at different times

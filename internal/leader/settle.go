@@ -138,6 +138,7 @@ func (d *decision) sendOrder(m ft.Move, progress ft.MoveRun, pair ft.Pair, id st
 		ID: id, Term: term, Leader: d.view.Leadership.Leader, Move: m.Bare(), Pair: pair,
 		Level: level, Keys: keys, Relay: m.Kind == ft.KindRelay,
 		Restart: m.Restart, Strict: pair.Strict, Reserve: d.view.Snapshot.Policy.ReservePolicy(),
+		KeepEarlier: d.mustKeepEarlier(m),
 	}})
 }
 

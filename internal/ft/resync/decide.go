@@ -62,6 +62,7 @@ const (
 	Copy                              // Copy creates new images and sends all data.
 	CatchUp                           // CatchUp sends only the blocks that the images are known to be missing.
 	CatchUpAndCompare                 // CatchUpAndCompare is CatchUp followed by a comparison, because the images may contain writes that were never acknowledged.
+	Overwrite                         // Overwrite sends all data to the old images. Unlike Copy, it lets their earlier state be kept.
 )
 
 // CatchesUp reports whether the strategy starts by sending only the blocks that are known to be missing.
@@ -88,7 +89,8 @@ var (
 )
 
 // Decide chooses the strategy for a resync. The images catch up under the first claim that holds. If no claim holds, they are
-// compared, or replaced by a full copy if they do not match the guest's disks or cannot be read.
+// compared. They get a full copy if they do not match the guest's disks or cannot be read, and are deleted first unless they match
+// and are a complete copy.
 func Decide(e Evidence) Decision {
 	doubt := ErrUnknown
 	for _, claim := range e.Claims() {
@@ -103,6 +105,8 @@ func Decide(e Evidence) Decision {
 	switch {
 	case e.Unfit, e.OtherDisks:
 		return Decision{Strategy: Copy, Doubt: ErrUnfit}
+	case e.CannotCompare && e.Old.Pair.State().WasInSync():
+		return Decision{Strategy: Overwrite, Doubt: doubt}
 	case e.CannotCompare:
 		return Decision{Strategy: Copy, Doubt: doubt}
 	}

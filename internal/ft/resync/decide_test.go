@@ -91,7 +91,7 @@ func TestDecide(t *testing.T) {
 	}{
 		{"no evidence", Evidence{}, unknown},
 		{"no claim", evidence(), unknown},
-		{"no way to compare", evidence(cannotCompare), Decision{Strategy: Copy, Doubt: ErrUnknown}},
+		{"no way to compare", evidence(cannotCompare), Decision{Strategy: Overwrite, Doubt: ErrUnknown}},
 
 		{"a replica", evidence(own), byBitmap},
 		{"a replica after a clean end", evidence(own, restarted), Decision{Strategy: CatchUp, Since: 3, Basis: ShutdownRecord}},

@@ -28,6 +28,8 @@ type CreateSecondary struct {
 	// Since is the generation of the mirrored guest's earlier replica on the receiving host. The images of that replica are
 	// reused, and only later changes are sent. It is zero if there is no earlier replica or none is known.
 	Since int `json:"since,omitempty"`
+	// ChangedBytes is how much the guest has changed since that replica was dropped. It is zero if that is unknown.
+	ChangedBytes uint64 `json:"changed_bytes,omitempty"`
 	// Restarted is true if the guest's QEMU process has exited since the earlier replica (the one with generation Since) was in
 	// use. The receiving host then accepts that replica's images as the base of an incremental resync only if they still match
 	// its shutdown record. Otherwise a change to the images in the meantime would go unnoticed.

@@ -132,6 +132,8 @@ type Hypervisor interface {
 	// MakeSpace prepares the storage below an image for a disk that grows. dirty is true if the added space may contain old
 	// data.
 	MakeSpace(ctx context.Context, g ft.ImageGrowth) (dirty bool, err error)
+	// ScratchFree returns the free bytes on the file system on which QEMU's processes store their scratch files.
+	ScratchFree(ctx context.Context) (bytes uint64, known bool)
 	// UpgradeImage converts a qcow2 image to the newest version of the format. No process may have the image open.
 	UpgradeImage(ctx context.Context, image string) error
 	// CanUpgrade reports whether UpgradeImage would convert the image.
@@ -222,6 +224,8 @@ type Encrypter interface {
 	// Flattened returns a definition in which each disk that has an encrypted backing file is a single encrypted image.
 	Flattened(doc string) (string, error)
 	CreateEncryptedImage(ctx context.Context, k ft.DiskSpec, bytes uint64) error
+	// WriteHead overwrites the beginning of a file, for the LUKS header of a scratch file.
+	WriteHead(ctx context.Context, file string, head []byte) error
 	// MissingSecret describes a libvirt secret that doc needs and this host does not have, with the command that fixes it. It returns
 	// an empty string if no secret is missing.
 	MissingSecret(ctx context.Context, doc string) (string, error)

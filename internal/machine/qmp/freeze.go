@@ -78,11 +78,29 @@ func (c Client) FormatQcow2(ctx context.Context, job, node string, bytes uint64)
 	return c.run(ctx, "blockdev-create", object{"job-id": job, "options": object{"driver": "qcow2", "file": node, "size": bytes}})
 }
 
-// Qcow2 is a block node for the qcow2 image that is stored in the node In. It is opened without a backing file.
-type Qcow2 struct{ Name, In string }
+// Qcow2 is a block node for the qcow2 image that is stored in the node In. Backing is its backing node, or empty for none.
+type Qcow2 struct{ Name, In, Backing string }
 
 func (n Qcow2) options() object {
-	return object{"driver": "qcow2", "node-name": n.Name, "file": n.In, "backing": nil}
+	o := object{"driver": "qcow2", "node-name": n.Name, "file": n.In, "backing": nil}
+	optional(o, "backing", n.Backing)
+	return o
+}
+
+// Prefix is a block node for the first bytes of the node Of. A write beyond them fails with ENOSPC.
+type Prefix struct {
+	Name, Of string
+	Bytes    uint64
+}
+
+func (n Prefix) options() object {
+	return object{"driver": "raw", "node-name": n.Name, "file": n.Of, "size": n.Bytes}
+}
+
+// BlockCommit starts a job that copies the data of the overlay j.Source into its backing node j.Target. The job is ready when
+// the target has flushed all of it.
+func (c Client) BlockCommit(ctx context.Context, j Copy) error {
+	return c.run(ctx, "block-commit", object{"job-id": j.Job, "device": j.Source, "base-node": j.Target, "auto-dismiss": false})
 }
 
 // BlockdevSnapshot inserts an overlay that is already open above a node. All later writes go to the overlay.

@@ -41,7 +41,14 @@ type BlockJob struct {
 	// IOStatus is "ok", or the error that has paused the job: "failed" or "nospace". Cont resets IOStatus but leaves the job
 	// paused.
 	IOStatus string `json:"io-status"`
+	Current  uint64 `json:"offset"` // the bytes that the job has copied
 }
+
+// Some values of BlockJob.IOStatus.
+const (
+	IOOK      = "ok"
+	IONoSpace = "nospace"
+)
 
 // QueryBlockJobs returns the jobs on block nodes.
 func (c Client) QueryBlockJobs(ctx context.Context) ([]BlockJob, error) {

@@ -106,3 +106,12 @@ func fileSystemID(s syscall.Statfs_t) string {
 	}
 	return fmt.Sprintf("%08x%08x", uint32(id[0]), uint32(id[1]))
 }
+
+// qemuStateDir contains the private directory of each QEMU process.
+const qemuStateDir = "/var/lib/libvirt/qemu"
+
+// ScratchFree returns the free bytes on the file system that has the private directories of QEMU's processes.
+func (c *Client) ScratchFree(ctx context.Context) (bytes uint64, known bool) {
+	s, err := syscallWithTimeout(ctx, c.statLocal, statTimeout, qemuStateDir, c.statfs)
+	return mulSat(s.Bavail, uint64(s.Bsize)), err == nil
+}

@@ -24,6 +24,9 @@ func (s *Sim) checkWrite(h *qemusim.Host, before, after *ft.PairMetadata) {
 	if from, to := before.State(), after.State(); !after.Mechanism.CanBecome(from, to) {
 		s.fail(checkTransition, "%s takes its half of %s (%v) from %v to %v", h.Name, after.Name, after.Mechanism, from, to)
 	}
+	if after.State() == ft.ReplicaOutdated && before.State() == ft.ReplicaInvalid {
+		s.checkRestored(h, after.Name)
+	}
 	if err := checkNoFalseClaim(before, after); err != nil {
 		s.fail(checkTransition, "%s rewrites its half of %s: %v", h.Name, after.Name, err)
 	}
@@ -97,4 +100,13 @@ func (s *Sim) countsOn(primaryHost ft.HostID, uuid string, at ft.HostID, generat
 		m := h.instance(uuid).dom.Metadata()
 		return m != nil && m.Role == ft.RolePrimary && m.Replication.Replicas().Current().On(at).Generation == generation
 	})
+}
+
+// checkRestored checks the disks of a replica whose metadata claim its earlier state again.
+func (s *Sim) checkRestored(h *qemusim.Host, pair string) {
+	for _, x := range s.host(h.Name).mirroredInstances() {
+		if x.metadata().Name == pair && x.dom.IsMixed() {
+			s.fail(checkTransition, "%s claims an earlier state of %s, but its disks are a mixture", h.Name, pair)
+		}
+	}
 }

@@ -21,7 +21,11 @@ func checkNoFalseClaim(was, is *ft.PairMetadata) error {
 	before, after := was.Replication, is.Replication
 	isCurrentReplica := is.Role == ft.RoleSecondary && !after.Outdated
 	wasHalfCopied := was.Role == ft.RoleSecondary && was.Mechanism == ft.MechanismMirror && before.State == ft.ProtectionSeeding
+	beginsResync := after.Generation > before.Generation && after.State == ft.ProtectionSeeding
+	undoesResync := after.Generation < before.Generation && after.Outdated
+	staysReplica := was.Role == ft.RoleSecondary && is.Role == ft.RoleSecondary
 	switch {
+	case staysReplica && (beginsResync || undoesResync):
 	case was.Role == ft.RoleSecondary && before.Outdated && isCurrentReplica:
 		return errors.New("an outdated replica becomes current")
 	case was.Role == ft.RolePrimary && before.LocalDiskFailure != "" && isCurrentReplica:

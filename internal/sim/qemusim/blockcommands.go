@@ -285,6 +285,10 @@ func (q *QEMU) open(in map[string]any, own bool) (name, refusal string) {
 		n.edges = append(n.edges, edge{fmt.Sprintf("children.%d", i), child})
 		n.next, n.bytes = i+1, q.nodes[child].bytes
 	}
+	if refusal := q.completeNode(n, in); refusal != "" {
+		q.close(n)
+		return n.name, refusal
+	}
 	q.nodes[n.name] = n
 	return n.name, ""
 }
@@ -312,6 +316,7 @@ func (q *QEMU) mayWrite(name string) (refusal string) {
 // close removes a node, and those of its children that nothing else needs.
 func (q *QEMU) close(n *node) {
 	delete(q.nodes, n.name)
+	q.forgetUndo(n.name)
 	for _, e := range n.edges {
 		if c := q.nodes[e.child]; c != nil && !c.own && q.parent(c.name) == "" {
 			q.close(c)

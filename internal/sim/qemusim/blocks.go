@@ -16,9 +16,11 @@ type blocks struct {
 	flash   *device // for the firmware's variables; nil: it has none
 	// Jobs are the block jobs that copy disks, by ID.
 	Jobs    map[string]*Job
-	nbd     int               // port of the NBD server; 0: it does not run
-	exports map[string]export // by ID
-	made    int               // counts the nodes without a name of their own
+	nbd     int                     // port of the NBD server; 0: it does not run
+	exports map[string]export       // by ID
+	scratch map[string]*scratchFile // the files in its own directory, by path
+	undo    map[string]*undoFile    // by disk
+	made    int                     // counts the nodes without a name of their own
 	// WritesFailed counts the guest's failed writes, and FlushesFailed its failed flushes.
 	WritesFailed, FlushesFailed int64
 	drains                      bool          // QEMU is blocked on a write to an unreachable host
@@ -52,6 +54,8 @@ type node struct {
 	file        string               // for libvirt's file node: its path
 	passThrough bool                 // it is a raw node or a filter that passes all requests to its child
 	local       bool                 // for an nbd node: it is connected to the relay
+	inactive    bool                 // it was opened while the process waited for a migration, and has not been exported
+	formatted   uint64               // the size of the qcow2 image that it contains
 	highest     uint64               // the end of the highest write
 }
 

@@ -55,6 +55,9 @@ type Host struct {
 	// Hung reports whether the calls about a guest block indefinitely. It may be nil.
 	Hung func(uuid string) bool
 
+	// ScratchBytes is the space on the file system for the scratch files of QEMU's processes, such as undo files.
+	ScratchBytes uint64
+
 	// Scans counts the full copies and full comparisons of replica disks on this host.
 	Scans int
 
@@ -101,6 +104,7 @@ type Domain struct {
 	modified map[string]time.Time // the modification time of each image
 	missed   map[string]backlog   // the writes that the replica was missing at the last clean shutdown
 	damage   map[string]uint64    // see Host.Damage
+	mixed    map[string]Content   // the content that a resync has partly overwritten; see IsMixed
 	stray    map[string]bool      // see HasStrayWrite
 	logged   *logFile             // the last activity log that an agent has read
 	owns     []ft.SharedDisk      // libvirt gives these files to root when QEMU ends
@@ -110,6 +114,7 @@ type Domain struct {
 func (w *World) Host(name ft.HostID, address string) *Host {
 	h := &Host{Name: name, Address: address, Images: map[string]bool{}, TPMs: map[string]string{}, KeptTPMs: map[string]string{}, Fail: map[string]error{}, w: w, domains: map[string]*Domain{}}
 	h.Pools = []ft.ImagePool{{Name: ft.DefaultPool, Dir: DefaultDir, Kind: ft.PoolOfFiles}}
+	h.ScratchBytes = freeBytes
 	h.Sizes = map[string]uint64{}
 	h.Version2 = map[string]bool{}
 	h.Replaced = map[string]bool{}

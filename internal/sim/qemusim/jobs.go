@@ -1,6 +1,7 @@
 package qemusim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -21,10 +22,13 @@ type Job struct {
 	pauses        bool   // an error pauses it
 	bypassed      bool   // the device no longer writes through its filter
 	begun, takes  time.Duration
-	resync        *resync // nil unless it resyncs through the relay
-	checks        bool    // it sends the disk to a comparison in the relay
-	after         int     // the guest's last write before it began
-	bytes, left   int64   // total and remaining bytes; used only with a Load
+	resync        *resync   // nil unless it resyncs through the relay
+	checks        bool      // it sends the disk to a comparison in the relay
+	after         int       // the guest's last write before it began
+	filter        string    // the filter of a job of an undo file, until the job ends
+	ioStatus      string    // the error that has paused such a job
+	restores      *undoFile // for a commit job: what it copies back
+	bytes, left   int64     // total and remaining bytes; used only with a Load
 }
 
 // copy starts to copy a node, either all of it or the changes in a bitmap.
@@ -41,6 +45,9 @@ func (q *QEMU) copy(command string, in map[string]any) (refusal string) {
 		return refusal
 	}
 	device := str(in, "device")
+	if tee := q.teeBelow(target); tee != "" {
+		return q.beginSaving(q.nodes[device], tee, in)
+	}
 	if command == "blockdev-backup" && str(in, "sync") == "none" { // it copies only on writes, and never ends
 		q.Jobs[id] = &Job{Status: "running", target: target, of: device, source: device}
 		return ""
@@ -83,6 +90,11 @@ func (q *QEMU) copy(command string, in map[string]any) (refusal string) {
 		q.beginResync(j)
 	}
 	q.weigh(j)
+	if s := j.resync; s != nil && !s.link.remote.ended() { // The job's first blocks arrive at once.
+		o := s.link.remote
+		o.overwrite(s.disk, s.sectors, uint64(j.bytes))
+		o.host.domains[o.uuid].mix(s.disk, q.host.domains[q.uuid])
+	}
 	q.Jobs[id] = j
 	return ""
 }
@@ -131,6 +143,9 @@ func (q *QEMU) state(j *Job) (status string, done int) {
 		return j.Status, 750
 	case past < j.takes:
 		return "running", int(1000 * past / j.takes)
+	case j.restores != nil:
+		q.restore(j)
+		return j.Status, 1000
 	case j.source != "":
 		q.sent(j)
 		return j.Status, 1000
@@ -172,7 +187,15 @@ func (q *QEMU) queryBlockJobs() any {
 		if q.Jobs[id].Status == "paused" {
 			io = "failed"
 		}
-		all = append(all, jsonObject{"device": id, "io-status": io})
+		j := q.Jobs[id]
+		job := jsonObject{"device": id, "io-status": cmp.Or(j.ioStatus, io)}
+		for _, u := range q.undo {
+			if id == u.save || id == u.tee {
+				job["status"], job["paused"] = j.Status, j.ioStatus != ""
+				job["offset"] = u.bytes()
+			}
+		}
+		all = append(all, job)
 	}
 	return all
 }
@@ -266,6 +289,9 @@ func (q *QEMU) endJob(command string, in map[string]any) (id, refusal string) {
 	force, _ := in["force"].(bool)
 	if j.Status == "paused" && !force {
 		return id, fmt.Sprintf("The block job for device '%s' is currently paused", id)
+	}
+	if j.filter != "" {
+		q.dropFilter(id)
 	}
 	guestWrites := q.Run == "running" && !j.bypassed
 	if force && j.pauses && j.Status != "concluded" && guestWrites {

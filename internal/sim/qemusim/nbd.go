@@ -117,6 +117,8 @@ func (q *QEMU) offer(command string, in map[string]any) (refusal string) {
 			return "this export is not simulated"
 		case q.nodes[node] == nil:
 			return missing(node)
+		case in["writable"] == true && q.undo[q.nodes[node].target] != nil && q.parent(node) != "":
+			return fmt.Sprintf("Permission conflict on node '%s': permissions 'write' are unshared by node '%s'", node, q.parent(node))
 		}
 		for _, d := range q.drives() {
 			if in["writable"] == true && (d.node == node && d != q.flash || slices.Contains(q.takers(d.node), node)) && q.Run != "inmigrate" {
@@ -127,6 +129,7 @@ func (q *QEMU) offer(command string, in map[string]any) (refusal string) {
 		if refusal != "" {
 			return refusal
 		}
+		q.activate(node)
 		q.exports[id] = export{str(in, "name"), node, q.w.connects(), bitmap}
 	}
 	return ""

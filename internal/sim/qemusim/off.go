@@ -104,7 +104,9 @@ func (t *OffTransfer) WriteRest() { t.write(t.read, &t.sectors) }
 
 func (t *OffTransfer) write(c Content, from *surface) {
 	d, disk := t.to.host.domains[t.to.uuid], t.to.imageOf(t.export.name)
+	t.to.overwrite(disk, allSectors(), 0)
 	t.to.host.setTime(d, disk)
+	delete(d.mixed, disk)
 	d.data[disk], d.surface(disk).sectors = c, from.sectors
 	delete(d.flushed, disk)
 	delete(d.stray, disk)

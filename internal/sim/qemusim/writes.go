@@ -166,6 +166,8 @@ func (q *QEMU) acknowledge() {
 			own.surface(d.target).write(at, now)
 		}
 		for _, o := range q.receivers(d) {
+			o.overwrite(d.target, at, 0)
+			o.host.domains[o.uuid].mix(d.target, &Domain{data: has})
 			o.host.touch(o.uuid, d.target)
 			o.host.domains[o.uuid].surface(d.target).write(at, now)
 			o.recordOn(d.target, at)
@@ -244,8 +246,11 @@ func (q *QEMU) equals(disk string, o *QEMU) bool {
 // Contents returns what the local disks of a guest have, by their targets.
 func (d *Domain) Contents() map[string]Content { return maps.Clone(d.data) }
 
-// Content returns what all local disks of a guest have; the zero value if they have different writes.
+// Content returns what all local disks of a guest have; the zero value if they have different writes, or are mixed.
 func (d *Domain) Content() (all Content) {
+	if d.IsMixed() {
+		return Content{}
+	}
 	for i, k := range d.Definition().Disks {
 		switch c := d.data[k.Target]; {
 		case i > 0 && c.span().written != all.span().written:
@@ -338,6 +343,7 @@ func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int)
 	detached := i < 0 // the job holds its image, to which nothing writes any more
 	if known && o.imageOf(s.link.Exports[s.disk]) == s.disk && (detached || q.toRelay(q.drives()[i]) != nil || q.acknowledged == j.after) {
 		theirs[s.disk] = q.host.domains[q.uuid].data[s.disk]
+		delete(o.host.domains[o.uuid].mixed, s.disk)
 		if s.origin == anywhere {
 			o.host.Scans++
 			o.host.domains[o.uuid].repair(s.disk, q.host.domains[q.uuid])
@@ -375,6 +381,8 @@ func (q *QEMU) reopen(in map[string]any) (names, refusal string) {
 			return "", "Failed to find node with node-name='" + str(options, "node-name") + "'"
 		case n.driver == "blkdebug": // it is only flushed
 			continue
+		case n.driver == "qcow2":
+			return n.name, q.setBacking(n, str(options, "backing"))
 		case child == nil:
 			return "", missing(str(options, "file"))
 		case n.driver != "raw":

@@ -85,6 +85,21 @@ func (h *Host) Kill(uuid string) {
 	h.kvm.End(uuid)
 }
 
+// SetScratchSpace sets the space that the host has for undo files.
+func (h *Host) SetScratchSpace(bytes uint64) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.kvm.ScratchBytes = bytes
+}
+
+// IsMixed reports whether an unfinished resync has overwritten a part of a guest's images on this host.
+func (h *Host) IsMixed(uuid string) bool {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	d := h.kvm.Domain(uuid)
+	return d != nil && d.IsMixed()
+}
+
 // Unlink cuts the host off from the QEMUs on all other hosts, or reconnects it.
 func (h *Host) Unlink(on bool) {
 	h.c.world.Lock()

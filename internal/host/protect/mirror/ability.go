@@ -51,6 +51,9 @@ func (d *Driver) WithReadiness(g ft.Guest) ft.Guest {
 	if d.Replicas == nil {
 		return g
 	}
+	if isUnfinished(g) {
+		g.Earlier = d.Replicas.undos.get(g.UUID).Earlier
+	}
 	if g.Pair.State().Outdated() {
 		g.ReplicationAddress = d.Replicas.Address
 	}

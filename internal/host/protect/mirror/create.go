@@ -96,13 +96,17 @@ func (r *Replicas) create(ctx context.Context, creation protect.Creation, dial D
 	}
 	images := newImages()
 	if creation.Found != protect.FindNothing {
-		if images, err = r.reuseOrRemove(ctx, req, creation.Definition, g, dial); err != nil {
+		if creation.Existing, err = r.restoreBeforeResync(ctx, g); err != nil {
+			return endpoint, err
+		}
+		if images, err = r.reuseOrRemove(ctx, req, creation.Definition, creation.Existing, dial); err != nil {
 			return endpoint, err
 		}
 	}
 	endpoint, err = r.build(ctx, creation, images)
 	// The old images may be unusable, for example because a volume has the wrong size.
-	if err != nil && images.Strategy != resync.Copy && !protect.Unanswered(err) {
+	imagesAreGone := !protect.Unanswered(err) && !hasCode(err, ft.RefusedOverwrite)
+	if err != nil && images.Strategy != resync.Copy && imagesAreGone {
 		r.Log.Warn().Err(err).Str("guest", req.Metadata.Name).Msg("the old images are unusable and were deleted")
 		return r.build(ctx, creation, newImages())
 	}
@@ -153,13 +157,19 @@ func (r *Replicas) build(ctx context.Context, creation protect.Creation, kept re
 		ownImages = images
 		images = nil
 	}
+	overwriting, err := r.overwritingFor(&creation, kept)
+	if err != nil {
+		return endpoint, err
+	}
 	replication := *req.Metadata.Replication
 	if err := r.resetForNewReplica(g.UUID, replication.Peer.Host); err != nil {
 		return endpoint, err
 	}
 	created, defined, err := r.Claim(ctx, images, func(ctx context.Context) error {
 		oldDoc, _ := hv.DomainXML(ctx, g.UUID) // If there is no old definition, there are no old media to delete.
-		err := r.Define(ctx, creation, &replication)
+		var stored ft.Replication
+		err := r.Define(ctx, creation, &stored)
+		replication.Ports = stored.Ports
 		if err == nil && oldDoc != "" {
 			if next, err := hv.DomainXML(ctx, g.UUID); err == nil {
 				r.dropMedia(ctx, g.UUID, oldDoc, next)
@@ -179,7 +189,10 @@ func (r *Replicas) build(ctx context.Context, creation protect.Creation, kept re
 		err = r.startProcess(ctx, ft.Guest{UUID: g.UUID, Name: g.Name}, r.nextUse(ctx, g.UUID))
 	}
 	if err == nil {
-		endpoint, err = r.open(ctx, g.UUID, req, replication, kept)
+		err = overwriting.open(ctx, func() (err error) {
+			endpoint, err = r.open(ctx, g.UUID, req, replication, kept)
+			return err
+		})
 		endpoint = kept.In(endpoint)
 		endpoint.Uncompared = kept.Strategy == resync.CatchUpAndCompare
 		memoryOf(r.Workers, g.UUID).history.Change(func(past *history) {
@@ -189,6 +202,12 @@ func (r *Replicas) build(ctx context.Context, creation protect.Creation, kept re
 	}
 	switch {
 	case len(created) == 0 && len(ownImages) > 0 && protect.Unanswered(err): // Old images were reused, and libvirt or QEMU did not answer.
+		return endpoint, errors.Join(err, r.postpone(ctx, g.UUID, replication.Generation))
+	case err != nil && overwriting.mustKeep():
+		r.Log.Warn().Err(err).Str("guest", g.Name).Msg("the old images are kept, because they may be the guest's last complete copy")
+		if !hasCode(err, ft.RefusedOverwrite) {
+			err = r.refuseOverwrite(ft.EarlierFailed)
+		}
 		return endpoint, errors.Join(err, r.postpone(ctx, g.UUID, replication.Generation))
 	case err != nil && defined:
 		return endpoint, errors.Join(err, r.Discard(ctx, g.UUID, ownImages))
@@ -230,7 +249,7 @@ func (r *Replicas) open(ctx context.Context, uuid string, req wire.CreateSeconda
 	}
 	o := r.offering(uuid, m.Ports, clientOf(req), others...)
 	return endpoint, r.WithMonitor(ctx, uuid, func(q protect.Monitor) error {
-		if kept.Strategy == resync.Compare {
+		if kept.Strategy == resync.Compare || kept.Strategy == resync.Overwrite {
 			if err := checkNoBacking(ctx, protect.On(q)); err != nil {
 				return err
 			}
@@ -278,7 +297,7 @@ func (r *Replicas) reuseDecision(uuid string, generation int) resync.Decision {
 }
 
 // markInSync records in the replica's metadata that it is in sync, if the request says so. From then on the replica receives
-// every write and can be promoted.
+// every write and can be promoted, so its earlier state is no longer needed.
 func (r *Replicas) markInSync(ctx context.Context, req wire.CreateSecondary, uuid string) error {
 	want := req.Metadata.Replication
 	if want.State != ft.ProtectionProtected {
@@ -289,19 +308,23 @@ func (r *Replicas) markInSync(ctx context.Context, req wire.CreateSecondary, uui
 		return err
 	}
 	if g.Pair.Replication.State == ft.ProtectionProtected {
-		return nil
+		return r.dropEarlier(ctx, g) // The previous request may have failed to do that.
 	}
 	if req.Off { // The copy sends no heartbeats, and the replica's shutdown record accepts no write after the last one.
 		r.lastHeartbeats.assumeHeartbeat(clock.Now(ctx), uuid)
 	}
-	return r.Apply(ctx, g, ft.MarkInSync{})
+	if err := r.Apply(ctx, g, ft.MarkInSync{}); err != nil {
+		return err
+	}
+	return r.dropEarlier(ctx, g)
 }
 
 // postpone gives up an attempt to create a replica from old images. It terminates the process and leaves the replica outdated,
 // but keeps the images for the next attempt.
 func (r *Replicas) postpone(ctx context.Context, uuid string, generation int) error {
 	r.spareInCleanup(uuid, generation)
-	return r.endAndOutdate(ctx, uuid, r.Hypervisor.Destroy)
+	r.forgetUndo(uuid)
+	return errors.Join(r.Gate.CopyStates.EndOverwriting(uuid), r.endAndOutdate(ctx, uuid, r.Hypervisor.Destroy))
 }
 
 // spareInCleanup keeps the old images when the order that has failed to create a generation asks for its removal.

@@ -148,8 +148,13 @@ func (d *Driver) Create(ctx context.Context, creation protect.Creation) (wire.En
 
 // Promote starts a guest from its replica on this host, for a failover. It ignores the given lease, and asks the leader for a
 // new one right before the start.
-func (d *Driver) Promote(ctx context.Context, ref wire.SecondaryRef, g ft.Guest, _ protect.Lease) error {
+func (d *Driver) Promote(ctx context.Context, ref wire.SecondaryRef, g ft.Guest, _ protect.Lease) (err error) {
 	replicas := d.Replicas
+	if ref.Outdated > 0 {
+		if g, err = replicas.restoreForFailover(ctx, g, ref.Outdated); err != nil {
+			return err
+		}
+	}
 	var st protect.State
 	if g.State.Active() {
 		if err := replicas.WithMonitor(ctx, g.UUID, func(m protect.Monitor) (err error) { st, err = protect.QueryState(ctx, m); return err }); err != nil {
@@ -177,6 +182,7 @@ func (d *Driver) Remove(ctx context.Context, ref wire.SecondaryRef, g ft.Guest) 
 	}
 	if err == nil {
 		replicas.dropMedia(ctx, g.UUID, oldDoc, "")
+		err = replicas.Gate.CopyStates.EndOverwriting(g.UUID)
 	}
 	return err
 }

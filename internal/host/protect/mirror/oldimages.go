@@ -42,6 +42,9 @@ func (r *Replicas) reuseOrRemove(ctx context.Context, req wire.CreateSecondary, 
 	if err := r.checkSnapshotsSurvive(ctx, g, decision, own, disks); err != nil {
 		return decision, err
 	}
+	if err := r.checkKeepsEarlier(ctx, req, g, decision, own); err != nil {
+		return decision, err
+	}
 	r.logDecision(g.Name, decision)
 	if decision.Strategy == resync.Copy {
 		return decision, r.Delete(ctx, g)
@@ -148,6 +151,8 @@ func (r *Replicas) logDecision(guest string, d resync.Decision) {
 	switch d.Strategy {
 	case resync.Copy:
 		line.Msg("replacing the old images")
+	case resync.Overwrite:
+		line.Msg("overwriting the old images")
 	case resync.Compare:
 		line.Msg("comparing the old images with the guest's disks")
 	case resync.CatchUp:

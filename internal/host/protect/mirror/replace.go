@@ -165,7 +165,7 @@ func (j *Job) outdateUnseen(ctx context.Context) error {
 func (j *Job) dropUnfinished(ctx context.Context, host ft.HostID, generation int) {
 	listedOnHost := j.Metadata.Replication.Replicas().On(host).Host != ""
 	if !listedOnHost {
-		j.DropSecondary(ctx, host, generation)
+		j.dropUnlessComplete(ctx, host, generation)
 	}
 }
 

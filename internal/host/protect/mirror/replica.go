@@ -78,6 +78,7 @@ type Replicas struct {
 	*protect.Secondaries
 	ReplicaOptions
 	lastHeartbeats lastHeartbeats
+	undos          undoTable
 }
 
 // history is what this agent remembers about its own work on a replica.
@@ -142,14 +143,14 @@ func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) 
 	return s.addExports(ctx, o, disks, images)
 }
 
-// images returns the disks including the firmware variables, and the name of each one's image node.
+// images returns the disks including the firmware variables, and the name of the node to export for each.
 func (s *Secondary) images(ctx context.Context, disks []ft.DiskSpec) (_ []ft.DiskSpec, images []string, err error) {
 	if disks, err = datapath.WithVariables(ctx, s.qemu, disks); err != nil {
 		return nil, nil, err
 	}
 	all, err := datapath.Observe(ctx, s.qemu, disks)
 	for _, d := range all {
-		images = append(images, protect.ImageBehind(d.Image))
+		images = append(images, d.ExportNode())
 	}
 	return disks, images, err
 }
@@ -300,12 +301,13 @@ func (r *Replicas) offer(ctx context.Context, m protect.Monitor, o Offering, dis
 // replica of the primary on the given host. The caller has exclusive access to the instance.
 func (r *Replicas) resetForNewReplica(uuid string, primary ft.HostID) error {
 	memoryOf(r.Workers, uuid).beginReplica()
+	r.forgetUndo(uuid)
 	if r.ShutdownRecords != nil {
 		if err := r.ShutdownRecords.Drop(uuid); err != nil {
 			return err
 		}
 	}
-	return errors.Join(r.ForgetOutcome(uuid, primary), r.ForgetStage(uuid))
+	return errors.Join(r.ForgetOutcome(uuid, primary), r.ForgetStage(uuid), r.Gate.CopyStates.EndOverwriting(uuid))
 }
 
 // endProcess shuts down a replica's process cleanly. A process that a guest has left, or whose arrival was undone, may still

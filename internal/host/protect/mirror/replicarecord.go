@@ -202,6 +202,9 @@ func (r *Replicas) endUnsynced(ctx context.Context, g ft.Guest) error {
 	if err != nil || !usesRelay {
 		return err
 	}
+	if _, err := r.restoreEarlier(ctx, g); err != nil { // The undo files end with the process.
+		r.Log.Warn().Err(err).Str("guest", g.Name).Msg("the earlier state of a replica could not be restored before the shutdown")
+	}
 	if err := r.prepareEnd(ctx, g); err != nil {
 		return err
 	}

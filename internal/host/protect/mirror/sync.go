@@ -33,6 +33,8 @@ type replacement struct {
 	// catchUpFrom is the generation of the outdated replica on the new host that is caught up from a bitmap. It is 0 if there is
 	// none.
 	catchUpFrom int
+	// changedBytes is how much the guest has changed since that replica was dropped.
+	changedBytes uint64
 	// oldImagesUntouched means that the new host has an outdated replica and has not agreed to resync it yet. A refusal must
 	// not delete that replica.
 	oldImagesUntouched bool
@@ -72,23 +74,20 @@ func (r *replacement) findImages(ctx context.Context) error {
 		return err
 	}
 	r.adoptLog(ctx)
-	_, known, err := datapath.Changed(ctx, r.primary.QEMU, r.copiedDisks(), previous.Generation)
+	changed, known, err := datapath.Changed(ctx, r.primary.QEMU, r.copiedDisks(), previous.Generation)
 	if err != nil || previous.Host != r.host { // An outdated replica on another host stays until commit removes it.
 		return err
 	}
 	if known {
 		r.catchUpFrom = previous.Generation
-	} else if r.driver.Agent == nil { // The old images cannot be compared, and the new images need their paths.
-		r.DropSecondary(ctx, previous.Host, previous.Generation)
-		return nil
+		r.changedBytes = uint64(changed)
 	}
 	r.oldImagesUntouched = true
 	return nil
 }
 
 // checkReachesOutdated refuses to resync an outdated replica while the replication network does not reach its host. The resync
-// would fail, and that replica would be lost with it. It is worth keeping: it is the guest's last resort, and saves the next
-// resync most of its work.
+// would fail, and the next one would have to compare the images instead of sending only the changes.
 func (r *replacement) checkReachesOutdated(ctx context.Context, outdated ft.Replica) error {
 	if outdated.Host != r.host || outdated.Address == "" || !r.Kernel.Unreachable(ctx, outdated.Address, outdated.Ports.NBD) {
 		return nil
@@ -225,6 +224,7 @@ func (r *replacement) create(ctx context.Context) (wire.Endpoint, error) {
 	// The guest's current process has never had that replica, so the guest was restarted since.
 	neverHad := r.Metadata.Replication.ReplicaRequired && g.Dropped < r.catchUpFrom
 	req.Since = r.catchUpFrom
+	req.ChangedBytes = r.changedBytes
 	req.Restarted = r.driver.ShutdownRecords != nil && neverHad
 	req.Sibling = r.sibling()
 	req.Log = r.logUse()
@@ -415,7 +415,7 @@ func (r *replacement) abort(ctx context.Context) error {
 	case keep:
 		r.reportOutdated(ctx, r.host, r.generation)
 	default:
-		r.DropSecondary(ctx, r.host, r.generation)
+		r.dropUnlessComplete(ctx, r.host, r.generation)
 	}
 	return errors.Join(err, r.Retry(ctx, func() error { return r.dropResync(ctx, r.generation) }))
 }

@@ -27,18 +27,17 @@ const (
 // the quorum driver.
 func (c *Capture) addTee(ctx context.Context, q protect.QEMU, disk string) error {
 	job := qmp.Copy{Job: scratchTee + disk, Source: spillPrefix + disk, Target: scratchPrefix + disk}
-	activate := func(node string) error { // only a temporary export can activate an inactive node
-		if err := q.BlockExportAdd(ctx, qmp.Export{ID: keepPrefix + disk, Node: node, Name: protect.OwnName(c.UUID, keepPrefix+disk)}); err != nil {
-			return err
-		}
-		return endExports(ctx, q, keepPrefix+disk)
-	}
+	return addTee(ctx, q, c.UUID, job, scratchTeeFilter+disk, keepPrefix+disk)
+}
+
+// addTee starts a tee whose filter has the given name, and adds the node keep above it, to which a backup job can write.
+func addTee(ctx context.Context, q protect.QEMU, uuid string, job qmp.Copy, filter, keep string) error {
 	for _, node := range []string{job.Source, job.Target} {
-		if err := activate(node); err != nil {
+		if err := activate(ctx, q, uuid, node); err != nil {
 			return err
 		}
 	}
-	if err := q.BlockdevTee(ctx, job, scratchTeeFilter+disk); err != nil {
+	if err := q.BlockdevTee(ctx, job, filter); err != nil {
 		return err
 	}
 	err := qmp.Until(ctx, "start of the job "+job.Job, func(ctx context.Context) (bool, error) {
@@ -50,10 +49,21 @@ func (c *Capture) addTee(ctx context.Context, q protect.QEMU, disk string) error
 		return err
 	}
 	// QEMU does not accept the filter of one job as the target of another, so a raw node goes in between.
-	if err := q.BlockdevAdd(ctx, qmp.Raw{Name: keepPrefix + disk, Of: scratchTeeFilter + disk}); err != nil {
+	if err := q.BlockdevAdd(ctx, qmp.Raw{Name: keep, Of: filter}); err != nil {
 		return err
 	}
-	return activate(keepPrefix + disk)
+	return activate(ctx, q, uuid, keep)
+}
+
+// activationExport is the ID of the temporary export of activate.
+const activationExport = "activation"
+
+// activate makes a node usable that QEMU has opened while it waits for a migration. Only an export can do that.
+func activate(ctx context.Context, q protect.QEMU, uuid, node string) error {
+	if err := q.BlockExportAdd(ctx, qmp.Export{ID: activationExport, Node: node, Name: protect.OwnName(uuid, activationExport)}); err != nil {
+		return err
+	}
+	return endExports(ctx, q, activationExport)
 }
 
 // EndTees ends the tees and exports the scratch files, which cannot be read while a tee uses them. It drains the images. Call

@@ -173,7 +173,7 @@ func stateOf(g protect.Graph, disk, node string) (State, string) {
 	}
 	below := childOf(g, footPrefix+disk)
 	switch {
-	case node == beforePrefix+disk: // a replica during a test boot
+	case node == beforePrefix+disk, node == undoFilterPrefix+disk: // a replica during a test boot or a resync
 		return Plain, childOf(g, node)
 	case node == solePrefix+disk:
 		return Diskless, ""

@@ -151,7 +151,7 @@ func Thaw(ctx context.Context, q protect.QEMU) error {
 
 // thaw removes the exports, jobs and nodes of one disk's view, and frees the space of its scratch file.
 func thaw(ctx context.Context, q protect.QEMU, g protect.Graph, disk string) error {
-	if err := endExports(ctx, q, frozenPrefix+disk, keepPrefix+disk); err != nil {
+	if err := endExports(ctx, q, frozenPrefix+disk, keepPrefix+disk, activationExport); err != nil {
 		return err
 	}
 	if err := deleteNodes(ctx, q, g, frozenPrefix+disk); err != nil {
@@ -166,16 +166,7 @@ func thaw(ctx context.Context, q protect.QEMU, g protect.Graph, disk string) err
 	if err := deleteNodes(ctx, q, g, keepPrefix+disk, spillPrefix+disk); err != nil {
 		return err
 	}
-	// QEMU cannot delete a file, so the file is truncated instead. A file that was never written is skipped: it uses no space,
-	// and its node may still be inactive, in which case a resize aborts QEMU.
-	written, _, err := q.QueryHighestWrite(ctx, scratchPrefix+disk)
-	if written > 0 {
-		err = qmp.IgnoreRefusal(q.BlockResize(ctx, scratchPrefix+disk, 0))
-	}
-	if err != nil {
-		return err
-	}
-	return q.BlockdevDel(ctx, scratchPrefix+disk)
+	return deleteScratch(ctx, q, scratchPrefix+disk)
 }
 
 // endExports deletes the exports with the given IDs, if they exist, and waits until they are gone.

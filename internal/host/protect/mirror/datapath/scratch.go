@@ -74,6 +74,19 @@ func (d ScratchDir) add(ctx context.Context, q protect.QEMU, name string, bytes 
 	return errors.Join(q.BlockdevAdd(ctx, node), q.ObjectDel(ctx, node.Secret))
 }
 
+// deleteScratch deletes a node that ScratchDir.add has created. QEMU cannot delete a file, so the file is truncated instead. A file
+// that was never written is skipped: it uses no space, and its node may still be inactive, in which case a resize aborts QEMU.
+func deleteScratch(ctx context.Context, q protect.QEMU, node string) error {
+	written, _, err := q.QueryHighestWrite(ctx, node)
+	if written > 0 {
+		err = qmp.IgnoreRefusal(q.BlockResize(ctx, node, 0))
+	}
+	if err != nil {
+		return err
+	}
+	return q.BlockdevDel(ctx, node)
+}
+
 // runCreateJob calls start, which must start a job with the ID createJob. It then waits for the job to finish, and returns the job's
 // error.
 func runCreateJob(ctx context.Context, q protect.QEMU, start func() error) error {
