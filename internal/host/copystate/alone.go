@@ -40,11 +40,18 @@ func (c Copy) hasRequiredReplica() bool {
 // recordStarts clears Copy.Mirrored if the guest has the marker of a start (see StartMarker), or if that cannot be read. It blocks
 // while it reads the marker.
 func (s *Store) recordStarts(uuid string, e *entry) {
-	if !s.Of(uuid).Mirrored || s.OwnWrites(uuid) == ft.OwnWritesNone {
+	if !s.Of(uuid).Mirrored {
+		return
+	}
+	ownWrites := s.OwnWrites(uuid)
+	if ownWrites == ft.OwnWritesNone {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if ownWrites == ft.OwnWritesPossible { // An operator has started the guest, for example after ftagent allow-start.
+		e.state.Overridden = e.state.Generation
+	}
 	e.state.Mirrored = false
 	e.unsaved = true
 }

@@ -38,6 +38,10 @@ func TestWhenAHostVouchesForARetiredCopy(t *testing.T) {
 			if got := open(t, files).Of("u-1").NeverAlone(); got != tt.want {
 				t.Errorf("got %t, want %t", got, tt.want)
 			}
+			wantAlone := tt.overridden || tt.startsBefore+tt.startsAfter != ""
+			if got := open(t, files).Of("u-1").RanAlone(); got != wantAlone {
+				t.Errorf("got ran alone %t, want %t", got, wantAlone)
+			}
 		})
 	}
 }
