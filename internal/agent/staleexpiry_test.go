@@ -41,7 +41,7 @@ func TestDiscardAllDeletesASafeCopy(t *testing.T) {
 func TestASafeCopyExpires(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, keepStaleTwoMinutes, func(t *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()
-		c.throughout(20*time.Second, func() { c.onA("status", 0, "until") })
+		c.throughout(20*time.Second, func() { c.onA("status", 0, "not before") })
 		c.within(2*time.Minute, "host-f has no copy", func() error { return c.lacks("f", "web") })
 		c.onA("status web --exit-code", 0, "")
 	})
@@ -59,7 +59,7 @@ func TestAStaleCopyIsKeptForTheWholeTimeAfterAnUpgrade(t *testing.T) {
 			c.settled(letter, 6)
 		}
 		elapse(45*time.Second, "the new leader could delete the copy")
-		c.onA("status", 0, "until")
+		c.onA("status", 0, "not before")
 		c.within(3*time.Minute, "host-f has no copy", func() error { return c.lacks("f", "web") })
 	})
 }

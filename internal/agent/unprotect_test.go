@@ -75,6 +75,6 @@ func TestProtectSaysWhyAGuestIsDown(t *testing.T) {
 		c.failsAtFirst()
 		c.nodes["f"].Kill(uuidOf("web"))
 		elapse(time.Second, "the command comes between the crash and the restart")
-		c.expects(t.Context(), protectWeb, 5, "web cannot get a replica now, because it is not known to be running;\nftctl: its QEMU crashed")
+		c.expects(t.Context(), protectWeb, 5, "web cannot get a replica now, because it is not known to be running; its QEMU crashed")
 	})
 }

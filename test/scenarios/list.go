@@ -17,7 +17,7 @@ type Step []string
 const (
 	withConfirm     = "with confirm"          // failover is not automatic
 	withStop        = "with on-shutdown-stop" // guests stay on a host that shuts down
-	withOlderLedger = "with older-ledger"     // the cluster's upgrade is not finished
+	withOlderLedger = "with older-ledger"     // the ledger begins at an old version
 	withArchive     = "with archive"          // the cluster has an archive, as the lab always does
 )
 
