@@ -85,9 +85,10 @@ func (a *Assessment) upTimeTolerated() time.Duration {
 // mayBeUpWithoutAgent reports whether a host's agent was stopped on purpose, so that the host must not be fenced. The exception is a
 // host that has shut down and stayed off for so long that its guests are due for a failover.
 func (d *decision) mayBeUpWithoutAgent(hv *ft.HostView) bool {
-	return hv.Left && !slices.ContainsFunc(d.view.Protected, func(p ft.PairView) bool {
+	isDue := func(p ft.PairView) bool {
 		a := d.assess(p.Pair)
 		isOverdue := a.primaryHost == hv.Host && a.isDownWithHost() && a.hostReturnWait() == 0
 		return isOverdue && a.kernelSilent()
-	})
+	}
+	return hv.Left && !slices.ContainsFunc(d.view.Protected, isDue)
 }

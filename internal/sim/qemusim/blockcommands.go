@@ -177,7 +177,7 @@ func (q *QEMU) queryBlock() any {
 	for _, d := range q.drives() {
 		status := "ok"
 		if q.faulted && !d.shared {
-			status = q.failure.status
+			status = q.status
 		}
 		all = append(all, jsonObject{"device": "", "qdev": d.path(), "io-status": status, "inserted": jsonObject{
 			"node-name": d.node, "image": jsonObject{"virtual-size": q.nodes[d.node].bytes},

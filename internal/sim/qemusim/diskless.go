@@ -24,21 +24,21 @@ func (q *QEMU) BreakDisks() { q.failDisks("failed") }
 
 func (q *QEMU) failDisks(status string) {
 	q.settle()
-	q.broken, q.failure.status = true, status
+	q.broken, q.status = true, status
 	q.failWrite()
 }
 
 // failWrite lets one write to the guest's images fail.
 func (q *QEMU) failWrite() {
 	q.failedAt = q.w.now()
-	reason := qmp.BlockDevice{IOStatus: q.failure.status}.Fault()
+	reason := qmp.BlockDevice{IOStatus: q.status}.Fault()
 	for _, d := range q.devices {
 		if q.toRelay(d) != nil {
 			q.Emit("QUORUM_REPORT_BAD", `{"type": "write", "error": "`+reason+`", "node-name": "foot-`+d.target+`"}`)
 		}
 		q.Emit("BLOCK_IO_ERROR", `{"operation": "write", "reason": "`+reason+`", "node-name": "`+d.node+`"}`)
 	}
-	if q.failure.status == "failed" && !q.stopsOnErrors() {
+	if q.status == "failed" && !q.stopsOnErrors() {
 		if !q.host.domains[q.uuid].Live.SATA {
 			q.WritesFailed++
 		}
@@ -63,7 +63,7 @@ func (q *QEMU) hasDisk(d *device) bool {
 func (q *QEMU) failsAgain() bool {
 	for _, d := range q.devices {
 		if q.broken && !d.shared && !q.diskless(d) {
-			if q.w.now()-q.failedAt >= time.Second || q.stopsOnErrors() || q.failure.status == "nospace" { // A guest that receives errors writes less often.
+			if q.w.now()-q.failedAt >= time.Second || q.stopsOnErrors() || q.status == "nospace" { // A guest that receives errors writes less often.
 				q.failWrite()
 			}
 			return true
