@@ -110,8 +110,8 @@ type Replication struct {
 	// ActivityLog says when a mirrored guest has an activity log: auto, always or never. If it is empty, the host's
 	// configuration applies.
 	ActivityLog LogMode `json:"activity_log,omitempty"`
-	// LogResync is the last time, in seconds since 1970, that a replica was accepted without comparing the images, after a resync
-	// from an activity log.
+	// LogResync is the last time, in seconds since 1970, that a replica was accepted without comparing the images, on the
+	// evidence of an activity log or of a shutdown record that can miss a change.
 	LogResync int64 `json:"log_resync,omitempty"`
 	// Outdated is set on a secondary that must never be promoted, because it may be missing writes.
 	Outdated bool `json:"fenced,omitempty"`
