@@ -89,7 +89,7 @@ func (r *Replicas) suitsSnapshots(ctx context.Context, g ft.Guest, decision resy
 	if err != nil || !decision.SuitsSnapshots(points) {
 		return false, err
 	}
-	if decision.Strategy != resync.Copy {
+	if decision.Strategy != resync.Copy && decision.Strategy != resync.Overwrite {
 		return true, nil
 	}
 	image, err := protect.ImageWithSnapshots(ctx, r.Hypervisor, own)
