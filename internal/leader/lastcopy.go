@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
@@ -35,15 +34,15 @@ func (d *decision) describeLastCopy(s staleCopy, status *ft.StaleCopy) {
 	default:
 		status.Reason = "it is the guest's last copy"
 	}
-	name := text.Shell(s.guest.Name)
+	name := s.guest.Name
 	switch a := d.assess(s.ownership.Pair); {
 	case a.pairInView != nil && a.record.UUID == s.guest.UUID && a.isLastResort(s.reportedInstance):
 		status.Recover.Line = summary.Command("ftctl failover", a.pairInView.Called(), " --outdated")
 	case s.storedState() == ft.FormerPrimary:
-		status.Recover = ft.Command{Line: fmt.Sprintf("ftctl free %s && virsh start %[1]s", name), On: s.host.Host}
+		status.Recover = ft.Command{Line: "ftctl free " + text.Shell(name) + " && virsh start " + text.Shell(name), On: s.host.Host}
 	default:
 		status.Reason += "; no command starts this replica, but a new guest can use its images"
-		status.Recover = ft.Command{Line: "virsh domblklist " + name, On: s.host.Host}
+		status.Recover = ft.Command{Line: "virsh domblklist " + text.Shell(name), On: s.host.Host}
 	}
 }
 

@@ -29,7 +29,9 @@ func schemaDoc(root string) (string, error) {
 		defs[commandSchemaName(command)] = commandSchema("One result of ftctl "+command+" -o json.", types)
 	}
 	for command, types := range removedCommandOutputs {
-		defs[commandSchemaName(command)] = commandSchema("One result of the removed command "+command+".", types)
+		removed := commandSchema("One result of the removed command "+command+".", types)
+		removed["deprecated"] = true
+		defs[commandSchemaName(command)] = removed
 	}
 	text, err := json.MarshalIndent(object{
 		"$schema":     "https://json-schema.org/draft/2020-12/schema",

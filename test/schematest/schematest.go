@@ -21,7 +21,7 @@ const (
 type Schema struct {
 	mu       sync.Mutex
 	compiler *jsonschema.Compiler
-	// Commands names the commands that have a schema, with hyphens between their words.
+	// Commands names the existing commands that have a schema, with hyphens between their words.
 	Commands []string
 }
 
@@ -37,8 +37,9 @@ func Load(t testing.TB, root string) *Schema {
 		t.Fatal(err)
 	}
 	s := &Schema{compiler: jsonschema.NewCompiler()}
-	for name := range document.(map[string]any)["$defs"].(map[string]any) {
-		if command, isCommand := strings.CutPrefix(name, commandPrefix); isCommand {
+	for name, definition := range document.(map[string]any)["$defs"].(map[string]any) {
+		isRemoved := definition.(map[string]any)["deprecated"] == true
+		if command, isCommand := strings.CutPrefix(name, commandPrefix); isCommand && !isRemoved {
 			s.Commands = append(s.Commands, command)
 		}
 	}

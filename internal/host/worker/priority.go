@@ -26,7 +26,7 @@ const (
 	Order                        // the leader's order to create, move or remove a secondary
 	Command                      // an operator's command that is not an order, such as ftctl suspend-mirror
 	Group                        // writing the group metadata, which are separate from the pair metadata
-	Start                        // tracking the changes of a guest that has just started, and attaching its replicas
+	NewProcess                   // tracking the changes of a guest that has just started, and attaching its replicas
 	Verification                 // beginning or ending the verification of a replica
 	Upkeep                       // routine work, such as copying a changed definition or rotating bitmaps
 	Trim                         // freeing discarded blocks, which relies on a pause of its own
@@ -57,11 +57,11 @@ var rules = [...]rule{
 	Switchover:   {name: "a switchover"},
 	Replica:      {name: "a change of its replica"},
 	Unprotect:    {name: "the removal of its protection", waitTimeout: 20 * time.Second, aborts: []Kind{Order}},
-	Rollback:     {name: "a rollback", waitTimeout: time.Minute, interrupts: []Kind{LostReplica, Order, Start, Upkeep, Trim}},
+	Rollback:     {name: "a rollback", waitTimeout: time.Minute, interrupts: []Kind{LostReplica, Order, NewProcess, Upkeep, Trim}},
 	Order:        {name: "a resync or move of its replica"},
 	Command:      {name: "another command", waitTimeout: 3 * time.Second},
 	Group:        {name: "a change of its group", conflictsOnlyWith: []Kind{Promotion, Replica, Group}},
-	Start:        {name: "its start", interrupts: []Kind{Upkeep}},
+	NewProcess:   {name: "its start", interrupts: []Kind{Upkeep}},
 	Verification: {name: "a verification", waitTimeout: 5 * time.Second},
 	Upkeep:       {name: "an update of its replica", waitTimeout: time.Second},
 	Trim:         {name: "TRIM"},

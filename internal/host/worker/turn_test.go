@@ -43,7 +43,7 @@ func TestWhichWorkGivesWay(t *testing.T) {
 		{first: Upkeep, second: LostReplica, firstErr: ErrInterrupted},
 		{first: Order, second: Switchover, waits: time.Minute},
 		{first: LostReplica, second: Rollback, firstErr: ErrInterrupted},
-		{first: Start, second: Rollback, firstErr: ErrInterrupted},
+		{first: NewProcess, second: Rollback, firstErr: ErrInterrupted},
 		{first: Trim, second: Rollback, firstErr: ErrInterrupted},
 		{first: Order, second: Group},
 		{first: Order, second: Upkeep, waits: time.Second, secondErr: ErrBusy},

@@ -205,7 +205,7 @@ var commands = []struct {
 		answer: `[{"node-name":"n","file":"/f","backing_file_depth":1,"ro":true,"image":{"virtual-size":2},"dirty-bitmaps":[{"name":"b","count":3}]}]`,
 		result: `[{Name:n File:/f BackingDepth:1 Driver: Encrypted:false Limits:{Bytes:0 WrittenBytes:0 Requests:0 Writes:0 RequestBytes:0} Cache:{Direct:false NoFlush:false} Image:{Bytes:2} Bitmaps:[{Name:b DirtyBytes:3}] ReadOnly:true}]`,
 	},
-	{method: "QueryBlock", want: `query-block`, answer: `[{"qdev":"d","io-status":"ok"}]`, result: `[{QDev:d Inserted:<nil> IOStatus:ok}]`},
+	{method: "QueryBlock", want: `query-block`, answer: `[{"qdev":"d","io-status":"ok"}]`, result: `[{QDev:d Inserted:<nil> IOStatus:ok Current:0}]`},
 	{
 		method: "QueryHighestWrite", args: []any{"n"}, want: `query-blockstats {"query-nodes":true}`,
 		answer: `[{"node-name":"m","stats":{"wr_highest_offset":1}},{"node-name":"n","stats":{"wr_highest_offset":512}}]`, result: `512`,
@@ -236,6 +236,10 @@ var commands = []struct {
 		method: "Do", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t"}.Backup("")},
 		want: `blockdev-backup {"auto-dismiss":false,"device":"s","job-id":"j","on-target-error":"report","sync":"full","target":"t"}`,
 	},
+	{
+		method: "BlockCommit", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t"}},
+		want: `block-commit {"auto-dismiss":false,"base-node":"t","device":"s","job-id":"j"}`,
+	},
 	{method: "BlockJobCancel", args: list{"j", false}, want: `block-job-cancel {"device":"j","force":false}`},
 	{method: "ReopenCache", args: list{"n", true}, want: `human-monitor-command {"command-line":"qemu-io n \"reopen -o cache.no-flush=off,cache.direct=on\""}`, answer: `""`},
 	{method: "Drain", args: list{"n"}, want: `human-monitor-command {"command-line":"qemu-io n length"}`, answer: `""`},
@@ -253,7 +257,7 @@ var commands = []struct {
 		answer: `[{"id":"j","type":"mirror","status":"concluded","error":"e","current-progress":1,"total-progress":2}]`,
 		result: `[{ID:j Type:mirror Status:concluded Error:e Current:1 Total:2}]`,
 	},
-	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit","io-status":"ok"}]`, result: `[{ID:j Type:commit Status: Paused:false IOStatus:ok}]`},
+	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit","io-status":"ok"}]`, result: `[{ID:j Type:commit Status: Paused:false IOStatus:ok Current:0}]`},
 
 	{
 		method: "BlockExportAdd", args: list{qmp.Export{ID: "i", Node: "n", Name: "e", Bitmap: bitmap}},

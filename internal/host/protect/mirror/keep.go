@@ -58,7 +58,7 @@ func (d *Driver) KeepReplicas(ctx context.Context, uuid string, pause func(conte
 		return err
 	}
 	pause(ctx)
-	return d.Workers.Do(ctx, uuid, worker.Start, func(ctx context.Context) error {
+	return d.Workers.Do(ctx, uuid, worker.NewProcess, func(ctx context.Context) error {
 		g, err := d.Hypervisor.Guest(ctx, uuid)
 		switch {
 		case err != nil:

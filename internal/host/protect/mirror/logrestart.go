@@ -40,7 +40,7 @@ func (d *Driver) hasRetainedLog(g ft.Guest) bool {
 func (d *Driver) takeRetainedLog(ctx context.Context, g ft.Guest) time.Duration {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupTimeout)
 	defer cancel()
-	_ = d.Workers.Do(ctx, g.UUID, worker.Start, func(ctx context.Context) error { // After an error, the routine runs again.
+	_ = d.Workers.Do(ctx, g.UUID, worker.NewProcess, func(ctx context.Context) error { // After an error, the routine runs again.
 		s, err := d.Hypervisor.OpenSession(ctx, g.UUID)
 		if err == nil {
 			defer s.Close()

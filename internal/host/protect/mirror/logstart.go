@@ -65,7 +65,7 @@ func (d *Driver) TrackStart(ctx context.Context, g ft.Guest) {
 		d.takeRetainedLog(ctx, g)
 	}
 	hasRecord := d.ShutdownRecords != nil && d.runsWithShutdownRecord(g)
-	if hasRecord || d.Workers.Has(g.UUID, worker.Start) {
+	if hasRecord || d.Workers.Has(g.UUID, worker.NewProcess) {
 		d.useShutdownRecord(ctx, g)
 	}
 }
