@@ -109,11 +109,25 @@ func (s *xmlFetcher) fetch(ctx context.Context, dom libvirt.Domain) (document, e
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.pendingSince = (time.Time{})
-		if err == nil {
+		if err == nil && !s.last.isOfEndedProcess(dom, text) {
 			s.last = document{xml: text, id: dom.ID}
 		}
 		return s.last, err
 	})
+}
+
+// isOfEndedProcess reports whether d describes the process with which dom was listed, and the newer XML next shows that this process
+// has ended since. next is then the persistent definition, and must not be taken for that of a running guest. A disk that only the
+// process had would seem to have been detached, and a failover would leave it out.
+func (d document) isOfEndedProcess(dom libvirt.Domain, next string) bool {
+	isSameProcess := dom.ID >= 0 && d.id == dom.ID
+	return isSameProcess && isLiveXML(d.xml) && !isLiveXML(next)
+}
+
+// isLiveXML reports whether libvirt has returned doc for a guest with a process. Only then does the root element have an ID.
+func isLiveXML(doc string) bool {
+	root, _, _ := strings.Cut(doc, ">")
+	return strings.Contains(root, " id=")
 }
 
 // metadataXMLOf returns the pair and group elements of a guest's metadata. It uses virDomainGetMetadata, which does not wait

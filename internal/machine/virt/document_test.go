@@ -122,3 +122,25 @@ func TestAJobAcrossARestartOfLibvirt(t *testing.T) {
 		}
 	})
 }
+
+// The process ends between the list of the states and the call for the XML, which then lacks a disk that only the process had.
+func TestARunningGuestIsNotDescribedByItsPersistentDefinition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const live, persistent = "<domain type='kvm' id='7'><disk/></domain>", "<domain type='kvm'><vcpu id='0'/></domain>"
+		d := hosting()
+		c := start(t, d)
+		k, err := c.mainConn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, step := range []struct {
+			id           int32
+			answer, want string
+		}{{7, live, live}, {7, persistent, live}, {-1, persistent, persistent}, {-1, live, live}, {-1, persistent, persistent}} {
+			d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, step.answer)} })
+			if doc, err := c.currentDocument(t.Context(), k, libvirt.Domain{Name: "b", ID: step.id}, time.Second); err != nil || doc.xml != step.want {
+				t.Errorf("step %d: got %q, %v, want %q", i, doc.xml, err, step.want)
+			}
+		}
+	})
+}
