@@ -97,3 +97,24 @@ func TestAGuestIsProtectedAgainAfterASwap(t *testing.T) {
 		})
 	}
 }
+
+// libvirt forgets such a disk with the process, so only the metadata of the old copy show that the image belongs to it.
+func TestTheOldImageOfALiveOnlyDiskDoesNotBlockAReplica(t *testing.T) {
+	withRequired(t, func(t *testing.T, c *cluster) {
+		disk := oldVolume
+		disk.Image = c.nodes["f"].KVM().GuestDir() + "/web-vdb.qcow2"
+		c.nodes["f"].AttachLive(uuidOf("web"), disk)
+		c.within(time.Second, "web is not called protected", c.notProtected)
+		c.webIsOn("f", "b")
+		c.freezeWeb()
+		c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") })
+		c.webIsOn("b", "")
+		c.onA("failback web --yes", 0, "")
+		c.webIsOn("f", "")
+		for _, k := range c.nodes["f"].Disks(uuidOf("web"))[1:2] {
+			if k.Image != disk.Image {
+				t.Errorf("vdb is %s, want %s", k.Image, disk.Image)
+			}
+		}
+	})
+}

@@ -17,6 +17,33 @@ func (h *Secondaries) OwnDisks(ctx context.Context, g ft.Guest) (own, others []f
 	if err != nil {
 		return nil, nil, err
 	}
+	own, foreign, err := h.sortByOwner(ctx, g, listed)
+	if err != nil {
+		return nil, nil, err
+	}
+	return own, append(others, foreign...), nil
+}
+
+// LiveOnlyDisks returns those of the guest's current disks whose images a former primary g owns, although its definition does not
+// have them. libvirt forgets a disk that was attached only to the running guest when the process ends. A disk that the guest no
+// longer has is not returned, because its owner may have detached it in order to keep it.
+func (h *Secondaries) LiveOnlyDisks(ctx context.Context, g ft.Guest, current []ft.DiskSpec) ([]ft.DiskSpec, error) {
+	if g.Pair.State() != ft.FormerPrimary {
+		return nil, nil
+	}
+	listed, others, err := h.ListedDisks(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	forgotten := slices.DeleteFunc(slices.Clone(current), func(k ft.DiskSpec) bool {
+		return !slices.Contains(g.Pair.Replication.Images, DigestOf(k)) || HasImage(listed, k) || HasImage(others, k)
+	})
+	own, _, err := h.sortByOwner(ctx, g, forgotten)
+	return own, err
+}
+
+// sortByOwner sorts disks that the metadata of the copy g list into those whose files are still its own, and the others.
+func (h *Secondaries) sortByOwner(ctx context.Context, g ft.Guest, listed []ft.DiskSpec) (own, others []ft.DiskSpec, err error) {
 	checks, err := h.checkImages(ctx, g, listed)
 	if err != nil {
 		return nil, nil, err

@@ -72,7 +72,8 @@ func (h *Secondaries) removeViaDriver(ctx context.Context, r wire.SecondaryRef, 
 }
 
 // Delete stops a secondary and deletes its own images and its definition. Images that are not its own are kept and reported.
-func (h *Secondaries) Delete(ctx context.Context, g ft.Guest) error {
+// liveOnly is a result of LiveOnlyDisks, whose images are deleted too.
+func (h *Secondaries) Delete(ctx context.Context, g ft.Guest, liveOnly ...ft.DiskSpec) error {
 	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("removing the replica")
 	defer h.RetirePorts(g)
 	own, others, err := h.OwnDisks(ctx, g)
@@ -86,7 +87,7 @@ func (h *Secondaries) Delete(ctx context.Context, g ft.Guest) error {
 		}
 		return err
 	}
-	return h.discard(ctx, g.UUID, imagesOf(ft.GuestSpec{Disks: own}, nil), kept)
+	return h.discard(ctx, g.UUID, imagesOf(ft.GuestSpec{Disks: append(own, liveOnly...)}, nil), kept)
 }
 
 // Discard stops a secondary and deletes the given images and its definition. The definition is deleted last, because a retry

@@ -26,6 +26,11 @@ func (r *Replicas) reuseOrRemove(ctx context.Context, req wire.CreateSecondary, 
 		return decision, err
 	}
 	defer r.RetirePorts(g)
+	disks := def.Guest().Disks
+	liveOnly, err := r.LiveOnlyDisks(ctx, g, disks) // This needs the stored list of images, and not one that is assumed.
+	if err != nil {
+		return decision, err
+	}
 	g = protect.WithImageList(g, def)
 	own, others, err := r.OwnDisks(ctx, g)
 	if err != nil {
@@ -35,16 +40,15 @@ func (r *Replicas) reuseOrRemove(ctx context.Context, req wire.CreateSecondary, 
 	if err != nil {
 		return decision, err
 	}
-	disks := def.Guest().Disks
 	evidence := resync.Evidence{Request: req, Old: g, Unfit: !fit, OtherDisks: !slices.EqualFunc(own, disks, sameImage), CannotCompare: r.Agent == nil}
 	evidence.Findings = r.examineClaims(ctx, evidence, own, dial)
 	decision = resync.Decide(evidence)
-	if err := r.checkSnapshotsSurvive(ctx, g, decision, own, disks); err != nil {
+	if err := r.checkSnapshotsSurvive(ctx, g, decision, slices.Concat(own, liveOnly), disks); err != nil {
 		return decision, err
 	}
 	r.logDecision(g.Name, decision)
 	if decision.Strategy == resync.Copy {
-		return decision, r.Delete(ctx, g)
+		return decision, r.Delete(ctx, g, liveOnly...)
 	}
 	if err := r.SpareImages(ctx, g, others); err != nil {
 		return decision, err
