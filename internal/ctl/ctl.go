@@ -88,7 +88,7 @@ func Run(ctx context.Context, o Options) int {
 	root.SetIn(o.Stdin)
 	root.SetOut(o.Stdout)
 	root.SetErr(o.Stderr)
-	return a.reportError(ctx, cmp.Or(root.ExecuteContext(ctx), a.Err()))
+	return a.reportError(ctx, cmp.Or(execute(ctx, root), a.Err()))
 }
 
 // Command returns the root command with all subcommands, for generating manual pages and completions.

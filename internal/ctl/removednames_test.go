@@ -11,6 +11,8 @@ import (
 func TestARemovedNameSuggestsTheNewOne(t *testing.T) {
 	for line, want := range map[string]string{
 		"backup web --begin":        "did you mean ftctl suspend-mirror?",
+		"backup --help":             "did you mean ftctl suspend-mirror?",
+		"rule unset --help":         "did you mean ftctl rule remove?",
 		"snapshot save now.json":    "did you mean ftctl cluster dump?",
 		"hosts --snapshot now.json": "did you mean --from-dump?",
 		"--snapshot now.json hosts": "did you mean --from-dump?",

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"strconv"
@@ -39,6 +40,24 @@ var replacedCommands = map[string]string{
 	"ftctl snapshot":   "ftctl cluster dump",
 	"ftctl drill pair": "ftctl test-boot, or ftctl switch for a COLO pair",
 	"ftctl rule unset": "ftctl rule remove",
+}
+
+// execute runs the command line. It returns a usage error if the line asks for the help of a command that no longer exists, for
+// which cobra would print the help of the parent.
+func execute(ctx context.Context, root *cobra.Command) error {
+	var removedErr error
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(c *cobra.Command, args []string) {
+		if word := c.Flags().Arg(0); replacedCommands[c.CommandPath()+" "+word] != "" {
+			removedErr = unknownCommand(c, word)
+			return
+		}
+		help(c, args)
+	})
+	if err := root.ExecuteContext(ctx); err != nil {
+		return err
+	}
+	return removedErr
 }
 
 // unknownCommand returns the usage error for a word that is not a subcommand of c. Its hint suggests the command that was
