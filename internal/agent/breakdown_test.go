@@ -104,8 +104,77 @@ func TestAHungGuestIsFailedOverAlthoughItsAgentDiesDuringTheKill(t *testing.T) {
 // A backup job cannot end while QEMU hangs.
 func TestAGuestThatHangsDuringABackupIsFailedOver(t *testing.T) {
 	withRequired(t, func(_ *testing.T, c *cluster) {
-		c.onWeb("f", func(d *qemusim.Domain) { d.Job = "a backup"; d.QEMU.Freeze() })
+		c.onWeb("f", func(d *qemusim.Domain) { d.BeginBackup(); d.QEMU.Freeze() })
 		c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") })
+	})
+}
+
+// libvirt does not show whether such a QEMU hangs or is busy with the job.
+func TestAGuestThatHangsInAJobRaisesAnAlarm(t *testing.T) {
+	for name, begin := range map[string]func(*qemusim.Domain){
+		"a dump":                func(d *qemusim.Domain) { d.Job = "a dump" },
+		"the start of a backup": (*qemusim.Domain).BeginBackup,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(t *testing.T, c *cluster) {
+				q := c.processOfWeb("f")
+				c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Freeze(); begin(d) })
+				c.wantNotKilled(q)
+				c.awaitCriticalAlarm(time.Second, ft.AlarmHung, "If that job makes no progress, run ftctl stop web --force")
+
+				// The time of the job does not count towards a termination.
+				c.onWeb("f", func(d *qemusim.Domain) { d.Job = "" })
+				if took := c.within(pastHang, "web serves on host-b", func() error { return c.serves("b") }); took < 2*time.Minute {
+					t.Errorf("it was failed over %v after the job, want two minutes", took)
+				}
+			})
+		})
+	}
+}
+
+// statusOfWeb returns the leader's status of web.
+func (c *cluster) statusOfWeb() ft.GuestStatus {
+	s, _ := c.nodes["a"].client.Status(c.t.Context())
+	if i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == "web" }); i >= 0 {
+		return s.Guests[i]
+	}
+	return ft.GuestStatus{}
+}
+
+func TestALiveDumpIsNoPauseOfTheAgent(t *testing.T) {
+	withRequired(t, func(t *testing.T, c *cluster) {
+		c.onWeb("f", (*qemusim.Domain).DumpLive)
+		c.until(10*time.Second, "the status shows the dump", func() bool {
+			g := c.statusOfWeb()
+			if g.State == ft.ServiceDown {
+				t.Fatalf("web is down: %s", g.Reason)
+			}
+			return strings.Contains(g.Detail, "libvirt has paused it")
+		})
+		c.throughout(time.Minute, func() {
+			c.onWeb("f", func(d *qemusim.Domain) {
+				if d.QEMU.Run != "postmigrate" {
+					t.Errorf("the guest is %s, want it left alone during the dump", d.QEMU.Run)
+				}
+			})
+		})
+	})
+}
+
+// libvirt does not answer while it kills a process that hangs.
+func TestTheAdviceDuringAHangFitsItsCause(t *testing.T) {
+	withRequired(t, func(t *testing.T, c *cluster) {
+		c.freezeWeb()
+		var said string
+		c.every(time.Second, pastHang, func() {
+			g := c.statusOfWeb()
+			said += fmt.Sprintln(g.Reason, g.Detail, g.Help.Line)
+		})
+		for text, want := range map[string]bool{"as hung after two minutes": true, "libvirt on host-f is not responding": true, "systemctl": false} {
+			if strings.Contains(said, text) != want {
+				t.Errorf("%q was said: %v, want %v:\n%s", text, !want, want, said)
+			}
+		}
 	})
 }
 
@@ -146,7 +215,7 @@ func TestAGuestThatIsNotHung(t *testing.T) {
 			c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.Pause(); d.QEMU.Freeze() })
 		},
 		"it is being dumped": func(c *cluster) {
-			c.onWeb("f", func(d *qemusim.Domain) { d.Job = "a dump"; d.QEMU.Freeze() })
+			c.onWeb("f", func(d *qemusim.Domain) { d.Job = "a dump" })
 		},
 		"it waits for the relay": func(c *cluster) { c.nodes["f"].StopRelay(false); c.freezeWeb() },
 		"libvirt hangs":          func(c *cluster) { c.nodes["f"].Freeze(true) },

@@ -11,6 +11,9 @@ const (
 	BreakdownNone Breakdown = ""
 	// BreakdownHang means that the guest's QEMU, or one of its mirrored disks, has not responded for two minutes.
 	BreakdownHang Breakdown = "hung"
+	// BreakdownHangInJob is like BreakdownHang, but libvirt has a job for the guest, such as a dump, a save or a snapshot. Nothing shows
+	// whether QEMU hangs or is busy with that job, so the process is never terminated automatically.
+	BreakdownHangInJob Breakdown = "hung-in-job"
 	// BreakdownIOError means that a mirrored disk has failed, and that the guest has received the error because its process was
 	// started without an error policy. Its file systems may be read-only until it boots again.
 	BreakdownIOError Breakdown = "io-error"

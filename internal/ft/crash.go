@@ -39,7 +39,10 @@ func (c Crashes) Text(on HostID) string {
 	case RemedyRestart:
 		return text + ", and it is being restarted there"
 	case RemedyFailover:
-		return text + " repeatedly, and it is being started from its replica"
+		if c.Restarts > 0 {
+			text += " repeatedly"
+		}
+		return text + ", and it is being started from its replica"
 	case RemedyOperator:
 		return text + ", and it is restarted only if failover.mode is auto and the cluster is not paused"
 	case RemedyGivenUp:

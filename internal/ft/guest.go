@@ -145,13 +145,13 @@ type Guest struct {
 	Stopped Stop `json:"stopped,omitempty"`
 	// StopUnknown is true if libvirt has no reason for `shut off`, because libvirt was restarted since or a start has failed.
 	StopUnknown bool `json:"stop_unknown,omitempty"`
-	// Breakdown is why a mirrored guest needs a new QEMU process: `hung` or `io-error`. It stays set after the agent has terminated
-	// the process, when the guest is reported as `crashed`.
+	// Breakdown is why a mirrored guest needs a new QEMU process: `hung`, `hung-in-job` or `io-error`. It stays set after the agent has
+	// terminated the process, when the guest is reported as `crashed`.
 	Breakdown Breakdown `json:"breakdown,omitempty"`
 	// Lingers is true if the agent has killed the guest's QEMU, which cannot exit because it waits for a disk. Such a guest is
 	// reported as `crashed`, unless it has shared disks.
 	Lingers bool `json:"lingers,omitempty"`
-	// Saving is true if libvirt has paused the guest to write its memory to disk, as for virsh managedsave or a snapshot.
+	// Saving is true if libvirt has paused the guest to write its memory to disk, as for virsh managedsave, a dump or a snapshot.
 	Saving bool `json:"saving,omitempty"`
 	// Off is set for a mirrored guest that is shut off, if its host can copy and move it without starting it.
 	Off *OffGuest `json:"off,omitempty"`

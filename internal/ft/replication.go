@@ -335,10 +335,13 @@ type ReplicationHealth struct {
 	// TrackedOn replaces Tracked if the guest's metadata has a Set. It lists the hosts for whose old images the missing blocks
 	// are known.
 	TrackedOn []HostID `json:"tracked_on,omitempty"`
-	// Hangs is true if the instance's QEMU is not responding on its monitor. It is used only on the instance's own host.
-	Hangs bool `json:"-"`
+	// Hangs is true if the instance's QEMU is not responding on its monitor.
+	Hangs bool `json:"hangs,omitempty"`
 	// Sent is true if the guest is paused because a switchover has sent its memory. It is used only on the guest's own host.
 	Sent bool `json:"-"`
+	// Saving is true if the guest is paused at the end of a live dump or snapshot, for which libvirt reports no reason. It is used only
+	// on the guest's own host, to set Guest.Saving.
+	Saving bool `json:"-"`
 	// Method is how the writes of a mirrored guest reach the relay. It is empty if they do not go through the relay, or if the
 	// method is unknown.
 	Method Method `json:"method,omitempty"`
@@ -391,6 +394,7 @@ func (h ReplicationHealth) Shown(g Guest) Guest {
 	h.Paused = h.Paused && g.State != GuestPaused // If libvirt knows about the pause, then it was not made by an agent.
 	h.Disks = g.DiskChanges(h.Disks)
 	g.Health = &h
+	g.Saving = g.Saving || h.Saving
 	if h.Paused && g.State == GuestRunning {
 		g.State = GuestPaused
 	}

@@ -18,7 +18,7 @@ import (
 // waits for the disk (see protect/mirror/stalleddisks.go).
 
 const (
-	// hungAfter is how long a guest's QEMU must fail to answer, without a known reason, before the guest counts as hung.
+	// hungAfter is how long a guest's QEMU must fail to answer before the guest counts as hung.
 	hungAfter = 2 * time.Minute
 	// hangCheckEvery is the interval between two checks. A check costs nothing while QEMU answers.
 	hangCheckEvery = 2 * time.Second
@@ -31,8 +31,11 @@ const (
 // successful, and would block all its clients during each further attempt to destroy the process.
 var errLingers = errors.New("its QEMU was killed, but is still waiting for a disk")
 
-// stall holds the times of the first and the latest of the consecutive checks that have found a guest's QEMU unresponsive.
-type stall struct{ firstAt, lastAt time.Time }
+// stall describes the consecutive checks that have found a guest's QEMU unresponsive in the same way.
+type stall struct {
+	kind            ft.Breakdown // kind is the breakdown that the stall becomes after hungAfter.
+	firstAt, lastAt time.Time
+}
 
 // breakdowns returns the worker routine that handles the guests that have broken down.
 func (h *Host) breakdowns() worker.Routine {
@@ -56,7 +59,7 @@ func (h *Host) checkBreakdown(ctx context.Context, g ft.Guest) time.Duration {
 	if cause != g.Breakdown && h.workers.SetBreakdown(g.UUID, cause) {
 		h.o.Leader.ReportSoon()
 	}
-	if cause == ft.BreakdownNone {
+	if cause == ft.BreakdownNone || cause == ft.BreakdownHangInJob {
 		return hangCheckEvery
 	}
 	answer, err := h.askAbout(ctx, ft.LeaseHolder{Pair: g.Pair.Name, UUID: g.UUID, Host: h.o.Name, Generation: g.Pair.Replication.Generation})
@@ -66,41 +69,43 @@ func (h *Host) checkBreakdown(ctx context.Context, g ft.Guest) time.Duration {
 	return hangCheckEvery
 }
 
-// hangOf returns ft.BreakdownHang if all checks of the last hungAfter have found the guest's QEMU unresponsive.
+// hangOf returns the kind of hang that all checks of the last hungAfter have found, or ft.BreakdownNone.
 func (h *Host) hangOf(ctx context.Context, g ft.Guest) ft.Breakdown {
 	current, now := worker.Recall[stall](h.workers, g.UUID), clock.Now(ctx)
-	if !h.isUnresponsive(ctx, g) {
-		worker.Remember(h.workers, g.UUID, stall{})
-		return ft.BreakdownNone
-	}
-	if now.Sub(current.lastAt) > hangCheckGapMax {
-		current.firstAt = now
+	kind := h.stallKind(ctx, g)
+	if kind != current.kind || now.Sub(current.lastAt) > hangCheckGapMax {
+		current = stall{kind: kind, firstAt: now}
 	}
 	current.lastAt = now
 	worker.Remember(h.workers, g.UUID, current)
 	if now.Sub(current.firstAt) < hungAfter {
 		return ft.BreakdownNone
 	}
-	return ft.BreakdownHang
+	return kind
 }
 
-// isUnresponsive reports whether a guest's QEMU does not answer, and nothing but a fault of QEMU or of a local disk explains
-// that. If libvirt or the relay does not answer, the result is false.
-func (h *Host) isUnresponsive(ctx context.Context, g ft.Guest) bool {
+// stallKind returns the breakdown that a guest has if its QEMU continues not to answer. It returns ft.BreakdownNone if QEMU answers,
+// if the relay, a switchover or the guest's owner explains its silence, or if libvirt does not answer either.
+func (h *Host) stallKind(ctx context.Context, g ft.Guest) ft.Breakdown {
 	if health, _ := h.engine.Health(g.UUID); !health.Hangs {
-		return false
+		return ft.BreakdownNone
 	}
 	pausedByOwner := h.leases.AsReported(g).Stopped != ft.StopNone
 	if pausedByOwner || h.workers.Has(g.UUID, worker.Switchover) {
-		return false
+		return ft.BreakdownNone
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.QueryTimeout)
 	defer cancel()
 	if h.mirror.MayWaitForRelay(ctx, g) {
-		return false
+		return ft.BreakdownNone
 	}
-	waits, err := h.o.Libvirt.WaitsForQEMU(ctx, g.UUID)
-	return err == nil && waits
+	switch waits, inJob, err := h.o.Libvirt.WaitsForQEMU(ctx, g.UUID); {
+	case err != nil || !waits:
+		return ft.BreakdownNone
+	case inJob:
+		return ft.BreakdownHangInJob
+	}
+	return ft.BreakdownHang
 }
 
 // terminate destroys the process of a guest that has broken down. If the process was killed but cannot exit, it records that.

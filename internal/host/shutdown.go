@@ -44,5 +44,5 @@ func (h *Host) DropReplica(ctx context.Context, peer ft.HostID, r wire.Secondary
 		return h.noProtection()
 	}
 	replica := syncrep.Replica{Pair: r.Pair, UUID: r.UUID, Generation: r.Generation, Host: peer}
-	return h.replicaMonitor.Dismiss(ctx, replica, fmt.Sprintf("%s is shutting down", peer))
+	return h.replicaMonitor.Dismiss(ctx, replica, fmt.Sprintf("%s was shutting down", peer))
 }

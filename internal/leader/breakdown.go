@@ -32,6 +32,8 @@ func (a *Assessment) checkTermination() error {
 	switch {
 	case a.primary.guest.Lingers:
 		return errors.New("its killed QEMU may still write to its shared disks")
+	case a.primary.guest.Breakdown == ft.BreakdownHangInJob:
+		return errors.New("it may be busy with a dump, a save, a snapshot or the start of a backup")
 	case !a.targetIsRequired(), !a.target.getsHeartbeats(), !a.target.state(a.record).CanTakeOver():
 		return errors.New("it has no replica in sync")
 	case !a.target.isReady():
@@ -92,6 +94,8 @@ func (c *statusBuilder) describeBreakdown() {
 	case domain.Transient:
 		guest.Help = virsh("destroy", c.domain)
 		remedy = "Repair the host, or destroy the guest with virsh and create it again"
+	case domain.Breakdown == ft.BreakdownHangInJob:
+		remedy = fmt.Sprintf("If that job makes no progress, run %s and then %s", guest.Help.Line, startCommand(guest.Name))
 	}
 	c.breakdownAlarms = append(c.breakdownAlarms, ft.Alarm{
 		Code: code, Host: guest.Host, Pair: guest.Pair,

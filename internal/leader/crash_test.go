@@ -2,6 +2,7 @@ package leader
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -197,5 +198,8 @@ func TestACrashedGuestWithSharedDisksIsFailedOverForALiveOnlyDisk(t *testing.T) 
 	w.shows(crashed, shared, func(g *ft.Guest) { g.LiveOnly = []string{"vdb"} })
 	if f := w.ledger.FailoverRecord("web").Failover; f == nil || f.To != "host-b" {
 		t.Errorf("got the failover %+v, want one to host-b", f)
+	}
+	if text := (ft.Crashes{Remedy: ft.RemedyFailover}).Text("host-e"); strings.Contains(text, "repeatedly") {
+		t.Errorf("got %q after one crash", text)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 )
 
@@ -129,4 +130,17 @@ func TestARefusalForAMirroredGuestDoesNotSpeakOfCOLO(t *testing.T) {
 	if got, want := w.verdict().WhyUnsafe(), "it has no current replica; the one on host-b is outdated"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
+}
+
+// ftctl check prints the reason of the pair, and must not suggest that only a file is missing.
+func TestThePairNamesAnUnfitDeviceBeforeWhatTheReplicaLacks(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	w.webOn("host-e").Unfit = "it has an NVDIMM"
+	w.webOn("host-b").Unready = "its file does not exist"
+	w.state.Ledger = w.ledger
+	v := w.view()
+	s := fdmatrix.Status(v.Snapshot)
+	Publish(&s, w.now, w.state, &v)
+	i := slices.IndexFunc(s.Pairs, func(p ft.PairStatus) bool { return p.Name == "web" })
+	wantText(t, "Reason", s.Pairs[i].Protection.Reason, "it has an NVDIMM; host-b could not start the guest")
 }

@@ -24,8 +24,13 @@ func (c *statusBuilder) findRemedy() {
 	case guest.Recovery != "" || guest.Detail != "": // the guest already has advice
 	case pair.Status == ft.PairConflict:
 		guest.Detail = "ftagent takes no action on it until you resolve the conflict"
+	case c.stateOf(guest.Host) != ft.StateAlive && c.agentResponds():
+		guest.Detail = fmt.Sprintf("libvirt blocks for up to 40s while it kills a QEMU that hangs; if this lasts longer, check the libvirt daemon on %s", guest.Host)
+		guest.Help.Line = doctorCommand
 	case c.stateOf(guest.Host) != ft.StateAlive:
 		guest.Help = ft.Command{Line: "systemctl restart ftagent", On: guest.Host}
+	case c.domain.health().Hangs && pair.Mechanism.Has(ft.DiskReplica):
+		guest.Detail = "ftagent is waiting for QEMU, and treats the guest as hung after two minutes"
 	case !pair.Mechanism.IsMirroredOrCOLO() && (pair.Status == ft.PairUnprotected || guest.Cause != ""):
 		c.adviseOnStandby()
 	case c.standbyIsPaused():

@@ -49,7 +49,7 @@ func (c *statusBuilder) findState() {
 		if c.pairStatus.Lost == ft.LostBoth {
 			guest.State = ft.ServiceDown
 		}
-	case c.assessment.isDownWithHost():
+	case c.assessment.countsAsDownWithHost():
 		guest.State, guest.Cause = ft.ServiceDown, guest.Host
 		guest.Reason = fmt.Sprintf("its host, %s, has shut down and may be rebooting", guest.Host)
 	case c.stateOf(guest.Host) != ft.StateAlive:
@@ -93,10 +93,28 @@ func (c *statusBuilder) findStateOnSilentHost() {
 	case inContact && c.replicaMayLag():
 		guest.State, guest.Detail = ft.ServiceUnknown, "the next report of the replica will show whether the guest is still running"
 	case inContact:
-		guest.State, guest.Reason = ft.ServiceRunning, fmt.Sprintf("the agent of %s is not responding, but its replica is still in contact with the guest", guest.Host)
+		guest.State, guest.Reason = ft.ServiceRunning, c.silenceText()+", but its replica is still in contact with the guest"
 	case lostContact && guest.State == ft.ServiceUnknown && unreachable:
 		guest.State, guest.Reason = ft.ServiceDown, guest.Reason+", and its replica has lost contact with the guest"
 	}
+}
+
+// silenceText says what does not respond on the guest's host.
+func (c *statusBuilder) silenceText() string {
+	host := c.guestStatus.Host
+	switch {
+	case !c.agentResponds():
+		return fmt.Sprintf("the agent of %s is not responding", host)
+	case c.assessment.view.Host(host).Detail != "":
+		return fmt.Sprintf("libvirt on %s is not responding", host)
+	}
+	return fmt.Sprintf("the report of %s is late", host) // The agent may still be waiting for libvirt.
+}
+
+// agentResponds reports whether the agent on the guest's host takes part in gossip, even if it cannot report its guests.
+func (c *statusBuilder) agentResponds() bool {
+	host := c.assessment.view.Host(c.guestStatus.Host)
+	return host != nil && host.State == ft.StateAlive
 }
 
 // replicaMayLag reports whether the guest's host became unreachable so recently that the replica's last report could not yet

@@ -52,7 +52,7 @@ func (c *statusBuilder) deviceFlaw() (f setupFlaw) {
 		f.remedy = "remove or replace that part of its definition; until then, a failover may lose its data or fail to start the guest"
 	case len(c.protection.LeftOut) > 0:
 		f.reason = "a failover would leave out its " + ft.NameDisks(c.protection.LeftOut)
-		f.remedy = fmt.Sprintf("upgrade ftagent on %s, or repeat virsh attach-disk with --config", c.guestStatus.Host)
+		f.remedy = "its replica is about to get the new definition; if this lasts, repeat virsh attach-disk with --config"
 	}
 	return f
 }
@@ -68,6 +68,9 @@ func (c *statusBuilder) blameUnfitDevice() {
 		guest.Reason = joinReasons(unfit, guest.Reason)
 	}
 	guest.Detail = c.deviceFlaw().remedy
+	protection := c.protection
+	protection.Reason = guest.Reason
+	c.pairStatus.Protection = &protection
 }
 
 // operatorFlaw says why the guest's failover would wait for a person. It is no flaw that the operator has chosen to confirm failovers.

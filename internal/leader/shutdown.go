@@ -35,14 +35,23 @@ func isLeftBehind(previous ft.LastKnownGuest, guest *reportedInstance) bool {
 	return slices.Contains(guest.host.LeftBehind, guest.guest.UUID) && (previous.LeftBehind || !previous.Stopped.Intentional())
 }
 
-// isDownWithHost reports whether the guest was left behind by a host that has completed its shutdown. It is false if the host
+// isDownWithHost reports whether the guest has stopped with its host, and has a required replica to which it can be failed over.
+func (a *Assessment) isDownWithHost() bool { return a.targetIsRequired() && a.hasStoppedWithHost() }
+
+// countsAsDownWithHost is like isDownWithHost, but includes a guest that has no current replica. That guest was not stopped on
+// purpose either, although it can only wait for its host.
+func (a *Assessment) countsAsDownWithHost() bool {
+	return a.isDownWithHost() || a.target == nil && a.hasStoppedWithHost()
+}
+
+// hasStoppedWithHost reports whether the guest was left behind by a host that has completed its shutdown. It is false if the host
 // failed while the guest and the agent were still running, because such a guest is failed over at once.
-func (a *Assessment) isDownWithHost() bool {
+func (a *Assessment) hasStoppedWithHost() bool {
 	lastKnown := &a.record.LastKnown
 	if !lastKnown.LeftBehind || lastKnown.Host != a.primaryHost || a.record.StoppedWithAll {
 		return false
 	}
-	if !a.targetIsRequired() || !a.hostIsUnreachable() {
+	if !a.hostIsUnreachable() {
 		return false
 	}
 	hv := a.view.Host(a.primaryHost)

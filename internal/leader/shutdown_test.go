@@ -116,3 +116,22 @@ func TestAHostThatStaysOffAfterAShutdownIsFencedForSharedDisks(t *testing.T) {
 		}
 	}
 }
+
+// The replica's host has shut down first.
+func TestAGuestWithoutAReplicaIsDownWithItsHost(t *testing.T) {
+	w := requiredWorld(t)
+	e := w.hosts["host-e"]
+	w.hosts["host-b"].guests = nil
+	w.alone(3)
+	w.standalone("web", "host-e", "host-b")
+	e.leftBehind = []string{uuidOf("web")}
+	w.step()
+	stoppedAs(ft.StopDestroyed)(w.webOn("host-e"))
+	w.step()
+	e.silent, e.left, e.state = true, true, ft.StateDead
+	w.after(time.Minute)
+	w.step()
+	if g := w.webLine(); g.State != ft.ServiceDown || !strings.Contains(g.Reason, "host-e, has shut down") || g.Recovery == "" {
+		t.Errorf("got %+v, want it down with its host", g)
+	}
+}

@@ -28,7 +28,7 @@ func (a *Assessment) stopOf(domain reportedInstance, host ft.HostID) (ft.Stop, t
 	if lastKnown.Host != host {
 		lastKnown = ft.LastKnownGuest{Host: lastKnown.Host} // the recorded stop was on another host, and the guest has run since
 	}
-	if a.lostDuringRollback(domain, lastKnown) || a.isDownWithHost() {
+	if a.lostDuringRollback(domain, lastKnown) || a.countsAsDownWithHost() {
 		return ft.StopNone, time.Time{}
 	}
 	if !domain.isReported() {

@@ -124,9 +124,10 @@ func (l *Lease) resolveUnknown(o Observation) bool {
 // longPauseChecks checks.
 //
 // If an operator had paused the guest, the pause outlasts the leader's answer. The count then continues beyond longPauseChecks,
-// so that the lease expires only once.
+// so that the lease expires only once. The time of a dump or a save does not count, because libvirt ends that pause itself, and
+// each attempt to resume the guest would block one of libvirt's threads.
 func (l *Lease) expireIfLeftBySwitchover(o Observation) {
-	abandoned := o.memorySent() && !o.Busy
+	abandoned := o.memorySent() && !o.Busy && !o.Guest.Health.Saving
 	pausedByOperator := o.PausedInLibvirt && !l.agentPaused
 	alreadyNoticed := l.state.awaitsLeader() && !pausedByOperator
 	if !abandoned || alreadyNoticed {

@@ -72,9 +72,9 @@ type Hypervisor interface {
 	OpenSession(ctx context.Context, uuid string) (Session, error)
 	// MonitorBusyFor returns how long QEMU has been executing a monitor command without answering, or 0 if no command is pending.
 	MonitorBusyFor(ctx context.Context, uuid string) (time.Duration, error)
-	// WaitsForQEMU reports whether libvirt is waiting for a guest's QEMU to answer. It returns false during a job such as a dump, a
-	// save, a snapshot or a migration.
-	WaitsForQEMU(ctx context.Context, uuid string) (bool, error)
+	// WaitsForQEMU reports whether libvirt is waiting for a guest's QEMU to answer. inJob is true if it does so during a job
+	// such as a dump, a save, a snapshot or a migration.
+	WaitsForQEMU(ctx context.Context, uuid string) (waits, inJob bool, err error)
 	// AddErrorPolicy sets ft.ErrorPolicyStop on those of the given disks that have no error policy in a guest's persistent
 	// definition. RemoveErrorPolicy undoes that. Both do nothing for a transient guest.
 	AddErrorPolicy(ctx context.Context, uuid string, targets []string) error

@@ -94,25 +94,26 @@ func TestAReplicaHasTheErrorPoliciesOfTheNextStart(t *testing.T) {
 	}
 }
 
-func TestLibvirtWaitsForQEMUOnlyOutsideOfJobsAndInBackups(t *testing.T) {
+func TestWhetherLibvirtWaitsForQEMU(t *testing.T) {
 	const procBackupGetXML = 422
 	backup, noBackup := reply{payload: str(nil, "<domainbackup/>")}, reply{code: uint32(libvirt.ErrNoDomainBackup), message: "no domain backup job present"}
 	synctest.Test(t, func(t *testing.T) {
 		for i, tt := range []struct {
 			state  libvirt.DomainControlState
 			backup reply
-			want   bool
+			waits  bool
+			inJob  bool
 		}{
-			{libvirt.DomainControlOk, backup, false},
-			{libvirt.DomainControlJob, noBackup, false},
-			{libvirt.DomainControlJob, backup, true},
-			{libvirt.DomainControlOccupied, noBackup, true},
+			{libvirt.DomainControlOk, backup, false, false},
+			{libvirt.DomainControlJob, noBackup, true, true},
+			{libvirt.DomainControlJob, backup, true, false},
+			{libvirt.DomainControlOccupied, noBackup, true, false},
 		} {
 			d := migrating(nil)
 			d.set(procGetControlInfo, func([]byte) reply { return reply{payload: u64(u32(u32(nil, uint32(tt.state)), 0), 1500)} })
 			d.set(procBackupGetXML, func([]byte) reply { return tt.backup })
-			if got, err := start(t, d).WaitsForQEMU(t.Context(), uuidN(1)); err != nil || got != tt.want {
-				t.Errorf("case %d: got %v, %v, want %v", i, got, err, tt.want)
+			if waits, inJob, err := start(t, d).WaitsForQEMU(t.Context(), uuidN(1)); err != nil || waits != tt.waits || inJob != tt.inJob {
+				t.Errorf("case %d: got %v, %v, %v, want %v, %v", i, waits, inJob, err, tt.waits, tt.inJob)
 			}
 		}
 	})

@@ -25,17 +25,21 @@ func (c *Client) MonitorBusyFor(ctx context.Context, uuid string) (time.Duration
 	return 0, nil
 }
 
-// WaitsForQEMU reports whether libvirt is waiting for a guest's QEMU to answer a command (virDomainGetControlInfo). It returns false
-// during a long job, such as a dump, a save, a snapshot or a migration, in which QEMU may have good reason to be slow.
+// WaitsForQEMU reports whether libvirt is waiting for a guest's QEMU to answer a command (virDomainGetControlInfo). inJob is true if
+// it does so during a long job, such as a dump, a save, a snapshot or a migration, in which QEMU may have good reason to be slow.
 //
-// A backup is no such reason, because QEMU runs it in the background. libvirt reports the state "job" only while a call is in
-// progress, so during a backup that state means the same as "occupied".
-func (c *Client) WaitsForQEMU(ctx context.Context, uuid string) (bool, error) {
+// libvirt reports the state "job" only while a call is in progress, and names the job only once QEMU has answered. The exception is a
+// backup that has begun. It does not count as a job, because QEMU runs it in the background.
+func (c *Client) WaitsForQEMU(ctx context.Context, uuid string) (waits, inJob bool, err error) {
 	control, _, err := c.controlState(ctx, uuid)
-	if err == nil && control == libvirt.DomainControlJob {
-		return c.hasBackupJob(ctx, uuid)
+	if err != nil || control != libvirt.DomainControlJob {
+		return err == nil && control == libvirt.DomainControlOccupied, false, err
 	}
-	return err == nil && control == libvirt.DomainControlOccupied, err
+	isBackup, err := c.hasBackupJob(ctx, uuid)
+	if err != nil {
+		return false, false, err
+	}
+	return true, !isBackup, nil
 }
 
 // hasBackupJob reports whether libvirt is backing a guest up (virDomainBackupGetXMLDesc). Unlike the statistics of a job, that

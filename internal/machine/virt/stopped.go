@@ -1,6 +1,8 @@
 package virt
 
 import (
+	"slices"
+
 	"github.com/digitalocean/go-libvirt"
 
 	"ftagent/internal/ft"
@@ -36,8 +38,9 @@ func (s listedDomain) isStopReasonUnknown() bool {
 	return libvirtState(s.state) == stateShutOff && (off == libvirt.DomainShutoffUnknown || off == libvirt.DomainShutoffFailed)
 }
 
-// isSaving reports whether libvirt has paused a guest to save its memory. This does not count as a stop, because the guest
-// continues after a snapshot.
+// isSaving reports whether libvirt has paused a guest to write its memory to a file. This does not count as a stop, because the
+// guest continues after a dump or a snapshot.
 func (s listedDomain) isSaving() bool {
-	return libvirtState(s.state) == statePaused && libvirt.DomainPausedReason(s.reason) == libvirt.DomainPausedSave
+	reasons := []libvirt.DomainPausedReason{libvirt.DomainPausedSave, libvirt.DomainPausedDump, libvirt.DomainPausedSnapshot}
+	return libvirtState(s.state) == statePaused && slices.Contains(reasons, libvirt.DomainPausedReason(s.reason))
 }

@@ -40,3 +40,14 @@ func TestWhenLibvirtHasNoReason(t *testing.T) {
 		}
 	}
 }
+
+func TestPausesThatWriteTheGuestsMemory(t *testing.T) {
+	for reason, want := range map[libvirt.DomainPausedReason]bool{
+		libvirt.DomainPausedSave: true, libvirt.DomainPausedDump: true, libvirt.DomainPausedSnapshot: true,
+		libvirt.DomainPausedUser: false, libvirt.DomainPausedUnknown: false,
+	} {
+		if got := (listedDomain{state: int32(statePaused), reason: int32(reason)}).isSaving(); got != want {
+			t.Errorf("reason %d: got %v, want %v", reason, got, want)
+		}
+	}
+}

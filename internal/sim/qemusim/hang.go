@@ -15,6 +15,8 @@ const (
 	sigkillAfter = 10 * time.Second
 	// killGivenUpAfter is how long libvirt waits after SIGKILL for the process to exit.
 	killGivenUpAfter = 30 * time.Second
+	// listTimeout is how long the agent's client waits for libvirt's list of guests.
+	listTimeout = 5 * time.Second
 )
 
 var errUnkillable = errors.New("failed to terminate process with SIGKILL: Device or resource busy")
@@ -68,6 +70,8 @@ func (h *Host) killStuck(ctx context.Context, uuid string) error {
 	if q == nil {
 		return nil
 	}
+	h.kills.Add(1)
+	defer h.kills.Add(-1)
 	if err := clock.Sleep(ctx, sigkillAfter); err != nil {
 		return err
 	}
@@ -81,14 +85,37 @@ func (h *Host) killStuck(ctx context.Context, uuid string) error {
 	return errors.Join(errUnkillable, clock.Sleep(ctx, killGivenUpAfter))
 }
 
-// WaitsForQEMU reports whether libvirt is waiting for an answer from a guest's QEMU, outside of any job but a backup.
-func (h *Host) WaitsForQEMU(ctx context.Context, uuid string) (waits bool, err error) {
+// awaitKills waits while libvirt is killing a process. It holds the lock of that guest meanwhile, which every list needs.
+func (h *Host) awaitKills(ctx context.Context) error {
+	for waited := time.Duration(0); h.kills.Load() > 0; waited += time.Second {
+		if waited >= listTimeout {
+			return errors.New("libvirt does not answer")
+		}
+		if err := clock.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WaitsForQEMU reports whether libvirt is waiting for an answer from a guest's QEMU, and whether it does so in a job other
+// than a backup that has begun.
+func (h *Host) WaitsForQEMU(ctx context.Context, uuid string) (waits, inJob bool, err error) {
 	err = h.on(ctx, uuid, func(d *Domain) error {
 		if d.QEMU == nil {
 			return errors.New("domain is not running")
 		}
-		waits = d.QEMU.Deaf() && (d.Job == "" || d.Job == "a backup")
+		waits = d.QEMU.Deaf()
+		inJob = waits && d.Job != "" && d.Job != "a backup"
 		return nil
 	})
-	return waits, err
+	return waits, inJob, err
+}
+
+// BeginBackup does what virsh backup-begin does. The job counts as a backup only once QEMU has answered. The world must be locked.
+func (d *Domain) BeginBackup() {
+	d.Job = "a backup"
+	if d.QEMU.Deaf() {
+		d.Job = "the start of a backup"
+	}
 }

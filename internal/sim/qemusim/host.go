@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"ftagent/internal/ft"
@@ -51,6 +52,8 @@ type Host struct {
 	Answers func(ctx context.Context) error
 	// Hung reports whether the calls about a guest block indefinitely. It may be nil.
 	Hung func(uuid string) bool
+	// kills counts the processes that ignore SIGTERM and that libvirt is destroying.
+	kills atomic.Int32
 
 	// Scans counts the full copies and full comparisons of replica disks on this host.
 	Scans int

@@ -62,7 +62,7 @@ func (h *Host) Guest(ctx context.Context, uuid string) (g ft.Guest, err error) {
 
 // Guests returns all guests.
 func (h *Host) Guests(ctx context.Context) (all []ft.Guest, err error) {
-	if err := h.answers(ctx); err != nil {
+	if err := cmp.Or(h.answers(ctx), h.awaitKills(ctx)); err != nil {
 		return nil, err
 	}
 	h.w.mu.Lock()

@@ -163,3 +163,11 @@ func (q *QEMU) Noted(prefix string) bool {
 	}
 	return true
 }
+
+// DumpLive does what virsh dump --live does until QEMU has sent the guest's memory. libvirt knows no reason for the pause that
+// follows, and which lasts until it has written the file. The world must be locked.
+func (d *Domain) DumpLive() {
+	d.Job = "a dump of its memory"
+	d.QEMU.settle()
+	d.QEMU.become("postmigrate")
+}

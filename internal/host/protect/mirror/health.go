@@ -32,6 +32,7 @@ type health struct {
 	relayRecord        *relay.Guest
 	relayDownSince     time.Time // relayDownSince is when the relay stopped answering although QEMU may be using it. It is zero while the relay answers.
 	outdatedGeneration int       // outdatedGeneration is a replica that the cluster state may have marked as outdated.
+	sentForJob         bool      // sentForJob is true if QEMU has sent the guest's memory, and libvirt has a job for the guest.
 
 	set ft.Replicas // set lists the current members of the guest's replica set. It is nil if the metadata name at most one replica.
 
@@ -44,6 +45,7 @@ const NoReplica = -1
 // Judge returns the instance's replication health at the given time.
 func (h *health) Judge(now time.Time) ft.ReplicationHealth {
 	result := ft.ReplicationHealth{Sent: h.Role == ft.RolePrimary && h.QEMU.Run == qmp.RunPostMigrate, Runs: h.Role == ft.RoleSecondary && h.QEMU.Running}
+	result.Saving = result.Sent && h.sentForJob
 	result.Paused = result.Sent || h.QEMU.Run == qmp.RunPaused
 	switch {
 	case h.QEMU.Run == "": // QEMU has not answered yet.

@@ -163,6 +163,7 @@ func (p *probe) Poll(ctx context.Context, s protect.Session) error {
 	if err := p.queryState(queryCtx, s); err != nil {
 		return err
 	}
+	p.health.sentForJob = p.hasSentForJob(queryCtx)
 	if watchesReplica && p.health.QEMU.Running {
 		p.driver.Replicas.TendProcess(ctx, p.UUID)
 	}
@@ -182,6 +183,20 @@ func (p *probe) Poll(ctx context.Context, s protect.Session) error {
 		p.health.relayDownSince = time.Time{}
 	}
 	return err
+}
+
+// hasSentForJob reports whether a guest's QEMU has sent its memory for a job of libvirt, such as virsh dump --live. QEMU is then in
+// the same state as after a switchover.
+func (p *probe) hasSentForJob(ctx context.Context) bool {
+	hasSent := p.health.Role == ft.RolePrimary && p.health.QEMU.Run == qmp.RunPostMigrate
+	if !hasSent || p.Workers.Has(p.UUID, worker.Switchover) {
+		return false
+	}
+	job, err := p.driver.Hypervisor.RunningJob(ctx, p.UUID)
+	if err != nil {
+		return p.health.sentForJob
+	}
+	return job != ""
 }
 
 // isIdle reports whether an instance is in a steady state, so that it can be polled less closely.
