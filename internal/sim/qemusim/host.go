@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"ftagent/internal/ft"
@@ -54,6 +55,8 @@ type Host struct {
 	Hook func(ctx context.Context, def Definition) (finished func(started bool), err error)
 	// Hung reports whether the calls about a guest block indefinitely. It may be nil.
 	Hung func(uuid string) bool
+	// kills counts the processes that ignore SIGTERM and that libvirt is destroying.
+	kills atomic.Int32
 
 	// ScratchBytes is the space on the file system for the scratch files of QEMU's processes, such as undo files.
 	ScratchBytes uint64
