@@ -32,6 +32,15 @@ func (m *Memory) Write(name string, data []byte) error {
 	return nil
 }
 
+// Truncate implements Store.
+func (m *Memory) Truncate(name string, size int) error {
+	data, err := m.Read(name)
+	if err != nil {
+		return err
+	}
+	return m.Write(name, data[:size])
+}
+
 // Remove implements Store.
 func (m *Memory) Remove(name string) error {
 	m.files.Delete(name)

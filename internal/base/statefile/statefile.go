@@ -20,6 +20,8 @@ type Store interface {
 	Read(name string) ([]byte, error)
 	// Write replaces a file atomically, and returns only when the new content would survive a power failure.
 	Write(name string, data []byte) error
+	// Truncate cuts a file down to its first size bytes. Unlike Write, it needs no free space. A power failure may undo it.
+	Truncate(name string, size int) error
 	// Remove deletes a file. It is not an error if the file does not exist.
 	Remove(name string) error
 }
@@ -77,6 +79,9 @@ func (d Dir) Write(name string, data []byte) error {
 	}
 	return atomicfile.Write(d.path(name), data, 0o600)
 }
+
+// Truncate implements Store.
+func (d Dir) Truncate(name string, size int) error { return os.Truncate(d.path(name), int64(size)) }
 
 // Remove implements Store.
 func (d Dir) Remove(name string) error {

@@ -90,15 +90,17 @@ func (b *NoAutostartList) change(next func(listed []string) []string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	listed := strings.Fields(strings.TrimPrefix(string(stored), b.announcement))
-	text := b.announcement + "\n" + strings.Join(slices.Sorted(slices.Values(next(listed))), "\n")
+	header := b.announcement + "\n"
+	uuids := strings.TrimPrefix(string(stored), header)
+	text := header + strings.Join(slices.Sorted(slices.Values(next(strings.Fields(uuids)))), "\n")
 	if text == string(stored) {
 		return nil
 	}
 	if err = b.files.Write(bootListFile, []byte(text)); err != nil && len(text) < len(stored) {
-		// The shorter list cannot be written. Remove the file, so that a full disk does not keep a guest from starting. Until a
-		// later call writes the file again, the hook asks for no consent, and recognises protected guests only by their metadata.
-		return b.files.Remove(bootListFile)
+		// The shorter list cannot be written. Cut off all UUIDs, so that a full disk does not keep an unprotected guest from
+		// starting. Until a later call writes the file again, the hook recognises protected guests only by their metadata. The
+		// announcement must stay, because the hook would otherwise start a stale copy without asking.
+		return b.files.Truncate(bootListFile, len(stored)-len(uuids))
 	}
 	return err
 }

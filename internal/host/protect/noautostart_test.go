@@ -1,6 +1,7 @@
 package protect_test
 
 import (
+	"syscall"
 	"testing"
 	"time"
 
@@ -35,6 +36,24 @@ func TestBootList(t *testing.T) {
 		b.Follow(tt.next)
 		if got, err := dir.Read("protected-guests"); err != nil || string(got) != "consent /a b\n"+tt.want {
 			t.Errorf("%s: %q, %v, want %q", tt.name, got, err, tt.want)
+		}
+	}
+}
+
+type fullDisk struct{ statefile.Store }
+
+func (fullDisk) Write(string, []byte) error { return syscall.ENOSPC }
+
+func TestTheHookStillAsksForConsentIfAGuestIsUnlistedOnAFullDisk(t *testing.T) {
+	for _, files := range []statefile.Store{statefile.Dir(t.TempDir()), new(statefile.Memory)} {
+		if err := files.Write("protected-guests", []byte("consent /a b\nu\nv")); err != nil {
+			t.Fatal(err)
+		}
+		if err := protect.NewNoAutostartList(fullDisk{files}, "consent /a b").Unlist(time.Now(), "u"); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := files.Read("protected-guests"); err != nil || string(got) != "consent /a b\n" {
+			t.Errorf("%T: %q, %v; want only the announcement", files, got, err)
 		}
 	}
 }
