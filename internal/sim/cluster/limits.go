@@ -10,23 +10,22 @@ const (
 	limitDeadAgent   limit = "A mirrored guest whose host is cut off, and whose agent or libvirtd is dead or hangs"
 	limitDeafQEMU    limit = "A guest whose QEMU takes no command when its lease ends"
 	limitCOLOMove    limit = "A COLO guest in a move"
-	limitByHand      limit = "An old copy of a guest that you start or resume with `virsh`"
+	limitByHand      limit = "An old copy is resumed with `virsh`, or is started [without consent]"
 	limitWrongClocks limit = "A guest on a host whose clock runs much slower than the others"
 )
 
 // These limits excuse a lost write.
 const (
-	limitRestarted       limit = "A guest restarted while its agent is dead"
-	limitAtOnce          limit = "A guest can write in the first moment of a new process"
-	limitWithoutMetadata limit = "A guest restarted without its metadata"
-	limitChanged         limit = "An image that is changed while its guest is off"
-	limitChangedReplica  limit = "the check of a replica misses an image overwritten in place"
-	limitUnflushed       limit = "the replica is missing the writes that the guest had not flushed"
-	limitForgotten       limit = "`ftctl forget`, which gives up what the guest wrote there"
-	limitResumedTarget   limit = "a `virsh resume` on the target of a switchover"
-	limitResumedInTrim   limit = "A `virsh resume` during a pause for TRIM"
-	limitEarly           limit = "a `virsh start` or `virsh resume` on the target of a failover"
-	limitRedefined       limit = "a revert or a redefinition of the guest on its new host during the failover"
+	limitNoConsent      limit = "The guest runs without its replica after `ftctl standalone` or a start [without consent]"
+	limitResumedAtStart limit = "`virsh resume` of a guest that the agent has paused for a start"
+	limitChanged        limit = "An image that is changed while its guest is off"
+	limitChangedReplica limit = "the check of a replica misses an image overwritten in place"
+	limitUnflushed      limit = "the replica is missing the writes that the guest had not flushed"
+	limitForgotten      limit = "`ftctl forget`, which gives up what the guest wrote there"
+	limitResumedTarget  limit = "a `virsh resume` on the target of a switchover"
+	limitResumedInTrim  limit = "A `virsh resume` during a pause for TRIM"
+	limitEarly          limit = "a `virsh resume` or a start without consent on the target of a failover"
+	limitRedefined      limit = "a redefinition of the guest, or a revert of its images, on its new host during the failover"
 )
 
 // These limits excuse a guest that is down, paused or unprotected, or that runs although its owner stopped it.

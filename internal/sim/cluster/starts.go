@@ -5,7 +5,7 @@ import (
 )
 
 // A new process of a mirrored guest does not write through the relay. Its agent pauses it on libvirt's start event, until its
-// replica has been attached or outdated.
+// replica has been attached or outdated. The simulated hosts have no libvirt hook, so each virsh start is one without consent.
 
 // atOnce is how soon after a start or resume a guest must write in order to get ahead of its agent's pause.
 const atOnce = 15 * time.Millisecond
@@ -20,21 +20,21 @@ func (x *instance) unannounced() limit {
 	case required == 0 && x.procs.byHand == x.qemu() && x.wasGivenUp():
 		return limitByHand
 	case required == 0 && x.procs.started != x.qemu() && x.procs.byHand == x.qemu() && x.s.now-x.startedAt < atOnce: // the owner has resumed it
-		return limitAtOnce
+		return limitResumedAtStart
 	case x.procs.started != x.qemu() || required > 0:
 		return ""
 	case x.dom.Metadata() == nil:
-		return limitWithoutMetadata
+		return limitNoConsent
 	case x.ownersDoing() && !x.isGuest():
 		return limitByHand
 	case x.s.now-x.startedAt < atOnce:
-		return limitAtOnce
+		return limitNoConsent
 	case h.agent == nil || h.agent.proc.Frozen() || h.frozen || x.deaf():
-		return limitRestarted
+		return limitNoConsent
 	}
 	noticed := max(ableFor, h.rate.Took(x.s.now, ableFor)) // a restarted agent polls by its own clock
 	if x.s.now-max(h.ableSince, h.agent.began, h.agent.proc.FrozenUntil) < noticed {
-		return limitRestarted
+		return limitNoConsent
 	}
 	return ""
 }
