@@ -119,7 +119,8 @@ func TestUnprotectWhileTheHostOfTheGuestIsOff(t *testing.T) {
 				c.throughout(30*time.Second, func() {
 					c.keepsReplica(true)
 				})
-				c.onA("status", 0, "ftctl discard web host-b")
+				advice := map[ft.Mechanism]string{ft.MechanismMirror: "To recover the guest", ft.MechanismCOLO: "ftctl discard web host-b"}
+				c.onA("status", 0, advice[kind])
 				c.regainPower("f")
 				c.within(time.Minute, "web is ordinary", func() error { return c.webIsOrdinaryOn("f") })
 				c.within(time.Minute, "web runs", func() error { return c.serves("f") })
