@@ -126,6 +126,8 @@ func TestStartsWithoutAnAgent(t *testing.T) {
 		{"it has lost its metadata", domain(""), refused, nil},
 		{"it is not listed yet", domain(primaryTag), refused, unlist},
 		{"it is no longer protected", domain(""), "", unlist},
+		{"its metadata have its UUID", domain(strings.Replace(primaryTag, "role", `uuid="u-1" role`, 1)), refused, unlist},
+		{"a clone of a protected guest", domain(strings.Replace(primaryTag, "role", `uuid="u-12" role`, 1)), "", unlist},
 		{"a replicated pair", domain(strings.Replace(primaryTag, "mirror", "replicated", 1)), "", unlist},
 		{"a replica", domain(secondaryTag) + incoming, "", nil},
 		{"an old copy", domain(secondaryTag), refused, nil},
