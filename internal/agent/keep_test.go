@@ -158,6 +158,24 @@ func TestAPowerCutAtTheFirstInstructionEndsInAFailover(t *testing.T) {
 	}
 }
 
+// The offsets of heartbeats start again at a boot, and the replica's process has seen higher ones.
+func TestAKeptReplicaFollowsAHostThatHasRebooted(t *testing.T) {
+	withFileStats(t, func(t *testing.T, c *cluster) {
+		elapse(2*time.Minute, "the hosts are up for a while")
+		c.stopsWithReplica()
+		c.shutDown("f")
+		elapse(20*time.Second, "host-f reboots")
+		c.regainPower("f")
+		elapse(15*time.Second, "host-f reports again")
+		if required, _ := c.startsWeb("f"); required != 1 {
+			t.Fatalf("web began to run with %d required replicas, want one", required)
+		}
+		c.within(5*time.Second, "web is protected", func() error { return c.protection("a", ft.ProtectionProtected) })
+		c.losePower("f")
+		c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+	})
+}
+
 func TestARepairAfterACrashOutdatesTheReplica(t *testing.T) {
 	for name, crash := range map[string]func(*cluster){
 		"of the guest": func(c *cluster) { c.nodes["f"].Kill(uuidOf("web")) },

@@ -306,6 +306,7 @@ func (h *Host) KillConnections(address string, ports ...int) {
 
 // Boot starts the guests that have autostart.
 func (h *Host) Boot() {
+	h.relay.booted = h.relay.now()
 	for _, uuid := range sorted(h.domains) {
 		if d := h.domains[uuid]; d.Autostart && d.QEMU == nil {
 			h.start(d)

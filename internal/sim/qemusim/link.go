@@ -16,6 +16,7 @@ type link struct {
 	connections map[string]*connection
 	resumes     bool           // the relay closed the connections cleanly, so it may reconnect
 	heartbeat   time.Duration  // when the last heartbeat was answered
+	offset      uint64         // where the last heartbeat ended, which follows the time since the host's boot
 	waiting     *time.Duration // since when a write has been unconfirmed; nil if none is
 	// flushed is what the guest's disks had at the last flush that the replica has confirmed.
 	flushed map[string]Content
@@ -96,8 +97,9 @@ func (r *Relay) takes(l *link) bool {
 func (r *Relay) heartbeat(l *link) {
 	l.heartbeat, l.Answered = r.now(), true
 	l.carry(relay.HeartbeatsDisk)
+	l.offset = max(l.offset+relay.HeartbeatBytesPerMS, uint64((r.now()-r.booted).Milliseconds())*relay.HeartbeatBytesPerMS)
 	if n := l.remote.nodes[l.remote.export(l.Target.Heartbeats).node]; n != nil {
-		n.highest = max(n.highest/relay.HeartbeatBytesPerMS+1, uint64(r.now().Milliseconds())) * relay.HeartbeatBytesPerMS
+		n.highest = max(n.highest, l.offset)
 	}
 }
 
@@ -110,7 +112,7 @@ func (q *QEMU) announceExit() {
 	for _, l := range g.replicas {
 		if n := l.remote.nodes[l.remote.export(l.Target.Heartbeats).node]; n != nil && r.hears(l) {
 			r.heartbeat(l)
-			n.highest += relay.ExitHeartbeatBytes
+			n.highest = max(n.highest, l.offset+relay.ExitHeartbeatBytes)
 		}
 	}
 }

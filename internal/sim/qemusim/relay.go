@@ -32,6 +32,7 @@ type Relay struct {
 
 	h       *Host
 	down    bool
+	booted  time.Duration // when the host last booted
 	started time.Duration
 	guests  map[string]*attached
 

@@ -213,11 +213,15 @@ func (s *Secondary) exportHeartbeats(ctx context.Context, uuid string) error {
 	if hasNode, err := takesHeartbeats(ctx, s.qemu); err != nil {
 		return err
 	} else if !hasNode {
-		if err := s.qemu.BlockdevAdd(ctx, qmp.Null{Name: heartbeatsNode, Bytes: relay.HeartbeatsBytes}); err != nil {
+		if err := addHeartbeatsNode(ctx, s.qemu); err != nil {
 			return err
 		}
 	}
 	return protect.Export(ctx, s.qemu, protect.Names{UUID: uuid, Known: true}, heartbeatsExport, heartbeatsNode)
+}
+
+func addHeartbeatsNode(ctx context.Context, q protect.QEMU) error {
+	return q.BlockdevAdd(ctx, qmp.Null{Name: heartbeatsNode, Bytes: relay.HeartbeatsBytes})
 }
 
 // takesHeartbeats reports whether a process has the node for heartbeats, which means that an agent has prepared it for a relay.

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -43,8 +44,29 @@ func (r *Replicas) rejoin(ctx context.Context, req wire.CreateSecondary, def pro
 	if err := r.closeExports(ctx, g); err != nil {
 		return endpoint, err
 	}
+	if err := r.resetHeartbeats(ctx, g.UUID); err != nil {
+		return endpoint, err
+	}
 	if endpoint, err = r.startAndExport(ctx, g, clientOf(req)); err == nil {
 		endpoint.Since = req.Since
 	}
 	return endpoint, err
+}
+
+// resetHeartbeats replaces the node for heartbeats of a replica whose exports are closed. The offsets of heartbeats start again when
+// the guest's host boots, and QEMU reports only the highest one. So the old node would hide the new heartbeats, and a failover would
+// not wait for their lease.
+func (r *Replicas) resetHeartbeats(ctx context.Context, uuid string) error {
+	memoryOf(r.Workers, uuid).guestImages.Forget()
+	defer func() {
+		now := clock.Now(ctx)
+		r.lastHeartbeats.change(now, uuid, func(state *lastHeartbeat) { *state = lastHeartbeat{lastAt: now, queried: true} })
+	}()
+	return r.WithMonitor(ctx, uuid, func(m protect.Monitor) error {
+		q := protect.On(m)
+		if err := q.DeleteNodes(ctx, heartbeatsNode); err != nil {
+			return err
+		}
+		return addHeartbeatsNode(ctx, q)
+	})
 }
