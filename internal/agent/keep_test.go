@@ -104,6 +104,9 @@ func TestAStartOutdatesAReplicaThatItCannotKeep(t *testing.T) {
 			c.losePower("b")
 			c.awaitDead("f", "b")
 		}, time.Second},
+		"its host answers, but its process hangs": {func(c *cluster) {
+			c.webOn("b", func(d *qemusim.Domain) { d.QEMU.Hangs = true })
+		}, 4 * time.Second},
 		"the relay cannot reach it":   {func(c *cluster) { c.nodes["b"].Unlink(true) }, 3 * time.Second},
 		"its images were changed":     {func(c *cluster) { c.changesImagesOn("b") }, time.Second},
 		"the guest's images were too": {(*cluster).writesOff, time.Second},

@@ -27,8 +27,10 @@ const (
 	// offlineHostTimeout is how long a start waits for a host that the membership shows as offline. After a power failure, that
 	// host may have booted a moment ago.
 	offlineHostTimeout = 200 * time.Millisecond
-	// keepWithin limits the whole attempt. It allows for the start of a replica's process.
-	keepWithin = RestartWithin + 2*sendAtStartWithin
+	// keepWithin limits the whole attempt to the length of a default lease.
+	keepWithin = 4 * time.Second
+	// rejoinWithin limits the wait for the replicas' hosts, so that a slow one leaves time to attach the other replicas.
+	rejoinWithin = keepWithin - time.Second
 )
 
 // keeping is the state of the attempt to keep the replicas of a guest that has just been started.
@@ -115,14 +117,7 @@ func (j *Job) keepReplicasAtStart(ctx context.Context) error {
 	j.driver.recordShutdowns(ctx)
 	j.driver.useRecord(ctx, q, uuid)
 	j.driver.takeLog(ctx, q, uuid)
-	kept, err := j.answeringReplicas(ctx)
-	if err == nil {
-		j.adoptLog(ctx)
-		kept, err = j.nearlyEqual(ctx, kept)
-	}
-	if err == nil {
-		kept, err = j.askToRejoin(ctx, kept)
-	}
+	kept, err := j.rejoinedReplicas(ctx)
 	if err == nil {
 		err = j.outdateAllExcept(ctx, kept)
 	}
@@ -130,6 +125,21 @@ func (j *Job) keepReplicasAtStart(ctx context.Context) error {
 		return err
 	}
 	return j.attachKept(ctx, kept)
+}
+
+// rejoinedReplicas returns the replicas that can be kept, and that their hosts have prepared within rejoinWithin.
+func (j *Job) rejoinedReplicas(ctx context.Context) ([]keptReplica, error) {
+	ctx, cancel := clock.WithTimeout(ctx, rejoinWithin)
+	defer cancel()
+	kept, err := j.answeringReplicas(ctx)
+	if err != nil {
+		return nil, err
+	}
+	j.adoptLog(ctx)
+	if kept, err = j.nearlyEqual(ctx, kept); err != nil {
+		return nil, err
+	}
+	return j.askToRejoin(ctx, kept)
 }
 
 // answeringReplicas returns the replicas that are current according to the metadata, the cluster state and their own hosts. It
@@ -222,9 +232,7 @@ func (j *Job) askToRejoin(ctx context.Context, all []keptReplica) ([]keptReplica
 		req.Log = j.adoptedLogFor(r.Host, r.Generation)
 		requests[r.Generation] = req
 	}
-	requestCtx, cancel := clock.WithTimeout(ctx, RestartWithin)
-	defer cancel()
-	kept, err := sift(requestCtx, all, func(ctx context.Context, r *keptReplica) error {
+	kept, err := sift(ctx, all, func(ctx context.Context, r *keptReplica) error {
 		endpoint, err := j.Peers.BuildSecondary(ctx, r.Host, requests[r.Generation])
 		if err == nil && endpoint.Since != r.Generation {
 			return errors.New("its host has not confirmed that its images are unchanged")
