@@ -139,7 +139,7 @@ func changes(args Step) bool {
 }
 
 // truthful reports whether the facts that an operator vouches for by confirming the command are true. For example, forcing a
-// failover vouches that the guest's host is not merely cut off.
+// failover vouches that the guest is not running on a host that is merely cut off.
 func (p *player) truthful(args Step) bool {
 	if args[0] == "forget" && len(args) > 1 {
 		return p.isOff(ft.HostID(args[1]))
@@ -153,7 +153,9 @@ func (p *player) truthful(args Step) bool {
 		case args[0] == "standalone":
 			return p.healthy(g.primaryHost) && p.calm()
 		case insists && !p.healthy(g.primaryHost) && !p.isOff(g.primaryHost):
-			return false
+			if own, _ := p.copyOn(g, g.primaryHost); own.Active || !own.Marked { // Nothing keeps an unprotected guest from starting.
+				return false
+			}
 		}
 	}
 	return true

@@ -8,7 +8,7 @@ import (
 
 // plot returns, for each round of a random scenario, the choices to pick from. Purely random steps would rarely keep a host
 // offline during exactly the commands that matter, so many scenarios are built around that case. Every fourth scenario is about
-// guests that are shut off, and every eighth about rollbacks.
+// guests that are shut off, every eighth about rollbacks, and every eighth about starts and resyncs.
 func (d *generator) plot(seed uint64) [][]choice {
 	if seed%4 == 0 {
 		return offPlot()
@@ -16,7 +16,10 @@ func (d *generator) plot(seed uint64) [][]choice {
 	if rollsBack(seed) {
 		return rollbackPlot()
 	}
-	anything := slices.Concat(anything, missingParts, fullPools, breakdowns, cleanups)
+	if isAboutWindows(seed) {
+		return windowsPlot()
+	}
+	anything := slices.Concat(anything, missingParts, fullPools, breakdowns, cleanups, windows, startsWithoutAgent)
 	if d.random.IntN(2) == 0 {
 		return slices.Repeat([][]choice{slices.Concat(anything, withLogs)}, 12)
 	}
@@ -46,8 +49,12 @@ func Draw(seed uint64) List {
 	for guest := range strings.FieldsSeq(guests) {
 		d.add(d.fill("guest G ANY; ftctl protect G --replicas 1|1|2", guest))
 	}
+	guest := d.oneOf(strings.ReplaceAll(guests, " ", "|"))
+	if d.random.IntN(2) == 0 {
+		d.addSingleFailure(guest)
+	}
 	d.addRounds(guests, d.plot(seed))
-	d.addDisaster(d.oneOf(strings.ReplaceAll(guests, " ", "|")))
+	d.addDisaster(guest)
 	return d.list
 }
 
@@ -70,10 +77,18 @@ func (d *generator) addRounds(guests string, plot [][]choice) {
 	}
 }
 
-// addDisaster appends a disaster and the recovery from it. Half of the disasters hit a cluster that has converged first.
+// addSingleFailure appends a fault that hits a protected guest in a calm cluster. Among other steps, a fault rarely finds both.
+func (d *generator) addSingleFailure(guest string) {
+	d.add(d.fill("ftctl protect G; wait 20; "+d.choose(singleFailures)+"; converge", guest))
+}
+
+// addDisaster appends a disaster and the recovery from it. Half of the disasters hit a cluster that has converged and survived a
+// single failure first.
 func (d *generator) addDisaster(guest string) {
 	if d.random.IntN(2) == 0 {
-		d.add("converge; wait 12")
+		d.add("converge")
+		d.addSingleFailure(guest)
+		d.add("wait 12")
 	}
 	steps := d.choose(disasters)
 	for strings.Contains(steps, "HIT") {
@@ -119,8 +134,10 @@ func (d *generator) disturb(steps string) string {
 }
 
 // add appends semicolon-separated steps to the scenario, and picks one alternative of each word. A third of the faults hit a cluster
-// that has had time to calm down, and the scenario then waits for the protected guests.
+// that has had time to calm down, and the scenario then waits for the protected guests. That does not apply to steps which wait for
+// the guests themselves, or which depend on the exact moment.
 func (d *generator) add(steps string) {
+	keepsTiming := strings.Contains(steps, "survive") || strings.Contains(steps, "disaster")
 	for line := range strings.SplitSeq(steps, ";") {
 		var step Step
 		for words := range strings.FieldsSeq(line) {
@@ -128,7 +145,7 @@ func (d *generator) add(steps string) {
 				step = append(step, word)
 			}
 		}
-		if step.isFault() && d.random.IntN(3) == 0 {
+		if step.isFault() && !keepsTiming && d.random.IntN(3) == 0 {
 			d.list = append(d.list, Step{"join"}, Step{"wait", "20"}, step, Step{"survive"})
 		} else {
 			d.list = append(d.list, step)

@@ -70,6 +70,9 @@ func (p *player) expectAutostarts(h ft.HostID) {
 // cause applies an event to a host, and checks what the guests have done since.
 func (p *player) cause(h ft.HostID, event Event) {
 	p.fail(p.world.Cause(h, event))
+	if event == PowerOff || event == Halt || event == FillPool {
+		p.loseReplicasOn(h)
+	}
 	p.disturb()
 	p.observe()
 }
@@ -81,6 +84,7 @@ func (p *player) kill(g *guest, h ft.HostID) {
 		return
 	}
 	p.disturb()
+	delete(g.lastComplete, h)
 	if h == g.primaryHost {
 		g.runs.request(false, true, false) // a crashed guest may be restarted, even if it was paused
 	}

@@ -41,6 +41,9 @@ type guest struct {
 	lossAccepted bool
 	// restoring is true if a rollback may still stop and start the guest, even though the ftctl command has exited.
 	restoring bool
+	// lastComplete maps each host whose replica is complete, or was before its current resync, to the last version of the first
+	// image that it was seen to have.
+	lastComplete map[ft.HostID]uint64
 	// surviving is the guest's data that has survived a disaster. It is cleared when the guest runs again.
 	surviving survivingData
 	// retired maps each host whose copy was retired by a restore to that copy's state. An entry is removed when the copy is
@@ -126,10 +129,13 @@ func (g *guest) begins(args Step) {
 		}
 	case "unprotect", "pair": // a concurrent protect may exit earlier, yet take effect later
 		g.replicas.request(false, 0)
+		g.lastComplete = nil
 	case "restore":
+		g.lastComplete = nil
 		g.restoring = true
 		g.runs.request(false, true, false)
 	case "discard":
+		g.lastComplete = nil
 		if !args.has("--all") { // a retired copy is deleted only by name
 			delete(g.retired, ft.HostID(args[2]))
 		}

@@ -77,6 +77,21 @@ func (p *player) virsh(g *guest, action Action) {
 	}
 }
 
+// startOn runs virsh start on any host with a copy of a guest. Only the current copy of a protected guest may run as a result.
+func (p *player) startOn(g *guest, h ft.HostID) {
+	if h == g.primaryHost {
+		p.virsh(g, Start)
+		return
+	}
+	if c, _ := p.copyOn(g, h); !c.Marked || p.isOff(h) {
+		p.skip("virsh", "the host has no copy of a protected guest")
+		return
+	}
+	p.overlap()
+	g.runs.request(false, true) // The guest may just have moved there.
+	p.act(g, h, Start, "")
+}
+
 // forgetEndedDisk removes a disk that was attached only to the running guest from the model, once the guest's process has ended.
 // If a failure has ended it, the step "survive" checks that the guest gets the disk back.
 func (p *player) forgetEndedDisk(g *guest) {
@@ -103,8 +118,8 @@ func (p *player) operatorMay(g *guest, action Action) bool {
 		return false
 	}
 	switch action {
-	case Start: // without an agent, the guest's writes would bypass the relay
-		return !own.Active && status.Host == g.primaryHost && p.healthy(g.primaryHost)
+	case Start:
+		return !own.Active
 	case Resume: // the operator does not resume a guest that the agent has paused
 		return status.State == ft.ServicePaused && status.Host == g.primaryHost && p.healthy(g.primaryHost)
 	case Attach, AttachLive, Detach, Rename, Undefine: // a failover would undo a change that no other host has learned of
@@ -114,16 +129,34 @@ func (p *player) operatorMay(g *guest, action Action) bool {
 	}
 }
 
-// stop stops or pauses a guest. Once the leader has learned of this, the cluster must not run the guest again unless requested.
+// stop stops or pauses a guest. Once the leader or a replica has learned of this, the cluster must not run the guest again unless
+// requested.
 func (p *player) stop(g *guest, action Action) {
-	calm := p.calm()
+	calm, tellsReplica := p.calm(), action != Suspend && p.lacksOnlyItsAgent(g)
 	g.runs.request(false, false)
-	if !p.act(g, g.primaryHost, action, "") || !calm {
+	if !p.act(g, g.primaryHost, action, "") {
+		return
+	}
+	if !calm {
+		g.runs.request(tellsReplica, false)
 		return
 	}
 	reported := p.until(reportedWithin, func() bool { return p.guestStatus(g).State.Rests() })
 	p.observe()
 	g.runs.request(reported, false)
+}
+
+// lacksOnlyItsAgent reports whether a guest writes to a replica, and nothing is wrong except that the agent of its host is dead.
+func (p *player) lacksOnlyItsAgent(g *guest) bool {
+	if !slices.Equal(p.outages, []outage{{g.primaryHost, StartAgent}}) || len(p.running)+len(p.hung) > 0 {
+		return false
+	}
+	p.observe()
+	isInSync := func(c Copy) bool {
+		isServing := c.Replica && c.Active
+		return isServing && c.Complete && g.isIntactIn(c)
+	}
+	return time.Since(g.ranAt) < time.Second && !g.restoring && slices.ContainsFunc(p.world.Copies(g.uuid), isInSync)
 }
 
 // undefine deletes a guest, which must never run again once the leader has learned of the deletion. The exception is a failover

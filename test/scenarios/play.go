@@ -109,7 +109,15 @@ func (p *player) play(s Step) {
 	case "await":
 		p.await(s[1:].String())
 	case "virsh":
+		if len(s) > 3 {
+			p.startOn(p.guest(s[1]), ft.HostID(s[3]))
+			return
+		}
 		p.virsh(p.guest(s[1]), Action(s[2]))
+	case "allow-start":
+		p.allowStart(p.guest(s[1]))
+	case "resyncing":
+		p.awaitResync(p.guest(s[1]))
 	case "kill":
 		p.kill(p.guest(s[1]), ft.HostID(s[2]))
 	case "hang", "hang-disk":

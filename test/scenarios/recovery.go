@@ -97,6 +97,12 @@ func (p *player) survivingDataOf(g *guest, status ft.GuestStatus) (surviving sur
 			surviving.copyVersion = max(surviving.copyVersion, c.Versions[g.firstImage()])
 		}
 	}
+	for host, version := range g.lastComplete {
+		if isMirrored && p.healthy(host) && host != g.primaryHost {
+			surviving.hasCopy = true
+			surviving.copyVersion = max(surviving.copyVersion, version)
+		}
+	}
 	if isMirrored || status.Name != "" {
 		surviving.point = p.world.NewestPoint(g.uuid)
 	}

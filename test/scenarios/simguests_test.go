@@ -33,6 +33,9 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 		return h.Create(def)
 	case Start:
 		return h.KVM().Start(ctx, uuid)
+	case AllowStart:
+		h.AllowStart(uuid)
+		return nil
 	case Shutdown, Destroy, Save, Kill:
 		return h.Stop(uuid, stops[action])
 	case Hang, HangDisk, FailDisk, Release:

@@ -15,13 +15,25 @@ import (
 // survivesWithin is how long a protected guest may be down. The longest wait follows a shutdown whose guest could not be moved.
 const survivesWithin = 13 * time.Minute
 
+// singleFailures lists the faults that a protected guest must survive, each with its repair.
+var singleFailures = []choice{
+	{3, "halt @G; survive; mend @away.1"},
+	{2, "off|cut @G; survive; mend @away.1"},
+	{3, "hang|hang-disk G; survive; release"},
+	{2, "fail-disk G; wait 40; survive"},
+	{1, "ftctl switch G; wait 20; fail-disk G; wait 40; survive"},
+	{2, "virsh G attach-live; wait 20; off|cut|halt @G; survive; mend @away.1"},
+	{1, "virsh G attach-live; wait 20; kill G @G; survive"},
+	{1, "off|cut|halt|kill-agent @G.1|@leader; survive; mend @away.1"},
+}
+
 // These lists name the steps that are not a single failure. Every other step counts as one, so a new fault is checked automatically.
 var (
 	// passiveSteps change nothing in the cluster. If "advice" runs a command, that command ends the promises.
-	passiveSteps = []string{"with", "wait", "expect", "await", "join", "advice", "survive"}
+	passiveSteps = []string{"with", "wait", "expect", "await", "join", "advice", "survive", "resyncing"}
 	// activeSteps are commands, repairs, and steps that consist of several events.
 	activeSteps = []string{
-		"guest", "ftctl", "&", "ctrl-c", "virsh", "sweep", "converge", "recover", "mend", "regain", "release",
+		"guest", "ftctl", "&", "ctrl-c", "virsh", "allow-start", "sweep", "converge", "recover", "mend", "regain", "release",
 		"without", "prove", "prove-rack", "disaster", "lose-majority", "sole-voter",
 	}
 )
