@@ -45,8 +45,10 @@ func (h *Secondaries) DropStaleCopy(ctx context.Context, r wire.SecondaryRef) er
 // requesting host, regardless of what has happened to the guest since.
 func (h *Secondaries) withNamedSecondary(ctx context.Context, r wire.SecondaryRef, work func(context.Context, ft.Guest) error) error {
 	return h.Locked(ctx, r.UUID, func(ctx context.Context) error {
-		if err := h.checkPrimaryNotRevoked(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: r.By, Generation: r.Generation}); err != nil {
-			return err
+		if r.By != "" { // A request without a host must not match the takeover from old disks whose metadata name no peer.
+			if err := h.checkPrimaryNotRevoked(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: r.By, Generation: r.Generation}); err != nil {
+				return err
+			}
 		}
 		g, err := h.Hypervisor.Guest(ctx, r.UUID)
 		if err != nil {
