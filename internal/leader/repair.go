@@ -60,6 +60,7 @@ type RepairState struct {
 	Avoid        []ft.HostID // the hosts on which the repair has failed, sorted
 	Unfit        []ft.HostID // the hosts on which the planner would not let an outdated replica rejoin
 	CannotKeep   []ft.HostID // the hosts that cannot keep the earlier state of the guest's last complete copy during a resync
+	Namesakes    int         // how many hosts had a copy in the way at the last Step
 
 	// Newest is the host of the most recently added member of the guest's replica set, and Joined is when that replica came in
 	// sync.
@@ -95,6 +96,12 @@ func (d *decision) nextRepairState(pairView *ft.PairView) (RepairState, bool) {
 	if request.Open() && !repair.Asked.Equal(request.At) {
 		repair = d.acceptRequest(request, repair)
 	}
+	// A host has become available, for example through ftctl discard. The failures on other hosts are no reason to let it wait.
+	if len(p.Namesakes) < repair.Namesakes {
+		repair.Failures = 0
+		repair.RetryAt = time.Time{}
+	}
+	repair.Namesakes = len(p.Namesakes)
 	repair.AwaySince = cmp.Or(repair.AwaySince, d.now)
 	if d.offlineFormerHost(pairView.Pair) == "" {
 		repair.AwaySince = time.Time{}
