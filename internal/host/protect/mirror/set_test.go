@@ -168,3 +168,21 @@ func TestTheLastReplicaInSyncIsNotRemoved(t *testing.T) {
 		wantSet(t, w, "after the refusal", "x")
 	})
 }
+
+// The copy from before a takeover may hold unique writes, so only the leader may remove it.
+func TestUnprotectLeavesTheCopyFromBeforeATakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withSet(t, "x", "y")
+		loseOne(t, w, "x")
+		loseOne(t, w, "y")
+		y := w.Hosts["y"]
+		y.End(protecttest.GuestUUID)
+		y.Apply(t, ft.Outdate{})
+		y.Apply(t, ft.Retire{})
+		w.Hosts["p"].Apply(t, ft.Promote{Generation: 3, ReusableImagesOn: []ft.HostID{"y"}})
+		mustOrder(t, w, "y", "")
+		if y.Dom() == nil || y.Metadata().State() != ft.FormerPrimary {
+			t.Error("the old guest was deleted")
+		}
+	})
+}

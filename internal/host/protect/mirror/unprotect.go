@@ -29,7 +29,9 @@ func (j *Job) unprotect(ctx context.Context) error {
 	for _, host := range hosts {
 		requestCtx, cancel := clock.WithTimeout(ctx, protect.DropWithin) // The leader later removes whatever a slow or unreachable host keeps.
 		j.reportOutdated(requestCtx, host, newest)
-		j.DropSecondary(requestCtx, host, newest)
+		if !hasInheritedCopy(*m, host) { // Such a copy may hold unique writes, which only the leader can rule out.
+			j.DropSecondary(requestCtx, host, newest)
+		}
 		cancel()
 	}
 	if err := j.disconnect(ctx); err != nil {
@@ -42,6 +44,13 @@ func (j *Job) unprotect(ctx context.Context) error {
 		return err
 	}
 	return j.Unprotect(ctx, j.Order.GuestUUID(), j.Metadata)
+}
+
+// hasInheritedCopy reports whether a host has images from before the takeover of a guest with a replica set, and no order has
+// begun to resync them.
+func hasInheritedCopy(m ft.Replication, host ft.HostID) bool {
+	member := m.Set.On(host)
+	return member.Host != "" && isInherited(member) && host != m.Next
 }
 
 // dropAllReplicas has the leader outdate all of the guest's required replicas, and then drops every replica from the relay. The
