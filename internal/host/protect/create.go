@@ -55,6 +55,10 @@ func (h *Secondaries) Build(ctx context.Context, request wire.CreateSecondary) (
 // if such a guest exists and must not be replaced.
 func (h *Secondaries) findExisting(ctx context.Context, c *Creation) error {
 	g, st, exists, err := h.Inspect(ctx, c.Definition.Guest().UUID)
+	if err != nil && exists && c.replacesReplica(g) { // A process that hangs must not keep the guest from getting a new replica.
+		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("the process of an old replica does not answer")
+		st, err = State{}, ctx.Err()
+	}
 	if err != nil || !exists {
 		return err
 	}
@@ -70,6 +74,15 @@ func (h *Secondaries) findExisting(ctx context.Context, c *Creation) error {
 		return nil
 	}
 	return err
+}
+
+// replacesReplica reports whether g is a disk replica with a lower generation than the requested secondary. Its metadata and the
+// ledger are enough to decide whether it may be replaced.
+func (c Creation) replacesReplica(g ft.Guest) bool {
+	if !isInstance(g) || !g.Pair.Mechanism.Has(ft.DiskReplica) {
+		return false
+	}
+	return g.Pair.Replication.Generation < c.Request.Metadata.Replication.Generation
 }
 
 // isOutdatedInLedger reports whether the ledger says that the secondary g can never be promoted. The local metadata may not show that: if

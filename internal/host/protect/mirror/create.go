@@ -96,7 +96,7 @@ func (r *Replicas) create(ctx context.Context, creation protect.Creation, dial D
 	}
 	images := newImages()
 	if creation.Found != protect.FindNothing {
-		if creation.Existing, err = r.restoreBeforeResync(ctx, g); err != nil {
+		if creation.Existing, err = r.restoreBeforeResync(ctx, req.Order, g); err != nil {
 			return endpoint, err
 		}
 		if images, err = r.reuseOrRemove(ctx, req, creation.Definition, creation.Existing, dial); err != nil {

@@ -218,3 +218,38 @@ func TestAFailedStartOfAResyncKeepsTheOldCopy(t *testing.T) {
 		o.wantEarlierState("after the refusal", o.failOver())
 	})
 }
+
+func TestAReplicaThatCannotUndoItsResyncDoesNotBlockTheNextOne(t *testing.T) {
+	for name, breaks := range map[string]func(*qemusim.QEMU){
+		"its QEMU hangs":   func(q *qemusim.QEMU) { q.Hangs = true },
+		"its QEMU refuses": func(q *qemusim.QEMU) { q.Fail["blockdev-reopen"] = "No space left on device" },
+	} {
+		withOutdatedOnX(t, withVariables(2), func(o outdatedOnX) {
+			t := o.t
+			o.resyncHalfway()
+			dropLost(t, o.World, 2)
+			q := o.x.QEMU()
+			breaks(q)
+			order := protecttest.MirrorOrder("", "x")
+			order.KeepEarlier = true
+			_, err := o.Execute(t.Context(), t, order, false)
+			protecttest.WantCode(t, err, ft.RefusedOverwrite)
+			if o.x.QEMU() != q {
+				t.Errorf("%s: the process with the earlier state has ended, although another host was preferred", name)
+			}
+			mustOrder(t, o.World, "", "x")
+			if o.x.Metadata().State() != ft.ReplicaInSync || !maps.Equal(o.x.Dom().Contents(), o.Hosts["p"].Dom().Contents()) {
+				t.Errorf("%s: the guest has no complete replica", name)
+			}
+		})
+	}
+}
+
+func TestAnOutdatedReplicaThatHangsIsResynced(t *testing.T) {
+	withOutdatedOnX(t, withVariables(2), func(o outdatedOnX) {
+		t := o.t
+		o.x.QEMU().Hangs = true
+		mustOrder(t, o.World, "", "x")
+		wantMirror(t, o.World, "x", 2, "after the hang")
+	})
+}

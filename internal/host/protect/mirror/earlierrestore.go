@@ -15,8 +15,12 @@ import (
 // This file watches the undo files of a replica whose resync is unfinished (earlier.go), and restores its earlier state. The
 // replica is then an ordinary outdated replica again, which needs neither the files nor its process.
 
-// undoEvery is the interval between two checks of a replica's undo files.
-const undoEvery = 2 * time.Second
+const (
+	// undoEvery is the interval between two checks of a replica's undo files.
+	undoEvery = 2 * time.Second
+	// restoreRetriedFor is how long a new resync waits for a QEMU that fails to restore the earlier state.
+	restoreRetriedFor = 30 * time.Second
+)
 
 // isUnfinished reports whether g is a replica with a process, whose resync has not completed.
 func isUnfinished(g ft.Guest) bool { return runsAsReplica(g) && !g.Pair.State().WasInSync() }
@@ -43,7 +47,7 @@ func (r *Replicas) watchEarlier(ctx context.Context, listed ft.Guest) time.Durat
 			again = r.Workers.PollInterval(updateEvery)
 		case state.Restoring, g.Pair.State().Outdated():
 			_, err = r.restoreEarlier(ctx, g)
-		case before.Saved > 0 && state.Saved > before.Saved && r.isScratchFull(ctx):
+		case r.fillsScratch(ctx, before, state):
 			return r.giveUpEarlier(ctx, g, ft.EarlierNoSpace)
 		}
 		return err
@@ -62,9 +66,14 @@ func lossOf(earlier *ft.EarlierState) ft.EarlierLoss {
 	return earlier.Loss
 }
 
-func (r *Replicas) isScratchFull(ctx context.Context) bool {
+// fillsScratch reports whether undo files that have changed from one state to another are about to fill their file system.
+func (r *Replicas) fillsScratch(ctx context.Context, before, after datapath.UndoState) bool {
+	needed := freeNeeded(before, after)
+	if needed == 0 {
+		return false
+	}
 	free, known := r.Hypervisor.ScratchFree(ctx)
-	return known && free < undoReserve
+	return known && free < needed
 }
 
 // queryUndo returns the present state of a replica's undo files.
@@ -122,17 +131,32 @@ func (r *Replicas) restoreEarlier(ctx context.Context, g ft.Guest) (ft.Guest, er
 }
 
 // restoreBeforeResync returns the old instance g as a new resync should find it: with its earlier state, which would otherwise
-// end with its process. The resync goes ahead if that state cannot be restored.
-func (r *Replicas) restoreBeforeResync(ctx context.Context, g ft.Guest) (ft.Guest, error) {
-	restored, err := r.restoreEarlier(ctx, g)
-	if errors.Is(err, datapath.ErrUndoFailed) {
-		r.Log.Warn().Err(err).Str("guest", g.Name).Msg("the earlier state of a replica is lost")
-		restored, err = r.Hypervisor.Guest(ctx, g.UUID)
+// end with its process. If that state cannot be restored, as when the process hangs, the resync goes ahead unless its order
+// prefers another host.
+func (r *Replicas) restoreBeforeResync(ctx context.Context, order ft.Order, g ft.Guest) (ft.Guest, error) {
+	for deadline := clock.Now(ctx).Add(restoreRetriedFor); ; {
+		restored, failure := r.restoreEarlier(ctx, g)
+		switch {
+		case failure == nil:
+			return r.invalidateIfOverwritten(ctx, restored)
+		case ctx.Err() != nil, errors.As(failure, new(*ft.Refusal)): // The copying continues in QEMU, or a failover needs the replica.
+			return g, failure
+		}
+		current, err := r.Hypervisor.Guest(ctx, g.UUID)
+		if err != nil {
+			return g, err
+		}
+		g = current
+		if clock.Now(ctx).Before(deadline) && !errors.Is(failure, datapath.ErrUndoFailed) {
+			_ = clock.Sleep(ctx, protect.RetryDelay) // The next attempt fails if ctx has ended.
+			continue
+		}
+		r.Log.Warn().Err(failure).Str("guest", g.Name).Msg("the earlier state of a replica cannot be restored")
+		if order.KeepEarlier {
+			return g, r.refuseOverwrite(ft.EarlierFailed)
+		}
+		return r.invalidateIfOverwritten(ctx, g)
 	}
-	if err != nil {
-		return g, err
-	}
-	return r.invalidateIfOverwritten(ctx, restored)
 }
 
 // restoreForFailover returns the instance g as a failover to the outdated copy of a generation should find it.

@@ -18,7 +18,7 @@ import (
 // all its undo files as used. Each replica gets at most half of what is left, so together they never fill their file system.
 
 const (
-	// undoReserve is the free space that undo files never use. If something else uses it, files that still grow are given up.
+	// undoReserve is the free space that undo files never use. Files that still grow are given up before anything else needs it.
 	undoReserve = 256 << 20
 	// A replica's files may grow to undoFactor times the expected size plus undoSlack, because the guest keeps writing during the
 	// resync.
@@ -71,6 +71,15 @@ func (t *undoTable) allowance(uuid string, free uint64) uint64 {
 		}
 	}
 	return (free - min(free, taken)) / 2
+}
+
+// freeNeeded returns how much space must be free so that undo files may stay until the next check, given their state at the last
+// two checks. It returns 0 if they do not grow. The images may be on the same file system and grow as fast.
+func freeNeeded(before, after datapath.UndoState) uint64 {
+	if before.Saved == 0 || after.Saved <= before.Saved {
+		return 0
+	}
+	return undoReserve + min(2*(after.Saved-before.Saved), after.Limit) // Saved also counts holes, which need no space.
 }
 
 // undoAllowance returns how many bytes the undo files of a replica could get now.

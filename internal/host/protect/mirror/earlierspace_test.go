@@ -26,3 +26,16 @@ func TestASmallDiskLeavesItsShareToTheOthers(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestUndoFilesThatGrowFastAreGivenUpBeforeTheNextCheckIsTooLate(t *testing.T) {
+	for name, tt := range map[string]struct{ before, after, want uint64 }{
+		"the files do not grow":   {before: 1 << 30, after: 1 << 30},
+		"the first check":         {after: 1 << 30},
+		"a GiB between checks":    {before: 1 << 30, after: 2 << 30, want: undoReserve + 2<<30},
+		"holes beyond their size": {before: 1 << 30, after: 1 << 40, want: undoReserve + 8<<30},
+	} {
+		if got := freeNeeded(datapath.UndoState{Saved: tt.before}, datapath.UndoState{Saved: tt.after, Limit: 8 << 30}); got != tt.want {
+			t.Errorf("%s: got %d, want %d", name, got, tt.want)
+		}
+	}
+}
