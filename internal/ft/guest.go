@@ -166,7 +166,7 @@ type Guest struct {
 	ImageCheck *ImageCheck `json:"image_check,omitempty"`
 	// Earlier is set for a replica whose unfinished resync has begun to overwrite a complete copy.
 	Earlier *EarlierState `json:"earlier,omitempty"`
-	// RollingBack is true if a rollback has stopped the guest and will start it again. The guest is meant to be running.
+	// RollingBack is true if a rollback is about to stop the guest, or has stopped it and will start it again.
 	RollingBack bool `json:"rolling_back,omitempty"`
 	// StartFailure is set if libvirt has refused to start a mirrored or COLO primary that should be running. It is nil
 	// otherwise.

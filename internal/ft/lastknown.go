@@ -79,7 +79,7 @@ type LastKnownGuest struct {
 	StoppedWithHost bool `json:"with_host,omitempty"`
 	// The guest was running when its host began to shut down, and has not moved. It is failed over if that host stays offline.
 	LeftBehind bool `json:"left_behind,omitempty"`
-	// A rollback, and not an administrator, has stopped the guest. It is therefore failed over if its host is lost.
+	// A rollback is about to stop the guest, or has stopped it. The guest is therefore failed over if its host is lost.
 	RollingBack bool `json:"rolling_back,omitempty"`
 	// When a leader first learned that an administrator had deleted the guest on its host. Omitted if the guest exists or the
 	// deletion was not observed.

@@ -127,7 +127,7 @@ func (h *Host) WithHealth(g ft.Guest) ft.Guest {
 		}
 	}
 	if isProtectedPrimary(g) {
-		g.RollingBack = !g.State.Active() && h.restorer != nil && h.restorer.KeepsGuestOff(g.UUID)
+		g.RollingBack = h.isRollingBack(g)
 		if g.State.Active() {
 			g.Unfit = h.fitnessOf(g.UUID).Get().unfit
 		}

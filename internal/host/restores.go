@@ -126,6 +126,16 @@ func (h *Host) isBeingRestored(uuid string) bool {
 	return slices.ContainsFunc(h.Restores(), func(r ft.RestoreProgress) bool { return r.UUID == uuid && r.IsFinishing() })
 }
 
+// isRollingBack reports whether a rollback is about to stop a running guest, or has stopped it and will start it again. The leader
+// must know that beforehand. If the host is lost just after the stop, the exit would otherwise look like a deliberate shutdown.
+func (h *Host) isRollingBack(g ft.Guest) bool {
+	if !g.State.Active() {
+		return h.restorer != nil && h.restorer.KeepsGuestOff(g.UUID)
+	}
+	isOpen := func(r ft.RestoreProgress) bool { return r.UUID == g.UUID && r.Stage != ft.RestoreDone }
+	return g.State == ft.GuestRunning && slices.ContainsFunc(h.Restores(), isOpen)
+}
+
 // rollbackOwnership implements rollback.Ownership, through which a rollback locks a guest, detaches it from its replicas and
 // starts it. The methods are documented there.
 type rollbackOwnership struct{ *Host }

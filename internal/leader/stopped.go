@@ -66,7 +66,7 @@ func (a *Assessment) hasStoppedUnreported() bool {
 	return !hasOtherCause && !lastKnown.Stopped.IsOff() && !reported.Stop().IsOff()
 }
 
-// lostDuringRollback reports whether the guest's host was lost after a rollback to a restore point had stopped the guest. The
+// lostDuringRollback reports whether the guest's host was lost while a rollback to a restore point was stopping the guest. The
 // operator wants such a guest to run, so it is treated like a guest that was running: it is reported as down, and failed over
 // without --force.
 func (a *Assessment) lostDuringRollback(domain reportedInstance, lastKnown ft.LastKnownGuest) bool {

@@ -63,7 +63,7 @@ func (r *record) followCopy(c Copy, desired goal) {
 	}
 	hasBeenUp := r.NextReason == ReasonRepeat || r.NextReason == ReasonResume
 	switch {
-	case c.Guest.RollingBack:
+	case c.Guest.RollingBack && !c.Guest.State.Active():
 		r.NextReason = ReasonRollback
 	case !hasBeenUp: // the reason for which the address is still waiting to come up stays
 	case desired.reason == ReasonLeaseLost, desired.reason == ReasonMoved:
