@@ -103,7 +103,7 @@ func TestExportAndApply(t *testing.T) {
 	empty := fresh.export()
 	fresh.applies(exported, "--dry-run --exit-code", 3, `(?s)\+ setting failover.mode: off\n.*\+ exemption web-e\n\+ guest web-a\n.*10 changes would be made`)
 	// A mistake that only the leader can find, at the end of the file, prevents all changes.
-	fresh.applies(exported+"  - name: web-c\n    allowed_hosts: [rack=none]\n", "--yes", 2, `stdin:39: .*"rack=none" matches no host`)
+	fresh.applies(exported+"  - name: web-c\n    allowed_hosts: [rack=none]\n", "--yes", 2, `stdin:43: .*"rack=none" matches no host`)
 	fresh.wantsExport(empty)
 	fresh.applies(exported, "--yes", 0, `10 changes made\n`)
 	fresh.wantsExport(exported)
@@ -120,7 +120,9 @@ func TestApplyChangesOnlyWhatTheFileNames(t *testing.T) {
 	o.wantsExport(exported)
 	o.applies("guests: []\nrules:\nsettings: {}\n", "--yes", 0, `^nothing to do`)
 	o.awaitGuest("web-a", "two replicas", func(g *ft.GuestStatus) bool { return len(summary.SetOfGuest(g).InSync()) == 2 })
-	o.protectedOn("host-b")
+	// The file turns failovers off, so the guests stay degraded although their replicas are in sync.
+	o.awaitGuest("web-b", "its replica", (*ft.GuestStatus).IsReplicated)
+	o.await("a settled view", settled)
 
 	// Reversing the start order must not pass through a cycle.
 	o.applies(`
