@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"ftagent/internal/config"
 	"ftagent/internal/ft"
 )
 
@@ -23,22 +24,16 @@ func (s story) protectWebServers(ctx context.Context) error {
 }
 
 func (s story) sumUp(ctx context.Context) error {
-	var staleCopies []ft.StaleCopy
-	err := s.await(ctx, "the protection of all guests", func(status ft.Status) error {
-		staleCopies = status.StaleCopies
-		return allProtected(status)
-	})
-	if err != nil {
+	if err := s.await(ctx, "the protection of all guests", allProtected); err != nil {
 		return err
 	}
-	s.say("5. The web servers in rack %s were also failed over. Old disks that are not reused are kept until you discard them.", shopRack)
-	for _, old := range staleCopies {
-		if !old.Kept {
-			continue
-		}
-		if err := s.show(ctx, fmt.Sprintf("discard %s %s --yes", old.Name, old.Host)); err != nil {
-			return err
-		}
+	if err := s.await(ctx, "the check of the old disks", allSafeToDiscard); err != nil {
+		return err
+	}
+	s.say("5. The web servers in rack %s were also failed over. Old disks that are not reused are kept for %.0f hours. We delete them now.",
+		shopRack, config.Default().Protect.KeepStale.Hours())
+	if err := s.show(ctx, "discard --all --yes"); err != nil {
+		return err
 	}
 	if err := s.await(ctx, "the removal of the old disks", noStaleCopies); err != nil {
 		return err
@@ -56,6 +51,16 @@ func allProtected(s ft.Status) error {
 	}
 	if s.Run != nil && s.Run.Outcome == ft.RunRunning {
 		return fmt.Errorf("plan %s is running", s.Run.Plan)
+	}
+	return nil
+}
+
+// allSafeToDiscard returns nil if ftctl discard --all would delete every stale copy.
+func allSafeToDiscard(s ft.Status) error {
+	for _, old := range s.StaleCopies {
+		if !old.Safe {
+			return fmt.Errorf("the copy of %s on %s would be kept: %s", old.Name, old.Host, old.Reason)
+		}
 	}
 	return nil
 }
