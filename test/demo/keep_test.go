@@ -84,6 +84,9 @@ func keepDemo(t *testing.T, flags []string, try func(said string)) {
 	for lines := bufio.NewScanner(out); lines.Scan() && !strings.HasPrefix(lines.Text(), "In a browser: "); {
 		said.WriteString(lines.Text() + "\n")
 	}
+	if !strings.Contains(said.String(), "alias ftctl=") {
+		t.Fatalf("the demo ended before its suggestions, with %v. It said:\n%s", demo.Wait(), &said)
+	}
 	try(said.String())
 	if err := out.Close(); err != nil {
 		t.Fatal(err)

@@ -152,7 +152,12 @@ func (s story) move(ctx context.Context) error {
 }
 
 func (s story) rebalance(ctx context.Context) error {
-	s.say("Six guests each replicate to a standby, as in Fig. 1 of the patent. Three of the standbys are in their primary's rack.")
+	s.say("Six guests each replicate to a standby, as in Fig. 1 of the patent. A standby may take over only when its primary is known to be off.\n" +
+		"# These hosts have no fence device that could power them off, so we choose to confirm each failover.")
+	if err := s.show(ctx, "config set failover.mode confirm"); err != nil {
+		return err
+	}
+	s.say("Three of the standbys are in their primary's rack. We move them to other racks.")
 	if err := s.awaitAlert(ctx, true); err != nil {
 		return err
 	}
