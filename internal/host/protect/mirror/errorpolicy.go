@@ -111,7 +111,7 @@ func (d *Driver) removeUnusedErrorPolicy(ctx context.Context, uuid string) {
 // guest see errors. next describes the disks at the guest's next start.
 func errorPolicyNotes(next []ft.DiskSpec) (notes []string) {
 	if targets := withoutErrorPolicy(next); targets != nil {
-		notes = append(notes, "protection sets error_policy='stop' for "+text.List(targets)+", which hides a disk failure from the guest after its next start or switchover")
+		notes = append(notes, "protection sets error_policy='stop' for "+text.List(targets)+", so the guest keeps running if a disk fails, from its next start or switchover")
 	}
 	for _, disk := range next {
 		if disk.ErrorPolicy != "" && disk.ErrorPolicy != ft.ErrorPolicyStop {
