@@ -3,6 +3,7 @@ package libvirt
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -69,6 +70,13 @@ func (h *host) must(errs ...error) {
 	if err := errors.Join(errs...); err != nil {
 		h.t.Fatal(err)
 	}
+}
+
+// allow does what ftagent allow-start does.
+func (h *host) allow(guest string) {
+	h.t.Helper()
+	allowance, err := consent.NewAllowance()
+	h.must(err, os.WriteFile(h.root+"/run/ftagent-allow-start-"+guest, allowance, 0o600))
 }
 
 func (h *host) runAgent() {
@@ -138,9 +146,11 @@ func TestStartsWithoutAnAgent(t *testing.T) {
 		{"the ticket of a dead agent", domain(primaryTag), refused, write("/run/the agent/consent/u-1.ticket", "99999999\n")},
 		{"an agent that gives no consents", domain(primaryTag), "", write("/var/lib/ftagent/protected-guests", "u-1")},
 		{"the package was removed", domain(primaryTag), "", func(h *host) { h.must(os.Remove(h.root + "/usr/sbin/ftagent")) }},
-		{"another guest is allowed", domain(primaryTag), refused, write("/run/ftagent-allow-start-db", "")},
+		{"another guest is allowed", domain(primaryTag), refused, func(h *host) { h.allow("db") }},
+		{"the allowance has expired", domain(primaryTag), refused, write("/run/ftagent-allow-start-web", "1\n")},
+		{"the allowance has no end", domain(primaryTag), refused, write("/run/ftagent-allow-start-web", "")},
 		{"a rollback", domain(""), "rollback", func(h *host) {
-			write("/run/ftagent-allow-start-web", "")(h)
+			h.allow("web")
 			h.must(h.copyStates.BeginRewriting("u-1"))
 		}},
 		{"after a rollback", domain(""), "", func(h *host) {
@@ -161,12 +171,25 @@ func TestStartsWithoutAnAgent(t *testing.T) {
 
 func TestAnAllowanceIsUsedOnceAndLeavesAMarker(t *testing.T) {
 	h := newHost(t)
-	h.must(os.WriteFile(h.root+"/run/ftagent-allow-start-web", nil, 0o600))
+	h.allow("web")
 	h.wantStart(domain(primaryTag), "")
 	if got := h.copyStates.OwnWrites("u-1"); got != ft.OwnWritesPossible {
 		t.Errorf("own writes: %q, want %q", got, ft.OwnWritesPossible)
 	}
 	h.wantStart(domain(primaryTag), "does not answer")
+}
+
+func TestAnAllowanceExpiresAfterFiveMinutes(t *testing.T) {
+	allowance, err := consent.NewAllowance()
+	uptime, uptimeErr := os.ReadFile("/proc/uptime")
+	var expires, now float64
+	_, scanErr := fmt.Sscan(string(allowance)+string(uptime), &expires, &now)
+	if err := errors.Join(err, uptimeErr, scanErr); err != nil {
+		t.Fatal(err)
+	}
+	if left := expires/100 - now; left < 270 || left > 300 {
+		t.Errorf("the allowance lasts for %.0f s", left)
+	}
 }
 
 func TestTheAgentRefusesARetiredCopy(t *testing.T) {

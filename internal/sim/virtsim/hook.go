@@ -29,9 +29,9 @@ type hook struct {
 	files statefile.Memory // the directory that it shares with the agent
 
 	mu       sync.Mutex
-	data     statefile.Store // the agent's data directory; nil until an agent has been set up
-	wake     func()          // nil while no agent is running
-	allowed  map[string]bool // by UUID; see AllowStart
+	data     statefile.Store      // the agent's data directory; nil until an agent has been set up
+	wake     func()               // nil while no agent is running
+	allowed  map[string]time.Time // when each allowance expires, by UUID; see AllowStart
 	requests int
 }
 
@@ -53,7 +53,7 @@ func (h *Host) ConnectHook(data statefile.Store) *consent.Channel {
 func (h *Host) AllowStart(uuid string) {
 	h.hook.mu.Lock()
 	defer h.hook.mu.Unlock()
-	h.hook.allowed[uuid] = true
+	h.hook.allowed[uuid] = time.Now().Add(consent.AllowanceLasts)
 }
 
 func (k *hook) setWake(wake func()) {
@@ -76,7 +76,7 @@ func (k *hook) loseMemory() {
 // prepare implements qemusim.Host.Hook.
 func (k *hook) prepare(ctx context.Context, def qemusim.Definition) (finished func(started bool), err error) {
 	k.mu.Lock()
-	data, agentRuns, allowed := k.data, k.wake != nil, k.allowed[def.UUID]
+	data, agentRuns, allowed := k.data, k.wake != nil, time.Now().Before(k.allowed[def.UUID])
 	k.mu.Unlock()
 	nothing := func(bool) {}
 	if data == nil {
