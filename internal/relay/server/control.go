@@ -31,6 +31,7 @@ func (s *Server) Guests(context.Context) ([]relay.Guest, error) {
 	var all []relay.Guest
 	for _, uuid := range slices.Sorted(maps.Keys(s.guests)) {
 		g := s.guests[uuid]
+		g.checkProcess() // After a quick stop and start, the agent would otherwise take the old process's replicas for the new one's.
 		g.mu.Lock()
 		all = append(all, g.describe())
 		g.mu.Unlock()

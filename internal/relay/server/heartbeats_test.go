@@ -69,3 +69,21 @@ func TestTheLastHeartbeatAnnouncesACleanExit(t *testing.T) {
 		})
 	}
 }
+
+func TestTheRelayNeverDescribesAnExitedProcessAsRunning(t *testing.T) {
+	r := newRig(t)
+	for range 5 { // The periodic check could notice one exit by chance.
+		qemu := exec.CommandContext(t.Context(), "sleep", "600")
+		r.must(qemu.Start())
+		_, err := r.relay.Attach(t.Context(), relay.Attachment{UUID: uuid, Pair: "db", Process: qemu.Process.Pid, Disks: map[string]uint64{"vda": diskBytes}})
+		r.must(err)
+		if r.state().Ended {
+			t.Error("a running process is described as ended")
+		}
+		r.must(qemu.Process.Kill())
+		_ = qemu.Wait() // It reports the signal.
+		if !r.state().Ended {
+			t.Fatal("an exited process is described as running")
+		}
+	}
+}
