@@ -150,3 +150,28 @@ func TestConsentThatNobodyEndsGivesWayToHeartbeats(t *testing.T) {
 		c.until(time.Minute, "the note has ended", func() bool { return c.record("web").StartNote.Ended })
 	})
 }
+
+func TestConsentThatNobodyEndsOnTheReplicaGivesWayToHeartbeats(t *testing.T) {
+	for name, tt := range map[string]struct {
+		runsFor   time.Duration
+		takesOver bool
+	}{
+		"the heartbeats end early":      {30 * time.Second, false},
+		"they continue for two minutes": {2 * time.Minute, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(t *testing.T, c *cluster) {
+				ref := wire.SecondaryRef{By: "host-f", Pair: "web", UUID: uuidOf("web"), Generation: 1, StartNote: ft.StartNote{Serial: 1}}
+				if err := c.pretend(c.nodes["f"], c.nodes["b"]).Heartbeat(t.Context(), ref); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(tt.runsFor)
+				c.cutPower(c.nodes["f"])
+				time.Sleep(90 * time.Second)
+				if tookOver := c.serves("b") == nil; tookOver != tt.takesOver {
+					t.Errorf("the replica has taken over: %t", tookOver)
+				}
+			})
+		})
+	}
+}

@@ -61,6 +61,7 @@ func (d *Driver) Routines() []worker.Routine {
 		all = append(all,
 			worker.Routine{Name: "replica's process", Wanted: runsAsReplica, Do: replicas.tendProcessIfChanged, Delay: updateEvery},
 			worker.Routine{Name: "earlier state", Wanted: isUnfinished, Do: replicas.watchEarlier, End: replicas.forgetUndo},
+			worker.Routine{Name: "note of a start", Wanted: replicas.hasOpenStartNote, Do: replicas.endForgottenStart, End: onlyCancel},
 			worker.Routine{Name: "overwritten images", Wanted: isStoppedCopy, Do: replicas.checkOverwritten},
 			worker.Routine{Name: "missing images", Wanted: isStoppedCopy, Do: d.checkImages, AfterEdits: true, End: d.forgetMissingImages},
 			worker.Routine{Name: readinessRoutine, Wanted: isReplica, Do: replicas.checkReadiness, Costly: true, End: replicas.forgetChecks})
