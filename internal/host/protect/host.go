@@ -212,6 +212,8 @@ type Snapshotter interface {
 	RunningJob(ctx context.Context, uuid string) (string, error)
 	// SnapshotsBelowQuorum reports whether libvirt can take an internal snapshot of a mirrored guest.
 	SnapshotsBelowQuorum(ctx context.Context) (bool, error)
+	// IsDamagedImage reports whether the header of an image shows that QEMU cannot open it for writing.
+	IsDamagedImage(ctx context.Context, image, format string) (bool, error)
 	// HasInternalSnapshots reports whether an image exists and contains snapshots, including those that libvirt does not list.
 	HasInternalSnapshots(ctx context.Context, image, format string) (bool, error)
 	// MustKeepImage reports whether a guest's image must be kept because it belongs to a snapshot. If so, it also saves libvirt's

@@ -20,6 +20,7 @@ const (
 	qcow2Encryption    = 32
 	qcow2Snapshots     = 60
 	qcow2HeaderV2      = 72 // The length of a version 2 header.
+	qcow2Incompatible  = 72 // The features of version 3 that a reader must know.
 	qcow2RefcountOrder = 96
 	qcow2HeaderLength  = 100
 	qcow2HeaderV3      = 104
@@ -69,4 +70,28 @@ func (c *Client) UpgradeImage(ctx context.Context, image string) error {
 		c.o.Log.Info().Str("image", image).Msg("upgrading the image to qcow2 version 3")
 		return lv.StorageVolUpload(v, bytes.NewReader(first), 0, sector, 0)
 	})
+}
+
+// qcow2Corrupt is the incompatible feature with which QEMU marks an image that it will not open for writing again.
+const qcow2Corrupt = 1 << 1
+
+// IsDamagedImage reports whether the header of an image shows that QEMU cannot open it for writing.
+func (c *Client) IsDamagedImage(ctx context.Context, image, format string) (damaged bool, err error) {
+	if format != "qcow2" {
+		return false, nil
+	}
+	err = c.onFile(ctx, image, func(lv link, v libvirt.StorageVol) error {
+		header, err := download(lv, v, 0, sector)
+		damaged = err == nil && isDamagedHeader(header)
+		return err
+	})
+	return err == nil && damaged, err
+}
+
+func isDamagedHeader(header []byte) bool {
+	if len(header) < qcow2HeaderV3 || !bytes.HasPrefix(header, qcow2Magic) {
+		return true
+	}
+	be := binary.BigEndian
+	return be.Uint32(header[qcow2Version:]) >= 3 && be.Uint64(header[qcow2Incompatible:])&qcow2Corrupt != 0
 }

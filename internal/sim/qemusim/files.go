@@ -161,3 +161,17 @@ func (h *Host) DeleteMedium(ctx context.Context, _, file string) error {
 		}
 	})
 }
+
+// IsDamagedImage reports whether an image is in BadHeaders.
+func (h *Host) IsDamagedImage(ctx context.Context, image, _ string) (bool, error) {
+	if err := h.answers(ctx); err != nil {
+		return false, err
+	}
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	return h.BadHeaders[image], nil
+}
+
+func (h *Host) hasBadHeader(d *Domain) bool {
+	return d.Config != nil && slices.ContainsFunc(d.Config.Disks, func(k ft.DiskSpec) bool { return h.BadHeaders[k.Image] })
+}

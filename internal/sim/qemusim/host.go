@@ -25,6 +25,8 @@ type Host struct {
 	Sizes map[string]uint64
 	// Version2 has the images in version 2 of qcow2. Replaced has the images whose files were replaced after QEMU opened them.
 	Version2, Replaced map[string]bool
+	// BadHeaders has the images that QEMU cannot open. It may be nil.
+	BadHeaders map[string]bool
 	// Backing has the backing file of each image that an administrator has created on top of another.
 	Backing   map[string]string
 	creations map[string]int // how often a file was created at each path

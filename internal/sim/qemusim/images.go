@@ -206,6 +206,7 @@ func (h *Host) DeleteImage(ctx context.Context, image string) error {
 	if err == nil {
 		delete(h.Images, image)
 		delete(h.Internal, image)
+		delete(h.BadHeaders, image)
 		h.empty(image)
 	}
 	return err

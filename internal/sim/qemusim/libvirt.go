@@ -316,6 +316,9 @@ func (h *Host) launch(ctx context.Context, uuid string, mode startMode) error {
 		if err := h.call("start"); err != nil || d.QEMU != nil {
 			return err
 		}
+		if h.hasBadHeader(d) {
+			return errors.New("image is not in qcow2 format")
+		}
 		if err := h.prepare(d); err != nil {
 			return err
 		}

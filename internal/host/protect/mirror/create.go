@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"ftagent/internal/base/clock"
@@ -105,8 +106,8 @@ func (r *Replicas) create(ctx context.Context, creation protect.Creation, dial D
 	}
 	endpoint, err = r.build(ctx, creation, images)
 	// The old images may be unusable, for example because a volume has the wrong size.
-	imagesAreGone := !protect.Unanswered(err) && !hasCode(err, ft.RefusedOverwrite)
-	if err != nil && images.Strategy != resync.Copy && imagesAreGone {
+	imagesAreKept := protect.Unanswered(err) || hasCode(err, ft.RefusedOverwrite) || errors.Is(err, errOldImagesKept)
+	if err != nil && images.Strategy != resync.Copy && !imagesAreKept {
 		r.Log.Warn().Err(err).Str("guest", req.Metadata.Name).Msg("the old images are unusable and were deleted")
 		return r.build(ctx, creation, newImages())
 	}
@@ -187,6 +188,9 @@ func (r *Replicas) build(ctx context.Context, creation protect.Creation, kept re
 	}
 	if err == nil {
 		err = r.startProcess(ctx, ft.Guest{UUID: g.UUID, Name: g.Name}, r.nextUse(ctx, g.UUID))
+		if err != nil && overwriting.outlastsFailedStart(ctx, ownImages) {
+			err = fmt.Errorf("%w; %w", err, errOldImagesKept)
+		}
 	}
 	if err == nil {
 		err = overwriting.open(ctx, func() (err error) {
@@ -208,6 +212,8 @@ func (r *Replicas) build(ctx context.Context, creation protect.Creation, kept re
 		if !hasCode(err, ft.RefusedOverwrite) {
 			err = r.refuseOverwrite(ft.EarlierFailed)
 		}
+		return endpoint, errors.Join(err, r.postpone(ctx, g.UUID, replication.Generation))
+	case errors.Is(err, errOldImagesKept):
 		return endpoint, errors.Join(err, r.postpone(ctx, g.UUID, replication.Generation))
 	case err != nil && defined:
 		return endpoint, errors.Join(err, r.Discard(ctx, g.UUID, ownImages))

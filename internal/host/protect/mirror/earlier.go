@@ -85,6 +85,21 @@ func (o *overwriting) mustKeep() bool {
 	return o != nil && o.request.Order.KeepEarlier && o.decision.Strategy != resync.Copy
 }
 
+// errOldImagesKept is added to the error of a replica's QEMU that has failed to start from a complete copy.
+var errOldImagesKept = errors.New("the old images are kept, because they may be the guest's last complete copy")
+
+// outlastsFailedStart reports whether the old images must survive the failure to start the replica's QEMU. New images would not help
+// against a lack of memory or a missing network, so only a damaged image is a reason to delete them. o may be nil.
+func (o *overwriting) outlastsFailedStart(ctx context.Context, images []protect.Image) bool {
+	if o == nil || o.decision.Strategy == resync.Copy {
+		return false
+	}
+	return !slices.ContainsFunc(images, func(image protect.Image) bool {
+		damaged, err := o.Hypervisor.IsDamagedImage(ctx, image.Path, image.Format)
+		return err == nil && damaged
+	})
+}
+
 // open calls export, which resizes and exports the images, and begins to save their old blocks. o may be nil.
 func (o *overwriting) open(ctx context.Context, export func() error) error {
 	if o == nil {

@@ -219,6 +219,47 @@ func TestAFailedStartOfAResyncKeepsTheOldCopy(t *testing.T) {
 	})
 }
 
+func TestAReplicaWhoseQEMUDoesNotStartKeepsTheOldCopy(t *testing.T) {
+	withOutdatedOnX(t, withVariables(2), func(o outdatedOnX) {
+		t := o.t
+		o.x.Fail["start"] = errors.New("cannot allocate memory")
+		_, err := o.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
+		if err == nil || !strings.Contains(err.Error(), "cannot allocate memory") {
+			t.Fatalf("%v, want libvirt's error", err)
+		}
+		delete(o.x.Fail, "start")
+		o.wantEarlierState("after the failed start", o.failOver())
+	})
+}
+
+func TestAnOldCopyThatQEMUCannotOpenIsReplaced(t *testing.T) {
+	withOutdatedOnX(t, withVariables(2), func(o outdatedOnX) {
+		o.x.BadHeaders = map[string]bool{o.x.Dom().Config.Disks[1].Image: true}
+		mustOrder(o.t, o.World, "", "x")
+		wantMirror(o.t, o.World, "x", 2, "after the replacement")
+	})
+}
+
+func TestAFailedOrderKeepsTheOldCopyOnAHostThatMissesItsQuery(t *testing.T) {
+	withOutdatedOnX(t, withVariables(2), func(o outdatedOnX) {
+		t := o.t
+		o.x.Apply(t, ft.Outdate{})
+		o.Cut["x"] = true // It keeps its copy, which the metadata no longer name.
+		mustOrder(t, o.World, "", "y")
+		o.Cut["x"] = false
+		dropLost(t, o.World, 2)
+		o.Hosts["p"].Apply(t, ft.GoStandalone{})
+		o.x.ScratchBytes = 0
+		order := protecttest.MirrorOrder("", "x")
+		order.KeepEarlier = true
+		_, err := o.Execute(t.Context(), t, order, false) // The hosts of this world answer no queries.
+		protecttest.WantCode(t, err, ft.RefusedOverwrite)
+		if d := o.x.Dom(); d == nil || !maps.Equal(d.Contents(), o.earlier) {
+			t.Fatal("the old copy is lost")
+		}
+	})
+}
+
 func TestAReplicaThatCannotUndoItsResyncDoesNotBlockTheNextOne(t *testing.T) {
 	for name, breaks := range map[string]func(*qemusim.QEMU){
 		"its QEMU hangs":   func(q *qemusim.QEMU) { q.Hangs = true },

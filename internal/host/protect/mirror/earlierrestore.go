@@ -208,18 +208,29 @@ func (r *Replicas) checkOverwritten(ctx context.Context, listed ft.Guest) time.D
 }
 
 // dropUnlessComplete removes a replica that an order did not complete. If the guest has no current replica and that host has a
-// complete copy or keeps its earlier state, the replica is only outdated, because it may be the guest's last resort.
+// complete copy or keeps its earlier state, the replica is only outdated, because it may be the guest's last resort. If the host
+// does not say what it has, the replica stays as it does after a failed removal, unless it is the guest's first.
 func (j *Job) dropUnlessComplete(ctx context.Context, host ft.HostID, generation int) {
-	if host != "" && !j.Metadata.State().HasReplica() && j.hasCompleteCopy(ctx, host) {
-		j.reportOutdated(ctx, host, generation)
+	if host == "" || j.Metadata.State().HasReplica() {
+		j.DropSecondary(ctx, host, generation)
 		return
 	}
-	j.DropSecondary(ctx, host, generation)
+	switch isComplete, err := j.hasCompleteCopy(ctx, host); {
+	case isComplete:
+		j.reportOutdated(ctx, host, generation)
+	case err != nil && generation > 1:
+		j.Log.Warn().Err(err).Str("host", string(host)).Msg("an unfinished replica remains as a stale copy, because its host may have the guest's last complete copy")
+	default:
+		j.DropSecondary(ctx, host, generation)
+	}
 }
 
-func (j *Job) hasCompleteCopy(ctx context.Context, host ft.HostID) bool {
+func (j *Job) hasCompleteCopy(ctx context.Context, host ft.HostID) (bool, error) {
 	ctx, cancel := clock.WithTimeout(ctx, protect.DropWithin)
 	defer cancel()
 	g, err := j.Peers.Guest(ctx, host, j.Order.GuestUUID())
-	return err == nil && isReplica(g) && g.Restored().Pair.State().WasInSync()
+	if hasCode(err, ft.RefusedNotHere) {
+		return false, nil
+	}
+	return err == nil && isReplica(g) && g.Restored().Pair.State().WasInSync(), err
 }

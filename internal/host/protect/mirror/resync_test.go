@@ -3,6 +3,7 @@ package mirror_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -98,7 +99,10 @@ func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 					t.Error("what has changed is not sent, and nobody says so")
 				}
 				w.Primary().Fail = map[string]string{}
-				protect("x", true, "after a failure")
+				protect("x", false, "after a failure") // The failed order has not deleted the only complete copy.
+				if !maps.Equal(w.Hosts["x"].Dom().Contents(), w.Hosts["p"].Dom().Contents()) {
+					t.Error("after a failure: the replica differs from the guest")
+				}
 				loseCopy(t, w)
 				protect("y", true, "elsewhere")
 				if w.Hosts["x"].Dom() != nil || len(w.Hosts["x"].Images) > 0 {
