@@ -143,7 +143,7 @@ func checkDestination(v *ft.View, to *ft.Host, pair ft.Pair, m ft.Move) (code, w
 	if !pair.AllowedHosts.Permits(to) {
 		return ft.RefusedDestination, fmt.Sprintf("%s is not among the allowed hosts of %s", m.To, pair.Called())
 	}
-	if err := checkNoUniqueCopy(v, pair.Primary.UUID, m.To); err != nil {
+	if err := CheckNoUniqueCopy(v, pair.Primary.UUID, m.To); err != nil {
 		return ft.RefusedDestination, err.Error()
 	}
 	if refusal := CheckUpgraded(v, &pair, m.To); refusal != nil {

@@ -19,7 +19,7 @@ func (d *decision) checkOldCopy(record ft.FailoverRecord, mayOverwrite bool) (lo
 	if p.HasSecondaryOn(to) || d.view.ProtectedPair(record.Pair).Protection.Shared {
 		return "", nil
 	}
-	if err := checkNoUniqueCopy(d.view, record.UUID, to); err != nil {
+	if err := CheckNoUniqueCopy(d.view, record.UUID, to); err != nil {
 		return "", err
 	}
 	for _, s := range d.staleCopiesOn(to, record.UUID) {

@@ -148,7 +148,7 @@ func (a *Assessment) riskOfRestart() string {
 	case a.record.Revision == 0 && !target.guest.State.Active():
 		return noRecordText(target.host.Host)
 	case a.mayHaveRunUnwatched():
-		return fmt.Sprintf("%s was up for a while without its agent, so the replica on %s is missing writes if the guest was restarted in that time",
+		return fmt.Sprintf("%s may have been up without its agent, so the replica on %s is missing writes if the guest was restarted in that time",
 			a.primaryHost, target.host.Host)
 	case a.record.LastKnown.Unwatched:
 		return fmt.Sprintf("the replica on %s may be missing writes, because %s was up without its agent, or the cluster state was recovered",

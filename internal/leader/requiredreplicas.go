@@ -54,6 +54,9 @@ func (a *Assessment) judgeRequired(verdict Verdict) Verdict {
 		verdict.Confirm = verdict.CheckAdvice != ""
 	}
 	verdict.ForceReason = joinReasons(verdict.ForceReason, verdict.Changes, a.riskOfRestart())
+	if verdict.Changes != "" { // An operator who uses --force sees only this text, and must not take it for the whole loss.
+		verdict.Changes = joinReasons(verdict.Changes, a.riskOfRestart())
+	}
 	verdict.MayBeOn = verdict.ForceReason == "" && a.sharedDiskCertainty() == hostSilent
 	verdict.ForceReason = joinReasons(verdict.ForceReason, a.riskOfSharedDisks(), a.riskOfStoppedAgent())
 	fenceHelps := verdict.Confirm || a.sharedDiskCertainty() != certainlyOff

@@ -169,6 +169,24 @@ func TestFailoverOfAGuestWithARequiredReplica(t *testing.T) {
 	}
 }
 
+// A forced failover prints Verdict.Changes, so that text must not mention the start of the guest and leave out the lost writes.
+func TestAForcedFailoverOfAStoppedGuestWarnsOfLostWrites(t *testing.T) {
+	exited := func(g *ft.Guest) { g.Health.GuestExited = g.Health.DisconnectedFor > 0 }
+	for want, l := range map[string]loss{
+		"if it was started again with ftagent allow-start": {set: []func(*ft.Guest){exited}},
+		"is missing writes if the guest was restarted":     {set: []func(*ft.Guest){exited}, replica: 7 * time.Second},
+	} {
+		w := requiredWorld(t)
+		w.live(l)
+		p := w.verdict()
+		wantText(t, "Changes", p.Changes, want)
+		wantText(t, "LosslessAdvice", p.LosslessAdvice, "bring host-e back online")
+		if n := strings.Count(p.ForceReason, "is missing"); n != 1 {
+			t.Errorf("%d warnings in %q, want 1", n, p.ForceReason)
+		}
+	}
+}
+
 // A guest was restarted while its agent was dead. Then all hosts lose power, and nobody remembers that but the ledger.
 func TestTheLedgerRemembersAnUnwatchedGuest(t *testing.T) {
 	w := requiredWorld(t)

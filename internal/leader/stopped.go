@@ -66,6 +66,18 @@ func (a *Assessment) hasStoppedUnreported() bool {
 	return !hasOtherCause && !lastKnown.Stopped.IsOff() && !reported.Stop().IsOff()
 }
 
+// riskOfWaivedConsent returns a warning if a guest has stopped without a report from its agent. The agent may have been dead, and
+// an operator may have started the guest again without it. Only the guest's host knows, and it reports that when it returns.
+func (a *Assessment) riskOfWaivedConsent() string {
+	if a.intendedStopText() == "" || !a.hasStoppedUnreported() {
+		return ""
+	}
+	if a.target.metadata().Copied() == 0 || a.riskOfRestart() != "" {
+		return ""
+	}
+	return fmt.Sprintf("if it was started again with ftagent allow-start, the replica on %s is missing its writes since then", a.target.host.Host)
+}
+
 // lostDuringRollback reports whether the guest's host was lost while a rollback to a restore point was stopping the guest. The
 // operator wants such a guest to run, so it is treated like a guest that was running: it is reported as down, and failed over
 // without --force.

@@ -50,8 +50,8 @@ func (c *ownerships) uniqueCopies() (all map[string][]ft.Namesake) {
 	return all
 }
 
-// checkNoUniqueCopy returns an error if a replica of a guest on a host would overwrite a unique copy.
-func checkNoUniqueCopy(v *ft.View, uuid string, host ft.HostID) error {
+// CheckNoUniqueCopy returns an error if a replica of a guest on a host would overwrite a unique copy.
+func CheckNoUniqueCopy(v *ft.View, uuid string, host ft.HostID) error {
 	for _, unique := range v.UniqueCopies[uuid] {
 		if unique.Host == host {
 			return fmt.Errorf("the old copy on %s may hold unique writes; %s", host, unique.Remedy)

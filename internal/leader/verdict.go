@@ -121,7 +121,7 @@ func (a *Assessment) verdict() (verdict Verdict) {
 		return verdict
 	}
 	verdict.Failover = a.proposedFailover()
-	verdict.Changes = joinReasons(a.intendedStopText(), a.riskOfChangedDisks())
+	verdict.Changes = joinReasons(a.intendedStopText(), a.riskOfWaivedConsent(), a.riskOfChangedDisks())
 	switch {
 	case a.targetIsRequired() && a.hostIsUnreachable():
 		verdict = a.judgeRequired(verdict)
@@ -134,7 +134,8 @@ func (a *Assessment) verdict() (verdict Verdict) {
 	verdict.Failover.Clean = a.isClean(verdict)
 	verdict.Failover.Lossless = a.isLossless(verdict)
 	verdict = a.withMemoryChecked(verdict)
-	if verdict.ForceReason != "" && a.mayLoseData() {
+	mayLoseData := a.mayLoseData() || a.riskOfWaivedConsent() != ""
+	if verdict.ForceReason != "" && mayLoseData {
 		verdict.LosslessAdvice = a.losslessAdvice()
 	}
 	if restoredElsewhere := WhyNoAutomaticStart(&a.state.Ledger, verdict.Failover.UUID); restoredElsewhere != "" && !verdict.Alive {

@@ -12,13 +12,13 @@ func (state LocalCopyState) NeverAlone() bool {
 	return state.Mirrored && state.Overridden < state.Generation // no override since the copy got its last replica
 }
 
-// RanAlone reports whether an operator has let the guest run from the copy without its last replica.
+// RanAlone reports whether an operator has let the guest run from the copy, or has changed its images, without its last replica.
 func (state LocalCopyState) RanAlone() bool {
 	return state.Overridden > 0 && state.Overridden >= state.Generation
 }
 
-// Override stores that an operator lets a guest continue without its replicas, with ftctl standalone. It blocks while it writes
-// the file.
+// Override stores that an operator lets a guest continue without its replicas, with ftctl standalone, or has changed its images
+// while it had no process. It blocks while it writes the file.
 func (s *Store) Override(uuid string) {
 	s.mu.Lock()
 	e := s.entry(uuid)

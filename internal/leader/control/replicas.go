@@ -2,12 +2,14 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/leader"
 )
 
 // This file handles an operator's requests for replicas. A request is only validated here and stored in the ledger, the
@@ -63,6 +65,10 @@ func (l *Controller) checkSpec(v *ft.View, spec ft.ReplicaSpec) error {
 		return noPair(v, spec.Pair)
 	case p != nil && !p.Mechanism.IsMirroredOrCOLO():
 		return badInput("%s is a %v pair, and only a mirrored guest or a COLO pair gets a replica", p.Name, p.Mechanism)
+	case p != nil && spec.HostRequired:
+		if err := leader.CheckNoUniqueCopy(v, p.Primary.UUID, spec.Host); err != nil {
+			return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot get a replica on %s: %v", p.Called(), spec.Host, err)}
+		}
 	}
 	return nil
 }

@@ -104,6 +104,22 @@ func TestAChangedImageWaitsForTheLedger(t *testing.T) {
 	})
 }
 
+// The leader keeps a copy that is reported in this way, if it turns out that the guest was failed over without the change.
+func TestARepairThatNoLeaderKnowsOfMakesTheCopyUnique(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newOffGuest(t, true)
+		ranAlone := func() bool { return g.agent.Gate.CopyStates.Of(protecttest.GuestUUID).RanAlone() }
+		g.after(func() { g.Freed = errors.New("no leader") })
+		if ranAlone() {
+			t.Fatal("the crash alone has made the copy unique")
+		}
+		g.after(func() { g.stat.Modified = 4 })
+		if !ranAlone() {
+			t.Error("the repaired copy could be deleted after a failover")
+		}
+	})
+}
+
 func TestAChangedImageIsPendingBeforeTheWatchHasSeenIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newOffGuest(t, false)
