@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // awaitActivityLog waits until replication.activity_log has a value on some hosts, according to each host itself.

@@ -11,8 +11,8 @@ import (
 
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ctl"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing/fstest"
 	"time"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/sim/qemusim"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 func TestFtctlGrowsADiskWithThreeReplicas(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 // webUses waits until web has all of its replicas, and it and they are on these hosts.
@@ -88,11 +88,11 @@ func TestFtctlChoosesAmongReplicas(t *testing.T) {
 }
 
 // roundOf begins a maintenance of some hosts, one at a time.
-func (c *cluster) roundOf(letters string, temporary []string, work func(*node) error) *workflow.Round {
+func (c *cluster) roundOf(letters string, temporary []string, work func(*node) error) *operation.Round {
 	c.t.Helper()
-	m := &workflow.Round{
-		Runner:  workflow.Runner{Report: workflow.Lines{To: c.t.Output()}, By: "ann", Timeout: time.Minute},
-		Connect: func(string) (workflow.Cluster, error) { return c.nodes["a"].client, nil },
+	m := &operation.Round{
+		Runner:  operation.Runner{Report: operation.Lines{To: c.t.Output()}, By: "ann", Timeout: time.Minute},
+		Connect: func(string) (operation.Cluster, error) { return c.nodes["a"].client, nil },
 		Program: func(_ context.Context, _ string, h ft.HostID, _ bool) error { return work(c.machineOf(h)) },
 	}
 	next := &ft.Maintenance{Each: "reboot", On: "here", Restart: true, Temporary: temporary, WaitS: 120}

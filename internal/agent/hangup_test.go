@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"ftagent/internal/ctl"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // writerFunc is an output that a test controls.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/sim/qemusim"
 )
 

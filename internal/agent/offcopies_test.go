@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"ftagent/internal/base/statefile"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/sim/virtsim"
 )

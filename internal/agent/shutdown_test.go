@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/operation"
 )
 
 // shutDown shuts a host down in the order of the packaged units, which continue after a failure. It returns how long the
@@ -20,7 +20,7 @@ func (c *cluster) shutDown(letter string) time.Duration {
 	n, began := c.nodes[letter], time.Now()
 	settings := config.Default()
 	settings.Host.Name = n.name
-	if err := workflow.PrepareShutdown(c.t.Context(), n.client, settings, io.Discard); err != nil {
+	if err := operation.PrepareShutdown(c.t.Context(), n.client, settings, io.Discard); err != nil {
 		c.t.Logf("%s: %v", n.name, err)
 	}
 	took := time.Since(began)

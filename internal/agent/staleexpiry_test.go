@@ -6,8 +6,8 @@ import (
 	"testing/fstest"
 	"time"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 const keepStaleTwoMinutes = "[failover]\nmode = 'auto'\n[protect]\nkeep_stale = '2m'\nrebuild_after = '1h'\n"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const autoFailover = "[failover]\nmode = \"auto\"\n"
@@ -93,7 +93,7 @@ func (c twoHosts) whole(web, db string) {
 	c.within(3*time.Minute, "both guests are protected", func() error {
 		s, err := c.nodes[web].client.Status(c.t.Context())
 		for _, name := range []string{"web", "db"} {
-			if p := workflow.PairOf(s, name); p == nil || len(p.Secondaries) == 0 || p.Protection == nil || p.Protection.State != ft.ProtectionProtected {
+			if p := operation.PairOf(s, name); p == nil || len(p.Secondaries) == 0 || p.Protection == nil || p.Protection.State != ft.ProtectionProtected {
 				return errors.Join(err, fmt.Errorf("%s: %+v", name, p))
 			}
 		}
@@ -137,7 +137,7 @@ func (c twoHosts) recoverOn(letter string) wire.Recovery {
 	if err := ask.Recover(c.t.Context()); err != nil {
 		c.t.Fatal(err)
 	}
-	if left, err := (&workflow.Runner{Cluster: ask}).Survive(c.t.Context(), is.Host, is.Partner); err != nil || len(left) > 0 {
+	if left, err := (&operation.Runner{Cluster: ask}).Survive(c.t.Context(), is.Host, is.Partner); err != nil || len(left) > 0 {
 		c.t.Fatalf("%v: not started: %+v", err, left)
 	}
 	return is
@@ -315,7 +315,7 @@ func TestTwoHostsFenceAfterAPause(t *testing.T) {
 }
 
 type says struct {
-	workflow.Reporter
+	operation.Reporter
 	t *testing.T
 }
 
@@ -326,8 +326,8 @@ func TestTwoHostsAreMaintained(t *testing.T) {
 	tier.Long(t)
 	withTwoHosts(t, "", func(t *testing.T, c twoHosts) {
 		at, restarted := "a", ""
-		round := &workflow.Round{Runner: workflow.Runner{Report: says{t: t}, Timeout: time.Minute}}
-		round.Connect = func(string) (workflow.Cluster, error) { return c.nodes[at].client, nil }
+		round := &operation.Round{Runner: operation.Runner{Report: says{t: t}, Timeout: time.Minute}}
+		round.Connect = func(string) (operation.Cluster, error) { return c.nodes[at].client, nil }
 		round.Program = func(_ context.Context, _ string, h ft.HostID, _ bool) error {
 			letter := strings.TrimPrefix(string(h), "host-")
 			at, restarted = without("ac", letter), restarted+letter
@@ -341,7 +341,7 @@ func TestTwoHostsAreMaintained(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		batches := workflow.Batches(s, hosts("ac"), ft.LevelHost, 1)
+		batches := operation.Batches(s, hosts("ac"), ft.LevelHost, 1)
 		if o, err := round.Obstacles(t.Context(), s, batches); err != nil || o.Refusal(false) != nil {
 			t.Fatalf("%v: %+v", err, o)
 		}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 )
 
 // A new agent needs a moment to find the leader and to ask QEMU. After a kill, the status calls the guest protected all that time.

@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file has the flags --allowed-hosts and --prefer, and the part of "ftctl rebalance" that moves guests to their allowed hosts.
@@ -62,7 +62,7 @@ func hostsFlags(c *cobra.Command) func() wire.HostsSpec {
 
 // changeHosts changes the allowed and preferred hosts of a guest that is already protected. done is true if the guest is down, so
 // that the command can do nothing else for it.
-func (a *app) changeHosts(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest) (done bool, err error) {
+func (a *app) changeHosts(ctx context.Context, r *operation.Runner, request wire.ProtectRequest) (done bool, err error) {
 	if request.Hosts == (wire.HostsSpec{}) {
 		return false, nil
 	}
@@ -91,7 +91,7 @@ func (a *app) changeHosts(ctx context.Context, r *workflow.Runner, request wire.
 	if err != nil {
 		return false, err
 	}
-	p := workflow.PairOf(s, result.Target)
+	p := operation.PairOf(s, result.Target)
 	isDown := p == nil || p.MovablePrimary() == nil || p.Stopped == ft.ServiceDown
 	if isDown && request.Start == (wire.StartSpec{}) {
 		return true, a.Result(result, result.Text)
@@ -109,14 +109,14 @@ func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, pr
 			return err
 		}
 		s, _ := cl.Status(ctx) // If the status is unavailable, the request for a plan says why.
-		guests = workflow.OutsideAllowedHosts(s)
+		guests = operation.OutsideAllowedHosts(s)
 		a.runner(cl).NotePausedOutside(s)
 		a.runner(cl).AnnounceAllowedMoves(s, guests)
 	}
 	preview := planPreview{request: request, preflight: preflight, switched: guests}
 	if len(guests) > 0 {
 		preview.forecast = func(s ft.Snapshot, first ft.Plan) ([]ft.Work, []ft.Problem, error) {
-			return workflow.WorkForAllowedHosts(s, first, request, guests)
+			return operation.WorkForAllowedHosts(s, first, request, guests)
 		}
 	}
 	if err := a.previewPlan(ctx, preview); err != nil {
@@ -135,8 +135,8 @@ func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanReques
 	s, _ := cl.Status(ctx) // If the status is unavailable, the request for a plan says why.
 	r.NotePausedOutside(s)
 	var switchErr error
-	if guests := workflow.OutsideAllowedHosts(s); len(guests) > 0 && !r.Detach {
-		if err := workflow.ErrorIfPaused(workflow.PauseOf(s)); err != nil {
+	if guests := operation.OutsideAllowedHosts(s); len(guests) > 0 && !r.Detach {
+		if err := operation.ErrorIfPaused(operation.PauseOf(s)); err != nil {
 			return err
 		}
 		unreachable := r.AnnounceAllowedMoves(s, guests)

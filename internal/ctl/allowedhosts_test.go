@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 )
 
 // A flag that is not given must keep the guest's value, and an empty one must reach the leader as a request to clear it.

@@ -10,13 +10,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/desired"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
+	"ftagent/internal/operation/desired"
 )
 
 const applyLong = `Makes the cluster match a file in the format of "ftctl export". The command validates the whole file,
@@ -83,7 +83,7 @@ func (a *app) apply(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	work := &workflow.Apply{Runner: a.runner(cl), Config: cl, File: file}
+	work := &operation.Apply{Runner: a.runner(cl), Config: cl, File: file}
 	if problems, err = work.Prepare(ctx, current); err != nil {
 		return err
 	} else if len(problems) > 0 {
@@ -103,7 +103,7 @@ func (a *app) readInput(path string) (name string, data []byte, err error) {
 }
 
 // applyPlan shows the differences between a valid file and the cluster. Unless this is a dry run, it then removes them.
-func (a *app) applyPlan(ctx context.Context, name string, work *workflow.Apply) error {
+func (a *app) applyPlan(ctx context.Context, name string, work *operation.Apply) error {
 	var predicted desired.Problems
 	if a.isDryRun {
 		predicted = work.PredictFailures(ctx)

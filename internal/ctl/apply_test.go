@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

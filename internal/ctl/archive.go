@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const archiveLong = `An archive is a backup server outside the cluster, at any distance from it. It pulls restore points
@@ -93,15 +93,15 @@ func invitedUUIDs(ctx context.Context, cl Cluster, archive string, names []strin
 	}
 	for _, name := range names {
 		// The cluster has no guest with this UUID, so the guest was deleted.
-		if ft.IsUUID(name) && workflow.GuestWithUUID(s, name).UUID == "" {
+		if ft.IsUUID(name) && operation.GuestWithUUID(s, name).UUID == "" {
 			uuids = append(uuids, name)
 			continue
 		}
-		pair, err := workflow.LookupPair(s, name)
+		pair, err := operation.LookupPair(s, name)
 		if err != nil {
 			return nil, err
 		}
-		uuid := workflow.GuestOf(s, pair.Name).UUID
+		uuid := operation.GuestOf(s, pair.Name).UUID
 		if !pair.Mechanism.Has(ft.DiskReplica) || uuid == "" {
 			return nil, exit.New(exit.Usage, pair.Called()+" is not mirrored, so it has no replica to take restore points from", "")
 		}

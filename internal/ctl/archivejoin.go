@@ -15,8 +15,8 @@ import (
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )

@@ -7,10 +7,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 const autostartLong = `Shows or changes whether a protected guest starts when its host boots. The setting follows the
@@ -52,12 +52,12 @@ func (a *app) autostart(ctx context.Context, cl Cluster, args []string) error {
 	if err != nil {
 		return err
 	}
-	pair, err := workflow.LookupPair(s, args[0])
+	pair, err := operation.LookupPair(s, args[0])
 	if err != nil {
 		return err
 	}
 	// current is nil if the leader has not reported the guest's autostart setting.
-	name, current := pair.Called(), workflow.GuestOf(s, pair.Name).Autostart
+	name, current := pair.Called(), operation.GuestOf(s, pair.Name).Autostart
 	switch {
 	// The pair consists of two separate guests that replicate their own data.
 	case !pair.Mechanism.IsMirroredOrCOLO():

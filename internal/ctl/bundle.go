@@ -23,11 +23,11 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // journalMax is the maximum size in bytes of the log in a bundle. Of a longer log, only the end is kept.
@@ -231,7 +231,7 @@ func (b *bundle) collectCluster(ctx context.Context, c Cluster) {
 		{"status.json", func() (any, error) { return c.Status(ctx) }},
 		{"history.json", func() (any, error) { return c.History(ctx) }},
 		{"plans.json", func() (any, error) { return c.Plans(ctx) }},
-		{"run.json", func() (any, error) { return c.Run(ctx, workflow.CurrentRun) }},
+		{"run.json", func() (any, error) { return c.Run(ctx, operation.CurrentRun) }},
 		{"voters.json", func() (any, error) { return c.Voters(ctx) }},
 		{"config.json", func() (any, error) { return c.Config(ctx) }},
 		{"hosts.json", func() (any, error) { return c.Checkups(ctx) }},

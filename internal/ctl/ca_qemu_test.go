@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

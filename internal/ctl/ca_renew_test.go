@@ -14,8 +14,8 @@ import (
 
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // fourKeyed returns an authority in dir/ca, and a cluster of four hosts with its certificates.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

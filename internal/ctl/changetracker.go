@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // changeTracker wraps a Cluster and records whether a request has changed something. The result determines the exit code and
@@ -41,7 +41,7 @@ func (t changeTracker) pairBefore(ctx context.Context, name string) *ft.PairStat
 	if err != nil {
 		return nil
 	}
-	p, _ := workflow.Lookup(s, name) // The request itself reports a wrong name.
+	p, _ := operation.Lookup(s, name) // The request itself reports a wrong name.
 	return p
 }
 

@@ -13,9 +13,9 @@ import (
 
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 func (a *app) clusterCommand() *cobra.Command {

@@ -16,8 +16,8 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // command runs ftctl as a person would, without a terminal.

@@ -11,8 +11,8 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/operation"
 )
 
 // completeTimeout limits how long shell completion waits for the cluster. After that, typing the name would be faster.
@@ -83,7 +83,7 @@ func (a *app) registerCompletions(c *cobra.Command) {
 
 func guestNames(ctx context.Context, c Cluster) ([]string, error) {
 	s, err := c.Status(ctx)
-	return workflow.GuestNames(s), err
+	return operation.GuestNames(s), err
 }
 
 func hostNames(ctx context.Context, c Cluster) (all []string, err error) {
@@ -107,7 +107,7 @@ func deadHosts(ctx context.Context, c Cluster) (all []string, err error) {
 // pairNames returns the names of the protected guests, which commands accept as GUEST.
 func pairNames(ctx context.Context, c Cluster) ([]string, error) {
 	s, err := c.Status(ctx)
-	return workflow.PairNames(s), err
+	return operation.PairNames(s), err
 }
 
 func pairsAndDrainTargets(ctx context.Context, c Cluster) ([]string, error) {

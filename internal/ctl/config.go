@@ -8,8 +8,8 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

@@ -12,8 +12,8 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // DefaultSocket is the Unix socket on which the local agent listens.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 )
 
 func TestAddress(t *testing.T) {

@@ -1,5 +1,5 @@
 // Package ctl implements the commands of ftctl. A command parses its arguments, sends requests to an agent, and prints the
-// result. Operations that take several requests are in package workflow, and most of the formatting is in package ui.
+// result. Operations that take several requests are in package operation, and most of the formatting is in package ui.
 //
 // Commands that change something share the flags --dry-run, --yes and --reason (see change.go). Many read-only commands can
 // work on a file from "ftctl cluster dump" instead of a cluster (see source.go). In the code, a "pair" is the cluster's record
@@ -20,8 +20,8 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/help"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/operation"
 )
 
 // Options holds the arguments, streams and environment of one run of ftctl.
@@ -245,7 +245,7 @@ func (a *app) setAction(c *cobra.Command, action func(ctx context.Context, args 
 const interruptGrace = 100 * time.Millisecond
 
 // runAbandonable runs work that may not notice the cancellation of ctx, such as a calculation or a read from a pipe. After
-// cancellation, it waits at most grace for the work to return. Then it gives up and returns workflow.ErrStillRuns.
+// cancellation, it waits at most grace for the work to return. Then it gives up and returns operation.ErrStillRuns.
 func runAbandonable(ctx context.Context, grace time.Duration, work func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- work() }()
@@ -258,7 +258,7 @@ func runAbandonable(ctx context.Context, grace time.Duration, work func() error)
 	case err := <-ended:
 		return err
 	case <-time.After(grace):
-		return errors.Join(ctx.Err(), workflow.ErrStillRuns)
+		return errors.Join(ctx.Err(), operation.ErrStillRuns)
 	}
 }
 

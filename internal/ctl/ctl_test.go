@@ -14,16 +14,16 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/selftest"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/operation"
 )
 
 // fake is a cluster that returns the values of its fields.
 type fake struct {
-	selftest.Hosts    // nil: the scripts of cmd/ftctl have the self-test
-	workflow.Archives // nil, because the scenario tests and the lab cover the archive
+	selftest.Hosts     // nil: the scripts of cmd/ftctl have the self-test
+	operation.Archives // nil, because the scenario tests and the lab cover the archive
 
 	previewNotes []string
 	previewErr   error

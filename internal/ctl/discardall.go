@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )

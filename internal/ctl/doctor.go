@@ -12,9 +12,9 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/monitor/doctor"
 )
 

@@ -6,10 +6,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const drainLong = `Empties a host or a fault domain, for example before maintenance. Name a fault domain as LEVEL=NAME,
@@ -74,13 +74,13 @@ func (a *app) drainCommand() *cobra.Command {
 		case abort:
 			return a.operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: args[0], Abort: abortRunning}, args[0]+" would accept replicas again")
 		}
-		return a.drain(ctx, &workflow.Drain{Target: args[0], Reason: a.target.Reason}, primaries, preflight)
+		return a.drain(ctx, &operation.Drain{Target: args[0], Reason: a.target.Reason}, primaries, preflight)
 	})
 }
 
 // drain moves the replicas off the hosts that d names and, if moveGuests is true, the guests too. With --dry-run, it only
 // prints the plan.
-func (a *app) drain(ctx context.Context, d *workflow.Drain, moveGuests, preflight bool) error {
+func (a *app) drain(ctx context.Context, d *operation.Drain, moveGuests, preflight bool) error {
 	if a.dumpFile == "" {
 		cl, err := a.cluster()
 		if err != nil {
@@ -97,11 +97,11 @@ func (a *app) drain(ctx context.Context, d *workflow.Drain, moveGuests, prefligh
 	if err != nil {
 		return err
 	}
-	request, hosts, err := workflow.DrainRequest(s, d.Target)
+	request, hosts, err := operation.DrainRequest(s, d.Target)
 	if err != nil {
 		return err
 	}
-	shortages, err := workflow.ForecastShortages(s, [][]ft.HostID{hosts}, moveGuests)
+	shortages, err := operation.ForecastShortages(s, [][]ft.HostID{hosts}, moveGuests)
 	if err != nil {
 		return err
 	}

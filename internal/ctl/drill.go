@@ -6,9 +6,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/planner"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // With -o json, a failed command ends its output on stderr with one line that has the API's error object (ft.Fault). The messages

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // Whoever is asked whether to carry out a plan has read how much it copies.

@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/incident"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 var eventKinds = []string{"leader", "plan", "move", "operator", "status", "pair", "failover"}
@@ -99,7 +99,7 @@ func (a *app) printIncidents(ctx context.Context, c Cluster, f wire.EventFilter,
 
 // tail prints events. With --follow, it reopens a broken stream after the last printed event, and keeps retrying indefinitely.
 func (a *app) tail(ctx context.Context, c Cluster, f wire.EventFilter) error {
-	var backoff workflow.Backoff
+	var backoff operation.Backoff
 	for warned := false; ; {
 		var streamErr error
 		for e, err := range c.Events(ctx, f) {
@@ -111,12 +111,12 @@ func (a *app) tail(ctx context.Context, c Cluster, f wire.EventFilter) error {
 				return err
 			}
 			f.After, f.Since = e.Seq, 0
-			backoff, warned = workflow.Backoff{}, false
+			backoff, warned = operation.Backoff{}, false
 		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case streamErr == nil || !f.Follow || workflow.IsPermanent(streamErr):
+		case streamErr == nil || !f.Follow || operation.IsPermanent(streamErr):
 			return streamErr
 		case f.After == 0 && !ft.HasCode(streamErr, ft.FaultUnavailable): // The stream has never worked, so a retry would not help.
 			return streamErr

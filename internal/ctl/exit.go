@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // printAnswer prints the outcome of a command that answers a yes-or-no question: result as JSON or YAML, or else the text. If

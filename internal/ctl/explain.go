@@ -5,12 +5,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -49,7 +49,7 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		pair, err := workflow.LookupPair(statusOfSnapshot(s), args[0])
+		pair, err := operation.LookupPair(statusOfSnapshot(s), args[0])
 		if err != nil {
 			return err
 		}
@@ -66,11 +66,11 @@ func (a *app) explainCommand() *cobra.Command {
 func (a *app) showExplanation(ctx context.Context, p *ui.Page, e *planner.Explanation, pair *ft.PairStatus) {
 	if a.dumpFile == "" {
 		s, _ := a.status(ctx) // The explanation is still valid without the status.
-		if current := workflow.PairOf(s, pair.Name); current != nil && current.Stopped == ft.ServiceOff && e.Primary == nil {
+		if current := operation.PairOf(s, pair.Name); current != nil && current.Stopped == ft.ServiceOff && e.Primary == nil {
 			p.Linef("%s is shut off, so no plan will move its %s until the guest is started", current.Called(), phrase.Secondary(current.Mechanism))
 			return
 		}
-		p.Paused(workflow.PauseOf(s))
+		p.Paused(operation.PauseOf(s))
 	}
 	p.Explanation(e, pair.Mechanism)
 }

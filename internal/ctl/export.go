@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/desired"
+	"ftagent/internal/operation/desired"
 )
 
 const exportLong = `Prints the cluster's configuration as YAML, for "ftctl apply": the settings that were set for the whole

@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const failbackLong = `Returns guests to their preferred hosts without stopping them, for example after a host has been
@@ -75,7 +75,7 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 		return err
 	}
 	if len(plan.Staying) > 0 && !all {
-		return exit.New(exit.Refused, workflow.StaysText(plan.Staying[0]), "")
+		return exit.New(exit.Refused, operation.StaysText(plan.Staying[0]), "")
 	}
 	if len(plan.Moves)+len(plan.Staying) == 0 {
 		return a.Result(plan, nothingToFailBack(args, all))
@@ -85,7 +85,7 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 		return exit.New(exit.Refused, "no guest can return to its preferred host", "")
 	}
 	r.NoteFailback(s, plan)
-	routes := workflow.RoutesOfFailback(plan)
+	routes := operation.RoutesOfFailback(plan)
 	r.WarnIfRoutesDegrade(ctx, routes...)
 	unreachable := r.WarnIfAddressesStay(s, routes...)
 	if a.isDryRun {
@@ -129,7 +129,7 @@ func failbackRequest(s ft.Status, args []string, all bool) (wire.FailbackRequest
 		}
 		return request, nil
 	}
-	pairs, err := workflow.LookupPairs(s, args)
+	pairs, err := operation.LookupPairs(s, args)
 	if err != nil && len(args) == 1 && s.HostsByName()[ft.HostID(args[0])] != nil {
 		return request, exit.New(exit.Usage, args[0]+" is a host, not a guest", "to return its guests, run ftctl failback --all "+args[0])
 	}

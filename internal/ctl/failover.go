@@ -9,17 +9,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
 // This file implements "ftctl failover". It fetches the leader's view of the failover (wire.FailoverView), which says where the
-// guest would start and what would be risked, shows that to the user, and leaves the execution to package workflow. A "pair" is
+// guest would start and what would be risked, shows that to the user, and leaves the execution to package operation. A "pair" is
 // the cluster's record of a protected guest (the primary) and its replicas.
 
 const failoverLong = `Starts a guest on another host after its own host is lost. A mirrored guest boots from its replica.
@@ -178,18 +178,18 @@ func applyTarget(name string, view *wire.FailoverView, request *wire.FailoverReq
 
 // takeoversAnswer is `ftctl failover --all -o json`.
 type takeoversAnswer struct {
-	Version int                 `json:"version"`
-	Pairs   []workflow.Takeover `json:"pairs"` // the pairs whose primary's host is lost, sorted by name
+	Version int                  `json:"version"`
+	Pairs   []operation.Takeover `json:"pairs"` // the pairs whose primary's host is lost, sorted by name
 }
 
 // failoverAll implements "ftctl failover --all". target is a host or a fault domain, or empty for the whole cluster.
-func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string, request wire.FailoverRequest) error {
+func (a *app) failoverAll(ctx context.Context, r *operation.Runner, target string, request wire.FailoverRequest) error {
 	all, err := r.LostPrimaries(ctx, target, request)
 	if err != nil {
 		return err
 	}
 	if len(all) == 0 {
-		return a.Result(takeoversAnswer{1, []workflow.Takeover{}}, "nothing to do: no protected guest has lost its host")
+		return a.Result(takeoversAnswer{1, []operation.Takeover{}}, "nothing to do: no protected guest has lost its host")
 	}
 	a.Show(func(p *ui.Page) { p.Takeovers(all) })
 	s, _ := r.Cluster.Status(ctx) // The status is needed only for warnings.
@@ -202,7 +202,7 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 	// Why is the reason why a guest is not failed over. FailoverAll sets it for further guests, so they are counted again
 	// afterwards.
 	countAccepted := func() int {
-		return len(slices.DeleteFunc(slices.Clone(all), func(t workflow.Takeover) bool { return t.SkipReason != "" }))
+		return len(slices.DeleteFunc(slices.Clone(all), func(t operation.Takeover) bool { return t.SkipReason != "" }))
 	}
 	if a.isDryRun {
 		var accepted []string

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 func (a *app) groupCommand() *cobra.Command {

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 // guestsAnswer is `ftctl guests -o json`.
@@ -167,7 +167,7 @@ func guestNamed(s *ft.Status, name string) (*ft.GuestStatus, error) {
 		if g := deletedNamed(s, name); g != nil {
 			return nil, exit.New(exit.Usage, fmt.Sprintf("%s was deleted on %s", g.Name, g.Host), "ftctl guests shows how long its replica is kept")
 		}
-		what, hint := workflow.NoGuest(*s, name)
+		what, hint := operation.NoGuest(*s, name)
 		return nil, exit.New(exit.Usage, what, hint)
 	case 1:
 		return found[0], nil

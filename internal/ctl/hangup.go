@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 )
 
 // A command that changes something may take several steps, and must not stop halfway because its ssh session is lost. This file

@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 func (a *app) historyCommand() *cobra.Command {
@@ -37,7 +37,7 @@ GUEST, it shows only that guest and its events.`,
 			return a.Print(answer, func(p *ui.Page) { p.History(answer) })
 		}
 		pair := args[0] // The history may include a pair that no longer exists, so the name need not be in the status.
-		if p, err := workflow.Lookup(s, pair); p != nil {
+		if p, err := operation.Lookup(s, pair); p != nil {
 			pair = p.Name
 		} else if err != nil && ft.CauseOf(err) != ft.CauseNoPair {
 			return err

@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 const labelsLong = `Compares the labels of all hosts with a CSV file, such as an export from NetBox, and shows the

@@ -13,18 +13,18 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 // maintain holds the flags of one run of "ftctl maintain", which performs rolling maintenance. One pass over all selected hosts
 // is called a round, and the hosts that are worked on together form a batch. The round's state is stored in the cluster, but
-// ftctl itself drives the round (see workflow.Round) and runs the operator's program.
+// ftctl itself drives the round (see operation.Round) and runs the operator's program.
 type maintain struct {
 	*app
 	all, restartGuests  bool
@@ -87,13 +87,13 @@ func (a *app) maintainCommand() *cobra.Command {
 	f.StringVar(&m.between, "between", "", "start batches only between these hours, local time: `HH:MM-HH:MM`")
 	f.BoolVar(&m.restartGuests, "restart-guests", false, "let guests that cannot move shut down with their host")
 	f.BoolVar(&m.temporaryReplicas, "temporary-replicas", false, "give guests with one replica a second one while the round needs it")
-	f.DurationVar(&m.healthyTimeout, "wait", workflow.MaintainWait, "stop if a host is not healthy again after this `TIME`")
+	f.DurationVar(&m.healthyTimeout, "wait", operation.MaintainWait, "stop if a host is not healthy again after this `TIME`")
 	a.changeFlags(c)
 	c.AddCommand(m.statusCommand(), m.resumeCommand(),
 		m.controlCommand("pause", "Pause the round", `Pauses the maintenance round. A program that is already running finishes first. The hosts of the
-current batch stay closed to guests and replicas until you run "ftctl maintain resume".`, (*workflow.Round).Pause),
+current batch stay closed to guests and replicas until you run "ftctl maintain resume".`, (*operation.Round).Pause),
 		m.controlCommand("abort", "End the round, and reopen its hosts", `Ends the maintenance round. The hosts of the current batch accept guests again, whether or not their
-work is done. The remaining hosts are skipped, and temporary replicas are removed.`, (*workflow.Round).Abort))
+work is done. The remaining hosts are skipped, and temporary replicas are removed.`, (*operation.Round).Abort))
 	return a.setAction(c, func(ctx context.Context, args []string) error { return m.run(ctx, c, args) })
 }
 
@@ -112,7 +112,7 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	case m.healthyTimeout < time.Second:
 		return usage(c, "--wait %v: want 1s or more", m.healthyTimeout)
 	}
-	if _, err := workflow.IsWithinDailyPeriod(m.between, time.Now()); err != nil {
+	if _, err := operation.IsWithinDailyPeriod(m.between, time.Now()); err != nil {
 		return usage(c, "--between: %v", err)
 	}
 	round, s, err := m.loadRound(ctx)
@@ -126,7 +126,7 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	if err != nil {
 		return err
 	}
-	batches := workflow.Batches(s, hosts, level, m.atOnce)
+	batches := operation.Batches(s, hosts, level, m.atOnce)
 	obstacles, err := round.Obstacles(ctx, s, batches)
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	if err != nil {
 		return err
 	}
-	unreachable := round.WarnIfAddressesStay(*s, workflow.RoutesOff(*s, slices.Concat(batches...))...)
+	unreachable := round.WarnIfAddressesStay(*s, operation.RoutesOff(*s, slices.Concat(batches...))...)
 	unreachable = append(unreachable, round.WarnOfMigrations(s.Hosts, obstacles.Migrations)...)
 	if err := obstacles.Refusal(m.restartGuests); err != nil {
 		return err
@@ -156,12 +156,12 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 }
 
 // previewRound ends the dry run of a round with the total of its work, which includes the moves that even out the load.
-func (m *maintain) previewRound(ctx context.Context, round *workflow.Round, next *ft.Maintenance) error {
+func (m *maintain) previewRound(ctx context.Context, round *operation.Round, next *ft.Maintenance) error {
 	snapshot, err := round.Cluster.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	work, err := workflow.WorkOfRound(snapshot, next.Batches, next.Temporary)
+	work, err := operation.WorkOfRound(snapshot, next.Batches, next.Temporary)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (m *maintain) previewRound(ctx context.Context, round *workflow.Round, next
 }
 
 // announceEffects prints how a round affects the protected guests, and returns the pairs that get a temporary replica.
-func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s *ft.Status, batches [][]ft.HostID) ([]string, error) {
+func (m *maintain) announceEffects(ctx context.Context, round *operation.Round, s *ft.Status, batches [][]ft.HostID) ([]string, error) {
 	hosts := slices.Concat(batches...)
 	for _, p := range s.Pairs {
 		if summary.SetOf(&p).Wanted == 1 {
@@ -182,7 +182,7 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 			round.NoteLeaving(p)
 		}
 	}
-	withoutSpareVoter := slices.DeleteFunc(slices.Clone(batches), func(b []ft.HostID) bool { return !workflow.LeavesNoVoterToSpare(s, b) })
+	withoutSpareVoter := slices.DeleteFunc(slices.Clone(batches), func(b []ft.HostID) bool { return !operation.LeavesNoVoterToSpare(s, b) })
 	if len(withoutSpareVoter) > 0 && len(s.Pairs) > 0 {
 		m.Show(func(p *ui.Page) { p.NoVoterToSpare(slices.Concat(withoutSpareVoter...)) })
 	}
@@ -191,7 +191,7 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 		return nil, err
 	}
 	const moveGuests = true
-	shortages, err := workflow.ForecastShortages(workflow.WithSetsPinned(snapshot), batches, moveGuests)
+	shortages, err := operation.ForecastShortages(operation.WithSetsPinned(snapshot), batches, moveGuests)
 	if err != nil {
 		return nil, err
 	}
@@ -200,13 +200,13 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 		ifStuck = "Such a guest stays on its host during the maintenance, because of --restart-guests."
 	}
 	m.Show(func(p *ui.Page) { p.Shortages(shortages, ifStuck) })
-	singleReplicaPairs := workflow.SingleReplicaPairs(s, hosts)
+	singleReplicaPairs := operation.SingleReplicaPairs(s, hosts)
 	if len(singleReplicaPairs) == 0 {
 		return nil, nil
 	}
 	if !m.temporaryReplicas {
-		exposures, err := workflow.Forecast(snapshot, singleReplicaPairs, batches)
-		workflow.MarkDegraded(exposures, shortages)
+		exposures, err := operation.Forecast(snapshot, singleReplicaPairs, batches)
+		operation.MarkDegraded(exposures, shortages)
 		m.Show(func(p *ui.Page) { p.Exposures(exposures, m.lastRun(ctx), snapshot.Policy.SyncBandwidthMiB) })
 		return nil, err
 	}
@@ -221,10 +221,10 @@ func (m *maintain) announceEffects(ctx context.Context, round *workflow.Round, s
 }
 
 // loadRound returns the cluster's current or last round, and the cluster's status. The round's State is nil if there has been none.
-func (m *maintain) loadRound(ctx context.Context) (*workflow.Round, *ft.Status, error) {
-	round := &workflow.Round{
+func (m *maintain) loadRound(ctx context.Context) (*operation.Round, *ft.Status, error) {
+	round := &operation.Round{
 		Runner: *m.runner(nil), Contact: m.target.Host,
-		Connect: func(host string) (workflow.Cluster, error) { return m.connect(host) },
+		Connect: func(host string) (operation.Cluster, error) { return m.connect(host) },
 		Program: func(ctx context.Context, each string, h ft.HostID, concurrent bool) error {
 			return runProgram(ctx, each, h, m.TextStream(), concurrent)
 		},
@@ -235,17 +235,17 @@ func (m *maintain) loadRound(ctx context.Context) (*workflow.Round, *ft.Status, 
 
 // hosts returns the hosts to maintain. With --all, it skips unhealthy hosts and describes their problems in skipped. It refuses
 // to maintain the machine on which ftctl runs.
-func (m *maintain) hosts(ctx context.Context, round *workflow.Round, s *ft.Status, args []string) (hosts []ft.HostID, skipped []string, err error) {
+func (m *maintain) hosts(ctx context.Context, round *operation.Round, s *ft.Status, args []string) (hosts []ft.HostID, skipped []string, err error) {
 	if !m.all {
 		snapshot, err := round.Cluster.Snapshot(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
-		if hosts, err = workflow.SelectHosts(snapshot, "", args...); err != nil {
+		if hosts, err = operation.SelectHosts(snapshot, "", args...); err != nil {
 			return nil, nil, err
 		}
 	}
-	hosts, skipped, err = workflow.HealthyHosts(s, hosts)
+	hosts, skipped, err = operation.HealthyHosts(s, hosts)
 	if i := slices.IndexFunc(hosts, m.thisMachineMatcher()); i >= 0 {
 		err = exit.New(exit.Refused, fmt.Sprintf("this machine is one of the hosts, %s, and its restart would interrupt the round", hosts[i]), "run the command on another machine")
 	}
@@ -299,7 +299,7 @@ in, and, if the round has stopped, the reason.`,
 
 // setControlAction sets the action of a subcommand that controls the current round. The subcommand works from any machine, and
 // is refused if no round is in progress.
-func (m *maintain) setControlAction(c *cobra.Command, action func(context.Context, *workflow.Round) error) *cobra.Command {
+func (m *maintain) setControlAction(c *cobra.Command, action func(context.Context, *operation.Round) error) *cobra.Command {
 	return m.setAction(m.changeFlags(c), func(ctx context.Context, _ []string) error {
 		round, _, err := m.loadRound(ctx)
 		if err != nil {
@@ -313,9 +313,9 @@ func (m *maintain) setControlAction(c *cobra.Command, action func(context.Contex
 }
 
 // controlCommand builds a subcommand that controls the current round, and has no arguments or flags of its own.
-func (m *maintain) controlCommand(use, short, long string, do func(*workflow.Round, context.Context) error) *cobra.Command {
+func (m *maintain) controlCommand(use, short, long string, do func(*operation.Round, context.Context) error) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Long: long, Example: "  ftctl maintain " + use, Args: noArgs}
-	return m.setControlAction(c, func(ctx context.Context, round *workflow.Round) error {
+	return m.setControlAction(c, func(ctx context.Context, round *operation.Round) error {
 		if m.isDryRun {
 			return m.printDryRun(round.State, "this would %s the round: %v", use, round.State)
 		}
@@ -339,7 +339,7 @@ for each host for which it had not finished.`,
 		Example: "  ftctl maintain resume\n  ftctl maintain resume --here",
 	}
 	c.Flags().BoolVar(&takeOver, "here", false, "continue the round on this machine")
-	return m.setControlAction(c, func(ctx context.Context, round *workflow.Round) error {
+	return m.setControlAction(c, func(ctx context.Context, round *operation.Round) error {
 		// newProcess stays empty if the round continues in the ftctl process that already runs it.
 		newProcess := ""
 		switch state := round.State; {

@@ -9,13 +9,13 @@ import (
 	"os/exec"
 	"time"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/operation"
 )
 
 // runRound runs a round on this machine. It wraps the outputs, so the operator's program writes to a pipe instead of the
 // terminal, and survives if the terminal is closed.
-func (a *app) runRound(ctx context.Context, round *workflow.Round) error {
+func (a *app) runRound(ctx context.Context, round *operation.Round) error {
 	a.Stdout, a.Stderr = bestEffortWriter{a.Stdout}, bestEffortWriter{a.Stderr}
 	return round.Run(ctx)
 }

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // The hosts of a batch are worked on at the same time: here, each program waits for the others.

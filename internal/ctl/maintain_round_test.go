@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // What would stop the round is said before it begins.

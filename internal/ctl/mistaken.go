@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/monitor/summary"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/archive"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

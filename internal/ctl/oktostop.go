@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
+	"ftagent/internal/ft/exit"
+	"ftagent/internal/operation"
 )
 
 const okToStopLong = `Checks whether hosts can be stopped now without affecting any guest. It is meant for scripts that
@@ -39,16 +39,16 @@ func (a *app) okToStopCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		hosts, err := workflow.SelectHosts(snapshot, "", args...)
+		hosts, err := operation.SelectHosts(snapshot, "", args...)
 		if err != nil {
 			return err
 		}
-		run, err := workflow.RunInProgress(ctx, a.optionalCluster(), &s) // With --from-dump, there is no cluster and so no running plan.
+		run, err := operation.RunInProgress(ctx, a.optionalCluster(), &s) // With --from-dump, there is no cluster and so no running plan.
 		if err != nil {
 			return err
 		}
 		const mayRestartGuests = false
-		v := workflow.JudgeStop(&s, hosts, run, mayRestartGuests)
+		v := operation.JudgeStop(&s, hosts, run, mayRestartGuests)
 		err = a.Print(v, func(p *ui.Page) { p.MayStop(&v) })
 		if err == nil && !v.OK {
 			return exit.Silent(exit.Failed)

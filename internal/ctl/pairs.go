@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/operation"
 )
 
 // pairsAnswer is `ftctl pairs -o json`.
@@ -115,9 +115,9 @@ func choosePairs(s ft.Status, place, statuses []string) ([]ft.PairStatus, error)
 // choosePairOfGuest returns the pair of the named guest, if it has one of the given statuses. choosePairs calls it for a name
 // that is not a host's.
 func choosePairOfGuest(s ft.Status, name string, statuses []string) ([]ft.PairStatus, error) {
-	p, err := workflow.LookupPair(s, name)
+	p, err := operation.LookupPair(s, name)
 	if ft.CauseOf(err) == ft.CauseNoPair {
-		known := append(workflow.GuestNames(s), workflow.PairNames(s)...)
+		known := append(operation.GuestNames(s), operation.PairNames(s)...)
 		for i := range s.Hosts {
 			known = append(known, string(s.Hosts[i].Name))
 		}

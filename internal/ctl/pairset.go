@@ -9,9 +9,9 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 func (a *app) pairCommand() *cobra.Command {
@@ -169,7 +169,7 @@ func (a *app) unsetPair(ctx context.Context, cl Cluster, args []string) error {
 		return err
 	}
 	pair := args[0] // The name need not be in the status, because the leader also knows pairs of which only metadata remains.
-	p, err := workflow.Lookup(s, pair)
+	p, err := operation.Lookup(s, pair)
 	if p != nil {
 		pair = p.Name
 	} else if err != nil && ft.CauseOf(err) != ft.CauseNoPair {
@@ -180,7 +180,7 @@ func (a *app) unsetPair(ctx context.Context, cl Cluster, args []string) error {
 	if p == nil || !p.Mechanism.IsMirroredOrCOLO() {
 		return a.sendChange(ctx, unset, unsetAnswer{pair}, "pair "+pair+" was removed; its guests keep running", "pair "+pair+" would be removed; its guests would keep running")
 	}
-	name, deleted := p.Called(), workflow.DescribeDeletion(*p)
+	name, deleted := p.Called(), operation.DescribeDeletion(*p)
 	if err := checkWithDryRun(ctx, unset); err != nil {
 		return err
 	}

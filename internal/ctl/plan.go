@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/operation"
 )
 
 func (a *app) planCommand() *cobra.Command {
@@ -48,7 +48,7 @@ plans, only a summary is kept.`,
 	}
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "show the progress until the plan has finished")
 	return a.setAction(c, func(ctx context.Context, args []string) error {
-		id := workflow.CurrentRun
+		id := operation.CurrentRun
 		if len(args) > 0 {
 			id = args[0]
 		}
@@ -62,7 +62,7 @@ plans, only a summary is kept.`,
 			}
 		}
 		view, err := cl.Run(ctx, id)
-		if ft.HasCode(err, ft.FaultInput) && id != workflow.CurrentRun {
+		if ft.HasCode(err, ft.FaultInput) && id != operation.CurrentRun {
 			return a.showInactivePlan(ctx, cl, id)
 		}
 		if err != nil {
@@ -211,7 +211,7 @@ line for each change.`,
 	}
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "continue until the plan has finished")
 	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, _ []string) error {
-		v, err := cl.Run(ctx, workflow.CurrentRun)
+		v, err := cl.Run(ctx, operation.CurrentRun)
 		// The leader knows no run.
 		if ft.HasCode(err, ft.FaultInput) {
 			return a.Result(ui.MigrationsAnswer{Version: 1, Migrations: []ui.Migration{}}, "no plan has been executed yet")

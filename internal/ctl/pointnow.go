@@ -10,9 +10,9 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // pointNow holds the flags of "ftctl points --now", which takes a restore point on request.
@@ -60,12 +60,12 @@ func (n *pointNow) take(ctx context.Context, name string) (firstErr error) {
 	if err != nil {
 		return err
 	}
-	p, err := workflow.LookupPair(s, name)
+	p, err := operation.LookupPair(s, name)
 	if err != nil {
 		return err
 	}
-	g := workflow.GuestOf(s, p.Name)
-	if err := workflow.CheckArchived(g); err != nil {
+	g := operation.GuestOf(s, p.Name)
+	if err := operation.CheckArchived(g); err != nil {
 		return err
 	}
 	answer := ui.PointsAnswer{Version: 1}
@@ -99,7 +99,7 @@ func (n *pointNow) takeAt(ctx context.Context, cl Cluster, g ft.GuestStatus, arc
 	if point.KeepS < request.KeepS {
 		n.Warn("the archive %s keeps the restore point for less than %s, because of its setting max_keep", archive, n.keep)
 	}
-	return []ui.PointSummary{point}, workflow.CheckFrozen(request.Freeze, point)
+	return []ui.PointSummary{point}, operation.CheckFrozen(request.Freeze, point)
 }
 
 func (n *pointNow) show(p *ui.Page, all []ui.GuestPoints) {

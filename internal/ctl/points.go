@@ -15,9 +15,9 @@ import (
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // This file implements "ftctl points". An archive is a backup server outside the cluster, and archive.Site holds its settings.

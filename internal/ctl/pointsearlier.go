@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
+	"ftagent/internal/operation"
 )
 
 // A guest that is recreated under its old name has a new UUID, so an archive keeps the restore points of the two guests apart.
@@ -23,7 +23,7 @@ import (
 // maps the UUIDs of the archive's guests to their names.
 func earlierUUIDs(s ft.Status, archived map[string]string, name string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(archived)), func(uuid string) bool {
-		g := workflow.GuestWithUUID(s, uuid)
+		g := operation.GuestWithUUID(s, uuid)
 		exists := g.UUID != "" && g.State != ft.ServiceUnknown // The status lists a deleted guest as unknown for as long as a replica remains.
 		return archived[uuid] != name || exists
 	})
@@ -114,7 +114,7 @@ func withEarlierReadable(ctx context.Context, cl Cluster, s ft.Status, archive s
 	archived, _ := cl.ArchivedNames(ctx, archive) // An archive that is offline can still be invited.
 	all := slices.Clone(uuids)
 	for _, uuid := range uuids {
-		for _, earlier := range earlierUUIDs(s, archived, workflow.GuestWithUUID(s, uuid).Name) {
+		for _, earlier := range earlierUUIDs(s, archived, operation.GuestWithUUID(s, uuid).Name) {
 			if s.Archives[archiveIndex].Opened.Has(earlier) && !slices.Contains(all, earlier) {
 				all = append(all, earlier)
 			}

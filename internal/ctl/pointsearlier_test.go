@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // twoGuestsNamedDB is an archive with an old point of a deleted guest, and a new point of the guest that was rebuilt under its name.
-type twoGuestsNamedDB struct{ workflow.Archives }
+type twoGuestsNamedDB struct{ operation.Archives }
 
 func (twoGuestsNamedDB) ArchivedNames(context.Context, string) (map[string]string, error) {
 	return map[string]string{olderUUID: "db", newerUUID: "db"}, nil

@@ -8,12 +8,12 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 // An archive is a backup server outside the cluster. This file lists its restore points from within the cluster: the totals
@@ -45,7 +45,7 @@ func (a *app) reportedPoints(ctx context.Context, args []string) error {
 			answer.Spaces = append(answer.Spaces, ui.PointsSpace{Archive: archive.Name, ArchiveSpace: *archive.Space})
 		}
 		names, _ := cl.ArchivedNames(ctx, archive.Name) // The status already has an alarm for an archive that is offline.
-		maps.DeleteFunc(names, func(uuid, _ string) bool { return len(workflow.GuestWithUUID(s, uuid).Archived) > 0 })
+		maps.DeleteFunc(names, func(uuid, _ string) bool { return len(operation.GuestWithUUID(s, uuid).Archived) > 0 })
 		var labels []string
 		for _, uuid := range slices.Sorted(maps.Keys(names)) {
 			answer.Earlier = append(answer.Earlier, ui.GuestPoints{Guest: names[uuid], UUID: uuid, Archived: ft.Archived{Archive: archive.Name}})
@@ -93,7 +93,7 @@ func (a *app) pointsOfGuest(ctx context.Context, cl Cluster, s ft.Status, name s
 			a.Warn("the restore points are not listed, because %v", err)
 		}
 	}
-	if _, err := workflow.LookupPair(s, name); err != nil && len(answer.Guests)+len(answer.Earlier) == 0 {
+	if _, err := operation.LookupPair(s, name); err != nil && len(answer.Guests)+len(answer.Earlier) == 0 {
 		return err
 	}
 	if current.NoPoints != "" {
@@ -147,9 +147,9 @@ func showPointsOfGuest(p *ui.Page, s ft.Status, answer ui.PointsAnswer) {
 // guestOrZero returns the cluster's guest with the given name, or the zero value if there is none. An ambiguous name is an
 // error.
 func guestOrZero(s ft.Status, name string) (ft.GuestStatus, error) {
-	switch p, err := workflow.Lookup(s, name); {
+	switch p, err := operation.Lookup(s, name); {
 	case p != nil:
-		return workflow.GuestOf(s, p.Name), nil
+		return operation.GuestOf(s, p.Name), nil
 	case err != nil && ft.CauseOf(err) != ft.CauseNoPair:
 		return ft.GuestStatus{}, err
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const startLong = `Starts a mirrored guest on the host that has its newest data, regardless of where it last ran. Its
@@ -52,9 +52,9 @@ func (a *app) startCommand() *cobra.Command {
 			if *force || *outdated {
 				return usage(c, "--force and --outdated apply to a single guest")
 			}
-			return a.powerMany(ctx, r, args, wire.PowerStart, workflow.StartTimeout)
+			return a.powerMany(ctx, r, args, wire.PowerStart, operation.StartTimeout)
 		}
-		p, err := a.power(ctx, r, args[0], wire.PowerStart, workflow.StartTimeout)
+		p, err := a.power(ctx, r, args[0], wire.PowerStart, operation.StartTimeout)
 		if ft.CauseOf(err) != ft.CauseNoPrimaryHost {
 			return err
 		}
@@ -86,7 +86,7 @@ func (a *app) stopCommand() *cobra.Command {
 		ValidArgsFunction: a.completeArgs(pairNames),
 	}
 	force := c.Flags().Bool("force", false, "power the guest off without a shutdown")
-	timeout := c.Flags().Duration("wait", workflow.StopTimeout, "exit with 1 if the guest is still running after this `TIME`")
+	timeout := c.Flags().Duration("wait", operation.StopTimeout, "exit with 1 if the guest is still running after this `TIME`")
 	c.Flags().BoolVar(&all, "all", false, "stop all mirrored guests")
 	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
 		if *timeout < time.Second {
@@ -129,12 +129,12 @@ var powerWords = map[wire.PowerAction]struct{ done, state, question string }{
 }
 
 // power starts, stops or reboots the named guest. Even with an error, it returns the guest's pair if it has found one.
-func (a *app) power(ctx context.Context, r *workflow.Runner, name string, action wire.PowerAction, timeout time.Duration) (*ft.PairStatus, error) {
+func (a *app) power(ctx context.Context, r *operation.Runner, name string, action wire.PowerAction, timeout time.Duration) (*ft.PairStatus, error) {
 	s, err := r.Cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p, err := workflow.LookupPair(s, name)
+	p, err := operation.LookupPair(s, name)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (a *app) power(ctx context.Context, r *workflow.Runner, name string, action
 }
 
 // snapshotBeforeStart returns the snapshot for Runner.WarnOfStarts. It is empty for any other action than a start.
-func snapshotBeforeStart(ctx context.Context, r *workflow.Runner, action wire.PowerAction) (s ft.Snapshot) {
+func snapshotBeforeStart(ctx context.Context, r *operation.Runner, action wire.PowerAction) (s ft.Snapshot) {
 	if action == wire.PowerStart {
 		s, _ = r.Cluster.Snapshot(ctx) // If this fails, the start's own request reports the problem.
 	}
@@ -185,5 +185,5 @@ func powerResultLine(p ft.PairStatus, action wire.PowerAction, response wire.Pow
 // predictPowerResponse predicts the response to a power request, based on the cluster's status.
 func predictPowerResponse(s ft.Status, p ft.PairStatus, action wire.PowerAction) wire.PowerResponse {
 	isOff := p.Primary == nil
-	return wire.PowerResponse{Pair: p.Name, Host: workflow.GuestOf(s, p.Name).Host, Changed: isOff == (action == wire.PowerStart)}
+	return wire.PowerResponse{Pair: p.Name, Host: operation.GuestOf(s, p.Name).Host, Changed: isOff == (action == wire.PowerStart)}
 }

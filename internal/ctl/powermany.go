@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // powerResultsAnswer is the JSON of `ftctl start` or `ftctl stop` for several guests.
@@ -34,7 +34,7 @@ func guestsOrAll(all *bool) cobra.PositionalArgs {
 }
 
 // powerMany starts or stops the named guests in their start order. If names is empty, it acts on the guests that --all selects.
-func (a *app) powerMany(ctx context.Context, r *workflow.Runner, names []string, action wire.PowerAction, timeout time.Duration) error {
+func (a *app) powerMany(ctx context.Context, r *operation.Runner, names []string, action wire.PowerAction, timeout time.Duration) error {
 	s, err := r.Cluster.Status(ctx)
 	if err != nil {
 		return err
@@ -53,8 +53,8 @@ func (a *app) powerMany(ctx context.Context, r *workflow.Runner, names []string,
 		return a.Result(answer, "nothing to do: no mirrored guest is running")
 	}
 	// Each turn is a set of guests that are started or stopped together.
-	operation := workflow.PowerMany{Do: action, Turns: workflow.PowerTurns(s, pairs, action), TurnTimeout: timeout, All: len(names) == 0}
-	operation.OnGuestDone = func(p ft.PairStatus, response wire.PowerResponse, err error) {
+	many := operation.PowerMany{Do: action, Turns: operation.PowerTurns(s, pairs, action), TurnTimeout: timeout, All: len(names) == 0}
+	many.OnGuestDone = func(p ft.PairStatus, response wire.PowerResponse, err error) {
 		if err != nil {
 			a.reportError(ctx, err)
 			answer.Failed = append(answer.Failed, p.Called())
@@ -68,7 +68,7 @@ func (a *app) powerMany(ctx context.Context, r *workflow.Runner, names []string,
 		}
 	}
 	before := snapshotBeforeStart(ctx, r, action)
-	if err := a.runPowerSteps(ctx, r, s, operation); err != nil {
+	if err := a.runPowerSteps(ctx, r, s, many); err != nil {
 		return err
 	}
 	r.WarnOfStarts(before, answer.Guests...)
@@ -85,40 +85,40 @@ func (a *app) powerMany(ctx context.Context, r *workflow.Runner, names []string,
 }
 
 // runPowerSteps asks for confirmation and starts or stops the guests. With --dry-run, it only checks each request. It reports
-// each guest's result through operation.Ended.
-func (a *app) runPowerSteps(ctx context.Context, r *workflow.Runner, s ft.Status, operation workflow.PowerMany) error {
+// each guest's result through many.Ended.
+func (a *app) runPowerSteps(ctx context.Context, r *operation.Runner, s ft.Status, many operation.PowerMany) error {
 	var names []string
 	started := map[ft.HostID][]string{} // The UUIDs of the guests that the dry run has started.
-	for _, p := range slices.Concat(operation.Turns...) {
+	for _, p := range slices.Concat(many.Turns...) {
 		names = append(names, p.Called())
 		if !a.isDryRun {
 			continue
 		}
-		expected := predictPowerResponse(s, p, operation.Do)
-		if operation.All && workflow.IsShuttingDown(workflow.GuestOf(s, p.Name)) { // The start would wait until the guest is off, and then start it.
+		expected := predictPowerResponse(s, p, many.Do)
+		if many.All && operation.IsShuttingDown(operation.GuestOf(s, p.Name)) { // The start would wait until the guest is off, and then start it.
 			expected.Changed = true
 		}
-		err := checkPower(ctx, r, wire.PowerRequest{Pair: p.Name, Do: operation.Do}, started[expected.Host])
-		if err == nil && expected.Changed && operation.Do == wire.PowerStart {
-			started[expected.Host] = append(started[expected.Host], workflow.GuestOf(s, p.Name).UUID)
+		err := checkPower(ctx, r, wire.PowerRequest{Pair: p.Name, Do: many.Do}, started[expected.Host])
+		if err == nil && expected.Changed && many.Do == wire.PowerStart {
+			started[expected.Host] = append(started[expected.Host], operation.GuestOf(s, p.Name).UUID)
 		}
-		operation.OnGuestDone(p, expected, err)
+		many.OnGuestDone(p, expected, err)
 	}
 	if a.isDryRun {
 		return nil
 	}
-	if question := powerWords[operation.Do].question; question != "" {
+	if question := powerWords[many.Do].question; question != "" {
 		if err := a.askToConfirm(ctx, nothingDone, question, phrase.SomeOf(names)); err != nil {
 			return err
 		}
 	}
-	r.PowerInTurns(ctx, operation)
+	r.PowerInTurns(ctx, many)
 	return nil
 }
 
 // checkPower performs the dry run of one power request. earlier has the UUIDs of the guests that the command would have started on
 // the same host. They are sent in a second request, for the reason in wire/rollingupgrade.go.
-func checkPower(ctx context.Context, r *workflow.Runner, request wire.PowerRequest, earlier []string) error {
+func checkPower(ctx context.Context, r *operation.Runner, request wire.PowerRequest, earlier []string) error {
 	err := checkWithDryRun(ctx, bindRequest(r.SendPower, request))
 	if err != nil || len(earlier) == 0 || r.Overcommit {
 		return err
@@ -134,7 +134,7 @@ func checkPower(ctx context.Context, r *workflow.Runner, request wire.PowerReque
 // about the running guests that are not mirrored, and so are not stopped.
 func (a *app) guestsToPower(s ft.Status, names []string, action wire.PowerAction) (pairs []ft.PairStatus, err error) {
 	if len(names) > 0 {
-		return workflow.LookupPairs(s, names)
+		return operation.LookupPairs(s, names)
 	}
 	byName := s.PairsByName()
 	var notMirrored []string

@@ -8,14 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/help"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 // This file implements "ftctl protect". The leader creates the replicas, so ftctl only validates the flags, has the leader
@@ -153,7 +153,7 @@ func (a *app) protectCommand() *cobra.Command {
 		case err != nil:
 			return err
 		case all:
-			return a.protectAll(ctx, cl, strings.Join(args, ""), &workflow.ProtectAll{Runner: a.runner(cl), Request: request, Replicas: spec.Count, Stopped: stopped})
+			return a.protectAll(ctx, cl, strings.Join(args, ""), &operation.ProtectAll{Runner: a.runner(cl), Request: request, Replicas: spec.Count, Stopped: stopped})
 		}
 		request.To = ft.HostID(replicaHost)
 		spec.Host = ft.HostID(replicaHost)
@@ -191,7 +191,7 @@ func checkReplicas(c *cobra.Command, count int, kind ft.Mechanism) error {
 
 // protect protects one guest. If the guest needs a new QEMU process first, it is migrated as migrate specifies. If migrate is
 // nil, the guest is restarted instead, which requires spec.Restart.
-func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest, spec ft.ReplicaSpec, migrate *wire.MigrateSpec) error {
+func (a *app) protect(ctx context.Context, r *operation.Runner, request wire.ProtectRequest, spec ft.ReplicaSpec, migrate *wire.MigrateSpec) error {
 	// --priority or --after was given.
 	if request.Start != (wire.StartSpec{}) {
 		reorderRunner := *r
@@ -208,7 +208,7 @@ func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.Prot
 		return err
 	}
 	if checked.Restart && migrate == nil && !spec.Restart {
-		return workflow.NeedsNewProcess(request.Guest, checked)
+		return operation.NeedsNewProcess(request.Guest, checked)
 	}
 	if len(checked.LocalNetworks) > 0 && request.Hosts.NoClients == nil {
 		noClients, err := a.askNoClients(ctx, request.Guest)
@@ -232,8 +232,8 @@ func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.Prot
 
 // confirmProtect checks in advance whether the request would be refused, so that a refusal changes nothing. It then asks for
 // confirmation, or prints the result of the dry run. checked is the leader's response to CheckProtect.
-func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest, checked wire.Protecting, replicas int) error {
-	if err := checkWithDryRun(ctx, bindRequest(r.Cluster.Protect, request)); workflow.IsPermanent(err) {
+func (a *app) confirmProtect(ctx context.Context, r *operation.Runner, request wire.ProtectRequest, checked wire.Protecting, replicas int) error {
+	if err := checkWithDryRun(ctx, bindRequest(r.Cluster.Protect, request)); operation.IsPermanent(err) {
 		return err
 	}
 	if err := r.MayStart(ctx, checked.Pair); err != nil {
@@ -243,16 +243,16 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 	if a.isDryRun && replicas > 1 {
 		r.NoteVotersAhead(s, request.Guest, checked.Host)
 	}
-	p := workflow.PairOf(s, checked.Pair)
+	p := operation.PairOf(s, checked.Pair)
 	noteOverwrites(r, s, p, request, replicas)
-	wanted := workflow.WantedReplicas(s, p, checked.Kind, replicas)
+	wanted := operation.WantedReplicas(s, p, checked.Kind, replicas)
 	r.NoteTooFewAllowedHosts(s, request, wanted)
 	if a.isDryRun {
 		checked.Images, checked.Shortfall = r.PreviewReplicas(ctx, s, p, request, replicas)
 	}
 	switch {
 	// The guest is already protected, and only its number of replicas changes.
-	case checked.Secondary != nil && p != nil && workflow.NeedsReplicaCountChange(p, replicas):
+	case checked.Secondary != nil && p != nil && operation.NeedsReplicaCountChange(p, replicas):
 		return a.confirmReplicaCount(ctx, r, *p, checked, ft.ReplicaSpec{Pair: p.Name, Count: replicas, Host: request.To})
 	case a.isDryRun:
 		// After an error, the dry run names no host for the replica.
@@ -265,7 +265,7 @@ func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wi
 		}
 		var work []ft.Work
 		if len(all.Guests) == 1 {
-			work = workflow.ReplicasOf(&all.Guests[0], wanted)
+			work = operation.ReplicasOf(&all.Guests[0], wanted)
 		}
 		return a.printProtectDryRun(request.Guest, checked, func(p *ui.Page) {
 			p.WouldProtect(request, checked, all.Guests, wanted)
@@ -286,12 +286,12 @@ func (a *app) printProtectDryRun(guest string, checked wire.Protecting, show fun
 	if err := a.Print(checked, show); err != nil || checked.Shortfall == nil {
 		return err
 	}
-	return exit.New(exit.Failed, workflow.DescribeShortfall(guest, checked.Shortfall), checked.Shortfall.Remedy)
+	return exit.New(exit.Failed, operation.DescribeShortfall(guest, checked.Shortfall), checked.Shortfall.Remedy)
 }
 
 // noteOverwrites warns that a new replica may overwrite an old copy of the guest that a host has kept. p is nil for a guest
 // without protection.
-func noteOverwrites(r *workflow.Runner, s ft.Status, p *ft.PairStatus, request wire.ProtectRequest, count int) {
+func noteOverwrites(r *operation.Runner, s ft.Status, p *ft.PairStatus, request wire.ProtectRequest, count int) {
 	missing := cmp.Or(count, s.DefaultReplicas, 1)
 	if p != nil {
 		set := summary.SetOf(p)
@@ -306,11 +306,11 @@ func noteOverwrites(r *workflow.Runner, s ft.Status, p *ft.PairStatus, request w
 }
 
 // confirmReplicaCount asks for confirmation, or prints the dry run, before the number of replicas of a protected guest changes.
-func (a *app) confirmReplicaCount(ctx context.Context, r *workflow.Runner, p ft.PairStatus, checked wire.Protecting, spec ft.ReplicaSpec) error {
+func (a *app) confirmReplicaCount(ctx context.Context, r *operation.Runner, p ft.PairStatus, checked wire.Protecting, spec ft.ReplicaSpec) error {
 	set := summary.SetOf(&p)
 	spec.Count = cmp.Or(spec.Count, set.Wanted)
 	count := spec.Count
-	if err := checkWithDryRun(ctx, bindRequest(r.Cluster.WantReplicas, wire.WantReplicas{Specs: []ft.ReplicaSpec{{Pair: p.Name, Count: count}}})); workflow.IsPermanent(err) {
+	if err := checkWithDryRun(ctx, bindRequest(r.Cluster.WantReplicas, wire.WantReplicas{Specs: []ft.ReplicaSpec{{Pair: p.Name, Count: count}}})); operation.IsPermanent(err) {
 		return err
 	}
 	change := phrase.Count(count, "replica")
@@ -339,7 +339,7 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *workflow.Runner, p ft.
 }
 
 // migrateFirst live-migrates a guest to give it a new QEMU process, so that it can become a COLO pair without a restart.
-func (a *app) migrateFirst(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest, checked wire.Protecting, spec wire.MigrateSpec) error {
+func (a *app) migrateFirst(ctx context.Context, r *operation.Runner, request wire.ProtectRequest, checked wire.Protecting, spec wire.MigrateSpec) error {
 	plan, err := r.PlanMigration(ctx, spec)
 	if err != nil {
 		return err

@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // protectEach calls protect for each named guest, and stops at the first error. Each guest gets its own confirmation prompt and
@@ -42,7 +42,7 @@ func (a *app) protectEach(ctx context.Context, cl Cluster, guests []string, prot
 }
 
 // protectAll implements "ftctl protect --all". target is a host or a fault domain, or empty for the whole cluster.
-func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *workflow.ProtectAll) error {
+func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *operation.ProtectAll) error {
 	bulk.ShowCheckProgress = func(of int) func(bool) { return a.StartCounter("querying the hosts about their guests", of) }
 	if err := bulk.Survey(ctx, target); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *w
 		err := a.Print(bulk.All, showSurvey)
 		bulk.WarnOfShortfalls(ctx, status)
 		if _, pause := bulk.HostsAndPause(ctx); eligible > 0 {
-			err = cmp.Or(err, workflow.ErrorIfPaused(pause))
+			err = cmp.Or(err, operation.ErrorIfPaused(pause))
 		}
 		return err
 	}
@@ -80,7 +80,7 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *w
 		return a.reportProtected(ctx, bulk, nil)
 	}
 	if _, pause := bulk.HostsAndPause(ctx); pause != nil {
-		return workflow.ErrorIfPaused(pause)
+		return operation.ErrorIfPaused(pause)
 	}
 	var err error
 	if bulk.NoClients, err = a.askNoClients(ctx, bulk.OnLocalNetworks()...); err != nil {
@@ -98,7 +98,7 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *w
 }
 
 // surveyEstimate returns a sentence that says how much data is copied to protect the guests of a survey, or an empty string.
-func (a *app) surveyEstimate(ctx context.Context, bulk *workflow.ProtectAll, status ft.Status) string {
+func (a *app) surveyEstimate(ctx context.Context, bulk *operation.ProtectAll, status ft.Status) string {
 	s, _ := a.currentSnapshot(ctx) // Without the snapshot, the estimate assumes no bandwidth limit.
 	total, serial := bulk.Volume()
 	furtherTotal, furtherSerial := ui.WorkVolume(bulk.FurtherWork(status), s.Policy.Limits.Cluster)
@@ -107,7 +107,7 @@ func (a *app) surveyEstimate(ctx context.Context, bulk *workflow.ProtectAll, sta
 
 // reportProtected prints the results of "ftctl protect --all", whose run has ended with err. It returns an error if any guest
 // is not protected.
-func (a *app) reportProtected(ctx context.Context, bulk *workflow.ProtectAll, err error) error {
+func (a *app) reportProtected(ctx context.Context, bulk *operation.ProtectAll, err error) error {
 	for _, g := range bulk.Guests(wire.EligibilityFailed) {
 		a.Say("%s on %s was not protected: %s", g.Guest, g.Host, g.Why)
 	}

@@ -6,11 +6,11 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -19,7 +19,7 @@ import (
 
 // changeSettings changes a protected guest's separation or activity log, or makes it require the watchdog. done is true if it
 // has printed the result of a dry run, so that the command has nothing left to do for this guest.
-func (a *app) changeSettings(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest) (done bool, err error) {
+func (a *app) changeSettings(ctx context.Context, r *operation.Runner, request wire.ProtectRequest) (done bool, err error) {
 	setsSeparation := request.Separation != ft.LevelUnset || len(request.SeparateBy) > 0
 	if !setsSeparation && !request.RequireWatchdog && request.ActivityLog == "" {
 		return false, nil
@@ -47,12 +47,12 @@ func (a *app) changeSettings(ctx context.Context, r *workflow.Runner, request wi
 }
 
 // moveReplica replaces one of a mirrored guest's replicas with a new replica on the given host.
-func (a *app) moveReplica(ctx context.Context, r *workflow.Runner, name string, to ft.HostID) error {
+func (a *app) moveReplica(ctx context.Context, r *operation.Runner, name string, to ft.HostID) error {
 	s, err := r.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
-	p, err := workflow.LookupPair(s, name)
+	p, err := operation.LookupPair(s, name)
 	if err != nil {
 		return err
 	}

@@ -8,12 +8,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -153,7 +153,7 @@ func (a *app) previewPlan(ctx context.Context, preview planPreview) error {
 	if err != nil {
 		return err
 	}
-	d.plan = workflow.WithoutSwitchedGuests(d.plan, preview.switched)
+	d.plan = operation.WithoutSwitchedGuests(d.plan, preview.switched)
 	if preview.forecast != nil {
 		if d.plan, err = a.addOtherWork(ctx, d.plan, preview.forecast); err != nil {
 			return err

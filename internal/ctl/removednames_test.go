@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 func TestARemovedNameSuggestsTheNewOne(t *testing.T) {

@@ -5,26 +5,26 @@ import (
 	"fmt"
 
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/operation"
 )
 
-// Package workflow runs the operations that take several requests, but prints nothing itself. This file connects it to the
+// Package operation runs the operations that take several requests, but prints nothing itself. This file connects it to the
 // terminal: it shows plans and time estimates, and asks the user for confirmation.
 
-// runner returns a workflow.Runner that runs this command's operations on cl, and reports to the terminal.
-func (a *app) runner(cl Cluster) *workflow.Runner {
-	return &workflow.Runner{Cluster: cl, Report: reporter{a, a.Progress}, By: a.o.By, Reason: a.target.Reason, Timeout: a.target.Timeout, Detach: !a.waitForPlan}
+// runner returns a operation.Runner that runs this command's operations on cl, and reports to the terminal.
+func (a *app) runner(cl Cluster) *operation.Runner {
+	return &operation.Runner{Cluster: cl, Report: reporter{a, a.Progress}, By: a.o.By, Reason: a.target.Reason, Timeout: a.target.Timeout, Detach: !a.waitForPlan}
 }
 
-// reporter implements workflow.Reporter. It prints an operation's progress, and asks the user for confirmation.
+// reporter implements operation.Reporter. It prints an operation's progress, and asks the user for confirmation.
 type reporter struct {
 	*app
-	progress func() workflow.Progress
+	progress func() operation.Progress
 }
 
-func (r reporter) Progress() workflow.Progress { return r.progress() }
+func (r reporter) Progress() operation.Progress { return r.progress() }
 
 func (r reporter) ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
 	r.Show(func(p *ui.Page) { r.showProposal(p, plan, hosts, pause) })
@@ -88,7 +88,7 @@ func (r reporter) question(ctx context.Context, plan ft.Plan) string {
 		return question + "?"
 	}
 	hosts, _ := r.runner(cl).HostsAndPause(ctx)
-	return workflow.LostByMigrations(hosts, plan.Moves).Ask(question + "?")
+	return operation.LostByMigrations(hosts, plan.Moves).Ask(question + "?")
 }
 
 // Detached prints the result of a plan that was started with --wait=false.
@@ -117,7 +117,7 @@ func (r reporter) ShowDrains(ctx context.Context, s ft.Status) {
 
 // explainDrains adds to p the reasons why secondaries are still on drained hosts.
 func (a *app) explainDrains(ctx context.Context, p *ui.Page, s *ft.Status) {
-	p.SetDrains(s, workflow.WhyStaying(ctx, a.optionalCluster(), s, a.currentSnapshot))
+	p.SetDrains(s, operation.WhyStaying(ctx, a.optionalCluster(), s, a.currentSnapshot))
 }
 
 // estimate describes how much data a plan copies and how long that takes. It returns an empty string if that is unknown.
@@ -141,7 +141,7 @@ func (a *app) estimateFromRun(ctx context.Context, plan ft.Plan, last ft.Run) st
 // there is none.
 func (a *app) lastRun(ctx context.Context) ft.Run {
 	if c := a.optionalCluster(); c != nil {
-		if v, err := c.Run(ctx, workflow.CurrentRun); err == nil {
+		if v, err := c.Run(ctx, operation.CurrentRun); err == nil {
 			return v.Run
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const resizeLong = `Grows a disk of a running guest, while the guest stays protected. The replicas grow first. The guest
@@ -74,7 +74,7 @@ func parseDiskSize(s string) (bytes uint64, adds bool, err error) {
 }
 
 // resize grows a disk to the absolute size that growth specifies, after a dry run and a confirmation.
-func (a *app) resize(ctx context.Context, r *workflow.Runner, name string, growth wire.Growth) error {
+func (a *app) resize(ctx context.Context, r *operation.Runner, name string, growth wire.Growth) error {
 	plan, err := r.Resize(api.DryRun(ctx), name, growth)
 	disk := "disk " + growth.Disk + " of " + name
 	from := phrase.DiskSize(plan.FromBytes, growth.Bytes)

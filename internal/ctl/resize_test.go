@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

@@ -17,7 +17,7 @@ import (
 	"ftagent/internal/archive"
 	"ftagent/internal/archive/definition"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 )
 
 const restoreLong = `Restores a guest from a restore point on an archive (a backup server). The command has two uses: in

@@ -12,10 +12,10 @@ import (
 
 	"ftagent/internal/archive"
 	"ftagent/internal/archive/store"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const olderUUID, newerUUID = "0a0a0a0a-1b1b-2c2c-3d3d-4e4e4e4e4e4e", "fa0a0a0a-1b1b-2c2c-3d3d-4e4e4e4e4e4e"
@@ -77,7 +77,7 @@ func TestRestoreWarnsOfAPointWhoseTimeMayBeWrong(t *testing.T) {
 }
 
 // formerGuest is an archive with a point of a guest that the cluster lacks.
-type formerGuest struct{ workflow.Archives }
+type formerGuest struct{ operation.Archives }
 
 func (formerGuest) ArchivedNames(context.Context, string) (map[string]string, error) {
 	return map[string]string{olderUUID: "db"}, nil

@@ -6,9 +6,9 @@ import (
 
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file decides which guests "ftctl restore --all" starts, and warns about guests that would conflict on the network. A
@@ -75,7 +75,7 @@ func (r *clusterRestore) planStarts(guests []guestRestore) {
 func (r *clusterRestore) macOwners(restored []guestRestore) (owners []macOwner) {
 	for _, found := range r.archived {
 		isRestored := slices.ContainsFunc(restored, func(g guestRestore) bool { return g.Archived.UUID == found.UUID })
-		isInCluster := workflow.GuestWithUUID(r.initialStatus, found.UUID).UUID != ""
+		isInCluster := operation.GuestWithUUID(r.initialStatus, found.UUID).UUID != ""
 		if isRestored || isInCluster {
 			owners = append(owners, macOwner{found.Name, found.MACs})
 		}

@@ -12,9 +12,9 @@ import (
 
 	"ftagent/internal/archive"
 	"ftagent/internal/archive/store"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const duplicateMACWarning = "the MAC address 52:54:00:aa:00:01 belongs to several guests (new, old)"
@@ -74,7 +74,7 @@ func TestRestoreAllOnTheArchiveLeavesStoppedGuestsOff(t *testing.T) {
 
 // archivedGuests is an archive as the cluster sees it, with its guests by UUID.
 type archivedGuests struct {
-	workflow.Archives
+	operation.Archives
 	guests map[string]wire.ArchivedGuest
 }
 

@@ -13,12 +13,12 @@ import (
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 // This file plans a "ftctl restore" in the cluster: which archive (backup server) to use, which guests to restore, and from
@@ -93,7 +93,7 @@ func (r *clusterRestore) chooseAll(ctx context.Context) (all []guestRestore, err
 		}
 		found.UUID = uuid
 		r.archived = append(r.archived, found)
-		inCluster := workflow.GuestWithUUID(r.initialStatus, uuid)
+		inCluster := operation.GuestWithUUID(r.initialStatus, uuid)
 		if !r.isIncludedInAll(found, inCluster) {
 			continue
 		}
@@ -119,7 +119,7 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 	name := text.Line(archived.Name)
 	isRetired := !archived.Retired.IsZero() && (r.atTime.IsZero() || archived.Retired.Before(r.atTime))
 	returnsFromArchive := r.fromRecoveryInstance && slices.ContainsFunc(archived.RecoveryInstances, func(t ft.RecoveryInstance) bool { return t.Connected })
-	switch previous := workflow.OpenRestore(r.initialStatus, archived.UUID); {
+	switch previous := operation.OpenRestore(r.initialStatus, archived.UUID); {
 	case previous.New && r.repeatsRestore(previous):
 		return true
 	case returnsFromArchive && (inCluster.State == ft.ServiceRunning || inCluster.State == ft.ServicePaused):
@@ -162,7 +162,7 @@ func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.G
 		g.Lost = inCluster.Lost
 		g.Deleted = nil
 	}
-	previous := workflow.OpenRestore(r.initialStatus, request.UUID)
+	previous := operation.OpenRestore(r.initialStatus, request.UUID)
 	isAbsent := inCluster.UUID == "" || g.Deleted != nil
 	needsNewHost := g.Lost != nil && !g.Lost.InPlace
 	request.New = g.Copy || isAbsent || needsNewHost
@@ -206,7 +206,7 @@ func (r *clusterRestore) deletedOriginal(uuid, name string, inCluster ft.GuestSt
 // finished or is finishing. The command must then only wait for that restore, because restoring the guest again would lose its
 // new writes.
 func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress) bool {
-	inCluster := workflow.GuestWithUUID(r.initialStatus, previous.UUID)
+	inCluster := operation.GuestWithUUID(r.initialStatus, previous.UUID)
 	isDone := previous.Stage == ft.RestoreDone && inCluster.UUID != "" && inCluster.Lost == nil
 	switch {
 	case !isDone && !previous.IsFinishing(), previous.IsStuck():

@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file runs a restore in the cluster from start to end: it checks each guest's restore with a dry run, describes what will
-// happen, asks for confirmation, and then has package workflow restore the guests. The data comes from an archive, which is a
+// happen, asks for confirmation, and then has package operation restore the guests. The data comes from an archive, which is a
 // backup server outside the cluster. restorechoice.go chooses the guests and their restore points.
 
 // clusterRestore is one run of "ftctl restore" in the cluster, that is with --in-place, --home or --cancel.
@@ -33,7 +33,7 @@ type clusterRestore struct {
 
 // guestRestore is the planned restore of one guest in the cluster.
 type guestRestore struct {
-	workflow.Restoration
+	operation.Restoration
 	takenAt time.Time // takenAt is the time of the chosen restore point.
 }
 
@@ -212,7 +212,7 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 		r.Say("%s will be recreated from %s.\n  It will be started and protected.", g.Request.Guest, source)
 	case g.hasLostItsImages():
 		r.Say("The disks of %s will be restored from %s.\n  The guest is restored on %s, which has lost the guest's images.", g.Request.Guest, source, g.Request.Host)
-	case workflow.GuestWithUUID(r.initialStatus, g.Request.UUID).State == ft.ServiceOff:
+	case operation.GuestWithUUID(r.initialStatus, g.Request.UUID).State == ft.ServiceOff:
 		afterwards := ", and is started afterwards"
 		if g.Request.StayOff {
 			afterwards = ""

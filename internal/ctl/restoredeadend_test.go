@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

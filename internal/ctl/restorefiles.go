@@ -9,8 +9,8 @@ import (
 	"ftagent/internal/archive/files"
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ft/exit"
 )
 
 // readFiles implements "ftctl restore" with --file or --list, which read a file or list a directory in a restore point.

@@ -13,9 +13,9 @@ import (
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 )
 

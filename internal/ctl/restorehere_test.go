@@ -11,8 +11,8 @@ import (
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/archive/store/storetest"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ft/exit"
 )
 
 // No service runs on a second copy of an archive, so ftctl checks the restore point that it has booted there.

@@ -9,8 +9,8 @@ import (
 	"ftagent/internal/archive/definition"
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // A recovery instance is a guest that was booted from a restore point on the archive, the backup server, for example after the

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file warns, before a restore in the cluster, about what the restore cannot do or will lose. A rollback, which overwrites
@@ -19,9 +19,9 @@ import (
 // warnOfLimits warns before a restore if one of its usual steps will be missing. A paused cluster creates no new replicas, and
 // some guests cannot get the restore point that an undo needs.
 func (r *clusterRestore) warnOfLimits(ctx context.Context, g guestRestore) error {
-	inCluster := workflow.GuestWithUUID(r.initialStatus, g.Request.UUID)
+	inCluster := operation.GuestWithUUID(r.initialStatus, g.Request.UUID)
 	getsReplicas := !g.Copy && (g.Request.New || inCluster.Pair != "")
-	if getsReplicas && workflow.PauseOf(r.initialStatus) != nil {
+	if getsReplicas && operation.PauseOf(r.initialStatus) != nil {
 		r.Say("  %s.", g.UnprotectedDuringPause())
 	}
 	// Only a dry run predicts the undo. In a real run, the guest's host finds out whether an undo is possible.

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file has the parts of "ftctl restore" that concern lost guests, of which no live host has a usable copy. It also reports
@@ -95,7 +95,7 @@ func withRestoreAdvice(ctx context.Context, cl Cluster, pair string, refusal err
 		return refusal
 	}
 	s, _ := cl.Status(ctx) // Without a status, the refusal keeps its own hint.
-	g := workflow.GuestOf(s, pair)
+	g := operation.GuestOf(s, pair)
 	if g.Recovery != ft.RecoveryRestore {
 		return refusal
 	}

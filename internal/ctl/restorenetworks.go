@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/archive/definition"
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 )
 
 // A restored guest keeps its MAC addresses, and so may conflict with the original. This file handles --network, which says to

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -22,7 +22,7 @@ func (a *app) switchTo(ctx context.Context, cl Cluster, names []string, target s
 	if err != nil {
 		return err
 	}
-	pairs, err := workflow.LookupPairs(s, names)
+	pairs, err := operation.LookupPairs(s, names)
 	if err != nil {
 		return err
 	}
@@ -68,15 +68,15 @@ func isAwayFromPreferredHost(g ft.GuestStatus) bool {
 
 // followRoutes shows the guests' routes, asks for confirmation, and then moves one guest at a time. A route is the sequence of
 // replica moves and switchovers that takes a guest to its destination.
-func (a *app) followRoutes(ctx context.Context, r *workflow.Runner, s ft.Status, routes []planner.Route) error {
+func (a *app) followRoutes(ctx context.Context, r *operation.Runner, s ft.Status, routes []planner.Route) error {
 	anyGuestMoves := false
 	for _, route := range routes {
 		// Leaves is set if the route must move a replica, which a pause prevents.
-		if pause := workflow.PauseOf(s); pause != nil && route.Leaves != "" {
-			return workflow.ErrorIfPaused(pause)
+		if pause := operation.PauseOf(s); pause != nil && route.Leaves != "" {
+			return operation.ErrorIfPaused(pause)
 		}
 		r.NoteKeptCopies(s, route.Pair, route.To)
-		if err := r.AnnounceRoute(ctx, *workflow.PairOf(s, route.Pair), route); err != nil {
+		if err := r.AnnounceRoute(ctx, *operation.PairOf(s, route.Pair), route); err != nil {
 			return err
 		}
 		anyGuestMoves = anyGuestMoves || route.To != route.From
@@ -103,7 +103,7 @@ func (a *app) followRoutes(ctx context.Context, r *workflow.Runner, s ft.Status,
 
 // stepsOnly is a reporter that prints the result of each step only as text. JSON and YAML output then consists of a single
 // final result.
-type stepsOnly struct{ workflow.Reporter }
+type stepsOnly struct{ operation.Reporter }
 
 func (r stepsOnly) Result(_ any, line string) error {
 	if line != "" {

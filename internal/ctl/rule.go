@@ -9,10 +9,10 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 const ruleLong = `A standing rule mirrors every guest whose name matches a pattern, including guests that are created
@@ -107,7 +107,7 @@ func (a *app) setRule(ctx context.Context, rule ft.StandingRule) error {
 	if err != nil {
 		return err
 	}
-	survey := &workflow.ProtectAll{Runner: a.runner(cl), All: wire.ProtectAll{Guests: preview.Guests}}
+	survey := &operation.ProtectAll{Runner: a.runner(cl), All: wire.ProtectAll{Guests: preview.Guests}}
 	survey.ShowCheckProgress = func(of int) func(bool) { return a.StartCounter("querying the hosts about their guests", of) }
 	survey.CheckListed(ctx)
 	a.Show(func(p *ui.Page) { p.RulePreview(&preview) })
@@ -203,7 +203,7 @@ func (a *app) keepUnprotected(ctx context.Context, cl Cluster, s *ft.Status, nam
 		}
 		exempted = exempted || response.Changed
 	}
-	switch answer := workflow.Unprotected(name); {
+	switch answer := operation.Unprotected(name); {
 	case !exempted:
 		return a.Result(answer, name+" is not protected (already)")
 	case a.isDryRun:

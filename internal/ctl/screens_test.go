@@ -14,10 +14,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -147,7 +147,7 @@ func unpaired(hosts []ft.HostStatus) (all wire.ProtectAll) {
 type working struct{ *fake }
 
 func (w working) Run(_ context.Context, plan string) (wire.RunView, error) {
-	if plan != workflow.CurrentRun && plan != w.view.Run.Plan.ID {
+	if plan != operation.CurrentRun && plan != w.view.Run.Plan.ID {
 		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: "it never ran"}
 	}
 	return w.view, nil

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/selftest"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 const selftestLong = `Tests whether these hosts can protect a guest, using their real storage pools, security driver,

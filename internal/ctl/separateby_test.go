@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 func TestSeparateByIsSent(t *testing.T) {

@@ -8,13 +8,13 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/selftest"
 	"ftagent/internal/ctl/setup"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file provides the data that commands work on. It comes from an agent or, with --from-dump, from a file. The status is
@@ -24,7 +24,7 @@ import (
 // Cluster is the part of an agent's API that the commands need. Errors that come from a host have the type *ft.Fault.
 type Cluster interface {
 	api.Operator
-	workflow.Cluster
+	operation.Cluster
 	setup.Cluster
 	selftest.Hosts
 
@@ -84,7 +84,7 @@ func (a *app) currentSnapshot(ctx context.Context) (ft.Snapshot, error) {
 	if err != nil {
 		return ft.Snapshot{}, err
 	}
-	return workflow.SnapshotWithWitnesses(ctx, c)
+	return operation.SnapshotWithWitnesses(ctx, c)
 }
 
 // cluster returns a client for the agent that the global flags select.
@@ -149,7 +149,7 @@ func pairOfStatus(s ft.Status, name string) (ft.PairStatus, error) {
 	if len(s.Hosts)+len(s.Pairs) == 0 {
 		return ft.PairStatus{Name: name}, nil
 	}
-	p, err := workflow.LookupPair(s, name)
+	p, err := operation.LookupPair(s, name)
 	if err != nil {
 		return ft.PairStatus{}, err
 	}

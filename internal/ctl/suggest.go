@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
+	"ftagent/internal/ft/exit"
 )
 
 // otherNames maps a command of ftctl to its names in virsh and other cluster tools. It is used to suggest the right command.

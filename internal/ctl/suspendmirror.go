@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const suspendMirrorLong = `Suspends the mirroring of a guest, runs COMMAND on this machine, and exits with the exit code of
@@ -83,7 +83,7 @@ func (a *app) suspendMirror(ctx context.Context, name string, command []string, 
 	if err != nil {
 		return err
 	}
-	p, err := workflow.Lookup(s, name)
+	p, err := operation.Lookup(s, name)
 	switch {
 	case err != nil:
 		return err
@@ -108,7 +108,7 @@ func (a *app) suspend(ctx context.Context, cl Cluster, p ft.PairStatus, command 
 	case a.isDryRun && p.Stopped == ft.ServiceOff:
 		return a.previewRequest(ctx, request, ft.Suspension{}, "%s is shut off, so nothing would be suspended", name)
 	case a.isDryRun && len(command) > 0:
-		if err := checkWithDryRun(ctx, request); err != nil && !workflow.IsBusy(err) { // A busy guest is not an error, because the real run waits for it.
+		if err := checkWithDryRun(ctx, request); err != nil && !operation.IsBusy(err) { // A busy guest is not an error, because the real run waits for it.
 			return err
 		}
 		return a.printDryRun(ft.Suspension{}, "%s would be unprotected while %s runs, and then be resynced", name, command[0])
@@ -143,11 +143,11 @@ func (a *app) runCommand(ctx context.Context, command []string) error {
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 	err := c.Start()
 	if err == nil {
-		err = runAbandonable(ctx, workflow.CleanupTimeout, c.Wait)
+		err = runAbandonable(ctx, operation.CleanupTimeout, c.Wait)
 	}
 	exitErr, exited := errors.AsType[*exec.ExitError](err)
 	switch {
-	case errors.Is(err, workflow.ErrStillRuns):
+	case errors.Is(err, operation.ErrStillRuns):
 		a.Warn("%s (process %d) was asked to terminate, but is still running", command[0], c.Process.Pid)
 		return err
 	case ctx.Err() != nil:

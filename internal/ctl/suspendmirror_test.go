@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 func mirroredWeb(kind ft.Mechanism) *fake {
@@ -143,7 +143,7 @@ func TestBackupDoesNotWaitForALeader(t *testing.T) {
 			if got.code != exit.Interrupted || !strings.Contains(got.stderr, "ftctl suspend-mirror web --end") {
 				t.Errorf("%+v", got)
 			}
-		case <-time.After(2 * workflow.CleanupTimeout):
+		case <-time.After(2 * operation.CleanupTimeout):
 			t.Errorf("it has waited: %+v", <-ended)
 		}
 	})

@@ -5,12 +5,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -80,23 +80,23 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 	if err := checkDestination(&s, "ftctl switch", names); err != nil {
 		return err
 	}
-	pairs, err := workflow.LookupPairs(s, names)
+	pairs, err := operation.LookupPairs(s, names)
 	if err != nil {
 		return err
 	}
 	for i, p := range pairs {
-		if err := workflow.MaySwitch(p); err != nil {
+		if err := operation.MaySwitch(p); err != nil {
 			return err
 		}
 		// Put the best destination first among the guest's replicas.
-		pairs[i] = workflow.WithBestDestination(s, p)
+		pairs[i] = operation.WithBestDestination(s, p)
 	}
 	r := a.runner(cl)
 	r.Prefer = true
 	var routes []planner.Route
 	for _, p := range pairs {
-		err := checkWithDryRun(ctx, bindRequest(cl.StartFailover, wire.FailoverRequest{Pair: p.Name, Switch: true, To: workflow.Target(p)}))
-		if workflow.StopsSwitchover(p, err) {
+		err := checkWithDryRun(ctx, bindRequest(cl.StartFailover, wire.FailoverRequest{Pair: p.Name, Switch: true, To: operation.Target(p)}))
+		if operation.StopsSwitchover(p, err) {
 			return err
 		}
 		if err := r.AnnounceSwitchover(ctx, p, a.Yes, a.isDryRun); err != nil {
@@ -135,7 +135,7 @@ func (a *app) cancelSwitchover(ctx context.Context, guest string, plans []string
 	if err != nil {
 		return err
 	}
-	pairs, err := workflow.LookupPairs(s, []string{guest})
+	pairs, err := operation.LookupPairs(s, []string{guest})
 	if err != nil {
 		return err
 	}

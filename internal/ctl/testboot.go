@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // testBoot holds the flags of one run of "ftctl test-boot".
@@ -67,7 +67,7 @@ func (a *app) testBootCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p, err := workflow.LookupPair(s, args[0])
+		p, err := operation.LookupPair(s, args[0])
 		switch {
 		case err != nil:
 			return err
@@ -97,7 +97,7 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairStatus) error {
 		return exit.New(exit.Refused, fmt.Sprintf("cannot test-boot %s: it has no replica", name), "a test boot needs a protected guest; see ftctl status")
 	}
 	var all []savedBoot
-	for _, replica := range workflow.ReplicasToVerify(p) {
+	for _, replica := range operation.ReplicasToVerify(p) {
 		if p.Disallows(replica) {
 			t.Warn("the replica on %s is not booted, because that host is not among the allowed hosts of %s", replica, name)
 			continue

@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/cluster/api"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file implements "ftctl unprotect". It removes a guest's "pair", which is the cluster's record of the guest (the primary)
@@ -76,7 +76,7 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 	if g := missingNamed(&s, name); g != nil {
 		return a.removeDeleted(ctx, cl, *g)
 	}
-	p, err := workflow.Lookup(s, name)
+	p, err := operation.Lookup(s, name)
 	hasStaleCopy := slices.ContainsFunc(s.StaleCopies, func(l ft.StaleCopy) bool { return l.Name == name })
 	if ft.CauseOf(err) == ft.CauseNoPair && hasStaleCopy { // The guest may be unknown only because its own host is offline.
 		err = nil
@@ -114,10 +114,10 @@ func (a *app) previewUnprotect(p ft.PairStatus, preview wire.Unprotected) error 
 	then := "; the guest would keep running"
 	if preview.HostAway {
 		then = fmt.Sprintf(", when %s is online again", preview.Host)
-	} else if state := workflow.StoppedState(p); state != "" {
+	} else if state := operation.StoppedState(p); state != "" {
 		then = "; the guest would stay " + state
 	}
-	return a.printDryRun(preview.Run.Plan, "this would delete %s%s", workflow.DescribeDeletion(p), then)
+	return a.printDryRun(preview.Run.Plan, "this would delete %s%s", operation.DescribeDeletion(p), then)
 }
 
 // confirmUnprotect asks for confirmation before a guest's protection is removed.
@@ -125,11 +125,11 @@ func (a *app) confirmUnprotect(ctx context.Context, p ft.PairStatus, hasReplica 
 	if !hasReplica && p.Primary != nil && !ui.Terminal(a.Stdin) { // A script needs no confirmation to remove a pair that protects nothing.
 		return nil
 	}
-	return a.askToConfirm(ctx, nothingChanged, "Delete %s?", workflow.DescribeDeletion(p))
+	return a.askToConfirm(ctx, nothingChanged, "Delete %s?", operation.DescribeDeletion(p))
 }
 
 // unprotectAll implements "ftctl unprotect --all". target is a host or a fault domain, or empty for the whole cluster.
-func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status, target string) error {
+func (a *app) unprotectAll(ctx context.Context, r *operation.Runner, s ft.Status, target string) error {
 	pairs, err := protectedOn(s, target)
 	if err != nil {
 		return err

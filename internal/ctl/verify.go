@@ -6,12 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const verifyLong = `Compares each replica of a mirrored guest with the guest's disks, and repairs any differences. The
@@ -27,8 +27,8 @@ The exit code is 1 if a replica differed, or if a comparison did not finish.`
 
 // verificationsAnswer is `ftctl verify -o json`.
 type verificationsAnswer struct {
-	Version int                 `json:"version"`
-	Guests  []workflow.Verified `json:"guests"` // the guests that were to be verified
+	Version int                  `json:"version"`
+	Guests  []operation.Verified `json:"guests"` // the guests that were to be verified
 }
 
 // verify holds the flags of one run of "ftctl verify".
@@ -66,12 +66,12 @@ func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
 	if err != nil {
 		return err
 	}
-	all := workflow.ToVerify(pairs)
+	all := operation.ToVerify(pairs)
 	if v.stop { // A guest has only one verification at a time, so one request for each guest is enough.
 		for i := range all {
 			all[i].Replica = ""
 		}
-		all = slices.CompactFunc(all, func(a, b workflow.Verified) bool { return a.Pair == b.Pair })
+		all = slices.CompactFunc(all, func(a, b operation.Verified) bool { return a.Pair == b.Pair })
 	}
 	switch {
 	case len(all) == 0 && v.stop:
@@ -96,7 +96,7 @@ func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
 	if err := v.Print(verificationsAnswer{1, all}, func(p *ui.Page) { p.Verified(all) }); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(all, func(g workflow.Verified) bool { return g.Verification.Differed() || !g.Verification.Complete() }) {
+	if slices.ContainsFunc(all, func(g operation.Verified) bool { return g.Verification.Differed() || !g.Verification.Complete() }) {
 		return exit.Silent(exit.Failed)
 	}
 	return nil
@@ -113,7 +113,7 @@ func (v *verify) pairs(ctx context.Context, cl Cluster, args []string) ([]ft.Pai
 		return !p.Mechanism.Has(ft.DiskReplica) || p.Protection == nil || p.Protection.Shared
 	})
 	if !v.all {
-		p, err := workflow.LookupPair(s, args[0])
+		p, err := operation.LookupPair(s, args[0])
 		if err != nil {
 			return nil, err
 		}
@@ -125,11 +125,11 @@ func (v *verify) pairs(ctx context.Context, cl Cluster, args []string) ([]ft.Pai
 }
 
 // previewAll is the dry run of "ftctl verify". A busy host does not count as a refusal, because the real run would wait for it.
-func (v *verify) previewAll(ctx context.Context, cl Cluster, all []workflow.Verified) error {
+func (v *verify) previewAll(ctx context.Context, cl Cluster, all []operation.Verified) error {
 	for i := range all {
 		err := checkWithDryRun(ctx, bindRequest(cl.Verify, wire.VerifyRequest{Pair: all[i].Pair, Replica: all[i].Replica, Stop: v.stop}))
 		switch {
-		case err == nil || workflow.IsBusy(err):
+		case err == nil || operation.IsBusy(err):
 		case !v.all:
 			return err
 		default:
@@ -140,7 +140,7 @@ func (v *verify) previewAll(ctx context.Context, cl Cluster, all []workflow.Veri
 	return v.Result(verificationsAnswer{1, all}, ui.DryRun)
 }
 
-func (v *verify) stopAll(ctx context.Context, cl Cluster, all []workflow.Verified) error {
+func (v *verify) stopAll(ctx context.Context, cl Cluster, all []operation.Verified) error {
 	for i := range all {
 		verification, err := cl.Verify(ctx, wire.VerifyRequest{Pair: all[i].Pair, Stop: true, By: v.runner(cl).By, Reason: v.target.Reason})
 		if err != nil {

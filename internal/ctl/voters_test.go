@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 )
 
 // layers are the folders of internal, lowest first, and then the programs. Outside of its tests, a package imports nothing from a later one.
-var layers = strings.Fields(`base ft migrations fdmatrix planner config machine hostinfo relay gossip cluster monitor archive leader livemigrate host ctl agent sim
+var layers = strings.Fields(`base ft migrations fdmatrix planner config machine hostinfo relay gossip cluster monitor archive leader livemigrate host operation ctl agent sim
 	cmd packaging test`)
 
 // pure are the packages that take values and return values. They import only each other.
@@ -21,7 +21,7 @@ const pure = "base/enum base/extent base/text ft/... fdmatrix planner leader mon
 var forbidden = []struct{ from, to, why string }{
 	{"host/... livemigrate", "leader/... planner fdmatrix", "a host does not decide for the cluster"},
 	{"ctl/... cmd/ftctl", "host/... machine/... hostinfo livemigrate leader/control agent", "ftctl only asks an agent"},
-	{"ctl/workflow ctl/ui", "leader", "only a dump is assessed without an agent"},
+	{"operation ctl/ui", "leader", "only a dump is assessed without an agent"},
 	{"host/... livemigrate", "machine/virt", "the simulator must be able to stand in for libvirt"},
 	{"host/syncrep relay/...", "machine/... hostinfo host/protect/...", "a held write can block libvirt and QEMU"},
 	{"host/protect host/protect/colo", "host/protect/mirror/...", "only a driver knows its kind of protection"},

@@ -57,7 +57,7 @@ var commandOutputs = map[string]string{
 	"matrix":                 "ctl.matrixAnswer",
 	"migrations":             "ui.MigrationsAnswer",
 	"notify test":            "[]wire.NotifyResult",
-	"ok-to-stop":             "workflow.MayStop",
+	"ok-to-stop":             "operation.MayStop",
 	"pair set":               "wire.PairSet",
 	"pair unset":             "ctl.unsetAnswer",
 	"pairs":                  "ctl.pairsAnswer",

@@ -47,7 +47,7 @@ var outputs = []output{
 	{"Survey", "`ftctl drill --all`", "planner.Survey"},
 	{"Placement", "`ftctl place`", "planner.Placement"},
 	{"What if", "`ftctl whatif`", "planner.WhatIf"},
-	{"Stop", "`ftctl ok-to-stop`", "workflow.MayStop"},
+	{"Stop", "`ftctl ok-to-stop`", "operation.MayStop"},
 	{"Labels", "`ftctl labels FILE`", "ctl.labelsFileAnswer"},
 	{"Maintenance", "`ftctl maintain status`", "ft.Maintenance"},
 	{"Notified", "`ftctl notify test`", "wire.NotifyResult"},
@@ -437,8 +437,8 @@ func formName(name string) string {
 // forms parses the types of all outputs, and of everything that they contain. It lists them in the library's seen field, in the
 // order in which formats.md describes them.
 func forms(root string) (*library, error) {
-	l, err := read(root, "ft", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "ctl/workflow", "ctl/selftest", "monitor/notify", "archive/restore",
-		"ctl/desired", "ft/incident", "monitor/summary")
+	l, err := read(root, "ft", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "operation", "ctl/selftest", "monitor/notify", "archive/restore",
+		"operation/desired", "ft/incident", "monitor/summary")
 	if err != nil {
 		return nil, err
 	}

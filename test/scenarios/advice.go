@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"ftagent/internal/ctl"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // detoursMax is the number of times that a suggested command may be refused with a further suggestion.

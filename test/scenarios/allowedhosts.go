@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // hostsModel is what the operator knows about a guest's allowed hosts and its preferred host. The zero value means that nothing is

@@ -7,8 +7,8 @@ import (
 	"os"
 	"slices"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // byApply is not a flag of ftctl. It marks a protect or unprotect step that is run as "ftctl apply" with an equivalent file, so the

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ftagent/internal/ctl"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 const (

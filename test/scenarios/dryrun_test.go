@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"ftagent/internal/base/tier"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // This file compares the dry run of each command with its real run. What the real run does is observed on the hosts, and not

@@ -1,8 +1,8 @@
 package scenarios
 
 import (
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // cleanups lists the choices that return guests to their preferred hosts and delete stale copies, on request or automatically.

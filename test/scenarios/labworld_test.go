@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"ftagent/internal/archive/store"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 func TestLabWritten(t *testing.T) { eachWritten(t, new(labPlayer).play) }

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // guest is the model of one guest. It holds what the operator knows: the desired state that was last requested, and the writes

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // player executes the steps of one scenario in the role of the operator, and checks the results.

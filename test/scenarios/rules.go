@@ -3,8 +3,8 @@ package scenarios
 import (
 	"strconv"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // ruleModel is what the operator knows about the scenario's standing rule. A scenario has at most one rule, which matches all

@@ -19,8 +19,8 @@ import (
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/operation"
 	"ftagent/internal/sim/memnet"
 	"ftagent/internal/sim/virtsim"
 )
@@ -142,7 +142,7 @@ func (h *simHost) halt() error {
 		return err
 	}
 	defer client.Close()
-	workflow.PrepareShutdown(ctx, client, h.config, h.world.log)
+	operation.PrepareShutdown(ctx, client, h.config, h.world.log)
 	guests, _ := h.Guests(ctx)
 	for _, g := range guests {
 		if !g.IsReplica() {

@@ -12,10 +12,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // These tests cover what the simulated hosts of the agent's tests do not have: archives, and guests on shared storage.
@@ -132,7 +132,7 @@ func TestTheNextLeaderProtectsAGuestOnSharedStorageAgain(t *testing.T) {
 		f, s := newFakeLeader()
 		f.status.Pairs, f.status.Guests[0].Pair = nil, ""
 		earlier := wire.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror, Separation: ft.LevelPod, Hosts: wire.InheritedHosts(ft.GuestHosts{Preferred: "host-a"})}
-		saved := savedState{Shared: &workflow.SharedSwitch{Protection: earlier, To: "host-b", SecondaryHost: "host-a", Prefer: true}}
+		saved := savedState{Shared: &operation.SharedSwitch{Protection: earlier, To: "host-b", SecondaryHost: "host-a", Prefer: true}}
 		task := ledger.Task{Action: actionSwitchover, UUID: "u-1", Request: `{"to":"host-b"}`, State: toJSON(saved)}
 		if fault := s.newJob(task, func(string) {}).complete(t.Context(), true); fault != nil {
 			t.Fatal(fault)

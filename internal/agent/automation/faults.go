@@ -6,8 +6,8 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // faultOf converts the error of a workflow, which must not be nil, into the API's error object.

@@ -7,9 +7,9 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 // ListGuests implements published.Service.
@@ -30,7 +30,7 @@ func (s *Service) GetGuest(ctx context.Context, r published.GuestRequest) (publi
 	if err != nil {
 		return published.Guest{}, err
 	}
-	return guestOf(&status, &g, workflow.PairOf(status, g.Pair)), nil
+	return guestOf(&status, &g, operation.PairOf(status, g.Pair)), nil
 }
 
 // findGuest returns the status, and the guest to which a name or a UUID refers. As in ftctl, a protected guest takes precedence
@@ -40,10 +40,10 @@ func (s *Service) findGuest(ctx context.Context, name string) (ft.Status, ft.Gue
 	if err != nil {
 		return status, ft.GuestStatus{}, err
 	}
-	pair, err := workflow.Lookup(status, name)
+	pair, err := operation.Lookup(status, name)
 	switch {
 	case pair != nil:
-		return status, workflow.GuestOf(status, pair.Name), nil
+		return status, operation.GuestOf(status, pair.Name), nil
 	case err != nil && ft.CauseOf(err) != ft.CauseNoPair:
 		return status, ft.GuestStatus{}, faultOf(err)
 	}
@@ -65,7 +65,7 @@ func onlyUnprotected(status *ft.Status, name string) (ft.GuestStatus, error) {
 	case !status.Settled:
 		return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("no guest %q is known, but some hosts have not reported yet", name), Hint: "try again", NotApplied: true}
 	}
-	what, _ := workflow.NoGuest(*status, name)
+	what, _ := operation.NoGuest(*status, name)
 	return ft.GuestStatus{}, notFound(what)
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/operation"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 
 // job is a task while it is checked or executed. Its methods in the other files implement the actions.
 type job struct {
-	*workflow.Runner
+	*operation.Runner
 	service *Service
 	task    ledger.Task
 	saved   savedState
@@ -39,14 +39,14 @@ type savedState struct {
 	// WasProtected is true if the guest was protected when the task was accepted.
 	WasProtected bool `json:"was_protected,omitempty"`
 	// Shared is set while a guest on shared storage is without protection because of its switchover.
-	Shared        *workflow.SharedSwitch   `json:"shared,omitempty"`
+	Shared        *operation.SharedSwitch  `json:"shared,omitempty"`
 	RestorePoints []published.RestorePoint `json:"restore_points,omitempty"`
 }
 
 // newJob returns the job of a task. It passes the workflows' remarks to say.
 func (s *Service) newJob(task ledger.Task, say func(line string)) *job {
 	j := &job{service: s, task: task, saved: savedStateOf(task)}
-	j.Runner = &workflow.Runner{Cluster: s.Cluster, Report: workflow.Unattended(say), By: task.By, Reason: task.Reason, Timeout: reportTimeout}
+	j.Runner = &operation.Runner{Cluster: s.Cluster, Report: operation.Unattended(say), By: task.By, Reason: task.Reason, Timeout: reportTimeout}
 	return j
 }
 
@@ -99,7 +99,7 @@ func (j *job) refresh(ctx context.Context) error {
 
 func (j *job) setGuest(status ft.Status, g ft.GuestStatus) {
 	j.status, j.guest = status, g
-	j.pair = workflow.PairOf(status, g.Pair)
+	j.pair = operation.PairOf(status, g.Pair)
 }
 
 // await refreshes the job until a condition holds, for at most the given time. The caller continues either way, so it returns only

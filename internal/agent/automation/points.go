@@ -9,9 +9,9 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // defaultKeep is the minimum retention of a requested restore point, as with ftctl points --now.
@@ -71,7 +71,7 @@ func (j *job) pointRequest(archive string, want published.NewRestorePoint) wire.
 }
 
 func (j *job) checkTakePoint(ctx context.Context, want published.NewRestorePoint) (changes bool, err error) {
-	if err := cmp.Or(j.requirePair(), workflow.CheckArchived(j.guest)); err != nil {
+	if err := cmp.Or(j.requirePair(), operation.CheckArchived(j.guest)); err != nil {
 		return false, err
 	}
 	// The request is accepted if any archive answers, because the task continues with the others if one fails.
@@ -85,7 +85,7 @@ func (j *job) checkTakePoint(ctx context.Context, want published.NewRestorePoint
 
 // takePoint takes a restore point at each archive that has not delivered one for this task. It returns the first error.
 func (j *job) takePoint(ctx context.Context, want published.NewRestorePoint) error {
-	firstErr := workflow.CheckArchived(j.guest)
+	firstErr := operation.CheckArchived(j.guest)
 	for _, archived := range j.guest.Archived {
 		if slices.ContainsFunc(j.saved.RestorePoints, func(p published.RestorePoint) bool { return p.Archive == archived.Archive }) {
 			continue
@@ -93,7 +93,7 @@ func (j *job) takePoint(ctx context.Context, want published.NewRestorePoint) err
 		point, err := j.TakePoint(ctx, j.pointRequest(archived.Archive, want))
 		if err == nil {
 			j.saved.RestorePoints = append(j.saved.RestorePoints, pointOf(archived.Archive, point))
-			err = workflow.CheckFrozen(want.Freeze, point)
+			err = operation.CheckFrozen(want.Freeze, point)
 		}
 		firstErr = cmp.Or(firstErr, err)
 	}

@@ -6,9 +6,9 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // StartGuest implements published.Service.
@@ -72,7 +72,7 @@ func (j *job) start(ctx context.Context, how published.Start) error {
 	if err := j.requirePair(); err != nil {
 		return err
 	}
-	_, err := j.Power(ctx, *j.pair, wire.PowerStart, workflow.StartTimeout)
+	_, err := j.Power(ctx, *j.pair, wire.PowerStart, operation.StartTimeout)
 	if ft.CauseOf(err) == ft.CauseNoPrimaryHost {
 		return j.failOver(ctx, published.Failover{From: string(j.guest.Host)})
 	}
@@ -94,7 +94,7 @@ func (j *job) stop(ctx context.Context, how published.Stop) error {
 	if err := j.requirePair(); err != nil {
 		return err
 	}
-	_, err := j.Power(ctx, *j.pair, stopAction(how), workflow.StopTimeout)
+	_, err := j.Power(ctx, *j.pair, stopAction(how), operation.StopTimeout)
 	return err
 }
 

@@ -8,10 +8,10 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
+	"ftagent/internal/operation"
 )
 
 // ProtectGuest implements published.Service.
@@ -49,7 +49,7 @@ func (j *job) prepareProtect(ctx context.Context) error {
 	if err := j.awaitReportedProtection(ctx); err != nil {
 		return err
 	}
-	if pair, _ := workflow.Lookup(j.status, j.guest.Name); pair != nil && pair.Name != j.guest.Pair {
+	if pair, _ := operation.Lookup(j.status, j.guest.Name); pair != nil && pair.Name != j.guest.Pair {
 		return &ft.Fault{Code: ft.FaultRefused, Text: "another protected guest has the name " + j.guest.Name, Hint: "rename one of them"}
 	}
 	return nil
@@ -85,7 +85,7 @@ func (j *job) checkProtect(ctx context.Context, want published.Protection) (chan
 	if ft.CauseOf(err) == ft.CauseNoPair { // A running task has just unprotected the guest, so the new task begins a new protection.
 		err = nil
 	}
-	if err := cmp.Or(err, workflow.ErrorIfPaused(workflow.PauseOf(j.status))); err != nil {
+	if err := cmp.Or(err, operation.ErrorIfPaused(operation.PauseOf(j.status))); err != nil {
 		return true, err
 	}
 	return true, j.checkReplicasFit(ctx, request, replicas)
@@ -93,14 +93,14 @@ func (j *job) checkProtect(ctx context.Context, want published.Protection) (chan
 
 // checkReplicasFit refuses a request for more replicas than the hosts can take, whose task would fail after it has changed the guest.
 func (j *job) checkReplicasFit(ctx context.Context, request wire.ProtectRequest, replicas int) error {
-	if workflow.WantedReplicas(j.status, j.pair, ft.MechanismMirror, replicas) <= 1 {
+	if operation.WantedReplicas(j.status, j.pair, ft.MechanismMirror, replicas) <= 1 {
 		return nil
 	}
 	_, shortfall := j.PreviewReplicas(ctx, j.status, j.pair, request, replicas)
 	if shortfall == nil {
 		return nil
 	}
-	return &ft.Fault{Code: ft.FaultRefused, Text: workflow.DescribeShortfall(request.Guest, shortfall), Hint: shortfall.Remedy, NotApplied: true}
+	return &ft.Fault{Code: ft.FaultRefused, Text: operation.DescribeShortfall(request.Guest, shortfall), Hint: shortfall.Remedy, NotApplied: true}
 }
 
 // checkOptions reports whether a request changes the hosts or the start order of a guest that is already protected.
@@ -126,7 +126,7 @@ func (j *job) checkOptions(ctx context.Context, request wire.ProtectRequest) (ch
 func (j *job) checkReplicas(ctx context.Context, request wire.ProtectRequest, replicas int) (hasReplicas bool, err error) {
 	checked, hasReplicas, err := j.CheckProtect(ctx, request, replicas)
 	if err == nil && checked.Restart {
-		return false, workflow.NeedsNewProcess(request.Guest, checked)
+		return false, operation.NeedsNewProcess(request.Guest, checked)
 	}
 	if err == nil && j.pair == nil && request.Kind == 0 {
 		j.Note(request.Guest, fmt.Sprintf("it gets the kind %v, from the setting protect.kind", checked.Kind))
@@ -171,7 +171,7 @@ func (j *job) checkUnprotect(ctx context.Context) (changes bool, err error) {
 		return j.exemptFromRules(api.DryRun(ctx))
 	}
 	_, err = j.Cluster.Unprotect(api.DryRun(ctx), wire.UnprotectRequest{Pair: j.pair.Name})
-	j.Report.Say("this deletes %s", workflow.DescribeDeletion(*j.pair))
+	j.Report.Say("this deletes %s", operation.DescribeDeletion(*j.pair))
 	j.NoteUnprotect(ctx, j.status, *j.pair)
 	return true, err
 }

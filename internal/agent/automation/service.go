@@ -9,15 +9,15 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // Cluster is the internal API of this host's agent, which answers only while this host leads.
 type Cluster interface {
-	workflow.Cluster
+	operation.Cluster
 	Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error]
 	Config(ctx context.Context) (wire.Config, error)
 	ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error)

@@ -6,9 +6,9 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -29,7 +29,7 @@ func (j *job) route(ctx context.Context, where published.Switchover) (planner.Ro
 	}
 	// A COLO pair can move only to the host of its secondary.
 	if j.pair.Mechanism.Has(ft.LockStep) && j.guest.Replica == route.To {
-		return route, workflow.MaySwitch(*j.pair)
+		return route, operation.MaySwitch(*j.pair)
 	}
 	routes, err := j.Routes(ctx, []ft.PairStatus{*j.pair}, where.To)
 	if err != nil {
@@ -50,8 +50,8 @@ func (j *job) checkSwitchover(ctx context.Context, where published.Switchover) (
 		}
 	}
 	if route.Leaves != "" { // A replica must be moved first.
-		err = workflow.ErrorIfPaused(workflow.PauseOf(j.status))
-	} else if _, refusal := j.Cluster.StartFailover(api.DryRun(ctx), wire.FailoverRequest{Pair: route.Pair, Switch: true, To: route.To}); workflow.StopsSwitchover(*j.pair, refusal) {
+		err = operation.ErrorIfPaused(operation.PauseOf(j.status))
+	} else if _, refusal := j.Cluster.StartFailover(api.DryRun(ctx), wire.FailoverRequest{Pair: route.Pair, Switch: true, To: route.To}); operation.StopsSwitchover(*j.pair, refusal) {
 		err = refusal
 	}
 	if err != nil {
@@ -65,7 +65,7 @@ func (j *job) checkSwitchover(ctx context.Context, where published.Switchover) (
 
 func (j *job) switchOver(ctx context.Context, where published.Switchover) error {
 	j.Prefer = true
-	j.SaveSharedSwitch = func(ctx context.Context, move workflow.SharedSwitch) error {
+	j.SaveSharedSwitch = func(ctx context.Context, move operation.SharedSwitch) error {
 		j.saved.Shared = &move
 		return j.save(ctx)
 	}

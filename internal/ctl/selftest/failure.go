@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // The self-test's own failure codes. A failure can also have the code of a host's refusal (ft.Refused*).

@@ -7,10 +7,10 @@ import (
 	"sync"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // hostsAtOnce is how many hosts are queried concurrently.
@@ -69,7 +69,7 @@ func checkClusterReady(s ft.Status) error {
 	case s.Controls != nil && !s.Controls.Maintenance.Over():
 		return exit.New(exit.Refused, "maintenance is in progress", "try again when ftctl maintain status shows that it has finished")
 	}
-	return workflow.ErrorIfPaused(workflow.PauseOf(s))
+	return operation.ErrorIfPaused(operation.PauseOf(s))
 }
 
 // checkNoPlan returns an error if the test would interfere with a plan for other guests. The test's moves would join a running
@@ -78,7 +78,7 @@ func (t *Test) checkNoPlan(ctx context.Context, s ft.Status) error {
 	if s.Run == nil || s.Run.Outcome == ft.RunDone {
 		return nil
 	}
-	v, err := t.cluster.Run(ctx, workflow.CurrentRun)
+	v, err := t.cluster.Run(ctx, operation.CurrentRun)
 	if err != nil || v.Run.Plan.OnlySelftests() {
 		return err
 	}
@@ -95,7 +95,7 @@ func (t *Test) checkNoPlan(ctx context.Context, s ft.Status) error {
 // selectHosts returns the hosts that the options select, or all hosts if the options name none.
 func (t *Test) selectHosts(s ft.Snapshot) (selected []ft.HostID, err error) {
 	if len(t.o.Hosts) > 0 {
-		selected, err = workflow.SelectHosts(s, "--hosts: ", t.o.Hosts...)
+		selected, err = operation.SelectHosts(s, "--hosts: ", t.o.Hosts...)
 		return append(selected, t.o.PowerCut), err
 	}
 	for _, h := range s.Hosts {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )

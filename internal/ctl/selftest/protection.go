@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file has the requests with which a round of the self-test protects its test guest and fails it over, and the waits for
@@ -29,7 +29,7 @@ func (r *round) awaitStatus(ctx context.Context, check func(ft.GuestStatus, *ft.
 		}
 		for _, g := range s.Guests {
 			if g.UUID == r.uuid {
-				return check(g, workflow.PairOf(s, r.name))
+				return check(g, operation.PairOf(s, r.name))
 			}
 		}
 		return notYet{fmt.Errorf("%s has not reported the test guest to the leader", r.primaryHost)}

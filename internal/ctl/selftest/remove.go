@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/ctl/exit"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // removeTimeout limits each of the two parts of a removal: ending the protection, and purging the hosts.
@@ -88,7 +88,7 @@ func (t *Test) unprotect(ctx context.Context, uuid string) error {
 	case resp.Unfinished != "":
 		return notYet{errors.New(resp.Unfinished)}
 	}
-	v, err := t.cluster.Run(ctx, workflow.CurrentRun)
+	v, err := t.cluster.Run(ctx, operation.CurrentRun)
 	if i := v.Run.NewReplica(name); i >= 0 && !v.Run.Moves[i].Phase.Ended() {
 		return notYet{errors.New("a replica is still being created")}
 	}

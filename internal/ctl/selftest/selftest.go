@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // Hosts is the part of an agent's API that only a self-test needs. api.Selftest describes the methods.
@@ -24,7 +24,7 @@ type Hosts interface {
 
 // Cluster is the whole API that a self-test uses.
 type Cluster interface {
-	workflow.Cluster
+	operation.Cluster
 	Hosts
 	Version(ctx context.Context) (wire.VersionInfo, error)
 	Checkups(ctx context.Context) (wire.Round, error)
@@ -51,7 +51,7 @@ type Test struct {
 	o Options
 	// cluster wraps o.Cluster, so that the status includes the test guests.
 	cluster     Cluster
-	runner      *workflow.Runner
+	runner      *operation.Runner
 	hostReports map[ft.HostID]wire.SelftestHost // hostReports holds the hardware, pools and test guests of each host that has responded.
 	result      Result
 }
@@ -60,7 +60,7 @@ type Test struct {
 const reason = "selftest"
 
 // withTestGuests wraps a Cluster so that its status includes test guests, which the ordinary status omits. The operations of
-// package workflow can then find them.
+// package operation can then find them.
 type withTestGuests struct{ Cluster }
 
 func (c withTestGuests) Status(ctx context.Context) (ft.Status, error) { return c.SelftestStatus(ctx) }
@@ -68,7 +68,7 @@ func (c withTestGuests) Status(ctx context.Context) (ft.Status, error) { return 
 // New queries the hosts, and plans the rounds. It changes nothing. An error means that no test can run now.
 func New(ctx context.Context, o Options) (*Test, error) {
 	t := &Test{o: o, cluster: withTestGuests{o.Cluster}, result: Result{Version: 1, Hosts: []Host{}, Rounds: []Round{}, Failures: []Failure{}}}
-	t.runner = &workflow.Runner{Cluster: t.cluster, Report: workflow.Quiet(), By: o.By, Reason: reason, Timeout: responseTimeout}
+	t.runner = &operation.Runner{Cluster: t.cluster, Report: operation.Quiet(), By: o.By, Reason: reason, Timeout: responseTimeout}
 	return t, t.plan(ctx)
 }
 

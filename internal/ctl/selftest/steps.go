@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // This file has the steps of a round of the self-test, in the order in which they run (see round.steps). The test guest writes
@@ -45,7 +45,7 @@ func (r *round) protect(ctx context.Context) (_ string, err error) {
 
 // verify compares the replica with the guest's disk.
 func (r *round) verify(ctx context.Context) (string, error) {
-	all := []workflow.Verified{{Guest: r.name, Pair: r.name}}
+	all := []operation.Verified{{Guest: r.name, Pair: r.name}}
 	if err := r.runner.Verify(ctx, all, reason); err != nil {
 		return "", err
 	}

@@ -7,7 +7,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

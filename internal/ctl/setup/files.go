@@ -15,8 +15,8 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // This file reads and writes the files that make a host a member of a cluster: its configuration, its certificates and private

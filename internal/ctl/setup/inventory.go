@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // This file imports the labels of hosts, such as their racks, from an inventory: a table with one row per machine, as a

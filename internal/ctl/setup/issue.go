@@ -4,8 +4,8 @@ import (
 	"net"
 
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 )
 
 // sharedKeyWarning is the warning for a cluster whose CA issues no separate certificates for QEMU.

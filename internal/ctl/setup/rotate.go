@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 

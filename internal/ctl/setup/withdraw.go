@@ -9,8 +9,8 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/pki"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )

@@ -1,7 +1,7 @@
 package ui
 
 import (
-	"ftagent/internal/ctl/desired"
+	"ftagent/internal/operation/desired"
 )
 
 // changeSigns has the character that begins each kind of change in a diff.

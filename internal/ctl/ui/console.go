@@ -18,8 +18,8 @@ import (
 	"sync/atomic"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
 )
 
 // Console holds the input and output streams of one run of ftctl, and its output options.

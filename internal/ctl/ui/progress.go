@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
-// This file shows the progress of a run, which is the execution of a plan's moves. Package workflow polls the leader, and
+// This file shows the progress of a run, which is the execution of a plan's moves. Package operation polls the leader, and
 // passes each wire.RunView to a display: lineDisplay for pipes and logs, or barDisplay for a terminal. Both first convert the
 // view into one moveProgress for each move. A move in the phase ft.MoveIntent is running: the leader has sent its source host
 // an order, and that host reports the order's progress.
@@ -44,7 +44,7 @@ func progressOfMoves(v wire.RunView) []moveProgress {
 	for _, m := range v.Run.Plan.Moves {
 		moves[m.ID] = m
 	}
-	mirrored := workflow.Mirrored(v.Run.Pairs)
+	mirrored := operation.Mirrored(v.Run.Pairs)
 	out := make([]moveProgress, 0, len(v.Run.Moves))
 	for _, r := range v.Run.Moves {
 		s := moveProgress{move: moves[r.Move], phase: r.Phase, attempt: r.Attempt, percent: -1}
@@ -183,13 +183,13 @@ func (t *changeTracker) changes(v wire.RunView) []moveProgress {
 }
 
 // Progress returns the progress display for a run of a plan.
-func (c *Console) Progress() workflow.Progress {
+func (c *Console) Progress() operation.Progress {
 	return c.newDisplay(c.announcement, moveProgress.line, planFooter)
 }
 
 // SyncProgress returns a function that creates the progress display for each run of a bulk protection. The displays share one
 // count of protected guests, out of the given total.
-func (c *Console) SyncProgress(guests int) func() workflow.Progress {
+func (c *Console) SyncProgress(guests int) func() operation.Progress {
 	done := map[string]bool{} // This is a set of guests, because a guest with several replicas has several moves.
 	formatMove := func(s moveProgress) string {
 		if s.phase == ft.MoveDone && s.syncText == "" {
@@ -201,12 +201,12 @@ func (c *Console) SyncProgress(guests int) func() workflow.Progress {
 	formatFooter := func(r ft.RunSummary) string {
 		return fmt.Sprintf("%d of %s protected, %d in progress   (after Ctrl-C, the cluster finishes these)", len(done), phrase.Count(guests, "guest"), r.Running)
 	}
-	return func() workflow.Progress { return c.newDisplay(nil, formatMove, formatFooter) }
+	return func() operation.Progress { return c.newDisplay(nil, formatMove, formatFooter) }
 }
 
 // newDisplay returns progress bars for a terminal, and plain lines for any other stream. formatStart formats the announcement
 // of a move, formatMove its progress, and formatFooter the line below the bars.
-func (c *Console) newDisplay(formatStart, formatMove func(moveProgress) string, formatFooter func(ft.RunSummary) string) workflow.Progress {
+func (c *Console) newDisplay(formatStart, formatMove func(moveProgress) string, formatFooter func(ft.RunSummary) string) operation.Progress {
 	to := c.TextStream()
 	o := announcer{formatStart, map[int]bool{}}
 	if !c.supportsEscapes(to) {

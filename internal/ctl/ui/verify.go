@@ -1,15 +1,15 @@
 package ui
 
 import (
-	"ftagent/internal/ctl/workflow"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // WouldVerify prints the dry run of ftctl verify, which lists the guests whose verification would start, or would be stopped if
 // stop is true.
-func (p *Page) WouldVerify(all []workflow.Verified, stop bool) {
+func (p *Page) WouldVerify(all []operation.Verified, stop bool) {
 	for _, g := range all {
 		switch {
 		case g.Refused != "":
@@ -23,7 +23,7 @@ func (p *Page) WouldVerify(all []workflow.Verified, stop bool) {
 }
 
 // Verified shows the outcomes of verifications.
-func (p *Page) Verified(all []workflow.Verified) {
+func (p *Page) Verified(all []operation.Verified) {
 	for _, g := range all {
 		if v := g.Verification; v == nil {
 			p.Parf(0, "%s was not verified: %s", g.Called(), g.Refused)

@@ -1,0 +1,187 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation/desired"
+)
+
+// Configurable is the part of an agent's API that only Apply needs.
+type Configurable interface {
+	Configuration(ctx context.Context) (wire.Configuration, error)
+	ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error)
+	ChangeRules(ctx context.Context, r wire.RuleRequest) (wire.RuleChanged, error)
+}
+
+// Apply makes the cluster match a file, with the same requests as the commands for a single setting, rule or guest. Call Prepare
+// first, and then Run.
+type Apply struct {
+	*Runner
+	Config Configurable
+	File   desired.File
+	// Plan is set by Prepare.
+	Plan desired.Plan
+	// Failed lists the lines that Run could not apply.
+	Failed desired.Problems
+
+	status ft.Status           // status is the status from the time of Prepare.
+	notes  map[string][]string // notes maps the UUID of each guest whose protection begins to the side effects of that.
+}
+
+// Run executes the plan. If the change for one guest or rule fails, it records that in Failed, and continues with the others. It
+// returns an error only if it has to stop.
+func (a *Apply) Run(ctx context.Context) error {
+	steps := []func(context.Context) error{
+		a.changeSettings,
+		// Rules must not protect a guest that the file exempts.
+		func(ctx context.Context) error {
+			return a.changeRules(ctx, slices.Concat(a.Plan.Exemptions, a.Plan.RemovedRules))
+		},
+		a.unprotectGuests, // This frees capacity for the new replicas.
+		a.changeProtectedGuests,
+		a.changeReplicas,
+		a.finishGuests,
+		// Rules come last, or they could protect a listed guest with their own values while other guests are being copied.
+		func(ctx context.Context) error { return a.changeRules(ctx, a.Plan.SetRules) },
+	}
+	for _, step := range steps {
+		if err := cmp.Or(step(ctx), ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recordFailure adds the failure of a change to Failed. It returns the error instead if the remaining changes would fail too. It
+// ignores nil.
+func (a *Apply) recordFailure(ctx context.Context, line int, err error) error {
+	if err == nil {
+		return nil
+	}
+	problem, isAboutLine := problemOf(line, err)
+	if !isAboutLine || ctx.Err() != nil {
+		return unknownOutcome(ctx, err)
+	}
+	a.Failed = append(a.Failed, problem)
+	return nil
+}
+
+// changeSettings returns an error for any failure, because the other changes may rely on the settings.
+func (a *Apply) changeSettings(ctx context.Context) error {
+	if a.Plan.SettingsLine == 0 {
+		return nil
+	}
+	request := a.Plan.Settings
+	request.By, request.Reason = a.By, a.Reason
+	_, err := a.Config.ChangeConfig(ctx, request)
+	return unknownOutcome(ctx, err)
+}
+
+func (a *Apply) changeRules(ctx context.Context, steps []desired.RuleStep) error {
+	for _, step := range steps {
+		step.Request.By, step.Request.Reason = a.By, a.Reason
+		_, err := a.Config.ChangeRules(ctx, step.Request)
+		if step.Request.Exempt != "" && err != nil { // A rule that is set later would protect the guest.
+			return unknownOutcome(ctx, err)
+		}
+		if err := a.recordFailure(ctx, step.Line, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *Apply) unprotectGuests(ctx context.Context) error {
+	for _, step := range a.Plan.Unprotected {
+		pair := a.pairOf(step)
+		resp, err := a.endProtection(ctx, pair)
+		if err == nil {
+			a.Report.Say("%s", unprotectedMessage(pair, resp))
+		}
+		if err := a.recordFailure(ctx, step.Entry.Line, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pairOf returns the status of a protected guest's pair. It has only a name if no host reports the guest.
+func (a *Apply) pairOf(step desired.GuestStep) ft.PairStatus {
+	return *cmp.Or(PairOf(a.status, step.Current.Pair), &ft.PairStatus{Name: step.Current.Pair})
+}
+
+// changeProtectedGuests changes the hosts of the guests that are already protected, so that their new replicas respect them.
+func (a *Apply) changeProtectedGuests(ctx context.Context) error {
+	for _, step := range a.Plan.Guests {
+		if !step.Current.IsProtected() {
+			continue
+		}
+		if err := a.changeHosts(ctx, step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *Apply) changeHosts(ctx context.Context, step desired.GuestStep) error {
+	if step.Hosts == (wire.HostsSpec{}) {
+		return nil
+	}
+	resp, err := a.Cluster.ChangeProtection(ctx, wire.ProtectRequest{Guest: step.Current.Name, Hosts: step.Hosts, By: a.By})
+	if resp.Note != "" {
+		a.Note(step.Current.Name, resp.Note)
+	}
+	return a.recordFailure(ctx, step.Entry.Line, err)
+}
+
+// finishGuests changes the start orders, which can name only guests that are protected. It compares the file with the cluster
+// again, because a rule or an earlier protection may have given a newly protected guest other values.
+func (a *Apply) finishGuests(ctx context.Context) error {
+	if len(a.Plan.Guests) == 0 {
+		return nil
+	}
+	current, err := a.configuration(ctx)
+	if err != nil {
+		return err
+	}
+	remaining, problems := desired.Compare(a.File, current, hostsOf(a.status))
+	if len(problems) > 0 { // A guest was deleted or renamed in the meantime.
+		a.Failed = append(a.Failed, problems...)
+		return nil
+	}
+	for _, step := range remaining.Guests {
+		if !step.Current.IsProtected() {
+			continue
+		}
+		if err := cmp.Or(a.changeHosts(ctx, step), a.changeStart(ctx, step)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *Apply) changeStart(ctx context.Context, step desired.GuestStep) error {
+	if step.Start == (wire.StartSpec{}) {
+		return nil
+	}
+	_, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.Protecting, error) {
+		return a.Cluster.Protect(ctx, wire.ProtectRequest{Guest: step.Current.Name, Start: step.Start, By: a.By})
+	})
+	return a.recordFailure(ctx, cmp.Or(step.Entry.After.Line, step.Entry.Line), err)
+}
+
+// configuration returns the cluster's configuration. It retries during a change of leader.
+func (a *Apply) configuration(ctx context.Context) (wire.Configuration, error) {
+	return retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.Configuration, error) { return a.Config.Configuration(ctx) })
+}
+
+func hostsOf(s ft.Status) (hosts []ft.Host) {
+	for i := range s.Hosts {
+		hosts = append(hosts, s.Hosts[i].Host)
+	}
+	return hosts
+}

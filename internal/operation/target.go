@@ -1,0 +1,65 @@
+package operation
+
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/monitor/summary"
+)
+
+// A switchover moves a guest to the first secondary of the PairStatus that it is given. The functions in this file choose the
+// destination by putting another replica first.
+
+// WithBestDestination returns the pair with its best switchover destination as the first secondary. In order of importance, the best replica
+// is not on one of the avoided hosts, is on an allowed host, has a compatible CPU, is in sync, is on a host that accepts guests,
+// and is in another fault domain than the primary.
+func WithBestDestination(s ft.Status, p ft.PairStatus, avoided ...ft.HostID) ft.PairStatus {
+	if len(p.Secondaries) < 2 {
+		return p
+	}
+	inSync := summary.SetOf(&p).InSync()
+	penalty := func(h ft.InstanceStatus) int {
+		switch {
+		case slices.Contains(avoided, h.Host):
+			return 6
+		case p.Disallows(h.Host):
+			return 5
+		case p.Protection.CheckCPU(p.Name, h.Host) != nil:
+			return 4
+		case !slices.Contains(inSync, h.Host):
+			return 3
+		case isClosed(s, h.Host):
+			return 2
+		case p.Primary != nil && h.FaultDomain == p.Primary.FaultDomain: // Right after the switchover, only the disks on the old host protect the guest.
+			return 1
+		}
+		return 0
+	}
+	return withDestination(p, slices.MinFunc(p.Secondaries, func(a, b ft.InstanceStatus) int { return penalty(a) - penalty(b) }).Host)
+}
+
+// withDestination returns the pair with its replica on host as the first secondary. If there is no replica on host, it returns
+// the pair unchanged.
+func withDestination(p ft.PairStatus, host ft.HostID) ft.PairStatus {
+	all := slices.Clone(p.Secondaries)
+	i := slices.IndexFunc(all, func(h ft.InstanceStatus) bool { return h.Host == host })
+	if i <= 0 {
+		return p
+	}
+	all[0], all[i] = all[i], all[0]
+	p.Secondaries = all
+	return p
+}
+
+// Target returns the destination host for a switchover request. It is empty for a guest with one replica, because the leader knows
+// where that replica is now.
+func Target(p ft.PairStatus) ft.HostID {
+	if len(p.Secondaries) < 2 {
+		return ""
+	}
+	return p.FirstSecondary().Host
+}
+
+func isClosed(s ft.Status, host ft.HostID) bool {
+	return slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == host && (h.Cordoned || h.Draining) })
+}
