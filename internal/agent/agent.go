@@ -38,6 +38,7 @@ import (
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/monitor/audit"
 	"ftagent/internal/monitor/metrics"
+	"ftagent/internal/operation"
 	"ftagent/internal/relay"
 )
 
@@ -123,7 +124,7 @@ type Agent struct {
 	peers        *peers
 	promotions   *promote.Runner
 	server       *api.Server
-	automation   *automation.Service
+	operations   *operation.Service
 	audit        *audit.Log
 	metrics      *metrics.Metrics
 	keys         *keysAPI
@@ -323,16 +324,31 @@ func (a *Agent) buildServer() (err error) {
 		return err
 	}
 	c := a.cfg.API
-	a.automation = automation.New(a.lead, a.component("automation"))
+	a.operations = operation.NewService(a.lead, a.component("operation"))
+	backend := newBackend(a)
+	published := &automation.Service{Operations: a.operations}
 	a.server, err = api.NewServer(api.ServerOptions{
-		Host: a.Host, Backend: a.automation.Backend(newBackend(a)), Published: a.automation, Metrics: a.metrics.Text, Audit: a.recordAudit,
+		Host: a.Host, Backend: a.operations.Backend(backend), Published: published, Metrics: a.metrics.Text, Audit: a.recordAudit,
 		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Waiting: a.blockedGuestsMessage, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
 	})
 	if err != nil {
 		return err
 	}
-	a.automation.Cluster = a.server.InProcess()
+	a.operations.Cluster = a.server.Direct(backend)
+	a.operations.ReadGuest = a.guestOn
+	published.Cluster = a.operations.Cluster
 	return nil
+}
+
+// guestOn asks a host that is online for one of its guests.
+func (a *Agent) guestOn(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error) {
+	switch {
+	case at == a.Host:
+		return a.guests.Guest(ctx, uuid)
+	case !a.IsAlive(at):
+		return ft.Guest{}, fmt.Errorf("%s is not online", at)
+	}
+	return a.peers.Guest(ctx, at, uuid)
 }
 
 // Run runs the agent until ctx is cancelled or one of its parts fails. Guests and running migrations continue without the agent
@@ -382,7 +398,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		parts = append(parts, part{"metrics", a.serveMetrics})
 	}
 	parts = append(parts, part{"api", func(ctx context.Context) error { return a.server.Serve(ctx, unix, http) }})
-	parts = append(parts, part{"consensus", a.Voter.Run}, part{"leader", a.lead.Run}, part{"automation", a.automation.Run})
+	parts = append(parts, part{"consensus", a.Voter.Run}, part{"leader", a.lead.Run}, part{"operations", a.operations.Run})
 	if a.cfg.Page.Bind != "" {
 		parts = append(parts, part{"page", a.servePage})
 	}

@@ -31,6 +31,15 @@ type backend struct {
 	selftestAPI
 	*notifyAPI
 	archivesAPI
+	operationsAPI
+}
+
+// operationsAPI has the requests about operations.
+type operationsAPI interface {
+	Submit(context.Context, wire.Submission) (wire.OperationStatus, error)
+	WatchOperation(context.Context, wire.OperationWatch) (wire.OperationUpdate, error)
+	CancelOperation(context.Context, wire.OperationCancel) (wire.OperationStatus, error)
+	Operations(context.Context) (wire.OperationList, error)
 }
 
 func newBackend(a *Agent) *backend {
@@ -44,7 +53,7 @@ func newBackend(a *Agent) *backend {
 		collector.Relay = a.relay
 		collector.Silences = p.RequiredReplicas().Silences
 	}
-	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, a.guests.protection, moveAPI{a.executor, a.destination, a.guests}, a.keys, newHostAPI(a), shutdownAPI{a.guests, a.peers}, detourAPI{a.Cluster, a.lead.API(), a.peers}, collector, newSelftestAPI(a), a.notify, archivesAPI{&a.reverseConns}}
+	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, a.guests.protection, moveAPI{a.executor, a.destination, a.guests}, a.keys, newHostAPI(a), shutdownAPI{a.guests, a.peers}, detourAPI{a.Cluster, a.lead.API(), a.peers}, collector, newSelftestAPI(a), a.notify, archivesAPI{&a.reverseConns}, a.operations}
 }
 
 func newHostAPI(a *Agent) *hostAPI {

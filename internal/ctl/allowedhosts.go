@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -60,46 +59,6 @@ func hostsFlags(c *cobra.Command) func() wire.HostsSpec {
 	}
 }
 
-// changeHosts changes the allowed and preferred hosts of a guest that is already protected. done is true if the guest is down, so
-// that the command can do nothing else for it.
-func (a *app) changeHosts(ctx context.Context, r *operation.Runner, request wire.ProtectRequest) (done bool, err error) {
-	if request.Hosts == (wire.HostsSpec{}) {
-		return false, nil
-	}
-	change := wire.ProtectRequest{Guest: request.Guest, Hosts: request.Hosts, By: r.By}
-	result, err := r.Cluster.ChangeProtection(api.DryRun(ctx), change)
-	switch {
-	// Without a target, the guest is not protected yet.
-	case err != nil || result.Target == "":
-		return false, err
-	case !result.Changed:
-		result.Text += " (already)"
-	case a.isDryRun:
-		result.Text = "dry run: after the change, " + result.Text
-	default:
-		if err := a.askToConfirm(ctx, nothingChanged, "After the change, %s. Continue?", result.Text); err != nil {
-			return false, err
-		}
-		if result, err = r.Cluster.ChangeProtection(ctx, change); err != nil {
-			return false, err
-		}
-	}
-	if result.Note != "" {
-		r.Note(request.Guest, result.Note)
-	}
-	s, err := r.Cluster.Status(ctx)
-	if err != nil {
-		return false, err
-	}
-	p := operation.PairOf(s, result.Target)
-	isDown := p == nil || p.MovablePrimary() == nil || p.Stopped == ft.ServiceDown
-	if isDown && request.Start == (wire.StartSpec{}) {
-		return true, a.Result(result, result.Text)
-	}
-	a.Say("%s", result.Text)
-	return false, nil
-}
-
 // previewRebalance implements "ftctl rebalance --dry-run".
 func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, preflight bool) error {
 	var guests []ft.PairStatus
@@ -113,7 +72,7 @@ func (a *app) previewRebalance(ctx context.Context, request wire.PlanRequest, pr
 		a.runner(cl).NotePausedOutside(s)
 		a.runner(cl).AnnounceAllowedMoves(s, guests)
 	}
-	preview := planPreview{request: request, preflight: preflight, switched: guests}
+	preview := planPreview{request: request, preflight: preflight, isStored: true, switched: guests}
 	if len(guests) > 0 {
 		preview.forecast = func(s ft.Snapshot, first ft.Plan) ([]ft.Work, []ft.Problem, error) {
 			return operation.WorkForAllowedHosts(s, first, request, guests)
@@ -145,9 +104,8 @@ func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanReques
 			return err
 		}
 		a.Yes = yesGiven // The operator has not seen the plan yet, so it needs a confirmation of its own.
-		step := *r
-		step.Report = stepsOnly{r.Report}
-		switchErr = step.SwitchToAllowedHosts(ctx, guests, request)
+		a.o.shown = nil  // The plans that follow depend on the switchovers, so no dry run can have shown them.
+		switchErr = a.switchToAllowedHosts(ctx, r, s, guests, request)
 		if ctx.Err() != nil {
 			return switchErr
 		}
@@ -160,4 +118,17 @@ func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanReques
 		return a.execute(ctx, cl, plan)
 	})
 	return cmp.Or(switchErr, planErr)
+}
+
+// switchToAllowedHosts gives guests replicas on allowed hosts where they need them, and has the guests switched over.
+func (a *app) switchToAllowedHosts(ctx context.Context, r *operation.Runner, s ft.Status, guests []ft.PairStatus, request wire.PlanRequest) error {
+	step := *r
+	step.Report = operation.StepsOnly(r.Report)
+	routes, err := step.RoutesToAllowedHosts(ctx, guests, request)
+	if err != nil || len(routes) == 0 {
+		return err
+	}
+	goal := operation.SwitchAlong(s, routes)
+	goal.KeepsGoing = true
+	return a.submit(ctx, r, goal)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -79,17 +78,19 @@ func (a *app) apply(ctx context.Context, path string) error {
 	if role, err := cl.OwnRole(ctx); err == nil && role != wire.AccessNone && role < wire.AccessAdmin {
 		return &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("ftctl apply requires the admin role, but you have the %v role", role)}
 	}
-	current, err := cl.Configuration(ctx)
-	if err != nil {
-		return err
-	}
-	work := &operation.Apply{Runner: a.runner(cl), Config: cl, File: file}
-	if problems, err = work.Prepare(ctx, current); err != nil {
-		return err
-	} else if len(problems) > 0 {
-		return invalidFile(name, problems)
-	}
-	return a.applyPlan(ctx, name, work)
+	return a.askingAgain(ctx, func() error {
+		current, err := cl.Configuration(ctx)
+		if err != nil {
+			return err
+		}
+		work := &operation.Apply{Runner: a.runner(cl), File: file}
+		if problems, err = work.Prepare(ctx, current); err != nil {
+			return err
+		} else if len(problems) > 0 {
+			return invalidFile(name, problems)
+		}
+		return a.applyPlan(ctx, work, work.Goal(name, data))
+	})
 }
 
 // readInput returns the content of a file, or of standard input if path is "-". name is what messages call it.
@@ -103,7 +104,13 @@ func (a *app) readInput(path string) (name string, data []byte, err error) {
 }
 
 // applyPlan shows the differences between a valid file and the cluster. Unless this is a dry run, it then removes them.
-func (a *app) applyPlan(ctx context.Context, name string, work *operation.Apply) error {
+func (a *app) applyPlan(ctx context.Context, work *operation.Apply, goal *operation.ApplyFile) error {
+	name := goal.Name
+	if len(goal.Changes) > 0 {
+		if err := a.checkGoal(ctx, work.Runner, goal); err != nil {
+			return err
+		}
+	}
 	var predicted desired.Problems
 	if a.isDryRun {
 		predicted = work.PredictFailures(ctx)
@@ -119,7 +126,7 @@ func (a *app) applyPlan(ctx context.Context, name string, work *operation.Apply)
 	case len(result.Changes) == 0:
 		return a.Result(result, "nothing to do: the cluster matches "+name)
 	case len(predicted) > 0:
-		failure := problemsError(exit.Failed, name, predicted, ui.DryRun)
+		failure := operation.ProblemsError(exit.Failed, name, predicted, ui.DryRun)
 		return cmp.Or(a.Result(result, ""), error(failure))
 	case a.isDryRun:
 		const differs = true
@@ -130,42 +137,24 @@ func (a *app) applyPlan(ctx context.Context, name string, work *operation.Apply)
 	}
 	copied := slices.DeleteFunc(slices.Clone(work.Plan.Guests), func(step desired.GuestStep) bool { return !step.RequestsReplicas })
 	work.Report = reporter{a, a.SyncProgress(len(copied))}
-	runErr := work.Run(ctx)
-	result.Failed = work.Failed.Sorted()
-	if runErr != nil {
-		for _, problem := range result.Failed {
-			a.Warn("%s:%d: %s", name, problem.Line, problem.Text)
-		}
-		return runErr
+	err := a.submit(ctx, work.Runner, goal)
+	result.Failed = goal.Result.Failed
+	switch {
+	case err == nil:
+		return a.Result(result, changes+" made")
+	case goal.Result.IsComplete:
+		return cmp.Or(a.Result(result, ""), err)
 	}
-	if len(result.Failed) > 0 {
-		failure := problemsError(exit.Failed, name, result.Failed, "the other changes were made")
-		return cmp.Or(a.Result(result, ""), error(failure))
+	for _, problem := range result.Failed {
+		a.Warn("%s:%d: %s", name, problem.Line, problem.Text)
 	}
-	return a.Result(result, changes+" made")
+	return err
 }
 
 // invalidFile returns the error for a file that was not applied because of problems.
 func invalidFile(name string, problems desired.Problems) error {
 	if slices.ContainsFunc(problems, func(p desired.Problem) bool { return !p.IsRefusal }) {
-		return problemsError(exit.Usage, name, problems, nothingChanged)
+		return operation.ProblemsError(exit.Usage, name, problems, nothingChanged)
 	}
-	return problemsError(exit.Refused, name, problems, nothingChanged)
-}
-
-// problemsShownMax limits the problems in an error message, because a file in another format can have one on every line.
-const problemsShownMax = 20
-
-// problemsError returns an error with one line for each problem, followed by outcome. It has the first problem's hint.
-func problemsError(code int, name string, problems desired.Problems, outcome string) *exit.Error {
-	var lines []string
-	hint := ""
-	for _, p := range problems[:min(len(problems), problemsShownMax)] {
-		lines = append(lines, fmt.Sprintf("%s:%d: %s", name, p.Line, p.Text))
-		hint = cmp.Or(hint, p.Hint)
-	}
-	if hidden := len(problems) - len(lines); hidden > 0 {
-		lines = append(lines, "and "+phrase.Count(hidden, "more problem"))
-	}
-	return exit.New(code, strings.Join(append(lines, outcome), "\n"), hint)
+	return operation.ProblemsError(exit.Refused, name, problems, nothingChanged)
 }

@@ -1,5 +1,5 @@
 // Package ctl implements the commands of ftctl. A command parses its arguments, sends requests to an agent, and prints the
-// result. Operations that take several requests are in package operation, and most of the formatting is in package ui.
+// result. It submits a change that takes several steps to the leader (see submit.go), and most of the formatting is in package ui.
 //
 // Commands that change something share the flags --dry-run, --yes and --reason (see change.go). Many read-only commands can
 // work on a file from "ftctl cluster dump" instead of a cluster (see source.go). In the code, a "pair" is the cluster's record
@@ -21,6 +21,7 @@ import (
 	"ftagent/internal/ctl/help"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/monitor/webui"
 	"ftagent/internal/operation"
 )
 
@@ -60,6 +61,8 @@ type Options struct {
 	// embedded is true for a command that "ftctl web" runs inside its own process. Such a command registers no shell
 	// completions, because cobra keeps them in a global map, which would leak every command.
 	embedded bool
+	// shown is set for a command of a button in the web UI. Its dry run fills it in.
+	shown *webui.Shown
 }
 
 // WithInstalledPaths returns a copy of the options with the paths that an installed package uses.
@@ -200,7 +203,7 @@ func (a *app) addCommands(root *cobra.Command) {
 			root.AddCommand(c)
 		}
 	}
-	add("Show the cluster's state", a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.eventsCommand(), a.webCommand())
+	add("Show the cluster's state", a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.operationsCommand(), a.eventsCommand(), a.webCommand())
 	add("Protect guests", a.protectCommand(), a.unprotectCommand(), a.drillCommand())
 	add("Work with a guest", a.startCommand(), a.stopCommand(), a.rebootCommand(), a.consoleCommand(), a.switchCommand(), a.resizeCommand())
 	add("Recover a guest", a.failoverCommand(), a.failbackCommand(), a.pointsCommand(), a.restoreCommand())

@@ -10,7 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
-	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 const discardLong = `Deletes a stale copy of a guest from a host, including its disks. A stale copy is an old replica,
@@ -43,7 +43,7 @@ func (a *app) discardCommand() *cobra.Command {
 		ValidArgsFunction: a.completeArgs(pairNames),
 	})
 	c.Flags().BoolVar(&all, "all", false, "delete all stale copies that are safe to delete, or those on one host")
-	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, args []string) error {
+	return a.setOperationAction(c, func(ctx context.Context, cl Cluster, args []string) error {
 		if all {
 			return a.discardAll(ctx, cl, args)
 		}
@@ -61,11 +61,11 @@ func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {
 		return err
 	}
 	runner, description := a.runner(cl), phrase.StaleCopy(staleCopy)
-	request := wire.DiscardRequest{UUID: staleCopy.UUID, Host: staleCopy.Host, By: runner.By}
+	goal := operation.DiscardOf(staleCopy)
 	if staleCopy.ForeignFile != "" {
 		description = fmt.Sprintf("the old copy of %s on %s (but not the file %s)", staleCopy.Name, staleCopy.Host, staleCopy.ForeignFile)
 	}
-	if err := checkWithDryRun(ctx, bindRequest(cl.Discard, request)); err != nil {
+	if err := a.checkGoal(ctx, runner, goal); err != nil {
 		return err
 	}
 	runner.Note(phrase.StaleCopy(staleCopy), staleCopy.Reason)
@@ -78,11 +78,10 @@ func (a *app) discard(ctx context.Context, cl Cluster, args []string) error {
 	if err := a.askToConfirm(ctx, nothingChanged, "Delete %s?", description); err != nil {
 		return err
 	}
-	removed, err := cl.Discard(ctx, request)
-	if err != nil {
+	if err := a.submit(ctx, runner, goal); err != nil {
 		return err
 	}
-	staleCopy.KeptImages = removed.KeptImages
+	staleCopy = goal.Result.Deleted[0]
 	return a.Result(staleCopy, description+" was deleted"+phrase.ExceptKeptImages(staleCopy))
 }
 

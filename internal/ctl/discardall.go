@@ -1,16 +1,16 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
-	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 )
 
 // discardedCopies is the result of ftctl discard --all.
@@ -35,11 +35,10 @@ func (a *app) discardAll(ctx context.Context, cl Cluster, args []string) error {
 		return a.printDiscarded(planned)
 	}
 	runner := a.runner(cl)
-	discard := func(ctx context.Context, c ft.StaleCopy) (ft.StaleCopy, error) {
-		return cl.Discard(ctx, wire.DiscardRequest{UUID: c.UUID, Host: c.Host, OnlySafe: true, By: runner.By})
-	}
-	if len(planned.Deleted) > 0 { // This checks the caller's role.
-		if err := checkWithDryRun(ctx, bindRequest(discard, planned.Deleted[0])); err != nil {
+	goal := operation.DiscardOf(planned.Deleted...)
+	goal.OnlySafe = true
+	if len(planned.Deleted) > 0 {
+		if err := a.checkGoal(ctx, runner, goal); err != nil {
 			return err
 		}
 	}
@@ -53,32 +52,12 @@ func (a *app) discardAll(ctx context.Context, cl Cluster, args []string) error {
 	if err := a.askToConfirm(ctx, nothingChanged, "Delete %s? No acknowledged write is lost.", count); err != nil {
 		return err
 	}
-	return a.discardEach(ctx, planned, discard)
-}
-
-// discardEach deletes the planned copies, and continues if a host refuses one. Such a copy is reported as kept.
-func (a *app) discardEach(ctx context.Context, planned discardedCopies, discard func(context.Context, ft.StaleCopy) (ft.StaleCopy, error)) error {
-	result := discardedCopies{Deleted: []ft.StaleCopy{}, Kept: planned.Kept}
-	for _, c := range planned.Deleted {
-		removed, err := discard(ctx, c)
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case err != nil:
-			c.Reason = text.Unchained(err.Error())
-			result.Kept = append(result.Kept, c)
-		default:
-			c.KeptImages = removed.KeptImages
-			result.Deleted = append(result.Deleted, c)
-		}
-	}
-	if err := a.printDiscarded(result); err != nil {
+	err = a.submit(ctx, runner, goal)
+	done := goal.Result
+	if len(done.Deleted)+len(done.Kept) < len(planned.Deleted) { // The operation has ended early.
 		return err
 	}
-	if failed := len(planned.Deleted) - len(result.Deleted); failed > 0 {
-		return exit.New(exit.Failed, phrase.CountOf(failed, "stale copy", "stale copies")+" could not be deleted", "")
-	}
-	return nil
+	return cmp.Or(a.printDiscarded(discardedCopies{Deleted: done.Deleted, Kept: append(planned.Kept, done.Kept...)}), err)
 }
 
 func (a *app) printDiscarded(result discardedCopies) error {

@@ -33,8 +33,8 @@ drain only has to wait, for example for another plan, it is postponed. The exit 
 but the hosts are closed, and the leader moves the replicas as soon as it can. "ftctl status" shows
 what remains, and when the hosts can be powered off.
 
---abort reopens the hosts and cancels the drain's plan. Running migrations finish. To return the
-guests afterwards, run "ftctl failback --all HOST".`
+--abort reopens the hosts, and cancels the drain and its plan. Running migrations finish. To return
+the guests afterwards, run "ftctl failback --all HOST".`
 
 func (a *app) drainCommand() *cobra.Command {
 	var preflight, primaries, abort, abortRunning bool
@@ -74,7 +74,7 @@ func (a *app) drainCommand() *cobra.Command {
 		case abort:
 			return a.operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: args[0], Abort: abortRunning}, args[0]+" would accept replicas again")
 		}
-		return a.drain(ctx, &operation.Drain{Target: args[0], Reason: a.target.Reason}, primaries, preflight)
+		return a.askingAgain(ctx, func() error { return a.drain(ctx, &operation.Drain{Target: args[0]}, primaries, preflight) })
 	})
 }
 
@@ -108,6 +108,17 @@ func (a *app) drain(ctx context.Context, d *operation.Drain, moveGuests, preflig
 	a.Show(func(p *ui.Page) {
 		p.Shortages(shortages, "Such a guest stays, and the drain fails after it has moved the rest.")
 	})
+	var goal *operation.DrainHosts
+	if a.dumpFile == "" {
+		status, err := d.Cluster.Status(ctx)
+		if err != nil {
+			return err
+		}
+		goal = d.Goal(status, hosts, moveGuests)
+		if err := a.checkGoal(ctx, d.Runner, goal); err != nil {
+			return err
+		}
+	}
 	if a.isDryRun {
 		preview := planPreview{request: request, preflight: preflight, primariesLeave: d.Serving}
 		if d.Serving {
@@ -115,19 +126,27 @@ func (a *app) drain(ctx context.Context, d *operation.Drain, moveGuests, preflig
 		}
 		return a.previewPlan(ctx, preview)
 	}
-	if err := d.MayBegin(ctx); err != nil {
+	if err := a.confirmDrain(ctx, d, goal); err != nil {
 		return err
 	}
-	move := d.Secondaries
-	if moveGuests {
-		if err := a.askToConfirm(ctx, nothingDone, "%s", d.Unreachable.Ask("Move the listed guests and all replicas?")); err != nil {
+	return a.submit(ctx, d.Runner, goal)
+}
+
+// confirmDrain asks for confirmation. If only replicas move, it first shows their plan, and adds that to the goal.
+func (a *app) confirmDrain(ctx context.Context, d *operation.Drain, goal *operation.DrainHosts) error {
+	if goal.Primaries {
+		return a.askToConfirm(ctx, nothingDone, "%s", d.Unreachable.Ask("Move the listed guests and all replicas?"))
+	}
+	switch plan, err := d.ShowPlan(ctx); {
+	case operation.IsDelay(err):
+		return a.askToConfirm(ctx, nothingChanged, "%v. Close %s now, and let the leader move its replicas later, which deletes the old ones?", err, d.Target)
+	case err != nil:
+		return err
+	default:
+		goal.Plan = &plan
+		if err := a.noteEffect(effectOfPlan(plan)); err != nil {
 			return err
 		}
-		move = d.Everything
+		return d.Confirm(ctx, plan)
 	}
-	// With --wait=false (Detach), the moves are still running, so the hosts cannot be checked yet.
-	if err := move(ctx); err != nil || d.Detach {
-		return err
-	}
-	return d.CheckEmpty(ctx, moveGuests)
 }

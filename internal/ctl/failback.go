@@ -1,10 +1,10 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +26,7 @@ A mirrored guest with local disks is protected throughout. A guest that is shut 
 
 The guests move in start order, and as many at a time as policy.limits allows. The leader does the
 work, so Ctrl-C only stops the progress display. To stop the failback, run "ftctl cancel". Guests whose
-disks are all on shared storage move last, and only while the command runs.
+disks are all on shared storage move last, and not after Ctrl-C.
 
 A guest's stale copy on its preferred host is overwritten. If that copy is not known to be safe to
 delete, --all leaves the guest where it is. Name the guest to overwrite the copy. A copy that may hold
@@ -56,7 +56,7 @@ func (a *app) failbackCommand() *cobra.Command {
 	}
 	c.ValidArgsFunction = a.completeArgs(pairNames)
 	a.changeFlags(c)
-	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, args []string) error { return a.failback(ctx, cl, args, *all) })
+	return a.setOperationAction(c, func(ctx context.Context, cl Cluster, args []string) error { return a.failback(ctx, cl, args, *all) })
 }
 
 // failback implements "ftctl failback". It shows the leader's plan, and then requests exactly the failbacks that it has shown.
@@ -84,6 +84,11 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 	if len(plan.Moves) == 0 {
 		return exit.New(exit.Refused, "no guest can return to its preferred host", "")
 	}
+	goal := operation.FailbackOf(s, plan)
+	goal.Named = !all
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return err
+	}
 	r.NoteFailback(s, plan)
 	routes := operation.RoutesOfFailback(plan)
 	r.WarnIfRoutesDegrade(ctx, routes...)
@@ -94,27 +99,11 @@ func (a *app) failback(ctx context.Context, cl Cluster, args []string, all bool)
 	if err := a.askToConfirm(ctx, nothingDone, "%s", unreachable.Ask("Move "+phrase.Count(len(plan.Moves), "guest")+"?")); err != nil {
 		return err
 	}
-	r.Report = stepsOnly{r.Report}
-	result, err := r.Failback(ctx, plan)
-	if err != nil {
+	err = a.submit(ctx, r, goal)
+	if len(goal.Result.Moves)+len(goal.Result.Staying) < len(plan.Moves)+len(plan.Staying) { // The operation has ended early.
 		return err
 	}
-	if err := a.Result(result, ""); err != nil || len(result.Staying) == 0 {
-		return err
-	}
-	return exit.New(exit.Failed, unfinishedFailbacks(len(result.Staying)-len(plan.Staying), len(plan.Staying)), "see ftctl status")
-}
-
-// unfinishedFailbacks counts the failbacks that were not completed, and the guests for which none was requested.
-func unfinishedFailbacks(failed, staying int) string {
-	var parts []string
-	if failed > 0 {
-		parts = append(parts, phrase.CountOf(failed, "failback was", "failbacks were")+" not completed")
-	}
-	if staying > 0 {
-		parts = append(parts, phrase.Count(staying, "guest")+" cannot return")
-	}
-	return strings.Join(parts, ", and ")
+	return cmp.Or(a.Result(goal.Result, ""), err)
 }
 
 // failbackRequest converts the arguments of "ftctl failback" to a request.

@@ -83,7 +83,7 @@ func (a *app) failoverCommand() *cobra.Command {
 	a.changeFlags(c)
 	f.BoolVar(&request.Force, "force", false, "override some refusals, as described above")
 	f.BoolVar(&request.Outdated, "outdated", false, "use an outdated replica if none is in sync: writes are lost")
-	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, args []string) error {
+	return a.setOperationAction(c, func(ctx context.Context, cl Cluster, args []string) error {
 		request.Reason = a.target.Reason
 		if all && request.Outdated {
 			return exit.New(exit.Usage, "failover: --outdated loses writes, so it requires a single guest instead of --all", "ftctl failover GUEST --outdated --dry-run")
@@ -108,25 +108,32 @@ func (a *app) failoverCommand() *cobra.Command {
 		request.Pair = p.Name
 		a.warnOfRecoveryInstance(s, p.Name)
 		a.runner(cl).NoteLeaving(p)
-		return a.failover(ctx, cl, p.Called(), request)
+		return a.failover(ctx, cl, p, request)
 	})
 }
 
 // failover fails one guest over, after printing what the failover changes or loses. It asks for confirmation only on a
 // terminal, and only if the primary may still be running or the failover changes something else. A script is never asked,
 // because its author has already decided.
-func (a *app) failover(ctx context.Context, cl Cluster, name string, request wire.FailoverRequest) error {
+func (a *app) failover(ctx context.Context, cl Cluster, pair ft.PairStatus, request wire.FailoverRequest) error {
+	name := pair.Called()
 	view, err := cl.FailoverStatus(ctx, request.Pair)
 	if err == nil && request.To != "" {
 		err = applyTarget(name, &view, &request)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	s, _ := cl.Status(ctx) // Without the status, the guest is identified by its pair.
+	goal := &operation.Failover{Scope: operation.ScopeOfPairs(s, pair), From: []ft.HostID{view.Record.Host}, To: request.To, Force: request.Force, Outdated: request.Outdated}
+	if err := a.noteEffect(operation.Effect(goal) + view.For(request).SideEffects); err != nil {
+		return err
+	}
+	switch {
 	case a.isDryRun && view.Refusal(name, request) != nil:
 		return withRestoreAdvice(ctx, cl, request.Pair, view.Refusal(name, request))
 	case a.isDryRun:
-		if err := checkWithDryRun(ctx, bindRequest(cl.StartFailover, request)); err != nil {
+		if err := a.client(a.runner(cl)).Check(ctx, goal); err != nil {
 			return err
 		}
 		a.runner(cl).WarnOfFailover(ctx, request.Pair, view.For(request).To)
@@ -149,10 +156,10 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, request wir
 			return err
 		}
 	}
-	if view, err = a.runner(cl).Failover(ctx, name, request); err != nil {
+	if err := a.submit(ctx, a.runner(cl), goal); err != nil {
 		return withRestoreAdvice(ctx, cl, request.Pair, err)
 	}
-	return a.Print(view, func(p *ui.Page) { p.FailedOver(name, view) })
+	return a.Print(goal.Result.View, func(p *ui.Page) { p.FailedOver(name, goal.Result.View) })
 }
 
 // applyTarget applies --to to a failover's view and request. If the leader can choose among replicas, the view is changed to
@@ -199,8 +206,13 @@ func (a *app) failoverAll(ctx context.Context, r *operation.Runner, target strin
 			r.WarnIfAddressesStay(s, planner.Route{Pair: t.Pair, To: t.To})
 		}
 	}
-	// Why is the reason why a guest is not failed over. FailoverAll sets it for further guests, so they are counted again
-	// afterwards.
+	goal := operation.FailoverOfAll(s, all, request.Force)
+	if len(goal.Guests) > 0 {
+		if err := a.checkGoal(ctx, r, goal); err != nil {
+			return err
+		}
+	}
+	// The operation may fail for further guests, so they are counted again afterwards.
 	countAccepted := func() int {
 		return len(slices.DeleteFunc(slices.Clone(all), func(t operation.Takeover) bool { return t.SkipReason != "" }))
 	}
@@ -212,14 +224,20 @@ func (a *app) failoverAll(ctx context.Context, r *operation.Runner, target strin
 			}
 		}
 		a.Show(func(p *ui.Page) { a.showOtherWork(ctx, p, a.replacements(ctx, accepted...)) })
-		return cmp.Or(a.Result(takeoversAnswer{1, all}, ui.DryRun), notFailedOver(len(all)-countAccepted()))
+		return cmp.Or(a.Result(takeoversAnswer{1, all}, ui.DryRun), operation.NotFailedOver(all))
 	}
 	if countAccepted() > 0 {
 		if err := a.askToConfirm(ctx, nothingDone, "Fail %s over?", phrase.Count(countAccepted(), "guest")); err != nil {
 			return err
 		}
+		if err := a.submit(ctx, r, goal); len(goal.Result.All) == 0 {
+			return err
+		}
 	}
-	r.FailoverAll(ctx, all, request)
+	for _, ended := range goal.Result.All {
+		t := &all[slices.IndexFunc(all, func(t operation.Takeover) bool { return t.Pair == ended.Pair })]
+		t.To, t.SkipReason = cmp.Or(ended.To, t.To), ended.SkipReason
+	}
 	err = a.Print(takeoversAnswer{1, all}, func(p *ui.Page) {
 		for _, t := range all {
 			if t.SkipReason == "" {
@@ -231,13 +249,5 @@ func (a *app) failoverAll(ctx context.Context, r *operation.Runner, target strin
 		}
 		p.Linef("%d of %s failed over; ftctl status shows when they are protected again", countAccepted(), phrase.Count(len(all), "guest"))
 	})
-	return cmp.Or(err, ctx.Err(), notFailedOver(len(all)-countAccepted()))
-}
-
-// notFailedOver returns the error for n guests that stay down, or nil if n is 0.
-func notFailedOver(n int) error {
-	if n == 0 {
-		return nil
-	}
-	return exit.New(exit.Failed, phrase.CountOf(n, "guest is", "guests are")+" not failed over", "ftctl status shows what each guest is waiting for, and what to do")
+	return cmp.Or(err, ctx.Err(), operation.NotFailedOver(all))
 }

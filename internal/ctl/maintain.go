@@ -23,8 +23,8 @@ import (
 )
 
 // maintain holds the flags of one run of "ftctl maintain", which performs rolling maintenance. One pass over all selected hosts
-// is called a round, and the hosts that are worked on together form a batch. The round's state is stored in the cluster, but
-// ftctl itself drives the round (see operation.Round) and runs the operator's program.
+// is called a round, and the hosts that are worked on together form a batch. The leader drives the round
+// (see operation.Round), and ftctl runs the operator's program.
 type maintain struct {
 	*app
 	all, restartGuests  bool

@@ -13,11 +13,12 @@ import (
 	"ftagent/internal/operation"
 )
 
-// runRound runs a round on this machine. It wraps the outputs, so the operator's program writes to a pipe instead of the
+// runRound runs the operator's program on this machine, while the leader drives the round. It wraps the outputs, so the operator's program writes to a pipe instead of the
 // terminal, and survives if the terminal is closed.
 func (a *app) runRound(ctx context.Context, round *operation.Round) error {
 	a.Stdout, a.Stderr = bestEffortWriter{a.Stdout}, bestEffortWriter{a.Stderr}
-	return round.Run(ctx)
+	a.Yes = true // The confirmation of the round covers its plans.
+	return round.Attend(ctx, a.noteChange)
 }
 
 // bestEffortWriter discards write errors, because the terminal may be closed during a round.

@@ -44,14 +44,17 @@ func (n *pointNow) parseFlags(c *cobra.Command, args []string) (isWanted bool, _
 		return false, usage(c, "--keep %q: want 1h or more, such as 30d", n.keep)
 	default:
 		n.request.KeepS = int64(keep.Seconds())
-		n.request.Reason = n.target.Reason
 		return n.isWanted, nil
 	}
 }
 
 // take takes a restore point of the named guest at each of its archives. If one archive fails, it continues with the others,
 // and returns the first error.
-func (n *pointNow) take(ctx context.Context, name string) (firstErr error) {
+func (n *pointNow) take(ctx context.Context, name string) error {
+	return n.askingAgain(ctx, func() error { return n.takeOnce(ctx, name) })
+}
+
+func (n *pointNow) takeOnce(ctx context.Context, name string) error {
 	cl, err := n.cluster()
 	if err != nil {
 		return err
@@ -68,38 +71,31 @@ func (n *pointNow) take(ctx context.Context, name string) (firstErr error) {
 	if err := operation.CheckArchived(g); err != nil {
 		return err
 	}
+	goal := &operation.TakePoint{Scope: operation.ScopeOfGuests(g).ByName(), KeepS: n.request.KeepS, Freeze: n.request.Freeze}
+	if n.isDryRun {
+		err = n.checkGoal(ctx, n.runner(cl), goal)
+	} else {
+		err = n.submit(ctx, n.runner(cl), goal)
+	}
 	answer := ui.PointsAnswer{Version: 1}
+	add := func(archive string, points ...ui.PointSummary) {
+		answer.Guests = append(answer.Guests, withPointList(ui.GuestPoints{Guest: g.Name, UUID: g.UUID, Archived: ft.Archived{Archive: archive}}, points))
+	}
 	for _, archived := range g.Archived {
-		taken, err := n.takeAt(ctx, cl, g, archived.Archive)
-		firstErr = cmp.Or(firstErr, err)
-		if len(taken) > 0 || err == nil {
-			answer.Guests = append(answer.Guests, withPointList(ui.GuestPoints{Guest: g.Name, UUID: g.UUID, Archived: ft.Archived{Archive: archived.Archive}}, taken))
+		if n.isDryRun && err == nil {
+			add(archived.Archive)
 		}
 	}
+	for _, taken := range goal.Result {
+		if taken.Point.KeepS < goal.KeepS {
+			n.Warn("the archive %s keeps the restore point for less than %s, because of its setting max_keep", taken.Archive, n.keep)
+		}
+		add(taken.Archive, taken.Point)
+	}
 	if len(answer.Guests) == 0 {
-		return firstErr
+		return err
 	}
-	return cmp.Or(n.Print(answer, func(p *ui.Page) { n.show(p, answer.Guests) }), firstErr)
-}
-
-// takeAt takes a restore point at one archive, and returns it as a list of one. The list is empty in a dry run, and if no
-// restore point was taken. If --freeze has failed, takeAt returns both the restore point and an error.
-func (n *pointNow) takeAt(ctx context.Context, cl Cluster, g ft.GuestStatus, archive string) ([]ui.PointSummary, error) {
-	request := n.request
-	request.Archive = archive
-	request.UUID = g.UUID
-	if n.isDryRun {
-		request.ID = "dry-run"
-		return nil, checkWithDryRun(ctx, bindRequest(cl.RequestPoint, request))
-	}
-	point, err := n.runner(cl).TakePoint(ctx, request)
-	if err != nil {
-		return nil, err
-	}
-	if point.KeepS < request.KeepS {
-		n.Warn("the archive %s keeps the restore point for less than %s, because of its setting max_keep", archive, n.keep)
-	}
-	return []ui.PointSummary{point}, operation.CheckFrozen(request.Freeze, point)
+	return cmp.Or(n.Print(answer, func(p *ui.Page) { n.show(p, answer.Guests) }), err)
 }
 
 func (n *pointNow) show(p *ui.Page, all []ui.GuestPoints) {

@@ -45,7 +45,7 @@ func (a *app) startCommand() *cobra.Command {
 	outdated := c.Flags().Bool("outdated", false, "if its host is lost: accept a replica that is missing writes, or changes to the guest's definition")
 	overcommit := c.Flags().Bool("overcommit", false, "start the guest even if that takes its host beyond the memory limit")
 	c.Flags().BoolVar(&all, "all", false, "start the guests that were stopped by ftctl stop --all")
-	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
+	return a.setOperationAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
 		r := a.runner(cl)
 		r.Overcommit = *overcommit || all // The guests of --all have run together before.
 		if len(args) != 1 {
@@ -60,7 +60,7 @@ func (a *app) startCommand() *cobra.Command {
 		}
 		a.Say("%v, so only a failover can start it.", err)
 		r.NoteLeaving(*p)
-		return a.failover(ctx, cl, p.Called(), wire.FailoverRequest{Pair: p.Name, Force: *force, Outdated: *outdated, Reason: a.target.Reason})
+		return a.failover(ctx, cl, *p, wire.FailoverRequest{Pair: p.Name, Force: *force, Outdated: *outdated, Reason: a.target.Reason})
 	})
 }
 
@@ -88,7 +88,7 @@ func (a *app) stopCommand() *cobra.Command {
 	force := c.Flags().Bool("force", false, "power the guest off without a shutdown")
 	timeout := c.Flags().Duration("wait", operation.StopTimeout, "exit with 1 if the guest is still running after this `TIME`")
 	c.Flags().BoolVar(&all, "all", false, "stop all mirrored guests")
-	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
+	return a.setOperationAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
 		if *timeout < time.Second {
 			return usage(c, "--wait %v: want 1s or more", *timeout)
 		}
@@ -113,19 +113,17 @@ func (a *app) rebootCommand() *cobra.Command {
 		Use: "reboot GUEST", Short: "Reboot a mirrored guest, wherever it runs", Long: rebootLong,
 		Example: "  ftctl reboot web", Args: oneArg("GUEST"), ValidArgsFunction: a.completeArgs(pairNames),
 	}
-	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
+	return a.setOperationAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
 		_, err := a.power(ctx, a.runner(cl), args[0], wire.PowerReboot, 0)
 		return err
 	})
 }
 
-// powerWords holds the text for each power action. done is the action's past participle, and state describes the guest
-// afterwards. question is the confirmation prompt, which is empty for an action that does not interrupt the guest.
-var powerWords = map[wire.PowerAction]struct{ done, state, question string }{
-	wire.PowerStart:    {"started", "runs", ""},
-	wire.PowerShutdown: {"shut down", "is off", "Shut down %s?"},
-	wire.PowerDestroy:  {"powered off", "is off", "Power off %s without a shutdown?"},
-	wire.PowerReboot:   {"rebooted", "was asked to reboot", "Reboot %s?"},
+// powerQuestions has the confirmation prompt of each power action that interrupts a guest.
+var powerQuestions = map[wire.PowerAction]string{
+	wire.PowerShutdown: "Shut down %s?",
+	wire.PowerDestroy:  "Power off %s without a shutdown?",
+	wire.PowerReboot:   "Reboot %s?",
 }
 
 // power starts, stops or reboots the named guest. Even with an error, it returns the guest's pair if it has found one.
@@ -141,29 +139,27 @@ func (a *app) power(ctx context.Context, r *operation.Runner, name string, actio
 	if action == wire.PowerStart {
 		a.warnOfRecoveryInstance(s, p.Name)
 	}
-	words := powerWords[action]
+	goal := &operation.Power{Scope: operation.ScopeOfPairs(s, *p).ByName(), Do: action, Overcommit: r.Overcommit, Wait: timeout}
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return p, err
+	}
 	response := predictPowerResponse(s, *p, action)
 	before := snapshotBeforeStart(ctx, r, action)
 	if a.isDryRun {
-		if err := checkWithDryRun(ctx, bindRequest(r.SendPower, wire.PowerRequest{Pair: p.Name, Do: action})); err != nil {
-			return p, err
-		}
 		r.WarnOfStarts(before, response)
-		if response.Changed {
-			return p, a.printDryRun(response, "%s would be %s on %s", p.Called(), words.done, response.Host)
-		}
-		return p, a.printDryRun(response, "%s %s on %s already", p.Called(), words.state, response.Host)
+		return p, a.printDryRun(response, "%s", describePowerDryRun(*p, action, response))
 	}
-	if response.Changed && words.question != "" {
-		if err := a.askToConfirm(ctx, nothingDone, words.question, p.Called()); err != nil {
+	if question := powerQuestions[action]; response.Changed && question != "" {
+		if err := a.askToConfirm(ctx, nothingDone, question, p.Called()); err != nil {
 			return p, err
 		}
 	}
-	if response, err = r.Power(ctx, *p, action, timeout); err != nil {
+	if err := a.submit(ctx, r, goal); err != nil {
 		return p, err
 	}
+	response = goal.Result.Guests[0]
 	r.WarnOfStarts(before, response)
-	return p, a.Result(response, powerResultLine(*p, action, response))
+	return p, a.Result(response, operation.DescribePower(p.Called(), action, response))
 }
 
 // snapshotBeforeStart returns the snapshot for Runner.WarnOfStarts. It is empty for any other action than a start.
@@ -174,12 +170,11 @@ func snapshotBeforeStart(ctx context.Context, r *operation.Runner, action wire.P
 	return s
 }
 
-func powerResultLine(p ft.PairStatus, action wire.PowerAction, response wire.PowerResponse) string {
-	line := fmt.Sprintf("%s %s on %s", p.Called(), powerWords[action].state, response.Host)
-	if !response.Changed {
-		line += " already"
+func describePowerDryRun(p ft.PairStatus, action wire.PowerAction, expected wire.PowerResponse) string {
+	if expected.Changed {
+		return fmt.Sprintf("%s would be %s on %s", p.Called(), operation.PowerDone(action), expected.Host)
 	}
-	return line
+	return operation.DescribePower(p.Called(), action, expected)
 }
 
 // predictPowerResponse predicts the response to a power request, based on the cluster's status.

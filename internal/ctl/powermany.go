@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,13 +16,6 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
-
-// powerResultsAnswer is the JSON of `ftctl start` or `ftctl stop` for several guests.
-type powerResultsAnswer struct {
-	Version int                  `json:"version"`
-	Guests  []wire.PowerResponse `json:"guests"`           // the guests that reached the requested state, in the order of processing
-	Failed  []string             `json:"failed,omitempty"` // the names of the guests that did not reach the requested state
-}
 
 // guestsOrAll requires either guest names or --all, but not both.
 func guestsOrAll(all *bool) cobra.PositionalArgs {
@@ -46,74 +40,61 @@ func (a *app) powerMany(ctx context.Context, r *operation.Runner, names []string
 	if action == wire.PowerStart { // A guest that has a recovery instance on an archive is started only if it is named explicitly.
 		pairs = slices.DeleteFunc(pairs, func(p ft.PairStatus) bool { return a.warnOfRecoveryInstance(s, p.Name) && len(names) == 0 })
 	}
-	answer := powerResultsAnswer{Version: 1, Guests: []wire.PowerResponse{}}
+	answer := operation.PowerResults{Version: 1, Guests: []wire.PowerResponse{}}
 	if len(pairs) == 0 && action == wire.PowerStart {
 		return a.Result(answer, "nothing to do: no guest is known to be stopped by ftctl stop --all")
 	} else if len(pairs) == 0 {
 		return a.Result(answer, "nothing to do: no mirrored guest is running")
 	}
-	// Each turn is a set of guests that are started or stopped together.
-	many := operation.PowerMany{Do: action, Turns: operation.PowerTurns(s, pairs, action), TurnTimeout: timeout, All: len(names) == 0}
-	many.OnGuestDone = func(p ft.PairStatus, response wire.PowerResponse, err error) {
-		if err != nil {
-			a.reportError(ctx, err)
-			answer.Failed = append(answer.Failed, p.Called())
-			return
-		}
-		answer.Guests = append(answer.Guests, response)
-		if a.isDryRun && response.Changed {
-			a.Say("%s would be %s on %s", p.Called(), powerWords[action].done, response.Host)
-		} else {
-			a.Say("%s", powerResultLine(p, action, response))
-		}
+	pairs = slices.Concat(operation.PowerTurns(s, pairs, action)...)
+	goal := &operation.Power{Scope: operation.ScopeOfPairs(s, pairs...), Do: action, Several: true, All: len(names) == 0, Overcommit: r.Overcommit, Wait: timeout}
+	goal.Named, goal.Result = !goal.All, answer
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return err
 	}
 	before := snapshotBeforeStart(ctx, r, action)
-	if err := a.runPowerSteps(ctx, r, s, many); err != nil {
-		return err
-	}
-	r.WarnOfStarts(before, answer.Guests...)
 	if a.isDryRun {
+		a.predictPowerResults(ctx, r, s, pairs, goal)
+		r.WarnOfStarts(before, goal.Result.Guests...)
 		a.Say(ui.DryRun)
+		return cmp.Or(a.Result(goal.Result, ""), goal.Result.Err(action))
 	}
-	if ctx.Err() != nil {
-		return exit.New(exit.Interrupted, fmt.Sprintf("interrupted after %d of %s; operations already started will continue", len(answer.Guests), phrase.Count(len(pairs), "guest")), "")
-	}
-	if err := a.Result(answer, ""); err != nil || len(answer.Failed) == 0 {
-		return err
-	}
-	return exit.New(exit.Failed, fmt.Sprintf("not %s: %s", powerWords[action].done, phrase.SomeOf(answer.Failed)), "")
-}
-
-// runPowerSteps asks for confirmation and starts or stops the guests. With --dry-run, it only checks each request. It reports
-// each guest's result through many.Ended.
-func (a *app) runPowerSteps(ctx context.Context, r *operation.Runner, s ft.Status, many operation.PowerMany) error {
-	var names []string
-	started := map[ft.HostID][]string{} // The UUIDs of the guests that the dry run has started.
-	for _, p := range slices.Concat(many.Turns...) {
-		names = append(names, p.Called())
-		if !a.isDryRun {
-			continue
-		}
-		expected := predictPowerResponse(s, p, many.Do)
-		if many.All && operation.IsShuttingDown(operation.GuestOf(s, p.Name)) { // The start would wait until the guest is off, and then start it.
-			expected.Changed = true
-		}
-		err := checkPower(ctx, r, wire.PowerRequest{Pair: p.Name, Do: many.Do}, started[expected.Host])
-		if err == nil && expected.Changed && many.Do == wire.PowerStart {
-			started[expected.Host] = append(started[expected.Host], operation.GuestOf(s, p.Name).UUID)
-		}
-		many.OnGuestDone(p, expected, err)
-	}
-	if a.isDryRun {
-		return nil
-	}
-	if question := powerWords[many.Do].question; question != "" {
-		if err := a.askToConfirm(ctx, nothingDone, question, phrase.SomeOf(names)); err != nil {
+	if question := powerQuestions[action]; question != "" {
+		if err := a.askToConfirm(ctx, nothingDone, question, goal.Names()); err != nil {
 			return err
 		}
 	}
-	r.PowerInTurns(ctx, many)
-	return nil
+	err = a.submit(ctx, r, goal)
+	answer = goal.Result
+	r.WarnOfStarts(before, answer.Guests...)
+	switch {
+	case ctx.Err() != nil:
+		return exit.New(exit.Interrupted, fmt.Sprintf("interrupted after %d of %s; operations already started will continue", len(answer.Guests), phrase.Count(len(pairs), "guest")), "")
+	case len(answer.Guests)+len(answer.Failed) < len(pairs):
+		return err
+	}
+	return cmp.Or(a.Result(answer, ""), err)
+}
+
+// predictPowerResults checks the request for each of the goal's guests, shows what would happen, and sets the goal's result.
+func (a *app) predictPowerResults(ctx context.Context, r *operation.Runner, s ft.Status, pairs []ft.PairStatus, goal *operation.Power) {
+	started := map[ft.HostID][]string{} // The UUIDs of the guests that the dry run has started.
+	for _, p := range pairs {
+		expected := predictPowerResponse(s, p, goal.Do)
+		if goal.All && operation.IsShuttingDown(operation.GuestOf(s, p.Name)) { // The start would wait until the guest is off, and then start it.
+			expected.Changed = true
+		}
+		if err := checkPower(ctx, r, wire.PowerRequest{Pair: p.Name, Do: goal.Do}, started[expected.Host]); err != nil {
+			a.reportError(ctx, err)
+			goal.Result.Failed = append(goal.Result.Failed, p.Called())
+			continue
+		}
+		if expected.Changed && goal.Do == wire.PowerStart {
+			started[expected.Host] = append(started[expected.Host], operation.GuestOf(s, p.Name).UUID)
+		}
+		goal.Result.Guests = append(goal.Result.Guests, expected)
+		a.Say("%s", describePowerDryRun(p, goal.Do, expected))
+	}
 }
 
 // checkPower performs the dry run of one power request. earlier has the UUIDs of the guests that the command would have started on

@@ -158,22 +158,13 @@ func (a *app) protectCommand() *cobra.Command {
 		request.To = ft.HostID(replicaHost)
 		spec.Host = ft.HostID(replicaHost)
 		return a.protectEach(ctx, cl, args, func(guest string) error {
-			request.Guest = guest
-			if isFinished, err := a.changeHosts(ctx, a.runner(cl), request); err != nil || isFinished {
-				return err
-			}
-			if isFinished, err := a.changeSettings(ctx, a.runner(cl), request); err != nil || isFinished {
-				return err
-			}
-			if move {
-				return a.moveReplica(ctx, a.runner(cl), guest, spec.Host)
-			}
-			var migrate *wire.MigrateSpec
+			goal := &operation.Protect{Request: request, Spec: spec, Move: move, Repairs: true}
+			goal.Request.Guest = guest
 			if migrateTo != "" {
-				migrate = &wire.MigrateSpec{Guest: guest, Host: ft.HostID(migrateTo), Back: back, Secondary: spec.Host, Separation: request.Separation, SeparateBy: request.SeparateBy}
-				migrate.AllowedHosts = request.Hosts.AllowedHosts()
+				goal.Migrate = &wire.MigrateSpec{Guest: guest, Host: ft.HostID(migrateTo), Back: back, Secondary: spec.Host, Separation: request.Separation, SeparateBy: request.SeparateBy}
+				goal.Migrate.AllowedHosts = request.Hosts.AllowedHosts()
 			}
-			return a.protect(ctx, a.runner(cl), request, spec, migrate)
+			return a.protect(ctx, a.runner(cl), goal)
 		})
 	})
 }
@@ -189,56 +180,63 @@ func checkReplicas(c *cobra.Command, count int, kind ft.Mechanism) error {
 	return nil
 }
 
-// protect protects one guest. If the guest needs a new QEMU process first, it is migrated as migrate specifies. If migrate is
-// nil, the guest is restarted instead, which requires spec.Restart.
-func (a *app) protect(ctx context.Context, r *operation.Runner, request wire.ProtectRequest, spec ft.ReplicaSpec, migrate *wire.MigrateSpec) error {
-	// --priority or --after was given.
-	if request.Start != (wire.StartSpec{}) {
-		reorderRunner := *r
-		if spec.Count > 0 {
-			// Setting the order is then only the first step, and must not print the final result.
-			reorderRunner.Report = stepsOnly{r.Report}
-		}
-		if done, err := reorderRunner.Reorder(ctx, request, a.isDryRun); err != nil || done && spec.Count == 0 {
-			return err
-		}
-	}
-	checked, done, err := r.CheckProtect(ctx, request, spec.Count)
-	if err != nil || done {
+// protect shows what it takes to give one guest the protection of a goal, asks for confirmation, and submits the goal.
+func (a *app) protect(ctx context.Context, r *operation.Runner, goal *operation.Protect) error {
+	s, err := r.Cluster.Status(ctx)
+	if err != nil {
 		return err
 	}
-	if checked.Restart && migrate == nil && !spec.Restart {
-		return operation.NeedsNewProcess(request.Guest, checked)
-	}
-	if len(checked.LocalNetworks) > 0 && request.Hosts.NoClients == nil {
-		noClients, err := a.askNoClients(ctx, request.Guest)
-		if err != nil {
-			return err
-		}
-		if noClients {
-			request.Hosts.NoClients = &noClients
-		}
-	}
-	if checked.Restart && migrate != nil {
-		err = a.migrateFirst(ctx, r, request, checked, *migrate)
-	} else {
-		err = a.confirmProtect(ctx, r, request, checked, spec.Count)
-	}
-	if err != nil || a.isDryRun {
+	goal.Scope = operation.ScopeOfName(s, goal.Request.Guest)
+	goal.Detach = r.Detach
+	if err := a.checkGoal(ctx, r, goal); err != nil {
 		return err
 	}
-	return r.Protect(ctx, request, spec)
+	preview, err := a.previewOptions(ctx, r, s, goal)
+	mustSubmit := preview.setsOptions
+	switch {
+	case err != nil || preview.isComplete:
+	case goal.Move:
+		mustSubmit, err = a.previewReplicaMove(ctx, r, s, goal, preview.setsOptions)
+	default:
+		mustSubmit, err = a.previewReplicas(ctx, r, goal, preview.setsOptions)
+	}
+	if err != nil || a.isDryRun || !mustSubmit {
+		return err
+	}
+	return a.submit(ctx, r, goal)
 }
 
-// confirmProtect checks in advance whether the request would be refused, so that a refusal changes nothing. It then asks for
-// confirmation, or prints the result of the dry run. checked is the leader's response to CheckProtect.
+// previewReplicas shows which replicas a guest gets, and asks for confirmation. It reports whether the goal must be submitted.
+// setsOptions is true if that is already known.
+func (a *app) previewReplicas(ctx context.Context, r *operation.Runner, goal *operation.Protect, setsOptions bool) (mustSubmit bool, _ error) {
+	checked, hasReplicas, err := r.CheckProtect(ctx, goal.Request, goal.Spec.Count)
+	switch {
+	case err != nil:
+		return false, err
+	case hasReplicas && setsOptions:
+		return true, nil
+	case hasReplicas:
+		return false, r.ReportProtected(ctx, goal.Request, checked)
+	case checked.Restart && goal.Migrate == nil && !goal.Spec.Restart:
+		return false, operation.NeedsNewProcess(goal.Request.Guest, checked)
+	}
+	if len(checked.LocalNetworks) > 0 && goal.Request.Hosts.NoClients == nil {
+		noClients, err := a.askNoClients(ctx, goal.Request.Guest)
+		if err != nil {
+			return false, err
+		}
+		if noClients {
+			goal.Request.Hosts.NoClients = &noClients
+		}
+	}
+	if checked.Restart && goal.Migrate != nil {
+		return true, a.confirmMigration(ctx, r, goal.Request, *goal.Migrate)
+	}
+	return true, a.confirmProtect(ctx, r, goal.Request, checked, goal.Spec.Count)
+}
+
+// confirmProtect asks for confirmation, or prints the result of the dry run. checked is the leader's response to CheckProtect.
 func (a *app) confirmProtect(ctx context.Context, r *operation.Runner, request wire.ProtectRequest, checked wire.Protecting, replicas int) error {
-	if err := checkWithDryRun(ctx, bindRequest(r.Cluster.Protect, request)); operation.IsPermanent(err) {
-		return err
-	}
-	if err := r.MayStart(ctx, checked.Pair); err != nil {
-		return err
-	}
 	s, _ := r.Cluster.Status(ctx) // Without the status, the guest is treated as not yet protected.
 	if a.isDryRun && replicas > 1 {
 		r.NoteVotersAhead(s, request.Guest, checked.Host)
@@ -310,9 +308,6 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *operation.Runner, p ft
 	set := summary.SetOf(&p)
 	spec.Count = cmp.Or(spec.Count, set.Wanted)
 	count := spec.Count
-	if err := checkWithDryRun(ctx, bindRequest(r.Cluster.WantReplicas, wire.WantReplicas{Specs: []ft.ReplicaSpec{{Pair: p.Name, Count: count}}})); operation.IsPermanent(err) {
-		return err
-	}
 	change := phrase.Count(count, "replica")
 	if extra := len(set.All) - count; extra > 0 {
 		deleted := fmt.Sprintf("%d of those on %s", extra, phrase.SomeHosts(set.Hosts()))
@@ -338,13 +333,10 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *operation.Runner, p ft
 	return a.askToConfirm(ctx, nothingChanged, "Give %s %s?", p.Called(), change)
 }
 
-// migrateFirst live-migrates a guest to give it a new QEMU process, so that it can become a COLO pair without a restart.
-func (a *app) migrateFirst(ctx context.Context, r *operation.Runner, request wire.ProtectRequest, checked wire.Protecting, spec wire.MigrateSpec) error {
+// confirmMigration shows the live migration that gives a guest a new QEMU process, and asks for confirmation.
+func (a *app) confirmMigration(ctx context.Context, r *operation.Runner, request wire.ProtectRequest, spec wire.MigrateSpec) error {
 	plan, err := r.PlanMigration(ctx, spec)
 	if err != nil {
-		return err
-	}
-	if err := r.MayStart(ctx, checked.Pair); err != nil {
 		return err
 	}
 	if a.isDryRun {
@@ -357,8 +349,5 @@ func (a *app) migrateFirst(ctx context.Context, r *operation.Runner, request wir
 	if err := r.Preview(ctx, plan); err != nil {
 		return err
 	}
-	if err := a.askToConfirm(ctx, nothingChanged, "Migrate %s as shown, then make it a COLO pair?", request.Guest); err != nil {
-		return err
-	}
-	return r.Migrate(ctx, plan, checked.Host, request)
+	return a.askToConfirm(ctx, nothingChanged, "Migrate %s as shown, then make it a COLO pair?", request.Guest)
 }

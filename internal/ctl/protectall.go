@@ -34,7 +34,7 @@ func (a *app) protectEach(ctx context.Context, cl Cluster, guests []string, prot
 		if a.Changed != nil {
 			a.Changed.Store(false)
 		}
-		if err := protect(guest); err != nil {
+		if err := a.askingAgain(ctx, func() error { return protect(guest) }); err != nil {
 			return err
 		}
 	}
@@ -52,6 +52,10 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *o
 	for _, g := range bulk.Guests(wire.Eligible) {
 		bulk.NoteKeptCopies(status, g.Guest, "") // Any host may get the replica, because the leader chooses again.
 	}
+	var refusal error
+	if eligible > 0 {
+		refusal = a.checkGoal(ctx, bulk.Runner, bulk.Goal(status))
+	}
 	estimate := a.surveyEstimate(ctx, bulk, status)
 	showSurvey := func(p *ui.Page) {
 		p.Protectable(bulk.All.Guests)
@@ -67,20 +71,16 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *o
 	if a.isDryRun {
 		err := a.Print(bulk.All, showSurvey)
 		bulk.WarnOfShortfalls(ctx, status)
-		if _, pause := bulk.HostsAndPause(ctx); eligible > 0 {
-			err = cmp.Or(err, operation.ErrorIfPaused(pause))
-		}
-		return err
+		return cmp.Or(err, refusal)
 	}
 	a.Show(showSurvey)
 	switch {
 	case eligible+len(bulk.Guests(wire.Ineligible)) == 0 && a.Format.ForPeople():
 		return nil
 	case eligible == 0:
-		return a.reportProtected(ctx, bulk, nil)
-	}
-	if _, pause := bulk.HostsAndPause(ctx); pause != nil {
-		return operation.ErrorIfPaused(pause)
+		return a.reportProtected(ctx, bulk, 0, nil)
+	case refusal != nil:
+		return refusal
 	}
 	var err error
 	if bulk.NoClients, err = a.askNoClients(ctx, bulk.OnLocalNetworks()...); err != nil {
@@ -94,7 +94,18 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *o
 		return err
 	}
 	bulk.Report = reporter{a, a.SyncProgress(eligible)}
-	return a.reportProtected(ctx, bulk, bulk.Run(ctx))
+	goal := bulk.Goal(status)
+	err = a.submit(ctx, bulk.Runner, goal)
+	if len(goal.Result.Guests) != eligible { // The operation has not begun.
+		return err
+	}
+	for i, g := range bulk.Guests(wire.Eligible) {
+		*g = goal.Result.Guests[i]
+	}
+	if goal.Result.IsComplete { // reportProtected has a better hint.
+		err = nil
+	}
+	return a.reportProtected(ctx, bulk, goal.Result.Degraded, err)
 }
 
 // surveyEstimate returns a sentence that says how much data is copied to protect the guests of a survey, or an empty string.
@@ -107,13 +118,13 @@ func (a *app) surveyEstimate(ctx context.Context, bulk *operation.ProtectAll, st
 
 // reportProtected prints the results of "ftctl protect --all", whose run has ended with err. It returns an error if any guest
 // is not protected.
-func (a *app) reportProtected(ctx context.Context, bulk *operation.ProtectAll, err error) error {
+func (a *app) reportProtected(ctx context.Context, bulk *operation.ProtectAll, degraded int, err error) error {
 	for _, g := range bulk.Guests(wire.EligibilityFailed) {
 		a.Say("%s on %s was not protected: %s", g.Guest, g.Host, g.Why)
 	}
-	text := phrase.Count(len(bulk.Guests(wire.EligibilityProtected))-bulk.Degraded, "guest") + " protected"
-	if bulk.Degraded > 0 {
-		text += fmt.Sprintf(", %d replicated but degraded", bulk.Degraded)
+	text := phrase.Count(len(bulk.Guests(wire.EligibilityProtected))-degraded, "guest") + " protected"
+	if degraded > 0 {
+		text += fmt.Sprintf(", %d replicated but degraded", degraded)
 	}
 	unprotected := false
 	for _, x := range []struct {

@@ -4,82 +4,85 @@ import (
 	"context"
 	"fmt"
 
-	"ftagent/internal/base/text"
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
-	"ftagent/internal/planner"
 )
 
 // This file has the changes that "ftctl protect" makes to a guest that is already protected. The guest stays protected
 // throughout.
 
-// changeSettings changes a protected guest's separation or activity log, or makes it require the watchdog. done is true if it
-// has printed the result of a dry run, so that the command has nothing left to do for this guest.
-func (a *app) changeSettings(ctx context.Context, r *operation.Runner, request wire.ProtectRequest) (done bool, err error) {
-	setsSeparation := request.Separation != ft.LevelUnset || len(request.SeparateBy) > 0
-	if !setsSeparation && !request.RequireWatchdog && request.ActivityLog == "" {
-		return false, nil
-	}
-	request.By = r.By
-	request.Hosts = wire.HostsSpec{} // changeHosts has dealt with them.
-	preview, err := r.Cluster.ChangeProtection(api.DryRun(ctx), request)
-	switch {
-	case err != nil || !preview.Changed:
-		return false, err
-	case a.isDryRun:
-		return true, a.printDryRun(preview, "%s would get these settings, and keep its replicas", request.Guest)
-	}
-	if err := a.askToConfirm(ctx, nothingChanged, "%s is protected with other settings. Change them?", request.Guest); err != nil {
-		return false, err
-	}
-	if _, err = r.Cluster.ChangeProtection(ctx, request); err != nil {
-		return false, err
-	}
-	a.Say("%s has the new settings.", request.Guest)
-	if setsSeparation {
-		a.Say("If a replica is too close to the guest now, run ftctl rebalance to move it.")
-	}
-	return false, nil
+// optionsPreview is the result of previewOptions.
+type optionsPreview struct {
+	// setsOptions is true if the command must submit its goal, even if the guest has its replicas. It is false in a dry run.
+	setsOptions bool
+	isComplete  bool // isComplete is true if the command does nothing about the guest's replicas.
 }
 
-// moveReplica replaces one of a mirrored guest's replicas with a new replica on the given host.
-func (a *app) moveReplica(ctx context.Context, r *operation.Runner, name string, to ft.HostID) error {
-	s, err := r.Cluster.Status(ctx)
-	if err != nil {
-		return err
+// previewOptions asks for confirmation before a protected guest's hosts or settings change. In a dry run, it prints the result, also
+// for the start order.
+func (a *app) previewOptions(ctx context.Context, r *operation.Runner, s ft.Status, goal *operation.Protect) (preview optionsPreview, err error) {
+	request := goal.Request
+	changes, err := r.CheckOptions(ctx, request)
+	switch {
+	case err != nil:
+		return preview, err
+	case a.isDryRun:
+		preview.isComplete, err = a.printOptions(ctx, r, s, goal, changes)
+		return preview, err
+	case changes.Hosts.Changed:
+		err = a.askToConfirm(ctx, nothingChanged, "After the change, %s. Continue?", changes.Hosts.Text)
 	}
+	if err == nil && changes.Settings.Changed {
+		err = a.askToConfirm(ctx, nothingChanged, "%s is protected with other settings. Change them?", request.Guest)
+	}
+	p := operation.PairOf(s, goal.Guests[0].Pair)
+	setsOrder := p != nil && request.Start != (wire.StartSpec{})
+	setsOnlyOrder := setsOrder && goal.Spec.Count == 0 && (len(p.Secondaries) > 0 || p.Primary == nil || operation.IsDown(p))
+	preview.setsOptions = changes.Hosts.Target != "" || changes.Settings.Changed || setsOrder
+	preview.isComplete = setsOnlyOrder || changes.Hosts.Target != "" && operation.IsDown(p) && !setsOrder
+	return preview, err
+}
+
+// printOptions prints the dry run of a change of a guest's hosts, settings and start order. isComplete is as in optionsPreview.
+func (a *app) printOptions(ctx context.Context, r *operation.Runner, s ft.Status, goal *operation.Protect, changes operation.OptionChanges) (isComplete bool, _ error) {
+	if changes.Hosts.Changed {
+		changes.Hosts.Text = "dry run: after the change, " + changes.Hosts.Text
+	}
+	if done, err := r.ReportHosts(s, goal.Request, changes.Hosts); done || err != nil {
+		return done, err
+	}
+	if changes.Settings.Changed {
+		return true, a.printDryRun(changes.Settings, "%s would get these settings, and keep its replicas", goal.Request.Guest)
+	}
+	return r.Reorder(ctx, goal.Request, goal.Spec.Count > 0, a.isDryRun)
+}
+
+// previewReplicaMove is previewReplicas for the move of a replica to another host.
+func (a *app) previewReplicaMove(ctx context.Context, r *operation.Runner, s ft.Status, goal *operation.Protect, setsOptions bool) (mustSubmit bool, _ error) {
+	name, to := goal.Request.Guest, goal.Spec.Host
 	p, err := operation.LookupPair(s, name)
 	if err != nil {
-		return err
+		return false, err
 	}
-	if p.MovablePrimary() == nil {
-		return exit.New(exit.Refused, name+" is not running, so its replica cannot be moved", "ftctl status "+text.Shell(name))
-	}
-	plan, err := r.ProposeRelocation(ctx, wire.Relocation{Pair: p.Name, Host: to, ReplicaOnly: true})
-	result := fmt.Sprintf("%s has a replica on %s", name, to)
-	if err != nil {
-		return err
-	} else if len(plan.Moves) == 0 {
-		return a.Result(plan, result+" (already)")
+	plan, err := r.PlanReplicaMove(ctx, name, p, to)
+	switch {
+	case setsOptions && (err != nil || len(plan.Moves) == 0): // The new options may allow the move.
+		return true, nil
+	case err != nil:
+		return false, err
+	case len(plan.Moves) == 0:
+		return false, a.Result(plan, fmt.Sprintf("%s has a replica on %s (already)", name, to))
 	}
 	r.NoteRemovals(ctx, plan)
 	r.WarnIfPlanDegrades(ctx, plan)
-	if a.isDryRun {
-		images := r.PreviewMovedImages(ctx, plan.Moves[0])
-		return a.Print(plan, func(p *ui.Page) {
-			p.WouldPlace(images, "the replica of %s would move from %s to %s", name, plan.Moves[0].From, to)
-			p.EndDryRun(a.estimate(ctx, plan))
-		})
+	if !a.isDryRun {
+		return true, a.askToConfirm(ctx, nothingChanged, "Move the replica of %s from %s to %s?", name, plan.Moves[0].From, to)
 	}
-	if err := a.askToConfirm(ctx, nothingChanged, "Move the replica of %s from %s to %s?", name, plan.Moves[0].From, to); err != nil {
-		return err
-	}
-	if err := r.RelocateOnly(ctx, planner.Route{Pair: p.Name, Guest: name, To: to}, p.MovablePrimary().Host); err != nil {
-		return err
-	}
-	return a.Result(plan, result)
+	images := r.PreviewMovedImages(ctx, plan.Moves[0])
+	return false, a.Print(plan, func(p *ui.Page) {
+		p.WouldPlace(images, "the replica of %s would move from %s to %s", name, plan.Moves[0].From, to)
+		p.EndDryRun(a.estimate(ctx, plan))
+	})
 }

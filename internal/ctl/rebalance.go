@@ -3,7 +3,9 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -85,7 +87,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 			if i := slices.IndexFunc(planOnlyFlags, f.Changed); i >= 0 {
 				return usage(c, "--switch and --%s cannot be combined", planOnlyFlags[i])
 			}
-			return a.rebalanceBySwitching(ctx)
+			return a.askingAgain(ctx, func() error { return a.rebalanceBySwitching(ctx) })
 		case a.isDryRun:
 			return a.previewRebalance(ctx, request, preflight)
 		case a.dumpFile != "":
@@ -107,6 +109,9 @@ var planOnlyFlags = []string{"approach", "drain", "repair-rules", "level-load", 
 // execute shows a plan, asks for confirmation, and has the cluster execute it.
 func (a *app) execute(ctx context.Context, cl Cluster, plan ft.Plan) error {
 	r := a.runner(cl)
+	if err := a.noteEffect(effectOfPlan(plan)); err != nil {
+		return err
+	}
 	if err := r.Preview(ctx, plan); err != nil {
 		return err
 	}
@@ -115,6 +120,15 @@ func (a *app) execute(ctx context.Context, cl Cluster, plan ft.Plan) error {
 		return a.previewRequest(ctx, applyRequest(cl, plan), plan, "plan %s would be executed", plan.ID)
 	}
 	return r.Execute(ctx, plan)
+}
+
+// effectOfPlan returns a text that is the same for two plans if they have the same moves.
+func effectOfPlan(plan ft.Plan) string {
+	var moves []string
+	for _, m := range plan.Moves {
+		moves = append(moves, fmt.Sprintf("%q %q %q", m.Pair, m.From, m.To))
+	}
+	return strings.Join(slices.Sorted(slices.Values(moves)), ",")
 }
 
 // applyRequest returns a function that sends the request to start a plan.
@@ -141,6 +155,8 @@ func (a *app) checkPreflight(c *cobra.Command, preflight bool) error {
 type planPreview struct {
 	request   wire.PlanRequest
 	preflight bool // preflight makes the hosts check each move.
+	// isStored is true if the leader keeps the plan for "ftctl plan apply".
+	isStored bool
 	// primariesLeave is true if the primaries on draining hosts will be moved as well, so that they are not listed as staying.
 	primariesLeave bool
 	switched       []ft.PairStatus // switched lists the guests that the command will switch over to their allowed hosts.
@@ -149,8 +165,11 @@ type planPreview struct {
 
 // previewPlan prints the plan for a request, followed by the command's other work.
 func (a *app) previewPlan(ctx context.Context, preview planPreview) error {
-	d, err := a.draftPlan(ctx, preview.request, preview.preflight)
+	d, err := a.draftPlan(ctx, preview)
 	if err != nil {
+		return err
+	}
+	if err := a.noteEffect(effectOfPlan(d.plan)); err != nil {
 		return err
 	}
 	d.plan = operation.WithoutSwitchedGuests(d.plan, preview.switched)
@@ -196,25 +215,29 @@ type draftPlan struct {
 }
 
 // draftPlan asks the leader for a plan or, with --from-dump, calculates the plan locally.
-func (a *app) draftPlan(ctx context.Context, request wire.PlanRequest, preflight bool) (d draftPlan, err error) {
+func (a *app) draftPlan(ctx context.Context, preview planPreview) (d draftPlan, err error) {
 	if a.dumpFile != "" {
-		return a.draftOffline(request)
+		return a.draftOffline(preview.request)
 	}
 	cl, err := a.cluster()
 	if err != nil {
 		return d, err
 	}
 	r := a.runner(cl)
-	if d.plan, err = r.Propose(ctx, request); err != nil {
+	propose := r.Draft
+	if preview.isStored {
+		propose = r.Propose
+	}
+	if d.plan, err = propose(ctx, preview.request); err != nil {
 		return d, err
 	}
 	d.hosts, d.pause = r.HostsAndPause(ctx)
-	if len(d.plan.Moves) > 0 {
+	if len(d.plan.Moves) > 0 && preview.isStored {
 		if err := applyRequest(cl, d.plan)(api.DryRun(ctx)); ft.HasCode(err, ft.FaultRefused) {
 			d.cannotStartErr = err
 		}
 	}
-	if preflight {
+	if preview.preflight {
 		r.Preflight(ctx, &d.plan)
 	}
 	r.NoteRemovals(ctx, d.plan)

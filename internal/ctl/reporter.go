@@ -57,10 +57,10 @@ func (r reporter) ConfirmPlan(ctx context.Context, plan ft.Plan) error {
 	return r.Confirm(ctx, r.question(ctx, plan), "nothing was moved", "use --yes to execute the plan without confirmation")
 }
 
-// ConfirmLater asks whether a drain of target, which cannot start now because of delayErr, should be left to the leader.
-func (r reporter) ConfirmLater(ctx context.Context, target string, delayErr error) error {
-	return r.askToConfirm(ctx, nothingChanged, "%v. Close %s now, and let the leader move its replicas later, which deletes the old ones?", delayErr, target)
-}
+func (r reporter) Failure(err error) { r.reportError(r.command.Context(), err) }
+
+// RunPrograms has nothing to do, because only the Reporter of a maintenance round runs programs.
+func (reporter) RunPrograms(context.Context) error { return nil }
 
 // question returns the confirmation prompt for a plan. The prompt names the replicas that will be deleted, because a replica
 // moves by creating a new one and deleting the old one.
@@ -107,7 +107,11 @@ func (r reporter) Detached(ctx context.Context, plan string) error {
 	return r.Result(v, "")
 }
 
-func (r reporter) ShowDrains(ctx context.Context, s ft.Status) {
+func (r reporter) ShowDrains(ctx context.Context) {
+	s, err := r.status(ctx)
+	if err != nil || s.Controls == nil {
+		return
+	}
 	s.CountInstances()
 	r.Show(func(p *ui.Page) {
 		r.explainDrains(ctx, p, &s)

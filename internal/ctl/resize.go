@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -41,7 +42,7 @@ func (a *app) resizeCommand() *cobra.Command {
 		ValidArgsFunction: a.completeArgs(pairNames),
 	}
 	overcommit := c.Flags().Bool("overcommit", false, "let a thin disk grow by more than a host's free space")
-	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
+	return a.setOperationAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
 		bytes, adds, err := parseDiskSize(args[2])
 		if err != nil {
 			return usage(c, "%v", err)
@@ -75,6 +76,14 @@ func parseDiskSize(s string) (bytes uint64, adds bool, err error) {
 
 // resize grows a disk to the absolute size that growth specifies, after a dry run and a confirmation.
 func (a *app) resize(ctx context.Context, r *operation.Runner, name string, growth wire.Growth) error {
+	s, err := r.Cluster.Status(ctx)
+	if err != nil {
+		return err
+	}
+	guest, err := operation.RunningGuest(s, name)
+	if err != nil {
+		return err
+	}
 	plan, err := r.Resize(api.DryRun(ctx), name, growth)
 	disk := "disk " + growth.Disk + " of " + name
 	from := phrase.DiskSize(plan.FromBytes, growth.Bytes)
@@ -84,17 +93,25 @@ func (a *app) resize(ctx context.Context, r *operation.Runner, name string, grow
 		return err
 	case plan.FromBytes == growth.Bytes:
 		return a.Result(plan, disk+" has "+size+" already")
-	case a.isDryRun:
+	}
+	goal := &operation.Resize{Scope: operation.ScopeOfGuests(guest).ByName(), To: growth, FromBytes: plan.FromBytes}
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return err
+	}
+	if a.isDryRun {
 		return a.printDryRun(plan, "%s would grow from %s to %s%s", disk, from, size, replicasSuffix(plan))
 	}
 	if err := a.askToConfirm(ctx, nothingChanged, "Grow %s from %s to %s? That cannot be undone.", disk, from, size); err != nil {
 		return err
 	}
-	resized, err := r.Resize(ctx, name, growth)
-	if err != nil {
+	err = a.submit(ctx, r, goal)
+	if err != nil && !ft.NotApplied(err) {
 		a.Warn("to retry without growing the disk twice, run ftctl resize %s %s %s", text.Shell(name), text.Shell(growth.Disk), strings.ReplaceAll(size, " ", ""))
+	}
+	if err != nil {
 		return err
 	}
+	resized := goal.Result
 	if len(resized.Replicas) < len(plan.Replicas) {
 		a.Warn("%s lost a replica during the resize; see ftctl status %s", name, text.Shell(name))
 	}

@@ -18,6 +18,7 @@ import (
 	"ftagent/internal/archive/definition"
 	"ftagent/internal/config"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/operation"
 )
 
 const restoreLong = `Restores a guest from a restore point on an archive (a backup server). The command has two uses: in
@@ -212,11 +213,6 @@ func (r *restoreRun) readAt(c *cobra.Command) (err error) {
 	return nil
 }
 
-// lossNotAccepted returns the refusal for a restore that would lose data without the user's consent.
-func lossNotAccepted(loss string) error {
-	return exit.New(exit.Refused, loss, "--no-undo accepts the loss")
-}
-
 // acceptLoss returns an error unless the user accepts the data loss that loss describes, either with --no-undo or at a prompt.
 // --yes alone does not accept it. unattended is true if --yes was given, so that nobody can be asked.
 func (r *restoreRun) acceptLoss(ctx context.Context, unattended bool, loss string) error {
@@ -225,7 +221,7 @@ func (r *restoreRun) acceptLoss(ctx context.Context, unattended bool, loss strin
 		r.Warn("%s", loss)
 		return nil
 	case unattended:
-		return lossNotAccepted(loss)
+		return operation.LossNotAccepted(loss)
 	}
 	r.Warn("%s", loss)
 	r.Yes = false // An earlier confirmation did not cover this loss.

@@ -325,5 +325,5 @@ func (r *clusterRestore) resumeCommandLine(guest string, source ft.RestoreSource
 	for _, dir := range r.bootFiles {
 		words = append(words, "--boot-files", text.Shell(dir))
 	}
-	return strings.Join(words, " ") + r.archiveFlag(source)
+	return strings.Join(words, " ") + operation.ArchiveFlag(r.initialStatus, source)
 }

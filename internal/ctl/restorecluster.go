@@ -71,6 +71,9 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 		return run.nothingToRestore()
 	}
 	run.planStarts(guests)
+	if err := run.checkGoal(ctx, run.runner(run.cl), run.goalFor(guests)); err != nil {
+		return err
+	}
 	if err := run.confirmRestores(ctx, guests); err != nil {
 		return err
 	}
@@ -160,16 +163,10 @@ func checkNameIsUnused(g guestRestore, earlier []guestRestore) error {
 // the guests before it use up memory.
 func (r *clusterRestore) checkRestore(ctx context.Context, g *guestRestore) (err error) {
 	request := g.Request
-	if !g.continuesEarlier() {
-		request.ID = "dry-run"
-		request.Do = wire.RestorePrepare
-		if request.Host, err = r.runner(r.cl).HostFor(ctx, g.Restoration); err == nil {
-			err = checkWithDryRun(ctx, bindRequest(r.cl.Restore, request))
-		}
-		keepsEarlierHost := g.Request.New && g.Request.Host != ""
-		if keepsEarlierHost && ft.HasCode(err, ft.FaultRefused) {
-			r.Warn("an unfinished restore has chosen %s for %s; to choose a host again, first run %s", request.Host, request.Guest, cancelCommand(request.Guest))
-		}
+	request.Host, err = r.runner(r.cl).CheckRestore(ctx, g.Restoration)
+	keepsEarlierHost := g.Request.New && g.Request.Host != ""
+	if keepsEarlierHost && ft.HasCode(err, ft.FaultRefused) {
+		r.Warn("an unfinished restore has chosen %s for %s; to choose a host again, first run %s", request.Host, request.Guest, cancelCommand(request.Guest))
 	}
 	// With --all, the restore itself waits for a cluster that is temporarily unavailable, for example because it has just started.
 	waitsForCluster := r.all && !r.isDryRun && g.Lost == nil
@@ -179,7 +176,7 @@ func (r *clusterRestore) checkRestore(ctx context.Context, g *guestRestore) (err
 	loss := r.certainLoss(*g)
 	cannotAcceptLoss := r.unattended && !r.noUndo
 	if err == nil && loss != "" && cannotAcceptLoss {
-		err = lossNotAccepted(loss)
+		err = operation.LossNotAccepted(loss)
 	}
 	if !r.all {
 		g.Request.Host = request.Host
@@ -224,27 +221,45 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 	}
 }
 
-// restoreGuests restores the guests one at a time, so that the most important guest has the link's full bandwidth. With --all,
-// it continues after a failure.
-func (r *clusterRestore) restoreGuests(ctx context.Context, guests []guestRestore) error {
-	failed := 0
+// goalFor returns the goal of restoring some guests.
+func (r *clusterRestore) goalFor(guests []guestRestore) *operation.Restore {
+	var all []operation.Restoration
 	for _, g := range guests {
-		progress, err := r.restoreGuest(ctx, g)
-		if progress.Stage == ft.RestoreDone && !progress.Halted {
-			r.printSummary(progress, g.Request.StayOff)
-		}
-		if err != nil && (!r.all || ctx.Err() != nil) {
-			return err
-		} else if err != nil {
-			progress.Guest = g.Request.Guest
-			progress.UUID = g.Request.UUID
-			progress.Error = err.Error()
-			failed++
-			r.warnWithHint(err)
-		}
-		r.answer.Restores = append(r.answer.Restores, progress)
+		g.AcceptsLoss = g.AcceptsLoss || r.noUndo
+		all = append(all, g.Restoration)
 	}
-	return r.printOutcome("", len(guests), failed)
+	goal := operation.RestoreOf(r.initialStatus, all)
+	goal.Several, goal.Asks = r.all, !r.unattended
+	return goal
+}
+
+// restoreGuests has the guests restored. If a guest's current state cannot be saved for an undo, the operation ends, the user is asked,
+// and another operation continues with that guest.
+func (r *clusterRestore) restoreGuests(ctx context.Context, guests []guestRestore) error {
+	attempted, failed := len(guests), 0
+	for len(guests) > 0 {
+		goal := r.goalFor(guests)
+		err := r.submit(ctx, r.runner(r.cl), goal)
+		r.answer.Restores = append(r.answer.Restores, goal.Result.Restores...)
+		failed += goal.Result.Failed
+		if guests = guests[len(goal.Result.Restores):]; len(guests) == 0 {
+			break
+		}
+		if goal.Result.Loss == "" {
+			return err
+		}
+		switch err := r.acceptLoss(ctx, r.unattended, goal.Result.Loss); {
+		case err == nil:
+			guests[0].Request.NoUndo = true
+		case !r.all || ctx.Err() != nil:
+			return err
+		default:
+			r.warnWithHint(err)
+			r.answer.Restores = append(r.answer.Restores, ft.RestoreProgress{Guest: guests[0].Request.Guest, UUID: guests[0].Request.UUID, Error: err.Error()})
+			guests, failed = guests[1:], failed+1
+		}
+	}
+	return r.printOutcome("", attempted, failed)
 }
 
 // printOutcome prints the result. It returns an error if any attempted restore has failed, or if any guest was refused beforehand.
@@ -257,39 +272,7 @@ func (r *clusterRestore) printOutcome(line string, attempted, failed int) error 
 		what := fmt.Sprintf("%s would fail, out of %d", phrase.Count(failed+refused, "restore"), attempted+refused)
 		return exit.New(exit.Failed, what, "without --dry-run, the command restores the other guests")
 	}
-	what := fmt.Sprintf("%s failed, out of %d", phrase.CountOf(failed+refused, "restore has", "restores have"), attempted+refused)
-	return exit.New(exit.Failed, what, "run the same command again to restore the remaining guests")
-}
-
-// restoreGuest restores one guest. If its current state cannot be saved for an undo, the user must accept that.
-func (r *clusterRestore) restoreGuest(ctx context.Context, g guestRestore) (ft.RestoreProgress, error) {
-	g.ConfirmNoUndo = func(ctx context.Context, why string) error { return r.acceptNoUndo(ctx, g, why) }
-	return r.runner(r.cl).Restore(ctx, g.Restoration)
-}
-
-// printSummary prints the result of a completed restore, and the commands that undo it or clean up after it.
-func (r *clusterRestore) printSummary(progress ft.RestoreProgress, staysOff bool) {
-	line := fmt.Sprintf("%s is running on %s, restored from %s; %.1f MiB were transferred", progress.Guest, progress.Host, phrase.RestoreSource(progress.Source), float64(progress.SentBytes)/(1<<20))
-	if staysOff {
-		line = fmt.Sprintf("%s was restored on %s from %s, and remains shut off", progress.Guest, progress.Host, phrase.RestoreSource(progress.Source))
-	} else if !progress.New || r.fromRecoveryInstance {
-		line += fmt.Sprintf(", and the guest was down for %.0f s", progress.DownS)
-	}
-	r.Say("%s", line)
-	if progress.UndoPoint > 0 {
-		r.Say("  To undo the restore: ftctl restore %s --in-place --at %d%s", text.Shell(progress.Guest), progress.UndoPoint, r.archiveFlag(progress.Source))
-	}
-	if r.fromRecoveryInstance {
-		r.Say("  To clean up on the archive: ftctl restore %s --remove", text.Shell(progress.Source.RecoveryInstance))
-	}
-}
-
-// archiveFlag returns the --archive flag for a suggested command, or an empty string if the cluster has only one archive.
-func (r *clusterRestore) archiveFlag(source ft.RestoreSource) string {
-	if len(r.initialStatus.Archives) > 1 {
-		return " --archive " + source.Archive
-	}
-	return ""
+	return operation.RestoresFailed(failed+refused, attempted+refused)
 }
 
 // cancelCommand returns the command that makes the cluster forget a guest's unfinished restore.

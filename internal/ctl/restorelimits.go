@@ -97,6 +97,5 @@ func whyNoUndo(inCluster ft.GuestStatus) string {
 
 // acceptNoUndo returns an error unless the user accepts a rollback that cannot be undone. why is the reason.
 func (r *clusterRestore) acceptNoUndo(ctx context.Context, g guestRestore, why string) error {
-	loss := fmt.Sprintf("the data that %s has written in the cluster since its last restore point would be lost: %s", g.Request.Guest, why)
-	return r.acceptLoss(ctx, r.unattended, loss)
+	return r.acceptLoss(ctx, r.unattended, operation.DescribeNoUndo(g.Request.Guest, why))
 }

@@ -27,12 +27,13 @@ func (a *app) switchTo(ctx context.Context, cl Cluster, names []string, target s
 		return err
 	}
 	r := a.runner(cl)
-	r.Prefer = true
 	routes, err := r.Routes(ctx, pairs, target)
 	if err != nil {
 		return err
 	}
-	return a.followRoutes(ctx, r, s, routes)
+	goal := operation.SwitchAlong(s, routes)
+	goal.Named, goal.Prefer = true, true
+	return a.followRoutes(ctx, r, s, goal)
 }
 
 // rebalanceBySwitching implements "ftctl rebalance --switch".
@@ -55,7 +56,7 @@ func (a *app) rebalanceBySwitching(ctx context.Context) error {
 		}
 		return a.Result(routesAnswer{1, routes}, "nothing to do: no switchover would balance the hosts better without degrading a guest")
 	}
-	if err := a.followRoutes(ctx, a.runner(cl), s, routes); err != nil || !a.useExitCode {
+	if err := a.followRoutes(ctx, a.runner(cl), s, operation.SwitchAlong(s, routes)); err != nil || !a.useExitCode {
 		return err
 	}
 	// The dry run has found something to move, and --exit-code was given.
@@ -66,48 +67,39 @@ func isAwayFromPreferredHost(g ft.GuestStatus) bool {
 	return g.PreferredHost != "" && g.PreferredHost != g.Host
 }
 
-// followRoutes shows the guests' routes, asks for confirmation, and then moves one guest at a time. A route is the sequence of
+// followRoutes shows the guests' routes, asks for confirmation, and then has one guest moved at a time. A route is the sequence of
 // replica moves and switchovers that takes a guest to its destination.
-func (a *app) followRoutes(ctx context.Context, r *operation.Runner, s ft.Status, routes []planner.Route) error {
-	anyGuestMoves := false
+func (a *app) followRoutes(ctx context.Context, r *operation.Runner, s ft.Status, goal *operation.Switch) error {
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return err
+	}
+	routes := goal.Routes
+	anyGuestMoves, setsPreferredHost := false, false
 	for _, route := range routes {
-		// Leaves is set if the route must move a replica, which a pause prevents.
-		if pause := operation.PauseOf(s); pause != nil && route.Leaves != "" {
-			return operation.ErrorIfPaused(pause)
-		}
 		r.NoteKeptCopies(s, route.Pair, route.To)
 		if err := r.AnnounceRoute(ctx, *operation.PairOf(s, route.Pair), route); err != nil {
 			return err
 		}
 		anyGuestMoves = anyGuestMoves || route.To != route.From
+		if goal.SetsPreferredHost(s, route) {
+			setsPreferredHost = true
+			r.Note(route.Guest, string(route.To)+" becomes its preferred host")
+		}
 	}
 	r.WarnIfRoutesDegrade(ctx, routes...)
 	unreachable := r.WarnIfAddressesStay(s, routes...)
 	switch {
-	case !anyGuestMoves:
+	case !anyGuestMoves && !setsPreferredHost:
 		return a.Result(routesAnswer{1, routes}, "")
 	case a.isDryRun:
 		return a.Result(routesAnswer{1, routes}, "dry run: nothing was moved")
-	}
-	if err := a.askToConfirm(ctx, nothingDone, "%s", unreachable.Ask("Continue?")); err != nil {
-		return err
-	}
-	r.Report = stepsOnly{r.Report}
-	for _, route := range routes {
-		if err := r.MoveAlongRoute(ctx, route); err != nil {
+	case anyGuestMoves:
+		if err := a.askToConfirm(ctx, nothingDone, "%s", unreachable.Ask("Continue?")); err != nil {
 			return err
 		}
 	}
-	return a.Result(routesAnswer{1, routes}, "")
-}
-
-// stepsOnly is a reporter that prints the result of each step only as text. JSON and YAML output then consists of a single
-// final result.
-type stepsOnly struct{ operation.Reporter }
-
-func (r stepsOnly) Result(_ any, line string) error {
-	if line != "" {
-		r.Say("%s", line)
+	if err := a.submit(ctx, r, goal); err != nil {
+		return err
 	}
-	return nil
+	return a.Result(routesAnswer{1, routes}, "")
 }

@@ -192,16 +192,23 @@ func (a *app) ruleListCommand() *cobra.Command {
 // keepUnprotected implements "ftctl unprotect" for a guest that is not protected. If a rule matches the guest, the guest is
 // exempted from all rules.
 func (a *app) keepUnprotected(ctx context.Context, cl Cluster, s *ft.Status, name string) error {
-	exempted := false
+	goal := &operation.Unprotect{}
 	for _, g := range summary.Find(s, name) {
-		if g.Rule == nil {
-			continue
+		if g.Rule != nil {
+			goal.Guests = append(goal.Guests, operation.Guest{UUID: g.UUID, Name: g.Name})
 		}
-		response, err := a.changeRules(ctx, cl, wire.RuleRequest{Exempt: g.UUID})
-		if err != nil {
+	}
+	exempted := len(goal.Guests) > 0
+	if exempted {
+		if err := a.checkGoal(ctx, a.runner(cl), goal); err != nil {
 			return err
 		}
-		exempted = exempted || response.Changed
+	}
+	if exempted && !a.isDryRun {
+		if err := a.submit(ctx, a.runner(cl), goal); err != nil {
+			return err
+		}
+		exempted = goal.Result.Exempted
 	}
 	switch answer := operation.Unprotected(name); {
 	case !exempted:

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ftagent/internal/base/text"
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/selftest"
 	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ft"
@@ -23,8 +22,12 @@ import (
 
 // Cluster is the part of an agent's API that the commands need. Errors that come from a host have the type *ft.Fault.
 type Cluster interface {
-	api.Operator
 	operation.Cluster
+	agentRequests
+}
+
+// agentRequests has the requests of the commands that no operation needs.
+type agentRequests interface {
 	setup.Cluster
 	selftest.Hosts
 
@@ -100,7 +103,7 @@ func (a *app) connect(host string) (Cluster, error) {
 	if err != nil || a.Changed == nil {
 		return cl, err
 	}
-	return changeTracker{cl, a.noteChange}, nil
+	return changeTracker{operation.Tracker{Cluster: cl, NoteChange: a.noteChange}, cl}, nil
 }
 
 // optionalCluster returns a client for requests that only add details to a command's output. It returns nil with --from-dump,

@@ -63,7 +63,7 @@ func (a *app) switchCommand() *cobra.Command {
 	}
 	to := c.Flags().String("to", "", "move it to this `HOST|LEVEL=NAME` (default: the host of its replica)")
 	a.changeFlags(c)
-	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, names []string) error {
+	return a.setOperationAction(c, func(ctx context.Context, cl Cluster, names []string) error {
 		if c.Flags().Changed("to") {
 			return a.switchTo(ctx, cl, names, *to)
 		}
@@ -86,23 +86,24 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 	}
 	for i, p := range pairs {
 		if err := operation.MaySwitch(p); err != nil {
-			return err
+			return operation.PreferRollback(s, p.Name, err)
 		}
 		// Put the best destination first among the guest's replicas.
 		pairs[i] = operation.WithBestDestination(s, p)
 	}
 	r := a.runner(cl)
-	r.Prefer = true
 	var routes []planner.Route
 	for _, p := range pairs {
-		err := checkWithDryRun(ctx, bindRequest(cl.StartFailover, wire.FailoverRequest{Pair: p.Name, Switch: true, To: operation.Target(p)}))
-		if operation.StopsSwitchover(p, err) {
-			return err
-		}
+		routes = append(routes, planner.Route{Pair: p.Name, Guest: p.Called(), From: p.MovablePrimary().Host, To: p.FirstSecondary().Host})
+	}
+	goal := &operation.Switch{Scope: operation.ScopeOfPairs(s, pairs...).ByName(), Routes: routes, ToReplicas: true, Prefer: true}
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return err
+	}
+	for _, p := range pairs {
 		if err := r.AnnounceSwitchover(ctx, p, a.Yes, a.isDryRun); err != nil {
 			return err
 		}
-		routes = append(routes, planner.Route{Pair: p.Name, To: p.FirstSecondary().Host})
 	}
 	r.WarnIfRoutesDegrade(ctx, routes...)
 	unreachable := r.WarnIfAddressesStay(s, routes...)
@@ -119,7 +120,7 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 	if err := a.askToConfirm(ctx, nothingDone, "%s", unreachable.Ask("Continue?")); err != nil {
 		return err
 	}
-	return r.Switchover(ctx, pairs)
+	return a.submit(ctx, r, goal)
 }
 
 // cancelSwitchover implements "ftctl cancel --switchover". plans holds the command's arguments, and must be empty.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -60,14 +61,16 @@ func (a *app) unprotectCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		s, err := cl.Status(ctx)
-		if err != nil {
-			return err
-		}
-		if all {
-			return a.unprotectAll(ctx, a.runner(cl), s, strings.Join(args, ""))
-		}
-		return a.unprotect(ctx, cl, s, args[0])
+		return a.askingAgain(ctx, func() error {
+			switch s, err := cl.Status(ctx); {
+			case err != nil:
+				return err
+			case all:
+				return a.unprotectAll(ctx, a.runner(cl), s, strings.Join(args, ""))
+			default:
+				return a.unprotect(ctx, cl, s, args[0])
+			}
+		})
 	})
 }
 
@@ -88,6 +91,11 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 		return a.keepUnprotected(ctx, cl, &s, name)
 	}
 	r := a.runner(cl)
+	goal := &operation.Unprotect{Scope: operation.ScopeOfPairs(s, *p).ByName()}
+	goal.Detach = r.Detach
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return err
+	}
 	preview, err := cl.Unprotect(api.DryRun(ctx), wire.UnprotectRequest{Pair: p.Name})
 	if err != nil {
 		return err
@@ -106,7 +114,7 @@ func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name strin
 	if err := a.confirmUnprotect(ctx, *p, len(p.Secondaries) > 0); err != nil {
 		return err
 	}
-	return r.Unprotect(ctx, *p)
+	return a.submit(ctx, r, goal)
 }
 
 // previewUnprotect prints the result of a dry run of "ftctl unprotect".
@@ -140,6 +148,10 @@ func (a *app) unprotectAll(ctx context.Context, r *operation.Runner, s ft.Status
 	if len(pairs) == 0 {
 		return a.Result(pairsAnswer{s.Version, s.Level, pairs}, "nothing to do: no guest is protected")
 	}
+	goal := &operation.Unprotect{Scope: operation.ScopeOfPairs(s, pairs...), Several: true}
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return err
+	}
 	a.Show(func(p *ui.Page) { p.Replicas(pairs) })
 	r.NoteRestarts(pairs...)
 	for _, pair := range pairs {
@@ -153,17 +165,11 @@ func (a *app) unprotectAll(ctx context.Context, r *operation.Runner, s ft.Status
 	if err := a.askToConfirm(ctx, nothingChanged, "Delete the replicas of %s, with their disks?", phrase.Count(len(pairs), "guest")); err != nil {
 		return err
 	}
-	remaining := r.UnprotectAll(ctx, pairs)
-	text := fmt.Sprintf("%d of %s no longer protected", len(pairs)-len(remaining), phrase.Count(len(pairs), "guest"))
-	switch err := a.Result(pairsAnswer{s.Version, s.Level, remaining}, text); {
-	case err != nil:
+	err = a.submit(ctx, r, goal)
+	if goal.Result.Remaining == nil { // The operation has not begun.
 		return err
-	case ctx.Err() != nil:
-		return exit.New(exit.Interrupted, "interrupted: "+text, "run ftctl unprotect --all to continue with the remaining guests")
-	case len(remaining) > 0:
-		return exit.New(exit.Failed, "some guests are still protected", "fix the problems above, and try again; ftctl guests shows what each guest is waiting for")
 	}
-	return nil
+	return cmp.Or(a.Result(pairsAnswer{s.Version, s.Level, goal.Result.Remaining}, goal.Summary()), err)
 }
 
 // protectedOn returns the mirrored guests and COLO pairs, sorted by name. If target is not empty, it returns only those that

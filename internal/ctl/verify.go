@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -52,7 +53,7 @@ func (a *app) verifyCommand() *cobra.Command {
 	c.Flags().BoolVar(&v.all, "all", false, "verify all mirrored guests")
 	c.Flags().BoolVar(&v.stop, "stop", false, "stop running verifications")
 	a.changeFlags(c)
-	return a.setClusterAction(c, func(ctx context.Context, cl Cluster, args []string) error {
+	return a.setOperationAction(c, func(ctx context.Context, cl Cluster, args []string) error {
 		if v.all && len(args) > 0 {
 			return usage(c, "--all takes no arguments: %q", args[0])
 		}
@@ -62,53 +63,46 @@ func (a *app) verifyCommand() *cobra.Command {
 
 // run starts the verifications and waits for their results, or stops them with --stop.
 func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
-	pairs, err := v.pairs(ctx, cl, args)
+	s, err := cl.Status(ctx)
 	if err != nil {
 		return err
 	}
-	all := operation.ToVerify(pairs)
-	if v.stop { // A guest has only one verification at a time, so one request for each guest is enough.
-		for i := range all {
-			all[i].Replica = ""
-		}
-		all = slices.CompactFunc(all, func(a, b operation.Verified) bool { return a.Pair == b.Pair })
-	}
+	pairs, err := v.pairs(s, args)
+	all := operation.ToVerify(pairs, v.stop)
 	switch {
+	case err != nil:
+		return err
 	case len(all) == 0 && v.stop:
 		return v.Result(verificationsAnswer{1, all}, "nothing to do: no verification is running")
 	case len(all) == 0:
 		return v.Result(verificationsAnswer{1, all}, "nothing to do: no mirrored guest has disks of its own")
-	case v.isDryRun:
-		return v.previewAll(ctx, cl, all)
-	case v.stop:
-		return v.stopAll(ctx, cl, all)
-	case v.all:
+	}
+	goal := &operation.Verify{Scope: operation.ScopeOfPairs(s, pairs...), Several: v.all, Stop: v.stop}
+	goal.Named = !v.all
+	if v.isDryRun {
+		return v.previewAll(ctx, cl, goal, all)
+	}
+	if v.all && !v.stop {
 		if err := v.askToConfirm(ctx, nothingDone, "Read all disks of %s on both hosts?", phrase.Count(len(pairs), "guest")); err != nil {
 			return err
 		}
 	}
-	if err := v.runner(cl).Verify(ctx, all, v.target.Reason); err != nil {
+	err = v.submit(ctx, v.runner(cl), goal)
+	all = goal.Result
+	switch {
+	case err != nil && (v.stop || len(all) == 0):
 		return err
+	case v.stop:
+		return v.Result(verificationsAnswer{1, all}, "stopped "+phrase.Count(len(all), "verification"))
+	case err != nil: // The table says why.
+		err = exit.Silent(exit.Failed)
 	}
-	if !v.all && len(all) == 1 && all[0].Err() != nil {
-		return all[0].Err()
-	}
-	if err := v.Print(verificationsAnswer{1, all}, func(p *ui.Page) { p.Verified(all) }); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(all, func(g operation.Verified) bool { return g.Verification.Differed() || !g.Verification.Complete() }) {
-		return exit.Silent(exit.Failed)
-	}
-	return nil
+	return cmp.Or(v.Print(verificationsAnswer{1, all}, func(p *ui.Page) { p.Verified(all) }), err)
 }
 
 // pairs returns the named guest or, with --all, every mirrored guest that has a replica of its disks. With --stop, it returns
 // only guests that are being verified.
-func (v *verify) pairs(ctx context.Context, cl Cluster, args []string) ([]ft.PairStatus, error) {
-	s, err := cl.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (v *verify) pairs(s ft.Status, args []string) ([]ft.PairStatus, error) {
 	pairs := slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairStatus) bool {
 		return !p.Mechanism.Has(ft.DiskReplica) || p.Protection == nil || p.Protection.Shared
 	})
@@ -119,34 +113,20 @@ func (v *verify) pairs(ctx context.Context, cl Cluster, args []string) ([]ft.Pai
 		}
 		pairs = []ft.PairStatus{*p}
 	}
-	return slices.DeleteFunc(pairs, func(p ft.PairStatus) bool {
-		return v.stop && (p.Protection == nil || !p.Protection.Verifying.Running())
-	}), nil
+	return slices.DeleteFunc(pairs, func(p ft.PairStatus) bool { return v.stop && operation.IsNotBeingVerified(p) }), nil
 }
 
 // previewAll is the dry run of "ftctl verify". A busy host does not count as a refusal, because the real run would wait for it.
-func (v *verify) previewAll(ctx context.Context, cl Cluster, all []operation.Verified) error {
+func (v *verify) previewAll(ctx context.Context, cl Cluster, goal *operation.Verify, all []operation.Verified) error {
+	if err := v.checkGoal(ctx, v.runner(cl), goal); err != nil {
+		return err
+	}
 	for i := range all {
 		err := checkWithDryRun(ctx, bindRequest(cl.Verify, wire.VerifyRequest{Pair: all[i].Pair, Replica: all[i].Replica, Stop: v.stop}))
-		switch {
-		case err == nil || operation.IsBusy(err):
-		case !v.all:
-			return err
-		default:
+		if err != nil && !operation.IsBusy(err) {
 			all[i].Refused = err.Error()
 		}
 	}
 	v.Show(func(p *ui.Page) { p.WouldVerify(all, v.stop) })
 	return v.Result(verificationsAnswer{1, all}, ui.DryRun)
-}
-
-func (v *verify) stopAll(ctx context.Context, cl Cluster, all []operation.Verified) error {
-	for i := range all {
-		verification, err := cl.Verify(ctx, wire.VerifyRequest{Pair: all[i].Pair, Stop: true, By: v.runner(cl).By, Reason: v.target.Reason})
-		if err != nil {
-			return err
-		}
-		all[i].Verification = &verification
-	}
-	return v.Result(verificationsAnswer{1, all}, "stopped "+phrase.Count(len(all), "verification"))
 }

@@ -80,8 +80,8 @@ func (a *app) web(ctx context.Context, port uint16) error {
 	return webui.ServeInteractive(ctx, ln, webui.ActionOptions{
 		Host: ft.HostID(cmp.Or(a.target.Host, "this host")), Source: cl, Role: role, Closed: terminalCtx.Done(),
 		Flags: a.targetFlags(), Points: a.pointsForWebUI,
-		Run: func(ctx context.Context, args []string, out io.Writer) bool {
-			return a.runEmbedded(ctx, args, out, out)
+		Run: func(ctx context.Context, args []string, shown *webui.Shown, out io.Writer) bool {
+			return a.runEmbedded(ctx, args, shown, out, out)
 		},
 		Say: func(line string) {
 			printing.Lock()
@@ -103,11 +103,11 @@ func (a *app) targetFlags() (flags []string) {
 
 // runEmbedded runs another ftctl command in this process, and reports whether it has succeeded. The command gets neither the
 // terminal nor signals, which stay with "ftctl web".
-func (a *app) runEmbedded(ctx context.Context, args []string, stdout, stderr io.Writer) bool {
+func (a *app) runEmbedded(ctx context.Context, args []string, shown *webui.Shown, stdout, stderr io.Writer) bool {
 	o := Options{
 		Version: a.o.Version, By: a.o.By, Connect: a.o.Connect,
 		ConfigFile: a.o.ConfigFile, ArchiveFile: a.o.ArchiveFile, Socket: a.o.Socket,
-		Args: args, Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, embedded: true,
+		Args: args, Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, embedded: true, shown: shown,
 	}
 	return Run(ctx, o) == exit.Done
 }
@@ -116,7 +116,7 @@ func (a *app) runEmbedded(ctx context.Context, args []string, stdout, stderr io.
 // them as an error, together with the restore points.
 func (a *app) pointsForWebUI(ctx context.Context, guest string) (points []webui.Point, err error) {
 	var out, stderr bytes.Buffer
-	succeeded := a.runEmbedded(ctx, slices.Concat([]string{"points", "-o", "json"}, a.targetFlags(), []string{"--", guest}), &out, &stderr)
+	succeeded := a.runEmbedded(ctx, slices.Concat([]string{"points", "-o", "json"}, a.targetFlags(), []string{"--", guest}), nil, &out, &stderr)
 	if ctx.Err() != nil { // The abandoned command may still write to the buffers, so they must not be read.
 		return nil, ctx.Err()
 	}

@@ -44,6 +44,13 @@ const (
 
 	CauseCannotStart Cause = "cannot-start" // libvirt refused to start the guest; the status shows whether a replica takes over
 	CauseNoMemory    Cause = "no-memory"    // the start would take the guest's host beyond its memory limit
+
+	CauseInProgress Cause = "in-progress" // another operation must end first
+	CauseReplaced   Cause = "replaced"    // a newer request has ended the operation
+	CauseCancelled  Cause = "cancelled"   // an operator has cancelled the operation
+	CauseChanged    Cause = "changed"     // the operation would no longer do what was shown; show it again
+	CauseUpgrading  Cause = "upgrading"   // the leader can store the request only after the upgrade is finished
+	CauseNotFound   Cause = "not-found"   // the request names a guest, a host or an operation that does not exist
 )
 
 // CauseOf returns the cause of the Fault in err. It returns an empty Cause if err is not a Fault or has no cause.
@@ -66,7 +73,9 @@ type Fault struct {
 	Refusal    *Refusal  `json:"refusal,omitempty"` // the answer of the host that refused an order or a reservation
 	// Cause is a machine-readable reason. `unsettled`, `in-plan` or `catching-up`: the same request may succeed later;
 	// `cannot-start`: libvirt refused to start the guest; `no-memory`: the guest does not fit into its host's memory limit;
-	// `no-pair`: the leader knows no such pair; `no-endpoint`: the agent does not know the request.
+	// `no-pair`: the leader knows no such pair; `no-endpoint`: the agent does not know the request;
+	// `in-progress`: another operation must end first; `replaced` or `cancelled`: a newer request or an operator has ended the
+	// operation; `changed`: the operation would no longer do what was shown.
 	Cause Cause  `json:"cause,omitempty"`
 	Field string `json:"field,omitempty"` // the key of the request that the agent does not know
 }

@@ -6,7 +6,9 @@ const (
 	// LedgerMinimum is the lowest version at which a leader works. A leader that finds a lower one raises it first.
 	LedgerMinimum = 5
 	// LedgerNewest is the newest version that this agent can apply. An upgraded cluster gets it from ftctl cluster finish-upgrade.
-	LedgerNewest = 5
+	LedgerNewest = 6
+	// LedgerOperations is the version from which the ledger stores operations.
+	LedgerOperations = 6
 )
 
 // LedgerOf is what a host reports about its copy of the cluster state (the Raft log).

@@ -3,7 +3,6 @@ package operation
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -77,7 +76,7 @@ func checkDestinationAllowed(p ft.PairStatus) error {
 	return nil
 }
 
-// AnnounceAllowedMoves reports what SwitchToAllowedHosts would do, and returns the guests whose addresses would stay behind.
+// AnnounceAllowedMoves reports the moves to allowed hosts, and returns the guests whose addresses would stay behind.
 func (r *Runner) AnnounceAllowedMoves(s ft.Status, guests []ft.PairStatus) Unreachable {
 	var routes []planner.Route
 	for _, p := range guests {
@@ -105,10 +104,9 @@ func WithoutSwitchedGuests(plan ft.Plan, guests []ft.PairStatus) ft.Plan {
 	return plan
 }
 
-// SwitchToAllowedHosts switches the guests that OutsideAllowedHosts has returned over to allowed hosts. If one of them has no
-// replica there, it first executes the plan for request. A guest that still has none stays, and the next plan says why. If one
-// switchover fails, the other guests still move.
-func (r *Runner) SwitchToAllowedHosts(ctx context.Context, guests []ft.PairStatus, request wire.PlanRequest) error {
+// RoutesToAllowedHosts returns the switchovers that take the guests from OutsideAllowedHosts to allowed hosts. If one of them has no
+// replica there, it first executes the plan for request. A guest that still has none gets no route, and the next plan says why.
+func (r *Runner) RoutesToAllowedHosts(ctx context.Context, guests []ft.PairStatus, request wire.PlanRequest) (routes []planner.Route, err error) {
 	destinations := map[string]ft.HostID{}
 	for _, p := range guests {
 		destinations[p.Name] = allowedDestination(p)
@@ -116,29 +114,19 @@ func (r *Runner) SwitchToAllowedHosts(ctx context.Context, guests []ft.PairStatu
 	if slices.ContainsFunc(guests, func(p ft.PairStatus) bool { return destinations[p.Name] == "" }) {
 		plan, err := r.moveReplicasFirst(ctx, guests, request)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, m := range plan.Moves {
 			destinations[m.Pair] = m.To
 		}
 	}
 	s, err := r.Cluster.Status(ctx)
-	if err != nil {
-		return err
-	}
-	var errs []error
 	for _, p := range guests {
-		route := planner.Route{Pair: p.Name, Guest: p.Called(), From: p.MovablePrimary().Host, To: destinations[p.Name]}
-		if route.To == "" || isClosed(s, route.To) {
-			continue
+		if to := destinations[p.Name]; to != "" && !isClosed(s, to) {
+			routes = append(routes, planner.Route{Pair: p.Name, Guest: p.Called(), From: p.MovablePrimary().Host, To: to})
 		}
-		err := r.switchAndRejoin(ctx, route)
-		if ctx.Err() != nil {
-			return err
-		}
-		errs = append(errs, err)
 	}
-	return errors.Join(errs...)
+	return routes, err
 }
 
 // moveReplicasFirst executes the plan for a request, and returns it. A plan without moves is not shown.

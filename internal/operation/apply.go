@@ -3,26 +3,22 @@ package operation
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation/desired"
 )
-
-// Configurable is the part of an agent's API that only Apply needs.
-type Configurable interface {
-	Configuration(ctx context.Context) (wire.Configuration, error)
-	ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.ConfigChanged, error)
-	ChangeRules(ctx context.Context, r wire.RuleRequest) (wire.RuleChanged, error)
-}
 
 // Apply makes the cluster match a file, with the same requests as the commands for a single setting, rule or guest. Call Prepare
 // first, and then Run.
 type Apply struct {
 	*Runner
-	Config Configurable
-	File   desired.File
+	File desired.File
 	// Plan is set by Prepare.
 	Plan desired.Plan
 	// Failed lists the lines that Run could not apply.
@@ -30,6 +26,99 @@ type Apply struct {
 
 	status ft.Status           // status is the status from the time of Prepare.
 	notes  map[string][]string // notes maps the UUID of each guest whose protection begins to the side effects of that.
+}
+
+// ApplyFile is the goal of making the cluster match a file.
+type ApplyFile struct {
+	Scope
+	Outcome[AppliedFile]
+	Name    string           `json:"name"` // what messages call the file
+	File    string           `json:"file"`
+	Changes []desired.Change `json:"changes"` // the changes that were shown
+}
+
+// AppliedFile is the result of an ApplyFile.
+type AppliedFile struct {
+	Failed     desired.Problems `json:"failed"`      // the lines that could not be applied
+	IsComplete bool             `json:"is_complete"` // all other lines were applied
+}
+
+// Goal returns the goal of applying the file, which has the given name and content. Call Prepare first.
+func (a *Apply) Goal(name string, content []byte) *ApplyFile {
+	goal := &ApplyFile{Name: name, File: string(content), Changes: a.Plan.Changes}
+	for _, step := range slices.Concat(a.Plan.Unprotected, a.Plan.Guests) {
+		goal.Guests = append(goal.Guests, Guest{UUID: step.Current.UUID, Name: step.Current.Name, Pair: step.Current.Pair})
+	}
+	goal.Detach = a.Detach
+	return goal
+}
+
+func (g *ApplyFile) String() string {
+	var names []string
+	for _, change := range g.Changes {
+		names = append(names, change.Name)
+	}
+	return fmt.Sprintf("apply %s to %s", g.Name, phrase.SomeOf(names))
+}
+
+func (g *ApplyFile) action() string { return actionApply }
+
+// compare returns the work that makes the cluster match the file now.
+func (g *ApplyFile) compare(ctx context.Context, j *job) (*Apply, error) {
+	work := &Apply{Runner: j.Runner, status: j.status}
+	current, err := work.configuration(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var problems desired.Problems
+	if work.File, problems = desired.Parse([]byte(g.File)); len(problems) == 0 {
+		work.Plan, problems = desired.Compare(work.File, current, hostsOf(j.status))
+	}
+	if len(problems) > 0 {
+		return nil, changedSince("%s:%d: %s", g.Name, problems[0].Line, problems[0].Text)
+	}
+	return work, nil
+}
+
+func (g *ApplyFile) check(ctx context.Context, j *job) (changes bool, err error) {
+	work, err := g.compare(ctx, j)
+	if err == nil && toJSON(work.Plan.Changes) != toJSON(g.Changes) {
+		err = changedSince("the cluster now differs from %s in another way", g.Name)
+	}
+	return len(g.Changes) > 0, err
+}
+
+func (g *ApplyFile) run(ctx context.Context, j *job) error {
+	work, err := g.compare(ctx, j)
+	if err != nil {
+		return err
+	}
+	if j.isResumed { // The replicas that an earlier run has requested are no difference any more, but must be waited for.
+		work.awaitRepairPlan(ctx)
+	}
+	err = work.Run(ctx)
+	g.Result = AppliedFile{Failed: work.Failed.Sorted(), IsComplete: err == nil}
+	if err == nil && len(work.Failed) > 0 {
+		err = ProblemsError(exit.Failed, g.Name, g.Result.Failed, "the other changes were made")
+	}
+	return err
+}
+
+// problemsShownMax limits the problems in an error message, because a file in another format can have one on every line.
+const problemsShownMax = 20
+
+// ProblemsError returns an error with one line for each problem, followed by outcome. It has the first problem's hint.
+func ProblemsError(code int, name string, problems desired.Problems, outcome string) *exit.Error {
+	var lines []string
+	hint := ""
+	for _, p := range problems[:min(len(problems), problemsShownMax)] {
+		lines = append(lines, fmt.Sprintf("%s:%d: %s", name, p.Line, p.Text))
+		hint = cmp.Or(hint, p.Hint)
+	}
+	if hidden := len(problems) - len(lines); hidden > 0 {
+		lines = append(lines, "and "+phrase.Count(hidden, "more problem"))
+	}
+	return exit.New(code, strings.Join(append(lines, outcome), "\n"), hint)
 }
 
 // Run executes the plan. If the change for one guest or rule fails, it records that in Failed, and continues with the others. It
@@ -77,14 +166,14 @@ func (a *Apply) changeSettings(ctx context.Context) error {
 	}
 	request := a.Plan.Settings
 	request.By, request.Reason = a.By, a.Reason
-	_, err := a.Config.ChangeConfig(ctx, request)
+	_, err := a.Cluster.ChangeConfig(ctx, request)
 	return unknownOutcome(ctx, err)
 }
 
 func (a *Apply) changeRules(ctx context.Context, steps []desired.RuleStep) error {
 	for _, step := range steps {
 		step.Request.By, step.Request.Reason = a.By, a.Reason
-		_, err := a.Config.ChangeRules(ctx, step.Request)
+		_, err := a.Cluster.ChangeRules(ctx, step.Request)
 		if step.Request.Exempt != "" && err != nil { // A rule that is set later would protect the guest.
 			return unknownOutcome(ctx, err)
 		}
@@ -176,7 +265,7 @@ func (a *Apply) changeStart(ctx context.Context, step desired.GuestStep) error {
 
 // configuration returns the cluster's configuration. It retries during a change of leader.
 func (a *Apply) configuration(ctx context.Context) (wire.Configuration, error) {
-	return retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.Configuration, error) { return a.Config.Configuration(ctx) })
+	return retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.Configuration, error) { return a.Cluster.Configuration(ctx) })
 }
 
 func hostsOf(s ft.Status) (hosts []ft.Host) {

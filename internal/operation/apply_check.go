@@ -102,7 +102,7 @@ func (a *Apply) settingChecks() []check {
 		return nil
 	}
 	return []check{{line: a.Plan.SettingsLine, run: func(ctx context.Context) ([]string, error) {
-		resp, err := a.Config.ChangeConfig(ctx, a.Plan.Settings)
+		resp, err := a.Cluster.ChangeConfig(ctx, a.Plan.Settings)
 		return resp.Warnings, err
 	}}}
 }
@@ -110,7 +110,7 @@ func (a *Apply) settingChecks() []check {
 func (a *Apply) ruleChecks() (all []check) {
 	for _, step := range slices.Concat(a.Plan.Exemptions, a.Plan.RemovedRules, a.Plan.SetRules) {
 		all = append(all, check{line: step.Line, run: func(ctx context.Context) ([]string, error) {
-			resp, err := a.Config.ChangeRules(ctx, step.Request)
+			resp, err := a.Cluster.ChangeRules(ctx, step.Request)
 			return a.noteUnlistedMatches(resp), err
 		}})
 	}

@@ -48,77 +48,33 @@ func (a *Apply) changeReplicas(ctx context.Context) error {
 
 // changeBatch requests the replicas of some guests. Unless Detach is set, it waits for them.
 func (a *Apply) changeBatch(ctx context.Context, batch []desired.GuestStep) error {
-	cleanupCtx, done := cleanupContext(ctx)
-	defer done()
-	stepOf := map[string]desired.GuestStep{}
-	var specs []ft.ReplicaSpec
-	stopErr := ctx.Err()
+	var guests []*protection
 	for _, step := range batch {
-		if stopErr != nil { // The guests that are already protected must still get their requests.
-			break
-		}
-		pair, err := a.beginProtection(cleanupCtx, step)
-		if err == nil {
-			stepOf[pair] = step
-			specs = append(specs, replicaSpec(step, pair))
-		}
-		stopErr = cmp.Or(a.recordFailure(ctx, step.Entry.Line, err), ctx.Err())
+		guests = append(guests, &protection{request: a.protectRequest(step), spec: replicaSpec(step, step.Current.Pair), isNew: !step.Current.IsProtected()})
 	}
-	if len(specs) == 0 {
-		return stopErr
-	}
-	w, err := a.requestReplicas(ctx, specs...)
-	if IsPermanent(err) {
-		for pair, step := range stepOf {
-			a.undoProtection(cleanupCtx, step, pair)
+	w, err := a.arrange(ctx, arrangement{guests: guests})
+	stepOf := map[string]desired.GuestStep{}
+	for i, step := range batch {
+		if guests[i].err == nil {
+			stepOf[guests[i].spec.Pair] = step
 		}
+		err = cmp.Or(err, a.recordFailure(ctx, step.Entry.Line, guests[i].err))
 	}
-	if err := cmp.Or(err, stopErr); err != nil {
+	switch {
+	case err != nil || w == nil:
 		return err
-	}
-	if a.Detach {
+	case a.Detach:
 		return a.awaitProtected(ctx, stepOf)
-	}
-	if err := w.watch(ctx); err != nil {
-		return err
-	}
-	if w.lastAttempt != nil && w.lastAttempt.Run.Cancel != nil {
+	case w.lastAttempt != nil && w.lastAttempt.Run.Cancel != nil:
 		return exit.New(exit.Failed, cancelledMessage(w.lastAttempt.Run), "run the command again to apply the rest of the file")
 	}
-	a.recordUnmet(cleanupCtx, w, stepOf)
-	return nil
-}
-
-// recordUnmet records the guests that did not get their replicas. A guest for which no host was found stays as it was.
-func (a *Apply) recordUnmet(ctx context.Context, w *requestWatch, stepOf map[string]desired.GuestStep) {
 	for _, progress := range w.requests {
-		if w.isMet(progress) {
-			continue
-		}
-		pair, step := progress.Pair, stepOf[progress.Pair]
-		why, remedy := w.whyUnmet(progress)
-		a.Failed = append(a.Failed, desired.Problem{Line: step.Entry.Line, Text: fmt.Sprintf("%s did not get its replicas: %s", step.Entry.Name, why), Hint: remedy})
-		hasNoReplica := w.placedOn[pair] == "" && len(w.sets[pair].All) == 0
-		if progress.State == ft.RequestUnplaced && hasNoReplica {
-			a.undoProtection(ctx, step, pair)
+		if entry := stepOf[progress.Pair].Entry; !w.isMet(progress) {
+			why, remedy := w.whyUnmet(progress)
+			a.Failed = append(a.Failed, desired.Problem{Line: entry.Line, Text: fmt.Sprintf("%s did not get its replicas: %s", entry.Name, why), Hint: remedy})
 		}
 	}
-}
-
-// beginProtection protects a guest unless it is protected already, and returns the name of its pair.
-func (a *Apply) beginProtection(ctx context.Context, step desired.GuestStep) (string, error) {
-	if step.Current.IsProtected() {
-		return step.Current.Pair, nil
-	}
-	resp, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.Protecting, error) { return a.Cluster.Protect(ctx, a.protectRequest(step)) })
-	return resp.Pair, err
-}
-
-// undoProtection removes a pair that has no replica, if this command has created it.
-func (a *Apply) undoProtection(ctx context.Context, step desired.GuestStep, pair string) {
-	if !step.Current.IsProtected() {
-		a.rollBack(ctx, pair, step.Current.Name)
-	}
+	return nil
 }
 
 // awaitProtected waits, for at most pairChangeTimeout, until the hosts have reported the protection of the guests. Until then,

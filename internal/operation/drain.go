@@ -33,6 +33,7 @@ type Drain struct {
 	// keptReplicas counts the replicas that stay on the hosts because of keepsReplicaSets.
 	keptReplicas int
 
+	confirmedPlan       *ft.Plan        // The plan to execute first, or nil.
 	hostsClosed         bool            // This drain has closed the hosts, and has reported it.
 	hosts               []ft.HostID     // The hosts that Target selects.
 	switchNow           []ft.PairStatus // The pairs whose primaries can be switched over now.
@@ -54,9 +55,9 @@ func DrainRequest(s ft.Snapshot, target string) (wire.PlanRequest, []ft.HostID, 
 	return request, hosts, err
 }
 
-// MayBegin returns an error if an operator has paused moves (ftctl pause) and the drain needs any, including those of the
-// running guests that Announce has found. It changes nothing.
-func (d *Drain) MayBegin(ctx context.Context) error {
+// mayBegin returns an error if an operator has paused moves (ftctl pause) and the drain needs any, including those of running
+// guests. It changes nothing.
+func (d *Drain) mayBegin(ctx context.Context) error {
 	_, pause := d.HostsAndPause(ctx)
 	if pause == nil {
 		return nil
@@ -69,7 +70,7 @@ func (d *Drain) MayBegin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if plan, err := d.Propose(ctx, request); err == nil && len(plan.Moves) == 0 && !d.Serving {
+	if plan, err := d.Draft(ctx, request); err == nil && len(plan.Moves) == 0 && !d.Serving {
 		return nil
 	}
 	return exit.New(exit.Refused, "nothing was changed: the cluster is paused"+phrase.PausedBy(pause), "run ftctl resume to end the pause, or ftctl cordon to close a host without moving anything")
@@ -81,30 +82,59 @@ func (d *Drain) Secondaries(ctx context.Context) error {
 	return d.Replanning(ctx, func() error { return d.moveSecondaries(ctx) })
 }
 
-// moveSecondaries is one attempt of Secondaries: it gets a plan, has it confirmed, closes the hosts and runs the plan.
+// ShowPlan gets the plan that moves the secondaries away, and shows it. IsDelay tells from the error whether the leader could make
+// the moves later.
+func (d *Drain) ShowPlan(ctx context.Context) (ft.Plan, error) {
+	s, err := d.Cluster.Snapshot(ctx)
+	if err != nil {
+		return ft.Plan{}, err
+	}
+	request, _, err := DrainRequest(s, d.Target)
+	if err != nil {
+		return ft.Plan{}, err
+	}
+	plan, err := d.Propose(ctx, request)
+	if err != nil {
+		return plan, err
+	}
+	return plan, d.showPlan(ctx, plan)
+}
+
+// IsDelay reports whether an error from ShowPlan means that the leader's view is not settled, or that a pause has begun.
+func IsDelay(err error) bool { return refused(err) || exit.Is(err, exit.Refused) }
+
+// nextPlan returns the plan that the operator has confirmed, or else a new one.
+func (d *Drain) nextPlan(ctx context.Context) (plan ft.Plan, err error) {
+	if d.confirmedPlan != nil {
+		plan, d.confirmedPlan = *d.confirmedPlan, nil
+		d.shownProblems = plan.Unresolved
+		return plan, nil
+	}
+	if plan, err = d.ShowPlan(ctx); err != nil {
+		return plan, err
+	}
+	return plan, d.Confirm(ctx, plan)
+}
+
+// moveSecondaries is one attempt of Secondaries: it gets a plan, closes the hosts and runs the plan.
 func (d *Drain) moveSecondaries(ctx context.Context) error {
 	s, err := d.Cluster.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	request, hosts, err := DrainRequest(s, d.Target)
+	_, hosts, err := DrainRequest(s, d.Target)
 	if err != nil {
 		return err
 	}
-	plan, err := d.Propose(ctx, request)
-	if err == nil {
-		err = d.showPlan(ctx, plan)
+	isReopened := func(h ft.Host) bool { return slices.Contains(hosts, h.Name) && !h.Draining }
+	if d.hostsClosed && slices.ContainsFunc(s.Hosts, isReopened) {
+		return exit.New(exit.Failed, "the drain has ended, because "+d.Target+" was reopened", "")
 	}
-	if refused(err) || exit.Is(err, exit.Refused) { // The leader's view is not settled, or a pause has begun.
-		if declined := d.Report.ConfirmLater(ctx, d.Target, err); declined != nil {
-			return declined
-		}
+	plan, err := d.nextPlan(ctx)
+	if IsDelay(err) {
 		return cmp.Or(d.close(ctx), d.postpone(err))
 	}
-	if err != nil {
-		return err
-	}
-	if err := d.confirm(ctx, plan); err != nil {
+	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return err
 	}
 	if err := d.close(ctx); err != nil {
@@ -116,21 +146,21 @@ func (d *Drain) moveSecondaries(ctx context.Context) error {
 	if d.Detach || ctx.Err() != nil {
 		return err
 	}
-	if now, err := d.Cluster.Status(ctx); err == nil && now.Controls != nil { // Show what remains even if a move has failed.
-		d.Report.ShowDrains(ctx, now)
-	}
+	d.Report.ShowDrains(ctx) // Show what remains even if a move has failed.
 	return cmp.Or(err, ctx.Err(), d.checkRemaining(plan, s, hosts))
 }
 
-// close commits the drain to the cluster state, so that no more guests or replicas are placed on the hosts.
+// close commits the drain to the cluster state, so that no more guests or replicas are placed on the hosts. It does that only once,
+// because an operator may have reopened the hosts since.
 func (d *Drain) close(ctx context.Context) error {
+	if d.hostsClosed {
+		return nil
+	}
 	resp, err := d.Operate(ctx, wire.Operation{Do: ledger.EntryDrain, Target: d.Target, Reason: d.Reason})
 	if err != nil {
 		return err
 	}
-	if resp.Changed || !d.hostsClosed {
-		d.Report.Say("%s", resp.Text)
-	}
+	d.Report.Say("%s", resp.Text)
 	d.hostsClosed = true
 	return nil
 }

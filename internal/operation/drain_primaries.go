@@ -170,10 +170,20 @@ func (d *Drain) secondariesAfterPlan(ctx context.Context) error {
 		if statusErr != nil || runningPlan(s) == "" {
 			return err
 		}
-		if err := d.Watch(ctx, runningPlan(s)); ctx.Err() != nil {
+		if err := d.awaitPlan(ctx, runningPlan(s)); err != nil {
 			return err
 		}
 	}
+}
+
+// awaitPlan watches a plan that is in the way of a drain. It returns an error if the drain must end too, because an operator has
+// cancelled the plan, or has interrupted the drain.
+func (r *Runner) awaitPlan(ctx context.Context, plan string) error {
+	err := r.Watch(ctx, plan)
+	if _, isCancelled := errors.AsType[*cancelledPlanError](err); isCancelled || ctx.Err() != nil {
+		return cmp.Or(err, ctx.Err())
+	}
+	return nil
 }
 
 // planEvacuation returns a plan for the guests that neither a drain nor a switchover moves: guests in no pair, and the
@@ -202,7 +212,7 @@ func (r *Runner) evacuate(ctx context.Context, hosts []ft.HostID) ([]ft.Problem,
 		// has just changed.
 		switch s, statusErr := r.Cluster.Status(ctx); {
 		case statusErr == nil && runningPlan(s) != "":
-			if err := r.Watch(ctx, runningPlan(s)); ctx.Err() != nil {
+			if err := r.awaitPlan(ctx, runningPlan(s)); err != nil {
 				return nil, err
 			}
 		case statusErr == nil && PauseOf(s) != nil, time.Since(began) > settleTimeout:

@@ -57,8 +57,7 @@ func (d *Drain) guestsStaying(s *ft.Status, hosts []ft.HostID) []string {
 		if g.State == ft.ServiceOff || !slices.Contains(hosts, g.Host) {
 			return false
 		}
-		hasReplicas := g.Pair != "" && g.Kind != ft.MechanismReplicated.String()
-		return hasReplicas || g.State == ft.ServiceDown
+		return hasReplicasAndIsOn(g, hosts) || g.State == ft.ServiceDown
 	}))
 	for _, u := range d.unmovedGuests {
 		names = append(names, phrase.Guest(u.Pair))

@@ -14,8 +14,8 @@ import (
 	"ftagent/internal/planner"
 )
 
-// This file implements ftctl failback, which returns guests to their preferred hosts. The leader plans and executes the failbacks,
-// and ftctl only watches them. The exception is a guest whose disks are all on shared storage, which ftctl moves as in ftctl switch.
+// This file implements ftctl failback, which returns guests to their preferred hosts. The leader's steps plan and execute the failbacks,
+// and the operation watches them. It moves a guest whose disks are all on shared storage itself, as in ftctl switch.
 
 // PlanFailback returns what a request would do, and changes nothing.
 func (r *Runner) PlanFailback(ctx context.Context, request wire.FailbackRequest) (wire.FailbackPlan, error) {
@@ -74,16 +74,22 @@ func (r *Runner) noteOverwrite(p *ft.PairStatus, m wire.FailbackMove) {
 	}
 }
 
-// Failback requests the failbacks of a plan that the operator has confirmed, and waits until all have ended. The result has the
-// guests that have returned as Moves, and all others as Staying.
-func (r *Runner) Failback(ctx context.Context, shown wire.FailbackPlan) (wire.FailbackPlan, error) {
-	request := wire.FailbackRequest{By: r.By, Reason: r.Reason}
-	for _, m := range shown.Moves {
+// requestOfFailback returns the request for exactly the failbacks of a plan.
+func requestOfFailback(plan wire.FailbackPlan) (request wire.FailbackRequest) {
+	for _, m := range plan.Moves {
 		request.Pairs = append(request.Pairs, m.Pair)
 		if m.Overwrites != "" {
 			request.Overwrite = append(request.Overwrite, m.Pair)
 		}
 	}
+	return request
+}
+
+// Failback requests the failbacks of a plan that the operator has confirmed, and waits until all have ended. The result has the
+// guests that have returned as Moves, and all others as Staying.
+func (r *Runner) Failback(ctx context.Context, shown wire.FailbackPlan) (wire.FailbackPlan, error) {
+	request := requestOfFailback(shown)
+	request.By, request.Reason = r.By, r.Reason
 	plan, err := retry(ctx, pollFast, settleTimeout, unsettled, func() (wire.FailbackPlan, error) { return r.Cluster.Failback(ctx, request) })
 	if err != nil {
 		return plan, err
@@ -150,7 +156,7 @@ func (r *Runner) recordEndedFailback(result *wire.FailbackPlan, m wire.FailbackM
 	case ft.FailbackOpen:
 		return false
 	case ft.FailbackDone:
-		r.Report.Say("%s is back on %s", m.Guest, m.To)
+		_ = r.Report.Result(m, fmt.Sprintf("%s is back on %s", m.Guest, m.To)) // The line is only informative.
 		result.Moves = append(result.Moves, m)
 	case ft.FailbackFailed, ft.FailbackCancelled:
 		r.recordFailedFailback(result, m, failback.Why)

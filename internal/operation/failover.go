@@ -205,7 +205,7 @@ func whyNoFailover(v wire.FailoverView, r wire.FailoverRequest) string {
 }
 
 // FailoverAll fails over each pair whose SkipReason is empty. It stores the new host in To, or the error in SkipReason. The
-// failovers run in parallel, but begin one at a time, so that guests with a higher priority get their hosts' memory first.
+// failovers run in parallel, but begin one at a time, so that the earlier guests get their hosts' memory first.
 func (r *Runner) FailoverAll(ctx context.Context, all []Takeover, request wire.FailoverRequest) {
 	var due []*Takeover
 	for i := range all {
@@ -213,7 +213,6 @@ func (r *Runner) FailoverAll(ctx context.Context, all []Takeover, request wire.F
 			due = append(due, &all[i])
 		}
 	}
-	slices.SortStableFunc(due, func(a, b *Takeover) int { return cmp.Compare(b.priority, a.priority) })
 	request.By = r.By
 	begun := make([]wire.FailoverView, len(due))
 	for i, t := range due {

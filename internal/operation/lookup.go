@@ -157,3 +157,33 @@ func Mirrored(pairs []ft.Pair) map[string]*ft.Pair {
 	}
 	return all
 }
+
+// onlyUnprotected returns the guest without protection to which a name refers. If several have the name, the running one is meant.
+func onlyUnprotected(status *ft.Status, name string) (ft.GuestStatus, error) {
+	found := slices.DeleteFunc(summary.Find(status, name), func(g *ft.GuestStatus) bool { return g.Pair != "" })
+	if running := slices.DeleteFunc(slices.Clone(found), func(g *ft.GuestStatus) bool { return g.State != ft.ServiceRunning }); len(running) > 0 {
+		found = running
+	}
+	switch {
+	case len(found) == 1:
+		return *found[0], nil
+	case len(found) > 1:
+		return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%q matches guests on %s and on %s", name, found[0].Host, found[1].Host), Hint: "use the guest's UUID"}
+	case !status.Settled:
+		return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("no guest %q is known, but some hosts have not reported yet", name), Hint: "try again", NotApplied: true}
+	}
+	what, _ := NoGuest(*status, name)
+	return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNotFound, Text: what, NotApplied: true}
+}
+
+// FindGuest returns the guest to which a name or a UUID refers. A protected guest takes precedence over others with the same name.
+func FindGuest(s *ft.Status, name string) (ft.GuestStatus, error) {
+	pair, err := Lookup(*s, name)
+	switch {
+	case pair != nil:
+		return GuestOf(*s, pair.Name), nil
+	case err != nil && ft.CauseOf(err) != ft.CauseNoPair:
+		return ft.GuestStatus{}, err
+	}
+	return onlyUnprotected(s, name)
+}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"ftagent/internal/ft"
@@ -34,35 +33,28 @@ const (
 
 // Run continues the round from its current phase, until the round is complete or needs an operator.
 func (m *Round) Run(ctx context.Context) error {
-	var heartbeats sync.WaitGroup
-	defer heartbeats.Wait()
-	heartbeatCtx, stop := context.WithCancel(ctx)
-	defer stop()
-	// On identifies the machine and process that run the round.
-	owner := m.State.On
-	roundCopy := *m
-	heartbeats.Go(func() { heartbeat(heartbeatCtx, roundCopy) })
+	owner := m.State.On // On identifies the machine and process that run the operator's program.
 	for !m.State.Over() {
 		var err error
 		switch m.State.Phase {
 		case ft.MaintenanceEmptying:
 			err = m.emptyBatch(ctx)
 		case ft.MaintenanceWorking:
-			err = m.runPrograms(ctx)
+			err = m.awaitPrograms(ctx)
 		case ft.MaintenanceReturning:
 			err = m.reopenBatch(ctx)
 		case ft.MaintenancePaused:
 			m.log("%s", m.State)
-			// Wait until an operator changes the round.
-			err = m.await(ctx, func(*ft.Status, error) (bool, error) { return false, nil })
+			err = m.awaitChange(ctx)
 		case ft.MaintenanceStopped:
 			return exit.New(exit.Failed, "the maintenance has stopped\n"+m.State.Detail, "solve the problem, then run ftctl maintain resume, or end it with ftctl maintain abort")
 		case ft.MaintenanceDone, ft.MaintenanceAborted:
 		}
-		if err != nil && !errors.Is(err, errChanged) {
-			if ctx.Err() != nil {
-				return m.interrupt(ctx, owner)
-			}
+		switch {
+		case err == nil, errors.Is(err, errChanged):
+		case ctx.Err() != nil, errors.Is(err, errTakenOver):
+			return err
+		default:
 			if err := m.stop(ctx, owner, err); err != nil {
 				return err
 			}
@@ -78,10 +70,33 @@ func (m *Round) Run(ctx context.Context) error {
 	return nil
 }
 
+// awaitChange waits until an operator, or the process that runs the programs, changes the round.
+func (m *Round) awaitChange(ctx context.Context) error {
+	return m.await(ctx, func(*ft.Status, error) (bool, error) { return false, nil })
+}
+
+// awaitPrograms runs the working phase, in which ftctl runs the operator's program for the hosts of the batch.
+func (m *Round) awaitPrograms(ctx context.Context) error {
+	if len(m.hostsToWorkOn()) == 0 {
+		return m.write(ctx, func(n *ft.Maintenance) { n.Phase = ft.MaintenanceReturning })
+	}
+	if err := m.Report.RunPrograms(ctx); err != nil {
+		return err
+	}
+	return m.awaitChange(ctx)
+}
+
+func (m *Round) hostsToWorkOn() []ft.HostID {
+	return slices.DeleteFunc(slices.Clone(m.State.Batch()), func(h ft.HostID) bool { return slices.Contains(m.State.Worked, h) })
+}
+
 // log prints a line of progress with the time of day.
 func (m *Round) log(format string, args ...any) {
-	m.Report.Say(time.Now().Format("15:04:05 ")+format, args...)
+	m.Report.Say(m.now().Format("15:04:05 ")+format, args...)
 }
+
+// now returns the time in the operator's time zone.
+func (m *Round) now() time.Time { return time.Now().In(cmp.Or(m.zone, time.Local)) }
 
 // quietRunner returns a Runner that prints only the notes about guests. Its plans are not shown; ftctl plan list has them.
 func (m *Round) quietRunner() *Runner {
@@ -110,21 +125,6 @@ func (m *Round) stop(ctx context.Context, owner string, why error) error {
 			return nil
 		}
 	}
-}
-
-// interrupt stops the round after Ctrl-C, so that ftctl maintain resume can continue it from any machine.
-func (m *Round) interrupt(ctx context.Context, owner string) error {
-	ctx, cancel := cleanupContext(ctx)
-	defer cancel()
-	resume := "resume"
-	if m.stop(ctx, owner, errors.New("ftctl was interrupted")) != nil {
-		resume = "resume --here" // The cluster still believes that this process runs the round.
-	}
-	hint := "run ftctl maintain " + resume + " to continue the round, or ftctl maintain abort to end it"
-	if len(m.State.Temporary) > 0 {
-		hint += "; either command removes the temporary replicas"
-	}
-	return exit.New(exit.Interrupted, "interrupted: "+m.State.String(), hint)
 }
 
 // emptyBatch runs the emptying phase. It closes the hosts of the current batch, moves their guests away, and checks that the
@@ -164,6 +164,9 @@ func (m *Round) emptyBatch(ctx context.Context) error {
 	if why, err := m.reasonsNotToStop(ctx, batch); err != nil || len(why) > 0 {
 		return errors.Join(err, reasonsError(append(why, staying...)))
 	}
+	if err := m.saveExposed(ctx, m.exposedPairs); err != nil {
+		return err
+	}
 	return m.write(ctx, func(n *ft.Maintenance) { n.Phase, n.Worked = ft.MaintenanceWorking, nil })
 }
 
@@ -171,7 +174,7 @@ func (m *Round) emptyBatch(ctx context.Context) error {
 func (m *Round) awaitHours(ctx context.Context) error {
 	logged := false
 	return m.await(ctx, func(*ft.Status, error) (bool, error) {
-		open, err := IsWithinDailyPeriod(m.State.Between, time.Now())
+		open, err := IsWithinDailyPeriod(m.State.Between, m.now())
 		if err == nil && !open && !logged {
 			logged = true
 			m.log("waiting for %s", m.State.Between)
@@ -283,59 +286,6 @@ func (m *Round) reasonsNotToStop(ctx context.Context, hosts []ft.HostID) (why []
 		return err
 	})
 	return why, err
-}
-
-// runPrograms runs the working phase. It runs the operator's program concurrently for each host of the batch that is not done
-// yet. A pause takes effect only after the programs have exited.
-func (m *Round) runPrograms(ctx context.Context) error {
-	todo := slices.DeleteFunc(slices.Clone(m.State.Batch()), func(h ft.HostID) bool { return slices.Contains(m.State.Worked, h) })
-	if len(todo) == 0 {
-		return m.write(ctx, func(n *ft.Maintenance) { n.Phase = ft.MaintenanceReturning })
-	}
-	// Check again, because hours may have passed since the hosts were emptied.
-	if why, err := m.reasonsNotToStop(ctx, todo); err != nil || len(why) > 0 {
-		return errors.Join(err, reasonsError(why))
-	}
-	type result struct {
-		host ft.HostID
-		err  error
-	}
-	ended := make(chan result)
-	program := m.State.Each
-	began := time.Now()
-	for _, h := range todo {
-		m.log("%s %s", program, h)
-		go func() { ended <- result{h, m.Program(ctx, program, h, len(todo) > 1)} }()
-	}
-	var failed []string
-	var recordErr error
-	for range todo { // Wait for every program, even if one fails or the round is aborted, so that no upgrade is left incomplete.
-		switch r := <-ended; {
-		case r.err != nil:
-			failed = append(failed, fmt.Sprintf("%s %s: %v", program, r.host, r.err))
-			m.log("%s %s failed after %v (%v)", program, r.host, since(began), r.err)
-		case recordErr == nil:
-			m.log("%s is done, after %v", r.host, since(began))
-			recordErr = m.recordWorked(ctx, r.host)
-		}
-	}
-	return errors.Join(recordErr, reasonsError(failed))
-}
-
-// recordWorked records that the program has succeeded for a host. If the round was changed meanwhile, for example by a pause,
-// it retries as long as this process still runs the same batch.
-func (m *Round) recordWorked(ctx context.Context, h ft.HostID) error {
-	owner := m.State.On
-	batch := m.State.Done
-	for {
-		err := m.write(ctx, func(n *ft.Maintenance) { n.Worked = append(slices.Clone(n.Worked), h) })
-		if !errors.Is(err, errChanged) {
-			return err
-		}
-		if m.State.Over() || m.State.On != owner || m.State.Done != batch {
-			return err
-		}
-	}
 }
 
 // reopenBatch runs the returning phase. It waits until the hosts of the batch are healthy, reopens them to guests, restores

@@ -33,7 +33,10 @@ type Round struct {
 	// State is the most recently seen state of the round. It is nil if the cluster has never had a round.
 	State *ft.Maintenance
 
-	fallbacks    []string // The hosts that can replace Contact.
+	fallbacks []string       // The hosts that can replace Contact.
+	zone      *time.Location // The operator's time zone, or nil for that of this process.
+	// saveExposed stores exposedPairs for the next leader.
+	saveExposed  func(ctx context.Context, pairs []string) error
 	exposedPairs []string // The protected guests whose secondaries have stayed on the hosts of the batch.
 }
 
@@ -269,20 +272,6 @@ func (m *Round) await(ctx context.Context, ready func(*ft.Status, error) (bool, 
 		}
 		if err := clock.Sleep(ctx, pollSlow); err != nil {
 			return err
-		}
-	}
-}
-
-// heartbeatInterval is how often ftctl reports to the cluster that it is still running the round.
-const heartbeatInterval = 5 * time.Minute
-
-// heartbeat periodically reports to the cluster that this process still runs the round, until ctx ends. It takes a copy of the
-// Round, so that it can run concurrently with the round's steps.
-func heartbeat(ctx context.Context, m Round) {
-	for clock.Sleep(ctx, heartbeatInterval) == nil {
-		if _, current, err := m.read(ctx); err == nil && !current.Over() && current.On == m.State.On {
-			// An error is ignored, because the next heartbeat may succeed.
-			_, _ = m.Cluster.Operate(ctx, wire.Operation{Do: ledger.EntryMaintain, Maintenance: current, By: m.By})
 		}
 	}
 }

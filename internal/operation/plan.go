@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
@@ -20,6 +21,15 @@ import (
 func (r *Runner) Propose(ctx context.Context, request wire.PlanRequest) (ft.Plan, error) {
 	request.By = r.By
 	return r.Cluster.Propose(ctx, request)
+}
+
+// Draft is like Propose, but the leader does not store the plan.
+func (r *Runner) Draft(ctx context.Context, request wire.PlanRequest) (ft.Plan, error) {
+	plan, err := r.Propose(api.DryRun(ctx), request)
+	if wire.LacksOperations(err) {
+		return r.Propose(ctx, request)
+	}
+	return plan, err
 }
 
 // proposeSettled is like Propose, but retries while the leader's view is not settled because hosts have just joined or left.
@@ -103,13 +113,14 @@ func (r *Runner) Preview(ctx context.Context, plan ft.Plan) error {
 
 // Execute asks the operator to confirm a plan, starts the plan, and watches it.
 func (r *Runner) Execute(ctx context.Context, plan ft.Plan) error {
-	if err := r.confirm(ctx, plan); err != nil {
+	if err := r.Confirm(ctx, plan); err != nil {
 		return err
 	}
 	return r.start(ctx, plan)
 }
 
-func (r *Runner) confirm(ctx context.Context, plan ft.Plan) error {
+// Confirm shows the side effects of a plan, and asks the operator to confirm it.
+func (r *Runner) Confirm(ctx context.Context, plan ft.Plan) error {
 	r.NoteRemovals(ctx, plan)
 	return r.Report.ConfirmPlan(ctx, plan)
 }

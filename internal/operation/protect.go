@@ -3,7 +3,6 @@ package operation
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"ftagent/internal/base/clock"
@@ -22,9 +21,8 @@ import (
 const onlyMirrors = "only a mirrored guest can have several replicas"
 
 // CheckProtect asks the leader what is needed to protect a guest, and shows the operator the side effects. It changes nothing.
-// If the guest already has its secondary, and has count replicas (0 accepts any number), CheckProtect reports that as the
-// result and returns done = true.
-func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest, count int) (resp wire.Protecting, done bool, err error) {
+// hasReplicas is true if the guest already has its secondary, and has count replicas (0 accepts any number).
+func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest, count int) (resp wire.Protecting, hasReplicas bool, err error) {
 	request.Check = true
 	request.By = r.By
 	if resp, err = r.Cluster.Protect(ctx, request); err != nil {
@@ -41,77 +39,47 @@ func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest, 
 		return resp, false, nil
 	}
 	syncing := p != nil && p.Protection != nil && p.Protection.State == ft.ProtectionSeeding
-	if syncing && cmp.Or(request.To, resp.Secondary.Host) == resp.Secondary.Host {
-		return resp, false, nil // The requested replica is still in its initial sync, which the caller should watch.
-	}
+	// The caller should watch a requested replica that is still in its initial sync.
+	return resp, !syncing || cmp.Or(request.To, resp.Secondary.Host) != resp.Secondary.Host, nil
+}
+
+// ReportProtected reports the result for a guest that already has its replicas. resp is from CheckProtect.
+func (r *Runner) ReportProtected(ctx context.Context, request wire.ProtectRequest, resp wire.Protecting) error {
+	s, _ := r.Cluster.Status(ctx) // If the status is unavailable, only the notes are missing.
 	r.NoteFailovers(s, resp.Pair)
-	if set := summary.SetOf(p); set.Wanted > 1 {
+	if set := summary.SetOf(PairOf(s, resp.Pair)); set.Wanted > 1 {
 		r.NoteVoters(s, resp.Pair)
-		return resp, true, r.Report.Result(resp, protectedByMessage(s, resp.Pair, request.Guest, set)+" (already)")
+		return r.Report.Result(resp, protectedByMessage(s, resp.Pair, request.Guest, set)+" (already)")
 	}
 	line := fmt.Sprintf("%s has its %s on %s (already)", request.Guest, phrase.Secondary(resp.Kind), resp.Secondary.Host)
 	if to := request.To; to != "" && to != resp.Secondary.Host && resp.Kind.Has(ft.DiskReplica) {
 		line += fmt.Sprintf(". To move it, run ftctl protect %s --to %s --move", text.Shell(request.Guest), to)
 	}
-	return resp, true, r.Report.Result(resp, line)
+	return r.Report.Result(resp, line)
 }
 
-// Protect makes a guest the primary of a pair, and gives it a secondary. If the leader refuses the secondary or finds no host
-// for it, a newly created pair is removed again, so the guest stays as it was.
-func (r *Runner) Protect(ctx context.Context, request wire.ProtectRequest, spec ft.ReplicaSpec) error {
-	before, statusErr := r.Cluster.Status(ctx)
-	return r.ProtectOrUndo(ctx, request, spec, func(pair string) bool { return statusErr == nil && PairOf(before, pair) == nil })
-}
-
-// ProtectOrUndo is Protect for a caller that knows whether the pair is new, for example because an earlier attempt has created it.
-func (r *Runner) ProtectOrUndo(ctx context.Context, request wire.ProtectRequest, spec ft.ReplicaSpec, isNew func(pair string) bool) error {
-	pair, err := r.protect(ctx, request, spec)
-	_, hasNoPlace := errors.AsType[*noPlaceError](err)
-	isNewPair := pair != "" && isNew(pair)
-	if isNewPair && (hasNoPlace || IsPermanent(err)) {
-		cleanupCtx, done := cleanupContext(ctx)
-		defer done()
-		r.rollBack(cleanupCtx, pair, request.Guest)
-	}
-	return err
-}
-
-// protect is Protect without the rollback. It returns the name of the pair, or an empty string if no pair was created.
-func (r *Runner) protect(ctx context.Context, request wire.ProtectRequest, spec ft.ReplicaSpec) (string, error) {
-	request.By = r.By
-	cleanupCtx, done := cleanupContext(ctx)
-	defer done()
-	// Retry if the response is lost, because the guest may already have been migrated for this command.
-	resp, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.Protecting, error) { return r.Cluster.Protect(cleanupCtx, request) })
-	if err != nil {
-		return "", err
-	}
-	spec.Pair = resp.Pair
-	return resp.Pair, r.AddSecondary(ctx, spec)
-}
-
-// rollBack removes the new pair of a guest whose sync has not begun. It retries after any error, because the leader may not
-// have seen the pair yet.
-func (r *Runner) rollBack(ctx context.Context, pair, guest string) {
-	always := func(error) bool { return true }
-	if _, err := retry(ctx, pollFast, pairChangeTimeout, always, func() (any, error) { return nil, r.Cluster.UnsetPair(ctx, pair) }); err != nil {
-		r.Report.Warn("%s may still be waiting for a replica: %v; to cancel the request, run ftctl unprotect %s", guest, err, text.Shell(guest))
-	}
+// protect makes a guest the primary of a pair, and gives it a secondary. It returns the name of the pair, or an empty string if no
+// pair was created. isNew is as in protection.
+func (r *Runner) protect(ctx context.Context, request wire.ProtectRequest, spec ft.ReplicaSpec, isNew bool) (string, error) {
+	guest := &protection{request: request, spec: spec, isNew: isNew}
+	err := r.arrangeOne(ctx, guest)
+	return guest.spec.Pair, err
 }
 
 // AddSecondary asks the leader to give one pair a secondary, or the number of replicas in spec, watches the progress, and
 // reports the result. If spec names a host, the leader must use that host.
 func (r *Runner) AddSecondary(ctx context.Context, spec ft.ReplicaSpec) error {
+	return r.arrangeOne(ctx, &protection{spec: spec})
+}
+
+// arrangeOne is arrange for one guest. It shows the plan, and reports the result.
+func (r *Runner) arrangeOne(ctx context.Context, guest *protection) error {
 	last, _ := r.Cluster.Run(ctx, CurrentRun) // Without an earlier run, the estimate assumes a default throughput.
-	spec.HostRequired = spec.Host != ""
-	w, err := r.requestReplicas(ctx, spec)
-	if err != nil {
-		return err
-	}
-	w.onFirstPlan = func(plan ft.Plan) {
+	guest.spec.HostRequired = guest.spec.Host != ""
+	showPlan := func(plan ft.Plan) {
 		s, _ := r.Cluster.Status(ctx) // If the status is unavailable, hosts are shown without their fault domains.
 		// The plan of a mirrored guest is not shown, because the progress display says what is copied.
-		if p := PairOf(s, spec.Pair); p != nil && p.Mechanism.Has(ft.DiskReplica) {
+		if p := PairOf(s, guest.spec.Pair); p != nil && p.Mechanism.Has(ft.DiskReplica) {
 			r.NoteRemovals(ctx, plan)
 			return
 		}
@@ -119,9 +87,16 @@ func (r *Runner) AddSecondary(ctx context.Context, spec ft.ReplicaSpec) error {
 		r.NoteRemovals(ctx, plan)
 		r.Report.ShowEstimate(ctx, plan, last.Run)
 	}
-	if err := w.watch(ctx); err != nil {
+	w, err := r.arrange(ctx, arrangement{guests: []*protection{guest}, onFirstPlan: showPlan})
+	if err := cmp.Or(guest.err, err); err != nil {
 		return err
 	}
+	return r.reportOne(ctx, w, guest)
+}
+
+// reportOne reports the result of arrangeOne.
+func (r *Runner) reportOne(ctx context.Context, w *requestWatch, guest *protection) error {
+	spec := guest.spec
 	p := w.requests[0]
 	// Report the result. A case that does not return is followed by the error below.
 	switch {
@@ -151,7 +126,7 @@ func (r *Runner) AddSecondary(ctx context.Context, spec ft.ReplicaSpec) error {
 		}
 	}
 	why, remedy := w.whyUnmet(p)
-	message := fmt.Sprintf("%s cannot be protected: %s", r.displayName(ctx, p.Pair), why)
+	message := fmt.Sprintf("%s cannot be protected: %s", cmp.Or(guest.request.Guest, r.displayName(ctx, p.Pair)), why)
 	switch {
 	case p.State == ft.RequestUnplaced && w.placedOn[p.Pair] == "":
 		return &noPlaceError{exit.New(exit.Failed, message, remedy)}

@@ -8,14 +8,12 @@ import (
 	"slices"
 	"sync"
 
-	"ftagent/internal/base/clock"
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 
-// ProtectAll protects every running guest that has no secondary, in small batches. Call Survey first, and then Run.
+// ProtectAll finds the guests that ftctl protect --all protects. Call Survey first, and then Goal.
 type ProtectAll struct {
 	*Runner
 	Request wire.ProtectRequest // Request is the template for each guest's request, without the guest's name and host.
@@ -29,14 +27,10 @@ type ProtectAll struct {
 	// ShowCheckProgress displays the progress of the checks. It is called with the number of guests to check. The function that it
 	// returns is called after each response, from any goroutine, and finally once with end set.
 	ShowCheckProgress func(of int) func(end bool)
-	// All holds the state of each guest. After Survey it says what can be done, and after Run what was done.
+	// All holds the state of each guest. After Survey it says what can be done.
 	All wire.ProtectAll
-	// Degraded is the number of guests that Run has given their replicas, but that are degraded by their setup.
-	Degraded int
 
-	checks            sync.Map // checks maps the name of each guest to the leader's answer to its check (wire.Protecting).
-	protectedPairs    []string // protectedPairs lists the pairs that have been given their replicas.
-	multiReplicaPairs []string // multiReplicaPairs lists the pairs that have been given more than one replica.
+	checks sync.Map // checks maps the name of each guest to the leader's answer to its check (wire.Protecting).
 }
 
 // Survey finds out which guests can be protected, and where their replicas would go. target is a host or fault domain, or empty
@@ -222,100 +216,4 @@ func nextBatch(todo []*wire.Protectable, l ft.Limits) (batch, rest []*wire.Prote
 		batch = append(batch, g)
 	}
 	return batch, rest
-}
-
-// Run protects the guests that Survey has found. If ctx ends, the current batch continues in the cluster, but no further batch
-// starts.
-func (p *ProtectAll) Run(ctx context.Context) (err error) {
-	for todo := p.Guests(wire.Eligible); len(todo) > 0 && err == nil && ctx.Err() == nil; {
-		var batch []*wire.Protectable
-		batch, todo = nextBatch(todo, p.All.Limits)
-		err = p.protectBatch(ctx, batch)
-	}
-	for _, g := range p.Guests(wire.Eligible) {
-		g.State = wire.EligibilitySkipped
-	}
-	if len(p.protectedPairs) > 0 {
-		s, _ := p.Cluster.Status(ctx) // If the status is unavailable, ftctl doctor gives the same warnings.
-		p.NoteVoters(s, p.multiReplicaPairs...)
-		p.NoteFailovers(s, p.protectedPairs...)
-		p.Degraded = len(slices.DeleteFunc(p.protectedPairs, func(pair string) bool { return flawedGuest(s, pair) == nil }))
-	}
-	return err
-}
-
-// protectBatch protects one batch of guests, waits for their replicas, and stores each guest's outcome in its State.
-func (p *ProtectAll) protectBatch(ctx context.Context, batch []*wire.Protectable) error {
-	cleanupCtx, done := cleanupContext(ctx)
-	defer done()
-	byPair := map[string]*wire.Protectable{}
-	var specs []ft.ReplicaSpec
-	for _, g := range batch {
-		if ctx.Err() != nil {
-			break
-		}
-		switch resp, err := p.Cluster.Protect(cleanupCtx, p.requestFor(g, false)); {
-		case err != nil:
-			g.State = wire.EligibilityFailed
-			g.Why, g.Remedy = reasonOf(err)
-		case resp.Secondary != nil && p.Replicas == 0 && g.To != "": // The guest has been given a secondary since the survey.
-			g.State = wire.EligibilityProtected
-			g.To = resp.Secondary.Host
-		default:
-			byPair[resp.Pair] = g
-			specs = append(specs, ft.ReplicaSpec{Pair: resp.Pair, Count: p.Replicas, Host: g.To})
-		}
-	}
-	if len(specs) == 0 {
-		return nil
-	}
-	w, err := p.requestReplicasWhenAllowed(ctx, specs)
-	if err != nil {
-		for pair, g := range byPair {
-			if !g.Paired && IsPermanent(err) {
-				p.rollBack(cleanupCtx, pair, g.Guest)
-			}
-		}
-		return err
-	}
-	err = w.watch(ctx)
-	if err == nil && w.lastAttempt != nil && w.lastAttempt.Run.Cancel != nil {
-		err = exit.New(exit.Failed, cancelledMessage(w.lastAttempt.Run), "run ftctl protect --all to protect the remaining guests")
-	}
-	for _, progress := range w.requests {
-		pair := progress.Pair
-		g := byPair[pair]
-		switch {
-		case w.isMet(progress):
-			g.State = wire.EligibilityProtected
-			g.To = cmp.Or(cmp.Or(w.sets[pair].Hosts()...), w.placedOn[pair], g.To)
-			p.protectedPairs = append(p.protectedPairs, pair)
-			if w.sets[pair].Wanted > 1 {
-				p.multiReplicaPairs = append(p.multiReplicaPairs, pair)
-			}
-		case err == nil || !progress.Open():
-			g.State = wire.EligibilityFailed
-			g.Why, g.Remedy = w.whyUnmet(progress)
-			// The capacity that the survey found is gone. Remove the pair if this command created it.
-			hasNoReplica := w.placedOn[pair] == "" && len(w.sets[pair].All) == 0
-			if progress.State == ft.RequestUnplaced && !g.Paired && hasNoReplica {
-				p.rollBack(cleanupCtx, pair, g.Guest)
-			}
-		}
-	}
-	return err
-}
-
-// requestReplicasWhenAllowed calls requestReplicas, and retries for as long as the leader refuses, for example during a pause.
-func (p *ProtectAll) requestReplicasWhenAllowed(ctx context.Context, specs []ft.ReplicaSpec) (*requestWatch, error) {
-	for shown := ""; ; {
-		w, err := p.requestReplicas(ctx, specs...)
-		if refused(err) && err.Error() != shown {
-			shown = err.Error()
-			p.Report.Say("the next guests are delayed: %v", err)
-		}
-		if !refused(err) || clock.Sleep(ctx, pollFast) != nil {
-			return w, err
-		}
-	}
 }

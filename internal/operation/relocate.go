@@ -34,7 +34,8 @@ func (r *Runner) Routes(ctx context.Context, pairs []ft.PairStatus, target strin
 	s = s.ForPlans()
 	for _, p := range pairs {
 		if p.MovablePrimary() == nil || len(p.Secondaries) == 0 {
-			return nil, MaySwitch(p)
+			status, _ := r.Cluster.Status(ctx) // The status only improves the message.
+			return nil, PreferRollback(status, p.Name, MaySwitch(p))
 		}
 		route, err := planner.RouteTo(s, p.Name, target)
 		if err != nil {

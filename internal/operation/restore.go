@@ -32,28 +32,30 @@ const restoreReportTimeout = 3 * time.Second
 // (wire.RestorePrepare), and then replaces the guest's state with it (wire.RestoreFinish).
 type Restoration struct {
 	// Request is the request without its ID and action, which each step fills in. For a new guest, the host may be empty too.
-	Request wire.RestoreRequest
+	Request wire.RestoreRequest `json:"request,omitzero"`
 	// Archived holds the settings that a new guest gets, unless Copy is set.
-	Archived wire.ArchivedGuest
+	Archived wire.ArchivedGuest `json:"archived,omitzero"`
 	// Copy means that the new guest is only a copy, and is not protected afterwards.
-	Copy bool
+	Copy bool `json:"copy,omitzero"`
 	// Earlier is the progress of the same restore, if an interrupted command has already started it. Otherwise it is zero.
-	Earlier ft.RestoreProgress
+	Earlier ft.RestoreProgress `json:"earlier,omitzero"`
 	// Deleted describes the replicas that remain in the cluster of a deleted guest that is restored as a new one. They are
 	// removed once all data is fetched. It is nil if nothing remains.
-	Deleted *ft.DeletedGuest
+	Deleted *ft.DeletedGuest `json:"deleted,omitzero"`
 	// Lost is set if the cluster still knows the guest, but has no usable copy of it.
-	Lost *ft.LostGuest
+	Lost *ft.LostGuest `json:"lost,omitzero"`
 	// RepeatCommand is the command that continues the restore.
-	RepeatCommand string
-	// ConfirmNoUndo is called if the guest's current state cannot be saved. It returns an error unless the operator accepts the
-	// loss of that state.
-	ConfirmNoUndo func(ctx context.Context, why string) error
+	RepeatCommand string `json:"repeat_command,omitzero"`
+	// AcceptsLoss is true if the operator accepts a rollback that cannot be undone.
+	AcceptsLoss bool `json:"accepts_loss,omitzero"`
+	// beforeFinish is called before the host is asked to replace the guest's state. beforeClose is called before it
+	// is asked to forget the completed restore.
+	beforeFinish, beforeClose func(context.Context) error
 }
 
-// Restore restores a guest, and waits until it is protected. The operator must already have confirmed the restore. If there is
+// restore restores a guest, and waits until it is protected. The operator must already have confirmed the restore. If there is
 // an error, the result shows how far the restore got.
-func (r *Runner) Restore(ctx context.Context, job Restoration) (progress ft.RestoreProgress, err error) {
+func (r *Runner) restore(ctx context.Context, job Restoration) (progress ft.RestoreProgress, err error) {
 	job.Request.By = r.By
 	progress = job.Earlier
 	switch {
@@ -81,6 +83,9 @@ func (r *Runner) Restore(ctx context.Context, job Restoration) (progress ft.Rest
 	if err := r.protectRestored(ctx, job); err != nil {
 		return progress, err
 	}
+	if err := job.beforeClose(ctx); err != nil {
+		return progress, err
+	}
 	if err := r.CloseRestore(ctx, progress); err != nil {
 		r.Report.Warn("%s will keep listing the restore for an hour (%v)", progress.Host, err)
 	}
@@ -101,8 +106,8 @@ func (r *Runner) CloseRestore(ctx context.Context, progress ft.RestoreProgress) 
 	return err
 }
 
-// transfer runs both steps of a restore. If the guest's current state cannot be saved, it calls ConfirmNoUndo: before the guest
-// is stopped if that is known by then, and otherwise after the stop.
+// transfer runs both steps of a restore. If the guest's current state cannot be saved, it needs AcceptsLoss. It finds that out before
+// the guest is stopped if possible.
 func (r *Runner) transfer(ctx context.Context, job Restoration) (progress ft.RestoreProgress, err error) {
 	if job.Request.Host, err = r.HostFor(ctx, job); err != nil {
 		return progress, err
@@ -119,14 +124,18 @@ func (r *Runner) transfer(ctx context.Context, job Restoration) (progress ft.Res
 	// then gives the reason.
 	for err == nil && progress.Stage == ft.RestoreReady {
 		if progress.NoUndo != "" && !job.Request.NoUndo {
-			if err := job.ConfirmNoUndo(ctx, progress.NoUndo); err != nil {
-				return progress, err
+			loss := DescribeNoUndo(job.Request.Guest, progress.NoUndo)
+			if !job.AcceptsLoss {
+				return progress, &lossError{LossNotAccepted(loss)}
 			}
+			r.Report.Warn("%s", loss)
 			job.Request.NoUndo = true
 		} else if progress.Halted {
 			break
 		}
-		progress, err = r.restoreStep(ctx, job, wire.RestoreFinish, progress.Request)
+		if err = job.beforeFinish(ctx); err == nil {
+			progress, err = r.restoreStep(ctx, job, wire.RestoreFinish, progress.Request)
+		}
 	}
 	return progress, err
 }
@@ -253,4 +262,15 @@ func (job Restoration) failure(progress ft.RestoreProgress) error {
 		return exit.New(exit.Failed, fmt.Sprintf("%s was not restored: %s", progress.Guest, progress.Error), job.resumeHint())
 	}
 	return exit.New(exit.Failed, fmt.Sprintf("%s was not restored, and is unchanged: %s", progress.Guest, progress.Error), job.resumeHint())
+}
+
+// PreferRollback returns a refusal that names the rollback of a pair's guest, if that is why the guest is not running. Otherwise it
+// returns err.
+func PreferRollback(s ft.Status, pair string, err error) error {
+	guest := GuestOf(s, pair)
+	if open := OpenRestore(s, guest.UUID); err != nil && open.IsFinishing() {
+		why := fmt.Sprintf("%s is being rolled back to %s", guest.Name, phrase.RestoreSource(open.Source))
+		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInProgress, NotApplied: true, Text: why, Hint: "wait until the rollback has ended"}
+	}
+	return err
 }

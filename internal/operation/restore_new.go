@@ -150,7 +150,7 @@ func (r *Runner) protectRestored(ctx context.Context, job Restoration) error {
 		return nil
 	}
 	step := *r
-	step.Report = withoutResults{r.Report}
+	step.Report = linesOnly{r.Report, func(string) {}}
 	step.Detach = false
 	if !job.Request.New {
 		return step.AddSecondary(ctx, ft.ReplicaSpec{Pair: g.Pair})
@@ -163,7 +163,7 @@ func (r *Runner) protectRestored(ctx context.Context, job Restoration) error {
 	if job.Deleted != nil {
 		request.Hosts = wire.InheritedHosts(ft.GuestHosts{Allowed: job.Deleted.AllowedHosts})
 	}
-	pair, err := step.protect(ctx, request, ft.ReplicaSpec{Count: min(max(job.Archived.Wanted, 0), ft.MaxReplicas)})
+	pair, err := step.protect(ctx, request, ft.ReplicaSpec{Count: min(max(job.Archived.Wanted, 0), ft.MaxReplicas)}, false)
 	if pair != "" && job.Archived.Autostart {
 		_, autostartErr := retry(ctx, pollFast, pairChangeTimeout, IsBusy, func() (wire.PowerResponse, error) {
 			return r.Cluster.Power(ctx, wire.PowerRequest{Pair: pair, Do: wire.PowerAutostart, By: r.By})
@@ -191,8 +191,3 @@ func (r *Runner) awaitRunning(ctx context.Context, request wire.RestoreRequest) 
 		return g, err
 	})
 }
-
-// withoutResults is a Reporter that suppresses Result. It is used for a step whose outcome is part of a larger result.
-type withoutResults struct{ Reporter }
-
-func (withoutResults) Result(any, string) error { return nil }

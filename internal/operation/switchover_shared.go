@@ -41,10 +41,8 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairStatus) error {
 	request.Start = startSpecOf(s, p.Protection.Start)
 	request.Hosts = wire.InheritedHosts(p.Protection.Hosts)
 	saved := SharedSwitch{Protection: request, Replicas: pair.Replicas, To: move.Host, SecondaryHost: secondaryHost, Prefer: r.Prefer}
-	if r.SaveSharedSwitch != nil {
-		if err := r.SaveSharedSwitch(ctx, saved); err != nil {
-			return err
-		}
+	if err := r.noteSharedSwitch(ctx, &saved); err != nil {
+		return err
 	}
 	if err := r.removePair(ctx, p); err != nil {
 		return err
@@ -100,11 +98,25 @@ func (r *Runner) protectAfterSwitch(ctx context.Context, saved SharedSwitch, has
 	if hasArrived && saved.Prefer && request.Hosts.Preferred != nil {
 		request.Hosts.Preferred = &saved.To
 	}
-	_, done, err := r.CheckProtect(ctx, request, saved.Replicas)
-	if err == nil && !done {
-		_, err = r.protect(ctx, request, spec)
+	checked, done, err := r.CheckProtect(ctx, request, saved.Replicas)
+	switch {
+	case err != nil:
+	case done:
+		err = r.ReportProtected(ctx, request, checked)
+	default:
+		_, err = r.protect(ctx, request, spec, false)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return r.noteSharedSwitch(ctx, nil)
+}
+
+func (r *Runner) noteSharedSwitch(ctx context.Context, saved *SharedSwitch) error {
+	if r.saveSharedSwitch == nil {
+		return nil
+	}
+	return r.saveSharedSwitch(ctx, saved)
 }
 
 // secondaryAfter returns the host for a guest's secondary after the guest has been migrated.

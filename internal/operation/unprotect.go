@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
@@ -19,6 +20,102 @@ const unprotectedSuffix = " is no longer protected; it keeps running"
 
 // unprotectTimeout is how long ftctl waits for a reachable host to turn its guest back into an ordinary, unprotected one.
 const unprotectTimeout = time.Minute
+
+// Unprotect is the goal of ending the protection of guests. A guest that has none is exempted from the standing rules.
+type Unprotect struct {
+	Scope
+	Outcome[UnprotectResult]
+	// Several continues if a guest is refused.
+	Several bool `json:"several,omitempty"`
+}
+
+// UnprotectResult is the result of an Unprotect.
+type UnprotectResult struct {
+	Remaining []ft.PairStatus `json:"remaining"` // Remaining has those of several guests that are still protected.
+	Exempted  bool            `json:"exempted"`  // Exempted is true if a guest without protection was exempted.
+}
+
+func (g *Unprotect) String() string { return "unprotect " + g.Names() }
+
+func (g *Unprotect) action() string { return actionUnprotect }
+
+func (g *Unprotect) check(ctx context.Context, j *job) (changes bool, err error) {
+	if g.Several {
+		return true, nil
+	}
+	for _, guest := range g.Guests {
+		found, p, err := j.findReported(ctx, guest)
+		isChange := p != nil
+		switch {
+		case err != nil:
+		case p == nil:
+			isChange, err = j.exemptFromRules(api.DryRun(ctx), found)
+		default:
+			_, err = j.Cluster.Unprotect(api.DryRun(ctx), wire.UnprotectRequest{Pair: p.Name})
+		}
+		if err != nil {
+			return false, err
+		}
+		changes = changes || isChange
+	}
+	return changes, nil
+}
+
+func (g *Unprotect) run(ctx context.Context, j *job) error {
+	if g.Several {
+		return g.runAll(ctx, j)
+	}
+	for _, guest := range g.Guests {
+		found, p, err := j.findReported(ctx, guest)
+		isExempted := false
+		switch {
+		case err != nil:
+		case p != nil:
+			err = j.Unprotect(ctx, *p)
+		case guest.Pair != "": // An earlier run has ended the protection.
+			err = j.Report.Result(wire.Unprotected{Pair: guest.Pair, UUID: guest.UUID, Host: found.Host}, guest.Name+" is no longer protected")
+		default:
+			isExempted, err = j.exemptFromRules(ctx, found)
+		}
+		if err != nil {
+			return err
+		}
+		g.Result.Exempted = g.Result.Exempted || isExempted
+	}
+	return nil
+}
+
+func (g *Unprotect) runAll(ctx context.Context, j *job) error {
+	var pairs []ft.PairStatus
+	for _, guest := range g.Guests {
+		if _, p, _ := j.find(guest); p != nil { // A guest that is not found has no protection left to end.
+			pairs = append(pairs, *p)
+		}
+	}
+	g.Result.Remaining = j.UnprotectAll(ctx, pairs)
+	j.noteDone(ctx, g.Summary())
+	switch {
+	case ctx.Err() != nil:
+		return exit.New(exit.Interrupted, "interrupted: "+g.Summary(), "run ftctl unprotect --all to continue with the remaining guests")
+	case len(g.Result.Remaining) > 0:
+		return exit.New(exit.Failed, "some guests are still protected", "fix the problems above, and try again; ftctl guests shows what each guest is waiting for")
+	}
+	return nil
+}
+
+// Summary says how many of several guests are no longer protected.
+func (g *Unprotect) Summary() string {
+	return fmt.Sprintf("%d of %s no longer protected", len(g.Guests)-len(g.Result.Remaining), phrase.Count(len(g.Guests), "guest"))
+}
+
+// exemptFromRules keeps a standing rule from protecting a guest that has no protection yet.
+func (r *Runner) exemptFromRules(ctx context.Context, g ft.GuestStatus) (changes bool, err error) {
+	if g.Rule == nil {
+		return false, nil
+	}
+	result, err := r.Cluster.ChangeRules(ctx, wire.RuleRequest{Exempt: g.UUID, By: r.By, Reason: r.Reason})
+	return result.Changed, err
+}
 
 // Unprotect ends the protection of a guest, and reports the result. The operator must already have confirmed it.
 func (r *Runner) Unprotect(ctx context.Context, p ft.PairStatus) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
@@ -18,6 +19,94 @@ import (
 // This file implements ftctl verify. A verification compares a replica with the disks of its running guest. The hosts do the
 // work, and each host takes part in one verification at a time, so ftctl starts them as their hosts become free, and follows
 // them in the status.
+
+// Verify is the goal of comparing the replicas of guests with their disks.
+type Verify struct {
+	Scope
+	Outcome[[]Verified]
+	// Several continues if a guest is refused.
+	Several bool `json:"several,omitempty"`
+	// Stop ends the running verifications instead.
+	Stop bool `json:"stop,omitempty"`
+}
+
+func (g *Verify) String() string {
+	if g.Stop {
+		return "stop verifying " + g.Names()
+	}
+	return "verify " + g.Names()
+}
+
+func (g *Verify) action() string { return actionVerify }
+
+func (g *Verify) check(ctx context.Context, j *job) (changes bool, err error) {
+	pairs, err := j.findPairs()
+	if err != nil || g.Several {
+		return true, err
+	}
+	var refusals []error
+	for _, v := range ToVerify(pairs, g.Stop) {
+		_, err := j.Cluster.Verify(api.DryRun(ctx), wire.VerifyRequest{Pair: v.Pair, Replica: v.Replica, Stop: g.Stop})
+		if !IsPermanent(err) || IsBusy(err) || agentUnavailable(err) { // The run waits for these.
+			return true, nil
+		}
+		refusals = append(refusals, err)
+	}
+	return true, cmp.Or(refusals...)
+}
+
+func (g *Verify) run(ctx context.Context, j *job) error {
+	pairs, err := j.findPairs()
+	if err != nil {
+		return err
+	}
+	all := ToVerify(pairs, g.Stop)
+	if g.Stop {
+		g.Result = all
+		return j.stopVerifying(ctx, all)
+	}
+	if err := j.Verify(ctx, all, j.Reason); err != nil {
+		return err
+	}
+	if !g.Several && len(all) == 1 && all[0].err != nil {
+		return all[0].err
+	}
+	g.Result = all
+	isBad := func(v Verified) bool { return v.Verification.Differed() || !v.Verification.Complete() }
+	if i := slices.IndexFunc(all, isBad); i >= 0 {
+		why := all[i].Refused
+		if all[i].Verification != nil {
+			why = all[i].Verification.Result()
+		}
+		return exit.New(exit.Failed, all[i].Called()+": "+why, "")
+	}
+	return nil
+}
+
+func (g *Verify) stop(ctx context.Context, j *job, _ bool) error {
+	if err := j.refresh(ctx); err != nil {
+		return err
+	}
+	pairs, err := j.findPairs()
+	return cmp.Or(err, j.stopVerifying(ctx, ToVerify(slices.DeleteFunc(pairs, IsNotBeingVerified), true)))
+}
+
+// IsNotBeingVerified reports whether no verification of a guest is running.
+func IsNotBeingVerified(p ft.PairStatus) bool {
+	return p.Protection == nil || !p.Protection.Verifying.Running()
+}
+
+// stopVerifying ends the verifications, and stores how far they have got.
+func (r *Runner) stopVerifying(ctx context.Context, all []Verified) error {
+	for i := range all {
+		verification, err := r.Cluster.Verify(ctx, wire.VerifyRequest{Pair: all[i].Pair, Stop: true, By: r.By, Reason: r.Reason})
+		if err != nil {
+			return err
+		}
+		all[i].Verification = &verification
+	}
+	return nil
+}
 
 // Verified is the outcome of the verification of one replica.
 type Verified struct {
@@ -64,11 +153,16 @@ func agentUnavailable(err error) bool {
 	return ft.HasCode(err, ft.FaultUnavailable)
 }
 
-// ToVerify returns one pending Verified for each replica of the pairs.
-func ToVerify(pairs []ft.PairStatus) []Verified {
+// ToVerify returns one pending Verified for each replica of the pairs. If toStop is true, it returns one for each pair, because a
+// guest has only one verification at a time.
+func ToVerify(pairs []ft.PairStatus, toStop bool) []Verified {
 	all := []Verified{}
 	for _, p := range pairs {
-		for _, at := range ReplicasToVerify(p) {
+		replicas := ReplicasToVerify(p)
+		if toStop {
+			replicas = []ft.HostID{""}
+		}
+		for _, at := range replicas {
 			all = append(all, Verified{Guest: p.Called(), Pair: p.Name, Replica: at})
 		}
 	}

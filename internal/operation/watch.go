@@ -184,6 +184,11 @@ type failedMoves struct {
 
 func (f *failedMoves) Unwrap() error { return f.exitError }
 
+// cancelledPlanError is the error of a run that an operator has cancelled.
+type cancelledPlanError struct{ exitError }
+
+func (c *cancelledPlanError) Unwrap() error { return c.exitError }
+
 // runError returns an error unless all moves of a run have succeeded. retriesUntil is the time until which the leader tries to
 // continue the run, or zero if it does not.
 func runError(run ft.Run, retriesUntil time.Time) error {
@@ -197,7 +202,7 @@ func runError(run ft.Run, retriesUntil time.Time) error {
 		if run.Cancel != nil && run.Cancel.Undrain != "" {
 			hint = "the leader creates a new plan for the other drains, if there are any"
 		}
-		return exit.New(exit.Failed, cancelledMessage(run)+"; "+notMade, hint)
+		return &cancelledPlanError{exit.New(exit.Failed, cancelledMessage(run)+"; "+notMade, hint)}
 	case !retriesUntil.IsZero():
 		return exit.New(exit.Failed, fmt.Sprintf("plan %s: %s yet", run.Plan.ID, notMade), phrase.Replans(retriesUntil)+"; run ftctl plan show --follow to watch, or ftctl cancel to stop")
 	}

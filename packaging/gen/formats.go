@@ -35,6 +35,7 @@ var outputs = []output{
 	{"Groups", "`ftctl group list`", "ctl.groupsAnswer"},
 	{"Group", "`ftctl group show NAME`", "ft.GroupStatus"},
 	{"Matrix", "`ftctl matrix`", "ctl.matrixAnswer"},
+	{"Operations", "`ftctl operations`", "wire.OperationList"},
 	{"Plans", "`ftctl plan list`; `ftctl plan show ID` prints a single entry for a finished plan", "ctl.plansAnswer"},
 	{"Migrations", "`ftctl migrations`", "ui.MigrationsAnswer"},
 	{"Event", "`ftctl events`, one object per line", "ft.Event"},
@@ -71,7 +72,7 @@ var outputs = []output{
 	{"Restore", "`ftctl restore`", "ctl.restoreAnswer"},
 	{"Autostart", "`ftctl autostart`", "ctl.autostartAnswer"},
 	{"Power", "`ftctl start`, `ftctl stop` and `ftctl reboot` for one guest; a start from a replica prints the result of a failover instead", "wire.PowerResponse"},
-	{"Power of several", "`ftctl start` and `ftctl stop` for several guests, or with `--all`", "ctl.powerResultsAnswer"},
+	{"Power of several", "`ftctl start` and `ftctl stop` for several guests, or with `--all`", "operation.PowerResults"},
 	{"Verifications", "`ftctl verify`", "ctl.verificationsAnswer"},
 	{"Test boot", "`ftctl test-boot GUEST`", "ctl.testBootAnswer"},
 	{"Self-test", "`ftctl selftest`, and its `--report`", "selftest.Result"},
@@ -392,7 +393,7 @@ func qualified(pkg, name string) string {
 // publishedNames maps Go types to their names in the JSON Schema and in formats.md, where those differ. The published names
 // must not change, because other schemas may refer to them.
 var publishedNames = map[string]string{
-	"ctl.powerResultsAnswer": "PoweredGuests",
+	"operation.PowerResults": "PoweredGuests",
 	"ctl.routesAnswer":       "Ways",
 	"desired.Change":         "FileChange",
 	"desired.Problem":        "FileProblem",

@@ -2,7 +2,6 @@ package automation
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
@@ -33,40 +32,17 @@ func (s *Service) GetGuest(ctx context.Context, r published.GuestRequest) (publi
 	return guestOf(&status, &g, operation.PairOf(status, g.Pair)), nil
 }
 
-// findGuest returns the status, and the guest to which a name or a UUID refers. As in ftctl, a protected guest takes precedence
-// over others with the same name.
+// findGuest returns the status, and the guest to which a name or a UUID refers.
 func (s *Service) findGuest(ctx context.Context, name string) (ft.Status, ft.GuestStatus, error) {
 	status, err := s.Cluster.Status(ctx)
 	if err != nil {
 		return status, ft.GuestStatus{}, err
 	}
-	pair, err := operation.Lookup(status, name)
-	switch {
-	case pair != nil:
-		return status, operation.GuestOf(status, pair.Name), nil
-	case err != nil && ft.CauseOf(err) != ft.CauseNoPair:
-		return status, ft.GuestStatus{}, faultOf(err)
+	guest, err := operation.FindGuest(&status, name)
+	if err != nil {
+		return status, guest, faultOf(err)
 	}
-	g, err := onlyUnprotected(&status, name)
-	return status, g, err
-}
-
-// onlyUnprotected returns the guest without protection to which a name refers. If several have the name, the running one is meant.
-func onlyUnprotected(status *ft.Status, name string) (ft.GuestStatus, error) {
-	found := slices.DeleteFunc(summary.Find(status, name), func(g *ft.GuestStatus) bool { return g.Pair != "" })
-	if running := slices.DeleteFunc(slices.Clone(found), func(g *ft.GuestStatus) bool { return g.State != ft.ServiceRunning }); len(running) > 0 {
-		found = running
-	}
-	switch {
-	case len(found) == 1:
-		return *found[0], nil
-	case len(found) > 1:
-		return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%q matches guests on %s and on %s", name, found[0].Host, found[1].Host), Hint: "use the guest's UUID"}
-	case !status.Settled:
-		return ft.GuestStatus{}, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("no guest %q is known, but some hosts have not reported yet", name), Hint: "try again", NotApplied: true}
-	}
-	what, _ := operation.NoGuest(*status, name)
-	return ft.GuestStatus{}, notFound(what)
+	return status, guest, nil
 }
 
 // guestOf converts the status of a guest. pair is nil for a guest without protection.

@@ -1,17 +1,16 @@
 package automation
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/operation"
 )
 
 // ListTasks implements published.Service.
 func (s *Service) ListTasks(context.Context, struct{}) (published.TaskList, error) {
-	all, err := s.ledger.Tasks()
+	all, err := s.Operations.Tasks()
 	list := published.TaskList{Tasks: []published.Task{}}
 	for _, task := range all {
 		list.Tasks = append(list.Tasks, s.publish(task))
@@ -21,28 +20,23 @@ func (s *Service) ListTasks(context.Context, struct{}) (published.TaskList, erro
 
 // GetTask implements published.Service.
 func (s *Service) GetTask(_ context.Context, r published.TaskRequest) (published.Task, error) {
-	all, err := s.ledger.Tasks()
-	for _, task := range all {
-		if task.ID == r.ID {
-			return s.publish(task), nil
-		}
-	}
-	return published.Task{}, cmp.Or(err, notFound(fmt.Sprintf("there is no task %q, or it ended too long ago", r.ID)))
+	task, err := s.Operations.Task(r.ID)
+	return s.publish(task), err
 }
 
 // publish converts a stored task.
 func (s *Service) publish(task ledger.Task) published.Task {
 	result := published.Task{
 		ID: task.ID, Action: task.Action, Guest: task.Guest, State: published.TaskDone, Changed: true, Text: task.Text, Notes: task.Notes,
-		RestorePoints: savedStateOf(task).RestorePoints, Error: published.ErrorOf(task.Error), By: task.By, Started: task.At, Ended: task.Ended,
+		RestorePoints: operation.SavedBy(task).RestorePoints, By: task.By, Started: task.At, Ended: task.Ended,
 	}
 	switch {
 	case task.Running():
 		result.State = published.TaskRunning
-		remark, _ := s.progress.Load(task.ID)
-		result.Progress, _ = remark.(string)
+		result.Progress = s.Operations.StatusOf(task).Progress
 	case task.Error != nil:
 		result.State = published.TaskFailed
+		result.Error = published.ErrorOf(faultOf(task.Error))
 	}
 	return result
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -102,6 +103,9 @@ func (q *auditTrail) end(w *writer) {
 	}
 	c := callerFrom(q.request.Context())
 	what, by, reason := q.describeRequest()
+	if q.auditName == submission {
+		what = cmp.Or(textIn(w.captured.bytes()), textIn(q.body.bytes()), what)
+	}
 	if verb, _, _ := strings.Cut(what, " "); verb == ledger.EntryMaintain.String() && reportsNoChange(w) {
 		return // This is the periodic request with which ftctl reports that it is still working on a maintenance.
 	}
@@ -120,6 +124,20 @@ func (q *auditTrail) end(w *writer) {
 		rec.Detail = "the client disconnected before it got a response"
 	}
 	q.server.o.Audit(rec, w.code >= http.StatusMultipleChoices)
+}
+
+// textIn returns the value of the key "text" in a JSON object, which may be truncated after it.
+func textIn(object []byte) string {
+	d := json.NewDecoder(bytes.NewReader(object))
+	for _, err := d.Token(); err == nil && d.More(); {
+		key, _ := d.Token() // After an error, Decode fails too.
+		var value any
+		err = d.Decode(&value)
+		if text, isText := value.(string); isText && key == "text" {
+			return sanitizeText(text)
+		}
+	}
+	return ""
 }
 
 // reportsNoChange reports whether the response says that the request changed nothing.
@@ -186,7 +204,7 @@ func (q *auditTrail) describeRequest() (text, by, reason string) {
 			reason = sanitizeText(s)
 		case "target":
 			words = append(words, quoteIfNeeded(s))
-		case "certificate", "trust", "signature", "name": // These fields are too long or are already included.
+		case "goal", "certificate", "trust", "signature", "name": // These fields are too long or are already included.
 		case "for_s":
 			if n, ok := v.(float64); ok {
 				words = append(words, "for="+(time.Duration(n)*time.Second).String())

@@ -68,3 +68,6 @@ func (c *Client) requestPath(ctx context.Context, method, path string) string {
 	}
 	return strings.Replace(path, rootPath, dryRunPath, 1)
 }
+
+// Real returns a context that does not belong to a dry run, for the checks of a request that use dry runs only where they need them.
+func Real(ctx context.Context) context.Context { return context.WithValue(ctx, dryRunKey{}, nil) }

@@ -61,27 +61,27 @@ func custom(pattern string, method any, handle func(guardedOperator) action) End
 // plain returns the endpoint for a method without arguments.
 func plain[A any](pattern string, method func(Operator, context.Context) (A, error)) Endpoint {
 	return custom(pattern, method, func(g guardedOperator) action {
-		return func(r *http.Request) (any, error) { return method(g.backend, r.Context()) }
+		return func(r *http.Request) (any, error) { return method(g, r.Context()) }
 	})
 }
 
 // named returns the endpoint for a method whose argument is the only wildcard of the path.
 func named[S ~string, A any](pattern string, method func(Operator, context.Context, S) (A, error)) Endpoint {
 	return custom(pattern, method, func(g guardedOperator) action {
-		return byPath(wildcardOf(pattern), func(ctx context.Context, name S) (A, error) { return method(g.backend, ctx, name) })
+		return byPath(wildcardOf(pattern), func(ctx context.Context, name S) (A, error) { return method(g, ctx, name) })
 	})
 }
 
 // removal is like named, for a method without a result.
 func removal(pattern string, method func(Operator, context.Context, string) error) Endpoint {
 	return custom(pattern, method, func(g guardedOperator) action {
-		return byPath(wildcardOf(pattern), func(ctx context.Context, name string) (any, error) { return nil, method(g.backend, ctx, name) })
+		return byPath(wildcardOf(pattern), func(ctx context.Context, name string) (any, error) { return nil, method(g, ctx, name) })
 	})
 }
 
 // posted returns the endpoint for a method whose argument is the request's body.
 func posted[Q, A any](pattern string, method func(Operator, context.Context, Q) (A, error)) Endpoint {
-	return guarded(pattern, method, func(g guardedOperator, ctx context.Context, q Q) (any, error) { return method(g.backend, ctx, q) })
+	return guarded(pattern, method, func(g guardedOperator, ctx context.Context, q Q) (any, error) { return method(g, ctx, q) })
 }
 
 // guarded is like posted, but calls guard instead of the method.

@@ -58,11 +58,15 @@ func faultFromResponse(name string, code int, body []byte) error {
 	if err := json.Unmarshal(body, &f); err != nil || f.Text == "" {
 		return &ft.Fault{Code: ft.FaultFailed, Text: fmt.Sprintf("%s returned %d %s without an error message", name, code, http.StatusText(code))}
 	}
-	f = wire.ExplainUnknownRequest(name, f)
+	return errorOf(new(wire.ExplainUnknownRequest(name, f)))
+}
+
+// errorOf returns a fault as an error, in which errors.As also finds its refusal.
+func errorOf(f *ft.Fault) error {
 	if f.Refusal != nil {
-		return &refusalError{fault: &f}
+		return &refusalError{fault: f}
 	}
-	return &f
+	return f
 }
 
 // refusalError is the error for a fault that contains a refusal. errors.As finds both the *ft.Fault and the *ft.Refusal.

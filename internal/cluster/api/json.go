@@ -46,7 +46,7 @@ func decodeStrict(r *http.Request, v any) error {
 // with a new field that must not be ignored needs a new path, which an agent without that field rejects.
 func decodeLenient(r *http.Request, v any) error {
 	limit := int64(bodyMax)
-	if r.URL.Path == reportsPath {
+	if r.URL.Path == reportsPath || realPattern(r.URL.Path) == tasksPath {
 		limit = reportMax
 	}
 	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))

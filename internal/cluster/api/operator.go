@@ -102,6 +102,13 @@ type Operator interface {
 	// ChangeKeyring changes the gossip key. It returns when the change is complete or has to wait for other hosts.
 	ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error)
 	TestNotify(ctx context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error)
+
+	// Submit returns when an operation is committed to the ledger. If an equal one is running, it returns that one.
+	Submit(ctx context.Context, r wire.Submission) (wire.OperationStatus, error)
+	WatchOperation(ctx context.Context, r wire.OperationWatch) (wire.OperationUpdate, error)
+	// CancelOperation returns when the operation begins no further step. It may still be cleaning up.
+	CancelOperation(ctx context.Context, r wire.OperationCancel) (wire.OperationStatus, error)
+	Operations(ctx context.Context) (wire.OperationList, error)
 }
 
 // streamRoutes returns the endpoints for the methods of Operator that respond with a stream. endpoints.go has the others.
@@ -112,9 +119,9 @@ func (s *Server) streamRoutes() map[string]route {
 	}
 }
 
-// guardedOperator wraps the Operator methods that need extra handling. Some require a higher role than their route for certain
-// arguments, some validate the path, and some convert the backend's result.
-type guardedOperator struct{ backend Operator }
+// guardedOperator is an Operator that requires a higher role than a request's route for certain arguments. Its unexported methods
+// validate the path, or convert the result for the response.
+type guardedOperator struct{ Operator }
 
 // changesProtection describes, for an error message, the plans that only an admin may propose and apply.
 const changesProtection = "a plan that changes which guests are protected"
@@ -127,49 +134,60 @@ func adminIf(ctx context.Context, required bool, what string) error {
 	return callerFrom(ctx).requireRole(wire.AccessAdmin, what)
 }
 
-func (g guardedOperator) propose(ctx context.Context, q wire.PlanRequest) (any, error) {
+func (g guardedOperator) Propose(ctx context.Context, q wire.PlanRequest) (ft.Plan, error) {
 	protects := q.Protect != nil || len(q.ProtectAll) > 0
 	needsAdmin := protects || q.Unprotect != "" || q.Migrate != nil
 	if err := adminIf(ctx, needsAdmin, changesProtection); err != nil {
-		return nil, err
+		return ft.Plan{}, err
 	}
-	return g.backend.Propose(ctx, q)
+	return g.Operator.Propose(ctx, q)
 }
 
-// apply starts a plan. Only an admin may apply a plan whose moves change the protection of guests.
-func (g guardedOperator) apply(r *http.Request, q wire.ApplyRequest) (any, error) {
-	ctx, id := r.Context(), r.PathValue("id")
-	c := callerFrom(ctx)
-	if c.role < wire.AccessAdmin {
-		p, err := g.backend.Plan(ctx, id)
+// Apply starts a plan. Only an admin may apply a plan whose moves change the protection of guests.
+func (g guardedOperator) Apply(ctx context.Context, id string, q wire.ApplyRequest) error {
+	if callerFrom(ctx).role < wire.AccessAdmin {
+		p, err := g.Plan(ctx, id)
 		protects := slices.ContainsFunc(p.Moves, func(m ft.Move) bool {
 			return m.Kind == ft.KindUnprotect || m.Kind == ft.KindShrink || m.ForProtection()
 		})
 		if err := cmp.Or(err, adminIf(ctx, protects, changesProtection)); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	q.By = c.authorName(q.By)
-	return acceptedResult{}, g.backend.Apply(ctx, id, q)
+	return g.Operator.Apply(ctx, id, q)
 }
 
-func (g guardedOperator) operate(ctx context.Context, q wire.Operation) (any, error) {
+func (g guardedOperator) apply(r *http.Request, q wire.ApplyRequest) (any, error) {
+	q.By = callerFrom(r.Context()).authorName(q.By)
+	return acceptedResult{}, g.Apply(r.Context(), r.PathValue("id"), q)
+}
+
+func (g guardedOperator) Operate(ctx context.Context, q wire.Operation) (wire.OperationResponse, error) {
 	if err := adminIf(ctx, q.Do == ledger.EntryForgetHost, "to declare a host permanently lost"); err != nil {
-		return nil, err
+		return wire.OperationResponse{}, err
 	}
-	return g.backend.Operate(ctx, q)
+	return g.Operator.Operate(ctx, q)
+}
+
+func (g guardedOperator) StartFailover(ctx context.Context, q wire.FailoverRequest) (wire.FailoverView, error) {
+	if err := adminIf(ctx, q.Force, "to force a failover"); err != nil {
+		return wire.FailoverView{}, err
+	}
+	return g.Operator.StartFailover(ctx, q)
 }
 
 func (g guardedOperator) failover(ctx context.Context, q wire.FailoverRequest) (any, error) {
-	if err := adminIf(ctx, q.Force, "to force a failover"); err != nil {
-		return nil, err
-	}
-	v, err := g.backend.StartFailover(ctx, q)
+	v, err := g.StartFailover(ctx, q)
 	return begunResult{v}, err
 }
 
+func (g guardedOperator) submit(ctx context.Context, q wire.Submission) (any, error) {
+	status, err := g.Submit(ctx, q)
+	return begunResult{status}, err
+}
+
 func (g guardedOperator) fence(ctx context.Context, q wire.FenceRequest) (any, error) {
-	v, err := g.backend.Fence(ctx, q)
+	v, err := g.Fence(ctx, q)
 	if q.Test {
 		return v, err
 	}
@@ -180,18 +198,18 @@ func (g guardedOperator) setPair(r *http.Request, q wire.PairSet) (any, error) {
 	if err := checkSameName("pair", q.Name, r.PathValue("name")); err != nil {
 		return nil, err
 	}
-	return nil, g.backend.SetPair(r.Context(), q)
+	return nil, g.SetPair(r.Context(), q)
 }
 
 func (g guardedOperator) setGroup(r *http.Request, q ft.GroupSet) (any, error) {
 	if err := checkSameName("group", q.Name, r.PathValue("name")); err != nil {
 		return nil, err
 	}
-	return nil, g.backend.SetGroup(r.Context(), q)
+	return nil, g.SetGroup(r.Context(), q)
 }
 
 func (g guardedOperator) snapshot(r *http.Request) (any, error) {
-	s, err := g.backend.Snapshot(r.Context())
+	s, err := g.Snapshot(r.Context())
 	if err != nil {
 		return nil, err
 	}

@@ -69,6 +69,16 @@ func (c *Client) Voters(ctx context.Context) (wire.Voters, error) {
 	return ask[wire.Voters](ctx, c, "GET", "/v1/voters", nil)
 }
 
+// Operations implements [Operator.Operations].
+func (c *Client) Operations(ctx context.Context) (wire.OperationList, error) {
+	return ask[wire.OperationList](ctx, c, "GET", "/v1/tasks", nil)
+}
+
+// WatchOperation implements [Operator.WatchOperation].
+func (c *Client) WatchOperation(ctx context.Context, r wire.OperationWatch) (wire.OperationUpdate, error) {
+	return ask[wire.OperationUpdate](ctx, c, "POST", "/v1/tasks/watch", r)
+}
+
 // Preflight implements [Operator.Preflight].
 func (c *Client) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflight, error) {
 	return ask[ft.Preflight](ctx, c, "POST", "/v1/preflight", r)
@@ -97,6 +107,16 @@ func (c *Client) Apply(ctx context.Context, name string, r wire.ApplyRequest) er
 // Operate implements [Operator.Operate].
 func (c *Client) Operate(ctx context.Context, r wire.Operation) (wire.OperationResponse, error) {
 	return ask[wire.OperationResponse](ctx, c, "POST", "/v1/operations", r)
+}
+
+// Submit implements [Operator.Submit].
+func (c *Client) Submit(ctx context.Context, r wire.Submission) (wire.OperationStatus, error) {
+	return ask[wire.OperationStatus](ctx, c, "POST", "/v1/tasks", r)
+}
+
+// CancelOperation implements [Operator.CancelOperation].
+func (c *Client) CancelOperation(ctx context.Context, r wire.OperationCancel) (wire.OperationStatus, error) {
+	return ask[wire.OperationStatus](ctx, c, "POST", "/v1/tasks/cancel", r)
 }
 
 // StartFailover implements [Operator.StartFailover].

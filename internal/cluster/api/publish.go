@@ -56,7 +56,7 @@ func successStatus(result any) int {
 
 // faultStatus returns the HTTP status for a fault.
 func faultStatus(f *ft.Fault) int {
-	if f.Cause == published.CauseNotFound {
+	if f.Cause == ft.CauseNotFound {
 		return http.StatusNotFound
 	}
 	return httpStatus(f.Code)
@@ -75,8 +75,8 @@ func faultOfTask(task published.Task) *ft.Fault {
 // Author returns the authenticated name of the caller, as the audit log shows it. ctx must be the context of a request.
 func Author(ctx context.Context) string { return callerFrom(ctx).authorName("") }
 
-// RequireAdmin returns an error unless the caller has the role admin. what describes the request in the error message. ctx must be
-// the context of a request.
-func RequireAdmin(ctx context.Context, what string) error {
-	return callerFrom(ctx).requireRole(wire.AccessAdmin, what)
+// RequireRole returns an error unless the caller has a role. what describes the request in the error message. ctx must be the
+// context of a request.
+func RequireRole(ctx context.Context, role wire.Access, what string) error {
+	return callerFrom(ctx).requireRole(role, what)
 }

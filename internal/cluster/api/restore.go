@@ -34,6 +34,14 @@ type RestoringHost interface {
 	PendingChange(ctx context.Context, peer ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)
 }
 
+// The patterns of the routes that Direct uses too.
+const (
+	archivedNamesRoute = "GET /v1/archives/{archive}/guests"
+	archivedGuestRoute = "GET /v1/archives/{archive}/guests/{uuid}"
+	pointsRoute        = "POST /v1/points"
+	restoresRoute      = "POST /v1/restores"
+)
+
 // restoreRoutes returns the endpoints for the methods of Restores.
 func (s *Server) restoreRoutes(b Backend) map[string]route {
 	guest := func(r *http.Request) (any, error) {
@@ -44,18 +52,18 @@ func (s *Server) restoreRoutes(b Backend) map[string]route {
 	}
 	// Each route has the required user role, the name in the audit log (empty if it is not audited) and the handler.
 	all := map[string]route{
-		"GET /v1/archives/{archive}/guests":                      {wire.AccessViewer, "", s.onLeader(byPath("archive", b.ArchivedNames))},
-		"GET /v1/archives/{archive}/guests/{uuid}":               {wire.AccessViewer, "", s.onLeader(guest)},
+		archivedNamesRoute: {wire.AccessViewer, "", s.onLeader(byPath("archive", b.ArchivedNames))},
+		archivedGuestRoute: {wire.AccessViewer, "", s.onLeader(guest)},
 		"GET /v1/archives/{archive}/guests/{uuid}/requests/{id}": {wire.AccessViewer, "", s.onLeader(progress)},
 
-		"POST /v1/points":   {wire.AccessOperator, "point", s.onLeader(byBody(decodeStrict, b.RequestPoint))},
-		"POST /v1/restores": {wire.AccessAdmin, "restore", s.onLeader(withAuthor(b.Restore))},
+		pointsRoute:   {wire.AccessOperator, "point", s.onLeader(byBody(decodeStrict, b.RequestPoint))},
+		restoresRoute: {wire.AccessAdmin, "restore", s.onLeader(withAuthor(b.Restore))},
 
 		// A preview is also sent from host to host. Unknown keys are ignored, because the sender may be a newer agent.
 		"POST /v1/restores/preview": {wire.AccessAdmin, "", s.onThisHost(byBody(decodeLenient, b.PreviewRestore))},
 	}
-	addDryRun(all, "POST /v1/points")
-	addDryRun(all, "POST /v1/restores")
+	addDryRun(all, pointsRoute)
+	addDryRun(all, restoresRoute)
 	return all
 }
 

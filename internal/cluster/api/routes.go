@@ -23,6 +23,12 @@ type route struct {
 // operation is a placeholder for route.auditName. The audit log replaces it with the "do" field of the request.
 const operation = "operation"
 
+// submission is another placeholder for route.auditName. The audit log replaces it with the description of the operation.
+const submission = "an operation"
+
+// tasksPath is the path to which operations are submitted.
+const tasksPath = "/v1/tasks"
+
 // action handles a request and returns the response body, which is encoded as JSON. A nil body gives an empty response, and a
 // []byte is sent as it is.
 type action func(r *http.Request) (body any, err error)

@@ -109,7 +109,7 @@ type Entry struct {
 	Rule string `json:"rule,omitempty"`
 	// Rules changes the standing rules, or what they remember about guests (EntryObserved).
 	Rules *RuleChange `json:"rules,omitempty"`
-	// Tasks adds or updates tasks of the published API (EntryObserved).
+	// Tasks adds or updates operations (EntryObserved).
 	Tasks []Task `json:"tasks,omitempty"`
 	// Settings changes the cluster settings (EntryObserved, EntryLedger). An empty value removes a setting.
 	Settings ft.ClusterSettings `json:"settings,omitempty"`

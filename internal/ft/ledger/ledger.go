@@ -45,7 +45,7 @@ type Ledger struct {
 	LeftLossless []LeftClean `json:"left_lossless,omitempty"`
 	// ArchiveReports holds the latest reports of backup servers and test boots.
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
-	// Tasks are the running and the most recent tasks of the published API, oldest first.
+	// Tasks are the running and the most recent operations, oldest first.
 	Tasks []Task `json:"tasks,omitempty"`
 	// Settings are the values that operators have set for the whole cluster.
 	Settings ft.ClusterSettings `json:"settings,omitempty"`

@@ -3,6 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"ftagent/internal/ft"
 )
@@ -12,9 +13,13 @@ import (
 // the version, the leader writes an EntryLedger, which replaces every voter's ledger with its own copy.
 
 // Needs returns the ledger version that every voter must support for all of them to apply the entry in the same way. Fields
-// that only add information do not count, because a later EntryLedger makes all ledgers equal again. No entry needs more than the
-// minimum at present.
-func (Entry) Needs() int { return ft.LedgerMinimum }
+// that only add information do not count, because a later EntryLedger makes all ledgers equal again.
+func (e Entry) Needs() int {
+	if slices.ContainsFunc(e.Tasks, Task.Running) {
+		return ft.LedgerOperations
+	}
+	return ft.LedgerMinimum
+}
 
 // IsNew reports whether the ledger belongs to a new cluster that has not given it a version yet.
 func (l *Ledger) IsNew() bool {

@@ -97,3 +97,9 @@ func ExplainUnknownRequest(agent string, f ft.Fault) ft.Fault {
 	f.Hint = "upgrade ftagent on all hosts; ftctl hosts -o wide shows their versions"
 	return f
 }
+
+// LacksOperations reports whether a request about operations has failed because the upgrade from version 0.7 is not finished. The
+// client then makes the steps itself.
+func LacksOperations(err error) bool {
+	return ft.CauseOf(err) == ft.CauseNoEndpoint || ft.CauseOf(err) == ft.CauseUpgrading
+}

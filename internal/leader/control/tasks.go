@@ -2,11 +2,14 @@ package control
 
 import (
 	"context"
+	"errors"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
 )
 
-// This file stores the tasks of the published API in the ledger, the replicated cluster state. Package automation executes them.
+// This file gives package operation access to the ledger, the replicated cluster state.
 
 // Tasks returns the stored tasks, oldest first. The caller must not modify them.
 func (l *Controller) Tasks() ([]ledger.Task, error) {
@@ -15,6 +18,9 @@ func (l *Controller) Tasks() ([]ledger.Task, error) {
 	}
 	return l.Voter.Ledger().Tasks, nil
 }
+
+// CanStoreTasks reports whether the ledger's version allows new tasks.
+func (l *Controller) CanStoreTasks() bool { return l.Voter.Ledger().Version >= ft.LedgerOperations }
 
 // IsProtected reports whether the ledger says that a guest is to be protected. The status shows that only after the host's next report.
 func (l *Controller) IsProtected(uuid string) bool {
@@ -25,4 +31,39 @@ func (l *Controller) IsProtected(uuid string) bool {
 // StoreTasks adds or updates tasks in one entry.
 func (l *Controller) StoreTasks(ctx context.Context, tasks ...ledger.Task) error {
 	return writeFault(l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Tasks: tasks}), "the request was accepted")
+}
+
+// StopWork cancels the failbacks, the switchovers and the requests for replicas of some guests. It cancels the running plan too,
+// unless that also has work left for other guests. isMeant gets the name of a pair, or of a guest that is in none.
+func (l *Controller) StopWork(ctx context.Context, o wire.Operation, isMeant func(name string) bool) error {
+	_, err := l.withdrawRequests(ctx, "its request was cancelled"+byWhom(o.By), isMeant)
+	errs := []error{err}
+	for _, record := range l.Voter.Ledger().FailoverRecords {
+		if isMeant(record.Pair) && (record.Failback.Open() || isSwitching(record) && !record.Diskless) {
+			ofGuest := o
+			ofGuest.Switchover = record.Pair
+			_, err := l.cancelWithFailbacks(ctx, ofGuest)
+			errs = append(errs, err)
+		}
+	}
+	if run := l.Voter.Ledger().Run; run != nil && worksOnlyFor(run, isMeant) {
+		o.Target = run.Plan.ID
+		_, err := l.cancel(ctx, o, "")
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// worksOnlyFor reports whether a run has moves that are not done, and all of them are for the guests that are meant.
+func worksOnlyFor(run *ft.Run, isMeant func(name string) bool) (hasWork bool) {
+	for i, move := range run.Plan.Moves {
+		switch phase := run.Moves[i].Phase; {
+		case phase == ft.MoveDone:
+		case isMeant(move.Pair) || move.Unpaired && isMeant(move.Domain):
+			hasWork = true
+		case !phase.Ended():
+			return false
+		}
+	}
+	return hasWork
 }

@@ -21,8 +21,9 @@ type ActionOptions struct {
 	// Role determines which buttons are shown, but only the agents enforce it. wire.AccessNone means that the role is unknown,
 	// and shows all buttons.
 	Role wire.Access
-	// Run runs ftctl, and reports whether the command has succeeded. The arguments include Flags.
-	Run   func(ctx context.Context, args []string, out io.Writer) bool
+	// Run runs ftctl, and reports whether the command has succeeded. The arguments include Flags. A dry run fills in shown, and
+	// the confirmed command gets that value back.
+	Run   func(ctx context.Context, args []string, shown *Shown, out io.Writer) bool
 	Flags []string
 	// Points returns the restore points of a guest. It may be slow, and may return a partial list together with an error.
 	Points func(ctx context.Context, guest string) ([]Point, error)
@@ -30,6 +31,13 @@ type ActionOptions struct {
 	Say func(line string)
 	// Closed stops the server when it is closed, without interrupting running commands.
 	Closed <-chan struct{}
+}
+
+// Shown is what the dry run of a command has shown.
+type Shown struct {
+	Effects []string
+	// IsOutdated is set by a confirmed command that has changed nothing, because its effect would have been another one.
+	IsOutdated bool
 }
 
 // actions holds the state of the interactive web UI, which consists of its jobs and the cached restore points. Each button is

@@ -15,6 +15,7 @@ import (
 //
 //	checking -> refused
 //	checking <-> asking -> running -> done or failed
+//	running -> checking, if the command would no longer do what was shown
 type jobState string
 
 const (
@@ -36,6 +37,7 @@ type job struct {
 	Output      string    // Output is the output of the dry run, and after the confirmation that of the real command.
 	Remark      string    // Remark explains why a request or a confirmation was not accepted.
 	Reason      string    // Reason is the user's reason, for the audit log.
+	shown       Shown     // shown is what the last dry run has shown.
 	globalFlags []string  // global holds the flags of ftctl that select the agent.
 }
 
@@ -188,10 +190,11 @@ func (o jobOutput) Write(b []byte) (int, error) {
 func (a *actions) startDryRun(j job) {
 	a.background(func(ctx context.Context) {
 		next := jobRefused
-		if a.Run(ctx, j.args("--dry-run"), jobOutput{&a.jobs, j.ID}) {
+		var shown Shown
+		if a.Run(ctx, j.args("--dry-run"), &shown, jobOutput{&a.jobs, j.ID}) {
 			next = jobAsking
 		}
-		a.jobs.edit(j.ID, func(j *job) { j.State, j.Since = next, time.Now() })
+		a.jobs.edit(j.ID, func(j *job) { j.State, j.Since, j.shown = next, time.Now(), shown })
 	})
 }
 
@@ -200,8 +203,15 @@ func (a *actions) startDryRun(j job) {
 func (a *actions) execute(j job) {
 	a.background(func(ctx context.Context) {
 		next := jobFailed
-		if a.Run(ctx, j.args("--yes"), jobOutput{&a.jobs, j.ID}) {
+		if a.Run(ctx, j.args("--yes"), &j.shown, jobOutput{&a.jobs, j.ID}) {
 			next = jobDone
+		}
+		if j.shown.IsOutdated {
+			a.startDryRun(a.jobs.edit(j.ID, func(j *job) {
+				j.State, j.Since, j.Output = jobChecking, time.Now(), ""
+				j.Remark = "The cluster has changed, so nothing was done. Review the new dry run, and confirm again."
+			}))
+			return
 		}
 		ended := a.jobs.edit(j.ID, func(j *job) { j.State, j.Since = next, time.Now() })
 		if ctx.Err() == nil {

@@ -177,20 +177,26 @@ func (c *comparison) compareProtection(entry Guest, g *wire.ConfiguredGuest, ord
 	c.Changes = append(c.Changes, change)
 }
 
+// RequestsReplicas reports whether a guest needs a new request in order to have count replicas. A count of 0 accepts any number. A
+// replica that was requested and is lost is no reason, because the leader replaces it in due time.
+func RequestsReplicas(g wire.ConfiguredGuest, count int) bool {
+	return !g.IsProtected() || g.Unrequested || cmp.Or(count, g.Replicas) != g.Replicas
+}
+
 func (c *comparison) compareReplicas(step *GuestStep, change *Change) {
 	g, replicas := step.Current, step.Entry.Replicas
+	step.RequestsReplicas = RequestsReplicas(g, replicas.Value)
 	switch {
 	case replicas.Value > 1 && !step.Kind.Has(ft.DiskReplica):
 		c.problems.addf(replicas.Line, "%s can have only one replica, because it is %s", step.Entry.Name, phrase.Kind(step.Kind))
 	case !g.IsProtected():
-		step.RequestsReplicas = true
 		if replicas.IsSet() {
 			change.compare("replicas", 0, replicas.Value)
 		}
 	case g.Unrequested:
-		step.RequestsReplicas = change.compare("replicas", 0, replicas.Or(g.Replicas))
+		change.compare("replicas", 0, replicas.Or(g.Replicas))
 	default:
-		step.RequestsReplicas = change.compare("replicas", g.Replicas, replicas.Or(g.Replicas))
+		change.compare("replicas", g.Replicas, replicas.Or(g.Replicas))
 		if step.RemovesReplicas() {
 			change.Note = fmt.Sprintf("it keeps %s, and any others are deleted", phrase.Count(replicas.Value, "replica"))
 		}

@@ -1,4 +1,4 @@
-// Command gen writes the methods of api.Client and api.Peers for the requests in the tables of endpoints. Run it with go generate in
+// Command gen writes the methods of api.Client, api.Direct and api.Peers for the requests in the tables of endpoints. Run it with go generate in
 // package api.
 package main
 
@@ -16,7 +16,7 @@ import (
 )
 
 // files has the function that returns the source of each generated file, by its name in the directory of package api.
-var files = map[string]func() ([]byte, error){"operator_client.gen.go": operatorSource, "hosts_client.gen.go": hostsSource}
+var files = map[string]func() ([]byte, error){"operator_client.gen.go": operatorSource, "direct.gen.go": directSource, "hosts_client.gen.go": hostsSource}
 
 func main() {
 	for name, generate := range files {
@@ -72,6 +72,29 @@ func operatorSource() ([]byte, error) {
 			return nil, fmt.Errorf("%s: %w", e.Pattern, err)
 		}
 		f.methods.WriteString(clientMethod(e, method))
+	}
+	return f.source("endpoints.go")
+}
+
+func directSource() ([]byte, error) {
+	var f file
+	for _, e := range api.Endpoints() {
+		method, err := signature[api.Operator](&f, e.Method)
+		if err != nil { // The endpoint belongs to the published API.
+			continue
+		}
+		parameters, arguments := "ctx context.Context", "ctx"
+		for i, t := range slices.Collect(method.Ins())[1:] {
+			parameters += fmt.Sprintf(", a%d %v", i, t)
+			arguments += fmt.Sprintf(", a%d", i)
+		}
+		results, call := "error", "doDirectly"
+		if method.NumOut() > 1 {
+			results, call = fmt.Sprintf("(%v, error)", method.Out(0)), "callDirectly"
+		}
+		const layout = "\n// %s implements [Operator.%[1]s].\nfunc (d Direct) %[1]s(%s) %s {\n" +
+			"return %s(ctx, d, %q, func(ctx context.Context) %[3]s { return d.operator.%[1]s(%[6]s) })\n}\n"
+		fmt.Fprintf(&f.methods, layout, e.Method, parameters, results, call, e.Pattern, arguments)
 	}
 	return f.source("endpoints.go")
 }

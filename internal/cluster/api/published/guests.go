@@ -1,6 +1,10 @@
 package published
 
-import "time"
+import (
+	"time"
+
+	"ftagent/internal/ft/wire"
+)
 
 // GuestRequest selects a guest.
 type GuestRequest struct {
@@ -105,4 +109,11 @@ type NewRestorePoint struct {
 	RequestID string `json:"request_id" doc:"Any text that identifies the request. Repeating the request returns the same task, unless that task has failed."`
 	KeepS     *int64 `json:"keep_s,omitempty" min:"3600" doc:"Keep the restore point for at least this many seconds. The default is seven days."`
 	Freeze    bool   `json:"freeze,omitempty" doc:"Have the guest agent freeze the file systems. The task fails if the restore point is only crash-consistent."`
+}
+
+// RestorePointOf converts a restore point of an archive.
+func RestorePointOf(archive string, p wire.PointSummary) RestorePoint {
+	return RestorePoint{
+		Archive: archive, Number: p.Number, Taken: p.Taken, Bytes: int64(p.Bytes), Frozen: p.Frozen, KeepS: p.KeepS, Reason: p.Reason, Damaged: p.Damaged,
+	}
 }

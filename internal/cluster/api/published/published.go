@@ -50,13 +50,6 @@ type Service interface {
 	GetTask(context.Context, TaskRequest) (Task, error)
 }
 
-// These causes of faults occur only in the published API.
-const (
-	CauseNotFound   ft.Cause = "not-found"   // the path names a guest, a host or a task that does not exist
-	CauseInProgress ft.Cause = "in-progress" // another task of the guest must end first
-	CauseReplaced   ft.Cause = "replaced"    // a newer request has ended the task
-)
-
 // Error has the JSON form of ft.Fault, which is the body of every response to a failed request.
 type Error struct {
 	Code    string   `json:"code" enum:"input forbidden refused unavailable failed" doc:"What the caller can do. input: change the request; forbidden: use a higher role; refused: a safety check forbids the request now; unavailable: repeat the request; failed: the change was attempted, and did not succeed."`

@@ -1,4 +1,4 @@
-package ctl
+package operation
 
 import (
 	"cmp"
@@ -11,25 +11,27 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// This file has the methods of changeTracker, which records whether a command has changed anything, for pairs and groups. The
+// This file has the methods of Tracker, which records whether a command has changed anything, for pairs and groups. The
 // leader does not report whether a pair or a group already had the requested settings, so these methods compare the settings
 // before they send the request.
 
-func (t changeTracker) SetPair(ctx context.Context, set wire.PairSet) error {
+// SetPair implements Cluster.
+func (t Tracker) SetPair(ctx context.Context, set wire.PairSet) error {
 	status := t.pairBefore(ctx, set.Name)
 	isUnchanged := status != nil && reflect.DeepEqual(status.Migration, set.Migration) &&
 		slices.ContainsFunc(t.snapshotBefore(ctx).Pairs, func(p ft.Pair) bool { return pairHasSettings(p, set) })
-	return t.countChange(ctx, !isUnchanged, t.Cluster.SetPair(ctx, set))
+	return t.CountChange(ctx, !isUnchanged, t.Cluster.SetPair(ctx, set))
 }
 
-func (t changeTracker) SetGroup(ctx context.Context, set ft.GroupSet) error {
+// SetGroup implements Cluster.
+func (t Tracker) SetGroup(ctx context.Context, set ft.GroupSet) error {
 	isUnchanged := slices.ContainsFunc(t.snapshotBefore(ctx).Groups, func(g ft.Group) bool { return groupHasSettings(g, set) })
-	return t.countChange(ctx, !isUnchanged, t.Cluster.SetGroup(ctx, set))
+	return t.CountChange(ctx, !isUnchanged, t.Cluster.SetGroup(ctx, set))
 }
 
 // snapshotBefore returns the cluster's snapshot before a request is sent. The snapshot is empty in a dry run, or if it cannot be
 // read.
-func (t changeTracker) snapshotBefore(ctx context.Context) (s ft.Snapshot) {
+func (t Tracker) snapshotBefore(ctx context.Context) (s ft.Snapshot) {
 	// This is not a dry run.
 	if !api.IsDryRun(ctx) {
 		s, _ = t.Snapshot(ctx) // After an error, the request counts as a change.

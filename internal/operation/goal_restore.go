@@ -1,0 +1,228 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+)
+
+// Restore is the goal of restoring guests from an archive. It handles them one at a time, so that the most important guest has the
+// link's full bandwidth.
+type Restore struct {
+	Scope
+	Outcome[RestoreResult]
+	Restorations []Restoration `json:"restorations"` // one for each guest
+	// Several continues after a failure.
+	Several bool `json:"several,omitempty"`
+	// Asks ends the operation at a loss of data that is not accepted, so that the client can ask the operator.
+	Asks bool `json:"asks,omitempty"`
+}
+
+// RestoreResult is the result of a Restore.
+type RestoreResult struct {
+	// Restores has the guests that were handled. With Several, it includes those that have failed.
+	Restores []ft.RestoreProgress `json:"restores"`
+	Failed   int                  `json:"failed"`
+	// Loss is what the operator must accept for the next guest, if the operation has ended in order to ask.
+	Loss string `json:"loss,omitempty"`
+}
+
+// RestoreOf returns the goal of making some restores.
+func RestoreOf(s ft.Status, all []Restoration) *Restore {
+	goal := &Restore{}
+	for _, one := range all {
+		one.Archived.Points = nil
+		goal.Restorations = append(goal.Restorations, one)
+		goal.Guests = append(goal.Guests, Guest{UUID: one.Request.UUID, Name: one.Request.Guest, Pair: GuestWithUUID(s, one.Request.UUID).Pair})
+	}
+	return goal
+}
+
+// DescribeNoUndo describes the loss in a rollback that cannot be undone. why is the reason for that.
+func DescribeNoUndo(guest, why string) string {
+	return fmt.Sprintf("the data that %s has written in the cluster since its last restore point would be lost: %s", guest, why)
+}
+
+// LossNotAccepted returns the refusal of a restore that would lose data.
+func LossNotAccepted(loss string) *exit.Error {
+	return exit.New(exit.Refused, loss, "--no-undo accepts the loss")
+}
+
+// lossError is the error of a rollback that has stopped, because it could not be undone.
+type lossError struct{ exitError }
+
+func (l *lossError) Unwrap() error { return l.exitError }
+
+func (g *Restore) String() string {
+	if len(g.Restorations) == 1 {
+		return "restore " + g.Names() + " from " + phrase.RestoreSource(g.Restorations[0].Request.Source)
+	}
+	return "restore " + g.Names()
+}
+
+func (g *Restore) action() string { return actionRestore }
+
+// CheckRestore returns the host for a restore, and the error with which the leader would refuse it right away.
+func (r *Runner) CheckRestore(ctx context.Context, job Restoration) (host ft.HostID, err error) {
+	request := job.Request
+	if job.Earlier.Stage != "" {
+		return request.Host, nil
+	}
+	request.ID, request.Do = "dry-run", wire.RestorePrepare
+	if request.Host, err = r.HostFor(ctx, job); err == nil {
+		_, err = r.Cluster.Restore(api.DryRun(ctx), request)
+	}
+	return request.Host, err
+}
+
+func (g *Restore) check(ctx context.Context, j *job) (changes bool, err error) {
+	switch {
+	case len(g.Restorations) != len(g.Guests):
+		err = &ft.Fault{Code: ft.FaultInput, Text: "a restore needs a source for each guest"}
+	case !g.Several:
+		_, err = j.CheckRestore(ctx, g.Restorations[0])
+	}
+	return true, err
+}
+
+func (g *Restore) run(ctx context.Context, j *job) error {
+	g.Result = RestoreResult{}
+	for i, guest := range g.Guests {
+		progress, err := g.restoreGuest(ctx, j, guest, g.Restorations[i])
+		if loss, mustAsk := errors.AsType[*lossError](err); mustAsk && g.Asks {
+			g.Result.Loss = loss.Text
+			return err
+		}
+		if err != nil && (!g.Several || ctx.Err() != nil) {
+			return err
+		}
+		if err != nil {
+			progress.Guest, progress.UUID, progress.Error = guest.Name, guest.UUID, err.Error()
+			g.Result.Failed++
+			j.Report.Failure(err)
+		}
+		g.Result.Restores = append(g.Result.Restores, progress)
+	}
+	if g.Result.Failed > 0 {
+		return RestoresFailed(g.Result.Failed, len(g.Guests))
+	}
+	return nil
+}
+
+// RestoresFailed returns the error of a command in which some of its restores have failed.
+func RestoresFailed(failed, of int) error {
+	what := fmt.Sprintf("%s failed, out of %d", phrase.CountOf(failed, "restore has", "restores have"), of)
+	return exit.New(exit.Failed, what, "run the same command again to restore the remaining guests")
+}
+
+// restoreGuest restores one guest. Its state is replaced at most once, because a second restore would discard its new writes.
+func (g *Restore) restoreGuest(ctx context.Context, j *job, guest Guest, one Restoration) (ft.RestoreProgress, error) {
+	if slices.Contains(j.saved.Finished, guest.key()) {
+		progress := ft.RestoreProgress{Guest: guest.Name, UUID: guest.UUID, Host: GuestWithUUID(j.status, guest.UUID).Host, Source: one.Request.Source, Stage: ft.RestoreDone}
+		if open := OpenRestore(j.status, guest.UUID); open.Stage == ft.RestoreDone && open.Source == one.Request.Source {
+			return open, j.CloseRestore(ctx, open)
+		}
+		return progress, nil
+	}
+	if err := j.checkHeld(guest.Name); err != nil {
+		return ft.RestoreProgress{}, err
+	}
+	if j.isResumed {
+		if err := j.resumeRestore(ctx, guest, &one); err != nil {
+			return ft.RestoreProgress{}, err
+		}
+	}
+	one.beforeFinish = func(ctx context.Context) error {
+		j.saved.Begun = append(j.saved.Begun, guest.key())
+		return j.save(ctx)
+	}
+	one.beforeClose = func(ctx context.Context) error {
+		j.saved.Finished = append(j.saved.Finished, guest.key())
+		return j.save(ctx, guest.key())
+	}
+	progress, err := j.restore(ctx, one)
+	if progress.Stage == ft.RestoreDone && !progress.Halted {
+		j.sayRestored(ctx, progress, one.Request.StayOff)
+	}
+	return progress, err
+}
+
+// resumeRestore makes a restoration continue what an earlier run has begun. It returns an error if the host may have replaced the
+// guest's state already, and no longer says so.
+func (j *job) resumeRestore(ctx context.Context, guest Guest, one *Restoration) error {
+	mayBeReplaced := slices.Contains(j.saved.Begun, guest.key()) || one.Earlier.Stage != "" && one.Earlier.Stage != ft.RestoreReady
+	var open ft.RestoreProgress
+	isOwn := func() bool {
+		open = OpenRestore(j.status, guest.UUID)
+		return open.Stage != "" && open.Source == one.Request.Source
+	}
+	if !isOwn() && mayBeReplaced {
+		_ = j.await(ctx, restoreHostTimeout, isOwn) // The host's agent may be restarting.
+	}
+	switch {
+	case isOwn():
+		one.Request.Host = open.Host
+		one.Earlier = ft.RestoreProgress{}
+		if open.IsFinishing() || open.Stage == ft.RestoreDone {
+			one.Earlier = open
+			return nil
+		}
+	case mayBeReplaced:
+		return exit.New(exit.Failed, fmt.Sprintf("no host reports the restore of %s any more; the guest has either its old data or the restored data", guest.Name), "ftctl status "+text.Shell(guest.Name))
+	}
+	if !one.Request.New && !mayBeReplaced && j.hasExpired() { // The operator no longer expects the guest to lose its recent writes.
+		return errExpired
+	}
+	return nil
+}
+
+// sayRestored shows the result of a completed restore, and the commands that undo it or clean up after it.
+func (j *job) sayRestored(ctx context.Context, progress ft.RestoreProgress, staysOff bool) {
+	source := progress.Source
+	line := fmt.Sprintf("%s is running on %s, restored from %s; %.1f MiB were transferred", progress.Guest, progress.Host, phrase.RestoreSource(source), float64(progress.SentBytes)/(1<<20))
+	if staysOff {
+		line = fmt.Sprintf("%s was restored on %s from %s, and remains shut off", progress.Guest, progress.Host, phrase.RestoreSource(source))
+	} else if !progress.New || source.RecoveryInstance != "" {
+		line += fmt.Sprintf(", and the guest was down for %.0f s", progress.DownS)
+	}
+	j.sayDone(ctx, line)
+	if progress.UndoPoint > 0 {
+		j.Report.Say("  To undo the restore: ftctl restore %s --in-place --at %d%s", text.Shell(progress.Guest), progress.UndoPoint, ArchiveFlag(j.status, source))
+	}
+	if source.RecoveryInstance != "" {
+		j.Report.Say("  To clean up on the archive: ftctl restore %s --remove", text.Shell(source.RecoveryInstance))
+	}
+}
+
+// ArchiveFlag returns the --archive flag for a suggested command, or an empty string if the cluster has only one archive.
+func ArchiveFlag(s ft.Status, source ft.RestoreSource) string {
+	if len(s.Archives) > 1 {
+		return " --archive " + source.Archive
+	}
+	return ""
+}
+
+// stop has the hosts delete the data that they have fetched. A host that may have begun to replace a guest's state completes that, so
+// that no guest is left half-written.
+func (g *Restore) stop(ctx context.Context, j *job, _ bool) error {
+	_ = clock.Sleep(ctx, restoreReportTimeout) // A host may have accepted a request that it has not reported yet.
+	errs := []error{j.refresh(ctx)}
+	for _, guest := range j.heldGuests() {
+		switch open := OpenRestore(j.status, guest.UUID); {
+		case slices.Contains(j.saved.Begun, guest.key()), open.IsFinishing(), open.Mixed, open.Stage == ft.RestoreDone:
+			j.sayDone(ctx, "the host of "+guest.Name+" has begun to restore it, and completes that")
+		case open.Stage != "":
+			errs = append(errs, j.CloseRestore(ctx, open))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,323 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api/published"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+)
+
+const (
+	// reportTimeout limits a wait for the hosts' reports to show a change that has already happened.
+	reportTimeout = 30 * time.Second
+	// protectionReportTimeout limits awaitReportedProtection. It is short, because a request may be waiting for its response.
+	protectionReportTimeout = 5 * time.Second
+	// doneMax is the number of results of steps that a task keeps, and doneInterval how often they are committed.
+	doneMax      = 8
+	doneInterval = 5 * time.Second
+)
+
+// job is a goal while it is checked or run.
+type job struct {
+	*Runner
+	goal      Goal
+	task      ledger.Task
+	saved     Saved
+	isResumed bool      // isResumed is true if an earlier run may have made some of the steps.
+	status    ft.Status // status is the result of the last refresh.
+
+	service   *Service                      // service is nil if the job runs in ftctl.
+	reconnect func(context.Context) Cluster // reconnect is Client.Reconnect.
+
+	done         []string // done has the results of the latest steps.
+	doneStoredAt time.Time
+}
+
+// Saved is what a job stores in ledger.Task.State, for itself and for the next leader.
+type Saved struct {
+	// Shared is set while a guest on shared storage is without protection because of its switchover.
+	Shared *SharedSwitch `json:"shared,omitempty"`
+	// Begun has the guests for which a step that must not be repeated may have been made. Finished has those that are done.
+	Begun    []string `json:"begun,omitempty"`
+	Finished []string `json:"finished,omitempty"`
+	// Exposed is Round.exposedPairs.
+	Exposed       []string                 `json:"exposed,omitempty"`
+	RestorePoints []published.RestorePoint `json:"restore_points,omitempty"`
+}
+
+// SavedBy returns what the job of a task has saved.
+func SavedBy(task ledger.Task) (saved Saved) {
+	_ = json.Unmarshal([]byte(task.State), &saved) // An empty text means that nothing was saved.
+	return saved
+}
+
+func newJob(r *Runner, task ledger.Task, goal Goal) *job {
+	j := &job{Runner: r, goal: goal, task: task, saved: SavedBy(task), done: task.Done, doneStoredAt: time.Now()}
+	r.Detach = goal.scope().Detach
+	r.saveSharedSwitch = func(ctx context.Context, move *SharedSwitch) error {
+		j.saved.Shared = move
+		return j.save(ctx)
+	}
+	return j
+}
+
+func (s *Service) newJob(task ledger.Task, goal Goal, report Reporter) *job {
+	j := newJob(&Runner{Report: report, By: task.By, Reason: task.Reason, Timeout: reportTimeout}, task, goal)
+	j.service = s
+	j.Cluster = heldOnly{s.Cluster, j}
+	return j
+}
+
+// save commits j.saved to the ledger. The task no longer claims the guests that are released.
+func (j *job) save(ctx context.Context, released ...string) error {
+	if j.service == nil {
+		return nil
+	}
+	j.doneStoredAt = time.Now()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return j.service.store(ctx, ledger.Task{ID: j.task.ID, State: toJSON(j.saved), Done: j.done, Released: released})
+}
+
+// beginOnce saves that a step which must not be repeated is about to be made for a guest. It returns an error if an earlier run has
+// got that far. unknown says what is not known in that case.
+func (j *job) beginOnce(ctx context.Context, g Guest, unknown string) error {
+	if slices.Contains(j.saved.Begun, g.key()) {
+		return exit.New(exit.Failed, fmt.Sprintf("%s: the leader has changed, and it is not known %s", g.Name, unknown), "ftctl status "+text.Shell(g.Name))
+	}
+	j.saved.Begun = append(j.saved.Begun, g.key())
+	return j.save(ctx)
+}
+
+// noteDone records the result of a step.
+func (j *job) noteDone(ctx context.Context, line string) {
+	j.done = append(slices.Clone(j.done[max(0, len(j.done)-doneMax+1):]), text.Line(line))
+	if time.Since(j.doneStoredAt) > doneInterval {
+		_ = j.save(ctx) // The end of the task stores the results again.
+	}
+}
+
+// sayDone shows and records the result of a step that has no machine-readable result of its own.
+func (j *job) sayDone(ctx context.Context, line string) {
+	j.Report.Say("%s", line)
+	j.noteDone(ctx, line)
+}
+
+// heldGuests returns the guests of the goal that the task has not released.
+func (j *job) heldGuests() []Guest {
+	released := j.releasedGuests()
+	return slices.DeleteFunc(slices.Clone(j.goal.scope().Guests), func(g Guest) bool { return slices.Contains(released, g.key()) })
+}
+
+func (j *job) releasedGuests() []string {
+	if j.service == nil {
+		return nil
+	}
+	task, _ := j.service.Task(j.task.ID) // A task that is only being checked is not stored.
+	return task.Released
+}
+
+// checkHeld returns an error if a newer request has taken a guest from the task. name is that of the guest or of its pair.
+func (j *job) checkHeld(name string) error {
+	released := j.releasedGuests()
+	if len(released) == 0 {
+		return nil
+	}
+	for _, g := range j.goal.scope().Guests {
+		if (g.Pair == name || g.Name == name) && slices.Contains(released, g.key()) {
+			return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseReplaced, Text: g.Name + " is left alone, because a newer request has changed it"}
+		}
+	}
+	return nil
+}
+
+// heldOnly is a Cluster that refuses the steps for the guests that a newer request has taken from a job.
+type heldOnly struct {
+	Cluster
+	job *job
+}
+
+func (h heldOnly) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse, error) {
+	return ifHeld(ctx, h.job, r.Pair, h.Cluster.Power, r)
+}
+
+func (h heldOnly) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+	return ifHeld(ctx, h.job, r.Guest, h.Cluster.Protect, r)
+}
+
+func (h heldOnly) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (wire.OperationResponse, error) {
+	return ifHeld(ctx, h.job, r.Guest, h.Cluster.ChangeProtection, r)
+}
+
+func (h heldOnly) Unprotect(ctx context.Context, r wire.UnprotectRequest) (wire.Unprotected, error) {
+	return ifHeld(ctx, h.job, r.Pair, h.Cluster.Unprotect, r)
+}
+
+func ifHeld[Q, A any](ctx context.Context, j *job, name string, step func(context.Context, Q) (A, error), request Q) (answer A, err error) {
+	if err := j.checkHeld(name); err != nil {
+		return answer, err
+	}
+	return step(ctx, request)
+}
+
+// complete runs the job's goal. It repeats the run after temporary errors, unless a client is watching the first attempt.
+func (j *job) complete(ctx context.Context) error {
+	if j.isResumed && actions[j.task.Action].expires && j.hasExpired() {
+		return errExpired
+	}
+	if j.isResumed && j.task.Action != actionFailover { // The status of a new leader may not show the guests yet.
+		_ = j.await(ctx, reportTimeout, func() bool { return j.status.Settled }) // The first attempt refreshes again.
+	}
+	retries := j.isResumed || j.task.Request != ""
+	var firstFailedAt time.Time
+	for {
+		err := j.attempt(ctx)
+		if err == nil || !retries || ctx.Err() != nil {
+			return err
+		}
+		firstFailedAt = cmp.Or(firstFailedAt, time.Now())
+		if !isTemporary(err) || time.Since(firstFailedAt) > retryFor || clock.Sleep(ctx, retryDelay) != nil {
+			return j.explainInputFault(ctx, err)
+		}
+		j.Report.Say("retrying, because %v", err)
+		j.isResumed = true
+	}
+}
+
+var errExpired = &ft.Fault{Code: ft.FaultFailed, Text: "the operation was not resumed, because it was requested too long before the leader changed", Hint: "check the guest, and repeat the request"}
+
+func (j *job) hasExpired() bool { return time.Since(j.task.At) > resumeWithin }
+
+func (j *job) attempt(ctx context.Context) error {
+	if err := j.recoverSharedSwitch(ctx); err != nil {
+		return err
+	}
+	if err := j.refresh(ctx); err != nil {
+		return err
+	}
+	return j.goal.run(ctx, j)
+}
+
+// explainInputFault returns the error for a step that was rejected as invalid, although the goal has been checked. The usual cause
+// is that the guest was deleted, which its host reports a moment later.
+func (j *job) explainInputFault(ctx context.Context, err error) error {
+	guests := j.goal.scope().Guests
+	if !ft.HasCode(err, ft.FaultInput) || len(guests) != 1 || j.task.Action == actionRestore {
+		return err
+	}
+	var findErr error
+	_ = j.await(ctx, protectionReportTimeout, func() bool { // Without a status, the step's own error is the best one.
+		_, _, findErr = j.find(guests[0])
+		return ft.HasCode(findErr, ft.FaultFailed)
+	})
+	if ft.HasCode(findErr, ft.FaultFailed) {
+		return findErr
+	}
+	return err
+}
+
+// recoverSharedSwitch protects a guest on shared storage again, if its switchover has ended halfway.
+func (j *job) recoverSharedSwitch(ctx context.Context) error {
+	if j.saved.Shared == nil {
+		return nil
+	}
+	move := *j.saved.Shared
+	if err := j.RecoverSharedSwitch(ctx, move); err != nil {
+		return err
+	}
+	return j.await(ctx, reportTimeout, func() bool {
+		p, _ := Lookup(j.status, move.Protection.Guest)
+		return p != nil
+	})
+}
+
+// refresh reads the status.
+func (j *job) refresh(ctx context.Context) error {
+	status, err := j.Cluster.Status(ctx)
+	if err == nil {
+		j.status = status
+	}
+	return err
+}
+
+// await refreshes the job until a condition holds, for at most the given time. The caller continues either way, so it returns only
+// the error of the last refresh.
+func (j *job) await(ctx context.Context, limit time.Duration, holds func() bool) error {
+	for began := time.Now(); ; {
+		err := j.refresh(ctx)
+		if err == nil && holds() || time.Since(began) > limit {
+			return err
+		}
+		if err := clock.Sleep(ctx, pollFast); err != nil {
+			return err
+		}
+	}
+}
+
+// find returns a guest as of the last refresh, and its pair if it has one. It does not use the guest's name, which another guest may
+// have taken.
+func (j *job) find(g Guest) (ft.GuestStatus, *ft.PairStatus, error) {
+	i := slices.IndexFunc(j.status.Guests, func(other ft.GuestStatus) bool {
+		// A failover makes another guest the primary of a replicated pair, and the UUID of a lost primary may be unknown.
+		if other.Kind == ft.MechanismReplicated.String() || g.UUID == "" || other.UUID == "" {
+			return other.Pair != "" && other.Pair == g.Pair
+		}
+		return other.Pair != "" && other.UUID == g.UUID
+	})
+	if i >= 0 {
+		return j.status.Guests[i], PairOf(j.status, j.status.Guests[i].Pair), nil
+	}
+	found, err := onlyUnprotected(&j.status, cmp.Or(g.UUID, g.Name))
+	if ft.CauseOf(err) == ft.CauseNotFound {
+		err = &ft.Fault{Code: ft.FaultFailed, Text: g.Name + " was deleted, or its host is lost", Hint: "see ftctl guests"}
+	}
+	return found, nil, err
+}
+
+// findPairs returns the pairs of the goal's guests, or an error if one of them is not protected.
+func (j *job) findPairs() (pairs []ft.PairStatus, err error) {
+	for _, g := range j.goal.scope().Guests {
+		found, p, err := j.find(g)
+		if err != nil {
+			return nil, err
+		}
+		if p == nil {
+			return nil, NotProtected(found.Name)
+		}
+		pairs = append(pairs, *p)
+	}
+	return pairs, nil
+}
+
+// NotProtected returns the refusal of a request that needs a protected guest.
+func NotProtected(name string) error {
+	return &ft.Fault{Code: ft.FaultRefused, Text: name + " is not protected", Hint: "protect it first"}
+}
+
+// findReported is find for a guest whose protection may only just have begun or ended in the ledger. It waits until the status shows
+// that. Otherwise an unprotect that directly follows a protect would find nothing to do, and leave the guest protected.
+func (j *job) findReported(ctx context.Context, g Guest) (found ft.GuestStatus, p *ft.PairStatus, err error) {
+	isReported := func() bool {
+		found, p, err = j.find(g)
+		showsProtection := p != nil && p.Protection != nil
+		return err != nil || j.service == nil || showsProtection == j.service.leader.IsProtected(found.UUID)
+	}
+	if isReported() {
+		return found, p, err
+	}
+	if waitErr := j.await(ctx, protectionReportTimeout, isReported); waitErr != nil || isReported() || p != nil {
+		return found, p, cmp.Or(waitErr, err)
+	}
+	return found, nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "the host of " + g.Name + " has not reported its protection yet", Hint: "try again", NotApplied: true}
+}

@@ -1,0 +1,151 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+)
+
+// Some requests undo the work of an operation, such as the cancellation of its plan. The operation would begin that work again, so
+// these requests cancel it first.
+
+// Backend returns a backend whose requests first cancel the operations that would undo them.
+func (s *Service) Backend(inner api.Backend) api.Backend { return overruling{inner, s} }
+
+type overruling struct {
+	api.Backend
+	service *Service
+}
+
+// Operate implements api.Backend.
+func (o overruling) Operate(ctx context.Context, r wire.Operation) (wire.OperationResponse, error) {
+	if r.Do != ledger.EntryCancel && r.Do != ledger.EntryUndrain {
+		return o.Backend.Operate(ctx, r)
+	}
+	if _, err := o.service.Cluster.Operate(api.DryRun(ctx), r); err != nil {
+		return wire.OperationResponse{}, err
+	}
+	updates, err := o.service.undoneBy(ctx, r)
+	if err != nil {
+		return wire.OperationResponse{}, err
+	}
+	if len(updates) > 0 && api.IsDryRun(ctx) {
+		return wire.OperationResponse{Changed: true, Target: r.Target, Text: describeCancelled(updates, "would be")}, nil
+	}
+	if err := o.service.cancelAll(ctx, updates); err != nil {
+		return wire.OperationResponse{}, err
+	}
+	response, err := o.Backend.Operate(ctx, r)
+	switch {
+	case err != nil || len(updates) == 0:
+	case response.Changed:
+		response.Note = strings.TrimSpace(response.Note + "\n" + describeCancelled(updates, "is"))
+	default:
+		response = wire.OperationResponse{Changed: true, Target: response.Target, Text: describeCancelled(updates, "is")}
+	}
+	return response, err
+}
+
+// Restore implements api.Backend.
+func (o overruling) Restore(ctx context.Context, r wire.RestoreRequest) (wire.OperationResponse, error) {
+	response, err := o.Backend.Restore(ctx, r)
+	if err != nil || r.Do != wire.RestoreClose || api.IsDryRun(ctx) {
+		return response, err
+	}
+	all, err := o.service.Tasks()
+	var updates []ledger.Task
+	for _, task := range all {
+		switch held := heldGuests(task); {
+		case task.Action != actionRestore || task.Cancel != nil || !slices.Contains(held, r.UUID):
+		case len(held) > 1:
+			updates = append(updates, ledger.Task{ID: task.ID, Released: []string{r.UUID}})
+		default:
+			updates = append(updates, ledger.Task{ID: task.ID, Cancel: new(cancelledBy(r.By, ""))})
+		}
+	}
+	return response, cmp.Or(err, o.service.cancelAll(ctx, updates))
+}
+
+func describeCancelled(tasks []ledger.Task, verb string) string {
+	var all []string
+	for _, task := range tasks {
+		all = append(all, fmt.Sprintf("operation %s (%s) %s cancelled", task.ID, task.Text, verb))
+	}
+	return strings.Join(all, "; ")
+}
+
+// cancelAll stores some updates, and waits for the end of the tasks that they cancel.
+func (s *Service) cancelAll(ctx context.Context, updates []ledger.Task) error {
+	if len(updates) == 0 {
+		return nil
+	}
+	if err := s.store(ctx, updates...); err != nil {
+		return err
+	}
+	for _, update := range updates {
+		if update.Cancel != nil {
+			s.awaitEnd(ctx, update.ID)
+		}
+	}
+	return nil
+}
+
+// undoneBy returns the updates that cancel the tasks whose work a request to cancel, or to end a drain, undoes.
+func (s *Service) undoneBy(ctx context.Context, r wire.Operation) (updates []ledger.Task, err error) {
+	all, err := s.Tasks()
+	active := slices.DeleteFunc(slices.Clone(all), func(t ledger.Task) bool { return !t.Running() || t.Cancel != nil || t.Goal == "" })
+	if len(active) == 0 {
+		return nil, err
+	}
+	snapshot, err := s.Cluster.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	view, _ := s.Cluster.Run(ctx, CurrentRun) // An error means that no plan has run.
+	var plan *ft.Plan
+	if view.Run.Plan.ID != "" && (view.Run.Outcome == ft.RunRunning || !view.RepairedUntil.IsZero()) {
+		plan = &view.Run.Plan
+	}
+	for _, task := range active {
+		goal, err := goalOf(task)
+		if err != nil || !undoes(r, snapshot, plan, goal) {
+			continue
+		}
+		cancel := cancelledBy(r.By, r.Reason)
+		// The leader would plan the rest of a drain by itself, unless a cancelled plan holds it back.
+		cancel.StopsWork = task.Action == actionDrain && r.Do == ledger.EntryCancel && plan == nil
+		updates = append(updates, ledger.Task{ID: task.ID, Text: task.Text, Cancel: &cancel})
+	}
+	return updates, nil
+}
+
+// undoes reports whether a request undoes the work for a goal. plan is the running plan, or nil.
+func undoes(r wire.Operation, s ft.Snapshot, plan *ft.Plan, goal Goal) bool {
+	scope := goal.scope()
+	moves, protects := slices.Contains(moving, goal.action()), slices.Contains(protecting, goal.action()) && goal.action() != actionUnprotect
+	switch {
+	case r.Do == ledger.EntryUndrain:
+		reopened, _ := SelectHosts(s, "", r.Target) // The hosts of an old drain may be gone.
+		return goal.action() == actionDrain && len(reopened) > 0 && !slices.ContainsFunc(scope.Hosts, func(h ft.HostID) bool { return !slices.Contains(reopened, h) })
+	case r.Switchover != "":
+		return moves && len(scope.Guests) == 1 && scope.Guests[0].Pair == r.Switchover
+	case r.Target == "" && (moves || plan == nil):
+		return moves || protects
+	case plan == nil || r.Target != "" && r.Target != plan.ID:
+		return false
+	}
+	return (moves || protects) && slices.ContainsFunc(plan.Moves, scope.covers)
+}
+
+// covers reports whether a move of a plan is for one of the guests, or leaves one of the hosts.
+func (s *Scope) covers(m ft.Move) bool {
+	isMoved := func(g Guest) bool { return g.Pair == m.Pair || g.Pair == "" && g.Name == m.Domain }
+	return slices.Contains(s.Hosts, m.From) || slices.ContainsFunc(s.Guests, isMoved)
+}
