@@ -65,11 +65,12 @@ func (b archivesAPI) ArchivedGuest(ctx context.Context, archive, uuid string) (w
 
 // RequestPoint implements api.Restores.
 func (b archivesAPI) RequestPoint(ctx context.Context, r wire.PointRequest) (wire.PointProgress, error) {
+	request := stream.HostRequest{Task: stream.TakePoint, Source: ft.RestoreSource{UUID: r.UUID}, Take: r}
 	if api.IsDryRun(ctx) {
-		// makes the request only a poll, so a dry run takes no restore point
-		r.KeepS = 0
+		request.Take.KeepS = 0
+		request.Check = 1
 	}
-	return askArchive[wire.PointProgress](ctx, b.reverseConns, r.Archive, stream.HostRequest{Task: stream.TakePoint, Source: ft.RestoreSource{UUID: r.UUID}, Take: r})
+	return askArchive[wire.PointProgress](ctx, b.reverseConns, r.Archive, request)
 }
 
 func (a *Agent) recoveryInstancesAt(ctx context.Context, archive string) ([]ft.RecoveryInstance, error) {

@@ -45,6 +45,8 @@ func (a *Archive) serveHostRequest(ctx context.Context, conn *stream.Conn, host 
 			return err
 		case request.Task == stream.ListPoints:
 			return reply(describeGuest(ctx, worker.guest))
+		case request.Task == stream.TakePoint && request.Check > 0:
+			return reply(wire.PointProgress{}, worker.checkRequests(ctx, request.Check))
 		case request.Task == stream.TakePoint:
 			return reply(worker.requestPoint(request.Take))
 		case request.Task == stream.Restored:

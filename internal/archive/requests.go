@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -92,7 +94,7 @@ func (w *guestWorker) requestPoint(requested wire.PointRequest) (wire.PointProgr
 	if r.unfinished() != nil || requested.KeepS == 0 {
 		return progress, nil
 	}
-	if err := w.checkMaxRequested(); err != nil {
+	if err := w.checkMaxRequested(1); err != nil {
 		return progress, err
 	}
 	requested.KeepS = min(max(requested.KeepS, int64(minRequestedRetention.Seconds())), int64(w.archive.site.MaxKeep.Seconds()))
@@ -103,15 +105,36 @@ func (w *guestWorker) requestPoint(requested wire.PointRequest) (wire.PointProgr
 	return progress, nil
 }
 
-// checkMaxRequested returns an error if max_requested is reached. Expiring the oldest requested restore point instead would let
-// the cluster delete restore points.
-func (w *guestWorker) checkMaxRequested() error {
-	points, err := w.guest.Points()
-	kept := len(w.archive.site.Retention()(w.name()).Requested(points))
-	if err == nil && kept >= w.archive.site.MaxRequested {
-		return fmt.Errorf("the guest already has %d restore points that are kept on request, and max_requested allows no more", kept)
+// checkRequests returns the error that count further requests for restore points would get, as far as it is known in advance.
+func (w *guestWorker) checkRequests(ctx context.Context, count int) error {
+	if err := w.checkMaxRequested(count); err != nil {
+		return err
 	}
-	return err
+	guest, err := (&pull{Puller: w.archive.puller, guest: w.guest}).lookUpGuest(ctx)
+	if err == nil && len(guest.Replicas) == 0 {
+		err = errors.New("it has no in-sync replica")
+	}
+	if err != nil {
+		return fmt.Errorf("no restore point can be taken, because %w", err)
+	}
+	return nil
+}
+
+// checkMaxRequested returns an error if count further restore points would exceed max_requested. Expiring the oldest requested
+// restore point instead would let the cluster delete restore points.
+func (w *guestWorker) checkMaxRequested(count int) error {
+	points, err := w.guest.Points()
+	if err != nil {
+		return err
+	}
+	kept := len(w.archive.site.Retention()(w.name()).Requested(points))
+	switch left := w.archive.site.MaxRequested - kept; {
+	case left <= 0:
+		return fmt.Errorf("the guest already has %d restore points that are kept on request, and max_requested allows no more", kept)
+	case left < count:
+		return fmt.Errorf("%d more restore points are needed, and max_requested allows only %d more", count, left)
+	}
+	return nil
 }
 
 func shortLine(s string) string { return text.Line(fmt.Sprintf("%.*s", reasonMax, s)) }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"ftagent/internal/archive/store"
 	"ftagent/internal/config"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
 
@@ -61,5 +63,49 @@ func TestARestoreHastensOnePoint(t *testing.T) {
 		if step.do(); k.timeUntilNextPull() <= 0 != step.isDue {
 			t.Errorf("after %s, a point is due in %v", step.after, k.timeUntilNextPull())
 		}
+	}
+}
+
+// offering is a cluster that offers one guest for backup.
+type offering struct {
+	Hosts
+	guest wire.CatalogGuest
+}
+
+func (o offering) Catalog(context.Context, *wire.ArchiveReport) (wire.Catalog, error) {
+	return wire.Catalog{Guests: []wire.CatalogGuest{o.guest}}, nil
+}
+
+func TestTheDryRunOfARequestPredictsItsRefusal(t *testing.T) {
+	for _, tt := range []struct {
+		name                string
+		maxRequested, count int
+		hasReplica          bool
+		want                string
+	}{
+		{name: "nothing is in the way", maxRequested: 2, count: 2, hasReplica: true},
+		{name: "the limit is reached", count: 1, hasReplica: true, want: "max_requested allows no more"},
+		{name: "only the first fits", maxRequested: 1, count: 2, hasReplica: true, want: "max_requested allows only 1 more"},
+		{name: "no replica", maxRequested: 2, count: 1, want: "it has no in-sync replica"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			site := Site{Archive: config.DefaultArchive()}
+			site.Directory = t.TempDir()
+			site.MaxRequested = tt.maxRequested
+			g, _ := site.Store().Guest("0a0a0a0a-1b1b-2c2c-3d3d-4e4e4e4e4e4e")
+			k := newGuestWorker(New(site, nil, zerolog.Nop()), g)
+			guest := wire.CatalogGuest{UUID: g.UUID, Name: "db", Pair: "db"}
+			if tt.hasReplica {
+				guest.Replicas = map[ft.HostID]int{"host-b": 1}
+			}
+			k.archive.puller.Hosts = offering{guest: guest}
+			err := k.checkRequests(t.Context(), tt.count)
+			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+				t.Errorf("got %v, want %q", err, tt.want)
+			}
+			if open := k.requests.next(); open.ID != "" {
+				t.Errorf("the dry run has left the request %+v", open)
+			}
+		})
 	}
 }

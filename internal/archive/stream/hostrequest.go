@@ -19,6 +19,9 @@ type HostRequest struct {
 	Source ft.RestoreSource `json:"source,omitzero"`
 	// Take is the parameter of TakePoint. It describes the restore point to take.
 	Take wire.PointRequest `json:"take,omitzero"`
+	// Check makes TakePoint a dry run, which fails if the archive would refuse that many further restore points. Take.KeepS is
+	// then zero, so that an archive that does not know this key takes none either.
+	Check int `json:"check,omitempty"`
 	// Disk, Since and Until are the parameters of the tasks that send blocks. Since and Until are numbers of restore points.
 	Disk  string `json:"disk,omitempty"`
 	Since int    `json:"since,omitempty"`

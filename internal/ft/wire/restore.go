@@ -137,6 +137,8 @@ type RestoreRequest struct {
 // RestorePreview is what a host predicts about a restore.
 type RestorePreview struct {
 	Notes []string `json:"notes,omitempty"` // a sentence for each difference between the guest and the source
+	// NoUndo is why the guest's current state could not be saved as a restore point. Omitted if no reason is known in advance.
+	NoUndo string `json:"no_undo,omitempty"`
 }
 
 // RestoreOrder is a RestoreRequest that the leader has checked.

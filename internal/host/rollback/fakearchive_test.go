@@ -22,6 +22,7 @@ type restorePoint struct {
 // fakeArchive speaks the archive's protocol. Like the real one, it compares the disks that have the same name in two restore points.
 type fakeArchive struct {
 	hasNoPassphrase bool
+	refusal         error // the answer to each request for a restore point, if set
 
 	host *fakeHost
 
@@ -87,6 +88,13 @@ func (a *fakeArchive) answer(conn *stream.Conn, e stream.HostRequest) error {
 		}
 		return conn.Send(description)
 	case stream.TakePoint:
+		if a.refusal != nil {
+			conn.Fail(a.refusal)
+			return nil
+		}
+		if e.Check > 0 {
+			return conn.Send(wire.PointProgress{})
+		}
 		return conn.Send(wire.PointProgress{Accepted: true, Point: &wire.PointSummary{Number: a.takePoint()}})
 	case stream.SendAll, stream.SendDiffering, stream.SendChanged:
 		if err := conn.Send(a.selection(e, source.disks[e.Disk])); err != nil {

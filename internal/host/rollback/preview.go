@@ -18,6 +18,9 @@ import (
 // restore points.
 const estimateTimeout = 10 * time.Second
 
+// pointsPerRollback is the number of restore points that a rollback takes: one before the transfer, and the undo point.
+const pointsPerRollback = 2
+
 // Preview returns how a guest differs from the source (the restore point or recovery instance) that a request would restore, or
 // the refusal that the restore would get before its transfer. ftctl shows it before it asks for confirmation. Preview changes
 // neither the guest nor a restore that is in progress.
@@ -25,6 +28,7 @@ func (r *Restorer) Preview(ctx context.Context, request wire.RestoreRequest) (wi
 	j := newJob(r.o, record{RestoreProgress: ft.RestoreProgress{UUID: request.UUID}})
 	if stored, err := statefile.Load[record](r.o.Files, j.fileName()); err == nil { // a real restore would reuse the files of the one in progress
 		j.Plan = stored.Plan
+		j.Mixed = stored.Mixed
 	}
 	j.Accepted = request
 	j.Guest = request.Guest
@@ -38,10 +42,11 @@ func (r *Restorer) Preview(ctx context.Context, request wire.RestoreRequest) (wi
 	case err != nil:
 		return wire.RestorePreview{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), NotApplied: true}
 	}
-	return wire.RestorePreview{Notes: j.Notes}, nil
+	return wire.RestorePreview{Notes: j.Notes, NoUndo: j.NoUndo}, nil
 }
 
-// predict makes the plan and checks the free space for a preview. The result is in j.Notes, and the job is never stored.
+// predict makes the plan, and checks the undo point and the free space for a preview. The result is in j.Notes and j.NoUndo, and
+// the job is never stored.
 func (j *job) predict(ctx context.Context) error {
 	p, err := j.makePlan(ctx, false) // false: a recovery instance may still be running
 	if err != nil {
@@ -52,6 +57,9 @@ func (j *job) predict(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := j.predictUndo(ctx, g); err != nil {
+		return err
+	}
 	estimateCtx, cancel := context.WithTimeout(ctx, estimateTimeout)
 	defer cancel()
 	err = j.predictSpace(estimateCtx, p.source.Newest, !g.State.Active())
@@ -60,6 +68,21 @@ func (j *job) predict(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// predictUndo sets NoUndo, and adds a note, if the archive would refuse the restore points that a rollback of a protected guest takes.
+func (j *job) predictUndo(ctx context.Context, g ft.Guest) error {
+	if j.New || j.Mixed || g.Pair == nil { // takePoint asks for no restore point in these cases
+		return nil
+	}
+	request := stream.HostRequest{Task: stream.TakePoint, Take: wire.PointRequest{ID: "preview"}, Check: pointsPerRollback}
+	err := j.askArchive(ctx, request, new(wire.PointProgress))
+	if !errors.As(err, new(stream.RemoteError)) {
+		return err
+	}
+	j.NoUndo = err.Error()
+	j.Notes = append(j.Notes, "the rollback could not be undone: "+j.NoUndo)
+	return nil
 }
 
 // predictSpace returns an error if the differences from the guest's newest restore point do not fit. What the guest has written
