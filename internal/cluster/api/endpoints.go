@@ -80,7 +80,7 @@ func internalEndpoints() []Endpoint {
 		posted("POST /v1/protections/all", Operator.ProtectAll),
 		posted("POST /v1/wishes/progress", Operator.ReplicaProgress),
 
-		guarded("POST /v1/plans", Operator.Propose, guardedOperator.propose).as(operatorRole, "make a plan"),
+		guarded("POST /v1/plans", Operator.Propose, guardedOperator.propose).as(operatorRole, "make a plan").withDryRun(),
 		custom("POST /v1/plans/{id}/apply", Operator.Apply, func(g guardedOperator) action { return withBody(decodeStrict, g.apply) }).as(operatorRole, "apply plan").withDryRun(),
 		guarded("POST /v1/operations", Operator.Operate, guardedOperator.operate).as(operatorRole, operation).withDryRun(),
 		guarded("POST /v1/failovers", Operator.StartFailover, guardedOperator.failover).as(operatorRole, "failover").withDryRun(),

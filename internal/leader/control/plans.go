@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
@@ -19,7 +20,7 @@ import (
 // time. Plans are made only from a settled view: one in which the hosts have reported and the membership is stable.
 
 // Propose makes a plan from the current view. A plan with moves is stored in the ledger, so that it can be applied under any
-// leader.
+// leader. A dry run returns the same plan, but does not store it.
 func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	l, err := b.leading()
 	if err != nil {
@@ -81,11 +82,11 @@ func checkSettled(v *ft.View) error {
 	}
 }
 
-// storePlan writes a plan to the ledger, together with the pairs that it moves. It does nothing if the plan has no moves or is
-// already stored. A plan's ID is derived from its content.
+// storePlan writes a plan to the ledger, together with the pairs that it moves. It does nothing in a dry run, or if the plan has
+// no moves or is already stored. A plan's ID is derived from its content.
 func (l *Controller) storePlan(ctx context.Context, plan ft.Plan, pairs []ft.Pair, r wire.PlanRequest) error {
 	committed := l.Voter.Ledger()
-	if len(plan.Moves) == 0 || committed.Stored(plan.ID) != nil {
+	if api.IsDryRun(ctx) || len(plan.Moves) == 0 || committed.Stored(plan.ID) != nil {
 		return nil
 	}
 	moved := map[string]bool{}
