@@ -41,9 +41,12 @@ func (a *app) previewOperation(ctx context.Context, c Cluster, o wire.Operation,
 		return err
 	}
 	if response.Text == "" { // The leader returns a text only to explain why nothing would change.
-		response = wire.OperationResponse{Changed: true, Target: o.Target, Text: dryRunMessage}
+		response = wire.OperationResponse{Changed: true, Target: o.Target, Text: dryRunMessage, Note: response.Note}
 	}
-	return a.printDryRun(response, "%s", response.Text)
+	return a.Print(response, func(p *ui.Page) {
+		p.OperationResponse(response)
+		p.Linef(ui.DryRun)
+	})
 }
 
 func (a *app) pauseCommand() *cobra.Command {

@@ -167,3 +167,24 @@ func (d *decision) beginOrOfferFailover(verdict Verdict, record pairOwnership) (
 	}
 	return false
 }
+
+// AfterResume returns the failovers that the leader would begin at once if an operator ended the pause and released the
+// mass-failure brake. It also returns the lost hosts that the leader would fence in order to fail over their guests.
+func AfterResume(now time.Time, s State, v *ft.View) (failovers []ft.Failover, fenced []ft.HostID) {
+	s = s.forTerm(v.Leadership.Term)
+	s.Ledger.Controls.Pause = nil
+	s.Brake = nil
+	d := &decision{now: now, view: v, state: s}
+	d.copyMemory(s)
+	d.advanceFailovers()
+	for _, action := range d.actions {
+		switch e := action.Propose; {
+		case e == nil:
+		case e.Kind == ledger.EntryFailover:
+			failovers = append(failovers, *e.Failover)
+		case e.Kind == ledger.EntryFence:
+			fenced = append(fenced, ft.HostID(e.Target))
+		}
+	}
+	return failovers, fenced
+}

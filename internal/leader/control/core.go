@@ -242,19 +242,15 @@ func (c *Core) holdReason(v *ft.View) string {
 }
 
 // releaseBrake releases the mass-failure brake, because an operator has confirmed that the hosts are really lost. It returns
-// the description of those hosts, or an empty string if it was not engaged.
-func (c *Core) releaseBrake(ctx context.Context) (string, error) {
+// the description of those hosts, or an empty string if it was not engaged. A dry run leaves the brake engaged.
+func (c *Core) releaseBrake(ctx context.Context) string {
 	defer c.o.Wake()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	lostHosts := c.brakeReason
-	if lostHosts == "" {
-		return "", nil
+	if lostHosts != "" && !api.IsDryRun(ctx) {
+		c.brakeReason = ""
+		c.lossConfirmed = true
 	}
-	if err := api.StopDryRun(ctx); err != nil {
-		return "", err
-	}
-	c.brakeReason = ""
-	c.lossConfirmed = true
-	return lostHosts, nil
+	return lostHosts
 }

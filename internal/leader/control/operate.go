@@ -102,27 +102,46 @@ func describeRunningMigrations(run *ft.Run, until string) string {
 }
 
 // resume ends a pause. It also releases the mass-failure brake, which holds back automatic plans when many hosts are lost at
-// once.
+// once. The response's note says what happens next, also in a dry run.
 func (l *Controller) resume(ctx context.Context, o wire.Operation) (wire.OperationResponse, error) {
 	committed := l.Voter.Ledger()
-	lostHosts, err := l.releaseBrake(ctx)
-	if err != nil {
-		return wire.OperationResponse{}, err
-	}
-	if committed.Controls.Pause == nil && lostHosts != "" {
-		return wire.OperationResponse{Changed: true, Text: "resumed, though " + lostHosts}, nil
-	}
-	if committed.Controls.Pause == nil {
+	isPaused := committed.Controls.Pause != nil
+	resp := wire.OperationResponse{Changed: true, Note: l.describeResume(committed)}
+	lostHosts := l.releaseBrake(ctx)
+	switch {
+	case !isPaused && lostHosts == "":
 		return wire.OperationResponse{Text: "not paused (nothing to do)"}, nil
+	case api.IsDryRun(ctx):
+		return resp, nil
+	case !isPaused:
+		resp.Text = "resumed, though " + lostHosts
+		return resp, nil
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryResume, AuditInfo: auditInfo(o)}); err != nil {
 		return wire.OperationResponse{}, writeFault(err, "the cluster is resumed")
 	}
-	resp := wire.OperationResponse{Changed: true, Text: "resumed"}
-	if run := committed.Run; run != nil && run.Outcome == ft.RunRunning {
-		resp.Note = fmt.Sprintf("plan %s continues", run.Plan.ID)
-	}
+	resp.Text = "resumed"
 	return resp, nil
+}
+
+// describeResume returns a line for each kind of work that the leader has held back, and begins as soon as the cluster is resumed.
+func (l *Controller) describeResume(committed ledger.Ledger) string {
+	v := l.View()
+	failovers, fenced := leader.AfterResume(time.Now(), l.stateWith(committed), &v)
+	var guests, lines []string
+	for _, f := range failovers {
+		guests = append(guests, fmt.Sprintf("%s to %s", v.Snapshot.Called(f.Pair), f.To))
+	}
+	if len(guests) > 0 {
+		lines = append(lines, fmt.Sprintf("%s will be failed over: %s", phrase.Count(len(guests), "guest"), phrase.SomeOf(guests)))
+	}
+	for _, host := range fenced {
+		lines = append(lines, fmt.Sprintf("%s will be switched off, so that its guests can be failed over", host))
+	}
+	if run := committed.Run; run != nil && run.Outcome == ft.RunRunning {
+		lines = append(lines, fmt.Sprintf("plan %s continues", run.Plan.ID))
+	}
+	return strings.Join(lines, "\n")
 }
 
 // maintain records the progress of a maintenance, which the operator's ftctl drives.
