@@ -82,6 +82,7 @@ type HostView struct {
 	Deleted        []string // the UUIDs of the guests that a user has recently undefined
 	Ordinary       int      // the number of running guests in no pair or group; it is set even if the host has not reported
 	Orders         []OrderStatus
+	Restores       []RestoreProgress
 	Detail         string // the problem with the host's hypervisor, if any
 	CPU            CPUFeatures
 }

@@ -196,6 +196,9 @@ func (d *decision) checkFailbackHost(p *ft.Pair, to ft.HostID) error {
 
 // checkFailbackGuest returns an error if a guest cannot be moved in its present state.
 func (d *decision) checkFailbackGuest(record ft.FailoverRecord) error {
+	if err := CheckNoRollback(d.view, record.Host, record.UUID); err != nil {
+		return err
+	}
 	p := d.pairNow(record.Pair)
 	switch stopped := record.LastKnown.Stopped; {
 	case p.Conflict != "":

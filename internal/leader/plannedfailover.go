@@ -25,6 +25,9 @@ func PlannedFailover(l *ledger.Ledger, v *ft.View, name string, verdict Verdict,
 	}
 	pair := ft.PairByName(v.Snapshot.Pairs, name)
 	f.Switch = switchover && pair.Mechanism.Has(ft.Switchover)
+	if err := CheckNoRollback(v, status.Record.Host, status.Record.UUID); err != nil && switchover {
+		return f, err
+	}
 	if err := CheckSwitchoverAllowed(v, pair, status.Record, f); err != nil {
 		return f, err
 	}

@@ -8,12 +8,14 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
 // A restore writes a restore point from an archive (a backup server) back to a host of the cluster. It either rolls an existing
 // guest back, or creates a new guest (RestoreRequest.New). ftctl sends it in three steps: prepare, finish and close. This file
-// has the leader's checks for each step, and adds the restores in progress to the status.
+// has the leader's checks for each step, refuses the requests that would break a rollback, and adds the restores in progress to
+// the status.
 
 // CheckRestore returns an error unless a restore request is safe. To overwrite a guest, the request must give both its name and
 // its UUID, and the host that has its data. A new guest must not have the name or UUID of another guest. These checks ensure
@@ -76,6 +78,55 @@ func savedMemoryError(r wire.RestoreRequest, cannotStart bool) error {
 		hint = fmt.Sprintf("first run ftctl start %s; or, %s", text.Shell(r.Guest), hint)
 	}
 	return &ft.Fault{Code: ft.FaultRefused, Text: r.Guest + " has saved memory, which would not match the restored disks", Hint: hint, NotApplied: true}
+}
+
+// CheckNoRollback returns an error if a rollback would fail because a guest is moved, resized or unprotected. That is so while
+// its host fetches the data, from the guest's shutdown to its start, and for as long as its disks are partly written. A rollback
+// that has only fetched data and waits for a command is no obstacle.
+func CheckNoRollback(v *ft.View, host ft.HostID, uuid string) error {
+	r := rollbackOn(v, host, uuid)
+	// A shutdown of the host interrupts the transfer anyway, so the guest may leave.
+	isFetching := r.Stage == ft.RestoreFetching && !r.Halted && !v.Host(host).ShutsDown
+	if isFetching || r.IsFinishing() || r.Mixed {
+		return rollbackFault(r)
+	}
+	return nil
+}
+
+// CheckPowerDuringRollback returns an error if a rollback is stopping a guest or has yet to start it again. Before that, the guest
+// may be stopped and started freely, because the transfer can take hours and does not depend on the guest's state.
+func CheckPowerDuringRollback(v *ft.View, host ft.HostID, uuid string) error {
+	if r := rollbackOn(v, host, uuid); r.IsFinishing() {
+		return rollbackFault(r)
+	}
+	return nil
+}
+
+// rollbackOn returns the rollback of a guest that a host reports, or the zero value. The last report of a dead host does not count.
+func rollbackOn(v *ft.View, host ft.HostID, uuid string) ft.RestoreProgress {
+	hv := v.Host(host)
+	if hv == nil || hv.State == ft.StateDead {
+		return ft.RestoreProgress{}
+	}
+	for _, r := range hv.Restores {
+		if r.UUID == uuid && !r.New {
+			return r
+		}
+	}
+	return ft.RestoreProgress{}
+}
+
+// rollbackFault returns the refusal of a request that conflicts with a rollback.
+func rollbackFault(r ft.RestoreProgress) error {
+	state, hint := "is in progress", "wait until it has finished; ftctl status shows its progress"
+	switch {
+	case r.Mixed && (r.IsStuck() || !r.IsFinishing()):
+		state, hint = "has written only a part of its disks", "repeat ftctl restore to finish it"
+	case r.Stage == ft.RestoreFetching:
+		hint = "wait until it has finished, or run ftctl restore " + text.Shell(r.Guest) + " --cancel"
+	}
+	message := fmt.Sprintf("the rollback of %s to %s %s on %s", r.Guest, phrase.RestoreSource(r.Source), state, r.Host)
+	return &ft.Fault{Code: ft.FaultRefused, Text: message, Hint: hint, NotApplied: true}
 }
 
 // PublishRestores adds the restores that the hosts report to a status. It replaces the usual advice for these guests, so that

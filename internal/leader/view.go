@@ -316,6 +316,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.HighestTerm = r.Report.HighestTerm
 		hv.Guests = r.Report.Guests
 		hv.Orders = r.Report.Orders
+		hv.Restores = r.Report.Restores
 		hv.Deleted = r.Report.Deleted
 		hv.LeftBehind = r.Report.LeftBehind
 		hv.LibvirtHookFault = r.Report.LibvirtHookFault

@@ -37,6 +37,7 @@ type worldHost struct {
 	free        ft.Resources
 	guests      []ft.Guest
 	orders      []ft.OrderStatus
+	restores    []ft.RestoreProgress
 	gone        []string // the UUIDs of the guests that their owners have deleted
 	leftBehind  []string // see ft.Report.LeftBehind
 	silent      bool     // it has sent no reports since the last one
@@ -138,7 +139,7 @@ func (w *world) view() ft.View {
 			h.heard = w.now
 		}
 		a := ft.Availability{Host: n, ReportVersion: ft.ReportVersion{Epoch: 1, Seq: 1}, Capacity: ft.Resources{CPU: 16, MemoryMiB: 16384}, Free: h.free, Hypervisor: h.broken}
-		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), Deleted: h.gone, LeftBehind: h.leftBehind, GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: h.applies()}}})
+		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), Restores: h.restores, Deleted: h.gone, LeftBehind: h.leftBehind, GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset, Ledger: ft.LedgerOf{Applies: h.applies()}}})
 	}
 	return BuildView(in)
 }

@@ -31,6 +31,9 @@ func (b API) Power(ctx context.Context, r wire.PowerRequest) (wire.PowerResponse
 		return wire.PowerResponse{}, noPair(&v, r.Pair)
 	}
 	host, guest, err := leader.PrimaryHost(time.Now(), l.stateWith(l.Voter.Ledger()), &v, r.Pair, r.Do)
+	if err == nil && !r.Do.SetsAutostart() {
+		err = leader.CheckPowerDuringRollback(&v, host, guest.UUID)
+	}
 	if err == nil && r.Do == wire.PowerReboot && !guest.State.Active() {
 		err = &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is off on %s", guest.Called(), host), Hint: "ftctl start " + text.Shell(guest.Called())}
 	}

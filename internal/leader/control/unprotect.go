@@ -80,7 +80,13 @@ func (l *Controller) checkUnprotect(v *ft.View, name string) error {
 	case p.Conflict != "":
 		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%s is in conflict, because %s", name, p.Conflict), Hint: "see ftctl status " + text.Shell(name)}
 	}
-	return nil
+	return l.checkNoRollback(v, name)
+}
+
+// checkNoRollback returns an error if a rollback of a pair's guest is in progress.
+func (l *Controller) checkNoRollback(v *ft.View, pair string) error {
+	record := l.failoverRecord(pair)
+	return leader.CheckNoRollback(v, record.Host, record.UUID)
 }
 
 // describeUnprotected returns the part of the response that identifies the guest and its primary host.
@@ -134,6 +140,9 @@ func (l *Controller) finishUnprotect(ctx context.Context, target wire.Unprotecte
 
 // unsetProtected implements UnsetPair for a mirrored or COLO guest.
 func (l *Controller) unsetProtected(ctx context.Context, v *ft.View, pair string) error {
+	if err := l.checkNoRollback(v, pair); err != nil {
+		return err
+	}
 	target := l.describeUnprotected(v, wire.UnprotectRequest{Pair: pair})
 	if l.failoverRecord(pair).LastKnown.Protected() { // Otherwise "ftctl protect" is undoing a pair that got no replica, and the rules may still protect the guest.
 		if err := l.exemptFromRules(ctx, target.UUID); err != nil {
