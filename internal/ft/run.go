@@ -25,10 +25,13 @@ type Run struct {
 	Cancel *Cancel   `json:"cancel,omitempty"` // who cancelled the run, if it was cancelled
 	// Failback is true if the leader started the run to move replicas to their guests' preferred hosts.
 	Failback bool `json:"failback,omitempty"`
-	// `done`: every move was made; `partly`: some moves failed or were skipped; `cancelled`: an operator ended the run.
+	// `done`: every move was made or no longer needed; `partly`: some moves failed or were skipped; `cancelled`: an operator ended the run.
 	Outcome RunOutcome `json:"outcome"`
 	Started time.Time  `json:"started,omitzero"` // when the run began, by the leader's clock
 	Ended   time.Time  `json:"ended,omitzero"`   // Ended is when the run ended. Omitted while it is running.
+	// The compliance when the run ended. Omitted while it is running, and if every move was made, so that the plan's own
+	// prediction applies.
+	Reached *Compliance `json:"reached,omitempty"`
 }
 
 // Cancel is an operator's command to start no more moves of a run, and no follow-up run for the remaining moves.
@@ -67,16 +70,17 @@ type RunSummary struct {
 	Name     string   `json:"name,omitempty"` // the name of this run; the same plan may be executed more than once
 	Approach Approach `json:"approach"`       // the approach that found its moves
 	By       string   `json:"by"`             // who applied the plan, as user@host, or `auto` for the automatic mode
-	// `done`: every move was made; `partly`: some moves failed or were skipped; `cancelled`: an operator ended the run.
+	// `done`: every move was made or no longer needed; `partly`: some moves failed or were skipped; `cancelled`: an operator ended the run.
 	Outcome RunOutcome `json:"outcome"`
 	Follows string     `json:"follows,omitempty"` // name of the run whose unfinished moves this one continues
 	Moves   int        `json:"moves"`             // total number of moves
 	Done    int        `json:"done"`              // number of moves that were made
-	Failed  int        `json:"failed"`            // number of moves that failed or were skipped
+	Failed  int        `json:"failed"`            // number of moves that failed, or were skipped although they were needed
 	Running int        `json:"running"`           // number of moves in progress
 	Started time.Time  `json:"started,omitzero"`  // when the run began, by the leader's clock
 	Ended   time.Time  `json:"ended,omitzero"`    // Ended is when the run ended. Omitted while it is running.
-	// How many pairs are compliant before and after the run, as calculated by the plan.
+	// How many pairs are compliant before and after the run. `after` is the plan's prediction, unless the run has ended without
+	// making every move.
 	Compliance BeforeAfter `json:"compliance,omitzero"`
 }
 
@@ -86,7 +90,7 @@ type RunOutcome uint8
 // The outcomes of a run.
 const (
 	RunRunning   RunOutcome = iota
-	RunDone                 // every move was made
+	RunDone                 // every move was made or no longer needed
 	RunPartly               // some moves failed or were skipped
 	RunCancelled            // an operator ended it
 )
@@ -121,6 +125,12 @@ type MoveRun struct {
 	Started       time.Time `json:"started,omitzero"` // when the latest attempt began, by the leader's clock
 	Ended         time.Time `json:"ended,omitzero"`   // Ended is when the latest attempt ended. Omitted while it is in progress.
 }
+
+// CodeUnneeded is the code of an automatic move that was skipped because its guest no longer needed it.
+const CodeUnneeded = "unneeded"
+
+// IsUnneeded reports whether the move was skipped as no longer needed, which is not a failure.
+func (m MoveRun) IsUnneeded() bool { return m.Phase == MoveSkipped && m.Code == CodeUnneeded }
 
 // MovePhase is the progress of a move, as recorded in the ledger. The zero value is MoveWaiting.
 type MovePhase uint8
@@ -159,12 +169,17 @@ func (r *Run) Summary() RunSummary {
 		Plan: r.Plan.ID, Name: r.Name(), Approach: r.Plan.Approach, By: r.By, Outcome: r.Outcome, Follows: r.Follows,
 		Moves: len(r.Moves), Started: r.Started, Ended: r.Ended, Compliance: r.Plan.Compliance,
 	}
+	if r.Reached != nil {
+		s.Compliance.After = *r.Reached
+	}
 	for _, m := range r.Moves {
 		switch m.Phase {
 		case MoveDone:
 			s.Done++
 		case MoveFailed, MoveSkipped:
-			s.Failed++
+			if !m.IsUnneeded() {
+				s.Failed++
+			}
 		case MoveIntent:
 			s.Running++
 		case MoveWaiting:

@@ -2,9 +2,11 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/planner"
 )
 
 // This file decides what happens after a move of the running plan has failed. The failure's code determines whether the same
@@ -57,7 +59,7 @@ func retryOptionsOf(code string) retryOptions {
 		return retryOptions{canGoElsewhere: true, canReplan: true} // a problem of the destination that stays until an operator fixes it
 	case ft.RefusedFaultDomain:
 		return retryOptions{canRepeat: true, canReplan: true} // this leader and a host learned of a changed label at different times
-	case ft.RefusedNotHere, codeAfter, codeHostDown, codeForgotten, codeRule:
+	case ft.RefusedNotHere, ft.CodeUnneeded, codeAfter, codeHostDown, codeForgotten, codeRule:
 		return retryOptions{canReplan: true} // the situation has changed since the plan was made
 	case ft.RefusedTimeout:
 		return retryOptions{} // the guest writes faster than it can be sent: another attempt would take as long
@@ -111,6 +113,9 @@ func (d *decision) inBackoff(progress ft.MoveRun) bool {
 // before.
 func (d *decision) endForbiddenMove(m ft.Move, progress ft.MoveRun, code, why string) {
 	if progress.Attempt == 0 {
+		if d.isUnneeded(m, code) {
+			code = ft.CodeUnneeded
+		}
 		d.proposeResult(m, ft.MoveSkipped, code, why)
 		return
 	}
@@ -119,4 +124,32 @@ func (d *decision) endForbiddenMove(m ft.Move, progress ft.MoveRun, code, why st
 		times = "attempt"
 	}
 	d.proposeResult(m, ft.MoveFailed, code, fmt.Sprintf("gave up after %d %s (%s); %s", progress.Attempt, times, progress.Code, why))
+}
+
+// isUnneeded reports whether a move that is skipped with the given code leaves nothing undone. That is so only for a move that the
+// leader has planned by itself, for a guest that has changed since. An operator's move has a goal that the leader cannot judge.
+func (d *decision) isUnneeded(m ft.Move, code string) bool {
+	p := d.pairNow(m.Pair)
+	primaryIsAlive := p != nil && p.Primary != nil && stateOf(d.view, p.Primary.Host) == ft.StateAlive
+	hasChanged := code == ft.RefusedNotHere || code == ft.RefusedPrimary && primaryIsAlive
+	switch {
+	case !hasChanged:
+		return false
+	case m.Auto: // A guest that still lacks a replica gets a new repair.
+		return true
+	case d.run.By != AutoBy || d.run.Failback || m.Unpaired:
+		return false
+	}
+	return p == nil || d.isWellPlaced(p)
+}
+
+// isWellPlaced reports whether a pair is compliant, and has no secondary that is crowded or on a draining host.
+func (d *decision) isWellPlaced(p *ft.Pair) bool {
+	table := d.placementTable()
+	row := slices.IndexFunc(table.Snapshot.Pairs, func(other ft.Pair) bool { return other.Name == p.Name })
+	isDraining := func(secondary ft.Instance) bool {
+		host := hostByName(d.view, secondary.Host)
+		return host != nil && host.Draining
+	}
+	return table.Rows[row].Placed == ft.PairCompliant && !planner.Crowded(table, row) && !slices.ContainsFunc(p.Secondaries, isDraining)
 }

@@ -68,7 +68,7 @@ func TestAWaitingCopyMakesWayForAReplicaThatRejoins(t *testing.T) {
 	w := twoReplicas(t)
 	w.asksFor(ft.ReplicaSpec{Count: 3})
 	w.step()
-	w.failedOverToD().want("result 1 skipped "+ft.RefusedNotHere, "end partly")
+	w.failedOverToD().want("result 1 skipped "+ft.CodeUnneeded, "end done")
 	w.plansOn("host-f")
 }
 
@@ -225,7 +225,7 @@ func TestShrinkingSparesTheLastReplicaInSync(t *testing.T) {
 	w.asksFor(ft.ReplicaSpec{Count: 1})
 	w.want("run by auto round 0: web gives up its replica on host-f")
 	w.webOn("host-d").Unready = "no bridge"
-	w.want("result 1 skipped "+ft.RefusedNotHere, "end partly")
+	w.want("result 1 skipped "+ft.CodeUnneeded, "end done")
 	w.want()
 	w.after(repairDelayFirst)
 	w.want("run by auto round 0: web gives up its replica on host-d")

@@ -21,7 +21,7 @@ func (d *decision) startMove(m ft.Move, progress ft.MoveRun) {
 		return
 	}
 	for _, predecessor := range m.After {
-		switch p := d.phaseOf(predecessor); p {
+		switch p := d.progressOf(predecessor).Phase; p {
 		case ft.MoveFailed, ft.MoveSkipped:
 			d.endForbiddenMove(m, progress, codeAfter, fmt.Sprintf("it depends on move %d, whose result was %v", predecessor, p))
 			return

@@ -255,7 +255,7 @@ type decision struct {
 	hasBegunRun  bool            // this call has started a run
 	table        *fdmatrix.Table // built on first use, like groups, ownership, assessed and memory
 	groups       *fdmatrix.Groups
-	closedMoves  map[int]ft.MovePhase // by move ID, the results that this call has proposed
+	closedMoves  map[int]ft.MoveRun // by move ID, the results that this call has proposed
 	ownership    *ownerships
 	assessed     map[string]*Assessment
 	memory       *startMemory
@@ -399,9 +399,9 @@ func (d *decision) proposeForRun(e ledger.Entry) {
 // proposeResult proposes the outcome of an attempt at a move, and updates the guest's repair state and replica request.
 func (d *decision) proposeResult(m ft.Move, phase ft.MovePhase, code, detail string) {
 	if d.closedMoves == nil {
-		d.closedMoves = map[int]ft.MovePhase{}
+		d.closedMoves = map[int]ft.MoveRun{}
 	}
-	d.closedMoves[m.ID] = phase
+	d.closedMoves[m.ID] = ft.MoveRun{Move: m.ID, Phase: phase, Code: code}
 	switch failed := phase == ft.MoveFailed || phase == ft.MoveSkipped; {
 	case m.Kind == ft.KindProtect && failed && d.whyReplan(m) == "":
 		d.recordFailure(m, phase, code, detail)
@@ -419,34 +419,49 @@ func (d *decision) proposeResult(m ft.Move, phase ft.MovePhase, code, detail str
 	}
 }
 
-// phaseOf returns the phase of a move, including changes made by this call.
-func (d *decision) phaseOf(id int) ft.MovePhase {
-	if p, ok := d.closedMoves[id]; ok {
-		return p
+// progressOf returns the phase and the code of a move, including changes made by this call.
+func (d *decision) progressOf(id int) ft.MoveRun {
+	if progress, ok := d.closedMoves[id]; ok {
+		return progress
 	}
 	for _, progress := range d.run.Moves {
 		if progress.Move == id {
-			return progress.Phase
+			return progress
 		}
 	}
-	return ft.MoveWaiting
+	return ft.MoveRun{Move: id}
 }
 
 // endRunIfFinished proposes the end of the running plan once all of its moves have ended.
 func (d *decision) endRunIfFinished() {
-	outcome := ft.RunDone
-	for i, progress := range d.run.Moves {
-		p := d.phaseOf(progress.Move)
+	end := ledger.Entry{Kind: ledger.EntryEnd, Outcome: ft.RunDone}
+	wentAsPlanned := true
+	for i := range d.run.Moves {
+		progress := d.progressOf(d.run.Moves[i].Move)
+		wentAsPlanned = wentAsPlanned && progress.Phase == ft.MoveDone
 		switch {
-		case !p.Ended():
+		case !progress.Phase.Ended():
 			return
+		case progress.Phase == ft.MoveDone, progress.IsUnneeded():
 		// a repair that joined an operator's plan does not affect that plan's outcome
 		case d.run.Plan.Moves[i].Auto && d.run.By != AutoBy && !d.run.Replenishes():
-		case p != ft.MoveDone && d.run.Cancel != nil:
-			outcome = ft.RunCancelled
-		case p != ft.MoveDone:
-			outcome = ft.RunPartly
+		case d.run.Cancel != nil:
+			end.Outcome = ft.RunCancelled
+		default:
+			end.Outcome = ft.RunPartly
 		}
 	}
-	d.proposeForRun(ledger.Entry{Kind: ledger.EntryEnd, Outcome: outcome})
+	if !wentAsPlanned {
+		end.Reached = new(d.reachedCompliance())
+	}
+	d.proposeForRun(end)
+}
+
+// reachedCompliance returns the compliance at the end of the running plan. A plan can be cancelled while reports are missing, and
+// the last recorded compliance is then more accurate than the view.
+func (d *decision) reachedCompliance() ft.Compliance {
+	if samples := d.state.Ledger.Compliance.Samples; d.view.Unsettled != "" && len(samples) > 0 {
+		return samples[len(samples)-1].Compliance
+	}
+	return d.placementTable().Compliance()
 }

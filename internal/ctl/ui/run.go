@@ -21,12 +21,18 @@ import (
 // Run prints a run of a plan with the state of each move. estimate is a sentence about its duration, and may be empty.
 func (p *Page) Run(view wire.RunView, estimate string) {
 	run := view.Run
+	summary := run.Summary()
 	if p.wide || !ft.OnlyMirrored(run.Pairs, run.Plan.Moves...) {
-		p.planHead(run.Plan)
+		head := run.Plan
+		head.Compliance = summary.Compliance
+		p.planHead(head)
 	} else if run.Plan.Reason != "" {
 		p.Parf(4, "%s", run.Plan.Reason)
 	}
-	p.Parf(4, "%s", p.runLine(run.Summary()))
+	p.Parf(4, "%s", p.runLine(summary))
+	if reached, planned := run.Reached, run.Plan.Compliance.After; reached != nil && planned.Pairs > 0 {
+		p.Parf(4, "%d of %d compliant when it ended; %d planned", reached.Compliant, reached.Pairs, planned.Compliant)
+	}
 	if estimate != "" {
 		p.Parf(4, "%s", estimate)
 	}
@@ -106,9 +112,10 @@ type PlanSummary struct {
 	State    string      `json:"state"`
 	Moves    int         `json:"moves"`    // total number of moves
 	Done     int         `json:"done"`     // number of completed moves
-	Failed   int         `json:"failed"`   // number of moves that failed or were skipped
+	Failed   int         `json:"failed"`   // number of moves that failed, or were skipped although they were needed
 	Approach ft.Approach `json:"approach"` // how the planner found the moves
-	// How many pairs are compliant before the plan and, as predicted, after it.
+	// How many pairs are compliant before and after the plan. `after` is a prediction, unless the plan has ended without making
+	// every move.
 	Compliance ft.BeforeAfter `json:"compliance"`
 	// The hosts and fault domains that the plan is to empty; only for stored plans.
 	Drain []string `json:"drain,omitempty"`

@@ -95,6 +95,8 @@ type Entry struct {
 	LastKnown []ft.LastKnownChange `json:"notes,omitempty"`
 	Starts    []ft.StartChange     `json:"starts,omitempty"` // Starts changes the start order of guests (EntryObserved).
 	Summary   *ft.Compliance       `json:"summary,omitempty"`
+	// Reached is copied from an EntryEnd to its run (ft.Run.Reached).
+	Reached *ft.Compliance `json:"reached,omitempty"`
 	// StoppedWithAll sets ft.FailoverRecord.StoppedWithAll for the pair Target (EntryObserved).
 	StoppedWithAll *bool `json:"stopped_with_all,omitempty"`
 	// Protect holds the guest's settings in the EntryStandalone that begins its protection.

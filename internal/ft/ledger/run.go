@@ -53,6 +53,7 @@ func endRun(r *ft.Run, e Entry) error {
 		}
 	}
 	r.Outcome, r.Ended = e.Outcome, e.At
+	r.Reached = e.Reached
 	return nil
 }
 

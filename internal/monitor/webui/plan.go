@@ -99,6 +99,10 @@ func planOf(v *wire.RunView) *plan {
 	out := newPlan(&r.Plan)
 	sum := r.Summary()
 	out.Done = sum.Done
+	out.Compliance = sum.Compliance
+	if r.Reached != nil { // The planned matrix was not reached.
+		out.After = nil
+	}
 	switch r.Outcome {
 	case ft.RunRunning:
 		out.Running = true

@@ -36,3 +36,15 @@ func TestThePlanOfADryRunCallsNoHostDraining(t *testing.T) {
 		}
 	}
 }
+
+func TestACancelledPlanShowsTheComplianceThatItReached(t *testing.T) {
+	plan, err := planner.Plan(cluster(12, 4, 60).s, planner.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	reached := ft.Compliance{Pairs: 60, Compliant: 55, NonCompliant: 5}
+	shown := planOf(&wire.RunView{Run: ft.Run{Plan: plan, Outcome: ft.RunCancelled, Reached: &reached}})
+	if shown.Compliance.After != reached || shown.After != nil {
+		t.Errorf("the page has %+v and the matrix %v, want %+v without the planned matrix", shown.Compliance.After, shown.After, reached)
+	}
+}
