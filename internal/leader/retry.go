@@ -127,7 +127,7 @@ func (d *decision) endForbiddenMove(m ft.Move, progress ft.MoveRun, code, why st
 }
 
 // isUnneeded reports whether a move that is skipped with the given code leaves nothing undone. That is so only for a move that the
-// leader has planned by itself, for a guest that has changed since. An operator's move has a goal that the leader cannot judge.
+// leader has planned automatically, for a guest that has changed since. An operator's move has a goal that the leader cannot judge.
 func (d *decision) isUnneeded(m ft.Move, code string) bool {
 	p := d.pairNow(m.Pair)
 	primaryIsAlive := p != nil && p.Primary != nil && stateOf(d.view, p.Primary.Host) == ft.StateAlive

@@ -242,7 +242,7 @@ func (c *Core) holdReason(v *ft.View) string {
 }
 
 // releaseBrake releases the mass-failure brake, because an operator has confirmed that the hosts are really lost. It returns
-// the description of those hosts, or an empty string if it was not engaged. A dry run leaves the brake engaged.
+// the description of those hosts, or an empty string if it was not engaged. A dry run leaves it engaged.
 func (c *Core) releaseBrake(ctx context.Context) string {
 	defer c.o.Wake()
 	c.mu.Lock()
