@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -428,4 +429,23 @@ func (f *fake) GuestHardware(context.Context, ft.HostID, string) (wire.GuestHard
 
 func (f *fake) TestNotify(context.Context, wire.NotifyTest) ([]wire.NotifyResult, error) {
 	return []wire.NotifyResult{{Name: "pager"}, {Name: "chat", Error: "the webhook returned 403"}}, nil
+}
+
+// errUpgrading makes ftctl run its operations itself, on the fake. The tests of package agent have a leader that runs them.
+var errUpgrading = &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUpgrading, Text: "the upgrade is not finished"}
+
+func (f *fake) Submit(context.Context, wire.Submission) (wire.OperationStatus, error) {
+	return wire.OperationStatus{}, cmp.Or(f.err, error(errUpgrading))
+}
+
+func (f *fake) WatchOperation(context.Context, wire.OperationWatch) (wire.OperationUpdate, error) {
+	return wire.OperationUpdate{}, errUpgrading
+}
+
+func (f *fake) CancelOperation(context.Context, wire.OperationCancel) (wire.OperationStatus, error) {
+	return wire.OperationStatus{}, errUpgrading
+}
+
+func (f *fake) Operations(context.Context) (wire.OperationList, error) {
+	return wire.OperationList{Version: 1, Operations: []wire.OperationStatus{}}, f.err
 }

@@ -94,9 +94,7 @@ func (r *clusterRestore) confirmRestores(ctx context.Context, guests []guestRest
 		if err := r.previewDifferences(ctx, g); err != nil {
 			return err
 		}
-		if err := r.warnOfLimits(ctx, g); err != nil {
-			return err
-		}
+		r.warnOfPause(g)
 	}
 	if !r.isDryRun {
 		if err := r.askToConfirm(ctx, nothingChanged, "Continue?"); err != nil {

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -16,23 +15,13 @@ import (
 // the disks of an existing guest, normally first saves the guest's current state as a restore point on the archive (the backup
 // server), so that it can be undone.
 
-// warnOfLimits warns before a restore if one of its usual steps will be missing. A paused cluster creates no new replicas, and
-// some guests cannot get the restore point that an undo needs.
-func (r *clusterRestore) warnOfLimits(ctx context.Context, g guestRestore) error {
+// warnOfPause warns before a restore if the guest will get no replicas, because the cluster is paused.
+func (r *clusterRestore) warnOfPause(g guestRestore) {
 	inCluster := operation.GuestWithUUID(r.initialStatus, g.Request.UUID)
 	getsReplicas := !g.Copy && (g.Request.New || inCluster.Pair != "")
 	if getsReplicas && operation.PauseOf(r.initialStatus) != nil {
 		r.Say("  %s.", g.UnprotectedDuringPause())
 	}
-	// Only a dry run predicts the undo. In a real run, the guest's host finds out whether an undo is possible.
-	beginsRollback := !g.Request.New && !g.continuesEarlier() && !g.hasLostItsImages()
-	if !r.isDryRun || !beginsRollback {
-		return nil
-	}
-	if why := whyNoUndo(inCluster); why != "" {
-		return r.acceptNoUndo(ctx, g, why)
-	}
-	return nil
 }
 
 // warnOfEmptyDisks warns about each disk of a recreated guest that will be empty, because the restore point has skipped it. For
@@ -93,9 +82,4 @@ func whyNoUndo(inCluster ft.GuestStatus) string {
 		return "the guest has no current replica"
 	}
 	return ""
-}
-
-// acceptNoUndo returns an error unless the user accepts a rollback that cannot be undone. why is the reason.
-func (r *clusterRestore) acceptNoUndo(ctx context.Context, g guestRestore, why string) error {
-	return r.acceptLoss(ctx, r.unattended, operation.DescribeNoUndo(g.Request.Guest, why))
 }

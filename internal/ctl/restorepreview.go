@@ -1,10 +1,12 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/operation"
 )
 
 // previewTimeout gives a host enough time to query its archive and to inspect the guest's images.
@@ -39,5 +41,10 @@ func (r *clusterRestore) previewDifferences(ctx context.Context, g guestRestore)
 			r.answer.Restores[i].Notes = preview.Notes
 		}
 	}
-	return nil
+	// Only a dry run predicts the undo. In a real run, the guest's host finds out whether an undo is possible.
+	why := cmp.Or(whyNoUndo(operation.GuestWithUUID(r.initialStatus, g.Request.UUID)), preview.NoUndo)
+	if why == "" || !r.isDryRun || g.hasLostItsImages() {
+		return nil
+	}
+	return r.acceptLoss(ctx, r.unattended, operation.DescribeNoUndo(g.Request.Guest, why))
 }

@@ -82,7 +82,7 @@ func internalEndpoints() []Endpoint {
 		posted("POST /v1/protections/all", Operator.ProtectAll),
 		posted("POST /v1/wishes/progress", Operator.ReplicaProgress),
 
-		posted("POST /v1/plans", Operator.Propose).as(operatorRole, "make a plan"),
+		posted("POST /v1/plans", Operator.Propose).as(operatorRole, "make a plan").withDryRun(),
 		custom("POST /v1/plans/{id}/apply", Operator.Apply, func(g guardedOperator) action { return withBody(decodeStrict, g.apply) }).as(operatorRole, "apply plan").withDryRun(),
 		posted("POST /v1/operations", Operator.Operate).as(operatorRole, operation).withDryRun(),
 		guarded("POST "+tasksPath, Operator.Submit, guardedOperator.submit).as(operatorRole, submission).withDryRun(),

@@ -35,7 +35,7 @@ func TestTheEndOfADesk(t *testing.T) {
 	defer interrupt()
 	ln, hangUp := closingListener{tcp, make(chan struct{})}, make(chan struct{})
 	said, running, ended := make(chan string, 10), make(chan context.Context, 1), make(chan error, 1)
-	run := func(ctx context.Context, args []string, out io.Writer) bool {
+	run := func(ctx context.Context, args []string, _ *Shown, out io.Writer) bool {
 		if slices.Contains(args, "--yes") {
 			running <- ctx
 			<-ctx.Done()

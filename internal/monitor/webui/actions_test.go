@@ -47,7 +47,7 @@ func newTestActions(t *testing.T, role wire.Access) *testActions {
 	return d
 }
 
-func (d *testActions) run(_ context.Context, args []string, out io.Writer) bool {
+func (d *testActions) run(_ context.Context, args []string, _ *Shown, out io.Writer) bool {
 	d.ran = append(d.ran, args)
 	fmt.Fprintln(out, "ran", strings.Join(args, " "))
 	return !d.refuses
