@@ -155,7 +155,7 @@ func TestARoundKeepsTwoReplicasInPlace(t *testing.T) {
 			}
 			return c.rebootBesideWeb(n)
 		})
-		if err := m.Run(t.Context()); err != nil {
+		if err := m.Attend(t.Context(), func() {}); err != nil {
 			t.Fatal(err)
 		}
 		c.expects(t.Context(), "protect web", 0, "(already)")
@@ -166,7 +166,7 @@ func TestARoundKeepsTwoReplicasInPlace(t *testing.T) {
 func TestATemporaryReplicaIsRemoved(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, impatient, func(t *testing.T, c *cluster) {
 		c.expects(t.Context(), "maintain host-b --each true --restart-guests --temporary-replicas --dry-run -o json", 0, `"temporary_replicas"`)
-		if err := c.roundOf("f", []string{"web"}, c.rebootBesideWeb).Run(t.Context()); err != nil {
+		if err := c.roundOf("f", []string{"web"}, c.rebootBesideWeb).Attend(t.Context(), func() {}); err != nil {
 			t.Fatal(err)
 		}
 		if p, err := c.pairStatus("a"); err != nil || len(p.Secondaries) != 1 || p.Protection.Wanted != 1 {
@@ -199,7 +199,7 @@ func TestAnInterruptedRoundLeavesTheGuestProtected(t *testing.T) {
 				if tt.early {
 					time.AfterFunc(300*time.Millisecond, interrupt)
 				}
-				if err := m.Run(ctx); !exit.Is(err, exit.Interrupted) {
+				if err := m.Attend(ctx, func() {}); !exit.Is(err, exit.Interrupted) {
 					t.Fatalf("got %v, want it interrupted", err)
 				}
 				c.webStaysProtected(100 * time.Millisecond)

@@ -348,7 +348,7 @@ func TestTwoHostsAreMaintained(t *testing.T) {
 		if err := round.Begin(t.Context(), &ft.Maintenance{Batches: batches, Each: "reboot", On: "here"}); err != nil {
 			t.Fatal(err)
 		}
-		if err := round.Run(t.Context()); err != nil || sortedLetters(restarted) != "ac" {
+		if err := round.Attend(t.Context(), func() {}); err != nil || sortedLetters(restarted) != "ac" {
 			t.Fatalf("%v: %q were restarted", err, restarted)
 		}
 		c.whole(at, at)
