@@ -37,7 +37,7 @@ func eachCommand(do func(c *cobra.Command, words []string)) {
 // onlyLook are the commands that change nothing on any host, other than a file that they are asked to write.
 var onlyLook = []string{
 	"audit", "bundle", "check", "doctor", "drill", "events", "explain", "export", "group list", "group show", "guests", "history", "hosts", "leader",
-	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "pairs", "place", "plan list", "plan show", "points", "preflight",
+	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "operations", "pairs", "place", "plan list", "plan show", "points", "preflight",
 	"rule list", "config list", "config get", "cluster dump", "status", "version", "voters", "whatif",
 	"console", "virsh", // they only start a client of libvirt
 	"web",                                                                                          // its buttons run other commands

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ctl/selftest"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/operation"
@@ -87,7 +88,24 @@ func withGuestList(s ft.Status) ft.Status {
 	return s
 }
 
-func (f *fake) Snapshot(context.Context) (ft.Snapshot, error) { return f.snapshot, f.err }
+func (f *fake) Snapshot(context.Context) (ft.Snapshot, error) {
+	var controls ft.Controls
+	for _, o := range f.said {
+		if o.Do == ledger.EntryDrain {
+			controls.Drains = append(controls.Drains, ft.Control{Target: o.Target})
+		}
+	}
+	return withDrains(f.snapshot, controls), f.err
+}
+
+// withDrains marks the hosts that are draining, as a leader does.
+func withDrains(s ft.Snapshot, controls ft.Controls) ft.Snapshot {
+	s.Hosts = slices.Clone(s.Hosts)
+	for i, h := range s.Hosts {
+		s.Hosts[i].Draining = h.Draining || controls.Draining(h.Name, h.Labels)
+	}
+	return s
+}
 
 func (f *fake) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if r.Leave != nil {

@@ -58,6 +58,12 @@ func (f *fleet) Status(context.Context) (ft.Status, error) {
 	return s, nil
 }
 
+func (f *fleet) Snapshot(context.Context) (ft.Snapshot, error) {
+	f.lock.Lock()
+	defer f.lock.Unlock()
+	return withDrains(f.snapshot, f.ledger.Controls), f.err
+}
+
 func (f *fleet) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	f.lock.Lock()
 	defer f.lock.Unlock()

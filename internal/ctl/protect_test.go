@@ -106,6 +106,11 @@ func protects() *fake {
 	return c
 }
 
+// realProtections returns the requests to protect a guest that were not only checks.
+func (f *fake) realProtections() []wire.ProtectRequest {
+	return slices.DeleteFunc(slices.Clone(f.protections), func(r wire.ProtectRequest) bool { return r.Check })
+}
+
 // late is a cluster of which the first answers to a change do not come in time.
 type late struct {
 	*fake
@@ -125,7 +130,7 @@ func TestProtectCommand(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			c := protects()
 			got := ftctl(t.Context(), c, "protect", "web", "--to", "host-c", "--strict", "--yes")
-			if got.code != 0 || len(c.protections) != 2 || !c.protections[0].Check || c.protections[1].Check || !c.protections[1].Strict {
+			if changes := c.realProtections(); got.code != 0 || !c.protections[0].Check || len(changes) != 1 || !changes[0].Strict {
 				t.Fatalf("%+v, asked %+v: want it checked, then marked", got, c.protections)
 			}
 			if diff := cmp.Diff(c.wanted, []ft.ReplicaSpec{{Pair: "web", Host: "host-c", HostRequired: true}}); diff != "" {

@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
 
@@ -37,11 +36,17 @@ func (a *app) previewOptions(ctx context.Context, r *operation.Runner, s ft.Stat
 	if err == nil && changes.Settings.Changed {
 		err = a.askToConfirm(ctx, nothingChanged, "%s is protected with other settings. Change them?", request.Guest)
 	}
-	p := operation.PairOf(s, goal.Guests[0].Pair)
-	setsOrder := p != nil && request.Start != (wire.StartSpec{})
-	setsOnlyOrder := setsOrder && goal.Spec.Count == 0 && (len(p.Secondaries) > 0 || p.Primary == nil || operation.IsDown(p))
-	preview.setsOptions = changes.Hosts.Target != "" || changes.Settings.Changed || setsOrder
-	preview.isComplete = setsOnlyOrder || changes.Hosts.Target != "" && operation.IsDown(p) && !setsOrder
+	if err != nil {
+		return preview, err
+	}
+	quiet := *r
+	quiet.Report = operation.Quiet()
+	const hasMore, dryRun = false, true
+	setsOrder, err := quiet.Reorder(ctx, request, hasMore, dryRun)
+	setsHosts := changes.Hosts.Target != ""
+	isDown := setsHosts && operation.IsDown(operation.PairOf(s, changes.Hosts.Target))
+	preview.setsOptions = setsHosts || changes.Settings.Changed || setsOrder
+	preview.isComplete = setsOrder && goal.Spec.Count == 0 || isDown && !setsOrder
 	return preview, err
 }
 

@@ -570,3 +570,19 @@ func (b *backend) Power(_ context.Context, r wire.PowerRequest) (wire.PowerRespo
 func (b *backend) PowerGuest(_ context.Context, peer ft.HostID, o wire.PowerOrder) error {
 	return b.got("power guest", peer, o)
 }
+
+func (b *backend) Submit(_ context.Context, r wire.Submission) (wire.OperationStatus, error) {
+	return wire.OperationStatus{ID: r.ID, Text: "move web to host-b"}, b.got("submit", "", r)
+}
+
+func (b *backend) WatchOperation(_ context.Context, r wire.OperationWatch) (wire.OperationUpdate, error) {
+	return wire.OperationUpdate{After: r.After}, b.got("watch", "", r)
+}
+
+func (b *backend) CancelOperation(_ context.Context, r wire.OperationCancel) (wire.OperationStatus, error) {
+	return wire.OperationStatus{ID: r.ID}, b.got("cancel operation", "", r)
+}
+
+func (b *backend) Operations(context.Context) (wire.OperationList, error) {
+	return wire.OperationList{Version: 1}, b.got("operations", "", nil)
+}

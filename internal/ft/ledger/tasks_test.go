@@ -37,7 +37,32 @@ func TestTheLedgerKeepsRunningTasksAndTheLatestResults(t *testing.T) {
 	if len(l.Events) != 1 || l.Events[0].Outcome != ft.OutcomeFailed || l.Events[0].Text != "the request to protect web was not completed; replaced" {
 		t.Errorf("got the events %+v, want one about the failure", l.Events)
 	}
-	if got := (Entry{Tasks: []Task{{}}}).Needs(); got != ft.LedgerMinimum {
-		t.Errorf("a task needs the version %d, want %d", got, ft.LedgerMinimum)
+}
+
+// During an upgrade, a leader must be able to end the tasks that it finds, but may add none.
+func TestOnlyTheEndOfATaskNeedsNoUpgrade(t *testing.T) {
+	if got := (Entry{Tasks: []Task{{}}}).Needs(); got != ft.LedgerOperations {
+		t.Errorf("a running task needs the version %d, want %d", got, ft.LedgerOperations)
+	}
+	if got := (Entry{Tasks: []Task{{Ended: time.Unix(1, 0)}}}).Needs(); got != ft.LedgerMinimum {
+		t.Errorf("the end of a task needs the version %d, want %d", got, ft.LedgerMinimum)
+	}
+}
+
+func TestUpdatesOfATaskDoNotOverwriteEachOther(t *testing.T) {
+	all, begun := WithTask(nil, Task{ID: "t", Goal: "{}", Text: "drain a", Claims: Claims{Guests: []string{"a", "b"}}}, 1)
+	for _, update := range []Task{{Cancel: &TaskCancel{Text: "no"}}, {Released: []string{"a"}}, {State: "s", Done: []string{"d"}}, {Released: []string{"b"}}} {
+		update.ID = "t"
+		var event *ft.Event
+		if all, event = WithTask(all, update, 1); event != nil {
+			t.Errorf("the update %+v has the event %+v", update, event)
+		}
+	}
+	if got := all[0]; begun == nil || got.Cancel == nil || len(got.Released) != 2 || got.State != "s" || got.Goal != "{}" || len(got.Done) != 1 {
+		t.Errorf("got %+v with the event %+v", got, begun)
+	}
+	all, ended := WithTask(all, Task{ID: "t", Text: "drain a", Ended: time.Unix(1, 0)}, 2)
+	if got := all[0]; ended == nil || got.Goal != "" || len(got.Claims.Guests) > 0 {
+		t.Errorf("the ended task is %+v, with the event %+v", got, ended)
 	}
 }
