@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net"
@@ -22,6 +23,7 @@ import (
 	"ftagent/internal/ft/snapshot"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
+	"ftagent/internal/operation"
 	"ftagent/internal/planner"
 )
 
@@ -118,8 +120,13 @@ func startAgent(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func (a *agent) serve(ts *testscript.TestScript) {
+	operations := operation.NewService(&tasks{agent: a}, zerolog.Nop())
+	backend := struct {
+		*agent
+		api.OperationService
+	}{a, operations}
 	s, err := api.NewServer(api.ServerOptions{
-		Host: "host-a", Backend: a, Audit: a.record, Log: zerolog.Nop(),
+		Host: "host-a", Backend: operations.Backend(backend), Audit: a.record, Log: zerolog.Nop(),
 		Leader: func(context.Context) (string, ft.HostID, bool, error) {
 			if a.noLeader {
 				return "", "", false, nil
@@ -128,6 +135,10 @@ func (a *agent) serve(ts *testscript.TestScript) {
 		},
 	})
 	ts.Check(err)
+	operations.Cluster = s.Direct(backend)
+	operations.ReadGuest = func(context.Context, ft.HostID, string) (ft.Guest, error) {
+		return ft.Guest{}, errors.New("no host answers")
+	}
 	unix, err := net.Listen("unix", ts.MkAbs("agent.sock"))
 	ts.Check(err)
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
@@ -136,6 +147,9 @@ func (a *agent) serve(ts *testscript.TestScript) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(ctx, unix, tcp) }()
+	var running sync.WaitGroup
+	running.Go(func() { _ = operations.Run(ctx) })
+	ts.Defer(running.Wait)
 	ts.Defer(func() {
 		cancel()
 		if err := <-ended; err != nil {

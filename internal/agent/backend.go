@@ -31,15 +31,7 @@ type backend struct {
 	selftestAPI
 	*notifyAPI
 	archivesAPI
-	operationsAPI
-}
-
-// operationsAPI has the requests about operations.
-type operationsAPI interface {
-	Submit(context.Context, wire.Submission) (wire.OperationStatus, error)
-	WatchOperation(context.Context, wire.OperationWatch) (wire.OperationUpdate, error)
-	CancelOperation(context.Context, wire.OperationCancel) (wire.OperationStatus, error)
-	Operations(context.Context) (wire.OperationList, error)
+	api.OperationService
 }
 
 func newBackend(a *Agent) *backend {

@@ -185,7 +185,7 @@ func TestProtectCommand(t *testing.T) {
 	})
 	t.Run("nobody to ask", func(t *testing.T) {
 		c := protects()
-		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 2 || len(c.protections) != 1 {
+		if got := ftctl(t.Context(), c, "protect", "web"); got.code != 2 || len(c.realProtections()) != 0 {
 			t.Errorf("%+v, asked %+v: want nothing changed without a yes", got, c.protections)
 		}
 	})

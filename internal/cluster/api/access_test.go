@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,7 +55,8 @@ func TestEveryRouteWantsARole(t *testing.T) {
 		if !ok {
 			method, path = http.MethodGet, r.Pattern
 		}
-		if r.Role == wire.AccessViewer && method != http.MethodGet && r.Pattern != "POST /v1/preflight" && r.Pattern != "POST /v1/protections/all" && r.Pattern != "POST /v1/wishes/progress" {
+		onlyReads := []string{"POST /v1/preflight", "POST /v1/protections/all", "POST /v1/wishes/progress", "POST /v1/tasks/watch"}
+		if r.Role == wire.AccessViewer && method != http.MethodGet && !slices.Contains(onlyReads, r.Pattern) {
 			t.Errorf("a viewer may %s", r.Pattern)
 		}
 		for _, role := range roles {

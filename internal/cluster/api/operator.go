@@ -19,6 +19,8 @@ import (
 // The ledger is the replicated cluster state. A plan is a list of moves that create or relocate replicas, and a run is the
 // execution of a plan. A pair is a primary guest with its secondaries. A dry run checks a request without executing it.
 type Operator interface {
+	OperationService
+
 	Status(ctx context.Context) (ft.Status, error)
 	Snapshot(ctx context.Context) (ft.Snapshot, error)
 	History(ctx context.Context) (wire.History, error)
@@ -102,7 +104,10 @@ type Operator interface {
 	// ChangeKeyring changes the gossip key. It returns when the change is complete or has to wait for other hosts.
 	ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error)
 	TestNotify(ctx context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error)
+}
 
+// OperationService has the requests about operations, which are the changes that the leader completes in several steps.
+type OperationService interface {
 	// Submit returns when an operation is committed to the ledger. If an equal one is running, it returns that one.
 	Submit(ctx context.Context, r wire.Submission) (wire.OperationStatus, error)
 	WatchOperation(ctx context.Context, r wire.OperationWatch) (wire.OperationUpdate, error)

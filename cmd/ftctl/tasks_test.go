@@ -1,0 +1,48 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
+)
+
+// tasks lets the real service of package operation run the operations of a script's agent.
+type tasks struct {
+	agent *agent
+	mu    sync.Mutex
+	all   []ledger.Task
+}
+
+func (*tasks) Term() ft.Term { return 4 }
+
+func (*tasks) CanStoreTasks() bool { return true }
+
+func (t *tasks) Tasks() ([]ledger.Task, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.all, nil
+}
+
+func (t *tasks) StoreTasks(_ context.Context, updates ...ledger.Task) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, task := range updates {
+		t.all, _ = ledger.WithTask(t.all, task, t.Term())
+	}
+	return nil
+}
+
+func (t *tasks) IsProtected(uuid string) bool {
+	s, _ := t.agent.Status(context.Background())
+	p := operation.PairOf(s, operation.GuestWithUUID(s, uuid).Pair)
+	return p != nil && p.Protection != nil
+}
+
+func (*tasks) StopWork(context.Context, wire.Operation, func(string) bool) error {
+	return errors.New("a script's agent cannot cancel the work for single guests")
+}
