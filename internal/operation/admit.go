@@ -189,5 +189,9 @@ func isRepetition(task, other ledger.Task) bool {
 	leavesNoTrace := task.Action == actionTakePoint || task.Action == actionRestore
 	isSameGuest := task.UUID == other.UUID && (task.UUID != "" || task.Pair == other.Pair)
 	isSameRequest := task.Request == other.Request && isSameGuest && slices.Equal(task.Claims.Hosts, other.Claims.Hosts)
-	return isSameRequest && (isActive || leavesNoTrace && !other.Running() && other.Error == nil)
+	if !isSameRequest || isActive || !leavesNoTrace {
+		return isSameRequest && isActive
+	}
+	// A failed rollback may have replaced the guest's state. A second one would lose the writes since then.
+	return !other.Running() && other.Error == nil || len(SavedBy(other).Begun) > 0
 }

@@ -33,6 +33,9 @@ func (g *Failback) details() any {
 }
 
 func (g *Failback) check(ctx context.Context, j *job) (changes bool, err error) {
+	if len(g.Plan.Moves) == 0 {
+		return false, nil
+	}
 	now, err := j.Cluster.Failback(api.DryRun(ctx), requestOfFailback(g.Plan))
 	if err != nil && !isWaitedFor(err) {
 		return false, err
