@@ -336,7 +336,7 @@ func (a *Agent) buildServer() (err error) {
 	}
 	a.operations.Cluster = a.server.Direct(backend)
 	a.operations.ReadGuest = a.guestOn
-	published.Cluster = a.operations.Cluster
+	published.Cluster = a.server.Direct(a.operations.Backend(backend))
 	return nil
 }
 

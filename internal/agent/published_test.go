@@ -3,16 +3,20 @@ package agent_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/exit"
+	"ftagent/internal/sim/qemusim"
 )
 
 // These tests use the published API through the socket of host-b, which is no voter.
@@ -127,8 +131,9 @@ func TestPublishedTasksOfOneGuest(t *testing.T) {
 		move := c.request("POST /guests/web/switchover", `{"to": "host-e"}`, http.StatusAccepted, "")
 		c.request("POST /guests/web/switchover", `{"to": "host-d"}`, http.StatusConflict, `"cause":"in-progress"`)
 		c.request("DELETE /guests/web/protection", "", http.StatusConflict, move.ID)
+		c.onA("switch web --to host-d --yes", exit.Refused, move.ID)
 		c.request("GET /tasks/"+move.ID+"?wait_s=300", "", http.StatusOK, `"state":"done"`)
-		c.request("GET /tasks/t-0", "", http.StatusNotFound, "no task")
+		c.request("GET /tasks/t-0", "", http.StatusNotFound, `"cause":"not-found"`)
 	})
 }
 
@@ -162,6 +167,14 @@ func TestTheNextLeaderCompletesAPublishedTask(t *testing.T) {
 				if at := c.sim.Serving(uuidOf("web")); !slices.Equal(at, []ft.HostID{to}) {
 					t.Errorf("web serves on %v, want %s", at, to)
 				}
+				interrupted("POST /guests/web/resize", `{"disk": "vda", "size_mib": 2048}`)
+				c.request("POST /guests/web/resize", `{"disk": "vda", "size_mib": 2048}`, http.StatusOK, `"changed":false`)
+				interrupted("POST /guests/web/verify", "")
+				interrupted("POST /hosts/"+string(to)+"/drain", `{"primaries": true}`)
+				c.request("POST /hosts/"+string(to)+"/drain", `{"primaries": true}`, http.StatusOK, `"changed":false`)
+				c.changes("POST /hosts/"+string(to)+"/reopen", "")
+				interrupted("POST /guests/web/failback", "")
+				c.webIsWhole()
 				interrupted("DELETE /guests/web/protection", "")
 				c.request("GET /guests/web", "", http.StatusOK, `"state":"running","host":"`+string(to)+`","protection":"none"`)
 			})
@@ -185,4 +198,111 @@ func TestReplicasThatHaveNoHostAreRefused(t *testing.T) {
 		c.request("GET /guests/web", "", http.StatusOK, `"replicas_wanted":1`)
 		c.changes(protection, `{"replicas": 2, "allowed_hosts": []}`)
 	})
+}
+
+func TestPublishedMaintenanceIsIdempotent(t *testing.T) {
+	withPublishedAPI(t, func(t *testing.T, c *cluster) {
+		c.request("POST /guests/web/failback", "", http.StatusConflict, "web is not protected")
+		c.request("POST /guests/web/verify", "", http.StatusConflict, "web is not protected")
+		c.onA(protectWeb, 0, "")
+		c.changes("POST /guests/web/resize", `{"disk": "vda", "size_mib": 2048}`)
+		c.request("POST /guests/web/resize", `{"disk": "vda", "size_mib": 1024}`, http.StatusConflict, `"code":"refused"`)
+		verification := c.request("POST /guests/web/verify", "", http.StatusAccepted, "")
+		c.request("POST /guests/web/verify?wait_s=300", "", http.StatusOK, verification.ID)
+
+		c.request("POST /hosts/nowhere/drain", "", http.StatusNotFound, `"cause":"not-found"`)
+		c.request("POST /hosts/nowhere/reopen", "", http.StatusNotFound, `"cause":"not-found"`)
+		c.changes("POST /hosts/rack=fd1/drain", "")
+		c.request("POST /hosts/host-b/reopen", "", http.StatusConflict, "another target")
+		c.changes("POST /hosts/rack=fd1/reopen", "")
+		c.changes("POST /hosts/host-f/drain", `{"primaries": true}`)
+		c.request("POST /guests/web/failback", "", http.StatusConflict, "web cannot return to host-f")
+		c.changes("POST /hosts/host-f/reopen", "")
+		c.onA("audit", 0, "reopen host-f")
+		c.changes("POST /guests/web/failback", "")
+		c.webIsOn("f", "")
+
+		for range 2 { // The guest shop has no replica, so it cannot leave.
+			c.request("POST /hosts/host-e/drain?wait_s=300", `{"primaries": true}`, http.StatusInternalServerError, "host-e is not empty")
+		}
+	})
+}
+
+func TestPublishedDiscardNeedsForceForACopyThatIsNotSafe(t *testing.T) {
+	for name, body := range map[string]string{"safe": `{"host": "host-f"}`, "snapshots": `{"host": "host-f", "force": true}`} {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(_ *testing.T, c *cluster) {
+				const discard = "POST /guests/web/discard"
+				c.awaitLedgerVersion("ace", ft.LedgerNewest)
+				c.request("GET /stale-copies", "", http.StatusOK, `"stale_copies":[]`)
+				c.request(discard, `{"host": "nowhere"}`, http.StatusNotFound, `"cause":"not-found"`)
+				c.leavesCleanCopyOnF()
+				c.request("GET /stale-copies", "", http.StatusOK, `"host":"host-f","safe":true,"unique":false`)
+				if name == "snapshots" {
+					c.onWeb("f", func(d *qemusim.Domain) { d.Snapshots = []string{"late"} })
+					c.awaitSaid(time.Minute, "discard --all --dry-run", "it has snapshots")
+					c.request(discard, `{"host": "host-f"}`, http.StatusConflict, "not known to be safe")
+					c.request("POST /guests/web/failback", "", http.StatusConflict, `set \"overwrite\" to true`)
+					c.request("POST /guests/web/failback?dry_run=true", `{"overwrite": true}`, http.StatusOK, "the failback overwrites")
+				}
+				c.changes(discard, body)
+				c.wantNoStaleCopy()
+				c.losePower("f")
+				elapse(time.Minute, "host-f is declared dead")
+				c.request(discard, body, http.StatusConflict, "its stale copies are not known")
+			})
+		})
+	}
+}
+
+func TestPublishedReopenCancelsARunningDrain(t *testing.T) {
+	withPublishedAPI(t, func(t *testing.T, c *cluster) {
+		c.onA(protectWeb, 0, "")
+		c.sim.SlowCopies(time.Hour)
+		drain := c.request("POST /hosts/host-b/drain", "", http.StatusAccepted, "")
+		c.request("POST /hosts/host-b/drain", "", http.StatusAccepted, drain.ID)
+		c.awaitCopy("web")
+		c.request("POST /hosts/host-b/reopen", `{"abort_running": true}`, http.StatusOK, `"changed":true`)
+		c.request("GET /tasks/"+drain.ID, "", http.StatusOK, `"cause":"cancelled"`)
+		c.throughout(20*time.Second, func() { c.request("GET /hosts/host-b", "", http.StatusOK, `"draining":false`) })
+	})
+}
+
+// A client repeats a request after the status 500 or 503, which would undo a cancellation.
+func TestPublishedCancelledRequestIsAConflict(t *testing.T) {
+	for name, cancel := range map[string]func(c *cluster, id string){
+		"a bare command": func(c *cluster, _ string) { c.onA("cancel --abort-running --yes", 0, "") },
+		"a command":      func(c *cluster, id string) { c.onA("cancel "+id+" --abort-running --yes", 0, "") },
+		"a request":      func(c *cluster, id string) { c.changes("POST /tasks/"+id+"/cancel", `{"abort_running": true}`) },
+	} {
+		for _, replicas := range []int{1, 2} {
+			t.Run(fmt.Sprint(name, " for replica ", replicas), func(t *testing.T) {
+				withPublishedAPI(t, func(t *testing.T, c *cluster) {
+					if replicas > 1 {
+						c.onA(protectWeb, 0, "")
+					}
+					c.sim.SlowCopies(time.Hour)
+					body := fmt.Sprintf(`{"replicas": %d}`, replicas)
+					task := c.request("PUT /guests/web/protection", body, http.StatusAccepted, "")
+					var waiting sync.WaitGroup
+					defer waiting.Wait()
+					waiting.Go(func() {
+						c.request("PUT /guests/web/protection?wait_s=300", body, http.StatusConflict, `"cause":"cancelled"`)
+					})
+					c.awaitCopy("web")
+					cancel(c, task.ID)
+					got := c.request("GET /tasks/"+task.ID+"?wait_s=60", "", http.StatusOK, `"state":"failed"`)
+					if got.Error.Code != "refused" || got.Error.Cause != "cancelled" {
+						t.Errorf("got %+v, want the code refused and the cause cancelled", got.Error)
+					}
+					c.sim.SlowCopies(0)
+					elapse(2*time.Minute, "another copy would complete")
+					if p, _ := c.pairStatus("a"); len(p.Secondaries) >= replicas {
+						t.Errorf("web has the replicas %+v after the cancellation", p.Secondaries)
+					}
+					c.request("POST /tasks/t-0/cancel", "", http.StatusNotFound, `"cause":"not-found"`)
+				})
+			})
+		}
+	}
 }

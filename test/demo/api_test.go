@@ -4,12 +4,16 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"ftagent/internal/base/tier"
@@ -86,22 +90,65 @@ func TestThePublishedAPIStaysCompatible(t *testing.T) {
 	}
 }
 
+// commandsOfAPIManual returns the manual's blocks of shell commands.
+func commandsOfAPIManual(t *testing.T) (blocks []string) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/api.md")
+	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		blocks = append(blocks, match[1])
+	}
+	if len(blocks) < 4 {
+		t.Fatalf("docs/api.md has %d blocks of commands: %v", len(blocks), err)
+	}
+	return blocks
+}
+
 // The manual's function for the socket works, and so do its commands that protect, move and unprotect a guest.
 func TestTheCommandsOfTheAPIManual(t *testing.T) {
 	tier.Check(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/api.md")
-	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(blocks) < 3 {
-		t.Fatalf("docs/api.md has %d blocks of commands: %v", len(blocks), err)
-	}
+	blocks := commandsOfAPIManual(t)
 	o := newOwnerWho(t, func(*owner) {})
 	o.await("a leader", settled)
-	script := strings.ReplaceAll(blocks[0][1]+blocks[2][1], "/run/ftagent/ftagent.sock", o.room.socket())
+	script := strings.ReplaceAll(blocks[0]+blocks[2], "/run/ftagent/ftagent.sock", o.room.socket())
 	out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput()
 	t.Logf("%s", out)
 	if done := bytes.Count(out, []byte(`"state":"done","changed":true`)); err != nil || done != 5 {
 		t.Errorf("%d of the 5 changes are done: %v", done, err)
 	}
 	o.wants("audit", `switchover web-b to=host-d \(new rack\)`)
+}
+
+// The manual's function retry repeats a request only after the status 503 or a lost connection.
+func TestTheRetryLoopOfTheAPIManual(t *testing.T) {
+	tier.Check(t)
+	blocks := commandsOfAPIManual(t)
+	const hangUp = 0
+	for _, statuses := range [][]int{{200}, {409}, {500}, {503, hangUp, 200}, {503, 409}} {
+		socket := filepath.Join(t.TempDir(), "s")
+		listener, err := net.Listen("unix", socket)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var requests atomic.Int32
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			status := statuses[min(int(requests.Add(1)), len(statuses))-1]
+			if status == hangUp {
+				panic(http.ErrAbortHandler)
+			}
+			w.WriteHeader(status)
+			fmt.Fprintf(w, "{\"status\":%d}\n", status)
+		}))
+		server.Listener.Close()
+		server.Listener = listener
+		server.Start()
+		script := "sleep() { :; }\n" + strings.ReplaceAll(blocks[0]+blocks[3], "/run/ftagent/ftagent.sock", socket)
+		out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).Output()
+		server.Close()
+		last := statuses[len(statuses)-1]
+		isLastBody := strings.TrimSpace(string(out)) == fmt.Sprintf(`{"status":%d}`, last)
+		if int(requests.Load()) != len(statuses) || !isLastBody || (err == nil) != (last == http.StatusOK) {
+			t.Errorf("%v: got %q and %v after %d requests", statuses, out, err, requests.Load())
+		}
+	}
 }

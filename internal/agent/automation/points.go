@@ -7,14 +7,19 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
 
-// defaultKeep is the minimum retention of a requested restore point, as with ftctl points --now.
-const defaultKeep = 7 * 24 * time.Hour
+const (
+	// defaultKeep is the minimum retention of a requested restore point, as with ftctl points --now.
+	defaultKeep = 7 * 24 * time.Hour
+	// defaultShutdownWait is how long a guest has to shut down before a rollback, as with ftctl restore.
+	defaultShutdownWait = 2 * time.Minute
+)
 
 // ListRestorePoints implements published.Service.
 func (s *Service) ListRestorePoints(ctx context.Context, r published.RestorePointsRequest) (published.RestorePointList, error) {
@@ -28,25 +33,24 @@ func (s *Service) ListRestorePoints(ctx context.Context, r published.RestorePoin
 		return list, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("there is no archive %q", r.Archive)}
 	}
 	for _, archive := range archives {
-		points, err := s.pointsAt(ctx, archive.Name, g.UUID)
+		archived, err := s.archivedGuest(ctx, archive.Name, g.UUID)
 		if err != nil {
 			return list, err
 		}
-		for _, point := range points {
+		for _, point := range archived.Points {
 			list.RestorePoints = append(list.RestorePoints, published.RestorePointOf(archive.Name, point))
 		}
 	}
 	return list, nil
 }
 
-// pointsAt returns a guest's restore points on one archive, which may have none.
-func (s *Service) pointsAt(ctx context.Context, archive, uuid string) ([]wire.PointSummary, error) {
+// archivedGuest returns what one archive has of a guest. That is the zero value if it has no restore points.
+func (s *Service) archivedGuest(ctx context.Context, archive, uuid string) (wire.ArchivedGuest, error) {
 	names, err := s.Cluster.ArchivedNames(ctx, archive)
 	if _, hasPoints := names[uuid]; !hasPoints {
-		return nil, err
+		return wire.ArchivedGuest{}, err
 	}
-	archived, err := s.Cluster.ArchivedGuest(ctx, archive, uuid)
-	return archived.Points, err
+	return s.Cluster.ArchivedGuest(ctx, archive, uuid)
 }
 
 // TakeRestorePoint implements published.Service.
@@ -54,4 +58,61 @@ func (s *Service) TakeRestorePoint(ctx context.Context, r published.GuestChange[
 	return submitFor(ctx, s, r, func(scope operation.Scope, _ *preview) *operation.TakePoint {
 		return &operation.TakePoint{Scope: scope, KeepS: cmp.Or(valueOf(r.Body.KeepS), int64(defaultKeep/time.Second)), Freeze: r.Body.Freeze}
 	}, nil)
+}
+
+// RestoreGuest implements published.Service.
+func (s *Service) RestoreGuest(ctx context.Context, r published.GuestChange[published.Restore]) (published.Task, error) {
+	describe := func(scope operation.Scope, _ *preview) *operation.Restore { return &operation.Restore{Scope: scope} }
+	return submitFor(ctx, s, r, describe, func(goal *operation.Restore, p *preview) error {
+		name := text.Shell(p.guest.Name)
+		if p.guest.Lost != nil {
+			return refused(p.guest.Name+" has no usable copy that could be rolled back", "ftctl restore "+name+" --in-place restores it")
+		}
+		source, err := s.findSource(ctx, p, r.Body)
+		if err != nil {
+			return err
+		}
+		rollback := operation.Restoration{
+			Request: wire.RestoreRequest{
+				Guest: p.guest.Name, UUID: p.guest.UUID, Host: p.guest.Host, Source: source, NoUndo: r.Body.NoUndo, Overcommit: r.Body.Overcommit,
+				ShutdownS: *cmp.Or(r.Body.ShutdownS, new(int64(defaultShutdownWait/time.Second))),
+			},
+			AcceptsLoss:   r.Body.NoUndo,
+			RepeatCommand: fmt.Sprintf("ftctl restore %s --in-place --at %d%s", name, source.Point, operation.ArchiveFlag(p.status, source)),
+		}
+		goal.Restorations = []operation.Restoration{rollback}
+		return nil
+	})
+}
+
+// findSource returns the restore point that a request selects for the guest, or the reason why it cannot be restored.
+func (s *Service) findSource(ctx context.Context, p *preview, want published.Restore) (source ft.RestoreSource, err error) {
+	var archives []string
+	for _, archive := range p.status.Archives {
+		if archive.Name == want.Archive || want.Archive == "" && archive.Opened.Has(p.guest.UUID) {
+			archives = append(archives, archive.Name)
+		}
+	}
+	switch {
+	case len(archives) > 1:
+		return source, &ft.Fault{Code: ft.FaultInput, Text: "the guest's archives are " + text.List(archives), Hint: `name one in "archive"`}
+	case len(archives) == 0 && want.Archive != "":
+		return source, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("there is no archive %q", want.Archive)}
+	case len(archives) == 0:
+		return source, refused("no archive may read "+p.guest.Name, "")
+	}
+	source = ft.RestoreSource{Archive: archives[0], UUID: p.guest.UUID, Point: want.Point}
+	archived, err := s.archivedGuest(ctx, source.Archive, source.UUID)
+	if err != nil {
+		return source, err
+	}
+	switch i := slices.IndexFunc(archived.Points, func(point wire.PointSummary) bool { return point.Number == want.Point }); {
+	case slices.ContainsFunc(archived.RecoveryInstances, ft.RecoveryInstance.Serves):
+		err = refused(fmt.Sprintf("%s is running as a recovery instance on the archive %s", p.guest.Name, source.Archive), "")
+	case i < 0:
+		err = notFound(fmt.Sprintf("the archive %s has no restore point %d of %s", source.Archive, want.Point, p.guest.Name))
+	case archived.Points[i].Damaged != "":
+		err = refused(fmt.Sprintf("restore point %d of %s is damaged: %s", want.Point, p.guest.Name, archived.Points[i].Damaged), "")
+	}
+	return source, err
 }

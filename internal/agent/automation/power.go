@@ -47,7 +47,7 @@ func (s *Service) FailOverGuest(ctx context.Context, r published.GuestChange[pub
 		}
 	}
 	if r.Body.From == "" {
-		return published.Task{}, &ft.Fault{Code: ft.FaultRefused, Text: "the request does not name the guest's lost host", NotApplied: true}
+		return published.Task{}, refused("the request does not name the guest's lost host", "")
 	}
 	describe := func(scope operation.Scope, _ *preview) *operation.Failover {
 		scope.Named = false // The guest's host is lost, and cannot be asked for the name.

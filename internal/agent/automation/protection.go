@@ -61,7 +61,7 @@ func (p *preview) noteProtection(ctx context.Context, request wire.ProtectReques
 		return nil
 	}
 	if _, shortfall := p.PreviewReplicas(ctx, p.status, p.pair, request, replicas); shortfall != nil {
-		return &ft.Fault{Code: ft.FaultRefused, Text: operation.DescribeShortfall(request.Guest, shortfall), Hint: shortfall.Remedy, NotApplied: true}
+		return refused(operation.DescribeShortfall(request.Guest, shortfall), shortfall.Remedy)
 	}
 	return nil
 }

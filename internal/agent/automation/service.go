@@ -1,4 +1,4 @@
-// Package automation answers the requests of the published HTTP API on the leader. It turns each change of a guest into an operation,
+// Package automation answers the requests of the published HTTP API on the leader. It turns each change of a guest or a host into an operation,
 // as ftctl does. See DESIGN.md.
 package automation
 
@@ -6,7 +6,8 @@ import "ftagent/internal/operation"
 
 // Service implements published.Service.
 type Service struct {
-	// Cluster calls this host's leader. It must be set before the first request arrives.
+	// Cluster calls this host's leader through Operations.Backend, so that the end of a drain cancels its operation. It must be set
+	// before the first request arrives.
 	Cluster    operation.Cluster
 	Operations *operation.Service
 }

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -60,17 +61,28 @@ func submit[G operation.Goal](ctx context.Context, s *Service, p *preview, optio
 	if err != nil {
 		return published.Task{}, err
 	}
-	// A guest that is in the middle of the equal task may be refused.
-	if s.Operations.FindRepeated(goal, string(encoded)) == nil && complete != nil {
+	// This comes first, because complete may refuse a guest that is in the middle of the equal task.
+	if equal := s.Operations.FindRepeated(goal, string(encoded)); equal != nil {
+		return s.respond(*equal, equal.Running(), options)
+	}
+	if complete != nil {
 		if err := complete(goal, p); err != nil {
 			return published.Task{}, faultOf(err)
 		}
 	}
 	request := operation.Request{Goal: goal, AuditInfo: ft.AuditInfo{By: p.By, Reason: options.Reason}, Role: p.role, Body: string(encoded), Notes: p.notes}
 	task, changes, err := s.Operations.Admit(withOptions(ctx, options), request)
-	switch {
-	case err != nil:
+	if err != nil {
 		return published.Task{}, faultOf(err)
+	}
+	return s.respond(task, changes, options)
+}
+
+// respond returns the response to a request for a change. The task has no ID if it was not stored.
+func (s *Service) respond(task ledger.Task, changes bool, options published.ChangeOptions) (published.Task, error) {
+	switch {
+	case task.Error != nil:
+		return published.Task{}, faultOf(task.Error)
 	case task.ID != "" && !options.DryRun:
 		return s.publish(task), nil
 	}
@@ -82,11 +94,12 @@ func submit[G operation.Goal](ctx context.Context, s *Service, p *preview, optio
 	return response, nil
 }
 
-// flagsInAPI says what a caller of the API does instead of using a flag of ftctl.
+// flagsInAPI says what a caller of the API does instead of using a flag or a command of ftctl.
 var flagsInAPI = []struct{ flag, hint string }{
 	{"--overcommit", `in the API, set "overcommit" to true`},
 	{"--force", `in the API, request a failover with "from" set to the guest's host and "force" set to true`},
 	{"--kind mirror", `in the API, set "kind" to "mirror"`},
+	{"only ftctl failback", `in the API, set "overwrite" to true`},
 	{"--no-undo", `in the API, set "no_undo" to true`},
 }
 
@@ -105,4 +118,8 @@ func faultOf(err error) *ft.Fault {
 
 func notFound(what string) error {
 	return &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNotFound, Text: what, NotApplied: true}
+}
+
+func refused(what, hint string) error {
+	return &ft.Fault{Code: ft.FaultRefused, Text: what, Hint: hint, NotApplied: true}
 }

@@ -37,3 +37,29 @@ func (s *Service) SwitchOverGuest(ctx context.Context, r published.GuestChange[p
 		return p.AnnounceRoute(ctx, *p.pair, route)
 	})
 }
+
+// FailBackGuest implements published.Service.
+func (s *Service) FailBackGuest(ctx context.Context, r published.GuestChange[published.Failback]) (published.Task, error) {
+	describe := func(scope operation.Scope, _ *preview) *operation.Failback { return &operation.Failback{Scope: scope} }
+	return submitFor(ctx, s, r, describe, func(goal *operation.Failback, p *preview) (err error) {
+		if err := p.requirePair(); err != nil {
+			return err
+		}
+		request := wire.FailbackRequest{Pairs: []string{p.pair.Name}}
+		if r.Body.Overwrite {
+			request.Overwrite = request.Pairs
+		}
+		if goal.Plan, err = p.PlanFailback(ctx, request); err != nil {
+			return err
+		}
+		if len(goal.Plan.Staying) > 0 {
+			return refused(operation.StaysText(goal.Plan.Staying[0]), "")
+		}
+		p.NoteFailback(p.status, goal.Plan)
+		for _, route := range operation.RoutesOfFailback(goal.Plan) {
+			p.WarnIfRoutesDegrade(ctx, route)
+			p.WarnIfAddressesStay(p.status, route)
+		}
+		return nil
+	})
+}

@@ -3,8 +3,10 @@ package automation
 import (
 	"context"
 
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
 
@@ -39,4 +41,15 @@ func (s *Service) publish(task ledger.Task) published.Task {
 		result.Error = published.ErrorOf(faultOf(task.Error))
 	}
 	return result
+}
+
+// CancelTask implements published.Service.
+func (s *Service) CancelTask(ctx context.Context, r published.CancelRequest) (published.Task, error) {
+	task, err := s.Operations.Task(r.ID)
+	if err != nil {
+		return published.Task{}, err
+	}
+	request := wire.OperationCancel{ID: r.ID, Abort: r.Body.AbortRunning, By: api.Author(ctx), Reason: r.Reason}
+	_, err = s.Operations.CancelOperation(withOptions(ctx, r.ChangeOptions), request)
+	return finishedTask("cancel", "cancel the request to "+task.Text, task.Running(), r.ChangeOptions), err
 }

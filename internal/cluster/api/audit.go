@@ -173,7 +173,7 @@ func (q *auditTrail) describeRequest() (text, by, reason string) {
 		return sanitizeText(q.request.Method + " " + q.request.URL.Path), "", ""
 	}
 	words := []string{q.auditName}
-	for _, name := range []string{"id", "name", "guest", "pattern"} {
+	for _, name := range []string{"id", "name", "guest", "host", "pattern"} {
 		if v := q.request.PathValue(name); v != "" {
 			words = append(words, quoteIfNeeded(v))
 		}

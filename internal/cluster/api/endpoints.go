@@ -43,9 +43,25 @@ func publishedEndpoints() []Endpoint {
 				"Only an admin may move a guest whose disks are all on shared storage.").as(operatorRole, "switchover"),
 		publish("POST /v1/cluster/guests/{guest}/failover", service.FailOverGuest,
 			"Start a guest from its replica after the loss of its host.").as(operatorRole, "failover"),
+		publish("POST /v1/cluster/guests/{guest}/failback", service.FailBackGuest,
+			"Return a guest to its preferred host without stopping it.").as(operatorRole, "failback"),
+		publish("POST /v1/cluster/guests/{guest}/resize", service.ResizeDisk,
+			"Grow a disk of a running guest, together with its replicas.").as(adminRole, "resize"),
+		publish("POST /v1/cluster/guests/{guest}/verify", service.VerifyGuest,
+			"Compare the replicas of a running guest with its disks. The task fails if they differ.").as(operatorRole, "verify"),
+		publish("GET /v1/cluster/stale-copies", service.ListStaleCopies, "List the stale copies."),
+		publish("POST /v1/cluster/guests/{guest}/discard", service.DiscardStaleCopy,
+			"Delete a stale copy of a guest from a host. The guest itself may no longer exist.").as(adminRole, "discard"),
 		publish("GET /v1/cluster/guests/{guest}/restore-points", service.ListRestorePoints, "List the restore points of a guest."),
 		publish("POST /v1/cluster/guests/{guest}/restore-points", service.TakeRestorePoint,
 			"Take a restore point at each archive of a guest.").as(operatorRole, "point"),
+		publish("POST /v1/cluster/guests/{guest}/restore", service.RestoreGuest,
+			"Roll a guest back to a restore point. The guest is shut down, its current state is saved as a restore point, and it is started afterwards.").as(adminRole, "restore"),
+
+		publish("POST /v1/cluster/hosts/{host}/drain", service.DrainHost,
+			"Drain a host or a fault domain. It accepts no guests or replicas until it is reopened.").as(operatorRole, "drain"),
+		publish("POST /v1/cluster/hosts/{host}/reopen", service.ReopenHost,
+			"End the drain of a host or a fault domain. This cancels the drain's task. Nothing is moved back.").as(operatorRole, "reopen"),
 
 		publish("GET /v1/cluster/settings", service.ListSettings, "List the cluster settings."),
 		publish("PATCH /v1/cluster/settings", service.ChangeSettings,
@@ -58,6 +74,8 @@ func publishedEndpoints() []Endpoint {
 
 		publish("GET /v1/cluster/tasks", service.ListTasks, "List the tasks. The list has all running tasks, and the last 256 that have ended."),
 		publish("GET /v1/cluster/tasks/{id}", service.GetTask, "Get a task, or wait for it. The status is 200 even if the task has failed."),
+		publish("POST /v1/cluster/tasks/{id}/cancel", service.CancelTask,
+			"Cancel a task. It then fails with the cause cancelled. The response describes the cancellation, and not that task.").as(operatorRole, "cancel"),
 	}
 }
 

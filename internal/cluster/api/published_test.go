@@ -48,6 +48,8 @@ func (o *oneTask) GetTask(_ context.Context, r published.TaskRequest) (published
 	switch {
 	case time.Now().Before(o.endsAt):
 		return published.Task{ID: r.ID, State: published.TaskRunning}, nil
+	case o.failure != nil && o.failure.Cause == ft.CauseNotFound:
+		return published.Task{}, o.failure
 	case o.failure != nil:
 		return published.Task{ID: r.ID, State: published.TaskFailed, Error: published.ErrorOf(o.failure)}, nil //nolint:nilerr // the task has failed, not this request
 	}
@@ -82,7 +84,7 @@ func (o *oneTask) ask(t *testing.T, role wire.Access, request, body string) *htt
 const protectWeb = "PUT /v1/cluster/guests/web/protection"
 
 func TestPublishedRoles(t *testing.T) {
-	byOperators := []string{"StartGuest", "StopGuest", "SwitchOverGuest", "FailOverGuest", "TakeRestorePoint"}
+	byOperators := []string{"StartGuest", "StopGuest", "SwitchOverGuest", "FailOverGuest", "FailBackGuest", "VerifyGuest", "TakeRestorePoint", "DrainHost", "ReopenHost", "CancelTask"}
 	for _, e := range publishedEndpoints() {
 		want := wire.AccessAdmin
 		if strings.HasPrefix(e.Pattern, "GET ") {
@@ -217,6 +219,7 @@ func TestTheAuditLogSaysWhoEndedARequest(t *testing.T) {
 
 func TestWaitingForATask(t *testing.T) {
 	refused := &ft.Fault{Code: ft.FaultRefused, Text: "no host"}
+	lost := &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNotFound, Text: "no task"}
 	for _, tt := range []struct {
 		request string
 		failure *ft.Fault
@@ -228,6 +231,8 @@ func TestWaitingForATask(t *testing.T) {
 		{protectWeb + "?wait_s=100", nil, http.StatusOK, `"state":"done"`},
 		{protectWeb + "?wait_s=100", refused, http.StatusConflict, `{"code":"refused","error":"no host"}`},
 		{"GET /v1/cluster/tasks/t-1?wait_s=100", refused, http.StatusOK, `"state":"failed"`},
+		{protectWeb + "?wait_s=100", lost, http.StatusServiceUnavailable, "repeat the request"},
+		{"GET /v1/cluster/tasks/t-1?wait_s=100", lost, http.StatusNotFound, "no task"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			leader := &oneTask{leadsAt: time.Now().Add(10 * time.Second), endsAt: time.Now().Add(time.Minute), failure: tt.failure}

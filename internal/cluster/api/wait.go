@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/cluster/api/published"
+	"ftagent/internal/ft"
 )
 
 // A caller of the published API can wait for the result of a task. The agent that has received the request does the waiting, by
@@ -43,28 +44,34 @@ func (s *Server) waitingForTasks(next http.Handler) http.Handler {
 		deadlines := http.NewResponseController(w)
 		_ = deadlines.SetReadDeadline(time.Time{}) // Only test recorders do not support deadlines.
 		_ = deadlines.SetWriteDeadline(time.Now().Add(wait + writeTimeout))
-		task = s.awaitTask(r.Context(), task, wait)
-		w.Header()["Connection"] = first.header["Connection"]
-		if task.Error != nil && r.Method != http.MethodGet {
-			s.answer(w, nil, faultOfTask(task))
-			return
+		task, err := s.awaitTask(r.Context(), task, wait)
+		switch isChange := r.Method != http.MethodGet; {
+		case isChange && err != nil:
+			err = unavailable("the leader has changed, and the new one does not know task %s; repeat the request", task.ID)
+		case isChange && task.Error != nil:
+			err = faultOfTask(task)
 		}
-		s.answer(w, task, nil)
+		w.Header()["Connection"] = first.header["Connection"]
+		s.answer(w, task, err)
 	})
 }
 
-// awaitTask returns the latest known state of a task when it has ended, when the time has passed, or when ctx ends.
-func (s *Server) awaitTask(ctx context.Context, task published.Task, wait time.Duration) published.Task {
+// awaitTask returns the latest known state of a task when it has ended, when the time has passed, or when ctx ends. It returns an
+// error if the leader does not know the task. That happens during an upgrade, when tasks are lost with their leader.
+func (s *Server) awaitTask(ctx context.Context, task published.Task, wait time.Duration) (published.Task, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	poller := taskPoller{server: s}
 	defer poller.close()
 	for task.State == published.TaskRunning && clock.Sleep(ctx, taskPollInterval) == nil {
-		if latest, err := poller.poll(ctx, task.ID); err == nil { // After an error, the next poll may find a new leader.
+		switch latest, err := poller.poll(ctx, task.ID); { // After other errors, the next poll may find a new leader.
+		case err == nil:
 			task = latest
+		case ft.CauseOf(err) == ft.CauseNotFound:
+			return task, err
 		}
 	}
-	return task
+	return task, nil
 }
 
 // taskPoller asks the leader for a task. It keeps its connection for as long as the same host leads.

@@ -37,6 +37,18 @@ type HostRequest struct {
 	Host string `path:"host" doc:"The host's name."`
 }
 
+// HostChange is a request that changes a host, or all hosts of a fault domain. B is its body.
+type HostChange[B any] struct {
+	Host string `path:"host" doc:"A host's name, or a fault domain such as rack=r2."`
+	ChangeOptions
+	Body B
+}
+
+// Drain says what is moved away from a host.
+type Drain struct {
+	Primaries bool `json:"primaries,omitempty" doc:"Also move the guests that run there, without stopping them. Otherwise only replicas and the members of application groups move."`
+}
+
 // HostList has all hosts.
 type HostList struct {
 	Hosts []Host `json:"hosts" doc:"The hosts, sorted by name."`

@@ -81,6 +81,39 @@ type Failover struct {
 	Outdated bool   `json:"outdated,omitempty" doc:"Use an outdated replica if none is in sync. Writes are lost."`
 }
 
+// Failback says how a guest returns to its preferred host.
+type Failback struct {
+	Overwrite bool `json:"overwrite,omitempty" doc:"Overwrite the guest's stale copy on that host even if it is not known to be safe to delete. A copy that may hold unique writes is never overwritten."`
+}
+
+// Resize has the new size of a disk. The size is absolute, so that a repeated request cannot grow the disk twice.
+type Resize struct {
+	Disk       string `json:"disk" doc:"The disk's target device, such as vda."`
+	SizeMiB    int64  `json:"size_mib" min:"1" max:"1073741824" doc:"The new size in MiB. A disk is never shrunk."`
+	Overcommit bool   `json:"overcommit,omitempty" doc:"Let a thin disk grow by more than a host's free space."`
+}
+
+// StaleCopyList has all stale copies.
+type StaleCopyList struct {
+	StaleCopies []StaleCopy `json:"stale_copies" doc:"The stale copies."`
+}
+
+// StaleCopy is an old replica, or the copy that remains on a guest's former host after a failover.
+type StaleCopy struct {
+	Guest  string `json:"guest" doc:"The copy's name in libvirt, which another guest may have now."`
+	UUID   string `json:"uuid" doc:"The UUID of the guest."`
+	Host   string `json:"host" doc:"The host that has the copy."`
+	Safe   bool   `json:"safe" doc:"True if the copy is known to hold no snapshot, and no acknowledged write that the guest is missing."`
+	Unique bool   `json:"unique" doc:"True if the copy may hold writes that no other copy has."`
+	Reason string `json:"reason" doc:"Why the copy is kept, or when it will be removed, in a sentence."`
+}
+
+// Discard selects a stale copy of a guest.
+type Discard struct {
+	Host  string `json:"host" doc:"The host that has the copy."`
+	Force bool   `json:"force,omitempty" doc:"Delete the copy even if it is not known to be safe. Writes that only this copy has are lost."`
+}
+
 // RestorePointsRequest selects the restore points of a guest.
 type RestorePointsRequest struct {
 	GuestRequest
@@ -109,6 +142,16 @@ type NewRestorePoint struct {
 	RequestID string `json:"request_id" doc:"Any text that identifies the request. Repeating the request returns the same task, unless that task has failed."`
 	KeepS     *int64 `json:"keep_s,omitempty" min:"3600" doc:"Keep the restore point for at least this many seconds. The default is seven days."`
 	Freeze    bool   `json:"freeze,omitempty" doc:"Have the guest agent freeze the file systems. The task fails if the restore point is only crash-consistent."`
+}
+
+// Restore selects the restore point to which a guest is rolled back.
+type Restore struct {
+	RequestID  string `json:"request_id" doc:"Any text that identifies the request. Repeating the request returns the same result, unless its task has failed before it could change the guest."`
+	Point      int    `json:"point" min:"1" doc:"The number of the restore point."`
+	Archive    string `json:"archive,omitempty" doc:"The archive that stores the restore point. It is required if several archives may read the guest."`
+	ShutdownS  *int64 `json:"shutdown_s,omitempty" min:"0" max:"86400" doc:"Power the guest off if it has not shut down after this many seconds. The default is 120."`
+	NoUndo     bool   `json:"no_undo,omitempty" doc:"Accept the loss of the guest's current state if it cannot be saved as a restore point."`
+	Overcommit bool   `json:"overcommit,omitempty" doc:"Assume that overwriting the guest's data takes no new space in a thin pool or a copy-on-write file system."`
 }
 
 // RestorePointOf converts a restore point of an archive.

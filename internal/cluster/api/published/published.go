@@ -37,8 +37,17 @@ type Service interface {
 	StopGuest(context.Context, GuestChange[Stop]) (Task, error)
 	SwitchOverGuest(context.Context, GuestChange[Switchover]) (Task, error)
 	FailOverGuest(context.Context, GuestChange[Failover]) (Task, error)
+	FailBackGuest(context.Context, GuestChange[Failback]) (Task, error)
+	ResizeDisk(context.Context, GuestChange[Resize]) (Task, error)
+	VerifyGuest(context.Context, GuestChange[struct{}]) (Task, error)
+	ListStaleCopies(context.Context, struct{}) (StaleCopyList, error)
+	DiscardStaleCopy(context.Context, GuestChange[Discard]) (Task, error)
 	ListRestorePoints(context.Context, RestorePointsRequest) (RestorePointList, error)
 	TakeRestorePoint(context.Context, GuestChange[NewRestorePoint]) (Task, error)
+	RestoreGuest(context.Context, GuestChange[Restore]) (Task, error)
+
+	DrainHost(context.Context, HostChange[Drain]) (Task, error)
+	ReopenHost(context.Context, HostChange[Cancellation]) (Task, error)
 
 	ListSettings(context.Context, struct{}) (SettingList, error)
 	ChangeSettings(context.Context, SettingsRequest) (Task, error)
@@ -48,6 +57,7 @@ type Service interface {
 
 	ListTasks(context.Context, struct{}) (TaskList, error)
 	GetTask(context.Context, TaskRequest) (Task, error)
+	CancelTask(context.Context, CancelRequest) (Task, error)
 }
 
 // Error has the JSON form of ft.Fault, which is the body of every response to a failed request.
@@ -55,7 +65,7 @@ type Error struct {
 	Code    string   `json:"code" enum:"input forbidden refused unavailable failed" doc:"What the caller can do. input: change the request; forbidden: use a higher role; refused: a safety check forbids the request now; unavailable: repeat the request; failed: the change was attempted, and did not succeed."`
 	Text    string   `json:"error" doc:"What is wrong, in one line. The wording is not stable."`
 	Hint    string   `json:"hint,omitempty" doc:"What to do about it."`
-	Cause   string   `json:"cause,omitempty" doc:"A machine-readable reason, such as not-found, in-progress or replaced. Newer versions may add values."`
+	Cause   string   `json:"cause,omitempty" doc:"A machine-readable reason, such as not-found, in-progress, cancelled or replaced. Newer versions may add values."`
 	Undone  bool     `json:"undone,omitempty" doc:"True if the request has certainly changed nothing."`
 	Field   string   `json:"field,omitempty" doc:"The key of the request that the agent does not know."`
 	Refusal *Refusal `json:"refusal,omitempty" doc:"The answer of the host that has refused the change."`

@@ -24,9 +24,9 @@ const (
 
 // Task is a change that the leader completes, together with its result.
 type Task struct {
-	ID            string         `json:"id,omitempty" doc:"The task's ID. Omitted if the request left nothing to do later: a dry run, a request without effect, or a change of settings or rules."`
-	Action        string         `json:"action" doc:"protect, unprotect, start, stop, switchover, failover, take-restore-point, change-settings, set-rule or remove-rule."`
-	Guest         string         `json:"guest,omitempty" doc:"The guest that is changed."`
+	ID            string         `json:"id,omitempty" doc:"The task's ID. Omitted if the request left nothing to do later: a dry run, a request without effect, a reopening, a cancellation, or a change of settings or rules."`
+	Action        string         `json:"action" doc:"protect, unprotect, start, stop, switchover, failover, failback, resize, verify, discard, take-restore-point, restore, drain, reopen, cancel, change-settings, set-rule or remove-rule. A task from ftctl can also be protect-all, apply, reboot or maintain. Newer versions may add values."`
+	Guest         string         `json:"guest,omitempty" doc:"The guest that is changed. Omitted if the task is for hosts, or for several guests."`
 	State         string         `json:"state" enum:"running done failed" doc:"The progress of the task."`
 	Changed       bool           `json:"changed" doc:"False if the cluster was already in the requested state. In a dry run, it says whether the real request would change something."`
 	DryRun        bool           `json:"dry_run,omitempty" doc:"True if the request was only checked."`
@@ -44,6 +44,18 @@ type Task struct {
 type TaskRequest struct {
 	ID string `path:"id" doc:"The task's ID."`
 	Waiting
+}
+
+// CancelRequest cancels a task.
+type CancelRequest struct {
+	ID string `path:"id" doc:"The task's ID."`
+	ChangeOptions
+	Body Cancellation
+}
+
+// Cancellation says what happens to the copies and migrations that have begun.
+type Cancellation struct {
+	AbortRunning bool `json:"abort_running,omitempty" doc:"Also abort the running copies and migrations. Otherwise they finish."`
 }
 
 // TaskList has the running tasks, and the most recent ones that have ended.

@@ -32,6 +32,7 @@ func TestTheGeneratedClient(t *testing.T) {
 		power(t, leader, true)
 	})
 	s.awaitCalm()
+	s.maintainAHost()
 	s.useTheOtherOperations()
 	if len(validator.unused) > 0 {
 		t.Errorf("these operations were not tested: %v", validator.unused)
@@ -67,6 +68,39 @@ func (s session) protectMoveAndUnprotect(complete func(change func() *Task)) {
 	}
 }
 
+// maintainAHost moves the guest off its host and back, and then grows and verifies its disk.
+func (s session) maintainAHost() {
+	t, ctx := s.t, s.t.Context()
+	send(t, http.StatusOK, func() (*ProtectGuestResponse, error) {
+		return s.ProtectGuestWithResponse(ctx, guest, &ProtectGuestParams{WaitS: waitS}, Protection{})
+	})
+	home := *s.guest().Host
+	drain := send(t, http.StatusAccepted, func() (*DrainHostResponse, error) {
+		return s.DrainHostWithResponse(ctx, home, nil, Drain{Primaries: new(true)})
+	}).JSON202
+	until(t, "the guest's move", func() bool { return *s.guest().Host != home })
+	send(t, http.StatusOK, func() (*CancelTaskResponse, error) {
+		return s.CancelTaskWithResponse(ctx, *drain.Id, nil, Cancellation{})
+	})
+	send(t, http.StatusOK, func() (*ReopenHostResponse, error) { return s.ReopenHostWithResponse(ctx, home, nil, Cancellation{}) })
+	send(t, http.StatusOK, func() (*GetTaskResponse, error) {
+		return s.GetTaskWithResponse(ctx, *drain.Id, &GetTaskParams{WaitS: waitS})
+	})
+	until(t, "the guest's protection", func() bool { return s.guest().Protection == "protected" })
+	send(t, http.StatusOK, func() (*FailBackGuestResponse, error) {
+		return s.FailBackGuestWithResponse(ctx, guest, &FailBackGuestParams{WaitS: waitS}, Failback{})
+	})
+	if g := s.guest(); *g.Host != home {
+		t.Errorf("the guest is on %s, want %s", *g.Host, home)
+	}
+	send(t, http.StatusOK, func() (*ResizeDiskResponse, error) {
+		return s.ResizeDiskWithResponse(ctx, guest, &ResizeDiskParams{WaitS: waitS}, Resize{Disk: "vda", SizeMib: 40 << 10, Overcommit: new(true)})
+	})
+	send(t, http.StatusOK, func() (*VerifyGuestResponse, error) {
+		return s.VerifyGuestWithResponse(ctx, guest, &VerifyGuestParams{WaitS: waitS})
+	})
+}
+
 func (s session) useTheOtherOperations() {
 	t, ctx := s.t, s.t.Context()
 	send(t, http.StatusOK, func() (*ProtectGuestResponse, error) {
@@ -87,6 +121,13 @@ func (s session) useTheOtherOperations() {
 	send(t, http.StatusOK, func() (*ListRestorePointsResponse, error) { return s.ListRestorePointsWithResponse(ctx, guest, nil) })
 	send(t, http.StatusConflict, func() (*TakeRestorePointResponse, error) { // The demo has no archive.
 		return s.TakeRestorePointWithResponse(ctx, guest, nil, NewRestorePoint{RequestId: "1"})
+	})
+	send(t, http.StatusConflict, func() (*RestoreGuestResponse, error) {
+		return s.RestoreGuestWithResponse(ctx, guest, nil, Restore{RequestId: "1", Point: 1})
+	})
+	send(t, http.StatusOK, func() (*ListStaleCopiesResponse, error) { return s.ListStaleCopiesWithResponse(ctx) })
+	send(t, http.StatusOK, func() (*DiscardStaleCopyResponse, error) {
+		return s.DiscardStaleCopyWithResponse(ctx, guest, nil, Discard{Host: "host-c"})
 	})
 	send(t, http.StatusNotFound, func() (*GetGuestResponse, error) { return s.GetGuestWithResponse(ctx, "no such guest") })
 	send(t, http.StatusOK, func() (*ListGuestsResponse, error) { return s.ListGuestsWithResponse(ctx) })

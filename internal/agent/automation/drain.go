@@ -1,0 +1,59 @@
+package automation
+
+import (
+	"context"
+	"slices"
+
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/cluster/api/published"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
+)
+
+// DrainHost implements published.Service.
+func (s *Service) DrainHost(ctx context.Context, r published.HostChange[published.Drain]) (published.Task, error) {
+	status, hosts, err := s.findHosts(ctx, r.Host)
+	if err != nil {
+		return published.Task{}, err
+	}
+	goal := &operation.DrainHosts{Scope: operation.Scope{Hosts: hosts}, Target: r.Host}
+	return submit(ctx, s, s.newPreview(ctx, status), r.ChangeOptions, r.Body, goal, func(goal *operation.DrainHosts, p *preview) (err error) {
+		drain := &operation.Drain{Runner: p.Runner, Target: r.Host}
+		if r.Body.Primaries {
+			err = drain.Announce(ctx)
+		}
+		*goal = *drain.Goal(status, hosts, r.Body.Primaries)
+		return err
+	})
+}
+
+// ReopenHost implements published.Service.
+func (s *Service) ReopenHost(ctx context.Context, r published.HostChange[published.Cancellation]) (published.Task, error) {
+	request := wire.Operation{Do: ledger.EntryUndrain, Target: r.Host, Abort: r.Body.AbortRunning, By: api.Author(ctx), Reason: r.Reason}
+	response, err := s.Cluster.Operate(withOptions(ctx, r.ChangeOptions), request)
+	task := finishedTask("reopen", "reopen "+r.Host, response.Changed, r.ChangeOptions)
+	if response.Changed || err != nil && !ft.HasCode(err, ft.FaultInput) {
+		return task, err
+	}
+	// There was no such drain. The hosts may not exist, or may be part of another drain.
+	status, hosts, err := s.findHosts(ctx, r.Host)
+	if slices.ContainsFunc(status.Hosts, func(h ft.HostStatus) bool { return h.Draining && slices.Contains(hosts, h.Name) }) {
+		return task, refused(r.Host+" is draining because of a drain with another target", "reopen that target; ftctl status lists the drains")
+	}
+	return task, err
+}
+
+// findHosts returns the status, and the hosts that a name or a fault domain selects.
+func (s *Service) findHosts(ctx context.Context, target string) (status ft.Status, hosts []ft.HostID, err error) {
+	snapshot, err := s.Cluster.Snapshot(ctx)
+	if err != nil {
+		return status, nil, err
+	}
+	if hosts, err = operation.SelectHosts(snapshot, "", target); err != nil {
+		return status, nil, notFound(err.Error())
+	}
+	status, err = s.Cluster.Status(ctx)
+	return status, hosts, err
+}
