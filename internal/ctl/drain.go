@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,7 @@ that will be degraded, and proceeds. These guests keep their replicas.
 The command lists everything that stays. The exit code is 1 if a replica stays or, with --primaries,
 if any running or stopped guest stays.
 
-While the cluster is paused, the drain is refused with exit code 5, and nothing is changed. If the
+While the cluster is paused, the drain and its dry run are refused with exit code 5. If the
 drain only has to wait, for example for another plan, it is postponed. The exit code is then also 5,
 but the hosts are closed, and the leader moves the replicas as soon as it can. "ftctl status" shows
 what remains, and when the hosts can be powered off.
@@ -109,22 +110,24 @@ func (a *app) drain(ctx context.Context, d *operation.Drain, moveGuests, preflig
 		p.Shortages(shortages, "Such a guest stays, and the drain fails after it has moved the rest.")
 	})
 	var goal *operation.DrainHosts
+	var refusal error
 	if a.dumpFile == "" {
 		status, err := d.Cluster.Status(ctx)
 		if err != nil {
 			return err
 		}
 		goal = d.Goal(status, hosts, moveGuests)
-		if err := a.checkGoal(ctx, d.Runner, goal); err != nil {
-			return err
-		}
+		refusal = a.checkGoal(ctx, d.Runner, goal)
 	}
 	if a.isDryRun {
 		preview := planPreview{request: request, preflight: preflight, primariesLeave: d.Serving}
 		if d.Serving {
 			preview.forecast = d.WorkAfter
 		}
-		return a.previewPlan(ctx, preview)
+		return cmp.Or(a.previewPlan(ctx, preview), refusal)
+	}
+	if refusal != nil {
+		return refusal
 	}
 	if err := a.confirmDrain(ctx, d, goal); err != nil {
 		return err

@@ -132,8 +132,8 @@ func (w *watcher) follow(ctx context.Context) (hasEnded bool, _ error) {
 			}
 			lastResponseAt, backoff = time.Now(), Backoff{}
 			continue
-		case IsPermanent(err) && !wire.LacksOperations(err):
-			return false, err
+		case !transient(err):
+			return false, exit.New(exit.Unavailable, fmt.Sprintf("stopped watching operation %s, which may continue (%v)", w.id, err), w.hint())
 		case w.Reconnect != nil:
 			w.Cluster = w.Reconnect(ctx)
 		case time.Since(lastResponseAt) > max(w.Timeout, pairChangeTimeout):

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -116,7 +117,11 @@ func (r *remarks) ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause)
 }
 
 func (r *remarks) ShowEstimate(_ context.Context, plan ft.Plan, last ft.Run) {
-	r.add(wire.Remark{Kind: wire.RemarkEstimate, Plan: &plan, View: &wire.RunView{Run: last}})
+	remark := wire.Remark{Kind: wire.RemarkEstimate, Plan: &plan}
+	if last.Plan.ID != "" {
+		remark.View = &wire.RunView{Run: last}
+	}
+	r.add(remark)
 }
 
 func (r *remarks) ConfirmPlan(_ context.Context, plan ft.Plan) error {
@@ -173,7 +178,7 @@ func (r *replay) show(ctx context.Context, remark wire.Remark) error {
 	case wire.RemarkPlan:
 		r.to.ShowPlan(*remark.Plan, remark.Hosts, remark.Pause)
 	case wire.RemarkEstimate:
-		r.to.ShowEstimate(ctx, *remark.Plan, remark.View.Run)
+		r.to.ShowEstimate(ctx, *remark.Plan, cmp.Or(remark.View, &wire.RunView{}).Run)
 	case wire.RemarkConfirm:
 		return r.to.ConfirmPlan(ctx, *remark.Plan)
 	case wire.RemarkProgress:

@@ -98,7 +98,7 @@ const (
 	RemarkWarn     RemarkKind = "warn"     // Text
 	RemarkFailure  RemarkKind = "failure"  // Failure
 	RemarkPlan     RemarkKind = "plan"     // Plan, Hosts, Pause
-	RemarkEstimate RemarkKind = "estimate" // Plan, View
+	RemarkEstimate RemarkKind = "estimate" // Plan, View, which is nil if no plan has run before
 	RemarkConfirm  RemarkKind = "confirm"  // Plan
 	RemarkProgress RemarkKind = "progress" // View, which is nil at the end of the display
 	RemarkDetached RemarkKind = "detached" // Text
