@@ -126,6 +126,8 @@ func (q *failbackQueue) advance(record ft.FailoverRecord, progress *FailbackProg
 		return failbackIsObsolete("auto.failback was turned off")
 	case q.view.ProtectedPair(record.Pair) == nil:
 		return failbackIsStuck("no host reports it")
+	case hasLeftAgain(record):
+		return failbackIsObsolete("it has arrived, and has then been moved away")
 	case request.Auto && record.FailedOn == request.To:
 		return failbackFails(q.whyNeverAutomatic(record))
 	}
@@ -221,6 +223,13 @@ func lastSwitchover(record ft.FailoverRecord) *ft.Failover {
 		return f
 	}
 	return nil
+}
+
+// hasLeftAgain reports whether a switchover has moved a guest off its preferred host before its failback has ended. That is not a
+// failure, which would delay the next automatic failback.
+func hasLeftAgain(record ft.FailoverRecord) bool {
+	f := lastSwitchover(record)
+	return f != nil && f.Phase == ft.FailoverDone && f.From == record.Failback.To
 }
 
 // lastStepFailure returns the result for a failback whose latest step has failed. It returns false if no step has failed, or if the

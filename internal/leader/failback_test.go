@@ -20,3 +20,18 @@ func TestAnOpenAutomaticFailbackEndsWhenTheGuestHasFailedOnItsHost(t *testing.T)
 		t.Errorf("got %+v, want the failback to fail", got)
 	}
 }
+
+// A drain of the preferred host can move the guest away again before it is protected there.
+func TestAFailbackHasNotFailedIfItsGuestIsMovedAwayAgain(t *testing.T) {
+	w := twoReplicas(t)
+	d := outsideStep(&w.ledger, new(w.view()))
+	record := w.ledger.FailoverRecord("web")
+	record.Hosts.Preferred = "host-d"
+	record.Failback = ft.Failback{State: ft.FailbackOpen, To: "host-d", Revision: 5}
+	for revision, wantEnded := range map[uint64]bool{4: false, 6: true} { // The first switchover is older than the request.
+		record.Failover = &ft.Failover{Switch: true, Phase: ft.FailoverDone, From: "host-d", To: record.Host, RecordRevision: revision}
+		if got := d.newFailbackQueue().advance(record, &FailbackProgress{}); (got.end == ft.FailbackCancelled) != wantEnded {
+			t.Errorf("revision %d: got %+v, want the failback to be obsolete: %v", revision, got, wantEnded)
+		}
+	}
+}
