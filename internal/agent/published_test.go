@@ -219,11 +219,14 @@ func TestPublishedMaintenanceIsIdempotent(t *testing.T) {
 		c.request("POST /guests/web/failback", "", http.StatusConflict, "web cannot return to host-f")
 		c.changes("POST /hosts/host-f/reopen", "")
 		c.onA("audit", 0, "reopen host-f")
+		elapse(30*time.Second, "host-f checks the images that web has left there")
 		c.changes("POST /guests/web/failback", "")
 		c.webIsOn("f", "")
 
-		for range 2 { // The guest shop has no replica, so it cannot leave.
-			c.request("POST /hosts/host-e/drain?wait_s=300", `{"primaries": true}`, http.StatusInternalServerError, "host-e is not empty")
+		c.changes("POST /guests/web/stop", "")
+		c.changes("DELETE /guests/web/protection", "")
+		for range 2 { // A guest that is shut off cannot leave without a replica.
+			c.request("POST /hosts/host-f/drain?wait_s=300", `{"primaries": true}`, http.StatusInternalServerError, "host-f is not empty")
 		}
 	})
 }
@@ -294,6 +297,9 @@ func TestPublishedCancelledRequestIsAConflict(t *testing.T) {
 					got := c.request("GET /tasks/"+task.ID+"?wait_s=60", "", http.StatusOK, `"state":"failed"`)
 					if got.Error.Code != "refused" || got.Error.Cause != "cancelled" {
 						t.Errorf("got %+v, want the code refused and the cause cancelled", got.Error)
+					}
+					if replicas > 1 { // The leader would otherwise rebuild the missing replica.
+						c.request("PUT /guests/web/protection?wait_s=300", `{"replicas": 1}`, http.StatusOK, `"state":"done"`)
 					}
 					c.sim.SlowCopies(0)
 					elapse(2*time.Minute, "another copy would complete")

@@ -88,7 +88,7 @@ func (s session) maintainAHost() {
 	})
 	until(t, "the guest's protection", func() bool { return s.guest().Protection == "protected" })
 	send(t, http.StatusOK, func() (*FailBackGuestResponse, error) {
-		return s.FailBackGuestWithResponse(ctx, guest, &FailBackGuestParams{WaitS: waitS}, Failback{})
+		return s.FailBackGuestWithResponse(ctx, guest, &FailBackGuestParams{WaitS: waitS}, Failback{Overwrite: new(true)})
 	})
 	if g := s.guest(); *g.Host != home {
 		t.Errorf("the guest is on %s, want %s", *g.Host, home)
