@@ -123,6 +123,7 @@ func TestTheCommandsOfTheAPIManual(t *testing.T) {
 func TestTheRetryLoopOfTheAPIManual(t *testing.T) {
 	tier.Check(t)
 	blocks := commandsOfAPIManual(t)
+	defineAPI, _, _ := strings.Cut(blocks[0], "\n")
 	const hangUp = 0
 	for _, statuses := range [][]int{{200}, {409}, {500}, {503, hangUp, 200}, {503, 409}} {
 		socket := filepath.Join(t.TempDir(), "s")
@@ -142,7 +143,7 @@ func TestTheRetryLoopOfTheAPIManual(t *testing.T) {
 		server.Listener.Close()
 		server.Listener = listener
 		server.Start()
-		script := "sleep() { :; }\n" + strings.ReplaceAll(blocks[0]+blocks[3], "/run/ftagent/ftagent.sock", socket)
+		script := "sleep() { :; }\n" + strings.ReplaceAll(defineAPI+"\n"+blocks[3], "/run/ftagent/ftagent.sock", socket)
 		out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).Output()
 		server.Close()
 		last := statuses[len(statuses)-1]
