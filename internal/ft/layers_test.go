@@ -21,6 +21,7 @@ const pure = "base/enum base/extent base/text ft/... fdmatrix planner leader mon
 var forbidden = []struct{ from, to, why string }{
 	{"host/... livemigrate", "leader/... planner fdmatrix", "a host does not decide for the cluster"},
 	{"ctl/... cmd/ftctl", "host/... machine/... hostinfo livemigrate leader/control agent", "ftctl only asks an agent"},
+	{"agent/...", "ctl/...", "the daemon is no client of itself"},
 	{"operation ctl/ui", "leader", "only a dump is assessed without an agent"},
 	{"host/... livemigrate", "machine/virt", "the simulator must be able to stand in for libvirt"},
 	{"host/syncrep relay/...", "machine/... hostinfo host/protect/...", "a held write can block libvirt and QEMU"},

@@ -3,6 +3,7 @@ package golden
 import (
 	"cmp"
 	"encoding"
+	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
@@ -27,6 +28,8 @@ func (f *filler) fill(v reflect.Value, key string) {
 	switch k := t.Kind(); {
 	case t == reflect.TypeFor[time.Time]():
 		v.Set(reflect.ValueOf(time.Date(2026, 1, 2, 3, 4, int(f.counter), 6, time.UTC)))
+	case t == reflect.TypeFor[json.RawMessage]():
+		v.SetBytes([]byte(`{"key":1}`))
 	case k == reflect.Uint8 && t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		v.SetUint(1) // in an enumeration, 0 is omitted or has no name
 	case k == reflect.Bool:

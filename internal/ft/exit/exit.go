@@ -20,12 +20,12 @@ const (
 
 // Error is an error that makes ftctl exit with a specific code.
 type Error struct {
-	Code int
-	Text string // Text says what is wrong. It is empty if the command has already printed that.
-	Hint string // Hint tells the user what to do. It may be empty.
+	Code int    `json:"code"`
+	Text string `json:"text,omitempty"` // Text says what is wrong. It is empty if the command has already printed that.
+	Hint string `json:"hint,omitempty"` // Hint tells the user what to do. It may be empty.
 	// CoversRequest is true if Code already accounts for one request that the cluster has accepted, such as a switchover that
 	// the hosts then refused. AfterChanges does not count that request as a change.
-	CoversRequest bool
+	CoversRequest bool `json:"covers_request,omitempty"`
 }
 
 // New returns an Error.
