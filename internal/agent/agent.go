@@ -325,6 +325,7 @@ func (a *Agent) buildServer() (err error) {
 	}
 	c := a.cfg.API
 	a.operations = operation.NewService(a.lead, a.component("operation"))
+	a.lead.Operations = a.operations
 	backend := newBackend(a)
 	published := &automation.Service{Operations: a.operations}
 	a.server, err = api.NewServer(api.ServerOptions{

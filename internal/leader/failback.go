@@ -28,6 +28,7 @@ type FailbackProgress struct {
 	Detail            string
 	StuckSince        time.Time // since when the guest has been unable to move; zero if it is able
 	NextPlan          time.Time // when an automatic failback may be planned again, after a plan in which the guest could not return
+	IsDue             bool      // an operation may begin the automatic failback now
 	Switchovers       int       // the number of switchovers that this leader has begun for the request
 	AskedForSecondary uint64    // the revision of the switchover after which this leader has requested a COLO secondary
 }
@@ -63,7 +64,7 @@ func failbackIsObsolete(why string) failbackResult {
 	return failbackResult{end: ft.FailbackCancelled, detail: why}
 }
 
-// failBack is the failback phase of Step. It advances the open failbacks in start order, and opens the automatic ones that are due.
+// failBack is the failback phase of Step. It advances the open failbacks in start order, and finds the automatic ones that are due.
 func (d *decision) failBack() {
 	d.trackHostHealth()
 	if !d.view.Majority {
@@ -93,7 +94,7 @@ func (d *decision) failBack() {
 	if len(ended) > 0 {
 		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Failbacks: ended})
 	}
-	d.openAutomaticFailbacks(before)
+	d.findDueFailbacks(before)
 	d.recordHostFailures()
 }
 

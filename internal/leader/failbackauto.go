@@ -10,8 +10,8 @@ import (
 	"ftagent/internal/ft/ledger"
 )
 
-// With the setting auto.failback, the leader itself requests the failback of guests that are not on their preferred hosts. This
-// file decides when. From then on, such a request is executed like an operator's.
+// With the setting auto.failback, the leader itself submits an operation for the guests that are not on their preferred hosts. This
+// file decides when. The operation opens the requests, which are then executed like an operator's.
 
 const (
 	// failbackRetryFirst is the delay after a guest's first failed failback. Each further delay is three times as long, up to
@@ -24,9 +24,9 @@ const (
 	waitingToReturn   = "waiting to return automatically; "
 )
 
-// openAutomaticFailbacks requests the failbacks that are due, and records what the other guests are waiting for. before is
+// findDueFailbacks marks the automatic failbacks that are due, and records what the other guests are waiting for. before is
 // State.Failbacks of the previous Step.
-func (d *decision) openAutomaticFailbacks(before map[string]FailbackProgress) {
+func (d *decision) findDueFailbacks(before map[string]FailbackProgress) {
 	if d.state.Settings.Auto.Failback == 0 {
 		return
 	}
@@ -46,13 +46,26 @@ func (d *decision) openAutomaticFailbacks(before map[string]FailbackProgress) {
 	if len(due) == 0 || d.hasUrgentWork() {
 		return
 	}
-	plan := d.planFailbacks(due, nil)
+	plan := d.planFailbacks(due, nil, false)
 	for _, stays := range plan.Staying {
 		d.state.Failbacks[stays.Pair] = FailbackProgress{Detail: waitingToReturn + stays.Reason, NextPlan: d.now.Add(autoPlanInterval)}
 	}
-	if requests := d.failbackRequests(plan, true); len(requests) > 0 {
-		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Failbacks: requests, AuditInfo: ft.AuditInfo{By: AutoBy}})
+	for _, m := range plan.Moves {
+		d.state.Failbacks[m.Pair] = FailbackProgress{IsDue: true}
 	}
+}
+
+// FailbacksToSubmit returns the pairs whose automatic failback needs an operation, and that no task claims. These include an open
+// failback whose operation was lost, or was never stored.
+func (s State) FailbacksToSubmit(tasks []ledger.Task) (pairs []string) {
+	for i := range s.Ledger.FailoverRecords {
+		record := &s.Ledger.FailoverRecords[i]
+		isOpen := record.Failback.Open() && record.Failback.Auto && isAway(*record)
+		if (isOpen || s.Failbacks[record.Pair].IsDue) && ledger.TaskHolding(tasks, record.UUID) == nil {
+			pairs = append(pairs, record.Pair)
+		}
+	}
+	return pairs
 }
 
 // whyNotAutomaticNow returns why a guest's automatic failback is not planned now, or an empty string.
@@ -116,6 +129,9 @@ func (d *decision) whyFailbackIsNotDue(record ft.FailoverRecord) string {
 	}
 	if why := d.whyFailbackIsHeld(ft.Failback{To: to, Auto: true}); why != "" {
 		return why
+	}
+	if task := ledger.TaskHolding(d.state.Ledger.Tasks, record.UUID); task != nil && task.By != AutoBy {
+		return fmt.Sprintf("operation %s (%s) is running", task.ID, task.Text)
 	}
 	guestErr := d.checkFailbackGuest(record)
 	switch wait := d.failbackRetryWait(record); {

@@ -1,10 +1,12 @@
 package leader
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 )
 
 func TestAHostMustBeHealthyLongerAfterEachFailure(t *testing.T) {
@@ -76,5 +78,21 @@ func TestAFailedFailbackIsRetriedLessAndLessOften(t *testing.T) {
 		if got := d.failbackRetryWait(ft.FailoverRecord{Hosts: ft.GuestHosts{Preferred: "host-a"}, Failback: test.last}); got != test.want {
 			t.Errorf("after %+v: got %v, want %v", test.last, got, test.want)
 		}
+	}
+}
+
+func TestAFailbackIsSubmittedOnlyForAGuestThatNoOperationClaims(t *testing.T) {
+	record := func(pair string, request ft.Failback) ft.FailoverRecord {
+		return ft.FailoverRecord{Pair: pair, UUID: pair, Host: "host-b", Hosts: ft.GuestHosts{Preferred: "host-a"}, Failback: request}
+	}
+	s := State{Failbacks: map[string]FailbackProgress{"due": {IsDue: true}, "claimed": {IsDue: true}, "released": {IsDue: true}}}
+	for _, pair := range []string{"due", "claimed", "released", "waiting"} {
+		s.Ledger.FailoverRecords = append(s.Ledger.FailoverRecords, record(pair, ft.Failback{}))
+	}
+	s.Ledger.FailoverRecords = append(s.Ledger.FailoverRecords,
+		record("lost", ft.Failback{State: ft.FailbackOpen, Auto: true}), record("manual", ft.Failback{State: ft.FailbackOpen}))
+	tasks := []ledger.Task{{Claims: ledger.Claims{Guests: []string{"claimed", "released"}}, Released: []string{"released"}}}
+	if got, want := s.FailbacksToSubmit(tasks), []string{"due", "released", "lost"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -17,8 +17,8 @@ import (
 // A failback returns a guest to its preferred host. This file decides which guests can return, and predicts the work. ftctl
 // failback, its dry run and the setting auto.failback all use it. failback.go executes the requests that result.
 
-// PlanFailback returns how the guests of an operator's request would return to their preferred hosts, and the changes to the ledger
-// that make the leader begin.
+// PlanFailback returns how the guests of a request would return to their preferred hosts, and the changes to the ledger that make
+// the leader begin. A request by AutoBy begins only the failbacks that are still due.
 func PlanFailback(now time.Time, s State, v *ft.View, r wire.FailbackRequest) (wire.FailbackPlan, []ledger.FailbackChange, error) {
 	d := &decision{now: now, state: s, view: v}
 	if run := s.Ledger.Run; run != nil && run.Outcome == ft.RunRunning {
@@ -31,8 +31,9 @@ func PlanFailback(now time.Time, s State, v *ft.View, r wire.FailbackRequest) (w
 	if !r.All {
 		pairs = slices.DeleteFunc(pairs, func(pair string) bool { return !slices.Contains(r.Pairs, pair) })
 	}
-	plan := d.planFailbacks(pairs, r.Overwrite)
-	return plan, d.failbackRequests(plan, false), nil
+	isAutomatic := r.By == AutoBy
+	plan := d.planFailbacks(pairs, r.Overwrite, isAutomatic)
+	return plan, d.failbackRequests(plan, isAutomatic), nil
 }
 
 // AwayFromPreferred returns the pairs whose guests are not on their preferred hosts. Unless target is empty, it returns only those
@@ -95,15 +96,24 @@ type failbackForecast struct {
 
 // planFailbacks plans the failbacks of guests that are not on their preferred hosts. Guests that come earlier in the start order
 // get the capacity first. overwrite is wire.FailbackRequest.Overwrite.
-func (d *decision) planFailbacks(pairs, overwrite []string) wire.FailbackPlan {
+func (d *decision) planFailbacks(pairs, overwrite []string, onlyIfDue bool) wire.FailbackPlan {
 	plan := wire.FailbackPlan{Version: 1, Moves: []wire.FailbackMove{}, Staying: []wire.FailbackStays{}}
 	forecast := &failbackForecast{decision: d, snapshot: d.snapshotAfterRun(), running: &startMemory{view: d.view, records: d.state.Ledger.FailoverRecords}}
 	for _, pair := range d.inFailbackOrder(pairs) {
 		record := d.state.Ledger.FailoverRecord(pair)
+		stays := wire.FailbackStays{Pair: pair, Guest: d.view.Snapshot.Called(pair), To: record.Hosts.Preferred}
+		if onlyIfDue && !record.Failback.Open() {
+			stays.Reason = d.whyNotAutomaticNow(record)
+		}
+		if stays.Reason != "" {
+			plan.Staying = append(plan.Staying, stays)
+			continue
+		}
 		isPermitted := record.Failback.Open() && record.Failback.Overwrite
 		move, err := forecast.add(record, isPermitted || slices.Contains(overwrite, pair))
 		if err != nil {
-			plan.Staying = append(plan.Staying, wire.FailbackStays{Pair: pair, Guest: d.view.Snapshot.Called(pair), To: record.Hosts.Preferred, Reason: err.Error()})
+			stays.Reason = err.Error()
+			plan.Staying = append(plan.Staying, stays)
 			continue
 		}
 		plan.Moves = append(plan.Moves, move)

@@ -3,6 +3,7 @@ package leader
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -10,9 +11,9 @@ import (
 )
 
 // A standing rule protects every guest whose name matches a pattern. FollowRules decides what the leader must do for these
-// rules, and package control carries it out. The ledger (the replicated cluster state) records a stage for each matching guest.
-// The guest is first waiting, and then copying until it has its first replica, after which the record is removed. It is refused
-// if that replica could not be created, and exempt if an operator has unprotected it.
+// rules, and package control submits the operations. The ledger (the replicated cluster state) records a stage for each matching
+// guest. The guest is first waiting, and then copying until it has its first replica, after which the record is removed. It is
+// refused if its operation was refused or has failed, and exempt if an operator has unprotected it.
 
 const (
 	// exemptionsKept is the number of remembered guests above which the exemptions of guests that no host has are dropped.
@@ -20,6 +21,11 @@ const (
 	// planningTimeout is how long a newly begun protection counts against the limit on copies, even if no plan has a move for it
 	// yet.
 	planningTimeout = 30 * time.Second
+	// RuleRecheckDelay is the delay before a guest that cannot be protected is checked again. It can be short, because a check
+	// changes and stores nothing.
+	RuleRecheckDelay = time.Minute
+	// ruleRetryDelay is the delay after a copy that has failed for good, after a cancellation, and after repeated failures.
+	ruleRetryDelay = 30 * time.Minute
 )
 
 // RuleWork is the work that the standing rules require of the leader now.
@@ -30,25 +36,45 @@ type RuleWork struct {
 	// until their turn.
 	Due      []RuleMatch
 	Capacity int
-	// Unrequested are the protections that have begun without a request for replicas, because a leader was lost in between.
-	Unrequested []RuleProtection
-	// Failed are the protections whose request has ended without a replica. They are undone.
-	Failed []RuleProtection
+	// Unrequested are the protections that have begun without a request for replicas, and whose operation was lost.
+	Unrequested []RuleMatch
+	// Failed are the protections that have no replica, and for which nothing is done any more. They are undone.
+	Failed []RuleFailure
 }
 
-// RuleProtection is a protection that a rule has begun, and that has no replica yet.
-type RuleProtection struct {
-	Rule    ft.StandingRule
-	UUID    string
-	Host    ft.HostID
-	Request ft.ReplicaRequest
+// RuleFailure is a protection that a rule has begun in vain.
+type RuleFailure struct {
+	UUID      string
+	Requested time.Time        // Requested is the time of the latest request for the guest's replicas.
+	Refusal   ledger.RuleGuest // Refusal is the guest's record once the protection is undone.
 }
 
-// FollowRules decides what to do for the standing rules. Like Step, it may be repeated without harm.
+// RuleRefusal returns the record of a guest that a rule cannot protect. name is the guest's name.
+func RuleRefusal(name string, at ft.HostID, since time.Time, fault *ft.Fault) ledger.RuleGuest {
+	why := fault.Text
+	if rest, isNamed := strings.CutPrefix(why, name+" cannot be protected"); isNamed { // The status adds these words itself.
+		why = strings.TrimLeft(rest, ":; ")
+	}
+	return ledger.RuleGuest{Stage: ft.RuleRefused, Host: at, Since: since, Why: why, Remedy: fault.Hint}
+}
+
+// FollowRules decides what to do for the standing rules. Like Step, it may be repeated without harm. The ledger's tasks
+// must include those that are only in the leader's memory.
 func FollowRules(now time.Time, s State, v *ft.View) RuleWork {
 	w := ruleWork{decision: &decision{now: now, state: s, view: v}}
 	w.copyMemory(s)
 	w.Capacity = max(1, v.Snapshot.Policy.Limits.Cluster)
+	w.failures = map[string][]ledger.Task{}
+	for _, task := range s.Ledger.Tasks {
+		switch {
+		case task.By != RuleBy:
+		case task.Running():
+			stage := s.Ledger.RuleGuests[task.UUID].Stage
+			w.Capacity -= oneIf(stage == ft.RuleWaiting || stage == ft.RuleRefused) // followCopy counts the later stage.
+		case task.Error != nil && task.Error.Cause != ft.CauseReplaced:
+			w.failures[task.UUID] = append(w.failures[task.UUID], task)
+		}
+	}
 	covered := map[string]bool{}
 	for _, m := range w.ruleMatches() {
 		if m.LeftOut == "" {
@@ -64,6 +90,30 @@ func FollowRules(now time.Time, s State, v *ft.View) RuleWork {
 type ruleWork struct {
 	*decision
 	RuleWork
+	failures map[string][]ledger.Task // failures has the rules' operations that have failed or were cancelled, by the guest's UUID.
+}
+
+func (w *ruleWork) isClaimed(uuid string) bool {
+	return ledger.TaskHolding(w.state.Ledger.Tasks, uuid) != nil
+}
+
+// lastFailure returns the refusal that results from a guest's latest operation. It returns false unless that operation has failed
+// in the guest's present stage.
+func (w *ruleWork) lastFailure(uuid string) (ledger.RuleGuest, bool) {
+	all, recorded := w.failures[uuid], w.state.Ledger.RuleGuests[uuid]
+	if len(all) == 0 {
+		return recorded, false
+	}
+	last := all[len(all)-1]
+	refusal := RuleRefusal(last.Guest, recorded.Host, last.Ended, last.Error)
+	refusal.Retry = last.Ended.Add(RuleRecheckDelay)
+	// Each operation adds events and displaces an older task, so only one early retry is allowed.
+	isRepeated := len(all) > 1 && last.At.Sub(all[len(all)-2].Ended) < 2*ruleRetryDelay
+	if isRepeated || last.Error.Cause == ft.CauseCancelled {
+		refusal.Retry = last.Ended.Add(ruleRetryDelay)
+	}
+	isRecorded := recorded.Stage == ft.RuleRefused && last.Ended.Equal(recorded.Since)
+	return refusal, recorded.Stage != "" && !isRecorded && !last.Ended.Before(recorded.Since)
 }
 
 func (w *ruleWork) recordGuest(uuid string, next ledger.RuleGuest) {
@@ -74,7 +124,11 @@ func (w *ruleWork) forgetGuest(uuid string) { w.recordGuest(uuid, ledger.RuleGue
 
 // followMatch takes the next step for a guest that a rule is to protect.
 func (w *ruleWork) followMatch(m RuleMatch) {
+	refusal, hasFailed := w.lastFailure(m.Guest.UUID)
 	switch recorded := m.Recorded; {
+	case w.isClaimed(m.Guest.UUID):
+	case hasFailed:
+		w.recordGuest(m.Guest.UUID, refusal)
 	case recorded.Stage == "", recorded.Stage == ft.RuleCopying: // RuleCopying here means that the guest's protection was undone
 		w.recordGuest(m.Guest.UUID, ledger.RuleGuest{Stage: ft.RuleWaiting, Host: m.Host, Since: w.now})
 	case recorded.Host != m.Host:
@@ -124,7 +178,15 @@ func (w *ruleWork) followCopy(uuid string, recorded ledger.RuleGuest) {
 	record, _ := l.StoredGuest(uuid)
 	request := l.Request(record.Pair)
 	requested := !request.At.Before(recorded.Since) // an older request is that of an earlier protection
-	if !record.Spec.Protected || requested && request.By != RuleBy {
+	refusal, hasFailed := w.lastFailure(uuid)
+	switch {
+	case record.Spec.Protected && (!requested || request.By == RuleBy):
+	case !record.Spec.Protected && w.isClaimed(uuid): // The operation has undone the protection, and its result follows.
+		return
+	case !record.Spec.Protected && hasFailed:
+		w.recordGuest(uuid, refusal)
+		return
+	default:
 		w.forgetGuest(uuid)
 		return
 	}
@@ -136,18 +198,21 @@ func (w *ruleWork) followCopy(uuid string, recorded ledger.RuleGuest) {
 		return
 	}
 	rule, matches := l.Rules.For(primary.guest.Name)
-	protection := RuleProtection{Rule: rule, UUID: uuid, Host: record.PrimaryHost, Request: request}
 	switch {
 	case primary.storedState().HasReplica(), record.PrimaryHost != recorded.Host:
 		w.forgetGuest(uuid)
-	case !requested:
-		w.Unrequested = append(w.Unrequested, protection)
-	case !matches, request.State == ft.RequestMet: // removing a rule does not unprotect any guest
+	case requested && (!matches || request.State == ft.RequestMet): // removing a rule does not unprotect any guest
 		w.forgetGuest(uuid)
-	case !request.Open() && !w.inRun(record.Pair):
-		w.Failed = append(w.Failed, protection)
+	case w.isClaimed(uuid), w.inRun(record.Pair), requested && request.Open():
+	case requested:
+		ended := ledger.RuleGuest{Stage: ft.RuleRefused, Host: recorded.Host, Since: w.now, Why: request.Why, Remedy: request.Remedy, Retry: w.now.Add(ruleRetryDelay)}
+		w.Failed = append(w.Failed, RuleFailure{UUID: uuid, Requested: request.At, Refusal: ended})
+	case hasFailed:
+		w.Failed = append(w.Failed, RuleFailure{UUID: uuid, Requested: request.At, Refusal: refusal})
+	case w.pauseText() == "":
+		w.Unrequested = append(w.Unrequested, RuleMatch{Rule: rule, Host: record.PrimaryHost, Guest: primary.guest, Recorded: recorded})
 	}
 }
 
-// RuleBy is recorded instead of an operator's name in the requests and plans of standing rules.
+// RuleBy is recorded instead of an operator's name in the operations, requests and plans of standing rules.
 const RuleBy = "a rule"

@@ -80,7 +80,7 @@ func (s *Service) Admit(ctx context.Context, r Request) (task ledger.Task, chang
 	}
 	task.Goal = toJSON(r.Goal)
 	changes = changes || len(updates) > 0
-	if api.IsDryRun(ctx) || r.Body != "" && !changes {
+	if api.IsDryRun(ctx) || (r.Body != "" || isAutomatic(task)) && !changes {
 		task.ID = ""
 		return task, changes, nil
 	}
@@ -180,7 +180,7 @@ func isRepetition(task, other ledger.Task) bool {
 	switch {
 	case task.ID == other.ID:
 		return true
-	case task.Action != other.Action:
+	case task.Action != other.Action, isAutomatic(task) != isAutomatic(other):
 		return false
 	case task.Request == "":
 		return isActive && task.Goal == other.Goal

@@ -108,8 +108,10 @@ func resolveConflicts(task ledger.Task, all []ledger.Task) (updates []ledger.Tas
 	for _, other := range all {
 		switch {
 		case !other.Running() || !overlap(task, other):
-		case other.Cancel != nil: // The new task waits for it, if they conflict.
-		case slices.Contains(kind.refusedDuring, other.Action):
+		case other.Cancel != nil && !isAutomatic(task): // The new task waits for it, if they conflict.
+		case isAutomatic(other) && !isAutomatic(task) && kind.conflictsWith(other.Action):
+			updates = append(updates, replacement(task, other)...)
+		case isAutomatic(task), slices.Contains(kind.refusedDuring, other.Action):
 			return nil, &ft.Fault{
 				Code: ft.FaultRefused, Cause: ft.CauseInProgress, NotApplied: true,
 				Text: fmt.Sprintf("operation %s (%s) is running", other.ID, other.Text), Hint: "wait for it to end, or run ftctl cancel " + other.ID,

@@ -67,7 +67,7 @@ func (s *Service) schedule(ctx context.Context, goroutines *sync.WaitGroup) {
 	running := slices.DeleteFunc(slices.Clone(tasks), func(t ledger.Task) bool { return !t.Running() })
 	begun := map[string]int{}
 	for _, task := range running {
-		if e := s.execution(task.ID); e != nil && e.hasBegun.Load() {
+		if e := s.execution(task.ID); e != nil && e.hasBegun.Load() && !isAutomatic(task) { // These must not delay an operator.
 			begun[task.Action]++
 		}
 	}
@@ -81,7 +81,7 @@ func (s *Service) schedule(ctx context.Context, goroutines *sync.WaitGroup) {
 		switch {
 		case task.Cancel != nil:
 			e.interrupt()
-		case e.hasBegun.Load(), limit > 0 && begun[task.Action] >= limit:
+		case e.hasBegun.Load(), limit > 0 && begun[task.Action] >= limit && !isAutomatic(task):
 		case blocker < 0:
 			begun[task.Action]++
 			e.hasBegun.Store(true)

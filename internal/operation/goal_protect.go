@@ -27,6 +27,8 @@ type Protect struct {
 	Move bool `json:"move,omitempty"`
 	// Repairs also replaces a lost replica now. Otherwise only a difference from the earlier requests is a reason to copy.
 	Repairs bool `json:"repairs,omitempty"`
+	// Rule is the pattern of the standing rule that has submitted the goal.
+	Rule string `json:"rule,omitempty"`
 }
 
 func (g *Protect) String() string {
@@ -128,7 +130,7 @@ func (j *job) changeOptions(ctx context.Context, request wire.ProtectRequest, se
 // requestFor returns the goal's request for the guest as it is now, and the guest's pair. The leader finds the guest by its name.
 func (g *Protect) requestFor(ctx context.Context, j *job) (wire.ProtectRequest, *ft.PairStatus, error) {
 	request := g.Request
-	request.By = j.By
+	request.By, request.Rule = j.By, g.Rule
 	if g.Guests[0].UUID == "" { // The status did not list the guest.
 		p, _ := Lookup(j.status, request.Guest) // The leader reports a wrong name.
 		return request, p, nil

@@ -200,6 +200,9 @@ var errExpired = &ft.Fault{Code: ft.FaultFailed, Text: "the operation was not re
 func (j *job) hasExpired() bool { return time.Since(j.task.At) > resumeWithin }
 
 func (j *job) attempt(ctx context.Context) error {
+	if err := j.endAutomaticFailbacks(ctx); err != nil {
+		return err
+	}
 	if err := j.recoverSharedSwitch(ctx); err != nil {
 		return err
 	}

@@ -27,6 +27,8 @@ type Leader interface {
 	StoreTasks(ctx context.Context, tasks ...ledger.Task) error
 	// IsProtected reports whether the ledger says that the guest with this UUID is to be protected.
 	IsProtected(uuid string) bool
+	// EndAutomaticFailbacks ends the automatic failbacks of some guests, without delaying the next ones.
+	EndAutomaticFailbacks(ctx context.Context, uuids []string, by string) error
 	// StopWork cancels the failbacks, switchovers and copies of the guests that are meant, and a plan that is only for them.
 	StopWork(ctx context.Context, o wire.Operation, isMeant func(name string) bool) error
 }

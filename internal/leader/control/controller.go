@@ -21,6 +21,7 @@ import (
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 	"ftagent/internal/monitor/metrics"
@@ -57,6 +58,16 @@ type Keys interface {
 	KeyAlarms() []ft.Alarm
 }
 
+// Operations accepts the operations that the leader submits itself.
+type Operations interface {
+	// Tasks returns the running and the recent tasks, including those that the ledger cannot store during an upgrade.
+	Tasks() ([]ledger.Task, error)
+	// ProtectByRule submits the protection of a guest. It returns the refusal, or nil.
+	ProtectByRule(ctx context.Context, match leader.RuleMatch) *ft.Fault
+	// FailBackAutomatically submits the failback of those of the pairs that can return now.
+	FailBackAutomatically(ctx context.Context, pairs []string) error
+}
+
 // Options configure a Controller.
 type Options struct {
 	Cluster *membership.Cluster
@@ -89,6 +100,9 @@ type Controller struct {
 	*Core
 	*membership.Cluster
 	FenceDevices
+	// Operations must be set before Run is called.
+	Operations Operations
+
 	live                   *config.Live
 	cfg                    func() *config.Config // cfg returns the configuration in effect, which changes with the cluster settings.
 	peers                  Hosts
@@ -182,7 +196,7 @@ func (l *Controller) Run(ctx context.Context) error {
 	var all errgroup.Group
 	loops := []func(context.Context) error{
 		l.lead, l.changer.Run, l.voter.help.Run, l.partner.Run, l.notifier.Run,
-		l.followRules, l.scheduleBoots, l.watchPresence, l.watchRecoveryInstances,
+		l.followRules, l.submitFailbacks, l.scheduleBoots, l.watchPresence, l.watchRecoveryInstances,
 	}
 	for _, run := range loops {
 		all.Go(func() error { return run(ctx) })

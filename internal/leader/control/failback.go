@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
@@ -48,6 +49,55 @@ func (b API) Failback(ctx context.Context, r wire.FailbackRequest) (wire.Failbac
 	}
 	l.log.Info().Int("guests", len(requests)).Str("by", r.By).Msg("failback requested")
 	return plan, nil
+}
+
+// submitFailbacks submits an operation for the automatic failbacks that the leader's steps have found due, until ctx ends.
+func (l *Controller) submitFailbacks(ctx context.Context) error {
+	for clock.Sleep(ctx, leader.StepEvery) == nil {
+		if !l.Leading() || l.settings().Auto.Failback == 0 {
+			continue
+		}
+		tasks, err := l.Operations.Tasks()
+		state := l.stateWith(l.Voter.Ledger())
+		if pairs := state.FailbacksToSubmit(tasks); err == nil && len(pairs) > 0 && pauseReason(state.Ledger, time.Now()) == "" {
+			err = l.Operations.FailBackAutomatically(ctx, pairs)
+		}
+		if err != nil {
+			l.log.Debug().Err(err).Msg("an automatic failback was not accepted: trying again")
+		}
+	}
+	return nil
+}
+
+// EndAutomaticFailbacks ends the automatic failbacks of the guests with the given UUIDs, so that an operator's request can move
+// them. It aborts a plan that only prepares these failbacks. Unlike a cancellation, this does not delay the next failback.
+func (l *Controller) EndAutomaticFailbacks(ctx context.Context, uuids []string, by string) error {
+	committed := l.Voter.Ledger()
+	entry := ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: ft.AuditInfo{By: by}}
+	isEnded := map[string]bool{}
+	for _, record := range committed.FailoverRecords {
+		if !record.Failback.Open() || !record.Failback.Auto || !slices.Contains(uuids, record.UUID) {
+			continue
+		}
+		change := ledger.EndFailback(record, ft.FailbackCancelled, "an operator's request has replaced it")
+		if record.Host == record.Failback.To {
+			change = ledger.EndFailback(record, ft.FailbackDone, "")
+		}
+		entry.Failbacks = append(entry.Failbacks, change)
+		isEnded[record.Pair] = true
+	}
+	if len(isEnded) == 0 {
+		return nil
+	}
+	if err := l.Write(ctx, entry); err != nil {
+		return writeFault(err, "the automatic failback has ended")
+	}
+	run := l.Voter.Ledger().Run
+	if run == nil || !run.Failback || !worksOnlyFor(run, func(pair string) bool { return isEnded[pair] }) {
+		return nil
+	}
+	_, err := l.cancel(ctx, wire.Operation{Do: ledger.EntryCancel, Target: run.Plan.ID, Abort: true, By: by}, "")
+	return err
 }
 
 // checkFailbackRequest returns an error if a request is malformed, or if the leader cannot plan a failback now.

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
@@ -25,7 +26,7 @@ import (
 
 // Protect makes a guest the primary of a new pair that has no secondary yet. The client then requests a replica with
 // WantReplicas. If the guest is already protected, Protect returns the state of its pair. With r.Check, it only checks the
-// request.
+// request. A request of a standing rule never restarts the guest, deletes no data, and changes no protection but the rule's own.
 func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
 	l, err := b.leading()
 	if err != nil {
@@ -39,6 +40,8 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	switch {
 	// The guest is not protected yet.
 	case existing == nil:
+	case r.Rule != "" && l.Voter.Ledger().RuleGuests[existing.UUID].Stage != ft.RuleCopying && !l.protectionHasEnded(existing.Pair):
+		return wire.Protecting{}, errRuleOvertaken
 	case existing.LostMetadata: // The guest's definition was replaced by one without our metadata, so the pair begins again.
 		r.Guest = cmp.Or(unpairedGuestName(&v, existing.UUID), r.Guest)
 	case l.protectionHasEnded(existing.Pair): // Refuse for now, because a new secondary could get the generation of a lost one.
@@ -50,6 +53,9 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		return l.changeProtected(ctx, &v, existing.Pair, r)
 	}
 	host, g, err := findUnprotected(&v, r)
+	if err == nil && r.Rule != "" {
+		err = l.checkRuleApplies(&v, host, g)
+	}
 	if err != nil {
 		return wire.Protecting{}, err
 	}
@@ -84,6 +90,9 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	pair.AllowedHosts = hosts.Allowed
 	pair.Namesakes = leader.Namesakes(&v, pair)
 	deleted, blockedHost := blockingNamesake(&v, pair, r.To)
+	if r.Rule != "" {
+		blockedHost = ""
+	}
 	pair = withoutNamesake(pair, blockedHost)
 	spec, err := l.checkProtectable(ctx, &v, pair, cmp.Or(blockedHost, r.To))
 	// Images that are in the way on the blocked host are no reason to refuse, because they are about to be removed.
@@ -92,6 +101,10 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	}
 	if err != nil {
 		return wire.Protecting{}, err
+	}
+	if spec.Restart && r.Rule != "" {
+		hint := "ftctl protect " + text.Shell(g.Name) + " --kind mirror --restart"
+		return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: "it needs a new QEMU process, because " + spec.Why, Hint: hint}
 	}
 	resp := wire.Protecting{Pair: pair.Name, Kind: r.Kind, Host: host, Restart: spec.Restart, Why: spec.Why, Notes: protectNotes(spec, host)}
 	if resp.Start, err = l.wantedStart(&v, pair.Name, ft.StartOrder{}, r.Start); err != nil {
@@ -188,7 +201,10 @@ func (l *Controller) beginProtection(ctx context.Context, v *ft.View, pair strin
 			entries[i].Hosts = firstHostsChange(pair, guest, r.Hosts)
 		}
 	}
-	return baseGeneration, writeFault(l.writeAll(ctx, entries), "the protection begins")
+	if err = l.writeAll(ctx, entries); errors.Is(err, ledger.ErrRuleOvertaken) {
+		return 0, errRuleOvertaken
+	}
+	return baseGeneration, writeFault(err, "the protection begins")
 }
 
 // endProtection records in the ledger that a pair's guest is no longer to be protected, and withdraws its requests for

@@ -1,6 +1,7 @@
 package summary_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -81,5 +82,38 @@ func TestTheNextLeaderFinishesWhatARuleHasBegun(t *testing.T) {
 	w.remembers(ft.RuleCopying, time.Second)
 	if got := w.ruleWork(); len(got.Unrequested) != 1 || got.Capacity != ft.DefaultPolicy().Limits.Cluster-1 {
 		t.Errorf("got %+v, want a request that counts against the limit", got)
+	}
+}
+
+func TestARuleFollowsTheResultOfItsOperation(t *testing.T) {
+	failed := func(ago time.Duration, cause ft.Cause) ledger.Task {
+		fault := &ft.Fault{Cause: cause, Text: "web cannot be protected: no host"}
+		return ledger.Task{Guest: "web", UUID: "uuid-web", AuditInfo: ft.AuditInfo{By: leader.RuleBy, At: now.Add(-ago)}, Ended: now.Add(-ago), Error: fault}
+	}
+	tests := []struct {
+		name      string
+		tasks     []ledger.Task
+		wantDue   bool
+		wantRetry time.Duration
+	}{
+		{name: "an operator's operation runs", tasks: []ledger.Task{{Claims: ledger.Claims{Guests: []string{"uuid-web"}}}}},
+		{name: "it has failed", tasks: []ledger.Task{failed(0, "")}, wantRetry: time.Minute},
+		{name: "it has failed again", tasks: []ledger.Task{failed(31*time.Minute, ""), failed(0, "")}, wantRetry: 30 * time.Minute},
+		{name: "it was cancelled", tasks: []ledger.Task{failed(0, ft.CauseCancelled)}, wantRetry: 30 * time.Minute},
+		{name: "it was replaced", tasks: []ledger.Task{failed(0, ft.CauseReplaced)}, wantDue: true},
+		{name: "it failed in an earlier stage", tasks: []ledger.Task{failed(2*time.Hour, "")}, wantDue: true},
+	}
+	for _, tt := range tests {
+		w := withRule()
+		w.plain("web", "b")
+		w.state.Ledger.Tasks = tt.tasks
+		var want []ledger.RuleGuestChange
+		if tt.wantRetry > 0 {
+			refused := ledger.RuleGuest{Stage: ft.RuleRefused, Host: "b", Since: now, Why: "no host", Retry: now.Add(tt.wantRetry)}
+			want = append(want, ledger.RuleGuestChange{UUID: "uuid-web", Was: ft.RuleWaiting, Is: refused})
+		}
+		if got := w.ruleWork(); len(got.Due) > 0 != tt.wantDue || !slices.Equal(got.GuestChanges, want) {
+			t.Errorf("%s: got %+v, want the changes %+v, and due: %v", tt.name, got, want, tt.wantDue)
+		}
 	}
 }
