@@ -25,9 +25,8 @@ const cancelWait = CleanupTimeout + 2*time.Second
 // CancelOperation implements api.Operator.
 func (s *Service) CancelOperation(ctx context.Context, r wire.OperationCancel) (wire.OperationStatus, error) {
 	task, err := s.Task(r.ID)
-	// Any operator may stop a copy or a move, as with a plan. Other operations need the role with which they are submitted.
-	if err == nil && !slices.Contains(protecting, task.Action) {
-		err = api.RequireRole(ctx, actions[task.Action].role, "to cancel the request to "+task.Text)
+	if err == nil {
+		err = api.RequireRole(ctx, RoleToCancel(task.Action), "to cancel the request to "+task.Text)
 	}
 	if err != nil || !task.Running() || api.IsDryRun(ctx) {
 		return s.StatusOf(task), err
@@ -46,6 +45,15 @@ func (s *Service) CancelOperation(ctx context.Context, r wire.OperationCancel) (
 	s.awaitEnd(ctx, task.ID)
 	task, err = s.Task(r.ID)
 	return s.StatusOf(task), err
+}
+
+// RoleToCancel returns the lowest role that may cancel an operation. Any operator may stop a copy or a move, as with a plan. Other
+// operations need the role with which they are submitted.
+func RoleToCancel(action string) wire.Access {
+	if slices.Contains(protecting, action) {
+		return wire.AccessOperator
+	}
+	return max(wire.AccessOperator, actions[action].role)
 }
 
 // interruptedText is the text of a cancellation by Ctrl-C.
