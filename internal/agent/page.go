@@ -45,7 +45,7 @@ func (a *Agent) showPage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o := webui.Options{Host: a.Host, Source: pageSource{a.Cluster, a.lead.API(), a.peers, newHostAPI(a)}, Token: token, Names: a.ownNames()}
+	o := webui.Options{Host: a.Host, Source: pageSource{a.Cluster, ownLeader{a.lead.API(), a.operations}, a.peers, newHostAPI(a)}, Token: token, Names: a.ownNames()}
 	if !a.cfg.Page.Local() {
 		o.TLS = a.keys.serverTLS.Clone()
 		ca, err := a.keys.store.Authorities()
@@ -82,9 +82,15 @@ func (a *Agent) listenPage(ctx context.Context) (net.Listener, error) {
 // pageSource implements webui.Source by querying the current leader, whether that is this host or another one.
 type pageSource struct {
 	*membership.Cluster
-	lead  control.API
+	lead  ownLeader
 	peers *peers
 	hosts *hostAPI
+}
+
+// ownLeader answers the web UI's requests while this host is the leader.
+type ownLeader struct {
+	control.API
+	operationsAPI
 }
 
 func (s pageSource) leader() (webui.Leader, error) {
@@ -136,6 +142,14 @@ func (s pageSource) Run(ctx context.Context, plan string) (wire.RunView, error) 
 		return wire.RunView{}, err
 	}
 	return from.Run(ctx, plan)
+}
+
+func (s pageSource) Operations(ctx context.Context) (wire.OperationList, error) {
+	from, err := s.leader()
+	if err != nil {
+		return wire.OperationList{}, err
+	}
+	return from.Operations(ctx)
 }
 
 func (s pageSource) GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error) {

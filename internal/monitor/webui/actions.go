@@ -21,6 +21,8 @@ type ActionOptions struct {
 	// Role determines which buttons are shown, but only the agents enforce it. wire.AccessNone means that the role is unknown,
 	// and shows all buttons.
 	Role wire.Access
+	// RoleToCancel returns the lowest role that may cancel an operation with the given action.
+	RoleToCancel func(action string) wire.Access
 	// Run runs ftctl, and reports whether the command has succeeded. The arguments include Flags. A dry run fills in shown, and
 	// the confirmed command gets that value back.
 	Run   func(ctx context.Context, args []string, shown *Shown, out io.Writer) bool
@@ -150,7 +152,15 @@ func (a *actions) offersForKey(ctx context.Context, s *ft.Status, key string) []
 	if h := s.HostsByName()[ft.HostID(about.Get("host"))]; h != nil {
 		return hostOffers(s, h)
 	}
-	return slices.Concat(planOffers(s, findPlan(ctx, a.Source, s)), selectionOffers(s), []offer{resumeOffer()})
+	all := slices.Concat(planOffers(s, findPlan(ctx, a.Source, s)), selectionOffers(s), []offer{resumeOffer()})
+	for _, r := range s.Restores {
+		all = append(all, restoreOffers(r)...)
+	}
+	list, _ := a.Source.Operations(ctx) // Without the list, no operation can be cancelled.
+	for _, o := range list.Operations {
+		all = append(all, a.operationOffers(o)...)
+	}
+	return all
 }
 
 // confirm handles the confirmation of a job. It runs the job's command, or repeats the dry run if that has expired.
@@ -160,7 +170,7 @@ func (a *actions) confirm(w http.ResponseWriter, r *http.Request) {
 	case changed && j.State == jobRunning:
 		a.execute(j)
 	case changed:
-		a.startDryRun(j)
+		a.repeatDryRun(j)
 	}
 	showJob(w, r, j)
 }

@@ -131,7 +131,7 @@ func TestACommandRunsOnceAfterItsDryRun(t *testing.T) {
 	}
 	d.post("confirm", url.Values{"job": {"2"}})
 	d.wantRan("switch web --to host-3 --dry-run --host host-2", "switch web --to host-3 --yes --host host-2 --reason a fan")
-	wantAll(t, d.view(""), `href="./?job=1">Move web</a>`)
+	wantAll(t, d.view("?job=1"), `data-state="done"`, ">Move web</h2>")
 }
 
 func TestARefusalCannotBeConfirmed(t *testing.T) {
@@ -152,6 +152,31 @@ func TestAnOldDryRunIsRepeated(t *testing.T) {
 		wantAll(t, d.answer(""), `data-state="failed"`)
 		d.wantRan("verify web --dry-run", "verify web --dry-run", "verify web --yes")
 	})
+}
+
+func TestACommandWithAnotherEffectIsShownAgain(t *testing.T) {
+	d := newTestActions(t, wire.AccessAdmin)
+	effect := "would move to host-4"
+	d.Run = func(ctx context.Context, args []string, shown *Shown, out io.Writer) bool {
+		d.run(ctx, args, shown, out)
+		fmt.Fprintln(out, effect)
+		if slices.Contains(args, "--dry-run") {
+			shown.Effects = append(shown.Effects, effect)
+		} else if !slices.Equal(shown.Effects, []string{effect}) {
+			shown.IsOutdated = true
+		}
+		return !shown.IsOutdated
+	}
+	wantAll(t, d.click("?guest=web", "Move", ""), "would move to host-4", "host-4 in rack r2, which has a replica")
+	effect = "would move to host-5"
+	d.edit = func(s *ft.Status) { summary.Find(s, "web")[0].Replica = "host-5" }
+	page := d.answer("")
+	wantAll(t, page, `data-state="asking"`, "The cluster has changed, so nothing was done", "would move to host-5", "host-5 in rack r3, which has a replica")
+	wantNone(t, page, "would move to host-4", "--yes")
+	page = d.answer("")
+	wantAll(t, page, `data-state="done"`)
+	wantNone(t, page, "The cluster has changed")
+	d.wantRan("switch web --dry-run", "switch web --yes", "switch web --dry-run", "switch web --yes")
 }
 
 func TestWhatMayLoseDataNeedsTheName(t *testing.T) {
@@ -268,8 +293,8 @@ func TestJobsAreBounded(t *testing.T) {
 		l.refuse("no")
 	}
 	fmt.Fprint(jobOutput{&l, running.ID}, strings.Repeat("ä", outputKept), "end")
-	if _, recent := l.shown(done.ID); len(l.all) != jobsKept+2 || len(recent) != 2 {
-		t.Errorf("%d jobs are kept, and %d shown", len(l.all), len(recent))
+	if len(l.all) != jobsKept+2 || l.find(running.ID) == nil || l.find(done.ID) == nil {
+		t.Errorf("%d jobs are kept, want %d including the confirmed ones", len(l.all), jobsKept+2)
 	}
 	if out := l.all[0].Output; len(out) > outputKept+3 || !strings.HasSuffix(out, "äend") {
 		t.Errorf("the output has %d bytes", len(out))

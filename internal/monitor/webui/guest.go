@@ -3,7 +3,6 @@ package webui
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -35,8 +34,7 @@ func (s *site) showGuest(ctx context.Context, v *view) {
 	key := keyOf(g, v.sharedNames)
 	v.One = &oneGuest{GuestStatus: g, Details: summary.Details(&v.S, g), Alarms: summary.AlarmsOf(&v.S, g)}
 	v.Title = fmt.Sprintf("%s %s", g.Called(), summary.Verdict(g))
-	v.Jobs = slices.DeleteFunc(v.Jobs, func(j job) bool { return !j.concerns(key) })
-	v.Work = slices.DeleteFunc(slices.Clone(v.work), func(t task) bool { return t.guest != key })
+	s.showWork(ctx, v, g)
 	if g.State == ft.ServiceRunning || g.State == ft.ServicePaused {
 		v.One.Console = v.consoleCommand(key)
 	}

@@ -66,6 +66,13 @@ func (c *hardwareCache) of(ctx context.Context, from Source, s *ft.Status, g *ft
 	return c.store(key, current)
 }
 
+// forget discards all answers.
+func (c *hardwareCache) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.latest)
+}
+
 // recent discards the answers that are too old for a write rate, and returns the one for a guest or the zero value.
 func (c *hardwareCache) recent(key placedGuest) hardware {
 	c.mu.Lock()

@@ -42,11 +42,10 @@ type job struct {
 }
 
 const (
-	// dryRunLifetime is how long after a dry run the job can be confirmed. The real command runs with --yes, so the dry run that
-	// the user confirms must still describe the cluster.
+	// dryRunLifetime is how long after a dry run the job can be confirmed. Shown protects only the effects that a command records,
+	// and not its warnings.
 	dryRunLifetime = 2 * time.Minute
 	jobsKept       = 100      // jobsKept is how many confirmed jobs are kept, and also how many unconfirmed ones.
-	jobsShown      = 3        // jobsShown is how many confirmed jobs are listed. Running jobs are listed in any case.
 	outputKept     = 64 << 10 // outputKept is how many bytes are kept from the end of a job's output.
 )
 
@@ -154,20 +153,12 @@ func (l *jobs) confirm(id, typed, reason string) (after job, changed bool) {
 	return after, changed
 }
 
-// shown returns the job with the given ID, or nil, and the jobs to list. These are the newest confirmed jobs and all running
-// ones, the newest first.
-func (l *jobs) shown(id string) (open *job, recent []job) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, j := range slices.Backward(l.all) {
-		if j.ID == id {
-			open = &j
-		}
-		if j.State == jobRunning || j.Confirmed() && len(recent) < jobsShown {
-			recent = append(recent, j)
-		}
+// find returns the job with the given ID, or nil.
+func (l *jobs) find(id string) *job {
+	if j := l.edit(id, func(*job) {}); j.ID != "" {
+		return &j
 	}
-	return open, recent
+	return nil
 }
 
 // jobOutput is an io.Writer that collects the standard output and standard error of a job's command.
@@ -198,6 +189,25 @@ func (a *actions) startDryRun(j job) {
 	})
 }
 
+// repeatDryRun starts another dry run of a job. It first updates the texts of the job's choices, which may name a size or a host.
+func (a *actions) repeatDryRun(j job) {
+	a.background(func(ctx context.Context) {
+		defer a.startDryRun(j)
+		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+		defer cancel()
+		s, err := a.Source.Status(ctx)
+		if err != nil || len(j.Selected) > 0 {
+			return
+		}
+		a.site.hardware.forget()
+		for _, o := range a.offersForKey(ctx, &s, j.Key()) {
+			if _, isOffered := o.findChoice(j.Chosen.Key()); isOffered && o.Key() == j.Key() {
+				a.jobs.edit(j.ID, func(j *job) { j.offer = o })
+			}
+		}
+	})
+}
+
 // execute starts the real command of a job. If ftctl web is interrupted, the browser can no longer show the result, so the
 // command's output is printed on the terminal.
 func (a *actions) execute(j job) {
@@ -207,7 +217,7 @@ func (a *actions) execute(j job) {
 			next = jobDone
 		}
 		if j.shown.IsOutdated {
-			a.startDryRun(a.jobs.edit(j.ID, func(j *job) {
+			a.repeatDryRun(a.jobs.edit(j.ID, func(j *job) {
 				j.State, j.Since, j.Output = jobChecking, time.Now(), ""
 				j.Remark = "The cluster has changed, so nothing was done. Review the new dry run, and confirm again."
 			}))

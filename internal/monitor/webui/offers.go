@@ -152,7 +152,32 @@ func pauseOffers(s *ft.Status) []offer {
 func cancelOffer(s *ft.Status) offer {
 	return offer{
 		Label: "Cancel plan", Title: "Cancel plan " + s.Run.Plan, About: "The plan starts no more moves.",
-		role: wire.AccessOperator, command: "cancel", operand: s.Run.Plan, Asks: "Moves under way",
-		Choices: []choice{choiceOf("finish"), choiceOf("are aborted", "--abort-running")},
+		role: wire.AccessOperator, command: "cancel", operand: s.Run.Plan, Asks: "Moves under way", Choices: abortChoices(),
 	}
+}
+
+func abortChoices() []choice {
+	return []choice{choiceOf("finish"), choiceOf("are aborted", "--abort-running")}
+}
+
+// operationOffers returns the action that cancels an operation, unless the operation has ended. It returns nil in the read-only web UI.
+func (a *actions) operationOffers(o wire.OperationStatus) []offer {
+	if a == nil || !o.Ended.IsZero() {
+		return nil
+	}
+	return []offer{{
+		Label: "Cancel operation", Title: "Cancel operation “" + o.Text + "”", About: "The operation begins no further step. What it has done is not undone.",
+		role: a.RoleToCancel(o.Action), command: "cancel", operand: o.ID, Asks: "Moves under way", Choices: abortChoices(),
+	}}
+}
+
+// restoreOffers returns the action that abandons a restore, if the restore has stopped before it has changed the guest's disks.
+func restoreOffers(r ft.RestoreProgress) []offer {
+	if !isStopped(r) || r.Mixed {
+		return nil
+	}
+	return []offer{{
+		Label: "Cancel restore", Title: "Cancel restore of " + r.Guest, About: "The data that was fetched is deleted. The guest's disks stay as they are.",
+		role: wire.AccessAdmin, command: "restore", operand: cmp.Or(r.UUID, r.Guest), flags: []string{"--cancel"},
+	}}
 }

@@ -27,7 +27,7 @@ import (
 //go:embed templates static
 var files embed.FS
 
-// Source provides the data for the web UI. It is the same data that ftctl status, ftctl history and ftctl plan show.
+// Source provides the data for the web UI. It is the same data that ftctl status, history, plan and operations show.
 type Source interface {
 	Leader
 	// GuestHardware asks a guest's host for the guest's hardware.
@@ -41,6 +41,7 @@ type Leader interface {
 	Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error]
 	Plans(ctx context.Context) (wire.PlanList, error)
 	Run(ctx context.Context, plan string) (wire.RunView, error)
+	Operations(ctx context.Context) (wire.OperationList, error)
 }
 
 // Options configure an agent's read-only web UI.

@@ -197,6 +197,10 @@ func hostile(name string) string {
 
 func (m made) Run(context.Context, string) (wire.RunView, error) { return *m.run, m.err }
 
+func (m made) Operations(context.Context) (wire.OperationList, error) {
+	return wire.OperationList{}, m.err
+}
+
 func (m made) Plans(context.Context) (list wire.PlanList, err error) {
 	p, err := m.plan()
 	if err != nil || m.err != nil {

@@ -18,8 +18,7 @@ func (d *testActions) clickFor(run, choice string, selected ...string) string {
 func TestOneCommandActsOnTheSelectedGuests(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
 	wantAll(t, d.clickFor("stop ", "", "web", "scratch", "git", "--all", "nobody"), "Shut down 2 guests", "does not apply to scratch.")
-	d.answer("")
-	wantAll(t, d.view("?guest=git"), ">Shut down 2 guests</a>")
+	wantAll(t, d.answer(""), ">Shut down 2 guests</h2>", `data-state="done"`)
 	wantAll(t, d.clickFor("protect  --kind mirror", "--replicas 2", "build-1", "scratch", "web"), `name="selected" value="scratch"`)
 	d.clickFor("switch ", "--to host-5", "web", "git")
 	d.wantRan("stop git web --dry-run", "stop git web --yes", "protect build-1 scratch --kind mirror --replicas 2 --dry-run", "switch git web --to host-5 --dry-run")

@@ -32,7 +32,6 @@ type view struct {
 	Acts  bool
 	Role  wire.Access
 	Job   *job // Job is the job whose dialog is open, or nil.
-	Jobs  []job
 	Pause *ft.Pause
 	work  []task
 
@@ -47,7 +46,11 @@ type view struct {
 	Guests         guestTable
 	Domains        []domain
 	Loss           *loss
-	Work           []task
+
+	Running, Ended []operation // Both have the newest first.
+	MoreEnded      int
+	NoOperations   string // NoOperations is the reason why the operations could not be read.
+	Work           []task // Work has the tasks that no running operation accounts for.
 	MoreWork       int
 
 	Failures []failure  // Failures are the latest incidents in the event log, which may have ended.
@@ -70,7 +73,7 @@ var functions = template.FuncMap{
 	"displayState": summary.DisplayStateOf, "why": summary.Why, "replicas": summary.SetOfGuest, "protection": summary.Protection, "verified": summary.VerifiedOn,
 	"verdict": summary.Verdict, "critical": summary.Critical, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock,
 	"prose": text.Unchained, "line": text.Line, "pausedBy": phrase.PausedBy, "contains": strings.Contains,
-	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding,
+	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding, "operationDetail": summary.OperationDetail,
 	"failoversWait":  func(s ft.Status) string { return summary.FailoversWait(&s) },
 	"unlessPromoted": func() string { return summary.UnlessPromoted },
 	"command":        func(line string) ft.Command { return ft.Command{Line: line} },
@@ -79,13 +82,13 @@ var functions = template.FuncMap{
 func clock(t time.Time) string { return t.Local().Format("2 Jan 15:04:05") }
 
 // buildView collects the data for the view that a query selects. If no leader responds, the view contains only the error and
-// the jobs.
+// the open dialog.
 func (s *site) buildView(ctx context.Context, q query) *view {
 	v := &view{Host: s.host, Query: q, Title: "ftagent: no leader", actions: s.actions}
 	if s.actions != nil {
 		v.Acts = true
 		v.Role = s.actions.Role
-		v.Job, v.Jobs = s.actions.jobs.shown(q.Job)
+		v.Job = s.actions.jobs.find(q.Job)
 	}
 	var err error
 	if v.S, err = s.source.Status(ctx); err != nil {
@@ -101,6 +104,7 @@ func (s *site) buildView(ctx context.Context, q query) *view {
 	case "guest":
 		s.showGuest(ctx, v)
 	case "host":
+		s.showWork(ctx, v, nil)
 		v.showHost(s.readEvents(ctx, v))
 	case "hosts":
 		v.Domains = domains(&v.S, "")
@@ -110,6 +114,7 @@ func (s *site) buildView(ctx context.Context, q query) *view {
 		v.showPlacement(ctx, s.source)
 	default:
 		v.showOverview()
+		s.showWork(ctx, v, nil)
 		v.Failures, v.Events = recentHistory(s.readEvents(ctx, v))
 	}
 	return v
@@ -139,8 +144,6 @@ func (v *view) showOverview() {
 	v.Guests = newGuestTable(s.Guests, s.GuestCount, v.Query)
 	v.Domains = domains(s, v.Query.Lose)
 	v.Loss = lossOf(s, v.Domains)
-	v.Work = v.work[:min(len(v.work), tasksShown)]
-	v.MoreWork = max(0, len(v.work)-tasksShown)
 }
 
 // title returns the HTML title. It states the most important figure, which stays visible when the browser tab is in the

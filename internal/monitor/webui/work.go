@@ -1,25 +1,67 @@
 package webui
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
 
-// task is an operation in progress in the cluster, such as a plan, a resync or a backup, regardless of who has started it.
+// operation is an entry in the list of operations, which is that of ftctl operations.
+type operation struct {
+	wire.OperationStatus
+	Offers []offer
+	Tasks  []task // Tasks are those of the operation's guest. They provide its progress bars.
+}
+
+// task is work in progress that the status shows, such as a plan, a resync or a backup. It need not belong to an operation.
 type task struct {
 	Subject link
 	Text    string
 	Percent int // Percent is the progress, or -1 if it is unknown.
 	Offers  []offer
+	Stopped bool   // Stopped is true if the task makes no progress until a user acts.
 	guest   string // guest is the key of the affected guest. It is empty if the task affects several.
 }
 
-const tasksShown = 8
+const (
+	tasksShown = 8
+	// endedShown is how many ended operations are listed. All others are listed in any case.
+	endedShown = 5
+)
+
+// showWork fills in the operations and the tasks of a guest, or all of them if g is nil. A task that a running operation accounts for
+// is shown only as the progress of that operation.
+func (s *site) showWork(ctx context.Context, v *view, g *ft.GuestStatus) {
+	list, err := s.source.Operations(ctx)
+	if err != nil && !wire.LacksOperations(err) {
+		v.NoOperations = err.Error()
+	}
+	operations, tasks := slices.Clone(list.Operations), slices.Clone(v.work)
+	if g != nil {
+		operations = slices.DeleteFunc(operations, func(o wire.OperationStatus) bool { return o.Guest != g.Called() })
+		tasks = slices.DeleteFunc(tasks, func(t task) bool { return t.guest != keyOf(g, v.sharedNames) })
+	}
+	running, ended := summary.SplitOperations(operations)
+	for _, o := range running {
+		row := operation{OperationStatus: o, Offers: v.actions.permitted(v.actions.operationOffers(o))}
+		isOwn := func(t task) bool { return o.State != wire.OperationWaiting && t.guest != "" && t.guest == o.Guest }
+		row.Tasks = slices.DeleteFunc(slices.Clone(tasks), func(t task) bool { return !isOwn(t) })
+		tasks = slices.DeleteFunc(tasks, isOwn)
+		v.Running = append(v.Running, row)
+	}
+	for _, o := range ended[:min(len(ended), endedShown)] {
+		v.Ended = append(v.Ended, operation{OperationStatus: o})
+	}
+	v.MoreEnded = len(ended) - len(v.Ended)
+	v.Work = tasks[:min(len(tasks), tasksShown)]
+	v.MoreWork = len(tasks) - len(v.Work)
+}
 
 // findWork returns all tasks: the running plan, maintenance, restores, and the work on individual guests.
 func (v *view) findWork() (all []task) {
@@ -36,7 +78,7 @@ func (v *view) findWork() (all []task) {
 		all = append(all, task{Text: m.String(), Percent: 100 * m.Done / max(1, len(m.Batches))})
 	}
 	for _, r := range s.Restores {
-		if r.Stage != ft.RestoreDone && !r.Halted {
+		if r.Stage != ft.RestoreDone {
 			all = append(all, v.restoreTask(r))
 		}
 	}
@@ -55,13 +97,20 @@ func (v *view) findWork() (all []task) {
 func (v *view) restoreTask(r ft.RestoreProgress) task {
 	g := &ft.GuestStatus{Name: r.Guest, UUID: r.UUID, Host: r.Host} // The guest may not exist in the cluster yet.
 	t := task{Subject: v.Link(g), Text: "is being restored; " + phrase.RestoreStage(r), Percent: -1, guest: keyOf(g, v.sharedNames)}
-	if r.LeftBytes > 0 {
+	t.Stopped = isStopped(r)
+	t.Offers = v.actions.permitted(restoreOffers(r))
+	if r.Halted {
+		t.Text = "was not restored, because the restore has stopped (" + r.Error + ")"
+	} else if r.LeftBytes > 0 {
 		t.Percent = int(100 * float64(r.DoneBytes) / (float64(r.DoneBytes) + float64(r.LeftBytes)))
 	}
 	return t
 }
 
-// tasksOf returns the operations in progress on a guest. p may be nil.
+// isStopped reports whether a restore's host waits for another request.
+func isStopped(r ft.RestoreProgress) bool { return r.Halted || r.Stage == ft.RestoreReady }
+
+// tasksOf returns the work in progress on a guest. p may be nil.
 func tasksOf(g *ft.GuestStatus, p *ft.PairStatus) (all []task) {
 	if g.SwitchingTo != "" {
 		all = append(all, task{Text: "is moving to " + string(g.SwitchingTo), Percent: -1})

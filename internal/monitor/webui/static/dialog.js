@@ -12,7 +12,7 @@ document.addEventListener("submit", (e) => {
 
 document.addEventListener("change", (e) => e.target.id === "choice" && e.target.form.requestSubmit());
 
-// Follows a link that opens or closes the dialog. Closing returns the focus to the button, and does not wait for the server.
+// Follows the link that closes the dialog. This returns the focus to the button, and does not wait for the server.
 function follow(link) {
   byId("job")?.close();
   byId("job")?.remove();
