@@ -4,68 +4,22 @@ package main
 
 import (
 	"context"
-	"crypto/x509/pkix"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"ftagent/internal/cluster/api"
-	"ftagent/internal/cluster/api/apitest"
-	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/test/pagetest"
 )
-
-// terminal receives the lines of ftctl web.
-type terminal chan string
-
-func (c terminal) Write(line []byte) (int, error) {
-	c <- string(line)
-	return len(line), nil
-}
-
-// web runs ftctl web with the certificate of a role until the test ends, and returns its link. The person is called as the role is.
-func (o *owner) web(role wire.Access) string {
-	t := o.t
-	cert, key, err := o.room.ca.Issue(role.String(), apitest.Cert{Names: []string{}, Role: wire.RoleURI + role.String(), Extensions: []pkix.Extension{wire.RoleExtension}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, tls, err := api.LoadTLS(o.room.ca.File(), cert, key, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	laptop, err := o.room.net.Listen(fmt.Sprintf("127.0.0.9:%d", role))
-	if err != nil {
-		t.Fatal(err)
-	}
-	connect := func(to ctl.Target) (ctl.Cluster, error) { // the agents' network is in memory
-		return api.NewClient(api.Options{
-			Addr: o.room.agents[0].config.API.Bind, Host: ft.HostID(to.Host), TLS: tls, Reason: to.Reason,
-			Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return laptop.Dial(ctx, address) },
-		})
-	}
-	said := make(terminal, 1000)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		defer close(said)
-		ctl.Run(t.Context(), ctl.Options{Args: []string{"web", "--host", "host-a"}, Stdout: said, Stderr: os.Stderr, Connect: connect})
-	})
-	t.Cleanup(wg.Wait)
-	return strings.TrimSpace(strings.TrimPrefix(<-said, "In a browser: "))
-}
 
 // ownerWithBrowser starts the browser first, which would starve the agents of a small machine.
 func ownerWithBrowser(t *testing.T) (*owner, context.Context) {
@@ -153,6 +107,25 @@ func TestBrowserActsOnSeveralGuests(t *testing.T) {
 	ann.Sees("#table", "web-b")
 }
 
+func TestBrowserCancelsAnOperationOfAnotherUser(t *testing.T) {
+	o, browser := ownerWithBrowser(t)
+	o.types("protect web-a --yes")
+	o.room.sim.SlowCopies(time.Hour)
+	ann := pagetest.NewPerson(browser, t, o.web(wire.AccessAdmin))
+	ann.Begins("Protect web-b")
+	ann.Types("#reason", "it earns <b>money")
+	ann.Confirms()
+	bob := pagetest.NewPerson(browser, t, o.web(wire.AccessOperator))
+	bob.Sees("#operations li:has(progress)", "(it earns <b>money)")
+	bob.Examines("operations")
+	bob.Begins("Cancel operation “protect web-b with 1 replica”")
+	bob.Examines("cancel")
+	bob.Finishes()
+	bob.Visits("?guest=web-b")
+	bob.Sees("#ended li:has(.cancelled)", "protect web-b")
+	bob.Examines("cancelled")
+}
+
 func verifiesByKeyboard(t *testing.T, ann *pagetest.Person) {
 	pagetest.Press(ann.Tab, t, kb.Tab, "[data-key=Verify]")
 	pagetest.Do(ann.Tab, t, chromedp.KeyEvent(kb.Enter))
@@ -195,7 +168,7 @@ func TestBrowserActsOnHostsAndPlans(t *testing.T) {
 	bob.Begins("Cancel plan " + plan)
 	bob.Chooses("--abort-running")
 	bob.Finishes()
-	bob.Sees("#jobs li:has(.failed)", "Apply plan")
+	bob.Sees("#ended li:has(.done)", "drain host-b with its guests")
 	o.wants("plan list", plan+".*cancelled")
 
 	bob.Begins("Move web-b")
