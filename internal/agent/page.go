@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -90,7 +91,7 @@ type pageSource struct {
 // ownLeader answers the web UI's requests while this host is the leader.
 type ownLeader struct {
 	control.API
-	operationsAPI
+	api.OperationService
 }
 
 func (s pageSource) leader() (webui.Leader, error) {
