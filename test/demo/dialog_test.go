@@ -220,8 +220,9 @@ func TestDrainInTheWebUI(t *testing.T) {
 	t.Parallel()
 	o, ann := ownerWithWebUI(t)
 	const host, placement = "?host=host-b", "?tab=placement"
-	o.types("protect web-b --to host-d --yes", "protect web-d --to host-b --yes")
+	o.types("protect web-b --to host-d --yes", "protect other-b --to host-d --yes", "protect web-d --to host-b --yes")
 	o.awaitRest("web-b", "host-b")
+	o.awaitRest("other-b", "host-b")
 	o.awaitRest("web-d", "host-d")
 
 	const plan = `(?s)<h2 id="plan">.*</table>`

@@ -127,6 +127,10 @@ func (c *changing) Run(ctx context.Context, p string) (wire.RunView, error) {
 	return c.Load().Run(ctx, p)
 }
 
+func (c *changing) Operations(ctx context.Context) (wire.OperationList, error) {
+	return c.Load().Operations(ctx)
+}
+
 func TestBrowserStaysNew(t *testing.T) {
 	var c changing
 	first, second := guests(6, 3, 12), guests(6, 3, 12).without("r1")
