@@ -34,12 +34,12 @@ ones with their results. An operation continues if its command is killed or the 
 }
 
 const cancelLong = `Cancels an operation or a plan. "ftctl operations" lists the operations, and "ftctl plan list" the
-plans. Running migrations finish, unless you add --abort-running, which aborts them and leaves their
-guests where they are.
+plans. Running migrations and copies finish, unless you add --abort-running, which aborts them and
+leaves their guests where they are.
 
-A cancelled operation begins no further step, and its plan, switchover or copy is cancelled too. A
-drain reopens the hosts that it has closed. A failover that has begun is completed, and so is a
-rollback that has begun to write. Nothing that the operation has done is undone.
+A cancelled operation begins no further step, and its plan or switchover is cancelled too. A drain
+reopens the hosts that it has closed. A failover that has begun is completed, and so is a rollback
+that has begun to write. Nothing that the operation has done is undone.
 
 Without ID, the command cancels the running plan, so that it starts no more moves. If the plan has
 already ended, the command only prevents a follow-up plan. To plan the remaining moves again, run
