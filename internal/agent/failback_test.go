@@ -102,7 +102,7 @@ func TestAFailbackThatCannotFinishEnds(t *testing.T) {
 		c.nodes["d"].FailStarts(nil)
 
 		defer time.AfterFunc(5*time.Second, func() { c.onA("cancel", 0, "1 failback is cancelled") }).Stop()
-		c.onA("failback web --yes", exit.Failed, "an operator has cancelled it")
+		c.onA("failback web --yes", exit.Failed, "it was cancelled, by ann")
 		c.webIsOn("f", "d")
 		c.throughout(20*time.Second, func() { c.webIsOn("f", "d") })
 
