@@ -151,18 +151,18 @@ func TestAnOperationSurvivesItsClientAndTheLeader(t *testing.T) {
 			withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
 				release := c.holdSwitchover("f", "web")
 				ctx, kill := context.WithCancel(t.Context())
-				client := c.begins(ctx, killable{c.nodes["b"].client}, "switch web --to host-e --yes") // by way of host-b
+				client := c.begins(ctx, killable{c.nodes["b"].client}, "switch web --to host-d --yes")
 				id := c.awaitOperation("switchover", wire.OperationRunning).ID
-				elapse(2*time.Second, "the first switchover begins")
+				elapse(2*time.Second, "its replica is being moved")
 				kill()
 				<-client.ended
 				loseLeader(c)
 				release()
 				c.awaitOperation("switchover", wire.OperationDone)
-				c.wantServing("web", "host-e")
+				c.wantServing("web", "host-d")
 				events := c.expects(t.Context(), "events", 0, "")
 				c.wantOnce(events, "has begun as operation "+id)
-				c.wantOnce(events, "the request to move web to host-e was completed")
+				c.wantOnce(events, "the request to move web to host-d was completed")
 			})
 		})
 	}

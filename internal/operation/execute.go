@@ -223,7 +223,7 @@ func (s *Service) storeResult(ctx context.Context, term ft.Term, task ledger.Tas
 	for ctx.Err() == nil && s.leader.Term() == term {
 		err := s.store(ctx, task)
 		if err == nil {
-			s.log.Info().Str("operation", task.ID).Str("what", task.Text).Bool("failed", task.Error != nil).Msg("operation ended")
+			s.log.Info().Str("operation", task.ID).Str("what", task.Text).Interface("error", task.Error).Msg("operation ended")
 			return true
 		}
 		s.log.Debug().Err(err).Str("operation", task.ID).Msg("the result of an operation is not in the cluster state yet")
