@@ -205,7 +205,7 @@ var commands = []struct {
 		answer: `[{"node-name":"n","file":"/f","backing_file_depth":1,"ro":true,"image":{"virtual-size":2},"dirty-bitmaps":[{"name":"b","count":3}]}]`,
 		result: `[{Name:n File:/f BackingDepth:1 Driver: Encrypted:false Limits:{Bytes:0 WrittenBytes:0 Requests:0 Writes:0 RequestBytes:0} Cache:{Direct:false NoFlush:false} Image:{Bytes:2} Bitmaps:[{Name:b DirtyBytes:3}] ReadOnly:true}]`,
 	},
-	{method: "QueryBlock", want: `query-block`, answer: `[{"qdev":"d","io-status":"ok"}]`, result: `[{QDev:d Inserted:<nil> IOStatus:ok Current:0}]`},
+	{method: "QueryBlock", want: `query-block`, answer: `[{"qdev":"d","io-status":"ok"}]`, result: `[{QDev:d Inserted:<nil> IOStatus:ok}]`},
 	{
 		method: "QueryHighestWrite", args: []any{"n"}, want: `query-blockstats {"query-nodes":true}`,
 		answer: `[{"node-name":"m","stats":{"wr_highest_offset":1}},{"node-name":"n","stats":{"wr_highest_offset":512}}]`, result: `512`,
