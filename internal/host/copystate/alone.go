@@ -18,12 +18,15 @@ func (state LocalCopyState) RanAlone() bool {
 }
 
 // Override stores that an operator lets a guest continue without its replicas, with ftctl standalone, or has changed its images
-// while it had no process. It blocks while it writes the file.
-func (s *Store) Override(uuid string) {
+// while it had no process. generation is from the guest's metadata, because the stored one may be missing or out of date when the
+// agent has just started. It blocks while it writes the file.
+func (s *Store) Override(uuid string, generation int) {
 	s.mu.Lock()
 	e := s.entry(uuid)
-	e.state.Overridden = e.state.Generation
-	e.unsaved = true
+	if newest := max(generation, e.state.Generation); e.state.Overridden != newest {
+		e.state.Overridden = newest
+		e.unsaved = true
+	}
 	s.mu.Unlock()
 	s.save(uuid)
 }

@@ -29,7 +29,7 @@ func TestWhenAHostVouchesForARetiredCopy(t *testing.T) {
 			s := open(t, files)
 			s.Written(now, "u-1", tt.last)
 			if tt.overridden {
-				s.Override("u-1")
+				s.Override("u-1", tt.last.Replication.Generation)
 			}
 			files.Write(StartMarker("u-1"), []byte(tt.startsBefore))
 			s.Written(now, "u-1", primary(3, ft.Retire{}))

@@ -178,7 +178,7 @@ func (e *Enforcer) Waits() (all []Wait) {
 // the replicas' hosts could be told, so that a replica might still take over. It returns a refusal if one of them says that the
 // guest is being failed over.
 func (e *Enforcer) Standalone(ctx context.Context, w Wait) (forced bool, err error) {
-	e.o.Gate.CopyStates.Override(w.Guest.UUID)
+	e.o.Gate.CopyStates.Override(w.Guest.UUID, w.Guest.Pair.Replication.Generation)
 	forced, err = e.o.ReplicaMonitor.Override(ctx, w.Replicas)
 	if errors.Is(err, syncrep.ErrTakenOver) {
 		return false, &ft.Refusal{Code: ft.RefusedOutdated, Detail: "the guest has been failed over, or is about to be"}

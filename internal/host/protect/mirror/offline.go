@@ -72,9 +72,7 @@ func (d *Driver) outdateIfChanged(ctx context.Context, uuid string) error {
 	record, _ := d.ShutdownRecords.Get(uuid, ft.RolePrimary)
 	if why := d.offlineChange(ctx, uuid, g.Pair.Replication); why != "" {
 		// The guest may have been failed over already. Then nothing can be outdated, and only this copy has the change.
-		if !d.Gate.CopyStates.Of(uuid).RanAlone() {
-			d.Gate.CopyStates.Override(uuid)
-		}
+		d.Gate.CopyStates.Override(uuid, g.Pair.Replication.Generation)
 		return d.outdateChanged(ctx, g, slices.Max(coveredBy(record)), why)
 	}
 	return nil
