@@ -26,7 +26,8 @@ func (h *Secondaries) OwnDisks(ctx context.Context, g ft.Guest) (own, others []f
 
 // LiveOnlyDisks returns those of the guest's current disks whose images a former primary g owns, although its definition does not
 // have them. libvirt forgets a disk that was attached only to the running guest when the process ends. A disk that the guest no
-// longer has is not returned, because its owner may have detached it in order to keep it.
+// longer has is not returned, because its owner may have detached it in order to keep it. Nor is one whose image was
+// written after the failover, because CheckCopy does not report that to the leader.
 func (h *Secondaries) LiveOnlyDisks(ctx context.Context, g ft.Guest, current []ft.DiskSpec) ([]ft.DiskSpec, error) {
 	if g.Pair.State() != ft.FormerPrimary {
 		return nil, nil
@@ -39,7 +40,10 @@ func (h *Secondaries) LiveOnlyDisks(ctx context.Context, g ft.Guest, current []f
 		return !slices.Contains(g.Pair.Replication.Images, DigestOf(k)) || HasImage(listed, k) || HasImage(others, k)
 	})
 	own, _, err := h.sortByOwner(ctx, g, forgotten)
-	return own, err
+	return slices.DeleteFunc(own, func(k ft.DiskSpec) bool {
+		finding, _ := h.identify(ctx, g, k.Image)
+		return finding == ft.ImageModified
+	}), err
 }
 
 // sortByOwner sorts disks that the metadata of the copy g list into those whose files are still its own, and the others.

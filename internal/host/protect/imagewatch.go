@@ -75,11 +75,18 @@ func (h *Secondaries) recordImages(ctx context.Context, g ft.Guest) time.Duratio
 	for _, image := range g.Images {
 		h.identify(ctx, g, image.Path)
 	}
-	if g.State.Active() && len(g.Images) > 0 {
+	hasPath := func(path string) bool {
+		return slices.ContainsFunc(g.Images, func(image ft.DiskImage) bool { return image.Path == path })
+	}
+	if !g.State.Active() { // libvirt forgets a disk that was attached only to the running guest, but its image is still the copy's.
+		for _, path := range slices.Sorted(maps.Keys(h.Gate.CopyStates.Of(g.UUID).ImageRecords)) {
+			if !hasPath(path) {
+				h.identify(ctx, g, path)
+			}
+		}
+	} else if len(g.Images) > 0 {
 		h.Gate.CopyStates.ChangeImageRecords(g.UUID, func(records map[string]copystate.ImageRecord) {
-			maps.DeleteFunc(records, func(path string, _ copystate.ImageRecord) bool {
-				return !slices.ContainsFunc(g.Images, func(image ft.DiskImage) bool { return image.Path == path })
-			})
+			maps.DeleteFunc(records, func(path string, _ copystate.ImageRecord) bool { return !hasPath(path) })
 		})
 	}
 	return h.Workers.PollInterval(identifyEvery)

@@ -1,12 +1,14 @@
 package mirror_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -48,7 +50,7 @@ func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
 		refused bool // an image is in the way of a new replica
 	}{
 		"added to the definition":    {change: add},
-		"replaced in the definition": {change: replace, refused: true},
+		"replaced in the definition": {change: replace},
 		"attached before the crash":  {change: func(h *protecttest.Host) { h.Attach(protecttest.GuestUUID, only, 2) }},
 		"its path is used again":     {change: add, again: true, refused: true},
 		"added to the replica":       {change: add, replica: true},
@@ -85,6 +87,11 @@ func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
 						o := protecttest.MirrorOrder("", "p")
 						o.Pair.Primary.Host = "x"
 						_, err = w.Execute(t.Context(), t, o, false)
+						for disk, want := range x.Dom().Contents() {
+							if err == nil && old.Dom().Contents()[disk] != want {
+								t.Errorf("%s of the new replica differs from the guest's", disk)
+							}
+						}
 					}
 					if (err != nil) != (tt.refused && then == "protect") {
 						t.Errorf("%s: %v", then, err)
@@ -96,6 +103,58 @@ func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// modifiedAt is a hypervisor on which all files have the given modification time.
+type modifiedAt struct {
+	protect.Hypervisor
+	time *int64
+}
+
+func (h modifiedAt) FileIdentity(ctx context.Context, file string) (ft.FileIdentity, error) {
+	identity, err := h.Hypervisor.FileIdentity(ctx, file)
+	identity.Bytes = 1
+	identity.Modified = *h.time
+	return identity, err
+}
+
+// The leader hears only of writes to the images in the old copy's definition, so the host itself must keep any other image.
+func TestAnOldImageOutsideTheDefinitionIsReplacedUnlessItWasWritten(t *testing.T) {
+	for _, written := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := withCopy(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 2, 1))
+			old, modified := w.Hosts["p"], int64(1)
+			old.Secondaries.Hypervisor = modifiedAt{old.Secondaries.Hypervisor, &modified}
+			watchImages := func() {
+				g, err := old.Guest(t.Context(), protecttest.GuestUUID)
+				if err != nil {
+					t.Fatal(err)
+				}
+				old.Secondaries.Gate.CopyStates.Written(time.Now(), g.UUID, g.Pair)
+				for _, routine := range old.Secondaries.ImageRoutines(func() {}) {
+					if routine.Wanted(g) {
+						routine.Do(t.Context(), g)
+					}
+				}
+			}
+			watchImages()
+			config := old.Dom().Config
+			image := config.Disks[1].Image
+			config.Disks = config.Disks[:1]
+			failOver(t, w, old, w.Hosts["x"])
+			watchImages()
+			if written {
+				modified++
+			}
+			old.Calls = nil
+			o := protecttest.MirrorOrder("", "p")
+			o.Pair.Primary.Host = "x"
+			_, err := w.Execute(t.Context(), t, o, false)
+			if kept := !slices.Contains(old.Calls, "delete "+image); kept != written || (err != nil) != written {
+				t.Errorf("written %v: got %v, after %v", written, err, old.Calls)
+			}
+		})
 	}
 }
 
