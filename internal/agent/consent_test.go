@@ -165,9 +165,9 @@ func TestConsentThatNobodyEndsOnTheReplicaGivesWayToHeartbeats(t *testing.T) {
 				if err := c.pretend(c.nodes["f"], c.nodes["b"]).Heartbeat(t.Context(), ref); err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(tt.runsFor)
+				elapse(tt.runsFor, "the guest sends heartbeats")
 				c.cutPower(c.nodes["f"])
-				time.Sleep(90 * time.Second)
+				elapse(90*time.Second, "a failover would be complete")
 				if tookOver := c.serves("b") == nil; tookOver != tt.takesOver {
 					t.Errorf("the replica has taken over: %t", tookOver)
 				}

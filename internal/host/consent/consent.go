@@ -147,7 +147,8 @@ func (s *Service) BeginOwnStart(uuid string) (end func()) {
 	return func() {
 		s.ticketsMu.Lock()
 		defer s.ticketsMu.Unlock()
-		if s.ownStarts[uuid]--; s.ownStarts[uuid] > 0 {
+		s.ownStarts[uuid]--
+		if s.ownStarts[uuid] > 0 {
 			return
 		}
 		delete(s.ownStarts, uuid)

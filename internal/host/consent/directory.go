@@ -39,7 +39,7 @@ func watchWrites(ctx context.Context, dir string, changed func()) {
 		return
 	}
 	events := os.NewFile(uintptr(fd), "inotify")
-	defer events.Close()
+	defer func() { _ = events.Close() }() // read-only
 	_, err = unix.InotifyAddWatch(fd, dir, unix.IN_CLOSE_WRITE)
 	defer context.AfterFunc(ctx, func() { _ = events.SetReadDeadline(time.Now()) })()
 	for buffer := make([]byte, 4096); err == nil; _, err = events.Read(buffer) {
