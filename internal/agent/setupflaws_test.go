@@ -50,7 +50,12 @@ func TestAGuestThatIsDegradedByItsSetupStillMovesAndFailsOver(t *testing.T) {
 
 		c.powerOff("e")
 		c.awaitLine(2*time.Minute, "web", "is failed over", func(g *ft.GuestStatus) bool {
-			return g.State == ft.ServiceRunning && g.Host != "host-e" && g.IsReplicated() && strings.Contains(g.Reason, nvdimm)
+			return g.State == ft.ServiceRunning && g.Host != "host-e" && ft.CountInSync(g.Replicas) == 2
+		})
+		// If web now runs on one of the two remaining voters, the status names that graver reason first.
+		c.answers("voters replace host-e host-f --yes", 0, "")
+		c.awaitLine(2*time.Minute, "web", "still has its flaw", func(g *ft.GuestStatus) bool {
+			return g.IsReplicated() && strings.Contains(g.Reason, nvdimm)
 		})
 	})
 }
