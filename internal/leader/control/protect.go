@@ -241,6 +241,9 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 		if resp.Secondary != nil {
 			return resp, nil
 		}
+		if err := checkNoUniqueCopy(v, &p, r.To); err != nil {
+			return resp, err
+		}
 		g := ft.Guest{Name: p.Primary.Domain, UUID: p.Primary.UUID}
 		spec, err := l.readGuest(ctx, v, p.Primary.Host, g, p.Mechanism)
 		resp.Notes = protectNotes(spec, p.Primary.Host)

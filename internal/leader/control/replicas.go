@@ -66,9 +66,18 @@ func (l *Controller) checkSpec(v *ft.View, spec ft.ReplicaSpec) error {
 	case p != nil && !p.Mechanism.IsMirroredOrCOLO():
 		return badInput("%s is a %v pair, and only a mirrored guest or a COLO pair gets a replica", p.Name, p.Mechanism)
 	case p != nil && spec.HostRequired:
-		if err := leader.CheckNoUniqueCopy(v, p.Primary.UUID, spec.Host); err != nil {
-			return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot get a replica on %s: %v", p.Called(), spec.Host, err)}
-		}
+		return checkNoUniqueCopy(v, p, spec.Host)
+	}
+	return nil
+}
+
+// checkNoUniqueCopy refuses a replica on a host whose old copy of the guest may hold unique writes.
+func checkNoUniqueCopy(v *ft.View, p *ft.Pair, host ft.HostID) error {
+	if p.Primary == nil {
+		return nil
+	}
+	if err := leader.CheckNoUniqueCopy(v, p.Primary.UUID, host); err != nil {
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot get a replica on %s: %v", p.Called(), host, err)}
 	}
 	return nil
 }
