@@ -99,10 +99,11 @@ func (b shutdownAPI) recordImages(ctx context.Context) error {
 }
 
 // isRequiredReplica reports whether g is a running replica that its guest's writes must wait for, which means that a relay may
-// be writing to it.
+// be writing to it. A replica whose earlier state was restored names no primary, so no guest waits for it.
 func isRequiredReplica(g ft.Guest) bool {
 	if !g.IsReplica() || !g.State.Active() {
 		return false
 	}
-	return g.Pair.Replication != nil && g.Pair.Replication.ReplicaRequired
+	m := g.Pair.Replication
+	return m != nil && m.ReplicaRequired && m.Peer.Host != ""
 }

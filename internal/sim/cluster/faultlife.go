@@ -133,6 +133,9 @@ func (a *agent) prepareShutdown(ctx context.Context) {
 		if x.qemu() == nil || !isReplica(m) || !m.Replication.ReplicaRequired {
 			continue
 		}
+		if m.Replication.Peer.Host == "" { // its earlier state was restored, so no guest waits for it
+			continue
+		}
 		r := wire.SecondaryRef{Pair: m.Name, UUID: x.d.g.uuid, Generation: m.Replication.Generation}
 		_ = peers{a}.tell(ctx, m.Replication.Peer.Host, "release", lease.CallTimeout, func(ctx context.Context, b *agent) error { // it shuts down anyway
 			return b.product.DropReplica(ctx, a.name, r)
