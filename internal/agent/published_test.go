@@ -298,9 +298,6 @@ func TestPublishedCancelledRequestIsAConflict(t *testing.T) {
 					if got.Error.Code != "refused" || got.Error.Cause != "cancelled" {
 						t.Errorf("got %+v, want the code refused and the cause cancelled", got.Error)
 					}
-					if replicas > 1 { // The leader would otherwise rebuild the missing replica.
-						c.request("PUT /guests/web/protection?wait_s=300", `{"replicas": 1}`, http.StatusOK, `"state":"done"`)
-					}
 					c.sim.SlowCopies(0)
 					elapse(2*time.Minute, "another copy would complete")
 					if p, _ := c.pairStatus("a"); len(p.Secondaries) >= replicas {

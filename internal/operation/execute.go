@@ -181,11 +181,16 @@ func (s *Service) runInTurn(ctx context.Context, e *execution, j *job) (err erro
 func (s *Service) finish(ctx context.Context, j *job, err error) error {
 	latest, _ := s.Task(j.task.ID) // If this host no longer leads, the steps fail too.
 	isCancelled := latest.Cancel != nil && err != nil
+	var stopErr error
+	if isCancelled && latest.Cancel.Cause == ft.CauseCancelled && latest.Cancel.Text != interruptedText {
+		stopErr = j.lowerRaisedCounts(ctx)
+	}
 	if isCancelled && latest.Cancel.StopsWork {
-		if err := s.stopWork(ctx, j, latest); err != nil {
-			j.Report.Warn("some of its work may continue, because %v", err)
-			j.noteDone(ctx, "some of its work may continue")
-		}
+		stopErr = errors.Join(stopErr, s.stopWork(ctx, j, latest))
+	}
+	if stopErr != nil {
+		j.Report.Warn("some of its work may continue, because %v", stopErr)
+		j.noteDone(ctx, "some of its work may continue")
 	}
 	if err := j.recoverSharedSwitch(ctx); err != nil {
 		j.Report.Warn("%s is not protected, because %v", j.saved.Shared.Protection.Guest, err)

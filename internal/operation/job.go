@@ -50,6 +50,8 @@ type Saved struct {
 	// Begun has the guests for which a step that must not be repeated may have been made. Finished has those that are done.
 	Begun    []string `json:"begun,omitempty"`
 	Finished []string `json:"finished,omitempty"`
+	// ReplicaCounts has the earlier number of replicas of each pair for which the job has requested more.
+	ReplicaCounts map[string]int `json:"replica_counts,omitempty"`
 	// Exposed is Round.exposedPairs.
 	Exposed       []string                 `json:"exposed,omitempty"`
 	RestorePoints []published.RestorePoint `json:"restore_points,omitempty"`
