@@ -212,6 +212,32 @@ func TestConflictingOperations(t *testing.T) {
 	})
 }
 
+func TestCancellingAWaitingOperationLeavesTheOtherAlone(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		release := c.holdSwitchover("f", "web")
+		first := c.begins(t.Context(), c.nodes["b"].client, "switch web --yes")
+		c.awaitOperation("switchover", wire.OperationRunning)
+		drain := c.begins(t.Context(), c.nodes["b"].client, "drain host-f --primaries --yes")
+		c.onA("cancel "+c.awaitOperation("drain", wire.OperationWaiting).ID, 0, "is cancelled")
+		drain.endsWith(t, exit.Failed, "it was cancelled")
+		release()
+		first.endsWith(t, 0, "web is running on host-b")
+	})
+}
+
+func TestANewLeaderDoesNotStopAGuestAgain(t *testing.T) {
+	withThreeMirrored(t, func(c *cluster) {
+		c.nodes["e"].KVM().Stubborn = true
+		stop := c.begins(c.t.Context(), c.nodes["b"].client, "stop --all --wait 2m --yes")
+		c.until(time.Minute, "web, which starts after db, is off", func() bool { return len(c.sim.Serving(uuidOf("web"))) == 0 })
+		elapse(10*time.Second, "the operation sees that")
+		c.onA("start web --yes", 0, "")
+		c.handOver("d")
+		<-stop.ended
+		c.wantServing("web", "host-f")
+	})
+}
+
 func TestAFailoverDoesNotWaitForAnOperation(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
 		c.holdSwitchover("f", "web")

@@ -106,7 +106,7 @@ func (a *app) rebalance(ctx context.Context, cl Cluster, request wire.PlanReques
 		a.Yes = yesGiven // The operator has not seen the plan yet, so it needs a confirmation of its own.
 		a.o.shown = nil  // The plans that follow depend on the switchovers, so no dry run can have shown them.
 		switchErr = a.switchToAllowedHosts(ctx, r, s, guests, request)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || ft.CauseOf(switchErr) == ft.CauseCancelled {
 			return switchErr
 		}
 	}

@@ -93,6 +93,9 @@ func (g *ApplyFile) run(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
+	if name := g.unconfirmed(work.Plan.Changes); name != "" {
+		return exit.New(exit.Failed, fmt.Sprintf("%s was not applied completely, because %s has been changed in the meantime", g.Name, name), "apply the file again")
+	}
 	if j.isResumed { // The replicas that an earlier run has requested are no difference any more, but must be waited for.
 		work.awaitRepairPlan(ctx)
 	}
@@ -102,6 +105,20 @@ func (g *ApplyFile) run(ctx context.Context, j *job) error {
 		err = ProblemsError(exit.Failed, g.Name, g.Result.Failed, "the other changes were made")
 	}
 	return err
+}
+
+// unconfirmed returns the name of something that would be changed although the operator was not shown that, or an empty string.
+func (g *ApplyFile) unconfirmed(changes []desired.Change) string {
+	isShown := map[[2]string]bool{}
+	for _, c := range g.Changes {
+		isShown[[2]string{c.Type, c.Name}] = true
+	}
+	for _, c := range changes {
+		if !isShown[[2]string{c.Type, c.Name}] {
+			return c.Name
+		}
+	}
+	return ""
 }
 
 // problemsShownMax limits the problems in an error message, because a file in another format can have one on every line.

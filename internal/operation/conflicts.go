@@ -61,7 +61,7 @@ var actions = map[string]action{
 	actionUnprotect:  {newGoal: newGoal[Unprotect], needsGuests: true, role: wire.AccessAdmin, replaces: protecting, refusedDuring: holding, atOnce: 8},
 	actionStart:      {newGoal: newGoal[Power], needsGuests: true, role: wire.AccessOperator, replaces: powering, atOnce: 16, expires: true},
 	actionStop:       {newGoal: newGoal[Power], needsGuests: true, role: wire.AccessOperator, replaces: powering, expires: true},
-	actionReboot:     {newGoal: newGoal[Power], needsGuests: true, role: wire.AccessOperator, refusedDuring: []string{actionRestore}, expires: true},
+	actionReboot:     {newGoal: newGoal[Power], needsGuests: true, role: wire.AccessOperator, refusedDuring: []string{actionStop, actionRestore}, expires: true},
 	actionFailover:   {newGoal: newGoal[Failover], needsGuests: true, role: wire.AccessOperator, replaces: []string{actionFailover}, expires: true},
 	actionSwitchover: {newGoal: newGoal[Switch], needsGuests: true, role: wire.AccessOperator, waitsFor: []string{actionResize}, refusedDuring: movingOr(actionUnprotect, actionRestore), atOnce: 4},
 	actionFailback:   {newGoal: newGoal[Failback], needsGuests: true, role: wire.AccessOperator, replaces: []string{actionFailback}, waitsFor: []string{actionResize}, refusedDuring: []string{actionSwitchover, actionDrain, actionUnprotect, actionRestore}},
@@ -131,7 +131,8 @@ func replacement(task, older ledger.Task) []ledger.Task {
 	case len(kept) == 0 && older.Action != actionApply:
 		cancel := ledger.TaskCancel{Cause: ft.CauseReplaced, Text: "a newer request has replaced it with operation " + task.ID, AuditInfo: task.AuditInfo}
 		return []ledger.Task{{ID: older.ID, Cancel: &cancel}}
-	case task.Action == older.Action: // Both want the same, as when one guest is powered off during ftctl stop --all.
+	case task.Action == older.Action && !slices.Contains([]string{actionRestore, actionApply, actionProtectAll}, task.Action):
+		// Both want the same, as when one guest is powered off during ftctl stop --all.
 		return nil
 	}
 	return []ledger.Task{{ID: older.ID, Released: without(held, kept)}}

@@ -48,6 +48,9 @@ func TestConflicts(t *testing.T) {
 		{actionDrain, taskOn("t-old", actionSwitchover, "web"), "waits"},
 		{actionUnprotect, taskOn("t-old", actionProtect, "web"), "replaces"},
 		{actionUnprotect, taskOn("t-old", actionApply, "web"), "takes web"},
+		{actionRestore, taskOn("t-old", actionRestore, "db", "web"), "takes web"},
+		{actionApply, taskOn("t-old", actionApply, "db", "web"), "takes web"},
+		{actionReboot, taskOn("t-old", actionStop, "web"), "refused"},
 		{actionStop, taskOn("t-old", actionStart, "db", "web"), "takes web"},
 		{actionStop, taskOn("t-old", actionStop, "db", "web"), "beside"},
 	} {

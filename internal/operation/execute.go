@@ -139,7 +139,7 @@ func (s *Service) execute(leading, running context.Context, e *execution, task l
 		}
 		err = s.runInTurn(running, e, j)
 		e.hasRun.Store(true)
-		err = s.finish(leading, j, err)
+		err = s.finish(leading, j, err, e.hasBegun.Load() || j.isResumed)
 		task.State, task.Done = toJSON(j.saved), j.done
 		end.Value = json.RawMessage(toJSON(resultOf(goal)))
 	}
@@ -177,15 +177,16 @@ func (s *Service) runInTurn(ctx context.Context, e *execution, j *job) (err erro
 	}
 }
 
-// finish does what must follow a run, which has ended with err. It returns the error of the whole operation.
-func (s *Service) finish(ctx context.Context, j *job, err error) error {
+// finish does what must follow a run, which has ended with err. It returns the error of the whole operation. A job that has
+// only waited stops nothing, because the work on its guests belongs to another operation.
+func (s *Service) finish(ctx context.Context, j *job, err error, mayHaveBegun bool) error {
 	latest, _ := s.Task(j.task.ID) // If this host no longer leads, the steps fail too.
 	isCancelled := latest.Cancel != nil && err != nil
 	var stopErr error
 	if isCancelled && latest.Cancel.Cause == ft.CauseCancelled && latest.Cancel.Text != interruptedText {
 		stopErr = j.lowerRaisedCounts(ctx)
 	}
-	if isCancelled && latest.Cancel.StopsWork {
+	if isCancelled && latest.Cancel.StopsWork && mayHaveBegun {
 		stopErr = errors.Join(stopErr, s.stopWork(ctx, j, latest))
 	}
 	if stopErr != nil {

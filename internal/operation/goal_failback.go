@@ -2,6 +2,7 @@ package operation
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"ftagent/internal/cluster/api"
@@ -42,6 +43,9 @@ func (g *Failback) check(ctx context.Context, j *job) (changes bool, err error) 
 	}
 	destinations := map[string]ft.HostID{}
 	for _, m := range g.Plan.Moves {
+		if !slices.ContainsFunc(g.Guests, func(guest Guest) bool { return guest.Pair == m.Pair }) {
+			return false, &ft.Fault{Code: ft.FaultInput, Text: "a failback must name each guest that it moves"}
+		}
 		destinations[m.Pair] = m.To
 	}
 	for _, m := range now.Moves {

@@ -130,11 +130,12 @@ func (g *Power) runInTurns(ctx context.Context, j *job) {
 		g.Result.Failed = append(g.Result.Failed, name)
 	}
 	var pairs []ft.PairStatus
-	for _, guest := range g.Guests {
+	keys := map[string]string{} // by pair
+	for _, guest := range j.heldGuests() {
 		if _, p, err := j.find(guest); p == nil {
 			fail(guest.Name, cmp.Or(err, NotProtected(guest.Name)))
 		} else {
-			pairs = append(pairs, *p)
+			pairs, keys[p.Name] = append(pairs, *p), guest.key()
 		}
 	}
 	many := PowerMany{Do: g.Do, All: g.All, Turns: PowerTurns(j.status, pairs, g.Do), TurnTimeout: g.Wait}
@@ -145,6 +146,8 @@ func (g *Power) runInTurns(ctx context.Context, j *job) {
 		}
 		g.Result.Guests = append(g.Result.Guests, response)
 		j.sayDone(ctx, DescribePower(p.Called(), g.Do, response))
+		// A new leader must leave the guest alone, because it may have been started or stopped again. The others must not wait for that.
+		_ = j.save(ctx, keys[p.Name])
 	}
 	j.PowerInTurns(ctx, many)
 }

@@ -141,10 +141,7 @@ func (g *Restore) restoreGuest(ctx context.Context, j *job, guest Guest, one Res
 			return ft.RestoreProgress{}, err
 		}
 	}
-	one.beforeFinish = func(ctx context.Context) error {
-		j.saved.Begun = append(j.saved.Begun, guest.key())
-		return j.save(ctx)
-	}
+	one.beforeFinish = func(ctx context.Context) error { return j.markBegun(ctx, guest) }
 	one.beforeClose = func(ctx context.Context) error {
 		j.saved.Finished = append(j.saved.Finished, guest.key())
 		return j.save(ctx, guest.key())
@@ -179,7 +176,7 @@ func (j *job) resumeRestore(ctx context.Context, guest Guest, one *Restoration) 
 	case mayBeReplaced:
 		return exit.New(exit.Failed, fmt.Sprintf("no host reports the restore of %s any more; the guest has either its old data or the restored data", guest.Name), "ftctl status "+text.Shell(guest.Name))
 	}
-	if !one.Request.New && !mayBeReplaced && j.hasExpired() { // The operator no longer expects the guest to lose its recent writes.
+	if !one.Request.New && j.hasExpired() { // The operator no longer expects the guest to lose its recent writes.
 		return errExpired
 	}
 	return nil

@@ -68,7 +68,7 @@ func (g *Switch) SetsPreferredHost(s ft.Status, route planner.Route) bool {
 
 func (g *Switch) check(ctx context.Context, j *job) (changes bool, err error) {
 	pairs, err := j.findPairs()
-	if err == nil && len(pairs) != len(g.Routes) {
+	if err == nil && !slices.EqualFunc(pairs, g.Routes, func(p ft.PairStatus, route planner.Route) bool { return p.Name == route.Pair }) {
 		err = &ft.Fault{Code: ft.FaultInput, Text: "a switchover needs the route of each guest"}
 	}
 	if err != nil {
@@ -92,6 +92,9 @@ func (j *job) checkRoute(ctx context.Context, p ft.PairStatus, route planner.Rou
 		return nil
 	case route.Leaves != "": // A replica must be moved first.
 		return ErrorIfPaused(PauseOf(j.status))
+	}
+	if err := j.checkRoleForShared(ctx, p); err != nil {
+		return err
 	}
 	p = withDestination(p, route.To)
 	_, err := j.Cluster.StartFailover(api.DryRun(ctx), wire.FailoverRequest{Pair: p.Name, Switch: true, To: Target(p)})
@@ -210,7 +213,7 @@ func (r *Runner) RouteOf(ctx context.Context, s ft.Status, p ft.PairStatus, targ
 
 // preferCurrentHost makes a guest's host its preferred one. Any operator may do that with a switchover, so the step has the role admin.
 func (j *job) preferCurrentHost(ctx context.Context, route planner.Route) error {
-	request := wire.ProtectRequest{Guest: route.Guest, Hosts: wire.HostsSpec{Preferred: &route.To}, By: j.By}
+	request := wire.ProtectRequest{Guest: GuestOf(j.status, route.Pair).Name, Hosts: wire.HostsSpec{Preferred: &route.To}, By: j.By}
 	if _, err := j.Cluster.ChangeProtection(api.As(ctx, j.By, wire.AccessAdmin), request); err != nil {
 		return err
 	}

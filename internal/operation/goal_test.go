@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/operation/desired"
 	"ftagent/test/golden"
 )
 
@@ -35,5 +36,16 @@ func TestAMalformedGoalIsRefused(t *testing.T) {
 		if _, err := decodeGoal(test.action, []byte(test.goal)); err == nil {
 			t.Errorf("%s %s is accepted", test.action, test.goal)
 		}
+	}
+}
+
+func TestAResumedApplyMakesOnlyTheChangesThatWereShown(t *testing.T) {
+	web, db := desired.Change{Type: "guest", Name: "web"}, desired.Change{Type: "guest", Name: "db"}
+	goal := &ApplyFile{Changes: []desired.Change{web}}
+	if name := goal.unconfirmed([]desired.Change{web}); name != "" {
+		t.Errorf("%s counts as not shown", name)
+	}
+	if name := goal.unconfirmed([]desired.Change{web, db}); name != "db" {
+		t.Errorf("got %q, want db", name)
 	}
 }

@@ -98,8 +98,19 @@ func (j *job) beginOnce(ctx context.Context, g Guest, unknown string) error {
 	if slices.Contains(j.saved.Begun, g.key()) {
 		return exit.New(exit.Failed, fmt.Sprintf("%s: the leader has changed, and it is not known %s", g.Name, unknown), "ftctl status "+text.Shell(g.Name))
 	}
-	j.saved.Begun = append(j.saved.Begun, g.key())
-	return j.save(ctx)
+	return j.markBegun(ctx, g)
+}
+
+// markBegun saves that a step which cannot be undone is about to be made for a guest. It fails if a cancellation was committed first.
+func (j *job) markBegun(ctx context.Context, g Guest) error {
+	before := j.saved.Begun
+	j.saved.Begun = append(slices.Clone(before), g.key())
+	err := j.save(ctx)
+	if j.stored().Cancel != nil {
+		<-ctx.Done() // The cancellation is about to end it.
+		j.saved.Begun, err = before, ctx.Err()
+	}
+	return err
 }
 
 // noteDone records the result of a step.
@@ -118,21 +129,21 @@ func (j *job) sayDone(ctx context.Context, line string) {
 
 // heldGuests returns the guests of the goal that the task has not released.
 func (j *job) heldGuests() []Guest {
-	released := j.releasedGuests()
+	released := j.stored().Released
 	return slices.DeleteFunc(slices.Clone(j.goal.scope().Guests), func(g Guest) bool { return slices.Contains(released, g.key()) })
 }
 
-func (j *job) releasedGuests() []string {
-	if j.service == nil {
-		return nil
+// stored returns the job's task as the leader has it now.
+func (j *job) stored() (task ledger.Task) {
+	if j.service != nil {
+		task, _ = j.service.Task(j.task.ID) // A task that is only being checked is not stored.
 	}
-	task, _ := j.service.Task(j.task.ID) // A task that is only being checked is not stored.
-	return task.Released
+	return task
 }
 
 // checkHeld returns an error if a newer request has taken a guest from the task. name is that of the guest or of its pair.
 func (j *job) checkHeld(name string) error {
-	released := j.releasedGuests()
+	released := j.stored().Released
 	if len(released) == 0 {
 		return nil
 	}

@@ -55,8 +55,10 @@ func (o overruling) Operate(ctx context.Context, r wire.Operation) (wire.Operati
 
 // Restore implements api.Backend.
 func (o overruling) Restore(ctx context.Context, r wire.RestoreRequest) (wire.OperationResponse, error) {
-	response, err := o.Backend.Restore(ctx, r)
-	if err != nil || r.Do != wire.RestoreClose || api.IsDryRun(ctx) {
+	if r.Do != wire.RestoreClose || api.IsDryRun(ctx) {
+		return o.Backend.Restore(ctx, r)
+	}
+	if response, err := o.Backend.Restore(api.DryRun(ctx), r); err != nil {
 		return response, err
 	}
 	all, err := o.service.Tasks()
@@ -70,7 +72,10 @@ func (o overruling) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Op
 			updates = append(updates, ledger.Task{ID: task.ID, Cancel: new(cancelledBy(r.By, ""))})
 		}
 	}
-	return response, cmp.Or(err, o.service.cancelAll(ctx, updates))
+	if err = cmp.Or(err, o.service.cancelAll(ctx, updates)); err != nil {
+		return wire.OperationResponse{}, err
+	}
+	return o.Backend.Restore(ctx, r)
 }
 
 func describeCancelled(tasks []ledger.Task, verb string) string {

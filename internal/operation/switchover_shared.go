@@ -41,6 +41,9 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairStatus) error {
 	request.Start = startSpecOf(s, p.Protection.Start)
 	request.Hosts = wire.InheritedHosts(p.Protection.Hosts)
 	saved := SharedSwitch{Protection: request, Replicas: pair.Replicas, To: move.Host, SecondaryHost: secondaryHost, Prefer: r.Prefer}
+	if err := r.checkRoleForShared(ctx, p); err != nil {
+		return err
+	}
 	if err := r.noteSharedSwitch(ctx, &saved); err != nil {
 		return err
 	}
@@ -56,6 +59,17 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairStatus) error {
 		migrateErr = r.Migrate(ctx, plan, p.Primary.Host, request)
 	}
 	return errors.Join(migrateErr, r.protectAfterSwitch(ctx, saved, migrateErr == nil))
+}
+
+// checkRoleForShared returns an error if a guest is on shared storage, and the caller may not protect it again after its switchover.
+func (r *Runner) checkRoleForShared(ctx context.Context, p ft.PairStatus) error {
+	if !sharesDisks(p) {
+		return nil
+	}
+	if _, err := r.Cluster.Protect(ctx, wire.ProtectRequest{Guest: p.Called(), Kind: p.Mechanism, Check: true}); ft.HasCode(err, ft.FaultForbidden) {
+		return err
+	}
+	return nil
 }
 
 // SharedSwitch describes how a guest on shared storage is protected again after its switchover.
