@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -65,8 +66,9 @@ func (l *Controller) checkSpec(v *ft.View, spec ft.ReplicaSpec) error {
 		return noPair(v, spec.Pair)
 	case p != nil && !p.Mechanism.IsMirroredOrCOLO():
 		return badInput("%s is a %v pair, and only a mirrored guest or a COLO pair gets a replica", p.Name, p.Mechanism)
-	case p != nil && spec.HostRequired:
-		if err := leader.CheckNoUniqueCopy(v, p.Primary.UUID, spec.Host); err != nil {
+	// Until the guest's host has reported a new protection, the pair may consist only of an old replica.
+	case p != nil && cmp.Or(p.Primary, p.Off) != nil && spec.HostRequired:
+		if err := leader.CheckNoUniqueCopy(v, cmp.Or(p.Primary, p.Off).UUID, spec.Host); err != nil {
 			return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot get a replica on %s: %v", p.Called(), spec.Host, err)}
 		}
 	}
