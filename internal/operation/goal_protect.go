@@ -190,8 +190,9 @@ func (g *Protect) check(ctx context.Context, j *job) (changes bool, err error) {
 		return false, NeedsNewProcess(request.Guest, checked)
 	}
 	_, err = j.Cluster.Protect(api.DryRun(ctx), request)
-	if err == nil && p != nil && g.Spec.Count > 0 {
-		_, err = j.Cluster.WantReplicas(api.DryRun(ctx), wire.WantReplicas{Specs: []ft.ReplicaSpec{{Pair: p.Name, Count: g.Spec.Count}}})
+	if err == nil && p != nil && (g.Spec.Count > 0 || g.Spec.Host != "") {
+		spec := ft.ReplicaSpec{Pair: p.Name, Count: g.Spec.Count, Host: g.Spec.Host, HostRequired: g.Spec.Host != ""}
+		_, err = j.Cluster.WantReplicas(api.DryRun(ctx), wire.WantReplicas{Specs: []ft.ReplicaSpec{spec}})
 	}
 	// After CauseNoPair, a running operation has just unprotected the guest, so this one begins a new protection.
 	if IsPermanent(err) && ft.CauseOf(err) != ft.CauseNoPair {
