@@ -130,7 +130,10 @@ func (a *app) applyPlan(ctx context.Context, work *operation.Apply, goal *operat
 		return cmp.Or(a.Result(result, ""), error(failure))
 	case a.isDryRun:
 		const differs = true
-		return a.printAnswer(result, differs, func(p *ui.Page) { p.Linef("%s would be made\n"+ui.DryRun, changes) })
+		return a.printAnswer(result, differs, func(p *ui.Page) {
+			p.Linef("%s would be made", changes)
+			p.EndDryRun(a.workEstimate(ctx, work.PredictCopies(ctx)))
+		})
 	}
 	if err := a.askToConfirm(ctx, nothingChanged, "Make %s?", changes); err != nil {
 		return err

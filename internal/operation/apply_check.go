@@ -241,6 +241,30 @@ func (a *Apply) shortfallOf(ctx context.Context, step desired.GuestStep) *wire.R
 	return a.findShortfall(ctx, a.status, pair, request, step.Entry.Replicas.Value)
 }
 
+// PredictCopies returns the replicas that Run would create. The result is only informative, so it is incomplete after an error.
+func (a *Apply) PredictCopies(ctx context.Context) (work []ft.Work) {
+	steps := slices.DeleteFunc(slices.Clone(a.Plan.Guests), func(step desired.GuestStep) bool { return !step.RequestsReplicas })
+	if len(steps) == 0 {
+		return nil
+	}
+	s, _ := a.Cluster.Snapshot(ctx)
+	survey, _ := a.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{Stopped: true})
+	for _, step := range steps {
+		count := step.Entry.Replicas.Value
+		if step.Current.IsProtected() {
+			work = append(work, NewReplicas(ft.PairByName(s.Pairs, step.Current.Pair), MissingReplicas(a.status, new(a.pairOf(step)), count))...)
+			continue
+		}
+		isGuest := func(g wire.Protectable) bool { return g.Guest == step.Current.Name && g.Host == step.Current.Host }
+		if i := slices.IndexFunc(survey.Guests, isGuest); i >= 0 {
+			guest := survey.Guests[i]
+			guest.Kind = cmp.Or(step.Kind, guest.Kind)
+			work = append(work, ReplicasOf(&guest, WantedReplicas(a.status, nil, guest.Kind, count))...)
+		}
+	}
+	return work
+}
+
 // ShowNotes tells the operator about the side effects of the plan, such as the replicas and old copies that it deletes.
 func (a *Apply) ShowNotes(ctx context.Context) {
 	for _, step := range a.Plan.Unprotected {
