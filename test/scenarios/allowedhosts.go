@@ -56,7 +56,7 @@ func (m *hostsModel) ended(c *command) {
 // no host outside the allowed ones gets a copy of the guest.
 func (p *player) checkHosts(g *guest, s ft.Status) error {
 	m, status := &g.hosts, guestStatusIn(s, g)
-	if status.PreferredHost == "" || len(p.running) > 0 {
+	if status.PreferredHost == "" || p.isBusy() {
 		return nil
 	}
 	if m.requested != nil && !slices.Equal(*m.requested, status.AllowedHosts) {

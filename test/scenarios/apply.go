@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 )
 
@@ -15,10 +14,10 @@ import (
 // model expects the same result as from the plain command.
 const byApply = "--by-apply"
 
-// ftctl runs the command of a step on a host.
-func (p *player) ftctl(ctx context.Context, on ft.HostID, args Step) Result {
+// ftctl runs the command of a step in a process.
+func (p *player) ftctl(ctx context.Context, process Process, args Step) Result {
 	if !args.has(byApply) {
-		return p.world.Ftctl(ctx, on, args)
+		return p.world.Ftctl(ctx, process, args)
 	}
 	entry := "state: absent"
 	if args[0] == "protect" {
@@ -34,7 +33,7 @@ func (p *player) ftctl(ctx context.Context, on ft.HostID, args Step) Result {
 		return Result{Code: exit.Failed, Stderr: err.Error()}
 	}
 	answer := slices.DeleteFunc(slices.Clone(args), func(word string) bool { return word != "--yes" && word != "--dry-run" })
-	return p.world.Ftctl(ctx, on, append(applyCommand(file.Name()), answer...))
+	return p.world.Ftctl(ctx, process, append(applyCommand(file.Name()), answer...))
 }
 
 // applyCommand returns the arguments with which ftctl applies a file.

@@ -27,9 +27,16 @@ const (
 type command struct {
 	Result
 	args      Step
+	user      string // no other command has the same user
+	began     time.Time
 	took      time.Duration
 	done      chan struct{}
 	interrupt context.CancelFunc
+	kill      context.CancelFunc
+	// cancelledAt is when Ctrl-C was pressed.
+	cancelledAt time.Time
+	// isNearFault is true if a host was offline while the command ran, or the cluster had no time to notice a fault or a repair.
+	isNearFault bool
 	// calm is true if the cluster was calm when the command started. overlapped is true if another command, a virsh action or a
 	// fault occurred while the command ran.
 	calm, overlapped bool
@@ -61,7 +68,9 @@ func (c *command) errorOutput() (text string) {
 	return text
 }
 
-func (c *command) failed() bool { return c.Code != exit.Done && c.Code != exit.Interrupted }
+func (c *command) failed() bool {
+	return c.Code != exit.Done && c.Code != exit.Interrupted && c.Code != killed
+}
 
 func (c *command) undisturbed() bool { return c.calm && !c.overlapped }
 
@@ -70,6 +79,24 @@ func (p *player) run(args Step) *command {
 	c := p.begin(args)
 	p.end(c)
 	return c
+}
+
+// request runs the command of a step, and follows the advice in a refusal.
+func (p *player) request(args Step) *command {
+	mustSucceed := p.mustWork(args)
+	c := p.run(args)
+	if mustSucceed && c.failed() {
+		p.fail(found(Expectation, "nothing justifies a refusal, but %v", c))
+	}
+	p.last = c
+	p.followRefusal(c)
+	return c
+}
+
+// withFlag returns a command with a further flag.
+func withFlag(args Step, flag string) Step {
+	end := slices.Index(append(slices.Clone(args), "--"), "--")
+	return slices.Concat(args[:end], Step{flag}, args[end:])
 }
 
 // begin starts an ftctl command in the background, and adds --yes if the command changes something. If confirming would vouch
@@ -81,8 +108,7 @@ func (p *player) begin(args Step) *command {
 		answer = "--dry-run"
 	}
 	if changes(args) && !args.has(answer) {
-		end := slices.Index(append(slices.Clone(args), "--"), "--")
-		args = slices.Concat(args[:end], Step{answer}, args[end:])
+		args = withFlag(args, answer)
 	}
 	for _, g := range p.subjects(args) {
 		g.begins(args)
@@ -95,14 +121,21 @@ func (p *player) begin(args Step) *command {
 	}
 	p.fewerVoters = p.fewerVoters || args[0] == "voters"
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &command{args: args, done: make(chan struct{}), interrupt: cancel, calm: p.calm(), overlapped: len(p.running) > 0}
+	alive, kill := context.WithCancel(context.Background())
+	p.users++
+	c := &command{
+		args: args, user: fmt.Sprintf("user%d", p.users), began: time.Now(),
+		done: make(chan struct{}), interrupt: cancel, kill: kill, calm: p.calm(), overlapped: p.isBusy(),
+	}
+	if args.has("--dry-run") {
+		p.dryRuns = append(p.dryRuns, c)
+	}
 	p.overlap()
 	p.running = append(p.running, c)
 	go func() {
 		defer close(c.done)
-		began := time.Now()
-		c.Result = p.ftctl(ctx, on, args)
-		c.took = time.Since(began)
+		c.Result = p.ftctl(ctx, Process{On: on, User: c.user, Killed: alive.Done()}, args)
+		c.took = time.Since(c.began)
 	}()
 	return c
 }
@@ -195,7 +228,7 @@ func (p *player) end(c *command) {
 			p.fail(found(Answer, "ftctl %s did not exit in time", c.args))
 		}
 		if p.failure != nil || time.Since(began) > patience && c.args[0] != "forget" && p.blocksCommands() {
-			c.interrupt()
+			p.interrupt(c)
 		}
 	}
 }
@@ -226,12 +259,23 @@ func (p *player) collect() {
 		p.fail(c.check())
 		p.checkRefusalLoses(c)
 		p.checkFailback(c)
-		for _, g := range p.subjects(c.args) {
-			g.ended(c)
+		c.isNearFault = p.impaired() || c.began.Sub(p.disturbedAt) < noticedWithin
+		p.checkCancelled(c)
+		p.recordEffects(c)
+		if c.mayLeaveOperation() {
+			p.unwatched = append(p.unwatched, c)
 		}
-		p.followRule(c)
 		return true
 	})
+	p.collectUnwatched()
+}
+
+// recordEffects updates the model with what a command has done, or may have done.
+func (p *player) recordEffects(c *command) {
+	for _, g := range p.subjects(c.args) {
+		g.ended(c)
+	}
+	p.followRule(c)
 }
 
 // check returns a Finding if the command failed without a useful reason, or took too long to be refused.
@@ -256,16 +300,17 @@ func (p *player) overlap() {
 	}
 }
 
-// join waits for all running commands.
+// join waits for all running commands, and for a limited time for the operations that commands have left running.
 func (p *player) join() {
 	for len(p.running) > 0 {
 		p.end(p.running[0])
 	}
+	p.until(patience, func() bool { return !p.isBusy() || p.blocksCommands() })
 }
 
 func (p *player) interruptAll() {
 	for _, c := range p.running {
-		c.interrupt()
+		p.interrupt(c)
 	}
 	p.join()
 }

@@ -8,7 +8,7 @@ import (
 
 // plot returns, for each round of a random scenario, the choices to pick from. Purely random steps would rarely keep a host
 // offline during exactly the commands that matter, so many scenarios are built around that case. Every fourth scenario is about
-// guests that are shut off, every eighth about rollbacks, and every eighth about starts and resyncs.
+// guests that are shut off, every eighth about rollbacks, every eighth about starts and resyncs, and every sixteenth about clients.
 func (d *generator) plot(seed uint64) [][]choice {
 	if seed%4 == 0 {
 		return offPlot()
@@ -19,7 +19,10 @@ func (d *generator) plot(seed uint64) [][]choice {
 	if isAboutWindows(seed) {
 		return windowsPlot()
 	}
-	anything := slices.Concat(anything, missingParts, fullPools, breakdowns, cleanups, windows, startsWithoutAgent)
+	if isAboutClients(seed) {
+		return clientsPlot()
+	}
+	anything := slices.Concat(anything, clients, missingParts, fullPools, breakdowns, cleanups, windows, startsWithoutAgent)
 	if d.random.IntN(2) == 0 {
 		return slices.Repeat([][]choice{slices.Concat(anything, withLogs)}, 12)
 	}
@@ -123,14 +126,15 @@ func (d *generator) fill(steps, guest string) string {
 	return strings.ReplaceAll(steps, "G", guest)
 }
 
-// disturb randomly changes a leading ftctl command so that it is interrupted or runs in the background. Half of the commands
-// stay unchanged.
+// disturb randomly changes a leading ftctl command so that it follows its dry run, runs in the background, or is interrupted or
+// killed. Half of the commands run undisturbed.
 func (d *generator) disturb(steps string) string {
 	command, isCommand := strings.CutPrefix(steps, "ftctl ")
 	if !isCommand {
 		return steps
 	}
-	return []string{"ftctl ", "ftctl ", "ftctl ", "& ", "& ", "ctrl-c 0.01|0.3|1|3 "}[d.random.IntN(6)] + command
+	ways := []string{"ftctl ", "ftctl ", "preview ", "preview ", "& ", "& ", "ctrl-c 0.01|0.3|1|3 ", "kill-ftctl 0.01|0.3|1|3 "}
+	return ways[d.random.IntN(len(ways))] + command
 }
 
 // add appends semicolon-separated steps to the scenario, and picks one alternative of each word. A third of the faults hit a cluster

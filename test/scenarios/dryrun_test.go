@@ -15,14 +15,10 @@ import (
 
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/exit"
 )
 
 // This file compares the dry run of each command with its real run. What the real run does is observed on the hosts, and not
 // taken from ftctl.
-
-// dryRun is the check that a dry run changes nothing, and predicts the real run.
-const dryRun Check = "a dry run predicts the real run"
 
 // quietFor is how long the cluster must have had no event before all work of a command counts as done.
 const quietFor = 8 * time.Second
@@ -110,7 +106,7 @@ func compareRuns(t *testing.T, list List) {
 		var story transcript
 		world := newSimWorld(t, list, agentsLog(&story))
 		world.copyGiB = 1
-		p := &player{world: world, transcript: &story, skips: SkipsPass}
+		p := newPlayer(world, SkipsPass, &story)
 		defer p.interruptAll()
 		p.awaitLeader()
 		for _, step := range list {
@@ -119,6 +115,7 @@ func compareRuns(t *testing.T, list List) {
 			switch resolved, ok := p.resolve(step); {
 			case !ok || p.failure != nil:
 			case step[0] == "release":
+				p.endPauses()
 				p.liftControls()
 			case step[0] == "ftctl" && changes(resolved[1:]) && !step.has("--dry-run"):
 				p.compare(resolved[1:])
@@ -126,6 +123,7 @@ func compareRuns(t *testing.T, list List) {
 				p.play(resolved)
 			}
 		}
+		p.checkEvents()
 		outcome{list, story.String(), p.failure}.report(t)
 	})
 }
@@ -138,19 +136,16 @@ func (p *player) compare(args Step) {
 	}
 	p.until(noticedWithin, func() bool { return len(p.status().Guests) >= len(p.guests) })
 	before, events := p.placement(), p.lastEvent()
-	end := slices.Index(append(slices.Clone(args), "--"), "--")
-	dry := p.run(slices.Concat(args[:end], Step{"--dry-run"}, args[end:]))
+	dry := p.run(withFlag(args, "--dry-run"))
 	if !maps.Equal(before, p.placement()) || p.lastEvent() != events {
-		p.fail(found(dryRun, "ftctl %s has changed something", dry.args))
+		p.fail(found(DryRun, "ftctl %s has changed something", dry.args))
 	}
 	var actual *command
 	copies := p.countCopies(func() {
 		actual = p.run(args)
 		p.awaitQuiet()
 	})
-	if dry.failed() && !actual.failed() || !dry.failed() && actual.Code == exit.Refused {
-		p.fail(found(dryRun, "%v, but %v", dry, actual))
-	}
+	p.fail(checkPrediction(dry, actual))
 	promised := 0
 	for _, match := range promisedCopies.FindAllStringSubmatch(dry.Stdout, -1) {
 		gib, _ := strconv.Atoi(match[1])
@@ -158,12 +153,12 @@ func (p *player) compare(args Step) {
 	}
 	// Each guest has 1 GiB of data.
 	if copies > promised || copies < promised && !actual.failed() {
-		p.fail(found(dryRun, "ftctl %s announced %d GiB, and the real run copied %d GiB", dry.args, promised, copies))
+		p.fail(found(DryRun, "ftctl %s announced %d GiB, and the real run copied %d GiB", dry.args, promised, copies))
 	}
 	after := p.placement()
 	for _, g := range p.guests {
 		if before[g.uuid] != after[g.uuid] && !strings.Contains(dry.Stdout+dry.Stderr, g.name) {
-			p.fail(found(dryRun, "ftctl %s does not name %s, which changed from %s to %s", dry.args, g.name, before[g.uuid], after[g.uuid]))
+			p.fail(found(DryRun, "ftctl %s does not name %s, which changed from %s to %s", dry.args, g.name, before[g.uuid], after[g.uuid]))
 		}
 	}
 }

@@ -33,6 +33,7 @@ func (p *player) finish() {
 	p.dropDeleted()
 	p.fail(p.within(time.Minute, func() error { return p.checkStaleCopies(ft.Status{}) }))
 	p.fail(p.within(noticedWithin, p.checkDesiredStates))
+	p.awaitOperations()
 }
 
 // converge repairs all hosts, ends the operator's pauses and drains, and starts the guests that are shut off. It then checks
@@ -46,6 +47,8 @@ func (p *player) converge() {
 	p.awaitLeader()
 	p.join()
 	p.until(noticedWithin, p.calm)
+	p.endPauses()
+	p.awaitOperations()
 	p.liftControls()
 	p.liftRestrictions()
 	p.dissolve()
@@ -76,8 +79,8 @@ func (p *player) awaitLeader() {
 	}
 }
 
-// liftControls ends the pause, maintenance, drains and cordons that are in effect.
-func (p *player) liftControls() {
+// endPauses ends the pause and the round of maintenance, both of which wait for the operator.
+func (p *player) endPauses() {
 	controls := p.status().Controls
 	if controls == nil || p.failure != nil {
 		return
@@ -87,6 +90,14 @@ func (p *player) liftControls() {
 	}
 	if controls.Maintenance != nil {
 		p.run(Step{"maintain", "abort"})
+	}
+}
+
+// liftControls ends the drains and cordons that are in effect.
+func (p *player) liftControls() {
+	controls := p.status().Controls
+	if controls == nil || p.failure != nil {
+		return
 	}
 	for _, drain := range controls.Drains {
 		p.run(Step{"drain", drain.Target, "--abort"})

@@ -96,10 +96,10 @@ func (p *player) disturb() {
 	p.overlap()
 }
 
-// calm reports whether the cluster is undisturbed: no command is running, no guest hangs, there is a majority, and the cluster has had time to
+// calm reports whether the cluster is undisturbed: no command or operation is running, no guest hangs, there is a majority, and the cluster has had time to
 // notice the last fault or repair.
 func (p *player) calm() bool {
-	return len(p.running)+len(p.hung) == 0 && p.hasMajority(0) && time.Since(p.disturbedAt) >= noticedWithin
+	return !p.isBusy() && len(p.hung) == 0 && p.hasMajority(0) && time.Since(p.disturbedAt) >= noticedWithin
 }
 
 // hasMajority reports whether a leader could still be elected after losing the given number of additional hosts.

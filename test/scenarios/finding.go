@@ -22,6 +22,11 @@ const (
 	Lossless     Check = "advice that loses data comes last, and says how much"
 	DeadEnd      Check = "advice recovers a guest with the newest surviving data"
 	Allowed      Check = "a guest keeps to its allowed hosts, and keeps its preferred host"
+	Cancelled    Check = "no step begins after a cancellation"
+	Ends         Check = "every operation ends"
+	Recorded     Check = "each operation has one start event and one result event"
+	Once         Check = "no rollback is made twice"
+	DryRun       Check = "a dry run predicts the real run"
 	Expectation  Check = "a command does what is expected"
 )
 

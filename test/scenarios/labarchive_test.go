@@ -30,7 +30,7 @@ func (w *labWorld) startArchive(t *testing.T, checked *int) {
 	var log strings.Builder
 	stop := clock.Go(t.Context(), func(ctx context.Context) {
 		invite := []string{"archive", "invite", "far", "--all", "--config", site + "/ftagent.toml", "--out", site + "/far"}
-		for ctx.Err() == nil && w.Ftctl(ctx, Hosts[0], invite).Code != 0 {
+		for ctx.Err() == nil && w.Ftctl(ctx, Process{On: Hosts[0]}, invite).Code != 0 {
 			clock.Sleep(ctx, 2*time.Second)
 		}
 		archive := exec.CommandContext(ctx, "../lab/lab", "client", "sh", "-c", script, bin, site)

@@ -92,21 +92,35 @@ func newLabWorld(t *testing.T, list List) *labWorld {
 	return w
 }
 
-func (w *labWorld) Ftctl(ctx context.Context, on ft.HostID, args []string) Result {
+func (w *labWorld) Ftctl(ctx context.Context, process Process, args []string) Result {
 	if args[0] == "restore" {
 		w.rollbacks.Add(1)
 	}
 	var stdout, stderr strings.Builder
 	ftctl, _ := filepath.Abs("../../bin/ftctl")
-	socket := filepath.Join(w.dir, "run", string(on), "ftagent.sock")
+	socket := filepath.Join(w.dir, "run", string(process.On), "ftagent.sock")
 	c := exec.CommandContext(ctx, ftctl, append([]string{"--socket", socket}, args...)...)
 	c.Stdout, c.Stderr, c.WaitDelay = &stdout, &stderr, endsWithin
 	c.Dir = w.dir // for the files of a test boot
 	c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
-	c.Run()
+	c.Env = append(os.Environ(), "SUDO_USER="+process.User)
+	if c.Start() == nil {
+		exited := make(chan struct{})
+		go func() {
+			select {
+			case <-process.Killed:
+				c.Process.Kill()
+			case <-exited:
+			}
+		}()
+		c.Wait()
+		close(exited)
+	}
 	code := c.ProcessState.ExitCode()
 	if code < 0 && ctx.Err() != nil { // the signal has come before its handler
 		code = exit.Interrupted
+	} else if code < 0 && c.Process != nil {
+		code = killed
 	}
 	return Result{code, stdout.String(), stderr.String()}
 }

@@ -36,7 +36,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	withOlderLedger,
 	withArchive,
 	`guest GUEST HOST`,
-	`(ftctl|&|ctrl-c SECONDS|expect|simulated expect|await) .+`,
+	`(ftctl|preview|&|ctrl-c SECONDS|kill-ftctl SECONDS|expect|simulated expect|await) .+`,
 	`virsh GUEST (start|shutdown|destroy|managedsave|suspend|resume|autostart|define|domrename|undefine|attach|attach-live|detach)`,
 	`virsh GUEST (attach-config|detach-config|setmaxmem|write-image)`,
 	`(virsh GUEST start|kill GUEST) HOST`,

@@ -29,19 +29,21 @@ func asRun(args Step) Step {
 	return args
 }
 
+func isCommand(step Step) bool { return step[0] == "ftctl" || step[0] == "preview" || step[0] == "&" }
+
 // A scenario would mistake a mistyped command for one that is refused.
 func TestFtctlKnowsEachDrawnCommand(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(200) {
 		for _, step := range Draw(seed) {
-			if seen[step.String()] || step[0] != "ftctl" && step[0] != "&" {
+			if seen[step.String()] || !isCommand(step) {
 				continue
 			}
 			seen[step.String()] = true
 			c, rest, err := ctl.Command().Find(asRun(step[1:]))
 			must(t, err)
 			must(t, c.ParseFlags(rest))
-			if err := c.ValidateArgs(c.Flags().Args()); err != nil || !changes(step[1:]) {
+			if err := c.ValidateArgs(c.Flags().Args()); err != nil || !changes(step[1:]) && step[1] != "operations" {
 				t.Errorf("%s is no command that changes something: %v", step, err)
 			}
 		}
@@ -56,7 +58,7 @@ func TestEachCommandThatChangesSomethingIsDrawn(t *testing.T) {
 	root := ctl.Command()
 	for seed := range uint64(500) {
 		for _, step := range Draw(seed) {
-			if c, _, err := root.Find(asRun(step[1:])); err == nil && (step[0] == "ftctl" || step[0] == "&") {
+			if c, _, err := root.Find(asRun(step[1:])); err == nil && isCommand(step) {
 				drawn[c.CommandPath()] = true
 			}
 		}

@@ -41,6 +41,10 @@ type guest struct {
 	lossAccepted bool
 	// restoring is true if a rollback may still stop and start the guest, even though the ftctl command has exited.
 	restoring bool
+	// restoresLeft is the number of requested restores that have not been made. isRolledBack is true from a rollback until the
+	// guest runs again, which is when the restore counts as made.
+	restoresLeft int
+	isRolledBack bool
 	// lastComplete maps each host whose replica is complete, or was before its current resync, to the last version of the first
 	// image that it was seen to have.
 	lastComplete map[ft.HostID]uint64
@@ -97,6 +101,10 @@ func (g *guest) access(a Access) error {
 	if g.mayReturn && a.Host != g.primaryHost {
 		g.deleted, g.mayReturn = false, false
 	}
+	if g.isRolledBack {
+		g.isRolledBack = false
+		g.restoresLeft = max(g.restoresLeft-1, 0)
+	}
 	g.flushed[a.Image] = max(g.flushed[a.Image], a.Flushed)
 	g.primaryHost = a.Host
 	g.ranAt = time.Now()
@@ -133,6 +141,7 @@ func (g *guest) begins(args Step) {
 	case "restore":
 		g.lastComplete = nil
 		g.restoring = true
+		g.restoresLeft++
 		g.runs.request(false, true, false)
 	case "discard":
 		g.lastComplete = nil

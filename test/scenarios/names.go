@@ -38,9 +38,12 @@ func (p *player) resolve(step Step) (Step, bool) {
 	return resolved, !resolved.has("")
 }
 
-// named returns what a role stands for: a stored plan, a guest as HOST/DOMAIN, or a host. It returns an empty string if nothing
-// has the role.
+// named returns what a role stands for: a stored plan, an operation, a guest as HOST/DOMAIN, or a host. It returns an empty string if
+// nothing has the role.
 func (p *player) named(role string) string {
+	if role == "operation" {
+		return p.newestOperation()
+	}
 	if role == "plan" {
 		return planID.FindString(p.query("plan", "list", "--timeout", "1s").Stdout)
 	}

@@ -48,7 +48,7 @@ func (p *player) changeOff(g *guest, action Action) {
 		status := p.guestStatus(g)
 		return status.State == ft.ServiceOff && status.Host == g.primaryHost
 	}
-	if !p.playable("virsh", isOff) || !p.healthy(g.primaryHost) || len(p.running) > 0 || !p.hasMajority(0) {
+	if !p.playable("virsh", isOff) || !p.healthy(g.primaryHost) || p.isBusy() || !p.hasMajority(0) {
 		p.skip("virsh", "the guest is not off in a calm cluster")
 		return
 	}

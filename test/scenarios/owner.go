@@ -148,7 +148,7 @@ func (p *player) stop(g *guest, action Action) {
 
 // lacksOnlyItsAgent reports whether a guest writes to a replica, and nothing is wrong except that the agent of its host is dead.
 func (p *player) lacksOnlyItsAgent(g *guest) bool {
-	if !slices.Equal(p.outages, []outage{{g.primaryHost, StartAgent}}) || len(p.running)+len(p.hung) > 0 {
+	if !slices.Equal(p.outages, []outage{{g.primaryHost, StartAgent}}) || p.isBusy() || len(p.hung) > 0 {
 		return false
 	}
 	p.observe()
@@ -170,7 +170,7 @@ func (p *player) undefine(g *guest) {
 		return
 	}
 	g.deleted, g.mayReturn = true, true
-	alone := len(p.running) == 0 && !failingOver
+	alone := !p.isBusy() && !failingOver
 	reported := p.until(reportedWithin, func() bool {
 		s := p.status()
 		return s.Settled && guestStatusIn(s, g).Host != g.primaryHost

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/exit"
 )
 
 // player executes the steps of one scenario in the role of the operator, and checks the results.
@@ -35,6 +34,12 @@ type player struct {
 	// fewerVoters is true if a host may have been removed from the voters.
 	fewerVoters bool
 	running     []*command
+	// unwatched lists the commands that have exited, but whose operations may still be running.
+	unwatched []*command
+	dryRuns   []*command
+	users     int // the number of user names handed out for commands
+	// cancelledAt maps the ID of each cancelled operation to the time after which it must begin no step.
+	cancelledAt map[string]time.Time
 	rule        ruleModel
 	// last is the scenario's most recent command, which the steps expect and await refer to.
 	last  *command
@@ -50,10 +55,14 @@ type player struct {
 	failure error
 }
 
+func newPlayer(world World, skips Skips, transcript io.Writer) *player {
+	return &player{world: world, transcript: transcript, skips: skips, cancelledAt: map[string]time.Time{}}
+}
+
 // Play plays the steps of a scenario and then the final phase, and writes what happens to transcript. It returns the steps that
 // it has played and the first error, which is a Finding, ErrSkipped or a failure of the world itself.
 func Play(world World, list List, skips Skips, transcript io.Writer) (List, error) {
-	p := &player{world: world, transcript: transcript, skips: skips}
+	p := newPlayer(world, skips, transcript)
 	defer p.interruptAll()
 	p.awaitLeader()
 	for i, step := range list {
@@ -71,11 +80,11 @@ func Play(world World, list List, skips Skips, transcript io.Writer) (List, erro
 		}
 	}
 	p.step = nil
-	if p.skipFinalPhase {
-		return list, nil
+	if !p.skipFinalPhase {
+		p.logf("final phase")
+		p.finish()
 	}
-	p.logf("final phase")
-	p.finish()
+	p.checkEvents()
 	return list, p.failure
 }
 
@@ -85,23 +94,15 @@ func (p *player) play(s Step) {
 	case "guest":
 		p.create(s[1], ft.HostID(s[2]))
 	case "ftctl":
-		mustSucceed := p.mustWork(s[1:])
-		c := p.run(s[1:])
-		if mustSucceed && c.failed() {
-			p.fail(found(Expectation, "nothing justifies a refusal, but %v", c))
-		}
-		p.last = c
-		p.followRefusal(c)
+		p.request(s[1:])
+	case "preview":
+		p.preview(s[1:])
 	case "&":
 		p.last = p.begin(s[1:])
 	case "ctrl-c":
-		c := p.begin(s[2:])
-		p.sleep(seconds(s[1]))
-		c.interrupt()
-		p.end(c)
-		if s[2] == "switch" && c.Code == exit.Interrupted {
-			p.switchInterruptedAt = time.Now()
-		}
+		p.interruptAfter(seconds(s[1]), s[2:])
+	case "kill-ftctl":
+		p.killAfter(seconds(s[1]), s[2:])
 	case "join":
 		p.join()
 	case "expect":
@@ -184,7 +185,7 @@ func (p *player) observe() {
 		for _, a := range p.world.Accesses(g.uuid) {
 			if a.RolledBack {
 				p.fail(p.restoredOn(g, a.Host))
-				g.rolledBackTo(a.Host, a.Flushed)
+				p.fail(g.rolledBackTo(a.Host, a.Flushed))
 				continue
 			}
 			if g.retired[a.Host].isUnmarked && !p.calm() {
@@ -234,7 +235,7 @@ func (p *player) until(limit time.Duration, holds func() bool) bool {
 
 // query runs a read-only ftctl command.
 func (p *player) query(args ...string) Result {
-	return p.world.Ftctl(context.Background(), p.operatorHost(), args)
+	return p.world.Ftctl(context.Background(), Process{On: p.operatorHost()}, args)
 }
 
 // logf writes a line with a timestamp to the transcript.

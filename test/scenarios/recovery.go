@@ -43,6 +43,7 @@ func (r survivingData) exist() bool { return r.hasCopy || r.point.Exists }
 func (p *player) recoverAll() {
 	p.awaitLeader()
 	p.until(noticedWithin, p.calm)
+	p.endPauses()
 	p.liftControls()
 	p.dissolve()
 	for _, g := range p.living() {

@@ -22,15 +22,24 @@ var rollbacks = []choice{
 	{2, duringRollback + "off|cut @G.1|@leader; wait 20; join ... mend @away.1"},
 	{2, duringRollback + "restart-agent|restart-libvirt|kill-relay NEAR; wait 20; join"},
 	{4, duringRollback + "ftctl switch|unprotect|start|failover|verify G; wait 20; join"},
+	{3, duringRollback + "ftctl cancel @operation; wait 20; join"},
+	{2, duringRollback + "kill-agent @leader; wait 1|8; mend @away.1; wait 20; join"},
+	{1, "kill-ftctl 0.3|1|3|5 restore G --in-place --shutdown-wait 2s; join"},
 	{2, duringRollback + "virsh G start|start|define|undefine; wait 20; join"},
 }
 
 // rolledBackTo records that the disks on host were rolled back to version, so no copy with the state before the rollback may
-// run any more. A rollback of an abandoned copy, outside the primary host, changes nothing.
-func (g *guest) rolledBackTo(host ft.HostID, version uint64) {
+// run any more. A rollback of an abandoned copy, outside the primary host, changes nothing. It returns an error if the
+// guest has already run after each rollback that was requested, because this one then discards its new writes.
+func (g *guest) rolledBackTo(host ft.HostID, version uint64) error {
+	if g.restoresLeft == 0 && !g.deleted {
+		return found(Once, "%s is rolled back on %s, although it has run since the last rollback that was requested", g.name, host)
+	}
+	g.isRolledBack = true
 	for image := range g.flushed {
 		if host == g.primaryHost {
 			g.flushed[image] = version
 		}
 	}
+	return nil
 }

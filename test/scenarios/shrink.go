@@ -3,7 +3,7 @@ package scenarios
 import "slices"
 
 // Shrink returns a shorter scenario for which fails is still true. It removes ever smaller runs of steps until no single step
-// can be removed. It then tries to turn each background or interrupted command into a plain one.
+// can be removed. It then tries to turn each previewed, background, interrupted or killed command into a plain one.
 func Shrink(list List, fails func(List) bool) List {
 	for size := len(list) / 2; size > 1; size /= 2 {
 		list = withoutRuns(list, size, fails)
@@ -15,9 +15,9 @@ func Shrink(list List, fails func(List) bool) List {
 	for i, step := range list {
 		plainer := slices.Clone(list)
 		switch step[0] {
-		case "&":
+		case "&", "preview":
 			plainer[i] = append(Step{"ftctl"}, step[1:]...)
-		case "ctrl-c":
+		case "ctrl-c", "kill-ftctl":
 			plainer[i] = append(Step{"ftctl"}, step[2:]...)
 		default:
 			continue

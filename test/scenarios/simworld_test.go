@@ -2,16 +2,20 @@ package scenarios
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/base/statefile"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl"
@@ -136,19 +140,48 @@ func (w *simWorld) close() {
 	time.Sleep(10 * time.Minute) // the last probes, back-offs and idle connections outlive the agents
 }
 
-func (w *simWorld) Ftctl(ctx context.Context, on ft.HostID, args []string) Result {
-	process, exit := context.WithCancel(context.Background())
-	defer exit()
+func (w *simWorld) Ftctl(ctx context.Context, process Process, args []string) Result {
+	alive, exit := context.WithCancel(context.Background())
+	ctx, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	host := w.hosts[process.On]
+	var mu sync.Mutex
+	var conns []net.Conn
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := host.dial(ctx, network, address)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil && alive.Err() != nil {
+			return nil, errors.Join(net.ErrClosed, conn.Close())
+		}
+		if err == nil {
+			conns = append(conns, conn)
+		}
+		return conn, err
+	}
+	// Close the connections before the command is interrupted, so that a killed command sends nothing more.
+	defer func() {
+		exit()
+		mu.Lock()
+		defer mu.Unlock()
+		for _, conn := range conns {
+			conn.Close()
+		}
+	}()
 	var stdout, stderr transcript
-	code := ctl.Run(ctx, ctl.Options{
-		Args: args, Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr, By: "ann", ConfigFile: "/nonexistent",
-		Connect: func(target ctl.Target) (ctl.Cluster, error) {
-			client, err := w.hosts[on].client(target.Timeout)
-			if err == nil {
-				context.AfterFunc(process, client.Close)
-			}
-			return client, err
-		},
-	})
-	return Result{code, stdout.String(), stderr.String()}
+	exited := make(chan int, 1)
+	go func() {
+		exited <- ctl.Run(ctx, ctl.Options{
+			Args: args, Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr, By: process.User, ConfigFile: "/nonexistent",
+			Connect: func(target ctl.Target) (ctl.Cluster, error) {
+				return api.NewClient(api.Options{Socket: host.socket(), Timeout: target.Timeout, Dial: dial})
+			},
+		})
+	}()
+	select {
+	case code := <-exited:
+		return Result{code, stdout.String(), stderr.String()}
+	case <-process.Killed:
+		return Result{killed, stdout.String(), stderr.String()}
+	}
 }

@@ -33,7 +33,7 @@ var (
 	passiveSteps = []string{"with", "wait", "expect", "await", "join", "advice", "survive", "resyncing"}
 	// activeSteps are commands, repairs, and steps that consist of several events.
 	activeSteps = []string{
-		"guest", "ftctl", "&", "ctrl-c", "virsh", "allow-start", "sweep", "converge", "recover", "mend", "regain", "release",
+		"guest", "ftctl", "preview", "&", "ctrl-c", "kill-ftctl", "virsh", "allow-start", "sweep", "converge", "recover", "mend", "regain", "release",
 		"without", "prove", "prove-rack", "disaster", "lose-majority", "sole-voter",
 	}
 )

@@ -13,8 +13,8 @@ var Hosts = []ft.HostID{"host-a", "host-b", "host-c", "host-d", "host-e"}
 
 // World is a cluster on which a scenario is played. Only Ftctl is called concurrently.
 type World interface {
-	// Ftctl runs ftctl on a host. Cancelling ctx has the effect of Ctrl-C.
-	Ftctl(ctx context.Context, on ft.HostID, args []string) Result
+	// Ftctl runs ftctl. Cancelling ctx has the effect of Ctrl-C.
+	Ftctl(ctx context.Context, process Process, args []string) Result
 	// Act performs an action on a guest, as an operator would. An error means that the action was refused, which is normal in a
 	// scenario.
 	Act(on ft.HostID, uuid string, action Action, argument string) error
@@ -31,6 +31,14 @@ type World interface {
 	// Damage returns any problem that the world itself has detected, such as a panic or a block that was read back with the
 	// wrong content.
 	Damage() error
+}
+
+// Process says where and by whom ftctl is run.
+type Process struct {
+	On   ft.HostID
+	User string
+	// Killed is closed to kill the process, which then sends nothing more. It may be nil.
+	Killed <-chan struct{}
 }
 
 // Result is the exit code and output of a command.
