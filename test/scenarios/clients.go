@@ -85,7 +85,8 @@ func (p *player) isBusy() bool { return len(p.running)+len(p.unwatched) > 0 }
 
 // mayLeaveOperation reports whether a command has exited without the result of its operation.
 func (c *command) mayLeaveOperation() bool {
-	return changes(c.args) && !c.args.has("--dry-run") && slices.Contains([]int{killed, exit.Unavailable, exit.Interrupted}, c.Code)
+	lacksResult := c.Code == killed || c.Code == exit.Unavailable || c.Code == exit.Interrupted
+	return lacksResult && changes(c.args) && !c.args.has("--dry-run")
 }
 
 // collectUnwatched forgets the commands in p.unwatched whose operations have ended.
