@@ -65,11 +65,11 @@ func (w *simWorld) NewestPoint(uuid string) Point {
 var restoredImage = regexp.MustCompile(`^(g\d)x*-vda(-\d+)?\.qcow2$`)
 
 // uuidInName matches the part of a UUID that a replica's image gets if another guest's image has its path.
-var uuidInName = regexp.MustCompile(`-[0-9a-f]{8}\.qcow2$`)
+var uuidInName = regexp.MustCompile(`-[0-9a-f]{8}(\.qcow2|\.raw)$`)
 
 // imageName returns the name by which the model knows an image. A restore gives the first disk a new file, and a replica's file may
 // have another name than the guest's. Both keep the original name in the model.
 func imageName(file string) string {
-	name := uuidInName.ReplaceAllString(path.Base(file), ".qcow2")
+	name := uuidInName.ReplaceAllString(path.Base(file), "$1")
 	return restoredImage.ReplaceAllString(name, "$1.qcow2")
 }
