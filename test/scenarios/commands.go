@@ -124,7 +124,7 @@ func (p *player) begin(args Step) *command {
 	alive, kill := context.WithCancel(context.Background())
 	p.users++
 	c := &command{
-		args: args, user: fmt.Sprintf("user%d", p.users), began: time.Now(),
+		args: args, user: fmt.Sprint(userPrefix, p.users), began: time.Now(),
 		done: make(chan struct{}), interrupt: cancel, kill: kill, calm: p.calm(), overlapped: p.isBusy(),
 	}
 	if args.has("--dry-run") {

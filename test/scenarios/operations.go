@@ -15,6 +15,9 @@ import (
 // This file checks the operations against the events. Each command is run by a user of its own, so the author of an event shows
 // which command has caused it.
 
+// userPrefix begins the name of each command's user.
+const userPrefix = "user"
+
 // cancelledWithin is how long a cancellation may take to reach the operation, if no fault has occurred.
 const cancelledWithin = 2 * time.Second
 
@@ -136,13 +139,22 @@ func (p *player) checkEvents() {
 		return
 	}
 	for _, o := range slices.DeleteFunc(all, isRunning) {
-		p.fail(p.checkEventsOf(o, slices.DeleteFunc(slices.Clone(events), func(e ft.Event) bool { return userOf(e.By) != userOf(o.By) })))
+		p.fail(p.checkEventsOf(o, slices.DeleteFunc(slices.Clone(events), func(e ft.Event) bool { return !mayBelongTo(o, e) })))
 	}
 	for _, c := range p.dryRuns {
 		if i := slices.IndexFunc(events, func(e ft.Event) bool { return c.isAuthor(e.By) }); i >= 0 {
 			p.fail(found(DryRun, "ftctl %s has left the event %q", c.args, events[i].Text))
 		}
 	}
+}
+
+// mayBelongTo reports whether an event may be one of an operation. The automatic operations have the same author and run at the same
+// time, so only their own start and result can be attributed to them.
+func mayBelongTo(o wire.OperationStatus, e ft.Event) bool {
+	if !strings.HasPrefix(o.By, userPrefix) {
+		return strings.HasPrefix(e.Text, "the request to "+o.Text+" ") && e.By == o.By
+	}
+	return userOf(e.By) == userOf(o.By)
 }
 
 // checkEventsOf checks an operation that has ended against the events of its author. A command runs its operations one after another.
