@@ -181,11 +181,16 @@ func (s *Service) runInTurn(ctx context.Context, e *execution, j *job) (err erro
 func (s *Service) finish(ctx context.Context, j *job, err error) error {
 	latest, _ := s.Task(j.task.ID) // If this host no longer leads, the steps fail too.
 	isCancelled := latest.Cancel != nil && err != nil
+	var stopErr error
+	if isCancelled && latest.Cancel.Cause == ft.CauseCancelled && latest.Cancel.Text != interruptedText {
+		stopErr = j.lowerRaisedCounts(ctx)
+	}
 	if isCancelled && latest.Cancel.StopsWork {
-		if err := s.stopWork(ctx, j, latest); err != nil {
-			j.Report.Warn("some of its work may continue, because %v", err)
-			j.noteDone(ctx, "some of its work may continue")
-		}
+		stopErr = errors.Join(stopErr, s.stopWork(ctx, j, latest))
+	}
+	if stopErr != nil {
+		j.Report.Warn("some of its work may continue, because %v", stopErr)
+		j.noteDone(ctx, "some of its work may continue")
 	}
 	if err := j.recoverSharedSwitch(ctx); err != nil {
 		j.Report.Warn("%s is not protected, because %v", j.saved.Shared.Protection.Guest, err)
@@ -223,7 +228,7 @@ func (s *Service) storeResult(ctx context.Context, term ft.Term, task ledger.Tas
 	for ctx.Err() == nil && s.leader.Term() == term {
 		err := s.store(ctx, task)
 		if err == nil {
-			s.log.Info().Str("operation", task.ID).Str("what", task.Text).Bool("failed", task.Error != nil).Msg("operation ended")
+			s.log.Info().Str("operation", task.ID).Str("what", task.Text).Interface("error", task.Error).Msg("operation ended")
 			return true
 		}
 		s.log.Debug().Err(err).Str("operation", task.ID).Msg("the result of an operation is not in the cluster state yet")
