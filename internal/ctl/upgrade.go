@@ -15,11 +15,12 @@ func (a *app) finishUpgradeCommand() *cobra.Command {
 		Short: "Switch an upgraded cluster to the newest format of its state",
 		Long: `Completes an upgrade of ftagent. After an upgrade, the cluster state stays in a format that the
 previous version can read, so that you can roll any host back. This command switches to the newest
-format, which new features may need. Guests keep running.
+format, in which the leader stores all operations. Guests keep running.
 
 The command cannot be undone, so do not roll a voter back afterwards. It is refused while a voter is
-down or has not been upgraded. "ftctl status" shows when to run it. A new cluster does not need it.`,
-		Example: `  ftctl cluster finish-upgrade --dry-run   check that all voters are ready
+down, or a host has not been upgraded. "ftctl status" shows when to run it. A new cluster does not
+need it.`,
+		Example: `  ftctl cluster finish-upgrade --dry-run   check that all hosts are ready
   ftctl cluster finish-upgrade`,
 		Args: noArgs,
 	}), a.finishUpgrade)

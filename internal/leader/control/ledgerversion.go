@@ -30,6 +30,9 @@ const (
 	versionQueryTimeout = time.Second
 )
 
+// needsUpgrade is the reason why a host cannot become a voter if its agent does not support the ledger's version.
+const needsUpgrade = "its agent must be upgraded to read the cluster state"
+
 // Ledgers summarises what the other voters report about their agents and their copies of the ledger.
 type Ledgers struct {
 	Unable  []ft.HostID // the voters whose agents cannot read the version of the leader's ledger
@@ -40,8 +43,9 @@ type Ledgers struct {
 	Ahead ft.HostID
 }
 
-// raiseToMinimum gives the ledger a version at which this host can lead. A new cluster starts with the newest version if its
-// voters support that. It returns an error if the version is still too low, and this host must then write nothing.
+// raiseToMinimum gives the ledger a version at which this host can lead. A new cluster starts with the newest version, unless a
+// voter answers that it does not support that. It returns an error if the version is still too low, and this host must then
+// write nothing.
 //
 // Leadership goes to another voter instead if raising would overwrite that voter's more complete ledger, or if its agent could
 // not read the result.

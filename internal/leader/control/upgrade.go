@@ -1,8 +1,10 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"ftagent/internal/base/text"
@@ -30,11 +32,7 @@ func (b API) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Ope
 	if version >= ft.LedgerNewest {
 		return finished, nil
 	}
-	voters := l.changer.voterSet()
-	if err := l.checkReported(voters, voters.Want...); err != nil {
-		return wire.OperationResponse{}, err
-	}
-	if err := MayFinishUpgrade(voters, version); err != nil {
+	if err := l.checkUpgraded(version); err != nil {
 		return wire.OperationResponse{}, err
 	}
 	if err := api.StopDryRun(ctx); err != nil {
@@ -47,14 +45,24 @@ func (b API) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Ope
 	return finished, nil
 }
 
+// checkUpgraded is MayFinishUpgrade for this leader. It also returns an error while a live host has not reported its version.
+func (l *Controller) checkUpgraded(version int) error {
+	voters := l.changer.voterSet()
+	l.mu.Lock()
+	alive := slices.Sorted(maps.Keys(l.members.alive))
+	l.mu.Unlock()
+	return cmp.Or(l.checkReported(voters, slices.Concat(voters.Want, alive)...), MayFinishUpgrade(voters, version))
+}
+
 // MayFinishUpgrade returns nil if a leader may raise its ledger from the given version to the newest one. Every host that has a
-// copy of the ledger, or is about to get one, must be online and run an agent that can read the newest version. None may have a
-// newer ledger than the leader.
+// copy of the ledger, or is about to get one, must be online. Every host that is online must run an agent that can read the newest
+// version, because an older agent cannot forward the requests that need it. No host may have a newer ledger than the leader.
 func MayFinishUpgrade(voters leader.VoterSet, version int) error {
-	hosts := slices.Clone(voters.Want)
+	withLedger := slices.Clone(voters.Want)
 	for _, server := range voters.Servers {
-		hosts = append(hosts, server.Host)
+		withLedger = append(withLedger, server.Host)
 	}
+	hosts := slices.AppendSeq(slices.Clone(withLedger), maps.Keys(voters.Hosts))
 	slices.Sort(hosts)
 	var unable, absent, ahead []ft.HostID
 	for _, host := range slices.Compact(hosts) {
@@ -64,15 +72,15 @@ func MayFinishUpgrade(voters leader.VoterSet, version int) error {
 		case reported.Applies < ft.LedgerNewest:
 			unable = append(unable, host)
 		// Has is the version of the voter's ledger.
-		case reported.Has > version:
+		case reported.Has > version && slices.Contains(withLedger, host):
 			ahead = append(ahead, host)
 		}
 	}
 	switch {
 	case len(unable) > 0:
 		return &ft.Fault{
-			Code: ft.FaultRefused, NotApplied: true, Hint: "upgrade ftagent on that voter",
-			Text: "the upgrade cannot be finished while a voter has not been upgraded: " + text.List(unable),
+			Code: ft.FaultRefused, NotApplied: true, Hint: "upgrade ftagent on that host",
+			Text: "the upgrade cannot be finished while a host has not been upgraded: " + text.List(unable),
 		}
 	case len(absent) > 0:
 		remove := "ftctl voters remove"
@@ -94,10 +102,7 @@ func MayFinishUpgrade(voters leader.VoterSet, version int) error {
 
 // canFinishUpgrade reports whether the only thing left to do in an upgrade is an operator's FinishUpgrade.
 func (l *Controller) canFinishUpgrade(own ledger.Ledger) bool {
-	if own.Version >= ft.LedgerNewest {
-		return false
-	}
-	return MayFinishUpgrade(l.changer.voterSet(), own.Version) == nil
+	return own.Version < ft.LedgerNewest && l.checkUpgraded(own.Version) == nil
 }
 
 // isNewCluster reports whether the cluster has never run another version, so that there is nothing to roll back to. A ledger that

@@ -22,7 +22,8 @@ func TestWhenAnUpgradeMayBeFinished(t *testing.T) {
 		hosts reports
 		want  string
 	}{
-		{"only a host without a ledger is older", reports{"stays": upgraded, "comes": upgraded, "goes": upgraded, "other": older}, "<nil>"},
+		{"only a host without a ledger is older", reports{"stays": upgraded, "comes": upgraded, "goes": upgraded, "other": older}, "has not been upgraded: other"},
+		{"all are upgraded", reports{"stays": upgraded, "comes": upgraded, "goes": upgraded, "other": {Applies: ft.LedgerNewest}}, "<nil>"},
 		{"a future and a former voter are older", reports{"stays": upgraded, "comes": older, "goes": {}}, "has not been upgraded: comes, goes"},
 		{"a voter is down", reports{"stays": upgraded, "goes": upgraded}, "not known: comes"},
 		{"the leader's ledger is incomplete", reports{"stays": upgraded, "comes": upgraded, "goes": ahead}, "goes has a more complete cluster state"},

@@ -146,7 +146,8 @@ func (s *voterChanger) raiseTerm(ctx context.Context) error {
 // voterSet returns what this leader knows about the actual and the wanted voters, and about the ledger of each live host. If
 // the ledger names no voters, the current ones are the wanted ones.
 func (s *voterChanger) voterSet() leader.VoterSet {
-	set := leader.VoterSet{Self: s.Host, Servers: s.Voter.Servers(), Want: s.Voter.Ledger().Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.Voter.Applied(), Cannot: map[ft.HostID]string{}}
+	own := s.Voter.Ledger()
+	set := leader.VoterSet{Self: s.Host, Servers: s.Voter.Servers(), Want: own.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.Voter.Applied(), Cannot: map[ft.HostID]string{}}
 	if len(set.Want) == 0 {
 		for _, server := range set.Servers {
 			set.Want = append(set.Want, server.Host)
@@ -169,6 +170,8 @@ func (s *voterChanger) voterSet() leader.VoterSet {
 			set.Cannot[h] = why
 		} else if refusal := s.refused[h]; refusal.reason != "" && time.Since(refusal.at) < refusalCooldown {
 			set.Cannot[h] = refusal.reason
+		} else if state.ServerID == "" && state.Applies < own.Version {
+			set.Cannot[h] = needsUpgrade
 		}
 	}
 	set.Hosts[s.Host] = s.LedgerState()

@@ -130,6 +130,8 @@ func (l *Controller) votersAfter(c wire.VotersChange) ([]ft.HostID, error) {
 			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not up, so it cannot get the cluster state", h), Hint: "start its agent"}
 		case wire.IsUnsupported(state):
 			return nil, wire.Unsupported(h)
+		case state.Applies < l.Voter.Ledger().Version:
+			return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot vote, because %s", h, needsUpgrade), Hint: "upgrade ftagent on that host"}
 		}
 		want = append(want, h)
 	}
