@@ -164,6 +164,7 @@ func TestFindings(t *testing.T) {
 			},
 			want: []string{"error libvirt host-c"}, text: "libvirt.socket",
 		},
+		{name: "an upgrade to finish", do: func(r *wire.Round, _ func(int) *wire.Checkup) { r.Status.CanFinishUpgrade = true }, want: []string{"note version-unfinished"}, text: "finish-upgrade"},
 		{name: "an upgrade under way", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(5).Version = "1.1.0" }, want: []string{"warning version-agent"}, text: "1.1.0 on host-f"},
 		{
 			name: "other libvirt, driver and CPU", do: func(_ *wire.Round, c func(int) *wire.Checkup) {

@@ -121,12 +121,20 @@ func reportIfDifferent(r *examination, valueOf func(wire.Checkup) string, f Find
 }
 
 // checkVersions reports differences between the hosts in the agent's version, the hypervisor's version and the libvirt driver.
+// It also reports an upgrade that only remains to be finished.
 func checkVersions(r *examination) []Finding {
 	all := reportIfDifferent(r, func(c wire.Checkup) string { return c.Version }, Finding{
 		Code: "version-agent", Severity: Warning, What: "the agents have different versions",
 		Why: "Adjacent versions work together during an upgrade. If the upgrade is not finished, hosts may not understand each other's orders.",
 		Do:  "finish the upgrade: see \"Upgrade the hosts\" in man 7 ftagent",
 	})
+	if r.Status != nil && r.Status.CanFinishUpgrade {
+		all = append(all, Finding{
+			Code: "version-unfinished", Severity: Note, What: "the agents are upgraded, but the upgrade is not finished",
+			Why: "Until it is, you can roll back, but an operation ends with its command, or with its leader.",
+			Do:  "when you are sure that you will not roll back, run ftctl cluster finish-upgrade",
+		})
+	}
 	all = append(all, reportIfDifferent(r, exceptWitnesses(func(c wire.Checkup) string { return c.Hypervisor }), Finding{
 		Code: "version-libvirt", Severity: Note, What: "the hosts have different hypervisors",
 		Why: "Guests can only migrate from an older libvirt or QEMU to a newer one, so some moves may be refused.",
