@@ -132,7 +132,7 @@ func (s *Service) execution(id string) *execution {
 // Operations implements api.Operator.
 func (s *Service) Operations(context.Context) (wire.OperationList, error) {
 	all, err := s.Tasks()
-	list := wire.OperationList{Version: 1, Operations: []wire.OperationStatus{}}
+	list := wire.OperationList{Version: 1, Operations: []wire.OperationStatus{}, Incomplete: !s.leader.CanStoreTasks()}
 	for _, task := range all {
 		list.Operations = append(list.Operations, s.StatusOf(task))
 	}

@@ -12,11 +12,18 @@ import (
 const endedOperationsMax = 10
 
 // Operations prints the running operations, and then the ended ones, each group newest first.
-func (p *Page) Operations(all []wire.OperationStatus) {
-	if len(all) == 0 {
-		p.Linef("no operation has been requested yet")
-		return
+func (p *Page) Operations(list wire.OperationList) {
+	if len(list.Operations) > 0 {
+		p.operationTable(list.Operations)
 	}
+	if list.Incomplete {
+		p.Linef("the operations of ftctl are not listed until you run ftctl cluster finish-upgrade")
+	} else if len(list.Operations) == 0 {
+		p.Linef("no operation has been requested yet")
+	}
+}
+
+func (p *Page) operationTable(all []wire.OperationStatus) {
 	running, ended := summary.SplitOperations(all)
 	ended, more := firstRows(p, ended, endedOperationsMax)
 	g := p.grid("ID", "STATE", "REQUEST", "WHEN", "BY", "DETAIL")

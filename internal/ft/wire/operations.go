@@ -57,6 +57,8 @@ type OperationStatus struct {
 type OperationList struct {
 	Version    int               `json:"version"`
 	Operations []OperationStatus `json:"operations"` // the running and the recent operations, oldest first
+	// True until an upgrade is finished. ftctl then runs its operations itself, and they are not listed.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // OperationCancel asks the leader to end an operation early.

@@ -98,6 +98,19 @@ func ExplainUnknownRequest(agent string, f ft.Fault) ft.Fault {
 	return f
 }
 
+// ExplainNoOperations returns a plain refusal if a request for the list of operations has reached an agent of version 0.7. Other
+// errors are returned unchanged.
+func ExplainNoOperations(err error) error {
+	if !LacksOperations(err) {
+		return err
+	}
+	return &ft.Fault{
+		Code: ft.FaultRefused, Cause: ft.CauseUpgrading, NotApplied: true,
+		Text: fmt.Sprintf("operations are not available, because this agent or the leader still runs version %s", previousRelease),
+		Hint: "ftctl status shows the running plan, and ftctl cancel ends it; ftctl hosts -o wide shows which hosts to upgrade",
+	}
+}
+
 // LacksOperations reports whether a request about operations has failed because the upgrade from version 0.7 is not finished. The
 // client then makes the steps itself.
 func LacksOperations(err error) bool {

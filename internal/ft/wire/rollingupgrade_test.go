@@ -56,3 +56,13 @@ func TestAnUnknownRequestAsksForAnUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAMissingRouteMeansThatOperationsAreNotAvailable(t *testing.T) {
+	missing := ExplainUnknownRequest("host-a", ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"})
+	if got := ExplainNoOperations(&missing); !ft.HasCode(got, ft.FaultRefused) || strings.Contains(got.Error(), "endpoint") {
+		t.Errorf("got %v, want a refusal without the route", got)
+	}
+	if got := ExplainNoOperations(&ft.Fault{Code: ft.FaultUnavailable}); !ft.HasCode(got, ft.FaultUnavailable) {
+		t.Errorf("got %v, want the error unchanged", got)
+	}
+}
