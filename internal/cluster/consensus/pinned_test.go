@@ -33,6 +33,8 @@ func TestPinned(t *testing.T) {
 		f.JSON("entry "+kind.String(), entryOf(t, kind))
 	}
 
+	f.JSON("task of version 6", new(ledger.Task))
+
 	s := snapshot{Version: snapshotVersion}
 	golden.Fill(&s.Ledger)
 	stored := f.JSON("snapshot", &s)

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
@@ -46,6 +47,20 @@ func TestOnlyTheEndOfATaskNeedsNoUpgrade(t *testing.T) {
 	}
 	if got := (Entry{Tasks: []Task{{Ended: time.Unix(1, 0)}}}).Needs(); got != ft.LedgerMinimum {
 		t.Errorf("the end of a task needs the version %d, want %d", got, ft.LedgerMinimum)
+	}
+}
+
+// A voter of version 0.7 replaces a task with its update, and derives the event from the update's text and error.
+func TestTheEndOfATaskOfVersion5IsAppliedAsAReplacement(t *testing.T) {
+	all, begun := WithTask(nil, Task{ID: "t", Action: "stop", Guest: "web", Request: "{}", State: "{}", Text: "stop web", Notes: []string{"a note"}}, 1)
+	update := all[0]
+	update.Ended, update.Error = time.Unix(1, 0), &ft.Fault{Text: "not resumed"}
+	all, ended := WithTask(all, update, 2)
+	if !reflect.DeepEqual(all, []Task{update}) {
+		t.Errorf("got %+v, want %+v", all, update)
+	}
+	if begun != nil || ended.Text != "the request to stop web was not completed; not resumed" {
+		t.Errorf("got the events %+v and %+v, want only the result", begun, ended)
 	}
 }
 
