@@ -74,14 +74,36 @@ func archive(t *testing.T, released string) string {
 	return then
 }
 
-// programs builds host and ftctl of a source tree, and returns their directory.
-func programs(t *testing.T, tree string) string {
+// built is the directory with the programs of each version, which all tests share.
+var built string
+
+func TestMain(m *testing.M) {
+	var err error
+	if built, err = os.MkdirTemp("", "mixed-"); err != nil {
+		panic(err)
+	}
+	defer func() { _ = os.RemoveAll(built) }() // a leftover does not change the result
+	m.Run()
+}
+
+// program returns the path of a program in a version. It builds the version when it is first needed.
+func program(t *testing.T, version, name string) string {
 	t.Helper()
-	out := t.TempDir()
-	if _, err := command(t, tree, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", out+"/", "./test/mixed/host", "./cmd/ftctl"); err != nil {
+	path := filepath.Join(built, version, name)
+	if _, err := os.Stat(path); err == nil {
+		return path
+	}
+	tree, packages := "../..", []string{"./test/mixed/host", "./cmd/ftctl"}
+	if version == older {
+		tree = archive(t, previousRelease)
+	} else {
+		packages = append(packages, "./cmd/ftagent")
+	}
+	build := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", filepath.Dir(path) + "/"}
+	if _, err := command(t, tree, "go", append(build, packages...)...); err != nil {
 		t.Fatal(err)
 	}
-	return out
+	return path
 }
 
 func command(t *testing.T, dir, name string, args ...string) (string, error) {
@@ -101,13 +123,14 @@ func command(t *testing.T, dir, name string, args ...string) (string, error) {
 type cluster struct {
 	t        *testing.T
 	dir      string
-	programs map[string]string
 	sim      *virtsim.Cluster
 	machines map[string]*virtsim.Host
 	sims     string // address at which the hypervisors are served
 	agents   map[string]*exec.Cmd
 	versions map[string]string
 	began    time.Time
+	contact  string // the host on which ftctl runs; it may be empty
+	inSite   int    // the number of agents that run in a site
 }
 
 // log logs a step of the test, with the time since its start.
@@ -116,12 +139,19 @@ func (c *cluster) log(text string) {
 	c.t.Logf("%4.0f s: %s", time.Since(c.began).Seconds(), text)
 }
 
-func newCluster(t *testing.T, programs map[string]string) *cluster {
+// newCluster returns a cluster without pairs, whose agents do not run yet.
+func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	c := &cluster{t, t.TempDir(), programs, virtsim.NewCluster(copySpeed), map[string]*virtsim.Host{}, "", map[string]*exec.Cmd{}, map[string]string{}, time.Now()}
-	ca, err := apitest.NewCA(c.dir)
+	program(t, older, "host")
+	program(t, today, "host")
+	dir := t.TempDir()
+	ca, err := apitest.NewCA(dir)
 	if err != nil {
 		t.Fatal(err)
+	}
+	c := &cluster{
+		t: t, dir: dir, sim: virtsim.NewCluster(copySpeed), machines: map[string]*virtsim.Host{},
+		agents: map[string]*exec.Cmd{}, versions: map[string]string{}, began: time.Now(),
 	}
 	key := make([]byte, 32)
 	rand.Read(key)
@@ -134,16 +164,10 @@ func newCluster(t *testing.T, programs map[string]string) *cluster {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.write(h+".toml", fmt.Sprintf(configuration, name, i/2+1, ports[0], filepath.Join(c.dir, string(name)), c.dir, ports[2*i], ports[2*i+1], c.socket(h), ca.File(), cert, priv))
+		c.write(h+".toml", fmt.Sprintf(configuration, name, i/2+1, ports[0], filepath.Join(c.dir, string(name)), c.dir, ports[2*i], ports[2*i+1], c.socket(h), ca.File(), cert, priv, i+1))
 		m := c.sim.Add(name, ft.NodeFacts{Hypervisor: "in memory"})
 		m.Start(guest("other-"+h, nil, ft.Resources{CPU: 14, MemoryMiB: 28672, DiskGiB: 140, NICMbps: 1400}))
 		c.machines[h], all[string(name)] = m, m
-	}
-	for n, p := range placement {
-		pair := fmt.Sprintf("vm-%d", n+1)
-		for r, role := range []ft.Role{ft.RolePrimary, ft.RoleSecondary} {
-			c.machines[p[r]].Start(guest(pair+role.String()[:1], &ft.PairMetadata{Name: pair, Role: role}, ft.Resources{CPU: 3, MemoryMiB: 6144, DiskGiB: 30, NICMbps: 300}))
-		}
 	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -157,6 +181,17 @@ func newCluster(t *testing.T, programs map[string]string) *cluster {
 			c.stop(h, syscall.SIGKILL)
 		}
 	})
+	return c
+}
+
+// withPairs starts the guests of placement.
+func (c *cluster) withPairs() *cluster {
+	for n, p := range placement {
+		pair := fmt.Sprintf("vm-%d", n+1)
+		for r, role := range []ft.Role{ft.RolePrimary, ft.RoleSecondary} {
+			c.machines[p[r]].Start(guest(pair+role.String()[:1], &ft.PairMetadata{Name: pair, Role: role}, ft.Resources{CPU: 3, MemoryMiB: 6144, DiskGiB: 30, NICMbps: 300}))
+		}
+	}
 	return c
 }
 
@@ -184,6 +219,8 @@ socket = %q
 ca = %q
 cert = %q
 key = %q
+[replication]
+address = "127.0.0.%d"
 `
 
 func guest(name string, meta *ft.PairMetadata, demand ft.Resources) ft.Guest {
@@ -223,22 +260,36 @@ func (c *cluster) start(version string, names ...string) {
 		if again {
 			c.stop(h, syscall.SIGTERM)
 		}
-		log, err := os.OpenFile(filepath.Join(c.dir, h+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		cmd := exec.Command(filepath.Join(c.programs[version], "host"), version, filepath.Join(c.dir, h+".toml"), c.sims)
-		cmd.Stdout, cmd.Stderr = log, log
-		if err := errors.Join(cmd.Start(), log.Close()); err != nil {
-			c.t.Fatal(err)
-		}
-		c.agents[h], c.versions[h] = cmd, version
+		c.launch(version, h)
 		if again && slices.Contains(voters, h) { // the voters need a majority
 			c.settled()
 		}
 	}
 	c.settled()
 }
+
+// launch runs the agent of a host, and does not wait for a leader.
+func (c *cluster) launch(version, h string) {
+	c.t.Helper()
+	cmd := exec.Command(program(c.t, version, "host"), "remote", version, c.sims, c.configFile(h))
+	c.startLogged(cmd, h)
+	c.agents[h], c.versions[h] = cmd, version
+}
+
+// startLogged starts a process, and appends its errors to the log of a host.
+func (c *cluster) startLogged(cmd *exec.Cmd, h string) {
+	c.t.Helper()
+	log, err := os.OpenFile(filepath.Join(c.dir, h+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	cmd.Stderr = log
+	if err := errors.Join(cmd.Start(), log.Close()); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) configFile(h string) string { return filepath.Join(c.dir, h+".toml") }
 
 // stop ends the agent of a host. Its guests and running migrations continue.
 func (c *cluster) stop(h string, how syscall.Signal) {
@@ -260,12 +311,12 @@ func (c *cluster) logOf(h string) string {
 	return string(b[max(0, len(b)-2000):])
 }
 
-// ask runs ftctl of the given version on a host that has an agent.
+// ask runs ftctl of the given version on the host c.contact, or else on any host that has an agent.
 func (c *cluster) ask(version string, args ...string) (string, error) {
 	c.t.Helper()
 	for _, h := range slices.Backward(strings.Split(hosts, "")) {
-		if c.agents[h] != nil {
-			return command(c.t, c.dir, filepath.Join(c.programs[version], "ftctl"), append([]string{"--socket", c.socket(h)}, args...)...)
+		if c.agents[h] != nil && (c.contact == "" || c.contact == h) {
+			return command(c.t, c.dir, program(c.t, version, "ftctl"), append([]string{"--socket", c.socket(h)}, args...)...)
 		}
 	}
 	return "", errors.New("no agent runs")
@@ -275,12 +326,17 @@ func (c *cluster) ask(version string, args ...string) (string, error) {
 // machine, leaders come and go.
 func (c *cluster) must(version string, args ...string) (out string) {
 	c.t.Helper()
+	var logged string
 	c.until(strings.Join(args, " "), func() bool {
 		var err error
 		out, err = c.ask(version, args...)
+		if err != nil && err.Error() != logged {
+			logged = err.Error()
+			c.log(logged)
+		}
 		exit := new(exec.ExitError)
 		if err != nil && !(errors.As(err, &exit) && (exit.ExitCode() == exitRetry || exit.ExitCode() == exitRefused)) {
-			c.t.Fatalf("%s with %v: %v\n%s", version, c.versions, err, c.ends())
+			c.t.Fatalf("%s with %v: %v\n%s\n%s", version, c.versions, err, out, c.ends())
 		}
 		return err == nil
 	})
@@ -337,7 +393,7 @@ func (c *cluster) settled() {
 				alive++
 			}
 		}
-		return s.Settled && alive == len(c.agents)
+		return s.Settled && alive == len(c.agents)+c.inSite
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -22,7 +23,7 @@ import (
 // old leader to a new one, and is rolled back. Then it is upgraded again, and the upgrade is finished. Throughout, each guest runs
 // exactly once, and the ledger continues.
 func TestMixedVersions(t *testing.T) {
-	c := newCluster(t, map[string]string{older: programs(t, archive(t, previousRelease)), today: programs(t, "../..")})
+	c := newCluster(t).withPairs()
 	c.start(older, "a", "b", "c", "d", "e", "f")
 	c.must(older, "rebalance", "--yes")
 	c.whole()
@@ -72,10 +73,26 @@ func TestMixedVersions(t *testing.T) {
 	c.drain(older)
 
 	c.log("the upgrade is finished")
-	c.start(today, "b", "d", "f", "a", "c", "e")
+	c.start(today, "d", "f", "a", "c", "e")
+	c.refuses("has not been upgraded: host-b", "cluster", "finish-upgrade", "--yes")
+	if c.status().CanFinishUpgrade {
+		t.Error("the status advises to finish the upgrade, although host-b is not upgraded")
+	}
+	c.start(today, "b")
+	c.awaitLedger(ft.LedgerMinimum)
+	for _, advisor := range []string{"status", "doctor"} {
+		c.until(advisor+" advises to finish the upgrade", func() bool {
+			out, _ := c.ask(today, advisor) // The exit code is about other findings.
+			return strings.Contains(out, "finish-upgrade")
+		})
+	}
 	c.must(today, "cluster", "finish-upgrade", "--yes")
 	c.awaitLedger(ft.LedgerNewest)
 	c.drain(today)
+	if out := c.must(today, "operations"); !strings.Contains(out, "drain") || strings.Contains(out, "finish-upgrade") {
+		t.Errorf("the operations after the upgrade are:\n%s", out)
+	}
+	c.drain(older)
 	s := c.status()
 	if s.Controls == nil || len(s.Controls.Cordons) != 1 || s.Controls.Cordons[0].Reason != "from the first day" {
 		t.Errorf("the cordon of the first day is now %+v", s.Controls)
@@ -83,6 +100,36 @@ func TestMixedVersions(t *testing.T) {
 	if s.Failover.Mode != "off" {
 		t.Errorf("failover.mode is %s, want off", s.Failover.Mode)
 	}
+}
+
+// A new cluster does not get the newest ledger if a voter could not read it. Once it has that ledger, such a host gets no vote.
+func TestANewClusterWithAnOlderVoter(t *testing.T) {
+	c := newCluster(t)
+	c.launch(older, "e")
+	c.start(today, "a")
+	c.start(today, "c")
+	c.lead("a")
+	c.awaitLedger(ft.LedgerMinimum)
+	c.refuses("has not been upgraded: host-e", "cluster", "finish-upgrade", "--yes")
+	c.start(today, "e")
+	c.must(today, "cluster", "finish-upgrade", "--yes")
+	c.awaitLedger(ft.LedgerNewest)
+
+	c.start(older, "b")
+	c.refuses("must be upgraded", "voters", "replace", "host-e", "host-b", "--yes")
+}
+
+// refuses waits until today's ftctl refuses a command with a message. Other errors occur while leaders change.
+func (c *cluster) refuses(message string, args ...string) {
+	c.t.Helper()
+	c.until(fmt.Sprintf("%s is refused with %q", args, message), func() bool {
+		out, err := c.ask(today, args...)
+		if err == nil {
+			c.t.Fatalf("%s was not refused: %s", args, out)
+		}
+		exit, _ := errors.AsType[*exec.ExitError](err)
+		return exit != nil && exit.ExitCode() == exitRefused && strings.Contains(err.Error(), message)
+	})
 }
 
 // reach asks every host whether it would take each secondary. No host may refuse because of something it does not know.

@@ -1,5 +1,8 @@
-// Command host is ftagent run with an in-memory hypervisor that belongs to another process. The test of mixed versions
-// also builds it with the agent of the previous release, so it may only use what that has.
+// Command host is ftagent run with an in-memory hypervisor. The tests of mixed versions also build it with the agent of the
+// previous release, so it may only use what that has.
+//
+//	host remote VERSION ADDRESS FILE   runs one agent, whose hypervisor belongs to the process at ADDRESS
+//	host site VERSION FILE...          runs several agents and their hypervisors, which can mirror guests
 package main
 
 import (
@@ -21,23 +24,40 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, os.Args[1], os.Args[2], os.Args[3]); err != nil {
+	run := runRemote
+	if os.Args[1] == "site" {
+		run = runSite
+	}
+	if err := run(ctx, os.Args[2], os.Args[3:]); err != nil {
 		fmt.Fprintln(os.Stderr, "host:", err)
 		os.Exit(1)
 	}
 }
 
-// run runs an agent with the given version and configuration, and with the hypervisor at the given address.
-func run(ctx context.Context, version, file, hypervisor string) error {
+// runRemote runs an agent. args are the address of its hypervisor, and its configuration file.
+func runRemote(ctx context.Context, version string, args []string) error {
+	c, err := readConfig(args[1])
+	if err != nil {
+		return err
+	}
+	h, err := remote.Dial(args[0], string(c.Host.Name))
+	if err != nil {
+		return err
+	}
+	return runAgent(ctx, version, c, h)
+}
+
+func readConfig(file string) (*config.Config, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	c, err := config.Parse(file, text)
-	if err != nil {
-		return err
-	}
-	text, err = os.ReadFile(c.Gossip.KeyFile)
+	return config.Parse(file, text)
+}
+
+// runAgent runs an agent until ctx ends.
+func runAgent(ctx context.Context, version string, c *config.Config, h agent.Hypervisor) error {
+	text, err := os.ReadFile(c.Gossip.KeyFile)
 	if err != nil {
 		return err
 	}
@@ -45,18 +65,19 @@ func run(ctx context.Context, version, file, hypervisor string) error {
 	if err != nil {
 		return err
 	}
-	h, err := remote.Dial(hypervisor, string(c.Host.Name))
-	if err != nil {
-		return err
-	}
 	epoch, err := agent.NextEpoch(c.Cluster.DataDir, time.Now())
 	if err != nil {
 		return err
 	}
-	a, err := agent.New(agent.Options{
+	o := agent.Options{
 		Config: c, Hypervisor: h, Keys: keys, Version: version, Epoch: epoch, Root: fstest.MapFS{},
 		Log: zerolog.New(os.Stderr).Level(zerolog.InfoLevel).With().Timestamp().Str("host", string(c.Host.Name)).Logger(),
-	})
+	}
+	if _, isLocal := h.(siteHost); isLocal {
+		o.BootID = fmt.Sprint("boot-", epoch)
+		o.Root = fstest.MapFS{"etc/libvirt/hooks/qemu.d/50-ftagent": {Data: []byte("#!/bin/sh\n"), Mode: 0o755}}
+	}
+	a, err := agent.New(o)
 	if err != nil {
 		return err
 	}
