@@ -77,6 +77,9 @@ func TestUpgradeAndRollback(t *testing.T) {
 	u.install(bin(""), oldReplica)
 	u.install(bin(""), "host-e")
 	eventually(t, time.Minute, "the end of the upgrade", func() error { return typed("cluster", "finish-upgrade", "--yes") })
+	if listed := must(t, "operations"); strings.Contains(listed, "finish-upgrade") {
+		errorf(t, "the operations are still not stored:\n%s", listed)
+	}
 	writer.writesOn(t, oldReplica)
 	db.check(t, newReplica)
 }
@@ -146,6 +149,7 @@ func upgradeWithAllAgentsStopped(t *testing.T, release string) {
 	}
 	must(t, "verify", writer.name)
 	must(t, "config", "set", "verify.every", "14d") // This needs version 5 of the ledger.
+	eventually(t, time.Minute, "the end of the upgrade", func() error { return typed("cluster", "finish-upgrade", "--yes") })
 	t.Log(must(t, "guests"))
 
 	u.log("the guests' host crashes")
