@@ -222,10 +222,11 @@ func (s site) failOver(version string) {
 		return host != nil && host.State != ft.StateAlive
 	})
 	s.must(version, "fence", string(web.Host), "--yes")
-	s.must(version, "failover", "web", "--yes")
+	// Until it was fenced, the host has looked like one that runs without its agent. --force says that it has restarted no guest.
+	s.must(version, "failover", "web", "--force", "--yes")
 	s.awaitWeb(ft.ServiceRunning, web.Replica)
 	if s.guest("db").Host == web.Host {
-		s.must(version, "failover", "--all", string(web.Host), "--yes")
+		s.must(version, "failover", "--all", string(web.Host), "--force", "--yes")
 	}
 	if err := os.Remove(filepath.Join(s.dir, "fence-"+string(web.Host))); err != nil {
 		s.t.Fatal(err)
