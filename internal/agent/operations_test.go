@@ -262,6 +262,34 @@ func TestAnOperationIsForTheGuestThatHasTheNameNow(t *testing.T) {
 	})
 }
 
+func TestACancelledSwitchoverSaysWhereTheGuestIs(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		c.sim.SlowCopies(time.Minute)
+		move := c.begins(t.Context(), c.nodes["b"].client, "switch web --to host-e --yes") // by way of host-b
+		id := c.awaitOperation("switchover", wire.OperationRunning).ID
+		elapse(20*time.Second, "web is on host-b, and its replica is being moved")
+		c.onA("cancel "+id, 0, "web was last seen on host-b")
+		move.endsWith(t, exit.Failed, "it was cancelled")
+	})
+}
+
+func TestAHostsRefusalHasTheCurrentNameOfTheGuest(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		c.onA("stop web --yes", 0, "")
+		c.webOn("f", func(d *qemusim.Domain) { d.Config.Name = "shop" })
+		elapse(10*time.Second, "the host reports the new name")
+		c.onA("start shop --yes", 0, "")
+		elapse(time.Minute, "the replica gets the new name")
+		c.sim.World().Lock()
+		c.sim.World().ReportsStops = true
+		c.sim.World().Unlock()
+		if err := c.nodes["f"].Suspend(uuidOf("web")); err != nil {
+			t.Fatal(err)
+		}
+		c.onA("switch shop --yes", exit.Refused, "shop is paused on host-f")
+	})
+}
+
 func TestASwitchToTheCurrentHostSetsThePreferredHost(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
 		c.onA("drain host-f --primaries --yes", 0, "")

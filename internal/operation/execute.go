@@ -197,6 +197,9 @@ func (s *Service) finish(ctx context.Context, j *job, err error, mayHaveBegun bo
 		j.Report.Warn("%s is not protected, because %v", j.saved.Shared.Protection.Guest, err)
 		j.noteDone(ctx, j.saved.Shared.Protection.Guest+" is not protected")
 	}
+	if isCancelled && j.task.Action == actionSwitchover && mayHaveBegun {
+		j.noteWhereabouts(ctx)
+	}
 	if isCancelled {
 		return cancelledError(latest, j.done, err)
 	}

@@ -114,7 +114,7 @@ func (g *DrainHosts) findGuests(ctx context.Context, j *job, d *Drain) error {
 	return d.Announce(ctx)
 }
 
-// stop reopens the hosts, because the leader would otherwise move their replicas by itself.
+// stop reopens the hosts, because the leader would otherwise move their replicas automatically.
 func (g *DrainHosts) stop(ctx context.Context, j *job, abort bool) error {
 	if !g.WasClosed {
 		response, err := j.Operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: g.Target, Abort: abort, Reason: j.Reason})

@@ -211,6 +211,21 @@ func (r *Runner) RouteOf(ctx context.Context, s ft.Status, p ft.PairStatus, targ
 	return routes[0], nil
 }
 
+// noteWhereabouts records where the guests of a cancelled switchover are, because they may have left their hosts.
+func (j *job) noteWhereabouts(ctx context.Context) {
+	if j.refresh(ctx) != nil {
+		return
+	}
+	for _, claimed := range j.heldGuests() {
+		switch guest := GuestOf(j.status, claimed.Pair); {
+		case guest.SwitchingTo != "":
+			j.noteDone(ctx, fmt.Sprintf("%s was last seen moving from %s to %s", guest.Name, guest.Host, guest.SwitchingTo))
+		case guest.Host != "":
+			j.noteDone(ctx, fmt.Sprintf("%s was last seen on %s", guest.Name, guest.Host))
+		}
+	}
+}
+
 // preferCurrentHost makes a guest's host its preferred one. Any operator may do that with a switchover, so the step has the role admin.
 func (j *job) preferCurrentHost(ctx context.Context, route planner.Route) error {
 	request := wire.ProtectRequest{Guest: GuestOf(j.status, route.Pair).Name, Hosts: wire.HostsSpec{Preferred: &route.To}, By: j.By}

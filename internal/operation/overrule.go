@@ -39,12 +39,23 @@ func (o overruling) Operate(ctx context.Context, r wire.Operation) (wire.Operati
 	if len(updates) > 0 && api.IsDryRun(ctx) {
 		return wire.OperationResponse{Changed: true, Target: r.Target, Text: describeCancelled(updates, "would be")}, nil
 	}
-	if err := o.service.cancelAll(ctx, updates); err != nil {
+	if len(updates) == 0 {
+		return o.Backend.Operate(ctx, r)
+	}
+	if err := o.service.store(ctx, updates...); err != nil {
 		return wire.OperationResponse{}, err
 	}
+	var early wire.OperationResponse
+	if r.Do == ledger.EntryUndrain { // The leader would empty the hosts while their drain ends.
+		early, _ = o.Backend.Operate(ctx, r) // The request is repeated, because the drain's last step may undo it.
+	}
+	o.service.awaitCancelled(ctx, updates)
 	response, err := o.Backend.Operate(ctx, r)
+	if early.Changed {
+		response = early
+	}
 	switch {
-	case err != nil || len(updates) == 0:
+	case err != nil:
 	case response.Changed:
 		response.Note = strings.TrimSpace(response.Note + "\n" + describeCancelled(updates, "is"))
 	default:
@@ -94,12 +105,16 @@ func (s *Service) cancelAll(ctx context.Context, updates []ledger.Task) error {
 	if err := s.store(ctx, updates...); err != nil {
 		return err
 	}
+	s.awaitCancelled(ctx, updates)
+	return nil
+}
+
+func (s *Service) awaitCancelled(ctx context.Context, updates []ledger.Task) {
 	for _, update := range updates {
 		if update.Cancel != nil {
 			s.awaitEnd(ctx, update.ID)
 		}
 	}
-	return nil
 }
 
 // undoneBy returns the updates that cancel the tasks whose work a request to cancel, or to end a drain, undoes.
@@ -124,7 +139,7 @@ func (s *Service) undoneBy(ctx context.Context, r wire.Operation) (updates []led
 			continue
 		}
 		cancel := cancelledBy(r.By, r.Reason)
-		// The leader would plan the rest of a drain by itself, unless a cancelled plan holds it back.
+		// The leader would plan the rest of a drain automatically, unless a cancelled plan holds it back.
 		cancel.StopsWork = task.Action == actionDrain && r.Do == ledger.EntryCancel && plan == nil
 		updates = append(updates, ledger.Task{ID: task.ID, Text: task.Text, Cancel: &cancel})
 	}

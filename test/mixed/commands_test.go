@@ -233,6 +233,13 @@ func (s site) failOver(version string) {
 	}
 	s.tell("on " + string(web.Host))
 	s.settled()
+	s.until("the old copies are gone", func() bool { // After a forced failover, they may hold unique writes and stay until they are discarded.
+		status := s.status()
+		for _, old := range status.StaleCopies {
+			_, _ = s.ask(version, "discard", old.Name, string(old.Host), "--yes") // The leader may be reusing it as a replica.
+		}
+		return len(status.StaleCopies) == 0
+	})
 	s.awaitProtected()
 }
 

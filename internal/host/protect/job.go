@@ -142,3 +142,11 @@ func (t *Job) NextHost() ft.HostID { return cmp.Or(t.Metadata.Replication.Next, 
 // SetTarget records the secondary that the order is creating. If that secondary's host becomes unreachable, a pause of the
 // guest can then kill the connections to it instead of waiting for them.
 func (t *Job) SetTarget(to Target) { worker.Remember(t.Workers, t.Order.GuestUUID(), to) }
+
+// Called returns the guest's name for a message. The name in its metadata is that of its pair, which virsh domrename does not change.
+func (t *Job) Called() string {
+	if t.Definition == nil {
+		return t.Metadata.Name
+	}
+	return t.Definition.Guest().Name
+}

@@ -40,7 +40,7 @@ func (t *Job) Apply(ctx context.Context, events ...ft.ReplicationEvent) error {
 // Write is like Apply, but does not update the list of images. It refuses if the guest has been failed over to another host.
 func (t *Job) Write(ctx context.Context, events ...ft.ReplicationEvent) error {
 	if t.Metadata.State() == ft.FormerPrimary { // The lease cannot show this, because the enforcer forgets the lease of a former primary.
-		return Refuse(ft.RefusedOutdated, "%s was failed over in the meantime", t.Metadata.Name)
+		return Refuse(ft.RefusedOutdated, "%s was failed over in the meantime", t.Called())
 	}
 	next, err := t.Metadata.Apply(events...)
 	if err != nil {

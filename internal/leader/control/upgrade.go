@@ -56,7 +56,7 @@ func (l *Controller) checkUpgraded(version int) error {
 
 // MayFinishUpgrade returns nil if a leader may raise its ledger from the given version to the newest one. Every host that has a
 // copy of the ledger, or is about to get one, must be online. Every host that is online must run an agent that can read the newest
-// version, because an older agent cannot forward the requests that need it. No host may have a newer ledger than the leader.
+// version, so that it can forward the requests that need it. No host may have a newer ledger than the leader.
 func MayFinishUpgrade(voters leader.VoterSet, version int) error {
 	withLedger := slices.Clone(voters.Want)
 	for _, server := range voters.Servers {

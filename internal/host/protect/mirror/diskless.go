@@ -148,7 +148,7 @@ func (j *Job) checkOwnDisks() error {
 	if j.Metadata.State() != ft.Diskless {
 		return nil
 	}
-	return protect.Refuse(ft.RefusedDisk, "a disk of %s has failed (%s), and it depends on its replica; run ftctl switch %[1]s", j.Metadata.Name, j.Metadata.Replication.LocalDiskFailure)
+	return protect.Refuse(ft.RefusedDisk, "a disk of %s has failed (%s), and it depends on its replica; run ftctl switch %[1]s", j.Called(), j.Metadata.Replication.LocalDiskFailure)
 }
 
 // endDiskless terminates the process that a guest with a failed disk has left behind in a switchover. Its images are stale, so

@@ -146,7 +146,7 @@ func (j *Job) recordReceivedErrors(ctx context.Context, all []datapath.Disk) err
 // checkNoBreakdown refuses the switchover of a guest that must be booted instead.
 func (j *Job) checkNoBreakdown(context.Context) error {
 	if cause := j.Workers.Guest(j.Order.GuestUUID()).Breakdown; cause != ft.BreakdownNone {
-		return protect.Refuse(ft.RefusedDisk, "%s must be booted from its replica, because %s", j.Metadata.Name, cause.Text(j.Host))
+		return protect.Refuse(ft.RefusedDisk, "%s must be booted from its replica, because %s", j.Called(), cause.Text(j.Host))
 	}
 	return nil
 }

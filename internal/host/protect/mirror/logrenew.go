@@ -129,7 +129,7 @@ func (j *Job) endLog(ctx context.Context, why string) error {
 			return tracker.End(ctx, why)
 		}
 		if clock.Now(ctx).Sub(began) >= protect.QueryTimeout || clock.Sleep(ctx, protect.PollEvery) != nil {
-			return protect.Refuse(ft.RefusedBusy, "a replica of %s does not answer", j.Metadata.Name)
+			return protect.Refuse(ft.RefusedBusy, "a replica of %s does not answer", j.Called())
 		}
 	}
 }

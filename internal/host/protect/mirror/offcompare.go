@@ -103,7 +103,7 @@ func requireComparison(record *shutdownrecord.Record) {
 // have changed, so the other replicas count as up to date again only after they have been compared too.
 func (j *offJob) outdateDiffering(ctx context.Context, r ft.Replica) error {
 	why := fmt.Sprintf("its disks differ from those on %s", r.Host)
-	refusal := protect.Refuse(ft.RefusedBusy, "%s needs a new replica first, because %s", j.Metadata.Name, why)
+	refusal := protect.Refuse(ft.RefusedBusy, "%s needs a new replica first, because %s", j.Called(), why)
 	_, recorded := j.driver.ShutdownRecords.Get(j.uuid, ft.RolePrimary)
 	if !recorded || j.driver.ShutdownRecords.Change(j.uuid, requireComparison) != nil {
 		return j.outdateReplicas(ctx, why)

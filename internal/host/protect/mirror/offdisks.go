@@ -183,7 +183,7 @@ func (j *offJob) copyAndCheck(ctx context.Context, xfer transfer) error {
 	}
 	err := j.runTransfer(ctx, xfer)
 	if errors.Is(err, offcopy.ErrDiffers) {
-		return protect.Refuse(ft.RefusedBusy, "a disk of %s was changed while it was being copied (%v)", j.Metadata.Name, err)
+		return protect.Refuse(ft.RefusedBusy, "a disk of %s was changed while it was being copied (%v)", j.Called(), err)
 	}
 	return err
 }

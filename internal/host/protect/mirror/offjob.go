@@ -155,7 +155,7 @@ func (j *offJob) checkUndisturbed(ctx context.Context) error {
 		return worker.ErrInterrupted
 	}
 	if j.Workers.Has(j.uuid, worker.Unprotect) {
-		return protect.Refuse(ft.RefusedBlocked, "the protection of %s is being removed", j.Metadata.Name)
+		return protect.Refuse(ft.RefusedBlocked, "the protection of %s is being removed", j.Called())
 	}
 	return nil
 }
@@ -243,13 +243,13 @@ func (j *offJob) fetchReplicaMetadata(ctx context.Context, r ft.Replica) (*ft.Re
 	defer cancel()
 	g, err := j.Peers.Guest(requestCtx, r.Host, j.uuid)
 	if err != nil && !hasCode(err, ft.RefusedNotHere) {
-		return nil, protect.Refuse(ft.RefusedUnreachable, "%s did not answer a query about the replica of %s", r.Host, j.Metadata.Name)
+		return nil, protect.Refuse(ft.RefusedUnreachable, "%s did not answer a query about the replica of %s", r.Host, j.Called())
 	}
 	if !inSync(g) || g.Pair.Replication.Generation != r.Generation || g.Pair.Replication.Uncompared {
-		return nil, protect.Refuse(ft.RefusedOutdated, "%s has no current replica of %s", r.Host, j.Metadata.Name)
+		return nil, protect.Refuse(ft.RefusedOutdated, "%s has no current replica of %s", r.Host, j.Called())
 	}
 	if g.ImageMissing {
-		return nil, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s has lost an image", j.Metadata.Name, r.Host)
+		return nil, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s has lost an image", j.Called(), r.Host)
 	}
 	return g.Pair.Replication, nil
 }

@@ -50,10 +50,10 @@ func (d *Driver) ReplaceOff(ctx context.Context, base *protect.Job) error {
 func (j *offJob) execute(ctx context.Context) error {
 	to := j.Order.Move.To
 	if j.ledgerRecord.Host != j.Host || j.ledgerRecord.FailoverInProgress() {
-		return protect.Refuse(ft.RefusedPrimary, "%s has moved away from %s, or is about to", j.Metadata.Name, j.Host)
+		return protect.Refuse(ft.RefusedPrimary, "%s has moved away from %s, or is about to", j.Called(), j.Host)
 	}
 	if to == "" { // An order without a destination ends the protection.
-		return protect.Refuse(ft.RefusedNotHere, "%s is shut off, so ftctl unprotect needs no plan for it", j.Metadata.Name)
+		return protect.Refuse(ft.RefusedNotHere, "%s is shut off, so ftctl unprotect needs no plan for it", j.Called())
 	}
 	if err := j.TakeAutostart(ctx); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (j *offJob) execute(ctx context.Context) error {
 	case exists:
 		err = j.outdateOthers(ctx)
 	case j.Order.Move.Kind == ft.KindShrink:
-		err = protect.Refuse(ft.RefusedNotHere, "%s lost its replica on %s, but still has its other replicas", j.Metadata.Name, to)
+		err = protect.Refuse(ft.RefusedNotHere, "%s lost its replica on %s, but still has its other replicas", j.Called(), to)
 	default:
 		err = j.addReplica(ctx)
 	}

@@ -68,7 +68,7 @@ func (d *Driver) handOverOff(ctx context.Context, ref wire.SecondaryRef) error {
 	}
 	target := job.usableReplicas().On(ref.To)
 	if target.Generation != ref.TargetGeneration() {
-		return protect.Refuse(ft.RefusedMechanism, "%s has no in-sync replica on %s", job.Metadata.Name, ref.To)
+		return protect.Refuse(ft.RefusedMechanism, "%s has no in-sync replica on %s", job.Called(), ref.To)
 	}
 	if err := job.TakeAutostart(ctx); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (d *Driver) handOverOff(ctx context.Context, ref wire.SecondaryRef) error {
 // checkSwitchIsOpen refuses unless the cluster state still has this switchover in progress.
 func (j *offJob) checkSwitchIsOpen(ref wire.SecondaryRef) error {
 	if !j.ledgerRecord.FailoverInProgress() || j.ledgerRecord.Failover.ID() != ref.Order {
-		return protect.Refuse(ft.RefusedBusy, "the switchover of %s was aborted", j.Metadata.Name)
+		return protect.Refuse(ft.RefusedBusy, "the switchover of %s was aborted", j.Called())
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (j *offJob) becomeReplica(ctx context.Context, target ft.Replica) error {
 		return err
 	}
 	if len(digests.Changes(j.digests)) > 0 {
-		return protect.Refuse(ft.RefusedBusy, "the definition of %s was changed in the meantime; try again", j.Metadata.Name)
+		return protect.Refuse(ft.RefusedBusy, "the definition of %s was changed in the meantime; try again", j.Called())
 	}
 	doc, err := j.Definition.Secondary(replica, &original, replicas.Bridge, replicas.Address, endpoint.Ports)
 	if err != nil {

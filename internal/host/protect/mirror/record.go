@@ -49,7 +49,7 @@ func (j *Job) ensureRelayRecord(ctx context.Context) (relay.Guest, error) {
 	}
 	j.Log.Error().Msg("the relay has lost its record of the guest: the guest continues standalone")
 	if err := j.OutdateUpTo(ctx, j.maxPossibleGeneration(), ft.GoStandalone{Resync: j.Metadata.State().HasReplica()}); err != nil {
-		return g, fmt.Errorf("the relay has lost its record of %s, whose writes wait until its replica is outdated: %w", j.Metadata.Name, err)
+		return g, fmt.Errorf("the relay has lost its record of %s, whose writes wait until its replica is outdated: %w", j.Called(), err)
 	}
 	attachment.UUID = uuid
 	attachment.Pair = j.Metadata.Name

@@ -109,7 +109,7 @@ func (j *Job) finishOrder(ctx context.Context, step replaceStep, facts replaceFa
 	case step == stepCleanUp && j.hasSet():
 		return j.trimSet(ctx)
 	case step != stepCleanUp && j.Order.Move.Kind == ft.KindShrink:
-		return protect.Refuse(ft.RefusedNotHere, "%s lost its replica on %s, but still has its other replicas", j.Metadata.Name, facts.To)
+		return protect.Refuse(ft.RefusedNotHere, "%s lost its replica on %s, but still has its other replicas", j.Called(), facts.To)
 	case step == stepCleanUp:
 		j.DropSecondary(ctx, j.Order.Move.From, facts.Generation-1)
 		return j.trackOnly(ctx, facts.Generation)

@@ -198,7 +198,7 @@ func (j *Job) dropSourceReplica(ctx context.Context) error {
 	stay := j.currentReplicas().NotOn(move.From)
 	sourceIsHealthy := healthyIn(g, j.currentReplicas()).On(move.From).Host != ""
 	if move.Kind == ft.KindShrink && sourceIsHealthy && len(respondingIn(g, stay)) < j.Order.Pair.Wanted() {
-		return protect.Refuse(ft.RefusedUnreachable, "%s keeps its replica on %s, because another replica does not answer", j.Metadata.Name, move.From)
+		return protect.Refuse(ft.RefusedUnreachable, "%s keeps its replica on %s, because another replica does not answer", j.Called(), move.From)
 	}
 	return j.dropAllExcept(ctx, g, stay)
 }
@@ -226,7 +226,7 @@ func (j *Job) awaitFreshHeartbeats(ctx context.Context) (relay.Guest, error) {
 // from awaitFreshHeartbeats.
 func (j *Job) dropAllExcept(ctx context.Context, g relay.Guest, stay ft.Replicas) error {
 	if healthyIn(g, stay) == nil {
-		return protect.Refuse(ft.RefusedUnreachable, "%s keeps its replicas, because none of the remaining replicas would be in sync", j.Metadata.Name)
+		return protect.Refuse(ft.RefusedUnreachable, "%s keeps its replicas, because none of the remaining replicas would be in sync", j.Called())
 	}
 	_, err := j.keepOnly(ctx, requiredIn(g, stay).Generations())
 	return err

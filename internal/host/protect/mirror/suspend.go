@@ -89,7 +89,7 @@ func (j *Job) suspend(ctx context.Context, suspension ft.Suspension) error {
 	}
 	generation := j.Metadata.Replication.Generation
 	if slices.ContainsFunc(g.Replicas, func(r relay.Replica) bool { return r.Generation > generation }) {
-		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being moved; try again when that has finished", j.Metadata.Name)
+		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being moved; try again when that has finished", j.Called())
 	}
 	// Record the suspension first. If the agent is stopped after that, the probe drops the replica.
 	if err := j.Apply(ctx, ft.SetSuspension{Suspension: suspension}); err != nil {

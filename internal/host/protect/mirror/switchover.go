@@ -84,14 +84,14 @@ func (s *switchover) run(ctx context.Context) (err error) {
 	handedToOther := s.handedOver() && m.Peer.Host != to
 	hasTarget := paired && target.Host != "" && !handedToOther
 	if s.Metadata.Mechanism != ft.MechanismMirror || !hasTarget {
-		return protect.Refuse(ft.RefusedMechanism, "%s has no in-sync replica on %s", s.Metadata.Name, to)
+		return protect.Refuse(ft.RefusedMechanism, "%s has no in-sync replica on %s", s.Called(), to)
 	}
 	hasSet := s.leaderRequest.Replica > 0 || m.HasSet()
 	if hasSet && (s.leaderRequest.Replica != target.Generation || s.leaderRequest.Generation <= m.Generation) {
-		return protect.Refuse(ft.RefusedBusy, "the replicas of %s have just changed; try again", s.Metadata.Name)
+		return protect.Refuse(ft.RefusedBusy, "the replicas of %s have just changed; try again", s.Called())
 	}
 	if target.Uncompared {
-		return refuseUncompared(ft.RefusedMechanism, s.Metadata.Name, to)
+		return refuseUncompared(ft.RefusedMechanism, s.Called(), to)
 	}
 	facts := switching.Facts{HandedOver: s.handedOver()}
 	if facts.HandedOver {
@@ -116,7 +116,7 @@ func (s *switchover) run(ctx context.Context) (err error) {
 			if refusal, refused := errors.AsType[*ft.Refusal](s.targetErr); refused {
 				return s.takeBack(ctx, refusal)
 			}
-			return s.takeBack(ctx, protect.Refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", s.Metadata.Name, s.Host))
+			return s.takeBack(ctx, protect.Refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", s.Called(), s.Host))
 		case switching.Settle:
 			return s.driver.Replicas.FinishSwitchover(ctx, s.Order.GuestUUID())
 		case switching.Report:
@@ -246,9 +246,9 @@ func (s *switchover) checkDisks(ctx context.Context) error {
 	switch missing := s.Metadata.Replication.NotCopied(s.targets()); {
 	case s.handedOver():
 	case len(s.detached) > 0:
-		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet, because its replica still has the detached %s", s.Metadata.Name, ft.NameDisks(s.detached))
+		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet, because its replica still has the detached %s", s.Called(), ft.NameDisks(s.detached))
 	case len(missing) > 0:
-		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet: %s", s.Metadata.Name, notInSync(missing))
+		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet: %s", s.Called(), notInSync(missing))
 	}
 	return nil
 }
@@ -423,7 +423,7 @@ func (s *switchover) resumeOnTarget(ctx context.Context) error {
 func (j *Job) sharedDisksToAttach(to ft.HostID) ([]string, error) {
 	if m := j.Metadata.Replication; len(m.Shared) > 0 && m.Copied() == 0 {
 		return nil, protect.Refuse(ft.RefusedMechanism, "%s must be migrated to %s, because all its disks are on shared storage. Run ftctl switch %s with an up-to-date ftctl",
-			j.Metadata.Name, to, text.Shell(j.Definition.Guest().Name))
+			j.Called(), to, text.Shell(j.Called()))
 	}
 	return j.Definition.DisksToAttach()
 }
@@ -434,7 +434,7 @@ func (j *Job) checkNotPaused(ctx context.Context) error {
 	if paused, err := j.Session.Suspended(ctx); err != nil || !paused {
 		return err
 	}
-	return protect.Refuse(ft.RefusedBlocked, "%s is paused on %s, and a switchover would unpause it. Resume it there first, with virsh resume", j.Metadata.Name, j.Host)
+	return protect.Refuse(ft.RefusedBlocked, "%s is paused on %s, and a switchover would unpause it. Resume it there first, with virsh resume", j.Called(), j.Host)
 }
 
 // checkImagesExist refuses a guest whose image file was deleted or moved while it runs. QEMU reopens each image for the

@@ -25,7 +25,7 @@ var errReplicaLost = errors.New("the replica is lost")
 // requiredReplica returns the relay's state of the target's replica. It refuses unless that replica is required and healthy,
 // and no other replica is being created.
 func (s *switchover) requiredReplica(ctx context.Context) (relay.Replica, error) {
-	name := s.Metadata.Name
+	name := s.Called()
 	g, err := relayRecord(ctx, s.driver.Relay, s.request.UUID)
 	r, _ := g.Replica(s.request.TargetGeneration())
 	var why string
@@ -100,7 +100,7 @@ func (s *switchover) awaitConnected(ctx context.Context) error {
 			return err
 		}
 		if clock.Now(ctx).Sub(began) >= s.Settings.Tolerance.StallTimeout() {
-			return errors.Join(errReplicaLost, protect.Refuse(ft.RefusedUnreachable, "the relay on %s is not connected to the replica of %s", s.Host, s.Metadata.Name))
+			return errors.Join(errReplicaLost, protect.Refuse(ft.RefusedUnreachable, "the relay on %s is not connected to the replica of %s", s.Host, s.Called()))
 		}
 		if err := clock.Sleep(ctx, pollMemoryEvery); err != nil {
 			return err

@@ -162,7 +162,7 @@ func (r *replacement) begin(ctx context.Context) error {
 	case r.old != nil && beyondRange && r.hasSet():
 		return r.Apply(ctx, ft.AbortReplacement{Generation: r.generation - 1}, ft.StartReplacement{On: r.host})
 	case r.old != nil && beyondRange:
-		why := fmt.Sprintf("%d moves of the replica of %s have failed in a row, so it is resynced before the next move", ft.UnseenGenerations, r.Metadata.Name)
+		why := fmt.Sprintf("%d moves of the replica of %s have failed in a row, so it is resynced before the next move", ft.UnseenGenerations, r.Called())
 		r.abandonReplicas(g.Replicas, why)
 		return protect.Refuse(ft.RefusedBusy, "%s", why)
 	case r.old != nil:
