@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 )
 
@@ -88,6 +89,7 @@ type Consensus struct {
 	o       Options
 	fsm     *fsm
 	hasRun  atomic.Bool
+	commits atomic.Int32  // commits is the number of this leader's entries whose outcome is not known yet.
 	changed chan struct{} // changed has a buffer of 1, so that notifications are coalesced.
 
 	// incoming passes accepted connections to the current Raft server.
@@ -329,6 +331,7 @@ func (c *Consensus) runServer(ctx context.Context, id string, bootstrap bool) er
 	r.DeregisterObserver(observer)
 	closeTrans() // Close the transport first, so that no request blocks one of Raft's goroutines.
 	close(transportClosed)
+	c.awaitCommits()
 	if err := r.Shutdown().Error(); err != nil {
 		return fmt.Errorf("shut down: %w", err)
 	}
@@ -336,6 +339,15 @@ func (c *Consensus) runServer(ctx context.Context, id string, bootstrap bool) er
 		return err
 	}
 	return nil
+}
+
+// awaitCommits gives Raft a moment to apply the entries that are committed. It never reports the outcome of such an entry after
+// it has shut down.
+func (c *Consensus) awaitCommits() {
+	const limit, interval = 100 * time.Millisecond, 5 * time.Millisecond
+	for began := time.Now(); c.commits.Load() > 0 && time.Since(began) < limit; {
+		_ = clock.Sleep(context.Background(), interval) // This context never ends.
+	}
 }
 
 // catchPanic calls read and converts a panic into an error. Raft panics if the snapshots that precede its log are missing.

@@ -124,8 +124,10 @@ func (c *Consensus) votingServers() []ft.RaftServer {
 // watchCommit starts a watchdog for a commit. The caller must call done when the commit has finished. Until then, the watchdog
 // calls handleLateCommit every commitTimeout. The check is repeated because giving way may not be possible at first.
 func (c *Consensus) watchCommit() (done func()) {
+	c.commits.Add(1)
 	ended := make(chan struct{})
 	go func() {
+		defer c.commits.Add(-1)
 		late := time.NewTicker(commitTimeout)
 		defer late.Stop()
 		for {
