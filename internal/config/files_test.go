@@ -65,8 +65,10 @@ func TestCheckFiles(t *testing.T) {
 				f.Data = append([]byte("\xff\xfe"), wide(f.Data)...)
 			}
 		}, ""},
-		{"UTF-16 without a byte order mark", func(m fstest.MapFS) { m["e/gossip"].Data = wide(ring) },
-			`f.toml:6: gossip.key_file: /e/gossip: it is binary, or UTF-16 without a byte order mark; save it as UTF-8`},
+		{
+			"UTF-16 without a byte order mark", func(m fstest.MapFS) { m["e/gossip"].Data = wide(ring) },
+			`f.toml:6: gossip.key_file: /e/gossip: it is binary, or UTF-16 without a byte order mark; save it as UTF-8`,
+		},
 		{"missing", func(m fstest.MapFS) { clear(m) }, `f.toml:2: tls.ca: /e/ca: file does not exist
 f.toml:3: tls.cert: /e/cert: file does not exist
 f.toml:4: tls.key: /e/key: file does not exist

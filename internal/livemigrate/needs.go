@@ -290,6 +290,7 @@ func (c *checks) capacity(n ft.GuestNeeds, offer ft.HostOffer) {
 func isPoolInactive(d ft.DiskNeed, offer ft.HostOffer) bool {
 	return d.Pool != "" && offer.Pools != nil && !hasPool(offer.Pools, d.Pool)
 }
+
 func hasPool(pools []ft.Pool, name string) bool {
 	return slices.ContainsFunc(pools, func(p ft.Pool) bool { return p.Name == name })
 }

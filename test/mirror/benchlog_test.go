@@ -48,9 +48,12 @@ func BenchmarkActivityLog(b *testing.B) {
 	b.Setenv(slowLogs, "1")
 	newBench(b, 0)
 	for _, l := range []logLoad{
-		{"sequential, 256 KiB", 1, 256 << 10, 0}, {"sequential, 4 KiB", 1, blockBytes, 0},
-		{"random in 256 MiB", 1, blockBytes, 256 << 20}, {"random in 256 MiB", 8, blockBytes, 256 << 20},
-		{"random in 1 TiB", 1, blockBytes, nullBytes}, {"random in 1 TiB", 8, blockBytes, nullBytes},
+		{"sequential, 256 KiB", 1, 256 << 10, 0},
+		{"sequential, 4 KiB", 1, blockBytes, 0},
+		{"random in 256 MiB", 1, blockBytes, 256 << 20},
+		{"random in 256 MiB", 8, blockBytes, 256 << 20},
+		{"random in 1 TiB", 1, blockBytes, nullBytes},
+		{"random in 1 TiB", 8, blockBytes, nullBytes},
 	} {
 		b.Run(fmt.Sprint(l.name, "x", l.depth), func(b *testing.B) {
 			modes := []ft.LogMode{ft.LogNever, ft.LogAlways, ft.LogAuto}

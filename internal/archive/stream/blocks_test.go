@@ -45,7 +45,8 @@ func TestTheLinkStaysBusyWhileTheArchiveFlushes(t *testing.T) {
 
 type memoryImage []byte
 
-func (m memoryImage) ReadAt(p []byte, offset int64) (int, error)  { return copy(p, m[offset:]), nil }
+func (m memoryImage) ReadAt(p []byte, offset int64) (int, error) { return copy(p, m[offset:]), nil }
+
 func (m memoryImage) WriteAt(p []byte, offset int64) (int, error) { return copy(m[offset:], p), nil }
 
 func TestTheBlocksOfOneDiskMayGoToSeveralImages(t *testing.T) {

@@ -72,13 +72,16 @@ func TestChoose(t *testing.T) {
 		{"another guest has the same path", Request{Disks: list(web), Pools: list(samePath)}, map[string]Use{web.Path: Taken}, "/srv/vms/web-1f0c2a9e.qcow2"},
 		{"an orphan at the same path is left to the caller", Request{Disks: list(web), Pools: list(samePath)}, map[string]Use{web.Path: Orphaned}, web.Path},
 		{
-			"any file in another pool is avoided", Request{Disks: list(web), Pools: list(tank), ReplicaPool: "tank"},
-			map[string]Use{"/tank/web.qcow2": Orphaned, "/tank/web-1f0c2a9e.qcow2": Taken}, "/tank/web-1f0c2a9e-2.qcow2",
+			"any file in another pool is avoided",
+			Request{Disks: list(web), Pools: list(tank), ReplicaPool: "tank"},
+			map[string]Use{"/tank/web.qcow2": Orphaned, "/tank/web-1f0c2a9e.qcow2": Taken},
+			"/tank/web-1f0c2a9e-2.qcow2",
 		},
 		{"two disks have one name", Request{Disks: list(web, secondDisk), Pools: list(tank), ReplicaPool: "tank"}, nil, "/tank/web.qcow2 /tank/web-1f0c2a9e.qcow2"},
 		{"a new disk joins the others, under its own name", Request{Disks: list(secondDisk, web), Fixed: list(movedWeb), Pools: list(tank)}, nil, "/tank/web-1f0c2a9e.qcow2 /tank/web.qcow2"},
 		{
-			"a new disk does not get the old image of another", Request{Disks: list(overlay, secondDisk), Own: list(movedWeb), Pools: list(tank), ReplicaPool: "tank"},
+			"a new disk does not get the old image of another",
+			Request{Disks: list(overlay, secondDisk), Own: list(movedWeb), Pools: list(tank), ReplicaPool: "tank"},
 			nil, "/tank/web.snap /tank/web-1f0c2a9e.qcow2",
 		},
 

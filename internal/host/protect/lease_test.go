@@ -18,7 +18,8 @@ type counting struct {
 }
 
 func (h *counting) ConnectInterfaces(context.Context, string, string) error { h.steps++; return nil }
-func (h *counting) Start(context.Context, string) error                     { h.steps++; return nil }
+
+func (h *counting) Start(context.Context, string) error { h.steps++; return nil }
 
 func (h *counting) OpenSession(context.Context, string) (Session, error) { return h, nil }
 

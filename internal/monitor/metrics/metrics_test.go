@@ -29,8 +29,10 @@ func full(context.Context) Sample {
 		Cluster: &Cluster{
 			Status: ft.Status{
 				Level: ft.LevelRack, Matrix: ft.StatusMatrix{Cells: [][]int{{1}}}, Keys: []ft.KeyStatus{{Key: "power", Shared: 1}},
-				Hosts: []ft.HostStatus{{Host: ft.Host{Name: "h1", Labels: ft.Labels{Rack: "r1"}, Free: ft.Resources{CPU: 1, MemoryMiB: 2, DiskGiB: 3, NICMbps: 4}}, FaultDomain: "r1",
-					Usage: &ft.HostUsage{Used: ft.Compute{MemoryMiB: 5}, Reserved: ft.Compute{MemoryMiB: 1}, Free: ft.Compute{CPU: 1, MemoryMiB: 2}}}},
+				Hosts: []ft.HostStatus{{
+					Host: ft.Host{Name: "h1", Labels: ft.Labels{Rack: "r1"}, Free: ft.Resources{CPU: 1, MemoryMiB: 2, DiskGiB: 3, NICMbps: 4}}, FaultDomain: "r1",
+					Usage: &ft.HostUsage{Used: ft.Compute{MemoryMiB: 5}, Reserved: ft.Compute{MemoryMiB: 1}, Free: ft.Compute{CPU: 1, MemoryMiB: 2}},
+				}},
 				Headroom: &ft.Compute{MemoryMiB: 1},
 				Pairs: []ft.PairStatus{
 					{Name: "a\"b\n\xff", Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionSeeding, Verified: &ft.Verification{Began: time.Unix(2e9, 0), Ended: time.Unix(3e9, 0), DifferentBytes: 512}}},

@@ -22,8 +22,10 @@ func testCluster() wire.Configuration {
 		Rules:    ft.StandingRules{{Pattern: "*-ci", Replicas: 2, Priority: 3, WaitS: 600}},
 		Guests: []wire.ConfiguredGuest{
 			mirrored("web", 2, "u-db"), mirrored("db", 1), mirrored("007", 1), mirrored("no", 1), mirrored("Müller: a, b #1", 1, "u-007"),
-			{Name: "new", UUID: "u-new"}, {Name: "one-ci", UUID: "u-ci"},
-			{Name: "same", UUID: "u-same-1", Host: "host-a", Exempt: true}, {Name: "same", UUID: "u-same-2"},
+			{Name: "new", UUID: "u-new"},
+			{Name: "one-ci", UUID: "u-ci"},
+			{Name: "same", UUID: "u-same-1", Host: "host-a", Exempt: true},
+			{Name: "same", UUID: "u-same-2"},
 		},
 	}
 }

@@ -25,7 +25,8 @@ type oneImageGuest struct{ protect.Definition }
 func (oneImageHost) DomainXML(context.Context, string) (string, error)  { return "", nil }
 func (oneImageHost) RunningXML(context.Context, string) (string, error) { return "", nil }
 func (oneImageHost) ReadSpec(string) (protect.Definition, error)        { return oneImageGuest{}, nil }
-func (oneImageGuest) Guest() ft.GuestSpec                               { return ft.GuestSpec{Disks: []ft.DiskSpec{onlyDisk}} }
+
+func (oneImageGuest) Guest() ft.GuestSpec { return ft.GuestSpec{Disks: []ft.DiskSpec{onlyDisk}} }
 
 // After a crash of its guest, a replica gets only the extents of the activity log. That is wrong if somebody has written to its image since.
 func TestAReplicaThatHasChangedAfterACrashIsCompared(t *testing.T) {
