@@ -43,6 +43,9 @@ func (t *tasks) IsProtected(uuid string) bool {
 	return p != nil && p.Protection != nil
 }
 
+// EndAutomaticFailbacks has nothing to end, because a script's agent starts none.
+func (*tasks) EndAutomaticFailbacks(context.Context, []string, string) error { return nil }
+
 func (*tasks) StopWork(context.Context, wire.Operation, func(string) bool) error {
 	return errors.New("a script's agent cannot cancel the work for single guests")
 }

@@ -11,7 +11,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -70,12 +69,12 @@ func TestACancelledOperationOfARuleIsUndone(t *testing.T) {
 		c.awaitLedgerVersion("ace", ft.LedgerNewest)
 		c.sim.SlowCopies(time.Minute)
 		c.onA("rule set web --delay 10s --yes", 0, "")
-		id := c.awaitOperationsBy(leader.RuleBy, wire.OperationRunning)
+		id := c.awaitOperationsBy(ft.RuleBy, wire.OperationRunning)
 		c.awaitLine(time.Minute, "web", "is copied", summary.FirstCopy)
 		c.onA("cancel --abort-running "+id, 0, "")
 		c.awaitLine(2*time.Minute, "web", "is given up", lineIsRefused)
 		elapse(80*time.Second, "a refused check would be repeated")
-		c.awaitOperationsBy(leader.RuleBy, wire.OperationCancelled)
+		c.awaitOperationsBy(ft.RuleBy, wire.OperationCancelled)
 		if err := c.webIsOrdinaryOn("f"); err != nil {
 			t.Error(err)
 		}
@@ -91,7 +90,7 @@ func TestARuleStoresNoOperationForARefusedGuest(t *testing.T) {
 		c.onA("rule set web --delay 10s --yes", 0, "")
 		c.awaitLine(30*time.Second, "web", "has no place", lineIsRefused)
 		c.onA("uncordon host-b", 0, "")
-		c.awaitOperationsBy(leader.RuleBy, wire.OperationDone)
+		c.awaitOperationsBy(ft.RuleBy, wire.OperationDone)
 		c.wantEventsAbout(2, "the request to protect web")
 	})
 }
@@ -115,14 +114,14 @@ func withAutomaticFailback(t *testing.T, copyTime time.Duration, f func(c *clust
 		c.sim.SlowCopies(copyTime)
 		c.onA("protect web --prefer host-d --yes", 0, "")
 		c.awaitSaid(time.Minute, "status web", "its disks are being copied to host-d")
-		f(c, c.awaitOperationsBy(leader.AutoBy, wire.OperationRunning))
+		f(c, c.awaitOperationsBy(ft.AutoBy, wire.OperationRunning))
 	})
 }
 
 func TestAnAutomaticFailbackIsOneOperation(t *testing.T) {
 	withAutomaticFailback(t, 20*time.Second, func(c *cluster, id string) {
 		c.onA("operations", 0, id)
-		c.awaitOperationsBy(leader.AutoBy, wire.OperationDone)
+		c.awaitOperationsBy(ft.AutoBy, wire.OperationDone)
 		c.webIsOn("d", "")
 		c.wantEventsAbout(2, "fail web back", "the failback of")
 	})
@@ -132,7 +131,7 @@ func TestACancelledAutomaticFailbackDoesNotBeginAgain(t *testing.T) {
 	withAutomaticFailback(t, 20*time.Second, func(c *cluster, id string) {
 		c.onA("cancel "+id, 0, "")
 		c.webStaysOn("f", 40*time.Second)
-		c.awaitOperationsBy(leader.AutoBy, wire.OperationCancelled)
+		c.awaitOperationsBy(ft.AutoBy, wire.OperationCancelled)
 		c.onA("status web", 0, "the next attempt is in")
 		c.wantEventsAbout(2, "fail web back", "the failback of")
 	})
@@ -146,7 +145,7 @@ func TestADrainReplacesAnAutomaticFailback(t *testing.T) {
 		if took := time.Since(began); took > time.Minute {
 			c.t.Errorf("the drain took %v, want it not to wait for the failback's copy", took)
 		}
-		c.awaitOperationsBy(leader.AutoBy, wire.OperationCancelled, wire.OperationDone)
+		c.awaitOperationsBy(ft.AutoBy, wire.OperationCancelled, wire.OperationDone)
 		c.webIsOn("d", "")
 	})
 }
@@ -160,6 +159,6 @@ func TestASwitchoverReplacesAnAutomaticFailback(t *testing.T) {
 			c.t.Errorf("the switchover took %v, want it not to wait for the failback's copy", took)
 		}
 		c.webIsOn("b", "f")
-		c.awaitOperationsBy(leader.AutoBy, wire.OperationCancelled)
+		c.awaitOperationsBy(ft.AutoBy, wire.OperationCancelled)
 	})
 }

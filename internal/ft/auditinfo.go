@@ -9,3 +9,9 @@ type AuditInfo struct {
 	At     time.Time `json:"at,omitzero"`      // the time of the action, by the leader's clock
 	Reason string    `json:"reason,omitempty"` // the reason given
 }
+
+// These names are recorded instead of an operator's.
+const (
+	AutoBy = "auto"   // AutoBy is for the plans of the automatic mode, and for automatic failbacks.
+	RuleBy = "a rule" // RuleBy is for the operations, requests and plans of standing rules.
+)

@@ -17,9 +17,6 @@ import (
 // Auto.Cooldown, and the number of moves per hour is limited. A pair is a protected guest together with its secondaries. The
 // planner never moves a "pinned" pair, so pinning limits a plan to the pairs that are due.
 
-// AutoBy is recorded instead of an operator's name for plans that the automatic mode has started.
-const AutoBy = "auto"
-
 // autoPlanInterval is the minimum time between two automatic plans, so that a problem without a solution is
 // not planned for again and again.
 const autoPlanInterval = time.Minute
@@ -62,7 +59,7 @@ func (d *decision) startAutomaticPlan() {
 		case err != nil || len(plan.Moves) == 0:
 			return
 		case len(plan.Moves) <= budget:
-			d.beginRun(plan, wanted, ft.Run{By: AutoBy, Drain: drainTargetsOf(d.state.Ledger.Controls)})
+			d.beginRun(plan, wanted, ft.Run{By: ft.AutoBy, Drain: drainTargetsOf(d.state.Ledger.Controls)})
 			return
 		case n == 1:
 			d.state.AutoNote = fmt.Sprintf("the plan for %s needs %s, but the hourly limit is %d, with %d left", slices.Concat(due, groups)[0], phrase.Count(len(plan.Moves), "move"), auto.MovesPerHour, budget)

@@ -129,7 +129,7 @@ func TestAutomaticModeIsHeld(t *testing.T) {
 			w.with.Auto.MovesPerHour = 2
 		}, "2 moves were made in the last hour, and the limit is 2", func(w *world) { w.with.Auto.MovesPerHour = 5 }},
 		{"an operator has cancelled", func(w *world) {
-			w.run(&ft.Run{Plan: ft.Plan{ID: "p-2", Moves: []ft.Move{move(1, "vm-2", "host-d", "host-e")}}, By: AutoBy})
+			w.run(&ft.Run{Plan: ft.Plan{ID: "p-2", Moves: []ft.Move{move(1, "vm-2", "host-d", "host-e")}}, By: ft.AutoBy})
 			w.cancels(false)
 			w.want("result 1 skipped cancelled", "end cancelled")
 		}, "plan p-2 was cancelled by ann@host-a: wrong rack; automatic plans resume in 1h0m0s", func(w *world) { w.after(time.Hour) }},

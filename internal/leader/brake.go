@@ -170,5 +170,5 @@ func appliedByOperator(run *ft.Run) bool {
 	if run == nil {
 		return false
 	}
-	return run.By != AutoBy && !run.Replenishes() && run.Follows == ""
+	return run.By != ft.AutoBy && !run.Replenishes() && run.Follows == ""
 }

@@ -116,7 +116,7 @@ func TestBrakeIsLifted(t *testing.T) {
 			w.want("end done")
 		}, ""},
 		{"not by a plan of its own", func(w *world) {
-			w.run(&ft.Run{Plan: ft.Plan{ID: "p-2"}, By: AutoBy})
+			w.run(&ft.Run{Plan: ft.Plan{ID: "p-2"}, By: ft.AutoBy})
 			w.want("end done")
 		}, text},
 	}

@@ -28,14 +28,14 @@ func TestDrainsAreGoneOnWith(t *testing.T) {
 // A drain is finished whatever the policy's approach is, and in the automatic mode, too.
 func TestDrainsUnderEachApproach(t *testing.T) {
 	for _, a := range []ft.Approach{ft.ApproachAuto, ft.ApproachSwap, ft.ApproachMove} {
-		for _, by := range []string{"ann", AutoBy} {
+		for _, by := range []string{"ann", ft.AutoBy} {
 			w := newWorld(t)
 			w.observed()
 			w.policy.Approach = a
 			w.with.Auto = plain()
-			w.with.Auto.On = by == AutoBy
+			w.with.Auto.On = by == ft.AutoBy
 			w.drain("host-d") // has the secondary of vm-2
-			if by != AutoBy {
+			if by != ft.AutoBy {
 				w.after(drainDelay)
 			}
 			w.want("run by " + by + " round 0: vm-2s host-d -> host-c")

@@ -32,6 +32,6 @@ func (d *decision) balanceMemory(budget int, inCooldown map[string]bool) {
 		d.state.UnevenSince = d.now
 	case d.now.Sub(d.state.UnevenSince) >= auto.After && len(plan.Moves) <= budget:
 		d.state.UnevenSince = time.Time{}
-		d.beginRun(plan, nil, ft.Run{By: AutoBy})
+		d.beginRun(plan, nil, ft.Run{By: ft.AutoBy})
 	}
 }

@@ -130,7 +130,7 @@ func (d *decision) whyFailbackIsNotDue(record ft.FailoverRecord) string {
 	if why := d.whyFailbackIsHeld(ft.Failback{To: to, Auto: true}); why != "" {
 		return why
 	}
-	if task := ledger.TaskHolding(d.state.Ledger.Tasks, record.UUID); task != nil && task.By != AutoBy {
+	if task := ledger.TaskHolding(d.state.Ledger.Tasks, record.UUID); task != nil && task.By != ft.AutoBy {
 		return fmt.Sprintf("operation %s (%s) is running", task.ID, task.Text)
 	}
 	guestErr := d.checkFailbackGuest(record)

@@ -18,7 +18,7 @@ import (
 // failback, its dry run and the setting auto.failback all use it. failback.go executes the requests that result.
 
 // PlanFailback returns how the guests of a request would return to their preferred hosts, and the changes to the ledger that make
-// the leader begin. A request by AutoBy begins only the failbacks that are still due.
+// the leader begin. A request by ft.AutoBy begins only the failbacks that are still due.
 func PlanFailback(now time.Time, s State, v *ft.View, r wire.FailbackRequest) (wire.FailbackPlan, []ledger.FailbackChange, error) {
 	d := &decision{now: now, state: s, view: v}
 	if run := s.Ledger.Run; run != nil && run.Outcome == ft.RunRunning {
@@ -31,7 +31,7 @@ func PlanFailback(now time.Time, s State, v *ft.View, r wire.FailbackRequest) (w
 	if !r.All {
 		pairs = slices.DeleteFunc(pairs, func(pair string) bool { return !slices.Contains(r.Pairs, pair) })
 	}
-	isAutomatic := r.By == AutoBy
+	isAutomatic := r.By == ft.AutoBy
 	plan := d.planFailbacks(pairs, r.Overwrite, isAutomatic)
 	return plan, d.failbackRequests(plan, isAutomatic), nil
 }

@@ -50,7 +50,7 @@ func (d *decision) repairReserve() {
 	switch {
 	case err != nil:
 	case len(plan.Moves) > 0:
-		d.beginRun(plan, nil, ft.Run{By: AutoBy})
+		d.beginRun(plan, nil, ft.Run{By: ft.AutoBy})
 	case !awaitsHost:
 		repair.DoneFor = ended
 	}

@@ -62,7 +62,7 @@ func (d *decision) followUp() {
 	if d.hasUrgentWork() || d.state.HoldReason != "" || d.state.Brake != nil {
 		return
 	}
-	if run.By == AutoBy && (!d.state.Settings.Auto.On || d.whyNoAutomaticPlan() != "") {
+	if run.By == ft.AutoBy && (!d.state.Settings.Auto.On || d.whyNoAutomaticPlan() != "") {
 		return // the automatic mode may not start a plan now, so it may not start a follow-up either
 	}
 	d.state.FollowNext = d.now.Add(followUpInterval)
@@ -72,7 +72,7 @@ func (d *decision) followUp() {
 		snapshot = d.state.Avoiding(snapshot, name)
 		wanted[name] = true
 	}
-	if run.By == AutoBy {
+	if run.By == ft.AutoBy {
 		snapshot = d.withAddressesPinned(snapshot)
 	}
 	groups := d.unrepairedGroups(run)
@@ -87,7 +87,7 @@ func (d *decision) followUp() {
 	if err != nil || len(plan.Moves) == 0 {
 		return // the view is valid, and the run's result already tells the operator what is unfinished
 	}
-	if run.By == AutoBy && len(plan.Moves) > d.remainingMoveBudget() {
+	if run.By == ft.AutoBy && len(plan.Moves) > d.remainingMoveBudget() {
 		return
 	}
 	d.beginRun(plan, wanted, ft.Run{By: run.By, Follows: run.Name(), Round: run.Round + 1, Drain: run.Drain})

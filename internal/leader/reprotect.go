@@ -214,7 +214,7 @@ type planTerms struct {
 
 func (d *decision) planTerms(pair string) planTerms {
 	request := d.requestedSpec(pair)
-	terms := planTerms{startedBy: cmp.Or(request.By, AutoBy), hasSet: d.pairNow(pair).Replicas > 0, mayRestart: request.Restart && d.now.Sub(request.At) < restartPermissionTimeout}
+	terms := planTerms{startedBy: cmp.Or(request.By, ft.AutoBy), hasSet: d.pairNow(pair).Replicas > 0, mayRestart: request.Restart && d.now.Sub(request.At) < restartPermissionTimeout}
 	terms.sparedHost = d.lastCompleteReplica(pair)
 	if avoid := d.state.Repairs[pair].Avoid; request.HostRequired { // the operator allows no other host
 		terms.onlyHost = request.Host

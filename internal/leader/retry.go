@@ -137,7 +137,7 @@ func (d *decision) isUnneeded(m ft.Move, code string) bool {
 		return false
 	case m.Auto: // A guest that still lacks a replica gets a new repair.
 		return true
-	case d.run.By != AutoBy || d.run.Failback || m.Unpaired:
+	case d.run.By != ft.AutoBy || d.run.Failback || m.Unpaired:
 		return false
 	}
 	return p == nil || d.isWellPlaced(p)

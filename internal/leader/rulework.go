@@ -67,7 +67,7 @@ func FollowRules(now time.Time, s State, v *ft.View) RuleWork {
 	w.failures = map[string][]ledger.Task{}
 	for _, task := range s.Ledger.Tasks {
 		switch {
-		case task.By != RuleBy:
+		case task.By != ft.RuleBy:
 		case task.Running():
 			stage := s.Ledger.RuleGuests[task.UUID].Stage
 			w.Capacity -= oneIf(stage == ft.RuleWaiting || stage == ft.RuleRefused) // followCopy counts the later stage.
@@ -180,7 +180,7 @@ func (w *ruleWork) followCopy(uuid string, recorded ledger.RuleGuest) {
 	requested := !request.At.Before(recorded.Since) // an older request is that of an earlier protection
 	refusal, hasFailed := w.lastFailure(uuid)
 	switch {
-	case record.Spec.Protected && (!requested || request.By == RuleBy):
+	case record.Spec.Protected && (!requested || request.By == ft.RuleBy):
 	case !record.Spec.Protected && w.isClaimed(uuid): // The operation has undone the protection, and its result follows.
 		return
 	case !record.Spec.Protected && hasFailed:
@@ -213,6 +213,3 @@ func (w *ruleWork) followCopy(uuid string, recorded ledger.RuleGuest) {
 		w.Unrequested = append(w.Unrequested, RuleMatch{Rule: rule, Host: record.PrimaryHost, Guest: primary.guest, Recorded: recorded})
 	}
 }
-
-// RuleBy is recorded instead of an operator's name in the operations, requests and plans of standing rules.
-const RuleBy = "a rule"

@@ -13,8 +13,8 @@ func TestAnAutomaticMoveThatIsNoLongerNeededIsNoFailure(t *testing.T) {
 		result, end  string
 		wantFailures int
 	}{
-		{"the guest is compliant by now", AutoBy, "host-d", "result 1 skipped unneeded", "end done", 0},
-		{"the guest is still misplaced", AutoBy, "host-a", "result 1 skipped not-here", "end partly", 1},
+		{"the guest is compliant by now", ft.AutoBy, "host-d", "result 1 skipped unneeded", "end done", 0},
+		{"the guest is still misplaced", ft.AutoBy, "host-a", "result 1 skipped not-here", "end partly", 1},
 		{"an operator has asked for the move", "ann", "host-d", "result 1 skipped not-here", "end partly", 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

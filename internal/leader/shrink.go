@@ -35,7 +35,7 @@ func (d *decision) removeSurplusReplicas() {
 		return
 	}
 	if plan, err := planner.OfMoves(d.view.Snapshot, moves); err == nil {
-		d.beginRun(plan, nil, ft.Run{By: cmp.Or(d.openRequest(moves[0].Pair).By, AutoBy)})
+		d.beginRun(plan, nil, ft.Run{By: cmp.Or(d.openRequest(moves[0].Pair).By, ft.AutoBy)})
 	}
 }
 

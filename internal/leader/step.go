@@ -444,7 +444,7 @@ func (d *decision) endRunIfFinished() {
 			return
 		case progress.Phase == ft.MoveDone, progress.IsUnneeded():
 		// a repair that joined an operator's plan does not affect that plan's outcome
-		case d.run.Plan.Moves[i].Auto && d.run.By != AutoBy && !d.run.Replenishes():
+		case d.run.Plan.Moves[i].Auto && d.run.By != ft.AutoBy && !d.run.Replenishes():
 		case d.run.Cancel != nil:
 			end.Outcome = ft.RunCancelled
 		default:

@@ -9,17 +9,15 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/leader"
 )
 
 // The leader submits operations itself, for the standing rules and for auto.failback. Such an automatic operation always yields:
 // any running operation on its guests refuses it, and an operator's operation that conflicts with it replaces it.
 
-func isAutomatic(task ledger.Task) bool { return task.By == leader.RuleBy || task.By == leader.AutoBy }
+func isAutomatic(task ledger.Task) bool { return task.By == ft.RuleBy || task.By == ft.AutoBy }
 
 // ProtectByRule implements control.Operations.
-func (s *Service) ProtectByRule(ctx context.Context, match leader.RuleMatch) *ft.Fault {
-	rule, guest := match.Rule, match.Guest
+func (s *Service) ProtectByRule(ctx context.Context, rule ft.StandingRule, guest ft.Guest) *ft.Fault {
 	goal := &Protect{
 		// Without a pair, the goal also requests the replicas of a protection that a lost operation has begun.
 		Scope:   Scope{Guests: []Guest{{UUID: guest.UUID, Name: guest.Name}}},
@@ -30,7 +28,7 @@ func (s *Service) ProtectByRule(ctx context.Context, match leader.RuleMatch) *ft
 	if rule.Priority != 0 {
 		goal.Request.Start.Priority = &rule.Priority
 	}
-	if err := s.admitAutomatic(ctx, goal, leader.RuleBy); err != nil {
+	if err := s.admitAutomatic(ctx, goal, ft.RuleBy); err != nil {
 		return FaultOf(err)
 	}
 	return nil
@@ -38,8 +36,8 @@ func (s *Service) ProtectByRule(ctx context.Context, match leader.RuleMatch) *ft
 
 // FailBackAutomatically implements control.Operations. The guests share one operation, so that they return in start order.
 func (s *Service) FailBackAutomatically(ctx context.Context, pairs []string) error {
-	ctx = api.As(ctx, leader.AutoBy, wire.AccessOperator)
-	plan, err := s.Cluster.Failback(api.DryRun(ctx), wire.FailbackRequest{Pairs: pairs, By: leader.AutoBy})
+	ctx = api.As(ctx, ft.AutoBy, wire.AccessOperator)
+	plan, err := s.Cluster.Failback(api.DryRun(ctx), wire.FailbackRequest{Pairs: pairs, By: ft.AutoBy})
 	if err != nil || len(plan.Moves) == 0 {
 		return err
 	}
@@ -48,7 +46,7 @@ func (s *Service) FailBackAutomatically(ctx context.Context, pairs []string) err
 		return err
 	}
 	plan.Staying = nil
-	return s.admitAutomatic(ctx, FailbackOf(status, plan), leader.AutoBy)
+	return s.admitAutomatic(ctx, FailbackOf(status, plan), ft.AutoBy)
 }
 
 func (s *Service) admitAutomatic(ctx context.Context, goal Goal, by string) error {

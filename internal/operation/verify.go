@@ -72,6 +72,11 @@ func (g *Verify) run(ctx context.Context, j *job) error {
 		return all[0].err
 	}
 	g.Result = all
+	for _, v := range all {
+		if v.Verification != nil {
+			j.noteDone(ctx, v.Called()+": "+v.Verification.Result())
+		}
+	}
 	isBad := func(v Verified) bool { return v.Verification.Differed() || !v.Verification.Complete() }
 	if i := slices.IndexFunc(all, isBad); i >= 0 {
 		why := all[i].Refused

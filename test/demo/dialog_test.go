@@ -243,11 +243,13 @@ func TestDrainInTheWebUI(t *testing.T) {
 		t.Errorf("the read-only page lacks the drain: %v\n%s", err, page)
 	}
 	bob := webUser{webuitest.LogIn(t, o.web(wire.AccessOperator)), t}
+	o.room.sim.SlowCopies(0) // This applies only to later copies.
 	bob.does("", "Cancel operation “drain host-b with its guests”", "--abort-running")
 	drain.shows("failed", "cancelled")
 	bob.awaits("", `id="ended"><li [^\n]*drain host-b[^\n]*>cancelled<`)
 
-	o.room.sim.SlowCopies(0)
+	o.awaitRest("web-b", "host-b") // The replica of a cancelled switchover is resynced.
+	o.awaitRest("other-b", "host-b")
 	ann.does(host, "Drain host-b", "")
 	ann.does(host, "Reopen host-b", "")
 }

@@ -60,7 +60,7 @@ func TestTheWordsForAMirroredGuest(t *testing.T) {
 	o.wants("status web-b", `failed over +.*, from host-f(, after \w+)?\n`)
 	o.wants("events --kind switch --kind status", `(?s)  switch +web-b moves .*  failover +web-b serves on host-d `)
 	o.wants("events --kind move", `(?m)  copying web-b to host-d: done$`)
-	o.wants("audit", `(?s)  request replicas for web-b count=2 .*  failover web-b\n`)
+	o.wants("audit", `(?s)  protect web-b with 2 replicas .*  fail web-b over from host-f\n`)
 	o.types("events", "rebalance --dry-run", "plan show", "plan list", "migrations", "history", "history web-b", "unprotect --all --dry-run")
 	o.wants("protect web-a --replicas 2 --yes", `(?ms)^Copying .*^Copying .*by 2 replicas`)
 	o.types("stop web-a --yes")

@@ -58,6 +58,8 @@ func withFakeLeader(t *testing.T, test func(ctx context.Context, t *testing.T, f
 	})
 }
 
+func (f *fakeLeader) EndAutomaticFailbacks(context.Context, []string, string) error { return nil }
+
 func (f *fakeLeader) StopWork(context.Context, wire.Operation, func(string) bool) error { return nil }
 
 func (f *fakeLeader) IsProtected(string) bool                   { return len(f.status.Pairs) > 0 }

@@ -28,6 +28,10 @@ func (quiet) Status(context.Context) (ft.Status, error) {
 	return ft.Status{GuestCount: &ft.GuestCount{}}, nil
 }
 
+func (quiet) Operations(context.Context) (wire.OperationList, error) {
+	return wire.OperationList{}, nil
+}
+
 func (quiet) Events(context.Context, wire.EventFilter) iter.Seq2[ft.Event, error] {
 	return func(func(ft.Event, error) bool) {}
 }

@@ -63,7 +63,7 @@ type Operations interface {
 	// Tasks returns the running and the recent tasks, including those that the ledger cannot store during an upgrade.
 	Tasks() ([]ledger.Task, error)
 	// ProtectByRule submits the protection of a guest. It returns the refusal, or nil.
-	ProtectByRule(ctx context.Context, match leader.RuleMatch) *ft.Fault
+	ProtectByRule(ctx context.Context, rule ft.StandingRule, guest ft.Guest) *ft.Fault
 	// FailBackAutomatically submits the failback of those of the pairs that can return now.
 	FailBackAutomatically(ctx context.Context, pairs []string) error
 }

@@ -99,7 +99,7 @@ func (f ruleFollower) selectGuestsToCheck(due []leader.RuleMatch) []leader.RuleM
 // submit submits the operation that protects a guest, and returns its refusal, or nil.
 func (f ruleFollower) submit(ctx context.Context, match leader.RuleMatch) *ft.Fault {
 	match.Rule.Replicas = cmp.Or(match.Rule.Replicas, f.defaultReplicas())
-	return f.Operations.ProtectByRule(ctx, match)
+	return f.Operations.ProtectByRule(ctx, match.Rule, match.Guest)
 }
 
 // checkRuleApplies returns an error if a standing rule must not begin the protection of a guest.

@@ -95,7 +95,7 @@ func (s *Sim) checkRuns(l *lead, in leader.Inputs, v *ft.View, actions []leader.
 			if a.Propose.RunName != "" {
 				s.fig.count(countJoined)
 			}
-		} else if run.By == leader.AutoBy && run.Follows == "" {
+		} else if run.By == ft.AutoBy && run.Follows == "" {
 			s.fig.count("(plans of the automatic mode)")
 			if n := l.lostTogether(30*time.Second, s.truth.asked); n > 1 && 4*n > len(v.Hosts) && s.now-s.truth.asked > time.Minute {
 				s.fail(checkBrake, "%s starts an automatic plan: %d of %d hosts were lost at once", l.a.name, n, len(v.Hosts))

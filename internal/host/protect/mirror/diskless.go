@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
@@ -148,7 +149,8 @@ func (j *Job) checkOwnDisks() error {
 	if j.Metadata.State() != ft.Diskless {
 		return nil
 	}
-	return protect.Refuse(ft.RefusedDisk, "a disk of %s has failed (%s), and it depends on its replica; run ftctl switch %[1]s", j.Called(), j.Metadata.Replication.LocalDiskFailure)
+	return protect.Refuse(ft.RefusedDisk, "a disk of %s has failed (%s), and it depends on its replica; run ftctl switch %s",
+		j.Called(), j.Metadata.Replication.LocalDiskFailure, text.Shell(j.Called()))
 }
 
 // endDiskless terminates the process that a guest with a failed disk has left behind in a switchover. Its images are stale, so
