@@ -173,7 +173,7 @@ func TestFirstReplicaIsCalledOff(t *testing.T) {
 
 		c.nodes["b"].FailStarts(errors.New("out of luck"))
 		time.AfterFunc(20*time.Second, func() { c.expects(t.Context(), "unprotect web --yes", 0, "no longer protected") })
-		c.expects(t.Context(), protectWeb, 1, "its protection was ended")
+		c.expects(t.Context(), protectWeb, 1, "a newer request has replaced it")
 		c.webStaysUnprotected()
 	})
 }
@@ -181,7 +181,7 @@ func TestFirstReplicaIsCalledOff(t *testing.T) {
 func TestFirstReplicaIsCalledOffDuringItsCopy(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
 		time.AfterFunc(1500*time.Millisecond, func() { c.expects(t.Context(), "cancel --abort-running --yes", 0, "is cancelled") })
-		c.expects(t.Context(), protectWeb, 1, "its request was cancelled")
+		c.expects(t.Context(), protectWeb, 1, "it was cancelled, by ann")
 		elapse(30*time.Second, "a later replica would be made again after a minute")
 		c.webStaysUnprotected()
 

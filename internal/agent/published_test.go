@@ -240,6 +240,7 @@ func TestPublishedDiscardNeedsForceForACopyThatIsNotSafe(t *testing.T) {
 				c.request("GET /stale-copies", "", http.StatusOK, `"stale_copies":[]`)
 				c.request(discard, `{"host": "nowhere"}`, http.StatusNotFound, `"cause":"not-found"`)
 				c.leavesCleanCopyOnF()
+				c.settled("a", 6)
 				c.request("GET /stale-copies", "", http.StatusOK, `"host":"host-f","safe":true,"unique":false`)
 				if name == "snapshots" {
 					c.onWeb("f", func(d *qemusim.Domain) { d.Snapshots = []string{"late"} })

@@ -198,7 +198,7 @@ func (a *app) protect(ctx context.Context, r *operation.Runner, goal *operation.
 	case goal.Move:
 		mustSubmit, err = a.previewReplicaMove(ctx, r, s, goal, preview.setsOptions)
 	default:
-		mustSubmit, err = a.previewReplicas(ctx, r, goal, preview.setsOptions)
+		mustSubmit, err = a.previewReplicas(ctx, r, goal, preview)
 	}
 	if err != nil || a.isDryRun || !mustSubmit {
 		return err
@@ -208,12 +208,12 @@ func (a *app) protect(ctx context.Context, r *operation.Runner, goal *operation.
 
 // previewReplicas shows which replicas a guest gets, and asks for confirmation. It reports whether the goal must be submitted.
 // setsOptions is true if that is already known.
-func (a *app) previewReplicas(ctx context.Context, r *operation.Runner, goal *operation.Protect, setsOptions bool) (mustSubmit bool, _ error) {
-	checked, hasReplicas, err := r.CheckProtect(ctx, goal.Request, goal.Spec.Count)
+func (a *app) previewReplicas(ctx context.Context, r *operation.Runner, goal *operation.Protect, options optionsPreview) (mustSubmit bool, _ error) {
+	checked, hasReplicas, err := r.CheckProtect(ctx, operation.WithoutPendingSettings(goal.Request, options.changesSettings), goal.Spec.Count)
 	switch {
 	case err != nil:
 		return false, err
-	case hasReplicas && setsOptions:
+	case hasReplicas && options.setsOptions:
 		return true, nil
 	case hasReplicas:
 		return false, r.ReportProtected(ctx, goal.Request, checked)

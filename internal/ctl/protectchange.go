@@ -17,6 +17,8 @@ type optionsPreview struct {
 	// setsOptions is true if the command must submit its goal, even if the guest has its replicas. It is false in a dry run.
 	setsOptions bool
 	isComplete  bool // isComplete is true if the command does nothing about the guest's replicas.
+	// changesSettings is true if a protected guest gets another separation, or another setting.
+	changesSettings bool
 }
 
 // previewOptions asks for confirmation before a protected guest's hosts or settings change. In a dry run, it prints the result, also
@@ -42,10 +44,11 @@ func (a *app) previewOptions(ctx context.Context, r *operation.Runner, s ft.Stat
 	quiet := *r
 	quiet.Report = operation.Quiet()
 	const hasMore, dryRun = false, true
-	setsOrder, err := quiet.Reorder(ctx, request, hasMore, dryRun)
+	setsOrder, err := quiet.Reorder(ctx, operation.WithoutPendingSettings(request, changes.Settings.Changed), hasMore, dryRun)
 	setsHosts := changes.Hosts.Target != ""
 	isDown := setsHosts && operation.IsDown(operation.PairOf(s, changes.Hosts.Target))
 	preview.setsOptions = setsHosts || changes.Settings.Changed || setsOrder
+	preview.changesSettings = changes.Settings.Changed
 	preview.isComplete = setsOrder && goal.Spec.Count == 0 || isDown && !setsOrder
 	return preview, err
 }

@@ -176,6 +176,7 @@ func (g *Protect) check(ctx context.Context, j *job) (changes bool, err error) {
 	if err != nil || g.Move {
 		return true, err
 	}
+	request = WithoutPendingSettings(request, p != nil)
 	if g.Repairs && setsOptions && p != nil && (IsDown(p) || len(p.Secondaries) > 0 && g.Spec.Count == 0) {
 		return changes, nil
 	}
@@ -206,6 +207,15 @@ func (g *Protect) check(ctx context.Context, j *job) (changes bool, err error) {
 	return true, j.MayStart(ctx, checked.Pair)
 }
 
+// WithoutPendingSettings returns a request without the settings that a run changes first for a guest that is already protected. The
+// leader would refuse to check it until then.
+func WithoutPendingSettings(request wire.ProtectRequest, isProtected bool) wire.ProtectRequest {
+	if isProtected {
+		request.Separation, request.SeparateBy, request.RequireWatchdog = ft.LevelUnset, nil, false
+	}
+	return request
+}
+
 // checkAllOptions reports whether a request changes the hosts, the settings or the start order of a guest, and whether it sets any
 // hosts or start order at all. p is nil for a guest without protection.
 func (j *job) checkAllOptions(ctx context.Context, request wire.ProtectRequest, p *ft.PairStatus) (changes, setsOptions bool, err error) {
@@ -215,7 +225,7 @@ func (j *job) checkAllOptions(ctx context.Context, request wire.ProtectRequest, 
 		return changes, options.Hosts.Target != "", err
 	}
 	request.Check = true
-	checked, err := j.Cluster.Protect(ctx, request)
+	checked, err := j.Cluster.Protect(ctx, WithoutPendingSettings(request, p != nil))
 	return changes || !hasStartOrder(p, checked.Start), true, err
 }
 
