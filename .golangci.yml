@@ -25,7 +25,7 @@ linters:
       - path-except: internal/agent/.*_test\.go
         linters: [forbidigo]
         text: time\.Sleep
-      - path: internal/agent/(waits|health)_test\.go # the helpers, and the test of a timer
+      - path: internal/agent/(waits|automation/waits|health)_test\.go # the helpers, and the test of a timer
         linters: [forbidigo]
         text: time\.Sleep
       # The style rules apply only to the code of the product.

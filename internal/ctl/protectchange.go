@@ -49,7 +49,10 @@ func (a *app) previewOptions(ctx context.Context, r *operation.Runner, s ft.Stat
 	isDown := setsHosts && operation.IsDown(operation.PairOf(s, changes.Hosts.Target))
 	preview.setsOptions = setsHosts || changes.Settings.Changed || setsOrder
 	preview.changesSettings = changes.Settings.Changed
-	preview.isComplete = setsOrder && goal.Spec.Count == 0 || isDown && !setsOrder
+	preview.isComplete = isDown
+	if setsOrder {
+		preview.isComplete = goal.Spec.Count == 0
+	}
 	return preview, err
 }
 
@@ -75,8 +78,9 @@ func (a *app) previewReplicaMove(ctx context.Context, r *operation.Runner, s ft.
 		return false, err
 	}
 	plan, err := r.PlanReplicaMove(ctx, name, p, to)
+	isPossibleNow := err == nil && len(plan.Moves) > 0
 	switch {
-	case setsOptions && (err != nil || len(plan.Moves) == 0): // The new options may allow the move.
+	case setsOptions && !isPossibleNow: // The new options may allow the move.
 		return true, nil
 	case err != nil:
 		return false, err

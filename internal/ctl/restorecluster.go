@@ -240,7 +240,8 @@ func (r *clusterRestore) restoreGuests(ctx context.Context, guests []guestRestor
 		err := r.submit(ctx, r.runner(r.cl), goal)
 		r.answer.Restores = append(r.answer.Restores, goal.Result.Restores...)
 		failed += goal.Result.Failed
-		if guests = guests[len(goal.Result.Restores):]; len(guests) == 0 {
+		guests = guests[len(goal.Result.Restores):]
+		if len(guests) == 0 {
 			break
 		}
 		if goal.Result.Loss == "" {

@@ -66,7 +66,8 @@ func (a *app) askingAgain(ctx context.Context, command func() error) error {
 			return err
 		}
 		a.Warn("%v; checking again", err)
-		a.Yes, a.displayNames, a.cachedStatus = yesGiven, nil, nil
+		a.Yes = yesGiven
+		a.displayNames, a.cachedStatus = nil, nil
 		if err := clock.Sleep(ctx, askAgainDelay); err != nil {
 			return err
 		}

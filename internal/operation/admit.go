@@ -80,7 +80,8 @@ func (s *Service) Admit(ctx context.Context, r Request) (task ledger.Task, chang
 	}
 	task.Goal = toJSON(r.Goal)
 	changes = changes || len(updates) > 0
-	if api.IsDryRun(ctx) || (r.Body != "" || isAutomatic(task)) && !changes {
+	isUnwatched := r.Body != "" || isAutomatic(task)
+	if api.IsDryRun(ctx) || isUnwatched && !changes {
 		task.ID = ""
 		return task, changes, nil
 	}
@@ -96,7 +97,9 @@ func newTask(r Request) ledger.Task {
 		AuditInfo: ft.AuditInfo{By: r.By, At: time.Now().Truncate(time.Millisecond), Reason: text.Line(r.Reason)},
 	}
 	if len(scope.Guests) == 1 && len(scope.Hosts) == 0 {
-		task.Guest, task.UUID, task.Pair = scope.Guests[0].Name, scope.Guests[0].UUID, scope.Guests[0].Pair
+		guest := scope.Guests[0]
+		task.Guest, task.UUID = guest.Name, guest.UUID
+		task.Pair = guest.Pair
 	}
 	return task
 }

@@ -69,7 +69,8 @@ func (s *Service) awaitEnd(ctx context.Context, id string) {
 	for began := time.Now(); clock.Sleep(ctx, pollLocal) == nil; {
 		task, err := s.Task(id)
 		e := s.execution(id)
-		if err != nil || !task.Running() || e != nil && e.hasRun.Load() && time.Since(began) > cancelWait {
+		isSlowToCleanUp := e != nil && e.hasRun.Load() && time.Since(began) > cancelWait
+		if err != nil || !task.Running() || isSlowToCleanUp {
 			return
 		}
 	}

@@ -228,7 +228,8 @@ func (s *Service) stopWork(ctx context.Context, j *job, task ledger.Task) error 
 // storeResult ends a task, and reports whether that was committed in the given term.
 func (s *Service) storeResult(ctx context.Context, term ft.Term, task ledger.Task) bool {
 	task.Ended = time.Now().Truncate(time.Millisecond)
-	task.Goal, task.Claims, task.Released = "", ledger.Claims{}, nil
+	task.Goal = ""
+	task.Claims, task.Released = ledger.Claims{}, nil
 	for ctx.Err() == nil && s.leader.Term() == term {
 		err := s.store(ctx, task)
 		if err == nil {

@@ -63,7 +63,9 @@ func (j *job) checkCopy(shown ft.StaleCopy) (exists bool, _ error) {
 	if i < 0 {
 		return false, nil
 	}
-	if now := j.status.StaleCopies[i]; shown.Safe && !now.Safe || now.Unique && !shown.Unique {
+	now := j.status.StaleCopies[i]
+	isNoLongerSafe := shown.Safe && !now.Safe
+	if isNoLongerSafe || now.Unique && !shown.Unique {
 		return true, changedSince("%s has changed; %s", phrase.StaleCopy(now), now.Reason)
 	}
 	return true, nil
@@ -104,7 +106,8 @@ func (g *Discard) run(ctx context.Context, j *job) error {
 func (g *Discard) discard(ctx context.Context, j *job, c *ft.StaleCopy) error {
 	exists, err := j.checkCopy(*c)
 	host := j.status.HostsByName()[c.Host]
-	isDeleted := j.isResumed && !exists && host != nil && host.State == ft.StateAlive
+	isReporting := host != nil && host.State == ft.StateAlive
+	isDeleted := j.isResumed && !exists && isReporting
 	if err != nil || isDeleted {
 		return err
 	}

@@ -73,10 +73,11 @@ func (g *DrainHosts) check(ctx context.Context, j *job) (changes bool, err error
 	g.WasClosed = !slices.ContainsFunc(j.status.Hosts, func(h ft.HostStatus) bool { return slices.Contains(g.Hosts, h.Name) && !h.Draining })
 	hasReplicasThere := slices.ContainsFunc(j.status.Pairs, func(p ft.PairStatus) bool { return summary.SetOf(&p).On(g.Hosts...) })
 	// A guest that cannot be moved is not in the scope, but the drain must fail because of it, also when it is repeated.
-	hasGuestsThere := g.Primaries && slices.ContainsFunc(j.status.Guests, func(guest ft.GuestStatus) bool {
+	isThere := func(guest ft.GuestStatus) bool {
 		return slices.Contains(g.Hosts, guest.Host) && (guest.State != ft.ServiceOff || !runsElsewhere(&j.status, &guest))
-	})
-	return !g.WasClosed || len(g.Guests) > 0 || hasReplicasThere || hasGuestsThere, nil
+	}
+	hasGuestsThere := len(g.Guests) > 0 || g.Primaries && slices.ContainsFunc(j.status.Guests, isThere)
+	return !g.WasClosed || hasReplicasThere || hasGuestsThere, nil
 }
 
 func (g *DrainHosts) run(ctx context.Context, j *job) error {

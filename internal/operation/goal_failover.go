@@ -105,8 +105,10 @@ func (g *Failover) run(ctx context.Context, j *job) (err error) {
 	if g.Several {
 		return g.runAll(ctx, j)
 	}
-	guest, hasLeft := g.Guests[0], false
-	if g.Result.View, hasLeft, err = g.viewOf(ctx, j, 0); err == nil && !hasLeft {
+	guest := g.Guests[0]
+	view, hasLeft, err := g.viewOf(ctx, j, 0)
+	g.Result.View = view
+	if err == nil && !hasLeft {
 		g.Result.View, err = j.Failover(ctx, guest.Name, g.request(j, guest.Pair))
 	}
 	if err == nil && j.task.Request != "" { // A program's next request must find the guest on its new host.

@@ -92,8 +92,9 @@ func (g *Power) check(ctx context.Context, j *job) (changes bool, err error) {
 		return false, err
 	}
 	state := GuestOf(j.status, pairs[0].Name).State
-	isReached := g.Do == wire.PowerStart && state == ft.ServiceRunning || g.action() == actionStop && state == ft.ServiceOff
-	return !isReached, nil
+	isStarted := g.action() == actionStart && state == ft.ServiceRunning
+	isStopped := g.action() == actionStop && state == ft.ServiceOff
+	return !isStarted && !isStopped, nil
 }
 
 func (g *Power) run(ctx context.Context, j *job) error {

@@ -71,7 +71,8 @@ func (r *Runner) CheckOptions(ctx context.Context, request wire.ProtectRequest) 
 	if request.Hosts != (wire.HostsSpec{}) {
 		changes.Hosts, err = r.Cluster.ChangeProtection(api.DryRun(ctx), hostsRequest(request))
 	}
-	if err == nil && (setsSeparation(request) || request.RequireWatchdog || request.ActivityLog != "") {
+	hasSettings := setsSeparation(request) || request.RequireWatchdog || request.ActivityLog != ""
+	if err == nil && hasSettings {
 		changes.Settings, err = r.Cluster.ChangeProtection(api.DryRun(ctx), settingsRequest(request))
 	}
 	return changes, err
@@ -177,8 +178,11 @@ func (g *Protect) check(ctx context.Context, j *job) (changes bool, err error) {
 		return true, err
 	}
 	request = WithoutPendingSettings(request, p != nil)
-	if g.Repairs && setsOptions && p != nil && (IsDown(p) || len(p.Secondaries) > 0 && g.Spec.Count == 0) {
-		return changes, nil
+	if g.Repairs && setsOptions && p != nil {
+		keepsReplicas := len(p.Secondaries) > 0 && g.Spec.Count == 0
+		if keepsReplicas || IsDown(p) {
+			return changes, nil
+		}
 	}
 	if needed, err := g.needsRequest(ctx, j, p); err != nil || !needed {
 		return changes, err
@@ -193,7 +197,8 @@ func (g *Protect) check(ctx context.Context, j *job) (changes bool, err error) {
 		return false, NeedsNewProcess(request.Guest, checked)
 	}
 	_, err = j.Cluster.Protect(api.DryRun(ctx), request)
-	if err == nil && p != nil && (g.Spec.Count > 0 || g.Spec.Host != "") {
+	namesReplicas := g.Spec.Count > 0 || g.Spec.Host != ""
+	if err == nil && p != nil && namesReplicas {
 		spec := ft.ReplicaSpec{Pair: p.Name, Count: g.Spec.Count, Host: g.Spec.Host, HostRequired: g.Spec.Host != ""}
 		_, err = j.Cluster.WantReplicas(api.DryRun(ctx), wire.WantReplicas{Specs: []ft.ReplicaSpec{spec}})
 	}
@@ -211,7 +216,8 @@ func (g *Protect) check(ctx context.Context, j *job) (changes bool, err error) {
 // leader would refuse to check it until then.
 func WithoutPendingSettings(request wire.ProtectRequest, isProtected bool) wire.ProtectRequest {
 	if isProtected {
-		request.Separation, request.SeparateBy, request.RequireWatchdog = ft.LevelUnset, nil, false
+		request.Separation, request.SeparateBy = ft.LevelUnset, nil
+		request.RequireWatchdog = false
 	}
 	return request
 }
@@ -248,8 +254,9 @@ func (g *Protect) run(ctx context.Context, j *job) error {
 		return nil
 	}
 	checked, hasReplicas, err := j.quiet().CheckProtect(ctx, request, g.Spec.Count)
+	mayBeCopying := err == nil && runningPlan(j.status) != ""
 	switch {
-	case !needed && (err != nil || runningPlan(j.status) == ""): // No copy of an earlier run is left to watch.
+	case !needed && !mayBeCopying: // No copy of an earlier run is left to watch.
 		return nil
 	case err != nil:
 		return err
@@ -261,7 +268,8 @@ func (g *Protect) run(ctx context.Context, j *job) error {
 		}
 	}
 	// An earlier run may have created the pair. It is removed again only if that run gave it no replica.
-	isNew := g.Guests[0].Pair == "" && (p == nil || j.isResumed && len(p.Secondaries) == 0)
+	hasNoReplicaYet := p == nil || j.isResumed && len(p.Secondaries) == 0
+	isNew := g.Guests[0].Pair == "" && hasNoReplicaYet
 	_, err = j.protect(ctx, request, g.Spec, isNew)
 	return err
 }

@@ -107,7 +107,8 @@ func (m *manyProtections) protectBatch(ctx context.Context, batch []*wire.Protec
 		guests = append(guests, m.protectionOf(g))
 	}
 	w, err := m.arrange(ctx, arrangement{guests: guests, waitsIfRefused: true})
-	if err == nil && w != nil && w.lastAttempt != nil && w.lastAttempt.Run.Cancel != nil {
+	isCancelled := w != nil && w.lastAttempt != nil && w.lastAttempt.Run.Cancel != nil
+	if err == nil && isCancelled {
 		err = exit.New(exit.Failed, cancelledMessage(w.lastAttempt.Run), "run ftctl protect --all to protect the remaining guests")
 	}
 	for i, g := range batch {

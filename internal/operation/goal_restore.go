@@ -106,7 +106,8 @@ func (g *Restore) run(ctx context.Context, j *job) error {
 			return err
 		}
 		if err != nil {
-			progress.Guest, progress.UUID, progress.Error = guest.Name, guest.UUID, err.Error()
+			progress.Guest, progress.UUID = guest.Name, guest.UUID
+			progress.Error = err.Error()
 			g.Result.Failed++
 			j.Report.Failure(err)
 		}

@@ -63,7 +63,8 @@ func withoutSizes(routes []planner.Route) []planner.Route {
 // SetsPreferredHost reports whether a guest that stays where it is gets that host as its preferred one.
 func (g *Switch) SetsPreferredHost(s ft.Status, route planner.Route) bool {
 	preferred := GuestOf(s, route.Pair).PreferredHost
-	return g.Prefer && route.From == route.To && preferred != "" && preferred != route.To
+	prefersAnother := preferred != "" && preferred != route.To
+	return g.Prefer && route.From == route.To && prefersAnother
 }
 
 func (g *Switch) check(ctx context.Context, j *job) (changes bool, err error) {

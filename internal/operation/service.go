@@ -182,6 +182,7 @@ func (s *Service) WatchOperation(ctx context.Context, r wire.OperationWatch) (wi
 	}
 	waiting, cancel := context.WithTimeout(ctx, min(time.Duration(r.WaitMS)*time.Millisecond, watchWaitMax))
 	defer cancel()
+	hasWaitedEnough := func() bool { return waiting.Err() != nil }
 	for {
 		task, err := s.Task(r.ID)
 		if err != nil {
@@ -193,8 +194,9 @@ func (s *Service) WatchOperation(ctx context.Context, r wire.OperationWatch) (wi
 			return update, nil
 		}
 		update.IsSilent = !task.Running()
-		if update.IsSilent || clock.Sleep(waiting, pollLocal) != nil {
-			return update, nil //nolint:nilerr // The client asks again.
+		if update.IsSilent || hasWaitedEnough() {
+			return update, nil // The client asks again.
 		}
+		_ = clock.Sleep(waiting, pollLocal) // The next round checks waiting.
 	}
 }

@@ -94,7 +94,7 @@ func (f *fakeLeader) loseLeaderAfterStep() {
 		f.mu.Lock()
 		f.term++
 		f.mu.Unlock()
-		time.Sleep(5 * time.Second)
+		elapse(5*time.Second, "the leader looks at the task again")
 	}
 }
 
@@ -123,7 +123,7 @@ func resultOf(t *testing.T, s *Service) func(published.Task, error) published.Ta
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Minute)
+		elapse(10*time.Minute, "every time limit of a task expires")
 		if task, err = s.GetTask(t.Context(), published.TaskRequest{ID: task.ID}); err != nil || task.State == published.TaskRunning {
 			t.Fatalf("got %+v and %v, want a task that has ended", task, err)
 		}

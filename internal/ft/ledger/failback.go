@@ -84,7 +84,8 @@ func (l *Ledger) endFailback(e Entry, record ft.FailoverRecord, ended ft.Failbac
 
 func (l *Ledger) addFailbackEvent(e Entry, record ft.FailoverRecord, what string) {
 	// The operation of an automatic failback has its own events for its start, and for an operator's request that ends it.
-	if f := record.Failback; f.Auto && l.Version >= ft.LedgerOperations && (f.Open() || e.By != "") {
+	hasOperation := record.Failback.Auto && l.Version >= ft.LedgerOperations
+	if hasOperation && (record.Failback.Open() || e.By != "") {
 		return
 	}
 	text := fmt.Sprintf("the failback of %s to %s %s", cmp.Or(record.LastKnown.Name, record.Pair), record.Failback.To, what)

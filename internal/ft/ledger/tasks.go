@@ -99,7 +99,8 @@ func (t Task) updatedBy(update Task) Task {
 	}
 	if !update.Running() {
 		t.Ended, t.Error = update.Ended, update.Error
-		t.Goal, t.Claims, t.Released = "", Claims{}, nil
+		t.Goal = ""
+		t.Claims, t.Released = Claims{}, nil
 	}
 	return t
 }

@@ -88,8 +88,9 @@ func (a *fakeArchive) answer(conn *stream.Conn, e stream.HostRequest) error {
 		}
 		return conn.Send(description)
 	case stream.TakePoint:
-		if a.refusal != nil {
-			conn.Fail(a.refusal)
+		refusal := a.refusal
+		if refusal != nil {
+			conn.Fail(refusal)
 			return nil
 		}
 		if e.Check > 0 {

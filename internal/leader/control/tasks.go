@@ -39,7 +39,8 @@ func (l *Controller) StopWork(ctx context.Context, o wire.Operation, isMeant fun
 	_, err := l.withdrawRequests(ctx, "its request was cancelled"+byWhom(o.By), isMeant)
 	errs := []error{err}
 	for _, record := range l.Voter.Ledger().FailoverRecords {
-		if isMeant(record.Pair) && (record.Failback.Open() || isSwitching(record) && !record.Diskless) {
+		isMoving := record.Failback.Open() || isSwitching(record) && !record.Diskless
+		if isMoving && isMeant(record.Pair) {
 			ofGuest := o
 			ofGuest.Switchover = record.Pair
 			_, err := l.cancelWithFailbacks(ctx, ofGuest)

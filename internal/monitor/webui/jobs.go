@@ -185,7 +185,10 @@ func (a *actions) startDryRun(j job) {
 		if a.Run(ctx, j.args("--dry-run"), &shown, jobOutput{&a.jobs, j.ID}) {
 			next = jobAsking
 		}
-		a.jobs.edit(j.ID, func(j *job) { j.State, j.Since, j.shown = next, time.Now(), shown })
+		a.jobs.edit(j.ID, func(j *job) {
+			j.State, j.Since = next, time.Now()
+			j.shown = shown
+		})
 	})
 }
 
@@ -218,7 +221,8 @@ func (a *actions) execute(j job) {
 		}
 		if j.shown.IsOutdated {
 			a.repeatDryRun(a.jobs.edit(j.ID, func(j *job) {
-				j.State, j.Since, j.Output = jobChecking, time.Now(), ""
+				j.State, j.Since = jobChecking, time.Now()
+				j.Output = ""
 				j.Remark = "The cluster has changed, so nothing was done. Review the new dry run, and confirm again."
 			}))
 			return
