@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -169,6 +170,12 @@ func TestBrowserActsOnHostsAndPlans(t *testing.T) {
 	bob.Chooses("--abort-running")
 	bob.Finishes()
 	bob.Sees("#ended li:has(.done)", "drain host-b with its guests")
+	o.await("the end of the aborted migrations", func(s ft.Status) error {
+		if s.Run.Outcome == ft.RunRunning {
+			return errors.New("the plan is running")
+		}
+		return nil
+	})
 	o.wants("plan list", plan+".*cancelled")
 
 	bob.Begins("Move web-b")

@@ -199,7 +199,10 @@ func TestAResumedTaskTakesNoSecondRestorePoint(t *testing.T) {
 		if again, err := s.TakeRestorePoint(ctx, nightly); err != nil || again.ID != task.ID {
 			t.Errorf("a repeated request does not get the task that has succeeded: %v", err)
 		}
+		f.mu.Lock()
+		f.tasks = slices.Clone(f.tasks)
 		f.tasks[0].Error = &ft.Fault{}
+		f.mu.Unlock()
 		if again := resultOf(t, s)(s.TakeRestorePoint(ctx, nightly)); again.ID == task.ID {
 			t.Error("a repeated request does not replace the task that has failed")
 		}
