@@ -77,8 +77,8 @@ func TestUpgradeAndRollback(t *testing.T) {
 	u.install(bin(""), oldReplica)
 	u.install(bin(""), "host-e")
 	eventually(t, time.Minute, "the end of the upgrade", func() error { return typed("cluster", "finish-upgrade", "--yes") })
-	if listed := must(t, "operations"); strings.Contains(listed, "finish-upgrade") {
-		errorf(t, "the operations are still not stored:\n%s", listed)
+	if listed, err := answerTo("operations"); err != nil || strings.Contains(listed, "finish-upgrade") {
+		errorf(t, "the operations are still not stored: %v\n%s", err, listed)
 	}
 	writer.writesOn(t, oldReplica)
 	db.check(t, newReplica)
