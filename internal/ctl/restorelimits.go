@@ -69,17 +69,3 @@ func hasNamesake(s ft.Status, name, uuid string) bool {
 	}
 	return slices.ContainsFunc(s.Deleted, func(g ft.DeletedGuest) bool { return g.Name == name && g.UUID != uuid })
 }
-
-// whyNoUndo returns the reason why the archive cannot save a guest's current state. It returns an empty string if the status
-// shows no such reason.
-func whyNoUndo(inCluster ft.GuestStatus) string {
-	switch {
-	case inCluster.Pair == "":
-		return "the guest is not protected"
-	case inCluster.NoPoints != "":
-		return inCluster.NoPoints
-	case inCluster.State == ft.ServiceRunning && inCluster.Replica == "":
-		return "the guest has no current replica"
-	}
-	return ""
-}

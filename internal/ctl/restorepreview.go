@@ -42,7 +42,7 @@ func (r *clusterRestore) previewDifferences(ctx context.Context, g guestRestore)
 		}
 	}
 	// Only a dry run predicts the undo. In a real run, the guest's host finds out whether an undo is possible.
-	why := cmp.Or(whyNoUndo(operation.GuestWithUUID(r.initialStatus, g.Request.UUID)), preview.NoUndo)
+	why := cmp.Or(operation.WhyNoUndo(operation.GuestWithUUID(r.initialStatus, g.Request.UUID)), preview.NoUndo)
 	if why == "" || !r.isDryRun || g.hasLostItsImages() {
 		return nil
 	}

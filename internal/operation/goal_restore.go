@@ -47,6 +47,20 @@ func RestoreOf(s ft.Status, all []Restoration) *Restore {
 	return goal
 }
 
+// WhyNoUndo returns the reason why the archive cannot save a guest's current state. It returns an empty string if the status
+// shows no such reason.
+func WhyNoUndo(inCluster ft.GuestStatus) string {
+	switch {
+	case inCluster.Pair == "":
+		return "the guest is not protected"
+	case inCluster.NoPoints != "":
+		return inCluster.NoPoints
+	case inCluster.State == ft.ServiceRunning && inCluster.Replica == "":
+		return "the guest has no current replica"
+	}
+	return ""
+}
+
 // DescribeNoUndo describes the loss in a rollback that cannot be undone. why is the reason for that.
 func DescribeNoUndo(guest, why string) string {
 	return fmt.Sprintf("the data that %s has written in the cluster since its last restore point would be lost: %s", guest, why)

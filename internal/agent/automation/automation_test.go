@@ -232,6 +232,11 @@ func TestAGuestIsRolledBackOncePerRequest(t *testing.T) {
 		f.requestIDs["far"] = []string{"first", "second"}
 		f.status.Pairs, f.status.Guests[0].Pair = nil, "" // The task need not wait for a replica.
 		request := changeOfWeb(published.Restore{RequestID: "ticket 7", Archive: "far", Point: 1})
+		dryRun := request
+		dryRun.DryRun = true
+		if _, err := s.RestoreGuest(ctx, dryRun); !ft.HasCode(err, ft.FaultRefused) || !strings.Contains(err.Error(), "not protected") {
+			t.Errorf("the dry run has got %v, want a refusal because there can be no undo", err)
+		}
 		f.loseLeaderAfterStep()
 		task := resultOf(t, s)(s.RestoreGuest(ctx, request))
 		if again := resultOf(t, s)(s.RestoreGuest(ctx, request)); task.Error != nil || again.ID != task.ID || len(f.rollbacks) != 1 {

@@ -72,6 +72,9 @@ func (s *Service) RestoreGuest(ctx context.Context, r published.GuestChange[publ
 		if err != nil {
 			return err
 		}
+		if why := operation.WhyNoUndo(p.guest); why != "" && r.DryRun && !r.Body.NoUndo { // In a real run, the host finds out.
+			return refused(operation.DescribeNoUndo(p.guest.Name, why), `set "no_undo" to true to accept the loss`)
+		}
 		rollback := operation.Restoration{
 			Request: wire.RestoreRequest{
 				Guest: p.guest.Name, UUID: p.guest.UUID, Host: p.guest.Host, Source: source, NoUndo: r.Body.NoUndo, Overcommit: r.Body.Overcommit,
