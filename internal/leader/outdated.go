@@ -50,8 +50,13 @@ func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.Outdate
 // newestOutdated returns the outdated replica with the newest data, or nil if there is none.
 func (a *Assessment) newestOutdated() (best *reportedInstance) {
 	// After an interrupted switchover both instances have the same generation, and the guest may have run on the target.
+	// The host that the guest was failed over from may have lost the writes in its cache, which its other replicas have.
+	var failed ft.HostID
+	if f := a.record.Failover; f != nil && !f.Kind().Planned() {
+		failed = f.From
+	}
 	rankOf := func(s reportedInstance) []int {
-		return []int{s.generation(), oneIf(s.host.Host != a.primaryHost), oneIf(s.isReady())}
+		return []int{s.generation(), oneIf(s.host.Host != a.primaryHost), oneIf(s.isReady()), oneIf(s.host.Host != failed)}
 	}
 	for _, reported := range a.instances {
 		s := reported.restored()
