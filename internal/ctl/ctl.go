@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -58,8 +59,7 @@ type Options struct {
 	// command's name, such as "rule set". Tests use it to validate all results against the published JSON Schema.
 	OnResult func(command string, result []byte)
 
-	// embedded is true for a command that "ftctl web" runs inside its own process. Such a command registers no shell
-	// completions, because cobra keeps them in a global map, which would leak every command.
+	// embedded is true for a command that "ftctl web" runs inside its own process.
 	embedded bool
 	// shown is set for a command of a button in the web UI. Its dry run fills it in.
 	shown *webui.Shown
@@ -186,7 +186,8 @@ func (a *app) root() *cobra.Command {
 
 	a.addCommands(root)
 	extendDurationFlags(root)
-	if !a.o.embedded {
+	// cobra keeps completions in a global map, which would leak every command of a process that runs many.
+	if slices.Contains(a.o.Args, cobra.ShellCompRequestCmd) || slices.Contains(a.o.Args, cobra.ShellCompNoDescRequestCmd) {
 		a.registerCompletions(root)
 	}
 	help.Install(root)

@@ -22,9 +22,7 @@ ifdef LIST
 	$(PLAY_SCENARIOS) $(call scenarios,TestWrittenScenarios)
 else
 	$(PLAY_SCENARIOS) -run TestWrittenScenarios
-	@# Each process plays only 50 scenarios, because cobra never frees a command tree that has completions, about 12 MiB per scenario.
-	@failed=0; end=$$(($(FROM) + $(or $(SCENARIOS),500))); for ((from = $(FROM); from < end; from += 50)); do \
-	$(PLAY_SCENARIOS) -run TestRandomScenarios -from $$from -scenarios $$((end - from < 50 ? end - from : 50)) $(if $(LOGS),-logs) || failed=1; done; exit $$failed
+	$(PLAY_SCENARIOS) -run TestRandomScenarios -from $(FROM) -scenarios $(or $(SCENARIOS),500) $(if $(LOGS),-logs)
 endif
 
 lab-scenarios: build ## play the same scenarios on real libvirt and QEMU: make lab-scenarios [SCENARIOS=10] [FROM=1] [LIST=file] [RUN=regexp] [LOGS=1] (root, 2 minutes each)
