@@ -48,7 +48,6 @@ func (a *app) powerMany(ctx context.Context, r *operation.Runner, names []string
 	}
 	pairs = slices.Concat(operation.PowerTurns(s, pairs, action)...)
 	goal := &operation.Power{Scope: operation.ScopeOfPairs(s, pairs...), Do: action, Several: true, All: len(names) == 0, Overcommit: r.Overcommit, Wait: timeout}
-	goal.Named = !goal.All
 	goal.Named, goal.Result = !goal.All, answer
 	if err := a.checkGoal(ctx, r, goal); err != nil {
 		return err

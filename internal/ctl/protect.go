@@ -207,7 +207,6 @@ func (a *app) protect(ctx context.Context, r *operation.Runner, goal *operation.
 }
 
 // previewReplicas shows which replicas a guest gets, and asks for confirmation. It reports whether the goal must be submitted.
-// setsOptions is true if that is already known.
 func (a *app) previewReplicas(ctx context.Context, r *operation.Runner, goal *operation.Protect, options optionsPreview) (mustSubmit bool, _ error) {
 	checked, hasReplicas, err := r.CheckProtect(ctx, operation.WithoutPendingSettings(goal.Request, options.changesSettings), goal.Spec.Count)
 	switch {
