@@ -40,6 +40,7 @@ func run(base ctl.Options) int {
 		Socket:        base.Socket,
 		StartArchive:  setup.StartArchive,
 		ReloadLibvirt: setup.ReloadLibvirt,
+		RunProgram:    setup.RunProgram,
 		Journal:       ctl.ReadJournal,
 		IgnoreHangUp:  ctl.IgnoreHangUp,
 		OnResult:      base.OnResult,

@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/setup"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 )
@@ -25,11 +26,11 @@ func (a *app) clusterCommand() *cobra.Command {
 		Long: `To create a cluster, run "ftctl cluster init" on the first host, and then "ftctl cluster invite".
 The second command prints a token, which the other hosts pass to "ftctl join". To install the keys
 and certificates manually instead, see "ftctl ca issue".`,
-		Example: `  ftctl cluster init --rack r1      run on the first host
-  ftctl cluster invite              print the command for the next host`,
+		Example: `  ftctl cluster init                     run on the first host
+  ftctl cluster invite host-b host-c     print the token for the other hosts`,
 	})
 	a.configFlag(c)
-	c.AddCommand(a.clusterInitCommand(), a.clusterInviteCommand(), a.finishUpgradeCommand(), a.dumpCommand())
+	c.AddCommand(a.clusterInitCommand(), a.clusterInviteCommand(), a.clusterPrepareCommand(), a.finishUpgradeCommand(), a.dumpCommand())
 	return c
 }
 
@@ -39,17 +40,17 @@ func addHostFlags(c *cobra.Command, h *setup.Host) {
 	f.StringVar(&h.Name, "name", "", "`NAME` of this host, unique in the cluster (default: the machine's host name)")
 	f.StringVar(&h.Address, "address", "", "`IP` address of this host for the other hosts (default: detected)")
 	f.StringVar(&h.ReplicationAddress, "replication-address", "", "`IP` address of this host for replication, for example on a direct link (default: --address)")
-	f.StringVar(&h.Labels.Rack, "rack", "", "`RACK` of this host (you are asked if you give no label)")
+	f.StringVar(&h.Labels.Rack, "rack", "", "`RACK` of this host (default: none, and each host is its own fault domain)")
 	f.StringVar(&h.Labels.Chassis, "chassis", "", "`CHASSIS` of this host")
 	f.StringVar(&h.Labels.Pod, "pod", "", "`POD` of this host")
 	f.StringVar(&h.Labels.Datacenter, "datacenter", "", "`DATACENTER` of this host")
-	f.BoolVar(&h.Libvirt, "libvirt", false, "also install certificates for libvirt and QEMU under /etc/pki; migrations and mirrored guests need them")
-	f.BoolVar(&h.NoStart, "no-start", false, "only write the files, do not start the agent")
+	f.BoolVar(&h.Libvirt, "libvirt", false, "install the keys of libvirt and QEMU even without a terminal or --yes; --libvirt=false leaves libvirt as it is")
+	f.BoolVar(&h.NoStart, "no-start", false, "only write the files; do not start the agent or prepare libvirt")
 }
 
-// completeHost validates the description of this host, and fills in missing values. It asks the user for the rack if a label is
-// needed and none was given.
-func (a *app) completeHost(ctx context.Context, h *setup.Host) error {
+// completeHost validates the description of this host, and fills in missing values.
+func completeHost(c *cobra.Command, h *setup.Host) error {
+	h.LeaveLibvirt = c.Flags().Changed("libvirt") && !h.Libvirt
 	if h.Name == "" {
 		name, err := os.Hostname()
 		if err != nil {
@@ -74,18 +75,34 @@ func (a *app) completeHost(ctx context.Context, h *setup.Host) error {
 	if h.Witness && h.Labels == (ft.Labels{}) { // A witness without labels counts as a rack of its own.
 		h.Labels.Rack = h.Name
 	}
-	if h.Separation != ft.LevelUnset && h.Separation != ft.LevelRack {
-		if h.Labels.Domain(ft.HostID(h.Name), h.Separation) == "" {
-			return exit.New(exit.Usage, fmt.Sprintf("--separation %v needs the label of this host", h.Separation), fmt.Sprintf("give --%v", h.Separation))
-		}
-		return nil
+	return nil
+}
+
+// preparesLibvirt is the part of their help that "ftctl cluster init" and "ftctl join" share.
+const preparesLibvirt = `The command also prepares libvirt, as "ftctl cluster prepare" does. It lists the changes first, and
+asks once. Without a terminal and without --yes, it leaves libvirt as it is.`
+
+func (a *app) clusterPrepareCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "prepare",
+		Short: "Prepare this host's libvirt for the cluster",
+		Long: `Makes the changes that this host's libvirt still needs. "ftctl cluster init" and "ftctl join" do the
+same, so you need this command only if they have skipped that step or failed in it, or if you have
+set up the host in another way. It lists the changes first, and asks once. It can:
+
+  - install the keys and certificates of libvirt and QEMU
+  - enable libvirt's TLS socket, and restart libvirtd, or virtproxyd with modular daemons
+  - raise the limit on libvirt's worker threads
+  - enable libvirt-guests, and let it shut guests down but not start them
+  - start the storage pool and the network "default", if the host has no other
+
+Running guests are not disturbed. The command never replaces certificates of your own, and opens no
+port in the firewall.`,
+		Example: `  ftctl cluster prepare --dry-run
+  ftctl cluster prepare --yes`,
+		Args: noArgs,
 	}
-	if h.Labels != (ft.Labels{}) {
-		return nil
-	}
-	rack, err := a.Question(ctx, "In which rack is this host? ", "give --rack")
-	h.Labels.Rack = rack
-	return err
+	return a.setAction(a.changeFlags(c), func(ctx context.Context, _ []string) error { return a.machine().Prepare(ctx) })
 }
 
 func (a *app) clusterInitCommand() *cobra.Command {
@@ -99,19 +116,22 @@ authority (CA) and gossip key, this host's certificate and the configuration, an
 The CA is in the directory ca/ next to the configuration, and only root can read it. Keep a copy of
 that directory in a safe place.
 
+` + preparesLibvirt + `
+
 The voters are the hosts that elect the leader. By default, the leader chooses them as hosts join:
 it picks three hosts in different fault domains, and replaces any that are lost. With --voters, you
 choose 1, 2, 3 or 5 hosts, which may join later. To change the voters afterwards, use "ftctl voters".
 
-By default, a replica is never placed in the same rack as its guest. If all hosts are in one rack,
-use --separation host. The other hosts inherit this setting when they join.`,
-		Example: `  ftctl cluster init --rack r1                                 let the leader choose the voters
+Without --rack, each host is its own fault domain. With --rack, a replica is never placed in the same
+rack as its guest, and every host that joins must name its rack.`,
+		Example: `  ftctl cluster init
+  ftctl cluster init --dry-run                                 only list the changes
   ftctl cluster init --rack r1 --voters host-a,host-c,host-e   three voters; two of them join later`,
 		Args: noArgs,
 	}
 	addHostFlags(c, &h)
 	c.Flags().StringSliceVar(&voters, "voters", nil, "`HOSTS` that elect the leader (default: the leader chooses)")
-	separation := c.Flags().String("separation", "", "keep guests and their replicas apart by this `LEVEL` (default: rack)")
+	separation := c.Flags().String("separation", "", "keep guests and their replicas apart by this `LEVEL` (default: rack, or host without a label)")
 	completeFlag(c, "separation", []string{"host", "chassis", "rack", "pod", "datacenter"})
 	return a.setAction(a.changeFlags(c), func(ctx context.Context, _ []string) (err error) {
 		if c.Flags().Changed("separation") {
@@ -119,7 +139,7 @@ use --separation host. The other hosts inherit this setting when they join.`,
 				return usage(c, "--separation %q: want host, chassis, rack, pod or datacenter", *separation)
 			}
 		}
-		if err := a.completeHost(ctx, &h); err != nil {
+		if err := completeHost(c, &h); err != nil {
 			return err
 		}
 		return a.machine().Init(ctx, h, voters)
@@ -183,7 +203,10 @@ func (a *app) joinCommand() *cobra.Command {
 		Short: "Add this host to a cluster",
 		Long: `Adds this host to a cluster, using a token from "ftctl cluster invite". The command fetches a
 certificate and the gossip key, writes the configuration, and starts the agent. The host's private
-key is generated locally and never leaves the host.
+key is generated locally and never leaves the host. If the cluster has racks, --rack is required.
+
+` + preparesLibvirt + `
+Otherwise it ends with the checks of "ftctl doctor", and prints what still needs attention.
 
 Run the command as root on a host that is not in a cluster yet. The host inherits the following
 settings if the inviting host has changed them, and keeps all of its other settings:
@@ -192,7 +215,8 @@ settings if the inviting host has changed them, and keeps all of its other setti
 
 A witness (--witness) is a machine that votes but runs no guests. It makes failover possible between
 only two hosts, and needs neither libvirt nor QEMU. Without a label, it counts as a rack of its own.`,
-		Example: `  ftctl join ft1-…  --rack r2
+		Example: `  ftctl join ft1-…
+  ftctl join ft1-…  --rack r2
   ftctl join ft1-…  --witness`,
 		Args: oneArg("TOKEN"),
 	}
@@ -207,14 +231,22 @@ only two hosts, and needs neither libvirt nor QEMU. Without a label, it counts a
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		// Free fails if this machine is already in a cluster.
 		if err := a.machine().CheckNotInCluster(); err != nil {
 			return err
 		}
-		if err := a.completeHost(ctx, &h); err != nil {
+		if err := completeHost(c, &h); err != nil {
 			return err
 		}
-		return a.machine().Join(ctx, t, h)
+		m := a.machine()
+		awaited, err := m.Join(ctx, t, h)
+		if err != nil || a.isDryRun {
+			return err
+		}
+		if hasStarted := !h.NoStart && m.Start != nil; hasStarted && m.CanConfirm {
+			return a.checkAfterJoin(ctx, awaited)
+		}
+		ui.Tellf(a.Stdout, "See:  ftctl status\n")
+		return nil
 	})
 }
 
@@ -223,6 +255,7 @@ func (a *app) machine() *setup.Machine {
 	return &setup.Machine{
 		ConfigFile: a.o.ConfigFile, Root: a.o.Root, Version: a.o.Version, Stdout: a.Stdout, Stderr: a.Stderr, DryRun: a.isDryRun,
 		Connect: func() (setup.Cluster, error) { return a.cluster() }, Start: a.o.Start, ReloadLibvirt: a.o.ReloadLibvirt,
+		Run: a.o.RunProgram, CanConfirm: a.Yes || ui.Terminal(a.Stdin),
 		Confirm: func(ctx context.Context, question, declined string) error {
 			return a.askToConfirm(ctx, declined, "%s", question)
 		},

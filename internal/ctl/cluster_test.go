@@ -184,7 +184,8 @@ func TestClusterRefusals(t *testing.T) {
 		code int
 		want string
 	}{
-		{"no rack, no terminal", []string{"cluster", "init", "--name", "a"}, exit.Usage, "--rack"},
+		{"racks without a rack", []string{"cluster", "init", "--name", "a", "--separation", "rack"}, exit.Usage, "--rack"},
+		{"a preparation without a cluster", []string{"cluster", "prepare", "--yes"}, exit.Refused, "not in a cluster"},
 		{"four voters", []string{"cluster", "init", "--name", "a", "--rack", "r", "--voters", "a,b,c,d"}, exit.Usage, "1, 2, 3 or 5"},
 		{"an odd label", []string{"cluster", "init", "--name", "a", "--rack", "r 1"}, exit.Usage, "r 1"},
 		{"an odd address", []string{"cluster", "init", "--name", "a", "--rack", "r", "--address", "x"}, exit.Usage, "not an IP address"},

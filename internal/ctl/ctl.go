@@ -44,6 +44,8 @@ type Options struct {
 	Root string
 	// Start starts the agent's service. If it is nil, ftctl tells the operator how to start the agent.
 	Start func(context.Context) error
+	// RunProgram runs the programs with which libvirt is prepared. If it is nil, libvirt is not prepared.
+	RunProgram func(ctx context.Context, name string, args ...string) (string, error)
 	// StartArchive starts or restarts the archive's service. If it is nil, ftctl tells the operator how to start the archive.
 	StartArchive func(context.Context) error
 	// ReloadLibvirt makes libvirt reload its certificates, and disconnect the given hosts. If it is nil, libvirt is not reloaded.

@@ -89,16 +89,21 @@ func (a *app) handleAgentDown(ctx context.Context, err error) error {
 		return err
 	}
 	answer := ui.DoctorAnswer{Version: 1, Hosts: []ft.HostID{}, Worst: doctor.Error}
-	answer.Findings = append(answer.Findings, doctor.Finding{
-		Code: "agent-down", Severity: doctor.Error, What: err.Error(),
-		Why: "This host's guests cannot be protected, moved or checked until the agent runs.",
-		Do:  "systemctl status ftagent; journalctl -u ftagent; ftagent validate",
-	})
+	answer.Findings = append(answer.Findings, agentDown(err))
 	answer.Findings = append(answer.Findings, a.configFindings()...)
 	if err := a.Print(answer, func(p *ui.Page) { p.Doctor(answer, 0) }); err != nil {
 		return err
 	}
 	return exit.Silent(exit.Unavailable)
+}
+
+// agentDown returns the finding for a local agent that has not responded.
+func agentDown(err error) doctor.Finding {
+	return doctor.Finding{
+		Code: "agent-down", Severity: doctor.Error, What: err.Error(),
+		Why: "This host's guests cannot be protected, moved or checked until the agent runs.",
+		Do:  "systemctl status ftagent; journalctl -u ftagent; ftagent validate",
+	}
 }
 
 // configFindings returns the errors in the agent's configuration and, when run as root, in the files that it refers to.

@@ -1,30 +1,13 @@
 package hostinfo
 
 import (
-	"errors"
 	"io/fs"
-	"maps"
-	"os"
-	"path"
-	"regexp"
 	"strconv"
-	"strings"
+
+	"ftagent/internal/base/libvirtguests"
 )
 
-// libvirt-guests is a systemd service that saves or shuts down the guests when the host shuts down, and starts them again at boot.
-// Some of its settings conflict with ftagent. This file reads them from the service's shell script and settings file.
-
-// guestsScripts lists the paths at which distributions install the script of the libvirt-guests service.
-var guestsScripts = []string{
-	"usr/libexec/libvirt-guests.sh", "usr/lib/libvirt/libvirt-guests.sh", "usr/lib64/libvirt/libvirt-guests.sh", "usr/local/libexec/libvirt-guests.sh",
-}
-
-var (
-	// assignment matches a shell assignment of the form NAME=value. sourced matches the line in which the libvirt-guests script
-	// sources its settings file.
-	assignment = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?(\w+)=["']?([^"'\s;]*)`)
-	sourced    = regexp.MustCompile(`(?m)(?:^|&&)[ \t]*\.[ \t]+(\S*/libvirt-guests)"?[ \t]*$`)
-)
+// This file finds the settings of the libvirt-guests service that conflict with ftagent.
 
 // ResumesGuests checks whether the libvirt-guests service is enabled and, at boot, starts the guests that were running at
 // shutdown. If so, it returns the path of the service's settings file, which need not exist. It returns an empty string if not,
@@ -49,37 +32,13 @@ func StopsInParallel(root fs.FS) string {
 }
 
 // guestsFileIf returns the path of the libvirt-guests settings file if the service is enabled and match accepts its settings,
-// and otherwise an empty string. The defaults and the path differ between distributions, so both are read from the service's
-// script.
+// and otherwise an empty string.
 func guestsFileIf(root fs.FS, match func(settings map[string]string) bool) string {
-	if !isUnitEnabled(root, "libvirt-guests.service") {
+	file, settings := libvirtguests.Settings(root)
+	if !isUnitEnabled(root, libvirtguests.Unit) || !match(settings) {
 		return ""
 	}
-	for _, name := range guestsScripts {
-		script, _ := fs.ReadFile(root, name) // most of these paths do not exist
-		at := sourced.FindSubmatchIndex(script)
-		if at == nil {
-			continue
-		}
-		set := assignments(script[:at[0]])
-		file := os.Expand(strings.ReplaceAll(string(script[at[2]:at[3]]), `"`, ""), func(name string) string { return set[name] })
-		settings, err := fs.ReadFile(root, strings.TrimPrefix(path.Clean(file), "/"))
-		maps.Copy(set, assignments(settings))
-		if match(set) && (err == nil || errors.Is(err, fs.ErrNotExist)) {
-			return file
-		}
-		return ""
-	}
-	return ""
-}
-
-// assignments returns the last value that a shell script assigns to each variable.
-func assignments(script []byte) map[string]string {
-	set := map[string]string{}
-	for _, m := range assignment.FindAllSubmatch(script, -1) {
-		set[string(m[1])] = string(m[2])
-	}
-	return set
+	return file
 }
 
 // isUnitEnabled reports whether systemd starts a unit at boot.

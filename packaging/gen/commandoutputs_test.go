@@ -12,7 +12,7 @@ import (
 
 // printNoJSON lists the commands that have no results, apart from those that only contain other commands.
 var printNoJSON = []string{
-	"ca install", "ca issue", "ca renew", "ca rotate", "ca withdraw", "check", "cluster init", "cluster invite", "console", "join", "virsh", "web",
+	"ca install", "ca issue", "ca renew", "ca rotate", "ca withdraw", "check", "cluster init", "cluster invite", "cluster prepare", "console", "join", "virsh", "web",
 }
 
 func TestEveryCommandHasASchema(t *testing.T) {

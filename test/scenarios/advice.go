@@ -25,7 +25,7 @@ var (
 	argument = regexp.MustCompile(`^(--?[a-z-]*(=.*)?|host-[a-e]|vd[a-z]|.*\d.*|mirror)$`)
 	// setsUp matches the commands that write keys or settings to the local machine. The player never follows advice to run
 	// them, because they would change the machine that runs the test.
-	setsUp = regexp.MustCompile(`^(ca|keyring|join|labels|cluster init|cluster invite)\b`)
+	setsUp = regexp.MustCompile(`^(ca|keyring|join|labels|cluster init|cluster invite|cluster prepare)\b`)
 	// placeholder matches a word, such as HOST, that the operator would have to replace with a value.
 	placeholder = regexp.MustCompile(`^([A-Z|=]+|\.+)$`)
 )

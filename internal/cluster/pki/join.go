@@ -38,6 +38,8 @@ type Request struct {
 	// connects is used.
 	Gossip  string `json:"gossip"`
 	Version string `json:"version"`
+	// Unlabelled is set if the host has no label such as a rack.
+	Unlabelled bool `json:"unlabelled,omitempty"`
 }
 
 // Welcome is the response to a Request. It has the new host's certificate and the cluster's settings, or an error.
@@ -53,8 +55,15 @@ type Welcome struct {
 	Cluster ft.ClusterID `json:"cluster,omitempty"`
 	// Address is the address from which the new host has connected.
 	Address string `json:"address"`
+	// Awaited is the number of hosts for which the invitation is still waiting, apart from this one.
+	Awaited int    `json:"awaited,omitempty"`
 	Error   string `json:"error,omitempty"`
+	// NeedsRack is set if the error is ErrNeedsRack.
+	NeedsRack bool `json:"needs_rack,omitempty"`
 }
+
+// ErrNeedsRack reports that a cluster with racks has refused a host without a label. The token stays valid.
+var ErrNeedsRack = errors.New("the hosts of this cluster have racks, so this host needs one too")
 
 // JoinServer admits new hosts to the cluster while Serve runs. Each host sends one Request and receives one Welcome.
 type JoinServer struct {
@@ -152,7 +161,7 @@ func (d *JoinServer) answer(ctx context.Context, c *tls.Conn) (allJoined bool) {
 	}
 	w, err := d.welcome(r, addressOf(c.RemoteAddr()))
 	if err != nil {
-		w = Welcome{Error: err.Error()}
+		w = Welcome{Error: err.Error(), NeedsRack: errors.Is(err, ErrNeedsRack)}
 	}
 	if errors.Join(err, json.NewEncoder(c).Encode(w)) == nil {
 		d.remaining--
@@ -189,6 +198,7 @@ func (d *JoinServer) welcome(r Request, from net.IP) (Welcome, error) {
 	w.CA = cert.CA
 	w.Cert = cert.Cert
 	w.Address = from.String()
+	w.Awaited = d.remaining - 1
 	d.bound[r.Host] = false // Bind the token now, so that only this host can retry if the response is lost.
 	return w, nil
 }
@@ -241,6 +251,9 @@ func Join(ctx context.Context, t Token, r Request) (Welcome, error) {
 	var w Welcome
 	if err := json.NewDecoder(io.LimitReader(conn, joinMax)).Decode(&w); err != nil {
 		return Welcome{}, fmt.Errorf("join: %s: %w", t.Address, err)
+	}
+	if w.NeedsRack {
+		return Welcome{}, ErrNeedsRack
 	}
 	if w.Error != "" {
 		return Welcome{}, fmt.Errorf("%s refused the join request: %s", t.Address, w.Error)

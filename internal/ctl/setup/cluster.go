@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -8,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -36,14 +36,19 @@ type Host struct {
 	Address string // If it is empty, the address is detected.
 	Labels  ft.Labels
 	Libvirt bool // Also write certificates for libvirt and QEMU.
-	NoStart bool // Do not start the agent.
+	NoStart bool // Only write files, and start neither the agent nor anything of libvirt.
 	Witness bool // The host only votes, and has no libvirt.
+	// LeaveLibvirt is set if the operator does not want libvirt to be prepared.
+	LeaveLibvirt bool
 	// ReplicationAddress is the host's address in a separate replication network, or empty if it has none.
 	ReplicationAddress string
 	// Separation sets policy.separation when the host creates a cluster. If it is unset, the value in the configuration is
 	// kept.
 	Separation ft.Level
 }
+
+// needsPreparation reports whether libvirt is to be prepared on the host.
+func (h Host) needsPreparation() bool { return !h.Witness && !h.NoStart && !h.LeaveLibvirt }
 
 // edits returns the configuration settings that describe the host.
 func (h Host) edits() []config.Edit {
@@ -77,7 +82,11 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 	if err != nil {
 		return err
 	}
-	if err := m.checkLibvirtFiles(h); err != nil {
+	if h.Separation, err = d.separationFor(h); err != nil {
+		return err
+	}
+	p, err := m.planFor(ctx, h)
+	if err != nil {
 		return err
 	}
 	if m.dryRun("%s would be the first host of a new cluster, at %v, with the certificate authority in %s", h.Name, address, d.ca()) {
@@ -104,12 +113,50 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 		return errors.Join(err, os.RemoveAll(d.ca())) // The CA was just created, and nothing uses it yet.
 	}
 	m.say("%s is the first host of a new cluster, at %v. The certificate authority is in %s. Keep a copy in a safe place.", h.Name, address, d.ca())
+	if h.Separation == ft.LevelHost {
+		m.say("Each host is its own fault domain.")
+	}
+	p.creds = creds
 	replacesState := len(voters) > 1 // A sole voter keeps the cluster state that it had as a standalone host.
-	if err := m.finishSetup(ctx, d, creds, h, "", replacesState); err != nil {
+	if err := m.finishSetup(ctx, p, h, "", replacesState); err != nil {
 		return err
 	}
-	m.say("To add the next host:  ftctl cluster invite")
+	m.say("To add the other hosts:  ftctl cluster invite HOST...")
 	return nil
+}
+
+// separationFor returns the policy.separation that the first host of a cluster writes, or LevelUnset to keep that of its file.
+// Without any label, each host is its own fault domain.
+func (d clusterDir) separationFor(h Host) (ft.Level, error) {
+	c, err := d.configFor(h)
+	if err != nil {
+		return ft.LevelUnset, err
+	}
+	level := c.Policy.Separation
+	if c.Host.Labels.Domain(c.Host.Name, level) != "" {
+		return h.Separation, nil
+	}
+	if h.Separation != ft.LevelUnset || level != ft.LevelRack {
+		return ft.LevelUnset, exit.New(exit.Usage, fmt.Sprintf("separation by %v needs the label of this host", level), fmt.Sprintf("give --%v", level))
+	}
+	if isUnlabelled(c) {
+		return ft.LevelHost, nil
+	}
+	return ft.LevelUnset, nil
+}
+
+// configFor returns the configuration that a host will have, as far as its file and its description determine it.
+func (d clusterDir) configFor(h Host) (*config.Config, error) {
+	doc, err := d.editedConfig(h.edits()...)
+	if err != nil {
+		return nil, err
+	}
+	return config.Parse(d.config, doc)
+}
+
+// isUnlabelled reports whether a host has no rack, nor a label of any other level.
+func isUnlabelled(c *config.Config) bool {
+	return c.Host.Labels.Domain(c.Host.Name, ft.LevelChassis) == ""
 }
 
 // Invite prints a join token, and waits until the given number of hosts have joined with it or its lifetime has passed. If
@@ -146,6 +193,10 @@ func (m *Machine) Invite(ctx context.Context, lifetime time.Duration, hosts int,
 		Admit: func(r pki.Request, from net.IP) (pki.Welcome, error) {
 			if r.Host == c.Host.Name {
 				return pki.Welcome{}, fmt.Errorf("%s is the name of this host: give the new host another name with --name", r.Host)
+			}
+			hasRacks := !isUnlabelled(c) || withClusterSettings(c).Policy.Separation != ft.LevelHost
+			if r.Unlabelled && hasRacks {
+				return pki.Welcome{}, pki.ErrNeedsRack
 			}
 			if err := m.claimName(ctx, ca, r.Host); err != nil {
 				return pki.Welcome{}, err
@@ -211,7 +262,8 @@ func (d clusterDir) ownCredentials() (*config.Config, string, tls.Certificate, e
 	return c, string(keyFile(ring)), pair, err
 }
 
-// ownAddress parses the given address. If that is empty, it returns this machine's first global unicast address.
+// ownAddress parses the given address. If that is empty, it returns this machine's first global unicast address that is
+// not on one of libvirt's bridges, which have the same address on every host.
 func ownAddress(given string) (net.IP, error) {
 	if given != "" {
 		if ip := net.ParseIP(given); ip != nil {
@@ -219,31 +271,31 @@ func ownAddress(given string) (net.IP, error) {
 		}
 		return nil, exit.New(exit.Usage, fmt.Sprintf("%q is not an IP address", given), "")
 	}
-	all, err := net.InterfaceAddrs()
+	interfaces, err := net.Interfaces()
 	if err != nil {
 		return nil, err
 	}
-	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-			return n.IP, nil
+	for _, nic := range interfaces {
+		all, err := nic.Addrs()
+		if err != nil {
+			return nil, err
+		}
+		for _, a := range all {
+			if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && !strings.HasPrefix(nic.Name, "virbr") {
+				return n.IP, nil
+			}
 		}
 	}
 	return nil, exit.New(exit.Usage, "this host has no address", "give --address")
 }
 
-// finishSetup completes the setup of a host whose configuration has been written. It records the cluster ID, writes libvirt's
-// files if requested, and starts the service. If replaceState is set, it first moves aside the Raft state from the host's time
-// as a standalone host.
-func (m *Machine) finishSetup(ctx context.Context, d clusterDir, creds credentials, h Host, cluster ft.ClusterID, replaceState bool) error {
+// finishSetup completes the setup of a host whose configuration has been written. It records the cluster ID, prepares
+// libvirt, and starts the service. If replaceState is set, it first moves aside the Raft state from the host's time as a
+// standalone host.
+func (m *Machine) finishSetup(ctx context.Context, p *preparation, h Host, cluster ft.ClusterID, replaceState bool) error {
+	d := m.dir()
 	if err := d.setCluster(cluster); err != nil {
 		return err
-	}
-	if h.Libvirt {
-		if err := m.writeLibvirt(creds); err != nil {
-			return err
-		}
-		m.say("libvirt and QEMU find their certificates under /etc/pki.")
-		m.sayTLSCommands()
 	}
 	if replaceState {
 		if err := d.forgetClusterSettings(); err != nil {
@@ -257,7 +309,9 @@ func (m *Machine) finishSetup(ctx context.Context, d clusterDir, creds credentia
 			m.say("The cluster state that this host had before it joined was set aside: %s", old)
 		}
 	}
-	return m.startService(ctx, h.NoStart)
+	// The host is in the cluster by now, so its agent is started even if the preparation fails.
+	prepareErr := p.apply(ctx)
+	return cmp.Or(m.startService(ctx, h.NoStart), prepareErr)
 }
 
 // startService starts the agent as a systemd service. If noStart is set or m.Start is nil, it only prints the command.
@@ -277,30 +331,48 @@ func (m *Machine) startService(ctx context.Context, noStart bool) error {
 // StartService enables the agent's systemd service and restarts it, so that a running agent reads its new configuration.
 func StartService(ctx context.Context) error {
 	for _, args := range [][]string{{"enable", "ftagent.service"}, {"restart", "ftagent.service"}} {
-		if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: %s", err, strings.TrimSpace(string(out)))
+		if _, err := RunProgram(ctx, "systemctl", args...); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// Join adds this machine to the cluster that has issued the token.
-func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) error {
-	if err := m.checkLibvirtFiles(h); err != nil {
-		return err
-	}
+// Join adds this machine to the cluster that has issued the token. It returns the number of invited hosts that have yet to join.
+func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) (awaited int, err error) {
 	d := m.dir()
+	c, err := d.configFor(h)
+	if err != nil {
+		return 0, err
+	}
 	key, request, err := pki.NewHostKey(ft.HostID(h.Name))
 	if err != nil {
-		return err
+		return 0, err
+	}
+	p, err := m.planFor(ctx, h)
+	if err != nil {
+		return 0, err
 	}
 	if m.dryRun("%s would ask to join, and write %s and its keys; a dry run does not check the token", h.Name, d.config) {
-		return nil
+		return 0, nil
 	}
-	welcome, err := pki.Join(ctx, t, pki.Request{Host: ft.HostID(h.Name), CSR: request, Gossip: net.JoinHostPort(h.Address, gossipPort), Version: m.Version})
+	welcome, err := pki.Join(ctx, t, pki.Request{
+		Host: ft.HostID(h.Name), CSR: request, Gossip: net.JoinHostPort(h.Address, gossipPort), Version: m.Version, Unlabelled: isUnlabelled(c),
+	})
+	if errors.Is(err, pki.ErrNeedsRack) {
+		return 0, exit.New(exit.Usage, err.Error(), "give --rack; nothing was changed, and the token is still valid")
+	}
 	if err != nil {
-		return err
+		return 0, err
 	}
+	p.creds = credentialsOf(pki.Certificate{CA: welcome.CA, Cert: welcome.Cert}, key)
+	p.creds.gossipKey = []byte(welcome.GossipKey)
+	return welcome.Awaited, m.enter(ctx, p, h, welcome)
+}
+
+// enter sets up a host that the cluster has admitted.
+func (m *Machine) enter(ctx context.Context, p *preparation, h Host, welcome pki.Welcome) error {
+	d := m.dir()
 	address := h.Address
 	if address == "" {
 		address = welcome.Address // Use the address from which the cluster has seen the request.
@@ -316,20 +388,10 @@ func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) error {
 			edits = append(edits, shared...)
 		}
 	}
-	creds := credentialsOf(pki.Certificate{CA: welcome.CA, Cert: welcome.Cert}, key)
-	creds.gossipKey = []byte(welcome.GossipKey)
-	if err := d.writeCredentials(creds, edits...); err != nil {
+	if err := d.writeCredentials(p.creds, edits...); err != nil {
 		return err
 	}
-	m.say("%s is in the cluster of %v, at %s.", h.Name, welcome.Voters, address)
+	m.say("%s has joined the cluster, at %s.", h.Name, address)
 	// A host that joins always replaces its own cluster state.
-	if err := m.finishSetup(ctx, d, creds, h, welcome.Cluster, true); err != nil {
-		return err
-	}
-	if h.Witness {
-		m.say("A witness helps only if it votes. See:  ftctl voters")
-		return nil
-	}
-	m.say("See:  ftctl status")
-	return nil
+	return m.finishSetup(ctx, p, h, welcome.Cluster, true)
 }

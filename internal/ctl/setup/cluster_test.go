@@ -15,16 +15,17 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ft"
 )
 
-// A cluster has the default settings, whether ftctl, the manual or Ansible has set it up.
+// A cluster with racks has the default settings, whether ftctl, the manual or Ansible has set it up.
 func TestSettingsOfANewCluster(t *testing.T) {
 	dir := t.TempDir()
 	m := Machine{ConfigFile: filepath.Join(dir, "ftagent.toml"), Stdout: io.Discard, Stderr: io.Discard}
 	if err := os.WriteFile(m.ConfigFile, fmt.Appendf(nil, "[cluster]\ndata_dir = %q\n", filepath.Join(dir, "data")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Init(t.Context(), Host{Name: "host-a", Address: "127.0.0.1"}, nil); err != nil {
+	if err := m.Init(t.Context(), Host{Name: "host-a", Address: "127.0.0.1", Labels: ft.Labels{Rack: "r1"}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	first, err := os.ReadFile(m.ConfigFile)

@@ -2,7 +2,6 @@ package setup
 
 import (
 	"io/fs"
-	"os"
 	"slices"
 )
 
@@ -53,36 +52,20 @@ func detectDaemon(root fs.FS) daemonKind {
 	return noDaemon
 }
 
-// tlsCommands returns the commands that make the daemons accept TLS connections. The sockets are stopped first, because a client
-// would otherwise start the service again, and systemd refuses to add a socket to a running service.
-func (k daemonKind) tlsCommands() []string {
-	listenWith := func(daemon string) []string {
-		return []string{
-			"systemctl stop '" + daemon + "*.socket'",
-			"systemctl stop " + daemon + ".service",
-			"systemctl enable --now " + daemon + "-tls.socket",
-		}
+// guestDaemon returns the name of the daemon that runs the guests.
+func (k daemonKind) guestDaemon() string {
+	if k == modular {
+		return "virtqemud"
 	}
-	if k == monolithic {
-		return listenWith("libvirtd")
-	}
-	// A new installation enables these sockets, but does not start them.
-	return append([]string{"systemctl enable --now virt{qemu,storage,network,secret,nodedev,nwfilter}d.socket"}, listenWith("virtproxyd")...)
+	return "libvirtd"
 }
 
-// sayTLSCommands prints the commands that make this host's libvirt accept connections from the other hosts.
-func (m *Machine) sayTLSCommands() {
-	kind := detectDaemon(os.DirFS(m.root()))
-	switch kind {
-	case noDaemon:
-		m.say("libvirt is not installed. Install it, and then enable libvirtd-tls.socket or, with modular daemons, virtproxyd-tls.socket.")
-		return
-	case monolithic:
-		m.say("This host uses libvirtd. To let it accept the other hosts, run these commands, which do not stop any guest:")
-	case modular:
-		m.say("This host uses libvirt's modular daemons. To let them accept the other hosts, run these commands, which do not stop any guest:")
+// tlsDaemon returns the name of the daemon that accepts TLS connections.
+func (k daemonKind) tlsDaemon() string {
+	if k == modular {
+		return "virtproxyd"
 	}
-	for _, command := range kind.tlsCommands() {
-		m.say("  %s", command)
-	}
+	return "libvirtd"
 }
+
+func (k daemonKind) tlsSocket() string { return k.tlsDaemon() + "-tls.socket" }

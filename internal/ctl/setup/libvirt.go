@@ -57,14 +57,22 @@ func (m *Machine) writeLibvirt(creds credentials) error {
 
 // checkLibvirtFiles returns an error if --libvirt would replace certificates or keys that ftagent has not issued. It is called
 // before anything is changed, and before the join token is used.
-func (m *Machine) checkLibvirtFiles(h Host) error {
-	if !h.Libvirt {
-		return nil
+func (m *Machine) checkLibvirtFiles() error {
+	file, err := m.ownersLibvirtFile()
+	if err != nil || file == "" {
+		return err
 	}
+	return exit.New(exit.Refused, fmt.Sprintf("%s was not created by ftagent: --libvirt would replace it", file),
+		"omit --libvirt to keep your own certificates, or move them out of /etc/pki first")
+}
+
+// ownersLibvirtFile returns the path of a certificate or key of libvirt or QEMU that ftagent has not issued, or an empty string if
+// there is none.
+func (m *Machine) ownersLibvirtFile() (string, error) {
 	// Only the paths are needed, so empty credentials will do.
 	files, err := pki.Credentials{}.Files()
 	if err != nil {
-		return err
+		return "", err
 	}
 	files = underDir(m.root(), files)
 	for i, f := range files {
@@ -72,19 +80,18 @@ func (m *Machine) checkLibvirtFiles(h Host) error {
 		if f.Readers != pki.Everybody { // This is a private key, and its certificate is the next file in the list.
 			cert = files[i+1].Path
 		}
-		if _, err := os.Stat(f.Path); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Lstat(f.Path); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		b, err := text.ReadFile(cert)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+			return "", err
 		}
 		if !pki.IsOurs(b) {
-			return exit.New(exit.Refused, fmt.Sprintf("%s was not created by ftagent: --libvirt would replace it", f.Path),
-				"omit --libvirt to keep your own certificates, or move them out of /etc/pki first")
+			return f.Path, nil
 		}
 	}
-	return nil
+	return "", nil
 }
 
 // tlsFile matches the settings in the configuration of a libvirt daemon that name a TLS file.
@@ -100,7 +107,12 @@ func mayReload(root fs.FS, daemon string) bool {
 	if _, err := fs.Stat(root, "run/"+daemon+".pid"); err != nil {
 		return false // The daemon is not running.
 	}
+	return !namesOtherTLSFiles(conf)
+}
+
+// namesOtherTLSFiles reports whether the configuration of a libvirt daemon names a TLS file other than the default ones.
+func namesOtherTLSFiles(conf []byte) bool {
 	cert, key := pki.LibvirtFiles("server")
 	defaults := []string{"/" + pki.LibvirtCA, "/" + cert, "/" + key, "/etc/pki/CA/cacrl.pem"}
-	return !slices.ContainsFunc(tlsFile.FindAllSubmatch(conf, -1), func(m [][]byte) bool { return !slices.Contains(defaults, string(m[1])) })
+	return slices.ContainsFunc(tlsFile.FindAllSubmatch(conf, -1), func(m [][]byte) bool { return !slices.Contains(defaults, string(m[1])) })
 }

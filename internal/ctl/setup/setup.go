@@ -1,5 +1,5 @@
 // Package setup writes a host's keys, certificates and configuration. It implements the ftctl commands that create or join a
-// cluster, that issue, renew or revoke certificates, and that rotate the certificate authority (CA) or the gossip key.
+// cluster and prepare libvirt for it, that issue, renew or revoke certificates, and that rotate the certificate authority (CA) or the gossip key.
 package setup
 
 import (
@@ -35,6 +35,10 @@ type Machine struct {
 	Connect        func() (Cluster, error)
 	// Confirm asks the operator a question, and returns an error that includes declined unless the answer is yes.
 	Confirm func(ctx context.Context, question, declined string) error
+	// CanConfirm is set if Confirm can succeed, because there is a terminal or the operator has given --yes.
+	CanConfirm bool
+	// Run runs a program, like RunProgram. If it is nil, libvirt is not prepared.
+	Run func(ctx context.Context, name string, args ...string) (string, error)
 	// Start starts the agent as a service. If it is nil, the operator is shown the command instead.
 	Start func(context.Context) error
 	// ReloadLibvirt makes libvirt reload its certificates, and disconnect the given hosts. If it is nil, libvirt is not reloaded.

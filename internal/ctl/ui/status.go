@@ -45,6 +45,9 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 			s.Run = nil
 		}
 	}
+	if s.Level == ft.LevelHost && len(s.Keys) == 0 {
+		p.Parf(7, "%s  not used: each host is its own fault domain", p.paint(styleHead, "RACKS"))
+	}
 	s.Alarms = summary.OtherAlarms(&s, incidents)
 	p.notices(s)
 	if s.CanFinishUpgrade {

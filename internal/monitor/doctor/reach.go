@@ -69,7 +69,7 @@ func probeFindings(from ft.HostID, probe wire.Probe, now time.Time) (all []Findi
 		all = append(all, Finding{
 			"reach-libvirt", Error, from, fmt.Sprintf("it cannot reach libvirt on %s at %s: %s", probe.To, l.Address, l.Error),
 			"No guest can be moved from this host to that one.",
-			"check libvirt.migration_uri, and on that host libvirtd-tls.socket or virtproxyd-tls.socket, its certificate (ftctl ca issue --libvirt) and firewall (" + migrationPorts + ")",
+			"check that the host's name resolves here; on that host, run ftctl cluster prepare and open the firewall (" + migrationPorts + ")",
 		})
 	} else if l != nil && !l.NotAfter.IsZero() {
 		all = append(all, checkExpiry(probe.To, "libvirt's certificate", l.NotAfter, now, libvirtExpiryEffect, "ftctl ca issue "+string(probe.To)+" --libvirt, then restart libvirtd or virtproxyd there")...)
