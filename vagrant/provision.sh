@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs as root inside a node. It installs the node's files and the ftagent package, and enables libvirt's TLS socket. It is safe
+# Runs as root inside a node. It installs the node's files and the ftagent package, and prepares libvirt. It is safe
 # to run more than once.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive
@@ -7,9 +7,7 @@ apt-get -qq install -y --allow-downgrades -o Dpkg::Options::=--force-confold /tm
 tar -C / -xf /tmp/host.tar --no-same-owner --no-overwrite-dir
 chgrp ftagent /etc/ftagent/{ftagent.toml,host.key,gossip.key}
 chmod 640 /etc/ftagent/{ftagent.toml,host.key,gossip.key}
-systemctl stop 'libvirtd*.socket' # stop the sockets first, or a running agent would start libvirt again
-systemctl stop libvirtd.service
-systemctl enable --now libvirtd-tls.socket
 ftagent validate
+ftctl cluster prepare --yes
 systemctl enable ftagent
 systemctl restart ftagent

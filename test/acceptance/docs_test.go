@@ -14,7 +14,7 @@ var typed = regexp.MustCompile(`(?m)^ *(host-[a-f])\$ (.+)$`)
 
 func TestCommandsOfTheDocsAreTyped(t *testing.T) {
 	var story []byte
-	for _, name := range []string{"story", "smallsite", "lastrelease"} {
+	for _, name := range []string{"story", "smallsite", "firsthour", "lastrelease"} {
 		part, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

@@ -133,10 +133,8 @@ func virtManager(t *testing.T) func(string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// virt-manager needs a list of USB devices from the machine's /var/lib, which the host does not see. The session's daemons
-	// must not print among the answers.
-	cmd := exec.Command("./lab", "exec", "host-b", "sh", "-ec", `mkdir -p /var/lib/usbutils; touch /var/lib/usbutils/usb.ids
-		export HOME="$1" XDG_RUNTIME_DIR="$1" GSETTINGS_BACKEND=memory LC_ALL=C.UTF-8
+	// The session's daemons must not print among the answers.
+	cmd := exec.Command("./lab", "exec", "host-b", "sh", "-ec", `export HOME="$1" XDG_RUNTIME_DIR="$1" GSETTINGS_BACKEND=memory LC_ALL=C.UTF-8
 		exec xvfb-run --auto-servernum --server-args='-noreset -screen 0 1280x1024x24' dbus-run-session sh -c 'exec "$0" >&7' "$0" 7>&1 >&2`, driver, t.TempDir())
 	cmd.Stderr = os.Stderr
 	steps, err := cmd.StdinPipe()
