@@ -7,14 +7,12 @@ bench: build ## measure the figures in docs/benchmarks.md; RUN=regexp selects be
 	@command -v fio >/dev/null || { echo 'make bench: fio is missing: apt-get install fio' >&2; exit 1; }
 	$(GO) test -tags lab -count=1 -timeout 3h -run '^$$' -bench '$(or $(RUN),.)' -benchtime 1x ./test/lab
 
-bench-mirror: ## run fio on a plain disk, a mirrored disk and a block copy, for the tables in docs/benchmarks.md; RUN=regexp selects benchmarks (root, fio, gcc; 10 minutes)
+bench-mirror: ## compare a plain disk, mirrored disks and a block copy, for the tables in docs/benchmarks.md; RUN=regexp selects benchmarks (root, gcc; 10 minutes)
 	@test/lab/setup
-	@command -v fio >/dev/null || { echo 'make bench-mirror: fio is missing: apt-get install fio' >&2; exit 1; }
-	$(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' -bench '$(or $(RUN),Fio|Commits|ActivityLog)' -benchtime 1x ./test/mirror
+	$(GO) test -tags lab -count=1 -v -timeout 30m -exec 'unshare --net' -run '^$$' -bench '$(or $(RUN),Disks|LargeWrites|Replicas|Verify|Hop|ActivityLog)' -benchtime 1x ./test/mirror
 
-bench-speed: bin/mirror-5e5d5052.test ## compare the initial copy and small writes with version 0.5, nbdcopy and a block copy; RUN=regexp selects benchmarks (root, fio, gcc; 4 minutes)
+bench-speed: bin/mirror-5e5d5052.test ## compare the initial copy and small writes with version 0.5, nbdcopy and a block copy; RUN=regexp selects benchmarks (root, gcc; 4 minutes)
 	@test/lab/setup
-	@command -v fio >/dev/null || { echo 'make bench-speed: fio is missing: apt-get install fio' >&2; exit 1; }
 	test/mirror/on-system $(GO) test -tags lab -count=1 -timeout 30m -exec 'unshare --net' -run '^$$' \
 		-bench '$(or $(RUN),FirstCopy|SmallWrites)' -benchtime 1x ./test/mirror -released '$(CURDIR)/$<'
 

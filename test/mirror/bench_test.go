@@ -3,93 +3,107 @@
 package mirror
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/json"
 	"flag"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // These benchmarks print the figures of docs/benchmarks.md.
 
 var rounds = flag.Int("rounds", 7, "how often a benchmark measures each disk, in turn")
 
-// load is a row of a table.
-type load struct {
-	name  string
-	depth int
-	args  string // for fio; empty: see mergedCommits
-}
-
+// The latencies of the simulated disks.
 var (
-	readLoads   = []load{{"reads", 1, "--rw=randread"}, {"reads", 16, "--rw=randread"}}
-	writeLoads  = []load{{"writes", 1, "--rw=randwrite"}, {"writes", 16, "--rw=randwrite"}}
-	commitLoads = []load{{"commits", 1, "--rw=randwrite --fsync=1"}, {"commits", 16, ""}}
+	inMemory  = latency{}
+	fastDisks = latency{200 * time.Microsecond, 200 * time.Microsecond}
+	slowDisks = latency{5 * time.Millisecond, 5 * time.Millisecond}
 )
 
-// BenchmarkFioDisks has fio read and write each kind of disk, in turn.
-func BenchmarkFioDisks(b *testing.B) {
+// BenchmarkDisks applies each load to each kind of disk, in turn.
+func BenchmarkDisks(b *testing.B) {
 	for _, tt := range []struct {
-		latency time.Duration
-		guests  int
-		loads   []load
+		name   string
+		takes  latency
+		guests int
+		loads  []load
 	}{
-		{0, 1, slices.Concat(readLoads, writeLoads, commitLoads[:1])},
-		{200 * time.Microsecond, 1, slices.Concat(writeLoads, commitLoads[:1])},
-		{5 * time.Millisecond, 1, slices.Concat(writeLoads, commitLoads[:1])},
-		{0, 20, []load{writeLoads[0], commitLoads[0]}},
-		{5 * time.Millisecond, 20, []load{writeLoads[0], commitLoads[0]}},
+		{"fast", fastDisks, 1, slices.Concat(readLoads, writeLoads, commitLoads, []load{unevenLoad, largeLoad})},
+		{"slow", slowDisks, 1, slices.Concat(writeLoads, commitLoads, []load{unevenLoad})},
+		{"slow-flushes", latency{time.Millisecond, 5 * time.Millisecond}, 1, []load{commitLoads[0], commitLoads[1], unevenLoad}},
+		{"many-in-memory", inMemory, 20, []load{writeLoads[0], commitLoads[0]}},
+		{"many-slow", slowDisks, 20, []load{writeLoads[0], commitLoads[0]}},
 	} {
-		b.Run(fmt.Sprintf("%dx%v", tt.guests, tt.latency), func(b *testing.B) {
-			p := newBench(b, tt.latency)
-			var plain, mirrored, peer []string
+		b.Run(tt.name, func(b *testing.B) {
+			p := newBench(b, tt.takes)
+			var plain, quorum, job, peer []drive
 			for range tt.guests {
-				plain, mirrored, peer = append(plain, p.plain()), append(mirrored, p.mirrored(1)), append(peer, p.blockCopied())
+				plain, peer = append(plain, p.plain()), append(peer, p.blockCopied())
+				quorum, job = append(quorum, p.mirrored(1)), append(job, p.mirroredByJob())
 			}
-			table := heading("Guests", "Disks take", "Load", "Queue depth", "Plain, IOPS", "Mirrored", "Peer", "Mirrored, to the peer")
+			table := heading("Write, flush", "Load", "Queue depth", "Unprotected, IOPS", "Physical limit", "One replica", "On RHEL", "Block copy")
 			for _, l := range tt.loads {
-				all := inRounds(func() []float64 { return []float64{p.fio(l, plain...), p.fio(l, mirrored...), p.fio(l, peer...)} })
-				table += fmt.Sprintf("| %d | %g ms | %s | %d | %.0f | %.2f | %.2f | %.2f |\n",
-					tt.guests, tt.latency.Seconds()*1000, l.name, l.depth, all.median(0), all.share(1, 0), all.share(2, 0), all.share(1, 2))
+				all := inRounds(func() []float64 {
+					return []float64{p.rate(l, plain...), p.rate(l, quorum...), p.rate(l, job...), p.rate(l, peer...)}
+				})
+				table += fmt.Sprintf("| %v | %s | %d | %.0f | %.0f%% | %.0f%% | %.0f%% | %.0f%% |\n", tt.takes, l.name, l.depth,
+					all.median(0), 100*p.physicalLimit(l), 100*all.share(1, 0), 100*all.share(2, 0), 100*all.share(3, 0))
 			}
 			b.Log(table)
 		})
 	}
 }
 
-// BenchmarkCommits has 16 threads commit to disks that take equal times for writes and flushes, and to one that flushes more slowly.
-func BenchmarkCommits(b *testing.B) {
-	const ms = time.Millisecond
-	for _, takes := range []struct{ write, flush time.Duration }{{0, 0}, {ms / 5, ms / 5}, {5 * ms, 5 * ms}, {ms, 5 * ms}} {
-		b.Run(fmt.Sprint(takes.write, "+", takes.flush), func(b *testing.B) {
-			p, l := newBenchWith(b, takes.write, takes.flush), commitLoads[1]
-			plain, mirrored, peer := p.plain(), p.mirrored(1), p.blockCopied()
-			all := inRounds(func() []float64 { return []float64{p.fio(l, plain), p.fio(l, mirrored), p.fio(l, peer)} })
-			b.Logf("%s| %g ms | %g ms | %.0f | %.2f | %.2f | %.2f |", heading("A write takes", "A flush", "Plain, IOPS", "Mirrored", "Peer", "Mirrored, to the peer"),
-				takes.write.Seconds()*1000, takes.flush.Seconds()*1000, all.median(0), all.share(1, 0), all.share(2, 0), all.share(1, 2))
-		})
+// physicalLimit returns the share of a plain disk's rate that any synchronous replication could keep, with unlimited processors and
+// bandwidth. A write must reach the replica's host, which can overlap with the local write. A commit must also be stored there.
+func (p *bench) physicalLimit(l load) float64 {
+	if p.takes == inMemory || l.pattern == "r" {
+		return 1
 	}
+	writes := 1.0
+	if l == unevenLoad {
+		writes = 1.5
+	}
+	plain := writes * p.takes.write.Seconds()
+	mirrored := writes * max(p.takes.write, p.roundTrip).Seconds()
+	if strings.HasSuffix(l.pattern, "f") {
+		plain += p.takes.flush.Seconds()
+		mirrored += (p.takes.flush + p.roundTrip).Seconds()
+	}
+	return plain / mirrored
 }
 
-// BenchmarkFioReplicas has fio write to a disk with one replica and to one with two, in turn.
-func BenchmarkFioReplicas(b *testing.B) {
-	for _, latency := range []time.Duration{0, 200 * time.Microsecond, 5 * time.Millisecond} {
-		b.Run(latency.String(), func(b *testing.B) {
-			p := newBench(b, latency)
-			one, two := p.metered(1), p.metered(2)
-			table := heading("Disks take", "Load", "Queue depth", "One replica, IOPS", "Two replicas", "The guest's QEMU, µs", "The relay, µs", "Each replica, µs")
+// BenchmarkLargeWrites writes sequentially to a disk whose replica has TLS, and to one whose replica has not, in turn.
+func BenchmarkLargeWrites(b *testing.B) {
+	p := newBench(b, inMemory)
+	encrypted := p.meter(p.mirrored(1))
+	p.unencrypted = true
+	unencrypted := p.meter(p.mirrored(1))
+	all := inRounds(func() []float64 { return append(encrypted(largeLoad), unencrypted(largeLoad)...) })
+	table := heading("Connection", "MiB/s", "Ratio to TLS", "Limit of the cores, MiB/s", "The guest's QEMU, µs for each MiB", "The relay", "The replica")
+	for i, connection := range []string{"TLS", "unencrypted"} {
+		n := 4 * i
+		guest, relay, replica := all.median(n+1), all.median(n+2), all.median(n+3)
+		limit := float64(runtime.NumCPU()) * 1e6 / (guest + relay + replica)
+		table += fmt.Sprintf("| %s | %.0f | %.2f | %.0f | %.0f | %.0f | %.0f |\n", connection, all.median(n), all.share(n, 0), limit, guest, relay, replica)
+	}
+	b.Log(table)
+}
+
+// BenchmarkReplicas writes to a disk with one replica and to one with two, in turn.
+func BenchmarkReplicas(b *testing.B) {
+	for _, takes := range []latency{fastDisks, slowDisks} {
+		b.Run(takes.write.String(), func(b *testing.B) {
+			p := newBench(b, takes)
+			one := p.meter(p.mirrored(1))
+			two := p.meter(p.mirrored(2))
+			table := heading("Write, flush", "Load", "Queue depth", "One replica, IOPS", "Two replicas", "The guest's QEMU, µs", "The relay, µs", "Each replica, µs")
 			for _, l := range slices.Concat(writeLoads, commitLoads[:1]) {
 				all := inRounds(func() []float64 { return append(one(l), two(l)...) })
-				table += fmt.Sprintf("| %g ms | %s | %d | %.0f | %.2f | %.0f; %.0f | %.0f; %.0f | %.0f; %.0f |\n", latency.Seconds()*1000, l.name, l.depth,
+				table += fmt.Sprintf("| %v | %s | %d | %.0f | %.2f | %.0f; %.0f | %.0f; %.0f | %.0f; %.0f |\n", takes, l.name, l.depth,
 					all.median(0), all.share(4, 0), all.median(1), all.median(5), all.median(2), all.median(6), all.median(3), all.median(7))
 			}
 			b.Log(table)
@@ -97,111 +111,37 @@ func BenchmarkFioReplicas(b *testing.B) {
 	}
 }
 
-// metered makes a mirrored disk. The function runs fio on it, and returns the operations per second, followed by the microseconds of CPU
-// time that a write has cost the guest's QEMU, the relay and the last replica.
-func (p *bench) metered(replicas int) func(load) []float64 {
-	uri := p.mirrored(replicas)
-	processes := []*exec.Cmd{p.here.process, p.relay.process, p.away.process}
-	return func(l load) []float64 {
-		var before []time.Duration
-		for _, process := range processes {
-			before = append(before, p.cpuTime(process))
-		}
-		all := []float64{p.fio(l, uri)}
-		for i, process := range processes {
-			all = append(all, float64((p.cpuTime(process)-before[i]).Microseconds())/(all[0]*fioRuns.Seconds()))
-		}
-		return all
-	}
-}
-
-// cpuTime returns what all threads of a process have used. The clock is that of clock_getcpuclockid(3).
-func (p *bench) cpuTime(of *exec.Cmd) time.Duration {
-	var used unix.Timespec
-	p.must(unix.ClockGettime(int32(^of.Process.Pid<<3|2), &used))
-	return time.Duration(used.Nano())
-}
-
-// BenchmarkFioVerify has fio write with and without a verification.
-func BenchmarkFioVerify(b *testing.B) {
-	p := newBench(b, 0)
-	uri := p.mirroredLarge()
+// BenchmarkVerify writes with and without a verification.
+func BenchmarkVerify(b *testing.B) {
+	p := newBench(b, inMemory)
+	d := p.mirroredLarge()
 	table := heading("Load", "Queue depth", "Mirrored, IOPS", "During a verification at 50 MiB/s")
-	for _, l := range slices.Concat(writeLoads, commitLoads) {
+	for _, l := range slices.Concat(writeLoads[:2], commitLoads[:2]) {
 		all := inRounds(func() []float64 {
-			alone := p.fio(l, uri)
+			alone := p.rate(l, d)
 			defer p.verifying(50 << 20)()
-			return []float64{alone, p.fio(l, uri)}
+			return []float64{alone, p.rate(l, d)}
 		})
 		table += fmt.Sprintf("| %s | %d | %.0f | %.2f |\n", l.name, l.depth, all.median(0), all.share(1, 0))
 	}
 	b.Log(table)
 }
 
-// BenchmarkFioHop has fio write to a replica directly, and through the relay.
-func BenchmarkFioHop(b *testing.B) {
-	p := newBench(b, 0)
-	direct, relayed := p.hop()
-	table := heading("Queue depth", "To the replica", "Through the relay", "The hop", "The relay's CPU time", "Its context switches")
+// BenchmarkHop writes to a replica directly, and through the relay.
+func BenchmarkHop(b *testing.B) {
+	p := newBench(b, inMemory)
+	direct := p.replicaOnly()
+	relayed := p.meter(p.relayOnly())
+	table := heading("Queue depth", "To the replica", "Through the relay", "The hop", "The relay's CPU time")
 	for _, l := range writeLoads {
 		all := inRounds(func() []float64 {
-			near, before := 1e6/p.fio(l, direct), p.relayCost()
-			far, after := 1e6/p.fio(l, relayed), p.relayCost()
-			writes := after.writes - before.writes
-			return []float64{near, far, far - near, (after.micros - before.micros) / writes, (after.switches - before.switches) / writes}
+			metered := relayed(l)
+			near, far := 1e6/p.rate(l, direct), 1e6/metered[0]
+			return []float64{near, far, far - near, metered[2]}
 		})
-		table += fmt.Sprintf("| %d | %.0f µs | %.0f µs | %.0f µs | %.0f µs | %.1f |\n", l.depth, all.median(0), all.median(1), all.median(2), all.median(3), all.median(4))
+		table += fmt.Sprintf("| %d | %.0f µs | %.0f µs | %.0f µs | %.0f µs |\n", l.depth, all.median(0), all.median(1), all.median(2), all.median(3))
 	}
 	b.Log(table)
-}
-
-// cost is what the relay's threads have used so far, and for how many writes.
-type cost struct{ micros, switches, writes float64 }
-
-func (p *bench) relayCost() cost {
-	c := cost{writes: float64(p.record().Counters.Writes)}
-	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.relay.process.Process.Pid))
-	p.must(err)
-	for _, file := range threads {
-		line, err := os.ReadFile(file)
-		p.must(err)
-		var ran, waited, switches float64
-		_, err = fmt.Sscan(string(line), &ran, &waited, &switches)
-		p.must(err)
-		c.micros, c.switches = c.micros+ran/1000, c.switches+switches
-	}
-	return c
-}
-
-// fioRuns is the length of one measurement.
-const fioRuns = 400 * time.Millisecond
-
-// fio returns the operations per second of a short run on all these disks at once.
-func (p *bench) fio(l load, uris ...string) float64 {
-	if l.args == "" {
-		return p.mergedCommits(l.depth, uris[0])
-	}
-	result := filepath.Join(p.tools, "result")
-	args := append(strings.Fields(l.args), fmt.Sprint("--iodepth=", l.depth), "--output="+result, "--output-format=json",
-		"--ioengine=nbd", "--bs=4k", "--time_based", "--runtime="+fioRuns.String(), "--thread", "--group_reporting")
-	for _, uri := range uris {
-		args = append(args, "--name=disk", "--uri="+uri)
-	}
-	cmd := exec.CommandContext(p.Context(), "fio", args...)
-	cmd.Env = append(os.Environ(), "LD_PRELOAD="+filepath.Join(p.tools, "plain_reads.so"))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		p.Fatalf("fio: %v: %s", err, out)
-	}
-	out, err := os.ReadFile(result)
-	p.must(err)
-	out = out[max(bytes.IndexByte(out, '{'), 0):] // after its messages
-	var said struct {
-		Jobs []struct{ Read, Write struct{ IOPS float64 } }
-	}
-	if err := json.Unmarshal(out, &said); err != nil || len(said.Jobs) != 1 {
-		p.Fatalf("fio has no result: %v: %s", err, out)
-	}
-	return cmp.Or(said.Jobs[0].Read.IOPS, said.Jobs[0].Write.IOPS)
 }
 
 func heading(columns ...string) string {

@@ -28,42 +28,55 @@ import (
 // bench makes the disks that the benchmarks compare. Its guests share one relay, and all connections between hosts have TLS.
 type bench struct {
 	*pair
-	// latency is what each disk takes for a write or a flush, with a cable between the hosts; 0: no time, and loopback.
-	latency   time.Duration
-	cables    int
-	tools     string // the folder of what gcc has built
-	roundTrip string // what a cable adds, in milliseconds
-	released  bool   // see newReleasedBench
+	takes       latency       // unless it is inMemory, a cable connects the hosts instead of loopback
+	roundTrip   time.Duration // what a cable adds
+	cables      int
+	tools       string // the folder of what gcc has built
+	released    bool   // see newReleasedBench
+	unencrypted bool   // the next replicas have neither TLS nor a cable
 }
+
+// latency is what a disk takes for each request. A read takes as long as a write.
+type latency struct{ write, flush time.Duration }
+
+func (l latency) String() string {
+	return fmt.Sprintf("%g ms, %g ms", milliseconds(l.write), milliseconds(l.flush))
+}
+
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // nearby is the round trip of a local network.
-const nearby = "0.2"
+const nearby = 200 * time.Microsecond
 
-func newBench(b *testing.B, latency time.Duration) *bench {
-	b.Helper()
-	return newBenchWith(b, latency, latency)
-}
-
-// newBenchWith is newBench for disks that take another time for a flush.
-func newBenchWith(b *testing.B, latency, flush time.Duration) *bench {
+func newBench(b *testing.B, takes latency) *bench {
 	b.Helper()
 	if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil { // make gives it a network of its own
 		b.Fatalf("ip: %v: %s", err, out)
 	}
-	p := &bench{pair: newPair(b), latency: latency, roundTrip: nearby, tools: b.TempDir()}
+	p := &bench{pair: newPair(b), takes: takes, roundTrip: nearby, tools: b.TempDir()}
 	p.certificates()
-	p.run("gcc", "-shared", "-fPIC", "-o", filepath.Join(p.tools, "plain_reads.so"), "testdata/plain_reads.c", "-ldl")
-	if slow := filepath.Join(p.tools, "slow_disk.so"); latency > 0 {
+	p.preload("load")
+	if takes != inMemory {
 		p.run("gcc", "-O2", "-o", filepath.Join(p.tools, "cable"), "../lab/lib/cable.c")
-		p.run("gcc", "-shared", "-fPIC", fmt.Sprintf("-DNANOSECONDS=%d", latency), fmt.Sprintf("-DFLUSH_NANOSECONDS=%d", flush), "-o", slow, "testdata/slow_disk.c")
-		b.Setenv("LD_PRELOAD", slow)
+		p.preload("slow_disk", fmt.Sprintf("-DNANOSECONDS=%d", takes.write), fmt.Sprintf("-DFLUSH_NANOSECONDS=%d", takes.flush))
 	}
 	return p
 }
 
+// preload builds a library in testdata, and has each later QEMU load it.
+func (p *bench) preload(name string, flags ...string) {
+	library := filepath.Join(p.tools, name+".so")
+	p.run("gcc", append(flags, "-O2", "-shared", "-fPIC", "-o", library, "testdata/"+name+".c")...)
+	p.libraries = append(p.libraries, library)
+}
+
 // full makes an image without holes.
-func (p *pair) full() string {
-	f, err := os.CreateTemp(p.folder, "image")
+func (p *bench) full() string {
+	pattern := "image*"
+	if p.takes != inMemory {
+		pattern += nativeSuffix
+	}
+	f, err := os.CreateTemp(p.folder, pattern)
 	p.must(err)
 	defer f.Close()
 	_, err = f.Write(bytes.Repeat([]byte{1}, diskBytes))
@@ -71,14 +84,13 @@ func (p *pair) full() string {
 	return f.Name()
 }
 
-// plain, mirrored and blockCopied return the URI of a disk in a QEMU of its own.
-func (p *bench) plain() string {
+// plain and the methods after it return a drive in a QEMU of its own.
+func (p *bench) plain() drive {
 	p.boot(p.full())
-	p.must(p.here.serve(p.Context(), libvirts))
-	return p.here.uri()
+	return drive{p.here, libvirts, diskBytes}
 }
 
-func (p *bench) mirrored(replicas int) string {
+func (p *bench) mirrored(replicas int) drive {
 	p.boot(p.full())
 	a, err := datapath.Describe(p.Context(), p.q, p.disks)
 	p.must(err)
@@ -86,8 +98,14 @@ func (p *bench) mirrored(replicas int) string {
 	for older := range replicas {
 		p.must(datapath.Track(p.Context(), p.q, p.disks, p.away.Generation-older))
 	}
-	p.must(p.here.serve(p.Context(), datapath.Top(disk.Target)))
-	return p.here.uri()
+	return drive{p.here, datapath.Top(disk.Target), diskBytes}
+}
+
+// mirroredByJob has the data path of RHEL.
+func (p *bench) mirroredByJob() drive {
+	defer func(before bool) { p.rhel = before }(p.rhel)
+	p.rhel = true
+	return p.mirrored(1)
 }
 
 // required attaches a new guest with a full image, and gives it replicas that are equal.
@@ -105,7 +123,7 @@ func (p *bench) required(a relay.Attachment, replicas int) relay.Guest {
 
 // blockCopied has the job that libvirt starts for "blockcopy --synchronous-writes". That never flushes its target, so a
 // blklogwrites node above it sends each flush there, on a second connection.
-func (p *bench) blockCopied() string {
+func (p *bench) blockCopied() drive {
 	p.boot(p.full())
 	p.remote(p.full(), noDelay)
 	target := p.targets()
@@ -128,8 +146,7 @@ func (p *bench) blockCopied() string {
 	p.do(p.here, "blockdev-add", object{
 		"driver": "blklogwrites", "node-name": "tap", "file": "split", "log": log, "log-super-update-interval": 1 << 62, "cache": object{"no-flush": true},
 	})
-	p.must(p.here.serve(p.Context(), "tap"))
-	return p.here.uri()
+	return drive{p.here, "tap", diskBytes}
 }
 
 // targets gives the guest's QEMU its certificates. The function returns the options of a node that connects to the newest replica.
@@ -141,11 +158,20 @@ func (p *bench) targets() func(name string) object {
 	}
 }
 
-// hop returns the URIs of an image that is reached directly, and of one that is reached through the relay.
-func (p *bench) hop() (direct, relayed string) {
-	g := p.required(relay.Attachment{Process: os.Getpid(), Disks: map[string]uint64{disk.Target: diskBytes}}, 1)
-	p.remote(p.full(), noDelay)
-	return p.remoteURI(), fmt.Sprintf("nbd://%s:%d/%s", g.Address, g.Port, g.Export(disk.Target))
+// replicaOnly writes only to a replica, and without the relay.
+func (p *bench) replicaOnly() drive {
+	p.boot(p.full())
+	p.remoteReplica(p.full())
+	p.do(p.here, "blockdev-add", p.targets()("direct"))
+	return drive{p.here, "direct", diskBytes}
+}
+
+// relayOnly writes only to a replica, through the relay.
+func (p *bench) relayOnly() drive {
+	p.boot(p.full())
+	g := p.required(relay.Attachment{Process: p.here.process.Process.Pid, Disks: map[string]uint64{disk.Target: diskBytes}}, 1)
+	p.must(p.q.BlockdevAdd(p.Context(), qmp.NBD{Name: "relayed", Host: g.Address, Port: g.Port, Export: g.Export(disk.Target)}))
+	return drive{p.here, "relayed", diskBytes}
 }
 
 // The values of TCP_NODELAY.
@@ -157,7 +183,11 @@ func (p *bench) remoteReplica(image string) {
 		p.remote(image, nagle)
 		return
 	}
-	p.remote(image, noDelay)
+	if p.unencrypted {
+		p.startReplica(image)
+	} else {
+		p.remote(image, noDelay)
+	}
 	p.must(protect.On(p.away).PrimeHeap(p.Context()))
 }
 
@@ -191,7 +221,7 @@ func (p *bench) remoteURI() string {
 
 // listen opens a port on loopback, or in a new network namespace at the far end of a cable.
 func (p *bench) listen() (ln *net.TCPListener) {
-	if p.latency == 0 {
+	if p.takes == inMemory {
 		ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 		p.must(err)
 		return ln
@@ -202,7 +232,7 @@ func (p *bench) listen() (ln *net.TCPListener) {
 	p.must(err)
 	defer home.Close()
 	lay := exec.Command("sh", "-ec", `./cable "$0" far "$1" 3<&-; ip link set "$0" netns /proc/self/fd/3; ip address add "$2" dev far; ip link set far up`,
-		near, p.roundTrip, network+"2/24")
+		near, fmt.Sprint(milliseconds(p.roundTrip)), network+"2/24")
 	lay.Dir, lay.Stderr, lay.ExtraFiles = p.tools, os.Stderr, []*os.File{home}
 	p.must(<-begin(func() (err error) {
 		runtime.LockOSThread()

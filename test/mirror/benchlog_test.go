@@ -3,12 +3,9 @@
 package mirror
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,7 +15,6 @@ import (
 	"ftagent/internal/host/protect/mirror/activitylog"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/relay/activity"
-	"ftagent/internal/relay/nbd"
 )
 
 const (
@@ -46,14 +42,13 @@ func (d slowDir) Write(uuid string, file []byte) error {
 // BenchmarkActivityLog writes to three mirrored disks at the same time, one for each mode of the log.
 func BenchmarkActivityLog(b *testing.B) {
 	b.Setenv(slowLogs, "1")
-	newBench(b, 0)
 	for _, l := range []logLoad{
-		{"sequential, 256 KiB", 1, 256 << 10, 0},
-		{"sequential, 4 KiB", 1, blockBytes, 0},
-		{"random in 256 MiB", 1, blockBytes, 256 << 20},
-		{"random in 256 MiB", 8, blockBytes, 256 << 20},
-		{"random in 1 TiB", 1, blockBytes, nullBytes},
-		{"random in 1 TiB", 8, blockBytes, nullBytes},
+		{load{"sequential, 256 KiB", "s", 1, 256 << 10}, nullBytes},
+		{load{"sequential, 4 KiB", "s", 1, blockBytes}, nullBytes},
+		{load{"random in 256 MiB", "w", 1, blockBytes}, 256 << 20},
+		{load{"random in 256 MiB", "w", 8, blockBytes}, 256 << 20},
+		{load{"random in 1 TiB", "w", 1, blockBytes}, nullBytes},
+		{load{"random in 1 TiB", "w", 8, blockBytes}, nullBytes},
 	} {
 		b.Run(fmt.Sprint(l.name, "x", l.depth), func(b *testing.B) {
 			modes := []ft.LogMode{ft.LogNever, ft.LogAlways, ft.LogAuto}
@@ -71,43 +66,32 @@ func BenchmarkActivityLog(b *testing.B) {
 
 // BenchmarkDisarming measures one round of disarming for scattered hot spots, while an overloaded disk is written to.
 func BenchmarkDisarming(b *testing.B) {
-	newBench(b, 0)
 	p, spots := onNullDisks(b, busySuffix), activity.Extents{}
 	for n := range uint64(32) {
 		spots.Add(disk.Target, extent.Extent{Offset: 2 * n * activity.ExtentBytes, Length: activity.ExtentBytes})
 	}
 	p.logged()
-	var writers sync.WaitGroup
-	var writes atomic.Int64
-	defer writers.Wait()
-	writers.Go(func() {
-		p.rateOf(p.here.socket(), 4, logRuns, func(disk *nbd.Conn) error {
-			defer writes.Add(1)
-			_, err := disk.WriteAt(make([]byte, blockBytes), 0)
-			return err
-		})
-	})
-	p.until("the disk is busy", func() bool { return writes.Load() > 20 })
+	d := drive{p.here, datapath.Top(disk.Target), 4 * blockBytes}
+	p.beginLoad(load{pattern: "w", depth: 4, bytes: blockBytes}, d, logRuns)
+	defer p.awaitLoad(d)
+	p.until("the disk is busy", func() bool { return p.record().Counters.Writes > 20 })
 	done := p.disarm(spots)
 	b.Logf("%d of 32 hot spots were disarmed in %v", len(done.Parts[disk.Target]), done.Took.Round(time.Millisecond))
 }
 
 func onNullDisks(b *testing.B, suffix string) *pair {
-	p, ctx := newPair(b), b.Context()
+	p, ctx := newBench(b, inMemory).pair, b.Context()
 	p.boot(p.folder + "/a" + suffix)
 	p.must(p.insert(ctx))
 	p.startReplica(p.folder + "/b" + nullSuffix)
 	p.must(p.relay.Join(ctx, uuid, p.away.Target))
 	p.must(p.relay.Require(ctx, uuid, 1))
-	p.must(p.here.serve(ctx, datapath.Top(disk.Target)))
 	return p
 }
 
 type logLoad struct {
-	name  string
-	depth int
-	bytes int64
-	span  int64 // 0: it is sequential
+	load
+	span int64
 }
 
 func (l logLoad) run(p *pair, mode ft.LogMode) float64 {
@@ -118,18 +102,12 @@ func (l logLoad) run(p *pair, mode ft.LogMode) float64 {
 	if mode != ft.LogNever {
 		agent.Go(func() { p.tendLog(ctx, mode) })
 	}
-	var next atomic.Int64
-	data := bytes.Repeat([]byte{newer}, int(l.bytes))
-	write := func(disk *nbd.Conn) error {
-		at := next.Add(l.bytes)
-		if l.span > 0 {
-			at = rand.N(l.span/l.bytes) * l.bytes
-		}
-		_, err := disk.WriteAt(data, at)
-		return err
-	}
-	p.rateOf(p.here.socket(), l.depth, logWarmUp, write)
-	return p.rateOf(p.here.socket(), l.depth, logRuns, write)
+	d := drive{p.here, datapath.Top(disk.Target), l.span}
+	p.beginLoad(l.load, d, logWarmUp)
+	p.awaitLoad(d)
+	p.beginLoad(l.load, d, logRuns)
+	writes, took := p.awaitLoad(d)
+	return writes / took.Seconds()
 }
 
 // tendLog follows the policy as an agent does, until ctx ends.

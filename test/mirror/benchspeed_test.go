@@ -26,12 +26,12 @@ var (
 )
 
 // newReleasedBench is newBench with the relay of version 0.5, and with QEMUs as that version sets them up.
-func newReleasedBench(b *testing.B, latency time.Duration) *bench {
+func newReleasedBench(b *testing.B, takes latency) *bench {
 	b.Helper()
 	if *releasedRelay == "" {
 		b.Fatal("-released is missing; type make bench-speed")
 	}
-	p := newBench(b, latency)
+	p := newBench(b, takes)
 	p.released, p.relay.program = true, *releasedRelay
 	p.restartRelay(syscall.SIGTERM)
 	return p
@@ -49,7 +49,7 @@ func (q unprimed) QMP(ctx context.Context, command string, args, reply any) erro
 
 // BenchmarkFirstCopy copies a full disk to an empty replica over TLS, in four ways in turn. Each copy has new QEMUs.
 func BenchmarkFirstCopy(b *testing.B) {
-	today, released := newBench(b, 0), newReleasedBench(b, 0)
+	today, released := newBench(b, inMemory), newReleasedBench(b, inMemory)
 	data := make([]byte, *copiedMiB<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // never fails
 	image := filepath.Join(today.folder, "a")
@@ -133,23 +133,23 @@ func (p *bench) timeCopy(image string, copyIt func() time.Duration) []float64 {
 	return all
 }
 
-// BenchmarkSmallWrites has fio write to a disk that version 0.5 mirrors, and to one of today, in turn.
+// BenchmarkSmallWrites writes to a disk that version 0.5 mirrors, and to one of today, in turn.
 func BenchmarkSmallWrites(b *testing.B) {
 	for _, tt := range []struct {
 		name      string
-		latency   time.Duration
-		roundTrip string
-	}{{"loopback", 0, "0"}, {"near", time.Millisecond, nearby}, {"far", 200 * time.Microsecond, "5"}} {
+		takes     latency
+		roundTrip time.Duration
+	}{{"loopback", inMemory, 0}, {"near", latency{time.Millisecond, time.Millisecond}, nearby}, {"far", fastDisks, 5 * time.Millisecond}} {
 		b.Run(tt.name, func(b *testing.B) {
-			released, today := newReleasedBench(b, tt.latency), newBench(b, tt.latency)
+			released, today := newReleasedBench(b, tt.takes), newBench(b, tt.takes)
 			released.roundTrip, today.roundTrip = tt.roundTrip, tt.roundTrip
-			then := released.metered(1)
+			then := released.meter(released.mirrored(1))
 			today.cables = released.cables
-			now := today.metered(1)
-			table := heading("Disks take", "Round trip", "Load", "Queue depth", "Version 0.5, IOPS", "Today, to that", "The relay of 0.5, µs", "Today's", "Today's, to that")
-			for _, l := range slices.Concat(writeLoads, commitLoads) {
+			now := today.meter(today.mirrored(1))
+			table := heading("Write, flush", "Round trip", "Load", "Queue depth", "Version 0.5, IOPS", "Today, to that", "The relay of 0.5, µs", "Today's", "Today's, to that")
+			for _, l := range slices.Concat(writeLoads[:2], commitLoads[:2]) {
 				all := inRounds(func() []float64 { return append(then(l), now(l)...) })
-				table += fmt.Sprintf("| %g ms | %s ms | %s | %d | %.0f | %.2f | %.0f | %.0f | %.2f |\n", tt.latency.Seconds()*1000, tt.roundTrip, l.name, l.depth,
+				table += fmt.Sprintf("| %v | %g ms | %s | %d | %.0f | %.2f | %.0f | %.0f | %.2f |\n", tt.takes, milliseconds(tt.roundTrip), l.name, l.depth,
 					all.median(0), all.share(4, 0), all.median(2), all.median(6), all.share(6, 2))
 			}
 			b.Log(table)

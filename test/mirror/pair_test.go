@@ -38,6 +38,8 @@ type pair struct {
 	writer *writer
 	folder string
 	rhel   bool // the QEMUs that it starts have only the block drivers of RHEL 9
+	// libraries are preloaded into the QEMUs that it starts.
+	libraries []string
 	// repeated is how many failed writes QEMU may count that it has repeated, unseen by the guest.
 	repeated int64
 }

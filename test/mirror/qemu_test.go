@@ -36,6 +36,7 @@ type qemu struct {
 	process *exec.Cmd
 	conn    net.Conn
 	in      *json.Decoder
+	loads   net.Conn        // to testdata/load.c, if that is preloaded
 	pauses  int             // the STOP events that have come
 	events  []qmp.Event     // all that have come
 	said    strings.Builder // on its standard error; complete once it has ended
@@ -50,27 +51,19 @@ func start(ctx context.Context, p *pair, image string, more ...string) (*qemu, e
 	more = slices.Clone(more)
 
 	more[len(more)-1] += ",drive=" + libvirts + ",id=" + disk.Device
-	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
-	}
-	ours, theirs := os.NewFile(uintptr(ends[0]), "monitor"), os.NewFile(uintptr(ends[1]), "monitor")
-	defer ours.Close()
 	q := &qemu{image: image, process: exec.Command("qemu-system-x86_64", append([]string{
 		"-machine", "pc", "-m", "16", "-nodefaults", "-display", "none", "-S",
 		"-chardev", "socket,id=monitor,fd=3", "-mon", "chardev=monitor,mode=control",
 		"-blockdev", "node-name=libvirt-1-storage,discard=unmap," + storageOf(image),
 		"-blockdev", "driver=" + formatOf(image) + ",node-name=libvirt-1-format,discard=unmap,file=libvirt-1-storage",
 	}, more...)...)}
-	q.process.Stderr, q.process.ExtraFiles, q.process.SysProcAttr = &q.said, []*os.File{theirs}, endsWithTheTest()
+	libraries := slices.Clone(p.libraries)
 	if p.rhel {
-		q.process.Env = append(os.Environ(), "LD_PRELOAD="+rhel9)
+		libraries = append(libraries, rhel9)
 	}
-	if q.conn, err = net.FileConn(ours); err == nil {
-		err = q.process.Start()
-	}
-	_ = theirs.Close() // QEMU has this end now
-	if err != nil {
+	q.process.Env = append(os.Environ(), "LD_PRELOAD="+strings.Join(libraries, " "))
+	q.process.Stderr, q.process.SysProcAttr = &q.said, endsWithTheTest()
+	if err := q.startConnected(); err != nil {
 		return nil, err
 	}
 	p.Cleanup(func() {
@@ -86,11 +79,30 @@ func start(ctx context.Context, p *pair, image string, more ...string) (*qemu, e
 	return q, nil
 }
 
+// startConnected starts the process, with the other ends of conn and loads as its descriptors 3 and 4.
+func (q *qemu) startConnected() error {
+	for _, conn := range []*net.Conn{&q.conn, &q.loads} {
+		ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		ours, theirs := os.NewFile(uintptr(ends[0]), "ours"), os.NewFile(uintptr(ends[1]), "theirs")
+		defer ours.Close()
+		defer theirs.Close()
+		q.process.ExtraFiles = append(q.process.ExtraFiles, theirs)
+		if *conn, err = net.FileConn(ours); err != nil {
+			return err
+		}
+	}
+	return q.process.Start()
+}
+
 // kill ends the process as the loss of its host would. Calling it again does no harm.
 func (q *qemu) kill() {
 	_ = q.process.Process.Kill()
 	_ = q.process.Wait()
 	_ = q.conn.Close()
+	_ = q.loads.Close()
 }
 
 // QMP implements qmp.Monitor.
@@ -154,8 +166,6 @@ func (q *qemu) export(ctx context.Context, node string) error {
 
 func (q *qemu) socket() string { return q.image + ".nbd" }
 
-func (q *qemu) uri() string { return "nbd+unix:///load?socket=" + q.socket() }
-
 func formatOf(image string) string {
 	return cmp.Or(strings.TrimPrefix(filepath.Ext(image), "."), "raw")
 }
@@ -163,10 +173,15 @@ func formatOf(image string) string {
 // The ends of the names of images that are no files: the socket of an NBD server, and a slow and a very slow disk that store nothing.
 const servedSuffix, nullSuffix, busySuffix = "-served", "-null", "-busy"
 
+// nativeSuffix ends the name of a file that QEMU accesses with libaio, which testdata/slow_disk.c replaces.
+const nativeSuffix = "-native"
+
 func storageOf(image string) string {
 	switch {
 	case strings.HasSuffix(image, servedSuffix):
 		return "driver=nbd,export=image,server.type=unix,server.path=" + image
+	case strings.HasSuffix(image, nativeSuffix):
+		return "driver=file,aio=native,cache.direct=on,filename=" + image
 	case strings.HasSuffix(image, nullSuffix):
 		return fmt.Sprintf("driver=null-co,size=%d,latency-ns=%d", nullBytes, nullLatency)
 	case strings.HasSuffix(image, busySuffix):

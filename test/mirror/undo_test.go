@@ -130,7 +130,7 @@ func TestAnUndoFileThatFailsFailsNoWrite(t *testing.T) {
 // BenchmarkUndo times a resync over TLS that overwrites every block of an old image, with and without an undo file. That is the
 // worst case. It runs without a bandwidth limit, and at the speed of a link with 1 Gbit/s.
 func BenchmarkUndo(b *testing.B) {
-	p := newBench(b, 0)
+	p := newBench(b, inMemory)
 	data := make([]byte, *copiedMiB<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // never fails
 	image := filepath.Join(p.folder, "a")

@@ -118,15 +118,14 @@ func TestAVerificationOnEachDevice(t *testing.T) {
 	}
 }
 
-// mirroredLarge returns the URI of a mirrored disk without holes, whose verification outlasts a run of fio.
-func (p *pair) mirroredLarge() string {
+// mirroredLarge returns a mirrored disk without holes, whose verification outlasts a load.
+func (p *pair) mirroredLarge() drive {
 	image := p.create("large", 0)
 	p.must(os.WriteFile(image, bytes.Repeat([]byte{1}, guestBytes), 0o600))
 	p.boot(image)
 	p.must(p.insert(p.Context()))
 	p.protect(p.create("large-replica", guestBytes), 0)
-	p.must(p.here.serve(p.Context(), datapath.Top(disk.Target)))
-	return p.here.uri()
+	return drive{p.here, datapath.Top(disk.Target), guestBytes}
 }
 
 // verifying returns when a verification has reached its steady pace. It must last until end.
