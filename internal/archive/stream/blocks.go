@@ -9,7 +9,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/klauspost/compress/flate"
 	"golang.org/x/sync/errgroup"
 
 	"ftagent/internal/base/extent"
@@ -30,19 +29,17 @@ const (
 	// answersQueued keeps the link busy while the archive's disk flushes, for 2.7 s at 100 Mbit/s. A full queue slows the host
 	// down.
 	answersQueued = 128
-	// answerBytesMax is an upper bound on the size of requestBytes of data after deflate.
-	answerBytesMax = requestBytes + requestBytes/8
 )
 
 // blockRequest is the header of a frame that requests the differing blocks in a part of a disk. The SHA-256 of each block, as the
-// receiver has it, follows the header. The answer is one byte with a bit for each block that differs, followed by those blocks,
-// compressed with deflate.
+// receiver has it, follows the header. answer.go describes the answer.
 type blockRequest struct {
 	Disk uint8
 	Part extent.Extent
 }
 
-// Image is the copy of a disk that receives blocks. It must allow concurrent reads and writes.
+// Image is the copy of a disk that receives blocks. It must allow concurrent reads and writes. Fetch reads each
+// wanted block once, before it writes that block.
 type Image interface {
 	io.ReaderAt
 	io.WriterAt
@@ -68,6 +65,10 @@ type Wanted struct {
 // works in order, and calls stored with the length of each finished part. It returns the number of bytes received, even after
 // an error.
 func (c *Conn) Fetch(ctx context.Context, wanted []Wanted, limit *pace.Limit, stored func(bytes uint64) error) (received uint64, err error) {
+	decoder, err := newAnswerDecoder()
+	if err != nil {
+		return 0, err
+	}
 	// Each channel is closed by the goroutine that sends on it.
 	asked := make(chan pendingRequest, requestsInFlight)
 	answered := make(chan pendingRequest, answersQueued)
@@ -83,7 +84,7 @@ func (c *Conn) Fetch(ctx context.Context, wanted []Wanted, limit *pace.Limit, st
 	})
 	stages.Go(func() error {
 		for a := range answered { // Queued answers are stored even after the connection has failed, so that they need not be transferred again.
-			if err := storeAnswer(a.image, a.Part, a.answer); err != nil {
+			if err := decoder.store(a.image, a.Part, a.answer); err != nil {
 				return err
 			}
 			if err := stored(a.Part.Length); err != nil {
@@ -128,6 +129,9 @@ func (c *Conn) receiveAll(ctx context.Context, limit *pace.Limit, asked <-chan p
 
 // requestAll sends a blockRequest for each part of the wanted blocks, followed by an empty frame that ends the transfer.
 func (c *Conn) requestAll(ctx context.Context, wanted []Wanted, asked chan<- pendingRequest) error {
+	if err := c.write(kindAlive, []byte(zstdWelcome)); err != nil {
+		return err
+	}
 	buffer := make([]byte, requestBytes)
 	for _, w := range wanted {
 		for part := range w.Blocks.Blocks(requestBytes) {
@@ -178,37 +182,14 @@ func hasDigest(block, sum []byte) bool {
 	return bytes.Equal(digest(block), sum)
 }
 
-// storeAnswer writes the blocks of an answer to the image. The sender is not trusted, so it writes only inside the requested
-// part, and decompresses no more than that part's size.
-func storeAnswer(image Image, part extent.Extent, answer []byte) error {
-	if len(answer) == 0 {
-		return fmt.Errorf("%w with an empty answer", ErrProtocol)
-	}
-	differing := answer[0]
-	if differing == 0 {
-		return nil
-	}
-	inflated := flate.NewReader(bytes.NewReader(answer[1:]))
-	buffer := make([]byte, BlockBytes)
-	for block := range (extent.Set{part}).Blocks(BlockBytes) {
-		if differing&1 != 0 {
-			if _, err := io.ReadFull(inflated, buffer[:block.Length]); err != nil {
-				return fmt.Errorf("%w: %w", ErrProtocol, err)
-			}
-			if _, err := image.WriteAt(buffer[:block.Length], int64(block.Offset)); err != nil {
-				return err
-			}
-		}
-		differing >>= 1
-	}
-	return nil
-}
-
 // Supply is the counterpart of Fetch: it answers requests with the blocks that differ, until the other end has no more. It never
 // has a read outstanding while it waits for the network, because that would block QEMU from draining the disk.
 func (c *Conn) Supply(disks []Disk, read func(disk int, p []byte, offset uint64) error) error {
 	buffer := make([]byte, requestBytes)
-	deflater, _ := flate.NewWriter(nil, flate.BestSpeed) // the level is valid
+	encoder, err := newAnswerEncoder()
+	if err != nil {
+		return err
+	}
 	for {
 		frame, err := c.read(kindBlockRequest)
 		if err != nil || len(frame) == 0 {
@@ -222,7 +203,7 @@ func (c *Conn) Supply(disks []Disk, read func(disk int, p []byte, offset uint64)
 		if err := read(int(a.Disk), data, a.Part.Offset); err != nil {
 			return err
 		}
-		if err := c.write(kindBlocks, answerFor(data, digests, deflater)); err != nil {
+		if err := c.write(kindBlocks, encoder.encode(data, digests, c.peerHasZstd)); err != nil {
 			return err
 		}
 	}
@@ -240,24 +221,4 @@ func decodeBlockRequest(frame []byte, disks []Disk) (a blockRequest, digests []b
 		return a, nil, fmt.Errorf("%w with a wrong number of digests", ErrProtocol)
 	}
 	return a, frame[used:], nil
-}
-
-// answerFor builds the answer to a blockRequest from the blocks of data that do not match their digests.
-func answerFor(data, digests []byte, deflater *flate.Writer) []byte {
-	answer := bytes.NewBuffer([]byte{0})
-	deflater.Reset(answer)
-	differing, bit := byte(0), byte(1)
-	for block := range slices.Chunk(data, BlockBytes) {
-		if !hasDigest(block, digests[:sha256.Size]) {
-			differing |= bit
-			_, _ = deflater.Write(block) // writing to a buffer cannot fail
-		}
-		digests = digests[sha256.Size:]
-		bit <<= 1
-	}
-	if differing != 0 {
-		_ = deflater.Close() // writing to a buffer cannot fail
-	}
-	answer.Bytes()[0] = differing
-	return answer.Bytes()
 }

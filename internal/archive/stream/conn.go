@@ -52,13 +52,18 @@ type Conn struct {
 	in          *bufio.Reader
 	frameMax    uint32
 	readTimeout time.Duration // how long a read waits for a frame
+	peerHasZstd bool          // the other end has sent zstdWelcome; only the reading goroutine uses this
 }
 
 // ToHost returns the archive's end of a connection to a host.
-func ToHost(c net.Conn) *Conn { return &Conn{c, bufio.NewReader(c), answerMax, FrameTimeout} }
+func ToHost(c net.Conn) *Conn { return newConn(c, answerMax) }
 
 // ToArchive returns the host's end of a connection to an archive.
-func ToArchive(c net.Conn) *Conn { return &Conn{c, bufio.NewReader(c), requestMax, FrameTimeout} }
+func ToArchive(c net.Conn) *Conn { return newConn(c, requestMax) }
+
+func newConn(c net.Conn, frameMax uint32) *Conn {
+	return &Conn{Conn: c, in: bufio.NewReader(c), frameMax: frameMax, readTimeout: FrameTimeout}
+}
 
 // Send sends a message as JSON.
 func (c *Conn) Send(message any) error {
@@ -144,6 +149,9 @@ func (c *Conn) read(want kind) ([]byte, error) {
 		case want:
 			return content, nil
 		case kindAlive:
+			if string(content) == zstdWelcome {
+				c.peerHasZstd = true
+			}
 		case kindError:
 			return nil, RemoteError(text.Line(string(content[:min(len(content), errorMax)])))
 		default:
