@@ -46,7 +46,7 @@ func (c blockCopy) write(ctx context.Context, file, backing string) error {
 	}
 	// QEMU's compress filter rejects an image that ends within a block, so a partial last block is added afterwards.
 	fullBlocks := whole.Before(c.size / stream.BlockBytes * stream.BlockBytes)
-	if err := target.Create(ctx, file, backing, fullBlocks.End(), "compression_type=zstd"); err != nil {
+	if err := target.Create(ctx, file, backing, fullBlocks.End(), zstdOption); err != nil {
 		return err
 	}
 	if err := c.fill(ctx, target, forCompressing, fullBlocks); err != nil || fullBlocks.End() == c.size {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ftagent/internal/archive/stream"
 )
 
 // This file creates, checks and opens the qcow2 images of a Draft, which is a guest's next restore point while a backup writes it. A
@@ -159,9 +161,17 @@ func (d *Draft) imageFor(ctx context.Context, disk Disk) (Disk, error) {
 		disk.Backing = d.last.Number
 		backing = fileName(d.last.Number, imageSuffix(disk.Name))
 	}
+	if disk.isCompressedOnArrival() {
+		return disk, d.ownImage(disk).Create(ctx, d.file(disk), backing, disk.Bytes, zstdOption)
+	}
 	return disk, d.guest.store.createImage(ctx, d.ownImage(disk), backing, disk.Bytes)
 }
 
+// isCompressedOnArrival reports whether a backup compresses the disk's blocks as it writes them. QEMU would store compressed
+// blocks unencrypted. Its compress filter also rejects an image that ends within a block, so a merge compresses such an image.
+func (d Disk) isCompressedOnArrival() bool { return !d.Encrypted && d.Bytes%stream.BlockBytes == 0 }
+
+// open opens the draft's image of a disk for writing.
 func (d *Draft) open(ctx context.Context, disk Disk) (*image, error) {
 	release, err := d.guest.Hold()
 	if err != nil {
@@ -172,6 +182,15 @@ func (d *Draft) open(ctx context.Context, disk Disk) (*image, error) {
 	if err != nil {
 		return nil, err
 	}
-	opened, err := d.guest.store.openImage(ctx, chain, forWriting)
+	head, err := readHeader(d.file(disk))
+	if err != nil {
+		return nil, wrapUnreadable(err)
+	}
+	mode := forWriting
+	// The image may have been created by version 0.7, or before the disk was resized.
+	if head.compressed && disk.isCompressedOnArrival() {
+		mode = forCompressing
+	}
+	opened, err := d.guest.store.openImage(ctx, chain, mode)
 	return opened, wrapUnreadable(err)
 }

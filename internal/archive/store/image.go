@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/extent"
 	"ftagent/internal/relay/nbd"
 )
@@ -22,11 +21,15 @@ import (
 // image is an open qcow2 backing chain, which a qemu-nbd process serves. Writes go to the chain's top file.
 type image struct {
 	store  Store
+	mode   access
 	exited chan error // receives the result when qemu-nbd exits
 
-	mu        sync.Mutex
-	conn      *nbd.Conn
-	unflushed int // bytes written since WriteAt last flushed
+	mu   sync.Mutex
+	conn *nbd.Conn
+	// pendingParts and pendingData are the places and the content of the blocks that WriteAt has accepted, but not written yet.
+	pendingParts extent.Set
+	pendingData  []byte
+	unflushed    int // bytes written since the last flush
 }
 
 // access is the mode in which an image is opened.
@@ -35,9 +38,13 @@ type access int
 const (
 	forReading access = iota
 	forWriting
-	// forCompressing compresses the written data. It accepts only complete blocks, and each block only once.
+	// forCompressing compresses the written data. The image must have zstdOption, and its size must be a multiple of the
+	// block size.
 	forCompressing
 )
+
+// zstdOption is the option of qemu-img that creates an image for compressed data.
+const zstdOption = "compression_type=zstd"
 
 // arguments returns the qemu-nbd arguments that open a chain in this mode.
 func (mode access) arguments(c Chain) []string {
@@ -66,7 +73,7 @@ func (s Store) openImage(ctx context.Context, c Chain, mode access) (*image, err
 	if err := server.Start(); err != nil {
 		return nil, err
 	}
-	opened := &image{store: s, exited: make(chan error, 1)}
+	opened := &image{store: s, mode: mode, exited: make(chan error, 1)}
 	go func() {
 		err := server.Wait()
 		opened.exited <- serverError(err, stderr.String())
@@ -122,47 +129,9 @@ func (m *image) ReadAt(p []byte, offset int64) (int, error) {
 	return n, wrapUnreadable(err)
 }
 
-func (m *image) erase(part extent.Extent) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.conn.Do(nbd.Request{Command: nbd.WriteZeroes, Offset: part.Offset, Length: uint32(part.Length)}, nil)
-}
-
-// WriteAt writes a block, and uses no disk space for one that is all zeroes. It returns ErrFull if the archive has no free
-// space.
-func (m *image) WriteAt(block []byte, offset int64) (int, error) {
-	if err := m.store.CheckSpace(); err != nil {
-		return 0, err
-	}
-	if stream.IsZero(block) {
-		return len(block), m.erase(extent.Extent{Offset: uint64(offset), Length: uint64(len(block))})
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if _, err := m.conn.WriteAt(block, offset); err != nil {
-		return 0, err
-	}
-	m.unflushed += len(block)
-	if m.unflushed < flushAfterBytes {
-		return len(block), nil
-	}
-	m.unflushed = 0
-	return len(block), m.conn.Flush()
-}
-
-// flushAfterBytes limits how many bytes must be transferred again after a crash. qemu-nbd keeps an image's tables only in memory
-// until a flush.
-const flushAfterBytes = 16 << 20
-
-func (m *image) flush() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.conn.Flush()
-}
-
 // close flushes the image and waits for qemu-nbd to exit. It returns nil only if all writes are durable.
 func (m *image) close() error {
-	err := m.conn.Flush()
+	err := m.flush()
 	m.conn.Disconnect()
 	m.conn.Close()
 	return errors.Join(err, <-m.exited)

@@ -150,7 +150,12 @@ func (d *Draft) Write(ctx context.Context, fetch Fetch, onCheckpoint func()) err
 			}
 			images[n] = opened
 		}
-		wanted = append(wanted, stream.Wanted{Disk: n, Image: images[n], Blocks: next.Blocks})
+		own, _, err := d.ownImage(d.Disks[n]).blocks(ctx, next.Blocks)
+		if err != nil {
+			return errors.Join(wrapUnreadable(err), images.each((*image).close))
+		}
+		target := backlogImage{image: images[n], own: own, hasBacking: d.Disks[n].Backing != 0}
+		wanted = append(wanted, stream.Wanted{Disk: n, Image: target, Blocks: next.Blocks})
 	}
 	checkpoint := func(makeDurable func(*image) error) error {
 		if err := images.each(makeDurable); err != nil || unsavedBytes == 0 {

@@ -20,7 +20,7 @@ import (
 type header struct {
 	backing    string // the name of the backing file, or empty if there is none
 	size       uint64 // the virtual size of the disk
-	compressed bool   // the image uses zstd compression, as only merged images do
+	compressed bool   // the image uses zstd compression, so no merge needs to compress it
 }
 
 var errNoImage = errors.New("is not an image of a restore point")
