@@ -11,7 +11,7 @@ import (
 
 // withGuestfish returns the arguments of an ftctl restore that reads the archive's directory from outside, because the lab's hosts have no
 // kernel for libguestfs.
-func withGuestfish(t *testing.T, args ...string) []string {
+func withGuestfish(t testing.TB, args ...string) []string {
 	install(t, "/usr/bin/guestfish", "guestfish")
 	install(t, "/boot/vmlinuz*", "linux-image-cloud-amd64")
 	t.Setenv("LIBGUESTFS_BACKEND_SETTINGS", "force_tcg") // like the lab's guests: under a nested KVM such as PVM, an ordinary kernel hangs

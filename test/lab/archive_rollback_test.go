@@ -108,7 +108,7 @@ func failOverFrom(t *testing.T, host ft.HostID) {
 	powerOn(t, host)
 }
 
-func pointNow(t *testing.T, more ...string) ui.PointSummary {
+func pointNow(t testing.TB, more ...string) ui.PointSummary {
 	t.Helper()
 	var answer ui.PointsAnswer
 	if err := json.Unmarshal([]byte(must(t, append([]string{"points", realName, "--now", "-o", "json"}, more...)...)), &answer); err != nil {
@@ -118,7 +118,7 @@ func pointNow(t *testing.T, more ...string) ui.PointSummary {
 }
 
 // restoreInCluster types ftctl restore, which must bring one guest back.
-func restoreInCluster(t *testing.T, args ...string) ft.RestoreProgress {
+func restoreInCluster(t testing.TB, args ...string) ft.RestoreProgress {
 	t.Helper()
 	var answer struct{ Restores []ft.RestoreProgress }
 	out, errs, code := ftctl(t, realAsks, slices.Concat([]string{"restore", "--yes", "-o", "json"}, args)...)

@@ -32,25 +32,31 @@ const (
 
 // farSite is the lab's archive.
 type farSite struct {
-	t *testing.T
+	t testing.TB
 	// authority is a configuration with the lab's CA beside it.
 	authority string
 }
 
 // newFarSite joins the archive, and does not start it. The lab must be made anew afterwards.
 func newFarSite(t *testing.T, guests ...string) *farSite {
+	s := newArchiveHost(t)
+	lab(t, "distant", string(archiveHost), "50", fmt.Sprint(archiveMbit))
+	s.join(guests...)
+	return s
+}
+
+// newArchiveHost takes the archive's host out of the cluster. Its link is as fast as those of the other hosts.
+func newArchiveHost(t testing.TB) *farSite {
 	s := &farSite{t: t, authority: filepath.Join(t.TempDir(), "ftagent.toml")}
 	if err := os.Symlink(filepath.Join(dir, "pki"), filepath.Join(filepath.Dir(s.authority), "ca")); err != nil {
 		t.Fatal(err)
 	}
 	lab(t, "agent", string(archiveHost), "stop")
-	lab(t, "distant", string(archiveHost), "50", fmt.Sprint(archiveMbit))
 	t.Cleanup(func() {
 		if log, _ := outputOf("tail", "-n", "60", outside(archiveHost, archiveLog)); t.Failed() {
 			t.Logf("the archive's log:\n%s", log)
 		}
 	})
-	s.join(guests...)
 	return s
 }
 
