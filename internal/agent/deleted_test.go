@@ -129,12 +129,12 @@ func TestAGuestThatItsOwnerDeletes(t *testing.T) {
 		},
 		"its successor needs its place": func(c *cluster) {
 			create(c, "next-web")
-			if said := c.exits(0, "protect web --kind mirror --to host-b --dry-run"); !strings.Contains(said, "deleted") {
-				c.t.Errorf("the dry run does not say what it would remove: %s", said)
-			}
-			c.keepsReplica(true)
+			c.wantOutput("protect web --kind mirror --to host-b --dry-run", 0, "the copy of the deleted web there is renamed to web-deleted-uuid-web")
 			c.exits(0, "protect web --kind mirror --to host-b --yes")
+			c.keepsReplica(true)
+			elapse(time.Minute, "protect.keep_deleted runs out")
 			c.keepsReplica(false)
+			c.exits(0, "status web --exit-code")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -27,13 +27,8 @@ func TestOnlyANamedFailbackMayUpdateACopyWithSnapshots(t *testing.T) {
 		c.onWeb("f", func(d *qemusim.Domain) { d.Snapshots = []string{"late"} })
 		c.awaitSaid(time.Minute, "discard --all --dry-run", `it has snapshots that the guest does not have ("late")`)
 		c.onA("failback --all --yes", exit.Refused, "only ftctl failback web overwrites")
-		c.onA("failback web --dry-run", 0, `its snapshots on host-f ("late") stay`)
-		if said := c.exits(0, "switch web --to host-f --dry-run"); !strings.Contains(said, "host-f refuses the replica") || strings.Contains(said, "libvirt forgets") {
-			c.t.Errorf("the dry run does not say that the snapshots stay: %s", said)
-		}
-		// These agents have no certificate with which to compare images, so host-f can only refuse.
-		c.onA("failback web --yes", exit.Failed, "the failback overwrites the old copy of web on host-f")
-		c.onA("switch web --to host-f --yes", exit.Failed, "has snapshots and cannot be updated")
+		c.wantOutput("failback web --dry-run", 0, `unless its old copy on host-f can be resynced, its images on host-f are kept, because they have its snapshots ("late")`)
+		c.onA("failback web --yes", 0, "the failback overwrites the old copy of web on host-f")
 		c.wantSnapshotsOnF("late")
 	})
 }
@@ -54,8 +49,6 @@ func TestACopyWithSnapshotsOnlyInItsImageIsKept(t *testing.T) {
 		elapse(3*time.Minute, "protect.keep_stale passes")
 		c.onA("discard --all --yes", 0, reason)
 		c.onA("failback --all --yes", exit.Refused, "only ftctl failback web overwrites")
-		// These agents have no certificate with which to compare images, so host-f can only refuse.
-		c.onA("switch web --to host-f --yes", exit.Failed, "has snapshots and cannot be updated")
 		said := c.onA("discard web host-f --yes", 0, "the images that have snapshots are not deleted")
 		if want := "was deleted, except for the image /images/web.qcow2, which stays on host-f"; !strings.Contains(said, want) {
 			t.Errorf("got %q, want %q", said, want)
@@ -63,16 +56,17 @@ func TestACopyWithSnapshotsOnlyInItsImageIsKept(t *testing.T) {
 	})
 }
 
-func TestAnOldGuestWithAnExternalSnapshotIsLeftAlone(t *testing.T) {
+func TestAReplicaGetsOtherImagesBesideExternalSnapshots(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, keepAMinute, func(_ *testing.T, c *cluster) {
 		c.leavesCleanCopyOnF()
 		c.onWeb("f", func(d *qemusim.Domain) { d.Snapshots, d.Config.Chain = []string{"e1"}, true })
-		c.awaitSaid(time.Minute, "failback --all --dry-run", `has external snapshots ("e1")`)
-		c.onA("failback web --yes", exit.Refused, "run ftctl discard web host-f")
-		c.onA("switch web --to host-f --dry-run", exit.Refused, `has external snapshots ("e1") and cannot be updated`)
-		c.onA("switch web --to host-f --yes", exit.Refused, "run ftctl discard web host-f")
-		c.wantSnapshotsOnF("e1")
-		c.onA("status web --exit-code", 0, "")
+		c.awaitSaid(time.Minute, "discard --all --dry-run", `"e1"`)
+		c.settled("a", 6)
+		const renamed = "/images/web-uuid-web.qcow2"
+		c.wantOutput("protect web --to host-f --move --dry-run", 0, "vda on host-f would be "+renamed)
+		c.onA("failback web --yes", 0, "web is back on host-f")
+		c.wantImageOn("f", renamed)
+		c.wantListedAsUnused("f", staleImage)
 	})
 }
 

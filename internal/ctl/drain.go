@@ -21,7 +21,8 @@ until you run "ftctl drain --abort".
 By default, guests stay on the hosts, and the command lists them with advice on what to do. With
 --primaries, it also moves as many guests as it can, without stopping them. Mirrored and COLO guests
 move to the hosts of their replicas (see "ftctl switch"). Other guests, protected or not, are
-live-migrated if their disks are on shared storage.
+live-migrated if their disks are on shared storage. If a protected guest has libvirt snapshots, such a
+drain needs --leave-snapshots.
 
 If the other hosts cannot reserve enough memory for a further failure, the command names the guests
 that will be degraded, and proceeds. These guests keep their replicas.
@@ -55,6 +56,7 @@ func (a *app) drainCommand() *cobra.Command {
 	f.SortFlags = false
 	preflightFlag(c, &preflight)
 	f.BoolVar(&primaries, "primaries", false, "also move the guests that run there, without stopping them")
+	leaveSnapshotsFlag(c)
 	f.BoolVar(&abort, "abort", false, "reopen the hosts, and cancel the drain's plan")
 	f.BoolVar(&abortRunning, "abort-running", false, "with --abort: also abort running migrations")
 	a.planRunFlags(c)

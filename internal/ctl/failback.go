@@ -32,8 +32,9 @@ A guest's stale copy on its preferred host is overwritten. If that copy is not k
 delete, --all leaves the guest where it is. Name the guest to overwrite the copy. A copy that may hold
 unique writes is never overwritten, so first remove it with "ftctl discard".
 
-If a guest that you have named cannot return, for example because it is paused, nothing is moved, and
-the exit code is 5. With --all, the other guests return, and the exit code is 1, or 5 if there are none.
+If a guest that you have named cannot return, for example because it is paused or has snapshots, nothing
+is moved, and the exit code is 5. With --all, the other guests return, and the exit code is 1, or 5 if
+there are none.
 
 To return guests automatically, set auto.failback.`
 
@@ -55,6 +56,7 @@ func (a *app) failbackCommand() *cobra.Command {
 		return nil
 	}
 	c.ValidArgsFunction = a.completeArgs(pairNames)
+	leaveSnapshotsFlag(c)
 	a.changeFlags(c)
 	return a.setOperationAction(c, func(ctx context.Context, cl Cluster, args []string) error { return a.failback(ctx, cl, args, *all) })
 }

@@ -43,9 +43,9 @@ func TestCommandsNameWhatStaysBehind(t *testing.T) {
 	removed := []string{`web: its images on host-b are kept, because they have its snapshots ("there")`, `web: its backup checkpoints on host-b ("sunday") are deleted`}
 	emptied := []string{`web: its images on host-a are kept, because they have its snapshots ("here")`, `web: its backup checkpoints on host-a ("monday") are deleted`}
 	for command, want := range map[string][]string{
-		"protect web": stay, "protect --all": stay, "switch web": stay, "failover --all": stay, "failover web --dry-run": stay,
+		"protect web": stay, "protect --all": stay, "switch web --leave-snapshots": stay, "failover --all": stay, "failover web --dry-run": stay,
 		"unprotect web": removed, "unprotect --all": removed, "rebalance": removed, "drain host-b": removed,
-		"drain host-a --primaries": emptied,
+		"drain host-a --primaries --leave-snapshots": emptied,
 	} {
 		for more, code := range map[string]int{"": exit.Usage, " --dry-run": 0} { // without a terminal, the question ends the command
 			if strings.HasSuffix(command, "--dry-run") {
@@ -112,7 +112,7 @@ func TestSwitchWaitsForABackup(t *testing.T) {
 		inTime(t, func(t *testing.T) {
 			b := tt.is
 			b.fake = withPoints()
-			got := ftctl(t.Context(), &b, "switch", "web", "--yes")
+			got := ftctl(t.Context(), &b, "switch", "web", "--leave-snapshots", "--yes")
 			if got.code != tt.code || b.broken || strings.Count(got.stdout, "web: waiting for a backup to finish, at most until ") != 1 ||
 				strings.Contains(got.stdout, "web is running on host-b") != (tt.code == 0) {
 				t.Errorf("%s: asked during the backup: %v, %+v; want exit %d", tt.name, b.broken, got, tt.code)

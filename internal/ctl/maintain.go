@@ -87,6 +87,7 @@ func (a *app) maintainCommand() *cobra.Command {
 	f.StringVar(&m.between, "between", "", "start batches only between these hours, local time: `HH:MM-HH:MM`")
 	f.BoolVar(&m.restartGuests, "restart-guests", false, "let guests that cannot move shut down with their host")
 	f.BoolVar(&m.temporaryReplicas, "temporary-replicas", false, "give guests with one replica a second one while the round needs it")
+	leaveSnapshotsFlag(c)
 	f.DurationVar(&m.healthyTimeout, "wait", operation.MaintainWait, "stop if a host is not healthy again after this `TIME`")
 	a.changeFlags(c)
 	c.AddCommand(m.statusCommand(), m.resumeCommand(),
@@ -339,6 +340,7 @@ for each host for which it had not finished.`,
 		Example: "  ftctl maintain resume\n  ftctl maintain resume --here",
 	}
 	c.Flags().BoolVar(&takeOver, "here", false, "continue the round on this machine")
+	leaveSnapshotsFlag(c)
 	return m.setControlAction(c, func(ctx context.Context, round *operation.Round) error {
 		// newProcess stays empty if the round continues in the ftctl process that already runs it.
 		newProcess := ""

@@ -89,7 +89,7 @@ func TestASwitchEndsWhenItsGuestIsUnprotected(t *testing.T) {
 		f, switching := withPoints(), standing(ft.FailoverIntent, "")
 		switching.Record.Failover.Switch = true
 		f.standing = append(slices.Repeat([]wire.FailoverView{switching}, 10), wire.FailoverView{Pair: "web"})
-		if got := ftctl(ctx, f, "switch", "web", "--yes"); got.code != exit.Unavailable || !strings.Contains(got.stderr, "web was unprotected in the meantime") {
+		if got := ftctl(ctx, f, "switch", "web", "--leave-snapshots", "--yes"); got.code != exit.Unavailable || !strings.Contains(got.stderr, "web was unprotected in the meantime") {
 			t.Errorf("got %+v", got)
 		}
 	})

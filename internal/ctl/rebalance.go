@@ -76,6 +76,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 	preflightFlag(c, &preflight)
 	flags.add(c)
 	f.BoolVar(&switchovers, "switch", false, "balance the running guests with switchovers, without moving replicas")
+	leaveSnapshotsFlag(c)
 	a.planRunFlags(c)
 	f.BoolVar(&a.useExitCode, "exit-code", false, "with --dry-run: exit with 3 if there is something to move")
 	return a.setAction(c, func(ctx context.Context, _ []string) error {

@@ -15,7 +15,10 @@ import (
 
 // runner returns a operation.Runner that runs this command's operations on cl, and reports to the terminal.
 func (a *app) runner(cl Cluster) *operation.Runner {
-	return &operation.Runner{Cluster: cl, Report: reporter{a, a.Progress}, By: a.o.By, Reason: a.target.Reason, Timeout: a.target.Timeout, Detach: !a.waitForPlan}
+	return &operation.Runner{
+		Cluster: cl, Report: reporter{a, a.Progress}, By: a.o.By, Reason: a.target.Reason, Timeout: a.target.Timeout,
+		Detach: !a.waitForPlan, LeaveSnapshots: a.leavesSnapshots(),
+	}
 }
 
 // reporter implements operation.Reporter. It prints an operation's progress, and asks the user for confirmation.

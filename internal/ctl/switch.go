@@ -24,8 +24,9 @@ If the guest has several replicas, the command chooses one that is in sync, on a
 cordoned or drained. The other replicas are resynced within seconds.
 
 The command waits if the replica is still being synced, or if a backup or another libvirt job is
-running. Snapshots and backup checkpoints stay on the old host, and the command lists them. The guest
-gets them back when you switch it back.
+running. A guest with libvirt snapshots is refused, because they would stay on the old host.
+--leave-snapshots moves it anyway. The guest gets its snapshots and backup checkpoints back if it
+returns while its old images are still its replica.
 
 The migration settings limit the bandwidth, the pause and the duration. Ctrl-C only stops the progress
 display. To keep the guest where it is, run "ftctl cancel --switchover GUEST".
@@ -62,6 +63,7 @@ func (a *app) switchCommand() *cobra.Command {
 		ValidArgsFunction: a.completeArgs(pairNames),
 	}
 	to := c.Flags().String("to", "", "move it to this `HOST|LEVEL=NAME` (default: the host of its replica)")
+	leaveSnapshotsFlag(c)
 	a.changeFlags(c)
 	return a.setOperationAction(c, func(ctx context.Context, cl Cluster, names []string) error {
 		if c.Flags().Changed("to") {
@@ -69,6 +71,20 @@ func (a *app) switchCommand() *cobra.Command {
 		}
 		return a.switchover(ctx, cl, names)
 	})
+}
+
+// leaveSnapshotsFlag adds --leave-snapshots to a command that makes planned moves of guests.
+func leaveSnapshotsFlag(c *cobra.Command) {
+	c.Flags().Bool("leave-snapshots", false, "also move guests with libvirt snapshots, which stay behind")
+}
+
+// leavesSnapshots reports whether the running command was given --leave-snapshots.
+func (a *app) leavesSnapshots() bool {
+	if a.command == nil {
+		return false
+	}
+	isSet, _ := a.command.Flags().GetBool("leave-snapshots") // Most commands do not have the flag.
+	return isSet
 }
 
 // switchover implements "ftctl switch" without --to. It checks every guest before it moves any.

@@ -24,6 +24,8 @@ type Failback struct {
 	Auto  bool          `json:"auto,omitempty"` // Auto is true if the setting `auto.failback` has caused the request.
 	// Overwrite is true if an operator has accepted the loss of a stale copy on `to` that is not known to be safe to delete.
 	Overwrite bool `json:"overwrite,omitempty"`
+	// LeaveSnapshots is true if an operator has accepted that the guest's libvirt snapshots stay behind.
+	LeaveSnapshots bool `json:"leave_snapshots,omitempty"`
 	AuditInfo
 	// The revision of the guest's failover record at the time of the request. Earlier switchovers have a lower one.
 	Revision uint64 `json:"revision,omitempty"`

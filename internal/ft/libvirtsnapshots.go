@@ -12,15 +12,23 @@ type LibvirtSnapshots struct {
 	Snapshots   Listed `json:"snapshots,omitzero"`   // the snapshots, as in virsh snapshot-list, if there are any
 	Checkpoints Listed `json:"checkpoints,omitzero"` // the checkpoints, as in virsh checkpoint-list, if there are any
 	// Layered is true if there are snapshots and an image has a backing file, as after an external snapshot. Once such images are
-	// stale, they can be neither compared with the guest's disks nor replaced.
+	// stale, they cannot be compared with the guest's disks, so a new replica gets other images.
 	Layered bool `json:"layered,omitempty"`
-	// OldGuest is true if the images are those that the guest ran from until a failover. If they have snapshots, their host refuses a
-	// new replica for which it cannot reuse them.
+	// OldGuest is true if the images are those that the guest ran from until a failover.
 	OldGuest bool `json:"old_guest,omitempty"`
 }
 
 // IsLayered is like the field Layered, but returns false if r is nil.
 func (r *LibvirtSnapshots) IsLayered() bool { return r != nil && r.Layered }
+
+// SnapshotsThatHoldIt returns the snapshots because of which a guest makes a planned move only with an operator's permission.
+// Nothing holds a guest on a failing disk. p may be nil.
+func (p *PairProtection) SnapshotsThatHoldIt() Listed {
+	if p == nil || p.LibvirtSnapshots == nil || p.DiskFails {
+		return Listed{}
+	}
+	return p.LibvirtSnapshots.Snapshots
+}
 
 // Listed is a truncated list of names, which keeps a report small.
 type Listed struct {

@@ -19,6 +19,14 @@ type DiskLocation struct {
 	Bytes  uint64 `json:"bytes,omitempty"`  // the size of the disk. Omitted if it is unknown.
 	// Origin is where the disk was before it first got another path on a replica's host. Omitted if it has its original path.
 	Origin DiskOrigin `json:"origin,omitzero"`
+	// Unused is an image that no guest uses, at a path that a new replica of the disk would otherwise have got. It may be empty.
+	Unused string `json:"-"`
+}
+
+// LastImage is the image from which a guest's disk last ran on a host.
+type LastImage struct {
+	DiskLocation
+	Thin bool `json:"thin,omitempty"` // the image was an LVM thin volume
 }
 
 // DiskOrigin is where a disk's image was when the guest's administrator created it.
@@ -90,6 +98,8 @@ type ReplicaImage struct {
 	Path string `json:"path"` // the path of the image on the replica's host
 	// VolumeAsFile is true if the guest's disk is a block device, such as an LVM volume, and the replica's image is a file.
 	VolumeAsFile bool `json:"volume_as_file,omitempty"`
+	// Unused is an image that no guest uses, and that stays at the path that this one would otherwise get. It is set only in dry runs.
+	Unused string `json:"unused,omitempty"`
 }
 
 // NewReplicaImage describes a replica's image of a disk. guestPath is the path of the guest's own image, or empty if unknown.
@@ -107,6 +117,9 @@ func (i ReplicaImage) describe(verb, volumeNote string) string {
 	description := fmt.Sprintf("%s on %s %s %s", i.Disk, i.Host, verb, i.Path)
 	if i.VolumeAsFile {
 		description += " (the volume " + volumeNote + " there)"
+	}
+	if i.Unused != "" {
+		description += " (the unused image " + i.Unused + " stays)"
 	}
 	return description
 }

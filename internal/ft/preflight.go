@@ -133,9 +133,6 @@ type HostOffer struct {
 	Interfaces   []string          // the host's interfaces, including bridges
 	Paths        map[string]bool   // disk paths: true if the file exists
 	Inodes       map[string]uint64 // the inodes of the existing paths for which DiskNeed.Inode is set
-	// KeepsImages is true if existing images must not be overwritten, because the guest gets a replica on this host and has had
-	// none here before.
-	KeepsImages bool
 	// Listens says whether something listens on Port, to which the libvirt of other hosts connects. Port is 0 if it is unknown.
 	Listens bool
 	Port    int

@@ -230,9 +230,8 @@ type Pair struct {
 	Former HostID `json:"former,omitempty"`
 	// OtherFormers lists more hosts like `former`, for a guest that should have several replicas.
 	OtherFormers []HostID `json:"other_formers,omitempty"`
-	// Namesakes lists other guests with the same name, and their copies. Their hosts cannot take a secondary of this pair. It
-	// is set only on the leader.
-	Namesakes []Namesake `json:"-"`
+	// Namesakes lists other guests with the same name, and their copies. Their hosts cannot take a secondary of this pair.
+	Namesakes []Namesake `json:"namesakes,omitempty"`
 	// Suspended is why the pair must not get a secondary now: an operator has suspended its mirroring.
 	Suspended string `json:"suspended,omitempty"`
 	// Waits is why the replica of a mirrored guest cannot be created or moved now: the guest is waiting for an upgrade.

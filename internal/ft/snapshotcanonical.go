@@ -251,6 +251,9 @@ func appendPair(b []byte, p *Pair) []byte {
 		b = appendText(b, `, "former": `, string(p.Former))
 	}
 	b = appendNames(b, `, "other_formers": [`, p.OtherFormers)
+	if len(p.Namesakes) > 0 {
+		b = appendJSON(append(b, `, "namesakes": `...), &p.Namesakes)
+	}
 	if p.Suspended != "" {
 		b = appendText(b, `, "suspended": `, p.Suspended)
 	}

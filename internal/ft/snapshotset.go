@@ -99,9 +99,10 @@ func (p *Pair) validateSet() error {
 // Namesake is a libvirt domain that has the name of a protected guest but must not become its replica. It is either a different
 // guest, or a stale copy that may hold unique writes.
 type Namesake struct {
-	Host   HostID
-	Why    string // Why describes the domain, as text that can follow the host's name. It is empty for a different guest.
-	Remedy string // how to free the name on that host
+	Host HostID `json:"host"` // the host that has the domain
+	// Why describes the domain, as text that can follow the host's name. It is omitted for a different guest.
+	Why    string `json:"why,omitempty"`
+	Remedy string `json:"remedy"` // how to free the name on that host
 }
 
 // NamesakeOn returns the pair's namesake on a host, or nil.

@@ -484,6 +484,8 @@ type PairProtection struct {
 	// The snapshots and backup checkpoints that the guest has left on the hosts of its replicas, including outdated ones, by
 	// host. Omitted if there are none.
 	SnapshotsElsewhere map[HostID]*LibvirtSnapshots `json:"left_restore_points,omitempty"`
+	// A local disk of the guest has failed, or does not accept writes.
+	DiskFails bool `json:"disk_fails,omitempty"`
 	// Unexplained is true if Reason only repeats that there is no secondary. It is set only on the leader.
 	Unexplained bool `json:"-"`
 }
@@ -526,7 +528,7 @@ const (
 	AlarmVoters     = "voters"     // a voter cannot use its copy of the ledger
 	AlarmStaleCopy  = "left-over"  // a stale instance of a mirrored or COLO pair was left behind
 	AlarmDisk       = "disk"       // the disk of an agent's data directory is full
-	AlarmKeptImage  = "kept-image" // the image of a removed replica was kept, because it has snapshots or was not mirrored
+	AlarmKeptImage  = "kept-image" // a host has an old image that no guest uses
 	AlarmStuck      = "stuck"      // both hosts of a move are dead
 	AlarmCluster    = "cluster"    // a message was received from the leader of another cluster
 	AlarmVersion    = "version"    // a host's agent must be upgraded

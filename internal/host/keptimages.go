@@ -19,9 +19,9 @@ const keptCheckEvery = 5 * time.Second
 // keptFile is the state file that lists the kept images.
 const keptFile = "kept-images.json"
 
-// keptImages tracks the images that were not deleted when their replica was removed, for example because they contain
-// snapshots. The leader may have removed the replica automatically, without an operator noticing. So each image is reported
-// until it is renamed, deleted or used by a guest. A nil *keptImages lists no images.
+// keptImages tracks the old images that no guest uses: those that were not deleted with their replica, for example because they
+// contain snapshots, and those that were in the way of a new replica. Both can happen without an operator noticing. So each image
+// is reported until it is renamed, deleted or used by a guest. A nil *keptImages lists no images.
 type keptImages struct {
 	files          statefile.Store
 	isUnused       func(ctx context.Context, image string) (bool, error) // reports whether the image exists and no guest uses it
@@ -48,7 +48,7 @@ func openKeptImages(o Options, log zerolog.Logger) *keptImages {
 	return k
 }
 
-// KeptImages describes, for display to an operator, the images that this host has kept after removing their replicas.
+// KeptImages describes, for display to an operator, the unused images that this host has kept.
 func (h *Host) KeptImages() []string { return h.keptImages.shown() }
 
 // load reads the list that the previous agent has stored.

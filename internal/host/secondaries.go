@@ -41,11 +41,11 @@ func (h *Host) BuildSecondary(ctx context.Context, peer ft.HostID, r wire.Create
 }
 
 // PlanImages returns where this host would put the images of a guest's new secondary. It changes nothing.
-func (h *Host) PlanImages(ctx context.Context, uuid string, kind ft.Mechanism, disks []ft.DiskLocation) ([]ft.DiskLocation, error) {
+func (h *Host) PlanImages(ctx context.Context, order ft.Order, disks []ft.DiskLocation) ([]ft.DiskLocation, error) {
 	if h.secondaries == nil {
 		return disks, nil // The request for the secondary is refused later, with the reason.
 	}
-	return h.secondaries.PlanImages(ctx, uuid, kind, disks)
+	return h.secondaries.PlanImages(ctx, order, disks)
 }
 
 // DropSecondary removes a secondary from this host at the request of its primary's host or of the leader. A request from the

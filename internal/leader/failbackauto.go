@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
 )
 
 // With the setting auto.failback, the leader itself submits an operation for the guests that are not on their preferred hosts. This
@@ -46,7 +47,7 @@ func (d *decision) findDueFailbacks(before map[string]FailbackProgress) {
 	if len(due) == 0 || d.hasUrgentWork() {
 		return
 	}
-	plan := d.planFailbacks(due, nil, false)
+	plan := d.planFailbacks(due, wire.FailbackRequest{})
 	for _, stays := range plan.Staying {
 		d.state.Failbacks[stays.Pair] = FailbackProgress{Detail: waitingToReturn + stays.Reason, NextPlan: d.now.Add(autoPlanInterval)}
 	}
@@ -75,6 +76,9 @@ func (d *decision) whyNotAutomaticNow(record ft.FailoverRecord) string {
 	}
 	if why := d.whyFailbackIsNotDue(record); why != "" {
 		return waitingToReturn + why
+	}
+	if err := d.checkLeavesNoSnapshots(record); err != nil {
+		return err.Error()
 	}
 	if _, err := d.checkOldCopy(record, false); err != nil {
 		return err.Error()

@@ -24,10 +24,7 @@ func (d *decision) checkOldCopy(record ft.FailoverRecord, mayOverwrite bool) (lo
 	}
 	for _, s := range d.staleCopiesOn(to, record.UUID) {
 		switch outcome := d.disposalOf(s); {
-		case s.guest.LibvirtSnapshots.IsLayered():
-			return "", fmt.Errorf("its stale copy on %s has external snapshots (%v) and cannot be updated; run %s, and then move or delete the images",
-				to, s.guest.LibvirtSnapshots.Snapshots, discardCommand(s))
-		case d.isSafeToDelete(s, outcome):
+		case d.isSafeToDelete(s, outcome), d.isKeptOnlyForSnapshots(s, outcome):
 		case mayOverwrite:
 			loss = d.reasonFor(s, outcome)
 		default:
@@ -35,6 +32,15 @@ func (d *decision) checkOldCopy(record ft.FailoverRecord, mayOverwrite bool) (lo
 		}
 	}
 	return loss, nil
+}
+
+// isKeptOnlyForSnapshots reports whether a stale copy is a former replica that could be deleted if it had no snapshots. A failback
+// does not harm those, because they stay either in the updated images or in images that the host keeps.
+func (d *decision) isKeptOnlyForSnapshots(s staleCopy, outcome disposal) bool {
+	if outcome != keepSnapshots || s.storedState() == ft.FormerPrimary {
+		return false
+	}
+	return d.imageCheckOf(s).Finding == ft.ImageOwn && d.isSafeToDelete(s, awaitReplacement)
 }
 
 // staleCopiesOn returns the stale copies of a guest on a host.

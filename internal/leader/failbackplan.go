@@ -31,9 +31,8 @@ func PlanFailback(now time.Time, s State, v *ft.View, r wire.FailbackRequest) (w
 	if !r.All {
 		pairs = slices.DeleteFunc(pairs, func(pair string) bool { return !slices.Contains(r.Pairs, pair) })
 	}
-	isAutomatic := r.By == ft.AutoBy
-	plan := d.planFailbacks(pairs, r.Overwrite, isAutomatic)
-	return plan, d.failbackRequests(plan, isAutomatic), nil
+	plan := d.planFailbacks(pairs, r)
+	return plan, d.failbackRequests(plan, r), nil
 }
 
 // AwayFromPreferred returns the pairs whose guests are not on their preferred hosts. Unless target is empty, it returns only those
@@ -68,10 +67,10 @@ func isAway(record ft.FailoverRecord) bool {
 
 // failbackRequests returns the changes that open the failbacks of a plan. A guest on shared storage gets none, because it moves by
 // ending its protection, which only ftctl does.
-func (d *decision) failbackRequests(plan wire.FailbackPlan, isAutomatic bool) (changes []ledger.FailbackChange) {
+func (d *decision) failbackRequests(plan wire.FailbackPlan, r wire.FailbackRequest) (changes []ledger.FailbackChange) {
 	for _, m := range plan.Moves {
 		if !m.Shared {
-			request := ft.Failback{State: ft.FailbackOpen, To: m.To, Auto: isAutomatic, Overwrite: m.Overwrites != ""}
+			request := ft.Failback{State: ft.FailbackOpen, To: m.To, Auto: r.By == ft.AutoBy, Overwrite: m.Overwrites != "", LeaveSnapshots: r.LeaveSnapshots}
 			changes = append(changes, ledger.FailbackChange{Pair: m.Pair, UUID: d.state.Ledger.FailoverRecord(m.Pair).UUID, Failback: request})
 		}
 	}
@@ -95,22 +94,21 @@ type failbackForecast struct {
 }
 
 // planFailbacks plans the failbacks of guests that are not on their preferred hosts. Guests that come earlier in the start order
-// get the capacity first. overwrite is wire.FailbackRequest.Overwrite.
-func (d *decision) planFailbacks(pairs, overwrite []string, onlyIfDue bool) wire.FailbackPlan {
+// get the capacity first. Of the request, only the permissions and the author count.
+func (d *decision) planFailbacks(pairs []string, r wire.FailbackRequest) wire.FailbackPlan {
 	plan := wire.FailbackPlan{Version: 1, Moves: []wire.FailbackMove{}, Staying: []wire.FailbackStays{}}
 	forecast := &failbackForecast{decision: d, snapshot: d.snapshotAfterRun(), running: &startMemory{view: d.view, records: d.state.Ledger.FailoverRecords}}
 	for _, pair := range d.inFailbackOrder(pairs) {
 		record := d.state.Ledger.FailoverRecord(pair)
 		stays := wire.FailbackStays{Pair: pair, Guest: d.view.Snapshot.Called(pair), To: record.Hosts.Preferred}
-		if onlyIfDue && !record.Failback.Open() {
+		if r.By == ft.AutoBy && !record.Failback.Open() {
 			stays.Reason = d.whyNotAutomaticNow(record)
 		}
 		if stays.Reason != "" {
 			plan.Staying = append(plan.Staying, stays)
 			continue
 		}
-		isPermitted := record.Failback.Open() && record.Failback.Overwrite
-		move, err := forecast.add(record, isPermitted || slices.Contains(overwrite, pair))
+		move, err := forecast.add(record, r)
 		if err != nil {
 			stays.Reason = err.Error()
 			plan.Staying = append(plan.Staying, stays)
@@ -134,7 +132,7 @@ func (d *decision) snapshotAfterRun() ft.Snapshot {
 }
 
 // add returns the work for one guest's failback and counts it in the forecast, or returns why the guest cannot return.
-func (f *failbackForecast) add(record ft.FailoverRecord, mayOverwrite bool) (wire.FailbackMove, error) {
+func (f *failbackForecast) add(record ft.FailoverRecord, r wire.FailbackRequest) (wire.FailbackMove, error) {
 	p, to := f.pairNow(record.Pair), record.Hosts.Preferred
 	move := wire.FailbackMove{Pair: p.Name, Guest: p.Called(), From: record.Host, To: to, Shared: f.view.ProtectedPair(p.Name).Protection.Shared}
 	if record.FailoverInProgress() && record.Failback.Open() && record.Failover.To == to {
@@ -146,7 +144,11 @@ func (f *failbackForecast) add(record ft.FailoverRecord, mayOverwrite bool) (wir
 	if err := f.checkFailbackGuest(record); err != nil {
 		return move, err
 	}
-	loss, err := f.checkOldCopy(record, mayOverwrite)
+	if err := f.checkLeavesNoSnapshots(record); err != nil && !r.LeaveSnapshots {
+		return move, err
+	}
+	wasPermitted := record.Failback.Open() && record.Failback.Overwrite
+	loss, err := f.checkOldCopy(record, wasPermitted || slices.Contains(r.Overwrite, record.Pair))
 	if err != nil {
 		return move, err
 	}

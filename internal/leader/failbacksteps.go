@@ -50,6 +50,9 @@ func (q *failbackQueue) beginNextStep(record ft.FailoverRecord, progress *Failba
 	if q.hasActions() || q.missesHost() || q.startsGuests() {
 		return failbackResult{}
 	}
+	if err := q.checkLeavesNoSnapshots(record); err != nil { // A snapshot may have been taken since the request.
+		return failbackFails(err.Error())
+	}
 	if p.HasSecondaryOn(to) {
 		if q.yields(record.Start) {
 			return failbackResult{}

@@ -5,20 +5,20 @@ import (
 	"slices"
 	"strings"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
 
-// This file has helpers for the status. They report data that exists on only one host, and so does not move with a guest: kept
-// images, libvirt snapshots and checkpoints, and media in CD drives. None of this concerns the restore points on an archive.
+// This file deals with data that exists on only one host, and so does not move with a guest: kept images,
+// libvirt snapshots and checkpoints, and media in CD drives. None of this concerns the restore points on an archive.
 
-// keptImagesAlarms returns an alarm for the images that a host kept when it removed their replicas, or nil if there are none.
-// The host accepts no new replica of such a guest until the operator has renamed or deleted the images.
+// keptImagesAlarms returns an alarm for the unused images that a host has kept, or nil if there are none.
 func keptImagesAlarms(host ft.HostID, images []string) []ft.Alarm {
 	if len(images) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("%s has kept images of removed replicas, because they have snapshots or were not mirrored: %s; rename them, or delete them and lose that data", host, strings.Join(images, ", "))
-	return []ft.Alarm{{Code: ft.AlarmKeptImage, Host: host, Text: text}}
+	message := fmt.Sprintf("%s has unused images, which may hold snapshots or other data: %s; delete them when you no longer need them", host, strings.Join(images, ", "))
+	return []ft.Alarm{{Code: ft.AlarmKeptImage, Host: host, Text: message}}
 }
 
 // libvirtSnapshotsOf collects the libvirt snapshots and checkpoints of a guest from all hosts. own has those on the guest's own
@@ -40,6 +40,31 @@ func libvirtSnapshotsOf(all []reportedInstance, primary *reportedInstance) (own 
 		}
 	}
 	return own, others
+}
+
+// hasFailingDisk returns the value of ft.PairProtection.DiskFails. primary is nil if the guest is not running.
+func hasFailingDisk(record ft.FailoverRecord, primary *reportedInstance) bool {
+	if primary != nil && primary.guest.Health != nil && primary.guest.Health.LocalDiskError != "" {
+		return true
+	}
+	return record.Diskless
+}
+
+// checkLeavesNoSnapshots returns an error if a guest's failback would leave its snapshots behind without an operator's permission.
+// Snapshots that the guest has regained on its way do not count, because they have been left behind before.
+func (d *decision) checkLeavesNoSnapshots(record ft.FailoverRecord) error {
+	if record.Failback.Open() {
+		last := lastSwitchover(record)
+		if record.Failback.LeaveSnapshots || last != nil && last.Phase == ft.FailoverDone {
+			return nil
+		}
+	}
+	snapshots := d.view.ProtectedPair(record.Pair).Protection.SnapshotsThatHoldIt()
+	if snapshots.Count == 0 {
+		return nil
+	}
+	return fmt.Errorf("its snapshots (%v) would stay on %s; delete them, or run ftctl failback %s --leave-snapshots",
+		snapshots, record.Host, text.Shell(d.pairNow(record.Pair).Called()))
 }
 
 // isOnOwnHost reports whether an instance is on the guest's own host. primary is nil if the guest is not running.

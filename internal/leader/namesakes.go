@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
@@ -9,7 +10,7 @@ import (
 
 // libvirt allows only one domain of each name on a host, and a replica has the name of its guest. A host therefore cannot take
 // a replica if it has a namesake: another guest with the same name, or a copy of such a guest. A unique copy of the
-// guest itself counts too (uniquecopies.go).
+// guest itself counts too (uniquecopies.go). The copy of a deleted guest does not count, because its host renames it.
 
 // recordNamesakes adds each pair's namesakes to the view's snapshot, so that the planner avoids their hosts.
 func recordNamesakes(v *ft.View) {
@@ -44,12 +45,34 @@ func findNamesakes(v *ft.View, pairs []ft.Pair) {
 			g := &host.Guests[j]
 			for _, p := range byName[g.Name] {
 				// The replica of a renamed guest keeps its place beside a namesake.
-				if g.UUID != p.Primary.UUID && !p.HasSecondaryOn(host.Host) {
+				if g.UUID != p.Primary.UUID && !p.HasSecondaryOn(host.Host) && !yieldsName(v, g) {
 					p.Namesakes = append(p.Namesakes, ft.Namesake{Host: host.Host, Remedy: namesakeRemedy(v, domainAt{host, g})})
 				}
 			}
 		}
 	}
+}
+
+// yieldsName reports whether a domain is a copy of a deleted guest that its host can rename. Not every version of libvirt renames a
+// domain that has snapshots or checkpoints.
+func yieldsName(v *ft.View, g *ft.Guest) bool {
+	if !g.IsReplica() || g.LibvirtSnapshots != nil {
+		return false
+	}
+	return slices.ContainsFunc(v.Deleted, func(deleted ft.DeletedGuest) bool { return deleted.UUID == g.UUID })
+}
+
+// NotesOnDeletedNamesakes tells the operator which copies of deleted guests may be renamed for the replicas of a guest.
+func NotesOnDeletedNamesakes(v *ft.View, guest ft.Guest) (notes []string) {
+	for _, deleted := range v.Deleted {
+		for _, s := range replicasOf(v, deleted.UUID) {
+			if s.guest.Name == guest.Name && deleted.UUID != guest.UUID && yieldsName(v, &s.guest) {
+				notes = append(notes, fmt.Sprintf("if it gets a replica on %s, the copy of the deleted %s there is renamed to %s",
+					s.host.Host, guest.Name, ft.NameWhenDeleted(guest.Name, deleted.UUID)))
+			}
+		}
+	}
+	return notes
 }
 
 // namesakeRemedy advises how to resolve the name clash with the given domain.

@@ -62,6 +62,7 @@ func (c pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Ala
 	view.Protection.Wanted = p.Replicas
 	p.Lagging = planner.Lagging(&p, &view.Protection)
 	view.Protection.LibvirtSnapshots, view.Protection.SnapshotsElsewhere = libvirtSnapshotsOf(all, primary)
+	view.Protection.DiskFails = hasFailingDisk(c.record.FailoverRecord, primary)
 	view.Protection.DefinitionChanges = offlineChangesText(c.record, all)
 	if p.Off != nil {
 		view.Protection.Generation = findInstance(all, *p.Off).generation()

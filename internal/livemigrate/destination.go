@@ -92,7 +92,7 @@ func (d *Destination) Reserve(ctx context.Context, r wire.ReservationRequest) (w
 	if err := CheckNameClash(r, space.Guests); err != nil { // the most helpful refusal comes first
 		return wire.Reservation{}, err
 	}
-	list, shared, err := d.judgeRequest(ctx, r, space.Guests)
+	list, shared, err := d.judgeRequest(ctx, r)
 	if err != nil {
 		return wire.Reservation{}, refuse(ft.RefusedHypervisor, "on %s, %s", d.o.Host, describeFailure(err, d.o.LibvirtTimeout))
 	}

@@ -12,8 +12,8 @@ import (
 // The destination chooses the paths of a replica's images, which may differ from the guest's. The checks for existing files
 // and for free space must use the destination's paths, so this file replaces the source's paths in what a guest needs.
 
-// ImagePlanner returns where this host would put the images of a guest's new secondary. disks says where the guest has its own.
-type ImagePlanner func(ctx context.Context, uuid string, kind ft.Mechanism, disks []ft.DiskLocation) ([]ft.DiskLocation, error)
+// ImagePlanner returns where this host would put the images of an order's new secondary. disks says where the guest has its own.
+type ImagePlanner func(ctx context.Context, order ft.Order, disks []ft.DiskLocation) ([]ft.DiskLocation, error)
 
 // withLocalPaths returns the needs of a request with the paths that the disks would have on this host, and a check that reports
 // each path. The source's paths stay if the request has no locations. Disks whose paths are unknown are left out.
@@ -23,7 +23,7 @@ func (d *Destination) withLocalPaths(ctx context.Context, r wire.ReservationRequ
 		return needs, nil
 	}
 	c := &checks{host: d.o.Host}
-	placed, err := d.o.PlanImages(ctx, r.Guest.UUID, r.Order.Pair.Mechanism, needs.Locations)
+	placed, err := d.o.PlanImages(ctx, r.Order, needs.Locations)
 	refusal, isRefused := errors.AsType[*ft.Refusal](err)
 	switch {
 	case isRefused:
@@ -37,6 +37,7 @@ func (d *Destination) withLocalPaths(ctx context.Context, r wire.ReservationRequ
 		if err == nil {
 			local = placed[i]
 			image := ft.NewReplicaImage(d.o.Host, ft.DiskImage{Disk: disk.Target, Path: local.Path}, disk.Path)
+			image.Unused = local.Unused
 			c.list = append(c.list, ft.Check{Code: ft.RefusedDisk, Result: ft.CheckOK, Host: d.o.Host, Text: image.Planned(), Image: &image})
 		}
 		needs.Disks = withDiskAt(needs.Disks, disk, local.Path)

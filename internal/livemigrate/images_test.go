@@ -13,7 +13,7 @@ import (
 )
 
 func TestFreeSpaceIsCheckedWhereTheImagesWillBe(t *testing.T) {
-	d := &Destination{o: DestinationOptions{Host: "host-c", PlanImages: func(context.Context, string, ft.Mechanism, []ft.DiskLocation) ([]ft.DiskLocation, error) {
+	d := &Destination{o: DestinationOptions{Host: "host-c", PlanImages: func(context.Context, ft.Order, []ft.DiskLocation) ([]ft.DiskLocation, error) {
 		return []ft.DiskLocation{{Target: "vda", Path: "/tank/web.qcow2"}, {Target: "vdb", Path: "/tank/vg0-data.img"}, {Target: "vdc", Path: "/dev/vg1/log"}}, nil
 	}}}
 	needs, _ := d.withLocalPaths(t.Context(), wire.ReservationRequest{Needs: &ft.GuestNeeds{

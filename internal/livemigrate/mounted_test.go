@@ -38,7 +38,7 @@ func TestADiskOnNFS(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				list, _, err := r.destinations["dst"].judgeRequest(t.Context(), wire.ReservationRequest{Order: mirror, Needs: n}, nil)
+				list, _, err := r.destinations["dst"].judgeRequest(t.Context(), wire.ReservationRequest{Order: mirror, Needs: n})
 				if no := FirstFailure(list); err != nil || (no != nil) != (tt.noMirror != "") || no != nil && !strings.Contains(no.Error(), tt.noMirror) {
 					t.Errorf("a mirrored guest: %v, %v, want %q", no, err, tt.noMirror)
 				}

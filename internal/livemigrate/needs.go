@@ -244,26 +244,12 @@ func (c *checks) disk(d ft.DiskNeed, offer ft.HostOffer) {
 		c.ok(ft.RefusedDisk, "%s (%s) exists", d.Path, d.Target)
 	case !d.Copy:
 		c.fail(ft.RefusedDisk, "%s (%s) does not exist here, although it is on shared storage at the source. Is it mounted?", d.Path, d.Target)
-	case exists && offer.KeepsImages:
-		c.fail(ft.RefusedDisk, fileExistsFormat, d.Path, d.Target)
 	case exists:
 		c.warn(ft.RefusedDisk, "%s (%s) already exists and will be overwritten", d.Path, d.Target)
 	case poolAt(offer.Pools, path.Dir(d.Path)) == nil:
 		c.fail(ft.RefusedDisk, "%s is to be copied to %s, where there is no active storage pool. Define one with that target, or create the file", d.Target, path.Dir(d.Path))
 	default:
 		c.ok(ft.RefusedDisk, "%d GiB of %s will be copied into storage pool %s", d.GiB, d.Target, poolAt(offer.Pools, path.Dir(d.Path)).Name)
-	}
-}
-
-// fileExistsFormat is the message that refuses to copy a disk over an unrelated file. Its arguments are the path and the disk's target.
-const fileExistsFormat = "%s (%s) already exists and is not the guest's earlier copy. Move it away; delete it only if no other image uses it as a backing file"
-
-// overlays checks that the overlay files that a COLO secondary needs do not exist yet. needs has the paths of these files.
-func (c *checks) overlays(needs []ft.DiskNeed, offer ft.HostOffer) {
-	for _, d := range needs {
-		if offer.KeepsImages && offer.Paths[d.Path] {
-			c.fail(ft.RefusedDisk, fileExistsFormat, d.Path, d.Target)
-		}
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/wire"
 )
 
 func goodNeeds() (ft.GuestNeeds, ft.HostOffer) {
@@ -195,50 +194,6 @@ func TestNeedsRefuseAnOrder(t *testing.T) {
 		}
 		if n := r.hosts["src"].Starts(); n != 0 {
 			t.Errorf("%d migrations were started, want none", n)
-		}
-	})
-}
-
-// An image that is no earlier copy of the guest is never overwritten by a new one, so the order is refused before the guest
-// is restarted.
-func TestImagesOfOthersRefuseACopy(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *rig) {
-		const image = "/srv/vm/a.qcow2"
-		earlier := guest("vm-1p", "vm-1", ft.RoleSecondary)
-		earlier.State, earlier.Pair.Replication = ft.GuestShutOff, &ft.Replication{Generation: 1}
-		for _, tt := range []struct {
-			name    string
-			kind    ft.Mechanism
-			exists  string
-			earlier bool
-			want    ft.CheckResult
-		}{
-			{"replicated: libvirt overwrites it", ft.MechanismReplicated, image, false, ft.CheckWarning},
-			{"COLO", ft.MechanismCOLO, image, false, ft.CheckFails},
-			{"COLO, an overlay", ft.MechanismCOLO, image + ".active", false, ft.CheckFails},
-			{"mirrored", ft.MechanismMirror, image, false, ft.CheckFails},
-			{"mirrored, which has no overlays", ft.MechanismMirror, image + ".active", false, ft.CheckOK},
-			{"COLO, an earlier copy", ft.MechanismCOLO, image, true, ft.CheckWarning},
-			{"mirrored, an earlier copy", ft.MechanismMirror, image, true, ft.CheckWarning},
-		} {
-			r.hosts["dst"].SetOffer(ft.HostOffer{Paths: map[string]bool{image: false, tt.exists: true}, Pools: []ft.Pool{{Name: "vm", Path: "/srv/vm", FreeGiB: 9}}})
-			o := order()
-			o.Pair.Mechanism = tt.kind
-			var guests []ft.Guest
-			if tt.earlier {
-				guests = append(guests, earlier)
-			}
-			n := ft.GuestNeeds{Disks: []ft.DiskNeed{{Target: "vda", Path: image, Copy: true, GiB: 1}}}
-			list, _, err := r.destinations["dst"].judgeRequest(t.Context(), wire.ReservationRequest{Order: o, Needs: &n}, guests)
-			worst := ft.CheckOK
-			for _, c := range list {
-				if c.Code == ft.RefusedDisk {
-					worst = max(worst, c.Result)
-				}
-			}
-			if err != nil || worst != tt.want {
-				t.Errorf("%s: %v, %v, want %v: %+v", tt.name, worst, err, tt.want, list)
-			}
 		}
 	})
 }

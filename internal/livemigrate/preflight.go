@@ -161,52 +161,30 @@ func (d *Destination) Checks(ctx context.Context, r wire.ReservationRequest) []f
 	capacityErr := d.reservations.CheckCapacity(time.Now(), r, space)
 	d.mu.Unlock()
 	c.addResult(capacityErr, "room", "there is capacity for %s", ft.MiB(DemandOf(r).MemoryMiB))
-	list, _, err := d.judgeRequest(ctx, r, space.Guests)
+	list, _, err := d.judgeRequest(ctx, r)
 	if err != nil {
 		c.fail(ft.RefusedHypervisor, "%s", describeFailure(err, d.o.LibvirtTimeout))
 	}
 	return append(c.list, list...)
 }
 
-// overlaysOf returns the two overlays that a COLO secondary has beside each image.
-func overlaysOf(disks []ft.DiskNeed) (all []ft.DiskNeed) {
-	for _, d := range disks {
-		if d.Copy && d.Path != "" {
-			active, hidden := ft.DiskSpec{Image: d.Path}.Overlays()
-			all = append(all, ft.DiskNeed{Target: d.Target, Path: active}, ft.DiskNeed{Target: d.Target, Path: hidden})
-		}
-	}
-	return all
-}
-
-// judgeRequest compares what the guest needs with what this host can provide. guests are the guests of this host. shared names the
-// disks that turn out to be on storage shared with the source, for wire.Reservation.
-func (d *Destination) judgeRequest(ctx context.Context, r wire.ReservationRequest, guests []ft.Guest) (list []ft.Check, shared []string, err error) {
+// judgeRequest compares what the guest needs with what this host can provide. shared names the disks
+// that turn out to be on storage shared with the source, for wire.Reservation.
+func (d *Destination) judgeRequest(ctx context.Context, r wire.ReservationRequest) (list []ft.Check, shared []string, err error) {
 	if r.Needs == nil {
 		return nil, nil, nil
 	}
 	needs, pathChecks := d.withLocalPaths(ctx, r)
-	query := needs
-	lockStep := r.Order.Pair.Mechanism.Has(ft.LockStep)
-	var overlays []ft.DiskNeed
-	if lockStep {
-		overlays = overlaysOf(query.Disks)
-		query.Disks = slices.Concat(query.Disks, overlays)
-	}
-	offer, err := d.o.Observer.Offer(ctx, query)
+	offer, err := d.o.Observer.Offer(ctx, needs)
 	if err != nil {
 		return nil, nil, err
 	}
-	offer.KeepsImages = r.Order.Pair.Mechanism.IsMirroredOrCOLO() && !slices.ContainsFunc(guests, func(g ft.Guest) bool { return mayBeOldSecondary(r.Order, g) })
 	needs.Disks, shared = sharedWith(needs.Disks, offer)
 	list = append(JudgeNeeds(d.o.Host, needs, offer), pathChecks...)
 	if offer.Unable.Why(r.Order.Pair.Mechanism) != "" { // listed first, because fixing the other failures would not help
 		list = slices.Insert(list, 0, ft.Check{Code: ft.RefusedVersion, Result: ft.CheckFails, Host: d.o.Host, Text: "it " + offer.Unable.Text()})
 	}
-	if lockStep {
-		c := &checks{host: d.o.Host}
-		c.overlays(overlays, offer)
-		list = append(list, c.list...)
+	if r.Order.Pair.Mechanism.Has(ft.LockStep) {
 		list = append(list, judgeCOLO(d.o.Host, r.Source, r.Needs.Versions.QEMU, offer.Versions.QEMU))
 		if offer.NoIsolation != "" {
 			list = append(list, ft.Check{Code: ft.RefusedNetwork, Result: ft.CheckFails, Host: d.o.Host, Text: offer.NoIsolation})

@@ -112,11 +112,18 @@ func CheckNameClash(r wire.ReservationRequest, guests []ft.Guest) error {
 		if awaitsRetirement(r.Order, g) {
 			return refuse(ft.RefusedClash, "%s has not retired its old copy of %s yet", r.Order.Move.To, g.Name)
 		}
-		if (g.UUID == r.Guest.UUID || g.Name == r.Guest.Name) && !mayBeOldSecondary(r.Order, g) {
+		hasName := g.Name == r.Guest.Name && !mayYieldName(r.Order, g)
+		if (g.UUID == r.Guest.UUID || hasName) && !mayBeOldSecondary(r.Order, g) {
 			return refuse(ft.RefusedClash, "%s already has a guest %s (%s, %v). Undefine it there first", r.Order.Move.To, g.Name, g.UUID, g.State)
 		}
 	}
 	return nil
+}
+
+// mayYieldName reports whether a domain may be the copy of a deleted guest, which is renamed when a new secondary needs its name.
+// The leader and the code that builds the secondary both check that the guest was deleted.
+func mayYieldName(o ft.Order, g ft.Guest) bool {
+	return o.Pair.Mechanism.IsMirroredOrCOLO() && g.IsReplica()
 }
 
 // awaitsRetirement reports whether a domain is the stopped former primary of the order's guest. A failover has left it here,

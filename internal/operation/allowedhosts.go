@@ -80,6 +80,10 @@ func checkDestinationAllowed(p ft.PairStatus) error {
 func (r *Runner) AnnounceAllowedMoves(s ft.Status, guests []ft.PairStatus) Unreachable {
 	var routes []planner.Route
 	for _, p := range guests {
+		if snapshots := p.Protection.SnapshotsThatHoldIt(); snapshots.Count > 0 && !r.LeaveSnapshots {
+			r.Note(p.Called(), fmt.Sprintf("it stays on a host that is not allowed, because it has snapshots (%v); --leave-snapshots moves it without them", snapshots))
+			continue
+		}
 		routes = append(routes, planner.Route{Pair: p.Name, To: allowedDestination(p)})
 		from := p.MovablePrimary().Host
 		to := cmp.Or(string(allowedDestination(p)), "an allowed host")

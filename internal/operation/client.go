@@ -58,6 +58,7 @@ func (c Client) Do(ctx context.Context, goal Goal) error {
 }
 
 func (c Client) submission(goal Goal) wire.Submission {
+	goal.scope().LeaveSnapshots = c.LeaveSnapshots
 	return wire.Submission{ID: newID(), Action: goal.action(), Text: goal.String(), By: c.By, Reason: c.Reason, Goal: json.RawMessage(toJSON(goal))}
 }
 

@@ -23,7 +23,7 @@ import (
 // drained hosts too.
 
 // Announce finds the guests that run on the drained hosts, and reports where each would move. It changes nothing in the
-// cluster.
+// cluster, and refuses a drain that would leave snapshots behind without permission.
 func (d *Drain) Announce(ctx context.Context) error {
 	s, err := d.Cluster.Snapshot(ctx)
 	if err != nil {
@@ -33,6 +33,13 @@ func (d *Drain) Announce(ctx context.Context) error {
 		return err
 	}
 	if err := d.findPrimaries(ctx); err != nil {
+		return err
+	}
+	offGuests, err := d.offGuests(ctx)
+	if err != nil {
+		return err
+	}
+	if err := d.checkSnapshots(ctx, slices.Concat(d.switchNow, d.switchLater, offGuests)...); err != nil {
 		return err
 	}
 	// Only check, without storing the plan.

@@ -19,6 +19,7 @@ import (
 
 // PlanFailback returns what a request would do, and changes nothing.
 func (r *Runner) PlanFailback(ctx context.Context, request wire.FailbackRequest) (wire.FailbackPlan, error) {
+	request.LeaveSnapshots = r.LeaveSnapshots
 	return retry(ctx, pollFast, settleTimeout, unsettled, func() (wire.FailbackPlan, error) { return r.Cluster.Failback(api.DryRun(ctx), request) })
 }
 
@@ -39,10 +40,10 @@ func (r *Runner) NoteFailback(s ft.Status, plan wire.FailbackPlan) {
 			r.NoteEmptying(*p, []ft.HostID{m.From})
 		}
 		if m.Leaves != "" {
-			r.NoteRemoval(*p, ft.Move{From: m.Leaves})
+			r.NoteRemoval(*p, ft.Move{From: m.Leaves, To: m.To})
 		}
 		if m.Overwrites != "" {
-			r.noteOverwrite(p, m)
+			r.Report.Warn("the failback overwrites the old copy of %s on %s; %s", m.Guest, m.To, m.Overwrites)
 		}
 		if !p.Mechanism.Has(ft.Switchover) {
 			r.Note(m.Guest, "as a COLO pair, it is unprotected after each switchover until it has a new secondary")
@@ -63,17 +64,6 @@ func routeOfFailback(m wire.FailbackMove) planner.Route {
 	return planner.Route{Pair: m.Pair, Guest: m.Guest, From: m.From, To: m.To, Via: m.Via, Leaves: m.Leaves}
 }
 
-// noteOverwrite warns that a failback overwrites a stale copy that may still be needed.
-func (r *Runner) noteOverwrite(p *ft.PairStatus, m wire.FailbackMove) {
-	r.Report.Warn("the failback overwrites the old copy of %s on %s; %s", m.Guest, m.To, m.Overwrites)
-	if p.Protection == nil {
-		return
-	}
-	if points := p.Protection.SnapshotsElsewhere[m.To]; points != nil && points.Snapshots.Count > 0 {
-		r.Note(m.Guest, fmt.Sprintf("its snapshots on %s (%v) stay in the updated images", m.To, points.Snapshots))
-	}
-}
-
 // requestOfFailback returns the request for exactly the failbacks of a plan.
 func requestOfFailback(plan wire.FailbackPlan) (request wire.FailbackRequest) {
 	for _, m := range plan.Moves {
@@ -90,6 +80,7 @@ func requestOfFailback(plan wire.FailbackPlan) (request wire.FailbackRequest) {
 func (r *Runner) Failback(ctx context.Context, shown wire.FailbackPlan) (wire.FailbackPlan, error) {
 	request := requestOfFailback(shown)
 	request.By, request.Reason = r.By, r.Reason
+	request.LeaveSnapshots = r.LeaveSnapshots
 	plan, err := retry(ctx, pollFast, settleTimeout, unsettled, func() (wire.FailbackPlan, error) { return r.Cluster.Failback(ctx, request) })
 	if err != nil {
 		return plan, err

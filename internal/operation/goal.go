@@ -39,6 +39,8 @@ type Scope struct {
 	Named bool `json:"named,omitempty"`
 	// Detach ends the operation as soon as the leader has begun the work.
 	Detach bool `json:"detach,omitempty"`
+	// LeaveSnapshots is Runner.LeaveSnapshots.
+	LeaveSnapshots bool `json:"leave_snapshots,omitempty"`
 }
 
 func (s *Scope) scope() *Scope { return s }

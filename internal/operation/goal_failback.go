@@ -37,7 +37,9 @@ func (g *Failback) check(ctx context.Context, j *job) (changes bool, err error) 
 	if len(g.Plan.Moves) == 0 {
 		return false, nil
 	}
-	now, err := j.Cluster.Failback(api.DryRun(ctx), requestOfFailback(g.Plan))
+	request := requestOfFailback(g.Plan)
+	request.LeaveSnapshots = j.LeaveSnapshots
+	now, err := j.Cluster.Failback(api.DryRun(ctx), request)
 	if err != nil && !isWaitedFor(err) {
 		return false, err
 	}
@@ -48,12 +50,18 @@ func (g *Failback) check(ctx context.Context, j *job) (changes bool, err error) 
 		}
 		destinations[m.Pair] = m.To
 	}
+	var pairs []ft.PairStatus
+	byName := j.status.PairsByName()
 	for _, m := range now.Moves {
 		if m.To != destinations[m.Pair] {
 			return false, changedSince("%s now prefers %s", m.Guest, m.To)
 		}
+		// The leader's plan does not know a snapshot that was taken a moment ago. Its steps check an open failback again.
+		if p := byName[m.Pair]; p != nil && !GuestOf(j.status, m.Pair).Failback.Open() {
+			pairs = append(pairs, *p)
+		}
 	}
-	return true, nil
+	return true, j.checkSnapshots(ctx, pairs...)
 }
 
 func (g *Failback) run(ctx context.Context, j *job) (err error) {

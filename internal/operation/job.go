@@ -66,6 +66,8 @@ func SavedBy(task ledger.Task) (saved Saved) {
 func newJob(r *Runner, task ledger.Task, goal Goal) *job {
 	j := &job{Runner: r, goal: goal, task: task, saved: SavedBy(task), done: task.Done, doneStoredAt: time.Now()}
 	r.Detach = goal.scope().Detach
+	r.LeaveSnapshots = goal.scope().LeaveSnapshots
+	r.began = cmp.Or(task.At, time.Now())
 	r.saveSharedSwitch = func(ctx context.Context, move *SharedSwitch) error {
 		j.saved.Shared = move
 		return j.save(ctx)

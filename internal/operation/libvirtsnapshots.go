@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
@@ -110,28 +109,7 @@ func (r *Runner) NoteShrinking(ctx context.Context, p ft.PairStatus, spec ft.Rep
 // noteOldImages tells the operator what happens to the snapshots and checkpoints on a host that may get the guest's next replica.
 // Only that host can tell whether its old images can be reused. points may be nil.
 func (r *Runner) noteOldImages(pair string, host ft.HostID, points *ft.LibvirtSnapshots) {
-	if points != nil && points.OldGuest && points.Snapshots.Count > 0 {
-		r.Note(pair, fmt.Sprintf("its snapshots on %s (%v) stay in the old images; if these cannot be updated, %s refuses the replica", host, points.Snapshots, host))
-		return
-	}
-	r.noteRemoved(pair, host, points, fmt.Sprintf("unless its old replica on %s can be resynced, ", host))
-}
-
-// checkOldImages returns a refusal if a guest's replica cannot move to a host, because the guest's stale copy there has external
-// snapshots. The host would refuse too, but only after the move has begun.
-func checkOldImages(p ft.PairStatus, host ft.HostID) error {
-	if p.Protection == nil || sharesDisks(p) {
-		return nil
-	}
-	points := p.Protection.SnapshotsElsewhere[host]
-	if !points.IsLayered() || !points.OldGuest {
-		return nil
-	}
-	return &ft.Fault{
-		Code: ft.FaultRefused,
-		Text: fmt.Sprintf("the stale copy of %s on %s has external snapshots (%v) and cannot be updated", p.Called(), host, points.Snapshots),
-		Hint: fmt.Sprintf("run ftctl discard %s %s, and then move or delete the images", text.Shell(p.Called()), host),
-	}
+	r.noteRemoved(pair, host, points, fmt.Sprintf("unless its old copy on %s can be resynced, ", host))
 }
 
 // NoteEmptying tells the operator what happens to a guest's snapshots and checkpoints when the hosts are drained. The guest
@@ -158,7 +136,7 @@ func (r *Runner) noteRemoved(pair string, host ft.HostID, points *ft.LibvirtSnap
 	}
 	if points.Snapshots.Count > 0 {
 		r.Note(pair, proviso+fmt.Sprintf("its images on %s are kept, because they have its snapshots (%v)", host, points.Snapshots),
-			"libvirt forgets these snapshots, and their descriptions are saved beside the images. Rename or delete the images before that host gets a replica of the guest")
+			"libvirt forgets these snapshots, and their descriptions are saved beside the images. ftctl status then lists the images as unused")
 	}
 	if points.Checkpoints.Count > 0 {
 		r.Note(pair, proviso+fmt.Sprintf("its backup checkpoints on %s (%v) are deleted, so that chain of backups cannot be continued", host, points.Checkpoints))

@@ -260,6 +260,8 @@ func (m *Round) drainAll(ctx context.Context, batch []ft.HostID) (staying []stri
 		case hasNoPlace: // If a rack has only one host, there is often no other place for its secondaries.
 			staying = append(staying, secondaries.Text)
 			m.log("%s has replicas that no other host can take: their guests run without these replicas during its maintenance", h)
+		case errors.As(err, new(*snapshotsError)): // The other guests have not moved either, and must not go down with the host.
+			return nil, err
 		case !m.State.Restart, s.Paused(): // --restart-guests only covers guests that cannot move, not those that a pause holds back.
 			return nil, err
 		default:

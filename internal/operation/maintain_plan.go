@@ -139,10 +139,14 @@ func (o Obstacles) Refusal(restart bool) error {
 	return nil
 }
 
-// Obstacles checks the batches of a round before it begins, and returns the problems that it finds.
+// Obstacles checks the batches of a round before it begins, and returns the problems that it finds. It refuses a round that would
+// leave snapshots behind without permission.
 func (r *Runner) Obstacles(ctx context.Context, s *ft.Status, batches [][]ft.HostID) (o Obstacles, err error) {
 	snap, err := r.Cluster.Snapshot(ctx)
 	if err != nil {
+		return o, err
+	}
+	if err := r.checkSnapshots(ctx, pairsRunningOn(s, slices.Concat(batches...))...); err != nil {
 		return o, err
 	}
 	for _, batch := range batches {

@@ -48,9 +48,6 @@ func (r *Runner) Routes(ctx context.Context, pairs []ft.PairStatus, target strin
 		}
 		all = append(all, route)
 		if route.Leaves != "" {
-			if err := checkOldImages(p, route.To); err != nil {
-				return nil, err
-			}
 			s = planner.Apply(s, ft.Plan{Moves: []ft.Move{{Pair: route.Pair, Domain: route.Guest, From: route.Leaves, To: route.To}}})
 		}
 	}
@@ -92,8 +89,12 @@ func (r *Runner) BalancingRoutes(ctx context.Context, s ft.Status) ([]planner.Ro
 	return planner.Switchovers(snapshot, func(pair string) bool { return ready[pair] }), nil
 }
 
-// canSwitchForBalance reports whether a guest can be switched over now, stays protected meanwhile, and has no lagging replica.
+// canSwitchForBalance reports whether a guest can be switched over now, stays protected meanwhile, leaves no snapshots behind, and
+// has no lagging replica.
 func canSwitchForBalance(p ft.PairStatus) bool {
+	if p.Protection.SnapshotsThatHoldIt().Count > 0 {
+		return false
+	}
 	return MaySwitch(p) == nil && !sharesDisks(p) && !slices.ContainsFunc(p.SecondaryHosts(), p.Lags)
 }
 

@@ -70,6 +70,10 @@ type Runner struct {
 	Prefer bool
 	// Overcommit allows a start that takes the guest's host beyond its memory limit.
 	Overcommit bool
+	// LeaveSnapshots allows planned moves of guests that have libvirt snapshots, which stay behind.
+	LeaveSnapshots bool
+	// began is when the operation was accepted. It is zero outside of an operation.
+	began time.Time
 	// saveSharedSwitch, if not nil, is called before a guest on shared storage loses its protection for a switchover, and with nil
 	// when it is protected again. With the saved value, RecoverSharedSwitch can protect the guest after an interruption.
 	saveSharedSwitch func(context.Context, *SharedSwitch) error

@@ -166,6 +166,9 @@ func (r *Runner) switchWithoutWaiting(ctx context.Context, s ft.Status, p ft.Pai
 	if err := MaySwitch(p); err != nil {
 		return err
 	}
+	if err := r.checkSnapshots(ctx, p); err != nil {
+		return err
+	}
 	switch job := r.leaderViewOf(ctx, p).Job; {
 	case p.Protection.State != ft.ProtectionProtected:
 		return fmt.Errorf("it is %v", p.Protection.State)

@@ -61,6 +61,9 @@ func checkDestinationReady(p ft.PairStatus) error {
 // was confirmed in advance. For a dry run, it reports the refusals and delays that otherwise only the real switchover would
 // find.
 func (r *Runner) AnnounceSwitchover(ctx context.Context, p ft.PairStatus, confirmed, dryRun bool) error {
+	if err := r.checkSnapshots(ctx, p); err != nil {
+		return err
+	}
 	// The guest is shut off, and Off is its instance.
 	if p.Off != nil {
 		p.Primary = p.Off
@@ -147,7 +150,7 @@ func (r *Runner) switchInTurn(ctx context.Context, pairs []ft.PairStatus) error 
 // switchPair switches one pair over, and leaves it protected. If the guest's application vetoes the switchover, it returns the
 // failed switchover as veto. remaining lists the pairs that are still to be switched, for the message after an interrupt.
 func (r *Runner) switchPair(ctx context.Context, p ft.PairStatus, remaining []ft.PairStatus) (veto *ft.Failover, err error) {
-	if err := checkDestinationAllowed(p); err != nil {
+	if err := cmp.Or(checkDestinationAllowed(p), r.checkSnapshots(ctx, p)); err != nil {
 		return nil, err
 	}
 	if sharesDisks(p) {

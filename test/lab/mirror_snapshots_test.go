@@ -238,7 +238,7 @@ func TestSnapshotsSurviveTheirReplica(t *testing.T) {
 			}
 			o.says("protect shop --kind mirror --to host-c --yes", stay...)
 			o.on("host-b")
-			o.says("switch shop --yes", stay...)
+			o.says("switch shop --leave-snapshots --yes", stay...)
 			o.on("host-c")
 			o.write("host-c")
 			o.says("unprotect shop --yes", kept...)

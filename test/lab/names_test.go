@@ -35,7 +35,7 @@ func TestARenamedGuest(t *testing.T) {
 	g.types("switch", name, "--yes")
 	g.mirrored(t, "host-b")
 	lab(t, "virsh", "host-c", "snapshot-create-as", name, "top", "--disk-only")
-	eventually(t, time.Minute, "the switch back", func() error { return typed("switch", name, "--yes") })
+	eventually(t, time.Minute, "the switch back", func() error { return typed("switch", name, "--leave-snapshots", "--yes") })
 	g.mirrored(t, "host-c")
 
 	lab(t, "virsh", "host-b", "suspend", name)

@@ -229,9 +229,9 @@ func (r *row) restart() error {
 func (r *row) switchOver() error {
 	r.host, r.replica = r.replica, r.host
 	if len(r.replicas) > 1 {
-		return typed("switch", r.name, "--to", string(r.host), "--yes")
+		return typed("switch", r.name, "--to", string(r.host), "--leave-snapshots", "--yes")
 	}
-	return typed("switch", r.name, "--yes")
+	return typed("switch", r.name, "--leave-snapshots", "--yes")
 }
 
 // follow waits until ftctl shows the guest on the host of one of its replicas, and records that host.

@@ -50,7 +50,7 @@ func (g *idle) types(args ...string) {
 
 func (g *idle) switches(from ft.HostID) {
 	g.t.Helper()
-	g.types("switch", "web", "--yes")
+	g.types("switch", "web", "--leave-snapshots", "--yes")
 	g.mirrored(g.t, from)
 }
 

@@ -20,11 +20,13 @@ func (s *Service) DrainHost(ctx context.Context, r published.HostChange[publishe
 	}
 	goal := &operation.DrainHosts{Scope: operation.Scope{Hosts: hosts}, Target: r.Host}
 	return submit(ctx, s, s.newPreview(ctx, status), r.ChangeOptions, r.Body, goal, func(goal *operation.DrainHosts, p *preview) (err error) {
+		p.LeaveSnapshots = r.Body.LeaveSnapshots
 		drain := &operation.Drain{Runner: p.Runner, Target: r.Host}
 		if r.Body.Primaries {
 			err = drain.Announce(ctx)
 		}
 		*goal = *drain.Goal(status, hosts, r.Body.Primaries)
+		goal.LeaveSnapshots = r.Body.LeaveSnapshots
 		return err
 	})
 }

@@ -12,7 +12,9 @@ import (
 
 // SwitchOverGuest implements published.Service.
 func (s *Service) SwitchOverGuest(ctx context.Context, r published.GuestChange[published.Switchover]) (published.Task, error) {
-	describe := func(scope operation.Scope, _ *preview) *operation.Switch {
+	describe := func(scope operation.Scope, p *preview) *operation.Switch {
+		scope.LeaveSnapshots = r.Body.LeaveSnapshots
+		p.LeaveSnapshots = r.Body.LeaveSnapshots
 		return &operation.Switch{Scope: scope, Prefer: true}
 	}
 	return submitFor(ctx, s, r, describe, func(goal *operation.Switch, p *preview) error {
@@ -40,7 +42,11 @@ func (s *Service) SwitchOverGuest(ctx context.Context, r published.GuestChange[p
 
 // FailBackGuest implements published.Service.
 func (s *Service) FailBackGuest(ctx context.Context, r published.GuestChange[published.Failback]) (published.Task, error) {
-	describe := func(scope operation.Scope, _ *preview) *operation.Failback { return &operation.Failback{Scope: scope} }
+	describe := func(scope operation.Scope, p *preview) *operation.Failback {
+		scope.LeaveSnapshots = r.Body.LeaveSnapshots
+		p.LeaveSnapshots = r.Body.LeaveSnapshots
+		return &operation.Failback{Scope: scope}
+	}
 	return submitFor(ctx, s, r, describe, func(goal *operation.Failback, p *preview) (err error) {
 		if err := p.requirePair(); err != nil {
 			return err

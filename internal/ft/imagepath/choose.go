@@ -17,7 +17,9 @@ type Request struct {
 	// Own lists the images of the guest's earlier copy on this host, which may be reused or deleted.
 	Own []ft.DiskLocation
 	// Foreign lists the paths at which an unrelated file has replaced an image of that copy.
-	Foreign     []string
+	Foreign []string
+	// Last lists the images from which the guest last ran on this host. They may have been deleted since.
+	Last        []ft.LastImage
 	Pools       []ft.ImagePool
 	ReplicaPool string // ReplicaPool is the setting libvirt.replica_pool, or empty.
 }
@@ -35,11 +37,9 @@ const (
 // Choose returns the location of the replica's image for each disk, in the order of r.Disks. useOf inspects a path on the
 // replica's host. The error is a *ft.Refusal if the host has no place for a disk.
 //
-// No two disks get the same path, and no disk gets a path that is Taken. An Orphaned path is returned only if it is the disk's
-// original path. Such a file may be an earlier copy of the guest, so the caller must refuse the replica instead of leaving a
-// stale image where administrators expect the current one.
+// No two disks get the same path, and a disk gets only a path that is Free or that holds the guest's own earlier copy.
 func Choose(r Request, useOf func(path string) (Use, error)) ([]ft.DiskLocation, error) {
-	c := chooser{Request: r, inspect: useOf}
+	c := chooser{Request: r, inspect: useOf, inspected: map[string]Use{}}
 	placed := make([]ft.DiskLocation, len(r.Disks))
 	for i, disk := range r.Disks { // Existing images come first, so that no other disk is given one of them.
 		if kept, found := c.existingImage(disk); found {
@@ -51,12 +51,11 @@ func Choose(r Request, useOf func(path string) (Use, error)) ([]ft.DiskLocation,
 		if placed[i].Path != "" {
 			continue
 		}
-		image, err := c.choose(disk)
-		if err != nil {
+		var err error
+		if placed[i], err = c.place(disk); err != nil {
 			return nil, err
 		}
-		placed[i] = c.movedTo(disk, image)
-		c.chosen = append(c.chosen, image)
+		c.chosen = append(c.chosen, placed[i].Path)
 	}
 	return placed, nil
 }
@@ -64,8 +63,9 @@ func Choose(r Request, useOf func(path string) (Use, error)) ([]ft.DiskLocation,
 // chooser holds the state of one call of Choose.
 type chooser struct {
 	Request
-	inspect func(path string) (Use, error)
-	chosen  []string // chosen has the paths that disks have got so far.
+	inspect   func(path string) (Use, error)
+	inspected map[string]Use // inspected has the results of inspect.
+	chosen    []string       // chosen has the paths that disks have got so far.
 }
 
 // existingImage returns the image that this host already has for a disk. An earlier copy of the same disk stays where it is,
@@ -90,31 +90,65 @@ func (c *chooser) ownImage(disk ft.DiskLocation) (ft.DiskLocation, bool) {
 	return own, !ft.IsDevicePath(own.Path) || disk.Format == "raw"
 }
 
-// choose returns the path for a disk of which this host has no earlier copy.
-func (c *chooser) choose(disk ft.DiskLocation) (string, error) {
-	if origin := disk.Origin.Path; origin != "" && c.canHold(c.poolAt(path.Dir(origin)), disk, origin) {
-		if use, err := c.useOf(origin, disk); err != nil || use == Free {
-			return origin, err
+// place returns the location for a disk of which this host has no earlier copy.
+func (c *chooser) place(disk ft.DiskLocation) (placed ft.DiskLocation, err error) {
+	usual := c.usualPaths(disk)
+	wanted := usual
+	if last, found := c.lastPath(disk); found {
+		wanted = []string{last}
+	}
+	image, err := c.firstWithUse(wanted, disk, Free)
+	own, hasOwn := c.ownImage(disk)
+	switch {
+	case err != nil:
+		return placed, err
+	case image != "":
+	case hasOwn: // A wanted path may be the backing file of the earlier copy.
+		image = own.Path
+	case len(wanted) == 0:
+		return placed, c.noPlace(disk)
+	default:
+		if image, err = c.unusedVariant(wanted[len(wanted)-1], disk); err != nil {
+			return placed, err
 		}
 	}
-	own, hasOwn := c.ownImage(disk)
-	wanted, found := c.wantedPath(disk)
-	switch {
-	case !found && hasOwn:
-		return own.Path, nil
-	case !found:
-		return "", c.noPlace(disk)
+	placed = c.movedTo(disk, image)
+	if !hasOwn {
+		placed.Unused, err = c.firstWithUse(slices.Concat(wanted, usual), disk, Orphaned)
 	}
-	use, err := c.useOf(wanted, disk)
-	switch {
-	case err != nil || use == Free:
-		return wanted, err
-	case hasOwn: // The wanted path may be the backing file of the earlier copy.
-		return own.Path, nil
-	case use == Orphaned && wanted == disk.Path && disk.Origin.Path == "":
-		return wanted, nil
+	if err == nil && c.mayBeOwnVolume(disk, placed.Unused) {
+		err = refuse("%s exists here too, and may be the guest's own volume on a SAN; add its directory to libvirt.shared_paths, or rename it if it is not", disk.Path)
 	}
-	return c.unusedVariant(wanted, disk)
+	return placed, err
+}
+
+// mayBeOwnVolume reports whether an image that no guest here uses may be the very volume from which the guest is running on its
+// own host. A replica beside that volume would protect nothing, and an operator must never be told that the volume is unused.
+func (c *chooser) mayBeOwnVolume(disk ft.DiskLocation, unused string) bool {
+	hasRunHere := len(c.Last) > 0
+	isAtOwnPath := unused == disk.Path && disk.Origin.Path == ""
+	return isAtOwnPath && ft.IsDevicePath(unused) && !hasRunHere
+}
+
+// usualPaths returns the paths for a disk that has not run on this host, best first.
+func (c *chooser) usualPaths(disk ft.DiskLocation) (paths []string) {
+	if origin := disk.Origin.Path; origin != "" && c.canHold(c.poolAt(path.Dir(origin)), disk, origin) {
+		paths = append(paths, origin)
+	}
+	if wanted, found := c.wantedPath(disk); found {
+		paths = append(paths, wanted)
+	}
+	return paths
+}
+
+// firstWithUse returns the first of the paths that has the given use, or an empty string.
+func (c *chooser) firstWithUse(paths []string, disk ft.DiskLocation, wanted Use) (string, error) {
+	for _, image := range paths {
+		if use, err := c.useOf(image, disk); err != nil || use == wanted {
+			return image, err
+		}
+	}
+	return "", nil
 }
 
 // useOf returns what a path is used for, from the point of view of one disk.
@@ -124,7 +158,7 @@ func (c *chooser) useOf(image string, disk ft.DiskLocation) (Use, error) {
 	}
 	i := slices.IndexFunc(c.Own, func(own ft.DiskLocation) bool { return own.Path == image })
 	if i < 0 {
-		return c.inspect(image)
+		return c.inspectOnce(image)
 	}
 	_, isStillAttached := ft.LocationOf(c.Disks, c.Own[i].Target)
 	_, hasOwn := ft.LocationOf(c.Own, disk.Target)
@@ -132,6 +166,15 @@ func (c *chooser) useOf(image string, disk ft.DiskLocation) (Use, error) {
 		return Taken, nil
 	}
 	return Free, nil
+}
+
+func (c *chooser) inspectOnce(image string) (use Use, err error) {
+	use, isKnown := c.inspected[image]
+	if !isKnown {
+		use, err = c.inspect(image)
+		c.inspected[image] = use
+	}
+	return use, err
 }
 
 // unusedVariant returns a free path next to one that is in use.
@@ -147,7 +190,7 @@ func (c *chooser) unusedVariant(image string, disk ft.DiskLocation) (string, err
 // movedTo returns the location of a disk whose image has the given path on this host. The result records where the disk
 // originally was, unless the path is the original one.
 func (c *chooser) movedTo(disk ft.DiskLocation, image string) ft.DiskLocation {
-	moved := ft.DiskLocation{Target: disk.Target, Path: image, Pool: ft.PoolContaining(c.Pools, image), Format: disk.Format, Bytes: disk.Bytes}
+	moved := ft.DiskLocation{Target: disk.Target, Path: image, Pool: ft.PoolContaining(c.Pools, image), Format: c.formatAt(image, disk), Bytes: disk.Bytes}
 	switch {
 	case image == disk.OriginalPath():
 	case disk.Origin.Path != "":

@@ -70,7 +70,14 @@ func TestChoose(t *testing.T) {
 		{"or else in the default pool", Request{Disks: list(volume), Pools: list(defaultPool, tank)}, nil, movedVolume.Path},
 
 		{"another guest has the same path", Request{Disks: list(web), Pools: list(samePath)}, map[string]Use{web.Path: Taken}, "/srv/vms/web-1f0c2a9e.qcow2"},
-		{"an orphan at the same path is left to the caller", Request{Disks: list(web), Pools: list(samePath)}, map[string]Use{web.Path: Orphaned}, web.Path},
+		{"an unused file has the same path", Request{Disks: list(web), Pools: list(samePath)}, map[string]Use{web.Path: Orphaned}, "/srv/vms/web-1f0c2a9e.qcow2"},
+		{"a volume may be on a SAN", Request{Disks: list(volume), Pools: list(group("lvm", "/dev/vg0"))}, map[string]Use{volume.Path: Orphaned}, "/dev/vg0/web exists here too"},
+		{
+			"unless the guest has left it here",
+			Request{Disks: list(volume), Last: list(ft.LastImage{DiskLocation: volume}), Pools: list(group("lvm", "/dev/vg0"))},
+			map[string]Use{volume.Path: Orphaned},
+			"/dev/vg0/web-1f0c2a9e",
+		},
 		{
 			"any file in another pool is avoided",
 			Request{Disks: list(web), Pools: list(tank), ReplicaPool: "tank"},
@@ -131,5 +138,49 @@ func TestTheOriginStaysUntilTheDiskIsBack(t *testing.T) {
 			t.Fatalf("in %s: %v (-want +got):\n%s", step.pool.Name, err, diff)
 		}
 		disk = placed[0]
+	}
+}
+
+func TestAGuestReturnsToItsLastImages(t *testing.T) {
+	ranFrom := func(disks ...ft.DiskLocation) (last []ft.LastImage) {
+		for _, disk := range disks {
+			last = append(last, ft.LastImage{DiskLocation: disk})
+		}
+		return last
+	}
+	copied := ft.DiskLocation{Target: "vda", Path: "/tank/fast.raw", Format: "raw"}
+	data := ft.DiskLocation{Target: "vdb", Path: "/srv/vms/data.qcow2", Format: "qcow2"}
+	dataAsFirst, oddSize := data, web
+	dataAsFirst.Target = "vda"
+	oddSize.Bytes = 1 << 20
+	webAsSecond := web
+	webAsSecond.Target = "vdb"
+	pools := list(samePath, tank, group("lvm", "/dev/vg0"))
+	for _, tt := range []struct {
+		name    string
+		request Request
+		uses    map[string]Use
+		want    string // the path, format and unused image of the first disk
+	}{
+		{"a disk that was copied to another pool", Request{Disks: list(web), Last: ranFrom(copied), Pools: pools}, nil, "/tank/fast.raw raw "},
+		{"its old image is listed", Request{Disks: list(web), Last: ranFrom(copied), Pools: pools}, map[string]Use{web.Path: Orphaned}, "/tank/fast.raw raw " + web.Path},
+		{"a file is in the way", Request{Disks: list(web), Last: ranFrom(movedWeb), Pools: pools}, map[string]Use{movedWeb.Path: Orphaned}, "/tank/web-1f0c2a9e.qcow2 qcow2 " + movedWeb.Path},
+		{"the pool is gone", Request{Disks: list(web), Last: ranFrom(copied), Pools: list(samePath)}, nil, web.Path + " qcow2 "},
+		{"the pool is shared", Request{Disks: list(web), Last: ranFrom(copied), Pools: list(samePath, shared(tank))}, nil, web.Path + " qcow2 "},
+		{"a disk that was copied to a volume", Request{Disks: list(web), Last: ranFrom(volume), Pools: pools}, nil, volume.Path + " raw "},
+		{"unless LVM would round its size", Request{Disks: list(oddSize), Last: ranFrom(volume), Pools: pools}, nil, web.Path + " qcow2 "},
+		{"two disks were exchanged", Request{Disks: list(dataAsFirst, webAsSecond), Last: ranFrom(web, data), Pools: pools}, nil, data.Path + " qcow2 "},
+		{"a new disk has the target name of another", Request{Disks: list(dataAsFirst, webAsSecond), Last: ranFrom(web), Pools: pools}, nil, data.Path + " qcow2 "},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			tt.request.UUID = uuid
+			placed, err := Choose(tt.request, func(path string) (Use, error) { return tt.uses[path], nil })
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := placed[0].Path + " " + placed[0].Format + " " + placed[0].Unused; got != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
 	}
 }

@@ -57,8 +57,11 @@ func (c *chooser) canHold(pool *ft.ImagePool, disk ft.DiskLocation, image string
 	case !ft.IsDevicePath(image) || ft.IsDevicePath(disk.Path):
 		return true
 	}
-	return ft.IsDevicePath(disk.Origin.Path) && disk.Format == "raw" && disk.Bytes%extentBytes == 0
+	return ft.IsDevicePath(disk.Origin.Path) && disk.Format == "raw" && fitsExtents(disk)
 }
+
+// fitsExtents reports whether a volume can have exactly the size of a disk.
+func fitsExtents(disk ft.DiskLocation) bool { return disk.Bytes%extentBytes == 0 }
 
 func (c *chooser) poolAt(dir string) *ft.ImagePool {
 	return c.firstPool(func(pool ft.ImagePool) bool { return pool.Dir == dir })

@@ -47,11 +47,13 @@ func (l *Ledger) changeFailbacks(e Entry) {
 }
 
 // openFailback stores a request. An operator's request replaces an automatic one, because fewer conditions apply to it. So does
-// a request that permits an overwrite.
+// a request that permits an overwrite, or leaving snapshots behind.
 func (l *Ledger) openFailback(e Entry, record ft.FailoverRecord, request ft.Failback) {
 	previous := record.Failback
 	replacesAutomatic := previous.Auto && !request.Auto
-	permitsMore := replacesAutomatic || request.Overwrite && !previous.Overwrite
+	permitsOverwrite := request.Overwrite && !previous.Overwrite
+	permitsLeaving := request.LeaveSnapshots && !previous.LeaveSnapshots
+	permitsMore := replacesAutomatic || permitsOverwrite || permitsLeaving
 	isRepeated := previous.Open() && previous.To == request.To && !permitsMore
 	if isRepeated || request.To != record.Hosts.Preferred {
 		return

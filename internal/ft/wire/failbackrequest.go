@@ -13,8 +13,10 @@ type FailbackRequest struct {
 	// Overwrite lists the pairs whose stale copies may be overwritten although they are not safe to delete. Any other guest that has
 	// such a copy on its preferred host stays where it is.
 	Overwrite []string `json:"overwrite,omitempty"`
-	Reason    string   `json:"reason,omitempty"`
-	By        string   `json:"by,omitempty"`
+	// LeaveSnapshots also returns the guests that have libvirt snapshots, which stay behind.
+	LeaveSnapshots bool   `json:"leave_snapshots,omitempty"`
+	Reason         string `json:"reason,omitempty"`
+	By             string `json:"by,omitempty"`
 }
 
 // FailbackPlan says how guests return to their preferred hosts. Guests that are already there are not listed.

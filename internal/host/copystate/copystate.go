@@ -30,6 +30,9 @@ type LocalCopyState struct {
 	PrimaryStart ft.StartNote `json:"primary_start,omitzero"`
 	// ImageRecords identifies the copy's images, by path. It is cleared when the copy is gone.
 	ImageRecords map[string]ImageRecord `json:"image_records,omitempty"`
+	// LastImages has the images from which the guest last ran on this host. It is kept after the guest has left and its copy is
+	// gone, so that the guest gets the same paths when it returns.
+	LastImages []ft.LastImage `json:"last_images,omitempty"`
 }
 
 // Copy describes the definition and the images that this host has of a guest. It is zero if the host has none.
@@ -100,5 +103,7 @@ const (
 // Started reports whether the guest may have run.
 func (s Stage) Started() bool { return s == StageStarted || s == StageTransient }
 
-// empty reports whether there is neither a copy nor a promise, so that no file is needed.
-func (state LocalCopyState) empty() bool { return state.Metadata == nil && state.equal(Promises{}) }
+// empty reports whether there is nothing to remember, so that no file is needed.
+func (state LocalCopyState) empty() bool {
+	return state.Metadata == nil && state.equal(Promises{}) && len(state.LastImages) == 0
+}

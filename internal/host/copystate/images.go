@@ -2,6 +2,7 @@ package copystate
 
 import (
 	"maps"
+	"slices"
 
 	"ftagent/internal/ft"
 )
@@ -18,6 +19,22 @@ type ImageRecord struct {
 	Unverified bool `json:"unverified,omitempty"`
 	// OfPrimary is true if the copy was the guest itself, whose images an administrator may replace.
 	OfPrimary bool `json:"of_primary,omitempty"`
+}
+
+// SetLastImages stores LocalCopyState.LastImages in the background, if the guest is on this host.
+func (s *Store) SetLastImages(uuid string, images []ft.LastImage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entries[uuid]; e != nil && e.state.isGuestItself() && !slices.Equal(images, e.state.LastImages) {
+		e.state.LastImages = images
+		e.unsaved = true
+		s.changed.Raise()
+	}
+}
+
+// isGuestItself reports whether the copy is the guest, and neither a replica nor stale.
+func (c Copy) isGuestItself() bool {
+	return c.Metadata != nil && c.Metadata.Role == ft.RolePrimary && !c.IsRetired()
 }
 
 // ChangeImageRecords calls change with the records of a guest's images, by path, and stores the result in the background.

@@ -171,6 +171,9 @@ func (s *Store) setCopy(e *entry, asOf time.Time, c Copy) {
 	if c.Metadata == nil {
 		e.state.ImageRecords = nil
 	}
+	if c.Metadata == nil && e.state.isGuestItself() { // The guest has not left, but was deleted or is no longer protected.
+		e.state.LastImages = nil
+	}
 	if c.Generation != e.state.Generation { // the note was about an earlier replica
 		e.state.PrimaryStart = ft.StartNote{}
 	}

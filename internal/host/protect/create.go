@@ -41,6 +41,11 @@ func (h *Secondaries) Build(ctx context.Context, request wire.CreateSecondary) (
 		if err := h.findExisting(ctx, &c); err != nil {
 			return err
 		}
+		if c.Found != FindSame {
+			if err := h.freeName(ctx, def.Guest()); err != nil {
+				return err
+			}
+		}
 		defer h.paths.release(def.Guest().UUID)
 		if err := h.placeDisks(ctx, &c); err != nil {
 			return err

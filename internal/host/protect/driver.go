@@ -37,6 +37,8 @@ type Driver interface {
 	Create(ctx context.Context, c Creation) (wire.Endpoint, error)
 	// Promote makes the secondary g the serving guest. It refuses if g is not the secondary that the request names.
 	Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease Lease) error
+	// Terminate ends the process of the secondary g, and keeps its definition and images.
+	Terminate(ctx context.Context, g ft.Guest) error
 	// Remove deletes an outdated secondary. r is zero if the secondary is removed to make way for a new one (see
 	// Secondaries.Evict).
 	Remove(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error

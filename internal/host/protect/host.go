@@ -93,7 +93,7 @@ type Hypervisor interface {
 	PortableXML(ctx context.Context, uuid string) (string, error)
 	// OriginalDefinition returns the guest as the operator defined it.
 	OriginalDefinition(ctx context.Context, uuid string) (wire.OriginalDomain, error)
-	// RestoreDefinition gives a running guest its original definition.
+	// RestoreDefinition gives a guest its original definition, under its current name.
 	RestoreDefinition(ctx context.Context, uuid string, h wire.OriginalDomain) error
 	Define(ctx context.Context, doc string) error
 	// WithPair returns doc with the pair metadata m added, unless doc already has pair metadata.
@@ -120,6 +120,8 @@ type Hypervisor interface {
 	// Destroy stops a guest's process immediately. Like Undefine and DeleteImage, it succeeds if there is nothing to do.
 	Destroy(ctx context.Context, uuid string) error
 	Undefine(ctx context.Context, uuid string) error
+	// Rename gives a guest that is shut off another name.
+	Rename(ctx context.Context, uuid, name string) error
 	// ConnectInterfaces attaches the interfaces of a running guest to the networks in doc.
 	ConnectInterfaces(ctx context.Context, uuid, doc string) error
 	HasImage(ctx context.Context, image string) (bool, error)

@@ -122,20 +122,6 @@ func (h *Secondaries) checkImage(ctx context.Context, g ft.Guest, image string, 
 	return ft.ImageCheck{Finding: finding, Image: image}
 }
 
-// ImageWithSnapshots returns the first image of the disks that has internal snapshots, or an empty string if there is none.
-func ImageWithSnapshots(ctx context.Context, hv Hypervisor, disks []ft.DiskSpec) (string, error) {
-	for _, disk := range disks {
-		has, err := hv.HasInternalSnapshots(ctx, disk.Image, disk.Format)
-		if err != nil {
-			return "", err
-		}
-		if has {
-			return disk.Image, nil
-		}
-	}
-	return "", nil
-}
-
 // Unused reports whether an image exists, and no guest on this host is known to have it as a disk or as a backing file.
 func Unused(ctx context.Context, hv Hypervisor, image string) (bool, error) {
 	if exists, err := hv.HasImage(ctx, image); err != nil || !exists {

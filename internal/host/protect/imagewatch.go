@@ -72,6 +72,7 @@ func (h *Secondaries) ImageRoutines(changed func()) []worker.Routine {
 
 // recordImages updates the records of a copy's images, and drops the records of images that its process does not have.
 func (h *Secondaries) recordImages(ctx context.Context, g ft.Guest) time.Duration {
+	h.recordLastImages(ctx, g)
 	for _, image := range g.Images {
 		h.identify(ctx, g, image.Path)
 	}
@@ -131,7 +132,12 @@ func (h *Secondaries) findSnapshots(ctx context.Context, g ft.Guest) (string, er
 	if err != nil {
 		return "", err
 	}
-	return ImageWithSnapshots(ctx, h.Hypervisor, listed)
+	for _, disk := range listed {
+		if has, err := h.Hypervisor.HasInternalSnapshots(ctx, disk.Image, disk.Format); err != nil || has {
+			return disk.Image, err
+		}
+	}
+	return "", nil
 }
 
 // basisOf returns a digest that changes when a guest is defined or undefined on this host, or a file of the copy g changes.

@@ -40,22 +40,72 @@ func LocationsOf(hv Locator, doc string, disks []ft.DiskSpec) (locations []ft.Di
 	return locations, err
 }
 
-// PlanImages returns where this host would put the images of a new secondary, whose primary has its disks at the given
+// PlanImages returns where this host would put the images of an order's new secondary, whose primary has its disks at the given
 // locations. It changes nothing.
-func (h *Secondaries) PlanImages(ctx context.Context, uuid string, kind ft.Mechanism, disks []ft.DiskLocation) ([]ft.DiskLocation, error) {
-	request := imagepath.Request{UUID: uuid, Disks: disks}
-	existing, err := h.Hypervisor.Guest(ctx, uuid)
+func (h *Secondaries) PlanImages(ctx context.Context, order ft.Order, disks []ft.DiskLocation) ([]ft.DiskLocation, error) {
+	request := imagepath.Request{UUID: order.GuestUUID(), Disks: disks}
+	existing, err := h.Hypervisor.Guest(ctx, request.UUID)
 	if err == nil {
 		err = h.addEarlierCopy(ctx, &request, existing)
+	}
+	// The guest has no record of what an old copy is missing once it has had a replica elsewhere, and images with external
+	// snapshots cannot be compared.
+	if err == nil && order.Move.From != "" {
+		var points *ft.LibvirtSnapshots
+		if points, err = h.Hypervisor.LibvirtSnapshots(ctx, request.UUID); points.IsLayered() {
+			request.Own = nil
+		}
 	}
 	if err != nil && !h.Hypervisor.IsNoGuest(err) {
 		return nil, err
 	}
-	return h.chooseLocations(ctx, request, kind, h.paths.isAvailable)
+	return h.chooseLocations(ctx, request, order.Pair.Mechanism, h.paths.isAvailable)
+}
+
+// AvoidKeptImages gives the disks in a request other paths if the removal of the guest's earlier copy has left images at the
+// chosen ones, for example because they have snapshots. It does nothing while that copy is still defined.
+func (h *Secondaries) AvoidKeptImages(ctx context.Context, c *Creation) error {
+	hv := h.Hypervisor
+	if c.Found == FindNothing {
+		return nil
+	}
+	if _, err := hv.Guest(ctx, c.Existing.UUID); !hv.IsNoGuest(err) {
+		return err
+	}
+	if isKept, err := h.hasAnyImage(ctx, c.Definition.Guest().Disks); err != nil || !isKept {
+		return err
+	}
+	locations, err := hv.Locations(c.Request.Definition)
+	if err != nil {
+		return err
+	}
+	again := Creation{Request: c.Request, Definition: c.Definition}
+	again.Request.Locations = locations
+	if err := h.placeDisks(ctx, &again); err != nil {
+		return err
+	}
+	c.Request = again.Request
+	c.Definition = again.Definition
+	if c.Request.Original != nil {
+		original := *c.Request.Original
+		original.Definition, err = hv.WithImagesOf(original.Definition, c.Request.Definition)
+		c.Request.Original = &original
+	}
+	return err
+}
+
+// hasAnyImage reports whether the image of any of the disks exists.
+func (h *Secondaries) hasAnyImage(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
+	for _, disk := range disks {
+		if exists, err := h.Hypervisor.HasImage(ctx, disk.Image); err != nil || exists {
+			return exists, err
+		}
+	}
+	return false, nil
 }
 
 // placeDisks gives the disks in a request the paths that they have, or will have, on this host. The paths of new images stay
-// reserved until the caller releases them from h.paths.
+// reserved until the caller releases them from h.paths. Unused images that are in the way are reported.
 func (h *Secondaries) placeDisks(ctx context.Context, c *Creation) error {
 	if c.Definition.InArguments() {
 		return nil
@@ -73,8 +123,12 @@ func (h *Secondaries) placeDisks(ctx context.Context, c *Creation) error {
 		switch isThin := slices.Contains(c.Request.Thin, disk.Target); {
 		case isThin && placed[i].Origin.Path == disk.Path:
 			placed[i].Origin.Thin = true
-		case !isThin && disk.Origin.Thin: // The disk is a file or a thick volume only because its current host has no thin pool.
+		// The disk is a file or a thick volume only because its current host has no thin pool.
+		case !isThin && (disk.Origin.Thin || h.wasThin(request.UUID, placed[i].Path)):
 			c.Request.Thin = append(c.Request.Thin, disk.Target)
+		}
+		if unused := placed[i].Unused; unused != "" {
+			h.reportKept(unused)
 		}
 	}
 	if c.Request.Definition, err = h.Hypervisor.WithLocations(c.Request.Definition, placed); err != nil {
@@ -139,15 +193,23 @@ func (h *Secondaries) addEarlierCopy(ctx context.Context, request *imagepath.Req
 	if err != nil {
 		return err
 	}
+	var current []ft.DiskSpec
+	for _, disk := range request.Disks {
+		current = append(current, ft.DiskSpec{Target: disk.Target, Image: disk.Path, Format: disk.Format})
+	}
+	liveOnly, err := h.LiveOnlyDisks(ctx, g, current)
+	if err != nil {
+		return err
+	}
 	for _, disk := range others {
 		if h.IsReplaced(ctx, g, disk.Image) {
 			request.Foreign = append(request.Foreign, disk.Image)
 		}
 	}
 	running, err := h.locationsIn(ctx, g.UUID, h.Hypervisor.RunningXML)
-	for _, disk := range disks {
+	for _, disk := range append(disks, liveOnly...) {
 		location, _ := ft.LocationOf(running, disk.Target)
-		if location.Path != disk.Image { // Only the persistent definition has this image.
+		if location.Path != disk.Image { // The running definition does not have this image.
 			location = ft.DiskLocation{Target: disk.Target, Path: disk.Image, Format: disk.Format}
 		}
 		request.Own = append(request.Own, location)
@@ -168,6 +230,7 @@ func (h *Secondaries) locationsIn(ctx context.Context, uuid string, definition f
 // secondary is about to get a path.
 func (h *Secondaries) chooseLocations(ctx context.Context, request imagepath.Request, kind ft.Mechanism, mayUse func(uuid, image string) bool) (_ []ft.DiskLocation, err error) {
 	request.ReplicaPool = h.ReplicaPool
+	request.Last = h.Gate.CopyStates.Of(request.UUID).LastImages
 	needsImage := func(disk ft.DiskLocation) bool {
 		_, isFixed := ft.LocationOf(request.Fixed, disk.Target)
 		return !isFixed
@@ -200,8 +263,10 @@ func (h *Secondaries) useOf(ctx context.Context, uuid string, kind ft.Mechanism,
 		switch exists, err := h.Hypervisor.HasImage(ctx, file); {
 		case err != nil:
 			return imagepath.Taken, h.unknownImage(file, err)
-		case exists:
+		case exists && file == image:
 			return imagepath.Orphaned, nil
+		case exists:
+			return imagepath.Taken, nil
 		}
 	}
 	return imagepath.Free, nil

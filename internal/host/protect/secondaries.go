@@ -40,8 +40,8 @@ type SecondariesOptions struct {
 	// Promised returns the longest time that this host may have promised to wait for an unreachable primary. A takeover must
 	// wait that long. If it is nil, this host promises nothing beyond the default.
 	Promised func(now time.Time) ft.Tolerance
-	// Kept is called for each image that is not deleted with its secondary, because it has snapshots or was not mirrored. It
-	// may be nil.
+	// Kept is called for each image that is not deleted with its secondary, because it has snapshots or was not mirrored, and
+	// for each unused image that is in the way of a new secondary. It may be nil.
 	Kept func(image string)
 	// StatAtShutdown returns an image of the copy g according to its shutdown record, or the zero value. It may be nil.
 	StatAtShutdown func(g ft.Guest, image string) ft.FileStat

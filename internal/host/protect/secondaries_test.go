@@ -313,9 +313,10 @@ func TestAnImageOfSomebodyElseStays(t *testing.T) {
 	w := protecttest.NewWorld(t, one)
 	x := w.Hosts["x"]
 	x.Images[protecttest.WebImage] = true
-	_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1))
-	protecttest.WantCode(t, err, ft.RefusedClash)
-	if !x.Images[protecttest.WebImage] || x.Dom() != nil {
+	if _, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1)); err != nil {
+		t.Fatal(err)
+	}
+	if !x.Images[protecttest.WebImage] || x.Dom().Config.Disks[0].Image != "/images/web-u-1.qcow2" {
 		t.Errorf("images %v, domain %+v", x.Images, x.Dom())
 	}
 }

@@ -191,7 +191,7 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 	}
 	v := l.View()
 	if pair := leader.MissingPair(&v, name); pair != "" {
-		return l.removeReplicas(ctx, &v, pair, name, "")
+		return l.removeReplicas(ctx, &v, pair, name)
 	}
 	if err := checkNotLastCopy(&v, name); err != nil { // Without its metadata, the replica would look like an independent guest.
 		return err

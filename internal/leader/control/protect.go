@@ -26,7 +26,7 @@ import (
 
 // Protect makes a guest the primary of a new pair that has no secondary yet. The client then requests a replica with
 // WantReplicas. If the guest is already protected, Protect returns the state of its pair. With r.Check, it only checks the
-// request. A request of a standing rule never restarts the guest, deletes no data, and changes no protection but the rule's own.
+// request. A request of a standing rule never restarts the guest, and changes no protection but the rule's own.
 func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
 	l, err := b.leading()
 	if err != nil {
@@ -89,16 +89,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	r.Hosts = wire.InheritedHosts(hosts)
 	pair.AllowedHosts = hosts.Allowed
 	pair.Namesakes = leader.Namesakes(&v, pair)
-	deleted, blockedHost := blockingNamesake(&v, pair, r.To)
-	if r.Rule != "" {
-		blockedHost = ""
-	}
-	pair = withoutNamesake(pair, blockedHost)
-	spec, err := l.checkProtectable(ctx, &v, pair, cmp.Or(blockedHost, r.To))
-	// Images that are in the way on the blocked host are no reason to refuse, because they are about to be removed.
-	if refusal, refused := errors.AsType[*ft.Refusal](err); refused && blockedHost != "" && refusal.Code == ft.RefusedDisk {
-		spec, err = l.readGuest(ctx, &v, host, g, r.Kind)
-	}
+	spec, err := l.checkProtectable(ctx, &v, pair, r.To)
 	if err != nil {
 		return wire.Protecting{}, err
 	}
@@ -118,9 +109,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if note := outsideAllowedNote(&v.Snapshot, pair, hosts.Allowed); note != "" {
 		resp.Notes = append(resp.Notes, note)
 	}
-	if blockedHost != "" {
-		resp.Notes = append(resp.Notes, fmt.Sprintf("its replica replaces that of the deleted %s on %s, whose data will be deleted", deleted.Name, blockedHost))
-	}
+	resp.Notes = append(resp.Notes, leader.NotesOnDeletedNamesakes(&v, g)...)
 	if r.Check {
 		if resp.Restart {
 			resp.Migrate, resp.Stays = l.offerMigration(ctx, &v, pair)
@@ -128,13 +117,8 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		resp.Images, resp.Shortfall = l.previewReplicas(ctx, &v, pair, r)
 		return resp, nil
 	}
-	if err := checkPlacement(&v, pair, r.To); err != nil && existing == nil && blockedHost == "" {
+	if err := checkPlacement(&v, pair, r.To); err != nil && existing == nil {
 		return resp, err
-	}
-	if blockedHost != "" {
-		if err := l.removeReplicas(ctx, &v, deleted.Pair, deleted.UUID, blockedHost); err != nil {
-			return resp, err
-		}
 	}
 	return resp, l.makePrimary(ctx, &v, resp, g, r)
 }

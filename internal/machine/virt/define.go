@@ -99,7 +99,7 @@ func (c *Client) OriginalDefinition(ctx context.Context, uuid string) (original 
 }
 
 // RestoreDefinition restores what OriginalDefinition returned: the guest's definition, whether it is transient, and its
-// autostart flag. Console passwords, the cookies of web disks and the guest's group metadata are taken from its current XML.
+// autostart flag. The name, console passwords, the cookies of web disks and the group metadata are taken from its current XML.
 // For a persistent guest, it also removes the stored copy of the definition from the live metadata.
 func (c *Client) RestoreDefinition(ctx context.Context, uuid string, original wire.OriginalDomain) error {
 	if err := c.Retitle(ctx, uuid, original.Definition); err != nil {
@@ -110,6 +110,9 @@ func (c *Client) RestoreDefinition(ctx context.Context, uuid string, original wi
 	}
 	live, err := c.guestXML(ctx, uuid, libvirt.DomainXMLSecure)
 	if err != nil {
+		return err
+	}
+	if original.Definition, err = withNameOf(original.Definition, live); err != nil {
 		return err
 	}
 	if !password.MatchString(original.Definition) { // A definition from the metadata has no passwords.

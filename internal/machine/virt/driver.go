@@ -118,6 +118,7 @@ type calls interface {
 	DomainReboot(libvirt.Domain, libvirt.DomainRebootFlagValues) error
 	DomainInterfaceAddresses(dom libvirt.Domain, source, flags uint32) ([]libvirt.DomainInterface, error)
 	DomainDestroyFlags(libvirt.Domain, libvirt.DomainDestroyFlagsValues) error
+	DomainRename(dom libvirt.Domain, name libvirt.OptString, flags uint32) (int32, error)
 	DomainUndefineFlags(libvirt.Domain, libvirt.DomainUndefineFlagsValues) error
 	DomainSnapshotCreateXML(dom libvirt.Domain, doc string, flags uint32) (libvirt.DomainSnapshot, error)
 	DomainAttachDeviceFlags(dom libvirt.Domain, device string, flags uint32) error

@@ -147,6 +147,10 @@ func (l *nativeLink) DomainDestroyFlags(dom libvirt.Domain, flags libvirt.Domain
 	return l.domain(dom, func(d *lib.Domain) error { return d.DestroyFlags(lib.DomainDestroyFlags(flags)) })
 }
 
+func (l *nativeLink) DomainRename(dom libvirt.Domain, name libvirt.OptString, flags uint32) (int32, error) {
+	return 0, l.domain(dom, func(d *lib.Domain) error { return d.Rename(name[0], flags) })
+}
+
 func (l *nativeLink) DomainUndefineFlags(dom libvirt.Domain, flags libvirt.DomainUndefineFlagsValues) error {
 	return l.domain(dom, func(d *lib.Domain) error { return d.UndefineFlags(lib.DomainUndefineFlagsValues(flags)) })
 }

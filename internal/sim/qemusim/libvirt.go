@@ -208,7 +208,14 @@ func (h *Host) RestoreDefinition(ctx context.Context, uuid string, original wire
 	if original.Transient {
 		return h.Undefine(ctx, uuid)
 	}
-	if err := h.Define(ctx, original.Definition); err != nil {
+	def, err := Read(original.Definition)
+	if err == nil {
+		err = h.on(ctx, uuid, func(d *Domain) error { def.Name = d.Definition().Name; return nil })
+	}
+	if err == nil {
+		err = h.Define(ctx, def.Doc())
+	}
+	if err != nil {
 		return err
 	}
 	return h.on(ctx, uuid, func(d *Domain) error {
@@ -379,6 +386,26 @@ func (h *Host) Quit(ctx context.Context, uuid string) error {
 		return clock.Sleep(ctx, takes)
 	}
 	return err
+}
+
+// Rename gives a guest that is shut off another name.
+func (h *Host) Rename(ctx context.Context, uuid, name string) error {
+	return h.on(ctx, uuid, func(d *Domain) error {
+		defer h.changed()
+		return h.RenameDomain(d, name)
+	})
+}
+
+// RenameDomain is like Rename. The world must be locked.
+func (h *Host) RenameDomain(d *Domain, name string) error {
+	if d.QEMU != nil || d.Saved() {
+		return errors.New("cannot rename a domain that is active or has a managed saved state")
+	}
+	if err := h.CheckName(d.Config.UUID, name); err != nil {
+		return err
+	}
+	d.Config.Name = name
+	return nil
 }
 
 // Undefine removes a definition. A running guest continues without one.

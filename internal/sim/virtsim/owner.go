@@ -126,16 +126,7 @@ func (h *Host) Redefine(uuid string) error {
 
 // Rename simulates virsh domrename.
 func (h *Host) Rename(uuid, name string) error {
-	return h.edit(uuid, func(d *qemusim.Domain) error {
-		if d.QEMU != nil || d.Saved() {
-			return errors.New("cannot rename a domain that is active or has a managed saved state")
-		}
-		if err := h.kvm.CheckName(uuid, name); err != nil {
-			return err
-		}
-		d.Config.Name = name
-		return nil
-	})
+	return h.edit(uuid, func(d *qemusim.Domain) error { return h.kvm.RenameDomain(d, name) })
 }
 
 // Reconnect simulates a new connection to libvirt. It ends the sessions with QEMU and forgets the deletion events.

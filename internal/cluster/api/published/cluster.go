@@ -46,7 +46,8 @@ type HostChange[B any] struct {
 
 // Drain says what is moved away from a host.
 type Drain struct {
-	Primaries bool `json:"primaries,omitempty" doc:"Also move the guests that run there, without stopping them. Otherwise only replicas and the members of application groups move."`
+	Primaries      bool `json:"primaries,omitempty" doc:"Also move the guests that run there, without stopping them. Otherwise only replicas and the members of application groups move."`
+	LeaveSnapshots bool `json:"leave_snapshots,omitempty" doc:"With primaries, also move guests that have libvirt snapshots, which stay behind. Otherwise such a drain is refused."`
 }
 
 // HostList has all hosts.

@@ -71,7 +71,8 @@ type Stop struct {
 
 // Switchover names the destination of a guest. It is required, because a repeated request would otherwise move the guest back.
 type Switchover struct {
-	To string `json:"to" doc:"A host, or a fault domain such as rack=r2. The host becomes the guest's preferred host."`
+	To             string `json:"to" doc:"A host, or a fault domain such as rack=r2. The host becomes the guest's preferred host."`
+	LeaveSnapshots bool   `json:"leave_snapshots,omitempty" doc:"Move the guest even if it has libvirt snapshots, which stay behind. Otherwise such a move is refused."`
 }
 
 // Failover names the host that a guest has to leave. It is required, so that a repeated request cannot cause a second failover.
@@ -83,7 +84,8 @@ type Failover struct {
 
 // Failback says how a guest returns to its preferred host.
 type Failback struct {
-	Overwrite bool `json:"overwrite,omitempty" doc:"Overwrite the guest's stale copy on that host even if it is not known to be safe to delete. A copy that may hold unique writes is never overwritten."`
+	Overwrite      bool `json:"overwrite,omitempty" doc:"Overwrite the guest's stale copy on that host even if it is not known to be safe to delete. A copy that may hold unique writes is never overwritten."`
+	LeaveSnapshots bool `json:"leave_snapshots,omitempty" doc:"Move the guest even if it has libvirt snapshots, which stay behind. Otherwise such a move is refused."`
 }
 
 // Resize has the new size of a disk. The size is absolute, so that a repeated request cannot grow the disk twice.

@@ -55,7 +55,15 @@ func (d *Driver) Create(ctx context.Context, c protect.Creation) (endpoint wire.
 			return endpoint, err
 		}
 	}
+	if err := d.AvoidKeptImages(ctx, &c); err != nil {
+		return endpoint, err
+	}
 	return d.create(ctx, c)
+}
+
+// Terminate ends a secondary's process.
+func (d *Driver) Terminate(ctx context.Context, g ft.Guest) error {
+	return d.Hypervisor.Destroy(ctx, g.UUID)
 }
 
 // create creates a new secondary, and removes it again if a step fails. It defines the domain before it creates the images, so

@@ -138,6 +138,9 @@ func (r *Replicas) build(ctx context.Context, creation protect.Creation, kept re
 		}
 	}
 	if kept.Strategy == resync.Copy {
+		if err := r.AvoidKeptImages(ctx, &creation); err != nil {
+			return endpoint, err
+		}
 		if err := r.flatten(&creation); err != nil {
 			return endpoint, err
 		}

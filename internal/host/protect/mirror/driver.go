@@ -167,6 +167,14 @@ func (d *Driver) Promote(ctx context.Context, ref wire.SecondaryRef, g ft.Guest,
 	return replicas.takeOver(ctx, ref, g, d.dialMap)
 }
 
+// Terminate ends a replica's process cleanly, so that the guest can still be started from its images.
+func (d *Driver) Terminate(ctx context.Context, g ft.Guest) error {
+	if err := d.Replicas.prepareEnd(ctx, g); err != nil {
+		return err
+	}
+	return d.Replicas.flushAndEndProcess(ctx, g)
+}
+
 // Remove deletes a replica and the media that were fetched for it.
 func (d *Driver) Remove(ctx context.Context, ref wire.SecondaryRef, g ft.Guest) error {
 	replicas := d.Replicas

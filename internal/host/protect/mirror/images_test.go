@@ -47,12 +47,11 @@ func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
 		change  func(*protecttest.Host)
 		replica bool // the change is made there, and nothing crashes
 		again   bool // the guest gets a disk with that path on its new host
-		refused bool // an image is in the way of a new replica
 	}{
 		"added to the definition":    {change: add},
 		"replaced in the definition": {change: replace},
 		"attached before the crash":  {change: func(h *protecttest.Host) { h.Attach(protecttest.GuestUUID, only, 2) }},
-		"its path is used again":     {change: add, again: true, refused: true},
+		"its path is used again":     {change: add, again: true},
 		"added to the replica":       {change: add, replica: true},
 		"replaced in the replica":    {change: replace, replica: true},
 	} {
@@ -93,11 +92,11 @@ func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
 							}
 						}
 					}
-					if (err != nil) != (tt.refused && then == "protect") {
+					if err != nil {
 						t.Errorf("%s: %v", then, err)
 					}
 					unused, _ := protect.Unused(t.Context(), old, only.Image)
-					if !unused || strings.Contains(strings.Join(old.Calls, " "), only.Image) || !slices.Equal(told, []string{only.Image}) {
+					if !unused || strings.Contains(strings.Join(old.Calls, " "), only.Image) || !slices.Equal(slices.Compact(told), []string{only.Image}) {
 						t.Errorf("left alone: %v, reported %v, after %v", unused, told, old.Calls)
 					}
 				})
@@ -151,7 +150,7 @@ func TestAnOldImageOutsideTheDefinitionIsReplacedUnlessItWasWritten(t *testing.T
 			o := protecttest.MirrorOrder("", "p")
 			o.Pair.Primary.Host = "x"
 			_, err := w.Execute(t.Context(), t, o, false)
-			if kept := !slices.Contains(old.Calls, "delete "+image); kept != written || (err != nil) != written {
+			if kept := !slices.Contains(old.Calls, "delete "+image); kept != written || err != nil {
 				t.Errorf("written %v: got %v, after %v", written, err, old.Calls)
 			}
 		})
@@ -392,15 +391,14 @@ func (r replicated) restartBoth() {
 }
 
 // The image that was swapped out may be the backing file of the other one, so neither is touched.
-func TestAGuestWhoseReplicaWasGivenAnotherImageIsProtectedElsewhere(t *testing.T) {
+func TestAGuestWhoseReplicaWasGivenAnotherImageGetsANewOne(t *testing.T) {
 	onReplicated(t, protecttest.MirrorShapes["one disk"], nil, func(r replicated) {
 		swapImage(r.x)
 		r.restartBoth()
-		_, err := r.Execute(r.t.Context(), r.t, protecttest.MirrorOrder("", "x"), false)
-		if no, is := errors.AsType[*ft.Refusal](err); !is || no.Code != ft.RefusedClash || !strings.Contains(no.Detail, protecttest.WebImage) {
-			r.t.Errorf("got %v, want a refusal that names the image", err)
+		r.order("", "x")
+		if image := r.x.Dom().Config.Disks[0].Image; image != "/images/web-u-1.qcow2" || !r.x.Images[protecttest.WebImage] {
+			r.t.Errorf("the replica has %s, and its host %v; want a new image beside the old ones", image, r.x.Images)
 		}
-		r.order("", "y")
 		wantForeignUntouched(r.t, r.x)
 	})
 }

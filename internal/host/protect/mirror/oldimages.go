@@ -43,8 +43,12 @@ func (r *Replicas) reuseOrRemove(ctx context.Context, req wire.CreateSecondary, 
 	evidence := resync.Evidence{Request: req, Old: g, Unfit: !fit, OtherDisks: !slices.EqualFunc(own, disks, sameImage), CannotCompare: r.Agent == nil}
 	evidence.Findings = r.examineClaims(ctx, evidence, own, dial)
 	decision = resync.Decide(evidence)
-	if err := r.checkSnapshotsSurvive(ctx, g, decision, slices.Concat(own, liveOnly), disks); err != nil {
+	points, err := r.Hypervisor.LibvirtSnapshots(ctx, g.UUID)
+	if err != nil {
 		return decision, err
+	}
+	if points.IsLayered() && !decision.Strategy.CatchesUp() { // Images with a backing file can be neither compared nor overwritten.
+		decision.Strategy = resync.Copy
 	}
 	if err := r.checkKeepsEarlier(ctx, req, g, decision, own); err != nil {
 		return decision, err
@@ -63,41 +67,6 @@ func (r *Replicas) reuseOrRemove(ctx context.Context, req wire.CreateSecondary, 
 		}
 	}
 	return decision, err
-}
-
-// checkSnapshotsSurvive refuses a new replica that could not reuse the images of a former primary g with snapshots. Such images are
-// never deleted and would still block the paths of the new disks, so removing g would lose its definition and its list of
-// snapshots for nothing. own has the disks of g, and disks those of the new replica.
-func (r *Replicas) checkSnapshotsSurvive(ctx context.Context, g ft.Guest, decision resync.Decision, own, disks []ft.DiskSpec) error {
-	if g.Pair.State() != ft.FormerPrimary {
-		return nil
-	}
-	if suits, err := r.suitsSnapshots(ctx, g, decision, own); err != nil || suits {
-		return err
-	}
-	for _, disk := range disks {
-		exists, err := r.Hypervisor.HasImage(ctx, disk.Image)
-		if err != nil {
-			return err
-		}
-		if exists {
-			return protect.Refuse(ft.RefusedClash, "the old copy of %s on %s has snapshots and cannot be updated; move or delete %s there", g.Name, r.Host, disk.Image)
-		}
-	}
-	return nil
-}
-
-// suitsSnapshots reports whether a decision can be executed despite the snapshots of g, including those that libvirt does not list.
-func (r *Replicas) suitsSnapshots(ctx context.Context, g ft.Guest, decision resync.Decision, own []ft.DiskSpec) (bool, error) {
-	points, err := r.Hypervisor.LibvirtSnapshots(ctx, g.UUID)
-	if err != nil || !decision.SuitsSnapshots(points) {
-		return false, err
-	}
-	if decision.Strategy != resync.Copy && decision.Strategy != resync.Overwrite {
-		return true, nil
-	}
-	image, err := protect.ImageWithSnapshots(ctx, r.Hypervisor, own)
-	return image == "", err
 }
 
 // imagesFit reports whether a replica with the definition def could be built from own, the images that belong to the old
