@@ -31,8 +31,8 @@ const (
 	gcPercent = 400
 )
 
-// prepare writes the configuration of each host: its addresses, certificate and rack.
-func prepare(dir string, hosts int) error {
+// prepare writes the configuration of each host: its addresses, certificate and rack. Each rack has perRack hosts.
+func prepare(dir string, hosts, perRack int) error {
 	ca, err := apitest.NewCA(dir)
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ socket = %q
 ca = %q
 cert = %q
 key = %q
-`, name, i/hostsPerRack, hostName(0), hostName(1), hostName(2), address(0), address(1), address(2), filepath.Join(dir, name),
+`, name, i/perRack, hostName(0), hostName(1), hostName(2), address(0), address(1), address(2), filepath.Join(dir, name),
 			address(i), address(i), socket(dir, i), ca.File(), cert, priv)
 		if err := os.WriteFile(filepath.Join(dir, name+".toml"), []byte(text), 0o600); err != nil {
 			return err
@@ -140,16 +140,10 @@ func serve(ctx context.Context, dir string, from, n, hosts int) error {
 // newAgent creates the agent of host i and its guests. One third of the guests are primaries, one third are secondaries of
 // primaries in the previous rack, and one third are unpaired.
 func newAgent(dir string, i, hosts int, sim *virtsim.Cluster, key []byte, net *agent.Network, log zerolog.Logger) (*agent.Agent, error) {
-	path := filepath.Join(dir, string(hostName(i))+".toml")
-	text, err := os.ReadFile(path)
+	cfg, err := configOf(dir, i)
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := config.Parse(path, text)
-	if err != nil {
-		return nil, err
-	}
-	cfg.Promotion.Programs = filepath.Join(dir, "promote.d")
 	h := sim.Add(hostName(i), ft.NodeFacts{Hypervisor: "in memory"})
 	h.SetAddress(address(i))
 	demand := ft.Resources{CPU: 2, MemoryMiB: 4096, DiskGiB: 40, NICMbps: 200}
@@ -173,6 +167,21 @@ func newAgent(dir string, i, hosts int, sim *virtsim.Cluster, key []byte, net *a
 	return agent.New(agent.Options{
 		Config: cfg, Hypervisor: h, Keys: [][]byte{key}, Version: "scale", Epoch: epoch, Root: fstest.MapFS{}, Log: log, Net: net,
 	})
+}
+
+// configOf reads the configuration that prepare has written for host i.
+func configOf(dir string, i int) (*config.Config, error) {
+	path := filepath.Join(dir, string(hostName(i))+".toml")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := config.Parse(path, text)
+	if err != nil {
+		return nil, err
+	}
+	cfg.Promotion.Programs = filepath.Join(dir, "promote.d")
+	return cfg, nil
 }
 
 // loopbackOf returns the network of host i, which uses the real loopback interface. Each host connects from its own address,

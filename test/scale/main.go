@@ -89,7 +89,7 @@ func measure(ctx context.Context, out io.Writer, hosts int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if err := prepare(dir, hosts); err != nil {
+	if err := prepare(dir, hosts, hostsPerRack); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)

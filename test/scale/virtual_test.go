@@ -93,7 +93,7 @@ func TestNewLeaderIsFollowed(t *testing.T) {
 	profile := profiler(t)
 	synctest.Test(t, func(t *testing.T) {
 		dir, hosts := memoryDir(t), *size
-		if err := prepare(dir, hosts); err != nil {
+		if err := prepare(dir, hosts, hostsPerRack); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { time.Sleep(3 * time.Minute) }) // the last probes and idle connections outlive Run
