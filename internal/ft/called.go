@@ -1,9 +1,6 @@
 package ft
 
-import (
-	"cmp"
-	"slices"
-)
+import "cmp"
 
 // A protected guest has two names. Its pair name is the key in the cluster state, and its libvirt name is the one that
 // operators know. They differ if the guest was renamed, or if its name has characters that a pair name cannot have. The methods
@@ -45,8 +42,13 @@ func (s *Snapshot) Called(pair string) string {
 
 // Called returns the name that messages use for the named pair. It returns its argument if the status has no such pair.
 func (s *Status) Called(pair string) string {
-	if i := slices.IndexFunc(s.Pairs, func(l PairStatus) bool { return l.Name == pair }); i >= 0 {
-		return s.Pairs[i].Called()
+	if pair == "" { // Most events and many conditions name no pair.
+		return ""
+	}
+	for i := range s.Pairs {
+		if s.Pairs[i].Name == pair {
+			return s.Pairs[i].Called()
+		}
 	}
 	return pair
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sort"
+	"strings"
 	"time"
 
 	"ftagent/internal/base/enum"
@@ -231,7 +233,7 @@ func FailoverRecordOf(all []FailoverRecord, pair string) FailoverRecord {
 // FailoverRecordIndex returns the position at which a pair's record is, or would be inserted, and whether it was found. The
 // records must be sorted by pair.
 func FailoverRecordIndex(all []FailoverRecord, pair string) (int, bool) {
-	return slices.BinarySearchFunc(all, pair, func(w FailoverRecord, name string) int { return cmp.Compare(w.Pair, name) })
+	return sort.Find(len(all), func(i int) int { return strings.Compare(pair, all[i].Pair) }) // slices.BinarySearchFunc would copy each record.
 }
 
 // Stale reports whether a primary with the given generation on host is superseded, because another host has taken over the

@@ -1,6 +1,10 @@
 package ft
 
-import "time"
+import (
+	"sort"
+	"strings"
+	"time"
+)
 
 // View is what the leader currently knows about the cluster, combined from the latest report of each host. It is immutable and
 // sorted by name, and it records the age of its parts. Old or missing information must never be taken to mean that nothing is
@@ -44,10 +48,8 @@ type PairView struct {
 
 // ProtectedPair returns the view's information about a COLO pair or a mirrored guest, or nil.
 func (v *View) ProtectedPair(pair string) *PairView {
-	for i := range v.Protected {
-		if v.Protected[i].Pair == pair {
-			return &v.Protected[i]
-		}
+	if i, found := sort.Find(len(v.Protected), func(i int) int { return strings.Compare(pair, v.Protected[i].Pair) }); found {
+		return &v.Protected[i]
 	}
 	return nil
 }
@@ -89,10 +91,8 @@ type HostView struct {
 
 // Host returns the part of the view for a host, or nil.
 func (v *View) Host(id HostID) *HostView {
-	for i := range v.Hosts {
-		if v.Hosts[i].Host == id {
-			return &v.Hosts[i]
-		}
+	if i, found := sort.Find(len(v.Hosts), func(i int) int { return strings.Compare(string(id), string(v.Hosts[i].Host)) }); found {
+		return &v.Hosts[i]
 	}
 	return nil
 }

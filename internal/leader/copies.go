@@ -24,17 +24,22 @@ func (d *decision) recordCopies() {
 	}
 	e := ledger.Entry{Kind: ledger.EntryObserved}
 	for _, record := range d.state.Ledger.Ownership {
-		sighted := append(sightings(d.ownerships().copies[record.UUID]), d.removedCopies(record)...)
+		removed := d.removedCopies(record)
+		if len(removed) == 0 && listsSameCopies(record, d.ownerships().guest(record.UUID, record.Pair)) {
+			continue
+		}
+		sighted := append(sightings(d.ownerships().copies[record.UUID]), removed...)
 		next, _ := record.Observe(sighted) // on an error, Observe returns the record unchanged
-		if next.HighestGeneration != record.HighestGeneration || !slices.Equal(next.Copies, record.Copies) {
+		if !listsSameCopies(record, next) {
 			e.Sighted = append(e.Sighted, ledger.Sighted{UUID: record.UUID, Sightings: sighted})
 		}
 	}
 	for _, pairView := range d.view.Protected {
-		records := d.record(pairView.Pair)
-		_, stored := d.state.Ledger.StoredGuest(records.UUID)
-		switch {
-		case stored, records.UUID != records.ownership.UUID:
+		if _, stored := d.state.Ledger.StoredGuest(d.state.Ledger.FailoverRecord(pairView.Pair).UUID); stored {
+			continue
+		}
+		switch records := d.record(pairView.Pair); {
+		case records.UUID != records.ownership.UUID:
 		case records.Host != records.ownership.PrimaryHost && isReporting(d.view.Host(records.Host)) && isReporting(d.view.Host(records.ownership.PrimaryHost)):
 			d.propose(ledger.ExportPrimaryHost(records.ownership))
 		case d.mayStore(records):
@@ -47,6 +52,11 @@ func (d *decision) recordCopies() {
 	if len(e.Imported) > 0 {
 		d.propose(ledger.Entry{Kind: e.Kind, Imported: e.Imported[:min(len(e.Imported), copiesMax)]})
 	}
+}
+
+// listsSameCopies reports whether two records of a guest agree in everything that a sighting can change.
+func listsSameCopies(a, b ownership.Guest) bool {
+	return a.HighestGeneration == b.HighestGeneration && slices.Equal(a.Copies, b.Copies)
 }
 
 // removedCopies returns an empty sighting, which means "no copy here", for each host that confirms that its stale copy of a

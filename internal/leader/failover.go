@@ -82,6 +82,9 @@ func (d *decision) advanceFailovers() {
 			d.requestProbe(a, lastProbed)
 			d.recordUnwatched(a)
 			d.endForgottenStart(a)
+			if a.isKnownToServe() { // This holds for nearly all guests, and a verdict is expensive.
+				continue
+			}
 			verdict := a.verdict()
 			d.recordWaiting(a, verdict)
 			hasBegun := d.beginOrOfferFailover(verdict, a.record)
@@ -98,6 +101,14 @@ func (d *decision) advanceFailovers() {
 			d.beginOrOfferFailover(a.verdict(), a.record)
 		}
 	}
+}
+
+// isKnownToServe reports whether a guest runs on a host that is in contact, so that no failover can be due or imminent.
+func (a *Assessment) isKnownToServe() bool {
+	if a.isReplicatedPair() || !a.activeOnLiveHost() || a.target == nil {
+		return false
+	}
+	return !a.hostIsUnreachable() && !a.lacksRecentReport() && !a.startWasWithdrawn()
 }
 
 // trackMajority records in State.MajoritySince since when this leader has had an uninterrupted majority. The time for which a host has

@@ -1,8 +1,9 @@
 package leader
 
 import (
-	"cmp"
 	"slices"
+	"sort"
+	"strings"
 
 	"ftagent/internal/ft"
 )
@@ -18,7 +19,7 @@ func (d *decision) pairOfRun(name string) *ft.Pair {
 // pairNow returns a pair as it is in the current view, or nil if the view does not have it.
 func (d *decision) pairNow(name string) *ft.Pair {
 	pairs := d.view.Snapshot.Pairs
-	i, found := slices.BinarySearchFunc(pairs, name, func(p ft.Pair, name string) int { return cmp.Compare(p.Name, name) })
+	i, found := sort.Find(len(pairs), func(i int) int { return strings.Compare(name, pairs[i].Name) })
 	if !found {
 		return nil
 	}
@@ -26,11 +27,12 @@ func (d *decision) pairNow(name string) *ft.Pair {
 }
 
 func hostByName(v *ft.View, id ft.HostID) *ft.Host {
-	i := slices.IndexFunc(v.Snapshot.Hosts, func(h ft.Host) bool { return h.Name == id })
-	if i < 0 {
-		return nil
+	for i := range v.Snapshot.Hosts {
+		if v.Snapshot.Hosts[i].Name == id {
+			return &v.Snapshot.Hosts[i]
+		}
 	}
-	return &v.Snapshot.Hosts[i]
+	return nil
 }
 
 func domainOf(v *ft.View, id ft.HostID, at ft.Level) ft.Domain {

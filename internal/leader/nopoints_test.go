@@ -11,8 +11,8 @@ import (
 
 func TestAGuestWithoutPointsSaysWhy(t *testing.T) {
 	report := wire.ArchiveReport{Guests: map[string]ft.Archived{"old": {Points: 3}}, Names: []string{"db"}}
-	view := &ft.View{Protected: []ft.PairView{{Pair: "db"}, {Pair: "web"}, {Pair: "san"}}}
-	view.Protected[2].Protection.Shared = true
+	view := &ft.View{Protected: []ft.PairView{{Pair: "db"}, {Pair: "san"}, {Pair: "web"}}}
+	view.Protected[1].Protection.Shared = true
 	mirrored := func(name, uuid string) ft.GuestStatus {
 		return ft.GuestStatus{Name: name, Pair: name, UUID: uuid, Kind: "mirror"}
 	}

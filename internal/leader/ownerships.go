@@ -1,7 +1,7 @@
 package leader
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 	"time"
 
@@ -20,6 +20,7 @@ type ownerships struct {
 	copies map[string][]reportedInstance // by UUID, the domains with the metadata of a mirrored or COLO guest
 	guests map[string]ownership.Guest    // by UUID, a cache of the ownership records
 	pairs  map[string][]reportedInstance // by name, the instances of pairs of every kind
+	stale  []staleCopy                   // see staleCopies
 }
 
 // pairOwnership combines the ledger's two records of a protected guest: the failover record, which is stored under the pair's
@@ -31,7 +32,11 @@ type pairOwnership struct {
 
 // newOwnerships indexes the reported domains that have pair metadata, by UUID and by pair.
 func newOwnerships(l *ledger.Ledger, hosts []ft.HostView) *ownerships {
-	c := &ownerships{ledger: l, hosts: hosts, copies: map[string][]reportedInstance{}, guests: map[string]ownership.Guest{}, pairs: map[string][]reportedInstance{}}
+	size := len(l.FailoverRecords)
+	c := &ownerships{
+		ledger: l, hosts: hosts, copies: make(map[string][]reportedInstance, size),
+		guests: make(map[string]ownership.Guest, size), pairs: make(map[string][]reportedInstance, size),
+	}
 	domains := domainsWithMetadata(hosts)
 	for _, domain := range domains {
 		if isCopy(*domain.guest) {
@@ -39,10 +44,19 @@ func newOwnerships(l *ledger.Ledger, hosts []ft.HostView) *ownerships {
 		}
 	}
 	for _, d := range domains {
-		if name := c.pairOf(reportedInstance{d.host, *d.guest}); name != "" {
+		s := reportedInstance{d.host, *d.guest}
+		name := c.pairOf(s)
+		if name != "" {
 			addInstance(c.pairs, name, d)
 		}
+		if !isCopy(s.guest) {
+			continue
+		}
+		if record := c.guestOf(s); s.staleIn(record) || s.storedState().Outdated() {
+			c.stale = append(c.stale, staleCopy{s, record, name != ""})
+		}
 	}
+	slices.SortStableFunc(c.stale, func(a, b staleCopy) int { return cmp.Compare(a.guest.UUID, b.guest.UUID) })
 	return c
 }
 
@@ -196,15 +210,8 @@ type staleCopy struct {
 
 // staleCopies returns all reported stale copies, ordered by UUID and host. They include replicas that have declared themselves
 // outdated, which the ledger may not know yet.
-func (c *ownerships) staleCopies() (all []staleCopy) {
-	for _, uuid := range slices.Sorted(maps.Keys(c.copies)) {
-		for _, s := range c.copies[uuid] {
-			if record := c.guestOf(s); s.staleIn(record) || s.storedState().Outdated() {
-				all = append(all, staleCopy{s, record, c.pairOf(s) != ""})
-			}
-		}
-	}
-	return all
+func (c *ownerships) staleCopies() []staleCopy {
+	return slices.Clone(c.stale)
 }
 
 // staleIn reports whether the ownership record rules this copy out: it is a superseded primary, or a replica that must not

@@ -311,10 +311,10 @@ func (s reportedInstance) startedStaleText() string {
 // another host. No agent requests a lease for such a domain, so nothing else would stop it.
 func missingMetadataAlarms(index *ownerships) (all []ft.Alarm) {
 	for s := range allDomains(&ft.View{Hosts: index.hosts}) {
-		copies := index.copies[s.guest.UUID]
 		if s.guest.Pair != nil || s.guest.State != ft.GuestRunning {
 			continue
 		}
+		copies := index.copies[s.guest.UUID]
 		if !isReporting(s.host) || len(copies) == 0 {
 			continue
 		}

@@ -39,6 +39,13 @@ func Parse[T ~uint8](n Names, enumName string, text []byte, v *T) error {
 // Decode sets v from a JSON string that another program has written. That program may be newer, so an unrecognised name is not
 // an error and sets v to unknown. A JSON null leaves v unchanged.
 func Decode[T ~uint8](n Names, b []byte, v *T, unknown T) error {
+	// A report has hundreds of names, and nearly all are known and need no decoder.
+	if len(b) >= 2 && b[0] == '"' {
+		if i := slices.Index(n, string(b[1:len(b)-1])); i >= 0 {
+			*v = T(i)
+			return nil
+		}
+	}
 	var text *string
 	if err := json.Unmarshal(b, &text); err != nil || text == nil {
 		return err

@@ -49,7 +49,7 @@ func decodeLenient(r *http.Request, v any) error {
 	if r.URL.Path == reportsPath || realPattern(r.URL.Path) == tasksPath {
 		limit = reportMax
 	}
-	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))
+	d := jsonv1.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))
 	err := d.Decode(v)
 	if err == nil {
 		if _, more := d.Token(); !errors.Is(more, io.EOF) {

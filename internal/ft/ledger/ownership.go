@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 
 	"ftagent/internal/ft"
@@ -49,7 +50,7 @@ func (l *Ledger) StoredGuest(uuid string) (ownership.Guest, bool) {
 }
 
 func (l *Ledger) ownershipIndex(uuid string) (int, bool) {
-	return slices.BinarySearchFunc(l.Ownership, uuid, func(g ownership.Guest, uuid string) int { return strings.Compare(g.UUID, uuid) })
+	return sort.Find(len(l.Ownership), func(i int) int { return strings.Compare(uuid, l.Ownership[i].UUID) })
 }
 
 // storeGuests adds or replaces ownership records. No guest may appear twice among the arguments.
