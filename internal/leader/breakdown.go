@@ -14,15 +14,15 @@ import (
 // applies. The permission needs no entry in the ledger, the replicated cluster state, because the guest may crash at any time anyway.
 
 // MayTerminate reports whether a host may terminate the process of its guest, which it has reported as broken down.
-func (s State) MayTerminate(now time.Time, v *ft.View, guest ft.LeaseHolder) bool {
-	host := v.Host(guest.Host)
+func (s State) MayTerminate(now time.Time, hosts *ft.View, view func() *ft.View, guest ft.LeaseHolder) bool {
+	host := hosts.Host(guest.Host)
 	if !isReporting(host) {
 		return false
 	}
 	if g := host.Guest(guest.UUID); g == nil || g.Breakdown == ft.BreakdownNone {
 		return false
 	}
-	a := (&decision{now: now, state: s, view: v}).assess(guest.Pair)
+	a := (&decision{now: now, state: s, view: view()}).assess(guest.Pair)
 	return a.primaryActive() && a.primary.host.Host == guest.Host && a.checkTermination() == nil
 }
 

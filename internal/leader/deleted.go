@@ -36,6 +36,11 @@ func wasDeleted(l *ledger.Ledger, v *ft.View, record ft.FailoverRecord) bool {
 	return (primaryHost == nil || primaryHost.Guest(record.UUID) == nil) && activeOn(v, record.UUID, isOldPrimary) == ""
 }
 
+// isDeleted reports whether a guest was deleted and has no move in progress. It reads only the hosts of the view.
+func isDeleted(l *ledger.Ledger, run *ft.Run, v *ft.View, record ft.FailoverRecord) bool {
+	return wasDeleted(l, v, record) && secondaryMoveInProgress(run, record.Pair) == nil
+}
+
 // replicasOf returns the reported replicas of a guest. A copy that has been started as a guest is not included.
 func replicasOf(v *ft.View, uuid string) (all []reportedInstance) {
 	for i := range v.Hosts {
@@ -50,8 +55,9 @@ func replicasOf(v *ft.View, uuid string) (all []reportedInstance) {
 // the pairs until the move has ended.
 func (in Inputs) setDeletedApart(v *ft.View) {
 	gone := map[string]bool{}
+	committed := in.ledger()
 	for _, record := range in.Records {
-		if !wasDeleted(in.ledger(), v, record) || secondaryMoveInProgress(in.Run, record.Pair) != nil {
+		if !isDeleted(committed, in.Run, v, record) {
 			continue
 		}
 		nameIsReused := hasInstance(ft.PairByName(v.Snapshot.Pairs, record.Pair))
@@ -66,7 +72,7 @@ func (in Inputs) setDeletedApart(v *ft.View) {
 		g.AllowedHosts = record.Hosts.Allowed
 		for _, s := range replicasOf(v, record.UUID) {
 			g.Name = s.guest.Name
-			if !s.mayHaveOwnWrites(in.ledger()) { // otherwise it is listed as a stale copy, which does not expire
+			if !s.mayHaveOwnWrites(committed) { // otherwise it is listed as a stale copy, which does not expire
 				g.Replicas = append(g.Replicas, s.host.Host)
 				g.DataGiB = max(g.DataGiB, s.dataGiB())
 			}

@@ -25,7 +25,7 @@ type Claim struct {
 	wire.LeaseRequest
 	now    time.Time
 	ledger *ledger.Ledger
-	view   func() *ft.View
+	view   func() *ft.View // needs only the result of BuildHosts
 	guest  ownership.Guest
 	record ft.FailoverRecord // the record under the pair's name; it may belong to another guest of that name
 }
@@ -33,8 +33,8 @@ type Claim struct {
 // errTakeoverOpen tells a host to repeat its request, because the outcome of a takeover is still open.
 var errTakeoverOpen = &ft.Fault{Code: ft.FaultUnavailable, Text: "the guest is being moved to another host, or started there", Hint: "ask again"}
 
-// NewClaim looks up the guest of a lease request by its UUID. Building a view is expensive, so view is called only when needed,
-// and not for the usual request from a guest's primary host.
+// NewClaim looks up the guest of a lease request by its UUID. view is not called for the usual request from a guest's primary
+// host.
 func NewClaim(now time.Time, l *ledger.Ledger, q wire.LeaseRequest, view func() *ft.View) Claim {
 	holder := q.Instance
 	record, stored := l.StoredGuest(holder.UUID)
@@ -162,7 +162,7 @@ func (c Claim) mayRetire() bool {
 	if !c.ledger.HasLeft(c.record, c.Instance.Host) { // an administrator may have moved the guest there
 		return false
 	}
-	if deleted := v.DeletedPair(record.Pair); deleted != nil && deleted.UUID == record.UUID { // a deleted guest will never be seen to serve
+	if c.record.UUID == record.UUID && isDeleted(c.ledger, c.ledger.Run, v, c.record) { // a deleted guest will never be seen to serve
 		return true
 	}
 	primaryHost := v.Host(record.PrimaryHost)

@@ -55,18 +55,20 @@ func (d *decision) hasProposals() bool {
 
 // WouldResync reports whether a replica would be resynced in place at once if it were outdated now. This requires that its
 // guest is protected, and that no failover, plan, maintenance or host failure is in progress.
-func (s State) WouldResync(now time.Time, v *ft.View, replica ft.LeaseHolder) bool {
-	guest, run := v.ProtectedPair(replica.Pair), s.Ledger.Run
-	switch {
-	case guest == nil || guest.Protection.State != ft.ProtectionProtected:
-		return false
+func (s State) WouldResync(now time.Time, view func() *ft.View, replica ft.LeaseHolder) bool {
+	switch run := s.Ledger.Run; {
 	case s.Ledger.FailoverRecord(replica.Pair).FailoverInProgress(), s.HasPendingRepairs():
 		return false
 	case run != nil && run.Outcome == ft.RunRunning, !s.Ledger.Controls.Maintenance.Over():
 		return false
 	case s.HoldReason != "", s.Braking(now) != "":
 		return false
-	case slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return h.State == ft.StateSuspect }):
+	}
+	v := view()
+	if guest := v.ProtectedPair(replica.Pair); guest == nil || guest.Protection.State != ft.ProtectionProtected {
+		return false
+	}
+	if slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return h.State == ft.StateSuspect }) {
 		return false
 	}
 	isOpen := whyClosed(hostByName(v, replica.Host), replica.Host) == ""

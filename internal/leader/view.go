@@ -75,13 +75,47 @@ type Received struct {
 // host keeps the guests of its last report, because a missing report does not mean that the host is empty. The result is sorted
 // by name, and does not depend on the order of the inputs.
 func BuildView(in Inputs) ft.View {
-	v := ft.View{
+	v, reports, overdueHosts := in.viewOfHosts()
+	v.Alarms = append(v.Alarms, missingLabelAlarms(v.Snapshot.Hosts, in.Policy)...)
+	index := newOwnerships(in.ledger(), v.Hosts)
+	v.UniqueCopies = index.uniqueCopies()
+	pairs, protected, alarms := buildPairs(in, index)
+	if len(overdueHosts) == 0 {
+		pairs = withUnreportedPairs(in, pairs, v.Hosts)
+	}
+	pinSets(pairs, in.Controls.Maintenance)
+	v.Snapshot.Pairs, v.Protected = pairs, protected
+	v.Alarms = append(v.Alarms, alarms...)
+	in.setDeletedApart(&v)
+	recordNamesakes(&v)
+	applyAllowedHosts(&v, in.Records)
+	countImages(&v)
+	in.recordUse(&v, reports)
+	v.Snapshot.Groups, alarms = groupsOf(v.Hosts, in.Unset)
+	v.Alarms = append(v.Alarms, alarms...)
+	v.Snapshot.Rules, alarms = rulesOf(in.Rules, v.Snapshot.Pairs)
+	v.Alarms = append(v.Alarms, alarms...)
+	slices.SortStableFunc(v.Alarms, func(a, b ft.Alarm) int {
+		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Pair, b.Pair))
+	})
+	return v
+}
+
+// BuildHosts returns a view that has the hosts with their reports, but no pairs. Its cost does not depend on the number of guests.
+func BuildHosts(in Inputs) ft.View {
+	v, _, _ := in.viewOfHosts()
+	return v
+}
+
+// viewOfHosts returns the result of BuildHosts, the reports by host, and the hosts whose reports are overdue.
+func (in Inputs) viewOfHosts() (v ft.View, reports map[ft.HostID]Received, overdueHosts []string) {
+	v = ft.View{
 		Leadership: in.Leadership,
 		Snapshot:   ft.Snapshot{Version: ft.SnapshotVersion, Policy: in.Policy},
 		Alarms:     slices.Clone(in.Alarms),
 		Majority:   in.Majority,
 	}
-	reports := make(map[ft.HostID]Received, len(in.Reports))
+	reports = make(map[ft.HostID]Received, len(in.Reports))
 	for _, r := range in.Reports {
 		reports[r.Report.Availability.Host] = r
 	}
@@ -92,7 +126,6 @@ func BuildView(in Inputs) ft.View {
 	members := slices.DeleteFunc(slices.Clone(in.Members), func(m ft.Member) bool { return in.omitsForgottenHost(m, reports[m.Host]) })
 	slices.SortFunc(members, func(a, b ft.Member) int { return cmp.Compare(a.Host, b.Host) })
 
-	var overdueHosts []string
 	for _, m := range members {
 		h, hv := hostOf(m, avail[m.Host], reports[m.Host], in.Now)
 		// A host that was fenced (powered off) counts as dead at once.
@@ -123,29 +156,7 @@ func BuildView(in Inputs) ft.View {
 	slices.SortFunc(overdueHosts, text.CompareNatural)
 	v.Unsettled = whyUnsettled(in, overdueHosts)
 	v.StepDownReason = in.whyStepDown(v.Hosts, reports)
-	v.Alarms = append(v.Alarms, missingLabelAlarms(v.Snapshot.Hosts, in.Policy)...)
-	index := newOwnerships(in.ledger(), v.Hosts)
-	v.UniqueCopies = index.uniqueCopies()
-	pairs, protected, alarms := buildPairs(in, index)
-	if len(overdueHosts) == 0 {
-		pairs = withUnreportedPairs(in, pairs, v.Hosts)
-	}
-	pinSets(pairs, in.Controls.Maintenance)
-	v.Snapshot.Pairs, v.Protected = pairs, protected
-	v.Alarms = append(v.Alarms, alarms...)
-	in.setDeletedApart(&v)
-	recordNamesakes(&v)
-	applyAllowedHosts(&v, in.Records)
-	countImages(&v)
-	in.recordUse(&v, reports)
-	v.Snapshot.Groups, alarms = groupsOf(v.Hosts, in.Unset)
-	v.Alarms = append(v.Alarms, alarms...)
-	v.Snapshot.Rules, alarms = rulesOf(in.Rules, v.Snapshot.Pairs)
-	v.Alarms = append(v.Alarms, alarms...)
-	slices.SortStableFunc(v.Alarms, func(a, b ft.Alarm) int {
-		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Pair, b.Pair))
-	})
-	return v
+	return v, reports, overdueHosts
 }
 
 // hostAlarms returns the alarms about one host, and whether its report is overdue, so that plans must wait for it.

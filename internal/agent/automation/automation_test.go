@@ -50,7 +50,7 @@ func withFakeLeader(t *testing.T, test func(ctx context.Context, t *testing.T, f
 			Pairs:  []ft.PairStatus{{Name: "web", Mechanism: ft.MechanismMirror}},
 			Guests: []ft.GuestStatus{{Name: "web", UUID: "u-1", Pair: "web", Host: "host-b", State: ft.ServiceRunning, Archived: []ft.Archived{{Archive: "far"}, {Archive: "near"}}}},
 		}}
-		s := &Service{Cluster: f, Operations: operation.NewService(f, zerolog.Nop())}
+		s := &Service{Cluster: f, ReadOnlyStatus: f.Status, Operations: operation.NewService(f, zerolog.Nop())}
 		s.Operations.Cluster = f
 		go func() { _ = s.Operations.Run(t.Context()) }()
 		synctest.Wait()

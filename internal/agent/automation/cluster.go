@@ -17,7 +17,7 @@ import (
 
 // GetCluster implements published.Service.
 func (s *Service) GetCluster(ctx context.Context, _ struct{}) (published.Cluster, error) {
-	status, err := s.Cluster.Status(ctx)
+	status, err := s.ReadOnlyStatus(ctx)
 	if err != nil {
 		return published.Cluster{}, err
 	}
@@ -40,7 +40,7 @@ func (s *Service) GetCluster(ctx context.Context, _ struct{}) (published.Cluster
 
 // ListHosts implements published.Service.
 func (s *Service) ListHosts(ctx context.Context, _ struct{}) (published.HostList, error) {
-	status, err := s.Cluster.Status(ctx)
+	status, err := s.ReadOnlyStatus(ctx)
 	list := published.HostList{Hosts: []published.Host{}}
 	for i := range status.Hosts {
 		list.Hosts = append(list.Hosts, hostOf(&status, &status.Hosts[i]))
@@ -80,7 +80,7 @@ func hostOf(status *ft.Status, h *ft.HostStatus) published.Host {
 // ListEvents implements published.Service.
 func (s *Service) ListEvents(ctx context.Context, r published.EventsRequest) (published.EventList, error) {
 	list := published.EventList{Events: []published.Event{}}
-	status, err := s.Cluster.Status(ctx)
+	status, err := s.ReadOnlyStatus(ctx)
 	if err != nil {
 		return list, err
 	}

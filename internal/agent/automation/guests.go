@@ -13,7 +13,7 @@ import (
 
 // ListGuests implements published.Service.
 func (s *Service) ListGuests(ctx context.Context, _ struct{}) (published.GuestList, error) {
-	status, err := s.Cluster.Status(ctx)
+	status, err := s.ReadOnlyStatus(ctx)
 	pairs := status.PairsByName()
 	list := published.GuestList{Guests: []published.Guest{}}
 	for i := range status.Guests {
@@ -25,9 +25,13 @@ func (s *Service) ListGuests(ctx context.Context, _ struct{}) (published.GuestLi
 
 // GetGuest implements published.Service.
 func (s *Service) GetGuest(ctx context.Context, r published.GuestRequest) (published.Guest, error) {
-	status, g, err := s.findGuest(ctx, r.Guest)
+	status, err := s.ReadOnlyStatus(ctx)
 	if err != nil {
 		return published.Guest{}, err
+	}
+	g, err := operation.FindGuest(&status, r.Guest)
+	if err != nil {
+		return published.Guest{}, faultOf(err)
 	}
 	return guestOf(&status, &g, operation.PairOf(status, g.Pair)), nil
 }

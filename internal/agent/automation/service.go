@@ -2,7 +2,12 @@
 // as ftctl does. See DESIGN.md.
 package automation
 
-import "ftagent/internal/operation"
+import (
+	"context"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/operation"
+)
 
 // Service implements published.Service.
 type Service struct {
@@ -10,4 +15,6 @@ type Service struct {
 	// before the first request arrives.
 	Cluster    operation.Cluster
 	Operations *operation.Service
+	// ReadOnlyStatus returns a status that concurrent requests share.
+	ReadOnlyStatus func(context.Context) (ft.Status, error)
 }

@@ -53,6 +53,10 @@ func callDirectly[A any](ctx context.Context, d Direct, pattern string, method f
 	case err != nil:
 		return answer, cmp.Or(ctx.Err(), errorOf(toFault(err)))
 	}
+	// A status is built for each request, and is too large to be copied at each poll.
+	if _, isStatus := any(result).(ft.Status); isStatus {
+		return result, nil
+	}
 	// Callers modify their answers, and a result may share memory with the ledger.
 	if snapshot, isSnapshot := any(result).(ft.Snapshot); isSnapshot {
 		return answer, json.Unmarshal(snapshot.Canonical(), &answer)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/config"
@@ -165,7 +166,7 @@ func New(o Options) *Controller {
 	l.release = o.Release
 	l.Core = NewCore(CoreOptions{
 		Host: l.Host, Raft: l.Voter, Agents: o.Hosts, Settings: l.settings,
-		Inputs: l.gossipInputs, Decide: leader.Step, PowerOff: l.fenceHost, Silent: o.Silent, Committed: l.countEntry, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
+		Inputs: l.gossipInputs, Decide: leader.Step, Status: l.userStatus, PowerOff: l.fenceHost, Silent: o.Silent, Committed: l.countEntry, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
 		Go:  func(ctx context.Context, request func(context.Context)) { l.requests.Go(func() { request(ctx) }) },
 		Log: log("leader"), Verify: o.Hosts.Verify, SetGroup: o.Hosts.SetGroup, GiveWay: l.Voter.GiveWay,
 	})
@@ -214,6 +215,7 @@ func (l *Controller) lead(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		var woken, ledgerChanged bool
+		var notBefore time.Time
 		select {
 		case <-ctx.Done():
 			return nil
@@ -224,6 +226,9 @@ func (l *Controller) lead(ctx context.Context) error {
 		case <-l.Gossip.Changed():
 		case <-tick.C:
 		}
+		// One step answers all the signals that have arrived.
+		take(l.wake)
+		ledgerChanged = take(l.Voter.Changed()) || ledgerChanged
 		if l.followRaft(ctx) && !l.Recovering.Load() { // No step may run during a recovery. See recordRecovery.
 			if !woken { // Wake is mostly called for a report, which does not change the membership.
 				l.RecordMembers(l.Gossip.Members())
@@ -231,13 +236,14 @@ func (l *Controller) lead(ctx context.Context) error {
 			l.align(ctx, l.Term())
 			l.adoptSettings()
 			if err := l.deciding.Acquire(ctx, 1); err == nil { // It fails only if ctx has ended.
-				l.Step(ctx, ledgerChanged)
+				notBefore = l.Step(ctx, ledgerChanged)
 				l.deciding.Release(1)
 			}
 		} else if ledgerChanged {
 			l.requestNewSettings()
 		}
 		l.signalWatchers()
+		_ = clock.Sleep(ctx, time.Until(notBefore)) // The next round checks ctx.
 	}
 }
 

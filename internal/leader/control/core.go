@@ -48,6 +48,8 @@ type CoreOptions struct {
 	Inputs func() leader.Inputs
 	// Decide is leader.Step, or a test's replacement for it.
 	Decide func(time.Time, leader.State, ft.View) (leader.State, []leader.Action)
+	// Status builds the cluster's status from a view and the ledger, for SharedStatus.
+	Status func(ft.View, ledger.Ledger) ft.Status
 	// PowerOff fences a host, and returns the name of the device that powered it off.
 	PowerOff func(ctx context.Context, h ft.HostID) (by string, err error)
 	// Silent reports whether a host's kernel fails to answer a connection attempt. An error means that the probe was
@@ -84,6 +86,9 @@ type Core struct {
 
 	o   CoreOptions
 	log zerolog.Logger
+
+	lastView   lastResult[leader.Inputs, ft.View]
+	lastStatus lastResult[statusInputs, ft.Status]
 
 	mu          sync.Mutex
 	term        ft.Term   // term is the Raft term in which this host leads, or 0 if it does not lead. It is set by Begin.
@@ -218,12 +223,14 @@ func (c *Core) Inputs() leader.Inputs {
 	in.Leadership = ft.Leadership{Leader: c.o.Host, Term: c.term}
 	in.Leads = c.termBeganAt
 	in.MembersSince = c.members.observe(in.Members, in.Now)
-	in.Reports = slices.Collect(maps.Values(c.reports))
+	for _, host := range slices.Sorted(maps.Keys(c.reports)) { // The order lets two inputs be compared.
+		in.Reports = append(in.Reports, c.reports[host])
+	}
 	return in
 }
 
-// View builds a view of the cluster.
-func (c *Core) View() ft.View { return leader.BuildView(c.Inputs()) }
+// buildView builds a view as of this moment, for a decision that depends on the ages of the reports.
+func (c *Core) buildView() ft.View { return leader.BuildView(c.Inputs()) }
 
 // RecordMembers records which hosts are alive, even while nothing asks for a view. Otherwise the next view would treat all
 // hosts as having just appeared, and planning would wait for the membership to become stable.

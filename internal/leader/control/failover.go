@@ -93,7 +93,7 @@ func (c *Core) Judge(pair string) (Judgement, error) { return c.JudgeTo(pair, ""
 
 // JudgeTo assesses a failover of a pair to its secondary on the host to. If to is empty, it chooses the best secondary.
 func (c *Core) JudgeTo(pair string, to ft.HostID) (judgement Judgement, err error) {
-	judgement.View = c.View()
+	judgement.View = c.buildView()
 	v := &judgement.View
 	deleted := v.DeletedPair(pair) != nil
 	if ft.PairByName(v.Snapshot.Pairs, pair) == nil && !deleted {

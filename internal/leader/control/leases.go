@@ -30,9 +30,13 @@ func (c *Core) Grant(ctx context.Context, request wire.LeaseRequest) (wire.Lease
 	if !c.Leading() {
 		return wire.LeaseAnswer{}, ErrNotLeading
 	}
-	// A view is expensive, so it is built only if the decision needs one.
-	view := sync.OnceValue(func() *ft.View { return new(c.View()) })
-	readClaim := func() leader.Claim { return leader.NewClaim(c.o.Now(), new(c.o.Raft.Ledger()), request, view) }
+	// After a failure many guests ask at once, and few of the answers need more than the hosts' reports.
+	hosts := sync.OnceValue(func() *ft.View { return new(leader.BuildHosts(c.Inputs())) })
+	view := sync.OnceValue(func() *ft.View {
+		v, _ := c.SharedView()
+		return &v
+	})
+	readClaim := func() leader.Claim { return leader.NewClaim(c.o.Now(), new(c.o.Raft.Ledger()), request, hosts) }
 	claim := readClaim()
 	decision, entries, err := claim.Decide()
 	if len(entries) > 0 {
@@ -57,9 +61,9 @@ func (c *Core) Grant(ctx context.Context, request wire.LeaseRequest) (wire.Lease
 		answer = wire.MarkStartAnswer(answer)
 		answer.Stalled = claim.Stalled()
 		answer.Fenced = claim.Fenced()
-		answer.Resyncs = newest.WouldResync(c.o.Now(), view(), claim.Instance)
+		answer.Resyncs = newest.WouldResync(c.o.Now(), view, claim.Instance)
 		answer.NotYet = cmp.Or(newest.NotYet(claim.Instance.Pair), claim.Rival(), c.awaitsRecoveryInstance(claim.Instance.UUID))
-		answer.Terminate = newest.MayTerminate(c.o.Now(), view(), claim.Instance)
+		answer.Terminate = newest.MayTerminate(c.o.Now(), hosts(), view, claim.Instance)
 		answer.Automatic = newest.Automatic(c.o.Now())
 	}
 	return answer, nil

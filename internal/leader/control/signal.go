@@ -12,3 +12,13 @@ func (s signal) kick() {
 	default:
 	}
 }
+
+// take receives a pending signal without blocking, and reports whether there was one.
+func take(signals <-chan struct{}) bool {
+	select {
+	case <-signals:
+		return true
+	default:
+		return false
+	}
+}

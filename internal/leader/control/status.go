@@ -40,6 +40,16 @@ func (b API) Status(context.Context) (ft.Status, error) {
 	return l.userStatus(l.View(), l.Voter.Ledger()), nil
 }
 
+// ReadOnlyStatus is like Status, but the result is shared with other requests, and must not be modified.
+func (b API) ReadOnlyStatus(context.Context) (ft.Status, error) {
+	l, err := b.leading()
+	if err != nil {
+		return ft.Status{}, err
+	}
+	status, _ := l.SharedStatus()
+	return status, nil
+}
+
 // status builds the cluster's status from a view and the ledger. The commands, the web UI, the notifications and the metrics
 // all use its result, so they cannot disagree.
 func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
@@ -129,7 +139,7 @@ func (b API) Run(_ context.Context, id string) (wire.RunView, error) {
 // runView returns a run together with the progress of its orders, as the hosts that execute them have reported it.
 func (l *Controller) runView(run *ft.Run) wire.RunView {
 	progress := wire.RunView{Run: *run, Orders: []ft.OrderStatus{}}
-	v := l.View()
+	v, _ := l.SharedView()
 	progress.Held = l.holdReason(&v)
 	progress.RepairedUntil = leader.RepairedUntil(run, l.settings(), v.Snapshot, time.Now())
 	for i, m := range run.Plan.Moves {

@@ -28,8 +28,9 @@ const (
 )
 
 // Step runs one step of the leader if one is due: it builds a view, calls leader.Step, and executes the resulting actions.
-// ledgerChanged is true if the ledger has changed since the last call.
-func (c *Core) Step(ctx context.Context, ledgerChanged bool) {
+// ledgerChanged is true if the ledger has changed since the last call. The caller should not call Step again before the
+// returned time.
+func (c *Core) Step(ctx context.Context, ledgerChanged bool) (notBefore time.Time) {
 	c.beginFences(ctx)
 	committed := c.o.Raft.Ledger()
 	c.mu.Lock()
@@ -46,13 +47,14 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) {
 		interval = leader.StepEvery
 	}
 	if !hasNews && !hasWorkUnderWay(committed) && c.o.Now().Sub(c.lastStepAt) < interval {
-		return
+		return time.Time{}
 	}
 	c.lastStepAt = c.o.Now()
 	if confirmed {
 		c.state = c.state.Confirmed()
 	}
-	view := c.View()
+	in := c.Inputs()
+	view := leader.BuildView(in)
 	// If this leader has a majority but cannot be reached for requests, another voter should lead.
 	if view.StepDownReason != "" {
 		c.o.GiveWay(view.StepDownReason)
@@ -76,6 +78,7 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) {
 		next = c.state.Interrupted(next)
 	}
 	c.state = next
+	return in.Now.Add(leader.Pace(in.Reports))
 }
 
 // hasWorkUnderWay reports whether the ledger has work that is waiting for the next report: a running plan, a failover (during which

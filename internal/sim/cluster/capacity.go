@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
@@ -76,9 +77,13 @@ func (s *Sim) waitsForMemory(g *guest) bool {
 
 // statusOf returns what ftctl status shows about the guests in a leader's view.
 func (s *Sim) statusOf(l *lead, v *ft.View) ft.Status {
+	return statusAt(l.a.clock(), leader.State{Ledger: s.truth.ledger}, v)
+}
+
+func statusAt(now time.Time, state leader.State, v *ft.View) ft.Status {
 	status := fdmatrix.Status(v.Snapshot.Shown())
 	summary.AddCapacity(&status, v.Snapshot)
-	leader.Publish(&status, l.a.clock(), leader.State{Ledger: s.truth.ledger}, v)
+	leader.Publish(&status, now, state, v)
 	return status
 }
 

@@ -44,6 +44,7 @@ const (
 	checkSpins    Check = "nothing loops without waiting"
 	checkOwned    Check = "only its worker changes a guest"
 	checkLedger   Check = "the ledger says the same everywhere"
+	checkShared   Check = "a shared view or status equals a new one"
 	checkRaft     Check = "the model of raft"
 )
 

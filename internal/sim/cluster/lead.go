@@ -28,6 +28,7 @@ type lead struct {
 	reports   map[ft.HostID]ft.Report
 	lost      map[ft.HostID]time.Duration // when each unreachable host was lost
 	queued    map[string]time.Duration    // since when each pair has waited for its start slot
+	changes   int                         // counts the calls of checkSharing
 	arranging bool                        // the voters are being changed
 	given     map[string]time.Duration    // when each Raft server was told to leave
 	reigns    time.Duration               // when this leader settled
@@ -45,7 +46,7 @@ func newLead(a *agent) *lead {
 	l, settings := &lead{a: a}, a.s.o.Mutants.settings(a.s.shape.settings)
 	l.Core = control.NewCore(control.CoreOptions{
 		Host: a.name, Raft: &leaderRaft{l: l}, Agents: agents{l}, Settings: func() leader.Settings { return settings },
-		Inputs: a.gossiped, Decide: l.decide, PowerOff: a.fence, Now: a.clock, Wake: l.wake, Log: a.log(),
+		Inputs: a.gossiped, Decide: l.decide, Status: l.status, PowerOff: a.fence, Now: a.clock, Wake: l.wake, Log: a.log(),
 		Silent: peers{a}.KernelSilent, Verify: a.verify, GiveWay: func(string) { a.voter.GiveWay() },
 		Committed: func(ledger.Entry, *ft.Run) {}, DiskFull: func() string { return "" },
 		Go: func(ctx context.Context, request func(context.Context)) { a.run(ctx, "request", request) },
@@ -155,7 +156,8 @@ func (a *agent) gossiped() leader.Inputs {
 
 // take gives the leader a host's report.
 func (l *lead) take(r ft.Report) error {
-	err := l.AcceptReport(r)
+	var err error
+	l.checkSharing(func() { err = l.AcceptReport(r) })
 	if err == nil {
 		l.reports[r.Availability.Host] = r
 		l.a.s.host(r.Availability.Host).dog.promised = r.ResetAfter > 0

@@ -1,0 +1,75 @@
+package control
+
+import (
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+)
+
+// This file lets requests that arrive together share one view and one status, each of which takes time in proportion to the
+// size of the cluster. A result is reused only if all of its inputs except the clock are unchanged, so it never rests on older
+// reports or an older ledger than a new one would. Steps, the decisions on leases, and failovers build their own views.
+
+// lastResult holds the latest result of an expensive function.
+type lastResult[In, Out any] struct {
+	mu      sync.Mutex
+	inputs  In
+	output  Out
+	builtAt time.Time
+}
+
+// get returns the last result if it was built from equal inputs at most maxAge ago, and otherwise calls build. It also returns
+// the time at which the result was built. The comparison is cheap, because unchanged inputs share their memory.
+func (r *lastResult[In, Out]) get(now time.Time, maxAge time.Duration, inputs In, build func() Out) (Out, time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now.Sub(r.builtAt).Abs() > maxAge || !reflect.DeepEqual(r.inputs, inputs) {
+		r.inputs, r.output, r.builtAt = inputs, build(), now
+	}
+	return r.output, r.builtAt
+}
+
+// withoutClock returns the inputs without the times that differ at every call.
+func withoutClock(in leader.Inputs) leader.Inputs {
+	in.Now = time.Time{}
+	in.Members = slices.Clone(in.Members)
+	for i := range in.Members {
+		if in.Members[i].State == ft.StateAlive {
+			in.Members[i].LastSeen = time.Time{}
+		}
+	}
+	return in
+}
+
+// View returns a view of the cluster with the latest reports. The caller may change the elements of its lists, but nothing to
+// which those refer.
+func (c *Core) View() ft.View {
+	v, _ := c.SharedView()
+	v.Hosts, v.Protected, v.Alarms = slices.Clone(v.Hosts), slices.Clone(v.Protected), slices.Clone(v.Alarms)
+	v.Snapshot.Hosts, v.Snapshot.Pairs = slices.Clone(v.Snapshot.Hosts), slices.Clone(v.Snapshot.Pairs)
+	return v
+}
+
+// SharedView returns a view that must not be modified, and the time as of which it was built.
+func (c *Core) SharedView() (ft.View, time.Time) {
+	in := c.Inputs()
+	return c.lastView.get(in.Now, leader.Pace(in.Reports), withoutClock(in), func() ft.View { return leader.BuildView(in) })
+}
+
+// statusInputs are the inputs of CoreOptions.Status, without the clock.
+type statusInputs struct {
+	View  leader.Inputs
+	State leader.State
+}
+
+// SharedStatus returns a status that must not be modified, and the time as of which it was built.
+func (c *Core) SharedStatus() (ft.Status, time.Time) {
+	in, state := c.Inputs(), c.stateWith(c.o.Raft.Ledger())
+	inputs := statusInputs{withoutClock(in), state}
+	inputs.State.Settings.Failover.HasFence = nil // Functions cannot be compared.
+	return c.lastStatus.get(in.Now, leader.Pace(in.Reports), inputs, func() ft.Status { return c.o.Status(leader.BuildView(in), state.Ledger) })
+}
