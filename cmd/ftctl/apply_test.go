@@ -13,8 +13,12 @@ func (a *agent) Configuration(context.Context) (wire.Configuration, error) {
 		Settings: ft.ClusterSettings{"protect.replicas": "2"},
 		Rules:    ft.StandingRules{{Pattern: "db-*", Replicas: 2, WaitS: 300}},
 		Guests: []wire.ConfiguredGuest{
-			{Name: "shop", UUID: "1", Pair: "shop", Kind: ft.MechanismMirror, Replicas: 2, Priority: 10, Hosts: ft.GuestHosts{Preferred: "host-a"}},
+			{Name: "shop", UUID: "1", Pair: "shop", Kind: ft.MechanismMirror, Replicas: 2, Priority: 10, Hosts: ft.GuestHosts{Preferred: "host-a"}, Settings: &ft.PairSettings{}},
 			{Name: "db-test", UUID: "2", Exempt: true},
 		},
 	}, nil
+}
+
+func (a *agent) ChangeGuests(_ context.Context, r wire.GuestChanges) (wire.GuestsChanged, error) {
+	return wire.GuestsChanged{Results: make([]wire.GuestChanged, len(r.Guests))}, nil
 }

@@ -76,7 +76,8 @@ func (a *Agent) answerArchive(ctx context.Context, conn *stream.Conn, name strin
 		return nil
 	}
 	if pass := request.Pass; pass != nil {
-		if !allowed.Has(pass.Guest.UUID) {
+		replica, _ := a.guests.Guest(ctx, pass.Guest.UUID) // The name must not come from the archive. After an error, it is empty.
+		if !allowed.MayRead(pass.Guest.UUID, replica.Name) {
 			return fmt.Errorf("the archive %s is not allowed to back up this guest", name)
 		}
 		return a.guests.protection.ServePass(ctx, conn, name, *pass)

@@ -45,7 +45,7 @@ func CheckClusterKey(name string) error {
 	_, known := defaults().key(name)
 	switch {
 	case !known:
-		return fmt.Errorf("%q is not a setting%s", name, suggest(name, ClusterKeys()))
+		return fmt.Errorf("%q is not a setting%s", text.Shorten(name, text.SuggestionMax), suggest(name, ClusterKeys()))
 	case slices.Contains(neededWithoutLeader, name):
 		return fmt.Errorf("%s is not a cluster setting, because hosts need it without a leader; set it in ftagent.toml on every host", name)
 	case !isClusterKey(name):
@@ -70,7 +70,7 @@ func ClusterValue(name, typed string) (string, error) {
 		err = k.value.set(v)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s: %s", name, text.Unchained(err.Error()))
+		return "", fmt.Errorf("%s: %s", name, text.Unchained(text.Shorten(err.Error(), mistakeMax)))
 	}
 	value := scratch.shown(name)
 	if _, err := decodeValue(value); err != nil {

@@ -118,7 +118,7 @@ func (c *Config) keys() []key {
 		{"protect.after_delay", "For the start order of `ftctl protect --after`, a guest counts as up once its guest agent has connected, or otherwise this long after its start", duration(&c.Protect.AfterDelay, "s", time.Second, time.Hour)},
 		{"protect.after_timeout", "Longest time that a guest waits for the guests named with `ftctl protect --after`", duration(&c.Protect.AfterTimeout, "m", time.Second, time.Hour)},
 		{"protect.warn_unprotected", "Show a warning for each running guest without protection in `ftctl check`, the web UI and notifications. Such guests are counted even if this is false", boolean(&c.Protect.WarnUnprotected)},
-		{"protect.ignore", "Guests that need no protection, by their names in libvirt. They cause no warning", stringList(&c.Protect.Ignore, "list of names", func(string) error { return nil })},
+		{"protect.ignore", "Guests that need no protection, by their names in libvirt or by patterns such as `runner-*`. They cause no warning, and standing rules skip them", stringList(&c.Protect.Ignore, "list of names", func(string) error { return nil })},
 		{"protect.no_clients", "libvirt networks and bridges on which no client needs the address of a guest, such as a NAT network whose guests make only outgoing connections. A guest on such a network is protected without an address hook", stringList(&c.Protect.NoClients, "list of names", func(string) error { return nil })},
 
 		{"verify.every", "How often the leader verifies each mirrored guest against its replica. 0s disables scheduled verification", duration(&c.Verify.Every, "d", 0, 365*24*time.Hour)},

@@ -9,6 +9,9 @@ import (
 	"ftagent/internal/base/text"
 )
 
+// mistakeMax limits the characters of an error that repeats a name or a value from the input.
+const mistakeMax = 400
+
 // Mistake is one error in a file.
 type Mistake struct {
 	File string
@@ -25,7 +28,7 @@ func (m Mistake) Error() string {
 	if m.Key != "" {
 		s += ": " + m.Key
 	}
-	return s + ": " + m.Text
+	return text.Shorten(s+": "+m.Text, mistakeMax)
 }
 
 // Errors is all the mistakes in a file, sorted by line.
@@ -85,6 +88,9 @@ func sorted(e Errors) Errors {
 
 // suggest returns "; did you mean …?" for an unknown key, or an empty string if no known key is similar.
 func suggest(unknown string, known []string) string {
+	if len(unknown) > text.SuggestionMax {
+		return ""
+	}
 	_, last, _ := cutLast(unknown)
 	best, bestDistance := "", max(3, len(unknown)/3+1)
 	for _, k := range known {

@@ -40,7 +40,7 @@ func (d *decoder) decodeRule(entry string, fields map[string]toml.Primitive) ft.
 	keys := []key{
 		{"name", "", str(&r.Name, "name", ft.CheckName)},
 		{"type", "", enum(&r.Type, "affinity, anti-affinity")},
-		{"members", "", stringList(&r.Members, "list of names of guests or pairs", ft.CheckName)},
+		{"members", "", stringList(&r.Members, "list of names or patterns of guests or pairs", checkMember)},
 		{"scope", "", enum(&r.Scope, "primary, secondary, both")},
 		{"level", "", enum(&r.Level, "host, chassis, rack, pod, datacenter")},
 	}
@@ -54,6 +54,14 @@ func (d *decoder) decodeRule(entry string, fields map[string]toml.Primitive) ft.
 		d.mistakes.add(entry+".members", "it has no members")
 	}
 	return r
+}
+
+// checkMember validates the name of a rule's member, or a pattern for such names.
+func checkMember(member string) error {
+	if ft.IsPattern(member) {
+		return ft.CheckPattern(member)
+	}
+	return ft.CheckName(member)
 }
 
 // list returns the entries of a list of tables. what describes one entry, for errors.

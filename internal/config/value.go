@@ -265,8 +265,11 @@ func amount[T ~int64](p *T, usualUnit string, low, high T, parse func(string) (T
 			*p = t
 			return nil
 		}
-		// If the file has a bare number, suggest a unit.
+		// If the file has a word for zero, name the range. If it has a bare number, suggest a unit.
 		number := fmt.Sprint(v)
+		if low == 0 && isOneOf(number, "off", "false", "no", "never", "none", "disabled") {
+			return fmt.Errorf("%#v is not an amount: want %s", v, want)
+		}
 		if _, notBare := strconv.ParseFloat(number, 64); notBare != nil {
 			return err
 		}

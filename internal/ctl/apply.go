@@ -22,8 +22,11 @@ const applyLong = `Makes the cluster match a file in the format of "ftctl export
 shows the differences, and asks for confirmation before it changes anything. It requires the admin
 role. If the cluster already matches the file, nothing changes.
 
-Anything that is missing from the file is left alone. To remove a guest's protection or a rule, add
-"state: absent" to its entry. To remove a setting, write "{state: absent}" as its value.
+Anything that is missing from the file is left alone. To remove a guest's protection, a rule, a group or
+a pair, add "state: absent" to its entry. To remove a setting, write "{state: absent}" as its value.
+
+A line about a guest that does not exist yet is skipped, and so is a change that needs a host that is
+offline. The command names these lines, and --exit-code counts them as differences.
 
 The command never restarts or moves a guest. It waits until the new replicas are complete. If the
 change for one guest fails, the others are still made, and the exit code is 1.`
@@ -115,23 +118,28 @@ func (a *app) applyPlan(ctx context.Context, work *operation.Apply, goal *operat
 	if a.isDryRun {
 		predicted = work.PredictFailures(ctx)
 	}
-	result := desired.Applied{Version: 1, Changes: work.Plan.Changes, Warnings: work.Plan.Warnings, Failed: predicted}
+	result := desired.Applied{Version: 1, Changes: work.Plan.Changes, Warnings: work.Plan.Warnings, Failed: predicted, Skipped: work.Plan.Skipped}
 	a.Show(func(p *ui.Page) { p.Changes(result.Changes) })
 	work.ShowNotes(ctx)
 	for _, warning := range result.Warnings {
 		a.Warn("%s", warning)
 	}
+	skipped := a.warnOfSkipped(name, result.Skipped)
 	changes := phrase.Count(len(result.Changes), "change")
+	const differs = true
 	switch {
+	case len(result.Changes) == 0 && skipped != "" && a.isDryRun:
+		return a.printAnswer(result, differs, func(p *ui.Page) { p.Linef("nothing to do now%s", skipped) })
+	case len(result.Changes) == 0 && skipped != "":
+		return a.Result(result, "nothing to do now"+skipped)
 	case len(result.Changes) == 0:
 		return a.Result(result, "nothing to do: the cluster matches "+name)
 	case len(predicted) > 0:
 		failure := operation.ProblemsError(exit.Failed, name, predicted, ui.DryRun)
 		return cmp.Or(a.Result(result, ""), error(failure))
 	case a.isDryRun:
-		const differs = true
 		return a.printAnswer(result, differs, func(p *ui.Page) {
-			p.Linef("%s would be made", changes)
+			p.Linef("%s would be made%s", changes, skipped)
 			p.EndDryRun(a.workEstimate(ctx, work.PredictCopies(ctx)))
 		})
 	}
@@ -144,7 +152,7 @@ func (a *app) applyPlan(ctx context.Context, work *operation.Apply, goal *operat
 	result.Failed = goal.Result.Failed
 	switch {
 	case err == nil:
-		return a.Result(result, changes+" made")
+		return a.Result(result, changes+" made"+skipped)
 	case goal.Result.IsComplete:
 		return cmp.Or(a.Result(result, ""), err)
 	}
@@ -152,6 +160,21 @@ func (a *app) applyPlan(ctx context.Context, work *operation.Apply, goal *operat
 		a.Warn("%s:%d: %s", name, problem.Line, problem.Text)
 	}
 	return err
+}
+
+// warnOfSkipped names the skipped lines of a file. It returns the words that count them in the command's result, which are empty if
+// there are none.
+func (a *app) warnOfSkipped(name string, skipped []desired.Problem) string {
+	if len(skipped) == 0 {
+		return ""
+	}
+	for _, p := range skipped[:min(len(skipped), desired.ProblemsShownMax)] {
+		a.Warn("%s:%d is skipped: %s", name, p.Line, p.Text)
+	}
+	if len(skipped) > desired.ProblemsShownMax {
+		a.Warn("more lines are skipped; -o json lists them all")
+	}
+	return "; " + phrase.Count(len(skipped), "line") + " skipped"
 }
 
 // invalidFile returns the error for a file that was not applied because of problems.

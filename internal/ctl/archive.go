@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -39,15 +40,18 @@ func (a *app) archiveCommand() *cobra.Command {
 
 func (a *app) archiveInviteCommand() *cobra.Command {
 	var all bool
+	var except []string
 	var file string
 	c := &cobra.Command{
 		Use: "invite NAME [GUEST...]", Short: "Give an archive access to guests, and write its invitation",
 		Long: `Allows the archive NAME to back up the given guests, and writes an invitation file for "ftctl
 archive join". Run this command on the host that has the cluster's certificate authority (CA).
 
+A GUEST with the wildcards *, ? or [a-z] is a pattern, which also includes future guests.
+
 Anyone who has the invitation can read the disks of these guests. When a new invitation is first
 used, the archive's earlier invitations become invalid.`,
-		Example: "  ftctl archive invite far --all\n  ftctl archive invite far db web",
+		Example: "  ftctl archive invite far --all\n  ftctl archive invite far db 'web-*'\n  ftctl archive invite far --all --except 'runner-*'",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 || all == (len(args) > 1) {
 				return usage(c, "want the archive's NAME, and then either guests or --all")
@@ -56,14 +60,23 @@ used, the archive's earlier invitations become invalid.`,
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "give access to all mirrored guests, including future ones")
+	c.Flags().StringArrayVar(&except, "except", nil, "leave the guests that match this `PATTERN` out of --all and of the other patterns; may be repeated")
 	c.Flags().StringVar(&file, "out", "", "write the invitation to this `FILE` (default: NAME.invitation)")
 	a.configFlag(c)
 	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
-		uuids, err := invitedUUIDs(ctx, cl, args[0], args[1:])
+		guests := args[1:]
+		if all && len(except) > 0 {
+			guests = []string{ft.AllGuests}
+		}
+		opened, err := invitedGuests(ctx, cl, args[0], guests)
 		if err != nil {
 			return err
 		}
-		request := wire.ArchiveChange{Name: args[0], Opened: ft.OpenedGuests{All: all, UUIDs: uuids}, By: a.o.By}
+		if len(except) > 0 && len(opened.Patterns) == 0 {
+			return usage(c, "--except requires --all or a pattern")
+		}
+		opened.All, opened.Except = len(guests) == 0, except
+		request := wire.ArchiveChange{Name: args[0], Opened: opened, By: a.o.By}
 		answer := archiveChangeAnswer{Archive: request.Name, File: cmp.Or(file, request.Name+".invitation")}
 		err = a.machine().InviteArchive(request, answer.File, func() (wire.Addresses, error) {
 			if a.isDryRun {
@@ -84,30 +97,35 @@ used, the archive's earlier invitations become invalid.`,
 	})
 }
 
-// invitedUUIDs returns the UUIDs of the guests to which an invitation gives access. names may include the UUID of a deleted
+// invitedGuests returns the guests to which an invitation gives access. names may include patterns, and the UUID of a deleted
 // guest, which lets the cluster access that guest's restore points.
-func invitedUUIDs(ctx context.Context, cl Cluster, archive string, names []string) (uuids []string, err error) {
+func invitedGuests(ctx context.Context, cl Cluster, archive string, names []string) (opened ft.OpenedGuests, err error) {
 	s, err := cl.Status(ctx)
 	if err != nil {
-		return nil, err
+		return opened, err
 	}
 	for _, name := range names {
 		// The cluster has no guest with this UUID, so the guest was deleted.
 		if ft.IsUUID(name) && operation.GuestWithUUID(s, name).UUID == "" {
-			uuids = append(uuids, name)
+			opened.UUIDs = append(opened.UUIDs, name)
+			continue
+		}
+		if ft.IsPattern(name) && !slices.Contains(operation.GuestNames(s), name) {
+			opened.Patterns = append(opened.Patterns, name)
 			continue
 		}
 		pair, err := operation.LookupPair(s, name)
 		if err != nil {
-			return nil, err
+			return opened, err
 		}
 		uuid := operation.GuestOf(s, pair.Name).UUID
 		if !pair.Mechanism.Has(ft.DiskReplica) || uuid == "" {
-			return nil, exit.New(exit.Usage, pair.Called()+" is not mirrored, so it has no replica to take restore points from", "")
+			return opened, exit.New(exit.Usage, pair.Called()+" is not mirrored, so it has no replica to take restore points from", "")
 		}
-		uuids = append(uuids, uuid)
+		opened.UUIDs = append(opened.UUIDs, uuid)
 	}
-	return withEarlierReadable(ctx, cl, s, archive, uuids), nil
+	opened.UUIDs = withEarlierReadable(ctx, cl, s, archive, opened.UUIDs)
+	return opened, nil
 }
 
 // settingsFlag adds --config, the path of the archive's settings, to a command that runs on an archive.

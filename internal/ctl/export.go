@@ -9,8 +9,8 @@ import (
 )
 
 const exportLong = `Prints the cluster's configuration as YAML, for "ftctl apply": the settings that were set for the whole
-cluster, the standing rules and their exemptions, and each protected guest's number of replicas, start
-order, allowed hosts and preferred host.
+cluster, the standing rules and their exemptions, the groups, the replicated pairs, and each protected
+guest's number of replicas, start order, autostart, separation, allowed hosts and preferred host.
 
 This backs up the configuration only. It contains neither the disks and definitions of the guests, nor
 the hosts' ftagent.toml, certificates and keys.`
@@ -27,8 +27,10 @@ func (a *app) exportCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if current.Incomplete != "" {
-			a.Warn("exemptions may be missing, because %s", current.Incomplete)
+		for _, pair := range current.Pairs {
+			if !pair.IsComplete() {
+				a.Warn("the pair %s is left out, because the leader does not know both of its guests; see ftctl pairs", pair.Name)
+			}
 		}
 		export := desired.ExportOf(current)
 		if a.Format.IsJSON() {

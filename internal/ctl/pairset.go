@@ -94,7 +94,7 @@ already exists with the same guests, its settings are replaced.`,
 			if set.Migration == nil {
 				set.Migration = &ft.MigrationOptions{}
 			}
-			if err := setMigrationOption(set.Migration, name, *tuning[name]); err != nil {
+			if err := config.SetMigrationOption(set.Migration, name, *tuning[name]); err != nil {
 				return usage(c, "--%s: %v", name, err)
 			}
 		}
@@ -106,22 +106,6 @@ already exists with the same guests, its settings are replaced.`,
 		return a.sendChange(ctx, func(ctx context.Context) error { return cl.SetPair(ctx, set) }, set,
 			fmt.Sprintf("pair %s is set: %s", set.Name, instances), fmt.Sprintf("pair %s would be set: %s", set.Name, instances))
 	})
-}
-
-// setMigrationOption sets a migration option from a flag's value. It converts bandwidths and durations into the canonical form
-// that is stored in a guest's metadata.
-func setMigrationOption(o *ft.MigrationOptions, name, typed string) (err error) {
-	var value any = typed
-	switch name {
-	case "bandwidth":
-		value, err = config.ParseMiBps(typed)
-	case "downtime-max", "timeout-per-gib":
-		value, err = config.ParseDuration(typed)
-	}
-	if err == nil {
-		_, err = o.Set(name, fmt.Sprint(value))
-	}
-	return err
 }
 
 // parseInstance parses HOST/DOMAIN. Neither name may contain a slash, which libvirt does not allow in a domain's name either.

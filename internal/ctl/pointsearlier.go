@@ -115,7 +115,7 @@ func withEarlierReadable(ctx context.Context, cl Cluster, s ft.Status, archive s
 	all := slices.Clone(uuids)
 	for _, uuid := range uuids {
 		for _, earlier := range earlierUUIDs(s, archived, operation.GuestWithUUID(s, uuid).Name) {
-			if s.Archives[archiveIndex].Opened.Has(earlier) && !slices.Contains(all, earlier) {
+			if s.Archives[archiveIndex].Opened.MayRead(earlier, "") && !slices.Contains(all, earlier) {
 				all = append(all, earlier)
 			}
 		}

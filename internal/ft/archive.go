@@ -72,10 +72,20 @@ type ArchiveSpace struct {
 type OpenedGuests struct {
 	All   bool     `json:"all,omitempty"`   // every mirrored guest, including future ones
 	UUIDs []string `json:"uuids,omitempty"` // the UUIDs of the guests, if `all` is not set
+	// Patterns for the names of further guests, including future ones, if `all` is not set.
+	Patterns GuestPatterns `json:"patterns,omitempty" asn1:"optional,omitempty,tag:0"`
+	Except   GuestPatterns `json:"except,omitempty" asn1:"optional,omitempty,tag:1"` // the guests that `patterns` does not include
 }
 
-// Has reports whether the archive may read the guest with the given UUID.
-func (o OpenedGuests) Has(uuid string) bool { return o.All || slices.Contains(o.UUIDs, uuid) }
+// MayRead reports whether the archive may read the guest with the given UUID and current name. No pattern matches an empty name.
+func (o OpenedGuests) MayRead(uuid, name string) bool {
+	isMatched := name != "" && o.Patterns.Matches(name) && !o.Except.Matches(name)
+	return isMatched || o.All || slices.Contains(o.UUIDs, uuid)
+}
+
+// Has reports whether the archive can have restore points of the guest with the given UUID. If there are patterns, that can be any
+// guest, because it may have had another name. Use MayRead to grant access to a guest's disks.
+func (o OpenedGuests) Has(uuid string) bool { return len(o.Patterns) > 0 || o.MayRead(uuid, "") }
 
 // Archived summarises the restore points that one archive has of one guest.
 type Archived struct {

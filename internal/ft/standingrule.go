@@ -3,16 +3,11 @@ package ft
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 )
-
-// AllGuests is the pattern that matches every name.
-const AllGuests = "*"
 
 // The limits of standing rules.
 const (
@@ -23,7 +18,6 @@ const (
 	RuleWaitMax = 7 * 24 * time.Hour
 	// StandingRulesMax limits the number of rules, because computing the status compares each guest with each rule.
 	StandingRulesMax = 64
-	patternMax       = 200
 )
 
 // StandingRule makes the leader mirror each guest whose name matches a pattern, including guests that are defined later.
@@ -80,29 +74,8 @@ func (r StandingRule) HasSettingsOf(other StandingRule) bool {
 	return r.Pattern == other.Pattern && r.WaitS == other.WaitS && sameProtection
 }
 
-// CheckPattern returns an error unless pattern is a valid pattern for guest names.
-func CheckPattern(pattern string) error {
-	if pattern == "" || len(pattern) > patternMax {
-		return fmt.Errorf("a pattern must have 1 to %d characters", patternMax)
-	}
-	if strings.Contains(pattern, "/") || strings.ContainsFunc(pattern, unicode.IsControl) {
-		return fmt.Errorf("the pattern %q has a slash or a control character, which cannot occur in a guest name", pattern)
-	}
-	if _, err := path.Match(pattern, ""); err != nil {
-		return fmt.Errorf("the pattern %q is malformed: want a name with *, ? or [a-z]", pattern)
-	}
-	return nil
-}
-
 // Matches reports whether the rule's pattern matches the name of a guest.
 func (r StandingRule) Matches(name string) bool { return MatchesPattern(r.Pattern, name) }
-
-// MatchesPattern reports whether a pattern matches the name of a guest. The pattern must have passed CheckPattern.
-func MatchesPattern(pattern, name string) bool {
-	pattern = strings.ReplaceAll(pattern, "[!", "[^") // A shell accepts both forms, but path.Match accepts only the second.
-	matches, _ := path.Match(pattern, name)           // CheckPattern has refused a malformed pattern
-	return matches
-}
 
 var wildcards = regexp.MustCompile(`[*?]|\[[^]]*]`)
 

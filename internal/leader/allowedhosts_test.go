@@ -108,8 +108,17 @@ func TestAutomaticModeMovesAReplicaToAnAllowedHost(t *testing.T) {
 	}
 }
 
+func TestAPlacementRuleCanNameItsMembersByPattern(t *testing.T) {
+	pairs := []ft.Pair{{Name: "db-1"}, {Name: "db-2"}, {Name: "web"}}
+	rules, alarms := rulesOf([]ft.Rule{{Members: []string{"db-2", "db-*", "later-*"}}}, pairs)
+	if want := []string{"db-2", "db-1"}; len(alarms) > 0 || !slices.Equal(rules[0].Members, want) {
+		t.Errorf("got %v and the alarms %v, want the members %v", rules, alarms, want)
+	}
+}
+
 func TestWantedHosts(t *testing.T) {
-	s := ft.Snapshot{Hosts: []ft.Host{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "w", Witness: true}}}
+	inRack := func(name ft.HostID, rack string) ft.Host { return ft.Host{Name: name, Labels: ft.Labels{Rack: rack}} }
+	s := ft.Snapshot{Hosts: []ft.Host{inRack("a", "1"), inRack("b", "1"), inRack("c", "2"), {Name: "w", Witness: true}}, Policy: ft.Policy{Separation: ft.LevelRack}}
 	current := ft.GuestHosts{Allowed: ft.AllowedHosts{"a", "gone"}, Preferred: "gone"}
 	allowed := func(selectors ...string) *ft.AllowedHosts { return new(ft.AllowedHosts(selectors)) }
 	tests := []struct {
@@ -123,6 +132,7 @@ func TestWantedHosts(t *testing.T) {
 		{name: "a misspelt host", spec: wire.HostsSpec{Allowed: allowed("a", "b", "cc")}, want: `"cc" matches no host`},
 		{name: "a witness", spec: wire.HostsSpec{Allowed: allowed("a", "w")}, want: `"w" matches no host`},
 		{name: "one host", spec: wire.HostsSpec{Allowed: allowed("a")}, want: "fewer than two hosts"},
+		{name: "one rack", spec: wire.HostsSpec{Allowed: allowed("rack=1")}, want: "leave no place for a replica"},
 		{name: "a preferred host outside", spec: wire.HostsSpec{Preferred: new(ft.HostID("c"))}, want: "c is not among the allowed hosts"},
 		{name: "inherited values", spec: wire.InheritedHosts(ft.GuestHosts{Allowed: *allowed("x"), Preferred: "y"}), want: "x prefers y"},
 		{name: "a malformed inherited value", spec: wire.InheritedHosts(ft.GuestHosts{Allowed: *allowed("x y")}), want: "neither the name of a host"},

@@ -34,7 +34,7 @@ const (
 // isArchived reports whether an archive should back up a guest. The guest must be mirrored, have a local disk, and be among the
 // guests that were opened to the archive.
 func isArchived(guest *ft.GuestStatus, v *ft.View, opened ft.OpenedGuests) bool {
-	if guest.Kind != ft.MechanismMirror.String() || !opened.Has(guest.UUID) || ft.IsSelftest(guest.UUID) {
+	if guest.Kind != ft.MechanismMirror.String() || !opened.MayRead(guest.UUID, guest.Name) || ft.IsSelftest(guest.UUID) {
 		return false
 	}
 	pair := v.ProtectedPair(guest.Pair)

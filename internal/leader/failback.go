@@ -70,6 +70,7 @@ func (d *decision) failBack() {
 	if !d.view.Majority {
 		return
 	}
+	d.replaceForgottenPreferences()
 	var open []string
 	for _, record := range d.state.Ledger.FailoverRecords {
 		if record.Failback.Open() {

@@ -7,12 +7,23 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/planner"
 )
 
 // This file validates an operator's choice of a guest's allowed hosts and of its preferred host.
 
-// WantedHosts applies a request to a guest's current allowed and preferred hosts, and returns the result. guestHost is where
-// the guest is now. Only values that change are compared with the cluster, so a request can be repeated after a host has left.
+// HostsFor returns the hosts among which an operator can choose for a guest, which excludes the forgotten ones. The snapshot's
+// policy has the guest's separation. For the guests of a standing rule, guest is the zero value.
+func HostsFor(v *ft.View, controls ft.Controls, guest ft.Pair) *ft.Snapshot {
+	isForgotten := func(h ft.Host) bool { return controls.Forgot(h.Name) }
+	s := &ft.Snapshot{Hosts: slices.DeleteFunc(slices.Clone(v.Snapshot.Hosts), isForgotten)}
+	s.Policy.Separation, s.Policy.Keys = guest.Level(v.Snapshot.Policy), guest.Keys(v.Snapshot.Policy)
+	return s
+}
+
+// WantedHosts applies a request to a guest's current allowed and preferred hosts, and returns the result. s is the result of
+// HostsFor, and guestHost is where the guest is now.
+// Only values that change are compared with the cluster, so a request can be repeated after a host has left.
 func WantedHosts(s *ft.Snapshot, current ft.GuestHosts, guestHost ft.HostID, spec wire.HostsSpec) (ft.GuestHosts, error) {
 	wanted := current
 	if spec.Allowed != nil {
@@ -56,7 +67,30 @@ func CheckAllowedHosts(s *ft.Snapshot, current, wanted ft.AllowedHosts) error {
 	if hosts := permittedHosts(s, wanted); len(hosts) < 2 {
 		return badAllowedHosts(fmt.Sprintf("%q matches fewer than two hosts, so the guest could have no replica", wanted.String()), "allow at least two hosts in different fault domains")
 	}
+	if !hasPlaceForReplica(s, wanted) {
+		return &ft.Fault{
+			Code: ft.FaultRefused, NotApplied: true, Hint: "allow hosts in at least two fault domains; ftctl hosts -o wide lists their labels",
+			Text: fmt.Sprintf("the allowed hosts %q leave no place for a replica, because no two of them are in different fault domains", wanted.String()),
+		}
+	}
 	return nil
+}
+
+// hasPlaceForReplica reports whether a restriction permits two hosts in different fault domains, online or not. s is the result
+// of HostsFor.
+func hasPlaceForReplica(s *ft.Snapshot, allowed ft.AllowedHosts) bool {
+	var earlier []*ft.Host
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		if h.Witness || !allowed.Permits(h) {
+			continue
+		}
+		if slices.ContainsFunc(earlier, func(other *ft.Host) bool { return planner.AreApart(s.Policy, &ft.Pair{}, h, other) }) {
+			return true
+		}
+		earlier = append(earlier, h)
+	}
+	return false
 }
 
 // checkPreferredHost returns an error unless the preferred host exists, and the guest may run there.

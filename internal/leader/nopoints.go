@@ -65,5 +65,5 @@ func whyNoPoints(guest *ft.GuestStatus, v *ft.View) string {
 	case pair.Protection.Shared:
 		return "all its disks are on shared storage"
 	}
-	return "no invitation includes its UUID; create a new one with ftctl archive invite"
+	return "no invitation includes it; create a new one with ftctl archive invite"
 }

@@ -21,7 +21,9 @@ const doctorCommand = "ftctl doctor"
 func (c *statusBuilder) findRemedy() {
 	guest, pair := &c.guestStatus, c.pairStatus
 	inView := c.assessment.pairInView
-	switch {
+	switch noPlace := c.decision.noPlaceAdvice(inView); {
+	case noPlace != "" && guest.Recovery == "" && pair.Status != ft.PairConflict:
+		guest.Detail = noPlace
 	case guest.Recovery != "" || guest.Detail != "": // the guest already has advice
 	case pair.Status == ft.PairConflict:
 		guest.Detail = "ftagent takes no action on it until you resolve the conflict"

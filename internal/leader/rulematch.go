@@ -105,7 +105,9 @@ func (d *decision) whyLeftOut(domain reportedInstance, recorded ledger.RuleGuest
 	switch {
 	case recorded.Stage == ft.RuleExempt:
 		return "it was exempted by ftctl unprotect"
-	case slices.Contains(d.state.Settings.Ignore, domain.guest.Name):
+	case d.state.Ledger.ExemptPatterns.Matches(domain.guest.Name):
+		return "its name matches an exemption (see ftctl export)"
+	case ft.GuestPatterns(d.state.Settings.Ignore).Matches(domain.guest.Name):
 		return "it is listed in protect.ignore"
 	case domain.guest.Group != nil, domain.guest.GroupError != "":
 		return "it is a member of a group"
@@ -149,6 +151,7 @@ func (d *decision) ruleWaitsFor(m RuleMatch) string {
 // recordRules adds to each guest's status what the standing rules do about the guest.
 func (b *publisher) recordRules(guests []ft.GuestStatus) {
 	l := &b.decision.state.Ledger
+	b.status.Alarms = append(b.status.Alarms, b.decision.restrictedRuleAlarms()...)
 	matches := map[string]RuleMatch{}
 	for _, m := range b.decision.ruleMatches() {
 		matches[m.Guest.UUID] = m

@@ -12,7 +12,7 @@ import (
 
 // A placement rule, from the configuration, keeps the secondaries of several protected guests in different fault domains
 // (anti-affinity) or in the same one (affinity). Depending on its scope, it applies to their primaries instead, or to both. Its
-// members are the names of pairs.
+// members are the names of pairs, or patterns for them.
 
 // rulesOf returns the placement rules for the snapshot, with their members reduced to existing pairs. Other names cause alarms
 // instead of errors, because a rule may be written before its pairs exist.
@@ -27,10 +27,11 @@ func rulesOf(rules []ft.Rule, pairs []ft.Pair) ([]ft.Rule, []ft.Alarm) {
 				members = append(members, m)
 			} else if i := slices.IndexFunc(pairs, func(p ft.Pair) bool { return p.Called() == m }); i >= 0 && !slices.Contains(r.Members, pairs[i].Name) {
 				members = append(members, pairs[i].Name) // matched by guest name, for example for the successor of a deleted guest
-			} else {
+			} else if !ft.IsPattern(m) {
 				missing = append(missing, m)
 			}
 		}
+		members = withMatchingPairs(members, r.Members, pairs)
 		if len(missing) > 0 {
 			alarms = append(alarms, ft.Alarm{Code: ft.AlarmRule, Text: fmt.Sprintf("rule %s names guests that are not protected now: %s", r.Name, strings.Join(missing, ", "))})
 		}
@@ -40,6 +41,20 @@ func rulesOf(rules []ft.Rule, pairs []ft.Pair) ([]ft.Rule, []ft.Alarm) {
 		}
 	}
 	return out, alarms
+}
+
+// withMatchingPairs adds to a rule's members the pairs that a pattern among its entries matches.
+func withMatchingPairs(members []string, entries ft.GuestPatterns, pairs []ft.Pair) []string {
+	if !slices.ContainsFunc(entries, ft.IsPattern) {
+		return members
+	}
+	named := members
+	for i := range pairs {
+		if p := &pairs[i]; entries.Matches(p.Called()) && !slices.Contains(named, p.Name) {
+			members = append(members, p.Name)
+		}
+	}
+	return members
 }
 
 // checkRules returns a message if the move m would violate a placement rule more than before, and otherwise an empty string. It

@@ -143,7 +143,7 @@ func (w *ruleWork) followMatch(m RuleMatch) {
 // has handled.
 func (w *ruleWork) followOthers(covered map[string]bool) {
 	remembered := w.state.Ledger.RuleGuests
-	exists := map[string]bool{}
+	exists, unpaired := map[string]bool{}, w.unpairedGuests()
 	for s := range allDomains(w.view) {
 		exists[s.guest.UUID] = true
 	}
@@ -155,6 +155,8 @@ func (w *ruleWork) followOthers(covered map[string]bool) {
 		case recorded.Stage == ft.RuleExempt:
 			if dropsExemptions && !exists[uuid] {
 				w.forgetGuest(uuid)
+			} else if domain, isReported := unpaired[uuid]; isReported {
+				w.rememberExempt(recorded, domain)
 			}
 		case w.isForgotten(recorded.Host):
 			w.forgetGuest(uuid)
@@ -163,6 +165,14 @@ func (w *ruleWork) followOthers(covered map[string]bool) {
 		case isReporting(w.view.Host(recorded.Host)) && !w.isBeingUndone(uuid):
 			w.forgetGuest(uuid)
 		}
+	}
+}
+
+// rememberExempt records the name and the host of an exempt guest, if they have changed.
+func (w *ruleWork) rememberExempt(recorded ledger.RuleGuest, domain reportedInstance) {
+	if recorded.Name != domain.guest.Name || recorded.Host != domain.host.Host {
+		recorded.Name, recorded.Host = domain.guest.Name, domain.host.Host
+		w.recordGuest(domain.guest.UUID, recorded)
 	}
 }
 

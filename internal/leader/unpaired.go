@@ -95,10 +95,7 @@ const kindGroup = "group"
 // unprotectedStatuses returns the status of the guests that are in no pair or group. A guest that is defined on several hosts is listed
 // once, unless it runs on several.
 func (b *publisher) unprotectedStatuses() (all []ft.GuestStatus) {
-	ignore := map[string]bool{}
-	for _, name := range b.decision.state.Settings.Ignore {
-		ignore[name] = true
-	}
+	ignore := ft.GuestPatterns(b.decision.state.Settings.Ignore)
 	for uuid, domains := range b.byUUID { // summary.Fill sorts them
 		if b.isListed[uuid] {
 			continue
@@ -109,7 +106,7 @@ func (b *publisher) unprotectedStatuses() (all []ft.GuestStatus) {
 			if i > 0 && (!domain.isStarted() || domain.likelihood() < domains[0].likelihood()) {
 				break
 			}
-			guest := ft.GuestStatus{Name: domain.guest.Name, UUID: uuid, Host: domain.host.Host, State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone, Ignored: ignore[domain.guest.Name]}
+			guest := ft.GuestStatus{Name: domain.guest.Name, UUID: uuid, Host: domain.host.Host, State: ft.ServiceRunning, Protection: ft.ProtectionLevelNone, Ignored: ignore.Matches(domain.guest.Name)}
 			switch {
 			case !domain.guest.State.Active() && !domain.crashed():
 				guest.State = ft.ServiceOff

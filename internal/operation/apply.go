@@ -26,6 +26,8 @@ type Apply struct {
 
 	status ft.Status           // status is the status from the time of Prepare.
 	notes  map[string][]string // notes maps the UUID of each guest whose protection begins to the side effects of that.
+	// checkHeld returns an error if a newer request has taken a pair from the operation. It is nil outside an operation.
+	checkHeld func(pair string) error
 }
 
 // ApplyFile is the goal of making the cluster match a file.
@@ -34,7 +36,8 @@ type ApplyFile struct {
 	Outcome[AppliedFile]
 	Name    string           `json:"name"` // what messages call the file
 	File    string           `json:"file"`
-	Changes []desired.Change `json:"changes"` // the changes that were shown
+	Changes []desired.Change `json:"changes"`           // the changes that were shown
+	Skipped []int            `json:"skipped,omitempty"` // the lines that were shown as skipped
 }
 
 // AppliedFile is the result of an ApplyFile.
@@ -45,7 +48,7 @@ type AppliedFile struct {
 
 // Goal returns the goal of applying the file, which has the given name and content. Call Prepare first.
 func (a *Apply) Goal(name string, content []byte) *ApplyFile {
-	goal := &ApplyFile{Name: name, File: string(content), Changes: a.Plan.Changes}
+	goal := &ApplyFile{Name: name, File: string(content), Changes: a.Plan.Changes, Skipped: linesOf(a.Plan.Skipped)}
 	for _, step := range slices.Concat(a.Plan.Unprotected, a.Plan.Guests) {
 		goal.Guests = append(goal.Guests, Guest{UUID: step.Current.UUID, Name: step.Current.Name, Pair: step.Current.Pair})
 	}
@@ -65,7 +68,7 @@ func (g *ApplyFile) action() string { return actionApply }
 
 // compare returns the work that makes the cluster match the file now.
 func (g *ApplyFile) compare(ctx context.Context, j *job) (*Apply, error) {
-	work := &Apply{Runner: j.Runner, status: j.status}
+	work := &Apply{Runner: j.Runner, status: j.status, checkHeld: j.checkHeld}
 	current, err := work.configuration(ctx)
 	if err != nil {
 		return nil, err
@@ -99,6 +102,7 @@ func (g *ApplyFile) run(ctx context.Context, j *job) error {
 	if j.isResumed { // The replicas that an earlier run has requested are no difference any more, but must be waited for.
 		work.awaitRepairPlan(ctx)
 	}
+	work.failNewSkips(g.Skipped, work.Plan.Skipped)
 	err = work.Run(ctx)
 	g.Result = AppliedFile{Failed: work.Failed.Sorted(), IsComplete: err == nil}
 	if err == nil && len(work.Failed) > 0 {
@@ -121,14 +125,27 @@ func (g *ApplyFile) unconfirmed(changes []desired.Change) string {
 	return ""
 }
 
-// problemsShownMax limits the problems in an error message, because a file in another format can have one on every line.
-const problemsShownMax = 20
+func linesOf(problems desired.Problems) (lines []int) {
+	for _, p := range problems {
+		lines = append(lines, p.Line)
+	}
+	return lines
+}
+
+// failNewSkips adds the skipped lines to Failed, except for those that the operator was told about. shown must be sorted.
+func (a *Apply) failNewSkips(shown []int, skipped desired.Problems) {
+	for _, p := range skipped {
+		if _, wasShown := slices.BinarySearch(shown, p.Line); !wasShown {
+			a.Failed = append(a.Failed, p)
+		}
+	}
+}
 
 // ProblemsError returns an error with one line for each problem, followed by outcome. It has the first problem's hint.
 func ProblemsError(code int, name string, problems desired.Problems, outcome string) *exit.Error {
 	var lines []string
 	hint := ""
-	for _, p := range problems[:min(len(problems), problemsShownMax)] {
+	for _, p := range problems[:min(len(problems), desired.ProblemsShownMax)] {
 		lines = append(lines, fmt.Sprintf("%s:%d: %s", name, p.Line, p.Text))
 		hint = cmp.Or(hint, p.Hint)
 	}
@@ -148,6 +165,7 @@ func (a *Apply) Run(ctx context.Context) error {
 			return a.changeRules(ctx, slices.Concat(a.Plan.Exemptions, a.Plan.RemovedRules))
 		},
 		a.unprotectGuests, // This frees capacity for the new replicas.
+		a.changeGroupsAndPairs,
 		a.changeProtectedGuests,
 		a.changeReplicas,
 		a.finishGuests,
@@ -191,7 +209,8 @@ func (a *Apply) changeRules(ctx context.Context, steps []desired.RuleStep) error
 	for _, step := range steps {
 		step.Request.By, step.Request.Reason = a.By, a.Reason
 		_, err := a.Cluster.ChangeRules(ctx, step.Request)
-		if step.Request.Exempt != "" && err != nil { // A rule that is set later would protect the guest.
+		exempts := step.Request.Exempt != "" || step.Request.ExemptPatterns != nil
+		if exempts && err != nil { // A rule that is set later would protect the guest.
 			return unknownOutcome(ctx, err)
 		}
 		if err := a.recordFailure(ctx, step.Line, err); err != nil {
@@ -220,64 +239,40 @@ func (a *Apply) pairOf(step desired.GuestStep) ft.PairStatus {
 	return *cmp.Or(PairOf(a.status, step.Current.Pair), &ft.PairStatus{Name: step.Current.Pair})
 }
 
-// changeProtectedGuests changes the hosts of the guests that are already protected, so that their new replicas respect them.
-func (a *Apply) changeProtectedGuests(ctx context.Context) error {
-	for _, step := range a.Plan.Guests {
-		if !step.Current.IsProtected() {
-			continue
+// lineRequest is the request for one line of the file. It can be sent as a dry run.
+type lineRequest struct {
+	line int
+	send func(context.Context) error
+	// mayBeHelped is true if an earlier request may free one of its guests, which a dry run does not show.
+	mayBeHelped bool
+}
+
+// groupAndPairRequests returns the requests for the groups and the replicated pairs.
+func (a *Apply) groupAndPairRequests() (all []lineRequest) {
+	for i, step := range a.Plan.Groups {
+		send := func(ctx context.Context) error { return a.Cluster.SetGroup(ctx, step.Request) }
+		if step.Action == desired.Remove {
+			send = func(ctx context.Context) error { return a.Cluster.UnsetGroup(ctx, step.Request.Name) }
 		}
-		if err := a.changeHosts(ctx, step); err != nil {
+		all = append(all, lineRequest{step.Line, send, i > 0 && a.Plan.Groups[0].Action != desired.Add})
+	}
+	for i, step := range a.Plan.Pairs {
+		send := func(ctx context.Context) error { return a.Cluster.SetPair(ctx, step.Request) }
+		if step.Action == desired.Remove {
+			send = func(ctx context.Context) error { return a.Cluster.UnsetPair(ctx, step.Request.Name) }
+		}
+		all = append(all, lineRequest{step.Line, send, i > 0 && a.Plan.Pairs[0].Action == desired.Remove})
+	}
+	return all
+}
+
+func (a *Apply) changeGroupsAndPairs(ctx context.Context) error {
+	for _, request := range a.groupAndPairRequests() {
+		if err := a.recordFailure(ctx, request.line, request.send(ctx)); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func (a *Apply) changeHosts(ctx context.Context, step desired.GuestStep) error {
-	if step.Hosts == (wire.HostsSpec{}) {
-		return nil
-	}
-	resp, err := a.Cluster.ChangeProtection(ctx, wire.ProtectRequest{Guest: step.Current.Name, Hosts: step.Hosts, By: a.By})
-	if resp.Note != "" {
-		a.Note(step.Current.Name, resp.Note)
-	}
-	return a.recordFailure(ctx, step.Entry.Line, err)
-}
-
-// finishGuests changes the start orders, which can name only guests that are protected. It compares the file with the cluster
-// again, because a rule or an earlier protection may have given a newly protected guest other values.
-func (a *Apply) finishGuests(ctx context.Context) error {
-	if len(a.Plan.Guests) == 0 {
-		return nil
-	}
-	current, err := a.configuration(ctx)
-	if err != nil {
-		return err
-	}
-	remaining, problems := desired.Compare(a.File, current, hostsOf(a.status))
-	if len(problems) > 0 { // A guest was deleted or renamed in the meantime.
-		a.Failed = append(a.Failed, problems...)
-		return nil
-	}
-	for _, step := range remaining.Guests {
-		if !step.Current.IsProtected() {
-			continue
-		}
-		if err := cmp.Or(a.changeHosts(ctx, step), a.changeStart(ctx, step)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (a *Apply) changeStart(ctx context.Context, step desired.GuestStep) error {
-	if step.Start == (wire.StartSpec{}) {
-		return nil
-	}
-	_, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.Protecting, error) {
-		return a.Cluster.Protect(ctx, wire.ProtectRequest{Guest: step.Current.Name, Start: step.Start, By: a.By})
-	})
-	return a.recordFailure(ctx, cmp.Or(step.Entry.After.Line, step.Entry.Line), err)
 }
 
 // configuration returns the cluster's configuration. It retries during a change of leader.

@@ -24,6 +24,7 @@ type check struct {
 	line int
 	// placesReplica is true if the result depends on the placement policy and on the free capacity.
 	placesReplica bool
+	mayBeHelped   bool // mayBeHelped is as in lineRequest.
 	// run returns remarks about the change, and the error that the real request would get.
 	run func(ctx context.Context) (notes []string, err error)
 	// guest is the UUID of the guest that the remarks are about. If it is empty, they are warnings about the whole file.
@@ -41,7 +42,11 @@ func (a *Apply) Prepare(ctx context.Context, current wire.Configuration) (proble
 	if err := a.checkMayCopy(ctx); err != nil {
 		return nil, err
 	}
-	checks := slices.Concat(a.settingChecks(), a.ruleChecks(), a.guestChecks())
+	guestChecks, err := a.protectedGuestChecks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	checks := slices.Concat(a.settingChecks(), a.ruleChecks(), a.replicaChecks(), guestChecks, checksOf(a.groupAndPairRequests()))
 	notes := make([][]string, len(checks))
 	errs := make([]error, len(checks))
 	inParallel(len(checks), func(i int) { notes[i], errs[i] = checks[i].run(api.DryRun(ctx)) })
@@ -54,7 +59,7 @@ func (a *Apply) Prepare(ctx context.Context, current wire.Configuration) (proble
 		switch problem, isAboutLine := problemOf(c.line, errs[i]); {
 		case !isAboutLine:
 			return nil, errs[i]
-		case problem.IsRefusal && c.placesReplica && a.changesPlacement():
+		case c.mayBeHelped, problem.IsRefusal && c.placesReplica && a.changesPlacement():
 			a.Plan.Warnings = append(a.Plan.Warnings, fmt.Sprintf("line %d fails unless the other changes help; %s", c.line, problem.Text))
 		default:
 			problems = append(problems, problem)
@@ -84,14 +89,17 @@ func problemOf(line int, err error) (_ desired.Problem, isAboutLine bool) {
 // changesPlacement reports whether the plan changes the placement policy or frees capacity. A dry run then cannot tell whether
 // a new replica will find a host.
 func (a *Apply) changesPlacement() bool {
-	isPolicy := func(c desired.Change) bool { return c.Type == "setting" && strings.HasPrefix(c.Name, "policy.") }
 	freesCapacity := len(a.Plan.Unprotected) > 0 || slices.ContainsFunc(a.Plan.Guests, desired.GuestStep.RemovesReplicas)
-	return freesCapacity || slices.ContainsFunc(a.Plan.Changes, isPolicy)
+	return freesCapacity || a.changesPolicy()
+}
+
+func (a *Apply) changesPolicy() bool {
+	return slices.ContainsFunc(a.Plan.Changes, func(c desired.Change) bool { return c.Type == "setting" && strings.HasPrefix(c.Name, "policy.") })
 }
 
 // checkMayCopy returns an error if the plan protects a guest, but a pause or another plan would keep it without a replica.
 func (a *Apply) checkMayCopy(ctx context.Context) error {
-	if slices.ContainsFunc(a.Plan.Guests, func(step desired.GuestStep) bool { return !step.Current.IsProtected() }) {
+	if a.protectsNewGuests() {
 		return a.MayStart(ctx, "")
 	}
 	return nil
@@ -109,7 +117,7 @@ func (a *Apply) settingChecks() []check {
 
 func (a *Apply) ruleChecks() (all []check) {
 	for _, step := range slices.Concat(a.Plan.Exemptions, a.Plan.RemovedRules, a.Plan.SetRules) {
-		all = append(all, check{line: step.Line, run: func(ctx context.Context) ([]string, error) {
+		all = append(all, check{line: step.Line, placesReplica: step.Request.Set != nil && a.changesPolicy(), run: func(ctx context.Context) ([]string, error) {
 			resp, err := a.Cluster.ChangeRules(ctx, step.Request)
 			return a.noteUnlistedMatches(resp), err
 		}})
@@ -121,7 +129,8 @@ func (a *Apply) ruleChecks() (all []check) {
 func (a *Apply) noteUnlistedMatches(preview wire.RuleChanged) []string {
 	var names []string
 	for _, g := range preview.Guests {
-		if !slices.ContainsFunc(a.Plan.Changes, func(c desired.Change) bool { return c.Type != "rule" && c.Name == g.Guest }) {
+		isListed := slices.ContainsFunc(a.Plan.Changes, func(c desired.Change) bool { return c.Type != "rule" && c.Name == g.Guest })
+		if !isListed && !a.Plan.ExemptPatterns.Matches(g.Guest) {
 			names = append(names, g.Guest)
 		}
 	}
@@ -131,7 +140,33 @@ func (a *Apply) noteUnlistedMatches(preview wire.RuleChanged) []string {
 	return []string{fmt.Sprintf("%v also matches %s, which the file does not list", preview.Rule, phrase.SomeOf(names))}
 }
 
-func (a *Apply) guestChecks() (all []check) {
+func checksOf(requests []lineRequest) (all []check) {
+	for _, request := range requests {
+		run := func(ctx context.Context) ([]string, error) { return nil, request.send(ctx) }
+		all = append(all, check{line: request.line, mayBeHelped: request.mayBeHelped, run: run})
+	}
+	return all
+}
+
+// protectedGuestChecks returns the checks for changeProtectedGuests. It sends the dry run of the request in bulk itself.
+func (a *Apply) protectedGuestChecks(ctx context.Context) ([]check, error) {
+	steps := protectedSteps(a.Plan)
+	for i := range steps {
+		steps[i].Hosts = checkedHosts(steps[i])
+		steps[i].Start.After = nil // Compare has validated these guests, which may not be protected yet.
+	}
+	all := checksOf(a.metadataRequests(steps))
+	results, err := a.sendInBulk(api.DryRun(ctx), steps)
+	changesPolicy := a.changesPolicy()
+	for _, result := range results {
+		run := func(context.Context) ([]string, error) { return nil, result.err }
+		all = append(all, check{line: result.line, placesReplica: changesPolicy, run: run})
+	}
+	return all, err
+}
+
+// replicaChecks returns the checks of the requests that begin or end a protection, or change a number of replicas.
+func (a *Apply) replicaChecks() (all []check) {
 	add := func(line int, request func(context.Context) error) {
 		all = append(all, check{line: line, run: func(ctx context.Context) ([]string, error) { return nil, request(ctx) }})
 	}
@@ -147,19 +182,6 @@ func (a *Apply) guestChecks() (all []check) {
 			run := func(ctx context.Context) ([]string, error) { return a.checkProtection(ctx, step) }
 			all = append(all, check{line: entry.Line, placesReplica: true, guest: step.Current.UUID, run: run})
 			continue
-		}
-		if hosts := checkedHosts(step); hosts != (wire.HostsSpec{}) {
-			add(cmp.Or(entry.AllowedHosts.Line, entry.PreferredHost.Line, entry.NoClients.Line), func(ctx context.Context) error {
-				_, err := a.Cluster.ChangeProtection(ctx, wire.ProtectRequest{Guest: step.Current.Name, Hosts: hosts})
-				return err
-			})
-		}
-		if step.Start != (wire.StartSpec{}) { // Compare has validated the guests in Start.After, which may not be protected yet.
-			add(cmp.Or(entry.Priority.Line, entry.After.Line), func(ctx context.Context) error {
-				start := wire.StartSpec{Priority: new(entry.Priority.Or(step.Current.Priority))}
-				_, err := a.Cluster.Protect(ctx, wire.ProtectRequest{Guest: step.Current.Name, Start: start, Check: true})
-				return err
-			})
 		}
 		if step.RequestsReplicas {
 			add(cmp.Or(entry.Replicas.Line, entry.Line), func(ctx context.Context) error {

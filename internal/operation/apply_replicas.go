@@ -99,7 +99,11 @@ func (a *Apply) awaitProtected(ctx context.Context, stepOf map[string]desired.Gu
 // protectRequest returns the request that begins a guest's protection. It includes the priority, by which guests get capacity.
 func (a *Apply) protectRequest(step desired.GuestStep) wire.ProtectRequest {
 	start := wire.StartSpec{Priority: step.Start.Priority}
-	return wire.ProtectRequest{Guest: step.Current.Name, Host: step.Current.Host, Kind: step.Kind, Start: start, Hosts: step.Hosts, By: a.By}
+	request := wire.ProtectRequest{Guest: step.Current.Name, Host: step.Current.Host, Kind: step.Kind, Start: start, Hosts: step.Hosts, By: a.By}
+	if !step.Current.IsProtected() {
+		request.Separation, request.SeparateBy = step.Settings.Separation, step.Settings.SeparateBy
+	}
+	return request
 }
 
 func replicaSpec(step desired.GuestStep, pair string) ft.ReplicaSpec {

@@ -11,8 +11,8 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// This file has the methods of Tracker, which records whether a command has changed anything, for pairs and groups. The
-// leader does not report whether a pair or a group already had the requested settings, so these methods compare the settings
+// This file has the methods of Tracker, which records whether a command has changed anything, for the settings of guests, pairs and
+// groups. The leader does not report whether a pair or a group already had the requested settings, so these methods compare the settings
 // before they send the request.
 
 // SetPair implements Cluster.
@@ -27,6 +27,13 @@ func (t Tracker) SetPair(ctx context.Context, set wire.PairSet) error {
 func (t Tracker) SetGroup(ctx context.Context, set ft.GroupSet) error {
 	isUnchanged := slices.ContainsFunc(t.snapshotBefore(ctx).Groups, func(g ft.Group) bool { return groupHasSettings(g, set) })
 	return t.CountChange(ctx, !isUnchanged, t.Cluster.SetGroup(ctx, set))
+}
+
+// ChangeGuests implements Cluster. Its callers send only values that differ.
+func (t Tracker) ChangeGuests(ctx context.Context, r wire.GuestChanges) (wire.GuestsChanged, error) {
+	answer, err := t.Cluster.ChangeGuests(ctx, r)
+	isMade := func(result wire.GuestChanged) bool { return result.Fault == nil }
+	return answer, t.CountChange(ctx, slices.ContainsFunc(answer.Results, isMade), err)
 }
 
 // snapshotBefore returns the cluster's snapshot before a request is sent. The snapshot is empty in a dry run, or if it cannot be

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,6 +22,7 @@ type playbook struct {
 	t         *testing.T
 	dir, bin  string
 	variables map[string]any
+	selection []string // selection has the flags that leave out the tasks which would change this machine.
 }
 
 func newPlaybook(t *testing.T) *playbook {
@@ -29,6 +31,7 @@ func newPlaybook(t *testing.T) *playbook {
 		t.Skip("Ansible is missing: apt-get install ansible-core")
 	}
 	p := &playbook{t: t, dir: t.TempDir(), bin: t.TempDir(), variables: map[string]any{"ansible_become": false}}
+	p.selection = []string{"--skip-tags", "system"}
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", p.bin, "ftagent/cmd/ftctl", "ftagent/cmd/ftagent").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -64,7 +67,7 @@ func (p *playbook) wants(pattern, file string, flags ...string) string {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	args := append([]string{"-i", p.path("inventory"), "-e", string(variables), "--skip-tags", "system", "../../docs/ansible/" + file}, flags...)
+	args := append([]string{"-i", p.path("inventory"), "-e", string(variables), "../../docs/ansible/" + file}, slices.Concat(p.selection, flags)...)
 	play := exec.CommandContext(p.t.Context(), "ansible-playbook", args...)
 	play.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "ANSIBLE_HOME="+p.dir, "ANSIBLE_REMOTE_TMP="+p.dir, "ANSIBLE_GATHERING=explicit",
 		"PYTHONDONTWRITEBYTECODE=1", "PATH="+p.bin+":"+os.Getenv("PATH"))
@@ -74,6 +77,21 @@ func (p *playbook) wants(pattern, file string, flags ...string) string {
 	}
 	p.t.Logf("%s %v:\n%s", file, flags, said)
 	return string(said)
+}
+
+// standIn replaces a program with a shell script.
+func (p *playbook) standIn(name, script string) {
+	p.t.Helper()
+	if err := os.WriteFile(filepath.Join(p.bin, name), []byte("#!/bin/sh\n"+script), 0o700); err != nil { //nolint:gosec // The script must be executable.
+		p.t.Fatal(err)
+	}
+}
+
+// addDeadHost puts a host at the beginning of the inventory. Its ssh fails without a connection.
+func (p *playbook) addDeadHost() {
+	p.standIn("dead-ssh", "echo 'ssh: No route to host' >&2; exit 255")
+	line := "host-a ansible_connection=ssh ansible_ssh_executable=" + filepath.Join(p.bin, "dead-ssh")
+	p.write("inventory", strings.Replace(p.read("inventory"), "\n", "\n"+line+"\n", 1))
 }
 
 func TestTheAnsibleRoleProtectsGuestsOnce(t *testing.T) {
@@ -89,7 +107,10 @@ func TestTheAnsibleRoleProtectsGuestsOnce(t *testing.T) {
 	p.wants(`(?s)\+setting protect.replicas\n.*\+guest web-b\n.*\+  priority: -5\n.* changed=1 .* failed=0 `, "guests.yml", "--check", "--diff")
 	o.wants("export", `settings: \{\}\nrules: \[\]\nexemptions: \[\]\nguests: \[\]\n`)
 	p.wants(" changed=1 .* failed=0 ", "guests.yml")
-	p.wants(" changed=0 .* failed=0 ", "guests.yml")
+	p.addDeadHost()
+	p.variables["ftagent_exemptions"] = nil
+	p.variables["ftagent_groups"] = []map[string]any{{"name": "later", "members": []string{"new-1", "new-2"}}}
+	p.wants(`(?s)is\s+skipped.*host-e +: ok=2 +changed=0 .* failed=0 `, "guests.yml")
 	o.wants("status web-b", `(?s)\nreplica .*\nreplica .*priority -5`)
 	o.wants("rule list", `db-\* +2 `)
 
@@ -150,6 +171,8 @@ func TestTheAnsibleRoleInstallsAHostOnce(t *testing.T) {
 
 	const rotatedKey = "MDEyMzQ1Njc4OWFiY2RlZg==\n"
 	p.write("etc/gossip.key", rotatedKey)
+	p.variables["ftagent_voters"] = []string{"host-e", "host-a", "host-c"}
+	p.variables["ftagent_settings"] = nil
 	p.wants(" changed=0 .* failed=0 ", "site.yml")
 	if got := p.read("etc/gossip.key"); got != rotatedKey {
 		t.Errorf("the rotated gossip key was replaced with %q", got)
@@ -160,4 +183,15 @@ func TestTheAnsibleRoleInstallsAHostOnce(t *testing.T) {
 		"policy.limits.cluster": 2, "notify": []map[string]any{{"name": "chat", "program": "/bin/true"}},
 	}
 	p.wants(`(?s)\+power = \["a", "b"\]\n.*-advertise = "10.88.0.15:7946"\n.*\+mode = "confirm"\n.*\+\[policy.limits\]\n\+cluster = 2\n\+\[\[notify\]\]\n.* changed=1 .* failed=0 `, "site.yml", "--diff")
+
+	// No run has prepared libvirt or restarted the agent, as if each had failed before that. No file changes any more.
+	p.addDeadHost()
+	p.standIn("ftctl", `echo "ftctl $*" >>`+p.path("calls"))
+	p.standIn("systemctl", `echo "systemctl $*" >>`+p.path("calls")+`
+case "$*" in *ExecMainStartTimestamp*) echo "Thu 2020-01-02 03:04:05 UTC" ;; show*) printf 'LoadState=loaded\nActiveState=active\n' ;; esac`)
+	p.selection = []string{"--tags", "services"}
+	p.wants(`host-e +: .* failed=0 `, "site.yml")
+	if calls := p.read("calls"); !strings.Contains(calls, "ftctl cluster prepare --yes") || !strings.Contains(calls, "systemctl restart ftagent") {
+		t.Errorf("after failed runs, the role has run\n%s\nwant it to prepare libvirt and to restart the agent", calls)
+	}
 }

@@ -73,6 +73,9 @@ guests:
     allowed_hosts: []
     no_clients: false
     preferred_host: host-c
+    autostart: false
+    separation: default
+    separate_by: []
   - name: web-b
     kind: mirror
     replicas: 1
@@ -81,6 +84,9 @@ guests:
     allowed_hosts: [host-b, rack=fd3]
     no_clients: false
     preferred_host: host-b
+    autostart: true
+    separation: default
+    separate_by: []
 `
 
 func TestExportAndApply(t *testing.T) {
@@ -90,7 +96,7 @@ func TestExportAndApply(t *testing.T) {
 	first.types(
 		"config set failover.mode off policy.weights.cpu 0.5 protect.ignore other-e,other-f protect.replicas 2",
 		"protect web-b --kind mirror --replicas 1 --allowed-hosts rack=fd3,host-b --yes",
-		"protect web-a --kind mirror --priority 10 --after web-b --prefer host-c --yes",
+		"protect web-a --kind mirror --priority 10 --after web-b --prefer host-c --yes", "autostart web-a off",
 		"rule set db-* --replicas 3 --priority 7 --delay 90s --allowed-hosts rack=fd2,rack=fd1 --yes",
 		"rule set web-* --delay 2h --yes", "unprotect web-e --yes",
 		// An exemption is exported even if no rule matches the guest any more.
@@ -103,7 +109,7 @@ func TestExportAndApply(t *testing.T) {
 	empty := fresh.export()
 	fresh.applies(exported, "--dry-run --exit-code", 3, `(?s)\+ setting failover.mode: off\n.*\+ exemption web-e\n\+ guest web-a\n.*10 changes would be made`)
 	// A mistake that only the leader can find, at the end of the file, prevents all changes.
-	fresh.applies(exported+"  - name: web-c\n    allowed_hosts: [rack=none]\n", "--yes", 2, `stdin:43: .*"rack=none" matches no host`)
+	fresh.applies(exported+"  - name: web-c\n    allowed_hosts: [rack=none]\n", "--yes", 2, `stdin:49: .*"rack=none" matches no host`)
 	fresh.wantsExport(empty)
 	fresh.applies(exported, "--yes", 0, `10 changes made\n`)
 	fresh.wantsExport(exported)
@@ -167,4 +173,41 @@ func TestApplyWhenAReplicaHasNoHost(t *testing.T) {
 	}
 	o.applies(inOneRack+"settings: {policy.separation: host}", "--yes", 0, `2 changes made`)
 	o.wants("status web-a", `\nreplica +host-b`)
+}
+
+const exportedMetadata = `    autostart: false
+    separation: default
+    separate_by: [host]
+groups:
+  - name: trio
+    members: [other-b, other-c, other-e]
+    keep: 2
+    pinned: [other-e]
+    separate_by: []
+pairs:
+  - name: db
+    primary: other-a
+    secondary: other-d
+    separation: default
+    separate_by: [rack]
+    pinned: true
+    migration: {post_copy: "yes"}
+`
+
+func TestApplyChangesTheMetadataOfGuests(t *testing.T) {
+	t.Parallel()
+	o := newOwnerWho(t, func(*owner) {})
+	o.await("a leader", settled)
+	o.applies("guests:\n  - name: web-a\n    allowed_hosts: [rack=fd1]\n"+exportedMetadata, "--yes", 0, `3 changes made\n`)
+	if got := o.export(); !strings.HasSuffix(got, exportedMetadata) {
+		t.Fatalf("got the export\n%s\nwant it to end with\n%s", got, exportedMetadata)
+	}
+	o.applies("guests: [{name: web-a, separate_by: [rack], allowed_hosts: [host-a, host-b]}]", "--yes", 5, `leave no place for a replica`)
+	const undone = `
+guests: [{name: web-a, autostart: yes, separate_by: [], allowed_hosts: []}]
+groups: [{name: three, members: [other-b, other-c, other-f]}, {name: trio, state: absent}]
+pairs: [{name: db, state: absent}]
+`
+	o.applies(undone, "--yes", 0, `4 changes made\n`)
+	o.applies(undone, "--dry-run --exit-code", 0, `^nothing to do`)
 }

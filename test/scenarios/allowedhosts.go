@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -62,7 +63,11 @@ func (p *player) checkHosts(g *guest, s ft.Status) error {
 	if m.requested != nil && !slices.Equal(*m.requested, status.AllowedHosts) {
 		return found(Allowed, "%s is allowed on %q, although the operator has requested %q", g.name, status.AllowedHosts, *m.requested)
 	}
-	if isAtRest(s, status) && p.calm() {
+	controls := cmp.Or(s.Controls, &ft.Controls{})
+	if controls.Forgot(m.preferred) { // The leader replaces the preference for a forgotten host.
+		m.preferred = ""
+	}
+	if isAtRest(s, status) && p.calm() && !controls.Forgot(status.PreferredHost) {
 		p.watchHosts(g, status)
 	}
 	if m.preferred != "" && m.preferred != status.PreferredHost {

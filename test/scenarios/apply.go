@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"ftagent/internal/ft/exit"
 )
@@ -33,7 +34,11 @@ func (p *player) ftctl(ctx context.Context, process Process, args Step) Result {
 		return Result{Code: exit.Failed, Stderr: err.Error()}
 	}
 	answer := slices.DeleteFunc(slices.Clone(args), func(word string) bool { return word != "--yes" && word != "--dry-run" })
-	return p.world.Ftctl(ctx, process, append(applyCommand(file.Name()), answer...))
+	result := p.world.Ftctl(ctx, process, append(applyCommand(file.Name()), answer...))
+	if result.Code == exit.Done && strings.Contains(result.Stderr, " is skipped: ") { // The plain command refuses such a guest.
+		result.Code = exit.Refused
+	}
+	return result
 }
 
 // applyCommand returns the arguments with which ftctl applies a file.

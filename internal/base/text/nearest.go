@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// SuggestionMax is the length of the longest word that gets a suggestion. The cost of comparing two words grows with the product
+// of their lengths.
+const SuggestionMax = 128
+
 // Suggest returns the last part of a message about an unknown name. The result is "did you mean NAME?" if a known name is
 // similar to word, and the fallback text if none is.
 func Suggest[S ~string](word string, known []S, fallback string) string {
@@ -19,6 +23,9 @@ func Suggest[S ~string](word string, known []S, fallback string) string {
 // similar. It ignores case, separators, leading zeros of numbers and the domain of a full host name.
 // Names that differ only in a number are never suggested for each other.
 func Nearest[S ~string](word string, known []S) string {
+	if len(word) > SuggestionMax {
+		return ""
+	}
 	if like := Alike(S(word), known); like != "" {
 		return string(like)
 	}

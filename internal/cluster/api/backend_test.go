@@ -410,6 +410,10 @@ func (b *backend) ChangeRules(_ context.Context, r wire.RuleRequest) (wire.RuleC
 	return wire.RuleChanged{Changed: true}, b.got("change rules", "", r)
 }
 
+func (b *backend) ChangeGuests(_ context.Context, r wire.GuestChanges) (wire.GuestsChanged, error) {
+	return wire.GuestsChanged{}, b.got("change guests", "", r)
+}
+
 func (b *backend) Config(context.Context) (wire.Config, error) {
 	return wire.Config{Leader: "host-a"}, b.got("config", "", nil)
 }

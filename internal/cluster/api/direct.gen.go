@@ -211,6 +211,11 @@ func (d Direct) ChangeProtection(ctx context.Context, a0 wire.ProtectRequest) (w
 	return callDirectly(ctx, d, "POST /v1/settings", func(ctx context.Context) (wire.OperationResponse, error) { return d.operator.ChangeProtection(ctx, a0) })
 }
 
+// ChangeGuests implements [Operator.ChangeGuests].
+func (d Direct) ChangeGuests(ctx context.Context, a0 wire.GuestChanges) (wire.GuestsChanged, error) {
+	return callDirectly(ctx, d, "POST /v1/protections/changes", func(ctx context.Context) (wire.GuestsChanged, error) { return d.operator.ChangeGuests(ctx, a0) })
+}
+
 // ChangeVoters implements [Operator.ChangeVoters].
 func (d Direct) ChangeVoters(ctx context.Context, a0 wire.VotersChange) (wire.Voters, error) {
 	return callDirectly(ctx, d, "POST /v1/voters", func(ctx context.Context) (wire.Voters, error) { return d.operator.ChangeVoters(ctx, a0) })

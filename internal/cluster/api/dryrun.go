@@ -22,7 +22,7 @@ type dryRunKey struct{}
 // as the real one would.
 //
 // The responses of Operate, FinishUpgrade and ChangeProtection say whether anything would change. Those of Resize, Unprotect,
-// ChangeRules, ChangeConfig and Failback say what would change. Propose returns the complete plan, which is not stored and
+// ChangeRules, ChangeGuests, ChangeConfig and Failback say what would change. Propose returns the complete plan, which is not stored and
 // therefore cannot be applied. All other responses are meaningless.
 func DryRun(ctx context.Context) context.Context { return context.WithValue(ctx, dryRunKey{}, true) }
 

@@ -124,6 +124,7 @@ func internalEndpoints() []Endpoint {
 		posted("POST /v1/archives", Operator.ChangeArchive).as(adminRole, "archive").withDryRun(),
 		posted("POST /v1/resizes", Operator.Resize).as(adminRole, "resize").withDryRun(),
 		posted("POST /v1/settings", Operator.ChangeProtection).as(adminRole, "change protection").withDryRun(),
+		posted("POST /v1/protections/changes", Operator.ChangeGuests).as(adminRole, "change protections").withDryRun(),
 		posted("POST /v1/voters", Operator.ChangeVoters).as(adminRole, "voters").withDryRun(),
 		posted("POST /v1/config", Operator.ChangeConfig).as(adminRole, "config").withDryRun(),
 		posted("POST /v1/upgrade", Operator.FinishUpgrade).as(adminRole, "finish the upgrade").withDryRun(),

@@ -67,6 +67,8 @@ type Operator interface {
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
 	// Resize grows a disk of a guest and of its replicas. The response has the sizes even in a dry run.
 	Resize(ctx context.Context, r wire.ResizeRequest) (wire.Resized, error)
+	// ChangeGuests changes the start orders and hosts of many protected guests. The response is complete even in a dry run.
+	ChangeGuests(ctx context.Context, r wire.GuestChanges) (wire.GuestsChanged, error)
 	// ChangeProtection applies the separation and watchdog settings of a request to a guest that is already protected.
 	ChangeProtection(ctx context.Context, r wire.ProtectRequest) (wire.OperationResponse, error)
 	// ChangeArchive records that an archive has been invited or removed, and returns the addresses of the hosts.

@@ -204,6 +204,11 @@ func (c *Client) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (w
 	return ask[wire.OperationResponse](ctx, c, "POST", "/v1/settings", r)
 }
 
+// ChangeGuests implements [Operator.ChangeGuests].
+func (c *Client) ChangeGuests(ctx context.Context, r wire.GuestChanges) (wire.GuestsChanged, error) {
+	return ask[wire.GuestsChanged](ctx, c, "POST", "/v1/protections/changes", r)
+}
+
 // ChangeVoters implements [Operator.ChangeVoters].
 func (c *Client) ChangeVoters(ctx context.Context, r wire.VotersChange) (wire.Voters, error) {
 	return ask[wire.Voters](ctx, c, "POST", "/v1/voters", r)

@@ -120,6 +120,7 @@ var callers = map[string]any{
 	"POST /v1/replicas/share":         (*Client).BudgetShare,
 	"POST /v1/replicas/sums":          (*Client).ReplicaSums,
 	"POST /v1/visits":                 (*Client).Probe,
+	"POST /v1/protections/changes":    (*Client).ChangeGuests,
 	"POST /v1/rules":                  (*Client).ChangeRules,
 	"GET /v1/config":                  (*Client).Config,
 	"GET /v1/configuration":           (*Client).Configuration,

@@ -494,6 +494,12 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
+			name: "change guests", want: call{Name: "change guests", Arg: wire.GuestChanges{By: by("ann@ws")}}, gives: wire.GuestsChanged{},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.ChangeGuests(ctx, wire.GuestChanges{By: "ann@ws"})
+			},
+		},
+		{
 			name: "config", want: call{Name: "config"}, gives: wire.Config{Leader: "host-a"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Config(ctx) },
 		},

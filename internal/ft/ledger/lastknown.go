@@ -16,7 +16,7 @@ import (
 // It never creates a failover record and never changes a record's revision, so these fields never decide whether another entry is
 // accepted.
 func (l *Ledger) recordGuests(e Entry) {
-	if len(e.LastKnown) > 0 {
+	if len(e.LastKnown)+len(e.Starts) > 0 {
 		l.FailoverRecords = slices.Clone(l.FailoverRecords)
 	}
 	for _, change := range e.LastKnown {
@@ -51,9 +51,8 @@ func (l *Ledger) recordGuests(e Entry) {
 		l.setRecord(record)
 	}
 	for _, c := range e.Starts {
-		if record := l.FailoverRecord(c.Pair); record.Revision > 0 {
-			record.Start = c.Start
-			l.setRecord(record)
+		if i, ok := ft.FailoverRecordIndex(l.FailoverRecords, c.Pair); ok && l.FailoverRecords[i].Revision > 0 {
+			l.FailoverRecords[i].Start = c.Start
 		}
 	}
 	for _, c := range e.Pairs {

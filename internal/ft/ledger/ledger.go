@@ -33,6 +33,8 @@ type Ledger struct {
 	// guest, by UUID.
 	Rules      ft.StandingRules     `json:"rules,omitempty"`
 	RuleGuests map[string]RuleGuest `json:"rule_guests,omitempty"`
+	// ExemptPatterns match the names of further guests that no rule may protect.
+	ExemptPatterns ft.GuestPatterns `json:"exempt_patterns,omitempty"`
 	// Requests are the operators' requests for replicas, sorted by pair.
 	Requests []ft.ReplicaRequest `json:"requests,omitempty"`
 	// Unset lists the groups that operators have removed.
@@ -73,7 +75,7 @@ type Ledger struct {
 // Unused reports whether the ledger contains no decision that would be lost if it were discarded.
 func (l *Ledger) Unused() bool {
 	c := l.Controls
-	decisions := len(l.Plans) + len(l.Rules) + len(l.FailoverRecords) + len(l.Voters) + len(l.Settings)
+	decisions := len(l.Plans) + len(l.Rules) + len(l.ExemptPatterns) + len(l.FailoverRecords) + len(l.Voters) + len(l.Settings)
 	hostControls := len(c.Cordons) + len(c.Drains) + len(c.Forgotten) + len(c.Fenced) + len(c.SwitchOffs)
 	noControls := hostControls == 0 && c.Pause == nil && c.Maintenance == nil
 	return l.Run == nil && decisions == 0 && noControls
@@ -319,11 +321,5 @@ func (l *Ledger) Clone() Ledger {
 	return c
 }
 
-// keepLast returns the last n elements of a list. If it has to drop some, it returns a new list, so that clones of the ledger
-// can keep using the old one.
-func keepLast[T any](all []T, n int) []T {
-	if len(all) <= n {
-		return all
-	}
-	return slices.Clone(all[len(all)-n:])
-}
+// keepLast returns the last n elements of a list. The result shares them with the list.
+func keepLast[T any](all []T, n int) []T { return all[max(0, len(all)-n):] }

@@ -1,11 +1,13 @@
 package ledger
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"time"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
 
@@ -23,8 +25,10 @@ var ErrRuleOvertaken = errors.New("the rule no longer applies to the guest")
 //	any stage ──ftctl unprotect──> exempt ──ftctl protect──> forgotten
 type RuleGuest struct {
 	Stage ft.RuleStage `json:"stage,omitempty"` // Stage is empty if nothing is remembered about the guest.
-	Host  ft.HostID    `json:"host,omitempty"`  // where the guest was last seen running
-	Since time.Time    `json:"since,omitzero"`  // when the stage began
+	// Name is the last reported name of an exempt guest, so that an export can name the guest while its host is offline.
+	Name  string    `json:"name,omitempty"`
+	Host  ft.HostID `json:"host,omitempty"` // where the guest was last seen running
+	Since time.Time `json:"since,omitzero"` // when the stage began
 	// Why and Remedy explain the stage "refused". The next attempt is not made before Retry.
 	Why    string    `json:"why,omitempty"`
 	Remedy string    `json:"remedy,omitempty"`
@@ -42,10 +46,12 @@ type RuleGuestChange struct {
 
 // RuleChange is the part of an entry that is about standing rules.
 type RuleChange struct {
-	Set          *ft.StandingRule  `json:"set,omitempty"`
-	Remove       string            `json:"remove,omitempty"` // Remove is the pattern of a rule to remove.
-	Exempt       string            `json:"exempt,omitempty"` // Exempt is the UUID of a guest that no rule may protect.
-	GuestChanges []RuleGuestChange `json:"notes,omitempty"`
+	Set    *ft.StandingRule `json:"set,omitempty"`
+	Remove string           `json:"remove,omitempty"` // Remove is the pattern of a rule to remove.
+	Exempt string           `json:"exempt,omitempty"` // Exempt is the UUID of a guest that no rule may protect.
+	// ExemptPatterns replaces Ledger.ExemptPatterns, unless it is nil.
+	ExemptPatterns *ft.GuestPatterns `json:"exempt_patterns,omitempty"`
+	GuestChanges   []RuleGuestChange `json:"notes,omitempty"`
 }
 
 // changeRules applies Entry.Rules.
@@ -63,6 +69,10 @@ func (l *Ledger) changeRules(e Entry) {
 	if rule, exists := l.Rules.ByPattern(change.Remove); exists {
 		l.Rules = l.Rules.Without(rule.Pattern)
 		l.addEvent(e, ft.Event{Kind: ft.EventOperator, Text: fmt.Sprintf("%v is removed", rule)})
+	}
+	if patterns := change.ExemptPatterns; patterns != nil {
+		l.ExemptPatterns = append(ft.GuestPatterns(nil), *patterns...)
+		l.addEvent(e, ft.Event{Kind: ft.EventOperator, Text: "the patterns for exempt guests are now: " + cmp.Or(text.List(*patterns), "none")})
 	}
 	l.exempt(change.Exempt, e)
 	l.recordRuleGuests(change.GuestChanges...)

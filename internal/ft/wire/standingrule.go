@@ -3,13 +3,15 @@ package wire
 import "ftagent/internal/ft"
 
 // RuleRequest changes the standing rules, which make the leader protect every guest whose name matches a pattern. Exactly one
-// of Set, Remove and Exempt is given.
+// of Set, Remove, Exempt and ExemptPatterns is given.
 type RuleRequest struct {
 	Set    *ft.StandingRule `json:"set,omitempty"`
 	Remove string           `json:"remove,omitempty"` // the pattern of a rule
 	Exempt string           `json:"exempt,omitempty"` // the UUID of an unprotected guest that no rule may protect
-	By     string           `json:"by,omitempty"`
-	Reason string           `json:"reason,omitempty"`
+	// ExemptPatterns replaces the patterns for the names of the guests that no rule may protect.
+	ExemptPatterns *ft.GuestPatterns `json:"exempt_patterns,omitempty"`
+	By             string            `json:"by,omitempty"`
+	Reason         string            `json:"reason,omitempty"`
 }
 
 // RuleChanged is the result of a change to the standing rules, or of its dry run.

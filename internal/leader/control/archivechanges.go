@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -62,6 +63,9 @@ func (r *archiveReports) entryFor(change wire.ArchiveChange, reports ledger.Arch
 
 // invitationEntry returns the entry that adds an archive, or changes which guests an existing archive may back up.
 func invitationEntry(change wire.ArchiveChange, reports ledger.ArchiveReports) (ledger.Entry, error) {
+	if err := cmp.Or(change.Opened.Patterns.Check(), change.Opened.Except.Check()); err != nil {
+		return ledger.Entry{}, badInput("%v", err)
+	}
 	record := ft.Archive{Name: change.Name}
 	if old := reports.Archives[change.Name]; old != nil {
 		record = *old
@@ -70,13 +74,24 @@ func invitationEntry(change wire.ArchiveChange, reports ledger.ArchiveReports) (
 	}
 	record.Opened = change.Opened
 	record.Invited = time.Now()
-	guests := phrase.Count(len(change.Opened.UUIDs), "guest")
-	if change.Opened.All {
-		guests = "all guests"
-	}
 	entry := archiveEntry(change.Name, &record)
-	entry.Events = operatorEvent("the archive %s is invited for %s", change.Name, guests)
+	entry.Events = operatorEvent("the archive %s is invited for %s", change.Name, describeOpened(change.Opened))
 	return entry, nil
+}
+
+// describeOpened names the guests of an invitation.
+func describeOpened(opened ft.OpenedGuests) string {
+	if opened.All {
+		return "all guests"
+	}
+	guests := slices.Clone(opened.Patterns)
+	if len(opened.UUIDs) > 0 || len(guests) == 0 {
+		guests = append(guests, phrase.Count(len(opened.UUIDs), "guest"))
+	}
+	if len(opened.Except) > 0 {
+		return text.List(guests) + " except " + text.List(opened.Except)
+	}
+	return text.List(guests)
 }
 
 // removalEntry returns the entry that removes an archive. The removal stays listed until an operator acknowledges it, so that

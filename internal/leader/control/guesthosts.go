@@ -23,7 +23,7 @@ func (l *Controller) changeHosts(ctx context.Context, v *ft.View, pair string, r
 	if pair == "" || r.Hosts == (wire.HostsSpec{}) {
 		return wire.OperationResponse{}, nil
 	}
-	change, err := l.hostsChangeOf(v, pair, r.Hosts)
+	change, err := l.hostsChangeOf(v, pair, r)
 	if err != nil {
 		return wire.OperationResponse{}, err
 	}
@@ -66,19 +66,24 @@ func (l *Controller) pairOfUnreportedGuest(v *ft.View, name string) string {
 	return ""
 }
 
-// wantedHosts validates a request for allowed and preferred hosts, and returns the values that would result.
-func (l *Controller) wantedHosts(v *ft.View, current ft.GuestHosts, guestHost ft.HostID, spec wire.HostsSpec) (ft.GuestHosts, error) {
+// wantedHosts validates a request for allowed and preferred hosts, and returns the values that would result. Of guest,
+// it uses only the separation.
+func (l *Controller) wantedHosts(v *ft.View, guest ft.Pair, current ft.GuestHosts, guestHost ft.HostID, spec wire.HostsSpec) (ft.GuestHosts, error) {
 	if spec == (wire.HostsSpec{}) {
 		return current, nil
 	}
-	return leader.WantedHosts(&v.Snapshot, current, guestHost, spec)
+	return leader.WantedHosts(leader.HostsFor(v, l.Voter.Ledger().Controls, guest), current, guestHost, spec)
 }
 
 // hostsChangeOf validates a request for a protected guest, and returns the change to store. It returns nil if the guest already
 // has the requested values.
-func (l *Controller) hostsChangeOf(v *ft.View, pair string, spec wire.HostsSpec) (*ledger.HostsChange, error) {
+func (l *Controller) hostsChangeOf(v *ft.View, pair string, r wire.ProtectRequest) (*ledger.HostsChange, error) {
 	record := l.failoverRecord(pair)
-	wanted, err := l.wantedHosts(v, record.Hosts, record.Host, spec)
+	guest := ft.Pair{Separation: r.Separation, SeparateBy: r.SeparateBy}
+	if r.Separation == ft.LevelUnset && len(r.SeparateBy) == 0 {
+		guest = *cmp.Or(ft.PairByName(v.Snapshot.Pairs, pair), &guest)
+	}
+	wanted, err := l.wantedHosts(v, guest, record.Hosts, record.Host, r.Hosts)
 	if err != nil {
 		return nil, err
 	}
@@ -87,10 +92,15 @@ func (l *Controller) hostsChangeOf(v *ft.View, pair string, spec wire.HostsSpec)
 		return nil, nil
 	}
 	if record.Revision == 0 {
-		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state has no record of " + v.Snapshot.Called(pair) + " yet", Hint: "try again when it is running", NotApplied: true}
+		return nil, noRecordYet(v, pair)
 	}
 	change.Pair, change.UUID = pair, record.UUID
 	return change, nil
+}
+
+// noRecordYet returns the refusal to change a guest that has no failover record.
+func noRecordYet(v *ft.View, pair string) error {
+	return &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state has no record of " + v.Snapshot.Called(pair) + " yet", Hint: "try again when it is running", NotApplied: true}
 }
 
 // hostsChangeBetween returns the change from one value to another, without the guest's identity. It returns nil if they are equal.
@@ -164,7 +174,7 @@ func firstHostsChange(pair string, guest ft.Instance, validated wire.HostsSpec) 
 // changeProtected answers a request to protect a guest that is already protected. It applies the start order and the hosts of the
 // request, so that repeating a request gives the same result as the first one.
 func (l *Controller) changeProtected(ctx context.Context, v *ft.View, pair string, r wire.ProtectRequest) (resp wire.Protecting, err error) {
-	change, err := l.hostsChangeOf(v, pair, r.Hosts)
+	change, err := l.hostsChangeOf(v, pair, r)
 	if err != nil {
 		return resp, err
 	}

@@ -29,7 +29,7 @@ func (b API) ChangeProtection(ctx context.Context, r wire.ProtectRequest) (resp 
 		return l.changeHosts(ctx, &v, l.pairOfUnreportedGuest(&v, r.Guest), r)
 	}
 	// Refuse invalid hosts before any other setting is changed.
-	if _, err := l.hostsChangeOf(&v, protected.Pair, r.Hosts); err != nil {
+	if _, err := l.hostsChangeOf(&v, protected.Pair, r); err != nil {
 		return resp, err
 	}
 	for _, instance := range settingsToChange(&v, protected.Pair, r) {

@@ -82,7 +82,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		pair.Name = existing.Pair
 		earlierHosts = existing.Protection.Hosts
 	}
-	hosts, err := l.wantedHosts(&v, earlierHosts, host, r.Hosts)
+	hosts, err := l.wantedHosts(&v, pair, earlierHosts, host, r.Hosts)
 	if err != nil {
 		return wire.Protecting{}, err
 	}

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
@@ -14,7 +15,7 @@ import (
 // This file implements "ftctl rule". It validates a change to the standing rules, previews its effect, and stores it in the
 // ledger, the replicated cluster state. The rules are applied later, by ruleFollower.
 
-// ChangeRules sets or removes a standing rule, or exempts a guest from all rules. A standing rule protects the guests whose
+// ChangeRules sets or removes a standing rule, or exempts guests from all rules. A standing rule protects the guests whose
 // names match it. A dry run returns the same answer as the real request.
 func (b API) ChangeRules(ctx context.Context, r wire.RuleRequest) (wire.RuleChanged, error) {
 	l, err := b.leading()
@@ -29,7 +30,7 @@ func (b API) ChangeRules(ctx context.Context, r wire.RuleRequest) (wire.RuleChan
 	if err != nil || dryRun || !resp.Changed {
 		return resp, err
 	}
-	change := ledger.RuleChange{Set: r.Set, Remove: r.Remove, Exempt: r.Exempt}
+	change := ledger.RuleChange{Set: r.Set, Remove: r.Remove, Exempt: r.Exempt, ExemptPatterns: r.ExemptPatterns}
 	if err := l.writeRules(ctx, change, ft.AuditInfo{By: r.By, Reason: r.Reason}); err != nil {
 		return resp, writeFault(err, "the rules are changed")
 	}
@@ -43,26 +44,39 @@ func (l *Controller) writeRules(ctx context.Context, change ledger.RuleChange, b
 	return l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, AuditInfo: by, Rules: &change})
 }
 
-// previewRules validates a request, and returns what it would change. A request must contain exactly one of the three
+// previewRules validates a request, and returns what it would change. A request must contain exactly one of the four
 // operations.
 func (l *Controller) previewRules(r wire.RuleRequest) (wire.RuleChanged, error) {
 	committed := l.Voter.Ledger()
 	sets := r.Set != nil
 	removes := r.Remove != ""
 	exempts := r.Exempt != ""
-	switch [3]bool{sets, removes, exempts} {
-	case [3]bool{true, false, false}:
+	switch [4]bool{sets, removes, exempts, r.ExemptPatterns != nil} {
+	case [4]bool{true, false, false, false}:
 		return l.previewRule(committed, *r.Set)
-	case [3]bool{false, true, false}:
+	case [4]bool{false, true, false, false}:
 		rule, exists := committed.Rules.ByPattern(r.Remove)
 		if !exists {
 			return wire.RuleChanged{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no rule has the pattern %q", r.Remove), Hint: "see ftctl rule list"}
 		}
 		return wire.RuleChanged{Changed: true, Rule: rule}, nil
-	case [3]bool{false, false, true}:
+	case [4]bool{false, false, false, true}:
+		return wire.RuleChanged{Changed: !slices.Equal(committed.ExemptPatterns, *r.ExemptPatterns)}, checkExemptPatterns(&committed, *r.ExemptPatterns)
+	case [4]bool{false, false, true, false}:
 		return wire.RuleChanged{Changed: committed.RuleGuests[r.Exempt].Stage != ft.RuleExempt}, nil
 	}
 	return wire.RuleChanged{}, badInput("a request must set a rule, remove a rule, or exempt a guest")
+}
+
+// checkExemptPatterns returns an error if the ledger cannot store a list of patterns.
+func checkExemptPatterns(committed *ledger.Ledger, patterns ft.GuestPatterns) error {
+	if err := patterns.Check(); err != nil {
+		return badInput("exemptions: %v", err)
+	}
+	if committed.Version < ft.LedgerExemptPatterns { // A voter that ignored the patterns would protect those guests once it leads.
+		return &ft.Fault{Code: ft.FaultRefused, Text: "exemptions can be patterns only after the cluster's upgrade is finished", Hint: "run ftctl cluster finish-upgrade", NotApplied: true}
+	}
+	return nil
 }
 
 // previewRule returns the guests that a rule would protect, each with the host of its first replica, and the matching guests
@@ -79,7 +93,7 @@ func (l *Controller) previewRule(committed ledger.Ledger, rule ft.StandingRule) 
 	if rule.SetsHosts() {
 		spec := wire.InheritedHosts(rule.Hosts())
 		spec.Inherited = false // The operator has just typed these values, so they are validated.
-		if _, err := l.wantedHosts(&v, previous.Hosts(), "", spec); err != nil {
+		if _, err := l.wantedHosts(&v, ft.Pair{}, previous.Hosts(), "", spec); err != nil {
 			return resp, err
 		}
 	}

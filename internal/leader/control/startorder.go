@@ -21,24 +21,49 @@ func (l *Controller) wantedStart(v *ft.View, pair string, current ft.StartOrder,
 	if spec == (wire.StartSpec{}) {
 		return current, nil
 	}
+	return checkedStart(v, leader.StartOrders(l.Voter.Ledger().FailoverRecords), ft.StartChange{Pair: pair, Start: current}, spec)
+}
+
+// checkedStart is wantedStart for a cluster in which the other guests have the given start orders.
+func checkedStart(v *ft.View, others ft.StartOrders, current ft.StartChange, spec wire.StartSpec) (ft.StartOrder, error) {
 	if spec.After != nil {
-		var pairs []string
-		for _, guest := range *spec.After {
-			name := pair // If the guest names itself, Check refuses that below.
-			if protected := findProtected(v, guest); protected != nil {
-				name = protected.Pair
-			} else if ft.PairName(guest) != pair {
-				return current, badInput("--after %q: there is no such protected guest", guest)
-			}
-			pairs = append(pairs, name)
+		pairs, err := awaitedPairs(v, current.Pair, *spec.After)
+		if err != nil {
+			return current.Start, err
 		}
-		spec.After = new(slices.Compact(slices.Sorted(slices.Values(pairs))))
+		spec.After = &pairs
 	}
-	order := spec.Applied(current)
-	if err := leader.StartOrders(l.Voter.Ledger().FailoverRecords).Check(pair, order, v.Snapshot.Called); err != nil {
-		return current, badInput("%v", err)
+	order := spec.Applied(current.Start)
+	if err := others.Check(current.Pair, order, v.Snapshot.Called); err != nil {
+		return current.Start, badInput("%v", err)
 	}
 	return order, nil
+}
+
+// awaitedPairs returns the sorted pairs of the guests after which the guest of a pair is to start. A pattern among guests stands
+// for the other protected guests that it matches now.
+func awaitedPairs(v *ft.View, pair string, guests []string) (pairs []string, _ error) {
+	for _, guest := range guests {
+		if protected := findProtected(v, guest); protected != nil {
+			pairs = append(pairs, protected.Pair)
+			continue
+		}
+		if ft.PairName(guest) == pair && !ft.IsPattern(guest) { // ft.StartOrders.Check refuses a guest that names itself.
+			pairs = append(pairs, pair)
+			continue
+		}
+		before := len(pairs)
+		for i := range v.Snapshot.Pairs {
+			p := &v.Snapshot.Pairs[i]
+			if p.Name != pair && p.Mechanism.IsMirroredOrCOLO() && ft.MatchesPattern(guest, p.Called()) {
+				pairs = append(pairs, p.Name)
+			}
+		}
+		if len(pairs) == before {
+			return nil, badInput("--after %q: there is no such protected guest", guest)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(pairs))), nil
 }
 
 // setStart writes a pair's start order to the ledger. The pair must already have a failover record.
@@ -61,7 +86,7 @@ func (l *Controller) changeStartOrder(ctx context.Context, v *ft.View, pair stri
 	record := l.failoverRecord(pair)
 	// Count is the record's version, and 0 if there is no record.
 	if record.Revision == 0 {
-		return resp, &ft.Fault{Code: ft.FaultUnavailable, Text: "the cluster state has no record of " + v.Snapshot.Called(pair) + " yet", Hint: "try again when it is running", NotApplied: true}
+		return resp, noRecordYet(v, pair)
 	}
 	if resp.Start, err = l.wantedStart(v, pair, record.Start, r.Start); err != nil || r.Check {
 		return resp, err
@@ -69,8 +94,14 @@ func (l *Controller) changeStartOrder(ctx context.Context, v *ft.View, pair stri
 	if err := l.setStart(ctx, pair, resp.Start); err != nil {
 		return resp, err
 	}
-	if order := resp.Start.Text(v.Snapshot.Called); order != record.Start.Text(v.Snapshot.Called) {
-		l.recordCommand(ctx, r.By, ft.Event{Pair: pair, Text: fmt.Sprintf("%s starts with %s", v.Snapshot.Called(pair), order)})
+	if resp.Start.Text(v.Snapshot.Called) != record.Start.Text(v.Snapshot.Called) {
+		l.recordCommand(ctx, r.By, startEvent(v, ft.StartChange{Pair: pair, Start: resp.Start}))
 	}
 	return resp, nil
+}
+
+// startEvent returns the event for an operator's change of a start order.
+func startEvent(v *ft.View, change ft.StartChange) ft.Event {
+	message := fmt.Sprintf("%s starts with %s", v.Snapshot.Called(change.Pair), change.Start.Text(v.Snapshot.Called))
+	return ft.Event{Kind: ft.EventOperator, Pair: change.Pair, Text: message}
 }

@@ -19,5 +19,19 @@ func hostChoices(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus) []Detail {
 	if allowed != "" && p != nil && len(p.DisallowedHosts) > 0 {
 		allowed += "; it must still move off " + text.List(p.DisallowedHosts)
 	}
-	return []Detail{{"preferred host", preferred}, {"failback", failbackText(g, isExcluded)}, {"allowed hosts", allowed}}
+	if selector := g.AllowedHosts.Unmatched(knownHosts(s)); selector != "" {
+		allowed += "; " + selector + " matches no host"
+	}
+	return []Detail{{"preferred host", preferred}, {"failback", failbackText(g, h)}, {"allowed hosts", allowed}}
+}
+
+// knownHosts returns the hosts of a status that are not forgotten.
+func knownHosts(s *ft.Status) (hosts []ft.Host) {
+	for i := range s.Hosts {
+		h := &s.Hosts[i].Host
+		if s.Controls == nil || !s.Controls.Forgot(h.Name) {
+			hosts = append(hosts, *h)
+		}
+	}
+	return hosts
 }

@@ -8,20 +8,25 @@ import (
 )
 
 // failbackText says how a guest gets back to its preferred host. It returns an empty string if the guest is there.
-// isExcluded is true if the guest's allowed hosts exclude that host.
-func failbackText(g *ft.GuestStatus, isExcluded bool) string {
+// preferred is nil if the cluster has no such host.
+func failbackText(g *ft.GuestStatus, preferred *ft.HostStatus) string {
 	command := Command("ftctl failback", g.Name, "")
 	switch last := g.Failback; {
 	case last.Open():
 		return joined("in progress", "; ", g.FailbackDetail)
 	case g.PreferredHost == "" || g.PreferredHost == g.Host:
 		return ""
-	case isExcluded:
+	case preferred == nil:
+		return string(g.PreferredHost) + " is not in the cluster; " + preferCurrentHost(g.Name)
+	case !g.AllowedHosts.Permits(&preferred.Host):
 		return PreferredHostIsExcluded(g.Name, g.PreferredHost)
 	case g.FailbackDetail != "":
 		return g.FailbackDetail
 	case last.State == ft.FailbackFailed && last.To == g.PreferredHost:
 		return "failed at " + phrase.Clock(last.Ended) + "; " + last.Why
+	}
+	if exclusion, why := preferred.Closed(); exclusion != ft.ExcludedNot {
+		return fmt.Sprintf("not possible while %s is %s; %s", g.PreferredHost, why, preferCurrentHost(g.Name))
 	}
 	return command + " returns it to " + string(g.PreferredHost)
 }
@@ -53,5 +58,9 @@ func FailbackOffer(s *ft.Status) string {
 
 // PreferredHostIsExcluded says that a guest's allowed hosts exclude its preferred host, and how to choose another one.
 func PreferredHostIsExcluded(guest string, preferred ft.HostID) string {
-	return string(preferred) + " is not among its allowed hosts; to prefer its current host, run " + Command("ftctl protect", guest, " --prefer ''")
+	return string(preferred) + " is not among its allowed hosts; " + preferCurrentHost(guest)
+}
+
+func preferCurrentHost(guest string) string {
+	return "to prefer its current host, run " + Command("ftctl protect", guest, " --prefer ''")
 }

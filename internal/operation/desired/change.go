@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,8 +18,8 @@ const (
 
 // Change is a difference between a file and the cluster.
 type Change struct {
-	Type   string `json:"type"`   // `setting`, `rule`, `exemption` or `guest`
-	Name   string `json:"name"`   // the key of the setting, the pattern of the rule, or the name of the guest
+	Type   string `json:"type"`   // `setting`, `rule`, `exemption`, `guest`, `group` or `pair`
+	Name   string `json:"name"`   // the key of the setting, the pattern of the rule or exemption, or the name of the guest, group or pair
 	Action string `json:"action"` // `add`, `change` or `remove`. For a guest, this refers to its protection.
 	Line   int    `json:"line"`   // the line in the file, from 1
 	// The values that differ. A setting has a single one, with the key `value`.
@@ -46,11 +47,18 @@ func (c *Change) compare(key string, before, after any) bool {
 	return true
 }
 
+// compareOption is compare for a value that something new shows only if it is not the default, which before then is.
+func (c *Change) compareOption(key string, before, after any) bool {
+	return valueText(before) != valueText(after) && c.compare(key, before, after)
+}
+
 // valueText returns a value in a form that differs for different values of one type.
 func valueText(value any) string {
 	switch value := value.(type) {
 	case ft.AllowedHosts:
 		return valueText([]string(value))
+	case ft.SeparateBy:
+		return valueText(slices.Sorted(slices.Values(value)))
 	case []string:
 		var items []string
 		for _, item := range value {
@@ -69,6 +77,8 @@ type Applied struct {
 	Version int      `json:"version"`
 	Changes []Change `json:"changes"` // the differences between the file and the cluster before the command; empty if there were none
 	// The lines whose changes have failed or, in a dry run, would fail. Omitted if there are none.
-	Failed   []Problem `json:"failed,omitempty"`
+	Failed []Problem `json:"failed,omitempty"`
+	// The lines that cannot be applied yet, because a guest does not exist or its host is offline. Omitted if there are none.
+	Skipped  []Problem `json:"skipped,omitempty"`
 	Warnings []string  `json:"warnings,omitempty"` // anything else that is worth checking
 }

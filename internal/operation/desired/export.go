@@ -20,10 +20,12 @@ import (
 // automatically, so the exports of equal configurations are identical.
 type Export struct {
 	Version    int             `json:"version" yaml:"version"`
-	Settings   map[string]any  `json:"settings" yaml:"settings"`     // the settings that were set for the whole cluster, by their dotted names
-	Rules      []ExportedRule  `json:"rules" yaml:"rules"`           // the standing rules, the most specific first
-	Exemptions []string        `json:"exemptions" yaml:"exemptions"` // the unprotected guests that no rule may protect
-	Guests     []ExportedGuest `json:"guests" yaml:"guests"`         // the mirrored guests and COLO pairs, sorted by name
+	Settings   map[string]any  `json:"settings" yaml:"settings"`                 // the settings that were set for the whole cluster, by their dotted names
+	Rules      []ExportedRule  `json:"rules" yaml:"rules"`                       // the standing rules, the most specific first
+	Exemptions []string        `json:"exemptions" yaml:"exemptions"`             // the unprotected guests that no rule may protect, and patterns for such guests
+	Guests     []ExportedGuest `json:"guests" yaml:"guests"`                     // the mirrored guests and COLO pairs, sorted by name
+	Groups     []ExportedGroup `json:"groups,omitempty" yaml:"groups,omitempty"` // The groups, sorted by name. Omitted if there are none.
+	Pairs      []ExportedPair  `json:"pairs,omitempty" yaml:"pairs,omitempty"`   // The replicated pairs, sorted by name. Omitted if there are none.
 }
 
 // ExportedRule is a standing rule in an export.
@@ -47,6 +49,32 @@ type ExportedGuest struct {
 	NoClients    bool     `json:"no_clients" yaml:"no_clients"`            // no client needs the guest's address
 	// The host on which the guest should normally run.
 	PreferredHost ft.HostID `json:"preferred_host,omitempty" yaml:"preferred_host,omitempty"`
+	// The guest starts when its host boots. Omitted, like the next two keys, if no host has reported the guest yet.
+	Autostart *bool `json:"autostart,omitempty" yaml:"autostart,omitempty"`
+	// The level at which the guest and its replicas must be apart, or `default` for the setting policy.separation.
+	Separation string `json:"separation,omitempty" yaml:"separation,omitempty"`
+	// The labels in which their hosts must differ, instead of the setting. An empty list stands for the setting.
+	SeparateBy *[]string `json:"separate_by,omitempty" yaml:"separate_by,omitempty,flow"`
+}
+
+// ExportedGroup is a group in an export.
+type ExportedGroup struct {
+	Name       string   `json:"name" yaml:"name"`                    // the group's name
+	Members    []string `json:"members" yaml:"members,flow"`         // its guests
+	Keep       int      `json:"keep" yaml:"keep"`                    // members that must survive the loss of any one fault domain
+	Pinned     []string `json:"pinned" yaml:"pinned,flow"`           // the members that must not be moved
+	SeparateBy []string `json:"separate_by" yaml:"separate_by,flow"` // the labels that define its fault domains; an empty list stands for policy.separation
+}
+
+// ExportedPair is a replicated pair in an export.
+type ExportedPair struct {
+	Name       string            `json:"name" yaml:"name"`                    // the pair's name
+	Primary    string            `json:"primary" yaml:"primary"`              // the guest that serves
+	Secondary  string            `json:"secondary" yaml:"secondary"`          // the guest that takes over
+	Separation string            `json:"separation" yaml:"separation"`        // the level at which the two must be apart, or `default` for policy.separation
+	SeparateBy []string          `json:"separate_by" yaml:"separate_by,flow"` // the labels in which their hosts must differ, instead of policy.separation
+	Pinned     bool              `json:"pinned" yaml:"pinned"`                // the secondary must not be moved
+	Migration  map[string]string `json:"migration" yaml:"migration,flow"`     // the pair's own migration options
 }
 
 // ExportOf returns the export of a configuration. It includes the values that equal their defaults, so that applying it also undoes
@@ -69,7 +97,18 @@ func ExportOf(c wire.Configuration) Export {
 			export.Guests = append(export.Guests, exportGuest(g, index))
 		}
 	}
-	export.Exemptions = index.namesOf(exempt)
+	export.Exemptions = append(index.namesOf(exempt), c.ExemptPatterns...)
+	for _, group := range c.Groups {
+		members, pinned := membersOf(group)
+		exported := ExportedGroup{Name: group.Name, Members: index.namesOf(members), Keep: group.Keep, Pinned: index.namesOf(pinned)}
+		exported.SeparateBy = append([]string{}, group.SeparateBy...)
+		export.Groups = append(export.Groups, exported)
+	}
+	for _, pair := range c.Pairs {
+		if pair.IsComplete() {
+			export.Pairs = append(export.Pairs, exportPair(pair, index))
+		}
+	}
 	slices.SortFunc(export.Guests, func(a, b ExportedGuest) int {
 		return cmp.Or(text.CompareNatural(a.Name, b.Name), cmp.Compare(a.Name, b.Name))
 	})
@@ -81,16 +120,36 @@ func exportRule(rule ft.StandingRule) ExportedRule {
 	exported.AllowedHosts = append([]string{}, rule.AllowedHosts...)
 	exported.NoClients = rule.NoClients
 	if rule.Replicas == 0 {
-		exported.Replicas = defaultReplicas
+		exported.Replicas = bySetting
 	}
 	return exported
 }
 
 func exportGuest(g wire.ConfiguredGuest, index guestIndex) ExportedGuest {
-	return ExportedGuest{
+	exported := ExportedGuest{
 		Name: index.nameOf(g.UUID), Kind: g.Kind.String(), Replicas: g.Replicas, Priority: g.Priority, After: index.namesOf(g.After),
 		AllowedHosts: append([]string{}, g.Hosts.Allowed...), NoClients: g.Hosts.NoClients, PreferredHost: g.Hosts.Preferred,
 	}
+	if g.Settings != nil {
+		level, labels := separationOf(*g.Settings)
+		exported.Autostart = &g.Settings.Autostart
+		exported.Separation, exported.SeparateBy = levelText(level), new(append([]string{}, labels...))
+	}
+	return exported
+}
+
+func exportPair(pair wire.ConfiguredPair, index guestIndex) ExportedPair {
+	level, labels := separationOf(pair.Settings)
+	exported := ExportedPair{
+		Name: pair.Name, Primary: index.nameOf(pair.Primary), Secondary: index.nameOf(pair.Secondary),
+		Separation: levelText(level), SeparateBy: append([]string{}, labels...), Pinned: pair.Settings.Pinned, Migration: map[string]string{},
+	}
+	for _, option := range ft.MigrationOptionNames {
+		if value := pair.Settings.Migration.Text(option); value != "" {
+			exported.Migration[migrationKey(option)] = value
+		}
+	}
+	return exported
 }
 
 // delayText returns a whole number of seconds in the largest unit that divides it, such as 5m.

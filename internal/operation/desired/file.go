@@ -8,18 +8,21 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
 
 // Version is the version of the file format.
 const Version = 1
 
-// File is a valid file for "ftctl apply". It says nothing about the settings, rules and guests that it does not list.
+// File is a valid file for "ftctl apply". It says nothing about anything that it does not list.
 type File struct {
 	Settings   []Setting
 	Rules      []Rule
-	Exemptions []Field[string] // Exemptions names the guests that no standing rule may protect.
+	Exemptions []Exemption
 	Guests     []Guest
+	Groups     []Group
+	Pairs      []Pair
 }
 
 // Field is a value that a file may omit.
@@ -58,6 +61,19 @@ type Rule struct {
 	NoClients    Field[bool]
 }
 
+// Exemption names the guests that no standing rule may protect.
+type Exemption struct {
+	Name   string // Name is the name or the UUID of a guest, or a pattern.
+	Line   int
+	Absent bool // Absent is true if a pattern is to be removed.
+}
+
+// Separation says how far apart the instances of a guest or pair must be. At most one of its values differs from the default.
+type Separation struct {
+	Level Field[ft.Level] // The value ft.LevelUnset stands for the setting policy.separation.
+	By    Field[ft.SeparateBy]
+}
+
 // Guest is the desired protection of a guest.
 type Guest struct {
 	Name          string // Name is the guest's name in libvirt, or its UUID.
@@ -70,6 +86,30 @@ type Guest struct {
 	AllowedHosts  Field[ft.AllowedHosts]
 	PreferredHost Field[ft.HostID]
 	NoClients     Field[bool]
+	Autostart     Field[bool]
+	Separation    Separation
+}
+
+// Group is the desired state of a group.
+type Group struct {
+	Name       string
+	Line       int
+	Absent     bool
+	Members    Field[[]string]
+	Keep       Field[int]
+	Pinned     Field[[]string]
+	SeparateBy Field[ft.SeparateBy]
+}
+
+// Pair is the desired state of a replicated pair.
+type Pair struct {
+	Name               string
+	Line               int
+	Absent             bool
+	Primary, Secondary Field[string]
+	Separation         Separation
+	Pinned             Field[bool]
+	Migration          Field[*ft.MigrationOptions] // The value nil stands for no options.
 }
 
 // Problem is a reason why a line of a file cannot be applied.
@@ -84,8 +124,14 @@ type Problem struct {
 // Problems collects the problems of a file.
 type Problems []Problem
 
+// ProblemsShownMax limits the problems that a command prints, because a file in another format can have one on every line.
+const ProblemsShownMax = 20
+
+// problemTextMax limits the characters of a problem, which may repeat a long name from the file.
+const problemTextMax = 300
+
 func (p *Problems) addf(line int, format string, args ...any) {
-	*p = append(*p, Problem{Line: line, Text: fmt.Sprintf(format, args...)})
+	*p = append(*p, Problem{Line: line, Text: text.Shorten(fmt.Sprintf(format, args...), problemTextMax)})
 }
 
 // Sorted returns the problems in the order of their lines, without repetitions.

@@ -1,8 +1,10 @@
 package desired
 
 import (
+	"cmp"
 	"slices"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
 
@@ -63,4 +65,19 @@ func (x guestIndex) namesOf(uuids []string) []string {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// instanceOf returns the name and the host of the guest with a UUID, or the zero value if there is no such guest.
+func (x guestIndex) instanceOf(uuid string) ft.Instance {
+	g := cmp.Or(x.byUUID[uuid], &wire.ConfiguredGuest{})
+	return ft.Instance{Host: g.Host, Domain: g.Name}
+}
+
+// placesOf returns guests as HOST/GUEST, which identifies them in the request for a group.
+func (x guestIndex) placesOf(uuids []string) (places []string) {
+	for _, uuid := range uuids {
+		instance := x.instanceOf(uuid)
+		places = append(places, string(instance.Host)+"/"+instance.Domain)
+	}
+	return places
 }

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,8 +13,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// defaultReplicas is the value of a rule's key "replicas" that stands for the setting protect.replicas.
-const defaultReplicas = "default"
+// bySetting is the value of the keys "replicas" and "separation" that stands for the corresponding cluster setting.
+const bySetting = "default"
 
 // Parse reads a file, and validates everything that does not depend on the cluster. The File is valid only if there are no
 // problems.
@@ -24,16 +25,20 @@ func Parse(data []byte) (File, Problems) {
 	if root == nil {
 		return file, r.problems
 	}
-	r.fields(newEntry("the file", root.Line, root), map[string]func(entry){
+	r.fields(newEntry("the file", root.Line, root), "", map[string]func(entry){
 		"version":    r.version,
 		"settings":   func(e entry) { file.Settings = r.settings(e) },
 		"rules":      func(e entry) { file.Rules = readSection(r, e, r.rule) },
-		"exemptions": func(e entry) { file.Exemptions = readSection(r, e, r.exemption) },
+		"exemptions": func(e entry) { file.Exemptions = r.exemptions(e) },
 		"guests":     func(e entry) { file.Guests = readSection(r, e, r.guest) },
+		"groups":     func(e entry) { file.Groups = readSection(r, e, r.group) },
+		"pairs":      func(e entry) { file.Pairs = readSection(r, e, r.pair) },
 	})
 	refuseRepeated(r, file.Settings, func(s Setting) (string, int) { return s.Key, s.Line })
 	refuseRepeated(r, file.Rules, func(rule Rule) (string, int) { return rule.Pattern, rule.Line })
 	refuseRepeated(r, file.Guests, func(g Guest) (string, int) { return g.Name, g.Line })
+	refuseRepeated(r, file.Groups, func(g Group) (string, int) { return g.Name, g.Line })
+	refuseRepeated(r, file.Pairs, func(p Pair) (string, int) { return p.Name, p.Line })
 	return file, r.problems.Sorted()
 }
 
@@ -42,7 +47,7 @@ func readSection[T any](r *reader, e entry, read func(entry) T) (all []T) {
 	if isNull(e.value) {
 		return nil
 	}
-	for _, item := range r.list(e) {
+	for item := range r.list(e) {
 		all = append(all, read(item))
 	}
 	return all
@@ -53,7 +58,7 @@ func refuseRepeated[T any](r *reader, items []T, identify func(T) (name string, 
 	lineOf := map[string]int{}
 	for _, item := range items {
 		name, line := identify(item)
-		if first, isRepeated := lineOf[name]; isRepeated && name != "" {
+		if first, isRepeated := lineOf[name]; isRepeated && name != "" && !r.hasGivenUp() {
 			r.problems.addf(line, "%q is already on line %d", name, first)
 			continue
 		}
@@ -62,18 +67,36 @@ func refuseRepeated[T any](r *reader, items []T, identify func(T) (name string, 
 }
 
 func (r *reader) version(e entry) {
-	if e.value.Value != strconv.Itoa(Version) {
+	if version, _ := strconv.ParseFloat(e.value.Value, 64); version != Version {
 		r.problems.addf(e.line, "version is %s, but this ftctl reads only version %d", describe(e.value), Version)
 	}
 }
 
-func (r *reader) exemption(e entry) Field[string] {
-	if e.value.Kind == yaml.MappingNode {
-		r.problems = append(r.problems, Problem{Line: e.line, Text: "an exemption must be only the name of a guest", Hint: "to end an exemption, list the guest under guests, which protects it"})
-		return Field[string]{}
+func (r *reader) exemptions(e entry) (all []Exemption) {
+	if isNull(e.value) {
+		return nil
 	}
+	for item := range r.items(e) {
+		all = append(all, r.exemption(item))
+	}
+	return all
+}
+
+func (r *reader) exemption(e entry) Exemption {
+	exemption := Exemption{Line: e.line}
 	e.key = "an exemption"
-	return r.text(e)
+	switch {
+	case e.value.Kind != yaml.MappingNode:
+		exemption.Name = r.text(e).Value
+	case slices.ContainsFunc(e.value.Content, func(n *yaml.Node) bool { return n.Value == "name" }):
+		r.problems = append(r.problems, Problem{Line: e.line, Text: "an exemption must be only the name of a guest", Hint: "to end an exemption, list the guest under guests, which protects it"})
+	default:
+		r.fields(e, "pattern", map[string]func(entry){
+			"pattern": func(e entry) { exemption.Name = r.pattern(e) },
+			"state":   func(e entry) { exemption.Absent = r.isAbsent(e) },
+		})
+	}
+	return exemption
 }
 
 // isAbsent reads the key "state".
@@ -90,6 +113,9 @@ func (r *reader) settings(e entry) []Setting {
 func (r *reader) settingsBelow(prefix string, e entry, depth int) (all []Setting) {
 	for _, child := range r.mapping(e, depth) {
 		child.key = prefix + child.key
+		if r.hasGivenUp() {
+			break
+		}
 		isTable := slices.ContainsFunc(config.ClusterKeys(), func(key string) bool { return strings.HasPrefix(key, child.key+".") })
 		if isTable {
 			all = append(all, r.settingsBelow(child.key+".", child, depth+1)...)
@@ -114,14 +140,32 @@ func (r *reader) settingValue(e entry) string {
 		return ""
 	case e.value.Kind == yaml.SequenceNode:
 		typed = config.List(r.names(e).Value)
-	case e.value.ShortTag() == "!!bool":
-		typed = strings.ToLower(typed)
 	}
 	value, err := config.ClusterValue(e.key, typed)
-	if err != nil {
-		r.problems.addf(e.line, "%v", err)
+	if err == nil {
+		return value
 	}
-	return value
+	for _, other := range tomlSpellings(e.value) {
+		if value, err := config.ClusterValue(e.key, other); err == nil {
+			return value
+		}
+	}
+	r.problems.addf(e.line, "%v", err)
+	return ""
+}
+
+// tomlSpellings returns what a scalar such as yes, 010 or .25 can mean in the notation of ftagent.toml. Tools such as Ansible turn
+// the word off into false.
+func tomlSpellings(n *yaml.Node) []string {
+	if value, isBoolean := booleanOf(n); isBoolean && value {
+		return []string{"true"}
+	} else if isBoolean {
+		return []string{"false", "off"}
+	}
+	if number, err := strconv.ParseFloat(n.Value, 64); err == nil {
+		return []string{strconv.FormatFloat(number, 'f', -1, 64)}
+	}
+	return nil
 }
 
 // checkRemoval adds a problem unless a mapping is {state: absent}.
@@ -135,9 +179,8 @@ func (r *reader) checkRemoval(e entry) {
 func (r *reader) rule(e entry) Rule {
 	rule := Rule{Line: e.line}
 	e.key = "a rule"
-	hasPattern := false
-	r.fields(e, map[string]func(entry){
-		"pattern":       func(e entry) { rule.Pattern, hasPattern = r.pattern(e), true },
+	r.fields(e, "pattern", map[string]func(entry){
+		"pattern":       func(e entry) { rule.Pattern = r.pattern(e) },
 		"state":         func(e entry) { rule.Absent = r.isAbsent(e) },
 		"replicas":      func(e entry) { rule.Replicas = r.ruleReplicas(e) },
 		"priority":      func(e entry) { rule.Priority = r.number(e, -ft.PriorityMax, ft.PriorityMax) },
@@ -145,9 +188,6 @@ func (r *reader) rule(e entry) Rule {
 		"allowed_hosts": func(e entry) { rule.AllowedHosts = r.allowedHosts(e) },
 		"no_clients":    func(e entry) { rule.NoClients = r.boolean(e) },
 	})
-	if !hasPattern && e.value.Kind == yaml.MappingNode {
-		r.problems.addf(e.line, "the rule has no pattern")
-	}
 	return rule
 }
 
@@ -160,7 +200,7 @@ func (r *reader) pattern(e entry) string {
 }
 
 func (r *reader) ruleReplicas(e entry) Field[int] {
-	if e.value.Value == defaultReplicas {
+	if e.value.Value == bySetting {
 		return Field[int]{0, e.line}
 	}
 	return r.number(e, 1, ft.MaxReplicas)
@@ -177,6 +217,12 @@ func (r *reader) delay(e entry) Field[time.Duration] {
 
 // allowedHosts reads a list of selectors. As with --allowed-hosts, commas separate them too.
 func (r *reader) allowedHosts(e entry) Field[ft.AllowedHosts] {
+	for _, n := range append([]*yaml.Node{e.value}, e.value.Content...) {
+		if n.Kind == yaml.MappingNode && len(n.Content) > 0 {
+			r.problems.addf(n.Line, "%s must list hosts and labels; write a label as %s=%s", e.key, n.Content[0].Value, cmp.Or(n.Content[1].Value, "VALUE"))
+			return Field[ft.AllowedHosts]{}
+		}
+	}
 	names := r.names(e)
 	var allowed ft.AllowedHosts
 	for _, name := range names.Value {
@@ -193,9 +239,8 @@ func (r *reader) allowedHosts(e entry) Field[ft.AllowedHosts] {
 func (r *reader) guest(e entry) Guest {
 	guest := Guest{Line: e.line}
 	e.key = "a guest"
-	hasName := false
-	r.fields(e, map[string]func(entry){
-		"name":           func(e entry) { guest.Name, hasName = r.text(e).Value, true },
+	r.fields(e, "name", map[string]func(entry){
+		"name":           func(e entry) { guest.Name = r.text(e).Value },
 		"state":          func(e entry) { guest.Absent = r.isAbsent(e) },
 		"kind":           func(e entry) { guest.Kind = r.kind(e) },
 		"replicas":       func(e entry) { guest.Replicas = r.number(e, 1, ft.MaxReplicas) },
@@ -204,10 +249,10 @@ func (r *reader) guest(e entry) Guest {
 		"allowed_hosts":  func(e entry) { guest.AllowedHosts = r.allowedHosts(e) },
 		"preferred_host": func(e entry) { guest.PreferredHost = Field[ft.HostID]{ft.HostID(r.text(e).Value), e.line} },
 		"no_clients":     func(e entry) { guest.NoClients = r.boolean(e) },
+		"autostart":      func(e entry) { guest.Autostart = r.boolean(e) },
+		"separation":     func(e entry) { r.separationLevel(e, &guest.Separation) },
+		"separate_by":    func(e entry) { r.separationLabels(e, &guest.Separation) },
 	})
-	if !hasName && e.value.Kind == yaml.MappingNode {
-		r.problems.addf(e.line, "the guest has no name")
-	}
 	return guest
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -15,17 +16,24 @@ import (
 type Plan struct {
 	Changes  []Change
 	Warnings []string
+	// Skipped lists the lines that differ from the cluster but cannot be applied yet, such as that of a guest that does not exist.
+	Skipped Problems
 
 	Settings wire.ConfigRequest
 	// SettingsLine is the line of the first setting that changes, or 0 if none does.
 	SettingsLine int
 	// Exemptions and RemovedRules keep the standing rules from protecting guests, and SetRules makes them protect more.
 	Exemptions, RemovedRules, SetRules []RuleStep
+	// ExemptPatterns holds the patterns for exempt guests that the cluster has after the change.
+	ExemptPatterns ft.GuestPatterns
 	// Unprotected lists the guests whose protection ends.
 	Unprotected []GuestStep
 	// Guests lists the guests whose protection begins or changes. A guest comes after the guests that start before it, so that
 	// changing the start orders in this sequence never creates a cycle.
 	Guests []GuestStep
+	// Groups and Pairs list their removals first and their additions last, so that a guest is free before another group takes it.
+	Groups []GroupStep
+	Pairs  []PairStep
 }
 
 // RuleStep is one request about the standing rules.
@@ -46,6 +54,8 @@ type comparison struct {
 	rules ft.StandingRules
 	// listed maps the UUID of each guest in the file to its entry.
 	listed map[string]Guest
+	// matches holds the guests that each pattern in a list of guests matches.
+	matches map[string][]*wire.ConfiguredGuest
 }
 
 // Compare returns the plan that makes a cluster with the given hosts match a file. The plan is valid only if there are no
@@ -53,24 +63,28 @@ type comparison struct {
 func Compare(file File, current wire.Configuration, hosts []ft.Host) (Plan, Problems) {
 	c := &comparison{file: file, current: current, hosts: hosts, index: indexGuests(current.Guests), rules: current.Rules}
 	c.Changes = []Change{}
+	c.matches = map[string][]*wire.ConfiguredGuest{}
 	c.compareSettings()
 	c.compareRules()
 	c.findListedGuests()
 	c.compareExemptions()
 	c.compareGuests()
+	c.compareGroups()
+	c.comparePairs()
+	c.Skipped = c.Skipped.Sorted()
 	slices.SortStableFunc(c.Changes, func(a, b Change) int { return cmp.Compare(a.Line, b.Line) })
 	return c.Plan, c.problems.Sorted()
 }
 
 func (c *comparison) warnf(format string, args ...any) {
-	c.Warnings = append(c.Warnings, fmt.Sprintf(format, args...))
+	c.Warnings = append(c.Warnings, text.Shorten(fmt.Sprintf(format, args...), problemTextMax))
 }
 
 func (c *comparison) compareSettings() {
 	c.Settings.Set = map[string]string{}
 	for _, setting := range c.file.Settings {
 		before := c.current.Settings[setting.Key]
-		if before == setting.Value {
+		if isSameValue(before, setting.Value) {
 			continue
 		}
 		change := Change{Type: "setting", Name: setting.Key, Action: Modify, Line: setting.Line}
@@ -87,6 +101,17 @@ func (c *comparison) compareSettings() {
 		c.Changes = append(c.Changes, change)
 		c.SettingsLine = cmp.Or(c.SettingsLine, setting.Line)
 	}
+}
+
+// isSameValue reports whether two values in TOML notation mean the same. The order of a list matters for no cluster setting.
+func isSameValue(a, b string) bool {
+	first, isList := config.DecodeClusterValue(a).([]any)
+	second, _ := config.DecodeClusterValue(b).([]any)
+	if !isList || len(first) == 0 {
+		return a == b
+	}
+	isMissing := func(item any) bool { return !slices.Contains(second, item) }
+	return len(first) == len(second) && !slices.ContainsFunc(first, isMissing)
 }
 
 // settingText returns a value in TOML notation without its quotes, if it is a string.
@@ -140,36 +165,4 @@ func (c *comparison) compareRule(rule Rule, before ft.StandingRule, exists bool)
 	c.rules = c.rules.With(after)
 	c.SetRules = append(c.SetRules, RuleStep{rule.Line, wire.RuleRequest{Set: &after}})
 	c.Changes = append(c.Changes, change)
-}
-
-// compareExemptions plans the exemptions that the file lists. An exemption never ends a protection, so applying an old export
-// cannot unprotect a guest.
-func (c *comparison) compareExemptions() {
-	for _, name := range c.file.Exemptions {
-		g := c.findGuest(name.Value, name.Line)
-		if g == nil {
-			continue
-		}
-		switch entry, isListed := c.listed[g.UUID]; {
-		case isListed && !entry.Absent:
-			c.problems.addf(name.Line, "%s cannot be exempt, because line %d protects it", name.Value, entry.Line)
-		case !g.IsProtected():
-			c.exempt(g, name.Line)
-		case !isListed:
-			c.problems = append(c.problems, Problem{
-				Line: name.Line, Text: name.Value + " cannot be exempt, because it is protected", IsRefusal: true,
-				Hint: "remove the exemption from the file, or list the guest under guests with {state: absent} to delete its replicas",
-			})
-		}
-	}
-}
-
-// exempt plans the exemption of an unprotected guest from all rules, unless it is exempt or that is already planned.
-func (c *comparison) exempt(g *wire.ConfiguredGuest, line int) {
-	isPlanned := slices.ContainsFunc(c.Exemptions, func(step RuleStep) bool { return step.Request.Exempt == g.UUID })
-	if g.Exempt || isPlanned {
-		return
-	}
-	c.Exemptions = append(c.Exemptions, RuleStep{line, wire.RuleRequest{Exempt: g.UUID}})
-	c.Changes = append(c.Changes, Change{Type: "exemption", Name: c.index.nameOf(g.UUID), Action: Add, Line: line})
 }

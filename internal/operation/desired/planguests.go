@@ -3,7 +3,6 @@ package desired
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"ftagent/internal/base/text"
@@ -22,29 +21,17 @@ type GuestStep struct {
 	// Start and Hosts have only the values that change.
 	Start wire.StartSpec
 	Hosts wire.HostsSpec
+	// Settings has the guest's separation and autostart after the change. The other two fields say which of them change.
+	Settings                      ft.PairSettings
+	SetsSeparation, SetsAutostart bool
 }
+
+// needsHost reports whether the guest's host must be online for the step.
+func (s GuestStep) needsHost() bool { return s.RequestsReplicas || s.SetsSeparation || s.SetsAutostart }
 
 // RemovesReplicas reports whether the step lowers the guest's number of replicas.
 func (s GuestStep) RemovesReplicas() bool {
 	return s.Entry.Replicas.Or(s.Current.Replicas) < s.Current.Replicas
-}
-
-// findGuest returns the one guest that a name in the file refers to. It returns nil if it has added a problem.
-func (c *comparison) findGuest(name string, line int) *wire.ConfiguredGuest {
-	switch found := c.index.find(name); {
-	case len(found) == 1:
-		return found[0]
-	case len(found) > 1:
-		c.problems.addf(line, "%d guests are named %q; write a UUID instead, such as %s for the one on %s", len(found), name, found[0].UUID, found[0].Host)
-	case c.index.renamed[name] != "":
-		c.problems.addf(line, "the guest %q has been renamed to %q; change its name in the file", name, c.index.renamed[name])
-	case c.current.Incomplete != "":
-		c.problems.addf(line, "no guest %q is known, because %s", name, c.current.Incomplete)
-	default:
-		const otherCause = "it may have been renamed or deleted, so compare with ftctl guests"
-		c.problems.addf(line, "there is no guest %q; %s", name, text.Suggest(name, slices.Sorted(maps.Keys(c.index.byName)), otherCause))
-	}
-	return nil
 }
 
 // findListedGuests fills c.listed.
@@ -82,6 +69,8 @@ func (c *comparison) compareGuests() {
 		g := &c.current.Guests[i]
 		if entry := c.listed[g.UUID]; entry.Absent {
 			c.unprotect(entry, g)
+		} else if entry.Line > 0 && !c.willBeProtected(g) {
+			c.skipIfUnreachable(entry.Line, g.UUID)
 		} else if !entry.After.IsSet() {
 			c.showEndedWaits(g)
 		}
@@ -105,7 +94,7 @@ func (c *comparison) showEndedWaits(g *wire.ConfiguredGuest) {
 // willBeProtected reports whether a guest is protected after the change.
 func (c *comparison) willBeProtected(g *wire.ConfiguredGuest) bool {
 	if entry, isListed := c.listed[g.UUID]; isListed {
-		return !entry.Absent
+		return !entry.Absent && (g.IsProtected() || !g.Unreachable)
 	}
 	return g.IsProtected()
 }
@@ -121,23 +110,30 @@ func (c *comparison) wantedStartOrders() ft.StartOrders {
 		entry := c.listed[g.UUID]
 		order := ft.StartOrder{Priority: entry.Priority.Or(g.Priority), After: g.After}
 		if entry.After.IsSet() {
-			order.After = c.findAwaited(entry.After)
+			order.After = c.findAwaited(entry.After, g)
 		}
 		orders[g.UUID] = order
 	}
 	return orders
 }
 
-// findAwaited returns the UUIDs of the guests that the key "after" names.
-func (c *comparison) findAwaited(after Field[[]string]) (uuids []string) {
-	for _, name := range after.Value {
-		switch g := c.findGuest(name, after.Line); {
-		case g == nil, slices.Contains(uuids, g.UUID):
-		case !c.willBeProtected(g):
-			c.problems.addf(after.Line, "a guest can start only after protected guests, and %s would not be protected", name)
-		default:
-			uuids = append(uuids, g.UUID)
+// findAwaited returns the UUIDs of the guests that the key "after" of a guest names. If one of them is missing, the guest keeps its
+// current list, so that a misspelt name does not remove a dependency.
+func (c *comparison) findAwaited(after Field[[]string], guest *wire.ConfiguredGuest) []string {
+	uuids, isComplete := c.findGuests(after, func(g *wire.ConfiguredGuest) bool { return g != guest && c.willBeProtected(g) })
+	if !isComplete {
+		return guest.After
+	}
+	for _, uuid := range uuids {
+		if c.willBeProtected(c.index.byUUID[uuid]) {
+			continue
 		}
+		if entry, isListed := c.listed[uuid]; isListed && !entry.Absent {
+			c.skipIfUnreachable(after.Line, uuid)
+		} else {
+			c.problems.addf(after.Line, "a guest can start only after protected guests, and %s would not be protected", c.index.nameOf(uuid))
+		}
+		return guest.After
 	}
 	return uuids
 }
@@ -165,11 +161,12 @@ func (c *comparison) compareProtection(entry Guest, g *wire.ConfiguredGuest, ord
 	c.compareReplicas(&step, &change)
 	c.compareStart(&step, &change, orders)
 	c.compareHosts(&step, &change)
-	if len(change.Values) == 0 {
+	c.compareMetadata(&step, &change)
+	if len(change.Values) == 0 || step.needsHost() && c.skipIfUnreachable(entry.Line, g.UUID) {
 		return
 	}
-	// Requests to protect a guest, or to change its start order or its hosts, can identify it only by its name.
-	needsName := !g.IsProtected() || step.Start != (wire.StartSpec{}) || step.Hosts != (wire.HostsSpec{})
+	// Requests to protect a guest, or to change its separation, can identify it only by its name.
+	needsName := !g.IsProtected() || step.SetsSeparation
 	if needsName && !c.index.isFoundByName(g) {
 		c.problems.addf(entry.Line, "another guest is also named %q; rename one of them before you change the protection", g.Name)
 	}
@@ -201,6 +198,23 @@ func (c *comparison) compareReplicas(step *GuestStep, change *Change) {
 			change.Note = fmt.Sprintf("it keeps %s, and any others are deleted", phrase.Count(replicas.Value, "replica"))
 		}
 	}
+}
+
+// compareMetadata compares the values that are stored in the guest's libvirt metadata.
+func (c *comparison) compareMetadata(step *GuestStep, change *Change) {
+	entry, current := step.Entry, step.Current.Settings
+	if current == nil && step.Current.IsProtected() {
+		if line := cmp.Or(entry.Autostart.Line, entry.Separation.Level.Line, entry.Separation.By.Line); line > 0 {
+			c.Skipped.addf(line, "the leader has not reported the autostart and the separation of %s", entry.Name)
+		}
+		return
+	}
+	before := *cmp.Or(current, &ft.PairSettings{})
+	step.Settings = before
+	step.Settings.Autostart = entry.Autostart.Or(before.Autostart)
+	// A new guest has libvirt's autostart until the file's value is set, so that value is always shown.
+	step.SetsAutostart = entry.Autostart.IsSet() && change.compare("autostart", before.Autostart, step.Settings.Autostart)
+	step.SetsSeparation = entry.Separation.compare(change, &step.Settings)
 }
 
 func (c *comparison) compareStart(step *GuestStep, change *Change, orders ft.StartOrders) {
@@ -241,14 +255,17 @@ func (c *comparison) compareHosts(step *GuestStep, change *Change) {
 	if preferred == before.Preferred {
 		return
 	}
-	change.compare("preferred_host", before.Preferred, preferred)
-	step.Hosts.Preferred = &preferred
-	switch i := slices.IndexFunc(c.hosts, func(h ft.Host) bool { return h.Name == preferred && !h.Witness }); {
-	case i < 0:
+	switch i := slices.IndexFunc(c.hosts, func(h ft.Host) bool { return h.Name == preferred }); {
+	case i < 0: // An older file still names a host that has been forgotten since.
+		c.Skipped.addf(entry.PreferredHost.Line, "the preferred host %q is not in the cluster; see ftctl hosts", preferred)
+		return
+	case c.hosts[i].Witness:
 		c.problems.addf(entry.PreferredHost.Line, "the preferred host %q is not a host that can run guests; see ftctl hosts", preferred)
 	// A new restriction can exclude a guest's preferred host, so an export can have this combination, and must be accepted.
 	case !allowed.Permits(&c.hosts[i]):
 		c.warnf("%s prefers %s, which is not among its allowed hosts, so it cannot fail back", entry.Name, preferred)
 		step.Hosts.Inherited = true
 	}
+	change.compare("preferred_host", before.Preferred, preferred)
+	step.Hosts.Preferred = &preferred
 }

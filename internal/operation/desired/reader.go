@@ -1,7 +1,11 @@
 package desired
 
 import (
+	"cmp"
+	"fmt"
+	"iter"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,15 +17,19 @@ import (
 
 // Limits on the work that a file can cause. YAML aliases can repeat a node any number of times, and can refer to their own parent.
 const (
-	entriesMax = 1 << 20
-	depthMax   = 4
+	// expandedMax limits the size of a file in bytes once its aliases are expanded. Each key and value counts nodeSize more.
+	expandedMax = 4 * fileMax
+	nodeSize    = 16
+	depthMax    = 4
+	// problemsMax is the number of problems after which the rest of a file is not read.
+	problemsMax = 5 * ProblemsShownMax
 )
 
 // reader reads typed values from YAML nodes. It continues after a problem, so that all problems of a file are reported at once.
 // Scalars are read as they were typed, so a guest named 007 or "no" keeps its name.
 type reader struct {
 	problems Problems
-	visited  int // visited counts the entries that have been read.
+	expanded int // expanded is the size of the entries that have been read. See expandedMax.
 }
 
 // entry is a key with its value, or an item of a list together with the list's key.
@@ -40,22 +48,27 @@ func newEntry(key string, line int, value *yaml.Node) entry {
 
 // mayVisit reports whether the children of an entry are within the limits. It adds a problem the first time that they are not.
 func (r *reader) mayVisit(e entry, depth int) bool {
-	if r.visited > entriesMax {
+	if r.hasGivenUp() {
 		return false
 	}
-	r.visited += len(e.value.Content)
-	if r.visited > entriesMax || depth > depthMax {
-		r.visited = entriesMax + 1
+	for _, child := range e.value.Content {
+		r.expanded += nodeSize + len(cmp.Or(child.Alias, child).Value)
+	}
+	if r.expanded > expandedMax || depth > depthMax {
+		r.expanded = expandedMax + 1
 		r.problems.addf(e.line, "the file has too many entries, or they are nested too deeply")
 		return false
 	}
 	return true
 }
 
+// hasGivenUp reports whether the rest of the file is to be left unread. The file then has a problem.
+func (r *reader) hasGivenUp() bool { return r.expanded > expandedMax || len(r.problems) >= problemsMax }
+
 // mapping returns the entries of a mapping, including those that the merge key << adds.
 func (r *reader) mapping(e entry, depth int) (all []entry) {
 	if e.value.Kind != yaml.MappingNode {
-		r.problems.addf(e.line, "%s must have keys with values, but is %s", e.key, describe(e.value))
+		r.problems.addf(e.line, "%s must have keys with values, but is %s; %s", e.key, describe(e.value), mappingAdvice(e.value))
 		return nil
 	}
 	if !r.mayVisit(e, depth) {
@@ -66,6 +79,8 @@ func (r *reader) mapping(e entry, depth int) (all []entry) {
 	for pair := range slices.Chunk(e.value.Content, 2) {
 		child := newEntry(pair[0].Value, pair[0].Line, pair[1])
 		switch first, isRepeated := lineOf[child.key]; {
+		case r.hasGivenUp():
+			return nil
 		case isRepeated:
 			r.problems.addf(child.line, "%q is already on line %d", child.key, first)
 		case pair[0].ShortTag() == "!!merge":
@@ -89,61 +104,122 @@ func (r *reader) merged(e entry, depth int) (all []entry) {
 	if e.value.Kind != yaml.SequenceNode {
 		return r.mapping(e, depth+1)
 	}
-	for _, item := range r.list(e) {
+	for item := range r.list(e) {
 		all = append(all, r.mapping(item, depth+1)...)
 	}
 	return all
 }
 
-// fields passes each entry of a mapping to the function for its key.
-func (r *reader) fields(e entry, readers map[string]func(entry)) {
+// fields passes each entry of a mapping to the function for its key. It ignores the keys that begin with x-, which hold anchors.
+// The mapping must have the key required, unless that is empty.
+func (r *reader) fields(e entry, required string, readers map[string]func(entry)) {
+	if e.value.Kind == yaml.ScalarNode && required != "" && !keyWithValue.MatchString(e.value.Value) {
+		r.problems.addf(e.line, "%s must have keys with values, but is %s; write (- %s: %[2]s)", e.key, describe(e.value), required)
+		return
+	}
+	problemsBefore, hasRequired := len(r.problems), required == ""
 	for _, child := range r.mapping(e, 0) {
-		if read, isKnown := readers[child.key]; isKnown {
+		hasRequired = hasRequired || child.key == required
+		switch read, isKnown := readers[child.key]; {
+		case r.hasGivenUp(), strings.HasPrefix(child.key, "x-"):
+		case isKnown:
 			read(child)
-			continue
+		default:
+			r.problems.addf(child.line, "%q is not a key of %s; %s", text.Shorten(child.key, shownMax), e.key, keyAdvice(child, slices.Sorted(maps.Keys(readers))))
 		}
-		keys := slices.Sorted(maps.Keys(readers))
-		r.problems.addf(child.line, "%q is not a key of %s; %s", child.key, e.key, text.Suggest(child.key, keys, "the keys are "+strings.Join(keys, ", ")))
+	}
+	if !hasRequired && len(r.problems) == problemsBefore && !r.hasGivenUp() {
+		r.problems.addf(e.line, "%s needs the key %s", e.key, required)
 	}
 }
 
-// list returns the items of a list.
-func (r *reader) list(e entry) (all []entry) {
-	if e.value.Kind != yaml.SequenceNode {
-		r.problems.addf(e.line, "%s must be a list, but is %s", e.key, describe(e.value))
-		return nil
+// keyWithValue matches a key and its value that YAML has read as one word, such as priority:5 or priority = 5.
+var keyWithValue = regexp.MustCompile(`^-?([\w.]+) *[:=] *(\S+)`)
+
+// keyAdvice returns the correction of an unknown key.
+func keyAdvice(e entry, known []string) string {
+	if found := keyWithValue.FindStringSubmatch(e.key); found != nil {
+		return fmt.Sprintf("write (%s: %s)", found[1], found[2])
 	}
-	if !r.mayVisit(e, 0) {
-		return nil
+	hasAnchor := func(n *yaml.Node) bool { return n.Anchor != "" }
+	if hasAnchor(e.value) || slices.ContainsFunc(e.value.Content, hasAnchor) {
+		return text.Suggest(e.key, known, "begin the key with x- if it only holds anchors")
 	}
-	for _, item := range e.value.Content {
-		all = append(all, newEntry(e.key, item.Line, item))
-	}
-	return all
+	return text.Suggest(e.key, known, "the keys are "+strings.Join(known, ", "))
 }
+
+// mappingAdvice returns the correction of a node that should be a mapping.
+func mappingAdvice(n *yaml.Node) string {
+	if found := keyWithValue.FindStringSubmatch(n.Value); found != nil {
+		return fmt.Sprintf("write (%s: %s)", found[1], found[2])
+	}
+	if n.Kind == yaml.SequenceNode {
+		return "write each key on a line of its own, without a dash"
+	}
+	return "ftctl export shows a valid file"
+}
+
+// list returns the items of a list, until the reader gives up.
+func (r *reader) list(e entry) iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		if e.value.Kind != yaml.SequenceNode {
+			r.problems.addf(e.line, "%s must be a list, but is %s; begin each entry with a dash and a space", e.key, describe(e.value))
+			return
+		}
+		if !r.mayVisit(e, 0) {
+			return
+		}
+		for _, item := range e.value.Content {
+			if r.hasGivenUp() || !yield(newEntry(e.key, item.Line, item)) {
+				return
+			}
+		}
+	}
+}
+
+// typographicQuotes are what a word processor makes of quotes. YAML treats them as part of the value.
+const typographicQuotes = "“”„‘’‚«»"
 
 // text returns a scalar that is not empty. The result is not set if there is a problem.
 func (r *reader) text(e entry) Field[string] {
-	isPlain := e.value.Kind == yaml.ScalarNode && strings.HasPrefix(e.value.ShortTag(), "!!")
-	if !isPlain || isNull(e.value) || e.value.Value == "" {
+	value := e.value.Value
+	bare := strings.TrimSpace(strings.Trim(value, typographicQuotes))
+	switch {
+	case e.value.Kind != yaml.ScalarNode, value == "" && strings.HasPrefix(e.value.ShortTag(), "!!"):
 		r.problems.addf(e.line, "%s must be a single value, but is %s", e.key, describe(e.value))
-		return Field[string]{}
+	case isNull(e.value), !strings.HasPrefix(e.value.ShortTag(), "!!"):
+		r.problems.addf(e.line, "%s must be a single value, but is %s; write a name, in quotes if necessary", e.key, describe(e.value))
+	case e.value.Style == 0 && bare != value:
+		r.problems.addf(e.line, "%s has typographic quotes or spaces around it; write %q", e.key, bare)
+	default:
+		return Field[string]{value, e.line}
 	}
-	return Field[string]{e.value.Value, e.line}
+	return Field[string]{}
 }
 
-// names returns a list of scalars. A single scalar counts as a list with one item.
+// items returns the items of a list of names. A single scalar counts as a list too. Commas separate its items, unless it is in quotes.
+func (r *reader) items(e entry) iter.Seq[entry] {
+	if e.value.Kind != yaml.ScalarNode {
+		return r.list(e)
+	}
+	if e.value.Style != 0 || !strings.Contains(e.value.Value, ",") {
+		return slices.Values([]entry{e})
+	}
+	list := &yaml.Node{Kind: yaml.SequenceNode}
+	for name := range strings.SplitSeq(e.value.Value, ",") {
+		list.Content = append(list.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: strings.TrimSpace(name), Line: e.line})
+	}
+	return r.list(entry{e.key, e.line, list})
+}
+
+// names returns a list of scalars.
 func (r *reader) names(e entry) Field[[]string] {
 	if isNull(e.value) { // A list whose items were lost must not remove a restriction.
 		r.problems.addf(e.line, "%s has no value; write [] for an empty list", e.key)
 		return Field[[]string]{}
 	}
-	items := []entry{e}
-	if e.value.Kind != yaml.ScalarNode {
-		items = r.list(e)
-	}
 	names := Field[[]string]{[]string{}, e.line}
-	for _, item := range items {
+	for item := range r.items(e) {
 		if name := r.text(item); name.IsSet() {
 			names.Value = append(names.Value, name.Value)
 		}
@@ -151,9 +227,9 @@ func (r *reader) names(e entry) Field[[]string] {
 	return names
 }
 
-// number returns a decimal number within a range. The number may be in quotes, as templates often write it.
+// number returns a decimal number within a range. The number may be in quotes or end in .0, as templates often write it.
 func (r *reader) number(e entry, lowest, highest int) Field[int] {
-	n, err := strconv.Atoi(e.value.Value)
+	n, err := strconv.Atoi(strings.TrimSuffix(e.value.Value, ".0"))
 	if err != nil || n < lowest || n > highest {
 		r.problems.addf(e.line, "%s must be a whole number from %d to %d, but is %s", e.key, lowest, highest, describe(e.value))
 		return Field[int]{}
@@ -161,14 +237,21 @@ func (r *reader) number(e entry, lowest, highest int) Field[int] {
 	return Field[int]{n, e.line}
 }
 
-// boolean returns true or false.
+// boolean returns true or false. It also accepts the words of YAML 1.1, such as yes and off.
 func (r *reader) boolean(e entry) Field[bool] {
-	var value bool
-	if e.value.ShortTag() != "!!bool" || e.value.Decode(&value) != nil {
+	value, isBoolean := booleanOf(e.value)
+	if !isBoolean {
 		r.problems.addf(e.line, "%s must be true or false, but is %s", e.key, describe(e.value))
 		return Field[bool]{}
 	}
 	return Field[bool]{value, e.line}
+}
+
+// booleanOf returns the value of a scalar as a boolean. The scalar may be in quotes, as templates often write it.
+func booleanOf(n *yaml.Node) (value, isBoolean bool) {
+	plain := yaml.Node{Kind: yaml.ScalarNode, Value: strings.ToLower(n.Value)}
+	isBoolean = !isNull(&plain) && plain.Decode(&value) == nil
+	return value, isBoolean
 }
 
 // word returns one of two words, or an empty string if there is a problem.
@@ -179,6 +262,9 @@ func (r *reader) word(e entry, one, other string) string {
 	r.problems.addf(e.line, "%s must be %s or %s, but is %s", e.key, one, other, describe(e.value))
 	return ""
 }
+
+// shownMax is the number of characters of a key or value that a message repeats.
+const shownMax = 40
 
 // describe returns what a node is, for a message about a wrong value.
 func describe(n *yaml.Node) string {
@@ -192,9 +278,5 @@ func describe(n *yaml.Node) string {
 	case !strings.HasPrefix(n.ShortTag(), "!!"):
 		return "tagged " + strconv.Quote(n.Tag)
 	}
-	const shownMax = 40
-	if shown := []rune(n.Value); len(shown) > shownMax {
-		return strconv.Quote(string(shown[:shownMax]) + "…")
-	}
-	return strconv.Quote(n.Value)
+	return strconv.Quote(text.Shorten(n.Value, shownMax))
 }

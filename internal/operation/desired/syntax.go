@@ -1,11 +1,11 @@
 package desired
 
 import (
+	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"regexp"
-	"sort"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -13,9 +13,17 @@ import (
 
 // This file turns the bytes of a file into a tree of YAML nodes.
 
+// fileMax limits the size of a file in bytes, because its tree takes up to a hundred times as much memory. An export of 2,000
+// guests has about 0.5 MiB.
+const fileMax = 2 << 20
+
 // parseYAML returns the root of the file's only document. It returns nil if it has added a problem.
 func parseYAML(data []byte, problems *Problems) *yaml.Node {
-	source := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data))
+	if len(data) > fileMax {
+		problems.addf(1, "the file is larger than %d MiB; split it, and apply the parts one after the other", fileMax>>20)
+		return nil
+	}
+	source := forLibrary(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data)))
 	roots, err := parseDocuments(source)
 	switch {
 	case err != nil:
@@ -28,6 +36,24 @@ func parseYAML(data []byte, problems *Problems) *yaml.Node {
 		return roots[0]
 	}
 	return nil
+}
+
+var (
+	versionDirective = regexp.MustCompile(`(?m)^%YAML +1\.2\b`)
+	jsonString       = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+)
+
+// forLibrary rewrites the valid YAML 1.2 and JSON that the YAML library would reject, and keeps the line numbers. The library knows
+// only the directive for YAML 1.1, and neither \/ nor surrogate pairs in strings.
+func forLibrary(source string) string {
+	if !json.Valid([]byte(source)) {
+		return versionDirective.ReplaceAllString(source, "%YAML 1.1")
+	}
+	return jsonString.ReplaceAllStringFunc(strings.ReplaceAll(source, "\t", " "), func(literal string) string {
+		var value string
+		_ = json.Unmarshal([]byte(literal), &value) // The whole file is valid JSON.
+		return strconv.Quote(value)
+	})
 }
 
 // parseDocuments returns the root of each YAML document that is not empty.
@@ -44,39 +70,6 @@ func parseDocuments(source string) (roots []*yaml.Node, _ error) {
 			roots = append(roots, document.Content[0])
 		}
 	}
-}
-
-// libraryPrefix matches what the YAML library puts before the reason for an error.
-var libraryPrefix = regexp.MustCompile(`^yaml:\s(line \d+:\s)?`)
-
-// unquotedPattern matches a value that begins with a character of a pattern that YAML reserves.
-var unquotedPattern = regexp.MustCompile(`pattern: *[*[]`)
-
-const noBreakSpace = "\u00a0"
-
-// syntaxProblem describes a syntax error. The library names no line for some errors, and the beginning of the enclosing block for
-// others. The faulty line is therefore found as the last line of the shortest beginning of the file that has the same error.
-func syntaxProblem(source string, syntaxErr error) Problem {
-	lines := strings.SplitAfter(source, "\n")
-	i := sort.Search(len(lines)-1, func(i int) bool {
-		_, err := parseDocuments(strings.Join(lines[:i+1], ""))
-		return err != nil && err.Error() == syntaxErr.Error()
-	})
-	problem := Problem{Line: i + 1, Text: "not valid YAML (" + libraryPrefix.ReplaceAllString(syntaxErr.Error(), "") + ")"}
-	switch line := lines[i]; {
-	case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
-		problem.Hint = "indent with spaces instead of tabs"
-	case strings.HasPrefix(line, "```"):
-		problem.Hint = "remove the lines with backquotes, which belong to Markdown"
-	case unquotedPattern.MatchString(line):
-		problem.Hint = "put the pattern in quotes"
-	case strings.ToValidUTF8(line, "") != line, strings.Contains(line, "\x00"):
-		problem.Hint = "save the file as UTF-8"
-	case strings.Contains(source, noBreakSpace): // It looks like a space, and its effect can be an error on a later line.
-		before, _, _ := strings.Cut(source, noBreakSpace)
-		problem.Hint = fmt.Sprintf("replace the no-break space on line %d with an ordinary space", strings.Count(before, "\n")+1)
-	}
-	return problem
 }
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }

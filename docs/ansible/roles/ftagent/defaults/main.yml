@@ -7,12 +7,14 @@ ftagent_qemu_group: libvirt-qemu # on RHEL and Fedora: qemu
 # such as notify or fence, is a list of mappings. The agent is restarted if the file changes.
 ftagent_settings: {}
 
-# These four variables are the sections of the file for ftctl apply. Removing an entry does not change the cluster.
-# To remove a setting, a rule or a guest's protection, give it "state: absent".
+# These six variables are the sections of the file for ftctl apply. Removing an entry does not change the cluster.
+# To remove a setting, a rule, a guest's protection, a group or a pair, give it "state: absent".
 ftagent_cluster_settings: {} # settings for the whole cluster, which override the hosts' files and need no restart
-ftagent_rules: [] # each entry needs pattern; optional keys: replicas, priority, delay, allowed_hosts and state
-ftagent_exemptions: [] # the names of unprotected guests that no rule may protect
-ftagent_guests: [] # each entry needs name; optional keys: kind, replicas, priority, after, allowed_hosts, preferred_host and state
+ftagent_rules: [] # each entry needs pattern
+ftagent_exemptions: [] # names of unprotected guests, or patterns, that no rule may protect
+ftagent_guests: [] # each entry needs name
+ftagent_groups: [] # each entry needs name and members
+ftagent_pairs: [] # each entry needs name, primary and secondary
 ftagent_wait: true # whether the play waits until new replicas are complete
 ftagent_ftctl: [ftctl] # the ftctl command, including any global flags
 

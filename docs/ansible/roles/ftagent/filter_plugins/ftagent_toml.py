@@ -1,8 +1,13 @@
 """The filter ftagent_toml, which turns settings into the text of ftagent.toml."""
 
+from __future__ import annotations
+
 import json
 import re
 from collections.abc import Mapping
+
+# The order of these lists has no meaning. They are written sorted, because any change to the file restarts the agent.
+UNORDERED = {"cluster.join", "cluster.voters", "protect.ignore", "protect.no_clients", "page.names", "auto.windows", "verify.windows"}
 
 
 def flatten(settings, prefix=()):
@@ -31,10 +36,15 @@ def assignments(table):
     return [f"{toml_key(str(name))} = {toml_value(value)}" for name, value in table.items()]
 
 
-def ftagent_toml(base, overrides):
-    """Returns the settings of base and overrides as TOML. The value null in overrides removes a setting of base."""
-    settings = dict(flatten(base))
-    settings.update(flatten(overrides))
+def in_fixed_order(path: tuple[str, ...], value: object) -> object:
+    """Sorts a list whose order has no meaning, and returns any other value unchanged."""
+    is_unordered = ".".join(path) in UNORDERED or path[:2] == ("host", "labels")
+    return sorted(value, key=str) if is_unordered and isinstance(value, list) else value
+
+
+def ftagent_toml(*layers: Mapping | None) -> str:
+    """Returns settings as TOML. Each layer overrides the earlier ones, and its value null removes a setting."""
+    settings = {path: in_fixed_order(path, value) for layer in layers for path, value in flatten(layer or {})}
     tables = {(): {}}  # Settings without a table must come first.
     table_lists = {}
     for path, value in settings.items():

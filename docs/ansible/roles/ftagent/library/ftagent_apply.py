@@ -1,5 +1,7 @@
 """The module ftagent_apply, which runs ftctl apply. Unlike the module command, it supports --check and --diff."""
 
+from __future__ import annotations
+
 import json
 import re
 import shutil
@@ -14,11 +16,18 @@ def to_json(value):
     return json.dumps(value, ensure_ascii=False)
 
 
-def file_lines(params):
+def file_lines(sections: dict) -> list[str]:
     """Returns the file for ftctl apply. Each entry has one line, so that the line number in an error identifies the entry."""
-    lines = ["settings:"] + [f"  {to_json(key)}: {to_json(value)}" for key, value in params["settings"].items()]
-    for section in ("rules", "exemptions", "guests"):
-        lines += [section + ":"] + ["  - " + to_json(entry) for entry in params[section]]
+    lines = ["version: 1"]
+    for section, entries in sections.items():
+        if not entries:
+            continue
+        if isinstance(entries, dict):
+            lines += [section + ":"] + [f"  {to_json(key)}: {to_json(value)}" for key, value in entries.items()]
+        elif isinstance(entries, list):
+            lines += [section + ":"] + ["  - " + to_json(entry) for entry in entries]
+        else:
+            lines += [f"{section}: {to_json(entries)}"]
     return lines
 
 
@@ -39,7 +48,7 @@ def error_text(stderr, lines):
     """Returns the error of a failed command, with the entries of the file in place of their line numbers."""
     try:
         fault = json.loads(stderr.splitlines()[-1])
-    except (IndexError, ValueError):  # Version 0.6 prints no error object.
+    except (IndexError, ValueError):  # The program could not run, or has crashed.
         return stderr.strip()
     text = re.sub(r"(?m)^stdin:(\d+)", lambda found: lines[int(found[1]) - 1].lstrip(" -"), fault["error"])
     return text + "\nhint: " + fault["hint"] if "hint" in fault else text
@@ -60,10 +69,7 @@ def main():
     module = AnsibleModule(
         argument_spec={
             "ftctl": {"type": "list", "elements": "str", "required": True},
-            "settings": {"type": "dict", "default": {}},
-            "rules": {"type": "list", "elements": "raw", "default": []},
-            "exemptions": {"type": "list", "elements": "raw", "default": []},
-            "guests": {"type": "list", "elements": "raw", "default": []},
+            "sections": {"type": "dict", "required": True},
             "wait": {"type": "bool", "default": True},
         },
         supports_check_mode=True,
@@ -72,13 +78,15 @@ def main():
     if module.check_mode and not shutil.which(ftctl[0]):
         module.exit_json(changed=True, msg="ftctl is not installed yet, so the differences are unknown")
     await_settled(module)
-    lines = file_lines(module.params)
+    lines = file_lines(module.params["sections"])
     flags = ["--dry-run"] if module.check_mode else ["--yes", "--reason=Ansible", "--wait=" + to_json(module.params["wait"])]
     code, stdout, stderr = module.run_command(ftctl + ["apply", "-f", "-", "-o", "json"] + flags, data="\n".join(lines))
     applied = json.loads(stdout) if stdout else {}
     changes = applied.get("changes", [])
     for warning in applied.get("warnings", []):
         module.warn(warning)
+    for skipped in applied.get("skipped", []):
+        module.warn(f"{lines[skipped['line'] - 1].lstrip(' -')} is skipped: {skipped['error']}")
     result = {"changed": applied.get("changed", bool(changes)), "changes": changes}
     result["diff"] = {side: diff_side(changes, side) for side in ("before", "after")}
     if code != 0:

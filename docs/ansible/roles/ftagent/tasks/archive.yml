@@ -8,7 +8,7 @@
 # Write the settings before the invitation, so that the service never runs with the default retention.
 - name: Write the archive configuration
   ansible.builtin.template: {src: archive.toml.j2, dest: "{{ ftagent_archive_etc }}/archive.toml", mode: "0600", validate: ftagent validate --config %s}
-  register: archive_settings
+  notify: restart ftagent-archive
 - name: Copy the invitation
   ansible.builtin.copy: {src: "{{ ftagent_invitation }}", dest: "{{ ftagent_archive_etc }}/last.invitation", mode: "0600"}
   diff: false
@@ -22,7 +22,6 @@
     - name: Remove the invitation so that the next run tries again
       ansible.builtin.file: {path: "{{ ftagent_archive_etc }}/last.invitation", state: absent}
     - ansible.builtin.fail: {msg: the archive could not join the cluster}
-- name: Restart the service to apply the new configuration
-  ansible.builtin.command: systemctl try-restart ftagent-archive
-  when: archive_settings.changed
-  tags: system
+- ansible.builtin.import_tasks: outdated.yml
+  vars: {ftagent_unit: ftagent-archive, ftagent_unit_file: "{{ ftagent_archive_etc }}/archive.toml"}
+  tags: [system, services]

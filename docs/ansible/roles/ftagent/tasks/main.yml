@@ -1,3 +1,8 @@
+- name: Check that all hosts have a rack, or none
+  ansible.builtin.assert:
+    that: ftagent_has_rack | bool or not ftagent_cluster_has_racks | bool
+    fail_msg: other hosts have ftagent_rack, so this host needs it too
+    quiet: true
 - name: Install the hypervisor, which the package only recommends
   ansible.builtin.apt: {name: [libvirt-daemon-system, libvirt-clients, qemu-system-x86, qemu-utils]}
   tags: system
@@ -20,7 +25,6 @@
 - name: Install the certificates for libvirt and QEMU
   ansible.builtin.copy: {src: "{{ ftagent_files }}/libvirt/etc/pki/{{ item }}", dest: "{{ ftagent_pki }}/{{ item }}", owner: "{{ ftagent_owner }}", group: "{{ ftagent_owner_group }}", mode: "0644", force: false}
   loop: [CA/cacert.pem, libvirt/servercert.pem, libvirt/clientcert.pem, qemu/ca-cert.pem, qemu/server-cert.pem, qemu/client-cert.pem, qemu/dh-params.pem]
-  register: libvirt_pki
 - name: Install libvirt's keys, readable only by root
   ansible.builtin.copy: {src: "{{ ftagent_files }}/libvirt/etc/pki/{{ item }}", dest: "{{ ftagent_pki }}/{{ item }}", owner: "{{ ftagent_owner }}", group: "{{ ftagent_owner_group }}", mode: "0600", force: false}
   loop: [libvirt/private/serverkey.pem, libvirt/private/clientkey.pem]
@@ -38,12 +42,17 @@
     mode: "0640"
     validate: ftagent validate --config %s
   notify: restart ftagent
-- name: Make libvirt accept TLS connections from the other hosts
-  # Stop the sockets first. Otherwise a running agent would start libvirt again through socket activation.
-  # With modular daemons, as on RHEL, use the commands for virtproxyd from install.md instead.
-  ansible.builtin.shell: systemctl stop 'libvirtd*.socket' && systemctl stop libvirtd.service && systemctl enable --now libvirtd-tls.socket
-  when: libvirt_pki.changed
-  tags: system
+- name: Prepare libvirt, so that it accepts TLS connections from the other hosts
+  # The command looks at the state of the host, so it also completes a run that has failed.
+  ansible.builtin.command: ftctl cluster prepare {{ ansible_check_mode | ternary("--dry-run", "--yes") }}
+  register: ftagent_prepared
+  check_mode: false
+  changed_when: "'prepared already' not in ftagent_prepared.stdout"
+  when: not ftagent_package_is_pending | bool
+  tags: [system, services]
+- ansible.builtin.import_tasks: outdated.yml
+  vars: {ftagent_unit: ftagent, ftagent_unit_file: "{{ ftagent_etc }}/ftagent.toml"}
+  tags: [system, services]
 - name: Enable and start ftagent, which also starts the relay
   ansible.builtin.systemd: {name: ftagent, enabled: true, state: started}
   when: not ftagent_package_is_pending | bool
