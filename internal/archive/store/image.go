@@ -29,7 +29,8 @@ type image struct {
 	// pendingParts and pendingData are the places and the content of the blocks that WriteAt has accepted, but not written yet.
 	pendingParts extent.Set
 	pendingData  []byte
-	unflushed    int // bytes written since the last flush
+	unflushed    int   // bytes written since the last flush
+	writeErr     error // the first error of a write, an erasure or a flush
 }
 
 // access is the mode in which an image is opened.

@@ -9,6 +9,10 @@ import (
 // This file writes to an open image. Blocks are collected and written together, for two reasons. QEMU compresses the blocks of one request
 // on several cores. And it flushes the file whenever it changes from freeing blocks to allocating them, which it would otherwise do
 // for each compressed block that is replaced.
+//
+// Invariant: a qemu-nbd never erases a compressed block that it has written itself. QEMU would continue to append compressed blocks
+// to the freed cluster, and silently overwrite whatever it has stored there since. Each block is therefore written only once, and
+// nothing is retried after an error.
 
 const (
 	// pendingBytesMax is how many bytes are collected before they are written.
@@ -19,7 +23,7 @@ const (
 )
 
 // WriteAt writes complete blocks, and uses no disk space for a single one that is all zeroes. It returns ErrFull if the archive has
-// no free space. The blocks are neither readable nor durable until flush or close has succeeded.
+// no free space. The blocks are neither readable nor durable until flush or close has succeeded. No block may be written twice.
 func (m *image) WriteAt(blocks []byte, offset int64) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -42,8 +46,7 @@ func (m *image) WriteAt(blocks []byte, offset int64) (int, error) {
 	return len(blocks), nil
 }
 
-// writePending writes the collected blocks. It keeps them after an error, so that a later flush cannot report them as durable
-// without writing them. The caller must hold m.mu.
+// writePending writes the collected blocks. The caller must hold m.mu.
 func (m *image) writePending() error {
 	if m.mode == forCompressing { // QEMU writes a compressed block only where the file has no data.
 		for _, part := range m.pendingParts {
@@ -54,7 +57,7 @@ func (m *image) writePending() error {
 	}
 	data := m.pendingData
 	for _, part := range m.pendingParts {
-		if _, err := m.conn.WriteAt(data[:part.Length], int64(part.Offset)); err != nil {
+		if err := m.change(nbd.Request{Command: nbd.Write, Offset: part.Offset}, data[:part.Length]); err != nil {
 			return err
 		}
 		data = data[part.Length:]
@@ -64,8 +67,7 @@ func (m *image) writePending() error {
 	if m.unflushed < flushAfterBytes {
 		return nil
 	}
-	m.unflushed = 0
-	return m.conn.Flush()
+	return m.flushLocked()
 }
 
 // erase makes a part of the image read as zeroes, and frees its disk space.
@@ -76,7 +78,7 @@ func (m *image) erase(part extent.Extent) error {
 }
 
 func (m *image) eraseLocked(part extent.Extent) error {
-	return m.conn.Do(nbd.Request{Command: nbd.WriteZeroes, Offset: part.Offset, Length: uint32(part.Length)}, nil)
+	return m.change(nbd.Request{Command: nbd.WriteZeroes, Offset: part.Offset, Length: uint32(part.Length)}, nil)
 }
 
 // flush makes all writes durable.
@@ -86,6 +88,19 @@ func (m *image) flush() error {
 	if err := m.writePending(); err != nil {
 		return err
 	}
+	return m.flushLocked()
+}
+
+func (m *image) flushLocked() error {
 	m.unflushed = 0
-	return m.conn.Flush()
+	return m.change(nbd.Request{Command: nbd.Flush}, nil)
+}
+
+// change sends a request that changes the image, unless an earlier one has failed. All later flushes then fail too, so the blocks
+// stay in the backlog for another qemu-nbd. The caller must hold m.mu.
+func (m *image) change(request nbd.Request, data []byte) error {
+	if m.writeErr == nil {
+		m.writeErr = m.conn.Do(request, data)
+	}
+	return m.writeErr
 }
