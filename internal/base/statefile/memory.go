@@ -32,13 +32,12 @@ func (m *Memory) Write(name string, data []byte) error {
 	return nil
 }
 
-// Truncate implements Store.
-func (m *Memory) Truncate(name string, size int) error {
-	data, err := m.Read(name)
-	if err != nil {
+// Overwrite implements Store.
+func (m *Memory) Overwrite(name string, data []byte) error {
+	if _, err := m.Read(name); err != nil {
 		return err
 	}
-	return m.Write(name, data[:size])
+	return m.Write(name, data)
 }
 
 // Remove implements Store.

@@ -20,8 +20,9 @@ type Store interface {
 	Read(name string) ([]byte, error)
 	// Write replaces a file atomically, and returns only when the new content would survive a power failure.
 	Write(name string, data []byte) error
-	// Truncate cuts a file down to its first size bytes. Unlike Write, it needs no free space. A power failure may undo it.
-	Truncate(name string, size int) error
+	// Overwrite replaces the content of an existing file in place. Unlike Write, it needs no free space while the content fits into the
+	// blocks that the file has. It is not atomic, and a power failure may undo it.
+	Overwrite(name string, data []byte) error
 	// Remove deletes a file. It is not an error if the file does not exist.
 	Remove(name string) error
 }
@@ -80,8 +81,17 @@ func (d Dir) Write(name string, data []byte) error {
 	return atomicfile.Write(d.path(name), data, 0o600)
 }
 
-// Truncate implements Store.
-func (d Dir) Truncate(name string, size int) error { return os.Truncate(d.path(name), int64(size)) }
+// Overwrite implements Store.
+func (d Dir) Overwrite(name string, data []byte) error {
+	f, err := os.OpenFile(d.path(name), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(data); err == nil {
+		err = f.Truncate(int64(len(data)))
+	}
+	return errors.Join(err, f.Close())
+}
 
 // Remove implements Store.
 func (d Dir) Remove(name string) error {

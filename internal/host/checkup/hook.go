@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/consent"
 	"ftagent/internal/host/copystate"
+	"ftagent/internal/host/protect"
 )
 
 // hookPath is where the packages install ftagent's libvirt hook.
@@ -213,6 +214,9 @@ func (h *Hook) test(ctx context.Context) hookResult {
 func (h *Hook) startBarredGuest(ctx context.Context) hookResult {
 	markerFile := copystate.RewritingFile(testGuestUUID)
 	if h.files.Remove(hookReport) != nil || h.files.Write(markerFile, []byte(h.announcement)) != nil {
+		if list, _ := h.files.Read(protect.BootListFile); !strings.HasPrefix(string(list), h.announcement) {
+			return hookResult{fault: "it does not ask for consent to a start, because the agent cannot write to its own directory"}
+		}
 		return hookResult{}
 	}
 	defer func() {

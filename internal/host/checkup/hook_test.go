@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/fstest"
 
@@ -91,6 +92,25 @@ func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
 				t.Errorf("the test has left %q", left)
 			}
 		})
+	}
+}
+
+type fullDisk struct{ statefile.Store }
+
+func (fullDisk) Write(string, []byte) error { return syscall.ENOSPC }
+
+func TestAHookThatCannotBeToldToAskIsBroken(t *testing.T) {
+	for _, isAnnounced := range []bool{true, false} {
+		h := hookWith(t, closedRoot{}, `$hook "$@"`, func() {})
+		if isAnnounced {
+			if err := h.files.Write("protected-guests", []byte(h.announcement+"\n")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		h.files = fullDisk{h.files}
+		if _, fault := h.facts(t.Context()); (fault == "") != isAnnounced {
+			t.Errorf("the list has the announcement: %t, and the fault is %q", isAnnounced, fault)
+		}
 	}
 }
 

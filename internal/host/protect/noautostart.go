@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// bootListFile is the state file that holds the boot list, with the announcement and then one UUID per line.
+	// BootListFile is the state file that holds the boot list, with the announcement and then one UUID per line.
 	// packaging/libvirt/ftagent-hook reads it.
-	bootListFile = "protected-guests"
+	BootListFile = "protected-guests"
 	// relistDelay is how long a guest stays off the list after Unlist. If the guest still has pair metadata after that time, it
 	// is listed again.
 	relistDelay = 30 * time.Second
@@ -86,7 +86,7 @@ func (b *NoAutostartList) Unlist(now time.Time, uuid string) error {
 func (b *NoAutostartList) change(next func(listed []string) []string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	stored, err := b.files.Read(bootListFile)
+	stored, err := b.files.Read(BootListFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -96,11 +96,13 @@ func (b *NoAutostartList) change(next func(listed []string) []string) error {
 	if text == string(stored) {
 		return nil
 	}
-	if err = b.files.Write(bootListFile, []byte(text)); err != nil && len(text) < len(stored) {
-		// The shorter list cannot be written. Cut off all UUIDs, so that a full disk does not keep an unprotected guest from
-		// starting. Until a later call writes the file again, the hook recognises protected guests only by their metadata. The
-		// announcement must stay, because the hook would otherwise start a stale copy without asking.
-		return b.files.Truncate(bootListFile, len(stored)-len(uuids))
+	if err = b.files.Write(BootListFile, []byte(text)); err == nil || len(stored) == 0 {
+		return err
 	}
-	return err
+	// The disk may be full. An old list could keep an unprotected guest from starting, and without the announcement the hook would start a
+	// stale copy without asking. The block that the file already has takes about a hundred guests, and otherwise the announcement alone.
+	if b.files.Overwrite(BootListFile, []byte(text)) == nil {
+		return nil
+	}
+	return b.files.Overwrite(BootListFile, []byte(header))
 }

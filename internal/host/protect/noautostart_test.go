@@ -44,16 +44,30 @@ type fullDisk struct{ statefile.Store }
 
 func (fullDisk) Write(string, []byte) error { return syscall.ENOSPC }
 
-func TestTheHookStillAsksForConsentIfAGuestIsUnlistedOnAFullDisk(t *testing.T) {
-	for _, files := range []statefile.Store{statefile.Dir(t.TempDir()), new(statefile.Memory)} {
-		if err := files.Write("protected-guests", []byte("consent /a b\nu\nv")); err != nil {
-			t.Fatal(err)
-		}
-		if err := protect.NewNoAutostartList(fullDisk{files}, "consent /a b").Unlist(time.Now(), "u"); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := files.Read("protected-guests"); err != nil || string(got) != "consent /a b\n" {
-			t.Errorf("%T: %q, %v; want only the announcement", files, got, err)
+// oneBlock is a full disk on which a file has a single, small block.
+type oneBlock struct{ fullDisk }
+
+func (d oneBlock) Overwrite(name string, data []byte) error {
+	if len(data) > 20 {
+		return syscall.ENOSPC
+	}
+	return d.Store.Overwrite(name, data)
+}
+
+func TestTheHookAsksForConsentOnAFullDisk(t *testing.T) {
+	for _, tt := range []struct{ name, stored, want string }{
+		{"a guest is unlisted", "consent /a b\nu\nv", "consent /a b\nv"},
+		{"the list has never had the announcement", "v\nw", "consent /a b\nv\nw"},
+		{"only the announcement fits", "v\nw\nx\ny\nz", "consent /a b\n"},
+	} {
+		for _, files := range []statefile.Store{statefile.Dir(t.TempDir()), new(statefile.Memory)} {
+			if err := files.Write("protected-guests", []byte(tt.stored)); err != nil {
+				t.Fatal(err)
+			}
+			err := protect.NewNoAutostartList(oneBlock{fullDisk{files}}, "consent /a b").Unlist(time.Now(), "u")
+			if got, _ := files.Read("protected-guests"); err != nil || string(got) != tt.want {
+				t.Errorf("%s, %T: got %q, %v; want %q", tt.name, files, got, err, tt.want)
+			}
 		}
 	}
 }
