@@ -339,6 +339,12 @@ func (h *Host) launch(ctx context.Context, uuid string, mode startMode) error {
 				h.setTime(d, k.Target)
 			}
 		}
+		if err := h.Fail["started-hook"]; err != nil { // libvirt calls this hook when the guest already runs, unless it is started paused.
+			d.QEMU.write()
+			h.ends(d)
+			h.forgetStop(d)
+			return err
+		}
 		return nil
 	})
 }

@@ -141,7 +141,7 @@ func (r *Replicas) recordLocalImages(ctx context.Context, former *formerPrimaryI
 // startPaused starts the guest paused. If its images were unchanged until then, it refreshes their file stats in
 // former.localRecord afterwards. QEMU writes to an image with a checkpoint when it opens it, and that write must not count as a
 // change.
-func (r *Replicas) startPaused(ctx context.Context, g ft.Guest, granted protect.Lease, former *formerPrimaryImages) error {
+func (r *Replicas) startPaused(ctx context.Context, ref wire.SecondaryRef, g ft.Guest, granted protect.Lease, former *formerPrimaryImages) error {
 	fileStats := func() map[string]ft.FileStat {
 		ctx, cancel := clock.WithTimeout(ctx, failbackStepTimeout)
 		defer cancel()
@@ -150,7 +150,12 @@ func (r *Replicas) startPaused(ctx context.Context, g ft.Guest, granted protect.
 		return all
 	}
 	untouched := len(former.localRecord.Files) > 0 && maps.Equal(fileStats(), former.localRecord.Files)
-	err := r.Gate.BootPaused(ctx, r.Hypervisor, g, granted.Permit())
+	var err error
+	if ref.Outdated > 0 { // A former primary continues from the memory that was saved with its images.
+		err = r.Gate.StartPaused(ctx, r.Hypervisor, g, granted.Permit())
+	} else {
+		err = r.Gate.BootPaused(ctx, r.Hypervisor, g, granted.Permit())
+	}
 	if err == nil && untouched {
 		former.localRecord.Files = fileStats()
 	}

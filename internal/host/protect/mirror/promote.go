@@ -155,31 +155,39 @@ func (r *Replicas) markPrepared(ref wire.SecondaryRef, g ft.Guest) (copystate.St
 }
 
 // boot starts the guest. From then on this host cannot withdraw from the failover, unless libvirt reports that the start has
-// failed. A guest with a replica set (ref.Replica > 0) is started paused, and resumed only after the leader has outdated its
-// other replicas.
+// failed. The guest is therefore started paused: libvirt also reports a failure if a hook fails after QEMU has started, and a guest
+// that had run by then would continue elsewhere without its writes. A guest with a replica set (ref.Replica > 0) is resumed only
+// after the leader has outdated its other replicas.
 //
 // boot asks the leader again before it starts, because an operator may have given up on this host during the wait.
-func (r *Replicas) boot(ctx context.Context, ref wire.SecondaryRef, g ft.Guest, previousStage copystate.Stage, former formerPrimaryImages) error {
+func (r *Replicas) boot(ctx context.Context, ref wire.SecondaryRef, g ft.Guest, previousStage copystate.Stage, former formerPrimaryImages) (err error) {
 	resumed := false
-	endClaim := func(bool) {}
-	defer func() { endClaim(resumed) }()
+	var endClaim func(resumed bool) // It is nil unless the guest is started paused.
+	defer func() {
+		if endClaim != nil {
+			endClaim(resumed)
+		}
+	}()
 	var primary ft.Guest
+	var lease protect.Lease
 	launch := func(current ft.Guest, granted protect.Lease) error {
-		primary = current
-		if ref.Replica == 0 {
+		primary, lease = current, granted
+		if wasInterferedWith(current) {
 			return r.Gate.Start(ctx, r.Leased(granted), primary, granted.Permit())
 		}
-		endClaim = r.ClaimArrival(ctx, ref.UUID)             // Claim the pause only now. An operator may have started and paused the guest during the wait.
-		return r.startPaused(ctx, primary, granted, &former) // Start paused, so that a failed start outdates none of the other replicas.
+		endClaim = r.ClaimArrival(ctx, ref.UUID) // Claim the pause only now. An operator may have started and paused the guest during the wait.
+		return r.startPaused(ctx, ref, primary, granted, &former)
 	}
 	if _, err := r.StartAdapted(ctx, ref.UUID, ft.UseBoot, func() error { return r.tryStart(ctx, ref, previousStage, launch) }); err != nil {
 		return err
 	}
 	r.trackFormerImages(ctx, g, former)
-	if ref.Replica == 0 {
+	if endClaim == nil {
 		return nil
 	}
-	lease, err := r.leaseToRun(ctx, ref)
+	if ref.Replica > 0 {
+		lease, err = r.leaseToRun(ctx, ref)
+	}
 	if err == nil {
 		err = r.WithLease(ctx, lease, ref.UUID, func(m protect.Monitor) error {
 			return r.Gate.Run(ctx, primary, lease.Permit(), protect.On(m).Cont)
@@ -191,6 +199,12 @@ func (r *Replicas) boot(ctx context.Context, ref wire.SecondaryRef, g ft.Guest, 
 	}
 	return nil
 }
+
+// wasInterferedWith reports whether someone has started or redefined a guest that a failover is about to start. It is then unsafe to
+// start the guest paused. If an operator has started the guest and paused it, we would take that pause for our own and resume the
+// guest. If the guest was redefined without metadata, the lease enforcer does not watch it, so nothing would resume it if we left
+// it paused.
+func wasInterferedWith(g ft.Guest) bool { return g.State.Active() || g.Pair == nil }
 
 // leaseToRun returns the lease under which a paused guest that this host is taking over may be resumed. For a guest with a
 // replica set, it first has the leader outdate the other replicas, which will miss the guest's next write.
@@ -221,10 +235,7 @@ func (r *Replicas) tryStart(ctx context.Context, ref wire.SecondaryRef, previous
 	if err := r.SetStage(ref, copystate.StageStarted); err != nil {
 		return err
 	}
-	// A guest with a replica set is launched paused and then resumed, which is unsafe if someone has interfered. If an operator
-	// has started the guest and paused it, we would take that pause for our own and resume the guest. If the guest was
-	// redefined without metadata, the lease enforcer does not watch it, so nothing would resume it if we left it paused.
-	if ref.Replica > 0 && (g.State.Active() || g.Pair == nil) {
+	if ref.Replica > 0 && wasInterferedWith(g) { // A guest with a replica set must not run before the commit.
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s was started or redefined on %s in the meantime", ref.Pair, r.Host), Hint: "try again"}
 	}
 	launchErr := launch(g, granted)
