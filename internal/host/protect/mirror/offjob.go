@@ -108,6 +108,9 @@ func (d *Driver) openOff(ctx context.Context, base *protect.Job) (job *offJob, e
 
 // openOffFor begins a job on a shut-off guest for work that is not an order from the leader.
 func (d *Driver) openOffFor(ctx context.Context, ref wire.SecondaryRef) (*offJob, error) {
+	if isOff(d.Workers.Guest(ref.UUID)) { // If a new disk got its policy later, the replicas would be behind the definition once more.
+		addErrorPolicy(ctx, d.Hypervisor, d.Log, ref.UUID)
+	}
 	return d.openOff(ctx, d.JobFor(d.orderFor(ref)))
 }
 
