@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/base/atomicfile"
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
@@ -54,6 +55,7 @@ func runRelay(ctx context.Context, path string, o server.Options, stderr io.Writ
 		o.Dir = relay.Dir(c.API.Socket)
 	}
 	o.Logs = activity.Dir(cmp.Or(os.Getenv("STATE_DIRECTORY"), filepath.Join(c.Cluster.DataDir, "activity"))) // systemd sets STATE_DIRECTORY
+	o.State = statefile.Dir(cmp.Or(os.Getenv("STATE_DIRECTORY"), c.Cluster.DataDir))
 	o.Log = logger(c.Log, stderr)
 	if configErr != nil {
 		o.Log.Error().Err(configErr).Msg("could not read the configuration: the relay uses the same certificates as last time")

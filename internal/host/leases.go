@@ -112,5 +112,10 @@ func (h leaseHost) Outdated(uuid string, generation int) { h.engine.Outdate(uuid
 func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.engine.Health(uuid) }
 
 func (h leaseHost) Write(ctx context.Context, g ft.Guest, e ft.ReplicationEvent) error {
-	return h.workers.Do(ctx, g.UUID, worker.Lease, func(ctx context.Context) error { return h.store().UpdateEvenIfStopped(ctx, g, e) })
+	return h.workers.Do(ctx, g.UUID, worker.Lease, func(ctx context.Context) error {
+		if _, retires := e.(ft.Retire); retires {
+			h.mirror.RecordOwnChanges(ctx, g)
+		}
+		return h.store().UpdateEvenIfStopped(ctx, g, e)
+	})
 }

@@ -111,6 +111,10 @@ type Guest struct {
 	Port    int    `json:"port"`
 	// Ended reports that the guest's QEMU process has exited.
 	Ended bool `json:"ended,omitempty"`
+	// ExitedBy is set if Ended is. QEMU had exited by this time, so another program has written to an image that is newer.
+	ExitedBy time.Time `json:"exited_by,omitzero"`
+	// BeforeBoot reports that the process ran before this host's last boot. Only UUID, Pair, Ended and ExitedBy are set then.
+	BeforeBoot bool `json:"before_boot,omitempty"`
 	// Crashed reports that QEMU has exited without disconnecting cleanly from any of its disks.
 	Crashed bool `json:"crashed,omitempty"`
 	// Ending is set if QEMU has exited cleanly and the relay knows every write that the guest's last replica may be missing.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/relay"
 	"ftagent/internal/relay/server"
 )
@@ -19,6 +20,8 @@ import (
 type Relay struct {
 	relay.Control
 	Dir string
+	// State has the files that would survive a reboot, unlike those in Dir.
+	State statefile.Memory
 	// TLS is the relay's client configuration for connections to replicas. A change takes effect at the next Start.
 	TLS *tls.Config
 
@@ -52,7 +55,7 @@ func (r *Relay) Start() {
 	r.t.Helper()
 	ln, err := net.FileListener(r.socket)
 	must(r.t, err)
-	o := server.Options{Dir: r.Dir, QEMU: ln, Log: zerolog.New(r.t.Output()).Level(zerolog.WarnLevel)}
+	o := server.Options{Dir: r.Dir, State: &r.State, QEMU: ln, Log: zerolog.New(r.t.Output()).Level(zerolog.WarnLevel)}
 	if config := r.TLS; config != nil {
 		o.TLS = func() (*tls.Config, error) { return config, nil }
 	}

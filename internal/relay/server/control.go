@@ -36,7 +36,7 @@ func (s *Server) Guests(context.Context) ([]relay.Guest, error) {
 		all = append(all, g.describe())
 		g.mu.Unlock()
 	}
-	return all, nil
+	return append(all, s.exits.describeBeforeBoot()...), nil
 }
 
 // Attach implements relay.Control.
@@ -65,6 +65,7 @@ func (s *Server) Attach(_ context.Context, a relay.Attachment) (relay.Guest, err
 		g.journal.ProcessEnded()
 	}
 	s.guests[a.UUID] = g
+	s.exits.forget(a.UUID)
 	return status, nil
 }
 
@@ -123,6 +124,7 @@ func (s *Server) Detach(_ context.Context, uuid string) error {
 	if !isName(uuid) {
 		return nil
 	}
+	s.exits.forget(uuid)
 	g := s.guests[uuid]
 	if g == nil { // A damaged record was not loaded, but must still be removed.
 		return removeRecord(s.o.Dir, uuid)

@@ -39,6 +39,7 @@ type guest struct {
 	processExited       bool        // the QEMU process has exited
 	exitAnnounced       bool        // the replicas were told that the process has exited cleanly
 	lastAliveAt         time.Time   // when the process was last known to be running
+	exitedBy            time.Time   // when the exit of the process was noticed; zero until then
 	// trackedDrops lists the required replicas that were dropped since the last Require, by generation, in the order of their
 	// drops.
 	trackedDrops []int
@@ -247,6 +248,7 @@ func (g *guest) describe() relay.Guest {
 	status := relay.Guest{Attachment: g.Attachment, Address: address.IP.String(), Port: address.Port, Ended: g.processExited, Dropped: g.Dropped, Counters: g.counters}
 	status.Ending = g.ending()
 	status.Crashed = g.crashed()
+	status.ExitedBy = g.exitedBy
 	for _, r := range g.Replicas {
 		sent, ok := g.answeredHeartbeatAt[r.Generation]
 		if !ok {

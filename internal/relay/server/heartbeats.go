@@ -128,6 +128,10 @@ func (g *guest) checkProcess() {
 	if alive && now.After(g.lastAliveAt) {
 		g.lastAliveAt = now
 	}
+	if !alive && g.exitedBy.IsZero() {
+		g.exitedBy = time.Now()
+		g.server.exits.changed.Raise()
+	}
 	if !alive && !g.processExited {
 		g.processExited = true
 		g.journal.ProcessEnded()

@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/relay"
 	"ftagent/internal/relay/activity"
 )
@@ -47,6 +48,8 @@ type Options struct {
 	Dir string
 	// Logs stores the activity logs, and should survive a reboot. If it is nil, they are stored below Dir.
 	Logs activity.Storage
+	// State stores when the guests' processes have exited, and should survive a reboot. If it is nil, that is kept in memory.
+	State statefile.Store
 	// Listen is the address for QEMU, on loopback.
 	Listen string
 	// QEMU and Control are sockets that are already listening. If one is nil, the relay opens its own. Run closes both.
@@ -67,6 +70,7 @@ type Server struct {
 	budget     *budget
 	buffers    buffers
 	logs       logs
+	exits      exits
 	work       sync.WaitGroup // all goroutines
 	ready      chan struct{}
 	lastTickAt atomic.Int64 // sinceBoot time of the last round of heartbeats
@@ -91,6 +95,9 @@ func New(o Options) (*Server, error) {
 	}
 	if o.Logs == nil {
 		o.Logs = activity.Dir(filepath.Join(o.Dir, "activity"))
+	}
+	if o.State == nil {
+		o.State = new(statefile.Memory)
 	}
 	s := &Server{o: o, budget: newBudget(), ready: make(chan struct{}), guests: map[string]*guest{}}
 	s.logs.journals = map[string]*activity.Journal{}
@@ -117,10 +124,12 @@ func (s *Server) Run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, qemu.Close(), control.Close())
 	}
+	s.loadExits()
 
 	// Heartbeats and control calls use their own context, because they must continue while the last requests finish.
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.work.Go(func() { s.runHeartbeats(background) })
+	s.work.Go(func() { s.storeExits(background) })
 	s.reconnectDrained(background, drained)
 	s.work.Go(func() {
 		s.accept(background, control, func(conn net.Conn, _ uint64) { s.serveControl(background, conn) })

@@ -230,6 +230,9 @@ func (h *Host) ends(dom *Domain) {
 	if dom.QEMU != nil {
 		dom.closeImages()
 		dom.recordCleanExit()
+		if g := dom.QEMU.attached(); g != nil {
+			g.exitedBy = h.date()
+		}
 		dom.QEMU.announceExit()
 		dom.leaveLog()
 		dom.restore()
@@ -258,7 +261,7 @@ func (h *Host) Crash() {
 			h.End(uuid)
 		}
 	}
-	h.relay.Wipe()
+	h.relay.losePower()
 	h.relay.findLogs()
 	h.relay.down, h.Halted = false, false
 }

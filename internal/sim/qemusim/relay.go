@@ -36,6 +36,9 @@ type Relay struct {
 	started time.Duration
 	guests  map[string]*attached
 
+	// beforeBoot has the guests that were attached when the host lost power, by UUID, until they are attached or detached.
+	beforeBoot map[string]relay.Guest
+
 	logs         map[string]*journal // by UUID; their files outlast a boot
 	logDiskFails bool
 
@@ -62,6 +65,7 @@ type attached struct {
 	lastDropped        int                // the generation of the last required replica that was dropped; 0 if unknown
 	lastDroppedFlushed map[string]Content // what that replica had flushed
 	ending             *relay.Ending
+	exitedBy           time.Time
 }
 
 // Relay returns the relay of the host.
@@ -114,6 +118,17 @@ func (r *Relay) Down() bool { return r.down }
 
 // Wipe makes the relay lose what it has stored. The world must be locked.
 func (r *Relay) Wipe() { r.guests, r.started = map[string]*attached{}, r.now() }
+
+// losePower makes the relay lose everything except the exits of its guests. The world must be locked.
+func (r *Relay) losePower() {
+	if r.beforeBoot == nil {
+		r.beforeBoot = map[string]relay.Guest{}
+	}
+	for uuid, g := range r.guests {
+		r.beforeBoot[uuid] = relay.Guest{Attachment: relay.Attachment{UUID: uuid, Pair: g.Pair}, Ended: true, ExitedBy: g.exitedBy, BeforeBoot: true}
+	}
+	r.Wipe()
+}
 
 // now is the time by the clock of the relay's host.
 func (r *Relay) now() time.Duration {
@@ -197,6 +212,9 @@ func (r *Relay) Guests(ctx context.Context) (all []relay.Guest, err error) {
 		for _, uuid := range sorted(r.guests) {
 			all = append(all, r.describe(r.guests[uuid]))
 		}
+		for _, uuid := range sorted(r.beforeBoot) {
+			all = append(all, r.beforeBoot[uuid])
+		}
 		return nil
 	})
 	return all, err
@@ -205,6 +223,7 @@ func (r *Relay) Guests(ctx context.Context) (all []relay.Guest, err error) {
 func (r *Relay) describe(g *attached) relay.Guest {
 	out := relay.Guest{Attachment: g.Attachment, Address: relayAddress, Port: relayPort, Ended: g.ended(), Ending: g.ending, Dropped: g.dropped, Counters: g.counters}
 	out.Disks = maps.Clone(g.Disks)
+	out.ExitedBy = g.exitedBy
 	for _, l := range g.replicas {
 		out.Replicas = append(out.Replicas, l.describe(r.now()))
 	}
@@ -226,6 +245,7 @@ func (r *Relay) Attach(ctx context.Context, a relay.Attachment) (out relay.Guest
 		}
 		a.Secret, a.Disks = g.Secret, maps.Clone(a.Disks)
 		g.Attachment, r.guests[a.UUID] = a, g
+		delete(r.beforeBoot, a.UUID)
 		for _, l := range g.replicas {
 			l.Replica = l.KeepDisks(a.Disks)
 		}
@@ -243,6 +263,7 @@ func (r *Relay) Detach(ctx context.Context, uuid string) error {
 			g.q.wrong("the relay forgets a guest that uses it: its writes wait for ever")
 		}
 		delete(r.guests, uuid)
+		delete(r.beforeBoot, uuid)
 		return nil
 	})
 }

@@ -23,8 +23,7 @@ func mayHaveCrashed(g ft.Guest) bool {
 // watchCrashed is the worker routine that records the images of a crashed guest, and outdates its replicas if they change. The
 // agent's own attempts to restart the guest do not count as changes.
 func (d *Driver) watchCrashed(ctx context.Context, g ft.Guest) time.Duration {
-	d.recordShutdowns(ctx) // If the guest was shut down cleanly after all, it gets a complete record.
-	d.recordImages(ctx, g, afterCrash)
+	d.RecordStopped(ctx, g)
 	if isOff(g) { // watchOffline checks the record.
 		return recordsEvery
 	}

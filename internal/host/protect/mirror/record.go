@@ -63,8 +63,8 @@ func (j *Job) ensureRelayRecord(ctx context.Context) (relay.Guest, error) {
 	return g, err
 }
 
-// KeepRelay writes shutdown records for guests that have stopped, and removes their records from the relay, until ctx ends. It
-// does not depend on an answer from libvirt about any guest.
+// KeepRelay writes shutdown records for guests that have stopped, and removes their records from the relay, until ctx ends. The
+// record of a clean shutdown does not depend on an answer from libvirt.
 func (d *Driver) KeepRelay(ctx context.Context) error {
 	var suspectedAt map[string]time.Time
 	for due := clock.Now(ctx).Add(recordsEvery); ctx.Err() == nil; d.events.Wait(ctx, due.Sub(clock.Now(ctx))) {
@@ -153,12 +153,16 @@ func isRelayedPrimary(m *ft.PairMetadata) bool {
 }
 
 // detachEnded removes the relay's record of a process that has exited, after writing its shutdown record. It does nothing if a
-// new process of the guest has been attached.
+// new process of the guest has been attached, or if the shutdown record will still need the time of the exit.
 func (d *Driver) detachEnded(ctx context.Context, uuid string) error {
 	if g, err := relayRecord(ctx, d.Relay, uuid); err != nil || g.UUID != "" {
 		return err
 	}
 	d.recordShutdowns(ctx)
+	isListingOld := clock.Now(ctx).Sub(d.Workers.Newest().At) > recordsEvery // It may still show the process, or no guests at all.
+	if isListingOld || d.RecordStopped(ctx, d.Workers.Guest(uuid)) {
+		return nil
+	}
 	d.processes.forget(uuid)
 	return d.Relay.Detach(ctx, uuid)
 }

@@ -1,0 +1,63 @@
+package mirror
+
+import (
+	"context"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/relay"
+)
+
+// A guest's images are watched from the moment when the agent has recorded them (offline.go). The agent may be down when the guest
+// stops, or may not be the first to run after a power failure. This file covers the time in between: the relay knows when the guest's
+// process exited, and an image that is newer has a change that no replica has.
+
+// markChangedSinceExit replaces the stats of the images that were written after the guest's process had exited. No file matches the
+// zero stat, so a shutdown record with these stats shows a change.
+func (d *Driver) markChangedSinceExit(ctx context.Context, uuid string, stats map[string]ft.FileStat) {
+	all, _ := d.Relay.Guests(ctx) // Without an answer there is no evidence of a change.
+	i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == uuid })
+	for file, stat := range stats {
+		if i >= 0 && isWrittenAfterExit(stat, all[i]) {
+			stats[file] = ft.FileStat{Device: stat.Device}
+		}
+	}
+}
+
+// isWrittenAfterExit reports whether the stat of an image proves a write after the exit of the process g. An LVM volume has only
+// the kernel's count of written bytes, which begins at the boot.
+func isWrittenAfterExit(stat ft.FileStat, g relay.Guest) bool {
+	if stat.Device != "" {
+		isVolume := stat.Inode != 0
+		return isVolume && g.BeforeBoot && stat.Bytes > 0
+	}
+	return !g.ExitedBy.IsZero() && stat.Modified > g.ExitedBy.Add(ownWritesMargin).UnixNano() // The clock of a file server may be slightly ahead.
+}
+
+// RecordStopped gives a guest that has no process its shutdown record now, unless it has or needs none. It must precede anything
+// that hides a change to the images, such as a start. It reports whether the record is still missing.
+func (d *Driver) RecordStopped(ctx context.Context, g ft.Guest) (isMissing bool) {
+	if d.ShutdownRecords == nil || !isOffWithReplica(g) && !mayHaveCrashed(g) {
+		return false
+	}
+	stop := afterStop
+	if mayHaveCrashed(g) {
+		stop = afterCrash
+	}
+	d.recordShutdowns(ctx) // A guest that was shut down cleanly gets a complete record.
+	d.recordImages(ctx, g, stop)
+	_, found := d.ShutdownRecords.Get(g.UUID, ft.RolePrimary)
+	return !found
+}
+
+// RecordOwnChanges stores in the local copy state whether the images of a guest were changed after it had stopped. It must precede
+// the retirement of a copy, which ends the watch of its images. The leader then keeps such a copy until an operator discards it.
+func (d *Driver) RecordOwnChanges(ctx context.Context, g ft.Guest) {
+	if d.ShutdownRecords == nil || g.State.HasProcess() {
+		return
+	}
+	d.RecordStopped(ctx, g)
+	if d.ShutdownRecords.ChangedWhileOff(ctx, g.UUID, nil) != "" {
+		d.Gate.CopyStates.Override(g.UUID, g.Pair.Replication.Generation)
+	}
+}

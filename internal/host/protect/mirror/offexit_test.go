@@ -1,0 +1,31 @@
+package mirror
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/relay"
+)
+
+func TestIsWrittenAfterExit(t *testing.T) {
+	crash := relay.Guest{ExitedBy: time.Unix(100, 0)}
+	powerFailure := relay.Guest{ExitedBy: time.Unix(100, 0), BeforeBoot: true}
+	for _, tt := range []struct {
+		name string
+		stat ft.FileStat
+		exit relay.Guest
+		want bool
+	}{
+		{"the guest's last write", ft.FileStat{Modified: 101e9}, crash, false},
+		{"a later write", ft.FileStat{Modified: 102e9}, crash, true},
+		{"no known exit", ft.FileStat{Modified: 102e9}, relay.Guest{}, false},
+		{"a volume that was written since the boot", ft.FileStat{Device: "boot/1", Inode: 1, Bytes: 512}, powerFailure, true},
+		{"a volume that was only activated", ft.FileStat{Device: "boot/1", Inode: 1}, powerFailure, false},
+		{"a volume that the guest has written in this boot", ft.FileStat{Device: "boot/1", Inode: 1, Bytes: 512}, crash, false},
+	} {
+		if got := isWrittenAfterExit(tt.stat, tt.exit); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
