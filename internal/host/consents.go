@@ -19,6 +19,7 @@ func (h *Host) buildConsent() error {
 	h.gate.Consent = consent.New(consent.Options{
 		Host: o.Name, Channel: *o.Hook, Data: o.Files.Data, CopyStates: h.gate.CopyStates, Log: h.log("consent"),
 		AskLeader: o.Leader.Ask, TellReplica: o.Peers.Heartbeat,
+		OnRequest: func(uuid string) { h.mirror.PrepareStart(uuid) }, // The driver is built later.
 	})
 	h.addPart("consent", h.gate.Consent.Run)
 	h.addPart("notes of starts", h.gate.Consent.SendEnds)

@@ -38,7 +38,9 @@ type Options struct {
 	AskLeader func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)
 	// TellReplica has the host of a replica store the request's StartNote.
 	TellReplica func(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
-	Log         zerolog.Logger
+	// OnRequest is called when libvirt is about to start a guest, if the agent consents. It must not block, and may be nil.
+	OnRequest func(uuid string)
+	Log       zerolog.Logger
 }
 
 // Service answers the hook of one host. BeginOwnStart and Settle do nothing on a nil *Service, which stands for a hypervisor
@@ -115,6 +117,9 @@ func (s *Service) answer(ctx context.Context, r request) {
 		refusal = errors.New("ftagent has answered the test of its hook")
 	case s.isOwnStart(r.uuid): // The hook could not use the ticket.
 	default:
+		if s.o.OnRequest != nil {
+			s.o.OnRequest(r.uuid)
+		}
 		refusal = s.decide(ctx, r)
 		s.o.Log.Info().Str("guest", r.name).AnErr("refused", refusal).Msg("libvirt has asked for consent to start the guest")
 	}

@@ -21,7 +21,9 @@ import (
 const (
 	// decideTimeout limits a decision. The hook waits one second longer, and libvirt cannot list its guests until then.
 	decideTimeout = 4 * time.Second
-	// callTimeout limits one attempt, so that a leader that does not answer leaves time to ask the replicas.
+	// firstTimeout limits the first request to the leader, which may have just died. The replicas can consent in its place.
+	firstTimeout = 500 * time.Millisecond
+	// callTimeout limits any other request, so that a host that does not answer leaves time to ask the others.
 	callTimeout = 2 * time.Second
 	// askAgainAfter is the pause between two attempts, in which an election may end.
 	askAgainAfter = 250 * time.Millisecond
@@ -57,8 +59,10 @@ func (s *Service) decide(ctx context.Context, r request) error {
 	case state.Sole > 0 && state.Sole == m.Replication.Generation:
 		return r.refuse("its images have been stale since a disk failed")
 	}
+	timeout := firstTimeout
 	return s.untilAnswered(ctx, r, func(ctx context.Context) error {
-		err := s.askLeader(ctx, r, *m)
+		err := s.askLeader(ctx, r, *m, timeout)
+		timeout = callTimeout
 		switch {
 		case isFinal(err):
 			return err
@@ -96,7 +100,7 @@ func (s *Service) decideUnknownCopy(ctx context.Context, r request) error {
 	if err != nil || record.UUID != r.uuid || !record.LastKnown.Protected() {
 		return err
 	}
-	return s.askLeader(ctx, r, record.LastKnown.Settings.Primary(record.Pair, record.LastKnown.Generation))
+	return s.askLeader(ctx, r, record.LastKnown.Settings.Primary(record.Pair, record.LastKnown.Generation), callTimeout)
 }
 
 // holder identifies this host's copy, which has the metadata m, to the leader and the replicas.
@@ -106,9 +110,9 @@ func (s *Service) holder(r request, m ft.PairMetadata) ft.LeaseHolder {
 
 // askLeader asks the leader for a lease, with which the ledger stores the note of the start. A query comes first, because the
 // same request from the target of a takeover would commit that takeover.
-func (s *Service) askLeader(ctx context.Context, r request, m ft.PairMetadata) error {
+func (s *Service) askLeader(ctx context.Context, r request, m ft.PairMetadata, timeout time.Duration) error {
 	holder := s.holder(r, m)
-	ctx, cancel := clock.WithTimeout(ctx, callTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, timeout)
 	defer cancel()
 	answer, err := s.o.AskLeader(ctx, wire.LeaseRequest{Instance: holder, Down: true})
 	switch {

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"context"
+	"errors"
 
 	"github.com/rs/zerolog"
 
@@ -12,18 +13,25 @@ import (
 // attached to that process as required replicas, or be outdated. This file tries the former, because an outdated replica leaves
 // the guest with one current copy until a resync has finished. standalone.go does the latter.
 
-// keepReplicas tries to attach the replicas of a guest to its new process, and reports whether they are required now. After a
-// failure, the caller must have all replicas outdated.
+// ErrLeaderSilent means that a guest cannot keep its replicas because the leader has not answered. Options.KeepReplicas wraps it.
+var ErrLeaderSilent = errors.New("the leader did not answer")
+
+// keepReplicas tries to attach the replicas of a guest to its new process. It returns nil if they are required now. After an
+// error, the caller must have all replicas outdated.
 //
 // Each process gets one attempt. An unanswered request to outdate the replicas could still reach the ledger after a second one.
-func (e *Enforcer) keepReplicas(ctx context.Context, g ft.Guest) bool {
-	var possible bool
+func (e *Enforcer) keepReplicas(ctx context.Context, g ft.Guest) error {
+	var possible, leaderIsSilent bool
 	e.observed(ctx, g.UUID, func(p *primary, o Observation) {
 		possible = !p.triedToKeep && p.hasCurrentReplica(o) && o.allowsAttaching()
 		p.triedToKeep = true
+		leaderIsSilent, p.leaderIsSilent = p.leaderIsSilent, false
 	})
+	if leaderIsSilent {
+		return ErrLeaderSilent
+	}
 	if !possible || e.o.KeepReplicas == nil {
-		return false
+		return errors.New("no attempt was made")
 	}
 	e.o.Report() // If the leader's last report showed the guest as shut off, it would not fail the guest over.
 	pause := func(ctx context.Context) {
@@ -31,7 +39,7 @@ func (e *Enforcer) keepReplicas(ctx context.Context, g ft.Guest) bool {
 	}
 	if err := e.o.KeepReplicas(ctx, g.UUID, pause); err != nil {
 		e.o.Log.Info().Str("guest", g.Name).AnErr("why", err).Msg("the guest cannot keep its replica at this start")
-		return false
+		return err
 	}
 	e.o.ReplicaMonitor.PollRelay(ctx)
 	e.with(g.UUID, func(p *primary) {
@@ -43,7 +51,7 @@ func (e *Enforcer) keepReplicas(ctx context.Context, g ft.Guest) bool {
 		p.wakeGuard.Raise()
 	})
 	e.checkNow.Raise()
-	return true
+	return nil
 }
 
 // pausedAtStart is the log message for the pause of a guest that was started outside the agent.

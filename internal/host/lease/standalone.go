@@ -30,12 +30,13 @@ func (e *Enforcer) outdate(ctx context.Context, g ft.Guest) {
 		e.destroyStale(ctx, g)
 		return
 	}
-	if e.keepReplicas(ctx, g) {
+	keepErr := e.keepReplicas(ctx, g)
+	if keepErr == nil {
 		return
 	}
 	g, err := e.coverInterruptedSync(ctx, g)
 	if err == nil {
-		err = e.outdateOrLapse(ctx, g)
+		err = e.outdateOrLapse(ctx, g, errors.Is(keepErr, ErrLeaderSilent))
 	}
 	if err == nil {
 		e.o.Log.Warn().Str("guest", g.Name).Msg("the guest is not writing to its replica, which is now outdated")
@@ -83,13 +84,14 @@ func (e *Enforcer) destroyStale(ctx context.Context, g ft.Guest) {
 //
 // If no leader has been reachable for the length of a lease, the guest may already run elsewhere. The replicas' hosts then get
 // only outdateSelfTimeout to answer, and the guest is paused before any longer wait. As long as those hosts answer, the absence
-// of a leader neither causes a pause nor prolongs one.
-func (e *Enforcer) outdateOrLapse(ctx context.Context, g ft.Guest) error {
+// of a leader neither causes a pause nor prolongs one. The same applies if leaderIsSilent, because this start has already waited
+// for the leader in vain.
+func (e *Enforcer) outdateOrLapse(ctx context.Context, g ft.Guest, leaderIsSilent bool) error {
 	// The lease may have been lost by the previous process, so the new one must be paused as well.
 	if e.Paused(g.UUID) {
 		e.lapse(ctx, g.UUID)
 	}
-	if e.sinceContact(ctx) >= ft.DefaultTolerance.Lease() {
+	if leaderIsSilent || e.sinceContact(ctx) >= ft.DefaultTolerance.Lease() {
 		quick, cancel := clock.WithTimeout(ctx, outdateSelfTimeout)
 		defer cancel()
 		if e.o.ReplicaMonitor.OutdateSelf(quick, replicasOf(g)) == nil {

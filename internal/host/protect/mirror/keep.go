@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/host/lease"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/host/worker"
@@ -24,13 +25,8 @@ import (
 const (
 	// maxBytesAtStart is the largest difference between a guest's disks and a replica that is sent before the guest runs.
 	maxBytesAtStart = 512 << 20
-	// offlineHostTimeout is how long a start waits for a host that the membership shows as offline. After a power failure, that
-	// host may have booted a moment ago.
-	offlineHostTimeout = 200 * time.Millisecond
-	// keepWithin limits the whole attempt to the length of a default lease.
-	keepWithin = 4 * time.Second
-	// rejoinWithin limits the wait for the replicas' hosts, so that a slow one leaves time to attach the other replicas.
-	rejoinWithin = keepWithin - time.Second
+	// keepWithin limits the whole attempt to the time for which a running guest waits for a replica.
+	keepWithin = time.Duration(ft.DefaultTolerance)
 )
 
 // keeping is the state of the attempt to keep the replicas of a guest that has just been started.
@@ -54,6 +50,7 @@ func (d *Driver) KeepReplicas(ctx context.Context, uuid string, pause func(conte
 	state := &memoryOf(d.Workers, uuid).keeping
 	state.Set(keeping{active: true})
 	defer func() { state.Set(keeping{endedAt: clock.Now(ctx)}) }()
+	deadline := clock.Now(ctx).Add(keepWithin)
 	ctx, cancel := clock.WithTimeout(ctx, keepWithin)
 	defer cancel()
 	if err := protect.UnlessBlocked(ctx, d.Hypervisor, uuid, func(q protect.QEMU) error { return checkHasNotWritten(ctx, q) }); err != nil {
@@ -75,7 +72,7 @@ func (d *Driver) KeepReplicas(ctx context.Context, uuid string, pause func(conte
 			return err
 		}
 		defer job.Session.Close()
-		return job.keepReplicasAtStart(ctx)
+		return job.keepReplicasAtStart(ctx, deadline)
 	})
 }
 
@@ -100,8 +97,8 @@ func checkHasNotRun(ctx context.Context, q protect.QEMU) error {
 	return checkHasNotWritten(ctx, q)
 }
 
-// keepReplicasAtStart implements KeepReplicas. The caller has exclusive access to the guest.
-func (j *Job) keepReplicasAtStart(ctx context.Context) error {
+// keepReplicasAtStart implements KeepReplicas. The caller has exclusive access to the guest, and ctx ends at the deadline.
+func (j *Job) keepReplicasAtStart(ctx context.Context, deadline time.Time) error {
 	uuid := j.Order.GuestUUID()
 	q := j.primary.QEMU
 	if len(j.detached)+len(j.newDisks()) > 0 {
@@ -117,7 +114,7 @@ func (j *Job) keepReplicasAtStart(ctx context.Context) error {
 	j.driver.recordShutdowns(ctx)
 	j.driver.useRecord(ctx, q, uuid)
 	j.driver.takeLog(ctx, q, uuid)
-	kept, err := j.rejoinedReplicas(ctx)
+	kept, err := j.rejoinedReplicas(ctx, deadline)
 	if err == nil {
 		err = j.outdateAllExcept(ctx, kept)
 	}
@@ -127,11 +124,9 @@ func (j *Job) keepReplicasAtStart(ctx context.Context) error {
 	return j.attachKept(ctx, kept)
 }
 
-// rejoinedReplicas returns the replicas that can be kept, and that their hosts have prepared within rejoinWithin.
-func (j *Job) rejoinedReplicas(ctx context.Context) ([]keptReplica, error) {
-	ctx, cancel := clock.WithTimeout(ctx, rejoinWithin)
-	defer cancel()
-	kept, err := j.answeringReplicas(ctx)
+// rejoinedReplicas returns the replicas that can be kept, and that their hosts have prepared in time.
+func (j *Job) rejoinedReplicas(ctx context.Context, deadline time.Time) ([]keptReplica, error) {
+	kept, err := j.answeringReplicas(ctx, deadline)
 	if err != nil {
 		return nil, err
 	}
@@ -139,38 +134,37 @@ func (j *Job) rejoinedReplicas(ctx context.Context) ([]keptReplica, error) {
 	if kept, err = j.nearlyEqual(ctx, kept); err != nil {
 		return nil, err
 	}
-	return j.askToRejoin(ctx, kept)
+	return j.askToRejoin(ctx, deadline, kept)
 }
 
-// answeringReplicas returns the replicas that are current according to the metadata, the cluster state and their own hosts. It
-// waits for a host only as long as a running guest waits for a heartbeat.
-func (j *Job) answeringReplicas(ctx context.Context) ([]keptReplica, error) {
+// answeringReplicas returns the replicas that are current according to the metadata, the cluster state and their own hosts.
+func (j *Job) answeringReplicas(ctx context.Context, deadline time.Time) ([]keptReplica, error) {
 	uuid := j.Order.GuestUUID()
-	ctx, cancel := clock.WithTimeout(ctx, ft.DefaultTolerance.HeartbeatTimeout())
-	defer cancel()
 	answer, err := j.driver.readLedger(ctx, uuid, j.Metadata)
 	if err != nil {
-		return nil, fmt.Errorf("the leader did not answer: %w", err)
+		return nil, fmt.Errorf("%w: %w", lease.ErrLeaderSilent, err)
 	}
 	if !j.Gate.IsPrimaryHost(uuid, answer) || answer.Record.FailoverInProgress() {
 		return nil, errors.New("it has been failed over, or is about to be")
 	}
+	down := j.driver.awaitDownHosts(ctx, uuid, j.currentReplicas())
 	var all []keptReplica
 	for _, r := range j.currentReplicas() {
 		all = append(all, keptReplica{Replica: r})
 	}
-	return sift(ctx, all, func(ctx context.Context, r *keptReplica) error {
+	return sift(ctx, deadline, all, func(ctx context.Context, r *keptReplica) error {
 		if answer.Record.Outdated(r.Generation) {
 			return errors.New("it is outdated")
 		}
-		if agents := j.driver.Replicas; agents != nil && agents.AgentIsUp != nil && !agents.AgentIsUp(r.Host) {
-			var cancel func()
-			ctx, cancel = clock.WithTimeout(ctx, offlineHostTimeout)
-			defer cancel()
+		if slices.Contains(down, r.Host) {
+			return errors.New("its host does not respond")
 		}
 		remote, err := j.Peers.Guest(ctx, r.Host, uuid)
 		if err != nil {
 			return err
+		}
+		if remote.Health != nil && remote.Health.Hangs {
+			return errors.New("its process hangs")
 		}
 		if !inSync(remote) || remote.Pair.Replication.Generation != r.Generation {
 			return errors.New("it is not in sync")
@@ -216,7 +210,7 @@ func (j *Job) nearlyEqual(ctx context.Context, all []keptReplica) (kept []keptRe
 
 // askToRejoin sends the guest's definition to the hosts of some replicas, and has them check and export their images. It returns
 // the replicas whose images are confirmed to be untouched, with the addresses where they listen.
-func (j *Job) askToRejoin(ctx context.Context, all []keptReplica) ([]keptReplica, error) {
+func (j *Job) askToRejoin(ctx context.Context, deadline time.Time, all []keptReplica) ([]keptReplica, error) {
 	digests := j.currentDigests(ctx)
 	requests := map[int]wire.CreateSecondary{}
 	for _, r := range all {
@@ -232,7 +226,7 @@ func (j *Job) askToRejoin(ctx context.Context, all []keptReplica) ([]keptReplica
 		req.Log = j.adoptedLogFor(r.Host, r.Generation)
 		requests[r.Generation] = req
 	}
-	kept, err := sift(ctx, all, func(ctx context.Context, r *keptReplica) error {
+	kept, err := sift(ctx, deadline, all, func(ctx context.Context, r *keptReplica) error {
 		endpoint, err := j.Peers.BuildSecondary(ctx, r.Host, requests[r.Generation])
 		if err == nil && endpoint.Since != r.Generation {
 			return errors.New("its host has not confirmed that its images are unchanged")
@@ -247,12 +241,26 @@ func (j *Job) askToRejoin(ctx context.Context, all []keptReplica) ([]keptReplica
 	return kept, err
 }
 
-// sift calls check for all replicas in parallel, and returns those for which it succeeds. It fails if there are none.
-func sift(ctx context.Context, all []keptReplica, check func(context.Context, *keptReplica) error) (kept []keptReplica, why error) {
+// sift calls check for all replicas in parallel, and returns those for which it succeeds. It fails if there are none. After the first
+// success, the other replicas get half of the time until the deadline, so that a slow one cannot cost the guest all of them.
+func sift(ctx context.Context, deadline time.Time, all []keptReplica, check func(context.Context, *keptReplica) error) (kept []keptReplica, why error) {
+	ctx, giveUp := clock.WithCancel(ctx)
+	defer giveUp()
+	var succeeded clock.Signal
+	stop := clock.Go(ctx, func(ctx context.Context) {
+		if succeeded.Wait(ctx, keepWithin) && clock.Sleep(ctx, deadline.Sub(clock.Now(ctx))/2) == nil {
+			giveUp()
+		}
+	})
+	defer stop()
 	errs := make([]error, len(all))
 	work := make([]func(context.Context), len(all))
 	for i := range all {
-		work[i] = func(ctx context.Context) { errs[i] = check(ctx, &all[i]) }
+		work[i] = func(ctx context.Context) {
+			if errs[i] = check(ctx, &all[i]); errs[i] == nil {
+				succeeded.Raise()
+			}
+		}
 	}
 	clock.All(ctx, work)
 	why = errors.New("it has no current replica")

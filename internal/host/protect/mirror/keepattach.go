@@ -19,12 +19,8 @@ import (
 // A replica stays fit for a failover while it receives its differences. They are blocks whose last writes were never flushed, so
 // the guest must cope with either version of each block, as after any crash.
 
-const (
-	// sendAtStartWithin limits the time for sending the differences, during which the guest does not run.
-	sendAtStartWithin = 2 * time.Second
-	// sendAtStartPoll is how often QEMU is asked whether it has sent them.
-	sendAtStartPoll = 20 * time.Millisecond
-)
+// pollAtStart is how often a start checks on the work that it waits for.
+const pollAtStart = 20 * time.Millisecond
 
 // attachKept inserts the relay under the guest's disks, sends the replicas what they may be missing, and makes them required.
 //
@@ -74,17 +70,14 @@ func (j *Job) joinKept(ctx context.Context, g relay.Guest, disks []ft.DiskSpec, 
 	useTLS := j.driver.RelayName != nil
 	target := targetOf(g, r.Host, r.Generation, wire.Endpoint{Address: r.Address, Ports: r.Ports}, j.targets(), useTLS)
 	target.Exports = exportsOf(g, j.targets(), r.exports)
-	joinCtx, cancel := clock.WithTimeout(ctx, ft.DefaultTolerance.HeartbeatTimeout())
-	defer cancel()
-	if err := j.driver.Relay.Join(joinCtx, g.UUID, target); err != nil {
+	if err := j.driver.Relay.Join(ctx, g.UUID, target); err != nil {
 		return fmt.Errorf("the relay cannot use the replica on %s: %w", r.Host, err)
 	}
 	return datapath.StartResync(ctx, q, g, disks, datapath.Resync{Generation: r.Generation})
 }
 
-// awaitDifferences waits until the block jobs of joinKept are complete, for at most sendAtStartWithin.
+// awaitDifferences waits until the block jobs of joinKept are complete.
 func (j *Job) awaitDifferences(ctx context.Context, disks []ft.DiskSpec, kept []keptReplica) error {
-	deadline := clock.Now(ctx).Add(sendAtStartWithin)
 	for len(kept) > 0 {
 		_, complete, err := datapath.ResyncProgress(ctx, j.primary.QEMU, disks, kept[0].Generation)
 		switch {
@@ -92,12 +85,8 @@ func (j *Job) awaitDifferences(ctx context.Context, disks []ft.DiskSpec, kept []
 			return err
 		case complete:
 			kept = kept[1:]
-		case clock.Now(ctx).After(deadline):
-			return fmt.Errorf("its replica on %s has not caught up within %v", kept[0].Host, sendAtStartWithin)
-		default:
-			if err := clock.Sleep(ctx, sendAtStartPoll); err != nil {
-				return err
-			}
+		case clock.Sleep(ctx, pollAtStart) != nil:
+			return fmt.Errorf("its replica on %s has not caught up in time", kept[0].Host)
 		}
 	}
 	return nil
