@@ -102,17 +102,27 @@ func (x *instance) begins() {
 }
 
 // Start starts a guest. If a leader requested it, a mirrored guest starts from its replica.
-func (l libvirt) Start(ctx context.Context, uuid string) error { return l.start(ctx, uuid, false) }
+func (l libvirt) Start(ctx context.Context, uuid string) error {
+	return l.start(ctx, uuid, l.Host.Start)
+}
 
-// start implements Start. A guest with a replica set starts paused, and its next incarnation begins only when it runs.
-func (l libvirt) start(ctx context.Context, uuid string, paused bool) error {
+// StartPaused is like Start, but leaves the guest paused.
+func (l libvirt) StartPaused(ctx context.Context, uuid string) error {
+	if promotionOf(ctx) == nil {
+		return l.Host.StartPaused(ctx, uuid)
+	}
+	return l.start(ctx, uuid, l.Host.StartPaused)
+}
+
+// start starts a guest with launch. The next incarnation of a guest with a replica set begins only when it runs.
+func (l libvirt) start(ctx context.Context, uuid string, launch func(context.Context, string) error) error {
 	if x := l.a.instance(uuid); x != nil && x.qemu() == nil && x.mirrored() && x.metadata().Role == ft.RolePrimary && x.metadata().Replication.Generation > 0 {
 		switch held := l.a.s.now < l.a.noStart; {
 		case held && l.a.slow:
-			return l.startLate(ctx, uuid, paused)
+			return l.startLate(ctx, uuid, launch)
 		case held:
 			return errors.New("cannot allocate memory")
-		case paused:
+		case promotionOf(ctx) != nil && promotionOf(ctx).Replica > 0:
 			l.a.s.script.reaches(momentPromotion)
 			x.held = x.metadata().Replication.Generation
 		default:
@@ -120,15 +130,12 @@ func (l libvirt) start(ctx context.Context, uuid string, paused bool) error {
 			x.incarnation = l.a.s.nextIncarnation(x)
 		}
 	}
-	if paused {
-		return l.Host.StartWaiting(ctx, uuid)
-	}
-	return l.Host.Start(ctx, uuid)
+	return launch(ctx, uuid)
 }
 
 // startLate leaves a start request unanswered and executes it later, regardless of what has happened to the agent and the
 // failover. The request waits inside libvirtd, so it is lost if libvirtd restarts.
-func (l libvirt) startLate(ctx context.Context, uuid string, paused bool) error {
+func (l libvirt) startLate(ctx context.Context, uuid string, launch func(context.Context, string) error) error {
 	h, s := l.a.host, l.a.s
 	boots, daemons := h.boots, h.daemons
 	s.after(h.noStart-s.now, "libvirt starts a guest late", func() {
@@ -139,7 +146,7 @@ func (l libvirt) startLate(ctx context.Context, uuid string, paused bool) error 
 		if x == nil || x.qemu() != nil || !x.metadata().WasPrimary() || !h.up || h.boots != boots || s.calm {
 			return
 		}
-		if l.start(context.Background(), uuid, paused) == nil {
+		if l.start(context.WithValue(context.Background(), promotionKey{}, promotionOf(ctx)), uuid, launch) == nil {
 			s.fig.count(countStartedLate)
 			h.libvirtChanged()
 		}

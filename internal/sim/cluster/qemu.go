@@ -149,8 +149,8 @@ func (libvirt) ReadSpec(doc string) (protect.Definition, error) { return qemusim
 
 // StartWaiting starts a secondary, which then begins to use resources.
 func (l libvirt) StartWaiting(ctx context.Context, uuid string, disks ...string) error {
-	if p := promotionOf(ctx); p != nil && p.Replica > 0 {
-		return l.start(ctx, uuid, true)
+	if promotionOf(ctx) != nil {
+		return l.start(ctx, uuid, func(ctx context.Context, uuid string) error { return l.Host.StartWaiting(ctx, uuid) })
 	}
 	err := l.Host.StartWaiting(ctx, uuid, disks...)
 	if c := l.a.building[uuid]; err == nil && c != nil {
