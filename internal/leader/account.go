@@ -24,7 +24,7 @@ type statusBuilder struct {
 
 // statusOfPair completes the status of a pair, and returns the status of its guest.
 func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
-	c := &statusBuilder{publisher: b, assessment: b.decision.assess(pair.Name), pairStatus: pair}
+	c := &statusBuilder{publisher: b, assessment: b.decision.assess(pair.Name), pairStatus: pair, domain: notReported, replica: notReported}
 	c.guestStatus = ft.GuestStatus{Name: pair.Name, Pair: pair.Name, Kind: pair.Mechanism.String(), State: ft.ServiceRunning, Protection: ft.ProtectionLevelDegraded}
 	c.locate()
 	c.recordReplication()
@@ -74,7 +74,7 @@ func (c *statusBuilder) locate() {
 		guest.UUID = h.UUID
 		guest.Host = h.Host
 		c.domain = findInstance(a.instances, h.Instance)
-	} else if c.domain = likelierOf(a.primaryOrZero(), c.domainWithoutMetadata()); c.domain.isReported() {
+	} else if c.domain = likelierOf(a.primaryOrNotReported(), c.domainWithoutMetadata()); c.domain.isReported() {
 		guest.Name = c.domain.guest.Name
 		guest.UUID = c.domain.guest.UUID
 		guest.Host = c.domain.host.Host
@@ -94,7 +94,7 @@ func (c *statusBuilder) locate() {
 	if pair.Mechanism.Has(ft.DiskReplica) {
 		guest.DataGiB = c.domain.guest.DataGiB
 	}
-	guest.NoClients = hasNoClients(a.record.Hosts, c.domain.guest)
+	guest.NoClients = hasNoClients(a.record.Hosts, *c.domain.guest)
 	if !guest.NoClients && pair.Mechanism.IsMirroredOrCOLO() {
 		guest.LocalNetworks = c.domain.guest.LocalNetworks
 	}
@@ -102,9 +102,10 @@ func (c *statusBuilder) locate() {
 	c.isListed[guest.UUID] = true
 }
 
-// domainWithoutMetadata returns the guest's domain if it has lost its metadata, and otherwise the zero value. A shut-off domain on a host
+// domainWithoutMetadata returns the guest's domain if it has lost its metadata, and otherwise notReported. A shut-off domain on a host
 // other than the primary host is only an old definition, and is ignored.
-func (c *statusBuilder) domainWithoutMetadata() (best reportedInstance) {
+func (c *statusBuilder) domainWithoutMetadata() reportedInstance {
+	best := notReported
 	for _, domain := range c.byUUID[c.guestStatus.UUID] {
 		if domain.guest.Pair == nil && (domain.isStarted() || domain.host.Host == c.assessment.record.Host) {
 			best = likelierOf(best, domain)

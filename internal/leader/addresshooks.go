@@ -56,12 +56,12 @@ func (c *statusBuilder) addressFlaw() (f setupFlaw) {
 // addressOf returns the facts about the address of a pair's guest.
 func (d *decision) addressOf(pair string) ft.GuestAddress {
 	a := d.assess(pair)
-	return a.address(a.primaryOrZero())
+	return a.address(a.primaryOrNotReported())
 }
 
 // address returns what is known about the address of a mirrored guest or a COLO pair. domain is as in currentInstances.
 func (a *Assessment) address(domain reportedInstance) ft.GuestAddress {
-	address := ft.GuestAddress{NoClients: hasNoClients(a.record.Hosts, domain.guest), LocalNetworks: domain.guest.LocalNetworks}
+	address := ft.GuestAddress{NoClients: hasNoClients(a.record.Hosts, *domain.guest), LocalNetworks: domain.guest.LocalNetworks}
 	for _, instance := range a.currentInstances(domain) {
 		address.Hosts = append(address.Hosts, instance.host.Host)
 		if hook := instance.guest.AddressHook; hook != nil {

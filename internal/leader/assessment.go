@@ -102,7 +102,7 @@ func (a *Assessment) findReplicatedInstances(instances []reportedInstance) {
 	for i, instance := range instances {
 		if instance.guest.Pair.Role == ft.RoleSecondary {
 			a.Replicas = append(a.Replicas, Replica{reportedInstance: instance})
-		} else if isPrimary(&instance.guest) && (a.primary == nil || instance.likelihood() > a.primary.likelihood()) {
+		} else if isPrimary(instance.guest) && (a.primary == nil || instance.likelihood() > a.primary.likelihood()) {
 			a.primary = &instances[i]
 		}
 		if at := a.pairInView.FirstSecondary(); at != nil && *instanceOf(instance) == *at {

@@ -99,11 +99,11 @@ func (d *decision) mayStore(record pairOwnership) bool {
 		return findInstance(copies, ft.Instance{Host: h, UUID: guestRecord.UUID})
 	}
 	primary := copyOn(guestRecord.PrimaryHost)
-	if !isPrimary(&primary.guest) || !isReporting(primary.host) {
+	if !isPrimary(primary.guest) || !isReporting(primary.host) {
 		return false
 	}
 	isUnaccountedFor := func(r ft.Replica) bool { return !copyOn(r.Host).isReported() && !guestRecord.Spent.Has(r.Generation) }
-	claimsToBePrimary := func(h ft.HostID) bool { return isPrimary(new(copyOn(h).guest)) }
+	claimsToBePrimary := func(h ft.HostID) bool { return isPrimary(copyOn(h).guest) }
 	return !slices.ContainsFunc(primary.metadata().Replicas().Current(), isUnaccountedFor) && !slices.ContainsFunc(guestRecord.HostsWith(ownership.MaybePrimary), claimsToBePrimary)
 }
 

@@ -32,7 +32,7 @@ func (s State) Automatic(now time.Time) bool {
 
 // crashesOf returns the crash history and remedy that the ledger should store for a guest. The zero value resets the history.
 func (d *decision) crashesOf(record pairOwnership, guest *reportedInstance) ft.Crashes {
-	lastKnown, g := record.LastKnown, &guest.guest
+	lastKnown, g := record.LastKnown, guest.guest
 	crashes, stop := lastKnown.Crashes, lastKnown.StopOf(*g)
 	switch {
 	case !isReporting(guest.host), g.State == ft.GuestIncoming: // nothing current is known, or the guest is starting
@@ -127,7 +127,7 @@ func (s reportedInstance) staysForSharedDisks(g *ft.Guest) bool {
 // the crash. That host then has remedyTimeout to confirm it, before a restart outdates the replica.
 func (d *decision) shouldFailOver(record pairOwnership, guest *reportedInstance, repeated bool) bool {
 	if repeated || guest.guest.Breakdown != ft.BreakdownNone || len(guest.guest.LiveOnly) > 0 {
-		return guest.storedState().HasReplica() && !record.Outdated(guest.generation()) && !guest.staysForSharedDisks(&guest.guest)
+		return guest.storedState().HasReplica() && !record.Outdated(guest.generation()) && !guest.staysForSharedDisks(guest.guest)
 	}
 	return d.takesMemoryFromHigherPriority(record, guest) && d.assess(record.Pair).replicaCanStart()
 }
@@ -178,7 +178,7 @@ func (a *Assessment) crashedWithCurrentReplica() bool {
 	}
 	target := a.target
 	stop, _ := a.lastStop()
-	if stop != ft.StopCrashed || a.primary.staysForSharedDisks(&target.guest) {
+	if stop != ft.StopCrashed || a.primary.staysForSharedDisks(target.guest) {
 		return false
 	}
 	return target.guest.State.Active() && target.state(a.record).CanTakeOver()

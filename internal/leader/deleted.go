@@ -26,13 +26,13 @@ func wasDeleted(l *ledger.Ledger, v *ft.View, record ft.FailoverRecord) bool {
 		return false
 	}
 	if slices.ContainsFunc(copiesOf(v, record.UUID), func(s reportedInstance) bool {
-		return isPrimary(&s.guest) && !l.HasLeft(record, s.host.Host)
+		return isPrimary(s.guest) && !l.HasLeft(record, s.host.Host)
 	}) {
 		return false // an administrator has moved the guest to another host
 	}
 	// Any remaining primary is an old one from before a failover, and is ignored. It may not appear paused, because a blocked
 	// write keeps QEMU from completing the pause.
-	isOldPrimary := func(s reportedInstance) bool { return isPrimary(&s.guest) }
+	isOldPrimary := func(s reportedInstance) bool { return isPrimary(s.guest) }
 	return (primaryHost == nil || primaryHost.Guest(record.UUID) == nil) && activeOn(v, record.UUID, isOldPrimary) == ""
 }
 
@@ -45,7 +45,7 @@ func isDeleted(l *ledger.Ledger, run *ft.Run, v *ft.View, record ft.FailoverReco
 func replicasOf(v *ft.View, uuid string) (all []reportedInstance) {
 	for i := range v.Hosts {
 		if g := v.Hosts[i].Guest(uuid); g != nil && g.IsReplica() {
-			all = append(all, reportedInstance{&v.Hosts[i], *g})
+			all = append(all, reportedInstance{&v.Hosts[i], g})
 		}
 	}
 	return all

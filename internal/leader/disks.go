@@ -83,7 +83,7 @@ func (a *Assessment) riskOfChangedDisks() (why string) {
 
 // checkDisks degrades the protection of a pair whose replica is missing a disk. It compares the disks itself, because the
 // health that the guest's host reports can be older than the guest's definition.
-func (c pairMaker) checkDisks(protection ft.PairProtection, primary, secondary *reportedInstance) ft.PairProtection {
+func (c *pairMaker) checkDisks(protection ft.PairProtection, primary, secondary *reportedInstance) ft.PairProtection {
 	if protection.State != ft.ProtectionProtected && protection.State != ft.ProtectionDegraded {
 		return protection
 	}

@@ -12,7 +12,7 @@ import (
 
 // restored returns the outdated replica that an instance keeps as its earlier state, or else the instance itself.
 func (s reportedInstance) restored() reportedInstance {
-	s.guest = s.guest.Restored()
+	s.guest = new(s.guest.Restored())
 	return s
 }
 

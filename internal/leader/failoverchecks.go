@@ -57,7 +57,7 @@ func (a *Assessment) activeElsewhere() ft.HostID {
 	}
 	return activeOn(a.view, a.target.guest.UUID, func(s reportedInstance) bool {
 		isThePrimary := a.primary != nil && s.host == a.primary.host
-		pausedForGood := isPausedPrimary(&s.guest) && s.staleIn(a.record.ownership)
+		pausedForGood := isPausedPrimary(s.guest) && s.staleIn(a.record.ownership)
 		return isThePrimary || pausedForGood
 	})
 }
@@ -189,7 +189,7 @@ func (a *Assessment) shutOffOnPrimaryHost() bool {
 // there again, and two processes would write to the same disks.
 func (a *Assessment) leavesEmptyPrimaryHost() bool {
 	isOutdated := !a.isCurrent(Replica{*a.target, a.target.state(a.record)})
-	return isOutdated && a.primaryHostHasNoImages() && !onSharedStorage(&a.target.guest)
+	return isOutdated && a.primaryHostHasNoImages() && !onSharedStorage(a.target.guest)
 }
 
 // shutOffError returns the refusal for a guest that is shut off on its primary host.

@@ -63,7 +63,7 @@ func (a *Assessment) rolesInSwitchover() (swappedRoles, bool) {
 		return swappedRoles{}, false
 	case from.replicatesTo(to), to.replicatesTo(from): // the reports agree, so nothing needs to be joined
 		return swappedRoles{}, false
-	case isPrimary(&to.guest):
+	case isPrimary(to.guest):
 		return swappedRoles{guest: to, replica: from}, true
 	}
 	return swappedRoles{guest: from, replica: to}, record.FailoverInProgress()
@@ -82,7 +82,7 @@ func (a *Assessment) hasOtherConflict(f ft.Failover) bool {
 	}
 	return slices.ContainsFunc(a.instances, func(s reportedInstance) bool {
 		takesPart := s.host.Host == f.From || s.host.Host == f.To
-		return !takesPart && isPrimary(&s.guest) && s.isStarted()
+		return !takesPart && isPrimary(s.guest) && s.isStarted()
 	})
 }
 
@@ -141,7 +141,7 @@ func (s reportedInstance) awaitsRestart(replica reportedInstance) bool {
 	if !s.isReported() || !replica.isReported() {
 		return false
 	}
-	if !isPrimary(&s.guest) || !s.host.Fresh {
+	if !isPrimary(s.guest) || !s.host.Fresh {
 		return false
 	}
 	// DisconnectedFor is how long the writes have been waiting.
@@ -156,6 +156,6 @@ func (s reportedInstance) awaitsRestart(replica reportedInstance) bool {
 // replicatesTo reports whether s is the primary and replica is its secondary, according to both their metadata and their QEMU
 // processes.
 func (s reportedInstance) replicatesTo(replica reportedInstance) bool {
-	actsAsPrimary := isPrimary(&s.guest) && s.health().Mode == "primary"
-	return actsAsPrimary && !isPrimary(&replica.guest) && replica.health().Mode == "secondary"
+	actsAsPrimary := isPrimary(s.guest) && s.health().Mode == "primary"
+	return actsAsPrimary && !isPrimary(replica.guest) && replica.health().Mode == "secondary"
 }

@@ -20,7 +20,7 @@ func isPrimary(g *ft.Guest) bool { return g != nil && g.Pair != nil && g.Pair.Ro
 
 // isPausedPrimary reports whether a domain is a paused primary, which its agent resumes only if the cluster state allows it.
 func isPausedPrimary(g *ft.Guest) bool {
-	return isMirroredOrCOLO(*g) && g.Pair.Role == ft.RolePrimary && g.State == ft.GuestPaused
+	return isMirroredOrCOLO(g) && g.Pair.Role == ft.RolePrimary && g.State == ft.GuestPaused
 }
 
 // activeOn returns a host that is not dead and reports the guest as active, or an empty string. It ignores replicas, and
@@ -35,7 +35,7 @@ func activeOn(v *ft.View, uuid string, except func(reportedInstance) bool) ft.Ho
 		if g == nil || !g.State.Active() || g.IsReplica() {
 			continue
 		}
-		if !except(reportedInstance{hv, *g}) {
+		if !except(reportedInstance{hv, g}) {
 			return hv.Host
 		}
 	}
@@ -55,7 +55,7 @@ func rivalHostOf(v *ft.View, record ownership.Guest, f ft.Failover) ft.HostID {
 		if host == f.From && (f.Kind().Planned() || s.behindRelay(f)) {
 			return true
 		}
-		return isPausedPrimary(&s.guest) && (host == f.From || s.staleIn(record))
+		return isPausedPrimary(s.guest) && (host == f.From || s.staleIn(record))
 	})
 }
 

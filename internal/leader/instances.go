@@ -9,14 +9,17 @@ import (
 )
 
 // reportedInstance is a libvirt domain as its host last reported it, usually the primary or a secondary of a pair (a protected
-// guest with its secondaries). The zero value means that no such domain was reported.
+// guest with its secondaries). It points into the report, which must not be modified. The zero value is not valid: see notReported.
 //
 // Its methods draw on three sources: the metadata that ftagent stores in the domain's definition, the health that the host
 // obtains from QEMU, and the ledger, which is the replicated cluster state.
 type reportedInstance struct {
 	host  *ft.HostView
-	guest ft.Guest
+	guest *ft.Guest
 }
+
+// notReported stands for a domain that no host has reported. It has no host, and a guest whose fields are all zero.
+var notReported = reportedInstance{guest: &ft.Guest{}}
 
 // state returns the replication state of an instance of a mirrored guest or COLO pair, according to both its metadata and the
 // ledger. It does not check whether a suspension has expired.
@@ -30,7 +33,7 @@ func (s reportedInstance) storedState() ft.ReplicationState { return s.guest.Pai
 // has reports whether the mechanism of the instance's pair has the given trait.
 func (s reportedInstance) has(t ft.Trait) bool { return s.guest.Pair.Mechanism.Has(t) }
 
-// isReported reports whether a host has reported the domain, that is, whether s is not the zero value.
+// isReported reports whether a host has reported the domain, that is, whether s is not notReported.
 func (s reportedInstance) isReported() bool { return s.host != nil }
 
 // metadata returns the replication part of the instance's metadata. It returns the zero value if the domain has no metadata, or
@@ -50,7 +53,7 @@ func (s reportedInstance) health() ft.ReplicationHealth {
 	return *s.guest.Health
 }
 
-func (s reportedInstance) generation() int { return generationOf(&s.guest) }
+func (s reportedInstance) generation() int { return generationOf(s.guest) }
 
 // generationOf returns the generation in an instance's metadata, a number that is higher for each new secondary of the guest.
 // Zero means that no secondary was ever created.
@@ -94,7 +97,7 @@ func (s reportedInstance) listsInSet(replica reportedInstance) bool {
 
 // isMirroredOrCOLO reports whether a domain belongs to a mirrored guest or a COLO pair. All instances of such a pair are the same
 // guest, with the same UUID.
-func isMirroredOrCOLO(g ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() }
+func isMirroredOrCOLO(g *ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() }
 
 func (s reportedInstance) crashed() bool { return s.guest.Stopped == ft.StopCrashed }
 
@@ -115,20 +118,20 @@ func likelierOf(a, b reportedInstance) reportedInstance {
 	return a
 }
 
-// findInstance returns the instance with the host and UUID of instance, or the zero value if there is none.
+// findInstance returns the instance with the host and UUID of instance, or notReported if there is none.
 func findInstance(all []reportedInstance, instance ft.Instance) reportedInstance {
 	if i := slices.IndexFunc(all, func(s reportedInstance) bool { return s.host.Host == instance.Host && s.guest.UUID == instance.UUID }); i >= 0 {
 		return all[i]
 	}
-	return reportedInstance{}
+	return notReported
 }
 
 // allDomains yields all domains of all hosts.
 func allDomains(v *ft.View) iter.Seq[reportedInstance] {
 	return func(yield func(reportedInstance) bool) {
 		for i := range v.Hosts {
-			for _, g := range v.Hosts[i].Guests {
-				if !yield(reportedInstance{&v.Hosts[i], g}) {
+			for j := range v.Hosts[i].Guests {
+				if !yield(reportedInstance{&v.Hosts[i], &v.Hosts[i].Guests[j]}) {
 					return
 				}
 			}

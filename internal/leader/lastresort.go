@@ -53,9 +53,9 @@ func (c *statusBuilder) findPausedCopy() {
 		return
 	}
 	for _, old := range c.assessment.instances {
-		onceDestroyed := old
+		onceDestroyed := reportedInstance{old.host, new(*old.guest)}
 		onceDestroyed.guest.State = ft.GuestShutOff
-		if !isPausedPrimary(&old.guest) || !old.staleIn(c.assessment.record.ownership) || !c.assessment.isLastResort(onceDestroyed) {
+		if !isPausedPrimary(old.guest) || !old.staleIn(c.assessment.record.ownership) || !c.assessment.isLastResort(onceDestroyed) {
 			continue
 		}
 		if c.guestStatus.State == ft.ServiceUnknown {
@@ -94,7 +94,7 @@ func (c *statusBuilder) findEmptyTarget(f ft.Failover) {
 		Recovery: ft.RecoveryRepair,
 		Detail:   fmt.Sprintf("an image is missing on %s. Make it available again; or, to discard that copy and use an older one", f.To),
 	}
-	c.guestStatus.Help = ft.Command{Line: undefineCommand(target.guest), On: f.To}
+	c.guestStatus.Help = ft.Command{Line: undefineCommand(*target.guest), On: f.To}
 }
 
 // undefineCommand returns the command that removes a domain from its host, and keeps its images. Without the flags, libvirt refuses a

@@ -88,7 +88,7 @@ func (s reportedInstance) withReportedVerification(lastKnown ft.LastKnownGuest) 
 }
 
 // recordVerification adds the pair's verifications to its view, and returns the alarms about differences.
-func (c pairMaker) recordVerification(view *ft.PairView, all []reportedInstance, primary *reportedInstance) (alarms []ft.Alarm) {
+func (c *pairMaker) recordVerification(view *ft.PairView, all []reportedInstance, primary *reportedInstance) (alarms []ft.Alarm) {
 	lastKnown := c.record.LastKnown
 	protection := &view.Protection
 	name := c.name

@@ -243,7 +243,7 @@ func ServedElsewhere(v *ft.View, record ownership.Guest, holder ft.LeaseHolder) 
 		if g == nil || !g.State.Active() || g.IsReplica() {
 			continue
 		}
-		if hv.State != ft.StateDead || !(reportedInstance{hv, *g}).leftBehindIn(record) {
+		if hv.State != ft.StateDead || !(reportedInstance{hv, g}).leftBehindIn(record) {
 			return hv.Host
 		}
 	}
@@ -252,7 +252,7 @@ func ServedElsewhere(v *ft.View, record ownership.Guest, holder ft.LeaseHolder) 
 
 // leftBehindIn reports whether a copy is an old primary that the record of its guest lists as stale.
 func (s reportedInstance) leftBehindIn(record ownership.Guest) bool {
-	return isPrimary(&s.guest) && s.staleIn(record) && slices.Contains(record.HostsWith(ownership.Stale), s.host.Host)
+	return isPrimary(s.guest) && s.staleIn(record) && slices.Contains(record.HostsWith(ownership.Stale), s.host.Host)
 }
 
 // servedBy reports whether a live host reports the guest as a running primary.

@@ -10,7 +10,7 @@ import (
 
 func TestRestorePointsByHost(t *testing.T) {
 	instance := func(host ft.HostID, role ft.Role, snapshots ...string) reportedInstance {
-		return reportedInstance{host: &ft.HostView{Host: host}, guest: ft.Guest{Pair: &ft.PairMetadata{Role: role}, LibvirtSnapshots: ft.NewLibvirtSnapshots(snapshots, nil)}}
+		return reportedInstance{host: &ft.HostView{Host: host}, guest: &ft.Guest{Pair: &ft.PairMetadata{Role: role}, LibvirtSnapshots: ft.NewLibvirtSnapshots(snapshots, nil)}}
 	}
 	all := []reportedInstance{instance("a", ft.RolePrimary, "new"), instance("b", ft.RoleSecondary, "old"), instance("c", ft.RoleSecondary)}
 	for name, primary := range map[string]*reportedInstance{"it runs": &all[0], "it is shut off": nil} {
@@ -24,7 +24,7 @@ func TestRestorePointsByHost(t *testing.T) {
 
 func TestEmptyDrives(t *testing.T) {
 	instance := func(loaded ...string) *reportedInstance {
-		return &reportedInstance{guest: ft.Guest{LoadedDrives: loaded}}
+		return &reportedInstance{guest: &ft.Guest{LoadedDrives: loaded}}
 	}
 	if got := emptyDrives(instance("hdc", "hdd"), instance("hdd")); len(got) != 1 || got[0] != "hdc" {
 		t.Errorf("%v, want hdc", got)

@@ -118,7 +118,7 @@ func (d *decision) isUsable(record ownership.Guest, s reportedInstance) bool {
 	s = s.restored()
 	host := s.host.Host
 	isStale := isCopy(s.guest) && s.staleIn(record)
-	pausedForGood := isStale && isPausedPrimary(&s.guest)
+	pausedForGood := isStale && isPausedPrimary(s.guest)
 	switch {
 	case s.guest.State.Active() && !s.guest.IsReplica() && !pausedForGood:
 		return true
@@ -126,7 +126,7 @@ func (d *decision) isUsable(record ownership.Guest, s reportedInstance) bool {
 		return !record.Lists(host) || record.On(host).IsCurrent()
 	case s.guest.ImageMissing, host == record.PrimaryHost && record.Diskless():
 		return false
-	case isPrimary(&s.guest) && !isStale:
+	case isPrimary(s.guest) && !isStale:
 		return true
 	case !record.Spec.Protected && !d.isKeptAsLastResort(record, s), s.isRetired(&d.state.Ledger): // an operator has already abandoned this copy
 		return false
@@ -196,7 +196,7 @@ func (s copySurvey) restoresInPlace() bool {
 		return false
 	}
 	primary := findInstance(s.unusable, ft.Instance{Host: s.record.PrimaryHost, UUID: s.record.UUID})
-	return isPrimary(&primary.guest)
+	return isPrimary(primary.guest)
 }
 
 // holdsNoData reports whether a copy is a replica that was never completed. Missing images do not prove that a copy is empty, because its

@@ -46,7 +46,7 @@ func findNamesakes(v *ft.View, pairs []ft.Pair) {
 			for _, p := range byName[g.Name] {
 				// The replica of a renamed guest keeps its place beside a namesake.
 				if g.UUID != p.Primary.UUID && !p.HasSecondaryOn(host.Host) && !yieldsName(v, g) {
-					p.Namesakes = append(p.Namesakes, ft.Namesake{Host: host.Host, Remedy: namesakeRemedy(v, domainAt{host, g})})
+					p.Namesakes = append(p.Namesakes, ft.Namesake{Host: host.Host, Remedy: namesakeRemedy(v, reportedInstance{host, g})})
 				}
 			}
 		}
@@ -66,7 +66,7 @@ func yieldsName(v *ft.View, g *ft.Guest) bool {
 func NotesOnDeletedNamesakes(v *ft.View, guest ft.Guest) (notes []string) {
 	for _, deleted := range v.Deleted {
 		for _, s := range replicasOf(v, deleted.UUID) {
-			if s.guest.Name == guest.Name && deleted.UUID != guest.UUID && yieldsName(v, &s.guest) {
+			if s.guest.Name == guest.Name && deleted.UUID != guest.UUID && yieldsName(v, s.guest) {
 				notes = append(notes, fmt.Sprintf("if it gets a replica on %s, the copy of the deleted %s there is renamed to %s",
 					s.host.Host, guest.Name, ft.NameWhenDeleted(guest.Name, deleted.UUID)))
 			}
@@ -76,7 +76,7 @@ func NotesOnDeletedNamesakes(v *ft.View, guest ft.Guest) (notes []string) {
 }
 
 // namesakeRemedy advises how to resolve the name clash with the given domain.
-func namesakeRemedy(v *ft.View, domain domainAt) string {
+func namesakeRemedy(v *ft.View, domain reportedInstance) string {
 	switch {
 	case !domain.guest.IsReplica():
 	case domain.guest.Pair.State() == ft.FormerPrimary:

@@ -64,7 +64,7 @@ func (d *decision) isStoppedOnPurpose(pair string) bool {
 	if !own.isReported() || slices.ContainsFunc(instances, func(s reportedInstance) bool { return !s.hostIsAlive() }) {
 		return false
 	}
-	stop := record.LastKnown.StopOf(own.guest)
+	stop := record.LastKnown.StopOf(*own.guest)
 	return stop.IsOff() && stop.Intentional() && !stop.Accidental()
 }
 

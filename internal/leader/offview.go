@@ -17,7 +17,7 @@ import (
 
 // offPrimary returns the primary of a guest that is off on purpose, if its host can copy and move it now. Otherwise it returns
 // nil.
-func (c pairMaker) offPrimary(all []reportedInstance) *reportedInstance {
+func (c *pairMaker) offPrimary(all []reportedInstance) *reportedInstance {
 	primary := findInstance(all, ft.Instance{Host: c.record.Host, UUID: c.record.UUID})
 	if primary.guest.Off == nil || !isReporting(primary.host) {
 		return nil
@@ -26,7 +26,7 @@ func (c pairMaker) offPrimary(all []reportedInstance) *reportedInstance {
 		return nil
 	}
 	// Due means that the guest is about to start with its host.
-	if stop := c.record.LastKnown.StopOf(primary.guest); !stop.Intentional() || stop.Accidental() || primary.guest.StartDue {
+	if stop := c.record.LastKnown.StopOf(*primary.guest); !stop.Intentional() || stop.Accidental() || primary.guest.StartDue {
 		return nil
 	}
 	if s := primary.metadata().Suspended; s != nil && !s.Over(c.inputs.Now) || c.hasReplicaUnderMaintenance(primary) {
@@ -37,7 +37,7 @@ func (c pairMaker) offPrimary(all []reportedInstance) *reportedInstance {
 
 // hasReplicaUnderMaintenance reports whether the host of one of the guest's replicas is under maintenance. The guest is not planned for
 // then, because a reboot does not harm the replica of a guest that is off.
-func (c pairMaker) hasReplicaUnderMaintenance(primary reportedInstance) bool {
+func (c *pairMaker) hasReplicaUnderMaintenance(primary reportedInstance) bool {
 	maintenance, replicas := c.inputs.Controls.Maintenance, primary.metadata().Replicas().Current()
 	if maintenance.Over() || c.move != nil {
 		return false
@@ -48,7 +48,7 @@ func (c pairMaker) hasReplicaUnderMaintenance(primary reportedInstance) bool {
 
 // placeOff fills in the locations of a shut-off guest, its replicas and its old images. It returns the members of the replica
 // set, if the guest has one, and the first secondary, if its host reports it.
-func (c pairMaker) placeOff(p *ft.Pair, all []reportedInstance, own *reportedInstance) (set []member, secondary *reportedInstance) {
+func (c *pairMaker) placeOff(p *ft.Pair, all []reportedInstance, own *reportedInstance) (set []member, secondary *reportedInstance) {
 	p.Off = instanceOf(*own)
 	p.Primary = instanceOf(*own)
 	p.Replicas = c.wantedReplicas(p, own)
@@ -91,7 +91,7 @@ func (c pairMaker) placeOff(p *ft.Pair, all []reportedInstance, own *reportedIns
 
 // isReplicaLost reports whether a replica that the metadata of a shut-off guest list is unusable now. A replica on a dead host counts
 // again if the host returns before the replica is replaced, because nothing has outdated it.
-func (c pairMaker) isReplicaLost(r ft.Replica, instance reportedInstance) bool {
+func (c *pairMaker) isReplicaLost(r ft.Replica, instance reportedInstance) bool {
 	host := c.host(r.Host)
 	switch {
 	case c.record.Outdated(r.Generation), r.Uncompared:
@@ -106,7 +106,7 @@ func (c pairMaker) isReplicaLost(r ft.Replica, instance reportedInstance) bool {
 
 // justSwitchedFrom reports whether the guest was switched away from a host so recently that the host's last report may predate
 // the switchover.
-func (c pairMaker) justSwitchedFrom(host ft.HostID) bool {
+func (c *pairMaker) justSwitchedFrom(host ft.HostID) bool {
 	f := c.record.Failover
 	if f == nil || !f.Switch || f.From != host {
 		return false

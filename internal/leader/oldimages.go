@@ -24,7 +24,7 @@ func copyTime(p *ft.Pair) time.Duration { return time.Duration(p.CopyGiB) * copy
 
 // formerHosts returns the hosts that may have old images of a guest with a replica set. Hosts that are online come first. Within
 // each group, the hosts that the guest's metadata list come first.
-func (c pairMaker) formerHosts(p *ft.Pair, all []reportedInstance, primary *reportedInstance) (hosts []ft.HostID) {
+func (c *pairMaker) formerHosts(p *ft.Pair, all []reportedInstance, primary *reportedInstance) (hosts []ft.HostID) {
 	add := func(host ft.HostID) {
 		if host == "" || host == primary.host.Host {
 			return
@@ -55,7 +55,7 @@ func (c pairMaker) formerHosts(p *ft.Pair, all []reportedInstance, primary *repo
 // leftInFailover returns the host from which a guest was failed over, if its images there are worth reusing, and otherwise an
 // empty string. After a start from an outdated replica they are not reused, because they hold writes that an operator may want
 // to recover.
-func (c pairMaker) leftInFailover(p *ft.Pair, primary *reportedInstance) ft.HostID {
+func (c *pairMaker) leftInFailover(p *ft.Pair, primary *reportedInstance) ft.HostID {
 	f := c.record.Failover
 	cameByFailover := f != nil && f.Phase == ft.FailoverDone && f.To == primary.host.Host
 	if !cameByFailover || f.OutdatedGeneration > 0 || copyTime(p) <= shortCopy {

@@ -134,7 +134,7 @@ func (a *Assessment) dataLossText(since time.Time) string {
 	} else if a.target.metadata().Uncompared {
 		text += ". A few blocks may hold older writes that were never acknowledged"
 	}
-	if onSharedStorage(&a.target.guest) {
+	if onSharedStorage(a.target.guest) {
 		text += ". It opens the guest's disks on shared storage at the paths that they had when it became outdated"
 	}
 	if a.hostIsLost() && !a.hasEveryWrite() {

@@ -37,17 +37,16 @@ func newOwnerships(l *ledger.Ledger, hosts []ft.HostView) *ownerships {
 		ledger: l, hosts: hosts, copies: make(map[string][]reportedInstance, size),
 		guests: make(map[string]ownership.Guest, size), pairs: make(map[string][]reportedInstance, size),
 	}
-	domains := domainsWithMetadata(hosts)
-	for _, domain := range domains {
-		if isCopy(*domain.guest) {
-			addInstance(c.copies, domain.guest.UUID, domain)
+	domains := allDomains(&ft.View{Hosts: hosts})
+	for s := range domains {
+		if isCopy(s.guest) {
+			c.copies[s.guest.UUID] = append(c.copies[s.guest.UUID], s)
 		}
 	}
-	for _, d := range domains {
-		s := reportedInstance{d.host, *d.guest}
+	for s := range domains {
 		name := c.pairOf(s)
 		if name != "" {
-			addInstance(c.pairs, name, d)
+			c.pairs[name] = append(c.pairs[name], s)
 		}
 		if !isCopy(s.guest) {
 			continue
@@ -58,33 +57,6 @@ func newOwnerships(l *ledger.Ledger, hosts []ft.HostView) *ownerships {
 	}
 	slices.SortStableFunc(c.stale, func(a, b staleCopy) int { return cmp.Compare(a.guest.UUID, b.guest.UUID) })
 	return c
-}
-
-// domainAt points to a domain in the report of a host. Unlike a reportedInstance, it is cheap to copy.
-type domainAt struct {
-	host  *ft.HostView
-	guest *ft.Guest
-}
-
-// domainsWithMetadata returns the domains that have the metadata of a pair.
-func domainsWithMetadata(hosts []ft.HostView) (domains []domainAt) {
-	for i := range hosts {
-		for j := range hosts[i].Guests {
-			if g := &hosts[i].Guests[j]; g.Pair != nil {
-				domains = append(domains, domainAt{&hosts[i], g})
-			}
-		}
-	}
-	return domains
-}
-
-// addInstance adds a domain to an index. It reserves space for two instances, which is enough for most pairs.
-func addInstance(index map[string][]reportedInstance, key string, domain domainAt) {
-	instances := index[key]
-	if instances == nil {
-		instances = make([]reportedInstance, 0, 2)
-	}
-	index[key] = append(instances, reportedInstance{domain.host, *domain.guest})
 }
 
 // ownerships returns the ownership index for the decision's ledger and view, and builds it on first use.
@@ -98,7 +70,7 @@ func (d *decision) ownerships() *ownerships {
 func (d *decision) record(pair string) pairOwnership { return d.ownerships().record(pair) }
 
 // isCopy reports whether a domain has metadata that make it a copy of a mirrored or COLO guest.
-func isCopy(g ft.Guest) bool { return isMirroredOrCOLO(g) && g.Pair.Role != ft.RoleUnset }
+func isCopy(g *ft.Guest) bool { return isMirroredOrCOLO(g) && g.Pair.Role != ft.RoleUnset }
 
 // guest returns the ownership record of a guest. pair is the name in the guest's metadata.
 func (c *ownerships) guest(uuid, pair string) ownership.Guest {
@@ -125,7 +97,7 @@ func (c *ownerships) record(pair string) pairOwnership {
 			return pairOwnership{FailoverRecord: record}
 		case s.guest.UUID == record.UUID:
 			return pairOwnership{record, c.guestOf(s)}
-		case chosen == nil || isPrimary(&s.guest):
+		case chosen == nil || isPrimary(s.guest):
 			chosen = &c.pairs[pair][i]
 		}
 	}
@@ -148,7 +120,10 @@ func (c *ownerships) pairOf(s reportedInstance) string {
 		return s.guest.Pair.Name
 	}
 	record := c.guestOf(s)
-	recordedUUID := c.ledger.FailoverRecord(record.Pair).UUID
+	recordedUUID := ""
+	if i, exists := ft.FailoverRecordIndex(c.ledger.FailoverRecords, record.Pair); exists { // This avoids a copy of the record.
+		recordedUUID = c.ledger.FailoverRecords[i].UUID
+	}
 	ownsPairName := recordedUUID == record.UUID || recordedUUID == ""
 	switch {
 	case record.Spec.Protected && ownsPairName:
@@ -190,11 +165,12 @@ func isOfNewerVersion(metadata *ft.PairMetadata) bool {
 	return metadata.Role == ft.RoleUnset || metadata.Mechanism == ft.MechanismUnknown
 }
 
-// currentPrimary returns the guest's domain that has a primary's metadata and was not superseded by a takeover, or the zero
-// value.
-func (c *ownerships) currentPrimary(record ownership.Guest) (primary reportedInstance) {
+// currentPrimary returns the guest's domain that has a primary's metadata and was not superseded by a takeover, or
+// notReported.
+func (c *ownerships) currentPrimary(record ownership.Guest) reportedInstance {
+	primary := notReported
 	for _, s := range c.copies[record.UUID] {
-		if isPrimary(&s.guest) && !s.staleIn(record) {
+		if isPrimary(s.guest) && !s.staleIn(record) {
 			primary = likelierOf(primary, s)
 		}
 	}
@@ -221,7 +197,7 @@ func (s reportedInstance) staleIn(record ownership.Guest) bool {
 	switch {
 	case s.guest.UUID != record.UUID:
 		return false
-	case isPrimary(&s.guest):
+	case isPrimary(s.guest):
 		return record.Superseded(host, generation)
 	case host != record.PrimaryHost && !record.MayFeed(s.sourceHost()): // the replica gets its writes from a host that may not run the guest
 		return true
@@ -250,7 +226,7 @@ func sightings(copies []reportedInstance) []ownership.Sighting {
 	all := make([]ownership.Sighting, len(copies))
 	for i, s := range copies {
 		all[i] = ownership.Sighting{Host: s.host.Host, Role: s.guest.Pair.Role, Generation: s.generation()}
-		if isPrimary(&s.guest) {
+		if isPrimary(s.guest) {
 			continue
 		}
 		peer := s.metadata().Peer.Host
@@ -266,14 +242,14 @@ func sightings(copies []reportedInstance) []ownership.Sighting {
 
 // listsAsCurrent reports whether s is a primary whose metadata list the given replica as current.
 func (s reportedInstance) listsAsCurrent(replica reportedInstance) bool {
-	return isPrimary(&s.guest) && s.metadata().Replicas().Current().On(replica.host.Host).Generation == replica.generation()
+	return isPrimary(s.guest) && s.metadata().Replicas().Current().On(replica.host.Host).Generation == replica.generation()
 }
 
 // copiesOf returns the copies of one guest that the hosts report.
 func copiesOf(v *ft.View, uuid string) (copies []reportedInstance) {
 	for i := range v.Hosts {
-		if g := v.Hosts[i].Guest(uuid); g != nil && isCopy(*g) {
-			copies = append(copies, reportedInstance{&v.Hosts[i], *g})
+		if g := v.Hosts[i].Guest(uuid); g != nil && isCopy(g) {
+			copies = append(copies, reportedInstance{&v.Hosts[i], g})
 		}
 	}
 	return copies

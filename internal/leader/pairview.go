@@ -22,12 +22,13 @@ func buildPairs(in Inputs, index *ownerships) (pairs []ft.Pair, pairViews []ft.P
 	instances := maps.Clone(index.pairs)
 	alarms = slices.Concat(guestAlarms(hosts), staleCopyAlarms(index), missingMetadataAlarms(index))
 	// A pair without any reported instance is kept if its guest may be lost, or has only lost its metadata.
-	for _, failoverRecord := range in.Records {
+	for i := range in.Records {
+		failoverRecord := &in.Records[i]
 		if instances[failoverRecord.Pair] != nil {
 			continue
 		}
 		var noInstances []reportedInstance
-		if in.mayBeLost(failoverRecord) || guestNeedingMetadata(in.Now, hosts, index.record(failoverRecord.Pair), noInstances) != nil {
+		if in.mayBeLost(*failoverRecord) || guestNeedingMetadata(in.Now, hosts, index.record(failoverRecord.Pair), noInstances) != nil {
 			instances[failoverRecord.Pair] = []reportedInstance{} // only the key matters, so that the loop below builds the pair
 		}
 	}
@@ -35,11 +36,12 @@ func buildPairs(in Inputs, index *ownerships) (pairs []ft.Pair, pairViews []ft.P
 	if someUnreported(hosts) {
 		unseenReason = "its secondary is not on any host that has reported to this leader"
 	}
+	pairs, pairViews = slices.Grow(pairs, len(instances)), slices.Grow(pairViews, len(instances))
 	for _, name := range slices.Sorted(maps.Keys(instances)) {
 		var p ft.Pair
 		all, record := instances[name], index.record(name)
 		if areAllSameGuest(all) { // also true if there are no instances
-			maker := pairMaker{in, hosts, name, record, secondaryMoveInProgress(in.Run, name)}
+			maker := pairMaker{&in, hosts, name, record, secondaryMoveInProgress(in.Run, name)}
 			made, view, pairAlarms := maker.build(all)
 			p = made
 			pairViews = append(pairViews, view)
@@ -71,7 +73,8 @@ func buildPairs(in Inputs, index *ownerships) (pairs []ft.Pair, pairViews []ft.P
 func guestAlarms(hosts []ft.HostView) (alarms []ft.Alarm) {
 	for i := range hosts {
 		host := hosts[i].Host
-		for _, g := range hosts[i].Guests {
+		for j := range hosts[i].Guests {
+			g := &hosts[i].Guests[j]
 			problem := cmp.Or(g.PairError, g.PairNote)
 			isNewer := g.Pair != nil && isOfNewerVersion(g.Pair)
 			if isNewer {
@@ -87,7 +90,7 @@ func guestAlarms(hosts []ft.HostView) (alarms []ft.Alarm) {
 			if g.PromotionError != "" {
 				alarms = append(alarms, ft.Alarm{Code: ft.AlarmFailover, Host: host, Pair: pairName, Text: fmt.Sprintf("%s cannot be promoted on %s: %s", pairName, host, g.PromotionError)})
 			}
-			if alarm := diskAlarm(host, g); alarm.Text != "" {
+			if alarm := diskAlarm(host, *g); alarm.Text != "" {
 				alarms = append(alarms, alarm)
 			}
 		}

@@ -31,7 +31,7 @@ func PrimaryHost(now time.Time, s State, v *ft.View, pair string, action wire.Po
 	if why, cause := a.whyNotOnPrimaryHost(action == wire.PowerStart); why != "" {
 		return "", ft.Guest{}, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: name + " " + why, Hint: "ftctl status " + text.Shell(name)}
 	}
-	return a.primaryHost, a.primary.guest, nil
+	return a.primaryHost, *a.primary.guest, nil
 }
 
 // CheckStartMemory returns an error if a guest that is shut off does not fit into the memory limit of its host, which might then kill
@@ -100,7 +100,7 @@ func (a *Assessment) whyNotOnPrimaryHost(isStart bool) (why string, cause ft.Cau
 		return fmt.Sprintf("has a failed disk on %s", a.primaryHost), ft.CauseNoPrimaryHost
 	}
 	if host := activeOn(a.view, a.primary.guest.UUID, func(s reportedInstance) bool {
-		return isPausedPrimary(&s.guest) && s.staleIn(a.record.ownership)
+		return isPausedPrimary(s.guest) && s.staleIn(a.record.ownership)
 	}); host != "" {
 		return fmt.Sprintf("is running on %s, although its newest data is on %s", host, a.primaryHost), ""
 	}

@@ -60,7 +60,7 @@ func guestsAffectedBy(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.Host
 		case g.Pair == nil:
 		case !g.Pair.Mechanism.IsMirroredOrCOLO():
 			ranThere[g.Pair.Name] = g.Pair.Role == ft.RolePrimary && g.State.Active()
-		case isCopy(g) && g.Pair.State().CanTakeOver():
+		case isCopy(&g) && g.Pair.State().CanTakeOver():
 			ranThere[g.Pair.Name] = false
 		}
 	}

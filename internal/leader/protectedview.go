@@ -28,7 +28,7 @@ func areAllSameGuest(all []reportedInstance) bool {
 
 // pairMaker builds the view of one mirrored guest or COLO pair from its reported instances.
 type pairMaker struct {
-	inputs Inputs
+	inputs *Inputs
 	hosts  []ft.HostView
 	name   string
 	record pairOwnership
@@ -38,7 +38,7 @@ type pairMaker struct {
 // build builds a pair and its protection status from its instances. It ignores superseded primaries, and secondaries that are
 // outdated, still wait for their primary, or belong to an earlier generation. It also returns the pair's alarms, such as those
 // about stale instances.
-func (c pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Alarm) {
+func (c *pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Alarm) {
 	p, view := c.combinedSettings(all), ft.PairView{Pair: c.name, UUID: c.record.UUID}
 	if len(all) > 0 {
 		view.UUID = all[len(all)-1].guest.UUID
@@ -117,7 +117,7 @@ func (c pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Ala
 
 // combinedSettings returns a pair with the combined settings from the metadata of all instances. The primary and secondaries are not
 // filled in.
-func (c pairMaker) combinedSettings(all []reportedInstance) ft.Pair {
+func (c *pairMaker) combinedSettings(all []reportedInstance) ft.Pair {
 	p := ft.Pair{Name: c.name, Mechanism: c.record.settings().Mechanism, Strict: c.inputs.COLOStrict}
 	if len(all) > 0 {
 		p.Mechanism = all[0].guest.Pair.Mechanism
@@ -138,7 +138,7 @@ func (c pairMaker) combinedSettings(all []reportedInstance) ft.Pair {
 
 // placeAll fills in the locations of a pair's instances and old images. It returns the members of the replica set, if the guest
 // has one, and the first secondary, if its host reports it.
-func (c pairMaker) placeAll(p *ft.Pair, all []reportedInstance, primary *reportedInstance) (set []member, secondary *reportedInstance) {
+func (c *pairMaker) placeAll(p *ft.Pair, all []reportedInstance, primary *reportedInstance) (set []member, secondary *reportedInstance) {
 	if off := c.offPrimary(all); off != nil && primary == nil {
 		return c.placeOff(p, all, off)
 	}
@@ -163,7 +163,7 @@ func (c pairMaker) placeAll(p *ft.Pair, all []reportedInstance, primary *reporte
 
 // place fills in the locations of the primary and the secondary, either of which may be nil, and the resources that a secondary
 // needs.
-func (c pairMaker) place(p *ft.Pair, primary, secondary *reportedInstance) {
+func (c *pairMaker) place(p *ft.Pair, primary, secondary *reportedInstance) {
 	if primary != nil {
 		p.Primary = instanceOf(*primary)
 		p.Demand = primary.guest.Demand
@@ -189,7 +189,7 @@ func (c pairMaker) place(p *ft.Pair, primary, secondary *reportedInstance) {
 }
 
 // explainMissing sets the reason why no host reports a running primary, if the reason is known.
-func (c pairMaker) explainMissing(view *ft.PairView, all []reportedInstance, secondary *reportedInstance) {
+func (c *pairMaker) explainMissing(view *ft.PairView, all []reportedInstance, secondary *reportedInstance) {
 	reason := &view.Protection.Reason
 	if s := c.guestNeedingMetadata(all); s != nil {
 		*reason, view.LostMetadata = lostMetadataReason(c.record, s), true
@@ -198,7 +198,7 @@ func (c pairMaker) explainMissing(view *ft.PairView, all []reportedInstance, sec
 	} else if at := c.deletedOn(secondary); at != "" {
 		*reason, view.DeletedOn = fmt.Sprintf("its guest is no longer defined on %s", at), at
 		if secondary.state(c.record).CanTakeOver() && !secondary.metadata().Uncompared && !secondary.guest.ImageMissing {
-			*reason += fmt.Sprintf("; ftctl failover %s --force starts it from its replica on %s", nameInCommands(c.hosts, &secondary.guest), secondary.host.Host)
+			*reason += fmt.Sprintf("; ftctl failover %s --force starts it from its replica on %s", nameInCommands(c.hosts, secondary.guest), secondary.host.Host)
 		}
 	} else if len(all) > 0 && c.runsWithoutMetadata(view.UUID, secondary) {
 		*reason, view.LostMetadata = "its guest has lost ftagent's metadata; ftctl protect "+text.Shell(c.stoppedGuestName(all))+" rewrites it", true
@@ -207,21 +207,21 @@ func (c pairMaker) explainMissing(view *ft.PairView, all []reportedInstance, sec
 
 // runsWithoutMetadata reports whether a guest runs without metadata, and either still has a secondary or is gone from its
 // primary host.
-func (c pairMaker) runsWithoutMetadata(uuid string, secondary *reportedInstance) bool {
+func (c *pairMaker) runsWithoutMetadata(uuid string, secondary *reportedInstance) bool {
 	primaryHost := c.host(c.record.Host)
 	moved := isReporting(primaryHost) && primaryHost.Guest(uuid) == nil
 	return (secondary != nil || moved) && activeOn(&ft.View{Hosts: c.hosts}, uuid, hasMetadata) != ""
 }
 
 // guestNeedingMetadata returns the pair's guest if it is to be protected and has lost its metadata, or nil.
-func (c pairMaker) guestNeedingMetadata(all []reportedInstance) *reportedInstance {
+func (c *pairMaker) guestNeedingMetadata(all []reportedInstance) *reportedInstance {
 	return guestNeedingMetadata(c.inputs.Now, c.hosts, c.record, all)
 }
 
 // stoppedGuestName returns the name of a guest that is not running. It prefers the name in the guest's own definition, then that in a
 // secondary's, and then the last known name.
-func (c pairMaker) stoppedGuestName(all []reportedInstance) string {
-	own := slices.IndexFunc(all, func(s reportedInstance) bool { return isPrimary(&s.guest) && s.state(c.record) != ft.Superseded })
+func (c *pairMaker) stoppedGuestName(all []reportedInstance) string {
+	own := slices.IndexFunc(all, func(s reportedInstance) bool { return isPrimary(s.guest) && s.state(c.record) != ft.Superseded })
 	if s := c.guestNeedingMetadata(all); s != nil {
 		return s.guest.Name
 	} else if len(all) > 0 {
@@ -231,9 +231,9 @@ func (c pairMaker) stoppedGuestName(all []reportedInstance) string {
 }
 
 // shutOffHost returns the host that has the primary's definition but does not run it, or an empty string.
-func (c pairMaker) shutOffHost(all []reportedInstance) ft.HostID {
+func (c *pairMaker) shutOffHost(all []reportedInstance) ft.HostID {
 	for _, s := range all {
-		if !isPrimary(&s.guest) || s.guest.State.Active() {
+		if !isPrimary(s.guest) || s.guest.State.Active() {
 			continue
 		}
 		if s.hostIsAlive() && s.state(c.record) != ft.Superseded {
@@ -245,7 +245,7 @@ func (c pairMaker) shutOffHost(all []reportedInstance) ft.HostID {
 
 // deletedOn returns the host of a secondary's primary if that host is reporting and does not have the guest any more. Otherwise
 // it returns an empty string.
-func (c pairMaker) deletedOn(secondary *reportedInstance) ft.HostID {
+func (c *pairMaker) deletedOn(secondary *reportedInstance) ft.HostID {
 	if secondary == nil || secondary.guest.Pair.Replication == nil {
 		return ""
 	}
@@ -261,10 +261,10 @@ func hasMetadata(s reportedInstance) bool { return s.guest.Pair != nil }
 
 // primaries returns the active primaries, and separately the superseded ones. If any primary is on a live host, those on
 // unreachable hosts are dropped, because their reports are out of date.
-func (c pairMaker) primaries(all []reportedInstance) (primaries, superseded []reportedInstance) {
+func (c *pairMaker) primaries(all []reportedInstance) (primaries, superseded []reportedInstance) {
 	for _, s := range all {
 		switch {
-		case !isPrimary(&s.guest) || !s.isStarted():
+		case !isPrimary(s.guest) || !s.isStarted():
 		case s.state(c.record) == ft.Superseded:
 			superseded = append(superseded, s)
 		default:
@@ -279,7 +279,7 @@ func (c pairMaker) primaries(all []reportedInstance) (primaries, superseded []re
 
 // isUsableSecondary reports whether the instance s is a secondary that protects the pair, or could do so. A replica without a process
 // counts only if the primary is missing or unreachable, because a running primary is about to drop that replica.
-func (c pairMaker) isUsableSecondary(s, primary *reportedInstance) bool {
+func (c *pairMaker) isUsableSecondary(s, primary *reportedInstance) bool {
 	switch state := s.state(c.record); {
 	case s.guest.Pair.Role != ft.RoleSecondary || state.Outdated():
 		return false
@@ -292,7 +292,7 @@ func (c pairMaker) isUsableSecondary(s, primary *reportedInstance) bool {
 }
 
 // bestSecondary returns the secondary that the primary's metadata list, or else the newest usable one, or nil.
-func (c pairMaker) bestSecondary(all []reportedInstance, primary *reportedInstance) *reportedInstance {
+func (c *pairMaker) bestSecondary(all []reportedInstance, primary *reportedInstance) *reportedInstance {
 	var best *reportedInstance
 	for i := range all {
 		if s := &all[i]; c.isUsableSecondary(s, primary) && (best == nil || c.compareSecondaries(s, best, primary) < 0) {
@@ -321,7 +321,7 @@ func (s *reportedInstance) needsOrder() bool {
 }
 
 // compareSecondaries orders two secondaries: first the one that the primary's metadata list, then the newest.
-func (c pairMaker) compareSecondaries(a, b, primary *reportedInstance) int {
+func (c *pairMaker) compareSecondaries(a, b, primary *reportedInstance) int {
 	isUnlisted := func(s *reportedInstance) int {
 		return oneIf(primary == nil || primary.generation() != s.generation() || primary.metadata().Peer.Host != s.host.Host)
 	}
@@ -331,7 +331,7 @@ func (c pairMaker) compareSecondaries(a, b, primary *reportedInstance) int {
 // unreportedSecondary returns the secondary that a primary depends on although no host reports it, or nil. The secondary's host may be
 // unreachable, or its report may be older than the primary's. Old or missing information must never be taken to mean that there
 // is no secondary.
-func (c pairMaker) unreportedSecondary(primary reportedInstance) *ft.Instance {
+func (c *pairMaker) unreportedSecondary(primary reportedInstance) *ft.Instance {
 	metadata, health := primary.metadata(), primary.guest.Health
 	peerIsKnown := slices.ContainsFunc(c.hosts, func(o ft.HostView) bool { return o.Host == metadata.Peer.Host })
 	dependsOnPeer := health != nil && health.Protection.State().HasReplica()
@@ -347,7 +347,7 @@ func (c pairMaker) unreportedSecondary(primary reportedInstance) *ft.Instance {
 
 // reportedProtection returns the pair's protection status according to the primary's host. The state is unknown if no primary is seen
 // or its host is not alive.
-func (c pairMaker) reportedProtection(p ft.Pair, primary, secondary *reportedInstance) (out ft.PairProtection) {
+func (c *pairMaker) reportedProtection(p ft.Pair, primary, secondary *reportedInstance) (out ft.PairProtection) {
 	switch {
 	case primary == nil:
 		out.Reason = phrase.Primary(p.Mechanism) + " was not found on any host"
@@ -393,7 +393,7 @@ func (c pairMaker) reportedProtection(p ft.Pair, primary, secondary *reportedIns
 // reportedSince returns the instances whose hosts are alive, and have reported both since the given time and since the pair's last
 // failover. An earlier report does not prove that an instance still exists, because a host that has just died counts as alive
 // for a few seconds.
-func (c pairMaker) reportedSince(at time.Time, all []reportedInstance) []reportedInstance {
+func (c *pairMaker) reportedSince(at time.Time, all []reportedInstance) []reportedInstance {
 	if f := c.record.Failover; f != nil && f.Ended.After(at) && !f.Ended.After(c.inputs.Now) { // the clock of another leader may be ahead
 		at = f.Ended
 	}
@@ -402,7 +402,7 @@ func (c pairMaker) reportedSince(at time.Time, all []reportedInstance) []reporte
 
 // staleInstanceAlarms returns alarms for superseded primaries and for running secondaries that protect nothing. Such
 // secondaries are normal, and raise no alarm, during a move or a failover, and while the pair awaits its next secondary.
-func (c pairMaker) staleInstanceAlarms(all []reportedInstance, isUseful func(reportedInstance) bool, awaitsSecondary bool) []ft.Alarm {
+func (c *pairMaker) staleInstanceAlarms(all []reportedInstance, isUseful func(reportedInstance) bool, awaitsSecondary bool) []ft.Alarm {
 	var out []ft.Alarm
 	add := func(s reportedInstance, why string) {
 		what := phrase.ByKind(s.guest.Pair.Mechanism, "a stale copy", fmt.Sprintf("an old %v of %s (generation %d)", s.guest.Pair.Role, c.name, s.generation()))

@@ -130,7 +130,7 @@ func (c *statusBuilder) formerPrimaryHost() ft.HostID {
 // judgeTakeover returns the first flaw of the failover of a guest whose secondary is in sync and correctly placed, and sets the
 // reason. It returns no flaw if there would be no failover at all, which the guest's IfLost already says.
 func (c *statusBuilder) judgeTakeover() ft.Flaw {
-	guest, standby := &c.guestStatus, &c.replica.guest
+	guest, standby := &c.guestStatus, c.replica.guest
 	switch impact := guest.IfLost.Impact; {
 	case c.standbyIsPaused():
 		guest.Reason = fmt.Sprintf("its secondary is paused on %s", guest.Replica)

@@ -28,7 +28,7 @@ func (s reportedInstance) isReady() bool { return s.whyUnready() == "" }
 
 // checkAgainstSecondary corrects the protection that the primary's host reports with what is known from the secondary's host.
 // Either instance may be nil.
-func (c pairMaker) checkAgainstSecondary(protection ft.PairProtection, primary, secondary *reportedInstance) ft.PairProtection {
+func (c *pairMaker) checkAgainstSecondary(protection ft.PairProtection, primary, secondary *reportedInstance) ft.PairProtection {
 	if primary == nil || primary.guest.Pair.Replication == nil {
 		return protection
 	}
@@ -58,7 +58,7 @@ func (c pairMaker) checkAgainstSecondary(protection ft.PairProtection, primary, 
 // lostReplicaText describes what has happened to the replica on which a mirrored guest still relies, if the replica's host reports
 // it as gone, outdated or stopped. Otherwise it returns an empty string. The result affects only the status: the pair keeps its
 // secondary until the guest has dropped it.
-func (c pairMaker) lostReplicaText(primary reportedInstance, host ft.HostID) string {
+func (c *pairMaker) lostReplicaText(primary reportedInstance, host ft.HostID) string {
 	hv, health := c.host(host), primary.guest.Health
 	if !primary.has(ft.DiskReplica) || !isReporting(hv) || c.record.FailoverInProgress() {
 		return ""
@@ -69,7 +69,7 @@ func (c pairMaker) lostReplicaText(primary reportedInstance, host ft.HostID) str
 	switch g := hv.Guest(primary.guest.UUID); {
 	case g == nil || g.Pair == nil:
 		return fmt.Sprintf("its replica on %s is gone", host)
-	case g.Pair.State().Outdated(), primary.listsAsCurrent(reportedInstance{hv, *g}) && g.IsReplica() && reportedInstance{hv, *g}.staleIn(c.record.ownership):
+	case g.Pair.State().Outdated(), primary.listsAsCurrent(reportedInstance{hv, g}) && g.IsReplica() && reportedInstance{hv, g}.staleIn(c.record.ownership):
 		return fmt.Sprintf("its replica on %s is outdated", host)
 	case !g.State.Active():
 		return fmt.Sprintf("its replica on %s has stopped", host)
@@ -78,7 +78,7 @@ func (c pairMaker) lostReplicaText(primary reportedInstance, host ft.HostID) str
 }
 
 // noLinkAlarms returns an alarm if a primary runs on a bridge or interface that has no link.
-func (c pairMaker) noLinkAlarms(primary, secondary *reportedInstance) []ft.Alarm {
+func (c *pairMaker) noLinkAlarms(primary, secondary *reportedInstance) []ft.Alarm {
 	if primary == nil || primary.host.State != ft.StateAlive || len(primary.guest.NoLink) == 0 {
 		return nil
 	}

@@ -87,7 +87,7 @@ func (c *statusBuilder) isReprotectedByLeader() bool {
 // adviseOnStandby advises how a replicated pair can get a working secondary again. Only an operator can create one.
 func (c *statusBuilder) adviseOnStandby() {
 	guest := &c.guestStatus
-	var standby reportedInstance
+	standby := notReported
 	for _, r := range c.assessment.Replicas {
 		standby = likelierOf(standby, r.reportedInstance)
 	}

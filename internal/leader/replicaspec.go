@@ -94,7 +94,7 @@ func (d *decision) mayHaveCopy(host ft.HostID, uuid string) bool {
 // there is none, or if the reports show that the guest has stayed on its primary host.
 func (d *decision) mayHaveMovedTo(record ownership.Guest) ft.HostID {
 	domainOn := func(h ft.HostID) *ft.Guest {
-		return new(findInstance(d.ownerships().copies[record.UUID], ft.Instance{Host: h, UUID: record.UUID}).guest)
+		return findInstance(d.ownerships().copies[record.UUID], ft.Instance{Host: h, UUID: record.UUID}).guest
 	}
 	for _, maybePrimary := range record.HostsWith(ownership.MaybePrimary) {
 		neitherReports := !isReporting(d.view.Host(maybePrimary)) && !isReporting(d.view.Host(record.PrimaryHost))

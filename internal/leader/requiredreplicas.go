@@ -83,7 +83,7 @@ func (a *Assessment) checkMissedLongEnough() error {
 	target, primaryHost := a.target, a.view.Host(a.primaryHost)
 	bootGrace, minSilence := a.state.Settings.Failover.promoteAfter(), target.tolerance().FailoverDelay()
 	stopped := !target.guest.State.Active()
-	mustBeDead := stopped || onSharedStorage(&target.guest)
+	mustBeDead := stopped || onSharedStorage(target.guest)
 	isDead := primaryHost == nil || primaryHost.State == ft.StateDead
 	switch {
 	case a.hostIsFenced():
@@ -242,7 +242,7 @@ func Distrust(records []ft.FailoverRecord) (entries []ledger.Entry) {
 // behindRelay reports whether a domain is a primary whose writes go through the relay, so that it can write nothing once the
 // failover's target has closed its exports.
 func (s reportedInstance) behindRelay(f ft.Failover) bool {
-	if f.Kind() != ft.FailoverAfterLoss || !isPrimary(&s.guest) || !s.metadata().ReplicaRequired {
+	if f.Kind() != ft.FailoverAfterLoss || !isPrimary(s.guest) || !s.metadata().ReplicaRequired {
 		return false
 	}
 	return !s.hasNoRequiredReplica()
@@ -272,7 +272,7 @@ func HeartbeatsFrom(v *ft.View, h ft.HostID) (pair string) {
 // the short interval ReportMissing, and the leader evaluates each of these reports.
 func MissesHeartbeats(r ft.Report) bool {
 	return slices.ContainsFunc(r.Guests, func(g ft.Guest) bool {
-		s := reportedInstance{guest: g}
+		s := reportedInstance{guest: &g}
 		if !g.IsReplica() || !s.metadata().ReplicaRequired {
 			return false
 		}

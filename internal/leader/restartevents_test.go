@@ -20,7 +20,7 @@ func TestEachCrashIsOneEvent(t *testing.T) {
 	} {
 		var record pairOwnership
 		record.LastKnown.Crashes.Remedy = test.was
-		got := restartEvents(record, &reportedInstance{host: &ft.HostView{}, guest: ft.Guest{Pair: &ft.PairMetadata{Name: "web"}}}, ft.Crashes{Remedy: test.next, Restarts: 1})
+		got := restartEvents(record, &reportedInstance{host: &ft.HostView{}, guest: &ft.Guest{Pair: &ft.PairMetadata{Name: "web"}}}, ft.Crashes{Remedy: test.next, Restarts: 1})
 		if len(got) != min(len(test.want), 1) || len(got) == 1 && !strings.Contains(got[0].Text, test.want) {
 			t.Errorf("from %q to %q: got %+v, want %q", test.was, test.next, got, test.want)
 		}

@@ -42,7 +42,7 @@ func IsRestoreObsolete(want, have *ft.PairMetadata) bool {
 func guestWithoutMetadata(hosts []ft.HostView, record pairOwnership, instances []reportedInstance) *reportedInstance {
 	primaryHost, uuid := record.Host, record.UUID
 	for _, s := range instances {
-		if isPrimary(&s.guest) && s.state(record) != ft.Superseded {
+		if isPrimary(s.guest) && s.state(record) != ft.Superseded {
 			return nil
 		}
 		if record.Host == "" && s.guest.Pair.Replication != nil && !s.storedState().Outdated() {
@@ -54,7 +54,7 @@ func guestWithoutMetadata(hosts []ft.HostView, record pairOwnership, instances [
 		return nil
 	}
 	if g := hosts[i].Guest(uuid); g != nil && g.Pair == nil && g.State != ft.GuestIncoming {
-		return &reportedInstance{&hosts[i], *g}
+		return &reportedInstance{&hosts[i], g}
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (d *decision) nextLastKnown(record pairOwnership, guest *reportedInstance, 
 	lastKnown.Name = nameIfDifferent(guest.guest.Name, record.Pair)
 	lastKnown.Unwatched = unwatchedAfter(lastKnown, *guest)
 	lastKnown = guest.withVerification(record, lastKnown, d.instances(record.Pair))
-	stop := lastKnown.StopOf(guest.guest)
+	stop := lastKnown.StopOf(*guest.guest)
 	lastKnown.LeftBehind = isLeftBehind(lastKnown, guest)
 	lastKnown.StoppedWithHost = isStoppedWithHost(lastKnown, stop, guest.host)
 	if stop != lastKnown.Stopped || lastKnown.Host != guest.host.Host {
@@ -269,7 +269,7 @@ func isLeftByFailover(record pairOwnership, s reportedInstance) bool {
 	if f == nil || f.Phase != ft.FailoverDone {
 		return false
 	}
-	return f.From == s.host.Host && f.UUID == s.guest.UUID && isPrimary(&s.guest)
+	return f.From == s.host.Host && f.UUID == s.guest.UUID && isPrimary(s.guest)
 }
 
 // restoreMetadata takes the next step for a guest that has lost its metadata. It first has the ledger outdate all replicas up to the
@@ -320,7 +320,7 @@ func HasUrgentChanges(before, now ft.Report) bool {
 	primaries := func(r ft.Report) map[string]urgentFacts {
 		all := map[string]urgentFacts{}
 		for _, g := range r.Guests {
-			if isMirroredOrCOLO(g) && g.Pair.Role == ft.RolePrimary {
+			if isMirroredOrCOLO(&g) && g.Pair.Role == ft.RolePrimary {
 				var disks *ft.DiskChanges
 				if g.Health != nil {
 					disks = g.Health.Disks
@@ -332,7 +332,7 @@ func HasUrgentChanges(before, now ft.Report) bool {
 					withdrawn:   g.StartFailure != nil,
 					rollingBack: g.RollingBack,
 					generation:  generationOf(&g),
-					current:     len(reportedInstance{guest: g}.setMembers().Current()),
+					current:     len(reportedInstance{guest: &g}.setMembers().Current()),
 					standalone:  g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected,
 					verified:    g.Verification.Complete(),
 					differed:    g.Verification.Differed(),

@@ -10,9 +10,9 @@ import (
 func TestAGuestThatItsAgentHasPausedIsStillToBeProtected(t *testing.T) {
 	w := newWorld(t)
 	w.behind("web", false)
-	outdated := reportedInstance{guest: *w.newest("host-e")}
+	outdated := reportedInstance{guest: w.newest("host-e")}
 	for stop, want := range map[ft.Stop]bool{ft.StopNone: true, ft.StopPaused: false} {
-		guest := reportedInstance{guest: ft.Guest{State: ft.GuestPaused, Stopped: stop}}
+		guest := reportedInstance{guest: &ft.Guest{State: ft.GuestPaused, Stopped: stop}}
 		if got := provesProtection(pairOwnership{}, guest, outdated); got != want {
 			t.Errorf("paused by its owner: %t; got %t, want %t", stop == ft.StopPaused, got, want)
 		}

@@ -76,7 +76,7 @@ func (d *decision) isMissingOnPrimaryHost(survey copySurvey) bool {
 // checkHostIsFree refuses a restore onto a host whose old copy of the guest may still hold data.
 func checkHostIsFree(host *ft.HostView, r wire.RestoreRequest) error {
 	old := host.Guest(r.UUID)
-	if old == nil || r.Do == wire.RestorePrepare && (reportedInstance{host, *old}).holdsNoData() {
+	if old == nil || r.Do == wire.RestorePrepare && (reportedInstance{host, old}).holdsNoData() {
 		return nil
 	}
 	return &ft.Fault{
@@ -90,7 +90,7 @@ func checkHostIsFree(host *ft.HostView, r wire.RestoreRequest) error {
 func domainsOf(v *ft.View, uuid string) (domains []reportedInstance) {
 	for i := range v.Hosts {
 		if g := v.Hosts[i].Guest(uuid); g != nil {
-			domains = append(domains, reportedInstance{&v.Hosts[i], *g})
+			domains = append(domains, reportedInstance{&v.Hosts[i], g})
 		}
 	}
 	return domains

@@ -16,7 +16,7 @@ import (
 // It ignores stale and outdated copies, whose data must not be kept.
 func (a *Assessment) resumedReplica() reportedInstance {
 	if a.record.FailoverInProgress() || a.activeOnLiveHost() {
-		return reportedInstance{}
+		return notReported
 	}
 	for _, r := range a.Replicas {
 		runs := isReporting(r.host) && r.guest.State.Active() && r.health().Runs
@@ -27,7 +27,7 @@ func (a *Assessment) resumedReplica() reportedInstance {
 			return r.reportedInstance
 		}
 	}
-	return reportedInstance{}
+	return notReported
 }
 
 // describeResumedReplica shows the guest as running on the host of a resumed replica, and advises how to protect it again

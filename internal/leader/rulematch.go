@@ -43,7 +43,7 @@ func (d *decision) ruleMatches() (all []RuleMatch) {
 	for uuid, domain := range d.unpairedGuests() {
 		if rule, matches := l.Rules.For(domain.guest.Name); matches {
 			recorded := l.RuleGuests[uuid]
-			all = append(all, RuleMatch{Rule: rule, Host: domain.host.Host, Guest: domain.guest, Recorded: recorded, LeftOut: d.whyLeftOut(domain, recorded)})
+			all = append(all, RuleMatch{Rule: rule, Host: domain.host.Host, Guest: *domain.guest, Recorded: recorded, LeftOut: d.whyLeftOut(domain, recorded)})
 		}
 	}
 	slices.SortFunc(all, func(a, b RuleMatch) int {

@@ -220,6 +220,6 @@ func (w *ruleWork) followCopy(uuid string, recorded ledger.RuleGuest) {
 	case hasFailed:
 		w.Failed = append(w.Failed, RuleFailure{UUID: uuid, Requested: request.At, Refusal: refusal})
 	case w.pauseText() == "":
-		w.Unrequested = append(w.Unrequested, RuleMatch{Rule: rule, Host: record.PrimaryHost, Guest: primary.guest, Recorded: recorded})
+		w.Unrequested = append(w.Unrequested, RuleMatch{Rule: rule, Host: record.PrimaryHost, Guest: *primary.guest, Recorded: recorded})
 	}
 }

@@ -87,7 +87,7 @@ func isUndone(g *ft.Guest) bool {
 	case g.Pair == nil:
 		return true
 	}
-	listed := reportedInstance{guest: *g}.metadata().Listed()
+	listed := reportedInstance{guest: g}.metadata().Listed()
 	return g.Pair.State().Standalone() && len(listed) == 0
 }
 

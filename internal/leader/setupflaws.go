@@ -93,7 +93,7 @@ func (c *statusBuilder) operatorFlaw() (f setupFlaw) {
 		f.remedy = "end the pause"
 	case !c.pairStatus.Mechanism.IsMirroredOrCOLO():
 		f.reason, f.remedy = "no fence device powers off a lost host", setUpFencing
-	case onSharedStorage(&c.domain.guest):
+	case onSharedStorage(c.domain.guest):
 		f.reason, f.remedy = fmt.Sprintf("it has shared disks and %s has no fence device", guest.Host), setUpFencing
 	default:
 		f.reason = fmt.Sprintf("%s has neither a watchdog nor a fence device", guest.Host)

@@ -26,7 +26,7 @@ type member struct {
 
 // wantedReplicas returns how many replicas a guest should have, or zero if it has no replica set. If the ledger has lost the number,
 // the guest keeps as many as its metadata list.
-func (c pairMaker) wantedReplicas(p *ft.Pair, primary *reportedInstance) int {
+func (c *pairMaker) wantedReplicas(p *ft.Pair, primary *reportedInstance) int {
 	switch {
 	case !p.Mechanism.Has(ft.DiskReplica):
 		return 0
@@ -38,7 +38,7 @@ func (c pairMaker) wantedReplicas(p *ft.Pair, primary *reportedInstance) int {
 
 // members returns the members of a guest's replica set, the best first. A replica stays a member as long as the guest's
 // metadata list it, even if its host is lost. So no replacement is planned before the guest has dropped that replica.
-func (c pairMaker) members(all []reportedInstance, primary *reportedInstance) (set []member) {
+func (c *pairMaker) members(all []reportedInstance, primary *reportedInstance) (set []member) {
 	primaryAlive := primary != nil && primary.hostIsAlive()
 	if primaryAlive && c.move == nil && primary.needsOrder() {
 		return nil
@@ -87,19 +87,19 @@ const dropReportTimeout = 15 * time.Second
 // outdatedUnnoticed reports whether a guest still relies on a replica that the ledger outdated more than dropReportTimeout ago. This
 // happens after a switchover that was rolled back, or a request whose answer was lost. The guest's host learns of it only from
 // its next order.
-func (c pairMaker) outdatedUnnoticed(r ft.Replica) bool {
+func (c *pairMaker) outdatedUnnoticed(r ft.Replica) bool {
 	return c.record.Outdated(r.Generation) && !c.record.FailoverInProgress() && c.inputs.Now.Sub(c.record.OutdatedAt(r.Generation)).Abs() >= dropReportTimeout
 }
 
-func (c pairMaker) host(h ft.HostID) *ft.HostView { return (&ft.View{Hosts: c.hosts}).Host(h) }
+func (c *pairMaker) host(h ft.HostID) *ft.HostView { return (&ft.View{Hosts: c.hosts}).Host(h) }
 
 // isCreatingReplicaOn reports whether a new replica of the guest is being created on the given host.
-func (c pairMaker) isCreatingReplicaOn(primary *reportedInstance, host ft.HostID) bool {
+func (c *pairMaker) isCreatingReplicaOn(primary *reportedInstance, host ft.HostID) bool {
 	return primary.metadata().Next == host || c.move != nil && c.move.move.Destination() == host
 }
 
 // whyCannotTakeOver returns why a member could not take over with every acknowledged write, or an empty string.
-func (c pairMaker) whyCannotTakeOver(m member, primary *reportedInstance) string {
+func (c *pairMaker) whyCannotTakeOver(m member, primary *reportedInstance) string {
 	switch hv := c.host(m.Host); {
 	case hv.State != ft.StateAlive:
 		return fmt.Sprintf("the host of its replica, %s, is %v", m.Host, hv.State)
@@ -146,7 +146,7 @@ func placeSet(p *ft.Pair, set []member) {
 
 // withMembers returns the guest's protection status with its members added. The guest counts as protected only if the best
 // member is in sync.
-func (c pairMaker) withMembers(protection ft.PairProtection, set []member, primary *reportedInstance) ft.PairProtection {
+func (c *pairMaker) withMembers(protection ft.PairProtection, set []member, primary *reportedInstance) ft.PairProtection {
 	standalone := protection.State == ft.ProtectionUnprotected
 	for _, m := range set {
 		if standalone && m.InSync {
@@ -167,7 +167,7 @@ func (c pairMaker) withMembers(protection ft.PairProtection, set []member, prima
 }
 
 // reportLags reports whether a member seems not to be in sync only because the hosts report at different moments.
-func (c pairMaker) reportLags(m member, primary *reportedInstance) bool {
+func (c *pairMaker) reportLags(m member, primary *reportedInstance) bool {
 	switch hv := c.host(m.Host); {
 	case m.isJoining, !isReporting(hv):
 		return false

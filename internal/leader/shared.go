@@ -15,7 +15,7 @@ func (a *Assessment) riskOfSharedDisks() string {
 // sharedDiskCertainty returns what is known about whether the old process may still write to shared disks. It returns certainlyOff if
 // the guest has no shared disks or its host is alive.
 func (a *Assessment) sharedDiskCertainty() certainty {
-	if !onSharedStorage(&a.target.guest) || !a.hostIsLost() {
+	if !onSharedStorage(a.target.guest) || !a.hostIsLost() {
 		return certainlyOff
 	}
 	return certaintyOf(*a.state, a.primaryHost, a.view.Host(a.primaryHost))

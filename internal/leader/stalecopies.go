@@ -291,7 +291,7 @@ func staleCopyAlarms(index *ownerships) (all []ft.Alarm) {
 			continue
 		case s.guest.State.Active() && !s.guest.IsReplica():
 			alarm.Text = s.startedStaleText()
-		case isPrimary(&s.guest):
+		case isPrimary(s.guest):
 			alarm.Text = fmt.Sprintf("%s on %s has stale disks, and its agent is about to retire it", s.guest.Name, s.host.Host)
 		case s.storedState() == ft.FormerPrimary:
 			alarm.Text = fmt.Sprintf("%s on %s has stale disks from before a failover; once you need nothing on them, %s deletes them", s.guest.Name, s.host.Host, discardCommand(s))

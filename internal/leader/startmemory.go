@@ -66,7 +66,7 @@ func (m *startMemory) countOpenFailovers() {
 			continue
 		}
 		if g.IsReplica() || !g.State.Active() {
-			m.take(reportedInstance{to, *g}, record.Failover.Switch)
+			m.take(reportedInstance{to, g}, record.Failover.Switch)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func arrivingPair(replica *ft.Guest, isSwitchover bool) *ft.Pair {
 // take counts the guest of a replica as running on the replica's host.
 func (m *startMemory) take(replica reportedInstance, isSwitchover bool) {
 	if h := m.host(replica.host.Host); h != nil {
-		p := arrivingPair(&replica.guest, isSwitchover)
+		p := arrivingPair(replica.guest, isSwitchover)
 		h.Remove(p)
 		h.Run(reserve.Booted(p))
 	}
@@ -92,10 +92,10 @@ func (m *startMemory) take(replica reportedInstance, isSwitchover bool) {
 // missing returns how much memory the host of a replica is missing to start the guest now. It is zero for a secondary that
 // already runs, and for a replica whose process already occupies all of the guest's memory.
 func (m *startMemory) missing(replica reportedInstance, isSwitchover bool) ft.MiB {
-	if !reserve.IsWaiting(&replica.guest) || m.host(replica.host.Host) == nil {
+	if !reserve.IsWaiting(replica.guest) || m.host(replica.host.Host) == nil {
 		return 0
 	}
-	p := arrivingPair(&replica.guest, isSwitchover)
+	p := arrivingPair(replica.guest, isSwitchover)
 	if p.Resident && replica.guest.State.Active() && p.BootExtra.MemoryMiB == 0 {
 		return 0
 	}
@@ -142,7 +142,7 @@ func CheckSwitchoverMemory(records []ft.FailoverRecord, v *ft.View, f ft.Failove
 		return nil
 	}
 	memory := &startMemory{view: v, records: records}
-	if missing := memory.missing(reportedInstance{to, *to.Guest(f.UUID)}, f.Switch); missing > 0 {
+	if missing := memory.missing(reportedInstance{to, to.Guest(f.UUID)}, f.Switch); missing > 0 {
 		return fmt.Errorf("%s is %v of memory short to run it", f.To, missing)
 	}
 	return nil
@@ -172,7 +172,7 @@ func (d *decision) promiseMemory(a *Assessment, verdict Verdict, hasBegun bool) 
 	if !hasBegun && !a.isAboutToFailOver(verdict) {
 		return
 	}
-	if reserve.IsWaiting(&a.target.guest) && a.checkMemory() == nil {
+	if reserve.IsWaiting(a.target.guest) && a.checkMemory() == nil {
 		d.startMemory().take(*a.target, false)
 		d.startMemory().hasChanged = true
 	}

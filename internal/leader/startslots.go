@@ -200,7 +200,7 @@ func (d *decision) stageOf(pair string) (stage, dueGuest) {
 		}
 		return stageOff, dueGuest{}
 	}
-	g := &a.primary.guest
+	g := a.primary.guest
 	recordedRunning := lastKnown.Host == a.primaryHost && lastKnown.Stopped == ft.StopNone
 	switch {
 	case g.StartDue:

@@ -15,14 +15,14 @@ import (
 // lastStop returns why the guest was not running when its host last reported to any leader. It also returns since when, or the zero
 // time if that is unknown.
 func (a *Assessment) lastStop() (ft.Stop, time.Time) {
-	return a.stopOf(a.primaryOrZero(), a.primaryHost)
+	return a.stopOf(a.primaryOrNotReported(), a.primaryHost)
 }
 
-// primaryOrZero returns the primary, or the zero value if no host reports one.
-func (a *Assessment) primaryOrZero() reportedInstance { return *cmp.Or(a.primary, &reportedInstance{}) }
+// primaryOrNotReported returns the primary, or notReported if no host reports one.
+func (a *Assessment) primaryOrNotReported() reportedInstance { return *cmp.Or(a.primary, &notReported) }
 
 // stopOf returns why, and since when, the guest is stopped on the given host. domain is the guest's domain there. It may have
-// no metadata, and it is the zero value if the host does not report it.
+// no metadata, and it is notReported if the host does not report it.
 func (a *Assessment) stopOf(domain reportedInstance, host ft.HostID) (ft.Stop, time.Time) {
 	lastKnown := a.record.LastKnown
 	if lastKnown.Host != host {
@@ -37,7 +37,7 @@ func (a *Assessment) stopOf(domain reportedInstance, host ft.HostID) (ft.Stop, t
 	if !domain.isReported() {
 		return lastKnown.Stopped, lastKnown.Since
 	}
-	stop := lastKnown.StopOf(domain.guest)
+	stop := lastKnown.StopOf(*domain.guest)
 	if a.target != nil && !a.targetIsDiskReplica() && !domain.guest.StopUnknown {
 		stop = domain.guest.Stopped // a COLO secondary must take over, unless the host says that the stop was intended
 	}
@@ -61,7 +61,7 @@ func (a *Assessment) hasStoppedUnreported() bool {
 	if !isAnnounced || a.target.getsHeartbeats() || !a.hostIsUnreachable() {
 		return false
 	}
-	reported := a.primaryOrZero().guest
+	reported := a.primaryOrNotReported().guest
 	hasOtherCause := lastKnown.LeftBehind || a.record.FailoverInProgress() || reported.Breakdown != ft.BreakdownNone
 	return !hasOtherCause && !lastKnown.Stopped.IsOff() && !reported.Stop().IsOff()
 }

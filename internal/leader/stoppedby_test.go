@@ -54,7 +54,7 @@ func TestTheLastKnownStateSaysWhetherAGuestStoppedWithItsHost(t *testing.T) {
 		d := &decision{view: &ft.View{}}
 		var record pairOwnership
 		for _, r := range test.reports {
-			guest := reportedInstance{host: &ft.HostView{Host: "host-a", ShutsDown: r.shutsDown}, guest: ft.Guest{State: r.state}}
+			guest := reportedInstance{host: &ft.HostView{Host: "host-a", ShutsDown: r.shutsDown}, guest: &ft.Guest{State: r.state}}
 			record.LastKnown = d.nextLastKnown(record, &guest, true)
 		}
 		if record.LastKnown.StoppedWithHost != test.want {

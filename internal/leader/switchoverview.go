@@ -5,7 +5,7 @@ import "ftagent/internal/ft"
 // recordSwitchover adds the progress of a running guest's switchover, a live migration to its replica's host, to its protection
 // status. It also lists the replicas whose hosts are missing CPU features that the guest uses. The guest can be failed over to
 // those, which reboots it, but not switched over.
-func (c pairMaker) recordSwitchover(p *ft.Pair, protection *ft.PairProtection, primary *reportedInstance) {
+func (c *pairMaker) recordSwitchover(p *ft.Pair, protection *ft.PairProtection, primary *reportedInstance) {
 	if primary == nil || !primary.guest.State.Active() {
 		return
 	}

@@ -46,7 +46,7 @@ func HoldsWrites(guests, lastAccepted []ft.Guest, owesOutdating bool) bool {
 }
 
 func hasRequiredReplica(g ft.Guest) bool {
-	s := reportedInstance{guest: g}
+	s := reportedInstance{guest: &g}
 	return isPrimary(&g) && s.metadata().ReplicaRequired && s.storedState().HasReplica()
 }
 

@@ -23,7 +23,7 @@ func UnsupportedAlarms(v *ft.View) (alarms []ft.Alarm) {
 
 // recordRelay records which failover rules apply to a mirrored guest, and what it is waiting for before its replica can be
 // created or moved.
-func (c pairMaker) recordRelay(p *ft.Pair, view *ft.PairView, primary *reportedInstance) {
+func (c *pairMaker) recordRelay(p *ft.Pair, view *ft.PairView, primary *reportedInstance) {
 	if primary == nil || !primary.has(ft.DiskReplica) {
 		return
 	}
@@ -32,7 +32,7 @@ func (c pairMaker) recordRelay(p *ft.Pair, view *ft.PairView, primary *reportedI
 	host := primary.host.Host
 	protection.Required = metadata.ReplicaRequired
 	protection.RequireWatchdog = metadata.RequireWatchdog
-	view.OnSharedStorage = onSharedStorage(&primary.guest)
+	view.OnSharedStorage = onSharedStorage(primary.guest)
 	if primary.host.Unsupported {
 		p.Waits = fmt.Sprintf("it is waiting until ftagent is upgraded on %s", host)
 	}

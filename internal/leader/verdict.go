@@ -195,7 +195,7 @@ func (a *Assessment) proposedFailover() ft.Failover {
 	target := a.target
 	f := ft.Failover{
 		Pair: a.pair, Domain: target.guest.Name, UUID: target.guest.UUID, From: a.primaryHost, To: target.host.Host,
-		Generation: target.generation(), RecordRevision: a.record.Revision, Shared: onSharedStorage(&target.guest),
+		Generation: target.generation(), RecordRevision: a.record.Revision, Shared: onSharedStorage(target.guest),
 		Copied: a.targetIsDiskReplica() && target.metadata().Copied() > 0, Without: a.disksLeftOut(),
 	}
 	hasReplicaSet := a.record.Replicas > 0

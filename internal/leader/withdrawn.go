@@ -41,7 +41,7 @@ func (a *Assessment) startWasWithdrawn() bool {
 	if a.primary == nil || a.primary.guest.StartFailure == nil || !isReporting(a.primary.host) {
 		return false
 	}
-	return a.targetIsRequired() && !a.record.Diskless && !onSharedStorage(&a.target.guest)
+	return a.targetIsRequired() && !a.record.Diskless && !onSharedStorage(a.target.guest)
 }
 
 // judgeWithdrawn completes the verdict on a guest whose start was withdrawn.
@@ -72,7 +72,7 @@ func (a *Assessment) checkWithdrawn() error {
 // about the failed start.
 func (a *Assessment) withdrawalCommitted() bool {
 	lastKnown := a.record.LastKnown
-	if lastKnown.Host != a.primaryHost || lastKnown.Stopped != lastKnown.StopOf(a.primary.guest) {
+	if lastKnown.Host != a.primaryHost || lastKnown.Stopped != lastKnown.StopOf(*a.primary.guest) {
 		return false
 	}
 	return lastKnown.Unwatched == unwatchedAfter(lastKnown, *a.primary)
@@ -181,7 +181,7 @@ func (a *Assessment) whyOnlyOnPrimaryHost() string {
 	switch {
 	case a.target == nil:
 		return "it has no current replica"
-	case onSharedStorage(&a.target.guest):
+	case onSharedStorage(a.target.guest):
 		return "a guest with shared disks cannot be failed over while its host is powered on"
 	case !a.startWasWithdrawn():
 		return "its replica cannot take over from a host that is alive"
