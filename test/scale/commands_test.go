@@ -13,10 +13,11 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/cluster/api/published"
 )
 
-// The defaults are small, so that the ordinary tests show that the benchmark works. make bench-leader sets the real sizes.
+// The defaults are small, so that make check-long shows that the benchmark works. make bench-leader sets the real sizes.
 var (
 	guestsPerHost = flag.Int("guests", 1, "how many guests TestCommands runs on each host")
 	cells         = flag.Int("cells", 2, "how many times larger the second cluster of TestCommands is")
@@ -34,15 +35,14 @@ type command struct {
 	isRead bool
 }
 
-// commands returns the commands in the order in which they run. Each leaves the cluster as it was.
+// commands returns the commands in the order in which they run. Together they leave the cluster as it was.
 func (w *world) commands() []command {
 	guest, host := w.guests[0], string(hostName(1))
 	ftctl := func(line string) command {
 		return command{name: "ftctl " + line, run: func() { w.ftctl(strings.Fields(line)...) }}
 	}
 	api := func(method, path, body string) command {
-		query := map[bool]string{false: "?wait_s=600"}[method == "GET"]
-		return command{name: "API " + method + " " + path, run: func() { w.api(method, path+query, body) }}
+		return command{name: "API " + method + " " + path, run: func() { w.api(method, path, body) }}
 	}
 	page := func(query string) command { return command{name: "web UI /" + query, run: func() { w.page(query) }} }
 	reads := []command{
@@ -93,6 +93,7 @@ func (w *world) settle() {
 // TestCommands measures each command in a small and in a large cluster, and prints the costs with their ratios. It checks only
 // that the commands succeed.
 func TestCommands(t *testing.T) {
+	tier.Long(t)
 	m := newMeter()
 	defer close(m.calls)
 	if *realClock {

@@ -86,7 +86,10 @@ func newWorld(t *testing.T, guestsPerHost, maxCells int) *world {
 		w.must(err)
 	}
 	w.awaitCluster(func(c published.Cluster) bool { return c.Leader == string(hostName(leaderHost)) })
+	// lostHost has no replicas after a failback. Without the cordon, only the first failover would have to replace some.
+	w.ftctl("cordon", string(hostName(lostHost)))
 	w.ftctl("protect", "--all", "--kind", "mirror", "--yes")
+	w.ftctl("uncordon", string(hostName(lostHost)))
 	w.awaitProtected()
 	for i := 1; i <= cellHosts; i++ {
 		w.originals = append(w.originals, w.reportedGuests(i))
@@ -359,11 +362,13 @@ func (w *world) request(method, addr, path, body string) ([]byte, error) {
 // api sends a request of the published API, which must succeed, as must its task.
 func (w *world) api(method, path, body string) {
 	w.t.Helper()
-	text, err := w.request(method, socketOf(clientHost), "/v1/cluster"+path, body)
-	w.must(err)
-	if method == "GET" {
+	if method == http.MethodGet {
+		_, err := w.request(method, socketOf(clientHost), "/v1/cluster"+path, "")
+		w.must(err)
 		return
 	}
+	text, err := w.request(method, socketOf(clientHost), "/v1/cluster"+path+"?wait_s=600", body)
+	w.must(err)
 	var task published.Task
 	w.must(json.Unmarshal(text, &task))
 	if task.State != published.TaskDone {
