@@ -47,7 +47,7 @@
   ansible.builtin.command: ftctl cluster prepare {{ ansible_check_mode | ternary("--dry-run", "--yes") }}
   register: ftagent_prepared
   check_mode: false
-  changed_when: "'prepared already' not in ftagent_prepared.stdout"
+  changed_when: "'To prepare libvirt' in ftagent_prepared.stdout"
   when: not ftagent_package_is_pending | bool
   tags: [system, services]
 - ansible.builtin.import_tasks: outdated.yml
