@@ -3,15 +3,18 @@ package agent_test
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -258,6 +261,80 @@ func TestAnOperationIsForTheGuestThatHasTheNameNow(t *testing.T) {
 		c.wantServing("mail", "host-e")
 		if at := c.sim.Serving(uuidOf("db")); len(at) > 0 {
 			c.t.Errorf("the guest that was called db runs on %v", at)
+		}
+	})
+}
+
+func TestAFailoverChecksTheNameWithALiveHost(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		c.onA("stop web --yes", 0, "")
+		c.webOn("f", func(d *qemusim.Domain) { d.Config.Name = "shop" })
+		c.begins(t.Context(), c.nodes["b"].client, "failover web --yes").endsWith(t, exit.Refused, "web has been renamed to shop")
+	})
+}
+
+// startUnprotected starts some guests on host-e.
+func (c *cluster) startUnprotected(names ...string) {
+	for _, name := range names {
+		g := guest(name, ft.RolePrimary)
+		g.Name, g.UUID, g.Pair = name, uuidOf(name), nil
+		c.nodes["e"].Start(g)
+	}
+	c.awaitReported(names...)
+}
+
+func (c *cluster) hasPair(name string) bool {
+	s, _ := c.nodes["d"].client.Status(c.t.Context())
+	return operation.PairOf(s, name) != nil
+}
+
+// Nothing but the end of the operation's run keeps the second guest from being protected, so this test fails for any build that
+// ignores a cancellation.
+func TestNoStepBeginsAfterACancellation(t *testing.T) {
+	tier.Quick(t)
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		c.startUnprotected("db", "mail", "shop")
+		c.sim.SlowCopies(5 * time.Second)
+		protect := c.begins(t.Context(), c.nodes["b"].client, "protect db mail --kind mirror --yes")
+		c.until(time.Minute, "db has a pair", func() bool { return c.hasPair("db") })
+		c.onA("cancel "+c.awaitOperation("protect", wire.OperationRunning).ID, 0, "")
+		protect.endsWith(t, exit.Failed, "it was cancelled")
+
+		ctx, pressCtrlC := context.WithCancel(t.Context())
+		protect = c.begins(ctx, c.nodes["b"].client, "protect shop mail --kind mirror --yes")
+		c.until(time.Minute, "shop has a pair", func() bool { return c.hasPair("shop") })
+		pressCtrlC()
+		protect.endsWith(t, exit.Interrupted, "")
+		c.awaitOperation("protect", wire.OperationCancelled)
+		elapse(20*time.Second, "the copies end, and a further step has the time to show")
+		if c.hasPair("mail") {
+			t.Error("mail was protected after the cancellations")
+		}
+	})
+}
+
+func TestSeveralGuestsAreProtectedByOneOperation(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		c.startUnprotected("db", "mail", "shop")
+		c.sim.SlowCopies(5 * time.Second)
+		ctx, kill := context.WithCancel(t.Context())
+		client := c.begins(ctx, killable{c.nodes["b"].client}, "protect db shop web mail --kind mirror --yes")
+		c.until(time.Minute, "db has a pair", func() bool { return c.hasPair("db") })
+		kill()
+		<-client.ended
+		c.onA("protect shop --kind mirror --priority 3 --wait=false --yes", 0, "") // This takes shop from the operation.
+		c.handOver("d")
+		c.until(2*time.Minute, "mail has a pair", func() bool { return c.hasPair("mail") })
+		c.wantSaid("operations -o json", 0, `"text": "protect db, shop, web,? (and )?mail"`)
+	})
+}
+
+func TestTheFirstFailureEndsTheProtectionOfSeveralGuests(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		c.startUnprotected("db", "mail")
+		said := c.onA("protect web db web2 mail --kind mirror --yes -o json", exit.Usage, "web2")
+		if !regexp.MustCompile(`(?s)"changed": false.*"changed": true`).MatchString(said) || !c.hasPair("db") || c.hasPair("mail") {
+			t.Errorf("want web unchanged, db protected, and mail left alone:\n%s", said)
 		}
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ctl/ui"
-	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -104,7 +103,7 @@ func (a *app) drain(ctx context.Context, d *operation.Drain, moveGuests, preflig
 	if err != nil {
 		return err
 	}
-	shortages, err := operation.ForecastShortages(s, [][]ft.HostID{hosts}, moveGuests)
+	shortages, err := operation.ForecastShortages(s, hosts, moveGuests)
 	if err != nil {
 		return err
 	}

@@ -125,7 +125,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, pair ft.PairStatus, requ
 		return err
 	}
 	s, _ := cl.Status(ctx) // Without the status, the guest is identified by its pair.
-	goal := &operation.Failover{Scope: operation.ScopeOfPairs(s, pair), From: []ft.HostID{view.Record.Host}, To: request.To, Force: request.Force, Outdated: request.Outdated}
+	goal := &operation.Failover{Scope: operation.ScopeOfPairs(s, pair).ByName(), From: []ft.HostID{view.Record.Host}, To: request.To, Force: request.Force, Outdated: request.Outdated}
 	if err := a.noteEffect(operation.Effect(goal) + view.For(request).SideEffects); err != nil {
 		return err
 	}

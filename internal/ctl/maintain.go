@@ -29,6 +29,7 @@ type maintain struct {
 	*app
 	all, restartGuests  bool
 	temporaryReplicas   bool
+	failback            bool
 	batchLevel, between string
 	program             string
 	atOnce              int
@@ -42,7 +43,8 @@ is called a round. The command works through the hosts in batches. For each batc
   2. checks that the hosts can be stopped (see "ftctl ok-to-stop");
   3. runs your program on this machine, for all hosts of the batch in parallel, with the host's name
      as the last argument;
-  4. waits until all hosts are healthy, reopens the hosts of the batch, and evens out the load.
+  4. waits until all hosts are healthy, and reopens the hosts of the batch;
+  5. returns the guests that prefer these hosts (see "ftctl failback"), and evens out the replicas.
 
 The leader's host comes last. A batch never contains half or more of the voters, or more members of
 a group than the group can spare.
@@ -88,6 +90,7 @@ func (a *app) maintainCommand() *cobra.Command {
 	f.BoolVar(&m.restartGuests, "restart-guests", false, "let guests that cannot move shut down with their host")
 	f.BoolVar(&m.temporaryReplicas, "temporary-replicas", false, "give guests with one replica a second one while the round needs it")
 	leaveSnapshotsFlag(c)
+	f.BoolVar(&m.failback, "failback", true, "return guests to their preferred hosts after each batch; --failback=false leaves them")
 	f.DurationVar(&m.healthyTimeout, "wait", operation.MaintainWait, "stop if a host is not healthy again after this `TIME`")
 	a.changeFlags(c)
 	c.AddCommand(m.statusCommand(), m.resumeCommand(),
@@ -134,7 +137,14 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	}
 	m.Show(func(p *ui.Page) { p.Batches(batches, skipped, obstacles.Staying) })
 	m.Show(func(p *ui.Page) { p.StoppedGuests(summary.StoppedOn(s, slices.Concat(batches...))) })
-	temporary, err := m.announceEffects(ctx, round, s, batches)
+	next := &ft.Maintenance{
+		Each: m.program, On: thisProcess(), Batches: batches, Restart: m.restartGuests, NoFailback: !m.failback,
+		Between: m.between, WaitS: int64(m.healthyTimeout / time.Second),
+	}
+	if m.temporaryReplicas {
+		next.Temporary = operation.SingleReplicaPairs(s, hosts)
+	}
+	work, err := m.announceEffects(ctx, round, s, next)
 	if err != nil {
 		return err
 	}
@@ -143,9 +153,12 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	if err := obstacles.Refusal(m.restartGuests); err != nil {
 		return err
 	}
-	next := &ft.Maintenance{Each: m.program, On: thisProcess(), Batches: batches, Restart: m.restartGuests, Temporary: temporary, Between: m.between, WaitS: int64(m.healthyTimeout / time.Second)}
 	if m.isDryRun {
-		return m.previewRound(ctx, round, next)
+		m.Show(func(p *ui.Page) {
+			p.TotalWork(work)
+			p.EstimateLine(m.workEstimate(ctx, work))
+		})
+		return m.Result(next, ui.DryRun)
 	}
 	if err := m.Confirm(ctx, unreachable.Ask("Begin?"), nothingDone, "use --yes to start without confirmation"); err != nil {
 		return err
@@ -156,26 +169,9 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	return m.runRound(ctx, round)
 }
 
-// previewRound ends the dry run of a round with the total of its work, which includes the moves that even out the load.
-func (m *maintain) previewRound(ctx context.Context, round *operation.Round, next *ft.Maintenance) error {
-	snapshot, err := round.Cluster.Snapshot(ctx)
-	if err != nil {
-		return err
-	}
-	work, err := operation.WorkOfRound(snapshot, next.Batches, next.Temporary)
-	if err != nil {
-		return err
-	}
-	m.Show(func(p *ui.Page) {
-		p.TotalWork(work)
-		p.EstimateLine(m.workEstimate(ctx, work))
-	})
-	return m.Result(next, ui.DryRun)
-}
-
-// announceEffects prints how a round affects the protected guests, and returns the pairs that get a temporary replica.
-func (m *maintain) announceEffects(ctx context.Context, round *operation.Round, s *ft.Status, batches [][]ft.HostID) ([]string, error) {
-	hosts := slices.Concat(batches...)
+// announceEffects prints how the next round affects the protected guests, and returns all of its work.
+func (m *maintain) announceEffects(ctx context.Context, round *operation.Round, s *ft.Status, next *ft.Maintenance) ([]ft.Work, error) {
+	hosts := slices.Concat(next.Batches...)
 	for _, p := range s.Pairs {
 		if summary.SetOf(&p).Wanted == 1 {
 			round.NoteEmptying(p, hosts)
@@ -183,16 +179,15 @@ func (m *maintain) announceEffects(ctx context.Context, round *operation.Round, 
 			round.NoteLeaving(p)
 		}
 	}
-	withoutSpareVoter := slices.DeleteFunc(slices.Clone(batches), func(b []ft.HostID) bool { return !operation.LeavesNoVoterToSpare(s, b) })
+	withoutSpareVoter := slices.DeleteFunc(slices.Clone(next.Batches), func(b []ft.HostID) bool { return !operation.LeavesNoVoterToSpare(s, b) })
 	if len(withoutSpareVoter) > 0 && len(s.Pairs) > 0 {
-		m.Show(func(p *ui.Page) { p.NoVoterToSpare(slices.Concat(withoutSpareVoter...)) })
+		m.Show(func(p *ui.Page) { p.NoVoterToSpare(slices.Concat(withoutSpareVoter...), len(s.Hosts)) })
 	}
 	snapshot, err := round.Cluster.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	const moveGuests = true
-	shortages, err := operation.ForecastShortages(operation.WithSetsPinned(snapshot), batches, moveGuests)
+	forecast, err := operation.ForecastRound(snapshot, s, next)
 	if err != nil {
 		return nil, err
 	}
@@ -200,25 +195,21 @@ func (m *maintain) announceEffects(ctx context.Context, round *operation.Round, 
 	if m.restartGuests {
 		ifStuck = "Such a guest stays on its host during the maintenance, because of --restart-guests."
 	}
-	m.Show(func(p *ui.Page) { p.Shortages(shortages, ifStuck) })
-	singleReplicaPairs := operation.SingleReplicaPairs(s, hosts)
-	if len(singleReplicaPairs) == 0 {
-		return nil, nil
-	}
-	if !m.temporaryReplicas {
-		exposures, err := operation.Forecast(snapshot, singleReplicaPairs, batches)
-		operation.MarkDegraded(exposures, shortages)
-		m.Show(func(p *ui.Page) { p.Exposures(exposures, m.lastRun(ctx), snapshot.Policy.SyncBandwidthMiB) })
-		return nil, err
+	m.Show(func(p *ui.Page) {
+		p.Shortages(forecast.Shortages, ifStuck)
+		p.Exposures(forecast.Exposures, m.lastRun(ctx), snapshot.Policy.SyncBandwidthMiB)
+	})
+	if len(next.Temporary) == 0 {
+		return forecast.Work, nil
 	}
 	var want wire.WantReplicas
 	var names []string
-	for _, pair := range singleReplicaPairs {
+	for _, pair := range next.Temporary {
 		want.Specs = append(want.Specs, ft.ReplicaSpec{Pair: pair, Count: 2})
 		names = append(names, s.Called(pair))
 	}
 	m.Say("TEMPORARY REPLICA for %s: %s", phrase.Count(len(names), "guest"), phrase.SomeOf(names))
-	return singleReplicaPairs, checkWithDryRun(ctx, bindRequest(round.Cluster.WantReplicas, want))
+	return forecast.Work, checkWithDryRun(ctx, bindRequest(round.Cluster.WantReplicas, want))
 }
 
 // loadRound returns the cluster's current or last round, and the cluster's status. The round's State is nil if there has been none.

@@ -157,15 +157,12 @@ func (a *app) protectCommand() *cobra.Command {
 		}
 		request.To = ft.HostID(replicaHost)
 		spec.Host = ft.HostID(replicaHost)
-		return a.protectEach(ctx, cl, args, func(guest string) error {
-			goal := &operation.Protect{Request: request, Spec: spec, Move: move, Repairs: true}
-			goal.Request.Guest = guest
-			if migrateTo != "" {
-				goal.Migrate = &wire.MigrateSpec{Guest: guest, Host: ft.HostID(migrateTo), Back: back, Secondary: spec.Host, Separation: request.Separation, SeparateBy: request.SeparateBy}
-				goal.Migrate.AllowedHosts = request.Hosts.AllowedHosts()
-			}
-			return a.protect(ctx, a.runner(cl), goal)
-		})
+		goal := operation.Protect{Request: request, Spec: spec, Move: move, Repairs: true}
+		if migrateTo != "" {
+			goal.Migrate = &wire.MigrateSpec{Host: ft.HostID(migrateTo), Back: back, Secondary: spec.Host, Separation: request.Separation, SeparateBy: request.SeparateBy}
+			goal.Migrate.AllowedHosts = request.Hosts.AllowedHosts()
+		}
+		return a.askingAgain(ctx, func() error { return a.protect(ctx, a.runner(cl), goal, args) })
 	})
 }
 
@@ -180,39 +177,84 @@ func checkReplicas(c *cobra.Command, count int, kind ft.Mechanism) error {
 	return nil
 }
 
-// protect shows what it takes to give one guest the protection of a goal, asks for confirmation, and submits the goal.
-func (a *app) protect(ctx context.Context, r *operation.Runner, goal *operation.Protect) error {
+// protect previews a goal for each of the named guests, and submits it for all of them. If a guest is refused or not confirmed, the
+// guests before it are still protected.
+func (a *app) protect(ctx context.Context, r *operation.Runner, goal operation.Protect, names []string) error {
 	s, err := r.Cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
-	goal.Scope = operation.ScopeOfName(s, goal.Request.Guest)
-	goal.Detach = r.Detach
-	if err := a.checkGoal(ctx, r, goal); err != nil {
+	if err := checkDestination(&s, "ftctl protect", names); err != nil {
 		return err
+	}
+	goal.Scope = operation.Scope{Named: true, Detach: r.Detach}
+	yesGiven := a.Yes
+	var refusal error
+	for _, name := range names {
+		a.Yes = yesGiven // Each guest needs its own confirmation.
+		guest := operation.GuestNamed(s, name)
+		one := goal.Only(guest)
+		one.Request.Guest = name // Unlike the guest's own name, this may tell namesakes apart.
+		var mustSubmit bool
+		if mustSubmit, refusal = a.previewProtect(ctx, r, s, one, len(names) > 1); refusal != nil {
+			break
+		}
+		if mustSubmit && !a.isDryRun {
+			goal.Guests = append(goal.Guests, guest)
+		}
+		if one.Request.Hosts.NoClients != goal.Request.Hosts.NoClients {
+			goal.NoClients = append(goal.NoClients, guest)
+		}
+	}
+	if len(goal.Guests) == 0 || ft.CauseOf(refusal) == ft.CauseChanged || ctx.Err() != nil {
+		return cmp.Or(refusal, ctx.Err())
+	}
+	if len(goal.Guests) > 1 {
+		r.Report = resultPerGuest{r.Report, a}
+	}
+	return cmp.Or(a.submit(ctx, r, &goal), refusal)
+}
+
+// resultPerGuest is a Reporter for which the key "changed" of each result covers only the time since the previous result.
+type resultPerGuest struct {
+	operation.Reporter
+	app *app
+}
+
+func (r resultPerGuest) Result(v any, line string) error {
+	defer r.app.Changed.Store(false)
+	return r.Reporter.Result(v, line)
+}
+
+func (r resultPerGuest) Detached(ctx context.Context, plan string) error {
+	defer r.app.Changed.Store(false)
+	return r.Reporter.Detached(ctx, plan)
+}
+
+// previewProtect shows what it takes to give one guest the protection of a goal, and asks for confirmation. If there is nothing to
+// do, it prints the result, unless the guest is one of several, whose results the operation prints in order.
+func (a *app) previewProtect(ctx context.Context, r *operation.Runner, s ft.Status, goal *operation.Protect, isOneOfSeveral bool) (mustSubmit bool, _ error) {
+	if err := a.checkGoal(ctx, r, goal); err != nil {
+		return false, err
 	}
 	preview, err := a.previewOptions(ctx, r, s, goal)
-	mustSubmit := preview.setsOptions
+	preview.mustSubmit = preview.mustSubmit || isOneOfSeveral && !a.isDryRun
 	switch {
 	case err != nil || preview.isComplete:
+		return preview.mustSubmit, err
 	case goal.Move:
-		mustSubmit, err = a.previewReplicaMove(ctx, r, s, goal, preview.setsOptions)
-	default:
-		mustSubmit, err = a.previewReplicas(ctx, r, goal, preview)
+		return a.previewReplicaMove(ctx, r, s, goal, preview.mustSubmit)
 	}
-	if err != nil || a.isDryRun || !mustSubmit {
-		return err
-	}
-	return a.submit(ctx, r, goal)
+	return a.previewReplicas(ctx, r, goal, preview)
 }
 
 // previewReplicas shows which replicas a guest gets, and asks for confirmation. It reports whether the goal must be submitted.
 func (a *app) previewReplicas(ctx context.Context, r *operation.Runner, goal *operation.Protect, options optionsPreview) (mustSubmit bool, _ error) {
-	checked, hasReplicas, err := r.CheckProtect(ctx, operation.WithoutPendingSettings(goal.Request, options.changesSettings), goal.Spec.Count)
+	checked, hasReplicas, err := r.CheckProtect(ctx, options.rest, goal.Spec.Count)
 	switch {
 	case err != nil:
 		return false, err
-	case hasReplicas && options.setsOptions:
+	case hasReplicas && options.mustSubmit:
 		return true, nil
 	case hasReplicas:
 		return false, r.ReportProtected(ctx, goal.Request, checked)
@@ -334,6 +376,7 @@ func (a *app) confirmReplicaCount(ctx context.Context, r *operation.Runner, p ft
 
 // confirmMigration shows the live migration that gives a guest a new QEMU process, and asks for confirmation.
 func (a *app) confirmMigration(ctx context.Context, r *operation.Runner, request wire.ProtectRequest, spec wire.MigrateSpec) error {
+	spec.Guest = request.Guest
 	plan, err := r.PlanMigration(ctx, spec)
 	if err != nil {
 		return err

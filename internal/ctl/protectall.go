@@ -13,34 +13,6 @@ import (
 	"ftagent/internal/operation"
 )
 
-// protectEach calls protect for each named guest, and stops at the first error. Each guest gets its own confirmation prompt and
-// its own result.
-func (a *app) protectEach(ctx context.Context, cl Cluster, guests []string, protect func(guest string) error) error {
-	if len(guests) > 1 {
-		s, err := cl.Status(ctx)
-		if err != nil {
-			return err
-		}
-		if err := checkDestination(&s, "ftctl protect", guests); err != nil {
-			return err
-		}
-	}
-	yesGiven := a.Yes
-	for _, guest := range guests {
-		// Reset what the previous guest has left behind: its confirmation, the cached status, and the flag "changed".
-		a.Yes = yesGiven
-		a.displayNames = nil
-		a.cachedStatus = nil
-		if a.Changed != nil {
-			a.Changed.Store(false)
-		}
-		if err := a.askingAgain(ctx, func() error { return protect(guest) }); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // protectAll implements "ftctl protect --all". target is a host or a fault domain, or empty for the whole cluster.
 func (a *app) protectAll(ctx context.Context, cl Cluster, target string, bulk *operation.ProtectAll) error {
 	bulk.ShowCheckProgress = func(of int) func(bool) { return a.StartCounter("querying the hosts about their guests", of) }

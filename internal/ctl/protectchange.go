@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
 
@@ -14,11 +15,10 @@ import (
 
 // optionsPreview is the result of previewOptions.
 type optionsPreview struct {
-	// setsOptions is true if the command must submit its goal, even if the guest has its replicas. It is false in a dry run.
-	setsOptions bool
-	isComplete  bool // isComplete is true if the command does nothing about the guest's replicas.
-	// changesSettings is true if a protected guest gets another separation, or another setting.
-	changesSettings bool
+	// mustSubmit is true if the command must submit its goal, even if the guest has its replicas. It is false in a dry run.
+	mustSubmit bool
+	isComplete bool                // isComplete is true if the command does nothing about the guest's replicas.
+	rest       wire.ProtectRequest // rest is operation.OptionChanges.Rest.
 }
 
 // previewOptions asks for confirmation before a protected guest's hosts or settings change. In a dry run, it prints the result, also
@@ -26,6 +26,7 @@ type optionsPreview struct {
 func (a *app) previewOptions(ctx context.Context, r *operation.Runner, s ft.Status, goal *operation.Protect) (preview optionsPreview, err error) {
 	request := goal.Request
 	changes, err := r.CheckOptions(ctx, request)
+	preview.rest = changes.Rest
 	switch {
 	case err != nil:
 		return preview, err
@@ -44,11 +45,10 @@ func (a *app) previewOptions(ctx context.Context, r *operation.Runner, s ft.Stat
 	quiet := *r
 	quiet.Report = operation.Quiet()
 	const hasMore, dryRun = false, true
-	setsOrder, err := quiet.Reorder(ctx, operation.WithoutPendingSettings(request, changes.Settings.Changed), hasMore, dryRun)
+	setsOrder, err := quiet.Reorder(ctx, changes.Rest, hasMore, dryRun)
 	setsHosts := changes.Hosts.Target != ""
 	isDown := setsHosts && operation.IsDown(operation.PairOf(s, changes.Hosts.Target))
-	preview.setsOptions = setsHosts || changes.Settings.Changed || setsOrder
-	preview.changesSettings = changes.Settings.Changed
+	preview.mustSubmit = setsHosts || changes.Settings.Changed || setsOrder
 	preview.isComplete = isDown
 	if setsOrder {
 		preview.isComplete = goal.Spec.Count == 0
@@ -71,7 +71,7 @@ func (a *app) printOptions(ctx context.Context, r *operation.Runner, s ft.Status
 }
 
 // previewReplicaMove is previewReplicas for the move of a replica to another host.
-func (a *app) previewReplicaMove(ctx context.Context, r *operation.Runner, s ft.Status, goal *operation.Protect, setsOptions bool) (mustSubmit bool, _ error) {
+func (a *app) previewReplicaMove(ctx context.Context, r *operation.Runner, s ft.Status, goal *operation.Protect, submitsAnyway bool) (mustSubmit bool, _ error) {
 	name, to := goal.Request.Guest, goal.Spec.Host
 	p, err := operation.LookupPair(s, name)
 	if err != nil {
@@ -80,7 +80,7 @@ func (a *app) previewReplicaMove(ctx context.Context, r *operation.Runner, s ft.
 	plan, err := r.PlanReplicaMove(ctx, name, p, to)
 	isPossibleNow := err == nil && len(plan.Moves) > 0
 	switch {
-	case setsOptions && !isPossibleNow: // The new options may allow the move.
+	case submitsAnyway && !isPossibleNow: // The new options may allow the move. Otherwise the operation says why not.
 		return true, nil
 	case err != nil:
 		return false, err

@@ -103,7 +103,10 @@ func (a *app) restoreCommand() *cobra.Command {
 			return err
 		}
 		if r.inPlace || r.fromRecoveryInstance || r.cancel {
-			return r.inCluster(ctx, args)
+			return r.askingAgain(ctx, func() error {
+				attempt := *r // An attempt stores the archive that it chooses.
+				return attempt.inCluster(ctx, args)
+			})
 		}
 		r.site, err = loadSite()
 		if errors.Is(err, fs.ErrNotExist) && !r.all {

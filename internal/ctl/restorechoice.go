@@ -31,27 +31,26 @@ import (
 // chooseRestores returns the guests to restore in the cluster, in their start order. Without --all, that is the one guest named in
 // args.
 func (r *clusterRestore) chooseRestores(ctx context.Context, args []string) ([]guestRestore, error) {
-	var inCluster ft.GuestStatus
 	if !r.all {
 		var err error
-		if inCluster, err = guestOrZero(r.initialStatus, args[0]); err != nil {
+		if r.named, err = guestOrZero(r.initialStatus, args[0]); err != nil {
 			return nil, err
 		}
 	}
-	if err := r.chooseArchive(inCluster); err != nil {
+	if err := r.chooseArchive(r.named); err != nil {
 		return nil, err
 	}
 	if r.all {
 		return r.chooseAll(ctx)
 	}
-	found, err := findArchived(ctx, r.cl, r.archive, args[0], inCluster.UUID)
+	found, err := findArchived(ctx, r.cl, r.archive, args[0], r.named.UUID)
 	if err != nil {
 		return nil, err
 	}
 	if found == nil {
 		return nil, exit.New(exit.Usage, fmt.Sprintf("the archive %s has no restore point of %q", r.archive, args[0]), "ftctl points lists the guests; for an earlier guest with the same name, use its UUID")
 	}
-	g, err := r.planRestore(*found, inCluster)
+	g, err := r.planRestore(*found, r.named)
 	return []guestRestore{g}, err
 }
 

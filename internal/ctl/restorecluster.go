@@ -23,8 +23,9 @@ import (
 type clusterRestore struct {
 	*restoreRun
 	cl                Cluster
-	initialStatus     ft.Status // initialStatus is the cluster's status when the command started.
-	unattended        bool      // unattended is true if --yes was given.
+	initialStatus     ft.Status      // initialStatus is the cluster's status when the command started.
+	unattended        bool           // unattended is true if --yes was given.
+	named             ft.GuestStatus // named is the guest in the command line. It is zero if the cluster has none, and with --all.
 	answer            restoreAnswer
 	archived          []wire.ArchivedGuest // With --all, archived holds every guest of the archive.
 	skipped           skippedGuests
@@ -35,6 +36,8 @@ type clusterRestore struct {
 type guestRestore struct {
 	operation.Restoration
 	takenAt time.Time // takenAt is the time of the chosen restore point.
+	// noUndo is why the guest's current state will probably not be saved. It is empty if no such reason is known.
+	noUndo string
 }
 
 // continuesEarlier reports whether an interrupted command has already begun this restore.
@@ -80,18 +83,23 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 	if r.isDryRun {
 		return run.printOutcome(ui.DryRun, len(guests), run.predictedFailures)
 	}
-	return run.restoreGuests(ctx, guests)
+	goal := run.goalFor(guests)
+	if err := run.submit(ctx, run.runner(run.cl), goal); len(goal.Result.Restores) < len(guests) { // The operation has ended early.
+		return err
+	}
+	run.answer.Restores = goal.Result.Restores
+	return run.printOutcome("", len(guests), goal.Result.Failed)
 }
 
-// confirmRestores describes each restore, and asks for confirmation. It then asks separately about each restore that is certain to lose
+// confirmRestores describes each restore, and asks for confirmation. It then asks separately about each restore that would lose
 // data.
 func (r *clusterRestore) confirmRestores(ctx context.Context, guests []guestRestore) error {
-	for _, g := range guests {
+	for i, g := range guests {
 		r.describeRestore(g)
 		r.noteLeftOff(g)
 		r.describeLostWrites(g)
 		r.warnOfEmptyDisks(g)
-		if err := r.previewDifferences(ctx, g); err != nil {
+		if err := r.previewDifferences(ctx, &guests[i]); err != nil {
 			return err
 		}
 		r.warnOfPause(g)
@@ -101,19 +109,31 @@ func (r *clusterRestore) confirmRestores(ctx context.Context, guests []guestRest
 			return err
 		}
 	}
-	for i, g := range guests {
-		loss := r.certainLoss(g)
-		if loss == "" {
-			continue
-		}
-		if err := r.acceptLoss(ctx, r.unattended, loss); err != nil {
+	for i := range guests {
+		if err := r.confirmLoss(ctx, &guests[i]); err != nil {
 			return err
-		}
-		if g.hasLostItsImages() {
-			guests[i].Request.NoUndo = true
 		}
 	}
 	return nil
+}
+
+// confirmLoss asks whether a restore may lose data, if it would, and records the consent in its request.
+func (r *clusterRestore) confirmLoss(ctx context.Context, g *guestRestore) error {
+	if loss := r.certainLoss(*g); loss != "" {
+		g.Request.NoUndo = g.Request.NoUndo || g.hasLostItsImages()
+		return r.acceptLoss(ctx, r.unattended, loss)
+	}
+	// Without consent, the guest's host refuses the rollback only if it really cannot save the state.
+	isLeftToHost := r.unattended && !r.isDryRun
+	if g.noUndo == "" || isLeftToHost {
+		return nil
+	}
+	err := r.acceptLoss(ctx, r.unattended, operation.DescribeNoUndo(g.Request.Guest, g.noUndo))
+	g.Request.NoUndo = err == nil
+	if r.all && !r.isDryRun { // The other guests are still restored.
+		return ctx.Err()
+	}
+	return err
 }
 
 // checkRestores checks each restore with a dry run, and returns the guests whose restores the leader would accept. With --all, a
@@ -223,42 +243,12 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 func (r *clusterRestore) goalFor(guests []guestRestore) *operation.Restore {
 	var all []operation.Restoration
 	for _, g := range guests {
-		g.AcceptsLoss = g.AcceptsLoss || r.noUndo
 		all = append(all, g.Restoration)
 	}
 	goal := operation.RestoreOf(r.initialStatus, all)
-	goal.Several, goal.Asks = r.all, !r.unattended
+	goal.Several = r.all
+	goal.Original = operation.Guest{UUID: r.named.UUID, Name: r.named.Name}
 	return goal
-}
-
-// restoreGuests has the guests restored. If a guest's current state cannot be saved for an undo, the operation ends, the user is asked,
-// and another operation continues with that guest.
-func (r *clusterRestore) restoreGuests(ctx context.Context, guests []guestRestore) error {
-	attempted, failed := len(guests), 0
-	for len(guests) > 0 {
-		goal := r.goalFor(guests)
-		err := r.submit(ctx, r.runner(r.cl), goal)
-		r.answer.Restores = append(r.answer.Restores, goal.Result.Restores...)
-		failed += goal.Result.Failed
-		guests = guests[len(goal.Result.Restores):]
-		if len(guests) == 0 {
-			break
-		}
-		if goal.Result.Loss == "" {
-			return err
-		}
-		switch err := r.acceptLoss(ctx, r.unattended, goal.Result.Loss); {
-		case err == nil:
-			guests[0].Request.NoUndo = true
-		case !r.all || ctx.Err() != nil:
-			return err
-		default:
-			r.warnWithHint(err)
-			r.answer.Restores = append(r.answer.Restores, ft.RestoreProgress{Guest: guests[0].Request.Guest, UUID: guests[0].Request.UUID, Error: err.Error()})
-			guests, failed = guests[1:], failed+1
-		}
-	}
-	return r.printOutcome("", attempted, failed)
 }
 
 // printOutcome prints the result. It returns an error if any attempted restore has failed, or if any guest was refused beforehand.
@@ -280,20 +270,25 @@ func cancelCommand(guest string) string { return "ftctl restore " + text.Shell(g
 // cancelAll implements "ftctl restore --cancel", for the guest named in args or, with --all, for every open restore.
 func (r *clusterRestore) cancelAll(ctx context.Context, args []string) error {
 	for _, open := range r.initialStatus.Restores {
-		if !r.all && !slices.Contains([]string{open.Guest, open.UUID}, args[0]) {
-			continue
-		}
-		r.answer.Restores = append(r.answer.Restores, open)
-		if r.isDryRun {
-			r.Say("The restore of %s on %s would be cancelled.\n%s", open.Guest, open.Host, ui.DryRun)
-		} else if err := r.runner(r.cl).CloseRestore(ctx, open); err != nil {
-			return err
-		} else {
-			r.Say("The restore of %s on %s was cancelled.", open.Guest, open.Host)
+		if r.all || slices.Contains([]string{open.Guest, open.UUID}, args[0]) {
+			r.answer.Restores = append(r.answer.Restores, open)
 		}
 	}
 	if len(r.answer.Restores) == 0 {
 		return r.Result(r.answer, "There is no such unfinished restore.")
+	}
+	goal := operation.CancelOf(r.answer.Restores)
+	if err := r.checkGoal(ctx, r.runner(r.cl), goal); err != nil {
+		return err
+	}
+	if r.isDryRun {
+		for _, open := range goal.Restores {
+			r.Say("The restore of %s on %s would be cancelled.", open.Guest, open.Host)
+		}
+		return r.Result(r.answer, ui.DryRun)
+	}
+	if err := r.submit(ctx, r.runner(r.cl), goal); err != nil {
+		return err
 	}
 	return r.Result(r.answer, "")
 }

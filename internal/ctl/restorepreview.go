@@ -14,8 +14,8 @@ const previewTimeout = 25 * time.Second
 
 // previewDifferences prints how a guest differs from the restore point that it is rolled back to. If the guest's host would
 // refuse the restore, it returns that refusal. With --all, a refusal is only a warning, because the other guests are still
-// restored.
-func (r *clusterRestore) previewDifferences(ctx context.Context, g guestRestore) error {
+// restored. It sets g.noUndo.
+func (r *clusterRestore) previewDifferences(ctx context.Context, g *guestRestore) error {
 	if g.Request.New || g.continuesEarlier() {
 		return nil
 	}
@@ -41,10 +41,6 @@ func (r *clusterRestore) previewDifferences(ctx context.Context, g guestRestore)
 			r.answer.Restores[i].Notes = preview.Notes
 		}
 	}
-	// Only a dry run predicts the undo. In a real run, the guest's host finds out whether an undo is possible.
-	why := cmp.Or(operation.WhyNoUndo(operation.GuestWithUUID(r.initialStatus, g.Request.UUID)), preview.NoUndo)
-	if why == "" || !r.isDryRun || g.hasLostItsImages() {
-		return nil
-	}
-	return r.acceptLoss(ctx, r.unattended, operation.DescribeNoUndo(g.Request.Guest, why))
+	g.noUndo = cmp.Or(operation.WhyNoUndo(operation.GuestWithUUID(r.initialStatus, g.Request.UUID)), preview.NoUndo)
+	return nil
 }

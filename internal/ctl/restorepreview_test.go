@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -47,5 +48,46 @@ func TestARollbackListsItsDifferencesBeforeItAsks(t *testing.T) {
 		if got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) {
 			t.Errorf("%s: got %+v, want exit %d and %q", name, got, tt.code, tt.says)
 		}
+	}
+}
+
+// The guest is not protected, so its state cannot be saved.
+func TestARollbackWithoutAnUndoAsksBeforeItBegins(t *testing.T) {
+	for typed, want := range map[string][]bool{"y\ny\n": {true}, "y\nn\n": nil} {
+		ours, theirs := openTerminal(t)
+		if _, err := ours.WriteString(typed); err != nil {
+			t.Fatal(err)
+		}
+		var acceptsLoss []bool // for each request that reaches the host
+		f := restoreCluster(func(_ *fake, r wire.RestoreRequest) error {
+			if r.ID == "dry-run" {
+				return nil
+			}
+			acceptsLoss = append(acceptsLoss, r.NoUndo)
+			return &ft.Fault{Code: ft.FaultRefused, Text: "the host refuses"}
+		})
+		var out output
+		Run(t.Context(), Options{
+			Args: strings.Fields("restore db --in-place --archive far"), Stdin: theirs, Stdout: &out, Stderr: &out, ConfigFile: "/nonexistent/ftagent.toml",
+			Connect: func(Target) (Cluster, error) { return f, nil },
+		})
+		if !strings.Contains(out.String(), "Continue, and lose this data?") || !slices.Equal(acceptsLoss, want) {
+			t.Errorf("answers %q: the requests accept the loss: %v, want %v\n%s", typed, acceptsLoss, want, out.String())
+		}
+		ours.Close()
+		theirs.Close()
+	}
+}
+
+func TestOneCommandCancelsAllUnfinishedRestores(t *testing.T) {
+	var closed []string
+	f := restoreCluster(func(_ *fake, r wire.RestoreRequest) error {
+		closed = append(closed, string(r.Do)+" "+r.Guest)
+		return nil
+	})
+	f.status.Restores = []ft.RestoreProgress{restoreFrom(8, "first", ft.RestoreReady), {Guest: "web", UUID: "u-web", Host: "host-b"}}
+	got := ftctl(t.Context(), f, strings.Fields("restore --all --cancel --socket /any")...)
+	if got.code != 0 || !strings.Contains(got.stdout, "The restore of web on host-b was cancelled.") || !slices.Equal(closed, []string{"close db", "close web"}) {
+		t.Errorf("got %+v and the requests %q, want both restores closed", got, closed)
 	}
 }

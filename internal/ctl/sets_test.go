@@ -141,3 +141,14 @@ func TestTheReplicaOfAStoppedGuestHoldsNoHostUp(t *testing.T) {
 		t.Errorf("got %+v, want it OK", got)
 	}
 }
+
+func TestARoundAdvisesFiveVotersOnlyWithFiveHosts(t *testing.T) {
+	for hosts, want := range map[int]bool{3: false, 5: true} {
+		f := &fleet{copies: ft.ProtectionProtected, voters: []ft.HostID{"host-1", "host-2", "host-3"}}
+		f.snapshot = numbered(hosts, hosts, 1)
+		got := ftctl(t.Context(), f, "maintain", "host-3", "--each", "true", "--dry-run")
+		if !strings.Contains(got.stdout, "NO VOTER TO SPARE") || strings.Contains(got.stdout, "five voters") != want {
+			t.Errorf("%d hosts: got %+v, want the warning, and the advice: %v", hosts, got, want)
+		}
+	}
+}

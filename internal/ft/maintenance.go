@@ -28,6 +28,8 @@ type Maintenance struct {
 	Detail string           `json:"detail,omitempty"` // why the maintenance stopped
 	// Restart says that guests that cannot be moved may go down with their host.
 	Restart bool `json:"restart,omitempty"`
+	// NoFailback says that the guests do not return to their preferred hosts after each batch.
+	NoFailback bool `json:"no_failback,omitempty"`
 	// The pair names of the mirrored guests that have a second replica only for the duration of the maintenance. Omitted if
 	// there are none.
 	Temporary []string `json:"temporary_replicas,omitempty"`

@@ -24,7 +24,6 @@ type Request struct {
 	Goal Goal
 	ID   string // ID is chosen at random if it is empty.
 	ft.AuditInfo
-	Role wire.Access // Role is the role with which the steps are made.
 	// Body is the body of a request to the published API. Nobody watches such an operation, so its run is repeated after temporary
 	// errors. It is not stored if it would change nothing.
 	Body  string
@@ -56,12 +55,12 @@ func (s *Service) Submit(ctx context.Context, r wire.Submission) (wire.Operation
 	if !validID.MatchString(r.ID) {
 		return wire.OperationStatus{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%q is not a valid ID for an operation", r.ID)}
 	}
-	task, _, err := s.Admit(ctx, Request{Goal: goal, ID: r.ID, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}, Role: api.Role(ctx)})
+	task, _, err := s.Admit(ctx, Request{Goal: goal, ID: r.ID, AuditInfo: ft.AuditInfo{By: r.By, Reason: r.Reason}})
 	return s.StatusOf(task), err
 }
 
 // Admit checks a request and stores its task, unless ctx belongs to a dry run. If an equal request already has a task, it returns
-// that one. A task that was not stored has no ID. ctx must have a caller, as for api.Role.
+// that one. A task that was not stored has no ID. The steps are made with the role of ctx's caller (see api.Role).
 func (s *Service) Admit(ctx context.Context, r Request) (task ledger.Task, changes bool, err error) {
 	if len(r.Body)+len(r.Reason) > reasonMax {
 		return task, false, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("the request and its reason have more than %d bytes", reasonMax)}
@@ -70,6 +69,7 @@ func (s *Service) Admit(ctx context.Context, r Request) (task ledger.Task, chang
 		return task, false, err
 	}
 	task = newTask(r)
+	task.Role = api.Role(ctx).String()
 	// Look for an equal task before the check, which may refuse a guest that is in the middle of that task.
 	equal, updates, err := s.compare(task)
 	if err != nil || equal != nil {
@@ -92,7 +92,7 @@ func (s *Service) Admit(ctx context.Context, r Request) (task ledger.Task, chang
 func newTask(r Request) ledger.Task {
 	scope := r.Goal.scope()
 	task := ledger.Task{
-		ID: cmp.Or(r.ID, newID()), Action: r.Goal.action(), Goal: toJSON(r.Goal), Claims: scope.claims(), Role: r.Role.String(),
+		ID: cmp.Or(r.ID, newID()), Action: r.Goal.action(), Goal: toJSON(r.Goal), Claims: scope.claims(),
 		Request: r.Body, Text: text.Line(r.Goal.String()), Notes: r.Notes,
 		AuditInfo: ft.AuditInfo{By: r.By, At: time.Now().Truncate(time.Millisecond), Reason: text.Line(r.Reason)},
 	}
@@ -107,55 +107,72 @@ func newTask(r Request) ledger.Task {
 // check runs the check of a goal, as a job that shows nothing.
 func (s *Service) check(ctx context.Context, r Request, task ledger.Task) (changes bool, err error) {
 	j := s.newJob(task, r.Goal, Quiet())
-	ctx = api.As(api.Real(ctx), r.By, r.Role)
+	ctx = api.As(api.Real(ctx), r.By, api.Role(ctx))
 	if err := j.refresh(ctx); err != nil {
 		return false, err
 	}
-	if err := s.checkNames(ctx, j); err != nil {
-		return false, err
+	if scope := r.Goal.scope(); scope.Named {
+		if err := j.checkNames(ctx, scope.Guests...); err != nil {
+			return false, err
+		}
 	}
 	return r.Goal.check(ctx, j)
 }
 
-// nameQueryTimeout limits the wait for a guest's host in checkNames. A host that does not answer delays no request for longer.
-const nameQueryTimeout = 500 * time.Millisecond
-
-// checkNames refuses a request that names a guest which has just been renamed. The status shows a new name only after the host's
-// next report, so the hosts are asked.
-func (s *Service) checkNames(ctx context.Context, j *job) error {
-	scope := j.goal.scope()
-	if !scope.Named {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, nameQueryTimeout)
-	defer cancel()
-	errs := make([]error, len(scope.Guests))
-	inParallel(len(errs), func(i int) {
-		named := scope.Guests[i]
-		reported := GuestWithUUID(j.status, named.UUID)
-		if named.UUID == "" || reported.Host == "" || reported.Kind == ft.MechanismReplicated.String() { // A replicated pair has its own name.
-			return
-		}
-		if g, err := s.ReadGuest(ctx, reported.Host, named.UUID); err == nil && g.Name != named.Name {
-			errs[i] = changedSince("%s has been renamed to %s", named.Name, g.Name)
-		}
-	})
-	return cmp.Or(errs...)
-}
-
 // add commits a new task, and the updates of the tasks that it replaces, in one entry.
 func (s *Service) add(ctx context.Context, task ledger.Task) (ledger.Task, error) {
-	select {
-	case s.admitting <- struct{}{}:
-		defer func() { <-s.admitting }()
-	case <-ctx.Done():
-		return task, ctx.Err()
+	unlock, err := s.lockClaims(ctx)
+	if err != nil {
+		return task, err
 	}
+	defer unlock()
 	equal, updates, err := s.compare(task)
 	if err != nil || equal != nil {
 		return *cmp.Or(equal, &task), err
 	}
 	return task, s.store(ctx, append(updates, task)...)
+}
+
+// lockClaims keeps other tasks from making claims until unlock is called.
+func (s *Service) lockClaims(ctx context.Context) (unlock func(), _ error) {
+	select {
+	case s.admitting <- struct{}{}:
+		return func() { <-s.admitting }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// reclaim replaces the claims of a job whose work moves from one scope to another. The table of conflicts applies as it does to a
+// new task. blocker is a task that the job must wait for before it touches the scope, or nil.
+func (j *job) reclaim(ctx context.Context, scope Scope) (blocker *ledger.Task, _ error) {
+	if j.service == nil {
+		return nil, nil
+	}
+	unlock, err := j.service.lockClaims(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	all, err := j.service.Tasks()
+	if err != nil {
+		return nil, err
+	}
+	stored := j.stored()
+	if stored.Cancel != nil { // The job must not replace the task that is replacing it.
+		return &stored, nil
+	}
+	j.task.Claims = scope.claims()
+	others := slices.DeleteFunc(slices.Clone(all), func(t ledger.Task) bool { return t.ID == j.task.ID || !t.Running() })
+	updates, err := resolveConflicts(j.task, others)
+	if err == nil && toJSON(j.task.Claims) != toJSON(stored.Claims) {
+		updates = append(updates, ledger.Task{ID: j.task.ID, Claims: j.task.Claims, Reclaims: true})
+		err = j.service.store(ctx, updates...)
+	}
+	if i := slices.IndexFunc(others, func(other ledger.Task) bool { return mustWaitFor(j.task, other) }); i >= 0 {
+		blocker = &others[i]
+	}
+	return blocker, err
 }
 
 // compare returns the task of an equal request, or else the result of resolveConflicts.

@@ -50,8 +50,7 @@ func (s *Service) FailBackAutomatically(ctx context.Context, pairs []string) err
 }
 
 func (s *Service) admitAutomatic(ctx context.Context, goal Goal, by string) error {
-	role := actions[goal.action()].role
-	_, _, err := s.Admit(api.As(ctx, by, role), Request{Goal: goal, AuditInfo: ft.AuditInfo{By: by}, Role: role})
+	_, _, err := s.Admit(api.As(ctx, by, actions[goal.action()].role), Request{Goal: goal, AuditInfo: ft.AuditInfo{By: by}})
 	return err
 }
 

@@ -28,6 +28,7 @@ const (
 	actionDiscard    = "discard"
 	actionTakePoint  = "take-restore-point"
 	actionRestore    = "restore"
+	actionEndRestore = "cancel-restore"
 )
 
 // action is a kind of operation.
@@ -63,15 +64,16 @@ var actions = map[string]action{
 	actionStop:       {newGoal: newGoal[Power], needsGuests: true, role: wire.AccessOperator, replaces: powering, expires: true},
 	actionReboot:     {newGoal: newGoal[Power], needsGuests: true, role: wire.AccessOperator, refusedDuring: []string{actionStop, actionRestore}, expires: true},
 	actionFailover:   {newGoal: newGoal[Failover], needsGuests: true, role: wire.AccessOperator, replaces: []string{actionFailover}, expires: true},
-	actionSwitchover: {newGoal: newGoal[Switch], needsGuests: true, role: wire.AccessOperator, waitsFor: []string{actionResize}, refusedDuring: movingOr(actionUnprotect, actionRestore), atOnce: 4},
-	actionFailback:   {newGoal: newGoal[Failback], needsGuests: true, role: wire.AccessOperator, replaces: []string{actionFailback}, waitsFor: []string{actionResize}, refusedDuring: []string{actionSwitchover, actionDrain, actionUnprotect, actionRestore}},
-	actionDrain:      {newGoal: newGoal[DrainHosts], role: wire.AccessOperator, waitsFor: movingOr(actionResize), refusedDuring: []string{actionRestore}},
-	actionMaintain:   {newGoal: newGoal[Maintain], role: wire.AccessOperator, replaces: []string{actionMaintain}},
+	actionSwitchover: {newGoal: newGoal[Switch], needsGuests: true, role: wire.AccessOperator, waitsFor: []string{actionResize}, refusedDuring: movingOr(actionMaintain, actionUnprotect, actionRestore), atOnce: 4},
+	actionFailback:   {newGoal: newGoal[Failback], needsGuests: true, role: wire.AccessOperator, replaces: []string{actionFailback}, waitsFor: []string{actionResize}, refusedDuring: []string{actionSwitchover, actionDrain, actionMaintain, actionUnprotect, actionRestore}},
+	actionDrain:      {newGoal: newGoal[DrainHosts], role: wire.AccessOperator, waitsFor: movingOr(actionResize), refusedDuring: []string{actionMaintain, actionRestore}},
+	actionMaintain:   {newGoal: newGoal[Maintain], role: wire.AccessOperator, replaces: []string{actionMaintain}, waitsFor: movingOr(actionResize, actionRestore)},
 	actionResize:     {newGoal: newGoal[Resize], needsGuests: true, role: wire.AccessAdmin, waitsFor: []string{actionSwitchover}, refusedDuring: []string{actionResize, actionRestore}},
 	actionVerify:     {newGoal: newGoal[Verify], needsGuests: true, role: wire.AccessOperator},
 	actionDiscard:    {newGoal: newGoal[Discard], needsGuests: true, role: wire.AccessAdmin, expires: true},
 	actionTakePoint:  {newGoal: newGoal[TakePoint], needsGuests: true, role: wire.AccessOperator, refusedDuring: []string{actionTakePoint}, atOnce: 8},
-	actionRestore:    {newGoal: newGoal[Restore], needsGuests: true, role: wire.AccessAdmin, replaces: []string{actionRestore}, refusedDuring: movingOr(actionUnprotect, actionResize)},
+	actionRestore:    {newGoal: newGoal[Restore], needsGuests: true, role: wire.AccessAdmin, replaces: []string{actionRestore}, waitsFor: []string{actionEndRestore}, refusedDuring: movingOr(actionMaintain, actionUnprotect, actionResize)},
+	actionEndRestore: {newGoal: newGoal[CancelRestores], needsGuests: true, role: wire.AccessAdmin, replaces: []string{actionRestore}, expires: true},
 }
 
 func newGoal[G any, P interface {
@@ -95,8 +97,11 @@ func without(list, removed []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(element string) bool { return isRemoved[element] })
 }
 
-// overlap reports whether two running tasks claim the same guest or host.
+// overlap reports whether two running tasks claim the same guest or host, or drive the cluster's one round of maintenance.
 func overlap(a, b ledger.Task) bool {
+	if a.Action == actionMaintain && b.Action == actionMaintain {
+		return true
+	}
 	held := heldGuests(a)
 	sharesHost := slices.ContainsFunc(a.Claims.Hosts, func(h ft.HostID) bool { return slices.Contains(b.Claims.Hosts, h) })
 	return sharesHost || len(without(held, heldGuests(b))) < len(held)
@@ -112,10 +117,7 @@ func resolveConflicts(task ledger.Task, all []ledger.Task) (updates []ledger.Tas
 		case isAutomatic(other) && !isAutomatic(task) && kind.conflictsWith(other.Action):
 			updates = append(updates, replacement(task, other)...)
 		case isAutomatic(task), slices.Contains(kind.refusedDuring, other.Action):
-			return nil, &ft.Fault{
-				Code: ft.FaultRefused, Cause: ft.CauseInProgress, NotApplied: true,
-				Text: fmt.Sprintf("operation %s (%s) is running", other.ID, other.Text), Hint: "wait for it to end, or run ftctl cancel " + other.ID,
-			}
+			return nil, refusalDuring(other)
 		case slices.Contains(kind.replaces, other.Action):
 			updates = append(updates, replacement(task, other)...)
 		}
@@ -123,15 +125,24 @@ func resolveConflicts(task ledger.Task, all []ledger.Task) (updates []ledger.Tas
 	return updates, nil
 }
 
+// refusalDuring returns the error for a request that conflicts with a running task.
+func refusalDuring(running ledger.Task) error {
+	hint := "wait for it to end, or run ftctl cancel " + running.ID
+	if running.Action == actionMaintain {
+		hint = "wait until its current batch is done, or run ftctl maintain pause"
+	}
+	return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInProgress, NotApplied: true, Text: fmt.Sprintf("operation %s (%s) is running", running.ID, running.Text), Hint: hint}
+}
+
 // replacement returns the update that makes an older task give way to a new one. A task that has further work keeps running.
 func replacement(task, older ledger.Task) []ledger.Task {
 	held := heldGuests(older)
 	kept := without(held, task.Claims.Guests)
 	switch {
-	case len(kept) == 0 && older.Action != actionApply:
+	case len(kept) == 0 && older.Action != actionApply, older.Action == actionMaintain:
 		cancel := ledger.TaskCancel{Cause: ft.CauseReplaced, Text: "a newer request has replaced it with operation " + task.ID, AuditInfo: task.AuditInfo}
 		return []ledger.Task{{ID: older.ID, Cancel: &cancel}}
-	case task.Action == older.Action && !slices.Contains([]string{actionRestore, actionApply, actionProtectAll}, task.Action):
+	case task.Action == older.Action && !slices.Contains([]string{actionRestore, actionApply, actionProtect, actionProtectAll}, task.Action):
 		// Both want the same, as when one guest is powered off during ftctl stop --all.
 		return nil
 	}

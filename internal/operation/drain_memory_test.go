@@ -59,7 +59,7 @@ func TestTheForecastNamesTheDegradedGuests(t *testing.T) {
 			want: []Shortage{{Hosts: []ft.HostID{"a"}, Degraded: []string{"g6", "g5", "g4", "g3", "g2", "g1", "g0"}, Stuck: []string{"g0"}}},
 		},
 	} {
-		got, err := ForecastShortages(threeHosts(tt.placements...), [][]ft.HostID{{"a"}}, true)
+		got, err := ForecastShortages(threeHosts(tt.placements...), []ft.HostID{"a"}, true)
 		if diff := cmp.Diff(tt.want, got); err != nil || diff != "" {
 			t.Errorf("%s: %v (-want +got):\n%s", tt.name, err, diff)
 		}

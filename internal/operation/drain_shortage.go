@@ -5,7 +5,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/reserve"
-	"ftagent/internal/planner"
 )
 
 // With ft.ReserveOneFailure, emptying a host uses up the reserve of the others. That does not stop a drain or a maintenance, but
@@ -20,37 +19,29 @@ type Shortage struct {
 	Stuck    []string // Stuck names the guests that no other host has the memory to run.
 }
 
-// ForecastShortages simulates draining each batch of hosts in turn, and returns the batches that cause a shortage. moveGuests is
-// false if only the replicas leave the hosts. Between the batches, it balances the load as a maintenance does. The result is
-// empty with ft.ReserveEachReplica, which moves a replica only to a host that can reserve for it.
-func ForecastShortages(s ft.Snapshot, batches [][]ft.HostID, moveGuests bool) (all []Shortage, err error) {
-	if s.Policy.Reserve == ft.ReserveEachReplica {
-		return nil, nil
+// ForecastShortages simulates draining some hosts, and returns the shortage that this causes, if any. moveGuests is false if only
+// the replicas leave the hosts.
+func ForecastShortages(s ft.Snapshot, hosts []ft.HostID, moveGuests bool) ([]Shortage, error) {
+	f := &forecast{snapshot: s}
+	if moveGuests {
+		f.switchAway(hosts, nil, nil)
 	}
-	for i, batch := range batches {
-		if i > 0 {
-			balance, err := planner.Plan(s, planner.Options{Even: planner.DefaultEven})
-			if err != nil {
-				return nil, err
-			}
-			s = planner.Apply(s, balance)
-		}
-		shortage := Shortage{Hosts: batch}
-		if moveGuests {
-			model := simulateSwitchovers(s, batch, nil)
-			s, shortage.Stuck = model.snapshot, model.stuck
-		}
-		plan, err := planDrain(s, batch)
-		if err != nil {
-			return nil, err
-		}
-		s = planner.Apply(s, plan)
-		shortage.Degraded = degradedWithout(s, batch)
-		if len(shortage.Degraded)+len(shortage.Stuck) > 0 {
-			all = append(all, shortage)
-		}
+	plan, err := planDrain(f.snapshot, hosts)
+	f.execute(plan)
+	return f.shortages(hosts), err
+}
+
+// shortages returns the shortage of a cluster whose given hosts have just been drained, if any. There is none with
+// ft.ReserveEachReplica, which moves a replica only to a host that can reserve for it.
+func (f *forecast) shortages(hosts []ft.HostID) []Shortage {
+	if f.snapshot.Policy.Reserve == ft.ReserveEachReplica {
+		return nil
 	}
-	return all, nil
+	shortage := Shortage{Hosts: hosts, Degraded: degradedWithout(f.snapshot, hosts), Stuck: f.stuck}
+	if len(shortage.Degraded)+len(shortage.Stuck) == 0 {
+		return nil
+	}
+	return []Shortage{shortage}
 }
 
 // degradedWithout returns the names of the guests that have replicas outside of the given hosts, none of which could start.
@@ -74,26 +65,4 @@ func degradedWithout(s ft.Snapshot, hosts []ft.HostID) (names []string) {
 		names = append(names, p.Called())
 	}
 	return names
-}
-
-// MarkDegraded sets Degraded in the exposures of the guests that the shortages name.
-func MarkDegraded(exposures []Exposure, shortages []Shortage) {
-	degraded := map[string]bool{}
-	for _, s := range shortages {
-		for _, name := range s.Degraded {
-			degraded[name] = true
-		}
-	}
-	for i := range exposures {
-		exposures[i].Degraded = degraded[exposures[i].Guest]
-	}
-}
-
-// WithSetsPinned returns the snapshot as a maintenance sees it, which leaves the replicas of a guest that has several in place.
-func WithSetsPinned(s ft.Snapshot) ft.Snapshot {
-	s.Pairs = slices.Clone(s.Pairs)
-	for i := range s.Pairs {
-		s.Pairs[i].Pinned = s.Pairs[i].Pinned || s.Pairs[i].Replicas > 1
-	}
-	return s
 }

@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -182,47 +181,14 @@ func (s *Service) runInTurn(ctx context.Context, e *execution, j *job) (err erro
 func (s *Service) finish(ctx context.Context, j *job, err error, mayHaveBegun bool) error {
 	latest, _ := s.Task(j.task.ID) // If this host no longer leads, the steps fail too.
 	isCancelled := latest.Cancel != nil && err != nil
-	var stopErr error
-	if isCancelled && latest.Cancel.Cause == ft.CauseCancelled && latest.Cancel.Text != interruptedText {
-		stopErr = j.lowerRaisedCounts(ctx)
+	if isCancelled && mayHaveBegun {
+		j.stop(ctx, *latest.Cancel)
 	}
-	if isCancelled && latest.Cancel.StopsWork && mayHaveBegun {
-		stopErr = errors.Join(stopErr, s.stopWork(ctx, j, latest))
-	}
-	if stopErr != nil {
-		j.Report.Warn("some of its work may continue, because %v", stopErr)
-		j.noteDone(ctx, "some of its work may continue")
-	}
-	if err := j.recoverSharedSwitch(ctx); err != nil {
-		j.Report.Warn("%s is not protected, because %v", j.saved.Shared.Protection.Guest, err)
-		j.noteDone(ctx, j.saved.Shared.Protection.Guest+" is not protected")
-	}
-	if isCancelled && j.task.Action == actionSwitchover && mayHaveBegun {
-		j.noteWhereabouts(ctx)
-	}
+	j.leaveProtected(ctx)
 	if isCancelled {
 		return cancelledError(latest, j.done, err)
 	}
 	return err
-}
-
-// stopWork ends the work that a cancelled task has begun in the cluster.
-func (s *Service) stopWork(ctx context.Context, j *job, task ledger.Task) error {
-	j.By, j.Reason = task.Cancel.By, task.Cancel.Reason
-	var errs []error
-	if g, hasMore := j.goal.(stopper); hasMore {
-		errs = append(errs, g.stop(ctx, j, task.Cancel.Abort))
-	}
-	if slices.Contains(slices.Concat(moving, protecting), task.Action) {
-		errs = append(errs, j.refresh(ctx))
-		held := map[string]bool{}
-		for _, g := range j.heldGuests() {
-			held[cmp.Or(g.Pair, GuestWithUUID(j.status, g.UUID).Pair, g.Name)] = true
-		}
-		o := wire.Operation{Do: ledger.EntryCancel, Abort: task.Cancel.Abort, By: j.By, Reason: j.Reason}
-		errs = append(errs, s.leader.StopWork(ctx, o, func(name string) bool { return held[name] }))
-	}
-	return errors.Join(errs...)
 }
 
 // storeResult ends a task, and reports whether that was committed in the given term.

@@ -18,6 +18,7 @@ import (
 type forecast struct {
 	snapshot ft.Snapshot
 	work     []ft.Work
+	stuck    []string // stuck names the guests for which the last switchAway has found no host with enough memory.
 }
 
 // newForecast returns a forecast that begins after a plan, whose moves do not count as work.
@@ -82,36 +83,11 @@ func WorkForAllowedHosts(s ft.Snapshot, first ft.Plan, request wire.PlanRequest,
 	return f.work, plan.Unresolved, err
 }
 
-// WorkOfRound predicts the work of a maintenance round. temporary lists the pairs that get a temporary replica.
-func WorkOfRound(s ft.Snapshot, batches [][]ft.HostID, temporary []string) ([]ft.Work, error) {
-	f := &forecast{snapshot: WithSetsPinned(s)}
-	for _, name := range temporary {
-		if p := ft.PairByName(f.snapshot.Pairs, name); p != nil {
-			f.work = append(f.work, NewReplicas(p, 1)...)
-			p.Pinned = true
-		}
-	}
-	for _, batch := range batches {
-		f.switchAway(batch, nil, nil)
-		drain, err := planDrain(f.snapshot, batch)
-		if err != nil {
-			return nil, err
-		}
-		f.execute(drain)
-		balance, err := planner.Plan(f.snapshot, planner.Options{Even: planner.DefaultEven})
-		if err != nil {
-			return nil, err
-		}
-		f.execute(balance)
-	}
-	return f.work, nil
-}
-
 // switchAway switches the running guests on the hosts over, and those of the shut-off guests whose pairs are listed in off.
 // preferred names, by pair, the replica to try first. It may be nil.
 func (f *forecast) switchAway(hosts []ft.HostID, preferred map[string]ft.HostID, off []string) {
 	model := simulateSwitchovers(f.snapshot, hosts, preferred)
-	f.snapshot = model.snapshot
+	f.snapshot, f.stuck = model.snapshot, model.stuck
 	for i := range f.snapshot.Pairs {
 		p := &f.snapshot.Pairs[i]
 		if to, hasMoved := model.destinations[p.Name]; hasMoved {

@@ -26,11 +26,6 @@ type Goal interface {
 	run(ctx context.Context, j *job) error
 }
 
-// stopper is a goal that has more to stop after a cancellation than the plans, switchovers and copies of its guests.
-type stopper interface {
-	stop(ctx context.Context, j *job, abort bool) error
-}
-
 // Scope is the part of a goal that says what it claims.
 type Scope struct {
 	Guests []Guest     `json:"guests,omitempty"`
@@ -91,13 +86,13 @@ func ScopeOfPairs(s ft.Status, pairs ...ft.PairStatus) (scope Scope) {
 	return scope
 }
 
-// ScopeOfName returns the scope of an operation on the guest that a typed name refers to. If the status does not show one such guest,
-// the scope has only the name, which the steps report as wrong.
-func ScopeOfName(s ft.Status, name string) Scope {
+// GuestNamed returns the guest that a typed name refers to. If the status does not show one such guest, the result has only the
+// name, which the steps report as wrong.
+func GuestNamed(s ft.Status, name string) Guest {
 	if guest, err := FindGuest(&s, name); err == nil {
-		return ScopeOfGuests(guest).ByName()
+		return ScopeOfGuests(guest).Guests[0]
 	}
-	return Scope{Guests: []Guest{{Name: name}}}
+	return Guest{Name: name}
 }
 
 // ByName returns the scope for guests that the operator has named.

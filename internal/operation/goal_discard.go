@@ -78,6 +78,9 @@ func (g *Discard) check(ctx context.Context, j *job) (changes bool, err error) {
 	if _, err := j.checkCopy(g.Copies[0]); err != nil {
 		return false, err
 	}
+	if err := j.checkNameOn(ctx, g.Copies[0].Host, g.Guests[0]); err != nil {
+		return false, err
+	}
 	_, err = j.Cluster.Discard(api.DryRun(ctx), g.request(j, g.Copies[0]))
 	return true, err
 }

@@ -3,6 +3,7 @@ package operation
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"ftagent/internal/cluster/api"
@@ -115,8 +116,16 @@ func (g *DrainHosts) findGuests(ctx context.Context, j *job, d *Drain) error {
 	return d.Announce(ctx)
 }
 
-// stop reopens the hosts, because the leader would otherwise move their replicas automatically.
-func (g *DrainHosts) stop(ctx context.Context, j *job, abort bool) error {
+func (g *DrainHosts) stop(ctx context.Context, j *job, cancel ledger.TaskCancel) error {
+	if !cancel.StopsWork {
+		return nil
+	}
+	return errors.Join(g.stopReplicas(ctx, j, cancel.Abort), j.stopGuests(ctx, cancel, j.heldGuests()))
+}
+
+// stopReplicas reopens the hosts, because the leader would otherwise move their replicas automatically. If they were closed before,
+// it only cancels the plan.
+func (g *DrainHosts) stopReplicas(ctx context.Context, j *job, abort bool) error {
 	if !g.WasClosed {
 		response, err := j.Operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: g.Target, Abort: abort, Reason: j.Reason})
 		if response.Changed {

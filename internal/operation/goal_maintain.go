@@ -2,21 +2,27 @@ package operation
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 )
 
-// Maintain is the goal of driving the stored round of maintenance to its end.
+// Maintain is the goal of driving the stored round of maintenance to its end. It claims nothing at first, and later what the
+// current batch needs.
 type Maintain struct {
 	Scope
+	Maintained []ft.HostID `json:"maintained"` // all hosts of the round
 	// Owner identifies the ftctl process that runs the operator's program.
 	Owner string `json:"owner"`
 	// ZoneOffsetS is the operator's time zone, in seconds east of UTC.
 	ZoneOffsetS int `json:"zone_offset_s,omitempty"`
 }
 
-func (g *Maintain) String() string { return "maintain " + phrase.SomeHosts(g.Hosts) }
+func (g *Maintain) String() string { return "maintain " + phrase.SomeHosts(g.Maintained) }
 
 func (g *Maintain) action() string { return actionMaintain }
 
@@ -33,6 +39,7 @@ func (g *Maintain) load(ctx context.Context, j *job) (*Round, error) {
 		j.saved.Exposed = pairs
 		return j.save(ctx)
 	}
+	round.reclaim = j.reclaim
 	if _, err := round.Load(ctx); err != nil {
 		return nil, err
 	}
@@ -55,10 +62,17 @@ func (g *Maintain) run(ctx context.Context, j *job) error {
 	return round.Run(ctx)
 }
 
-func (g *Maintain) stop(ctx context.Context, j *job, _ bool) error {
+// stop aborts the round, and ends the moves of the current batch's guests.
+func (g *Maintain) stop(ctx context.Context, j *job, cancel ledger.TaskCancel) error {
+	if !cancel.StopsWork {
+		return nil
+	}
 	round, err := g.load(ctx, j)
 	if err != nil {
 		return err
 	}
-	return round.Abort(ctx)
+	refreshErr := j.refresh(ctx)
+	held := heldGuests(j.stored())
+	claimed := slices.DeleteFunc(ScopeOfGuests(j.status.Guests...).Guests, func(guest Guest) bool { return !slices.Contains(held, guest.key()) })
+	return errors.Join(refreshErr, j.stopGuests(ctx, cancel, claimed), round.Abort(ctx))
 }

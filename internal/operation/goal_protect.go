@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,7 +16,8 @@ import (
 	"ftagent/internal/planner"
 )
 
-// Protect is the goal of giving one guest a desired protection. Whatever it does not mention stays as it was requested before.
+// Protect is the goal of giving guests a desired protection. Whatever it does not mention stays as it was requested before. Several
+// guests are handled one after another, until the first failure.
 type Protect struct {
 	Scope
 	// Request has the kind, the hosts, the start order and the other settings. Spec has the number of replicas.
@@ -27,6 +29,8 @@ type Protect struct {
 	Move bool `json:"move,omitempty"`
 	// Repairs also replaces a lost replica now. Otherwise only a difference from the earlier requests is a reason to copy.
 	Repairs bool `json:"repairs,omitempty"`
+	// NoClients has the guests for which the operator has stated that no client needs their addresses.
+	NoClients []Guest `json:"no_clients,omitempty"`
 	// Rule is the pattern of the standing rule that has submitted the goal.
 	Rule string `json:"rule,omitempty"`
 }
@@ -51,6 +55,8 @@ func (g *Protect) action() string { return actionProtect }
 type OptionChanges struct {
 	// Hosts and Settings are the responses to the dry runs. Hosts.Target is empty unless the request is about the guest's hosts.
 	Hosts, Settings wire.OperationResponse
+	// Rest is the request without the settings that change. The leader would refuse to check it until they have been changed.
+	Rest wire.ProtectRequest
 }
 
 func hostsRequest(request wire.ProtectRequest) wire.ProtectRequest {
@@ -74,6 +80,11 @@ func (r *Runner) CheckOptions(ctx context.Context, request wire.ProtectRequest) 
 	hasSettings := setsSeparation(request) || request.RequireWatchdog || request.ActivityLog != ""
 	if err == nil && hasSettings {
 		changes.Settings, err = r.Cluster.ChangeProtection(api.DryRun(ctx), settingsRequest(request))
+	}
+	changes.Rest = request
+	if changes.Settings.Changed {
+		changes.Rest.Separation, changes.Rest.SeparateBy = ft.LevelUnset, nil
+		changes.Rest.RequireWatchdog = false
 	}
 	return changes, err
 }
@@ -168,16 +179,44 @@ func (g *Protect) needsRequest(ctx context.Context, j *job, p *ft.PairStatus) (b
 	return changesKind || desired.RequestsReplicas(requested.Guests[i], g.Spec.Count), nil
 }
 
+// Only returns the part of the goal that concerns one of its guests.
+func (g *Protect) Only(guest Guest) *Protect {
+	one := *g
+	one.Guests = []Guest{guest}
+	one.Request.Guest = guest.Name
+	if slices.Contains(g.NoClients, guest) {
+		one.Request.Hosts.NoClients = new(true)
+	}
+	return &one
+}
+
 func (g *Protect) check(ctx context.Context, j *job) (changes bool, err error) {
+	for _, guest := range g.Guests {
+		changesGuest, err := g.Only(guest).checkOne(ctx, j)
+		if err != nil {
+			return false, err
+		}
+		changes = changes || changesGuest
+	}
+	return changes, nil
+}
+
+func (g *Protect) checkOne(ctx context.Context, j *job) (changes bool, err error) {
 	request, p, err := g.requestFor(ctx, j)
 	if err != nil {
 		return false, err
 	}
-	changes, setsOptions, err := j.checkAllOptions(ctx, request, p)
+	options, err := j.CheckOptions(ctx, request)
+	if err != nil {
+		return false, err
+	}
+	request = options.Rest
+	reorders, err := j.changesStartOrder(ctx, request, p)
 	if err != nil || g.Move {
 		return true, err
 	}
-	request = WithoutPendingSettings(request, p != nil)
+	changes = options.Hosts.Changed || options.Settings.Changed || reorders
+	setsOptions := options.Hosts.Target != "" || request.Start != (wire.StartSpec{})
 	if g.Repairs && setsOptions && p != nil {
 		keepsReplicas := len(p.Secondaries) > 0 && g.Spec.Count == 0
 		if keepsReplicas || IsDown(p) {
@@ -212,30 +251,39 @@ func (g *Protect) check(ctx context.Context, j *job) (changes bool, err error) {
 	return true, j.MayStart(ctx, checked.Pair)
 }
 
-// WithoutPendingSettings returns a request without the settings that a run changes first for a guest that is already protected. The
-// leader would refuse to check it until then.
-func WithoutPendingSettings(request wire.ProtectRequest, isProtected bool) wire.ProtectRequest {
-	if isProtected {
-		request.Separation, request.SeparateBy = ft.LevelUnset, nil
-		request.RequireWatchdog = false
-	}
-	return request
-}
-
-// checkAllOptions reports whether a request changes the hosts, the settings or the start order of a guest, and whether it sets any
-// hosts or start order at all. p is nil for a guest without protection.
-func (j *job) checkAllOptions(ctx context.Context, request wire.ProtectRequest, p *ft.PairStatus) (changes, setsOptions bool, err error) {
-	options, err := j.CheckOptions(ctx, request)
-	changes = options.Hosts.Changed || options.Settings.Changed
-	if err != nil || request.Start == (wire.StartSpec{}) {
-		return changes, options.Hosts.Target != "", err
+// changesStartOrder reports whether a request gives a guest another start order. p is nil for a guest without protection.
+func (j *job) changesStartOrder(ctx context.Context, request wire.ProtectRequest, p *ft.PairStatus) (bool, error) {
+	if request.Start == (wire.StartSpec{}) {
+		return false, nil
 	}
 	request.Check = true
-	checked, err := j.Cluster.Protect(ctx, WithoutPendingSettings(request, p != nil))
-	return changes || !hasStartOrder(p, checked.Start), true, err
+	checked, err := j.Cluster.Protect(ctx, request)
+	return !hasStartOrder(p, checked.Start), err
 }
 
-func (g *Protect) run(ctx context.Context, j *job) error {
+func (g *Protect) run(ctx context.Context, j *job) (takenErr error) {
+	for i, guest := range g.Guests {
+		if slices.Contains(j.saved.Finished, guest.key()) {
+			continue
+		}
+		err := j.checkHeld(guest.Name)
+		if err == nil {
+			err = g.Only(guest).runOne(ctx, j)
+		}
+		if err != nil && j.checkHeld(guest.Name) == nil {
+			return err
+		}
+		takenErr = cmp.Or(takenErr, err) // A newer request for one guest must not end the work on the others.
+		if err == nil && i < len(g.Guests)-1 {
+			if err := cmp.Or(j.markFinished(ctx, guest), j.refresh(ctx)); err != nil {
+				return err
+			}
+		}
+	}
+	return takenErr
+}
+
+func (g *Protect) runOne(ctx context.Context, j *job) error {
 	request, p, err := g.requestFor(ctx, j)
 	if err != nil {
 		return err

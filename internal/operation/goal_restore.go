@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
@@ -23,8 +24,8 @@ type Restore struct {
 	Restorations []Restoration `json:"restorations"` // one for each guest
 	// Several continues after a failure.
 	Several bool `json:"several,omitempty"`
-	// Asks ends the operation at a loss of data that is not accepted, so that the client can ask the operator.
-	Asks bool `json:"asks,omitempty"`
+	// Original is the guest of the cluster that the operator has named, if any. It is not in the scope if it is only copied.
+	Original Guest `json:"original,omitzero"`
 }
 
 // RestoreResult is the result of a Restore.
@@ -32,8 +33,6 @@ type RestoreResult struct {
 	// Restores has the guests that were handled. With Several, it includes those that have failed.
 	Restores []ft.RestoreProgress `json:"restores"`
 	Failed   int                  `json:"failed"`
-	// Loss is what the operator must accept for the next guest, if the operation has ended in order to ask.
-	Loss string `json:"loss,omitempty"`
 }
 
 // RestoreOf returns the goal of making some restores.
@@ -71,11 +70,6 @@ func LossNotAccepted(loss string) *exit.Error {
 	return exit.New(exit.Refused, loss, "--no-undo accepts the loss")
 }
 
-// lossError is the error of a rollback that has stopped, because it could not be undone.
-type lossError struct{ exitError }
-
-func (l *lossError) Unwrap() error { return l.exitError }
-
 func (g *Restore) String() string {
 	if len(g.Restorations) == 1 {
 		return "restore " + g.Names() + " from " + phrase.RestoreSource(g.Restorations[0].Request.Source)
@@ -99,10 +93,10 @@ func (r *Runner) CheckRestore(ctx context.Context, job Restoration) (host ft.Hos
 }
 
 func (g *Restore) check(ctx context.Context, j *job) (changes bool, err error) {
-	switch {
-	case len(g.Restorations) != len(g.Guests):
-		err = &ft.Fault{Code: ft.FaultInput, Text: "a restore needs a source for each guest"}
-	case !g.Several:
+	if len(g.Restorations) != len(g.Guests) {
+		return false, &ft.Fault{Code: ft.FaultInput, Text: "a restore needs a source for each guest"}
+	}
+	if err = j.checkNames(ctx, g.Original); err == nil && !g.Several {
 		_, err = j.CheckRestore(ctx, g.Restorations[0])
 	}
 	return true, err
@@ -112,10 +106,6 @@ func (g *Restore) run(ctx context.Context, j *job) error {
 	g.Result = RestoreResult{}
 	for i, guest := range g.Guests {
 		progress, err := g.restoreGuest(ctx, j, guest, g.Restorations[i])
-		if loss, mustAsk := errors.AsType[*lossError](err); mustAsk && g.Asks {
-			g.Result.Loss = loss.Text
-			return err
-		}
 		if err != nil && (!g.Several || ctx.Err() != nil) {
 			return err
 		}
@@ -157,10 +147,7 @@ func (g *Restore) restoreGuest(ctx context.Context, j *job, guest Guest, one Res
 		}
 	}
 	one.beforeFinish = func(ctx context.Context) error { return j.markBegun(ctx, guest) }
-	one.beforeClose = func(ctx context.Context) error {
-		j.saved.Finished = append(j.saved.Finished, guest.key())
-		return j.save(ctx, guest.key())
-	}
+	one.beforeClose = func(ctx context.Context) error { return j.markFinished(ctx, guest) }
 	progress, err := j.restore(ctx, one)
 	if progress.Stage == ft.RestoreDone && !progress.Halted {
 		j.sayRestored(ctx, progress, one.Request.StayOff)
@@ -225,7 +212,10 @@ func ArchiveFlag(s ft.Status, source ft.RestoreSource) string {
 
 // stop has the hosts delete the data that they have fetched. A host that may have begun to replace a guest's state completes that, so
 // that no guest is left half-written.
-func (g *Restore) stop(ctx context.Context, j *job, _ bool) error {
+func (g *Restore) stop(ctx context.Context, j *job, cancel ledger.TaskCancel) error {
+	if !cancel.StopsWork {
+		return nil
+	}
 	_ = clock.Sleep(ctx, restoreReportTimeout) // A host may have accepted a request that it has not reported yet.
 	errs := []error{j.refresh(ctx)}
 	for _, guest := range j.heldGuests() {

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/planner"
 )
@@ -91,11 +92,12 @@ func (j *job) checkRoute(ctx context.Context, p ft.PairStatus, route planner.Rou
 		return changedSince("%s is now on %s", p.Called(), at.Host)
 	case route.From == route.To:
 		return nil
-	case route.Leaves != "": // A replica must be moved first.
-		return ErrorIfPaused(PauseOf(j.status))
 	}
 	if err := j.checkRoleForShared(ctx, p); err != nil {
 		return err
+	}
+	if route.Leaves != "" { // A replica must be moved first.
+		return ErrorIfPaused(PauseOf(j.status))
 	}
 	p = withDestination(p, route.To)
 	_, err := j.Cluster.StartFailover(api.DryRun(ctx), wire.FailoverRequest{Pair: p.Name, Switch: true, To: Target(p)})
@@ -212,10 +214,12 @@ func (r *Runner) RouteOf(ctx context.Context, s ft.Status, p ft.PairStatus, targ
 	return routes[0], nil
 }
 
-// noteWhereabouts records where the guests of a cancelled switchover are, because they may have left their hosts.
-func (j *job) noteWhereabouts(ctx context.Context) {
+// stop also records where the guests are, because they may have left their hosts.
+func (g *Switch) stop(ctx context.Context, j *job, cancel ledger.TaskCancel) error {
+	err := j.stopGuests(ctx, cancel, j.heldGuests())
+	j.leaveProtected(ctx)
 	if j.refresh(ctx) != nil {
-		return
+		return err
 	}
 	for _, claimed := range j.heldGuests() {
 		switch guest := GuestOf(j.status, claimed.Pair); {
@@ -225,6 +229,7 @@ func (j *job) noteWhereabouts(ctx context.Context) {
 			j.noteDone(ctx, fmt.Sprintf("%s was last seen on %s", guest.Name, guest.Host))
 		}
 	}
+	return err
 }
 
 // preferCurrentHost makes a guest's host its preferred one. Any operator may do that with a switchover, so the step has the role admin.

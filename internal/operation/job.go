@@ -115,6 +115,12 @@ func (j *job) markBegun(ctx context.Context, g Guest) error {
 	return err
 }
 
+// markFinished saves that the job is done with a guest, and releases the guest.
+func (j *job) markFinished(ctx context.Context, g Guest) error {
+	j.saved.Finished = append(j.saved.Finished, g.key())
+	return j.save(ctx, g.key())
+}
+
 // noteDone records the result of a step.
 func (j *job) noteDone(ctx context.Context, line string) {
 	j.done = append(slices.Clone(j.done[max(0, len(j.done)-doneMax+1):]), text.Line(line))

@@ -45,7 +45,9 @@ func (m *Round) Run(ctx context.Context) error {
 			err = m.reopenBatch(ctx)
 		case ft.MaintenancePaused:
 			m.log("%s", m.State)
-			err = m.awaitChange(ctx)
+			if err = m.release(ctx); err == nil {
+				err = m.awaitChange(ctx)
+			}
 		case ft.MaintenanceStopped:
 			return exit.New(exit.Failed, "the maintenance has stopped\n"+m.State.Detail, "solve the problem, then run ftctl maintain resume, or end it with ftctl maintain abort")
 		case ft.MaintenanceDone, ft.MaintenanceAborted:
@@ -79,6 +81,9 @@ func (m *Round) awaitChange(ctx context.Context) error {
 func (m *Round) awaitPrograms(ctx context.Context) error {
 	if len(m.hostsToWorkOn()) == 0 {
 		return m.write(ctx, func(n *ft.Maintenance) { n.Phase = ft.MaintenanceReturning })
+	}
+	if err := m.claimBatch(ctx); err != nil {
+		return err
 	}
 	if err := m.Report.RunPrograms(ctx); err != nil {
 		return err
@@ -130,6 +135,9 @@ func (m *Round) stop(ctx context.Context, owner string, why error) error {
 // emptyBatch runs the emptying phase. It closes the hosts of the current batch, moves their guests away, and checks that the
 // hosts can be stopped. If it reorders or splits the batches, it returns early, and Run calls it again.
 func (m *Round) emptyBatch(ctx context.Context) error {
+	if err := m.release(ctx); err != nil {
+		return err
+	}
 	if err := m.awaitHours(ctx); err != nil {
 		return err
 	}
@@ -139,6 +147,9 @@ func (m *Round) emptyBatch(ctx context.Context) error {
 	}
 	batch := m.State.Batch()
 	if deferred, err := m.deferLeader(ctx, batch); deferred || err != nil {
+		return err
+	}
+	if err := m.claimBatch(ctx); err != nil {
 		return err
 	}
 	if err := m.addTemporary(ctx, batch); err != nil {
@@ -291,9 +302,12 @@ func (m *Round) reasonsNotToStop(ctx context.Context, hosts []ft.HostID) (why []
 }
 
 // reopenBatch runs the returning phase. It waits until the hosts of the batch are healthy, reopens them to guests, restores
-// protection, balances the load, and advances to the next batch.
+// protection, returns their guests, balances the load, and advances to the next batch.
 func (m *Round) reopenBatch(ctx context.Context) error {
 	m.log("%s", m.State)
+	if err := m.claimBatch(ctx); err != nil {
+		return err
+	}
 	began := time.Now()
 	if err := m.awaitHealthy(ctx, HealthyFor); err != nil {
 		return err
@@ -303,6 +317,9 @@ func (m *Round) reopenBatch(ctx context.Context) error {
 	}
 	m.log("%s: healthy, and open to guests again, after %v", phrase.SomeHosts(m.State.Batch()), since(began))
 	if err := m.protectAgain(ctx); err != nil {
+		return err
+	}
+	if err := m.failBack(ctx); err != nil {
 		return err
 	}
 	m.balanceLoad(ctx)

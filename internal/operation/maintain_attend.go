@@ -36,7 +36,7 @@ func (m *Round) Attend(ctx context.Context, noteChange func()) error {
 		return m.Cluster
 	}}
 	_, offset := time.Now().Zone()
-	goal := &Maintain{Scope: Scope{Hosts: slices.Concat(m.State.Batches...)}, Owner: owner, ZoneOffsetS: offset}
+	goal := &Maintain{Maintained: slices.Concat(m.State.Batches...), Owner: owner, ZoneOffsetS: offset}
 	err := client.Do(ctx, goal)
 	if ctx.Err() != nil {
 		return m.interrupt(ctx, owner)

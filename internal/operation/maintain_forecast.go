@@ -15,11 +15,11 @@ type Exposure struct {
 	Guest string
 	// UnprotectedDuring lists the hosts during whose maintenance the guest is unprotected, because no other host can take its replica.
 	UnprotectedDuring []ft.HostID
-	CopyGiB           int64 // CopyGiB is the total data that is copied to move the replica to other hosts.
+	CopyGiB           int64 // CopyGiB is the total data that is copied to move the replica to other hosts, and back.
 	// ResyncGiB is the total data that is resynced when the hosts in UnprotectedDuring return. It assumes the worst case, in
 	// which each resync copies all of the guest's data.
 	ResyncGiB int64
-	// Degraded is true if the guest is short of capacity for a while, although it has a replica. See MarkDegraded.
+	// Degraded is true if the guest is short of capacity for a while, although it has a replica.
 	Degraded bool
 }
 
@@ -45,55 +45,112 @@ func LeavesNoVoterToSpare(s *ft.Status, batch []ft.HostID) bool {
 	return 2*afterOneMoreFailure <= len(all) // A majority is more than half of all voters.
 }
 
-// Forecast simulates a maintenance round with the hosts' current free capacity. For each batch of hosts, it switches their
-// guests over, and asks the planner to move the replicas away. It returns one Exposure for each pair in singles, which lists
-// the guests that have a single replica (see SingleReplicaPairs).
-func Forecast(s ft.Snapshot, singles []string, batches [][]ft.HostID) ([]Exposure, error) {
-	all := make([]Exposure, len(singles))
-	byPair := map[string]*Exposure{}
-	for i, name := range singles {
-		// The pair name is a fallback. The loop below replaces it with the guest's display name (Called).
-		all[i].Guest = name
-		byPair[name] = &all[i]
-	}
-	for _, batch := range batches {
-		// The pairs whose secondaries are in the batch once their primaries have been switched over.
-		var affected []ft.Pair
-		s = WithSetsPinned(s)
-		for i := range s.Pairs {
-			p := &s.Pairs[i]
-			if byPair[p.Name] == nil || p.Primary == nil || len(p.Secondaries) == 0 {
-				continue
-			}
-			byPair[p.Name].Guest = p.Called()
-			if slices.Contains(batch, p.Primary.Host) {
-				former := *p.Primary
-				p.Primary = p.FirstSecondary()
-				p.SetFirstSecondary(former)
-			}
-			if slices.Contains(batch, p.FirstSecondary().Host) {
-				affected = append(affected, *p)
-			}
+// RoundForecast is what a round of maintenance is expected to do.
+type RoundForecast struct {
+	Work      []ft.Work
+	Shortages []Shortage
+	// Exposures has an entry for each guest with a single replica that the round affects, and that gets no temporary one.
+	Exposures []Exposure
+}
+
+// ForecastRound simulates a round with the hosts' current free capacity. It takes the steps of Round.Run for each batch.
+func ForecastRound(s ft.Snapshot, status *ft.Status, round *ft.Maintenance) (result RoundForecast, _ error) {
+	f := &forecast{snapshot: s}
+	f.pinSets(round.Temporary)
+	singles := without(SingleReplicaPairs(status, slices.Concat(round.Batches...)), round.Temporary)
+	result.Exposures = make([]Exposure, len(singles))
+	for _, batch := range round.Batches {
+		f.switchAway(batch, nil, nil)
+		drain, err := planDrain(f.snapshot, batch)
+		if err != nil {
+			return result, err
 		}
-		if len(affected) == 0 {
+		f.execute(drain)
+		result.Shortages = append(result.Shortages, f.shortages(batch)...)
+		for i, pair := range singles {
+			result.Exposures[i].addBatch(ft.PairByName(f.snapshot.Pairs, pair), batch)
+		}
+		if !round.NoFailback {
+			f.failBack(status, batch)
+		}
+		balance, err := planner.Plan(f.snapshot, planner.Options{Even: planner.DefaultEven})
+		if err != nil {
+			return result, err
+		}
+		f.execute(balance)
+	}
+	result.Work = f.work
+	for i, pair := range singles {
+		result.Exposures[i].addTotals(status.Called(pair), result)
+	}
+	return result, nil
+}
+
+// addBatch counts the time for which a guest's only replica is down, if that has stayed on a host of a drained batch. p may be nil.
+func (e *Exposure) addBatch(p *ft.Pair, batch []ft.HostID) {
+	if p != nil && slices.ContainsFunc(batch, p.HasSecondaryOn) {
+		e.UnprotectedDuring = append(e.UnprotectedDuring, p.FirstSecondary().Host)
+		e.ResyncGiB += p.CopyGiB
+	}
+}
+
+// addTotals adds what the work and the shortages of the whole round mean for a guest.
+func (e *Exposure) addTotals(guest string, round RoundForecast) {
+	e.Guest = guest
+	for _, w := range round.Work {
+		if w.Guest == guest && w.Kind == ft.WorkReplica {
+			e.CopyGiB += w.CopyMiB >> 10
+		}
+	}
+	e.Degraded = slices.ContainsFunc(round.Shortages, func(s Shortage) bool { return slices.Contains(s.Degraded, guest) })
+}
+
+// pinSets creates the temporary replicas of some pairs. As in a round, the replicas of a guest that has several then stay in place.
+func (f *forecast) pinSets(temporary []string) {
+	f.snapshot.Pairs = slices.Clone(f.snapshot.Pairs)
+	for i := range f.snapshot.Pairs {
+		p := &f.snapshot.Pairs[i]
+		getsTemporary := slices.Contains(temporary, p.Name)
+		if getsTemporary {
+			f.work = append(f.work, NewReplicas(p, 1)...)
+		}
+		p.Pinned = p.Pinned || p.Replicas > 1 || getsTemporary
+	}
+}
+
+// failBack returns the guests that prefer one of the hosts, as far as they have a route.
+func (f *forecast) failBack(status *ft.Status, hosts []ft.HostID) {
+	for i := range status.Guests {
+		g := &status.Guests[i]
+		if !slices.Contains(hosts, g.PreferredHost) {
 			continue
 		}
-		plan, err := planDrain(s, batch)
-		if err != nil {
-			return nil, err
+		route, err := planner.RouteBack(f.snapshot, g.Pair, g.PreferredHost)
+		if err != nil || route.From == route.To {
+			continue
 		}
-		for _, p := range affected {
-			e := byPair[p.Name]
-			if slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.Pair == p.Name }) {
-				e.CopyGiB += p.CopyGiB
-			} else {
-				e.UnprotectedDuring = append(e.UnprotectedDuring, p.FirstSecondary().Host)
-				e.ResyncGiB += p.CopyGiB
-			}
+		if route.Via != "" {
+			f.switchTo(g.Pair, route.Via)
 		}
-		s = planner.Apply(s, plan)
+		if route.Leaves != "" {
+			f.execute(ft.Plan{Moves: []ft.Move{{Pair: g.Pair, Domain: route.Guest, From: route.Leaves, To: route.To}}})
+		}
+		f.switchTo(g.Pair, route.To)
 	}
-	return all, nil
+}
+
+// switchTo switches a guest over to its replica on a host.
+func (f *forecast) switchTo(pair string, to ft.HostID) {
+	model := newDrainModel(f.snapshot, nil)
+	f.snapshot = model.snapshot
+	p := ft.PairByName(f.snapshot.Pairs, pair)
+	if !p.Mechanism.Has(ft.DiskReplica) || !p.Runs() { // The model covers only the running mirrored guests.
+		f.switchOver(p, to, func(ft.HostID) bool { return false })
+		return
+	}
+	model.move(p, destination{to: to})
+	model.storeUsed()
+	f.addMove(p)
 }
 
 // planDrain returns the plan that the leader would make to drain some hosts.

@@ -35,6 +35,8 @@ type Round struct {
 
 	fallbacks []string       // The hosts that can replace Contact.
 	zone      *time.Location // The operator's time zone, or nil for that of this process.
+	// reclaim is job.reclaim.
+	reclaim func(context.Context, Scope) (blocker *ledger.Task, _ error)
 	// saveExposed stores exposedPairs for the next leader.
 	saveExposed  func(ctx context.Context, pairs []string) error
 	exposedPairs []string // The protected guests whose secondaries have stayed on the hosts of the batch.

@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -49,7 +48,9 @@ func (o overruling) Operate(ctx context.Context, r wire.Operation) (wire.Operati
 	if r.Do == ledger.EntryUndrain { // The leader would empty the hosts while their drain ends.
 		early, _ = o.Backend.Operate(ctx, r) // The request is repeated, because the drain's last step may undo it.
 	}
-	o.service.awaitCancelled(ctx, updates)
+	for _, update := range updates {
+		o.service.awaitEnd(ctx, update.ID)
+	}
 	response, err := o.Backend.Operate(ctx, r)
 	if early.Changed {
 		response = early
@@ -64,57 +65,12 @@ func (o overruling) Operate(ctx context.Context, r wire.Operation) (wire.Operati
 	return response, err
 }
 
-// Restore implements api.Backend.
-func (o overruling) Restore(ctx context.Context, r wire.RestoreRequest) (wire.OperationResponse, error) {
-	if r.Do != wire.RestoreClose || api.IsDryRun(ctx) {
-		return o.Backend.Restore(ctx, r)
-	}
-	if response, err := o.Backend.Restore(api.DryRun(ctx), r); err != nil {
-		return response, err
-	}
-	all, err := o.service.Tasks()
-	var updates []ledger.Task
-	for _, task := range all {
-		switch held := heldGuests(task); {
-		case task.Action != actionRestore || task.Cancel != nil || !slices.Contains(held, r.UUID):
-		case len(held) > 1:
-			updates = append(updates, ledger.Task{ID: task.ID, Released: []string{r.UUID}})
-		default:
-			updates = append(updates, ledger.Task{ID: task.ID, Cancel: new(cancelledBy(r.By, ""))})
-		}
-	}
-	if err = cmp.Or(err, o.service.cancelAll(ctx, updates)); err != nil {
-		return wire.OperationResponse{}, err
-	}
-	return o.Backend.Restore(ctx, r)
-}
-
 func describeCancelled(tasks []ledger.Task, verb string) string {
 	var all []string
 	for _, task := range tasks {
 		all = append(all, fmt.Sprintf("operation %s (%s) %s cancelled", task.ID, task.Text, verb))
 	}
 	return strings.Join(all, "; ")
-}
-
-// cancelAll stores some updates, and waits for the end of the tasks that they cancel.
-func (s *Service) cancelAll(ctx context.Context, updates []ledger.Task) error {
-	if len(updates) == 0 {
-		return nil
-	}
-	if err := s.store(ctx, updates...); err != nil {
-		return err
-	}
-	s.awaitCancelled(ctx, updates)
-	return nil
-}
-
-func (s *Service) awaitCancelled(ctx context.Context, updates []ledger.Task) {
-	for _, update := range updates {
-		if update.Cancel != nil {
-			s.awaitEnd(ctx, update.ID)
-		}
-	}
 }
 
 // undoneBy returns the updates that cancel the tasks whose work a request to cancel, or to end a drain, undoes.

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/phrase"
@@ -66,10 +67,10 @@ func (r *Runner) protect(ctx context.Context, request wire.ProtectRequest, spec 
 	return guest.spec.Pair, err
 }
 
-// AddSecondary asks the leader to give one pair a secondary, or the number of replicas in spec, watches the progress, and
-// reports the result. If spec names a host, the leader must use that host.
+// AddSecondary asks the leader to give a pair the replicas that it is missing, watches the progress, and reports the result. Any
+// operator's move can cost a guest a replica, so the step has the role admin.
 func (r *Runner) AddSecondary(ctx context.Context, spec ft.ReplicaSpec) error {
-	return r.arrangeOne(ctx, &protection{spec: spec})
+	return r.arrangeOne(api.As(ctx, r.By, wire.AccessAdmin), &protection{spec: spec})
 }
 
 // arrangeOne is arrange for one guest. It shows the plan, and reports the result.

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -33,8 +34,10 @@ func (h heldOnly) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire
 }
 
 // lowerRaisedCounts sets each number of replicas that the job has raised to the earlier one, or to what the guest has by now.
-func (j *job) lowerRaisedCounts(ctx context.Context) error {
-	if len(j.saved.ReplicaCounts) == 0 {
+// The numbers stay after Ctrl-C, and if a newer request has replaced the job.
+func (j *job) lowerRaisedCounts(ctx context.Context, cancel ledger.TaskCancel) error {
+	isWithdrawn := cancel.Cause == ft.CauseCancelled && cancel.Text != interruptedText
+	if len(j.saved.ReplicaCounts) == 0 || !isWithdrawn {
 		return nil
 	}
 	if err := j.refresh(ctx); err != nil {

@@ -46,8 +46,6 @@ type Restoration struct {
 	Lost *ft.LostGuest `json:"lost,omitzero"`
 	// RepeatCommand is the command that continues the restore.
 	RepeatCommand string `json:"repeat_command,omitzero"`
-	// AcceptsLoss is true if the operator accepts a rollback that cannot be undone.
-	AcceptsLoss bool `json:"accepts_loss,omitzero"`
 	// beforeFinish is called before the host is asked to replace the guest's state. beforeClose is called before it
 	// is asked to forget the completed restore.
 	beforeFinish, beforeClose func(context.Context) error
@@ -106,7 +104,7 @@ func (r *Runner) CloseRestore(ctx context.Context, progress ft.RestoreProgress) 
 	return err
 }
 
-// transfer runs both steps of a restore. If the guest's current state cannot be saved, it needs AcceptsLoss. It finds that out before
+// transfer runs both steps of a restore. If the guest's current state cannot be saved, it needs Request.NoUndo. It finds that out before
 // the guest is stopped if possible.
 func (r *Runner) transfer(ctx context.Context, job Restoration) (progress ft.RestoreProgress, err error) {
 	if job.Request.Host, err = r.HostFor(ctx, job); err != nil {
@@ -124,13 +122,9 @@ func (r *Runner) transfer(ctx context.Context, job Restoration) (progress ft.Res
 	// then gives the reason.
 	for err == nil && progress.Stage == ft.RestoreReady {
 		if progress.NoUndo != "" && !job.Request.NoUndo {
-			loss := DescribeNoUndo(job.Request.Guest, progress.NoUndo)
-			if !job.AcceptsLoss {
-				return progress, &lossError{LossNotAccepted(loss)}
-			}
-			r.Report.Warn("%s", loss)
-			job.Request.NoUndo = true
-		} else if progress.Halted {
+			return progress, LossNotAccepted(DescribeNoUndo(job.Request.Guest, progress.NoUndo))
+		}
+		if progress.Halted {
 			break
 		}
 		if err = job.beforeFinish(ctx); err == nil {

@@ -2,6 +2,9 @@ package operation
 
 import "fmt"
 
+// Quiet returns a Reporter that shows nothing and confirms everything.
+func Quiet() Reporter { return discard{} }
+
 // Unattended returns a Reporter for operations that no operator watches. It confirms everything, and passes each remark and each
 // warning to say.
 func Unattended(say func(line string)) Reporter { return unattended{say: say} }

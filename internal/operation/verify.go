@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 )
@@ -88,7 +89,10 @@ func (g *Verify) run(ctx context.Context, j *job) error {
 	return nil
 }
 
-func (g *Verify) stop(ctx context.Context, j *job, _ bool) error {
+func (g *Verify) stop(ctx context.Context, j *job, cancel ledger.TaskCancel) error {
+	if !cancel.StopsWork {
+		return nil
+	}
 	if err := j.refresh(ctx); err != nil {
 		return err
 	}

@@ -80,7 +80,6 @@ func (s *Service) RestoreGuest(ctx context.Context, r published.GuestChange[publ
 				Guest: p.guest.Name, UUID: p.guest.UUID, Host: p.guest.Host, Source: source, NoUndo: r.Body.NoUndo, Overcommit: r.Body.Overcommit,
 				ShutdownS: *cmp.Or(r.Body.ShutdownS, new(int64(defaultShutdownWait/time.Second))),
 			},
-			AcceptsLoss:   r.Body.NoUndo,
 			RepeatCommand: fmt.Sprintf("ftctl restore %s --in-place --at %d%s", name, source.Point, operation.ArchiveFlag(p.status, source)),
 		}
 		goal.Restorations = []operation.Restoration{rollback}

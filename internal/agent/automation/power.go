@@ -50,7 +50,6 @@ func (s *Service) FailOverGuest(ctx context.Context, r published.GuestChange[pub
 		return published.Task{}, refused("the request does not name the guest's lost host", "")
 	}
 	describe := func(scope operation.Scope, _ *preview) *operation.Failover {
-		scope.Named = false // The guest's host is lost, and cannot be asked for the name.
 		return &operation.Failover{Scope: scope, From: []ft.HostID{ft.HostID(r.Body.From)}, Force: r.Body.Force, Outdated: r.Body.Outdated}
 	}
 	return submitFor(ctx, s, r, describe, func(goal *operation.Failover, p *preview) error {

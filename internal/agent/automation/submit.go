@@ -10,7 +10,6 @@ import (
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
-	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
 
@@ -22,12 +21,10 @@ type preview struct {
 	guest  ft.GuestStatus
 	pair   *ft.PairStatus // pair is nil for a guest that is in no pair.
 	notes  []string
-	// role is the role with which the operation makes its steps.
-	role wire.Access
 }
 
 func (s *Service) newPreview(ctx context.Context, status ft.Status) *preview {
-	p := &preview{status: status, role: api.Role(ctx)}
+	p := &preview{status: status}
 	note := func(line string) { p.notes = append(p.notes, line) }
 	p.Runner = &operation.Runner{Cluster: s.Cluster, Report: operation.Unattended(note), By: api.Author(ctx)}
 	return p
@@ -70,7 +67,7 @@ func submit[G operation.Goal](ctx context.Context, s *Service, p *preview, optio
 			return published.Task{}, faultOf(err)
 		}
 	}
-	request := operation.Request{Goal: goal, AuditInfo: ft.AuditInfo{By: p.By, Reason: options.Reason}, Role: p.role, Body: string(encoded), Notes: p.notes}
+	request := operation.Request{Goal: goal, AuditInfo: ft.AuditInfo{By: p.By, Reason: options.Reason}, Body: string(encoded), Notes: p.notes}
 	task, changes, err := s.Operations.Admit(withOptions(ctx, options), request)
 	if err != nil {
 		return published.Task{}, faultOf(err)

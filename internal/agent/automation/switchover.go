@@ -3,7 +3,6 @@ package automation
 import (
 	"context"
 
-	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
@@ -26,13 +25,6 @@ func (s *Service) SwitchOverGuest(ctx context.Context, r published.GuestChange[p
 		if err != nil || route.From == route.To {
 			return err
 		}
-		// Such a guest is unprotected during its move, which ftctl also allows only to an admin.
-		if p.pair.Protection != nil && p.pair.Protection.Shared {
-			if err := api.RequireRole(ctx, wire.AccessAdmin, "to move a guest on shared storage"); err != nil {
-				return err
-			}
-		}
-		p.role = wire.AccessAdmin // A COLO pair needs a new secondary afterwards.
 		p.NoteKeptCopies(p.status, route.Pair, route.To)
 		p.WarnIfRoutesDegrade(ctx, route)
 		p.WarnIfAddressesStay(p.status, route)

@@ -80,9 +80,12 @@ func (p *Page) StoppedGuests(stopped summary.Stopped) {
 }
 
 // NoVoterToSpare warns that, while the given hosts are down for maintenance, a failover needs all remaining voters.
-func (p *Page) NoVoterToSpare(hosts []ft.HostID) {
+// clusterSize is the number of hosts that could be voters.
+func (p *Page) NoVoterToSpare(hosts []ft.HostID, clusterSize int) {
 	p.Parf(4, "%s during the work on %s: a guest on another voter would not fail over.", p.paint(styleWarn, "NO VOTER TO SPARE"), phrase.SomeHosts(hosts))
-	p.Parf(4, "    To avoid this, use five voters (ftctl voters add) and work on one host at a time.")
+	if clusterSize >= 5 {
+		p.Parf(4, "    To avoid this, use five voters (ftctl voters add) and work on one host at a time.")
+	}
 }
 
 // Maintenance prints the progress of a maintenance round.

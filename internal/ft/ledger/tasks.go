@@ -29,7 +29,9 @@ type Task struct {
 	Notes   []string `json:"notes,omitempty"`
 	Done    []string `json:"done,omitempty"` // the results of the latest steps
 	// Released has the claimed guests that the task no longer changes. An update adds to the list.
-	Released []string    `json:"released,omitempty"`
+	Released []string `json:"released,omitempty"`
+	// Reclaims is set in an update whose Claims replace the earlier ones.
+	Reclaims bool        `json:"reclaims,omitempty"`
 	Cancel   *TaskCancel `json:"cancel,omitempty"` // Cancel is set once the task is to end early.
 	ft.AuditInfo
 	Term  ft.Term   `json:"term,omitempty"`  // Term is the term in which the task was accepted. The ledger sets it.
@@ -94,6 +96,9 @@ func (t Task) updatedBy(update Task) Task {
 	t.State = cmp.Or(update.State, t.State)
 	t.Cancel = cmp.Or(update.Cancel, t.Cancel)
 	t.Released = slices.Concat(t.Released, update.Released)
+	if update.Reclaims {
+		t.Claims = update.Claims
+	}
 	if len(update.Done) > 0 {
 		t.Done = update.Done
 	}

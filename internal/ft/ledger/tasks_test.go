@@ -81,3 +81,16 @@ func TestUpdatesOfATaskDoNotOverwriteEachOther(t *testing.T) {
 		t.Errorf("the ended task is %+v, with the event %+v", got, ended)
 	}
 }
+
+func TestOnlyAnUpdateThatReclaimsChangesTheClaims(t *testing.T) {
+	first, second := Claims{Guests: []string{"a"}}, Claims{Hosts: []ft.HostID{"host-b"}}
+	all, _ := WithTask(nil, Task{ID: "t", Claims: first}, 1)
+	for _, step := range []struct {
+		update Task
+		want   Claims
+	}{{Task{ID: "t", State: "s"}, first}, {Task{ID: "t", Claims: second, Reclaims: true}, second}, {Task{ID: "t", Reclaims: true}, Claims{}}} {
+		if all, _ = WithTask(all, step.update, 1); !reflect.DeepEqual(all[0].Claims, step.want) {
+			t.Errorf("after %+v: got %+v, want %+v", step.update, all[0].Claims, step.want)
+		}
+	}
+}

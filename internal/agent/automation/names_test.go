@@ -1,0 +1,57 @@
+package automation
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/operation"
+)
+
+func (f *fakeLeader) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	return f.FailoverStatus(ctx, r.Pair)
+}
+
+func hostB(state ft.HostState, problem string) []ft.HostStatus {
+	return []ft.HostStatus{{Host: ft.Host{Name: "host-b", State: state}, Detail: problem}}
+}
+
+func failoverOfWeb() operation.Goal {
+	return &operation.Failover{Scope: scopeOfWeb.ByName(), From: []ft.HostID{"host-b"}}
+}
+
+func TestARequestIsRefusedIfTheHostHasAnotherNameForItsGuest(t *testing.T) {
+	copyOfWeb := operation.Scope{Guests: []operation.Guest{{UUID: "u-2", Name: "ftagent-restored-x"}}}
+	for _, goal := range []operation.Goal{
+		failoverOfWeb(),
+		operation.DiscardOf(ft.StaleCopy{Name: "web", UUID: "u-1", Host: "host-b"}),
+		&operation.Restore{Scope: copyOfWeb, Original: scopeOfWeb.Guests[0], Restorations: make([]operation.Restoration, 1)},
+	} {
+		withFakeLeader(t, func(ctx context.Context, t *testing.T, f *fakeLeader, s *Service) {
+			f.status.Hosts = hostB(ft.StateAlive, "")
+			s.Operations.ReadGuest = func(context.Context, ft.HostID, string) (ft.Guest, error) { return ft.Guest{Name: "shop"}, nil }
+			if _, _, err := s.Operations.Admit(api.DryRun(ctx), operation.Request{Goal: goal}); ft.CauseOf(err) != ft.CauseChanged {
+				t.Errorf("%v: got %v, want a refusal because web was renamed", goal, err)
+			}
+		})
+	}
+}
+
+func TestAFailoverDoesNotWaitForAHostThatCannotAnswer(t *testing.T) {
+	for _, hosts := range [][]ft.HostStatus{hostB(ft.StateDead, ""), hostB(ft.StateSuspect, ""), hostB(ft.StateAlive, "libvirt does not answer")} {
+		withFakeLeader(t, func(ctx context.Context, t *testing.T, f *fakeLeader, s *Service) {
+			f.status.Hosts = hosts
+			s.Operations.ReadGuest = func(ctx context.Context, _ ft.HostID, _ string) (ft.Guest, error) {
+				<-ctx.Done()
+				return ft.Guest{}, ctx.Err()
+			}
+			began := time.Now()
+			if _, _, err := s.Operations.Admit(api.DryRun(ctx), operation.Request{Goal: failoverOfWeb()}); err != nil || time.Since(began) > 0 {
+				t.Errorf("%+v: got %v after %v, want the failover accepted at once", hosts[0], err, time.Since(began))
+			}
+		})
+	}
+}

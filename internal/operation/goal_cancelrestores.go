@@ -1,0 +1,47 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
+)
+
+// CancelRestores is the goal of making hosts forget unfinished restores, and delete the data that they have fetched. It replaces the
+// operations that work on these restores.
+type CancelRestores struct {
+	Scope
+	Restores []ft.RestoreProgress `json:"restores"` // the restores as they were shown
+}
+
+// CancelOf returns the goal of cancelling some restores.
+func CancelOf(restores []ft.RestoreProgress) *CancelRestores {
+	goal := &CancelRestores{Restores: restores}
+	for _, open := range restores {
+		goal.Guests = append(goal.Guests, Guest{UUID: open.UUID, Name: open.Guest})
+	}
+	return goal
+}
+
+func (g *CancelRestores) String() string { return "cancel the restore of " + g.Names() }
+
+func (g *CancelRestores) action() string { return actionEndRestore }
+
+// check leaves the refusal for one of several restores to the run, which first cancels those before it.
+func (g *CancelRestores) check(ctx context.Context, j *job) (changes bool, err error) {
+	if len(g.Restores) == 1 {
+		err = j.CloseRestore(api.DryRun(ctx), g.Restores[0])
+	}
+	return true, err
+}
+
+func (g *CancelRestores) run(ctx context.Context, j *job) error {
+	for _, open := range g.Restores {
+		if err := j.CloseRestore(ctx, open); err != nil {
+			return err
+		}
+		j.sayDone(ctx, fmt.Sprintf("The restore of %s on %s was cancelled.", open.Guest, open.Host))
+	}
+	return nil
+}

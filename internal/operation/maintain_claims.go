@@ -1,0 +1,57 @@
+package operation
+
+import (
+	"context"
+	"slices"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+)
+
+// A round may take days, so it claims only what its current batch needs, and nothing while it is paused or waits for its hours.
+
+// claimBatch claims the hosts of the current batch and their guests. It waits until no conflicting operation has any of them.
+func (m *Round) claimBatch(ctx context.Context) error {
+	for logged := ""; ; {
+		var blocker *ledger.Task
+		err := m.retryUntilLeader(ctx, func() error {
+			s, err := m.status(ctx)
+			if err == nil {
+				blocker, err = m.reclaim(ctx, scopeOfBatch(s, m.State))
+			}
+			return err
+		})
+		if blocker == nil || err != nil {
+			return err
+		}
+		if blocker.Cancel == nil && blocker.ID != logged {
+			logged = blocker.ID
+			m.log("waiting for operation %s (%s)", blocker.ID, blocker.Text)
+		}
+		if err := clock.Sleep(ctx, pollSlow); err != nil {
+			return err
+		}
+	}
+}
+
+// release gives up all claims of the round.
+func (m *Round) release(ctx context.Context) error {
+	return m.retryUntilLeader(ctx, func() error {
+		_, err := m.reclaim(ctx, Scope{})
+		return err
+	})
+}
+
+// scopeOfBatch returns the hosts of a round's current batch, and the guests that run there, have a replica there, or return there.
+func scopeOfBatch(s *ft.Status, round *ft.Maintenance) Scope {
+	batch, pairs := round.Batch(), s.PairsByName()
+	isUnaffected := func(g ft.GuestStatus) bool {
+		isThere := slices.Contains(batch, g.Host) || usesHosts(pairs[g.Pair], batch)
+		returns := !round.NoFailback && slices.Contains(batch, g.PreferredHost)
+		return !isThere && !returns
+	}
+	scope := ScopeOfGuests(slices.DeleteFunc(slices.Clone(s.Guests), isUnaffected)...)
+	scope.Hosts = batch
+	return scope
+}
