@@ -349,7 +349,7 @@ func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) (awaited int, e
 	if err != nil {
 		return 0, err
 	}
-	p, err := m.planFor(ctx, h)
+	p, err := m.planFor(ctx, h, t.Address)
 	if err != nil {
 		return 0, err
 	}

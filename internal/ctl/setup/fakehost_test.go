@@ -18,16 +18,16 @@ import (
 // fakeHost stands in for systemctl, virsh, virt-admin and the firewall's programs. Like systemd, it refuses to start a socket of a
 // running service, and starts a service when a client uses its socket.
 type fakeHost struct {
-	t                      *testing.T
-	root                   string
-	guestDaemon            string
-	installed              []string
-	active, enabled        map[string]bool
-	resources              map[string]string // The state of "pool-NAME" or "net-NAME": inactive, active or autostart.
-	job, firewalld         string
-	refusesTLS, refusesNAT bool
-	liveWorkers            string
-	stopped                []string
+	t                               *testing.T
+	root                            string
+	guestDaemon                     string
+	installed                       []string
+	active, enabled                 map[string]bool
+	resources                       map[string]string // The state of "pool-NAME" or "net-NAME": inactive, active or autostart.
+	job, firewalld, routes, secrets string
+	refusesTLS, refusesNAT          bool
+	liveWorkers                     string
+	stopped                         []string
 }
 
 const guestsScript = "initconfdir=\"%s\"\nON_BOOT=\"%s\"\nON_SHUTDOWN=\"%s\"\nPARALLEL_SHUTDOWN=0\ntest -f \"$initconfdir\"/libvirt-guests &&\n    . \"$initconfdir\"/libvirt-guests\n"
@@ -101,6 +101,8 @@ func (h *fakeHost) run(_ context.Context, name string, args ...string) (string, 
 	case strings.HasPrefix(line, fmt.Sprintf("virt-admin --connect %s:///system server-threadpool-set %[1]s --max-workers ", h.guestDaemon)):
 		h.liveWorkers = args[5]
 		return "", nil
+	case line == "ip -4 route show":
+		return "default via 10.0.0.1 dev eth0\n128.0.0.0/1 dev tun0\n" + h.routes, nil
 	case line == "firewall-cmd --list-services" && h.firewalld != "":
 		return h.firewalld, nil
 	case line == "firewall-cmd --list-services", line == "ufw status":
@@ -172,6 +174,8 @@ func (h *fakeHost) virsh(command string, args []string) (string, error) {
 	switch {
 	case command == "list":
 		return "my web\n\n", nil
+	case command == "secret-list":
+		return h.secrets, nil
 	case command == "domjobinfo" && args[1] == "my web":
 		return "Job type:         " + h.job + "        \n", nil
 	case verb == "list":

@@ -35,6 +35,8 @@ type preparation struct {
 	steps []step
 	// advice lists what the operator has to do, because ftctl must not.
 	advice []string
+	// peers are the addresses of other hosts of the cluster, as ADDRESS:PORT.
+	peers []string
 	// creds are the host's credentials. A new host has them only after the operator has confirmed the steps.
 	creds credentials
 }
@@ -49,7 +51,7 @@ func (m *Machine) Prepare(ctx context.Context) error {
 	if !c.TLS.On() {
 		return exit.New(exit.Refused, "this host is not in a cluster", "ftctl cluster init and ftctl join also prepare libvirt")
 	}
-	p := m.newPreparation()
+	p := m.newPreparation(c.Cluster.Join)
 	if p.creds.Credentials, err = d.store(c).Credentials(); err != nil {
 		return err
 	}
@@ -75,14 +77,14 @@ func (m *Machine) Prepare(ctx context.Context) error {
 	return nil
 }
 
-func (m *Machine) newPreparation() *preparation {
-	return &preparation{Machine: m, kind: detectDaemon(os.DirFS(m.root()))}
+func (m *Machine) newPreparation(peers []string) *preparation {
+	return &preparation{Machine: m, peers: peers, kind: detectDaemon(os.DirFS(m.root()))}
 }
 
 // planFor returns the preparation of a host that creates or joins a cluster, once the operator has confirmed it. If nobody can
 // confirm it, the preparation only writes the keys that --libvirt has asked for.
-func (m *Machine) planFor(ctx context.Context, h Host) (*preparation, error) {
-	p := m.newPreparation()
+func (m *Machine) planFor(ctx context.Context, h Host, peers ...string) (*preparation, error) {
+	p := m.newPreparation(peers)
 	if h.Libvirt {
 		if err := m.checkLibvirtFiles(); err != nil {
 			return nil, err
@@ -127,13 +129,13 @@ func (p *preparation) inspect(ctx context.Context, planKeys func() keyState) err
 		func(ctx context.Context) error { return p.planTLSSocket(ctx, keys) },
 		p.planWorkers,
 		p.planGuestsService,
+		p.planDefaultNetwork,
 	} {
 		if err := plan(ctx); err != nil {
 			return fmt.Errorf("libvirt's setup could not be inspected: %w", err)
 		}
 	}
 	p.planDefault(ctx, defaultPool)
-	p.planDefault(ctx, defaultNetwork)
 	p.adviseOnFirewall(ctx)
 	return ctx.Err()
 }

@@ -155,8 +155,9 @@ func TestAFailedPreparationIsCompletedLater(t *testing.T) {
 		isOptional bool
 	}{
 		{name: "a migration", want: "would abort a job of my web", fault: func(h *fakeHost) { h.job = "Unbounded" }},
+		{name: "an ephemeral secret", want: "would lose the secrets", fault: func(h *fakeHost) { h.secrets = " 5c1e  volume /a\n" }},
 		{name: "libvirtd fails with TLS", want: "Cannot read certificate", fault: func(h *fakeHost) { h.refusesTLS = true }},
-		{name: "the subnet is in use", want: "already in use", fault: func(h *fakeHost) { h.refusesNAT = true }, isOptional: true},
+		{name: "the network does not start", want: "already in use", fault: func(h *fakeHost) { h.refusesNAT = true }, isOptional: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h := debian(t)
@@ -172,12 +173,39 @@ func TestAFailedPreparationIsCompletedLater(t *testing.T) {
 			if h.job != "None" && len(h.stopped) > 0 {
 				t.Errorf("%v were stopped during a job", h.stopped)
 			}
-			h.job, h.refusesTLS, h.refusesNAT = "None", false, false
+			h.job, h.secrets, h.refusesTLS, h.refusesNAT = "None", "", false, false
 			if err := on(h).Prepare(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			wantPrepared(t, h, "libvirtd")
 		})
+	}
+}
+
+func TestTheDefaultNetworkHidesNoAddress(t *testing.T) {
+	for _, tt := range []struct {
+		routes, peer string
+		want         bool
+	}{
+		{routes: "192.168.1.0/24 dev eth0 src 192.168.1.5", peer: "192.168.1.6:7948", want: true},
+		{routes: "192.168.0.0/16 dev eth0 src 192.168.1.5", peer: "[fd00::1]:7948"},
+		{routes: "192.168.122.9 via 10.0.0.2 dev eth0"},
+		{peer: "192.168.122.9:7948"},
+	} {
+		h := debian(t)
+		h.routes = tt.routes
+		s := on(h)
+		if _, err := s.planFor(t.Context(), hostA, tt.peer); err != nil || strings.Contains(s.out.String(), "start the network") != tt.want {
+			t.Errorf("%+v: %v\n%s", tt, err, &s.out)
+		}
+	}
+}
+
+func TestLibvirtGuestsStaysOffIfLibvirtShutsTheGuestsDown(t *testing.T) {
+	h := rhel(t)
+	h.write("etc/libvirt/qemu.conf", "auto_shutdown_try_shutdown = \"all\"\n")
+	if err := on(h).Init(t.Context(), hostA, nil); err != nil || h.enabled["libvirt-guests.service"] {
+		t.Errorf("%v, with these units enabled: %v", err, h.enabled)
 	}
 }
 

@@ -3,8 +3,10 @@ package setup
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"os"
 	"slices"
+	"strings"
 )
 
 // These steps of a preparation give a host the storage pool and the network that virt-install uses by default.
@@ -27,13 +29,36 @@ var (
 		noun: "storage pool", prefix: "pool-", detail: "for guests' disks and replicas",
 		definition: `<pool type="dir"><name>default</name><target><path>/var/lib/libvirt/images</path></target></pool>`,
 	}
-	// Guests on a bridge need no network, and libvirt refuses this one on a host that is itself in its subnet.
+	// The network is optional, because guests on a bridge do not need it.
 	defaultNetwork = defaultResource{
-		noun: "network", prefix: "net-", detail: "for which libvirt adds its NAT rules", isOptional: true,
+		noun: "network", prefix: "net-", detail: "for which libvirt turns on IP forwarding and adds NAT rules", isOptional: true,
 		definition: `<network><name>default</name><forward mode="nat"/><ip address="192.168.122.1" prefix="24">` +
 			`<dhcp><range start="192.168.122.2" end="192.168.122.254"/></dhcp></ip></network>`,
 	}
 )
+
+// defaultSubnet is the subnet of defaultNetwork.
+var defaultSubnet = netip.MustParsePrefix("192.168.122.0/24")
+
+// planDefaultNetwork plans the default network, unless the host has a route into its subnet, or a peer there. The network would
+// cut the host off from those addresses, and libvirt refuses only a route to exactly the same subnet.
+func (p *preparation) planDefaultNetwork(ctx context.Context) error {
+	routes, err := p.Run(ctx, "ip", "-4", "route", "show")
+	if err != nil {
+		return err
+	}
+	for _, word := range slices.Concat(strings.Fields(routes), p.peers) {
+		word, _, _ = strings.Cut(word, ":") // A peer's address has a port.
+		if !strings.Contains(word, "/") {
+			word += "/32"
+		}
+		if prefix, err := netip.ParsePrefix(word); err == nil && prefix.Bits() > 1 && prefix.Overlaps(defaultSubnet) { // VPNs split the default route in two.
+			return nil
+		}
+	}
+	p.planDefault(ctx, defaultNetwork)
+	return nil
+}
 
 // planDefault starts the default resource on a host that has no other one of its kind.
 func (p *preparation) planDefault(ctx context.Context, r defaultResource) {

@@ -53,6 +53,10 @@ func (p *preparation) planWorkers(context.Context) error {
 	return nil
 }
 
+// autoShutdown matches a setting in qemu.conf with which libvirt itself shuts the guests down. libvirt does not allow
+// libvirt-guests to be enabled as well.
+var autoShutdown = regexp.MustCompile(`(?m)^\s*auto_shutdown_(try_save|try_shutdown|poweroff)\s*=\s*["'](all|persistent|transient)`)
+
 // planGuestsService makes libvirt-guests shut the guests down one by one, and start none of them at boot. The service reads its
 // settings each time it acts. It must never be restarted, because stopping it shuts down all guests.
 func (p *preparation) planGuestsService(ctx context.Context) error {
@@ -71,7 +75,8 @@ func (p *preparation) planGuestsService(ctx context.Context) error {
 		p.add(func(context.Context) error { return p.setLines(file, lines...) },
 			"set %s in %s, so that guests shut down with the host, and only those with autostart boot with it", strings.Join(lines, " "), file)
 	}
-	if !service.isOn() {
+	qemuSettings, _ := os.ReadFile(filepath.Join(p.root(), "etc/libvirt/qemu.conf")) // Without the file, the feature is off.
+	if !service.isOn() && !autoShutdown.Match(qemuSettings) {
 		p.add(func(ctx context.Context) error { return p.systemctl(ctx, "enable", "--now", libvirtguests.Unit) },
 			"enable %s, which shuts the guests down before the host", libvirtguests.Unit)
 	}

@@ -120,7 +120,7 @@ func (p *preparation) planTLSSocket(ctx context.Context, keys keyState) error {
 // running service. The sockets are stopped first, because a client would otherwise start the service again too early.
 // If the daemon does not start with the TLS socket, it is started without.
 func (p *preparation) restartWithTLS(ctx context.Context) error {
-	if err := p.checkNoJobs(ctx); err != nil {
+	if err := p.checkRestartIsHarmless(ctx); err != nil {
 		return err
 	}
 	daemon, tlsSocket := p.kind.tlsDaemon(), p.kind.tlsSocket()
@@ -152,9 +152,9 @@ func (p *preparation) restartWithTLS(ctx context.Context) error {
 // noJob matches the output of virsh domjobinfo for a guest without a job.
 var noJob = regexp.MustCompile(`^Job type:\s+None$`)
 
-// checkNoJobs returns an error if a guest is being migrated, saved, dumped or backed up, because a restart of libvirt may abort
-// that job.
-func (p *preparation) checkNoJobs(ctx context.Context) error {
+// checkRestartIsHarmless returns an error if a restart of the daemon could abort a guest's migration, save, dump or backup, or if it
+// would lose an ephemeral secret, without which a guest could not start again.
+func (p *preparation) checkRestartIsHarmless(ctx context.Context) error {
 	service, err := p.unit(ctx, p.kind.guestDaemon()+".service")
 	if err != nil || !service.isActive {
 		return err
@@ -172,7 +172,14 @@ func (p *preparation) checkNoJobs(ctx context.Context) error {
 			return fmt.Errorf("a restart of libvirt would abort a job of %s; wait until virsh domjobinfo %s shows none", guest, text.Shell(guest))
 		}
 	}
-	return nil
+	if p.kind == modular { // virtsecretd has the secrets, and is not restarted.
+		return nil
+	}
+	secrets, err := p.virsh(ctx, "secret-list", "--ephemeral")
+	if err == nil && len(secrets) > 0 {
+		return errors.New("a restart of libvirtd would lose the secrets that virsh secret-list --ephemeral shows; undefine them, and define them again afterwards")
+	}
+	return err
 }
 
 // adviseOnFirewall names the command that opens the ports, if a firewall is active and does not allow ftagent's services.
