@@ -25,8 +25,10 @@ import (
 const (
 	// maxBytesAtStart is the largest difference between a guest's disks and a replica that is sent before the guest runs.
 	maxBytesAtStart = 512 << 20
-	// keepWithin limits the whole attempt to the time for which a running guest waits for a replica.
-	keepWithin = time.Duration(ft.DefaultTolerance)
+	// answerAtStartWithin limits each wait for another host to the time for which a running guest waits for a replica.
+	answerAtStartWithin = time.Duration(ft.DefaultTolerance)
+	// keepWithin limits the whole attempt. It is longer, because a guest must not lose a healthy replica when its hosts are busy.
+	keepWithin = 2 * answerAtStartWithin
 )
 
 // keeping is the state of the attempt to keep the replicas of a guest that has just been started.
@@ -50,7 +52,6 @@ func (d *Driver) KeepReplicas(ctx context.Context, uuid string, pause func(conte
 	state := &memoryOf(d.Workers, uuid).keeping
 	state.Set(keeping{active: true})
 	defer func() { state.Set(keeping{endedAt: clock.Now(ctx)}) }()
-	deadline := clock.Now(ctx).Add(keepWithin)
 	ctx, cancel := clock.WithTimeout(ctx, keepWithin)
 	defer cancel()
 	if err := protect.UnlessBlocked(ctx, d.Hypervisor, uuid, func(q protect.QEMU) error { return checkHasNotWritten(ctx, q) }); err != nil {
@@ -72,7 +73,7 @@ func (d *Driver) KeepReplicas(ctx context.Context, uuid string, pause func(conte
 			return err
 		}
 		defer job.Session.Close()
-		return job.keepReplicasAtStart(ctx, deadline)
+		return job.keepReplicasAtStart(ctx)
 	})
 }
 
@@ -97,8 +98,8 @@ func checkHasNotRun(ctx context.Context, q protect.QEMU) error {
 	return checkHasNotWritten(ctx, q)
 }
 
-// keepReplicasAtStart implements KeepReplicas. The caller has exclusive access to the guest, and ctx ends at the deadline.
-func (j *Job) keepReplicasAtStart(ctx context.Context, deadline time.Time) error {
+// keepReplicasAtStart implements KeepReplicas. The caller has exclusive access to the guest.
+func (j *Job) keepReplicasAtStart(ctx context.Context) error {
 	uuid := j.Order.GuestUUID()
 	q := j.primary.QEMU
 	if len(j.detached)+len(j.newDisks()) > 0 {
@@ -114,7 +115,7 @@ func (j *Job) keepReplicasAtStart(ctx context.Context, deadline time.Time) error
 	j.driver.recordShutdowns(ctx)
 	j.driver.useRecord(ctx, q, uuid)
 	j.driver.takeLog(ctx, q, uuid)
-	kept, err := j.rejoinedReplicas(ctx, deadline)
+	kept, err := j.rejoinedReplicas(ctx)
 	if err == nil {
 		err = j.outdateAllExcept(ctx, kept)
 	}
@@ -125,8 +126,8 @@ func (j *Job) keepReplicasAtStart(ctx context.Context, deadline time.Time) error
 }
 
 // rejoinedReplicas returns the replicas that can be kept, and that their hosts have prepared in time.
-func (j *Job) rejoinedReplicas(ctx context.Context, deadline time.Time) ([]keptReplica, error) {
-	kept, err := j.answeringReplicas(ctx, deadline)
+func (j *Job) rejoinedReplicas(ctx context.Context) ([]keptReplica, error) {
+	kept, err := j.answeringReplicas(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -134,13 +135,15 @@ func (j *Job) rejoinedReplicas(ctx context.Context, deadline time.Time) ([]keptR
 	if kept, err = j.nearlyEqual(ctx, kept); err != nil {
 		return nil, err
 	}
-	return j.askToRejoin(ctx, deadline, kept)
+	return j.askToRejoin(ctx, kept)
 }
 
 // answeringReplicas returns the replicas that are current according to the metadata, the cluster state and their own hosts.
-func (j *Job) answeringReplicas(ctx context.Context, deadline time.Time) ([]keptReplica, error) {
+func (j *Job) answeringReplicas(ctx context.Context) ([]keptReplica, error) {
 	uuid := j.Order.GuestUUID()
-	answer, err := j.driver.readLedger(ctx, uuid, j.Metadata)
+	ledgerCtx, cancel := clock.WithTimeout(ctx, answerAtStartWithin)
+	defer cancel()
+	answer, err := j.driver.readLedger(ledgerCtx, uuid, j.Metadata)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", lease.ErrLeaderSilent, err)
 	}
@@ -152,7 +155,7 @@ func (j *Job) answeringReplicas(ctx context.Context, deadline time.Time) ([]kept
 	for _, r := range j.currentReplicas() {
 		all = append(all, keptReplica{Replica: r})
 	}
-	return sift(ctx, deadline, all, func(ctx context.Context, r *keptReplica) error {
+	return sift(ctx, all, func(ctx context.Context, r *keptReplica) error {
 		if answer.Record.Outdated(r.Generation) {
 			return errors.New("it is outdated")
 		}
@@ -210,7 +213,7 @@ func (j *Job) nearlyEqual(ctx context.Context, all []keptReplica) (kept []keptRe
 
 // askToRejoin sends the guest's definition to the hosts of some replicas, and has them check and export their images. It returns
 // the replicas whose images are confirmed to be untouched, with the addresses where they listen.
-func (j *Job) askToRejoin(ctx context.Context, deadline time.Time, all []keptReplica) ([]keptReplica, error) {
+func (j *Job) askToRejoin(ctx context.Context, all []keptReplica) ([]keptReplica, error) {
 	digests := j.currentDigests(ctx)
 	requests := map[int]wire.CreateSecondary{}
 	for _, r := range all {
@@ -226,7 +229,7 @@ func (j *Job) askToRejoin(ctx context.Context, deadline time.Time, all []keptRep
 		req.Log = j.adoptedLogFor(r.Host, r.Generation)
 		requests[r.Generation] = req
 	}
-	kept, err := sift(ctx, deadline, all, func(ctx context.Context, r *keptReplica) error {
+	kept, err := sift(ctx, all, func(ctx context.Context, r *keptReplica) error {
 		endpoint, err := j.Peers.BuildSecondary(ctx, r.Host, requests[r.Generation])
 		if err == nil && endpoint.Since != r.Generation {
 			return errors.New("its host has not confirmed that its images are unchanged")
@@ -241,26 +244,14 @@ func (j *Job) askToRejoin(ctx context.Context, deadline time.Time, all []keptRep
 	return kept, err
 }
 
-// sift calls check for all replicas in parallel, and returns those for which it succeeds. It fails if there are none. After the first
-// success, the other replicas get half of the time until the deadline, so that a slow one cannot cost the guest all of them.
-func sift(ctx context.Context, deadline time.Time, all []keptReplica, check func(context.Context, *keptReplica) error) (kept []keptReplica, why error) {
-	ctx, giveUp := clock.WithCancel(ctx)
-	defer giveUp()
-	var succeeded clock.Signal
-	stop := clock.Go(ctx, func(ctx context.Context) {
-		if succeeded.Wait(ctx, keepWithin) && clock.Sleep(ctx, deadline.Sub(clock.Now(ctx))/2) == nil {
-			giveUp()
-		}
-	})
-	defer stop()
+// sift calls check for all replicas in parallel, and returns those for which it succeeds in time. It fails if there are none.
+func sift(ctx context.Context, all []keptReplica, check func(context.Context, *keptReplica) error) (kept []keptReplica, why error) {
+	ctx, cancel := clock.WithTimeout(ctx, answerAtStartWithin)
+	defer cancel()
 	errs := make([]error, len(all))
 	work := make([]func(context.Context), len(all))
 	for i := range all {
-		work[i] = func(ctx context.Context) {
-			if errs[i] = check(ctx, &all[i]); errs[i] == nil {
-				succeeded.Raise()
-			}
-		}
+		work[i] = func(ctx context.Context) { errs[i] = check(ctx, &all[i]) }
 	}
 	clock.All(ctx, work)
 	why = errors.New("it has no current replica")

@@ -70,7 +70,9 @@ func (j *Job) joinKept(ctx context.Context, g relay.Guest, disks []ft.DiskSpec, 
 	useTLS := j.driver.RelayName != nil
 	target := targetOf(g, r.Host, r.Generation, wire.Endpoint{Address: r.Address, Ports: r.Ports}, j.targets(), useTLS)
 	target.Exports = exportsOf(g, j.targets(), r.exports)
-	if err := j.driver.Relay.Join(ctx, g.UUID, target); err != nil {
+	joinCtx, cancel := clock.WithTimeout(ctx, answerAtStartWithin)
+	defer cancel()
+	if err := j.driver.Relay.Join(joinCtx, g.UUID, target); err != nil {
 		return fmt.Errorf("the relay cannot use the replica on %s: %w", r.Host, err)
 	}
 	return datapath.StartResync(ctx, q, g, disks, datapath.Resync{Generation: r.Generation})
