@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -23,7 +24,7 @@ var (
 	cells         = flag.Int("cells", 2, "how many times larger the second cluster of TestCommands is")
 	realClock     = flag.Bool("real-clock", false, "run TestCommands on the real clock instead of in virtual time")
 	repeatFor     = flag.Duration("repeat", 0, "repeat each read until it has used this much CPU time")
-	only          = flag.String("only", "", "measure only the commands that match this `regexp`")
+	only          = flag.String("only", "", "measure only the commands that match this `regexp`, and those that undo them")
 	profiles      = flag.String("profiles", "", "write each command's CPU profile to this `directory`: go tool pprof -tagfocus host-0000 shows the leader")
 )
 
@@ -35,8 +36,8 @@ type command struct {
 	isRead bool
 }
 
-// commands returns the commands in the order in which they run. Together they leave the cluster as it was.
-func (w *world) commands() []command {
+// commands returns the commands in the order in which they run, in groups that each leave the cluster as it was.
+func (w *world) commands() [][]command {
 	guest, host := w.guests[0], string(hostName(1))
 	ftctl := func(line string) command {
 		return command{name: "ftctl " + line, run: func() { w.ftctl(strings.Fields(line)...) }}
@@ -51,23 +52,25 @@ func (w *world) commands() []command {
 		api("GET", "/guests/"+guest, ""), api("GET", "/guests", ""), api("GET", "/hosts", ""), api("GET", "/events", ""),
 		page(""), page("?guest=" + guest), page("?host=" + host), page("?tab=hosts"), page("?tab=events"), page("?tab=placement"),
 	}
-	for i := range reads {
-		reads[i].isRead = true
+	groups := [][]command{{{name: "idle for 20 s", run: func() { time.Sleep(20 * time.Second) }}}}
+	for _, read := range reads {
+		read.isRead = true
+		groups = append(groups, []command{read})
 	}
-	all := []command{{name: "idle for 20 s", run: func() { time.Sleep(20 * time.Second) }}}
-	return append(append(all, reads...),
-		ftctl("stop "+guest+" --yes"), ftctl("start "+guest),
-		api("POST", "/guests/"+guest+"/stop", "{}"), api("POST", "/guests/"+guest+"/start", "{}"),
-		ftctl("switch "+guest+" --yes"), api("POST", "/guests/"+guest+"/switchover", fmt.Sprintf(`{"to": %q}`, host)),
-		ftctl("unprotect "+guest+" --yes"), ftctl("protect "+guest+" --kind mirror --yes"),
-		api("DELETE", "/guests/"+guest+"/protection", ""), api("PUT", "/guests/"+guest+"/protection", `{"kind": "mirror"}`),
-		command{name: "failover of a host, with new replicas", run: func() {
-			w.powerOff()
-			w.awaitReplacements(*guestsPerHost * cellHosts)
-		}},
-		command{name: "ftctl failback --all", run: func() { w.ftctl("failback", "--all", "--yes") }},
-		command{name: "ftctl apply, every priority", run: w.changePriorities},
-	)
+	failOver := func() {
+		w.powerOff()
+		w.awaitReplacements(*guestsPerHost * cellHosts)
+	}
+	path := "/guests/" + guest
+	return append(groups, [][]command{
+		{ftctl("stop " + guest + " --yes"), ftctl("start " + guest)},
+		{api("POST", path+"/stop", "{}"), api("POST", path+"/start", "{}")},
+		{ftctl("switch " + guest + " --yes"), api("POST", path+"/switchover", fmt.Sprintf(`{"to": %q}`, host))},
+		{ftctl("unprotect " + guest + " --yes"), ftctl("protect " + guest + " --kind mirror --yes")},
+		{api("DELETE", path+"/protection", ""), api("PUT", path+"/protection", `{"kind": "mirror"}`)},
+		{{name: "failover of a host, with new replicas", run: failOver}, ftctl("failback --all --yes")},
+		{{name: "ftctl apply, every priority", run: w.changePriorities}},
+	}...)
 }
 
 // changePriorities gives every guest a priority that it does not have yet.
@@ -109,9 +112,10 @@ func TestCommands(t *testing.T) {
 func compareSizes(t *testing.T, m *meter) {
 	w := newWorld(t, *guestsPerHost, *cells)
 	var commands []command
-	for _, c := range w.commands() {
-		if regexp.MustCompile(*only).MatchString(c.name) {
-			commands = append(commands, c)
+	isSelected := regexp.MustCompile(*only).MatchString
+	for _, group := range w.commands() {
+		if slices.ContainsFunc(group, func(c command) bool { return isSelected(c.name) }) {
+			commands = append(commands, group...)
 		}
 	}
 	few, small := len(w.guests), w.measureAll(m, commands)

@@ -11,7 +11,7 @@ import (
 )
 
 // This file lets requests that arrive together share one view and one status, each of which takes time in proportion to the
-// size of the cluster. A result is reused only if all of its inputs except the clock are unchanged, so it never rests on older
+// size of the cluster. A result is reused only if all of its inputs except the clock are unchanged, so it is never based on older
 // reports or an older ledger than a new one would. Steps, the decisions on leases, and failovers build their own views.
 
 // lastResult holds the latest result of an expensive function.
