@@ -136,7 +136,7 @@ func (d clusterDir) checkNotInCluster() error {
 		return exit.New(exit.Usage, err.Error(), "correct the file first: ftagent validate")
 	}
 	if c.TLS.On() || c.Gossip.KeyFile != "" || len(c.Cluster.Join) > 0 {
-		return exit.New(exit.Refused, fmt.Sprintf("%s says that this host is already in a cluster", d.config), "to leave that cluster, remove [tls], gossip.key_file and cluster.join from the file, and stop ftagent")
+		return exit.New(exit.Refused, fmt.Sprintf("%s says that this host is already in a cluster", d.config), "if ftctl hosts shows the right cluster, you are done; to leave it, remove [tls], gossip.key_file and cluster.join from the file, and stop ftagent")
 	}
 	return nil
 }
