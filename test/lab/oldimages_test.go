@@ -110,13 +110,18 @@ func TestSnapshotsStayBehindOnlyOnRequest(t *testing.T) {
 	o.says("switch shop --leave-snapshots --yes")
 	at := o.line(t, "shop").Primary.Host
 	o.on(at)
+	other := "host-f"
+	if at == "host-f" {
+		other = "host-c"
+	}
+	o.says("cordon --yes " + other)
+	t.Cleanup(func() { ftctl(t, o.at, "uncordon", other, "--yes") })
 	o.says("stop shop --force --yes")
 	o.sh(at, "qemu-io -c 'write -P 3 3M 64k' "+o.image(at))
 	o.says("start shop --yes")
-	o.on(at)
-	o.says("switch shop --to host-b --yes")
-	o.wantBlocks("host-b", o.image("host-b"), 3, "")
 	o.wantUnused("host-b", overlay)
+	eventually(t, 2*time.Minute, "the switchover to the new images", func() error { return typed("switch", "shop", "--to", "host-b", "--yes") })
+	o.wantBlocks("host-b", o.image("host-b"), 3, "")
 }
 
 // host-c keeps the replica of a deleted guest, and is the only host to which a new guest of the same name can move its replica.

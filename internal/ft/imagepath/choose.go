@@ -114,20 +114,25 @@ func (c *chooser) place(disk ft.DiskLocation) (placed ft.DiskLocation, err error
 	}
 	placed = c.movedTo(disk, image)
 	if !hasOwn {
-		placed.Unused, err = c.firstWithUse(slices.Concat(wanted, usual), disk, Orphaned)
-	}
-	if err == nil && c.mayBeOwnVolume(disk, placed.Unused) {
-		err = refuse("%s exists here too, and may be the guest's own volume on a SAN; add its directory to libvirt.shared_paths, or rename it if it is not", disk.Path)
+		placed.Unused, err = c.unusedAmong(slices.Concat(wanted, usual), disk)
 	}
 	return placed, err
 }
 
-// mayBeOwnVolume reports whether an image that no guest here uses may be the very volume from which the guest is running on its
-// own host. A replica beside that volume would protect nothing, and an operator must never be told that the volume is unused.
-func (c *chooser) mayBeOwnVolume(disk ft.DiskLocation, unused string) bool {
-	hasRunHere := len(c.Last) > 0
-	isAtOwnPath := unused == disk.Path && disk.Origin.Path == ""
-	return isAtOwnPath && ft.IsDevicePath(unused) && !hasRunHere
+// unusedAmong returns the first of the paths that has an unused image, or an empty string.
+//
+// A volume group may be on a SAN, where another host uses its volumes. A volume therefore counts as unused only if the guest has
+// left it here. A volume at the disk's own path is refused, because a replica beside the guest's own volume would protect nothing.
+func (c *chooser) unusedAmong(paths []string, disk ft.DiskLocation) (string, error) {
+	image, err := c.firstWithUse(paths, disk, Orphaned)
+	wasLeftHere := slices.ContainsFunc(c.Last, func(last ft.LastImage) bool { return last.Path == image })
+	switch {
+	case err != nil, !ft.IsDevicePath(image), wasLeftHere:
+		return image, err
+	case image == disk.Path && disk.Origin.Path == "":
+		return "", refuse("%s exists here too, and may be the guest's own volume on a SAN; add its directory to libvirt.shared_paths, or rename it if it is not", image)
+	}
+	return "", nil
 }
 
 // usualPaths returns the paths for a disk that has not run on this host, best first.

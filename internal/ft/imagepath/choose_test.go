@@ -73,6 +73,12 @@ func TestChoose(t *testing.T) {
 		{"an unused file has the same path", Request{Disks: list(web), Pools: list(samePath)}, map[string]Use{web.Path: Orphaned}, "/srv/vms/web-1f0c2a9e.qcow2"},
 		{"a volume may be on a SAN", Request{Disks: list(volume), Pools: list(group("lvm", "/dev/vg0"))}, map[string]Use{volume.Path: Orphaned}, "/dev/vg0/web exists here too"},
 		{
+			"even if the guest has run here from a file",
+			Request{Disks: list(volume), Last: list(ft.LastImage{DiskLocation: web}), Pools: list(samePath, group("lvm", "/dev/vg0"))},
+			map[string]Use{volume.Path: Orphaned},
+			"/dev/vg0/web exists here too",
+		},
+		{
 			"unless the guest has left it here",
 			Request{Disks: list(volume), Last: list(ft.LastImage{DiskLocation: volume}), Pools: list(group("lvm", "/dev/vg0"))},
 			map[string]Use{volume.Path: Orphaned},
@@ -168,6 +174,7 @@ func TestAGuestReturnsToItsLastImages(t *testing.T) {
 		{"the pool is gone", Request{Disks: list(web), Last: ranFrom(copied), Pools: list(samePath)}, nil, web.Path + " qcow2 "},
 		{"the pool is shared", Request{Disks: list(web), Last: ranFrom(copied), Pools: list(samePath, shared(tank))}, nil, web.Path + " qcow2 "},
 		{"a disk that was copied to a volume", Request{Disks: list(web), Last: ranFrom(volume), Pools: pools}, nil, volume.Path + " raw "},
+		{"a volume that another host may use is not listed", Request{Disks: list(movedVolume), Last: ranFrom(copied), Pools: pools}, map[string]Use{volume.Path: Orphaned}, "/tank/fast.raw raw "},
 		{"unless LVM would round its size", Request{Disks: list(oddSize), Last: ranFrom(volume), Pools: pools}, nil, web.Path + " qcow2 "},
 		{"two disks were exchanged", Request{Disks: list(dataAsFirst, webAsSecond), Last: ranFrom(web, data), Pools: pools}, nil, data.Path + " qcow2 "},
 		{"a new disk has the target name of another", Request{Disks: list(dataAsFirst, webAsSecond), Last: ranFrom(web), Pools: pools}, nil, data.Path + " qcow2 "},

@@ -2,7 +2,6 @@ package protect
 
 import (
 	"context"
-	"fmt"
 
 	"ftagent/internal/ft"
 )
@@ -45,10 +44,10 @@ func (h *Secondaries) renameDeleted(ctx context.Context, g ft.Guest, st State) e
 	if err == nil {
 		err = h.Hypervisor.Rename(ctx, g.UUID, name)
 	}
-	if err != nil {
-		return fmt.Errorf("the copy of the deleted %s on %s was not renamed: %w", g.Name, h.Host, err)
+	if err != nil && ctx.Err() == nil && !Unanswered(err) { // For example, the copy has saved memory. Another host must take the guest.
+		return Refuse(ft.RefusedClash, "the copy of the deleted %s on %s cannot be renamed: %v", g.Name, h.Host, err)
 	}
-	return nil
+	return err
 }
 
 // isCopyOfDeleted reports whether g is a secondary or a stale copy of a guest that was deleted and is not being recovered.
