@@ -103,7 +103,7 @@ func TestPlannedMovesOfAGuestWithSnapshotsAreRefused(t *testing.T) {
 			c.wantOutput(command+" --yes", exit.Refused, hasSnapshots)
 			c.onA(command+" --leave-snapshots --dry-run", 0, `"s1"`)
 		}
-		c.request("POST /guests/web/switchover", `{"to": "host-b"}`, http.StatusConflict, "s1")
+		c.request("POST /guests/web/switchover", `{"to": "host-b"}`, http.StatusConflict, "leave_snapshots")
 		c.request("POST /hosts/host-f/drain", `{"primaries": true}`, http.StatusConflict, "s1")
 		c.request("POST /hosts/host-f/drain?dry_run=true", `{"primaries": true, "leave_snapshots": true}`, http.StatusOK, "s1")
 		if after := c.state(); after != before {
@@ -112,7 +112,7 @@ func TestPlannedMovesOfAGuestWithSnapshotsAreRefused(t *testing.T) {
 		c.changes("POST /guests/web/switchover", `{"to": "host-b", "leave_snapshots": true}`)
 		c.webIsOn("b", "f")
 		// The guest regains its snapshots on host-f, and leaves them again.
-		c.onA("maintain host-b host-f --each true --yes", 0, "")
+		c.onA("maintain host-b host-f --each true --failback=false --yes", 0, "")
 	})
 }
 
@@ -135,7 +135,7 @@ func TestAFailbackLeavesSnapshotsOnlyOnRequest(t *testing.T) {
 func TestSnapshotsThatWereLeftBehindBlockNothing(t *testing.T) {
 	withSnapshot(t, func(_ *testing.T, c *cluster) {
 		c.onA("maintain host-f --each true --leave-snapshots --yes", 0, "")
-		c.onA("switch web --to host-f --yes", 0, "")
+		c.webIsOn("f", "")
 		c.wantImageOn("f", "/images/web-uuid-web.qcow2")
 		c.wantListedAsUnused("f", staleImage)
 	})

@@ -341,6 +341,8 @@ for each host for which it had not finished.`,
 		// The round's ftctl process has stopped reporting to the cluster.
 		case state.Silent(time.Now()):
 			return exit.New(exit.Refused, fmt.Sprintf("%s has not reported since %s", state.On, state.Seen.Format("15:04 (2 Jan)")), "run ftctl maintain resume --here to continue on this machine")
+		case state.Phase == ft.MaintenancePaused && m.leavesSnapshots():
+			return exit.New(exit.Refused, "--leave-snapshots does not apply to the process on "+state.On, "add --here to continue on this machine")
 		// The phases before MaintenancePaused are those of a running round.
 		case state.Phase < ft.MaintenancePaused:
 			return exit.New(exit.Refused, "the round is already running on "+state.On, "if that machine is lost, use ftctl maintain resume --here")

@@ -67,7 +67,6 @@ func newJob(r *Runner, task ledger.Task, goal Goal) *job {
 	j := &job{Runner: r, goal: goal, task: task, saved: SavedBy(task), done: task.Done, doneStoredAt: time.Now()}
 	r.Detach = goal.scope().Detach
 	r.LeaveSnapshots = goal.scope().LeaveSnapshots
-	r.began = cmp.Or(task.At, time.Now())
 	r.saveSharedSwitch = func(ctx context.Context, move *SharedSwitch) error {
 		j.saved.Shared = move
 		return j.save(ctx)
@@ -269,10 +268,14 @@ func (j *job) recoverSharedSwitch(ctx context.Context) error {
 // refresh reads the status.
 func (j *job) refresh(ctx context.Context) error {
 	status, err := j.Cluster.Status(ctx)
-	if err == nil {
-		j.status = status
+	if err != nil {
+		return err
 	}
-	return err
+	j.status = status
+	if j.leftSnapshots == nil {
+		j.leftSnapshots = snapshotsLeftBehind(status)
+	}
+	return nil
 }
 
 // await refreshes the job until a condition holds, for at most the given time. The caller continues either way, so it returns only

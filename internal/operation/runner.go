@@ -72,8 +72,8 @@ type Runner struct {
 	Overcommit bool
 	// LeaveSnapshots allows planned moves of guests that have libvirt snapshots, which stay behind.
 	LeaveSnapshots bool
-	// began is when the operation was accepted. It is zero outside of an operation.
-	began time.Time
+	// leftSnapshots has the snapshots that guests had left on other hosts when the operation began. It is nil outside of an operation.
+	leftSnapshots map[guestOnHost]ft.Listed
 	// saveSharedSwitch, if not nil, is called before a guest on shared storage loses its protection for a switchover, and with nil
 	// when it is protected again. With the saved value, RecoverSharedSwitch can protect the guest after an interruption.
 	saveSharedSwitch func(context.Context, *SharedSwitch) error

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"ftagent/internal/ft"
@@ -29,11 +30,17 @@ func (r *Runner) checkSnapshots(ctx context.Context, pairs ...ft.PairStatus) err
 	}
 	var lines []string
 	for _, p := range pairs {
-		snapshots := p.Protection.SnapshotsThatHoldIt()
-		if snapshots.Count > 0 || len(pairs) <= currentSnapshotsMax {
-			snapshots = r.snapshotsThatHold(ctx, p)
+		at, snapshots := p.MovablePrimary(), p.Protection.SnapshotsThatHoldIt()
+		if at == nil {
+			continue
 		}
-		if at := p.MovablePrimary(); snapshots.Count > 0 && at != nil {
+		if snapshots.Count > 0 || len(pairs) <= currentSnapshotsMax {
+			snapshots = cmp.Or(r.leaderViewOf(ctx, p).Protection, p.Protection).SnapshotsThatHoldIt()
+		}
+		// A guest that regains its old snapshots on its way must be able to continue.
+		left := r.leftSnapshots[guestOnHost{p.Name, at.Host}]
+		wereLeftBefore := snapshots.Count == left.Count && slices.Equal(snapshots.Names, left.Names)
+		if snapshots.Count > 0 && !wereLeftBefore {
 			lines = append(lines, fmt.Sprintf("%s is not moved, because its snapshots (%v) would stay on %s", p.Called(), snapshots, at.Host))
 		}
 	}
@@ -43,16 +50,24 @@ func (r *Runner) checkSnapshots(ctx context.Context, pairs ...ft.PairStatus) err
 	return &snapshotsError{exit.New(exit.Refused, strings.Join(lines, "\n"), "delete the snapshots, or add --leave-snapshots to move without them")}
 }
 
-// snapshotsThatHold returns the current snapshots of a guest that prevent its move. A guest that this operation has already moved
-// continues on its way, because the snapshots that it has regained have been left behind before.
-func (r *Runner) snapshotsThatHold(ctx context.Context, p ft.PairStatus) ft.Listed {
-	v := r.leaderViewOf(ctx, p)
-	if f := v.Record.Failover; f != nil && f.Phase == ft.FailoverDone && f.Kind().Planned() {
-		if !r.began.IsZero() && f.At.After(r.began) {
-			return ft.Listed{}
+// guestOnHost identifies a guest's copy by the guest's pair and the host.
+type guestOnHost struct {
+	pair string
+	host ft.HostID
+}
+
+// snapshotsLeftBehind returns the snapshots in the copies that guests have on other hosts than their own.
+func snapshotsLeftBehind(s ft.Status) map[guestOnHost]ft.Listed {
+	left := map[guestOnHost]ft.Listed{}
+	for _, p := range s.Pairs {
+		if p.Protection == nil {
+			continue
+		}
+		for host, points := range p.Protection.SnapshotsElsewhere {
+			left[guestOnHost{p.Name, host}] = points.Snapshots
 		}
 	}
-	return cmp.Or(v.Protection, p.Protection).SnapshotsThatHoldIt()
+	return left
 }
 
 // pairsRunningOn returns the pairs whose guests run on the hosts, and would leave them by a switchover.

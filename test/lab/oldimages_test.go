@@ -67,9 +67,9 @@ func (o *owned) copiesToFastPool() {
 // The image from before a blockcopy stays on host-b, and host-f has an unrelated file with the same path.
 func TestOldImagesDoNotBlockMaintenance(t *testing.T) {
 	o := newOnThreeHosts(t)
-	o.copiesToFastPool()
 	o.sh("host-f", "echo mine >"+ownedDisk)
 	o.says("protect shop --to host-f --move --dry-run", "vda on host-f would be /var/lib/libvirt/images/shop-", "the unused image")
+	o.copiesToFastPool()
 	o.maintainsItsHost("")
 	o.wantBlocks("host-b", o.image("host-b"), 2, "")
 	o.wantUnused("host-b", ownedDisk)

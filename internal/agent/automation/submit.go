@@ -97,6 +97,7 @@ var flagsInAPI = []struct{ flag, hint string }{
 	{"--force", `in the API, request a failover with "from" set to the guest's host and "force" set to true`},
 	{"--kind mirror", `in the API, set "kind" to "mirror"`},
 	{"only ftctl failback", `in the API, set "overwrite" to true`},
+	{"--leave-snapshots", `in the API, set "leave_snapshots" to true`},
 	{"--no-undo", `in the API, set "no_undo" to true`},
 }
 
