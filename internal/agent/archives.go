@@ -99,7 +99,7 @@ func (a *Agent) answerArchive(ctx context.Context, conn *stream.Conn, name strin
 func (a *Agent) runningHere(ctx context.Context, allowed ft.OpenedGuests) (uuids []string) {
 	guests, _ := a.o.Hypervisor.Guests(ctx) // if libvirt fails, no guest is known to be running
 	for _, g := range guests {
-		if g.State.Active() && !g.IsReplica() && allowed.Has(g.UUID) {
+		if g.State.Active() && !g.IsReplica() && allowed.MayRead(g.UUID, g.Name) {
 			uuids = append(uuids, g.UUID)
 		}
 	}

@@ -43,7 +43,7 @@ func TestAnArchivesCertificateOpensOnlyItsProtocol(t *testing.T) {
 	}
 	certificate, _ := pki.ParseCertificate([]byte(invitation.Cert))
 	name, opened, _ := wire.ArchiveIn(certificate)
-	if name != "far" || !opened.Has("db") || opened.Has("web") || len(certificate.UnhandledCriticalExtensions) != 1 {
+	if name != "far" || !opened.MayRead("db", "db") || opened.MayRead("web", "web") || len(certificate.UnhandledCriticalExtensions) != 1 {
 		t.Errorf("%s may read %+v; critical extensions, for which other programs refuse it: %v", name, opened, certificate.UnhandledCriticalExtensions)
 	}
 }

@@ -98,7 +98,7 @@ func (a *Archive) allowedWorkers() (all []*guestWorker) {
 	a.workersMu.Lock()
 	defer a.workersMu.Unlock()
 	for uuid, worker := range a.guestWorkers {
-		if a.cluster.allowedGuests.Has(uuid) {
+		if a.cluster.allowedGuests.MayRead(uuid, worker.name()) {
 			all = append(all, worker)
 		}
 	}

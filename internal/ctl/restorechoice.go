@@ -62,7 +62,7 @@ func (r *clusterRestore) chooseArchive(inCluster ft.GuestStatus) error {
 		if archive.Name == r.archive {
 			return nil
 		}
-		if inCluster.UUID == "" || archive.Opened.Has(inCluster.UUID) {
+		if inCluster.UUID == "" || archive.Opened.MayRead(inCluster.UUID, inCluster.Name) {
 			names = append(names, archive.Name)
 		}
 	}

@@ -83,10 +83,6 @@ func (o OpenedGuests) MayRead(uuid, name string) bool {
 	return isMatched || o.All || slices.Contains(o.UUIDs, uuid)
 }
 
-// Has reports whether the archive can have restore points of the guest with the given UUID. If there are patterns, that can be any
-// guest, because it may have had another name. Use MayRead to grant access to a guest's disks.
-func (o OpenedGuests) Has(uuid string) bool { return len(o.Patterns) > 0 || o.MayRead(uuid, "") }
-
 // Archived summarises the restore points that one archive has of one guest.
 type Archived struct {
 	Archive string    `json:"archive,omitempty"` // the archive's name

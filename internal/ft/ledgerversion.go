@@ -9,8 +9,8 @@ const (
 	LedgerNewest = 6
 	// LedgerOperations is the version from which the ledger stores operations.
 	LedgerOperations = 6
-	// LedgerExemptPatterns is the version from which the ledger stores patterns for exempt guests.
-	LedgerExemptPatterns = 6
+	// LedgerPatterns is the version from which the ledger stores patterns for exempt guests and for the guests of archives.
+	LedgerPatterns = 6
 )
 
 // LedgerOf is what a host reports about its copy of the cluster state (the Raft log).

@@ -108,6 +108,16 @@ func TestAutomaticModeMovesAReplicaToAnAllowedHost(t *testing.T) {
 	}
 }
 
+func TestAnArchiveCannotReportInstancesOfGuestsOutsideItsPatterns(t *testing.T) {
+	w := twoReplicas(t)
+	reported := []ft.RecoveryInstance{{Name: "copy", Of: uuidOf("web"), Connected: true}}
+	for pattern, want := range map[string]int{"w*": 1, "test-*": 0} {
+		if got := RecoveryInstancesToKeep(&w.ledger, reported, ft.OpenedGuests{Patterns: ft.GuestPatterns{pattern}}); len(got) != want {
+			t.Errorf("%s: got %v, want %d", pattern, got, want)
+		}
+	}
+}
+
 func TestAPlacementRuleCanNameItsMembersByPattern(t *testing.T) {
 	pairs := []ft.Pair{{Name: "db-1"}, {Name: "db-2"}, {Name: "web"}}
 	rules, alarms := rulesOf([]ft.Rule{{Members: []string{"db-2", "db-*", "later-*"}}}, pairs)

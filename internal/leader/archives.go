@@ -41,12 +41,22 @@ func isArchived(guest *ft.GuestStatus, v *ft.View, opened ft.OpenedGuests) bool 
 	return pair != nil && !pair.Protection.Shared
 }
 
+// isInInvitation reports whether an invitation includes the guest with a UUID, under the name that the ledger has for it. If the
+// ledger does not know the guest, as after a site failure, any pattern may have matched, and only the archive can tell.
+func isInInvitation(l *ledger.Ledger, opened ft.OpenedGuests, uuid string) bool {
+	record, isKnown := l.StoredGuest(uuid)
+	if !isKnown {
+		return len(opened.Patterns) > 0 || opened.MayRead(uuid, "")
+	}
+	return opened.MayRead(uuid, cmp.Or(l.FailoverRecord(record.Pair).LastKnown.Name, record.Pair))
+}
+
 // Catalog returns the guests that an archive may read, with their replicas that are in sync.
 func Catalog(s *ft.Status, v *ft.View, l *ledger.Ledger, opened ft.OpenedGuests) (c wire.Catalog) {
 	for i := range s.Guests {
 		guest := &s.Guests[i]
 		mayServe := guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused
-		if mayServe && opened.Has(guest.UUID) {
+		if mayServe && opened.MayRead(guest.UUID, guest.Name) {
 			c.Running = append(c.Running, guest.UUID)
 		}
 		if isArchived(guest, v, opened) {

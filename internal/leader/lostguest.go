@@ -243,7 +243,7 @@ func (b *publisher) recordLoss(guest *ft.GuestStatus) {
 	if guest.State == ft.ServiceRunning || guest.State == ft.ServicePaused {
 		return
 	}
-	if !isOpenedToArchive(b.decision.state.Ledger.ArchiveReports.Archives, guest.UUID) {
+	if !isOpenedToArchive(b.decision.state.Ledger.ArchiveReports.Archives, guest.UUID, guest.Name) {
 		return
 	}
 	survey := b.decision.surveyCopies(guest.UUID, b.byUUID[guest.UUID])
@@ -263,12 +263,12 @@ func (b *publisher) recordLoss(guest *ft.GuestStatus) {
 	guest.Help = ft.Command{Line: b.decision.restoreCommand(guest)}
 }
 
-func isOpenedToArchive(archives map[string]*ft.Archive, uuid string) bool {
+func isOpenedToArchive(archives map[string]*ft.Archive, uuid, name string) bool {
 	if uuid == "" || ft.IsSelftest(uuid) {
 		return false
 	}
 	for _, archive := range archives {
-		if archive.Opened.Has(uuid) {
+		if archive.Opened.MayRead(uuid, name) {
 			return true
 		}
 	}
@@ -283,7 +283,7 @@ func (d *decision) restoreLossText(guest *ft.GuestStatus) string {
 		return fmt.Sprintf("no usable copy is left, and its newest restore point is %s old; all later writes would be lost", age)
 	}
 	for _, archive := range d.state.Ledger.ArchiveReports.Archives {
-		if archive.Opened.Has(guest.UUID) && slices.Contains(archive.Ended, guest.Name) {
+		if archive.Opened.MayRead(guest.UUID, guest.Name) && slices.Contains(archive.Ended, guest.Name) {
 			return "no usable copy is left, and it has only restore points from when it was protected; all later writes would be lost"
 		}
 	}
@@ -312,5 +312,6 @@ func (in Inputs) mayBeLost(failoverRecord ft.FailoverRecord) bool {
 	if !record.Spec.Protected || record.Pair != failoverRecord.Pair || !failoverRecord.LastKnown.Protected() {
 		return false
 	}
-	return failoverRecord.LastKnown.Settings.Mechanism.Has(ft.DiskReplica) && isOpenedToArchive(in.Archives, failoverRecord.UUID)
+	name := cmp.Or(failoverRecord.LastKnown.Name, failoverRecord.Pair)
+	return failoverRecord.LastKnown.Settings.Mechanism.Has(ft.DiskReplica) && isOpenedToArchive(in.Archives, failoverRecord.UUID, name)
 }

@@ -23,9 +23,9 @@ const recoveryInstancesMax = 1000
 
 // RecoveryInstancesToKeep filters the recovery instances that an archive reports. It keeps those that are connected to a
 // network, and whose originals the archive may read.
-func RecoveryInstancesToKeep(reported []ft.RecoveryInstance, opened ft.OpenedGuests) (kept []ft.RecoveryInstance) {
+func RecoveryInstancesToKeep(l *ledger.Ledger, reported []ft.RecoveryInstance, opened ft.OpenedGuests) (kept []ft.RecoveryInstance) {
 	for _, instance := range reported {
-		if instance.Connected && opened.Has(instance.Of) && len(kept) < recoveryInstancesMax {
+		if instance.Connected && isInInvitation(l, opened, instance.Of) && len(kept) < recoveryInstancesMax {
 			instance.Of, instance.Name = shortLine(instance.Of), shortLine(instance.Name)
 			kept = append(kept, instance)
 		}

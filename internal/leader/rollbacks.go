@@ -42,7 +42,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 		return nil
 	case s.Ledger.ArchiveReports.Archives[r.Source.Archive] == nil:
 		return refuse("cannot be restored from %q, which is not an archive of this cluster", r.Source.Archive)
-	case !s.Ledger.ArchiveReports.Archives[r.Source.Archive].Opened.Has(r.Source.UUID):
+	case !isInInvitation(&s.Ledger, s.Ledger.ArchiveReports.Archives[r.Source.Archive].Opened, r.Source.UUID):
 		return refuse("is not among the guests in the invitation of the archive %s", r.Source.Archive)
 	case r.New:
 		return cmp.Or(checkRestoreAllowed(&s.Ledger, v, r), d.checkNewGuest(r))

@@ -91,7 +91,7 @@ func (s *Service) RestoreGuest(ctx context.Context, r published.GuestChange[publ
 func (s *Service) findSource(ctx context.Context, p *preview, want published.Restore) (source ft.RestoreSource, err error) {
 	var archives []string
 	for _, archive := range p.status.Archives {
-		if archive.Name == want.Archive || want.Archive == "" && archive.Opened.Has(p.guest.UUID) {
+		if archive.Name == want.Archive || want.Archive == "" && archive.Opened.MayRead(p.guest.UUID, p.guest.Name) {
 			archives = append(archives, archive.Name)
 		}
 	}

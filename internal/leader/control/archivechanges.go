@@ -35,6 +35,10 @@ func (b API) ChangeArchive(ctx context.Context, r wire.ArchiveChange) (resp wire
 	if err := ft.CheckName(r.Name); err != nil {
 		return resp, badInput("archive: %v", err)
 	}
+	committed := new(l.Voter.Ledger())
+	if err := cmp.Or(checkPatterns(committed, r.Opened.Patterns), checkPatterns(committed, r.Opened.Except)); err != nil {
+		return resp, err
+	}
 	l.archives.writing.Lock()
 	defer l.archives.writing.Unlock()
 	entry, err := l.archives.entryFor(r, l.Voter.Ledger().ArchiveReports)
@@ -63,9 +67,6 @@ func (r *archiveReports) entryFor(change wire.ArchiveChange, reports ledger.Arch
 
 // invitationEntry returns the entry that adds an archive, or changes which guests an existing archive may back up.
 func invitationEntry(change wire.ArchiveChange, reports ledger.ArchiveReports) (ledger.Entry, error) {
-	if err := cmp.Or(change.Opened.Patterns.Check(), change.Opened.Except.Check()); err != nil {
-		return ledger.Entry{}, badInput("%v", err)
-	}
 	record := ft.Archive{Name: change.Name}
 	if old := reports.Archives[change.Name]; old != nil {
 		record = *old

@@ -63,7 +63,7 @@ func (l *Controller) recordRecoveryInstances(ctx context.Context, name string) {
 	}
 	record := *stored
 	if err == nil {
-		record.RecoveryInstances = leader.RecoveryInstancesToKeep(reported, stored.Opened)
+		record.RecoveryInstances = leader.RecoveryInstancesToKeep(new(l.Voter.Ledger()), reported, stored.Opened)
 	}
 	if len(record.RecoveryInstances) > 0 {
 		record.RecoveryInstances = leader.WithRivals(record.RecoveryInstances, stored.RecoveryInstances, new(l.View()))

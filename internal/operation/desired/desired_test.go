@@ -110,6 +110,7 @@ func TestChanges(t *testing.T) {
 		{"a pattern in a start order", "guests: [{name: no, after: ['?[be]*']}]", "change guest no [{after [] [db, web]}]"},
 		{"a guest that does not exist", "guests:\n- name: wbe\n- {name: db, priority: 1}", `change guest db [{priority 0 1}] | skip 2: there is no guest "wbe"; did you mean web?`},
 		{"a missing guest removes no dependency", "guests: [{name: web, after: [later]}]", `skip 1: there is no guest "later"; apply the file again when it exists`},
+		{"a pattern for unprotected guests removes none", "guests: [{name: web, after: ['pg-*']}]", `skip 1: "pg-*" matches no guest that can be in this list; apply the file again when it does`},
 		{"a forgotten host", "guests: [{name: db, priority: 1, preferred_host: old}]", `change guest db [{priority 0 1}] | skip 1: the preferred host "old" is not in the cluster; see ftctl hosts`},
 		{"a dead host is no difference", "guests: [{name: down, autostart: true, priority: 3}]", "change guest down [{priority 0 3}]"},
 		{"a change that needs a dead host", "guests: [{name: down, autostart: false}]", "skip 1: the host of down is not online; apply the file again when it is"},
@@ -234,6 +235,14 @@ func TestARenamedGuestIsNamedAsTheCause(t *testing.T) {
 		if got := outcome(file, current); !strings.HasPrefix(got, want) {
 			t.Errorf("%q:\n got %s\nwant %s", file, got, want)
 		}
+	}
+}
+
+func TestAPairIsRemovedOnlyWhileItsHostsAreOnline(t *testing.T) {
+	current := testCluster()
+	current.Pairs[0].Secondary = "u-far"
+	if got, want := outcome("pairs: [{name: pg, state: absent}]", current), "skip 1: the host of far is not online"; !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -59,6 +59,10 @@ func (c *comparison) findGuests(list Field[[]string], isEligible func(*wire.Conf
 		if !isValid {
 			return nil, false
 		}
+		if !slices.ContainsFunc(matches, isEligible) {
+			c.Skipped.addf(list.Line, "%q matches no guest that can be in this list; apply the file again when it does", entry)
+			return nil, false
+		}
 		for _, g := range matches {
 			if isEligible(g) {
 				uuids = append(uuids, g.UUID)
@@ -68,7 +72,7 @@ func (c *comparison) findGuests(list Field[[]string], isEligible func(*wire.Conf
 	return slices.Compact(slices.Sorted(slices.Values(uuids))), true
 }
 
-// match returns the guests that a pattern matches. isValid is false if it has skipped the line or added a problem.
+// match returns the guests that a pattern matches. isValid is false if it has added a problem.
 func (c *comparison) match(pattern string, line int) (matches []*wire.ConfiguredGuest, isValid bool) {
 	if err := ft.CheckPattern(pattern); err != nil {
 		c.problems.addf(line, "%v", err)
@@ -85,10 +89,7 @@ func (c *comparison) match(pattern string, line int) (matches []*wire.Configured
 		}
 	}
 	c.matches[pattern] = matches
-	if len(matches) == 0 {
-		c.Skipped.addf(line, "no guest matches %q; apply the file again when one does", pattern)
-	}
-	return matches, len(matches) > 0
+	return matches, true
 }
 
 // skipIfUnreachable skips a line, and returns true, if the host of one of the guests is not online.

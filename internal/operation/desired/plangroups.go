@@ -102,8 +102,7 @@ func (c *comparison) comparePairs() {
 		switch i := slices.IndexFunc(c.current.Pairs, func(p wire.ConfiguredPair) bool { return p.Name == entry.Name }); {
 		case entry.Absent && i < 0:
 		case entry.Absent:
-			change.Action, change.Note = Remove, "its guests keep running"
-			c.addPairStep(change, wire.PairSet{Name: entry.Name})
+			c.removePair(c.current.Pairs[i], change)
 		case i >= 0 && !c.current.Pairs[i].IsComplete() && c.current.Incomplete != "":
 			c.warnf("the pair %s is not compared, because %s", entry.Name, c.current.Incomplete)
 		case i >= 0:
@@ -121,6 +120,17 @@ func (c *comparison) comparePairs() {
 func (c *comparison) addPairStep(change Change, request wire.PairSet) {
 	c.Pairs = append(c.Pairs, PairStep{change.Line, change.Action, request})
 	c.Changes = append(c.Changes, change)
+}
+
+// removePair plans the removal of a pair. That needs the hosts of its guests, or one guest would keep its metadata.
+func (c *comparison) removePair(pair wire.ConfiguredPair, change Change) {
+	guests := slices.DeleteFunc([]string{pair.Primary, pair.Secondary}, func(uuid string) bool { return uuid == "" })
+	if !pair.IsComplete() && c.current.Incomplete != "" {
+		c.Skipped.addf(change.Line, "the pair %s cannot be removed yet, because %s", pair.Name, c.current.Incomplete)
+	} else if !c.skipIfUnreachable(change.Line, guests...) {
+		change.Action, change.Note = Remove, "its guests keep running"
+		c.addPairStep(change, wire.PairSet{Name: pair.Name})
+	}
 }
 
 // comparePair plans the creation or change of a pair. It never changes which guest is the primary. After a failover, an older file
