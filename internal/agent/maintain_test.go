@@ -34,7 +34,7 @@ func TestAMaintenanceClaimsOnlyItsCurrentBatch(t *testing.T) {
 				return nil
 			}
 			c.handOver("d") // The next leader has the claims too.
-			for _, refused := range []string{"switch web", "drain host-f"} {
+			for _, refused := range []string{"switch web", "drain host-f", "drain host-e"} {
 				c.onA(refused+" --yes", exit.Refused, "ftctl maintain pause")
 			}
 			c.onA("switch db --dry-run", 0, "")

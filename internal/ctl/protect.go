@@ -190,13 +190,16 @@ func (a *app) protect(ctx context.Context, r *operation.Runner, goal operation.P
 	goal.Scope = operation.Scope{Named: true, Detach: r.Detach}
 	yesGiven := a.Yes
 	var refusal error
-	for _, name := range names {
+	for i, name := range names {
 		a.Yes = yesGiven // Each guest needs its own confirmation.
 		guest := operation.GuestNamed(s, name)
 		one := goal.Only(guest)
 		one.Request.Guest = name // Unlike the guest's own name, this may tell namesakes apart.
 		var mustSubmit bool
 		if mustSubmit, refusal = a.previewProtect(ctx, r, s, one, len(names) > 1); refusal != nil {
+			if later := names[i+1:]; len(later) > 0 {
+				a.Warn("the command ends at %s, and skips %s", name, phrase.SomeOf(later))
+			}
 			break
 		}
 		if mustSubmit && !a.isDryRun {

@@ -129,7 +129,7 @@ func resolveConflicts(task ledger.Task, all []ledger.Task) (updates []ledger.Tas
 func refusalDuring(running ledger.Task) error {
 	hint := "wait for it to end, or run ftctl cancel " + running.ID
 	if running.Action == actionMaintain {
-		hint = "wait until its current batch is done, or run ftctl maintain pause"
+		hint = "wait until it has finished with these guests and hosts, or run ftctl maintain pause"
 	}
 	return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInProgress, NotApplied: true, Text: fmt.Sprintf("operation %s (%s) is running", running.ID, running.Text), Hint: hint}
 }

@@ -11,7 +11,7 @@ import (
 
 // A round may take days, so it claims only what its current batch needs, and nothing while it is paused or waits for its hours.
 
-// claimBatch claims the hosts of the current batch and their guests. It waits until no conflicting operation has any of them.
+// claimBatch claims the scope of the current batch. It waits until no conflicting operation has any of its guests or hosts.
 func (m *Round) claimBatch(ctx context.Context) error {
 	for logged := ""; ; {
 		var blocker *ledger.Task
@@ -43,7 +43,8 @@ func (m *Round) release(ctx context.Context) error {
 	})
 }
 
-// scopeOfBatch returns the hosts of a round's current batch, and the guests that run there, have a replica there, or return there.
+// scopeOfBatch returns the guests that run on the hosts of a round's current batch, have a replica there, or return there. It also
+// has all hosts that are still to be maintained, because the round would end an operator's drain of such a host when it reopens it.
 func scopeOfBatch(s *ft.Status, round *ft.Maintenance) Scope {
 	batch, pairs := round.Batch(), s.PairsByName()
 	isUnaffected := func(g ft.GuestStatus) bool {
@@ -52,6 +53,6 @@ func scopeOfBatch(s *ft.Status, round *ft.Maintenance) Scope {
 		return !isThere && !returns
 	}
 	scope := ScopeOfGuests(slices.DeleteFunc(slices.Clone(s.Guests), isUnaffected)...)
-	scope.Hosts = batch
+	scope.Hosts = slices.Concat(round.Batches[round.Done:]...)
 	return scope
 }
