@@ -29,7 +29,7 @@ func (a *app) exportCommand() *cobra.Command {
 		}
 		for _, pair := range current.Pairs {
 			if !pair.IsComplete() {
-				a.Warn("the pair %s is left out, because the leader does not know both of its guests; see ftctl pairs", pair.Name)
+				a.Warn("the replicated pair %s is left out, because the leader does not know both of its guests; see ftctl pairs", pair.Name)
 			}
 		}
 		export := desired.ExportOf(current)

@@ -209,7 +209,7 @@ A plan never breaks a rule, but by default it does not repair a rule that is alr
 | --- | --- | --- | --- |
 | ´name´ | name | | Unique name of the rule. |
 | ´type´ | affinity, anti-affinity | | Whether to keep the members together (´affinity´) or apart (´anti-affinity´). |
-| ´members´ | list of names | | Two or more protected guests, by their names in ´ftctl pairs -o json´. |
+| ´members´ | list of names | | Two or more protected guests, by their names in ´ftctl pairs -o json´, or patterns such as ´dc-*´. |
 | ´scope´ | primary, secondary, both | ´"secondary"´ | Whether the rule applies to the guests themselves (´primary´), to their replicas (´secondary´), or to both. |
 | ´level´ | host, chassis, rack, pod, datacenter | ´"host"´ | What counts as together: on the same host, or in the same fault domain of this level. |
 

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"net/netip"
 	"os"
@@ -32,10 +33,12 @@ var (
 	// The network is optional, because guests on a bridge do not need it.
 	defaultNetwork = defaultResource{
 		noun: "network", prefix: "net-", detail: "for which libvirt turns on IP forwarding and adds NAT rules", isOptional: true,
-		definition: `<network><name>default</name><forward mode="nat"/><ip address="192.168.122.1" prefix="24">` +
-			`<dhcp><range start="192.168.122.2" end="192.168.122.254"/></dhcp></ip></network>`,
+		definition: defaultNetworkXML,
 	}
 )
+
+//go:embed defaultnetwork.xml
+var defaultNetworkXML string
 
 // defaultSubnet is the subnet of defaultNetwork.
 var defaultSubnet = netip.MustParsePrefix("192.168.122.0/24")
