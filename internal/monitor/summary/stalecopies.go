@@ -55,10 +55,13 @@ func staleOnHost(all []ft.StaleCopy) StaleLine {
 	if len(all) == 1 {
 		return StaleCopy(all[0])
 	}
-	var safe, automatic, forFailback int
+	var safe, automatic, forFailback, unique int
 	gib := 0.0
 	for _, c := range all {
 		gib += c.DataGiB
+		if c.Unique {
+			unique++
+		}
 		if c.AwaitsFailback {
 			forFailback++
 			continue
@@ -74,6 +77,9 @@ func staleOnHost(all []ft.StaleCopy) StaleLine {
 	line := StaleLine{
 		Text:    phrase.WithSize(fmt.Sprintf("%s has %d stale copies", host, len(all)), math.Round(gib*10)/10),
 		Command: ft.Command{Line: "ftctl status -o wide"}, Purpose: "To list them",
+	}
+	if unique > 0 {
+		line.Text += fmt.Sprintf("; %d may have the only copy of some writes", unique)
 	}
 	if forFailback > 0 {
 		line.Text += "; " + phrase.CountOf(forFailback, "is", "are") + " kept for a failback"

@@ -15,7 +15,7 @@ func TestStaleCopiesTakeOneLinePerHost(t *testing.T) {
 		{Name: "shop", Host: "host-b", DataGiB: 0.2, Safe: true, Kept: true},
 		{Name: "web", Host: "host-b", DataGiB: 4, Kept: true},
 		{Name: "db", Host: "host-c", Kept: true},
-		{Name: "web", Host: "host-c", Kept: true},
+		{Name: "web", Host: "host-c", Kept: true, Unique: true},
 		{Name: "db", Host: "host-d", Safe: true, AwaitsFailback: true},
 		{Name: "web", Host: "host-d", Safe: true, AwaitsFailback: true},
 	})
@@ -27,7 +27,7 @@ func TestStaleCopiesTakeOneLinePerHost(t *testing.T) {
 			Text:    "host-b has 3 stale copies (4.3 GiB); 2 can be deleted safely, and 1 will be deleted automatically",
 			Command: ft.Command{Line: "ftctl discard --all host-b"}, Purpose: free,
 		},
-		{Text: "host-c has 2 stale copies; 0 can be deleted safely", Command: list, Purpose: "To list them"},
+		{Text: "host-c has 2 stale copies; 1 may have the only copy of some writes; 0 can be deleted safely", Command: list, Purpose: "To list them"},
 		{Text: "host-d has 2 stale copies; 2 are kept for a failback", Command: list, Purpose: "To list them"},
 	}
 	if !slices.Equal(got, want) {
