@@ -280,9 +280,12 @@ func (a *Apply) configuration(ctx context.Context) (wire.Configuration, error) {
 	return retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.Configuration, error) { return a.Cluster.Configuration(ctx) })
 }
 
+// hostsOf returns the hosts that a file can name. The status still lists a forgotten host while it is a voter.
 func hostsOf(s ft.Status) (hosts []ft.Host) {
 	for i := range s.Hosts {
-		hosts = append(hosts, s.Hosts[i].Host)
+		if s.Controls == nil || !s.Controls.Forgot(s.Hosts[i].Name) {
+			hosts = append(hosts, s.Hosts[i].Host)
+		}
 	}
 	return hosts
 }
