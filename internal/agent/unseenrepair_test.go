@@ -60,6 +60,7 @@ func TestARepairThatNoAgentHasSeenSurvivesAFailover(t *testing.T) {
 			s, err := c.nodes["a"].client.Status(t.Context())
 			return err == nil && len(s.StaleCopies) == 1 && s.StaleCopies[0].Unique && !s.StaleCopies[0].Safe
 		})
+		c.onA("status", 0, "have changes that the guest is missing")
 		c.webIsWhole()
 		if c.contentOfWeb("f") != repaired {
 			t.Error("the repair was overwritten")

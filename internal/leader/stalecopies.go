@@ -282,12 +282,16 @@ func discardCommand(s staleCopy) string {
 }
 
 // staleCopyAlarms returns alarms for old primaries that belong to no pair any more, because an operator could mistake one for
-// the guest itself.
+// the guest itself, and for those with changes that a failover has left behind.
 func staleCopyAlarms(index *ownerships) (all []ft.Alarm) {
 	for _, s := range index.staleCopies() {
 		alarm := ft.Alarm{Code: ft.AlarmStaleCopy, Host: s.host.Host, Pair: s.ownership.Pair}
 		switch {
-		case s.paired, !isReporting(s.host):
+		case !isReporting(s.host):
+			continue
+		case s.hasChangesLeftBehind(index.ledger):
+			alarm.Text = fmt.Sprintf("the old disks of %s on %s have changes that the guest is missing; copy what you need, and then run %s", s.guest.Name, s.host.Host, discardCommand(s))
+		case s.paired:
 			continue
 		case s.guest.State.Active() && !s.guest.IsReplica():
 			alarm.Text = s.startedStaleText()

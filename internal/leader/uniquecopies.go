@@ -28,8 +28,22 @@ func (s reportedInstance) mayBeUnique(l *ledger.Ledger) bool {
 	case !s.guest.Pair.WasPrimary(), metadata.LocalDiskFailure != "": // The guest has written nothing to this copy alone.
 		return false
 	}
+	return s.wasChangedAlone() || !l.WasLeftLossless(uuid, s.host.Host, generation)
+}
+
+// wasChangedAlone reports whether the host of a copy has seen it run, or its images change, without a replica.
+func (s reportedInstance) wasChangedAlone() bool {
 	wasModified := s.guest.ImageCheck != nil && s.guest.ImageCheck.Finding == ft.ImageModified
-	return s.guest.RanAlone || wasModified || !l.WasLeftLossless(uuid, s.host.Host, generation)
+	return s.guest.RanAlone || wasModified
+}
+
+// hasChangesLeftBehind reports whether a failover has left changes on an old primary that no operator has agreed to give up, such
+// as a repair after a crash.
+func (s reportedInstance) hasChangesLeftBehind(l *ledger.Ledger) bool {
+	if s.storedState() != ft.FormerPrimary || s.guest.State.Active() {
+		return false
+	}
+	return s.wasChangedAlone() && s.mayBeUnique(l) && l.WasLeftLossless(s.guest.UUID, s.host.Host, s.generation())
 }
 
 // uniqueCopies returns the value for ft.View.UniqueCopies. Each copy is described as a namesake, because plans avoid the hosts of those.
