@@ -73,6 +73,10 @@ func (m *Machine) Prepare(ctx context.Context) error {
 	if err := p.apply(ctx); err != nil {
 		return err
 	}
+	if len(p.advice) > 0 {
+		m.say("ftctl has made its changes. The rest is left to you, as listed above.")
+		return nil
+	}
 	m.say("libvirt is prepared.")
 	return nil
 }
