@@ -48,7 +48,7 @@ func TestFleetMaintenance(t *testing.T) {
 }
 
 // The guest of a COLO pair leaves its host by a switch, before the host is restarted. Its clients keep their connection, and
-// it returns to its host afterwards, and is protected again.
+// it is protected again on a third host. It does not return, because only an operator may give up its old copy.
 //
 //test:long
 func TestMaintenanceOfACOLOPair(t *testing.T) {
@@ -62,8 +62,11 @@ func TestMaintenanceOfACOLOPair(t *testing.T) {
 	}
 	w.goesOn(t)
 	steady(t, w.seen())
-	if now := p.protected(t); now.Primary.Host != "host-b" || !strings.Contains(out, "host-b is empty") {
+	if now := p.protected(t); now.Primary.Host != "host-c" || !strings.Contains(out, "host-b is empty") {
 		t.Errorf("%+v, %+v", now.Primary, now.FirstSecondary())
+	}
+	if !strings.Contains(out, "web cannot return to host-b; only ftctl failback web") {
+		t.Error("the round does not say how the guest can return")
 	}
 }
 
