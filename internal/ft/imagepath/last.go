@@ -17,8 +17,11 @@ func (c *chooser) lastPath(disk ft.DiskLocation) (image string, found bool) {
 		return "", false
 	}
 	pool := c.poolAt(path.Dir(last.Path))
+	if pool == nil || pool.Shared {
+		return "", false
+	}
 	becomesVolume := ft.IsDevicePath(last.Path) && !ft.IsDevicePath(disk.Path)
-	if pool == nil || pool.Shared || becomesVolume && !fitsExtents(disk) {
+	if becomesVolume && !fitsExtents(disk) {
 		return "", false
 	}
 	return last.Path, true

@@ -28,7 +28,8 @@ func (r *lastResult[In, Out]) get(now time.Time, maxAge time.Duration, inputs In
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now.Sub(r.builtAt).Abs() > maxAge || !reflect.DeepEqual(r.inputs, inputs) {
-		r.inputs, r.output, r.builtAt = inputs, build(), now
+		r.output = build()
+		r.inputs, r.builtAt = inputs, now
 	}
 	return r.output, r.builtAt
 }
@@ -49,8 +50,11 @@ func withoutClock(in leader.Inputs) leader.Inputs {
 // which those refer.
 func (c *Core) View() ft.View {
 	v, _ := c.SharedView()
-	v.Hosts, v.Protected, v.Alarms = slices.Clone(v.Hosts), slices.Clone(v.Protected), slices.Clone(v.Alarms)
-	v.Snapshot.Hosts, v.Snapshot.Pairs = slices.Clone(v.Snapshot.Hosts), slices.Clone(v.Snapshot.Pairs)
+	v.Hosts = slices.Clone(v.Hosts)
+	v.Protected = slices.Clone(v.Protected)
+	v.Alarms = slices.Clone(v.Alarms)
+	v.Snapshot.Hosts = slices.Clone(v.Snapshot.Hosts)
+	v.Snapshot.Pairs = slices.Clone(v.Snapshot.Pairs)
 	return v
 }
 
