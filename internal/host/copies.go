@@ -114,6 +114,7 @@ func (h *Host) FreeCopy(ctx context.Context, r wire.FreeRequest) (wire.RetiredCo
 	if err != nil {
 		return found, protect.RefuseIfBusy(found.Guest, err)
 	}
+	h.gate.CopyStates.ForgetLastImages(found.UUID) // They belong to the ordinary guest now.
 	h.o.Log.Warn().Str("guest", found.Guest).Str("by", r.By).Msg("an operator turned an old copy of the guest into an ordinary guest")
 	found.Freed = true
 	return found, nil
