@@ -43,7 +43,7 @@ func TestNoCommandOverwritesUniqueWrites(t *testing.T) {
 		c.awaitUniqueCopyOnF()
 		c.settled("a", 6)
 		c.onA("protect web --to host-f --move --yes", exit.Usage, uniqueWrites)
-		c.onA("switch web --to host-f --yes", exit.Usage, uniqueWrites)
+		c.onA("switch web --to host-f --yes", exit.Refused, uniqueWrites)
 		c.onA("failback web --yes", exit.Refused, uniqueWrites)
 		if said := c.exits(0, "protect web --replicas 2 --yes"); strings.Contains(said, "overwrites") {
 			t.Errorf("a replica on another host: %s", said)
