@@ -77,7 +77,7 @@ func TestSafeguards(t *testing.T) {
 		{BootNeedsLedger, "scenarios/quick-reboot", checkLeft},
 		{NoAbortOnSilence, "scenarios/target-falls-silent", checkWriters},
 		{AbortOnRefusal, "operations/given-up", checkLive},
-		{NoWithdrawalAfterStart, "scenarios/late-start", checkLacks},
+		{NoWithdrawalAfterStart, "scenarios/killed-after-its-start", checkWriters},
 		{WaitForLease, "scenarios/takeover", checkServe},
 		{LeaseFromCopy, "scenarios/no-majority", checkLinked},
 		{WaitForWatchdog, "scenarios/watchdog-required", checkServe},
