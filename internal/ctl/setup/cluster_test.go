@@ -21,7 +21,7 @@ import (
 // A cluster with racks has the default settings, whether ftctl, the manual or Ansible has set it up.
 func TestSettingsOfANewCluster(t *testing.T) {
 	dir := t.TempDir()
-	m := Machine{ConfigFile: filepath.Join(dir, "ftagent.toml"), Stdout: io.Discard, Stderr: io.Discard}
+	m := Machine{ConfigFile: filepath.Join(dir, "ftagent.toml"), Root: dir, Stdout: io.Discard, Stderr: io.Discard}
 	if err := os.WriteFile(m.ConfigFile, fmt.Appendf(nil, "[cluster]\ndata_dir = %q\n", filepath.Join(dir, "data")), 0o600); err != nil {
 		t.Fatal(err)
 	}
