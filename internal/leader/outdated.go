@@ -63,11 +63,22 @@ func (a *Assessment) newestOutdated() (best *reportedInstance) {
 		if !a.isLastResort(s) {
 			continue
 		}
-		if best == nil || cmp.Or(a.compareOutdatings(s, *best), slices.Compare(rankOf(s), rankOf(*best))) > 0 {
+		if best == nil || cmp.Or(oneIf(a.outlasted(s, *best))-oneIf(a.outlasted(*best, s)), a.compareOutdatings(s, *best), slices.Compare(rankOf(s), rankOf(*best))) > 0 {
 			best = &s
 		}
 	}
 	return best
+}
+
+// outlasted reports whether y is the old guest on the host that failed, and x was still current when that failover began. x then
+// has all acknowledged writes of y, even if it has a lower generation, or was outdated a moment earlier.
+func (a *Assessment) outlasted(x, y reportedInstance) bool {
+	f := a.record.Failover
+	if f == nil || f.Kind().Planned() {
+		return false
+	}
+	isOldGuest := y.host.Host == f.From && y.state(a.record) == ft.FormerPrimary
+	return isOldGuest && !a.record.OutdatedAt(x.generation()).Before(f.At)
 }
 
 // compareOutdatings orders two replicas by when they were outdated. The result is positive if x has newer data, and zero if the
