@@ -57,6 +57,11 @@ type Occasion struct {
 	// Stopped is true if the guest was shut off because it had been stopped individually, rather than by `ftctl stop --all`, a
 	// shutdown of its host or a rollback.
 	Stopped bool `json:"stopped,omitempty"`
+	// Instant is an ID that the restore points of several guests share if they were taken at one instant.
+	Instant string `json:"instant,omitempty"`
+	// Separate is why the restore point has no Instant, although it was to be taken together with those of other guests.
+	Separate    string `json:"separate,omitempty"`
+	Application string `json:"application,omitempty"` // the application that the guest belonged to, according to the archive's settings
 }
 
 // PointRequest asks an archive to take a restore point now. If KeepS is zero, it only polls the progress of the earlier request
@@ -68,6 +73,9 @@ type PointRequest struct {
 	KeepS   int64  `json:"keep_s"` // how long to keep the restore point, in seconds
 	Reason  string `json:"reason,omitempty"`
 	Freeze  bool   `json:"freeze,omitempty"`
+	// With lists the UUIDs of all guests whose restore points are to be taken at one instant, including this one. Each of them
+	// needs a request with the same ID. The first request starts the backups of all, and each returns its own guest's result.
+	With []string `json:"with,omitempty"`
 }
 
 // PointProgress answers a PointRequest.
