@@ -22,6 +22,7 @@ import (
 	"ftagent/internal/cluster/pki"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/machine/virt"
 	"ftagent/internal/relay"
 	"ftagent/internal/relay/activity"
 	"ftagent/internal/relay/server"
@@ -56,6 +57,7 @@ func runRelay(ctx context.Context, path string, o server.Options, stderr io.Writ
 	}
 	o.Logs = activity.Dir(cmp.Or(os.Getenv("STATE_DIRECTORY"), filepath.Join(c.Cluster.DataDir, "activity"))) // systemd sets STATE_DIRECTORY
 	o.State = statefile.Dir(cmp.Or(os.Getenv("STATE_DIRECTORY"), c.Cluster.DataDir))
+	o.DeviceStat = virt.DeviceStat
 	o.Log = logger(c.Log, stderr)
 	if configErr != nil {
 		o.Log.Error().Err(configErr).Msg("could not read the configuration: the relay uses the same certificates as last time")

@@ -96,6 +96,8 @@ type Attachment struct {
 	Process int `json:"process"`
 	// Disks maps the name of each disk (libvirt's target, such as vda) to its size in bytes.
 	Disks map[string]uint64 `json:"disks"`
+	// Devices has the paths of the disks that are block devices.
+	Devices []string `json:"devices,omitempty"`
 	// Secret is the secret prefix of the guest's export names. The caller normally leaves it empty, and the relay generates it.
 	// The caller sets it if QEMU is already requesting the exports of a guest whose state the relay has lost.
 	Secret string `json:"secret,omitempty"`
@@ -113,7 +115,9 @@ type Guest struct {
 	Ended bool `json:"ended,omitempty"`
 	// ExitedBy is set if Ended is. QEMU had exited by this time, so another program has written to an image that is newer.
 	ExitedBy time.Time `json:"exited_by,omitzero"`
-	// BeforeBoot reports that the process ran before this host's last boot. Only UUID, Pair, Ended and ExitedBy are set then.
+	// Written lists the Devices that another program has written to since QEMU exited.
+	Written []string `json:"written,omitempty"`
+	// BeforeBoot reports that the process ran before this host's last boot. Only UUID, Pair, Ended, ExitedBy and Written are set then.
 	BeforeBoot bool `json:"before_boot,omitempty"`
 	// Crashed reports that QEMU has exited without disconnecting cleanly from any of its disks.
 	Crashed bool `json:"crashed,omitempty"`

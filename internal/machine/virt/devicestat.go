@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path"
 	"strconv"
 	"strings"
@@ -24,7 +25,16 @@ const (
 	statSectorBytes      = 512
 )
 
-// deviceStat returns a FileStat that changes whenever a block device is written to. name is the device's path below /dev.
+// DeviceStat returns a FileStat that changes whenever a block device is written to. It fails for any other file.
+func DeviceStat(file string) (ft.FileStat, error) {
+	name, isDevice := strings.CutPrefix(path.Clean(file), "/dev/")
+	if !isDevice {
+		return ft.FileStat{}, errors.New("it is not a block device")
+	}
+	return deviceStat(os.DirFS("/"), name)
+}
+
+// deviceStat is DeviceStat for the file system root. name is the device's path below /dev.
 func deviceStat(root fs.FS, name string) (ft.FileStat, error) {
 	dir, err := deviceDir(root, name)
 	if err != nil {

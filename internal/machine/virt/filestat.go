@@ -3,9 +3,6 @@ package virt
 import (
 	"context"
 	"errors"
-	"os"
-	"path"
-	"strings"
 	"syscall"
 
 	"ftagent/internal/ft"
@@ -17,10 +14,8 @@ import (
 // systems store times in whole seconds. In these two cases it also returns the fingerprint, because a different fingerprint
 // still shows a change.
 func (c *Client) FileStat(ctx context.Context, file string) (ft.FileStat, error) {
-	if name, isDevice := strings.CutPrefix(path.Clean(file), "/dev/"); isDevice {
-		if stat, err := deviceStat(os.DirFS("/"), name); err == nil {
-			return stat, errors.New("it is a block device")
-		}
+	if stat, err := DeviceStat(file); err == nil {
+		return stat, errors.New("it is a block device")
 	}
 	s, err := c.stat(ctx, file)
 	fileStat := ft.FileStat{Inode: s.Ino, Bytes: s.Size, Modified: s.Mtim.Nano()}

@@ -6,11 +6,13 @@ import (
 	"crypto/tls"
 	"net"
 	"os"
+	"sync/atomic"
 	"testing"
 
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/base/statefile"
+	"ftagent/internal/ft"
 	"ftagent/internal/relay"
 	"ftagent/internal/relay/server"
 )
@@ -22,6 +24,8 @@ type Relay struct {
 	Dir string
 	// State has the files that would survive a reboot, unlike those in Dir.
 	State statefile.Memory
+	// DeviceBytes is the count of written bytes that the relay reads for every block device.
+	DeviceBytes atomic.Int64
 	// TLS is the relay's client configuration for connections to replicas. A change takes effect at the next Start.
 	TLS *tls.Config
 
@@ -56,6 +60,9 @@ func (r *Relay) Start() {
 	ln, err := net.FileListener(r.socket)
 	must(r.t, err)
 	o := server.Options{Dir: r.Dir, State: &r.State, QEMU: ln, Log: zerolog.New(r.t.Output()).Level(zerolog.WarnLevel)}
+	o.DeviceStat = func(string) (ft.FileStat, error) {
+		return ft.FileStat{Device: "boot/1", Bytes: r.DeviceBytes.Load()}, nil
+	}
 	if config := r.TLS; config != nil {
 		o.TLS = func() (*tls.Config, error) { return config, nil }
 	}

@@ -30,6 +30,7 @@ type storedExit struct {
 	ProcessStartTime uint64    `json:"born"`
 	StoredAt         time.Time `json:"stored_at"`
 	ExitedBy         time.Time `json:"exited_by"`
+	Written          []string  `json:"written,omitempty"`
 }
 
 // exits is the relay's state for exitsFile.
@@ -68,7 +69,7 @@ func (s *Server) loadExits() {
 // recallExit adopts the time at which the previous relay has seen the guest's process exit, if it has.
 func (g *guest) recallExit(exit storedExit) {
 	if !exit.ExitedBy.After(exit.StoredAt) && g.runsIn(exit.Process, exit.ProcessStartTime) {
-		g.exitedBy = exit.ExitedBy
+		g.exitedBy, g.written = exit.ExitedBy, exit.Written
 	}
 }
 
@@ -76,7 +77,8 @@ func (g *guest) recallExit(exit storedExit) {
 func (e *exits) describeBeforeBoot() (all []relay.Guest) {
 	for _, uuid := range slices.Sorted(maps.Keys(e.beforeBoot)) {
 		exit := e.beforeBoot[uuid]
-		all = append(all, relay.Guest{Attachment: relay.Attachment{UUID: uuid, Pair: exit.Pair}, Ended: true, ExitedBy: exit.ExitedBy, BeforeBoot: true})
+		attachment := relay.Attachment{UUID: uuid, Pair: exit.Pair}
+		all = append(all, relay.Guest{Attachment: attachment, Ended: true, ExitedBy: exit.ExitedBy, Written: exit.Written, BeforeBoot: true})
 	}
 	return all
 }
@@ -109,7 +111,7 @@ func (s *Server) currentExits() (all map[string]storedExit, isStopped bool) {
 	for uuid, g := range s.guests {
 		g.mu.Lock()
 		now := time.Now()
-		exit := storedExit{Pair: g.Pair, Process: g.Process, ProcessStartTime: g.ProcessStartTime, StoredAt: now, ExitedBy: g.exitedBy}
+		exit := storedExit{Pair: g.Pair, Process: g.Process, ProcessStartTime: g.ProcessStartTime, StoredAt: now, ExitedBy: g.exitedBy, Written: g.written}
 		g.mu.Unlock()
 		if exit.ExitedBy.IsZero() {
 			exit.ExitedBy = now.Add(exitsLead)

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,5 +58,32 @@ func TestTheRelayRemembersWhenAProcessExited(t *testing.T) {
 			r.must(r.relay.Detach(t.Context(), uuid))
 			r.until("the guest is forgotten", func() bool { return stored() == "" })
 		})
+	}
+}
+
+func TestTheRelayRemembersAWriteToADeviceAfterTheExit(t *testing.T) {
+	r := newRig(t)
+	devices := []string{"/dev/vg/web"}
+	qemu := exec.CommandContext(t.Context(), "sleep", "600")
+	r.must(qemu.Start())
+	r.attach(relay.Attachment{UUID: uuid, Pair: "web", Process: qemu.Process.Pid, Devices: devices})
+	r.relay.DeviceBytes.Add(512)
+	r.must(qemu.Process.Kill())
+	_ = qemu.Wait() // it was killed
+	r.state()
+	time.Sleep(time.Second) // the count rests
+	if got := r.state().Written; got != nil {
+		t.Fatalf("the guest's own write counts as a change of %v", got)
+	}
+	r.relay.DeviceBytes.Add(512)
+	r.until("the write is stored", func() bool {
+		file, _ := r.relay.State.Read("relay-exits.json")
+		return strings.Contains(string(file), devices[0])
+	})
+	r.relay.Kill()
+	r.must(os.Remove(filepath.Join(r.relay.Dir, uuid+".json"))) // as in a reboot
+	r.relay.Start()
+	if got := r.state().Written; !slices.Equal(got, devices) {
+		t.Errorf("got %v, want %v", got, devices)
 	}
 }

@@ -34,12 +34,14 @@ type guest struct {
 	links []*link
 	// answeredHeartbeatAt holds, by generation, when the newest answered heartbeat was sent, as a time since boot.
 	answeredHeartbeatAt map[int]time.Duration
-	heartbeatOffset     uint64      // end offset of the last heartbeat
-	closedConnections   map[int]int // number of closed connections, by generation
-	processExited       bool        // the QEMU process has exited
-	exitAnnounced       bool        // the replicas were told that the process has exited cleanly
-	lastAliveAt         time.Time   // when the process was last known to be running
-	exitedBy            time.Time   // when the exit of the process was noticed; zero until then
+	heartbeatOffset     uint64                 // end offset of the last heartbeat
+	closedConnections   map[int]int            // number of closed connections, by generation
+	processExited       bool                   // the QEMU process has exited
+	exitAnnounced       bool                   // the replicas were told that the process has exited cleanly
+	lastAliveAt         time.Time              // when the process was last known to be running
+	exitedBy            time.Time              // when the exit of the process was noticed; zero until then
+	devices             map[string]deviceWatch // the guest's block devices since that exit, by path
+	written             []string               // the devices that another program has written to since then
 	// trackedDrops lists the required replicas that were dropped since the last Require, by generation, in the order of their
 	// drops.
 	trackedDrops []int
@@ -248,7 +250,7 @@ func (g *guest) describe() relay.Guest {
 	status := relay.Guest{Attachment: g.Attachment, Address: address.IP.String(), Port: address.Port, Ended: g.processExited, Dropped: g.Dropped, Counters: g.counters}
 	status.Ending = g.ending()
 	status.Crashed = g.crashed()
-	status.ExitedBy = g.exitedBy
+	status.ExitedBy, status.Written = g.exitedBy, g.written
 	for _, r := range g.Replicas {
 		sent, ok := g.answeredHeartbeatAt[r.Generation]
 		if !ok {

@@ -132,6 +132,9 @@ func (g *guest) checkProcess() {
 		g.exitedBy = time.Now()
 		g.server.exits.changed.Raise()
 	}
+	if !alive && g.server.o.DeviceStat != nil {
+		g.watchDevices(now)
+	}
 	if !alive && !g.processExited {
 		g.processExited = true
 		g.journal.ProcessEnded()

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ftagent/internal/base/statefile"
+	"ftagent/internal/ft"
 	"ftagent/internal/relay"
 	"ftagent/internal/relay/activity"
 )
@@ -50,6 +51,8 @@ type Options struct {
 	Logs activity.Storage
 	// State stores when the guests' processes have exited, and should survive a reboot. If it is nil, that is kept in memory.
 	State statefile.Store
+	// DeviceStat returns the count of the writes to a block device. If it is nil, no device is watched.
+	DeviceStat func(device string) (ft.FileStat, error)
 	// Listen is the address for QEMU, on loopback.
 	Listen string
 	// QEMU and Control are sockets that are already listening. If one is nil, the relay opens its own. Run closes both.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/host/protect/mirror/shutdownrecord"
 	"ftagent/internal/relay"
 )
 
@@ -12,24 +13,23 @@ import (
 // stops, or may not be the first to run after a power failure. This file covers the time in between: the relay knows when the guest's
 // process exited, and an image that is newer has a change that no replica has.
 
-// markChangedSinceExit replaces the stats of the images that were written after the guest's process had exited. No file matches the
-// zero stat, so a shutdown record with these stats shows a change.
+// markChangedSinceExit replaces the stats of the images that were written after the guest's process had exited, so that a
+// shutdown record with these stats shows a change.
 func (d *Driver) markChangedSinceExit(ctx context.Context, uuid string, stats map[string]ft.FileStat) {
 	all, _ := d.Relay.Guests(ctx) // Without an answer there is no evidence of a change.
 	i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == uuid })
 	for file, stat := range stats {
-		if i >= 0 && isWrittenAfterExit(stat, all[i]) {
-			stats[file] = ft.FileStat{Device: stat.Device}
+		if i >= 0 && isWrittenAfterExit(file, stat, all[i]) {
+			stats[file] = shutdownrecord.Overwritten(stat)
 		}
 	}
 }
 
-// isWrittenAfterExit reports whether the stat of an image proves a write after the exit of the process g. An LVM volume has only
-// the kernel's count of written bytes, which begins at the boot.
-func isWrittenAfterExit(stat ft.FileStat, g relay.Guest) bool {
+// isWrittenAfterExit reports whether the stat of an image proves a write after the exit of the process g. A block device has only
+// the kernel's count of written bytes, which the relay has watched since the exit, and which begins again at a boot.
+func isWrittenAfterExit(file string, stat ft.FileStat, g relay.Guest) bool {
 	if stat.Device != "" {
-		isVolume := stat.Inode != 0
-		return isVolume && g.BeforeBoot && stat.Bytes > 0
+		return slices.Contains(g.Written, file) || g.BeforeBoot && stat.Bytes > 0
 	}
 	return !g.ExitedBy.IsZero() && stat.Modified > g.ExitedBy.Add(ownWritesMargin).UnixNano() // The clock of a file server may be slightly ahead.
 }

@@ -23,8 +23,10 @@ func TestIsWrittenAfterExit(t *testing.T) {
 		{"a volume that was written since the boot", ft.FileStat{Device: "boot/1", Inode: 1, Bytes: 512}, powerFailure, true},
 		{"a volume that was only activated", ft.FileStat{Device: "boot/1", Inode: 1}, powerFailure, false},
 		{"a volume that the guest has written in this boot", ft.FileStat{Device: "boot/1", Inode: 1, Bytes: 512}, crash, false},
+		{"another device that was written since the boot", ft.FileStat{Device: "boot/1", Bytes: 512}, powerFailure, true},
+		{"a device that the relay has seen written", ft.FileStat{Device: "boot/1", Bytes: 512}, relay.Guest{Written: []string{"/dev/web"}}, true},
 	} {
-		if got := isWrittenAfterExit(tt.stat, tt.exit); got != tt.want {
+		if got := isWrittenAfterExit("/dev/web", tt.stat, tt.exit); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}
 	}

@@ -213,6 +213,11 @@ func Describe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (relay.A
 	for _, d := range all {
 		attachment.Disks[d.Name] = d.Bytes
 	}
+	for _, d := range disks {
+		if ft.IsDevicePath(d.Image) {
+			attachment.Devices = append(attachment.Devices, d.Image)
+		}
+	}
 	if attachment.Process, err = processThreadID(ctx, q); err != nil {
 		return attachment, err
 	}

@@ -263,6 +263,12 @@ func (s *Store) differs(ctx context.Context, record Record, file, recordedAs str
 // sameContent reports whether two stats of a file show no write in between. The write counter of a block device restarts at 0
 // when the device is activated, so a counter of 0 is no evidence of a write.
 func sameContent(recorded, current ft.FileStat) bool {
+	if recorded == Overwritten(recorded) {
+		return false
+	}
 	activated := current.Device != "" && current.Bytes == 0
 	return activated || resync.Untouched(current, resync.Known{Stat: recorded, AnyInode: true})
 }
+
+// Overwritten returns what to record for an image that is known to have changed already. No stat matches it.
+func Overwritten(stat ft.FileStat) ft.FileStat { return ft.FileStat{Device: stat.Device, Bytes: -1} }

@@ -76,3 +76,14 @@ func TestNoRecordIsMadeAcrossAStart(t *testing.T) {
 		t.Error("no record was stored after the start")
 	}
 }
+
+func TestAnOverwrittenDeviceCountsAsChangedAfterAReboot(t *testing.T) {
+	activated := ft.FileStat{Device: "boot2/3", Inode: 5}
+	s, _ := shutdownrecord.Open(new(statefile.Memory), "boot2", func(context.Context, string) (ft.FileStat, error) {
+		return activated, errors.New("it is a block device")
+	})
+	record := shutdownrecord.Record{Files: files{"/dev/vg/web": shutdownrecord.Overwritten(activated)}}
+	if got := s.Changed(t.Context(), record, nil); got != "/dev/vg/web" {
+		t.Errorf("got %q as the changed image", got)
+	}
+}
