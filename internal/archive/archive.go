@@ -101,6 +101,7 @@ func (a *Archive) Run(ctx context.Context) error {
 		outageNotifier.Observe(err)
 		if err == nil {
 			a.applyCatalog(catalog, startWorker)
+			a.recordDeletions(catalog)
 			a.recordTwice(ctx, a.runningTwice(ctx, catalog))
 		}
 		a.writeStatus(report, err)
@@ -176,6 +177,7 @@ func (a *Archive) report() *wire.ArchiveReport {
 	usedBytes, hasTPM := uint64(0), false
 	for _, uuid := range slices.Sorted(maps.Keys(a.guestWorkers)) {
 		summary, problems := a.guestWorkers[uuid].report()
+		summary.Rehearsal = RehearsalLog(a.guestWorkers[uuid].guest).Last()
 		r.Guests[uuid] = summary
 		r.Problems = append(r.Problems, problems...)
 		usedBytes += summary.Bytes

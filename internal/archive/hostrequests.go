@@ -34,6 +34,7 @@ func (a *Archive) serveHostRequest(ctx context.Context, conn *stream.Conn, host 
 	err := conn.WithKeepalives(func() error {
 		switch request.Task {
 		case stream.ListGuests:
+			a.refreshDeletions(ctx)
 			return reply(a.guestNames(), nil)
 		case stream.ListRecoveryInstances:
 			return reply(a.recoveryInstances(ctx))

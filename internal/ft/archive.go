@@ -102,6 +102,8 @@ type Archived struct {
 	Pull *PullProgress `json:"pull,omitempty"`
 	// TestBoot is the result of the last test boot of a restore point. Omitted if there was none.
 	TestBoot *TestBootOutcome `json:"test_boot,omitempty"`
+	// Rehearsal is the result of the guest's last rehearsal (`ftctl restore --isolated`). Omitted if there was none.
+	Rehearsal *TestBootOutcome `json:"rehearsal,omitempty"`
 }
 
 // LateAfterPoints is the age, in backup intervals, at which a guest's newest restore point counts as late. It leaves a margin
@@ -117,7 +119,7 @@ type PullProgress struct {
 	EndsInS   int64  `json:"ends_in_s,omitempty"` // EndsInS is the estimated number of seconds remaining, at the rate so far. Omitted if unknown.
 }
 
-// TestBootOutcome is the result of a scheduled test boot.
+// TestBootOutcome is the result of a scheduled test boot, or of one guest in a rehearsal.
 type TestBootOutcome struct {
 	At     time.Time `json:"at"`              // when the test boot began
 	Of     string    `json:"of"`              // what was booted, such as `the replica on host-b`

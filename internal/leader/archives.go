@@ -63,8 +63,11 @@ func Catalog(s *ft.Status, v *ft.View, l *ledger.Ledger, opened ft.OpenedGuests)
 			entry := catalogGuest(guest, v, l)
 			entry.Stopped = isStoppedIndividually(guest, s, l)
 			c.Guests = append(c.Guests, entry)
+		} else if guest.UUID != "" && opened.MayRead(guest.UUID, guest.Name) {
+			c.Unoffered = append(c.Unoffered, guest.UUID)
 		}
 	}
+	c.Deleted = deletedForArchive(s, v, l, opened)
 	return c
 }
 
@@ -134,6 +137,12 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 		archive.Problems = append(archive.Problems, shortLine(problem))
 	}
 	toLeaderClock := func(t time.Time) time.Time { return now.Add(-max(r.Now.Sub(t), 0)).Round(time.Second) }
+	keptOutcome := func(b *ft.TestBootOutcome) *ft.TestBootOutcome {
+		if b == nil {
+			return nil
+		}
+		return &ft.TestBootOutcome{At: toLeaderClock(b.At), Of: shortLine(b.Of), Result: shortLine(b.Result), Error: shortLine(b.Error), File: shortLine(b.File)}
+	}
 	for _, g := range catalog {
 		reported := r.Guests[g.UUID]
 		kept := ft.Archived{Points: reported.Points, Bytes: reported.Bytes, Error: shortLine(reported.Error), Reduced: shortLine(reported.Reduced), Pull: reported.Pull}
@@ -143,9 +152,8 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 		if !reported.Last.IsZero() {
 			kept.Last = toLeaderClock(reported.Last)
 		}
-		if b := reported.TestBoot; b != nil {
-			kept.TestBoot = &ft.TestBootOutcome{At: toLeaderClock(b.At), Of: shortLine(b.Of), Result: shortLine(b.Result), Error: shortLine(b.Error), File: shortLine(b.File)}
-		}
+		kept.TestBoot = keptOutcome(reported.TestBoot)
+		kept.Rehearsal = keptOutcome(reported.Rehearsal)
 		archive.Guests[g.UUID] = kept
 	}
 	return archive

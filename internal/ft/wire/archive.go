@@ -51,6 +51,10 @@ type Catalog struct {
 	Guests []CatalogGuest `json:"guests,omitempty"`
 	// Running lists the UUIDs of the guests that the archive may back up and that the responding host knows to be running.
 	Running []string `json:"running,omitempty"`
+	// Deleted lists the UUIDs of the guests that an administrator has recently deleted.
+	Deleted []string `json:"deleted,omitempty"`
+	// Unoffered lists the UUIDs of the guests that exist but are not in Guests, for example because they are unprotected.
+	Unoffered []string `json:"unoffered,omitempty"`
 }
 
 // CatalogGuest is a mirrored guest that an archive is allowed to back up.
