@@ -53,14 +53,15 @@ type Event struct {
 	// `failover` if a failover other than a drill or a switchover has ended, `restart` if a crashed guest is restarted, and
 	// `given-up` if it will not be restarted again. These events cause notifications. Omitted for other events.
 	Remedy Remedy `json:"remedy,omitempty"`
-	Guest  string `json:"guest,omitempty"` // the guest to which `remedy` applies
+	Guest  string `json:"guest,omitempty"` // the guest to which `remedy` or the milestone `running` applies
 	From   HostID `json:"from,omitempty"`  // the host on which `guest` failed
 	// `lost` if a host is lost, and `back` if the host is online again. Omitted for other events.
 	Presence string `json:"presence,omitempty"`
 	// The guests that ran on a lost host or had a replica there. Omitted if there were none, and for other events.
 	Affected []AffectedGuest `json:"affected,omitempty"`
 	// How the effect of a host's loss has ended: `protected` if `pair` has all of its replicas again, `unprotected` if an operator
-	// has ended its protection or deleted its guest, and `forgotten` if `host` is forgotten. Omitted for other events.
+	// has ended its protection or deleted its guest, `running` if `guest`, which has no protection, is running again, and
+	// `forgotten` if `host` is forgotten. Omitted for other events.
 	Milestone string `json:"milestone,omitempty"`
 	// Caveat is true if the text reports a problem although the work succeeds or continues, such as a failover without one of the
 	// guest's disks, a move that has failed, or a guest that has its replicas again but is shut off.
@@ -72,12 +73,14 @@ type AffectedGuest struct {
 	Guest string `json:"guest"`          // the guest's name
 	Pair  string `json:"pair,omitempty"` // The guest's pair. Omitted if the guest has no protection.
 	Ran   bool   `json:"ran,omitempty"`  // The guest ran on the host. Omitted if the host had only a copy of its disks.
+	Off   bool   `json:"off,omitempty"`  // The guest belongs on the host, but was shut off.
 }
 
 // The values of Event.Milestone.
 const (
 	MilestoneProtected   = "protected"
 	MilestoneUnprotected = "unprotected"
+	MilestoneRunning     = "running"
 	MilestoneForgotten   = "forgotten"
 )
 

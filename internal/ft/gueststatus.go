@@ -49,6 +49,9 @@ type GuestStatus struct {
 	Rule *RuleProgress `json:"rule,omitempty"`
 	// FirstCopy is true while the first replica of a newly protected guest is being created. The guest has lost no protection.
 	FirstCopy bool `json:"first_copy,omitempty"`
+	// Planned is true while the guest has less protection than it should have only because a requested change is proceeding
+	// normally, such as its first copy, a start or a switchover. This raises no warning.
+	Planned bool `json:"planned,omitempty"`
 	// SwitchingTo is the destination of a switchover, until both hosts have reported their new roles. Omitted if there is no
 	// switchover or its replication is not healthy.
 	SwitchingTo HostID `json:"switching_to,omitempty"`
