@@ -82,8 +82,8 @@ func TestAptAndDnfUseTheSignedRepository(t *testing.T) {
 		t.Errorf("a web server cannot read %s", private)
 	}
 
-	// A published package can be added again, but it never changes.
-	w.must(`$PACKAGING/repository www owner new/*.deb new/*/*.rpm`)
+	// A published package can be added again, but it never changes. rpm 6 would change a package that it signs again.
+	w.must(`mkdir unused; ln -s /bin/false unused/rpmsign; PATH=$PWD/unused:$PATH $PACKAGING/repository www owner new/*.deb new/*/*.rpm`)
 	w.refuses(`$PACKAGING/repository www owner changed/*.deb`, "already has a different")
 	w.refuses(`$PACKAGING/repository www owner changed/*/*.rpm`, "already has a different")
 	w.refuses(`$PACKAGING/repository www owner old/spec`, "is not a deb or rpm package")
