@@ -352,5 +352,6 @@ func (r *Runner) PlanReplicaMove(ctx context.Context, name string, p *ft.PairSta
 	if p == nil || p.MovablePrimary() == nil {
 		return ft.Plan{}, exit.New(exit.Refused, name+" is not running, so its replica cannot be moved", "ftctl status "+text.Shell(name))
 	}
-	return r.Draft(ctx, wire.PlanRequest{Relocate: &wire.Relocation{Pair: p.Name, Host: to, ReplicaOnly: true}})
+	request := wire.PlanRequest{Relocate: &wire.Relocation{Pair: p.Name, Host: to, ReplicaOnly: true}}
+	return retry(ctx, pollFast, settleTimeout, unsettled, func() (ft.Plan, error) { return r.Draft(ctx, request) })
 }

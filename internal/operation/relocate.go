@@ -190,7 +190,7 @@ func (r *Runner) relocate(ctx context.Context, route planner.Route, currentHost 
 
 // ProposeRelocation returns the leader's plan for moving one replica.
 func (r *Runner) ProposeRelocation(ctx context.Context, request wire.Relocation) (ft.Plan, error) {
-	return r.Propose(ctx, wire.PlanRequest{Relocate: &request})
+	return r.proposeSettled(ctx, wire.PlanRequest{Relocate: &request})
 }
 
 // switchBetween switches a guest over from one host to another, once the status shows it on from with a replica on to.
