@@ -45,3 +45,23 @@ func TestWhenAHostVouchesForARetiredCopy(t *testing.T) {
 		})
 	}
 }
+
+func TestAListingThatShowsARetirementFirst(t *testing.T) {
+	required := primary(3)
+	required.Replication = &ft.Replication{Generation: 3, State: ft.ProtectionProtected, ReplicaRequired: true, Peer: ft.Peer{Host: "host-b"}}
+	retired := []ft.Guest{{UUID: "u-1", Pair: primary(3, ft.Retire{})}}
+	for _, isSameAgent := range []bool{true, false} {
+		files, now := new(statefile.Memory), time.Unix(1000, 0)
+		s := open(t, files)
+		s.Written(now, "u-1", required)
+		s.save("u-1")
+		if !isSameAgent {
+			s = open(t, files)
+		}
+		s.Follow(now.Add(time.Second), retired, nil)
+		s.Written(now.Add(2*time.Second), "u-1", retired[0].Pair)
+		if got := s.Of("u-1").NeverAlone(); got != isSameAgent {
+			t.Errorf("with the same agent %t: got never alone %t", isSameAgent, got)
+		}
+	}
+}

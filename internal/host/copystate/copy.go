@@ -69,7 +69,9 @@ func (c Copy) afterWrite(now time.Time, m *ft.PairMetadata) Copy {
 
 // afterListing returns the state of the copy after libvirt has described its guest as g. Anyone may have written the metadata that
 // libvirt shows, so missing or barred metadata change nothing unless the guest runs.
-func (c Copy) afterListing(now time.Time, g ft.Guest) Copy {
+//
+// isStored reports that c comes from the previous agent, and no listing has confirmed it yet.
+func (c Copy) afterListing(now time.Time, g ft.Guest, isStored bool) Copy {
 	switch {
 	// A retired copy that runs is not retired any more. An operator has started it without the agent's consent,
 	// or the guest has returned to this host without a record of that in its copy state.
@@ -77,8 +79,10 @@ func (c Copy) afterListing(now time.Time, g ft.Guest) Copy {
 		return Copy{}.afterWrite(now, g.Pair)
 	case c.Bars(g.Pair), !isInstance(g.Pair):
 		return c
+	case isStored: // the state may be out of date, so Mirrored is not carried over
+		return Copy{}.afterWrite(now, g.Pair)
 	}
-	return Copy{}.afterWrite(now, g.Pair) // the stored state may be out of date, so Mirrored is not carried over
+	return c.afterWrite(now, g.Pair) // a listing can show the agent's write before Written is called
 }
 
 // runsAsGuest reports whether g is running and its metadata do not mark it as a former primary.

@@ -119,7 +119,7 @@ func (s *Store) Follow(listedAt time.Time, guests []ft.Guest, withheld []string)
 		}
 		if e := s.entry(g.UUID); listedAt.After(e.asOf) {
 			s.followDown(e, listedAt, g)
-			s.setCopy(e, listedAt, e.state.afterListing(listedAt, g))
+			s.setCopy(e, listedAt, e.state.afterListing(listedAt, g, e.asOf.IsZero()))
 		}
 	}
 	for uuid, e := range s.entries {
