@@ -67,8 +67,15 @@ func (b archivesAPI) ArchivedGuest(ctx context.Context, archive, uuid string) (w
 func (b archivesAPI) RequestPoint(ctx context.Context, r wire.PointRequest) (wire.PointProgress, error) {
 	request := stream.HostRequest{Task: stream.TakePoint, Source: ft.RestoreSource{UUID: r.UUID}, Take: r}
 	if api.IsDryRun(ctx) {
-		request.Take.KeepS = 0
 		request.Check = 1
+	}
+	switch {
+	case r.Hold != 0:
+		request.Task = stream.HoldPoint
+	case r.Check:
+		request.Task = stream.CheckPoints
+	case api.IsDryRun(ctx):
+		request.Take.KeepS = 0
 	}
 	return askArchive[wire.PointProgress](ctx, b.reverseConns, r.Archive, request)
 }

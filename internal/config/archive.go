@@ -43,6 +43,8 @@ type Archive struct {
 	SendBack            bool
 	MaxRequested        int
 	MaxKeep             time.Duration
+	KeepDeleted         time.Duration // 0 means forever
+	Encrypt             bool
 }
 
 // Schedule determines when restore points of a guest are taken, and which of them are retained.
@@ -81,7 +83,9 @@ func (a *Archive) keys() []key {
 		{"boot_files", "additional directories from which a guest's definition may load kernels and firmware", stringList(&a.BootFiles, "list of paths", checkPath)},
 		{"send_back", "whether the cluster may fetch restore points and restored guests", boolean(&a.SendBack)},
 		{"max_requested", "the maximum number of restore points per guest that are kept at the cluster's request", integer(&a.MaxRequested, 0, 1000)},
-		{"max_keep", "the maximum retention of a restore point that the cluster requested", days(&a.MaxKeep, time.Hour, 365*retentionYearsMax)},
+		{"max_keep", "the longest hold that the cluster may request for a restore point", days(&a.MaxKeep, time.Hour, 365*retentionYearsMax)},
+		{"keep_deleted", "how long the restore points of a deleted guest are kept, or 0s for forever", days(&a.KeepDeleted, 0, 365*retentionYearsMax)},
+		{"encrypt", "whether all new restore points are encrypted with the archive's passphrase", boolean(&a.Encrypt)},
 	}...)
 }
 
@@ -153,6 +157,9 @@ func (a Archive) ShortestEvery() time.Duration {
 // three months. Such a file still parses, so that backups continue, but the caller must not expire any restore point based on
 // it.
 func (a Archive) CheckRetention() error {
+	if a.KeepDeleted > 0 && a.KeepDeleted < oneDay {
+		return fmt.Errorf(`keep_deleted = %q is less than a day; use days, such as "90d", or "0s" to keep them forever`, formatDuration(a.KeepDeleted))
+	}
 	if err := a.checkRetention(); err != nil {
 		return err
 	}

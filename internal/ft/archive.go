@@ -14,12 +14,12 @@ const (
 	// AlarmBackupReduced reports that an archive was removed, or that new restore points have fewer disks or a shorter
 	// retention than earlier ones. It lasts until an operator acknowledges it.
 	AlarmBackupReduced = "backup-reduced"
-	// AlarmPassphrase reports that an archive has TPM states, and that no operator has confirmed having a copy of the passphrase
-	// with which they are encrypted.
+	// AlarmPassphrase reports that an archive encrypts TPM states or all restore points, and that no operator has confirmed having a
+	// copy of its passphrase.
 	AlarmPassphrase = "archive-passphrase"
 )
 
-// AcknowledgeAdvice returns the advice that is appended to the text of an AlarmBackupReduced.
+// AcknowledgeAdvice returns the advice that is appended to the text of an alarm that an operator can acknowledge.
 func AcknowledgeAdvice(archive string) string {
 	return "; if intended, run ftctl archive acknowledge " + archive
 }
@@ -44,8 +44,10 @@ type Archive struct {
 	Ended []string `json:"ended,omitempty"`
 	// Acknowledged holds, by guest UUID, the `reduced` text that an operator has acknowledged. Omitted in a status.
 	Acknowledged map[string]string `json:"acknowledged,omitempty"`
-	// PassphraseID identifies the passphrase with which the archive encrypts TPM states, without revealing it. Omitted if the
-	// archive has no TPM states, and in a status.
+	// AcknowledgedSuspicions holds, by guest UUID, the `last` of the suspicion that an operator has acknowledged. Omitted in a status.
+	AcknowledgedSuspicions map[string]int `json:"acknowledged_suspicions,omitempty"`
+	// PassphraseID identifies the archive's passphrase without revealing it. Omitted if the archive has neither TPM states nor
+	// restore points that its setting `encrypt` has encrypted, and in a status.
 	PassphraseID string `json:"passphrase_id,omitempty"`
 	// SavedPassphraseID identifies the passphrase of which an operator has confirmed having a copy. Omitted in a status.
 	SavedPassphraseID string `json:"saved_passphrase_id,omitempty"`
@@ -97,7 +99,13 @@ type Archived struct {
 	EveryS int64 `json:"every_s,omitempty"`
 	// Reduced describes how the newest restore points cover less than earlier ones did, for example after a rename. Omitted if
 	// they do not.
-	Reduced string `json:"reduced,omitempty"`
+	Reduced   string `json:"reduced,omitempty"`
+	Encrypted int    `json:"encrypted,omitempty"` // the number of restore points that the archive's setting `encrypt` has encrypted
+	Held      int    `json:"held,omitempty"`      // the number of restore points with a hold, including those that were taken on request
+	// Checked is the time since which every restore point has been written or compared with its checksums. Omitted if it is unknown.
+	Checked time.Time `json:"checked,omitzero"`
+	// Suspicion describes the backups that look like the work of ransomware. Omitted if there are none, or if they are acknowledged.
+	Suspicion *Suspicion `json:"suspicion,omitempty"`
 	// Pull is the progress of the running backup. Omitted if none is running.
 	Pull *PullProgress `json:"pull,omitempty"`
 	// TestBoot is the result of the last test boot of a restore point. Omitted if there was none.

@@ -129,6 +129,7 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 	archive.PassphraseID = shortLine(r.PassphraseID)
 	archive.Guests = map[string]ft.Archived{}
 	archive.Acknowledged = stillAcknowledged(archive.Acknowledged, r)
+	archive.AcknowledgedSuspicions = pendingAcknowledgements(archive.AcknowledgedSuspicions, r)
 	archive.EveryS = min(max(r.EveryS, int64(archiveIntervalMin.Seconds())), int64(archiveIntervalMax.Seconds()))
 	if ahead := r.Now.Sub(now); ahead.Abs() > archiveClockSkewMax {
 		archive.Problems = append(archive.Problems, wrongClockText(ahead))
@@ -146,6 +147,12 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 	for _, g := range catalog {
 		reported := r.Guests[g.UUID]
 		kept := ft.Archived{Points: reported.Points, Bytes: reported.Bytes, Error: shortLine(reported.Error), Reduced: shortLine(reported.Reduced), Pull: reported.Pull}
+		kept.Encrypted = reported.Encrypted
+		kept.Held = reported.Held
+		kept.Suspicion = reported.Suspicion
+		if !reported.Checked.IsZero() {
+			kept.Checked = toLeaderClock(reported.Checked)
+		}
 		if reported.EveryS > archive.EveryS {
 			kept.EveryS = min(reported.EveryS, int64(archiveIntervalMax.Seconds()))
 		}
@@ -196,6 +203,7 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 		}
 		archived := archive.Guests[guest.UUID]
 		archived.Archive = archive.Name
+		archived.Suspicion = unacknowledgedSuspicion(archive, guest.UUID)
 		if !archived.Last.IsZero() {
 			archived.AgeS = max(int64(now.Sub(archived.Last).Seconds()), 0)
 		}
@@ -209,6 +217,7 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 			alarm(guest.Pair, lateText(guest.Name, archived))
 		}
 		publishReduction(s, guest, archive)
+		publishSuspicion(s, guest, archive)
 		if archived.TestBoot.Failed() {
 			s.Alarms = append(s.Alarms, bootAlarm(guest, archived.TestBoot))
 		}
@@ -220,6 +229,7 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 	archive.Guests = nil
 	archive.Ended = nil
 	archive.Acknowledged = nil
+	archive.AcknowledgedSuspicions = nil
 	s.Archives = append(s.Archives, archive)
 }
 

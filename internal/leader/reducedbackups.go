@@ -37,10 +37,10 @@ func publishReduction(s *ft.Status, guest *ft.GuestStatus, archive ft.Archive) {
 }
 
 // publishPassphrase adds the warning that nobody has confirmed having a copy of an archive's passphrase. If the archive's system disk
-// were lost, its TPM states could not be decrypted, and a disk that is sealed to a TPM would be lost with them.
+// were lost, its encrypted restore points and TPM states could not be decrypted, and a disk that is sealed to a TPM would be lost too.
 func publishPassphrase(s *ft.Status, archive ft.Archive) {
 	if archive.AwaitsPassphraseCopy() {
-		message := fmt.Sprintf("the TPM states at the archive %s cannot be restored without its passphrase; keep a copy elsewhere, then run ftctl archive acknowledge %[1]s", archive.Name)
+		message := fmt.Sprintf("the encrypted backups at the archive %s are lost without its passphrase; keep a copy elsewhere, then run ftctl archive acknowledge %[1]s", archive.Name)
 		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmPassphrase, Archive: archive.Name, Text: message})
 	}
 }
@@ -110,7 +110,7 @@ func ReductionEvents(before, after ft.Archive, catalog []wire.CatalogGuest) []ft
 }
 
 // IsReportDue reports whether an archive's updated record should be written to the ledger. It is written once per backup
-// interval, and sooner if a reduction or the passphrase has changed. It is also written sooner if a guest has a new restore point, because a
+// interval, and sooner if a warning has changed. It is also written sooner if a guest has a new restore point, because a
 // new leader would otherwise show the one before.
 func IsReportDue(stored, reported ft.Archive) bool {
 	passed := reported.Heard.Sub(stored.Heard).Abs()
@@ -122,7 +122,7 @@ func IsReportDue(stored, reported ft.Archive) bool {
 	if passed >= pause && hasNewRestorePoint(stored, reported) {
 		return true
 	}
-	hasSameWarnings := hasSameReductions(stored, reported) && stored.PassphraseID == reported.PassphraseID
+	hasSameWarnings := hasSameReductions(stored, reported) && hasSameSuspicions(stored, reported) && stored.PassphraseID == reported.PassphraseID
 	return passed >= archiveIntervalMin && !hasSameWarnings
 }
 

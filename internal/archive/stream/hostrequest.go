@@ -17,10 +17,10 @@ type HostRequest struct {
 	Task Task `json:"task"`
 	// Source is the restore point or recovery instance that the task is about.
 	Source ft.RestoreSource `json:"source,omitzero"`
-	// Take is the parameter of TakePoint. It describes the restore point to take.
+	// Take is the parameter of TakePoint and HoldPoint. It describes the restore point to take or to hold.
 	Take wire.PointRequest `json:"take,omitzero"`
 	// Check makes TakePoint a dry run, which fails if the archive would refuse that many further restore points. Take.KeepS is
-	// then zero, so that an archive that does not know this key takes none either.
+	// then zero, so that an archive that does not know this key takes none either. It also makes HoldPoint and CheckPoints dry runs.
 	Check int `json:"check,omitempty"`
 	// Disk, Since and Until are the parameters of the tasks that send blocks. Since and Until are numbers of restore points.
 	Disk  string `json:"disk,omitempty"`
@@ -43,6 +43,8 @@ const (
 	ListPoints            Task = "points" // a wire.ArchivedGuest
 	ListRecoveryInstances Task = "twins"  // a list of ft.RecoveryInstance
 	TakePoint             Task = "take"   // a wire.PointProgress
+	HoldPoint             Task = "hold"   // a wire.PointProgress
+	CheckPoints           Task = "check"  // a wire.PointProgress
 	// Restored tells the archive that the guest was restored, and has an empty answer. The archive then backs up the guest
 	// immediately, because its newest restore point still shows the guest as it was before the restore.
 	Restored Task = "restored"

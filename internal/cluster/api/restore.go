@@ -15,7 +15,7 @@ type Restores interface {
 	ArchivedNames(ctx context.Context, archive string) (map[string]string, error)
 	ArchivedGuest(ctx context.Context, archive, uuid string) (wire.ArchivedGuest, error)
 	// RequestPoint asks an archive to take a restore point now, and to keep it for r.KeepS seconds. If r.KeepS is 0, it only
-	// returns the progress of the earlier request with the same ID.
+	// returns the progress of the earlier request with the same ID. With r.Hold or r.Check, it takes no restore point.
 	RequestPoint(ctx context.Context, r wire.PointRequest) (wire.PointProgress, error)
 	// Restore returns when the guest's host has accepted the request. The cluster status shows the progress and the result.
 	Restore(ctx context.Context, r wire.RestoreRequest) (wire.OperationResponse, error)
@@ -82,7 +82,7 @@ func (c *Client) ArchivedGuest(ctx context.Context, archive, uuid string) (wire.
 // RequestPoint implements Restores. A request without a retention time (KeepS, in seconds) only queries the progress of an
 // earlier request, so it uses a GET route, which is not audited.
 func (c *Client) RequestPoint(ctx context.Context, r wire.PointRequest) (wire.PointProgress, error) {
-	if r.KeepS == 0 {
+	if r.KeepS == 0 && !r.Check {
 		return get[wire.PointProgress](ctx, c, archivedPath(r.Archive)+"/"+segment(r.UUID)+"/requests/"+segment(r.ID))
 	}
 	return post[wire.PointProgress](ctx, c, "/v1/points", r)

@@ -40,7 +40,7 @@ type ArchiveReport struct {
 	// Names lists the most recent name of each guest that has restore points.
 	Names []string         `json:"names,omitempty"`
 	Space *ft.ArchiveSpace `json:"room,omitempty"`
-	// PassphraseID identifies the passphrase with which the archive encrypts TPM states. It is empty if the archive has none.
+	// PassphraseID identifies the archive's passphrase. It is empty unless TPM states or the setting encrypt depend on it.
 	PassphraseID string `json:"passphrase_id,omitempty"`
 }
 
@@ -51,6 +51,10 @@ type Catalog struct {
 	Guests []CatalogGuest `json:"guests,omitempty"`
 	// Running lists the UUIDs of the guests that the archive may back up and that the responding host knows to be running.
 	Running []string `json:"running,omitempty"`
+	// Now is the time on the leader's clock. It is zero in the answer of another host.
+	Now time.Time `json:"now,omitzero"`
+	// AcknowledgedSuspicions holds, by guest UUID, the ft.Suspicion.Last that an operator has acknowledged.
+	AcknowledgedSuspicions map[string]int `json:"acknowledged_suspicions,omitempty"`
 	// Deleted lists the UUIDs of the guests that an administrator has recently deleted.
 	Deleted []string `json:"deleted,omitempty"`
 	// Unoffered lists the UUIDs of the guests that exist but are not in Guests, for example because they are unprotected.

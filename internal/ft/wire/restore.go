@@ -24,6 +24,8 @@ type ArchivedGuest struct {
 	// last contact.
 	Retired           time.Time             `json:"retired,omitzero"`
 	RecoveryInstances []ft.RecoveryInstance `json:"twins,omitempty"`
+	// IsChecking is true while a check that the cluster has requested is waiting or running.
+	IsChecking bool `json:"checking,omitempty"`
 	// Points lists the restore points, oldest first.
 	Points []PointSummary `json:"points"`
 }
@@ -37,26 +39,39 @@ type GuestNetwork struct {
 
 // PointSummary is one restore point.
 type PointSummary struct {
-	Number  int       `json:"number"`            // the restore point's number, which is the prefix of its file names
-	Taken   time.Time `json:"taken"`             // when it was taken, by the archive's clock
-	AgeS    int64     `json:"age_s"`             // its age in seconds
-	Bytes   uint64    `json:"bytes"`             // the space that it uses in addition to earlier restore points
-	Shared  []string  `json:"shared,omitempty"`  // disks that are not included, because they are on shared storage
-	Unread  []string  `json:"unread,omitempty"`  // read-only disks that are not included, because the host could not read them
-	Skipped []string  `json:"skipped,omitempty"` // disks that are empty, because `skip_disks` lists them
-	Damaged string    `json:"damaged,omitempty"` // why it cannot be restored; omitted if it can
+	Number    int       `json:"number"`              // the restore point's number, which is the prefix of its file names
+	Taken     time.Time `json:"taken"`               // when it was taken, by the archive's clock
+	AgeS      int64     `json:"age_s"`               // its age in seconds
+	Bytes     uint64    `json:"bytes"`               // the space that it uses in addition to earlier restore points
+	Shared    []string  `json:"shared,omitempty"`    // disks that are not included, because they are on shared storage
+	Unread    []string  `json:"unread,omitempty"`    // read-only disks that are not included, because the host could not read them
+	Skipped   []string  `json:"skipped,omitempty"`   // disks that are empty, because `skip_disks` lists them
+	Damaged   string    `json:"damaged,omitempty"`   // why it cannot be restored; omitted if it can
+	Encrypted bool      `json:"encrypted,omitempty"` // the archive's setting `encrypt` has encrypted it
+	// Checked is when its own files were last compared with their checksums. Omitted if they have not been since they were written.
+	Checked time.Time `json:"checked,omitzero"`
+	// TestBoot is the result of its last test boot. Omitted if it has had none.
+	TestBoot *ft.TestBootOutcome `json:"test_boot,omitempty"`
 	Occasion
 }
 
+// HeldUntil returns the end of the restore point's own retention, which is the time at which it was taken if it has none.
+func (p PointSummary) HeldUntil() time.Time { return p.Taken.Add(time.Duration(p.KeepS) * time.Second) }
+
 // Occasion describes how a restore point differs from an ordinary scheduled one.
 type Occasion struct {
-	KeepS    int64  `json:"keep_s,omitempty"`   // KeepS is the minimum retention in seconds of a restore point that was taken on request.
+	KeepS    int64  `json:"keep_s,omitempty"`   // KeepS is the minimum retention in seconds, counted from `taken`, of a requested or held restore point.
 	Reason   string `json:"reason,omitempty"`   // why the restore point was requested
 	Frozen   bool   `json:"frozen,omitempty"`   // the guest agent had frozen the file systems
 	Unfrozen string `json:"unfrozen,omitempty"` // why the file systems were not frozen although a freeze was requested
 	// Stopped is true if the guest was shut off because it had been stopped individually, rather than by `ftctl stop --all`, a
 	// shutdown of its host or a rollback.
 	Stopped bool `json:"stopped,omitempty"`
+	// HoldReason is why a hold was placed on the restore point after it was taken. Omitted if none was.
+	HoldReason string `json:"hold_reason,omitempty"`
+	// SuspiciousBytes is the amount of new data that made the next backup look like the work of ransomware. The restore point is held
+	// until an operator acknowledges that. Omitted afterwards, and if the next backup was ordinary.
+	SuspiciousBytes uint64 `json:"suspicious_bytes,omitempty"`
 	// Instant is an ID that the restore points of several guests share if they were taken at one instant.
 	Instant string `json:"instant,omitempty"`
 	// Separate is why the restore point has no Instant, although it was to be taken together with those of other guests.
@@ -73,6 +88,10 @@ type PointRequest struct {
 	KeepS   int64  `json:"keep_s"` // how long to keep the restore point, in seconds
 	Reason  string `json:"reason,omitempty"`
 	Freeze  bool   `json:"freeze,omitempty"`
+	// Hold is the number of an existing restore point, which the archive is to keep for KeepS seconds from now instead of taking one.
+	Hold int `json:"hold,omitempty"`
+	// Check asks the archive to compare the guest's restore points with their checksums instead of taking one.
+	Check bool `json:"check,omitempty"`
 	// With lists the UUIDs of all guests whose restore points are to be taken at one instant, including this one. Each of them
 	// needs a request with the same ID. The first request starts the backups of all, and each returns its own guest's result.
 	With []string `json:"with,omitempty"`
@@ -83,6 +102,8 @@ type PointProgress struct {
 	Accepted bool            `json:"accepted"`        // if false, the request must be repeated, for example after the archive restarted
 	Point    *PointSummary   `json:"point,omitempty"` // nil until the restore point has been taken
 	Pull     ft.PullProgress `json:"pull"`
+	// CheckSince is when the archive accepted a request for a check, by its own clock.
+	CheckSince time.Time `json:"check_since,omitzero"`
 }
 
 // FreezeRequest asks a guest's host to freeze the guest's file systems briefly, or to thaw them.

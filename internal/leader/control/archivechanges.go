@@ -122,9 +122,13 @@ func (r *archiveReports) acknowledgementEntry(name string, reports ledger.Archiv
 	if stored != nil {
 		newest := r.newestRecord(*stored)
 		record, count := leader.Acknowledge(newest)
+		record, suspected := leader.AcknowledgeSuspicions(record)
 		entry = archiveEntry(name, &record)
 		if count > 0 {
 			entry.Events = operatorEvent("the reduction in restore points of %s at the archive %s is acknowledged", phrase.Count(count, "guest"), name)
+		}
+		if suspected > 0 {
+			entry.Events = append(entry.Events, operatorEvent("the suspicious backups of %s at the archive %s are acknowledged", phrase.Count(suspected, "guest"), name)...)
 		}
 		if newest.AwaitsPassphraseCopy() {
 			entry.Events = append(entry.Events, operatorEvent("a copy of the passphrase of the archive %s is confirmed", name)...)
@@ -155,7 +159,8 @@ func noSuchArchive(name string, reports ledger.ArchiveReports) error {
 // clears that, because the archive is reporting again.
 func reportEntry(reports ledger.ArchiveReports, record ft.Archive, catalog []wire.CatalogGuest) ledger.Entry {
 	entry := archiveEntry(record.Name, &record)
-	entry.Events = leader.ReductionEvents(*reports.Archives[record.Name], record, catalog)
+	stored := *reports.Archives[record.Name]
+	entry.Events = slices.Concat(leader.ReductionEvents(stored, record, catalog), leader.SuspicionEvents(stored, record, catalog))
 	if reports.Removed[record.Name] != nil {
 		entry.ArchiveReports.Removed = map[string]*ft.AuditInfo{record.Name: nil}
 	}

@@ -56,12 +56,14 @@ func (l *Controller) Catalog(ctx context.Context, name string, opened ft.OpenedG
 	status := l.status(v, committed)
 	c := leader.Catalog(&status, &v, &committed, opened)
 	c.Leader = l.Host
+	c.Now = time.Now()
 	c.Hosts = l.addresses()
 	if report == nil {
 		return c, nil
 	}
 	record := leader.WithReport(*stored, time.Now(), *report, c.Guests)
 	record.Ended = leader.GuestsWithEndedBackups(&status, &v, opened, *report)
+	c.AcknowledgedSuspicions = record.AcknowledgedSuspicions
 	l.archives.newest.Store(name, record)
 	if leader.IsReportDue(*stored, record) {
 		if err := l.Write(ctx, reportEntry(committed.ArchiveReports, record, c.Guests)); err != nil {
