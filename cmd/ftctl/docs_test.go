@@ -440,13 +440,13 @@ func TestEveryAlarmIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	code, err := os.ReadFile("../../internal/ft/status.go")
+	code, err := os.ReadFile("../../internal/ft/alarm.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	alarms := regexp.MustCompile(`\tAlarm\w+ += "([a-z-]+)"`).FindAllStringSubmatch(string(code), -1)
 	if len(alarms) < 9 {
-		t.Fatalf("internal/ft/status.go has %d alarms", len(alarms))
+		t.Fatalf("internal/ft/alarm.go has %d alarms", len(alarms))
 	}
 	for _, a := range alarms {
 		if !strings.Contains(string(doc), "\n| `"+a[1]+"` |") {
