@@ -80,7 +80,9 @@ func guestsAffectedBy(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.Host
 		if !l.FailoverRecord(pair).LastKnown.Deleted.IsZero() { // The host has only kept the replica of a deleted guest.
 			continue
 		}
-		all = append(all, ft.AffectedGuest{Guest: v.Snapshot.Called(pair), Pair: pair, Ran: ranThere[pair]})
+		record := l.FailoverRecord(pair)
+		wasOff := !ranThere[pair] && record.Host == host.Host && record.LastKnown.Stopped.IsOff()
+		all = append(all, ft.AffectedGuest{Guest: v.Snapshot.Called(pair), Pair: pair, Ran: ranThere[pair], Off: wasOff})
 	}
 	slices.SortStableFunc(all, func(a, b ft.AffectedGuest) int { return cmp.Compare(a.Guest, b.Guest) })
 	return all

@@ -55,6 +55,8 @@ type publisher struct {
 	blockedByRelay  map[ft.HostID][]string
 	breakdownAlarms []ft.Alarm       // about the guests that have broken down and need an operator
 	reserves        *reserve.Cluster // of the view; built on first use
+	// by lost host, the time of the event that reports its loss; built on first use
+	lossEventAt map[ft.HostID]time.Time
 }
 
 func newPublisher(s *ft.Status, d *decision) *publisher {

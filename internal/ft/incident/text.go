@@ -107,16 +107,22 @@ func (in *Incident) Remaining() (lines []string) {
 // DescribeAffected returns the end of a sentence about lost hosts, such as ", and ran web and had a replica of db". It returns an
 // empty string if no guest is affected.
 func DescribeAffected(all []ft.AffectedGuest) string {
-	var ran, copies, parts []string
+	var ran, off, copies, parts []string
 	for _, g := range all {
-		if g.Ran {
+		switch {
+		case g.Ran:
 			ran = appendNew(ran, g.Guest)
-		} else {
+		case g.Off:
+			off = appendNew(off, g.Guest)
+		default:
 			copies = appendNew(copies, g.Guest)
 		}
 	}
 	if len(ran) > 0 {
 		parts = append(parts, "ran "+phrase.List(phrase.InOrder(ran), namesMax))
+	}
+	if len(off) > 0 {
+		parts = append(parts, "had "+phrase.List(phrase.InOrder(off), namesMax)+" shut off")
 	}
 	if len(copies) > 0 {
 		parts = append(parts, "had a replica of "+phrase.List(phrase.InOrder(copies), namesMax))
