@@ -131,6 +131,7 @@ type Agent struct {
 	reportSoon   signal // requests a report of this host soon
 	reporter     *reporter
 	notify       *notifyAPI
+	lastStatus   *lastStatusAPI
 	lead         *control.Controller // the leader's controller
 	reverseConns stream.ReverseConns // the connections that archives keep open to this host
 	watchdog     *lease.Watchdog     // nil if no watchdog is configured
@@ -313,6 +314,7 @@ func (a *Agent) buildLead() (err error) {
 		Guests: a.guests.allWithHealth, Report: a.reportSoon.kick, DiskFull: a.diskFullMessage, Silent: a.kernelSilent, RecoveryInstances: a.recoveryInstancesAt, Log: a.log,
 	})
 	a.reporter = newReporter(a)
+	a.lastStatus = newLastStatusAPI(a)
 	a.keys.peers = a.peers
 	a.keys.lead = a.lead
 	a.keys.root = a.info.root
@@ -365,6 +367,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		{"gossip", a.Gossip.Run},
 		{"livemigrate", a.executor.Run},
 		{"reporter", a.reporter.Run},
+		{"last status", a.lastStatus.run},
 		{"hook tests", a.hook.Run},
 		{"notifications", a.notify.leaderless.Run},
 		{"promotions", a.promotions.Run},

@@ -30,6 +30,7 @@ type backend struct {
 	*checkup.Collector
 	selftestAPI
 	*notifyAPI
+	*lastStatusAPI
 	archivesAPI
 	api.OperationService
 }
@@ -45,7 +46,7 @@ func newBackend(a *Agent) *backend {
 		collector.Relay = a.relay
 		collector.Silences = p.RequiredReplicas().Silences
 	}
-	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, a.guests.protection, moveAPI{a.executor, a.destination, a.guests}, a.keys, newHostAPI(a), shutdownAPI{a.guests, a.peers}, detourAPI{a.Cluster, a.lead.API(), a.peers}, collector, newSelftestAPI(a), a.notify, archivesAPI{&a.reverseConns}, a.operations}
+	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, a.guests.protection, moveAPI{a.executor, a.destination, a.guests}, a.keys, newHostAPI(a), shutdownAPI{a.guests, a.peers}, detourAPI{a.Cluster, a.lead.API(), a.peers}, collector, newSelftestAPI(a), a.notify, a.lastStatus, archivesAPI{&a.reverseConns}, a.operations}
 }
 
 func newHostAPI(a *Agent) *hostAPI {

@@ -73,13 +73,17 @@ func (n *notifyAPI) anotherHostNotifies(ctx context.Context, receiver string) bo
 // reach.
 func (n *notifyAPI) leaderlessText(since time.Time, _ error) string {
 	message := fmt.Sprintf("%s has had no leader since %s, so no guest can be failed over", n.cluster.Host, since.Format("15:04:05 MST"))
-	lost := slices.Clone(n.cluster.VoterHosts())
-	for _, m := range n.cluster.Gossip.Members() {
-		lost = append(lost, m.Host)
-	}
-	lost = slices.Compact(phrase.InOrder(slices.DeleteFunc(lost, n.cluster.IsAlive)))
-	if len(lost) > 0 {
+	if lost := unreachableHosts(n.cluster); len(lost) > 0 {
 		message += "; it cannot reach " + phrase.SomeHosts(lost)
 	}
 	return message + "; run ftctl doctor there"
+}
+
+// unreachableHosts returns the voters and other members that this host cannot reach, in order.
+func unreachableHosts(c *membership.Cluster) []ft.HostID {
+	hosts := slices.Clone(c.VoterHosts())
+	for _, m := range c.Gossip.Members() {
+		hosts = append(hosts, m.Host)
+	}
+	return slices.Compact(phrase.InOrder(slices.DeleteFunc(hosts, c.IsAlive)))
 }

@@ -46,7 +46,7 @@ func (a *Agent) showPage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o := webui.Options{Host: a.Host, Source: pageSource{a.Cluster, ownLeader{a.lead.API(), a.operations}, a.peers, newHostAPI(a)}, Token: token, Names: a.ownNames()}
+	o := webui.Options{Host: a.Host, Source: pageSource{a.Cluster, a.lastStatus, ownLeader{a.lead.API(), a.operations}, a.peers, newHostAPI(a)}, Token: token, Names: a.ownNames()}
 	if !a.cfg.Page.Local() {
 		o.TLS = a.keys.serverTLS.Clone()
 		ca, err := a.keys.store.Authorities()
@@ -83,6 +83,7 @@ func (a *Agent) listenPage(ctx context.Context) (net.Listener, error) {
 // pageSource implements webui.Source by querying the current leader, whether that is this host or another one.
 type pageSource struct {
 	*membership.Cluster
+	*lastStatusAPI
 	lead  ownLeader
 	peers *peers
 	hosts *hostAPI

@@ -43,6 +43,8 @@ type agentRequests interface {
 	GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error)
 	// PreviewRestore asks a guest's host what a restore would do.
 	PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wire.RestorePreview, error)
+	// LastStatus returns what the agent remembers of the cluster's guests. It needs no leader.
+	LastStatus(ctx context.Context) (wire.LastStatus, error)
 	// OwnRole returns the caller's role.
 	OwnRole(ctx context.Context) (wire.Access, error)
 	// Checkups makes the agent ask every host for a checkup. It needs no leader.

@@ -24,7 +24,9 @@ you use -o wide. To list every guest, run "ftctl guests".
 
 With GUEST, it shows the details of that guest: whether it is safe, the progress of its replica, what
 would happen if its host failed now, and its processors, memory, disks and addresses. Add -o wide to
-also list the virsh commands that work differently for the guest, and what to use instead.`,
+also list the virsh commands that work differently for the guest, and what to use instead.
+
+If no leader answers, it shows the last state that the agent knows, with its age, and exits with 4.`,
 		Example: `  ftctl status
   ftctl status web
   ftctl status -o json
@@ -34,6 +36,7 @@ also list the virsh commands that work differently for the guest, and what to us
 	}, func(ctx context.Context, args []string) error {
 		s, err := a.status(ctx)
 		if err != nil {
+			a.showLastStatus(ctx, err, args)
 			return err
 		}
 		if len(args) > 0 {

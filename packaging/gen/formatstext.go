@@ -66,6 +66,7 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 | The host's certificate, CAs and gossip keys | ´credentials.json´. The file ´install´ exists until libvirt's and QEMU's copies are updated. | None |
 | API addresses of the other hosts | ´contacts.json´ | None |
 | Receivers that were notified that there is no leader | ´leaderless.json´, which an archive also has in its directory | None |
+| The state of the guests that is shown without a leader | ´last-status.json´ | None. An unreadable file is recreated. |
 | Highest Raft term that the host has seen | ´fence.json´ | None |
 | Number of the agent's latest start | ´epoch´ | None |
 | Other hosts known to gossip | ´peers´ | None |

@@ -27,6 +27,8 @@ type Backend interface {
 // for an operator.
 type Local interface {
 	Version(ctx context.Context) wire.VersionInfo
+	// LastStatus returns what this agent remembers of the cluster's guests.
+	LastStatus(ctx context.Context) (wire.LastStatus, error)
 	// Checkup checks this agent's host, and its connections to the given hosts. Checkups collects the checkups of all hosts.
 	Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, error)
 	Checkups(ctx context.Context) (wire.Round, error)

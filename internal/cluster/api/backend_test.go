@@ -440,6 +440,10 @@ func (b *backend) Recovery(context.Context) (wire.Recovery, error) {
 
 func (b *backend) Recover(context.Context) error { return b.got("recover", "", nil) }
 
+func (b *backend) LastStatus(context.Context) (wire.LastStatus, error) {
+	return wire.LastStatus{Host: "host-a"}, b.got("last status", "", nil)
+}
+
 func (b *backend) RetiredCopy(_ context.Context, guest string) (wire.RetiredCopy, error) {
 	return wire.RetiredCopy{Guest: guest}, b.got("retired copy", "", guest)
 }

@@ -20,6 +20,7 @@ func (s *Server) localRoutes(b Local) map[string]route {
 		"GET /v1/version":            withRoleHeader(view(func(r *http.Request) (any, error) { return b.Version(r.Context()), nil })),
 		"GET /v1/clock":              view(func(*http.Request) (any, error) { return wire.Clock{Now: time.Now()}, nil }),
 		"GET /v1/checkup":            view(checkupAction(b)),
+		"GET /v1/last-status":        view(noArgs(b.LastStatus)),
 		"GET /v1/checkups":           view(noArgs(b.Checkups)),
 		"GET /v1/audit":              view(auditAction(b.Audit)),
 		"GET /v1/audit/hosts":        view(auditAction(b.AuditRound)),
@@ -88,6 +89,11 @@ func auditAction(audit func(context.Context, time.Duration) (wire.Audit, error))
 // Version asks for the version of the agent itself, not of the leader.
 func (c *Client) Version(ctx context.Context) (wire.VersionInfo, error) {
 	return get[wire.VersionInfo](ctx, c, "/v1/version")
+}
+
+// LastStatus asks an agent what it remembers of the cluster's guests.
+func (c *Client) LastStatus(ctx context.Context) (wire.LastStatus, error) {
+	return get[wire.LastStatus](ctx, c, "/v1/last-status")
 }
 
 // Clock returns how far the host's clock is ahead of the local one. maxError is the maximum error, which is half the round-trip

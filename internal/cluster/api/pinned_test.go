@@ -33,6 +33,7 @@ var callers = map[string]any{
 	"GET /v1/history":                 (*Client).History,
 	"GET /v1/keys":                    (*Client).Keys,
 	"GET /v1/keys/hosts":              (*Client).KeyRound,
+	"GET /v1/last-status":             (*Client).LastStatus,
 	"GET /v1/leader":                  (*Client).Leader,
 	"GET /v1/plans":                   (*Client).Plans,
 	"GET /v1/plans/{id}":              (*Client).Run,

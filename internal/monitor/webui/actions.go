@@ -82,8 +82,8 @@ func ServeInteractive(ctx context.Context, ln net.Listener, o ActionOptions) err
 	return err
 }
 
-// formMax is the maximum size of a request body in bytes. A form holds only the names of one page of guests, and a reason.
-const formMax = 64 << 10
+// formMax is the maximum size of a request body in bytes. A form holds only the names of the selected guests, and a reason.
+const formMax = 1 << 20
 
 func (a *actions) handler() http.Handler {
 	a.site = &site{host: a.Host, source: a.Source, actions: a}
@@ -107,7 +107,7 @@ func (a *actions) preview(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	s, err := a.Source.Status(ctx)
 	if err != nil {
-		showJob(w, r, a.jobs.refuse("No leader is responding: "+err.Error()))
+		showJob(w, r, a.jobs.refuse("The status could not be read: "+err.Error()))
 		return
 	}
 	key := r.PostFormValue("do")
@@ -119,9 +119,10 @@ func (a *actions) preview(w http.ResponseWriter, r *http.Request) {
 	}
 	o := offers[i]
 	if slices.ContainsFunc(selectionOffers(&s), func(other offer) bool { return other.Key() == key }) {
-		o = o.forSelection(&s, r.PostForm["selected"])
+		var skipped string
+		o, skipped = o.forSelection(&s, r.PostForm["selected"])
 		if len(o.several) == 0 {
-			showJob(w, r, a.jobs.refuse("“"+o.Label+"” applies to none of the selected guests."))
+			showJob(w, r, a.jobs.refuse("“"+o.Label+"” applies to none of the selected guests."+skipped))
 			return
 		}
 	}

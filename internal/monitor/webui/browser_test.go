@@ -123,6 +123,10 @@ func (c *changing) GuestHardware(ctx context.Context, at ft.HostID, uuid string)
 	return c.Load().GuestHardware(ctx, at, uuid)
 }
 
+func (c *changing) LastStatus(ctx context.Context) (wire.LastStatus, error) {
+	return c.Load().LastStatus(ctx)
+}
+
 func (c *changing) Run(ctx context.Context, p string) (wire.RunView, error) {
 	return c.Load().Run(ctx, p)
 }

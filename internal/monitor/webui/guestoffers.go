@@ -98,12 +98,7 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 }
 
 // mayFailBack reports whether a guest is away from its preferred host, and that host is online.
-func mayFailBack(s *ft.Status, g *ft.GuestStatus) bool {
-	if g.PreferredHost == "" || g.PreferredHost == g.Host || g.Failback.Open() {
-		return false
-	}
-	return slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == g.PreferredHost && h.State == ft.StateAlive })
-}
+func mayFailBack(s *ft.Status, g *ft.GuestStatus) bool { return whyNoFailback(s, g) == "" }
 
 func startOffer(about string) offer {
 	return offer{

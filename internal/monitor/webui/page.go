@@ -32,6 +32,8 @@ type Source interface {
 	Leader
 	// GuestHardware asks a guest's host for the guest's hardware.
 	GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error)
+	// LastStatus returns what the agent remembers of the guests. It needs no leader.
+	LastStatus(ctx context.Context) (wire.LastStatus, error)
 }
 
 // Leader is the part of a Source that the cluster's leader answers.

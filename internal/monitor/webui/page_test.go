@@ -159,6 +159,13 @@ func (m made) GuestHardware(_ context.Context, _ ft.HostID, uuid string) (wire.G
 	return h, m.err
 }
 
+func (m made) LastStatus(ctx context.Context) (wire.LastStatus, error) {
+	s, err := guests(6, 3, 12).Status(ctx)
+	last := wire.LastStatus{Host: "host-2", Leader: "host-1", AgeS: 40, Guests: summary.LastGuests(&s), Unreachable: []ft.HostID{"host-3"}}
+	last.Guests[0].Doubt = "probably down, because host-3 does not answer"
+	return last, err
+}
+
 func (m made) rename(s *ft.Status) {
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
@@ -506,7 +513,15 @@ func TestPageWithoutALeader(t *testing.T) {
 	if code != http.StatusServiceUnavailable {
 		t.Errorf("%d", code)
 	}
-	wantAll(t, page, "No leader answers: no &lt;leader&gt;", "Guests keep running")
+	wantAll(t, page, "No leader answers: no &lt;leader&gt;", "the last state that host-2 knows. It is 40 s old", "probably down")
+}
+
+func TestARefusedUserIsNotToldThatThereIsNoLeader(t *testing.T) {
+	_, _, page := get(t, Options{Host: "host-2", Source: made{err: &ft.Fault{Code: ft.FaultForbidden, Text: "not you", Hint: "ask an admin"}}}, "/", "")
+	wantAll(t, page, "Access is refused: not you", "ask an admin")
+	if strings.Contains(page, "No leader") || strings.Contains(page, "Last known state") {
+		t.Errorf("the cluster seems to have no leader: %s", page)
+	}
 }
 
 func TestToken(t *testing.T) {

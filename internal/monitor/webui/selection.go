@@ -1,6 +1,8 @@
 package webui
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -28,39 +30,49 @@ func selectionOffers(s *ft.Status) []offer {
 }
 
 // forSelection returns an offer of selectionOffers for the guests with the given keys. Its command names only those guests that
-// have the same button in their own view, so a request can never add other text to it. If there is none, several is empty.
-func (o offer) forSelection(s *ft.Status, selected []string) offer {
+// have a button with the same label in their own view, so a request can never add other text to it. If there is none, several
+// is empty. skipped says why the other guests are left out, in sentences that each begin with a space.
+func (o offer) forSelection(s *ft.Status, selected []string) (_ offer, skipped string) {
 	shared := sharedNames(s)
-	var skipped []string
+	unmatched := make(map[string]bool, len(selected))
+	for _, key := range selected {
+		unmatched[key] = true
+	}
+	skippedBecause := map[string][]string{}
 	var chosen []*ft.GuestStatus
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		key := keyOf(g, shared)
-		if !slices.Contains(selected, key) {
+		if !unmatched[key] {
 			continue
 		}
-		o.Selected = append(o.Selected, key)
-		if slices.ContainsFunc(guestOffers(s, g, key, nil), o.isLike) {
+		delete(unmatched, key)
+		if slices.ContainsFunc(guestOffers(s, g, key, nil), func(own offer) bool { return own.Label == o.Label }) {
 			o.several = append(o.several, key)
 			chosen = append(chosen, g)
 		} else {
-			skipped = append(skipped, g.Called())
+			why := whyNotOffered(s, g, o.command)
+			skippedBecause[why] = append(skippedBecause[why], g.Called())
 		}
 	}
-	o.Title = o.Label + " " + phrase.Count(len(o.several), "guest")
-	if len(skipped) > 0 {
-		o.About += " The action does not apply to " + phrase.SomeOf(skipped) + "."
+	if len(unmatched) > 0 {
+		skippedBecause["no longer in the cluster under this name"] = slices.Collect(maps.Keys(unmatched))
 	}
+	for _, why := range slices.Sorted(maps.Keys(skippedBecause)) {
+		skipped += fmt.Sprintf(" It skips %s (%s).", phrase.SomeOf(phrase.InOrder(skippedBecause[why])), why)
+	}
+	o.Selected = selected
+	o.Title = o.Label + " " + phrase.Count(len(o.several), "guest")
+	o.About += skipped
 	if o.command == "switch" {
 		o.Asks = "To"
 		o.Choices = commonDestinations(s, chosen)
 	}
-	return o
-}
-
-// isLike reports whether two offers run the same command with the same flags.
-func (o offer) isLike(other offer) bool {
-	return o.command == other.command && slices.Equal(o.flags, other.flags)
+	// A guest that has lost its replicas gets as many as it had. A number that suits the other guests could reduce that.
+	if o.command == "protect" && slices.ContainsFunc(chosen, func(g *ft.GuestStatus) bool { return g.Kind != "" }) {
+		o.Choices = slices.Insert(o.Choices, 0, choiceOf("as many as before, or else the default"))
+	}
+	return o, skipped
 }
 
 // commonDestinations returns the hosts to which all of the guests can be moved. The default choice is the host of each guest's

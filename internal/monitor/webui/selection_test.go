@@ -17,7 +17,7 @@ func (d *testActions) clickFor(run, choice string, selected ...string) string {
 
 func TestOneCommandActsOnTheSelectedGuests(t *testing.T) {
 	d := newTestActions(t, wire.AccessAdmin)
-	wantAll(t, d.clickFor("stop ", "", "web", "scratch", "git", "--all", "nobody"), "Shut down 2 guests", "does not apply to scratch.")
+	wantAll(t, d.clickFor("stop ", "", "web", "scratch", "git", "--all", "nobody"), "Shut down 2 guests", "It skips scratch (not protected).", "It skips --all, nobody (no longer in the cluster under this name).")
 	wantAll(t, d.answer(""), ">Shut down 2 guests</h2>", `data-state="done"`)
 	wantAll(t, d.clickFor("protect  --kind mirror", "--replicas 2", "build-1", "scratch", "web"), `name="selected" value="scratch"`)
 	d.clickFor("switch ", "--to host-5", "web", "git")
@@ -36,6 +36,45 @@ func TestASelectionAddsNothingElseToACommand(t *testing.T) {
 	if strings.Contains(newTestActions(t, wire.AccessViewer).view(""), `type="checkbox"`) {
 		t.Error("a viewer can select guests")
 	}
+}
+
+// loseReplicaOfWeb leaves the mirrored guest web without a replica.
+func loseReplicaOfWeb(s *ft.Status) {
+	web := summary.Find(s, "web")[0]
+	web.Replica, web.Protection = "", ft.ProtectionLevelDegraded
+}
+
+func TestProtectingASelectionReplacesALostReplica(t *testing.T) {
+	d := newTestActions(t, wire.AccessAdmin)
+	d.edit = loseReplicaOfWeb
+	wantAll(t, d.clickFor("protect  --kind mirror", "", "web", "scratch"), "Protect 2 guests")
+	d.wantRan("protect scratch web --kind mirror --dry-run")
+}
+
+func TestAnActionThatDoesNotApplySaysWhy(t *testing.T) {
+	d := newTestActions(t, wire.AccessAdmin)
+	d.edit = func(s *ft.Status) {
+		loseReplicaOfWeb(s)
+		summary.Find(s, "git")[0].State = ft.ServiceOff
+		summary.Find(s, "wiki")[0].State = ft.ServiceDown
+		summary.Find(s, "ldap")[0].Kind = ft.MechanismCOLO.String()
+		summary.Find(s, "shop")[0].PreferredHost = "host-9"
+	}
+	for _, test := range []struct{ run, guest, why string }{
+		{"protect  --kind mirror", "git", "already has a replica"},
+		{"protect  --kind mirror", "mail", "already getting a replica"},
+		{"protect  --kind mirror", "ldap", "a COLO pair, and not a mirrored guest"},
+		{"switch ", "web", "without a replica"},
+		{"switch ", "scratch", "not protected"},
+		{"failback ", "git", "without a preferred host"},
+		{"failback ", "shop", "the preferred host host-9 is offline"},
+		{"start ", "web", "already running"},
+		{"start ", "wiki", "down"},
+		{"stop ", "git", "already off"},
+	} {
+		wantAll(t, d.clickFor(test.run, "", test.guest), "applies to none of the selected guests. It skips "+test.guest+" ("+test.why+").")
+	}
+	d.wantRan()
 }
 
 func TestRebootResizeAndFailback(t *testing.T) {

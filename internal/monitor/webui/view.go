@@ -22,6 +22,8 @@ type view struct {
 	Host        ft.HostID
 	Query       query
 	Error       string
+	Last        *lastState // Last is set if no leader answers.
+	Forbidden   *ft.Fault  // Forbidden is set if the agent refuses the user.
 	Title       string
 	S           ft.Status
 	Leader      ft.HostID
@@ -71,7 +73,7 @@ var functions = template.FuncMap{
 	"headroom": summary.Headroom,
 	"hostURL":  hostURL, "eventKind": eventKind, "memoryBar": memoryBar, "diskBar": diskBar,
 	"displayState": summary.DisplayStateOf, "why": summary.Why, "replicas": summary.SetOfGuest, "protection": summary.Protection, "verified": summary.VerifiedOn,
-	"verdict": summary.Verdict, "critical": summary.Critical, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock,
+	"verdict": summary.Verdict, "critical": summary.Critical, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock, "zone": zone,
 	"prose": text.Unchained, "line": text.Line, "pausedBy": phrase.PausedBy, "contains": strings.Contains,
 	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding, "operationDetail": summary.OperationDetail,
 	"failoversWait":  func(s ft.Status) string { return summary.FailoversWait(&s) },
@@ -79,10 +81,13 @@ var functions = template.FuncMap{
 	"command":        func(line string) ft.Command { return ft.Command{Line: line} },
 }
 
-func clock(t time.Time) string { return t.Local().Format("2 Jan 15:04:05") }
+func clock(t time.Time) string { return t.Local().Format("2 Jan 15:04:05 MST") }
 
-// buildView collects the data for the view that a query selects. If no leader responds, the view contains only the error and
-// the open dialog.
+// zone names the time zone in which the server formats times, which need not be that of the browser.
+func zone() string { return time.Now().Format("MST (-07:00)") }
+
+// buildView collects the data for the view that a query selects. If no leader responds, the view contains only the error, the
+// last known state and the open dialog.
 func (s *site) buildView(ctx context.Context, q query) *view {
 	v := &view{Host: s.host, Query: q, Title: "ftagent: no leader", actions: s.actions}
 	if s.actions != nil {
@@ -92,7 +97,7 @@ func (s *site) buildView(ctx context.Context, q query) *view {
 	}
 	var err error
 	if v.S, err = s.source.Status(ctx); err != nil {
-		v.Error = err.Error()
+		s.showError(ctx, v, err)
 		return v
 	}
 	v.Leader = *cmp.Or(v.S.Leader, new(ft.HostID))

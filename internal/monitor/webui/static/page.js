@@ -1,4 +1,4 @@
-// Refreshes the view periodically, searches as the user types, selects all guests, and copies commands to the clipboard.
+// Refreshes the view periodically, searches as the user types, and copies commands to the clipboard.
 // Everything else in an agent's read-only web UI works without JavaScript.
 "use strict";
 document.documentElement.classList.add("scripted");
@@ -37,7 +37,7 @@ function find(e) {
 }
 for (const event of ["input", "submit"]) document.addEventListener(event, find);
 
-// Sorts without loading the page again, which would clear the selection.
+// Sorts without loading the page again, which would lose the focus.
 document.addEventListener("click", (e) => {
   const link = e.target.closest("a.inplace");
   if (!link || e.ctrlKey || e.metaKey) return;
@@ -46,19 +46,6 @@ document.addEventListener("click", (e) => {
   byId("rows").scrollTop = 0;
   renew();
 });
-
-// Keeps the number of selected guests, and the box that selects all of them, in step with the rows.
-function showSelection(e) {
-  const all = byId("select-all");
-  if (!all) return;
-  const boxes = [...document.querySelectorAll("#table [name=selected]")];
-  if (e.target === all) for (const box of boxes) box.checked = all.checked;
-  const selected = boxes.filter((box) => box.checked).length;
-  all.checked = selected === boxes.length;
-  all.indeterminate = selected > 0 && !all.checked;
-  byId("selected").textContent = selected;
-}
-for (const event of ["change", "renewed", "DOMContentLoaded"]) document.addEventListener(event, showSelection);
 
 // update patches the DOM node old to match next. It changes only what differs, which preserves the focus, typed text,
 // selections and scroll positions. Children are matched by their key.
@@ -104,7 +91,7 @@ async function renew(address = location.href, form) {
     if (answer.ok) took = [took[1], performance.now() - began];
   } catch {
     if (request !== asked) return;
-    if (stale.hidden) stale.textContent = `The server has not answered since ${new Date().toLocaleTimeString()}. What you see is out of date.`;
+    if (stale.hidden) stale.textContent = `The server has not answered since ${new Date().toLocaleTimeString([], { timeZoneName: "short" })}. What you see is out of date.`;
     if (form) byId("choice")?.form.reset(); // The dialog still shows the job of the previous choice.
     stale.hidden = false;
     document.title = "ftagent: no answer";

@@ -1,0 +1,13 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+
+	"ftagent/internal/ft/wire"
+)
+
+// The tests of package agent cover what an agent remembers.
+func (f *fake) LastStatus(context.Context) (wire.LastStatus, error) {
+	return wire.LastStatus{}, errors.ErrUnsupported
+}
