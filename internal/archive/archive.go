@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -38,6 +39,7 @@ type Archive struct {
 	limits  limits
 	log     zerolog.Logger
 
+	clusterTime  atomic.Pointer[time.Time] // the leader's time in the last catalog, or nil before the first
 	wakeReports  wakeup
 	workersMu    sync.Mutex              // guards guestWorkers; Run is the only writer, and reads without the lock
 	guestWorkers map[string]*guestWorker // by UUID
@@ -102,10 +104,14 @@ func (a *Archive) Run(ctx context.Context) error {
 		if err == nil {
 			a.applyCatalog(catalog, startWorker)
 			a.recordDeletions(catalog)
+			a.acknowledgeSuspicions(catalog)
+			a.clusterTime.Store(&catalog.Now)
 			a.recordTwice(ctx, a.runningTwice(ctx, catalog))
 		}
 		a.writeStatus(report, err)
 		a.notifyOf(ctx, damagedBootAlarm(), a.bootedProblems())
+		a.notifyOf(ctx, suspicionAlarm(), a.suspicions())
+		a.noticeChanges()
 	}
 	return nil
 }
@@ -174,7 +180,7 @@ func (a *Archive) report() *wire.ArchiveReport {
 	if expires := a.cluster.expiresAt; time.Until(expires) < ft.CertificateEndsSoon {
 		r.Problems = append(r.Problems, "the certificate expires on "+expires.Format(time.DateOnly)+"; renew it with ftctl archive invite")
 	}
-	usedBytes, hasTPM := uint64(0), false
+	usedBytes, needsPassphrase := uint64(0), a.site.Encrypt
 	for _, uuid := range slices.Sorted(maps.Keys(a.guestWorkers)) {
 		summary, problems := a.guestWorkers[uuid].report()
 		summary.Rehearsal = RehearsalLog(a.guestWorkers[uuid].guest).Last()
@@ -184,9 +190,9 @@ func (a *Archive) report() *wire.ArchiveReport {
 		if summary.Points > 0 {
 			r.Names = append(r.Names, a.guestWorkers[uuid].name())
 		}
-		hasTPM = hasTPM || a.guestWorkers[uuid].currentState().hasTPM
+		needsPassphrase = needsPassphrase || summary.Encrypted > 0 || a.guestWorkers[uuid].currentState().hasTPM
 	}
-	if hasTPM {
+	if needsPassphrase {
 		r.PassphraseID = a.store.PassphraseID()
 	}
 	r.Space = a.status.Space(a.store, usedBytes)

@@ -31,10 +31,11 @@ type guestWorker struct {
 	guest   store.Guest
 	log     zerolog.Logger
 
-	wakePulls, wakeUpkeep wakeup
-	requests              requests
+	wakePulls, wakeUpkeep, wakeChecks wakeup
+	requests                          requests
 
 	missingSince time.Time // since when the guest is missing from the catalog; used only by setOffered
+	dirModified  time.Time // the last known modification time of the guest's directory; used only by noticeChanges
 
 	refreshMu sync.Mutex // keeps an older result of refreshSummary from overwriting a newer one
 	mu        sync.Mutex
@@ -57,6 +58,8 @@ type workerState struct {
 	// nextIsEarly and lastWasEarly report whether pullEarly has brought forward the next restore point, or the previous one.
 	nextIsEarly, lastWasEarly bool
 
+	checkRequestedAt time.Time // when the cluster requested the check that has not ended yet, or zero
+
 	pullErr, upkeepErr, checkErr, tpmErr error
 }
 
@@ -73,6 +76,7 @@ func (w wakeup) signal() {
 
 func newGuestWorker(a *Archive, g store.Guest) *guestWorker {
 	w := &guestWorker{archive: a, guest: g, log: a.log.With().Str("uuid", g.UUID).Logger(), wakePulls: make(wakeup, 1), wakeUpkeep: make(wakeup, 1)}
+	w.wakeChecks = make(wakeup, 1)
 	_, _ = w.refreshSummary() // runUpkeep tries again and reports any error
 	return w
 }
@@ -194,6 +198,7 @@ func (w *guestWorker) refreshSummary() (store.Inventory, error) {
 			summary.Last = p.Taken
 		}
 	}
+	summary = WithDefences(summary, points)
 	summary.Reduced = describeReduction(w.archive.site.Archive, points)
 	if damage != "" {
 		damage = fmt.Sprintf("%d of the restore points of %s are damaged, because %s; check the disk", len(points)-summary.Points, cmp.Or(name, w.guest.UUID), damage)
@@ -204,6 +209,10 @@ func (w *guestWorker) refreshSummary() (store.Inventory, error) {
 		}
 		if summary.Reduced != "" && summary.Reduced != state.summary.Reduced {
 			w.log.Warn().Str("guest", name).Str("how", summary.Reduced).Msg("the backup coverage of a guest was reduced")
+		}
+		if summary.Suspicion != nil && state.summary.Suspicion == nil {
+			w.log.Warn().Str("guest", name).Int("held_point", summary.Suspicion.Held).Msg("a backup looks like the work of ransomware")
+			w.archive.wakeReports.signal()
 		}
 		state.name = name
 		state.summary = summary

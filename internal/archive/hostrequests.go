@@ -15,14 +15,14 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// This file answers the requests that hosts send to the archive: to list restore points, to take one now, or to send one back for a
+// This file answers the requests that hosts send to the archive: to list restore points, to take, hold or check one, or to send one back for a
 // restore. They arrive on the connections that the archive keeps open (see reverseconns.go). A host can access only the guests that
 // the archive's invitation to the cluster covers. A recovery instance is a guest that was booted on the archive from a restore point.
 
 // guestWorkerTimeout is how long a host's request waits for a newly protected guest to appear in the catalog.
 const guestWorkerTimeout = 3 * time.Second
 
-// serveHostRequest executes a host's request. No request can change or delete a restore point.
+// serveHostRequest executes a host's request. No request can change the content of a restore point, or make it expire sooner.
 func (a *Archive) serveHostRequest(ctx context.Context, conn *stream.Conn, host ft.HostID, request stream.HostRequest) {
 	reply := func(answer any, err error) error {
 		if err != nil {
@@ -45,7 +45,14 @@ func (a *Archive) serveHostRequest(ctx context.Context, conn *stream.Conn, host 
 		case err != nil:
 			return err
 		case request.Task == stream.ListPoints:
-			return reply(describeGuest(ctx, worker.guest))
+			isChecking := !worker.currentState().checkRequestedAt.IsZero() // read first, so that a finished check is in the list
+			guest, err := describeGuest(ctx, worker.guest)
+			guest.IsChecking = isChecking
+			return reply(guest, err)
+		case request.Task == stream.HoldPoint:
+			return reply(worker.placeHold(request.Take, request.Check > 0))
+		case request.Task == stream.CheckPoints:
+			return reply(worker.requestCheck(request.Check > 0), nil)
 		case request.Task == stream.TakePoint && request.Check > 0:
 			return reply(wire.PointProgress{}, worker.checkRequests(ctx, request.Check))
 		case request.Task == stream.TakePoint:
@@ -58,7 +65,12 @@ func (a *Archive) serveHostRequest(ctx context.Context, conn *stream.Conn, host 
 		}
 		worker.log.Info().Str("host", string(host)).Str("task", fmt.Sprintf("%.20s", request.Task)).Int("point", request.Source.Point).
 			Msg("a host has requested data of a restore point")
-		return sendBack(ctx, conn, worker.guest, request, reply)
+		err = sendBack(ctx, conn, worker.guest, request, reply)
+		if errors.Is(err, store.ErrDamaged) { // The cluster's next listing must show the damage.
+			_, _ = worker.refreshSummary() // runUpkeep reports an unreadable directory
+			a.wakeReports.signal()
+		}
+		return err
 	})
 	if err != nil {
 		conn.Fail(err)
@@ -80,7 +92,8 @@ func sendBack(ctx context.Context, conn *stream.Conn, g store.Guest, request str
 		return err
 	case request.Task == stream.Describe:
 		_ = g.PinForRestore(source.Point.Number) // a full disk must not prevent a restore
-		return reply(source.Describe(ctx))
+		description, err := source.Describe(ctx)
+		return reply(description, orDamage(ctx, g, source.Point, err))
 	case request.Task == stream.Verify:
 		return reply(nil, g.Verify(ctx, source.Point))
 	case request.Task == stream.StopRecoveryInstance && source.RecoveryInstance != nil:
@@ -88,7 +101,11 @@ func sendBack(ctx context.Context, conn *stream.Conn, g store.Guest, request str
 	case request.Task == stream.RecoveryInstanceReturned && source.RecoveryInstance != nil:
 		return reply(nil, source.RecoveryInstance.MarkReturned(ctx, request.Mark))
 	case request.Task == stream.SendAll, request.Task == stream.SendDiffering, request.Task == stream.SendChanged:
-		return source.Send(ctx, conn, request)
+		err := source.Send(ctx, conn, request)
+		if errors.Is(err, store.ErrUnreadable) {
+			return orDamage(ctx, g, source.Point, err)
+		}
+		return err
 	}
 	return fmt.Errorf("the task %.20q is not known; upgrade the archive", request.Task)
 }
@@ -147,7 +164,7 @@ func describeGuest(ctx context.Context, g store.Guest) (wire.ArchivedGuest, erro
 	}
 	newest, _ := restore.At(history.Points, time.Time{}) // the zero time selects the newest intact restore point
 	guest := wire.ArchivedGuest{
-		Name: history.Name, UUID: g.UUID, Pair: newest.Pair, Start: newest.Start, Autostart: newest.Autostart, Wanted: newest.Wanted, Retired: g.Retired(), Points: history.Summaries(),
+		Name: history.Name, UUID: g.UUID, Pair: newest.Pair, Start: newest.Start, Autostart: newest.Autostart, Wanted: newest.Wanted, Retired: g.Retired(), Points: Summaries(history),
 	}
 	// A restore reports the error if the definition is unreadable.
 	if original, err := (restore.Request{Guest: g, Point: newest}).Original(); err == nil {

@@ -209,7 +209,7 @@ func (p *pull) runPass(ctx context.Context, host ft.HostID, request stream.Pass)
 	// Send keepalives throughout, because local work and the bandwidth limit can delay the requests for blocks.
 	err = conn.WithKeepalives(func() error {
 		skip := p.Settings.For(request.Guest.Name).SkipDisks
-		if err := p.draft.Prepare(ctx, store.Pass{Host: host, Offer: offer, Compare: request.Compare, Skip: skip, Now: p.Now()}); err != nil {
+		if err := p.draft.Prepare(ctx, store.Pass{Host: host, Offer: offer, Compare: request.Compare, Skip: skip, Encrypt: p.Settings.Encrypt, Now: p.Now()}); err != nil {
 			return err
 		}
 		p.reportProgress()
@@ -239,7 +239,7 @@ func (p *pull) publish(ctx context.Context, taken time.Time, guest wire.CatalogG
 		return nil, err
 	}
 	name := definition.RestoredName(guest.Name)
-	placement := restore.PlaceIn(filepath.Join(imagesDir, name), p.draft.Disks, p.guest.UUID)
+	placement := restore.PlaceIn(filepath.Join(imagesDir, name), store.AsInGuest(p.draft.Disks), p.guest.UUID)
 	placement.Name = name
 	placement.BootFiles = p.Settings.BootFiles
 	placement.OnArchive = true
@@ -248,6 +248,11 @@ func (p *pull) publish(ctx context.Context, taken time.Time, guest wire.CatalogG
 		return nil, err
 	}
 	files := map[string][]byte{store.Definition: []byte(doc), store.Original: []byte(offer.Definition)}
+	if p.Settings.Encrypt {
+		if err := p.guest.EncryptDefinitions(files); err != nil {
+			return nil, err
+		}
+	}
 	point := store.Point{
 		Taken: taken.UTC(), Guest: guest.Name, Pair: guest.Pair, Start: guest.Start, Autostart: guest.Autostart, Wanted: guest.Wanted,
 		Shared: offer.Shared, Unread: offer.Unread, Occasion: wire.Occasion{KeepS: p.Request.KeepS, Reason: p.Request.Reason, Frozen: end.Frozen},

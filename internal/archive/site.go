@@ -83,7 +83,11 @@ func (s Site) RetentionWarning() string {
 func (s Site) Expiring() (all []store.Point, err error) {
 	histories, err := restore.Histories(s.Store())
 	for _, h := range histories {
-		points, err := h.Guest.Expiring(s.Retention())
+		var retention store.Retention = s.Retention()
+		if s.isDeletionDue(h.Guest, time.Now()) {
+			retention = store.Unheld{Now: time.Now()}
+		}
+		points, err := h.Guest.Expiring(retention)
 		if err != nil {
 			return nil, err
 		}

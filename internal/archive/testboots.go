@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/bootlog"
 )
@@ -19,6 +20,25 @@ const testBootRetryDelay = time.Hour
 
 // BootLog returns the directory with the results of a guest's test boots.
 func BootLog(g store.Guest) bootlog.Dir { return bootlog.Dir(filepath.Join(g.Dir, "test-boots")) }
+
+// bootSource is the name of a restore point in the results of test boots.
+func bootSource(point int) string { return fmt.Sprint("restore point ", point) }
+
+// Summaries returns the entries for a listing of a guest's restore points, each with its last test boot.
+func Summaries(h restore.History) []wire.PointSummary {
+	all := h.Summaries()
+	if len(all) == 0 {
+		return all
+	}
+	lastBoots := map[string]*ft.TestBootOutcome{}
+	for _, record := range BootLog(h.Guest).Since(all[0].Taken) {
+		lastBoots[record.Of] = record
+	}
+	for i, point := range all {
+		all[i].TestBoot = lastBoots[bootSource(point.Number)]
+	}
+	return all
+}
 
 // runTestBoots boots the newest restore point as a temporary guest, to prove that it works. It does so once per boot_every,
 // concurrently with backups, until ctx is done.
@@ -63,7 +83,7 @@ func (w *guestWorker) testBoot(ctx context.Context) error {
 	site := w.archive.site
 	began := time.Now()
 	checked := make(chan error, 1) // receives the result of the check, and is never closed
-	go func() { checked <- w.guest.CheckPoint(ctx, point) }()
+	go func() { checked <- w.guest.Verify(ctx, point) }()
 	result := restore.TestBoot(ctx, restore.Request{Guest: w.guest, Point: point, BootFiles: site.BootFiles}, site.BootWait, w.log)
 	sweepErr := restore.SweepTestBoot(context.WithoutCancel(ctx), w.guest)
 	if err := <-checked; err != nil {
@@ -73,7 +93,7 @@ func (w *guestWorker) testBoot(ctx context.Context) error {
 	}
 	if ctx.Err() == nil {
 		w.log.Info().Str("guest", point.Guest).Str("result", result.Result).Str("error", result.Error).Msg("test boot finished")
-		_, err = BootLog(w.guest).Add(began, fmt.Sprint("restore point ", point.Number), result)
+		_, err = BootLog(w.guest).Add(began, bootSource(point.Number), result)
 	}
 	return errors.Join(err, sweepErr)
 }

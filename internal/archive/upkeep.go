@@ -12,7 +12,6 @@ import (
 
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
-	"ftagent/internal/base/clock"
 )
 
 // mergeBackoffFactor sets the delay after a failed merge, as a multiple of that merge's duration, so that retries cannot
@@ -43,7 +42,7 @@ func (w *guestWorker) runUpkeep(ctx context.Context) {
 	u := upkeep{guestWorker: w, merging: map[*semaphore.Weighted]string{}, failedMerges: map[string]mergeOutcome{}, outcomes: make(chan mergeOutcome)}
 	for ctx.Err() == nil {
 		tpmErr := cmp.Or(w.guest.EncryptOldTPMStates(), restore.RemoveOldTPMCopies(w.guest))
-		err := cmp.Or(w.guest.Expire(w.archive.site.Retention()), u.startMerges(ctx))
+		err := cmp.Or(w.expireDeleted(), w.guest.Expire(w.archive.site.Retention()), u.startMerges(ctx))
 		w.updateState(func(state *workerState) {
 			if err != nil && state.upkeepErr == nil {
 				w.log.Error().Err(err).Msg("cannot expire or merge the restore points of a guest")
@@ -106,15 +105,5 @@ func (u upkeep) recordOutcome(outcome mergeOutcome) {
 	delete(u.failedMerges, image)
 	if outcome.err != nil {
 		u.failedMerges[image] = outcome
-	}
-}
-
-// runChecks periodically verifies the guest's restore points. It also wakes runUpkeep, which would otherwise never run for a
-// guest that gets no new restore points.
-func (w *guestWorker) runChecks(ctx context.Context) {
-	for ; ctx.Err() == nil; _ = clock.Sleep(ctx, w.backupInterval()) {
-		err := withSlot(ctx, w.archive.limits.checks, func() error { return w.guest.Check(ctx, time.Now(), w.archive.site.CheckEvery) })
-		w.updateState(func(state *workerState) { state.checkErr = err })
-		w.wakeUpkeep.signal()
 	}
 }

@@ -14,13 +14,16 @@ import (
 
 func (a *app) archiveAcknowledgeCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "acknowledge NAME", Short: "Confirm reduced backups, or your copy of the passphrase", Args: oneArg("NAME"),
+		Use: "acknowledge NAME", Short: "Confirm reduced or suspicious backups, or your copy of the passphrase", Args: oneArg("NAME"),
 		Long: `Clears the warnings about stopped or reduced backups for one archive. The cluster raises such a
 warning when an archive is removed, and when a guest's restore points lose a disk or get a shorter
 retention, for example after the guest is renamed.
 
+It also clears the warning about a backup that looks like the work of ransomware. The restore point
+before that backup stays held for another week.
+
 The command also confirms that you have a copy of the archive's passphrase outside the archive. The
-cluster asks for that once the archive has TPM states, which cannot be restored without it.`,
+cluster asks for that once the archive encrypts TPM states or all restore points.`,
 		Example: "  ftctl archive acknowledge far",
 	}
 	return a.setClusterAction(a.changeFlags(c), func(ctx context.Context, cl Cluster, args []string) error {
@@ -31,7 +34,7 @@ cluster asks for that once the archive has TPM states, which cannot be restored 
 			return err
 		}
 		warnings := slices.DeleteFunc(slices.Clone(s.Alarms), func(alarm ft.Alarm) bool {
-			return alarm.Archive != name || alarm.Code != ft.AlarmBackupReduced && alarm.Code != ft.AlarmPassphrase
+			return alarm.Archive != name || !slices.Contains([]string{ft.AlarmBackupReduced, ft.AlarmSuspiciousBackup, ft.AlarmPassphrase}, alarm.Code)
 		})
 		if len(warnings) == 0 {
 			return a.Result(answer, "There is no warning to acknowledge for the archive "+text.Line(name)+".")

@@ -25,6 +25,9 @@ const archiveJoinLong = `Makes this machine an archive (a backup server), using 
 The command writes the archive's settings and starts its service. If the machine is already an
 archive, the command replaces the invitation, and keeps the restore points and the settings.
 
+--encrypt adds the setting encrypt = true, which encrypts all new restore points with the archive's
+passphrase. They are then not compressed, and the next backup of each guest is a full one.
+
 If the directory contains encrypted restore points from an earlier installation, the command asks
 for your copy of their passphrase.`
 
@@ -36,8 +39,12 @@ func (a *app) archiveJoinCommand() *cobra.Command {
 	}
 	settings := a.settingsFlag(c)
 	dir := c.Flags().String("dir", "", "the `DIRECTORY` for the restore points (default: "+config.DefaultArchive().Directory+")")
+	encrypt := c.Flags().Bool("encrypt", false, "encrypt all new restore points with the archive's passphrase")
 	return a.setAction(a.changeFlags(c), func(ctx context.Context, args []string) error {
 		site, err := siteToJoin(*settings, *dir)
+		if err == nil && *encrypt {
+			err = site.CheckEncryptable()
+		}
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
@@ -45,7 +52,7 @@ func (a *app) archiveJoinCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		return a.joinAsArchive(ctx, site, invitation)
+		return a.joinAsArchive(ctx, site, invitation, *encrypt)
 	})
 }
 
@@ -67,7 +74,7 @@ func siteToJoin(settings, dir string) (archive.Site, error) {
 	return site, nil
 }
 
-func (a *app) joinAsArchive(ctx context.Context, site archive.Site, invitation wire.ArchiveInvitation) error {
+func (a *app) joinAsArchive(ctx context.Context, site archive.Site, invitation wire.ArchiveInvitation, encrypt bool) error {
 	answer := archiveChangeAnswer{Archive: invitation.Name, File: site.File}
 	cluster, err := archive.NewCluster(invitation, "", nil)
 	if err != nil {
@@ -85,6 +92,12 @@ func (a *app) joinAsArchive(ctx context.Context, site archive.Site, invitation w
 	}
 	if err := site.Join(invitation); err != nil {
 		return err
+	}
+	if encrypt {
+		if err := site.EnableEncryption(); err != nil {
+			return err
+		}
+		site.Encrypt = true
 	}
 	locked, err := a.unlockPoints(ctx, site)
 	if err != nil {
@@ -146,6 +159,10 @@ func (a *app) unlockPoints(ctx context.Context, site archive.Site) ([]store.Gues
 
 // showPassphrase reminds the user to save the passphrase or, if guests are locked, explains how to unlock them.
 func showPassphrase(p *ui.Page, site archive.Site, locked []store.Guest) {
+	if len(locked) == 0 && site.Encrypt {
+		p.Linef("Keep a copy of %s elsewhere, because no new restore point can be restored without it.", site.Store().Passphrase)
+		return
+	}
 	if len(locked) == 0 {
 		p.Linef("Keep a copy of %s elsewhere, because the restore points of encrypted disks and TPM states need it.", site.Store().Passphrase)
 		return

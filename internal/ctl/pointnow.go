@@ -27,7 +27,7 @@ func (a *app) pointNowFlags(c *cobra.Command) *pointNow {
 	n := &pointNow{app: a}
 	f := c.Flags()
 	f.BoolVar(&n.isWanted, "now", false, "take a restore point of the guest at each of its archives")
-	f.StringVar(&n.keep, "keep", "7d", "with --now, keep the restore point for at least this `TIME`")
+	f.StringVar(&n.keep, "keep", "7d", "with --now or --hold, keep the restore point for at least this `TIME`")
 	f.BoolVar(&n.request.Freeze, "freeze", false, "with --now, have the guest agent freeze the file systems while the restore point is taken")
 	a.changeFlags(c)
 	return n

@@ -23,40 +23,55 @@ import (
 // This file implements "ftctl points". An archive is a backup server outside the cluster, and archive.Site holds its settings.
 // On an archive, the command reads the restore points from their directory (storedPoints), and adds what the archive's service
 // has written to its status file. In the cluster, it uses the archives' reports instead (pointsreported.go). For --now, see
-// pointnow.go.
+// pointnow.go, and for the other actions pointactions.go.
 
 const pointsLong = `Lists the guests that have restore points. For each guest, it shows the age of the newest restore
 point, the disk space used, and the progress of the next backup. With GUEST, it lists each restore
 point of that guest. On an archive (a backup server), or with --dir, the command needs no cluster.
 
 In the cluster, --now takes a restore point of GUEST, for example before an upgrade, and waits until
-it is complete.`
+it is complete.
+
+--hold keeps an existing restore point for the time given by --keep, counted from now. Only the
+archive can shorten a hold, or end it with --keep 0s. --check compares the files of GUEST with their
+checksums, and exits with status 1 if any is damaged. --delete works only on the archive, and deletes
+the restore points of a guest that is no longer backed up, except for those with a hold.`
 
 func (a *app) pointsCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "points [GUEST]", Short: "List restore points, or take one now", Long: pointsLong, Args: maybeArg,
-		Example: "  ftctl points\n  ftctl points db\n  ftctl points db --now --keep 30d --reason 'before the upgrade'\n  ftctl points --dir /mnt/points",
+		Use: "points [GUEST]", Short: "List, take, hold, check or delete restore points", Long: pointsLong, Args: maybeArg,
+		Example: "  ftctl points\n  ftctl points db\n  ftctl points db --now --keep 30d --reason 'before the upgrade'\n" +
+			"  ftctl points db --hold 12 --keep 90d\n  ftctl points db --check\n  ftctl points --dir /mnt/points",
 
 		ValidArgsFunction: a.completeArgs(pairNames),
 	}
 	loadSite := a.siteFlags(c)
 	now := a.pointNowFlags(c)
+	action := a.pointActionFlags(c)
 	return a.setAction(c, func(ctx context.Context, args []string) error {
-		if isWanted, err := now.parseFlags(c, args); err != nil {
+		isAction, err := action.parseFlags(args)
+		if err != nil {
 			return err
-		} else if isWanted {
-			return now.take(ctx, args[0])
 		}
-		a.Changed = nil // A listing changes nothing, so its JSON has no key "changed".
+		inCluster, onArchive := action.inCluster, action.onArchive
+		if !isAction {
+			if isWanted, err := now.parseFlags(c, args); err != nil {
+				return err
+			} else if isWanted {
+				return now.take(ctx, args[0])
+			}
+			a.Changed = nil // A listing changes nothing, so its JSON has no key "changed".
+			inCluster, onArchive = a.reportedPoints, a.storedPoints
+		}
 		site, err := loadSite()
 		noArchiveHere := errors.Is(err, fs.ErrNotExist) && !c.Flags().Changed("config")
 		if noArchiveHere || c.Flags().Changed("host") || c.Flags().Changed("socket") {
-			return a.reportedPoints(ctx, args)
+			return inCluster(ctx, args)
 		}
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		return a.storedPoints(ctx, site, args)
+		return onArchive(ctx, site, args)
 	})
 }
 
@@ -127,7 +142,8 @@ func (a *app) warnOfService(site archive.Site, status archive.Status) {
 }
 
 func listedPoints(h restore.History) ui.GuestPoints {
-	return withPointList(ui.GuestPoints{Guest: h.Name, UUID: h.Guest.UUID, Archived: ft.Archived{TestBoot: archive.BootLog(h.Guest).Last()}}, h.Summaries())
+	archived := archive.WithDefences(ft.Archived{TestBoot: archive.BootLog(h.Guest).Last()}, h.Points)
+	return withPointList(ui.GuestPoints{Guest: h.Name, UUID: h.Guest.UUID, Archived: archived, Deleted: h.Guest.Deleted()}, archive.Summaries(h))
 }
 
 // withPointList returns g with the given restore points and their totals. Damaged restore points count only towards the size.
@@ -150,7 +166,7 @@ func withPointList(g ui.GuestPoints, points []ui.PointSummary) ui.GuestPoints {
 // and whether it is late or has failed. It returns g unchanged if the service has no current report on the guest.
 func withBackupStatus(g ui.GuestPoints, status archive.Status) ui.GuestPoints {
 	reported, isKnown := status.Guests[g.UUID]
-	if !isKnown || !status.IsCurrent(time.Now()) {
+	if !isKnown || !status.IsCurrent(time.Now()) || !g.Deleted.IsZero() {
 		return g
 	}
 	g.Reduced = reported.Reduced

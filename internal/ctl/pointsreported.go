@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/monitor/summary"
 	"ftagent/internal/operation"
@@ -48,8 +49,15 @@ func (a *app) reportedPoints(ctx context.Context, args []string) error {
 		maps.DeleteFunc(names, func(uuid, _ string) bool { return len(operation.GuestWithUUID(s, uuid).Archived) > 0 })
 		var labels []string
 		for _, uuid := range slices.Sorted(maps.Keys(names)) {
-			answer.Earlier = append(answer.Earlier, ui.GuestPoints{Guest: names[uuid], UUID: uuid, Archived: ft.Archived{Archive: archive.Name}})
-			labels = append(labels, formerGuestLabel(s, names, uuid))
+			g := ui.GuestPoints{Guest: names[uuid], UUID: uuid, Archived: ft.Archived{Archive: archive.Name}}
+			label := formerGuestLabel(s, names, uuid)
+			if found, err := cl.ArchivedGuest(ctx, archive.Name, uuid); err == nil { // Otherwise the guest is listed without its size.
+				g = withPointList(g, found.Points)
+				g.List = nil
+				label += " with " + phrase.Size(g.Bytes)
+			}
+			answer.Earlier = append(answer.Earlier, g)
+			labels = append(labels, label)
 		}
 		slices.Sort(labels)
 		if len(labels) > 0 {

@@ -50,7 +50,7 @@ func PublishNoPoints(s *ft.Status, v *ft.View, archives []ft.Archive) {
 		})
 		if at >= 0 {
 			message := fmt.Sprintf("%s no longer gets restore points at the archive %s, because %s", guest.Name, archives[at].Name, guest.NoPoints)
-			message += ". If that is intended, stop the archive's service, move the guest's directory out of the archive, and start the service again"
+			message += ". If that is intended, delete its restore points on the archive with ftctl points --delete"
 			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Pair: cmp.Or(guest.Pair, guest.Name), Text: message})
 		}
 	}

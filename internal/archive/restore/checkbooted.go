@@ -39,7 +39,7 @@ func (r RecoveryInstance) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	result := r.original.CheckPoint(ctx, point)
+	result := r.original.Verify(ctx, point)
 	if result != nil && !errors.Is(result, store.ErrDamaged) {
 		return result
 	}

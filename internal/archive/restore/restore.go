@@ -70,7 +70,7 @@ type Image struct {
 
 // Original returns the guest's definition as it is stored in the restore point.
 func (r Request) Original() (definition.Original, error) {
-	sent, err := os.ReadFile(r.Guest.File(r.Point.Number, store.Original))
+	sent, err := r.Guest.OriginalDefinition(r.Point)
 	if err != nil {
 		return definition.Original{}, err
 	}
@@ -89,7 +89,7 @@ func CheckUnused(dir string) error {
 }
 
 // Export writes standalone images and a definition to a new directory. It verifies the restore point's checksums first, because
-// corrupt data could not be detected in the exported images.
+// corrupt data could not be detected in the exported images. An image is encrypted only if the guest's disk was.
 func Export(ctx context.Context, r Request, dir string) (Restored, error) {
 	if err := CheckUnused(dir); err != nil { // Fail early, before Verify reads all files.
 		return Restored{}, err
@@ -98,7 +98,10 @@ func Export(ctx context.Context, r Request, dir string) (Restored, error) {
 		return Restored{}, err
 	}
 	guest, err := r.writeGuestDir(ctx, dir, func(chain store.Chain, _ store.Disk, image Image) ([]string, error) {
-		return nil, chain.Flatten(ctx, image.File, image.Format)
+		if image.Encrypted {
+			return nil, chain.Flatten(ctx, image.File, image.Format)
+		}
+		return nil, chain.FlattenUnencrypted(ctx, image.File, image.Format)
 	})
 	if err != nil {
 		return guest, err
@@ -142,14 +145,19 @@ func (r Request) writeGuestFiles(ctx context.Context, guest *Restored, create ma
 	if err != nil {
 		return err
 	}
-	place := PlaceIn(guest.Dir, r.Point.Disks, guest.UUID)
+	onArchive := guest.Dir == r.Guest.RestoredDir(r.Name)
+	disks := r.Point.Disks
+	if !onArchive { // Another machine should not need the archive's passphrase for a disk that never was encrypted.
+		disks = store.AsInGuest(disks)
+	}
+	place := PlaceIn(guest.Dir, disks, guest.UUID)
 	place.Name = r.Name
 	place.UUID = guest.UUID
 	place.Networks = r.Networks
 	place.BootFiles = r.BootFiles
-	place.OnArchive = guest.Dir == r.Guest.RestoredDir(r.Name)
-	for _, disk := range r.Point.Disks {
-		chain, err := r.Guest.Chain(r.Point.Number, disk)
+	place.OnArchive = onArchive
+	for i, disk := range disks {
+		chain, err := r.Guest.Chain(r.Point.Number, r.Point.Disks[i])
 		if err != nil {
 			return err
 		}
@@ -167,7 +175,7 @@ func (r Request) writeGuestFiles(ctx context.Context, guest *Restored, create ma
 			place.Disks[disk.Name] = definition.Image{Format: image.Format, Files: slices.Insert(backing, 0, image.File), Secret: placed.Secret}
 			guest.Images = append(guest.Images, image)
 		} else { // the pseudo disk with the firmware's variables
-			err = chain.Flatten(ctx, place.Variables, original.VariablesFormat())
+			err = chain.FlattenUnencrypted(ctx, place.Variables, original.VariablesFormat())
 		}
 		if err != nil {
 			return fmt.Errorf("disk %s: %w", disk.Name, err)

@@ -80,7 +80,7 @@ func (s Source) Describe(ctx context.Context) (d stream.Description, err error) 
 	if err := errors.Join(err, s.Guest.CheckPassphrase(ctx, s.Point)); err != nil {
 		return d, err
 	}
-	doc, err := os.ReadFile(s.Guest.File(s.Point.Number, store.Original))
+	doc, err := s.Guest.OriginalDefinition(s.Point)
 	if err != nil {
 		return d, err
 	}
@@ -93,7 +93,7 @@ func (s Source) Describe(ctx context.Context) (d stream.Description, err error) 
 		if err != nil {
 			return d, err
 		}
-		d.Disks = append(d.Disks, stream.Disk{Name: disk.Name, Bytes: bytes, Encrypted: disk.Encrypted})
+		d.Disks = append(d.Disks, stream.Disk{Name: disk.Name, Bytes: bytes, Encrypted: disk.Encrypted && !disk.PlainInGuest})
 	}
 	if s.RecoveryInstance == nil {
 		d.Skipped = s.Point.Skipped()

@@ -100,7 +100,7 @@ func (c Chain) Create(ctx context.Context, file, backing string, bytes uint64, o
 	if backing != "" {
 		args = append(args, "-u", "-F", "qcow2", "-b", backing)
 	}
-	return c.writeNew(ctx, file, "qcow2", args, file, strconv.FormatUint(bytes, 10))
+	return c.writeNew(ctx, file, append(args, c.encryptionOptions("qcow2")...), file, strconv.FormatUint(bytes, 10))
 }
 
 // resize grows the virtual size of the top file.
@@ -113,15 +113,25 @@ func (c Chain) Flatten(ctx context.Context, file, format string) error {
 	if c.Passphrase != "" && format == "raw" {
 		format = "luks"
 	}
-	return c.writeNew(ctx, file, format, []string{"convert", "-O", format}, c.jsonName(), file)
+	return c.writeNew(ctx, file, append([]string{"convert", "-O", format}, c.encryptionOptions(format)...), c.jsonName(), file)
+}
+
+// FlattenUnencrypted is like Flatten, but never encrypts the new image.
+func (c Chain) FlattenUnencrypted(ctx context.Context, file, format string) error {
+	return c.writeNew(ctx, file, []string{"convert", "-O", format}, c.jsonName(), file)
+}
+
+// encryptionOptions returns the options with which qemu-img encrypts a new image, if the chain is encrypted.
+func (c Chain) encryptionOptions(format string) []string {
+	if c.Passphrase == "" {
+		return nil
+	}
+	return []string{"-o", encryption[format]}
 }
 
 // writeNew runs a qemu-img command that creates file, and syncs the result. It fails if the file exists, and removes the file
 // if qemu-img fails.
-func (c Chain) writeNew(ctx context.Context, file, format string, options []string, operands ...string) error {
-	if c.Passphrase != "" {
-		options = append(options, "-o", encryption[format])
-	}
+func (c Chain) writeNew(ctx context.Context, file string, options []string, operands ...string) error {
 	return luks.RetryTiming(func() error {
 		f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {

@@ -122,8 +122,8 @@ func (m manifest) describeDamage(suffix, sum string) string {
 // intact.
 var ErrDamaged = errors.New("the restore point is damaged")
 
-// Verify compares all files that a restore point needs, including its backing files, with their checksums. The caller must have
-// called Hold. Verify changes no manifest, so it can run while the archive service is running.
+// Verify compares all files that a restore point needs, including its backing files, with their checksums. It records damage in the
+// manifest, so that the archive raises an alarm and stops using the affected restore points. The caller must have called Hold.
 func (g Guest) Verify(ctx context.Context, p Point) error {
 	files, err := g.neededFiles(p)
 	if err != nil {
@@ -135,20 +135,12 @@ func (g Guest) Verify(ctx context.Context, p Point) error {
 			return err
 		}
 		if damage := found.damage(); damage != "" {
+			// The damage is reported even if the directory is read-only or full.
+			_ = g.recordSums(found.owner.Number, map[string]string{found.suffix: found.sum}, time.Time{})
 			return fmt.Errorf("%w: %s, which belongs to the restore point of %s", ErrDamaged, damage, found.owner.Taken.Local().Format(time.DateTime))
 		}
 	}
 	return nil
-}
-
-// CheckPoint is like Verify, but also records the damage in the manifests, so that the archive raises an alarm and stops using the
-// affected restore points.
-func (g Guest) CheckPoint(ctx context.Context, p Point) error {
-	files, err := g.neededFiles(p)
-	if err != nil {
-		return err
-	}
-	return g.checkFiles(ctx, files)
 }
 
 // neededFiles returns the paths of a restore point's files and of their backing files.

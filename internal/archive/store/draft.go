@@ -154,10 +154,13 @@ func (d *Draft) Stall(now time.Time) (time.Duration, error) {
 // of the restore point's other files, by file name suffix.
 func (d *Draft) Publish(ctx context.Context, p Point, files map[string][]byte) (_ Point, err error) {
 	p.Number = d.Number
-	p.Disks = d.Disks
+	p.Disks = slices.Clone(d.Disks)
 	p.Host = d.Host
 	p.Checked = p.Taken
 	p.Sums = map[string]string{}
+	if err := d.holdIfSuspicious(ctx, &p); err != nil {
+		return p, err
+	}
 	for _, disk := range p.Disks {
 		if p.Sums[imageSuffix(disk.Name)], err = finalizeImage(ctx, d.file(disk)); err != nil {
 			return p, err

@@ -51,7 +51,7 @@ func (f *file) disk() *Disk {
 }
 
 // numberedFile matches the name of a restore point's file. Its groups are the number and the suffix.
-var numberedFile = regexp.MustCompile(`^([0-9]{8,10})(-[a-z]+\.qcow2|\.(?:json|base|expired|xml|original|tpm|tpm\.enc))$`)
+var numberedFile = regexp.MustCompile(`^([0-9]{8,10})(-[a-z]+\.qcow2|\.(?:json|base|expired|(?:xml|original|tpm)(?:\.enc)?))$`)
 
 // Inventory reads all manifests and the headers of all images. It first reads without a lock. If that finds damage, it reads
 // again under the lock, because a concurrent change can make a file seem missing.

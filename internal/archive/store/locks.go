@@ -52,6 +52,9 @@ func (g Guest) WhileUnchanged(work func() error) error {
 
 // withChangeLock runs work, which must be short, with the locks that are needed to modify numbered files.
 func (g Guest) withChangeLock(work func() error) error {
+	if g.unwritten != nil { // The directory may be read-only.
+		return work()
+	}
 	return g.WhileUnchanged(func() error { return whileLocked(filepath.Join(g.store.Dir, pauseLock), syscall.LOCK_SH, work) })
 }
 

@@ -65,6 +65,9 @@ func (m manifest) damageOf(suffix string) string {
 // readManifest reads a restore point's manifest, or returns fs.ErrNotExist. A corrupt manifest is returned as a damaged restore
 // point without disks rather than as an error, so that the other restore points stay usable.
 func (g Guest) readManifest(number int) (manifest, error) {
+	if m, isChanged := g.unwritten[number]; isChanged {
+		return m, nil
+	}
 	for _, s := range states {
 		m := manifest{state: s}
 		content, err := os.ReadFile(g.File(number, string(s)))
@@ -119,6 +122,10 @@ func (g Guest) forgetMergedSums(m *manifest) {
 
 // writeManifest stores a manifest atomically. The caller must hold changeLock.
 func (g Guest) writeManifest(m manifest) error {
+	if g.unwritten != nil {
+		g.unwritten[m.Number] = m
+		return nil
+	}
 	stored := storedPoint{Point: m.Point, TPMSum: m.Sums[EncryptedTPM]}
 	stored.Sums = maps.Clone(m.Sums)
 	delete(stored.Sums, EncryptedTPM)

@@ -22,12 +22,16 @@ type Pass struct {
 	Offer   stream.Offer
 	Compare stream.Section // the section that the archive requested for the periodic comparison
 	Skip    []string       // the names of the disks whose data are not backed up
+	Encrypt bool           // the images of unencrypted disks are encrypted too
 	Now     time.Time
 }
 
 func (p Pass) disks() (all []Disk) {
 	for _, offered := range p.Offer.Disks {
-		all = append(all, Disk{Name: offered.Name, Bytes: offered.Bytes, Encrypted: offered.Encrypted, Skipped: slices.Contains(p.Skip, offered.Name)})
+		all = append(all, Disk{
+			Name: offered.Name, Bytes: offered.Bytes, Skipped: slices.Contains(p.Skip, offered.Name),
+			Encrypted: p.Encrypt || offered.Encrypted, PlainInGuest: p.Encrypt && !offered.Encrypted,
+		})
 	}
 	return all
 }

@@ -66,6 +66,15 @@ func (g Guest) PinForRestore(point int) error {
 	return writeJSON(filepath.Join(g.Dir, restorePinFile), restorePin{point, time.Now()})
 }
 
+// pinnedForRestore returns the restore point that PinForRestore protects now, or 0.
+func (g Guest) pinnedForRestore() int {
+	var pin restorePin
+	if readJSON(filepath.Join(g.Dir, restorePinFile), &pin) != nil || time.Since(pin.At).Abs() >= restorePinDuration {
+		return 0
+	}
+	return pin.Point
+}
+
 // pins lists the restore points and images that must not expire, because booted guests or a restore need them.
 type pins struct {
 	points []int
@@ -79,9 +88,8 @@ func (p pins) hasPoint(point int) bool { return point <= p.upTo || slices.Contai
 func (p pins) withoutPinned(expired []int) []int { return slices.DeleteFunc(expired, p.hasPoint) }
 
 func (g Guest) pins() (all pins, err error) {
-	var pin restorePin
-	if readJSON(filepath.Join(g.Dir, restorePinFile), &pin) == nil && time.Since(pin.At).Abs() < restorePinDuration {
-		all.points = []int{pin.Point}
+	if point := g.pinnedForRestore(); point != 0 {
+		all.points = []int{point}
 	}
 	entries, err := os.ReadDir(filepath.Join(g.Dir, restoredDir))
 	for _, e := range entries {

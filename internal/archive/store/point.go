@@ -65,6 +65,10 @@ type Disk struct {
 	Encrypted bool   `json:"encrypted,omitempty"` // the image is encrypted with the archive's passphrase
 	Backing   int    `json:"backing,omitempty"`   // the number of the restore point that has its backing file; left out: it has none
 	Skipped   bool   `json:"skipped,omitempty"`   // `skip_disks` excludes its data, so the image is empty
+	// The image is encrypted only because of the setting `encrypt`, and the guest's own disk is not.
+	PlainInGuest bool `json:"plain_in_guest,omitempty"`
+	// How much incompressible data recent backups of the disk have added, for the alarm about ransomware.
+	Noise NoisePeaks `json:"noise,omitzero"`
 }
 
 func diskNamed(all []Disk, name string) *Disk {
@@ -79,7 +83,8 @@ func diskNamed(all []Disk, name string) *Disk {
 type Guest struct {
 	store       Store
 	UUID, Dir   string
-	knownIntact map[int]bool // the restore points whose recorded damage Reexamined has disproved
+	knownIntact map[int]bool     // the restore points whose recorded damage Reexamined has disproved
+	unwritten   map[int]manifest // the manifests that were changed after WithoutWriting; otherwise nil
 }
 
 // File returns the path of the restore point's file with the given suffix.
@@ -103,10 +108,14 @@ func (p Point) Skipped() (names []string) {
 
 // Summary returns the restore point's entry for a listing. bytes is the disk space that it uses.
 func (p Point) Summary(bytes uint64, now time.Time) wire.PointSummary {
-	return wire.PointSummary{
+	summary := wire.PointSummary{
 		Number: p.Number, Taken: p.Taken, AgeS: max(int64(now.Sub(p.Taken).Seconds()), 0), Bytes: bytes,
-		Shared: p.Shared, Unread: p.Unread, Skipped: p.Skipped(), Damaged: p.Damaged, Occasion: p.Occasion,
+		Shared: p.Shared, Unread: p.Unread, Skipped: p.Skipped(), Damaged: p.Damaged, Occasion: p.Occasion, Encrypted: p.IsEncrypted(),
 	}
+	if !p.Checked.Equal(p.Taken) { // The checksums of a new restore point have only been computed.
+		summary.Checked = p.Checked
+	}
+	return summary
 }
 
 // Disk returns the restore point's disk with the given name, or nil.

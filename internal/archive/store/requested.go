@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// An operator can request an extra restore point, with its own retention time (KeepS). This file decides when that time has passed. Like
+// A restore point that was requested or held has its own retention time (KeepS). This file decides when that time has passed. Like
 // the rest of Rule, it never reads the clock. It measures age by the times of the later restore points.
 
-// Requested returns the numbers of the restore points that were taken on request and whose requested retention time has not
-// passed yet.
+// Requested returns the numbers of the restore points whose own retention time has not passed yet.
 func (r Rule) Requested(points []Point) (numbers []int) {
 	points = withKnownTimes(points)
 	for i, p := range points {
@@ -20,12 +19,11 @@ func (r Rule) Requested(points []Point) (numbers []int) {
 	return numbers
 }
 
-// keepRequested adds to kept the requested restore points that have not expired, and the restore points that are needed to
-// compute their age.
+// keepRequested adds to kept the restore points that have a hold, and those that are needed to compute their age.
 func (r Rule) keepRequested(kept map[int]bool, points []Point) {
 	for i, p := range points {
 		isKept, aroundOutages := r.checkRequestedAge(points[i:])
-		if !isKept {
+		if !isKept && p.SuspiciousBytes == 0 {
 			continue
 		}
 		kept[p.Number] = true
@@ -35,7 +33,7 @@ func (r Rule) keepRequested(kept map[int]bool, points []Point) {
 	}
 }
 
-// checkRequestedAge reports whether points[0] was taken on request and is still younger than its requested retention time.
+// checkRequestedAge reports whether points[0] is still younger than its own retention time.
 //
 // The age is the sum of the gaps between restore points, up to the newest one. A long gap between consecutive numbers is an
 // outage or a clock jump, and counts only in part. A gap that expired restore points have left counts in full, or a thinned

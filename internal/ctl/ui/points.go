@@ -21,7 +21,7 @@ type PointsAnswer struct {
 	Awaited []GuestPoints `json:"awaited,omitempty"` // on an archive, the guests that are waiting for their first restore point
 	Spaces  []PointsSpace `json:"rooms,omitempty"`   // the disk space of each archive that has reported it; omitted for a single guest
 	// In the cluster, the guests that have restore points but are not backed up any more. For a single guest, the earlier
-	// guests that had the same name; only these have `list` and the figures. Omitted if there are none.
+	// guests that had the same name; only these have `list`. Omitted if there are none.
 	Earlier []GuestPoints `json:"earlier,omitempty"`
 }
 
@@ -36,6 +36,7 @@ type GuestPoints struct {
 	Guest string `json:"guest"` // the guest's name
 	UUID  string `json:"uuid"`  // the guest's UUID, which is also the name of its directory on the archive
 	ft.Archived
+	Deleted time.Time `json:"deleted,omitzero"` // on an archive, when it learned that the guest was deleted; omitted if it was not
 	// each restore point, oldest first; in the cluster, present only for a single guest and only if the archive responds
 	List []wire.PointSummary `json:"list,omitempty"`
 }
@@ -73,6 +74,12 @@ func (g GuestPoints) Note() string {
 	if damaged := len(g.List) - g.Points; damaged > 0 {
 		notes = append(notes, fmt.Sprintf("%d damaged", damaged))
 	}
+	if !g.Deleted.IsZero() {
+		notes = append(notes, "deleted on "+g.Deleted.Local().Format(time.DateOnly))
+	}
+	if g.Suspicion != nil {
+		notes = append(notes, fmt.Sprintf("possible ransomware after restore point %d", g.Suspicion.Held))
+	}
 	if g.Late {
 		notes = append(notes, "late")
 	}
@@ -99,15 +106,23 @@ func (p *Page) ArchiveSpace(all []PointsSpace) {
 
 // Points prints a line for each restore point of a guest.
 func (p *Page) Points(all []PointSummary) {
-	g := p.grid("POINT", "TAKEN", "AGE", "SIZE", "NOTE")
+	g := p.grid("POINT", "TAKEN", "AGE", "SIZE", "CHECKED", "TEST BOOT", "NOTE")
 	g.alignRight("POINT", "AGE", "SIZE")
+	g.setOptional("AGE")
 	for _, point := range all {
-		g.row(strconv.Itoa(point.Number), point.Taken.Local().Format(time.DateTime), pointAge(point.Taken, point.AgeS), phrase.Size(point.Bytes), PointNote(point))
+		checked, booted := "-", "-"
+		if !point.Checked.IsZero() {
+			checked = point.Checked.Local().Format(time.DateOnly)
+		}
+		if point.TestBoot != nil {
+			booted = point.TestBoot.At.Local().Format(time.DateOnly)
+		}
+		g.row(strconv.Itoa(point.Number), point.Taken.Local().Format(time.DateTime), pointAge(point.Taken, point.AgeS), phrase.Size(point.Bytes), checked, booted, PointNote(point))
 	}
 	g.print()
 }
 
-// PointNote returns the NOTE cell for a restore point, which says whether it is damaged, was requested, was frozen, or omits
+// PointNote returns the NOTE cell for a restore point, which says whether it is damaged, held or encrypted, was frozen, or omits
 // disks.
 func PointNote(point PointSummary) string {
 	if point.Damaged != "" {
@@ -119,9 +134,19 @@ func PointNote(point PointSummary) string {
 			notes = append(notes, "without "+what+" "+ft.NameDisks(disks))
 		}
 	}
-	// Only a restore point that was taken on request has its own retention.
-	if point.KeepS > 0 {
+	if point.SuspiciousBytes > 0 {
+		notes = append(notes, "held, because the next backup may be the work of ransomware")
+	}
+	if point.HoldReason != "" {
+		notes = append(notes, point.HoldReason+", held until "+point.HeldUntil().Local().Format(time.DateOnly))
+	} else if point.KeepS > 0 {
 		notes = append(notes, cmp.Or(point.Reason, "on request")+", kept for "+summary.PointAge(point.KeepS))
+	}
+	if point.TestBoot.Failed() {
+		notes = append(notes, "its test boot failed")
+	}
+	if point.Encrypted {
+		notes = append(notes, "encrypted")
 	}
 	if point.Frozen {
 		notes = append(notes, "frozen")

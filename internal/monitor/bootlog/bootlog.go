@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +40,7 @@ func (d Dir) Add(began time.Time, source string, result wire.TestBoot) (ft.TestB
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return record, err
 	}
-	base := filepath.Join(string(d), record.At.Format("20060102T150405Z"))
+	base := d.nameFor(record.At)
 	if len(result.Screenshot) > 0 {
 		if err := atomicfile.Write(base+extensionOf(result.Screenshot), result.Screenshot, 0o600); err != nil {
 			return record, err
@@ -64,12 +65,34 @@ func extensionOf(screenshot []byte) string {
 }
 
 // Last returns the newest record. It returns nil if there is none or it cannot be read.
-func (d Dir) Last() (record *ft.TestBootOutcome) {
+func (d Dir) Last() *ft.TestBootOutcome {
 	all := d.names()
 	if len(all) == 0 {
 		return nil
 	}
-	content, err := os.ReadFile(all[len(all)-1] + ".json")
+	return read(all[len(all)-1])
+}
+
+// Since returns the readable records of the test boots that began at the given time or later, oldest first.
+func (d Dir) Since(at time.Time) (records []*ft.TestBootOutcome) {
+	all := d.names()
+	first, _ := slices.BinarySearch(all, d.nameFor(at))
+	for _, name := range all[first:] {
+		if record := read(name); record != nil {
+			records = append(records, record)
+		}
+	}
+	return records
+}
+
+// nameFor returns the path of the record of a test boot that began at the given time, without its extension.
+func (d Dir) nameFor(at time.Time) string {
+	return filepath.Join(string(d), at.UTC().Format("20060102T150405Z"))
+}
+
+// read returns the record with the given path without an extension, or nil if it cannot be read.
+func read(name string) (record *ft.TestBootOutcome) {
+	content, err := os.ReadFile(name + ".json")
 	if err != nil || json.Unmarshal(content, &record) != nil {
 		return nil
 	}
