@@ -1,0 +1,62 @@
+package agent
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/base/statefile"
+	"ftagent/internal/ft"
+)
+
+const (
+	signOfLifeFile     = "alive.json"
+	signOfLifeInterval = 10 * time.Second
+)
+
+// signOfLife is the content of signOfLifeFile.
+type signOfLife struct {
+	Boot string    `json:"boot"`
+	At   time.Time `json:"at"`
+}
+
+// life notes on this host's disk that the host is alive while no leader can know that. After the next boot, the note tells a
+// leader when the host's guests went down.
+type life struct {
+	store   statefile.Store
+	boot    ft.Boot
+	started time.Time
+	heard   atomic.Bool // a leader has accepted a report in the current interval
+	log     zerolog.Logger
+}
+
+func newLife(store statefile.Store, bootID string, log zerolog.Logger) *life {
+	l := &life{store: store, boot: ft.Boot{ID: bootID}, started: time.Now(), log: log}
+	last, _ := statefile.Load[signOfLife](store, signOfLifeFile) // Without it, the leader uses its own, wider bound.
+	if last.Boot != bootID && !last.At.IsZero() {
+		l.boot.OfflineFor = max(0, l.started.Sub(last.At))
+	}
+	return l
+}
+
+// Boot returns the value for ft.Report.Boot.
+func (l *life) Boot() ft.Boot {
+	boot := l.boot
+	boot.Ago = time.Since(l.started)
+	return boot
+}
+
+// Run writes the notes until ctx is cancelled.
+func (l *life) Run(ctx context.Context) {
+	for clock.Sleep(ctx, signOfLifeInterval) == nil {
+		if l.heard.Swap(false) {
+			continue
+		}
+		if err := statefile.Save(l.store, signOfLifeFile, signOfLife{Boot: l.boot.ID, At: time.Now()}); err != nil {
+			l.log.Debug().Err(err).Msg("could not note that this host is alive")
+		}
+	}
+}

@@ -1,0 +1,13 @@
+package ft
+
+import "time"
+
+// Boot is what a host knows about its latest boot. A leader uses it to date an outage that no leader has seen. It has only
+// durations, because the clocks of two hosts are never compared.
+type Boot struct {
+	ID string `json:"id"` // changes whenever the host boots
+	// Ago is for how long the agent had been running when it made the report. The host has booted before that.
+	Ago time.Duration `json:"ago,omitempty"`
+	// OfflineFor is the time from the host's last sign of life in an earlier boot until the agent started. It is 0 if unknown.
+	OfflineFor time.Duration `json:"offline_for,omitempty"`
+}

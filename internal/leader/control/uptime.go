@@ -1,0 +1,45 @@
+package control
+
+import (
+	"context"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/leader"
+)
+
+// This file keeps the ledger's record of the guests up to date. It works beside the leader's steps, so that it delays no failover.
+
+// RecordUptimeEvery is how often Core.RecordUptime should be called.
+const RecordUptimeEvery = 500 * time.Millisecond
+
+// recordUptime runs until ctx ends, and acts only while this host leads.
+func (l *Controller) recordUptime(ctx context.Context) error {
+	for pause := time.Duration(0); clock.Sleep(ctx, RecordUptimeEvery+pause) == nil; {
+		if !l.Recovering.Load() {
+			pause = l.RecordUptime(ctx)
+		}
+	}
+	return nil
+}
+
+// RecordUptime commits what has happened to the guests, if there has been a step since the last call. It returns how much longer
+// than usual the caller should wait, because the cluster is large.
+func (c *Core) RecordUptime(ctx context.Context) (pause time.Duration) {
+	c.mu.Lock()
+	isDue := c.term != 0 && c.hasStepped && c.o.Now().Sub(c.termBeganAt) >= leader.SettleFor // The hosts need time for their first reports.
+	c.hasStepped = c.hasStepped && !isDue
+	c.mu.Unlock()
+	if !isDue {
+		return 0
+	}
+	in := c.Inputs()
+	view, state := leader.BuildView(in), c.stateWith(c.o.Raft.Ledger())
+	status := c.o.Status(view, state.Ledger)
+	if entry, ok := leader.RecordUptime(in.Now, state, &view, &status); ok && in.Majority {
+		if err := c.Write(ctx, entry); err != nil {
+			c.log.Debug().Err(err).Msg("the record of the guests is not up to date")
+		}
+	}
+	return 4 * leader.Pace(in.Reports)
+}

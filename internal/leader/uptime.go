@@ -1,0 +1,198 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/uptime"
+)
+
+// This file compares the status with the ledger's record of the guests (package uptime), and returns the differences. It needs no
+// memory of its own, so a new leader continues where the last one has stopped. uptimeguest.go has the rules for one guest.
+
+// backupsRecordedEvery is the minimum time between two entries that have nothing but backups.
+const backupsRecordedEvery = 5 * time.Second
+
+// recorder holds the state of one call of RecordUptime.
+type recorder struct {
+	*decision
+	status *ft.Status
+	record uptime.Record
+	hosts  map[ft.HostID]uptime.Host // the hosts' records, including the changes of this call
+	update uptime.Update
+	events []ft.Event
+}
+
+// RecordUptime returns the entry that brings the record of the guests up to date, and whether one is due.
+func RecordUptime(now time.Time, s State, v *ft.View, status *ft.Status) (ledger.Entry, bool) {
+	r := &recorder{decision: &decision{now: now, state: s, view: v}, status: status, record: s.Ledger.Uptime}
+	if now.Before(r.record.Began) { // This leader's clock is not set.
+		return ledger.Entry{}, false
+	}
+	if r.record.HasLapsed(now) {
+		text := fmt.Sprintf("no leader has recorded the guests for up to %v", now.Sub(r.record.Confirmed).Round(time.Second))
+		r.events = append(r.events, ft.Event{Kind: ft.EventLeader, Since: r.record.Confirmed, Text: text, Caveat: true})
+	}
+	r.compareHosts()
+	onlyBackups := !r.compareGuests() && len(r.update.Hosts) == 0
+	age := now.Sub(r.record.Confirmed).Abs()
+	switch {
+	case len(r.record.Guests)+len(r.update.Guests) == 0:
+		return ledger.Entry{}, false
+	case onlyBackups && len(r.update.Guests) == 0 && age < uptime.ConfirmEvery, onlyBackups && age < backupsRecordedEvery:
+		return ledger.Entry{}, false
+	}
+	return ledger.Entry{Kind: ledger.EntryObserved, Uptime: &r.update, Events: r.events}, true
+}
+
+// compareHosts finds the hosts that have fallen silent, returned or booted.
+func (r *recorder) compareHosts() {
+	r.hosts = map[ft.HostID]uptime.Host{}
+	r.update.Hosts = map[ft.HostID]uptime.Host{}
+	maps.Copy(r.hosts, r.record.Hosts)
+	for i := range r.view.Hosts {
+		r.hosts[r.view.Hosts[i].Host] = r.record.Hosts[r.view.Hosts[i].Host]
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.hosts)) {
+		host := r.hosts[name]
+		switch {
+		case r.isHeard(name):
+			host = r.heardHost(r.view.Host(name))
+		case r.isForgotten(name):
+			host = uptime.Host{}
+		case host.Silent.IsZero():
+			host.Silent = cmp.Or(r.lastSignOf(name), r.record.Confirmed, r.now).Truncate(time.Second).UTC()
+		}
+		if host != r.hosts[name] {
+			r.hosts[name], r.update.Hosts[name] = host, host
+		}
+	}
+}
+
+// isHeard reports whether this leader has a current report of a host's guests.
+func (r *recorder) isHeard(host ft.HostID) bool {
+	view := r.view.Host(host)
+	return view != nil && view.State == ft.StateAlive && view.Fresh
+}
+
+// lastSignOf returns when this leader last knew a host to be alive, or the zero time if it never has.
+func (r *recorder) lastSignOf(host ft.HostID) time.Time {
+	return laterOf(r.lastReportOf(host), r.state.LastHeartbeats[host])
+}
+
+// heardHost returns the record of a host that reports. If the host has booted, and no leader has recorded its loss, it adds that event.
+func (r *recorder) heardHost(view *ft.HostView) uptime.Host {
+	host, lastHeard := r.record.Hosts[view.Host], r.record.LastHeard(view.Host)
+	hasBooted := host.Boot != "" && view.Boot.ID != "" && host.Boot != view.Boot.ID
+	host.Silent, host.Boot = time.Time{}, view.Boot.ID
+	if !hasBooted {
+		return host
+	}
+	host.Booted = r.now.Add(-view.Age - view.Boot.Ago).Truncate(time.Second).UTC()
+	host.Lost = lastHeard
+	if view.Boot.OfflineFor > 0 {
+		host.Lost = laterOf(lastHeard, host.Booted.Add(-view.Boot.OfflineFor).Truncate(time.Second))
+	}
+	if host.Lost.After(host.Booted) {
+		host.Lost = host.Booted
+	}
+	if !wasRecordedAsLost(r.state.Ledger.Events, view.Host, lastHeard) {
+		event := lossEvent(r.now, &r.state.Ledger, r.view, &ft.HostView{Host: view.Host}, "was lost and has booted again")
+		event.Since = host.Lost
+		r.events = append(r.events, event)
+	}
+	return host
+}
+
+// wasRecordedAsLost reports whether the events say that a host is lost, or has been since the given time.
+func wasRecordedAsLost(events []ft.Event, host ft.HostID, since time.Time) bool {
+	for _, e := range slices.Backward(events) {
+		if e.Host == host && e.Presence != "" {
+			return e.Presence == ft.PresenceLost || e.At.After(since.Add(time.Second))
+		}
+	}
+	return false
+}
+
+// compareGuests finds the guests that have changed, and reports whether anything but their backups has.
+func (r *recorder) compareGuests() (hasChanges bool) {
+	shown := r.shownGuests()
+	add := func(old *uptime.Guest, c uptime.Change) {
+		hasChanged := old == nil || old.Identity != c.Identity || len(c.Begun) > 0
+		if hasChanged || len(c.Backups) > 0 {
+			r.update.Guests = append(r.update.Guests, c)
+		}
+		hasChanges = hasChanges || hasChanged
+	}
+	for _, old := range r.record.Guests {
+		switch g := shown[old.ID]; {
+		case g != nil:
+			add(old, r.changeOf(old, g))
+			delete(shown, old.ID)
+		case old.Current.State == uptime.Absent:
+		case old.Pair != "" && !r.isHeard(old.Host) && !r.isForgotten(old.Host):
+			add(old, r.changeOf(old, &ft.GuestStatus{Name: old.Name, Pair: old.Pair, State: ft.ServiceUnknown}))
+		default:
+			add(old, uptime.Change{Identity: old.Identity, Begun: []uptime.Period{{State: uptime.Absent, From: r.now}}, Backups: endedBackups(old, nil)})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(shown)) {
+		add(nil, r.firstChangeOf(id, shown[id]))
+	}
+	return hasChanges
+}
+
+// shownGuests returns the guests of the status by their IDs in the record. A guest that is listed twice counts as running if either does.
+func (r *recorder) shownGuests() map[string]*ft.GuestStatus {
+	idOfPair := map[string]string{}
+	for _, old := range r.record.Guests {
+		if old.Pair != "" && old.Current.State != uptime.Absent {
+			idOfPair[old.Pair] = old.ID
+		}
+	}
+	shown := make(map[string]*ft.GuestStatus, len(r.status.Guests))
+	for i := range r.status.Guests {
+		g := &r.status.Guests[i]
+		id := uptime.IDOf(g)
+		if g.Pair != "" && (id == "" || g.State != ft.ServiceRunning) { // No host reports the pair, so its UUID and kind may be unknown.
+			id = cmp.Or(idOfPair[g.Pair], id)
+		}
+		if id != "" && (shown[id] == nil || shown[id].State != ft.ServiceRunning) {
+			shown[id] = g
+		}
+	}
+	return shown
+}
+
+// backupsOf returns what the record of a guest, which may be nil, is missing about its backups.
+func (r *recorder) backupsOf(old *uptime.Guest, g *ft.GuestStatus) (news []uptime.Seen) {
+	for _, archived := range g.Archived {
+		seen := uptime.Seen{Archive: archived.Archive, EveryS: archived.EveryS, Newest: archived.Last}
+		if i := slices.IndexFunc(r.status.Archives, func(a ft.Archive) bool { return a.Name == archived.Archive }); i >= 0 {
+			seen.EveryS = cmp.Or(seen.EveryS, r.status.Archives[i].EveryS)
+		}
+		if seen.EveryS > 0 && seen.IsNews(old) {
+			news = append(news, seen)
+		}
+	}
+	// While a guest is down or unknown, the status may omit its archives.
+	if old != nil && (g.State == ft.ServiceRunning || g.State.Rests()) {
+		news = append(news, endedBackups(old, g.Archived)...)
+	}
+	return news
+}
+
+// endedBackups returns the news that a guest gets no more backups on the archives other than the given ones.
+func endedBackups(old *uptime.Guest, remaining []ft.Archived) (news []uptime.Seen) {
+	for _, b := range old.Backups {
+		if b.EveryS > 0 && !slices.ContainsFunc(remaining, func(a ft.Archived) bool { return a.Archive == b.Archive }) {
+			news = append(news, uptime.Seen{Archive: b.Archive})
+		}
+	}
+	return news
+}

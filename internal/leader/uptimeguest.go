@@ -1,0 +1,201 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/uptime"
+)
+
+// This file decides which periods one guest has begun since the record was last confirmed. The status lags behind the guest, and
+// there may have been no leader, so a period can begin in the past.
+
+const (
+	// silenceTolerated is for how long after its host's last sign of life a guest is not recorded as unknown. By then, it usually is
+	// known to be down or running, and the period is dated back.
+	silenceTolerated = 10 * time.Second
+	// startsWithin is for how long after its host's boot a guest counts as down if no leader saw it start. The rest is unknown.
+	startsWithin = 5 * time.Minute
+	causeMax     = 120 // characters
+)
+
+// periods collects the periods that a guest has begun.
+type periods struct {
+	uptime.Change
+	current uptime.Period
+}
+
+func (p *periods) begin(next uptime.Period) {
+	if next.State != p.current.State {
+		p.Begun = append(p.Begun, next)
+		p.current = next
+	}
+}
+
+// firstChangeOf returns the change that adds a guest to the record.
+func (r *recorder) firstChangeOf(id string, g *ft.GuestStatus) uptime.Change {
+	c := uptime.Change{Identity: identityOf(uptime.Identity{ID: id}, g), Begun: []uptime.Period{r.periodOf(g)}, Backups: r.backupsOf(nil, g)}
+	if exposure, ok := r.state.Ledger.Compliance.Of(g.Pair); ok && r.record.Began.IsZero() {
+		exposure = exposure.At(r.now)
+		c.Before = uptime.Totals{UnprotectedS: exposure.UnprotectedS, UnknownS: exposure.UnknownS}
+	}
+	return c
+}
+
+// identityOf returns a guest's identity, with the recorded values for what the status does not know.
+func identityOf(old uptime.Identity, g *ft.GuestStatus) uptime.Identity {
+	if g.Host == "" && old.Name != "" {
+		return old
+	}
+	id := uptime.Identity{ID: old.ID, Name: g.Called(), Pair: g.Pair, Group: g.Group, Host: g.Host}
+	if g.Kind == ft.MechanismReplicated.String() {
+		id.Secondary = cmp.Or(g.Replica, old.Secondary)
+	}
+	return id
+}
+
+// changeOf returns what has happened to a guest that the record has.
+func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change {
+	p := periods{Change: uptime.Change{Identity: identityOf(old.Identity, g), Backups: r.backupsOf(old, g)}, current: old.Current}
+	next := r.periodOf(g)
+	if r.record.HasLapsed(r.now) {
+		p.Bounded = p.current.State == uptime.Down
+		if p.current.State.Runs() {
+			p.begin(uptime.Period{State: uptime.Unknown, From: r.record.Confirmed, Cause: uptime.NoLeader, Bounded: true})
+		}
+	}
+	switch p.current.State {
+	case uptime.Protected, uptime.Unprotected, uptime.Unknown:
+		r.addUnseenOutage(&p, old, g, next)
+	case uptime.Down, uptime.Stopped:
+		p.DataLost = next.State.Runs() && mayLoseData(r.failoverSince(g, p.current.From))
+	case uptime.Absent:
+	}
+	r.addPresent(&p, old, g, next)
+	return p.Change
+}
+
+// periodOf returns the period that begins now according to the status.
+func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
+	p := uptime.Period{State: uptime.Unknown, From: r.now, Cause: fmt.Sprintf("%.*s", causeMax, g.Reason)}
+	record := r.state.Ledger.FailoverRecord(g.Pair)
+	switch {
+	case g.State.Rests():
+		p.State, p.Cause = uptime.Stopped, ""
+	case g.State != ft.ServiceRunning && record.LastKnown.RollingBack && r.isHeard(g.Host):
+		p.State, p.Cause = uptime.Stopped, "it was rolled back"
+	case g.State == ft.ServiceDown && record.FailoverInProgress() && !record.LastKnown.Stopped.Accidental():
+		return r.outageWith(record.Failover.From, r.now)
+	case g.State == ft.ServiceDown && g.Host != "" && !r.isHeard(g.Host):
+		return r.outageWith(g.Host, r.now)
+	case g.State == ft.ServiceDown && isInMaintenance(r.state.Ledger.Controls, g.Host):
+		return r.outageWith(g.Host, r.now)
+	case g.State == ft.ServiceDown:
+		p.State = uptime.Down
+	case g.State != ft.ServiceRunning:
+	case g.Protection == ft.ProtectionLevelProtected, g.Protection == ft.ProtectionLevelStandbyOnly:
+		p.State, p.Cause = uptime.Protected, ""
+	default:
+		p.State = uptime.Unprotected
+	}
+	return p
+}
+
+// outageWith returns the period of a guest that has stopped with its host.
+func (r *recorder) outageWith(host ft.HostID, from time.Time) uptime.Period {
+	if isInMaintenance(r.state.Ledger.Controls, host) {
+		return uptime.Period{State: uptime.Stopped, From: from, Cause: "maintenance of " + string(host)}
+	}
+	return uptime.Period{State: uptime.Down, From: from, Cause: lossOf(host)}
+}
+
+func lossOf(host ft.HostID) string { return "loss of " + string(host) }
+
+// addUnseenOutage adds an outage that the status does not show any more, or whose beginning no leader has seen: the guest's host
+// has booted, or the guest was failed over.
+func (r *recorder) addUnseenOutage(p *periods, old *uptime.Guest, g *ft.GuestStatus, next uptime.Period) {
+	host := r.hosts[old.Host]
+	hasJustBooted := !host.Booted.Equal(r.record.Hosts[old.Host].Booted) && !host.Booted.IsZero()
+	hasBooted := hasJustBooted || p.current.State == uptime.Unknown && host.Booted.After(p.current.From)
+	// The status of a guest in a pair tells a stop from a power failure.
+	wasStopped := next.State == uptime.Stopped && g.Pair != ""
+	f := r.failoverSince(g, r.record.Confirmed)
+	hasFailedOver := f != nil && f.From == old.Host && f.To == g.Host
+	switch {
+	case hasFailedOver && next.State.Runs():
+		outage := r.dated(r.outageWith(f.From, r.now), p.current, f.From)
+		outage.DataLost = mayLoseData(f)
+		p.begin(outage)
+	case hasBooted && !wasStopped && cmp.Or(g.Host, old.Host) == old.Host:
+		outage := r.outageWith(old.Host, host.Lost)
+		outage.Bounded = true
+		p.begin(outage)
+		if next.State.Runs() && r.now.Sub(host.Booted) > startsWithin {
+			p.begin(uptime.Period{State: uptime.Unknown, From: host.Booted.Add(startsWithin), Cause: uptime.NoLeader, Bounded: true})
+		}
+	}
+}
+
+// addPresent adds the period that the status shows, unless the current one is the better description.
+func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *ft.GuestStatus, next uptime.Period) {
+	current := p.current
+	isDownWithHost := g.Pair == "" && current.State == uptime.Down && current.Cause == lossOf(g.Host)
+	switch {
+	case current.State == uptime.Absent:
+	case isDownWithHost && r.isHeard(g.Host) && !r.mayHaveBootedSince(g.Host, current.From):
+		p.begin(uptime.Period{State: uptime.Unknown, From: current.From, Cause: fmt.Sprintf("%s was unreachable", g.Host)})
+	case isDownWithHost && g.State == ft.ServiceOff: // Nobody has stopped it, and nobody has started it again.
+		return
+	case current.State == uptime.Down, current.State == uptime.Stopped:
+		if next.State == uptime.Unknown {
+			return
+		}
+	case next.State == uptime.Down, next.State == uptime.Unknown:
+		next = r.dated(next, current, old.Host)
+		if next.State == uptime.Unknown && r.now.Sub(next.From) < silenceTolerated && !r.isHeard(old.Host) {
+			return
+		}
+	}
+	p.begin(next)
+}
+
+// dated returns a period that begins with the last sign of life of the guest's host.
+func (r *recorder) dated(next, current uptime.Period, host ft.HostID) uptime.Period {
+	sign := r.lastSignOf(host)
+	next.Bounded = sign.IsZero()
+	// The status has shown the guest running at the last confirmation, and lags less than this.
+	earliest := r.record.Confirmed.Add(-uptime.CurrentFor)
+	if current.State == uptime.Unknown {
+		earliest = current.From
+	}
+	next.From = laterOf(earliest, cmp.Or(sign, r.hosts[host].Silent))
+	return next
+}
+
+// mayHaveBootedSince reports whether a host has booted since a time, or does not report its boots.
+func (r *recorder) mayHaveBootedSince(host ft.HostID, t time.Time) bool {
+	return r.hosts[host].Boot == "" || !r.hosts[host].Booted.Before(t.Truncate(time.Second))
+}
+
+// failoverSince returns a guest's failover if it is in progress or has succeeded since a time, and otherwise nil. Drills and
+// switchovers do not count.
+func (r *recorder) failoverSince(g *ft.GuestStatus, t time.Time) *ft.Failover {
+	f := r.state.Ledger.FailoverRecord(g.Pair).Failover
+	if f == nil || f.Kind().Planned() || f.Phase == ft.FailoverFailed {
+		return nil
+	}
+	if f.Phase == ft.FailoverDone && f.Ended.Before(t) {
+		return nil
+	}
+	return f
+}
+
+// mayLoseData reports whether a failover, which may be nil, may have cost the guest acknowledged writes.
+func mayLoseData(f *ft.Failover) bool {
+	if f == nil {
+		return false
+	}
+	return f.Restore || f.OutdatedGeneration > 0 || f.Copied && !f.Lossless
+}
