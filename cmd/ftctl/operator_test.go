@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/uptime"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/planner"
 )
@@ -154,6 +155,7 @@ func (a *agent) History(context.Context) (wire.History, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h := wire.History{Now: monday.Add(24 * time.Hour), Record: a.ledger.Compliance, Runs: a.ledger.History}
+	h.Record.Pairs, h.Trend = a.ledger.Uptime.Exposures(h.Record.Pairs, h.Now), a.ledger.Uptime.Trend(h.Now)
 	if a.ledger.Run != nil {
 		h.Runs = append(h.Runs, a.ledger.Run.Summary())
 	}
@@ -248,5 +250,18 @@ func (a *agent) past() error {
 			return err
 		}
 	}
+	begin := func(pair string, state uptime.State, hours time.Duration) {
+		at := monday.Add(hours * time.Hour)
+		change := uptime.Change{Identity: uptime.Identity{ID: pair, Name: pair, Pair: pair}, Begun: []uptime.Period{{State: state, From: at}}}
+		a.ledger.Uptime = a.ledger.Uptime.Apply(uptime.Update{Guests: []uptime.Change{change}}, at)
+	}
+	for _, pair := range []string{"vm-1", "vm-2", "vm-3"} {
+		begin(pair, uptime.Protected, -2)
+	}
+	begin("vm-1", uptime.Unprotected, -1)
+	begin("vm-1", uptime.Protected, 0)
+	begin("vm-2", uptime.Down, 5)
+	begin("vm-2", uptime.Stopped, 7)
+	begin("vm-2", uptime.Protected, 24)
 	return nil
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
@@ -42,6 +44,7 @@ type reporter struct {
 	watchdog        *lease.Watchdog // nil if no watchdog is configured
 	diskFullMessage func() string   // returns a message if the data directory's disk is full
 	health          *health
+	life            *life
 	peers           *peers
 	lead            *control.Controller
 	reportSoon      signal
@@ -56,6 +59,7 @@ func newReporter(a *Agent) *reporter {
 	return &reporter{
 		Cluster: a.Cluster, interval: a.cfg.Cluster.Interval, version: a.o.Version, epoch: a.o.Epoch, metricsAddr: metricsAddress(a.cfg.Metrics.Bind, a.reach.API),
 		hypervisor: a.o.Hypervisor, info: a.info, guests: a.guests, place: &a.place, executor: a.executor, terms: a.terms, watchdog: a.watchdog, diskFullMessage: a.diskFullMessage,
+		life:        newLife(statefile.Dir(a.cfg.Cluster.DataDir), a.o.BootID, a.log),
 		libvirtAddr: libvirtURI(a.cfg), settings: a.live, hook: a.hook, notify: a.notify, health: a.health, peers: a.peers, lead: a.lead, reportSoon: a.reportSoon, log: a.component("report"),
 	}
 }
@@ -63,6 +67,9 @@ func newReporter(a *Agent) *reporter {
 // Run sends a report after each change, and at least once per interval, until ctx is cancelled. Reports are at least
 // leader.ReportGap apart.
 func (r *reporter) Run(ctx context.Context) error {
+	var notes sync.WaitGroup
+	defer notes.Wait()
+	notes.Go(func() { r.life.Run(ctx) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var current, gossiped ft.Leadership
@@ -191,6 +198,7 @@ func (r *reporter) warnOfUnsupported(l ft.Leadership) {
 // was begun, not from the response, so they never last longer than the leader assumes.
 func (r *reporter) onAccepted(rep ft.Report, begunAt time.Time) {
 	r.acceptedGuests = rep.Guests
+	r.life.heard.Store(true)
 	if p := r.guests.protection; p.Protects() {
 		p.Leases().Renew(begunAt)
 	}
@@ -247,7 +255,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		Receivers: r.notify.receivers.Public(),
 		Full:      r.diskFullMessage(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
 		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
-		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault,
+		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault, Boot: r.life.Boot(),
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
 	}), nil
 }

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
+	"ftagent/internal/host/lease"
 )
 
 const (
@@ -34,6 +35,9 @@ type life struct {
 }
 
 func newLife(store statefile.Store, bootID string, log zerolog.Logger) *life {
+	if bootID == "" {
+		bootID, _ = lease.BootID() // A host without one reports no boots.
+	}
 	l := &life{store: store, boot: ft.Boot{ID: bootID}, started: time.Now(), log: log}
 	last, _ := statefile.Load[signOfLife](store, signOfLifeFile) // Without it, the leader uses its own, wider bound.
 	if last.Boot != bootID && !last.At.IsZero() {

@@ -19,9 +19,9 @@ func (a *app) historyCommand() *cobra.Command {
 	return a.setClusterAction(&cobra.Command{
 		Use:   "history [GUEST]",
 		Short: "Show how well guests were protected over time",
-		Long: `Shows how many guests were compliant over time, how long each guest was unprotected, non-compliant
-or unknown (worst first), and the past plans. The history covers the most recent 2048 changes. With
-GUEST, it shows only that guest and its events.`,
+		Long: `Shows how many guests were protected over time, how long each guest was down, unprotected,
+non-compliant, unknown or stopped on purpose (worst first), and the past plans. With GUEST, it shows
+only that guest and its events. To see each outage, or the guests without protection, use ftctl report.`,
 		Example:           "  ftctl history\n  ftctl history vm-1\n  ftctl history -o json | jq '.pairs[0]'",
 		Args:              maybeArg,
 		ValidArgsFunction: a.completeArgs(pairNames),
@@ -63,7 +63,7 @@ func restrictToPair(ctx context.Context, c Cluster, answer *ui.HistoryAnswer, pa
 	}
 	answer.Samples = []ft.Sample{}
 	answer.Runs = []ft.RunSummary{}
-	answer.Groups = nil
+	answer.Groups, answer.Trend = nil, nil
 	for e, err := range c.Events(ctx, wire.EventFilter{Kinds: []ft.EventKind{ft.EventPair, ft.EventMove, ft.EventFailover}}) {
 		if err != nil {
 			return err

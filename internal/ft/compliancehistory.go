@@ -44,8 +44,13 @@ type PairExposure struct {
 	Since  time.Time      `json:"since"`  // time up to which the seconds are counted
 	// Seconds during which the primary and the secondary were in the same fault domain, or a rule was broken.
 	NonCompliantS int64 `json:"non_compliant_s"`
-	UnprotectedS  int64 `json:"unprotected_s"` // seconds without a secondary
+	UnprotectedS  int64 `json:"unprotected_s"` // seconds without a secondary; in `ftctl history`, of running without protection or degraded
 	UnknownS      int64 `json:"unknown_s"`     // seconds during which its status was unknown, or it was in conflict
+	// The guest's current state in the record of outages: `protected`, `unprotected`, `stopped`, `down` or `unknown`. Omitted for
+	// a group, and if the record does not have the guest.
+	State    string `json:"state,omitempty"`
+	DownS    int64  `json:"down_s,omitempty"`    // Seconds of outages. Omitted if zero.
+	StoppedS int64  `json:"stopped_s,omitempty"` // Seconds of being shut off or paused on purpose. Omitted if zero.
 	// Total time in milliseconds for which moves left a COLO pair unprotected. These periods are too short to be included in
 	// the counts of seconds.
 	MovesUnprotectedMS int64 `json:"moves_unprotected_ms,omitempty"`

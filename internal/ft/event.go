@@ -57,6 +57,10 @@ type Event struct {
 	From   HostID `json:"from,omitempty"`  // the host on which `guest` failed
 	// `lost` if a host is lost, and `back` if the host is online again. Omitted for other events.
 	Presence string `json:"presence,omitempty"`
+	// Planned is true if a lost host was in maintenance, or has shut down without a running guest. That is not an incident.
+	Planned bool `json:"planned,omitempty"`
+	// Since is set if no leader saw the event happen, so that it was recorded afterwards. It happened at this time at the earliest.
+	Since time.Time `json:"since,omitzero"`
 	// The guests that ran on a lost host or had a replica there. Omitted if there were none, and for other events.
 	Affected []AffectedGuest `json:"affected,omitempty"`
 	// How the effect of a host's loss has ended: `protected` if `pair` has all of its replicas again, `unprotected` if an operator

@@ -300,14 +300,16 @@ type GuestCount struct {
 	// guests are counted.
 	Partial string `json:"partial,omitempty"`
 	// Unheard lists the hosts that have not reported to the current leader, for example because they were lost together with
-	// the previous leader. Of their guests, `guests` includes only those in pairs. Omitted if there are no such hosts.
+	// the previous leader. Omitted if there are no such hosts.
 	Unheard []UnheardHost `json:"unheard,omitempty"`
 }
 
-// UnheardHost is a host that has not reported to the current leader, so that the leader does not know the names of its guests.
+// UnheardHost is a host that has not reported to the current leader, so that the leader knows its guests only from the cluster state.
 type UnheardHost struct {
 	Host  HostID  `json:"host"`  // the host's name
 	State Service `json:"state"` // State is the state under which the host's guests are counted: `down` if the host is dead, otherwise `unknown`.
-	// The number of unprotected guests that ran on the host, according to its last gossip message. Omitted if zero or unknown.
+	// The number of unprotected guests that ran on the host according to its last gossip message, and are not listed. Omitted if zero or unknown.
 	Guests int `json:"guests,omitempty"`
+	// Remembered is true if the cluster state has all guests of the host, so that they are listed although it has not reported.
+	Remembered bool `json:"remembered,omitempty"`
 }

@@ -87,6 +87,7 @@ type Report struct {
 	// armed.
 	ResetAfter time.Duration `json:"reset_after,omitempty"`
 	Ledger     LedgerOf      `json:"ledger,omitzero"`
+	Boot       Boot          `json:"boot,omitzero"`
 }
 
 // DriverSimulated is the driver of a host whose guests are simulated, as in the demo. Their disks contain no data.

@@ -87,6 +87,7 @@ type HostView struct {
 	Restores       []RestoreProgress
 	Detail         string // the problem with the host's hypervisor, if any
 	CPU            CPUFeatures
+	Boot           Boot
 }
 
 // Host returns the part of the view for a host, or nil.

@@ -21,9 +21,7 @@ func (b *publisher) withRememberedGuests(guests []ft.GuestStatus) []ft.GuestStat
 			continue // It has moved.
 		}
 		if old.Group != "" || len(b.byUUID[old.ID]) > 0 { // The status lists the member without a host, or another definition of the guest.
-			guests = slices.DeleteFunc(guests, func(g ft.GuestStatus) bool {
-				return g.UUID == old.ID || g.Host == "" && g.Group == old.Group && g.Name == old.Name
-			})
+			guests = slices.DeleteFunc(guests, func(g ft.GuestStatus) bool { return g.UUID == old.ID })
 		}
 		guests = append(guests, b.rememberedStatus(old))
 	}
@@ -53,15 +51,21 @@ func (b *publisher) rememberedStatus(old *uptime.Guest) ft.GuestStatus {
 	return guest
 }
 
-// unreportedHosts returns the hosts that have not reported to this leader, and whose guests the record does not have either. Only
-// the number of their unprotected guests is known, from gossip.
+// unreportedHosts returns the hosts that have never reported their guests to this leader. Gossip has the number of their
+// unprotected guests, which may include some that the record does not have.
 func (b *publisher) unreportedHosts() (all []ft.UnheardHost) {
+	record := b.decision.state.Ledger.Uptime
 	for _, h := range b.decision.view.Hosts {
-		if !h.Known && !isRecorded(b.decision.state.Ledger.Uptime, h.Host) {
-			guest := ft.GuestStatus{Host: h.Host, State: ft.ServiceUnknown}
-			b.markIfHostUnreachable(&guest)
-			all = append(all, ft.UnheardHost{Host: h.Host, State: guest.State, Guests: h.Ordinary})
+		if h.Known {
+			continue
 		}
+		guest := ft.GuestStatus{Host: h.Host, State: ft.ServiceUnknown}
+		b.markIfHostUnreachable(&guest)
+		unnamed := h.Ordinary
+		for _, old := range record.RunningOn(h.Host) {
+			unnamed -= oneIf(old.Pair == "" && old.Group == "")
+		}
+		all = append(all, ft.UnheardHost{Host: h.Host, State: guest.State, Guests: max(0, unnamed), Remembered: record.Hosts[h.Host].Boot != "" && unnamed <= 0})
 	}
 	return all
 }

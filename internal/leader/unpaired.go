@@ -141,16 +141,3 @@ func (b *publisher) isOldDefinition(s reportedInstance) bool {
 	isRunning := s.isStarted() && hasReported(s.host)
 	return isCopy(s.guest) && !isRunning && s.staleIn(b.decision.ownerships().guestOf(s))
 }
-
-// unreportedHosts returns the hosts that have never reported their guests to this leader. Only the number of their unprotected guests
-// is known, from gossip.
-func (b *publisher) unreportedHosts() (all []ft.UnheardHost) {
-	for _, h := range b.decision.view.Hosts {
-		if !h.Known {
-			guest := ft.GuestStatus{Host: h.Host, State: ft.ServiceUnknown}
-			b.markIfHostUnreachable(&guest)
-			all = append(all, ft.UnheardHost{Host: h.Host, State: guest.State, Guests: h.Ordinary})
-		}
-	}
-	return all
-}

@@ -149,18 +149,13 @@ func (r *recorder) compareGuests() (hasChanges bool) {
 
 // shownGuests returns the guests of the status by their IDs in the record. A guest that is listed twice counts as running if either does.
 func (r *recorder) shownGuests() map[string]*ft.GuestStatus {
-	idOfPair := map[string]string{}
-	for _, old := range r.record.Guests {
-		if old.Pair != "" && old.Current.State != uptime.Absent {
-			idOfPair[old.Pair] = old.ID
-		}
-	}
+	byPair := r.record.ByPair()
 	shown := make(map[string]*ft.GuestStatus, len(r.status.Guests))
 	for i := range r.status.Guests {
 		g := &r.status.Guests[i]
 		id := uptime.IDOf(g)
-		if g.Pair != "" && (id == "" || g.State != ft.ServiceRunning) { // No host reports the pair, so its UUID and kind may be unknown.
-			id = cmp.Or(idOfPair[g.Pair], id)
+		if old := byPair[g.Pair]; old != nil && (id == "" || g.State != ft.ServiceRunning) { // The UUID and the kind may be unreported.
+			id = old.ID
 		}
 		if id != "" && (shown[id] == nil || shown[id].State != ft.ServiceRunning) {
 			shown[id] = g

@@ -90,7 +90,7 @@ func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
 		return r.outageWith(record.Failover.From, r.now)
 	case g.State == ft.ServiceDown && g.Host != "" && !r.isHeard(g.Host):
 		return r.outageWith(g.Host, r.now)
-	case g.State == ft.ServiceDown && isInMaintenance(r.state.Ledger.Controls, g.Host):
+	case g.State == ft.ServiceDown && r.state.Ledger.Controls.InMaintenance(g.Host):
 		return r.outageWith(g.Host, r.now)
 	case g.State == ft.ServiceDown:
 		p.State = uptime.Down
@@ -105,7 +105,7 @@ func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
 
 // outageWith returns the period of a guest that has stopped with its host.
 func (r *recorder) outageWith(host ft.HostID, from time.Time) uptime.Period {
-	if isInMaintenance(r.state.Ledger.Controls, host) {
+	if r.state.Ledger.Controls.InMaintenance(host) {
 		return uptime.Period{State: uptime.Stopped, From: from, Cause: "maintenance of " + string(host)}
 	}
 	return uptime.Period{State: uptime.Down, From: from, Cause: lossOf(host)}

@@ -330,6 +330,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.Restores = r.Report.Restores
 		hv.Deleted = r.Report.Deleted
 		hv.LeftBehind = r.Report.LeftBehind
+		hv.Boot = r.Report.Boot
 		hv.LibvirtHookFault = r.Report.LibvirtHookFault
 	}
 	return h, hv

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/uptime"
 	"ftagent/internal/ft/wire"
 )
 
@@ -22,6 +23,8 @@ type HistoryAnswer struct {
 	Samples []ft.Sample       `json:"samples"`
 	Groups  []ft.PairExposure `json:"groups,omitempty"` // how long each group was not protected, worst first; omitted if a pair is named
 	Pairs   []ft.PairExposure `json:"pairs"`            // how long each pair was not protected, worst first
+	// How many guests were not protected over time. Omitted if a pair is named, or if nothing is recorded.
+	Trend *uptime.Trend `json:"trend,omitempty"`
 	// The plans that were executed, oldest first; empty if a pair is named.
 	Runs   []ft.RunSummary `json:"runs"`
 	Events []ft.Event      `json:"events,omitempty"` // the events of the named pair
@@ -33,7 +36,7 @@ type HistoryAnswer struct {
 // HistoryOf converts the leader's history into the output of ftctl history. Periods that are still open are counted up to the
 // leader's current time.
 func HistoryOf(h wire.History) HistoryAnswer {
-	v := HistoryAnswer{Version: 1, Now: h.Now, Samples: append([]ft.Sample{}, h.Record.Samples...), Pairs: []ft.PairExposure{}, Runs: h.Runs}
+	v := HistoryAnswer{Version: 1, Now: h.Now, Samples: append([]ft.Sample{}, h.Record.Samples...), Pairs: []ft.PairExposure{}, Runs: h.Runs, Trend: h.Trend}
 	for _, x := range h.Record.Pairs {
 		v.Pairs = append(v.Pairs, x.At(h.Now))
 	}
@@ -45,15 +48,14 @@ func HistoryOf(h wire.History) HistoryAnswer {
 	return v
 }
 
-// worstFirst orders pairs by how long they were unprotected, then non-compliant, then unknown, with the longest time first.
+// worstFirst orders pairs by how long they were down, then unprotected, then non-compliant, then unknown, with the longest time first.
 func worstFirst(a, b ft.PairExposure) int {
-	return cmp.Or(cmp.Compare(b.UnprotectedS, a.UnprotectedS), cmp.Compare(b.NonCompliantS, a.NonCompliantS), cmp.Compare(b.UnknownS, a.UnknownS))
+	return cmp.Or(cmp.Compare(b.DownS, a.DownS), cmp.Compare(b.UnprotectedS, a.UnprotectedS), cmp.Compare(b.NonCompliantS, a.NonCompliantS), cmp.Compare(b.UnknownS, a.UnknownS))
 }
 
 const (
-	historyPairsMax   = 20
-	historySamplesMax = 10
-	historyRunsMax    = 10
+	historyPairsMax = 20
+	historyRunsMax  = 10
 )
 
 // notRecorded warns that the leader is not recording changes, with the reason. It prints nothing if the reason is empty.
@@ -66,14 +68,14 @@ func (p *Page) notRecorded(why string) {
 // History prints the history of the cluster.
 func (p *Page) History(v HistoryAnswer) {
 	p.notRecorded(v.Unsettled)
-	if len(v.Samples) == 0 {
+	if len(v.Samples)+len(v.Pairs) == 0 {
 		p.Linef("nothing has been recorded yet: the leader records each status change of a protected guest")
 		return
 	}
-	p.chart(v.Samples, v.Now)
-	p.Linef("")
-	p.samples(v.Samples, v.Now)
-	p.Linef("")
+	if v.Trend != nil {
+		p.chart(v.Trend, v.Now)
+		p.Linef("")
+	}
 	p.exposures("GUEST", v.Pairs)
 	if len(v.Groups) > 0 {
 		p.Linef("")
@@ -93,33 +95,11 @@ func (p *Page) History(v HistoryAnswer) {
 	}
 }
 
-// samples prints the latest changes of compliance as a table.
-func (p *Page) samples(all []ft.Sample, now time.Time) {
-	first := 0
-	if !p.wide {
-		first = max(0, len(all)-historySamplesMax)
-	}
-	g := p.grid("FROM", "FOR", "GUESTS", "COMPLIANT", "NON-COMPLIANT", "UNPROTECTED", "UNKNOWN")
-	g.alignRight("FOR", "GUESTS", "COMPLIANT", "NON-COMPLIANT", "UNPROTECTED", "UNKNOWN")
-	for i, s := range all[first:] {
-		until := now
-		if n := first + i + 1; n < len(all) {
-			until = all[n].At
-		}
-		c := s.Compliance
-		g.row(phrase.Clock(s.At), longDuration(int64(until.Sub(s.At)/time.Second)), fmt.Sprint(c.Pairs), fmt.Sprint(c.Compliant), fmt.Sprint(c.NonCompliant), fmt.Sprint(c.Unprotected), fmt.Sprint(c.Unknown))
-	}
-	g.print()
-	if first > 0 {
-		p.Linef("and %d earlier: -o wide lists all", first)
-	}
-}
-
 // exposures lists how long pairs or groups were not protected. heading is the title of the first column.
 func (p *Page) exposures(heading string, all []ft.PairExposure) {
 	noun := strings.ToLower(heading)
 	shown := phrase.ByName(all, func(x *ft.PairExposure) string { return x.Pair })
-	shown = slices.DeleteFunc(shown, func(x ft.PairExposure) bool { return x.UnprotectedS+x.NonCompliantS+x.UnknownS == 0 })
+	shown = slices.DeleteFunc(shown, func(x ft.PairExposure) bool { return x.DownS+x.UnprotectedS+x.NonCompliantS+x.UnknownS+x.StoppedS == 0 })
 	slices.SortStableFunc(shown, worstFirst)
 	good := len(all) - len(shown)
 	shown, rest := firstRows(p, shown, historyPairsMax)
@@ -127,16 +107,30 @@ func (p *Page) exposures(heading string, all []ft.PairExposure) {
 		p.Linef("every %s was always compliant", noun)
 		return
 	}
-	g := p.grid(heading, "NOW", "UNPROTECTED FOR", "NON-COMPLIANT FOR", "UNKNOWN FOR")
-	g.alignRight("UNPROTECTED FOR", "NON-COMPLIANT FOR", "UNKNOWN FOR")
+	times := []string{"DOWN", "UNPROTECTED", "NON-COMPLIANT", "UNKNOWN", "STOPPED"}
+	g := p.grid(append([]string{heading, "NOW"}, times...)...)
+	g.alignRight(times...)
 	for _, x := range shown {
-		g.row(p.displayName(x.Pair), p.paint(statusStyle(x.Status), x.Status.String()), longDuration(x.UnprotectedS), longDuration(x.NonCompliantS), longDuration(x.UnknownS))
+		g.row(p.displayName(x.Pair), p.currentState(x), longDuration(x.DownS), longDuration(x.UnprotectedS), longDuration(x.NonCompliantS), longDuration(x.UnknownS), longDuration(x.StoppedS))
 	}
 	g.print()
 	p.omittedRows(rest, "")
 	if good > 0 {
 		p.Linef("%s: always compliant", phrase.Count(good, "other "+noun))
 	}
+}
+
+// currentState returns the state of a guest in the record, or the status of its placement if that says more.
+func (p *Page) currentState(x ft.PairExposure) string {
+	switch state := uptime.State(x.State); {
+	case state == "", state.Runs() && x.Status == ft.PairNonCompliant:
+		return p.paint(statusStyle(x.Status), x.Status.String())
+	case state == uptime.Protected:
+		return p.paint(styleGood, x.State)
+	case state == uptime.Stopped:
+		return x.State
+	}
+	return p.paint(styleWarn, x.State)
 }
 
 // PairHistory prints the history of one pair.
@@ -170,25 +164,14 @@ func longDuration(seconds int64) string {
 	return fmt.Sprintf("%ds", seconds)
 }
 
-// These are the dimensions of the compliance chart. Each column covers a span of time. Its height is the lowest share of
-// compliant pairs during the span, so that short violations remain visible.
-const (
-	chartColumns = 60
-	chartRows    = 4
-)
+// chartRows is the height of the chart.
+const chartRows = 4
 
 var eighths = []rune(" ▁▂▃▄▅▆▇█")
 
-// chart draws the share of compliant pairs from the first sample until now.
-func (p *Page) chart(all []ft.Sample, now time.Time) {
-	start := all[0].At
-	span := max(now.Sub(start), time.Second)
-	share := make([]float64, chartColumns)
-	for i := range share {
-		from := start.Add(span * time.Duration(i) / chartColumns)
-		to := start.Add(span * time.Duration(i+1) / chartColumns)
-		share[i] = leastShare(all, from, to)
-	}
+// chart draws the share of guests that were protected throughout each span of time, so that short outages remain visible.
+func (p *Page) chart(t *uptime.Trend, now time.Time) {
+	columns := max(1, len(t.Exposed))
 	for row := chartRows; row > 0; row-- {
 		label := ""
 		switch row {
@@ -198,33 +181,20 @@ func (p *Page) chart(all []ft.Sample, now time.Time) {
 			label = "0 %"
 		}
 		var line strings.Builder
-		for _, s := range share {
-			line.WriteRune(blockFor(s*chartRows - float64(row-1)))
+		for _, exposed := range t.Exposed {
+			share := 1 - float64(exposed)/float64(max(1, t.Guests))
+			line.WriteRune(blockFor(share*chartRows - float64(row-1)))
 		}
 		p.Linef("%5s ┤%s", label, p.paint(styleGood, strings.TrimRight(line.String(), " ")))
 	}
-	left, right := phrase.Clock(start), "now"
-	p.Linef("      └%s", strings.Repeat("─", chartColumns))
-	p.Linef("       %s%s%s", left, strings.Repeat(" ", max(1, chartColumns-len(left)-len(right))), right)
-	last := all[len(all)-1].Compliance
-	p.Linef("       compliant guests, the minimum of each %s; now %s", longDuration(max(1, int64(span/time.Second)/chartColumns)), fmt.Sprintf("%d of %d", last.Compliant, last.Pairs))
+	left, right := phrase.Clock(t.From), "now"
+	p.Linef("      └%s", strings.Repeat("─", columns))
+	p.Linef("       %s%s%s", left, strings.Repeat(" ", max(1, columns-len(left)-len(right))), right)
+	span := longDuration(max(1, int64(now.Sub(t.From)/time.Second)/int64(columns)))
+	p.Linef("       guests protected or stopped throughout each %s; now %d of %d", span, t.Guests-t.ExposedNow, t.Guests)
 }
 
 // blockFor returns the block character for a cell that is filled to the given fraction, from 0 to 1.
 func blockFor(part float64) rune {
 	return eighths[int(max(0, min(1, part))*8+0.5)]
-}
-
-// leastShare returns the lowest share of compliant pairs at any moment of a span, including the value when it begins.
-// Without pairs the share is 1.
-func leastShare(all []ft.Sample, from, to time.Time) float64 {
-	least := 1.0
-	for i, s := range all {
-		ended := i+1 < len(all) && !all[i+1].At.After(from)
-		if ended || !s.At.Before(to) || s.Compliance.Pairs == 0 {
-			continue
-		}
-		least = min(least, float64(s.Compliance.Compliant)/float64(s.Compliance.Pairs))
-	}
-	return least
 }

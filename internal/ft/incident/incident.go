@@ -14,6 +14,8 @@ type Incident struct {
 	Title string      `json:"title"` // what has failed, in a few words
 	Hosts []ft.HostID `json:"hosts"` // the hosts that were lost
 	Began time.Time   `json:"began"` // when the leader noticed the loss, by its clock
+	// Bounded is true if no leader saw the loss, so that `began` is the earliest time at which it can have happened.
+	Bounded bool `json:"bounded,omitempty"`
 	// When the last host was online again or forgotten, and the last guest was protected again. Omitted while the incident is open.
 	Ended    time.Time `json:"ended,omitzero"`
 	Timeline []Step    `json:"timeline"` // what has happened so far, oldest first

@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -40,8 +41,13 @@ func follow(events []ft.Event) (all []*tracker) {
 			}
 			continue
 		}
+		if e.Planned {
+			continue
+		}
 		if len(all) == 0 || !all[len(all)-1].includes(e) {
 			all = append(all, newTracker(e))
+		}
+		if !slices.Contains(active, all[len(all)-1]) {
 			active = append(active, all[len(all)-1])
 		}
 		all[len(all)-1].addLoss(e, events[:i])
@@ -51,13 +57,16 @@ func follow(events []ft.Event) (all []*tracker) {
 
 func newTracker(loss ft.Event) *tracker {
 	return &tracker{
-		Incident: Incident{ID: loss.Seq, Began: loss.At},
+		Incident: Incident{ID: loss.Seq, Began: cmp.Or(loss.Since, loss.At), Bounded: !loss.Since.IsZero()},
 		awaited:  map[string]ft.AffectedGuest{}, recovered: map[string]time.Time{}, restarted: map[string]bool{}, covered: map[uint64]bool{},
 	}
 }
 
 // includes reports whether the loss of a host belongs to this incident.
 func (t *tracker) includes(loss ft.Event) bool {
+	if !loss.Since.IsZero() { // The hosts of a site that has failed return one by one, and only then are their losses recorded.
+		return loss.Since.Sub(t.Began).Abs() <= sameFailure && !slices.Contains(t.Hosts, loss.Host)
+	}
 	noneIsBack := len(t.Offline) == len(t.Hosts)
 	return noneIsBack && loss.At.Sub(t.losses[len(t.losses)-1].At) <= sameFailure
 }
@@ -65,6 +74,11 @@ func (t *tracker) includes(loss ft.Event) bool {
 // addLoss adds a lost host, and those of the earlier events that its loss has caused.
 func (t *tracker) addLoss(e ft.Event, earlier []ft.Event) {
 	t.losses = append(t.losses, e)
+	t.Ended = time.Time{}
+	if !e.Since.IsZero() && e.Since.Before(t.Began) {
+		t.Began, t.Bounded = e.Since, true
+		t.Timeline[0].At = e.Since
+	}
 	t.Hosts = appendNew(t.Hosts, e.Host)
 	t.Offline = appendNew(t.Offline, e.Host)
 	t.covered[e.Seq] = true

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/base/enum"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/uptime"
 )
 
 // Every change to the cluster state is one Entry in the Raft log. The entries are about four things: runs (a run is one
@@ -136,6 +137,8 @@ type Entry struct {
 	Events []ft.Event `json:"events,omitempty"`
 	// ArchiveReports changes what the ledger stores about archives and test boots (EntryObserved).
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
+	// Uptime changes and confirms the record of the guests (EntryObserved).
+	Uptime *uptime.Update `json:"uptime,omitempty"`
 	// UnprotectedMS is for how many milliseconds a COLO move left its pair unprotected, as measured by its host (EntryResult).
 	UnprotectedMS int64 `json:"unprotected_ms,omitempty"`
 	// Instance is the primary that asks to run its guest (EntryServe, EntryStandalone), or that reports a start (see NoteStart).

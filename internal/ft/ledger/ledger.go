@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ownership"
+	"ftagent/internal/ft/uptime"
 )
 
 // Ledger is the cluster state that Raft replicates among the voters. It records decisions and their outcomes: the plans that
@@ -47,6 +48,8 @@ type Ledger struct {
 	LeftLossless []LeftClean `json:"left_lossless,omitempty"`
 	// ArchiveReports holds the latest reports of backup servers and test boots.
 	ArchiveReports ArchiveReports `json:"proofs,omitzero"`
+	// Uptime records when each guest was down, stopped or without protection, and counts its backups.
+	Uptime uptime.Record `json:"uptime,omitzero"`
 	// Tasks are the running and the most recent operations, oldest first.
 	Tasks []Task `json:"tasks,omitempty"`
 	// Settings are the values that operators have set for the whole cluster.
@@ -162,6 +165,9 @@ func (l *Ledger) apply(e Entry) error {
 		l.changeSettings(e)
 		l.recordArchiveReports(e)
 		l.resetAfterRecovery(e)
+		if e.Uptime != nil {
+			l.Uptime = l.Uptime.Apply(*e.Uptime, e.At)
+		}
 		if e.Retired != nil {
 			l.recordPassedOver(*e.Retired)
 		}

@@ -120,6 +120,16 @@ func (r Record) Guest(id string) *Guest {
 	return nil
 }
 
+// RunningOn returns the guests that were last seen on a host, and were not stopped on purpose.
+func (r Record) RunningOn(host ft.HostID) (all []*Guest) {
+	for _, g := range r.Guests {
+		if g.Host == host && g.Current.State != Stopped && g.Current.State != Absent {
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
 func (r Record) index(id string) (int, bool) {
 	return slices.BinarySearchFunc(r.Guests, id, func(g *Guest, id string) int { return cmp.Compare(g.ID, id) })
 }

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/uptime"
 )
 
 // Operation is an operator's command to the cluster, which takes effect immediately. It needs a leader with a majority, but
@@ -68,7 +69,8 @@ func (f EventFilter) Wants(e ft.Event, now time.Time) bool {
 type History struct {
 	Now    time.Time            `json:"now"` // by the leader's clock, like all times in a History
 	Record ft.ComplianceHistory `json:"record"`
-	Runs   []ft.RunSummary      `json:"runs"` // oldest first, including the current run
+	Runs   []ft.RunSummary      `json:"runs"`            // oldest first, including the current run
+	Trend  *uptime.Trend        `json:"trend,omitempty"` // nil if no guest in a pair is recorded
 }
 
 // LeaderInfo is the current leader and the hosts that can become it.

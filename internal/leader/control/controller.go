@@ -197,7 +197,7 @@ func (l *Controller) Run(ctx context.Context) error {
 	var all errgroup.Group
 	loops := []func(context.Context) error{
 		l.lead, l.changer.Run, l.voter.help.Run, l.partner.Run, l.notifier.Run,
-		l.followRules, l.submitFailbacks, l.scheduleBoots, l.watchPresence, l.watchRecoveryInstances,
+		l.followRules, l.submitFailbacks, l.scheduleBoots, l.watchPresence, l.watchRecoveryInstances, l.recordUptime,
 	}
 	for _, run := range loops {
 		all.Go(func() error { return run(ctx) })

@@ -98,6 +98,7 @@ type Core struct {
 	members       settling
 	hasUrgentNews bool         // hasUrgentNews is true if a report or probe has news that must not wait for the next regular step.
 	newest        leader.State // newest is the state after the latest step, even if that step's entries were not committed.
+	hasStepped    bool         // hasStepped is true if there has been a step since the record of the guests was last compared with the status.
 	// replies are the hosts' answers to the requests of earlier steps.
 	replies leader.Replies
 	probes  leader.Probes

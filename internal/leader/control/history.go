@@ -51,7 +51,7 @@ func (b API) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event,
 	}
 }
 
-// History returns the record of how well each guest has complied with the placement policy, and a summary of each run (the
+// History returns how well each guest was protected and placed, and a summary of each run (the
 // execution of a plan), including the current one.
 func (b API) History(context.Context) (wire.History, error) {
 	if _, err := b.leading(); err != nil {
@@ -59,6 +59,7 @@ func (b API) History(context.Context) (wire.History, error) {
 	}
 	committed := b.Voter.Ledger()
 	h := wire.History{Now: time.Now(), Record: committed.Compliance, Runs: append([]ft.RunSummary{}, committed.History...)}
+	h.Record.Pairs, h.Trend = committed.Uptime.Exposures(h.Record.Pairs, h.Now), committed.Uptime.Trend(h.Now)
 	if committed.Run != nil {
 		h.Runs = append(h.Runs, committed.Run.Summary())
 	}

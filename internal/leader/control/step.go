@@ -69,6 +69,7 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) (notBefore time.Tim
 	next, actions := c.o.Decide(c.o.Now(), c.state, view)
 	c.mu.Lock()
 	c.newest = next
+	c.hasStepped = true
 	c.brakeReason = ""
 	if next.Brake != nil {
 		c.brakeReason = next.Brake.Text

@@ -8,17 +8,19 @@ import (
 	"ftagent/internal/ft/phrase"
 )
 
-// This file describes hosts that have not reported to the current leader. The cluster state lists only guests in pairs, so the
-// leader knows at most the number of the other guests on such a host.
+// This file describes hosts that have not reported to the current leader. The cluster state normally remembers their guests.
+// Otherwise the leader knows at most the number of the unprotected guests on such a host.
 
 // Incomplete returns the reason why the list of guests may be incomplete, or an empty string if it is complete.
 func Incomplete(n *ft.GuestCount) string {
-	if len(n.Unheard) == 0 {
-		return n.Partial
-	}
 	var hosts []ft.HostID
 	for _, u := range n.Unheard {
-		hosts = append(hosts, u.Host)
+		if !u.Remembered {
+			hosts = append(hosts, u.Host)
+		}
+	}
+	if len(hosts) == 0 {
+		return n.Partial
 	}
 	why := fmt.Sprintf("this leader has had no report from %s", phrase.SomeHosts(phrase.InOrder(hosts)))
 	if others := countUnnamed(n.Unheard); others > 0 {
@@ -37,7 +39,7 @@ func countUnnamed(all []ft.UnheardHost) (n int) {
 
 // addUnheard adds a part for the unprotected guests of an incident's hosts, if these hosts have not reported to this leader.
 func (in *Incident) addUnheard(n *ft.GuestCount) {
-	there := slices.DeleteFunc(slices.Clone(n.Unheard), func(u ft.UnheardHost) bool { return !slices.Contains(in.Hosts, u.Host) })
+	there := slices.DeleteFunc(slices.Clone(n.Unheard), func(u ft.UnheardHost) bool { return u.Remembered || !slices.Contains(in.Hosts, u.Host) })
 	if len(there) == 0 {
 		return
 	}

@@ -231,6 +231,7 @@ type agent struct {
 	reservations livemigrate.Reservations
 	known        ft.Leadership
 
+	started  time.Duration
 	seq      uint64
 	reported time.Duration // time of the last report
 	planned  time.Duration // time of the next report; 0: none
@@ -267,7 +268,7 @@ func (a *agent) run(ctx context.Context, what string, work func(context.Context)
 func (h *host) startAgent() {
 	h.s.boots++
 	h.epoch++
-	a := &agent{host: h, proc: h.s.loop.Start()}
+	a := &agent{host: h, proc: h.s.loop.Start(), started: h.s.now}
 	h.agent = a
 	h.left = false
 	a.proc.Rate = h.rate

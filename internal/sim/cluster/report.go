@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strconv"
 	"time"
 
 	"ftagent/internal/ft"
@@ -77,6 +78,7 @@ func (a *agent) observe() ft.Report {
 		Availability: ft.Availability{Host: h.name, ReportVersion: ft.ReportVersion{Epoch: h.epoch, Seq: a.seq}, ResetAfter: a.watchdog.ResetAfter()},
 		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: a.isCordoned(), ShutsDown: a.shutsDown, Version: "sim", Ledger: a.ledgerOf(), ResetAfter: a.watchdog.ResetAfter(),
 	}
+	r.Boot = ft.Boot{ID: strconv.Itoa(h.boots), Ago: a.s.now - a.started}
 	if h.frozen {
 		r.Availability.Hypervisor = "libvirt does not answer within 5s"
 		if a.last != nil {
