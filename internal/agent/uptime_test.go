@@ -42,7 +42,9 @@ func TestANewLeaderKnowsTheGuestsOfADeadHost(t *testing.T) {
 		before := c.settled("a", 6).GuestCount.Guests
 		c.losePower("c")
 		s := c.settledWith("a", func(s ft.Status) bool {
-			return slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool { return g.Name == "shop" && g.State == ft.ServiceDown && g.Cause == "host-c" })
+			return slices.ContainsFunc(s.Guests, func(g ft.GuestStatus) bool {
+				return g.Name == "shop" && g.State == ft.ServiceDown && g.Cause == "host-c"
+			})
 		})
 		if incomplete := summary.Incomplete(s.GuestCount); s.GuestCount.Guests != before || len(s.Guests) != before || incomplete != "" {
 			t.Errorf("got %d guests and %+v (%s), want %d", len(s.Guests), s.GuestCount, incomplete, before)

@@ -38,13 +38,7 @@ func PresenceEvents(now time.Time, l *ledger.Ledger, v *ft.View) (all []ft.Event
 		if host.State != ft.StateDead || lost[host.Host] || l.Controls.Forgot(host.Host) {
 			continue
 		}
-		affected := guestsAffectedBy(now, l, v, host)
-		message := fmt.Sprintf("%s is lost", host.Host)
-		if m := l.Controls.Maintenance; !m.Over() && slices.Contains(m.Batch(), host.Host) {
-			message += " during its maintenance"
-		}
-		message += incident.DescribeAffected(affected)
-		all = append(all, ft.Event{Kind: ft.EventPair, Host: host.Host, Presence: ft.PresenceLost, Affected: affected, Text: message})
+		all = append(all, lossEvent(now, l, v, host, "is lost"))
 	}
 	return all
 }

@@ -23,7 +23,7 @@ func Publish(status *ft.Status, now time.Time, s State, v *ft.View) {
 		guests[i] = b.statusOfPair(&status.Pairs[i])
 	}
 	guests = append(guests, b.groupMemberStatuses()...)
-	guests = append(guests, b.unprotectedStatuses()...)
+	guests = b.withRememberedGuests(append(guests, b.unprotectedStatuses()...))
 	for i := range guests {
 		if guest := &guests[i]; guest.State.Rests() && guest.Protection != ft.ProtectionLevelNone { // the guest is off or paused
 			guest.Protection = ft.ProtectionLevelInactive

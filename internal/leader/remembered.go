@@ -25,7 +25,21 @@ func (b *publisher) withRememberedGuests(guests []ft.GuestStatus) []ft.GuestStat
 		}
 		guests = append(guests, b.rememberedStatus(old))
 	}
+	b.blameRememberedSecondaries(guests)
 	return guests
+}
+
+// blameRememberedSecondaries names the dead host on which the missing secondary of a replicated pair was last seen.
+func (b *publisher) blameRememberedSecondaries(guests []ft.GuestStatus) {
+	for i := range guests {
+		g := &guests[i]
+		lacksSecondary := g.State == ft.ServiceRunning && g.Replica == "" && g.Cause == ""
+		if old := b.decision.state.Ledger.Uptime.Guest(uptime.IDOf(g)); lacksSecondary && old != nil {
+			if b.isUnreported(old.Secondary) && b.stateOf(old.Secondary) == ft.StateDead {
+				g.Cause = old.Secondary
+			}
+		}
+	}
 }
 
 // isUnreported reports whether a host may have guests that it has not reported to this leader.

@@ -74,10 +74,14 @@ func (r *recorder) compareHosts() {
 	}
 }
 
-// isHeard reports whether this leader has a current report of a host's guests.
+// isHeard reports whether this leader has a current report of a host's guests. After a quick reboot, the last report from before
+// it may still look fresh.
 func (r *recorder) isHeard(host ft.HostID) bool {
 	view := r.view.Host(host)
-	return view != nil && view.State == ft.StateAlive && view.Fresh
+	if view == nil || view.State != ft.StateAlive || !view.Fresh {
+		return false
+	}
+	return r.lastReportOf(host).Sub(r.record.Hosts[host].Silent).Abs() > time.Second
 }
 
 // lastSignOf returns when this leader last knew a host to be alive, or the zero time if it never has.

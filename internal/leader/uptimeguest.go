@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -79,7 +80,8 @@ func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change 
 
 // periodOf returns the period that begins now according to the status.
 func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
-	p := uptime.Period{State: uptime.Unknown, From: r.now, Cause: fmt.Sprintf("%.*s", causeMax, g.Reason)}
+	reason, _, _ := strings.Cut(g.Reason, ";") // The rest says what happens next.
+	p := uptime.Period{State: uptime.Unknown, From: r.now, Cause: fmt.Sprintf("%.*s", causeMax, reason)}
 	record := r.state.Ledger.FailoverRecord(g.Pair)
 	switch {
 	case g.State.Rests():
@@ -94,7 +96,7 @@ func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
 		return r.outageWith(g.Host, r.now)
 	case g.State == ft.ServiceDown:
 		p.State = uptime.Down
-	case g.State != ft.ServiceRunning:
+	case g.State != ft.ServiceRunning, g.Pair == "" && !r.isHeard(g.Host):
 	case g.Protection == ft.ProtectionLevelProtected, g.Protection == ft.ProtectionLevelStandbyOnly:
 		p.State, p.Cause = uptime.Protected, ""
 	default:
@@ -151,6 +153,9 @@ func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *ft.GuestStatus, 
 	case current.State == uptime.Down, current.State == uptime.Stopped:
 		if next.State == uptime.Unknown {
 			return
+		}
+		if next.State == uptime.Unprotected && g.FailedOver != nil && current.State == uptime.Down {
+			next.Cause = "it had no new replica yet after its failover"
 		}
 	case next.State == uptime.Down, next.State == uptime.Unknown:
 		next = r.dated(next, current, old.Host)

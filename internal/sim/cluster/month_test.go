@@ -32,31 +32,36 @@ type month struct {
 
 	// The simulator's own record.
 	periods       map[*guest][]uptime.Period
+	lastHost      map[*guest]*host
 	stopped       map[*guest]bool
 	taken, missed map[*guest]int64
 	failures      int
 	archiveIsDown bool
 }
 
-func TestTheRecordOfAMonthAgreesWithTheSimulator(t *testing.T) { checkMonth(t, 1) }
+func TestTheRecordOfAMonthAgreesWithTheSimulator(t *testing.T) {
+	tier.Check(t)
+	checkMonth(t, 1, 6*time.Hour)
+}
 
 func TestTheRecordsOfManyMonthsAgreeWithTheSimulator(t *testing.T) {
 	tier.Long(t)
 	for seed := uint64(2); seed <= 30; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkMonth(t, seed) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkMonth(t, seed, time.Hour) })
 	}
 }
 
-func checkMonth(t *testing.T, seed uint64) {
+func checkMonth(t *testing.T, seed uint64, backupInterval time.Duration) {
 	m := newMonth(t, seed)
+	m.archive.EveryS = int64(backupInterval.Seconds())
 	web, db := m.named("web"), m.named("db")
 	days := map[int]func(){
 		2:  func() { m.cutPower(10*time.Minute, m.serving(web).at) },
 		5:  func() { m.stop(db, 9*time.Hour) },
 		8:  func() { m.maintain(m.hosts[0]) },
-		11: func() { m.withoutArchive(5 * time.Hour) },
+		11: func() { m.withoutArchive(13 * time.Hour) },
 		14: func() { m.do("lead h000"); m.pass(10 * time.Second); m.cutPower(2*time.Hour, m.hosts[0]) },
-		17: func() { m.cutPower(3*time.Hour, m.hosts...) },
+		17: func() { m.cutPower(7*time.Hour, m.hosts...) },
 		20: func() { m.stop(web, 2*day) },
 		24: func() { m.cutPower(time.Minute, m.serving(db).at) },
 		27: func() { m.maintain(m.serving(web).at) },
@@ -64,7 +69,7 @@ func checkMonth(t *testing.T, seed uint64) {
 	for n := 1; n <= 30; n++ {
 		if days[n] != nil {
 			days[n]()
-			m.pass(2 * time.Minute)
+			m.pass(45 * time.Second)
 		}
 		m.skipTo(m.began.Add(time.Duration(n) * day))
 	}
@@ -79,7 +84,7 @@ func checkMonth(t *testing.T, seed uint64) {
 	}
 	incidents := incident.Of(m.truth.ledger.Events)
 	if len(incidents) != m.failures || !slices.ContainsFunc(incidents, func(in incident.Incident) bool { return in.Bounded && len(in.Hosts) == len(m.hosts) }) {
-		t.Errorf("got the incidents %+v, want %d with one for the site", incidents, m.failures)
+		t.Errorf("got %d incidents, want %d with one for the site: %+v", len(incidents), m.failures, incidents)
 	}
 }
 
@@ -90,13 +95,14 @@ func newMonth(t *testing.T, seed uint64) *month {
 	}
 	m := &month{
 		Sim: emptySim(Options{}, seed), t: t, periods: map[*guest][]uptime.Period{}, stopped: map[*guest]bool{}, taken: map[*guest]int64{}, missed: map[*guest]int64{},
-		archive: ft.Archive{Name: "far", Opened: ft.OpenedGuests{All: true}, EveryS: 3600, Guests: map[string]ft.Archived{}},
+		archive: ft.Archive{Name: "far", Opened: ft.OpenedGuests{All: true}, Guests: map[string]ft.Archived{}},
 	}
 	m.shape, m.policy = sc.shape, ft.DefaultPolicy()
 	m.shape.storm = 31 * day
 	m.script, m.op.s = &script{pairs: sc.pairs}, m.Sim
 	m.build()
 	m.plain = m.newGuest("plain", nil)
+	m.lastHost = map[*guest]*host{m.plain: m.hosts[0]}
 	t.Cleanup(func() { m.result() })
 	m.pass(30 * time.Second)
 	m.began, m.periods = m.clock().Truncate(time.Second), map[*guest][]uptime.Period{}
@@ -141,7 +147,7 @@ func (m *month) advance(d time.Duration) {
 	}
 }
 
-// record does what control.Core.RecordUptime does, with the archive in the status.
+// record does what package control does beside its steps, with the archive in the status.
 func (m *month) record() {
 	l := m.op.leader()
 	if l == nil || m.now-l.reigns < leader.SettleFor {
@@ -153,13 +159,16 @@ func (m *month) record() {
 	leader.PublishArchive(&status, &view, m.clock(), m.archive)
 	if entry, isDue := leader.RecordUptime(m.clock(), state, &view, &status); isDue {
 		l.write(entry, nil)
+	} else if events := leader.PresenceEvents(m.clock(), &state.Ledger, &view); len(events) > 0 {
+		l.write(ledger.Entry{Kind: ledger.EntryObserved, Events: events}, nil)
 	}
 }
 
-// skipTo lets the clocks jump from one full hour to the next, at each of which the archive takes its restore points.
+// skipTo lets the clocks jump from one round of backups to the next.
 func (m *month) skipTo(end time.Time) {
+	interval := time.Duration(m.archive.EveryS) * time.Second
 	for m.clock().Before(end) {
-		next := m.began.Add(m.clock().Sub(m.began).Truncate(time.Hour) + time.Hour)
+		next := m.began.Add(m.clock().Sub(m.began).Truncate(interval) + interval)
 		if next.After(end) {
 			m.jump(end.Sub(m.clock()))
 			return
@@ -172,6 +181,7 @@ func (m *month) skipTo(end time.Time) {
 
 // jump advances all clocks. It stands in for the reports and the confirmations of the time in between.
 func (m *month) jump(d time.Duration) {
+	m.observe()
 	for _, h := range m.hosts {
 		h.skew += d
 	}
@@ -211,13 +221,13 @@ func (m *month) backUp() {
 
 // cutPower cuts the power of hosts for a time.
 func (m *month) cutPower(d time.Duration, hosts ...*host) {
-	m.pass(m.between(20*time.Second, 40*time.Second))
+	m.pass(m.between(0, uptime.ConfirmEvery))
 	m.failures++
 	end := m.clock().Add(d)
 	for _, h := range hosts {
 		h.crash()
 	}
-	m.pass(min(d, 90*time.Second))
+	m.pass(min(d, time.Minute))
 	m.skipTo(end)
 	for _, h := range hosts {
 		h.boot()
@@ -263,7 +273,7 @@ func (m *month) maintain(h *host) {
 	advance(ft.MaintenanceWorking)
 	m.stopped[m.plain] = true
 	shutDown(m.Sim, h)
-	m.pass(90 * time.Second)
+	m.pass(time.Minute)
 	m.stopped[m.plain] = false
 	advance(ft.MaintenanceDone)
 }
@@ -290,14 +300,25 @@ func (m *month) observe() {
 		case m.stopped[g]:
 			state = uptime.Stopped
 		}
+		if x := m.serving(g); x != nil {
+			m.lastHost[g] = x.at
+		}
 		all := m.periods[g]
 		if len(all) > 0 {
 			all[len(all)-1].To = m.clock()
 		}
 		if len(all) == 0 || all[len(all)-1].State != state {
-			m.periods[g] = append(all, uptime.Period{State: state, From: m.clock(), To: m.clock()})
+			m.periods[g] = append(all, uptime.Period{State: state, From: m.clock(), To: m.clock(), Cause: m.causeFor(g)})
 		}
 	}
+}
+
+// causeFor returns the loss of the host on which a guest has last run, if that host is off.
+func (m *month) causeFor(g *guest) string {
+	if h := m.lastHost[g]; h != nil && !h.up {
+		return "loss of " + string(h.name)
+	}
+	return ""
 }
 
 // compare checks a guest's account against the simulator's own record.
@@ -306,12 +327,12 @@ func (m *month) compare(account uptime.Account, g *guest) {
 	seconds := map[uptime.State]int64{}
 	for _, p := range m.periods[g] {
 		seconds[p.State] += p.Seconds()
-		if p.State == uptime.Down && p.To.Sub(p.From) > time.Second { // A switchover pauses the guest for less.
+		if p.State == uptime.Down && p.Cause != "" {
 			outages = append(outages, p)
 		}
 	}
 	for _, p := range account.Periods {
-		if p.State == uptime.Down {
+		if p.State == uptime.Down && !strings.HasSuffix(p.Cause, "has paused it") { // A start pauses the guest, which only the totals count.
 			recorded = append(recorded, p)
 		}
 	}
@@ -331,7 +352,7 @@ func (m *month) compare(account uptime.Account, g *guest) {
 		}
 		isDated := want.From.Sub(got.From) <= early && got.From.Sub(want.From) <= precision
 		endsInTime := want.To.Sub(got.To) <= precision && (got.Bounded || got.To.Sub(want.To) <= precision)
-		isExplained := strings.HasPrefix(got.Cause, "loss of h00") && !got.DataLost
+		isExplained := got.Cause == want.Cause && !got.DataLost
 		if !isDated || !endsInTime || !isExplained {
 			m.t.Errorf("%s has the outage %+v, want %+v", g.name, got, want)
 		}
