@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -29,32 +28,6 @@ func TestOurOwnEscapesStay(t *testing.T) {
 		if got := finalText(strings.ReplaceAll(own, realEscape, ownEscape)); got != own {
 			t.Errorf("%q became %q", own, got)
 		}
-	}
-}
-
-func TestChartKeepsTheWorst(t *testing.T) {
-	at := func(s int, compliant int) ft.Sample {
-		return ft.Sample{At: time.Unix(int64(s), 0), Compliance: ft.Compliance{Pairs: 4, Compliant: compliant}}
-	}
-	all := []ft.Sample{at(0, 4), at(100, 1), at(101, 4), at(300, 0)}
-	for _, tt := range []struct {
-		name     string
-		from, to int64
-		want     float64
-	}{
-		{"before any change", 0, 100, 1},
-		{"a second of trouble", 50, 200, 0.25},
-		{"it is over", 101, 300, 1},
-		{"the sample before counts", 100, 101, 0.25},
-		{"to the end", 250, 400, 0},
-		{"long after", 1000, 2000, 0},
-	} {
-		if got := leastShare(all, time.Unix(tt.from, 0), time.Unix(tt.to, 0)); got != tt.want {
-			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
-		}
-	}
-	if got := leastShare([]ft.Sample{at(0, 0)}, time.Unix(0, 0), time.Unix(1, 0)); got != 0 {
-		t.Errorf("none compliant: %v, want 0", got)
 	}
 }
 

@@ -159,6 +159,15 @@ func TestTheHistoryTellsAStopFromAnUnknownState(t *testing.T) {
 	}
 }
 
+func TestTheTrendShowsASecondOfTrouble(t *testing.T) {
+	r := Record{}.begins("web", Protected, 0).begins("db", Stopped, 0).begins("web", Down, 90*time.Minute).begins("web", Protected, 90*time.Minute+time.Second)
+	want := &Trend{From: start, Guests: 2, Exposed: make([]int, trendSpans)}
+	want.Exposed[1] = 1
+	if diff := cmp.Diff(want, r.Apply(Update{}, at(60*time.Hour)).Trend(at(60*time.Hour))); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func BenchmarkReadAYearOf2000Guests(b *testing.B) {
 	r := Record{}.begins("web", Protected, 0)
 	for n := range time.Duration(400) {
