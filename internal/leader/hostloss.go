@@ -24,7 +24,7 @@ func lossEvent(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.HostView, w
 	switch ranGuests := slices.ContainsFunc(e.Affected, func(g ft.AffectedGuest) bool { return g.Ran }); {
 	case l.Controls.InMaintenance(host.Host):
 		e.Planned, what = true, "has gone offline for its maintenance"
-	case host.ShutsDown && !ranGuests:
+	case (host.ShutsDown || host.RecentShutdown) && !ranGuests:
 		e.Planned, what = true, "has shut down"
 	}
 	e.Text = fmt.Sprintf("%s %s%s", host.Host, what, incident.DescribeAffected(e.Affected))

@@ -108,6 +108,9 @@ func (r *recorder) heardHost(view *ft.HostView) uptime.Host {
 	if !wasRecordedAsLost(r.state.Ledger.Events, view.Host, lastHeard) {
 		event := lossEvent(r.now, &r.state.Ledger, r.view, &ft.HostView{Host: view.Host}, "was lost and has booted again")
 		event.Since = host.Lost
+		if !slices.ContainsFunc(r.record.Guests, (*uptime.Guest).ShouldRun) { // The site was shut down in order.
+			event.Planned, event.Text = true, fmt.Sprintf("%s has booted again while all guests were stopped", view.Host)
+		}
 		r.events = append(r.events, event)
 	}
 	return host

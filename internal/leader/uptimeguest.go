@@ -71,7 +71,7 @@ func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change 
 	case uptime.Protected, uptime.Unprotected, uptime.Unknown:
 		r.addUnseenOutage(&p, old, g, next)
 	case uptime.Down, uptime.Stopped:
-		p.DataLost = next.State.Runs() && mayLoseData(r.failoverSince(g, p.current.From))
+		p.DataLost = (next.State.Runs() || next.State == uptime.Stopped) && mayLoseData(r.failoverSince(g, p.current.From))
 	case uptime.Absent:
 	}
 	r.addPresent(&p, old, g, next)

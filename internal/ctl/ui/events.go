@@ -39,9 +39,6 @@ func (p *Page) Incident(in *incident.Incident) {
 	if !in.Open() {
 		state = fmt.Sprintf("resolved after %v", since(in.Ended))
 	}
-	if in.Bounded {
-		state += " (no leader saw it begin, so the times are upper bounds)"
-	}
 	p.Linef("%s  %-8s  %s", in.Began.Local().Format(time.DateTime), "incident", p.paint(styleWarn, in.Title+", "+state))
 	for _, step := range in.Timeline {
 		p.Linef("%29s  %s", "+"+since(step.At).String(), step.Text)

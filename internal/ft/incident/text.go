@@ -18,6 +18,9 @@ func (t *tracker) result() Incident {
 	in.Hosts = phrase.InOrder(in.Hosts)
 	in.Offline = phrase.InOrder(in.Offline)
 	in.Title = "loss of " + phrase.SomeHosts(in.Hosts)
+	if in.Bounded {
+		in.Title += " at this time or later"
+	}
 	in.Events = slices.DeleteFunc(slices.Sorted(maps.Keys(t.covered)), func(seq uint64) bool { return !t.covered[seq] })
 	in.NotRestarted, in.Degraded = t.waitingGuests()
 	for i := range in.Timeline {

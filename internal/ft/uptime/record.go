@@ -69,6 +69,9 @@ type Guest struct {
 	Before Totals `json:"before,omitzero"`
 }
 
+// ShouldRun reports whether the guest exists, and is not stopped on purpose.
+func (g *Guest) ShouldRun() bool { return g.Current.State != Stopped && g.Current.State != Absent }
+
 // State is what a guest was doing during a Period.
 type State string
 
@@ -123,7 +126,7 @@ func (r Record) Guest(id string) *Guest {
 // RunningOn returns the guests that were last seen on a host, and were not stopped on purpose.
 func (r Record) RunningOn(host ft.HostID) (all []*Guest) {
 	for _, g := range r.Guests {
-		if g.Host == host && g.Current.State != Stopped && g.Current.State != Absent {
+		if g.Host == host && g.ShouldRun() {
 			all = append(all, g)
 		}
 	}

@@ -1,0 +1,142 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/incident"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/uptime"
+)
+
+// recording is a leader that records one guest on host a.
+type recording struct {
+	t          *testing.T
+	began, now time.Time
+	ledger     ledger.Ledger
+	host       ft.HostView
+}
+
+func newRecording(t *testing.T) *recording {
+	began := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	return &recording{t: t, began: began, now: began, host: ft.HostView{Host: "a", Known: true, Fresh: true, ReportVersion: ft.ReportVersion{Epoch: 1}, Boot: ft.Boot{ID: "1"}}}
+}
+
+// shows lets the status have the given guests for 20 s.
+func (r *recording) shows(guests ...ft.GuestStatus) {
+	for range 20 {
+		view := &ft.View{Hosts: []ft.HostView{r.host}}
+		entry, _ := RecordUptime(r.now, State{Ledger: r.ledger}, view, &ft.Status{Guests: guests})
+		entry.Kind, entry.At = ledger.EntryObserved, r.now
+		entry.Events = append(entry.Events, PresenceEvents(r.now, &r.ledger, view)...)
+		if err := r.ledger.Apply(0, entry); err != nil {
+			r.t.Fatal(err)
+		}
+		r.now = r.now.Add(time.Second)
+		if r.host.State == ft.StateDead {
+			r.host.Age += time.Second
+		}
+	}
+}
+
+func (r *recording) hostIs(state ft.HostState, boot string) {
+	r.host.State, r.host.Boot.ID = state, boot
+	r.host.Age = 0
+}
+
+func (r *recording) want(periods ...string) uptime.Account {
+	r.t.Helper()
+	accounts := r.ledger.Uptime.Read(r.began, r.now, r.now)
+	var got []string
+	for _, p := range accounts[0].Periods {
+		got = append(got, fmt.Sprint(p.State, " ", p.Seconds()))
+	}
+	if len(accounts) != 1 || !slices.Equal(got, periods) {
+		r.t.Fatalf("got %d guests with %q, want one with %q", len(accounts), got, periods)
+	}
+	return accounts[0]
+}
+
+func shopIs(state ft.Service) ft.GuestStatus {
+	return ft.GuestStatus{Name: "shop", UUID: "u", Host: "a", State: state, Protection: ft.ProtectionLevelNone}
+}
+
+func TestTheRecordSurvivesARenameAndADeletion(t *testing.T) {
+	r := newRecording(t)
+	r.shows(shopIs(ft.ServiceDown))
+	renamed := shopIs(ft.ServiceOff)
+	renamed.Name = "store"
+	r.shows(renamed)
+	r.shows()
+	if got := r.want("down 20", "stopped 20", "absent 20"); got.Name != "store" || !got.Deleted {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAnUnprotectedGuestOfALostHost(t *testing.T) {
+	tests := []struct {
+		name, boot  string
+		maintenance *ft.Maintenance
+		want        []string
+		incidents   int
+	}{
+		{"it is down until it is started again", "2", nil, []string{"unprotected 20", "down 40", "unprotected 20"}, 1},
+		{"only the agent was lost", "1", nil, []string{"unprotected 20", "unknown 20", "stopped 20", "unprotected 20"}, 1},
+		{"the reboot was planned", "2", &ft.Maintenance{Batches: [][]ft.HostID{{"a"}}, Phase: ft.MaintenanceWorking}, []string{"unprotected 20", "stopped 40", "unprotected 20"}, 0},
+		{"the host failed before it was empty", "2", &ft.Maintenance{Batches: [][]ft.HostID{{"a"}}}, []string{"unprotected 20", "down 40", "unprotected 20"}, 1},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRecording(t)
+			r.ledger.Controls.Maintenance = tt.maintenance
+			r.shows(shopIs(ft.ServiceRunning))
+			r.hostIs(ft.StateDead, "1")
+			r.shows(shopIs(ft.ServiceDown))
+			r.hostIs(ft.StateAlive, tt.boot)
+			r.shows(shopIs(ft.ServiceOff))
+			r.shows(shopIs(ft.ServiceRunning))
+			r.want(tt.want...)
+			if got := incident.Of(r.ledger.Events); len(got) != tt.incidents {
+				t.Errorf("got %+v, want %d incidents", got, tt.incidents)
+			}
+		})
+	}
+}
+
+func TestASiteThatWasShutDownInOrderIsNoIncident(t *testing.T) {
+	r := newRecording(t)
+	r.shows(shopIs(ft.ServiceOff))
+	r.now = r.now.Add(time.Hour)
+	r.hostIs(ft.StateAlive, "2")
+	r.shows(shopIs(ft.ServiceOff))
+	r.want("stopped 3640")
+	if got := incident.Of(r.ledger.Events); len(got) > 0 {
+		t.Errorf("got the incidents %+v", got)
+	}
+}
+
+func TestAnOutageSaysWhetherDataWasLost(t *testing.T) {
+	for name, tt := range map[string]struct {
+		failover ft.Failover
+		want     bool
+	}{
+		"current replica":  {ft.Failover{Copied: true, Lossless: true}, false},
+		"forced":           {ft.Failover{Copied: true}, true},
+		"outdated replica": {ft.Failover{OutdatedGeneration: 1}, true},
+		"restore point":    {ft.Failover{Restore: true}, true},
+	} {
+		r, guest := newRecording(t), shopIs(ft.ServiceDown)
+		guest.Pair, guest.Protection = "shop", ft.ProtectionLevelProtected
+		r.shows(guest)
+		tt.failover.Phase, tt.failover.Ended = ft.FailoverDone, r.now
+		r.ledger.FailoverRecords = []ft.FailoverRecord{{Pair: "shop", Failover: &tt.failover}}
+		guest.State = ft.ServiceRunning
+		r.shows(guest)
+		if got := r.want("down 20").Periods[0].DataLost; got != tt.want {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}
