@@ -176,9 +176,17 @@ func rollbackOffers(g *ft.GuestStatus, key string, points []Point) (all []offer)
 		}
 		all = append(all, offer{
 			Label: "Roll back", Title: fmt.Sprintf("Roll back %s to restore point %d", g.Called(), p.Number), Typed: g.Called(),
-			About: fmt.Sprintf("The guest is stopped, and its disks are reverted to %s. Its current state is first saved as a restore point.", clock(p.Taken)),
+			About: rollbackEffect(g, p),
 			role:  wire.AccessAdmin, guest: key, command: "restore", operand: key, flags: []string{"--at", strconv.Itoa(p.Number), "--in-place", "--archive", p.Archive},
 		})
 	}
 	return all
+}
+
+// rollbackEffect says what a rollback does. Whether the current state can be saved is left to the dry run, which asks the archive.
+func rollbackEffect(g *ft.GuestStatus, p Point) string {
+	if g.Lost != nil {
+		return fmt.Sprintf("The guest has no usable copy left, so all of its writes since %s are lost.", clock(p.Taken))
+	}
+	return fmt.Sprintf("The guest is stopped, and its disks are reverted to %s.", clock(p.Taken))
 }
