@@ -30,6 +30,10 @@ runs. The guest is then shut down, and its current state is saved as a restore p
 undo the rollback. --home works the same way, but transfers the data that a recovery instance (a guest
 started on the archive) has written. Both can be continued after an interruption.
 
+Several guests, or those of an --application, get restore points from one instant. A rollback stops
+all of them before it changes any, and starts them in their order. A number in --at is that of the
+first guest's restore point.
+
 A guest whose copies are all lost is restored on a live host. First fence or forget each dead host
 that has a copy, or confirm with --force that these hosts are powered off.
 
@@ -41,6 +45,7 @@ point's disk images, or extract a file.
 cannot tell a broken link from a site failure, so make sure yourself that the original is off.`
 
 const restoreExample = `  ftctl restore db --at 2h --in-place             roll db back by two hours
+  ftctl restore app db --at 14:30 --in-place      roll two guests back to one instant
   ftctl restore --all --in-place                  restore all guests into a new cluster
   ftctl restore --all --home                      return all guests from the archive
   ftctl restore --all --network br0               on the archive: run the guests of a lost site
@@ -55,10 +60,10 @@ type restoreRun struct {
 	inPlace, cancel, remove     bool
 	fromRecoveryInstance        bool // fromRecoveryInstance is the value of --home.
 	all, originalFormat, noUndo bool
-	force, overcommit           bool
+	force, overcommit, noStart  bool
 	// These are the values of --at, --to, --as, --file and --list.
 	at, outputDir, copyName, filePath, listPath string
-	archive                                     string
+	archive, application                        string
 	networkMappings, bootFiles                  []string
 	shutdownTimeout                             time.Duration
 
@@ -66,33 +71,29 @@ type restoreRun struct {
 	atTime   time.Time           // atTime is the time given with --at, or zero.
 	atNumber int                 // atNumber is the restore point's number given with --at, or 0.
 	site     archive.Site        // site holds the archive's settings. It is set only on the archive.
+	// pointNumbers has the restore point of each guest that is restored to a common instant with others, by UUID.
+	pointNumbers map[string]int
+	// acceptsSeparate lets several named guests use their own newest restore points if they have no common instant.
+	acceptsSeparate bool
 }
 
 // restoreForms lists the forms of the command. Each entry has the flag that selects the form, and the other flags that the form
 // accepts. The first entry whose flag was given applies, and the last entry is the default.
 var restoreForms = []struct{ flag, takes string }{
-	{"cancel", "in-place home at all"},
-	{"home", "all as network no-undo force overcommit archive shutdown-wait boot-files in-place"},
-	{"in-place", "all at as network no-undo force overcommit archive shutdown-wait boot-files"},
+	{"cancel", "in-place home at all force"},
+	{"home", "all as network no-start no-undo force overcommit archive shutdown-wait boot-files in-place"},
+	{"in-place", "all application at as network no-start no-undo force overcommit archive shutdown-wait boot-files"},
 	{"remove", "as no-undo dir"},
 	{"list", "at dir"},
 	{"file", "at to dir"},
-	{"", "all at as to network original-format dir"},
+	{"", "all application at as to network original-format dir"},
 }
 
 func (a *app) restoreCommand() *cobra.Command {
 	r := &restoreRun{app: a}
 	c := &cobra.Command{
-		Use: "restore GUEST", Short: "Roll a guest back to a restore point, or boot or export one", Long: restoreLong, Example: restoreExample,
-		Args: func(c *cobra.Command, args []string) error {
-			if !r.all {
-				return oneArg("GUEST, or --all,")(c, args)
-			}
-			if len(args) > 0 || r.copyName != "" {
-				return usage(c, "--all cannot be combined with GUEST or --as")
-			}
-			return nil
-		},
+		Use: "restore GUEST...", Short: "Roll a guest back to a restore point, or boot or export one", Long: restoreLong, Example: restoreExample,
+		Args:              r.checkArgs,
 		ValidArgsFunction: a.completeArgs(pairNames),
 	}
 	r.addFlags(c)
@@ -109,7 +110,7 @@ func (a *app) restoreCommand() *cobra.Command {
 			})
 		}
 		r.site, err = loadSite()
-		if errors.Is(err, fs.ErrNotExist) && !r.all {
+		if errors.Is(err, fs.ErrNotExist) && len(args) > 0 {
 			err = fmt.Errorf("this machine has no restore point of %q, because it is not an archive", args[0])
 		}
 		if err != nil {
@@ -123,19 +124,50 @@ func (a *app) restoreCommand() *cobra.Command {
 	})
 }
 
+// checkArgs returns a usage error unless the command line selects the guests in exactly one way that its form supports.
+func (r *restoreRun) checkArgs(c *cobra.Command, args []string) error {
+	isSelected := r.all || c.Flags().Changed("application")
+	switch {
+	case r.all && r.application != "":
+		return usage(c, "--all cannot be combined with --application")
+	case isSelected && (len(args) > 0 || r.copyName != ""):
+		return usage(c, "%s cannot be combined with GUEST or --as", r.selectingFlag())
+	case isSelected:
+		return nil
+	case len(args) == 0:
+		return oneArg("GUEST, or --all,")(c, args)
+	}
+	for _, flag := range []string{"as", "home", "remove", "file", "list"} {
+		if len(args) > 1 && c.Flags().Changed(flag) {
+			return usage(c, "--%s takes only one guest", flag)
+		}
+	}
+	return nil
+}
+
+// selectingFlag returns the flag that selects guests without naming them.
+func (r *restoreRun) selectingFlag() string {
+	if r.all {
+		return "--all"
+	}
+	return "--application"
+}
+
 func (r *restoreRun) addFlags(c *cobra.Command) {
 	f := c.Flags()
 	f.SortFlags = false
 	f.StringVar(&r.at, "at", "", "use the last restore point up to this `TIME`, such as 14:30, yesterday or 2h, or the restore point with this number (default: the newest)")
 	f.BoolVar(&r.all, "all", false, "restore all guests, in their start order; with --in-place, those that the cluster has lost")
+	f.StringVar(&r.application, "application", "", "restore the guests of the application with this `NAME` in the archive's settings")
 	f.StringVar(&r.copyName, "as", "", "make a copy named ftagent-restored-`NAME`")
 	f.StringArrayVar(&r.networkMappings, "network", nil, "connect a new guest's interfaces, with their MAC addresses, to this `BRIDGE`; or OLD=NEW for each network; or keep")
 
 	f.BoolVar(&r.inPlace, "in-place", false, "in the cluster, replace the guest's disks with those of the restore point")
 	f.BoolVar(&r.fromRecoveryInstance, "home", false, "in the cluster, replace the guest's disks with those of its recovery instance on the archive")
 	f.BoolVar(&r.cancel, "cancel", false, "in the cluster, cancel a restore that was interrupted")
+	f.BoolVar(&r.noStart, "no-start", false, "in the cluster, leave the guest shut off, even if the restore fails")
 	f.BoolVar(&r.noUndo, "no-undo", false, "continue even if data would be lost that is in no restore point")
-	f.BoolVar(&r.force, "force", false, "confirm that the dead hosts with a copy of a lost guest are off")
+	f.BoolVar(&r.force, "force", false, "confirm that the dead hosts with a copy of a lost guest are off; with --cancel, accept guests from different times")
 	f.BoolVar(&r.overcommit, "overcommit", false, "assume that overwriting the guest's data takes no new space on XFS, btrfs, ZFS or thin LVM")
 	f.DurationVar(&r.shutdownTimeout, "shutdown-wait", 2*time.Minute, "in the cluster, power the guest off if it has not shut down after this `TIME`")
 	f.StringVar(&r.archive, "archive", "", "the `NAME` of the archive, if several have the guest")
@@ -172,7 +204,7 @@ func checkRestoreForm(c *cobra.Command) error {
 
 // readFlags validates the flags, and parses --network, --at and --to.
 func (r *restoreRun) readFlags(c *cobra.Command) (err error) {
-	if err := cmp.Or(refuseEmpty(c, "at", "to", "as", "file", "list", "archive"), checkRestoreForm(c)); err != nil {
+	if err := cmp.Or(refuseEmpty(c, "at", "to", "as", "file", "list", "archive", "application"), checkRestoreForm(c)); err != nil {
 		return err
 	}
 	if r.networks, err = definition.ParseNetworks(r.networkMappings); err != nil {
@@ -201,8 +233,8 @@ func (r *restoreRun) readAt(c *cobra.Command) (err error) {
 	}
 	if number, err := strconv.Atoi(r.at); err == nil && number > 0 {
 		r.atNumber = number
-		if r.all {
-			return usage(c, "--all needs a time, because restore points are numbered separately for each guest")
+		if r.all || r.application != "" {
+			return usage(c, "%s needs a time, because restore points are numbered separately for each guest", r.selectingFlag())
 		}
 		return nil
 	}

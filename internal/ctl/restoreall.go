@@ -66,7 +66,7 @@ func (r *clusterRestore) planStarts(guests []guestRestore) {
 	}
 	r.warnOfDuplicateMACs(r.macOwners(guests))
 	for i := range guests {
-		guests[i].Request.StayOff = staysOff(guests[i].Archived, guests[i].Request.Source)
+		guests[i].Request.StayOff = guests[i].Request.StayOff || staysOff(guests[i].Archived, guests[i].Request.Source)
 	}
 }
 
@@ -104,5 +104,13 @@ func (r *clusterRestore) noteLeftOff(g guestRestore) {
 		return
 	}
 	r.answer.LeftOff = append(r.answer.LeftOff, g.Request.Guest)
-	r.Say("  It stays off, because it was stopped individually. To start it: ftctl start %s", text.Shell(g.Request.Guest))
+	why := ", because it was stopped individually"
+	if r.noStart || !r.all {
+		why = ""
+	}
+	start := "ftctl start "
+	if g.Copy || !g.Request.New && operation.GuestWithUUID(r.initialStatus, g.Request.UUID).Pair == "" {
+		start = "virsh start "
+	}
+	r.Say("  It stays off%s. To start it: %s", why, start+text.Shell(g.Request.Guest))
 }

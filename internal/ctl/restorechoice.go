@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -28,10 +27,9 @@ import (
 // An existing guest is rolled back on its own host. A guest that is absent from the cluster, or a copy (--as), is created as a
 // new guest. The status also lists each guest's previous restore, so that repeating an interrupted command continues it.
 
-// chooseRestores returns the guests to restore in the cluster, in their start order. Without --all, that is the one guest named in
-// args.
+// chooseRestores returns the guests to restore in the cluster, and with --all in their start order.
 func (r *clusterRestore) chooseRestores(ctx context.Context, args []string) ([]guestRestore, error) {
-	if !r.all {
+	if len(args) > 0 {
 		var err error
 		if r.named, err = guestOrZero(r.initialStatus, args[0]); err != nil {
 			return nil, err
@@ -43,15 +41,7 @@ func (r *clusterRestore) chooseRestores(ctx context.Context, args []string) ([]g
 	if r.all {
 		return r.chooseAll(ctx)
 	}
-	found, err := findArchived(ctx, r.cl, r.archive, args[0], r.named.UUID)
-	if err != nil {
-		return nil, err
-	}
-	if found == nil {
-		return nil, exit.New(exit.Usage, fmt.Sprintf("the archive %s has no restore point of %q", r.archive, args[0]), "ftctl points lists the guests; for an earlier guest with the same name, use its UUID")
-	}
-	g, err := r.planRestore(*found, r.named)
-	return []guestRestore{g}, err
+	return r.chooseNamed(ctx, args)
 }
 
 // chooseArchive sets r.archive to the archive to restore from. That is the one named with --archive, or else the only archive
@@ -79,23 +69,21 @@ func (r *clusterRestore) chooseArchive(inCluster ft.GuestStatus) error {
 // chooseAll returns the guests that --all restores, in their start order. It warns about and skips each guest whose restore
 // cannot be planned.
 func (r *clusterRestore) chooseAll(ctx context.Context) (all []guestRestore, err error) {
-	names, err := r.cl.ArchivedNames(ctx, r.archive)
-	if err != nil {
+	if r.archived, err = r.listArchived(ctx); err != nil {
 		return nil, err
+	}
+	included := slices.DeleteFunc(slices.Clone(r.archived), func(found wire.ArchivedGuest) bool {
+		return !r.isIncludedInAll(found, operation.GuestWithUUID(r.initialStatus, found.UUID))
+	})
+	if !r.fromRecoveryInstance {
+		if err := r.chooseInstants(archivedHistories(included)); err != nil {
+			return nil, err
+		}
 	}
 	orders := ft.StartOrders{}
 	byPair := map[string][]guestRestore{}
-	for _, uuid := range slices.Sorted(maps.Keys(names)) {
-		found, err := r.cl.ArchivedGuest(ctx, r.archive, uuid)
-		if err != nil {
-			return nil, err
-		}
-		found.UUID = uuid
-		r.archived = append(r.archived, found)
-		inCluster := operation.GuestWithUUID(r.initialStatus, uuid)
-		if !r.isIncludedInAll(found, inCluster) {
-			continue
-		}
+	for _, found := range included {
+		inCluster := operation.GuestWithUUID(r.initialStatus, found.UUID)
 		g, err := r.planRestore(found, inCluster)
 		if err != nil {
 			r.Warn("%s is skipped: %v", text.Line(found.Name), err)
@@ -116,7 +104,6 @@ func (r *clusterRestore) chooseAll(ctx context.Context) (all []guestRestore, err
 // cluster does not have it. For an excluded guest, it prints a warning or records the guest in r.skipped.
 func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster ft.GuestStatus) bool {
 	name := text.Line(archived.Name)
-	isRetired := !archived.Retired.IsZero() && (r.atTime.IsZero() || archived.Retired.Before(r.atTime))
 	returnsFromArchive := r.fromRecoveryInstance && slices.ContainsFunc(archived.RecoveryInstances, func(t ft.RecoveryInstance) bool { return t.Connected })
 	switch previous := operation.OpenRestore(r.initialStatus, archived.UUID); {
 	case previous.New && r.repeatsRestore(previous):
@@ -129,7 +116,7 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 	// The cluster has the guest, and has not declared all of its copies lost.
 	case inCluster.UUID != "" && inCluster.Lost == nil:
 		r.skipped.add(inCluster)
-	case isRetired:
+	case r.wasRetired(archived):
 		r.Warn("%s is skipped, because its cluster had stopped offering it for backup; to restore it: ftctl restore %s --in-place", name, text.Shell(archived.UUID))
 	case r.fromRecoveryInstance:
 		r.Warn("%s is skipped, because it has not run on the archive with its networks; to restore it: ftctl restore --all --in-place", name)
@@ -143,10 +130,10 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 // status, or the zero value if the cluster does not have it.
 func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.GuestStatus) (g guestRestore, err error) {
 	g.Archived = archived
-	g.Copy = r.copyName != "" && !r.fromRecoveryInstance
+	g.Copy = r.makesCopies()
 	g.Request = wire.RestoreRequest{
 		Guest: cmp.Or(inCluster.Name, archived.Name), UUID: archived.UUID, Host: inCluster.Host, Source: ft.RestoreSource{Archive: r.archive, UUID: archived.UUID},
-		BootFiles: r.bootFiles, ShutdownS: int64(r.shutdownTimeout.Seconds()), NoUndo: r.noUndo, Overcommit: r.overcommit, Force: r.force,
+		BootFiles: r.bootFiles, ShutdownS: int64(r.shutdownTimeout.Seconds()), NoUndo: r.noUndo, Overcommit: r.overcommit, Force: r.force, StayOff: r.noStart,
 	}
 	request := &g.Request
 	originalName := request.Guest
@@ -178,12 +165,13 @@ func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.G
 		request.Source = previous.Source
 		request.New = previous.New
 		request.Host = previous.Host
+		request.StayOff = previous.StaysOff
 	case r.fromRecoveryInstance:
 		request.Source.RecoveryInstance, err = r.chooseRecoveryInstance(archived)
 	default:
 		err = r.choosePoint(&g, previous)
 	}
-	g.RepeatCommand = r.resumeCommandLine(originalName, request.Source)
+	g.RepeatCommand = r.resumeCommandLine(request.Source, originalName)
 	return g, err
 }
 
@@ -208,9 +196,11 @@ func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress) bool {
 	inCluster := operation.GuestWithUUID(r.initialStatus, previous.UUID)
 	isDone := previous.Stage == ft.RestoreDone && inCluster.UUID != "" && inCluster.Lost == nil
 	switch {
+	case len(r.members) > 0, previous.IsJoint(): // join decides for a joint restore.
+		return false
 	case !isDone && !previous.IsFinishing(), previous.IsStuck():
 		return false
-	case isDone && leftRestoredData(inCluster, previous):
+	case isDone && operation.LeftRestoredData(inCluster, previous):
 		return false
 	case r.all:
 		return true
@@ -219,16 +209,6 @@ func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress) bool {
 		return r.fromRecoveryInstance == (previous.Source.RecoveryInstance != "") && !(r.fromRecoveryInstance && previous.Halted)
 	}
 	return r.atNumber == previous.Source.Point && (previous.New || !isDone)
-}
-
-// leftRestoredData reports whether a guest has left the host of a finished restore in a failover to an outdated replica. That
-// replica may have the data from before the restore, so a repeated command must restore the guest again.
-func leftRestoredData(guest ft.GuestStatus, finished ft.RestoreProgress) bool {
-	failover := guest.FailedOver
-	if failover == nil || !failover.Outdated || failover.Restored {
-		return false
-	}
-	return failover.From == finished.Host && guest.Host != finished.Host
 }
 
 // chooseRecoveryInstance returns the name of the recovery instance that --home takes its data from. That is the one named with
@@ -277,17 +257,13 @@ func (r *clusterRestore) choosePoint(g *guestRestore, previous ft.RestoreProgres
 	if i := slices.IndexFunc(g.Archived.RecoveryInstances, ft.RecoveryInstance.Serves); i >= 0 && !g.Copy {
 		return exit.New(exit.Refused, fmt.Sprintf("%s is running as a recovery instance on the archive %s", g.Request.Guest, r.archive), phrase.ReturnCommands(g.Request.Guest, g.Archived.RecoveryInstances[i].Name))
 	}
-	h := restore.History{Name: g.Request.Guest}
-	continues := r.at == "" && g.keepsPointOf(previous)
-	for _, p := range g.Archived.Points {
-		if !continues || p.Number == previous.Source.Point {
-			h.Points = append(h.Points, store.Point{Number: p.Number, Taken: p.Taken, Damaged: p.Damaged})
-		}
-	}
-	if r.atNumber > 0 {
-		if h.Points, err = r.pointWithNumber(h.Name, h.Points); err != nil {
-			return err
-		}
+	h := restore.HistoryFrom(g.Archived)
+	h.Name = g.Request.Guest
+	continues := r.at == "" && len(r.members) == 0 && g.keepsPointOf(previous)
+	if continues {
+		h.Points = slices.DeleteFunc(h.Points, func(p store.Point) bool { return p.Number != previous.Source.Point })
+	} else if h.Points, err = r.candidatesOf(h); err != nil {
+		return err
 	}
 	point, found := restore.At(h.Points, r.atTime)
 	if !found && continues {
@@ -306,11 +282,19 @@ func (r *clusterRestore) choosePoint(g *guestRestore, previous ft.RestoreProgres
 	return nil
 }
 
-// resumeCommandLine returns the ftctl command that continues this restore after an interruption.
-func (r *clusterRestore) resumeCommandLine(guest string, source ft.RestoreSource) string {
-	words := []string{"ftctl restore", text.Shell(guest), fmt.Sprint("--in-place --at ", source.Point)}
+// resumeCommandLine returns the ftctl command that continues this restore after an interruption. source is that of the first guest.
+func (r *clusterRestore) resumeCommandLine(source ft.RestoreSource, guests ...string) string {
+	words := []string{"ftctl restore"}
+	for _, guest := range guests {
+		words = append(words, text.Shell(guest))
+	}
 	if r.fromRecoveryInstance {
-		words[2] = "--home"
+		words = append(words, "--home")
+	} else {
+		words = append(words, fmt.Sprint("--in-place --at ", source.Point))
+	}
+	if r.noStart {
+		words = append(words, "--no-start")
 	}
 	if r.copyName != "" {
 		words = append(words, "--as", text.Shell(r.copyName))

@@ -25,7 +25,8 @@ type clusterRestore struct {
 	cl                Cluster
 	initialStatus     ft.Status      // initialStatus is the cluster's status when the command started.
 	unattended        bool           // unattended is true if --yes was given.
-	named             ft.GuestStatus // named is the guest in the command line. It is zero if the cluster has none, and with --all.
+	named             ft.GuestStatus // named is the first guest in the command line. It is zero if the cluster has none, and with --all.
+	members           []string       // members has the sorted UUIDs of the guests if they are restored together. It is nil otherwise.
 	answer            restoreAnswer
 	archived          []wire.ArchivedGuest // With --all, archived holds every guest of the archive.
 	skipped           skippedGuests
@@ -63,6 +64,9 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 		return run.cancelAll(ctx, args)
 	}
 	guests, err := run.chooseRestores(ctx, args)
+	if err != nil && r.namesSeveral(args) {
+		return err
+	}
 	if err != nil {
 		return run.suggestEarlierGuest(ctx, args, err)
 	}
@@ -104,6 +108,9 @@ func (r *clusterRestore) confirmRestores(ctx context.Context, guests []guestRest
 		}
 		r.warnOfPause(g)
 	}
+	if len(r.members) > 0 {
+		r.Say("These restore points are from one instant. All guests are stopped before any is changed.")
+	}
 	if !r.isDryRun {
 		if err := r.askToConfirm(ctx, nothingChanged, "Continue?"); err != nil {
 			return err
@@ -144,6 +151,7 @@ func (r *clusterRestore) checkRestores(ctx context.Context, guests []guestRestor
 		return nil, err
 	}
 	for _, g := range guests {
+		g.Beside = demandOfNew(accepted)
 		err := checkNameIsUnused(g, accepted)
 		if err == nil {
 			err = r.checkRestore(ctx, &g)
@@ -164,6 +172,17 @@ func (r *clusterRestore) checkRestores(ctx context.Context, guests []guestRestor
 		}
 	}
 	return accepted, nil
+}
+
+// demandOfNew returns the memory that those guests which are created will use on each host, as far as their hosts are chosen.
+func demandOfNew(guests []guestRestore) map[ft.HostID]int64 {
+	demand := map[ft.HostID]int64{}
+	for _, g := range guests {
+		if g.Request.New {
+			demand[g.Request.Host] += g.Archived.Demand.MemoryMiB
+		}
+	}
+	return demand
 }
 
 // checkNameIsUnused refuses to create a guest whose name is already given to another guest that this command restores.
@@ -213,12 +232,19 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 	} else {
 		source += ", taken at " + g.takenAt.Local().Format(time.DateTime)
 	}
+	undo := " Its current state is kept as a restore point for a week."
+	inCluster := operation.GuestWithUUID(r.initialStatus, g.Request.UUID)
+	if operation.WhyNoUndo(inCluster) != "" {
+		undo = ""
+	}
 	switch {
 	case g.continuesEarlier():
 		r.Say("An earlier command started restoring %s from %s.\n  This command only completes that restore.", g.Request.Guest, phrase.RestoreSource(g.Request.Source))
 		if g.Earlier.Stage == ft.RestoreDone {
 			r.Say("  To begin a new restore instead, first run %s.", cancelCommand(g.Request.Guest))
 		}
+	case g.Copy && g.Request.StayOff:
+		r.Say("%s will be created from %s, without a network, and will not be protected.", g.Request.Guest, source)
 	case g.Copy:
 		r.Say("%s will be created from %s.\n  It will start without a network, and will not be protected.", g.Request.Guest, source)
 	case g.Request.New && g.Request.StayOff:
@@ -227,15 +253,15 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 		r.Say("%s will be recreated from %s.\n  It will be started and protected.", g.Request.Guest, source)
 	case g.hasLostItsImages():
 		r.Say("The disks of %s will be restored from %s.\n  The guest is restored on %s, which has lost the guest's images.", g.Request.Guest, source, g.Request.Host)
-	case operation.GuestWithUUID(r.initialStatus, g.Request.UUID).State == ft.ServiceOff:
+	case inCluster.State == ft.ServiceOff:
 		afterwards := ", and is started afterwards"
 		if g.Request.StayOff {
 			afterwards = ""
 		}
-		r.Say("The disks of %s will be restored from %s.\n  The guest is shut off on %s%s. Its current state is kept as a restore point for a week.", g.Request.Guest, source, g.Request.Host, afterwards)
+		r.Say("The disks of %s will be restored from %s.\n  The guest is shut off on %s%s.%s", g.Request.Guest, source, g.Request.Host, afterwards, undo)
 	default:
-		r.Say("The disks of %s will be restored from %s.\n  The guest will be shut down on %s, or powered off after %v. Its current state is kept as a restore point for a week.",
-			g.Request.Guest, source, g.Request.Host, r.shutdownTimeout)
+		r.Say("The disks of %s will be restored from %s.\n  The guest will be shut down on %s, or powered off after %v.%s",
+			g.Request.Guest, source, g.Request.Host, r.shutdownTimeout, undo)
 	}
 }
 
@@ -267,10 +293,10 @@ func (r *clusterRestore) printOutcome(line string, attempted, failed int) error 
 // cancelCommand returns the command that makes the cluster forget a guest's unfinished restore.
 func cancelCommand(guest string) string { return "ftctl restore " + text.Shell(guest) + " --cancel" }
 
-// cancelAll implements "ftctl restore --cancel", for the guest named in args or, with --all, for every open restore.
+// cancelAll implements "ftctl restore --cancel", for the guests named in args or, with --all, for every open restore.
 func (r *clusterRestore) cancelAll(ctx context.Context, args []string) error {
 	for _, open := range r.initialStatus.Restores {
-		if r.all || slices.Contains([]string{open.Guest, open.UUID}, args[0]) {
+		if r.isCancelled(open, args) {
 			r.answer.Restores = append(r.answer.Restores, open)
 		}
 	}
@@ -278,8 +304,14 @@ func (r *clusterRestore) cancelAll(ctx context.Context, args []string) error {
 		return r.Result(r.answer, "There is no such unfinished restore.")
 	}
 	goal := operation.CancelOf(r.answer.Restores)
+	goal.Force = r.force
 	if err := r.checkGoal(ctx, r.runner(r.cl), goal); err != nil {
 		return err
+	}
+	for _, open := range goal.Restores {
+		if open.IsBarred() {
+			r.Warn("%s stays off with %s; check the other guests before you start it", open.Guest, dataOfBarred(open))
+		}
 	}
 	if r.isDryRun {
 		for _, open := range goal.Restores {

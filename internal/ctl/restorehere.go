@@ -53,32 +53,22 @@ type restoredGuest struct {
 
 // candidatePoints returns the restore points from which --at chooses. It reads them again, and the caller must hold the guest (see
 // store.Guest.Hold), so that retention cannot remove them in the meantime.
-func (r *restoreRun) candidatePoints(h restore.History) ([]store.Point, error) {
-	points, err := h.Guest.Points()
-	if err != nil || r.atNumber == 0 {
-		return points, err
+func (r *restoreRun) candidatePoints(h restore.History) (_ []store.Point, err error) {
+	if h.Points, err = h.Guest.Points(); err != nil {
+		return nil, err
 	}
-	return r.pointWithNumber(h.Name, points)
-}
-
-// pointWithNumber returns the restore point with the number given with --at, as a list of one. It fails if that restore point is
-// missing or damaged.
-func (r *restoreRun) pointWithNumber(guest string, points []store.Point) ([]store.Point, error) {
-	i := slices.IndexFunc(points, func(p store.Point) bool { return p.Number == r.atNumber })
-	if i < 0 {
-		return nil, exit.New(exit.Usage, fmt.Sprintf("%s has no restore point %d", guest, r.atNumber), "ftctl points "+text.Shell(guest)+" lists them")
-	}
-	if points[i].Damaged != "" {
-		return nil, exit.New(exit.Failed, fmt.Sprintf("restore point %d is damaged, because %s", r.atNumber, points[i].Damaged), "ftctl points "+text.Shell(guest)+" lists the others")
-	}
-	return points[i : i+1], nil
+	return r.candidatesOf(h)
 }
 
 // onArchive implements "ftctl restore" on the archive. It chooses a restore point for each guest, and then boots it, exports
 // it, or reads files from it.
 func (r *restoreRun) onArchive(ctx context.Context, args []string) error {
-	histories, err := r.historiesOf(ctx, r.site, args)
+	histories, err := r.selectedHistories(ctx, args)
 	if err != nil {
+		return err
+	}
+	isSkipped := func(h restore.History) bool { return r.all && h.WasRetiredAt(r.atTime) }
+	if err := r.chooseInstants(slices.DeleteFunc(slices.Clone(histories), isSkipped)); err != nil {
 		return err
 	}
 	var requests []restore.Request
@@ -93,7 +83,7 @@ func (r *restoreRun) onArchive(ctx context.Context, args []string) error {
 		}
 		point, found := restore.At(h.Points, r.atTime)
 		switch {
-		case r.all && h.WasRetiredAt(r.atTime):
+		case isSkipped(h):
 			r.Warn("%s is skipped, because the cluster had stopped offering it for backup; to restore it: ftctl restore %s", h.Name, h.Guest.UUID)
 		case found:
 			r.explainChoice(h, point, r.atTime)
@@ -103,6 +93,8 @@ func (r *restoreRun) onArchive(ctx context.Context, args []string) error {
 			})
 		case r.all:
 			r.Warn("%s is skipped, because each of its restore points is newer than the requested time, or damaged", h.Name)
+		case len(histories) > 1:
+			return exit.New(exit.Usage, "every restore point of "+h.Name+" is newer than the requested time, or damaged", "ftctl points lists them")
 		}
 	}
 	if len(requests) == 0 {
@@ -139,6 +131,9 @@ func (r *restoreRun) explainChoice(h restore.History, chosen store.Point, at tim
 // restoreAll boots or exports the requested guests in their start order, and prints the results. With --all, it continues after
 // a failure.
 func (r *restoreRun) restoreAll(ctx context.Context, requests []restore.Request, answer restoreAnswer) error {
+	if err := r.checkNoneExists(requests); err != nil {
+		return err
+	}
 	failed := false
 	starting := map[string]restore.Restored{} // starting holds the guests that were booted but not yet waited for, by pair name.
 	for _, request := range slices.Concat(restore.Rounds(requests)...) {
@@ -170,6 +165,27 @@ func (r *restoreRun) restoreAll(ctx context.Context, requests []restore.Request,
 		return err
 	}
 	return exit.Silent(exit.Failed)
+}
+
+// checkNoneExists refuses to restore several named guests if one of them has been restored already, before any is started.
+func (r *restoreRun) checkNoneExists(requests []restore.Request) error {
+	if r.all || len(requests) < 2 {
+		return nil
+	}
+	for _, request := range requests {
+		if err := restore.CheckUnused(r.dirOf(request)); err != nil {
+			return exit.New(exit.Refused, err.Error(), "first remove it, with --remove if it was booted")
+		}
+	}
+	return nil
+}
+
+// dirOf returns the directory that gets the files of a restored guest.
+func (r *restoreRun) dirOf(request restore.Request) string {
+	if r.outputDir != "" {
+		return filepath.Join(r.outputDir, request.Name)
+	}
+	return request.Guest.RestoredDir(request.Name)
 }
 
 // checkBooted verifies the restore points of the guests that have been booted, while they run. If the archive's service is running
@@ -217,10 +233,7 @@ func (r *restoreRun) awaitGuests(ctx context.Context, order ft.StartOrder, start
 // restoreOne boots one guest or, with --to, exports it. It refuses if another requested guest has the same name and a newer
 // restore point.
 func (r *restoreRun) restoreOne(ctx context.Context, request restore.Request, all []restore.Request) (restore.Restored, error) {
-	dir := request.Guest.RestoredDir(request.Name)
-	if r.outputDir != "" {
-		dir = filepath.Join(r.outputDir, request.Name)
-	}
+	dir := r.dirOf(request)
 	switch {
 	case request.HasSuccessor(all, time.Now()):
 		return restore.Restored{}, fmt.Errorf("another guest with its name has a newer restore point; to get both: ftctl restore %s --as NAME", request.Guest.UUID)

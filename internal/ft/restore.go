@@ -8,7 +8,7 @@ package ft
 const (
 	AlarmRecoveryInstance = "twin"    // a guest runs both in the cluster and on an archive, with the same addresses
 	AlarmAway             = "away"    // a guest has made writes on an archive that the cluster does not have
-	AlarmRestore          = "restore" // a rollback cannot finish writing the guest's disks
+	AlarmRestore          = "restore" // a rollback cannot finish writing the guest's disks, or keeps several guests off
 )
 
 // RestoreProgress is a host's progress in restoring a guest from an archive.
@@ -19,7 +19,7 @@ type RestoreProgress struct {
 	New    bool          `json:"new,omitempty"` // the guest did not exist in the cluster
 	Source RestoreSource `json:"source"`        // the state to which the guest is restored
 	// The stage: `fetching` and then `ready`, during which the guest is untouched; then `stopping`, `saving` its current state,
-	// `completing` the transfer, `writing` its disks, `starting`, and `done`.
+	// `completing` the transfer, `committing`, which outdates its replicas, `writing` its disks, `starting`, and `done`.
 	Stage     RestoreStage `json:"stage"`
 	Request   string       `json:"request"`              // the ID of the last request that the host has accepted
 	DoneBytes uint64       `json:"done_bytes,omitempty"` // the bytes compared or copied in this stage
@@ -27,12 +27,14 @@ type RestoreProgress struct {
 	SentBytes uint64       `json:"sent_bytes"`           // the bytes that the archive has sent
 	// UndoPoint is the restore point that holds the guest's state before the restore. Omitted if there is none.
 	UndoPoint int      `json:"undo_point,omitempty"`
-	NoUndo    string   `json:"no_undo,omitempty"` // NoUndo is why the current state cannot be saved as a restore point. Omitted if it can.
-	DownS     float64  `json:"down_s,omitempty"`  // seconds from the end of the guest's shutdown to its start
-	Notes     []string `json:"notes,omitempty"`   // how the result differs from the source, one sentence per difference
-	Error     string   `json:"error,omitempty"`   // why the last attempt failed, if it did
-	Mixed     bool     `json:"mixed,omitempty"`   // the disks are partly written, so the guest cannot start
-	Halted    bool     `json:"halted,omitempty"`  // the host makes no further attempt until the command is repeated
+	NoUndo    string   `json:"no_undo,omitempty"`   // NoUndo is why the current state cannot be saved as a restore point. Omitted if it can.
+	DownS     float64  `json:"down_s,omitempty"`    // seconds from the end of the guest's shutdown to its start
+	Notes     []string `json:"notes,omitempty"`     // how the result differs from the source, one sentence per difference
+	Error     string   `json:"error,omitempty"`     // why the last attempt failed, if it did
+	Mixed     bool     `json:"mixed,omitempty"`     // the disks are partly written, so the guest cannot start
+	Halted    bool     `json:"halted,omitempty"`    // the host makes no further attempt until the command is repeated
+	StaysOff  bool     `json:"stays_off,omitempty"` // the guest is not started afterwards
+	JointProgress
 }
 
 // IsFinishing reports whether the restore is in one of the stages from stopping the guest to starting it again.
@@ -67,6 +69,7 @@ const (
 	RestoreStopping   RestoreStage = "stopping"
 	RestoreSaving     RestoreStage = "saving"
 	RestoreCompleting RestoreStage = "completing"
+	RestoreCommitting RestoreStage = "committing"
 	RestoreWriting    RestoreStage = "writing"
 	RestoreStarting   RestoreStage = "starting"
 	RestoreDone       RestoreStage = "done"

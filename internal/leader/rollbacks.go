@@ -17,6 +17,8 @@ import (
 // has the leader's checks for each step, refuses the requests that would break a rollback, and adds the restores in progress to
 // the status.
 
+var restoreActions = []wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreContinue, wire.RestoreAbort, wire.RestoreClose}
+
 // CheckRestore returns an error unless a restore request is safe. To overwrite a guest, the request must give both its name and
 // its UUID, and the host that has its data. A new guest must not have the name or UUID of another guest. These checks ensure
 // that data from an archive can never overwrite a guest that the administrator has not named.
@@ -28,7 +30,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	host := v.Host(r.Host)
 	isOnDeadHost := host != nil && host.State == ft.StateDead
 	switch {
-	case !ft.IsUUID(r.UUID), r.ID == "", !slices.Contains([]wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreClose}, r.Do):
+	case !ft.IsUUID(r.UUID), r.ID == "", !slices.Contains(restoreActions, r.Do):
 		return &ft.Fault{Code: ft.FaultInput, Text: "a restore needs an id, a UUID in lower case, and one of the actions prepare, finish and close"}
 	case isOnDeadHost && !r.New && r.Do != wire.RestoreClose:
 		hint := "wait for the host, or first start the guest elsewhere as ftctl status " + text.Shell(r.Guest) + " advises"
@@ -38,7 +40,14 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s cannot be restored on %s, which is lost", r.Guest, r.Host), Hint: hint, NotApplied: true}
 	case !isReporting(host):
 		return refuse("cannot be restored on %s, which is not reporting its guests", r.Host)
-	case r.Do == wire.RestoreClose:
+	}
+	if err := checkKeepsMembers(host, r); err != nil {
+		return err
+	}
+	switch {
+	case r.Do == wire.RestoreClose, r.Do == wire.RestoreAbort:
+		return nil
+	case r.Do == wire.RestoreContinue && r.New: // The request to finish was checked, and the guest may be defined by now.
 		return nil
 	case s.Ledger.ArchiveReports.Archives[r.Source.Archive] == nil:
 		return refuse("cannot be restored from %q, which is not an archive of this cluster", r.Source.Archive)
@@ -87,7 +96,8 @@ func CheckNoRollback(v *ft.View, host ft.HostID, uuid string) error {
 	r := rollbackOn(v, host, uuid)
 	// A shutdown of the host interrupts the transfer anyway, so the guest may leave.
 	isFetching := r.Stage == ft.RestoreFetching && !r.Halted && !v.Host(host).ShutsDown
-	if isFetching || r.IsFinishing() || r.Mixed {
+	mustNotStart := r.Mixed || r.IsBarred()
+	if isFetching || r.IsFinishing() || mustNotStart {
 		return rollbackFault(r)
 	}
 	return nil
@@ -96,7 +106,7 @@ func CheckNoRollback(v *ft.View, host ft.HostID, uuid string) error {
 // CheckPowerDuringRollback returns an error if a rollback is stopping a guest or has yet to start it again. Before that, the guest
 // may be stopped and started freely, because the transfer can take hours and does not depend on the guest's state.
 func CheckPowerDuringRollback(v *ft.View, host ft.HostID, uuid string) error {
-	if r := rollbackOn(v, host, uuid); r.IsFinishing() {
+	if r := rollbackOn(v, host, uuid); r.IsFinishing() || r.IsBarred() {
 		return rollbackFault(r)
 	}
 	return nil
@@ -122,6 +132,8 @@ func rollbackFault(r ft.RestoreProgress) error {
 	switch {
 	case r.Mixed && (r.IsStuck() || !r.IsFinishing()):
 		state, hint = "has written only a part of its disks", "repeat ftctl restore to finish it"
+	case r.IsBarred():
+		state, hint = "involves other guests, and is unfinished", jointRestoreHint(r.Guest)
 	case r.Stage == ft.RestoreFetching:
 		hint = "wait until it has finished, or run ftctl restore " + text.Shell(r.Guest) + " --cancel"
 	}

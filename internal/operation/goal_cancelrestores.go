@@ -13,6 +13,8 @@ import (
 type CancelRestores struct {
 	Scope
 	Restores []ft.RestoreProgress `json:"restores"` // the restores as they were shown
+	// Force lets the members of a joint restore be started afterwards, although they may be from different times.
+	Force bool `json:"force,omitempty"`
 }
 
 // CancelOf returns the goal of cancelling some restores.
@@ -28,17 +30,26 @@ func (g *CancelRestores) String() string { return "cancel the restore of " + g.N
 
 func (g *CancelRestores) action() string { return actionEndRestore }
 
-// check leaves the refusal for one of several restores to the run, which first cancels those before it.
+// check leaves the refusal for one of several separate restores to the run, which first cancels those before it.
 func (g *CancelRestores) check(ctx context.Context, j *job) (changes bool, err error) {
-	if len(g.Restores) == 1 {
-		err = j.CloseRestore(api.DryRun(ctx), g.Restores[0])
+	for _, open := range g.Restores {
+		if err == nil && (len(g.Restores) == 1 || open.IsJoint()) {
+			err = g.close(api.DryRun(ctx), j, open)
+		}
 	}
 	return true, err
 }
 
+func (g *CancelRestores) close(ctx context.Context, j *job, open ft.RestoreProgress) error {
+	request := j.closeRequest(open)
+	request.Force = g.Force
+	_, err := j.Cluster.Restore(ctx, request)
+	return err
+}
+
 func (g *CancelRestores) run(ctx context.Context, j *job) error {
 	for _, open := range g.Restores {
-		if err := j.CloseRestore(ctx, open); err != nil {
+		if err := g.close(ctx, j, open); err != nil {
 			return err
 		}
 		j.sayDone(ctx, fmt.Sprintf("The restore of %s on %s was cancelled.", open.Guest, open.Host))

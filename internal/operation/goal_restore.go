@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,8 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// Restore is the goal of restoring guests from an archive. It handles them one at a time, so that the most important guest has the
-// link's full bandwidth.
+// Restore is the goal of restoring guests from an archive. Unless they are members of a joint restore, it handles them one at a time,
+// so that the most important guest has the link's full bandwidth.
 type Restore struct {
 	Scope
 	Outcome[RestoreResult]
@@ -96,26 +97,47 @@ func (g *Restore) check(ctx context.Context, j *job) (changes bool, err error) {
 	if len(g.Restorations) != len(g.Guests) {
 		return false, &ft.Fault{Code: ft.FaultInput, Text: "a restore needs a source for each guest"}
 	}
-	if err = j.checkNames(ctx, g.Original); err == nil && !g.Several {
-		_, err = j.CheckRestore(ctx, g.Restorations[0])
+	if err := cmp.Or(g.checkJoint(j), j.checkNames(ctx, g.Original)); err != nil || g.Several {
+		return true, err
 	}
-	return true, err
+	for _, one := range g.Restorations {
+		if _, err := j.CheckRestore(ctx, one); err != nil {
+			return true, err
+		}
+	}
+	return true, nil
+}
+
+// batches returns the guests that are restored together: all of them in a joint restore, and otherwise each one alone.
+func (g *Restore) batches() [][]*member {
+	var members []*member
+	for i, guest := range g.Guests {
+		members = append(members, &member{Restoration: g.Restorations[i], guest: guest})
+	}
+	if members[0].isJoint() {
+		return [][]*member{members}
+	}
+	return slices.Collect(slices.Chunk(members, 1))
 }
 
 func (g *Restore) run(ctx context.Context, j *job) error {
 	g.Result = RestoreResult{}
-	for i, guest := range g.Guests {
-		progress, err := g.restoreGuest(ctx, j, guest, g.Restorations[i])
+	for _, members := range g.batches() {
+		err := j.restoreOnce(ctx, members)
 		if err != nil && (!g.Several || ctx.Err() != nil) {
 			return err
 		}
 		if err != nil {
-			progress.Guest, progress.UUID = guest.Name, guest.UUID
-			progress.Error = err.Error()
-			g.Result.Failed++
 			j.Report.Failure(err)
 		}
-		g.Result.Restores = append(g.Result.Restores, progress)
+		for _, m := range members {
+			if err != nil {
+				m.progress.Guest, m.progress.UUID = m.guest.Name, m.guest.UUID
+				m.progress.Error = err.Error()
+				g.Result.Failed++
+			}
+			g.Result.Restores = append(g.Result.Restores, m.progress)
+		}
 	}
 	if g.Result.Failed > 0 {
 		return RestoresFailed(g.Result.Failed, len(g.Guests))
@@ -129,40 +151,43 @@ func RestoresFailed(failed, of int) error {
 	return exit.New(exit.Failed, what, "run the same command again to restore the remaining guests")
 }
 
-// restoreGuest restores one guest. Its state is replaced at most once, because a second restore would discard its new writes.
-func (g *Restore) restoreGuest(ctx context.Context, j *job, guest Guest, one Restoration) (ft.RestoreProgress, error) {
-	if slices.Contains(j.saved.Finished, guest.key()) {
-		progress := ft.RestoreProgress{Guest: guest.Name, UUID: guest.UUID, Host: GuestWithUUID(j.status, guest.UUID).Host, Source: one.Request.Source, Stage: ft.RestoreDone}
-		if open := OpenRestore(j.status, guest.UUID); open.Stage == ft.RestoreDone && open.Source == one.Request.Source {
-			return open, j.CloseRestore(ctx, open)
+// restoreOnce restores some guests together. Their states are replaced at most once, because a second restore would discard their new
+// writes.
+func (j *job) restoreOnce(ctx context.Context, members []*member) (err error) {
+	if !slices.Contains(j.saved.Finished, members[0].guest.key()) {
+		for _, m := range members {
+			if err := j.checkHeld(m.guest.Name); err != nil {
+				return err
+			}
 		}
-		return progress, nil
+		return j.restore(ctx, members)
 	}
-	if err := j.checkHeld(guest.Name); err != nil {
-		return ft.RestoreProgress{}, err
-	}
-	if j.isResumed {
-		if err := j.resumeRestore(ctx, guest, &one); err != nil {
-			return ft.RestoreProgress{}, err
+	for _, m := range members {
+		uuid := m.guest.UUID
+		m.progress = ft.RestoreProgress{Guest: m.guest.Name, UUID: uuid, Host: GuestWithUUID(j.status, uuid).Host, Source: m.Request.Source, Stage: ft.RestoreDone}
+		if open := OpenRestore(j.status, uuid); open.Stage == ft.RestoreDone && open.Source == m.Request.Source {
+			m.progress = open
+			err = cmp.Or(err, j.CloseRestore(ctx, open))
 		}
 	}
-	one.beforeFinish = func(ctx context.Context) error { return j.markBegun(ctx, guest) }
-	one.beforeClose = func(ctx context.Context) error { return j.markFinished(ctx, guest) }
-	progress, err := j.restore(ctx, one)
-	if progress.Stage == ft.RestoreDone && !progress.Halted {
-		j.sayRestored(ctx, progress, one.Request.StayOff)
-	}
-	return progress, err
+	return err
 }
 
-// resumeRestore makes a restoration continue what an earlier run has begun. It returns an error if the host may have replaced the
-// guest's state already, and no longer says so.
+// resumeRestore makes a restoration continue what an earlier run has begun. For a joint restore, that may also be the run of an
+// operation that this one has replaced. It returns an error if the host may have replaced the guest's state already, and no longer
+// says so.
 func (j *job) resumeRestore(ctx context.Context, guest Guest, one *Restoration) error {
+	if !j.isResumed && !one.isJoint() {
+		return nil
+	}
 	mayBeReplaced := slices.Contains(j.saved.Begun, guest.key()) || one.Earlier.Stage != "" && one.Earlier.Stage != ft.RestoreReady
 	var open ft.RestoreProgress
 	isOwn := func() bool {
 		open = OpenRestore(j.status, guest.UUID)
-		return open.Stage != "" && open.Source == one.Request.Source
+		if one.isJoint() {
+			open = one.reportedIn(j.status)
+		}
+		return open.Stage != "" && open.Source == one.Request.Source && slices.Equal(open.Members, one.Request.Joint.Members)
 	}
 	if !isOwn() && mayBeReplaced {
 		_ = j.await(ctx, restoreHostTimeout, isOwn) // The host's agent may be restarting.
@@ -171,20 +196,20 @@ func (j *job) resumeRestore(ctx context.Context, guest Guest, one *Restoration) 
 	case isOwn():
 		one.Request.Host = open.Host
 		one.Earlier = ft.RestoreProgress{}
-		if open.IsFinishing() || open.Stage == ft.RestoreDone {
+		if open.IsFinishing() && (j.isResumed || !open.IsStuck()) || open.Stage == ft.RestoreDone && mayBeReplaced {
 			one.Earlier = open
 			return nil
 		}
 	case mayBeReplaced:
 		return exit.New(exit.Failed, fmt.Sprintf("no host reports the restore of %s any more; the guest has either its old data or the restored data", guest.Name), "ftctl status "+text.Shell(guest.Name))
 	}
-	if !one.Request.New && j.hasExpired() { // The operator no longer expects the guest to lose its recent writes.
+	if j.isResumed && !one.Request.New && j.hasExpired() { // The operator no longer expects the guest to lose its recent writes.
 		return errExpired
 	}
 	return nil
 }
 
-// sayRestored shows the result of a completed restore, and the commands that undo it or clean up after it.
+// sayRestored shows the result of a completed restore, and the command that cleans up after it.
 func (j *job) sayRestored(ctx context.Context, progress ft.RestoreProgress, staysOff bool) {
 	source := progress.Source
 	line := fmt.Sprintf("%s is running on %s, restored from %s; %.1f MiB were transferred", progress.Guest, progress.Host, phrase.RestoreSource(source), float64(progress.SentBytes)/(1<<20))
@@ -194,9 +219,6 @@ func (j *job) sayRestored(ctx context.Context, progress ft.RestoreProgress, stay
 		line += fmt.Sprintf(", and the guest was down for %.0f s", progress.DownS)
 	}
 	j.sayDone(ctx, line)
-	if progress.UndoPoint > 0 {
-		j.Report.Say("  To undo the restore: ftctl restore %s --in-place --at %d%s", text.Shell(progress.Guest), progress.UndoPoint, ArchiveFlag(j.status, source))
-	}
 	if source.RecoveryInstance != "" {
 		j.Report.Say("  To clean up on the archive: ftctl restore %s --remove", text.Shell(source.RecoveryInstance))
 	}
@@ -211,15 +233,30 @@ func ArchiveFlag(s ft.Status, source ft.RestoreSource) string {
 }
 
 // stop has the hosts delete the data that they have fetched. A host that may have begun to replace a guest's state completes that, so
-// that no guest is left half-written.
+// that no guest is left half-written. The members of a joint restore would wait for each other forever, so they all get their old
+// states back or are all completed, unless a newer request takes care of them.
 func (g *Restore) stop(ctx context.Context, j *job, cancel ledger.TaskCancel) error {
-	if !cancel.StopsWork {
+	members := g.batches()[0]
+	endsJoint := members[0].isJoint() && cancel.Cause != ft.CauseReplaced
+	if !cancel.StopsWork && !endsJoint {
 		return nil
 	}
 	_ = clock.Sleep(ctx, restoreReportTimeout) // A host may have accepted a request that it has not reported yet.
+	if endsJoint && j.hasBegun(members) {
+		j.sayDone(ctx, "the hosts have begun to restore the guests, and complete that")
+		j.isResumed = true
+		return j.restoreStates(ctx, members)
+	}
+	if endsJoint {
+		j.abort(ctx, members)
+	}
+	if !cancel.StopsWork {
+		return nil
+	}
 	errs := []error{j.refresh(ctx)}
 	for _, guest := range j.heldGuests() {
 		switch open := OpenRestore(j.status, guest.UUID); {
+		case open.AwaitsMembers(): // abort has warned of it.
 		case slices.Contains(j.saved.Begun, guest.key()), open.IsFinishing(), open.Mixed, open.Stage == ft.RestoreDone:
 			j.sayDone(ctx, "the host of "+guest.Name+" has begun to restore it, and completes that")
 		case open.Stage != "":

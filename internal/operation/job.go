@@ -102,10 +102,10 @@ func (j *job) beginOnce(ctx context.Context, g Guest, unknown string) error {
 	return j.markBegun(ctx, g)
 }
 
-// markBegun saves that a step which cannot be undone is about to be made for a guest. It fails if a cancellation was committed first.
-func (j *job) markBegun(ctx context.Context, g Guest) error {
+// markBegun saves that a step which cannot be undone is about to be made for some guests. It fails if a cancellation was committed first.
+func (j *job) markBegun(ctx context.Context, guests ...Guest) error {
 	before := j.saved.Begun
-	j.saved.Begun = append(slices.Clone(before), g.key())
+	j.saved.Begun = slices.Concat(before, keysOf(guests))
 	err := j.save(ctx)
 	if j.stored().Cancel != nil {
 		<-ctx.Done() // The cancellation is about to end it.
@@ -114,10 +114,17 @@ func (j *job) markBegun(ctx context.Context, g Guest) error {
 	return err
 }
 
-// markFinished saves that the job is done with a guest, and releases the guest.
-func (j *job) markFinished(ctx context.Context, g Guest) error {
-	j.saved.Finished = append(j.saved.Finished, g.key())
-	return j.save(ctx, g.key())
+// markFinished saves that the job is done with some guests, and releases them.
+func (j *job) markFinished(ctx context.Context, guests ...Guest) error {
+	j.saved.Finished = append(j.saved.Finished, keysOf(guests)...)
+	return j.save(ctx, keysOf(guests)...)
+}
+
+func keysOf(guests []Guest) (keys []string) {
+	for _, g := range guests {
+		keys = append(keys, g.key())
+	}
+	return keys
 }
 
 // noteDone records the result of a step.

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -44,50 +45,72 @@ type Restoration struct {
 	Deleted *ft.DeletedGuest `json:"deleted,omitzero"`
 	// Lost is set if the cluster still knows the guest, but has no usable copy of it.
 	Lost *ft.LostGuest `json:"lost,omitzero"`
+	// Beside has the memory in MiB that the other new guests of the same command will use on each host.
+	Beside map[ft.HostID]int64 `json:"-"`
 	// RepeatCommand is the command that continues the restore.
 	RepeatCommand string `json:"repeat_command,omitzero"`
-	// beforeFinish is called before the host is asked to replace the guest's state. beforeClose is called before it
-	// is asked to forget the completed restore.
-	beforeFinish, beforeClose func(context.Context) error
 }
 
-// restore restores a guest, and waits until it is protected. The operator must already have confirmed the restore. If there is
-// an error, the result shows how far the restore got.
-func (r *Runner) restore(ctx context.Context, job Restoration) (progress ft.RestoreProgress, err error) {
-	job.Request.By = r.By
-	progress = job.Earlier
-	switch {
-	case progress.IsFinishing():
-		progress, err = r.watchRestore(ctx, job, progress.Request, progress.Request)
-	case progress.Stage == ft.RestoreDone:
-		// The operator may have started the guest since the earlier failure.
-		progress.Halted = false
-		progress.Error = ""
-		if err = r.closeUnlessRunning(ctx, job); err != nil {
-			progress.Halted = true
+// restore restores some guests together, and waits until they are protected. The operator must already have confirmed the restore.
+// If there is an error, each member's progress shows how far it got.
+func (j *job) restore(ctx context.Context, members []*member) (err error) {
+	before := j.status
+	if err := j.restoreStates(ctx, members); err != nil {
+		j.abort(ctx, members)
+		return err
+	}
+	for _, m := range members {
+		j.Note(m.progress.Guest, m.progress.Notes...)
+		if m.progress.Halted {
+			err = cmp.Or(err, m.failure(m.progress))
+			continue
 		}
-	default:
-		progress, err = r.transfer(ctx, job)
+		err = cmp.Or(err, j.protectRestored(ctx, m.Restoration, GuestWithUUID(before, m.guest.UUID).Replica))
 	}
-	if err != nil {
-		return progress, err
+	if err == nil {
+		err = j.markFinished(ctx, guestsOf(members)...)
 	}
-	if progress.Stage == ft.RestoreDone {
-		r.Note(progress.Guest, progress.Notes...)
+	for _, m := range members {
+		if err != nil {
+			break
+		}
+		if err := j.CloseRestore(ctx, m.progress); err != nil {
+			j.Report.Warn("%s will keep listing the restore for an hour (%v)", m.progress.Host, err)
+		}
 	}
-	if progress.Halted {
-		return progress, job.failure(progress)
+	for _, m := range members {
+		if !m.progress.Halted {
+			j.sayRestored(ctx, m.progress, m.Request.StayOff)
+		}
 	}
-	if err := r.protectRestored(ctx, job); err != nil {
-		return progress, err
+	if len(members) > 1 || !members[0].progress.Halted {
+		j.sayUndo(members)
 	}
-	if err := job.beforeClose(ctx); err != nil {
-		return progress, err
+	return err
+}
+
+// restoreStates brings all members to the stage RestoreDone. It fetches their data one after another, so that the check of the free
+// space for each member counts the data of those before it.
+func (j *job) restoreStates(ctx context.Context, members []*member) error {
+	for _, m := range members {
+		if err := j.resumeRestore(ctx, m.guest, &m.Restoration); err != nil {
+			return err
+		}
 	}
-	if err := r.CloseRestore(ctx, progress); err != nil {
-		r.Report.Warn("%s will keep listing the restore for an hour (%v)", progress.Host, err)
+	for _, m := range members {
+		if err := j.prepare(ctx, m); err != nil {
+			return err
+		}
 	}
-	return progress, nil
+	for _, m := range members {
+		if m.progress.Stage != ft.RestoreReady || m.Deleted == nil {
+			continue
+		}
+		if err := j.dropDeleted(ctx, *m.Deleted); err != nil {
+			return err
+		}
+	}
+	return j.replaceStates(ctx, members)
 }
 
 // OpenRestore returns the restore of the guest with this UUID, or the zero value if the status has none.
@@ -100,49 +123,73 @@ func OpenRestore(s ft.Status, uuid string) ft.RestoreProgress {
 
 // CloseRestore tells a host to forget a restore, and to delete any fetched data that was not used.
 func (r *Runner) CloseRestore(ctx context.Context, progress ft.RestoreProgress) error {
-	_, err := r.Cluster.Restore(ctx, wire.RestoreRequest{ID: rand.Text(), Do: wire.RestoreClose, Guest: progress.Guest, UUID: progress.UUID, Host: progress.Host, Source: progress.Source, By: r.By})
+	_, err := r.Cluster.Restore(ctx, r.closeRequest(progress))
 	return err
 }
 
-// transfer runs both steps of a restore. If the guest's current state cannot be saved, it needs Request.NoUndo. It finds that out before
-// the guest is stopped if possible.
-func (r *Runner) transfer(ctx context.Context, job Restoration) (progress ft.RestoreProgress, err error) {
-	if job.Request.Host, err = r.HostFor(ctx, job); err != nil {
-		return progress, err
-	}
-	before, err := r.statusWithRetry(ctx)
-	if err != nil {
-		return progress, err
-	}
-	progress, err = r.restoreStep(ctx, job, wire.RestorePrepare, job.reportedIn(before).Request)
-	if err == nil && progress.Stage == ft.RestoreReady && job.Deleted != nil {
-		err = r.dropDeleted(ctx, *job.Deleted)
-	}
-	// RestoreReady means that the data is fetched. The host stays in that stage if it cannot save the guest's state, and NoUndo
-	// then gives the reason.
-	for err == nil && progress.Stage == ft.RestoreReady {
-		if progress.NoUndo != "" && !job.Request.NoUndo {
-			return progress, LossNotAccepted(DescribeNoUndo(job.Request.Guest, progress.NoUndo))
-		}
-		if progress.Halted {
-			break
-		}
-		if err = job.beforeFinish(ctx); err == nil {
-			progress, err = r.restoreStep(ctx, job, wire.RestoreFinish, progress.Request)
-		}
-	}
-	return progress, err
+func (r *Runner) closeRequest(progress ft.RestoreProgress) wire.RestoreRequest {
+	return wire.RestoreRequest{ID: rand.Text(), Do: wire.RestoreClose, Guest: progress.Guest, UUID: progress.UUID, Host: progress.Host, Source: progress.Source, By: r.By}
 }
 
-// restoreStep sends the request for one step, and watches it. previous is the ID of the request that the host has reported
-// until now.
-func (r *Runner) restoreStep(ctx context.Context, job Restoration, do wire.RestoreAction, previous string) (ft.RestoreProgress, error) {
+// prepare has a member's host fetch the data. If an earlier request has got further, it only waits until the host has completed that.
+func (j *job) prepare(ctx context.Context, m *member) (err error) {
+	m.Request.By = j.By
+	m.progress = m.Earlier
+	if m.progress.IsFinishing() {
+		earlier := m.Request
+		earlier.ID = m.progress.Request
+		return j.follow(ctx, m, earlier)
+	}
+	if m.progress.Stage == ft.RestoreDone { // The operator may have started the guest since the earlier failure.
+		m.progress.Halted = false
+		m.progress.Error = ""
+		err = j.closeUnlessRunning(ctx, m.Restoration)
+		m.progress.Halted = err != nil
+		return err
+	}
+	if m.Request.Host, err = j.HostFor(ctx, m.Restoration); err != nil {
+		return err
+	}
+	before, err := j.statusWithRetry(ctx)
+	if err != nil {
+		return err
+	}
+	request := m.newRequest(wire.RestorePrepare)
+	if err := j.sendRestore(ctx, request); err != nil {
+		return err
+	}
+	m.progress = m.reportedIn(before)
+	return j.follow(ctx, m, request)
+}
+
+// newRequest returns the request for one step, with a new ID.
+func (job Restoration) newRequest(do wire.RestoreAction) wire.RestoreRequest {
 	job.Request.ID = rand.Text()
 	job.Request.Do = do
-	if _, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.OperationResponse, error) { return r.Cluster.Restore(ctx, job.Request) }); err != nil {
-		return ft.RestoreProgress{}, unknownOutcome(ctx, err)
+	return job.Request
+}
+
+// sendRestore returns once the host has accepted a request.
+func (r *Runner) sendRestore(ctx context.Context, request wire.RestoreRequest) error {
+	_, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.OperationResponse, error) { return r.Cluster.Restore(ctx, request) })
+	return unknownOutcome(ctx, err)
+}
+
+// follow watches a request that a member's host has accepted. It returns an error if the restore cannot continue. If the guest's
+// current state cannot be saved, that needs Request.NoUndo, which is found out before the guest is stopped if possible.
+func (j *job) follow(ctx context.Context, m *member, request wire.RestoreRequest) (err error) {
+	watched := m.Restoration
+	watched.Request = request
+	switch m.progress, err = j.watchRestore(ctx, watched, request.ID, m.progress.Request); {
+	case err != nil:
+		return err
+	case m.progress.Stage == ft.RestoreReady && m.progress.NoUndo != "" && !request.NoUndo:
+		return LossNotAccepted(DescribeNoUndo(request.Guest, m.progress.NoUndo))
+	// A guest that is restored but does not start must not keep the other members off.
+	case m.progress.Halted && (m.progress.Stage != ft.RestoreDone || m.progress.IsBarred()):
+		return m.failure(m.progress)
 	}
-	return r.watchRestore(ctx, job, job.Request.ID, previous)
+	return nil
 }
 
 // watchRestore shows the progress of the request with this id until the host has completed the step or has halted. previous is
@@ -176,9 +223,11 @@ func (r *Runner) watchRestore(ctx context.Context, job Restoration, id, previous
 		progress = s.Restores[i]
 		lastSeen = time.Now()
 		switch {
-		case progress.Halted, progress.Stage == ft.RestoreReady, progress.Stage == ft.RestoreDone:
+		case progress.Halted, progress.Waiting, progress.Stage == ft.RestoreReady, progress.Stage == ft.RestoreDone:
 			return progress, nil
-		case progress.Stage == ft.RestoreSaving && job.Lost != nil: // A lost guest has no state to save.
+		case progress.Stage == ft.RestoreSaving && (job.Lost != nil || progress.New): // There is no state to save.
+		case progress.Stage == ft.RestoreStarting && job.Request.StayOff:
+		case progress.Stage == ft.RestoreCommitting && progress.Error == "": // This takes only a moment.
 		case progress.Stage != before.Stage:
 			lastShown = time.Now()
 			r.Report.Say("%s: %s", progress.Guest, phrase.RestoreStage(progress))
@@ -192,6 +241,9 @@ func (r *Runner) watchRestore(ctx context.Context, job Restoration, id, previous
 	}
 	if job.Request.Do == wire.RestorePrepare {
 		return progress, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s continues to fetch the data, and leaves %s unchanged", job.Request.Host, job.Request.Guest), job.resumeHint())
+	}
+	if job.isJoint() {
+		return progress, exit.New(exit.Interrupted, "interrupted: all guests get either their old data or the restored data", "ftctl status")
 	}
 	hint := "ftctl status " + text.Shell(job.Request.Guest)
 	if job.Request.New && !job.Copy {
@@ -229,14 +281,19 @@ func (job Restoration) checkUnreported(s ft.Status, unreportedFor time.Duration)
 	host := job.Request.Host
 	g := GuestWithUUID(s, job.Request.UUID)
 	if !job.Request.New && g.State == ft.ServiceRunning && g.Host != host {
-		what := fmt.Sprintf("%s was lost during the restore, so %s was failed over to %s with its data from before the restore", host, name, g.Host)
-		return exit.New(exit.Unavailable, what, "to restore it there, repeat "+job.RepeatCommand)
+		return job.failedOver(g.Host)
 	}
 	if unreportedFor <= restoreHostTimeout {
 		return nil
 	}
 	what := fmt.Sprintf("%s no longer reports the restore of %s; the guest has either its old data or the restored data", host, name)
 	return exit.New(exit.Unavailable, what, fmt.Sprintf("see ftctl status %s, and then repeat %s", text.Shell(name), job.RepeatCommand))
+}
+
+// failedOver returns the error for a guest that has left the host of its restore.
+func (job Restoration) failedOver(to ft.HostID) error {
+	what := fmt.Sprintf("%s was lost during the restore, so %s was failed over to %s with its data from before the restore", job.Request.Host, job.Request.Guest, to)
+	return exit.New(exit.Unavailable, what, "to restore it there, repeat "+job.RepeatCommand)
 }
 
 // resumeHint tells the operator how to continue or cancel an unfinished restore.
@@ -252,7 +309,7 @@ func (job Restoration) failure(progress ft.RestoreProgress) error {
 	case progress.Stage == ft.RestoreReady && progress.Source.RecoveryInstance != "":
 		return exit.New(exit.Failed, fmt.Sprintf("%s has not returned from the archive, and may be shut off on both sides: %s", progress.Guest, progress.Error),
 			fmt.Sprintf("run %s to continue the restore; until then, you can start the guest on the archive with virsh start %s", job.RepeatCommand, text.Shell(progress.Source.RecoveryInstance)))
-	case progress.New, progress.Mixed:
+	case progress.New, progress.Mixed, progress.IsBarred():
 		return exit.New(exit.Failed, fmt.Sprintf("%s was not restored: %s", progress.Guest, progress.Error), job.resumeHint())
 	}
 	return exit.New(exit.Failed, fmt.Sprintf("%s was not restored, and is unchanged: %s", progress.Guest, progress.Error), job.resumeHint())

@@ -77,6 +77,7 @@ func (job Restoration) place(s ft.Snapshot, avoided []ft.HostID, original ft.Gue
 	s.Hosts = slices.Clone(s.Hosts)
 	for i, h := range s.Hosts {
 		s.Hosts[i].Cordoned = h.Cordoned || slices.Contains(avoided, h.Name)
+		s.Hosts[i] = withGuests(s.Hosts[i], job.Beside[h.Name])
 	}
 	found, err := planner.Place(s, job.Archived.Demand, planner.PlaceOptions{Copies: 1, AllowedHosts: original.AllowedHosts})
 	switch {
@@ -93,6 +94,15 @@ func (job Restoration) place(s ft.Snapshot, avoided []ft.HostID, original ft.Gue
 		return "", exit.New(exit.Refused, fmt.Sprintf("none of the allowed hosts of %s is open and has enough capacity", original.Name), hint)
 	}
 	return "", exit.New(exit.Refused, fmt.Sprintf("no host has enough capacity for %s: %s", job.Request.Guest, found.Reason), found.Remedy)
+}
+
+// withGuests returns a host as it will be when further guests use some of its memory.
+func withGuests(h ft.Host, memoryMiB int64) ft.Host {
+	h.Free.MemoryMiB -= min(h.Free.MemoryMiB, memoryMiB)
+	if h.Used != (ft.Compute{}) {
+		h.Used.MemoryMiB += memoryMiB
+	}
+	return h
 }
 
 // GuestWithUUID returns the guest with this UUID, or the zero value if the status has no such guest.
@@ -136,8 +146,9 @@ func (r *Runner) dropDeleted(ctx context.Context, deleted ft.DeletedGuest) error
 }
 
 // protectRestored restores the replicas of a restored guest. A new guest gets the protection that it had at its last restore
-// point. During a pause, it only warns that the guest stays unprotected.
-func (r *Runner) protectRestored(ctx context.Context, job Restoration) error {
+// point. During a pause, it only warns that the guest stays unprotected. oldReplica is the host of the guest's replica
+// before a rollback, if it had one.
+func (r *Runner) protectRestored(ctx context.Context, job Restoration, oldReplica ft.HostID) error {
 	g, err := r.awaitRunning(ctx, job.Request)
 	if err != nil || job.Copy {
 		return err
@@ -145,7 +156,8 @@ func (r *Runner) protectRestored(ctx context.Context, job Restoration) error {
 	if g.Pair == "" && !job.Request.New {
 		return nil // The guest is an existing one without protection.
 	}
-	if s, _ := r.Cluster.Status(ctx); PauseOf(s) != nil { // If the status is unavailable, the leader refuses the request during a pause.
+	status, _ := r.Cluster.Status(ctx) // If the status is unavailable, the leader refuses the request during a pause.
+	if PauseOf(status) != nil {
 		r.Report.Warn("%s", job.UnprotectedDuringPause())
 		return nil
 	}
@@ -153,7 +165,13 @@ func (r *Runner) protectRestored(ctx context.Context, job Restoration) error {
 	step.Report = linesOnly{r.Report, func(string) {}}
 	step.Detach = false
 	if !job.Request.New {
-		return step.AddSecondary(ctx, ft.ReplicaSpec{Pair: g.Pair})
+		spec := ft.ReplicaSpec{Pair: g.Pair}
+		// The leader spares the outdated replica of a guest that is off, and copies all data to another host, unless its host is named.
+		hasNoNewReplica := g.State == ft.ServiceOff && cmp.Or(g.Replica, oldReplica) == oldReplica
+		if hasNoNewReplica && takesReplicas(status, oldReplica) {
+			spec.Host = oldReplica
+		}
+		return step.AddSecondary(ctx, spec)
 	}
 	s, err := r.Cluster.Snapshot(ctx)
 	if err != nil {
@@ -171,6 +189,11 @@ func (r *Runner) protectRestored(ctx context.Context, job Restoration) error {
 		err = cmp.Or(err, autostartErr)
 	}
 	return err
+}
+
+func takesReplicas(s ft.Status, name ft.HostID) bool {
+	host := s.HostsByName()[name]
+	return host != nil && host.State == ft.StateAlive && !host.Cordoned
 }
 
 // awaitRunning waits until the status shows that a restored guest is running, or is shut off if the request says so.

@@ -110,6 +110,7 @@ func (p *player) begin(args Step) *command {
 	if changes(args) && !args.has(answer) {
 		args = withFlag(args, answer)
 	}
+	p.joint.begins(args, p.subjects(args))
 	for _, g := range p.subjects(args) {
 		g.begins(args)
 		if args[0] == "standalone" {
@@ -208,7 +209,7 @@ func (p *player) subjects(args Step) []*guest {
 			named = append(named, g)
 		}
 	}
-	if args[0] == "start" || args[0] == "stop" {
+	if args[0] == "start" || args[0] == "stop" || args[0] == "restore" {
 		return named
 	}
 	return named[:min(len(named), 1)]
@@ -275,6 +276,7 @@ func (p *player) recordEffects(c *command) {
 	for _, g := range p.subjects(c.args) {
 		g.ended(c)
 	}
+	p.joint.ended(c, p.subjects(c.args))
 	p.followRule(c)
 }
 

@@ -94,7 +94,7 @@ func newLabWorld(t *testing.T, list List) *labWorld {
 
 func (w *labWorld) Ftctl(ctx context.Context, process Process, args []string) Result {
 	if args[0] == "restore" {
-		w.rollbacks.Add(1)
+		w.rollbacks.Add(int32(max(1, len(slices.DeleteFunc(slices.Clone(args), func(word string) bool { return !guestKey.MatchString(word) })))))
 	}
 	var stdout, stderr strings.Builder
 	ftctl, _ := filepath.Abs("../../bin/ftctl")

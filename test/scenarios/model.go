@@ -169,7 +169,7 @@ func (g *guest) ended(c *command) {
 		g.runs.request(sure, true)
 	case "restore":
 		if sure && !c.args.has("--cancel") {
-			g.restoring, g.runs = false, desiredState[bool]{true}
+			g.restoring, g.runs = false, desiredState[bool]{!c.args.has("--no-start")}
 		}
 	case "stop":
 		g.runs.request(sure, false)

@@ -43,6 +43,7 @@ type player struct {
 	// cancelledAt maps the ID of each cancelled operation to the time after which it must begin no step.
 	cancelledAt map[string]time.Time
 	rule        ruleModel
+	joint       jointModel
 	// last is the scenario's most recent command, which the steps expect and await refer to.
 	last  *command
 	disks int // the number of image names handed out for additional disks
@@ -122,6 +123,8 @@ func (p *player) play(s Step) {
 		p.allowStart(p.guest(s[1]))
 	case "resyncing":
 		p.awaitResync(p.guest(s[1]))
+	case "restoring":
+		p.awaitRestoreStage(p.guest(s[1]), ft.RestoreStage(s[2]))
 	case "kill":
 		p.kill(p.guest(s[1]), ft.HostID(s[2]))
 	case "hang", "hang-disk":
@@ -189,6 +192,7 @@ func (p *player) observe() {
 			if a.RolledBack {
 				p.fail(p.restoredOn(g, a.Host))
 				p.fail(g.rolledBackTo(a.Host, a.Flushed))
+				p.joint.noteRollback(g, a.Host)
 				continue
 			}
 			if g.retired[a.Host].isUnmarked && !p.calm() {
@@ -202,6 +206,7 @@ func (p *player) observe() {
 		p.fail(p.checkRetired(g))
 		p.forgetEndedDisk(g)
 	}
+	p.fail(p.checkOneInstant())
 	if err := p.world.Damage(); err != nil {
 		p.fail(found(Damage, "%v", err))
 	}

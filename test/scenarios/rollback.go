@@ -1,12 +1,16 @@
 package scenarios
 
-import "ftagent/internal/ft"
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+)
 
 // rollsBack reports whether the scenario for a seed is about rollbacks.
 func rollsBack(seed uint64) bool { return seed%8 == 7 }
 
 func rollbackPlot() [][]choice {
-	return [][]choice{rollbacks, anything, rollbacks, anything, rollbacks}
+	return [][]choice{rollbacks, anything, slices.Concat(jointRollbacks, rollbacks[:2]), anything, rollbacks}
 }
 
 // duringRollback is a prefix for choices. It starts a rollback in the background and waits for a random time, so that the next
@@ -16,6 +20,7 @@ const duringRollback = "& restore G --in-place --shutdown-wait 2s --no-undo|--no
 var rollbacks = []choice{
 	{2, "ftctl points G --now; ftctl archive acknowledge far; ftctl restore G --in-place --shutdown-wait 2s; prove G ... mend @away.1"},
 	{1, "virsh G shutdown|destroy|managedsave|suspend; ftctl restore G --in-place --shutdown-wait 2s"},
+	{1, "ftctl restore G --in-place --no-start --shutdown-wait 2s; wait 1|20; ftctl start G"},
 	{1, "ctrl-c 0.3|1|3 restore G --in-place --shutdown-wait 2s; ftctl restore G --cancel; wait 20"},
 	{6, duringRollback + "off|off|cut|kill-agent @G; wait 1|25; advice G; mend @away.1; wait 20; join"},
 	{2, duringRollback + "off @G; mend @away.1; virsh G start; wait 20; join"},

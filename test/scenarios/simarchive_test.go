@@ -91,6 +91,9 @@ func (a simArchive) keepLine(ctx context.Context, host ft.HostID) {
 
 func (a simArchive) answer(ctx context.Context, conn *stream.Conn, e stream.HostRequest) error {
 	disks, point := []stream.Disk{{Name: "vda", Bytes: virtsim.RollbackBytes}}, wire.PointSummary{Number: 1, Taken: time.Now(), Occasion: wire.Occasion{KeepS: e.Take.KeepS}}
+	if e.Task != stream.TakePoint || len(e.Take.With) > 0 {
+		point.Instant = "invented" + e.Take.ID
+	}
 	switch e.Task {
 	case stream.ListGuests:
 		return conn.Send(a.names())

@@ -30,6 +30,12 @@ func RestoreSource(s ft.RestoreSource) string {
 
 // RestoreStage describes the current stage of a restore. In the text, "it" is the guest.
 func RestoreStage(r ft.RestoreProgress) string {
+	if r.Waiting && r.Stage == ft.RestoreWriting {
+		return "its disks are written, and it waits for the other guests"
+	}
+	if r.Waiting {
+		return "it is shut off, and waits for the other guests"
+	}
 	switch r.Stage {
 	case ft.RestoreFetching:
 		return fmt.Sprintf("%s is fetching the missing data of %s", r.Host, RestoreSource(r.Source))
@@ -44,6 +50,8 @@ func RestoreStage(r ft.RestoreProgress) string {
 			return "it is being shut down on the archive, and its last writes are being fetched"
 		}
 		return "the last differences are being fetched"
+	case ft.RestoreCommitting:
+		return "its replicas are being marked as outdated"
 	case ft.RestoreWriting:
 		return "its disks are being written"
 	case ft.RestoreStarting:

@@ -134,6 +134,9 @@ const (
 	RestorePrepare RestoreAction = "prepare" // fetch the data that differs, without touching the guest
 	RestoreFinish  RestoreAction = "finish"  // stop the guest, apply the source's state, and start the guest
 	RestoreClose   RestoreAction = "close"   // discard the restore, and delete fetched data that was not used
+	// These actions are only for the members of a joint restore.
+	RestoreContinue RestoreAction = "continue" // go on after the stage in which the member waits
+	RestoreAbort    RestoreAction = "abort"    // start the member with its old state, and keep the fetched data
 )
 
 // RestoreRequest opens, continues or closes the restore of a guest. Repeating a request whose ID the host has accepted has no
@@ -158,9 +161,21 @@ type RestoreRequest struct {
 	NoUndo bool `json:"no_undo,omitempty"`
 	// Overcommit assumes that overwriting the guest's data takes no new space in a thin pool or a copy-on-write file system.
 	Overcommit bool `json:"overcommit,omitempty"`
-	// Force confirms that the dead hosts that hold a copy of a new guest are powered off. Only the leader reads it.
-	Force bool   `json:"force,omitempty"`
-	By    string `json:"by,omitempty"`
+	// Force confirms that the dead hosts that hold a copy of a new guest are powered off. In a request to close, it lets a member of
+	// a joint restore be started although the others may be from another time.
+	Force bool         `json:"force,omitempty"`
+	By    string       `json:"by,omitempty"`
+	Joint JointRestore `json:"joint,omitzero"`
+}
+
+// JointRestore is the part of a request for a guest that is restored together with others. It is zero for a single guest.
+type JointRestore struct {
+	Members   []string `json:"members,omitempty"`   // the sorted UUIDs of all the guests
+	Operation string   `json:"operation,omitempty"` // the ID of the operation that sends the request
+	// Until is the stage after which the host waits for the next request. Without it, the host completes the restore.
+	Until ft.RestoreStage `json:"until,omitempty"`
+	// Undo has the ID and the guests with which the members request their undo points, so that those are from one instant.
+	Undo PointRequest `json:"undo,omitzero"`
 }
 
 // RestorePreview is what a host predicts about a restore.

@@ -53,6 +53,7 @@ type job struct {
 	published     atomic.Pointer[ft.RestoreProgress]
 	keepsGuestOff atomic.Bool // the job has stopped a running guest, and has yet to start it again
 	reportedAt    time.Time
+	statsAtStop   fileStats // the sizes and times of the images after the guest was stopped
 }
 
 func newJob(o Options, stored record) *job {
@@ -66,8 +67,15 @@ func (j *job) fileName() string { return filePrefix + j.UUID + fileSuffix }
 // publish copies the job's state to where other goroutines read it.
 func (j *job) publish() {
 	j.published.Store(new(j.RestoreProgress))
-	j.keepsGuestOff.Store(j.WasRunning && j.IsFinishing())
+	j.keepsGuestOff.Store(j.restartsGuest() && j.IsFinishing())
 }
+
+// restartsGuest reports whether the restore has stopped a guest that is to run again, even if the restore fails.
+func (j *job) restartsGuest() bool { return j.WasRunning && !j.StaysOff }
+
+// mustNotStart reports whether the guest must stay off even if the restore fails, because its own disks are partly written, or those
+// of another member may be.
+func (j *job) mustNotStart() bool { return j.Mixed || j.IsBarred() }
 
 // report publishes the job's state, and makes the host report it.
 func (j *job) report() {
@@ -100,6 +108,7 @@ func (j *job) enterStage(stage ft.RestoreStage) error {
 func (j *job) halt(stage ft.RestoreStage, why error) {
 	j.Stage = stage
 	j.Halted = true
+	j.Waiting = false
 	j.Error = text.Line(why.Error())
 	j.o.Log.Warn().Err(why).Str("guest", j.Guest).Msg("the restore failed")
 	if j.save() != nil { // without the record, the next agent reaches the same result
@@ -111,17 +120,27 @@ func (j *job) halt(stage ft.RestoreStage, why error) {
 // closed the job.
 func (j *job) accept(ctx context.Context, request wire.RestoreRequest) (work func(context.Context), err error) {
 	if request.Do == wire.RestoreClose {
-		return nil, j.close(ctx)
+		return nil, j.close(ctx, request.Force)
 	}
 	j.Accepted = request
 	j.Request = request.ID
 	j.Halted = false
-	j.NoUndo = ""
-	j.WasRunning = false
-	if !j.Mixed {
-		j.UndoPoint = 0
+	j.StaysOff = request.StayOff
+	if request.Do == wire.RestoreContinue {
+		return j.acceptContinue()
 	}
-	stage, work := ft.RestoreStopping, j.finish
+	wasWaiting := j.Waiting
+	j.Waiting = false
+	if request.Do == wire.RestoreAbort {
+		return j.abort, nil
+	}
+	j.NoUndo = ""
+	j.WasRunning = j.WasRunning && wasWaiting
+	j.Members = request.Joint.Members
+	if !j.mustNotStart() {
+		j.UndoPoint, j.UndoInstant = 0, ""
+	}
+	stage, work := ft.RestoreStopping, func(ctx context.Context) { j.finishFrom(ctx, ft.RestoreStopping) }
 	if j.New { // a new guest has nothing to stop or to save
 		stage = ft.RestoreCompleting
 	}
@@ -144,15 +163,19 @@ func (j *job) accept(ctx context.Context, request wire.RestoreRequest) (work fun
 }
 
 // close cancels the restore. It starts a guest that the restore has stopped, and deletes the restore's files. It refuses if the
-// guest's disks are partly written.
-func (j *job) close(ctx context.Context) error {
-	if _, err := j.guest(ctx); j.Mixed && !errors.Is(err, errGuestGone) {
+// guest's disks are partly written. A barred member of a joint restore needs force, and is left off.
+func (j *job) close(ctx context.Context, force bool) error {
+	switch {
+	case !j.mustNotStart(), j.hasLeft(ctx):
+	case j.Mixed:
 		return refuse(j.Accepted, "needs its restore to be completed, because its disks are only partly written")
+	case !force:
+		return refuse(j.Accepted, "needs its restore to be completed, because other guests may be from another time")
 	}
 	if j.IsFinishing() {
 		j.giveUp(ctx, errors.New("an operator cancelled the restore"))
 	}
-	if err := errors.Join(j.o.CopyStates.EndRewriting(j.UUID), j.discard(ctx)); err != nil {
+	if err := errors.Join(j.allowStarts(ctx, j.IsBarred()), j.discard(ctx)); err != nil {
 		return err
 	}
 	return j.o.Files.Remove(j.fileName())
@@ -165,6 +188,7 @@ func (j *job) close(ctx context.Context) error {
 func (j *job) resume(ctx context.Context) {
 	interrupted := errors.New("its host's agent was restarted")
 	switch isCommitted := j.Stage == ft.RestoreWriting || j.Stage == ft.RestoreStarting; {
+	case j.keepsWaiting():
 	case isCommitted && !j.New:
 		j.complete(ctx, nil)
 	case isCommitted && j.isDefined(ctx):
@@ -191,8 +215,7 @@ func (j *job) isAbandoned(ctx context.Context) bool {
 	if j.Stage == ft.RestoreDone || j.Stage == "" {
 		return time.Since(j.SavedAt) > finishedRetention
 	}
-	_, err := j.guest(ctx)
-	return errors.Is(err, errGuestGone) || time.Since(j.SavedAt) > abandonedTimeout
+	return j.hasLeft(ctx) || time.Since(j.SavedAt) > abandonedTimeout
 }
 
 // errGuestGone means that this host no longer has the guest.

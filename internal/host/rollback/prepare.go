@@ -99,7 +99,9 @@ func (j *job) tryPrepare(ctx context.Context, base *int) error {
 	g, err := j.guest(ctx)
 	// This restore point also makes the later undo point small, and shows early whether an undo point is possible.
 	if err == nil && *base == 0 && !j.New {
-		*base, err = j.takePoint(ctx, g, baseRetention, "to prepare a restore")
+		var point wire.PointSummary
+		point, err = j.takePoint(ctx, g, wire.PointRequest{KeepS: int64(baseRetention.Seconds()), Reason: "to prepare a restore"})
+		*base = point.Number
 	}
 	if err == nil { // taking the restore point may have lasted long, so read the guest again
 		g, err = j.guest(ctx)
@@ -149,32 +151,33 @@ func (j *job) fetchDifferences(ctx context.Context, base int, isOff bool) error 
 	return err
 }
 
-// takePoint requests a restore point of the guest from the archive, waits for it, and returns its number. If the guest cannot
-// get one, it returns 0 and records the reason in NoUndo.
-func (j *job) takePoint(ctx context.Context, g ft.Guest, keep time.Duration, reason string) (int, error) {
+// takePoint requests a restore point of the guest from the archive, and waits for it. The request gets a random ID unless it has one.
+// If the guest cannot get a restore point, takePoint returns the zero value and records the reason in NoUndo.
+func (j *job) takePoint(ctx context.Context, g ft.Guest, take wire.PointRequest) (point wire.PointSummary, _ error) {
 	j.NoUndo = ""
-	if j.Mixed { // the disks are partly written, and the undo point already has the state from before
-		return j.UndoPoint, nil
+	if j.mustNotStart() { // the replicas are outdated, and the undo point already has the state from before
+		point.Number, point.Instant = j.UndoPoint, j.UndoInstant
+		return point, nil
 	}
 	if g.Pair == nil {
 		j.NoUndo = "the guest is not protected"
-		return 0, nil
+		return point, nil
 	}
-	request := stream.HostRequest{Task: stream.TakePoint, Take: wire.PointRequest{ID: rand.Text(), KeepS: int64(keep.Seconds()), Reason: reason}}
+	take.ID = cmp.Or(take.ID, rand.Text())
 	for {
 		var progress wire.PointProgress
-		switch err := j.askArchive(ctx, request, &progress); {
+		switch err := j.askArchive(ctx, stream.HostRequest{Task: stream.TakePoint, Take: take}, &progress); {
 		case errors.As(err, new(stream.RemoteError)):
 			j.NoUndo = err.Error()
-			return 0, nil
+			return point, nil
 		case err != nil:
-			return 0, err
+			return point, err
 		case progress.Point != nil:
 			j.recordSkipped(progress.Point.Skipped)
-			return progress.Point.Number, nil
+			return *progress.Point, nil
 		}
 		if err := clock.Sleep(ctx, pointPollInterval); err != nil {
-			return 0, err
+			return point, err
 		}
 	}
 }

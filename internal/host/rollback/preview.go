@@ -29,6 +29,7 @@ func (r *Restorer) Preview(ctx context.Context, request wire.RestoreRequest) (wi
 	if stored, err := statefile.Load[record](r.o.Files, j.fileName()); err == nil { // a real restore would reuse the files of the one in progress
 		j.Plan = stored.Plan
 		j.Mixed = stored.Mixed
+		j.BarredBy = stored.BarredBy
 	}
 	j.Accepted = request
 	j.Guest = request.Guest
@@ -72,7 +73,7 @@ func (j *job) predict(ctx context.Context) error {
 
 // predictUndo sets NoUndo, and adds a note, if the archive would refuse the restore points that a rollback of a protected guest takes.
 func (j *job) predictUndo(ctx context.Context, g ft.Guest) error {
-	if j.New || j.Mixed || g.Pair == nil { // takePoint asks for no restore point in these cases
+	if j.New || j.mustNotStart() || g.Pair == nil { // takePoint asks for no restore point in these cases
 		return nil
 	}
 	request := stream.HostRequest{Task: stream.TakePoint, Take: wire.PointRequest{ID: "preview"}, Check: pointsPerRollback}

@@ -195,18 +195,24 @@ func (r *Restorer) serve(ctx context.Context, j *job, initialWork func(context.C
 // error for a repetition of the last request.
 //
 // While the guest is down for a restore, that restore can be closed only before its commit, and can be prepared again only if
-// it is stuck, which means that its writes keep failing.
+// it is stuck, which means that its writes keep failing. A waiting member of a joint restore may begin again.
 func shouldExecute(current ft.RestoreProgress, request wire.RestoreRequest) (execute bool, err error) {
 	isCommitted := current.Stage == ft.RestoreWriting || current.Stage == ft.RestoreStarting
+	mayBeginAgain := current.Waiting && !current.IsBarred()
 	switch {
 	case request.ID != "" && request.ID == current.Request:
 		return false, nil
+	case request.Do == wire.RestoreContinue, request.Do == wire.RestoreAbort:
+		err := checkJointRequest(current, request)
+		return err == nil, err
 	case request.Do == wire.RestoreFinish && current.Stage == "":
 		return false, refuse(request, "has no such prepared restore")
+	case request.Do == wire.RestoreFinish && mayBeginAgain && current.Source == request.Source:
 	case request.Do == wire.RestoreFinish && (current.Stage != ft.RestoreReady || current.Source != request.Source):
 		// The text ends with a comma, because refuse appends " on HOST".
 		return false, refuse(request, "has another restore, from "+phrase.RestoreSource(current.Source)+",")
 	case current.IsStuck(), request.Do == wire.RestoreClose && !isCommitted: // These requests are allowed even while the guest is down.
+	case current.Waiting && current.IsBarred(): // The guest stays off, whatever becomes of the request.
 	case current.IsFinishing():
 		return false, refuse(request, "is being restored from "+phrase.RestoreSource(current.Source))
 	}

@@ -78,7 +78,7 @@ func (l *Controller) publishArchiveReports(s *ft.Status, v *ft.View, reports led
 	if l.cfg().Verify.BootEvery > 0 {
 		leader.PublishTestBoots(s, reports.TestBoots)
 	}
-	leader.PublishRestores(s, l.restores(v))
+	l.publishRestores(s, v)
 	var archives []ft.Archive
 	for _, name := range slices.Sorted(maps.Keys(reports.Archives)) {
 		record := l.archives.newestRecord(*reports.Archives[name])

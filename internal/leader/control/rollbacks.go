@@ -165,6 +165,14 @@ func (l *Controller) awaitPrimaryHost(ctx context.Context, r wire.RestoreRequest
 	return isPrimaryHost
 }
 
+// publishRestores adds the restores that are in progress to a status.
+func (l *Controller) publishRestores(s *ft.Status, v *ft.View) {
+	leader.PublishRestores(s, l.restores(v))
+	if slices.ContainsFunc(s.Restores, ft.RestoreProgress.AwaitsMembers) {
+		leader.PublishInterruptedRestores(s, new(l.Voter.Ledger()))
+	}
+}
+
 // restores returns the restores that are in progress on hosts that are not dead.
 func (c *Core) restores(v *ft.View) []ft.RestoreProgress {
 	return slices.DeleteFunc(c.reportedRestores(), func(open ft.RestoreProgress) bool {

@@ -148,12 +148,14 @@ type NewRestorePoint struct {
 
 // Restore selects the restore point to which a guest is rolled back.
 type Restore struct {
-	RequestID  string `json:"request_id" doc:"Any text that identifies the request. Repeating the request returns the same result, unless its task has failed before it could change the guest."`
-	Point      int    `json:"point" min:"1" doc:"The number of the restore point."`
-	Archive    string `json:"archive,omitempty" doc:"The archive that stores the restore point. It is required if several archives may read the guest."`
-	ShutdownS  *int64 `json:"shutdown_s,omitempty" min:"0" max:"86400" doc:"Power the guest off if it has not shut down after this many seconds. The default is 120."`
-	NoUndo     bool   `json:"no_undo,omitempty" doc:"Accept the loss of the guest's current state if it cannot be saved as a restore point."`
-	Overcommit bool   `json:"overcommit,omitempty" doc:"Assume that overwriting the guest's data takes no new space in a thin pool or a copy-on-write file system."`
+	RequestID  string   `json:"request_id" doc:"Any text that identifies the request. Repeating the request returns the same result, unless its task has failed before it could change the guest."`
+	Point      int      `json:"point" min:"1" doc:"The number of the restore point."`
+	Archive    string   `json:"archive,omitempty" doc:"The archive that stores the restore point. It is required if several archives may read the guest."`
+	ShutdownS  *int64   `json:"shutdown_s,omitempty" min:"0" max:"86400" doc:"Power the guest off if it has not shut down after this many seconds. The default is 120."`
+	With       []string `json:"with,omitempty" doc:"The names or UUIDs of further guests to roll back to the same instant. All are stopped before any is changed."`
+	NoStart    bool     `json:"no_start,omitempty" doc:"Leave the guests shut off, even if the rollback fails."`
+	NoUndo     bool     `json:"no_undo,omitempty" doc:"Accept the loss of the guest's current state if it cannot be saved as a restore point."`
+	Overcommit bool     `json:"overcommit,omitempty" doc:"Assume that overwriting the guest's data takes no new space in a thin pool or a copy-on-write file system."`
 }
 
 // RestorePointOf converts a restore point of an archive.

@@ -1,0 +1,95 @@
+package scenarios
+
+import (
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// oneInstant is the check of rollbacks of several guests.
+const oneInstant Check = "no guest runs beside others from another time"
+
+// duringJointRollback is a prefix for choices. It starts a rollback of two guests in the background, and waits for a random stage.
+const duringJointRollback = "guest g2 ANY; ftctl protect g1; ftctl protect g2; ftctl points g1 g2 --now; " +
+	"& restore g1 g2 --in-place --shutdown-wait 2s --no-undo|--no-undo|-; " +
+	"restoring g1|g2 fetching|stopping|saving|completing|committing|writing|starting; "
+
+// repeatJointRollback is a suffix for choices. It leaves no guest waiting for the other.
+const repeatJointRollback = "; wait 20; join; ftctl restore g1 g2 --in-place --shutdown-wait 2s --no-undo; ftctl restore g1 --cancel --force"
+
+var jointRollbacks = []choice{
+	{3, duringJointRollback + "off|cut|kill-agent @g1|@g2|@leader; wait 1|25|70; mend @away.1; virsh g1|g2 start" + repeatJointRollback},
+	{1, duringJointRollback + "off @g1|@g2; wait 70; advice g1; advice g2; mend @away.1" + repeatJointRollback},
+	{1, duringJointRollback + "restart-agent|restart-libvirt|kill-relay @g1|@g2" + repeatJointRollback},
+	{1, duringJointRollback + "ftctl cancel @operation; wait 20; join"},
+	{1, duringJointRollback + "ftctl start|switch|unprotect g1|g2; virsh g1|g2 start" + repeatJointRollback},
+}
+
+// jointModel follows the last rollback of several guests.
+type jointModel struct {
+	members  []*guest // nil if there is none, or if the operator has accepted guests from different times
+	restored map[*guest]bool
+}
+
+func (m *jointModel) isMixed() bool {
+	return slices.ContainsFunc(m.members, func(g *guest) bool { return m.restored[g] != m.restored[m.members[0]] })
+}
+
+// begins updates the model when a command starts. subjects are the guests that the command may change.
+func (m *jointModel) begins(args Step, subjects []*guest) {
+	isRestore := args[0] == "restore" && !args.has("--cancel")
+	isJoint := isRestore && len(subjects) > 1 && !args.has("--all")
+	switch {
+	case len(subjects) == 0:
+	case isJoint && m.restored == nil, isJoint && m.members != nil && !m.isMixed():
+		*m = jointModel{members: subjects, restored: map[*guest]bool{}}
+	case isJoint:
+	case isRestore, args.has("--outdated"), args.has("--cancel") && args.has("--force"):
+		m.members = nil
+	}
+}
+
+// ended resumes the checks once a rollback has brought all its guests to one instant again.
+func (m *jointModel) ended(c *command, subjects []*guest) {
+	isJoint := c.args[0] == "restore" && len(subjects) > 1 && !c.args.has("--all")
+	if isJoint && c.Code == 0 && !c.overlapped {
+		*m = jointModel{}
+	}
+}
+
+// noteRollback records that a guest's disks on a host were rolled back.
+func (m *jointModel) noteRollback(g *guest, host ft.HostID) {
+	if m.members != nil && host == g.primaryHost {
+		m.restored[g] = true
+	}
+}
+
+// checkOneInstant checks that no member runs while some members are rolled back and others are not.
+func (p *player) checkOneInstant() error {
+	if !p.joint.isMixed() || slices.ContainsFunc(p.joint.members, func(g *guest) bool { return g.deleted }) {
+		return nil
+	}
+	for _, g := range p.joint.members {
+		for _, c := range p.world.Copies(g.uuid) {
+			if c.Active && !c.Replica {
+				return found(oneInstant, "%s runs on %s, although only some guests of its rollback are restored", g.name, c.Host)
+			}
+		}
+	}
+	return nil
+}
+
+// awaitRestoreStage waits until the status shows that the restore of a guest has reached a stage.
+func (p *player) awaitRestoreStage(g *guest, stage ft.RestoreStage) {
+	hasReached := func(r ft.RestoreProgress) bool { return r.UUID == g.uuid && !r.Stage.Before(stage) }
+	for began := time.Now(); p.failure == nil; p.sleep(100 * time.Millisecond) {
+		if slices.ContainsFunc(p.status().Restores, hasReached) {
+			return
+		}
+		if len(p.running) == 0 || time.Since(began) > endsWithin {
+			p.skip("restoring", "the restore has ended before that stage")
+			return
+		}
+	}
+}
