@@ -93,6 +93,9 @@ func (a *Agent) hostsArchives() host.Archives {
 		PendingChange: func(ctx context.Context, at ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error) {
 			return a.peers.To(at).PendingChange(ctx, r)
 		},
+		AssistCapture: func(ctx context.Context, at ft.HostID, r wire.CaptureRequest) (wire.CaptureAnswer, error) {
+			return a.peers.To(at).AssistCapture(ctx, r)
+		},
 		HookGuards: a.hook.Guards,
 	}
 }

@@ -37,6 +37,7 @@ type Archive struct {
 	cluster *Cluster
 	puller  Puller
 	limits  limits
+	planner planner
 	log     zerolog.Logger
 
 	clusterTime  atomic.Pointer[time.Time] // the leader's time in the last catalog, or nil before the first
@@ -58,7 +59,8 @@ func New(site Site, cluster *Cluster, log zerolog.Logger) *Archive {
 	return &Archive{
 		site: site, store: directory, cluster: cluster, limits: newLimits(), log: log,
 		guestWorkers: map[string]*guestWorker{}, wakeReports: make(wakeup, 1), notified: map[notification]string{},
-		puller: Puller{Hosts: cluster, Settings: site.Archive, Limit: &pace.Limit{BytesPerS: site.BytesPerS}, Now: time.Now},
+		planner: planner{applications: map[string]*application{}, appointments: map[*guestWorker][]*appointment{}},
+		puller:  Puller{Hosts: cluster, Settings: site.Archive, Limit: &pace.Limit{BytesPerS: site.BytesPerS}, Now: time.Now},
 	}
 }
 
@@ -138,9 +140,7 @@ func (a *Archive) applyCatalog(catalog wire.Catalog, startWorker func(store.Gues
 		}
 		a.status.Offered[g.UUID] = fmt.Sprintf("%.*s", nameMax, listed.Name)
 	}
-	for uuid, worker := range a.guestWorkers {
-		worker.setOffered(a.status.Offered[uuid])
-	}
+	a.offer(a.status.Offered)
 }
 
 // writeStatus stores the status for ftctl. reportErr is the error from sending the report to the cluster, or nil.
@@ -174,6 +174,7 @@ func (a *Archive) report() *wire.ArchiveReport {
 		r.Problems = append(r.Problems, warning)
 	}
 	r.Problems = append(r.Problems, a.site.UnreachableTables()...)
+	r.Problems = append(r.Problems, a.planner.problems()...)
 	if a.guestsOverLimit > 0 {
 		r.Problems = append(r.Problems, fmt.Sprintf("the max_guests limit is reached, which excludes %d of the guests from backups", a.guestsOverLimit))
 	}

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/clock"
+	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -44,12 +45,13 @@ type guestWorker struct {
 
 // workerState is what a guestWorker currently knows about its guest.
 type workerState struct {
-	offeredAs  string // the guest's name in the catalog, or empty if it is not offered
-	name       string // the guest's name in the newest restore point
-	summary    ft.Archived
-	damage     string          // a sentence about damaged restore points, or empty
-	unbootable string          // why this machine cannot boot the newest restore point, or empty
-	progress   ft.PullProgress // the progress of the next restore point
+	offeredAs     string // the guest's name in the catalog, or empty if it is not offered
+	name          string // the guest's name in the newest restore point
+	summary       ft.Archived
+	damage        string          // a sentence about damaged restore points, or empty
+	unbootable    string          // why this machine cannot boot the newest restore point, or empty
+	progress      ft.PullProgress // the progress of the next restore point
+	staysSeparate string          // why the guest keeps getting separate restore points, or empty
 
 	bootedProblems []string // a sentence for each recovery instance whose restore point is damaged or cannot be checked
 	hasTPM         bool     // a restore point has a TPM state
@@ -217,6 +219,7 @@ func (w *guestWorker) refreshSummary() (store.Inventory, error) {
 		state.name = name
 		state.summary = summary
 		state.damage = damage
+		state.staysSeparate = lastingSeparation(points)
 		state.hasTPM = slices.ContainsFunc(points, store.Point.HasTPM)
 		state.isTPMLeftOut = len(points) > 0 && points[len(points)-1].TPMLeftOut
 	})
@@ -227,14 +230,16 @@ func (w *guestWorker) refreshSummary() (store.Inventory, error) {
 func (w *guestWorker) runPulls(ctx context.Context) {
 	for ctx.Err() == nil {
 		delay := w.timeUntilNextPull()
-		// The request has no ID if there is none.
-		if request := w.requests.next(); request.ID != "" {
-			w.requests.recordResult(w.pull(ctx, request))
-			delay = requestRetryInterval
-		} else if w.currentState().offeredAs == "" {
+		if w.currentState().offeredAs == "" {
 			delay = w.backupInterval()
-		} else if delay <= 0 {
-			if _, err := w.pull(ctx, request); err != nil {
+		}
+		at, request := w.archive.planner.nextWork(w, delay <= 0)
+		if request.ID != "" {
+			w.requests.recordResult(w.pull(ctx, request, at))
+			delay = requestRetryInterval
+		} else if at != nil || delay <= 0 {
+			delay = 0
+			if _, err := w.pull(ctx, request, at); err != nil {
 				delay = w.archive.retryInterval()
 			}
 		}
@@ -266,19 +271,28 @@ func (state *workerState) recordPoint(before workerState, request wire.PointRequ
 	state.nextIsEarly = state.nextIsEarly && !before.nextIsEarly
 }
 
-// freezeIsDue reports whether the next restore point is the first of its day, and the settings require the guest's file systems
-// to be frozen for it.
-func (w *guestWorker) freezeIsDue() bool {
+// dueFreeze returns the guest's setting freeze_daily if the next restore point is the first of its day.
+func (w *guestWorker) dueFreeze() config.Freeze {
 	const day = 24 * time.Hour
-	return w.archive.site.For(w.name()).FreezeDaily && !w.currentState().summary.Last.Truncate(day).Equal(time.Now().Truncate(day))
+	if w.currentState().summary.Last.Truncate(day).Equal(time.Now().Truncate(day)) {
+		return config.FreezeNever
+	}
+	return w.archive.site.For(w.name()).FreezeDaily
 }
 
-// pull takes one restore point, and logs and records the result.
-func (w *guestWorker) pull(ctx context.Context, request wire.PointRequest) (store.Point, error) {
-	request.Freeze = request.Freeze || w.freezeIsDue()
+// pull takes one restore point, and logs and records the result. at is nil unless the guest takes part in an instant of several.
+func (w *guestWorker) pull(ctx context.Context, request wire.PointRequest, at *appointment) (point store.Point, err error) {
 	began := time.Now()
 	before := w.currentState()
-	point, received, err := w.pullInSlot(ctx, request)
+	var received uint64
+	if at != nil {
+		defer at.finish()
+		point, received, err = w.pullTogether(ctx, w.newPuller(request), at)
+	} else {
+		puller := w.newPuller(request)
+		puller.Separate = w.whyAlone(request)
+		point, received, err = w.pullInSlot(ctx, puller)
+	}
 	if err == nil {
 		w.log.Info().Str("guest", point.Guest).Int("point", point.Number).Str("host", string(point.Host)).
 			Uint64("received_bytes", received).Dur("took_ms", time.Since(began)).Msg("restore point taken")
@@ -298,12 +312,14 @@ func (w *guestWorker) pull(ctx context.Context, request wire.PointRequest) (stor
 	return point, err
 }
 
-// pullInSlot runs a backup once a slot is free. Slots limit how many backups of all guests run at once. Whenever the backup has
-// to yield its slot to another guest, pullInSlot waits for the next one and resumes.
-func (w *guestWorker) pullInSlot(ctx context.Context, request wire.PointRequest) (point store.Point, received uint64, err error) {
+// newPuller returns the Puller for the guest's next restore point.
+func (w *guestWorker) newPuller(request wire.PointRequest) Puller {
 	puller := w.archive.puller
 	rate := pullRate{}
+	freeze := w.dueFreeze()
 	puller.Request = request
+	puller.Request.Freeze = request.Freeze || freeze == config.FreezeAlways
+	puller.FreezeIfHarmless = freeze == config.FreezeAuto
 	puller.Watch = func(progress ft.PullProgress) {
 		progress.EndsInS = rate.secondsFor(progress, time.Now())
 		w.updateState(func(state *workerState) {
@@ -314,17 +330,32 @@ func (w *guestWorker) pullInSlot(ctx context.Context, request wire.PointRequest)
 			}
 		})
 	}
+	return puller
+}
+
+// pullInSlot runs a backup of this guest alone.
+func (w *guestWorker) pullInSlot(ctx context.Context, puller Puller) (point store.Point, received uint64, err error) {
+	err = w.inSlot(ctx, func(ctx context.Context) (err error) {
+		var more uint64
+		point, more, err = puller.Pull(ctx, w.guest)
+		received += more
+		return err
+	})
+	return point, received, err
+}
+
+// inSlot runs a transfer once a slot is free. Slots limit how many backups of all guests run at once. Whenever the transfer has to
+// yield its slot to another guest, inSlot waits for the next one and calls it again.
+func (w *guestWorker) inSlot(ctx context.Context, transfer func(context.Context) error) (err error) {
 	backupSlot := slot{limits: w.archive.limits, lane: w.archive.limits.pulls, progress: func() ft.PullProgress { return w.currentState().progress }}
 	for {
 		w.updateState(func(state *workerState) { state.progress.Waiting = true })
 		yielded, waitErr := backupSlot.run(ctx, func(ctx context.Context) {
 			w.updateState(func(state *workerState) { state.progress.Waiting = false })
-			var more uint64
-			point, more, err = puller.Pull(ctx, w.guest)
-			received += more
+			err = transfer(ctx)
 		})
 		if !yielded || err == nil {
-			return point, received, cmp.Or(waitErr, err)
+			return cmp.Or(waitErr, err)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/archive/definition"
+	"ftagent/internal/archive/instant"
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/archive/stream"
@@ -65,6 +66,10 @@ type Puller struct {
 	Watch func(ft.PullProgress)
 	// Request holds the options of a requested or frozen restore point. It is zero for an ordinary one.
 	Request wire.PointRequest
+	// FreezeIfHarmless lets the guest's host decide whether to freeze the file systems, unless Request asks for a freeze.
+	FreezeIfHarmless bool
+	// Separate is why the restore point is not taken together with those of other guests, although it should be.
+	Separate string
 }
 
 // pull is the state of one backup run, which produces one restore point.
@@ -73,35 +78,61 @@ type pull struct {
 	guest        store.Guest
 	draft        *store.Draft
 	received     uint64
-	shouldFreeze bool // a freeze is requested, and the guest is running
+	shouldFreeze bool   // a freeze is wanted, and the guest is running
+	unfrozen     string // why the backup run has given up a freeze, or empty
+
+	// These fields are set for an instant of several guests: member for its last pass, and the others once it has succeeded.
+	member  *instant.Member
+	instant string
+	with    []string
+}
+
+// exactPass is a finished pass after which the draft can be published.
+type exactPass struct {
+	began time.Time // The draft contains every write before this time.
+	guest wire.CatalogGuest
+	offer stream.Offer
+	end   stream.End
+}
+
+func (p Puller) begin(g store.Guest) (*pull, error) {
+	draft, err := g.Draft()
+	return &pull{Puller: p, guest: g, draft: draft}, err
 }
 
 // Pull takes a restore point of a guest, and returns it with the number of bytes of disk data received. After an error, the
 // next call resumes where this one stopped.
 func (p Puller) Pull(ctx context.Context, g store.Guest) (point store.Point, received uint64, err error) {
-	draft, err := g.Draft()
+	run, err := p.begin(g)
 	if err != nil {
 		return point, 0, err
 	}
-	run := &pull{Puller: p, guest: g, draft: draft}
 	for _, limit := range captureLimits {
-		published, err := run.passFromAny(ctx, limit)
-		if published != nil {
-			return *published, run.received, err
-		}
-		if errors.Is(err, store.ErrUnreadable) {
-			err = cmp.Or(draft.CheckBacking(ctx, p.Now()), err)
-		}
-		if err != nil && !errors.Is(err, store.ErrOtherDisks) {
+		last, err := run.passFromAny(ctx, limit)
+		if last != nil {
+			point, err = run.publish(ctx, last)
 			return point, run.received, err
 		}
+		if errors.Is(err, store.ErrUnreadable) {
+			err = cmp.Or(run.draft.CheckBacking(ctx, p.Now()), err)
+		}
+		if err == nil || errors.Is(err, store.ErrOtherDisks) {
+			continue
+		}
+		// A freeze needs a capture, which can fail where an idle guest's backup would succeed without one.
+		isFreezeOptional := run.shouldFreeze && !p.Request.Freeze
+		if !isFreezeOptional || limit == 0 || ctx.Err() != nil {
+			return point, run.received, err
+		}
+		run.FreezeIfHarmless = false
+		run.unfrozen = err.Error()
 	}
 	return point, run.received, errors.New("the replica's host did not provide a consistent state of its disks")
 }
 
 // passFromAny runs one pass against any replica that is currently in sync, and prefers the one that tracks the draft's changes.
-// It returns the new restore point, or nil if the draft is not consistent yet.
-func (p *pull) passFromAny(ctx context.Context, captureUpTo uint64) (*store.Point, error) {
+// It returns nil if the draft is not consistent yet.
+func (p *pull) passFromAny(ctx context.Context, captureUpTo uint64) (*exactPass, error) {
 	// This time precedes the leader's confirmation that the replica is in sync, so the restore point contains every earlier write.
 	began := p.Now()
 	guest, err := p.lookUpGuest(ctx)
@@ -115,14 +146,18 @@ func (p *pull) passFromAny(ctx context.Context, captureUpTo uint64) (*store.Poin
 	} else if len(hosts) > 0 && p.draft.Progress().Full && p.shouldAwaitTrackingHost(guest) {
 		return nil, fmt.Errorf("its replica on %s, from which the full backup is being read, is not in sync", trackingHost)
 	}
+	if p.member != nil { // An instant cannot wait while another replica is read from the beginning.
+		hosts = slices.DeleteFunc(hosts, func(host ft.HostID) bool { return host != trackingHost })
+	}
 	err = errors.New("it had no in-sync replica at the last attempt")
 	for _, host := range hosts {
 		request := p.nextPassRequest(guest, captureUpTo)
 		offer, end, passErr := p.runPass(ctx, host, request)
 		err = passErr
+		hasTriedFreeze := request.Freeze || request.FreezeIfHarmless
 		switch {
-		case err == nil && end.Exact && request.Freeze == p.shouldFreeze:
-			return p.publish(ctx, began, guest, offer, end)
+		case err == nil && end.Exact && hasTriedFreeze == p.shouldFreeze:
+			return &exactPass{began: began, guest: guest, offer: offer, end: end}, nil
 		// The pass was not the last one, or another host would not help or should not be used yet.
 		case err == nil, ctx.Err() != nil, isSameFromAnyHost(err), host == p.draft.Host && p.shouldAwaitTrackingHost(guest):
 			return nil, err
@@ -157,7 +192,11 @@ func (p *pull) nextPassRequest(guest wire.CatalogGuest, captureUpTo uint64) stre
 	if captureUpTo == 0 {
 		request.Compare = p.dueSection(guest)
 	}
-	request.Freeze = p.shouldFreeze && captureUpTo > 0
+	if p.shouldFreeze && captureUpTo > 0 {
+		request.Freeze = p.Request.Freeze
+		request.FreezeIfHarmless = !p.Request.Freeze
+	}
+	request.Instant = p.member != nil
 	return request
 }
 
@@ -180,7 +219,7 @@ func (p *pull) lookUpGuest(ctx context.Context) (guest wire.CatalogGuest, err er
 		return guest, errors.New("the cluster no longer offers it for backup")
 	}
 	guest = catalog.Guests[i]
-	p.shouldFreeze = p.Request.Freeze && slices.Contains(catalog.Running, p.guest.UUID)
+	p.shouldFreeze = (p.Request.Freeze || p.FreezeIfHarmless) && slices.Contains(catalog.Running, p.guest.UUID)
 	names := append([]string{guest.Name, guest.Pair}, guest.Start.After...)
 	hasInvalidName := slices.ContainsFunc(names, func(name string) bool { return name == "" || len(name) > nameMax })
 	if hasInvalidName || len(guest.Replicas) > ft.MaxReplicas+1 {
@@ -200,7 +239,12 @@ func (p *pull) runPass(ctx context.Context, host ft.HostID, request stream.Pass)
 	if err := conn.Send(stream.Request{Pass: &request}); err != nil {
 		return offer, end, err
 	}
-	if err := conn.Receive(&offer); err != nil {
+	if request.Instant {
+		offer, err = p.member.ReceiveOffer(ctx, conn)
+	} else {
+		err = conn.Receive(&offer)
+	}
+	if err != nil {
 		return offer, end, err
 	}
 	if err := offer.Check(uint64(p.Settings.MaxGuestSize) << 20); err != nil {
@@ -233,10 +277,11 @@ func (p *pull) reportProgress() {
 }
 
 // publish publishes the completed draft as a restore point, with the guest's definition and TPM state.
-func (p *pull) publish(ctx context.Context, taken time.Time, guest wire.CatalogGuest, offer stream.Offer, end stream.End) (*store.Point, error) {
+func (p *pull) publish(ctx context.Context, last *exactPass) (store.Point, error) {
+	guest, offer := last.guest, last.offer
 	original, err := definition.Read(offer.Definition)
 	if err != nil {
-		return nil, err
+		return store.Point{}, err
 	}
 	name := definition.RestoredName(guest.Name)
 	placement := restore.PlaceIn(filepath.Join(imagesDir, name), store.AsInGuest(p.draft.Disks), p.guest.UUID)
@@ -245,19 +290,18 @@ func (p *pull) publish(ctx context.Context, taken time.Time, guest wire.CatalogG
 	placement.OnArchive = true
 	doc, _, err := original.Restored(placement)
 	if err != nil {
-		return nil, err
+		return store.Point{}, err
 	}
 	files := map[string][]byte{store.Definition: []byte(doc), store.Original: []byte(offer.Definition)}
 	if p.Settings.Encrypt {
 		if err := p.guest.EncryptDefinitions(files); err != nil {
-			return nil, err
+			return store.Point{}, err
 		}
 	}
 	point := store.Point{
-		Taken: taken.UTC(), Guest: guest.Name, Pair: guest.Pair, Start: guest.Start, Autostart: guest.Autostart, Wanted: guest.Wanted,
-		Shared: offer.Shared, Unread: offer.Unread, Occasion: wire.Occasion{KeepS: p.Request.KeepS, Reason: p.Request.Reason, Frozen: end.Frozen},
+		Taken: last.began.UTC(), Guest: guest.Name, Pair: guest.Pair, Start: guest.Start, Autostart: guest.Autostart, Wanted: guest.Wanted,
+		Shared: offer.Shared, Unread: offer.Unread, Occasion: p.occasionOf(last), With: p.with,
 	}
-	point.Stopped = guest.Stopped
 	if len(offer.TPM) > 0 {
 		if encrypted, err := p.guest.EncryptTPM(offer.TPM); err == nil {
 			files[store.EncryptedTPM] = encrypted
@@ -266,13 +310,23 @@ func (p *pull) publish(ctx context.Context, taken time.Time, guest wire.CatalogG
 		}
 	}
 	if point.Dropped, err = p.findDroppedDisks(); err != nil {
-		return nil, err
+		return store.Point{}, err
 	}
-	if p.shouldFreeze && !end.Frozen {
-		point.Unfrozen = cmp.Or(shortLine(end.Unfrozen), "the replica's host did not request a freeze")
+	return p.draft.Publish(ctx, point, files)
+}
+
+// occasionOf returns how the restore point of a pass differs from an ordinary scheduled one.
+func (p *pull) occasionOf(last *exactPass) wire.Occasion {
+	occasion := wire.Occasion{
+		KeepS: p.Request.KeepS, Reason: p.Request.Reason, Frozen: last.end.Frozen, Stopped: last.guest.Stopped,
+		Instant: p.instant, Separate: shortLine(p.Separate), Application: p.Settings.ApplicationOf(last.guest.Name),
 	}
-	if point, err = p.draft.Publish(ctx, point, files); err != nil {
-		return nil, err
+	if occasion.Frozen {
+		return occasion
 	}
-	return &point, nil
+	occasion.Unfrozen = shortLine(cmp.Or(last.end.Unfrozen, p.unfrozen))
+	if p.shouldFreeze && p.Request.Freeze {
+		occasion.Unfrozen = cmp.Or(occasion.Unfrozen, "the replica's host did not request a freeze")
+	}
+	return occasion
 }

@@ -65,6 +65,12 @@ func describeReduction(settings config.Archive, points []store.Point) string {
 			break
 		}
 	}
+	for _, earlier := range slices.Backward(points) {
+		if former := settings.ApplicationOf(earlier.Guest); former != "" && former != settings.ApplicationOf(newest.Guest) {
+			findings = append(findings, fmt.Sprintf("no longer belong to the application %s, as they did under its former name %s", former, earlier.Guest))
+			break
+		}
+	}
 	return strings.Join(findings, ", and ")
 }
 
@@ -79,7 +85,7 @@ func weakerSchedule(current, former config.Schedule) string {
 	case current.Every > former.Every:
 		return "taken less often"
 	// FreezeDaily has the guest's file systems frozen (fsfreeze) for one restore point a day.
-	case former.FreezeDaily && !current.FreezeDaily:
+	case current.FreezeDaily < former.FreezeDaily:
 		return "frozen less often"
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ftagent/internal/archive/instant"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/text"
@@ -74,24 +75,47 @@ func (r *requests) recordResult(point store.Point, err error) {
 	}
 }
 
-// requestPoint accepts a request for a restore point, or returns its progress if it is already known. A new request is not accepted
-// while another one is unfinished, or if it has no retention time.
+// find returns a copy of the request with an ID, and whether it is known.
+func (r *requests) find(id string) (request, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.IndexFunc(r.all, func(known *request) bool { return known.ID == id }); i >= 0 {
+		return *r.all[i], true
+	}
+	return request{}, false
+}
+
+func (r *requests) add(requested wire.PointRequest) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.all = append(r.all[max(0, len(r.all)-maxRememberedRequests):], &request{PointRequest: requested})
+}
+
+// requestPoint accepts a request for a restore point, or returns its progress if it is already known. A request for several guests
+// is accepted for all of them. It is not accepted while one of them has an unfinished request, or if it has no retention time.
 func (w *guestWorker) requestPoint(requested wire.PointRequest) (wire.PointProgress, error) {
 	progress := wire.PointProgress{Pull: w.currentState().progress}
-	r := &w.requests
 	if requested.ID == "" || len(requested.ID) > nameMax {
 		return progress, stream.ErrProtocol
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if i := slices.IndexFunc(r.all, func(known *request) bool { return known.ID == requested.ID }); i >= 0 {
-		if point := r.all[i].point; point != nil {
-			progress.Point = new(point.Summary(0, time.Now()))
+	if len(requested.With) > instant.MembersMax {
+		return progress, instant.ErrTooMany
+	}
+	planner := &w.archive.planner
+	planner.mu.Lock()
+	defer planner.mu.Unlock()
+	if known, isKnown := w.requests.find(requested.ID); isKnown {
+		if known.point != nil {
+			progress.Point = new(known.point.Summary(0, time.Now()))
 		}
 		progress.Accepted = true
-		return progress, r.all[i].err
+		return progress, known.err
 	}
-	if r.unfinished() != nil || requested.KeepS == 0 {
+	if requested.KeepS == 0 {
+		return progress, nil
+	}
+	members, missing := w.membersOf(requested)
+	if slices.ContainsFunc(members, func(member *guestWorker) bool { return member.requests.next().ID != "" }) {
 		return progress, nil
 	}
 	if err := w.checkMaxRequested(1); err != nil {
@@ -99,10 +123,39 @@ func (w *guestWorker) requestPoint(requested wire.PointRequest) (wire.PointProgr
 	}
 	requested.KeepS = min(max(requested.KeepS, int64(minRequestedRetention.Seconds())), int64(w.archive.site.MaxKeep.Seconds()))
 	requested.Reason = shortLine(requested.Reason)
-	r.all = append(r.all[max(0, len(r.all)-maxRememberedRequests):], &request{PointRequest: requested})
+	for _, member := range members {
+		member.requests.add(requested)
+	}
+	if len(requested.With) > 1 {
+		planner.begin(members, requested, missing)
+	}
 	w.wakePulls.signal()
 	progress.Accepted = true
 	return progress, nil
+}
+
+// membersOf returns this worker and those of the other guests that can take part in a request. If one cannot, missing says why.
+func (w *guestWorker) membersOf(requested wire.PointRequest) (members []*guestWorker, missing string) {
+	members = []*guestWorker{w}
+	if len(requested.With) <= 1 {
+		return members, ""
+	}
+	for _, other := range w.archive.allowedWorkers() {
+		if other == w || !slices.Contains(requested.With, other.guest.UUID) {
+			continue
+		}
+		if _, isKnown := other.requests.find(requested.ID); isKnown {
+			missing = other.name() + " got its restore point earlier"
+		} else if err := other.checkMaxRequested(1); err != nil {
+			missing = instant.DescribeLeaving(other.name(), err.Error())
+		} else {
+			members = append(members, other)
+		}
+	}
+	if missing == "" && len(members) < len(requested.With) {
+		missing = "the cluster does not offer one of the guests for backup"
+	}
+	return members, missing
 }
 
 // checkRequests returns the error that count further requests for restore points would get, as far as it is known in advance.

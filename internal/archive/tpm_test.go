@@ -45,11 +45,11 @@ func publishWithTPM(t *testing.T, w *guestWorker) store.Point {
 	draft, err := w.guest.Draft()
 	must(t, err)
 	p := pull{Puller: w.archive.puller, guest: w.guest, draft: draft}
-	point, err := p.publish(t.Context(), time.Now(), wire.CatalogGuest{Name: "db"}, stream.Offer{Definition: tpmDomain, TPM: []byte(tpmKeys)}, stream.End{})
+	point, err := p.publish(t.Context(), &exactPass{began: time.Now(), guest: wire.CatalogGuest{Name: "db"}, offer: stream.Offer{Definition: tpmDomain, TPM: []byte(tpmKeys)}})
 	must(t, err)
 	_, err = w.refreshSummary()
 	must(t, err)
-	return *point
+	return point
 }
 
 func wantNoPlainText(t *testing.T, dir string) {

@@ -31,6 +31,7 @@ const (
 type Archive struct {
 	Schedule
 	Guests              []GuestSchedule
+	Applications        []Application
 	Directory           string
 	BytesPerS           int64 // 0 means no limit
 	KeepFree            ft.MiB
@@ -51,7 +52,7 @@ type Archive struct {
 type Schedule struct {
 	Every, KeepAll, KeepDaily           time.Duration
 	KeepWeekly, KeepMonthly, KeepYearly int
-	FreezeDaily                         bool
+	FreezeDaily                         Freeze
 }
 
 // GuestSchedule contains the settings for the guests whose names match Pattern.
@@ -64,7 +65,7 @@ type GuestSchedule struct {
 // DefaultArchive returns the settings of an empty file.
 func DefaultArchive() Archive {
 	return Archive{
-		Directory: "/var/lib/ftagent-archive", Schedule: Schedule{Every: 15 * time.Minute, KeepAll: oneDay, KeepDaily: 30 * oneDay},
+		Directory: "/var/lib/ftagent-archive", Schedule: Schedule{Every: 15 * time.Minute, KeepAll: oneDay, KeepDaily: 30 * oneDay, FreezeDaily: FreezeAuto},
 		KeepFree: 2 << 10, MaxGuestSize: 16 << 20, MaxGuests: 1000, CheckEvery: 7 * oneDay, BootWait: 2 * time.Minute,
 		SendBack: true, MaxRequested: 30, MaxKeep: 365 * oneDay,
 	}
@@ -97,7 +98,7 @@ func (s *Schedule) keys() []key {
 		{"keep_weekly", "keep the first restore point of this many weeks, counting only weeks that have one", integer(&s.KeepWeekly, 0, 52*retentionYearsMax)},
 		{"keep_monthly", "keep the first restore point of this many months, counting only months that have one", integer(&s.KeepMonthly, 0, 12*retentionYearsMax)},
 		{"keep_yearly", "keep the first restore point of this many years, counting only years that have one", integer(&s.KeepYearly, 0, retentionYearsMax)},
-		{"freeze_daily", "whether the guest agent freezes the file systems for the first restore point of each day", boolean(&s.FreezeDaily)},
+		{"freeze_daily", "whether the guest agent freezes the file systems for the first restore point of each day", freezeValue(&s.FreezeDaily)},
 	}
 }
 
@@ -187,7 +188,8 @@ func (s *Schedule) checkRetention() error {
 func IsArchive(data []byte) bool {
 	var given map[string]any
 	_, _ = toml.Decode(string(data), &given) // invalid TOML yields no keys
-	return given[guestTable] != nil || slices.ContainsFunc(new(Archive).keys(), func(k key) bool { return given[k.name] != nil })
+	hasTables := given[guestTable] != nil || given[applicationTable] != nil
+	return hasTables || slices.ContainsFunc(new(Archive).keys(), func(k key) bool { return given[k.name] != nil })
 }
 
 // ParseArchive decodes the settings of an archive, and returns all mistakes as one error. An unknown key is a mistake, because
@@ -206,6 +208,7 @@ func ParseArchive(file string, data []byte) (Archive, error) {
 	}
 	delete(given, guestTable)
 	errs := a.takeReceivers(given, file)
+	errs = append(errs, a.takeApplications(given, file)...)
 	errs = append(errs, setKeys(a.keys(), given, file)...)
 	for i, table := range tables {
 		g := GuestSchedule{Schedule: a.Schedule}

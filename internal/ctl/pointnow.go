@@ -26,7 +26,7 @@ type pointNow struct {
 func (a *app) pointNowFlags(c *cobra.Command) *pointNow {
 	n := &pointNow{app: a}
 	f := c.Flags()
-	f.BoolVar(&n.isWanted, "now", false, "take a restore point of the guest at each of its archives")
+	f.BoolVar(&n.isWanted, "now", false, "take a restore point at each archive; those of several guests are from one instant")
 	f.StringVar(&n.keep, "keep", "7d", "with --now or --hold, keep the restore point for at least this `TIME`")
 	f.BoolVar(&n.request.Freeze, "freeze", false, "with --now, have the guest agent freeze the file systems while the restore point is taken")
 	a.changeFlags(c)
@@ -40,6 +40,8 @@ func (n *pointNow) parseFlags(c *cobra.Command, args []string) (isWanted bool, _
 		return false, usage(c, "--keep, --freeze and --reason need --now")
 	case n.isWanted && (len(args) == 0 || c.Flags().Changed("dir")):
 		return false, usage(c, "--now needs a GUEST in the cluster")
+	case !n.isWanted && len(args) > 1:
+		return false, usage(c, "several guests need --now")
 	case err != nil || keep < time.Hour:
 		return false, usage(c, "--keep %q: want 1h or more, such as 30d", n.keep)
 	default:
@@ -48,13 +50,13 @@ func (n *pointNow) parseFlags(c *cobra.Command, args []string) (isWanted bool, _
 	}
 }
 
-// take takes a restore point of the named guest at each of its archives. If one archive fails, it continues with the others,
-// and returns the first error.
-func (n *pointNow) take(ctx context.Context, name string) error {
-	return n.askingAgain(ctx, func() error { return n.takeOnce(ctx, name) })
+// take takes restore points of the named guests at each archive that backs up all of them. If one fails, it continues with the
+// others, and returns the first error.
+func (n *pointNow) take(ctx context.Context, names []string) error {
+	return n.askingAgain(ctx, func() error { return n.takeOnce(ctx, names) })
 }
 
-func (n *pointNow) takeOnce(ctx context.Context, name string) error {
+func (n *pointNow) takeOnce(ctx context.Context, names []string) error {
 	cl, err := n.cluster()
 	if err != nil {
 		return err
@@ -63,34 +65,44 @@ func (n *pointNow) takeOnce(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	p, err := operation.LookupPair(s, name)
+	var guests []ft.GuestStatus
+	nameOf := map[string]string{} // by UUID
+	for _, name := range names {
+		p, err := operation.LookupPair(s, name)
+		if err != nil {
+			return err
+		}
+		if g := operation.GuestOf(s, p.Name); nameOf[g.UUID] == "" {
+			guests = append(guests, g)
+			nameOf[g.UUID] = g.Name
+		}
+	}
+	archives, err := operation.CommonArchives(guests)
 	if err != nil {
 		return err
 	}
-	g := operation.GuestOf(s, p.Name)
-	if err := operation.CheckArchived(g); err != nil {
-		return err
-	}
-	goal := &operation.TakePoint{Scope: operation.ScopeOfGuests(g).ByName(), KeepS: n.request.KeepS, Freeze: n.request.Freeze}
+	goal := &operation.TakePoint{Scope: operation.ScopeOfGuests(guests...).ByName(), KeepS: n.request.KeepS, Freeze: n.request.Freeze}
 	if n.isDryRun {
 		err = n.checkGoal(ctx, n.runner(cl), goal)
 	} else {
 		err = n.submit(ctx, n.runner(cl), goal)
 	}
 	answer := ui.PointsAnswer{Version: 1}
-	add := func(archive string, points ...ui.PointSummary) {
-		answer.Guests = append(answer.Guests, withPointList(ui.GuestPoints{Guest: g.Name, UUID: g.UUID, Archived: ft.Archived{Archive: archive}}, points))
+	add := func(archive, uuid string, points ...ui.PointSummary) {
+		answer.Guests = append(answer.Guests, withPointList(ui.GuestPoints{Guest: nameOf[uuid], UUID: uuid, Archived: ft.Archived{Archive: archive}}, points))
 	}
-	for _, archived := range g.Archived {
-		if n.isDryRun && err == nil {
-			add(archived.Archive)
+	for _, archive := range archives {
+		for _, g := range guests {
+			if n.isDryRun && err == nil {
+				add(archive, g.UUID)
+			}
 		}
 	}
 	for _, taken := range goal.Result {
-		if taken.Point.KeepS < goal.KeepS {
+		if taken.Point.KeepS < goal.KeepS && taken.UUID == guests[0].UUID {
 			n.Warn("the archive %s keeps the restore point for less than %s, because of its setting max_keep", taken.Archive, n.keep)
 		}
-		add(taken.Archive, taken.Point)
+		add(taken.Archive, taken.UUID, taken.Point)
 	}
 	if len(answer.Guests) == 0 {
 		return err

@@ -30,7 +30,7 @@ point, the disk space used, and the progress of the next backup. With GUEST, it 
 point of that guest. On an archive (a backup server), or with --dir, the command needs no cluster.
 
 In the cluster, --now takes a restore point of GUEST, for example before an upgrade, and waits until
-it is complete.
+it is complete. The restore points of several guests are taken at one instant.
 
 --hold keeps an existing restore point for the time given by --keep, counted from now. Only the
 archive can shorten a hold, or end it with --keep 0s. --check compares the files of GUEST with their
@@ -39,9 +39,9 @@ the restore points of a guest that is no longer backed up, except for those with
 
 func (a *app) pointsCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "points [GUEST]", Short: "List, take, hold, check or delete restore points", Long: pointsLong, Args: maybeArg,
+		Use: "points [GUEST...]", Short: "List, take, hold, check or delete restore points", Long: pointsLong, Args: cobra.ArbitraryArgs,
 		Example: "  ftctl points\n  ftctl points db\n  ftctl points db --now --keep 30d --reason 'before the upgrade'\n" +
-			"  ftctl points db --hold 12 --keep 90d\n  ftctl points db --check\n  ftctl points --dir /mnt/points",
+			"  ftctl points app db dc --now\n  ftctl points db --hold 12 --keep 90d\n  ftctl points db --check\n  ftctl points --dir /mnt/points",
 
 		ValidArgsFunction: a.completeArgs(pairNames),
 	}
@@ -58,7 +58,7 @@ func (a *app) pointsCommand() *cobra.Command {
 			if isWanted, err := now.parseFlags(c, args); err != nil {
 				return err
 			} else if isWanted {
-				return now.take(ctx, args[0])
+				return now.take(ctx, args)
 			}
 			a.Changed = nil // A listing changes nothing, so its JSON has no key "changed".
 			inCluster, onArchive = a.reportedPoints, a.storedPoints

@@ -52,6 +52,8 @@ type Archives struct {
 	Freeze func(ctx context.Context, at ft.HostID, r wire.FreezeRequest) error
 	// PendingChange calls Host.PendingChange on the given host.
 	PendingChange func(ctx context.Context, at ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)
+	// AssistCapture calls Host.AssistCapture on the given host.
+	AssistCapture func(ctx context.Context, at ft.HostID, r wire.CaptureRequest) (wire.CaptureAnswer, error)
 	// HookGuards reports whether libvirt's hook refuses to start a guest while a rollback writes its disks.
 	HookGuards func(context.Context) bool
 }

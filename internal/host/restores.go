@@ -35,14 +35,14 @@ func (h *Host) buildFreezer() {
 // FreezeGuest freezes or thaws the file systems of a guest on this host. The host of one of the guest's replicas requests that
 // around a restore point.
 func (h *Host) FreezeGuest(ctx context.Context, peer ft.HostID, r wire.FreezeRequest) error {
-	switch g := h.workers.Guest(r.UUID); {
+	g := h.workers.Guest(r.UUID)
+	switch refusal := h.checkHasReplicaOn(g, peer); {
 	case h.freezer == nil:
 		return h.verificationUnsupported()
 	case r.Thaw:
 		return h.freezer.Thaw(ctx, r.UUID)
-	// On returns the zero value if peer has no replica
-	case !isProtectedPrimary(g) || g.Pair.Replication.Replicas().On(peer).Host == "":
-		return protect.Refuse(ft.RefusedNotHere, "%s has no such guest with a replica on %s", h.o.Name, peer)
+	case refusal != nil:
+		return refusal
 	case !g.AgentConnected:
 		return fmt.Errorf("%s has no running guest agent", g.Name)
 	}

@@ -37,7 +37,10 @@ func (h *Host) buildVerifiers() {
 		h.addPart("test boots", h.verifiers.booter.Run)
 	}
 	if l, ok := o.Libvirt.(points.Libvirt); ok && h.verifiers.booter != nil {
-		replicas := points.OnHost{Replicas: h.replicas, Libvirt: l, Booting: h.verifiers.booter.Booting, Freeze: o.Archives.Freeze, PendingChange: o.Archives.PendingChange}
+		replicas := points.OnHost{
+			Replicas: h.replicas, Libvirt: l, Booting: h.verifiers.booter.Booting,
+			Freeze: o.Archives.Freeze, PendingChange: o.Archives.PendingChange, AssistCapture: o.Archives.AssistCapture,
+		}
 		h.verifiers.points = points.NewSource(replicas, bandwidth, log)
 		h.addPart("restore points", h.verifiers.points.Run)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/archive/instant"
 	"ftagent/internal/base/clock"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/published"
@@ -17,7 +18,7 @@ import (
 	"ftagent/internal/monitor/summary"
 )
 
-// TakePoint is the goal of taking a restore point of a guest at each of its archives.
+// TakePoint is the goal of taking a restore point of a guest at each of its archives, or those of several guests at one instant.
 type TakePoint struct {
 	Scope
 	Outcome[[]TakenPoint]
@@ -28,6 +29,7 @@ type TakePoint struct {
 // TakenPoint is a new restore point on an archive.
 type TakenPoint struct {
 	Archive string            `json:"archive"`
+	UUID    string            `json:"uuid"`
 	Point   wire.PointSummary `json:"point"`
 }
 
@@ -35,49 +37,105 @@ func (g *TakePoint) String() string { return "take a restore point of " + g.Name
 
 func (g *TakePoint) action() string { return actionTakePoint }
 
-// request returns the request for one archive. The archive recognises it by the task's ID, so a resumed task gets the restore point
-// that an earlier leader has requested.
-func (g *TakePoint) request(j *job, archive string) wire.PointRequest {
-	return wire.PointRequest{ID: j.task.ID, Archive: archive, UUID: g.Guests[0].UUID, Reason: j.Reason, Freeze: g.Freeze, KeepS: g.KeepS}
-}
-
-// archives returns what each of the guest's archives has of it.
-func (g *TakePoint) archives(j *job) ([]ft.Archived, error) {
-	guest, p, err := j.find(g.Guests[0])
-	if p == nil {
-		return nil, cmp.Or(err, NotProtected(guest.Name))
+// requests returns the request for each guest at each archive that backs up all of them. An archive recognises a request by the
+// task's ID, so a resumed task gets the restore point that an earlier leader has requested.
+func (g *TakePoint) requests(j *job) (all []wire.PointRequest, err error) {
+	var guests []ft.GuestStatus
+	var uuids []string
+	for _, wanted := range g.Guests {
+		guest, p, err := j.find(wanted)
+		if p == nil {
+			return nil, cmp.Or(err, NotProtected(guest.Name))
+		}
+		guests = append(guests, guest)
+		uuids = append(uuids, wanted.UUID)
 	}
-	return guest.Archived, CheckArchived(guest)
+	archives, err := CommonArchives(guests)
+	for _, archive := range archives {
+		for _, uuid := range uuids {
+			request := wire.PointRequest{ID: j.task.ID, Archive: archive, UUID: uuid, Reason: j.Reason, Freeze: g.Freeze, KeepS: g.KeepS}
+			if len(uuids) > 1 {
+				request.With = uuids
+			}
+			all = append(all, request)
+		}
+	}
+	return all, err
 }
 
-// check accepts the goal if any archive does, because run continues with the others if one fails.
+// CommonArchives returns the names of the archives that can take restore points of all guests at one instant. It fails if there is
+// none.
+func CommonArchives(guests []ft.GuestStatus) (names []string, err error) {
+	if len(guests) > instant.MembersMax {
+		return nil, exit.New(exit.Usage, instant.ErrTooMany.Error(), "")
+	}
+	count := map[string]int{}
+	for _, g := range guests {
+		if err := CheckArchived(g); err != nil {
+			return nil, err
+		}
+		for _, archived := range g.Archived {
+			count[archived.Archive]++
+			if count[archived.Archive] == len(guests) {
+				names = append(names, archived.Archive)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil, exit.New(exit.Refused, "no archive backs up all of these guests", "ftctl points lists the guests of each archive")
+	}
+	return names, nil
+}
+
+// check accepts the goal if any request would be accepted, because run continues with the others if one fails.
 func (g *TakePoint) check(ctx context.Context, j *job) (changes bool, err error) {
-	archives, err := g.archives(j)
-	for _, archived := range archives {
-		if _, err = j.Cluster.RequestPoint(api.DryRun(ctx), g.request(j, archived.Archive)); err == nil {
+	requests, err := g.requests(j)
+	for _, request := range requests {
+		if _, err = j.Cluster.RequestPoint(api.DryRun(ctx), request); err == nil {
 			break
 		}
 	}
 	return true, err
 }
 
-// run takes a restore point at each archive that has not delivered one for this task. It returns the first error.
+// run takes each restore point that has not been delivered for this task. It returns the first error.
 func (g *TakePoint) run(ctx context.Context, j *job) error {
-	archives, firstErr := g.archives(j)
-	for _, archived := range archives {
-		if slices.ContainsFunc(g.Result, func(taken TakenPoint) bool { return taken.Archive == archived.Archive }) {
+	requests, firstErr := g.requests(j)
+	for _, request := range requests {
+		if slices.ContainsFunc(g.Result, func(taken TakenPoint) bool { return taken.Archive == request.Archive && taken.UUID == request.UUID }) {
 			continue
 		}
-		point, err := j.TakePoint(ctx, g.request(j, archived.Archive))
+		point, err := j.TakePoint(ctx, request)
 		if err == nil {
-			g.Result = append(g.Result, TakenPoint{archived.Archive, point})
-			j.saved.RestorePoints = append(j.saved.RestorePoints, published.RestorePointOf(archived.Archive, point))
-			j.noteDone(ctx, fmt.Sprintf("it has restore point %d at the archive %s", point.Number, archived.Archive))
+			g.Result = append(g.Result, TakenPoint{Archive: request.Archive, UUID: request.UUID, Point: point})
+			j.saved.RestorePoints = append(j.saved.RestorePoints, published.RestorePointOf(request.Archive, point))
+			j.noteDone(ctx, fmt.Sprintf("%s has restore point %d at the archive %s", g.subject(request.UUID), point.Number, request.Archive))
 			err = CheckFrozen(g.Freeze, point)
 		}
 		firstErr = cmp.Or(firstErr, err)
 	}
-	return firstErr
+	return cmp.Or(firstErr, g.checkTogether())
+}
+
+// subject returns how the notes of the task refer to one of its guests.
+func (g *TakePoint) subject(uuid string) string {
+	if len(g.Guests) == 1 {
+		return "it"
+	}
+	return g.Guests[slices.IndexFunc(g.Guests, func(guest Guest) bool { return guest.UUID == uuid })].Name
+}
+
+// checkTogether returns an error unless the new restore points of several guests at each archive are from one instant.
+func (g *TakePoint) checkTogether() error {
+	instants := map[string]string{} // by archive
+	for _, taken := range g.Result {
+		instants[taken.Archive] = cmp.Or(instants[taken.Archive], taken.Point.Instant)
+		isTogether := taken.Point.Instant != "" && taken.Point.Instant == instants[taken.Archive]
+		if len(g.Guests) > 1 && !isTogether {
+			return exit.New(exit.Failed, fmt.Sprintf("the restore points at the archive %s are separate, and not from one instant", taken.Archive), "")
+		}
+	}
+	return nil
 }
 
 // Archives is the part of Cluster whose requests are forwarded to the archives (the backup servers).

@@ -63,6 +63,7 @@ type call struct {
 	Check      Check             `json:"check,omitzero"`
 	Step       CheckStep         `json:"step,omitzero"`
 	Log        activity.Request  `json:"log,omitzero"`
+	Hold       string            `json:"hold,omitempty"`
 }
 
 // answer is the relay's response to a call. If the call failed, Error is the message, and Code may be a key of codes.
@@ -73,6 +74,7 @@ type answer struct {
 	Logs   []activity.Status `json:"logs,omitempty"`
 	Log    activity.Answer   `json:"log,omitzero"`
 	Usage  Usage             `json:"usage,omitzero"`
+	Held   time.Duration     `json:"held,omitempty"`
 	Error  string            `json:"error,omitempty"`
 	Code   string            `json:"code,omitempty"`
 }
@@ -278,6 +280,8 @@ func (q call) execute(ctx context.Context, c Control) (a answer, err error) {
 		err = c.Forget(ctx, q.UUID, q.Keep)
 	case "begin_check", "step_check", "end_check":
 		a.Check, err = q.executeCheck(ctx, c)
+	case "hold", "end_hold":
+		a.Held, err = q.executeHold(ctx, c)
 	case "logs", "log":
 		return q.executeLog(ctx, c)
 	default:

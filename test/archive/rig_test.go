@@ -24,6 +24,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/archive"
+	"ftagent/internal/archive/instant"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/archive/store/storetest"
 	"ftagent/internal/archive/stream"
@@ -76,6 +77,7 @@ type rig struct {
 	cutAfter                    int64  // bytes of each connection; 0: never
 	duringPass                  func() // called when the first bytes of each pass have arrived
 	beforeCapture, afterCapture func()
+	freeze                      func(ctx context.Context, thaw bool) error // nil: the guest has no agent
 }
 
 // withBothQEMUs runs a test with the quorum driver and without.
@@ -294,6 +296,12 @@ func (r *rig) ReadOnly(context.Context, wire.CatalogGuest) (points.ReadOnly, err
 	return points.ReadOnly{}, nil
 }
 
+func (r *rig) GuestHost(context.Context, wire.CatalogGuest) (instant.AskHost, error) {
+	return func(context.Context, wire.CaptureRequest) (wire.CaptureAnswer, error) {
+		return wire.CaptureAnswer{MayFreeze: r.freeze != nil}, nil
+	}, nil
+}
+
 func (r *rig) InSync(context.Context, wire.CatalogGuest) error { return nil }
 
 func (r *rig) CheckCurrent(context.Context, wire.CatalogGuest) error { return nil }
@@ -323,7 +331,7 @@ func (r *rig) Thaw(ctx context.Context, _ string) error {
 
 func (r *rig) Describe(context.Context, protect.QEMU, wire.CatalogGuest) (points.Replica, error) {
 	exports := countedExports{points.NBD{Exports: mirror.Exports{Address: "127.0.0.1"}, Port: r.port}, &r.read}
-	replica := points.Replica{Offer: stream.Offer{Definition: definition}, Images: r.images, Exports: exports}
+	replica := points.Replica{Offer: stream.Offer{Definition: definition}, Images: r.images, Exports: exports, Freeze: r.freeze}
 	for _, image := range r.images {
 		replica.Offer.Disks = append(replica.Offer.Disks, stream.Disk{Name: image.Disk, Bytes: image.Bytes, Encrypted: r.encrypted})
 	}

@@ -18,7 +18,10 @@ func (g Guest) Expiring(retention Retention) ([]Point, error) {
 		return nil, err
 	}
 	pinned, err := g.pins()
-	expired := pinned.withoutPinned(retention.Expired(points))
+	if err != nil {
+		return nil, err
+	}
+	expired, err := g.expired(retention, points, pinned)
 	return slices.DeleteFunc(points, func(p Point) bool { return !slices.Contains(expired, p.Number) }), err
 }
 
@@ -39,7 +42,10 @@ func (g Guest) expire(retention Retention) error {
 	if err := errors.Join(err, g.abandonMerges(inventory.manifests)); err != nil {
 		return err
 	}
-	expiredNumbers := pinned.withoutPinned(retention.Expired(inventory.Points()))
+	expiredNumbers, err := g.expired(retention, inventory.Points(), pinned)
+	if err != nil {
+		return err
+	}
 	for _, m := range inventory.manifests {
 		if !slices.Contains(expiredNumbers, m.Number) {
 			continue

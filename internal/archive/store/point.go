@@ -47,6 +47,7 @@ type Point struct {
 	// The guest has a TPM state, which is not included because the archive had no passphrase to encrypt it with.
 	TPMLeftOut bool `json:"tpm_left_out,omitempty"`
 	wire.Occasion
+	With []string `json:"with,omitempty"` // the UUIDs of the other guests that have a restore point of the same instant
 	// The SHA-256 of each of its files. The key is the part of the file name after the number.
 	Sums    map[string]string `json:"sha256"`
 	Checked time.Time         `json:"checked"`           // when its files were last compared with their checksums

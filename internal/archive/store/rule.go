@@ -88,19 +88,27 @@ type period struct{ year, part int }
 // first rather than the last means that no later restore point can displace it.
 //
 // A period keeps an additional restore point if a wrong clock has entered the period twice. An intact restore point that
-// directly follows a damaged one is kept as well.
+// directly follows a damaged one is kept as well. So is the first scheduled instant of an application, because the first restore
+// point may be separate.
 func keepFirsts(kept map[int]bool, points []Point, earlierPeriods int, periodOf func(time.Time) period) {
 	seen := map[period]bool{}
+	firstInstants := map[period]int{}
 	for i, p := range slices.Backward(points) {
 		current := periodOf(p.Taken.UTC())
 		seen[current] = true
 		if earlierPeriods == 0 || len(seen) > earlierPeriods+1 {
-			return
+			break
+		}
+		if p.isScheduledInstant() && p.Damaged == "" {
+			firstInstants[current] = p.Number
 		}
 		isFirst := i == 0 || periodOf(points[i-1].Taken.UTC()) != current
 		followsDamage := !isFirst && points[i-1].Damaged != "" && p.Damaged == ""
 		if isFirst || followsDamage {
 			kept[p.Number] = true
 		}
+	}
+	for _, number := range firstInstants {
+		kept[number] = true
 	}
 }

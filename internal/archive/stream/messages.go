@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"time"
 
 	"ftagent/internal/base/extent"
 	"ftagent/internal/ft/wire"
@@ -34,6 +35,11 @@ type Pass struct {
 	CaptureUpTo uint64 `json:"capture_up_to,omitempty"`
 	// Freeze requests a capture while the guest's file systems are frozen, even if nothing has changed.
 	Freeze bool `json:"freeze,omitempty"`
+	// FreezeIfHarmless means the same as Freeze if the guest agent answers and the guest is not Windows, and nothing otherwise.
+	FreezeIfHarmless bool `json:"freeze_if_harmless,omitempty"`
+	// Instant requests a capture at the same instant as those of other guests. The messages of package instant then precede the
+	// Offer.
+	Instant bool `json:"instant,omitempty"`
 	// Compare requests the data in a section of each disk in addition to the changes. It cannot be combined with a capture.
 	Compare Section `json:"compare,omitzero"`
 	// ReadOnly requests the read-only disks too. Fingerprints holds the fingerprint of each read-only disk that the archive
@@ -123,6 +129,17 @@ type End struct {
 	// reason.
 	Frozen   bool   `json:"frozen,omitempty"`
 	Unfrozen string `json:"unfrozen,omitempty"`
+	// Attendance answers Pass.Instant.
+	Attendance Attendance `json:"attendance,omitzero"`
+}
+
+// Attendance is the part that a guest has had in an instant of several guests.
+type Attendance struct {
+	// Together reports that no write of the guest was acknowledged between its capture and those of all other members.
+	// Otherwise Left may give the reason.
+	Together bool          `json:"together,omitempty"`
+	Left     string        `json:"left,omitempty"`
+	Held     time.Duration `json:"held,omitempty"` // how long its writes were held; zero if it was shut off
 }
 
 // These are the limits that Offer.Check enforces.

@@ -119,6 +119,7 @@ func PeerEndpoints() []HostEndpoint {
 		asked("/v1/replicas/map", Backend.ReplicaMap, func(q wire.MapRequest) ft.HostID { return q.By }),
 		asked("/v1/replicas/share", Backend.BudgetShare, func(q wire.ShareRequest) ft.HostID { return q.By }),
 		told(freezePath, Backend.FreezeGuest, func(q wire.FreezeRequest) ft.HostID { return q.By }).withOwnClient(),
+		asked("/v1/replicas/capture", Backend.AssistCapture, func(q wire.CaptureRequest) ft.HostID { return q.By }),
 		asked("/v1/replicas/pending", Backend.PendingChange, func(q wire.PendingChangeRequest) ft.HostID { return q.By }),
 
 		asked("/v1/visits", Backend.TakeProbe, func(q wire.ProbeRequest) ft.HostID { return q.From }).sentWith("Probe"),

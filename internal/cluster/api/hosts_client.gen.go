@@ -294,6 +294,16 @@ func (p *Peers) BudgetShare(ctx context.Context, at ft.HostID, r wire.ShareReque
 	return p.To(at).BudgetShare(ctx, r)
 }
 
+// AssistCapture sends the request that the method AssistCapture of [Backend] answers.
+func (c *Client) AssistCapture(ctx context.Context, r wire.CaptureRequest) (wire.CaptureAnswer, error) {
+	return ask[wire.CaptureAnswer](ctx, c, "POST", "/v1/replicas/capture", r)
+}
+
+// AssistCapture calls [Client.AssistCapture] for a host.
+func (p *Peers) AssistCapture(ctx context.Context, at ft.HostID, r wire.CaptureRequest) (wire.CaptureAnswer, error) {
+	return p.To(at).AssistCapture(ctx, r)
+}
+
 // PendingChange sends the request that the method PendingChange of [Backend] answers.
 func (c *Client) PendingChange(ctx context.Context, r wire.PendingChangeRequest) (wire.PendingChange, error) {
 	return ask[wire.PendingChange](ctx, c, "POST", "/v1/replicas/pending", r)

@@ -144,6 +144,7 @@ var callers = map[string]any{
 	"POST /v1/restores/order":  (*Client).RestoreGuest,
 	"POST /v1/replicas/freeze": (*Client).FreezeGuest,
 
+	"POST /v1/replicas/capture": (*Client).AssistCapture,
 	"POST /v1/replicas/pending": (*Client).PendingChange,
 	"POST /v1/restores/preview": (*Client).PreviewRestore,
 

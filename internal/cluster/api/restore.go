@@ -29,6 +29,8 @@ type RestoringHost interface {
 	RestoreGuest(ctx context.Context, peer ft.HostID, o wire.RestoreOrder) error
 	// FreezeGuest freezes or thaws the file systems of a guest on this host, for a consistent backup.
 	FreezeGuest(ctx context.Context, peer ft.HostID, r wire.FreezeRequest) error
+	// AssistCapture holds or releases the writes of a guest on this host, or answers a question about it, for a backup.
+	AssistCapture(ctx context.Context, peer ft.HostID, r wire.CaptureRequest) (wire.CaptureAnswer, error)
 	// PendingChange reports whether a guest on this host was changed while it was shut off, in a way that its replicas do not have
 	// yet. It is called before a replica is read for a backup. It is not about the writes of a running guest.
 	PendingChange(ctx context.Context, peer ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)

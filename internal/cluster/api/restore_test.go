@@ -35,6 +35,10 @@ func (b *backend) FreezeGuest(_ context.Context, peer ft.HostID, r wire.FreezeRe
 	return b.got("freeze guest", peer, r)
 }
 
+func (b *backend) AssistCapture(_ context.Context, peer ft.HostID, r wire.CaptureRequest) (wire.CaptureAnswer, error) {
+	return wire.CaptureAnswer{}, b.got("assist capture", peer, r)
+}
+
 func (b *backend) PendingChange(_ context.Context, peer ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error) {
 	return wire.PendingChange{}, b.got("pending change", peer, r)
 }

@@ -148,6 +148,11 @@ func PointNote(point PointSummary) string {
 	if point.Encrypted {
 		notes = append(notes, "encrypted")
 	}
+	if point.Instant != "" {
+		notes = append(notes, fmt.Sprintf("instant %.6s", point.Instant))
+	} else if point.Separate != "" {
+		notes = append(notes, "separate, because "+point.Separate)
+	}
 	if point.Frozen {
 		notes = append(notes, "frozen")
 	} else if point.Unfrozen != "" {

@@ -107,6 +107,16 @@ func (z *Freezer) Freeze(ctx context.Context, uuid string) error {
 	}
 }
 
+// IsHarmless reports whether a guest's agent answers, and the guest may be frozen although no operator has asked for that. A freeze
+// of Windows counts as a full backup there, which can break the chains of the guest's own backups.
+func (z *Freezer) IsHarmless(ctx context.Context, uuid string) bool {
+	var system struct {
+		ID string `json:"id"`
+	}
+	err := z.o.Libvirt.AskGuestAgent(ctx, uuid, "guest-get-osinfo", nil, &system)
+	return err == nil && system.ID != "mswindows"
+}
+
 var errThawed = errors.New("the file systems were thawed before the capture")
 
 // Thaw thaws a guest. It returns nil only if the file systems were frozen until this call, so that a capture in between is

@@ -2,6 +2,7 @@ package freeze
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -17,6 +18,7 @@ import (
 type guest struct {
 	frozen, unreachable, losesAnswer atomic.Bool
 	notes                            statefile.Memory
+	system                           string
 }
 
 func (g *guest) AskGuestAgent(ctx context.Context, _, command string, _, reply any) error {
@@ -24,6 +26,8 @@ func (g *guest) AskGuestAgent(ctx context.Context, _, command string, _, reply a
 		return errors.New("the guest agent does not answer")
 	}
 	switch command {
+	case "guest-get-osinfo":
+		return json.Unmarshal([]byte(`{"id":"`+g.system+`"}`), reply)
 	case "guest-fsfreeze-status":
 		*reply.(*string) = map[bool]string{true: "frozen", false: "thawed"}[g.frozen.Load()]
 	case "guest-fsfreeze-freeze":
@@ -46,6 +50,16 @@ func (*guest) IsNoGuest(error) bool { return false }
 func (g *guest) startAgent(t *testing.T) (z *Freezer, stop func()) {
 	z = New(Options{Libvirt: g, Markers: &g.notes, Locked: func(ctx context.Context, _ string, work func(context.Context) error) error { return work(ctx) }})
 	return z, clock.Go(t.Context(), func(ctx context.Context) { z.Run(ctx) })
+}
+
+func TestWindowsIsFrozenOnlyOnRequest(t *testing.T) {
+	silent := &guest{system: "debian"}
+	silent.unreachable.Store(true)
+	for g, want := range map[*guest]bool{{system: "debian"}: true, {system: "mswindows"}: false, silent: false} {
+		if got := New(Options{Libvirt: g}).IsHarmless(t.Context(), "u"); got != want {
+			t.Errorf("%s, unreachable %v: got %v", g.system, g.unreachable.Load(), got)
+		}
+	}
 }
 
 func TestEachFreezeEnds(t *testing.T) {

@@ -192,7 +192,8 @@ func (e *export) submit(q *request) {
 }
 
 // answer replies to a completed request, unless its session has ended. A write or flush by the guest always succeeds, because
-// it completes only when each replica has confirmed it, was dropped or was given up.
+// it completes only when each replica has confirmed it, was dropped or was given up. During a hold, the reply to a
+// write waits for the end of the hold.
 func (e *export) answer(s *session, q *request) {
 	free := func() {
 		q.buffer.release()
@@ -200,6 +201,10 @@ func (e *export) answer(s *session, q *request) {
 	}
 	if e.session != s {
 		free()
+		return
+	}
+	if h := e.guest.hold; h != nil && e.isDisk() && q.writes() {
+		h.answers = append(h.answers, func() { e.answer(s, q) })
 		return
 	}
 	counters := &e.guest.counters

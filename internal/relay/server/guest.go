@@ -48,6 +48,9 @@ type guest struct {
 	isRemoved    bool // the guest was detached, or the relay has stopped
 	counters     relay.Counters
 	check        *check // the latest check, or nil if there has been none
+	hold         *hold  // nil unless acknowledgements are held for a restore point
+	// holdCreditSince is the time from which the guest's credit for holds has grown. No hold begins while it is in the future.
+	holdCreditSince time.Time
 }
 
 func newGuest(s *Server, uuid string) *guest {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
-	"ftagent/internal/ft"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/machine/qmp"
@@ -26,24 +25,24 @@ const (
 	// guest, because a write to a block that has not been copied yet waits for the copy.
 	minProgressBytes = 1 << 20
 	progressInterval = time.Second
+	// freezeTimeout is how long a capture waits for a freeze. The other guests of an instant wait longer, so a freeze that hangs
+	// does not separate their restore points.
+	freezeTimeout = 18 * time.Second
 )
 
 // captureChanges copies the changed blocks of all disks to scratch files, as they are at one instant, and lists them in the
 // offer to the archive. After it returns nil, the guest's writes do not depend on the speed of the backup.
 func (p *pass) captureChanges(ctx context.Context, changedBytes []uint64) error {
-	p.capturing.Lock()
-	defer p.capturing.Unlock()
-	dir, spare, err := p.replica.Scratch(ctx)
-	if err != nil {
-		return err
-	}
-	capture := &datapath.Capture{UUID: p.uuid, Images: p.replica.Images, Since: p.since, Next: p.next, Dir: dir}
+	capture := &datapath.Capture{UUID: p.uuid, Images: p.replica.Images, Since: p.since, Next: p.next}
 	for n, image := range p.replica.Images {
 		capture.Space = append(capture.Space, min(changedBytes[n]+captureMargin, image.Bytes))
 	}
-	if needed := sum(capture.Space); needed > spare {
-		return fmt.Errorf("the restore point needs %v in %s on the replica's host, which can spare %v", ft.MiB(needed>>20), dir.Path, ft.MiB(spare>>20))
+	dir, err := p.scratch.reserve(ctx, sum(capture.Space), p.replica)
+	if err != nil {
+		return err
 	}
+	defer p.scratch.release(sum(capture.Space))
+	capture.Dir = dir
 	err = p.replicas.Locked(ctx, p.uuid, func(ctx context.Context) error {
 		if err := p.checkUnchanged(ctx); err != nil {
 			return err
@@ -62,16 +61,14 @@ func (p *pass) captureChanges(ctx context.Context, changedBytes []uint64) error 
 	if err != nil {
 		return err
 	}
-	thaw := p.freeze(ctx)
-	err = p.replicas.Drainable(ctx, p.uuid, p.q, func(ctx context.Context) error {
-		if err := p.checkUnchanged(ctx); err != nil {
-			return err
-		}
-		return capture.StartJobs(ctx, p.q)
-	})
-	var thawing sync.WaitGroup // thaw in the background, because the capture must be watched in the meantime
-	thawing.Go(thaw)
-	defer thawing.Wait()
+	var thaw func()
+	p.attendee.Prepare(ctx, func() { thaw = p.freeze(ctx) })
+	startErr := p.startCapture(ctx)
+	var resuming sync.WaitGroup // The guest is resumed in the background, because the capture must be watched in the meantime.
+	resuming.Go(thaw)
+	resuming.Go(func() { p.attendee.Release(ctx, startErr) })
+	defer resuming.Wait()
+	err = startErr
 	if err == nil {
 		err = p.awaitCapture(ctx, events)
 	}
@@ -84,14 +81,42 @@ func (p *pass) captureChanges(ctx context.Context, changedBytes []uint64) error 
 	return p.replicas.Locked(ctx, p.uuid, p.readLists)
 }
 
+// startCapture starts the jobs of the capture, at the same instant as those of other guests if the guest takes part in one.
+func (p *pass) startCapture(ctx context.Context) error {
+	if p.attendee.NeedsCapture() {
+		isHeld := false
+		err := p.replicas.Locked(ctx, p.uuid, func(ctx context.Context) error {
+			if err := cmp.Or(mirror.CheckUndisturbed(ctx, p.q), p.checkUnchanged(ctx)); err != nil {
+				return err
+			}
+			// The hold includes a heartbeat, so QEMU can drain the images.
+			if isHeld = p.attendee.Hold(ctx); !isHeld {
+				return nil
+			}
+			return p.capture.StartJobs(ctx, p.q)
+		})
+		if err != nil || isHeld {
+			return err
+		}
+	}
+	return p.replicas.Drainable(ctx, p.uuid, p.q, func(ctx context.Context) error {
+		if err := p.checkUnchanged(ctx); err != nil {
+			return err
+		}
+		return p.capture.StartJobs(ctx, p.q)
+	})
+}
+
 // freeze freezes the guest's file systems if the archive has requested it, and returns the function that thaws them. A failure
 // is recorded in the outcome, and does not fail the backup.
 func (p *pass) freeze(ctx context.Context) (thaw func()) {
 	if !p.request.Freeze {
 		return func() {}
 	}
+	freezing, cancel := clock.WithTimeout(ctx, freezeTimeout)
+	defer cancel()
 	// false freezes, and true thaws
-	err := p.replica.Freeze(ctx, false)
+	err := p.replica.Freeze(freezing, false)
 	return func() {
 		if err == nil {
 			err = p.replica.Freeze(context.WithoutCancel(ctx), true)

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"ftagent/internal/archive/instant"
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/extent"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/machine/qmp"
@@ -32,11 +34,12 @@ type pass struct {
 	// the mark of the previous pass, and the mark that this pass sets
 	since, next datapath.PointMark
 
-	session qmp.Session
-	q       protect.QEMU
-	replica Replica
-	capture *datapath.Capture // nil without a capture; set before any part of the capture is created in QEMU
-	outcome stream.End        // the result of freezing the guest's file systems
+	session  qmp.Session
+	q        protect.QEMU
+	replica  Replica
+	capture  *datapath.Capture // nil without a capture; set before any part of the capture is created in QEMU
+	outcome  stream.End        // the result of freezing the guest's file systems
+	attendee instant.Attendee  // takes no part unless the archive has requested an instant of several guests
 }
 
 // run executes the pass, and returns the message that ends it. The pass is exact, which means that its data is from one
@@ -47,11 +50,15 @@ func (p *pass) run(ctx context.Context, conn *stream.Conn) (end stream.End, err 
 	if err := conn.WithKeepalives(func() error { return p.replicas.CheckCurrent(ctx, p.request.Guest) }); err != nil {
 		return end, err
 	}
+	if err := conn.WithKeepalives(func() error { return p.askGuestHost(ctx, conn) }); err != nil {
+		return end, err
+	}
 	idleReplica, err := p.replicas.Resting(ctx, p.request.Guest)
 	if err != nil {
 		return end, err
 	}
 	if idleReplica != nil {
+		p.attendee.StayOff(ctx)
 		return p.runResting(ctx, conn, idleReplica)
 	}
 	if p.session, err = p.replicas.OpenSession(ctx, p.uuid); err != nil {
@@ -62,6 +69,7 @@ func (p *pass) run(ctx context.Context, conn *stream.Conn) (end stream.End, err 
 	if err := conn.WithKeepalives(func() error { return p.begin(ctx) }); err != nil {
 		return end, err
 	}
+	p.attendee.StayOff(ctx)
 	if err := conn.WithKeepalives(func() error { return p.sendFromReplica(ctx, conn) }); err != nil {
 		return end, err
 	}
@@ -75,6 +83,29 @@ func (p *pass) run(ctx context.Context, conn *stream.Conn) (end stream.End, err 
 	end = p.outcome
 	end.Exact = p.capture != nil || sum(changed) == 0
 	return end, p.replicas.InSync(ctx, p.request.Guest)
+}
+
+// askGuestHost adapts the request to the state of the guest, if it asks for an instant or leaves the freeze to this host.
+func (p *pass) askGuestHost(ctx context.Context, conn *stream.Conn) error {
+	if !p.request.FreezeIfHarmless && !p.request.Instant {
+		return nil
+	}
+	ask, err := p.replicas.GuestHost(ctx, p.request.Guest)
+	if err != nil {
+		return err
+	}
+	if p.request.FreezeIfHarmless {
+		answer, _ := ask(ctx, wire.CaptureRequest{Do: wire.CaptureMayFreeze}) // without an answer, the guest is not frozen
+		p.request.Freeze = answer.MayFreeze
+	}
+	if p.request.Instant {
+		p.attendee = instant.Attend(ctx, conn, ask)
+	}
+	if p.attendee.IsOff() { // A capture needs heartbeats, which only a running guest sends.
+		p.request.Freeze = false
+		p.request.CaptureUpTo = 0
+	}
+	return nil
 }
 
 // begin sets the next mark, and fills in the blocks that the offer lists. If the previous mark is missing, the offer lists all
@@ -113,11 +144,10 @@ func (p *pass) begin(ctx context.Context) error {
 }
 
 // wantsCapture reports whether the pass should use a capture. That requires tracked changes that are small enough, and either
-// at least one change or a request to freeze the file systems.
+// at least one change or a request for a freeze or an instant.
 func (p *pass) wantsCapture(changed []uint64) bool {
-	mustFreeze := p.request.Freeze && changed != nil
-	isWanted := sum(changed) > 0 || mustFreeze
-	return isWanted && sum(changed) <= min(p.request.CaptureUpTo, partsMax*stream.BlockBytes)
+	isWanted := sum(changed) > 0 || p.request.Freeze || p.attendee.NeedsCapture()
+	return changed != nil && isWanted && sum(changed) <= min(p.request.CaptureUpTo, partsMax*stream.BlockBytes)
 }
 
 // markWhileWritten sets the next mark and lists the changes without holding the relay's writes. The mark is set first, so that

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/archive/definition"
+	"ftagent/internal/archive/instant"
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/clock"
 	"ftagent/internal/ft"
@@ -50,6 +51,8 @@ type OnHost struct {
 	Freeze func(ctx context.Context, at ft.HostID, r wire.FreezeRequest) error
 	// PendingChange asks the guest's host whether the shut-off guest has a change that its replicas do not have yet.
 	PendingChange func(ctx context.Context, at ft.HostID, r wire.PendingChangeRequest) (wire.PendingChange, error)
+	// AssistCapture asks the guest's host for its part in a capture.
+	AssistCapture func(ctx context.Context, at ft.HostID, r wire.CaptureRequest) (wire.CaptureAnswer, error)
 }
 
 // OpenSession implements Replicas.
@@ -77,6 +80,20 @@ func (h OnHost) CheckCurrent(ctx context.Context, wanted wire.CatalogGuest) erro
 		return fmt.Errorf("its replica is not up to date yet, because %s", pending.Change)
 	}
 	return nil
+}
+
+// GuestHost implements Replicas.
+func (h OnHost) GuestHost(ctx context.Context, wanted wire.CatalogGuest) (instant.AskHost, error) {
+	g, err := h.find(ctx, wanted)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, r wire.CaptureRequest) (wire.CaptureAnswer, error) {
+		r.By = h.Replicas.Host
+		r.UUID = g.UUID
+		r.Generation = wanted.Replicas[h.Replicas.Host]
+		return h.AssistCapture(ctx, g.Pair.Replication.Peer.Host, r)
+	}, nil
 }
 
 // find returns this host's replica of a guest. It fails unless the replica is the one that the leader's catalog names by its

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/archive/instant"
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/extent"
@@ -30,6 +31,8 @@ type Replicas interface {
 	// CheckCurrent returns an error if the guest is shut off, and its host knows of a change that the replica does not have
 	// yet.
 	CheckCurrent(ctx context.Context, g wire.CatalogGuest) error
+	// GuestHost returns the function that sends requests about a capture to the guest's host.
+	GuestHost(ctx context.Context, g wire.CatalogGuest) (instant.AskHost, error)
 	// Resting makes the same check as InSync. It returns the opened replica if the replica has no QEMU process, and nil
 	// otherwise.
 	Resting(ctx context.Context, g wire.CatalogGuest) (*IdleReplica, error)
@@ -99,9 +102,9 @@ type Source struct {
 	bytesPerS func() int64
 	log       zerolog.Logger
 
-	busy         sync.Map   // the UUIDs of the guests that have a pass in progress
-	needsCleanup sync.Map   // the UUIDs of the guests whose capture could not be ended yet
-	capturing    sync.Mutex // held until a capture has filled its scratch files, so that two captures never count on the same free space
+	busy         sync.Map // the UUIDs of the guests that have a pass in progress
+	needsCleanup sync.Map // the UUIDs of the guests whose capture could not be ended yet
+	scratch      scratchSpace
 }
 
 // NewSource returns a Source that reads at most bytesPerS bytes per second. It calls that function at the start of each pass.
@@ -146,6 +149,7 @@ func (s *Source) Serve(ctx context.Context, conn *stream.Conn, archive string, r
 	if err != nil {
 		return err
 	}
+	end.Attendance = p.attendee.Result()
 	return conn.Send(end)
 }
 
