@@ -329,7 +329,7 @@ func (a *Agent) buildServer() (err error) {
 	a.operations = operation.NewService(a.lead, a.component("operation"))
 	a.lead.Operations = a.operations
 	backend := newBackend(a)
-	published := &automation.Service{Operations: a.operations, ReadOnlyStatus: a.lead.API().ReadOnlyStatus}
+	published := &automation.Service{Operations: a.operations, ReadOnlyStatus: a.lead.API().ReadOnlyStatus, Reports: a.lead.API()}
 	a.server, err = api.NewServer(api.ServerOptions{
 		Host: a.Host, Backend: a.operations.Backend(backend), Published: published, Metrics: a.metrics.Text, Audit: a.recordAudit,
 		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Waiting: a.blockedGuestsMessage, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
+	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/cluster/membership"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -152,6 +153,14 @@ func (s pageSource) Operations(ctx context.Context) (wire.OperationList, error) 
 		return wire.OperationList{}, err
 	}
 	return from.Operations(ctx)
+}
+
+func (s pageSource) GetReport(ctx context.Context, r published.ReportRequest) (published.Report, error) {
+	from, err := s.leader()
+	if err != nil {
+		return published.Report{}, err
+	}
+	return from.GetReport(ctx, r)
 }
 
 func (s pageSource) GuestHardware(ctx context.Context, at ft.HostID, uuid string) (wire.GuestHardware, error) {

@@ -206,7 +206,7 @@ func (a *app) addCommands(root *cobra.Command) {
 			root.AddCommand(c)
 		}
 	}
-	add("Show the cluster's state", a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.operationsCommand(), a.eventsCommand(), a.webCommand())
+	add("Show the cluster's state", a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.operationsCommand(), a.eventsCommand(), a.reportCommand(), a.webCommand())
 	add("Protect guests", a.protectCommand(), a.unprotectCommand(), a.drillCommand())
 	add("Work with a guest", a.startCommand(), a.stopCommand(), a.rebootCommand(), a.consoleCommand(), a.switchCommand(), a.resizeCommand())
 	add("Recover a guest", a.failoverCommand(), a.failbackCommand(), a.pointsCommand(), a.restoreCommand())

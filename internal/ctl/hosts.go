@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,7 +41,7 @@ service discovery (file_sd_configs).`,
 		ValidArgsFunction: a.completeArgs(drainTargets),
 	}
 	order.add(c, hostKeys().names())
-	a.addDiscoveryFormat(c)
+	a.addFormat(c, ui.FormatDiscovery)
 	return a.setAction(c, func(ctx context.Context, args []string) error {
 		s, err := a.status(ctx)
 		if err != nil {
@@ -76,27 +75,6 @@ func hostsIn(s ft.Status, place string) ([]ft.HostStatus, error) {
 		out[i] = s.Hosts[h]
 	}
 	return out, err
-}
-
-// hostsFormat implements the -o flag of "ftctl hosts", which also accepts prometheus-sd.
-type hostsFormat struct{ *ui.Format }
-
-// Set parses the flag's value.
-func (f hostsFormat) Set(s string) error {
-	if s == ui.DiscoveryName {
-		*f.Format = ui.FormatDiscovery
-		return nil
-	}
-	if err := f.Format.Set(s); err != nil {
-		return errors.New(err.Error() + ", " + ui.DiscoveryName)
-	}
-	return nil
-}
-
-// addDiscoveryFormat overrides the global -o flag of c with one that also accepts prometheus-sd.
-func (a *app) addDiscoveryFormat(c *cobra.Command) {
-	c.Flags().VarP(hostsFormat{&a.Format}, "output", "o", "print a table, wide table, json, yaml or "+ui.DiscoveryName)
-	completeFlag(c, "output", append(ui.FormatNames[:len(ui.FormatNames):len(ui.FormatNames)], ui.DiscoveryName))
 }
 
 // targetGroup is an entry in Prometheus' file-based service discovery.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ctl/selftest"
 	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ft"
@@ -45,6 +46,8 @@ type agentRequests interface {
 	PreviewRestore(ctx context.Context, r wire.RestoreRequest) (wire.RestorePreview, error)
 	// LastStatus returns what the agent remembers of the cluster's guests. It needs no leader.
 	LastStatus(ctx context.Context) (wire.LastStatus, error)
+	// GetReport returns a report of the guests' availability and backups.
+	GetReport(ctx context.Context, r published.ReportRequest) (published.Report, error)
 	// OwnRole returns the caller's role.
 	OwnRole(ctx context.Context) (wire.Access, error)
 	// Checkups makes the agent ask every host for a checkup. It needs no leader.

@@ -73,6 +73,7 @@ var commandOutputs = map[string]string{
 	"protect":                "wire.Protecting wire.RunView wire.ProtectAll wire.ProtectSpec wire.OperationResponse ft.Plan",
 	"rebalance":              "ft.Plan wire.RunView ctl.routesAnswer",
 	"reboot":                 "wire.PowerResponse",
+	"report":                 "ctl.reportAnswer",
 	"resize":                 "wire.Resized",
 	"restore":                "ctl.restoreAnswer",
 	"resume":                 "wire.OperationResponse",

@@ -42,6 +42,7 @@ var outputs = []output{
 	{"Incident", "`ftctl events --incidents`, one object per line", "incident.Incident"},
 	{"Audit", "`ftctl audit`, one object per line; also an agent's `audit.jsonl`", "wire.AuditedRequest"},
 	{"History", "`ftctl history`", "ui.HistoryAnswer"},
+	{"Report", "`ftctl report`", "ctl.reportAnswer"},
 	{"Bundle", "`ftctl bundle`", "ctl.bundleAnswer"},
 	{"Explanation", "`ftctl explain GUEST`", "planner.Explanation"},
 	{"Drill", "`ftctl drill LEVEL=NAME`", "planner.DrillResult"},
@@ -273,14 +274,15 @@ func (l *library) declaredFields(name string) []field {
 	keys := l.keys(name)
 	var out []field
 	for _, f := range l.structs[name].Fields.List {
-		key, options, _ := strings.Cut(reflect.StructTag(strings.Trim(tagOf(f), "`")).Get("json"), ",")
+		tag := reflect.StructTag(strings.Trim(tagOf(f), "`"))
+		key, options, _ := strings.Cut(tag.Get("json"), ",")
 		switch {
 		case key == "-":
 		case len(f.Names) == 0 && key == "":
 			out = append(out, l.fields(qualified(pkg, source(f.Type)))...)
 		case key != "":
 			optional := strings.Contains(options, "omit")
-			text := meaning(f.Doc.Text()+" "+f.Comment.Text(), keys, optional)
+			text := meaning(f.Doc.Text()+" "+f.Comment.Text()+" "+tag.Get("doc"), keys, optional)
 			if key == "version" && text == "" {
 				text = "Version of this format"
 			}
@@ -438,7 +440,7 @@ func formName(name string) string {
 // forms parses the types of all outputs, and of everything that they contain. It lists them in the library's seen field, in the
 // order in which formats.md describes them.
 func forms(root string) (*library, error) {
-	l, err := read(root, "ft", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "operation", "ctl/selftest", "monitor/notify", "archive/restore",
+	l, err := read(root, "cluster/api/published", "ft", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "operation", "ctl/selftest", "monitor/notify", "archive/restore",
 		"operation/desired", "ft/incident", "monitor/summary")
 	if err != nil {
 		return nil, err

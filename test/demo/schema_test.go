@@ -62,7 +62,7 @@ func TestResultsFitTheSchema(t *testing.T) {
 		"protect web-a --prefer host-b", "rule set db-*", "config set protect.replicas 1", "autostart web-b on", "resize web-b vda 40GiB")
 	o.protectedOn("host-b")
 	for line := range strings.SplitSeq("status, status web-a, status other-a, guests, hosts, pairs, matrix, explain web-a, drill rack=fd1, drill --all, "+
-		"doctor, ok-to-stop host-a, plan list, plan show, migrations, history, history web-a, events, audit, export, rule list, voters, leader, "+
+		"doctor, ok-to-stop host-a, plan list, plan show, migrations, history, history web-a, report, events, audit, export, rule list, voters, leader, "+
 		"cluster dump -, maintain status, maintain --all --each true --restart-guests --dry-run, protect --all --dry-run, rebalance --dry-run, "+
 		"drain host-d --dry-run, drain host-b --primaries --dry-run, unprotect --all --dry-run, leader transfer --dry-run, voters auto --dry-run, "+
 		"voters add host-b --dry-run, keyring rotate --dry-run, reboot web-b --dry-run, discard --all --dry-run", ", ") {

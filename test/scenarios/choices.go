@@ -69,6 +69,7 @@ var anything = []choice{
 	{1, "ftctl free G"},
 	{3, "ftctl discard G NEAR"},
 	{2, "sweep"},
+	{2, "ftctl report --since 30d|20s -o wide|json|html"},
 
 	{7, "virsh G shutdown|destroy|managedsave ... virsh G start"},
 	{2, "virsh G shutdown|destroy"},

@@ -17,4 +17,5 @@ type Service struct {
 	Operations *operation.Service
 	// ReadOnlyStatus returns a status that concurrent requests share.
 	ReadOnlyStatus func(context.Context) (ft.Status, error)
+	Reports
 }

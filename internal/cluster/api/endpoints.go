@@ -27,6 +27,7 @@ func publishedEndpoints() []Endpoint {
 		publish("GET /v1/cluster/hosts", service.ListHosts, "List the hosts."),
 		publish("GET /v1/cluster/hosts/{host}", service.GetHost, "Get a host."),
 		publish("GET /v1/cluster/events", service.ListEvents, "List the recent events."),
+		publish("GET /v1/cluster/report", service.GetReport, "Report the guests' availability and backups. The cluster keeps its record for 400 days."),
 		publish("GET /v1/cluster/guests", service.ListGuests, "List the guests."),
 		publish("GET /v1/cluster/guests/{guest}", service.GetGuest, "Get a guest."),
 

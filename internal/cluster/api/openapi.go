@@ -128,6 +128,8 @@ func (d document) schema(of reflect.Type) object {
 		return object{"type": "integer"}
 	case reflect.Int64:
 		return object{"type": "integer", "format": "int64"}
+	case reflect.Float64:
+		return object{"type": "number", "format": "double"}
 	case reflect.Slice:
 		return object{"type": "array", "items": d.schema(of.Elem())}
 	case reflect.Map:

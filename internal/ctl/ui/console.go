@@ -87,7 +87,7 @@ func (c *Console) Print(v any, text func(*Page)) error {
 		return c.Write(out)
 	case FormatYAML:
 		return writeYAML(stdout{c}, v)
-	case formatTable, FormatWide, FormatDiscovery:
+	case formatTable, FormatWide, FormatDiscovery, FormatHTML:
 	}
 	c.Show(text)
 	return c.Err()

@@ -23,16 +23,14 @@ const (
 	formatJSON
 	FormatYAML
 	FormatDiscovery // only for ftctl hosts
+	FormatHTML      // only for ftctl report
 )
 
 // FormatNames are the values of -o for every command.
 var FormatNames = []string{"table", "wide", "json", "yaml"}
 
 func (f Format) String() string {
-	if f == FormatDiscovery {
-		return DiscoveryName
-	}
-	return FormatNames[f]
+	return slices.Concat(FormatNames, []string{DiscoveryName, "html"})[f]
 }
 
 // Type returns the placeholder for the flag's value in the help.

@@ -20,6 +20,7 @@ import (
 
 	"ftagent/internal/base/connlimit"
 	"ftagent/internal/base/text"
+	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -27,7 +28,7 @@ import (
 //go:embed templates static
 var files embed.FS
 
-// Source provides the data for the web UI. It is the same data that ftctl status, history, plan and operations show.
+// Source provides the data for the web UI. It is the same data that ftctl status, history, report, plan and operations show.
 type Source interface {
 	Leader
 	// GuestHardware asks a guest's host for the guest's hardware.
@@ -44,6 +45,7 @@ type Leader interface {
 	Plans(ctx context.Context) (wire.PlanList, error)
 	Run(ctx context.Context, plan string) (wire.RunView, error)
 	Operations(ctx context.Context) (wire.OperationList, error)
+	GetReport(ctx context.Context, r published.ReportRequest) (published.Report, error)
 }
 
 // Options configure an agent's read-only web UI.
@@ -116,6 +118,7 @@ func (s *site) routes() *http.ServeMux {
 	templates := template.Must(template.New("page.html").Funcs(functions).ParseFS(files, "templates/*.html"))
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/", http.FileServerFS(files))
+	mux.HandleFunc("GET /static/report.css", serveReportStyle)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), leaderTimeout)
 		defer cancel()

@@ -10,14 +10,14 @@ import (
 type query struct {
 	Guest string // Guest selects the view of one guest.
 	Host  string // Host selects the view of one host.
-	Tab   string // Tab is "hosts", "events" or "placement". Any other value selects the overview.
+	Tab   string // Tab is "hosts", "events", "report" or "placement". Any other value selects the overview.
 
 	Search string // Search lists only the guests or events that contain this text.
 	Page   int    // Page is the number of a page in the list of guests or events, counted from 0.
 	Only   string // Only lists only guests that match this filter. See summary.Filters.
 	Sort   string // Sort is the column by which the guests are sorted. A leading minus sign reverses the order.
 	Kind   string // Kind lists only events of this kind. See eventKinds.
-	Since  string // Since lists only events that are younger than this. See eventAges.
+	Since  string // Since lists only events that are younger than this. See eventAges, and reportRanges for the report.
 	// Incident lists only the events of the incident with this ID.
 	Incident string
 
@@ -49,7 +49,7 @@ func (q query) View() string {
 		return "guest"
 	case q.Host != "":
 		return "host"
-	case q.Tab == "hosts", q.Tab == "events", q.Tab == "placement":
+	case q.Tab == "hosts", q.Tab == "events", q.Tab == "report", q.Tab == "placement":
 		return q.Tab
 	}
 	return "overview"

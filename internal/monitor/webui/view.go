@@ -63,6 +63,7 @@ type view struct {
 	Matrix *matrix
 	Month  *chart
 	Plan   *plan
+	Report *reportView
 }
 
 // conditionsShown is the maximum number of incidents that are shown, and also of other conditions.
@@ -115,6 +116,8 @@ func (s *site) buildView(ctx context.Context, q query) *view {
 		v.Domains = domains(&v.S, "")
 	case "events":
 		v.Log = newEventTable(s.readEvents(ctx, v), q, time.Now())
+	case "report":
+		v.Report = newReportView(ctx, s.source, q)
 	case "placement":
 		v.showPlacement(ctx, s.source)
 	default:

@@ -30,6 +30,7 @@ type Service interface {
 	ListGuests(context.Context, struct{}) (GuestList, error)
 	GetGuest(context.Context, GuestRequest) (Guest, error)
 	ListEvents(context.Context, EventsRequest) (EventList, error)
+	GetReport(context.Context, ReportRequest) (Report, error)
 
 	ProtectGuest(context.Context, GuestChange[Protection]) (Task, error)
 	UnprotectGuest(context.Context, GuestChange[struct{}]) (Task, error)

@@ -135,6 +135,9 @@ func (s session) useTheOtherOperations() {
 	if host := send(t, http.StatusOK, func() (*GetHostResponse, error) { return s.GetHostWithResponse(ctx, "host-c") }).JSON200; !host.Voter || host.Labels["rack"][0] != "fd2" {
 		t.Errorf("got %+v, want a voter in the rack fd2", host)
 	}
+	if report := send(t, http.StatusOK, func() (*GetReportResponse, error) { return s.GetReportWithResponse(ctx, nil) }).JSON200; len(report.Guests) == 0 {
+		t.Errorf("the report has no guests: %+v", report)
+	}
 	events := send(t, http.StatusOK, func() (*ListEventsResponse, error) {
 		return s.ListEventsWithResponse(ctx, &ListEventsParams{After: new(int64(2))})
 	}).JSON200.Events

@@ -1,0 +1,123 @@
+package ui
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ftagent/internal/cluster/api/published"
+	"ftagent/internal/monitor/report"
+)
+
+// reportRowsMax is the number of guests, and of outages, that a report lists without -o wide.
+const reportRowsMax = 30
+
+// Report prints the output of ftctl report.
+func (p *Page) Report(r *published.Report) {
+	p.Linef("%s", report.Range(r))
+	p.items([]string{
+		fmt.Sprintf("GUESTS %d", r.Total.Guests),
+		"AVAILABLE " + report.Percent(r.Total.Uptime),
+		p.paint(styleIfAny(styleWarn, r.Total.WithoutProtection), fmt.Sprintf("WITHOUT PROTECTION %d", r.Total.WithoutProtection)),
+		p.paint(styleIfAny(styleWarn, r.Total.WithoutBackups), fmt.Sprintf("WITHOUT BACKUPS %d", r.Total.WithoutBackups)),
+	})
+	p.sentences(0, "", report.Caveat(r))
+	if len(r.Guests) == 0 {
+		return
+	}
+	guests, more := firstRows(p, r.Guests, reportRowsMax)
+	p.reportedUptime(r, guests)
+	p.omittedRows(more, "guest")
+	p.reportedOutages(r.Guests)
+	p.reportedBackups(r, guests)
+	p.reportedChecks(guests)
+}
+
+func (p *Page) reportedUptime(r *published.Report, guests []published.ReportedGuest) {
+	p.Linef("")
+	table := p.grid("GUEST", "AVAILABLE", "OUTAGES", "DOWN", "UNKNOWN", "UNPROTECTED", "STOPPED", "NOTE")
+	table.alignRight("AVAILABLE", "OUTAGES", "DOWN", "UNKNOWN", "UNPROTECTED", "STOPPED")
+	table.setLastResort("STOPPED", "OUTAGES")
+	row := func(name string, u published.Uptime, note string) {
+		table.row(name, report.Percent(u), strconv.Itoa(u.Outages),
+			report.Length(u.DownS), report.Length(u.UnknownS), report.Length(u.UnprotectedS), report.Length(u.StoppedS), note)
+	}
+	for i := range guests {
+		g := &guests[i]
+		notes := report.Warnings(g)
+		if remark := report.Remark(r, g); remark != "" {
+			notes = append(notes, remark)
+		}
+		row(g.Name, g.Uptime, strings.Join(notes, ", "))
+	}
+	row("(total)", r.Total.Uptime, "")
+	table.print()
+}
+
+// reportedOutages lists the outages of all guests, the newest first.
+func (p *Page) reportedOutages(guests []published.ReportedGuest) {
+	type guestOutage struct {
+		guest string
+		*report.Outage
+	}
+	var all []guestOutage
+	for i := range guests {
+		outages := report.Outages(&guests[i])
+		for j := range outages {
+			all = append(all, guestOutage{guests[i].Name, &outages[j]})
+		}
+	}
+	if len(all) == 0 {
+		return
+	}
+	slices.SortStableFunc(all, func(a, b guestOutage) int { return b.From.Compare(a.From) })
+	p.Linef("")
+	table := p.grid("OUTAGE", "GUEST", "LASTED", "DATA", "CAUSE")
+	shown, more := firstRows(p, all, reportRowsMax)
+	for _, o := range shown {
+		table.row(report.Time(o.From), o.guest, o.Lasted, o.Data, o.Why)
+	}
+	table.print()
+	p.omittedRows(more, "outage")
+}
+
+func (p *Page) reportedBackups(r *published.Report, guests []published.ReportedGuest) {
+	table := p.grid("GUEST", "ARCHIVE", "TAKEN", "MISSED", "LONGEST GAP", "STORED", "ENCRYPTED", "HELD")
+	table.alignRight("TAKEN", "MISSED", "LONGEST GAP", "STORED")
+	row := func(name, archive string, n published.BackupCount) {
+		table.row(name, archive, strconv.FormatInt(n.Taken, 10), strconv.FormatInt(n.Missed, 10), report.Length(n.LongestGapS),
+			strconv.Itoa(n.Stored), report.Share(n.Encrypted, n.Stored), report.Share(n.Held, n.Stored))
+	}
+	for i := range guests {
+		for _, b := range guests[i].Backups {
+			row(guests[i].Name, b.Archive, b.BackupCount)
+		}
+	}
+	if len(table.rows) == 0 && r.Total.BackupCount == (published.BackupCount{}) {
+		return
+	}
+	row("(total)", "", r.Total.BackupCount)
+	p.Linef("")
+	table.print()
+}
+
+// reportedChecks lists the last checks of each guest's replica, and of its restore points on each archive.
+func (p *Page) reportedChecks(guests []published.ReportedGuest) {
+	table := p.grid("GUEST", "COPY", "VERIFIED", "TEST BOOT", "REHEARSAL")
+	for i := range guests {
+		g := &guests[i]
+		if report.HasReplica(g) {
+			table.row(g.Name, "replica", report.Check(g.Verification), report.Check(g.TestBoot), "-")
+		}
+		for _, b := range g.Backups {
+			if b.Stored > 0 {
+				table.row(g.Name, "at "+b.Archive, report.Check(report.Checksums(b)), report.Check(b.TestBoot), report.Check(b.Rehearsal))
+			}
+		}
+	}
+	if len(table.rows) > 0 {
+		p.Linef("")
+		table.print()
+	}
+}
