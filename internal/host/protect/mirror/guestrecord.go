@@ -46,7 +46,7 @@ func (d *Driver) recordShutdowns(ctx context.Context) {
 			continue
 		}
 		d.processes.forget(g.UUID)
-		record, err := shutdownRecordOf(ctx, d.ShutdownRecords, *g.Ending, facts)
+		record, err := shutdownRecordOf(ctx, d.ShutdownRecords, g, facts)
 		if err == nil {
 			record.DefinitionDigests = ft.DefinitionDigests(memoryOf(d.Workers, g.UUID).sentDigests.Get())
 			err = d.ShutdownRecords.Put(g.UUID, record)
@@ -60,8 +60,9 @@ func (d *Driver) recordShutdowns(ctx context.Context) {
 	}
 }
 
-// shutdownRecordOf builds the shutdown record for a process that has exited, or returns why no record can be trusted.
-func shutdownRecordOf(ctx context.Context, shutdownRecords *shutdownrecord.Store, end relay.Ending, facts processFacts) (record shutdownrecord.Record, err error) {
+// shutdownRecordOf builds the shutdown record for a process that has exited cleanly, or returns why no record can be trusted.
+func shutdownRecordOf(ctx context.Context, shutdownRecords *shutdownrecord.Store, g relay.Guest, facts processFacts) (record shutdownrecord.Record, err error) {
+	end := g.Ending
 	switch {
 	case facts.failed:
 		return record, errors.New("an I/O request to its own disk failed")
@@ -81,9 +82,8 @@ func shutdownRecordOf(ctx context.Context, shutdownRecords *shutdownrecord.Store
 	for file, stat := range record.Files {
 		seen, known := facts.fileStats[file]
 		last := resync.Period{From: time.Unix(0, seen.Modified), Until: end.AliveAt} // The lower bound catches cp -a and mv, which set an earlier time.
-		if !resync.Untouched(stat, resync.Known{Stat: seen, AnyInode: !known, LastWrite: &last}) {
-			// No file matches the zero stat, so this record will cause the replicas to be outdated.
-			record.Files[file] = ft.FileStat{}
+		if slices.Contains(g.Written, file) || !resync.Untouched(stat, resync.Known{Stat: seen, AnyInode: !known, LastWrite: &last}) {
+			record.Files[file] = shutdownrecord.Overwritten(stat) // This record will cause the replicas to be outdated.
 			err = nil
 		}
 	}

@@ -48,7 +48,7 @@ func TestWhenAnExitGetsNoShutdownRecord(t *testing.T) {
 		w.change("g", func(t *processFacts) { t.process, t.watchedUntil = 1, end.AliveAt.Add(-time.Second) })
 		on("vda", datapath.Layout{Files: []string{"image"}})(&w)
 		happens(&w)
-		n, err := shutdownRecordOf(t.Context(), shutdownRecords, end, w.of("g"))
+		n, err := shutdownRecordOf(t.Context(), shutdownRecords, relay.Guest{Ending: &end}, w.of("g"))
 		if err == nil {
 			err = shutdownRecords.Check(t.Context(), n)
 		}
@@ -106,10 +106,25 @@ func TestAnImageIsReplacedBeforeItsShutdownRecord(t *testing.T) {
 		if stat = tt.then; tt.runs {
 			facts.fileStats = (&processTable{shutdownRecords: shutdownRecords}).fileStatsOf(ctx, facts)
 		}
-		n, err := shutdownRecordOf(ctx, shutdownRecords, end, facts)
+		n, err := shutdownRecordOf(ctx, shutdownRecords, relay.Guest{Ending: &end}, facts)
 		outdates, compares := shutdownRecords.Changed(ctx, n, nil) != "", shutdownRecords.Check(ctx, n) != nil
 		if err != nil || outdates != tt.changed || compares != tt.changed {
 			t.Errorf("%s: %v; the replica is outdated: %t, and compared: %t; want %t", tt.name, err, outdates, compares, tt.changed)
+		}
+	}
+}
+
+func TestAVolumeIsRepairedBeforeItsShutdownRecord(t *testing.T) {
+	const volume = "/dev/vg/web"
+	end := relay.Ending{AliveAt: time.Unix(100, 0), Generation: 1, Missing: map[string][]relay.Span{"vda": {}}}
+	facts := processFacts{watchedUntil: end.AliveAt, layouts: map[string]datapath.Layout{"vda": {Files: []string{volume}}}}
+	shutdownRecords, _ := shutdownrecord.Open(new(statefile.Memory), "boot", func(context.Context, string) (ft.FileStat, error) {
+		return ft.FileStat{Device: "boot/1", Inode: 5, Bytes: 512}, errors.New("it is a block device")
+	})
+	for want, written := range map[string][]string{"": nil, volume: {volume}} {
+		record, err := shutdownRecordOf(t.Context(), shutdownRecords, relay.Guest{Ending: &end, Written: written}, facts)
+		if got := shutdownRecords.Changed(t.Context(), record, nil); err != nil || got != want {
+			t.Errorf("got the changed image %q and the error %v, want %q", got, err, want)
 		}
 	}
 }
