@@ -3,9 +3,6 @@ package store
 import (
 	"bytes"
 	"crypto/rand"
-	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -53,13 +50,13 @@ func TestAJobBecomesUsualAtItsSecondRun(t *testing.T) {
 }
 
 // backUpImage takes a restore point of a disk with the given content, which is sent in full.
-func backUpImage(t *testing.T, g Guest, content []byte, encrypt bool) {
+func backUpImage(t *testing.T, g Guest, content []byte) {
 	t.Helper()
 	draft, err := g.Draft()
 	must(t, err)
 	size := uint64(len(content))
 	offer := stream.Offer{Mark: "mark", Disks: []stream.Disk{{Name: "vda", Bytes: size, Parts: extent.Between(0, size)}}}
-	must(t, draft.Prepare(t.Context(), Pass{Offer: offer, Encrypt: encrypt}))
+	must(t, draft.Prepare(t.Context(), Pass{Offer: offer}))
 	must(t, draft.Write(t.Context(), func(wanted []stream.Wanted, stored func(uint64) error) error {
 		ours := make([]byte, stream.BlockBytes)
 		for block := range wanted[0].Blocks.Blocks(stream.BlockBytes) {
@@ -78,8 +75,8 @@ func backUpImage(t *testing.T, g Guest, content []byte, encrypt bool) {
 
 func TestOnlyNewNoiseHoldsTheRestorePointBefore(t *testing.T) {
 	tier.Check(t)
-	s := Store{Dir: t.TempDir(), Passphrase: filepath.Join(t.TempDir(), "passphrase"), Template: new(Template)}
-	must(t, errors.Join(s.Create(), os.WriteFile(s.Passphrase, []byte("saved"), 0o600)))
+	s := Store{Dir: t.TempDir()}
+	must(t, s.Create())
 	g, _ := s.Guest("0a0a0a0a-1b1b-2c2c-3d3d-4e4e4e4e4e4e")
 	diskOf := func(text string, noiseBytes int) []byte {
 		content := bytes.Repeat([]byte(text), 24*mib/len(text))
@@ -88,19 +85,16 @@ func TestOnlyNewNoiseHoldsTheRestorePointBefore(t *testing.T) {
 	}
 	photos := diskOf("text", 18*mib)
 	for i, step := range []struct {
-		name              string
-		content           []byte
-		encrypt, wantHeld bool
+		name     string
+		content  []byte
+		wantHeld bool
 	}{
 		{name: "the first backup", content: photos},
 		{name: "new text", content: diskOf("more", 0)},
 		{name: "a rollback", content: photos},
 		{name: "ransomware", content: diskOf("text", 18*mib), wantHeld: true},
-		{name: "a new chain", content: diskOf("text", 18*mib), encrypt: true},
-		{name: "encrypted text", content: diskOf("more", 0), encrypt: true},
-		{name: "ransomware again", content: diskOf("more", 18*mib), encrypt: true, wantHeld: true},
 	} {
-		backUpImage(t, g, step.content, step.encrypt)
+		backUpImage(t, g, step.content)
 		points, err := g.Points()
 		must(t, err)
 		if got := points[max(i-1, 0)].SuspiciousBytes; (got > 0) != step.wantHeld {
