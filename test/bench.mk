@@ -24,7 +24,7 @@ bin/mirror-%.test:
 
 bench-archive: build ## compare backups and restores with restic, and measure an archive's use of CPU and memory; RUN=regexp selects benchmarks (root, 25 GiB of disk space; 20 minutes)
 	@test/lab/setup
-	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^$$' -bench '$(or $(RUN),Archive|APointOfALargerDisk|TheMemoryForManyGuests)' -benchtime 1x ./test/lab ./test/archive
+	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^$$' -bench '$(or $(RUN),Archive|APointOfALargerDisk|TheMemoryForManyGuests|TheSpaceOfEncryption)' -benchtime 1x ./test/lab ./test/archive
 
 bench-plan: ## measure the planner on generated clusters, for the figures in internal/planner/BENCHMARKS.md
 	$(GO) test -run '^$$' -bench Planning -benchtime 1x ./internal/planner

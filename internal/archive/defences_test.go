@@ -221,6 +221,11 @@ func TestEncryptionCoversTheDefinitions(t *testing.T) {
 	if got := w.archive.report().Guests[w.guest.UUID]; got.Encrypted != 1 || got.Points != 1 {
 		t.Errorf("got %+v, want one intact, encrypted restore point", got)
 	}
+	reinstalled := w.archive.site
+	reinstalled.File = filepath.Join(t.TempDir(), "archive.toml")
+	if !reinstalled.HasLostEncryption() {
+		t.Error("an archive without its settings would stop encrypting")
+	}
 	must(t, os.WriteFile(w.archive.store.Passphrase, []byte("another"), 0o600))
 	if _, err := w.guest.OriginalDefinition(point); !errors.Is(err, store.ErrPassphrase) {
 		t.Errorf("got %v with another passphrase", err)

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"slices"
 
+	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/atomicfile"
 	"ftagent/internal/base/text"
 	"ftagent/internal/config"
@@ -12,6 +15,16 @@ import (
 
 // encryptSetting is written at the top of the settings file, because a later line could belong to a table.
 const encryptSetting = "encrypt = true\n"
+
+// HasLostEncryption reports whether the archive has no settings file, although the newest restore point of a guest is encrypted. A
+// reinstalled archive must not silently return to unencrypted restore points.
+func (s Site) HasLostEncryption() bool {
+	if _, err := os.Stat(s.File); !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	histories, _ := restore.Histories(s.Store()) // A new archive has no directory.
+	return slices.ContainsFunc(histories, func(h restore.History) bool { return h.Points[len(h.Points)-1].IsEncrypted() })
+}
 
 // CheckEncryptable returns an error if EnableEncryption would have to overrule the settings file.
 func (s Site) CheckEncryptable() error {

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/summary"
 )
 
 // A hold keeps a restore point beyond the retention settings. The cluster can request one, and the archive places one itself before
@@ -18,7 +19,7 @@ import (
 func (w *guestWorker) placeHold(request wire.PointRequest, isDryRun bool) (progress wire.PointProgress, _ error) {
 	site := w.archive.site
 	if request.KeepS > int64(site.MaxKeep.Seconds()) {
-		return progress, fmt.Errorf("max_keep allows the cluster a hold of at most %s; place a longer one on the archive", phrase.Count(int(site.MaxKeep.Hours()/24), "day"))
+		return progress, fmt.Errorf("max_keep allows the cluster a hold of at most %s; place a longer one on the archive", summary.PointAge(int64(site.MaxKeep.Seconds())))
 	}
 	w.requests.mu.Lock() // Concurrent requests could otherwise exceed max_requested together.
 	defer w.requests.mu.Unlock()
@@ -72,19 +73,19 @@ func suspicionAlarm() localAlarm {
 }
 
 // WithDefences returns a guest's summary with what it says about the holds, the encryption and the checks of these restore points.
-func WithDefences(summary ft.Archived, points []store.Point) ft.Archived {
-	summary.Suspicion = store.SuspicionOf(points)
+func WithDefences(archived ft.Archived, points []store.Point) ft.Archived {
+	archived.Suspicion = store.SuspicionOf(points)
 	intact := slices.DeleteFunc(slices.Clone(points), func(p store.Point) bool { return p.Damaged != "" })
 	for i, p := range intact {
 		if p.IsEncrypted() {
-			summary.Encrypted++
+			archived.Encrypted++
 		}
 		if p.IsHeld(time.Now()) {
-			summary.Held++
+			archived.Held++
 		}
-		if i == 0 || p.Checked.Before(summary.Checked) {
-			summary.Checked = p.Checked
+		if i == 0 || p.Checked.Before(archived.Checked) {
+			archived.Checked = p.Checked
 		}
 	}
-	return summary
+	return archived
 }

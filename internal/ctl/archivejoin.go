@@ -52,7 +52,7 @@ func (a *app) archiveJoinCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		return a.joinAsArchive(ctx, site, invitation, *encrypt)
+		return a.joinAsArchive(ctx, site, invitation, *encrypt || site.HasLostEncryption())
 	})
 }
 
