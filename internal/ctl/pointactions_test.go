@@ -83,6 +83,23 @@ func TestACheckRecordsDamageExceptInACopy(t *testing.T) {
 	}
 }
 
+func TestARollbackThatMeetsDamageDoesNotAdviseRepeatingIt(t *testing.T) {
+	for damage, hint := range map[string]string{"rot": "choose another restore point", "": "to continue the restore"} {
+		synctest.Test(t, func(t *testing.T) {
+			wantRestore(t, restoreCluster(func(f *fake, r wire.RestoreRequest) error {
+				if r.ID == "dry-run" || r.Do != wire.RestorePrepare {
+					return nil
+				}
+				halted := restoreFrom(6, r.ID, ft.RestoreFetching)
+				halted.Halted = true
+				f.status.Restores = []ft.RestoreProgress{halted}
+				f.Archives.(answeringArchive).guests[olderUUID].Points[0].Damaged = damage
+				return nil
+			}), "db --at 6 --yes", exit.Failed, hint)
+		})
+	}
+}
+
 // forgetfulArchive accepts requests, and loses a check as a service does that is restarted.
 type forgetfulArchive struct{ twoGuestsNamedDB }
 

@@ -37,7 +37,7 @@ func (a *app) pointNowFlags(c *cobra.Command) *pointNow {
 func (n *pointNow) parseFlags(c *cobra.Command, args []string) (isWanted bool, _ error) {
 	switch keep, err := config.ParseDuration(n.keep); {
 	case !n.isWanted && slices.ContainsFunc([]string{"keep", "freeze", "reason"}, c.Flags().Changed):
-		return false, usage(c, "--keep, --freeze and --reason need --now")
+		return false, usage(c, "--keep, --freeze and --reason need --now, or another action such as --hold")
 	case n.isWanted && (len(args) == 0 || c.Flags().Changed("dir")):
 		return false, usage(c, "--now needs a GUEST in the cluster")
 	case !n.isWanted && len(args) > 1:

@@ -187,7 +187,7 @@ func (j *job) follow(ctx context.Context, m *member, request wire.RestoreRequest
 		return LossNotAccepted(DescribeNoUndo(request.Guest, m.progress.NoUndo))
 	// A guest that is restored but does not start must not keep the other members off.
 	case m.progress.Halted && (m.progress.Stage != ft.RestoreDone || m.progress.IsBarred()):
-		return m.failure(m.progress)
+		return j.withDamageHint(ctx, m.progress, m.failure(m.progress))
 	}
 	return nil
 }

@@ -108,7 +108,6 @@ func (p *Page) ArchiveSpace(all []PointsSpace) {
 func (p *Page) Points(all []PointSummary) {
 	g := p.grid("POINT", "TAKEN", "AGE", "SIZE", "CHECKED", "TEST BOOT", "NOTE")
 	g.alignRight("POINT", "AGE", "SIZE")
-	g.setOptional("AGE")
 	for _, point := range all {
 		checked, booted := "-", "-"
 		if !point.Checked.IsZero() {
