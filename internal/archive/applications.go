@@ -36,7 +36,7 @@ type planner struct {
 // application is the state of an [[application]] table.
 type application struct {
 	members []*guestWorker
-	missing string    // why a guest that the table names cannot take part, or empty
+	missing string    // why a guest that the table includes cannot take part, or empty
 	beganAt time.Time // when its last instant was begun
 }
 
@@ -55,8 +55,13 @@ func (a *Archive) offer(offered map[string]string) {
 	p := &a.planner
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for uuid, worker := range a.guestWorkers {
+	var dropouts []string
+	for _, uuid := range slices.Sorted(maps.Keys(a.guestWorkers)) {
+		worker := a.guestWorkers[uuid]
 		worker.setOffered(offered[uuid])
+		if worker.hasDroppedOut() {
+			dropouts = append(dropouts, worker.name())
+		}
 	}
 	names := slices.Collect(maps.Values(offered))
 	for _, table := range a.site.Applications {
@@ -69,13 +74,19 @@ func (a *Archive) offer(offered map[string]string) {
 				app.members = append(app.members, a.guestWorkers[uuid])
 			}
 		}
-		for _, entry := range table.Guests {
-			if !ft.IsPattern(entry) && !slices.Contains(names, entry) {
-				app.missing = "the cluster does not offer " + entry + " for backup"
+		for _, name := range slices.Concat(slices.DeleteFunc(slices.Clone(table.Guests), ft.IsPattern), dropouts) {
+			if a.site.ApplicationOf(name) == table.Name && !slices.Contains(names, name) {
+				app.missing = "the cluster does not offer " + name + " for backup"
 			}
 		}
 		p.applications[table.Name] = app
 	}
+}
+
+// hasDroppedOut reports whether the cluster has recently stopped offering a guest that was not deleted. Until the guest is retired,
+// a pattern still expects it.
+func (w *guestWorker) hasDroppedOut() bool {
+	return !w.missingSince.IsZero() && w.guest.Retired().IsZero() && w.guest.Deleted().IsZero()
 }
 
 // nextWork returns a worker's next appointment, or else its unfinished request, which has no ID if there is none. If the guest's
@@ -171,12 +182,12 @@ func (p *planner) problems() (all []string) {
 	return all
 }
 
-// lastingSeparation returns why a guest's newest separate restore point is separate, if it has had several since its last instant.
+// lastingSeparation returns why a guest's newest separate restore point is separate, if it has had several since its last scheduled instant.
 // Otherwise it returns an empty string.
 func lastingSeparation(points []store.Point) string {
 	var reasons []string
 	for _, p := range slices.Backward(points) {
-		if p.Instant != "" && p.KeepS == 0 {
+		if p.WholeApplication {
 			break
 		}
 		if p.Separate != "" {

@@ -57,7 +57,7 @@ func TestAMissingMemberSeparatesTheOthers(t *testing.T) {
 	if !strings.Contains(at.Separate(), "does not offer db") {
 		t.Errorf("got %q", at.Separate())
 	}
-	points := []store.Point{{Occasion: wire.Occasion{Separate: "old"}}, {Occasion: wire.Occasion{Instant: "i"}}}
+	points := []store.Point{{Occasion: wire.Occasion{Separate: "old"}}, {WholeApplication: true}}
 	for count := 1; count <= separateWarningAfter; count++ {
 		points = append(points, store.Point{Occasion: wire.Occasion{Separate: at.Separate()}})
 		workers[0].state.staysSeparate = lastingSeparation(points)
@@ -67,6 +67,21 @@ func TestAMissingMemberSeparatesTheOthers(t *testing.T) {
 	}
 	if empty, _ := withShop(t, "other"); len(empty.planner.problems()) != 1 {
 		t.Error("an application without guests has no warning")
+	}
+}
+
+func TestAPatternExpectsAGuestUntilItIsDeleted(t *testing.T) {
+	a, workers := withShop(t, "db", "web-1")
+	web := workers[1]
+	web.state.name = "web-1"
+	onlyDB := map[string]string{workers[0].guest.UUID: "db"}
+	if a.offer(onlyDB); !strings.Contains(a.planner.applications["shop"].missing, "web-1") {
+		t.Errorf("got %+v for a guest that has lost its protection", a.planner.applications["shop"])
+	}
+	must(t, store.MakeDir(web.guest.Dir))
+	must(t, web.guest.SetDeleted(time.Now()))
+	if a.offer(onlyDB); a.planner.applications["shop"].missing != "" {
+		t.Errorf("got %+v for a deleted guest", a.planner.applications["shop"])
 	}
 }
 

@@ -301,6 +301,7 @@ func (p *pull) publish(ctx context.Context, last *exactPass) (store.Point, error
 	point := store.Point{
 		Taken: last.began.UTC(), Guest: guest.Name, Pair: guest.Pair, Start: guest.Start, Autostart: guest.Autostart, Wanted: guest.Wanted,
 		Shared: offer.Shared, Unread: offer.Unread, Occasion: p.occasionOf(last), With: p.with,
+		WholeApplication: p.instant != "" && p.Request.ID == "",
 	}
 	if len(offer.TPM) > 0 {
 		if encrypted, err := p.guest.EncryptTPM(offer.TPM); err == nil {

@@ -21,7 +21,10 @@ func (h *Host) AssistCapture(ctx context.Context, peer ft.HostID, r wire.Capture
 	}
 	switch r.Do {
 	case wire.CaptureMayFreeze:
-		answer.MayFreeze = g.State == ft.GuestRunning && g.AgentConnected && h.freezer.IsHarmless(ctx, r.UUID)
+		if g.State == ft.GuestRunning && g.AgentConnected {
+			err = h.freezer.CheckHarmless(ctx, r.UUID)
+			answer.MayFreeze = err == nil
+		}
 	case wire.CaptureIsOff:
 		g, err = h.o.Libvirt.Guest(ctx, r.UUID) // the worker may not have noticed a start yet
 		answer.IsOff = !g.State.Active()

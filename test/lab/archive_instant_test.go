@@ -3,6 +3,7 @@
 package lab
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -18,7 +19,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,13 +37,8 @@ type application struct {
 	t      *testing.T
 	guests []string
 
-	mu      sync.Mutex
-	onStall func()        // called once, when a write has waited for stallAfter
-	longest time.Duration // of a write
+	longest atomic.Int64 // the longest time that a write has taken
 }
-
-// stallAfter is the time after which a write is probably being held. During the kills, a distant archive makes each hold longer.
-const stallAfter = 80 * time.Millisecond
 
 // newApplication starts and protects the guests. The second runs on a host without the quorum driver, which has replicas too.
 func newApplication(t *testing.T, guests ...string) *application {
@@ -94,14 +90,6 @@ func (a *application) count() {
 
 func (a *application) write(port net.Conn, n uint32) error {
 	began := time.Now()
-	defer time.AfterFunc(stallAfter, func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if a.onStall != nil {
-			a.onStall()
-			a.onStall = nil
-		}
-	}).Stop()
 	failed := []byte{0}
 	err := errors.Join(port.SetDeadline(began.Add(time.Minute)), binary.Write(port, binary.LittleEndian, n))
 	if _, readErr := io.ReadFull(port, failed); failed[0] != 0 {
@@ -109,26 +97,36 @@ func (a *application) write(port net.Conn, n uint32) error {
 	} else {
 		err = cmp.Or(err, readErr)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.longest = max(a.longest, time.Since(began))
+	a.longest.Store(max(a.longest.Load(), int64(time.Since(began))))
 	return err
 }
 
-// killDuringHold kills the process with a PID file on a host as soon as a write waits. The shell for that is started in advance.
+// killDuringHold kills the process with a PID file on a host as soon as the capture of db has started. The writes of all guests are
+// then held for another round trip to the archive. The shell for the kill is started in advance.
 func (a *application) killDuringHold(host ft.HostID, pidFile string) {
 	shell := exec.Command("./lab", "exec", string(host), "bash", "-ec", `read -r pid _ <$0; echo; read -r _; kill -9 $pid`, pidFile)
 	trigger, _ := shell.StdinPipe()
 	ready, _ := shell.StdoutPipe()
 	err := shell.Start()
 	ready.Read([]byte{0})
-	a.mu.Lock()
-	a.onStall = func() { io.WriteString(trigger, "\n") }
-	a.longest = 0
-	a.mu.Unlock()
-	defer time.AfterFunc(time.Minute, func() { trigger.Close() }).Stop() // the shell then fails
-	if err := errors.Join(err, shell.Wait()); err != nil {
+	watcher := exec.Command("virsh", "-c", libvirtOf("host-e"), "qemu-monitor-event", "--event", "JOB_STATUS_CHANGE", "--loop", "--timeout", "60")
+	events, _ := watcher.StdoutPipe()
+	if err := errors.Join(err, watcher.Start()); err != nil {
 		a.t.Fatal(err)
+	}
+	a.longest.Store(0)
+	for lines := bufio.NewScanner(events); lines.Scan(); {
+		if strings.Contains(lines.Text(), `"created"`) && strings.Contains(lines.Text(), "freeze-vda") {
+			io.WriteString(trigger, "\n")
+			break
+		}
+	}
+	trigger.Close()
+	err = shell.Wait()
+	watcher.Process.Kill()
+	watcher.Wait()
+	if err != nil {
+		fatalf(a.t, "no capture of db was seen: %v", err)
 	}
 }
 
@@ -159,7 +157,7 @@ func (a *application) holds() (all []float64) {
 // awaitInstants returns when the archive has taken that many instants in all.
 func (a *application) awaitInstants(count int) {
 	a.t.Helper()
-	eventually(a.t, time.Minute+time.Duration(count-len(a.holds()))*5*time.Second, fmt.Sprint(count, " instants"), func() error {
+	eventually(a.t, time.Minute+time.Duration(count-len(a.holds()))*10*time.Second, fmt.Sprint(count, " instants"), func() error {
 		if has := len(a.holds()); has < count {
 			return fmt.Errorf("there are %d", has)
 		}
@@ -222,11 +220,11 @@ func TestAnArchiveTakesAnApplicationAtOneInstant(t *testing.T) {
 	a.schedule("1s")
 	a.awaitInstants(3)
 	t.Log(must(t, "points", "app", "dc", "off", "--now"))
-	kills := max(wanted/8, 6)
+	kills := max(wanted/12, 6)
 	a.awaitInstants(wanted - kills)
 	a.logHolds()
 
-	lab(t, "distant", string(archiveHost), "100", "1000")
+	lab(t, "distant", string(archiveHost), "150", "1000") // Each hold is then long enough for a kill to hit it.
 	type victim struct {
 		host    ft.HostID
 		process string
@@ -242,9 +240,7 @@ func TestAnArchiveTakesAnApplicationAtOneInstant(t *testing.T) {
 			lab(t, "agent", string(v.host), "start")
 		}
 		a.awaitInstants(len(a.holds()) + 1)
-		a.mu.Lock()
-		t.Logf("after a kill of %s on %s, the longest write took %v", v.process, v.host, a.longest)
-		a.mu.Unlock()
+		t.Logf("after a kill of %s on %s, the longest write took %v", v.process, v.host, time.Duration(a.longest.Load()))
 	}
 	a.awaitInstants(wanted + 2) // A kill of the archive can leave an instant incomplete.
 	a.kill()

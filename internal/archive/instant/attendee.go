@@ -16,6 +16,8 @@ const (
 	verdictMargin = time.Second
 	// holdTimeout is the timeout of the request for a hold. A later answer would be useless, because the hold would have ended.
 	holdTimeout = time.Second
+	// refreezeAfter is how old a freeze may be when the slowest member has finished its own. It leaves time for the capture.
+	refreezeAfter = 3 * time.Second
 )
 
 // AskHost sends a request to the guest's host. It fills in the sender, the guest and the replica.
@@ -56,11 +58,19 @@ func (a *Attendee) NeedsCapture() bool { return a.takesPart && !a.isOff }
 // Result returns what the host reports at the end of the pass.
 func (a *Attendee) Result() stream.Attendance { return a.result }
 
-// Prepare calls freeze once all members are prepared, and returns when all have done so. It calls freeze in any case.
-func (a *Attendee) Prepare(ctx context.Context, freeze func()) {
+// Prepare calls freeze once all members are prepared, and returns its result when all have done so. It calls freeze even if the guest
+// takes no part. A guest thaws automatically after a few seconds, so Prepare repeats a freeze that had to wait for a slower one.
+func (a *Attendee) Prepare(ctx context.Context, freeze func() (thaw func())) (thaw func()) {
 	a.meet(ctx, prepared)
-	freeze()
+	thaw = freeze()
+	frozenAt := time.Now()
 	a.meet(ctx, frozen)
+	if time.Since(frozenAt) > refreezeAfter {
+		thaw()
+		thaw = freeze()
+	}
+	a.meet(ctx, refrozen)
+	return thaw
 }
 
 // Hold waits until all members are about to be captured, and then holds the guest's writes. If it returns true, the replica has

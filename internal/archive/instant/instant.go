@@ -28,13 +28,16 @@ type step int
 const (
 	prepared step = iota // the scratch files exist, so that no guest is frozen for longer than necessary
 	frozen               // any freeze has succeeded or failed; a freeze needs writes, so it must precede all holds
+	refrozen             // each freeze that had to wait for a slower one was repeated
 	locked               // only the hold and the start of the capture remain
 	captured             // the writes are held, and the capture has started
 )
 
 // stepTimeouts is how long the archive waits for the other members at each step. The replica is locked or its writes are held
 // during the last two.
-var stepTimeouts = [...]time.Duration{prepared: 20 * time.Second, frozen: 20 * time.Second, locked: 2 * time.Second, captured: 2 * time.Second}
+var stepTimeouts = [...]time.Duration{
+	prepared: 20 * time.Second, frozen: 20 * time.Second, refrozen: 20 * time.Second, locked: 2 * time.Second, captured: 2 * time.Second,
+}
 
 // arrival is a host's message that it has reached the next step, which the archive answers with a verdict. If Left is set, the
 // guest cannot take part for that reason, and the host expects no answer.

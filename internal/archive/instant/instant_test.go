@@ -65,7 +65,7 @@ func attempt(t *testing.T, hosts ...host) string {
 func running(ask instant.AskHost, capture func()) host {
 	return func(ctx context.Context, conn *stream.Conn) stream.Attendance {
 		attendee := instant.Attend(ctx, conn, ask)
-		attendee.Prepare(ctx, func() {})
+		attendee.Prepare(ctx, func() func() { return func() {} })
 		attendee.Hold(ctx)
 		capture()
 		attendee.Release(ctx, nil)
@@ -212,6 +212,30 @@ func TestWhoCanTakePart(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASlowFreezeDoesNotOutlastTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		freezing := func(takes time.Duration) host {
+			return func(ctx context.Context, conn *stream.Conn) stream.Attendance {
+				var frozenAt time.Time
+				attendee := instant.Attend(ctx, conn, agreeing)
+				attendee.Prepare(ctx, func() func() {
+					time.Sleep(takes)
+					frozenAt = time.Now()
+					return func() {}
+				})
+				if attendee.Hold(ctx); time.Since(frozenAt) > time.Second {
+					t.Errorf("a freeze that takes %v is %v old at the capture", takes, time.Since(frozenAt))
+				}
+				attendee.Release(ctx, nil)
+				return attendee.Result()
+			}
+		}
+		if separate := attempt(t, freezing(100*time.Millisecond), freezing(15*time.Second)); separate != "" {
+			t.Error(separate)
+		}
+	})
 }
 
 func TestAnArchiveCannotKeepAHostWaiting(t *testing.T) {

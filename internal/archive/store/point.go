@@ -48,6 +48,8 @@ type Point struct {
 	TPMLeftOut bool `json:"tpm_left_out,omitempty"`
 	wire.Occasion
 	With []string `json:"with,omitempty"` // the UUIDs of the other guests that have a restore point of the same instant
+	// The instant was scheduled, so it includes all guests of the application.
+	WholeApplication bool `json:"whole_application,omitempty"`
 	// The SHA-256 of each of its files. The key is the part of the file name after the number.
 	Sums    map[string]string `json:"sha256"`
 	Checked time.Time         `json:"checked"`           // when its files were last compared with their checksums

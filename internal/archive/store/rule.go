@@ -99,7 +99,7 @@ func keepFirsts(kept map[int]bool, points []Point, earlierPeriods int, periodOf 
 		if earlierPeriods == 0 || len(seen) > earlierPeriods+1 {
 			break
 		}
-		if p.isScheduledInstant() && p.Damaged == "" {
+		if p.WholeApplication && p.Damaged == "" {
 			firstInstants[current] = p.Number
 		}
 		isFirst := i == 0 || periodOf(points[i-1].Taken.UTC()) != current

@@ -6,11 +6,6 @@ import "slices"
 // any of their guests keeps one. A guest's rule looks only at that guest's restore points, so two guests cannot keep each other's
 // forever.
 
-// isScheduledInstant reports whether a restore point was taken together with those of all other guests of its application.
-func (p Point) isScheduledInstant() bool {
-	return p.Instant != "" && p.Application != "" && p.KeepS == 0
-}
-
 // expired returns the numbers of the guest's restore points that may be removed now.
 func (g Guest) expired(retention Retention, points []Point, pinned pins) (numbers []int, err error) {
 	ownExpired := pinned.withoutPinned(retention.Expired(points))

@@ -60,7 +60,7 @@ func TestADayKeepsItsFirstInstantBesideASeparateRestorePoint(t *testing.T) {
 	var points []Point
 	for i, instant := range []string{"", "", "a", "b", "c"} {
 		p := Point{Number: i + 1, Taken: newYear.Add(time.Duration(i) * time.Hour)}
-		p.Instant, p.Application = instant, "shop"
+		p.Instant, p.WholeApplication = instant, instant != ""
 		points = append(points, p)
 	}
 	if got := (Rule{Days: 1}).Expired(points); !slices.Equal(got, []int{2, 4}) {

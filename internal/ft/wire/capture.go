@@ -22,7 +22,7 @@ type CaptureAction string
 
 // The actions.
 const (
-	CaptureMayFreeze CaptureAction = "may-freeze" // answer with MayFreeze
+	CaptureMayFreeze CaptureAction = "may-freeze" // answer with MayFreeze; fails with the reason if a guest with an agent may not be frozen
 	CaptureIsOff     CaptureAction = "is-off"     // answer with IsOff
 	CaptureHold      CaptureAction = "hold"       // hold the guest's writes, for at most a second
 	CaptureRelease   CaptureAction = "release"    // end the hold and answer with Held; fails if the hold has not lasted until now

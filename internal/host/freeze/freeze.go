@@ -107,14 +107,19 @@ func (z *Freezer) Freeze(ctx context.Context, uuid string) error {
 	}
 }
 
-// IsHarmless reports whether a guest's agent answers, and the guest may be frozen although no operator has asked for that. A freeze
+// CheckHarmless returns an error unless a guest may be frozen although no operator has asked for that. A freeze
 // of Windows counts as a full backup there, which can break the chains of the guest's own backups.
-func (z *Freezer) IsHarmless(ctx context.Context, uuid string) bool {
+func (z *Freezer) CheckHarmless(ctx context.Context, uuid string) error {
 	var system struct {
 		ID string `json:"id"`
 	}
-	err := z.o.Libvirt.AskGuestAgent(ctx, uuid, "guest-get-osinfo", nil, &system)
-	return err == nil && system.ID != "mswindows"
+	if err := z.o.Libvirt.AskGuestAgent(ctx, uuid, "guest-get-osinfo", nil, &system); err != nil {
+		return fmt.Errorf("its agent does not say whether it runs Windows, so it needs freeze_daily = true (%w)", err)
+	}
+	if system.ID == "mswindows" {
+		return errors.New("it runs Windows, which is frozen only on request")
+	}
+	return nil
 }
 
 var errThawed = errors.New("the file systems were thawed before the capture")

@@ -56,7 +56,7 @@ func TestWindowsIsFrozenOnlyOnRequest(t *testing.T) {
 	silent := &guest{system: "debian"}
 	silent.unreachable.Store(true)
 	for g, want := range map[*guest]bool{{system: "debian"}: true, {system: "mswindows"}: false, silent: false} {
-		if got := New(Options{Libvirt: g}).IsHarmless(t.Context(), "u"); got != want {
+		if got := New(Options{Libvirt: g}).CheckHarmless(t.Context(), "u"); (got == nil) != want {
 			t.Errorf("%s, unreachable %v: got %v", g.system, g.unreachable.Load(), got)
 		}
 	}

@@ -61,8 +61,7 @@ func (p *pass) captureChanges(ctx context.Context, changedBytes []uint64) error 
 	if err != nil {
 		return err
 	}
-	var thaw func()
-	p.attendee.Prepare(ctx, func() { thaw = p.freeze(ctx) })
+	thaw := p.attendee.Prepare(ctx, func() func() { return p.freeze(ctx) })
 	startErr := p.startCapture(ctx)
 	var resuming sync.WaitGroup // The guest is resumed in the background, because the capture must be watched in the meantime.
 	resuming.Go(thaw)

@@ -95,8 +95,11 @@ func (p *pass) askGuestHost(ctx context.Context, conn *stream.Conn) error {
 		return err
 	}
 	if p.request.FreezeIfHarmless {
-		answer, _ := ask(ctx, wire.CaptureRequest{Do: wire.CaptureMayFreeze}) // without an answer, the guest is not frozen
+		answer, err := ask(ctx, wire.CaptureRequest{Do: wire.CaptureMayFreeze})
 		p.request.Freeze = answer.MayFreeze
+		if err != nil {
+			p.outcome.Unfrozen = err.Error()
+		}
 	}
 	if p.request.Instant {
 		p.attendee = instant.Attend(ctx, conn, ask)
