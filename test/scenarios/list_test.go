@@ -31,6 +31,9 @@ func asRun(args Step) Step {
 
 func isCommand(step Step) bool { return step[0] == "ftctl" || step[0] == "preview" || step[0] == "&" }
 
+// drawnQueries are the read-only commands that random scenarios run.
+var drawnQueries = []string{"operations", "report"}
+
 // A scenario would mistake a mistyped command for one that is refused.
 func TestFtctlKnowsEachDrawnCommand(t *testing.T) {
 	seen := map[string]bool{}
@@ -43,7 +46,7 @@ func TestFtctlKnowsEachDrawnCommand(t *testing.T) {
 			c, rest, err := ctl.Command().Find(asRun(step[1:]))
 			must(t, err)
 			must(t, c.ParseFlags(rest))
-			if err := c.ValidateArgs(c.Flags().Args()); err != nil || !changes(step[1:]) && step[1] != "operations" {
+			if err := c.ValidateArgs(c.Flags().Args()); err != nil || !changes(step[1:]) && !slices.Contains(drawnQueries, step[1]) {
 				t.Errorf("%s is no command that changes something: %v", step, err)
 			}
 		}
