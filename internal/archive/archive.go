@@ -113,6 +113,7 @@ func (a *Archive) Run(ctx context.Context) error {
 		a.writeStatus(report, err)
 		a.notifyOf(ctx, damagedBootAlarm(), a.bootedProblems())
 		a.notifyOf(ctx, suspicionAlarm(), a.suspicions())
+		a.notifyOf(ctx, deletionAlarm(), a.pendingDeletions())
 		a.noticeChanges()
 	}
 	return nil

@@ -149,6 +149,9 @@ func TestOnlyADeletedGuestLosesItsRestorePoints(t *testing.T) {
 		if !tt.isClusterDown {
 			w.archive.clusterTime.Store(new(time.Now().Add(-tt.clusterBehind)))
 		}
+		if got := w.archive.pendingDeletions(); (len(got) > 0) != (tt.keep > 0 && tt.deletedFor > 0) {
+			t.Errorf("%s: got the notification %q", name, got)
+		}
 		must(t, w.expireDeleted())
 		_, err := os.Stat(w.guest.Dir)
 		if got := numbersOf(t, w.guest); !slices.Equal(got, tt.want) || (err == nil) != (len(got) > 0) {
@@ -201,6 +204,10 @@ func TestTheClusterCanRequestACheck(t *testing.T) {
 		if listed.IsChecking || !first.Checked.Equal(accepted.CheckSince) || first.Damaged != "" || second.Damaged == "" {
 			t.Errorf("got %+v, want both checked at %v, and the second damaged", listed, accepted.CheckSince)
 		}
+		_, err = w.refreshSummary()
+		if got := w.currentState().summary; err != nil || got.Damaged != 1 || !got.Checked.Equal(accepted.CheckSince) {
+			t.Errorf("got %+v, %v; want the check and its result", got, err)
+		}
 		if first.TestBoot == nil || second.TestBoot != nil {
 			t.Errorf("got the test boots %+v and %+v, want only the first", first.TestBoot, second.TestBoot)
 		}
@@ -218,8 +225,8 @@ func TestEncryptionCoversTheDefinitions(t *testing.T) {
 		}
 	}
 	wantRestored(t, w.guest, point, tpmKeys)
-	if got := w.archive.report().Guests[w.guest.UUID]; got.Encrypted != 1 || got.Points != 1 {
-		t.Errorf("got %+v, want one intact, encrypted restore point", got)
+	if got := w.archive.report().Guests[w.guest.UUID]; got.Encrypted != 1 || got.Points != 1 || !got.Checked.IsZero() {
+		t.Errorf("got %+v, want one intact, encrypted restore point that was never checked", got)
 	}
 	reinstalled := w.archive.site
 	reinstalled.File = filepath.Join(t.TempDir(), "archive.toml")

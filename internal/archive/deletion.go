@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/archive/store"
@@ -31,6 +33,27 @@ func (w *guestWorker) expireDeleted() error {
 		return nil
 	}
 	return DeleteUnheld(w.guest, now)
+}
+
+// pendingDeletions returns a sentence for each guest whose restore points keep_deleted is going to delete.
+func (a *Archive) pendingDeletions() (sentences []string) {
+	for _, worker := range a.guestWorkers {
+		summary := worker.currentState().summary
+		if a.site.KeepDeleted == 0 || summary.Points == summary.Held {
+			continue
+		}
+		if deleted := worker.guest.Deleted(); !deleted.IsZero() {
+			due := deleted.Add(a.site.KeepDeleted).Local().Format(time.DateOnly)
+			sentences = append(sentences, fmt.Sprintf("the cluster has reported %s as deleted, so its restore points will be deleted on %s", worker.name(), due))
+		}
+	}
+	slices.Sort(sentences)
+	return sentences
+}
+
+// deletionAlarm goes to the archive's own receivers, because a compromised cluster could report a running guest as deleted.
+func deletionAlarm() localAlarm {
+	return localAlarm{code: "keep-deleted", title: "restore points are going to be deleted on the archive", over: "over: no restore points are going to be deleted", isWarning: true}
 }
 
 // DeleteUnheld deletes the restore points of a guest that have no hold at the time now and are not in use. If none remains, it also

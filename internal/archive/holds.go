@@ -72,19 +72,22 @@ func suspicionAlarm() localAlarm {
 	return localAlarm{code: ft.AlarmSuspiciousBackup, title: "a backup looks like the work of ransomware on the archive", over: "over: the suspicious backups are acknowledged"}
 }
 
-// WithDefences returns a guest's summary with what it says about the holds, the encryption and the checks of these restore points.
+// WithDefences returns a guest's summary with what it says about the holds, the encryption, the checks and the damage of these restore points.
 func WithDefences(archived ft.Archived, points []store.Point) ft.Archived {
 	archived.Suspicion = store.SuspicionOf(points)
-	intact := slices.DeleteFunc(slices.Clone(points), func(p store.Point) bool { return p.Damaged != "" })
-	for i, p := range intact {
+	for _, p := range points {
+		if checked := p.Summary(0, time.Now()).Checked; checked.After(archived.Checked) {
+			archived.Checked = checked
+		}
+		if p.Damaged != "" {
+			archived.Damaged++
+			continue
+		}
 		if p.IsEncrypted() {
 			archived.Encrypted++
 		}
 		if p.IsHeld(time.Now()) {
 			archived.Held++
-		}
-		if i == 0 || p.Checked.Before(archived.Checked) {
-			archived.Checked = p.Checked
 		}
 	}
 	return archived

@@ -27,11 +27,13 @@ func (a *Archive) newOutageNotifier() *notify.Leaderless {
 	})
 }
 
-// localAlarm is a critical alarm that the archive sends to its own receivers, because the cluster may be down.
+// localAlarm is an alarm that the archive sends to its own receivers, because the cluster may be down.
 type localAlarm struct {
 	code  string
 	title string // the title when the alarm is raised, which the archive's name completes
 	over  string // the title when the alarm is cleared
+	// isWarning lowers the alarm's severity, which is otherwise critical.
+	isWarning bool
 }
 
 func twiceAlarm() localAlarm {
@@ -52,6 +54,9 @@ func (a *Archive) notifyOf(ctx context.Context, alarm localAlarm, problems []str
 	receivers := notify.NewReceivers(a.site.Receivers, a.log)
 	condition := ft.Condition{
 		Key: fmt.Sprintf("%s/%s/%s", ft.ConditionAlarm, name, alarm.code), Kind: ft.ConditionAlarm, Severity: ft.SeverityCritical, Text: strings.Join(problems, ". "),
+	}
+	if alarm.isWarning {
+		condition.Severity = ft.SeverityWarning
 	}
 	for _, r := range receivers.Public() {
 		key := notification{code: alarm.code, receiver: r.Name}

@@ -100,9 +100,10 @@ type Archived struct {
 	// Reduced describes how the newest restore points cover less than earlier ones did, for example after a rename. Omitted if
 	// they do not.
 	Reduced   string `json:"reduced,omitempty"`
-	Encrypted int    `json:"encrypted,omitempty"` // the number of restore points that the archive's setting `encrypt` has encrypted
-	Held      int    `json:"held,omitempty"`      // the number of restore points with a hold, including those that were taken on request
-	// Checked is the time since which every restore point has been written or compared with its checksums. Omitted if it is unknown.
+	Encrypted int    `json:"encrypted,omitempty"`      // the number of restore points that the archive's setting `encrypt` has encrypted
+	Held      int    `json:"held,omitempty"`           // the number of restore points with a hold, including those that were taken on request
+	Damaged   int    `json:"damaged_points,omitempty"` // the number of damaged restore points, which `points` does not include
+	// Checked is when a restore point was last compared with its checksums. Omitted if none has been.
 	Checked time.Time `json:"checked,omitzero"`
 	// Suspicion describes the backups that look like the work of ransomware. Omitted if there are none, or if they are acknowledged.
 	Suspicion *Suspicion `json:"suspicion,omitempty"`

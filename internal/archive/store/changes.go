@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"path/filepath"
 	"slices"
 
 	"github.com/klauspost/compress/zstd"
@@ -52,18 +53,37 @@ func (d *Draft) holdIfSuspicious(ctx context.Context, p *Point) error {
 	if suspicious == 0 {
 		return nil
 	}
-	return d.guest.setSuspiciousBytes(d.last.Number, suspicious)
+	return d.guest.recordSuspicion(d.last.Number, suspicious)
 }
 
-// earlierPeaks returns a disk's peaks before the restore point p. After a restore, they are at most those of the restored state,
-// so that an attack which was rolled back does not count as usual.
+// recordSuspicion holds the restore point before a suspicious backup. At the limit suspicionsMax, it only adds the backup's size to the
+// last hold, because the earliest restore points are the most likely to be clean.
+func (g Guest) recordSuspicion(before int, bytes uint64) error {
+	points, err := g.Points()
+	if err != nil {
+		return err
+	}
+	held := slices.DeleteFunc(points, func(p Point) bool { return p.SuspiciousBytes == 0 })
+	if len(held) < suspicionsMax {
+		return g.setSuspiciousBytes(before, bytes)
+	}
+	last := held[len(held)-1]
+	return g.setSuspiciousBytes(last.Number, last.SuspiciousBytes+bytes)
+}
+
+// earlierPeaks returns a disk's peaks before the restore point p. For the first backup after a restore, they are at most those of
+// the restored state, so that an attack which was rolled back does not count as usual.
 func (d *Draft) earlierPeaks(disk Disk, p Point) NoisePeaks {
 	before := d.last.Disk(disk.Name)
 	if before == nil {
 		return NoisePeaks{}
 	}
 	peaks := before.Noise.after(p.Taken.Sub(d.last.Taken))
-	restored, _ := d.guest.readManifest(d.guest.pinnedForRestore()) // Usually there was no restore.
+	var pin restorePin
+	if readJSON(filepath.Join(d.guest.Dir, restorePinFile), &pin) != nil || pin.At.Before(d.last.Taken) {
+		return peaks
+	}
+	restored, _ := d.guest.readManifest(pin.Point) // An unreadable manifest has no disks.
 	if then := restored.Disk(disk.Name); then != nil && then.Noise.Usual < peaks.Usual {
 		return then.Noise
 	}

@@ -22,6 +22,8 @@ const (
 	usualHalfLife = 45 * 24 * time.Hour
 	// newDiskAge is how long an added disk may be filled with noise without suspicion.
 	newDiskAge = 24 * time.Hour
+	// suspicionsMax limits the restore points of a guest that are held without an end, so that they cannot fill the archive.
+	suspicionsMax = 10
 	// encryptedShare is the share of noise from which a disk is taken to be encrypted by its guest.
 	encryptedShare = 0.9
 )

@@ -49,6 +49,34 @@ func TestAJobBecomesUsualAtItsSecondRun(t *testing.T) {
 	}
 }
 
+func TestARestoreResetsWhatIsUsualOnlyOnce(t *testing.T) {
+	g, _ := Store{Dir: t.TempDir()}.Guest("0a0a0a0a-1b1b-2c2c-3d3d-4e4e4e4e4e4e")
+	disk := Disk{Name: "vda"}
+	must(t, MakeDir(g.Dir))
+	must(t, g.writeManifest(manifest{Point{Number: 1, Disks: []Disk{disk}}, stateListed}))
+	must(t, g.PinForRestore(1))
+	disk.Noise = NoisePeaks{Largest: mib, Usual: mib}
+	for sinceRestore, want := range map[time.Duration]uint64{-time.Hour: 0, time.Hour: mib} {
+		last := Point{Taken: time.Now().Add(sinceRestore), Disks: []Disk{disk}}
+		if got := (&Draft{guest: g, last: last}).earlierPeaks(disk, last); got.Usual != want {
+			t.Errorf("after a backup %v from the restore: got %+v, want %d", sinceRestore, got, want)
+		}
+	}
+}
+
+func TestSuspiciousBackupsHoldOnlyTheEarliestRestorePoints(t *testing.T) {
+	g, _ := Store{Dir: t.TempDir()}.Guest("0a0a0a0a-1b1b-2c2c-3d3d-4e4e4e4e4e4e")
+	must(t, MakeDir(g.Dir))
+	for n := range suspicionsMax + 2 {
+		must(t, g.writeManifest(manifest{Point{Number: n + 1, Taken: time.Now()}, stateListed}))
+		must(t, g.recordSuspicion(n+1, 1))
+	}
+	points, err := g.Points()
+	if got := SuspicionOf(points); err != nil || got.Held != 1 || got.Last != suspicionsMax || got.Bytes != suspicionsMax+2 {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
 // backUpImage takes a restore point of a disk with the given content, which is sent in full.
 func backUpImage(t *testing.T, g Guest, content []byte) {
 	t.Helper()
