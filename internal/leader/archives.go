@@ -149,6 +149,7 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 		kept := ft.Archived{Points: reported.Points, Bytes: reported.Bytes, Error: shortLine(reported.Error), Reduced: shortLine(reported.Reduced), Pull: reported.Pull}
 		kept.Encrypted = reported.Encrypted
 		kept.Held = reported.Held
+		kept.Damaged = reported.Damaged
 		kept.Suspicion = reported.Suspicion
 		if !reported.Checked.IsZero() {
 			kept.Checked = toLeaderClock(reported.Checked)
