@@ -53,7 +53,7 @@ func (r Record) Read(from, to, now time.Time) []Account {
 // Account returns the account of one of the record's guests.
 func (r Record) Account(g *Guest, from, to, now time.Time) Account {
 	now = wholeSecond(now)
-	a := Account{Identity: g.Identity, Deleted: g.Current.State == Absent, Periods: []Period{}}
+	a := Account{Identity: g.Identity, Deleted: g.Current.State == Absent, Periods: make([]Period, 0, len(g.Periods)+1)}
 	a.From = later(wholeSecond(from), g.Began)
 	a.To = later(a.From, earlier(wholeSecond(to), now))
 	a.ProtectedS = seconds(a.From, a.To)
