@@ -255,7 +255,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		Receivers: r.notify.receivers.Public(),
 		Full:      r.diskFullMessage(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
 		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
-		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault, Boot: r.life.Boot(),
+		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault, Boot: r.life.Boot(guests),
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
 	}), nil
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -31,14 +32,16 @@ type life struct {
 	boot    ft.Boot
 	started time.Time
 	heard   atomic.Bool // a leader has accepted a report in the current interval
-	log     zerolog.Logger
+	// stoppedAt has, by UUID, when a report last showed that a guest was not running. Only Boot uses it.
+	stoppedAt map[string]time.Time
+	log       zerolog.Logger
 }
 
 func newLife(store statefile.Store, bootID string, log zerolog.Logger) *life {
 	if bootID == "" {
 		bootID, _ = lease.BootID() // A host without one reports no boots.
 	}
-	l := &life{store: store, boot: ft.Boot{ID: bootID}, started: time.Now(), log: log}
+	l := &life{store: store, boot: ft.Boot{ID: bootID}, started: time.Now(), stoppedAt: map[string]time.Time{}, log: log}
 	last, _ := statefile.Load[signOfLife](store, signOfLifeFile) // Without it, the leader uses its own, wider bound.
 	if last.Boot != bootID && !last.At.IsZero() {
 		l.boot.OfflineFor = max(0, l.started.Sub(last.At))
@@ -46,10 +49,20 @@ func newLife(store statefile.Store, bootID string, log zerolog.Logger) *life {
 	return l
 }
 
-// Boot returns the value for ft.Report.Boot.
-func (l *life) Boot() ft.Boot {
+// Boot returns the value for ft.Report.Boot. It must be called for each report, whether or not there is a leader.
+func (l *life) Boot(guests []ft.Guest) ft.Boot {
 	boot := l.boot
 	boot.Ago = time.Since(l.started)
+	maps.DeleteFunc(l.stoppedAt, func(_ string, at time.Time) bool { return time.Since(at) > ft.InterruptionsKept })
+	for i := range guests {
+		g := &guests[i]
+		isBlocked := g.Health != nil && (g.Health.Paused || g.Health.RelayDown)
+		if g.State != ft.GuestRunning || isBlocked {
+			l.stoppedAt[g.UUID] = time.Now()
+		} else if !l.stoppedAt[g.UUID].IsZero() {
+			boot.Interrupted = append(boot.Interrupted, g.UUID)
+		}
+	}
 	return boot
 }
 

@@ -1,6 +1,9 @@
 package ft
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Boot is what a host knows about its latest boot. A leader uses it to date an outage that no leader has seen. It has only
 // durations, because the clocks of two hosts are never compared.
@@ -10,4 +13,14 @@ type Boot struct {
 	Ago time.Duration `json:"ago,omitempty"`
 	// OfflineFor is the time from the host's last sign of life in an earlier boot until the agent started. It is 0 if unknown.
 	OfflineFor time.Duration `json:"offline_for,omitempty"`
+	// Interrupted has the UUIDs of the guests that run, but have not done so throughout the last InterruptionsKept.
+	Interrupted []string `json:"interrupted,omitempty"`
+}
+
+// InterruptionsKept is for how long a host reports that a guest was not running.
+const InterruptionsKept = time.Minute
+
+// VouchesFor reports whether the host has seen a running guest run throughout the last d.
+func (b Boot) VouchesFor(uuid string, d time.Duration) bool {
+	return d <= min(b.Ago, InterruptionsKept) && !slices.Contains(b.Interrupted, uuid)
 }

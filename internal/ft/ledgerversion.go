@@ -24,6 +24,9 @@ type LedgerOf struct {
 	Stored uint64 `json:"stored,omitempty"`
 	// The term in which the last stored entry was written. Omitted if there is no entry.
 	StoredTerm Term `json:"stored_term,omitempty"`
+	// RecordBegan is when the record of the guests in the host's copy begins, in Unix seconds. An agent of 0.7 drops that record, so
+	// a copy in which it begins later is incomplete. Omitted if there is no record.
+	RecordBegan int64 `json:"record_began,omitempty"`
 	// KeepsEvents is always true.
 	KeepsEvents bool `json:"keeps_events,omitempty"`
 	// Unused is true if the host's copy contains no decisions yet.

@@ -38,8 +38,9 @@ func RecordUptime(now time.Time, s State, v *ft.View, status *ft.Status) (ledger
 		text := fmt.Sprintf("no leader has recorded the guests for up to %v", now.Sub(r.record.Confirmed).Round(time.Second))
 		r.events = append(r.events, ft.Event{Kind: ft.EventLeader, Since: r.record.Confirmed, Text: text, Caveat: true})
 	}
+	r.update.Term = v.Leadership.Term
 	r.compareHosts()
-	onlyBackups := !r.compareGuests() && len(r.update.Hosts) == 0
+	onlyBackups := !r.compareGuests() && len(r.update.Hosts) == 0 && r.record.Term == r.update.Term
 	age := now.Sub(r.record.Confirmed).Abs()
 	switch {
 	case len(r.record.Guests)+len(r.update.Guests) == 0:
@@ -131,6 +132,7 @@ func (r *recorder) compareGuests() (hasChanges bool) {
 	shown := r.shownGuests()
 	add := func(old *uptime.Guest, c uptime.Change) {
 		hasChanged := old == nil || old.Identity != c.Identity || len(c.Begun) > 0
+		hasChanged = hasChanged || c.DataLost && !old.Current.DataLost
 		if hasChanged || len(c.Backups) > 0 {
 			r.update.Guests = append(r.update.Guests, c)
 		}

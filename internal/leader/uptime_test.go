@@ -18,6 +18,7 @@ type recording struct {
 	began, now time.Time
 	ledger     ledger.Ledger
 	host       ft.HostView
+	term       ft.Term
 }
 
 func newRecording(t *testing.T) *recording {
@@ -28,7 +29,7 @@ func newRecording(t *testing.T) *recording {
 // shows lets the status have the given guests for 20 s.
 func (r *recording) shows(guests ...ft.GuestStatus) {
 	for range 20 {
-		view := &ft.View{Hosts: []ft.HostView{r.host}}
+		view := &ft.View{Leadership: ft.Leadership{Term: r.term}, Hosts: []ft.HostView{r.host}}
 		entry, _ := RecordUptime(r.now, State{Ledger: r.ledger}, view, &ft.Status{Guests: guests})
 		entry.Kind, entry.At = ledger.EntryObserved, r.now
 		entry.Events = append(entry.Events, PresenceEvents(r.now, &r.ledger, view)...)
@@ -139,4 +140,48 @@ func TestAnOutageSaysWhetherDataWasLost(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, got, tt.want)
 		}
 	}
+}
+
+func TestAChangeOfLeaderIsUnknownUnlessTheHostVouches(t *testing.T) {
+	for name, tt := range map[string]struct {
+		boot    ft.Boot
+		unknown int64
+	}{
+		"it ran throughout":       {ft.Boot{ID: "1", Ago: time.Hour}, 0},
+		"it was paused":           {ft.Boot{ID: "1", Ago: time.Hour, Interrupted: []string{"u"}}, 10},
+		"the agent was restarted": {ft.Boot{ID: "1", Ago: time.Second}, 10},
+	} {
+		r := newRecording(t)
+		r.shows(shopIs(ft.ServiceRunning))
+		r.now = r.ledger.Uptime.Confirmed.Add(10 * time.Second)
+		r.term, r.host.Boot = 2, tt.boot
+		r.shows(shopIs(ft.ServiceRunning))
+		if got := r.ledger.Uptime.Read(r.began, r.now, r.now)[0].UnknownS; got != tt.unknown {
+			t.Errorf("%s: got %d s unknown, want %d", name, got, tt.unknown)
+		}
+	}
+}
+
+func TestARollbackInTheRecord(t *testing.T) {
+	rollingBack := func(r *recording, failure string) {
+		r.host.Restores = []ft.RestoreProgress{{UUID: "u", Stage: ft.RestoreWriting, Error: failure}}
+		r.shows(shopIs(ft.ServiceDown))
+		r.host.Restores = nil
+	}
+	t.Run("it ends an outage", func(t *testing.T) {
+		r := newRecording(t)
+		r.shows(shopIs(ft.ServiceDown))
+		rollingBack(r, "")
+		r.shows(shopIs(ft.ServiceRunning))
+		if got := r.want("down 40", "unprotected 20").Periods[0]; !got.DataLost {
+			t.Errorf("got %+v, want lost data", got)
+		}
+	})
+	t.Run("it gets stuck", func(t *testing.T) {
+		r := newRecording(t)
+		r.shows(shopIs(ft.ServiceRunning))
+		rollingBack(r, "")
+		rollingBack(r, "the disk is full")
+		r.want("unprotected 20", "stopped 20", "down 20")
+	})
 }

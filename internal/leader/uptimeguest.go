@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,7 +62,7 @@ func identityOf(old uptime.Identity, g *ft.GuestStatus) uptime.Identity {
 func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change {
 	p := periods{Change: uptime.Change{Identity: identityOf(old.Identity, g), Backups: r.backupsOf(old, g)}, current: old.Current}
 	next := r.periodOf(g)
-	if r.record.HasLapsed(r.now) {
+	if r.record.HasLapsed(r.now) || r.wasUnwatched(old, g) {
 		p.Bounded = p.current.State == uptime.Down
 		if p.current.State.Runs() {
 			p.begin(uptime.Period{State: uptime.Unknown, From: r.record.Confirmed, Cause: uptime.NoLeader, Bounded: true})
@@ -71,6 +72,10 @@ func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change 
 	case uptime.Protected, uptime.Unprotected, uptime.Unknown:
 		r.addUnseenOutage(&p, old, g, next)
 	case uptime.Down, uptime.Stopped:
+		if p.current.State == uptime.Down && r.rollbackOf(g) != nil { // The outage lasts until the guest runs from the restore point.
+			p.DataLost = true
+			return p.Change
+		}
 		p.DataLost = (next.State.Runs() || next.State == uptime.Stopped) && mayLoseData(r.failoverSince(g, p.current.From))
 	case uptime.Absent:
 	}
@@ -78,16 +83,39 @@ func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change 
 	return p.Change
 }
 
+// wasUnwatched reports whether the leader has changed, and the guest's host reports but cannot tell that the guest has run
+// meanwhile. The silence of a host is dated in another way.
+func (r *recorder) wasUnwatched(old *uptime.Guest, g *ft.GuestStatus) bool {
+	if r.record.Term == r.update.Term || !r.isHeard(old.Host) || !old.Current.State.Runs() {
+		return false
+	}
+	return !r.view.Host(old.Host).Boot.VouchesFor(g.UUID, r.now.Sub(r.record.Confirmed))
+}
+
+// rollbackOf returns the rollback that keeps a guest from running, or nil.
+func (r *recorder) rollbackOf(g *ft.GuestStatus) *ft.RestoreProgress {
+	if g.State == ft.ServiceRunning || !r.isHeard(g.Host) {
+		return nil
+	}
+	restores := r.view.Host(g.Host).Restores
+	if i := slices.IndexFunc(restores, func(p ft.RestoreProgress) bool { return p.UUID == g.UUID && p.IsFinishing() }); i >= 0 {
+		return &restores[i]
+	}
+	return nil
+}
+
 // periodOf returns the period that begins now according to the status.
 func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
 	reason, _, _ := strings.Cut(g.Reason, ";") // The rest says what happens next.
 	p := uptime.Period{State: uptime.Unknown, From: r.now, Cause: fmt.Sprintf("%.*s", causeMax, reason)}
-	record := r.state.Ledger.FailoverRecord(g.Pair)
+	record, rollback := r.state.Ledger.FailoverRecord(g.Pair), r.rollbackOf(g)
 	switch {
+	case rollback != nil && rollback.Error != "" && !rollback.StaysOff:
+		p.State, p.Cause = uptime.Down, "its rollback has failed"
+	case rollback != nil:
+		p.State, p.Cause = uptime.Stopped, "it was rolled back"
 	case g.State.Rests():
 		p.State, p.Cause = uptime.Stopped, ""
-	case g.State != ft.ServiceRunning && record.LastKnown.RollingBack && r.isHeard(g.Host):
-		p.State, p.Cause = uptime.Stopped, "it was rolled back"
 	case g.State == ft.ServiceDown && record.FailoverInProgress() && !record.LastKnown.Stopped.Accidental():
 		return r.outageWith(record.Failover.From, r.now)
 	case g.State == ft.ServiceDown && g.Host != "" && !r.isHeard(g.Host):

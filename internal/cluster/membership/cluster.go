@@ -138,6 +138,7 @@ func (c *Cluster) LedgerState() ft.LedgerOf {
 	if state.ServerID != "" {
 		ledger := c.Voter.Ledger()
 		state.Has = ledger.Version
+		state.RecordBegan = ledger.Uptime.BeganUnix()
 		state.Unused = ledger.Unused()
 		state.Index = c.Voter.Applied()
 		state.StoredTerm, state.Stored = c.Voter.LastLogEntry()

@@ -14,7 +14,7 @@ const (
 	Retention = 400 * 24 * time.Hour
 	// ConfirmEvery is how often a leader confirms that the record is current, even if nothing has changed.
 	ConfirmEvery = 15 * time.Second
-	// CurrentFor is how long a confirmation holds. It covers an ordinary change of leader.
+	// CurrentFor is for how long after a confirmation the hosts can vouch for their guests. It covers an ordinary change of leader.
 	CurrentFor = 2 * ConfirmEvery
 )
 
@@ -23,6 +23,7 @@ type Record struct {
 	Began time.Time `json:"began,omitzero"` // when a leader first wrote the record
 	// Confirmed is when a leader last confirmed the guests' current periods.
 	Confirmed time.Time `json:"confirmed,omitzero"`
+	Term      ft.Term   `json:"term,omitempty"`   // the term of that leader
 	Guests    []*Guest  `json:"guests,omitempty"` // sorted by ID, including deleted guests
 	// Hosts is what a new leader needs to date the loss of a host that no leader has seen.
 	Hosts map[ft.HostID]Host `json:"hosts,omitempty"`
@@ -37,6 +38,9 @@ type Host struct {
 	Lost   time.Time `json:"lost,omitzero"`
 	Booted time.Time `json:"booted,omitzero"`
 }
+
+// BeganUnix returns the value for ft.LedgerOf.RecordBegan.
+func (r Record) BeganUnix() int64 { return max(0, r.Began.Unix()) }
 
 // LastHeard returns the latest time at which the record knows that a host was alive.
 func (r Record) LastHeard(host ft.HostID) time.Time { return cmp.Or(r.Hosts[host].Silent, r.Confirmed) }

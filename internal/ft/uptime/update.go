@@ -10,6 +10,7 @@ import (
 
 // Update is one entry's change to the record. It also confirms the current period of every guest that it does not mention.
 type Update struct {
+	Term   ft.Term            `json:"term,omitempty"`
 	Hosts  map[ft.HostID]Host `json:"hosts,omitempty"` // the zero value removes a host
 	Guests []Change           `json:"guests,omitempty"`
 }
@@ -30,7 +31,7 @@ type Change struct {
 // Apply returns the record after an update that a leader has made at the given time.
 func (r Record) Apply(u Update, now time.Time) Record {
 	now = wholeSecond(now)
-	r.Confirmed = now
+	r.Confirmed, r.Term = now, u.Term
 	if r.Began.IsZero() {
 		r.Began = now
 	}

@@ -195,6 +195,9 @@ func (c *Core) Ledgers(own ledger.Ledger) (summary Ledgers) {
 		case c.o.Now().Sub(r.At) >= unheardFor: // The report is stale.
 		default:
 			summary.compare(v, state, own.Version)
+			if state.Has == own.Version {
+				summary.compareRecord(v, state.RecordBegan, own.Uptime.BeganUnix())
+			}
 		}
 	}
 	return summary
@@ -209,6 +212,18 @@ func (s *Ledgers) compare(voter ft.HostID, state ft.LedgerOf, version int) {
 	case state.Has < version:
 		s.Behind = true
 	case min(state.Has, state.Applies) > version:
+		s.Ahead = voter
+	}
+}
+
+// compareRecord adds to the summary whose record of the guests goes back further. A copy without a record gets one with the next
+// entry, and is compared then.
+func (s *Ledgers) compareRecord(voter ft.HostID, began, ownBegan int64) {
+	switch {
+	case began == 0, ownBegan == 0:
+	case began > ownBegan:
+		s.Behind = true
+	case began < ownBegan:
 		s.Ahead = voter
 	}
 }

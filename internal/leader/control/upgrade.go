@@ -35,6 +35,10 @@ func (b API) FinishUpgrade(ctx context.Context, r wire.UpgradeRequest) (wire.Ope
 	if err := l.checkUpgraded(version); err != nil {
 		return wire.OperationResponse{}, err
 	}
+	if ahead := l.Ledgers(l.Voter.Ledger()).Ahead; ahead != "" {
+		text := fmt.Sprintf("%s has a longer record of the guests, and is about to take over as the leader", ahead)
+		return wire.OperationResponse{}, &ft.Fault{Code: ft.FaultUnavailable, Text: text, Hint: "try again in a minute", NotApplied: true}
+	}
 	if err := api.StopDryRun(ctx); err != nil {
 		return wire.OperationResponse{}, err
 	}

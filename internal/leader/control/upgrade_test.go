@@ -55,3 +55,13 @@ func TestHowTheVotersLedgersCompare(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLongestRecordOfTheGuestsWins(t *testing.T) {
+	for began, want := range map[int64]Ledgers{0: {}, 99: {Ahead: "host-b"}, 100: {}, 101: {Behind: true}} {
+		var got Ledgers
+		got.compareRecord("host-b", began, 100)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("from %d (-want +got):\n%s", began, diff)
+		}
+	}
+}

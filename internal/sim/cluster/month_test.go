@@ -197,7 +197,7 @@ func (m *month) jump(d time.Duration) {
 		}
 	}
 	written := false
-	l.write(ledger.Entry{Kind: ledger.EntryObserved, Uptime: &uptime.Update{}}, func(error) { written = true })
+	l.write(ledger.Entry{Kind: ledger.EntryObserved, Uptime: &uptime.Update{Term: l.Term()}}, func(error) { written = true })
 	for !written {
 		m.advance(10 * time.Millisecond)
 	}
