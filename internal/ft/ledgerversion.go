@@ -24,7 +24,7 @@ type LedgerOf struct {
 	Stored uint64 `json:"stored,omitempty"`
 	// The term in which the last stored entry was written. Omitted if there is no entry.
 	StoredTerm Term `json:"stored_term,omitempty"`
-	// RecordBegan is when the record of the guests in the host's copy begins, in Unix seconds. An agent of 0.7 drops that record, so
+	// RecordBegan is when the record of the guests in the host's copy begins, in Unix seconds. An agent drops data that it does not know, so
 	// a copy in which it begins later is incomplete. Omitted if there is no record.
 	RecordBegan int64 `json:"record_began,omitempty"`
 	// KeepsEvents is always true.
