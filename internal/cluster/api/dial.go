@@ -101,6 +101,9 @@ func (c *alertConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// alertBadCertificate is the TLS alert with which an agent refuses a certificate. TLS does not let it give the reason.
+const alertBadCertificate = tls.AlertError(42)
+
 // remoteAlert returns the other side's TLS alert in err, or nil.
 func remoteAlert(err error) *net.OpError {
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
@@ -123,6 +126,12 @@ func (c *Client) connectionFault(ctx context.Context, err error) error {
 			return unavailable("%s: %v", c.name, cause)
 		}
 		return fmt.Errorf("%s: %w", c.name, cause) // the caller cancelled it
+	}
+	if e := remoteAlert(err); e != nil && e.Err.Error() == alertBadCertificate.Error() {
+		return &ft.Fault{
+			Code: ft.FaultForbidden, Text: fmt.Sprintf("your certificate was replaced, withdrawn or has expired, or is from another CA, so %s refuses it as a bad certificate", c.name),
+			Hint: "use the newest certificate that was issued for your name, or get a new one with ftctl ca issue",
+		}
 	}
 	if text := c.describeTLSError(err); text != "" {
 		return forbidden("%s", text)

@@ -98,7 +98,7 @@ func TestHandshakesThatMustFail(t *testing.T) {
 		{
 			"with a certificate of another CA",
 			api.Options{Addr: a.addr, Host: "host-a", TLS: stranger},
-			"host-a refused the connection: a certificate signed by the cluster's CA is needed (tls: bad certificate)",
+			"your certificate was replaced, withdrawn or has expired, or is from another CA, so host-a refuses it as a bad certificate",
 		},
 		{
 			"to a server of another CA",
@@ -290,7 +290,7 @@ func TestCertificatesThatHaveEnded(t *testing.T) {
 		if _, err := client(t, op).Version(t.Context()); err == nil {
 			t.Errorf("%s is let in", name)
 		} else {
-			asFault(t, err, ft.FaultForbidden, "host-a refused the connection: a certificate signed by the cluster's CA is needed (tls: bad certificate)")
+			asFault(t, err, ft.FaultForbidden, "your certificate was replaced, withdrawn or has expired, or is from another CA, so host-a refuses it as a bad certificate")
 		}
 	}
 	cert, key, err := ca.Issue("berta", apitest.Cert{})
