@@ -488,7 +488,7 @@ func TestTroubleIsShownInTheWordsOfTheCode(t *testing.T) {
 }
 
 var (
-	alarmHead = regexp.MustCompile(`^ALARM [a-z-]+[^:]*: `)
+	alarmHead = regexp.MustCompile(`^(?:CRITICAL )?ALARM [a-z-]+[^:]*: `)
 	verb      = regexp.MustCompile(`%[a-z]`)
 )
 

@@ -23,7 +23,7 @@ func (c *cluster) conditionOf(pair string) (ft.Status, ft.Condition) {
 	return s, ft.Condition{}
 }
 
-func TestOnlyALostReplicaIsCritical(t *testing.T) {
+func TestOnlyALostReplicaIsAProblem(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
 		c.awaitLedgerVersion("ace", ft.LedgerNewest)
 		c.sim.SlowCopies(20 * time.Second)
@@ -32,12 +32,12 @@ func TestOnlyALostReplicaIsCritical(t *testing.T) {
 			sawCopy := false
 			c.catch(2*time.Minute, 200*time.Millisecond, "web is protected", func() bool {
 				s, condition := c.conditionOf("web")
-				if condition.Severity == ft.SeverityCritical {
-					t.Fatalf("the %s protection is critical: %s", protection, condition.Text)
+				if condition.Key != "" {
+					t.Fatalf("the %s protection is a problem: %s", protection, condition.Text)
 				}
 				if s.GuestCount.Syncing == 1 && !sawCopy {
 					sawCopy = true
-					c.onA("check", 1, "web syncing: ")
+					c.onA("check --warning 9", 0, "1 guest not protected yet")
 				}
 				return lineIsProtected(summary.Find(&s, "web")[0])
 			})

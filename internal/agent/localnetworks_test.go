@@ -51,7 +51,7 @@ func TestANetworkThatEndsAtTheHostDegradesItsGuest(t *testing.T) {
 				t.Errorf("ftctl %s does not give the reason and the remedy:\n%s", command, said)
 			}
 		}
-		c.answers("check", 1, "web degraded: "+endsAtHost)
+		c.answers("check", 1, "web is degraded: "+endsAtHost)
 
 		c.answers("protect web --no-clients --yes", 0, "has no clients that need its address")
 		c.awaitFlaw("")

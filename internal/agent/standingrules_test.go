@@ -83,7 +83,7 @@ func TestAGuestThatARuleCannotProtectIsAWarning(t *testing.T) {
 		c.failImages("b", errors.New("read-only file system"))
 		c.onA("uncordon host-b", 0, "")
 		c.awaitLine(90*time.Second, "web", "is tried", summary.FirstCopy)
-		c.onA("check", 1, "not protected now")
+		c.onA("check", 1, "1 guest not protected")
 		c.awaitLine(time.Minute, "web", "is given up", lineIsRefused)
 		c.onA("check", 1, "read-only file system")
 		c.within(10*time.Second, "web is an ordinary guest again", func() error { return c.webIsOrdinaryOn("f") })

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,8 +17,8 @@ import (
 	"ftagent/internal/monitor/summary"
 )
 
-// This file implements "ftctl check", a plugin for monitoring systems. It counts the guests in the cluster's status by their
-// problem (tally), turns the counts into findings and a verdict (evaluate), and prints both in the plugin format.
+// This file implements "ftctl check", a plugin for monitoring systems. Its verdict is that of the cluster's most severe problem, as
+// package summary judges it. The first line counts the guests by their problem (tally).
 //
 // A "pair" is the cluster's record of a protected guest and its replicas. It is compliant if they are in different fault
 // domains and break no placement rule.
@@ -46,9 +47,11 @@ const checkLong = `Works as a plugin for Nagios, Icinga and similar monitoring s
 the state and the performance data, and further lines list the problems. The exit code is 0 (OK),
 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN).
 
-The state is CRITICAL if a protected guest is down, has no replica or is in conflict; if a group has
-fewer running members than it must keep; if there is a critical alarm; or if there is no leader.
-A guest that is getting its first replica causes only a WARNING.
+A problem has the same severity as in "ftctl status" and in the notifications.
+
+The state is CRITICAL if a protected guest is down, has lost its last replica or is in conflict; if a
+group has fewer running members than it must keep; if there is a critical alarm; if a maintenance has
+stopped or stalled; or if there is no leader.
 
 The state is WARNING in these cases:
 
@@ -63,9 +66,9 @@ The state is WARNING in these cases:
 
 The state is UNKNOWN if the agent does not respond, or if the command line is wrong.
 
-Pauses, drains, cordons, and guests that a user has paused or shut off are shown, but do not change
-the state. A replicated pair can be OK without a promotion program, because its application may
-promote the secondary automatically.`
+Drains, cordons, and guests that a user has paused or shut off are shown, but do not change the state.
+Neither does a guest that is getting a requested replica, unless an attempt has failed. A replicated
+pair can be OK without a promotion program, because its application may promote the secondary.`
 
 func (a *app) checkCommand() *cobra.Command {
 	t := thresholds{critical: -1}
@@ -136,7 +139,7 @@ func (a *app) runCheck(ctx context.Context, t thresholds) error {
 		return a.printStatusFailure(ctx, err)
 	}
 	v, findings := t.evaluate(s, a.dumpFile != "")
-	detailLines := ui.Troubles(s)
+	detailLines := ui.ProblemLines(&s, time.Now())
 	inSummary := len(findings)
 	for inSummary > 1 && len(strings.Join(findings[:inSummary], ", ")) > summaryMax { // The most severe findings come first.
 		inSummary--
@@ -173,15 +176,17 @@ type tally struct {
 	unknown                int
 	onDeadHost             int // onDeadHost counts the pairs that have an instance on a dead host.
 	onUnhealthyHost        int // onUnhealthyHost counts the other pairs that rely on a host that is not alive.
-	notProtectedNow        int // notProtectedNow counts the pairs that are currently not protected for another reason, such as a first sync.
+	notProtectedNow        int // notProtectedNow counts the pairs that are currently not protected for another reason, such as a resync.
+	planned                int // planned counts the pairs that are not protected yet, because a requested change is proceeding normally.
 }
 
 func tallyOf(s *ft.Status) (counts tally) {
 	states := make(map[string]summary.DisplayState, len(s.Pairs))
-	firstCopy := map[string]bool{}
+	firstCopy, planned := map[string]bool{}, map[string]bool{}
 	for i := range s.Guests {
 		g := &s.Guests[i]
 		firstCopy[g.Pair] = summary.FirstCopy(g)
+		planned[g.Pair] = g.Planned
 		states[g.Pair] = summary.DisplayStateOf(g)
 		if summary.Critical(g) {
 			counts.down = append(counts.down, g.Name)
@@ -197,6 +202,9 @@ func tallyOf(s *ft.Status) (counts tally) {
 			counts.off++
 		case state == summary.Paused:
 			counts.paused++
+		case planned[p.Name] && state == summary.Syncing:
+			counts.planned++
+		case planned[p.Name]:
 		case p.Suspended():
 			counts.suspended++
 		case p.Status == ft.PairConflict:
@@ -223,69 +231,91 @@ func tallyOf(s *ft.Status) (counts tally) {
 // evaluate returns the verdict for a status, and the findings that explain it. fromDump is true if the status comes from a
 // file, in which case a missing leader is not a problem.
 func (t thresholds) evaluate(s ft.Status, fromDump bool) (verdict, []string) {
-	placement, counts := s.Summary, tallyOf(&s)
-	worst := checkOK
-	var findings []string
-	report := func(severity verdict, applies bool, format string, args ...any) {
+	problems, counts := summary.Problems(&s, time.Now()), tallyOf(&s)
+	findings := t.findings(s, problems, counts)
+	if noLeader := s.Leader == nil || *s.Leader == ""; noLeader && !fromDump {
+		return checkCritical, slices.Insert(findings, 0, "no leader")
+	}
+	return t.judge(&s, problems, counts), findings
+}
+
+// judge returns the verdict of the most severe problem. The thresholds raise or lower it for the guests that they count.
+func (t thresholds) judge(s *ft.Status, problems []ft.Condition, counts tally) (worst verdict) {
+	if s.Unsettled != "" || s.ViewAgeS > t.maxAgeS {
+		worst = checkWarning
+	}
+	if t.critical >= 0 && counts.nonCompliant > t.critical {
+		worst = checkCritical
+	}
+	pairs := s.PairsByName()
+	for _, c := range problems {
+		status := ft.PairUnknown
+		if p := pairs[c.Pair]; c.Kind == ft.ConditionPair && p != nil && p.Stopped == "" {
+			status = p.Status
+		}
+		switch isCritical := c.Severity == ft.SeverityCritical; {
+		case status == ft.PairNonCompliant && counts.nonCompliant <= t.warning && !isCritical:
+		case status == ft.PairUnprotected && counts.unprotected <= t.unprotected && isCritical:
+		case isCritical && c.Kind != ft.ConditionHost: // A dead host is critical only through its guests, which have problems of their own.
+			worst = checkCritical
+		default:
+			worst = max(worst, checkWarning)
+		}
+	}
+	return worst
+}
+
+// findings returns the phrases of the first line, the most severe first.
+func (t thresholds) findings(s ft.Status, problems []ft.Condition, counts tally) (findings []string) {
+	placement := summary.Placement(&s)
+	report := func(applies bool, format string, args ...any) {
 		if applies {
-			worst = max(worst, severity)
 			findings = append(findings, fmt.Sprintf(format, args...))
 		}
 	}
-	noLeader := s.Leader == nil || *s.Leader == ""
-	report(checkCritical, len(counts.down) > 0, "%s down (%s)", phrase.CountOf(len(counts.down), "protected guest is", "protected guests are"), phrase.List(counts.down, 4))
-	report(checkCritical, noLeader && !fromDump, "no leader")
-	report(checkCritical, counts.conflicts > 0, "%s in conflict", phrase.Count(counts.conflicts, "guest"))
-	report(checkCritical, counts.unprotected > t.unprotected, "%s without a replica", phrase.Count(counts.unprotected, "guest"))
-	placementVerdict := checkWarning
-	if t.critical >= 0 && counts.nonCompliant > t.critical {
-		placementVerdict = checkCritical
-	}
-	report(placementVerdict, counts.nonCompliant > t.warning || placementVerdict == checkCritical, "%d of %s non-compliant", counts.nonCompliant, phrase.Count(placement.Pairs, "guest"))
+	report(len(counts.down) > 0, "%s down (%s)", phrase.CountOf(len(counts.down), "protected guest is", "protected guests are"), phrase.List(counts.down, 4))
+	report(counts.conflicts > 0, "%s in conflict", phrase.Count(counts.conflicts, "guest"))
+	report(counts.unprotected > t.unprotected, "%s without a replica", phrase.Count(counts.unprotected, "guest"))
+	report(slices.ContainsFunc(problems, func(c ft.Condition) bool { return c.Kind == ft.ConditionMaintenance }), "the maintenance has stopped")
+	tooManyMisplaced := counts.nonCompliant > t.warning || t.critical >= 0 && counts.nonCompliant > t.critical
+	report(tooManyMisplaced, "%d of %s non-compliant", counts.nonCompliant, phrase.Count(placement.Pairs, "guest"))
 	short := summary.ShortOfReplicas(&s)
-	report(checkWarning, short != "", "%s", short)
-	missingCopy := len(summary.Where(&s, summary.LacksCopy))
+	report(short != "", "%s", short)
+	missingCopy := len(summary.Where(&s, func(g *ft.GuestStatus) bool { return summary.LacksCopy(g) && !g.Planned }))
 	refused := len(summary.AtStage(&s, ft.RuleRefused))
-	report(checkWarning, missingCopy > 0, "%s a copy", phrase.CountOf(missingCopy, "stopped guest is missing", "stopped guests are missing"))
-	report(checkWarning, refused > 0, "%s that a rule cannot protect", phrase.Count(refused, "guest"))
-	report(checkWarning, counts.onDeadHost > 0, "%s with a replica on a dead host", phrase.Count(counts.onDeadHost, "guest"))
-	report(checkWarning, counts.unknown > 0, "%s unknown", phrase.Count(counts.unknown, "guest"))
-	report(checkWarning, counts.notProtectedNow > 0, "%s not protected now", phrase.Count(counts.notProtectedNow, "guest"))
-	report(checkWarning, counts.onDeadHost == 0 && s.Losses.DeadHosts > 0, "%s", phrase.Count(s.Losses.DeadHosts, "dead host"))
-	report(checkWarning, counts.crashed > 0, "%s crashed", phrase.CountOf(counts.crashed, "unprotected guest has", "unprotected guests have"))
-	report(checkWarning, counts.onUnhealthyHost > 0, "%s relying on a host that is not alive", phrase.Count(counts.onUnhealthyHost, "guest"))
+	report(missingCopy > 0, "%s a copy", phrase.CountOf(missingCopy, "stopped guest is missing", "stopped guests are missing"))
+	report(refused > 0, "%s that a rule cannot protect", phrase.Count(refused, "guest"))
+	report(counts.onDeadHost > 0, "%s with a replica on a dead host", phrase.Count(counts.onDeadHost, "guest"))
+	report(counts.unknown > 0, "%s unknown", phrase.Count(counts.unknown, "guest"))
+	report(counts.notProtectedNow > 0, "%s not protected now", phrase.Count(counts.notProtectedNow, "guest"))
+	report(counts.onDeadHost == 0 && s.Losses.DeadHosts > 0, "%s", phrase.Count(s.Losses.DeadHosts, "dead host"))
+	report(counts.crashed > 0, "%s crashed", phrase.CountOf(counts.crashed, "unprotected guest has", "unprotected guests have"))
+	report(counts.onUnhealthyHost > 0, "%s relying on a host that is not alive", phrase.Count(counts.onUnhealthyHost, "guest"))
 	groups := map[ft.PairCompliance]int{}
 	for i := range s.Groups {
 		groups[s.Groups[i].Status]++
 	}
-	report(checkCritical, groups[ft.PairUnprotected] > 0, "%s with too few running members", phrase.Count(groups[ft.PairUnprotected], "group"))
-	report(checkWarning, groups[ft.PairNonCompliant] > 0, "%s that would lose too many members in one failure", phrase.Count(groups[ft.PairNonCompliant], "group"))
-	report(checkWarning, groups[ft.PairUnknown] > 0, "%s unknown", phrase.Count(groups[ft.PairUnknown], "group"))
-	alarmVerdict := checkWarning
-	if slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Severity() == ft.SeverityCritical }) {
-		alarmVerdict = checkCritical
-	}
-	report(alarmVerdict, len(s.Alarms) > 0, "%s", phrase.Count(len(s.Alarms), "alarm"))
-	report(checkWarning, s.Unsettled != "", "not settled: %s", s.Unsettled)
-	report(checkWarning, s.ViewAgeS > t.maxAgeS, "the view is %s old", ui.Age(s.ViewAgeS))
+	report(groups[ft.PairUnprotected] > 0, "%s with too few running members", phrase.Count(groups[ft.PairUnprotected], "group"))
+	report(groups[ft.PairNonCompliant] > 0, "%s that would lose too many members in one failure", phrase.Count(groups[ft.PairNonCompliant], "group"))
+	report(groups[ft.PairUnknown] > 0, "%s unknown", phrase.Count(groups[ft.PairUnknown], "group"))
+	report(len(s.Alarms) > 0, "%s", phrase.Count(len(s.Alarms), "alarm"))
+	report(s.Unsettled != "", "not settled: %s", s.Unsettled)
+	report(s.ViewAgeS > t.maxAgeS, "the view is %s old", ui.Age(s.ViewAgeS))
 	if len(findings) == 0 {
-		report(checkOK, s.GuestCount.Protected > 0, "%s protected", phrase.Count(s.GuestCount.Protected, "guest"))
+		report(s.GuestCount.Protected > 0, "%s protected", phrase.Count(s.GuestCount.Protected, "guest"))
 		findings = append(findings, fmt.Sprintf("placement %d of %d compliant", placement.Compliant, placement.Pairs))
 	}
-	unprotectedVerdict := checkOK
-	if s.GuestCount.Warn {
-		unprotectedVerdict = checkWarning
-	}
-	report(unprotectedVerdict, s.GuestCount.Unprotected > 0, "%s without protection", phrase.Count(s.GuestCount.Unprotected, "guest"))
-	report(checkOK, counts.off > 0, "%s off", phrase.Count(counts.off, "protected guest"))
-	report(checkOK, counts.paused > 0, "%s paused", phrase.Count(counts.paused, "protected guest"))
+	report(counts.planned > 0, "%s not protected yet", phrase.Count(counts.planned, "guest"))
+	report(s.GuestCount.Unprotected > 0, "%s without protection", phrase.Count(s.GuestCount.Unprotected, "guest"))
+	report(counts.off > 0, "%s off", phrase.Count(counts.off, "protected guest"))
+	report(counts.paused > 0, "%s paused", phrase.Count(counts.paused, "protected guest"))
 	if s.Paused() {
 		findings = append(findings, "paused"+phrase.PausedBy(s.Controls.Pause))
 	}
 	waits := summary.FailoversWait(&s)
-	report(checkOK, waits != "", "%s", waits)
-	report(checkOK, counts.suspended > 0, "mirroring suspended for %s", phrase.Count(counts.suspended, "guest"))
-	return worst, append(findings, ui.ClosedHosts(s.Hosts)...)
+	report(waits != "", "%s", waits)
+	report(counts.suspended > 0, "mirroring suspended for %s", phrase.Count(counts.suspended, "guest"))
+	return append(findings, ui.ClosedHosts(s.Hosts)...)
 }
 
 // formatPerformanceData returns the plugin's performance data, in the format label=value;warning;critical;minimum;maximum.

@@ -24,7 +24,7 @@ func TestCheckListsTheWorstFirst(t *testing.T) {
 	f.status.Groups = []ft.GroupStatus{{Name: "db", Status: ft.PairUnprotected, Reason: "down"}}
 	is := ftctl(t.Context(), f, "check")
 	lines := strings.Split(strings.TrimSpace(is.stdout), "\n")[1:]
-	want := []string{"vm-22 is down: down", "vm-23 conflict: down", "vm-24 unprotected: down", "group db unprotected: down", "ALARM disk: "}
+	want := []string{"vm-22 is down: down", "group db is unprotected: down", "vm-23 is in conflict: down", "vm-24 is unknown: down"}
 	if is.code != 2 || len(lines) != troublesShown+3 || lines[troublesShown+2] != "also, 1 alarm" || lines[troublesShown] != "and 6 more" {
 		t.Errorf("exit code %d, %d lines:\n%s", is.code, len(lines), is.stdout)
 	}

@@ -92,6 +92,7 @@ func TestVerdicts(t *testing.T) {
 			set(s, 1, ft.PairUnprotected)
 			leader.PublishFromPairs(s)
 			s.Guests[0].State, s.Guests[0].Name = state, "web"
+			s.Pairs[0].Stopped = state
 		}
 	}
 	bare := func(warn bool) func(*ft.Status) {
@@ -114,7 +115,10 @@ func TestVerdicts(t *testing.T) {
 		{"conflict", func(s *ft.Status) { s.Summary.Unknown, s.Pairs[1].Status = 1, ft.PairConflict }, strict, checkCritical, "1 guest in conflict"},
 		{"unknown", func(s *ft.Status) { set(s, 2, ft.PairUnknown) }, strict, checkWarning, "2 guests unknown"},
 		{"a dead host", func(s *ft.Status) { s.Pairs[1].Reason = "h2, which hosts its secondary, is dead" }, strict, checkWarning, "1 guest relying on a host that is not alive"},
-		{"a dead host without guests", func(s *ft.Status) { s.Losses.DeadHosts = 1 }, strict, checkWarning, "1 dead host"},
+		{"a dead host without guests", func(s *ft.Status) {
+			s.Losses.DeadHosts = 1
+			s.Hosts = append(s.Hosts, ft.HostStatus{Host: ft.Host{Name: "spare", State: ft.StateDead}})
+		}, strict, checkWarning, "1 dead host"},
 		{
 			"a pair that nothing could take over", func(s *ft.Status) { s.Pairs[1].Protection = &ft.PairProtection{State: ft.ProtectionDegraded} },
 			strict, checkWarning, "1 guest not protected now",
@@ -125,7 +129,7 @@ func TestVerdicts(t *testing.T) {
 		{"guests without protection", bare(false), strict, checkOK, "placement 4 of 4 compliant, 2 guests without protection"},
 		{"the same as a warning", bare(true), strict, checkWarning, "placement 4 of 4 compliant, 2 guests without protection"},
 		{"critical alarm", func(s *ft.Status) { s.Alarms = []ft.Alarm{{Code: ft.AlarmRelay}} }, strict, checkCritical, "1 alarm"},
-		{"no leader", func(s *ft.Status) { s.Leader = nil }, strict, checkCritical, "no leader"},
+		{"no leader", func(s *ft.Status) { s.Leader = nil }, strict, checkCritical, "no leader, placement 4 of 4 compliant"},
 		{"alarm", func(s *ft.Status) { s.Alarms = make([]ft.Alarm, 1) }, strict, checkWarning, "1 alarm"},
 		{"not settled", func(s *ft.Status) { s.Unsettled = "no report" }, strict, checkWarning, "not settled: no report"},
 		{"old", func(s *ft.Status) { s.ViewAgeS = 75 }, strict, checkWarning, "the view is 1m15s old"},

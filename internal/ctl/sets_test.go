@@ -42,7 +42,7 @@ func TestCommandsCountEveryReplica(t *testing.T) {
 	}{
 		{"ftctl check", true, 0, "FTAGENT OK"},
 		{"ftctl check", false, 1, "WARNING - 1 protected guest is missing a replica: web (1 of 2 replicas)"},
-		{"ftctl status --exit-code", false, exit.No, "web (1 of 2 replicas)"},
+		{"ftctl status --exit-code", false, exit.No, "WARNING  web is missing a replica"},
 		{"ftctl status web", false, 0, "web runs, and is protected by 1 of 2 replicas"},
 		{"ftctl status web", false, 0, "host-3: it is behind"},
 		{"ftctl guests", true, 0, "host-2,host-3"},

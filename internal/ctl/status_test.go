@@ -69,6 +69,9 @@ func TestStatusOfALargeCluster(t *testing.T) {
 	got := ftctl(t.Context(), &fake{status: cluster(480, 17)}, "status")
 	want := `GUESTS 480   DEGRADED 1   STANDBY-ONLY 479   PROTECTED 0   (unprotected guests not counted)
 
+WARNING  vm-0 is degraded
+    ftctl rebalance
+
 LEVEL rack   PAIRS 480   COMPLIANT 479   NON-COMPLIANT 1   LEADER host-a (term 4)   VIEW 1.2s old
 
 17 fault domains: "ftctl matrix" shows the matrix

@@ -27,6 +27,7 @@ func TestASwitchingGuestIsNotSaidToLackAReplica(t *testing.T) {
 		s := ft.Status{Version: 1, Level: ft.LevelRack, Leader: new(ft.HostID("host-a"))}
 		g := ft.GuestStatus{Name: "web", Pair: "web", Host: "host-a", State: ft.ServiceRunning, Protection: ft.ProtectionLevelProtected}
 		g.SwitchingTo, g.Wanted, g.Replicas = to, 2, []ft.ReplicaStatus{{Host: "host-b", InSync: true}}
+		s.Pairs = []ft.PairStatus{{Name: "web", Status: ft.PairCompliant}}
 		summary.Fill(&s, []ft.GuestStatus{g}, nil)
 		if got := ftctl(t.Context(), &fake{status: s}, "check"); got.code != want {
 			t.Errorf("%q: exit code %d, want %d:\n%s", to, got.code, want, got.stdout)

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -36,6 +37,7 @@ func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
 		c.findProtection()
 		if c.guestStatus.Protection == ft.ProtectionLevelDegraded {
 			c.findRemedy()
+			c.guestStatus.Since = c.degradedSince()
 		}
 		c.recordUnderWay()
 	case ft.ServiceDown:
@@ -48,6 +50,8 @@ func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
 	c.recordLoss(&c.guestStatus)
 	c.correctPair()
 	c.countCopies()
+	c.offerStartOfStoppedGuest()
+	c.markPlannedWork()
 	return c.guestStatus
 }
 
@@ -166,5 +170,13 @@ func (c *statusBuilder) correctPair() {
 		pair.Status = ft.PairUnknown
 		c.status.Summary.Compliant--
 		c.status.Summary.Unknown++
+	}
+}
+
+// dropAlarm removes the alarms of a kind that concern the guest on a host.
+func (c *statusBuilder) dropAlarm(code string, host ft.HostID) {
+	matches := func(a ft.Alarm) bool { return a.Code == code && a.Pair == c.pairStatus.Name && a.Host == host }
+	if slices.ContainsFunc(c.status.Alarms, matches) {
+		c.status.Alarms = slices.DeleteFunc(slices.Clone(c.status.Alarms), matches)
 	}
 }

@@ -212,7 +212,7 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 			archived.Pull = nil
 		}
 		pointTimeout := cmp.Or(ft.LateAfterPoints*time.Duration(archived.EveryS)*time.Second, reportTimeout)
-		archived.Late = now.Sub(awaitedSince(guest, archive)) > pointTimeout && !wasOffAt(guest, archived.Last)
+		archived.Late = now.Sub(awaitedSince(now, guest, v, archive)) > pointTimeout && !wasOffAt(guest, archived.Last)
 		guest.Archived = append(guest.Archived, archived)
 		if archived.Late && !isOverdue {
 			alarm(guest.Pair, lateText(guest.Name, archived))
@@ -235,11 +235,14 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 }
 
 // awaitedSince returns the time from which the wait for a guest's next restore point counts.
-func awaitedSince(guest *ft.GuestStatus, archive ft.Archive) time.Time {
+func awaitedSince(now time.Time, guest *ft.GuestStatus, v *ft.View, archive ft.Archive) time.Time {
 	if last := archive.Guests[guest.UUID].Last; !last.IsZero() {
 		return last
 	}
-	return slices.MaxFunc([]time.Time{archive.Invited, guest.Since}, time.Time.Compare)
+	if guest.Planned { // A guest cannot be backed up before it has a replica.
+		return now
+	}
+	return slices.MaxFunc([]time.Time{archive.Invited, guest.Since, v.ProtectedPair(guest.Pair).Protection.Since}, time.Time.Compare)
 }
 
 // wasOffAt reports whether a guest has been shut off since before the given time.

@@ -49,6 +49,12 @@ func (d *decision) recordCompliance() {
 			c.Reason = ""
 		}
 	}
+	for p := range table.Rows { // A guest that is off on purpose counts neither for nor against compliance.
+		if table.Rows[p].Status == ft.PairUnknown && d.isStoppedOnPurpose(table.Snapshot.Pairs[p].Name) {
+			summary.Pairs--
+			summary.Unknown--
+		}
+	}
 	samples := d.state.Ledger.Compliance.Samples
 	if len(changes) == 0 && len(samples) > 0 && samples[len(samples)-1].Compliance == summary {
 		return

@@ -113,19 +113,20 @@ func (d *decision) nextRepairState(pairView *ft.PairView) (RepairState, bool) {
 }
 
 // newReplicaLostAtOnce returns the host of the guest's newest replica, and true if that replica was lost within repairProbation. A replica
-// has not failed if a takeover has outdated or promoted it, or if the guest's own images were changed, for example by a
-// rollback.
+// has not failed if a takeover has outdated or promoted it, if an operator has suspended mirroring, or if the guest's own images were
+// changed, for example by a rollback.
 func (d *decision) newReplicaLostAtOnce(p *ft.Pair, repair RepairState) (ft.HostID, bool) {
-	if s := findInstance(d.instances(p.Name), *p.Primary).metadata().Suspended; s != nil && s.Why != "" { // the guest's own images were changed
+	if s := findInstance(d.instances(p.Name), *p.Primary).metadata().Suspended; s != nil && (s.Why != "" || s.By != "") {
 		return "", false
 	}
-	if p.Replicas == 0 {
-		return p.Former, !repair.ProtectedSince.IsZero() && d.now.Sub(repair.ProtectedSince) < repairProbation
-	}
 	f := d.state.Ledger.FailoverRecord(p.Name).Failover
-	takenOver := f != nil && !f.Ended.Before(repair.Joined)
+	takenOverSince := func(at time.Time) bool { return f != nil && (f.Ended.IsZero() || !f.Ended.Before(at)) }
+	if p.Replicas == 0 {
+		isRecent := !repair.ProtectedSince.IsZero() && d.now.Sub(repair.ProtectedSince) < repairProbation
+		return p.Former, isRecent && !takenOverSince(repair.ProtectedSince)
+	}
 	joinedRecently := repair.Newest != "" && d.now.Sub(repair.Joined) < repairProbation
-	return repair.Newest, joinedRecently && !p.HasSecondaryOn(repair.Newest) && !takenOver
+	return repair.Newest, joinedRecently && !p.HasSecondaryOn(repair.Newest) && !takenOverSince(repair.Joined)
 }
 
 // recordSuccess remembers that a move has given a guest with a set one more replica.

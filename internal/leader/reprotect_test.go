@@ -250,6 +250,18 @@ func TestASecondaryThatIsLostAtOnceHasFailed(t *testing.T) {
 	}
 }
 
+func TestASecondaryThatHasTakenOverHasNotFailed(t *testing.T) {
+	w := repairWorld(t, FailoverOff)
+	repair := RepairState{ProtectedSince: w.now.Add(-5 * time.Second)}
+	for takenOverAgo, want := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
+		d := &decision{now: w.now, view: new(w.view())}
+		d.state.Ledger.FailoverRecords = []ft.FailoverRecord{{Pair: "web", Failover: &ft.Failover{Phase: ft.FailoverDone, Ended: w.now.Add(-takenOverAgo)}}}
+		if _, got := d.newReplicaLostAtOnce(d.pairNow("web"), repair); got != want {
+			t.Errorf("with a failover %v ago, the replica counts as failed: %v, want %v", takenOverAgo, got, want)
+		}
+	}
+}
+
 func TestAGuestWithoutAHostSaysWhy(t *testing.T) {
 	w := repairWorld(t, FailoverConfirm)
 	for _, h := range w.hosts {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/monitor/summary"
 )
 
 // This file decides for the status whether a protected guest is serving, and if not, why. It distinguishes a guest that was
@@ -43,6 +44,10 @@ func (c *statusBuilder) findState() {
 		guest.Since = since
 		if (stop == ft.StopPaused || stop == ft.StopSuspended) && c.stateOf(guest.Host) != ft.StateDead {
 			guest.State = ft.ServicePaused
+		}
+		if c.stateOf(guest.Host) == ft.StateDead {
+			guest.Cause = guest.Host
+			guest.Reason += ", which is dead"
 		}
 	case guest.Host == "" && c.pairStatus.Primary == nil:
 		guest.State, guest.Reason = ft.ServiceUnknown, cmp.Or(c.protection.Reason, c.pairStatus.Reason)
@@ -132,7 +137,9 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 	guest, health := &c.guestStatus, c.domain.health()
 	// A COLO guest is paused while its memory is copied.
 	isBeingCopied := c.protection.State == ft.ProtectionSeeding || c.protection.State == ft.ProtectionMoving
-	pauseIsExpected := func() bool { return isBeingCopied || c.mayBePausedBySwitchover() || c.domain.guest.Saving }
+	pauseIsExpected := func() bool {
+		return isBeingCopied || c.domain.guest.Saving || c.mayBePausedForReplicas()
+	}
 	switch {
 	case c.domain.guest.StartDue:
 		guest.Reason, guest.Recovery = fmt.Sprintf("it has not started since %s booted", guest.Host), ft.RecoveryAutomatic
@@ -166,6 +173,11 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 	guest.State = ft.ServiceDown
 }
 
+// mayBePausedForReplicas reports whether the guest may be paused only until it has its replicas, after a start or a switchover.
+func (c *statusBuilder) mayBePausedForReplicas() bool {
+	return c.mayBePausedBySwitchover() || c.isAttachingReplicas()
+}
+
 const restartRelayCommand = "systemctl restart ftagent-relay"
 
 // findOutdating adds to the status of a shut-off guest whether a change to the guest has outdated its replica, and how it will
@@ -180,5 +192,20 @@ func (c *statusBuilder) findOutdating() {
 	}
 	if c.pairStatus.Off != nil {
 		guest.Sync, guest.Detail = c.syncProgress(), c.assessment.state.Repairs[c.pairStatus.Name].WaitReason
+	}
+}
+
+// offerStartOfStoppedGuest replaces the alarm about a possible failover if the guest was stopped on purpose. Such a guest is not down,
+// so its status only says how to start it. The command is not its Help, because nothing needs to be done.
+func (c *statusBuilder) offerStartOfStoppedGuest() {
+	guest := &c.guestStatus
+	if !guest.State.Rests() || c.assessment.record.FailoverInProgress() {
+		return
+	}
+	for _, offer := range c.assessment.state.Offers {
+		if f := offer.Failover; f.Pair == guest.Pair {
+			c.dropAlarm(ft.AlarmFailover, f.From)
+			guest.Detail = fmt.Sprintf("to start it on %s, run %s", f.To, summary.Command("ftctl failover", guest.Called(), " --force"))
+		}
 	}
 }

@@ -3,7 +3,6 @@ package leader
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"ftagent/internal/ft"
 )
@@ -37,7 +36,6 @@ func (c *statusBuilder) judgeSetup() (first ft.Flaw) {
 		if first == "" && found.reason != "" {
 			first = found.kind
 			guest.Detail, guest.Help = found.remedy, found.command
-			guest.Since = time.Time{}
 		}
 	}
 	guest.Reason = joinReasons(reasons, guest.Reason)

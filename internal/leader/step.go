@@ -48,6 +48,9 @@ type State struct {
 	// RetryAt is when a failed move may start again, by move ID.
 	RetryAt map[int]time.Time
 
+	// LastDone has, by pair, the move that has succeeded last, for as long as reports may predate it. The next plan may begin sooner.
+	LastDone map[string]DoneMove
+
 	// Observed is when the pairs' compliance was last compared with the ledger's history.
 	Observed time.Time
 	// FollowNext is when another plan may be made for the last run's unfinished moves.
@@ -272,6 +275,9 @@ type decision struct {
 func (d *decision) copyMemory(s State) {
 	d.state.Repairs = map[string]RepairState{}
 	maps.Copy(d.state.Repairs, s.Repairs)
+	d.state.LastDone = map[string]DoneMove{}
+	maps.Copy(d.state.LastDone, s.LastDone)
+	maps.DeleteFunc(d.state.LastDone, func(_ string, m DoneMove) bool { return d.ago(m.Ended) > reportLagMax })
 	d.state.RunName = ""
 	d.state.SentAt = nil
 	d.state.Aborted = nil
@@ -402,6 +408,9 @@ func (d *decision) proposeResult(m ft.Move, phase ft.MovePhase, code, detail str
 		d.closedMoves = map[int]ft.MoveRun{}
 	}
 	d.closedMoves[m.ID] = ft.MoveRun{Move: m.ID, Phase: phase, Code: code}
+	if phase == ft.MoveDone {
+		d.state.LastDone[m.Pair] = DoneMove{m, d.now}
+	}
 	switch failed := phase == ft.MoveFailed || phase == ft.MoveSkipped; {
 	case m.Kind == ft.KindProtect && failed && d.whyReplan(m) == "":
 		d.recordFailure(m, phase, code, detail)

@@ -80,7 +80,8 @@ func (c *statusBuilder) keepsReplica(host ft.HostID) bool {
 	if c.isHostLost(host) || c.protection.DefinitionChanges != "" {
 		return false
 	}
-	if c.assessment.record.FailoverInProgress() { // the two hosts report their new roles at different moments
+	f := recentSwitchover(c.decision.now, c.assessment.record.FailoverRecord)
+	if c.assessment.record.FailoverInProgress() || f != nil && f.From == host { // the two hosts report their new roles at different moments
 		return true
 	}
 	i := slices.IndexFunc(c.assessment.Replicas, func(r Replica) bool { return r.host.Host == host })

@@ -24,10 +24,6 @@ func (c *statusBuilder) recordUnderWay() {
 	case !c.pairStatus.Mechanism.Has(ft.DiskReplica):
 	case isDegraded && c.assessment.record.FailoverInProgress() && f.Switch:
 		guest.Reason = summary.SwitchingTo + string(f.To) + "; " + guest.Reason
-	case isDegraded && run.Phase == ft.MoveIntent && m.Kind == ft.KindUnprotect:
-		guest.Reason = "its protection is being removed"
-		guest.Detail = "its replicas are being deleted, as requested"
-		guest.Help = ft.Command{}
 	case isDegraded && isCreatingReplica && c.healthLags():
 		guest.Protection = ft.ProtectionLevelSyncing
 		guest.Reason = "its host has not confirmed the new replica yet"

@@ -108,6 +108,8 @@ func showsResult(s ft.Status, pair string, action wire.PowerAction) bool {
 		return false
 	case action == wire.PowerStart:
 		return g.State == ft.ServiceRunning
+	case g.State == ft.ServiceOff:
+		return true
 	}
 	// A guest is cleanly shut off if it has no running primary, and no problem is reported for it.
 	return p.Primary == nil && g.Cause == "" && g.StartError == ""

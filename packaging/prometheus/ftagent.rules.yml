@@ -16,7 +16,7 @@ groups:
         expr: max by (cluster, host) (ftagent_host_state{state="dead"}) == 1
         for: 1m
         keep_firing_for: 2m # a new leader needs a few seconds before it reports metrics
-        labels: {severity: critical}
+        labels: {severity: warning} # a protected guest that it leaves down or without a replica has a critical alert of its own
         annotations:
           summary: Host {{ $labels.host }} is dead
           description: Run ftctl status to list the affected guests, and ftctl failover --all to start those that can run on other hosts. If the host is permanently lost, run ftctl forget {{ $labels.host }}.

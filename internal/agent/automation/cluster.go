@@ -30,7 +30,7 @@ func (s *Service) GetCluster(ctx context.Context, _ struct{}) (published.Cluster
 		},
 	}
 	worst := ft.SeverityWarning
-	for _, c := range summary.Conditions(&status, time.Now()) {
+	for _, c := range summary.Problems(&status, time.Now()) {
 		worst = max(worst, c.Severity)
 		cluster.Health = worst.String()
 		cluster.Problems = append(cluster.Problems, published.Problem{Severity: c.Severity.String(), Text: c.Text, Host: string(c.Host), Guest: status.Called(c.Pair)})

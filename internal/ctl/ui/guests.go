@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
@@ -68,11 +69,7 @@ func displayStyle(state summary.DisplayState, warn bool) style {
 func (p *Page) incidents(all []summary.Incident) {
 	shown, more := firstRows(p, all, causesMax)
 	for _, incident := range shown {
-		label := p.paint(styleWarn, "WARNING")
-		if incident.Severity == ft.SeverityCritical {
-			label = p.paint(styleLoud, "CRITICAL")
-		}
-		p.sentences(4, label+"  ", incident.Text)
+		p.sentences(4, p.severityLabel(incident.Severity), incident.Text)
 		for _, part := range slices.Concat(incident.Rescued, incident.Parts) {
 			p.sentences(6, "    ", part.String())
 			p.command(8, part.Help)
@@ -82,13 +79,22 @@ func (p *Page) incidents(all []summary.Incident) {
 	p.omittedRows(more, "cause")
 }
 
-// warnings prints the problems of guests that are shut off, or that a standing rule cannot protect.
-func (p *Page) warnings(s *ft.Status) {
-	shown, more := firstRows(p, summary.Warnings(s), causesMax)
-	for _, c := range shown {
-		p.sentences(4, p.paint(styleWarn, "WARNING")+"  ", c.Text)
+// severityLabel returns the word with which the line of a problem begins, and the space after it.
+func (p *Page) severityLabel(s ft.Severity) string {
+	if s == ft.SeverityCritical {
+		return p.paint(styleLoud, "CRITICAL") + "  "
 	}
-	p.omittedRows(more, "warning")
+	return p.paint(styleWarn, "WARNING") + "  "
+}
+
+// otherProblems prints the problems that no incident or remedy covers, except for the alarms.
+func (p *Page) otherProblems(s *ft.Status, all []ft.Condition) {
+	all = slices.DeleteFunc(slices.Clone(all), func(c ft.Condition) bool { return c.Kind == ft.ConditionAlarm })
+	shown, more := firstRows(p, all, causesMax)
+	for _, c := range shown {
+		p.sentences(4, p.severityLabel(c.Severity), c.Text)
+	}
+	p.omittedRows(more, "problem")
 	p.sentences(4, p.paint(styleWarn, "CONFIRM")+"  ", summary.FailoversWait(s))
 }
 
@@ -117,13 +123,13 @@ func (p *Page) formatCommand(c ft.Command) string {
 	return fmt.Sprintf("%s   # on %s", p.paint(styleHead, c.Line), c.On)
 }
 
-// remedies prints the remedies for those of the chosen guests that are degraded and not part of an incident.
-func (p *Page) remedies(chosen []ft.GuestStatus, incidents []summary.Incident) {
-	steps, more := firstRows(p, summary.RemediesForDegraded(chosen, incidents), causesMax)
-	for _, part := range steps {
+// remedies prints each group of troubled guests with its severity and its remedy.
+func (p *Page) remedies(all []summary.Remedy) {
+	steps, more := firstRows(p, all, causesMax)
+	for _, r := range steps {
 		p.Linef("")
-		p.Parf(4, "%s", part)
-		p.command(4, part.Help)
+		p.Parf(4, "%s%s", p.severityLabel(r.Severity), r.Part)
+		p.command(4, r.Help)
 	}
 	p.omittedRows(more, "step")
 }
@@ -132,16 +138,16 @@ func (p *Page) remedies(chosen []ft.GuestStatus, incidents []summary.Incident) {
 // their host failed.
 func (p *Page) Guests(s *ft.Status, chosen []ft.GuestStatus) {
 	p.guestCount(s)
-	incidents := summary.Incidents(s)
-	p.incidents(incidents)
-	p.warnings(s)
+	overview := summary.OverviewOf(s, time.Now())
+	p.incidents(overview.Incidents)
+	p.otherProblems(s, overview.Others)
 	p.Linef("")
 	if len(chosen) == 0 {
 		p.Linef("no guests to list")
 	} else {
 		p.guestTable(s, chosen, s.GuestCount.Warn)
 	}
-	p.remedies(chosen, incidents)
+	p.remedies(summary.Remedies(s, chosen, overview.Incidents))
 	p.risks(s, chosen)
 	p.staleCopies(s)
 	if why := summary.Incomplete(s.GuestCount); why != "" {
@@ -224,11 +230,11 @@ func (p *Page) Guest(s *ft.Status, g *ft.GuestStatus, alarms []ft.Alarm, hardwar
 	if len(alarms) > 0 {
 		verdict = p.paint(styleWarn, summary.Verdict(g)+", with "+phrase.Count(len(alarms), "alarm"))
 	}
-	if summary.Critical(g) || slices.ContainsFunc(alarms, func(a ft.Alarm) bool { return a.Severity() == ft.SeverityCritical }) {
-		p.Parf(4, "%s  %s %s", p.paint(styleLoud, "CRITICAL"), g.Called(), verdict)
-	} else {
-		p.Parf(4, "%s %s", g.Called(), verdict)
+	label := ""
+	if problem := summary.WorstProblemOf(s, g, time.Now()); problem != nil {
+		label = p.severityLabel(problem.Severity)
 	}
+	p.Parf(4, "%s%s %s", label, g.Called(), verdict)
 	const indent = 18
 	for _, f := range summary.Details(s, g) {
 		p.sentences(indent, fmt.Sprintf("%-*s", indent, f.Label), f.Text)

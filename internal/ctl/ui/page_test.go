@@ -26,8 +26,10 @@ func TestStatusInTrouble(t *testing.T) {
 	s.Run = &ft.RunSummary{Plan: "p-1", By: "ann@host-a", Outcome: ft.RunRunning, Moves: 4, Done: 1, Failed: 1, Running: 2}
 	want := `GUESTS 1   DEGRADED 1   PROTECTED 0   (unprotected guests not counted)
 
+CRITICAL  db is degraded. ftagent takes no action on it until you resolve the conflict
+
 LEVEL rack   PAIRS 4   COMPLIANT 1   NON-COMPLIANT 1   UNKNOWN 1   UNPROTECTED 1   LEADER none
-ALARM seen-twice db: db-s is active on host-a and host-b
+CRITICAL ALARM seen-twice db: db-s is active on host-a and host-b
 HOLD  no plan can be created now: 1 of 3 voters answers
 HOLD  automatic mode held: 3 of 12 hosts lost in 20s (rack fd3)
 PLAN  p-1 by ann@host-a: 1 of 4 moves done, 1 failed or skipped, 2 in progress (watch: ftctl plan show --follow)

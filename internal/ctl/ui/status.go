@@ -11,28 +11,24 @@ import (
 	"ftagent/internal/monitor/summary"
 )
 
-// This file prints "ftctl status", and lists the problems for "ftctl check". A "pair" is a protected guest (the primary) with
-// its replicas (the secondaries). It is compliant if they are in different fault domains and break no placement rule. An
+// This file prints "ftctl status". A "pair" is a protected guest (the primary) with its replicas (the secondaries).
+// It is compliant if they are in different fault domains and break no placement rule. An
 // incident is one cause, such as a dead host, together with the guests that it affects. Whatever an incident covers is not
 // repeated in later sections.
 
 // Status prints the output of ftctl status. dumpFile is the name of the file that the status was read from, or empty for a live
 // cluster. The matrix and the pairs are shown only with -o wide, or if the placement is wrong.
 func (p *Page) Status(s ft.Status, dumpFile string) {
-	incidents := summary.Incidents(&s)
+	overview := summary.OverviewOf(&s, time.Now())
+	incidents := overview.Incidents
 	p.guestCount(&s)
 	p.incidents(incidents)
-	p.warnings(&s)
-	if text := summary.ShortOfReplicas(&s); text != "" {
-		p.Parf(4, "%s  %s", p.paint(styleWarn, "WARNING"), text)
-	}
-	if text := summary.WithoutProtection(&s); text != "" && s.GuestCount.Warn {
-		p.Parf(4, "%s  %s", p.paint(styleWarn, "WARNING"), text)
-	} else if text != "" {
+	p.otherProblems(&s, overview.Others)
+	if text := summary.WithoutProtection(&s); text != "" && !s.GuestCount.Warn {
 		p.Parf(4, "%s", text)
 	}
 	p.ruleProgress(&s)
-	p.remedies(unableToFailOver(&s), incidents)
+	p.remedies(overview.Remedies)
 	p.Linef("")
 	showsPlacement := p.wide || hasPlacementProblem(&s)
 	if showsPlacement { // The table of pairs explains all problems but those of a guest's setup.
@@ -40,7 +36,8 @@ func (p *Page) Status(s ft.Status, dumpFile string) {
 		p.items(p.appendSource(p.header(s), s, dumpFile))
 	} else {
 		p.otherTroubledGuests(&s, s.Guests, incidents)
-		p.items(p.appendSource([]string{fmt.Sprintf("PLACEMENT %d of %d compliant by %s", s.Summary.Compliant, s.Summary.Pairs, separation(&s))}, s, dumpFile))
+		placement := summary.Placement(&s)
+		p.items(p.appendSource([]string{fmt.Sprintf("PLACEMENT %d of %d compliant by %s", placement.Compliant, placement.Pairs, separation(&s))}, s, dumpFile))
 		if s.Run != nil && s.Run.Outcome == ft.RunDone {
 			s.Run = nil
 		}
@@ -79,16 +76,6 @@ func (p *Page) deadVoters(s *ft.Status) {
 	}
 	voters := len(s.Failover.Voters)
 	p.Parf(8, "%s  %d of %d are up, and a failover needs %d; dead: %s", p.paint(styleWarn, "VOTERS"), voters-len(dead), voters, ft.Majority(voters), phrase.SomeHosts(phrase.InOrder(dead)))
-}
-
-// unableToFailOver returns the guests that could not fail over because too few voters or too little capacity would remain, or
-// whose setup has a flaw, and for which the leader suggests a remedy.
-func unableToFailOver(s *ft.Status) []ft.GuestStatus {
-	pairs := s.PairsByName()
-	return slices.DeleteFunc(slices.Clone(s.Guests), func(g ft.GuestStatus) bool {
-		isUnable := g.IfLost.Impact == ft.ImpactNoMajority || summary.LacksCapacity(&g, pairs[g.Pair]) || g.IfLost.Flaw.IsOfSetup()
-		return !isUnable || g.Detail == ""
-	})
 }
 
 // hasPlacementProblem reports whether the placement of any pair is wrong, or cannot be judged because a label is missing. Guests that are
@@ -155,7 +142,7 @@ func separation(s *ft.Status) string {
 
 // header returns the items of the header line, which counts the pairs by status.
 func (p *Page) header(s ft.Status) []string {
-	c := s.Summary
+	c := summary.Placement(&s)
 	parts := []string{
 		"LEVEL " + separation(&s),
 		fmt.Sprintf("PAIRS %d", c.Pairs),
@@ -221,7 +208,10 @@ func (p *Page) losses(l ft.Losses) []string {
 func (p *Page) notices(s ft.Status) {
 	for _, merged := range mergedAlarms(s) {
 		alarm := merged.message
-		words := []string{p.paint(styleLoud, "ALARM"), alarm.Code}
+		words := []string{p.paint(styleWarn, "ALARM"), alarm.Code}
+		if alarm.Severity() == ft.SeverityCritical {
+			words[0] = p.paint(styleLoud, "CRITICAL ALARM")
+		}
 		for _, w := range []string{string(alarm.Host), alarm.Pair} {
 			if w != "" {
 				words = append(words, w)
@@ -394,78 +384,6 @@ func ClosedHosts(hosts []ft.HostStatus) []string {
 	}
 	if len(cordoned) > 0 {
 		out = append(out, "cordoned "+phrase.SomeOf(cordoned))
-	}
-	return out
-}
-
-// troublesMax is the maximum number of problems that Troubles lists, because monitoring systems truncate long texts.
-const troublesMax = 20
-
-// Troubles returns one line per problem of the cluster, for ftctl check. Critical problems come first.
-func Troubles(s ft.Status) []string {
-	var critical, out []string
-	add := func(isCritical bool, line string) {
-		if isCritical {
-			critical = append(critical, SplitMessage(line)...)
-		} else {
-			out = append(out, SplitMessage(line)...)
-		}
-	}
-	incidents := summary.Incidents(&s)
-	covered, pairs := summary.PairsIn(incidents), s.PairsByName()
-	for _, incident := range incidents {
-		for _, line := range incident.Lines() {
-			add(incident.Severity == ft.SeverityCritical, line)
-		}
-	}
-	syncing := map[string]*ft.GuestStatus{} // by pair
-	for i := range s.Guests {
-		g := &s.Guests[i]
-		if summary.DisplayStateOf(g) == summary.Syncing {
-			syncing[g.Pair] = g
-		}
-		// Guests that were deliberately paused or shut off are not reported.
-		covered[g.Pair] = covered[g.Pair] || g.State.Rests()
-		// The guest has fewer replicas in sync than requested.
-		if summary.MissesReplica(g) && !covered[g.Pair] {
-			add(false, fmt.Sprintf("%s is protected by %s", g.Name, g.Reason))
-		}
-		lacksMajority := summary.DisplayStateOf(g) == summary.Degraded && g.IfLost.Impact == ft.ImpactNoMajority
-		cannotFailOver := lacksMajority || summary.LacksCapacity(g, pairs[g.Pair]) || g.IfLost.Flaw.IsOfSetup()
-		if cannotFailOver && !covered[g.Pair] {
-			add(false, fmt.Sprintf("%s degraded: %s", g.Name, g.Reason))
-		}
-	}
-	s.Alarms = summary.OtherAlarms(&s, incidents)
-	for _, al := range mergedAlarms(s) {
-		add(al.message.Severity() == ft.SeverityCritical, "ALARM "+al.message.Code+": "+al.message.Text+alsoAppliesTo(al.otherHosts))
-	}
-	for _, p := range SortedPairs(s.Pairs) {
-		switch {
-		case covered[p.Name]:
-		case p.Suspended():
-			add(false, fmt.Sprintf("%s is not protected now: %v", p.Called(), p.Protection.Suspended))
-		case p.Exposed():
-			add(false, fmt.Sprintf("%s is not protected now: %s", p.Called(), p.Protection.Reason))
-		case p.Status == ft.PairUnprotected && syncing[p.Name] != nil:
-			g := syncing[p.Name]
-			add(summary.CriticalPair(g, &p), fmt.Sprintf("%s %s: %s", p.Called(), summary.PairState(g, &p), p.Reason))
-		case p.Status != ft.PairCompliant || p.Reason != "":
-			add(p.Critical(), fmt.Sprintf("%s %v: %s", p.Called(), p.Status, p.Reason))
-		}
-	}
-	for _, c := range summary.Warnings(&s) {
-		add(false, c.Text)
-	}
-	if s.GuestCount.Warn && s.GuestCount.Unprotected > 0 {
-		add(false, summary.WithoutProtection(&s))
-	}
-	for _, g := range BadGroups(s.Groups) {
-		add(g.Status == ft.PairUnprotected, fmt.Sprintf("group %s %v: %s", g.Name, g.Status, g.Reason))
-	}
-	out = append(critical, out...)
-	if n := len(out) - troublesMax; n > 0 {
-		out = append(slices.Clip(out[:troublesMax]), fmt.Sprintf("and %d more", n))
 	}
 	return out
 }

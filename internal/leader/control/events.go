@@ -95,8 +95,9 @@ func (l *Controller) presenceEvents(committed *ledger.Ledger) []ft.Event {
 
 func (l *Controller) recoveryEvents(committed *ledger.Ledger) []ft.Event {
 	awaited := incident.Awaited(committed.Events)
-	if len(awaited) == 0 {
+	if len(awaited)+len(leader.DownWithoutProtection(committed.Events)) == 0 {
 		return nil
 	}
-	return leader.RecoveryEvents(awaited, committed, new(l.status(l.View(), *committed)))
+	status := l.status(l.View(), *committed)
+	return append(leader.RecoveryEvents(awaited, committed, &status), leader.RunningAgainEvents(committed.Events, &status)...)
 }

@@ -227,14 +227,14 @@ func (r *receiver) nextMessage(current []ft.Condition, committed []string, now t
 	replaced := map[string]bool{}
 	var alreadyKnown []ft.Condition
 	for _, condition := range current {
-		if !r.cfg.Wants(condition) {
+		known := slices.Contains(notified, condition.Key)
+		if !known && !r.cfg.Wants(condition) { // A known condition that has become less severe is not over.
 			continue
 		}
 		ongoing[condition.Key] = true
 		if r.firstSeenAt[condition.Key].IsZero() {
 			r.firstSeenAt[condition.Key] = now
 		}
-		known := slices.Contains(notified, condition.Key)
 		isDue := known || now.Sub(r.firstSeenAt[condition.Key]) >= r.cfg.After
 		replaced[ft.About(condition.Key)] = replaced[ft.About(condition.Key)] || isDue
 		if !isDue {

@@ -87,3 +87,16 @@ func TestAnotherLeaderHasSentAMessage(t *testing.T) {
 		r.recordSent(told, ledger, time.Unix(1e9, 0))
 	}
 }
+
+// A dead host is critical only until its guests are protected again.
+func TestAProblemThatBecomesLessSevereIsNotOver(t *testing.T) {
+	r := receiver{cfg: ft.Receiver{Severity: ft.SeverityCritical}, firstSeenAt: map[string]time.Time{}}
+	known := []string{"host/host-c/dead"}
+	m, stillKnown := r.nextMessage([]ft.Condition{{Key: known[0]}, {Key: "alarm/host-b/disk"}}, known, time.Unix(1e9, 0))
+	if len(m.Began)+len(m.Over) > 0 || fmt.Sprint(stillKnown) != fmt.Sprint(known) {
+		t.Errorf("got %+v and %v, want no message and %v", m, stillKnown, known)
+	}
+	if m, _ := r.nextMessage(nil, known, time.Unix(1e9, 0)); len(m.Over) != 1 {
+		t.Errorf("got %+v, want the end of the problem", m)
+	}
+}

@@ -16,11 +16,11 @@ import (
 // derives the conditions from the cluster status. An incident (see incident.go) is a cause, such as a dead host, together with
 // the guests that it affects. A pair is a protected guest with its replicas.
 
-// Conditions returns all current problems of a cluster, for notifications and the web UI. Critical incidents come first, and
+// Conditions returns all current problems of a cluster, each with its severity and its remedy. Critical incidents come first, and
 // the rest is sorted by severity. A condition that an incident already describes has the incident's key as its Cause.
 func Conditions(s *ft.Status, now time.Time) []ft.Condition {
 	incidents := Incidents(s)
-	all := slices.Concat(ofHosts(s, incidents), ofGuests(s, incidents), Warnings(s), ofGroups(s), ofAlarms(s, incidents), ofWork(s, now))
+	all := slices.Concat(ofHosts(s, incidents), ofGuests(s, incidents), refusedByRules(s), ofGroups(s), ofAlarms(s, incidents), ofWork(s, now))
 	for i := range all {
 		all[i].Text = text.Unchained(all[i].Text)
 	}
@@ -29,18 +29,9 @@ func Conditions(s *ft.Status, now time.Time) []ft.Condition {
 		incidentRank[incident.key] = -int(incident.Severity)
 	}
 	slices.SortStableFunc(all, func(a, b ft.Condition) int {
-		return cmp.Or(cmp.Compare(incidentRank[a.Key], incidentRank[b.Key]), cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(incidentRank[a.Key], incidentRank[b.Key]), cmp.Compare(b.Severity, a.Severity), text.CompareNatural(a.Key, b.Key))
 	})
 	return slices.CompactFunc(all, func(a, b ft.Condition) bool { return a.Key == b.Key })
-}
-
-// ConditionsOutsideIncidents returns the conditions that no incident describes.
-func ConditionsOutsideIncidents(s *ft.Status, incidents []Incident, now time.Time) []ft.Condition {
-	inIncident := map[string]bool{}
-	for _, incident := range incidents {
-		inIncident[incident.key] = true
-	}
-	return slices.DeleteFunc(Conditions(s, now), func(c ft.Condition) bool { return inIncident[c.Key] || c.Cause != "" })
 }
 
 // key builds the identifier of a condition, such as host/host-a/dead. Receivers use it to match the end of a problem with its
@@ -48,7 +39,15 @@ func ConditionsOutsideIncidents(s *ft.Status, incidents []Incident, now time.Tim
 func key(kind, subject, what string) string { return strings.Join([]string{kind, subject, what}, "/") }
 
 func hostKey(h ft.HostID) string       { return key(ft.ConditionHost, string(h), "dead") }
-func downKey(g *ft.GuestStatus) string { return key(ft.ConditionPair, g.Pair, string(Down)) }
+func ruleKey(g *ft.GuestStatus) string { return key(ft.ConditionGuests, g.UUID, "rule") }
+
+func downKey(g *ft.GuestStatus) string {
+	if g.Pair == "" {
+		return key(ft.ConditionGuests, cmp.Or(g.UUID, g.Name), string(Down))
+	}
+	return key(ft.ConditionPair, g.Pair, string(Down))
+}
+
 func alarmKey(a ft.Alarm) string {
 	return key(ft.ConditionAlarm, cmp.Or(a.Pair, string(a.Host), a.Archive), a.Code)
 }
@@ -59,7 +58,7 @@ func ofHosts(s *ft.Status, incidents []Incident) (all []ft.Condition) {
 	hosts := s.HostsByName()
 	for _, incident := range incidents {
 		for i, h := range incident.Hosts {
-			c := ft.Condition{Key: hostKey(h), Kind: ft.ConditionHost, Severity: ft.SeverityCritical, Host: h, Text: incident.String()}
+			c := ft.Condition{Key: hostKey(h), Kind: ft.ConditionHost, Severity: incident.Severity, Host: h, Text: incident.String()}
 			if i > 0 {
 				c.Text = fmt.Sprintf("%s is dead", h)
 				c.Cause = incident.key
@@ -72,7 +71,7 @@ func ofHosts(s *ft.Status, incidents []Incident) (all []ft.Condition) {
 	return all
 }
 
-// ofGuests returns a condition for each protected guest that has a problem, and one for all unprotected guests if the cluster
+// ofGuests returns a condition for each guest that has a problem, and one for all unprotected guests if the cluster
 // warns about them.
 func ofGuests(s *ft.Status, incidents []Incident) (all []ft.Condition) {
 	pairs := s.PairsByName()
@@ -83,11 +82,10 @@ func ofGuests(s *ft.Status, incidents []Incident) (all []ft.Condition) {
 		}
 	}
 	for i := range s.Guests {
-		if g := &s.Guests[i]; g.Pair != "" {
-			if c, hasProblem := ofPair(g, pairs[g.Pair]); hasProblem {
-				c.Cause = causes[g.Cause]
-				all = append(all, c)
-			}
+		g := &s.Guests[i]
+		if c, hasProblem := ofGuest(g, pairs[g.Pair]); hasProblem {
+			c.Cause = causes[g.Cause]
+			all = append(all, c)
 		}
 	}
 	if n := s.GuestCount; n != nil && n.Warn && n.Unprotected > 0 {
@@ -110,47 +108,63 @@ func WithoutProtection(s *ft.Status) string {
 	return joined(phrase.CountOf(s.GuestCount.Unprotected, "guest is running", "guests are running")+" without protection", ": ", phrase.SomeOf(names))
 }
 
-// ofPair returns the condition of a protected guest. hasProblem is false if there is nothing to report.
-func ofPair(g *ft.GuestStatus, p *ft.PairStatus) (c ft.Condition, hasProblem bool) {
-	c = ft.Condition{Kind: ft.ConditionPair, Pair: p.Name}
-	name := p.Called()
+// ofGuest returns the condition of a guest. hasProblem is false if there is nothing to report. p is nil for a guest that is in no pair.
+func ofGuest(g *ft.GuestStatus, p *ft.PairStatus) (c ft.Condition, hasProblem bool) {
+	var problem Incident
+	switch {
+	case LacksCopy(g):
+		return lackOfCopies(g), !g.Planned
+	case g.State == ft.ServiceDown:
+		problem, hasProblem = guestIncident(g), true
+	case p != nil:
+		problem, hasProblem = pairProblem(g, p)
+	}
+	if !hasProblem {
+		return c, false
+	}
+	problem.Parts[0].Outlook, problem.Parts[0].Help = Outlook(g), g.Help
+	c = ft.Condition{Key: problem.key, Kind: ft.ConditionPair, Severity: problem.Severity, Pair: g.Pair, Text: problem.String()}
+	if g.Pair == "" {
+		c.Kind, c.Host = ft.ConditionGuests, g.Host
+	}
+	return c, true
+}
+
+// pairProblem returns what is wrong with the protection of a guest that is in a pair, as an incident of its own without a remedy.
+func pairProblem(g *ft.GuestStatus, p *ft.PairStatus) (problem Incident, hasProblem bool) {
 	state := string(DisplayStateOf(g))
 	why := g.Reason
 	keySuffix := state
 	switch {
 	case Critical(g):
-		incident := guestIncident(g)
-		incident.Parts[0].Outlook = Outlook(g)
-		incident.Parts[0].Help = g.Help
-		c.Key = incident.key
-		c.Severity = incident.Severity
-		c.Text = incident.String()
-		return c, true
-	// The guest is deliberately stopped or suspended, or is healthy.
-	case g.State.Rests(), p.Suspended(), !Troubled(g, false):
-		return c, false
+		return guestIncident(g), true
+	// The guest is healthy, or is as an operator wants it to be for now.
+	case g.State.Rests(), p.Suspended(), g.Planned, !Troubled(g, false):
+		return problem, false
 	case Short(g):
 		keySuffix = "replicas"
 	case p.Exposed():
 		keySuffix = p.Protection.State.String()
 	case p.Status != ft.PairCompliant:
-		state = PairState(g, p)
+		state = pairState(g, p)
 		why = phrase.ByKind(p.Mechanism, cmp.Or(g.Reason, p.Reason), p.Reason)
 		keySuffix = joined(p.Status.String(), "-", p.Lost.String())
 	}
-	c.Key = key(ft.ConditionPair, p.Name, keySuffix)
-	c.Text = joined(name+" is "+state, ": ", why)
-	if CriticalPair(g, p) {
-		c.Severity = ft.SeverityCritical
+	problem = Incident{Text: joined(p.Called()+" is "+state, ": ", why), key: key(ft.ConditionPair, p.Name, keySuffix), Parts: []Part{{Guests: []*ft.GuestStatus{g}}}}
+	if criticalPair(g, p) {
+		problem.Severity = ft.SeverityCritical
 	}
-	return c, true
+	return problem, true
 }
 
-// PairState returns the word for a pair that is not compliant. A pair's status "unprotected" or "unknown" is also the name of a
+// pairState returns the word for a pair that is not compliant. A pair's status "unprotected" or "unknown" is also the name of a
 // counter of guests, with another meaning. These two are replaced by the display state under which the guest is counted.
-func PairState(g *ft.GuestStatus, p *ft.PairStatus) string {
+func pairState(g *ft.GuestStatus, p *ft.PairStatus) string {
 	if p.Status == ft.PairUnprotected || p.Status == ft.PairUnknown {
 		return string(DisplayStateOf(g))
+	}
+	if p.Status == ft.PairConflict {
+		return "in conflict"
 	}
 	return p.Status.String()
 }

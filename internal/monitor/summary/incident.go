@@ -23,6 +23,9 @@ type Incident struct {
 	key      string      // key is the key of the incident's condition.
 }
 
+// Key returns the key of the incident's condition.
+func (in Incident) Key() string { return in.key }
+
 // Part is a group of guests in an incident that are in the same state and recover in the same way.
 type Part struct {
 	// What is the state of the guests, such as "down". It is empty if the incident is about a single guest, or if Outlook says
@@ -105,18 +108,20 @@ func Incidents(s *ft.Status) []Incident {
 			rescued[from] = append(rescued[from], g)
 		}
 		n, caused := incidentOfHost[g.Cause]
+		var problem Incident
+		hasProblem := false
 		p := pairs[g.Pair]
+		if p != nil {
+			problem, hasProblem = pairProblem(g, p)
+		}
 		switch {
-		case caused && (Critical(g) || CriticalPair(g, p)):
-			all[n].Severity = ft.SeverityCritical
-			all[n].addGuest(g)
 		case caused:
+			all[n].Severity = max(all[n].Severity, problem.Severity)
 			all[n].addGuest(g)
 		case g.State == ft.ServiceDown:
 			all = append(all, guestIncident(g))
-		case p != nil && DisplayStateOf(g) == Degraded && p.Status == ft.PairUnprotected:
-			c, _ := ofPair(g, p)
-			all = append(all, Incident{Severity: c.Severity, Text: c.Text, key: c.Key, Parts: []Part{{Guests: []*ft.GuestStatus{g}}}})
+		case hasProblem && DisplayStateOf(g) == Degraded && p.Status == ft.PairUnprotected:
+			all = append(all, problem)
 		}
 	}
 	for _, a := range s.Alarms {
@@ -135,8 +140,21 @@ func Incidents(s *ft.Status) []Incident {
 		all[i].addUnheard(guestCount)
 		all[i].addRescued(rescued)
 	}
+	all = slices.DeleteFunc(all, func(in Incident) bool { return in.isPlannedReboot(s.Controls) })
 	slices.SortStableFunc(all, func(a, b Incident) int { return cmp.Compare(b.Severity, a.Severity) })
 	return all
+}
+
+// isPlannedReboot reports whether a maintenance has taken the incident's hosts offline, and no guest is affected. controls may be nil.
+func (in Incident) isPlannedReboot(controls *ft.Controls) bool {
+	if controls == nil || len(in.Parts) > 0 || in.Note != "" {
+		return false
+	}
+	// A paused maintenance does not time out, so nothing else would report a host that never returns.
+	isUnexpected := func(h ft.HostID) bool {
+		return !controls.InMaintenance(h) || controls.Maintenance.Phase == ft.MaintenancePaused
+	}
+	return !slices.ContainsFunc(in.Hosts, isUnexpected)
 }
 
 // PairsIn returns the names of the pairs whose guests are in a Part of any incident.
@@ -209,6 +227,10 @@ func (in *Incident) addGuest(g *ft.GuestStatus) {
 		what = "running without a replica"
 	case g.State == ft.ServiceUnknown:
 		what = "in an unknown state"
+	case LacksCopy(g):
+		what = "off, and missing a copy"
+	case g.State == ft.ServiceOff:
+		what = "off"
 	case g.Group != "":
 		what = "down, in a group"
 	case g.Pair == "":
@@ -287,30 +309,4 @@ func coveredAlarms(s *ft.Status, incidents []Incident) map[ft.Alarm]string {
 func OtherAlarms(s *ft.Status, incidents []Incident) []ft.Alarm {
 	coveredBy := coveredAlarms(s, incidents)
 	return slices.DeleteFunc(slices.Clone(s.Alarms), func(a ft.Alarm) bool { return coveredBy[a] != "" })
-}
-
-// RemediesForDegraded returns the remedies for those of the given guests that are degraded and not part of an incident. Guests with the same
-// remedy share one part.
-func RemediesForDegraded(all []ft.GuestStatus, incidents []Incident) (parts []Part) {
-	inIncident := PairsIn(incidents)
-	type step struct {
-		outlook string
-		help    ft.Command
-	}
-	partOf := map[step]int{}
-	for i := range all {
-		g := &all[i]
-		if DisplayStateOf(g) != Degraded || g.Pair != "" && inIncident[g.Pair] {
-			continue
-		}
-		remedy := step{Outlook(g), g.Help}
-		n, exists := partOf[remedy]
-		if !exists {
-			n = len(parts)
-			partOf[remedy] = n
-			parts = append(parts, Part{What: string(Degraded), Outlook: remedy.outlook, Help: remedy.help})
-		}
-		parts[n].Guests = append(parts[n].Guests, g)
-	}
-	return parts
 }

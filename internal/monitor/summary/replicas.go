@@ -86,9 +86,8 @@ func SetOfGuest(g *ft.GuestStatus) Set {
 // Short reports whether a guest is protected, but by fewer replicas than it should have.
 func Short(g *ft.GuestStatus) bool { return DisplayStateOf(g) == Protected && SetOfGuest(g).Short() }
 
-// MissesReplica reports whether a guest is Short and no switchover explains it. A switchover briefly leaves the other replicas out of
-// sync, which needs no warning.
-func MissesReplica(g *ft.GuestStatus) bool { return Short(g) && g.SwitchingTo == "" }
+// MissesReplica reports whether a guest is Short although no requested change explains it.
+func MissesReplica(g *ft.GuestStatus) bool { return Short(g) && !g.Planned }
 
 // ReplicaHosts returns the hosts of a guest's replicas, separated by commas, for a table cell.
 func ReplicaHosts(g *ft.GuestStatus) (hosts string) {

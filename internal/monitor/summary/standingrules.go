@@ -25,7 +25,7 @@ func FirstCopyByRule(g *ft.GuestStatus) bool { return StageOf(g) == ft.RuleCopyi
 func refusedByRules(s *ft.Status) (all []ft.Condition) {
 	for _, g := range AtStage(s, ft.RuleRefused) {
 		text := joined(g.Name+" is not protected; "+g.Reason, "; ", g.Detail)
-		all = append(all, ft.Condition{Key: key(ft.ConditionGuests, g.UUID, "rule"), Kind: ft.ConditionGuests, Host: g.Host, Text: text})
+		all = append(all, ft.Condition{Key: ruleKey(g), Kind: ft.ConditionGuests, Host: g.Host, Text: text})
 	}
 	return all
 }

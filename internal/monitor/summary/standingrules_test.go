@@ -63,8 +63,9 @@ func TestWhichGuestsARuleTakes(t *testing.T) {
 				t.Errorf("due are %+v, want it to be due on b: %v", due, tt.due)
 			}
 			s := w.status()
-			if got := s.Guests[0].Reason; !strings.Contains(got, tt.says) || len(summary.Warnings(s)) > 0 != (tt.name == "refused") {
-				t.Errorf("got %q and %v, want %q", got, summary.Warnings(s), tt.says)
+			warns := strings.Contains(causes(s), "/rule")
+			if got := s.Guests[0].Reason; !strings.Contains(got, tt.says) || warns != (tt.name == "refused") {
+				t.Errorf("got %q and %v, want %q", got, summary.Problems(s, now), tt.says)
 			}
 		})
 	}

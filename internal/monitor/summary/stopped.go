@@ -18,21 +18,16 @@ func CopiesWanted(g *ft.GuestStatus) int { return 1 + max(1, g.Wanted) }
 // lackOfCopies returns the warning for a guest for which LacksCopy is true.
 func lackOfCopies(g *ft.GuestStatus) ft.Condition {
 	text := joined(g.Name+" is missing a copy; "+g.Reason, "; ", g.Detail)
-	if g.Recovery == ft.RecoveryRestore {
+	switch {
+	case g.Help.Line == "":
+	case g.Recovery == ft.RecoveryRestore:
 		text += ". To restore it, run " + g.Help.Line
-	}
-	if g.Recovery == ft.RecoveryRepair && g.Help.Line != "" {
+	case g.Recovery == ft.RecoveryRepair:
 		text += ": " + FormatCommand(g.Help)
+	default:
+		text += ". Run " + FormatCommand(g.Help)
 	}
 	return ft.Condition{Key: key(ft.ConditionPair, g.Pair, "copies"), Kind: ft.ConditionPair, Pair: g.Pair, Text: text}
-}
-
-// Warnings returns the problems of guests that are shut off, or that a standing rule cannot protect. No incident covers these.
-func Warnings(s *ft.Status) (all []ft.Condition) {
-	for _, g := range Where(s, LacksCopy) {
-		all = append(all, lackOfCopies(g))
-	}
-	return append(all, refusedByRules(s)...)
 }
 
 // Stopped lists the shut-off guests that have data on a set of hosts.

@@ -138,16 +138,18 @@ func Count(guests []ft.GuestStatus) *ft.GuestCount {
 // Critical reports whether a guest is down although it should be protected.
 func Critical(g *ft.GuestStatus) bool { return g.State == ft.ServiceDown && g.Pair != "" }
 
-// FirstCopy reports whether the first replica of a guest is being created. The guest has lost no protection, so this raises no
-// critical alert.
+// FirstCopy reports whether the first replica of a guest is being created. The guest has lost no protection, so even a failed
+// attempt raises no critical alert.
 func FirstCopy(g *ft.GuestStatus) bool { return g.FirstCopy || FirstCopyByRule(g) }
 
-// CriticalPair reports whether the state of a guest's pair needs an operator immediately. p may be nil.
-func CriticalPair(g *ft.GuestStatus, p *ft.PairStatus) bool {
-	if p == nil || p.Status == ft.PairUnprotected && FirstCopy(g) {
+// criticalPair reports whether the state of a guest's pair needs an operator immediately. That includes a guest that a dead host has left
+// without a failover, although its pair still lists a secondary.
+func criticalPair(g *ft.GuestStatus, p *ft.PairStatus) bool {
+	if p.Status == ft.PairUnprotected && FirstCopy(g) {
 		return false
 	}
-	return p.Critical()
+	hasNoFailover := g.State == ft.ServiceUnknown || g.IfLost.Impact == ft.ImpactLost
+	return p.Critical() || g.Cause != "" && hasNoFailover
 }
 
 // AtRisk reports whether a guest is running, and ftagent would not restart it if its host failed now.
@@ -164,7 +166,7 @@ func Troubled(g *ft.GuestStatus, warn bool) bool {
 	}
 	switch DisplayStateOf(g) {
 	case Protected:
-		return MissesReplica(g)
+		return Short(g) && g.SwitchingTo == ""
 	case StandbyOnly, Paused, Off, Ignored:
 		return false
 	case Unprotected:

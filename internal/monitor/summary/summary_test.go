@@ -46,7 +46,7 @@ func situations() []situation {
 		},
 		{
 			name: "both hosts are dead", change: func(w *world, _, _ *ft.Guest) { w.kill("b", "d") },
-			want: "down degraded none", why: "its host, b, is dead", keys: "host/b/dead! host/d/dead!",
+			want: "down degraded none", why: "its host, b, is dead", keys: "host/b/dead! host/d/dead",
 		},
 		{
 			name: "its host is dead, and its replica outdated", change: func(w *world, own, replica *ft.Guest) { w.kill("b"); standalone(own, replica) },
@@ -107,11 +107,11 @@ func situations() []situation {
 		},
 		{
 			name: "it was off when its host died", change: func(w *world, own, _ *ft.Guest) { stopped(own, ft.StopShutOff); w.kill("b") },
-			want: "off inactive", why: "it was shut off on b; its only current copy is on d", keys: "host/b/dead! pair/web/copies",
+			want: "off inactive", why: "it was shut off on b, which is dead; its only current copy is on d", keys: "host/b/dead",
 		},
 		{
 			name: "it was off when its replica's host died", change: func(w *world, own, _ *ft.Guest) { stopped(own, ft.StopShutOff); w.kill("d") },
-			want: "off inactive", why: "its only current copy is on b", keys: "host/d/dead! pair/web/copies",
+			want: "off inactive", why: "its only current copy is on b", keys: "host/d/dead pair/web/copies",
 		},
 		{
 			name: "it has crashed", change: func(_ *world, own, _ *ft.Guest) { stopped(own, ft.StopCrashed) },

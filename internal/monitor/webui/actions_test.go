@@ -193,7 +193,7 @@ func TestWhatMayLoseDataNeedsTheName(t *testing.T) {
 }
 
 func TestARoleSeesOnlyItsButtons(t *testing.T) {
-	const all = "Add replicas,Back up,Drain,Fail back,Move,Pause,Power off,Protect,Rebalance,Reboot,Resize,Roll back,Shut down,Start,Unprotect,Verify"
+	const all = "Add replicas,Back up,Drain,Fail back,Move,Pause,Power off,Protect,Rebalance,Reboot,Resize,Roll back,Set preferred host,Shut down,Start,Unprotect,Verify"
 	for role, want := range map[wire.Access]string{
 		wire.AccessViewer: "", wire.AccessOperator: "Back up,Drain,Fail back,Move,Pause,Power off,Rebalance,Reboot,Shut down,Start,Verify", wire.AccessAdmin: all, wire.AccessNone: all,
 	} {

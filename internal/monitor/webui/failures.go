@@ -25,6 +25,9 @@ type failure struct {
 // failuresShown is the maximum number of incidents in the overview.
 const failuresShown = 3
 
+// failuresPerPage is the number of incidents in one page of the full list.
+const failuresPerPage = 20
+
 // covers reports whether the incident summarises an event. The receiver may be nil.
 func (f *failure) covers(e ft.Event) bool {
 	if f == nil {
@@ -60,6 +63,20 @@ func findFailure(events []ft.Event, id string) *failure {
 		return nil
 	}
 	return &all[i]
+}
+
+// matchingFailures returns the incidents that have an event which a query finds and which is not older than the given time, the newest
+// first.
+func matchingFailures(events []ft.Event, q query, oldest time.Time) []failure {
+	isFound := map[uint64]bool{}
+	for _, e := range events {
+		isFound[e.Seq] = !e.At.Before(oldest) && q.findsEvent(e)
+	}
+	all, _ := failuresOf(events)
+	slices.SortFunc(all, func(a, b failure) int { return cmp.Compare(b.ID, a.ID) })
+	return slices.DeleteFunc(all, func(f failure) bool {
+		return !slices.ContainsFunc(f.events, func(seq uint64) bool { return isFound[seq] })
+	})
 }
 
 // recentHistory returns what the overview shows of the event log. These are the latest incidents, with open ones first, and

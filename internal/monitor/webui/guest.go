@@ -14,11 +14,14 @@ import (
 // oneGuest is the template data for the view of a single guest.
 type oneGuest struct {
 	*ft.GuestStatus
-	Details  []summary.Detail
-	Alarms   []ft.Alarm
-	Hardware hardware
-	Console  ft.Command // Console opens the guest's console. It is the zero value if the guest has no process.
-	Timeline *timeline  // Timeline is nil if the guest has no archive, or the web UI is read-only and cannot query one.
+	Details []summary.Detail
+	Alarms  []ft.Alarm
+	Problem *ft.Condition // Problem is the guest's most severe problem, or nil.
+	// NoFailback is why a guest with a preferred host has no button to fail it back, or empty.
+	NoFailback string
+	Hardware   hardware
+	Console    ft.Command // Console opens the guest's console. It is the zero value if the guest has no process.
+	Timeline   *timeline  // Timeline is nil if there is nothing to list, or the web UI is read-only.
 	// Exposure says how long the guest was not protected. It is nil if nothing is recorded.
 	Exposure *ft.PairExposure
 }
@@ -32,14 +35,17 @@ func (s *site) showGuest(ctx context.Context, v *view) {
 	}
 	g := found[0]
 	key := keyOf(g, v.sharedNames)
-	v.One = &oneGuest{GuestStatus: g, Details: summary.Details(&v.S, g), Alarms: summary.AlarmsOf(&v.S, g)}
+	v.One = &oneGuest{GuestStatus: g, Details: summary.Details(&v.S, g), Alarms: summary.AlarmsOf(&v.S, g), Problem: summary.WorstProblemOf(&v.S, g, time.Now())}
 	v.Title = fmt.Sprintf("%s %s", g.Called(), summary.Verdict(g))
 	s.showWork(ctx, v, g)
 	if g.State == ft.ServiceRunning || g.State == ft.ServicePaused {
 		v.One.Console = v.consoleCommand(key)
 	}
-	if v.Acts && len(g.Archived) > 0 {
-		v.One.Timeline = newTimeline(v.actions.pointsOf(g, key), time.Now())
+	if v.Acts && g.PreferredHost != "" {
+		v.One.NoFailback = whyNoFailback(&v.S, g)
+	}
+	if v.Acts {
+		v.One.Timeline = v.timelineOf(g, key)
 	}
 	if h, err := s.source.History(ctx); err == nil {
 		if x, recorded := h.Record.Of(g.Pair); recorded {

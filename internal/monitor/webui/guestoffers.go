@@ -33,12 +33,13 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 		})
 	}
 	if g.Kind == ft.MechanismCOLO.String() && runs {
-		add(wire.AccessOperator, offer{Label: "Move", About: "The secondary of the COLO pair takes over, with memory and connections.", command: "switch"})
+		add(wire.AccessOperator, offer{Label: "Move", About: "The secondary of the COLO pair takes over, with memory and connections." + aboutPreferredHost, command: "switch"})
 	}
 	if g.Kind == ft.MechanismCOLO.String() && present {
 		if mayFailBack(s, g) {
 			add(wire.AccessOperator, failbackOffer(g))
 		}
+		add(wire.AccessAdmin, preferOffer(s, g))
 		add(wire.AccessAdmin, unprotectOffer(g))
 	}
 	if !mirrored {
@@ -54,7 +55,7 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 		add(wire.AccessAdmin, offer{Label: "Protect", About: "The guest gets a new replica now.", command: "protect"})
 	} else if present {
 		add(wire.AccessOperator, offer{
-			Label: "Move", About: "A running guest keeps its connections. Its disks are copied first, unless the host has a replica.",
+			Label: "Move", About: "A running guest keeps its connections. Its disks are copied first, unless the host has a replica." + aboutPreferredHost,
 			command: "switch", Asks: "To", Choices: destinations(s, g),
 		})
 	}
@@ -92,6 +93,7 @@ func guestOffers(s *ft.Status, g *ft.GuestStatus, key string, hardware *wire.Gue
 		})
 	}
 	if present {
+		add(wire.AccessAdmin, preferOffer(s, g))
 		add(wire.AccessAdmin, unprotectOffer(g))
 	}
 	return all
@@ -109,6 +111,24 @@ func startOffer(about string) offer {
 
 func failbackOffer(g *ft.GuestStatus) offer {
 	return offer{Label: "Fail back", About: "The guest returns to its preferred host, " + string(g.PreferredHost) + ", without stopping.", command: "failback"}
+}
+
+// aboutPreferredHost tells the user of a side effect of each move.
+const aboutPreferredHost = " The destination becomes the guest's preferred host."
+
+// preferOffer returns the action that sets a guest's preferred host. The default choice is its current host.
+func preferOffer(s *ft.Status, g *ft.GuestStatus) offer {
+	var others []choice
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; h.Name != g.Host && !h.IsWitness() && g.AllowedHosts.Permits(&h.Host) {
+			others = append(others, choiceOf(string(h.Name), "--prefer", string(h.Name)))
+		}
+	}
+	slices.SortFunc(others, func(a, b choice) int { return text.CompareNatural(a.Text, b.Text) })
+	return offer{
+		Label: "Set preferred host", Title: "Set preferred host of", About: "The guest does not move now. “Fail back” moves it to its preferred host.",
+		command: "protect", Asks: "Host", Choices: slices.Insert(others, 0, choiceOf(string(g.Host)+", its current host", "--prefer", string(g.Host))),
+	}
 }
 
 func unprotectOffer(g *ft.GuestStatus) offer {

@@ -20,6 +20,7 @@ type oneHost struct {
 	Labels      []string // Labels are the host's labels, such as rack=r1.
 	Replicas    []replica
 	StaleCopies []ft.StaleCopy
+	Drain       *drain // Drain is nil unless the host is drained.
 }
 
 // replica is a guest that has a replica on the host that is shown.
@@ -41,14 +42,17 @@ func (v *view) showHost(events []ft.Event) {
 	}
 	v.Title = fmt.Sprintf("%s is %v - ftagent", name, h.State)
 	v.OneHost = &oneHost{
-		HostStatus: h.HostStatus, Details: hostDetails(&v.S, h.HostStatus), Labels: labelsOf(h.Labels), Replicas: replicasOn(&v.S, h),
+		HostStatus: h.HostStatus, Details: hostDetails(&v.S, h.HostStatus), Labels: labelsOf(h.Labels), Replicas: replicasOn(&v.S, h), Drain: v.drainOf(h.HostStatus),
 		StaleCopies: slices.DeleteFunc(slices.Clone(v.S.StaleCopies), func(c ft.StaleCopy) bool { return c.Host != name }),
 	}
 	guests := slices.DeleteFunc(slices.Clone(v.S.Guests), func(g ft.GuestStatus) bool { return g.Host != name })
 	v.Guests = newGuestTable(guests, summary.Count(guests), v.Query)
-	v.Events = newest(events, recentShown, func(e ft.Event) bool { return e.Kind != ft.EventMove && (e.Host == name || e.From == name) })
-	v.Conditions = slices.DeleteFunc(summary.Conditions(&v.S, time.Now()), func(c ft.Condition) bool { return c.Host != name })
-	v.Conditions = v.Conditions[:min(len(v.Conditions), conditionsShown)]
+	names := append([]string{string(name)}, v.OneHost.Labels...)
+	v.Events = newest(events, historyShown, func(e ft.Event) bool { return e.Host == name || e.From == name || mentions(e, names) })
+	v.Conditions = slices.DeleteFunc(summary.Problems(&v.S, time.Now()), func(c ft.Condition) bool {
+		return c.Host != name || c.Cause != "" && c.Kind == ft.ConditionGuests // The condition of the host names these guests.
+	})
+	keepFirst(&v.Conditions)
 }
 
 // replicasOn returns the replicas on a host, sorted by name.

@@ -54,7 +54,11 @@ func (c choice) Key() string { return strings.Join(slices.Concat(c.operands, c.f
 
 // Key identifies the offer in a request.
 func (o offer) Key() string {
-	return encode(map[string]string{"guest": o.guest, "host": string(o.host), "run": strings.Join(append([]string{o.command, o.operand}, o.flags...), " ")})
+	values := map[string]string{"guest": o.guest, "host": string(o.host), "run": strings.Join(append([]string{o.command, o.operand}, o.flags...), " ")}
+	if o.guest != "" { // Several offers of a guest run ftctl protect, and differ only in their choices.
+		values["asks"] = o.Asks
+	}
+	return encode(values)
 }
 
 // encode returns a URL query string with the non-empty values.
@@ -95,7 +99,7 @@ func hostOffers(s *ft.Status, h *ft.HostStatus) (all []offer) {
 			command: "drain", flags: []string{"--primaries"},
 		})
 	}
-	const aboutReopen = "Replicas and guests may be placed there again. Those that were moved away do not return automatically."
+	const aboutReopen = "Replicas and guests may be placed there again. To bring back the guests that were moved away, click “Return guests” afterwards."
 	controls := cmp.Or(s.Controls, &ft.Controls{})
 	for _, drain := range controls.Drains {
 		if (ft.Controls{Drains: []ft.Control{drain}}).Draining(h.Name, h.Labels) {
@@ -106,7 +110,7 @@ func hostOffers(s *ft.Status, h *ft.HostStatus) (all []offer) {
 	if controls.Cordoned(h.Name) {
 		add(string(h.Name), offer{Label: "Reopen", About: aboutReopen, command: "uncordon"})
 	}
-	return all
+	return append(all, returnOffers(s, h)...)
 }
 
 // planOffers returns the actions of the placement view. p is the plan that is shown, and may be nil.

@@ -316,7 +316,7 @@ func TestPage(t *testing.T) {
 	if code != http.StatusOK || !strings.HasPrefix(header.Get("Content-Security-Policy"), "default-src 'none';") {
 		t.Errorf("%d, %v", code, header)
 	}
-	wantAll(t, page, "leader host-1", "vm-1 is non-compliant: both instances in rack r1", `href="./?lose=rack%3dr1#racks"`, `<a href="./?guest=vm-10">vm-10</a>`, "this snapshot has only the protected guests")
+	wantAll(t, page, "leader host-1", "vm-1</a> both instances in rack r1", `href="./?lose=rack%3dr1#racks"`, `<a href="./?guest=vm-10">vm-10</a>`, "this snapshot has only the protected guests")
 	if strings.Contains(page, `class="matrix"`) || strings.Contains(page, `form="act"`) {
 		t.Error("the first screen of an agent's page has the matrix, or a button")
 	}
@@ -387,7 +387,7 @@ func (m twice) Status(ctx context.Context) (ft.Status, error) {
 
 func TestEveryReplicaIsListed(t *testing.T) {
 	_, _, page := get(t, Options{Source: twice{guests(6, 3, 1)}}, "/", "")
-	wantAll(t, page, `host-4</span>, <span class="warning">host-6 (not in sync)</span>`, "1 replica: web", "web is protected: 1 of 2 replicas")
+	wantAll(t, page, `host-4</span>, <span class="warning">host-6 (not in sync)</span>`, "1 replica: web", "1 guest is missing a replica", "web</a> 1 of 2 replicas")
 	_, _, page = get(t, Options{Source: twice{guests(6, 3, 1)}}, "/?host=host-6", "")
 	wantAll(t, page, `>web</a></th><td><a href="./?host=host-1">host-1</a></td><td><span class="warning">not in sync`)
 }

@@ -29,7 +29,7 @@ type pointList struct {
 	Points      []Point // the newest first
 	Error       string
 	Answered    time.Time // Answered is when the list was received. It is zero before the first response.
-	fingerprint string    // reported is a fingerprint of the guest's restore points in the cluster status, from when the list was requested.
+	fingerprint string    // fingerprint is what was known about the guest's restore points when the list was requested.
 	// fetching is true while a request is in progress.
 	fetching bool
 }
@@ -38,20 +38,37 @@ type pointList struct {
 type pointLists struct {
 	mu      sync.Mutex
 	byGuest map[string]*pointList
+	// lastOperation maps the key of a guest to the ID of its operation that has ended last. A backup or a rollback adds a restore point
+	// long before the archive's next report shows it in the status.
+	lastOperation sync.Map
 }
 
 // pointsLifetime is how long a cached list is used, unless the cluster status reports a change.
 const pointsLifetime = 30 * time.Second
 
+// timelineOf returns the restore points of the guest whose view is shown, or nil if it has none and gets none. A guest keeps its
+// restore points when its backups end.
+func (v *view) timelineOf(g *ft.GuestStatus, key string) *timeline {
+	if len(v.Ended) > 0 {
+		v.actions.points.lastOperation.Store(key, slices.MaxFunc(v.Ended, func(a, b operation) int { return a.Ended.Compare(b.Ended) }).ID)
+	}
+	list := v.actions.pointsOf(g, key)
+	if len(g.Archived)+len(list.Points) == 0 {
+		return nil
+	}
+	return newTimeline(list, time.Now())
+}
+
 // pointsOf immediately returns the cached restore points of a guest. If the cache is out of date, it starts a refresh in the
 // background.
 func (a *actions) pointsOf(g *ft.GuestStatus, key string) pointList {
-	fingerprint := ""
+	if len(g.Archived) == 0 && g.NoPoints == "" { // The cluster has no archive.
+		return pointList{}
+	}
+	operation, _ := a.points.lastOperation.Load(key)
+	fingerprint := fmt.Sprintln(operation)
 	for _, archived := range g.Archived {
 		fingerprint += fmt.Sprintln(archived.Archive, archived.Points, archived.Last.Unix())
-	}
-	if fingerprint == "" {
-		return pointList{}
 	}
 	a.points.mu.Lock()
 	defer a.points.mu.Unlock()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"html/template"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -42,12 +41,10 @@ type view struct {
 	One     *oneGuest // One is set in the view of a guest.
 	OneHost *oneHost  // OneHost is set in the view of a host.
 
-	Incidents      []summary.Incident
-	Conditions     []ft.Condition // Conditions are the problems that no incident describes.
-	MoreConditions int
-	Guests         guestTable
-	Domains        []domain
-	Loss           *loss
+	Conditions []ft.Condition // Conditions are the problems of the host that is shown.
+	Guests     guestTable
+	Domains    []domain
+	Loss       *loss
 
 	Running, Ended []operation // Both have the newest first.
 	MoreEnded      int
@@ -66,15 +63,12 @@ type view struct {
 	Report *reportView
 }
 
-// conditionsShown is the maximum number of incidents that are shown, and also of other conditions.
-const conditionsShown = 8
-
 // functions are the functions that the templates can call.
 var functions = template.FuncMap{
 	"headroom": summary.Headroom,
 	"hostURL":  hostURL, "eventKind": eventKind, "memoryBar": memoryBar, "diskBar": diskBar,
 	"displayState": summary.DisplayStateOf, "why": summary.Why, "replicas": summary.SetOfGuest, "protection": summary.Protection, "verified": summary.VerifiedOn,
-	"verdict": summary.Verdict, "critical": summary.Critical, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock, "zone": zone,
+	"verdict": summary.Verdict, "incomplete": summary.Incomplete, "count": phrase.Count, "countOf": phrase.CountOf, "clock": clock, "zone": zone,
 	"prose": text.Unchained, "line": text.Line, "pausedBy": phrase.PausedBy, "contains": strings.Contains,
 	"staleByHost": summary.StaleByHost, "rebuilding": phrase.Rebuilding, "operationDetail": summary.OperationDetail,
 	"failoversWait":  func(s ft.Status) string { return summary.FailoversWait(&s) },
@@ -148,7 +142,6 @@ func (v *view) showPlacement(ctx context.Context, from Source) {
 
 func (v *view) showOverview() {
 	s := &v.S
-	v.findTrouble()
 	v.Guests = newGuestTable(s.Guests, s.GuestCount, v.Query)
 	v.Domains = domains(s, v.Query.Lose)
 	v.Loss = lossOf(s, v.Domains)
@@ -161,18 +154,6 @@ func title(n *ft.GuestCount) string {
 		return fmt.Sprintf("%d down - ftagent", n.Down)
 	}
 	return fmt.Sprintf("%d of %s protected - ftagent", n.Protected, phrase.Count(n.Guests-n.Paused-n.Off, "guest"))
-}
-
-// findTrouble fills in the incidents and the other conditions, the most severe first.
-func (v *view) findTrouble() {
-	incidents := summary.Incidents(&v.S)
-	others := summary.ConditionsOutsideIncidents(&v.S, incidents, time.Now())
-	slices.SortStableFunc(others, func(a, b ft.Condition) int {
-		return cmp.Or(cmp.Compare(b.Severity, a.Severity), text.CompareNatural(a.Key, b.Key))
-	})
-	v.Incidents = incidents[:min(len(incidents), conditionsShown)]
-	v.Conditions = others[:min(len(others), conditionsShown)]
-	v.MoreConditions = len(incidents) + len(others) - len(v.Incidents) - len(v.Conditions)
 }
 
 // link is the name of a guest, with the URL of its view.

@@ -71,7 +71,7 @@ tests:
       - eval_time: 5m
         alertname: FtagentHostDead
         exp_alerts:
-          - exp_labels: {severity: critical, host: b}
+          - exp_labels: {severity: warning, host: b}
             exp_annotations:
               summary: Host b is dead
               description: Run ftctl status to list the affected guests, and ftctl failover --all to start those that can run on other hosts. If the host is permanently lost, run ftctl forget b.

@@ -1,0 +1,58 @@
+package webui
+
+import (
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/summary"
+)
+
+// drain is the template data for the progress of a host's drain.
+type drain struct {
+	Left     string     // Left counts the guests and replicas that are still on the host. It is empty if there are none.
+	IsMoving bool       // IsMoving is true while the cluster is at work that may empty the host.
+	Help     ft.Command // Help continues a drain that has stopped, or says why it cannot.
+}
+
+// drainOf returns the progress of a host's drain, or nil if the host is not drained or its guests are unknown.
+func (v *view) drainOf(h *ft.HostStatus) *drain {
+	if !h.Draining || h.State != ft.StateAlive {
+		return nil
+	}
+	var running, stopped, replicas int
+	for i := range v.S.Guests {
+		switch g := &v.S.Guests[i]; {
+		case g.Host == h.Name && g.State == ft.ServiceOff:
+			stopped++
+		case g.Host == h.Name:
+			running++
+		case summary.SetOfGuest(g).On(h.Name):
+			replicas++
+		}
+	}
+	counts := []string{phrase.Count(running, "guest"), phrase.Count(stopped, "stopped guest"), phrase.Count(replicas, "replica")}
+	counts = slices.DeleteFunc(counts, func(count string) bool { return strings.HasPrefix(count, "0 ") })
+	isDraining := func(o operation) bool { return o.Action == "drain" }
+	d := &drain{Left: strings.Join(counts, ", "), IsMoving: planRuns(&v.S) || slices.ContainsFunc(v.Running, isDraining)}
+	if d.Left != "" && !d.IsMoving {
+		d.Help.Line = summary.Command("ftctl drain", string(h.Name), " --primaries")
+	}
+	return d
+}
+
+// returnOffers returns the action that brings back the guests that prefer a host, if there are any and the host accepts them.
+func returnOffers(s *ft.Status, h *ft.HostStatus) []offer {
+	isAway := func(g *ft.GuestStatus) bool {
+		return g.PreferredHost == h.Name && g.Host != h.Name && !g.Failback.Open()
+	}
+	if !h.Open() || len(summary.Where(s, isAway)) == 0 {
+		return nil
+	}
+	return []offer{{
+		Label: "Return guests", Title: "Return guests to " + string(h.Name), About: "The guests that prefer this host move back to it, without stopping.",
+		role: wire.AccessOperator, host: h.Name, command: "failback", operand: string(h.Name), flags: []string{"--all"},
+	}}
+}
