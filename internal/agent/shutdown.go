@@ -31,6 +31,7 @@ func (b shutdownAPI) PrepareShutdown(ctx context.Context) error {
 	b.guests.BeginShutdown()
 	b.guests.reportSoon.kick()
 	b.guests.protection.EndVerifications(ctx)
+	b.guests.protection.EndRehearsalSwitch(ctx)
 	return errors.Join(b.recordRunning(ctx), b.withdrawVote(ctx), b.withdrawReplicas(ctx), b.recordImages(ctx))
 }
 

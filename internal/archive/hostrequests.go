@@ -60,6 +60,8 @@ func (a *Archive) serveHostRequest(ctx context.Context, conn *stream.Conn, host 
 		case request.Task == stream.Restored:
 			worker.pullEarly()
 			return reply(nil, nil)
+		case request.Task == stream.Rehearsed:
+			return reply(nil, a.recordRehearsal(worker.guest, host, request))
 		case !a.site.SendBack:
 			return errors.New("send_back = false forbids sending restore points to the cluster")
 		}
@@ -91,7 +93,11 @@ func sendBack(ctx context.Context, conn *stream.Conn, g store.Guest, request str
 	case err != nil:
 		return err
 	case request.Task == stream.Describe:
-		_ = g.PinForRestore(source.Point.Number) // a full disk must not prevent a restore
+		pin := g.PinForRestore
+		if request.ForCopy {
+			pin = g.PinForCopy
+		}
+		_ = pin(source.Point.Number) // a full disk must not prevent a restore
 		description, err := source.Describe(ctx)
 		return reply(description, orDamage(ctx, g, source.Point, err))
 	case request.Task == stream.Verify:
@@ -164,7 +170,7 @@ func describeGuest(ctx context.Context, g store.Guest) (wire.ArchivedGuest, erro
 	}
 	newest, _ := restore.At(history.Points, time.Time{}) // the zero time selects the newest intact restore point
 	guest := wire.ArchivedGuest{
-		Name: history.Name, UUID: g.UUID, Pair: newest.Pair, Start: newest.Start, Autostart: newest.Autostart, Wanted: newest.Wanted, Retired: g.Retired(), Points: Summaries(history),
+		Name: history.Name, UUID: g.UUID, Pair: newest.Pair, Start: newest.Start, Autostart: newest.Autostart, Wanted: newest.Wanted, Retired: g.Retired(), Deleted: g.Deleted(), Points: Summaries(history),
 	}
 	// A restore reports the error if the definition is unreadable.
 	if original, err := (restore.Request{Guest: g, Point: newest}).Original(); err == nil {

@@ -142,7 +142,7 @@ func (a *app) warnOfService(site archive.Site, status archive.Status) {
 }
 
 func listedPoints(h restore.History) ui.GuestPoints {
-	archived := archive.WithDefences(ft.Archived{TestBoot: archive.BootLog(h.Guest).Last()}, h.Points)
+	archived := archive.WithDefences(ft.Archived{TestBoot: archive.BootLog(h.Guest).Last(), Rehearsal: archive.RehearsalLog(h.Guest).Last()}, h.Points)
 	return withPointList(ui.GuestPoints{Guest: h.Name, UUID: h.Guest.UUID, Archived: archived, Deleted: h.Guest.Deleted()}, archive.Summaries(h))
 }
 

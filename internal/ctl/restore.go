@@ -41,11 +41,18 @@ On the archive, the command needs no cluster and overwrites nothing. It boots a 
 recovery instance named ftagent-restored-GUEST, without a network. It can also export the restore
 point's disk images, or extract a file.
 
---network is refused on the archive while the original guest is known to be running. The archive
-cannot tell a broken link from a site failure, so make sure yourself that the original is off.`
+On the archive, --network refuses a bridge with an uplink while the original is known to be running.
+The archive cannot tell a broken link from a site failure, so make sure that the original is off.
+
+--isolated rehearses a recovery, on the archive or on one host of the cluster. It boots the guests on
+a temporary network that reaches only each other. --as makes a copy of one guest, which in the cluster
+gets new MAC addresses. --remove deletes a rehearsal or a copy.`
 
 const restoreExample = `  ftctl restore db --at 2h --in-place             roll db back by two hours
   ftctl restore app db --at 14:30 --in-place      roll two guests back to one instant
+  ftctl restore app db --isolated                 rehearse their recovery while they keep running
+  ftctl restore --isolated --remove               remove the rehearsal
+  ftctl restore db --as test --network br1        clone db for a test
   ftctl restore --all --in-place                  restore all guests into a new cluster
   ftctl restore --all --home                      return all guests from the archive
   ftctl restore --all --network br0               on the archive: run the guests of a lost site
@@ -57,7 +64,8 @@ const restoreExample = `  ftctl restore db --at 2h --in-place             roll d
 // that run on the archive. For restores in the cluster, see clusterRestore.
 type restoreRun struct {
 	*app
-	inPlace, cancel, remove     bool
+	inPlace, cancel             bool
+	isolated, remove            bool
 	fromRecoveryInstance        bool // fromRecoveryInstance is the value of --home.
 	all, originalFormat, noUndo bool
 	force, overcommit, noStart  bool
@@ -73,8 +81,6 @@ type restoreRun struct {
 	site     archive.Site        // site holds the archive's settings. It is set only on the archive.
 	// pointNumbers has the restore point of each guest that is restored to a common instant with others, by UUID.
 	pointNumbers map[string]int
-	// acceptsSeparate lets several named guests use their own newest restore points if they have no common instant.
-	acceptsSeparate bool
 }
 
 // restoreForms lists the forms of the command. Each entry has the flag that selects the form, and the other flags that the form
@@ -83,10 +89,13 @@ var restoreForms = []struct{ flag, takes string }{
 	{"cancel", "in-place home at all force"},
 	{"home", "all as network no-start no-undo force overcommit archive shutdown-wait boot-files in-place"},
 	{"in-place", "all application at as network no-start no-undo force overcommit archive shutdown-wait boot-files"},
+	{"isolated", "all application at remove archive boot-files dir"},
 	{"remove", "as no-undo dir"},
 	{"list", "at dir"},
 	{"file", "at to dir"},
-	{"", "all application at as to network original-format dir"},
+	{"to", "all application at as network original-format dir"},
+	{"as", "at network no-start archive boot-files original-format dir"},
+	{"", "all application at network original-format dir"},
 }
 
 func (a *app) restoreCommand() *cobra.Command {
@@ -103,25 +112,42 @@ func (a *app) restoreCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if r.inPlace || r.fromRecoveryInstance || r.cancel {
+		site, err := loadSite()
+		if r.runsInCluster(c, !errors.Is(err, fs.ErrNotExist)) {
 			return r.askingAgain(ctx, func() error {
 				attempt := *r // An attempt stores the archive that it chooses.
 				return attempt.inCluster(ctx, args)
 			})
 		}
-		r.site, err = loadSite()
 		if errors.Is(err, fs.ErrNotExist) && len(args) > 0 {
 			err = fmt.Errorf("this machine has no restore point of %q, because it is not an archive", args[0])
 		}
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "--in-place restores in the cluster; otherwise run ftctl restore on the archive, as root, or give the directory of the restore points with --dir")
 		}
-		r.site.KeepFree = min(r.site.KeepFree, restoreKeepsFree)
-		if r.remove {
+		r.site = site
+		r.site.KeepFree = min(site.KeepFree, restoreKeepsFree)
+		switch {
+		case r.remove && r.isolated:
+			return r.removeRehearsalHere(ctx)
+		case r.remove:
 			return r.removeRecoveryInstance(ctx, args[0])
 		}
 		return r.onArchive(ctx, args)
 	})
+}
+
+// runsInCluster reports whether the command is sent to the cluster. Copies and rehearsals can be made and removed on either side. For
+// them, a flag that exists on only one side decides, and otherwise whether this machine is an archive.
+func (r *restoreRun) runsInCluster(c *cobra.Command, isArchive bool) bool {
+	anyGiven := func(flags ...string) bool { return slices.ContainsFunc(flags, c.Flags().Changed) }
+	switch {
+	case r.inPlace, r.fromRecoveryInstance, r.cancel, r.noStart, anyGiven("archive", "boot-files"):
+		return true
+	case isArchive, anyGiven("config", "dir", "to"):
+		return false
+	}
+	return r.makesCopies() || r.remove
 }
 
 // checkArgs returns a usage error unless the command line selects the guests in exactly one way that its form supports.
@@ -132,7 +158,7 @@ func (r *restoreRun) checkArgs(c *cobra.Command, args []string) error {
 		return usage(c, "--all cannot be combined with --application")
 	case isSelected && (len(args) > 0 || r.copyName != ""):
 		return usage(c, "%s cannot be combined with GUEST or --as", r.selectingFlag())
-	case isSelected:
+	case isSelected, r.isolated && r.remove:
 		return nil
 	case len(args) == 0:
 		return oneArg("GUEST, or --all,")(c, args)
@@ -160,7 +186,9 @@ func (r *restoreRun) addFlags(c *cobra.Command) {
 	f.BoolVar(&r.all, "all", false, "restore all guests, in their start order; with --in-place, those that the cluster has lost")
 	f.StringVar(&r.application, "application", "", "restore the guests of the application with this `NAME` in the archive's settings")
 	f.StringVar(&r.copyName, "as", "", "make a copy named ftagent-restored-`NAME`")
-	f.StringArrayVar(&r.networkMappings, "network", nil, "connect a new guest's interfaces, with their MAC addresses, to this `BRIDGE`; or OLD=NEW for each network; or keep")
+	f.StringArrayVar(&r.networkMappings, "network", nil, "connect a new guest's interfaces to this `BRIDGE`; or OLD=NEW for each network; or keep")
+	f.BoolVar(&r.isolated, "isolated", false, "rehearse a recovery, on a temporary network on which the guests reach only each other")
+	f.BoolVar(&r.remove, "remove", false, "remove a copy, a recovery instance or, with --isolated, the rehearsal")
 
 	f.BoolVar(&r.inPlace, "in-place", false, "in the cluster, replace the guest's disks with those of the restore point")
 	f.BoolVar(&r.fromRecoveryInstance, "home", false, "in the cluster, replace the guest's disks with those of its recovery instance on the archive")
@@ -177,7 +205,6 @@ func (r *restoreRun) addFlags(c *cobra.Command) {
 	f.BoolVar(&r.originalFormat, "original-format", false, "with --to, write raw images of raw disks (default: qcow2 for all)")
 	f.StringVar(&r.filePath, "file", "", "with --to, extract only this `PATH` from the guest; a directory becomes a tar file")
 	f.StringVar(&r.listPath, "list", "", "on the archive, list this `PATH` of the guest")
-	f.BoolVar(&r.remove, "remove", false, "on the archive, remove a recovery instance")
 }
 
 // checkRestoreForm returns a usage error for a flag that does not belong to the selected form of the command, and so would have no

@@ -3,6 +3,7 @@ package ctl
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/text"
@@ -14,6 +15,19 @@ import (
 // This file decides which guests "ftctl restore --all" starts, and warns about guests that would conflict on the network. A
 // guest was "stopped individually" if it was deliberately shut off on its own, rather than by "ftctl stop --all". Such a guest
 // stays off. A recovery instance is a guest that was booted from a restore point on the archive, the backup server.
+
+// whyGone returns why --all and --application leave out a guest that was deleted, or no longer offered for backup, by the time of --at.
+// It returns an empty string for any other guest. The arguments are the times of these events, or zero.
+func (r *restoreRun) whyGone(deleted, retired time.Time) string {
+	hasHappened := func(at time.Time) bool { return !at.IsZero() && (r.atTime.IsZero() || at.Before(r.atTime)) }
+	switch {
+	case hasHappened(deleted):
+		return "it was deleted"
+	case hasHappened(retired):
+		return "its cluster had stopped offering it for backup"
+	}
+	return ""
+}
 
 // macOwner is a guest's name, together with the MAC addresses that the guest has after a restore.
 type macOwner struct {

@@ -80,8 +80,6 @@ func (r *clusterRestore) chooseAll(ctx context.Context) (all []guestRestore, err
 			return nil, err
 		}
 	}
-	orders := ft.StartOrders{}
-	byPair := map[string][]guestRestore{}
 	for _, found := range included {
 		inCluster := operation.GuestWithUUID(r.initialStatus, found.UUID)
 		g, err := r.planRestore(found, inCluster)
@@ -89,15 +87,25 @@ func (r *clusterRestore) chooseAll(ctx context.Context) (all []guestRestore, err
 			r.Warn("%s is skipped: %v", text.Line(found.Name), err)
 			continue
 		}
-		orders[found.Pair] = found.Start
-		byPair[found.Pair] = append(byPair[found.Pair], g)
+		all = append(all, g)
+	}
+	return inStartOrder(all), nil
+}
+
+// inStartOrder returns some guests in their start order.
+func inStartOrder(guests []guestRestore) (all []guestRestore) {
+	orders := ft.StartOrders{}
+	byPair := map[string][]guestRestore{}
+	for _, g := range guests {
+		orders[g.Archived.Pair] = g.Archived.Start
+		byPair[g.Archived.Pair] = append(byPair[g.Archived.Pair], g)
 	}
 	for _, pair := range slices.Concat(orders.Rounds()...) {
 		// Among guests with the same name, the one with the newest restore point comes first, and gets the name.
 		slices.SortStableFunc(byPair[pair], func(a, b guestRestore) int { return b.takenAt.Compare(a.takenAt) })
 		all = append(all, byPair[pair]...)
 	}
-	return all, nil
+	return all
 }
 
 // isIncludedInAll reports whether --all includes an archived guest. inCluster is that guest's status, or the zero value if the
@@ -105,7 +113,12 @@ func (r *clusterRestore) chooseAll(ctx context.Context) (all []guestRestore, err
 func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster ft.GuestStatus) bool {
 	name := text.Line(archived.Name)
 	returnsFromArchive := r.fromRecoveryInstance && slices.ContainsFunc(archived.RecoveryInstances, func(t ft.RecoveryInstance) bool { return t.Connected })
+	whyGone := r.whyGone(archived.Deleted, archived.Retired)
 	switch previous := operation.OpenRestore(r.initialStatus, archived.UUID); {
+	case r.isolated && whyGone != "":
+		r.Warn("%s is skipped, because %s", name, whyGone)
+	case r.isolated: // A rehearsal includes the guests that the cluster has.
+		return true
 	case previous.New && r.repeatsRestore(previous):
 		return true
 	case returnsFromArchive && (inCluster.State == ft.ServiceRunning || inCluster.State == ft.ServicePaused):
@@ -116,8 +129,8 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 	// The cluster has the guest, and has not declared all of its copies lost.
 	case inCluster.UUID != "" && inCluster.Lost == nil:
 		r.skipped.add(inCluster)
-	case r.wasRetired(archived):
-		r.Warn("%s is skipped, because its cluster had stopped offering it for backup; to restore it: ftctl restore %s --in-place", name, text.Shell(archived.UUID))
+	case whyGone != "":
+		r.Warn("%s is skipped, because %s; to restore it: ftctl restore %s --in-place", name, whyGone, text.Shell(archived.UUID))
 	case r.fromRecoveryInstance:
 		r.Warn("%s is skipped, because it has not run on the archive with its networks; to restore it: ftctl restore --all --in-place", name)
 	default:
@@ -138,7 +151,8 @@ func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.G
 	request := &g.Request
 	originalName := request.Guest
 	if g.Copy {
-		request.Guest = definition.RestoredName(r.copyName)
+		request.Guest = r.nameOfCopy(originalName, archived.UUID)
+		request.CopyNetworks = r.networkMappings
 		// The copy's UUID is derived from its name, so that repeating the command continues the same restore.
 		request.UUID = restore.UUIDOf(sha256.Sum256([]byte(archived.UUID + request.Guest)))
 	} else {
@@ -284,6 +298,9 @@ func (r *clusterRestore) choosePoint(g *guestRestore, previous ft.RestoreProgres
 
 // resumeCommandLine returns the ftctl command that continues this restore after an interruption. source is that of the first guest.
 func (r *clusterRestore) resumeCommandLine(source ft.RestoreSource, guests ...string) string {
+	if r.isolated { // A rehearsal is not continued.
+		return "the command after " + phrase.RemoveRehearsal
+	}
 	words := []string{"ftctl restore"}
 	for _, guest := range guests {
 		words = append(words, text.Shell(guest))

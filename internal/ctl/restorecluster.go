@@ -19,7 +19,7 @@ import (
 // happen, asks for confirmation, and then has package operation restore the guests. The data comes from an archive, which is a
 // backup server outside the cluster. restorechoice.go chooses the guests and their restore points.
 
-// clusterRestore is one run of "ftctl restore" in the cluster, that is with --in-place, --home or --cancel.
+// clusterRestore is one run of "ftctl restore" in the cluster.
 type clusterRestore struct {
 	*restoreRun
 	cl                Cluster
@@ -63,6 +63,9 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 	if r.cancel {
 		return run.cancelAll(ctx, args)
 	}
+	if r.remove {
+		return run.removeFromCluster(ctx, args)
+	}
 	guests, err := run.chooseRestores(ctx, args)
 	if err != nil && r.namesSeveral(args) {
 		return err
@@ -71,6 +74,11 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 		return run.suggestEarlierGuest(ctx, args, err)
 	}
 	run.reportSkipped()
+	if r.isolated {
+		if guests, err = run.planRehearsal(ctx, guests); err != nil {
+			return err
+		}
+	}
 	if guests, err = run.checkRestores(ctx, guests); err != nil {
 		return err
 	}
@@ -92,6 +100,9 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	run.answer.Restores = goal.Result.Restores
+	if r.isolated {
+		return run.printRehearsal()
+	}
 	return run.printOutcome("", len(guests), goal.Result.Failed)
 }
 
@@ -201,7 +212,7 @@ func checkNameIsUnused(g guestRestore, earlier []guestRestore) error {
 func (r *clusterRestore) checkRestore(ctx context.Context, g *guestRestore) (err error) {
 	request := g.Request
 	request.Host, err = r.runner(r.cl).CheckRestore(ctx, g.Restoration)
-	keepsEarlierHost := g.Request.New && g.Request.Host != ""
+	keepsEarlierHost := g.Request.New && g.Request.Host != "" && !r.isolated
 	if keepsEarlierHost && ft.HasCode(err, ft.FaultRefused) {
 		r.Warn("an unfinished restore has chosen %s for %s; to choose a host again, first run %s", request.Host, request.Guest, cancelCommand(request.Guest))
 	}
@@ -243,6 +254,10 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 		if g.Earlier.Stage == ft.RestoreDone {
 			r.Say("  To begin a new restore instead, first run %s.", cancelCommand(g.Request.Guest))
 		}
+	case r.isolated:
+		r.Say("%s will be created on %s from %s.", g.Request.Guest, g.Request.Host, source)
+	case g.Copy && len(g.Request.CopyNetworks) > 0:
+		r.Say("%s will be created from %s, and will not be protected.", g.Request.Guest, source)
 	case g.Copy && g.Request.StayOff:
 		r.Say("%s will be created from %s, without a network, and will not be protected.", g.Request.Guest, source)
 	case g.Copy:
@@ -272,7 +287,7 @@ func (r *clusterRestore) goalFor(guests []guestRestore) *operation.Restore {
 		all = append(all, g.Restoration)
 	}
 	goal := operation.RestoreOf(r.initialStatus, all)
-	goal.Several = r.all
+	goal.Several = r.all || r.isolated
 	goal.Original = operation.Guest{UUID: r.named.UUID, Name: r.named.Name}
 	return goal
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/archive/definition"
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/text"
@@ -32,11 +31,13 @@ type restoreAnswer struct {
 	Guests  []restoredGuest `json:"guests"` // the restored guests, in their start order. Empty for the forms that use the keys below.
 	// With `--all`, the guests that were not started, because they had been stopped individually.
 	LeftOff []string `json:"left_off,omitempty"`
-	// With `--in-place`, `--home` or `--cancel`, the outcome for each guest. In a dry run, it has no stage.
+	// In the cluster, the outcome for each guest. In a dry run, it has no stage.
 	Restores []ft.RestoreProgress `json:"restores,omitempty"`
-	Removed  string               `json:"removed,omitempty"` // with `--remove`, the name of the recovery instance
+	Removed  string               `json:"removed,omitempty"` // with `--remove`, the names of what was removed, separated by spaces
 	File     string               `json:"file,omitempty"`    // with `--file`, the path of the file that was written
 	Listing  []string             `json:"listing,omitempty"` // with `--list`, the lines of `ls -la`
+	// With `--isolated`, the result of each guest. Left out in a dry run.
+	Rehearsal []rehearsalOutcome `json:"rehearsal,omitempty"`
 	// With `--file` or `--list`, one sentence for each file system under the path that was skipped because it cannot be
 	// mounted.
 	Warnings []string `json:"warnings,omitempty"`
@@ -67,7 +68,8 @@ func (r *restoreRun) onArchive(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	isSkipped := func(h restore.History) bool { return r.all && h.WasRetiredAt(r.atTime) }
+	whyGone := func(h restore.History) string { return r.whyGone(h.Guest.Deleted(), h.Guest.Retired()) }
+	isSkipped := func(h restore.History) bool { return r.all && whyGone(h) != "" }
 	if err := r.chooseInstants(slices.DeleteFunc(slices.Clone(histories), isSkipped)); err != nil {
 		return err
 	}
@@ -84,10 +86,10 @@ func (r *restoreRun) onArchive(ctx context.Context, args []string) error {
 		point, found := restore.At(h.Points, r.atTime)
 		switch {
 		case isSkipped(h):
-			r.Warn("%s is skipped, because the cluster had stopped offering it for backup; to restore it: ftctl restore %s", h.Name, h.Guest.UUID)
+			r.Warn("%s is skipped, because %s; to restore it: ftctl restore %s", h.Name, whyGone(h), h.Guest.UUID)
 		case found:
 			r.explainChoice(h, point, r.atTime)
-			name := definition.RestoredName(cmp.Or(r.copyName, point.Guest))
+			name := r.nameOfCopy(point.Guest, h.Guest.UUID)
 			requests = append(requests, restore.Request{
 				Guest: h.Guest, Point: point, Name: name, Networks: r.networks, BootFiles: r.site.BootFiles, OriginalFormat: r.originalFormat,
 			})
@@ -113,7 +115,12 @@ func (r *restoreRun) onArchive(ctx context.Context, args []string) error {
 	if err := r.checkNetwork(ctx, requests); err != nil {
 		return err
 	}
-	return r.restoreAll(ctx, requests, answer)
+	if r.isolated {
+		if err := r.planRehearsalHere(ctx, requests); err != nil {
+			return err
+		}
+	}
+	return r.restoreAll(ctx, slices.Concat(restore.Rounds(requests)...), answer)
 }
 
 // explainChoice warns if the chosen restore point may not be the one that the user expects, because later ones are damaged or
@@ -128,24 +135,25 @@ func (r *restoreRun) explainChoice(h restore.History, chosen store.Point, at tim
 	}
 }
 
-// restoreAll boots or exports the requested guests in their start order, and prints the results. With --all, it continues after
-// a failure.
+// restoreAll boots or exports the requested guests in the given order, and prints the results. With --all or --isolated, it
+// continues after a failure.
 func (r *restoreRun) restoreAll(ctx context.Context, requests []restore.Request, answer restoreAnswer) error {
 	if err := r.checkNoneExists(requests); err != nil {
 		return err
 	}
 	failed := false
+	continues := r.all || r.isolated
 	starting := map[string]restore.Restored{} // starting holds the guests that were booted but not yet waited for, by pair name.
-	for _, request := range slices.Concat(restore.Rounds(requests)...) {
+	for _, request := range requests {
 		r.awaitGuests(ctx, request.Point.Start, starting)
 		guest, err := r.restoreOne(ctx, request, requests)
 		outcome := restoredGuest{Guest: request.Point.Guest, Point: request.Point.Number, Taken: request.Point.Taken, Restored: guest}
 		switch {
-		case errors.Is(err, restore.ErrExists) && !r.all:
+		case errors.Is(err, restore.ErrExists) && !continues:
 			return exit.New(exit.Refused, err.Error(), "choose another name with --as")
-		case errors.Is(err, store.ErrDamaged) && !r.all:
+		case errors.Is(err, store.ErrDamaged) && !continues:
 			return exit.New(exit.Failed, err.Error(), "choose an earlier restore point with --at; ftctl points lists them")
-		case err != nil && (!r.all || ctx.Err() != nil):
+		case err != nil && (!continues || ctx.Err() != nil):
 			return err
 		case err != nil:
 			outcome.Error = err.Error()
@@ -158,10 +166,16 @@ func (r *restoreRun) restoreAll(ctx context.Context, requests []restore.Request,
 		}
 		answer.Guests = append(answer.Guests, outcome)
 	}
+	if r.isolated && !r.isDryRun {
+		answer.Rehearsal = r.judgeRehearsalHere(ctx, requests, answer.Guests)
+	}
 	if err := r.Print(answer, func(p *ui.Page) { r.show(p, answer.Guests) }); err != nil {
 		return err
 	}
-	if err := r.checkBooted(ctx, requests); err != nil || !failed {
+	if err := cmp.Or(ctx.Err(), r.checkBooted(ctx, requests)); err != nil {
+		return err
+	}
+	if err := r.concludeRehearsal(answer.Rehearsal); err != nil || !failed {
 		return err
 	}
 	return exit.Silent(exit.Failed)
@@ -261,6 +275,8 @@ func (r *restoreRun) show(p *ui.Page, guests []restoredGuest) {
 			for _, image := range g.Images {
 				p.Linef("  %s", describeImage(image))
 			}
+		case r.isolated:
+			p.Linef("%s was started as %s", point, g.Name)
 		default:
 			p.Linef("%s is running as %s\n  It writes to %s\n  Its restore point is kept until you run ftctl restore %s --remove", point, g.Name, g.Dir, text.Shell(g.Name))
 		}

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
+	"ftagent/internal/ft/phrase"
 )
 
 // A recovery instance is a guest that was booted from a restore point on the archive, the backup server, for example after the
@@ -67,7 +68,8 @@ func (r *restoreRun) findRecoveryInstance(name string) (found restore.RecoveryIn
 		for _, recoveryInstance := range restore.RecoveryInstancesOf(h.Guest) {
 			isOfGuest := h.Name == name || h.Guest.UUID == name
 			matchesAs := r.copyName == "" || recoveryInstance.Name == definition.RestoredName(r.copyName)
-			if (isOfGuest && matchesAs) || recoveryInstance.Name == name {
+			matches := isOfGuest && matchesAs || recoveryInstance.Name == name
+			if matches && !ft.IsRehearsed(recoveryInstance.Name) {
 				found = recoveryInstance
 				original = h.Name
 				names = append(names, recoveryInstance.Name)
@@ -76,7 +78,7 @@ func (r *restoreRun) findRecoveryInstance(name string) (found restore.RecoveryIn
 	}
 	switch len(names) {
 	case 0:
-		err = exit.New(exit.Usage, fmt.Sprintf("this machine has no recovery instance named %q, and none for a guest with that name", name), "virsh list --all lists them")
+		err = exit.New(exit.Usage, fmt.Sprintf("this machine has no recovery instance named %q, and none for a guest with that name", name), "virsh list --all lists them; to remove a rehearsal, run "+phrase.RemoveRehearsal)
 	case 1:
 	default:
 		err = exit.New(exit.Usage, fmt.Sprintf("%s was restored as %s", original, text.List(names)), "give one of these names")

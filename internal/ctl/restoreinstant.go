@@ -31,7 +31,7 @@ func (r *restoreRun) selectedHistories(ctx context.Context, args []string) (sele
 		if err != nil {
 			return nil, err
 		}
-		if args, err = r.applicationMembers(slices.DeleteFunc(all, func(h restore.History) bool { return h.WasRetiredAt(r.atTime) })); err != nil {
+		if args, err = r.applicationMembers(slices.DeleteFunc(all, func(h restore.History) bool { return r.whyGone(h.Guest.Deleted(), h.Guest.Retired()) != "" })); err != nil {
 			return nil, err
 		}
 	}
@@ -134,7 +134,7 @@ func (r *restoreRun) chooseNamedInstant(guests []restore.History) (err error) {
 	} else if !r.atTime.IsZero() {
 		problem += " up to the requested time"
 	}
-	if r.acceptsSeparate && r.atNumber == 0 {
+	if r.isolated && r.atNumber == 0 {
 		r.Warn("%s, so each gets its own newest", problem)
 		return nil
 	}

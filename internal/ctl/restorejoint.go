@@ -1,11 +1,13 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 
+	"ftagent/internal/archive/definition"
 	"ftagent/internal/archive/restore"
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
@@ -54,7 +56,17 @@ func (r *clusterRestore) chooseNamed(ctx context.Context, args []string) (guests
 }
 
 // makesCopies reports whether the command creates copies, and leaves the original guests alone.
-func (r *restoreRun) makesCopies() bool { return r.copyName != "" && !r.fromRecoveryInstance }
+func (r *restoreRun) makesCopies() bool {
+	return r.isolated || r.copyName != "" && !r.fromRecoveryInstance
+}
+
+// nameOfCopy returns the name of the guest that is restored next to an original, or on the archive.
+func (r *restoreRun) nameOfCopy(original, uuid string) string {
+	if r.isolated {
+		return definition.RehearsalName(original, uuid)
+	}
+	return definition.RestoredName(cmp.Or(r.copyName, original))
+}
 
 // findNamed returns what the archive has of the guests that args or --application name.
 func (r *clusterRestore) findNamed(ctx context.Context, args []string) (named []wire.ArchivedGuest, err error) {
@@ -83,7 +95,7 @@ func (r *clusterRestore) findApplication(ctx context.Context) ([]wire.ArchivedGu
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, r.wasRetired)
+	all = slices.DeleteFunc(all, func(g wire.ArchivedGuest) bool { return r.whyGone(g.Deleted, g.Retired) != "" })
 	members, err := r.applicationMembers(archivedHistories(all))
 	all = slices.DeleteFunc(all, func(g wire.ArchivedGuest) bool { return !slices.Contains(members, g.UUID) })
 	slices.SortStableFunc(all, func(a, b wire.ArchivedGuest) int { return text.CompareNatural(a.Name, b.Name) })
@@ -105,11 +117,6 @@ func (r *clusterRestore) listArchived(ctx context.Context) (all []wire.ArchivedG
 		all = append(all, found)
 	}
 	return all, nil
-}
-
-// wasRetired reports whether the cluster had stopped offering a guest for backup by the time of --at.
-func (r *clusterRestore) wasRetired(g wire.ArchivedGuest) bool {
-	return !g.Retired.IsZero() && (r.atTime.IsZero() || g.Retired.Before(r.atTime))
 }
 
 func archivedHistories(all []wire.ArchivedGuest) (histories []restore.History) {

@@ -17,7 +17,8 @@ import (
 // restored guest is called a recovery instance. Those of clusterRestore apply to guests that are recreated in the cluster.
 
 // checkNetwork checks --network for a restore on the archive. It refuses to connect a recovery instance while its original is
-// running in the cluster, because both would have the same addresses. Otherwise, it asks for confirmation.
+// running in the cluster, because both would have the same addresses, unless its bridges lead nowhere. Otherwise, it asks for
+// confirmation.
 func (r *restoreRun) checkNetwork(ctx context.Context, requests []restore.Request) error {
 	if len(r.networkMappings) == 0 {
 		return nil
@@ -38,11 +39,15 @@ func (r *restoreRun) checkNetwork(ctx context.Context, requests []restore.Reques
 		running, err = cluster.Running(ctx)
 	}
 	names := slices.Collect(maps.Values(running))
-	for _, request := range requests {
-		if _, runs := running[request.Guest.UUID]; runs {
-			return exit.New(exit.Refused, request.Point.Guest+" is running in the cluster, so its copy gets no network", "stop it there, or omit --network")
-		}
-		if slices.Contains(names, request.Point.Guest) {
+	for i, request := range requests {
+		_, runs := running[request.Guest.UUID]
+		switch {
+		case runs && r.leadNowhere(used):
+			requests[i].BesideOriginal = true
+			r.Warn("%s is running in the cluster, so add no port to %s; unlike --isolated, a bridge lets the copy reach this machine", request.Point.Guest, text.List(targets))
+		case runs:
+			return exit.New(exit.Refused, request.Point.Guest+" is running in the cluster, so its copy can only get a bridge without ports and addresses", "stop it there, or rehearse with --isolated")
+		case slices.Contains(names, request.Point.Guest):
 			r.Warn("another guest named %s is running in the cluster, and may have the same addresses", request.Point.Guest)
 		}
 	}
@@ -55,9 +60,17 @@ func (r *restoreRun) checkNetwork(ctx context.Context, requests []restore.Reques
 	return r.askToConfirm(ctx, nothingDone, "Connect to %s with the original guest's addresses?", text.List(targets))
 }
 
+// leadNowhere reports whether --network connects the interfaces on some networks only to dead ends on this machine.
+func (r *restoreRun) leadNowhere(used []definition.Network) bool {
+	return r.outputDir == "" && !slices.ContainsFunc(used, func(old definition.Network) bool {
+		to, isConnected := r.networks.For(old)
+		return isConnected && !restore.IsDeadEnd(r.site.Store(), to)
+	})
+}
+
 // keptNetworks returns the network mappings for a guest that is recreated in the cluster: those from --network, plus NAME=keep
 // for each other network of the guest. It lists exactly the networks that the administrator is shown, because a plain "keep"
-// would let a definition from the archive connect to any other network. A copy gets no networks.
+// would let a definition from the archive connect to any other network. A copy keeps no network by default.
 func (r *clusterRestore) keptNetworks(g guestRestore) []string {
 	if g.Copy {
 		return nil
@@ -79,20 +92,27 @@ func (r *clusterRestore) checkNewNetworks(guests []guestRestore) (err error) {
 	var used []definition.Network
 	for _, g := range guests {
 		for _, network := range g.Archived.Networks {
-			if len(g.Request.Networks) > 0 {
+			if len(g.Request.Networks)+len(g.Request.CopyNetworks) > 0 {
 				used = append(used, definition.Network(network))
 			}
 		}
 	}
 	if len(used) == 0 && len(r.networkMappings) > 0 && !r.all {
-		return usage(r.command, "--network is only for a recreated guest that has interfaces; an existing guest keeps its networks, and a copy has none")
+		return usage(r.command, "--network is only for a copy or a recreated guest that has interfaces; an existing guest keeps its networks")
 	}
-	if r.networks, err = definition.ParseNetworks(append([]string{"keep"}, r.networkMappings...)); err != nil || len(used) == 0 {
-		return err
+	if len(used) == 0 {
+		return nil
+	}
+	announcement := "The copy will be connected to %s with new MAC addresses. It keeps any IP address that is configured inside the guest."
+	if !guests[0].Copy {
+		announcement = "Each recreated guest will be connected to %s with its old addresses."
+		if r.networks, err = definition.ParseNetworks(append([]string{"keep"}, r.networkMappings...)); err != nil {
+			return err
+		}
 	}
 	targets, err := r.targetNetworks(used)
 	if len(targets) > 0 {
-		r.Say("Each recreated guest will be connected to %s with its old addresses.", text.List(targets))
+		r.Say(announcement, text.List(targets))
 	}
 	return err
 }

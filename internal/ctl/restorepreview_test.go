@@ -13,7 +13,7 @@ import (
 )
 
 func (f *fake) PreviewRestore(context.Context, wire.RestoreRequest) (wire.RestorePreview, error) {
-	return wire.RestorePreview{Notes: f.previewNotes}, f.previewErr
+	return wire.RestorePreview{Notes: f.previewNotes, Interfaces: 2}, f.previewErr
 }
 
 // acceptingArchive is an archive whose restores the leader would accept.

@@ -25,6 +25,8 @@ type RestoreProgress struct {
 	DoneBytes uint64       `json:"done_bytes,omitempty"` // the bytes compared or copied in this stage
 	LeftBytes uint64       `json:"left_bytes,omitempty"` // the bytes known to remain in this stage
 	SentBytes uint64       `json:"sent_bytes"`           // the bytes that the archive has sent
+	// For a guest of a rehearsal, the result of its boot: `answered`, `ran` or `silent`, as for a test boot.
+	Boot string `json:"boot,omitempty"`
 	// UndoPoint is the restore point that holds the guest's state before the restore. Omitted if there is none.
 	UndoPoint int      `json:"undo_point,omitempty"`
 	NoUndo    string   `json:"no_undo,omitempty"`   // NoUndo is why the current state cannot be saved as a restore point. Omitted if it can.

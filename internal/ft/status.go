@@ -47,6 +47,8 @@ type Status struct {
 	Archives []Archive `json:"archives,omitempty"`
 	// The guests that are being restored from an archive, sorted by name.
 	Restores []RestoreProgress `json:"restores,omitempty"`
+	// The guests of a rehearsal (`ftctl restore --isolated`), sorted by name. They are not among `guests`.
+	Rehearsal []RehearsedGuest `json:"rehearsal,omitempty"`
 	// The groups, of which a certain number of guests must survive the loss of any one fault domain.
 	Groups   []GroupStatus `json:"groups,omitempty"`
 	Alarms   []Alarm       `json:"alarms"`             // the problems that need an operator's attention; empty if there are none

@@ -41,7 +41,7 @@ func (h *Observer) memory(used ft.Resources, capacity, free *ft.Resources) {
 	}
 	ordinary := h.usableMiB(h.facts.MemoryMiB - huge)
 	ordinaryFree := ordinary - used.Ordinary()
-	if available, err := h.memAvailable(); err != nil {
+	if available, err := AvailableMiB(h.o.FS); err != nil {
 		h.logFallback("memory", err.Error())
 	} else {
 		h.logFallback("memory", "")
@@ -75,13 +75,14 @@ func hugePages(sizes []ft.HugePages) (total, free int64) {
 // reserve, multiplied by the overcommit ratio. known is false if the memory capacity is overridden in the configuration, or if
 // MemAvailable cannot be read.
 func (h *Observer) SpareMemory() (mib int64, known bool) {
-	available, err := h.memAvailable()
+	available, err := AvailableMiB(h.o.FS)
 	return h.usableMiB(available), err == nil && h.o.Override.MemoryMiB == nil
 }
 
-// memAvailable returns MemAvailable in MiB, plus the part of ZFS's cache that ZFS frees on demand, which the kernel does not count.
-func (h *Observer) memAvailable() (mib int64, err error) {
-	b, err := fs.ReadFile(h.o.FS, meminfoPath)
+// AvailableMiB returns MemAvailable in MiB, plus the part of ZFS's cache that ZFS frees on demand, which the kernel does not count.
+// root is the machine's root directory.
+func AvailableMiB(root fs.FS) (mib int64, err error) {
+	b, err := fs.ReadFile(root, meminfoPath)
 	if err != nil {
 		return 0, err
 	}
@@ -89,7 +90,7 @@ func (h *Observer) memAvailable() (mib int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	arcstats, _ := fs.ReadFile(h.o.FS, arcstatsPath) // a host without ZFS has no such file
+	arcstats, _ := fs.ReadFile(root, arcstatsPath) // a host without ZFS has no such file
 	return mib + parseShrinkableARC(arcstats), nil
 }
 

@@ -32,6 +32,7 @@ func Publish(status *ft.Status, now time.Time, s State, v *ft.View) {
 	b.recordRules(guests)
 	b.recordLocalNetworks()
 	status.Deleted, status.StaleCopies = keptReplicas(v), b.decision.listStaleCopies()
+	status.Rehearsal = rehearsedGuests(v)
 	status.Rebuilding = b.rebuilding()
 	summary.Fill(status, guests, b.unreportedHosts())
 	status.Alarms = append(status.Alarms, b.relayAlarms()...)

@@ -17,7 +17,7 @@ import (
 // has the leader's checks for each step, refuses the requests that would break a rollback, and adds the restores in progress to
 // the status.
 
-var restoreActions = []wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreContinue, wire.RestoreAbort, wire.RestoreClose}
+var restoreActions = []wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreContinue, wire.RestoreAbort, wire.RestoreClose, wire.RestoreRemove}
 
 // CheckRestore returns an error unless a restore request is safe. To overwrite a guest, the request must give both its name and
 // its UUID, and the host that has its data. A new guest must not have the name or UUID of another guest. These checks ensure
@@ -32,6 +32,8 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 	switch {
 	case !ft.IsUUID(r.UUID), r.ID == "", !slices.Contains(restoreActions, r.Do):
 		return &ft.Fault{Code: ft.FaultInput, Text: "a restore needs an id, a UUID in lower case, and one of the actions prepare, finish and close"}
+	case r.Do == wire.RestoreRemove:
+		return checkRemovable(host, r)
 	case isOnDeadHost && !r.New && r.Do != wire.RestoreClose:
 		hint := "wait for the host, or first start the guest elsewhere as ftctl status " + text.Shell(r.Guest) + " advises"
 		if r.Source.RecoveryInstance != "" {

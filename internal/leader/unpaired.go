@@ -100,7 +100,9 @@ func (b *publisher) unprotectedStatuses() (all []ft.GuestStatus) {
 		if b.isListed[uuid] {
 			continue
 		}
-		domains = slices.DeleteFunc(slices.Clone(domains), func(d reportedInstance) bool { return d.guest.IsReplica() || b.isOldDefinition(d) })
+		domains = slices.DeleteFunc(slices.Clone(domains), func(d reportedInstance) bool {
+			return d.guest.IsReplica() || b.isOldDefinition(d) || isRehearsed(d.guest)
+		})
 		slices.SortStableFunc(domains, b.likelierGuest)
 		for i, domain := range domains {
 			if i > 0 && (!domain.isStarted() || domain.likelihood() < domains[0].likelihood()) {

@@ -206,7 +206,7 @@ func isRepetition(task, other ledger.Task) bool {
 		return isActive && task.Goal == other.Goal
 	}
 	// The cluster's state does not show that these requests were fulfilled, so only the task can make them idempotent.
-	leavesNoTrace := task.Action == actionTakePoint || task.Action == actionRestore
+	leavesNoTrace := task.Action == actionTakePoint || slices.Contains(restoring, task.Action)
 	isSameGuest := task.UUID == other.UUID && (task.UUID != "" || task.Pair == other.Pair)
 	isSameRequest := task.Request == other.Request && isSameGuest && slices.Equal(task.Claims.Hosts, other.Claims.Hosts)
 	if !isSameRequest || isActive || !leavesNoTrace {

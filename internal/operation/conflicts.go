@@ -28,6 +28,7 @@ const (
 	actionDiscard    = "discard"
 	actionTakePoint  = "take-restore-point"
 	actionRestore    = "restore"
+	actionRehearse   = "restore-isolated"
 	actionEndRestore = "cancel-restore"
 )
 
@@ -50,6 +51,7 @@ var (
 	protecting = []string{actionProtect, actionProtectAll, actionApply, actionUnprotect}
 	powering   = []string{actionStart, actionStop, actionReboot}
 	moving     = []string{actionSwitchover, actionFailback, actionDrain}
+	restoring  = []string{actionRestore, actionRehearse}
 	// holding has the actions during which a guest's protection must not change.
 	holding = []string{actionSwitchover, actionRestore}
 )
@@ -73,7 +75,8 @@ var actions = map[string]action{
 	actionDiscard:    {newGoal: newGoal[Discard], needsGuests: true, role: wire.AccessAdmin, expires: true},
 	actionTakePoint:  {newGoal: newGoal[TakePoint], needsGuests: true, role: wire.AccessOperator, refusedDuring: []string{actionTakePoint}, atOnce: 8},
 	actionRestore:    {newGoal: newGoal[Restore], needsGuests: true, role: wire.AccessAdmin, replaces: []string{actionRestore}, waitsFor: []string{actionEndRestore}, refusedDuring: movingOr(actionMaintain, actionUnprotect, actionResize)},
-	actionEndRestore: {newGoal: newGoal[CancelRestores], needsGuests: true, role: wire.AccessAdmin, replaces: []string{actionRestore}, expires: true},
+	actionRehearse:   {newGoal: newGoal[Restore], needsGuests: true, role: wire.AccessAdmin, waitsFor: []string{actionEndRestore}, refusedDuring: []string{actionRehearse}},
+	actionEndRestore: {newGoal: newGoal[CancelRestores], needsGuests: true, role: wire.AccessAdmin, replaces: restoring, expires: true},
 }
 
 func newGoal[G any, P interface {

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 // CancelRestores is the goal of making hosts forget unfinished restores, and delete the data that they have fetched. It replaces the
@@ -15,6 +16,8 @@ type CancelRestores struct {
 	Restores []ft.RestoreProgress `json:"restores"` // the restores as they were shown
 	// Force lets the members of a joint restore be started afterwards, although they may be from different times.
 	Force bool `json:"force,omitempty"`
+	// Remove also deletes the guests, which must be copies. They need not have an open restore.
+	Remove bool `json:"remove,omitempty"`
 }
 
 // CancelOf returns the goal of cancelling some restores.
@@ -26,7 +29,19 @@ func CancelOf(restores []ft.RestoreProgress) *CancelRestores {
 	return goal
 }
 
-func (g *CancelRestores) String() string { return "cancel the restore of " + g.Names() }
+// RemovalOf returns the goal of deleting copies or the guests of a rehearsal, however far their restores have got.
+func RemovalOf(copies []ft.RestoreProgress) *CancelRestores {
+	goal := CancelOf(copies)
+	goal.Remove = true
+	return goal
+}
+
+func (g *CancelRestores) String() string {
+	if g.Remove {
+		return "remove " + g.Names()
+	}
+	return "cancel the restore of " + g.Names()
+}
 
 func (g *CancelRestores) action() string { return actionEndRestore }
 
@@ -43,6 +58,9 @@ func (g *CancelRestores) check(ctx context.Context, j *job) (changes bool, err e
 func (g *CancelRestores) close(ctx context.Context, j *job, open ft.RestoreProgress) error {
 	request := j.closeRequest(open)
 	request.Force = g.Force
+	if g.Remove {
+		request.Do = wire.RestoreRemove
+	}
 	_, err := j.Cluster.Restore(ctx, request)
 	return err
 }
@@ -52,7 +70,9 @@ func (g *CancelRestores) run(ctx context.Context, j *job) error {
 		if err := g.close(ctx, j, open); err != nil {
 			return err
 		}
-		j.sayDone(ctx, fmt.Sprintf("The restore of %s on %s was cancelled.", open.Guest, open.Host))
+		if !g.Remove {
+			j.sayDone(ctx, fmt.Sprintf("The restore of %s on %s was cancelled.", open.Guest, open.Host))
+		}
 	}
 	return nil
 }

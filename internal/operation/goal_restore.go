@@ -78,7 +78,12 @@ func (g *Restore) String() string {
 	return "restore " + g.Names()
 }
 
-func (g *Restore) action() string { return actionRestore }
+func (g *Restore) action() string {
+	if slices.ContainsFunc(g.Restorations, func(one Restoration) bool { return one.Request.Rehearsal != nil }) {
+		return actionRehearse
+	}
+	return actionRestore
+}
 
 // CheckRestore returns the host for a restore, and the error with which the leader would refuse it right away.
 func (r *Runner) CheckRestore(ctx context.Context, job Restoration) (host ft.HostID, err error) {

@@ -243,7 +243,7 @@ func (j *job) attempt(ctx context.Context) error {
 // is that the guest was deleted, which its host reports a moment later.
 func (j *job) explainInputFault(ctx context.Context, err error) error {
 	guests := j.goal.scope().Guests
-	if !ft.HasCode(err, ft.FaultInput) || len(guests) != 1 || j.task.Action == actionRestore {
+	if !ft.HasCode(err, ft.FaultInput) || len(guests) != 1 || slices.Contains(restoring, j.task.Action) {
 		return err
 	}
 	var findErr error

@@ -298,6 +298,9 @@ func (job Restoration) failedOver(to ft.HostID) error {
 
 // resumeHint tells the operator how to continue or cancel an unfinished restore.
 func (job Restoration) resumeHint() string {
+	if job.Request.Rehearsal != nil {
+		return "repeat " + job.RepeatCommand
+	}
 	return fmt.Sprintf("run %s to continue the restore, or ftctl restore %s --cancel to delete the fetched data", job.RepeatCommand, text.Shell(job.Request.Guest))
 }
 

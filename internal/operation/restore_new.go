@@ -149,6 +149,9 @@ func (r *Runner) dropDeleted(ctx context.Context, deleted ft.DeletedGuest) error
 // point. During a pause, it only warns that the guest stays unprotected. oldReplica is the host of the guest's replica
 // before a rollback, if it had one.
 func (r *Runner) protectRestored(ctx context.Context, job Restoration, oldReplica ft.HostID) error {
+	if job.Request.Rehearsal != nil { // Its host has seen it running, and the status does not list it among the guests.
+		return nil
+	}
 	g, err := r.awaitRunning(ctx, job.Request)
 	if err != nil || job.Copy {
 		return err

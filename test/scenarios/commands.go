@@ -197,7 +197,7 @@ func (p *player) truthful(args Step) bool {
 
 // subjects returns the guests that a command may change.
 func (p *player) subjects(args Step) []*guest {
-	if args.has("--dry-run") {
+	if args.has("--dry-run") || isAboutCopies(args) {
 		return nil
 	}
 	if args.has("--all") {

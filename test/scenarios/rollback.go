@@ -17,11 +17,19 @@ func rollbackPlot() [][]choice {
 // step can hit any stage of the rollback.
 const duringRollback = "& restore G --in-place --shutdown-wait 2s --no-undo|--no-undo|-; wait 0.3|1|1.5|2|2.5|3|3.5|4|4.5|5|6|8; "
 
+// isAboutCopies reports whether a command makes or removes a rehearsal or a copy, and so must leave the original guests alone.
+func isAboutCopies(args Step) bool {
+	return args[0] == "restore" && slices.ContainsFunc([]string{"--isolated", "--as", "--remove"}, args.has)
+}
+
 var rollbacks = []choice{
 	{2, "ftctl points G --now; ftctl archive acknowledge far; ftctl restore G --in-place --shutdown-wait 2s; prove G ... mend @away.1"},
 	{1, "virsh G shutdown|destroy|managedsave|suspend; ftctl restore G --in-place --shutdown-wait 2s"},
 	{1, "ftctl restore G --in-place --no-start --shutdown-wait 2s; wait 1|20; ftctl start G"},
 	{1, "ctrl-c 0.3|1|3 restore G --in-place --shutdown-wait 2s; ftctl restore G --cancel; wait 20"},
+	{2, "ftctl restore G|--all --isolated ... ftctl restore --isolated --remove"},
+	{1, "kill-ftctl 0.3|1|3|8 restore --all --isolated; restart-agent NEAR; wait 1|20; ftctl restore --isolated --remove; join"},
+	{1, "ftctl restore G --as copy; wait 1|20; ftctl restore copy --remove"},
 	{6, duringRollback + "off|off|cut|kill-agent @G; wait 1|25; advice G; mend @away.1; wait 20; join"},
 	{2, duringRollback + "off @G; mend @away.1; virsh G start; wait 20; join"},
 	{2, duringRollback + "off|cut @G.1|@leader; wait 20; join ... mend @away.1"},

@@ -39,7 +39,7 @@ func (o Original) device(p Place, original *element) *element {
 	case "disk":
 		return p.disk(device)
 	case "interface":
-		return p.Networks.connect(device, original)
+		return p.Networks.connect(device, original, slices.Index(o.root.child("devices").all("interface"), original))
 	case "rng":
 		return device.add(newElement("backend", "model", "random").withText("/dev/urandom"))
 	case "tpm":

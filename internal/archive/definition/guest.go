@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"ftagent/internal/ft"
 )
 
 // Original is a guest's libvirt definition as a host has sent it for a backup. It is not trusted, so it is never passed to
@@ -57,7 +59,7 @@ var unsafeInFileName = regexp.MustCompile(`[^A-Za-z0-9_.-]`)
 
 // RestoredName returns the default name of a restored guest. It begins with "ftagent-", because rules that protect guests by a
 // name pattern skip such guests.
-func RestoredName(guest string) string { return "ftagent-restored-" + FileName(guest) }
+func RestoredName(guest string) string { return ft.CopyPrefix + FileName(guest) }
 
 // FileName converts a guest's name to a string that is safe to use in a file name.
 func FileName(guest string) string {
@@ -96,10 +98,7 @@ func (o Original) HasGuestAgent() bool {
 // Restored returns the sanitised definition of a new guest with the original's hardware. The notes describe everything that was
 // left out.
 func (o Original) Restored(p Place) (doc string, notes []string, err error) {
-	root := newElement("domain", "type", "kvm").add(newElement("name").withText(p.Name))
-	if o.root.attr("type") == "qemu" {
-		root.set("type", "qemu")
-	}
+	root := o.newDomain(p.Name)
 	if p.UUID != "" {
 		root.add(newElement("uuid").withText(p.UUID))
 	}
@@ -116,6 +115,15 @@ func (o Original) Restored(p Place) (doc string, notes []string, err error) {
 	omitted.compare("", o.root, root.add(os))
 	doc, err = root.add(o.devices(p, &omitted)).format()
 	return doc, omitted.sentences(), err
+}
+
+// newDomain returns the root of a definition that has only a name. Its processor is emulated if the original's is.
+func (o Original) newDomain(name string) *element {
+	root := newElement("domain", "type", "kvm").add(newElement("name").withText(name))
+	if o.root.attr("type") == "qemu" {
+		root.set("type", "qemu")
+	}
+	return root
 }
 
 // keptSettings lists the top-level elements that a restored guest keeps, apart from os and devices.

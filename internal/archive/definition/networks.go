@@ -48,6 +48,10 @@ type Networks struct {
 	fallback string            // the new network for all other original ones, or empty to leave them out
 	// LinuxBridges lists the bridges that are known not to belong to Open vSwitch.
 	LinuxBridges []string
+	// NewMACs makes libvirt choose new MAC addresses, so that the guest can share a network with its original.
+	NewMACs bool
+	// Rehearsal connects the interfaces to the switch of a rehearsal, and to no other network. It may be nil.
+	Rehearsal *wire.RehearsalMember
 }
 
 // ParseNetworks parses the values of the --network flag. OLD=NEW maps one network, and NEW alone maps all others. NEW is a
@@ -94,8 +98,15 @@ func (n Networks) For(old Network) (_ Network, isConnected bool) {
 	return Network{Kind: "bridge", Name: to}, to != ""
 }
 
-// connect attaches nic to the network that replaces the one of original. It returns nil if there is none.
-func (n Networks) connect(nic, original *element) *element {
+// connect attaches nic to the network that replaces the one of original. It returns nil if there is none. index counts the
+// guest's interfaces from 0.
+func (n Networks) connect(nic, original *element, index int) *element {
+	if n.Rehearsal != nil {
+		return plugIntoSwitch(nic, index, *n.Rehearsal)
+	}
+	if n.NewMACs {
+		nic.remove("mac")
+	}
 	to, isConnected := n.For(networkOf(original))
 	if !isConnected {
 		return nil

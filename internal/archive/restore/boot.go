@@ -12,9 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"ftagent/internal/base/clock"
 	"ftagent/internal/base/text"
-	"ftagent/internal/ft/wire"
+	"ftagent/internal/monitor/bootlog"
 )
 
 // This file boots a guest from a restore point on the archive (the backup server) itself, for a recovery or a test boot. It drives the
@@ -66,6 +65,11 @@ func Boot(ctx context.Context, r Request) (Restored, error) {
 		err = fmt.Errorf("%w; to edit the definition, export the guest with --to", err)
 		return guest, errors.Join(err, guest.uninstall(context.WithoutCancel(ctx)))
 	}
+	if member := r.Networks.Rehearsal; member != nil {
+		if err := guest.startSwitch(ctx, member.AllPorts); err != nil {
+			return guest, fmt.Errorf("the rehearsal's network was not started (%w)", err)
+		}
+	}
 	if err := r.start(ctx, "start", guest.UUID); err != nil {
 		return guest, fmt.Errorf("%s was defined, but could not be started: %w", guest.Name, err)
 	}
@@ -73,7 +77,7 @@ func Boot(ctx context.Context, r Request) (Restored, error) {
 }
 
 func linuxBridges() (names []string) {
-	dirs, _ := filepath.Glob("/sys/class/net/*/bridge") // the pattern is valid
+	dirs, _ := filepath.Glob(interfacesDir + "/*/bridge") // the pattern is valid
 	for _, dir := range dirs {
 		names = append(names, filepath.Base(filepath.Dir(dir)))
 	}
@@ -105,7 +109,7 @@ func (r Request) install(ctx context.Context) (Restored, error) {
 	} else if err != nil {
 		return guest, err
 	}
-	if err := errors.Join(guest.installSecret(ctx), guest.installTPM()); err != nil {
+	if err := errors.Join(guest.installSecret(ctx), guest.installTPM(), r.markBesideOriginal(guest)); err != nil {
 		return guest, errors.Join(err, guest.uninstall(context.WithoutCancel(ctx)))
 	}
 	return guest, nil
@@ -145,25 +149,15 @@ func (g Restored) uninstall(ctx context.Context) error {
 // Await waits until the guest agent responds or timeout has passed, and returns the result of the test boot as a wire.TestBoot
 // constant. It fails if the guest stops running.
 func (g Restored) Await(ctx context.Context, timeout time.Duration) (string, error) {
-	for end := time.Now().Add(timeout); ; {
-		state, err := virsh(ctx, "domstate", g.UUID)
-		if err != nil {
-			return "", fmt.Errorf("the guest has exited: %w", err)
-		}
-		switch timedOut := time.Now().After(end); {
+	return bootlog.Await(ctx, timeout, g.hasGuestAgent, func() (responds bool, err error) {
+		switch state, err := virsh(ctx, "domstate", g.UUID); {
+		case err != nil:
+			return false, fmt.Errorf("the guest has exited: %w", err)
 		case state != "running":
-			return "", fmt.Errorf("the guest has stopped, and is %s", state)
-		case g.hasGuestAgent && g.agentResponds(ctx):
-			return wire.TestBootAnswered, nil
-		case timedOut && g.hasGuestAgent:
-			return wire.TestBootSilent, nil
-		case timedOut:
-			return wire.TestBootRan, nil
+			return false, fmt.Errorf("the guest has stopped, and is %s", state)
 		}
-		if err := clock.Sleep(ctx, time.Second); err != nil {
-			return "", err
-		}
-	}
+		return g.hasGuestAgent && g.agentResponds(ctx), nil
+	})
 }
 
 func (g Restored) agentResponds(ctx context.Context) bool {

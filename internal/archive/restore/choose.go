@@ -64,13 +64,6 @@ func (h History) Summaries() (all []wire.PointSummary) {
 	return all
 }
 
-// WasRetiredAt reports whether the cluster had stopped offering the guest for backup by the given time, as it does after the
-// guest is deleted. A zero time means now.
-func (h History) WasRetiredAt(at time.Time) bool {
-	since := h.Guest.Retired()
-	return !since.IsZero() && (at.IsZero() || since.Before(at))
-}
-
 // Find returns the guest whose UUID is name, or else the only guest that has ever had that name. It fails if several guests
 // have had the name, so a compromised host cannot hide a guest by giving its name to another.
 func Find(all []History, name string) (History, error) {

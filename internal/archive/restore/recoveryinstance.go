@@ -65,7 +65,8 @@ func Unreturned(ctx context.Context, guests ...store.Guest) (all []ft.RecoveryIn
 	for _, g := range guests {
 		recoveryInstances = append(recoveryInstances, RecoveryInstancesOf(g)...)
 	}
-	if len(recoveryInstances) == 0 { // Do not call virsh, because this machine may have no libvirt.
+	recoveryInstances = slices.DeleteFunc(recoveryInstances, func(r RecoveryInstance) bool { return ft.IsRehearsed(r.Name) }) // Their writes are of no use.
+	if len(recoveryInstances) == 0 {                                                                                          // Do not call virsh, because this machine may have no libvirt.
 		return nil, nil
 	}
 	running, err := virsh(ctx, "list", "--uuid")
@@ -76,7 +77,7 @@ func Unreturned(ctx context.Context, guests ...store.Guest) (all []ft.RecoveryIn
 		status := ft.RecoveryInstance{Of: r.original.UUID, Name: r.Name, Running: strings.Contains(running, r.UUID), Connected: r.IsConnected()}
 		if status.Running && !status.Connected { // The operator may have added an interface.
 			interfaces, _ := virsh(ctx, "domiflist", r.UUID) // the instance may have stopped
-			status.Connected = interfaces != ""
+			status.Connected = len(slices.Collect(strings.Lines(interfaces))) > len(r.initialDefinition.Networks())
 		}
 		if status.Running || !r.IsReturned() {
 			all = append(all, status)
@@ -85,8 +86,10 @@ func Unreturned(ctx context.Context, guests ...store.Guest) (all []ft.RecoveryIn
 	return all, nil
 }
 
-// IsConnected reports whether the recovery instance was created with network interfaces.
-func (r RecoveryInstance) IsConnected() bool { return len(r.initialDefinition.Networks()) > 0 }
+// IsConnected reports whether the recovery instance was created with network interfaces through which it may serve clients.
+func (r RecoveryInstance) IsConnected() bool {
+	return len(r.initialDefinition.Networks()) > 0 && !r.isBesideOriginal()
+}
 
 // isListed reports whether "virsh list" with the given options shows the instance.
 func (r RecoveryInstance) isListed(ctx context.Context, options ...string) (bool, error) {

@@ -17,6 +17,7 @@ import (
 	"ftagent/internal/archive/store"
 	"ftagent/internal/archive/stream"
 	"ftagent/internal/base/atomicfile"
+	"ftagent/internal/ft"
 )
 
 // These are the files in a restored guest's directory, apart from its images.
@@ -41,6 +42,8 @@ type Request struct {
 	Platform definition.Platform
 	// OriginalFormat makes Export write each image in the format of the original disk, so that raw disks stay raw.
 	OriginalFormat bool
+	// BesideOriginal is true if the original is running, so that the guest is connected only to dead ends. See IsDeadEnd.
+	BesideOriginal bool
 	// Copying is called before a boot copies blocks of a disk, which may take minutes. It may be nil.
 	Copying func(disk string, bytes uint64)
 }
@@ -107,7 +110,7 @@ func Export(ctx context.Context, r Request, dir string) (Restored, error) {
 		return guest, err
 	}
 	for _, booted := range r.Guest.Booted() {
-		if booted != testGuestName(r.Guest) {
+		if booted != testGuestName(r.Guest) && !ft.IsRehearsed(booted) {
 			guest.Notes = append(guest.Notes, fmt.Sprintf(
 				"it does not include the writes of the recovery instance in %s; run ftctl restore --home to return them to the cluster",
 				r.Guest.RestoredDir(booted)))

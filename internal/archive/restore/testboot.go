@@ -40,10 +40,13 @@ func TestBoot(ctx context.Context, r Request, wait time.Duration, log zerolog.Lo
 }
 
 // SweepTestBoot removes the remains of a guest's test boot, including one that an earlier process started.
-func SweepTestBoot(ctx context.Context, g store.Guest) error {
-	guest, err := OpenRecoveryInstance(g, testGuestName(g))
+func SweepTestBoot(ctx context.Context, g store.Guest) error { return sweep(ctx, g, testGuestName(g)) }
+
+// sweep removes a guest that was booted from one of g's restore points, however far its boot has got.
+func sweep(ctx context.Context, g store.Guest, name string) error {
+	guest, err := OpenRecoveryInstance(g, name)
 	if errors.Is(err, fs.ErrNotExist) { // Nothing was passed to libvirt yet.
-		return os.RemoveAll(g.RestoredDir(testGuestName(g)))
+		return os.RemoveAll(g.RestoredDir(name))
 	} else if err != nil {
 		return err
 	}

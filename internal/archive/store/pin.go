@@ -53,6 +53,8 @@ const (
 	// expire for restorePinDuration.
 	restorePinFile     = "lent.json"
 	restorePinDuration = 3 * 24 * time.Hour
+	// copyPinFile is the same for a copy or a rehearsal, which must not release the restore point of an unfinished rollback.
+	copyPinFile = "lent-for-copy.json"
 )
 
 type restorePin struct {
@@ -66,10 +68,17 @@ func (g Guest) PinForRestore(point int) error {
 	return writeJSON(filepath.Join(g.Dir, restorePinFile), restorePin{point, time.Now()})
 }
 
+// PinForCopy is like PinForRestore, for a restore that leaves the original guest alone.
+func (g Guest) PinForCopy(point int) error {
+	return writeJSON(filepath.Join(g.Dir, copyPinFile), restorePin{point, time.Now()})
+}
+
 // pinnedForRestore returns the restore point that PinForRestore protects now, or 0.
-func (g Guest) pinnedForRestore() int {
+func (g Guest) pinnedForRestore() int { return g.pinnedIn(restorePinFile) }
+
+func (g Guest) pinnedIn(file string) int {
 	var pin restorePin
-	if readJSON(filepath.Join(g.Dir, restorePinFile), &pin) != nil || time.Since(pin.At).Abs() >= restorePinDuration {
+	if readJSON(filepath.Join(g.Dir, file), &pin) != nil || time.Since(pin.At).Abs() >= restorePinDuration {
 		return 0
 	}
 	return pin.Point
@@ -88,8 +97,10 @@ func (p pins) hasPoint(point int) bool { return point <= p.upTo || slices.Contai
 func (p pins) withoutPinned(expired []int) []int { return slices.DeleteFunc(expired, p.hasPoint) }
 
 func (g Guest) pins() (all pins, err error) {
-	if point := g.pinnedForRestore(); point != 0 {
-		all.points = []int{point}
+	for _, file := range []string{restorePinFile, copyPinFile} {
+		if point := g.pinnedIn(file); point != 0 {
+			all.points = append(all.points, point)
+		}
 	}
 	entries, err := os.ReadDir(filepath.Join(g.Dir, restoredDir))
 	for _, e := range entries {

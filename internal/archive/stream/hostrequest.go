@@ -29,6 +29,11 @@ type HostRequest struct {
 	// Mark is the parameter of RecoveryInstanceReturned. It identifies the state of the recovery instance that the cluster has
 	// fetched, and is copied from Offer.Mark in the answer to Describe.
 	Mark string `json:"mark,omitempty"`
+	// ForCopy is true if the source is restored as a copy, so that the original guest does not change.
+	ForCopy bool `json:"for_copy,omitempty"`
+	// Result and Failure are the parameters of Rehearsed: a wire.TestBoot constant, and the reason if the guest has failed.
+	Result  string `json:"result,omitempty"`
+	Failure string `json:"failure,omitempty"`
 	// Final is set in the last pass of a restore, after which the source must not change. The request therefore fails if the
 	// source is a recovery instance that is still running.
 	Final bool `json:"final,omitempty"`
@@ -48,6 +53,8 @@ const (
 	// Restored tells the archive that the guest was restored, and has an empty answer. The archive then backs up the guest
 	// immediately, because its newest restore point still shows the guest as it was before the restore.
 	Restored Task = "restored"
+	// Rehearsed has the archive record the result of a guest in a host's rehearsal, and has an empty answer.
+	Rehearsed Task = "rehearsed"
 
 	Describe Task = "describe" // a Description
 	Verify   Task = "verify"   // empty if the source's files match their checksums

@@ -80,6 +80,11 @@ func (g GuestPoints) Note() string {
 	if g.Suspicion != nil {
 		notes = append(notes, fmt.Sprintf("possible ransomware after restore point %d", g.Suspicion.Held))
 	}
+	if g.Rehearsal.Failed() {
+		notes = append(notes, "failed its rehearsal on "+g.Rehearsal.At.Local().Format(time.DateOnly))
+	} else if g.Rehearsal != nil {
+		notes = append(notes, "rehearsed on "+g.Rehearsal.At.Local().Format(time.DateOnly))
+	}
 	if g.Late {
 		notes = append(notes, "late")
 	}

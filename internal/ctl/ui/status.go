@@ -235,6 +235,7 @@ func (p *Page) notices(s ft.Status) {
 	if s.Run != nil {
 		p.Parf(6, "%s  %s", p.paint(styleHead, "PLAN"), p.runLine(*s.Run))
 	}
+	p.rehearsal(s.Rehearsal)
 	for _, r := range s.Restores {
 		p.restoreProgress(r)
 	}

@@ -20,6 +20,8 @@ type ArchivedGuest struct {
 	Demand    ft.Resources   `json:"demand"`
 	Networks  []GuestNetwork `json:"networks,omitempty"`
 	MACs      []string       `json:"macs,omitempty"`
+	// Deleted is when the archive learned that the guest was deleted in the cluster. It is zero if the guest was not.
+	Deleted time.Time `json:"deleted,omitzero"`
 	// Retired is when the cluster stopped offering the guest for backup. It is zero if the cluster offered the guest until the
 	// last contact.
 	Retired           time.Time             `json:"retired,omitzero"`
@@ -134,6 +136,7 @@ const (
 	RestorePrepare RestoreAction = "prepare" // fetch the data that differs, without touching the guest
 	RestoreFinish  RestoreAction = "finish"  // stop the guest, apply the source's state, and start the guest
 	RestoreClose   RestoreAction = "close"   // discard the restore, and delete fetched data that was not used
+	RestoreRemove  RestoreAction = "remove"  // delete a copy or a guest of a rehearsal, with its images
 	// These actions are only for the members of a joint restore.
 	RestoreContinue RestoreAction = "continue" // go on after the stage in which the member waits
 	RestoreAbort    RestoreAction = "abort"    // start the member with its old state, and keep the fetched data
@@ -153,6 +156,11 @@ type RestoreRequest struct {
 	New       bool     `json:"new,omitempty"`
 	Networks  []string `json:"networks,omitempty"`
 	BootFiles []string `json:"boot_files,omitempty"`
+	// CopyNetworks replaces Networks for a copy, which gets new MAC addresses. Version 0.7 would connect the copy with the original's
+	// addresses, so it must not know this key.
+	CopyNetworks []string `json:"copy_networks,omitempty"`
+	// Rehearsal is set if the guest is a copy that belongs to a rehearsal.
+	Rehearsal *RehearsalMember `json:"rehearsal,omitempty"`
 	// ShutdownS is how many seconds the guest has to shut down before it is forced off.
 	ShutdownS int64 `json:"shutdown_s,omitempty"`
 	// StayOff leaves the guest shut off after the restore.
@@ -181,6 +189,8 @@ type JointRestore struct {
 // RestorePreview is what a host predicts about a restore.
 type RestorePreview struct {
 	Notes []string `json:"notes,omitempty"` // a sentence for each difference between the guest and the source
+	// Interfaces is the number of network interfaces that the source has.
+	Interfaces int `json:"interfaces,omitempty"`
 	// NoUndo is why the guest's current state could not be saved as a restore point. Omitted if no reason is known in advance.
 	NoUndo string `json:"no_undo,omitempty"`
 }

@@ -119,7 +119,12 @@ func (j *job) halt(stage ft.RestoreStage, why error) {
 // accept applies a request to the job, and returns the work to run for it. It returns nil work and no error if the request has
 // closed the job.
 func (j *job) accept(ctx context.Context, request wire.RestoreRequest) (work func(context.Context), err error) {
-	if request.Do == wire.RestoreClose {
+	if request.Do == wire.RestoreRemove {
+		if err := j.removeCopy(ctx, request); err != nil {
+			return nil, err
+		}
+	}
+	if request.Do == wire.RestoreClose || request.Do == wire.RestoreRemove {
 		return nil, j.close(ctx, request.Force)
 	}
 	j.Accepted = request
@@ -159,7 +164,7 @@ func (j *job) accept(ctx context.Context, request wire.RestoreRequest) (work fun
 	if err = j.enterStage(stage); err != nil {
 		j.halt(ft.RestoreFetching, err)
 	}
-	return work, err
+	return j.recordingFailure(work), err
 }
 
 // close cancels the restore. It starts a guest that the restore has stopped, and deletes the restore's files. It refuses if the
@@ -268,8 +273,12 @@ func (j *job) retry(ctx context.Context, timeout time.Duration, work func(contex
 // nothing new is likely to transfer less.
 const progressBytes = 16 << 20
 
+// isCopy reports whether the job creates a guest next to the original, which may be running.
+func (j *job) isCopy() bool { return j.UUID != j.Source.UUID }
+
 // askArchive sends a request about the job's source to the archive, and decodes the answer.
 func (j *job) askArchive(ctx context.Context, request stream.HostRequest, answer any) error {
 	request.Source = j.Source
+	request.ForCopy = j.isCopy()
 	return j.o.Archives.Ask(ctx, j.Source.Archive, request, answer)
 }

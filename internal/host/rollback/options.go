@@ -42,6 +42,9 @@ type Libvirt interface {
 	IsSaved(ctx context.Context, uuid string) (bool, error)
 	Shutdown(ctx context.Context, uuid string) error
 	Destroy(ctx context.Context, uuid string) error
+	Undefine(ctx context.Context, uuid string) error
+	StartTemporary(ctx context.Context, uuid, doc string) error
+	PingGuestAgent(ctx context.Context, uuid string) (answers bool, err error)
 
 	Capabilities(ctx context.Context) (string, error)
 	OriginalDefinition(ctx context.Context, uuid string) (wire.OriginalDomain, error)

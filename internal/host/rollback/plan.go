@@ -348,10 +348,12 @@ func (p *planner) completePlan() error {
 	for _, name := range withoutData {
 		p.addNote("%s is not in the restore point, because it was shared or could not be read", describeDisk(name))
 	}
-	networks, err := definition.ParseNetworks(p.Accepted.Networks)
+	networks, err := definition.ParseNetworks(slices.Concat(p.Accepted.Networks, p.Accepted.CopyNetworks))
 	if err != nil {
 		return err
 	}
+	networks.NewMACs = p.isCopy()
+	networks.Rehearsal = p.Accepted.Rehearsal
 	place := definition.Place{Name: p.Guest, UUID: p.UUID, Networks: networks, BootFiles: p.Accepted.BootFiles, Disks: map[string]definition.Image{}}
 	for _, d := range p.newPlan.Disks {
 		if d.isNew() && d.isVariables() {

@@ -35,7 +35,7 @@ func (r *Restorer) Preview(ctx context.Context, request wire.RestoreRequest) (wi
 	j.Guest = request.Guest
 	j.New = request.New
 	j.Source = request.Source
-	err := j.predict(ctx)
+	interfaces, err := j.predict(ctx)
 	switch {
 	case isFinal(err):
 		reason := fmt.Sprintf("%s cannot be restored: %s", request.Guest, text.Line(err.Error()))
@@ -43,16 +43,21 @@ func (r *Restorer) Preview(ctx context.Context, request wire.RestoreRequest) (wi
 	case err != nil:
 		return wire.RestorePreview{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), NotApplied: true}
 	}
-	return wire.RestorePreview{Notes: j.Notes, NoUndo: j.NoUndo}, nil
+	return wire.RestorePreview{Notes: j.Notes, NoUndo: j.NoUndo, Interfaces: interfaces}, nil
 }
 
-// predict makes the plan, and checks the undo point and the free space for a preview. The result is in j.Notes and j.NoUndo, and
-// the job is never stored.
-func (j *job) predict(ctx context.Context) error {
+// predict makes and checks the plan for a preview, and returns the number of the source's interfaces. The other results are in
+// j.Notes and j.NoUndo, and the job is never stored.
+func (j *job) predict(ctx context.Context) (interfaces int, err error) {
 	p, err := j.makePlan(ctx, false) // false: a recovery instance may still be running
 	if err != nil {
-		return err
+		return 0, err
 	}
+	return len(p.original.Networks()), j.checkPlan(ctx, p)
+}
+
+// checkPlan checks the undo point and the free space for a preview.
+func (j *job) checkPlan(ctx context.Context, p *planner) error {
 	j.Plan, j.Notes = p.newPlan, p.notes
 	g, err := j.guest(ctx)
 	if err != nil {

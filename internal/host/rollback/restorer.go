@@ -107,11 +107,11 @@ func (r *Restorer) KeepsGuestOff(uuid string) bool {
 }
 
 // Submit passes a request to the guest's restore job, and returns when the job has accepted or refused it. A request to prepare
-// creates the job if there is none. The further progress is available from All.
+// or to remove creates the job if there is none. The further progress is available from All.
 func (r *Restorer) Submit(ctx context.Context, request wire.RestoreRequest) error {
 	r.mu.Lock()
 	j, isServed := r.jobs[request.UUID]
-	if !isServed && request.Do == wire.RestorePrepare {
+	if !isServed && (request.Do == wire.RestorePrepare || request.Do == wire.RestoreRemove) {
 		j = newJob(r.o, record{RestoreProgress: ft.RestoreProgress{UUID: request.UUID}, SavedAt: time.Now()})
 		r.jobs[request.UUID] = j
 	}
@@ -202,6 +202,9 @@ func shouldExecute(current ft.RestoreProgress, request wire.RestoreRequest) (exe
 	switch {
 	case request.ID != "" && request.ID == current.Request:
 		return false, nil
+	case request.Do == wire.RestoreRemove && (current.Stage == "" || current.New): // No data of a copy is worth waiting for.
+	case request.Do == wire.RestoreRemove:
+		return false, refuse(request, "is being rolled back")
 	case request.Do == wire.RestoreContinue, request.Do == wire.RestoreAbort:
 		err := checkJointRequest(current, request)
 		return err == nil, err

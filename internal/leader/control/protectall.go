@@ -104,7 +104,8 @@ func (x *protectSurvey) addHost(h int) {
 	for _, g := range x.view.Hosts[h].Guests {
 		// An inactive domain whose name is active on some host is an old definition that was left behind.
 		leftBehind := !g.State.Active() && len(x.activeOn[g.Name]) > 0
-		if g.Pair != nil || !wanted(g.Name) || leftBehind {
+		isWanted := wanted(g.Name) && !ft.IsRehearsed(g.Name)
+		if g.Pair != nil || !isWanted || leftBehind {
 			continue
 		}
 		g = g.CountedAs(x.request.Kind)

@@ -44,10 +44,15 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operation
 	if err := l.makeWayFor(ctx, &v, r); err != nil {
 		return wire.OperationResponse{}, err
 	}
+	if r.Rehearsal != nil {
+		member := *r.Rehearsal
+		member.BootWaitS = int64(l.cfg().Verify.BootWait.Seconds())
+		r.Rehearsal = &member
+	}
 	if err := l.peers.Restore(ctx, wire.RestoreOrder{RestoreRequest: r, Leader: l.Host, Term: v.Leadership.Term}); err != nil {
 		return wire.OperationResponse{}, err
 	}
-	if r.Do == wire.RestoreClose {
+	if r.Do == wire.RestoreClose || r.Do == wire.RestoreRemove {
 		l.awaitClosed(ctx, r)
 	}
 	// Refresh the list now, so that the next status does not warn of a recovery instance that has returned from the archive.
@@ -64,9 +69,13 @@ func (b API) Restore(ctx context.Context, r wire.RestoreRequest) (wire.Operation
 }
 
 // awaitClosed waits briefly until a host no longer reports the restore that it has closed. Otherwise a command that follows at
-// once would find the closed restore in the status, and try to complete it instead of beginning its own.
+// once would find the closed restore in the status, and try to complete it instead of beginning its own. After a removal, it also
+// waits until the guest is gone.
 func (l *Controller) awaitClosed(ctx context.Context, r wire.RestoreRequest) {
 	l.awaitReports(ctx, func(v *ft.View) bool {
+		if host := v.Host(r.Host); r.Do == wire.RestoreRemove && host != nil && host.Guest(r.UUID) != nil {
+			return false
+		}
 		return !slices.ContainsFunc(l.restores(v), func(open ft.RestoreProgress) bool { return open.UUID == r.UUID && open.Host == r.Host })
 	})
 }

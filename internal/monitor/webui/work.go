@@ -82,6 +82,9 @@ func (v *view) findWork() (all []task) {
 			all = append(all, v.restoreTask(r))
 		}
 	}
+	if len(s.Rehearsal) > 0 {
+		all = append(all, task{Text: "A rehearsal has " + phrase.Rehearsal(s.Rehearsal), Percent: -1})
+	}
 	pairs := s.PairsByName()
 	for i := range s.Guests {
 		g := &s.Guests[i]

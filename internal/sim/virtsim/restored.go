@@ -3,6 +3,7 @@ package virtsim
 import (
 	"context"
 	"encoding/xml"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -90,6 +91,24 @@ func (l libvirt) Define(ctx context.Context, doc string) error {
 		h.c.Rewritten(h.name, def.UUID, h.kvm.ChangeImages(def.UUID), content)
 	}
 	return nil
+}
+
+// StartTemporary accepts the switch of a rehearsal. The simulation has no packets to forward, and no list of guests shows a switch.
+func (l libvirt) StartTemporary(ctx context.Context, uuid, doc string) error {
+	def, err := readDefinition(doc)
+	if err != nil {
+		return err
+	}
+	if def.UUID != uuid || uuid != ft.RehearsalSwitchUUID {
+		return fmt.Errorf("%s is not the UUID of a temporary guest", def.UUID)
+	}
+	return l.of.Ping(ctx)
+}
+
+// PingGuestAgent reports that no guest agent responds, because the guests of a restore have none.
+func (l libvirt) PingGuestAgent(ctx context.Context, uuid string) (bool, error) {
+	_, err := l.Guest(ctx, uuid)
+	return false, err
 }
 
 // EraseImages deletes all images of a host that is powered off, as if its disk were replaced. If definitions is true, libvirt

@@ -1,0 +1,13 @@
+package ui
+
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
+)
+
+// rehearsal prints a reminder of a rehearsal, whose guests the status does not list otherwise.
+func (p *Page) rehearsal(guests []ft.RehearsedGuest) {
+	if len(guests) > 0 {
+		p.Parf(11, "%s  %s", p.paint(styleHead, "REHEARSAL"), phrase.Rehearsal(guests))
+	}
+}

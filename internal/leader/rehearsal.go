@@ -1,0 +1,41 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// isRehearsed reports whether a domain is a guest of a rehearsal. Such a guest uses its host's memory, but the status does not count
+// it among the cluster's guests, so it raises no warning and nothing protects it.
+func isRehearsed(g *ft.Guest) bool { return g.Pair == nil && ft.IsRehearsed(g.Name) }
+
+// rehearsedGuests returns the guests of the rehearsals on the hosts that are not dead, sorted by name.
+func rehearsedGuests(v *ft.View) (all []ft.RehearsedGuest) {
+	for s := range allDomains(v) {
+		if isRehearsed(s.guest) && s.host.State != ft.StateDead {
+			all = append(all, ft.RehearsedGuest{Name: s.guest.Name, UUID: s.guest.UUID, Host: s.host.Host, Running: s.guest.State.Active()})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b ft.RehearsedGuest) int { return text.CompareNatural(a.Name, b.Name) })
+	return all
+}
+
+// checkRemovable refuses to delete any guest other than an unprotected copy or a guest of a rehearsal. The host need not have
+// the guest, because its restore may be unfinished.
+func checkRemovable(host *ft.HostView, r wire.RestoreRequest) error {
+	if !isReporting(host) {
+		return &ft.Fault{Code: ft.FaultUnavailable, NotApplied: true, Text: fmt.Sprintf("%s was not removed, because %s is not reporting its guests", r.Guest, r.Host)}
+	}
+	switch g := host.Guest(r.UUID); {
+	case !ft.IsRestoredCopy(r.Guest), g != nil && g.Name != r.Guest:
+		return &ft.Fault{Code: ft.FaultRefused, NotApplied: true, Text: r.Guest + " was not removed, because it is not a copy that ftctl restore has made"}
+	case g != nil && g.Pair != nil:
+		hint := fmt.Sprintf("first run ftctl unprotect %s", text.Shell(r.Guest))
+		return &ft.Fault{Code: ft.FaultRefused, NotApplied: true, Text: r.Guest + " was not removed, because it is protected", Hint: hint}
+	}
+	return nil
+}
