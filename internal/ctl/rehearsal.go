@@ -68,7 +68,7 @@ func (o rehearsalOutcome) String() string {
 	case wire.TestBootSilent:
 		return o.Guest + " is running, but its guest agent has not responded"
 	}
-	return fmt.Sprintf("%s has failed (%s)", o.Guest, text.Verbatim(o.Error))
+	return fmt.Sprintf("%s has failed (%s)", o.Guest, text.Line(o.Error))
 }
 
 // concludeRehearsal shows the result of each guest, and returns an error if one has not passed.

@@ -5,7 +5,7 @@ package ft
 // may have the same role, it may be an old primary after a failover, or only a newer version may understand the metadata.
 //
 // The destination domain of a migration is not counted, because the guest is still on the source host. A replica of a mirrored
-// guest, such as a stale one, is not counted either, unless a user has started it.
+// guest, such as a stale one, is not counted either, unless a user has started it. Nor is a guest of a rehearsal, whose loss costs nothing.
 func (s *Status) CountOthers(v *View) {
 	shown := make(map[Instance]bool, 2*len(s.Pairs))
 	for i := range s.Pairs {
@@ -25,7 +25,7 @@ func (s *Status) CountOthers(v *View) {
 			g := &hostView.Guests[j]
 			arriving := g.Pair != nil && g.State == GuestIncoming
 			replica := g.IsReplica() && g.Pair.Mechanism.Has(DiskReplica)
-			if arriving || replica {
+			if arriving || replica || g.IsRehearsed() {
 				continue
 			}
 			if g.State.Active() && !shown[Instance{Host: hostView.Host, UUID: g.UUID}] {

@@ -19,6 +19,10 @@ const (
 // IsRehearsed reports whether a name is that of a rehearsal's guest.
 func IsRehearsed(name string) bool { return strings.HasPrefix(name, RehearsalPrefix) }
 
+// IsRehearsed reports whether a domain is a guest of a rehearsal. Such a guest uses its host's memory, but the status does not count
+// it among the cluster's guests, so it raises no warning and nothing protects it.
+func (g *Guest) IsRehearsed() bool { return g.Pair == nil && IsRehearsed(g.Name) }
+
 // IsRestoredCopy reports whether a name is that of a copy or of a rehearsal's guest.
 func IsRestoredCopy(name string) bool {
 	return strings.HasPrefix(name, CopyPrefix) || IsRehearsed(name)

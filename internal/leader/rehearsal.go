@@ -9,14 +9,10 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// isRehearsed reports whether a domain is a guest of a rehearsal. Such a guest uses its host's memory, but the status does not count
-// it among the cluster's guests, so it raises no warning and nothing protects it.
-func isRehearsed(g *ft.Guest) bool { return g.Pair == nil && ft.IsRehearsed(g.Name) }
-
 // rehearsedGuests returns the guests of the rehearsals on the hosts that are not dead, sorted by name.
 func rehearsedGuests(v *ft.View) (all []ft.RehearsedGuest) {
 	for s := range allDomains(v) {
-		if isRehearsed(s.guest) && s.host.State != ft.StateDead {
+		if s.guest.IsRehearsed() && s.host.State != ft.StateDead {
 			all = append(all, ft.RehearsedGuest{Name: s.guest.Name, UUID: s.guest.UUID, Host: s.host.Host, Running: s.guest.State.Active()})
 		}
 	}

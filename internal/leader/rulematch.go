@@ -41,7 +41,7 @@ func (d *decision) ruleMatches() (all []RuleMatch) {
 		return nil
 	}
 	for uuid, domain := range d.unpairedGuests() {
-		if rule, matches := l.Rules.For(domain.guest.Name); matches && !isRehearsed(domain.guest) {
+		if rule, matches := l.Rules.For(domain.guest.Name); matches && !domain.guest.IsRehearsed() {
 			recorded := l.RuleGuests[uuid]
 			all = append(all, RuleMatch{Rule: rule, Host: domain.host.Host, Guest: *domain.guest, Recorded: recorded, LeftOut: d.whyLeftOut(domain, recorded)})
 		}

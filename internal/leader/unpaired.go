@@ -101,7 +101,7 @@ func (b *publisher) unprotectedStatuses() (all []ft.GuestStatus) {
 			continue
 		}
 		domains = slices.DeleteFunc(slices.Clone(domains), func(d reportedInstance) bool {
-			return d.guest.IsReplica() || b.isOldDefinition(d) || isRehearsed(d.guest)
+			return d.guest.IsReplica() || b.isOldDefinition(d) || d.guest.IsRehearsed()
 		})
 		slices.SortStableFunc(domains, b.likelierGuest)
 		for i, domain := range domains {

@@ -59,7 +59,7 @@ func (o Original) Switch(ports int) (string, error) {
 		addNetdev("socket,id=link%d,udp=%s:%d,localaddr=%s:%[3]d", port, atGuest, rehearsalUDPPort, atSwitch)
 		addNetdev("hubport,id=port%d,hubid=0,netdev=link%[1]d", port)
 	}
-	system := newElement("os").add(sanitize(o.root.child("os").child("type")))
+	system := newElement("os").add(sanitize(o.root.child("os")).child("type"))
 	devices := newElement("devices").add(newElement("controller", "type", "usb", "model", "none"), newElement("memballoon", "model", "none"))
 	return o.newDomain(ft.RehearsalSwitchName).add(
 		newElement("uuid").withText(ft.RehearsalSwitchUUID),

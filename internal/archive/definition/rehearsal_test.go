@@ -52,6 +52,9 @@ func TestARehearsedGuestIsConnectedOnlyToTheSwitch(t *testing.T) {
 		t.Errorf("got the links %q, want %q", links, want)
 	}
 	switchDoc, err := guest.Switch(257)
+	if !strings.Contains(switchDoc, `<type machine="q35">hvm</type>`) {
+		t.Errorf("the switch does not have the guest's machine type:\n%.400s", switchDoc)
+	}
 	for _, link := range links {
 		if err != nil || !strings.Contains(switchDoc, link+`"`) {
 			t.Errorf("the switch has no end of the link %s: %v", link, err)
