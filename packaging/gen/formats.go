@@ -441,7 +441,7 @@ func formName(name string) string {
 // order in which formats.md describes them.
 func forms(root string) (*library, error) {
 	l, err := read(root, "cluster/api/published", "ft", "ft/wire", "planner", "monitor/doctor", "ctl", "ctl/ui", "operation", "ctl/selftest", "monitor/notify", "archive/restore",
-		"operation/desired", "ft/incident", "monitor/summary")
+		"operation/desired", "ft/incident", "ft/uptime", "monitor/summary")
 	if err != nil {
 		return nil, err
 	}
