@@ -23,12 +23,11 @@ func (s Site) isDeletionDue(g store.Guest, now time.Time) bool {
 // expireDeleted deletes the guest's restore points without a hold, if keep_deleted has passed by the clocks of both the archive and
 // the cluster. One wrong clock therefore deletes nothing, and neither does an archive whose cluster is down.
 func (w *guestWorker) expireDeleted() error {
-	now := time.Now()
-	if clusterTime := w.archive.clusterTime.Load(); clusterTime == nil {
+	clusterTime := w.archive.clusterTime.Load()
+	if clusterTime == nil {
 		return nil
-	} else if clusterTime.Before(now) {
-		now = *clusterTime
 	}
+	now := slices.MinFunc([]time.Time{time.Now(), *clusterTime}, time.Time.Compare)
 	if !w.archive.site.isDeletionDue(w.guest, now) {
 		return nil
 	}

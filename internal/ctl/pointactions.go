@@ -45,6 +45,7 @@ func (p *pointActions) parseFlags(args []string) (isWanted bool, err error) {
 	given := slices.DeleteFunc([]bool{isHold, p.check, p.delete}, func(isGiven bool) bool { return !isGiven })
 	keep := c.Flags().Lookup("keep").Value.String()
 	p.keep, err = config.ParseDuration(keep)
+	isInRange := p.keep == 0 || p.keep >= time.Hour && p.keep <= holdMax
 	switch {
 	case len(given) == 0 && c.Flags().Changed("archive"):
 		return false, usage(c, "--archive needs --hold or --check")
@@ -58,7 +59,7 @@ func (p *pointActions) parseFlags(args []string) (isWanted bool, err error) {
 		return false, usage(c, "--keep needs --now or --hold")
 	case isHold && p.hold < 1:
 		return false, usage(c, "--hold %d: want the number of a restore point", p.hold)
-	case err != nil || p.keep != 0 && (p.keep < time.Hour || p.keep > holdMax):
+	case err != nil || !isInRange:
 		return false, usage(c, "--keep %q: want 1h to 36500d, such as 90d, or 0s to end a hold", keep)
 	}
 	return true, nil

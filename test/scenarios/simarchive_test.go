@@ -107,6 +107,8 @@ func (a simArchive) answer(ctx context.Context, conn *stream.Conn, e stream.Host
 			}
 		}
 		return fmt.Errorf("%s has no replica in sync", e.Source.UUID)
+	case stream.HoldPoint:
+		return conn.Send(wire.PointProgress{Accepted: true, Point: &point})
 	case stream.Describe:
 		return conn.Send(stream.Description{Newest: 1, Offer: stream.Offer{Disks: disks, Unread: a.unread(e.Source.UUID), Definition: pointDefinition}})
 	case stream.SendAll, stream.SendDiffering, stream.SendChanged:
