@@ -23,7 +23,7 @@ func isAboutCopies(args Step) bool {
 }
 
 var rollbacks = []choice{
-	{2, "ftctl points G --now; ftctl archive acknowledge far; ftctl restore G --in-place --shutdown-wait 2s; prove G ... mend @away.1"},
+	{2, "ftctl points G --now; ftctl points G --hold 1 --keep 30d; ftctl points G --check; ftctl archive acknowledge far; ftctl restore G --in-place --shutdown-wait 2s; prove G ... mend @away.1"},
 	{1, "virsh G shutdown|destroy|managedsave|suspend; ftctl restore G --in-place --shutdown-wait 2s"},
 	{1, "ftctl restore G --in-place --no-start --shutdown-wait 2s; wait 1|20; ftctl start G"},
 	{1, "ctrl-c 0.3|1|3 restore G --in-place --shutdown-wait 2s; ftctl restore G --cancel; wait 20"},

@@ -73,9 +73,7 @@ func (g Guest) PinForCopy(point int) error {
 	return writeJSON(filepath.Join(g.Dir, copyPinFile), restorePin{point, time.Now()})
 }
 
-// pinnedForRestore returns the restore point that PinForRestore protects now, or 0.
-func (g Guest) pinnedForRestore() int { return g.pinnedIn(restorePinFile) }
-
+// pinnedIn returns the restore point that the named pin file protects now, or 0.
 func (g Guest) pinnedIn(file string) int {
 	var pin restorePin
 	if readJSON(filepath.Join(g.Dir, file), &pin) != nil || time.Since(pin.At).Abs() >= restorePinDuration {
