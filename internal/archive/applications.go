@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -157,11 +158,12 @@ func (at *appointment) finish() {
 
 // whyAlone returns why a restore point that is taken without an appointment counts as separate, or an empty string if it does not.
 func (w *guestWorker) whyAlone(request wire.PointRequest) string {
-	switch {
+	switch state := w.currentState(); {
 	case len(request.With) > 1:
-		return "the first attempt at this guest's restore point has failed"
-	case request.ID == "" && w.archive.site.ApplicationOf(w.currentState().offeredAs) != "":
-		return "it was due between two instants of the application"
+		return cmp.Or(state.leftBecause, "its first attempt has failed")
+	case request.ID != "", state.nextIsEarly: // An extra restore point, as after a restore, replaces none of an instant.
+	case w.archive.site.ApplicationOf(state.offeredAs) != "":
+		return cmp.Or(state.leftBecause, state.offeredAs+" had no restore point from the last instant")
 	}
 	return ""
 }
@@ -182,12 +184,12 @@ func (p *planner) problems() (all []string) {
 	return all
 }
 
-// lastingSeparation returns why a guest's newest separate restore point is separate, if it has had several since its last scheduled instant.
+// lastingSeparation returns why a guest's newest separate restore point is separate, if it has had several since its last instant.
 // Otherwise it returns an empty string.
 func lastingSeparation(points []store.Point) string {
 	var reasons []string
 	for _, p := range slices.Backward(points) {
-		if p.WholeApplication {
+		if p.Instant != "" {
 			break
 		}
 		if p.Separate != "" {

@@ -51,13 +51,20 @@ func TestAnApplicationHasOneInstantPerInterval(t *testing.T) {
 	})
 }
 
+func TestTheBackupAfterARestoreIsNotSeparate(t *testing.T) {
+	_, workers := withShop(t, "db")
+	if workers[0].pullEarly(); workers[0].whyAlone(wire.PointRequest{}) != "" {
+		t.Error("it would count towards the warning")
+	}
+}
+
 func TestAMissingMemberSeparatesTheOthers(t *testing.T) {
 	a, workers := withShop(t, "web-1")
 	at, _ := a.planner.nextWork(workers[0], true)
 	if !strings.Contains(at.Separate(), "does not offer db") {
 		t.Errorf("got %q", at.Separate())
 	}
-	points := []store.Point{{Occasion: wire.Occasion{Separate: "old"}}, {WholeApplication: true}}
+	points := []store.Point{{Occasion: wire.Occasion{Separate: "old"}}, {Occasion: wire.Occasion{Instant: "i"}}}
 	for count := 1; count <= separateWarningAfter; count++ {
 		points = append(points, store.Point{Occasion: wire.Occasion{Separate: at.Separate()}})
 		workers[0].state.staysSeparate = lastingSeparation(points)
@@ -99,6 +106,24 @@ func TestOneRequestStartsAllItsGuests(t *testing.T) {
 	}
 	if at, open := a.planner.nextWork(workers[1], false); ids[0] != ids[1] || at != nil || open.ID != "" {
 		t.Errorf("got the instants %q, and for a guest that was not named %+v and %+v", ids, at, open)
+	}
+}
+
+func TestOnlyARequestedInstantWaitsForAGuestThatFails(t *testing.T) {
+	for id, wantRetries := range map[string]bool{"": false, "1": true} {
+		synctest.Test(t, func(t *testing.T) {
+			a, workers := withShop(t, "db", "web-1")
+			db, hosts := workers[0], &leaderless{}
+			must(t, a.store.Create())
+			a.puller.Hosts = hosts
+			request := wire.PointRequest{ID: id, With: []string{db.guest.UUID, workers[1].guest.UUID}}
+			a.planner.begin(workers, request, "")
+			at, _ := a.planner.nextWork(db, false)
+			_, err := db.pull(t.Context(), request, at)
+			if why := db.whyAlone(request); err == nil || (hosts.pulls > 2) != wantRetries || !strings.Contains(why, "no leader") {
+				t.Errorf("request %q: got %v after %d attempts, and the reason %q", id, err, hosts.pulls, why)
+			}
+		})
 	}
 }
 

@@ -52,6 +52,7 @@ type workerState struct {
 	unbootable    string          // why this machine cannot boot the newest restore point, or empty
 	progress      ft.PullProgress // the progress of the next restore point
 	staysSeparate string          // why the guest keeps getting separate restore points, or empty
+	leftBecause   string          // why the guest's last instant has failed, or empty
 
 	bootedProblems []string // a sentence for each recovery instance whose restore point is damaged or cannot be checked
 	hasTPM         bool     // a restore point has a TPM state

@@ -34,6 +34,7 @@ func (w *guestWorker) pullTogether(ctx context.Context, puller Puller, at *appoi
 	if err != nil {
 		at.Leave(err.Error())
 	}
+	w.updateState(func(state *workerState) { state.leftBecause = at.Separate() })
 	if last == nil {
 		puller.Separate = at.Separate()
 		point, received, err = w.pullInSlot(ctx, puller)
@@ -72,7 +73,7 @@ func (w *guestWorker) passTogether(ctx context.Context, run *pull, at *appointme
 	}
 	var caughtUpAt time.Time
 	for range catchUpsMax {
-		if err := w.inSlot(ctx, run.catchUp); err != nil {
+		if err := w.catchUpFor(ctx, run, at); err != nil {
 			return nil, err
 		}
 		meeting := at.Meet(ctx, at.patience)
@@ -91,6 +92,18 @@ func (w *guestWorker) passTogether(ctx context.Context, run *pull, at *appointme
 	}
 	last.began = caughtUpAt
 	return last, run.checkAttendance(ctx, last)
+}
+
+// catchUpFor catches up for an appointment. A requested instant has no next turn, so it is retried like any request, for example
+// until the replica of a guest that has just started is in sync.
+func (w *guestWorker) catchUpFor(ctx context.Context, run *pull, at *appointment) error {
+	for began := time.Now(); ; {
+		err := w.inSlot(ctx, run.catchUp)
+		mayRetry := at.request.ID != "" && at.Separate() == "" && time.Since(began) < requestTimeout
+		if err == nil || !mayRetry || clock.Sleep(ctx, requestRetryInterval) != nil {
+			return err
+		}
+	}
 }
 
 // catchUp brings the draft up to date, without a capture.

@@ -109,6 +109,9 @@ func (w *guestWorker) requestPoint(requested wire.PointRequest) (wire.PointProgr
 			progress.Point = new(known.point.Summary(0, time.Now()))
 		}
 		progress.Accepted = true
+		if known.err != nil && len(known.With) > 1 {
+			return progress, fmt.Errorf("for %s, %w", w.name(), known.err)
+		}
 		return progress, known.err
 	}
 	if requested.KeepS == 0 {
