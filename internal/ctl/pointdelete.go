@@ -30,7 +30,7 @@ func (p *pointActions) deleteHere(ctx context.Context, site archive.Site, h rest
 	count := fmt.Sprintf("%d of the %s of %s", len(unheld), phrase.Count(len(h.Points), "restore point"), h.Name)
 	switch {
 	case len(unheld) == 0:
-		return exit.New(exit.Refused, "every restore point of "+h.Name+" is held, or is used by a restore", keptHint(h))
+		return exit.New(exit.Refused, "every restore point of "+h.Name+" is held or used by a restore, or another guest's of the same instant is", keptHint(h))
 	case p.isDryRun:
 		return p.printDryRun(ui.PointsAnswer{Version: 1, Guests: []ui.GuestPoints{before}}, "%s would be deleted", count)
 	case h.Guest.Deleted().IsZero():
@@ -53,8 +53,9 @@ func (p *pointActions) deleteHere(ctx context.Context, site archive.Site, h rest
 	return p.Print(ui.PointsAnswer{Version: 1, Guests: []ui.GuestPoints{after}}, func(page *ui.Page) {
 		page.Linef("Deleted %s of %s, which freed %s.", phrase.Count(len(before.List)-len(after.List), "restore point"), h.Name, phrase.Size(before.Bytes-min(after.Bytes, before.Bytes)))
 		if len(after.List) > 0 {
-			page.Linef("These are held, or are used by a restore:")
+			page.Linef("These are held or used by a restore, or another guest's restore point of the same instant is:")
 			page.Points(after.List)
+			page.Linef("%s.", keptHint(h))
 		}
 	})
 }

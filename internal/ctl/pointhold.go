@@ -89,6 +89,9 @@ func (p *pointActions) showHold(g ui.GuestPoints, point ui.PointSummary) error {
 	if point.KeepS == 0 {
 		outcome = "no longer held"
 	}
+	if point.KeepS > 0 && point.Instant != "" {
+		outcome += ", together with the other guests' restore points of the same instant"
+	}
 	if p.isDryRun {
 		return p.printDryRun(answer, "restore point %d of %s would be %s", point.Number, g.Guest, outcome)
 	}

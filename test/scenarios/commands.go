@@ -169,7 +169,7 @@ func (p *player) await(pattern string) {
 // changes reports whether args is an ftctl command that changes something, rather than a read-only one.
 func changes(args Step) bool {
 	c, _, err := ctl.Command().Find(args)
-	return err == nil && c.Flags().Lookup("yes") != nil && (c.Name() != "points" || args.has("--now") || args.has("--hold"))
+	return err == nil && c.Flags().Lookup("yes") != nil && (c.Name() != "points" || slices.ContainsFunc([]string{"--now", "--hold", "--check"}, args.has))
 }
 
 // truthful reports whether the facts that an operator vouches for by confirming the command are true. For example, forcing a
