@@ -43,6 +43,9 @@ type application struct {
 // newApplication starts and protects the guests. The second runs on a host without the quorum driver, which has replicas too.
 func newApplication(t *testing.T, guests ...string) *application {
 	emptyLab(t)
+	t.Setenv("FTLAB_REPLICATION", "1")
+	lab(t, "configure")
+	settled(t, "host-a")
 	a := &application{farSite: newArchiveHost(t), t: t, guests: guests}
 	withoutQuorum(t, "host-c")
 	sector := filepath.Join(t.TempDir(), "counter")
@@ -102,7 +105,7 @@ func (a *application) write(port net.Conn, n uint32) error {
 }
 
 // killDuringHold kills the process with a PID file on a host as soon as the capture of db has started. The writes of all guests are
-// then held for another round trip to the archive. The shell for the kill is started in advance.
+// then held until dc is captured too. The shell for the kill is started in advance.
 func (a *application) killDuringHold(host ft.HostID, pidFile string) {
 	shell := exec.Command("./lab", "exec", string(host), "bash", "-ec", `read -r pid _ <$0; echo; read -r _; kill -9 $pid`, pidFile)
 	trigger, _ := shell.StdinPipe()
@@ -221,10 +224,13 @@ func TestAnArchiveTakesAnApplicationAtOneInstant(t *testing.T) {
 	a.awaitInstants(3)
 	t.Log(must(t, "points", "app", "dc", "off", "--now"))
 	kills := max(wanted/12, 6)
-	a.awaitInstants(wanted - kills)
+	a.awaitInstants(wanted - kills - 1)
 	a.logHolds()
 
-	lab(t, "distant", string(archiveHost), "150", "1000") // Each hold is then long enough for a kill to hit it.
+	// The last guest is now captured well after the others, because the host of its replica is slow to reach. That breaks the
+	// counters unless writes are held, and makes each hold long enough for a kill to hit it.
+	lab(t, "distant", "host-b", "100", "1000")
+	a.awaitInstants(len(a.holds()) + 2)
 	type victim struct {
 		host    ft.HostID
 		process string
@@ -259,7 +265,7 @@ func TestAnArchiveTakesAnApplicationAtOneInstant(t *testing.T) {
 			newest = max(newest, counters[0])
 		}
 	}
-	if t.Logf("%d instants are consistent, up to the counter %d", complete, newest); complete < wanted || newest < wanted {
+	if t.Logf("%d instants were checked, up to the counter %d", complete, newest); complete < wanted || newest < wanted {
 		errorf(t, "want %d instants, with a counter that grows", wanted)
 	}
 }
