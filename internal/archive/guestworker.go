@@ -198,7 +198,7 @@ func (w *guestWorker) refreshSummary() (store.Inventory, error) {
 		}
 		summary.Points++
 		if !p.IsAhead(time.Now()) {
-			summary.Last = p.Taken
+			summary.Last, summary.LastNumber = p.Taken, p.Number
 		}
 	}
 	summary = WithDefences(summary, points)

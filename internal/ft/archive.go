@@ -91,6 +91,8 @@ type Archived struct {
 	Points  int       `json:"points"`            // the number of restore points
 	Bytes   uint64    `json:"bytes"`             // the total space that the restore points use
 	Last    time.Time `json:"last,omitzero"`     // Last is the time of the newest restore point. Omitted if there is none.
+	// LastNumber is the number of the newest restore point. Omitted if there is none, or if the archive does not report it.
+	LastNumber int `json:"last_number,omitempty"`
 	// AgeS is the age of the newest restore point in seconds. A site failure would lose the writes of this period.
 	AgeS  int64  `json:"age_s,omitempty"`
 	Late  bool   `json:"late,omitempty"`  // a new restore point is overdue

@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -158,7 +159,7 @@ func WithReport(archive ft.Archive, now time.Time, r wire.ArchiveReport, catalog
 			kept.EveryS = min(reported.EveryS, int64(archiveIntervalMax.Seconds()))
 		}
 		if !reported.Last.IsZero() {
-			kept.Last = toLeaderClock(reported.Last)
+			kept.Last, kept.LastNumber = toLeaderClock(reported.Last), min(max(0, reported.LastNumber), math.MaxInt32)
 		}
 		kept.TestBoot = keptOutcome(reported.TestBoot)
 		kept.Rehearsal = keptOutcome(reported.Rehearsal)

@@ -176,7 +176,7 @@ func (r *recorder) shownGuests() map[string]*ft.GuestStatus {
 // backupsOf returns what the record of a guest, which may be nil, is missing about its backups.
 func (r *recorder) backupsOf(old *uptime.Guest, g *ft.GuestStatus) (news []uptime.Seen) {
 	for _, archived := range g.Archived {
-		seen := uptime.Seen{Archive: archived.Archive, EveryS: archived.EveryS, Newest: archived.Last}
+		seen := uptime.Seen{Archive: archived.Archive, EveryS: archived.EveryS, Newest: archived.Last, Number: archived.LastNumber}
 		if i := slices.IndexFunc(r.status.Archives, func(a ft.Archive) bool { return a.Name == archived.Archive }); i >= 0 {
 			seen.EveryS = cmp.Or(seen.EveryS, r.status.Archives[i].EveryS)
 		}

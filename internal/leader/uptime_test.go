@@ -27,8 +27,10 @@ func newRecording(t *testing.T) *recording {
 }
 
 // shows lets the status have the given guests for 20 s.
-func (r *recording) shows(guests ...ft.GuestStatus) {
-	for range 20 {
+func (r *recording) shows(guests ...ft.GuestStatus) { r.showsFor(20, guests...) }
+
+func (r *recording) showsFor(seconds int, guests ...ft.GuestStatus) {
+	for range seconds {
 		view := &ft.View{Leadership: ft.Leadership{Term: r.term}, Hosts: []ft.HostView{r.host}}
 		entry, _ := RecordUptime(r.now, State{Ledger: r.ledger}, view, &ft.Status{Guests: guests})
 		entry.Kind, entry.At = ledger.EntryObserved, r.now
@@ -184,4 +186,27 @@ func TestARollbackInTheRecord(t *testing.T) {
 		rollingBack(r, "the disk is full")
 		r.want("unprotected 20", "stopped 20", "down 20")
 	})
+}
+
+func TestAStartIsAnOutageOnlyIfItsPauseLasts(t *testing.T) {
+	for pause, want := range map[int][]string{0: {"stopped 20", "unprotected 20"}, 2: {"stopped 22", "unprotected 20"}, 20: {"stopped 20", "down 20", "unprotected 20"}} {
+		r := newRecording(t)
+		r.shows(shopIs(ft.ServiceOff))
+		r.host.Guests = []ft.Guest{{UUID: "u", Health: &ft.ReplicationHealth{Paused: true}}}
+		r.showsFor(pause, shopIs(ft.ServiceDown))
+		r.host.Guests = nil
+		r.shows(shopIs(ft.ServiceRunning))
+		r.want(want...)
+	}
+}
+
+func TestAJointRollbackThatWaitsForALostHostIsAnOutage(t *testing.T) {
+	r := newRecording(t)
+	other := ft.GuestStatus{Name: "web", UUID: "w", Host: "lost", State: ft.ServiceDown}
+	r.shows(shopIs(ft.ServiceRunning), other)
+	r.host.Restores = []ft.RestoreProgress{{UUID: "u", Stage: ft.RestoreStopping, JointProgress: ft.JointProgress{Members: []string{"u", "w"}, Waiting: true}}}
+	r.shows(shopIs(ft.ServiceOff), other)
+	if got := r.ledger.Uptime.Read(r.began, r.now, r.now)[0]; got.DownS != 20 || got.StoppedS != 0 {
+		t.Errorf("got %+v, want 20 s down", got.Totals)
+	}
 }

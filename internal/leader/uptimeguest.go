@@ -20,7 +20,10 @@ const (
 	silenceTolerated = 10 * time.Second
 	// startsWithin is for how long after its host's boot a guest counts as down if no leader saw it start. The rest is unknown.
 	startsWithin = 5 * time.Minute
-	causeMax     = 120 // characters
+	// startTakes is for how long its agent may keep a guest paused at a start before that is an outage.
+	startTakes  = 15 * time.Second
+	causePaused = "its agent has paused it"
+	causeMax    = 120 // characters
 )
 
 // periods collects the periods that a guest has begun.
@@ -76,6 +79,9 @@ func (r *recorder) changeOf(old *uptime.Guest, g *ft.GuestStatus) uptime.Change 
 			p.DataLost = true
 			return p.Change
 		}
+		if stop, ok := r.stopBeforeStart(old); ok && next.State.Runs() {
+			p.begin(stop)
+		}
 		p.DataLost = (next.State.Runs() || next.State == uptime.Stopped) && mayLoseData(r.failoverSince(g, p.current.From))
 	case uptime.Absent:
 	}
@@ -98,10 +104,46 @@ func (r *recorder) rollbackOf(g *ft.GuestStatus) *ft.RestoreProgress {
 		return nil
 	}
 	restores := r.view.Host(g.Host).Restores
-	if i := slices.IndexFunc(restores, func(p ft.RestoreProgress) bool { return p.UUID == g.UUID && p.IsFinishing() }); i >= 0 {
+	keepsItOff := func(p ft.RestoreProgress) bool { return p.UUID == g.UUID && (p.IsFinishing() || p.AwaitsMembers()) }
+	if i := slices.IndexFunc(restores, keepsItOff); i >= 0 {
 		return &restores[i]
 	}
 	return nil
+}
+
+// blocksRollback reports whether a member of a joint rollback is on a lost host, or its last attempt has failed.
+func (r *recorder) blocksRollback(uuid string) bool {
+	member := r.record.Guest(uuid)
+	if member == nil {
+		return false
+	}
+	hasFailed := func(p ft.RestoreProgress) bool { return p.UUID == uuid && p.Error != "" }
+	return !r.isHeard(member.Host) || slices.ContainsFunc(r.view.Host(member.Host).Restores, hasFailed)
+}
+
+func (r *recorder) isPausedByAgent(g *ft.GuestStatus) bool {
+	if !r.isHeard(g.Host) {
+		return false
+	}
+	domain := r.view.Host(g.Host).Guest(g.UUID)
+	return domain != nil && domain.Health != nil && domain.Health.Paused
+}
+
+// stopBeforeStart returns the stop that a guest is just leaving, if its current outage is only the pause in which its agent attaches
+// the replicas at every start.
+func (r *recorder) stopBeforeStart(old *uptime.Guest) (stop uptime.Period, ok bool) {
+	if old.Current.State != uptime.Down || old.Current.Cause != causePaused {
+		return stop, false
+	}
+	for _, p := range slices.Backward(old.Periods) {
+		if r.now.Sub(p.To) > startTakes || p.State == uptime.Down {
+			break
+		}
+		if p.State == uptime.Stopped {
+			return uptime.Period{State: uptime.Stopped, From: p.To, Cause: p.Cause}, true
+		}
+	}
+	return stop, false
 }
 
 // periodOf returns the period that begins now according to the status.
@@ -112,6 +154,8 @@ func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
 	switch {
 	case rollback != nil && rollback.Error != "" && !rollback.StaysOff:
 		p.State, p.Cause = uptime.Down, "its rollback has failed"
+	case rollback != nil && !rollback.StaysOff && slices.ContainsFunc(rollback.Members, r.blocksRollback):
+		p.State, p.Cause = uptime.Down, "its rollback has waited for another guest that could not be restored"
 	case rollback != nil:
 		p.State, p.Cause = uptime.Stopped, "it was rolled back"
 	case g.State.Rests():
@@ -122,6 +166,8 @@ func (r *recorder) periodOf(g *ft.GuestStatus) uptime.Period {
 		return r.outageWith(g.Host, r.now)
 	case g.State == ft.ServiceDown && r.state.Ledger.Controls.InMaintenance(g.Host):
 		return r.outageWith(g.Host, r.now)
+	case g.State == ft.ServiceDown && r.isPausedByAgent(g):
+		p.State, p.Cause = uptime.Down, causePaused
 	case g.State == ft.ServiceDown:
 		p.State = uptime.Down
 	case g.State != ft.ServiceRunning, g.Pair == "" && !r.isHeard(g.Host):

@@ -126,3 +126,17 @@ func TestOf(t *testing.T) {
 		})
 	}
 }
+
+func TestASiteFailureDoesNotJoinAnEarlierLossThatIsOver(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(1000+s, 0) }
+	events := []ft.Event{
+		{At: at(0), Host: "c", Presence: ft.PresenceLost},
+		{At: at(8), Host: "c", Presence: ft.PresenceBack},
+		{At: at(90), Host: "a", Presence: ft.PresenceLost, Since: at(20)},
+		{At: at(92), Host: "a", Presence: ft.PresenceBack},
+		{At: at(95), Host: "c", Presence: ft.PresenceLost, Since: at(20)},
+	}
+	if got := Of(events); len(got) != 2 || got[0].Title != "loss of c" || got[1].Title != "loss of a, c at this time or later" {
+		t.Errorf("got %+v, want the loss of c, and then that of a and c", got)
+	}
+}

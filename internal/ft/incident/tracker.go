@@ -64,10 +64,11 @@ func newTracker(loss ft.Event) *tracker {
 
 // includes reports whether the loss of a host belongs to this incident.
 func (t *tracker) includes(loss ft.Event) bool {
-	if !loss.Since.IsZero() { // The hosts of a site that has failed return one by one, and only then are their losses recorded.
-		return loss.Since.Sub(t.Began).Abs() <= sameFailure && !slices.Contains(t.Hosts, loss.Host)
-	}
 	noneIsBack := len(t.Offline) == len(t.Hosts)
+	if !loss.Since.IsZero() { // The hosts of a site that has failed return one by one, and only then are their losses recorded.
+		isAtSameTime := loss.Since.Sub(t.Began).Abs() <= sameFailure && !slices.Contains(t.Hosts, loss.Host)
+		return isAtSameTime && (t.Bounded || noneIsBack)
+	}
 	return noneIsBack && loss.At.Sub(t.losses[len(t.losses)-1].At) <= sameFailure
 }
 

@@ -11,8 +11,9 @@ type Backups struct {
 	// EveryS is the interval at which restore points are expected now, in seconds. It is 0 if none is expected any more.
 	EveryS int64 `json:"every_s,omitempty"`
 	// Last is the time of the newest restore point, or the time from which one is expected if that is later.
-	Last time.Time `json:"last"`
-	Runs []Run     `json:"runs,omitempty"` // oldest first
+	Last   time.Time `json:"last"`
+	Number int       `json:"number,omitempty"` // the number of the newest restore point, if known
+	Runs   []Run     `json:"runs,omitempty"`   // oldest first
 }
 
 // Run counts the restore points after From, up to and including To. Restore points that arrive on time extend one run, so a
@@ -59,6 +60,7 @@ type Seen struct {
 	Archive string    `json:"archive"`
 	EveryS  int64     `json:"every_s,omitempty"` // see Backups
 	Newest  time.Time `json:"newest,omitzero"`   // the time of the newest restore point, if there is one
+	Number  int       `json:"number,omitempty"`  // its number, if known
 }
 
 // jitter is by how much the time of one restore point varies between the reports of its archive.
@@ -70,7 +72,19 @@ func (s Seen) IsNews(g *Guest) bool {
 		return true
 	}
 	i := slices.IndexFunc(g.Backups, func(b Backups) bool { return b.Archive == s.Archive })
-	return i < 0 || g.Backups[i].EveryS != s.EveryS || s.Newest.Sub(g.Backups[i].Last) > jitter
+	return i < 0 || g.Backups[i].EveryS != s.EveryS || g.Backups[i].takenSince(s) > 0
+}
+
+// takenSince returns the number of restore points that the record does not have yet. Several can be taken between two reports.
+func (b *Backups) takenSince(s Seen) int64 {
+	canCount := b.EveryS > 0 && (b.Number > 0 || len(b.Runs) == 0)
+	switch age := s.Newest.Sub(b.Last); {
+	case canCount && s.Number > b.Number && age >= -jitter:
+		return int64(s.Number - b.Number)
+	case age > jitter:
+		return 1
+	}
+	return 0
 }
 
 // see updates the record of a guest's backups on one archive.
@@ -84,12 +98,13 @@ func (g *Guest) see(s Seen, now time.Time) {
 	b := &g.Backups[i]
 	b.Runs = slices.Clone(b.Runs)
 	newest := wholeSecond(s.Newest)
-	switch isNew := newest.Sub(b.Last) > jitter; {
-	case isNew && b.EveryS == 0:
+	switch taken := b.takenSince(s); {
+	case taken > 0 && b.EveryS == 0:
 		b.Runs = append(b.Runs, Run{From: newest.Add(-time.Second), To: newest, Taken: 1})
-		b.Last = newest
-	case isNew:
-		b.addPoint(g, newest)
+		b.Last, b.Number = newest, s.Number
+	case taken > 0:
+		b.addPoints(g, later(newest, b.Last.Add(time.Second)), taken)
+		b.Number = s.Number
 	case b.EveryS == 0:
 		b.Last = now
 	}
@@ -100,11 +115,14 @@ func (g *Guest) see(s Seen, now time.Time) {
 	b.limit(now)
 }
 
-// addPoint counts a restore point, and those that were missed before it.
-func (b *Backups) addPoint(g *Guest, at time.Time) {
+// addPoints counts the restore points up to a time, and those that were missed.
+func (b *Backups) addPoints(g *Guest, at time.Time, taken int64) {
 	run := b.waitUntil(g, at)
-	run.Taken = 1
-	run.Missed = max(0, (run.GapS+b.EveryS/2)/b.EveryS-1)
+	run.Taken = taken
+	run.Missed = max(0, (run.GapS+b.EveryS/2)/b.EveryS-taken)
+	if taken > 1 { // Only the time of the last one is known.
+		run.GapS = min(run.GapS, (run.Missed+1)*b.EveryS)
+	}
 	b.Last = at
 	if n := len(b.Runs); n > 0 && b.isOnTime(b.Runs[n-1]) && b.isOnTime(run) {
 		b.Runs[n-1] = b.Runs[n-1].joined(run)

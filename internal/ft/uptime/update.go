@@ -94,15 +94,24 @@ func (p Period) isReplaceable() bool {
 	return p.Count == 0 && (p.State == Unprotected || p.State == Unknown)
 }
 
+func (p Period) isContinuedBy(next Period) bool {
+	isAlike := p.State == next.State && p.Cause == next.Cause
+	return isAlike && p.Count == 0 && p.To.Equal(next.From)
+}
+
 // end replaces the current period by the next one. An outage lasts for at least a second, so that none is left out.
 func (g *Guest) end(next Period, now time.Time) {
 	ended := g.Current
 	ended.To = next.From
-	if ended.State == Down && next.State != Unknown && ended.From.Equal(ended.To) {
+	if ended.State == Down && next.State.Runs() && ended.From.Equal(ended.To) {
 		ended.To = ended.To.Add(time.Second)
 		next.From = ended.To
 	}
 	g.Current = next
+	if n := len(g.Periods); n > 0 && !ended.From.Before(ended.To) && g.Periods[n-1].isContinuedBy(next) {
+		g.Current, g.Periods = g.Periods[n-1], g.Periods[:n-1]
+		g.Current.To = time.Time{}
+	}
 	if ended.State != Protected && ended.From.Before(ended.To) {
 		g.Periods = append(g.Periods, ended)
 		g.limit(ended.State, now)

@@ -151,6 +151,17 @@ func TestBackupsAreCounted(t *testing.T) {
 	}
 }
 
+func TestRestorePointsBetweenTwoReportsAreCounted(t *testing.T) {
+	r := Record{}.begins("web", Protected, 0).with("web", 0, Change{Backups: []Seen{{Archive: "far", EveryS: 3600}}})
+	for _, s := range []Seen{{Newest: at(time.Hour), Number: 3}, {Newest: at(time.Hour), Number: 4}, {Newest: at(time.Hour), Number: 4}, {Newest: at(5 * time.Hour), Number: 8}} {
+		s.Archive, s.EveryS = "far", 3600
+		r = r.with("web", s.Newest.Sub(start), Change{Backups: []Seen{s}})
+	}
+	if got := r.read(0, day, 5*time.Hour).Backups[0]; got != (BackupAccount{Archive: "far", Taken: 8, LongestGapS: 3600}) {
+		t.Errorf("got %+v, want 8 taken and none missed", got)
+	}
+}
+
 func TestTheHistoryTellsAStopFromAnUnknownState(t *testing.T) {
 	r := Record{}.with("web", 0, Change{Begun: []Period{{State: Stopped, From: at(0)}}, Before: Totals{UnprotectedS: 7}}).Apply(Update{}, at(time.Hour))
 	got := r.Exposures([]ft.PairExposure{{Pair: "web", Status: ft.PairUnknown, Since: at(0)}}, at(time.Hour))[0]

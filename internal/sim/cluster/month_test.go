@@ -332,7 +332,7 @@ func (m *month) compare(account uptime.Account, g *guest) {
 		}
 	}
 	for _, p := range account.Periods {
-		if p.State == uptime.Down && !strings.HasSuffix(p.Cause, "has paused it") { // A start pauses the guest, which only the totals count.
+		if p.State == uptime.Down {
 			recorded = append(recorded, p)
 		}
 	}
