@@ -48,7 +48,7 @@ func (a *app) reportCommand() *cobra.Command {
 		}
 		r, err := cl.GetReport(ctx, request)
 		if ft.CauseOf(err) == ft.CauseNoEndpoint {
-			return exit.New(exit.Failed, "the cluster cannot make a report yet", "upgrade all agents, and run ftctl cluster finish-upgrade")
+			return exit.New(exit.Failed, "the cluster cannot make a report yet", "upgrade all agents first")
 		}
 		if err != nil {
 			return err

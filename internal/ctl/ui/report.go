@@ -85,19 +85,22 @@ func (p *Page) reportedOutages(guests []published.ReportedGuest) {
 func (p *Page) reportedBackups(r *published.Report, guests []published.ReportedGuest) {
 	table := p.grid("GUEST", "ARCHIVE", "TAKEN", "MISSED", "LONGEST GAP", "STORED", "ENCRYPTED", "HELD")
 	table.alignRight("TAKEN", "MISSED", "LONGEST GAP", "STORED")
-	row := func(name, archive string, n published.BackupCount) {
-		table.row(name, archive, strconv.FormatInt(n.Taken, 10), strconv.FormatInt(n.Missed, 10), report.Length(n.LongestGapS),
-			strconv.Itoa(n.Stored), report.Share(n.Encrypted, n.Stored), report.Share(n.Held, n.Stored))
+	row := func(name string, b published.ReportedBackups) {
+		stored := []string{strconv.Itoa(b.Stored), report.Share(b.Encrypted, b.Stored), report.Share(b.Held, b.Stored)}
+		if b.Ended { // The cluster does not know what the archive still stores.
+			stored = []string{"-", "-", "-"}
+		}
+		table.row(append([]string{name, b.Archive, strconv.FormatInt(b.Taken, 10), strconv.FormatInt(b.Missed, 10), report.Length(b.LongestGapS)}, stored...)...)
 	}
 	for i := range guests {
 		for _, b := range guests[i].Backups {
-			row(guests[i].Name, b.Archive, b.BackupCount)
+			row(guests[i].Name, b)
 		}
 	}
 	if len(table.rows) == 0 && r.Total.BackupCount == (published.BackupCount{}) {
 		return
 	}
-	row("(total)", "", r.Total.BackupCount)
+	row("(total)", published.ReportedBackups{BackupCount: r.Total.BackupCount})
 	p.Linef("")
 	table.print()
 }
@@ -111,8 +114,8 @@ func (p *Page) reportedChecks(guests []published.ReportedGuest) {
 			table.row(g.Name, "replica", report.Check(g.Verification), report.Check(g.TestBoot), "-")
 		}
 		for _, b := range g.Backups {
-			if b.Stored > 0 {
-				table.row(g.Name, "at "+b.Archive, report.Check(report.Checksums(b)), report.Check(b.TestBoot), report.Check(b.Rehearsal))
+			if b.Stored > 0 || b.Checksums != nil {
+				table.row(g.Name, "at "+b.Archive, report.Check(b.Checksums), report.Check(b.TestBoot), report.Check(b.Rehearsal))
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/uptime"
 )
 
@@ -25,9 +26,6 @@ func Build(request published.ReportRequest, record uptime.Record, status *ft.Sta
 	r := published.Report{From: from, To: to, Now: now, RecordedFrom: record.Began, Guests: []published.ReportedGuest{}}
 	if status.Leader != nil {
 		r.Leader = string(*status.Leader)
-	}
-	if oldest := now.Add(-uptime.Retention); !record.Began.IsZero() && record.Began.Before(oldest) {
-		r.RecordedFrom = oldest
 	}
 	byID := make(map[string]*ft.GuestStatus, len(status.Guests))
 	byPair := make(map[string]*ft.GuestStatus, len(status.Guests))
@@ -43,13 +41,13 @@ func Build(request published.ReportRequest, record uptime.Record, status *ft.Sta
 		if g == nil && !account.Deleted { // No host may have reported the guest's UUID to this leader.
 			g = byPair[account.Pair]
 		}
-		r.Guests = append(r.Guests, reportedGuest(account, g))
+		r.Guests = append(r.Guests, reportedGuest(account, g, now))
 		isListed[g] = true
 	}
 	// A report that reaches the present lists every guest, even one of which nothing is recorded yet.
 	for i := range status.Guests {
 		if g := &status.Guests[i]; to.Equal(now) && !isListed[g] {
-			r.Guests = append(r.Guests, reportedGuest(uptime.Account{Identity: uptime.Identity{ID: uptime.IDOf(g)}, From: now}, g))
+			r.Guests = append(r.Guests, reportedGuest(uptime.Account{Identity: uptime.Identity{ID: uptime.IDOf(g)}, From: now}, g, now))
 		}
 	}
 	slices.SortStableFunc(r.Guests, worstFirst)
@@ -58,7 +56,7 @@ func Build(request published.ReportRequest, record uptime.Record, status *ft.Sta
 }
 
 // reportedGuest combines the record of a guest with its status, which is nil if the status does not list the guest.
-func reportedGuest(account uptime.Account, status *ft.GuestStatus) published.ReportedGuest {
+func reportedGuest(account uptime.Account, status *ft.GuestStatus, now time.Time) published.ReportedGuest {
 	g := published.ReportedGuest{
 		ID: account.ID, Name: account.Name, Deleted: account.Deleted && status == nil, From: account.From,
 		Uptime: published.Uptime{
@@ -86,7 +84,7 @@ func reportedGuest(account uptime.Account, status *ft.GuestStatus) published.Rep
 		g.TestBoot = bootCheck(status.TestBoot)
 		archived = status.Archived
 	}
-	g.Backups = reportedBackups(account.Backups, archived)
+	g.Backups = reportedBackups(account.Backups, archived, now)
 
 	neverProtected := g.UnprotectedS > 0 && g.ProtectedS == 0
 	g.WithoutProtection = neverProtected || status != nil && !isProtected(status)
@@ -115,10 +113,10 @@ func availablePercent(u published.Uptime) *float64 {
 }
 
 // reportedBackups returns an entry for each archive that has backed a guest up during the report, or may do so now.
-func reportedBackups(recorded []uptime.BackupAccount, archived []ft.Archived) []published.ReportedBackups {
+func reportedBackups(recorded []uptime.BackupAccount, archived []ft.Archived, now time.Time) []published.ReportedBackups {
 	all := []published.ReportedBackups{}
 	for _, b := range recorded {
-		all = append(all, published.ReportedBackups{Archive: b.Archive, BackupCount: published.BackupCount{Taken: b.Taken, Missed: b.Missed, LongestGapS: b.LongestGapS}})
+		all = append(all, published.ReportedBackups{Archive: b.Archive, Ended: true, BackupCount: published.BackupCount{Taken: b.Taken, Missed: b.Missed, LongestGapS: b.LongestGapS}})
 	}
 	for _, a := range archived {
 		i := slices.IndexFunc(all, func(b published.ReportedBackups) bool { return b.Archive == a.Archive })
@@ -127,11 +125,12 @@ func reportedBackups(recorded []uptime.BackupAccount, archived []ft.Archived) []
 			all = append(all, published.ReportedBackups{Archive: a.Archive})
 		}
 		b := &all[i]
+		b.Ended = false
 		b.Stored = a.Points
 		b.Encrypted = a.Encrypted
 		b.Held = a.Held
 		b.Newest = a.Last
-		b.Checked = a.Checked
+		b.Checksums = checksumCheck(a, now)
 		b.TestBoot = bootCheck(a.TestBoot)
 		b.Rehearsal = bootCheck(a.Rehearsal)
 	}
@@ -148,6 +147,17 @@ func verification(v *ft.Verification) *published.ReportedCheck {
 		return &published.ReportedCheck{At: v.Ended}
 	}
 	return nil
+}
+
+// checksumCheck returns nil if it is unknown when the restore points were checked. Damage has the time now, because it lasts.
+func checksumCheck(a ft.Archived, now time.Time) *published.ReportedCheck {
+	switch {
+	case a.Damaged > 0:
+		return &published.ReportedCheck{At: now, Problem: phrase.CountOf(a.Damaged, "restore point is damaged", "restore points are damaged")}
+	case a.Checked.IsZero():
+		return nil
+	}
+	return &published.ReportedCheck{At: a.Checked}
 }
 
 func bootCheck(boot *ft.TestBootOutcome) *published.ReportedCheck {
@@ -175,7 +185,9 @@ func worstFirst(a, b published.ReportedGuest) int {
 // hasFailedCheck reports whether the last check of any kind has found a problem.
 func hasFailedCheck(g *published.ReportedGuest) bool {
 	failed := func(c *published.ReportedCheck) bool { return c != nil && c.Problem != "" }
-	onArchive := slices.ContainsFunc(g.Backups, func(b published.ReportedBackups) bool { return failed(b.TestBoot) || failed(b.Rehearsal) })
+	onArchive := slices.ContainsFunc(g.Backups, func(b published.ReportedBackups) bool {
+		return failed(b.Checksums) || failed(b.TestBoot) || failed(b.Rehearsal)
+	})
 	return onArchive || failed(g.Verification) || failed(g.TestBoot)
 }
 

@@ -23,7 +23,7 @@ var source string
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("report").Funcs(template.FuncMap{
 		"rangeOf": Range, "caveat": Caveat, "percent": Percent, "length": unbrokenLength, "warnings": Warnings, "remark": Remark, "outages": Outages,
-		"hasReplica": HasReplica, "share": Share, "checksums": Checksums, "check": Check, "time": Time, "zoned": zoned, "timeline": timeline, "count": phrase.Count,
+		"hasReplica": HasReplica, "share": Share, "check": Check, "time": Time, "zoned": zoned, "timeline": timeline, "count": phrase.Count,
 		"style": func() template.CSS { return template.CSS(Style) },
 		"named": func(name string, c *published.ReportedCheck) namedCheck { return namedCheck{name, c} },
 	}).Parse(source))

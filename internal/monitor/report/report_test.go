@@ -96,6 +96,22 @@ func TestAMonthWithoutBackupsIsNotHiddenByLaterOnes(t *testing.T) {
 	}
 }
 
+func TestDamagedAndEndedBackups(t *testing.T) {
+	record, status := reporttest.Cluster(5, 30, now)
+	status.Guests[0].Archived[0].Damaged = 2
+	status.Guests[4].Archived = nil
+	r := build(t, published.ReportRequest{}, record, status)
+	page, err := report.Page(r)
+	for _, want := range []string{
+		`(?s)<p>web</p><span class="flag">check failed<.*failed</b> \(2 restore points are damaged\)`,
+		`(?s)<p>Windows 10</p><span class="flag">no backups<.*720 taken[^<]*; the backups have ended`,
+	} {
+		if err != nil || !regexp.MustCompile(want).Match(page) {
+			t.Errorf("%v: the report does not match %s", err, want)
+		}
+	}
+}
+
 func TestWrongRangesAreRefused(t *testing.T) {
 	for request, want := range map[published.ReportRequest]string{
 		{From: "yesterday"}:                                        `from="yesterday" is not a time`,

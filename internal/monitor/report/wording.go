@@ -27,7 +27,7 @@ func Range(r *published.Report) string { return zoned(r.From) + " to " + zoned(r
 func Caveat(r *published.Report) string {
 	switch {
 	case r.RecordedFrom.IsZero():
-		return "Nothing is recorded yet. After an upgrade, the record begins with ftctl cluster finish-upgrade."
+		return "Nothing is recorded yet."
 	case r.RecordedFrom.After(r.From):
 		return fmt.Sprintf("The record begins at %s. Earlier time is not counted.", zoned(r.RecordedFrom))
 	}
@@ -160,14 +160,6 @@ func Check(c *published.ReportedCheck) string {
 		return Date(c.At) + " failed"
 	}
 	return Date(c.At)
-}
-
-// Checksums returns the last checksum check of a guest's restore points on an archive, or nil if there was none.
-func Checksums(b published.ReportedBackups) *published.ReportedCheck {
-	if b.Checked.IsZero() {
-		return nil
-	}
-	return &published.ReportedCheck{At: b.Checked}
 }
 
 // HasReplica reports whether a guest is of the kind whose replica can be verified and booted.

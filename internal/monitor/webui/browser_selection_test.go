@@ -86,7 +86,7 @@ func TestBrowserOnAPhone(t *testing.T) {
 	ann.Clicks("[name=selected][value=customer-portal-db-01]")
 	for _, width := range []int64{360, 1000, 1280} {
 		pagetest.Do(ann.Tab, t, chromedp.EmulateViewport(width, 640))
-		broken := pagetest.Eval[[]string](ann.Tab, t, `[...document.querySelectorAll("#table tbody a, #table .fact span")].filter(name => {
+		broken := pagetest.Eval[[]string](ann.Tab, t, `[...document.querySelectorAll("nav a, #table tbody a, #table .fact span")].filter(name => {
 			const text = new Range();
 			text.selectNodeContents(name);
 			return text.getClientRects().length > 1;

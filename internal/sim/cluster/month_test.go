@@ -82,6 +82,7 @@ func checkMonth(t *testing.T, seed uint64, backupInterval time.Duration) {
 	for _, account := range accounts {
 		m.compare(account, m.guest(account.ID))
 	}
+	m.compareReport()
 	incidents := incident.Of(m.truth.ledger.Events)
 	if len(incidents) != m.failures || !slices.ContainsFunc(incidents, func(in incident.Incident) bool { return in.Bounded && len(in.Hosts) == len(m.hosts) }) {
 		t.Errorf("got %d incidents, want %d with one for the site: %+v", len(incidents), m.failures, incidents)

@@ -61,7 +61,7 @@ type ReportedGuest struct {
 	Kind              string `json:"kind,omitempty" doc:"The kind of the guest's protection now, such as mirror. Omitted if it has none."`
 	Protection        string `json:"protection,omitempty" doc:"The guest's protection now, as in the guest's status. Omitted if the guest no longer exists."`
 	WithoutProtection bool   `json:"without_protection" doc:"True if the guest is not protected now, or ran during the report without ever being protected."`
-	WithoutBackups    bool   `json:"without_backups" doc:"True if the guest has no restore point now, or needed one during the report and got none."`
+	WithoutBackups    bool   `json:"without_backups" doc:"True if the guest has no restore point on an archive that still backs it up, or needed one during the report and got none."`
 	Uptime
 	Periods []ReportedPeriod `json:"periods" doc:"The periods in which the guest was not running with protection, oldest first, cut to the report."`
 
@@ -86,9 +86,10 @@ type ReportedPeriod struct {
 // ReportedBackups describes the backups of one guest on one archive.
 type ReportedBackups struct {
 	Archive string `json:"archive" doc:"The archive's name."`
+	Ended   bool   `json:"ended,omitempty" doc:"True if the archive no longer backs the guest up. It may still store restore points, which are not counted here."`
 	BackupCount
 	Newest    time.Time      `json:"newest,omitzero" doc:"The time of the newest stored restore point. Omitted if there is none."`
-	Checked   time.Time      `json:"checked,omitzero" doc:"Every stored restore point was written or compared with its checksums at or after this time. Omitted if unknown."`
+	Checksums *ReportedCheck `json:"checksums,omitempty" doc:"The time since which every stored restore point was written or compared with its checksums. If any is damaged, it has a problem and the present time. Omitted if unknown."`
 	TestBoot  *ReportedCheck `json:"test_boot,omitempty" doc:"The last test boot of a restore point. Omitted if there was none."`
 	Rehearsal *ReportedCheck `json:"rehearsal,omitempty" doc:"The last rehearsal of a restore. Omitted if there was none."`
 }
