@@ -126,7 +126,7 @@ func (a *agent) serve(ts *testscript.TestScript) {
 		api.OperationService
 	}{a, operations}
 	s, err := api.NewServer(api.ServerOptions{
-		Host: "host-a", Backend: operations.Backend(backend), Audit: a.record, Log: zerolog.Nop(),
+		Host: "host-a", Backend: operations.Backend(backend), Published: reports{}, Audit: a.record, Log: zerolog.Nop(),
 		Leader: func(context.Context) (string, ft.HostID, bool, error) {
 			if a.noLeader {
 				return "", "", false, nil

@@ -73,7 +73,7 @@ func (p *Page) reportedOutages(guests []published.ReportedGuest) {
 	}
 	slices.SortStableFunc(all, func(a, b guestOutage) int { return b.From.Compare(a.From) })
 	p.Linef("")
-	table := p.grid("OUTAGE", "GUEST", "LASTED", "DATA", "CAUSE")
+	table := p.grid("OUTAGE OR UNKNOWN", "GUEST", "LASTED", "DATA", "CAUSE")
 	shown, more := firstRows(p, all, reportRowsMax)
 	for _, o := range shown {
 		table.row(report.Time(o.From), o.guest, o.Lasted, o.Data, o.Why)

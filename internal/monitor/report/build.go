@@ -86,6 +86,9 @@ func reportedGuest(account uptime.Account, status *ft.GuestStatus, now time.Time
 	}
 	g.Backups = reportedBackups(account.Backups, archived, now)
 
+	if g.Deleted { // It needs neither protection nor backups any more.
+		return g
+	}
 	neverProtected := g.UnprotectedS > 0 && g.ProtectedS == 0
 	g.WithoutProtection = neverProtected || status != nil && !isProtected(status)
 	count := backupTotal(g.Backups)

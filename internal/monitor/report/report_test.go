@@ -71,7 +71,7 @@ func TestGuestsWithoutProtectionOrBackupsComeFirst(t *testing.T) {
 		got = append(got, strings.TrimSpace(g.Name+": "+strings.Join(report.Warnings(&g), ", ")+" "+report.Remark(r, &g)))
 	}
 	want := []string{
-		"build-1: no protection, no backups", "template: no protection, no backups", "web: syncing, no backups recorded since " + report.Date(now),
+		"build-1: no protection, no backups", "template: no protection, no backups", "web: syncing, no backups recorded since " + report.Time(now),
 		"ldap: no backups", "mail: data lost", "müller-db: check failed, backups missed", "Windows 10:", "customer-portal-db-01:", "web:  deleted",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -93,6 +93,16 @@ func TestAMonthWithoutBackupsIsNotHiddenByLaterOnes(t *testing.T) {
 	r := build(t, december, record, status)
 	if g := r.Guests[0]; !g.WithoutBackups || g.Backups[0].Taken != 0 || r.To.Sub(r.From) != 31*day {
 		t.Errorf("from %v to %v: %+v", r.From, r.To, g)
+	}
+}
+
+func TestADeletedGuestNeedsNoProtection(t *testing.T) {
+	record, status := reporttest.Cluster(4, 30, now)
+	build1 := record.Guests[3]
+	build1.Periods, build1.Current = []uptime.Period{ago(uptime.Unprotected, 30*86400, 60)}, ago(uptime.Absent, 60, 0)
+	status.Guests = status.Guests[:3]
+	if total := build(t, published.ReportRequest{}, record, status).Total; total.Guests != 4 || total.WithoutProtection+total.WithoutBackups != 0 {
+		t.Errorf("the total is %+v", total)
 	}
 }
 
@@ -146,7 +156,7 @@ func TestThePageIsSelfContainedAndKeepsNamesAsText(t *testing.T) {
 func TestTheTimelineShowsAnOutageOfSeconds(t *testing.T) {
 	record, status := reporttest.Cluster(1, 30, now)
 	page, err := report.Page(build(t, report.Since(now.Add(-60*day)), record, status))
-	for _, want := range []string{`class="in-protected" d="M500 6h500v8h-500z"`, `class="in-down" d="M535 0h4v20h-4z"`, "Earlier time is not counted"} {
+	for _, want := range []string{`class="in-protected" d="M0 6h1000v8h-1000z"`, `class="in-down" d="M71 0h4v20h-4z"`, "Earlier time is not counted"} {
 		if err != nil || !strings.Contains(string(page), want) {
 			t.Errorf("%v: the report does not contain %s", err, want)
 		}

@@ -31,9 +31,18 @@ var layerShapes = []struct {
 	{uptime.Protected, 6, 8}, {uptime.Absent, 5, 10}, {uptime.Stopped, 6, 8}, {uptime.Unprotected, 4, 12}, {uptime.Unknown, 2, 16}, {uptime.Down, 0, 20},
 }
 
+// axisStart returns the time at the left end of the timelines, which omit the time before the record began.
+func axisStart(r *published.Report) time.Time {
+	if r.RecordedFrom.After(r.From) && r.RecordedFrom.Before(r.To) {
+		return r.RecordedFrom
+	}
+	return r.From
+}
+
 // position returns the horizontal position of a time on the timelines of a report.
 func position(r *published.Report, t time.Time) int {
-	return int(timelineWidth * (t.Unix() - r.From.Unix()) / max(1, r.To.Unix()-r.From.Unix()))
+	start := axisStart(r).Unix()
+	return int(timelineWidth * (t.Unix() - start) / max(1, r.To.Unix()-start))
 }
 
 // timeline returns the layers of a guest's timeline. A summary of many periods is drawn at half of the height.
@@ -78,7 +87,7 @@ const ticksMax = 6
 
 // ticks returns round times within a report, in the local time zone.
 func ticks(r *published.Report) (all []tick) {
-	from := r.From.Local()
+	from := axisStart(r).Local()
 	each := r.To.Sub(from) / ticksMax
 	year, month, date := from.Date()
 	layout := "2 Jan"

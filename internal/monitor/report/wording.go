@@ -93,7 +93,7 @@ func Warnings(g *published.ReportedGuest) (all []string) {
 func Remark(r *published.Report, g *published.ReportedGuest) string {
 	var parts []string
 	if g.From.After(r.From) && g.From.After(r.RecordedFrom.Add(time.Minute)) {
-		parts = append(parts, "recorded since "+Date(g.From))
+		parts = append(parts, "recorded since "+Time(g.From))
 	}
 	if g.Deleted {
 		parts = append(parts, "deleted")
