@@ -18,8 +18,8 @@ const (
 	suspiciousMax   = 2 << 30
 	// unusualFactor is how many times the usual amount of noise a suspicious backup must have.
 	unusualFactor = 4
-	// usualHalfLife is the time after which an earlier backup counts half, so that a monthly job stays usual.
-	usualHalfLife = 45 * 24 * time.Hour
+	// usualDecayTime is the time after which an earlier backup counts half, so that a monthly job stays usual.
+	usualDecayTime = 45 * 24 * time.Hour
 	// newDiskAge is how long an added disk may be filled with noise without suspicion.
 	newDiskAge = 24 * time.Hour
 	// suspicionsMax limits the restore points of a guest that are held without an end, so that they cannot fill the archive.
@@ -37,7 +37,7 @@ type NoisePeaks struct {
 
 // after returns the peaks as they count once the given time has passed.
 func (n NoisePeaks) after(elapsed time.Duration) NoisePeaks {
-	weight := math.Exp2(-elapsed.Abs().Seconds() / usualHalfLife.Seconds())
+	weight := math.Exp2(-elapsed.Abs().Seconds() / usualDecayTime.Seconds())
 	return NoisePeaks{Largest: uint64(float64(n.Largest) * weight), Usual: uint64(float64(n.Usual) * weight)}
 }
 
