@@ -45,7 +45,8 @@ func (b *publisher) blameRememberedSecondaries(guests []ft.GuestStatus) {
 // isUnreported reports whether a host may have guests that it has not reported to this leader.
 func (b *publisher) isUnreported(host ft.HostID) bool {
 	view := b.decision.view.Host(host)
-	return host != "" && (view == nil || !view.Known) && !b.decision.isForgotten(host)
+	hasReported := view != nil && view.Known
+	return host != "" && !hasReported && !b.decision.isForgotten(host)
 }
 
 func (b *publisher) rememberedStatus(old *uptime.Guest) ft.GuestStatus {

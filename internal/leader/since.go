@@ -36,9 +36,10 @@ func (b *publisher) lostAt(host ft.HostID) time.Time {
 	if b.lossEventAt == nil {
 		b.lossEventAt = map[ft.HostID]time.Time{}
 		for _, e := range b.decision.state.Ledger.Events {
-			if e.Presence == ft.PresenceLost {
+			switch e.Presence {
+			case ft.PresenceLost:
 				b.lossEventAt[e.Host] = e.At
-			} else if e.Presence == ft.PresenceBack {
+			case ft.PresenceBack:
 				delete(b.lossEventAt, e.Host)
 			}
 		}

@@ -276,5 +276,6 @@ func mayLoseData(f *ft.Failover) bool {
 	if f == nil {
 		return false
 	}
-	return f.Restore || f.OutdatedGeneration > 0 || f.Copied && !f.Lossless
+	wasForced := f.Copied && !f.Lossless
+	return f.Restore || f.OutdatedGeneration > 0 || wasForced
 }
