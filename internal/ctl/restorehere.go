@@ -266,6 +266,8 @@ func (r *restoreRun) show(p *ui.Page, guests []restoredGuest) {
 	for _, g := range guests {
 		point := fmt.Sprintf("%s as of %s", g.Guest, g.Taken.Local().Format(time.DateTime))
 		switch {
+		case g.Error != "" && r.isolated && !r.isDryRun: // The result of the rehearsal gives the reason.
+			p.Linef("%s was not started", point)
 		case g.Error != "":
 			p.Linef("%s was not restored: %s", point, g.Error)
 		case r.isDryRun:

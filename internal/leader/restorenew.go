@@ -97,6 +97,12 @@ func domainsOf(v *ft.View, uuid string) (domains []reportedInstance) {
 }
 
 func nameClashError(guest string, other reportedInstance) error {
+	if other.guest.Name == guest && strings.HasPrefix(guest, ft.CopyPrefix) {
+		return &ft.Fault{
+			Code: ft.FaultRefused, NotApplied: true, Text: fmt.Sprintf("the copy %s already exists on %s, and is never overwritten", guest, other.host.Host),
+			Hint: "choose another name with --as, or first run ftctl restore " + text.Shell(guest) + " --remove",
+		}
+	}
 	return &ft.Fault{
 		Code: ft.FaultRefused, NotApplied: true,
 		Text: fmt.Sprintf("%s on %s has the name or the UUID of %s, and is never overwritten", other.guest.Name, other.host.Host, guest),

@@ -109,13 +109,13 @@ func (s rehearsalSite) wantIsolated(at ft.HostID) {
 		}
 	}
 	answer := typeAt("app", "busybox ping6 -c 3 -I eth0 ff02::1")
-	var neighbours []string
+	neighbours := map[string]bool{}
 	for _, reply := range regexp.MustCompile(`bytes from (fe80:[0-9a-f:]*[0-9a-f])`).FindAllStringSubmatch(answer, -1) {
-		neighbours = append(neighbours, reply[1])
+		neighbours[reply[1]] = true
 	}
-	slices.Sort(neighbours)
-	if want := []string{"fe80::5054:77ff:fe12:3401", "fe80::5054:77ff:fe12:3402"}; !slices.Equal(slices.Compact(neighbours), want) {
-		errorf(t, "on %s, app has the IPv6 neighbours %v, want only the two guests:\n%s", at, neighbours, answer)
+	delete(neighbours, "fe80::5054:77ff:fe12:3402") // This is app itself.
+	if len(neighbours) != 1 || !neighbours["fe80::5054:77ff:fe12:3401"] {
+		errorf(t, "on %s, app has the IPv6 neighbours %v, want only db:\n%s", at, neighbours, answer)
 	}
 	lab(t, "exec", string(at), "kill", capture)
 	s.wantOnlyWrappedFrames(at, macs)
