@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
 	"ftagent/internal/monitor/summary"
 )
 
@@ -45,7 +46,7 @@ func (c *statusBuilder) markPlannedWork() {
 		guest.Planned = true
 	case summary.Short(guest), summary.LacksCopy(guest) && len(guest.Copies) > 1:
 		isChanging := c.isGettingMoreReplicas() || c.isMovingReplica() || c.isResyncingAfterSwitchover()
-		guest.Planned = isChanging || c.isAttachingReplicas() && c.currentReplicas() >= c.protection.Wanted
+		guest.Planned = isChanging || c.isReconnectingReplica()
 	}
 }
 
@@ -156,6 +157,15 @@ func (c *statusBuilder) isAttachingReplicas() bool {
 	hasLostReplica := health.Mode == "primary" && health.Protection == ft.ProtectionDegraded
 	isStuck := health.Protection != ft.ProtectionProtected && health.For > startWindow
 	return c.currentReplicas() > 0 && !hasLostReplica && !isStuck
+}
+
+// isReconnectingReplica reports whether a start or an operation, such as a resize, has interrupted a replica without outdating it.
+func (c *statusBuilder) isReconnectingReplica() bool {
+	if c.guestStatus.State != ft.ServiceRunning || c.currentReplicas() < c.protection.Wanted {
+		return false
+	}
+	isOfGuest := func(t ledger.Task) bool { return t.Running() && t.Pair == c.pairStatus.Name }
+	return c.isAttachingReplicas() || slices.ContainsFunc(c.decision.state.Ledger.Tasks, isOfGuest)
 }
 
 // currentReplicas counts the reported replicas that are not outdated.

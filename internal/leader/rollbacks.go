@@ -151,14 +151,24 @@ func PublishRestores(s *ft.Status, all []ft.RestoreProgress) {
 	})
 	for _, r := range s.Restores {
 		if i := slices.IndexFunc(s.Guests, func(g ft.GuestStatus) bool { return g.UUID == r.UUID && g.Host == r.Host }); i >= 0 && r.IsFinishing() {
-			s.Guests[i].Reason, s.Guests[i].Help = "it is being restored from the archive "+r.Source.Archive, ft.Command{}
-			if s.Guests[i].State == ft.ServiceDown {
-				s.Guests[i].RecoveryStatus = ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: "it will start when the restore has finished"}
-			}
+			describeRestore(&s.Guests[i], r)
 		}
 		if r.Mixed && r.Error != "" { // Mixed: the disks are partly overwritten
 			message := fmt.Sprintf("%s cannot start until %s has finished writing its restored disks, which is failing (%s); fix the cause, or repeat ftctl restore", r.Guest, r.Host, r.Error)
 			s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmRestore, Pair: r.Guest, Host: r.Host, Text: message})
 		}
+	}
+}
+
+// describeRestore names a restore in the status of its guest. A lack of voters has nothing to do with the restore, so its remedy stays.
+func describeRestore(guest *ft.GuestStatus, r ft.RestoreProgress) {
+	reason := "it is being restored from the archive " + r.Source.Archive
+	if guest.State == ft.ServiceRunning && guest.IfLost.Impact == ft.ImpactNoMajority {
+		guest.Reason = joinReasons(reason, guest.Reason)
+		return
+	}
+	guest.Reason, guest.Help = reason, ft.Command{}
+	if guest.State == ft.ServiceDown {
+		guest.RecoveryStatus = ft.RecoveryStatus{Recovery: ft.RecoveryAutomatic, Detail: "it will start when the restore has finished"}
 	}
 }

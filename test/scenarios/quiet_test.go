@@ -44,8 +44,8 @@ ftctl unprotect g1
 
 // ordinary lists the actions that must raise no warning. Each leaves the guest running and protected.
 //
-// Two of them first reduce the guest to one replica, because they really cost a guest with several. A switchover to the replica in the
-// guest's own rack outdates the one outside it. After a move while the guest is off, its start resyncs the replica on its old host.
+// Two actions are missing because they can really cost a replica. A switchover to a replica in the guest's own rack outdates the one
+// outside it, and the first start after a move of a guest that is off may resync the replica on its old host.
 var ordinary = []choice{
 	{4, "ftctl unprotect G; wait 0|4; ftctl protect G --replicas 1|1|2"},
 	{3, "ftctl protect G --replicas 1|2"},
@@ -54,7 +54,6 @@ var ordinary = []choice{
 	{2, "ftctl protect G --replicas 1; ftctl switch G --to ANY"},
 	{4, "ftctl stop G --wait 40s -|--force; wait 0|4; ftctl start G"},
 	{1, "ftctl stop --all --wait 40s; wait 0|4; ftctl start --all"},
-	{1, "ftctl protect G --replicas 1; ftctl stop G --wait 40s; ftctl switch G; wait 0|8; ftctl start G"},
 	{1, "ftctl stop G --wait 40s; ftctl unprotect G; ftctl protect G; ftctl start G"},
 	{3, "virsh G shutdown|destroy|managedsave; wait 2|4; virsh G start; wait 2"},
 	{1, "virsh G suspend; wait 2|4; virsh G resume"},

@@ -67,3 +67,15 @@ func TestAGuestIsDegradedSinceTheLossOfAVoter(t *testing.T) {
 		t.Errorf("a new leader says since %v, want %v", g.Since, lost)
 	}
 }
+
+func TestARestoreKeepsTheRemedyForALostVoter(t *testing.T) {
+	w := newWorld()
+	w.mirror("web", "c", "f")
+	w.vanish("a", time.Hour)
+	s := w.status()
+	before := s.Guests[0]
+	leader.PublishRestores(s, []ft.RestoreProgress{{Guest: "web", UUID: before.UUID, Host: "c", Stage: ft.RestoreStopping, Source: ft.RestoreSource{Archive: "far"}}})
+	if g := s.Guests[0]; g.Help != before.Help || g.Help.Line == "" || g.Reason != "it is being restored from the archive far; "+before.Reason {
+		t.Errorf("got %q and %+v, after %q and %+v", g.Reason, g.Help, before.Reason, before.Help)
+	}
+}
