@@ -148,15 +148,17 @@ func (c *statusBuilder) hasJustStarted() bool {
 	return startIsUnrecorded || now.Sub(record.LastKnown.Since).Abs() < startWindow
 }
 
-// isAttachingReplicas reports whether the guest has just started, and has a current replica that it has not lost since.
-func (c *statusBuilder) isAttachingReplicas() bool {
-	if !c.hasJustStarted() || !c.isUndisturbed() {
-		return false
-	}
+// isStarting reports whether the guest has just started, and its host reports nothing that a start does not explain.
+func (c *statusBuilder) isStarting() bool {
 	health := c.domain.health()
 	hasLostReplica := health.Mode == "primary" && health.Protection == ft.ProtectionDegraded
 	isStuck := health.Protection != ft.ProtectionProtected && health.For > startWindow
-	return c.currentReplicas() > 0 && !hasLostReplica && !isStuck
+	return c.hasJustStarted() && !hasLostReplica && !isStuck
+}
+
+// isAttachingReplicas reports whether the guest is starting, and has a current replica to attach.
+func (c *statusBuilder) isAttachingReplicas() bool {
+	return c.isStarting() && c.isUndisturbed() && c.currentReplicas() > 0
 }
 
 // isReconnectingReplica reports whether a start or an operation, such as a resize, has interrupted a replica without outdating it.

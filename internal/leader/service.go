@@ -137,9 +137,7 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 	guest, health := &c.guestStatus, c.domain.health()
 	// A COLO guest is paused while its memory is copied.
 	isBeingCopied := c.protection.State == ft.ProtectionSeeding || c.protection.State == ft.ProtectionMoving
-	pauseIsExpected := func() bool {
-		return isBeingCopied || c.domain.guest.Saving || c.mayBePausedForReplicas()
-	}
+	pauseIsExpected := func() bool { return isBeingCopied || c.mayBePausedBySwitchover() || c.domain.guest.Saving }
 	switch {
 	case c.domain.guest.StartDue:
 		guest.Reason, guest.Recovery = fmt.Sprintf("it has not started since %s booted", guest.Host), ft.RecoveryAutomatic
@@ -164,6 +162,11 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 		guest.Recovery = ft.RecoveryRepair
 		guest.Detail = "repair that disk or free up space first"
 		guest.Help = virsh("resume", c.domain)
+	case health.Paused && c.isStarting(): // The guest is not down, even if the start costs it a replica.
+		if c.protection.State != ft.ProtectionProtected {
+			guest.Reason = "it has just been started, and waits until its replica is attached or outdated"
+		}
+		return
 	case health.Paused && !pauseIsExpected():
 		guest.Reason, guest.Recovery = fmt.Sprintf("the agent of %s has paused it", guest.Host), ft.RecoveryBlocked
 		guest.Detail = cmp.Or(c.protection.Reason, "it will resume when the leader confirms that it may run")
@@ -171,11 +174,6 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 		return
 	}
 	guest.State = ft.ServiceDown
-}
-
-// mayBePausedForReplicas reports whether the guest may be paused only until it has its replicas, after a start or a switchover.
-func (c *statusBuilder) mayBePausedForReplicas() bool {
-	return c.mayBePausedBySwitchover() || c.isAttachingReplicas()
 }
 
 const restartRelayCommand = "systemctl restart ftagent-relay"

@@ -29,8 +29,8 @@ func TestOnlyRequestedWorkRaisesNoWarning(t *testing.T) {
 		{"a start takes too long", attaching, func(w *world, _, _ *ft.Guest) {
 			w.state.Ledger.FailoverRecords[0].LastKnown.Since = now.Add(-10 * time.Second)
 		}, "pair/web/down!"},
-		{"a start outdates the replica", attaching, func(_ *world, _, replica *ft.Guest) { replica.Pair.Replication.Outdated = true }, "pair/web/down! alarm/web/left-over"},
-		{"a start finds the replica's host suspect", attaching, func(w *world, _, _ *ft.Guest) { w.members["d"] = ft.Member{State: ft.StateSuspect} }, "pair/web/down!"},
+		{"a start outdates the replica", attaching, func(_ *world, _, replica *ft.Guest) { replica.Pair.Replication.Outdated = true }, "pair/web/unprotected! alarm/web/left-over"},
+		{"a start finds the replica's host suspect", attaching, func(w *world, _, _ *ft.Guest) { w.members["d"] = ft.Member{State: ft.StateSuspect} }, "pair/web/degraded"},
 		{"the first copy fails", firstCopy, func(w *world, _, _ *ft.Guest) {
 			w.state.Repairs = map[string]leader.RepairState{"web": {Failures: 1}}
 		}, "pair/web/unprotected"},

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
+	"ftagent/test/pagetest"
 )
 
 func TestBrowserLeadsFromAProblemToItsRemedy(t *testing.T) {
@@ -17,27 +18,32 @@ func TestBrowserLeadsFromAProblemToItsRemedy(t *testing.T) {
 		s.HostsByName()["host-3"].Draining = true
 	}
 	ann := personOf(t, d)
+	examine := func(view string) {
+		t.Helper()
+		pagetest.Until(ann.Tab, t, `typeof renew === "function"`) // The script loads after the content.
+		ann.Examines(view)
+	}
 	ann.Sees("#trouble", "ftctl voters replace host-6")
 	ann.Sees("#table", "(prefers host-1)")
-	ann.Examines("remedy")
+	examine("remedy")
 
 	ann.Clicks("#all-incidents")
 	ann.Sees("#pages", "1 to 5 of 5")
-	ann.Examines("incidents")
+	examine("incidents")
 	ann.Types("#q", "wiki")
 	ann.Sees("#pages", "1 to 1 of 1")
 	ann.Sees("#table", "loss of host-1")
 
 	ann.Visits("?host=host-3")
 	ann.Sees("#drain", "nothing is being moved")
-	ann.Examines("drain")
+	examine("drain")
 	ann.Visits("?host=host-1")
 	ann.Begins("Return guests to host-1")
 	ann.Sees("#output", "ran failback host-1 --all --dry-run")
 	ann.Closes()
 
 	ann.Visits("?guest=web")
-	ann.Examines("degraded-guest")
+	examine("degraded-guest")
 	ann.Begins("Move web")
 	ann.Sees("#job", "becomes the guest's preferred host")
 	ann.Closes()
