@@ -102,3 +102,9 @@ func wantJointRestore(t *testing.T, f *fake, args string, code int, parts ...str
 		}
 	}
 }
+
+func TestAllGivesTheGuestsOfAnApplicationOneInstant(t *testing.T) {
+	f := shopCluster()
+	f.status.Guests = nil
+	wantJointRestore(t, f, "--all --dry-run", exit.Done, "app will be recreated from restore point 2 ", "db will be recreated from restore point 12 ")
+}

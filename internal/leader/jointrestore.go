@@ -37,7 +37,7 @@ func checkKeepsMembers(host *ft.HostView, r wire.RestoreRequest) error {
 }
 
 func jointRestoreHint(guest string) string {
-	return fmt.Sprintf("complete the restore as ftctl status advises; to accept guests from different times, run ftctl restore %s --cancel --force", text.Shell(guest))
+	return "ftctl status " + text.Shell(guest) + " shows how to complete the restore; --cancel with --force abandons it, and accepts guests from different times"
 }
 
 // PublishInterruptedRestores raises an alarm for each joint restore that keeps guests off although no operation is working on it,

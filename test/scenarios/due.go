@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -21,7 +22,7 @@ func (p *player) mustWork(args Step) bool {
 	if !s.Settled || status.Host != g.primaryHost || status.Kind != "" && status.Kind != ft.MechanismMirror.String() {
 		return false
 	}
-	if mayFailBack(s, status) {
+	if mayFailBack(s, status) || slices.ContainsFunc(s.Restores, ft.RestoreProgress.AwaitsMembers) {
 		return false
 	}
 	runs := p.surelyRuns(g, status)

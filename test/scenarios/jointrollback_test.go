@@ -16,6 +16,7 @@ guest g3 host-c
 ftctl protect g1 --to host-d
 ftctl protect g2 --to host-e --after g1
 ftctl protect g3 --to host-a --after g2
+ftctl config set protect.after_delay 2s
 `
 
 // A rollback of three guests loses the agent or the host of one of them, or the leader, at each stage. No guest runs beside others from
@@ -31,7 +32,7 @@ func TestAJointRollbackIsKilledAtEachStage(t *testing.T) {
 			t.Run(fmt.Sprintf("%s,%s,%s,leader=%s", stage, trial.fault, trial.victim, trial.leader), func(t *testing.T) {
 				list, err := Parse(threeGuests + strings.Join([]string{
 					"ftctl leader transfer " + trial.leader, "& " + rollback, "restoring g2 " + stage, trial.fault + " " + trial.victim,
-					"wait 90", "virsh g1 start", "ftctl start g3", "mend " + trial.victim, "virsh g2 start", "wait 30", "join",
+					"wait 70", "virsh g1 start", "ftctl start g3", "mend " + trial.victim, "virsh g2 start", "wait 20", "join",
 					"ftctl " + rollback + " --no-undo", `expect ^exit 0: .*g1 is running .*g2 is running .*g3 is running`,
 				}, "\n"))
 				must(t, err)

@@ -1,0 +1,96 @@
+package rollback
+
+import (
+	"fmt"
+	"testing"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// asMember sends a request of an operation to a member of a joint restore, and returns when the host waits or has ended.
+func (w *world) asMember(operation string, do wire.RestoreAction, point int, until ft.RestoreStage) error {
+	request := w.request(do, point)
+	request.Joint = wire.JointRestore{Members: []string{guestUUID, "another"}, Operation: operation, Until: until}
+	if err := w.restorer.Submit(w.t.Context(), request); err != nil {
+		return err
+	}
+	for {
+		progress := w.restorer.All()[0]
+		if progress.Request == request.ID && (progress.Waiting || !progress.IsFinishing() && progress.Stage != ft.RestoreFetching) {
+			return nil
+		}
+		<-w.changed
+	}
+}
+
+// committedMember returns the restore point of a member that operation "first" has brought to its commit.
+func (w *world) committedMember() (point int) {
+	point = w.oneDisk("abc")
+	w.write("root", "XYZ")
+	must(w.t, w.asMember("first", wire.RestorePrepare, point, ""))
+	must(w.t, w.asMember("first", wire.RestoreFinish, point, ft.RestoreStopping))
+	must(w.t, w.asMember("first", wire.RestoreContinue, point, ft.RestoreCompleting))
+	if w.running || !w.replicasAreCurrent {
+		w.t.Errorf("before its commit, the guest runs: %t; its replicas are current: %t", w.running, w.replicasAreCurrent)
+	}
+	must(w.t, w.asMember("first", wire.RestoreContinue, point, ft.RestoreCommitting))
+	w.wantBarred("vda=XYZ")
+	return point
+}
+
+func (w *world) wantBarred(disks string) {
+	w.t.Helper()
+	isBanned := w.copyStates.IsBeingRewritten(guestUUID)
+	if got := w.disks(); got != disks || w.running || !isBanned || w.replicasAreCurrent {
+		w.t.Errorf("the guest has %s, want %s; it runs: %t; starts are banned: %t; its replicas are current: %t", got, disks, w.running, isBanned, w.replicasAreCurrent)
+	}
+}
+
+func TestAMemberIsWrittenAndStartedOnlyOnRequest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.committedMember()
+		must(t, w.asMember("first", wire.RestoreContinue, point, ft.RestoreWriting))
+		w.wantBarred("vda=abc")
+		wantText(t, fmt.Sprint(w.asMember("first", wire.RestoreAbort, point, "")), "cannot be returned to its old state")
+		must(t, w.asMember("second", wire.RestoreContinue, point, ""))
+		w.wantRunning("vda=abc")
+	})
+}
+
+func TestOnlyTheOperationThatBarredAMemberCanAbort(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.committedMember()
+		wantText(t, fmt.Sprint(w.asMember("second", wire.RestoreAbort, point, "")), "cannot be returned to its old state")
+		must(t, w.asMember("first", wire.RestoreAbort, point, ""))
+		w.wantRunning("vda=XYZ")
+	})
+}
+
+func TestABarredMemberKeepsItsUndoPointInAnotherRestore(t *testing.T) {
+	inWorld(t, func(w *world) {
+		other := w.oneDisk("def")
+		w.committedMember()
+		undo := w.restorer.All()[0].UndoPoint
+		must(t, w.asMember("second", wire.RestorePrepare, other, ""))
+		w.wantBarred("vda=XYZ")
+		must(t, w.asMember("second", wire.RestoreFinish, other, ft.RestoreWriting))
+		w.wantBarred("vda=def")
+		if got := w.restorer.All()[0].UndoPoint; got != undo || undo == 0 {
+			t.Errorf("the undo point is %d, and was %d", got, undo)
+		}
+	})
+}
+
+func TestOnlyForceReleasesABarredMember(t *testing.T) {
+	inWorld(t, func(w *world) {
+		request := w.request(wire.RestoreClose, w.committedMember())
+		wantText(t, fmt.Sprint(w.restorer.Submit(w.t.Context(), request)), "other guests may be from another time")
+		w.wantBarred("vda=XYZ")
+		request.Force = true
+		must(t, w.restorer.Submit(w.t.Context(), request))
+		if w.running || w.copyStates.IsBeingRewritten(guestUUID) {
+			t.Errorf("the guest runs (%t), or still cannot be started", w.running)
+		}
+	})
+}
