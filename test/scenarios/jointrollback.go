@@ -67,7 +67,10 @@ func (m *jointModel) noteRollback(g *guest, host ft.HostID) {
 
 // checkOneInstant checks that no member runs while some members are rolled back and others are not.
 func (p *player) checkOneInstant() error {
-	if !p.joint.isMixed() || slices.ContainsFunc(p.joint.members, func(g *guest) bool { return g.deleted }) {
+	if slices.ContainsFunc(p.joint.members, func(g *guest) bool { return g.deleted || g.surviving.exist() }) {
+		p.joint.members = nil // The world does not report the restore of a guest that is recreated.
+	}
+	if !p.joint.isMixed() {
 		return nil
 	}
 	for _, g := range p.joint.members {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -92,5 +93,23 @@ func TestOnlyForceReleasesABarredMember(t *testing.T) {
 		if w.running || w.copyStates.IsBeingRewritten(guestUUID) {
 			t.Errorf("the guest runs (%t), or still cannot be started", w.running)
 		}
+	})
+}
+
+// Each member alone would fit.
+func TestTheGrowthOfAllMembersOnAHostMustFit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.overwritten()
+		w.files[imagePath("root")].snapshot()
+		w.pools = map[string]int{mainPool: 12, sparePool: 100}
+		must(t, w.asMember("first", wire.RestorePrepare, point, ""))
+		files := w.restorer.o.Files
+		prepared, err := statefile.Load[record](files, filePrefix+guestUUID+fileSuffix)
+		if err != nil || prepared.Halted {
+			t.Fatal(err, prepared.Error)
+		}
+		must(t, statefile.Save(files, filePrefix+"another"+fileSuffix, prepared))
+		must(t, w.asMember("first", wire.RestorePrepare, point, ""))
+		wantText(t, w.restorer.All()[0].Error, "because root.qcow2 grows")
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ftagent/internal/base/extent"
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 )
 
@@ -159,16 +160,15 @@ func (j *job) allocate(ctx context.Context, demands map[string]demand) (map[stri
 // reserveAll reserves the space for all disks, and returns the directory for each disk's file. The growth of the guest's images is
 // reserved first, because those images cannot move to another pool.
 func (b budget) reserveAll(ctx context.Context, demands map[string]demand, overwritable func(context.Context, disk, extent.Set) (extent.Set, error)) (map[string]string, error) {
+	if err := b.reserveForOtherMembers(ctx); err != nil {
+		return nil, err
+	}
 	for _, d := range b.Plan.Disks {
 		wanted := demands[d.Name]
 		if d.isNew() || wanted.isUpperBound {
 			continue
 		}
-		inPlace, err := overwritable(ctx, d, wanted.blocks)
-		if err != nil {
-			return nil, err
-		}
-		if err := b.reserveGrowth(ctx, d, wanted.blocks.Without(inPlace)); err != nil {
+		if err := b.reserveWrites(ctx, d, wanted.blocks, overwritable); err != nil {
 			return nil, err
 		}
 	}
@@ -181,6 +181,36 @@ func (b budget) reserveAll(ctx context.Context, demands map[string]demand, overw
 		dirs[d.Name] = dir
 	}
 	return dirs, nil
+}
+
+// reserveForOtherMembers reserves the growth of the images of the other members of a joint restore whose data this host has fetched,
+// because all members are written at the same time.
+func (b budget) reserveForOtherMembers(ctx context.Context) error {
+	for _, uuid := range b.Accepted.Joint.Members {
+		other := b
+		other.job = newJob(b.o, record{RestoreProgress: ft.RestoreProgress{UUID: uuid}})
+		stored, err := statefile.Load[record](b.o.Files, other.fileName())
+		isFetched := ft.RestoreFetching.Before(stored.Stage) && stored.Stage.Before(ft.RestoreWriting)
+		if err != nil || uuid == b.UUID || !isFetched { // A member on another host has no record here.
+			continue
+		}
+		other.Plan = stored.Plan
+		for _, d := range slices.DeleteFunc(stored.Plan.Disks, disk.isNew) {
+			if err := other.reserveWrites(ctx, d, d.Journaled, other.overwritable); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// reserveWrites reserves space for those of some blocks that cannot be overwritten in the guest's own image.
+func (b budget) reserveWrites(ctx context.Context, d disk, blocks extent.Set, overwritable func(context.Context, disk, extent.Set) (extent.Set, error)) error {
+	inPlace, err := overwritable(ctx, d, blocks)
+	if err != nil {
+		return err
+	}
+	return b.reserveGrowth(ctx, d, blocks.Without(inPlace))
 }
 
 // reserveGrowth reserves space for blocks that the guest's own image has to allocate.
