@@ -109,13 +109,18 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 // confirmRestores describes each restore, and asks for confirmation. It then asks separately about each restore that would lose
 // data.
 func (r *clusterRestore) confirmRestores(ctx context.Context, guests []guestRestore) error {
-	for i, g := range guests {
+	for i := range guests {
+		differences, err := r.previewDifferences(ctx, &guests[i])
+		if err != nil {
+			return err
+		}
+		g := guests[i]
 		r.describeRestore(g)
 		r.noteLeftOff(g)
 		r.describeLostWrites(g)
 		r.warnOfEmptyDisks(g)
-		if err := r.previewDifferences(ctx, &guests[i]); err != nil {
-			return err
+		for _, note := range differences {
+			r.Say("  %s: %s", g.Request.Guest, note)
 		}
 		r.warnOfPause(g)
 	}
@@ -245,7 +250,7 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 	}
 	undo := " Its current state is kept as a restore point for a week."
 	inCluster := operation.GuestWithUUID(r.initialStatus, g.Request.UUID)
-	if operation.WhyNoUndo(inCluster) != "" {
+	if g.noUndo != "" {
 		undo = ""
 	}
 	switch {

@@ -12,29 +12,26 @@ import (
 // previewTimeout gives a host enough time to query its archive and to inspect the guest's images.
 const previewTimeout = 25 * time.Second
 
-// previewDifferences prints how a guest differs from the restore point that it is rolled back to. If the guest's host would
+// previewDifferences returns how a guest differs from the restore point that it is rolled back to. If the guest's host would
 // refuse the restore, it returns that refusal. With --all, a refusal is only a warning, because the other guests are still
 // restored. It sets g.noUndo.
-func (r *clusterRestore) previewDifferences(ctx context.Context, g *guestRestore) error {
+func (r *clusterRestore) previewDifferences(ctx context.Context, g *guestRestore) (notes []string, _ error) {
 	if g.Request.New || g.continuesEarlier() {
-		return nil
+		return nil, nil
 	}
 	previewCtx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	preview, err := r.cl.PreviewRestore(previewCtx, g.Request)
 	switch {
 	case ctx.Err() != nil:
-		return ctx.Err()
+		return nil, ctx.Err()
 	case ft.HasCode(err, ft.FaultRefused) && !r.all:
-		return err
+		return nil, err
 	case ft.HasCode(err, ft.FaultRefused):
 		r.predictedFailures++
 		r.Warn("%v", err)
 	case err != nil:
 		r.Warn("%s could not be compared with its restore point (%v)", g.Request.Guest, err)
-	}
-	for _, note := range preview.Notes {
-		r.Say("  %s: %s", g.Request.Guest, note)
 	}
 	for i := range r.answer.Restores {
 		if r.answer.Restores[i].UUID == g.Request.UUID {
@@ -42,5 +39,5 @@ func (r *clusterRestore) previewDifferences(ctx context.Context, g *guestRestore
 		}
 	}
 	g.noUndo = cmp.Or(operation.WhyNoUndo(operation.GuestWithUUID(r.initialStatus, g.Request.UUID)), preview.NoUndo)
-	return nil
+	return preview.Notes, nil
 }

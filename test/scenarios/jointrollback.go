@@ -58,6 +58,10 @@ func (m *jointModel) ended(c *command, subjects []*guest) {
 	}
 }
 
+// suspend ends the checks until a rollback has brought its guests to one instant. The world does not report the restore of a guest that
+// is recreated, as after its deletion or a disaster.
+func (m *jointModel) suspend() { *m = jointModel{restored: map[*guest]bool{}} }
+
 // noteRollback records that a guest's disks on a host were rolled back.
 func (m *jointModel) noteRollback(g *guest, host ft.HostID) {
 	if m.members != nil && host == g.primaryHost {
@@ -67,8 +71,8 @@ func (m *jointModel) noteRollback(g *guest, host ft.HostID) {
 
 // checkOneInstant checks that no member runs while some members are rolled back and others are not.
 func (p *player) checkOneInstant() error {
-	if slices.ContainsFunc(p.joint.members, func(g *guest) bool { return g.deleted || g.surviving.exist() }) {
-		p.joint.members = nil // The world does not report the restore of a guest that is recreated.
+	if slices.ContainsFunc(p.joint.members, func(g *guest) bool { return g.deleted }) {
+		p.joint.suspend()
 	}
 	if !p.joint.isMixed() {
 		return nil

@@ -148,6 +148,7 @@ func (p *player) play(s Step) {
 	case "converge":
 		p.converge()
 	case "disaster":
+		p.joint.suspend()
 		p.disaster(s[1:])
 	case "lose-majority":
 		p.loseMajority(s[1:])

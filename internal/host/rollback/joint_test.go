@@ -18,7 +18,7 @@ func (w *world) asMember(operation string, do wire.RestoreAction, point int, unt
 	}
 	for {
 		progress := w.restorer.All()[0]
-		if progress.Request == request.ID && (progress.Waiting || !progress.IsFinishing() && progress.Stage != ft.RestoreFetching) {
+		if progress.Request == request.ID && (progress.Waiting || progress.Halted || progress.Stage == ft.RestoreReady || progress.Stage == ft.RestoreDone) {
 			return nil
 		}
 		<-w.changed
