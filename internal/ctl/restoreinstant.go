@@ -109,6 +109,23 @@ func (r *restoreRun) chooseInstants(guests []restore.History) error {
 	return nil
 }
 
+// damageAtInstantOf returns an error if any guest has a damaged restore point from the instant of the first guest's restore point
+// with the given number.
+func damageAtInstantOf(guests []restore.History, number int) error {
+	i := slices.IndexFunc(guests[0].Points, func(p store.Point) bool { return p.Number == number && p.Instant != "" })
+	if i < 0 {
+		return nil
+	}
+	for _, h := range guests {
+		for _, p := range h.Points {
+			if p.Instant == guests[0].Points[i].Instant && p.Damaged != "" {
+				return exit.New(exit.Usage, fmt.Sprintf("restore point %d of %s is damaged, because %s", p.Number, h.Name, p.Damaged), "choose another instant with --at")
+			}
+		}
+	}
+	return nil
+}
+
 // chooseNamedInstant chooses the instant of the guests that the command line names. A number in --at is that of the first guest's
 // restore point.
 func (r *restoreRun) chooseNamedInstant(guests []restore.History) (err error) {
@@ -123,6 +140,9 @@ func (r *restoreRun) chooseNamedInstant(guests []restore.History) (err error) {
 	if found {
 		r.useInstant(guests, points)
 		return nil
+	}
+	if err := damageAtInstantOf(guests, r.atNumber); err != nil {
+		return err
 	}
 	var names []string
 	for _, h := range guests {

@@ -51,7 +51,7 @@ func TestSeveralGuestsGetOneInstant(t *testing.T) {
 
 func TestSeveralGuestsAreRefusedWithoutOneInstant(t *testing.T) {
 	for args, want := range map[string]string{
-		"app db --at 3":             "restore point 3 of app was not taken at one instant",
+		"app db --at 3":             "restore point 13 of db is damaged",
 		"app db --at 4":             "restore point 4 of app was not taken at one instant",
 		"app db --at 4h":            "have no intact restore points from one instant up to the requested time",
 		"app " + appUUID:            "app is named twice",
