@@ -199,7 +199,10 @@ func (r *clusterRestore) join(guests []guestRestore) {
 
 // isCancelled reports whether --cancel applies to an open restore. The members of a joint restore are cancelled together.
 func (r *clusterRestore) isCancelled(open ft.RestoreProgress, args []string) bool {
-	return r.all || slices.ContainsFunc(r.initialStatus.Restores, func(named ft.RestoreProgress) bool {
+	if r.all {
+		return true
+	}
+	return slices.ContainsFunc(r.initialStatus.Restores, func(named ft.RestoreProgress) bool {
 		isNamed := slices.Contains(args, named.Guest) || slices.Contains(args, named.UUID)
 		isTogether := named.IsJoint() && slices.Equal(named.Members, open.Members)
 		return isNamed && (named.UUID == open.UUID || isTogether)

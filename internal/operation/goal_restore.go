@@ -201,7 +201,8 @@ func (j *job) resumeRestore(ctx context.Context, guest Guest, one *Restoration) 
 	case isOwn():
 		one.Request.Host = open.Host
 		one.Earlier = ft.RestoreProgress{}
-		if open.IsFinishing() && (j.isResumed || !open.IsStuck()) || open.Stage == ft.RestoreDone && mayBeReplaced {
+		isUnderWay := open.IsFinishing() && (j.isResumed || !open.IsStuck())
+		if isUnderWay || open.Stage == ft.RestoreDone && mayBeReplaced {
 			one.Earlier = open
 			return nil
 		}

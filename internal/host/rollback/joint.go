@@ -35,7 +35,8 @@ func (j *job) wait() error {
 // keepsWaiting reports whether a member continues to wait after a restart of the agent. Before its commit, the guest may have run
 // since. A new guest that is not defined yet may have been restored on another host.
 func (j *job) keepsWaiting() bool {
-	return j.Waiting && j.IsBarred() && (!j.New || j.Stage == ft.RestoreWriting)
+	isDefined := !j.New || j.Stage == ft.RestoreWriting
+	return j.Waiting && j.IsBarred() && isDefined
 }
 
 // acceptContinue begins the stage after the one that a waiting member has completed, and returns the work to run.
