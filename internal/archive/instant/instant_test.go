@@ -98,10 +98,12 @@ func newGuest(t *testing.T) guest {
 }
 
 func (g guest) ask(ctx context.Context, r wire.CaptureRequest) (answer wire.CaptureAnswer, err error) {
-	if r.Do == wire.CaptureHold {
+	switch r.Do {
+	case wire.CaptureHold:
 		err = g.holder.Hold(ctx, uuid, 1, r.Hold)
-	} else if r.Do == wire.CaptureRelease {
+	case wire.CaptureRelease:
 		answer.Held, err = g.holder.EndHold(ctx, uuid, r.Hold)
+	default:
 	}
 	return answer, err
 }
