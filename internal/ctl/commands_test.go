@@ -38,7 +38,7 @@ func eachCommand(do func(c *cobra.Command, words []string)) {
 var onlyLook = []string{
 	"audit", "bundle", "check", "doctor", "drill", "events", "explain", "export", "group list", "group show", "guests", "history", "hosts", "leader",
 	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "operations", "pairs", "place", "plan list", "plan show", "points", "preflight",
-	"rule list", "config list", "config get", "cluster dump", "status", "version", "voters", "whatif",
+	"report", "rule list", "config list", "config get", "cluster dump", "status", "version", "voters", "whatif",
 	"console", "virsh", // they only start a client of libvirt
 	"web",                                                                                          // its buttons run other commands
 	"", "archive", "ca", "cluster", "config", "group", "keyring", "notify", "pair", "plan", "rule", // they only contain others
