@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -14,17 +13,12 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
-	"ftagent/internal/hostinfo"
 )
 
 // This file has the steps that a rehearsal on the archive adds to an ordinary boot of restore points.
 
-const (
-	// qemuOverhead is the memory that a QEMU process needs in addition to that of its guest.
-	qemuOverhead ft.MiB = 64
-	// rehearsalKeepsFree is the memory that a rehearsal leaves to its switch and to the archive's backups.
-	rehearsalKeepsFree ft.MiB = 512
-)
+// qemuOverhead is the memory that a QEMU process needs in addition to that of its guest.
+const qemuOverhead ft.MiB = 64
 
 // planRehearsalHere connects the requested guests to the switch of a new rehearsal. It refuses if they do not fit into this machine's
 // memory, or if there is a rehearsal already.
@@ -59,11 +53,11 @@ func (r *restoreRun) planRehearsalHere(ctx context.Context, requests []restore.R
 
 // checkFreeMemory refuses a rehearsal for which this machine would have to swap, or to kill a process.
 func checkFreeMemory(needed ft.MiB) error {
-	available, err := hostinfo.AvailableMiB(os.DirFS("/"))
+	spare, err := restore.MemoryForRehearsal()
 	if err != nil {
 		return err
 	}
-	if spare := max(ft.MiB(available), rehearsalKeepsFree) - rehearsalKeepsFree; needed > spare {
+	if needed > spare {
 		return exit.New(exit.Refused, fmt.Sprintf("the rehearsal needs %v of memory, and this machine can spare %v", needed, spare), "rehearse fewer guests, or run the command in the cluster")
 	}
 	return nil

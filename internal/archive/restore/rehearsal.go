@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/atomicfile"
 	"ftagent/internal/ft"
+	"ftagent/internal/hostinfo"
 )
 
 // A rehearsal on the archive consists of booted guests whose names have ft.RehearsalPrefix, and of the switch that connects them.
@@ -16,6 +17,15 @@ import (
 
 // switchFile is the definition of the switch, in the directory of the guest that has started it.
 const switchFile = "switch.xml"
+
+// rehearsalKeepsFree is the memory that a rehearsal leaves to its switch and to the archive's backups.
+const rehearsalKeepsFree ft.MiB = 512
+
+// MemoryForRehearsal returns how much memory this machine can give to the guests of a rehearsal.
+func MemoryForRehearsal() (ft.MiB, error) {
+	available, err := hostinfo.AvailableMiB(os.DirFS("/"))
+	return max(ft.MiB(available), rehearsalKeepsFree) - rehearsalKeepsFree, err
+}
 
 // Rehearsal is what exists of the rehearsal on this machine.
 type Rehearsal struct {
