@@ -172,9 +172,9 @@ func TestTheWebUIAsksAgainIfTheEffectHasChanged(t *testing.T) {
 	if said, code := o.run("pair set db --primary host-a/other-a --secondary host-b/other-b"); code != 0 { // Both hosts are in one rack.
 		t.Fatal(said)
 	}
-	ann.awaits("", "db is non-compliant")
+	ann.awaits("", "db</a> both instances in rack fd1")
 	rebalance.confirms().shows("asking", asksAgain, `db +host-b \(fd1\) → `)
-	ann.awaits("", "db is non-compliant")
+	ann.awaits("", "db</a> both instances in rack fd1")
 	rebalance.confirms().shows("done", "1 move done")
 }
 
