@@ -15,9 +15,7 @@ import (
 func Incomplete(n *ft.GuestCount) string {
 	var hosts []ft.HostID
 	for _, u := range n.Unheard {
-		if !u.Remembered {
-			hosts = append(hosts, u.Host)
-		}
+		hosts = append(hosts, u.Host)
 	}
 	if len(hosts) == 0 {
 		return n.Partial
