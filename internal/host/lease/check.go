@@ -24,6 +24,7 @@ import (
 type task struct {
 	*clock.Task
 	cause   startCause // why the task starts the guest; noStart if it does something else
+	askedAt time.Time  // set if the task only asks the leader about a guest that has no process
 	outcome outcome    // valid once the task has ended
 }
 
@@ -56,6 +57,7 @@ func (e *Enforcer) check(ctx context.Context, deadline time.Time) {
 		return
 	}
 	e.o.Gate.CopyStates.Follow(all.At, all.Guests, all.UndescribedUUIDs)
+	e.abandonQueries(clock.Now(ctx), all.Guests)
 	e.prepare(ctx, all.Guests)
 	needsLease := map[string]bool{} // by UUID, the guests whose lease and guard must be kept
 	for _, uuid := range slices.Concat(all.UndescribedUUIDs, slices.Collect(maps.Keys(e.tasks))) {
@@ -73,7 +75,11 @@ func (e *Enforcer) check(ctx context.Context, deadline time.Time) {
 			// stopped.
 			startable[g.UUID] = startable[g.UUID] && action == ActionCheck && !g.State.Active()
 			if action != ActionNone && !startable[g.UUID] {
-				begun = append(begun, e.startTask(ctx, g.UUID, func(ctx context.Context) outcome { return e.enforce(ctx, g, action) }))
+				t := e.startTask(ctx, g.UUID, func(ctx context.Context) outcome { return e.enforce(ctx, g, action) })
+				if action == ActionCheck && !g.State.Active() {
+					t.askedAt = clock.Now(ctx)
+				}
+				begun = append(begun, t)
 			}
 		case runsFromStaleDisks(g):
 			begun = append(begun, e.startTask(ctx, g.UUID, func(ctx context.Context) outcome {
@@ -110,6 +116,19 @@ func (e *Enforcer) startTask(ctx context.Context, uuid string, work func(context
 	t.Task = clock.Start(ctx, func(ctx context.Context) { t.outcome = work(ctx) })
 	e.tasks[uuid] = t
 	return t
+}
+
+// abandonQueries stops waiting for overdue answers about stopped guests that have been started meanwhile. Such a guest would
+// otherwise run without its replicas until the request has timed out.
+func (e *Enforcer) abandonQueries(now time.Time, guests []ft.Guest) {
+	for _, g := range guests {
+		t := e.tasks[g.UUID]
+		isOverdue := t != nil && !t.askedAt.IsZero() && now.Sub(t.askedAt) >= CheckEvery/2
+		if isOverdue && g.State.Active() {
+			t.Stop()
+			delete(e.tasks, g.UUID)
+		}
+	}
 }
 
 // reap removes the tasks that have ended, and records in startable whether their guests may be started.
