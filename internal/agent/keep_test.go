@@ -66,6 +66,14 @@ func TestAStartKeepsTheReplicas(t *testing.T) {
 			c.stopsWithReplica()
 			c.onA("protect web --replicas 2 --to host-c --yes", 0, "")
 		}, "f", 2},
+		"switched over while it was off, after it had two replicas": {func(c *cluster) {
+			c.onA(protectWeb, 0, "")
+			c.onA("protect web --replicas 2 --to host-c --yes", 0, "")
+			c.onA("switch web --to host-c --yes", 0, "")
+			c.onA("protect web --replicas 1 --yes", 0, "")
+			c.onA("stop web --yes", 0, "")
+			c.onA("switch web --yes", 0, "")
+		}, "f", 1},
 		"switched over while it was off": {func(c *cluster) {
 			c.stopsWithReplica()
 			c.onA("switch web --yes", 0, "")

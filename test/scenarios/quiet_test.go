@@ -44,8 +44,7 @@ ftctl unprotect g1
 
 // ordinary lists the actions that must raise no warning. Each leaves the guest running and protected.
 //
-// Two actions are missing because they can really cost a replica. A switchover to a replica in the guest's own rack outdates the one
-// outside it, and the first start after a move of a guest that is off may resync the replica on its old host.
+// A switchover to a replica in the guest's own rack is missing, because it really outdates the replica outside that rack.
 var ordinary = []choice{
 	{4, "ftctl unprotect G; wait 0|4; ftctl protect G --replicas 1|1|2"},
 	{3, "ftctl protect G --replicas 1|2"},
@@ -63,6 +62,7 @@ var ordinary = []choice{
 	{1, "ftctl verify G"},
 	{2, "ftctl drain @G|@G.1 --primaries; release; ftctl failback --all"},
 	{1, "ftctl rebalance -|--switch"},
+	{1, "ftctl protect G --replicas 1; ftctl stop G --wait 40s; ftctl switch G; wait 0|8; ftctl start G"},
 	{1, "ftctl leader transfer"},
 }
 

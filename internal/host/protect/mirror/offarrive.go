@@ -89,7 +89,7 @@ func (d *Driver) arriveOff(ctx context.Context, req wire.SwitchoverRequest) erro
 	_, digests, _ := d.originalDefinition(ctx, req.UUID, primary) // Without the digests, the definition is simply sent again.
 	memoryOf(d.Workers, req.UUID).sentDigests.Set(sentDigests(digests))
 	g.Pair = &primary
-	return d.recordArrival(ctx, g)
+	return d.recordArrival(ctx, g, req.By)
 }
 
 // startForOwner starts a guest for an operator whose virsh start, during the switchover, started only a replica's process. It

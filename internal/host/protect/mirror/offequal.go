@@ -52,16 +52,17 @@ func (j *offJob) recordAfterCopy(generation int, keep ft.Replicas) shutdownrecor
 
 // recordArrival creates the shutdown record of a guest that was switched over to this host while it was shut off. The old host
 // has compared its images with these, and they are now the guest's replica.
-func (d *Driver) recordArrival(ctx context.Context, g ft.Guest) error {
+func (d *Driver) recordArrival(ctx context.Context, g ft.Guest, oldHost ft.HostID) error {
 	d.recordImages(ctx, g, afterStop)
 	var layouts map[string]datapath.Layout
-	if !g.Pair.Replication.HasSet() { // The record would also cover members of the set that were not compared.
+	m := g.Pair.Replication
+	if !m.HasSet() || len(m.Listed().Current().NotOn(oldHost)) == 0 { // The record would also cover other members of a set, which were not compared.
 		layouts = d.readLayouts(ctx, g.UUID)
 	}
 	return d.ShutdownRecords.Change(g.UUID, func(record *shutdownrecord.Record) {
 		record.Due = shutdownrecord.UpdateDue // The update starts a process for the disks on the old host, which locks them against other writers.
 		if hasAllFiles(record.Files, layouts) {
-			record.Layouts = layouts
+			record.Layouts, record.Generation = layouts, m.NewestReplica()
 		}
 	})
 }
