@@ -15,6 +15,7 @@ func suggestedCommand(s *ft.Status, g *ft.GuestStatus, p *ft.PairStatus, unique 
 	name := g.Name
 	switch {
 	case p == nil:
+	case unique && p.Mechanism.IsMirroredOrCOLO(): // The pair may be called after an old copy, which no command finds.
 	case unique:
 		name = p.Called()
 	case p.Name == g.Name && g.UUID != "": // The pair's name is ambiguous too.
