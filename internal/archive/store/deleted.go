@@ -3,8 +3,6 @@ package store
 import (
 	"errors"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"time"
 )
 
@@ -13,21 +11,12 @@ const deletedFile = "deleted.json"
 
 // Deleted returns when the archive learned that an administrator had deleted the guest in the cluster, or zero. A guest that is
 // merely unprotected, renamed, missing or on a dead host is not deleted.
-func (g Guest) Deleted() (since time.Time) {
-	_ = readJSON(filepath.Join(g.Dir, deletedFile), &since) // the file usually does not exist
-	return since
-}
+func (g Guest) Deleted() time.Time { return g.markedSince(deletedFile) }
 
 // SetDeleted records when the guest was deleted, unless a time is already recorded. A zero time removes the record. No restore
 // point is changed.
 func (g Guest) SetDeleted(since time.Time) error {
-	if since.IsZero() {
-		return os.RemoveAll(filepath.Join(g.Dir, deletedFile))
-	}
-	if !g.Deleted().IsZero() {
-		return nil
-	}
-	err := writeJSON(filepath.Join(g.Dir, deletedFile), since)
+	err := g.mark(deletedFile, since)
 	if errors.Is(err, fs.ErrNotExist) { // The archive has nothing of this guest.
 		return nil
 	}

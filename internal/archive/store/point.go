@@ -164,19 +164,25 @@ const retiredFile = "retired.json"
 
 // Retired returns the time since which the cluster has not offered the guest for backup, as after its deletion. It returns zero
 // if the guest is not retired.
-func (g Guest) Retired() (since time.Time) {
-	_ = readJSON(filepath.Join(g.Dir, retiredFile), &since) // the file usually does not exist
-	return since
-}
+func (g Guest) Retired() time.Time { return g.markedSince(retiredFile) }
 
 // SetRetired records since when the cluster has not offered the guest, unless a time is already recorded. A zero time removes
 // the record. No restore point is changed.
-func (g Guest) SetRetired(since time.Time) error {
+func (g Guest) SetRetired(since time.Time) error { return g.mark(retiredFile, since) }
+
+// markedSince returns the time that mark has stored in a file, or zero.
+func (g Guest) markedSince(file string) (since time.Time) {
+	_ = readJSON(filepath.Join(g.Dir, file), &since) // the file usually does not exist
+	return since
+}
+
+// mark stores a time in a file of the guest's directory, unless the file has one already. A zero time removes the file.
+func (g Guest) mark(file string, since time.Time) error {
 	if since.IsZero() {
-		return os.RemoveAll(filepath.Join(g.Dir, retiredFile))
+		return os.RemoveAll(filepath.Join(g.Dir, file))
 	}
-	if !g.Retired().IsZero() {
+	if !g.markedSince(file).IsZero() {
 		return nil
 	}
-	return writeJSON(filepath.Join(g.Dir, retiredFile), since)
+	return writeJSON(filepath.Join(g.Dir, file), since)
 }
