@@ -219,7 +219,13 @@ func (c *statusBuilder) isMovingReplica() bool {
 // lacksOnlyReplicaOf reports whether the guest has all of its replicas in sync, except for the one that a move is just completing.
 func (c *statusBuilder) lacksOnlyReplicaOf(m ft.Move, run ft.MoveRun) bool {
 	others := summary.SetOfGuest(&c.guestStatus).InSync(m.To)
-	return c.isUnderWayOrJustDone(run) && len(others) == c.protection.Wanted-1
+	isLostAgain := run.Phase == ft.MoveDone && c.hasLostReplicaAfter(run.Ended)
+	return c.isUnderWayOrJustDone(run) && !isLostAgain && len(others) == c.protection.Wanted-1
+}
+
+// hasLostReplicaAfter reports whether the ledger has outdated any replica of the guest after the given time.
+func (c *statusBuilder) hasLostReplicaAfter(t time.Time) bool {
+	return slices.ContainsFunc(c.assessment.record.Outdatings, func(o ft.Outdating) bool { return o.At.After(t) })
 }
 
 func (c *statusBuilder) isUnderWayOrJustDone(run ft.MoveRun) bool {
@@ -237,8 +243,7 @@ func (c *statusBuilder) isResyncingAfterSwitchover() bool {
 	if record.FailoverInProgress() {
 		return true
 	}
-	lostSince := slices.ContainsFunc(record.Outdatings, func(o ft.Outdating) bool { return o.At.Sub(f.Ended) > reportLagMax })
-	if f.End() != ft.EndSwapped || lostSince {
+	if f.End() != ft.EndSwapped || c.hasLostReplicaAfter(f.Ended.Add(reportLagMax)) {
 		return false
 	}
 	m, run := c.recentMove()
