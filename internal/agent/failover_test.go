@@ -160,6 +160,25 @@ func TestFailoverAfterACrash(t *testing.T) {
 	})
 }
 
+// An idle leader looks at the cluster only every five seconds. A failover must not wait for that, whenever the host crashes.
+func TestAFailoverBeginsAsSoonAsItIsSafe(t *testing.T) {
+	for _, delay := range []time.Duration{time.Second, 3500 * time.Millisecond} {
+		t.Run(delay.String(), func(t *testing.T) {
+			withWeb(t, "auto", func(t *testing.T, c *cluster) {
+				c.bound()
+				elapse(delay, "the crash comes at another point of the leader's interval")
+				c.kill(c.nodes["f"])
+				c.nodes["f"].Crash()
+				c.catch(time.Minute, 200*time.Millisecond, "the failover is safe", func() bool {
+					v, err := c.nodes["a"].client.FailoverStatus(t.Context(), "web")
+					return err == nil && (v.UnsafeReason == "" || v.Record.Failover != nil)
+				})
+				c.catch(2*time.Second, 200*time.Millisecond, "web serves on host-b", func() bool { return c.serves("b") == nil })
+			})
+		})
+	}
+}
+
 // bound waits until the ledger has recorded the secondary of web's primary.
 func (c *cluster) bound() {
 	c.t.Helper()

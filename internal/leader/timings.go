@@ -18,6 +18,9 @@ const (
 	StepEvery = time.Second
 	// LookEvery is how often a view is built while no plan is running and no request needs one.
 	LookEvery = 5 * time.Second
+	// LookCloselyFor is how long after the loss of a host a view is built every StepEvery. A failover can then become safe without an
+	// urgent report, for example when gossip declares the host dead.
+	LookCloselyFor = 15 * time.Second
 	// MissedReports is how many report intervals a host may miss before it counts as not responding.
 	MissedReports = 3
 

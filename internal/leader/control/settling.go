@@ -14,6 +14,7 @@ import (
 type settling struct {
 	alive                       map[ft.HostID]bool // alive is the last set of live hosts, or nil before the first call of observe.
 	firstChangeAt, lastChangeAt time.Time          // These are the times of the first and last change in the latest series.
+	lastLossAt                  time.Time          // lastLossAt is when a host last stopped being alive.
 }
 
 // observe records the current members, and returns the time of the last change that planning must wait for.
@@ -22,6 +23,11 @@ func (s *settling) observe(members []ft.Member, at time.Time) time.Time {
 	for _, m := range members {
 		if m.State == ft.StateAlive && !m.Left {
 			alive[m.Host] = true
+		}
+	}
+	for h := range s.alive {
+		if !alive[h] {
+			s.lastLossAt = at
 		}
 	}
 	if s.alive == nil || !maps.Equal(alive, s.alive) {

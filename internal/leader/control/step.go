@@ -36,6 +36,7 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) (notBefore time.Tim
 	c.mu.Lock()
 	confirmed := c.lossConfirmed
 	urgent := c.hasUrgentNews
+	hasJustLostHost := c.o.Now().Sub(c.members.lastLossAt) < leader.LookCloselyFor
 	c.lossConfirmed = false
 	c.hasUrgentNews = false
 	c.mu.Unlock()
@@ -43,7 +44,8 @@ func (c *Core) Step(ctx context.Context, ledgerChanged bool) (notBefore time.Tim
 	// or work under way, steps run only at intervals.
 	hasNews := ledgerChanged || urgent || confirmed
 	interval := leader.LookEvery
-	if len(c.state.Probing)+len(c.state.StartSlots) > 0 || c.state.HasPendingRepairs() || c.state.HasPendingFailbacks() {
+	hasPendingWork := len(c.state.Probing)+len(c.state.StartSlots) > 0 || c.state.HasPendingRepairs() || c.state.HasPendingFailbacks()
+	if hasPendingWork || hasJustLostHost {
 		interval = leader.StepEvery
 	}
 	if !hasNews && !hasWorkUnderWay(committed) && c.o.Now().Sub(c.lastStepAt) < interval {
