@@ -351,6 +351,6 @@ func TestTwoHostsAreMaintained(t *testing.T) {
 		if err := round.Attend(t.Context(), func() {}); err != nil || sortedLetters(restarted) != "ac" {
 			t.Fatalf("%v: %q were restarted", err, restarted)
 		}
-		c.whole(at, at)
+		c.whole("a", "c")
 	})
 }
