@@ -22,6 +22,8 @@ import (
 	"ftagent/internal/archive/store"
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/base/tier"
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/snapshot"
@@ -189,7 +191,17 @@ func (r recording) checkArchive() {
 		got = append(got, point{p.Number, p.Taken})
 	}
 	if diff := cmp.Diff(got, printed.Guests[0].List); diff != "" || len(got) < 3 {
-		r.t.Errorf("%d restore points (-got +want):\n%s", len(got), diff)
+		r.t.Fatalf("%d restore points (-got +want):\n%s", len(got), diff)
+	}
+	if !r.since("0.8") {
+		return
+	}
+	if held := points[1]; held.HoldReason != "for the audit" || held.KeepS < 90*24*3600 {
+		r.t.Errorf("the second restore point is %+v, want it held for 90 days", held)
+	}
+	isOfTheInstant := func(p store.Point) bool { return p.Instant != "" && len(p.With) == 1 && p.Disks[0].Encrypted }
+	if !slices.ContainsFunc(points, isOfTheInstant) {
+		r.t.Errorf("the restore points are %+v, want an encrypted one that shares its instant with another guest", points)
 	}
 }
 
@@ -229,7 +241,11 @@ func (r recording) checkCluster() {
 	}
 	c.start("ab")
 	c.settledWith("a", func(s ft.Status) bool { return s.Settled })
-	c.awaitLedgerVersion("ab", ft.LedgerMinimum)
+	version := ft.LedgerMinimum
+	if r.since("0.8") {
+		version = 6 // the version with which 0.8 sets up a cluster
+	}
+	c.awaitLedgerVersion("ab", version)
 	client := c.nodes["a"].client
 
 	var got []ft.Event
@@ -261,6 +277,10 @@ func (r recording) checkCluster() {
 	if _, isSet := configuration.Settings["verify.every"]; isSet != r.since("0.7") {
 		t.Errorf("the cluster's settings are %v", configuration.Settings)
 	}
+	if r.since("0.8") {
+		r.checkTasks(client)
+		r.checkOutages(client)
+	}
 	if r.since("0.2") {
 		r.checkFailovers(c)
 	}
@@ -270,6 +290,45 @@ func (r recording) checkCluster() {
 	for line := range strings.Lines(c.log.String()) {
 		if strings.Contains(line, `"level":"error"`) || strings.Contains(line, "cannot be read") {
 			t.Errorf("an agent has logged %s", line)
+		}
+	}
+}
+
+// checkTasks checks that the tasks which had ended are still listed.
+func (r recording) checkTasks(client *api.Client) {
+	var printed published.TaskList
+	r.must(json.Unmarshal(r.read("answers/tasks.json"), &printed))
+	got, err := client.Operations(r.t.Context())
+	r.must(err)
+	if len(printed.Tasks) == 0 {
+		r.t.Error("the recording has no tasks")
+	}
+	for _, task := range printed.Tasks {
+		if !slices.ContainsFunc(got.Operations, func(o wire.OperationStatus) bool { return o.ID == task.ID }) {
+			r.t.Errorf("the task %+v is missing", task)
+		}
+	}
+}
+
+// checkOutages checks that the report still has the periods that had ended, such as the outage of the guest "failed".
+func (r recording) checkOutages(client *api.Client) {
+	var printed published.Report
+	r.must(json.Unmarshal(r.read("answers/report.json"), &printed))
+	got, err := client.GetReport(r.t.Context(), published.ReportRequest{})
+	r.must(err)
+	if printed.Total.Outages == 0 || got.Total.Taken < printed.Total.Taken {
+		r.t.Errorf("the totals were %+v, and are %+v", printed.Total, got.Total)
+	}
+	periods := map[string][]published.ReportedPeriod{}
+	for _, g := range got.Guests {
+		periods[g.Name] = g.Periods
+	}
+	for _, g := range printed.Guests {
+		for _, want := range g.Periods {
+			isKept := slices.ContainsFunc(periods[g.Name], func(p published.ReportedPeriod) bool { return cmp.Equal(p, want) })
+			if !want.Ongoing && !isKept {
+				r.t.Errorf("%s has the periods %+v, want %+v among them", g.Name, periods[g.Name], want)
+			}
 		}
 	}
 }
