@@ -125,8 +125,8 @@ func reportIfDifferent(r *examination, valueOf func(wire.Checkup) string, f Find
 func checkVersions(r *examination) []Finding {
 	all := reportIfDifferent(r, func(c wire.Checkup) string { return c.Version }, Finding{
 		Code: "version-agent", Severity: Warning, What: "the agents have different versions",
-		Why: "Adjacent versions work together during an upgrade. If the upgrade is not finished, hosts may not understand each other's orders.",
-		Do:  "finish the upgrade: see \"Upgrade the hosts\" in man 7 ftagent",
+		Why: "Adjacent versions work together during an upgrade. A new feature works only when the hosts that it involves, and the leader, are upgraded.",
+		Do:  "upgrade the remaining hosts: see \"Upgrade the hosts\" in man 7 ftagent",
 	})
 	if r.Status != nil && r.Status.CanFinishUpgrade {
 		all = append(all, Finding{
