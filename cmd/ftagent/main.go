@@ -98,7 +98,7 @@ every acknowledged write. ftagent runs on every host; ftctl is its command line.
 	for _, c := range []*cobra.Command{runCmd, validateCmd} {
 		c.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the configuration `file`")
 	}
-	root.AddCommand(stopsGracefully(runCmd), validateCmd, stopsGracefully(relayCommand(stderr)), stopsGracefully(archiveCommand(stderr)), recoverCommand(stdout), allowStartCommand(stdout), volumesCommand(), stopsGracefully(addressHookCommand()), stopsGracefully(shutdownCommand()), &cobra.Command{
+	root.AddCommand(stopsGracefully(runCmd), validateCmd, stopsGracefully(relayCommand(stderr)), stopsGracefully(archiveCommand(stderr)), recoverCommand(stdout), allowStartCommand(stdout), volumesCommand(), thawCommand(stderr), stopsGracefully(addressHookCommand()), stopsGracefully(shutdownCommand()), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			fmt.Fprintf(stdout, "ftagent %s\n", root.Version)

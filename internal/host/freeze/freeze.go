@@ -1,7 +1,7 @@
 // Package freeze uses the QEMU guest agent to freeze a guest's file systems while a restore point is captured.
 //
-// A guest that stays frozen cannot write, so every freeze has a deadline. A marker file lets the next agent thaw the guest if
-// this agent dies.
+// A guest that stays frozen cannot write, so every freeze has a deadline. If the agent dies, a marker file lets
+// ThawLeft or the next agent thaw the guest.
 package freeze
 
 import (
@@ -75,9 +75,8 @@ func New(o Options) *Freezer {
 func (z *Freezer) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	names, _ := z.o.Markers.Names() // if the directory is missing, no guest was frozen
-	for _, name := range names {
-		if uuid, ok := strings.CutPrefix(name, markerPrefix); ok && z.admit(&freeze{uuid: uuid}) == nil {
+	for _, uuid := range z.Marked() {
+		if z.admit(&freeze{uuid: uuid}) == nil {
 			running.Go(func() { z.end(ctx, uuid) })
 		}
 	}
@@ -89,6 +88,33 @@ func (z *Freezer) Run(ctx context.Context) error {
 			running.Go(func() { z.execute(ctx, f) })
 		}
 	}
+}
+
+// Marked returns the UUIDs of the guests that may be frozen.
+func (z *Freezer) Marked() (uuids []string) {
+	names, _ := z.o.Markers.Names() // if the directory is missing, no guest was frozen
+	for _, name := range names {
+		if uuid, ok := strings.CutPrefix(name, markerPrefix); ok {
+			uuids = append(uuids, uuid)
+		}
+	}
+	return uuids
+}
+
+// ThawLeft thaws the guests that an agent has left frozen, while no agent runs. It delays the agent's restart, so it gives up after
+// MaxDuration.
+func (z *Freezer) ThawLeft(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, MaxDuration)
+	defer cancel()
+	var running sync.WaitGroup
+	for _, uuid := range z.Marked() {
+		running.Go(func() { z.end(ctx, uuid) })
+	}
+	running.Wait()
+	if left := z.Marked(); len(left) > 0 {
+		return fmt.Errorf("the file systems of %s may still be frozen; virsh domfsthaw thaws them, and so does the agent when it starts", strings.Join(left, ", "))
+	}
+	return nil
 }
 
 // Freeze returns when a guest's file systems are frozen. They are thawed automatically after MaxDuration, unless Thaw is called
@@ -234,7 +260,9 @@ func (z *Freezer) end(ctx context.Context, uuid string) {
 		shutOff := err == nil && !g.State.Active() && g.Stopped != ft.StopSaved // saved memory would still be frozen
 		if z.o.Libvirt.IsNoGuest(err) || shutOff {
 			_ = z.o.Markers.Remove(markerPrefix + uuid) // the next round tries again
-		} else if err := z.thaw(ctx, uuid); err != nil && !errors.Is(err, errThawed) && !warned {
+		} else if err := z.thaw(ctx, uuid); err == nil || errors.Is(err, errThawed) {
+			break
+		} else if !warned {
 			warned = true
 			z.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("the guest's file systems may still be frozen: trying again")
 		}

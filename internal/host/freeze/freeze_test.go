@@ -75,6 +75,18 @@ func TestEachFreezeEnds(t *testing.T) {
 			}
 		},
 		"with its agent": func(_ *testing.T, _ *guest, _ *Freezer, stop func()) { stop() },
+		"without another agent": func(t *testing.T, g *guest, z *Freezer, stop func()) {
+			g.unreachable.Store(true)
+			stop()
+			began := time.Now()
+			if err := z.ThawLeft(t.Context()); err == nil || time.Since(began) > MaxDuration {
+				t.Errorf("without an answer, got %v after %v", err, time.Since(began))
+			}
+			g.unreachable.Store(false)
+			if err := New(z.o).ThawLeft(t.Context()); err != nil {
+				t.Error(err)
+			}
+		},
 		"by the next agent": func(t *testing.T, g *guest, _ *Freezer, stop func()) {
 			g.unreachable.Store(true)
 			stop()
