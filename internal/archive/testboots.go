@@ -34,8 +34,10 @@ func Summaries(h restore.History) []wire.PointSummary {
 	for _, record := range BootLog(h.Guest).Since(all[0].Taken) {
 		lastBoots[record.Of] = record
 	}
+	holds := h.Guest.HoldsOfOthers(h.Points, time.Now())
 	for i, point := range all {
 		all[i].TestBoot = lastBoots[bootSource(point.Number)]
+		all[i].HeldWith = holds[point.Instant]
 	}
 	return all
 }

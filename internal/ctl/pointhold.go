@@ -32,8 +32,13 @@ func (p *pointActions) holdHere(ctx context.Context, h restore.History) error {
 	if err != nil {
 		return err
 	}
+	result := func() error {
+		summary := point.Summary(h.Bytes[p.hold], request.Now)
+		summary.HeldWith = h.Guest.HoldsOfOthers([]store.Point{point}, request.Now)[point.Instant]
+		return p.showHold(g, summary)
+	}
 	if p.isDryRun {
-		return p.showHold(g, point.Summary(h.Bytes[p.hold], request.Now))
+		return result()
 	}
 	isShortened := point.KeepS < before.KeepS || point.SuspiciousBytes < before.SuspiciousBytes
 	if isShortened && before.IsHeld(request.Now) {
@@ -46,7 +51,7 @@ func (p *pointActions) holdHere(ctx context.Context, h restore.History) error {
 		return err
 	}
 	p.noteChange()
-	return p.showHold(g, point.Summary(h.Bytes[p.hold], request.Now))
+	return result()
 }
 
 // holdInCluster asks an archive to add or extend a hold. guests has the guest's restore points at each archive.
@@ -88,6 +93,10 @@ func (p *pointActions) showHold(g ui.GuestPoints, point ui.PointSummary) error {
 	outcome := "held until " + point.HeldUntil().Local().Format(time.DateTime)
 	if point.KeepS == 0 {
 		outcome = "no longer held"
+		for _, other := range point.HeldWith {
+			p.Warn("it is still kept, because %s has a held restore point of the same instant; to end that hold, run ftctl points %s --hold %d --keep 0s",
+				text.Line(other.Guest), text.Shell(other.Guest), other.Number)
+		}
 	}
 	if point.KeepS > 0 && point.Instant != "" {
 		outcome += ", together with the other guests' restore points of the same instant"

@@ -1,6 +1,11 @@
 package store
 
-import "slices"
+import (
+	"slices"
+	"time"
+
+	"ftagent/internal/ft/wire"
+)
 
 // The restore points of one instant are useful only together, so they expire together: each is kept while the retention rule of
 // any of their guests keeps one. A guest's rule looks only at that guest's restore points, so two guests cannot keep each other's
@@ -25,6 +30,29 @@ func (g Guest) expired(retention Retention, points []Point, pinned pins) (number
 		}
 	}
 	return numbers, nil
+}
+
+// HoldsOfOthers returns, by instant, the held restore points of the guests with which some of this guest's were taken.
+func (g Guest) HoldsOfOthers(points []Point, now time.Time) map[string][]wire.GuestPoint {
+	var others []string
+	for _, p := range points {
+		others = append(others, p.With...)
+	}
+	slices.Sort(others)
+	holds := map[string][]wire.GuestPoint{}
+	for _, uuid := range slices.Compact(others) {
+		other, err := g.store.Guest(uuid)
+		if err != nil {
+			continue
+		}
+		inventory, _ := other.readInventory() // That guest's own listing reports an error.
+		for _, p := range inventory.Points() {
+			if p.Instant != "" && p.IsHeld(now) {
+				holds[p.Instant] = append(holds[p.Instant], wire.GuestPoint{Guest: p.Guest, Number: p.Number})
+			}
+		}
+	}
+	return holds
 }
 
 // keptInstants returns the instants of the restore points that a guest keeps for its own reasons.

@@ -56,6 +56,24 @@ func TestTheRestorePointsOfAnInstantExpireTogether(t *testing.T) {
 	}
 }
 
+func TestTheHoldOfAnotherGuestIsListedForAsLongAsItKeepsAnInstant(t *testing.T) {
+	app, db := twoMembers(t)
+	now := newYear.AddDate(0, 0, 5)
+	for _, keep := range []time.Duration{30 * 24 * time.Hour, 0} {
+		_, holdErr := db.PlaceHold(HoldRequest{Point: 2, Now: now, Keep: keep, MayShorten: true})
+		points, readErr := app.Points()
+		expiring, err := app.Expiring(Rule{})
+		if err := errors.Join(holdErr, readErr, err); err != nil {
+			t.Fatal(err)
+		}
+		isKept := !slices.ContainsFunc(expiring, func(p Point) bool { return p.Number == 2 })
+		want := map[bool]string{true: "map[2:[{db 2}]]", false: "map[]"}[keep > 0]
+		if got := fmt.Sprint(app.HoldsOfOthers(points, now)); got != want || isKept != (keep > 0) {
+			t.Errorf("with a hold of %v: got %s, want %s; the restore point is kept: %t", keep, got, want, isKept)
+		}
+	}
+}
+
 func TestADayKeepsItsFirstInstantBesideASeparateRestorePoint(t *testing.T) {
 	var points []Point
 	for i, instant := range []string{"", "", "a", "b", "c"} {

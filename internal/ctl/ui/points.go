@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
@@ -145,6 +146,8 @@ func PointNote(point PointSummary) string {
 		notes = append(notes, point.HoldReason+", held until "+point.HeldUntil().Local().Format(time.DateOnly))
 	} else if point.KeepS > 0 {
 		notes = append(notes, cmp.Or(point.Reason, "on request")+", kept for "+summary.PointAge(point.KeepS))
+	} else if len(point.HeldWith) > 0 {
+		notes = append(notes, fmt.Sprintf("kept with the held restore point %d of %s", point.HeldWith[0].Number, text.Line(point.HeldWith[0].Guest)))
 	}
 	if point.TestBoot.Failed() {
 		notes = append(notes, "its test boot failed")

@@ -54,7 +54,15 @@ type PointSummary struct {
 	Checked time.Time `json:"checked,omitzero"`
 	// TestBoot is the result of its last test boot. Omitted if it has had none.
 	TestBoot *ft.TestBootOutcome `json:"test_boot,omitempty"`
+	// HeldWith has the restore points of other guests whose holds keep this one too, because they are from the same instant.
+	HeldWith []GuestPoint `json:"held_with,omitempty"`
 	Occasion
+}
+
+// GuestPoint identifies a restore point on an archive.
+type GuestPoint struct {
+	Guest  string `json:"guest"`  // the guest's name
+	Number int    `json:"number"` // the restore point's number
 }
 
 // HeldUntil returns the end of the restore point's own retention, which is the time at which it was taken if it has none.
