@@ -261,7 +261,8 @@ func (r *restoreRun) readAt(c *cobra.Command) (err error) {
 	if number, err := strconv.Atoi(r.at); err == nil && number > 0 {
 		r.atNumber = number
 		if r.all || r.application != "" {
-			return usage(c, "%s needs a time, because restore points are numbered separately for each guest", r.selectingFlag())
+			return exit.New(exit.Usage, r.selectingFlag()+" needs a time, because restore points are numbered separately for each guest",
+				fmt.Sprintf("give --at the time that ftctl points GUEST shows for it; or name the guests, beginning with the one whose restore point is %d", number))
 		}
 		return nil
 	}

@@ -119,7 +119,7 @@ func (r *clusterRestore) isIncludedInAll(archived wire.ArchivedGuest, inCluster 
 		r.Warn("%s is skipped, because %s", name, whyGone)
 	case r.isolated: // A rehearsal includes the guests that the cluster has.
 		return true
-	case previous.New && r.repeatsRestore(previous):
+	case previous.New && r.repeatsRestore(previous, archived):
 		return true
 	case returnsFromArchive && (inCluster.State == ft.ServiceRunning || inCluster.State == ft.ServicePaused):
 		// A report from the archive alone must never cause a running guest to be stopped.
@@ -174,7 +174,7 @@ func (r *clusterRestore) planRestore(archived wire.ArchivedGuest, inCluster ft.G
 		request.Host = previous.Host
 	}
 	switch {
-	case r.repeatsRestore(previous):
+	case r.repeatsRestore(previous, archived):
 		g.Earlier = previous
 		request.Source = previous.Source
 		request.New = previous.New
@@ -206,7 +206,7 @@ func (r *clusterRestore) deletedOriginal(uuid, name string, inCluster ft.GuestSt
 // repeatsRestore reports whether this command repeats the one that began the previous restore, which the guest's host has since
 // finished or is finishing. The command must then only wait for that restore, because restoring the guest again would lose its
 // new writes.
-func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress) bool {
+func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress, archived wire.ArchivedGuest) bool {
 	inCluster := operation.GuestWithUUID(r.initialStatus, previous.UUID)
 	isDone := previous.Stage == ft.RestoreDone && inCluster.UUID != "" && inCluster.Lost == nil
 	switch {
@@ -222,7 +222,12 @@ func (r *clusterRestore) repeatsRestore(previous ft.RestoreProgress) bool {
 	case r.at == "":
 		return r.fromRecoveryInstance == (previous.Source.RecoveryInstance != "") && !(r.fromRecoveryInstance && previous.Halted)
 	}
-	return r.atNumber == previous.Source.Point && (previous.New || !isDone)
+	number := r.atNumber
+	if point, found := restore.At(restore.HistoryFrom(archived).Points, r.atTime); found && number == 0 {
+		number = point.Number
+	}
+	mayHaveNewWrites := previous.New || inCluster.State == ft.ServiceRunning
+	return number == previous.Source.Point && (mayHaveNewWrites || !isDone)
 }
 
 // chooseRecoveryInstance returns the name of the recovery instance that --home takes its data from. That is the one named with

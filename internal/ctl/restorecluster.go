@@ -27,6 +27,7 @@ type clusterRestore struct {
 	unattended        bool           // unattended is true if --yes was given.
 	named             ft.GuestStatus // named is the first guest in the command line. It is zero if the cluster has none, and with --all.
 	members           []string       // members has the sorted UUIDs of the guests if they are restored together. It is nil otherwise.
+	typedTime         string         // typedTime is the time in --at of the first command for a joint restore. It is empty for a number.
 	answer            restoreAnswer
 	archived          []wire.ArchivedGuest // With --all, archived holds every guest of the archive.
 	skipped           skippedGuests
@@ -100,6 +101,7 @@ func (r *restoreRun) inCluster(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	run.answer.Restores = goal.Result.Restores
+	run.closeJoint(ctx)
 	if r.isolated {
 		return run.printRehearsal()
 	}
@@ -124,9 +126,7 @@ func (r *clusterRestore) confirmRestores(ctx context.Context, guests []guestRest
 		}
 		r.warnOfPause(g)
 	}
-	if len(r.members) > 0 {
-		r.Say("These restore points are from one instant. All guests are stopped before any is changed.")
-	}
+	r.describeJoint(guests)
 	if !r.isDryRun {
 		if err := r.askToConfirm(ctx, nothingChanged, "Continue?"); err != nil {
 			return err
@@ -256,7 +256,7 @@ func (r *clusterRestore) describeRestore(g guestRestore) {
 	switch {
 	case g.continuesEarlier():
 		r.Say("An earlier command started restoring %s from %s.\n  This command only completes that restore.", g.Request.Guest, phrase.RestoreSource(g.Request.Source))
-		if g.Earlier.Stage == ft.RestoreDone {
+		if g.Earlier.Stage == ft.RestoreDone && len(r.members) == 0 {
 			r.Say("  To begin a new restore instead, first run %s.", cancelCommand(g.Request.Guest))
 		}
 	case r.isolated:

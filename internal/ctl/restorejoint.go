@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"ftagent/internal/archive/definition"
 	"ftagent/internal/archive/restore"
@@ -126,20 +127,31 @@ func archivedHistories(all []wire.ArchivedGuest) (histories []restore.History) {
 	return histories
 }
 
-// chooseMembersInstant chooses the instant of the named guests. Without --at, it keeps that of their unfinished joint restore, because
-// the newest instant holds the very state that the restore was to replace.
+// chooseMembersInstant chooses the instant of the named guests. It keeps that of their unfinished joint restore if --at is missing,
+// because the newest instant holds the very state that the restore was to replace. After the commit, it does so too for the same --at,
+// because an age such as 2h means a later instant by now.
 func (r *clusterRestore) chooseMembersInstant(histories []restore.History) error {
+	var unfinished ft.RestoreProgress
 	for i, h := range histories {
 		previous := r.previousOfMember(h.Guest.UUID)
-		if r.at != "" || previous.Stage == "" {
-			continue
+		isCommitted := previous.IsBarred() || previous.Shared.WrittenOn != nil
+		isRepeated := r.at == "" || r.at == previous.Shared.At && isCommitted
+		isBehind := unfinished.Stage == "" || previous.Stage.Before(unfinished.Stage) // Of two restores, the newer one has got less far.
+		if previous.Stage != "" && isRepeated && isBehind {
+			unfinished = previous
+			histories[0], histories[i] = histories[i], histories[0]
 		}
-		histories[0], histories[i] = histories[i], histories[0]
-		r.atNumber = previous.Source.Point
-		if !previous.AwaitsMembers() && previous.Stage != ft.RestoreDone {
-			r.Warn("this command continues an unfinished restore; for another instant, use --at")
-		}
-		break
+	}
+	if !r.atTime.IsZero() {
+		r.typedTime = r.at
+	}
+	if unfinished.Stage == "" {
+		return r.chooseInstants(histories)
+	}
+	r.atNumber, r.atTime = unfinished.Source.Point, time.Time{}
+	r.typedTime = unfinished.Shared.At
+	if !unfinished.AwaitsMembers() && unfinished.Stage != ft.RestoreDone {
+		r.Warn("this command continues an unfinished restore; for another instant, use --at")
 	}
 	return r.chooseInstants(histories)
 }
@@ -159,40 +171,53 @@ func (r *clusterRestore) previousOfMember(uuid string) ft.RestoreProgress {
 }
 
 // join makes the guests the members of one restore, which continues an interrupted one with the same restore points.
-//
-// A member that has already been started keeps its data only if all others are written too. Otherwise it is rolled back again.
 func (r *clusterRestore) join(guests []guestRestore) {
 	var names []string
-	written, done := 0, 0
+	var members []*operation.Restoration
 	for i := range guests {
 		g := &guests[i]
 		names = append(names, g.Request.Guest)
+		members = append(members, &g.Restoration)
 		g.Request.Joint.Members = r.members
-		previous := r.previousOfMember(g.Request.UUID)
-		isUnderWay := previous.IsFinishing() && !previous.IsStuck()
-		if previous.Source != g.Request.Source || !isUnderWay && previous.Stage != ft.RestoreDone {
-			continue
-		}
-		g.Earlier = previous
-		if ft.RestoreCommitting.Before(previous.Stage) {
-			written++
-		}
-		if previous.Stage == ft.RestoreDone {
-			done++
+		g.Request.Joint.Shared.At = r.typedTime
+		if previous := r.previousOfMember(g.Request.UUID); previous.New && g.Request.New {
+			g.Request.Host = previous.Host
 		}
 	}
-	beginsAgain := written < len(guests) || done == len(guests) && r.at != ""
-	staysOff := slices.ContainsFunc(guests, func(g guestRestore) bool { return g.Earlier.StaysOff && (g.Earlier.IsFinishing() || !beginsAgain) })
-	for i := range guests {
-		g := &guests[i]
-		g.RepeatCommand = r.resumeCommandLine(guests[0].Request.Source, names...)
-		g.Request.StayOff = r.noStart || staysOff
-		if g.Earlier.Stage == ft.RestoreDone && beginsAgain {
-			g.Earlier = ft.RestoreProgress{}
+	operation.AdoptJointState(r.initialStatus, members)
+	staysOff := r.noStart
+	for _, m := range members {
+		earlier := m.ProgressIn(r.initialStatus)
+		isUnderWay := earlier.IsFinishing() && !earlier.IsStuck()
+		if isUnderWay || earlier.Stage == ft.RestoreDone {
+			m.Earlier = earlier
+			m.Request.New = earlier.New
+			staysOff = staysOff || earlier.StaysOff
 		}
-		if g.continuesEarlier() {
-			g.Request.New = g.Earlier.New
-			g.Request.Host = g.Earlier.Host
+	}
+	for _, m := range members {
+		m.RepeatCommand = r.resumeCommandLine(guests[0].Request.Source, names...)
+		m.Request.StayOff = staysOff
+	}
+}
+
+// describeJoint prints what applies to all members of a joint restore.
+func (r *clusterRestore) describeJoint(guests []guestRestore) {
+	isDone := func(g guestRestore) bool { return g.Earlier.Stage == ft.RestoreDone }
+	switch {
+	case len(r.members) == 0:
+	case !slices.ContainsFunc(guests, isDone):
+		r.Say("These restore points are from one instant. All guests are stopped before any is changed.")
+	default:
+		r.Say("The guests that have started keep what they have written since. To roll them back again, run this command once more afterwards.")
+	}
+}
+
+// closeJoint ends a joint restore whose result the operator has seen.
+func (r *clusterRestore) closeJoint(ctx context.Context) {
+	for _, progress := range r.answer.Restores {
+		if progress.IsJoint() {
+			r.runner(r.cl).CloseFinished(ctx, progress)
 		}
 	}
 }
@@ -201,6 +226,11 @@ func (r *clusterRestore) join(guests []guestRestore) {
 func (r *clusterRestore) isCancelled(open ft.RestoreProgress, args []string) bool {
 	if r.all {
 		return true
+	}
+	for _, name := range args { // A member that has moved may have no record.
+		if g, _ := guestOrZero(r.initialStatus, name); slices.Contains(open.Members, g.UUID) {
+			return true
+		}
 	}
 	return slices.ContainsFunc(r.initialStatus.Restores, func(named ft.RestoreProgress) bool {
 		isNamed := slices.Contains(args, named.Guest) || slices.Contains(args, named.UUID)

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +55,7 @@ func TestSeveralGuestsAreRefusedWithoutOneInstant(t *testing.T) {
 		"app db --at 4h":            "have no intact restore points from one instant up to the requested time",
 		"app " + appUUID:            "app is named twice",
 		"--application mail":        "there are restore points of shop",
-		"--application shop --at 2": "--application needs a time",
+		"--application shop --at 2": "name the guests, beginning with the one whose restore point is 2",
 		"--application shop app":    "--application cannot be combined with GUEST",
 		"app db --home":             "--home takes only one guest",
 	} {
@@ -69,16 +68,33 @@ func TestARepeatedJointRestoreKeepsItsInstant(t *testing.T) {
 		progress := ft.RestoreProgress{UUID: uuid, Host: host, Source: ft.RestoreSource{Archive: "far", UUID: uuid, Point: point}, Stage: stage}
 		progress.Members = []string{appUUID, dbUUID}
 		progress.Waiting = stage != ft.RestoreDone
+		progress.Shared = ft.JointState{At: "90m", WrittenOn: []ft.HostID{"host-a", "host-b"}}
 		return progress
 	}
 	started, written := member(appUUID, "host-a", 1, ft.RestoreDone), member(dbUUID, "host-b", 11, ft.RestoreWriting)
-	f := shopCluster()
-	f.status.Restores = []ft.RestoreProgress{started, written}
-	wantJointRestore(t, f, "app db --dry-run", exit.Done, "started restoring app from restore point 1 ", "started restoring db from restore point 11 ")
+	const keepsApp, keepsDB = "started restoring app from restore point 1 ", "started restoring db from restore point 11 "
+	for name, open := range map[string][]ft.RestoreProgress{
+		"db waits":          {started, written},
+		"both have started": {started, member(dbUUID, "host-b", 11, ft.RestoreDone)},
+		"app has no record": {written},
+		"db has no record":  {started},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := shopCluster()
+			f.status.Restores = open
+			for _, args := range []string{"app db", "app db --at 1", "db app --at 11", "app db --at 150m", "app db --at 90m"} { // By now, 90m means the next instant.
+				wantJointRestore(t, f, args+" --dry-run", exit.Done, keepsApp, keepsDB)
+			}
+			wantJointRestore(t, f, "app db --at 2 --dry-run --no-undo", exit.Done, "app will be restored from restore point 2 ", "db will be restored from restore point 12 ")
+		})
+	}
 
-	// If db has to begin again, app must not keep what it has written since its start.
-	f.status.Restores = slices.Delete(f.status.Restores, 1, 2)
-	wantJointRestore(t, f, "app db --dry-run --no-undo", exit.Done, "app will be restored from restore point 1 ", "db will be restored from restore point 11 ")
+	// db has its old data again, so it alone is rolled back.
+	f := shopCluster()
+	f.status.Restores = []ft.RestoreProgress{started}
+	f.status.Guests[1].Host = "host-c"
+	f.status.Guests[1].FailedOver = &ft.FailedOver{From: "host-b", Outdated: true}
+	wantJointRestore(t, f, "app db --dry-run --no-undo", exit.Done, keepsApp, "db will be restored from restore point 11 ")
 }
 
 func TestAJointRestoreNeedsAFinishedUpgrade(t *testing.T) {

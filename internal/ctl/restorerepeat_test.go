@@ -109,6 +109,15 @@ func TestWhichPointARestoreTakesAfterAnUnfinishedOne(t *testing.T) {
 	}
 }
 
+func TestARepeatedRollbackKeepsTheWritesOfAGuestThatRunsAgain(t *testing.T) {
+	f := restoreCluster(acceptAll)
+	f.status.Restores = []ft.RestoreProgress{restoreFrom(6, "earlier", ft.RestoreDone)}
+	for _, args := range []string{"db", "db --at 6", "db --at 30m"} {
+		wantRestore(t, f, args+" --dry-run", exit.Done, "only completes that restore")
+	}
+	wantRestore(t, f, "db --at 8 --dry-run", exit.Done, "will be restored from restore point 8")
+}
+
 func TestADryRunOfAllGuestsPredictsRefusals(t *testing.T) {
 	t.Run("of the leader", func(t *testing.T) {
 		f := restoreCluster(func(*fake, wire.RestoreRequest) error {

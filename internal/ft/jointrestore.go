@@ -12,6 +12,19 @@ type JointProgress struct {
 	// BarredBy is the ID of the operation since which other members may have changed. While it is set, the guest cannot start.
 	BarredBy    string `json:"barred_by,omitempty"`
 	UndoInstant string `json:"undo_instant,omitempty"` // the ID of the instant that the undo point shares with those of other members
+	// Shared is what the host has stored about the restore as a whole.
+	Shared JointState `json:"shared,omitzero"`
+}
+
+// JointState is what the host of each member stores about the whole joint restore, so that any one record suffices to complete it.
+// Its lists are in the order of the members.
+type JointState struct {
+	At string `json:"at,omitempty"` // the time as the operator has typed it, such as 2h, which may mean another instant later
+	// UndoPoints has the members' undo points from one instant before the first attempt, with 0 for a member that has none.
+	UndoPoints []int `json:"undo_points,omitempty"`
+	// WrittenOn has the hosts on which the members were written. Omitted until all are written. From then on, any of them may have run.
+	WrittenOn  []HostID `json:"written_on,omitempty"`
+	AllStarted bool     `json:"all_started,omitempty"` // no member waits any more
 }
 
 // IsJoint reports whether the guest is restored together with others.

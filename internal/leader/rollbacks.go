@@ -17,7 +17,7 @@ import (
 // has the leader's checks for each step, refuses the requests that would break a rollback, and adds the restores in progress to
 // the status.
 
-var restoreActions = []wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreContinue, wire.RestoreAbort, wire.RestoreClose, wire.RestoreRemove}
+var restoreActions = []wire.RestoreAction{wire.RestorePrepare, wire.RestoreFinish, wire.RestoreContinue, wire.RestoreAbort, wire.RestoreRecord, wire.RestoreClose, wire.RestoreRemove}
 
 // CheckRestore returns an error unless a restore request is safe. To overwrite a guest, the request must give both its name and
 // its UUID, and the host that has its data. A new guest must not have the name or UUID of another guest. These checks ensure
@@ -47,7 +47,7 @@ func CheckRestore(now time.Time, s State, v *ft.View, r wire.RestoreRequest) err
 		return err
 	}
 	switch {
-	case r.Do == wire.RestoreClose, r.Do == wire.RestoreAbort:
+	case r.Do == wire.RestoreClose, r.Do == wire.RestoreAbort, r.Do == wire.RestoreRecord:
 		return nil
 	case r.Do == wire.RestoreContinue && r.New: // The request to finish was checked, and the guest may be defined by now.
 		return nil

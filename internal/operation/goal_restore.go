@@ -158,7 +158,7 @@ func RestoresFailed(failed, of int) error {
 
 // restoreOnce restores some guests together. Their states are replaced at most once, because a second restore would discard their new
 // writes.
-func (j *job) restoreOnce(ctx context.Context, members []*member) (err error) {
+func (j *job) restoreOnce(ctx context.Context, members []*member) error {
 	if !slices.Contains(j.saved.Finished, members[0].guest.key()) {
 		for _, m := range members {
 			if err := j.checkHeld(m.guest.Name); err != nil {
@@ -170,12 +170,15 @@ func (j *job) restoreOnce(ctx context.Context, members []*member) (err error) {
 	for _, m := range members {
 		uuid := m.guest.UUID
 		m.progress = ft.RestoreProgress{Guest: m.guest.Name, UUID: uuid, Host: GuestWithUUID(j.status, uuid).Host, Source: m.Request.Source, Stage: ft.RestoreDone}
+		m.progress.Members = m.Request.Joint.Members
 		if open := OpenRestore(j.status, uuid); open.Stage == ft.RestoreDone && open.Source == m.Request.Source {
 			m.progress = open
-			err = cmp.Or(err, j.CloseRestore(ctx, open))
+			j.closeFinished(ctx, open)
 		}
 	}
-	return err
+	AdoptJointState(j.status, restorationsOf(members))
+	j.sayUndo(members)
+	return nil
 }
 
 // resumeRestore makes a restoration continue what an earlier run has begun. For a joint restore, that may also be the run of an
@@ -186,13 +189,14 @@ func (j *job) resumeRestore(ctx context.Context, guest Guest, one *Restoration) 
 		return nil
 	}
 	mayBeReplaced := slices.Contains(j.saved.Begun, guest.key()) || one.Earlier.Stage != "" && one.Earlier.Stage != ft.RestoreReady
+	mayBeReplaced = mayBeReplaced || one.hasWrittenData(j.status)
 	var open ft.RestoreProgress
 	isOwn := func() bool {
 		open = OpenRestore(j.status, guest.UUID)
 		if one.isJoint() {
-			open = one.reportedIn(j.status)
+			open = one.ProgressIn(j.status)
 		}
-		return open.Stage != "" && open.Source == one.Request.Source && slices.Equal(open.Members, one.Request.Joint.Members)
+		return one.isReportedAs(open)
 	}
 	if !isOwn() && mayBeReplaced {
 		_ = j.await(ctx, restoreHostTimeout, isOwn) // The host's agent may be restarting.

@@ -74,9 +74,7 @@ func (j *job) restore(ctx context.Context, members []*member) (err error) {
 		if err != nil {
 			break
 		}
-		if err := j.CloseRestore(ctx, m.progress); err != nil {
-			j.Report.Warn("%s will keep listing the restore for an hour (%v)", m.progress.Host, err)
-		}
+		j.closeFinished(ctx, m.progress)
 	}
 	for _, m := range members {
 		if !m.progress.Halted {
@@ -92,6 +90,9 @@ func (j *job) restore(ctx context.Context, members []*member) (err error) {
 // restoreStates brings all members to the stage RestoreDone. It fetches their data one after another, so that the check of the free
 // space for each member counts the data of those before it.
 func (j *job) restoreStates(ctx context.Context, members []*member) error {
+	if members[0].isJoint() {
+		AdoptJointState(j.status, restorationsOf(members))
+	}
 	for _, m := range members {
 		if err := j.resumeRestore(ctx, m.guest, &m.Restoration); err != nil {
 			return err
@@ -127,6 +128,21 @@ func (r *Runner) CloseRestore(ctx context.Context, progress ft.RestoreProgress) 
 	return err
 }
 
+// CloseFinished closes a restore that has succeeded, so that the same command begins a new one afterwards.
+func (r *Runner) CloseFinished(ctx context.Context, progress ft.RestoreProgress) {
+	if err := r.CloseRestore(ctx, progress); err != nil {
+		r.Report.Warn("%s will keep listing the restore for an hour (%v)", progress.Host, err)
+	}
+}
+
+// closeFinished is CloseFinished, except that it leaves a joint restore to ftctl. If ftctl was killed or has lost its connection, the
+// operator has not seen the result, and will repeat the command. The published API recognizes a repetition by its request.
+func (j *job) closeFinished(ctx context.Context, progress ft.RestoreProgress) {
+	if !progress.IsJoint() || j.task.Request != "" {
+		j.CloseFinished(ctx, progress)
+	}
+}
+
 func (r *Runner) closeRequest(progress ft.RestoreProgress) wire.RestoreRequest {
 	return wire.RestoreRequest{ID: rand.Text(), Do: wire.RestoreClose, Guest: progress.Guest, UUID: progress.UUID, Host: progress.Host, Source: progress.Source, By: r.By}
 }
@@ -139,6 +155,10 @@ func (j *job) prepare(ctx context.Context, m *member) (err error) {
 		earlier := m.Request
 		earlier.ID = m.progress.Request
 		return j.follow(ctx, m, earlier)
+	}
+	if m.progress.Stage == ft.RestoreDone && m.isJoint() {
+		j.keepStarted(ctx, m)
+		return nil
 	}
 	if m.progress.Stage == ft.RestoreDone { // The operator may have started the guest since the earlier failure.
 		m.progress.Halted = false

@@ -36,10 +36,12 @@ func (j *job) replaceStates(ctx context.Context, members []*member) error {
 			return err
 		}
 	}
-	for _, stage := range []ft.RestoreStage{ft.RestoreCompleting, ft.RestoreCommitting} {
-		if err := j.advance(ctx, members, stage); err != nil {
-			return err
-		}
+	if err := j.advance(ctx, members, ft.RestoreCompleting); err != nil {
+		return err
+	}
+	recordUndoPoints(members)
+	if err := j.advance(ctx, members, ft.RestoreCommitting); err != nil {
+		return err
 	}
 	if !j.hasBegun(members) {
 		if err := j.markBegun(ctx, guestsOf(members)...); err != nil {
@@ -47,6 +49,9 @@ func (j *job) replaceStates(ctx context.Context, members []*member) error {
 		}
 	}
 	if err := j.advance(ctx, members, ft.RestoreWriting); err != nil {
+		return err
+	}
+	if err := j.recordWritten(ctx, members); err != nil {
 		return err
 	}
 	for _, turn := range turns {
@@ -58,12 +63,20 @@ func (j *job) replaceStates(ctx context.Context, members []*member) error {
 			return err
 		}
 	}
+	j.recordStarted(ctx, members)
 	return nil
 }
 
 // hasBegun reports whether this operation may have asked a host to write a member's disks.
 func (j *job) hasBegun(members []*member) bool {
 	return slices.Contains(j.saved.Begun, members[0].guest.key())
+}
+
+func restorationsOf(members []*member) (all []*Restoration) {
+	for _, m := range members {
+		all = append(all, &m.Restoration)
+	}
+	return all
 }
 
 func guestsOf(members []*member) (guests []Guest) {
@@ -130,12 +143,18 @@ func (j *job) requestStages(ctx context.Context, m *member, until ft.RestoreStag
 	if until != ft.RestoreDone {
 		request.Joint.Until = until
 	}
+	return request, j.sendToMember(ctx, m, request, m.progress.IsBarred() && ft.RestoreCommitting.Before(until))
+}
+
+// sendToMember returns once a member's host has accepted a request. blocksOthers means that the other members stay off without this
+// one, so that it is worth waiting for an agent that is restarting.
+func (j *job) sendToMember(ctx context.Context, m *member, request wire.RestoreRequest, blocksOthers bool) error {
 	if err := j.checkHeld(m.guest.Name); err != nil {
-		return request, err
+		return err
 	}
-	// The other members stay off without this one, so it is worth waiting for an agent that is restarting.
-	isWorthWaiting := func(error) bool { return m.progress.IsBarred() && ft.RestoreCommitting.Before(until) }
-	return retry(ctx, retryDelay, restoreHostTimeout, isWorthWaiting, func() (wire.RestoreRequest, error) { return request, j.sendRestore(ctx, request) })
+	isWorthWaiting := func(error) bool { return blocksOthers }
+	_, err := retry(ctx, retryDelay, restoreHostTimeout, isWorthWaiting, func() (any, error) { return nil, j.sendRestore(ctx, request) })
+	return err
 }
 
 // checkNoneHasMoved returns an error if an operator has failed a member over to an outdated replica, which has its old data.
@@ -249,25 +268,34 @@ func (j *job) abortMember(ctx context.Context, m *member) error {
 	return err
 }
 
-// sayUndo shows the commands that undo a restore. That is one command if all undo points are from one instant.
+// sayUndo shows the commands that undo a restore. That is one command for all members whose undo points are from one instant.
 func (j *job) sayUndo(members []*member) {
-	saved := slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m.progress.UndoPoint == 0 })
-	if len(saved) == 0 {
-		return
-	}
-	instant := saved[0].progress.UndoInstant
-	commands := [][]*member{saved}
-	if instant == "" || slices.ContainsFunc(saved, func(m *member) bool { return m.progress.UndoInstant != instant }) {
-		commands = slices.Collect(slices.Chunk(saved, 1))
-	}
-	for _, together := range commands {
-		var names string
-		for _, m := range together {
+	archive := ArchiveFlag(j.status, members[0].Request.Source)
+	var names string
+	var first int
+	for _, m := range members {
+		if point := m.commonUndoPoint(); point != 0 {
 			names += " " + text.Shell(m.guest.Name)
+			first = cmp.Or(first, point)
 		}
-		first := together[0].progress
-		j.Report.Say("  To undo the restore: ftctl restore%s --in-place --at %d%s", names, first.UndoPoint, ArchiveFlag(j.status, first.Source))
 	}
+	if first != 0 {
+		j.Report.Say("  To undo the restore: ftctl restore%s --in-place --at %d%s", names, first, archive)
+	}
+	for _, m := range members {
+		switch own := m.progress.UndoPoint; {
+		case own == 0, own == m.commonUndoPoint():
+		case m.commonUndoPoint() == 0:
+			j.Report.Say("  To undo the restore: ftctl restore %s --in-place --at %d%s", text.Shell(m.guest.Name), own, archive)
+		default:
+			j.Report.Say("  What %s has written since that instant is in its restore point %d.", m.guest.Name, own)
+		}
+	}
+}
+
+// commonUndoPoint returns a member's undo point at the instant before the first attempt, or 0.
+func (m *member) commonUndoPoint() int {
+	return ofMember(m.Restoration, m.Request.Joint.Shared.UndoPoints)
 }
 
 // checkJoint returns an error unless the restorations of a goal are either all separate, or all members of the same joint restore.

@@ -23,6 +23,7 @@ type shopApplication struct {
 var (
 	shopGuests   = []string{"app", realName, "dc"}
 	shopSettings = slices.Concat(rarePoints, []string{`[[application]]`, `name = "shop"`, `guests = ["app", "db", "dc"]`})
+	undoOfAll    = regexp.MustCompile(`To undo the restore: ftctl (restore app db dc .*)`)
 )
 
 func newShop(t *testing.T) *shopApplication {
@@ -115,7 +116,7 @@ func TestAJointRollbackIsKilledAtEachStage(t *testing.T) {
 		out, errs, _ := ftctl(t, realAsks, "restore", "--application", "shop", "--in-place", "--shutdown-wait", "0s", "--yes")
 		t.Log(out, errs)
 		s.wantContents("the rollback", early)
-		undo := regexp.MustCompile(`To undo the restore: ftctl (restore app db dc .*)`).FindStringSubmatch(out + errs)
+		undo := undoOfAll.FindStringSubmatch(out + errs)
 		if undo == nil {
 			t.Fatal("there is no command that undoes the rollback of all guests")
 		}
@@ -131,6 +132,30 @@ func TestAJointRollbackIsKilledAtEachStage(t *testing.T) {
 	})
 
 	killAgent := func(h ft.HostID) { lab(s.t, "agent", string(h), "kill"); lab(s.t, "agent", string(h), "start") }
+	t.Run("repetition", func(t *testing.T) {
+		s.t = t
+		s.writeAll(20)
+		late := s.contents()
+		first := exec.CommandContext(t.Context(), bin("ftctl"), append([]string{"--socket", socket(realAsks)}, rollback...)...)
+		if err := first.Start(); err != nil {
+			t.Fatal(err)
+		}
+		s.awaitStage(ft.RestoreStarting)
+		t.Log(first.Process.Kill(), first.Wait())
+		killAgent(s.host)
+		s.wantContents("the interrupted rollback", early)
+		s.writeAll(21)
+		written := s.contents()
+		out, errs, code := ftctl(t, realAsks, rollback...)
+		t.Log(out, errs)
+		s.wantContents("the repetition", written)
+		undo := undoOfAll.FindStringSubmatch(out + errs)
+		if code != 0 || undo == nil {
+			t.Fatalf("exit %d, and the undo command is %q", code, undo)
+		}
+		t.Log(must(t, append(strings.Fields(undo[1]), "--shutdown-wait", "0s", "--yes")...))
+		s.wantContents("the undo", late)
+	})
 	for n, trial := range strings.Fields(`fetching:agent:member stopping:agent:other saving:archive:other saving:agent:member completing:agent:other
 		completing:leader:other writing:agent:member writing:host:other starting:agent:member`) {
 		t.Run(trial, func(t *testing.T) {

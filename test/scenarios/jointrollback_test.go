@@ -41,3 +41,38 @@ func TestAJointRollbackIsKilledAtEachStage(t *testing.T) {
 		}
 	}
 }
+
+// A rollback of three guests ends while g1 already runs again. Repeating the command rolls back no guest that has run since, and
+// prints the undo point of the first attempt. The command after that is a new rollback.
+func TestARepeatedJointRollbackOnlyCompletesIt(t *testing.T) {
+	tier.Long(t)
+	const (
+		rollback = "restore g1 g2 g3 --in-place --at 1 --shutdown-wait 2s"
+		started  = "& " + rollback + "; restoring g1 done; "
+		lastOne  = "& " + rollback + "; restoring g3 starting; "
+	)
+	for name, steps := range map[string]string{
+		"cancelled":                          started + "ftctl cancel @operation",
+		"interrupted":                        "ctrl-c 12 " + rollback,
+		"client killed":                      "kill-ftctl 12 " + rollback,
+		"leader killed with the client":      "& " + rollback + "; restoring g1 done; kill-agent host-e; kill-agent host-c; wait 100; mend host-e; mend host-c",
+		"agent of a waiting member":          started + "kill-agent host-c; wait 100; mend host-c",
+		"host of a waiting member":           started + "off host-c; wait 100; mend host-c",
+		"agent at the last start":            lastOne + "kill-agent host-c; wait 100; mend host-c",
+		"cut at the last start":              lastOne + "cut host-c; wait 100; mend host-c",
+		"host of a started member":           lastOne + "off host-a; wait 100; mend host-a",
+		"a started member is stopped":        started + "off host-c; wait 100; join; ftctl stop g1; mend host-c",
+		"a started member is moved":          started + "off host-c; wait 100; join; ftctl switch g1; mend host-c",
+		"a started member is failed over":    started + "off host-c; wait 100; join; mend host-c; wait 20; prove g1",
+		"a waiting member gets its old data": started + "off host-c; wait 100; join; ftctl failover g3 --outdated --force; wait 90",
+	} {
+		t.Run(name, func(t *testing.T) {
+			steps += "; wait 30; join; ftctl " + rollback +
+				`; expect ^exit 0: .*started restoring g1 .*g2 is running .*g3 is running .*To undo the restore: ftctl restore g1 g2 g3 --in-place --at 2\b` +
+				"; ftctl " + rollback + "; expect ^exit 0: The disks of g1 will be .*The disks of g2 will be .*The disks of g3 will be"
+			list, err := Parse(threeGuests + "ftctl leader transfer host-e\n" + strings.ReplaceAll(steps, "; ", "\n"))
+			must(t, err)
+			simulate(t, list, SkipsFail)
+		})
+	}
+}

@@ -192,8 +192,8 @@ func (p *player) observe() {
 		for _, a := range p.world.Accesses(g.uuid) {
 			if a.RolledBack {
 				p.fail(p.restoredOn(g, a.Host))
+				p.fail(p.joint.noteRollback(g, a.Host))
 				p.fail(g.rolledBackTo(a.Host, a.Flushed))
-				p.joint.noteRollback(g, a.Host)
 				continue
 			}
 			if g.retired[a.Host].isUnmarked && !p.calm() {

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"net"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,8 +34,9 @@ const pointDefinition = `<domain><memory unit='MiB'>2048</memory><os/><devices>
 // simArchive speaks the archive's protocol to the agents. It pulls nothing, because NBD cannot read their disks.
 // It lies, too: it calls each guest "archived", and says that each has run there.
 type simArchive struct {
-	world   *simWorld
-	cluster *archive.Cluster
+	world        *simWorld
+	cluster      *archive.Cluster
+	undoRequests map[string][]string // the IDs of the requests for the undo points of joint rollbacks, by UUID
 }
 
 func (w *simWorld) startArchive(t *testing.T, ca *apitest.CA) {
@@ -48,7 +51,7 @@ func (w *simWorld) startArchive(t *testing.T, ca *apitest.CA) {
 	}
 	from, err := w.net.Listen("10.0.0.99:0")
 	must(t, err)
-	a := simArchive{world: w}
+	a := simArchive{world: w, undoRequests: map[string][]string{}}
 	a.cluster, err = archive.NewCluster(invitation, "", func(ctx context.Context, _, address string) (net.Conn, error) { return from.Dial(ctx, address) })
 	must(t, err)
 	admin, err := w.hosts[Hosts[0]].client(time.Minute)
@@ -103,6 +106,7 @@ func (a simArchive) answer(ctx context.Context, conn *stream.Conn, e stream.Host
 		catalog, _ := a.cluster.Catalog(ctx, nil)
 		for _, g := range catalog.Guests {
 			if g.UUID == e.Source.UUID && len(g.Replicas) > 0 {
+				point.Number = a.numberOf(e)
 				return conn.Send(wire.PointProgress{Accepted: true, Point: &point})
 			}
 		}
@@ -117,6 +121,19 @@ func (a simArchive) answer(ctx context.Context, conn *stream.Conn, e stream.Host
 	default:
 		return conn.Send(nil)
 	}
+}
+
+// numberOf returns the number of a requested restore point. It is 1, except that the undo points of joint rollbacks count up from 2.
+func (a simArchive) numberOf(e stream.HostRequest) int {
+	if !strings.Contains(e.Take.Reason, "rollback of several guests") {
+		return 1
+	}
+	a.world.qemus.Lock()
+	defer a.world.qemus.Unlock()
+	if !slices.Contains(a.undoRequests[e.Source.UUID], e.Take.ID) {
+		a.undoRequests[e.Source.UUID] = append(a.undoRequests[e.Source.UUID], e.Take.ID)
+	}
+	return 2 + slices.Index(a.undoRequests[e.Source.UUID], e.Take.ID)
 }
 
 // unread returns the disks that a restore leaves as they are. If the guest has lost an image, its second disk is detached instead.

@@ -148,6 +148,7 @@ const (
 	// These actions are only for the members of a joint restore.
 	RestoreContinue RestoreAction = "continue" // go on after the stage in which the member waits
 	RestoreAbort    RestoreAction = "abort"    // start the member with its old state, and keep the fetched data
+	RestoreRecord   RestoreAction = "record"   // store JointRestore.Shared, and change nothing else
 )
 
 // RestoreRequest opens, continues or closes the restore of a guest. Repeating a request whose ID the host has accepted has no
@@ -191,7 +192,8 @@ type JointRestore struct {
 	// Until is the stage after which the host waits for the next request. Without it, the host completes the restore.
 	Until ft.RestoreStage `json:"until,omitempty"`
 	// Undo has the ID and the guests with which the members request their undo points, so that those are from one instant.
-	Undo PointRequest `json:"undo,omitzero"`
+	Undo   PointRequest  `json:"undo,omitzero"`
+	Shared ft.JointState `json:"shared,omitzero"`
 }
 
 // RestorePreview is what a host predicts about a restore.

@@ -127,6 +127,12 @@ func (j *job) accept(ctx context.Context, request wire.RestoreRequest) (work fun
 	if request.Do == wire.RestoreClose || request.Do == wire.RestoreRemove {
 		return nil, j.close(ctx, request.Force)
 	}
+	if request.Do != wire.RestoreAbort {
+		j.Shared = request.Joint.Shared
+	}
+	if request.Do == wire.RestoreRecord {
+		return j.resume, j.save()
+	}
 	j.Accepted = request
 	j.Request = request.ID
 	j.Halted = false
@@ -217,7 +223,8 @@ func (j *job) isDefined(ctx context.Context) bool {
 
 // isAbandoned reports whether an idle job can be closed, because it is too old or its guest has left this host.
 func (j *job) isAbandoned(ctx context.Context) bool {
-	if j.Stage == ft.RestoreDone || j.Stage == "" {
+	mayBeUnfinished := j.IsJoint() && !j.Shared.AllStarted
+	if j.Stage == "" || j.Stage == ft.RestoreDone && !mayBeUnfinished {
 		return time.Since(j.SavedAt) > finishedRetention
 	}
 	return j.hasLeft(ctx) || time.Since(j.SavedAt) > abandonedTimeout

@@ -39,14 +39,18 @@ func (j *job) keepsWaiting() bool {
 	return j.Waiting && j.IsBarred() && isDefined
 }
 
-// acceptContinue begins the stage after the one that a waiting member has completed, and returns the work to run.
+// acceptContinue begins the stage after the one that a waiting member has completed, or repeats a start that has failed. It
+// returns the work to run.
 func (j *job) acceptContinue() (work func(context.Context), err error) {
-	waitedIn := j.Stage
-	next := waitedIn.Next()
+	before := j.RestoreProgress
+	next := ft.RestoreStarting
+	if j.Waiting {
+		next = j.Stage.Next()
+	}
 	j.Waiting = false
 	if err := j.enterStage(next); err != nil {
-		j.Stage = waitedIn
-		j.Waiting = true
+		j.RestoreProgress = before
+		j.Halted = !j.Waiting
 		j.Request = "" // The request may be repeated.
 		return nil, err
 	}
@@ -66,12 +70,13 @@ func (j *job) abort(ctx context.Context) {
 	j.giveUp(ctx, errAborted)
 }
 
-// checkJointRequest returns an error unless a request to continue or abort fits the member's progress.
+// checkJointRequest returns an error unless a request to continue, abort or record fits the member's progress.
 func checkJointRequest(current ft.RestoreProgress, request wire.RestoreRequest) error {
+	isFinished := current.Stage == ft.RestoreDone && !current.IsBarred() && current.Source == request.Source
 	switch {
 	case request.Do == wire.RestoreAbort && !current.MayAbort(request.Joint.Operation):
 		return refuse(request, "cannot be returned to its old state")
-	case request.Do == wire.RestoreAbort:
+	case request.Do == wire.RestoreAbort, isFinished && (request.Do == wire.RestoreRecord || current.Halted):
 		return nil
 	case current.Halted:
 		return refuse(request, "was not restored ("+current.Error+")")

@@ -3,6 +3,7 @@ package rollback
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
@@ -93,6 +94,24 @@ func TestOnlyForceReleasesABarredMember(t *testing.T) {
 		if w.running || w.copyStates.IsBeingRewritten(guestUUID) {
 			t.Errorf("the guest runs (%t), or still cannot be started", w.running)
 		}
+	})
+}
+
+// Without its record, a repeated command would roll the member back again while another one is on a lost host.
+func TestAStartedMemberIsReportedWhileOthersMayWait(t *testing.T) {
+	inWorld(t, func(w *world) {
+		point := w.committedMember()
+		must(t, w.asMember("first", wire.RestoreContinue, point, ""))
+		if time.Sleep(2 * finishedRetention); len(w.restorer.All()) != 1 {
+			t.Fatal("the restore is forgotten")
+		}
+		request := w.request(wire.RestoreRecord, point)
+		request.Joint.Shared.AllStarted = true
+		must(t, w.restorer.Submit(w.t.Context(), request))
+		if time.Sleep(2 * finishedRetention); len(w.restorer.All()) != 0 {
+			t.Error("the restore is still reported")
+		}
+		w.wantRunning("vda=abc")
 	})
 }
 

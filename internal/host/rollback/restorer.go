@@ -20,7 +20,7 @@ import (
 const (
 	// abandonedTimeout is how long an unfinished restore and its downloaded data are kept after the last activity.
 	abandonedTimeout = 3 * 24 * time.Hour
-	// finishedRetention is how long a finished restore is still reported.
+	// finishedRetention is how long a finished restore is still reported, unless other members of a joint restore may be unfinished.
 	finishedRetention = time.Hour
 )
 
@@ -205,7 +205,7 @@ func shouldExecute(current ft.RestoreProgress, request wire.RestoreRequest) (exe
 	case request.Do == wire.RestoreRemove && (current.Stage == "" || current.New): // No data of a copy is worth waiting for.
 	case request.Do == wire.RestoreRemove:
 		return false, refuse(request, "is being rolled back")
-	case request.Do == wire.RestoreContinue, request.Do == wire.RestoreAbort:
+	case request.Do == wire.RestoreContinue, request.Do == wire.RestoreAbort, request.Do == wire.RestoreRecord:
 		err := checkJointRequest(current, request)
 		return err == nil, err
 	case request.Do == wire.RestoreFinish && current.Stage == "":
