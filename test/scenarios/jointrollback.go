@@ -10,8 +10,11 @@ import (
 // oneInstant is the check of rollbacks of several guests.
 const oneInstant Check = "no guest runs beside others from another time"
 
+// twoGuestsWithAnInstant is a prefix for choices.
+const twoGuestsWithAnInstant = "guest g2 ANY; ftctl protect g1; ftctl protect g2; ftctl points g1 g2 --now; "
+
 // duringJointRollback is a prefix for choices. It starts a rollback of two guests in the background, and waits for a random stage.
-const duringJointRollback = "guest g2 ANY; ftctl protect g1; ftctl protect g2; ftctl points g1 g2 --now; " +
+const duringJointRollback = twoGuestsWithAnInstant +
 	"& restore g1 g2 --in-place --shutdown-wait 2s --no-undo|--no-undo|-; " +
 	"restoring g1|g2 fetching|stopping|saving|completing|committing|writing|starting; "
 
@@ -24,6 +27,7 @@ var jointRollbacks = []choice{
 	{1, duringJointRollback + "restart-agent|restart-libvirt|kill-relay @g1|@g2" + repeatJointRollback},
 	{1, duringJointRollback + "ftctl cancel @operation" + repeatJointRollback},
 	{2, duringJointRollback + "restoring g1|g2 starting; off|cut|kill-agent @g1|@g2|@g1.1|@leader; wait 25|70; mend @away.1" + repeatJointRollback},
+	{3, twoGuestsWithAnInstant + "ctrl-c|kill-ftctl 5|7|9|11 restore g1 g2 --in-place --shutdown-wait 2s --no-undo" + repeatJointRollback},
 	{1, duringJointRollback + "ftctl start|switch|unprotect g1|g2; virsh g1|g2 start" + repeatJointRollback},
 }
 
