@@ -77,9 +77,12 @@ func (d *decision) advanceFailovers() {
 	lost := d.lostPrimaries()
 	d.recordStoppedPrimaries(lost)
 	d.recordLastHeartbeats()
+	d.probeHostsOfUnpairedGuests(lastProbed)
 	for _, pair := range d.inStartOrder() { // guests with a higher priority get their targets' memory first
 		if a := d.assessWithMemoryLeft(pair); !a.record.FailoverInProgress() {
-			d.requestProbe(a, lastProbed)
+			if a.wantsProbe() {
+				d.requestProbe(a.primaryHost, lastProbed)
+			}
 			d.recordUnwatched(a)
 			d.endForgottenStart(a)
 			if a.isKnownToServe() { // This holds for nearly all guests, and a verdict is expensive.

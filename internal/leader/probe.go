@@ -2,6 +2,7 @@ package leader
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -10,7 +11,8 @@ import (
 // A probe is an attempt by the leader to connect to a host's API port. It shows within a second or two whether the host's
 // kernel is running, which is much sooner than the gossip-based membership notices a loss. The leader probes a host when the
 // replica of one of its guests stops receiving heartbeats. Only guests with a required replica, for which their writes must
-// wait, can be failed over on this evidence.
+// wait, can be failed over on this evidence. It also probes an unreachable host that has run guests without a replica, because nothing
+// else shows whether they may still be running.
 
 const (
 	// probeInterval is how often the leader tries to connect to a host whose guests may have to be failed over.
@@ -51,11 +53,9 @@ func laterOf(a, b time.Time) time.Time {
 	return a
 }
 
-// requestProbe requests a probe of the guest's host if that host may be lost, at most once per probeInterval. lastProbed holds the
-// time of each host's last probe.
-func (d *decision) requestProbe(a *Assessment, lastProbed map[ft.HostID]time.Time) {
-	h := a.primaryHost
-	if _, done := d.state.Probing[h]; done || !a.wantsProbe() {
+// requestProbe requests a probe of a host, at most once per probeInterval. lastProbed holds the time of each host's last probe.
+func (d *decision) requestProbe(h ft.HostID, lastProbed map[ft.HostID]time.Time) {
+	if _, done := d.state.Probing[h]; done {
 		return
 	}
 	d.state.Probing[h] = lastProbed[h]
@@ -63,6 +63,37 @@ func (d *decision) requestProbe(a *Assessment, lastProbed map[ft.HostID]time.Tim
 		d.state.Probing[h] = d.now
 		d.actions = append(d.actions, Action{Probe: h})
 	}
+}
+
+// probeHostsOfUnpairedGuests probes each unreachable host that has run guests that are in no pair, until that host is known to have
+// stopped.
+func (d *decision) probeHostsOfUnpairedGuests(lastProbed map[ft.HostID]time.Time) {
+	isUnpaired := func(g ft.Guest) bool { return g.Pair == nil && g.State.Active() }
+	for i := range d.view.Hosts {
+		h := &d.view.Hosts[i]
+		if h.State == ft.StateAlive || d.hasStopped(h) {
+			continue
+		}
+		if h.Ordinary > 0 || slices.ContainsFunc(h.Guests, isUnpaired) {
+			d.requestProbe(h.Host, lastProbed)
+		}
+	}
+}
+
+// hasStopped reports whether a host was fenced, has shut down, or has left a probe unanswered since its last report. Its guests count as
+// stopped even if it answers later probes, because it may have booted.
+func (d *decision) hasStopped(h *ft.HostView) bool {
+	return h.Off || h.ShutsDown || d.state.Probes[h.Host].unansweredAt.After(d.lastReportOf(h.Host))
+}
+
+// hasLostOnlyAgent reports whether a host seems to have kept running since its last report: its kernel answers, or its agent has
+// left the cluster in order.
+func (d *decision) hasLostOnlyAgent(host ft.HostID) bool {
+	h := d.view.Host(host)
+	if h == nil || d.hasStopped(h) {
+		return false
+	}
+	return h.Left || d.state.Probes[host].answeredAt.After(d.lastReportOf(host))
 }
 
 // wantsProbe reports whether the host of a guest with a required replica may be lost. Missing heartbeats alone justify probes

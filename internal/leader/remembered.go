@@ -75,7 +75,7 @@ func (b *publisher) unreportedHosts() (all []ft.UnheardHost) {
 			continue
 		}
 		guest := ft.GuestStatus{Host: h.Host, State: ft.ServiceUnknown}
-		b.markIfHostUnreachable(&guest)
+		b.markUnpairedIfHostUnreachable(&guest)
 		unnamed := h.Ordinary
 		for _, old := range record.RunningOn(h.Host) {
 			unnamed -= oneIf(old.Pair == "" && old.Group == "")

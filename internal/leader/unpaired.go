@@ -17,7 +17,11 @@ import (
 // has no recovery, because nothing can start it elsewhere.
 func (b *publisher) markUnpairedIfHostUnreachable(guest *ft.GuestStatus) bool {
 	isUnreachable := b.markIfHostUnreachable(guest)
-	if guest.State == ft.ServiceDown {
+	switch {
+	case guest.State != ft.ServiceDown:
+	case b.decision.hasLostOnlyAgent(guest.Host):
+		guest.State, guest.Reason = ft.ServiceUnknown, fmt.Sprintf("the agent of %s is not responding, but the guest may still be running", guest.Host)
+	default:
 		guest.Recovery = ft.RecoveryNone
 	}
 	return isUnreachable

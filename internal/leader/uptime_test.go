@@ -19,6 +19,7 @@ type recording struct {
 	ledger     ledger.Ledger
 	host       ft.HostView
 	term       ft.Term
+	probes     Probes
 }
 
 func newRecording(t *testing.T) *recording {
@@ -32,7 +33,7 @@ func (r *recording) shows(guests ...ft.GuestStatus) { r.showsFor(20, guests...) 
 func (r *recording) showsFor(seconds int, guests ...ft.GuestStatus) {
 	for range seconds {
 		view := &ft.View{Leadership: ft.Leadership{Term: r.term}, Hosts: []ft.HostView{r.host}}
-		entry, _ := RecordUptime(r.now, State{Ledger: r.ledger}, view, &ft.Status{Guests: guests})
+		entry, _ := RecordUptime(r.now, State{Ledger: r.ledger, Probes: r.probes}, view, &ft.Status{Guests: guests})
 		entry.Kind, entry.At = ledger.EntryObserved, r.now
 		entry.Events = append(entry.Events, PresenceEvents(r.now, &r.ledger, view)...)
 		if err := r.ledger.Apply(0, entry); err != nil {
@@ -77,6 +78,16 @@ func TestTheRecordSurvivesARenameAndADeletion(t *testing.T) {
 	if got := r.want("down 20", "stopped 20", "absent 20"); got.Name != "store" || !got.Deleted {
 		t.Errorf("got %+v", got)
 	}
+}
+
+func TestAnOutageBeginsWhenAHostWithoutAnAgentStopsAnswering(t *testing.T) {
+	r := newRecording(t)
+	r.shows(shopIs(ft.ServiceRunning))
+	r.hostIs(ft.StateDead, "1")
+	r.shows(shopIs(ft.ServiceUnknown))
+	r.probes = r.probes.With("a", r.now, false)
+	r.shows(shopIs(ft.ServiceDown))
+	r.want("unprotected 20", "unknown 20", "down 20")
 }
 
 func TestAnUnprotectedGuestOfALostHost(t *testing.T) {

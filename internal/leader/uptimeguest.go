@@ -233,6 +233,9 @@ func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *ft.GuestStatus, 
 		}
 	case next.State == uptime.Down, next.State == uptime.Unknown:
 		next = r.dated(next, current, old.Host)
+		if g.Pair == "" && next.State == uptime.Down { // The host may have outlived its agent.
+			next.From = laterOf(next.From, r.state.Probes[old.Host].answeredAt)
+		}
 		if next.State == uptime.Unknown && r.now.Sub(next.From) < silenceTolerated && !r.isHeard(old.Host) {
 			return
 		}
