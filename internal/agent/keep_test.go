@@ -102,6 +102,21 @@ func TestAStartKeepsTheReplicas(t *testing.T) {
 	}
 }
 
+// The switchover has outdated the second replica, and the start interrupts its resync.
+func TestAStartRightAfterASwitchoverKeepsTheReplicaOnTheOldHost(t *testing.T) {
+	withFileStats(t, func(t *testing.T, c *cluster) {
+		c.onA(protectWeb, 0, "is protected")
+		c.onA("protect web --replicas 2 --to host-c --yes", 0, "")
+		c.onA("stop web --yes", 0, "")
+		c.onA("switch web --to host-b --yes", 0, "")
+		c.catch(time.Minute, time.Millisecond, "the resync begins", func() bool { return c.markOf("b", "web").State() == ft.Replacing })
+		if required, _ := c.startsWeb("b"); required != 1 {
+			t.Errorf("web began to run with %d required replicas, want one", required)
+		}
+		c.webIsWhole()
+	})
+}
+
 func TestAStartOutdatesAReplicaThatItCannotKeep(t *testing.T) {
 	tests := map[string]struct {
 		harm   func(*cluster)

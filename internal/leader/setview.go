@@ -107,6 +107,8 @@ func (c *pairMaker) whyCannotTakeOver(m member, primary *reportedInstance) strin
 		return fmt.Sprintf("its replica on %s is outdated", m.Host)
 	case m.instance == nil:
 		return cmp.Or(c.lostReplicaText(*primary, m.Host), fmt.Sprintf("%s has not reported its replica", m.Host))
+	case primary == nil && m.instance.isStartingProcess(c.record): // the guest is off, so the replica misses no write meanwhile
+		return m.instance.whyUnready()
 	case !m.instance.state(c.record).CanTakeOver():
 		return fmt.Sprintf("its replica on %s is not in sync yet", m.Host)
 	case m.uncompared(primary):
@@ -117,6 +119,12 @@ func (c *pairMaker) whyCannotTakeOver(m member, primary *reportedInstance) strin
 		return m.instance.whyUnready()
 	}
 	return c.checkAgainstSecondary(ft.PairProtection{State: ft.ProtectionProtected}, primary, m.instance).Reason
+}
+
+// isStartingProcess reports whether a replica is in sync and compared, and has a process so new that its host has not queried it yet.
+func (s reportedInstance) isStartingProcess(record pairOwnership) bool {
+	isUnqueried := s.health().Mode == "" && !s.health().Hangs
+	return isUnqueried && s.state(record) == ft.ReplicaUnconfirmed && !s.metadata().Uncompared
 }
 
 // uncompared reports whether the metadata of the replica or of the primary say that the replica has not been compared yet.

@@ -146,6 +146,7 @@ func hasRun(ctx context.Context, q protect.QEMU) (bool, error) {
 // makePrimary gives an arrived guest its original definition and the metadata of a primary, which it returns. replicated means
 // that the disks on the old host are already its required replica.
 func (r *Replicas) makePrimary(ctx context.Context, req wire.SwitchoverRequest, g ft.Guest, def protect.Definition, replicated bool) (ft.PairMetadata, error) {
+	memoryOf(r.Workers, req.UUID).sentDigests.Forget() // They are from an earlier stay on this host, and the definition may have changed since.
 	arrive := ft.Arrive{As: ft.Unprotected, Peer: ft.Peer{Host: req.By, Address: req.Back.Address}, Ports: req.Back.Ports, Generation: req.Generation}
 	if replicated {
 		former := formerPrimaryImages{host: req.By, generation: req.Generation, siblings: req.Siblings, flushed: true}

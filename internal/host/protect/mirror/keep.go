@@ -63,7 +63,7 @@ func (d *Driver) KeepReplicas(ctx context.Context, uuid string, pause func(conte
 		switch {
 		case err != nil:
 			return err
-		case !isRelayedPrimary(g.Pair) || !hasReplica(g.Pair):
+		case !mayKeepReplicas(g):
 			return errors.New("it has no replica that is in sync")
 		case g.SharedMoved():
 			return errors.New(staleSources(g))
@@ -112,6 +112,9 @@ func (j *Job) keepReplicasAtStart(ctx context.Context) error {
 	if err := qmp.IgnoreRefusal(q.BlockdevSetActive(ctx)); err != nil {
 		return err
 	}
+	if err := j.abandonUnfinishedReplica(ctx); err != nil {
+		return err
+	}
 	j.driver.recordShutdowns(ctx)
 	j.driver.useRecord(ctx, q, uuid)
 	j.driver.takeLog(ctx, q, uuid)
@@ -123,6 +126,23 @@ func (j *Job) keepReplicasAtStart(ctx context.Context) error {
 		return err
 	}
 	return j.attachKept(ctx, kept)
+}
+
+// abandonUnfinishedReplica gives up the replica that was being created when the guest was started, if there is one. It may already have
+// been declared in sync, so the leader must outdate it before the guest writes. Its order then continues with the running guest.
+func (j *Job) abandonUnfinishedReplica(ctx context.Context) error {
+	if j.Metadata.Replication.Next == "" {
+		return nil
+	}
+	unfinished := ft.OutdatedSet{UpTo: j.maxPossibleGeneration(), Keep: j.currentReplicas().Generations()}
+	ledgerCtx, cancel := clock.WithTimeout(ctx, answerAtStartWithin)
+	defer cancel()
+	if _, err := j.askToOutdate(ledgerCtx, unfinished); hasCode(err, ft.RefusedOutdated) {
+		return err
+	} else if err != nil {
+		return fmt.Errorf("%w: %w", lease.ErrLeaderSilent, err)
+	}
+	return j.Apply(ctx, ft.AbortReplacement{Generation: unfinished.UpTo})
 }
 
 // rejoinedReplicas returns the replicas that can be kept, and that their hosts have prepared in time.

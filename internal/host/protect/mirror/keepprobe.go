@@ -31,7 +31,13 @@ type hostProbe struct {
 // PrepareStart announces that libvirt is about to start a guest. It does not block.
 func (d *Driver) PrepareStart(uuid string) { d.Workers.Hurry(uuid, hostProbeRoutine) }
 
-func mayKeepReplicas(g ft.Guest) bool { return isRelayedPrimary(g.Pair) && hasReplica(g.Pair) }
+// mayKeepReplicas reports whether g is a mirrored guest with a replica in sync. Another replica may be unfinished.
+func mayKeepReplicas(g ft.Guest) bool {
+	if !isRelayedPrimary(g.Pair) {
+		return false
+	}
+	return hasReplica(g.Pair) || g.Pair.State() == ft.Replacing && g.Pair.Replication.Suspended == nil
+}
 
 // probeHostsForStart is the worker routine that PrepareStart triggers.
 func (d *Driver) probeHostsForStart(ctx context.Context, g ft.Guest) time.Duration {

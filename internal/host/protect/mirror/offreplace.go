@@ -20,7 +20,7 @@ import (
 //
 // Each new replica gets a higher number, its generation. To outdate a replica means to mark it as possibly missing writes, so
 // that no failover uses it. A guest with several replicas has a replica set. The lease enforcer notices when the guest is
-// started, and has all its replicas outdated if one of them is still being created.
+// started, and has a replica outdated that is still being created (keep.go).
 
 // ReplaceOff creates, moves or removes a replica of a guest that is shut off. If someone starts the guest meanwhile, it returns
 // worker.ErrInterrupted, and the same order continues with the running guest.
@@ -166,7 +166,7 @@ func (j *offJob) addReplica(ctx context.Context) error {
 		err = j.commit(ctx, r, keep)
 		undo = j.abortUnfinishedSync
 	}
-	// If the guest was started, there is nothing to undo: the lease enforcer outdates all its replicas.
+	// If the guest was started, there is nothing to undo: the start outdates the unfinished replica.
 	if err == nil || ctx.Err() != nil || !j.GuestHasEnded(ctx) {
 		return err
 	}
@@ -181,7 +181,7 @@ func (j *offJob) addReplica(ctx context.Context) error {
 type lastAttempt int
 
 // beginSync chooses the new replica's generation, and records its host in the metadata. The generation is at most
-// ft.UnseenGenerations above the guest's, so that a start of the guest outdates the new replica along with the others.
+// ft.UnseenGenerations above the guest's, so that a start of the guest outdates the new replica.
 func (j *offJob) beginSync(ctx context.Context) (ft.Replica, error) {
 	to := j.Order.Move.To
 	base := max(j.Metadata.Replication.Generation, j.ledgerRecord.OutdatedUpTo)

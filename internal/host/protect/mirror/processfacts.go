@@ -77,14 +77,20 @@ func (p *processTable) opened(uuid string) {
 }
 
 func (p *processTable) event(uuid string, e qmp.Event) {
+	switch e.Event {
+	case qmp.EventQuorumBad:
+		p.recordFailure(uuid)
+	case qmp.EventDeviceDeleted:
+		p.forgetLayouts(uuid)
+	}
+}
+
+// forgetLayouts has the layouts read again, because a disk was detached or has grown. A shutdown record with the old ones would
+// not match at the next start, which would outdate the replicas.
+func (p *processTable) forgetLayouts(uuid string) {
 	p.change(uuid, func(facts *processFacts) {
-		switch e.Event {
-		case qmp.EventQuorumBad:
-			facts.failed = true
-		case qmp.EventDeviceDeleted:
-			facts.layouts = nil
-			facts.checkedAt = time.Time{}
-		}
+		facts.layouts = nil
+		facts.checkedAt = time.Time{}
 	})
 }
 

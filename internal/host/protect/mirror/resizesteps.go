@@ -158,6 +158,7 @@ func (j *Job) growOwn(ctx context.Context, disk foundDisk, to wire.Growth, repli
 // growInPause pauses the guest, removes the relay from the disk, resizes the image, and reinserts the relay. If it fails and
 // leaves the guest paused, the lease enforcer resumes the guest once that is safe.
 func (j *Job) growInPause(ctx context.Context, disk foundDisk, bytes uint64) error {
+	defer j.driver.processes.forgetLayouts(j.Order.GuestUUID())
 	q := j.primary.QEMU
 	began := clock.Now(ctx)
 	before, err := q.QueryStatus(ctx)
