@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/sim/memnet"
 )
@@ -43,5 +44,22 @@ func TestANewLeaderAnswersAlthoughAHostNeverReports(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		c.expectsOf(ctx, next.client, "status", 0, "host-f")
+	})
+}
+
+func TestAHostThatHasBootedIsNotCalledSilent(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.up()
+		c.losePower("f")
+		elapse(time.Minute, "the last report of host-f gets old")
+		c.regainPower("f")
+		c.every(20*time.Millisecond, 5*time.Second, func() {
+			s, _ := c.nodes["a"].client.Status(t.Context()) // An election is not what this test is about.
+			for _, alarm := range s.Alarms {
+				if alarm.Code == ft.AlarmSilent {
+					t.Fatal(alarm.Text)
+				}
+			}
+		})
 	})
 }

@@ -61,8 +61,7 @@ The state is WARNING in these cases:
            matches a standing rule and cannot be protected. A guest without protection has crashed
            or, with protect.warn_unprotected, is running.
   groups   A group could lose too many members at once.
-  cluster  A host is dead, there is an alarm that is not critical, or the leader's data is
-           incomplete or old.
+  cluster  A host is dead, there is an alarm that is not critical, or the leader's data is old.
 
 The state is UNKNOWN if the agent does not respond, or if the command line is wrong.
 
@@ -241,7 +240,7 @@ func (t thresholds) evaluate(s ft.Status, fromDump bool) (verdict, []string) {
 
 // judge returns the verdict of the most severe problem. The thresholds raise or lower it for the guests that they count.
 func (t thresholds) judge(s *ft.Status, problems []ft.Condition, counts tally) (worst verdict) {
-	if s.Unsettled != "" || s.ViewAgeS > t.maxAgeS {
+	if s.ViewAgeS > t.maxAgeS {
 		worst = checkWarning
 	}
 	if t.critical >= 0 && counts.nonCompliant > t.critical {
@@ -299,12 +298,12 @@ func (t thresholds) findings(s ft.Status, problems []ft.Condition, counts tally)
 	report(groups[ft.PairNonCompliant] > 0, "%s that would lose too many members in one failure", phrase.Count(groups[ft.PairNonCompliant], "group"))
 	report(groups[ft.PairUnknown] > 0, "%s unknown", phrase.Count(groups[ft.PairUnknown], "group"))
 	report(len(s.Alarms) > 0, "%s", phrase.Count(len(s.Alarms), "alarm"))
-	report(s.Unsettled != "", "not settled: %s", s.Unsettled)
 	report(s.ViewAgeS > t.maxAgeS, "the view is %s old", ui.Age(s.ViewAgeS))
 	if len(findings) == 0 {
 		report(s.GuestCount.Protected > 0, "%s protected", phrase.Count(s.GuestCount.Protected, "guest"))
 		findings = append(findings, fmt.Sprintf("placement %d of %d compliant", placement.Compliant, placement.Pairs))
 	}
+	report(s.Unsettled != "", "not settled: %s", s.Unsettled) // This only delays plans. A host that does not report has an alarm.
 	report(counts.planned > 0, "%s not protected yet", phrase.Count(counts.planned, "guest"))
 	report(s.GuestCount.Unprotected > 0, "%s without protection", phrase.Count(s.GuestCount.Unprotected, "guest"))
 	report(counts.off > 0, "%s off", phrase.Count(counts.off, "protected guest"))

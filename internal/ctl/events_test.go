@@ -131,7 +131,7 @@ func TestVerdicts(t *testing.T) {
 		{"critical alarm", func(s *ft.Status) { s.Alarms = []ft.Alarm{{Code: ft.AlarmRelay}} }, strict, checkCritical, "1 alarm"},
 		{"no leader", func(s *ft.Status) { s.Leader = nil }, strict, checkCritical, "no leader, placement 4 of 4 compliant"},
 		{"alarm", func(s *ft.Status) { s.Alarms = make([]ft.Alarm, 1) }, strict, checkWarning, "1 alarm"},
-		{"not settled", func(s *ft.Status) { s.Unsettled = "no report" }, strict, checkWarning, "not settled: no report"},
+		{"not settled", func(s *ft.Status) { s.Unsettled = "hosts joined" }, strict, checkOK, "placement 4 of 4 compliant, not settled: hosts joined"},
 		{"old", func(s *ft.Status) { s.ViewAgeS = 75 }, strict, checkWarning, "the view is 1m15s old"},
 		{"the worst counts", func(s *ft.Status) { set(s, 2, ft.PairUnprotected); s.ViewAgeS = 75 }, strict, checkCritical, "2 guests without a replica, the view is 1m15s old"},
 	} {

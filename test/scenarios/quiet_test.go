@@ -31,6 +31,7 @@ ftctl protect g2 --replicas 2
 ftctl stop --all --wait 40s
 ftctl start --all
 ftctl switch g2
+ftctl leader transfer
 virsh g1 suspend
 wait 1
 virsh g1 resume
@@ -39,12 +40,21 @@ virsh g1 shutdown
 wait 1
 virsh g1 start
 wait 2
+ftctl resize g2 vda +8MiB
+wait 1
+ftctl stop g2 --wait 40s
+ftctl start g2
+wait 1
+ftctl stop g2 --wait 40s
+ftctl switch g2
+ftctl start g2
 ftctl unprotect g1
 `
 
 // ordinary lists the actions that must raise no warning. Each leaves the guest running and protected.
 //
-// A switchover to a replica in the guest's own rack is missing, because it really outdates the replica outside that rack.
+// A switchover of a guest with two replicas to the one in its own rack is missing. It outdates the other replica, so the loss of
+// that rack would really lose writes until the resync is complete.
 var ordinary = []choice{
 	{4, "ftctl unprotect G; wait 0|4; ftctl protect G --replicas 1|1|2"},
 	{3, "ftctl protect G --replicas 1|2"},
@@ -62,14 +72,33 @@ var ordinary = []choice{
 	{1, "ftctl verify G"},
 	{2, "ftctl drain @G|@G.1 --primaries; release; ftctl failback --all"},
 	{1, "ftctl rebalance -|--switch"},
-	{1, "ftctl protect G --replicas 1; ftctl stop G --wait 40s; ftctl switch G; wait 0|8; ftctl start G"},
+	{1, "ftctl stop G --wait 40s; ftctl switch G; wait 0|8|35; ftctl start G"},
 	{1, "ftctl leader transfer"},
 }
 
+// stopAfterReturn stops a guest on a host that remembers an older definition of it.
+const stopAfterReturn = `
+guest g1 host-e
+ftctl protect g1 --replicas 2
+ftctl stop g1 --wait 40s
+ftctl unprotect g1
+ftctl protect g1
+ftctl start g1
+wait 1
+ftctl switch g1
+wait 2
+ftctl switch g1
+wait 1
+virsh g1 destroy
+wait 2
+`
+
 func TestOrdinaryActionsRaiseNoWarning(t *testing.T) {
-	list, err := Parse(everydayActions)
-	must(t, err)
-	t.Run("everyday actions", func(t *testing.T) { playQuietly(t, list) })
+	for name, steps := range map[string]string{"everyday actions": everydayActions, "a stop after a return": stopAfterReturn} {
+		list, err := Parse(steps)
+		must(t, err)
+		t.Run(name, func(t *testing.T) { playQuietly(t, list) })
+	}
 	for seed := *from; seed < *from+*count/4; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { playQuietly(t, drawOrdinary(seed)) })
 	}
@@ -120,8 +149,8 @@ func playQuietly(t *testing.T, list List) {
 	})
 }
 
-// watchForProblems reads the status until ctx ends, and returns an error that lists its problems and its degraded guests. Like the
-// notifications, it ignores a new leader until that has heard from all hosts.
+// watchForProblems reads the status until ctx ends, and returns an error that lists its problems and its degraded guests. While the
+// status is unavailable or not settled, it also asks ftctl check, which otherwise only repeats the problems.
 func (p *player) watchForProblems(ctx context.Context, status func(context.Context) (ft.Status, error)) error {
 	var all []string
 	seen, samples := map[string]bool{}, 0
@@ -134,7 +163,12 @@ func (p *player) watchForProblems(ctx context.Context, status func(context.Conte
 	}
 	for ; ctx.Err() == nil; time.Sleep(sampleEvery) {
 		s, err := status(ctx)
-		if err != nil || !s.Settled {
+		if ctx.Err() == nil && (err != nil || !s.Settled) {
+			if check := p.world.Ftctl(context.Background(), Process{On: Hosts[0]}, []string{"check"}); check.Code != 0 {
+				note(check.Stdout)
+			}
+		}
+		if err != nil {
 			continue
 		}
 		samples++

@@ -320,7 +320,7 @@ func (l *Controller) gossipInputs() leader.Inputs {
 	cfg := l.cfg()
 	members := l.Gossip.Members()
 	in := leader.Inputs{
-		Policy: cfg.Policy.Policy, Rules: cfg.Rules, COLOStrict: cfg.Replication.Mode == "strict", MaxAge: leader.MissedReports * cfg.Cluster.Interval,
+		Policy: cfg.Policy.Policy, Rules: cfg.Rules, COLOStrict: cfg.Replication.Mode == "strict", MaxAge: l.reportMaxAge(),
 		KeepDeleted: cfg.Protect.KeepDeleted, Members: members, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificateAlarms(members, time.Now()), l.keys.KeyAlarms()),
 	}
 	in.Policy.SyncBandwidthMiB = int64(cfg.Replication.Bandwidth)
