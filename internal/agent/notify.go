@@ -72,7 +72,7 @@ func (n *notifyAPI) anotherHostNotifies(ctx context.Context, receiver string) bo
 // leaderlessText returns the text of the notification that this host has no leader. It names the hosts that this host cannot
 // reach.
 func (n *notifyAPI) leaderlessText(since time.Time, _ error) string {
-	message := fmt.Sprintf("%s has had no leader since %s, so no guest can be failed over", n.cluster.Host, since.Format("15:04:05 MST"))
+	message := fmt.Sprintf("%s has had no leader since %s, so no guest can be failed over", n.cluster.Host, ft.ZonedTime(since))
 	if lost := unreachableHosts(n.cluster); len(lost) > 0 {
 		message += "; it cannot reach " + phrase.SomeHosts(lost)
 	}

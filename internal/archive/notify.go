@@ -22,7 +22,7 @@ func (a *Archive) newOutageNotifier() *notify.Leaderless {
 	return notify.NewLeaderless(notify.LeaderlessOptions{
 		From: name, Receivers: notify.NewReceivers(a.site.Receivers, a.log), Files: statefile.Dir(a.store.Dir), Log: a.log,
 		Text: func(since time.Time, why error) string {
-			return fmt.Sprintf("the archive %s has not reached a leader since %s, so the cluster's site may be down (%.200s)", name, since.Format("15:04:05 MST"), why)
+			return fmt.Sprintf("the archive %s has not reached a leader since %s, so the cluster's site may be down (%.200s)", name, ft.ZonedTime(since), why)
 		},
 	})
 }

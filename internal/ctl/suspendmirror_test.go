@@ -13,7 +13,6 @@ import (
 	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/operation"
 )
@@ -151,7 +150,7 @@ func TestBackupDoesNotWaitForALeader(t *testing.T) {
 
 func TestBackupSaysUntilWhenItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, until := mirroredWeb(ft.MechanismMirror), phrase.Clock(time.Now().Add(30*time.Minute))
+		c, until := mirroredWeb(ft.MechanismMirror), ft.ZonedDate(time.Now().Add(30*time.Minute))
 		c.suspendErr = ft.BusyWith("web", "a backup")
 		if got := ftctl(t.Context(), c, "suspend-mirror", "web", "--", "true"); got.code == exit.Done || strings.Count(got.stderr, "true is waiting, until "+until) != 1 {
 			t.Errorf("%+v", got)

@@ -34,14 +34,14 @@ type Pause struct {
 // Over reports whether the pause has expired.
 func (p *Pause) Over(now time.Time) bool { return !p.Until.IsZero() && !now.Before(p.Until) }
 
-// String describes the pause in one line: "paused by ann@host-a until 14:30 (2 Jan): new switches".
+// String describes the pause in one line: "paused by ann@host-a until 14:30 CET (2 Jan): new switches".
 func (p *Pause) String() string {
 	s := "paused"
 	if p.By != "" {
 		s += " by " + p.By
 	}
 	if !p.Until.IsZero() {
-		s += " until " + p.Until.Format("15:04 (2 Jan)")
+		s += " until " + ZonedDate(p.Until)
 	}
 	if p.Reason != "" {
 		s += ": " + text.Verbatim(p.Reason)

@@ -152,7 +152,7 @@ func (l *PairStatus) Why() string {
 		text += ": " + protection.Reason
 	}
 	if !protection.Since.IsZero() {
-		text += ", since " + protection.Since.Format("15:04:05")
+		text += ", since " + ZonedTime(protection.Since)
 	}
 	if l.Reason != "" && l.Status != PairUnprotected {
 		text = l.Reason + "; " + text

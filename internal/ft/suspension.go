@@ -23,9 +23,9 @@ func (s Suspension) Over(now time.Time) bool {
 	return !now.Before(s.Until) || s.Until.Sub(now) > SuspensionMax+time.Hour
 }
 
-// String describes the suspension in one line: "mirroring is suspended until 14:30 (2 Jan) by ann@host-a".
+// String describes the suspension in one line: "mirroring is suspended until 14:30 CET (2 Jan) by ann@host-a".
 func (s Suspension) String() string {
-	text := "mirroring is suspended until " + s.Until.Local().Format("15:04 (2 Jan)")
+	text := "mirroring is suspended until " + ZonedDate(s.Until.Local())
 	if s.By != "" {
 		text += " by " + s.By
 	}

@@ -193,7 +193,7 @@ func PublishArchive(s *ft.Status, v *ft.View, now time.Time, archive ft.Archive)
 	lastContactAt := cmp.Or(archive.Heard, archive.Invited)
 	isOverdue := now.Sub(lastContactAt) > reportTimeout
 	if isOverdue {
-		alarm("", fmt.Sprintf("the archive %s has not reported since %s, so it gets no restore points; check its link and its service", archive.Name, phrase.Clock(lastContactAt)))
+		alarm("", fmt.Sprintf("the archive %s has not reported since %s, so it gets no restore points; check its link and its service", archive.Name, ft.ZonedDate(lastContactAt.Local())))
 	}
 	for _, problem := range archive.Problems {
 		s.Alarms = append(s.Alarms, ft.Alarm{Code: ft.AlarmArchive, Archive: archive.Name, Text: fmt.Sprintf("on the archive %s, %s", archive.Name, problem)})
@@ -254,7 +254,7 @@ func wasOffAt(guest *ft.GuestStatus, at time.Time) bool {
 func lateText(guest string, archived ft.Archived) string {
 	message := fmt.Sprintf("the archive %s has no restore point of %s yet", archived.Archive, guest)
 	if !archived.Last.IsZero() {
-		message = fmt.Sprintf("the archive %s has taken no restore point of %s since %s", archived.Archive, guest, phrase.Clock(archived.Last))
+		message = fmt.Sprintf("the archive %s has taken no restore point of %s since %s", archived.Archive, guest, ft.ZonedDate(archived.Last.Local()))
 	}
 	if archived.Error != "" {
 		message += "; " + archived.Error

@@ -1,6 +1,10 @@
 package leader
 
-import "time"
+import (
+	"time"
+
+	"ftagent/internal/ft"
+)
 
 // ago returns the time that has passed since a timestamp in the ledger. A timestamp in the future comes from a leader whose
 // clock was ahead. ago returns the absolute difference, so that nothing waits until that future time.
@@ -8,5 +12,5 @@ func (d *decision) ago(at time.Time) time.Duration { return d.now.Sub(at).Abs() 
 
 // formatTime formats a time in the leader's time zone.
 func (d *decision) formatTime(at time.Time) string {
-	return at.In(d.now.Location()).Round(time.Second).Format("15:04:05")
+	return ft.ZonedTime(at.In(d.now.Location()).Round(time.Second))
 }

@@ -75,7 +75,7 @@ func TestAMirrorNeedsCertainty(t *testing.T) {
 		w.want(offered)
 		w.after(10 * time.Second)
 		w.want("fence host-e 2")
-		if is := w.state.Waiting; len(is) != 1 || !strings.HasSuffix(is[0].Text, "its guests are waiting: no fence device has been able to switch it off since 00:00:20 (no answer); web only when it is known to be off") {
+		if is := w.state.Waiting; len(is) != 1 || !strings.HasSuffix(is[0].Text, "its guests are waiting: no fence device has been able to switch it off since 00:00:20 UTC (no answer); web only when it is known to be off") {
 			t.Errorf("%+v: want the leader to say that it goes on trying", is)
 		}
 		w.off(reported)

@@ -9,7 +9,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
@@ -24,7 +23,7 @@ const namesInEvent = 5
 // PublishRemovedArchives adds a warning for each archive whose removal nobody has acknowledged.
 func PublishRemovedArchives(s *ft.Status, removed map[string]*ft.AuditInfo) {
 	for _, name := range slices.Sorted(maps.Keys(removed)) {
-		message := fmt.Sprintf("the archive %s was removed at %s and gets no more restore points", name, phrase.Clock(removed[name].At))
+		message := fmt.Sprintf("the archive %s was removed at %s and gets no more restore points", name, ft.ZonedDate(removed[name].At.Local()))
 		s.Alarms = append(s.Alarms, reducedAlarm(name, "", message))
 	}
 }

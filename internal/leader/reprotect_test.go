@@ -182,7 +182,7 @@ func TestAFailedResyncBacksOff(t *testing.T) {
 		}
 		w.syncFails(ft.RefusedUnreachable)
 		w.after(delay - time.Second)
-		w.waits("its replica could not be created on host-d; no luck; the leader will retry at " + w.now.Add(time.Second).Format("15:04:05"))
+		w.waits("its replica could not be created on host-d; no luck; the leader will retry at " + w.now.Add(time.Second).Format("15:04:05 MST"))
 		w.after(time.Second)
 	}
 	if at := w.plans(); at == "host-d" {

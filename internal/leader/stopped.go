@@ -128,5 +128,6 @@ func (a *Assessment) intendedStopText() string {
 
 // formatDate formats a time of the ledger in the leader's time zone.
 func (a *Assessment) formatDate(at time.Time) string {
-	return at.In(a.now.Location()).Format("15:04:05 (2 Jan)")
+	at = at.In(a.now.Location())
+	return ft.ZonedTime(at) + at.Format(" (2 Jan)")
 }

@@ -20,7 +20,7 @@ func stoppedAs(s ft.Stop) func(*ft.Guest) {
 // A guest that was stopped on purpose stays so when its host dies, also under a leader that has never heard that host.
 func TestAStoppedGuestIsLeftToItsOwner(t *testing.T) {
 	for stop, want := range map[ft.Stop]string{
-		ft.StopNone:      "was shut off on host-e at 00:00:00 (1 Jan), and a failover would start it", // the cause is unknown
+		ft.StopNone:      "was shut off on host-e at 00:00:00 UTC (1 Jan), and a failover would start it", // the cause is unknown
 		ft.StopShutOff:   "was shut off on host-e",
 		ft.StopDestroyed: "was destroyed on host-e",
 		ft.StopSaved:     "would boot it without its memory contents",
@@ -206,7 +206,7 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 			}
 			wantText(t, "Unsafe", is.UnsafeReason, tt.unsafe)
 			wantText(t, "Insist", is.ForceReason, tt.insist)
-			wantText(t, "Loses", is.LossDescription, "is missing at least all writes since 00:01:00 (1 Jan), 40s ago")
+			wantText(t, "Loses", is.LossDescription, "is missing at least all writes since 00:01:00 UTC (1 Jan), 40s ago")
 			if said := strings.Join(w.step(), "\n"); strings.Contains(said, "failover") || strings.Contains(said, "offer") {
 				t.Errorf("the leader does it on its own: %s", said)
 			}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/phrase"
 )
 
 // A test boot starts a guest from one of its replicas in isolation, to check that the replica would boot after a failover. This
@@ -80,6 +79,6 @@ func PublishTestBoots(s *ft.Status, last map[string]*ft.TestBootOutcome) {
 }
 
 func bootAlarm(guest *ft.GuestStatus, r *ft.TestBootOutcome) ft.Alarm {
-	message := fmt.Sprintf("the test boot of %s from %s failed at %s; %s", guest.Name, r.Of, phrase.Clock(r.At), r.Error)
+	message := fmt.Sprintf("the test boot of %s from %s failed at %s; %s", guest.Name, r.Of, ft.ZonedDate(r.At.Local()), r.Error)
 	return ft.Alarm{Code: ft.AlarmTestBoot, Pair: guest.Pair, Text: message}
 }

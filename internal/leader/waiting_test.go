@@ -17,11 +17,11 @@ func TestWhatIsWaitedFor(t *testing.T) {
 		want string       // 12 s after the loss; empty: nothing
 	}{
 		{
-			name: "clocks alone", want: "host-e is lost, and its guests are waiting: its agent will have paused them by 00:00:20, if it is still running; then other hosts will start web",
+			name: "clocks alone", want: "host-e is lost, and its guests are waiting: its agent will have paused them by 00:00:20 UTC, if it is still running; then other hosts will start web",
 		},
 		{
 			name: "an operator", set: func(w *world) { w.with.Failover.Mode = FailoverConfirm },
-			want: "host-e is lost, and its guests are waiting: its agent will have paused them by 00:00:20, if it is still running; then ftctl failover can start web elsewhere",
+			want: "host-e is lost, and its guests are waiting: its agent will have paused them by 00:00:20 UTC, if it is still running; then ftctl failover can start web elsewhere",
 		},
 		{name: "nobody decides", set: func(w *world) { w.with.Failover.Mode = FailoverOff }},
 		{name: "a bound pair waits for nothing", set: func(w *world) { w.bind(3) }},
@@ -30,7 +30,7 @@ func TestWhatIsWaitedFor(t *testing.T) {
 				w.hosts["host-e"].reset = 25 * time.Second
 				w.with.Failover.HasFence = func(ft.HostID) bool { return true }
 			},
-			want: "host-e is lost, and its guests are waiting: fencing has been in progress since 00:00:12; its watchdog will have reset it by 00:00:30; then other hosts will start web",
+			want: "host-e is lost, and its guests are waiting: fencing has been in progress since 00:00:12 UTC; its watchdog will have reset it by 00:00:30 UTC; then other hosts will start web",
 		},
 		{
 			name: "a device that does not answer", set: func(w *world) {
@@ -38,14 +38,14 @@ func TestWhatIsWaitedFor(t *testing.T) {
 				w.with.Failover.HasFence = func(ft.HostID) bool { return true }
 			},
 			then: func(w *world) { w.failsOff(1); w.step() },
-			want: "host-e is lost, and its guests are waiting: no fence device has been able to switch it off since 00:00:12 (no answer); its watchdog will have reset it by 00:00:30; then other hosts will start web",
+			want: "host-e is lost, and its guests are waiting: no fence device has been able to switch it off since 00:00:12 UTC (no answer); its watchdog will have reset it by 00:00:30 UTC; then other hosts will start web",
 		},
 		{
 			name: "a whole rack", set: func(w *world) {
 				w.with.Failover.HasFence = func(ft.HostID) bool { return true }
 				w.lose("host-f")
 			},
-			want: "host-e is lost, and its guests are waiting: it is not switched off, because many hosts were lost at once: 2 of 6 hosts lost in 1s (rack fd3); its agent will have paused them by 00:00:20, if it is still running; then other hosts will start web",
+			want: "host-e is lost, and its guests are waiting: it is not switched off, because many hosts were lost at once: 2 of 6 hosts lost in 1s (rack fd3); its agent will have paused them by 00:00:20 UTC, if it is still running; then other hosts will start web",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

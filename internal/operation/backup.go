@@ -11,7 +11,6 @@ import (
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
-	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/wire"
 )
 
@@ -68,7 +67,7 @@ func (r *Runner) whileSuspended(ctx context.Context, p ft.PairStatus, name strin
 	shouldRetry := func(err error) bool {
 		if IsBusy(err) && !warned {
 			warned = true
-			r.Report.Warn("%s is waiting, until %s at the latest: %v", name, phrase.Clock(until), err)
+			r.Report.Warn("%s is waiting, until %s at the latest: %v", name, ft.ZonedDate(until.Local()), err)
 		}
 		return IsBusy(err)
 	}

@@ -157,7 +157,7 @@ func (r *Runner) awaitJob(ctx context.Context, p ft.PairStatus) (waited bool, er
 			return true, ft.BusyWith(p.Called(), job)
 		case job != shown:
 			shown = job
-			r.Note(p.Called(), "waiting for "+job+" to finish, at most until "+phrase.Clock(began.Add(libvirtJobTimeout)))
+			r.Note(p.Called(), "waiting for "+job+" to finish, at most until "+ft.ZonedDate(began.Add(libvirtJobTimeout).Local()))
 		}
 		if err := clock.Sleep(ctx, pollSlow); err != nil {
 			return true, err

@@ -71,6 +71,28 @@ func TestTheWordsOfAllMessages(t *testing.T) {
 	}
 }
 
+// An agent's message may be read in another time zone, so a time of day in it must name its zone.
+func TestTheTimesInTheMessagesOfAgents(t *testing.T) {
+	unzoned := regexp.MustCompile(`phrase\.Clock\(|Format\(("[^"M]*15:04[^"M]*"|time\.DateTime|time\.TimeOnly)\)`)
+	// The output of these files is formatted where it is read.
+	local := regexp.MustCompile(`phrase/phrase\.go|operation/maintain\.go|_test\.go`)
+	for _, dir := range []string{"agent", "archive", "cluster/api", "ft", "host", "leader", "monitor/notify", "operation"} {
+		err := filepath.WalkDir("../../internal/"+dir, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || filepath.Ext(path) != ".go" || local.MatchString(path) {
+				return err
+			}
+			code, err := os.ReadFile(path)
+			if found := unzoned.Find(code); found != nil {
+				t.Errorf("%s has %s: use ft.ZonedTime or ft.ZonedDate", path, found)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // message is a text in the code. A value that is added to it with + appears as %s.
 type message struct {
 	at   token.Position

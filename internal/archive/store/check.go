@@ -137,7 +137,7 @@ func (g Guest) Verify(ctx context.Context, p Point) error {
 		if damage := found.damage(); damage != "" {
 			// The damage is reported even if the directory is read-only or full.
 			_ = g.recordSums(found.owner.Number, map[string]string{found.suffix: found.sum}, time.Time{})
-			return fmt.Errorf("%w: %s, which belongs to the restore point of %s", ErrDamaged, damage, found.owner.Taken.Local().Format(time.DateTime))
+			return fmt.Errorf("%w: %s, which belongs to the restore point of %s", ErrDamaged, damage, found.owner.Taken.Local().Format(time.DateTime+" MST"))
 		}
 	}
 	return nil

@@ -150,9 +150,9 @@ func (id *identity) check(l *loaded, now time.Time) error {
 	switch {
 	// An empty Host means that the certificate is an operator's, which must not have expired. A host's may have.
 	case now.After(leaf.NotAfter) && id.o.Host == "":
-		return fmt.Errorf("expired on %s: renew it", leaf.NotAfter.Format(time.DateTime))
+		return fmt.Errorf("expired on %s: renew it", leaf.NotAfter.Format(time.DateTime+" MST"))
 	case now.Before(leaf.NotBefore):
-		return fmt.Errorf("not valid before %s: check this host's clock", leaf.NotBefore.Format(time.DateTime))
+		return fmt.Errorf("not valid before %s: check this host's clock", leaf.NotBefore.Format(time.DateTime+" MST"))
 	case id.o.Host != "" && !slices.Contains(leaf.DNSNames, string(id.o.Host)):
 		return errors.New(wrongNameText(leaf.DNSNames, id.o.Host) + ": it needs that DNS name")
 	}

@@ -156,7 +156,7 @@ func TestLoadTLSSaysWhatIsWrong(t *testing.T) {
 		{"no cert", ca.File(), none, goodKey, "tls: cert " + none + ": no such file or directory"},
 		{"no key", ca.File(), good, none, "tls: key " + none + ": no such file or directory"},
 		{"another's key", ca.File(), good, otherKey, "tls: cert " + good + " with key " + otherKey + ": private key does not match public key"},
-		{"not yet valid", ca.File(), early, earlyKey, "tls: cert " + early + ": not valid before 2199-01-02 03:04:05: check this host's clock"},
+		{"not yet valid", ca.File(), early, earlyKey, "tls: cert " + early + ": not valid before 2199-01-02 03:04:05 UTC: check this host's clock"},
 		{"without a name", ca.File(), nameless, namelessKey, "tls: cert " + nameless + ": certificate contains no host name, expected host-a: it needs that DNS name"},
 		{"another CA", other.File(), good, goodKey, "tls: cert " + good + ": not accepted: it is not signed by the cluster's CA"},
 	}
@@ -178,7 +178,7 @@ func TestLoadTLSSaysWhatIsWrong(t *testing.T) {
 	if _, _, err := api.LoadTLS(ca.File(), old, oldKey, "host-a"); err != nil {
 		t.Errorf("an agent must start although its certificate has ended: %v", err)
 	}
-	want := "tls: cert " + old + ": expired on " + ended.UTC().Format(time.DateTime) + ": renew it"
+	want := "tls: cert " + old + ": expired on " + ended.UTC().Format(time.DateTime+" MST") + ": renew it"
 	if _, _, err := api.LoadTLS(ca.File(), old, oldKey, ""); err == nil || err.Error() != want {
 		t.Errorf("an operator's that has ended:\ngot  %v\nwant %s", err, want)
 	}

@@ -239,7 +239,7 @@ func TestControls(t *testing.T) {
 			t.Errorf("host with %+v is draining: %v, want %v", tt.labels, got, tt.want)
 		}
 	}
-	if got := s.Pause.String(); got != "paused by ann@host-a until 14:00 (1 Mar): upgrade" {
+	if got := s.Pause.String(); got != "paused by ann@host-a until 14:00 UTC (1 Mar): upgrade" {
 		t.Errorf("pause %q", got)
 	}
 	if s.Pause.Over(noon.Add(2*time.Hour-1)) || !s.Pause.Over(noon.Add(2*time.Hour)) {
@@ -253,7 +253,7 @@ func TestControls(t *testing.T) {
 	if diff := cmp.Diff(b.ledger.Controls, ft.Controls{Cordons: []ft.Control{}, Drains: []ft.Control{}}); diff != "" {
 		t.Errorf("controls (-got +want):\n%s", diff)
 	}
-	b.wantStory("cordon host-c ann@host-a", "drain rack=p1/fd2 ann@host-a", "paused by ann@host-a until 14:00 (1 Mar): upgrade ann@host-a",
+	b.wantStory("cordon host-c ann@host-a", "drain rack=p1/fd2 ann@host-a", "paused by ann@host-a until 14:00 UTC (1 Mar): upgrade ann@host-a",
 		"the pause has expired", "undrain rack=p1/fd2 ann@host-a", "uncordon host-c ann@host-a")
 }
 

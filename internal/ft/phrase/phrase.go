@@ -52,7 +52,8 @@ func ByName[T any, N ~string](all []T, name func(*T) N) []T {
 // InOrder returns a copy of a list of names, sorted in natural order like ByName.
 func InOrder[T ~string](all []T) []T { return ByName(all, func(n *T) T { return *n }) }
 
-// Clock formats a recent time in the local time zone, without the year: "14:30 (22 Nov)".
+// Clock formats a recent time in the local time zone, without the year: "14:30 (22 Nov)". A message that an agent
+// may write needs ft.ZonedDate instead.
 func Clock(t time.Time) string { return t.Local().Format("15:04 (2 Jan)") }
 
 // Took formats the time from started to ended, rounded to whole seconds and at least "1s". It returns an empty string if
@@ -64,14 +65,14 @@ func Took(started, ended time.Time) string {
 	return ""
 }
 
-// AuditInfo formats who did something, when and why, for appending to a sentence: ", by ann@host-a at 14:30 (22 Nov): new
+// AuditInfo formats who did something, when and why, for appending to a sentence: ", by ann@host-a at 14:30 CET (22 Nov): new
 // switches".
 func AuditInfo(s ft.AuditInfo) (words string) {
 	if s.By != "" {
 		words = ", by " + s.By
 	}
 	if !s.At.IsZero() {
-		words += " at " + Clock(s.At)
+		words += " at " + ft.ZonedDate(s.At.Local())
 	}
 	if s.Reason != "" {
 		words += ": " + text.Line(text.Verbatim(s.Reason))
@@ -84,7 +85,7 @@ func PausedBy(p *ft.Pause) string {
 	if p.Until.IsZero() {
 		return " until an operator resumes" + AuditInfo(p.AuditInfo)
 	}
-	return " until " + Clock(p.Until) + AuditInfo(p.AuditInfo)
+	return " until " + ft.ZonedDate(p.Until.Local()) + AuditInfo(p.AuditInfo)
 }
 
 // Compliant returns "3 of 4 guests compliant".
@@ -94,7 +95,7 @@ func Compliant(c ft.Compliance) string {
 
 // Replans returns the sentence that says that the leader will plan again for the moves that a run did not make.
 func Replans(until time.Time) string {
-	return "the leader will plan the remaining moves as soon as it can, and keeps trying until " + Clock(until)
+	return "the leader will plan the remaining moves as soon as it can, and keeps trying until " + ft.ZonedDate(until.Local())
 }
 
 // Guest turns HOST/GUEST, which is how plans name a guest that is not in a pair, into "GUEST on HOST".

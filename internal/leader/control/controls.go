@@ -83,7 +83,7 @@ func (l *Controller) setControl(ctx context.Context, o wire.Operation) (wire.Ope
 func describeAudit(s ft.AuditInfo) string {
 	description := byWhom(s.By)
 	if !s.At.IsZero() {
-		description += " since " + s.At.Format("15:04 (2 Jan)")
+		description += " since " + ft.ZonedDate(s.At)
 	}
 	if s.Reason != "" {
 		description += ": " + text.Verbatim(s.Reason)

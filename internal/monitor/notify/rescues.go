@@ -25,7 +25,7 @@ func OfRescues(events []ft.Event, now time.Time) Message {
 		first := byHost[host][0].At
 		condition := ft.Condition{
 			Key: fmt.Sprintf("%s/%s/%d", ft.ConditionFailover, host, first.UnixMilli()), Kind: ft.ConditionFailover, Host: host,
-			Text: fmt.Sprintf("%s (%s)", summary(host, byHost[host]), first.Local().Format("15:04:05 MST")),
+			Text: fmt.Sprintf("%s (%s)", summary(host, byHost[host]), ft.ZonedTime(first.Local())),
 		}
 		m.Began = append(m.Began, condition)
 		m.Over = append(m.Over, condition.Key)

@@ -222,7 +222,7 @@ func ofWork(s *ft.Status, now time.Time) (all []ft.Condition) {
 		add(ft.ConditionMaintenance, "stopped", ft.SeverityCritical, "the maintenance has stopped: "+m.Detail)
 	case m.Silent(now): // The times come from different hosts' clocks, which is accurate enough here.
 		add(ft.ConditionMaintenance, "silent", ft.SeverityCritical, fmt.Sprintf(
-			"the maintenance has stalled: %s has not reported since %s. Run ftctl maintain resume --here on another machine", m.On, m.Seen.Format("15:04 (2 Jan)")))
+			"the maintenance has stalled: %s has not reported since %s. Run ftctl maintain resume --here on another machine", m.On, ft.ZonedDate(m.Seen.Local())))
 	}
 	return all
 }

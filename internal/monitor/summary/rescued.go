@@ -47,7 +47,7 @@ func runningAgain(guests []*ft.GuestStatus, place string) Part {
 	slowest := slices.MaxFunc(guests, func(a, b *ft.GuestStatus) int {
 		return cmp.Or(cmp.Compare(a.FailedOver.AfterS, b.FailedOver.AfterS), a.FailedOver.At.Compare(b.FailedOver.At))
 	}).FailedOver
-	when := cmp.Or(outage(slowest), "since "+phrase.Clock(slowest.At))
+	when := cmp.Or(outage(slowest), "since "+ft.ZonedDate(slowest.At.Local()))
 	return Part{What: "running again on " + place + " " + when, Guests: guests}
 }
 

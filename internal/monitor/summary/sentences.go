@@ -104,7 +104,7 @@ func Why(g *ft.GuestStatus) string {
 }
 
 // Clock formats the time of day in the local time zone.
-func Clock(t time.Time) string { return t.Local().Format("15:04:05") }
+func Clock(t time.Time) string { return ft.ZonedTime(t.Local()) }
 
 // joined puts a separator between two texts, unless one is empty.
 func joined(a, separator, b string) string {

@@ -194,7 +194,7 @@ func TestAProtectedGuest(t *testing.T) {
 			}
 			g, p, until := &s.Guests[0], &s.Pairs[0], ""
 			if !g.Until.IsZero() {
-				until = summary.Clock(g.Until)
+				until = g.Until.Local().Format(time.TimeOnly)
 			}
 			got := strings.Join(strings.Fields(fmt.Sprintln(g.State, g.Protection, g.Recovery, until, g.IfLost.Impact, summary.FormatCommand(g.Help))), " ")
 			if got != tt.want || !strings.Contains(g.Reason, tt.why) || g.Host != "b" {
