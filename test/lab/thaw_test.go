@@ -15,7 +15,7 @@ func TestThawingNeedsNoAgent(t *testing.T) {
 	const host, name = "host-a", "frozen"
 	emptyLab(t)
 	(&proven{requiredGuest: &requiredGuest{protectedGuest: &protectedGuest{at: realAsks}, host: host, replica: "host-c"}}).settled(t)
-	lab(t, "exec", host, "sh", "-ec", `echo "$0" | virsh create /dev/stdin`, `<domain type="qemu"><name>`+name+`</name><memory>65536</memory><os><type>hvm</type></os></domain>`)
+	lab(t, "exec", host, "sh", "-ec", `echo "$0" >/run/frozen.xml; virsh create /run/frozen.xml`, `<domain type="qemu"><name>`+name+`</name><memory>65536</memory><os><type>hvm</type></os></domain>`)
 	uuid, _ := virshOn(host, "domuuid", name)
 	marker := "/var/lib/ftagent/frozen-" + strings.TrimSpace(uuid)
 	lab(t, "agent", host, "kill")
