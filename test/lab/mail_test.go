@@ -43,7 +43,7 @@ func TestAlarmsArriveByMail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table := fmt.Sprintf("[[mail]]\nname = 'admins'\nseverity = 'critical'\nserver = %q\nfrom = 'ftagent@example.org'\nto = 'ops@example.org'\n"+
+	table := fmt.Sprintf("[[mail]]\nname = 'admins'\nserver = %q\nfrom = 'ftagent@example.org'\nto = 'ops@example.org'\n"+
 		"user = %q\npassword_file = '/run/mail.password'\nca_file = '/run/mail.pem'", server.Address, mailtest.User)
 	for _, h := range []ft.HostID{"host-d", "host-f"} {
 		lab(t, "exec", string(h), "sh", "-ec", `echo "$0" >>/etc/ftagent/ftagent.toml; echo "$1" >/run/mail.password; echo "$2" >/run/mail.pem`, table, mailtest.Password, string(ca))
