@@ -211,7 +211,7 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 	} else if err := l.endProtection(ctx, &v, name); err != nil { // "ftctl pair set" can begin a protection too.
 		return err
 	}
-	return l.unsetInstances(ctx, &v, name, instances)
+	return l.unsetInstances(ctx, name, instances)
 }
 
 // pairedByHand returns the guests that an operator has put into a pair with "ftctl pair set". It also reports whether the name
@@ -233,7 +233,7 @@ func pairedByHand(v *ft.View, pair string) (instances []ft.Instance, protected b
 }
 
 // unsetInstances removes the pair metadata from guests that were paired by hand. They continue as independent guests.
-func (l *Controller) unsetInstances(ctx context.Context, v *ft.View, pair string, instances []ft.Instance) error {
+func (l *Controller) unsetInstances(ctx context.Context, pair string, instances []ft.Instance) error {
 	var errs []error
 	for _, instance := range instances {
 		errs = append(errs, l.setPair(ctx, instance, nil))
@@ -241,11 +241,8 @@ func (l *Controller) unsetInstances(ctx context.Context, v *ft.View, pair string
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return !h.Known }) {
-		return l.forgetReplicated(ctx, pair)
-	}
 	l.awaitUnset(ctx, pair, instances)
-	return nil
+	return l.forgetReplicated(ctx, pair)
 }
 
 const (
@@ -255,8 +252,8 @@ const (
 	reportPollInterval = 300 * time.Millisecond
 )
 
-// forgetReplicated removes a replicated pair that was unset from the ledger's compliance history. This is needed while some
-// host is not reporting its guests, because a pair that is in the history and that no host reports would then count as lost.
+// forgetReplicated removes a replicated pair that was unset from the ledger's compliance history. Otherwise the next
+// command could still find it there, and it would count as lost while some host is not reporting its guests.
 //
 // A step may add the pair again until its hosts have reported that the metadata are gone. The function therefore repeats until
 // it has found the pair absent twice in a row.
