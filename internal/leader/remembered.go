@@ -62,6 +62,8 @@ func (b *publisher) rememberedStatus(old *uptime.Guest) ft.GuestStatus {
 		guest.State = ft.ServiceOff
 	case !b.markUnpairedIfHostUnreachable(&guest):
 		guest.State, guest.Reason = ft.ServiceUnknown, fmt.Sprintf("its host, %s, has not reported to this leader", old.Host)
+	case guest.State == ft.ServiceDown:
+		b.recordLoss(&guest)
 	}
 	return guest
 }
