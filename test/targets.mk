@@ -35,8 +35,9 @@ unit:
 	@$(GO) test -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))))
 	$(GO) test -tags libvirt_native -run . ./internal/machine/virt ./cmd/ftagent
 
+# In virtual time, a second CPU would mostly wait for the first.
 unit-virtual:
-	@$(GO) test -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(VIRTUAL) $(RACELESS)))
+	@$(GO) test -cpu 1 -timeout $(UNIT_TIMEOUT) -run '$(GATE)' -skip '$(LONG)' $$($(call TIERED,$(VIRTUAL) $(RACELESS)))
 
 test-as-user:
 	GO='$(GO)' .ci/as-user make test ISOLATED=1
@@ -54,7 +55,7 @@ race-real:
 	$(RACE_TEST) -skip '$(RACE_SLOW)' $(call except,$(CONCURRENT) $(VIRTUAL) $(RACELESS))
 
 race-virtual:
-	$(RACE_TEST) -skip '$(GOROUTINES)$(if $(RACE_SLOW),|$(RACE_SLOW))' -cpu 1 $(VIRTUAL) # a second CPU would mostly wait for the first
+	$(RACE_TEST) -skip '$(GOROUTINES)$(if $(RACE_SLOW),|$(RACE_SLOW))' -cpu 1 $(VIRTUAL)
 
 page-test: ## test the web UI in headless Chromium: make page-test [RUN=regexp] [SHOTS=directory for screenshots]
 	@command -v chromium >/dev/null || { apt-get -qq update && apt-get -qq install -y --no-install-recommends chromium >/dev/null; }
