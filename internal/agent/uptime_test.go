@@ -91,6 +91,20 @@ func TestAnOutageWithoutALeaderIsRecordedAfterwards(t *testing.T) {
 	})
 }
 
+// An upgrade restarts each agent, including the leader's. Only an agent that stays away is an incident.
+func TestARestartOfAnAgentIsNoIncident(t *testing.T) {
+	withShopOnC(t, func(t *testing.T, c *cluster) {
+		for _, letter := range []string{"f", "c"} {
+			c.stop(c.nodes[letter])
+			elapse(6*time.Second, "the agent restarts")
+			c.start(letter)
+			c.settled("a", 6)
+		}
+		c.stop(c.nodes["d"])
+		c.awaitIncident(func(in incident.Incident) bool { return slices.Equal(in.Hosts, hosts("d")) })
+	})
+}
+
 // The leader's last confirmation is much older than the loss of the third host.
 func TestAHostDatesItsLossWhileThereIsNoLeader(t *testing.T) {
 	withShopOnC(t, func(t *testing.T, c *cluster) {

@@ -87,10 +87,24 @@ func (l *Controller) presenceEvents(committed *ledger.Ledger) []ft.Event {
 		return (member.State == ft.StateDead) != lost[member.Host] && !committed.Controls.Forgot(member.Host)
 	}
 	// Check gossip first, because building a view costs much more.
-	if !slices.ContainsFunc(l.Gossip.Members(), hasChanged) {
+	members := l.Gossip.Members()
+	if !slices.ContainsFunc(members, hasChanged) {
 		return nil
 	}
-	return leader.PresenceEvents(time.Now(), committed, new(l.View()))
+	view := l.View()
+	view.Hosts = slices.DeleteFunc(view.Hosts, func(host ft.HostView) bool { return mayRestartAgent(&host, members) })
+	return leader.PresenceEvents(time.Now(), committed, &view)
+}
+
+// agentRestartMax is how long an agent may take to restart, as in an upgrade, before its host is recorded as lost.
+const agentRestartMax = 20 * time.Second
+
+// mayRestartAgent reports whether a host keeps running, and its agent has stopped in order a moment ago.
+func mayRestartAgent(host *ft.HostView, members []ft.Member) bool {
+	if !host.Left || host.ShutsDown {
+		return false
+	}
+	return slices.ContainsFunc(members, func(m ft.Member) bool { return m.Host == host.Host && time.Since(m.LastSeen) < agentRestartMax })
 }
 
 func (l *Controller) recoveryEvents(committed *ledger.Ledger) []ft.Event {
