@@ -23,6 +23,8 @@ import (
 const (
 	// MaxDuration is the longest that a freeze lasts. Windows ends its own freeze after 10 s.
 	MaxDuration = 5 * time.Second
+	// thawLeftTimeout limits ThawLeft. It delays the restart of a crashed agent, which must be back before a watchdog resets the host.
+	thawLeftTimeout = 2 * time.Second
 	// A guest is frozen at most freezesMax times within freezesWindow, however often an archive asks.
 	freezesMax    = 6
 	freezesWindow = 10 * time.Minute
@@ -101,10 +103,9 @@ func (z *Freezer) Marked() (uuids []string) {
 	return uuids
 }
 
-// ThawLeft thaws the guests that an agent has left frozen, while no agent runs. It delays the agent's restart, so it gives up after
-// MaxDuration.
+// ThawLeft thaws the guests that an agent has left frozen, while no agent runs.
 func (z *Freezer) ThawLeft(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, MaxDuration)
+	ctx, cancel := context.WithTimeout(ctx, thawLeftTimeout)
 	defer cancel()
 	var running sync.WaitGroup
 	for _, uuid := range z.Marked() {

@@ -79,7 +79,7 @@ func TestEachFreezeEnds(t *testing.T) {
 			g.unreachable.Store(true)
 			stop()
 			began := time.Now()
-			if err := z.ThawLeft(t.Context()); err == nil || time.Since(began) > MaxDuration {
+			if err := z.ThawLeft(t.Context()); err == nil || time.Since(began) > 2*time.Second {
 				t.Errorf("without an answer, got %v after %v", err, time.Since(began))
 			}
 			g.unreachable.Store(false)
