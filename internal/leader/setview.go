@@ -107,7 +107,7 @@ func (c *pairMaker) whyCannotTakeOver(m member, primary *reportedInstance) strin
 		return fmt.Sprintf("its replica on %s is outdated", m.Host)
 	case m.instance == nil:
 		return cmp.Or(c.lostReplicaText(*primary, m.Host), fmt.Sprintf("%s has not reported its replica", m.Host))
-	case primary == nil && m.instance.isStartingProcess(c.record): // the guest is off, so the replica misses no write meanwhile
+	case primary == nil && hv.Detail == "" && m.instance.isStartingProcess(c.record): // the guest is off, so the replica misses no write meanwhile
 		return m.instance.whyUnready()
 	case !m.instance.state(c.record).CanTakeOver():
 		return fmt.Sprintf("its replica on %s is not in sync yet", m.Host)
