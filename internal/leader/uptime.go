@@ -41,11 +41,12 @@ func RecordUptime(now time.Time, s State, v *ft.View, status *ft.Status) (ledger
 	r.update.Term = v.Leadership.Term
 	r.compareHosts()
 	onlyBackups := !r.compareGuests() && len(r.update.Hosts) == 0 && r.record.Term == r.update.Term
-	age := now.Sub(r.record.Confirmed).Abs()
-	switch {
-	case len(r.record.Guests)+len(r.update.Guests) == 0:
-		return ledger.Entry{}, false
-	case onlyBackups && len(r.update.Guests) == 0 && age < uptime.ConfirmEvery, onlyBackups && age < backupsRecordedEvery:
+	interval := uptime.ConfirmEvery
+	if len(r.update.Guests) > 0 {
+		interval = backupsRecordedEvery
+	}
+	isDue := !onlyBackups || now.Sub(r.record.Confirmed).Abs() >= interval
+	if !isDue || len(r.record.Guests)+len(r.update.Guests) == 0 {
 		return ledger.Entry{}, false
 	}
 	return ledger.Entry{Kind: ledger.EntryObserved, Uptime: &r.update, Events: r.events}, true
