@@ -211,7 +211,11 @@ func (j *job) resumeRestore(ctx context.Context, guest Guest, one *Restoration) 
 			return nil
 		}
 	case mayBeReplaced:
-		return exit.New(exit.Failed, fmt.Sprintf("no host reports the restore of %s any more; the guest has either its old data or the restored data", guest.Name), "ftctl status "+text.Shell(guest.Name))
+		hint := "ftctl status " + text.Shell(guest.Name)
+		if one.isJoint() {
+			hint += ", or abandon the restore with --cancel --force"
+		}
+		return exit.New(exit.Failed, fmt.Sprintf("no host reports the restore of %s any more; the guest has either its old data or the restored data", guest.Name), hint)
 	}
 	if j.isResumed && !one.Request.New && j.hasExpired() { // The operator no longer expects the guest to lose its recent writes.
 		return errExpired

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -192,6 +193,10 @@ func (job Restoration) newRequest(do wire.RestoreAction) wire.RestoreRequest {
 // sendRestore returns once the host has accepted a request.
 func (r *Runner) sendRestore(ctx context.Context, request wire.RestoreRequest) error {
 	_, err := retry(ctx, pollFast, pairChangeTimeout, transient, func() (wire.OperationResponse, error) { return r.Cluster.Restore(ctx, request) })
+	othersMayHaveChanged := len(request.Joint.Members) > 0 && request.Do != wire.RestorePrepare
+	if f, isFault := errors.AsType[*ft.Fault](err); isFault && f.NotApplied && othersMayHaveChanged {
+		return exit.New(exit.Of(f.Code), f.Text, f.Hint)
+	}
 	return unknownOutcome(ctx, err)
 }
 

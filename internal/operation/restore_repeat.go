@@ -69,6 +69,9 @@ func (job Restoration) ProgressIn(s ft.Status) ft.RestoreProgress {
 	if !isReported { // Its host may have a record that bars it.
 		return ft.RestoreProgress{}
 	}
+	if job.mayHaveLeftData(s, g) {
+		return ft.RestoreProgress{}
+	}
 	done := ft.RestoreProgress{Guest: job.Request.Guest, UUID: g.UUID, Host: g.Host, Source: job.Request.Source, Stage: ft.RestoreDone}
 	done.Members = job.Request.Joint.Members
 	return done
@@ -84,7 +87,21 @@ func (job Restoration) hasWrittenData(s ft.Status) bool {
 		written = open
 	}
 	g := GuestWithUUID(s, job.Request.UUID)
-	return g.UUID != "" && g.Lost == nil && !LeftRestoredData(g, written)
+	if g.UUID == "" || g.Lost != nil {
+		return false
+	}
+	cameWithOtherData := g.FailedOver != nil && (g.FailedOver.Outdated || g.FailedOver.Restored)
+	return g.Host == written.Host || !cameWithOtherData
+}
+
+// mayHaveLeftData reports whether nothing shows how a member has left the lost host on which it was written. The status has only a
+// guest's last move, and an earlier one may have been a failover to an outdated replica.
+func (job Restoration) mayHaveLeftData(s ft.Status, g ft.GuestStatus) bool {
+	writtenOn := ofMember(job, job.Request.Joint.Shared.WrittenOn)
+	if host := s.HostsByName()[writtenOn]; host != nil && host.State == ft.StateAlive {
+		return false
+	}
+	return g.FailedOver == nil || g.FailedOver.From != writtenOn
 }
 
 // ofMember returns a member's element of a list in ft.JointState, or the zero value.

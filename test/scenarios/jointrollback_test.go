@@ -76,3 +76,18 @@ func TestARepeatedJointRollbackOnlyCompletesIt(t *testing.T) {
 		})
 	}
 }
+
+// g3 gets its old data in a failover, and a switchover then hides that. The repetition must not say that g3 is restored.
+func TestARepeatedJointRollbackDoesNotGuess(t *testing.T) {
+	tier.Long(t)
+	const rollback = "restore g1 g2 g3 --in-place --at 1 --shutdown-wait 2s"
+	list, err := Parse(threeGuests + strings.Join([]string{
+		"ftctl leader transfer host-e", "& " + rollback, "restoring g1 done", "off host-c", "wait 100", "join",
+		"ftctl failover g3 --outdated --force", "wait 90", "ftctl switch g3",
+		"ftctl " + rollback, "expect ^exit 1: .*no host reports the restore of g3 any more",
+		"ftctl restore g1 --cancel --force", "expect ^exit 0",
+		"ftctl " + rollback, "expect ^exit 0: The disks of g1 will be .*The disks of g2 will be .*The disks of g3 will be",
+	}, "\n"))
+	must(t, err)
+	simulate(t, list, SkipsFail)
+}
