@@ -64,8 +64,7 @@ func (job Restoration) ProgressIn(s ft.Status) ft.RestoreProgress {
 		return open
 	}
 	g := GuestWithUUID(s, job.Request.UUID)
-	host := s.HostsByName()[g.Host]
-	isReported := g.State == ft.ServiceRunning || g.State == ft.ServiceOff && host != nil && host.State == ft.StateAlive
+	isReported := g.State == ft.ServiceRunning || g.State == ft.ServiceOff && isAlive(s, g.Host)
 	if !isReported { // Its host may have a record that bars it.
 		return ft.RestoreProgress{}
 	}
@@ -98,10 +97,15 @@ func (job Restoration) hasWrittenData(s ft.Status) bool {
 // guest's last move, and an earlier one may have been a failover to an outdated replica.
 func (job Restoration) mayHaveLeftData(s ft.Status, g ft.GuestStatus) bool {
 	writtenOn := ofMember(job, job.Request.Joint.Shared.WrittenOn)
-	if host := s.HostsByName()[writtenOn]; host != nil && host.State == ft.StateAlive {
+	if isAlive(s, writtenOn) {
 		return false
 	}
 	return g.FailedOver == nil || g.FailedOver.From != writtenOn
+}
+
+func isAlive(s ft.Status, name ft.HostID) bool {
+	host := s.HostsByName()[name]
+	return host != nil && host.State == ft.StateAlive
 }
 
 // ofMember returns a member's element of a list in ft.JointState, or the zero value.
