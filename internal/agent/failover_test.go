@@ -179,6 +179,21 @@ func TestAFailoverBeginsAsSoonAsItIsSafe(t *testing.T) {
 	}
 }
 
+// An operator who is slower than the leader gets the result of its failover.
+func TestFailoverOfAllJoinsAnAutomaticOne(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = 'auto'\n", func(t *testing.T, c *cluster) {
+		c.nodes["b"].FailStarts(errors.New("the storage is busy"))
+		c.losePower("f")
+		c.until(time.Minute, "the failover is under way, and host-f is dead", func() bool {
+			s, err := c.nodes["a"].client.Status(t.Context())
+			v, viewErr := c.nodes["a"].client.FailoverStatus(t.Context(), "web")
+			return err == nil && viewErr == nil && s.Losses.DeadHosts == 1 && v.Record.FailoverInProgress()
+		})
+		time.AfterFunc(2*time.Second, func() { c.nodes["b"].FailStarts(nil) })
+		c.onA("failover --all --yes", 1, "web is running on host-b") // The replicated pairs of host-f cannot be failed over.
+	})
+}
+
 // bound waits until the ledger has recorded the secondary of web's primary.
 func (c *cluster) bound() {
 	c.t.Helper()

@@ -163,6 +163,10 @@ func (r *Runner) LostPrimaries(ctx context.Context, target string, request wire.
 			t.SkipReason = err.Error()
 			return
 		}
+		if f := v.Record.Failover; f != nil && f.From == t.From && isUnderWayOrDone(v.Record) { // The command then only waits for it.
+			t.To = f.To
+			return
+		}
 		t.To = v.To
 		t.SkipReason = whyNoFailover(v, request)
 		t.CheckFirst = v.CheckFirst
@@ -173,6 +177,13 @@ func (r *Runner) LostPrimaries(ctx context.Context, target string, request wire.
 		}
 	})
 	return all, ctx.Err()
+}
+
+// isUnderWayOrDone reports whether a guest's last failover is starting it, or has brought it to its current host, after a failure.
+func isUnderWayOrDone(record ft.FailoverRecord) bool {
+	f := record.Failover
+	hasArrived := f.Phase == ft.FailoverDone && record.Host == f.To
+	return !f.Kind().Planned() && (record.FailoverInProgress() || hasArrived)
 }
 
 // lostPrimaries returns the pairs whose primaries are lost according to the status. A pair may appear twice.

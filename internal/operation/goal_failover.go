@@ -124,12 +124,10 @@ func (g *Failover) runAll(ctx context.Context, j *job) error {
 	var done, due []Takeover
 	for i, guest := range g.Guests {
 		takeover := Takeover{Pair: guest.Pair, Name: guest.Name, From: g.From[i]}
-		if j.isResumed {
-			if view, hasLeft, _ := g.viewOf(ctx, j, i); hasLeft { // After an error, the failover's own request reports the problem.
-				takeover.To = view.Record.Failover.To
-				done = append(done, takeover)
-				continue
-			}
+		if view, hasLeft, _ := g.viewOf(ctx, j, i); hasLeft { // After an error, the failover's own request reports the problem.
+			takeover.To = view.Record.Failover.To
+			done = append(done, takeover)
+			continue
 		}
 		due = append(due, takeover)
 	}
