@@ -67,6 +67,7 @@ func newReporter(a *Agent) *reporter {
 // Run sends a report after each change, and at least once per interval, until ctx is cancelled. Reports are at least
 // leader.ReportGap apart.
 func (r *reporter) Run(ctx context.Context) error {
+	defer r.life.HandOver()
 	var notes sync.WaitGroup
 	defer notes.Wait()
 	notes.Go(func() { r.life.Run(ctx) })

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/cluster/api/published"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/incident"
 	"ftagent/internal/monitor/summary"
@@ -96,9 +97,14 @@ func TestARestartOfAnAgentIsNoIncident(t *testing.T) {
 	withShopOnC(t, func(t *testing.T, c *cluster) {
 		for _, letter := range []string{"f", "c"} {
 			c.stop(c.nodes[letter])
-			elapse(6*time.Second, "the agent restarts")
+			elapse(3*time.Second, "the agent restarts")
 			c.start(letter)
 			c.settled("a", 6)
+		}
+		elapse(20*time.Second, "the new leader confirms the record")
+		report, err := c.nodes["a"].client.GetReport(t.Context(), published.ReportRequest{})
+		if total := report.Total; err != nil || total.UnknownS+total.DownS != 0 {
+			t.Errorf("got %+v, want all guests available throughout: %v", total, err)
 		}
 		c.stop(c.nodes["d"])
 		c.awaitIncident(func(in incident.Incident) bool { return slices.Equal(in.Hosts, hosts("d")) })

@@ -160,9 +160,10 @@ func TestAChangeOfLeaderIsUnknownUnlessTheHostVouches(t *testing.T) {
 		boot    ft.Boot
 		unknown int64
 	}{
-		"it ran throughout":       {ft.Boot{ID: "1", Ago: time.Hour}, 0},
-		"it was paused":           {ft.Boot{ID: "1", Ago: time.Hour, Interrupted: []string{"u"}}, 10},
-		"the agent was restarted": {ft.Boot{ID: "1", Ago: time.Second}, 10},
+		"it ran throughout":   {ft.Boot{ID: "1", Ago: time.Hour}, 0},
+		"it was paused":       {ft.Boot{ID: "1", Ago: time.Hour, RunningFor: map[string]time.Duration{"u": 3 * time.Second}}, 10},
+		"it had just arrived": {ft.Boot{ID: "1", Ago: time.Hour, RunningFor: map[string]time.Duration{"u": 12 * time.Second}}, 0},
+		"the agent was away":  {ft.Boot{ID: "1", Ago: time.Second}, 10},
 	} {
 		r := newRecording(t)
 		r.shows(shopIs(ft.ServiceRunning))

@@ -95,7 +95,8 @@ func (r *recorder) wasUnwatched(old *uptime.Guest, g *ft.GuestStatus) bool {
 	if r.record.Term == r.update.Term || !r.isHeard(old.Host) || !old.Current.State.Runs() {
 		return false
 	}
-	return !r.view.Host(old.Host).Boot.VouchesFor(g.UUID, r.now.Sub(r.record.Confirmed))
+	confirmed := r.record.Confirmed.Add(time.Second) // The record has whole seconds.
+	return !r.view.Host(old.Host).Boot.VouchesFor(g.UUID, r.lastReportOf(old.Host).Sub(confirmed))
 }
 
 // rollbackOf returns the rollback that keeps a guest from running, or nil.
@@ -228,10 +229,14 @@ func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *ft.GuestStatus, 
 		if next.State == uptime.Unknown {
 			return
 		}
-		if next.State == uptime.Unprotected && g.FailedOver != nil && current.State == uptime.Down {
+		wasFailedOver := g.FailedOver != nil && !g.FailedOver.At.Before(current.From)
+		if next.State == uptime.Unprotected && wasFailedOver && current.State == uptime.Down {
 			next.Cause = "it had no new replica yet after its failover"
 		}
 	case next.State == uptime.Down, next.State == uptime.Unknown:
+		if r.awaitsAgent(old.Host) {
+			return
+		}
 		next = r.dated(next, current, old.Host)
 		if g.Pair == "" && next.State == uptime.Down { // The host may have outlived its agent.
 			next.From = laterOf(next.From, r.state.Probes[old.Host].answeredAt)
@@ -241,6 +246,16 @@ func (r *recorder) addPresent(p *periods, old *uptime.Guest, g *ft.GuestStatus, 
 		}
 	}
 	p.begin(next)
+}
+
+// awaitsAgent reports whether a host's agent has just stopped in order, and may only be restarting. If it stays away, the periods of
+// its guests are dated back.
+func (r *recorder) awaitsAgent(host ft.HostID) bool {
+	view := r.view.Host(host)
+	if view == nil || !view.Left || view.ShutsDown {
+		return false
+	}
+	return r.now.Sub(laterOf(r.lastSignOf(host), r.state.MajoritySince)) < silenceTolerated
 }
 
 // dated returns a period that begins with the last sign of life of the guest's host.

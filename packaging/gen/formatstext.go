@@ -69,6 +69,7 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 | The state of the guests that is shown without a leader | ´last-status.json´ | None. An unreadable file is recreated. |
 | Highest Raft term that the host has seen | ´fence.json´ | None |
 | The host's last sign of life while it had no leader | ´alive.json´ | None. An unreadable file is ignored. |
+| Since when the previous agent had seen the guests run | ´watched.json´ | None. An unreadable file is ignored. |
 | Number of the agent's latest start | ´epoch´ | None |
 | Other hosts known to gossip | ´peers´ | None |
 | Audit records | ´audit.jsonl´, with older records in ´audit.jsonl.1´ to ´.7´ | None |
