@@ -187,7 +187,7 @@ func TestTheReplicaOfADeletedGuestDoesNotBlockMaintenance(t *testing.T) {
 				elapse(10*time.Second, "the leader learns of the deletion")
 				c.onA("protect web --kind mirror --to host-d --allowed-hosts host-b,host-d,host-f --yes", 0, "")
 				const maintain = "maintain host-d --each true"
-				if said := c.onA(maintain+" --dry-run", 0, ""); strings.Contains(said, "PROTECTED THROUGHOUT") != (snapshots == nil) {
+				if said := c.onA(maintain+" --dry-run", 0, ""); strings.Contains(said, "REPLICATED THROUGHOUT") != (snapshots == nil) {
 					t.Fatalf("the forecast is wrong: %s", said)
 				}
 				if snapshots != nil {

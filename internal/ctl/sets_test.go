@@ -112,7 +112,7 @@ func TestFailoverToTheOnlyReplicaNamesNoHost(t *testing.T) {
 }
 
 func TestARoundSaysWhoWillBeUnprotected(t *testing.T) {
-	for hosts, want := range map[int]string{2: "web: about 20m40s, during the work on host-2, host-1; resyncs add up to 3m20s\n", 3: "PROTECTED THROUGHOUT by copying"} {
+	for hosts, want := range map[int]string{2: "web: about 20m40s, during the work on host-2, host-1; resyncs add up to 3m20s\n", 3: "REPLICATED THROUGHOUT by copying"} {
 		f := &fleet{copies: ft.ProtectionProtected}
 		f.snapshot = numbered(hosts, hosts, 0)
 		f.snapshot.Pairs = []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror, Primary: &ft.Instance{Domain: "web", Host: "host-1"}, Secondaries: []ft.Instance{{Domain: "web", Host: "host-2"}}}}

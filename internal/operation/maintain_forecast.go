@@ -19,8 +19,6 @@ type Exposure struct {
 	// ResyncGiB is the total data that is resynced when the hosts in UnprotectedDuring return. It assumes the worst case, in
 	// which each resync copies all of the guest's data.
 	ResyncGiB int64
-	// Degraded is true if the guest is short of capacity for a while, although it has a replica.
-	Degraded bool
 }
 
 // AssumedDown is the downtime per host that a forecast assumes. The real time depends on the program that the operator gives
@@ -102,7 +100,6 @@ func (e *Exposure) addTotals(guest string, round RoundForecast) {
 			e.CopyGiB += w.CopyMiB >> 10
 		}
 	}
-	e.Degraded = slices.ContainsFunc(round.Shortages, func(s Shortage) bool { return slices.Contains(s.Degraded, guest) })
 }
 
 // pinSets creates the temporary replicas of some pairs. As in a round, the replicas of a guest that has several then stay in place.

@@ -26,7 +26,7 @@ func newOnThreeHosts(t *testing.T) *owned {
 // maintainsItsHost drains and reopens host-b, and returns the guest there. The guest must have a replica all the time.
 func (o *owned) maintainsItsHost(flags string) {
 	o.t.Helper()
-	o.says("maintain host-b --each true --dry-run "+flags, "PROTECTED THROUGHOUT")
+	o.says("maintain host-b --each true --dry-run "+flags, "REPLICATED THROUGHOUT")
 	o.says("maintain host-b --each true --yes "+flags, "host-b is empty")
 	o.says("failback --all --yes")
 	o.on("host-b")
@@ -141,7 +141,7 @@ func TestADeletedGuestDoesNotBlockItsSuccessor(t *testing.T) {
 		return nil
 	})
 	o.says("protect shop --kind mirror --allowed-hosts host-b,host-c,host-f --to host-f --yes")
-	o.says("maintain host-f --each true --dry-run", "PROTECTED THROUGHOUT")
+	o.says("maintain host-f --each true --dry-run", "REPLICATED THROUGHOUT")
 	o.says("maintain host-f --each true --yes", "host-f is empty")
 	o.says("status shop --exit-code")
 	o.says("failover " + kept + " --force")

@@ -39,7 +39,6 @@ func (p *Page) Exposures(all []operation.Exposure, last ft.Run, limit int64) {
 	var exposed []operation.Exposure
 	var moved []string
 	var gib int64
-	label := "PROTECTED"
 	for _, e := range all {
 		// Away lists the hosts during whose maintenance the guest has no replica.
 		if len(e.UnprotectedDuring) > 0 {
@@ -48,12 +47,9 @@ func (p *Page) Exposures(all []operation.Exposure, last ft.Run, limit int64) {
 			moved = append(moved, e.Guest)
 			gib += e.CopyGiB
 		}
-		if e.Degraded {
-			label = "REPLICATED"
-		}
 	}
 	if len(moved) > 0 {
-		p.Parf(4, "%s THROUGHOUT by copying up to %s to other hosts: %s", label, phrase.Size(gib<<30), phrase.SomeOf(moved))
+		p.Parf(4, "REPLICATED THROUGHOUT by copying up to %s to other hosts: %s", phrase.Size(gib<<30), phrase.SomeOf(moved))
 	}
 	if len(exposed) == 0 {
 		return
