@@ -171,7 +171,7 @@ func (w *guestWorker) checkRequests(ctx context.Context, count int) error {
 		err = errors.New("it has no in-sync replica")
 	}
 	if err != nil {
-		return fmt.Errorf("no restore point can be taken, because %w", err)
+		return fmt.Errorf("no restore point of %s can be taken, because %w", w.name(), err)
 	}
 	return nil
 }

@@ -226,6 +226,9 @@ func (j *job) resumeRestore(ctx context.Context, guest Guest, one *Restoration) 
 // sayRestored shows the result of a completed restore, and the command that cleans up after it.
 func (j *job) sayRestored(ctx context.Context, progress ft.RestoreProgress, staysOff bool) {
 	source := progress.Source
+	if now := GuestWithUUID(j.status, progress.UUID); now.State == ft.ServiceRunning { // It may have moved while it got its replicas.
+		progress.Host = now.Host
+	}
 	line := fmt.Sprintf("%s is running on %s, restored from %s; %.1f MiB were transferred", progress.Guest, progress.Host, phrase.RestoreSource(source), float64(progress.SentBytes)/(1<<20))
 	if staysOff {
 		line = fmt.Sprintf("%s was restored on %s from %s, and remains shut off", progress.Guest, progress.Host, phrase.RestoreSource(source))
