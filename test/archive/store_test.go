@@ -322,7 +322,7 @@ func TestAnExportInTheOriginalFormat(t *testing.T) {
 		run(t, "qemu-img", "compare", "-U", "--object", "secret,id=s,file="+r.store.Passphrase, "--image-opts",
 			"driver=raw,file.filename="+r.file("vda"), "driver="+driver+",file.filename="+guest.Images[0].File)
 		run(t, "grep", `<driver name="qemu" type="raw"`, r.file("export/guest.xml"))
-		if len(guest.Notes) != 1 || !strings.Contains(guest.Notes[0], "booted has written") {
+		if len(guest.Notes) != 1 || !strings.Contains(guest.Notes[0], "the writes of the recovery instance in "+r.guest.RestoredDir("booted")) {
 			t.Errorf("got the notes %q, want one about the guest that was booted", guest.Notes)
 		}
 	}
