@@ -294,7 +294,7 @@ func (r *row) arrived() error {
 	if diff := cmp.Diff(ownersPart(doc), ownersPart(r.definition)); diff != "" {
 		err = fmt.Errorf("its definition has changed (-got +want):\n%s", diff)
 	}
-	return errors.Join(err, r.compare(), r.hasVariables(), r.hasVersion3(doc), r.hasLinks(doc))
+	return errors.Join(err, r.compare(), r.hasVariables(), r.hasVersion3(doc), soon(func() error { return r.hasLinks(doc) }))
 }
 
 var (
@@ -333,6 +333,7 @@ func (r *row) hasVersion3(doc string) error {
 }
 
 // hasLinks checks that each macvtap interface of the guest is up on its host, and not on that of its replica.
+// A link comes up only when the agent resumes a guest that has just been started.
 func (r *row) hasLinks(doc string) error {
 	for _, m := range macvtapMAC.FindAllStringSubmatch(doc, -1) {
 		for _, h := range slices.DeleteFunc([]ft.HostID{r.host, r.replica}, func(h ft.HostID) bool { return h == "" }) {
