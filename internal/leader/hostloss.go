@@ -15,7 +15,10 @@ import (
 // lossEvent returns the event about a host that is lost, or was. what completes the sentence that begins with the host's name.
 func lossEvent(now time.Time, l *ledger.Ledger, v *ft.View, host *ft.HostView, what string) ft.Event {
 	e := ft.Event{Kind: ft.EventPair, Host: host.Host, Presence: ft.PresenceLost, Affected: guestsAffectedBy(now, l, v, host)}
-	if !host.Known {
+	// A host that returns can report before gossip has noticed that. Its report then says nothing about its loss.
+	recordedBoot := l.Uptime.Hosts[host.Host].Boot
+	isReturning := recordedBoot != "" && host.Boot.ID != recordedBoot
+	if !host.Known || isReturning {
 		e.Affected = withRemembered(e.Affected, l.Uptime, host.Host)
 		if lastHeard := l.Uptime.LastHeard(host.Host); !lastHeard.IsZero() && now.Sub(lastHeard) > uptime.CurrentFor {
 			e.Since = lastHeard
