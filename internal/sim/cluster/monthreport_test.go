@@ -3,6 +3,7 @@ package cluster
 import (
 	"math"
 	"slices"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/uptime"
@@ -26,7 +27,13 @@ func (m *month) compareReport() {
 				expected += float64(p.Seconds())
 			}
 		}
-		tolerance := 100*float64(len(m.periods[g]))*precision.Seconds()/expected + 0.001
+		bound := time.Duration(len(m.periods[g])) * precision
+		for _, p := range got.Periods {
+			if p.Bounded { // It begins with the last confirmation of the record.
+				bound += uptime.ConfirmEvery
+			}
+		}
+		tolerance := 100*bound.Seconds()/expected + 0.001
 		if want := 100 * running / expected; math.Abs(*got.Percent-want) > tolerance {
 			m.t.Errorf("%s was available for %.3f %%, want %.3f %% within %.3f", g.name, *got.Percent, want, tolerance)
 		}
