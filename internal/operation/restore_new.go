@@ -50,8 +50,8 @@ func (job Restoration) original(s ft.Status) ft.GuestStatus {
 }
 
 // hostsToAvoid returns, for each attempt to place a new guest, the hosts to exclude. The first attempt excludes every host with
-// an old copy or another domain of that name. The second allows hosts whose old copy has no data. The last allows all hosts,
-// and the leader's refusal then explains how to remove the conflicting domain.
+// an old copy or another domain of that name. The second allows hosts whose old copy has no data, and the third those that only
+// may have such a domain. The last allows all hosts, and the leader's refusal then explains how to remove the conflicting domain.
 func (job Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
 	lost := cmp.Or(job.Lost, &ft.LostGuest{})
 	occupied := slices.Clone(lost.Kept)
@@ -60,15 +60,19 @@ func (job Restoration) hostsToAvoid(s ft.Status) [][]ft.HostID {
 			occupied = append(occupied, staleCopy.Host)
 		}
 	}
+	var doubtful []ft.HostID // A deleted namesake is listed under its new name, even if only some of its replicas were renamed.
 	for _, deleted := range s.Deleted {
-		if deleted.Name == job.Request.Guest {
+		switch deleted.Name {
+		case job.Request.Guest:
 			occupied = append(occupied, deleted.Replicas...)
+		case ft.NameWhenDeleted(job.Request.Guest, deleted.UUID):
+			doubtful = append(doubtful, deleted.Replicas...)
 		}
 	}
 	if job.Deleted != nil {
 		occupied = append(occupied, job.Deleted.Replicas...)
 	}
-	return [][]ft.HostID{slices.Concat(occupied, lost.Empty), occupied, nil}
+	return [][]ft.HostID{slices.Concat(occupied, doubtful, lost.Empty), slices.Concat(occupied, doubtful), occupied, nil}
 }
 
 // place returns the best host for a new guest, other than the avoided ones. It prefers a host for which a replica can also be
