@@ -176,6 +176,10 @@ func BusyFault(run *ft.Run) error {
 		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ledger.ErrBusy.Error(), Hint: "ftctl plan show"}
 	}
 	s, by := run.Summary(), ""
+	if run.Cancel != nil {
+		message := fmt.Sprintf("plan %s is cancelled, but is still finishing the moves that had begun", s.Plan)
+		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: message, Hint: "to wait for them: ftctl plan show --follow; to abort them: ftctl cancel --abort-running"}
+	}
 	if s.By != "" {
 		by = " by " + s.By
 	}
