@@ -318,6 +318,10 @@ func isReplica(g *ft.Guest) bool {
 
 // readGuest asks a guest's host to read the guest's definition, and to say what protecting it with this kind of pair involves.
 func (l *Controller) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest, kind ft.Mechanism) (ft.GuestSpec, error) {
+	if hv := v.Host(host); hv != nil && hv.State == ft.StateDead { // A request would only run into its time limit.
+		message := fmt.Sprintf("%s cannot be protected now, because its host, %s, is dead", g.Name, host)
+		return ft.GuestSpec{}, &ft.Fault{Code: ft.FaultUnavailable, NotApplied: true, Text: message, Hint: "try again when that host is online"}
+	}
 	if refusal := unsupportedOnHost(v, host, kind); refusal != nil {
 		return ft.GuestSpec{}, refusal
 	}

@@ -74,7 +74,9 @@ func (l *Controller) awaitView(ctx context.Context, timeoutFor func(*ft.View) ti
 // whose metadata are about to be restored or removed, and for an unprotected guest that is not reported as running.
 func (l *Controller) isTransient(v *ft.View, r wire.ProtectRequest) bool {
 	if protected := findProtected(v, r.Guest); protected != nil {
-		return protected.LostMetadata || l.protectionHasEnded(protected.Pair)
+		host := v.Host(l.failoverRecord(protected.Pair).Host)
+		isLost := host != nil && host.State == ft.StateDead // Only its host can change its metadata.
+		return !isLost && (protected.LostMetadata || l.protectionHasEnded(protected.Pair))
 	}
 	// A guest that is shut off counts as steady only if the request names its host. The client has then already seen it off.
 	steady := func(g ft.Guest) bool { return g.State == ft.GuestRunning || g.State == ft.GuestShutOff && r.Host != "" }
