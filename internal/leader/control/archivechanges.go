@@ -39,8 +39,10 @@ func (b API) ChangeArchive(ctx context.Context, r wire.ArchiveChange) (resp wire
 	if err := cmp.Or(checkPatterns(committed, r.Opened.Patterns), checkPatterns(committed, r.Opened.Except)); err != nil {
 		return resp, err
 	}
-	l.archives.writing.Lock()
-	defer l.archives.writing.Unlock()
+	if err := l.archives.writing.Acquire(ctx, 1); err != nil {
+		return resp, err
+	}
+	defer l.archives.writing.Release(1)
 	entry, err := l.archives.entryFor(r, l.Voter.Ledger().ArchiveReports)
 	if err != nil {
 		return resp, err

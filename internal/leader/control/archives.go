@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
@@ -21,8 +23,8 @@ import (
 // archiveReports holds the newest report of each archive (backup server) in the leader's memory. To limit writes, the ledger
 // gets only one report per interval between the archive's restore points.
 type archiveReports struct {
-	writing sync.Mutex // writing is held from reading an archive's record in the ledger until it has been written back.
-	newest  sync.Map   // newest maps the name of an archive to its ft.Archive.
+	writing *semaphore.Weighted // writing is held from reading an archive's record in the ledger until it has been written back.
+	newest  sync.Map            // newest maps the name of an archive to its ft.Archive.
 }
 
 // addresses returns the API address of every host.
@@ -45,8 +47,10 @@ func (l *Controller) Catalog(ctx context.Context, name string, opened ft.OpenedG
 		}
 		return c, nil
 	}
-	l.archives.writing.Lock()
-	defer l.archives.writing.Unlock()
+	if err := l.archives.writing.Acquire(ctx, 1); err != nil {
+		return wire.Catalog{}, err
+	}
+	defer l.archives.writing.Release(1)
 	v := l.View()
 	committed := l.Voter.Ledger()
 	stored := committed.ArchiveReports.Archives[name]

@@ -36,8 +36,10 @@ func (b API) ChangeConfig(ctx context.Context, r wire.ConfigRequest) (wire.Confi
 	if err != nil {
 		return wire.ConfigChanged{}, err
 	}
-	l.changingConfig.Lock()
-	defer l.changingConfig.Unlock()
+	if err := l.changingConfig.Acquire(ctx, 1); err != nil {
+		return wire.ConfigChanged{}, err
+	}
+	defer l.changingConfig.Release(1)
 	committed := l.Voter.Ledger()
 	changes, err := requestedSettings(r, committed.Settings)
 	if err != nil {

@@ -122,7 +122,7 @@ type Controller struct {
 
 	// changingConfig is held from the validation of new cluster settings until they are committed, so that two requests that are
 	// valid on their own cannot add up to invalid settings.
-	changingConfig sync.Mutex
+	changingConfig *semaphore.Weighted
 	// adoptingSettings is held while the settings are read from the ledger and put into effect, so that older ones never win.
 	adoptingSettings sync.Mutex
 	// deciding is held by each step of the leader, and by a request whose entries a step must not see, or overwrite, before all of
@@ -160,6 +160,8 @@ func New(o Options) *Controller {
 		queryRecoveryInstances: o.RecoveryInstances,
 		wake:                   newSignal(),
 		deciding:               semaphore.NewWeighted(1),
+		changingConfig:         semaphore.NewWeighted(1),
+		archives:               archiveReports{writing: semaphore.NewWeighted(1)},
 		watchers:               map[chan struct{}]bool{},
 		certificates:           map[ft.HostID]*x509.Certificate{},
 	}

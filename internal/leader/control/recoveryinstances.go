@@ -55,8 +55,10 @@ func (l *Controller) watchRecoveryInstances(ctx context.Context) error {
 // not answer, the instances that are already known stay listed.
 func (l *Controller) recordRecoveryInstances(ctx context.Context, name string) {
 	reported, err := l.queryRecoveryInstances(ctx, name)
-	l.archives.writing.Lock()
-	defer l.archives.writing.Unlock()
+	if err := l.archives.writing.Acquire(ctx, 1); err != nil {
+		return
+	}
+	defer l.archives.writing.Release(1)
 	stored := l.Voter.Ledger().ArchiveReports.Archives[name]
 	if stored == nil {
 		return
