@@ -188,12 +188,13 @@ func (d *decision) pausedWithoutMetadata(f ft.Failover) string {
 	return fmt.Sprintf("the failover of %s is blocked, because it is paused on %s without ftagent's metadata. %s", f.Domain, f.To, advice)
 }
 
-// isStuck reports whether an agent has paused a primary, or the primary's protection has been degraded for several seconds.
+// isStuck reports whether an agent has paused a primary, its own disk has failed, or its protection has been degraded for several seconds.
 func isStuck(health *ft.ReplicationHealth) bool {
 	if health == nil {
 		return false
 	}
-	return health.Paused || health.Protection == ft.ProtectionDegraded && health.For >= 3*pauseResendInterval
+	staysDegraded := health.Protection == ft.ProtectionDegraded && health.For >= 3*pauseResendInterval
+	return health.Paused || health.LocalDiskError != "" || staysDegraded
 }
 
 // askToPromote asks the target's host to promote its secondary, unless it has just been asked.
