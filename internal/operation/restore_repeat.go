@@ -97,7 +97,7 @@ func (job Restoration) hasWrittenData(s ft.Status) bool {
 // guest's last move, and an earlier one may have been a failover to an outdated replica.
 func (job Restoration) mayHaveLeftData(s ft.Status, g ft.GuestStatus) bool {
 	writtenOn := ofMember(job, job.Request.Joint.Shared.WrittenOn)
-	if isAlive(s, writtenOn) {
+	if g.Host == writtenOn || isAlive(s, writtenOn) {
 		return false
 	}
 	return g.FailedOver == nil || g.FailedOver.From != writtenOn
