@@ -176,6 +176,13 @@ func (g *guest) ended(c *command) {
 	}
 }
 
+// acceptPartialProtection follows the cancellation of a protect operation, which keeps the replicas that it has already made.
+func (g *guest) acceptPartialProtection() {
+	for n := slices.Min(g.replicas) + 1; n < slices.Max(g.replicas); n++ {
+		g.replicas.request(false, n)
+	}
+}
+
 // replicasAfter returns the numbers of replicas that are acceptable after the given ftctl protect command.
 func (g *guest) replicasAfter(args Step) (all []int) {
 	if n, err := strconv.Atoi(args.value("--replicas")); err == nil {

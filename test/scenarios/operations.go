@@ -105,6 +105,11 @@ func (p *player) checkCancelled(c *command) {
 		if _, isKnown := p.cancelledAt[o.ID]; !isKnown {
 			p.cancelledAt[o.ID] = deadline
 		}
+		for _, g := range p.living() {
+			if o.Action == "protect" && slices.Contains(strings.Fields(o.Text), g.name) {
+				g.acceptPartialProtection()
+			}
+		}
 	}
 }
 
