@@ -11,9 +11,6 @@ import (
 // ledger outdates that generation: it records in the pair's failover record that the secondary must never be promoted. The
 // outdated set is stored as "every generation up to UpTo, except those in Keep", and it only grows.
 
-// outdatingsMax is how many items ft.FailoverRecord.Outdatings keeps. Older replicas have usually been replaced by then.
-const outdatingsMax = 4
-
 // outdate adds generations to the outdated set of a failover record, so that those secondaries are never promoted. It also
 // records when they were outdated. It omits the time if this entry has just created the record, because it is then unknown
 // since when the secondaries have been missing writes.
@@ -32,7 +29,7 @@ func (l *Ledger) outdate(record *ft.FailoverRecord, added ft.OutdatedSet, at tim
 	recordIsNew := record.Revision <= 1
 	keepsTimes := l.keepsHistory() && !record.Replicated && !recordIsNew
 	if outdatings != nil && keepsTimes {
-		record.Outdatings = keepLast(slices.Concat(record.Outdatings, outdatings), outdatingsMax)
+		record.Outdatings = keepLast(slices.Concat(record.Outdatings, outdatings), l.outdatingsMax())
 	}
 	record.OutdatedUpTo = after.UpTo
 	record.Kept = after.Keep

@@ -17,6 +17,15 @@ const (
 // keepsHistory reports whether a failover record lists its former primaries, and when its replicas were outdated.
 func (l *Ledger) keepsHistory() bool { return l.Version >= versionMirrors }
 
+// outdatingsMax returns how many items ft.FailoverRecord.Outdatings keeps. A failover and a drain of a guest with two replicas add
+// more than four, and the age of a copy from before them decides whether a restore point is the better choice.
+func (l *Ledger) outdatingsMax() int {
+	if l.Version < ft.LedgerOperations {
+		return 4
+	}
+	return 16
+}
+
 // keepsReplicaCounts reports whether a failover record stores the requested number of replicas.
 func (l *Ledger) keepsReplicaCounts() bool { return l.Version >= versionSets }
 
