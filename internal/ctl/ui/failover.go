@@ -48,7 +48,7 @@ func Cautions(name string, v wire.FailoverView, withAdvice bool) (all []string) 
 	}
 	if v.SideEffects != "" {
 		for _, part := range SplitMessage(name + ": " + v.SideEffects) {
-			all = append(all, strings.TrimSuffix(part, "."))
+			all = append(all, strings.TrimRight(part, ".;"))
 		}
 	}
 	// CheckFirst says what to check first, because the guest may still be running.
