@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/ownership"
 	"ftagent/internal/ft/wire"
 	"ftagent/internal/leader"
 )
@@ -70,11 +71,14 @@ func (l *Controller) mayForget(committed ledger.Ledger, h ft.HostID) error {
 	return nil
 }
 
-// waitsForHost reports whether the latest run or a failover record refers to a host. Such a host can be forgotten even if the
-// view does not know it. See leader.State.Unresolved.
+// waitsForHost reports whether the latest run, a failover record or the list of a guest's copies refers to a host. Such a host
+// can be forgotten even if the view does not know it, as after a reboot of the leader. See leader.State.Unresolved.
 func waitsForHost(committed *ledger.Ledger, h ft.HostID) bool {
 	movesHost := func(m ft.Move) bool { return m.From == h || m.To == h }
 	if committed.Run != nil && slices.ContainsFunc(committed.Run.Plan.Moves, movesHost) {
+		return true
+	}
+	if slices.ContainsFunc(committed.Ownership, func(g ownership.Guest) bool { return g.Lists(h) }) {
 		return true
 	}
 	return slices.ContainsFunc(committed.FailoverRecords, func(record ft.FailoverRecord) bool {
