@@ -37,7 +37,12 @@ func (d *resetting) closeOnDeath() {
 	d.open = false
 }
 
-func (d *resetting) Close() error { return nil }
+func (d *resetting) Close() error {
+	if !d.hasReset() {
+		d.due, d.open = time.Now().Add(24*time.Hour), false
+	}
+	return nil
+}
 
 // The agent of a host that is cut off crashes again and again, each time before it has been without a leader for
 // failover.fence_after itself. The guest is paused, or the watchdog resets the host.
@@ -87,5 +92,45 @@ func TestAnOldContactDoesNotCount(t *testing.T) {
 		if up = tt.up; f.read(time.Minute) != tt.want {
 			t.Errorf("%v after the boot: %v ago, want %v", up, f.read(time.Minute), tt.want)
 		}
+	}
+}
+
+// An agent crashes with the watchdog armed, long after its last contact with a leader. The next agent takes the watchdog over as
+// soon as it has seen that no guest runs without a lease, and not before.
+func TestTheNextAgentTakesOverARunningWatchdog(t *testing.T) {
+	for name, tt := range map[string]struct {
+		state         ft.GuestState
+		hung, isReset bool
+	}{
+		"no primary runs":            {state: ft.GuestShutOff},
+		"a primary cannot be paused": {state: ft.GuestRunning, isReset: true},
+		"libvirt hangs":              {state: ft.GuestShutOff, hung: true, isReset: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				due := began.Add(watchdogTimeoutMin)
+				dev := &resetting{due: due}
+				h, k, d, _ := watchdogOf(true)
+				h.guest.State, k.contactAt = tt.state, time.Time{}
+				if tt.hung {
+					k.o.Host = listing{&hungLibvirt{*h, errors.New("no answer in time")}}
+				}
+				k.o.LastContact = LastContact{Store: statefile.Dir(t.TempDir()), Uptime: func() time.Duration { return time.Since(began) + time.Hour }}
+				if err := k.o.LastContact.write(17 * time.Second); err != nil {
+					t.Fatal(err)
+				}
+				d.open = func(timeout time.Duration) (Device, error) { return dev, dev.Pet(timeout) }
+				ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+				defer stop()
+				var parts sync.WaitGroup
+				parts.Go(func() { _ = k.Run(ctx) })
+				parts.Go(func() { _ = d.Run(ctx) })
+				parts.Wait()
+				if dev.hasReset() != tt.isReset || tt.isReset && !dev.due.Equal(due) {
+					t.Errorf("the host was reset: %v, want %v; the reset was delayed by %v", dev.hasReset(), tt.isReset, dev.due.Sub(due))
+				}
+			})
+		})
 	}
 }

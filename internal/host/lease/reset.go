@@ -24,6 +24,10 @@ const (
 type resetPolicy struct {
 	fenceAfter     time.Duration // how long the leader's lease lasts after a contact
 	disarmingSince time.Time     // since when reports announce the disarming; zero while they say that it is armed
+	// armingPostponed is true while a new agent waits for an overdue lease before it arms the watchdog. An agent that crashed
+	// may have left the watchdog running, so it must be armed afterwards even if there are no primaries. It would otherwise
+	// reset a healthy host.
+	armingPostponed bool
 }
 
 // command is what to do with a watchdog now.
@@ -63,7 +67,8 @@ func (r checkResult) mayHaveMissed(uuid string) bool {
 
 // armsAtOnce reports whether a starting agent arms the watchdog immediately, even if there are no guests. It normally does,
 // because an agent that crashed may have left the watchdog running. It does not if a lease is overdue, because arming restarts
-// the timer, and an agent that crashes repeatedly would prevent the reset.
+// the timer, and an agent that crashes repeatedly would prevent the reset. The arming is then postponed until an armed watchdog
+// would be petted again.
 func (r *resetPolicy) armsAtOnce(now time.Time, s hostState) bool {
 	return r.overdueLessThan(ft.PauseMargin, now, s)
 }
@@ -119,6 +124,10 @@ func (r *resetPolicy) next(now time.Time, s hostState) (c command, changed bool)
 	shouldBeArmed := (s.lastCheck.hasPrimaries || primariesUnknown) && !s.agentExiting
 	if !s.armed {
 		r.disarmingSince = time.Time{}
+		if r.armingPostponed && r.armsAtOnce(now, s) {
+			r.armingPostponed = false
+			return arm, false
+		}
 		if shouldBeArmed && r.overdueLessThan(0, now, s) {
 			return arm, false
 		}

@@ -77,6 +77,10 @@ func (w *Watchdog) Run(ctx context.Context) error {
 	}
 	if w.policy.armsAtOnce(clock.Now(ctx), w.enforcer.hostState(ctx)) {
 		w.arm()
+	} else {
+		w.mu.Lock()
+		w.policy.armingPostponed = true
+		w.mu.Unlock()
 	}
 	for clock.Sleep(ctx, petEvery) == nil {
 		w.step(ctx)
