@@ -42,7 +42,10 @@ func (e *Enforcer) ClaimArrival(ctx context.Context, uuid string) (end func(resu
 }
 
 func (e *Enforcer) claim(ctx context.Context, uuid string, c claim) func(resumed bool) {
-	e.with(uuid, func(p *primary) { p.claim, p.agentPaused = c, true })
+	e.with(uuid, func(p *primary) {
+		p.claim, p.agentPaused = c, true
+		p.startPending = c.isArrival
+	})
 	return func(resumed bool) {
 		e.with(uuid, func(p *primary) {
 			p.endClaim(clock.Now(ctx), resumed)
@@ -59,6 +62,7 @@ func (l *Lease) endClaim(now time.Time, resumed bool) {
 	if resumed {
 		l.agentPaused = l.Paused() || now.Before(l.latePauseUntil)
 		l.checksAfterClaim = stalePauseChecks
+		l.startPending = false
 	} else {
 		l.latePauseUntil = now.Add(lateCallWindow)
 		l.replicaSuspect = true
@@ -73,6 +77,16 @@ func (l *Lease) endClaim(now time.Time, resumed bool) {
 // the new role of the paused guest.
 func (l *Lease) pauseMayBeUnlisted(listedAt time.Time) bool {
 	return l.claim.isOpen() || l.agentPaused && listedAt.Before(l.latePauseUntil)
+}
+
+// followStart clears startPending once the guest has a process, or has stayed shut off for so long that libvirt must have lost
+// the request. A start that libvirt lists as under way may take any time.
+func (l *Lease) followStart(o Observation) {
+	state := o.Guest.State
+	isLost := !state.Active() && !l.claim.isOpen() && o.Now.After(l.latePauseUntil.Add(lateStartWindow))
+	if state.HasProcess() || isLost {
+		l.startPending = false
+	}
 }
 
 // pausedBriefly reports whether a pause in libvirt's listing belongs to claimed work. Such a pause is hidden from the rest of

@@ -1,7 +1,9 @@
 package lease
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ftagent/internal/ft"
@@ -109,5 +111,55 @@ func TestAGuestThatStaysPausedAfterItsSwitchoverAsksOnce(t *testing.T) {
 	}
 	if requests != 1 {
 		t.Errorf("it has asked %d times, want once", requests)
+	}
+}
+
+// libvirt does not answer a paused start, and executes it after the window for a late pause has ended. The guest is resumed all
+// the same, but a pause by its owner is not taken for that start.
+func TestAPausedStartThatTakesEffectLate(t *testing.T) {
+	const late, never = 2 * lateCallWindow, 2 * lateStartWindow
+	type phase struct {
+		state ft.GuestState
+		lasts time.Duration
+	}
+	starts := map[string]func(*relayed){
+		"in a failover": func(h *relayed) { h.k.ClaimArrival(h.t.Context(), "u-1")(false) },
+		"by the enforcer": func(h *relayed) {
+			h.stop() // only the goroutine of Run may begin a task
+			h.k.startPaused(h.t.Context(), h.listed(), byOperator, func(context.Context) error { return context.DeadlineExceeded })
+			synctest.Wait()
+			h.start()
+		},
+	}
+	for name, tt := range map[string]struct {
+		phases []phase
+		want   ft.GuestState
+	}{
+		"the request waits":              {[]phase{{ft.GuestShutOff, late}}, ft.GuestRunning},
+		"the start is slow":              {[]phase{{ft.GuestShutOff, late}, {ft.GuestIncoming, never}}, ft.GuestRunning},
+		"its owner starts and pauses it": {[]phase{{ft.GuestShutOff, late}, {ft.GuestRunning, 2 * CallTimeout}}, ft.GuestPaused},
+		"its owner starts it paused":     {[]phase{{ft.GuestShutOff, never}}, ft.GuestPaused},
+	} {
+		for how, start := range starts {
+			t.Run(how+", "+name, func(t *testing.T) {
+				withRelayed(t, func(t *testing.T, h *relayed) {
+					h.do(func() {
+						h.guest.State, h.answer = ft.GuestShutOff, new(ft.LeaseGranted)
+						h.guest.Pair.Replication.Peer = ft.Peer{} // it has taken over
+					})
+					time.Sleep(2 * CallTimeout)
+					start(h)
+					for _, p := range tt.phases {
+						h.do(func() { h.guest.State = p.state })
+						for range p.lasts / time.Second {
+							h.k.Renew(time.Now())
+							time.Sleep(time.Second)
+						}
+					}
+					h.suspend()
+					h.after(2*CallTimeout, tt.want)
+				})
+			})
+		}
 	}
 }

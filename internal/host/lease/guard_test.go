@@ -164,7 +164,7 @@ func (h *relayed) Pet(timeout time.Duration) error {
 	return nil
 }
 
-func (h *relayed) Close() error { return nil }
+func (h *relayed) Close() error { return h.Pet(24 * time.Hour) } // longer than any test
 
 // replicaMonitorOf implements ReplicaMonitor.
 type replicaMonitorOf struct{ h *relayed }

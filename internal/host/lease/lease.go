@@ -62,6 +62,9 @@ type Lease struct {
 	// latePauseUntil is the time until which libvirt may still execute a pause that it has not answered. agentPaused stays set until
 	// then.
 	latePauseUntil time.Time
+	// startPending is true if the agent may have asked libvirt for a paused start whose process no check has seen yet.
+	// agentPaused stays set meanwhile, because the guest would otherwise stay paused for ever after a slow start.
+	startPending bool
 	// pauseInEffect is true if the Enforcer's pause has succeeded, and no resume has begun since. The watchdog relies on this
 	// field instead of asking QEMU, which may not answer while a write is blocked.
 	pauseInEffect bool

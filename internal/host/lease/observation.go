@@ -56,10 +56,11 @@ const (
 
 // observe applies the events that an observation implies, and returns the guest's condition.
 func (l *Lease) observe(o Observation) condition {
+	l.followStart(o)
 	if !o.Guest.State.Active() {
 		l.apply(eventStopped)
 		l.recordEnd(o)
-		l.agentPaused = l.pauseMayBeUnlisted(o.Now) // a paused start that libvirt has not answered may still take effect
+		l.agentPaused = l.pauseMayBeUnlisted(o.Now) || l.agentPaused && l.startPending // a paused start that libvirt has not answered may still take effect
 		l.boundTo, l.neverRan = 0, false
 		if o.isolated() {
 			return condDownIsolated
@@ -95,6 +96,7 @@ func (l *Lease) followPause(o Observation) {
 	case !l.agentPaused:
 	case l.Paused(): // the lease ends this pause
 	case o.Switching, l.claim.isOpen(): // the work that has paused the guest ends this pause
+	case l.startPending: // libvirt is still starting the guest
 	case o.PausedInLibvirt:
 		l.apply(eventLapsed)
 	case !o.Now.Before(l.latePauseUntil):

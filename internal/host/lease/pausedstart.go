@@ -41,6 +41,7 @@ func (e *Enforcer) startPaused(ctx context.Context, g ft.Guest, why startCause, 
 			e.with(g.UUID, func(p *primary) {
 				if gate.Unanswered(err) {
 					p.latePauseUntil = clock.Now(ctx).Add(lateCallWindow)
+					p.startPending = true
 				} else { // no process exists, and orders would wait for as long as the lease is expired
 					p.apply(eventStopped)
 				}

@@ -10,12 +10,13 @@ import (
 // With it, a restarted agent knows which pauses it may end, and which guests may run without a leader. The fields of Lease
 // explain each value.
 type storedLease struct {
-	OutdatedUpTo  int  `json:"outdated,omitempty"` // Lease.outdatedUpTo
-	BoundTo       int  `json:"tied,omitempty"`     // Lease.boundTo
-	Paused        bool `json:"paused,omitempty"`   // Lease.agentPaused
-	PauseInEffect bool `json:"stands,omitempty"`   // Lease.pauseInEffect
-	Expired       bool `json:"expired,omitempty"`  // only the leader's answer may end the pause
-	NeverRan      bool `json:"unused,omitempty"`   // Lease.neverRan
+	OutdatedUpTo  int  `json:"outdated,omitempty"`      // Lease.outdatedUpTo
+	BoundTo       int  `json:"tied,omitempty"`          // Lease.boundTo
+	Paused        bool `json:"paused,omitempty"`        // Lease.agentPaused
+	PauseInEffect bool `json:"stands,omitempty"`        // Lease.pauseInEffect
+	Expired       bool `json:"expired,omitempty"`       // only the leader's answer may end the pause
+	NeverRan      bool `json:"unused,omitempty"`        // Lease.neverRan
+	StartPending  bool `json:"start_pending,omitempty"` // Lease.startPending
 
 	LateUntil time.Time `json:"late_until,omitzero"` // Lease.latePauseUntil
 }
@@ -27,6 +28,7 @@ func (l *Lease) toStored() storedLease {
 		stored.Paused = true
 		stored.PauseInEffect = l.pauseInEffect
 		stored.LateUntil = l.latePauseUntil
+		stored.StartPending = l.startPending
 		stored.Expired = l.state.awaitsLeader() || l.claim.isArrival
 	}
 	if claimedPauseUntil := l.claim.since.Add(lateCallWindow); l.claim.isOpen() && claimedPauseUntil.After(stored.LateUntil) {
@@ -40,7 +42,7 @@ func (l *Lease) toStored() storedLease {
 func leaseFrom(stored storedLease) Lease {
 	l := Lease{
 		outdatedUpTo: stored.OutdatedUpTo, boundTo: stored.BoundTo, neverRan: stored.NeverRan, replicaSuspect: stored.Paused,
-		agentPaused: stored.Paused, pauseInEffect: stored.PauseInEffect, latePauseUntil: stored.LateUntil,
+		agentPaused: stored.Paused, pauseInEffect: stored.PauseInEffect, latePauseUntil: stored.LateUntil, startPending: stored.StartPending,
 	}
 	switch {
 	case stored.Expired:

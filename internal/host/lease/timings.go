@@ -35,6 +35,9 @@ const (
 	// lateCallWindow is how long a call that libvirt has not answered may still take effect. It must exceed the 30 s for which
 	// libvirt keeps such a call.
 	lateCallWindow = 35 * time.Second
+	// lateStartWindow extends lateCallWindow for a paused start, which may also wait for storage and hooks before libvirt lists
+	// the guest as active. It is not unlimited, because an operator's "virsh start --paused" looks the same as the late start.
+	lateStartWindow = 5 * time.Minute
 	// resumeTimeout limits dropping the secondary of a paused guest, and resuming it.
 	resumeTimeout = 10 * time.Second
 	// operatorStartTimeout is how long an operator's start waits for a check to execute it, and for libvirt's answer.
