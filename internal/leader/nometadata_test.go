@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"ftagent/internal/ft"
@@ -42,5 +44,28 @@ func TestAGuestThatWasMovedWithoutMetadataCanBeProtected(t *testing.T) {
 	w.putInstance("host-c", ft.RolePrimary, 0, noMetadata)
 	if c := new(w.view()).ProtectedPair("web"); !c.LostMetadata {
 		t.Errorf("got %+v, want the metadata to count as lost", c)
+	}
+}
+
+// A user has started an outdated replica while the guest is shut off. No agent stops that copy, and it keeps the guest from starting.
+func TestAnOutdatedReplicaThatRunsIsAnAlarm(t *testing.T) {
+	for name, outdate := range map[string]func(*world){
+		"in its metadata":    func(w *world) { w.replica(outdatedInstance) },
+		"only in the ledger": func(*world) {},
+	} {
+		for _, runs := range []bool{false, true} {
+			w := mirrorWorld(t, FailoverAuto)
+			w.alone(3)
+			w.primary(runsStandalone, stopped)
+			outdate(w)
+			w.webOn("host-b").Health.Runs = runs
+			alarms := w.view().Alarms
+			advised := slices.ContainsFunc(alarms, func(a ft.Alarm) bool {
+				return a.Host == "host-b" && strings.Contains(a.Text, "Run virsh destroy web")
+			})
+			if advised != runs {
+				t.Errorf("outdated %s, runs: %v; got the alarms %v", name, runs, alarms)
+			}
+		}
 	}
 }

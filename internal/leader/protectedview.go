@@ -401,7 +401,8 @@ func (c *pairMaker) reportedSince(at time.Time, all []reportedInstance) []report
 }
 
 // staleInstanceAlarms returns alarms for superseded primaries and for running secondaries that protect nothing. Such
-// secondaries are normal, and raise no alarm, during a move or a failover, and while the pair awaits its next secondary.
+// secondaries are normal, and raise no alarm, during a move or a failover, and while the pair awaits its next secondary. An
+// outdated copy that a user has started raises an alarm even then, unless a move or a failover is under way.
 func (c *pairMaker) staleInstanceAlarms(all []reportedInstance, isUseful func(reportedInstance) bool, awaitsSecondary bool) []ft.Alarm {
 	var out []ft.Alarm
 	add := func(s reportedInstance, why string) {
@@ -426,9 +427,10 @@ func (c *pairMaker) staleInstanceAlarms(all []reportedInstance, isUseful func(re
 	}
 	for _, s := range all {
 		switch {
-		case s.guest.Pair.Role != ft.RoleSecondary || !s.guest.State.Active() || isUseful(s):
-		case s.storedState() == ft.FormerPrimary && !s.guest.IsReplica():
+		case s.guest.Pair.Role != ft.RoleSecondary || !s.guest.State.Active():
+		case s.state(c.record).Outdated() && !s.guest.IsReplica(): // it keeps the guest from starting, even if a resync could use its images
 			add(s, fmt.Sprintf("it was started from stale disks. Run virsh destroy %s on that host, so that the guest can start on %s", text.Shell(s.guest.Name), c.record.Host))
+		case isUseful(s):
 		case !awaitsSecondary && !c.record.protectionEnded():
 			add(s, "it protects nothing, and is waiting to be resynced or removed")
 		}
