@@ -31,6 +31,10 @@ func (e *Enforcer) autostart(ctx context.Context, all worker.Listing, startable 
 		if e.o.Workers.Has(g.UUID, worker.Unprotect) { // the removal of its protection starts it as an ordinary guest
 			continue
 		}
+		if e.hasStaleImages(e.lastAnswer(g).Record) { // each attempt would add an entry to the ledger, and then be refused
+			e.o.Log.Debug().Str("guest", g.Name).Msg("the guest is not started, because its images have been stale since a disk failed")
+			continue
+		}
 		if waitReason := e.lastAnswer(g).NotYet; waitReason != "" {
 			e.o.Log.Debug().Str("guest", g.Name).Str("why", waitReason).Msg("the guest is waiting for its turn to start")
 			continue
@@ -40,6 +44,12 @@ func (e *Enforcer) autostart(ctx context.Context, all worker.Listing, startable 
 			return // the next check continues with the remaining guests
 		}
 	}
+}
+
+// hasStaleImages reports whether the ledger says that a protected guest's disk has failed on this host. The guest's metadata may
+// not show that. A failure on another host does not count, because an interrupted switchover may have brought the guest here.
+func (e *Enforcer) hasStaleImages(record ft.FailoverRecord) bool {
+	return record.Diskless && record.Host == e.o.Name && !record.Unprotected
 }
 
 // beginAutostart begins the task that starts a guest. If the ledger has this host as the guest's primary host, the guest is

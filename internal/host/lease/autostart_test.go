@@ -213,3 +213,26 @@ func TestAGuestWhoseMetadataAreRestoredAfterABootIsStarted(t *testing.T) {
 		})
 	}
 }
+
+// The ledger has recorded that the guest's disk has failed, but the guest stopped before its metadata said so. Only the target of
+// its interrupted switchover may ask for a lease, which is an entry in the ledger.
+func TestAGuestWhoseDiskHasFailedAsksForNoLeaseAfterABoot(t *testing.T) {
+	for failedOn, wantsLease := range map[ft.HostID]bool{"host-a": false, "host-b": true} {
+		meta := ft.PairSettings{Mechanism: ft.MechanismMirror, Autostart: true}.Primary("web", 2)
+		h := &booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestShutOff, Pair: &meta}}
+		asked := false
+		k := newEnforcer(Options{
+			Name: "host-a", Host: h, FenceAfter: time.Hour, Boot: openBoot(t, t.TempDir()),
+			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+				asked = asked || !q.Down
+				return wire.LeaseAnswer{Decision: ft.LeaseWait, Record: ft.FailoverRecord{UUID: "u-1", Host: failedOn, Diskless: true}}, nil
+			},
+		})
+		for range 3 {
+			k.checkAndWait(t.Context())
+		}
+		if asked != wantsLease || h.starts != 0 {
+			t.Errorf("the disk has failed on %s: asked for a lease: %v, want %v; started %d times", failedOn, asked, wantsLease, h.starts)
+		}
+	}
+}
