@@ -169,8 +169,15 @@ func (l *Lease) heartbeatsEnded(o Observation) bool {
 
 // needsLeader reports whether a guest that has a process must be paused when its host cannot reach a leader.
 func (l *Lease) needsLeader(o Observation) bool {
-	standalone := l.outdatedUpTo >= o.newestGeneration() && !o.Busy && o.canRunAlone()
+	standalone := l.outdatedUpTo >= o.newestGeneration() && !o.mayHaveUnseenSecondary() && o.canRunAlone()
 	return l.basis(o) == basisLeader && !standalone && !l.boundInLockStep(o)
+}
+
+// mayHaveUnseenSecondary reports whether work on a guest may have given it a secondary that can be promoted, and that the
+// observation does not show. An order for a mirrored guest cannot: it sets ReplicaRequired in the metadata before the new replica
+// gets any data, and the lease comes from heartbeats by the time that replica can be promoted.
+func (o Observation) mayHaveUnseenSecondary() bool {
+	return o.Switching || o.Busy && lockStep(o.Guest)
 }
 
 // boundInLockStep reports whether a COLO guest runs in lock-step with its secondary, and is "bound" to it: the ledger has

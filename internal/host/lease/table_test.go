@@ -31,6 +31,7 @@ func TestNext(t *testing.T) {
 	paused := func(o *Observation) { o.Guest.State = ft.GuestPaused }
 	byUser := func(o *Observation) { o.PausedInLibvirt = true }
 	busy := func(o *Observation) { o.Busy = true }
+	joined := func(o *Observation) { o.Guest.Health.Joined = 4 }
 	unasked := func(o *Observation) { o.Guest.Health = nil }
 	stale := func(o *Observation) { o.Guest.Health.Generation = 2 }
 	sent := func(o *Observation) { o.Guest.Health.Sent = true }
@@ -58,7 +59,9 @@ func TestNext(t *testing.T) {
 		{"isolated", observed(mirror, cutOff), 0, "pending pause", "held pause", "expired pause"},
 		{"isolated, and QEMU has not answered", observed(colo, cutOff, unasked), 3, "pending pause", "held pause", "expired pause"},
 		{"isolated and standalone", observed(mirror, cutOff, lost), 3, "pending none", "held none", "expired pause"},
-		{"isolated, and an order makes a replica", observed(mirror, cutOff, lost, busy), 3, "pending pause", "held pause", "expired pause"},
+		{"isolated, and an order makes a replica", observed(mirror, cutOff, lost, busy), 3, "pending none", "held none", "expired pause"},
+		{"isolated, and an order has attached a replica", observed(mirror, cutOff, lost, busy, joined), 3, "pending pause", "held pause", "expired pause"},
+		{"isolated, and an order makes a COLO secondary", observed(colo, cutOff, lost, busy), 3, "pending pause", "held pause", "expired pause"},
 		{"stopped", observed(mirror, off), 0, "pending check", "pending check", "pending check"},
 		{"stopped and isolated", observed(mirror, off, cutOff), 0, "pending none", "pending none", "pending none"},
 	} {
