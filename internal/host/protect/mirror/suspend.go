@@ -47,10 +47,7 @@ func (d *Driver) suspend(ctx context.Context, lease protect.Lease, ref wire.Seco
 	if err := job.closeGap(ctx); err != nil {
 		return err
 	}
-	_, withoutRelay, err := job.disksWithoutRelay(ctx)
-	// A guest whose disks are all on shared storage has no relay under them, but must also drop its replica, which would look
-	// for the disks at their old paths.
-	mirrored := !withoutRelay || len(job.Definition.Guest().Disks) == 0 && m.State != ft.ProtectionUnprotected
+	mirrored, err := job.isMirrored(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -60,6 +57,24 @@ func (d *Driver) suspend(ctx context.Context, lease protect.Lease, ref wire.Seco
 		return job.Apply(ctx, ft.SetSuspension{Suspension: suspension})
 	}
 	return job.suspend(ctx, suspension)
+}
+
+// isMirrored reports whether a suspension has to drop replicas of the guest, or remove the relay from under its disks.
+//
+// A guest whose disks are all on shared storage has no relay under them, but must also drop its replicas, which would look for
+// the disks at their old paths. That includes a replica from a failed order, which only the relay knows.
+func (j *Job) isMirrored(ctx context.Context) (bool, error) {
+	_, withoutRelay, err := j.disksWithoutRelay(ctx)
+	switch {
+	case err != nil:
+		return false, err
+	case !withoutRelay, len(j.Definition.Guest().Disks) > 0:
+		return !withoutRelay, nil
+	case j.Metadata.Replication.State != ft.ProtectionUnprotected:
+		return true, nil
+	}
+	g, err := relayRecord(ctx, j.driver.Relay, j.Order.GuestUUID())
+	return len(g.Replicas) > 0, err
 }
 
 // suspendOff extends or ends the suspension of a guest that is shut off. It never begins one, because such a guest has no relay

@@ -198,3 +198,22 @@ func TestAGuestWithoutMetadataIsNotSuspended(t *testing.T) {
 		}
 	})
 }
+
+// A failed order can leave a replica in the relay while the metadata say that the guest has none. If all of the guest's disks
+// are on shared storage, its block graph does not show that replica either.
+func TestASuspensionLeavesNoReplicaOfAGuestOnSharedStorage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, onShared(0))
+		w.Shared = map[string]bool{lunImage: true}
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		w.Hosts["p"].Apply(t, ft.GoStandalone{})
+		if err := suspendFor(t.Context(), t, w, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		if required, _ := w.Primary().RequiredReplicas(); required > 0 {
+			t.Errorf("the suspended guest has %d required replicas", required)
+		}
+	})
+}
