@@ -29,6 +29,9 @@ func (s *Sim) unprotectedYet(l *lead) (why []string) {
 			continue
 		}
 		c, p := v.ProtectedPair(g.protected.pair), ft.PairByName(v.Snapshot.Pairs, g.protected.pair)
+		if c == nil && s.isUnrecorded(g) {
+			continue
+		}
 		if c == nil {
 			why = append(why, fmt.Sprintf("%s is not known as a protected guest: %s", g.name, s.whereInstances(g)))
 			continue
@@ -56,6 +59,18 @@ func whyUnprotected(c *ft.PairView) limit {
 	return ""
 }
 
+// isUnrecorded reports whether nothing in the cluster says that a guest was ever protected. The simulator's guests begin without
+// the ledger entry of ftctl protect, as after the loss of the cluster state. So that happens if the owner removes the metadata
+// everywhere before a leader has recorded them.
+func (s *Sim) isUnrecorded(g *guest) bool {
+	stored, _ := s.truth.ledger.StoredGuest(g.uuid)
+	lastKnown := s.truth.ledger.FailoverRecord(g.protected.pair).LastKnown
+	if !g.protected.redefined || lastKnown.Generation > 0 || stored.Spec.Settings.Mechanism.IsMirroredOrCOLO() {
+		return false
+	}
+	return !slices.ContainsFunc(s.instances(g), func(x *instance) bool { return x.dom.Metadata() != nil })
+}
+
 // checkWhole is called at the end of a run. Each guest that serves must have all of its replicas, unless its owner has prevented that.
 func (s *Sim) checkWhole(l *lead) {
 	v := l.View()
@@ -71,6 +86,8 @@ func (s *Sim) checkWhole(l *lead) {
 			}
 		case why != "" && g.protected.redefined:
 			s.excuse(why)
+		case s.isUnrecorded(g):
+			s.excuse(limitUnrecorded)
 		default:
 			s.fail(checkRestored, "%s lacks a replica in the end: %s", g.name, s.whereInstances(g))
 		}

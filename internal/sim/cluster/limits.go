@@ -36,6 +36,7 @@ const (
 	limitSuspendUndone limit = "A `virsh suspend` may be undone"
 	limitStopUnheard   limit = "A guest that you have stopped is failed over if no leader has learned of the stop"
 	limitDeleted       limit = "if you delete it on its host and start it on another"
+	limitUnrecorded    limit = "a guest that loses ftagent's metadata on all its hosts before a leader has recorded it"
 )
 
 // These limits excuse a move to an unsuitable host.
