@@ -134,16 +134,21 @@ func (l libvirt) start(ctx context.Context, uuid string, launch func(context.Con
 }
 
 // startLate leaves a start request unanswered and executes it later, regardless of what has happened to the agent and the
-// failover. The request waits inside libvirtd, so it is lost if libvirtd restarts.
+// failover. The request waits inside libvirtd, so it is lost if libvirtd restarts. It is also over once the owner has started the
+// guest: libvirt runs the jobs of a domain one at a time, so the request would have found the guest running.
 func (l libvirt) startLate(ctx context.Context, uuid string, launch func(context.Context, string) error) error {
 	h, s := l.a.host, l.a.s
 	boots, daemons := h.boots, h.daemons
+	askedAt := s.now
 	s.after(h.noStart-s.now, "libvirt starts a guest late", func() {
 		if h.daemons != daemons {
 			return
 		}
 		x := h.instance(uuid)
 		if x == nil || x.qemu() != nil || !x.metadata().WasPrimary() || !h.up || h.boots != boots || s.calm {
+			return
+		}
+		if x.startedAt > askedAt {
 			return
 		}
 		if l.start(context.WithValue(context.Background(), promotionKey{}, promotionOf(ctx)), uuid, launch) == nil {
