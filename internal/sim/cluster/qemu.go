@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
 	"ftagent/internal/host/protect"
 	"ftagent/internal/machine/qmp"
 	"ftagent/internal/sim/qemusim"
@@ -177,6 +178,33 @@ func (l libvirt) Destroy(ctx context.Context, uuid string) error {
 		l.a.s.checkEnd(x)
 	}
 	return l.Host.Destroy(ctx, uuid)
+}
+
+// Guest returns a guest as the agent's libvirt describes it.
+func (l libvirt) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
+	g, err := l.Host.Guest(ctx, uuid)
+	return l.withPauseReason(g), err
+}
+
+// Inventory is like Guest, for all guests.
+func (l libvirt) Inventory(ctx context.Context) (guests []ft.Guest, withheld []string, err error) {
+	guests, withheld, err = l.Host.Inventory(ctx)
+	for i, g := range guests {
+		guests[i] = l.withPauseReason(g)
+	}
+	return guests, withheld, err
+}
+
+// withPauseReason marks a primary that was paused through libvirt, as package virt does. The lease enforcer needs that to
+// notice an owner's pause just before its own.
+func (l libvirt) withPauseReason(g ft.Guest) ft.Guest {
+	if g.State != ft.GuestPaused || g.Pair == nil || g.Pair.Role != ft.RolePrimary {
+		return g
+	}
+	if d := l.Host.Domain(g.UUID); d != nil && d.QEMU != nil && d.QEMU.ByOwner {
+		g.Stopped = ft.StopPaused
+	}
+	return g
 }
 
 // Quit stops an instance cleanly, after checking that it is not needed.
