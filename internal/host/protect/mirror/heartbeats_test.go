@@ -322,3 +322,26 @@ func TestReopenWithoutAProcess(t *testing.T) {
 		})
 	})
 }
+
+// After a failover has read the description of a stopped replica, the owner defines the guest there and starts it. Its next
+// process would never run if the failover gave it the definition of a replica.
+func TestAFailoverKeepsTheDefinitionOfAGuestThatItsOwnerHasStarted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := protecttest.MirrorShapes["one disk"]
+		w := withReplica(t, d)
+		x := w.Hosts["x"]
+		w.Hosts["p"].End(protecttest.GuestUUID)
+		x.End(protecttest.GuestUUID)
+		calls := 0
+		x.Answers = func(ctx context.Context) error {
+			if calls++; calls != 2 {
+				return nil
+			}
+			return errors.Join(x.Define(ctx, d.Doc()), x.Start(ctx, protecttest.GuestUUID))
+		}
+		err := x.Secondaries.Promote(t.Context(), fromLeader, protecttest.Lease())
+		if err == nil || x.QEMU() == nil || x.Dom().Config.Waits {
+			t.Errorf("got the error %v and the definition %+v: want an error, and the owner's running guest", err, x.Dom().Config)
+		}
+	})
+}

@@ -170,10 +170,26 @@ func (r *Replicas) redefineAsReplica(ctx context.Context, g ft.Guest) error {
 	if doc, err = def.Secondary(*g.Pair, &original, r.Bridge, r.Address, m.Ports); err != nil {
 		return err
 	}
+	if err := r.checkNotStartedSince(ctx, g); err != nil {
+		return err
+	}
 	if err := hv.Retitle(ctx, g.UUID, doc); err != nil {
 		return err
 	}
 	return hv.Define(ctx, doc)
+}
+
+// checkNotStartedSince returns an error if an instance that g describes as shut off has a process now. Someone has then started
+// the guest from a definition of their own. If that became a replica's definition, the guest's next process would wait for ever.
+func (r *Replicas) checkNotStartedSince(ctx context.Context, g ft.Guest) error {
+	if g.State.Active() {
+		return nil
+	}
+	current, err := r.Hypervisor.Guest(ctx, g.UUID)
+	if err == nil && current.State.Active() {
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s was started on %s in the meantime", g.Name, r.Host), Hint: "try again"}
+	}
+	return err
 }
 
 // closeSharedDisks closes the disks on shared storage in the process that a guest has left.
