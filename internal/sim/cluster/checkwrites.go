@@ -31,6 +31,8 @@ type history struct {
 	flushedAt time.Duration
 	// unsafe is the documented limit under which the last write may be lost. It is empty if the write is guaranteed.
 	unsafe limit
+	// inReplica is true if the last write was made in the target of a switchover that the owner had resumed.
+	inReplica bool
 	// strays are the processes whose writes are ignored, because a user started them from old disks or gave up their writes.
 	strays map[*qemusim.QEMU]bool
 }
@@ -67,8 +69,13 @@ func (s *Sim) acknowledged(q *qemusim.QEMU, before, after qemusim.Content) {
 		h.flushed = before
 	}
 	h.last, h.by, h.on, h.unsafe = after, q, x.at, x.unannounced()
+	h.inReplica = x.isResumedTarget()
 	for _, o := range s.instances(x.d.g) {
 		if o != x && h.unsafe == "" && o.lacks() && (o.mayTakeOverFrom(x) || o.isSiblingOf(x)) {
+			if h.inReplica { // continues checks whether the write is lost later
+				s.excuse(limitResumedTarget)
+				continue
+			}
 			s.fail(checkLeft, "%s writes on %s without its replica on %s: %s", x.d.g.name, x.at.name, o.at.name, s.whereInstances(x.d.g))
 		}
 	}
@@ -117,14 +124,24 @@ func (s *Sim) continues(x *instance, from qemusim.Content) bool {
 	h.by = q
 	h.on = x.at
 	h.unsafe = ""
+	h.inReplica = false
 	return true
 }
 
 // resumedReplica reports whether a process has run only by its owner's virsh resume, and has ended before it became the primary.
 func (s *Sim) resumedReplica(g *guest, q *qemusim.QEMU) bool {
+	if g.protected.written.inReplica { // its domain may have been undefined since
+		return !slices.ContainsFunc(s.instances(g), func(o *instance) bool { return o.qemu() == q })
+	}
 	return slices.ContainsFunc(s.instances(g), func(o *instance) bool {
 		return q != nil && o.procs.byHand == q && o.qemu() != q && o.metadata().Role == ft.RoleSecondary
 	})
+}
+
+// isResumedTarget reports whether the owner has resumed the guest in the target of a switchover, which is still a replica.
+func (x *instance) isResumedTarget() bool {
+	q := x.qemu()
+	return x.procs.byHand == q && q.Source() != nil && x.metadata().Role == ft.RoleSecondary
 }
 
 // mayTakeOverFrom reports whether x is a replica of p that neither the ledger nor its own host has marked outdated.
