@@ -33,6 +33,8 @@ type history struct {
 	unsafe limit
 	// inReplica is true if the last write was made in the target of a switchover that the owner had resumed.
 	inReplica bool
+	// onTarget is true if the last write was made by a process that the owner had started on the target of an open failover.
+	onTarget bool
 	// strays are the processes whose writes are ignored, because a user started them from old disks or gave up their writes.
 	strays map[*qemusim.QEMU]bool
 }
@@ -69,7 +71,7 @@ func (s *Sim) acknowledged(q *qemusim.QEMU, before, after qemusim.Content) {
 		h.flushed = before
 	}
 	h.last, h.by, h.on, h.unsafe = after, q, x.at, x.unannounced()
-	h.inReplica = x.isResumedTarget()
+	h.inReplica, h.onTarget = x.isResumedTarget(), x.isStartedTarget()
 	for _, o := range s.instances(x.d.g) {
 		if o != x && h.unsafe == "" && o.lacks() && (o.mayTakeOverFrom(x) || o.isSiblingOf(x)) {
 			if h.inReplica { // continues checks whether the write is lost later
@@ -112,6 +114,8 @@ func (s *Sim) continues(x *instance, from qemusim.Content) bool {
 		s.excuse(limitForgotten)
 	case s.resumedReplica(x.d.g, h.by):
 		s.excuse(limitResumedTarget)
+	case h.onTarget && s.hasEnded(x.d.g, h.by):
+		s.excuse(limitEarly)
 	case from.By() == q:
 		s.fail(checkWriters, "%s writes on %s, after it has written on %s: %s", x.d.g.name, x.at.name, h.on.name, s.whereInstances(x.d.g))
 	default:
@@ -124,18 +128,32 @@ func (s *Sim) continues(x *instance, from qemusim.Content) bool {
 	h.by = q
 	h.on = x.at
 	h.unsafe = ""
-	h.inReplica = false
+	h.inReplica, h.onTarget = false, false
 	return true
 }
 
 // resumedReplica reports whether a process has run only by its owner's virsh resume, and has ended before it became the primary.
 func (s *Sim) resumedReplica(g *guest, q *qemusim.QEMU) bool {
 	if g.protected.written.inReplica { // its domain may have been undefined since
-		return !slices.ContainsFunc(s.instances(g), func(o *instance) bool { return o.qemu() == q })
+		return s.hasEnded(g, q)
 	}
 	return slices.ContainsFunc(s.instances(g), func(o *instance) bool {
 		return q != nil && o.procs.byHand == q && o.qemu() != q && o.metadata().Role == ft.RoleSecondary
 	})
+}
+
+// hasEnded reports whether no instance of a guest has the process q any more.
+func (s *Sim) hasEnded(g *guest, q *qemusim.QEMU) bool {
+	return !slices.ContainsFunc(s.instances(g), func(o *instance) bool { return o.qemu() == q })
+}
+
+// isStartedTarget reports whether the owner has started the guest on the target of an open failover, and no leader has approved.
+func (x *instance) isStartedTarget() bool {
+	if q := x.qemu(); x.procs.started != q || x.procs.byHand != q {
+		return false
+	}
+	w := x.s.truth.ledger.FailoverRecord(x.d.g.protected.pair)
+	return w.FailoverInProgress() && w.Failover.To == x.at.name
 }
 
 // isResumedTarget reports whether the owner has resumed the guest in the target of a switchover, which is still a replica.
