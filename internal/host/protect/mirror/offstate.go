@@ -39,6 +39,9 @@ func (j *Job) currentDigests(ctx context.Context) sentDigests {
 // Unready if one of the guest's images is missing.
 func (d *Driver) WithOffState(g ft.Guest) ft.Guest {
 	g = d.withMissingImages(g)
+	if isRelayedPrimary(g.Pair) && g.State.Active() { // forgetOffState is called only for a guest that had a replica while it was off.
+		memoryOf(d.Workers, g.UUID).offStatus.Forget()
+	}
 	if d.Off == nil || !canCopyOff(g) {
 		return g
 	}
