@@ -201,7 +201,7 @@ func (l libvirt) withPauseReason(g ft.Guest) ft.Guest {
 	if g.State != ft.GuestPaused || g.Pair == nil || g.Pair.Role != ft.RolePrimary {
 		return g
 	}
-	if d := l.Host.Domain(g.UUID); d != nil && d.QEMU != nil && d.QEMU.ByOwner {
+	if d := l.Domain(g.UUID); d != nil && d.QEMU != nil && d.QEMU.ByOwner {
 		g.Stopped = ft.StopPaused
 	}
 	return g
