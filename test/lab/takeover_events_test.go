@@ -18,7 +18,8 @@ type event struct {
 	name    string
 	replica ft.HostID        // where the replica must be; empty: replicaHost
 	before  func(*row) error // before the guest is protected
-	// One of these lets it happen, and does what the manual then asks of the owner. toAll is for what happens to a host.
+	// One of these lets it happen, and does what the manual then asks of the owner. toAll is for what happens to a host, or must
+	// happen while the other guests are quiet.
 	do    func(*row) error
 	toAll func(*testing.T, batch)
 }
@@ -31,7 +32,7 @@ var events = []event{
 	{name: "resize", do: (*row).resize},
 	{name: "replica-reboot", replica: rebootedHost, toAll: rebootReplicas},
 	{name: "commit", do: (*row).commit},
-	{name: "clean-end", do: (*row).endCleanly},
+	{name: "clean-end", toAll: endEachCleanly},
 	{name: "qemu-killed", do: (*row).killed},
 	{name: "proof", do: (*row).prove},
 	{name: "trim", do: (*row).trim},
@@ -158,6 +159,14 @@ func (r *row) loseDisk() error {
 // endCleanly gives the guest a new QEMU, which keeps the replica. Nothing is typed.
 func (r *row) endCleanly() error {
 	return inTurn((*row).destroy, (*row).start, (*row).hasKeptReplica, (*row).write)(r)
+}
+
+// endEachCleanly restarts one guest at a time. A start keeps the replica only if that takes at most four seconds, and the events of
+// the other emulated guests would use up the CPUs.
+func endEachCleanly(t *testing.T, b batch) {
+	for _, r := range b {
+		batch{r}.each(t, "the event", (*row).endCleanly)
+	}
 }
 
 // rebootReplicas cuts the power of the replicas' host, and restores it. The guests write meanwhile.
