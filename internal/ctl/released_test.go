@@ -18,7 +18,7 @@ import (
 var pinCommands = flag.Bool("pin-commands", false, "write today's commands and flags to "+releasedCommands)
 
 // releasedCommands has a line for each command of the last release that its help shows, with the command's flags.
-const releasedCommands = "testdata/commands-0.7.txt"
+const releasedCommands = "testdata/released-commands.txt"
 
 func listCommands(c *cobra.Command) string {
 	list := c.CommandPath()
