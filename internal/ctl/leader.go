@@ -58,8 +58,20 @@ before you work on the leader's host. A running plan continues under the new lea
 		if err != nil {
 			return err
 		}
+		awaitLeader(ctx, c)
 		return a.Print(l, func(p *ui.Page) { p.Leader(l) })
 	})
+}
+
+// awaitLeader waits a limited time until a leader answers. A new one needs a moment for that, in which the next command would fail.
+func awaitLeader(ctx context.Context, c Cluster) {
+	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
+	defer cancel()
+	for {
+		if _, err := c.Leader(ctx); !foundNoLeader(err) || clock.Sleep(ctx, votersPollInterval) != nil {
+			return
+		}
+	}
 }
 
 const (
