@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/snapshot"
@@ -74,6 +75,7 @@ func randomRestrictedCluster(r *rand.Rand) ft.Snapshot {
 // Whatever a plan is for, it moves no replica to a host that is not allowed, and never leaves a guest without a replica in another
 // rack if it had one. A replica remains outside only if the plan says so, and the next plan has nothing to do.
 func TestNoPlanBreaksARestriction(t *testing.T) {
+	tier.Check(t)
 	r, repairs := rand.New(rand.NewPCG(3, 4)), 0
 	for range 300 {
 		s, err := snapshot.Decode(bytes.NewReader(randomRestrictedCluster(r).Canonical()))

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
@@ -173,6 +174,7 @@ func (f *family) make(rnd *rand.Rand, ruled bool) ft.Snapshot {
 // For every family, optimal leaves the fewest violations possible with the fewest moves. The plans of swap
 // and move are valid, and never better than that.
 func TestTruthOfFamilies(t *testing.T) {
+	tier.Check(t)
 	for i, f := range families {
 		t.Run(f.name, func(t *testing.T) {
 			moved := 0
@@ -232,6 +234,7 @@ func checkFaithful(t *testing.T, what string, s ft.Snapshot) {
 // TestTruthOfEveryHole tries every cluster with four hosts in two or three racks, all full except one, and
 // three pairs, one of which may be twice as large.
 func TestTruthOfEveryHole(t *testing.T) {
+	tier.Check(t)
 	for code := range 4 * 2 * 2 * 64 * 64 {
 		x := code
 		digit := func(n int) int { d := x % n; x /= n; return d }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 )
@@ -295,6 +296,7 @@ func checkCrew(t *testing.T, c *crew, o planner.Options, what string) (moved boo
 
 // No plan for a small cluster leaves a group that some order of moves could repair.
 func TestTruthOfGroups(t *testing.T) {
+	tier.Check(t)
 	eachSeed(t, 200, 80, func(seed uint64) (moved bool) {
 		rnd := rand.New(rand.NewPCG(seed, 9))
 		s := tiny(rnd)

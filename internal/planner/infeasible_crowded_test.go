@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 )
@@ -48,6 +49,7 @@ func TestCrowdIsAProof(t *testing.T) {
 
 // If changed destinations free up capacity for a pair that was unsolved, that pair moves in the same plan, not in the next one.
 func TestScarcePlansAreStable(t *testing.T) {
+	tier.Check(t)
 	o := Options{Approach: ft.ApproachOptimal}
 	for _, seed := range []uint64{30, 33} {
 		s := cluster(12, 3, 0.02, false, seed)
@@ -67,6 +69,7 @@ func TestScarcePlansAreStable(t *testing.T) {
 // Plans are also stable when rules are repaired. Moving a group away may free up capacity for other guests, which then move in
 // the same plan.
 func TestRepairedPlansAreStable(t *testing.T) {
+	tier.Check(t)
 	o := Options{Approach: ft.ApproachOptimal, RepairRules: true}
 	for _, seed := range []uint64{66, 126} {
 		rnd := rand.New(rand.NewPCG(seed, 9))

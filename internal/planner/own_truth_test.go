@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 )
@@ -43,6 +44,7 @@ func wired(rnd *rand.Rand, s ft.Snapshot) ft.Snapshot {
 
 // The plan for pairs that ask for a separation of their own is the best that any moves lead to.
 func TestTruthOfPairsWithTheirOwnSeparation(t *testing.T) {
+	tier.Check(t)
 	eachSeed(t, 2000, 300, func(seed uint64) (moved bool) {
 		rnd := rand.New(rand.NewPCG(seed, 10))
 		s := wired(rnd, tiny(rnd))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 )
@@ -230,6 +231,7 @@ func (r *reading) primaryBreaks(rule *readRule, p int) bool {
 // No plan for a small cluster with rules can be improved: none leaves more problems or takes more moves than
 // necessary, and no rule becomes worse in any order of its moves.
 func TestTruthWithRules(t *testing.T) {
+	tier.Check(t)
 	n := map[string]int{}
 	for seed := range uint64(5000 * *moreTruth) {
 		rnd := rand.New(rand.NewPCG(seed, 11))
@@ -304,6 +306,7 @@ func TestRepairingDrainsAsWell(t *testing.T) {
 
 // The searches for larger clusters also come close to the best possible result, and break no rule.
 func TestTruthWithRulesSearched(t *testing.T) {
+	tier.Check(t)
 	worse, longer, cases := 0, 0, 0
 	for seed := range uint64(250 * *moreTruth) {
 		rnd := rand.New(rand.NewPCG(seed, 13))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 )
@@ -137,6 +138,7 @@ func TestLastDetour(t *testing.T) {
 //
 //test:goroutines
 func TestWalksShareNothing(t *testing.T) {
+	tier.Check(t)
 	s := cluster(12, 3, 0.02, false, 3)
 	plan := func(processors int) []hop {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(processors))
@@ -198,6 +200,7 @@ func TestReworkManyDetours(t *testing.T) {
 
 // Guests of many sizes on full hosts need detours, and rework keeps them few.
 func TestReworkOfMixedSizes(t *testing.T) {
+	tier.Check(t)
 	moves := 0
 	for _, seed := range []uint64{6, 7} {
 		w := newWorld(fdmatrix.Build(clusterOf(mixed, 12, 4, 0.01, false, seed)), Options{})

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 )
@@ -11,6 +12,7 @@ import (
 // No move of a plan is unnecessary: without it, the others are no longer possible one after another, or more
 // pairs are left.
 func TestNoMoveToSpare(t *testing.T) {
+	tier.Check(t)
 	detours := 0
 	for _, seed := range []uint64{1, 2} {
 		table := fdmatrix.Build(clusterOf(mixed, 12, 4, 0.01, false, seed))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 )
@@ -194,6 +195,7 @@ func TestDrillWithRules(t *testing.T) {
 
 // The order of hosts, pairs, rules and members makes no difference, whatever the options.
 func TestOrderOfInputWithRules(t *testing.T) {
+	tier.Check(t)
 	for seed := range uint64(300 * *moreTruth) {
 		rnd := rand.New(rand.NewPCG(seed, 47))
 		s, o := requested(rnd)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ft"
 	"ftagent/internal/monitor/summary"
 )
@@ -90,6 +91,7 @@ guests:
 `
 
 func TestExportAndApply(t *testing.T) {
+	tier.Check(t)
 	t.Parallel()
 	first := newOwnerWho(t, func(*owner) {})
 	first.await("a leader", settled)

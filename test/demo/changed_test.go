@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"ftagent/internal/base/tier"
 )
 
 // repeated is a command that is typed twice, with the values of "changed" that each run prints.
@@ -46,6 +48,7 @@ func TestPairsAndGroupsSayWhetherTheyHaveChanged(t *testing.T) {
 }
 
 func TestCommandsSayWhetherTheyHaveChangedSomething(t *testing.T) {
+	tier.Check(t)
 	t.Parallel()
 	o := newOwner(t)
 	o.await("a leader", settled)

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/api/apitest"
 	"ftagent/internal/ctl"
@@ -145,6 +146,7 @@ func (o *owner) awaitRest(guest string, host ft.HostID) {
 const asksAgain = "The cluster has changed, so nothing was done"
 
 func TestTheWebUIAsksAgainIfTheEffectHasChanged(t *testing.T) {
+	tier.Check(t)
 	t.Parallel()
 	o, ann := ownerWithWebUI(t)
 	const web = "?guest=web-b"
@@ -179,6 +181,7 @@ func TestTheWebUIAsksAgainIfTheEffectHasChanged(t *testing.T) {
 }
 
 func TestOneConfirmationInTheWebUIIsEnough(t *testing.T) {
+	tier.Check(t)
 	t.Parallel()
 	o, ann := ownerWithWebUI(t)
 	const web = "?guest=web-b"
@@ -217,6 +220,7 @@ func TestOneConfirmationInTheWebUIIsEnough(t *testing.T) {
 }
 
 func TestDrainInTheWebUI(t *testing.T) {
+	tier.Check(t)
 	t.Parallel()
 	o, ann := ownerWithWebUI(t)
 	const host, placement = "?host=host-b", "?tab=placement"

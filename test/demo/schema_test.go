@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ctl"
 	"ftagent/test/schematest"
 )
@@ -22,6 +23,7 @@ func (o *owner) runSeparately(line, stdin string) (stdout, stderr string, code i
 // The scripts in cmd/ftctl validate the results of every command, but their agent leaves many fields empty. This test validates
 // what real agents report about mirrored guests.
 func TestResultsFitTheSchema(t *testing.T) {
+	tier.Check(t)
 	t.Parallel()
 	schema := schematest.Load(t, "../..")
 	o := newOwnerWho(t, func(*owner) {})

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"ftagent/internal/base/tier"
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
 	"ftagent/internal/monitor/summary"
@@ -22,6 +23,7 @@ import (
 // A mirrored guest is protected, moved, lost and recovered. Nothing that its owner reads meanwhile has the planner's words, or is long.
 // With -v the test prints it all.
 func TestTheWordsForAMirroredGuest(t *testing.T) {
+	tier.Check(t)
 	t.Parallel()
 	o := newOwner(t)
 	o.await("a leader", settled)

@@ -3,6 +3,8 @@ package cluster
 import (
 	"strings"
 	"testing"
+
+	"ftagent/internal/base/tier"
 )
 
 const mirroredWeb = "hosts 6 racks=3 voters=3\nfailover auto fence=8s promote=14s\nmirror web h004 h003\n"
@@ -21,6 +23,7 @@ func eachRun(t *testing.T, text string, check func(seed uint64, r Result)) {
 
 // A host's link is down for 4 s, as when a switch fails over. Its guest is neither booted elsewhere nor paused, and keeps its replica.
 func TestAShortCut(t *testing.T) {
+	tier.Check(t)
 	for _, host := range []string{"h004", "h003"} {
 		cut := "at 1s tolerate 5s\nat 20s cut " + host + "\nat 24s heal\nat 60s expect web serves h004\nat 60s expect web protected\n"
 		eachRun(t, mirroredWeb+cut, func(seed uint64, r Result) {
@@ -34,6 +37,7 @@ func TestAShortCut(t *testing.T) {
 // A guest is restarted on a host that is cut off but whose agent is running. No write may be lost, and no documented limit may
 // be needed.
 func TestARestartInACut(t *testing.T) {
+	tier.Check(t)
 	cut := "at 20s cut h004\nat 20100ms virsh web destroy h004\nat 20500ms virsh web start h004\nat 60s expect web serves h003\n"
 	restarts := 0
 	eachRun(t, mirroredWeb+cut, func(seed uint64, r Result) {

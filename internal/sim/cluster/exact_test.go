@@ -1,9 +1,14 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"ftagent/internal/base/tier"
+)
 
 // A seed is useful only if it always gives the same run.
 func TestSameSeedSameRun(t *testing.T) {
+	tier.Check(t)
 	for _, seed := range []uint64{2, 3, 4} {
 		a, b, traced := Run(Options{Seed: seed}), Run(Options{Seed: seed}), Run(Options{Seed: seed, Trace: true})
 		if a.Digest != b.Digest || a.Digest != traced.Digest || a.Figures.Events != b.Figures.Events {

@@ -15,6 +15,7 @@ import (
 
 // TestSets runs the scenarios in testdata/sets, with the leader on the guest's host, on that of each replica, and on another one.
 func TestSets(t *testing.T) {
+	tier.Check(t)
 	files, err := filepath.Glob("testdata/sets/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scenarios: %v", err)
