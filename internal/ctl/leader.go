@@ -58,20 +58,22 @@ before you work on the leader's host. A running plan continues under the new lea
 		if err != nil {
 			return err
 		}
-		awaitLeader(ctx, c)
+		_, _ = askNewLeader(ctx, c.Leader) // The transfer has succeeded, but the next command would fail until the new leader answers.
 		return a.Print(l, func(p *ui.Page) { p.Leader(l) })
 	})
 }
 
-// awaitLeader waits a limited time until a leader answers. A new one needs a moment for that, in which the next command would fail.
-func awaitLeader(ctx context.Context, c Cluster) {
-	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
-	defer cancel()
-	for {
-		if _, err := c.Leader(ctx); !foundNoLeader(err) || clock.Sleep(ctx, votersPollInterval) != nil {
-			return
+// askNewLeader repeats a request for as long as it finds no leader, but at most for newLeaderTimeout.
+func askNewLeader[T any](ctx context.Context, request func(context.Context) (T, error)) (T, error) {
+	answer, err := request(ctx)
+	retryUntil := time.Now().Add(newLeaderTimeout)
+	for foundNoLeader(err) && time.Now().Before(retryUntil) {
+		if clock.Sleep(ctx, votersPollInterval) != nil {
+			break
 		}
+		answer, err = request(ctx)
 	}
+	return answer, err
 }
 
 const (
@@ -172,15 +174,13 @@ func (a *app) changeVoters(ctx context.Context, request wire.VotersChange) error
 	if a.isDryRun {
 		return a.previewRequest(ctx, bindRequest(c.ChangeVoters, request), request, "%s", describeVotersChange(request))
 	}
-	voters, err := c.ChangeVoters(ctx, request)
+	change := func(ctx context.Context) (wire.Voters, error) { return c.ChangeVoters(ctx, request) }
+	var voters wire.Voters
 	// A leader that is to get a fresh copy of the cluster state first hands over its role, so retry until there is a new leader.
-	renewsCopy := len(request.Add) > 0 && slices.Equal(request.Add, request.Remove)
-	retryUntil := time.Now().Add(newLeaderTimeout)
-	for renewsCopy && foundNoLeader(err) && time.Now().Before(retryUntil) {
-		if clock.Sleep(ctx, votersPollInterval) != nil {
-			break
-		}
-		voters, err = c.ChangeVoters(ctx, request)
+	if renewsCopy := len(request.Add) > 0 && slices.Equal(request.Add, request.Remove); renewsCopy {
+		voters, err = askNewLeader(ctx, change)
+	} else {
+		voters, err = change(ctx)
 	}
 	if err != nil {
 		return err
