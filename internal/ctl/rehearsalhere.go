@@ -63,8 +63,8 @@ func checkFreeMemory(needed ft.MiB) error {
 	return nil
 }
 
-// judgeRehearsalHere waits until the guests of a rehearsal are up, and records the result of each. booted has the outcome of each
-// request, in the same order.
+// judgeRehearsalHere waits until the guests of a rehearsal are up, verifies their restore points, and records the result of each.
+// booted has the outcome of each request, in the same order.
 func (r *restoreRun) judgeRehearsalHere(ctx context.Context, requests []restore.Request, booted []restoredGuest) []rehearsalOutcome {
 	r.Say("Waiting for the guests to come up.")
 	outcomes := make([]rehearsalOutcome, len(requests))
@@ -85,6 +85,12 @@ func (r *restoreRun) judgeRehearsalHere(ctx context.Context, requests []restore.
 		})
 	}
 	waiting.Wait()
+	r.Say("Verifying the checksums of the restore points.")
+	for i, request := range requests {
+		if booted[i].Error == "" {
+			outcomes[i] = outcomes[i].verified(ctx, request)
+		}
+	}
 	if ctx.Err() != nil { // An interrupted rehearsal has no result.
 		return nil
 	}
@@ -95,6 +101,20 @@ func (r *restoreRun) judgeRehearsalHere(ctx context.Context, requests []restore.
 		}
 	}
 	return outcomes
+}
+
+// verified returns the outcome of a guest that was booted, or a failure unless its restore point matches its checksums. A guest can
+// boot from a damaged restore point.
+func (o rehearsalOutcome) verified(ctx context.Context, request restore.Request) rehearsalOutcome {
+	instance, err := restore.OpenRecoveryInstance(request.Guest, request.Name)
+	if err == nil {
+		err = instance.Check(ctx)
+	}
+	if err != nil {
+		o.Result = wire.TestBootFailed
+		o.Error = err.Error()
+	}
+	return o
 }
 
 // removeRehearsalHere implements "ftctl restore --isolated --remove" on the archive.

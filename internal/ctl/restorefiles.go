@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/archive/files"
 	"ftagent/internal/archive/restore"
+	"ftagent/internal/archive/store"
 	"ftagent/internal/base/text"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft/exit"
@@ -25,25 +26,34 @@ func (r *restoreRun) readFiles(ctx context.Context, from restore.Request) error 
 		return r.printDryRun(answer, "%s of %s would be written to %s", r.filePath, taken, r.outputDir)
 	}
 	r.Say("Opening restore point %d of %s, taken %s.", from.Point.Number, from.Point.Guest, taken)
+	r.Say("Verifying its checksums meanwhile, which reads all of its data.")
 	if r.listPath != "" {
-		if answer.Listing, answer.Warnings, err = files.List(ctx, from.Guest, from.Point, path); err != nil {
-			return err
-		}
-		r.warnOfEach(answer.Warnings)
-		return r.Print(answer, func(p *ui.Page) {
-			for _, line := range answer.Listing {
-				p.Linef("%s", text.Line(line))
-			}
-		})
+		err = files.List(ctx, from.Guest, from.Point, path, r.printListing)
+	} else {
+		answer.File, answer.Warnings, err = files.Get(ctx, from.Guest, from.Point, path, r.outputDir)
 	}
-	if answer.File, answer.Warnings, err = files.Get(ctx, from.Guest, from.Point, path, r.outputDir); errors.Is(err, restore.ErrExists) {
+	switch {
+	case errors.Is(err, restore.ErrExists):
 		return exit.New(exit.Refused, err.Error(), "choose another directory with --to")
-	} else if err != nil {
+	case errors.Is(err, store.ErrDamaged):
+		return exit.New(exit.Failed, err.Error(), "choose an earlier restore point with --at; ftctl points lists them")
+	case err != nil, r.listPath != "":
 		return err
 	}
 	r.warnOfEach(answer.Warnings)
 	r.noteChange()
 	return r.Result(answer, r.filePath+" was written to "+answer.File)
+}
+
+// printListing prints the result of "ftctl restore --list".
+func (r *restoreRun) printListing(lines, warnings []string) error {
+	r.warnOfEach(warnings)
+	answer := restoreAnswer{Version: 1, Guests: []restoredGuest{}, Listing: lines, Warnings: warnings}
+	return r.Print(answer, func(p *ui.Page) {
+		for _, line := range lines {
+			p.Linef("%s", text.Line(line))
+		}
+	})
 }
 
 func (r *restoreRun) warnOfEach(warnings []string) {

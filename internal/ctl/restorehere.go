@@ -205,7 +205,8 @@ func (r *restoreRun) dirOf(request restore.Request) string {
 // checkBooted verifies the restore points of the guests that have been booted, while they run. If the archive's service is running
 // on the directory, the check is left to that service.
 func (r *restoreRun) checkBooted(ctx context.Context, requests []restore.Request) (err error) {
-	if r.isDryRun || r.outputDir != "" {
+	hasBooted := !r.isDryRun && r.outputDir == ""
+	if !hasBooted || r.isolated { // The result of a rehearsal includes the check.
 		return nil
 	}
 	if r.site.Store().IsOwned() {

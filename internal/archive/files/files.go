@@ -43,27 +43,31 @@ func ParsePath(typed string) (Path, error) {
 	return Path{Device: parts[1], Name: path.Clean(parts[2])}, nil
 }
 
-// List returns the output of ls -la for a path in a restore point. The warnings name the file systems below the path that
-// cannot be mounted. The caller must have called store.Guest.Hold.
-func List(ctx context.Context, g store.Guest, point store.Point, p Path) (lines, warnings []string, err error) {
-	err = withGuestfish(ctx, g, point, nil, func(fish *guestfish) error {
-		name, unmounted, err := fish.locate(p)
-		if err != nil {
-			return err
-		}
-		warnings = unmounted
-		lines, err = fish.run("ll", name)
-		return err
+// List calls show with the output of ls -la for a path in a restore point. The warnings name the file systems below the path
+// that cannot be mounted. show may be called before the checksums are verified, and List then returns store.ErrDamaged if one is
+// wrong. The caller must have called store.Guest.Hold.
+func List(ctx context.Context, g store.Guest, point store.Point, p Path, show func(lines, warnings []string) error) error {
+	return whileVerifying(ctx, g, point, func(ctx context.Context) error {
+		return withGuestfish(ctx, g, point, nil, func(fish *guestfish) error {
+			name, warnings, err := fish.locate(p)
+			if err != nil {
+				return err
+			}
+			lines, err := fish.run("ll", name)
+			if err != nil {
+				return err
+			}
+			for i := range lines {
+				lines[i] = strings.Replace(lines[i], " /sysroot/", " /", 1)
+			}
+			return show(lines, warnings)
+		})
 	})
-	for i := range lines {
-		lines[i] = strings.Replace(lines[i], " /sysroot/", " /", 1)
-	}
-	return lines, warnings, err
 }
 
 // Get copies a file from a restore point into dir. A directory is written as a tar file, which is not unpacked. Get returns the
-// new file's path, and warnings about file systems below the path that cannot be mounted. The caller must have called
-// store.Guest.Hold.
+// new file's path, and warnings about file systems below the path that cannot be mounted. The file gets its name only
+// after the restore point's checksums are verified. The caller must have called store.Guest.Hold.
 func Get(ctx context.Context, g store.Guest, point store.Point, p Path, dir string) (file string, warnings []string, err error) {
 	if err := store.MakeDir(dir); err != nil {
 		return "", nil, err
@@ -78,7 +82,7 @@ func Get(ctx context.Context, g store.Guest, point store.Point, p Path, dir stri
 	if err != nil {
 		return "", nil, err
 	}
-	err = withGuestfish(ctx, g, point, pipe, func(fish *guestfish) error {
+	extract := func(fish *guestfish) error {
 		name, unmounted, err := fish.locate(p)
 		if err != nil {
 			return err
@@ -96,8 +100,15 @@ func Get(ctx context.Context, g store.Guest, point store.Point, p Path, dir stri
 			_, err = fish.run(command...)
 		}
 		return err
+	}
+	err = whileVerifying(ctx, g, point, func(ctx context.Context) error {
+		err := withGuestfish(ctx, g, point, pipe, extract)
+		return cmp.Or(drain(), err, out.Sync())
 	})
-	if err = cmp.Or(drain(), err, out.Sync()); err != nil {
+	if err == nil { // The check may have taken long, and the rename would replace a file that was created meanwhile.
+		err = restore.CheckUnused(file)
+	}
+	if err != nil {
 		return "", nil, err
 	}
 	return file, warnings, os.Rename(out.Name(), file)

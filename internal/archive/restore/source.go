@@ -191,14 +191,21 @@ type sourceDisk struct {
 func (s Source) selection(ctx context.Context, request stream.HostRequest, disk sourceDisk) (selected stream.Selection, err error) {
 	since, hasSince := s.comparableChain(request.Since, request.Disk, disk.bytes)
 	until, hasUntil := s.comparableChain(request.Until, request.Disk, disk.bytes)
-	hasBothPoints := hasSince && hasUntil
 	namesNoPoint := request.Since == 0 && request.Until == 0
+	// A corrupt restore point could hide a difference, and the guest would then keep a block that the restore should replace.
+	isIntact := func(chain, other store.Chain) bool { return s.Guest.VerifyUnshared(ctx, chain, other) == nil }
+	canCompareBoth := func() bool {
+		if !hasSince || !hasUntil {
+			return false
+		}
+		return isIntact(since, until) && isIntact(until, since)
+	}
 	switch {
 	case request.Disk == stream.Variables:
 		selected.Blocks = extent.Between(0, disk.bytes)
-	case request.Task == stream.SendDiffering && hasSince:
+	case request.Task == stream.SendDiffering && hasSince && isIntact(since, disk.Chain):
 		selected.Blocks, err = disk.differingFrom(ctx, since)
-	case request.Task == stream.SendChanged && (hasBothPoints || namesNoPoint):
+	case request.Task == stream.SendChanged && (namesNoPoint || canCompareBoth()):
 		selected.Blocks, err = s.changedBlocks(ctx, since, until, disk)
 	default:
 		selected.Whole = true

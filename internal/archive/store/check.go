@@ -179,6 +179,13 @@ func (g Guest) checkFiles(ctx context.Context, files []string) error {
 	return nil
 }
 
+// VerifyUnshared compares the files that chain has and other does not have with their checksums. It records damage as Verify does.
+// The caller must have called Hold.
+func (g Guest) VerifyUnshared(ctx context.Context, chain, other Chain) error {
+	isShared := func(file string) bool { return slices.Contains(other.Files, file) }
+	return g.checkFiles(ctx, slices.DeleteFunc(slices.Clone(chain.Files), isShared))
+}
+
 // Reexamined rechecks the files that the manifests list as damaged, and returns a Guest that ignores the records that are wrong
 // for this directory. It changes no file. A second copy of the archive receives such records with the manifests, even if its
 // own images are intact.
