@@ -48,6 +48,8 @@ func TestOrderOfAShutdown(t *testing.T) {
 		{"ftagent.service", "After", "virtstoraged.service"},
 		{"ftagent.service", "After", "virtnetworkd.service"},
 		{"ftagent.service", "After", "virtsecretd.service"},
+		{"ftagent.service", "After", "virtlockd.service"},
+		{"ftagent.service", "After", "virtlogd.service"},
 		{"ftagent-shutdown.service", "After", "ftagent.service"},
 		{"ftagent-shutdown.service", "After", "libvirt-guests.service"},
 		{"ftagent-shutdown.service", "After", "virt-guest-shutdown.target"},
