@@ -24,6 +24,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ctl/help"
 	"ftagent/internal/host/address"
+	"ftagent/internal/hostinfo"
 	"ftagent/internal/machine/lvm"
 	"ftagent/internal/machine/virt"
 )
@@ -211,6 +212,7 @@ func runAgent(ctx context.Context, path string, stderr io.Writer) error {
 	}
 	a, err := agent.New(agent.Options{
 		Config: c, Hypervisor: hypervisor, Keys: keys, Version: build.Version(version), Epoch: epoch, AddressHooks: address.InstalledClient(), Log: log,
+		Systemd: hostinfo.Systemd{Root: os.DirFS("/")},
 	})
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ func shutdownCommand() *cobra.Command {
 			"host's protected guests then move to the hosts of their replicas. Guests that are not moved start again when the host boots,\n" +
 			"or are failed over if it stays offline for ten minutes.\n" +
 			"The packages run this command when the host shuts down, before its guests are stopped.\n" +
-			"The effect lasts until the agent is restarted, or for 15 minutes.",
+			"The effect lasts for 15 minutes, and after that for as long as systemd is shutting the host down. A restart of the agent ends it.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return prepareShutdown(cmd.Context(), path, cmd.OutOrStdout())
 		},

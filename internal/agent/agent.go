@@ -82,6 +82,8 @@ type Options struct {
 	Watchdog func(path string, timeout time.Duration) (Watchdog, error)
 	// AddressHooks finds and runs the address hooks. If it is nil, the host has none.
 	AddressHooks address.Hooks
+	// Systemd observes a shutdown of the host. If it is nil, an announced shutdown counts as cancelled after 15 minutes.
+	Systemd Systemd
 	// Net replaces the network in tests. If it is nil, real TCP and UDP sockets are used.
 	Net *Network
 	// Free returns the free bytes of a directory's file system. If it is nil, statfs is used.
@@ -370,6 +372,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		{"last status", a.lastStatus.run},
 		{"hook tests", a.hook.Run},
 		{"notifications", a.notify.leaderless.Run},
+		{"shutdown", a.followShutdown},
 		{"promotions", a.promotions.Run},
 		{"address hooks", a.guests.addresses.Run},
 	}

@@ -26,6 +26,7 @@ import (
 	"ftagent/internal/host/address"
 	"ftagent/internal/machine/virt"
 	"ftagent/internal/sim/memnet"
+	"ftagent/internal/sim/systemdsim"
 	"ftagent/internal/sim/virtsim"
 )
 
@@ -116,6 +117,7 @@ type node struct {
 	free      func(dir string) (uint64, error)
 	client    *api.Client // the operator's, on that machine
 	files     fstest.MapFS
+	systemd   systemdsim.System
 	fileStats bool // its agent sees the times of images, and so looks after guests that are off
 	// addressHooks is nil if the machine has no address hooks.
 	addressHooks     address.Hooks
@@ -233,6 +235,7 @@ func (c *cluster) run(n *node) {
 	a, err := agent.New(agent.Options{
 		Config: cfg, Hypervisor: hypervisor, Keys: [][]byte{n.key}, Version: cmp.Or(n.version, "test"), Epoch: n.epoch, BootID: n.bootID, Root: n.files, Watchdog: n.watchdog, Free: n.free,
 		AddressHooks: n.addressHooks,
+		Systemd:      &n.systemd,
 		Log:          zerolog.New(c.log).With().Timestamp().Str("host", n.letter).Uint64("epoch", n.epoch).Logger(),
 		Net: &agent.Network{
 			Gossip:        c.listen(n.ip + ":7946"),

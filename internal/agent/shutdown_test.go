@@ -17,22 +17,41 @@ import (
 // shutDown shuts a host down in the order of the packaged units, which continue after a failure. It returns how long the
 // preparation took.
 func (c *cluster) shutDown(letter string) time.Duration {
+	took := c.beginShutdown(letter)
+	c.stopWebOn(letter)
+	c.endShutdown(letter)
+	return took
+}
+
+// beginShutdown does what ftagent-shutdown.service does, and returns how long that took.
+func (c *cluster) beginShutdown(letter string) time.Duration {
 	n, began := c.nodes[letter], time.Now()
+	n.systemd.BeginShutdown()
 	settings := config.Default()
 	settings.Host.Name = n.name
 	if err := operation.PrepareShutdown(c.t.Context(), n.client, settings, io.Discard); err != nil {
 		c.t.Logf("%s: %v", n.name, err)
 	}
-	took := time.Since(began)
+	return time.Since(began)
+}
+
+// stopWebOn shuts web down if it is on a host, as libvirt-guests does.
+func (c *cluster) stopWebOn(letter string) {
+	n := c.nodes[letter]
 	guests, _ := n.Guests(c.t.Context())
 	if slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.Name == "web" && !g.IsReplica() }) {
 		n.Stop(uuidOf("web"), ft.StopShutOff)
 	}
 	elapse(time.Second, "the guests shut down")
+}
+
+// endShutdown stops the agent of a host, and powers the host off.
+func (c *cluster) endShutdown(letter string) {
+	n := c.nodes[letter]
 	c.stop(n)
 	n.PowerOff()
+	n.systemd.Boot()
 	c.isolate(n, true)
-	return took
 }
 
 func TestAGuestLeavesAHostThatShutsDown(t *testing.T) {

@@ -38,6 +38,14 @@ func (h *Host) RecordImages(ctx context.Context) error {
 	return d.PrepareShutdown(ctx)
 }
 
+// AskToShutDown asks a guest on this host to shut down, because the host is shutting down. The guest need not be protected.
+func (h *Host) AskToShutDown(ctx context.Context, uuid string) error {
+	if !h.Protects() {
+		return h.noProtection()
+	}
+	return h.o.Libvirt.Shutdown(ctx, uuid)
+}
+
 // DropReplica lets a guest on this host continue without its replica on peer, because peer is shutting down.
 func (h *Host) DropReplica(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if !h.Protects() {

@@ -16,8 +16,10 @@ const (
 	// hostReturnTimeout is how long a host that has shut down may stay offline before the guests that it has left behind are
 	// failed over. It is long enough for a server to reboot.
 	hostReturnTimeout = 10 * time.Minute
-	// shutdownDurationMax is how long a host may stay up, as part of its shutdown, after its last heartbeat or report.
-	shutdownDurationMax = 15 * time.Minute
+	// shutdownDurationMax is how long a host may stay up, as part of its shutdown, after its last heartbeat or report. While its
+	// agent reports, a shutdown has no time limit. After that, the leader relies on systemd, which kills all processes 30 minutes
+	// after the shutdown began, and allows ten more minutes for the final steps.
+	shutdownDurationMax = 45 * time.Minute
 	// recentShutdownFor is how long after a host has gone offline its shutdown may still be the first of many, as on a UPS.
 	recentShutdownFor = 2 * time.Minute
 )

@@ -20,7 +20,7 @@ type shutdown struct {
 	meanwhile    func(*world, time.Duration)
 }
 
-// shutDown shuts host-e down, and lets half an hour pass. It returns when the leader first did what is named, or 0 if it did not.
+// shutDown shuts host-e down, and lets an hour pass. It returns when the leader first did what is named, or 0 if it did not.
 func (w *world) shutDown(s shutdown, what string) time.Duration {
 	e := w.hosts["host-e"]
 	if s.before != nil {
@@ -37,7 +37,7 @@ func (w *world) shutDown(s shutdown, what string) time.Duration {
 	w.putInstance("host-e", ft.RolePrimary, 3, withPeer("host-b"), viaRelay, s.stop)
 	w.step()
 	e.silent, e.left, e.state = true, true, ft.StateDead
-	for passed := time.Second; passed <= 30*time.Minute; passed += time.Second {
+	for passed := time.Second; passed <= time.Hour; passed += time.Second {
 		w.after(time.Second)
 		e.dark = passed > s.upFor
 		if s.meanwhile != nil {
@@ -79,6 +79,8 @@ func TestFailoverAfterAShutdown(t *testing.T) {
 		{name: "the shutdown saves the guest", shutdown: shutdown{stop: stoppedAs(ft.StopSaved)}, begins: 10 * m},
 		{name: "the guest outlives the agent", shutdown: shutdown{stop: func(*ft.Guest) {}}, begins: 10 * m},
 		{name: "the host is slow to power off", shutdown: shutdown{upFor: 90 * time.Second}, begins: 10 * m},
+		{name: "the shutdown takes as long as systemd allows", shutdown: shutdown{upFor: 40 * m}, begins: 40 * m},
+		{name: "the host stays up for longer than any shutdown", shutdown: shutdown{upFor: 50 * m}},
 		{name: "the host was the leader", shutdown: shutdown{upFor: 90 * time.Second, meanwhile: at(time.Second, newLeader)}, begins: 10 * m},
 		{name: "the leader changes later", shutdown: shutdown{meanwhile: at(4*m, newLeader)}, begins: 14 * m},
 		{name: "a pause ends", shutdown: shutdown{before: pause, meanwhile: at(12*m, resume)}, begins: 22 * m},

@@ -3,13 +3,16 @@
 package libvirtguests
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
+	"time"
 )
 
 // Unit is the name of the service.
@@ -23,8 +26,12 @@ var scripts = []string{
 var (
 	// assignment matches a shell assignment of the form NAME=value. sourced matches the line in which the libvirt-guests script
 	// sources its settings file.
-	assignment = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?(\w+)=["']?([^"'\s;]*)`)
+	assignment = regexp.MustCompile(`(?:^|[\s;])(\w+)=["']?([^"'\s;]*)`)
 	sourced    = regexp.MustCompile(`(?m)(?:^|&&)[ \t]*\.[ \t]+(\S*/libvirt-guests)"?[ \t]*$`)
+	comment    = regexp.MustCompile(`(?m)(?:^|[ \t])#.*`)
+	// plainLine matches a line that only assigns constants. assigningLine matches a line that is empty or begins with an assignment.
+	plainLine     = regexp.MustCompile(`^(?:\s*(?:export\s+)?\w+=(?:"[^"$\x60\\]*"|'[^']*'|[\w./:,+-]*)(?:\s*;|\s|$))+\s*$`)
+	assigningLine = regexp.MustCompile(`^\s*(?:$|(?:export\s+)?\w+=)`)
 )
 
 // Settings returns the path of the service's settings file, which need not exist, and the settings that are in effect. The
@@ -49,10 +56,46 @@ func Settings(root fs.FS) (file string, settings map[string]string) {
 	return "", nil
 }
 
+// IsSurelySet reports whether a setting has the given value. It returns false if only a shell could tell, for example because the
+// settings file has a condition or reads another file after it has set the value.
+func IsSurelySet(root fs.FS, key, value string) bool {
+	file, settings := Settings(root)
+	if file == "" || settings[key] != value {
+		return false
+	}
+	content, _ := fs.ReadFile(root, strings.TrimPrefix(path.Clean(file), "/")) // Without the file, the defaults apply.
+	for _, line := range slices.Backward(strings.Split(string(comment.ReplaceAll(content, nil)), "\n")) {
+		if strings.Contains(line, key) {
+			return plainLine.MatchString(line)
+		}
+		if !assigningLine.MatchString(line) {
+			return false
+		}
+	}
+	return true
+}
+
+// Stopping returns the UUIDs of the guests that the service is shutting down or saving. The service writes them to a list before
+// it stops the first one. A list from before the given time is ignored.
+func Stopping(root fs.FS, since time.Time) (uuids []string) {
+	_, settings := Settings(root)
+	file := path.Join(".", cmp.Or(settings["localstatedir"], "/var"), "lib/libvirt/libvirt-guests")
+	info, err := fs.Stat(root, file)
+	if err != nil || info.ModTime().Before(since.Truncate(time.Second)) {
+		return nil
+	}
+	list, _ := fs.ReadFile(root, file) // If the list cannot be read, no guest is known to be stopping.
+	for line := range strings.Lines(string(list)) {
+		_, guests, _ := strings.Cut(line, " ") // Each line begins with a URI.
+		uuids = append(uuids, strings.Fields(guests)...)
+	}
+	return uuids
+}
+
 // assignments returns the last value that a shell script assigns to each variable.
 func assignments(script []byte) map[string]string {
 	set := map[string]string{}
-	for _, m := range assignment.FindAllSubmatch(script, -1) {
+	for _, m := range assignment.FindAllSubmatch(comment.ReplaceAll(script, nil), -1) {
 		set[string(m[1])] = string(m[2])
 	}
 	return set

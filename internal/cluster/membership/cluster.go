@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/base/clock"
 	"ftagent/internal/cluster/consensus"
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
@@ -27,8 +28,9 @@ type Cluster struct {
 	Voter      *consensus.Consensus
 	sole       soleVoter
 	Recovering atomic.Bool // Recovering is true while an operator is making this host the only voter.
-	// shutdownBeganAt is the time at which this host began to shut down, or nil.
-	shutdownBeganAt atomic.Pointer[time.Time]
+	// shutdown is nil unless this host is shutting down.
+	shutdown      atomic.Pointer[Shutdown]
+	shutdownBegan clock.Signal
 }
 
 // Options configure a Cluster from local information, before the host has contacted any other.
