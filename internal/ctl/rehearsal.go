@@ -49,14 +49,10 @@ func rehearsalExists(names []string) error {
 // rehearsalOutcome is the result of one guest in a rehearsal.
 type rehearsalOutcome struct {
 	Guest string `json:"guest"` // the guest's name in the rehearsal
-	// `answered`: its guest agent responded; `ran`: it has no guest agent, and kept running; `silent`: its guest agent did not
-	// respond in time; `failed`: it was not restored, or has stopped.
+	// `answered`: its guest agent responded; `ran`: it kept running, but its boot is not confirmed, because it has no guest agent;
+	// `silent`: its guest agent did not respond in time; `failed`: it was not restored, or has stopped.
 	Result string `json:"result"`
 	Error  string `json:"error,omitempty"` // why it has failed
-}
-
-func (o rehearsalOutcome) hasPassed() bool {
-	return o.Result == wire.TestBootAnswered || o.Result == wire.TestBootRan
 }
 
 func (o rehearsalOutcome) String() string {
@@ -64,22 +60,27 @@ func (o rehearsalOutcome) String() string {
 	case wire.TestBootAnswered:
 		return o.Guest + " has booted, and its guest agent responds"
 	case wire.TestBootRan:
-		return o.Guest + " is running; it has no guest agent that could confirm its boot"
+		return o.Guest + " is running, but its boot is not confirmed, because it has no guest agent"
 	case wire.TestBootSilent:
 		return o.Guest + " is running, but its guest agent has not responded"
 	}
 	return fmt.Sprintf("%s has failed (%s)", o.Guest, text.Line(o.Error))
 }
 
-// concludeRehearsal shows the result of each guest, and returns an error if one has not passed.
+// concludeRehearsal shows the result of each guest, and returns an error if one has failed. The rehearsal passes only
+// if each guest agent has responded, because a guest with a blank disk keeps running too.
 func (r *restoreRun) concludeRehearsal(outcomes []rehearsalOutcome) error {
 	if len(outcomes) == 0 { // This is no rehearsal, or a dry run.
 		return nil
 	}
-	failed := 0
+	failed, unconfirmed := 0, 0
 	for _, outcome := range outcomes {
 		r.Say("%s", outcome)
-		if !outcome.hasPassed() {
+		switch outcome.Result {
+		case wire.TestBootAnswered:
+		case wire.TestBootRan:
+			unconfirmed++
+		default:
 			failed++
 		}
 	}
@@ -87,6 +88,11 @@ func (r *restoreRun) concludeRehearsal(outcomes []rehearsalOutcome) error {
 		what := fmt.Sprintf("the rehearsal has failed for %d of %s", failed, phrase.Count(len(outcomes), "guest"))
 		return exit.New(exit.Failed, what, "inspect the guests with virsh, and then run "+phrase.RemoveRehearsal)
 	}
-	r.Say("The rehearsal has passed. Its guests reach only each other. To remove them: %s", phrase.RemoveRehearsal)
+	if unconfirmed > 0 {
+		r.Say("The rehearsal is not confirmed for %d of %s. Check with virsh console or virt-viewer whether they have booted.", unconfirmed, phrase.Count(len(outcomes), "guest"))
+	} else {
+		r.Say("The rehearsal has passed.")
+	}
+	r.Say("Its guests reach only each other. To remove them: %s", phrase.RemoveRehearsal)
 	return nil
 }

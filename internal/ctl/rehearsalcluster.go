@@ -72,7 +72,7 @@ func rehearsalIn(s ft.Status) (all []ft.RestoreProgress) {
 	return all
 }
 
-// printRehearsal prints the results of the rehearsal's restores. It returns an error unless every guest has passed.
+// printRehearsal prints the results of the rehearsal's restores. It returns an error if a guest has failed.
 func (r *clusterRestore) printRehearsal() error {
 	for _, progress := range r.answer.Restores {
 		outcome := rehearsalOutcome{Guest: progress.Guest, Result: progress.Boot, Error: progress.Error}

@@ -84,7 +84,7 @@ func (g GuestPoints) Note() string {
 	if g.Rehearsal.Failed() {
 		notes = append(notes, "failed its rehearsal on "+g.Rehearsal.At.Local().Format(time.DateOnly))
 	} else if g.Rehearsal != nil {
-		notes = append(notes, "rehearsed on "+g.Rehearsal.At.Local().Format(time.DateOnly))
+		notes = append(notes, "rehearsed on "+bootDate(g.Rehearsal))
 	}
 	if g.Late {
 		notes = append(notes, "late")
@@ -120,7 +120,7 @@ func (p *Page) Points(all []PointSummary) {
 			checked = point.Checked.Local().Format(time.DateOnly)
 		}
 		if point.TestBoot != nil {
-			booted = point.TestBoot.At.Local().Format(time.DateOnly)
+			booted = bootDate(point.TestBoot)
 		}
 		g.row(strconv.Itoa(point.Number), point.Taken.Local().Format(time.DateTime), pointAge(point.Taken, point.AgeS), phrase.Size(point.Bytes), checked, booted, PointNote(point))
 	}
@@ -192,4 +192,14 @@ func (p *Page) restoreProgress(r ft.RestoreProgress) {
 		progress += fmt.Sprintf(", %s of %s", phrase.Size(r.DoneBytes), phrase.Size(r.DoneBytes+r.LeftBytes))
 	}
 	p.Parf(9, "%s  %s: %s", p.paint(styleHead, "RESTORE"), r.Guest, progress)
+}
+
+// bootDate returns the date of a test boot or a rehearsal. A date alone would be taken as proof that the guest has booted, so
+// it says if there is none.
+func bootDate(boot *ft.TestBootOutcome) string {
+	date := boot.At.Local().Format(time.DateOnly)
+	if boot.Result == wire.TestBootRan {
+		return date + " (not confirmed)"
+	}
+	return date
 }

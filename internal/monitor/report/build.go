@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/phrase"
 	"ftagent/internal/ft/uptime"
+	"ftagent/internal/ft/wire"
 )
 
 // Build returns the report that a request asks for.
@@ -167,7 +168,7 @@ func bootCheck(boot *ft.TestBootOutcome) *published.ReportedCheck {
 	if boot == nil {
 		return nil
 	}
-	return &published.ReportedCheck{At: boot.At, Problem: boot.Error}
+	return &published.ReportedCheck{At: boot.At, Problem: boot.Error, Unconfirmed: boot.Result == wire.TestBootRan}
 }
 
 // worstFirst orders the guests of a report. Deleted guests come last, because nothing can be done about them.

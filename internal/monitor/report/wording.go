@@ -158,6 +158,8 @@ func Check(c *published.ReportedCheck) string {
 		return "never"
 	case c.Problem != "":
 		return Date(c.At) + " failed"
+	case c.Unconfirmed:
+		return Date(c.At) + " not confirmed"
 	}
 	return Date(c.At)
 }

@@ -96,6 +96,7 @@ type ReportedBackups struct {
 
 // ReportedCheck is the result of a verification, a test boot or a rehearsal.
 type ReportedCheck struct {
-	At      time.Time `json:"at" doc:"The time of the check."`
-	Problem string    `json:"problem,omitempty" doc:"What the check found. Omitted if it passed."`
+	At          time.Time `json:"at" doc:"The time of the check."`
+	Problem     string    `json:"problem,omitempty" doc:"What the check found. Omitted if it found no problem."`
+	Unconfirmed bool      `json:"unconfirmed,omitempty" doc:"True if the guest of a test boot or a rehearsal kept running, but had no guest agent to confirm that it had booted."`
 }
