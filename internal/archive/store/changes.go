@@ -115,7 +115,34 @@ func (d *Draft) measure(ctx context.Context, disk Disk, p Point) (c diskChange, 
 			c.noise = noise.bytes()
 		}
 	}
+	if err != nil || !c.isSuspicious() {
+		return c, err
+	}
+	// Headers are easy to forge, so they do not excuse a backup that has overwritten most of the disk's data.
+	if c.hasReplacedMost() {
+		return c, nil
+	}
+	err = d.removeKnownFiles(ctx, &noise, disk, written)
+	c.written -= c.noise - noise.bytes() // An attack must not be able to hide among more compressed files.
+	c.noise = noise.bytes()
 	return c, err
+}
+
+// removeKnownFiles removes the blocks of compressed files, such as zip files, from the sample of a disk's changes.
+func (d *Draft) removeKnownFiles(ctx context.Context, noise *noiseSample, disk Disk, written extent.Set) error {
+	chain, err := d.guest.Chain(disk.Backing, disk)
+	if err != nil {
+		return err
+	}
+	size, err := chain.Bytes()
+	if err != nil {
+		return err
+	}
+	return d.ownImage(disk).Read(ctx, func(current io.ReaderAt) error {
+		return chain.Read(ctx, func(earlier io.ReaderAt) error {
+			return noise.removeKnownFiles(ctx, fileSearch{current: current, earlier: earlier, earlierBytes: size, written: written})
+		})
+	})
 }
 
 // measureEarlier sets the fields of c that describe the disk's data before the backup.

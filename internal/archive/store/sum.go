@@ -29,7 +29,6 @@ func sumOf(ctx context.Context, file string) (string, error) {
 // where the file contains zeroes. That saves space, because an isolated data block needs a qcow2 table of the same size, which
 // is almost empty.
 func finalizeImage(ctx context.Context, file string) (string, error) {
-	const pageBytes = 4096
 	f, err := os.OpenFile(file, os.O_RDWR, 0)
 	if err != nil {
 		return "", err

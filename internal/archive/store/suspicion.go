@@ -48,7 +48,7 @@ func (n NoisePeaks) with(noise uint64) NoisePeaks {
 
 // diskChange describes how a backup has changed one disk. All amounts are in bytes.
 type diskChange struct {
-	written    uint64 // the changed blocks, without those that have become zeroes
+	written    uint64 // the changed blocks, without those that have become zeroes or are known to belong to compressed files
 	noise      uint64 // the part of written that does not compress
 	usualNoise uint64
 	// The remaining fields describe the disk before the backup.
@@ -62,6 +62,11 @@ type diskChange struct {
 // the earlier data, which are expensive to measure.
 func (c diskChange) isUnusual() bool {
 	return c.noise >= max(suspiciousMin, c.written/2) && c.noise > unusualFactor*c.usualNoise
+}
+
+// hasReplacedMost reports whether the backup has overwritten at least half of the disk's data. A nearly empty disk has none to lose.
+func (c diskChange) hasReplacedMost() bool {
+	return c.replaced >= max(suspiciousMin, c.earlier/2)
 }
 
 func (c diskChange) isSuspicious() bool {
