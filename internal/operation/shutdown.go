@@ -48,8 +48,8 @@ func PrepareShutdown(ctx context.Context, agent LocalAgent, c *config.Config, lo
 }
 
 // LeaveHost switches the protected guests of a host that is shutting down over to their replicas, in order of priority. It runs
-// unattended, and the shutdown continues in any case. A guest that cannot move now therefore stays, and the returned error
-// names each such guest.
+// unattended, and the shutdown continues in any case. A guest that cannot move, even after a wait (shutdownwait.go), therefore
+// stays, and the returned error names each such guest.
 //
 // No guest is moved during a pause, or once a second host shuts down. The whole cluster may then be shutting down on a UPS, whose
 // battery is needed to stop the guests cleanly.
@@ -114,45 +114,94 @@ func guestsToMove(s ft.Status, host ft.HostID) []ft.PairStatus {
 	})
 }
 
+// departure is the progress of the moves away from a host that is shutting down. Its maps are keyed by pair.
+type departure struct {
+	host    ft.HostID
+	tried   map[string][]ft.HostID // the destinations that were tried, and are not tried again
+	moved   map[string]bool
+	staying map[string]error // why each guest has not moved
+	waits   leaveWaits
+	// postponed has the guests that cannot move yet, and are tried again in the next round.
+	postponed map[string]bool
+}
+
 // moveGuestsOff moves the guests of a host one at a time. If a switchover fails, the guest's other replicas are tried after the
-// other guests have had their turn.
+// other guests have had their turn. The guests for which it is worth waiting are then tried again, round after round.
 func (r *Runner) moveGuestsOff(ctx context.Context, host ft.HostID) error {
-	tried := map[string][]ft.HostID{} // The destinations that were tried, by pair.
-	staying := map[string]error{}     // The first error of each pair that has not moved.
-	result := func(last error) error {
-		var all []error
-		for _, name := range slices.Sorted(maps.Keys(staying)) {
-			all = append(all, staying[name])
-		}
-		return errors.Join(append(all, last)...)
+	d := &departure{
+		host: host, tried: map[string][]ft.HostID{}, moved: map[string]bool{}, staying: map[string]error{},
+		waits: leaveWaits{}, postponed: map[string]bool{},
 	}
 	for {
 		s, err := r.Cluster.Status(ctx)
-		if err != nil {
-			return result(fmt.Errorf("no more guests are moved: %w", err))
+		hasLeader := err == nil && s.Leader != nil
+		// An election must not end a wait of several minutes. awaitEndOfMoves ends ctx if no leader is elected.
+		if !hasLeader && len(d.waits) > 0 && clock.Sleep(ctx, leaveCheckInterval) == nil {
+			continue
 		}
-		remaining := slices.DeleteFunc(guestsToMove(s, host), func(p ft.PairStatus) bool {
-			moved := tried[p.Name] != nil && staying[p.Name] == nil
-			// Aimed only chooses a host that was tried already if no other replica exists.
-			return moved || slices.Contains(tried[p.Name], firstReplica(WithBestDestination(s, p, tried[p.Name]...)))
-		})
+		if err != nil {
+			return d.result(fmt.Errorf("no more guests are moved: %w", err))
+		}
+		remaining := d.remaining(s)
 		if len(remaining) == 0 {
-			return result(nil)
+			return d.result(nil)
 		}
 		if why := whyNoGuestLeaves(s, host); why != "" {
 			r.Report.Say("the guests will shut down with %s: %s", host, why)
-			return result(nil)
+			return d.result(nil)
 		}
-		p := slices.MinFunc(remaining, func(a, b ft.PairStatus) int {
-			return cmp.Or(len(tried[a.Name])-len(tried[b.Name]), b.Protection.Start.Priority-a.Protection.Start.Priority)
-		})
-		p = WithBestDestination(s, p, tried[p.Name]...)
-		tried[p.Name] = append(tried[p.Name], firstReplica(p))
-		if err := r.switchWithoutWaiting(ctx, s, p); err != nil {
-			staying[p.Name] = cmp.Or(staying[p.Name], fmt.Errorf("%s will shut down with %s: %w", p.Called(), host, err))
-		} else {
-			delete(staying, p.Name)
+		remaining = slices.DeleteFunc(remaining, func(p ft.PairStatus) bool { return d.postponed[p.Name] })
+		if len(remaining) == 0 {
+			clear(d.postponed)
+			if err := clock.Sleep(ctx, leaveCheckInterval); err != nil {
+				return d.result(fmt.Errorf("no more guests are moved: %w", err))
+			}
+			continue
 		}
+		r.tryToMove(ctx, d, s, slices.MinFunc(remaining, func(a, b ft.PairStatus) int {
+			return cmp.Or(len(d.tried[a.Name])-len(d.tried[b.Name]), b.Protection.Start.Priority-a.Protection.Start.Priority)
+		}))
+	}
+}
+
+// remaining returns the guests that have not moved, and have a destination that is still worth trying.
+func (d *departure) remaining(s ft.Status) []ft.PairStatus {
+	return slices.DeleteFunc(guestsToMove(s, d.host), func(p ft.PairStatus) bool {
+		// WithBestDestination only chooses a host that was tried already if no other replica exists.
+		tried := d.tried[p.Name]
+		return d.moved[p.Name] || slices.Contains(tried, firstReplica(WithBestDestination(s, p, tried...)))
+	})
+}
+
+// result returns an error that names each guest that stays, followed by last, which may be nil.
+func (d *departure) result(last error) error {
+	var all []error
+	for _, name := range slices.Sorted(maps.Keys(d.staying)) {
+		all = append(all, d.staying[name])
+	}
+	return errors.Join(append(all, last)...)
+}
+
+// tryToMove switches a guest over to its best destination that has not been tried, and records the outcome in d.
+func (r *Runner) tryToMove(ctx context.Context, d *departure, s ft.Status, p ft.PairStatus) {
+	p = WithBestDestination(s, p, d.tried[p.Name]...)
+	err := r.switchWithoutWaiting(ctx, s, p)
+	if err == nil {
+		d.moved[p.Name] = true
+		delete(d.staying, p.Name)
+		return
+	}
+	if len(d.tried[p.Name]) == 0 { // The best destination's error explains most.
+		d.staying[p.Name] = fmt.Errorf("%s will shut down with %s: %w", p.Called(), d.host, err)
+	}
+	_, hasWaited := d.waits[p.Name]
+	if !d.waits.shouldWait(ctx, s, p, err) {
+		d.tried[p.Name] = append(d.tried[p.Name], firstReplica(p))
+		return
+	}
+	d.postponed[p.Name] = true
+	if !hasWaited {
+		r.Report.Say("waiting until %s can move: %v", p.Called(), err)
 	}
 }
 
@@ -163,10 +212,10 @@ func firstReplica(p ft.PairStatus) ft.HostID {
 
 // switchWithoutWaiting switches one guest over. It returns an error instead of waiting for a backup or a resync.
 func (r *Runner) switchWithoutWaiting(ctx context.Context, s ft.Status, p ft.PairStatus) error {
-	if err := MaySwitch(p); err != nil {
+	if err := r.checkSnapshots(ctx, p); err != nil { // This comes first, because waiting for a replica would be in vain.
 		return err
 	}
-	if err := r.checkSnapshots(ctx, p); err != nil {
+	if err := MaySwitch(p); err != nil {
 		return err
 	}
 	switch job := r.leaderViewOf(ctx, p).Job; {
