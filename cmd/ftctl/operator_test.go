@@ -189,7 +189,7 @@ func (a *agent) ChangeRules(_ context.Context, r wire.RuleRequest) (wire.RuleCha
 }
 
 func (a *agent) FinishUpgrade(ctx context.Context, _ wire.UpgradeRequest) (wire.OperationResponse, error) {
-	return wire.OperationResponse{Changed: true, Text: "the upgrade is finished, and the ledger has version 6"}, api.StopDryRun(ctx)
+	return wire.OperationResponse{Changed: true, Text: "the upgrade is finished, and the ledger has version 7"}, api.StopDryRun(ctx)
 }
 
 func (a *agent) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {

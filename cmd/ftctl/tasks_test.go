@@ -20,8 +20,6 @@ type tasks struct {
 
 func (*tasks) Term() ft.Term { return 4 }
 
-func (*tasks) CanStoreTasks() bool { return true }
-
 func (t *tasks) Tasks() ([]ledger.Task, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -2,8 +2,6 @@ package agent_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -49,21 +47,6 @@ func (c *cluster) wantEventsAbout(want int, phrases ...string) {
 	}
 }
 
-// restartWithOlderLedger gives the cluster an empty ledger that cannot store operations, as before ftctl finish-upgrade.
-func (c *cluster) restartWithOlderLedger() {
-	c.t.Helper()
-	c.awaitLedgerVersion("ace", ft.LedgerNewest)
-	for _, n := range c.nodes {
-		c.stop(n)
-		if err := os.RemoveAll(filepath.Join(c.dir, n.ip, "raft")); err != nil {
-			c.t.Fatal(err)
-		}
-	}
-	c.start(everyone)
-	c.settled("a", 6)
-	c.awaitLedgerVersion("ace", ft.LedgerMinimum)
-}
-
 func TestACancelledOperationOfARuleIsUndone(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
 		c.awaitLedgerVersion("ace", ft.LedgerNewest)
@@ -95,9 +78,9 @@ func TestARuleStoresNoOperationForARefusedGuest(t *testing.T) {
 	})
 }
 
-func TestARuleOutlastsItsOperationDuringAnUpgrade(t *testing.T) {
+func TestARuleOutlastsItsLeader(t *testing.T) {
 	withOrdinary(t, func(t *testing.T, c *cluster) {
-		c.restartWithOlderLedger()
+		c.awaitLedgerVersion("ace", ft.LedgerNewest)
 		c.leads("c")
 		c.sim.SlowCopies(20 * time.Second)
 		c.onA("rule set web --replicas 2 --delay 10s --yes", 0, "")

@@ -51,12 +51,12 @@ func TestAnUnsupportedAgentGetsAnAlarm(t *testing.T) {
 			Ledger:       ft.LedgerOf{Applies: ft.LedgerMinimum - 1, Has: ft.LedgerMinimum - 1},
 		}
 		answer, err := c.pretend(voter, c.leader("b")).Report(t.Context(), report)
-		if err != nil || !answer.Settings.UpgradeFinished {
+		if err != nil || answer.IsFromUnsupported() {
 			t.Fatalf("got %+v, %v; want the report accepted", answer, err)
 		}
 		s, err := c.nodes["b"].client.Status(t.Context())
 		alarms := slices.DeleteFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code != ft.AlarmVersion })
-		if err != nil || len(alarms) != 1 || !strings.Contains(alarms[0].Text, string(voter.name)+" is older than 0.7") {
+		if err != nil || len(alarms) != 1 || !strings.Contains(alarms[0].Text, string(voter.name)+" is older than 0.8") {
 			t.Errorf("got %+v, %v; want one alarm about the version of %s", alarms, err, voter.name)
 		}
 	})

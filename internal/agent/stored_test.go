@@ -230,6 +230,9 @@ func (r recording) checkCluster() {
 		n.bootID = "a later boot"
 		n.KVM().Pools[0].Dir = "/var/lib/libvirt/images" // The metadata have digests of the images' paths.
 		r.must(os.CopyFS(filepath.Join(c.dir, n.ip), os.DirFS(filepath.Join(r.dir, string(n.name), "data"))))
+		if r.since("0.7") { // The host has missed the last change of a setting. Raising the ledger's version must not undo that change.
+			r.must(os.WriteFile(filepath.Join(c.dir, n.ip, config.SettingsFile), []byte(`{"values": {"verify.every": "\"3d\""}}`), 0o600))
+		}
 		examples, err := n.Guests(t.Context())
 		r.must(err)
 		for _, g := range examples {
@@ -241,11 +244,7 @@ func (r recording) checkCluster() {
 	}
 	c.start("ab")
 	c.settledWith("a", func(s ft.Status) bool { return s.Settled })
-	version := ft.LedgerMinimum
-	if r.since("0.8") {
-		version = 6 // the version with which 0.8 sets up a cluster
-	}
-	c.awaitLedgerVersion("ab", version)
+	c.awaitLedgerVersion("ab", ft.LedgerMinimum)
 	client := c.nodes["a"].client
 
 	var got []ft.Event
@@ -274,7 +273,7 @@ func (r recording) checkCluster() {
 	if rules := configuration.Rules; r.since("0.5") && (len(rules) != 1 || rules[0].Pattern != "db-*" || rules[0].Replicas != 2) {
 		t.Errorf("the standing rules are %+v", rules)
 	}
-	if _, isSet := configuration.Settings["verify.every"]; isSet != r.since("0.7") {
+	if every, isSet := configuration.Settings["verify.every"]; isSet != r.since("0.7") || strings.Contains(every, "3d") {
 		t.Errorf("the cluster's settings are %v", configuration.Settings)
 	}
 	if r.since("0.8") {

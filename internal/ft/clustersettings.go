@@ -23,8 +23,6 @@ func (s ClusterSettings) With(changes ClusterSettings) ClusterSettings {
 type SettingsState struct {
 	// Values are the settings that operators have set for the whole cluster.
 	Values ClusterSettings `json:"values,omitempty"`
-	// UpgradeFinished is always true in a leader's answer.
-	UpgradeFinished bool `json:"upgrade_finished,omitempty"`
 }
 
 // Equal reports whether two states result in the same settings.

@@ -4,15 +4,11 @@ package ft
 // version and of lower ones. It would ignore other entries, and its copy of the ledger would then diverge from the others.
 const (
 	// LedgerMinimum is the lowest version at which a leader works. A leader that finds a lower one raises it first.
-	LedgerMinimum = 5
+	LedgerMinimum = 6
 	// LedgerNewest is the newest version that this agent can apply. An upgraded cluster gets it from ftctl cluster finish-upgrade.
 	LedgerNewest = 7
-	// LedgerOperations is the version from which the ledger stores operations.
-	LedgerOperations = 6
 	// LedgerServing is the version from which the ledger stores what brings a guest back without an operator, such as the end of a pause.
 	LedgerServing = 7
-	// LedgerPatterns is the version from which the ledger stores patterns for exempt guests and for the guests of archives.
-	LedgerPatterns = 6
 )
 
 // LedgerOf is what a host reports about its copy of the cluster state (the Raft log).

@@ -113,7 +113,7 @@ func TestVoterSet(t *testing.T) {
 		{"an older agent is not a voter", func(w *voterWorld) {
 			w.Want = []ft.HostID{"a", "b", "c", "d"}
 			w.Hosts["d"] = ft.LedgerOf{}
-		}, "waits: ftagent on d is older than 0.7, and cannot work with this version"},
+		}, "waits: ftagent on d is older than 0.8, and cannot work with this version"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := withVoters(t, "a", "b", "c")

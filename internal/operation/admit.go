@@ -45,9 +45,6 @@ func (s *Service) Submit(ctx context.Context, r wire.Submission) (wire.Operation
 	if _, err := s.leader.Tasks(); err != nil {
 		return wire.OperationStatus{}, err
 	}
-	if !s.leader.CanStoreTasks() {
-		return wire.OperationStatus{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUpgrading, NotApplied: true, Text: "operations can be stored only after the cluster's upgrade is finished"}
-	}
 	goal, err := decodeGoal(r.Action, r.Goal)
 	if err != nil {
 		return wire.OperationStatus{}, err

@@ -95,7 +95,6 @@ func (s *Service) schedule(ctx context.Context, goroutines *sync.WaitGroup) {
 func (s *Service) forgetOld(term ft.Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unstored = slices.DeleteFunc(slices.Clone(s.unstored), func(t ledger.Task) bool { return t.Term != term })
 	for id, e := range s.executions {
 		if e.term != term {
 			e.abandon()

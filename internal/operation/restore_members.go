@@ -303,7 +303,7 @@ func (g *Restore) checkJoint(j *job) error {
 	if !slices.ContainsFunc(g.Restorations, Restoration.isJoint) {
 		return nil
 	}
-	if j.service == nil || !j.service.leader.CanStoreTasks() {
+	if j.service == nil {
 		return exit.New(exit.Refused, "several guests cannot be restored together until the upgrade is finished", "ftctl cluster finish-upgrade")
 	}
 	members := membersOf(g.Restorations)

@@ -21,8 +21,6 @@ type Leader interface {
 	// Term returns the term in which this host leads, or 0 if it does not lead.
 	Term() ft.Term
 	Tasks() ([]ledger.Task, error)
-	// CanStoreTasks is false until an upgrade is finished.
-	CanStoreTasks() bool
 	// StoreTasks adds or updates all of the tasks, or none.
 	StoreTasks(ctx context.Context, tasks ...ledger.Task) error
 	// IsProtected reports whether the ledger says that the guest with this UUID is to be protected.
@@ -47,9 +45,7 @@ type Service struct {
 	// wake has a buffer of one, and tells Run that a task has changed.
 	wake chan struct{}
 
-	mu sync.Mutex
-	// unstored has the tasks that the ledger cannot take during an upgrade. They are lost when this host stops leading.
-	unstored   []ledger.Task
+	mu         sync.Mutex
 	executions map[string]*execution // by the ID of the task
 }
 
@@ -59,20 +55,7 @@ func NewService(leader Leader, log zerolog.Logger) *Service {
 }
 
 // Tasks returns the running and the recent tasks, oldest first. The caller must not modify their lists.
-func (s *Service) Tasks() ([]ledger.Task, error) {
-	stored, err := s.leader.Tasks()
-	if err != nil {
-		return nil, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.unstored) == 0 {
-		return stored, nil
-	}
-	all := slices.Concat(stored, s.unstored)
-	slices.SortStableFunc(all, func(a, b ledger.Task) int { return a.At.Compare(b.At) })
-	return all, nil
-}
+func (s *Service) Tasks() ([]ledger.Task, error) { return s.leader.Tasks() }
 
 // Task returns the task with an ID.
 func (s *Service) Task(id string) (ledger.Task, error) {
@@ -91,29 +74,10 @@ func indexOf(tasks []ledger.Task, id string) int {
 // store adds or updates tasks. The entry is committed or lost when it returns, even if ctx ends.
 func (s *Service) store(ctx context.Context, tasks ...ledger.Task) error {
 	defer s.wakeRunner()
-	stored, err := s.leader.Tasks()
-	if err != nil {
+	if _, err := s.leader.Tasks(); err != nil {
 		return err
 	}
-	if tasks = s.keepUnstored(tasks, stored); len(tasks) == 0 {
-		return nil
-	}
 	return s.leader.StoreTasks(context.WithoutCancel(ctx), tasks...)
-}
-
-// keepUnstored applies the updates of the tasks that are not in the ledger, and returns the others.
-func (s *Service) keepUnstored(tasks, stored []ledger.Task) (others []ledger.Task) {
-	canStore, term := s.leader.CanStoreTasks(), s.leader.Term()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, task := range tasks {
-		if indexOf(s.unstored, task.ID) >= 0 || !canStore && indexOf(stored, task.ID) < 0 {
-			s.unstored, _ = ledger.WithTask(s.unstored, task, term)
-		} else {
-			others = append(others, task)
-		}
-	}
-	return others
 }
 
 // wakeRunner makes Run look at the tasks soon. It does not block.
@@ -134,7 +98,7 @@ func (s *Service) execution(id string) *execution {
 // Operations implements api.Operator.
 func (s *Service) Operations(context.Context) (wire.OperationList, error) {
 	all, err := s.Tasks()
-	list := wire.OperationList{Version: 1, Operations: []wire.OperationStatus{}, Incomplete: !s.leader.CanStoreTasks()}
+	list := wire.OperationList{Version: 1, Operations: []wire.OperationStatus{}}
 	for _, task := range all {
 		list.Operations = append(list.Operations, s.StatusOf(task))
 	}

@@ -18,7 +18,7 @@ import (
 
 // The commits of the releases from which the tests upgrade.
 const (
-	previousRelease     = "197f6451" // 0.7
+	previousRelease     = "dbff0e50" // 0.8
 	releaseWithArchives = "5e5d5052" // 0.5
 	releaseWithoutRelay = "99d470b"  // 0.2
 )

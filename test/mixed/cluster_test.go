@@ -28,8 +28,8 @@ import (
 	"ftagent/test/mixed/remote"
 )
 
-// previousRelease is the commit of version 0.7, from which a cluster can be upgraded one host at a time.
-const previousRelease = "197f6451"
+// previousRelease is the commit of version 0.8, from which a cluster can be upgraded one host at a time.
+const previousRelease = "dbff0e50"
 
 // The versions that a host may run.
 const (

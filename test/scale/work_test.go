@@ -21,7 +21,7 @@ import (
 type heard struct{ api.Backend }
 
 func (heard) TakeReport(context.Context, ft.HostID, ft.Report) (wire.ReportAnswer, error) {
-	return wire.ReportAnswer{Settings: &ft.SettingsState{UpgradeFinished: true}}, nil
+	return wire.ReportAnswer{Settings: &ft.SettingsState{}}, nil
 }
 
 // BenchmarkFirstReport measures the CPU time of a new leader for each host that turns to it: the handshake and the first

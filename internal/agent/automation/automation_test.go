@@ -63,7 +63,6 @@ func (f *fakeLeader) EndAutomaticFailbacks(context.Context, []string, string) er
 func (f *fakeLeader) StopWork(context.Context, wire.Operation, func(string) bool) error { return nil }
 
 func (f *fakeLeader) IsProtected(string) bool                   { return len(f.status.Pairs) > 0 }
-func (f *fakeLeader) CanStoreTasks() bool                       { return true }
 func (f *fakeLeader) Status(context.Context) (ft.Status, error) { return f.status, nil }
 
 func (f *fakeLeader) Term() ft.Term {

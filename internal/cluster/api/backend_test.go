@@ -239,7 +239,7 @@ func (b *backend) SetGuestGroup(_ context.Context, peer ft.HostID, uuid string, 
 }
 
 func (b *backend) TakeReport(_ context.Context, peer ft.HostID, r ft.Report) (wire.ReportAnswer, error) {
-	return wire.ReportAnswer{Settings: &ft.SettingsState{UpgradeFinished: true}}, b.got("report", peer, r)
+	return wire.ReportAnswer{Settings: &ft.SettingsState{Values: ft.ClusterSettings{"failover.mode": `"off"`}}}, b.got("report", peer, r)
 }
 
 func (b *backend) TakeOrder(_ context.Context, peer ft.HostID, o ft.Order) (ft.OrderStatus, error) {

@@ -328,7 +328,7 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
-			name: "report", hosts: true, want: call{"report", "host-b", report}, gives: wire.ReportAnswer{Settings: &ft.SettingsState{UpgradeFinished: true}},
+			name: "report", hosts: true, want: call{"report", "host-b", report}, gives: wire.ReportAnswer{Settings: &ft.SettingsState{Values: ft.ClusterSettings{"failover.mode": `"off"`}}},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Report(ctx, report) },
 		},
 		{

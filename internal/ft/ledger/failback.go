@@ -86,7 +86,7 @@ func (l *Ledger) endFailback(e Entry, record ft.FailoverRecord, ended ft.Failbac
 
 func (l *Ledger) addFailbackEvent(e Entry, record ft.FailoverRecord, what string) {
 	// The operation of an automatic failback has its own events for its start, and for an operator's request that ends it.
-	hasOperation := record.Failback.Auto && l.Version >= ft.LedgerOperations
+	hasOperation := record.Failback.Auto && l.hasOperations()
 	if hasOperation && (record.Failback.Open() || e.By != "") {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Voters of the previous release keep four times, so more are kept only once the upgrade is finished.
+// Entries are replayed by the rules of their version, and version 5 keeps only four times.
 func TestHowLongTheAgeOfAnOutdatedCopyIsKnown(t *testing.T) {
 	began := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	for version, want := range map[int]time.Time{5: {}, 6: began} {

@@ -8,10 +8,11 @@ import "ftagent/internal/ft"
 
 // The versions of the ledger that changed how an entry is applied. The first version is stored as 0.
 const (
-	versionMirrors   = 2
-	versionSets      = 3
-	versionOwnership = 4
-	versionSettings  = 5
+	versionMirrors    = 2
+	versionSets       = 3
+	versionOwnership  = 4
+	versionSettings   = 5
+	versionOperations = 6
 )
 
 // keepsHistory reports whether a failover record lists its former primaries, and when its replicas were outdated.
@@ -20,7 +21,7 @@ func (l *Ledger) keepsHistory() bool { return l.Version >= versionMirrors }
 // outdatingsMax returns how many items ft.FailoverRecord.Outdatings keeps. A failover and a drain of a guest with two replicas add
 // more than four, and the age of a copy from before them decides whether a restore point is the better choice.
 func (l *Ledger) outdatingsMax() int {
-	if l.Version < ft.LedgerOperations {
+	if l.Version < versionOperations {
 		return 4
 	}
 	return 16
@@ -37,6 +38,12 @@ func (l *Ledger) numbersFailovers() bool { return l.Version >= versionSettings }
 
 // keepsPreferredHosts reports whether every mirrored or COLO guest has a preferred host.
 func (l *Ledger) keepsPreferredHosts() bool { return l.Version >= versionSettings }
+
+// StoresSettings reports whether the ledger's version has the cluster settings.
+func (l *Ledger) StoresSettings() bool { return l.Version >= versionSettings }
+
+// hasOperations reports whether the leader's own work, such as an automatic failback, is stored as an operation.
+func (l *Ledger) hasOperations() bool { return l.Version >= versionOperations }
 
 // staysNew returns the value of Ledger.New after an entry.
 func (l *Ledger) staysNew(e Entry) bool { return l.IsNew() && e.Applies >= versionOwnership }

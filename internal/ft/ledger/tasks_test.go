@@ -40,16 +40,6 @@ func TestTheLedgerKeepsRunningTasksAndTheLatestResults(t *testing.T) {
 	}
 }
 
-// During an upgrade, a leader must be able to end the tasks that it finds, but may add none.
-func TestOnlyTheEndOfATaskNeedsNoUpgrade(t *testing.T) {
-	if got := (Entry{Tasks: []Task{{}}}).Needs(); got != ft.LedgerOperations {
-		t.Errorf("a running task needs the version %d, want %d", got, ft.LedgerOperations)
-	}
-	if got := (Entry{Tasks: []Task{{Ended: time.Unix(1, 0)}}}).Needs(); got != ft.LedgerMinimum {
-		t.Errorf("the end of a task needs the version %d, want %d", got, ft.LedgerMinimum)
-	}
-}
-
 // A voter of version 0.7 replaces a task with its update, and derives the event from the update's text and error.
 func TestTheEndOfATaskOfVersion5IsAppliedAsAReplacement(t *testing.T) {
 	all, begun := WithTask(nil, Task{ID: "t", Action: "stop", Guest: "web", Request: "{}", State: "{}", Text: "stop web", Notes: []string{"a note"}}, 1)

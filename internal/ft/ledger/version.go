@@ -3,7 +3,6 @@ package ledger
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"ftagent/internal/ft"
 )
@@ -15,9 +14,6 @@ import (
 // Needs returns the ledger version that every voter must support for all of them to apply the entry in the same way. Fields
 // that only add information do not count, because a later EntryLedger makes all ledgers equal again.
 func (e Entry) Needs() int {
-	if slices.ContainsFunc(e.Tasks, Task.Running) || e.Maintenance != nil && e.Maintenance.NoFailback {
-		return ft.LedgerOperations
-	}
 	return ft.LedgerMinimum
 }
 

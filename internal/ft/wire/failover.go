@@ -32,9 +32,6 @@ type LeaseAnswer struct {
 	// NotYet tells a primary that is down why it must wait before it starts with its host. It is empty if the primary need not
 	// wait.
 	NotYet string `json:"not_yet,omitempty"`
-	// RivalsChecked and CopiesOff are set by MarkStartAnswer.
-	RivalsChecked bool `json:"rivals_checked,omitempty"`
-	CopiesOff     bool `json:"copies_off,omitempty"`
 	// Stalled is true if the guest is being failed over from the requesting host and the target host cannot start it.
 	Stalled bool `json:"stalled,omitempty"`
 	// Fenced is true if the ledger still records the requesting host as powered off, so a failover may open the guest's shared

@@ -28,7 +28,7 @@ import (
 // a heartbeat. Version 0.7 does not store it, but refuses both after a takeover.
 
 // previousRelease is the oldest release whose agents can be in one cluster with this version.
-const previousRelease = "0.7"
+const previousRelease = "0.8"
 
 // MarkReport sets the constant fields of a host's report. Without them, a leader of version 0.7 gives the host no replicas, does
 // not move its guests, counts memory wrongly, and drops events.
@@ -37,21 +37,6 @@ func MarkReport(r ft.Report) ft.Report {
 	r.HugeApart = true
 	r.Ledger.KeepsEvents = true
 	return r
-}
-
-// MarkStartAnswer sets the constant fields of the answer about a guest that is not running. Without them, a host of version 0.7
-// outdates the replicas before each start, and does not update the replicas of a guest that is shut off.
-func MarkStartAnswer(a LeaseAnswer) LeaseAnswer {
-	a.RivalsChecked = true
-	a.CopiesOff = true
-	return a
-}
-
-// MarkSettings sets the constant field of the cluster settings. Without it, a host of version 0.7 ignores policy.reserve and
-// auto.failback.
-func MarkSettings(s ft.SettingsState) ft.SettingsState {
-	s.UpgradeFinished = true
-	return s
 }
 
 // IsUnsupported reports whether an agent that describes its copy of the cluster state in this way is older than the previous

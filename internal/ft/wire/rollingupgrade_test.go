@@ -1,33 +1,16 @@
 package wire
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
 	"ftagent/internal/ft"
 )
 
-// The previous release takes an agent that omits one of these keys for an older one.
-func TestTheKeysThatThePreviousReleaseExpects(t *testing.T) {
-	for key, message := range map[string]any{
-		"relay":            MarkReport(ft.Report{}),
-		"keeps_events":     MarkReport(ft.Report{}),
-		"huge_apart":       MarkReport(ft.Report{}),
-		"rivals_checked":   MarkStartAnswer(LeaseAnswer{}),
-		"copies_off":       MarkStartAnswer(LeaseAnswer{}),
-		"upgrade_finished": MarkSettings(ft.SettingsState{}),
-	} {
-		if b, err := json.Marshal(message); err != nil || !strings.Contains(string(b), `"`+key+`":true`) {
-			t.Errorf("%T is missing the key %s: %s, %v", message, key, b, err)
-		}
-	}
-}
-
 func TestAStatusWithoutGuestsNamesTheLeader(t *testing.T) {
 	bare := ft.Status{Leader: new(ft.HostID("host-a"))}
 	for _, answer := range []any{&bare, &Round{Status: &bare}} {
-		if err := CheckAnswer(answer); !ft.HasCode(err, ft.FaultRefused) || !strings.Contains(err.Error(), "host-a is older than 0.7") {
+		if err := CheckAnswer(answer); !ft.HasCode(err, ft.FaultRefused) || !strings.Contains(err.Error(), "host-a is older than 0.8") {
 			t.Errorf("%T: got %v, want a refusal that names the leader", answer, err)
 		}
 	}

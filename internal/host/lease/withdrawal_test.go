@@ -32,7 +32,7 @@ func (h *starter) Resume(context.Context, string) error {
 }
 
 func (h *starter) ask(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-	a := wire.LeaseAnswer{Decision: ft.LeaseGranted, RivalsChecked: true, Fenced: h.fenced, Record: ft.FailoverRecord{UUID: "u-1", Host: "host-a"}}
+	a := wire.LeaseAnswer{Decision: ft.LeaseGranted, Fenced: h.fenced, Record: ft.FailoverRecord{UUID: "u-1", Host: "host-a"}}
 	switch {
 	case q.Standalone:
 		h.steps = append(h.steps, "outdate")

@@ -35,8 +35,7 @@ func (b API) ChangeArchive(ctx context.Context, r wire.ArchiveChange) (resp wire
 	if err := ft.CheckName(r.Name); err != nil {
 		return resp, badInput("archive: %v", err)
 	}
-	committed := new(l.Voter.Ledger())
-	if err := cmp.Or(checkPatterns(committed, r.Opened.Patterns), checkPatterns(committed, r.Opened.Except)); err != nil {
+	if err := cmp.Or(checkPatterns(r.Opened.Patterns), checkPatterns(r.Opened.Except)); err != nil {
 		return resp, err
 	}
 	if err := l.archives.writing.Acquire(ctx, 1); err != nil {

@@ -58,7 +58,6 @@ func (c *Core) Grant(ctx context.Context, request wire.LeaseRequest) (wire.Lease
 	answer := wire.LeaseAnswer{Decision: decision, Record: claim.Record()}
 	if request.Down {
 		newest := c.Newest()
-		answer = wire.MarkStartAnswer(answer)
 		answer.Stalled = claim.Stalled()
 		answer.Fenced = claim.Fenced()
 		answer.Resyncs = newest.WouldResync(c.o.Now(), view, claim.Instance)

@@ -123,9 +123,9 @@ func (l *Controller) shareLedger(ctx context.Context, term ft.Term, version int,
 	defer cancel()
 	audit.At = time.Now().Truncate(time.Millisecond)
 	e := ledger.Entry{Term: term, Leader: l.Host, Applies: ft.LedgerNewest, Release: l.release, AuditInfo: audit, Version: version, Target: string(l.NewID())}
-	// A ledger below the minimum has no settings. If this host knows some anyway, that ledger has replaced a lost one. They are
-	// stored again, so that a recovery does not silently change the policy.
-	if l.Voter.Ledger().Version < ft.LedgerMinimum {
+	// If this host knows settings although the ledger cannot have any, that ledger has replaced a lost one. They are stored again,
+	// so that a recovery does not silently change the policy. Any other ledger has settings that may be newer than this host's.
+	if own := l.Voter.Ledger(); !own.StoresSettings() {
 		e.Settings = l.live.State().Values
 	}
 	if err := l.Voter.Align(ctx, e); err != nil {

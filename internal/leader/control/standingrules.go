@@ -61,20 +61,17 @@ func (l *Controller) previewRules(r wire.RuleRequest) (wire.RuleChanged, error) 
 		}
 		return wire.RuleChanged{Changed: true, Rule: rule}, nil
 	case [4]bool{false, false, false, true}:
-		return wire.RuleChanged{Changed: !slices.Equal(committed.ExemptPatterns, *r.ExemptPatterns)}, checkPatterns(&committed, *r.ExemptPatterns)
+		return wire.RuleChanged{Changed: !slices.Equal(committed.ExemptPatterns, *r.ExemptPatterns)}, checkPatterns(*r.ExemptPatterns)
 	case [4]bool{false, false, true, false}:
 		return wire.RuleChanged{Changed: committed.RuleGuests[r.Exempt].Stage != ft.RuleExempt}, nil
 	}
 	return wire.RuleChanged{}, badInput("a request must set a rule, remove a rule, or exempt a guest")
 }
 
-// checkPatterns returns an error if the ledger cannot store a list of patterns for guests.
-func checkPatterns(committed *ledger.Ledger, patterns ft.GuestPatterns) error {
+// checkPatterns returns an error if a list of patterns for guests is not valid.
+func checkPatterns(patterns ft.GuestPatterns) error {
 	if err := patterns.Check(); err != nil {
 		return badInput("%v", err)
-	}
-	if len(patterns) > 0 && committed.Version < ft.LedgerPatterns { // A voter could drop the patterns, and then become the leader.
-		return &ft.Fault{Code: ft.FaultRefused, Text: "these patterns can be stored only after the cluster's upgrade is finished", Hint: "run ftctl cluster finish-upgrade", NotApplied: true}
 	}
 	return nil
 }

@@ -183,7 +183,7 @@ func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) (wire.
 		return wire.ReportAnswer{}, err
 	}
 	l.recordCertificate(ctx, peer)
-	return wire.ReportAnswer{Settings: new(wire.MarkSettings(l.live.State()))}, l.AcceptReport(r)
+	return wire.ReportAnswer{Settings: new(l.live.State())}, l.AcceptReport(r)
 }
 
 // failoverAlarms returns the alarms about failovers: those that are waiting or failing, those that need an operator's decision,

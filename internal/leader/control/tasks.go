@@ -19,9 +19,6 @@ func (l *Controller) Tasks() ([]ledger.Task, error) {
 	return l.Voter.Ledger().Tasks, nil
 }
 
-// CanStoreTasks reports whether the ledger's version allows new tasks.
-func (l *Controller) CanStoreTasks() bool { return l.Voter.Ledger().Version >= ft.LedgerOperations }
-
 // IsProtected reports whether the ledger says that a guest is to be protected. The status shows that only after the host's next report.
 func (l *Controller) IsProtected(uuid string) bool {
 	record, _ := new(l.Voter.Ledger()).StoredGuest(uuid)
