@@ -28,6 +28,7 @@ type fakeHost struct {
 	refusesTLS, refusesNAT          bool
 	liveWorkers                     string
 	stopped                         []string
+	withAutostart                   []string // the running guests besides "my web", which has no autostart
 }
 
 const guestsScript = "initconfdir=\"%s\"\nON_BOOT=\"%s\"\nON_SHUTDOWN=\"%s\"\nPARALLEL_SHUTDOWN=0\ntest -f \"$initconfdir\"/libvirt-guests &&\n    . \"$initconfdir\"/libvirt-guests\n"
@@ -92,10 +93,12 @@ func (h *fakeHost) state() string {
 	return state
 }
 
-func (h *fakeHost) run(_ context.Context, name string, args ...string) (string, error) {
+func (h *fakeHost) run(ctx context.Context, name string, args ...string) (string, error) {
 	switch line := name + " " + strings.Join(args, " "); {
 	case name == "systemctl":
 		return h.systemctl(args[0], args[1:])
+	case name == "sh":
+		return RunProgram(ctx, name, args...)
 	case name == "virsh":
 		return h.virsh(args[3], args[4:])
 	case strings.HasPrefix(line, fmt.Sprintf("virt-admin --connect %s:///system server-threadpool-set %[1]s --max-workers ", h.guestDaemon)):
@@ -133,6 +136,10 @@ func (h *fakeHost) systemctl(verb string, units []string) (string, error) {
 			daemon, isService := strings.CutSuffix(unit, ".service")
 			if !isService || !h.active[daemon+".socket"] { // Otherwise a client starts the service again at once.
 				delete(h.active, unit)
+			}
+		case "try-restart":
+			if h.active[unit] {
+				h.stopped = append(h.stopped, unit)
 			}
 		case "start", "reset-failed":
 		default:
@@ -172,8 +179,10 @@ func (h *fakeHost) virsh(command string, args []string) (string, error) {
 	h.active[h.guestDaemon+".service"] = true
 	kind, verb, _ := strings.Cut(command, "-")
 	switch {
-	case command == "list":
+	case command == "list" && slices.Contains(args, "--no-autostart"):
 		return "my web\n\n", nil
+	case command == "list":
+		return "my web\n" + strings.Join(h.withAutostart, "\n") + "\n", nil
 	case command == "secret-list":
 		return h.secrets, nil
 	case command == "domjobinfo" && args[1] == "my web":

@@ -23,7 +23,9 @@ const inspectTimeout = time.Minute
 type step struct {
 	// text tells the operator what the step changes, as an imperative.
 	text string
-	run  func(context.Context) error
+	// effects says what the step changes for running guests, and names them.
+	effects []string
+	run     func(context.Context) error
 	// isOptional is set if the cluster works without the step. Its failure is then only a warning.
 	isOptional bool
 }
@@ -132,7 +134,7 @@ func (p *preparation) inspect(ctx context.Context, planKeys func() keyState) err
 		p.planDriverSockets,
 		func(ctx context.Context) error { return p.planTLSSocket(ctx, keys) },
 		p.planWorkers,
-		p.planGuestsService,
+		p.planShutdown,
 		p.planDefaultNetwork,
 	} {
 		if err := plan(ctx); err != nil {
@@ -159,6 +161,9 @@ func (p *preparation) show() {
 	}
 	for _, s := range p.steps {
 		p.say("  - %s", s.text)
+		for _, effect := range s.effects {
+			p.say("      %s", effect)
+		}
 	}
 	if len(p.advice) > 0 {
 		p.say("ftctl leaves this to you:")

@@ -201,19 +201,10 @@ func TestTheDefaultNetworkHidesNoAddress(t *testing.T) {
 	}
 }
 
-func TestLibvirtGuestsStaysOffIfLibvirtShutsTheGuestsDown(t *testing.T) {
-	h := rhel(t)
-	h.write("etc/libvirt/qemu.conf", "auto_shutdown_try_shutdown = \"all\"\n")
-	if err := on(h).Init(t.Context(), hostA, nil); err != nil || h.enabled["libvirt-guests.service"] {
-		t.Errorf("%v, with these units enabled: %v", err, h.enabled)
-	}
-}
-
 func TestASettingIsReplacedInPlace(t *testing.T) {
 	for _, tt := range []struct{ content, line, want string }{
 		{"a = 1\n  max_workers=30 # ours\nmax_workers = 5\n", "max_workers = 512", "a = 1\nmax_workers = 512 # ours\nmax_workers = 512\n"},
 		{"admin_max_workers = 5", "max_workers = 512", "admin_max_workers = 5\nmax_workers = 512\n"},
-		{"export ON_BOOT=\"start\"; START_DELAY=5\r\n", "ON_BOOT=ignore", "ON_BOOT=ignore; START_DELAY=5\r\n"},
 	} {
 		if got := string(withLine([]byte(tt.content), tt.line)); got != tt.want {
 			t.Errorf("%q: got %q, want %q", tt.content, got, tt.want)

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"ftagent/internal/base/atomicfile"
-	"ftagent/internal/base/libvirtguests"
 )
 
 // These steps of a preparation change the settings files of libvirt.
@@ -53,39 +52,18 @@ func (p *preparation) planWorkers(context.Context) error {
 	return nil
 }
 
-// autoShutdown matches a setting in qemu.conf with which libvirt itself shuts the guests down. libvirt does not allow
-// libvirt-guests to be enabled as well.
-var autoShutdown = regexp.MustCompile(`(?m)^\s*auto_shutdown_(try_save|try_shutdown|poweroff)\s*=\s*["'](all|persistent|transient)`)
-
-// planGuestsService makes libvirt-guests shut the guests down one by one, and start none of them at boot. The service reads its
-// settings each time it acts. It must never be restarted, because stopping it shuts down all guests.
-func (p *preparation) planGuestsService(ctx context.Context) error {
-	service, err := p.unit(ctx, libvirtguests.Unit)
-	file, current := libvirtguests.Settings(os.DirFS(p.root()))
-	if err != nil || !service.isUsable || file == "" {
-		return err
-	}
-	var lines []string
-	for _, line := range []string{"ON_BOOT=ignore", "ON_SHUTDOWN=shutdown", "PARALLEL_SHUTDOWN=0"} {
-		if key, value, _ := strings.Cut(line, "="); current[key] != value {
-			lines = append(lines, line)
+// setLines writes lines of the form KEY = VALUE to one of libvirt's .conf files, which keeps its other lines.
+func (p *preparation) setLines(file string, lines ...string) error {
+	return p.editFile(file, func(content []byte) []byte {
+		for _, line := range lines {
+			content = withLine(content, line)
 		}
-	}
-	if len(lines) > 0 {
-		p.add(func(context.Context) error { return p.setLines(file, lines...) },
-			"set %s in %s, so that guests shut down with the host, and only those with autostart boot with it", strings.Join(lines, " "), file)
-	}
-	qemuSettings, _ := os.ReadFile(filepath.Join(p.root(), "etc/libvirt/qemu.conf")) // Without the file, the feature is off.
-	if !service.isOn() && !autoShutdown.Match(qemuSettings) {
-		p.add(func(ctx context.Context) error { return p.systemctl(ctx, "enable", "--now", libvirtguests.Unit) },
-			"enable %s, which shuts the guests down before the host", libvirtguests.Unit)
-	}
-	return nil
+		return content
+	})
 }
 
-// setLines writes lines of the form KEY=VALUE to a settings file. The file keeps its other lines and its mode, and a symbolic link
-// to it stays a link.
-func (p *preparation) setLines(file string, lines ...string) error {
+// editFile replaces the content of a file with the result of edit. The file keeps its mode, and a symbolic link to it stays a link.
+func (p *preparation) editFile(file string, edit func(content []byte) []byte) error {
 	path := filepath.Join(p.root(), file)
 	target, _ := filepath.EvalSymlinks(path) // A file that does not exist is created.
 	path = cmp.Or(target, path)
@@ -97,16 +75,13 @@ func (p *preparation) setLines(file string, lines ...string) error {
 	if info, err := os.Stat(path); err == nil {
 		mode = info.Mode().Perm()
 	}
-	for _, line := range lines {
-		content = withLine(content, line)
-	}
-	return atomicfile.Write(path, content, mode)
+	return atomicfile.Write(path, edit(content), mode)
 }
 
 // withLine replaces every assignment to the key of a line with that line, or appends the line if there is none.
 func withLine(content []byte, line string) []byte {
 	key, _, _ := strings.Cut(line, "=")
-	assignment := regexp.MustCompile(`(?m)^[ \t]*(export[ \t]+)?` + strings.TrimSpace(key) + `[ \t]*=[ \t]*[^\s;#]*`)
+	assignment := regexp.MustCompile(`(?m)^[ \t]*` + strings.TrimSpace(key) + `[ \t]*=[ \t]*[^\s;#]*`)
 	if assignment.Match(content) {
 		return assignment.ReplaceAllLiteral(content, []byte(line))
 	}

@@ -110,6 +110,9 @@ func (p *preparation) planTLSSocket(ctx context.Context, keys keyState) error {
 		p.advise("let %s listen for TLS on port 16514, because its systemd sockets are masked or not installed", p.kind.tlsDaemon())
 	case keys == keysNew || !socket.isActive:
 		p.add(p.restartWithTLS, "enable %s (port 16514, for holders of the cluster's certificates), and restart %s", name, p.kind.tlsDaemon())
+		if p.kind != modular { // virtproxyd serves only remote clients.
+			p.affects(ctx, effectConsole)
+		}
 	case !socket.isEnabled:
 		p.add(func(ctx context.Context) error { return p.systemctl(ctx, "enable", name) }, "enable %s at boot", name)
 	}

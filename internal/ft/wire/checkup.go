@@ -65,6 +65,8 @@ type Checkup struct {
 	SavesGuests string `json:"saves_guests,omitempty"`
 	// StopsInParallel is the path of the libvirt-guests settings file if that service shuts down several guests at once.
 	StopsInParallel string `json:"stops_in_parallel,omitempty"`
+	// AutoShutdown has the names of the settings in qemu.conf with which libvirt itself stops the guests when the host shuts down.
+	AutoShutdown []string `json:"auto_shutdown,omitempty"`
 	// ClosedDir is a directory of QEMU's certificates that only root may enter, or nil if there is none.
 	ClosedDir *FileFact `json:"closed_dir,omitempty"`
 	// CrashLibvirt lists the COLO guests whose QEMU has an I/O thread with a name that crashes libvirt.

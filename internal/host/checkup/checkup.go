@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"ftagent/internal/base/libvirtguests"
 	"ftagent/internal/base/text"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/membership"
@@ -121,6 +122,7 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 	c.ResumesGuests = hostinfo.ResumesGuests(b.Root)
 	c.SavesGuests = hostinfo.SavesGuests(b.Root)
 	c.StopsInParallel = hostinfo.StopsInParallel(b.Root)
+	c.AutoShutdown = libvirtguests.AutoShutdown(b.Root)
 	if b.config().Protect.TLS || b.config().EncryptsMigrations() {
 		c.ClosedDir = protect.ClosedCertificatesDir(b.Root)
 	}

@@ -130,6 +130,11 @@ func TestFindings(t *testing.T) {
 			}, want: []string{"note libvirt-guests-save", "note libvirt-guests-parallel"}, text: "ON_SHUTDOWN=shutdown in /etc/sysconfig",
 		},
 		{
+			name: "libvirt stops the guests itself", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(1).AutoShutdown = []string{"auto_shutdown_try_save"}
+			}, want: []string{"warning auto-shutdown host-b"}, text: "auto_shutdown_try_save",
+		},
+		{
 			name: "a strict umask", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(1).ClosedDir = &wire.FileFact{Path: "/etc/pki", Mode: 0o700}
 			},

@@ -8,10 +8,10 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// checkShutdownSettings reports shutdown settings of the libvirt-guests service that do not suit mirrored guests and their replicas.
+// checkShutdownSettings reports shutdown settings of libvirt and its libvirt-guests service that do not suit protected guests.
 func checkShutdownSettings(r *examination) []Finding {
 	if !slices.ContainsFunc(r.reports, func(c wire.Checkup) bool { return c.Mirrors > 0 }) {
-		return nil
+		return checkAutoShutdown(r)
 	}
 	saves := forEachFile(r, func(c wire.Checkup) string { return c.SavesGuests }, Finding{
 		Code: "libvirt-guests-save", Severity: Note, What: "libvirt-guests saves guests at a shutdown",
@@ -23,7 +23,21 @@ func checkShutdownSettings(r *examination) []Finding {
 		Why: "A replica that ftagent could not stop occupies a shutdown slot until the timeout. Guests that wait for a slot are then killed.",
 		Do:  "set PARALLEL_SHUTDOWN=0",
 	})
-	return append(saves, parallel...)
+	return slices.Concat(checkAutoShutdown(r), saves, parallel)
+}
+
+// checkAutoShutdown reports the hosts on which libvirt itself stops the guests as soon as a shutdown is announced.
+func checkAutoShutdown(r *examination) (all []Finding) {
+	for _, c := range r.reports {
+		if len(c.AutoShutdown) > 0 {
+			all = append(all, Finding{
+				Code: "auto-shutdown", Severity: Warning, Host: c.Host, What: "qemu.conf sets " + text.List(c.AutoShutdown),
+				Why: "At a shutdown of the host, libvirt stops the guests before they can move. They may then stay off.",
+				Do:  "run ftctl cluster prepare there",
+			})
+		}
+	}
+	return all
 }
 
 // forEachFile returns a copy of a finding for each configuration file that hosts report, with the file and those hosts added to
