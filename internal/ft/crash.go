@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Remedy is what the leader does about a mirrored guest that is down because its QEMU has crashed or was killed.
+// Remedy is what the leader does about a protected guest that is down because its QEMU has crashed or was killed.
 type Remedy string
 
 // The remedies. A host acts only on RemedyRestart, so a newer leader can safely add others.

@@ -143,8 +143,11 @@ type Guest struct {
 	// `suspended` or `crashed`. Omitted if it is running, or if an agent or a disk error has paused it. For other guests, only
 	// `crashed` is reported.
 	Stopped Stop `json:"stopped,omitempty"`
-	// StopUnknown is true if libvirt has no reason for `shut off`, because libvirt was restarted since or a start has failed.
+	// StopUnknown is true if the reason for `shut off` is not known, because libvirt or the agent was restarted since, or a start has
+	// failed.
 	StopUnknown bool `json:"stop_unknown,omitempty"`
+	// Exit says how the process of a guest that is `shut off` has ended. It is used only on the guest's own host.
+	Exit Exit `json:"-"`
 	// Breakdown is why a mirrored guest needs a new QEMU process: `hung`, `hung-in-job` or `io-error`. It stays set after the agent has
 	// terminated the process, when the guest is reported as `crashed`.
 	Breakdown Breakdown `json:"breakdown,omitempty"`

@@ -26,9 +26,9 @@ const (
 	StopPaused    Stop = "paused"
 	StopSuspended Stop = "suspended" // suspended by the guest's own power management
 	StopCrashed   Stop = "crashed"
-	// StopFoundOff occurs only in a LastKnownGuest. The guest was running at its last report, and libvirt does not know what
-	// stopped it, as after a power failure. An administrator may have stopped it unobserved, so the leader treats the stop as
-	// intentional, but the status shows the guest as down.
+	// StopFoundOff occurs only in a LastKnownGuest. The guest was running at its last report, and nothing has recorded what
+	// stopped it. An administrator may have stopped it unobserved, so the leader treats the stop as intentional, but the status
+	// shows the guest as down.
 	StopFoundOff Stop = "found off"
 	// StopCrashedInPause occurs only in a LastKnownGuest. The guest crashed while an administrator had paused it. Restarting it
 	// would make it run, against the administrator's intention.
@@ -36,6 +36,17 @@ const (
 	// StopWithdrawn occurs only in a LastKnownGuest. The guest should be running, but libvirt refused to start it, so its host
 	// has withdrawn the attempt. The replica was not marked as outdated for that start, and can still take over.
 	StopWithdrawn Stop = "unable to start"
+)
+
+// Exit qualifies StopShutOff. libvirt gives that reason both when a guest powers itself off and when its QEMU gets a signal such as
+// SIGTERM. Only an event at the time of the exit tells them apart.
+type Exit uint8
+
+// The kinds of exit.
+const (
+	ExitExplained  Exit = iota // the guest has a process, or Guest.Stopped says all that is known
+	ExitBySignal               // a signal that libvirt did not send has ended the process
+	ExitUnobserved             // the agent was not connected to libvirt when the process ended
 )
 
 // Intentional reports whether the guest was, or may have been, stopped on purpose. Only an operator may start such a guest.
@@ -105,8 +116,8 @@ type LastKnownGuest struct {
 	// the guest. Or the cluster state was recovered from a copy that may be old. Until a heartbeat arrives, the replica can
 	// take over only with --force.
 	Unwatched bool `json:"unwatched,omitempty"`
-	// The guest's replica has learned that the guest has stopped, although its host has not reported that. The guest counts as
-	// shut off on purpose until its host responds again.
+	// The guest's replica has learned that the guest has stopped, although its host has not reported that. The guest is not
+	// started automatically until its host responds again.
 	StoppedUnreported bool `json:"stopped_unreported,omitempty"`
 	// The latest verification of the replica that completed or found a difference.
 	Verified Verification `json:"verified,omitzero"`
@@ -117,7 +128,7 @@ type LastKnownGuest struct {
 	// A description of the changes that were made to the guest's definition since it was stopped, and that its replicas do not
 	// have yet. Omitted if there are none.
 	DefinitionChanges string `json:"differs,omitempty"`
-	// The latest series of crashes of a mirrored guest's QEMU. Omitted if there is none.
+	// The latest series of crashes of the guest's QEMU. Omitted if there is none.
 	Crashes Crashes `json:"crashes,omitzero"`
 }
 

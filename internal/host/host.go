@@ -42,6 +42,7 @@ type Host struct {
 	replicaMonitor *syncrep.Monitor
 	promises       *syncrep.Promises
 	leases         *lease.Enforcer
+	runRecords     *lease.RunRecords
 	switchovers    *switchovers
 
 	// The following fields are nil if the host does not support protected guests, or has no address for secondaries.
@@ -68,6 +69,7 @@ func New(now time.Time, o Options) (*Host, error) {
 	if !h.Protects() {
 		return h, nil
 	}
+	h.workers.ShutsDown = o.Local.IsShuttingDown
 	h.drivers = protect.Drivers{}
 	h.promises = syncrep.OpenPromises(now, o.Settings.Tolerance, o.Files.Data, h.log("latch"))
 	for _, build := range []func() error{h.buildGate, h.buildConsent, h.buildLeases, h.buildSecondaries} {

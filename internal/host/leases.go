@@ -23,6 +23,9 @@ func (h *Host) buildLeases() error {
 	if err != nil {
 		return err
 	}
+	if h.runRecords, err = lease.OpenRunRecords(boot, h.log("lease")); err != nil {
+		return err
+	}
 	h.replicaMonitor = syncrep.New(tapped(h, syncrep.Options{
 		Host: o.Name, Relay: o.Relay, Tolerance: o.Settings.Tolerance, Store: o.Files.Data, CopyStates: h.gate.CopyStates, Reopen: h.reopen, Log: h.log("latch"),
 		Ask: o.Leader.Ask, Detour: o.Leader.AskThroughOthers, Term: o.Leader.Highest, OnChange: o.Leader.ReportSoon,
@@ -33,7 +36,7 @@ func (h *Host) buildLeases() error {
 		TrackStart: func(ctx context.Context, g ft.Guest) { h.mirror.TrackStart(ctx, g) }, // The driver is built after the enforcer.
 
 		Name: o.Name, Host: leaseHost{h}, Workers: h.workers, NoLibvirt: o.NoLibvirt, ReplicaMonitor: h.replicaMonitor, FenceAfter: o.Settings.FenceAfter, Log: h.log("lease"),
-		Store: o.Files.Run, LastContact: o.Files.LastContact, Boot: boot, Gate: h.gate, ShutsDown: o.Local.IsShuttingDown,
+		Store: o.Files.Run, LastContact: o.Files.LastContact, Boot: boot, RunRecords: h.runRecords, Gate: h.gate, ShutsDown: o.Local.IsShuttingDown,
 		Ask: o.Leader.Ask, Report: o.Leader.ReportSoon, Peer: o.Peers.Guest,
 		KeepReplicas: func(ctx context.Context, uuid string, pause func(context.Context)) error {
 			return h.mirror.KeepReplicas(ctx, uuid, pause) // The driver is built after the enforcer.
@@ -41,6 +44,7 @@ func (h *Host) buildLeases() error {
 	}))
 	h.addPart("latch", h.replicaMonitor.Run)
 	h.addPart("lease", h.leases.Run)
+	h.addPart("run records", h.runRecords.Run)
 	h.workers.OnEvent(h.leases.NoticeStarts)
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// When a mirrored guest crashes on a live host, the leader chooses a remedy: restart it there, fail it over to its replica,
+// When a mirrored or COLO guest crashes on a live host, the leader chooses a remedy: restart it there, fail it over to its replica,
 // wait for an operator, or give up. The leader does not restart the guest itself. It stores the remedy in the guest's last
 // known state in the ledger (the replicated cluster state). The guest's host queries the leader every second about a primary
 // that is down, and finds the remedy in the answer. DESIGN.md lists the rules under "A guest that crashes".
@@ -37,8 +37,7 @@ func (d *decision) crashesOf(record pairOwnership, guest *reportedInstance) ft.C
 	switch {
 	case !isReporting(guest.host), g.State == ft.GuestIncoming: // nothing current is known, or the guest is starting
 		return crashes
-	// A guest that is not mirrored gets no remedy.
-	case g.Pair == nil, !guest.has(ft.DiskReplica):
+	case g.Pair == nil:
 		return ft.Crashes{}
 	case record.Diskless, guest.storedState() == ft.Diskless: // the local images are stale, so the guest is failed over instead of restarted
 		return ft.Crashes{}
@@ -53,6 +52,9 @@ func (d *decision) crashesOf(record pairOwnership, guest *reportedInstance) ft.C
 		return crashes
 	case stop != ft.StopCrashed:
 		return ft.Crashes{}
+	case d.assess(record.Pair).survivesInSecondary():
+		crashes.Remedy = ft.RemedyNone
+		return crashes
 	}
 	remedy, isNew := d.chooseCrashRemedy(record, guest)
 	if !isNew {
@@ -65,6 +67,15 @@ func (d *decision) crashesOf(record pairOwnership, guest *reportedInstance) ft.C
 	}
 	crashes.Restarts += oneIf(remedy == ft.RemedyRestart)
 	return crashes
+}
+
+// survivesInSecondary reports whether a COLO guest still has its memory on a live host. A failover keeps that, whereas a restart
+// would lose it.
+func (a *Assessment) survivesInSecondary() bool {
+	if a.target == nil || a.targetIsDiskReplica() {
+		return false
+	}
+	return a.target.hostIsAlive() && a.target.guest.State.Active()
 }
 
 // restartEvents returns an event if the next crash record orders a restart or gives up on the guest. A restart order that is
@@ -126,6 +137,9 @@ func (s reportedInstance) staysForSharedDisks(g *ft.Guest) bool {
 // memory. In the first three cases it is enough that the replica may be current, because the last report of its host may predate
 // the crash. That host then has remedyTimeout to confirm it, before a restart outdates the replica.
 func (d *decision) shouldFailOver(record pairOwnership, guest *reportedInstance, repeated bool) bool {
+	if !guest.has(ft.DiskReplica) {
+		return false
+	}
 	if repeated || guest.guest.Breakdown != ft.BreakdownNone || len(guest.guest.LiveOnly) > 0 {
 		return guest.storedState().HasReplica() && !record.Outdated(guest.generation()) && !guest.staysForSharedDisks(guest.guest)
 	}

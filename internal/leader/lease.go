@@ -61,6 +61,9 @@ func (c Claim) Record() ft.FailoverRecord { return c.ledger.Projection(c.guest) 
 func (c Claim) Decide() (ft.LeaseDecision, []ledger.Entry, error) {
 	holder := c.Instance
 	switch {
+	case c.Started && c.isReportedOff(): // Without the note, the guest would count as stopped on purpose.
+		text := fmt.Sprintf("%s has not reported the start of the guest", holder.Host)
+		return ft.LeaseWait, nil, &ft.Fault{Code: ft.FaultUnavailable, Text: text, Hint: "ask again", NotApplied: true}
 	case c.Down && holder.StartNote != ft.StartNote{}:
 		return ft.LeaseWait, []ledger.Entry{ledger.NoteStart(holder)}, nil
 	case holder.StartNote.IsOpen() && (c.guest.Takeover != nil || c.Rival() != ""): // libvirt must not start the guest

@@ -142,7 +142,7 @@ func (c *statusBuilder) findStateOnLiveHost(stop ft.Stop, since time.Time) {
 	case c.domain.guest.StartDue:
 		guest.Reason, guest.Recovery = fmt.Sprintf("it has not started since %s booted", guest.Host), ft.RecoveryAutomatic
 	case stop == ft.StopFoundOff:
-		guest.Reason, guest.Since = fmt.Sprintf("it was found off on %s, possibly after a power failure; no shutdown was observed", guest.Host), since
+		guest.Reason, guest.Since = fmt.Sprintf("it was found off on %s, possibly after a power failure or a signal; no shutdown was observed", guest.Host), since
 	case stop == ft.StopCrashedInPause:
 		guest.Reason, guest.Since = fmt.Sprintf("it crashed on %s while it was paused, so it is not restarted", guest.Host), since
 	case c.assessment.hasBrokenDown():

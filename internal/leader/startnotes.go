@@ -25,6 +25,26 @@ func (a *Assessment) riskOfOpenStart() string {
 		a.primaryHost, a.target.host.Host)
 }
 
+// isLostAfterStart reports whether the guest's host became unreachable just after a start with virsh, which is then the last that
+// anyone is known to have wanted of the guest. The note also stays open if the guest is stopped at once, so it does not count if
+// the ledger has recorded a stop since, or the host has reported much later.
+func (a *Assessment) isLostAfterStart(host ft.HostID) bool {
+	note, lastKnown := a.record.StartNote, &a.record.LastKnown
+	if !note.IsOpen() || host != a.record.Host || !a.hostIsUnreachable() {
+		return false
+	}
+	if lastKnown.Stopped == ft.StopPaused {
+		return false
+	}
+	isStoppedSince := lastKnown.Stopped != ft.StopNone && lastKnown.Since.After(note.At)
+	return !isStoppedSince && a.lastReport().Sub(note.At) < startNoteAge
+}
+
+// isReportedOff reports whether the last report of the requesting host shows the guest without a process.
+func (c Claim) isReportedOff() bool {
+	return isDown(c.view().Host(c.Instance.Host), c.Instance.UUID)
+}
+
 // endForgottenStart ends an old note of a guest whose writes wait for its replica again. The request of the guest's host may
 // have been lost, and the guest would then never be failed over automatically.
 func (d *decision) endForgottenStart(a *Assessment) {

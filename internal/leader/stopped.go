@@ -28,11 +28,11 @@ func (a *Assessment) stopOf(domain reportedInstance, host ft.HostID) (ft.Stop, t
 	if lastKnown.Host != host {
 		lastKnown = ft.LastKnownGuest{Host: lastKnown.Host} // the recorded stop was on another host, and the guest has run since
 	}
-	if a.lostDuringRollback(domain, lastKnown) || a.countsAsDownWithHost() {
+	if a.lostDuringRollback(domain, lastKnown) || a.countsAsDownWithHost() || a.isLostAfterStart(host) {
 		return ft.StopNone, time.Time{}
 	}
 	if host == a.primaryHost && a.hasStoppedUnreported() {
-		return ft.StopShutOff, time.Time{}
+		return ft.StopFoundOff, time.Time{}
 	}
 	if !domain.isReported() {
 		return lastKnown.Stopped, lastKnown.Since
@@ -47,8 +47,9 @@ func (a *Assessment) stopOf(domain reportedInstance, host ft.HostID) (ft.Stop, t
 	return stop, lastKnown.Since
 }
 
-// hasStoppedUnreported reports whether the guest was stopped on purpose after the last report of its host, which is now
-// unreachable. The guest's relay announces a clean exit to the replicas, and needs no agent for that.
+// hasStoppedUnreported reports whether the guest may have been stopped on purpose after the last report of its host, which is now
+// unreachable. The guest's relay announces a clean exit to the replicas, and needs no agent for that. It cannot tell whether the
+// guest's owner or a signal has caused the exit.
 //
 // The process also exits cleanly when its host shuts down, when a switchover ends it, and when it is terminated after a breakdown.
 // The leader knows of those beforehand, and they do not count.

@@ -76,6 +76,7 @@ onwards, paths are relative to ´cluster.data_dir´ unless stated otherwise.
 | Capacity reserved for incoming guests | ´reservations.json´ | None |
 | The last boot after which guests were started | ´boot´ | None. The file has one line. |
 | Guests that had no metadata at that boot and have not run since | ´boot-unclaimed´ | None. The first line is the boot ID. |
+| Whether a guest should be running, so that it starts again after a loss of power | ´running-UUID´ | None. The file has the boot ID and one word. An empty file counts as none. |
 | Shutdown record, which describes the images of a stopped guest or replica | ´note-UUID.json´ | None. An unreadable file is deleted. |
 | Whether a guest may have run without its replicas since a start with virsh | ´starts-UUID´ | None. It only matters whether the file is empty. |
 | Starts with virsh whose end the leader or a replica has yet to confirm | ´consented-starts.json´ | None |

@@ -54,6 +54,7 @@ v start $uuid`,
 	Detach:           `v domstate $uuid | grep -q running; v detach-disk $uuid sdb --persistent || v detach-disk $uuid sdb --live`,
 	RemoveDefinition: `v destroy $uuid || true; v undefine $uuid --keep-nvram --keep-tpm --managed-save --snapshots-metadata --checkpoints-metadata`,
 	Kill:             `kill -9 $(pid)`,
+	Terminate:        `kill -TERM $(pid)`,
 	AllowStart:       `ftagent allow-start $(v domname $uuid)`,
 
 	Hang:     `kill -STOP $(pid)`,

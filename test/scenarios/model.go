@@ -22,6 +22,9 @@ type guest struct {
 	// autostart is true if autostart may have been enabled for the guest at any time.
 	autostart bool
 
+	// isWanted is true if the guest is protected, and the operator has done nothing to stop it since it surely ran.
+	isWanted bool
+
 	runs     desiredState[bool]
 	replicas desiredState[int]
 	exempt   desiredState[bool] // whether the guest is exempt from standing rules
@@ -140,7 +143,7 @@ func (g *guest) begins(args Step) {
 		g.lastComplete = nil
 	case "restore":
 		g.lastComplete = nil
-		g.restoring = true
+		g.restoring, g.isWanted = true, false
 		g.restoresLeft++
 		g.runs.request(false, true, false)
 	case "discard":
@@ -148,6 +151,8 @@ func (g *guest) begins(args Step) {
 		if !args.has("--all") { // a retired copy is deleted only by name
 			delete(g.retired, ft.HostID(args[2]))
 		}
+	case "stop":
+		g.isWanted = false
 	case "autostart":
 		g.autostart = true
 	}
@@ -173,6 +178,7 @@ func (g *guest) ended(c *command) {
 		}
 	case "stop":
 		g.runs.request(sure, false)
+		g.isWanted = false
 	}
 }
 

@@ -134,6 +134,7 @@ func (p *player) operatorMay(g *guest, action Action) bool {
 func (p *player) stop(g *guest, action Action) {
 	calm, tellsReplica := p.calm(), action != Suspend && p.lacksOnlyItsAgent(g)
 	g.runs.request(false, false)
+	g.isWanted = false
 	if !p.act(g, g.primaryHost, action, "") {
 		return
 	}
@@ -170,6 +171,7 @@ func (p *player) undefine(g *guest) {
 		return
 	}
 	g.deleted, g.mayReturn = true, true
+	g.isWanted = false
 	alone := !p.isBusy() && !failingOver
 	reported := p.until(reportedWithin, func() bool {
 		s := p.status()

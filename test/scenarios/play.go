@@ -76,6 +76,7 @@ func Play(world World, list List, skips Skips, transcript io.Writer) (List, erro
 		if resolved, ok := p.resolve(step); ok {
 			p.playWithPromises(resolved)
 			p.checkProtected()
+			p.checkServing()
 		} else {
 			p.skip(step[0], "it names a guest or a role that does not exist")
 		}
@@ -129,6 +130,10 @@ func (p *player) play(s Step) {
 		p.kill(p.guest(s[1]), ft.HostID(s[2]))
 	case "hang", "hang-disk":
 		p.hang(p.guest(s[1]), Action(s[0]))
+	case "terminate":
+		p.terminate(p.guest(s[1]))
+	case "start-and-lose":
+		p.startAndLose(p.guest(s[1]))
 	case "release":
 		p.release()
 	case "fail-disk":

@@ -18,6 +18,7 @@ func (p *player) checkProtected() {
 		p.observe()
 		for _, g := range p.living() {
 			p.followMove(g, guestStatusIn(s, g))
+			g.noteWanted(guestStatusIn(s, g))
 			p.noteCompleteReplicas(g)
 			g.noteLostEarlierStates(guestStatusIn(s, g))
 			if err := cmp.Or(p.checkReplicas(g, guestStatusIn(s, g)), p.checkOffReplicas(g, s), p.checkStatusLoses(g, guestStatusIn(s, g)), p.checkHosts(g, s)); err != nil {

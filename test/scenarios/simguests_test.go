@@ -40,6 +40,8 @@ func (w *simWorld) Act(on ft.HostID, uuid string, action Action, argument string
 		return h.Stop(uuid, stops[action])
 	case Hang, HangDisk, FailDisk, Release:
 		return h.breakDown(uuid, action)
+	case Terminate:
+		return h.Terminate(uuid)
 	case Suspend:
 		return h.Suspend(uuid)
 	case Resume:

@@ -20,6 +20,7 @@ var singleFailures = []choice{
 	{3, "halt @G; survive; mend @away.1"},
 	{2, "off|cut @G; survive; mend @away.1"},
 	{3, "hang|hang-disk G; survive; release"},
+	{2, "terminate G; survive"},
 	{2, "fail-disk G; wait 40; survive"},
 	{1, "ftctl switch G; wait 20; fail-disk G; wait 40; survive"},
 	{2, "virsh G attach-live; wait 20; off|cut|halt @G; survive; mend @away.1"},
@@ -34,7 +35,7 @@ var (
 	// activeSteps are commands, repairs, and steps that consist of several events.
 	activeSteps = []string{
 		"guest", "ftctl", "preview", "&", "ctrl-c", "kill-ftctl", "virsh", "allow-start", "sweep", "converge", "recover", "mend", "regain", "release",
-		"without", "prove", "prove-rack", "disaster", "lose-majority", "sole-voter",
+		"start-and-lose", "without", "prove", "prove-rack", "disaster", "lose-majority", "sole-voter",
 	}
 )
 

@@ -16,6 +16,9 @@ type LeaseRequest struct {
 	// to ask whether it is outdated, and a secondary to ask whether it is the one being promoted. The only exception is
 	// Instance.StartNote, which the leader stores.
 	Down bool `json:"down,omitempty"`
+	// Started is set with the end of Instance.StartNote if the guest has a process. The leader keeps the note open until the host has
+	// reported that process.
+	Started bool `json:"started,omitempty"`
 }
 
 // PassedLease is a LeaseRequest that is forwarded through another host, because the leader did not respond to the guest's host

@@ -40,7 +40,11 @@ type Options struct {
 	TellReplica func(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 	// OnRequest is called when libvirt is about to start a guest, if the agent consents. It must not block, and may be nil.
 	OnRequest func(uuid string)
-	Log       zerolog.Logger
+	// OnConsent is called when the agent has consented to a start. It must not block, and may be nil.
+	OnConsent func(ctx context.Context, uuid string)
+	// HasProcess reports whether libvirt has last listed a guest with a process. It must not block, and may be nil.
+	HasProcess func(uuid string) bool
+	Log        zerolog.Logger
 }
 
 // Service answers the hook of one host. BeginOwnStart and Settle do nothing on a nil *Service, which stands for a hypervisor
@@ -121,6 +125,9 @@ func (s *Service) answer(ctx context.Context, r request) {
 			s.o.OnRequest(r.uuid)
 		}
 		refusal = s.decide(ctx, r)
+		if refusal == nil && s.o.OnConsent != nil {
+			s.o.OnConsent(ctx, r.uuid)
+		}
 		s.o.Log.Info().Str("guest", r.name).AnErr("refused", refusal).Msg("libvirt has asked for consent to start the guest")
 	}
 	if ctx.Err() != nil { // The next agent may answer in time.

@@ -114,7 +114,8 @@ func (s *Service) sendEnd(ctx context.Context, n note) {
 			}
 			ctx, cancel := clock.WithTimeout(ctx, callTimeout)
 			defer cancel()
-			_, err := s.o.AskLeader(ctx, wire.LeaseRequest{Instance: n.Holder, Down: true})
+			isStarted := s.o.HasProcess != nil && s.o.HasProcess(n.Holder.UUID)
+			_, err := s.o.AskLeader(ctx, wire.LeaseRequest{Instance: n.Holder, Down: true, Started: isStarted})
 			leaderKnows = err == nil
 		},
 		func(ctx context.Context) {

@@ -20,6 +20,7 @@ import (
 // and only when the leader does not tell the guest to wait. startable has the UUIDs of the guests that this check may start.
 func (e *Enforcer) autostart(ctx context.Context, all worker.Listing, startable map[string]bool, deadline time.Time) {
 	e.RecordRunning(all.Guests)
+	e.followRuns(all)
 	if err := e.o.Boot.observe(all.Guests, all.UndescribedUUIDs); err != nil {
 		e.o.Log.Warn().Err(err).Msg("could not record which guests were started since this host booted: they may be started again")
 	}
@@ -44,6 +45,47 @@ func (e *Enforcer) autostart(ctx context.Context, all worker.Listing, startable 
 			return // the next check continues with the remaining guests
 		}
 	}
+}
+
+// followRuns updates the run records from a listing.
+func (e *Enforcer) followRuns(all worker.Listing) {
+	if e.o.RunRecords == nil {
+		return
+	}
+	var primaries []ft.Guest
+	for _, g := range all.Guests {
+		if !Needed(g) {
+			continue
+		}
+		if g.Stopped != ft.StopNone { // The pause may be the agent's, and an operator may have stopped the guest after a crash.
+			g = e.AsReported(g)
+		}
+		primaries = append(primaries, g)
+	}
+	e.o.RunRecords.follow(all.At, primaries, all.UndescribedUUIDs)
+}
+
+// isDue reports whether a guest is stopped, and should start because this host has booted.
+//
+// A guest that has lost its power is like one that has crashed, so it waits for an operator if the leader restarts no guests. It also
+// waits if ftctl stop --all had begun to stop it.
+func (e *Enforcer) isDue(g ft.Guest) bool {
+	if e.o.Boot.due(g) {
+		return true
+	}
+	if g.State.Active() || !Needed(g) || !e.o.RunRecords.isInterrupted(g.UUID) {
+		return false
+	}
+	answer := e.lastAnswer(g)
+	hasAnswer := answer.Record.UUID != ""
+	waitsForOperator := hasAnswer && (!answer.Automatic || answer.Record.StoppedWithAll)
+	return !waitsForOperator && g.Pair.State() != ft.Diskless
+}
+
+// skipAfterBoot records that this host's boot is no longer a reason to start a guest.
+func (e *Enforcer) skipAfterBoot(uuid string) {
+	e.o.Boot.skip(uuid)
+	e.o.RunRecords.skip(uuid)
 }
 
 // hasStaleImages reports whether the ledger says that a protected guest's disk has failed on this host. The guest's metadata may

@@ -3,7 +3,7 @@
 // A primary whose secondary may be promoted runs only while it holds a lease, either from the leader or from the heartbeats
 // that its replicas answer. The Enforcer pauses a guest whose lease has ended, before another host may start it. It resumes the
 // guest when the lease is renewed, and destroys it if it was failed over. The Watchdog resets the host if the guest cannot be
-// paused. The Enforcer also starts protected guests after a boot or a crash, and for ftctl start. See DESIGN.md.
+// paused. The Enforcer also starts protected guests after a boot, a loss of power or a crash, and for ftctl start. See DESIGN.md.
 package lease
 
 import (
@@ -90,6 +90,8 @@ type Options struct {
 	NoLibvirt error
 	// Boot tracks which guests start with this host. If it is nil, none does.
 	Boot *Boot
+	// RunRecords tracks which guests start again after a loss of power. If it is nil, none does.
+	RunRecords *RunRecords
 	// ShutsDown reports whether this host is shutting down. It does not block, and may be nil.
 	ShutsDown func() bool
 	// Peer asks another host to describe one of its guests. It is required if Boot is set.

@@ -40,7 +40,12 @@ func (e *Enforcer) beginRestart(ctx context.Context, guests []ft.Guest, startabl
 	g := slices.MinFunc(candidates, func(a, b ft.Guest) int { return orders.Compare(a.UUID, b.UUID) })
 	e.with(g.UUID, func(p *primary) { p.restartedCrashAt = p.answerWhileStopped.Record.LastKnown.Crashes.At })
 	permit := gate.OnPrimaryHost(e.lastAnswer(g))
-	e.startPaused(ctx, g, afterCrash, func(ctx context.Context) error { return e.o.Gate.StartPaused(ctx, e.o.Host, g, permit) })
+	e.startPaused(ctx, g, afterCrash, func(ctx context.Context) error {
+		if err := e.checkStart(ctx, g); err != nil {
+			return err
+		}
+		return e.o.Gate.StartPaused(ctx, e.o.Host, g, permit)
+	})
 }
 
 // restartable reports whether this host knows of no reason against restarting a crashed guest. The leader's answer may be older

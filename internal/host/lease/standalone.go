@@ -197,6 +197,9 @@ func (e *Enforcer) Standalone(ctx context.Context, w Wait) (forced bool, err err
 // would never fail the guest over.
 func (e *Enforcer) AsReported(g ft.Guest) ft.Guest {
 	h, known := e.o.Host.Health(g.UUID)
+	if g.Stopped == ft.StopShutOff && g.Exit == ft.ExitUnobserved { // A signal may have ended the process.
+		g.StopUnknown = true
+	}
 	if e.keptOff(g) {
 		g.Stopped, g.StopUnknown = ft.StopDestroyed, false
 	}
@@ -206,7 +209,7 @@ func (e *Enforcer) AsReported(g ft.Guest) ft.Guest {
 	g.StartFailure = e.startFailure(g)
 	g.NeverAlone = !g.State.Active() && e.o.Gate.CopyStates.Of(g.UUID).NeverAlone()
 	g.RanAlone = e.o.Gate.CopyStates.Of(g.UUID).RanAlone()
-	g.StartDue = e.o.Boot.due(g) || g.StartFailure != nil
+	g.StartDue = e.isDue(g) || g.StartFailure != nil
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.primaries[g.UUID]

@@ -21,6 +21,10 @@ import (
 // started while its replica may take over. The checks then attach or outdate the replica, and the guard resumes the guest.
 // NoticeStarts does not block.
 func (e *Enforcer) NoticeStarts(ctx context.Context, all worker.Listing) {
+	if e.o.RunRecords != nil {
+		e.followRuns(all)
+		e.o.RunRecords.changed.Raise() // The hook has emptied the record of a guest that has crashed.
+	}
 	for _, g := range all.Guests {
 		if unreplicated, _ := e.runsUnreplicated(ctx, g); unreplicated {
 			e.with(g.UUID, func(p *primary) {

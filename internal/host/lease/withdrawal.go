@@ -32,7 +32,7 @@ func (e *Enforcer) whyStart(g ft.Guest) startCause {
 	if g.State.Active() || !hasRole(g, ft.RolePrimary) {
 		return noStart
 	}
-	if e.o.Boot.due(g) {
+	if e.isDue(g) {
 		return afterBoot
 	}
 	// Stalled: the target of the guest's failover cannot start it
@@ -56,7 +56,7 @@ func (e *Enforcer) attemptStart(ctx context.Context, g ft.Guest, start func(cont
 		e.recordKeptOff(ctx, g)
 	}
 	if failure := e.startFailure(g); failure != nil && failure != earlierFailure {
-		e.o.Boot.skip(g.UUID)
+		e.skipAfterBoot(g.UUID)
 		e.o.Report()
 	}
 	return err
@@ -84,7 +84,7 @@ func (e *Enforcer) CancelStart(ctx context.Context, g ft.Guest) {
 	e.mu.Lock()
 	e.cancelled[g.UUID] = true
 	e.mu.Unlock()
-	e.o.Boot.skip(g.UUID)
+	e.skipAfterBoot(g.UUID)
 	e.recordKeptOff(ctx, g)
 }
 
@@ -101,7 +101,9 @@ func (e *Enforcer) recordKeptOff(ctx context.Context, g ft.Guest) {
 	e.o.Gate.CopyStates.SetDown(clock.Now(ctx), g.UUID, down)
 }
 
-func mayHaveCrashed(g ft.Guest) bool { return g.Stopped == ft.StopCrashed || g.StopUnknown }
+func mayHaveCrashed(g ft.Guest) bool {
+	return g.Stopped == ft.StopCrashed || g.StopUnknown || g.Exit != ft.ExitExplained
+}
 
 // keptOff reports whether an operator has stopped a guest after its crash.
 func (e *Enforcer) keptOff(g ft.Guest) bool {

@@ -19,7 +19,7 @@ func (e ending) after(g ft.Guest) ending {
 		return endCrash
 	case g.State.Active():
 		return endNotReported
-	case g.StopUnknown:
+	case g.StopUnknown, g.Exit == ft.ExitUnobserved:
 		return e
 	}
 	return endNoCrash
@@ -35,16 +35,27 @@ func (p *Pool) Crashed(uuid string) {
 	}
 }
 
-// WithCrash returns g, marked as crashed if the guest has crashed and libvirt has forgotten that in a restart, or if the agent
-// has terminated it after a breakdown.
+// WithCrash returns g, marked as crashed if a signal has ended it, if it has crashed and libvirt has forgotten that in a restart, or
+// if the agent has terminated it after a breakdown.
 func (p *Pool) WithCrash(g ft.Guest) ft.Guest {
+	g = p.withSignal(g)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.of(g.UUID).withCrash(g)
 }
 
+// withSignal marks a guest that a signal has ended as crashed. The signals of a host's shutdown are no crash, because systemd
+// sends them to every process that is left. The caller does not hold p.mu.
+func (p *Pool) withSignal(g ft.Guest) ft.Guest {
+	if g.Exit == ft.ExitBySignal && (p.ShutsDown == nil || !p.ShutsDown()) {
+		g.Stopped = ft.StopCrashed
+	}
+	return g
+}
+
 func (w *worker) withCrash(g ft.Guest) ft.Guest {
-	if g.StopUnknown && w.end == endCrash {
+	isInDoubt := g.StopUnknown || g.Exit != ft.ExitExplained
+	if isInDoubt && w.end == endCrash {
 		g.Stopped, g.StopUnknown = ft.StopCrashed, false
 	}
 	return w.breakdown.applyTo(g)

@@ -32,6 +32,9 @@ func (p *Pool) List(ctx context.Context) (l Listing, err error) {
 	if l.Guests, l.UndescribedUUIDs, err = p.libvirt.Inventory(ctx); err != nil {
 		return Listing{}, err
 	}
+	for i := range l.Guests {
+		l.Guests[i] = p.withSignal(l.Guests[i])
+	}
 	defer p.wake.Raise()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,6 +67,7 @@ func (p *Pool) Read(ctx context.Context, uuid string) (ft.Guest, error) {
 	if err != nil {
 		return g, err
 	}
+	g = p.withSignal(g)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.of(uuid).storeDescription(askedAt, g), nil

@@ -26,6 +26,9 @@ type Libvirt interface {
 //
 // It waits and reads the time only through package clock. It neither waits nor calls other packages while it holds mu.
 type Pool struct {
+	// ShutsDown reports whether this host is shutting down. It does not block, may be nil, and must be set before the pool is used.
+	ShutsDown func() bool
+
 	libvirt       Libvirt
 	routines      []Routine
 	eventHandlers []func(context.Context, Listing)

@@ -30,6 +30,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/machine/lvm"
 )
 
@@ -86,6 +87,7 @@ type Client struct {
 	xmlFetchers   map[string]*xmlFetcher  // xmlFetchers fetch each guest's XML, by UUID.
 	monitorIdleAt map[string]time.Time    // monitorIdleAt is when each guest's QEMU monitor was last seen idle, by UUID.
 	deletedAt     map[string]time.Time    // deletedAt is when another libvirt client undefined a guest, by UUID.
+	exits         map[string]ft.Exit      // exits holds the exits that libvirt's events have announced, by UUID.
 	autostart     map[libvirt.UUID]bool   // autostart holds the guests with autostart, as of the last Inventory.
 	transient     map[libvirt.UUID]bool   // transient holds the guests without a persistent definition.
 	pools         storageInfo             // pools is the last known state of the storage pools.
@@ -150,6 +152,7 @@ func New(o Options) (*Client, error) {
 		cache:         map[string]*cachedGuest{},
 		xmlFetchers:   map[string]*xmlFetcher{},
 		deletedAt:     map[string]time.Time{},
+		exits:         map[string]ft.Exit{},
 		monitorIdleAt: map[string]time.Time{},
 		pools:         storageInfo{paths: o.SharedPaths},
 
@@ -181,6 +184,7 @@ func (c *Client) OnEvent(listener func(edited string)) {
 
 // handleEvent records a change, and notifies the listener and the Changes channel. An empty UUID stands for all guests.
 func (c *Client) handleEvent(uuid string, what change) {
+	c.recordExit(uuid, what)
 	c.recordChange(uuid)
 	c.recordDeletion(uuid, what)
 	c.mu.Lock()

@@ -17,6 +17,9 @@ const (
 	changeDefined
 	changeUndefined
 	changeEnded // The guest has stopped for a reason other than virsh destroy.
+	changeStarted
+	changePoweredOff // The guest has powered itself off, and its process is about to exit.
+	changeSignalled  // The process has got a signal, from libvirt or from anyone else, and is about to exit.
 )
 
 // edits reports whether the event has changed the guest's devices or definition.
@@ -31,6 +34,12 @@ func lifecycleChange(event, detail int32) change {
 		return changeUndefined
 	case kind == libvirt.DomainEventStopped && why != libvirt.DomainEventStoppedDestroyed:
 		return changeEnded
+	case kind == libvirt.DomainEventStarted:
+		return changeStarted
+	case kind == libvirt.DomainEventShutdown && libvirt.DomainEventShutdownDetailType(detail) == libvirt.DomainEventShutdownHost:
+		return changeSignalled
+	case kind == libvirt.DomainEventShutdown:
+		return changePoweredOff
 	}
 	return changeOther
 }

@@ -258,16 +258,16 @@ func (s *Sim) served(g *guest) bool {
 // hopeless reports whether no instance can run the guest, either until the hardware is repaired or added, or because of a
 // documented limit.
 func (s *Sim) hopeless(g *guest) bool {
+	if g.protected.plain == "" { // no host had room for the guest, so it was never created
+		return true
+	}
 	return s.waitsForMemory(g) || !s.couldServe(g) && (s.awaitsRepair(g) || s.whyLost(g) != "")
 }
 
-// whyLost returns the documented limit that explains why no instance can run the guest, or an empty limit. A mirrored guest is
+// whyLost returns the documented limit that explains why no instance can run the guest, or an empty limit. A guest is
 // lost only if its owner overwrites the definition of its only copy.
 func (s *Sim) whyLost(g *guest) limit {
-	switch {
-	case !slices.ContainsFunc(s.instances(g), (*instance).mirrored):
-		return limitNotRestarted
-	case s.truth.ledger.FailoverRecord(g.protected.pair).Diskless && g.protected.redefined:
+	if s.truth.ledger.FailoverRecord(g.protected.pair).Diskless && g.protected.redefined {
 		return limitDiskless
 	}
 	return ""
@@ -280,7 +280,7 @@ func (s *Sim) couldServe(g *guest) bool {
 		c := x.metadata().Replication
 		switch {
 		case x.stale(), x.pausedByDisk(), w.Diskless && x.metadata().Role == ft.RolePrimary:
-		case x.mirrored() && x.at.up && x.at.agent != nil && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
+		case x.at.up && x.at.agent != nil && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
 			return true // it can be started
 		case !x.at.up || x.at.agent == nil:
 		case x.mirrored():
@@ -289,8 +289,6 @@ func (s *Sim) couldServe(g *guest) bool {
 			}
 		case !x.d.state.Active() || x.hangs():
 		case x.mode() == "secondary" && !c.Outdated && c.Generation > w.OutdatedUpTo && x.incarnation == g.protected.incarnation:
-			return true
-		case x.metadata().Role == ft.RolePrimary && x.d.state != ft.GuestIncoming && !w.Stale(x.at.name, c.Generation):
 			return true
 		}
 	}

@@ -52,6 +52,7 @@ func killInstance(s *Sim) bool {
 	}
 	s.trace.add("QEMU of the %s of %s on %s is killed", x.mode(), x.metadata().Name, x.at.name)
 	s.others(x.d.g, x.at)
+	x.dom.Killed = !x.mirrored() // crashQEMU does that for a mirrored guest
 	x.kill()
 	return true
 }

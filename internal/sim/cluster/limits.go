@@ -31,7 +31,6 @@ const (
 // These limits excuse a guest that is down, paused or unprotected, or that runs although its owner stopped it.
 const (
 	limitDiskless      limit = "waits if it loses that replica, too"
-	limitNotRestarted  limit = "COLO guests are not restarted"
 	limitSilentTarget  limit = "until the leader stops waiting for an unreachable new host"
 	limitSuspendUndone limit = "A `virsh suspend` may be undone"
 	limitStopUnheard   limit = "A guest that you have stopped is failed over if no leader has learned of the stop"

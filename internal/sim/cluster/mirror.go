@@ -177,7 +177,7 @@ func (p *operator) start(l *lead, g *guest) bool {
 		return false
 	}
 	h := p.s.host(at)
-	if x := h.instance(g.uuid); !running(h) || h.frozen || x == nil || !x.mirrored() || x.qemu() != nil || x.metadata().Role != ft.RolePrimary || x.stale() {
+	if x := h.instance(g.uuid); !running(h) || h.frozen || x == nil || x.qemu() != nil || x.metadata().Role != ft.RolePrimary || x.stale() {
 		return false
 	}
 	p.s.trace.add("%s: operator starts %s", h.name, g.name)

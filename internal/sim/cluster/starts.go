@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"time"
+
+	"ftagent/internal/host/lease"
 )
 
 // A new process of a mirrored guest does not write through the relay. Its agent pauses it on libvirt's start event, until its
-// replica has been attached or outdated. The simulated hosts have no libvirt hook, so each virsh start is one without consent.
+// replica has been attached or outdated. The simulated hosts have no hook for starts, so each virsh start is one without consent.
 
 // atOnce is how soon after a start or resume a guest must write in order to get ahead of its agent's pause.
 const atOnce = 15 * time.Millisecond
@@ -37,6 +39,13 @@ func (x *instance) unannounced() limit {
 		return limitNoConsent
 	}
 	return ""
+}
+
+// recordStop does what libvirt's hook does when a process has ended. It is the only part of the hook that the simulated hosts have.
+func (h *host) recordStop(uuid string) {
+	if h.up {
+		_ = h.disk.Overwrite(lease.RunRecord(uuid), nil) // most guests have no record
+	}
 }
 
 // wasGivenUp reports whether the ledger places the guest on another host, as after a failed failover to this instance.

@@ -149,6 +149,7 @@ func (s *Sim) build() {
 			capacity: ft.Resources{CPU: 64, MemoryMiB: 32768, DiskGiB: 10000, NICMbps: 10000},
 		}
 		h.kvm = s.kvm.Host(h.name, fmt.Sprintf("10.0.%d.%d", i/250, 1+i%250))
+		h.kvm.Released = h.recordStop
 		h.kvm.Answers, h.kvm.Clock = h.answers, func() time.Duration { return h.rate.Own(s.now) }
 		h.kvm.Relay().Flaws = s.o.Mutants.Without.flaws()
 		if sh.wrongClocks {

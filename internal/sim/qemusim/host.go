@@ -55,6 +55,8 @@ type Host struct {
 	// Hook is called before a guest gets a process, while the world is unlocked, and may refuse the start. Otherwise finished is
 	// called with the result. It may be nil.
 	Hook func(ctx context.Context, def Definition) (finished func(started bool), err error)
+	// Released is called when libvirt has seen the end of a guest's process, while the world is locked. It may be nil.
+	Released func(uuid string)
 	// Hung reports whether the calls about a guest block indefinitely. It may be nil.
 	Hung func(uuid string) bool
 	// kills counts the processes that ignore SIGTERM and that libvirt is destroying.
@@ -101,6 +103,7 @@ type Domain struct {
 	waits     bool // it was last adapted to wait
 
 	stop  ft.Stop     // why its last process ended; ft.StopNone if libvirt does not know
+	exit  ft.Exit     // what libvirt's events have told the agent about that end
 	saved *Definition // what it ran with when its memory was saved; nil: it has no saved memory
 
 	data     map[string]Content   // each disk's content; this map and those below are keyed by disk target
@@ -201,6 +204,7 @@ func (d *Domain) nextDefinition() Definition {
 func (h *Host) start(dom *Domain) {
 	live := dom.nextDefinition()
 	dom.saved, dom.stop = nil, ft.StopShutOff
+	dom.exit = ft.ExitExplained
 	for _, k := range live.Disks {
 		delete(h.Replaced, k.Image)
 	}
@@ -237,6 +241,9 @@ func (h *Host) ends(dom *Domain) {
 		dom.leaveLog()
 		dom.restore()
 		dom.QEMU.endSessions()
+		if h.Released != nil {
+			h.Released(dom.Live.UUID)
+		}
 	}
 	if dom.Config == nil {
 		delete(h.domains, dom.Live.UUID)
@@ -256,6 +263,10 @@ func (h *Host) End(uuid string) {
 
 // Crash ends all QEMUs, as a power failure does. Definitions and images stay.
 func (h *Host) Crash() {
+	released := h.Released
+	h.Released = nil // libvirt dies with the guests
+	defer func() { h.Released = released }()
+	defer h.ForgetStops()
 	for _, uuid := range sorted(h.domains) {
 		if h.domains[uuid].QEMU != nil {
 			h.End(uuid)

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"syscall"
-
-	"ftagent/internal/ft"
 )
 
 // Part is a resource that a host may be missing after a boot, which prevents guests from starting there.
@@ -78,7 +76,7 @@ func (h *Host) prepare(d *Domain) error {
 
 func (h *Host) forgetStop(d *Domain) {
 	if h.w.ReportsStops && d.QEMU == nil {
-		d.stop, d.Killed = ft.StopNone, false
+		d.forgetStop()
 	}
 }
 

@@ -22,6 +22,21 @@ func (h *Host) Stop(uuid string, how ft.Stop) {
 	h.ends(d)
 }
 
+// Terminate ends a guest's process with SIGTERM. QEMU exits cleanly, and libvirt gives the same reason as for a power-off.
+func (h *Host) Terminate(uuid string) {
+	h.domains[uuid].exit = ft.ExitBySignal
+	h.Stop(uuid, ft.StopShutOff)
+}
+
+// ForgetExits makes the agent miss the events about the processes that have ended, as a new connection to libvirt does.
+func (h *Host) ForgetExits() {
+	for _, d := range h.domains {
+		if d.QEMU == nil && d.stop == ft.StopShutOff && !d.Killed {
+			d.exit = ft.ExitUnobserved
+		}
+	}
+}
+
 // Saved reports whether the guest has saved memory. Its next process then uses the definition and metadata of the saved
 // process.
 func (d *Domain) Saved() bool { return d.saved != nil }
@@ -33,9 +48,14 @@ func (d *Domain) RemoveSaved() { d.saved = nil }
 func (h *Host) ForgetStops() {
 	for _, d := range h.domains {
 		if d.QEMU == nil {
-			d.stop, d.Killed = ft.StopNone, false
+			d.forgetStop()
 		}
 	}
+}
+
+func (d *Domain) forgetStop() {
+	d.stop, d.Killed = ft.StopNone, false
+	d.exit = ft.ExitExplained
 }
 
 // report returns a guest as libvirt reports it.
@@ -50,10 +70,11 @@ func (h *Host) report(d *Domain) ft.Guest {
 	case d.QEMU == nil && d.Killed:
 		g.Stopped = ft.StopCrashed
 	case !protected:
+		g.Exit = d.exit
 	case d.QEMU == nil && d.stop == ft.StopNone:
 		g.Stopped, g.StopUnknown = ft.StopShutOff, true
 	case d.QEMU == nil:
-		g.Stopped = d.stop
+		g.Stopped, g.Exit = d.stop, d.exit
 	case d.QEMU.ByOwner:
 		g.Stopped = ft.StopPaused
 	}

@@ -14,10 +14,11 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/host/consent"
 	"ftagent/internal/host/copystate"
+	"ftagent/internal/host/lease"
 	"ftagent/internal/sim/qemusim"
 )
 
-// This file does what packaging/libvirt/ftagent-hook does when libvirt starts a guest, with the same files.
+// This file does what packaging/libvirt/ftagent-hook does when libvirt starts or releases a guest, with the same files.
 
 const (
 	hookWaits     = 5 * time.Second
@@ -107,6 +108,16 @@ func (k *hook) prepare(ctx context.Context, def qemusim.Definition) (finished fu
 		return nothing, data.Write(copystate.StartMarker(def.UUID), []byte("allowed\n"))
 	}
 	return k.ask(ctx, id, def.Name+"\n"+why+"\n")
+}
+
+// release implements qemusim.Host.Released.
+func (k *hook) release(uuid string) {
+	k.mu.Lock()
+	data := k.data
+	k.mu.Unlock()
+	if data != nil {
+		_ = data.Overwrite(lease.RunRecord(uuid), nil) // most guests have no record
+	}
 }
 
 // ask writes a request, and waits for the agent's answer.

@@ -88,6 +88,17 @@ func (h *Host) Stop(uuid string, how ft.Stop) error {
 	})
 }
 
+// Terminate sends SIGTERM to a guest's process, as earlyoom does.
+func (h *Host) Terminate(uuid string) error {
+	return h.edit(uuid, func(d *qemusim.Domain) error {
+		if err := responds(d); err != nil {
+			return err
+		}
+		h.kvm.Terminate(uuid)
+		return nil
+	})
+}
+
 // Suspend simulates virsh suspend.
 func (h *Host) Suspend(uuid string) error {
 	return h.edit(uuid, func(d *qemusim.Domain) error {
@@ -129,11 +140,12 @@ func (h *Host) Rename(uuid, name string) error {
 	return h.edit(uuid, func(d *qemusim.Domain) error { return h.kvm.RenameDomain(d, name) })
 }
 
-// Reconnect simulates a new connection to libvirt. It ends the sessions with QEMU and forgets the deletion events.
+// Reconnect simulates a new connection to libvirt. It ends the sessions with QEMU and forgets the events about deletions and exits.
 func (h *Host) Reconnect() {
 	h.c.world.Lock()
 	defer h.c.world.Unlock()
 	h.deleted = nil
+	h.kvm.ForgetExits()
 	h.kvm.EndSessions()
 }
 

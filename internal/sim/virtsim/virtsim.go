@@ -137,6 +137,7 @@ func (c *Cluster) Add(name ft.HostID, facts ft.NodeFacts) *Host {
 	h := &Host{name: name, c: c, facts: facts, kvm: c.world.Host(name, ""), jobs: map[string]*job{}, needs: map[string]ft.GuestNeeds{}, changes: make(chan struct{}, 1)}
 	h.kvm.Answers = h.Ping
 	h.kvm.Hook = h.hook.prepare
+	h.kvm.Released = h.hook.release
 	h.hook.allowed = map[string]time.Time{}
 	c.hosts[name] = h
 	return h
