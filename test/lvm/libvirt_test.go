@@ -1,6 +1,6 @@
 //go:build lvm
 
-// Package lvm tests thin volumes below a real libvirt. It runs only in the machine that "run" boots.
+// Package lvm tests thin and thick volumes below a real libvirt. It runs only in the machine that "run" boots.
 package lvm
 
 import (
@@ -79,6 +79,62 @@ func TestAVolumeThatDoesNotFitTheThinPoolIsThick(t *testing.T) {
 	}
 	must(t, c.DeleteImage(ctx, volume))
 	wantImage(t, c, false)
+	awaitWipe(t, c)
+}
+
+func TestTheNextVolumeDoesNotShowADeletedOne(t *testing.T) {
+	const size = 20 << 20
+	ctx, c := t.Context(), connect(t)
+	data := bytes.Repeat([]byte{7}, size)
+	// This creates a volume on the extents of the previous one, reports whether it shows that one's data, and fills it.
+	showsOldData := func() bool {
+		must(t, c.CreateImage(ctx, volume, "raw", size))
+		content, err := os.ReadFile(volume)
+		must(t, err)
+		must(t, os.WriteFile(volume, data, 0))
+		return bytes.Contains(content, []byte{7})
+	}
+	showsOldData()
+	virsh(t, "vol-delete --pool vg web")
+	if !showsOldData() {
+		t.Fatal("libvirt and LVM leave no data behind, so this test proves nothing")
+	}
+
+	open, err := os.Open(volume)
+	must(t, err)
+	if err := c.DeleteImage(ctx, volume); err == nil {
+		t.Fatal("a volume that is open was deleted")
+	}
+	must(t, open.Close())
+	must(t, c.DeleteImage(ctx, volume))
+	wantImage(t, c, false)
+	awaitWipe(t, c)
+	if showsOldData() {
+		t.Error("the new volume has the data of the deleted one")
+	}
+
+	// An agent was killed just after it had set the volume aside.
+	request := strings.NewReader(`{"set_aside":"` + volume + `"}`)
+	must(t, lvm.Serve(ctx, lvm.Installed, request, os.Stdout))
+	c = connect(t)
+	awaitWipe(t, c)
+	if showsOldData() {
+		t.Error("the next agent has not wiped the volume")
+	}
+	virsh(t, "vol-delete --pool vg web")
+}
+
+// awaitWipe waits until no volume is set aside. Meanwhile it reads the host's facts, as an agent does for its reports.
+func awaitWipe(t *testing.T, c *virt.Client) {
+	t.Helper()
+	for poll := time.Tick(time.Second); ; <-poll {
+		_, err := c.Facts(t.Context())
+		must(t, err)
+		names, err := lvm.Installed(t.Context(), "lvs", "--options", "lv_name")
+		if must(t, err); !strings.Contains(names, "ftagent-wipe-") {
+			return
+		}
+	}
 }
 
 // connect returns the client of a new agent. It stands in for ftagent-volumes.socket.

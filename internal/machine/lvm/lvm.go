@@ -1,5 +1,5 @@
 // Package lvm performs the LVM operations that libvirt's storage pools do not offer. It lists, creates and removes thin
-// volumes, and extends both thick and thin volumes.
+// volumes, wipes deleted thick volumes, and extends both kinds.
 //
 // These operations need root, which the agent does not have. The agent therefore sends a request to a socket (Send), and systemd
 // starts a privileged process for each request (Serve).
@@ -58,31 +58,40 @@ type Request struct {
 	Create *Volume         `json:"create,omitempty"`
 	Remove string          `json:"remove,omitempty"` // the device path of a thin volume; a missing volume is not an error
 	Grow   *ft.ImageGrowth `json:"grow,omitempty"`
+	// SetAside is the device path of a deleted volume. If the volume is thick, it is renamed, and waits to be wiped.
+	SetAside string    `json:"set_aside,omitempty"`
+	Wipe     *WipeStep `json:"wipe,omitempty"` // continues to zero a volume that was set aside
 }
 
-type answer struct {
-	Volumes Volumes `json:"volumes"`
-	Error   string  `json:"error,omitempty"`
+// Answer is the result of a Request.
+type Answer struct {
+	// Volumes are the thin volumes and pools that exist after the request. They are not listed for SetAside and Wipe.
+	Volumes    Volumes  `json:"volumes"`
+	IsSetAside bool     `json:"set_aside,omitempty"` // the volume of SetAside was renamed
+	IsOpen     bool     `json:"open,omitempty"`      // SetAside or Wipe has done nothing, because the volume is open
+	Unwiped    []string `json:"unwiped,omitempty"`   // for Wipe, the device paths of the volumes that are set aside
+	Wiped      WipeStep `json:"wiped,omitzero"`      // for Wipe, the position that it has reached
+	Error      string   `json:"error,omitempty"`
 }
 
-// Send sends a request to the privileged helper at socket, and returns the thin volumes and pools that exist after the request.
-func Send(ctx context.Context, socket string, r Request) (Volumes, error) {
+// Send sends a request to the privileged helper at socket, and returns its answer.
+func Send(ctx context.Context, socket string, r Request) (Answer, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
-		return nil, fmt.Errorf("thin volumes: %w", err)
+		return Answer{}, fmt.Errorf("LVM volumes: %w", err)
 	}
 	hangUp := func() { _ = conn.Close() } // the answer, not Close, shows whether the request succeeded
 	defer hangUp()
 	defer context.AfterFunc(ctx, hangUp)()
-	var a answer
+	var a Answer
 	if err = json.NewEncoder(conn).Encode(r); err == nil {
 		err = json.NewDecoder(conn).Decode(&a)
 	}
 	if err == nil && a.Error != "" {
-		return nil, errors.New(a.Error)
+		return Answer{}, errors.New(a.Error)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("thin volumes: %w", err)
+		return Answer{}, fmt.Errorf("LVM volumes: %w", err)
 	}
-	return a.Volumes, nil
+	return a, nil
 }

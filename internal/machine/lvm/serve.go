@@ -39,12 +39,18 @@ func Installed(ctx context.Context, args ...string) (string, error) {
 }
 
 // Serve reads one request from in, executes it, and writes the answer to out. It runs as root, so it limits what a request can
-// do: only thin volumes are created or removed, and LVM refuses to remove a volume that is open.
+// do: only thin volumes are created or removed, and no volume that is open is removed or wiped.
 func Serve(ctx context.Context, lvm Program, in io.Reader, out io.Writer) error {
 	var r Request
-	var a answer
+	var a Answer
 	err := json.NewDecoder(io.LimitReader(in, requestMax)).Decode(&r)
-	if err == nil {
+	switch {
+	case err != nil:
+	case r.SetAside != "":
+		a, err = lvm.setAside(ctx, "", r.SetAside)
+	case r.Wipe != nil:
+		a, err = lvm.wipe(ctx, "", *r.Wipe)
+	default:
 		a.Volumes, err = lvm.do(ctx, os.DirFS("/sys"), r)
 	}
 	if err != nil {

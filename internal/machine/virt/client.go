@@ -95,6 +95,9 @@ type Client struct {
 	thin          lvm.Volumes // thin is the last known list of thin LVM volumes.
 	thinReadAt    time.Time
 
+	wipes         wipeState
+	groupListings sync.Map // groupListings holds a semaphore for each directory below /dev. See withStableListing.
+
 	fileSystems           map[string]string // fileSystems holds the last known file system ID of each pool directory.
 	statLocal, statShared chan struct{}     // Each of these semaphores admits one stat call at a time. See syscallWithTimeout.
 	statfs                func(string, *syscall.Statfs_t) error

@@ -276,7 +276,7 @@ func (c *Client) imagePool(ctx context.Context, lv link, image string) (libvirt.
 	if err != nil {
 		return p, err
 	}
-	err = lv.StoragePoolRefresh(p, 0)
+	err = c.refreshPool(ctx, lv, p, path.Dir(image))
 	if refusal, ok := errors.AsType[libvirt.Error](err); ok && refusal.Code == uint32(libvirt.ErrInternalError) && c.listingIsCurrent(ctx, lv, p, image) {
 		return p, nil
 	}
@@ -386,7 +386,7 @@ func qemuUser(capabilities string) (*libvirtxml.StorageVolumeTargetPermissions, 
 }
 
 // DeleteImage deletes an image (virStorageVolDelete). It is not an error if there is none. An image on shared storage is kept,
-// with a warning.
+// with a warning. A thick LVM volume loses its name at once, but its space is freed only when it has been wiped in the background.
 func (c *Client) DeleteImage(ctx context.Context, image string) error {
 	if c.isOnSharedStorage(ctx, image) {
 		c.o.Log.Warn().Str("image", image).Msg("the image was not deleted, because it is on shared storage")
@@ -395,6 +395,14 @@ func (c *Client) DeleteImage(ctx context.Context, image string) error {
 	if c.IsThinVolume(ctx, image) {
 		return c.askLVM(ctx, imageTimeout, lvm.Request{Remove: image})
 	}
+	if isSetAside, err := c.setAsideForWiping(ctx, image); isSetAside || err != nil {
+		return err
+	}
+	return c.deleteFromPool(ctx, image)
+}
+
+// deleteFromPool deletes an image without wiping it.
+func (c *Client) deleteFromPool(ctx context.Context, image string) error {
 	return c.inPool(ctx, image, "delete image", func(lv link, p libvirt.StoragePool) error {
 		return deleteBusyVolume(ctx, lv, p, path.Base(image))
 	})

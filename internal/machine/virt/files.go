@@ -109,7 +109,7 @@ func (c *Client) onFile(ctx context.Context, file string, do func(link, libvirt.
 	err := c.inDir(ctx, path.Dir(file), func(lv link, p libvirt.StoragePool) error {
 		v, err := lv.StorageVolLookupByName(p, path.Base(file))
 		if err != nil && ignoreNoVolume(err) == nil {
-			if err = lv.StoragePoolRefresh(p, 0); err == nil {
+			if err = c.refreshPool(ctx, lv, p, path.Dir(file)); err == nil {
 				v, err = lv.StorageVolLookupByName(p, path.Base(file))
 			}
 		}

@@ -24,10 +24,10 @@ const listVolumesTimeout = 10 * time.Second
 func (c *Client) askLVM(ctx context.Context, limit time.Duration, r lvm.Request) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	all, err := lvm.Send(ctx, c.o.VolumesSocket, r)
+	answer, err := lvm.Send(ctx, c.o.VolumesSocket, r)
 	if err == nil {
 		c.mu.Lock()
-		c.thin = all
+		c.thin = answer.Volumes
 		c.mu.Unlock()
 	}
 	return err
@@ -75,13 +75,14 @@ func (c *Client) CreateThinVolume(ctx context.Context, image string, bytes uint6
 }
 
 // thinPools returns the last known thin pools of a volume group, and subtracts them from the group's capacity. It refreshes the
-// list in the background, so that a host report never waits for LVM.
+// list in the background, so that a host report never waits for LVM. It also resumes an interrupted wipe.
 func (c *Client) thinPools(ctx context.Context, group *ft.Pool, dir string) (all []ft.Pool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.thinReadAt) > sizesTTL {
 		c.thinReadAt = time.Now()
 		go c.thinVolumes(context.WithoutCancel(ctx), dir) // The goroutine ends within listVolumesTimeout.
+		go c.wipeDeletedVolumes(context.WithoutCancel(ctx))
 	}
 	for _, v := range c.thin.Pools(dir) {
 		p := ft.Pool{Name: v.ID(), CapacityGiB: clampToInt64(v.Bytes >> 30), FreeGiB: clampToInt64((v.Bytes - v.Used) >> 30), Shared: group.Shared}
