@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -24,8 +23,9 @@ import (
 
 // fake is a cluster that returns the values of its fields.
 type fake struct {
-	selftest.Hosts     // nil: the scripts of cmd/ftctl have the self-test
-	operation.Archives // nil, because the scenario tests and the lab cover the archive
+	api.OperationService // nil, because runWithLeader adds the real one
+	selftest.Hosts       // nil: the scripts of cmd/ftctl have the self-test
+	operation.Archives   // nil, because the scenario tests and the lab cover the archive
 
 	previewNotes []string
 	previewErr   error
@@ -354,7 +354,7 @@ func (o *output) String() string {
 // ftctl runs a command against a cluster.
 func ftctl(ctx context.Context, c Cluster, args ...string) result {
 	var stdout, stderr output
-	code := Run(ctx, Options{
+	code := runWithLeader(ctx, Options{
 		Version: "1.2.3", Args: args, Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr,
 		By: "ann@host-a", ConfigFile: "/nonexistent/ftagent.toml",
 		Connect: func(Target) (Cluster, error) { return withDryRuns{c}, nil },
@@ -447,23 +447,4 @@ func (f *fake) GuestHardware(context.Context, ft.HostID, string) (wire.GuestHard
 
 func (f *fake) TestNotify(context.Context, wire.NotifyTest) ([]wire.NotifyResult, error) {
 	return []wire.NotifyResult{{Name: "pager"}, {Name: "chat", Error: "the webhook returned 403"}}, nil
-}
-
-// errUpgrading makes ftctl run its operations itself, on the fake. The tests of package agent have a leader that runs them.
-var errUpgrading = &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUpgrading, Text: "the upgrade is not finished"}
-
-func (f *fake) Submit(context.Context, wire.Submission) (wire.OperationStatus, error) {
-	return wire.OperationStatus{}, cmp.Or(f.err, error(errUpgrading))
-}
-
-func (f *fake) WatchOperation(context.Context, wire.OperationWatch) (wire.OperationUpdate, error) {
-	return wire.OperationUpdate{}, errUpgrading
-}
-
-func (f *fake) CancelOperation(context.Context, wire.OperationCancel) (wire.OperationStatus, error) {
-	return wire.OperationStatus{}, errUpgrading
-}
-
-func (f *fake) Operations(context.Context) (wire.OperationList, error) {
-	return wire.OperationList{Version: 1, Operations: []wire.OperationStatus{}}, f.err
 }

@@ -106,7 +106,7 @@ func TestSwitchWaitsForABackup(t *testing.T) {
 		{name: "it runs", is: backedUp{lasts: 100}},
 		{name: "the leader sees it begin", is: backedUp{again: 100, byLeader: true}},
 		{name: "the host sees it begin", is: backedUp{again: 100, resync: 20}},
-		{name: "it never ends", is: backedUp{lasts: 1 << 30}, code: exit.Failed},
+		{name: "it never ends", is: backedUp{lasts: 1 << 30}, code: exit.Refused},
 	}
 	for _, tt := range tests {
 		inTime(t, func(t *testing.T) {

@@ -58,7 +58,7 @@ func TestRoundLosesItsContact(t *testing.T) {
 			var out output
 			ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
 			defer cancel()
-			code := Run(ctx, Options{
+			code := runWithLeader(ctx, Options{
 				Args: []string{"maintain", "--host", contact, "--all", "--each", "true", "--yes"}, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
 				ConfigFile: "/nonexistent/ftagent.toml",
 				Connect: func(at Target) (Cluster, error) {

@@ -78,7 +78,7 @@ func roundIn(t *testing.T, dir string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fleet{}
 		f.snapshot = numbered(3, 3, 0)
-		code := Run(t.Context(), Options{
+		code := runWithLeader(t.Context(), Options{
 			Args: []string{"maintain", "--all", "--each", program, "--yes"}, Stdin: strings.NewReader(""), Stdout: os.Stdout, Stderr: os.Stderr,
 			IgnoreHangUp: IgnoreHangUp, By: "ann@host-a", ConfigFile: "/nonexistent/ftagent.toml", Connect: func(Target) (Cluster, error) { return f, nil },
 		})

@@ -70,7 +70,7 @@ func TestRoundOnItsOwnHost(t *testing.T) {
 			f := &fleet{}
 			f.snapshot = numbered(3, 3, 0)
 			var out output
-			code := Run(t.Context(), Options{
+			code := runWithLeader(t.Context(), Options{
 				Args: []string{"maintain", "--all", "--each", "true", "--yes"}, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, ConfigFile: file,
 				Connect: func(Target) (Cluster, error) { return f, nil },
 			})

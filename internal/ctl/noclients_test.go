@@ -29,7 +29,7 @@ func TestProtectAsksWhetherAGuestHasClients(t *testing.T) {
 				f := protects()
 				f.protecting.LocalNetworks = []string{"the network default"}
 				var out output
-				code := Run(t.Context(), Options{
+				code := runWithLeader(t.Context(), Options{
 					Args: strings.Fields("protect web " + tt.flags), Stdin: theirs, Stdout: &out, Stderr: &out, ConfigFile: "/nonexistent/ftagent.toml",
 					Connect: func(Target) (Cluster, error) { return withDryRuns{f}, nil },
 				})

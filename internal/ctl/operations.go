@@ -27,7 +27,7 @@ ones with their results. An operation continues if its command is killed or the 
 	}, func(ctx context.Context, cl Cluster, _ []string) error {
 		list, err := cl.Operations(ctx)
 		if err != nil {
-			return wire.ExplainNoOperations(err)
+			return err
 		}
 		return a.Print(list, func(p *ui.Page) { p.Operations(list) })
 	})
@@ -87,7 +87,7 @@ func (a *app) cancelCommand() *cobra.Command {
 func (a *app) cancelOperation(ctx context.Context, cl Cluster, prefix string, abort bool) error {
 	list, err := cl.Operations(ctx)
 	if err != nil {
-		return wire.ExplainNoOperations(err)
+		return err
 	}
 	found := slices.DeleteFunc(list.Operations, func(o wire.OperationStatus) bool { return !strings.HasPrefix(o.ID, prefix) })
 	switch {

@@ -98,17 +98,10 @@ func (a *app) predictPowerResults(ctx context.Context, r *operation.Runner, s ft
 }
 
 // checkPower performs the dry run of one power request. earlier has the UUIDs of the guests that the command would have started on
-// the same host. They are sent in a second request, for the reason in wire/rollingupgrade.go.
+// the same host.
 func checkPower(ctx context.Context, r *operation.Runner, request wire.PowerRequest, earlier []string) error {
-	err := checkWithDryRun(ctx, bindRequest(r.SendPower, request))
-	if err != nil || len(earlier) == 0 || r.Overcommit {
-		return err
-	}
 	request.With = earlier
-	if err := checkWithDryRun(ctx, bindRequest(r.SendPower, request)); ft.CauseOf(err) == ft.CauseNoMemory {
-		return err
-	}
-	return nil
+	return checkWithDryRun(ctx, bindRequest(r.SendPower, request))
 }
 
 // guestsToPower returns the named guests or, if names is empty, the guests that --all selects. For "ftctl stop --all", it warns

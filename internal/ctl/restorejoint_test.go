@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -97,20 +96,9 @@ func TestARepeatedJointRestoreKeepsItsInstant(t *testing.T) {
 	wantJointRestore(t, f, "app db --dry-run --no-undo", exit.Done, keepsApp, "db will be restored from restore point 11 ")
 }
 
-func TestAJointRestoreNeedsAFinishedUpgrade(t *testing.T) {
-	wantRestore(t, shopCluster(), "app db --dry-run", exit.Refused, "until the upgrade is finished")
-}
-
-// withOperations is a cluster whose leader accepts the dry run of every operation.
-type withOperations struct{ *fake }
-
-func (withOperations) Submit(context.Context, wire.Submission) (wire.OperationStatus, error) {
-	return wire.OperationStatus{}, nil
-}
-
 func wantJointRestore(t *testing.T, f *fake, args string, code int, parts ...string) {
 	t.Helper()
-	got := ftctl(t.Context(), withOperations{f}, strings.Fields("restore --in-place --archive far --socket /any "+args)...)
+	got := ftctl(t.Context(), f, strings.Fields("restore --in-place --archive far --socket /any "+args)...)
 	says := strings.Join(strings.Fields(got.stdout+" "+got.stderr), " ")
 	for _, part := range parts {
 		if got.code != code || !strings.Contains(says, part) {

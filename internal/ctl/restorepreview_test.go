@@ -67,7 +67,7 @@ func TestARollbackWithoutAnUndoAsksBeforeItBegins(t *testing.T) {
 			return &ft.Fault{Code: ft.FaultRefused, Text: "the host refuses"}
 		})
 		var out output
-		Run(t.Context(), Options{
+		runWithLeader(t.Context(), Options{
 			Args: strings.Fields("restore db --in-place --archive far"), Stdin: theirs, Stdout: &out, Stderr: &out, ConfigFile: "/nonexistent/ftagent.toml",
 			Connect: func(Target) (Cluster, error) { return f, nil },
 		})

@@ -60,7 +60,7 @@ func TestScreens(t *testing.T) {
 func shot(t *testing.T, to *strings.Builder, c Cluster, columns int, command string) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	code := Run(t.Context(), Options{
+	code := runWithLeader(t.Context(), Options{
 		Args: strings.Fields(command), Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr,
 		Getenv:  func(name string) string { return map[string]string{"COLUMNS": fmt.Sprint(columns)}[name] },
 		Connect: func(Target) (Cluster, error) { return c, nil },

@@ -143,9 +143,6 @@ func (s *Service) lockClaims(ctx context.Context) (unlock func(), _ error) {
 // reclaim replaces the claims of a job whose work moves from one scope to another. The table of conflicts applies as it does to a
 // new task. blocker is a task that the job must wait for before it touches the scope, or nil.
 func (j *job) reclaim(ctx context.Context, scope Scope) (blocker *ledger.Task, _ error) {
-	if j.service == nil {
-		return nil, nil
-	}
 	unlock, err := j.service.lockClaims(ctx)
 	if err != nil {
 		return nil, err

@@ -10,7 +10,6 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/exit"
-	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
 
@@ -28,10 +27,7 @@ type Client struct {
 // Check returns the error with which the leader would refuse a goal. It changes nothing.
 func (c Client) Check(ctx context.Context, goal Goal) error {
 	_, err := c.Cluster.Submit(api.DryRun(ctx), c.submission(goal))
-	if wire.LacksOperations(err) {
-		_, err = c.checkHere(ctx, goal)
-	}
-	return err
+	return wire.ExplainUnfinishedUpgrade(err)
 }
 
 // Do submits a goal that the operator has confirmed, and watches its operation to the end. It sets the goal's result. If ctx ends,
@@ -46,12 +42,10 @@ func (c Client) Do(ctx context.Context, goal Goal) error {
 	isUnknown := func(err error) bool { return transient(err) && !ft.NotApplied(err) }
 	accepted, err := retry(ctx, pollFast, c.Timeout, isUnknown, func() (wire.OperationStatus, error) { return c.Cluster.Submit(cleanupCtx, submission) })
 	switch {
-	case wire.LacksOperations(err):
-		return c.doHere(ctx, goal)
 	case err != nil && isUnknown(err):
 		return unknownOutcome(ctx, err)
 	case err != nil:
-		return err
+		return wire.ExplainUnfinishedUpgrade(err)
 	}
 	w := watcher{Client: c, goal: goal, id: accepted.ID, isOwn: accepted.ID == submission.ID, replay: replay{to: c.Report}}
 	return w.watch(ctx)
@@ -60,26 +54,6 @@ func (c Client) Do(ctx context.Context, goal Goal) error {
 func (c Client) submission(goal Goal) wire.Submission {
 	goal.scope().LeaveSnapshots = c.LeaveSnapshots
 	return wire.Submission{ID: newID(), Action: goal.action(), Text: goal.String(), By: c.By, Reason: c.Reason, Goal: json.RawMessage(toJSON(goal))}
-}
-
-// checkHere checks a goal in this process, and returns its job.
-func (c Client) checkHere(ctx context.Context, goal Goal) (*job, error) {
-	j := newJob(c.quiet(), ledger.Task{ID: newID()}, goal)
-	if err := j.refresh(ctx); err != nil {
-		return nil, err
-	}
-	_, err := goal.check(ctx, j)
-	return j, err
-}
-
-// doHere runs a goal in this process, for a cluster that cannot store operations until its upgrade is finished.
-func (c Client) doHere(ctx context.Context, goal Goal) error {
-	j, err := c.checkHere(ctx, goal)
-	if err != nil {
-		return err
-	}
-	j.Report, j.reconnect = c.Report, c.Reconnect
-	return goal.run(ctx, j)
 }
 
 // watcher follows one operation on the leader.

@@ -29,12 +29,7 @@ func (g *Maintain) action() string { return actionMaintain }
 // load returns the stored round.
 func (g *Maintain) load(ctx context.Context, j *job) (*Round, error) {
 	round := &Round{Runner: *j.Runner, zone: time.FixedZone("", g.ZoneOffsetS), exposedPairs: j.saved.Exposed}
-	round.Connect = func(string) (Cluster, error) {
-		if j.reconnect != nil {
-			return j.reconnect(ctx), nil
-		}
-		return j.Cluster, nil
-	}
+	round.Connect = func(string) (Cluster, error) { return j.Cluster, nil }
 	round.saveExposed = func(ctx context.Context, pairs []string) error {
 		j.saved.Exposed = pairs
 		return j.save(ctx)

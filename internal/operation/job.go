@@ -36,8 +36,7 @@ type job struct {
 	isResumed bool      // isResumed is true if an earlier run may have made some of the steps.
 	status    ft.Status // status is the result of the last refresh.
 
-	service   *Service                      // service is nil if the job runs in ftctl.
-	reconnect func(context.Context) Cluster // reconnect is Client.Reconnect.
+	service *Service
 
 	done         []string // done has the results of the latest steps.
 	doneStoredAt time.Time
@@ -63,10 +62,10 @@ func SavedBy(task ledger.Task) (saved Saved) {
 	return saved
 }
 
-func newJob(r *Runner, task ledger.Task, goal Goal) *job {
-	j := &job{Runner: r, goal: goal, task: task, saved: SavedBy(task), done: task.Done, doneStoredAt: time.Now()}
-	r.Detach = goal.scope().Detach
-	r.LeaveSnapshots = goal.scope().LeaveSnapshots
+func (s *Service) newJob(task ledger.Task, goal Goal, report Reporter) *job {
+	r := &Runner{Report: report, By: task.By, Reason: task.Reason, Timeout: reportTimeout, Detach: goal.scope().Detach, LeaveSnapshots: goal.scope().LeaveSnapshots}
+	j := &job{Runner: r, goal: goal, task: task, saved: SavedBy(task), service: s, done: task.Done, doneStoredAt: time.Now()}
+	r.Cluster = heldOnly{s.Cluster, j}
 	r.saveSharedSwitch = func(ctx context.Context, move *SharedSwitch) error {
 		j.saved.Shared = move
 		return j.save(ctx)
@@ -74,18 +73,8 @@ func newJob(r *Runner, task ledger.Task, goal Goal) *job {
 	return j
 }
 
-func (s *Service) newJob(task ledger.Task, goal Goal, report Reporter) *job {
-	j := newJob(&Runner{Report: report, By: task.By, Reason: task.Reason, Timeout: reportTimeout}, task, goal)
-	j.service = s
-	j.Cluster = heldOnly{s.Cluster, j}
-	return j
-}
-
 // save commits j.saved to the ledger. The task no longer claims the guests that are released.
 func (j *job) save(ctx context.Context, released ...string) error {
-	if j.service == nil {
-		return nil
-	}
 	j.doneStoredAt = time.Now()
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -148,10 +137,8 @@ func (j *job) heldGuests() []Guest {
 }
 
 // stored returns the job's task as the leader has it now.
-func (j *job) stored() (task ledger.Task) {
-	if j.service != nil {
-		task, _ = j.service.Task(j.task.ID) // A task that is only being checked is not stored.
-	}
+func (j *job) stored() ledger.Task {
+	task, _ := j.service.Task(j.task.ID) // A task that is only being checked is not stored.
 	return task
 }
 
@@ -345,7 +332,7 @@ func (j *job) findReported(ctx context.Context, g Guest) (found ft.GuestStatus, 
 	isReported := func() bool {
 		found, p, err = j.find(g)
 		showsProtection := p != nil && p.Protection != nil
-		return err != nil || j.service == nil || showsProtection == j.service.leader.IsProtected(found.UUID)
+		return err != nil || showsProtection == j.service.leader.IsProtected(found.UUID)
 	}
 	if isReported() {
 		return found, p, err

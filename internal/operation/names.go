@@ -33,7 +33,7 @@ func (j *job) checkNames(ctx context.Context, guests ...Guest) error {
 func (j *job) checkNameOn(ctx context.Context, host ft.HostID, named Guest) error {
 	h := j.status.HostsByName()[host]
 	canAnswer := h != nil && whyUnhealthy(h) == ""
-	if j.service == nil || named.UUID == "" || !canAnswer {
+	if named.UUID == "" || !canAnswer {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, nameQueryTimeout)

@@ -25,11 +25,7 @@ func (r *Runner) Propose(ctx context.Context, request wire.PlanRequest) (ft.Plan
 
 // Draft is like Propose, but the leader does not store the plan.
 func (r *Runner) Draft(ctx context.Context, request wire.PlanRequest) (ft.Plan, error) {
-	plan, err := r.Propose(api.DryRun(ctx), request)
-	if wire.LacksOperations(err) {
-		return r.Propose(ctx, request)
-	}
-	return plan, err
+	return r.Propose(api.DryRun(ctx), request)
 }
 
 // proposeSettled is like Propose, but retries while the leader's view is not settled because hosts have just joined or left.

@@ -31,13 +31,9 @@ func (r *Runner) Power(ctx context.Context, p ft.PairStatus, action wire.PowerAc
 	return r.awaitPower(ctx, p, action, resp, time.Now(), timeout)
 }
 
-// SendPower sends one power request. It uses r.Overcommit only after a refusal, for the reason in wire/rollingupgrade.go.
+// SendPower sends one power request, with r.Overcommit.
 func (r *Runner) SendPower(ctx context.Context, request wire.PowerRequest) (wire.PowerResponse, error) {
-	resp, err := r.Cluster.Power(ctx, request)
-	if !r.Overcommit || ft.CauseOf(err) != ft.CauseNoMemory {
-		return resp, err
-	}
-	request.Overcommit = true
+	request.Overcommit = r.Overcommit
 	return r.Cluster.Power(ctx, request)
 }
 

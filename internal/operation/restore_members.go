@@ -9,7 +9,6 @@ import (
 
 	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
-	"ftagent/internal/ft/exit"
 	"ftagent/internal/ft/wire"
 )
 
@@ -302,9 +301,6 @@ func (m *member) commonUndoPoint() int {
 func (g *Restore) checkJoint(j *job) error {
 	if !slices.ContainsFunc(g.Restorations, Restoration.isJoint) {
 		return nil
-	}
-	if j.service == nil {
-		return exit.New(exit.Refused, "several guests cannot be restored together until the upgrade is finished", "ftctl cluster finish-upgrade")
 	}
 	members := membersOf(g.Restorations)
 	for _, one := range g.Restorations {

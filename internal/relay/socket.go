@@ -255,7 +255,6 @@ func (q call) execute(ctx context.Context, c Control) (a answer, err error) {
 	switch q.Method {
 	case "guests":
 		a.Guests, err = c.Guests(ctx)
-	case "trusts_qemu": // There is nothing to do. See wire/rollingupgrade.go.
 	case "usage":
 		a.Usage, err = ownUsage()
 	case "attach":

@@ -77,9 +77,6 @@ func TestUpgradeAndRollback(t *testing.T) {
 	u.install(bin(""), oldReplica)
 	u.install(bin(""), "host-e")
 	eventually(t, time.Minute, "the end of the upgrade", func() error { return typed("cluster", "finish-upgrade", "--yes") })
-	if listed, err := answerTo("operations"); err != nil || strings.Contains(listed, "finish-upgrade") {
-		errorf(t, "the operations are still not stored: %v\n%s", err, listed)
-	}
 	writer.writesOn(t, oldReplica)
 	db.check(t, newReplica)
 }
@@ -148,7 +145,7 @@ func upgradeWithAllAgentsStopped(t *testing.T, release string) {
 		errorf(t, "the replica differs: %v: %s", err, out)
 	}
 	must(t, "verify", writer.name)
-	must(t, "config", "set", "verify.every", "14d") // This needs version 5 of the ledger.
+	must(t, "config", "set", "verify.every", "14d") // This needs a ledger whose version was raised.
 	eventually(t, time.Minute, "the end of the upgrade", func() error { return typed("cluster", "finish-upgrade", "--yes") })
 	t.Log(must(t, "guests"))
 

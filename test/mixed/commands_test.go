@@ -160,12 +160,8 @@ func TestCommandsDuringAnUpgrade(t *testing.T) {
 			for _, r := range routes {
 				s.use(r)
 				s.operate(r.ftctl)
-				switch {
-				case r.ftctl == older:
-				case s.versions[r.agent] == older || s.versions[r.leader] == older:
-					s.refuses("still runs version 0.7", "operations")
-				case !strings.Contains(s.must(today, "operations"), "not listed until"):
-					t.Error("ftctl operations does not say that its list is incomplete")
+				if out := s.must(r.ftctl, "operations"); !strings.Contains(out, "drain") {
+					t.Errorf("ftctl operations does not list the drain:\n%s", out)
 				}
 				s.failOver(r.ftctl)
 				if version == today && r.ftctl == today {
@@ -258,7 +254,7 @@ func (s site) shutDown() {
 	s.awaitProtected()
 }
 
-// A cancellation ends a drain that runs in ftctl, under a leader of either version.
+// A cancellation ends a drain, under a leader of either version.
 func TestCancelDuringAnUpgrade(t *testing.T) {
 	s := newSite(t, older)
 	s.tell("slow")
@@ -283,8 +279,8 @@ func TestCancelDuringAnUpgrade(t *testing.T) {
 	}
 }
 
-// A new leader cannot resume a task of the previous release. It ends the task in a way that the older voters apply too.
-func TestANewLeaderEndsAnOlderTask(t *testing.T) {
+// A new leader resumes a task of the previous release. It ends the task in a way that the older voters apply too.
+func TestANewLeaderResumesAnOlderTask(t *testing.T) {
 	s := newSite(t, older)
 	s.must(today, "stop", "db", "--yes")
 	s.tell("slow")
@@ -294,9 +290,13 @@ func TestANewLeaderEndsAnOlderTask(t *testing.T) {
 	}
 	path := "/tasks/" + task.ID
 	s.lead("a")
+	if task = s.request(http.MethodGet, path, ""); task.State != published.TaskRunning {
+		t.Fatalf("got %+v under the new leader, want a running task", task)
+	}
+	s.must(today, "cancel", task.ID, "--abort-running")
 	s.until("the task ends", func() bool { task = s.request(http.MethodGet, path, ""); return task.State != published.TaskRunning })
-	if task.Error == nil || !strings.Contains(fmt.Sprint(*task.Error), "because the leader was upgraded") {
-		t.Errorf("got %+v, want an error about the upgrade", task)
+	if task.Error == nil || !strings.Contains(fmt.Sprint(*task.Error), "cancelled") {
+		t.Errorf("got %+v, want an error about its cancellation", task)
 	}
 	if started := s.request(http.MethodPost, "/guests/db/start?wait_s=30", ""); started.State != published.TaskDone {
 		t.Errorf("the new leader's own task is %+v, want it done", started)
@@ -312,11 +312,11 @@ func TestANewLeaderEndsAnOlderTask(t *testing.T) {
 	underNewLeader := results()
 
 	s.lead("c")
-	if got := s.request(http.MethodGet, path, ""); got.State != published.TaskFailed || !got.Ended.Equal(task.Ended) {
+	if got := s.request(http.MethodGet, path, ""); got.State != task.State || !got.Ended.Equal(task.Ended) {
 		t.Errorf("the older voter has %+v, want %+v", got, task)
 	}
-	if got := results(); len(got) != 1 || !slices.Equal(got, underNewLeader) {
-		t.Errorf("the older voter has the events %q, want one, as in %q", got, underNewLeader)
+	if got := results(); len(got) == 0 || !slices.Equal(got, underNewLeader) {
+		t.Errorf("the older voter has the events %q, want %q", got, underNewLeader)
 	}
 }
 

@@ -1,14 +1,11 @@
 package stream
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
-	"github.com/klauspost/compress/flate"
 	"github.com/klauspost/compress/zstd"
 
 	"ftagent/internal/base/extent"
@@ -16,13 +13,11 @@ import (
 
 // This file encodes and decodes the answer to a blockRequest. An answer is one byte with a bit for each block that differs, followed
 // by those blocks, which are compressed together.
-//
-// Version 0.7 knows only deflate. Fetch therefore begins with a keepalive that contains zstdWelcome, which that version ignores, and
-// Supply uses zstd only after it has received one.
 
 const (
+	// zstdWelcome is the content of the keepalive with which Fetch begins (see wire/rollingupgrade.go).
 	zstdWelcome = "zstd"
-	// withZstd is set in the first byte of an answer if its blocks are compressed with zstd rather than deflate.
+	// withZstd is set in the first byte of an answer that has blocks.
 	withZstd = 1 << 7
 	// answerBytesMax is an upper bound on the size of requestBytes of data after compression.
 	answerBytesMax = requestBytes + requestBytes/8
@@ -30,9 +25,8 @@ const (
 
 // answerEncoder builds answers, and reuses its memory for the next one.
 type answerEncoder struct {
-	zstd    *zstd.Encoder
-	deflate *flate.Writer // nil until it is needed
-	answer  []byte
+	zstd   *zstd.Encoder
+	answer []byte
 }
 
 func newAnswerEncoder() (*answerEncoder, error) {
@@ -43,7 +37,7 @@ func newAnswerEncoder() (*answerEncoder, error) {
 }
 
 // encode returns the answer with the blocks of data that do not match their digests. It overwrites data, and the previous answer.
-func (e *answerEncoder) encode(data, digests []byte, useZstd bool) []byte {
+func (e *answerEncoder) encode(data, digests []byte) []byte {
 	differing, bit := byte(0), byte(1)
 	blocks := data[:0]
 	for block := range slices.Chunk(data, BlockBytes) {
@@ -55,26 +49,11 @@ func (e *answerEncoder) encode(data, digests []byte, useZstd bool) []byte {
 		bit <<= 1
 	}
 	e.answer = append(e.answer[:0], differing)
-	switch {
-	case differing == 0:
-	case useZstd:
+	if differing != 0 {
 		e.answer[0] |= withZstd
 		e.answer = e.zstd.EncodeAll(blocks, e.answer)
-	default:
-		e.appendDeflated(blocks)
 	}
 	return e.answer
-}
-
-func (e *answerEncoder) appendDeflated(blocks []byte) {
-	if e.deflate == nil {
-		e.deflate, _ = flate.NewWriter(nil, flate.BestSpeed) // the level is valid
-	}
-	answer := bytes.NewBuffer(e.answer)
-	e.deflate.Reset(answer)
-	_, _ = e.deflate.Write(blocks) // writing to a buffer cannot fail
-	_ = e.deflate.Close()
-	e.answer = answer.Bytes()
 }
 
 // answerDecoder stores answers, and reuses its memory for the next one.
@@ -122,8 +101,7 @@ func (d *answerDecoder) store(image Image, part extent.Extent, answer []byte) er
 // decompress returns the blocks of an answer, which must have the given total length.
 func (d *answerDecoder) decompress(answer []byte, length int) ([]byte, error) {
 	if answer[0]&withZstd == 0 {
-		_, err := io.ReadFull(flate.NewReader(bytes.NewReader(answer[1:])), d.buffer[:length])
-		return d.buffer[:length], err
+		return nil, errors.New("the blocks are not compressed with zstd")
 	}
 	data, err := d.zstd.DecodeAll(answer[1:], d.buffer[:0])
 	if err == nil && len(data) != length {

@@ -2,9 +2,7 @@ package stream
 
 import (
 	"bytes"
-	"compress/flate"
 	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -73,37 +71,13 @@ func TestOnlyTheDifferingBlocksAreSentWithZstd(t *testing.T) {
 	}
 }
 
-// Version 0.7 sends no zstdWelcome.
-func TestAPeerWithoutZstdGetsDeflate(t *testing.T) {
-	disk := memoryImage(bytes.Repeat([]byte("text"), BlockBytes/4))
+// Without this keepalive, version 0.8 answers with deflate.
+func TestAFetchBeginsByAskingForZstd(t *testing.T) {
 	near, far := net.Pipe()
-	defer near.Close()
-	go supply(far, disk)
-	peer := ToHost(near)
-	request, _ := binary.Append(nil, binary.BigEndian, blockRequest{Part: extent.Extent{Length: BlockBytes}})
-	for range 2 {
-		peer.write(kindAlive, nil)
-		peer.write(kindBlockRequest, append(request, digestOfZeroes[:]...))
-		answer, err := peer.read(kindBlocks)
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := io.ReadAll(flate.NewReader(bytes.NewReader(answer[1:])))
-		if err != nil || answer[0] != 1 || !bytes.Equal(got, disk) {
-			t.Errorf("got the bits %b and %d bytes, want 1 and the block; error: %v", answer[0], len(got), err)
-		}
-	}
-}
-
-func TestAnAnswerWithDeflateIsStored(t *testing.T) {
-	block := bytes.Repeat([]byte("text"), BlockBytes/4)
-	answer := bytes.NewBuffer([]byte{0b10})
-	deflater, _ := flate.NewWriter(answer, flate.BestSpeed)
-	deflater.Write(block)
-	deflater.Close()
-	image := make(memoryImage, 2*BlockBytes)
-	if err := answerOnce(t, image, answer.Bytes()); err != nil || !bytes.Equal(image, slices.Concat(zeroes[:], block)) {
-		t.Errorf("the image does not have the second block; error: %v", err)
+	defer far.Close()
+	go fetchAll(t, ToHost(near), make(memoryImage, BlockBytes))
+	if got, err := ToArchive(far).read(kindAlive); err != nil || string(got) != "zstd" {
+		t.Errorf("got %q, %v; want the keepalive", got, err)
 	}
 }
 
@@ -115,7 +89,7 @@ func TestAWrongAnswerWritesNothing(t *testing.T) {
 		"empty":                 {},
 		"no data":               {firstBlock},
 		"not zstd":              append([]byte{firstBlock}, "some text"...),
-		"not deflate":           append([]byte{1}, frame(BlockBytes)...),
+		"not marked as zstd":    append([]byte{1}, frame(BlockBytes)...),
 		"a byte too few":        append([]byte{firstBlock}, frame(BlockBytes-1)...),
 		"a byte too many":       append([]byte{firstBlock}, frame(BlockBytes+1)...),
 		"a block past the part": append([]byte{firstBlock | 0b10}, frame(2*BlockBytes)...),

@@ -203,7 +203,7 @@ func (c *Conn) Supply(disks []Disk, read func(disk int, p []byte, offset uint64)
 		if err := read(int(a.Disk), data, a.Part.Offset); err != nil {
 			return err
 		}
-		if err := c.write(kindBlocks, encoder.encode(data, digests, c.peerHasZstd)); err != nil {
+		if err := c.write(kindBlocks, encoder.encode(data, digests)); err != nil {
 			return err
 		}
 	}

@@ -52,7 +52,6 @@ type Conn struct {
 	in          *bufio.Reader
 	frameMax    uint32
 	readTimeout time.Duration // how long a read waits for a frame
-	peerHasZstd bool          // the other end has sent zstdWelcome; only the reading goroutine uses this
 }
 
 // ToHost returns the archive's end of a connection to a host.
@@ -149,9 +148,6 @@ func (c *Conn) read(want kind) ([]byte, error) {
 		case want:
 			return content, nil
 		case kindAlive:
-			if string(content) == zstdWelcome {
-				c.peerHasZstd = true
-			}
 		case kindError:
 			return nil, RemoteError(text.Line(string(content[:min(len(content), errorMax)])))
 		default:

@@ -57,7 +57,7 @@ func (s *Server) waitingForTasks(next http.Handler) http.Handler {
 }
 
 // awaitTask returns the latest known state of a task when it has ended, when the time has passed, or when ctx ends. It returns an
-// error if the leader does not know the task. That happens during an upgrade, when tasks are lost with their leader.
+// error if the leader does not know the task.
 func (s *Server) awaitTask(ctx context.Context, task published.Task, wait time.Duration) (published.Task, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

@@ -57,7 +57,7 @@ type OperationStatus struct {
 type OperationList struct {
 	Version    int               `json:"version"`
 	Operations []OperationStatus `json:"operations"` // the running and the recent operations, oldest first
-	// True until an upgrade is finished. ftctl then runs its operations itself, and they are not listed.
+	// True if the cluster has not finished its upgrade to 0.8. The operations of ftctl are not listed then.
 	Incomplete bool `json:"incomplete,omitempty"`
 }
 

@@ -9,23 +9,15 @@ import (
 // This file has what a rolling upgrade from the previous release needs, and the messages about agents that are older than that.
 // No other code asks which version another agent has. Revise this file at each release.
 //
-// Version 0.7 concludes from a missing field that its peer is older, so this version sends fields that it does not read. The
-// Mark functions set those that are constant. The following are set where their values are known, and must stay too:
+// Version 0.8 depends on the following, so they must stay as they are:
 //
+//   - The keepalive with which package stream asks for zstd. Without it, the other end answers with deflate.
 //   - ledger.Entry.Applies. Without it, a voter discards all ownership records.
 //   - The key "custody" of a Raft snapshot. Without it, a voter lowers the version of its ledger.
-//   - ft.LedgerOf.Applies. Without it, a leader refuses most entries.
-//   - ft.Guest.Heavy, even if it is false. Without it, the guest's host sends the replica its definition again.
-//   - ft.Status.GuestCount. Without it, ftctl builds an incomplete list of guests.
-//   - CreateSecondary.Named and CreateSecondary.Locations. Without them, a replica gets other export names and image paths.
-//   - Checkup.LeaderSettings. Without it, ftctl doctor compares a digest that also covers the receivers.
+//   - ft.LedgerOf.Applies and ft.Status.GuestCount. Without them, the sender counts as unsupported.
 //   - The words of phrase.BlockedByReplica, by which a leader recognizes a guest that waits for its lost replica.
-//   - The relay's call "trusts_qemu". Without it, an agent that was rolled back asks for a restart of the relay.
 //
-// Version 0.7 also rejects unknown kinds of ledger entries and events, and unknown keys in an operator's request. So
-// PowerRequest.Overcommit is sent only after a refusal that version 0.7 never gives, and PowerRequest.With only in an additional
-// dry run, whose other errors are ignored. For the same reason, the note of a start (ft.StartNote) is part of a lease request or
-// a heartbeat. Version 0.7 does not store it, but refuses both after a takeover.
+// Version 0.8 rejects unknown kinds of ledger entries and events, and unknown keys in an operator's request or in a goal.
 
 // previousRelease is the oldest release whose agents can be in one cluster with this version.
 const previousRelease = "0.8"
@@ -83,21 +75,16 @@ func ExplainUnknownRequest(agent string, f ft.Fault) ft.Fault {
 	return f
 }
 
-// ExplainNoOperations returns a plain refusal if a request for the list of operations has reached an agent of version 0.7. Other
+// ExplainUnfinishedUpgrade adds the remedy to the refusal of an operation by a leader of version 0.8, whose cluster has never
+// finished the upgrade to that version. The ftctl on that leader's host can run the command without storing an operation. Other
 // errors are returned unchanged.
-func ExplainNoOperations(err error) error {
-	if !LacksOperations(err) {
+func ExplainUnfinishedUpgrade(err error) error {
+	if ft.CauseOf(err) != ft.CauseUpgrading {
 		return err
 	}
 	return &ft.Fault{
 		Code: ft.FaultRefused, Cause: ft.CauseUpgrading, NotApplied: true,
-		Text: fmt.Sprintf("operations are not available, because this agent or the leader still runs version %s", previousRelease),
-		Hint: "ftctl status shows the running plan, and ftctl cancel ends it; ftctl hosts -o wide shows which hosts to upgrade",
+		Text: fmt.Sprintf("this version of ftctl cannot run the command, because the earlier upgrade to %s was not finished", previousRelease),
+		Hint: "run ftctl cluster finish-upgrade; while a voter is down, run the command on the leader's host instead",
 	}
-}
-
-// LacksOperations reports whether a request about operations has failed because the upgrade from version 0.7 is not finished. The
-// client then makes the steps itself.
-func LacksOperations(err error) bool {
-	return ft.CauseOf(err) == ft.CauseNoEndpoint || ft.CauseOf(err) == ft.CauseUpgrading
 }

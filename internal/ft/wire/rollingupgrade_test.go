@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -40,12 +41,13 @@ func TestAnUnknownRequestAsksForAnUpgrade(t *testing.T) {
 	}
 }
 
-func TestOnlyAMissingRouteMeansThatOperationsAreNotAvailable(t *testing.T) {
-	missing := ExplainUnknownRequest("host-a", ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"})
-	if got := ExplainNoOperations(&missing); !ft.HasCode(got, ft.FaultRefused) || strings.Contains(got.Error(), "endpoint") {
-		t.Errorf("got %v, want a refusal without the route", got)
+func TestAnUnfinishedUpgradeGetsItsRemedy(t *testing.T) {
+	refusal := &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUpgrading, Text: "operations can be stored only after the cluster's upgrade is finished"}
+	got, _ := errors.AsType[*ft.Fault](ExplainUnfinishedUpgrade(refusal))
+	if got == nil || !strings.Contains(got.Text, "upgrade to 0.8") || !strings.Contains(got.Hint, "ftctl cluster finish-upgrade") {
+		t.Errorf("got %+v, want the release and the command", got)
 	}
-	if got := ExplainNoOperations(&ft.Fault{Code: ft.FaultUnavailable}); !ft.HasCode(got, ft.FaultUnavailable) {
+	if got := ExplainUnfinishedUpgrade(&ft.Fault{Code: ft.FaultUnavailable}); !ft.HasCode(got, ft.FaultUnavailable) {
 		t.Errorf("got %v, want the error unchanged", got)
 	}
 }

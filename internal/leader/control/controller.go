@@ -61,7 +61,7 @@ type Keys interface {
 
 // Operations accepts the operations that the leader submits itself.
 type Operations interface {
-	// Tasks returns the running and the recent tasks, including those that the ledger cannot store during an upgrade.
+	// Tasks returns the running and the recent tasks.
 	Tasks() ([]ledger.Task, error)
 	// ProtectByRule submits the protection of a guest. It returns the refusal, or nil.
 	ProtectByRule(ctx context.Context, rule ft.StandingRule, guest ft.Guest) *ft.Fault

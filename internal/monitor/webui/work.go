@@ -39,7 +39,7 @@ const (
 // is shown only as the progress of that operation.
 func (s *site) showWork(ctx context.Context, v *view, g *ft.GuestStatus) {
 	list, err := s.source.Operations(ctx)
-	if err != nil && !wire.LacksOperations(err) {
+	if err != nil {
 		v.NoOperations = err.Error()
 	}
 	operations, tasks := slices.Clone(list.Operations), slices.Clone(v.work)
