@@ -62,7 +62,7 @@ func TestAPauseTellsThatFailoversWait(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
 				c.policy += "[failover]\nmode = \"" + tt.mode + "\"\n"
 				c.up()
-				if is := c.operate("b", wire.Operation{Do: ledger.EntryPause}); is.Note != tt.want {
+				if is := c.operate("b", wire.Operation{Do: ledger.EntryPause, Forever: true}); is.Note != tt.want {
 					t.Errorf("note %q, want %q", is.Note, tt.want)
 				}
 			})
@@ -78,7 +78,7 @@ func TestEachConsequenceOfAPauseHasItsOwnLine(t *testing.T) {
 		c.migrating()
 		want := "plan " + p.ID + " starts no more moves during the pause; 1 running migration continues to completion\n" +
 			"automatic failover is paused, too: if a host is lost, use ftctl failover"
-		if is := c.operate("b", wire.Operation{Do: ledger.EntryPause}); is.Note != want {
+		if is := c.operate("b", wire.Operation{Do: ledger.EntryPause, Forever: true}); is.Note != want {
 			t.Errorf("note %q, want %q", is.Note, want)
 		}
 	})
@@ -90,7 +90,7 @@ func TestPausedIsRefused(t *testing.T) {
 		c.up()
 		at := c.nodes["b"].client
 		p := swapPlan(c, "b")
-		c.twice("b", wire.Operation{Do: ledger.EntryPause, Reason: "audit"}, "paused by ann@host-b: audit")
+		c.twice("b", wire.Operation{Do: ledger.EntryPause, Forever: true, Reason: "audit"}, "paused by ann@host-b: audit")
 		wantFault(t, "apply", at.Apply(t.Context(), p.ID, wire.ApplyRequest{}), ft.FaultRefused, "paused by ann@host-b: audit")
 		if is := c.operate("b", wire.Operation{Do: ledger.EntryPause, ForS: 60}); !is.Changed || !strings.Contains(is.Text, "until") {
 			t.Errorf("another pause: %+v, want it to replace the first", is)

@@ -54,20 +54,28 @@ func (a *app) pauseCommand() *cobra.Command {
 	var duration time.Duration
 	c := &cobra.Command{
 		Use:   "pause",
-		Short: "Stop starting new moves, for a set time or until you resume",
+		Short: "Stop starting new moves, for two hours or as long as you say",
 		Long: `Pauses the cluster's changes to the placement. Until the pause ends, no move starts, whether you
 request it or it is automatic. The leader also does not fail over the guests of a lost host. "ftctl
 failover" still works, and so does "ftctl switch" to the host of a replica.
 
+The pause ends after two hours. If a host is offline, a QEMU hangs or the primary of a replicated pair
+is off at that time, the pause continues until that is over, and raises a critical alarm. A pause with
+--for ends at its time in any case, and one with --forever lasts until you run "ftctl resume".
+
 Running migrations continue; "ftctl cancel --abort-running" aborts them. A new pause replaces the
-previous one.`,
-		Example: "  ftctl pause --for 2h --reason \"new switches in rack fd2\"\n  ftctl pause\n  ftctl resume",
+previous one, but shortens it only with --for.`,
+		Example: "  ftctl pause\n  ftctl pause --for 8h --reason \"new switches in rack fd2\"\n  ftctl pause --forever\n  ftctl resume",
 		Args:    noArgs,
 	}
 	c.Flags().DurationVar(&duration, "for", 0, "end the pause after this `TIME`, such as 30m, 2h or 1d")
+	c.Flags().BoolVar(&o.Forever, "forever", false, "do not end the pause until you run ftctl resume")
 	a.changeFlags(c)
 	return a.setAction(c, func(ctx context.Context, _ []string) error {
 		if c.Flags().Changed("for") {
+			if o.Forever {
+				return usage(c, "--for and --forever exclude each other")
+			}
 			if duration < time.Second {
 				return usage(c, "--for %v: want at least 1s", duration)
 			}

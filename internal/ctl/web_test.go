@@ -48,7 +48,7 @@ func TestAButtonUsesTheCertificateOfWeb(t *testing.T) {
 	targets, ended := make(chan Target, 10), make(chan int, 1)
 	go func() {
 		defer stdout.Close()
-		ended <- Run(ctx, Options{
+		ended <- runWithLeader(ctx, Options{
 			Args:   []string{"web", "--host", "host-b", "--tls-ca", "ca.pem", "--tls-cert", "ann.pem", "--tls-key", "ann.key", "--timeout", "1m"},
 			Stdout: stdout, Stderr: io.Discard,
 			Connect: func(to Target) (Cluster, error) { targets <- to; return withWindows(), nil },
@@ -57,7 +57,7 @@ func TestAButtonUsesTheCertificateOfWeb(t *testing.T) {
 	link, _ := bufio.NewReader(terminal).ReadString('\n')
 	terminal.Close()
 	session := webuitest.LogIn(t, strings.TrimSpace(strings.TrimPrefix(link, "In a browser: ")))
-	if shown := session.Post("preview", url.Values{"do": {"run=pause+"}}); !strings.Contains(shown, "ftctl pause --for 1h --host host-b") {
+	if shown := session.Post("preview", url.Values{"do": {"run=pause+"}}); !strings.Contains(shown, "ftctl pause --host host-b") {
 		t.Fatalf("the dialog lacks its command:\n%s", shown)
 	}
 	if page, button := <-targets, <-targets; button != page {

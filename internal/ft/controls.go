@@ -28,8 +28,37 @@ type Controls struct {
 // Pause stops all new moves, manual and automatic.
 type Pause struct {
 	AuditInfo
-	Until time.Time `json:"until,omitzero"` // Until is when the pause expires. Omitted if it lasts until an operator resumes.
+	// Until is when the pause expires, whatever the state of the cluster. Omitted unless an operator has given a duration.
+	Until time.Time `json:"until,omitzero"`
+	// EndsAfter is when a pause ends for which no duration was given. It continues while a host is offline, a QEMU hangs or the
+	// primary of a replicated pair is off. Without this time and without `until`, the pause lasts until an operator resumes.
+	EndsAfter time.Time `json:"ends_after,omitzero"`
 }
+
+// DefaultPause is how long a pause lasts if the operator has not said.
+const DefaultPause = 2 * time.Hour
+
+// End returns when the pause is meant to end, or the zero time if it lasts until an operator resumes.
+func (p *Pause) End() time.Time {
+	if p.Until.IsZero() {
+		return p.EndsAfter
+	}
+	return p.Until
+}
+
+// UntilWords returns the words that introduce the result of End in a sentence.
+func (p *Pause) UntilWords() string {
+	if p.EndsAfter.IsZero() {
+		return "until"
+	}
+	return "until at least"
+}
+
+// AlarmPause is the code of the alarm about a pause that continues beyond EndsAfter.
+const AlarmPause = "pause"
+
+// IsDue reports whether the time EndsAfter has come. The pause is still in effect until the leader has ended it.
+func (p *Pause) IsDue(now time.Time) bool { return !p.EndsAfter.IsZero() && !now.Before(p.EndsAfter) }
 
 // Over reports whether the pause has expired.
 func (p *Pause) Over(now time.Time) bool { return !p.Until.IsZero() && !now.Before(p.Until) }
@@ -40,8 +69,8 @@ func (p *Pause) String() string {
 	if p.By != "" {
 		s += " by " + p.By
 	}
-	if !p.Until.IsZero() {
-		s += " until " + ZonedDate(p.Until)
+	if end := p.End(); !end.IsZero() {
+		s += " " + p.UntilWords() + " " + ZonedDate(end)
 	}
 	if p.Reason != "" {
 		s += ": " + text.Verbatim(p.Reason)

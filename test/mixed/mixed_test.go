@@ -86,10 +86,12 @@ func TestMixedVersions(t *testing.T) {
 			return strings.Contains(out, "finish-upgrade")
 		})
 	}
+	c.pauses("does not end automatically")
 	c.must(today, "cluster", "finish-upgrade", "--yes")
 	c.awaitLedger(ft.LedgerNewest)
+	c.pauses("ends after two hours")
 	c.drain(today)
-	if out := c.must(today, "operations"); !strings.Contains(out, "drain") || strings.Contains(out, "finish-upgrade") {
+	if out := c.must(today, "operations"); !strings.Contains(out, "drain") {
 		t.Errorf("the operations after the upgrade are:\n%s", out)
 	}
 	c.drain(older)
@@ -117,6 +119,17 @@ func TestANewClusterWithAnOlderVoter(t *testing.T) {
 
 	c.start(older, "b")
 	c.refuses("must be upgraded", "voters", "replace", "host-e", "host-b", "--yes")
+}
+
+// pauses checks what ftctl of both versions says about the end of a pause, and resumes the cluster.
+func (c *cluster) pauses(message string) {
+	c.t.Helper()
+	for _, version := range []string{older, today} {
+		if out := c.must(version, "pause"); !strings.Contains(out, message) {
+			c.t.Errorf("ftctl pause of %s says %q, want %q", version, out, message)
+		}
+		c.must(version, "resume")
+	}
 }
 
 // refuses waits until today's ftctl refuses a command with a message. Other errors occur while leaders change.

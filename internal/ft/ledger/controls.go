@@ -15,12 +15,15 @@ func (l *Ledger) applyControl(e Entry) error {
 	var eventText string
 	switch e.Kind {
 	case EntryPause:
-		pause := &ft.Pause{AuditInfo: e.AuditInfo, Until: e.Until}
+		pause := &ft.Pause{AuditInfo: e.AuditInfo, Until: e.Until, EndsAfter: e.EndsAfter}
 		controls.Pause = pause
 		eventText = pause.String()
 	case EntryResume:
 		if controls.Pause == nil {
 			return nil
+		}
+		if !e.EndsAfter.IsZero() && !e.EndsAfter.Equal(controls.Pause.EndsAfter) {
+			return nil // An operator has paused again since the leader decided to end the pause.
 		}
 		controls.Pause = nil
 		eventText = "resumed"

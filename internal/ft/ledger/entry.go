@@ -81,17 +81,19 @@ type Entry struct {
 	Move    int     `json:"move,omitempty"`
 	Attempt int     `json:"attempt,omitempty"`
 	// CatchUp is copied from an EntryIntent to its move (ft.MoveRun.CatchUp).
-	CatchUp bool            `json:"catch_up,omitempty"`
-	Phase   ft.MovePhase    `json:"phase,omitempty"`
-	Code    string          `json:"code,omitempty"`
-	Detail  string          `json:"detail,omitempty"`
-	Outcome ft.RunOutcome   `json:"outcome,omitempty"`
-	Abort   bool            `json:"abort,omitempty"`
-	Plan    *ft.StoredPlan  `json:"plan,omitempty"`
-	Until   time.Time       `json:"until,omitzero"` // Until is when a pause ends. The zero time means that it lasts until an operator resumes.
-	Target  string          `json:"target,omitempty"`
-	Pairs   []ft.PairChange `json:"pairs,omitempty"`
-	Groups  []ft.PairChange `json:"groups,omitempty"` // Groups are the groups whose status has changed, by name (EntryObserved).
+	CatchUp bool           `json:"catch_up,omitempty"`
+	Phase   ft.MovePhase   `json:"phase,omitempty"`
+	Code    string         `json:"code,omitempty"`
+	Detail  string         `json:"detail,omitempty"`
+	Outcome ft.RunOutcome  `json:"outcome,omitempty"`
+	Abort   bool           `json:"abort,omitempty"`
+	Plan    *ft.StoredPlan `json:"plan,omitempty"`
+	Until   time.Time      `json:"until,omitzero"` // Until is ft.Pause.Until.
+	// EndsAfter is ft.Pause.EndsAfter. If an EntryResume has it, the entry ends only a pause with this time.
+	EndsAfter time.Time       `json:"ends_after,omitzero"`
+	Target    string          `json:"target,omitempty"`
+	Pairs     []ft.PairChange `json:"pairs,omitempty"`
+	Groups    []ft.PairChange `json:"groups,omitempty"` // Groups are the groups whose status has changed, by name (EntryObserved).
 	// LastKnown updates what leaders last heard about guests from their own hosts (EntryObserved).
 	LastKnown []ft.LastKnownChange `json:"notes,omitempty"`
 	Starts    []ft.StartChange     `json:"starts,omitempty"` // Starts changes the start order of guests (EntryObserved).

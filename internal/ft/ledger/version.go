@@ -14,6 +14,9 @@ import (
 // Needs returns the ledger version that every voter must support for all of them to apply the entry in the same way. Fields
 // that only add information do not count, because a later EntryLedger makes all ledgers equal again.
 func (e Entry) Needs() int {
+	if !e.EndsAfter.IsZero() {
+		return ft.LedgerServing
+	}
 	return ft.LedgerMinimum
 }
 

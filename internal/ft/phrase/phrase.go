@@ -82,10 +82,10 @@ func AuditInfo(s ft.AuditInfo) (words string) {
 
 // PausedBy formats when a pause ends, who set it and why, for appending to the word "paused".
 func PausedBy(p *ft.Pause) string {
-	if p.Until.IsZero() {
+	if p.End().IsZero() {
 		return " until an operator resumes" + AuditInfo(p.AuditInfo)
 	}
-	return " until " + ft.ZonedDate(p.Until.Local()) + AuditInfo(p.AuditInfo)
+	return " " + p.UntilWords() + " " + ft.ZonedDate(p.End().Local()) + AuditInfo(p.AuditInfo)
 }
 
 // Compliant returns "3 of 4 guests compliant".

@@ -18,9 +18,11 @@ type Operation struct {
 	// plan that is running.
 	Target string `json:"target,omitempty"`
 	Reason string `json:"reason,omitempty"`
-	ForS   int64  `json:"for_s,omitempty"` // the duration of a pause in seconds, or 0 to pause until resumed
+	ForS   int64  `json:"for_s,omitempty"` // the duration of a pause in seconds, or 0 for ft.DefaultPause
 	Abort  bool   `json:"abort,omitempty"` // makes a cancel also abort running migrations
 	By     string `json:"by,omitempty"`    // user@host, for the ledger
+	// Forever makes a pause last until an operator resumes. It excludes ForS.
+	Forever bool `json:"forever,omitempty"`
 	// Switchover makes a cancel apply to the switchover of the named pair instead of a plan.
 	Switchover string `json:"switchover,omitempty"`
 	// Maintenance is the new state of a rolling maintenance. Its Count must be the next in sequence.

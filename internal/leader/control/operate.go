@@ -20,9 +20,6 @@ import (
 // becomes an entry in the ledger, the replicated cluster state. A run is the execution of a plan of moves. A drain empties a
 // host or fault domain of replicas, and "undrain" is the operation that ends it.
 
-// pauseMax is the longest pause that ends automatically. A longer one must be a pause without an end time.
-const pauseMax = 365 * 24 * time.Hour
-
 // Operate executes an operator's request to pause, resume, cordon, drain, cancel, forget a host or record a maintenance. Where
 // possible it uses only the ledger, because an operator must be able to pause the cluster even if the view is not settled.
 func (b API) Operate(ctx context.Context, o wire.Operation) (wire.OperationResponse, error) {
@@ -58,35 +55,6 @@ func (b API) Operate(ctx context.Context, o wire.Operation) (wire.OperationRespo
 }
 
 func auditInfo(o wire.Operation) ft.AuditInfo { return ft.AuditInfo{By: o.By, Reason: o.Reason} }
-
-// pause stops new moves and automatic failovers, for o.ForS seconds or until an operator resumes.
-func (l *Controller) pause(ctx context.Context, o wire.Operation) (wire.OperationResponse, error) {
-	now := time.Now()
-	if o.ForS < 0 || o.ForS > int64(pauseMax/time.Second) {
-		return wire.OperationResponse{}, badInput("pause for %d s: want more than 0 and at most %v; without a time the pause lasts until you run ftctl resume", o.ForS, pauseMax)
-	}
-	committed := l.Voter.Ledger()
-	if why := pauseReason(committed, now); why != "" && o.ForS == 0 && o.Reason == "" {
-		return wire.OperationResponse{Text: why + " (already)"}, nil
-	}
-	e := ledger.Entry{Kind: ledger.EntryPause, AuditInfo: auditInfo(o)}
-	if o.ForS > 0 {
-		e.Until = now.Truncate(time.Second).Add(time.Duration(o.ForS) * time.Second)
-	}
-	if err := l.Write(ctx, e); err != nil {
-		return wire.OperationResponse{}, writeFault(err, "the cluster is paused")
-	}
-	resp := wire.OperationResponse{Changed: true, Text: (&ft.Pause{AuditInfo: e.AuditInfo, Until: e.Until}).String()}
-	var notes []string
-	if run := committed.Run; run != nil && run.Outcome == ft.RunRunning {
-		notes = append(notes, fmt.Sprintf("plan %s starts no more moves during the pause; %s", run.Plan.ID, describeRunningMigrations(run, "to completion")))
-	}
-	if l.settings().Failover.Mode == leader.FailoverAuto {
-		notes = append(notes, "automatic failover is paused, too: if a host is lost, use ftctl failover")
-	}
-	resp.Note = strings.Join(notes, "\n")
-	return resp, nil
-}
 
 // describeRunningMigrations returns a sentence about the migrations of a run that are still running. until is appended to say how long they
 // continue.

@@ -85,6 +85,7 @@ func (l *Controller) status(v ft.View, committed ledger.Ledger) ft.Status {
 	status.Brake = state.Braking(now)
 	status.Alarms = append(status.Alarms, failoverAlarms(state, &v.Snapshot)...)
 	status.Alarms = append(status.Alarms, leader.UnsupportedAlarms(&v)...)
+	status.Alarms = append(status.Alarms, leader.PauseAlarms(now, state, &v)...)
 	status.Alarms = append(status.Alarms, l.incompleteVoterAlarms(committed)...)
 	status.Alarms = append(status.Alarms, l.damagedVoterAlarms()...)
 	status.Alarms = append(status.Alarms, orphanedMoveAlarms(committed.Run, &v)...)

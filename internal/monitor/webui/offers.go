@@ -149,7 +149,10 @@ func pauseOffers(s *ft.Status) []offer {
 	return []offer{{
 		Label: "Pause", Title: "Pause all moves", About: "No further move starts, and no guest of a lost host is failed over automatically.",
 		role: wire.AccessOperator, command: "pause", Asks: "For",
-		Choices: []choice{choiceOf("an hour", "--for", "1h"), choiceOf("eight hours", "--for", "8h"), choiceOf("a day", "--for", "1d")},
+		Choices: []choice{
+			choiceOf("two hours, and while a host is offline"), choiceOf("an hour", "--for", "1h"), choiceOf("eight hours", "--for", "8h"),
+			choiceOf("a day", "--for", "1d"), choiceOf("until someone resumes", "--forever"),
+		},
 	}}
 }
 
