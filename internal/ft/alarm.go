@@ -18,7 +18,7 @@ func (a Alarm) Severity() Severity {
 	switch a.Code {
 	case AlarmSplitBrain, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink, AlarmAddress, AlarmRelay, AlarmRecoveryInstance, AlarmRestore:
 		return SeverityCritical
-	case AlarmHung, AlarmIOError:
+	case AlarmHung, AlarmIOError, AlarmPause:
 		return SeverityCritical
 	}
 	return SeverityWarning

@@ -204,6 +204,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.copyMemory(s)
 	d.trackLostHosts()
 	d.endExpiredPause()
+	d.endDuePause()
 	d.recordReturnedHosts()
 	d.findSplitBrain()
 	d.recordCopies()
