@@ -244,7 +244,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	if slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() }) {
 		hookFault = r.hook.Fault()
 	}
-	return wire.MarkReport(ft.Report{
+	return ft.Report{
 		Availability: ft.Availability{
 			Host: r.Host, ReportVersion: ft.ReportVersion{Epoch: r.epoch, Seq: r.seq},
 			Capacity: observed.Capacity, Free: observed.Free, Hypervisor: observed.Detail, ResetAfter: resetAfter, Ordinary: ft.CountOrdinary(guests),
@@ -258,7 +258,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
 		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault, Boot: r.life.Boot(guests),
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
-	}), nil
+	}, nil
 }
 
 // leftBehind returns the value for ft.Report.LeftBehind.

@@ -25,8 +25,6 @@ type LedgerOf struct {
 	// RecordBegan is when the record of the guests in the host's copy begins, in Unix seconds. An agent drops data that it does not know, so
 	// a copy in which it begins later is incomplete. Omitted if there is no record.
 	RecordBegan int64 `json:"record_began,omitempty"`
-	// KeepsEvents is always true.
-	KeepsEvents bool `json:"keeps_events,omitempty"`
 	// Unused is true if the host's copy contains no decisions yet.
 	Unused bool `json:"unused,omitempty"`
 	// NotVotingReason is the reason why the host is not voting although it should be.

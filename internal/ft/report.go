@@ -25,8 +25,6 @@ type Availability struct {
 	// ResetAfter repeats Report.ResetAfter, so that a new leader knows it even if the host was lost together with the previous
 	// leader.
 	ResetAfter time.Duration `json:"reset_after,omitempty"`
-	// Relay is always true.
-	Relay bool `json:"relay,omitempty"`
 	// Ordinary is the number of running guests that are in neither a pair nor a group. If the host was lost together with the
 	// previous leader, this is all that a new leader knows about them.
 	Ordinary int `json:"ordinary,omitempty"`
@@ -58,8 +56,6 @@ type Report struct {
 	Unable Unable `json:"unable,omitzero"`
 	// CPU lists the features that the host's QEMU can provide to a guest.
 	CPU CPUFeatures `json:"cpu_features,omitempty"`
-	// HugeApart is always true.
-	HugeApart bool `json:"huge_apart,omitempty"`
 	// SpareMiB is the memory outside of huge pages that guests could still get according to the host's kernel. Unlike
 	// Availability.Free, it does not count memory that is only reserved. It is nil if the host does not measure its memory.
 	SpareMiB *int64 `json:"spare_mib,omitempty"`

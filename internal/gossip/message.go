@@ -56,8 +56,7 @@ type wireAvailability struct {
 	Huge []int64 `json:"p,omitempty"`
 	// ResetAfterMS is omitted if no watchdog is armed.
 	ResetAfterMS int64 `json:"r,omitempty"`
-	// Relay, Ordinary and Held are the fields of the same names in ft.Availability.
-	Relay    bool `json:"y,omitempty"`
+	// Ordinary and Held are the fields of the same names in ft.Availability.
 	Ordinary int  `json:"o,omitempty"`
 	Held     bool `json:"w,omitempty"`
 }
@@ -103,7 +102,7 @@ func encode(kind byte, v any) ([]byte, error) {
 }
 
 func toWire(a ft.Availability, age time.Duration) wireAvailability {
-	w := wireAvailability{Host: a.Host, Epoch: a.ReportVersion.Epoch, Seq: a.ReportVersion.Seq, Hypervisor: a.Hypervisor, AgeMS: max(0, age.Milliseconds()), ResetAfterMS: a.ResetAfter.Milliseconds(), Relay: a.Relay}
+	w := wireAvailability{Host: a.Host, Epoch: a.ReportVersion.Epoch, Seq: a.ReportVersion.Seq, Hypervisor: a.Hypervisor, AgeMS: max(0, age.Milliseconds()), ResetAfterMS: a.ResetAfter.Milliseconds()}
 	w.Ordinary = a.Ordinary
 	w.Held = a.Held
 	if a.Capacity.HugeMiB > 0 {
@@ -226,7 +225,7 @@ func (w wireAvailability) check() (agedAvailability, error) {
 	return agedAvailability{
 		Availability: ft.Availability{
 			Host: w.Host, ReportVersion: ft.ReportVersion{Epoch: w.Epoch, Seq: w.Seq},
-			Capacity: capacity, Free: free, Hypervisor: w.Hypervisor, ResetAfter: duration(w.ResetAfterMS), Relay: w.Relay,
+			Capacity: capacity, Free: free, Hypervisor: w.Hypervisor, ResetAfter: duration(w.ResetAfterMS),
 			Ordinary: max(0, min(w.Ordinary, ordinaryMax)), Held: w.Held,
 		},
 		age: duration(w.AgeMS),

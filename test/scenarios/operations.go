@@ -165,10 +165,6 @@ func mayBelongTo(o wire.OperationStatus, e ft.Event) bool {
 // checkEventsOf checks an operation that has ended against the events of its author. A command runs its operations one after another.
 func (p *player) checkEventsOf(o wire.OperationStatus, events []ft.Event) error {
 	own, starts := eventsOf(o.ID, events)
-	// Until the upgrade is finished, the leader keeps its own operations only in memory, where they have no events.
-	if p.hasOlderLedger && !strings.HasPrefix(o.By, userPrefix) && len(own) == 0 {
-		return nil
-	}
 	results := slices.DeleteFunc(slices.Clone(own), func(e ft.Event) bool {
 		return !strings.HasPrefix(e.Text, "the request to "+o.Text+" was ")
 	})

@@ -31,8 +31,6 @@ type player struct {
 	switchInterruptedAt time.Time
 	// promises lists the guests that must survive the last fault. It is empty once anything else has happened.
 	promises []promise
-	// hasOlderLedger is true if the cluster has begun with an unfinished upgrade.
-	hasOlderLedger bool
 	// fewerVoters is true if a host may have been removed from the voters.
 	fewerVoters bool
 	running     []*command
@@ -66,7 +64,6 @@ func newPlayer(world World, skips Skips, transcript io.Writer) *player {
 // it has played and the first error, which is a Finding, ErrSkipped or a failure of the world itself.
 func Play(world World, list List, skips Skips, transcript io.Writer) (List, error) {
 	p := newPlayer(world, skips, transcript)
-	p.hasOlderLedger = list.has(withOlderLedger)
 	defer p.interruptAll()
 	p.awaitLeader()
 	for i, step := range list {

@@ -22,15 +22,6 @@ import (
 // previousRelease is the oldest release whose agents can be in one cluster with this version.
 const previousRelease = "0.8"
 
-// MarkReport sets the constant fields of a host's report. Without them, a leader of version 0.7 gives the host no replicas, does
-// not move its guests, counts memory wrongly, and drops events.
-func MarkReport(r ft.Report) ft.Report {
-	r.Availability.Relay = true
-	r.HugeApart = true
-	r.Ledger.KeepsEvents = true
-	return r
-}
-
 // IsUnsupported reports whether an agent that describes its copy of the cluster state in this way is older than the previous
 // release.
 func IsUnsupported(reported ft.LedgerOf) bool { return reported.Applies < ft.LedgerMinimum }
