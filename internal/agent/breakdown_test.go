@@ -208,6 +208,14 @@ func TestAGuestWhoseDiskHangsIsFailedOver(t *testing.T) {
 	})
 }
 
+func TestAGuestWhoseDiskHangsOnlyForWritesIsFailedOver(t *testing.T) {
+	withRequired(t, func(_ *testing.T, c *cluster) {
+		c.onWeb("f", func(d *qemusim.Domain) { d.QEMU.HangWrites() })
+		elapse(15*time.Minute, "the request may be a long flush")
+		c.within(7*time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+	})
+}
+
 func TestAGuestThatIsNotHung(t *testing.T) {
 	tests := map[string]func(*cluster){
 		"its owner has paused it": func(c *cluster) {

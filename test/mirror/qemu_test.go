@@ -176,8 +176,13 @@ const servedSuffix, nullSuffix, busySuffix = "-served", "-null", "-busy"
 // nativeSuffix ends the name of a file that QEMU accesses with libaio, which testdata/slow_disk.c replaces.
 const nativeSuffix = "-native"
 
+// debugSuffix ends the name of a file behind the driver blkdebug, which can hold a request.
+const debugSuffix = "-debug"
+
 func storageOf(image string) string {
 	switch {
+	case strings.HasSuffix(image, debugSuffix):
+		return "driver=blkdebug,image.driver=file,image.filename=" + image
 	case strings.HasSuffix(image, servedSuffix):
 		return "driver=nbd,export=image,server.type=unix,server.path=" + image
 	case strings.HasSuffix(image, nativeSuffix):

@@ -212,8 +212,14 @@ var commands = []struct {
 	},
 	{
 		method: "QueryBlockstats", want: `query-blockstats`,
-		answer: `[{"qdev":"d","node-name":"n","stats":{"failed_rd_operations":7,"idle_time_ns":8000000000,"wr_operations":1,"wr_bytes":5,"flush_operations":6,"failed_wr_operations":2,"failed_flush_operations":4,"unmap_operations":3}}]`, result: `[{QDev:d Node:n Stats:{Writes:1 WrittenBytes:5 Flushes:6 FailedReads:7 FailedWrites:2 FailedFlushes:4 Discards:3 Idle:8s}}]`,
+		answer: `[{"qdev":"d","node-name":"n","stats":{"failed_rd_operations":7,"idle_time_ns":8000000000,"wr_operations":1,"wr_bytes":5,"flush_operations":6,"failed_wr_operations":2,"failed_flush_operations":4,"unmap_operations":3,"rd_operations":9,"rd_total_time_ns":1,"wr_total_time_ns":2,"flush_total_time_ns":3,"unmap_total_time_ns":4}}]`, result: `[{QDev:d Node:n Stats:{Writes:1 WrittenBytes:5 Flushes:6 FailedReads:7 FailedWrites:2 FailedFlushes:4 Discards:3 Reads:9 ReadTime:1ns WriteTime:2ns FlushTime:3ns DiscardTime:4ns Idle:8s}}]`,
 	},
+	{
+		method: "VirtioDeviceOf", args: list{"d"}, want: `qom-get {"path":"d","property":"parent_bus"}`,
+		answer: `"/machine/peripheral/scsi0/virtio-backend/scsi0.0"`, result: `/machine/peripheral/scsi0/virtio-backend`,
+	},
+	{method: "QueryVirtioQueues", args: list{"d"}, want: `x-query-virtio-status {"path":"d"}`, answer: `{"num-vqs":4}`, result: `4`},
+	{method: "QueryVirtioInFlight", args: list{"d", 1}, want: `x-query-virtio-queue-status {"path":"d","queue":1}`, answer: `{"inuse":2}`, result: `2`},
 	{
 		method: "QueryBlockGraph", want: `x-debug-query-block-graph`,
 		answer: `{"nodes":[{"id":1,"name":"n","type":"block-job"}],"edges":[{"parent":1,"child":2,"name":"file"}]}`,

@@ -347,6 +347,12 @@ type BlockStats struct {
 		FailedWrites  int64 `json:"failed_wr_operations"`
 		FailedFlushes int64 `json:"failed_flush_operations"`
 		Discards      int64 `json:"unmap_operations"`
+		Reads         int64 `json:"rd_operations"`
+		// These are the sums of the latencies of the completed requests.
+		ReadTime    time.Duration `json:"rd_total_time_ns"`
+		WriteTime   time.Duration `json:"wr_total_time_ns"`
+		FlushTime   time.Duration `json:"flush_total_time_ns"`
+		DiscardTime time.Duration `json:"unmap_total_time_ns"`
 		// Idle is the time since the drive has completed a request, or 0 if it has completed none.
 		Idle time.Duration `json:"idle_time_ns"`
 	} `json:"stats"`

@@ -162,9 +162,13 @@ func (q *QEMU) queryBlockstats(ofNodes bool) any {
 		}
 		return all
 	}
+	idle, reads := q.w.now()-q.completedAt, 0
+	if q.readsComplete { // The guest reads once a second.
+		idle, reads = 0, int(idle.Seconds())
+	}
 	for _, d := range q.devices {
 		all = append(all, jsonObject{"qdev": d.path(), "node-name": d.node, "stats": jsonObject{
-			"idle_time_ns":         q.w.now() - q.completedAt + 1,
+			"idle_time_ns": idle + 1, "rd_operations": reads,
 			"failed_wr_operations": q.WritesFailed, "failed_flush_operations": q.FlushesFailed, "wr_operations": q.Wrote, "wr_latency_histogram": q.histogram(),
 			"flush_operations": q.flushes,
 		}})

@@ -3,6 +3,7 @@ package qemusim
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"ftagent/internal/base/clock"
@@ -25,6 +26,8 @@ var errUnkillable = errors.New("failed to terminate process with SIGKILL: Device
 type hang struct {
 	frozen    bool // the process was stopped with SIGSTOP
 	disksHang bool // no request to its local images completes
+	// readsComplete makes an exception from disksHang for reads.
+	readsComplete bool
 }
 
 // Freeze stops the process, as SIGSTOP does. The world must be locked.
@@ -43,7 +46,28 @@ func (q *QEMU) HangDisks() {
 	q.disksHang = true
 }
 
-// Recover ends Freeze and HangDisks. A process that was killed in the meantime exits. The world must be locked.
+// HangWrites is like HangDisks, but the guest keeps completing reads. The world must be locked.
+func (q *QEMU) HangWrites() {
+	q.HangDisks()
+	q.readsComplete = true
+}
+
+// ofVirtio handles the commands about the queues of virtio disks. Each disk has one queue.
+func (q *QEMU) ofVirtio(command string, in map[string]any) (out any, refusal string, known bool) {
+	isOfDisk := slices.ContainsFunc(q.devices, func(d *device) bool { return d.virtio && d.path() == str(in, "path") })
+	if !isOfDisk || command != "x-query-virtio-status" && command != "x-query-virtio-queue-status" {
+		return nil, "", false
+	}
+	if command == "x-query-virtio-status" {
+		return jsonObject{"num-vqs": 1}, "", true
+	}
+	if q.pending {
+		return jsonObject{"inuse": 1}, "", true
+	}
+	return jsonObject{"inuse": 0}, "", true
+}
+
+// Recover ends Freeze, HangDisks and HangWrites. A process that was killed in the meantime exits. The world must be locked.
 func (q *QEMU) Recover() {
 	q.hang, q.Hangs = hang{}, false
 	if d := q.host.domains[q.uuid]; d != nil && d.QEMU == q && q.crashed != "" {

@@ -241,7 +241,7 @@ type jsonObject = map[string]any
 
 // answer runs a command. If QEMU refuses it, refusal is the error message.
 func (q *QEMU) answer(command string, in map[string]any) (out any, refusal string) {
-	for _, part := range []func(string, map[string]any) (any, string, bool){q.machine, q.ofUndo, q.ofPackets, q.ofThreads, q.ofBlocks, q.ofLatency, q.ofMigration} {
+	for _, part := range []func(string, map[string]any) (any, string, bool){q.ofVirtio, q.machine, q.ofUndo, q.ofPackets, q.ofThreads, q.ofBlocks, q.ofLatency, q.ofMigration} {
 		if out, refusal, known := part(command, in); known {
 			return out, refusal
 		}
