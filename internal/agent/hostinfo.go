@@ -19,6 +19,7 @@ type hostInfo struct {
 
 	hypervisor     Hypervisor
 	root           fs.FS
+	links          hostinfo.Links
 	libvirtURI     string        // the URI of this host's libvirt for other hosts
 	isolatedBridge string        // the bridge for secondaries of COLO pairs
 	ports          config.Ports  // for the memory of incoming guests

@@ -14,7 +14,8 @@ type attachmentLister interface {
 	Attachments(ctx context.Context, uuid string) []ft.Attachment
 }
 
-// withLocalNetworks returns the guests with ft.Guest.LocalNetworks and ft.Guest.NoClients set. It does not modify its argument.
+// withLocalNetworks returns the guests with the fields of ft.Guest set that say where their networks end, and which have clients.
+// It does not modify its argument.
 func (b *guestAPI) withLocalNetworks(ctx context.Context, guests []ft.Guest) []ft.Guest {
 	guests = slices.Clone(guests)
 	bridges := bridgeChecks{}
@@ -23,6 +24,10 @@ func (b *guestAPI) withLocalNetworks(ctx context.Context, guests []ft.Guest) []f
 		isProtected := g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO()
 		if isProtected && g.Pair.Role == ft.RolePrimary {
 			g.LocalNetworks, g.NoClients = b.localNetworks(ctx, g.UUID, g.Name, bridges)
+			g.NoLinkUnneeded = b.hasNoClientsOn(ctx, g.UUID, g.NoLink)
+		}
+		if g.IsReplica() && g.State.Active() {
+			g.DeadEnds, _ = b.localNetworks(ctx, g.UUID, g.Name, bridges)
 		}
 		if !isProtected && g.State.Active() {
 			g.LocalNetworks, _ = b.localNetworks(ctx, g.UUID, "", bridges) // Without a name it has no hook, and none is ever called for it.
@@ -43,7 +48,8 @@ func (b *guestAPI) localNetworks(ctx context.Context, uuid, name string, bridges
 		return slices.Contains(b.settings.Get().Protect.NoClients, a.Source)
 	})
 	for _, a := range withClients {
-		if a.IsLocal || a.Bridge != "" && bridges.endsAtHost(b.info.root, a.Bridge) {
+		endsAtHost := a.IsLocal || a.Bridge != "" && bridges.endsAtHost(b.info.root, a.Bridge)
+		if endsAtHost && !b.info.links.HasLostCard(a.Bridge) { // A bridge that has lost its card has no link instead.
 			names = append(names, a.Name)
 		}
 	}
@@ -51,6 +57,24 @@ func (b *guestAPI) localNetworks(ctx context.Context, uuid, name string, bridges
 		return nil, false
 	}
 	return names, len(all) > 0 && len(withClients) == 0
+}
+
+// hasNoClientsOn reports whether the setting protect.no_clients covers all of a guest's interfaces on some bridges or devices. It
+// returns false if uplinks is empty.
+func (b *guestAPI) hasNoClientsOn(ctx context.Context, uuid string, uplinks []string) bool {
+	hypervisor, ok := b.hypervisor.(attachmentLister)
+	if !ok || len(uplinks) == 0 {
+		return false
+	}
+	all := hypervisor.Attachments(ctx, uuid)
+	hasClients := func(a ft.Attachment) bool { return !slices.Contains(b.settings.Get().Protect.NoClients, a.Source) }
+	for _, uplink := range uplinks {
+		users := slices.DeleteFunc(slices.Clone(all), func(a ft.Attachment) bool { return a.Bridge != uplink })
+		if len(users) == 0 || slices.ContainsFunc(users, hasClients) {
+			return false
+		}
+	}
+	return true
 }
 
 // bridgeChecks holds the results of hostinfo.EndsAtHost for one report. Each check reads a few files for every guest on the bridge.

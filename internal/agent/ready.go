@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/hostinfo"
 	"ftagent/internal/livemigrate"
 )
 
@@ -67,7 +66,7 @@ func (h *hostInfo) uplinksWithoutLink(g ft.Guest) []string {
 		// a COLO secondary is attached to the isolated bridge, so check the bridges it would use after a takeover
 		uplinks = strings.Fields(m.Replication.Bridge)
 	}
-	uplinks = slices.DeleteFunc(uplinks, func(name string) bool { return hostinfo.HasLink(h.root, name) })
+	uplinks = slices.DeleteFunc(uplinks, func(name string) bool { return h.links.HasLink(h.root, name) })
 	if len(uplinks) == 0 {
 		return nil
 	}

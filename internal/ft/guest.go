@@ -218,6 +218,11 @@ type Guest struct {
 	Verification *Verification `json:"verification,omitempty"`
 	// NoLink lists the host's bridges and interfaces that an instance of a mirrored or COLO pair needs and that have no link.
 	NoLink []string `json:"no_link,omitempty"`
+	// NoLinkUnneeded is true if a primary has networks without a link, and all of these are in the setting protect.no_clients.
+	NoLinkUnneeded bool `json:"no_link_unneeded,omitempty"`
+	// DeadEnds names the networks of a replica that end at its host, such as a bridge without an uplink, unless the guest has an
+	// address hook. It omits the networks in the setting protect.no_clients.
+	DeadEnds []string `json:"dead_ends,omitempty"`
 	// LocalNetworks names the networks of a mirrored or COLO primary that end at its host, unless the guest has an address hook.
 	// It is also set for any other running guest except a replica or a COLO secondary. It omits the networks in the setting protect.no_clients.
 	LocalNetworks []string `json:"local_networks,omitempty"`

@@ -27,8 +27,28 @@ func TestHasLink(t *testing.T) {
 			name, content, _ := strings.Cut(file, "=")
 			root["sys/class/net/"+name] = &fstest.MapFile{Data: []byte(content + "\n")}
 		}
-		if got := HasLink(root, "br0"); got != test.want {
+		if got := new(Links).HasLink(root, "br0"); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
+		}
+	}
+}
+
+func TestABridgeThatLosesItsLastUplink(t *testing.T) {
+	for file, isCard := range map[string]bool{"eth1/device": true, "eth1/iflink": false} {
+		const port = "sys/class/net/br0/brif/eth1"
+		root := fstest.MapFS{
+			port: {}, "sys/class/net/" + file: {}, "sys/class/net/eth1/carrier": {Data: []byte("1\n")},
+			"sys/class/net/br0/brif/vnet0": {}, "sys/class/net/vnet0/tun_flags": {},
+		}
+		var links Links
+		links.HasLink(root, "br0")
+		delete(root, port)
+		if got := links.HasLink(root, "br0"); got == isCard || links.HasLostCard("br0") != isCard {
+			t.Errorf("%s: HasLink is %v after the port has gone, want only the loss of a card to count", file, got)
+		}
+		root[port] = &fstest.MapFile{}
+		if !links.HasLink(root, "br0") || links.HasLostCard("br0") {
+			t.Errorf("%s: the link is still lost after the port has returned", file)
 		}
 	}
 }

@@ -134,6 +134,9 @@ func (d *decision) whyFailbackIsNotDue(record ft.FailoverRecord) string {
 	if why := d.whyFailbackIsHeld(ft.Failback{To: to, Auto: true}); why != "" {
 		return why
 	}
+	if err := d.checkLinksForFailback(record, to); err != nil {
+		return err.Error()
+	}
 	if task := ledger.TaskHolding(d.state.Ledger.Tasks, record.UUID); task != nil && task.By != ft.AutoBy {
 		return fmt.Sprintf("operation %s (%s) is running", task.ID, task.Text)
 	}

@@ -149,12 +149,7 @@ func (q *failbackQueue) fitsLimits(m ft.Move) bool {
 			underWay = append(underWay, q.run.Plan.Moves[i])
 		}
 	}
-	for i := range q.state.Ledger.FailoverRecords {
-		if f := q.state.Ledger.FailoverRecords[i].Failover; f != nil && f.Phase == ft.FailoverIntent && f.Kind().Planned() {
-			underWay = append(underWay, ft.Move{From: f.From, To: f.To})
-		}
-	}
-	return q.fitsBeside(underWay, m)
+	return q.fitsBeside(append(underWay, q.plannedFailoversUnderWay()...), m)
 }
 
 // leavesTooManyUnprotected reports whether the switchover of a COLO pair, which loses its secondary, must wait until other pairs

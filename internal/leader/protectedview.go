@@ -112,7 +112,7 @@ func (c *pairMaker) build(all []reportedInstance) (ft.Pair, ft.PairView, []ft.Al
 	alarms := c.staleInstanceAlarms(c.reportedSince(view.Protection.Since, all), isUseful, awaitsSecondary)
 	recordActivityLog(&p, &view.Protection, all, primary)
 	alarms = append(alarms, c.recordVerification(&view, all, primary)...)
-	return p, view, append(alarms, c.noLinkAlarms(primary, secondary)...)
+	return p, view, append(alarms, c.noLinkAlarms(primary)...)
 }
 
 // combinedSettings returns a pair with the combined settings from the metadata of all instances. The primary and secondaries are not

@@ -35,6 +35,7 @@ func Publish(status *ft.Status, now time.Time, s State, v *ft.View) {
 	status.Rehearsal = rehearsedGuests(v)
 	status.Rebuilding = b.rebuilding()
 	summary.Fill(status, guests, b.unreportedHosts())
+	b.adviseOnLostLinks()
 	status.Alarms = append(status.Alarms, b.relayAlarms()...)
 	status.Alarms = append(status.Alarms, b.breakdownAlarms...)
 	status.Alarms = append(status.Alarms, b.startAlarms(guests)...)

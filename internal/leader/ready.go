@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"ftagent/internal/base/text"
 	"ftagent/internal/ft"
 )
 
@@ -77,14 +76,11 @@ func (c *pairMaker) lostReplicaText(primary reportedInstance, host ft.HostID) st
 	return ""
 }
 
-// noLinkAlarms returns an alarm if a primary runs on a bridge or interface that has no link.
-func (c *pairMaker) noLinkAlarms(primary, secondary *reportedInstance) []ft.Alarm {
+// noLinkAlarms returns an alarm if a primary runs on a bridge or interface that has no link. Publish adds the advice.
+func (c *pairMaker) noLinkAlarms(primary *reportedInstance) []ft.Alarm {
 	if primary == nil || primary.host.State != ft.StateAlive || len(primary.guest.NoLink) == 0 {
 		return nil
 	}
-	message := fmt.Sprintf("no client can reach %s on %s, which has no link on %s. Check the cable and the switch", primary.guest.Name, primary.host.Host, strings.Join(primary.guest.NoLink, ", "))
-	if secondary != nil && secondary.isReady() {
-		message += fmt.Sprintf(", or move the guest to %s: ftctl switch %s", secondary.host.Host, text.Shell(primary.guest.Name))
-	}
+	message := fmt.Sprintf("no client can reach %s on %s, which has no link on %s", primary.guest.Name, primary.host.Host, strings.Join(primary.guest.NoLink, ", "))
 	return []ft.Alarm{{Code: ft.AlarmLink, Host: primary.host.Host, Pair: c.name, Text: message}}
 }

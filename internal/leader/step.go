@@ -77,6 +77,8 @@ type State struct {
 	ReserveRepair ReserveRepair
 	// Healthy says since when each healthy host has been healthy.
 	Healthy map[ft.HostID]HostHealth
+	// Links says since when the network links of each protected guest and each replica have been up or down.
+	Links map[linkPlace]linkPeriod
 
 	// MajoritySince is since when this leader has had a majority without interruption.
 	MajoritySince time.Time
@@ -213,6 +215,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.giveTurns()
 	d.advanceFailovers()
 	d.moveDiskless()
+	d.moveGuestsWithoutLink()
 	d.recordFailoverWaits()
 	d.state.HoldReason = cmp.Or(d.pauseText(), d.view.Unsettled, d.state.whyBraked(d.now))
 	if d.run != nil {

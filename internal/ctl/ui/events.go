@@ -54,6 +54,9 @@ func (p *Page) Event(e ft.Event) {
 	if e.Kind == ft.EventOperator || e.Kind == ft.EventPlan {
 		text += whoAndWhy(e)
 	}
+	if isUnrequested := e.By == "" && e.Reason != ""; isUnrequested && e.Switch {
+		text += ", because " + e.Reason
+	}
 	p.Linef("%s  %-8s  %s", e.At.Local().Format("2006-01-02 15:04:05"), eventLabel(e), p.paint(eventStyle(e), text))
 }
 

@@ -391,6 +391,9 @@ func (d *Domain) guest() ft.Guest {
 	protected := def.Pair != nil && def.Pair.Replication != nil
 	if protected {
 		g.Images = def.images()
+		for _, nic := range def.NICs {
+			g.Uplinks = append(g.Uplinks, nic.Bridge)
+		}
 	}
 	g.Autostart = protected && d.Autostart
 	g.Transient = d.Config == nil && (def.Pair == nil || protected && def.Pair.Role == ft.RolePrimary)
