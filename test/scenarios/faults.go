@@ -69,6 +69,9 @@ func (p *player) expectAutostarts(h ft.HostID) {
 
 // cause applies an event to a host, and checks what the guests have done since.
 func (p *player) cause(h ft.HostID, event Event) {
+	if event == PowerOff || event == Halt { // In the lab, a host's cable exists only while the host is on.
+		p.plugIn(h)
+	}
 	p.fail(p.world.Cause(h, event))
 	if event == PowerOff || event == Halt || event == FillPool {
 		p.loseReplicasOn(h)

@@ -152,6 +152,9 @@ func (w *labWorld) Cause(on ft.HostID, event Event) (err error) {
 		ftagent, _ := filepath.Abs("../../bin/ftagent")
 		return lab("exec", string(on), ftagent, "recover", "--yes")
 	}
+	if event == Unplug || event == PlugIn {
+		return lab("client", "ip", "link", "set", string(on)+".1", map[Event]string{Unplug: "down", PlugIn: "up"}[event])
+	}
 	if event == FillPool {
 		return execute("../lab/lack", string(on), "room")
 	}

@@ -94,6 +94,7 @@ func (p *player) regain(hosts ...string) {
 		if !p.isOff(h) {
 			p.cause(h, Regain)
 		}
+		p.plugIn(h)
 		return true
 	})
 }

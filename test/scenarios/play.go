@@ -23,6 +23,9 @@ type player struct {
 	outages []outage
 	// missingResource lists the hosts that have booted without a resource that guests need, or whose pool is full.
 	missingResource []ft.HostID
+	// unplugged lists the hosts of missingResource whose guests' network has no link.
+	unplugged []ft.HostID
+	unplugs   int // the number of links that have been lost so far
 	// hung lists the processes that hang, or whose disks do.
 	hung []hungProcess
 	// disturbedAt is the time of the last fault or repair.
@@ -162,6 +165,8 @@ func (p *player) play(s Step) {
 		p.bootWithout(s[1], ft.HostID(s[2]))
 	case "fill-pool":
 		p.fillPool(ft.HostID(s[1]))
+	case "unplug":
+		p.unplug(ft.HostID(s[1]))
 	case "regain":
 		p.regain(s[1:]...)
 	case "mend":

@@ -57,10 +57,10 @@ func (p *player) checkServing() {
 	}
 }
 
-// serves reports whether a guest has just accessed its disks.
+// serves reports whether a guest has just accessed its disks, on a host where its clients reach it.
 func (p *player) serves(g *guest) bool {
 	p.observe()
-	return time.Since(g.ranAt) < reportedWithin
+	return time.Since(g.ranAt) < reportedWithin && p.isReachable(g)
 }
 
 // startAndLose runs virsh start for a guest that is shut off, and cuts its host's power as soon as the command has returned.

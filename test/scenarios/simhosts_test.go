@@ -38,6 +38,8 @@ type simHost struct {
 	epoch  uint64
 	cut    bool
 	dying  atomic.Bool
+	// carrier is the file in sysfs that shows whether the uplink of the guests' bridge has a link.
+	carrier fstest.MapFile
 	// stop ends the agent in order, and waits for that. It is nil while no agent runs.
 	stop func() error
 }
@@ -70,6 +72,8 @@ func (w *simWorld) Cause(on ft.HostID, event Event) (err error) {
 		return h.recoverLedger()
 	case FillPool:
 		h.KVM().FillPool()
+	case Unplug, PlugIn:
+		h.setLink(event == PlugIn)
 	case Regain:
 		h.KVM().Regain()
 	case Cut, Heal:
@@ -167,7 +171,7 @@ func (h *simHost) startAgent() error {
 	h.Reconnect()
 	a, err := agent.New(agent.Options{
 		Config: h.config, Hypervisor: h, Keys: [][]byte{bytes.Repeat([]byte("k"), 32)}, Version: "test", Epoch: h.epoch,
-		Root:   fstest.MapFS{"etc/libvirt/hooks/qemu.d/50-ftagent": {Mode: 0o755}},
+		Root:   h.rootFiles(),
 		BootID: strconv.Itoa(h.boots), Log: h.world.log.With().Str("on", string(h.name)).Logger(),
 		AddressHooks: simHooks{h.world.addresses.Host(h.name), h},
 		Free:         func(string) (uint64, error) { return 1 << 40, nil },

@@ -22,6 +22,7 @@ var singleFailures = []choice{
 	{3, "hang|hang-disk G; survive; release"},
 	{2, "terminate G; survive"},
 	{2, "fail-disk G; wait 40; survive"},
+	{2, "unplug @G; survive; regain"},
 	{1, "ftctl switch G; wait 20; fail-disk G; wait 40; survive"},
 	{2, "virsh G attach-live; wait 20; off|cut|halt @G; survive; mend @away.1"},
 	{1, "virsh G attach-live; wait 20; kill G @G; survive"},
@@ -99,7 +100,7 @@ func (p *player) survive() {
 	p.sleep(noticedWithin - time.Since(p.disturbedAt))
 	for _, promised := range promises {
 		g := promised.guest
-		if !p.writes(g, survivesWithin) {
+		if !p.writes(g, survivesWithin) || !p.leavesLostLink(g) {
 			p.fail(found(Protected, "%s was protected before %q, and has not come back: %s", g.name, promised.fault, brief(p.guestStatus(g))))
 			return
 		}
