@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/host"
 	"ftagent/internal/host/address"
 	"ftagent/internal/host/promote"
+	"ftagent/internal/leader"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/machine/virt"
 )
@@ -89,4 +90,13 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.
 		return b.promoteReplicated(ctx, peer, r)
 	}
 	return b.protection.Promote(ctx, peer, r)
+}
+
+// stranded returns the value for ft.Availability.Stranded in the report with the sequence number seq. hypervisorFault is empty if
+// libvirt answers. Otherwise the list of guests may be out of date, and proves nothing.
+func (b *guestAPI) stranded(hypervisorFault string, guests []ft.Guest, seq uint64) string {
+	if hypervisorFault != "" || !b.protection.Protects() {
+		return ""
+	}
+	return leader.StrandedGuests(guests, b.protection.RequiredReplicas().HasPendingOutdate, seq)
 }

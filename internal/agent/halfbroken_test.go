@@ -110,3 +110,82 @@ func TestAGuestLeavesAHostThatGetsNoRequestThrough(t *testing.T) {
 		c.within(time.Minute, "web is protected again", func() error { return c.protection("a", ft.ProtectionProtected) })
 	})
 }
+
+// startDB starts a second guest on host-f, and protects it with a replica on host-c.
+func (c *cluster) startDB() {
+	db := guest("db", ft.RolePrimary)
+	db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
+	c.nodes["f"].Start(db)
+	c.awaitReported("db")
+	c.protect("db", ft.MechanismMirror, "host-c")
+	c.awaitNextReports()
+}
+
+// silenceRequests lets only the gossip of host-f pass.
+func (c *cluster) silenceRequests() {
+	c.flaw("f", everyone, memnet.Link{NoData: true})
+	c.nodes["f"].Unlink(true)
+}
+
+// Whatever else happens on a host that gets no request through, a guest whose writes are blocked there is failed over.
+func TestAStrandedGuestIsFailedOver(t *testing.T) {
+	tests := map[string]func(*cluster){
+		"beside a protected guest": func(c *cluster) { c.startDB(); c.silenceRequests() },
+		"beside a guest that is being started": func(c *cluster) {
+			c.startDB()
+			c.onA("stop db --yes", 0, "")
+			c.silenceRequests()
+			c.nodes["f"].KVM().Start(c.t.Context(), uuidOf("db"))
+		},
+		"beside a guest without a replica": func(c *cluster) {
+			c.startDB()
+			c.losePower("c")
+			elapse(20*time.Second, "db drops its replica")
+			c.silenceRequests()
+		},
+		"beside a guest whose replica has outdated itself": func(c *cluster) {
+			c.startDB()
+			c.flaw("f", "abde", memnet.Link{NoData: true})
+			c.flaw("c", "abde", memnet.Link{NoData: true})
+			c.nodes["f"].Unlink(true)
+		},
+		"its process crashes": func(c *cluster) {
+			c.silenceRequests()
+			c.nodes["f"].Stop(uuidOf("web"), ft.StopCrashed)
+		},
+		"its process crashes while it reaches its replica": func(c *cluster) {
+			c.flaw("f", everyone, memnet.Link{NoData: true})
+			elapse(30*time.Second, "web goes on")
+			c.nodes["f"].Stop(uuidOf("web"), ft.StopCrashed)
+		},
+		"the leader changes": func(c *cluster) {
+			c.leads("a")
+			c.silenceRequests()
+			c.onA("leader transfer host-c --yes", 0, "")
+		},
+		"its host leads": func(c *cluster) {
+			c.onA("voters add host-f --yes", 0, "")
+			c.leads("f")
+			c.silenceRequests()
+		},
+	}
+	for name, happens := range tests {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(_ *testing.T, c *cluster) {
+				happens(c)
+				c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+			})
+		})
+	}
+}
+
+// A new agent cannot join the gossip without a connection, so it announces nothing, and nothing shows what the guest has done.
+func TestAStrandedGuestWhoseAgentRestartsIsCritical(t *testing.T) {
+	withRequired(t, func(_ *testing.T, c *cluster) {
+		c.silenceRequests()
+		c.stop(c.nodes["f"])
+		c.run(c.nodes["f"])
+		c.awaitSaid(time.Minute, "status web", "ftctl fence host-f")
+		c.onA("check", 2, "web")
+	})
+}

@@ -248,7 +248,8 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		Availability: ft.Availability{
 			Host: r.Host, ReportVersion: ft.ReportVersion{Epoch: r.epoch, Seq: r.seq},
 			Capacity: observed.Capacity, Free: observed.Free, Hypervisor: observed.Detail, ResetAfter: resetAfter, Ordinary: ft.CountOrdinary(guests),
-			Held: r.guests.protection.Protects() && leader.HoldsWrites(guests, r.acceptedGuests, r.guests.protection.RequiredReplicas().HasPendingOutdates()),
+			Held:     r.guests.protection.Protects() && leader.HoldsWrites(guests, r.acceptedGuests, r.guests.protection.RequiredReplicas().HasPendingOutdates()),
+			Stranded: r.guests.stranded(observed.Detail, guests, r.seq),
 		},
 		Labels: place.labels, Guests: guests, GuestsKnown: observed.GuestsKnown, Orders: orders,
 		HighestTerm: highest, Cordoned: place.cordoned, ShutsDown: r.IsShuttingDown(), LeftBehind: r.leftBehind(), Version: r.version,

@@ -63,10 +63,11 @@ type HostView struct {
 	// Off is true if the host was fenced and has not been seen since. Nothing runs there, whatever its last report said, so the
 	// host counts as dead immediately.
 	Off           bool
-	HighestTerm   Term // the highest term that the host has seen; it refuses orders with a lower one
-	Known         bool // the host has reported to this leader, and its hypervisor had responded
-	Fresh         bool // the host is Known, and its report is recent
-	Held          bool // the writes of a guest are waiting, according to a gossip message that is newer than the host's last report
+	HighestTerm   Term   // the highest term that the host has seen; it refuses orders with a lower one
+	Known         bool   // the host has reported to this leader, and its hypervisor had responded
+	Fresh         bool   // the host is Known, and its report is recent
+	Held          bool   // the writes of a guest are waiting, according to a gossip message that is newer than the host's last report
+	Stranded      string // Availability.Stranded of such a gossip message
 	ReportVersion ReportVersion
 	Age           time.Duration
 	// ResetAfter is the longest time until the host's watchdog resets it (see Report.ResetAfter). It comes from the host's last

@@ -82,12 +82,12 @@ func (g *Gossip) ownAvailability() ft.Availability {
 }
 
 // differSignificantly reports whether the change from a to b deserves a direct announcement. It does if the capacity, the hypervisor,
-// ResetAfter or Held has changed, or if a free resource has changed by more than a twentieth of its capacity.
+// ResetAfter, Held or Stranded has changed, or if a free resource has changed by more than a twentieth of its capacity.
 func differSignificantly(a, b ft.Availability) bool {
 	if a.Capacity != b.Capacity || a.Hypervisor != b.Hypervisor {
 		return true
 	}
-	if a.ResetAfter != b.ResetAfter || a.Held != b.Held {
+	if a.ResetAfter != b.ResetAfter || a.Held != b.Held || a.Stranded != b.Stranded {
 		return true
 	}
 	for _, r := range []struct{ before, after, capacity int64 }{

@@ -56,9 +56,10 @@ type wireAvailability struct {
 	Huge []int64 `json:"p,omitempty"`
 	// ResetAfterMS is omitted if no watchdog is armed.
 	ResetAfterMS int64 `json:"r,omitempty"`
-	// Ordinary and Held are the fields of the same names in ft.Availability.
-	Ordinary int  `json:"o,omitempty"`
-	Held     bool `json:"w,omitempty"`
+	// Ordinary, Held and Stranded are the fields of the same names in ft.Availability.
+	Ordinary int    `json:"o,omitempty"`
+	Held     bool   `json:"w,omitempty"`
+	Stranded string `json:"t,omitempty"`
 }
 
 type wireLeadership struct {
@@ -105,6 +106,7 @@ func toWire(a ft.Availability, age time.Duration) wireAvailability {
 	w := wireAvailability{Host: a.Host, Epoch: a.ReportVersion.Epoch, Seq: a.ReportVersion.Seq, Hypervisor: a.Hypervisor, AgeMS: max(0, age.Milliseconds()), ResetAfterMS: a.ResetAfter.Milliseconds()}
 	w.Ordinary = a.Ordinary
 	w.Held = a.Held
+	w.Stranded = a.Stranded
 	if a.Capacity.HugeMiB > 0 {
 		w.Huge = []int64{a.Capacity.HugeMiB, a.Free.HugeMiB}
 	}
@@ -210,6 +212,9 @@ func (w wireAvailability) check() (agedAvailability, error) {
 	if len(w.Hypervisor) > hypervisorMax {
 		return agedAvailability{}, fmt.Errorf("of %s: hypervisor text of %d bytes: the limit is %d", w.Host, len(w.Hypervisor), hypervisorMax)
 	}
+	if size := len(w.Hypervisor) + len(w.Stranded); size > hypervisorMax { // A host whose libvirt does not answer lists no guests.
+		return agedAvailability{}, fmt.Errorf("of %s: %d bytes about its hypervisor and its guests: the limit is %d", w.Host, size, hypervisorMax)
+	}
 	capacity, err := parseResources(w.Capacity)
 	if err != nil {
 		return agedAvailability{}, fmt.Errorf("of %s: capacity: %w", w.Host, err)
@@ -226,7 +231,7 @@ func (w wireAvailability) check() (agedAvailability, error) {
 		Availability: ft.Availability{
 			Host: w.Host, ReportVersion: ft.ReportVersion{Epoch: w.Epoch, Seq: w.Seq},
 			Capacity: capacity, Free: free, Hypervisor: w.Hypervisor, ResetAfter: duration(w.ResetAfterMS),
-			Ordinary: max(0, min(w.Ordinary, ordinaryMax)), Held: w.Held,
+			Ordinary: max(0, min(w.Ordinary, ordinaryMax)), Held: w.Held, Stranded: w.Stranded,
 		},
 		age: duration(w.AgeMS),
 	}, nil

@@ -1,8 +1,11 @@
 package leader
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -22,10 +25,7 @@ import (
 // guests are the host's current guests, and lastAccepted are those in the last report that a leader accepted. owesOutdating is
 // true if the agent has dropped a replica that the ledger has not outdated yet.
 func HoldsWrites(guests, lastAccepted []ft.Guest, owesOutdating bool) bool {
-	hasBlockedWrites := slices.ContainsFunc(guests, func(g ft.Guest) bool {
-		waitsForReplica := g.Health != nil && g.Health.DisconnectedFor > 0 && !g.Health.RelayDown
-		return hasRequiredReplica(g) && g.State.Active() && waitsForReplica
-	})
+	hasBlockedWrites := slices.ContainsFunc(guests, waitsForReplica)
 	mayWriteAlone := func(g ft.Guest) bool {
 		if !hasRequiredReplica(g) || !g.State.Active() {
 			return false
@@ -43,6 +43,70 @@ func HoldsWrites(guests, lastAccepted []ft.Guest, owesOutdating bool) bool {
 		return false
 	}
 	return hasBlockedWrites && !slices.ContainsFunc(guests, mayWriteAlone) && !slices.ContainsFunc(lastAccepted, wasRedefined)
+}
+
+// waitsForReplica reports whether the writes of a guest with a process are waiting for a required replica.
+func waitsForReplica(g ft.Guest) bool {
+	isDisconnected := g.Health != nil && g.Health.DisconnectedFor > 0 && !g.Health.RelayDown
+	return hasRequiredReplica(g) && g.State.Active() && isDisconnected
+}
+
+const (
+	// strandedTagBytes is the length of a guest's tag in ft.Availability.Stranded. A tag has 48 bits.
+	strandedTagBytes = 8
+	// strandedMax is the number of tags that fit into a gossip message.
+	strandedMax = 32
+	// strandedReports is for how many reports a host announces the same guests if they do not all fit.
+	strandedReports = 8
+)
+
+// StrandedGuests returns the value for ft.Availability.Stranded in the report with the sequence number seq. It lists each guest that
+// waits for a required replica or has crashed, and whose replicas have all of its acknowledged writes. HoldsWrites is false as soon
+// as one guest of a host is in doubt, or the agent has restarted, which must not keep the other guests down.
+//
+// owesOutdating reports whether the agent has dropped a replica of the guest that the ledger has not outdated yet.
+func StrandedGuests(guests []ft.Guest, owesOutdating func(uuid string) bool, seq uint64) string {
+	var tags []string
+	for _, g := range guests {
+		isBlocked := waitsForReplica(g) && g.Health.Mode == "primary"
+		hasCrashed := hasRequiredReplica(g) && !g.State.Active() && g.Stopped == ft.StopCrashed
+		if (isBlocked || hasCrashed) && !owesOutdating(g.UUID) {
+			tags = append(tags, strandedTag(g.UUID, generationOf(&g)))
+		}
+	}
+	if len(tags) == 0 {
+		return ""
+	}
+	pages := slices.Collect(slices.Chunk(tags, strandedMax))
+	return strings.Join(pages[seq/strandedReports%uint64(len(pages))], "")
+}
+
+// strandedTag identifies a guest in a gossip message. It includes the generation, so that it does not match if the guest was
+// redefined with old metadata.
+func strandedTag(uuid string, generation int) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s/%d", uuid, generation))
+	return base64.RawURLEncoding.EncodeToString(sum[:])[:strandedTagBytes]
+}
+
+// isAnnouncedStranded reports whether the primary's host has announced by gossip that the guest cannot continue without a leader.
+func (a *Assessment) isAnnouncedStranded(hv *ft.HostView) bool {
+	if hv.Held || hv.Stranded == "" {
+		return hv.Held
+	}
+	generation := a.target.generation()
+	for _, r := range a.Replicas {
+		generation = max(generation, r.generation())
+	}
+	if a.primary != nil {
+		generation = max(generation, a.primary.generation())
+	}
+	tag := strandedTag(a.target.guest.UUID, generation)
+	for tags := hv.Stranded; len(tags) >= strandedTagBytes; tags = tags[strandedTagBytes:] {
+		if strings.HasPrefix(tags, tag) {
+			return true
+		}
+	}
+	return false
 }
 
 func hasRequiredReplica(g ft.Guest) bool {
@@ -84,7 +148,7 @@ func (in Inputs) whyStepDown(hosts []ft.HostView, reports map[ft.HostID]Received
 // some during its own term.
 func (a *Assessment) isStranded() bool {
 	hv, target := a.view.Host(a.primaryHost), a.target
-	if hv == nil || !hv.Held || hv.State != ft.StateAlive {
+	if hv == nil || hv.State != ft.StateAlive || !a.isAnnouncedStranded(hv) {
 		return false
 	}
 	if a.view.StepDownReason != "" { // the fault is probably at the leader
@@ -94,10 +158,11 @@ func (a *Assessment) isStranded() bool {
 	return target.disconnectedFor() >= minSilence && a.now.Sub(a.lastReport()) >= minSilence && a.hostSilence() >= target.tolerance().StartDelay()
 }
 
-// hostHoldsWrites reports whether the primary's host has recently announced that writes are blocked until it reaches a leader.
+// hostHoldsWrites reports whether the primary's host has recently announced that the guest cannot continue until the host
+// reaches a leader. The guest must have a failover target.
 func (a *Assessment) hostHoldsWrites() bool {
 	hv := a.view.Host(a.primaryHost)
-	return hv != nil && hv.Held && hv.State != ft.StateDead
+	return hv != nil && hv.State != ft.StateDead && a.isAnnouncedStranded(hv)
 }
 
 // withNewerEvidence downgrades the protection that the primary's host has reported if that report is too old, or if newer information

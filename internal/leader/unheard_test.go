@@ -127,6 +127,44 @@ func TestWhenAHostSaysThatItHoldsWrites(t *testing.T) {
 	}
 }
 
+func TestWhichGuestsAHostAnnouncesAsStranded(t *testing.T) {
+	w := requiredWorld(t)
+	guest := func(set ...func(*ft.Guest)) ft.Guest {
+		w.putInstance("host-e", ft.RolePrimary, 3, append([]func(*ft.Guest){withPeer("host-b"), viaRelay}, set...)...)
+		v := w.view()
+		return *v.Host("host-e").Guest(uuidOf("web"))
+	}
+	stopped := func(how ft.Stop) func(*ft.Guest) {
+		return func(g *ft.Guest) { g.State, g.Stopped = ft.GuestShutOff, how }
+	}
+	waits := waitsFor(2 * time.Second)
+	for _, tt := range []struct {
+		name       string
+		guest      ft.Guest
+		owes, want bool
+	}{
+		{name: "it is well", guest: guest()},
+		{name: "it waits", guest: guest(waits), want: true},
+		{name: "it has crashed", guest: guest(stopped(ft.StopCrashed)), want: true},
+		{name: "its owner has stopped it", guest: guest(stopped(ft.StopDestroyed))},
+		{name: "it has dropped a replica without the ledger", guest: guest(waits), owes: true},
+		{name: "it was restarted without its replica", guest: guest(waits, func(g *ft.Guest) { g.Health.Mode = "none" })},
+		{name: "it has old metadata", guest: guest(waits, func(g *ft.Guest) { g.Pair.Replication.Generation = 2 })},
+	} {
+		announced := StrandedGuests([]ft.Guest{tt.guest}, func(string) bool { return tt.owes }, 0)
+		if got := announced == strandedTag(uuidOf("web"), 3); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+
+	many := slices.Repeat([]ft.Guest{guest(waits)}, strandedMax+1)
+	for seq, want := range map[uint64]int{0: strandedMax, strandedReports: 1} {
+		if got := len(StrandedGuests(many, func(string) bool { return false }, seq)) / strandedTagBytes; got != want {
+			t.Errorf("report %d announces %d guests, want %d", seq, got, want)
+		}
+	}
+}
+
 // host-e's kernel and gossip answer all the time, but neither its heartbeats nor its reports arrive.
 func TestFailoverFromAHostThatAnswers(t *testing.T) {
 	const s = time.Second

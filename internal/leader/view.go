@@ -181,7 +181,8 @@ func (in Inputs) hostAlarms(h ft.Host, hv ft.HostView, r Received) (alarms []ft.
 	libvirtIsDown := hv.Detail != "" && hv.Age <= in.MaxAge && !r.At.IsZero()
 	if !hv.Fresh && !libvirtIsDown {
 		alarms = append(alarms, silentAlarm(hv))
-		overdue = !hv.Held || in.unheardFor(r) <= in.MaxAge // plans do not wait for a host that has announced that it cannot reach a leader
+		hasAnnounced := hv.Held || hv.Stranded != ""
+		overdue = !hasAnnounced || in.unheardFor(r) <= in.MaxAge // plans do not wait for a host that has announced that it cannot reach a leader
 	}
 	if libvirtIsDown && !hv.Known {
 		add(ft.AlarmHypervisor, fmt.Sprintf("on %s, %s; its guests are unknown, and nothing is moved to or from it", h.Name, hv.Detail))
@@ -309,7 +310,9 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 	hv.Unsupported = !r.At.IsZero() && wire.IsUnsupported(r.Report.Ledger)
 	hv.Ordinary = a.Ordinary
 	hv.RecentShutdown = hasRecentShutdown(m, r, now)
-	hv.Held = gossiped.Held && gossiped.ReportVersion.Newer(r.Report.Availability.ReportVersion) && !m.Left
+	if gossiped.ReportVersion.Newer(r.Report.Availability.ReportVersion) && !m.Left {
+		hv.Held, hv.Stranded = gossiped.Held, gossiped.Stranded
+	}
 	h.Unable.Unsupported = hv.Unsupported
 	switch {
 	case a.Hypervisor != "" && h.State == ft.StateAlive:

@@ -61,6 +61,14 @@ func (m *Monitor) HasPendingOutdates() bool {
 	return len(m.pendingOutdates) > 0 || m.overrides.Load() > 0
 }
 
+// HasPendingOutdate is like HasPendingOutdates, but only for the replicas of one guest.
+func (m *Monitor) HasPendingOutdate(uuid string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, isPending := m.pendingOutdates[uuid]
+	return isPending || m.overrides.Load() > 0
+}
+
 // queueOutdate adds replicas to the pending outdates, which Run sends to the leader until it accepts them.
 func (m *Monitor) queueOutdate(o outdateRequest) {
 	m.mu.Lock()

@@ -231,7 +231,7 @@ func (s *Sim) unsettled(l *lead, in leader.Inputs) string {
 			known := r.Report.GuestsKnown || r.Report.Availability.Hypervisor != ""
 			return r.Report.Availability.Host == m.Host && known && in.Now.Sub(r.At) <= in.MaxAge
 		})
-		holds := slices.ContainsFunc(in.Availabilities, func(a ft.Availability) bool { return a.Host == m.Host && a.Held })
+		holds := slices.ContainsFunc(in.Availabilities, func(a ft.Availability) bool { return a.Host == m.Host && (a.Held || a.Stranded != "") })
 		if !fresh && !holds {
 			return fmt.Sprintf("%s has not reported", m.Host)
 		}

@@ -89,6 +89,9 @@ func (a *agent) observe() ft.Report {
 	}
 	r.Guests, r.GuestsKnown = a.withHealth(h.guests()), true
 	r.Availability.Capacity, r.Availability.Held = h.capacity, a.product.Protects() && leader.HoldsWrites(r.Guests, a.accepted, a.product.RequiredReplicas().HasPendingOutdates())
+	if a.product.Protects() {
+		r.Availability.Stranded = leader.StrandedGuests(r.Guests, a.product.RequiredReplicas().HasPendingOutdate, r.Availability.ReportVersion.Seq)
+	}
 	r.Availability.Free = h.capacity.Sub(h.used()).Clamp(h.capacity)
 	r.SpareMiB = h.space().SpareMiB
 	for i := range r.Guests { // A kernel does not count the memory of an old process as available.
