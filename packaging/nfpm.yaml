@@ -54,6 +54,7 @@ contents:
   - {src: ftagent.toml, dst: /etc/ftagent/ftagent.toml, type: config|noreplace, file_info: {mode: 0640}}
   - {src: libvirt/ftagent-hook, dst: /etc/libvirt/hooks/qemu.d/50-ftagent, type: config|noreplace, file_info: {mode: 0755}}
   - {src: apparmor/libvirt-qemu, dst: /etc/apparmor.d/abstractions/libvirt-qemu.d/ftagent, type: config, packager: deb}
+  - {src: selinux/ftagent.cil, dst: /usr/share/selinux/packages/ftagent.cil, packager: rpm}
   - {src: polkit/50-ftagent.rules, dst: /usr/share/polkit-1/rules.d/50-ftagent.rules}
   - {src: firewall/ftagent.xml, dst: /usr/lib/firewalld/services/ftagent.xml}
   - {src: firewall/ftagent-migration.xml, dst: /usr/lib/firewalld/services/ftagent-migration.xml}

@@ -34,6 +34,16 @@ if [ -e "$rules/$ours" ] && [ -e "$rules/local/abstractions/libvirt-qemu" ] &&
 	sed -i "\$a\\" "$rules/local/abstractions/libvirt-qemu" # add a final newline if it is missing
 	echo "include if exists <$ours>" >>"$rules/local/abstractions/libvirt-qemu"
 fi
+# Only the rpm has the SELinux module, which lets libvirt run our hook. It is installed even while SELinux is disabled, in case it is
+# enabled later. A failure does not fail the installation, because the agent reports a hook that cannot run.
+module=${DPKG_ROOT:-}/usr/share/selinux/packages/ftagent.cil
+if [ -e "$module" ] && [ -e "${DPKG_ROOT:-}/etc/selinux/config" ] && command -v semodule >/dev/null 2>&1; then
+	if semodule --priority 200 --install "$module"; then
+		restorecon /etc/libvirt/hooks/qemu.d/50-ftagent || :
+	else
+		echo "ftagent: WARNING: the SELinux module $module was not installed, so libvirt may be unable to start guests" >&2
+	fi
+fi
 if [ -d "${DPKG_ROOT:-}/run/systemd/system" ]; then
 	systemctl daemon-reload || :
 	# Restarting the relay is safe. It completes its pending requests first, and new writes from guests wait at its socket, which

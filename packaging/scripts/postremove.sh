@@ -24,6 +24,12 @@ if [ -d "${DPKG_ROOT:-}/run/systemd/system" ]; then
 	case "$1" in upgrade | 1) downgraded ;; esac
 	systemctl daemon-reload || :
 fi
+if [ "$1" = 0 ] && command -v semodule >/dev/null 2>&1; then
+	# rpm renames a hook that was edited, and libvirt would still try to run that file, which it then could not.
+	saved=${DPKG_ROOT:-}/etc/libvirt/hooks/qemu.d/50-ftagent.rpmsave
+	[ ! -e "$saved" ] || chmod a-x "$saved"
+	semodule --priority 200 --remove ftagent >/dev/null 2>&1 || :
+fi
 if [ "$1" = purge ]; then
 	rules=${DPKG_ROOT:-}/etc/apparmor.d/local/abstractions/libvirt-qemu # see postinstall.sh
 	if [ -e "$rules" ]; then

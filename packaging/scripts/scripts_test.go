@@ -31,7 +31,7 @@ func program(t *testing.T, path, script string) {
 func try(t *testing.T, root, script, arg string, fakes map[string]string) (string, error) {
 	t.Helper()
 	bin := t.TempDir()
-	for _, name := range []string{"ftagent", "rm", "rmdir", "systemctl", "systemd-sysusers", "systemd-tmpfiles"} {
+	for _, name := range []string{"ftagent", "restorecon", "rm", "rmdir", "semodule", "systemctl", "systemd-sysusers", "systemd-tmpfiles"} {
 		program(t, filepath.Join(bin, name), fakes[name])
 	}
 	for _, name := range []string{"grep", "mkdir", "sed", "touch"} {
