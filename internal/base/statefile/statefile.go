@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"ftagent/internal/base/atomicfile"
+	"ftagent/internal/base/diskspace"
 )
 
 // Store holds files by name.
@@ -74,11 +75,22 @@ func (d Dir) Read(name string) ([]byte, error) { return os.ReadFile(d.path(name)
 // Write implements Store.
 func (d Dir) Write(name string, data []byte) error {
 	if sub := filepath.Dir(name); sub != "." {
-		if err := os.MkdirAll(d.path(sub), 0o700); err != nil {
+		if err := d.makeDir(sub); err != nil {
 			return err
 		}
 	}
 	return atomicfile.Write(d.path(name), data, 0o600)
+}
+
+// makeDir creates a subdirectory unless it exists.
+func (d Dir) makeDir(name string) error {
+	if _, err := os.Stat(d.path(name)); err == nil {
+		return nil
+	}
+	if err := diskspace.CheckAllocation(d.path(name)); err != nil {
+		return err
+	}
+	return os.MkdirAll(d.path(name), 0o700)
 }
 
 // Overwrite implements Store.

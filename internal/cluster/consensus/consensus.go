@@ -62,9 +62,11 @@ type Options struct {
 	// term. This is needed because hosts refuse orders with lower terms, even after the old ledger has been lost and a new one
 	// has started.
 	TermAtLeast func() ft.Term
-	// Full returns an error while the disk that holds Dir is full. The host then stops voting, but keeps its Raft server ID and
-	// log. If Full is nil, a full disk is detected only when a write fails.
+	// Full returns an error while the disk that holds Dir is full. When the log has used up its reserve, the host stops voting,
+	// but keeps its Raft server ID and log. If Full is nil, a full disk is detected only when a write fails.
 	Full func() error
+	// Reserve is the number of bytes that are kept allocated for the growth of the log. 0 means defaultReserve.
+	Reserve int64
 	// Stream may be nil if this host is permanently the only voter. Run closes it.
 	Stream StreamLayer
 	Timing Timing
@@ -308,7 +310,8 @@ func (c *Consensus) runServer(ctx context.Context, id string, bootstrap bool) er
 		}
 	}
 	transportClosed := make(chan struct{})
-	guardedLog := &serverLog{logStore: stores.log, checkSpace: c.o.checkSpace, serverCtx: ctx, fail: fail, transportClosed: transportClosed}
+	checkSpace := func() error { return c.o.checkLogSpace(stores.log) }
+	guardedLog := &serverLog{logStore: stores.log, checkSpace: checkSpace, serverCtx: ctx, fail: fail, transportClosed: transportClosed}
 	c.fsm.reset() // Raft applies the entire log again.
 	r, err := catchPanic(func() (*raft.Raft, error) {
 		return raft.NewRaft(conf, c.fsm, guardedLog, guardedLog, stores.snapshots, trans)

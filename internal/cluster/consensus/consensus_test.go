@@ -98,7 +98,7 @@ func (c *cluster) start(host ft.HostID) *voter {
 	}
 	open := new(atomic.Int64)
 	v, err := consensus.New(consensus.Options{
-		Host: host, Voters: trio, Dir: filepath.Join(c.dir, string(host)), Stream: layer{ep, c.at, open}, Full: c.diskOf(host), Timing: c.timing, Log: zerolog.New(c.log),
+		Host: host, Voters: trio, Dir: filepath.Join(c.dir, string(host)), Stream: layer{ep, c.at, open}, Full: c.diskOf(host), Reserve: 1, Timing: c.timing, Log: zerolog.New(c.log),
 	})
 	if err != nil {
 		c.t.Fatal(err)

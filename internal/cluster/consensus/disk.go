@@ -32,7 +32,7 @@ func (o Options) checkSpace() error {
 // the log.
 type serverLog struct {
 	*logStore
-	// checkSpace returns an error if the disk is full.
+	// checkSpace returns an error if the log has no space to grow.
 	checkSpace func() error
 	// serverCtx is the context of the running Raft server.
 	serverCtx       context.Context
@@ -40,7 +40,7 @@ type serverLog struct {
 	transportClosed <-chan struct{}         // transportClosed is closed when Raft can no longer send any messages.
 }
 
-// write performs one write, unless the server is stopping or the disk is full. Any error stops the server.
+// write performs one write, unless the server is stopping or the log has no space. Any error stops the server.
 func (l *serverLog) write(do func() error) error {
 	err := context.Cause(l.serverCtx)
 	if err == nil {

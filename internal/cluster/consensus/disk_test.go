@@ -28,7 +28,7 @@ func disk(full *atomic.Bool) func() error {
 	}
 }
 
-// A voter whose disk is full continues without a vote, whether it is the leader or a follower, and the others elect a leader.
+// A voter whose disk is full, and whose reserve is used up, continues without a vote, whether it is the leader or a follower, and the others elect a leader.
 // When the disk has free space again, the voter votes with its old Raft server and receives the entries that it has missed.
 func TestFullDisk(t *testing.T) {
 	for _, leads := range []bool{true, false} {
