@@ -3,24 +3,44 @@ package agent
 import (
 	"errors"
 	"fmt"
-	"syscall"
+
+	"ftagent/internal/base/diskspace"
 )
 
-// spaceMin is the free space below which the disk of the data directory counts as full. The Raft log grows by a few pages with
-// each entry.
+// spaceMin is the free space below which a disk counts as full.
 const spaceMin = 1 << 20
+
+// isFull reports whether the file system of a directory is known to be full.
+func (a *Agent) isFull(dir string) bool {
+	if diskspace.CheckAllocation(dir) != nil {
+		return true
+	}
+	free := a.o.Free
+	if free == nil {
+		free = diskspace.Free
+	}
+	n, err := free(dir)
+	return err == nil && n < spaceMin
+}
+
+// isDiskFull reports whether the disk of the data directory is full. The agent then writes to the space that it has reserved.
+func (a *Agent) isDiskFull() bool { return a.isFull(a.cfg.Cluster.DataDir) }
+
+// diskFullText returns the value for ft.Report.Full.
+func (a *Agent) diskFullText() string {
+	if !a.isDiskFull() {
+		return ""
+	}
+	return fmt.Sprintf("the disk of %s is full (cluster.data_dir of %s), so the agent works only while its reserve lasts", a.cfg.Cluster.DataDir, a.Host)
+}
 
 // diskFullMessage returns a message for the operator if the disk of the data directory is full, and an empty string otherwise.
 // Without this message, the only symptoms would be a voter that cannot vote and a cluster without a leader.
 func (a *Agent) diskFullMessage() string {
-	free := a.o.Free
-	if free == nil {
-		free = freeBytes
+	if text := a.diskFullText(); text != "" {
+		return text + ". Free up space there"
 	}
-	if n, err := free(a.cfg.Cluster.DataDir); err != nil || n >= spaceMin {
-		return ""
-	}
-	return fmt.Sprintf("the disk of %s is full (cluster.data_dir of %s), so the agent accepts no orders and does not vote. Free up space there", a.cfg.Cluster.DataDir, a.Host)
+	return ""
 }
 
 // checkDiskSpace returns an error if the disk of the data directory is full.
@@ -29,11 +49,4 @@ func (a *Agent) checkDiskSpace() error {
 		return errors.New(why)
 	}
 	return nil
-}
-
-// freeBytes returns the free space for users other than root.
-func freeBytes(dir string) (uint64, error) {
-	var s syscall.Statfs_t
-	err := syscall.Statfs(dir, &s)
-	return s.Bavail * uint64(s.Bsize), err
 }

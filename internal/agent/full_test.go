@@ -2,15 +2,29 @@ package agent_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"ftagent/internal/base/atomicfile"
+	"ftagent/internal/base/diskspace"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/ledger"
 	"ftagent/internal/ft/wire"
 )
+
+func (c *cluster) dataDirOf(letter string) string { return filepath.Join(c.dir, c.nodes[letter].ip) }
+
+// fillDisks fills the disks of the hosts' data directories, or frees space on them.
+func (c *cluster) fillDisks(letters string, isFull bool) {
+	for letter := range strings.SplitSeq(letters, "") {
+		dir := c.dataDirOf(letter)
+		diskspace.SimulateFull(dir, isFull)
+		c.t.Cleanup(func() { diskspace.SimulateFull(dir, false) })
+	}
+}
 
 // A full disk is reported: by the host itself if there is no leader, otherwise in an alarm.
 func TestFullDisk(t *testing.T) {
@@ -41,30 +55,61 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
-// The disk of a voter fills up while it is the leader. Another voter becomes the leader, and the host continues without a vote
-// until its disk has free space again.
+// The disks of all hosts fill up. The voters continue with their reserves, and can also elect a new leader.
 func TestTheLeadersDiskIsFull(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		var full atomic.Pointer[ft.HostID]
-		for _, n := range c.nodes {
-			n.free = func(string) (uint64, error) {
-				if of := full.Load(); of != nil && *of == n.name {
-					return 4096, nil
-				}
-				return 1 << 30, nil
-			}
-		}
 		c.up()
+		c.fillDisks(everyone, true)
+		c.settledWith("b", func(s ft.Status) bool { return len(s.Alarms) == len(everyone) })
 		old := c.leader("b")
-		full.Store(&old.name)
-		s := c.settledWith("b", func(s ft.Status) bool { return s.Settled && s.Leader != nil && *s.Leader != old.name })
-		if len(s.Alarms) != 1 || s.Alarms[0].Code != ft.AlarmDisk || s.Alarms[0].Host != old.name {
-			t.Errorf("alarms are %+v, want one of the full disk of %s", s.Alarms, old.name)
-		}
+		c.kill(old)
+		c.settledWith("b", func(s ft.Status) bool { return s.Settled && s.Leader != nil && *s.Leader != old.name })
 		c.operate("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-b", Reason: "there is a majority"})
-		full.Store(nil)
-		c.settledWith("b", func(s ft.Status) bool { return len(s.Alarms) == 0 })
-		c.kill(c.leader("b")) // now its vote is needed
-		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, old.name) == ft.StateAlive })
+	})
+}
+
+// A failover is recorded although all disks are full, whichever host is the leader. The lost host may be the leader too.
+func TestAFailoverWithFullDisks(t *testing.T) {
+	for name, voters := range map[string][]string{
+		"the leader is on another host": {"leader transfer host-c"},
+		"the replica's host leads":      {"voters replace host-a host-b --yes", "leader transfer host-b"},
+		"the guest's host leads":        {"voters replace host-e host-f --yes", "leader transfer host-f"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRequired(t, func(_ *testing.T, c *cluster) {
+				for _, command := range voters {
+					c.answers(command, 0, "")
+				}
+				c.awaitFlaw("")
+				c.fillDisks("f", true)
+				c.awaitHostAlarm(ft.AlarmDisk, "f", true)
+				c.awaitFlaw("") // The failover needs no disk of the host that is lost.
+				c.fillDisks(everyone, true)
+				c.awaitFlaw(ft.FlawHost)
+				c.onA("status web", 0, "is full (cluster.data_dir of host-b)")
+				c.powerOff("f")
+				c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+				c.fillDisks(everyone, false)
+				c.again("a", "b")
+			})
+		})
+	}
+}
+
+// The simulated disk is as full as a real one: without the reserve, the failover waits for free space.
+func TestAFailoverWaitsForSpaceWithoutAReserve(t *testing.T) {
+	withRequired(t, func(t *testing.T, c *cluster) {
+		c.fillDisks("b", true)
+		if err := os.RemoveAll(filepath.Join(c.dataDirOf("b"), atomicfile.ReserveDir)); err != nil {
+			t.Fatal(err)
+		}
+		c.powerOff("f")
+		c.throughout(30*time.Second, func() {
+			if c.serves("b") == nil {
+				t.Fatal("web was started, although that could not be recorded")
+			}
+		})
+		c.fillDisks("b", false)
+		c.within(3*time.Minute, "web serves on host-b", func() error { return c.serves("b") })
 	})
 }

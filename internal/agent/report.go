@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -27,30 +26,30 @@ import (
 // leases, which are time-limited permissions to run protected guests.
 type reporter struct {
 	*membership.Cluster
-	interval        time.Duration // the time between two reports if nothing changes
-	version         string
-	epoch           uint64
-	metricsAddr     string // the address of this host's metrics; empty if other machines cannot read them
-	libvirtAddr     string // ft.HostFacts.Libvirt
-	settings        *config.Live
-	notify          *notifyAPI
-	hypervisor      Hypervisor
-	info            *hostInfo
-	hook            *checkup.Hook
-	guests          *guestAPI
-	place           *currentPlace
-	executor        *livemigrate.Executor
-	terms           *livemigrate.TermGate
-	watchdog        *lease.Watchdog // nil if no watchdog is configured
-	diskFullMessage func() string   // returns a message if the data directory's disk is full
-	health          *health
-	life            *life
-	peers           *peers
-	lead            *control.Controller
-	reportSoon      signal
-	log             zerolog.Logger
-	seq             uint64     // the sequence number of the last report
-	acceptedGuests  []ft.Guest // the guests in the last report that a leader accepted
+	interval       time.Duration // the time between two reports if nothing changes
+	version        string
+	epoch          uint64
+	metricsAddr    string // the address of this host's metrics; empty if other machines cannot read them
+	libvirtAddr    string // ft.HostFacts.Libvirt
+	settings       *config.Live
+	notify         *notifyAPI
+	hypervisor     Hypervisor
+	info           *hostInfo
+	hook           *checkup.Hook
+	guests         *guestAPI
+	place          *currentPlace
+	executor       *livemigrate.Executor
+	terms          *livemigrate.TermGate
+	watchdog       *lease.Watchdog // nil if no watchdog is configured
+	faults         *hostFaults
+	health         *health
+	life           *life
+	peers          *peers
+	lead           *control.Controller
+	reportSoon     signal
+	log            zerolog.Logger
+	seq            uint64     // the sequence number of the last report
+	acceptedGuests []ft.Guest // the guests in the last report that a leader accepted
 	// unsupportedLeader is the last leader about whose version this agent has warned.
 	unsupportedLeader ft.Leadership
 }
@@ -58,7 +57,7 @@ type reporter struct {
 func newReporter(a *Agent) *reporter {
 	return &reporter{
 		Cluster: a.Cluster, interval: a.cfg.Cluster.Interval, version: a.o.Version, epoch: a.o.Epoch, metricsAddr: metricsAddress(a.cfg.Metrics.Bind, a.reach.API),
-		hypervisor: a.o.Hypervisor, info: a.info, guests: a.guests, place: &a.place, executor: a.executor, terms: a.terms, watchdog: a.watchdog, diskFullMessage: a.diskFullMessage,
+		hypervisor: a.o.Hypervisor, info: a.info, guests: a.guests, place: &a.place, executor: a.executor, terms: a.terms, watchdog: a.watchdog, faults: newHostFaults(a),
 		life:        newLife(statefile.Dir(a.cfg.Cluster.DataDir), a.o.BootID, a.log),
 		libvirtAddr: libvirtURI(a.cfg), settings: a.live, hook: a.hook, notify: a.notify, health: a.health, peers: a.peers, lead: a.lead, reportSoon: a.reportSoon, log: a.component("report"),
 	}
@@ -71,6 +70,7 @@ func (r *reporter) Run(ctx context.Context) error {
 	var notes sync.WaitGroup
 	defer notes.Wait()
 	notes.Go(func() { r.life.Run(ctx) })
+	notes.Go(func() { r.faults.Run(ctx) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var current, gossiped ft.Leadership
@@ -240,11 +240,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	for i := range guests {
 		guests[i] = r.withoutUnprovenClaims(guests[i])
 	}
-	hookFault := ""
-	if slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.Pair != nil && g.Pair.Mechanism.IsMirroredOrCOLO() }) {
-		hookFault = r.hook.Fault()
-	}
-	return ft.Report{
+	report := ft.Report{
 		Availability: ft.Availability{
 			Host: r.Host, ReportVersion: ft.ReportVersion{Epoch: r.epoch, Seq: r.seq},
 			Capacity: observed.Capacity, Free: observed.Free, Hypervisor: observed.Detail, ResetAfter: resetAfter, Ordinary: ft.CountOrdinary(guests),
@@ -253,13 +249,15 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		},
 		Labels: place.labels, Guests: guests, GuestsKnown: observed.GuestsKnown, Orders: orders,
 		HighestTerm: highest, Cordoned: place.cordoned, ShutsDown: r.IsShuttingDown(), LeftBehind: r.leftBehind(), Version: r.version,
-		HostFacts: ft.HostFacts{Driver: r.hypervisor.Driver(), Metrics: r.metricsAddr, Libvirt: r.libvirtAddr, HypervisorVersion: observed.HypervisorVersion},
-		Receivers: r.notify.receivers.Public(),
-		Full:      r.diskFullMessage(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
+		HostFacts:  ft.HostFacts{Driver: r.hypervisor.Driver(), Metrics: r.metricsAddr, Libvirt: r.libvirtAddr, HypervisorVersion: observed.HypervisorVersion},
+		Receivers:  r.notify.receivers.Public(),
+		ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: observed.Unable, CPU: observed.CPU,
 		KeptImages: r.guests.protection.KeptImages(), Filling: observed.Filling(), Pools: observed.Pools, Deleted: r.deleted(),
-		SpareMiB: observed.SpareMiB, LibvirtHookFault: hookFault, Boot: r.life.Boot(guests),
+		SpareMiB: observed.SpareMiB, Boot: r.life.Boot(guests),
 		Restores: r.guests.protection.Restores(), AddressFailures: r.guests.addresses.Failures(),
-	}, nil
+	}
+	r.faults.addTo(&report)
+	return report, nil
 }
 
 // leftBehind returns the value for ft.Report.LeftBehind.

@@ -3,6 +3,7 @@ package agent_test
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,7 +27,14 @@ func (c *cluster) awaitFlaw(want ft.Flaw) {
 // hookless is a libvirt that starts any guest, because ftagent's hook is not installed.
 type hookless struct{ *virtsim.Host }
 
-func (hookless) TryStart(context.Context, string, string) (string, error) { return "", nil }
+// hookRefusals has, by *virtsim.Host, the error with which a hookless libvirt fails each start instead.
+var hookRefusals sync.Map
+
+func (h hookless) TryStart(context.Context, string, string) (string, error) {
+	stored, _ := hookRefusals.Load(h.Host)
+	refusal, _ := stored.(string)
+	return refusal, nil
+}
 
 func TestAGuestThatIsDegradedByItsSetupStillMovesAndFailsOver(t *testing.T) {
 	const nvdimm = "its memory device (nvdimm) stores data that is not replicated"

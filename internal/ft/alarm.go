@@ -18,7 +18,7 @@ func (a Alarm) Severity() Severity {
 	switch a.Code {
 	case AlarmSplitBrain, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink, AlarmAddress, AlarmRelay, AlarmRecoveryInstance, AlarmRestore:
 		return SeverityCritical
-	case AlarmHung, AlarmIOError, AlarmPause:
+	case AlarmHung, AlarmIOError, AlarmPause, AlarmNoStart, AlarmFrozen:
 		return SeverityCritical
 	}
 	return SeverityWarning
@@ -58,4 +58,16 @@ const (
 	AlarmHosts = "hosts"
 	// AlarmKey reports a host for which the old gossip key is still kept.
 	AlarmKey = "key"
+	// AlarmLibvirtHook reports a host on which libvirt could start a stale copy, because ftagent's hook does not work.
+	AlarmLibvirtHook = "libvirt-hook"
+	// AlarmNoStart reports a host on which no guest can start, because libvirt cannot execute a hook.
+	AlarmNoStart = "no-start"
+	// AlarmFrozen reports a guest whose file systems stay frozen after a backup.
+	AlarmFrozen = "frozen"
+	// AlarmReplicaState reports a replica whose disks are in sync, but whose other state is damaged or old.
+	AlarmReplicaState = "replica-state"
+	// AlarmUnsupported reports a host that has protected guests or replicas, although its QEMU or libvirt cannot run them.
+	AlarmUnsupported = "unsupported"
+	// AlarmMigrationTLS reports a host whose libvirt has the wrong certificates for live migrations.
+	AlarmMigrationTLS = "migration-tls"
 )

@@ -22,6 +22,7 @@ const (
 	FlawDevice      Flaw = "device"
 	FlawAddress     Flaw = "address"
 	FlawLibvirtHook Flaw = "libvirt-hook"
+	FlawHost        Flaw = "host"
 	FlawOperator    Flaw = "operator"
 	FlawTransient   Flaw = "transient"
 )
@@ -29,7 +30,7 @@ const (
 // IsOfSetup reports whether only a change to the setup removes the flaw. The leader reports such a flaw only if the guest's
 // secondaries have none.
 func (f Flaw) IsOfSetup() bool {
-	return slices.Contains([]Flaw{FlawDevice, FlawAddress, FlawLibvirtHook, FlawOperator, FlawTransient}, f)
+	return slices.Contains([]Flaw{FlawDevice, FlawAddress, FlawLibvirtHook, FlawHost, FlawOperator, FlawTransient}, f)
 }
 
 // Protection returns the protection level of a running guest that is in a pair, and is neither syncing nor suspended.

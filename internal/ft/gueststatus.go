@@ -240,7 +240,8 @@ type IfLost struct {
 	// What would be wrong with the failover, which makes the guest `degraded`. `replica`: the secondary is behind or not ready;
 	// `placement`: it is misplaced; `capacity`: its host has too little capacity; `recovery-instance`: the guest also runs on an
 	// archive; `device`: a device or its data would be missing; `address`: clients would lose the guest; `libvirt-hook`: nothing
-	// would keep a stale copy from starting; `operator`: the failover would wait for a person, although `mode` of `failover` is
+	// would keep a stale copy from starting; `host`: a fault of a host, such as a full disk, may prevent or spoil the failover;
+	// `operator`: the failover would wait for a person, although `mode` of `failover` is
 	// not `confirm`; `transient`: the guest would not come back after a crash or a hang of its QEMU. Omitted if nothing would be
 	// wrong, or if the guest would stay down.
 	Flaw Flaw `json:"flaw,omitempty"`

@@ -62,6 +62,8 @@ type Report struct {
 	// SpareMiB is the memory outside of huge pages that guests could still get according to the host's kernel. Unlike
 	// Availability.Free, it does not count memory that is only reserved. It is nil if the host does not measure its memory.
 	SpareMiB *int64 `json:"spare_mib,omitempty"`
+	// Faults lists the host's lasting faults. The leader reads AllFaults, which adds those of Full, Filling and LibvirtHookFault.
+	Faults []HostFault `json:"faults,omitempty"`
 	// Full is set to a description if the disk that holds the agent's data directory is full. It is empty otherwise.
 	Full string `json:"full,omitempty"`
 	// Filling describes the storage pools that thin disks are about to fill.

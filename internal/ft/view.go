@@ -73,11 +73,12 @@ type HostView struct {
 	// ResetAfter is the longest time until the host's watchdog resets it (see Report.ResetAfter). It comes from the host's last
 	// report to this leader or, if there is none, from its last gossip message.
 	ResetAfter time.Duration
-	// LibvirtHookFault says how the host's libvirt hook has failed its test. It is empty if no fault is known.
-	LibvirtHookFault string
-	Unsupported      bool // the host's report shows that its agent must be upgraded to work with this version
-	Votes            bool
-	ShutsDown        bool
+	// Faults lists the lasting faults in the host's last report.
+	Faults      []HostFault
+	CannotVote  bool // the host's copy of the cluster state is damaged or cannot be written
+	Unsupported bool // the host's report shows that its agent must be upgraded to work with this version
+	Votes       bool
+	ShutsDown   bool
 	// RecentShutdown is true if the host is shutting down, or has just done so and is still offline.
 	RecentShutdown bool
 	LeftBehind     []string // see Report.LeftBehind

@@ -38,22 +38,33 @@ func Workers(root fs.FS, socket string) int {
 	return cmp.Or(settings["max_workers"], 20) // libvirt's default
 }
 
-// libvirtNumbers returns the numeric settings in one of libvirt's configuration files. Only root can read some of these files,
-// so it falls back to an extract that ftagent.service writes to /run when it starts. known is false if the file exists, but
+// libvirtNumbers returns the numeric settings among the result of libvirtSettings.
+func libvirtNumbers(root fs.FS, file string) (numbers map[string]int, known bool) {
+	settings, known := libvirtSettings(root, file)
+	numbers = map[string]int{}
+	for key, value := range settings {
+		if n, err := strconv.ParseUint(value, 10, 16); err == nil {
+			numbers[key] = int(n)
+		}
+	}
+	return numbers, known
+}
+
+// libvirtSettings returns the settings in one of libvirt's configuration files, without quotes. Only root can read some of these
+// files, so it falls back to an extract that ftagent.service writes to /run when it starts. known is false if the file exists, but
 // neither the file nor the extract can be read.
-func libvirtNumbers(root fs.FS, file string) (settings map[string]int, known bool) {
+func libvirtSettings(root fs.FS, file string) (settings map[string]string, known bool) {
 	b, err := fs.ReadFile(root, "etc/libvirt/"+file)
 	known = err == nil || errors.Is(err, fs.ErrNotExist) // without a file, all settings have their defaults
 	if err != nil {
 		b, err = fs.ReadFile(root, "run/ftagent-"+file)
 		known = known || err == nil
 	}
-	settings = map[string]int{}
+	settings = map[string]string{}
 	for line := range strings.Lines(string(b)) {
 		line, _, _ = strings.Cut(line, "#")
-		key, value, _ := strings.Cut(line, "=")
-		if n, err := strconv.ParseUint(strings.TrimSpace(value), 10, 16); err == nil {
-			settings[strings.TrimSpace(key)] = int(n)
+		if key, value, isSetting := strings.Cut(line, "="); isSetting {
+			settings[strings.TrimSpace(key)] = strings.Trim(strings.TrimSpace(value), `"'`)
 		}
 	}
 	return settings, known

@@ -31,6 +31,7 @@ func (b *publisher) statusOfPair(pair *ft.PairStatus) ft.GuestStatus {
 	c.recordReplication()
 	c.recordAddressHooks()
 	c.findState()
+	c.applyServiceFaults()
 	switch c.guestStatus.State {
 	case ft.ServiceRunning:
 		c.guestStatus.Method = c.domain.health().Method

@@ -26,6 +26,7 @@ func (c *statusBuilder) judgeSetup() (first ft.Flaw) {
 		kind ft.Flaw
 		setupFlaw
 	}{
+		{ft.FlawHost, c.hostFlaw()},
 		{ft.FlawDevice, c.deviceFlaw()},
 		{ft.FlawOperator, c.operatorFlaw()},
 		{ft.FlawAddress, c.addressFlaw()},
@@ -98,19 +99,6 @@ func (c *statusBuilder) operatorFlaw() (f setupFlaw) {
 		f.remedy = `set up one of them; see "Use a watchdog" in man 7 ftagent`
 	}
 	f.reason += ", so its failover would wait for an operator"
-	return f
-}
-
-// libvirtHookFlaw names a host of the guest or of its replicas on which nothing would keep libvirt from starting a stale copy.
-func (c *statusBuilder) libvirtHookFlaw() (f setupFlaw) {
-	for _, instance := range c.assessment.currentInstances(c.domain) {
-		if host := instance.host; host.LibvirtHookFault != "" {
-			f.reason = fmt.Sprintf("ftagent's libvirt hook does not work on %s, where %s", host.Host, host.LibvirtHookFault)
-			f.remedy = fmt.Sprintf("repair the hook on %s, because libvirt could otherwise start a stale copy of the guest there", host.Host)
-			f.command.Line = doctorCommand
-			break
-		}
-	}
 	return f
 }
 

@@ -170,12 +170,7 @@ func (in Inputs) hostAlarms(h ft.Host, hv ft.HostView, r Received) (alarms []ft.
 		return alarms, false
 	}
 	alarms = append(alarms, addressAlarms(h.Name, r.Report.AddressFailures)...)
-	if r.Report.Full != "" {
-		add(ft.AlarmDisk, r.Report.Full)
-	}
-	if pools := r.Report.Filling; len(pools) > 0 {
-		add(ft.AlarmPool, fmt.Sprintf("%s is running out of storage: %s; free up space there", h.Name, strings.Join(pools, ", ")))
-	}
+	alarms = append(alarms, faultAlarms(&hv)...)
 	// A host whose libvirt does not respond still reports. It is of no more use than a dead host, so plans must not wait for
 	// it.
 	libvirtIsDown := hv.Detail != "" && hv.Age <= in.MaxAge && !r.At.IsZero()
@@ -334,7 +329,8 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.Deleted = r.Report.Deleted
 		hv.LeftBehind = r.Report.LeftBehind
 		hv.Boot = r.Report.Boot
-		hv.LibvirtHookFault = r.Report.LibvirtHookFault
+		hv.Faults = r.Report.AllFaults()
+		hv.CannotVote = r.Report.Ledger.NotVotingReason != ""
 	}
 	return h, hv
 }

@@ -11,8 +11,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// The disk with the leader's data is full. Another voter becomes the leader, and the agent keeps running, also after a restart.
-// When the disk has free space, the agent votes again.
+// The disk with the leader's data is full. The agent continues to lead with its reserve, and can be restarted. When the disk has free
+// space, the alarm clears.
 //
 //test:long
 func TestTheLeadersDiskIsFull(t *testing.T) {
@@ -35,9 +35,9 @@ func TestTheLeadersDiskIsFull(t *testing.T) {
 	settled(t, "host-b")
 	pid := lab(t, "exec", old, "pidof", "ftagent")
 	lab(t, "exec", old, "sh", "-c", "cat /dev/zero >"+data+"/fill 2>/dev/null; true")
-	ftctl(t, "host-b", "cordon", "host-f", "--reason", "something to write") // the leader may not be able to
+	must(t, "cordon", "host-f", "--reason", "something to write")
 	alarm(t, ft.AlarmDisk, data)
-	eventually(t, time.Minute, "the others write", func() error {
+	eventually(t, time.Minute, "the leader writes", func() error {
 		if _, errs, code := ftctl(t, "host-b", "uncordon", "host-f"); code != 0 {
 			return errors.New(errs)
 		}
@@ -46,14 +46,14 @@ func TestTheLeadersDiskIsFull(t *testing.T) {
 	if is := lab(t, "exec", old, "pidof", "ftagent"); is != pid {
 		t.Errorf("its agent has ended: process %q, was %q", is, pid)
 	}
-	if at := leaderOf(t, "host-b"); string(at) == old {
-		t.Errorf("%s still leads", old)
+	if at := leaderOf(t, "host-b"); string(at) != old {
+		t.Errorf("%s leads instead of %s", at, old)
 	}
 	lab(t, "agent", old, "stop")
 	lab(t, "agent", old, "start")
 	alarm(t, ft.AlarmDisk, data)
 	lab(t, "exec", old, "rm", data+"/fill")
-	eventually(t, time.Minute, "it votes again", func() error {
+	eventually(t, time.Minute, "it can lead again", func() error {
 		s, err := status(t, ft.HostID(old))
 		if err == nil && len(alarms(s)) > 0 {
 			err = fmt.Errorf("%+v", alarms(s))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -31,6 +32,12 @@ const (
 	// testRefusal is part of the message with which the hook refuses the test guest.
 	testRefusal = "ftagent is testing its hook"
 )
+
+// notExecutable matches libvirt's error about a hook that it cannot execute. The submatch is the hook's path.
+var notExecutable = regexp.MustCompile(`cannot execute binary (/[^:\n]+)`)
+
+// selinuxStatus changes whenever SELinux loads a policy, or begins or ceases to enforce it.
+const selinuxStatus = "sys/fs/selinux/status"
 
 const (
 	// hookTestTimeout limits one test. It is shorter than the leader's timeout for a checkup or for a restore request.
@@ -61,21 +68,34 @@ type Hook struct {
 	libvirt       Starter
 	files         statefile.Store
 	onChange      func()
+	isDiskFull    func() bool   // tells whether the hook would be unable to write its report
 	announcement  string        // tells the hook where to ask for consent
 	testRequested chan struct{} // signals Run to perform a test
 	testMu        sync.Mutex    // held during a test, because all tests use the same guest
 
-	mu        sync.Mutex
-	last      hookResult
-	testedAt  time.Time
-	triedAt   time.Time // when the last test ended, even if it was inconclusive
-	wasAbsent bool      // whether the hook's file was missing at triedAt
-	listed    []string  // the hooks that the last test has listed
+	mu       sync.Mutex
+	last     hookResult
+	testedAt time.Time
+	triedAt  time.Time   // when the last test ended, even if it was inconclusive
+	triedIn  hookSetting // the setting at triedAt
+	listed   []string    // the hooks that the last test has listed
+}
+
+// hookSetting is what the agent can see of the things that decide whether libvirt runs the hook.
+type hookSetting struct {
+	isAbsent bool   // whether the hook's file is missing
+	selinux  string // the content of selinuxStatus
+}
+
+func (h *Hook) setting() hookSetting {
+	status, _ := fs.ReadFile(h.root, selinuxStatus) // A host without SELinux has no such file.
+	return hookSetting{isAbsent: h.isAbsent(), selinux: string(status)}
 }
 
 // hookResult is the result of a test. The zero value means that the test was inconclusive.
 type hookResult struct {
 	guardsRollbacks bool   // whether the hook refuses a guest whose disks a rollback is writing
+	blocksStarts    bool   // whether every start fails, because libvirt cannot execute a hook
 	fault           string // what is wrong with the hook; empty if nothing is
 }
 
@@ -86,11 +106,15 @@ func (r hookResult) passed() bool  { return r.guardsRollbacks && r.fault == "" }
 // a new result. libvirt is nil for a simulated hypervisor, which calls no hooks; only the hook's file is checked
 // then.
 func NewHook(root fs.FS, libvirt Starter, files statefile.Store, changed func()) *Hook {
-	return &Hook{root: root, libvirt: libvirt, files: files, onChange: changed, testRequested: make(chan struct{}, 1)}
+	return &Hook{root: root, libvirt: libvirt, files: files, onChange: changed, isDiskFull: func() bool { return false }, testRequested: make(chan struct{}, 1)}
 }
 
 // AskThrough makes the tests check that the hook gets an answer through the channel. It must be called before the first test.
 func (h *Hook) AskThrough(channel *consent.Channel) { h.announcement = channel.Announcement() }
+
+// SkipTestsWhile makes the tests inconclusive while isDiskFull returns true, because the hook then cannot write its report. It must be
+// called before the first test.
+func (h *Hook) SkipTestsWhile(isDiskFull func() bool) { h.isDiskFull = isDiskFull }
 
 // Guards tests whether the hook refuses to start a guest while a rollback writes its disks. If every test so far was
 // inconclusive, Guards returns true unless the hook's file is known to be absent. It trusts a file that the agent may not
@@ -121,22 +145,30 @@ func (h *Hook) Works() bool {
 }
 
 // Fault says how the hook has failed its last test, or returns an empty string if it has passed or no result is known. It does
-// not block: it asks Run for a test if the result is old, or if the hook's file has appeared or disappeared since.
+// not block: it asks Run for a test if the result is old, or if the hook's file has appeared or disappeared, or SELinux's
+// policy has changed since.
 func (h *Hook) Fault() string {
 	if h.libvirt == nil {
 		return ""
 	}
-	isAbsent := h.isAbsent()
+	setting := h.setting()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	lifetime := hookResultLifetime
 	if !h.last.passed() || !h.triedAt.Equal(h.testedAt) { // The last test has failed, or was inconclusive.
 		lifetime = hookRetestAfter
 	}
-	if isAbsent != h.wasAbsent || time.Since(h.triedAt) > lifetime {
+	if setting != h.triedIn || time.Since(h.triedAt) > lifetime {
 		h.requestTest()
 	}
 	return h.last.fault
+}
+
+// BlocksStarts reports whether the last test has shown that no guest can start on this host. Fault says why.
+func (h *Hook) BlocksStarts() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.last.blocksStarts
 }
 
 func (h *Hook) requestTest() {
@@ -193,12 +225,12 @@ func (h *Hook) test(ctx context.Context) hookResult {
 	defer cancel()
 	h.testMu.Lock()
 	defer h.testMu.Unlock()
-	isAbsent := h.isAbsent()
+	setting := h.setting()
 	result := h.startBarredGuest(ctx)
 	h.takeListedHooks()
 	h.mu.Lock()
 	before := h.last
-	h.triedAt, h.wasAbsent = time.Now(), isAbsent
+	h.triedAt, h.triedIn = time.Now(), setting
 	if result.isKnown() {
 		h.last, h.testedAt = result, h.triedAt
 	}
@@ -213,7 +245,7 @@ func (h *Hook) test(ctx context.Context) hookResult {
 // hook's refusal and report.
 func (h *Hook) startBarredGuest(ctx context.Context) hookResult {
 	markerFile := copystate.RewritingFile(testGuestUUID)
-	if h.files.Remove(hookReport) != nil || h.files.Write(markerFile, []byte(h.announcement)) != nil {
+	if h.isDiskFull() || h.files.Remove(hookReport) != nil || h.files.Write(markerFile, []byte(h.announcement)) != nil {
 		if list, _ := h.files.Read(protect.BootListFile); !strings.HasPrefix(string(list), h.announcement) {
 			return hookResult{fault: "it does not ask for consent to a start, because the agent cannot write to its own directory"}
 		}
@@ -231,6 +263,9 @@ func (h *Hook) startBarredGuest(ctx context.Context) hookResult {
 	if refusal == "" {
 		return hookResult{fault: "libvirt started a test guest that the hook should have refused"}
 	}
+	if match := notExecutable.FindStringSubmatch(refusal); match != nil {
+		return hookResult{blocksStarts: true, fault: "libvirt cannot execute " + text.Line(match[1])}
+	}
 	report, err := h.files.Read(hookReport)
 	hasReport := err == nil
 	programs, wasAnswered := strings.CutSuffix(string(report), hookAnswered)
@@ -243,6 +278,8 @@ func (h *Hook) startBarredGuest(ctx context.Context) hookResult {
 		return hookResult{guardsRollbacks: true}
 	case strings.Contains(refusal, testRefusal):
 		return hookResult{guardsRollbacks: true, fault: "it cannot write to the agent's directory"}
+	case strings.Contains(refusal, hookPath): // The hook has failed before it has recognized the test guest.
+		return hookResult{blocksStarts: true, fault: "libvirt cannot run " + hookPath}
 	}
 	return hookResult{} // Another hook has refused the guest, and libvirt reports only the last refusal.
 }

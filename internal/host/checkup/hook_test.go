@@ -72,6 +72,9 @@ func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
 		{"without write access", installed, `$hook "$@"; rm "$data/hook-test"; exit 1`, true, false, "cannot write"},
 		{"it does not ask for consent", installed, `: >"$data/hook-test"; exit 1`, true, false, "does not ask the agent"},
 		{"a later hook refuses, too", installed, `$hook "$@" 2>/dev/null; exit 1`, true, true, ""},
+		{"it cannot be executed", installed, `echo "exit status 126: cannot execute binary ` + hookPath + `: Permission denied"; exit 1`, false, false, "cannot execute " + hookPath},
+		{"a later hook cannot be executed", installed, `$hook "$@" 2>/dev/null; echo "cannot execute binary /60-own: Permission denied"; exit 1`, false, false, "cannot execute /60-own"},
+		{"it has a syntax error", installed, `echo "Child process (` + hookPath + ` $*) unexpected exit status 2"; exit 1`, false, false, "cannot run " + hookPath},
 		{"only another hook refuses", fstest.MapFS{}, "exit 1", false, false, ""},
 		{"no result below a closed directory", closedRoot{}, "", true, false, ""},
 		{"no result and no file", fstest.MapFS{}, "", false, false, ""},
@@ -87,6 +90,9 @@ func TestTheHookIsJudgedByWhatItDoes(t *testing.T) {
 			file, fault := h.facts(t.Context())
 			if (fault == "") != (tt.fault == "") || !strings.Contains(fault, tt.fault) || tt.records && file.Error != "" {
 				t.Errorf("doctor gets %+v and %q, want %q", file, fault, tt.fault)
+			}
+			if got := h.BlocksStarts(); got != strings.HasPrefix(fault, "libvirt cannot") {
+				t.Errorf("it blocks all starts: %v", got)
 			}
 			if left, _ := h.files.Names(); len(left) > 0 {
 				t.Errorf("the test has left %q", left)
@@ -139,6 +145,10 @@ func TestFaultAsksForATestWhenTheHooksFileChanges(t *testing.T) {
 			h.test(t.Context())
 		}
 	}
+	want("", true)
+	want("", false)
+
+	visible[selinuxStatus] = &fstest.MapFile{Data: []byte("a new policy")}
 	want("", true)
 	want("", false)
 

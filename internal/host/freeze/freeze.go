@@ -23,6 +23,10 @@ import (
 const (
 	// MaxDuration is the longest that a freeze lasts. Windows ends its own freeze after 10 s.
 	MaxDuration = 5 * time.Second
+	// HookTimeout is how long a guest may take to freeze. Its agent first runs the guest's hooks, and answers nothing meanwhile.
+	HookTimeout = 5 * time.Minute
+	// thawTimeout is how long a frozen guest may take to thaw, including its hooks, before it counts as staying frozen.
+	thawTimeout = time.Minute
 	// thawLeftTimeout limits ThawLeft. It delays the restart of a crashed agent, which must be back before a watchdog resets the host.
 	thawLeftTimeout = 2 * time.Second
 	// A guest is frozen at most freezesMax times within freezesWindow, however often an archive asks.
@@ -32,6 +36,8 @@ const (
 	thawRetryInterval = 2 * time.Second
 	// markerPrefix begins the name of the file that exists while a guest may be frozen.
 	markerPrefix = "frozen-"
+	// stayedPrefix begins the name of the file that records that a guest has once stayed frozen.
+	stayedPrefix = "stayed-frozen-"
 )
 
 // Libvirt passes commands to guest agents.
@@ -66,6 +72,8 @@ type freeze struct {
 	uuid   string
 	frozen chan error      // receives the result of the freeze; buffered, so that sending never blocks
 	thaw   chan chan error // Thaw sends the channel on which it expects the result
+	// thawedBy is the time after which the guest counts as staying frozen. It is zero before the freeze. Freezer.mu protects it.
+	thawedBy time.Time
 }
 
 // New returns a Freezer, which does nothing until Run is called.
@@ -78,7 +86,12 @@ func (z *Freezer) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, uuid := range z.Marked() {
-		if z.admit(&freeze{uuid: uuid}) == nil {
+		f := &freeze{uuid: uuid}
+		if z.admit(f) == nil {
+			z.expectThaw(f, HookTimeout)
+			if z.hasStayedFrozen(uuid) { // The previous agent has already waited for the guest's hooks.
+				z.expectThaw(f, thawRetryInterval)
+			}
 			running.Go(func() { z.end(ctx, uuid) })
 		}
 	}
@@ -180,6 +193,30 @@ func (z *Freezer) MayBeFrozen(uuid string) bool {
 	return err == nil
 }
 
+// StaysFrozen reports whether a guest should have been thawed by now, and its agent has not confirmed that. z may be nil.
+func (z *Freezer) StaysFrozen(uuid string) bool {
+	if z == nil {
+		return false
+	}
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	f := z.open[uuid]
+	return f != nil && !f.thawedBy.IsZero() && time.Now().After(f.thawedBy)
+}
+
+// expectThaw sets the time from which the guest counts as staying frozen.
+func (z *Freezer) expectThaw(f *freeze, within time.Duration) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	f.thawedBy = time.Now().Add(within)
+}
+
+// hasStayedFrozen reports whether a guest has ever stayed frozen on this host.
+func (z *Freezer) hasStayedFrozen(uuid string) bool {
+	_, err := z.o.Markers.Read(stayedPrefix + uuid)
+	return err == nil
+}
+
 // admit registers a freeze. It returns an error if another freeze of the guest is open, or if the guest was frozen too often.
 func (z *Freezer) admit(f *freeze) error {
 	z.mu.Lock()
@@ -205,9 +242,11 @@ func (z *Freezer) execute(ctx context.Context, f *freeze) {
 	}
 	defer z.end(ctx, f.uuid)
 	err := z.o.Locked(ctx, f.uuid, func(ctx context.Context) error {
+		z.expectThaw(f, HookTimeout+thawTimeout)
 		if err := z.begin(ctx, f.uuid); err != nil {
 			return err
 		}
+		z.expectThaw(f, MaxDuration+thawTimeout)
 		f.frozen <- nil
 		result, _ := clock.Receive(ctx, MaxDuration, f.thaw) // nil after a timeout or cancellation; the guest is thawed in any case
 		if err := z.thaw(context.WithoutCancel(ctx), f.uuid); result != nil {
@@ -266,6 +305,9 @@ func (z *Freezer) end(ctx context.Context, uuid string) {
 		} else if !warned {
 			warned = true
 			z.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("the guest's file systems may still be frozen: trying again")
+		}
+		if g.State == ft.GuestRunning && z.StaysFrozen(uuid) && !z.hasStayedFrozen(uuid) {
+			_ = z.o.Markers.Write(stayedPrefix+uuid, nil) // the next round tries again
 		}
 	}
 	z.mu.Lock()

@@ -140,3 +140,28 @@ func TestAnArchiveCannotKeepAGuestFrozen(t *testing.T) {
 		}
 	})
 }
+
+func TestAGuestThatStaysFrozenIsReportedUntilItThaws(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &guest{system: "debian"}
+		z, stop := g.startAgent(t)
+		staysFrozenAfter := func(d time.Duration, want bool) {
+			t.Helper()
+			time.Sleep(d)
+			if got := z.StaysFrozen("u"); got != want {
+				t.Fatalf("it stays frozen: %v, want %v", got, want)
+			}
+		}
+		if err := z.Freeze(t.Context(), "u"); err != nil {
+			t.Fatal(err)
+		}
+		g.unreachable.Store(true)
+		staysFrozenAfter(thawTimeout, false)
+		staysFrozenAfter(thawTimeout, true)
+		stop()
+		z, _ = g.startAgent(t)
+		staysFrozenAfter(2*thawRetryInterval, true)
+		g.unreachable.Store(false)
+		staysFrozenAfter(2*thawRetryInterval, false)
+	})
+}

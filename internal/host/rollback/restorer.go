@@ -31,6 +31,7 @@ const (
 // finish, which stops the guest and writes the data, or one to close, which cancels it. A restore is committed, and can no
 // longer be cancelled, once it reaches the stage RestoreWriting. Jobs are stored, and resume after a restart of the agent.
 type Restorer struct {
+	damaged []string // the names of the records that New could not read
 	o       Options
 	newJobs chan *job // passes new jobs to Run; never closed
 
@@ -55,11 +56,17 @@ func New(o Options) *Restorer {
 		stored, err := statefile.Load[record](o.Files, name)
 		if err != nil {
 			o.Log.Error().Err(err).Msg("a restore cannot be resumed, and must be repeated")
+			r.damaged = append(r.damaged, name)
 			continue
 		}
 		r.jobs[stored.UUID] = newJob(o, stored)
 	}
 	return r
+}
+
+// HadDamagedRecord reports whether the record of a guest's restore could not be read when the agent started.
+func (r *Restorer) HadDamagedRecord(uuid string) bool {
+	return slices.Contains(r.damaged, filePrefix+uuid+fileSuffix)
 }
 
 // Run resumes the stored restores and executes new ones, until ctx ends.

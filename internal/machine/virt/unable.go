@@ -216,6 +216,10 @@ func parseHelp(path, drivers, objects string) (u ft.Unable, known bool) {
 			return ft.Unable{Mirror: fmt.Sprintf("its QEMU (%s) does not allow the block driver %s", path, name)}, true
 		}
 	}
+	// Mirroring runs qemu-io through the human monitor. Every QEMU that can be built without it lists its monitors as objects.
+	if kinds := strings.Fields(objects); slices.Contains(kinds, "monitor-qmp") && !slices.Contains(kinds, "monitor-hmp") {
+		return ft.Unable{Mirror: fmt.Sprintf("its QEMU (%s) was built without the human monitor", path)}, true
+	}
 	switch {
 	case !slices.Contains(writable, "quorum"):
 		u.COLO = fmt.Sprintf("its QEMU (%s) does not allow the block driver quorum", path)

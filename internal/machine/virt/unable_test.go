@@ -43,6 +43,8 @@ func TestWhatAHostCannotRun(t *testing.T) {
 		{name: "Ubuntu 22.04", drivers: debianDrivers, objects: allObjects, libvirt: 8000000, want: "cannot run mirrored guests or COLO pairs: its libvirt is 8.0.0, and 9.0.0 or newer is needed"},
 		{name: "no replication", drivers: strings.Replace(debianDrivers, " replication", "", 1), objects: allObjects, libvirt: 9000000, want: "cannot run COLO pairs: its QEMU (QEMU) does not allow the block driver replication"},
 		{name: "no proxy", drivers: debianDrivers, objects: "  iothread", libvirt: 9000000, want: "cannot run COLO pairs: its QEMU (QEMU) was built without colo-compare"},
+		{name: "both monitors", drivers: debianDrivers, objects: allObjects + " monitor-hmp monitor-qmp", libvirt: 9000000},
+		{name: "no human monitor", drivers: debianDrivers, objects: allObjects + " monitor-qmp", libvirt: 9000000, want: "cannot run mirrored guests or COLO pairs: its QEMU (QEMU) was built without the human monitor"},
 		{name: "it does not say", libvirt: 9000000},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -80,6 +80,7 @@ var flawTexts = map[ft.Flaw]string{
 	ft.FlawDevice:           "but the data of a device that is not replicated is lost",
 	ft.FlawTransient:        "but it is transient, and does not survive a crash of its QEMU",
 	ft.FlawAddress:          "but its clients may lose it",
+	ft.FlawHost:             "but a fault of a host may prevent or spoil that",
 	ft.FlawLibvirtHook:      "but libvirt could start a stale copy beside it",
 }
 

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -24,6 +25,8 @@ const (
 	tpmSlowEvery = time.Second
 	// tpmTimeout limits reading and sending one TPM state.
 	tpmTimeout = 10 * time.Second
+	// tpmFailuresLasting is the number of consecutive failures from which the host reports that a replica has an old TPM state.
+	tpmFailuresLasting = 10
 )
 
 // SendTPM sends the state of the guest's TPM to a replica's host. It does nothing if the guest has no TPM.
@@ -65,6 +68,15 @@ func (d *Driver) tpmRoutine(n int) worker.Routine {
 	}
 }
 
+// lackingTPM has, at the index of each replica of a guest, the replica's host if the TPM state keeps failing to reach it.
+type lackingTPM [ft.MaxReplicas]ft.HostID
+
+// LacksTPM returns the host of a replica that keeps failing to get a guest's TPM state, or an empty string.
+func (d *Driver) LacksTPM(uuid string) ft.HostID {
+	hosts := worker.Recall[lackingTPM](d.Workers, uuid)
+	return cmp.Or(hosts[:]...)
+}
+
 // needsTPMSent reports whether g is a running guest with a TPM and an nth replica.
 func needsTPMSent(g ft.Guest, n int) bool {
 	return g.Pair != nil && hasTPM(g) && len(g.Pair.Replication.Replicas().Current()) > n
@@ -75,13 +87,21 @@ func needsTPMSent(g ft.Guest, n int) bool {
 func (d *Driver) followTPM(ctx context.Context, uuid string, n int) {
 	var sent sentTPM
 	failures := 0
+	setLacking := func(host ft.HostID) {
+		worker.Change(d.Workers, uuid, func(hosts *lackingTPM) { hosts[n] = host })
+	}
+	defer setLacking("")
 	for g := d.Workers.Guest(uuid); needsTPMSent(g, n); g = d.Workers.Guest(uuid) {
 		replica := g.Pair.Replication.Replicas().Current()[n]
 		var err error
 		if sent, err = d.sendTPMIfChanged(ctx, g, replica, sent); err != nil {
 			failures++
-		} else {
+		} else if failures > 0 {
 			failures = 0
+			setLacking("")
+		}
+		if failures >= tpmFailuresLasting {
+			setLacking(replica.Host)
 		}
 		if failures == 2 && ctx.Err() == nil { // A single read can fail because swtpm is replacing the file.
 			d.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(replica.Host)).Msg("the guest's TPM state could not be sent to its replica: trying again")
