@@ -43,6 +43,8 @@ func (h *Host) FreezeGuest(ctx context.Context, peer ft.HostID, r wire.FreezeReq
 		return h.freezer.Thaw(ctx, r.UUID)
 	case refusal != nil:
 		return refusal
+	case r.Await:
+		return h.freezer.Await(ctx, r.UUID)
 	case !g.AgentConnected:
 		return fmt.Errorf("%s has no running guest agent", g.Name)
 	}

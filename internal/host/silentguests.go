@@ -25,6 +25,7 @@ type silentGuests struct {
 	host       interface {
 		WithHealth(ft.Guest) ft.Guest
 		mayReset(context.Context, ft.Guest) bool
+		isFreezing(uuid string) bool
 	}
 	log zerolog.Logger
 }
@@ -56,6 +57,12 @@ func (h *Host) mayReset(ctx context.Context, g ft.Guest) bool {
 	return err == nil && answer.Automatic
 }
 
+// isFreezing reports whether ftagent is freezing or thawing a guest, whose agent answers nothing while it runs the guest's hooks. It
+// returns false for a guest that stays frozen, which only a reset helps.
+func (h *Host) isFreezing(uuid string) bool {
+	return h.freezer.MayBeFrozen(uuid) && !h.freezer.StaysFrozen(uuid)
+}
+
 // check pings the agent of one guest, and resets the guest if its agent has not responded for s.resetAfter. It returns the
 // delay until the next ping.
 func (s silentGuests) check(ctx context.Context, g ft.Guest) time.Duration {
@@ -81,11 +88,11 @@ func (s silentGuests) check(ctx context.Context, g ft.Guest) time.Duration {
 
 // failsPing reports whether the guest's agent should respond to a ping and does not. An error from libvirt does not count.
 func (s silentGuests) failsPing(ctx context.Context, g ft.Guest) bool {
-	if !mustAnswer(s.host.WithHealth(g)) {
+	if !mustAnswer(s.host.WithHealth(g)) || s.host.isFreezing(g.UUID) {
 		return false
 	}
 	answers, err := s.PingGuestAgent(ctx, g.UUID)
-	return !answers && err == nil
+	return !answers && err == nil && !s.host.isFreezing(g.UUID) // A freeze may have begun in the meantime.
 }
 
 // mustAnswer reports whether g is a running mirrored guest whose agent should be able to respond. It returns false if ftagent

@@ -15,7 +15,7 @@ import (
 type pinged struct {
 	answers, pings, resets int
 	err                    error
-	manual                 bool
+	manual, freezing       bool
 }
 
 func (a *pinged) PingGuestAgent(context.Context, string) (bool, error) {
@@ -27,20 +27,24 @@ func (a *pinged) Reset(context.Context, string) error     { a.resets++; return n
 func (*pinged) WithHealth(g ft.Guest) ft.Guest            { return g }
 func (a *pinged) mayReset(context.Context, ft.Guest) bool { return !a.manual }
 
+func (a *pinged) isFreezing(string) bool { return a.freezing }
+
 func TestWhichSilentGuestsAreReset(t *testing.T) {
 	for _, tt := range []struct {
-		name    string
-		set     func(*ft.Guest)
-		answers int // every so many pings; 0: never
-		err     error
-		manual  bool
-		resets  int
+		name     string
+		set      func(*ft.Guest)
+		answers  int // every so many pings; 0: never
+		err      error
+		manual   bool
+		freezing bool
+		resets   int
 	}{
 		{name: "it hangs", resets: 1},
 		{name: "it answers now and then", answers: 5},
 		{name: "libvirt does not answer", err: errors.New("no answer")},
 		{name: "the leader does not allow it", manual: true},
 		{name: "its agent is not connected", set: func(g *ft.Guest) { g.AgentConnected = false }},
+		{name: "ftagent is freezing it", freezing: true},
 		{name: "it is paused", set: func(g *ft.Guest) { g.State = ft.GuestPaused }},
 		{name: "its writes wait", set: func(g *ft.Guest) { g.Health.Protection = ft.ProtectionDegraded }},
 		{name: "its relay is down", set: func(g *ft.Guest) { g.Health.RelayDown = true }},
@@ -52,7 +56,7 @@ func TestWhichSilentGuestsAreReset(t *testing.T) {
 			if tt.set != nil {
 				tt.set(&g)
 			}
-			a := &pinged{answers: tt.answers, err: tt.err, manual: tt.manual}
+			a := &pinged{answers: tt.answers, err: tt.err, manual: tt.manual, freezing: tt.freezing}
 			s := silentGuests{guestAgents: a, host: a, resetAfter: 30 * time.Second, workers: worker.NewPool(nil)}
 			for began := time.Now(); time.Since(began) < time.Minute; {
 				time.Sleep(s.check(t.Context(), g))

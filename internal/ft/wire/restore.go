@@ -121,7 +121,12 @@ type FreezeRequest struct {
 	By   ft.HostID `json:"by"`
 	UUID string    `json:"uuid"`
 	Thaw bool      `json:"thaw,omitempty"`
+	// Await continues to wait for the freeze that an earlier request has begun, if that has failed with ft.CauseInProgress.
+	Await bool `json:"await,omitempty"`
 }
+
+// FreezeTimeout is how long a guest may take to freeze. Its agent first runs the guest's hooks, and answers nothing meanwhile.
+const FreezeTimeout = 5 * time.Minute
 
 // PendingChangeRequest asks a guest's host whether the guest was changed while it was shut off. It is sent before a replica is
 // read for a restore point.

@@ -18,13 +18,16 @@ import (
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 const (
 	// MaxDuration is the longest that a freeze lasts. Windows ends its own freeze after 10 s.
 	MaxDuration = 5 * time.Second
-	// HookTimeout is how long a guest may take to freeze. Its agent first runs the guest's hooks, and answers nothing meanwhile.
-	HookTimeout = 5 * time.Minute
+	// awaitTimeout is how long one request waits for a freeze. It is shorter than the API's timeout.
+	awaitTimeout = 18 * time.Second
+	// stopGrace is how long a stopping agent waits for a freeze. systemd kills the agent after 30 s.
+	stopGrace = 20 * time.Second
 	// thawTimeout is how long a frozen guest may take to thaw, including its hooks, before it counts as staying frozen.
 	thawTimeout = time.Minute
 	// thawLeftTimeout limits ThawLeft. It delays the restart of a crashed agent, which must be back before a watchdog resets the host.
@@ -88,7 +91,7 @@ func (z *Freezer) Run(ctx context.Context) error {
 	for _, uuid := range z.Marked() {
 		f := &freeze{uuid: uuid}
 		if z.admit(f) == nil {
-			z.expectThaw(f, HookTimeout)
+			z.expectThaw(f, wire.FreezeTimeout)
 			if z.hasStayedFrozen(uuid) { // The previous agent has already waited for the guest's hooks.
 				z.expectThaw(f, thawRetryInterval)
 			}
@@ -132,34 +135,37 @@ func (z *Freezer) ThawLeft(ctx context.Context) error {
 }
 
 // Freeze returns when a guest's file systems are frozen. They are thawed automatically after MaxDuration, unless Thaw is called
-// earlier.
+// earlier. If the guest is not frozen within awaitTimeout, Freeze fails with ft.CauseInProgress, and the caller may call Await.
 func (z *Freezer) Freeze(ctx context.Context, uuid string) error {
 	f := &freeze{uuid: uuid, frozen: make(chan error, 1), thaw: make(chan chan error)}
-	// Send the request once, and then wait for its result. A nil channel disables the send.
-	for requests := z.requests; ; requests = nil {
-		select {
-		case requests <- f:
-		case err := <-f.frozen:
-			return err
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	select {
+	case z.requests <- f:
+		return f.await(ctx)
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
-// CheckHarmless returns an error unless a guest may be frozen although no operator has asked for that. A freeze
-// of Windows counts as a full backup there, which can break the chains of the guest's own backups.
-func (z *Freezer) CheckHarmless(ctx context.Context, uuid string) error {
-	var system struct {
-		ID string `json:"id"`
+// Await is like Freeze, but continues to wait for a freeze that is in progress.
+func (z *Freezer) Await(ctx context.Context, uuid string) error {
+	z.mu.Lock()
+	f := z.open[uuid]
+	z.mu.Unlock()
+	if f == nil || f.frozen == nil {
+		return errors.New("the freeze has failed or was interrupted")
 	}
-	if err := z.o.Libvirt.AskGuestAgent(ctx, uuid, "guest-get-osinfo", nil, &system); err != nil {
-		return fmt.Errorf("its agent does not say whether it runs Windows, so it needs freeze_daily = true (%w)", err)
+	return f.await(ctx)
+}
+
+func (f *freeze) await(ctx context.Context) error {
+	select {
+	case err := <-f.frozen:
+		return err
+	case <-time.After(awaitTimeout):
+		return &ft.Fault{Code: ft.FaultFailed, Cause: ft.CauseInProgress, Text: "the guest has not finished its freeze hooks yet"}
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	if system.ID == "mswindows" {
-		return errors.New("it runs Windows, which is frozen only on request")
-	}
-	return nil
 }
 
 var errThawed = errors.New("the file systems were thawed before the capture")
@@ -241,27 +247,27 @@ func (z *Freezer) execute(ctx context.Context, f *freeze) {
 		return
 	}
 	defer z.end(ctx, f.uuid)
-	err := z.o.Locked(ctx, f.uuid, func(ctx context.Context) error {
-		z.expectThaw(f, HookTimeout+thawTimeout)
-		if err := z.begin(ctx, f.uuid); err != nil {
-			return err
-		}
-		z.expectThaw(f, MaxDuration+thawTimeout)
-		f.frozen <- nil
-		result, _ := clock.Receive(ctx, MaxDuration, f.thaw) // nil after a timeout or cancellation; the guest is thawed in any case
-		if err := z.thaw(context.WithoutCancel(ctx), f.uuid); result != nil {
-			result <- err
-		}
-		return nil
-	})
+	// The lock is not held while the guest's hooks run, because it would keep the agent from dealing with a lost replica or a failed
+	// disk. From here on, the marker keeps the guest from moving.
+	err := z.o.Locked(ctx, f.uuid, func(ctx context.Context) error { return z.mark(ctx, f.uuid) })
+	if err == nil {
+		z.expectThaw(f, wire.FreezeTimeout+thawTimeout)
+		err = z.begin(ctx, f.uuid)
+	}
 	if err != nil {
 		f.frozen <- err
+		return
+	}
+	z.expectThaw(f, MaxDuration+thawTimeout)
+	f.frozen <- nil
+	result, _ := clock.Receive(ctx, MaxDuration, f.thaw) // nil after a timeout or cancellation; the guest is thawed in any case
+	if err := z.thaw(context.WithoutCancel(ctx), f.uuid); result != nil {
+		result <- err
 	}
 }
 
-// begin writes the marker file and freezes the guest. It refuses a guest that another program has frozen, because the thaw
-// would spoil that program's backup.
-func (z *Freezer) begin(ctx context.Context, uuid string) error {
+// mark writes the marker file. It refuses a guest that another program has frozen, because the thaw would spoil that program's backup.
+func (z *Freezer) mark(ctx context.Context, uuid string) error {
 	var status string
 	if err := z.o.Libvirt.AskGuestAgent(ctx, uuid, "guest-fsfreeze-status", nil, &status); err != nil {
 		return err
@@ -269,13 +275,20 @@ func (z *Freezer) begin(ctx context.Context, uuid string) error {
 	if status != "thawed" {
 		return errors.New("another program has frozen the guest")
 	}
-	if err := z.o.Markers.Write(markerPrefix+uuid, nil); err != nil {
-		return err
-	}
-	ctx = context.WithoutCancel(ctx) // a stopping agent must still learn whether it has to thaw the guest
-	err := z.o.Libvirt.AskGuestAgent(ctx, uuid, "guest-fsfreeze-freeze", nil, nil)
+	return z.o.Markers.Write(markerPrefix+uuid, nil)
+}
+
+// begin freezes a guest. A stopping agent still waits stopGrace for the answer, so that it can thaw the guest.
+func (z *Freezer) begin(ctx context.Context, uuid string) error {
+	asking, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		_ = clock.Sleep(asking, stopGrace) // It ends early if the guest has answered.
+		cancel()
+	})()
+	err := z.o.Libvirt.AskGuestAgent(asking, uuid, "guest-fsfreeze-freeze", nil, nil)
 	if err != nil {
-		_ = z.thaw(ctx, uuid) // if this fails, end tries again
+		_ = z.thaw(asking, uuid) // if this fails, end tries again
 	}
 	return err
 }

@@ -18,7 +18,9 @@ import (
 type guest struct {
 	frozen, unreachable, losesAnswer atomic.Bool
 	notes                            statefile.Memory
-	system                           string
+	system, version, mounts          string
+	hookTakes                        time.Duration
+	isLocked                         atomic.Bool
 }
 
 func (g *guest) AskGuestAgent(ctx context.Context, _, command string, _, reply any) error {
@@ -28,9 +30,16 @@ func (g *guest) AskGuestAgent(ctx context.Context, _, command string, _, reply a
 	switch command {
 	case "guest-get-osinfo":
 		return json.Unmarshal([]byte(`{"id":"`+g.system+`"}`), reply)
+	case "guest-info":
+		return json.Unmarshal([]byte(`{"version":"`+g.version+`"}`), reply)
+	case "guest-get-fsinfo":
+		return json.Unmarshal([]byte("["+g.mounts+"]"), reply)
 	case "guest-fsfreeze-status":
 		*reply.(*string) = map[bool]string{true: "frozen", false: "thawed"}[g.frozen.Load()]
 	case "guest-fsfreeze-freeze":
+		if err := clock.Sleep(ctx, g.hookTakes); err != nil {
+			return err
+		}
 		if g.frozen.Store(true); g.losesAnswer.Load() {
 			return context.DeadlineExceeded
 		}
@@ -48,7 +57,11 @@ func (*guest) Guest(context.Context, string) (ft.Guest, error) {
 func (*guest) IsNoGuest(error) bool { return false }
 
 func (g *guest) startAgent(t *testing.T) (z *Freezer, stop func()) {
-	z = New(Options{Libvirt: g, Markers: &g.notes, Locked: func(ctx context.Context, _ string, work func(context.Context) error) error { return work(ctx) }})
+	z = New(Options{Libvirt: g, Markers: &g.notes, Locked: func(ctx context.Context, _ string, work func(context.Context) error) error {
+		g.isLocked.Store(true)
+		defer g.isLocked.Store(false)
+		return work(ctx)
+	}})
 	return z, clock.Go(t.Context(), func(ctx context.Context) { z.Run(ctx) })
 }
 
@@ -56,7 +69,7 @@ func TestWindowsIsFrozenOnlyOnRequest(t *testing.T) {
 	silent := &guest{system: "debian"}
 	silent.unreachable.Store(true)
 	for g, want := range map[*guest]bool{{system: "debian"}: true, {system: "mswindows"}: false, silent: false} {
-		if got := New(Options{Libvirt: g}).CheckHarmless(t.Context(), "u"); (got == nil) != want {
+		if got := New(Options{Libvirt: g, Markers: &g.notes}).CheckHarmless(t.Context(), "u"); (got == nil) != want {
 			t.Errorf("%s, unreachable %v: got %v", g.system, g.unreachable.Load(), got)
 		}
 	}
@@ -163,5 +176,58 @@ func TestAGuestThatStaysFrozenIsReportedUntilItThaws(t *testing.T) {
 		staysFrozenAfter(2*thawRetryInterval, true)
 		g.unreachable.Store(false)
 		staysFrozenAfter(2*thawRetryInterval, false)
+		if z.CheckHarmless(t.Context(), "u") == nil {
+			t.Error("it would be frozen automatically again")
+		}
+	})
+}
+
+func TestAnOldAgentDoesNotFreezeALoopMount(t *testing.T) {
+	const (
+		root = `{"name":"vda1","mountpoint":"/","type":"ext4","disk":[{"dev":"/dev/vda1"}]}`
+		loop = root + `,{"name":"loop0","mountpoint":"/tmp","type":"ext4","disk":[]}`
+	)
+	for _, tt := range []struct {
+		name, version, mounts string
+		want                  bool
+	}{
+		{"no loop mount", "7.2.22", root, true},
+		{"a loop mount", "7.2.22", loop, false},
+		{"a loop mount with a new agent", "10.0.3", loop, true},
+		{"a loop mount with an unknown agent", "", loop, false},
+		{"a snap", "8.2.2", root + `,{"name":"loop1","mountpoint":"/snap/core","type":"squashfs","disk":[]}`, true},
+		{"LVM", "8.2.2", `{"name":"dm-0","mountpoint":"/","type":"xfs","disk":[{"dev":"/dev/vda2"}]}`, true},
+		{"LUKS in a file", "8.2.2", root + `,{"name":"dm-1","mountpoint":"/vault","type":"ext4","disk":[]}`, false},
+		{"no list of mounts", "8.2.2", "{", false},
+	} {
+		g := &guest{system: "debian", version: tt.version, mounts: tt.mounts}
+		if got := New(Options{Libvirt: g, Markers: &g.notes}).CheckHarmless(t.Context(), "u"); (got == nil) != tt.want {
+			t.Errorf("%s: got %v", tt.name, got)
+		}
+	}
+}
+
+func TestASlowHookGetsItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &guest{hookTakes: 290 * time.Second}
+		z, stop := g.startAgent(t)
+		err := z.Freeze(t.Context(), "u")
+		for ; ft.CauseOf(err) == ft.CauseInProgress; err = z.Await(t.Context(), "u") {
+			if g.isLocked.Load() || !z.MayBeFrozen("u") || z.StaysFrozen("u") {
+				t.Fatalf("locked: %v, marked: %v, stays frozen: %v", g.isLocked.Load(), z.MayBeFrozen("u"), z.StaysFrozen("u"))
+			}
+		}
+		if err != nil || !g.frozen.Load() {
+			t.Fatalf("the guest is not frozen: %v", err)
+		}
+		if time.Sleep(MaxDuration + time.Second); g.frozen.Load() {
+			t.Error("the guest is still frozen")
+		}
+
+		_ = z.Freeze(t.Context(), "u")
+		began := time.Now()
+		if stop(); time.Since(began) > stopGrace || !z.MayBeFrozen("u") {
+			t.Errorf("the agent took %v to stop, and left the marker: %v", time.Since(began), z.MayBeFrozen("u"))
+		}
 	})
 }

@@ -9,14 +9,16 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/machine/qmp"
 )
 
 const (
 	// agentSeconds is how long libvirt waits for a guest's agent to answer a command.
 	agentSeconds = 3
-	// freezeSeconds replaces agentSeconds for freezing and thawing, which flush file systems and run programs in the guest.
-	freezeSeconds = 20
+	// freezeSeconds and thawSeconds replace agentSeconds for the commands that flush file systems and run programs in the guest.
+	freezeSeconds = int32(wire.FreezeTimeout / time.Second)
+	thawSeconds   = 20
 	// agentQueueTimeout is how long libvirt may wait before it sends a command: 30 s for other clients' commands, and twice 5 s for
 	// guest-sync.
 	agentQueueTimeout = (30 + 2*5) * time.Second
@@ -51,8 +53,11 @@ func (c *Client) AskGuestAgent(ctx context.Context, uuid, command string, args, 
 		return err
 	}
 	seconds := int32(agentSeconds)
-	if command == "guest-fsfreeze-freeze" || command == "guest-fsfreeze-thaw" {
+	switch command {
+	case "guest-fsfreeze-freeze":
 		seconds = freezeSeconds
+	case "guest-fsfreeze-thaw":
+		seconds = thawSeconds
 	}
 	return c.withTaskConn(ctx, func(k *conn) error {
 		dom, err := lookup(ctx, k, uuid)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/ft/wire"
 	"ftagent/internal/host/protect/mirror"
 	"ftagent/internal/host/protect/mirror/datapath"
 	"ftagent/internal/machine/qmp"
@@ -25,9 +26,9 @@ const (
 	// guest, because a write to a block that has not been copied yet waits for the copy.
 	minProgressBytes = 1 << 20
 	progressInterval = time.Second
-	// freezeTimeout is how long a capture waits for a freeze. The other guests of an instant wait longer, so a freeze that hangs
+	// instantFreezeTimeout is how long a guest of an instant may take to freeze. The other guests wait longer, so a slow freeze
 	// does not separate their restore points.
-	freezeTimeout = 18 * time.Second
+	instantFreezeTimeout = 18 * time.Second
 )
 
 // captureChanges copies the changed blocks of all disks to scratch files, as they are at one instant, and lists them in the
@@ -112,10 +113,17 @@ func (p *pass) freeze(ctx context.Context) (thaw func()) {
 	if !p.request.Freeze {
 		return func() {}
 	}
-	freezing, cancel := clock.WithTimeout(ctx, freezeTimeout)
+	timeout := wire.FreezeTimeout
+	if p.attendee.NeedsCapture() {
+		timeout = instantFreezeTimeout
+	}
+	freezing, cancel := clock.WithTimeout(ctx, timeout)
 	defer cancel()
 	// false freezes, and true thaws
 	err := p.replica.Freeze(freezing, false)
+	if err != nil && ctx.Err() == nil && freezing.Err() != nil {
+		err = fmt.Errorf("the guest has not finished its freeze hooks within %v", timeout)
+	}
 	return func() {
 		if err == nil {
 			err = p.replica.Freeze(context.WithoutCancel(ctx), true)

@@ -178,7 +178,10 @@ func (h OnHost) Describe(ctx context.Context, q protect.QEMU, wanted wire.Catalo
 		return dir, free - min(scratchReserve, free/2), err
 	}
 	r.Freeze = func(ctx context.Context, thaw bool) error {
-		return h.Freeze(ctx, g.Pair.Replication.Peer.Host, wire.FreezeRequest{By: h.Replicas.Host, UUID: g.UUID, Thaw: thaw})
+		send := func(ctx context.Context, r wire.FreezeRequest) error {
+			return h.Freeze(ctx, g.Pair.Replication.Peer.Host, r)
+		}
+		return awaitFreeze(ctx, send, wire.FreezeRequest{By: h.Replicas.Host, UUID: g.UUID, Thaw: thaw})
 	}
 	r.SlowHoles = h.Replicas.HasSlowHoles(ctx, g.UUID)
 	exports, err := h.Replicas.AdmitAgent(ctx, q)
