@@ -273,7 +273,7 @@ func (a *Agent) buildMoves() error {
 	}
 	a.executor, err = livemigrate.New(livemigrate.Options{
 		Host: a.Host, Hypervisor: a.o.Hypervisor, Peers: a.peers, Directory: a, Terms: a.terms, Journal: journal, NoGuest: a.o.Hypervisor.IsNoGuest,
-		Migration: migrationSettings(c), TLSIsDefault: c.Migration.TLS == nil, Limits: migrationLimits(c.Migration), LibvirtTimeout: c.Libvirt.Timeout,
+		Migration: migrationSettings(c), Limits: migrationLimits(c.Migration), LibvirtTimeout: c.Libvirt.Timeout,
 		Protected: protected,
 		MayLeave:  a.moveCheck().Check,
 		OnChange:  a.reportSoon.kick, Log: a.component("livemigrate"),

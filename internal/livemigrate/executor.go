@@ -74,9 +74,6 @@ type Options struct {
 	Protected Mechanism
 	// Migration holds the operator's settings. The Executor fills in UUID and URIs.
 	Migration ft.Migration
-	// TLSIsDefault is true if the operator has not set migration.tls. Post-copy, which is always the operator's choice, then
-	// takes precedence over Migration.TLS where QEMU cannot combine them.
-	TLSIsDefault bool
 	// Limits determine when a migration is aborted.
 	Limits Limits
 	// LibvirtTimeout is the setting libvirt.timeout. It limits each query to libvirt or to another agent. Values below

@@ -70,10 +70,7 @@ func (e migrationRunner) execute(ctx context.Context, o ft.Order) {
 	wanted.CopyStorage = g.CopyGiB > 0
 	wanted.Shared = reservation.Shared
 	wanted.InQEMU = o.Move.ForProtection()
-	migration := e.withEncryption(wanted, o.Move.To, needs.Versions.QEMU)
-	if wanted.TLS && !migration.TLS {
-		log.Warn().Str("problem", UnencryptedPostCopy()).Msg("migrating without TLS")
-	}
+	migration := withEncryption(wanted, o.Move.To)
 	err = e.begin(o, func(r *StoredOrder) {
 		r.Timeout = e.timeoutFor(g, migration)
 		r.Migration = migration
@@ -88,8 +85,7 @@ func (e migrationRunner) execute(ctx context.Context, o ft.Order) {
 	postCopyRefused := migration.PostCopy && isPostCopyUnsupported(cause)
 	if postCopyRefused && stored.Stop == nil && ctx.Err() == nil {
 		log.Warn().Err(cause).Msg("QEMU on the destination cannot use post-copy (vm.unprivileged_userfaultfd is 0): migrating without it")
-		wanted.PostCopy = false
-		migration = e.withEncryption(wanted, o.Move.To, needs.Versions.QEMU)
+		migration.PostCopy = false
 		e.persistBestEffort(o.ID, func(r *StoredOrder) {
 			r.Timeout = e.timeoutFor(g, migration)
 			r.Migration = migration

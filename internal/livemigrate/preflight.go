@@ -59,7 +59,7 @@ func (e *Executor) Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error
 	} else if !o.Pair.Mechanism.IsMirroredOrCOLO() {
 		wanted := migrationOptions(g).Apply(e.o.Migration)
 		wanted.CopyStorage = g.CountedAs(ft.MechanismReplicated).CopyGiB > 0
-		c.encryption(wanted, e.withEncryption(wanted, o.Move.To, r.Needs.Versions.QEMU))
+		c.encryption(wanted)
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.o.LibvirtTimeout+answerMargin)
 	defer cancel()

@@ -2,37 +2,20 @@ package livemigrate
 
 import "ftagent/internal/ft"
 
-// rekeysSafelySince is the first QEMU version with a workaround for a GnuTLS bug. GnuTLS changes its key after 16 million
-// records, and is not thread-safe while it does. The bug affects migrations because libvirt always adds a return path, so that
-// two threads share the main connection.
-const rekeysSafelySince = 10001000
+// NoEncryptedPostCopy is the warning about a migration that cannot use post-copy because it is encrypted.
+const NoEncryptedPostCopy = "post-copy is not used, because with TLS it can crash QEMU; it needs migration.tls = false"
 
-// CanEncryptPostCopy reports whether a QEMU version can safely encrypt a migration that may use post-copy.
-func CanEncryptPostCopy(qemu uint64) bool { return qemu >= rekeysSafelySince }
-
-// UnencryptedPostCopy returns the warning about a migration that is not encrypted because it may use post-copy.
-func UnencryptedPostCopy() string {
-	return "the memory is not encrypted, because QEMU before " + ft.VersionText(rekeysSafelySince) + " cannot encrypt post-copy; turn post-copy off, or set migration.tls"
-}
-
-// withEncryption decides how a migration to a host is encrypted, given the version of the guest's QEMU.
+// withEncryption returns the settings with which a migration to a host can be encrypted safely.
 //
-// An older QEMU avoids the GnuTLS rekeying bug with at least two parallel connections, which keep the memory off the main
-// connection. Post-copy cannot use parallel connections, and its failure would stop the guest. Such a migration therefore gives
-// up either TLS or post-copy; see Options.TLSIsDefault.
-func (e *Executor) withEncryption(m ft.Migration, to ft.HostID, qemu uint64) ft.Migration {
+// GnuTLS changes its key after 16 million records, and before version 3.8.11 it is not thread-safe while it does. libvirt always adds
+// a return path, so that two threads share the main connection. No QEMU works around that, and libvirt does not tell the version of
+// GnuTLS. At least two parallel connections keep the memory off the main connection. Post-copy cannot use them, and is given up.
+func withEncryption(m ft.Migration, to ft.HostID) ft.Migration {
 	if !m.TLS {
 		return m
 	}
-	if !CanEncryptPostCopy(qemu) {
-		mayUsePostCopy := m.PostCopy && !m.CopyStorage
-		if mayUsePostCopy && e.o.TLSIsDefault {
-			m.TLS = false
-			return m
-		}
-		m.Connections = max(m.Connections, 2)
-		m.PostCopy = false
-	}
+	m.Connections = max(m.Connections, 2)
+	m.PostCopy = false
 	// Expect the host's name, as mirroring does. The certificate need not have the address of the migration network, or the name
 	// that libvirt uses for the host.
 	m.TLSName = string(to)
@@ -40,11 +23,8 @@ func (e *Executor) withEncryption(m ft.Migration, to ft.HostID, qemu uint64) ft.
 }
 
 // encryption adds a warning if a migration cannot have both the TLS and the post-copy that its settings ask for.
-func (c *checks) encryption(wanted, actual ft.Migration) {
-	switch {
-	case wanted.TLS && !actual.TLS:
-		c.warn(ft.RefusedVersion, "%s", UnencryptedPostCopy())
-	case wanted.PostCopy && !actual.PostCopy && !wanted.CopyStorage:
-		c.warn(ft.RefusedVersion, "post-copy is not used, because with TLS it can stop the guest before QEMU %s", ft.VersionText(rekeysSafelySince))
+func (c *checks) encryption(wanted ft.Migration) {
+	if wanted.TLS && wanted.PostCopy && !wanted.CopyStorage {
+		c.warn(ft.RefusedVersion, "%s", NoEncryptedPostCopy)
 	}
 }

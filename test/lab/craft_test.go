@@ -215,6 +215,8 @@ func userfaultfd(t *testing.T) {
 //test:long
 func TestPostCopyInTheEnd(t *testing.T) {
 	userfaultfd(t)
+	t.Cleanup(func() { lab(t, "agent", "all", "restart") })
+	t.Setenv("FTLAB_MIGRATION_TLS", "false") // An encrypted migration never uses post-copy.
 	slowly(t, "--bandwidth", "2MiB/s", "--timeout-per-gib", "8s", "--post-copy", "yes")
 	m := ended(t, 3*time.Minute)
 	if m.Phase != ft.MoveDone {
@@ -245,6 +247,8 @@ func TestPostCopyInTheEnd(t *testing.T) {
 //test:only-backports
 func TestPostCopyIsResumed(t *testing.T) {
 	userfaultfd(t)
+	t.Cleanup(func() { lab(t, "agent", "all", "restart") })
+	t.Setenv("FTLAB_MIGRATION_TLS", "false") // An encrypted migration never uses post-copy.
 	placed(t, "swap")
 	// Else the post-copy is over at once. Unlike a slow link, this limit does not delay the pages that the guest asks for.
 	lab(t, "virsh", "host-b", "migrate-setspeed", "vm-1s", "1", "--postcopy")

@@ -142,7 +142,7 @@ func (b *Collector) Checkup(ctx context.Context, targets []ft.HostID) (wire.Chec
 		}
 	}
 	b.countInstances(&c, guests)
-	c.Warnings = append(c.Warnings, postCopyWarnings(ctx, b.Hypervisor, b.config(), guests)...)
+	c.Warnings = append(c.Warnings, postCopyWarnings(b.config(), guests)...)
 	c.CrashLibvirt = b.WithMisnamedThreads(ctx, guests)
 	c.ZFSWaits = b.HasSlowHoles(ctx, guests)
 	if b.Ports != nil { // In a simulation, no QEMU has a real socket.

@@ -1,7 +1,6 @@
 package checkup
 
 import (
-	"context"
 	"slices"
 
 	"ftagent/internal/config"
@@ -9,23 +8,13 @@ import (
 	"ftagent/internal/livemigrate"
 )
 
-// postCopyWarnings returns a warning if a live migration of one of the guests would be unencrypted because it may use post-copy.
-// It asks for the QEMU version of only the first such guest, so that a checkup stays short.
-func postCopyWarnings(ctx context.Context, hypervisor Hypervisor, c *config.Config, guests []ft.Guest) []string {
-	if c.Migration.TLS != nil || !c.EncryptsMigrations() {
-		return nil
-	}
+// postCopyWarnings returns a warning if post-copy is turned on for one of the guests, and has no effect because migrations are encrypted.
+func postCopyWarnings(c *config.Config, guests []ft.Guest) []string {
 	i := slices.IndexFunc(guests, func(g ft.Guest) bool { return mayUsePostCopy(c, g) })
-	if i < 0 {
+	if i < 0 || !c.EncryptsMigrations() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	needs, err := hypervisor.Needs(ctx, guests[i].UUID)
-	if err != nil || livemigrate.CanEncryptPostCopy(needs.Versions.QEMU) { // Faults of libvirt itself are reported in HypervisorError.
-		return nil
-	}
-	return []string{"migration.post_copy: in a live migration of " + guests[i].Name + ", " + livemigrate.UnencryptedPostCopy()}
+	return []string{"migration.post_copy: in a live migration of " + guests[i].Name + ", " + livemigrate.NoEncryptedPostCopy}
 }
 
 // mayUsePostCopy reports whether a guest is running, is moved by live migrations, and has post-copy turned on. A migration

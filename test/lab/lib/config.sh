@@ -203,6 +203,7 @@ replica_pool = \"$FTLAB_REPLICA_POOL\"}
 stall_timeout = "10s"
 timeout = "${FTLAB_MIGRATION_TIMEOUT:-1h}"
 bandwidth = "${FTLAB_BANDWIDTH:-unlimited}"
+${FTLAB_MIGRATION_TLS:+tls = $FTLAB_MIGRATION_TLS}
 unsafe = true # the hosts share one kernel, and so its cache of the shared folder
 
 [colo]
