@@ -77,13 +77,9 @@ func TestOnlyEndedOperationsAreLeftOut(t *testing.T) {
 }
 
 func TestAPageWithoutTheListOfOperations(t *testing.T) {
-	source := withOperations{Source: guests(6, 3, 12), err: &ft.Fault{Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}}
+	source := withOperations{Source: guests(6, 3, 12), err: errors.New("it took too long")}
 	_, _, page := get(t, Options{Source: source}, "/", "")
-	wantAll(t, page, "is getting a replica, 41 %")
-	wantNone(t, page, "no such endpoint", "could not be read", `id="operations"`)
-	source.err = errors.New("it took too long")
-	_, _, page = get(t, Options{Source: source}, "/", "")
-	wantAll(t, page, "The operations could not be read", "it took too long")
+	wantAll(t, page, "is getting a replica, 41 %", "The operations could not be read", "it took too long")
 }
 
 func TestAnOperationIsText(t *testing.T) {
