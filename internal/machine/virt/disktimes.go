@@ -10,7 +10,8 @@ import (
 )
 
 // DiskTimes calls report for every running guest, with the number of disk requests that the guest has made and their total
-// duration. Busy guests are skipped. Guests are queried in random order, because ctx may expire before the last one.
+// duration. Busy guests are skipped, and so are guests with a medium on a file server. Guests are queried in random order, because
+// ctx may expire before the last one.
 func (c *Client) DiskTimes(ctx context.Context, report func(uuid string, requests uint64, took time.Duration)) error {
 	return c.withTaskConn(ctx, func(k *conn) error {
 		running, err := call(ctx, k, "list running guests", func(lv link) ([]libvirt.DomainStatsRecord, error) {
@@ -18,6 +19,9 @@ func (c *Client) DiskTimes(ctx context.Context, report func(uuid string, request
 		})
 		for _, i := range rand.Perm(len(running)) {
 			s := listedDomain{dom: running[i].Dom}
+			if !c.mayAskForStatistics(ctx, s.uuid()) {
+				continue
+			}
 			records, statsErr := call(ctx, k, "disk times of guest "+s.dom.Name, func(lv link) ([]libvirt.DomainStatsRecord, error) {
 				return lv.ConnectGetAllDomainStats([]libvirt.Domain{s.dom}, uint32(libvirt.DomainStatsBlock), uint32(libvirt.ConnectGetAllDomainsStatsNowait))
 			})

@@ -65,7 +65,11 @@ func (c *Client) GuestHardware(ctx context.Context, uuid string) (wire.GuestHard
 }
 
 // writtenBytes returns how much a guest has written to its disks, or nil if libvirt does not say, as while the guest is busy.
+// It also returns nil for a guest with a medium on a file server.
 func (c *Client) writtenBytes(ctx context.Context, uuid string) *uint64 {
+	if !c.mayAskForStatistics(ctx, uuid) {
+		return nil
+	}
 	var records []libvirt.DomainStatsRecord
 	err := c.onGuest(ctx, uuid, "disk writes of guest", writesTimeout, func(lv link, dom libvirt.Domain) (err error) {
 		records, err = lv.ConnectGetAllDomainStats([]libvirt.Domain{dom}, uint32(libvirt.DomainStatsBlock), uint32(libvirt.ConnectGetAllDomainsStatsNowait))

@@ -93,6 +93,11 @@ func (c *Client) measure(ctx context.Context, all []listedDomain, found []*cache
 
 // measureGuest updates the disk sizes of one guest.
 func (c *Client) measureGuest(ctx context.Context, k *conn, s listedDomain, f *cachedGuest) error {
+	if s.active() {
+		if media := c.remoteMedia(ctx, f); len(media) > 0 && c.measureWithoutQEMU(ctx, f, media) {
+			return nil
+		}
+	}
 	records, err := call(ctx, k, "disk sizes of guest "+s.dom.Name, func(lv link) ([]libvirt.DomainStatsRecord, error) {
 		return lv.ConnectGetAllDomainStats([]libvirt.Domain{s.dom}, uint32(libvirt.DomainStatsBlock), uint32(libvirt.ConnectGetAllDomainsStatsNowait|libvirt.ConnectGetAllDomainsStatsBacking))
 	})
