@@ -96,6 +96,7 @@ var anything = []choice{
 	{5, "prove G ... mend @away.1"},
 	{3, "halt @G; survive ... mend @away.1"},
 	{1, "ftctl cordon @G.1; halt @G; survive; converge"},
+	{1, "ftctl cordon @G.1; simulated slow-halt @G; mend @away.1; wait 25; converge"},
 	{4, "advice G"},
 }
 

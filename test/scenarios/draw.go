@@ -22,7 +22,7 @@ func (d *generator) plot(seed uint64) [][]choice {
 	if isAboutClients(seed) {
 		return clientsPlot()
 	}
-	anything := slices.Concat(anything, clients, missingParts, fullPools, lostLinks, breakdowns, cleanups, windows, startsWithoutAgent)
+	anything := slices.Concat(anything, clients, missingParts, fullPools, fullDataDisks, lostLinks, breakdowns, cleanups, windows, startsWithoutAgent)
 	if d.random.IntN(2) == 0 {
 		return slices.Repeat([][]choice{slices.Concat(anything, withLogs)}, 12)
 	}

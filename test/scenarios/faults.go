@@ -14,7 +14,7 @@ type outage struct {
 }
 
 // repairs maps each lasting fault to the event that ends it.
-var repairs = map[Event]Event{PowerOff: PowerOn, Halt: PowerOn, Cut: Heal, KillAgent: StartAgent}
+var repairs = map[Event]Event{PowerOff: PowerOn, Halt: PowerOn, SlowHalt: PowerOn, Cut: Heal, KillAgent: StartAgent}
 
 const (
 	// outagesMax is the number of hosts that may be offline at once. It is enough to lose the majority, but leaves the operator
@@ -69,11 +69,11 @@ func (p *player) expectAutostarts(h ft.HostID) {
 
 // cause applies an event to a host, and checks what the guests have done since.
 func (p *player) cause(h ft.HostID, event Event) {
-	if event == PowerOff || event == Halt { // In the lab, a host's cable exists only while the host is on.
+	if repairs[event] == PowerOn { // In the lab, a host's cable exists only while the host is on.
 		p.plugIn(h)
 	}
 	p.fail(p.world.Cause(h, event))
-	if event == PowerOff || event == Halt || event == FillPool {
+	if repairs[event] == PowerOn || event == FillPool {
 		p.loseReplicasOn(h)
 	}
 	p.disturb()

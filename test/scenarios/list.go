@@ -42,6 +42,7 @@ var grammar = regexp.MustCompile(strings.NewReplacer(
 	`(virsh GUEST start|kill GUEST) HOST`,
 	`(simulated )?(hang|hang-disk|fail-disk) GUEST|release`,
 	`(off|halt|cut|kill-agent|restart-agent|restart-libvirt|kill-relay|damage-logs|mend) HOST`,
+	`simulated (slow-halt|fill-data|mend|regain) HOST`,
 	`without (pool|bridge|memory) HOST|(fill-pool|unplug) HOST|regain( HOST)?`,
 	`(advice|prove|terminate|start-and-lose|resyncing|allow-start) GUEST|prove-rack HOST`,
 	`restoring GUEST (fetching|stopping|saving|completing|committing|writing|starting|done)`,

@@ -163,8 +163,8 @@ func (p *player) play(s Step) {
 		p.recoverAll()
 	case "without":
 		p.bootWithout(s[1], ft.HostID(s[2]))
-	case "fill-pool":
-		p.fillPool(ft.HostID(s[1]))
+	case "fill-pool", "fill-data":
+		p.fill(ft.HostID(s[1]), Event(s[0]))
 	case "unplug":
 		p.unplug(ft.HostID(s[1]))
 	case "regain":

@@ -16,28 +16,31 @@ import (
 	"time"
 
 	"ftagent/internal/agent"
+	"ftagent/internal/base/diskspace"
 	"ftagent/internal/base/statefile"
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/operation"
 	"ftagent/internal/sim/memnet"
+	"ftagent/internal/sim/systemdsim"
 	"ftagent/internal/sim/virtsim"
 )
 
 // simHost is a machine with a whole agent.
 type simHost struct {
 	*virtsim.Host
-	world  *simWorld
-	name   ft.HostID
-	ip     string
-	config *config.Config
-	dialer *memnet.Endpoint
-	tmpfs  statefile.Dir
-	boots  int
-	epoch  uint64
-	cut    bool
-	dying  atomic.Bool
+	world   *simWorld
+	name    ft.HostID
+	ip      string
+	config  *config.Config
+	dialer  *memnet.Endpoint
+	tmpfs   statefile.Dir
+	boots   int
+	epoch   uint64
+	cut     bool
+	dying   atomic.Bool
+	systemd systemdsim.System
 	// carrier is the file in sysfs that shows whether the uplink of the guests' bridge has a link.
 	carrier fstest.MapFile
 	// stop ends the agent in order, and waits for that. It is nil while no agent runs.
@@ -61,7 +64,9 @@ func (w *simWorld) Cause(on ft.HostID, event Event) (err error) {
 		}
 		return h.killAgent()
 	case Halt:
-		return h.halt()
+		return h.halt(time.Second)
+	case SlowHalt:
+		return h.halt(16 * time.Minute)
 	case PowerOn, OnWithoutPool, OnWithoutBridge, OnWithoutMemory:
 		h.KVM().Regain()
 		h.KVM().Lose(simParts[event])
@@ -74,8 +79,11 @@ func (w *simWorld) Cause(on ft.HostID, event Event) (err error) {
 		h.KVM().FillPool()
 	case Unplug, PlugIn:
 		h.setLink(event == PlugIn)
+	case FillData:
+		diskspace.SimulateFull(h.config.Cluster.DataDir, true)
 	case Regain:
 		h.KVM().Regain()
+		diskspace.SimulateFull(h.config.Cluster.DataDir, false)
 	case Cut, Heal:
 		h.Unlink(event == Cut)
 		h.isolate(event == Cut)
@@ -119,6 +127,8 @@ func (h *simHost) startLibvirt() {
 // boot starts libvirt, the guests whose autostart the hook allows, and the agent.
 func (h *simHost) boot() error {
 	h.boots++
+	h.systemd.Boot()
+	diskspace.SimulateFull(h.config.Cluster.DataDir, false)
 	h.world.addresses.Host(h.name).LoseRoutes()
 	if err := errors.Join(os.RemoveAll(string(h.tmpfs)), os.MkdirAll(string(h.tmpfs), 0o700)); err != nil {
 		return err
@@ -138,14 +148,15 @@ func (h *simHost) boot() error {
 	return errors.Join(err, h.startAgent())
 }
 
-// halt shuts the host down in the order of the packages' units, which go on after a failure.
-func (h *simHost) halt() error {
+// halt shuts the host down in the order of the packages' units, which go on after a failure. The agent stops some time after the guests.
+func (h *simHost) halt(after time.Duration) error {
 	ctx := context.Background()
 	client, err := h.client(time.Minute)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+	h.systemd.BeginShutdown()
 	operation.PrepareShutdown(ctx, client, h.config, h.world.log)
 	guests, _ := h.Guests(ctx)
 	for _, g := range guests {
@@ -153,7 +164,7 @@ func (h *simHost) halt() error {
 			h.Stop(g.UUID, ft.StopDestroyed)
 		}
 	}
-	time.Sleep(time.Second)
+	time.Sleep(after)
 	err = h.stop()
 	h.PowerOff()
 	h.isolate(true)
@@ -173,6 +184,7 @@ func (h *simHost) startAgent() error {
 		Config: h.config, Hypervisor: h, Keys: [][]byte{bytes.Repeat([]byte("k"), 32)}, Version: "test", Epoch: h.epoch,
 		Root:   h.rootFiles(),
 		BootID: strconv.Itoa(h.boots), Log: h.world.log.With().Str("on", string(h.name)).Logger(),
+		Systemd:      &h.systemd,
 		AddressHooks: simHooks{h.world.addresses.Host(h.name), h},
 		Free:         func(string) (uint64, error) { return 1 << 40, nil },
 		Net: &agent.Network{

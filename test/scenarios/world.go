@@ -75,7 +75,8 @@ type Event string
 // These are the basic events.
 const (
 	PowerOff       Event = "off"
-	Halt           Event = "halt" // an orderly shutdown
+	Halt           Event = "halt"      // an orderly shutdown
+	SlowHalt       Event = "slow-halt" // an orderly shutdown that takes 16 minutes after the guests have stopped
 	PowerOn        Event = "on"
 	Cut            Event = "cut"
 	Heal           Event = "heal"
