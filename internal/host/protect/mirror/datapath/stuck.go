@@ -1,6 +1,7 @@
 package datapath
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -20,11 +21,9 @@ import (
 const (
 	// stuckSampleEvery is the interval between two samples while no request seems stuck. A sample costs a command for each queue.
 	stuckSampleEvery = time.Minute
-	// stuckAfter is for how long all samples must show stuck requests.
-	stuckAfter = 2 * time.Minute
-	// flushStuckAfter replaces stuckAfter while no flush completes. The request may then be a flush, which needs minutes to write
-	// a large cache to a slow disk, and does not show its progress.
-	flushStuckAfter = 15 * time.Minute
+	// stuckAfter is for how long all samples must show stuck requests. Two kinds of healthy work look the same for minutes: a flush
+	// that writes a large cache to a slow disk, and the discards of fstrim, which virtio-blk does not count when they complete.
+	stuckAfter = 15 * time.Minute
 	// promptLatency is the highest average latency at which a disk is not simply working off a long queue.
 	promptLatency = time.Second
 )
@@ -39,10 +38,8 @@ type StuckWatch struct {
 type deviceSample struct {
 	nodes                            []string // the top nodes of its mirrored disks
 	reads, writes, flushes, discards completed
-	// stuckSince is since when all samples have shown stuck requests, or zero if this one does not. flushesThen is the number of
-	// flushes that were complete at that time.
-	stuckSince  time.Time
-	flushesThen int64
+	// stuckSince is since when all samples have shown stuck requests, or zero if this one does not.
+	stuckSince time.Time
 }
 
 // completed counts the requests of one kind, and adds up their latencies.
@@ -79,11 +76,8 @@ func (w StuckWatch) Check(ctx context.Context, q protect.QEMU, now time.Time) (n
 		if float64(inFlight) <= 2*average {
 			continue
 		}
-		sample.stuckSince, sample.flushesThen = last.stuckSince, last.flushesThen
-		if sample.stuckSince.IsZero() {
-			sample.stuckSince, sample.flushesThen = now, sample.flushes.count
-		}
-		if now.Sub(sample.stuckSince) >= sample.patience() {
+		sample.stuckSince = cmp.Or(last.stuckSince, now)
+		if now.Sub(sample.stuckSince) >= stuckAfter {
 			stuck = append(stuck, sample.nodes...)
 			sample.stuckSince = time.Time{} // If the drain returns, the next one needs new evidence.
 		}
@@ -100,14 +94,6 @@ func (w StuckWatch) isSuspicious() bool {
 		}
 	}
 	return false
-}
-
-// patience returns how long requests must seem stuck.
-func (s deviceSample) patience() time.Duration {
-	if s.flushes.count == s.flushesThen {
-		return flushStuckAfter
-	}
-	return stuckAfter
 }
 
 // loadSince describes the requests that have completed since an earlier sample: how many of them were in flight on average, and whether

@@ -43,12 +43,18 @@ func TestWhichDisksHaveStuckRequests(t *testing.T) {
 		load func(at time.Duration) diskLoad
 		want time.Duration
 	}{
-		{"one request among quick ones", steady(diskLoad{1, 500, 500, 10, time.Millisecond}), 3 * time.Minute},
+		{"one request among quick ones", steady(diskLoad{1, 500, 500, 10, time.Millisecond}), 16 * time.Minute},
 		{"a flush among reads", steady(diskLoad{inFlight: 1, reads: 500}), 16 * time.Minute},
 		{"a light load", steady(diskLoad{0, 500, 500, 10, time.Millisecond}), never},
 		{"a saturated disk", steady(diskLoad{32, 0, 4800, 10, 100 * time.Millisecond}), never},
 		{"a saturated slow disk", steady(diskLoad{32, 0, 8, 1, time.Minute}), never},
 		{"a long queue that is worked off", func(at time.Duration) diskLoad { return diskLoad{1000, 5000, 4, 1, at + step} }, never},
+		{"ten minutes of discards, or of a flush beside those of another drive", func(at time.Duration) diskLoad {
+			if at%(11*time.Minute) >= 10*time.Minute {
+				return diskLoad{reads: 500, flushes: 1}
+			}
+			return diskLoad{inFlight: 1, reads: 500, flushes: 1}
+		}, never},
 		{"a flush of ten minutes", func(at time.Duration) diskLoad {
 			if at%(11*time.Minute) >= 10*time.Minute {
 				return diskLoad{reads: 500, flushes: 1}
