@@ -1,6 +1,7 @@
 package lvm
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -109,7 +110,7 @@ func (lvm Program) wipe(ctx context.Context, root string, step WipeStep) (a Answ
 		a.IsOpen = true
 		return a, nil
 	}
-	device, err := os.OpenFile(root+step.Device, os.O_WRONLY|os.O_EXCL, 0)
+	device, err := os.OpenFile(root+step.Device, os.O_RDWR|os.O_EXCL, 0)
 	if err != nil {
 		return a, err
 	}
@@ -125,18 +126,30 @@ func zero(ctx context.Context, device *os.File, step WipeStep) (WipeStep, error)
 		return step, err
 	}
 	size := uint64(end)
-	zeroes := make([]byte, wipeChunkBytes)
+	buffer := make([]byte, wipeChunkBytes)
 	for began := time.Now(); step.Offset < size && time.Since(began) < wipeStepTime; {
 		chunkBegan := time.Now()
-		n, err := device.WriteAt(zeroes[:min(wipeChunkBytes, size-step.Offset)], int64(step.Offset))
-		if err := errors.Join(err, device.Sync()); err != nil {
+		chunk := buffer[:min(wipeChunkBytes, size-step.Offset)]
+		if err := zeroChunk(device, chunk, int64(step.Offset)); err != nil {
 			return step, err
 		}
-		step.Offset += uint64(n)
+		step.Offset += uint64(len(chunk))
 		if err := clock.Sleep(ctx, time.Since(chunkBegan)); err != nil {
 			return step, err
 		}
 	}
 	step.IsDone = step.Offset >= size
 	return step, nil
+}
+
+// zeroChunk durably zeroes as many bytes at offset as the buffer has. It skips a chunk that has no data, because the write would
+// allocate it on a thin-provisioned physical volume, and could fill the storage of other guests.
+func zeroChunk(device *os.File, buffer []byte, offset int64) error {
+	_, err := device.ReadAt(buffer, offset)
+	if err == nil && bytes.Count(buffer, []byte{0}) == len(buffer) {
+		return device.Sync() // The zeroes may be in the page cache, from a step that was interrupted.
+	}
+	clear(buffer)
+	_, err = device.WriteAt(buffer, offset)
+	return errors.Join(err, device.Sync())
 }
