@@ -46,7 +46,7 @@ type Exit uint8
 const (
 	ExitExplained  Exit = iota // the guest has a process, or Guest.Stopped says all that is known
 	ExitBySignal               // a signal that libvirt did not send has ended the process
-	ExitUnobserved             // the agent was not connected to libvirt when the process ended
+	ExitUnobserved             // the agent was not connected to libvirt when the process ended, or cannot tell who sent the signal
 )
 
 // Intentional reports whether the guest was, or may have been, stopped on purpose. Only an operator may start such a guest.

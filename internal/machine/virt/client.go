@@ -30,7 +30,6 @@ import (
 	"github.com/digitalocean/go-libvirt"
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/machine/lvm"
 )
 
@@ -87,7 +86,7 @@ type Client struct {
 	xmlFetchers   map[string]*xmlFetcher  // xmlFetchers fetch each guest's XML, by UUID.
 	monitorIdleAt map[string]time.Time    // monitorIdleAt is when each guest's QEMU monitor was last seen idle, by UUID.
 	deletedAt     map[string]time.Time    // deletedAt is when another libvirt client undefined a guest, by UUID.
-	exits         map[string]ft.Exit      // exits holds the exits that libvirt's events have announced, by UUID.
+	exits         map[string]observedExit // exits holds the exits that libvirt's events have announced, by UUID.
 	autostart     map[libvirt.UUID]bool   // autostart holds the guests with autostart, as of the last Inventory.
 	transient     map[libvirt.UUID]bool   // transient holds the guests without a persistent definition.
 	pools         storageInfo             // pools is the last known state of the storage pools.
@@ -155,7 +154,7 @@ func New(o Options) (*Client, error) {
 		cache:         map[string]*cachedGuest{},
 		xmlFetchers:   map[string]*xmlFetcher{},
 		deletedAt:     map[string]time.Time{},
-		exits:         map[string]ft.Exit{},
+		exits:         map[string]observedExit{},
 		monitorIdleAt: map[string]time.Time{},
 		pools:         storageInfo{paths: o.SharedPaths},
 

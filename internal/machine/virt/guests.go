@@ -131,7 +131,7 @@ func (c *Client) list(ctx context.Context) (*conn, []listedDomain, error) {
 	maps.DeleteFunc(c.cache, func(uuid string, _ *cachedGuest) bool { return !exists[uuid] })
 	maps.DeleteFunc(c.xmlFetchers, func(uuid string, _ *xmlFetcher) bool { return !exists[uuid] })
 	maps.DeleteFunc(c.lastChangeOf, func(uuid string, at uint64) bool { return uuid != "" && !exists[uuid] && at <= changeCount })
-	maps.DeleteFunc(c.exits, func(uuid string, _ ft.Exit) bool { return !exists[uuid] })
+	maps.DeleteFunc(c.exits, func(uuid string, _ observedExit) bool { return !exists[uuid] })
 	maps.DeleteFunc(c.monitorIdleAt, func(uuid string, _ time.Time) bool { return !exists[uuid] })
 	c.mu.Unlock()
 	return k, all, nil

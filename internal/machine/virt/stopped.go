@@ -38,36 +38,6 @@ func (s listedDomain) isStopReasonUnknown() bool {
 	return libvirtState(s.state) == stateShutOff && (off == libvirt.DomainShutoffUnknown || off == libvirt.DomainShutoffFailed)
 }
 
-// recordExit remembers who has made a guest's process exit. An empty UUID means that events may have been missed.
-func (c *Client) recordExit(uuid string, what change) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case uuid == "":
-		clear(c.exits)
-	case what == changeStarted, what == changeUndefined:
-		delete(c.exits, uuid)
-	case what == changePoweredOff:
-		c.exits[uuid] = ft.ExitExplained
-	case what == changeSignalled:
-		c.exits[uuid] = ft.ExitBySignal
-	}
-}
-
-// exitOf returns how the last process of a guest has ended. libvirt also sends a signal for virsh destroy or a save, but then gives
-// that as the reason.
-func (c *Client) exitOf(s listedDomain) ft.Exit {
-	if libvirtState(s.state) != stateShutOff || libvirt.DomainShutoffReason(s.reason) != libvirt.DomainShutoffShutdown {
-		return ft.ExitExplained
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if exit, isObserved := c.exits[s.uuid()]; isObserved {
-		return exit
-	}
-	return ft.ExitUnobserved
-}
-
 // isSaving reports whether libvirt has paused a guest to write its memory to a file. This does not count as a stop, because the
 // guest continues after a dump or a snapshot.
 func (s listedDomain) isSaving() bool {
