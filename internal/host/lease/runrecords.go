@@ -24,6 +24,8 @@ const (
 	runRecordPrefix = "running-"
 	// storeRunRecordsEvery is how often the files are compared with the records if nothing has happened, as after a failed write.
 	storeRunRecordsEvery = 30 * time.Second
+	// listingAgeMax is how old the last listing may be for a file to be written. The hook may have recorded a stop since an older one.
+	listingAgeMax = 5 * time.Second
 )
 
 // RunRecord returns the name of a guest's run record. An empty file counts as no record.
@@ -159,7 +161,12 @@ func (r *RunRecords) set(uuid string, state runState) {
 // Run writes the records until ctx ends. It is separate from the checks of the leases, which must not wait for a disk.
 func (r *RunRecords) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		r.storeAll()
+		r.mu.Lock()
+		age := clock.Now(ctx).Sub(r.asOf)
+		r.mu.Unlock()
+		if age < listingAgeMax {
+			r.storeAll()
+		}
 		r.changed.Wait(ctx, storeRunRecordsEvery)
 	}
 	return nil
