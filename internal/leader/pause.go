@@ -48,7 +48,7 @@ func (d *decision) whyPauseContinues() string {
 		return "not all hosts are in service (" + phrase.SomeHosts(hosts) + ")"
 	}
 	if pairs := d.lostPrimaries(); len(pairs) > 0 {
-		return fmt.Sprintf("the primary of %s is off", pairs[0].Called())
+		return fmt.Sprintf("the primary of the replicated pair %s is off", pairs[0].Called())
 	}
 	for i := range d.view.Hosts {
 		host := &d.view.Hosts[i]
@@ -57,7 +57,7 @@ func (d *decision) whyPauseContinues() string {
 			case hangs(g):
 				return fmt.Sprintf("the QEMU of %s on %s does not respond", g.Called(), host.Host)
 			case d.isStoppedPrimary(g):
-				return fmt.Sprintf("the primary of %s is off", g.Pair.Name)
+				return fmt.Sprintf("the primary of the replicated pair %s is off", g.Pair.Name)
 			}
 		}
 	}

@@ -80,8 +80,8 @@ func TestTheDefaultPauseContinuesDuringTheWork(t *testing.T) {
 		{"a QEMU has begun to hang", "does not respond", func(w *world) func() {
 			return w.changeGuest("vm-1p", func(g *ft.Guest) { g.Health = &ft.ReplicationHealth{Hangs: true} })
 		}},
-		{"a primary is off", "the primary of vm-1 is off", func(w *world) func() { return w.changeGuest("vm-1p", shutOff) }},
-		{"a whole pair is off", "the primary of vm-1 is off", func(w *world) func() {
+		{"a primary is off", "the primary of the replicated pair vm-1 is off", func(w *world) func() { return w.changeGuest("vm-1p", shutOff) }},
+		{"a whole pair is off", "the primary of the replicated pair vm-1 is off", func(w *world) func() {
 			w.changeGuest("vm-1s", shutOff)
 			return w.changeGuest("vm-1p", shutOff)
 		}},

@@ -59,7 +59,7 @@ var notDrawn = regexp.MustCompile(`^(selftest|archive (invite|join|remove))`)
 func TestEachCommandThatChangesSomethingIsDrawn(t *testing.T) {
 	drawn := map[string]bool{}
 	root := ctl.Command()
-	for seed := range uint64(500) {
+	for seed := range uint64(2000) {
 		for _, step := range Draw(seed) {
 			if c, _, err := root.Find(asRun(step[1:])); err == nil && isCommand(step) {
 				drawn[c.CommandPath()] = true
