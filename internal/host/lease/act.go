@@ -196,7 +196,10 @@ func (e *Enforcer) pauseProcess(ctx context.Context, uuid string, isNewPause boo
 // so an answer that takes longer than stateQueryTimeout is not awaited.
 func (e *Enforcer) noticeOperatorPause(ctx context.Context, uuid string) {
 	var seemsToRun bool
-	e.with(uuid, func(p *primary) { seemsToRun = p.listed.State == ft.GuestRunning && !p.agentPaused })
+	e.with(uuid, func(p *primary) {
+		mayRun := p.listed.State == ft.GuestRunning || p.listed.State == ft.GuestIncoming // virsh start --paused is listed as starting at first
+		seemsToRun = mayRun && !p.agentPaused
+	})
 	if !seemsToRun {
 		return
 	}
