@@ -76,6 +76,9 @@ func (e *Enforcer) isDue(g ft.Guest) bool {
 	if g.State.Active() || !Needed(g) || !e.o.RunRecords.isInterrupted(g.UUID) {
 		return false
 	}
+	if e.keptOff(g) { // The host may have lost power before it had removed the run record.
+		return false
+	}
 	answer := e.lastAnswer(g)
 	hasAnswer := answer.Record.UUID != ""
 	waitsForOperator := hasAnswer && (!answer.Automatic || answer.Record.StoppedWithAll)

@@ -88,7 +88,7 @@ func (s runState) after(g ft.Guest) runState {
 		return s
 	case g.State.Active() && g.Stopped == ft.StopNone:
 		return toRun
-	case g.State.Active():
+	case g.State.Active(), g.Stopped == ft.StopDestroyed:
 		return notToRun
 	case s == interrupted, g.Stopped == ft.StopCrashed:
 		return s
