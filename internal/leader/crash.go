@@ -52,7 +52,8 @@ func (d *decision) crashesOf(record pairOwnership, guest *reportedInstance) ft.C
 		return crashes
 	case stop != ft.StopCrashed:
 		return ft.Crashes{}
-	case d.assess(record.Pair).survivesInSecondary():
+	// A guest that is due starts with its host, in the start order. That is no restart, and must not use up its attempts.
+	case g.StartDue, d.assess(record.Pair).survivesInSecondary():
 		crashes.Remedy = ft.RemedyNone
 		return crashes
 	}

@@ -203,3 +203,10 @@ func TestACrashedGuestWithSharedDisksIsFailedOverForALiveOnlyDisk(t *testing.T) 
 		t.Errorf("got %q after one crash", text)
 	}
 }
+
+// libvirt can report a guest as crashed after a boot. Its host then starts it in the start order.
+func TestAGuestThatIsDueAfterABootUsesUpNoRestart(t *testing.T) {
+	w := crashWorld(t)
+	w.shows(crashed, func(g *ft.Guest) { g.StartDue = true })
+	w.wantRemedy(ft.RemedyNone, 0)
+}
