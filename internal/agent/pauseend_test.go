@@ -36,7 +36,7 @@ func TestTheDefaultPauseOutlastsTheShutdownOfASite(t *testing.T) {
 			}
 		})
 		c.regainPower("f")
-		c.awaitCriticalAlarm(time.Minute, ft.AlarmPause, "the primary of vm-")
+		c.awaitCriticalAlarm(time.Minute, ft.AlarmPause, "the primary of the replicated pair vm-")
 		for n, guests := range pairs {
 			for _, g := range guests {
 				n.Remove(g.UUID)
