@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -61,9 +62,24 @@ func (c *statusBuilder) findState() {
 		c.findStateOnSilentHost()
 	case missingOnLiveHost && c.pairStatus.Primary == nil: // the guest was deleted, perhaps on purpose, or its host has not reported yet
 		guest.State, guest.Reason = ft.ServiceUnknown, cmp.Or(c.protection.Reason, c.pairStatus.Reason)
+		if c.hasVanished() && !stoppedOnPurpose {
+			guest.Cause = guest.Host // That makes the guest's condition critical.
+		}
 	case c.domain.isReported():
 		c.findStateOnLiveHost(stop, since)
 	}
+}
+
+// hasVanished reports whether the guest's host no longer has the guest, although nobody was seen to delete it. That is so after a
+// reinstallation.
+func (c *statusBuilder) hasVanished() bool {
+	a := c.assessment
+	pairView := a.view.ProtectedPair(a.pair)
+	if pairView == nil || pairView.DeletedOn == "" {
+		return false
+	}
+	host := a.view.Host(pairView.DeletedOn)
+	return isReporting(host) && !slices.Contains(host.Deleted, pairView.UUID)
 }
 
 // wasHandedToSilentHost reports whether a switchover has taken the guest from its host, and the destination has stopped responding
