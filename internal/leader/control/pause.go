@@ -81,7 +81,7 @@ func requestedPause(o wire.Operation, version int, now time.Time) (pause ft.Paus
 		aboutEnd = "this pause does not end automatically, because the cluster's upgrade is not finished; remember to run ftctl resume"
 	default:
 		pause.EndsAfter = now.Add(ft.DefaultPause)
-		aboutEnd = "the pause ends after two hours, but continues while a host is offline, a QEMU hangs or the primary of a replicated pair is off"
+		aboutEnd = "the pause ends after two hours, but continues while a host is offline, a QEMU hangs or a guest that has a standby is off"
 	}
 	return pause, aboutEnd
 }
