@@ -18,7 +18,10 @@ guest to other hosts.
 
 The agent starts such a guest instead of libvirt, because the guest may be running on another host
 by then. If you run "virsh autostart", the agent takes over the setting within a second. libvirt
-then shows autostart as disabled, so only this command can turn it off.`
+then shows autostart as disabled, so only this command can turn it off.
+
+A guest that was running when its host shut down or lost power starts again even without
+autostart. With autostart, a guest also starts if it was off.`
 
 // autostartAnswer is `ftctl autostart -o json`.
 type autostartAnswer struct {
