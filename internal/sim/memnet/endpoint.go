@@ -114,7 +114,7 @@ func (e *Endpoint) WriteTo(p []byte, to net.Addr) (int, error) {
 	}
 	got := packet{data: append([]byte(nil), p...), from: e.addr}
 	deliver := func() {
-		link, _ := e.n.link(r)
+		link := e.n.link(r)
 		dest := e.n.endpoint(to.String())
 		if !link.carries(1, len(got.data)) || dest == nil {
 			return
@@ -152,13 +152,12 @@ func (e *Endpoint) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	there, back := route{ip(string(e.addr)), host}, route{host, ip(string(e.addr))}
 	flow := e.n.newFlow()
 	for {
-		out, changed := e.n.link(there)
-		in, _ := e.n.link(back)
+		out, in := e.n.link(there), e.n.link(back)
 		if out.carries(flow, 0) && in.carries(flow, 0) {
 			break
 		}
 		select {
-		case <-changed:
+		case <-out.changed:
 		case <-ctx.Done():
 			return nil, dialError(addr, ctx.Err())
 		}

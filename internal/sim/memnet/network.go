@@ -118,13 +118,6 @@ func (n *Network) Heal() {
 // as soon as its link works.
 func (n *Network) Reset(ip string) { n.change(func() { n.resets[ip]++ }) }
 
-// resetsOf counts the resets of both ends of a route.
-func (n *Network) resetsOf(r route) uint64 {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.resets[r.from] + n.resets[r.to]
-}
-
 func (n *Network) change(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -164,11 +157,17 @@ func (n *Network) outcome(r route) (cut, lost bool, delay time.Duration) {
 	return l.Cut, lost, delay
 }
 
-// link returns the link of a route, and a channel that is closed at the next change.
-func (n *Network) link(r route) (Link, <-chan struct{}) {
+// linkState is the state of a route until the network changes.
+type linkState struct {
+	Link
+	resets  uint64          // how often the two ends were Reset
+	changed <-chan struct{} // is closed at the next change
+}
+
+func (n *Network) link(r route) linkState {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.linkLocked(r), n.changed
+	return linkState{Link: n.linkLocked(r), resets: n.resets[r.from] + n.resets[r.to], changed: n.changed}
 }
 
 // newFlow draws the flow of a stream.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -19,7 +20,7 @@ type pipe struct {
 	n    *Network
 	path route
 	flow float64
-	// resets is Network.resetsOf when the stream was opened.
+	// resets is linkState.resets when the stream was opened.
 	resets uint64
 
 	mu         sync.Mutex
@@ -29,7 +30,14 @@ type pipe struct {
 	gone       bool      // the reader has closed
 	readUntil  time.Time // deadlines; zero means none
 	writeUntil time.Time
-	wake       chan struct{} // closed and replaced when something above changes
+	sleepers   sleepers  // the calls that wait for a change of the fields above
+	known      linkState // the last result of linkLocked
+}
+
+func newPipe(n *Network, from, to Addr, flow float64) *pipe {
+	path := route{ip(string(from)), ip(string(to))}
+	link := n.link(path)
+	return &pipe{n: n, path: path, flow: flow, resets: link.resets, known: link}
 }
 
 type chunk struct {
@@ -37,22 +45,28 @@ type chunk struct {
 	due  time.Time
 }
 
-func (h *pipe) wakeLocked() {
-	close(h.wake)
-	h.wake = make(chan struct{})
+// linkLocked returns the current state of the pipe's link. It asks the network only after a change.
+func (h *pipe) linkLocked() *linkState {
+	select {
+	case <-h.known.changed:
+		h.known = h.n.link(h.path)
+	default:
+	}
+	return &h.known
 }
 
-func (h *pipe) set(f func()) {
+// set changes the pipe, and has the waiting calls look at it by a time. A zero time means that they need not.
+func (h *pipe) set(by time.Time, change func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f()
-	h.wakeLocked()
+	change()
+	h.sleepers.wakeBy(by)
 }
 
 // shutdown ends the writing. The EOF is delivered like a chunk without data.
 func (h *pipe) shutdown() {
 	_, _, delay := h.n.outcome(h.path)
-	h.set(func() {
+	h.set(time.Now(), func() {
 		if !h.shut {
 			h.shut = true
 			h.appendLocked(nil, delay)
@@ -61,41 +75,36 @@ func (h *pipe) shutdown() {
 }
 
 func (h *pipe) appendLocked(data []byte, delay time.Duration) {
-	h.chunks = append(h.chunks, chunk{data, time.Now().Add(delay)})
+	due := time.Now().Add(delay)
+	h.chunks = append(h.chunks, chunk{data, due})
 	h.held += len(data)
+	h.sleepers.wakeBy(due)
 }
 
 func (h *pipe) read(p []byte) (int, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for {
-		link, changed := h.n.link(h.path)
-		h.mu.Lock()
-		now := time.Now()
+		link, now := h.linkLocked(), time.Now()
 		var until time.Time
 		switch {
 		case h.gone:
-			h.mu.Unlock()
 			return 0, net.ErrClosed
 		case expired(h.readUntil, now):
-			h.mu.Unlock()
 			return 0, os.ErrDeadlineExceeded
-		case !link.Cut && h.n.resetsOf(h.path) != h.resets:
-			h.mu.Unlock()
+		case !link.Cut && link.resets != h.resets:
 			return 0, syscall.ECONNRESET
 		case len(h.chunks) == 0 || link.NoData || !link.carries(h.flow, len(h.chunks[0].data)):
 		case h.chunks[0].due.After(now):
 			until = h.chunks[0].due
 		default:
-			n, err := h.takeLocked(p)
-			h.mu.Unlock()
-			return n, err
+			return h.takeLocked(p, now)
 		}
-		until, wake := earlier(until, h.readUntil), h.wake
-		h.mu.Unlock()
-		wait(until, wake, changed)
+		h.sleepers.sleep(&h.mu, earlier(until, h.readUntil), link.changed)
 	}
 }
 
-func (h *pipe) takeLocked(p []byte) (int, error) {
+func (h *pipe) takeLocked(p []byte, now time.Time) (int, error) {
 	first := &h.chunks[0]
 	if first.data == nil {
 		return 0, io.EOF // the chunk stays, so that every later read returns EOF too
@@ -104,9 +113,9 @@ func (h *pipe) takeLocked(p []byte) (int, error) {
 	first.data = first.data[n:]
 	h.held -= n
 	if len(first.data) == 0 {
-		h.chunks = h.chunks[1:]
+		h.chunks = slices.Delete(h.chunks, 0, 1)
 	}
-	h.wakeLocked()
+	h.sleepers.wakeBy(now)
 	return n, nil
 }
 
@@ -114,49 +123,37 @@ func (h *pipe) write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delay := h.delayLocked()
+	for {
+		link := h.linkLocked()
+		switch {
+		case h.shut:
+			return 0, net.ErrClosed
+		case expired(h.writeUntil, time.Now()):
+			return 0, os.ErrDeadlineExceeded
+		case h.gone && link.carries(h.flow, len(p)):
+			return 0, syscall.EPIPE
+		case h.held+len(p) <= windowMax || h.held == 0:
+			h.n.sent.Add(int64(len(p)))
+			h.appendLocked(slices.Clone(p), delay)
+			return len(p), nil
+		}
+		h.sleepers.sleep(&h.mu, h.writeUntil, link.changed)
+	}
+}
+
+// delayLocked decides how long the next chunk takes to arrive.
+func (h *pipe) delayLocked() time.Duration {
+	if link := h.linkLocked(); link.Drop == 0 && link.Jitter == 0 {
+		return link.Delay
+	}
 	_, lost, delay := h.n.outcome(h.path)
 	if lost {
 		delay += Retransmit
 	}
-	for {
-		link, changed := h.n.link(h.path)
-		h.mu.Lock()
-		switch {
-		case h.shut:
-			h.mu.Unlock()
-			return 0, net.ErrClosed
-		case expired(h.writeUntil, time.Now()):
-			h.mu.Unlock()
-			return 0, os.ErrDeadlineExceeded
-		case h.gone && link.carries(h.flow, len(p)):
-			h.mu.Unlock()
-			return 0, syscall.EPIPE
-		case h.held+len(p) <= windowMax || h.held == 0:
-			h.n.sent.Add(int64(len(p)))
-			h.appendLocked(append([]byte(nil), p...), delay)
-			h.wakeLocked()
-			h.mu.Unlock()
-			return len(p), nil
-		}
-		until, wake := h.writeUntil, h.wake
-		h.mu.Unlock()
-		wait(until, wake, changed)
-	}
-}
-
-// wait returns at a time (zero: never) or when one of the channels is closed.
-func wait(until time.Time, a, b <-chan struct{}) {
-	var at <-chan time.Time
-	if !until.IsZero() {
-		t := time.NewTimer(time.Until(until))
-		defer t.Stop()
-		at = t.C
-	}
-	select {
-	case <-a:
-	case <-b:
-	case <-at:
-	}
+	return delay
 }
 
 func expired(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.After(now) }
@@ -176,9 +173,7 @@ type conn struct {
 
 // connect makes a stream and returns its two ends.
 func connect(n *Network, a, b Addr, flow float64) (near, far net.Conn) {
-	ab := &pipe{n: n, path: route{ip(string(a)), ip(string(b))}, flow: flow, wake: make(chan struct{})}
-	ba := &pipe{n: n, path: route{ip(string(b)), ip(string(a))}, flow: flow, wake: make(chan struct{})}
-	ab.resets, ba.resets = n.resetsOf(ab.path), n.resetsOf(ba.path)
+	ab, ba := newPipe(n, a, b, flow), newPipe(n, b, a, flow)
 	return &conn{in: ba, out: ab, local: a, peer: b}, &conn{in: ab, out: ba, local: b, peer: a}
 }
 
@@ -201,7 +196,7 @@ func opError(op string, addr Addr, err error) error {
 
 func (c *conn) Close() error {
 	c.out.shutdown()
-	c.in.set(func() { c.in.gone = true })
+	c.in.set(time.Now(), func() { c.in.gone = true })
 	return nil
 }
 
@@ -214,11 +209,11 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.in.set(func() { c.in.readUntil = t })
+	c.in.set(t, func() { c.in.readUntil = t })
 	return nil
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.out.set(func() { c.out.writeUntil = t })
+	c.out.set(t, func() { c.out.writeUntil = t })
 	return nil
 }
