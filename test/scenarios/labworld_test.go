@@ -4,6 +4,7 @@ package scenarios
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -196,4 +197,11 @@ func execute(program string, args ...string) error {
 		return fmt.Errorf("%s %s: %w: %s", program, args[0], err, Step(strings.Fields(string(out))))
 	}
 	return nil
+}
+
+func (w *labWorld) Status(on ft.HostID) (s ft.Status, err error) {
+	if r := w.Ftctl(context.Background(), Process{On: on}, []string{"status", "-o", "json", "--timeout", "1s"}); r.Code == 0 {
+		err = json.Unmarshal([]byte(r.Stdout), &s)
+	}
+	return s, err
 }

@@ -1,7 +1,6 @@
 package scenarios
 
 import (
-	"encoding/json"
 	"regexp"
 	"slices"
 	"strconv"
@@ -113,10 +112,9 @@ func (p *player) copyOn(g *guest, h ft.HostID) (Copy, bool) {
 }
 
 // status returns the cluster's status, or the zero value while there is no leader.
-func (p *player) status() (s ft.Status) {
-	if r := p.query("status", "-o", "json", "--timeout", "1s"); r.Code == 0 {
-		p.fail(json.Unmarshal([]byte(r.Stdout), &s))
-	}
+func (p *player) status() ft.Status {
+	s, err := p.world.Status(p.operatorHost())
+	p.fail(err)
 	return s
 }
 

@@ -43,6 +43,7 @@ type simHost struct {
 	systemd systemdsim.System
 	// carrier is the file in sysfs that shows whether the uplink of the guests' bridge has a link.
 	carrier fstest.MapFile
+	agent   *agent.Agent // the agent that was started last
 	// stop ends the agent in order, and waits for that. It is nil while no agent runs.
 	stop func() error
 }
@@ -198,6 +199,7 @@ func (h *simHost) startAgent() error {
 		return fmt.Errorf("start the agent of %s: %w", h.name, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
+	h.agent = a
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()
 	h.stop = func() error {
@@ -245,6 +247,8 @@ func (h *simHost) isolate(cut bool) {
 	}
 	h.world.net.Partition(alone...)
 }
+
+func (h *simHost) isOnline() bool { return h.stop != nil && !h.cut }
 
 func (h *simHost) socket() string { return h.ip + ":1" }
 

@@ -140,6 +140,22 @@ func (w *simWorld) close() {
 	time.Sleep(10 * time.Minute) // the last probes, back-offs and idle connections outlive the agents
 }
 
+// Status asks the leader that a host knows, if the host could forward the request to it. The player polls the status hundreds of
+// times, and a start of ftctl and a TLS handshake for each poll would be a fifth of a scenario's cost.
+func (w *simWorld) Status(on ft.HostID) (ft.Status, error) {
+	h := w.hosts[on]
+	if leader := w.hosts[h.agent.Leadership().Leader]; leader != nil && leader.isOnline() && h.isOnline() {
+		h = leader
+	}
+	client, err := h.client(time.Second)
+	if err != nil {
+		return ft.Status{}, err
+	}
+	defer client.Close()
+	s, _ := client.Status(context.Background()) // Without an answer, the status is empty.
+	return s, nil
+}
+
 func (w *simWorld) Ftctl(ctx context.Context, process Process, args []string) Result {
 	alive, exit := context.WithCancel(context.Background())
 	ctx, interrupt := context.WithCancel(ctx)

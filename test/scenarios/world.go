@@ -15,6 +15,8 @@ var Hosts = []ft.HostID{"host-a", "host-b", "host-c", "host-d", "host-e"}
 type World interface {
 	// Ftctl runs ftctl. Cancelling ctx has the effect of Ctrl-C.
 	Ftctl(ctx context.Context, process Process, args []string) Result
+	// Status returns what ftctl status would show on a host within a second, or the zero value if it would fail.
+	Status(on ft.HostID) (ft.Status, error)
 	// Act performs an action on a guest, as an operator would. An error means that the action was refused, which is normal in a
 	// scenario.
 	Act(on ft.HostID, uuid string, action Action, argument string) error
