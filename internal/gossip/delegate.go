@@ -44,6 +44,9 @@ func (d delegate) NotifyMsg(b []byte) {
 
 // GetBroadcasts returns queued messages for memberlist to send.
 func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
+	if d.g.queue.NumQueued() == 0 { // The queue allocates memory even if it is empty, which it mostly is.
+		return nil
+	}
 	return d.g.queue.GetBroadcasts(overhead, limit)
 }
 

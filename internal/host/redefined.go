@@ -61,8 +61,14 @@ func (h *Host) rewritePair(ctx context.Context, uuid string) error {
 
 // keepBootList updates the boot list from the newest guest listing until ctx is cancelled. It logs only the first of consecutive failures.
 func (h *Host) keepBootList(ctx context.Context) error {
+	var followed time.Time
 	for lastFailed := false; clock.Sleep(ctx, worker.ListEvery/2) == nil; {
-		err := h.engine.NoAutostartList.Follow(h.workers.Newest())
+		listing := h.workers.Newest()
+		if listing.At.Equal(followed) && !lastFailed {
+			continue
+		}
+		followed = listing.At
+		err := h.engine.NoAutostartList.Follow(listing)
 		if err != nil && !lastFailed {
 			h.o.Log.Warn().Err(err).Msg("the list of protected guests cannot be stored: the libvirt hook may start them without the agent's consent")
 		}

@@ -126,6 +126,8 @@ func (in Inputs) viewOfHosts() (v ft.View, reports map[ft.HostID]Received, overd
 	members := slices.DeleteFunc(slices.Clone(in.Members), func(m ft.Member) bool { return in.omitsForgottenHost(m, reports[m.Host]) })
 	slices.SortFunc(members, func(a, b ft.Member) int { return cmp.Compare(a.Host, b.Host) })
 
+	v.Snapshot.Hosts = slices.Grow(v.Snapshot.Hosts, len(members))
+	v.Hosts = slices.Grow(v.Hosts, len(members))
 	for _, m := range members {
 		h, hv := hostOf(m, avail[m.Host], reports[m.Host], in.Now)
 		// A host that was fenced (powered off) counts as dead at once.

@@ -357,8 +357,9 @@ func (c *Consensus) Servers() []ft.RaftServer {
 	if f.Error() != nil {
 		return nil
 	}
-	var out []ft.RaftServer
-	for _, s := range f.Configuration().Servers {
+	servers := f.Configuration().Servers
+	out := slices.Grow([]ft.RaftServer(nil), len(servers))
+	for _, s := range servers {
 		out = append(out, ft.RaftServer{ID: string(s.ID), Host: HostOf(string(s.ID)), Votes: s.Suffrage == raft.Voter})
 	}
 	slices.SortFunc(out, func(a, b ft.RaftServer) int { return strings.Compare(a.ID, b.ID) })

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/base/clock"
+	"ftagent/internal/ft"
 )
 
 // This file is the Pool's main loop. It lists the guests once a second and after each libvirt event, and then starts the routines
@@ -136,20 +137,25 @@ func (p *Pool) step(ctx context.Context, uuid string, w *worker, routine int, ma
 
 	switch {
 	case begins:
-		state.stop()
-		state.task = clock.Start(ctx, func(ctx context.Context) {
-			interval := r.Do(ctx, g)
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			state.running = false
-			state.endedAt = clock.Now(ctx)
-			state.dueAt = describedAt.Add(interval)
-		})
+		p.startRoutine(ctx, r, state, g, describedAt)
 	case next == stepEnd && r.End != nil && state.task != nil:
 		state.task.Cancel()
 		r.End(uuid)
 	}
 	return begins
+}
+
+// startRoutine runs a routine once in the background. It is not part of step, which would then copy g to the heap on every call.
+func (p *Pool) startRoutine(ctx context.Context, r *Routine, state *run, g ft.Guest, describedAt time.Time) {
+	state.stop()
+	state.task = clock.Start(ctx, func(ctx context.Context) {
+		interval := r.Do(ctx, g)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		state.running = false
+		state.endedAt = clock.Now(ctx)
+		state.dueAt = describedAt.Add(interval)
+	})
 }
 
 // forget removes a worker that has had no guest and no work for forgetAfter, and reports whether it did.

@@ -327,6 +327,7 @@ func (l *Controller) gossipInputs() leader.Inputs {
 	}
 	in.Policy.SyncBandwidthMiB = int64(cfg.Replication.Bandwidth)
 	in.Policy.BandwidthMiB = int64(cfg.Migration.Bandwidth)
+	in.Availabilities = slices.Grow(in.Availabilities, len(members))
 	for _, h := range l.Gossip.Availabilities() {
 		in.Availabilities = append(in.Availabilities, h.Availability)
 	}

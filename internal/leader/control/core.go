@@ -225,6 +225,7 @@ func (c *Core) Inputs() leader.Inputs {
 	in.Leadership = ft.Leadership{Leader: c.o.Host, Term: c.term}
 	in.Leads = c.termBeganAt
 	in.MembersSince = c.members.observe(in.Members, in.Now)
+	in.Reports = slices.Grow(in.Reports, len(c.reports))
 	for _, host := range slices.Sorted(maps.Keys(c.reports)) { // The order lets two inputs be compared.
 		in.Reports = append(in.Reports, c.reports[host])
 	}

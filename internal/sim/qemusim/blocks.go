@@ -226,10 +226,12 @@ func (q *QEMU) Children(of string) (all []string) {
 }
 
 // takers returns the nodes, at any depth, that receive the writes to a quorum or a pass-through node.
-func (q *QEMU) takers(of string) (all []string) {
+func (q *QEMU) takers(of string) []string { return q.appendTakers(make([]string, 0, 16), of) }
+
+func (q *QEMU) appendTakers(all []string, of string) []string {
 	if n := q.nodes[of]; n != nil && n.passes() {
 		for _, e := range n.edges {
-			all = append(append(all, e.child), q.takers(e.child)...)
+			all = q.appendTakers(append(all, e.child), e.child)
 		}
 	}
 	return all
