@@ -91,6 +91,11 @@ func (q QEMU) moveToPlaceholders(ctx context.Context) (moved bool, err error) {
 
 // returnToQuorums reattaches the devices that are on placeholders to their quorums, and deletes those placeholders.
 func (q QEMU) returnToQuorums(ctx context.Context) error {
+	// Check the graph first. The devices cannot be listed while the file server of a medium hangs, and the guest would stay paused.
+	graph, err := q.Graph(ctx)
+	if err != nil || !slices.ContainsFunc(graph.Nodes, func(n qmp.Vertex) bool { return isQuorumPlaceholder(n.Name) }) {
+		return err
+	}
 	all, err := q.Devices(ctx)
 	if err != nil {
 		return err
